@@ -192,7 +192,7 @@ func TestRestoreIsCheckedLikeCreatesAndPublishes(t *testing.T) {
 		for _, storage := range []string{"file", "memory"} {
 			for format, data := range map[string][]byte{"entries": c.backup.entriesArchive(t), "tar": c.backup.tar(t)} {
 				t.Run(c.name+"/"+storage+"/"+format, func(t *testing.T) {
-					disk := vfs.NewMem()
+					disk := vfs.NewDurableMem()
 					b := startBench(t, disk, c.server)
 					must(t, b.createStream(streamConfig{"name": "other", "storage": storage, "max_bytes": 100_000}))
 					limits := api.Unlimited
@@ -225,7 +225,7 @@ func TestFiveRestoresAtOnce(t *testing.T) {
 		"max_streams": {maxStreams: 2}, "reservations": {maxBytes: 400_000}, "storage": {messages: 40},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := startBench(t, vfs.NewMem(), nil)
+			b := startBench(t, vfs.NewDurableMem(), nil)
 			limits := api.Unlimited
 			limits.MaxStore, limits.MaxStreams = 1<<20, c.maxStreams
 			must(t, b.engine.EnableAccount(b.account, limits, nil))
@@ -259,7 +259,7 @@ func TestFiveRestoresAtOnce(t *testing.T) {
 }
 
 func TestRestoresOfAnAccountAreLimited(t *testing.T) {
-	b := startBench(t, vfs.NewMem(), nil)
+	b := startBench(t, vfs.NewDurableMem(), nil)
 	var last string
 	for i := range maxRestores {
 		var err error
@@ -301,7 +301,7 @@ func TestRestoreBoundsWhatItUnpacks(t *testing.T) {
 		"filters":          entry("consumers/C", `{"config":{"filter_subjects":[`+strings.Repeat(`"",`, 4<<20)+`""]}}`),
 	} {
 		t.Run(name, func(t *testing.T) {
-			disk := vfs.NewMem()
+			disk := vfs.NewDurableMem()
 			b := startBench(t, disk, nil)
 			var before, after runtime.MemStats
 			runtime.ReadMemStats(&before)
@@ -318,7 +318,7 @@ func TestRestoreBoundsWhatItUnpacks(t *testing.T) {
 // Old backups have deleted messages, and blocks that are larger than what is read at once. Neither counts
 // against the account. [J-121]
 func TestRestoreOfLargeBlockWithDeletedMessages(t *testing.T) {
-	b := startBench(t, vfs.NewMem(), nil)
+	b := startBench(t, vfs.NewDurableMem(), nil)
 	limits := api.Unlimited
 	limits.MaxStore = 4 << 20
 	must(t, b.engine.EnableAccount(b.account, limits, nil))
@@ -339,7 +339,7 @@ func TestRestoreOfLargeBlockWithDeletedMessages(t *testing.T) {
 // A schedule in a backup cannot store messages under a subject that no publisher could use.
 func TestRestoredScheduleNeedsAValidTarget(t *testing.T) {
 	for target, want := range map[string]int{"a.2": 1, "a.2 b": 0, "": 0} {
-		b := startBench(t, vfs.NewMem(), nil)
+		b := startBench(t, vfs.NewDurableMem(), nil)
 		header := headerBlock("Nats-Schedule", "@every 1h", "Nats-Schedule-Target", target)
 		must(t, b.restore(streamConfig{"name": "S", "subjects": []string{"a.*"}, "allow_msg_schedules": true}, backupContents{messages: 1, subject: "a.1", header: header}.entriesArchive(t)))
 		s, got := b.engine.account("APP").stream("S"), 0
@@ -358,7 +358,7 @@ func TestRestoreOfHugeGaps(t *testing.T) {
 		entries = append(entries, archiveEntry{name: "S", seq: seq, time: 1})
 	}
 	for _, storage := range []string{"file", "memory"} {
-		disk := vfs.NewMem()
+		disk := vfs.NewDurableMem()
 		b := startBench(t, disk, nil)
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
@@ -403,7 +403,7 @@ func TestRestoreFreesTheDiskOfDeletedMessages(t *testing.T) {
 		files = append(files, tarFile{name: fmt.Sprint("msgs/", n+1, ".blk"), data: block})
 	}
 	synctest.Test(t, func(t *testing.T) { // the fake clock stands still while the restore runs, so no timeout fires
-		disk := vfs.NewMem()
+		disk := vfs.NewDurableMem()
 		b := startBench(t, disk, nil)
 		must(t, b.restore(streamConfig{"name": "S"}, tarOf(t, files...)))
 		used := 0

@@ -19,6 +19,9 @@ const sectorBytes = 512
 // writes since the last sync. For each directory it tracks the synced entries and the changes since the last sync.
 // All methods are safe for concurrent use.
 type Mem struct {
+	// Immutable after construction.
+	isDurable bool // see NewDurableMem
+
 	// Guarded by mu.
 	mu     sync.Mutex
 	dirs   map[string]*memDir
@@ -55,6 +58,14 @@ func NewMem() *Mem {
 	return m
 }
 
+// NewDurableMem returns an empty disk on which each change is durable at once, so that a Crash loses nothing. It copies
+// each byte once instead of three times, which suits tests that write much and are not about power failures.
+func NewDurableMem() *Mem {
+	m := NewMem()
+	m.isDurable = true
+	return m
+}
+
 func newMemDir() *memDir {
 	return &memDir{names: map[string]*memNode{}, durable: map[string]*memNode{}}
 }
@@ -64,6 +75,11 @@ func newMemDir() *memDir {
 // independently of earlier writes. The changes to a directory survive in order up to a random point, as on a
 // journaling file system. Files that are open on the old disk stay usable, but affect only the old disk.
 func (m *Mem) Crash(rng *rand.Rand) *Mem {
+	if m.isDurable {
+		next := m.Kill()
+		next.bootID++
+		return next
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	next := NewMem()
@@ -96,7 +112,7 @@ func (m *Mem) Kill() *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	next := NewMem()
-	next.bootID = m.bootID
+	next.bootID, next.isDurable = m.bootID, m.isDurable
 	seen := map[*memNode]*memNode{}
 	copyNames := func(names map[string]*memNode) map[string]*memNode {
 		copied := make(map[string]*memNode, len(names))
@@ -424,7 +440,9 @@ func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 		f.n.data = resize(f.n.data, need)
 	}
 	copy(f.n.data[off:], p)
-	f.n.pending = append(f.n.pending, memWrite{off: off, data: append([]byte{}, p...)})
+	if !f.m.isDurable {
+		f.n.pending = append(f.n.pending, memWrite{off: off, data: append([]byte{}, p...)})
+	}
 	return len(p), nil
 }
 
@@ -433,7 +451,9 @@ func (f *memFile) Truncate(size int64) error {
 	f.m.mu.Lock()
 	defer f.m.mu.Unlock()
 	f.n.data = resize(f.n.data, size)
-	f.n.pending = append(f.n.pending, memWrite{off: size})
+	if !f.m.isDurable {
+		f.n.pending = append(f.n.pending, memWrite{off: size})
+	}
 	return nil
 }
 

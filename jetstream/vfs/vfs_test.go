@@ -14,7 +14,7 @@ import (
 // TestMemBehavesLikeOS runs one scenario on both the real and the in-memory file system. The store's tests use the
 // in-memory file system, so they are meaningful only if the two behave alike.
 func TestMemBehavesLikeOS(t *testing.T) {
-	for name, fs := range map[string]FS{"os": OS{}, "mem": NewMem()} {
+	for name, fs := range map[string]FS{"os": OS{}, "mem": NewMem(), "durable": NewDurableMem()} {
 		dir := filepath.ToSlash(t.TempDir()) + "/d"
 		if err := fs.MkdirAll(dir); err != nil {
 			t.Fatalf("%s: %v", name, err)
@@ -177,5 +177,23 @@ func TestKillSyncsNothing(t *testing.T) {
 	}
 	if want := map[string]bool{"[] ": true, "[a] ": true, "[a] before": true}; !maps.Equal(outcomes, want) {
 		t.Errorf("power cuts leave %v, want %v", outcomes, want)
+	}
+}
+
+func TestDurableMemLosesNothing(t *testing.T) {
+	m := NewDurableMem()
+	for i := range uint64(20) {
+		name := fmt.Sprint("file", i)
+		f, err := m.Create(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := f.WriteAt([]byte("unsynced"), 0); err != nil {
+			t.Fatal(err)
+		}
+		boot := m.Boot()
+		if m = m.Crash(rand.New(rand.NewPCG(i, 0))); string(m.Bytes(name)) != "unsynced" || m.Boot() == boot {
+			t.Fatalf("after crash %d, the file has %q, and the boot id is %d after %d", i, m.Bytes(name), m.Boot(), boot)
+		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -73,7 +74,8 @@ func newSystem(t *testing.T, configs ...string) *cluster {
 	for i, config := range configs {
 		name := fmt.Sprint("n", i+1)
 		c.nodes = append(c.nodes, &node{
-			cluster: c, name: name, ip: fmt.Sprint("10.0.0.", i+1), dir: filepath.Join(t.TempDir(), name), config: config, disk: vfs.NewMem(),
+			cluster: c, name: name, ip: fmt.Sprint("10.0.0.", i+1), dir: filepath.Join(t.TempDir(), name), config: config,
+			disk: vfs.NewDurableMem(),
 		})
 	}
 	t.Cleanup(func() {
@@ -355,5 +357,6 @@ func (c observedConn) Write(b []byte) (int, error) {
 // inBubble runs a scenario on fake time. Unlike synctest.Test, it keeps the pooled timers of nats.go out of other bubbles.
 func inBubble(t *testing.T, scenario func(t *testing.T)) {
 	t.Helper()
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // a second thread would mostly look for work
 	test.Synctest(t, scenario)
 }

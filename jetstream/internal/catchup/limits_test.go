@@ -51,14 +51,14 @@ func TestLargeConsumerState(t *testing.T) {
 	if testing.Short() {
 		t.Skip("the state and its copies take about a gigabyte with the race detector")
 	}
-	disk, want := vfs.NewMem(), largeState(max(format.MaxFrameBytes, maxResponseBytes))
+	disk, want := vfs.NewDurableMem(), largeState(max(format.MaxFrameBytes, maxResponseBytes))
 	leader, c := openWithCursor(t, disk)
 	c.Reset(want)
 	must(t, leader.Commit(1))
 	leader, _ = openWithCursor(t, disk.Kill())
 	expectCursor(t, leader, &want)
 
-	follower, _ := openWithCursor(t, vfs.NewMem())
+	follower, _ := openWithCursor(t, vfs.NewDurableMem())
 	var sender SnapshotSender
 	var receiver SnapshotReceiver
 	var request []byte

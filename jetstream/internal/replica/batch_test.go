@@ -12,7 +12,7 @@ import (
 
 // The largest atomic batch fits into an entry, a frame and a record of the journal, and reaches all replicas.
 func TestLargestBatchIsReplicated(t *testing.T) {
-	withTrio(t, func(t *testing.T, x *trio) {
+	withTrioFrom(t, startDurableTrio, func(t *testing.T, x *trio) {
 		const messages = 24
 		b, payload := x.brokers[0], make([]byte, 1<<20-200)
 		env := b.stream.Env

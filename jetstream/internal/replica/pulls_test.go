@@ -15,9 +15,11 @@ import (
 
 // withTrio starts three servers, waits until each has its replica, and calls the story function. It then stops the
 // servers that are still running.
-func withTrio(t *testing.T, story func(t *testing.T, x *trio)) {
+func withTrio(t *testing.T, story func(t *testing.T, x *trio)) { withTrioFrom(t, startTrio, story) }
+
+func withTrioFrom(t *testing.T, start func(*testing.T) *trio, story func(t *testing.T, x *trio)) {
 	synctest.Test(t, func(t *testing.T) {
-		x := startTrio(t)
+		x := start(t)
 		defer func() {
 			for i := range x.nodes {
 				if x.node(i) != nil {

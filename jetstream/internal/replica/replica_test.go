@@ -248,6 +248,15 @@ func startTrio(t *testing.T) *trio {
 	return (&trio{t: t, responses: make(chan string, 100)}).startAndBootstrap()
 }
 
+// startDurableTrio is startTrio on disks that lose nothing, which are cheaper for a test that writes much.
+func startDurableTrio(t *testing.T) *trio {
+	x := &trio{t: t, responses: make(chan string, 100)}
+	for i := range x.disks {
+		x.disks[i] = vfs.NewDurableMem()
+	}
+	return x.startAndBootstrap()
+}
+
 // startUnsyncedTrio is startTrio with a sync_interval.
 func startUnsyncedTrio(t *testing.T) *trio {
 	return (&trio{t: t, responses: make(chan string, 100), unsynced: true}).startAndBootstrap()

@@ -12,7 +12,7 @@ import (
 // do not trigger another early save.
 func TestReplicasAreSavedEarly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := startTrio(t)
+		x := startDurableTrio(t)
 		stop := make(chan struct{})
 		var saver sync.WaitGroup
 		saver.Go(func() { x.registries[0].RunSaveLoop(stop) })
