@@ -11,8 +11,12 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
+// period is the unit of the durations here. It is longer than the defaults that they replace, but not hours: a server has
+// work to do in each second of fake time.
+const period = 5 * time.Minute
+
 // forEachStorageWithFakeClock runs a test against a JetStream server inside a testing/synctest bubble, once with memory storage and once
-// with file storage. The bubble has a fake clock, so hours pass instantly and measured durations are exact.
+// with file storage. The bubble has a fake clock, so waits take little time and measured durations are exact.
 func forEachStorageWithFakeClock(t *testing.T, test func(t *testing.T, nc *nats.Conn, js storageClient)) {
 	t.Helper()
 	for _, storage := range []jetstream.StorageType{jetstream.MemoryStorage, jetstream.FileStorage} {
@@ -104,20 +108,20 @@ func checkElapsed(t *testing.T, what string, got, want time.Duration) {
 func TestRedeliveryAfterAckWait(t *testing.T) {
 	forEachStorageWithFakeClock(t, func(t *testing.T, _ *nats.Conn, js storageClient) {
 		s := newStream(t, js, nil)
-		c := createConsumer(t, s, jetstream.ConsumerConfig{Durable: "C", AckPolicy: jetstream.AckExplicitPolicy, AckWait: 3 * time.Hour, MaxDeliver: 3})
+		c := createConsumer(t, s, jetstream.ConsumerConfig{Durable: "C", AckPolicy: jetstream.AckExplicitPolicy, AckWait: 3 * period, MaxDeliver: 3})
 		publish(t, js, "s.1")
 		start := time.Now()
 		for n := range 3 {
-			m, err := c.Next(jetstream.FetchMaxWait(4 * time.Hour))
+			m, err := c.Next(jetstream.FetchMaxWait(4 * period))
 			if err != nil {
 				t.Fatal(err)
 			}
-			checkElapsed(t, "a delivery", time.Since(start), time.Duration(n)*3*time.Hour)
+			checkElapsed(t, "a delivery", time.Since(start), time.Duration(n)*3*period)
 			if meta, err := m.Metadata(); err != nil || meta.NumDelivered != uint64(n+1) {
 				t.Errorf("delivery %d: %+v, %v", n+1, meta, err)
 			}
 		}
-		if m, err := c.Next(jetstream.FetchMaxWait(24 * time.Hour)); err == nil {
+		if m, err := c.Next(jetstream.FetchMaxWait(24 * period)); err == nil {
 			t.Errorf("delivered a fourth time: %v", m.Headers())
 		}
 	})
@@ -127,23 +131,23 @@ func TestRedeliveryAfterAckWait(t *testing.T) {
 func TestInProgressPostponesRedelivery(t *testing.T) {
 	forEachStorageWithFakeClock(t, func(t *testing.T, _ *nats.Conn, js storageClient) {
 		s := newStream(t, js, nil)
-		c := createConsumer(t, s, jetstream.ConsumerConfig{Durable: "C", AckPolicy: jetstream.AckExplicitPolicy, AckWait: time.Hour})
+		c := createConsumer(t, s, jetstream.ConsumerConfig{Durable: "C", AckPolicy: jetstream.AckExplicitPolicy, AckWait: period})
 		publish(t, js, "s.1")
 		m, err := c.Next()
 		if err != nil {
 			t.Fatal(err)
 		}
 		for range 5 {
-			<-time.After(50 * time.Minute)
+			<-time.After(period * 5 / 6)
 			if err := m.InProgress(); err != nil {
 				t.Fatal(err)
 			}
 		}
 		start := time.Now()
-		if _, err := c.Next(jetstream.FetchMaxWait(2 * time.Hour)); err != nil {
+		if _, err := c.Next(jetstream.FetchMaxWait(2 * period)); err != nil {
 			t.Fatal(err)
 		}
-		checkElapsed(t, "the redelivery", time.Since(start), time.Hour)
+		checkElapsed(t, "the redelivery", time.Since(start), period)
 	})
 }
 
@@ -152,12 +156,12 @@ func TestInProgressPostponesRedelivery(t *testing.T) {
 func TestRedeliveryFollowsBackoff(t *testing.T) {
 	forEachStorageWithFakeClock(t, func(t *testing.T, _ *nats.Conn, js storageClient) {
 		s := newStream(t, js, nil)
-		waits := []time.Duration{time.Minute, 10 * time.Minute, time.Hour}
+		waits := []time.Duration{period / 5, period / 2, period}
 		c := createConsumer(t, s, jetstream.ConsumerConfig{Durable: "C", AckPolicy: jetstream.AckExplicitPolicy, BackOff: waits, MaxDeliver: 6})
 		publish(t, js, "s.1")
 		last := time.Now()
 		for n := range 6 {
-			if _, err := c.Next(jetstream.FetchMaxWait(2 * time.Hour)); err != nil {
+			if _, err := c.Next(jetstream.FetchMaxWait(2 * period)); err != nil {
 				t.Fatal(err)
 			}
 			if n > 0 {
@@ -178,14 +182,14 @@ func TestRedeliveryAfterNakDelay(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := m.NakWithDelay(5 * time.Hour); err != nil {
+		if err := m.NakWithDelay(5 * period); err != nil {
 			t.Fatal(err)
 		}
 		start := time.Now()
-		if _, err := c.Next(jetstream.FetchMaxWait(6 * time.Hour)); err != nil {
+		if _, err := c.Next(jetstream.FetchMaxWait(6 * period)); err != nil {
 			t.Fatal(err)
 		}
-		checkElapsed(t, "the message", time.Since(start), 5*time.Hour)
+		checkElapsed(t, "the message", time.Since(start), 5*period)
 	})
 }
 
@@ -194,29 +198,29 @@ func TestRedeliveryAfterNakDelay(t *testing.T) {
 func TestMessagesExpireByMaxAgeAndTTL(t *testing.T) {
 	forEachStorageWithFakeClock(t, func(t *testing.T, _ *nats.Conn, js storageClient) {
 		s := newStream(t, js, func(c *jetstream.StreamConfig) {
-			c.MaxAge, c.AllowMsgTTL, c.SubjectDeleteMarkerTTL = 24*time.Hour, true, time.Hour
+			c.MaxAge, c.AllowMsgTTL, c.SubjectDeleteMarkerTTL = 24*period, true, period
 		})
-		publish(t, js, "s.day")
-		publish(t, js, "s.hours", jetstream.WithMsgTTL(2*time.Hour))
+		publish(t, js, "s.age")
+		publish(t, js, "s.ttl", jetstream.WithMsgTTL(2*period))
 		if _, err := js.PublishMsg(t.Context(), &nats.Msg{Subject: "s.ever", Header: nats.Header{"Nats-TTL": {"never"}}}); err != nil {
 			t.Fatal(err)
 		}
-		<-time.After(2*time.Hour - 2*time.Second)
+		<-time.After(2*period - 2*time.Second)
 		if n := countMessages(t, s); n != 3 {
 			t.Errorf("%d messages before anything is due, want 3", n)
 		}
 		<-time.After(3 * time.Second)
-		m, err := s.GetLastMsgForSubject(t.Context(), "s.hours")
+		m, err := s.GetLastMsgForSubject(t.Context(), "s.ttl")
 		if err != nil || m.Header.Get("Nats-Marker-Reason") != "MaxAge" {
 			t.Errorf("in place of the message that has ended: %+v, %v", m, err)
 		}
-		<-time.After(time.Hour)
+		<-time.After(period)
 		if n := countMessages(t, s); n != 2 {
 			t.Errorf("%d messages after the marker has ended, want 2", n)
 		}
-		<-time.After(22 * time.Hour)
+		<-time.After(22 * period)
 		if n := countMessages(t, s); n != 1 {
-			t.Errorf("%d messages after two days, want the one that stays", n)
+			t.Errorf("%d messages after max_age, want the one that stays", n)
 		}
 	})
 }
@@ -225,9 +229,9 @@ func TestMessagesExpireByMaxAgeAndTTL(t *testing.T) {
 // after the window has passed. [J-23]
 func TestDuplicateWindowExpires(t *testing.T) {
 	forEachStorageWithFakeClock(t, func(t *testing.T, _ *nats.Conn, js storageClient) {
-		newStream(t, js, func(c *jetstream.StreamConfig) { c.Duplicates = time.Hour })
+		newStream(t, js, func(c *jetstream.StreamConfig) { c.Duplicates = period })
 		publish(t, js, "s.1", jetstream.WithMsgID("x"))
-		<-time.After(time.Hour - time.Second)
+		<-time.After(period - time.Second)
 		if a := publish(t, js, "s.1", jetstream.WithMsgID("x")); !a.Duplicate || a.Sequence != 1 {
 			t.Errorf("within the window: %+v", a)
 		}
@@ -243,11 +247,11 @@ func TestDuplicateWindowExpires(t *testing.T) {
 func TestInactiveConsumerIsDeleted(t *testing.T) {
 	forEachStorageWithFakeClock(t, func(t *testing.T, _ *nats.Conn, js storageClient) {
 		s := newStream(t, js, nil)
-		c := createConsumer(t, s, jetstream.ConsumerConfig{Name: "C", AckPolicy: jetstream.AckExplicitPolicy, InactiveThreshold: 2 * time.Hour})
-		if _, err := c.Next(jetstream.FetchMaxWait(10 * time.Hour)); !errors.Is(err, nats.ErrTimeout) {
-			t.Errorf("a pull that waits for ten hours: %v", err)
+		c := createConsumer(t, s, jetstream.ConsumerConfig{Name: "C", AckPolicy: jetstream.AckExplicitPolicy, InactiveThreshold: 2 * period})
+		if _, err := c.Next(jetstream.FetchMaxWait(10 * period)); !errors.Is(err, nats.ErrTimeout) {
+			t.Errorf("a pull that waits beyond the threshold: %v", err)
 		}
-		<-time.After(2*time.Hour - time.Second)
+		<-time.After(2*period - time.Second)
 		if _, err := s.Consumer(t.Context(), "C"); err != nil {
 			t.Fatalf("before the threshold: %v", err)
 		}
@@ -265,12 +269,12 @@ func TestPausedConsumerResumesAtDeadline(t *testing.T) {
 		c := createConsumer(t, s, jetstream.ConsumerConfig{Durable: "C", AckPolicy: jetstream.AckExplicitPolicy})
 		publish(t, js, "s.1")
 		start := time.Now()
-		if _, err := s.PauseConsumer(t.Context(), "C", start.Add(7*time.Hour)); err != nil {
+		if _, err := s.PauseConsumer(t.Context(), "C", start.Add(7*period)); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := c.Next(jetstream.FetchMaxWait(10 * time.Hour)); err != nil {
+		if _, err := c.Next(jetstream.FetchMaxWait(10 * period)); err != nil {
 			t.Fatal(err)
 		}
-		checkElapsed(t, "the first message", time.Since(start), 7*time.Hour)
+		checkElapsed(t, "the first message", time.Since(start), 7*period)
 	})
 }
