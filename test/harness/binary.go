@@ -104,7 +104,8 @@ func startProgram(t testing.TB, path, config string) Server {
 	p := &process{config: configFile{path: filepath.Join(dir, "server.conf")}, log: &logBuffer{}, done: make(chan struct{})}
 	p.config.write(t, config)
 	p.cmd = exec.Command(path, "-c", p.config.path, "--ports_file_dir", dir)
-	p.cmd.Env = append(os.Environ(), "GOGC=") // make test raises it, but tests measure the memory of this process
+	// make test trades memory for speed, but tests measure the memory of this process.
+	p.cmd.Env = append(os.Environ(), "GOGC=", "GODEBUG="+strings.TrimPrefix(os.Getenv("GODEBUG"), "madvdontneed=0"))
 	p.cmd.Stdout, p.cmd.Stderr = p.log, p.log
 	if err := p.cmd.Start(); err != nil {
 		t.Fatalf("start server: %v", err)
