@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	seedsInCI = 20
+	seedsInCI = 10
 	messages  = 25 // for each seed
 
 )

@@ -21,8 +21,9 @@ const busyActivities = 4
 
 var onlyActivities = flag.String("activities", "", "in TestOutages, run only the activities that match this regular expression")
 
-// outageSeedsInCI have each operation and each setting at least once.
-var outageSeedsInCI = []uint64{0, 4, 7, 10, 13, 17, 22, 27, 38, 39}
+// outageSeedsInCI have each operation and each setting at least once. Devices are the cheapest setting, so they get the
+// operations that are left over. make random runs each pair.
+var outageSeedsInCI = []uint64{7, 10, 16, 27, 33, 36, 37, 38}
 
 // TestOutages runs applications through an operation, and bounds the time for which each stands still. The seed modulo 8
 // is the operation, and the rest of it modulo 5 is the setting, so 40 seeds in a row have each pair once.

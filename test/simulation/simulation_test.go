@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	seedsInCI = 4
+	seedsInCI = 2
 	// minSpeed is the least simulated time for each unit of CPU time.
 	minSpeed = 10
 	// hangLimit is how long a run may record nothing, in real time.

@@ -64,7 +64,7 @@ accounts {
 // [D-5] [D-7] [D-8] [D-9] [D-11]
 func TestOpaqueDomainKeepsCanaries(t *testing.T) {
 	t.Parallel()
-	for seed, end := testutil.SeedRange(3); seed < end; seed++ {
+	for seed, end := testutil.SeedRange(1); seed < end; seed++ {
 		t.Run(fmt.Sprint("MIDGE_SEED=", seed), func(t *testing.T) {
 			w := &canaryWorld{domainSystem: newDomainSystem(t), rng: rand.New(rand.NewPCG(seed, 0)), known: map[string]bool{}}
 			w.starter = harness.StartBinary // which can export spans

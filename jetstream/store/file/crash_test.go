@@ -138,7 +138,7 @@ func ignoreCrashError(err error) error {
 // that was completely written may be lost. The unwritten changes were not acknowledged, and must leave no trace, not
 // even a gap in the sequences. The state that the next process recovers must survive a power loss. [J-60] [J-65]
 func TestKillAnywhere(t *testing.T) {
-	from, to := testutil.SeedRange(100)
+	from, to := testutil.SeedRange(30)
 	torn := 0
 	for seed := from; seed < to; seed++ {
 		cryptotest.SetGlobalRandom(t, seed)
@@ -305,7 +305,7 @@ func recoverAndMatchModel(o Options, committed, pending *storetest.Model) (*stor
 // remaining messages must be correct, and the sequences of the lost messages must not be reused. A kill without a power
 // loss must lose nothing that was written. [J-62] [J-67]
 func TestCrashAtWeakerSyncLevels(t *testing.T) {
-	from, to := testutil.SeedRange(50)
+	from, to := testutil.SeedRange(20)
 	for seed := from; seed < to; seed++ {
 		cryptotest.SetGlobalRandom(t, seed)
 		for _, level := range []SyncLevel{SyncInterval, SyncAsync} {

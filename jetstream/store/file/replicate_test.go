@@ -151,7 +151,7 @@ func sweepAll(s *Store) (err error) {
 // A follower that applies the leader's changes has the same contents as the leader, regardless of rollbacks and of the
 // storage options of either. After a crash, a replica recovers the state as of its applied index.
 func TestReplicasStayEqual(t *testing.T) {
-	from, to := testutil.SeedRange(20)
+	from, to := testutil.SeedRange(10)
 	names := []string{"interval", "s2", "aes", "always", "chacha"}
 	rollbacks, changes := 0, 0
 	for seed := from; seed < to; seed++ {

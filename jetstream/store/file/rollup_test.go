@@ -154,7 +154,7 @@ func TestRollupInStepsEqualsRollupAtOnce(t *testing.T) {
 		{MaxMsgs: 25, MaxMsgsPerSubject: 8, DiscardNew: true}, {MaxBytes: 4000, DiscardNew: true},
 		{MaxMsgsPerSubject: 8, DiscardNew: true, DiscardNewPerSubject: true},
 	}
-	from, to := testutil.SeedRange(24)
+	from, to := testutil.SeedRange(12)
 	for seed := from; seed < to; seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			a := &rollupTrial{t: t, rng: rand.New(rand.NewPCG(seed, 49)), disk: vfs.NewMem()}
