@@ -28,6 +28,9 @@ func Valid(topic []byte) bool {
 
 // AppendSubject converts an MQTT topic to a NATS subject, and appends the subject to dst.
 func AppendSubject(dst, topic []byte) []byte {
+	if b := append(dst, topic...); convertPlainTopic(b[len(dst):]) {
+		return b
+	}
 	start := 0
 	for i, c := range topic {
 		if c == '/' {
@@ -36,6 +39,21 @@ func AppendSubject(dst, topic []byte) []byte {
 		}
 	}
 	return appendToken(dst, topic[start:])
+}
+
+// convertPlainTopic converts a topic to a subject in place. It returns false if the subject may need an escape sequence.
+func convertPlainTopic(topic []byte) bool {
+	previous := byte('/')
+	for i, c := range topic {
+		switch {
+		case c == '/' && previous != '/':
+			topic[i] = '.'
+		case c <= ' ', c == '/', c == '.', c == '*', c == '>', c == 0x7f:
+			return false
+		}
+		previous = c
+	}
+	return previous != '/'
 }
 
 func appendToken(dst, level []byte) []byte {
@@ -97,6 +115,9 @@ func SubjectToFilter(subject string) string {
 
 // AppendFromSubject converts a NATS subject to an MQTT topic, and appends the topic to dst. The topic may be invalid; see Valid.
 func AppendFromSubject(dst, subject []byte) []byte {
+	if b := append(dst, subject...); convertPlainSubject(b[len(dst):]) {
+		return b
+	}
 	for i := 0; i < len(subject); i++ {
 		switch c := subject[i]; c {
 		case '.':
@@ -111,6 +132,19 @@ func AppendFromSubject(dst, subject []byte) []byte {
 		}
 	}
 	return dst
+}
+
+// convertPlainSubject converts a subject to a topic in place. It returns false if the subject has an escape sequence.
+func convertPlainSubject(subject []byte) bool {
+	for i, c := range subject {
+		switch c {
+		case '.':
+			subject[i] = '/'
+		case '/':
+			return false
+		}
+	}
+	return true
 }
 
 // unescape decodes the text after a "/". It returns the character and the number of bytes used, which is 0 if the text

@@ -1,6 +1,7 @@
 package topic
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
@@ -55,4 +56,20 @@ func FuzzRoundTrip(f *testing.F) {
 			t.Errorf("%q becomes %q, and comes back as %q", name, s, AppendFromSubject(nil, s))
 		}
 	})
+}
+
+// AppendSubject has a shortcut that FilterToSubject lacks.
+func TestTopicAndFilterHaveTheSameSubject(t *testing.T) {
+	for c := range 256 {
+		if c == '+' || c == '#' {
+			continue
+		}
+		for _, pattern := range []string{"?", "a?", "?a", "a?b", "a/?", "?/a", "a/?/b"} {
+			name := strings.Replace(pattern, "?", string([]byte{byte(c)}), 1)
+			want, _ := FilterToSubject([]byte(name))
+			if got := AppendSubject([]byte("x."), []byte(name)); string(got) != "x."+want {
+				t.Errorf("the topic %q has the subject %q, want %q", name, got[2:], want)
+			}
+		}
+	}
 }
