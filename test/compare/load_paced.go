@@ -90,15 +90,28 @@ func pacedStreamWorkload(storage jetstream.StorageType, size int) workloadFunc {
 	}
 }
 
-// pacedStreamsWorkload publishes to many streams in turn; the argument caps their number.
+// pacedStreamsWorkload publishes to many streams in turn; the argument caps their number. Each stream has a message beforehand,
+// because one server creates a stream's first file with the stream, and the other with its first message.
 func pacedStreamsWorkload(most int) workloadFunc {
 	return func(e *benchEnv, n int) (metricValues, error) {
 		subjects := make([]string, min(most, n))
 		for i := range subjects {
 			subjects[i] = nameStream(i)
 		}
+		js, err := e.jetStream()
+		if err != nil {
+			return nil, err
+		}
 		if _, err := e.createStreams(len(subjects)); err != nil {
 			return nil, err
+		}
+		if err := e.awaitInterestEverywhere(); err != nil {
+			return nil, err
+		}
+		for _, subject := range subjects {
+			if _, err := js.Publish(e.ctx, subject, payload); err != nil {
+				return nil, err
+			}
 		}
 		return e.measurePacedPublishes(n, subjects, len(subjects), len(payload))
 	}
