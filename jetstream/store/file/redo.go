@@ -24,6 +24,8 @@ type redoState struct {
 	pinned *cachedFile
 	// mayHaveGuard is set if the guard file may exist, and isGuardDurable if it is known to survive a power loss.
 	mayHaveGuard, isGuardDurable bool
+	// hasOverlapped is set if the last commit began while enough others were under way to share a sync.
+	hasOverlapped bool
 	// inUse is set if the last batch went to the redo log. It may be read without wmu.
 	inUse atomic.Bool
 }
@@ -41,7 +43,10 @@ func (s *Store) syncBatch(from int64) error {
 	}
 	w.BeginCommit()
 	defer w.EndCommit()
-	if !s.canUseRedoLog() || !s.ensureGuard() {
+	overlaps := w.IsSharingWorthwhile()
+	keepsOverlapping := overlaps && s.redo.hasOverlapped
+	s.redo.hasOverlapped = overlaps
+	if !s.canUseRedoLog() || !s.ensureGuard(keepsOverlapping) {
 		return s.sync()
 	}
 	if s.redo.pinned == nil {

@@ -10,9 +10,11 @@ import (
 )
 
 // ensureGuard reports whether the store has the guard file (see format.GuardName), which it needs before it uses the redo log. It
-// creates the file once sharing syncs is worthwhile. That costs two syncs, so the file then stays until Close. REQUIRES: wmu.
-func (s *Store) ensureGuard() bool {
-	if !s.redo.isGuardDurable && s.redo.writer.IsSharingWorthwhile() {
+// creates the file once the store's commits keep overlapping others. That costs two syncs, so the file then stays until Close.
+// A single overlap is not enough: after a brief stall of the disk, those syncs would delay further stores, which would all
+// create their guards too. REQUIRES: wmu.
+func (s *Store) ensureGuard(keepsOverlapping bool) bool {
+	if !s.redo.isGuardDurable && keepsOverlapping {
 		s.redo.mayHaveGuard = true
 		s.redo.isGuardDurable = metafile.ReplaceFile(s.opt.FS, s.path(format.GuardName), format.EncodeGuard(), true) == nil
 	}

@@ -148,3 +148,33 @@ func TestAppendThroughRedoLogAllocs(t *testing.T) {
 		}
 	})
 }
+
+// After a stall of the disk, the next commits of many stores overlap once. They must not all pay for a guard then.
+func TestGuardWaitsForASecondOverlap(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		b := &redoBench{T: t, fs: &vfs.Faults{FS: disk}, log: redo.New(disk, "streams", "streams", func(error) {})}
+		_, err := b.log.Recover(fakeStreams{disk})
+		b.check(err)
+		others, err := b.log.NewWriter("streams/others", nil)
+		b.check(err)
+		s := b.open("x", "first")
+		for i, step := range []struct {
+			numOthers  int
+			wantsGuard bool
+		}{{10, false}, {0, false}, {10, false}, {10, true}} {
+			for range step.numOthers {
+				others.BeginCommit()
+			}
+			b.check(commitText(s, "more"))
+			for range step.numOthers {
+				others.EndCommit()
+			}
+			if has := slices.Contains(disk.Files(), "streams/x/"+format.GuardName); has != step.wantsGuard {
+				t.Errorf("after commit %d, the store has a guard: %v", i, has)
+			}
+		}
+		b.check(s.Close())
+		b.check(b.log.Close())
+	})
+}
