@@ -420,7 +420,9 @@ func (c *compaction) replaceSegments(run []compactionInput, tmp string) error {
 		return err
 	}
 	if err := cleanup.finish(); err != nil {
-		return err
+		c.s.wmu.Lock()
+		defer c.s.wmu.Unlock()
+		return c.s.markFailed(err) // as in awaitCleanup
 	}
 	return c.cleanupErr
 }
