@@ -19,7 +19,7 @@ type Broker struct {
 	limitsChanged []func(acc *Account)
 	closers       []func() // see OnCloseAll
 
-	// The seams, one field each. They too are set before the first connection, and any of them may be unset.
+	// The seams and hooks, one field each. They too are set before the first connection, and any of them may be unset.
 	subscriptionObservers []SubscriptionObserver
 	events                ConnObserver
 	gateways              Gateways

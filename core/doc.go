@@ -26,7 +26,7 @@
 //	Gateways             gateway                       other clusters
 //
 // [Broker], [Account] and [Publisher] have at most one field for each seam. Where that is more than the interface, it is what core
-// reads on the way of a message to decide whether to call the seam, and its type is in the file that makes the calls.
+// itself reads or notes on the way of a message, and its type is in the file that makes the calls.
 //
 // # What else is here, and why
 //

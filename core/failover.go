@@ -84,9 +84,14 @@ func (p *Publisher) endHandoff(m *Msg, delivered bool) {
 	if o := m.Account.ResponseObserver(); o != nil && !delivered {
 		o.Forget(m)
 	}
-	p.failover.numTracked--
-	if p.failover.numTracked == 0 {
-		p.failover.epoch.Add(1)
+	p.failover.untrack()
+}
+
+// untrack ends the tracking of the topmost tracked message.
+func (f *publisherFailover) untrack() {
+	f.numTracked--
+	if f.numTracked == 0 {
+		f.epoch.Add(1)
 	}
 }
 

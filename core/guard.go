@@ -49,15 +49,15 @@ func withPanicRecovery(h MsgHandler, opts []HandlerOption) MsgHandler {
 	}
 }
 
-// publisherCheckpoint records how many messages, target links and served queue groups a Publisher holds, so that the
-// Publisher can be reset to that state after a panic.
-type publisherCheckpoint struct{ frames, links, queues int }
+// publisherCheckpoint records how many messages, tracked messages, target links and served queue groups a Publisher holds, so
+// that the Publisher can be reset to that state after a panic.
+type publisherCheckpoint struct{ frames, tracked, links, queues int }
 
 func (p *Publisher) checkpoint() publisherCheckpoint {
 	if p.publishState == nil {
 		return publisherCheckpoint{}
 	}
-	return publisherCheckpoint{p.depth, len(p.links), len(p.servedQueues)}
+	return publisherCheckpoint{p.depth, p.failover.numTracked, len(p.links), len(p.servedQueues)}
 }
 
 // recoverToCheckpoint recovers from a panic, logs it, and sets *err to ErrInternal. It also discards the delivery state
@@ -70,6 +70,9 @@ func (p *Publisher) recoverToCheckpoint(at publisherCheckpoint, what, subject st
 	*err = ErrInternal
 	p.broker.LogPanic(what, subject, value)
 	p.depth = at.frames
+	for p.failover.numTracked > at.tracked {
+		p.failover.untrack()
+	}
 	if p.publishState != nil {
 		p.truncateLinkTargets(at.links)
 		p.servedQueues = p.servedQueues[:at.queues]
