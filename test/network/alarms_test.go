@@ -45,7 +45,7 @@ func TestRollingRestartRaisesNoAlarm(t *testing.T) {
 	for name, stop := range map[string]func(n *node){
 		"shutdown":  (*node).stop,
 		"lame duck": func(n *node) { n.server.LameDuckShutdown(); n.stop() },
-		"new disk":  func(n *node) { n.stop(); n.disk = vfs.NewMem() },
+		"new disk":  func(n *node) { n.stop(); n.Disk = vfs.NewMem() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
@@ -133,7 +133,7 @@ func TestSlowCatchUpRaisesNoAlarm(t *testing.T) {
 		}
 		check := c.watchForAlarms()
 		replaced.stop()
-		replaced.disk = vfs.NewMem()
+		replaced.Disk = vfs.NewMem()
 		replaced.limitLinks(100<<10, 10*time.Millisecond)
 		replaced.start()
 		began := time.Now()
@@ -149,7 +149,7 @@ func TestSlowCatchUpRaisesNoAlarm(t *testing.T) {
 // writeFile creates a file in the directory of the stream S.
 func (n *node) writeFile(name, text string) {
 	n.t.Helper()
-	f, err := n.disk.Create(path.Join(n.dir, "jetstream/APP/S", name))
+	f, err := n.Disk.Create(path.Join(n.dir, "jetstream/APP/S", name))
 	if err == nil {
 		_, err = f.WriteAt([]byte(text), 0)
 		err = errors.Join(err, f.Close())
@@ -162,9 +162,9 @@ func (n *node) writeFile(name, text string) {
 // hasStreamFile reports whether a directory of the stream S, even a quarantined one, has a file.
 func (n *node) hasStreamFile(name string) bool {
 	root := path.Join(n.dir, "jetstream/APP")
-	dirs, _ := n.disk.List(root)
+	dirs, _ := n.Disk.List(root)
 	return slices.ContainsFunc(dirs, func(dir string) bool {
-		names, _ := n.disk.List(path.Join(root, dir))
+		names, _ := n.Disk.List(path.Join(root, dir))
 		return slices.Contains(names, name)
 	})
 }

@@ -11,7 +11,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"net/url"
 	"path/filepath"
 	"runtime"
 	"strings"
@@ -25,14 +24,14 @@ import (
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/dev/simnet"
 	"github.com/midge-nats/midge/internal/dev/testutil"
-	"github.com/midge-nats/midge/internal/sandbox"
 	"github.com/midge-nats/midge/jetstream/vfs"
 	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/test"
+	"github.com/midge-nats/midge/test/harness/simserver"
 )
 
 const (
-	routePort      = 6222
+	routePort      = simserver.RoutePort
 	requestTimeout = 5 * time.Second // as in nats.go's JetStream API
 	pollInterval   = 20 * time.Millisecond
 )
@@ -50,19 +49,18 @@ type cluster struct {
 // node is a server, with a client in its process. Each server has its name as a tag.
 type node struct {
 	*cluster
+	simserver.Machine // of the latest run
+
 	name, ip, dir string
-	config        string // if not empty, replaces the usual options; see newSystem
-	disk          *vfs.Mem
+	config        string                 // if not empty, replaces the usual options; see newSystem
 	diskFault     func(vfs.Op) error     // if set when the server starts, it is called before each use of the disk
 	received      atomic.Int64           // the bytes that the server has read from its routes
 	metaLeaders   atomic.Int64           // how often the server has logged that it found the meta leader
 	slowWrite     atomic.Pointer[string] // the server is late with each write that contains this text
 	log           testutil.Log           // of all runs of the server, with the time of each line
 
-	server  *server.Server // nil while it is stopped
-	host    *simnet.Host
-	machine sandbox.Machine
-	client  *nats.Conn
+	server *server.Server // nil while it is stopped
+	client *nats.Conn
 }
 
 // newCluster starts a cluster of three servers.
@@ -72,10 +70,10 @@ func newCluster(t *testing.T) *cluster { return newSystem(t, "", "", "") }
 func newSystem(t *testing.T, configs ...string) *cluster {
 	c := &cluster{t: t, net: simnet.New()}
 	for i, config := range configs {
-		name := fmt.Sprint("n", i+1)
+		name := simserver.Name(i)
 		c.nodes = append(c.nodes, &node{
-			cluster: c, name: name, ip: fmt.Sprint("10.0.0.", i+1), dir: filepath.Join(t.TempDir(), name), config: config,
-			disk: vfs.NewDurableMem(),
+			cluster: c, name: name, ip: simserver.IP(i), dir: filepath.Join(t.TempDir(), name), config: config,
+			Machine: simserver.Machine{Disk: vfs.NewDurableMem()},
 		})
 	}
 	t.Cleanup(func() {
@@ -113,26 +111,15 @@ func (n *node) options() (*server.Options, error) {
 		o, _, err := conf.Parse(strings.ReplaceAll(n.config, "@IP", n.ip), n.name)
 		return o, err
 	}
-	unlimited := &conf.JetStreamLimits{
-		MaxMemory: -1, MaxStore: -1, MaxStreams: -1, MaxConsumers: -1, MaxAckPending: -1, MemoryMaxStreamBytes: -1, StoreMaxStreamBytes: -1,
-	}
-	app, sys := &conf.Account{Name: "APP", JetStream: unlimited}, &conf.Account{Name: "SYS"}
-	o := &server.Options{
-		Cluster: conf.ClusterOpts{Name: "C", Host: n.ip, Port: routePort}, MaxPayload: 4 << 20,
-		JetStream: true, JetStreamMaxMemory: 1 << 30, JetStreamMaxStore: 1 << 30,
-		Accounts: []*conf.Account{app, sys}, SystemAccount: sys.Name,
-		Users: []*conf.User{{Username: "app", Password: "x", Account: app}, {Username: "admin", Password: "x", Account: sys}},
-	}
-	for _, other := range n.nodes {
-		o.Routes = append(o.Routes, &url.URL{Scheme: "nats", Host: fmt.Sprintf("%s:%d", other.ip, routePort)})
-	}
+	o := simserver.ClusterOptions(n.ip, len(n.nodes))
+	o.MaxPayload = 4 << 20
 	return o, nil
 }
 
 // completeOptions adds the server's name and its place in the simulation.
 func (n *node) completeOptions(o *server.Options) {
 	o.ServerName, o.Tags, o.StoreDir = n.name, []string{n.name}, n.dir
-	o.Host, o.DontListen, o.Network = n.ip, true, observedHost{n.host, n}
+	o.Host, o.DontListen, o.Network = n.ip, true, observedHost{n.Host, n}
 }
 
 func (n *node) start() {
@@ -141,23 +128,21 @@ func (n *node) start() {
 		n.t.Error(err)
 		return
 	}
-	n.host = n.net.Host(n.ip)
+	n.Machine = simserver.NewMachine(n.net, n.ip, n.Disk)
 	n.completeOptions(o)
-	n.machine = sandbox.Machine{Disk: n.disk}
 	if n.diskFault != nil {
-		n.machine.Disk = &vfs.Faults{FS: n.disk, Hook: func(_ int, op vfs.Op, _ string) error { return n.diskFault(op) }}
+		n.Controls.Disk = &vfs.Faults{FS: n.Disk, Hook: func(_ int, op vfs.Op, _ string) error { return n.diskFault(op) }}
 	}
-	s, err := server.NewSimulatedServer(o, &n.machine)
-	if err != nil {
-		n.t.Error(err)
-		return
-	}
-	s.SetLogger(&testutil.Log{OnLine: func(line string) {
+	s, err := n.NewServer(o, func(line string) {
 		n.log.Noticef("%s %s", time.Now().Format("04:05.000"), line)
 		if strings.Contains(line, "is the meta leader") {
 			n.metaLeaders.Add(1)
 		}
-	}}, false, false)
+	})
+	if err != nil {
+		n.t.Error(err)
+		return
+	}
 	s.Start()
 	n.server = s
 	if n.client, err = nats.Connect("", nats.InProcessServer(s), nats.UserInfo("app", "x"), nats.NoReconnect()); err != nil {
@@ -173,12 +158,11 @@ func (n *node) stop() {
 	}
 }
 
-// kill ends the server as SIGKILL would. The network goes first, so that the server acknowledges nothing that its disk lacks.
+// kill ends the server as SIGKILL would.
 func (n *node) kill() {
-	n.host.Kill()
-	disk := n.disk.Kill()
+	disk := n.Kill(nil)
 	n.stop()
-	n.disk = disk
+	n.Disk = disk
 }
 
 // limitLinks gives all links to and from the server a rate and a round trip.
@@ -192,18 +176,16 @@ func (n *node) limitLinks(bytesPerSecond int, roundTrip time.Duration) {
 
 // freeze stops the server's links and its Raft clock until thaw is called.
 func (n *node) freeze() (thaw func()) {
-	n.machine.PauseRaft(true)
+	n.Controls.PauseRaft(true)
 	end := n.net.Freeze(n.ip)
 	return func() {
 		end()
-		n.machine.PauseRaft(false)
+		n.Controls.PauseRaft(false)
 	}
 }
 
 func (n *node) getPage(path string) *httptest.ResponseRecorder {
-	page := httptest.NewRecorder()
-	n.server.MonitorHandler().ServeHTTP(page, httptest.NewRequestWithContext(n.t.Context(), http.MethodGet, path, nil))
-	return page
+	return simserver.GetPage(n.server, path)
 }
 
 // countMessages returns the number of messages in all replicas on the server.

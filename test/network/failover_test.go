@@ -99,7 +99,7 @@ func (n *node) killDuring(send func()) {
 		ends = append(ends, n.net.Stall(other.ip, n.ip))
 	}
 	send()
-	n.host.Kill()
+	n.Host.Kill()
 	for _, end := range ends {
 		end() // so that dialing the server fails at once
 	}
@@ -109,7 +109,7 @@ func (n *node) killDuring(send func()) {
 // killAndDelayElection kills the leader, and calls send while no other server can be elected.
 func (n *node) killAndDelayElection(send func()) {
 	for _, other := range n.nodes {
-		other.machine.PauseRaft(true)
+		other.Controls.PauseRaft(true)
 	}
 	end := n.net.Stall(n.nodes[1].ip, n.nodes[2].ip)
 	n.kill()
@@ -118,7 +118,7 @@ func (n *node) killAndDelayElection(send func()) {
 	time.Sleep(300 * time.Millisecond)
 	end()
 	for _, other := range n.nodes {
-		other.machine.PauseRaft(false)
+		other.Controls.PauseRaft(false)
 	}
 }
 

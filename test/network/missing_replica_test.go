@@ -53,14 +53,14 @@ func scaleUp(n *node, config object, messages int) int {
 // removeAll removes a file or a directory from the server's disk. If name ends in "/*", the directory itself stays.
 func (n *node) removeAll(name string) {
 	name, keepsDir := strings.CutSuffix(name, "/*")
-	entries, _ := n.disk.List(name) // fails for a file
+	entries, _ := n.Disk.List(name) // fails for a file
 	for _, entry := range entries {
 		n.removeAll(path.Join(name, entry))
 	}
 	if keepsDir {
 		return
 	}
-	if err := n.disk.Remove(name); err != nil {
+	if err := n.Disk.Remove(name); err != nil {
 		n.t.Fatal(err)
 	}
 }

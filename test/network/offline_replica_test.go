@@ -13,7 +13,7 @@ import (
 func (n *node) damageMetadata() {
 	n.t.Helper()
 	for _, name := range []string{"stream.meta", "stream.meta.old"} {
-		f, err := n.disk.Open(path.Join(n.dir, "jetstream/APP/S", name))
+		f, err := n.Disk.Open(path.Join(n.dir, "jetstream/APP/S", name))
 		if err == nil {
 			_, err = f.WriteAt([]byte("damage"), 30)
 			err = errors.Join(err, f.Close())

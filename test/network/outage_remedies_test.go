@@ -169,10 +169,10 @@ func TestRemediesForDamagedFilesWork(t *testing.T) {
 				s.publish(3)
 				n.stop()
 				backup := make(map[string][]byte)
-				for _, file := range n.disk.Files() {
+				for _, file := range n.Disk.Files() {
 					if strings.Contains(file, part) && strings.Contains(file, ".meta") {
-						backup[file] = bytes.Clone(n.disk.Bytes(file))
-						copy(n.disk.Bytes(file)[30:], "damage")
+						backup[file] = bytes.Clone(n.Disk.Bytes(file))
+						copy(n.Disk.Bytes(file)[30:], "damage")
 					}
 				}
 				s.restart()
@@ -181,7 +181,7 @@ func TestRemediesForDamagedFilesWork(t *testing.T) {
 					t.Error("the log names no fault")
 				}
 				for file, content := range backup {
-					copy(n.disk.Bytes(file), content)
+					copy(n.Disk.Bytes(file), content)
 				}
 				s.restart()
 				if s.expectFlow(); s.numAcked != 4 {

@@ -32,7 +32,7 @@ func TestMessageAfterMissedDeletionIsKeptDespiteSlowClock(t *testing.T) {
 		reconnect()
 		r.awaitHealth()
 		r.sleep(10 * time.Second)
-		if kept := layout.ListQuarantined(p.disk, path.Join(r.dir, p.name, "jetstream"), "APP"); len(kept) != 1 {
+		if kept := layout.ListQuarantined(p.Disk, path.Join(r.dir, p.name, "jetstream"), "APP"); len(kept) != 1 {
 			r.fail("%d directories are kept, want 1", len(kept))
 		}
 	})

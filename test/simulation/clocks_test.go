@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/midge-nats/midge/test/harness/simserver"
 )
 
 const (
@@ -130,7 +132,7 @@ func (r *round) findLeaderOfS() int {
 
 // moveLeaderOfS makes a server the leader of the stream S.
 func (r *round) moveLeaderOfS(server int) {
-	r.mustSend(apiRequest("STREAM.LEADER.STEPDOWN.S", object{"placement": object{"preferred": machineName(server)}}), 10005)
+	r.mustSend(apiRequest("STREAM.LEADER.STEPDOWN.S", object{"placement": object{"preferred": simserver.Name(server)}}), 10005)
 	r.sleep(time.Second)
 	if leader := r.findLeaderOfS(); leader != server {
 		r.fail("server %d leads, want %d", leader, server)

@@ -80,7 +80,7 @@ func (w *world) keep(f fault, ends ...func()) {
 // only one clock.
 func (w *world) freeze(m *machine, f fault) {
 	w.story.note("%s freezes for %v", m.name, f.lasts)
-	pauseRaft := m.process.Load().controls.PauseRaft
+	pauseRaft := m.process.Load().Controls.PauseRaft
 	pauseRaft(true)
 	w.keep(f, w.net.Freeze(m.ip), func() { pauseRaft(false) })
 }

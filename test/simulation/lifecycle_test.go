@@ -58,7 +58,7 @@ func TestLateCreateLeavesNoDirectory(t *testing.T) {
 			if info.Error.Code != streamNotFound {
 				r.fail("the deleted stream %s is back: %q", name, info.problem)
 			}
-			if _, err := p.process.Load().disk.List(path.Join(r.dir, p.name, "jetstream/APP", name)); err == nil {
+			if _, err := p.process.Load().Disk.List(path.Join(r.dir, p.name, "jetstream/APP", name)); err == nil {
 				r.fail("%s has a directory of %s", p.name, name)
 			}
 		}
@@ -93,7 +93,7 @@ func TestLateCreateOnAServerThatIsBehindStaysVoid(t *testing.T) {
 		if info := r.mustSend(apiRequest("STREAM.INFO."+name, nil), streamNotFound); info.Error.Code == 0 {
 			r.fail("the deleted stream is back")
 		}
-		if _, err := p.disk.List(dir); err == nil {
+		if _, err := p.Disk.List(dir); err == nil {
 			r.fail("the directory is left")
 		}
 	})

@@ -5,8 +5,6 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
-	"net/http/httptest"
-	"net/url"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -17,16 +15,15 @@ import (
 
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/dev/simnet"
-	"github.com/midge-nats/midge/internal/dev/testutil"
-	"github.com/midge-nats/midge/internal/sandbox"
 	"github.com/midge-nats/midge/jetstream/vfs"
 	"github.com/midge-nats/midge/server"
+	"github.com/midge-nats/midge/test/harness/simserver"
 )
 
 const (
 	clientIP   = "10.0.1.1"
 	clientPort = ":4222"
-	routePort  = 6222
+	routePort  = simserver.RoutePort
 )
 
 // machine is a host with a disk, on which one server process after the other runs.
@@ -38,19 +35,13 @@ type machine struct {
 	isTaken    atomic.Bool             // by a freeze, a kill or a power failure, which do not overlap on one machine
 }
 
-func machineName(i int) string { return fmt.Sprint("n", i+1) }
-
-func machineIP(i int) string { return fmt.Sprint("10.0.0.", i+1) }
-
 // process is one run of a server. A goroutine cannot be killed, so a dead process loses its network and works on a disk
 // that nobody reads any more, until it has shut down.
 type process struct {
 	*machine
-	server   *server.Server
-	controls sandbox.Machine
-	host     *simnet.Host
-	disk     *vfs.Mem
-	faults   *vfs.Faults
+	simserver.Machine
+	server *server.Server
+	faults *vfs.Faults
 
 	app, admin atomic.Pointer[nats.Conn] // nil until they are connected
 	ownWrites  revisions                 // that were acknowledged to app
@@ -71,31 +62,17 @@ func (m *machine) options(host conf.Network) *server.Options {
 		o.LameDuckGracePeriod, o.LameDuckDuration = lameDuckGracePeriod, lameDuckDuration // less than a file may set
 		return o
 	}
-	unlimited := &conf.JetStreamLimits{
-		MaxMemory: -1, MaxStore: -1, MaxStreams: -1, MaxConsumers: -1, MaxAckPending: -1, MemoryMaxStreamBytes: -1, StoreMaxStreamBytes: -1,
-	}
-	app, sys := &conf.Account{Name: "APP", JetStream: unlimited}, &conf.Account{Name: "SYS"}
-	o := &server.Options{
-		ServerName: m.name, Host: m.ip, NoSigs: true, Network: host, Cluster: conf.ClusterOpts{Name: "C", Host: m.ip, Port: routePort},
-		JetStream: true, StoreDir: filepath.Join(m.world.dir, m.name), JetStreamMaxMemory: 1 << 30, JetStreamMaxStore: 1 << 30,
-		Accounts: []*conf.Account{app, sys}, SystemAccount: sys.Name,
-		Users: []*conf.User{{Username: "app", Password: "x", Account: app}, {Username: "admin", Password: "x", Account: sys}},
-	}
-	for _, other := range m.world.machines {
-		o.Routes = append(o.Routes, &url.URL{Scheme: "nats", Host: fmt.Sprintf("%s:%d", other.ip, routePort)})
-	}
+	o := simserver.ClusterOptions(m.ip, len(m.world.machines))
+	o.ServerName, o.NoSigs, o.Network, o.StoreDir = m.name, true, host, filepath.Join(m.world.dir, m.name)
 	return o
 }
 
 // newProcess prepares a server on a disk. Call start to run it.
 func (m *machine) newProcess(disk *vfs.Mem) *process {
-	p := &process{machine: m, host: m.world.net.Host(m.ip), disk: disk, faults: &vfs.Faults{FS: disk}, dead: make(chan struct{})}
-	p.controls.Disk, p.controls.WallClock = p.faults, m.readWallClock
+	p := &process{machine: m, Machine: simserver.NewMachine(m.world.net, m.ip, disk), faults: &vfs.Faults{FS: disk}, dead: make(chan struct{})}
+	p.Controls.Disk, p.Controls.WallClock = p.faults, m.readWallClock
 	var err error
-	if p.server, err = server.NewSimulatedServer(m.options(p.host), &p.controls); err != nil {
-		panic(err) // the options are the same for every seed
-	}
-	p.server.SetLogger(&testutil.Log{OnLine: func(line string) {
+	p.server, err = p.NewServer(m.options(p.Host), func(line string) {
 		if p.isDead() {
 			return
 		}
@@ -103,7 +80,10 @@ func (m *machine) newProcess(disk *vfs.Mem) *process {
 		if strings.Contains(line, "the journal is quarantined") { // the other replicas would usually hide this
 			m.world.fail("%s gives up its journal, although no disk was damaged or reverted", m.name)
 		}
-	}}, false, false)
+	})
+	if err != nil {
+		panic(err) // the options are the same for every seed
+	}
 	m.process.Store(p)
 	return p
 }
@@ -163,17 +143,12 @@ func (p *process) die(when string, power *rand.Rand) {
 	p.dieOnce.Do(func() {
 		w := p.world
 		w.story.note("%s dies %s", p.name, when)
-		// The network goes first, so that the process can acknowledge nothing that the disk's copy lacks.
-		if power == nil {
-			p.host.Kill()
-			p.diskLeft = p.disk.Kill()
-		} else {
+		if power != nil {
 			p.endSilence = w.net.Freeze(p.ip) // nobody learns that the connections are gone
-			p.host.Kill()
-			p.diskLeft = p.disk.Crash(power)
 		}
+		p.diskLeft = p.Kill(power)
 		close(p.dead)
-		w.background.Go(p.controls.Kill)
+		w.background.Go(p.Controls.Kill)
 	})
 }
 
@@ -188,9 +163,7 @@ func (p *process) isDead() bool {
 
 // checkHealth returns an error unless the server's /healthz says that it is healthy.
 func (p *process) checkHealth() error {
-	page := httptest.NewRecorder()
-	p.server.MonitorHandler().ServeHTTP(page, httptest.NewRequest("GET", "/healthz", nil))
-	if page.Code != http.StatusOK {
+	if page := simserver.GetPage(p.server, "/healthz"); page.Code != http.StatusOK {
 		return fmt.Errorf("%s is not healthy: %s", p.name, page.Body)
 	}
 	return nil

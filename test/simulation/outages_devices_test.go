@@ -9,6 +9,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/dev/simnet"
 	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/test/harness/simserver"
 	"github.com/midge-nats/midge/test/outages"
 )
 
@@ -57,7 +58,7 @@ func (d *device) topic(publisher int) string {
 }
 
 func (d *device) connect() (*harness.MQTTClient, error) {
-	nc, err := d.maintenance.net.Host(clientIP).Dial(machineIP(d.server%outages.Servers)+mqttPort, time.Second)
+	nc, err := d.maintenance.net.Host(clientIP).Dial(simserver.IP(d.server%outages.Servers)+mqttPort, time.Second)
 	d.server++
 	if err != nil {
 		return nil, err

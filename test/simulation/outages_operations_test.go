@@ -45,7 +45,7 @@ var operations = []operation{
 func (m *maintenance) reload() error {
 	for _, machine := range m.machines {
 		p := machine.process.Load()
-		o := p.options(p.host)
+		o := p.options(p.Host)
 		o.MaxConn = 1000
 		if err := p.server.ReloadOptions(o); err != nil {
 			return err

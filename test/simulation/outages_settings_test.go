@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
 
+	"github.com/midge-nats/midge/test/harness/simserver"
 	"github.com/midge-nats/midge/test/outages"
 )
 
@@ -102,7 +103,7 @@ func (m *maintenance) newPlan() *plan {
 			delays = append(delays, between(m.random, 50*time.Microsecond, longest))
 		}
 		p.delays = append(p.delays, delays)
-		p.configs[machineName(i)] = m.newConfig(i, members)
+		p.configs[simserver.Name(i)] = m.newConfig(i, members)
 	}
 	return p
 }
@@ -112,12 +113,12 @@ func (m *maintenance) newConfig(i, members int) string {
 	urls := func(user string, port, from, to int) string {
 		var list []string
 		for j := from; j < to; j++ {
-			list = append(list, fmt.Sprintf(`"nats://%s%s:%d"`, user, machineIP(j), port))
+			list = append(list, fmt.Sprintf(`"nats://%s%s:%d"`, user, simserver.IP(j), port))
 		}
 		return "[" + strings.Join(list, ", ") + "]"
 	}
-	ip, isEdge := machineIP(i), i == members
-	lines := []string{"server_name: " + machineName(i), "listen: " + ip + clientPort}
+	ip, isEdge := simserver.IP(i), i == members
+	lines := []string{"server_name: " + simserver.Name(i), "listen: " + ip + clientPort}
 	if m.setting.edge == byLeafnode {
 		lines = append(lines, `default_js_domain { APP: "" }`) // lets $JS.API cross the link
 	}

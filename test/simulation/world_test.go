@@ -7,6 +7,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/dev/simnet"
 	"github.com/midge-nats/midge/jetstream/vfs"
+	"github.com/midge-nats/midge/test/harness/simserver"
 )
 
 const (
@@ -37,7 +38,7 @@ type world struct {
 func (w *world) run(scenario func(*world)) {
 	w.net, w.story, w.failed = simnet.New(), &story{began: time.Now()}, make(chan struct{})
 	for i := range w.plan.servers {
-		w.machines = append(w.machines, &machine{world: w, name: machineName(i), ip: machineIP(i)})
+		w.machines = append(w.machines, &machine{world: w, name: simserver.Name(i), ip: simserver.IP(i)})
 	}
 	var starting sync.WaitGroup
 	for i, m := range w.machines {
