@@ -1,34 +1,10 @@
 package route_test
 
 import (
-	"net/url"
 	"testing"
-	"time"
 
-	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/test/harness"
 )
-
-// startWithClusterName starts a server with the given cluster name and routes. If cluster is empty, the server generates a cluster
-// name.
-func startWithClusterName(t *testing.T, cluster string, routes ...*server.Server) *server.Server {
-	t.Helper()
-	opts := &server.Options{Host: "127.0.0.1", Port: -1, Cluster: conf.ClusterOpts{Name: cluster, Host: "127.0.0.1", Port: -1}}
-	for _, r := range routes {
-		opts.Routes = append(opts.Routes, &url.URL{Scheme: "nats-route", Host: r.ClusterAddr().String()})
-	}
-	s, err := server.NewServer(opts)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.Start()
-	t.Cleanup(s.Shutdown)
-	if !s.ReadyForConnections(10 * time.Second) {
-		t.Fatalf("not ready: %v", s.StartError())
-	}
-	return s
-}
 
 // When two servers connect, a configured cluster name takes precedence over a generated one. If both names are
 // generated, both servers use the name that sorts later.
@@ -37,10 +13,10 @@ func TestClusterNamesAgree(t *testing.T) {
 		{"a nameless one dials", "C", ""}, {"a nameless one is dialed", "", "C"}, {"both are nameless", "", ""},
 	} {
 		t.Run(test.about, func(t *testing.T) {
-			a := startWithClusterName(t, test.first)
+			a := startInCluster(t, test.first, "")
 			want := max(test.first, test.second)
 			was := a.ClusterName()
-			b := startWithClusterName(t, test.second, a)
+			b := startInCluster(t, test.second, "", a)
 			if want == "" {
 				want = max(was, b.ClusterName())
 			}
@@ -55,8 +31,8 @@ func TestClusterNamesAgree(t *testing.T) {
 
 // Servers with different configured cluster names never form a cluster, and keep their names.
 func TestConfiguredNamesStay(t *testing.T) {
-	a := startWithClusterName(t, "A")
-	b, c := startWithClusterName(t, "B", a), startWithClusterName(t, "A", a)
+	a := startInCluster(t, "A", "")
+	b, c := startInCluster(t, "B", "", a), startInCluster(t, "A", "", a)
 	harness.WaitUntil(t, "the one of the same name is there", func() bool { return a.NumRoutes() == 1 && c.NumRoutes() == 1 })
 	if b.NumRoutes() != 0 || a.ClusterName() != "A" || b.ClusterName() != "B" {
 		t.Errorf("%s has %d routes, %s has %d", a.ClusterName(), a.NumRoutes(), b.ClusterName(), b.NumRoutes())

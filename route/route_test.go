@@ -16,9 +16,15 @@ import (
 // startClusterMember starts a server of cluster C that has routes to the given servers.
 func startClusterMember(t *testing.T, name string, routes ...*server.Server) *server.Server {
 	t.Helper()
+	return startInCluster(t, "C", name, routes...)
+}
+
+// startInCluster starts a server that has routes to the given servers. The server generates each name that is empty.
+func startInCluster(t *testing.T, cluster, name string, routes ...*server.Server) *server.Server {
+	t.Helper()
 	opts := &server.Options{
 		ServerName: name, Host: "127.0.0.1", Port: -1,
-		Cluster: conf.ClusterOpts{Name: "C", Host: "127.0.0.1", Port: -1},
+		Cluster: conf.ClusterOpts{Name: cluster, Host: "127.0.0.1", Port: -1},
 	}
 	for _, r := range routes {
 		opts.Routes = append(opts.Routes, &url.URL{Scheme: "nats-route", Host: r.ClusterAddr().String()})

@@ -56,15 +56,14 @@ func startCluster(t *testing.T, n int) *cluster {
 	t.Helper()
 	t.Parallel()
 	c := &cluster{Sandbox: sandbox.New(1), t: t}
-	ports, routes := make([]int, n), ""
-	for i := range ports {
-		ports[i] = harness.FreePort(t)
-		routes += fmt.Sprintf("nats://127.0.0.1:%d\n", ports[i])
+	routes := make([]string, n)
+	for i := range routes {
+		routes[i] = harness.FreeAddr(t)
 	}
-	for _, port := range ports {
+	for _, listen := range routes {
 		config := fmt.Sprintf("jetstream { store_dir: %q }\n", t.TempDir())
 		if n > 1 {
-			config += fmt.Sprintf("cluster { name: C, listen: 127.0.0.1:%d, routes: [%s] }", port, routes)
+			config += harness.Cluster{Listen: listen, Routes: routes}.String()
 		}
 		c.add(config)
 	}

@@ -125,7 +125,7 @@ func TestStreamWithoutLeaderIsTheReason(t *testing.T) {
 	}
 	harness.WaitUntil(t, "a stream is deleted", func() bool { return js.DeleteStream(ctx, "GONE") == nil })
 	roles := c.roles(js, "ORDERS", 3)
-	c.awaitHealthy()
+	harness.AwaitHealthy(t, c.servers...)
 	harness.Kill(t, c.servers[roles[0]])
 	harness.Kill(t, c.servers[roles[1]])
 	for _, srv := range []harness.Server{c.servers[roles[2]], c.servers[c.outsider(roles)]} {

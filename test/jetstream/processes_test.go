@@ -2,7 +2,6 @@ package jetstream_test
 
 import (
 	"fmt"
-	"net/http"
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -28,7 +27,7 @@ func startProcesses(t *testing.T, size int, options string) *processes {
 	for i := range size {
 		c.start(i)
 	}
-	c.awaitHealthy()
+	harness.AwaitHealthy(t, c.servers...)
 	return c
 }
 
@@ -40,16 +39,6 @@ func (c *processes) start(i int) {
 		jetstream { store_dir: %q, %s }
 		leafnodes { listen: "127.0.0.1:-1" }
 	`, i, c.dirs[i], c.options)+harness.Cluster{Listen: c.routes[i], Routes: c.routes}.String())
-}
-
-func (c *processes) awaitHealthy() {
-	c.t.Helper()
-	for _, srv := range c.servers {
-		harness.WaitUpTo(c.t, 2*timeout, "the server is healthy", func() bool {
-			code, _ := harness.Get(c.t, srv, "/healthz")
-			return code == http.StatusOK
-		})
-	}
 }
 
 // create retries until the servers can place the stream.

@@ -20,9 +20,9 @@ func wrap(name, value string) string {
 func startImportingCluster(t *testing.T) (near, far harness.Server) {
 	t.Helper()
 	t.Parallel()
-	route, accounts := harness.FreeAddr(t), strings.ReplaceAll(importingAccounts, "jetstream: true,", "")
-	near = harness.StartEmbedded(t, fmt.Sprintf("server_name: near, cluster { name: c, listen: %q }\n", route)+accounts+listener("persistence: false"))
-	far = harness.StartEmbedded(t, fmt.Sprintf("server_name: far, cluster { name: c, listen: \"127.0.0.1:-1\", routes: [\"nats://%s\"] }\n", route)+accounts)
+	cluster, accounts := harness.Cluster{Name: "c"}, strings.ReplaceAll(importingAccounts, "jetstream: true,", "")
+	near = harness.StartEmbedded(t, "server_name: near"+cluster.String()+accounts+listener("persistence: false"))
+	far = harness.StartEmbedded(t, "server_name: far"+cluster.WithRoutesTo(near).String()+accounts)
 	return near, far
 }
 

@@ -42,8 +42,8 @@ func TestExplainUserWithJWT(t *testing.T) {
 		fmt.Sprintf("trace { view: none, insiders: [%q] }\n", r.app.public+"/"+aliceKey)
 	file := filepath.Join(t.TempDir(), "midge.conf")
 	check(t, os.WriteFile(file, []byte(config), 0o600))
-	srv := harness.StartBinary(t, config+`ui: true, cluster { name: C, listen: "127.0.0.1:-1" }`)
-	other := harness.StartEmbedded(t, config+fmt.Sprintf(`cluster { name: C, listen: "127.0.0.1:-1", routes: ["nats://%s"] }`, srv.ClusterAddr()))
+	srv := harness.StartBinary(t, config+"ui: true"+harness.Cluster{}.String())
+	other := harness.StartEmbedded(t, config+harness.Cluster{}.WithRoutesTo(srv).String())
 	harness.AwaitDelivery(t, harness.Connect(t, other, nats.UserCredentials(admin)), harness.Connect(t, srv, nats.UserCredentials(admin)), "probe")
 
 	const denied = `denied by "secret.>"`
@@ -158,8 +158,8 @@ func TestExplainUserWhoHasLeft(t *testing.T) {
 	config := func() string {
 		return r.config(t, fmt.Sprintf("{ type: full, dir: %q }", t.TempDir()), r.app.public, r.account(t, r.app, "APP", nil))
 	}
-	first := harness.StartBinary(t, config()+`cluster { name: C, listen: "127.0.0.1:-1" }`)
-	second := harness.StartBinary(t, config()+fmt.Sprintf(`cluster { name: C, listen: "127.0.0.1:-1", routes: ["nats://%s"] }`, first.ClusterAddr()))
+	first := harness.StartBinary(t, config()+harness.Cluster{}.String())
+	second := harness.StartBinary(t, config()+harness.Cluster{}.WithRoutesTo(first).String())
 	sys := harness.Connect(t, second, nats.UserCredentials(admin))
 	harness.AwaitDelivery(t, harness.Connect(t, first, nats.UserCredentials(admin)), sys, "probe")
 

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -42,9 +41,7 @@ func startStreamCluster(t *testing.T, r *realm, accounts ...key) *streamCluster 
 		c.stores[i], c.tokens[i] = t.TempDir(), t.TempDir()
 		c.start(i)
 	}
-	for i := range c.servers {
-		c.awaitHealthy(i)
-	}
+	harness.AwaitHealthy(t, c.servers[:]...)
 	return c
 }
 
@@ -55,14 +52,6 @@ func (c *streamCluster) start(i int) {
 	c.servers[i] = harness.StartEmbedded(c.t, c.realm.config(c.t, resolver, c.preload...)+fmt.Sprintf(`
 		server_name: N%d
 		jetstream { store_dir: %q, cluster_size: 3 }`, i, c.stores[i])+harness.Cluster{}.WithRoutesTo(c.servers[:]...).String())
-}
-
-func (c *streamCluster) awaitHealthy(i int) {
-	c.t.Helper()
-	harness.WaitUpTo(c.t, 30*time.Second, fmt.Sprintf("N%d is healthy", i), func() bool {
-		code, _ := harness.Get(c.t, c.servers[i], "/healthz")
-		return code == http.StatusOK
-	})
 }
 
 // addStream creates a stream with three replicas through the first server, and waits for all of them.
@@ -93,7 +82,7 @@ func TestRestartWithAReplicatedStream(t *testing.T) {
 	for range 3 {
 		c.servers[2].Stop(t)
 		c.start(2)
-		c.awaitHealthy(2)
+		harness.AwaitHealthy(t, c.servers[2])
 		harness.WaitUntil(t, "the replica has the message", func() bool {
 			var page struct{ Messages int }
 			harness.GetJSON(t, c.servers[2], "/jsz", &page)
@@ -131,7 +120,7 @@ func TestStreamsOfADeletedAccount(t *testing.T) {
 	c.servers[2].Stop(t)
 	c.start(2)
 	c.addStream(r.app, "ORDERS")
-	c.awaitHealthy(2)
+	harness.AwaitHealthy(t, c.servers[2])
 	if _, body := harness.Get(t, c.servers[2], "/healthz?details=true"); strings.Count(string(body), "its account is unknown") != 3 {
 		t.Errorf("health: %s", body)
 	}
