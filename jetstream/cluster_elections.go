@@ -176,6 +176,9 @@ func (acc *account) warnQuorumLost(rep *replica.Replica) {
 		if len(missing) == 0 {
 			ways += "; if all have lost their disks for good, delete the stream"
 		}
+	case !rep.LacksMajority():
+		acc.engine.log.Warnf("JetStream stream '%s > %s' %s", acc.name, name, cluster.DescribeUnreachableLeader(missing))
+		return
 	case len(missing) == 0:
 		cause, ways = fmt.Sprintf("all its servers are online: %q", a.Members), "see their logs and /healthz"
 		ways += "; if most have lost their replicas, continue without those (midge js rescue " + name + " --account " + acc.name + ")"

@@ -488,7 +488,9 @@ func (l Leaderless) Diagnose() api.Diagnosis {
 		d.Remedy += " Until then the stream stores nothing. With num_replicas 3, a stream stays available when one server is lost."
 	case n > 0:
 		d.Text = fmt.Sprintf("the stream has no leader, and %d of its %d servers %s missing%s.", n, l.Servers, choose(n == 1, "is", "are"), names)
-		d.Remedy += " If they are lost for good, see midge js rescue."
+		if 2*n >= l.Servers { // otherwise the stream may have a leader behind a stalled link
+			d.Remedy += " If they are lost for good, see midge js rescue."
+		}
 	case l.Servers > 0:
 		d.Text, d.Remedy = "the stream has no leader, although none of its servers is known to be missing.", "Wait for the election. If that takes long, see the logs of the stream's servers."
 	default:

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -177,7 +178,21 @@ func (node *Node) warnLeaderless(others []*Peer, members []raft.Member) {
 		// The group lost a race between bootstrap servers, and this server is about to leave it.
 		return
 	}
+	if node.group != nil && !node.group.LacksMajority() {
+		node.opt.Log.Warnf("JetStream cluster: the meta group %s", DescribeUnreachableLeader(missing))
+		return
+	}
 	node.opt.Log.Warnf("JetStream cluster: the meta group has no leader: %d of its %d servers are offline or have lost their disks: %q: start them with their disks or, if those are lost for good, run midge js rescue", len(missing), len(members), missing)
+}
+
+// DescribeUnreachableLeader ends a warning about a group that has a majority, but no leader that this server knows. The missing
+// servers may be running and may include the leader, so the advice gives up no data.
+func DescribeUnreachableLeader(missing []string) string {
+	const state = "has no leader that this server can reach, although a majority of its servers is online: "
+	if len(missing) == 0 {
+		return state + "check the links between them, their logs and /healthz"
+	}
+	return state + fmt.Sprintf("check the links from this server to %q, and the logs and /healthz of the others", missing)
 }
 
 // warnNotAddedToMeta warns that this server cannot join the meta group, because the group has no leader to add it. The

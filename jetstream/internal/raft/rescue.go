@@ -120,7 +120,7 @@ func (g *Group) checkRescueAllowed() error {
 	if g.catchUp.needed {
 		return fmt.Errorf("group %s: the replica on this server is incomplete: it was waiting for a snapshot", g.name)
 	}
-	if !g.lacksMajority() {
+	if !g.LacksMajority() {
 		return fmt.Errorf("group %s needs no rescue: a majority of its servers is online, or was a moment ago, and will elect a leader", g.name)
 	}
 	return nil
@@ -130,9 +130,9 @@ func (g *Group) checkRescueAllowed() error {
 // takes to restart.
 const memberLostTicks = 50
 
-// lacksMajority reports whether too many members are lost to elect a leader: at least half of the voters or, in a
+// LacksMajority reports whether too many members are lost to elect a leader: at least half of the voters or, in a
 // joint configuration, at least half of the outgoing voters.
-func (g *Group) lacksMajority() bool {
+func (g *Group) LacksMajority() bool {
 	for _, role := range []Role{Voter, Outgoing} {
 		all, lost := 0, 0
 		for i := range g.members.list {

@@ -52,6 +52,12 @@ func (rep *Replica) IsBehind(d time.Duration) bool {
 	return rep != nil && (rep.Leadership().Leader == "" || !rep.servesDirect.Load()) && time.Since(rep.Leadership().Since) >= d
 }
 
+// LacksMajority reports whether too many of the group's members are lost to elect a leader, as far as this server can tell.
+func (rep *Replica) LacksMajority() (yes bool) {
+	_ = rep.opt.Groups.Call(func() { yes = rep.group != nil && rep.group.LacksMajority() }) // fails only during shutdown
+	return yes
+}
+
 // IsNewlyLeaderless reports whether the latest event about a missing leader is the first since the leader was lost,
 // rather than a repetition. Call it after ShouldReportLeaderless has returned true.
 func (rep *Replica) IsNewlyLeaderless() bool {
