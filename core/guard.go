@@ -70,11 +70,11 @@ func (p *Publisher) recoverToCheckpoint(at publisherCheckpoint, what, subject st
 	*err = ErrInternal
 	p.broker.LogPanic(what, subject, value)
 	p.depth = at.frames
-	for p.failover.numTracked > at.tracked {
-		p.failover.untrack()
-	}
 	if p.publishState != nil {
 		p.truncateLinkTargets(at.links)
 		p.servedQueues = p.servedQueues[:at.queues]
+		for p.failover.numTracked > at.tracked {
+			p.failover.untrack()
+		}
 	}
 }
