@@ -110,7 +110,7 @@ func (s *System) removeDepartedServers(ids []string) {
 			s.server.ServerSeen(x.Name, x.Domain, nil)
 		}
 	}
-	s.forgetConnCounts(ids)
+	s.forgetDepartedConnCounts()
 }
 
 // count returns the number of known peers.

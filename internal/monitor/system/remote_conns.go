@@ -2,6 +2,7 @@ package system
 
 import (
 	"encoding/json"
+	"maps"
 	"sync"
 	"time"
 
@@ -126,19 +127,17 @@ func (s *System) handleConnCounts(_ *core.Publisher, _ *core.Subscription, m *co
 	})
 }
 
-// forgetConnCounts removes the connection counts reported by the servers with the given IDs, which have shut down or timed
-// out.
-func (s *System) forgetConnCounts(gone []string) {
-	if len(gone) == 0 {
-		return
-	}
+// forgetDepartedConnCounts removes the connection counts of all servers that are not peers. That includes counts which have
+// arrived after a server's shutdown event. A server that becomes a peer later is asked for its counts then.
+func (s *System) forgetDepartedConnCounts() {
 	s.remoteConns.mu.Lock()
 	defer s.remoteConns.mu.Unlock()
 	for acc, e := range s.remoteConns.accounts {
-		for _, id := range gone {
-			delete(e.conns, id)
+		before := len(e.conns)
+		maps.DeleteFunc(e.conns, func(id string, _ connCounts) bool { return !s.IsPeer(id) })
+		if len(e.conns) < before {
+			s.enforceConnLimitLocked(acc, e)
 		}
-		s.enforceConnLimitLocked(acc, e)
 	}
 }
 

@@ -103,12 +103,11 @@ func (s *System) Start() error {
 	return nil
 }
 
-// Stop publishes the shutdown event, waits until the queued jobs have run, and removes the System's subscriptions.
+// Stop waits until the queued jobs have run, publishes the shutdown event, and removes the System's subscriptions.
 func (s *System) Stop() {
 	if s.stopping.Swap(true) || !s.started.Load() {
 		return
 	}
-	s.publish("$SYS.SERVER."+s.id+".SHUTDOWN", s.serverInfoEvent)
 	close(s.stop)
 	<-s.done
 	s.subscriberCounts.Close()
@@ -155,6 +154,11 @@ func (s *System) loop() {
 			_ = p.RunWithRecovery("an event or request of", s.account.Name(), func() { do(p) })
 		}
 		clear(batch)
+		p.EndBatch()
+	}
+	// This event is the last, because other servers forget this one when they get it. [M-10]
+	if subject := serverEventPrefix + s.id + shutdownSuffix; s.hasInterest(subject) {
+		s.sendEvent(p, s.account, subject, s.serverInfoEvent())
 		p.EndBatch()
 	}
 }

@@ -1,0 +1,67 @@
+package system_test
+
+import (
+	"errors"
+	"net"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+)
+
+// Other servers forget this server's connections when it announces its shutdown. A later count would bring them back. [A-8] [M-10]
+func TestShutdownIsTheLastEvent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, release := newBench(t, true), make(chan struct{})
+		b.listen(b.account, "$SYS.SERVER.ACCOUNT.A.CONNS")
+		b.listen(b.account, "$SYS.SERVER.NID.SHUTDOWN")
+		if _, err := b.account.AddHandler("$SYS.SERVER.NID.LAMEDUCK", "", func(*core.Publisher, *core.Subscription, *core.Msg) bool {
+			<-release
+			return true
+		}); err != nil {
+			t.Fatal(err)
+		}
+		b.system.PublishLameDuck()
+		go b.system.Stop()
+		synctest.Wait()
+		b.join("A", "u")
+		close(release)
+		for _, want := range []string{"$SYS.SERVER.ACCOUNT.A.CONNS", "$SYS.SERVER.NID.SHUTDOWN"} {
+			if got := b.next().subject; got != want {
+				t.Errorf("got an event on %s, want one on %s", got, want)
+			}
+		}
+	})
+}
+
+// A server of an earlier version may report its connections after its shutdown. [A-8]
+func TestConnsOfDepartedServerAreForgotten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBench(t, false)
+		acc := b.broker.Account("A")
+		limits := acc.Limits()
+		limits.Connections = 1
+		acc.SetLimits(limits)
+		if err := errors.Join(b.system.WatchServers(), b.system.Start()); err != nil {
+			t.Fatal(err)
+		}
+		b.system.LimitsChanged(acc)
+		admit := func() error {
+			socket, client := net.Pipe()
+			t.Cleanup(func() { client.Close() })
+			return b.broker.NewConn(socket, core.KindClient, new(fakePeer)).Admit(&core.Grant{Account: acc, Authenticated: true})
+		}
+		counts := []byte(`{"server":{"id":"GONE"},"acc":"A","conns":1}`)
+		b.requestPublisher.PublishInternalWithIntent(core.IntentServer, b.account, []byte("$SYS.SERVER.ACCOUNT.A.CONNS"), nil, nil, counts)
+		b.requestPublisher.EndBatch()
+		synctest.Wait()
+		if admit() == nil {
+			t.Fatal("the other server's connection does not count")
+		}
+		time.Sleep(time.Minute)
+		if err := admit(); err != nil {
+			t.Errorf("a minute later: %v", err)
+		}
+	})
+}
