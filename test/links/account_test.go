@@ -17,9 +17,24 @@ func TestAccountLimitIsForAllServers(t *testing.T) {
 		system_account: S`
 	one := harness.StartEmbedded(t, fmt.Sprintf(config, "one")+harness.Cluster{}.String())
 	asA := nats.UserInfo("a", "a")
-	harness.Connect(t, one, asA, nats.NoReconnect())
+	clients := map[harness.Server]*nats.Conn{one: harness.Connect(t, one, asA, nats.NoReconnect())}
 	two := harness.StartEmbedded(t, fmt.Sprintf(config, "two")+harness.Cluster{}.WithRoutesTo(one).String())
-	harness.Connect(t, two, asA)
+	clients[two] = harness.Connect(t, two, asA, nats.NoReconnect())
+	// A probe is admitted while its server does not know the other's count. Either server may then close a connection for
+	// the excess, so a client may have to connect again.
+	areConnected := func() bool {
+		for srv, nc := range clients {
+			if nc.Flush() == nil {
+				continue
+			}
+			if again, err := harness.Dial(srv, asA, nats.NoReconnect(), nats.IgnoreDiscoveredServers()); err == nil {
+				t.Cleanup(again.Close)
+				clients[srv] = again
+			}
+			return false
+		}
+		return true
+	}
 	full := func(srv harness.Server) bool {
 		nc, err := harness.Dial(srv, asA)
 		if err == nil {
@@ -28,7 +43,7 @@ func TestAccountLimitIsForAllServers(t *testing.T) {
 		return err != nil
 	}
 	for _, srv := range []harness.Server{two, one} {
-		harness.WaitUntil(t, "the account is full", func() bool { return full(srv) })
+		harness.WaitUntil(t, "the account is full", func() bool { return areConnected() && full(srv) && areConnected() })
 	}
 
 	// The statistics of a server tell of its route.
