@@ -3,10 +3,10 @@ package server_test
 import (
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/midge-nats/midge/server"
+	"github.com/midge-nats/midge/test"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 )
@@ -17,10 +17,10 @@ const period = 5 * time.Minute
 
 // forEachStorageWithFakeClock runs a test against a JetStream server inside a testing/synctest bubble, once with memory storage and once
 // with file storage. The bubble has a fake clock, so waits take little time and measured durations are exact.
-func forEachStorageWithFakeClock(t *testing.T, test func(t *testing.T, nc *nats.Conn, js storageClient)) {
+func forEachStorageWithFakeClock(t *testing.T, check func(t *testing.T, nc *nats.Conn, js storageClient)) {
 	t.Helper()
 	for _, storage := range []jetstream.StorageType{jetstream.MemoryStorage, jetstream.FileStorage} {
-		t.Run(storage.String(), func(t *testing.T) { runWithFakeClock(t, storage, test) })
+		t.Run(storage.String(), func(t *testing.T) { runWithFakeClock(t, storage, check) })
 	}
 }
 
@@ -30,8 +30,8 @@ type storageClient struct {
 	storage jetstream.StorageType
 }
 
-func runWithFakeClock(t *testing.T, storage jetstream.StorageType, test func(t *testing.T, nc *nats.Conn, js storageClient)) {
-	synctest.Test(t, func(t *testing.T) {
+func runWithFakeClock(t *testing.T, storage jetstream.StorageType, check func(t *testing.T, nc *nats.Conn, js storageClient)) {
+	test.Synctest(t, func(t *testing.T) {
 		s, err := server.NewServer(&server.Options{DontListen: true, JetStream: true, StoreDir: t.TempDir()})
 		if err != nil {
 			t.Fatal(err)
@@ -47,7 +47,7 @@ func runWithFakeClock(t *testing.T, storage jetstream.StorageType, test func(t *
 		if err != nil {
 			t.Fatal(err)
 		}
-		test(t, nc, storageClient{js, storage})
+		check(t, nc, storageClient{js, storage})
 	})
 }
 

@@ -10,12 +10,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/server"
+	"github.com/midge-nats/midge/test"
 	"github.com/midge-nats/midge/test/harness"
 	"github.com/nats-io/nats.go"
 )
@@ -93,7 +93,7 @@ func TestLargeMaxPayloadWarns(t *testing.T) {
 // A server without sockets runs inside a testing/synctest bubble. A simulated day, with all its pings, passes
 // instantly, and the client is still connected afterwards.
 func TestConnectionSurvivesSimulatedDay(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	test.Synctest(t, func(t *testing.T) {
 		s, err := server.NewServer(&server.Options{DontListen: true})
 		if err != nil {
 			t.Fatal(err)
