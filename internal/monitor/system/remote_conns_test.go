@@ -23,6 +23,7 @@ func TestShutdownIsTheLastEvent(t *testing.T) {
 			t.Fatal(err)
 		}
 		b.system.PublishLameDuck()
+		synctest.Wait() // the event is in a batch of its own, before the last one
 		go b.system.Stop()
 		synctest.Wait()
 		b.join("A", "u")
