@@ -1,4 +1,4 @@
-package server
+package server_test
 
 import (
 	"path"
@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/midge-nats/midge/jetstream/vfs"
+	"github.com/midge-nats/midge/server"
 )
 
 // volumes maps a store directory to the *volume that simulates its disk. Directories without an entry use the real disk
@@ -14,8 +15,8 @@ import (
 var volumes sync.Map
 
 func init() {
-	machine := findDisk
-	findDisk = func(dir string) (vfs.FS, func(string) int64) {
+	machine := *server.FindDisk
+	*server.FindDisk = func(dir string) (vfs.FS, func(string) int64) {
 		if v, ok := volumes.Load(dir); ok {
 			return v.(*volume), func(string) int64 { return v.(*volume).freeBytes() }
 		}

@@ -6,6 +6,15 @@ import (
 	"github.com/midge-nats/midge/internal/base/netx"
 )
 
+// For the tests of full disks.
+const (
+	ReserveFile      = reserveFile
+	DiskReserveBytes = diskReserveBytes
+)
+
+// FindDisk lets a test put a store directory on a simulated volume.
+var FindDisk = &findDisk
+
 // DialMQTTInMemory returns an MQTT connection without a socket. It closes the MQTT listener, because a goroutine that waits
 // for a socket would stop the fake clock of a synctest bubble.
 func (s *Server) DialMQTTInMemory() net.Conn {

@@ -1,11 +1,9 @@
-package server
+package server_test
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -17,80 +15,103 @@ import (
 	js "github.com/nats-io/nats.go/jetstream"
 
 	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/dev/simnet"
 	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/internal/sandbox"
 	"github.com/midge-nats/midge/jetstream"
 	"github.com/midge-nats/midge/jetstream/store/layout"
+	"github.com/midge-nats/midge/server"
+	"github.com/midge-nats/midge/test"
+	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/test/harness/simserver"
 )
 
 // volumeCluster is a test cluster, or a single server, that runs on simulated disks which the test can fill; see volume.
 type volumeCluster struct {
 	t       *testing.T
+	network *simnet.Network
 	dirs    []string
 	volumes []*volume
-	routes  []string // addresses
-	servers []*Server
+	servers []*server.Server
 	logs    []*testutil.Log
 	client  js.JetStream
 	acked   map[string]uint64 // the last acknowledged sequence, by stream name
 }
 
-// startVolumeCluster starts size servers, each on a volume of the given capacity and with max_file_store set to that
-// capacity. It creates two streams, BIG and KEPT, with a replica on every server.
-func startVolumeCluster(t *testing.T, size int, capacity int64) *volumeCluster {
+// routeShape keeps large messages in flight for a while.
+var routeShape = simnet.Shape{Delay: 500 * time.Microsecond, BytesPerSecond: 100 << 20}
+
+// withVolumeCluster starts size servers, each on a volume of the given capacity and with max_file_store set to that
+// capacity. It creates two streams, BIG and KEPT, with a replica on every server, and then runs the scenario.
+//
+// All that happens on fake time. On a busy machine, copying the large messages would delay heartbeats and commits until a
+// leader steps down.
+func withVolumeCluster(t *testing.T, size int, capacity int64, scenario func(t *testing.T, c *volumeCluster)) {
 	t.Helper()
-	c := &volumeCluster{t: t, servers: make([]*Server, size), routes: make([]string, size), acked: make(map[string]uint64)}
-	for i := range size {
-		c.dirs, c.volumes, c.logs = append(c.dirs, t.TempDir()), append(c.volumes, newVolume(capacity)), append(c.logs, new(testutil.Log))
-		volumes.Store(c.dirs[i], c.volumes[i])
-	}
-	t.Cleanup(func() {
-		for i, s := range c.servers {
-			if s.Shutdown(); t.Failed() {
-				t.Logf("N%d, with %d bytes free:\n%s", i, c.volumes[i].freeBytes(), c.logs[i])
+	test.Synctest(t, func(t *testing.T) {
+		c := &volumeCluster{t: t, network: simnet.New(), servers: make([]*server.Server, size), acked: make(map[string]uint64)}
+		for i := range size {
+			c.dirs, c.volumes, c.logs = append(c.dirs, t.TempDir()), append(c.volumes, newVolume(capacity)), append(c.logs, new(testutil.Log))
+			volumes.Store(c.dirs[i], c.volumes[i])
+			for other := range size {
+				c.network.Limit(simserver.IP(i), simserver.IP(other), routeShape)
 			}
 		}
+		t.Cleanup(c.stop)
+		for i := range size {
+			c.start(i, capacity)
+		}
+		c.connect()
+		for _, name := range []string{"BIG", "KEPT"} {
+			c.await("create "+name, func(ctx context.Context) error { return c.create(ctx, name) })
+		}
+		c.awaitHealthy()
+		scenario(t, c)
 	})
-	for i := range size {
-		c.start(i, capacity)
-	}
-	c.connect()
-	for _, name := range []string{"BIG", "KEPT"} {
-		c.await("create "+name, func(ctx context.Context) error { return c.create(ctx, name) })
-	}
-	c.awaitHealthy()
-	return c
 }
 
 func (c *volumeCluster) start(i int, limit int64) {
 	c.t.Helper()
-	text := fmt.Sprintf("server_name: N%d, listen: \"127.0.0.1:-1\", http: \"127.0.0.1:-1\"\n", i)
-	if len(c.dirs) == 1 {
-		text += fmt.Sprintf("jetstream { store_dir: %q, max_file_store: %d }", c.dirs[i], limit)
-	} else {
-		text += fmt.Sprintf("jetstream { store_dir: %q, max_file_store: %d, cluster_size: %d }\n", c.dirs[i], limit, len(c.dirs))
-		text += fmt.Sprintf(`cluster { name: C, listen: "127.0.0.1:-1", routes: [%s] }`, strings.Join(c.routes, "\n"))
+	text := fmt.Sprintf("server_name: N%d, jetstream { store_dir: %q, max_file_store: %d }\n", i, c.dirs[i], limit)
+	if len(c.dirs) > 1 {
+		block := harness.Cluster{Listen: routeAddr(i)}
+		for other := range c.dirs {
+			block.Routes = append(block.Routes, routeAddr(other))
+		}
+		text += block.String()
 	}
 	name := filepath.Join(c.t.TempDir(), "server.conf")
 	c.check(os.WriteFile(name, []byte(text), 0o600))
 	opts, _, err := conf.Load(name)
 	c.check(err)
-	s, err := NewServer(opts)
+	opts.Host, opts.Network, opts.NoSigs = simserver.IP(i), c.network.Host(simserver.IP(i)), true
+	s, err := server.NewSimulatedServer(opts, new(sandbox.Machine))
 	c.check(err)
 	s.SetLogger(c.logs[i], false, false)
 	c.servers[i] = s
 	if s.Start(); !s.ReadyForConnections(time.Minute) {
 		c.t.Fatalf("N%d does not start: %v", i, s.StartError())
 	}
-	if len(c.dirs) > 1 {
-		c.routes[i] = fmt.Sprintf(`"nats://%s"`, s.ClusterAddr())
+}
+
+func routeAddr(i int) string { return fmt.Sprintf("%s:%d", simserver.IP(i), simserver.RoutePort) }
+
+func (c *volumeCluster) stop() {
+	for i, s := range c.servers {
+		if s != nil {
+			s.Shutdown()
+		}
+		if c.t.Failed() {
+			c.t.Logf("N%d, with %d bytes free:\n%s", i, c.volumes[i].freeBytes(), c.logs[i])
+		}
 	}
+	<-time.After(time.Minute) // for the last goroutines to end
 }
 
 // restartWithFullDisks stops all servers, fills their disks to the last page, and starts them.
 func (c *volumeCluster) restartWithFullDisks() {
-	for i, s := range c.servers {
+	for _, s := range c.servers {
 		s.Shutdown()
-		c.routes[i] = ""
 	}
 	for i, v := range c.volumes {
 		v.fill()
@@ -100,7 +121,7 @@ func (c *volumeCluster) restartWithFullDisks() {
 }
 
 func (c *volumeCluster) connect() {
-	nc, err := nats.Connect(c.servers[0].ClientURL(), nats.NoReconnect())
+	nc, err := nats.Connect("", nats.InProcessServer(c.servers[0]), nats.NoReconnect())
 	c.check(err)
 	c.t.Cleanup(nc.Close)
 	c.client, err = js.New(nc)
@@ -185,16 +206,11 @@ func (c *volumeCluster) delete(ctx context.Context) error {
 func (c *volumeCluster) awaitHealth(i, status int, text string) {
 	c.t.Helper()
 	c.await(fmt.Sprintf("the health of N%d", i), func(context.Context) error {
-		r, err := http.Get(fmt.Sprintf("http://%s/healthz?details=true", net.Addr(c.servers[i].MonitorAddr())))
-		if err != nil {
-			return err
+		page := simserver.GetPage(c.servers[i], "/healthz?details=true")
+		if body := page.Body.String(); page.Code != status || !strings.Contains(body, text) || (text == "" && strings.Contains(body, "notices")) {
+			return fmt.Errorf("%d %s", page.Code, body)
 		}
-		defer r.Body.Close()
-		body, err := io.ReadAll(r.Body)
-		if r.StatusCode != status || !strings.Contains(string(body), text) || (text == "" && strings.Contains(string(body), "notices")) {
-			return fmt.Errorf("%d %s", r.StatusCode, body)
-		}
-		return err
+		return nil
 	})
 }
 
@@ -218,7 +234,7 @@ func (c *volumeCluster) awaitRecovery() {
 	}
 	for i, s := range c.servers {
 		c.await(fmt.Sprintf("N%d has all messages", i), func(context.Context) error {
-			info, err := s.Jsz(&JSzOptions{})
+			info, err := s.Jsz(&server.JSzOptions{})
 			if err == nil && info.Messages != last {
 				err = fmt.Errorf("it has %d of %d", info.Messages, last)
 			}
@@ -242,32 +258,32 @@ func TestDisksFilledByOthers(t *testing.T) {
 		{3, 2, false, (*volumeCluster).purge},
 	} {
 		t.Run(fmt.Sprintf("%d of %d, restart %v", x.full, x.servers, x.restart), func(t *testing.T) {
-			t.Parallel()
-			c := startVolumeCluster(t, x.servers, 1<<30)
-			c.publishWithRetry("BIG", 200)
-			c.publishWithRetry("KEPT", 3)
-			for _, v := range c.volumes[:x.full] {
-				v.fill()
-			}
-			c.await("the log names the way out", func(ctx context.Context) error {
-				if !strings.Contains(c.logs[0].String(), jetstream.DiskFullRemedy) {
-					return errors.Join(errors.New("it does not"), c.publish(ctx, "BIG", 64<<10))
+			withVolumeCluster(t, x.servers, 1<<30, func(t *testing.T, c *volumeCluster) {
+				c.publishWithRetry("BIG", 200)
+				c.publishWithRetry("KEPT", 3)
+				for _, v := range c.volumes[:x.full] {
+					v.fill()
 				}
-				return nil
+				c.await("the log names the way out", func(ctx context.Context) error {
+					if !strings.Contains(c.logs[0].String(), jetstream.DiskFullRemedy) {
+						return errors.Join(errors.New("it does not"), c.publish(ctx, "BIG", 64<<10))
+					}
+					return nil
+				})
+				c.keepFull(x.full)
+				if x.restart {
+					c.restartWithFullDisks()
+				}
+				c.awaitRefusal()
+				c.awaitHealth(0, http.StatusOK, jetstream.DiskFullRemedy)
+				if x.servers == 1 {
+					if err := c.create(t.Context(), "NEW"); err == nil || !strings.Contains(err.Error(), jetstream.DiskFullRemedy) {
+						t.Errorf("a new stream on the full disk: %v", err)
+					}
+				}
+				c.await("remove BIG", func(ctx context.Context) error { return x.remove(c, ctx) })
+				c.awaitRecovery()
 			})
-			c.keepFull(x.full)
-			if x.restart {
-				c.restartWithFullDisks()
-			}
-			c.awaitRefusal()
-			c.awaitHealth(0, http.StatusOK, jetstream.DiskFullRemedy)
-			if x.servers == 1 {
-				if err := c.create(t.Context(), "NEW"); err == nil || !strings.Contains(err.Error(), jetstream.DiskFullRemedy) {
-					t.Errorf("a new stream on the full disk: %v", err)
-				}
-			}
-			c.await("remove BIG", func(ctx context.Context) error { return x.remove(c, ctx) })
-			c.awaitRecovery()
 		})
 	}
 }
@@ -291,15 +307,15 @@ func (c *volumeCluster) keepFull(n int) {
 // A stream with three replicas stays available if one disk is full, even if that disk is the leader's. The replica on
 // the full disk falls behind, reports the problem in /healthz, and catches up after a purge. [J-70]
 func TestOneDiskOfThreeIsFull(t *testing.T) {
-	t.Parallel()
-	c := startVolumeCluster(t, 3, 1<<30)
-	c.publishWithRetry("BIG", 200)
-	full := c.findLeader()
-	c.volumes[full].fill()
-	c.publishWithRetry("BIG", 800) // about 400 may still fit in preallocated space and in space that the journal releases
-	c.awaitHealth(full, http.StatusServiceUnavailable, jetstream.DiskFullRemedy)
-	c.await("purge", c.purge)
-	c.awaitRecovery()
+	withVolumeCluster(t, 3, 1<<30, func(t *testing.T, c *volumeCluster) {
+		c.publishWithRetry("BIG", 200)
+		full := c.findLeader()
+		c.volumes[full].fill()
+		c.publishWithRetry("BIG", 800) // about 400 may still fit in preallocated space and in space that the journal releases
+		c.awaitHealth(full, http.StatusServiceUnavailable, jetstream.DiskFullRemedy)
+		c.await("purge", c.purge)
+		c.awaitRecovery()
+	})
 }
 
 func (c *volumeCluster) findLeader() int {
@@ -311,90 +327,90 @@ func (c *volumeCluster) findLeader() int {
 // A leader may accept a message before it learns that its followers have no space for the message. Such a message must
 // not block a later purge of the stream. [J-70]
 func TestPurgeBehindAMessageThatDoesNotFit(t *testing.T) {
-	t.Parallel()
-	c := startVolumeCluster(t, 3, 1<<30)
-	c.publishWithRetry("BIG", 200)
-	leader := c.findLeader()
-	for i, v := range c.volumes {
-		if i != leader {
-			v.fill()
+	withVolumeCluster(t, 3, 1<<30, func(t *testing.T, c *volumeCluster) {
+		c.publishWithRetry("BIG", 200)
+		leader := c.findLeader()
+		for i, v := range c.volumes {
+			if i != leader {
+				v.fill()
+			}
 		}
-	}
-	for range 40 {
-		c.check(c.client.Conn().Publish("BIG", make([]byte, 1000<<10)))
-	}
-	c.awaitRefusal()
-	c.await("purge", c.purge)
-	c.awaitRecovery()
+		for range 40 {
+			c.check(c.client.Conn().Publish("BIG", make([]byte, 1000<<10)))
+		}
+		c.awaitRefusal()
+		c.await("purge", c.purge)
+		c.awaitRecovery()
+	})
 }
 
 // The servers recover after all disks fill up while large messages are in flight. [J-70]
 func TestDisksFilledUnderLoad(t *testing.T) {
-	t.Parallel()
-	c := startVolumeCluster(t, 3, 1<<30)
-	c.await("the reserves have grown with the load", func(context.Context) error {
-		c.publishWithRetry("BIG", 100)
-		for _, dir := range c.dirs {
-			if size := totalFileBytes(filepath.Join(layout.StateDir(dir), reserveFile)); size < 2*diskReserveBytes {
-				return fmt.Errorf("one has %d bytes", size)
+	withVolumeCluster(t, 3, 1<<30, func(t *testing.T, c *volumeCluster) {
+		c.await("the reserves have grown with the load", func(context.Context) error {
+			c.publishWithRetry("BIG", 100)
+			for _, dir := range c.dirs {
+				if size := totalFileBytes(filepath.Join(layout.StateDir(dir), server.ReserveFile)); size < 2*server.DiskReserveBytes {
+					return fmt.Errorf("one has %d bytes", size)
+				}
+			}
+			return nil
+		})
+		for i := range 40 {
+			c.check(c.client.Conn().Publish("BIG", make([]byte, 1000<<10)))
+			if i == 20 {
+				for _, v := range c.volumes {
+					v.fill()
+				}
 			}
 		}
-		return nil
+		c.await("purge", c.purge)
+		c.await("delete", c.delete)
+		c.awaitRecovery()
 	})
-	for i := range 40 {
-		c.check(c.client.Conn().Publish("BIG", make([]byte, 1000<<10)))
-		if i == 20 {
-			for _, v := range c.volumes {
-				v.fill()
-			}
-		}
-	}
-	c.await("purge", c.purge)
-	c.await("delete", c.delete)
-	c.awaitRecovery()
 }
 
 // If max_file_store equals the size of the volume, publishes that would fill the volume are refused. Every publish gets
 // a response, and the meta group keeps working. [J-70]
 func TestLimitIsTheWholeVolume(t *testing.T) {
-	t.Parallel()
 	const capacity, size = 64 << 20, 256 << 10
-	c := startVolumeCluster(t, 3, capacity)
-	stored := 0
-	c.await("the volume is nearly full", func(context.Context) error {
-		var acks []js.PubAckFuture
-		for range 16 {
-			ack, err := c.client.PublishAsync("BIG", make([]byte, size))
-			c.check(err)
-			acks = append(acks, ack)
-		}
-		refused := 0
-		for _, ack := range acks {
-			select {
-			case <-ack.Ok():
-				stored += size
-			case err := <-ack.Err():
-				if refused++; !isNoSpaceRefusal(err) {
-					t.Fatalf("after %d bytes: %v", stored, err)
+	withVolumeCluster(t, 3, capacity, func(t *testing.T, c *volumeCluster) {
+		stored := 0
+		c.await("the volume is nearly full", func(context.Context) error {
+			var acks []js.PubAckFuture
+			for range 16 {
+				ack, err := c.client.PublishAsync("BIG", make([]byte, size))
+				c.check(err)
+				acks = append(acks, ack)
+			}
+			refused := 0
+			for _, ack := range acks {
+				select {
+				case <-ack.Ok():
+					stored += size
+				case err := <-ack.Err():
+					if refused++; !isNoSpaceRefusal(err) {
+						t.Fatalf("after %d bytes: %v", stored, err)
+					}
+				case <-time.After(time.Minute):
+					t.Fatalf("no response after %d bytes", stored)
 				}
-			case <-time.After(time.Minute):
-				t.Fatalf("no response after %d bytes", stored)
+			}
+			if refused < len(acks) || stored < capacity/2 {
+				return fmt.Errorf("%d bytes are stored", stored)
+			}
+			return nil
+		})
+		_, err := c.client.UpdateStream(t.Context(), js.StreamConfig{Name: "KEPT", Replicas: 3, Description: "changed"})
+		c.check(err)
+		c.check(c.purge(t.Context()))
+		c.awaitRecovery()
+		for i, log := range c.logs {
+			if text := log.String(); strings.Contains(text, "local replica failed") || strings.Contains(text, "replicas wait") {
+				t.Errorf("N%d has run out of space", i)
 			}
 		}
-		if refused < len(acks) || stored < capacity/2 {
-			return fmt.Errorf("%d bytes are stored", stored)
-		}
-		return nil
 	})
-	_, err := c.client.UpdateStream(t.Context(), js.StreamConfig{Name: "KEPT", Replicas: 3, Description: "changed"})
-	c.check(err)
-	c.check(c.purge(t.Context()))
-	c.awaitRecovery()
-	for i, log := range c.logs {
-		if text := log.String(); strings.Contains(text, "local replica failed") || strings.Contains(text, "replicas wait") {
-			t.Errorf("N%d has run out of space", i)
-		}
-	}
 }
 
 func totalFileBytes(dir string) (bytes int64) {
@@ -409,25 +425,24 @@ func totalFileBytes(dir string) (bytes int64) {
 
 // A server without max_file_store restarts on a full disk. The other two go on, and it follows once there is space. [J-131]
 func TestRestartOnAFullDiskWithTheDefaultLimit(t *testing.T) {
-	t.Parallel()
 	const useDefault, capacity = -1, 64 << 20
-	c := startVolumeCluster(t, 3, capacity)
-	c.publishWithRetry("KEPT", 4)
-	c.servers[2].Shutdown()
-	c.routes[2] = ""
-	v := c.volumes[2]
-	v.fill()
-	c.start(2, useDefault)
-	c.awaitHealth(2, http.StatusOK, "the disk is full")
-	c.publishWithRetry("KEPT", 4)
-	v.mu.Lock()
-	v.capacity = capacity
-	v.mu.Unlock()
-	c.awaitRecovery()
-	c.await("the limit follows the disk", func(context.Context) error {
-		if limit := c.servers[2].JetStreamConfig().MaxStore; limit < capacity/2 {
-			return fmt.Errorf("it is %d", limit)
-		}
-		return nil
+	withVolumeCluster(t, 3, capacity, func(t *testing.T, c *volumeCluster) {
+		c.publishWithRetry("KEPT", 4)
+		c.servers[2].Shutdown()
+		v := c.volumes[2]
+		v.fill()
+		c.start(2, useDefault)
+		c.awaitHealth(2, http.StatusOK, "the disk is full")
+		c.publishWithRetry("KEPT", 4)
+		v.mu.Lock()
+		v.capacity = capacity
+		v.mu.Unlock()
+		c.awaitRecovery()
+		c.await("the limit follows the disk", func(context.Context) error {
+			if limit := c.servers[2].JetStreamConfig().MaxStore; limit < capacity/2 {
+				return fmt.Errorf("it is %d", limit)
+			}
+			return nil
+		})
 	})
 }
