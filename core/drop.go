@@ -336,11 +336,14 @@ func (c *Conn) countUnsentAsDropped(reason protocol.CloseReason) {
 	case c.Kind().IsLink():
 		why = drops.LinkDown
 	}
-	l := c.broker.drops
+	l, detail := c.broker.drops, ""
 	if acc := c.Account(); acc != nil {
 		l = acc.ensureDropLedger()
+		if why == drops.LinkDown && acc.IsSystem() {
+			detail = drops.OnSystemLink
+		}
 	}
 	recordDrops(l, drops.Candidate{Reason: why, HasHeader: true}, lost, func() drops.Record {
-		return drops.Record{Messages: lost, To: c.DescribeForDrop()}
+		return drops.Record{Messages: lost, To: c.DescribeForDrop(), Detail: detail}
 	})
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/test/harness"
 )
 
@@ -113,6 +114,22 @@ func TestReasons(t *testing.T) {
 				t.Errorf("the record is %+v, want %q from %q to %q", x, s.subject, s.from, s.to)
 			}
 		})
+	}
+}
+
+// Unwritten messages have no subjects in their record, so it says if they can only have been of the system account.
+func TestUnsentOnASystemLink(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ user, account, detail string }{{"sys", "SYS", drops.OnSystemLink}, {"a", "A", ""}} {
+		srv := harness.StartEmbedded(t, baseConfig)
+		leaf := harness.OpenLeaf(t, srv)
+		leaf.Send(t, fmt.Sprintf(`CONNECT {"user":%q,"pass":%[1]q,"name":"x"}|LS+ much|`, c.user))
+		leaf.ExpectAlive(t)
+		flood(t, connectAs(t, srv, c.user))
+		leaf.Close()
+		if x := expectDrops(t, srv, c.account, "link_down", 0); x.Detail != c.detail {
+			t.Errorf("the record in account %s is %+v", c.account, x)
+		}
 	}
 }
 

@@ -17,9 +17,9 @@ type party struct{ Kind, Name string }
 
 // record is one discarded message.
 type record struct {
-	Subject  string
-	Messages int64
-	From, To party
+	Subject, Detail string
+	Messages        int64
+	From, To        party
 }
 
 // ledger is the record of an account's dropped messages, as /dropz reports it.

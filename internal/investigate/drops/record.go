@@ -54,6 +54,10 @@ type Record struct {
 	Detail string `json:"detail,omitempty"`
 }
 
+// OnSystemLink is the Detail of messages that were lost with a link which carried only the system account. They are nearly always
+// the servers' own.
+const OnSystemLink = "the link carried only the system account"
+
 // SetIDs sets ID and TraceID from a message's header block, which may be nil.
 func (x *Record) SetIDs(header []byte) {
 	x.ID, x.TraceID = string(protocol.HeaderValue(header, IDHeader)), ""

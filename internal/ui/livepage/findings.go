@@ -158,10 +158,11 @@ func isHarmless(x DropExampleView) bool {
 }
 
 // isUnsentSystemMessage reports whether a server's own request or event has met a link that was closing, as whenever another server
-// stops. A server that is missing has its own finding.
+// stops, or two servers have dialed each other at once. A server that is missing has its own finding.
 func isUnsentSystemMessage(x DropExampleView) bool {
 	from := x.record.From
-	return x.record.Reason == drops.LinkDown.String() && strings.HasPrefix(x.Subject, "$SYS.") && (from == nil || from.Kind != "Client")
+	isOwn := strings.HasPrefix(x.Subject, "$SYS.") && (from == nil || from.Kind != "Client")
+	return x.record.Reason == drops.LinkDown.String() && (isOwn || x.record.Detail == drops.OnSystemLink)
 }
 
 // isUnreadDelivery reports whether a consumer's delivery had no subscriber, as whenever a reader has just finished. The stream still

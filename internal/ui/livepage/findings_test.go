@@ -115,21 +115,23 @@ func TestExpectedRefusalIsNoFinding(t *testing.T) {
 func TestUnsentSystemMessageIsNoFinding(t *testing.T) {
 	now := time.Now()
 	for _, c := range []struct {
-		subject string
-		from    *drops.Party
-		want    int
+		subject, detail string
+		from            *drops.Party
+		want            int
 	}{
-		{"$SYS.REQ.CLAIMS.PACK", nil, 0},
-		{"$SYS.SERVER.N1.STATSZ", &drops.Party{Kind: "Router"}, 0},
-		{"$SYS.REQ.CLAIMS.UPDATE", &drops.Party{Kind: "Client"}, 1},
-		{"orders", nil, 1},
+		{"$SYS.REQ.CLAIMS.PACK", "", nil, 0},
+		{"$SYS.SERVER.N1.STATSZ", "", &drops.Party{Kind: "Router"}, 0},
+		{"$SYS.REQ.CLAIMS.UPDATE", "", &drops.Party{Kind: "Client"}, 1},
+		{"orders", "", nil, 1},
+		{"", drops.OnSystemLink, nil, 0},
+		{"", "", nil, 1},
 	} {
 		x := new(record)
-		x.Time, x.Reason, x.Subject, x.From = now, "link_down", c.subject, c.from
+		x.Time, x.Reason, x.Subject, x.Detail, x.From = now, "link_down", c.subject, c.detail, c.from
 		var f findings
 		f.addUnintendedDrops([]DropView{{Reason: x.Reason, Rate: 1, Last: []DropExampleView{exampleView(x)}}}, now.Add(-time.Minute))
 		if len(f) != c.want {
-			t.Errorf("%s has the findings %+v", c.subject, f)
+			t.Errorf("%+v has the findings %+v", c, f)
 		}
 	}
 }
