@@ -70,8 +70,9 @@ func TestDeparturesOnOneServer(t *testing.T) {
 		t.Helper()
 		nc := harness.Connect(t, srv, nats.UserInfo(user, user), nats.Name("worker"), nats.NoReconnect())
 		sub := harness.Subscribe(t, nc, "to."+s.name)
-		s.publish("new", 1, 1)
-		harness.Next(t, sub)
+		// The client reads the waiting messages too. Closing a socket with unread data resets it, which is a lost connection.
+		s.publish(user, 1, 1)
+		harness.WaitUntil(t, "the last message arrives", func() bool { return harness.Next(t, sub).Subject == s.name+"."+user })
 		end(nc)
 		s.await(want, func(x *api.ConsumerExplanation) bool {
 			s.publish("new", 1, 1)
