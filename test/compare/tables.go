@@ -82,8 +82,7 @@ func (c *command) describeSerialRun(*resultsPage, map[string]metricsByBinary) st
 	if c.before != nil {
 		before = " and " + c.before.version + " (before)"
 	}
-	return fmt.Sprintf("%s, medians of %d rounds at scale %g,\nwith `GOMAXPROCS=%d` on %s.\n",
-		before, min(c.rounds, maxSerialRounds), c.scale, serialProcessors, describeMachine())
+	return fmt.Sprintf("%s, at scale %g,\nwith `GOMAXPROCS=%d` on %s.\n", before, c.scale, serialProcessors, describeMachine())
 }
 
 func (c *command) describePacedRun(p *resultsPage, results map[string]metricsByBinary) string {
