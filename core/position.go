@@ -77,14 +77,29 @@ func (p *Publisher) PublishAck(intent PublishIntent, at StreamPosition, acc *Acc
 	}
 	m.Account, m.Subject, m.intent = acc, subject, intent
 	m.SetContent(header, payload)
-	if at != (StreamPosition{}) {
-		m.role, m.position = positionWritten, at
-		p.RecordWrittenPosition(m)
-	}
+	p.AttachWrittenPosition(m, at)
 	p.logInternalMsg(m)
 	delivered := p.Publish(m)
 	p.PopFrame()
 	return delivered
+}
+
+// WrittenPosition returns the position of the write that m acknowledges, or the zero position. Whoever passes m on as a new message
+// must attach it to that one.
+func (m *Msg) WrittenPosition() StreamPosition {
+	if m.role != positionWritten {
+		return StreamPosition{}
+	}
+	return m.position
+}
+
+// AttachWrittenPosition makes m the acknowledgement of the write at the given position, unless that is zero. Call it before m is
+// published.
+func (p *Publisher) AttachWrittenPosition(m *Msg, at StreamPosition) {
+	if at != (StreamPosition{}) {
+		m.role, m.position = positionWritten, at
+		p.RecordWrittenPosition(m)
+	}
 }
 
 // RecordWrittenPosition records the stream position of the write that m acknowledges, in each client and leafnode

@@ -69,7 +69,10 @@ type inbox struct {
 	isBack     bool     // the client has subscribed on another server
 }
 
-type response struct{ subject, reply, deliverSubject, header, payload []byte }
+type response struct {
+	subject, reply, deliverSubject, header, payload []byte
+	written                                         core.StreamPosition // of the write that it acknowledges, which the client's direct gets must see [JC-83]
+}
 
 func (r *response) size() int64 {
 	return int64(heldOverheadBytes + len(r.subject) + len(r.reply) + len(r.deliverSubject) + len(r.header) + len(r.payload))
@@ -171,7 +174,7 @@ func (r *relay) replaceReply(reply []byte) (*inbox, []byte) {
 		standIn, err := r.account.AddHandler(in.subject[:at]+r.tag+in.subject[at:], "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 			return r.receive(in, response{
 				subject: slices.Concat(m.Subject[:at], m.Subject[tagEnd:]), reply: bytes.Clone(m.Reply), deliverSubject: bytes.Clone(m.DeliverSubject),
-				header: bytes.Clone(m.Header()), payload: bytes.Clone(m.Payload()),
+				header: bytes.Clone(m.Header()), payload: bytes.Clone(m.Payload()), written: m.WrittenPosition(),
 			})
 		})
 		if err != nil {
@@ -229,7 +232,11 @@ func (r *relay) publish(responses ...response) {
 	p := b.BorrowPublisher()
 	defer b.ReturnPublisher(p)
 	for _, m := range responses {
-		p.PublishForStream(core.IntentUserSubject, r.account, m.subject, m.reply, m.deliverSubject, m.header, m.payload)
+		if m.written != (core.StreamPosition{}) {
+			p.PublishAck(core.IntentUserSubject, m.written, r.account, m.subject, m.header, m.payload)
+		} else {
+			p.PublishForStream(core.IntentUserSubject, r.account, m.subject, m.reply, m.deliverSubject, m.header, m.payload)
+		}
 	}
 }
 
@@ -283,6 +290,7 @@ func (r *relay) deliverDirectly() {
 		m := p.PushFrame()
 		m.Account, m.Subject, m.Reply, m.DeliverSubject = r.account, held.subject, held.reply, held.deliverSubject
 		m.SetContent(held.header, held.payload)
+		p.AttachWrittenPosition(m, held.written)
 		p.PublishToConn(r.conn, m)
 		p.PopFrame()
 	}

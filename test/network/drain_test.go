@@ -483,6 +483,37 @@ func TestStopFinishesHeldGets(t *testing.T) {
 	})
 }
 
+// The acknowledgements that a stopping server relays, on the old connection or to the new one, still keep a client's direct gets away
+// from a replica that is behind. [JC-83]
+func TestStopKeepsOwnWritesVisible(t *testing.T) {
+	forEachStop(t, func(t *testing.T, stop func(*server.Server)) {
+		c := newTrio(t, withJetStream)
+		behind, stopping, leader := c.nodes[0], c.nodes[1], c.nodes[2]
+		leader.client = leader.connect()
+		leader.createStream("KV_b", object{"subjects": []string{"$KV.b.>"}, "max_msgs_per_subject": 1, "allow_direct": true})
+		time.Sleep(2 * time.Second)
+		nc := stopping.connect()
+		kv := testutil.Must(testutil.Must(jetstream.New(nc)).KeyValue(t.Context(), "b"))
+		c.net.Limit(leader.ip, behind.ip, simnet.Shape{Delay: 50 * time.Millisecond})
+		end := keepCalling(t, 0, func(int) error {
+			revision, err := kv.Put(t.Context(), "k", nil)
+			if err != nil {
+				return err
+			}
+			reconnects := nc.Stats().Reconnects
+			entry, err := kv.Get(t.Context(), "k")
+			if nc.Stats().Reconnects == reconnects && err == nil && entry.Revision() < revision {
+				return fmt.Errorf("revision %d after a put of %d", entry.Revision(), revision)
+			}
+			return err
+		})
+		stop(stopping.server)
+		if end(); nc.ConnectedServerId() != behind.server.ID() {
+			t.Errorf("the client is on %q", nc.ConnectedServerName())
+		}
+	})
+}
+
 // The clients of a spoke and of another cluster notice nothing when their server's link has to move. [L-39] [G-43]
 func TestStopMovesLinks(t *testing.T) {
 	forEachStop(t, func(t *testing.T, stop func(*server.Server)) {
