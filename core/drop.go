@@ -339,11 +339,23 @@ func (c *Conn) countUnsentAsDropped(reason protocol.CloseReason) {
 	l, detail := c.broker.drops, ""
 	if acc := c.Account(); acc != nil {
 		l = acc.ensureDropLedger()
-		if why == drops.LinkDown && acc.IsSystem() {
-			detail = drops.OnSystemLink
-		}
+	}
+	if why == drops.LinkDown && c.carriesOnlySystemAccount() {
+		detail = drops.OnSystemLink
 	}
 	recordDrops(l, drops.Candidate{Reason: why, HasHeader: true}, lost, func() drops.Record {
 		return drops.Record{Messages: lost, To: c.DescribeForDrop(), Detail: detail}
 	})
+}
+
+// DedicatedLink is the [Peer] of a route connection.
+type DedicatedLink interface {
+	// DedicatedAccount returns the name of the only account that the connection carries, or "" for a pool connection.
+	DedicatedAccount() string
+}
+
+func (c *Conn) carriesOnlySystemAccount() bool {
+	system := c.broker.SystemAccount()
+	l, isRoute := c.peer.(DedicatedLink)
+	return system != nil && (c.Account() == system || (isRoute && l.DedicatedAccount() == system.name))
 }

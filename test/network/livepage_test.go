@@ -6,9 +6,13 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/midge-nats/midge/internal/dev/simnet"
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/internal/ui/livepage"
 )
 
@@ -41,4 +45,32 @@ func (p livePage) open() (v livepage.View) {
 		p.t.Fatalf("%v in %s", err, w.Body)
 	}
 	return v
+}
+
+// A route that ends with unwritten messages needs attention, unless it carried only the system account. That happens in a healthy
+// cluster, when two servers have dialed each other at once.
+func TestUnwrittenSystemMessagesNeedNoAttention(t *testing.T) {
+	for user, needsAttention := range map[string]bool{"admin": false, "app": true} {
+		inBubble(t, func(t *testing.T) {
+			c := newCluster(t)
+			from, to := c.nodes[0], c.nodes[1]
+			publisher := from.asUser(user).client
+			testutil.Must(to.asUser(user).client.SubscribeSync("news"))
+			time.Sleep(2 * time.Minute) // the page looks back for one
+			from.slowWrite.Store(new("news"))
+			for range 10 {
+				testutil.Check(t, publisher.Publish("news", nil))
+			}
+			time.Sleep(time.Microsecond)
+			c.net.ResetConns(simnet.PairOf(from.ip, to.ip))
+			time.Sleep(10 * time.Second)
+			if page := from.getPage("/dropz").Body.String(); !strings.Contains(page, "link_down") {
+				t.Fatalf("nothing of %s was dropped: %s", user, page)
+			}
+			findings := from.newLivePage().open().Findings
+			if slices.ContainsFunc(findings, func(f livepage.Finding) bool { return f.Address == "drops" }) != needsAttention {
+				t.Errorf("after messages of %s, the findings are %+v", user, findings)
+			}
+		})
+	}
 }
