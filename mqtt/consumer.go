@@ -213,7 +213,8 @@ func (c *Conn) handleConsumerMsg(p *core.Publisher, s *subscription, consumer st
 		w.queueAck(c.account.messages, src, n.consumerSeq)
 	case isBehind && n.deliveries == 1: // from a former leader that was frozen; the present one repeats what is still due
 	default:
-		d = &delivery{sub: s, source: src, storedAt: n.time, consumerSeq: n.consumerSeq, dup: n.deliveries > 1 && !w.knowsOpen}
+		d = newDelivery(s)
+		d.source, d.storedAt, d.consumerSeq, d.dup = src, n.time, n.consumerSeq, n.deliveries > 1 && !w.knowsOpen
 		if d.unloaded = w.prefetchedBytes > c.server.settings.Load().MaxPending; !d.unloaded {
 			c.fillFromStoredMsgLocked(d, m.DeliverSubject, m.Header(), m.Payload())
 		}
@@ -230,7 +231,7 @@ func (c *Conn) fillFromStoredMsgLocked(d *delivery, storedSubject, header, paylo
 	buf.bytes = slices.Grow(buf.bytes, len(header))
 	d.message = decodeStoredMessage(buf.bytes, subj, header, payload, max(parseQoS(protocol.HeaderValue(header, qosHeader)), 1))
 	if subject.Matches(subj, d.sub.subject) && c.applySubscriptionOptionsLocked(d) == "" {
-		d.message = d.clone()
+		d.copyMessage(&d.message)
 	} else {
 		d.message = message{}
 	}

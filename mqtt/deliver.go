@@ -43,7 +43,9 @@ func (c *Conn) Deliver(p *core.Publisher, to *core.Subscription, subj, reply []b
 	case d.qos == 0 && !c.window.holdsBackQoS0() && !d.isExpiredAfterGrace():
 		c.writePublishLocked(p, &d, payload)
 	default:
-		c.enqueueLocked(p, &delivery{message: d.clone(), sub: d.sub})
+		queued := newDelivery(d.sub)
+		queued.copyMessage(&d.message)
+		c.enqueueLocked(p, queued)
 	}
 	if isReplaying {
 		c.limitWaitingLocked(p)

@@ -73,9 +73,17 @@ func (m *message) size() int64 {
 
 // clone returns a copy of m that shares no memory with it.
 func (m *message) clone() message {
-	c, b := message{expires: m.expires, qos: m.qos, retain: m.retain}, slices.Concat(m.subject, m.reply, []byte(m.header), m.payload)
+	c, _ := m.cloneInto(nil)
+	return c
+}
+
+// cloneInto is like clone, but overwrites buf if the copy fits. It also returns the buffer that holds the copy.
+func (m *message) cloneInto(buf []byte) (message, []byte) {
+	buf = slices.Grow(buf[:0], int(m.size())-messageOverhead)
+	buf = append(append(append(append(buf, m.subject...), m.reply...), m.header...), m.payload...)
+	c, b := message{expires: m.expires, qos: m.qos, retain: m.retain}, buf
 	c.subject, b = b[:len(m.subject)], b[len(m.subject):]
 	c.reply, b = b[:len(m.reply)], b[len(m.reply):]
 	c.header, c.payload = b[:len(m.header)], b[len(m.header):]
-	return c
+	return c, buf
 }

@@ -20,39 +20,6 @@ import (
 // consumers use those above maxWindow, and all other messages use 1 to maxWindow.
 const maxWindow = 1<<15 - 1
 
-// deliveryState is the progress of a message towards the client.
-type deliveryState uint8
-
-const (
-	stateWaiting   deliveryState = iota // awaits space in the window
-	statePublished                      // awaits PUBACK or PUBREC
-	stateReceived                       // PUBREC has arrived, and the PUBREL is being stored
-	stateReleased                       // awaits PUBCOMP
-	stateCompleted                      // PUBCOMP has arrived, but the consumer has yet to confirm the acknowledgement
-)
-
-// delivery is a message on its way to one subscription.
-type delivery struct {
-	message
-	sub        *subscription
-	isRetained bool // the message is sent because of a SUBSCRIBE
-	isForeign  bool // the publisher is in another account, so it is another client even if it has the same ID
-
-	source      deliverySource // zero unless a consumer has delivered the message
-	consumerSeq uint64
-	storedAt    uint64 // storedID.time
-	unloaded    bool   // the message has to be read from the stream before it is sent
-	pubrelSeq   uint64 // stream sequence of the stored PUBREL, or 0
-	// isUnconfirmed is set while the PUBREL must stay stored, because the consumer may still deliver the message again.
-	isUnconfirmed bool
-
-	state  deliveryState
-	id     uint16
-	dup    bool
-	order  uint64 // position among the connection's deliveries
-	sentAt time.Time
-}
-
 // deliveryWindow holds a connection's messages until the client has acknowledged them.
 type deliveryWindow struct {
 	limit    int
@@ -297,6 +264,9 @@ func (c *Conn) handleAck(kind packet.Type, id uint16, code packet.Code) {
 	case d.state == statePublished && ((kind == packet.PUBACK && d.qos == 1) || (kind == packet.PUBREC && refused)),
 		d.state == stateReleased && kind == packet.PUBCOMP:
 		c.finishDeliveryLocked(d)
+		if kind == packet.PUBACK { // with QoS 2, a request about the PUBREL may still refer to d
+			d.release()
+		}
 		c.sendWaitingLocked(p)
 	case kind != packet.PUBREC || d.qos != 2:
 	case d.state == statePublished && d.source.Seq != 0:
