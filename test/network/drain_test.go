@@ -3,6 +3,7 @@ package network
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -483,18 +484,24 @@ func TestStopFinishesHeldGets(t *testing.T) {
 	})
 }
 
+// newBucketWithLateReplica returns a bucket's two followers, of which one is 50 ms behind, and a client of the other.
+func newBucketWithLateReplica(t *testing.T) (behind, stopping *node, nc *nats.Conn, kv jetstream.KeyValue) {
+	c := newTrio(t, withJetStream)
+	behind, stopping, leader := c.nodes[0], c.nodes[1], c.nodes[2]
+	leader.client = leader.connect()
+	leader.createStream("KV_b", object{"subjects": []string{"$KV.b.>"}, "max_msgs_per_subject": 1, "allow_direct": true})
+	time.Sleep(2 * time.Second)
+	nc = stopping.connect()
+	kv = testutil.Must(testutil.Must(jetstream.New(nc)).KeyValue(t.Context(), "b"))
+	c.net.Limit(leader.ip, behind.ip, simnet.Shape{Delay: 50 * time.Millisecond})
+	return behind, stopping, nc, kv
+}
+
 // The acknowledgements that a stopping server relays, on the old connection or to the new one, still keep a client's direct gets away
 // from a replica that is behind. [JC-83]
 func TestStopKeepsOwnWritesVisible(t *testing.T) {
 	forEachStop(t, func(t *testing.T, stop func(*server.Server)) {
-		c := newTrio(t, withJetStream)
-		behind, stopping, leader := c.nodes[0], c.nodes[1], c.nodes[2]
-		leader.client = leader.connect()
-		leader.createStream("KV_b", object{"subjects": []string{"$KV.b.>"}, "max_msgs_per_subject": 1, "allow_direct": true})
-		time.Sleep(2 * time.Second)
-		nc := stopping.connect()
-		kv := testutil.Must(testutil.Must(jetstream.New(nc)).KeyValue(t.Context(), "b"))
-		c.net.Limit(leader.ip, behind.ip, simnet.Shape{Delay: 50 * time.Millisecond})
+		behind, stopping, nc, kv := newBucketWithLateReplica(t)
 		end := keepCalling(t, 0, func(int) error {
 			revision, err := kv.Put(t.Context(), "k", nil)
 			if err != nil {
@@ -510,6 +517,35 @@ func TestStopKeepsOwnWritesVisible(t *testing.T) {
 		stop(stopping.server)
 		if end(); nc.ConnectedServerId() != behind.server.ID() {
 			t.Errorf("the client is on %q", nc.ConnectedServerName())
+		}
+	})
+}
+
+// A client that never becomes quiet gets the held acknowledgements on its old connection. They too keep its direct gets away from a
+// replica that is behind. [JC-83]
+func TestStopKeepsOwnWritesVisibleToABusyClient(t *testing.T) {
+	forEachStop(t, func(t *testing.T, stop func(*server.Server)) {
+		_, stopping, nc, kv := newBucketWithLateReplica(t)
+		var calls sync.WaitGroup
+		var gets atomic.Int64
+		end := keepCalling(t, time.Millisecond, func(i int) error {
+			calls.Go(func() {
+				key := strconv.Itoa(i)
+				if _, err := kv.Put(t.Context(), key, nil); err != nil || !nc.IsConnected() || nc.Stats().Reconnects > 0 {
+					return
+				}
+				gets.Add(1)
+				if _, err := kv.Get(t.Context(), key); errors.Is(err, jetstream.ErrKeyNotFound) {
+					t.Errorf("key %s is not found after its put", key)
+				}
+			})
+			return nil
+		})
+		before := gets.Load()
+		stop(stopping.server)
+		end()
+		if calls.Wait(); gets.Load() == before {
+			t.Error("no put was acknowledged during the stop")
 		}
 	})
 }
