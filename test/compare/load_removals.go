@@ -179,3 +179,37 @@ func measureLargePurge(e *benchEnv, js jetstream.JetStream, n int) (metricValues
 	}
 	return f, err
 }
+
+// measureLimitBesideConsumers lowers max_msgs so that half of 2n messages are removed, each of which up to 10,000 consumers have yet
+// to deliver.
+func measureLimitBesideConsumers(e *benchEnv, js jetstream.JetStream, n int) (metricValues, error) {
+	consumers := min(10_000, n)
+	s, err := e.createStream(js, jetstream.StreamConfig{Name: streamName, Subjects: []string{"k.*.*"}, MaxConsumers: consumers})
+	if err != nil {
+		return nil, err
+	}
+	if err := e.fillStream(2*n, func(i int) string { return fmt.Sprint("k.0.", i%streamSubjects) }); err != nil {
+		return nil, err
+	}
+	workers := min(25, consumers)
+	if err := runConcurrently(newWorkerTasks(workers, consumers/workers, func(worker, i int) error {
+		_, err := s.CreateConsumer(e.ctx, jetstream.ConsumerConfig{Durable: fmt.Sprint("C", i*workers+worker), FilterSubject: "k.0.*"})
+		return err
+	})...); err != nil {
+		return nil, err
+	}
+	config := s.CachedInfo().Config
+	config.MaxMsgs = int64(n)
+	return e.measureTasks(n, func() error {
+		if _, err := js.UpdateStream(e.ctx, config); err != nil {
+			return err
+		}
+		return retry(e.ctx, time.Millisecond, func() error {
+			c, err := s.Consumer(e.ctx, "C0")
+			if err == nil && c.CachedInfo().NumPending != uint64(n) {
+				err = fmt.Errorf("%d messages are pending, want %d", c.CachedInfo().NumPending, n)
+			}
+			return err
+		})
+	})
+}

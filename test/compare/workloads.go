@@ -119,6 +119,8 @@ var plainWorkloads = append([]workload{
 		100_000, oneJetStreamServer(syncPeriodically), withJetStream(measureRestartWithPending)},
 	{"purge-large", "purge half of a stream by filter: the latency of a publisher meanwhile",
 		2_000_000, oneJetStreamServer(syncPeriodically), withJetStream(measureLargePurge)},
+	{"limit-consumers", "lower max_msgs beside 10,000 consumers whose filter matches every message",
+		100_000, oneJetStreamServer(syncPeriodically), withJetStream(measureLimitBesideConsumers)},
 	{"js-find", "search a stream for an id that it lacks; the publish rate without and beside a search",
 		2_000_000, oneJetStreamServer(syncPeriodically), withJetStream(measureFind)},
 	{"kv-overwrite", "overwrite random keys of a bucket with a million keys", 1_000_000, oneJetStreamServer(syncPeriodically), withGrownBucket(measureKeyOverwrites)},
