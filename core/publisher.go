@@ -118,7 +118,8 @@ func (b *Broker) ReturnPublisher(p *Publisher) {
 // Conn returns the connection whose read loop owns p, or nil if p is an internal publisher.
 func (p *Publisher) Conn() *Conn { return p.conn }
 
-// EndBatch flushes the output that has been queued since the previous EndBatch, and runs the deferred work.
+// EndBatch flushes the output that has been queued since the previous EndBatch, and runs the deferred work. Call it before
+// waiting for anything: until then, what other publishers queue for the same connections is not flushed either.
 func (p *Publisher) EndBatch() {
 	p.endBurst()
 	p.flushBatch()

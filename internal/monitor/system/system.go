@@ -150,6 +150,7 @@ func (s *System) loop() {
 		}
 		batch = s.jobs.PopAll(batch[:0])
 		for _, do := range batch {
+			p.EndBatch() // a job may wait for a stream's commit, which needs the routes
 			// RunWithRecovery logs a panic, and no caller waits for the job, so the error can be ignored.
 			_ = p.RunWithRecovery("an event or request of", s.account.Name(), func() { do(p) })
 		}
