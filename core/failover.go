@@ -171,6 +171,12 @@ func (p *Publisher) isEntryOf(m *Msg) bool {
 	return p.conn != nil && m.From == p.kind && isClientOrLeafnode(p.kind) && !p.kind.IsSpoke()
 }
 
+// IsUntrackedEntry reports whether m, which p is delivering, enters the cluster here without the Failover awaiting its response.
+// That is the case if only this server has a leader for it.
+func (p *Publisher) IsUntrackedEntry(m *Msg) bool {
+	return p.isEntryOf(m) && p.failover.numTracked == 0
+}
+
 // mayMissLeader spares most messages the search for their stream: those that only a part of this server receives, and those
 // that nobody waits for and that have a subscriber.
 func mayMissLeader(m *Msg, r *sublist.Result[*Subscription]) bool {

@@ -298,6 +298,31 @@ func TestRequestsUnderWayToASilentLeader(t *testing.T) {
 	})
 }
 
+// The clients of a frozen leader's own server are told as soon as it learns of its successor, and only once. [JC-141]
+func TestDeposedLeaderRespondsToItsOwnClients(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		const publishes = 200 // more than a leader proposes without a commit
+		c := newCluster(t)
+		leader := c.nodes[0]
+		leader.createQueue(object{})
+		in := leader.newInbox()
+		thaw := leader.freeze()
+		time.Sleep(3 * time.Second)
+		in.send("s.a", "identified", "Nats-Msg-Id", "1").send("s.a", "duplicate", "Nats-Msg-Id", "1")
+		in.send("s.a", "refused", "Nats-Expected-Last-Sequence", "7")
+		for range publishes - 3 {
+			in.send("s.a", "plain")
+		}
+		thaw()
+		for range publishes {
+			in.expect(unknownOutcome, time.Second)
+		}
+		in.expectNothing()
+		in.send("s.a", "identified", "Nats-Msg-Id", "1").expect(`"seq":1`, time.Second)
+		c.nodes[1].expectStored("identified")
+	})
+}
+
 // [JC-141]
 func TestRequestsUnderWayThroughAGateway(t *testing.T) {
 	inBubble(t, func(t *testing.T) {

@@ -294,6 +294,11 @@ var errUnknownOutcome = &api.Error{
 }
 
 func unknownOutcome(reply []byte, stream string) response {
+	return response{reply: reply, payload: EncodeUnknownOutcome(stream)}
+}
+
+// EncodeUnknownOutcome returns the response to a publish that was lost with the leader of a stream.
+func EncodeUnknownOutcome(stream string) []byte {
 	name, _ := json.Marshal(stream) // a string always encodes
-	return response{reply: reply, payload: (&api.PubAck{Error: errUnknownOutcome, Stream: name}).AppendJSON(nil)}
+	return (&api.PubAck{Error: errUnknownOutcome, Stream: name}).AppendJSON(nil)
 }

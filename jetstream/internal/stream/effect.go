@@ -20,6 +20,7 @@ type postCommitEffect struct {
 	kind  postCommitEffectKind
 
 	// The fields below describe the result of a publish.
+	isUntracked  bool   // see reportLostPublish
 	numPublishes int32  // number of published messages that count as dropped if the commit fails
 	seq          uint64 // the message's sequence; for effectRepublish, the previous sequence on its subject
 	counterValue string // the new value, on a counter stream

@@ -19,6 +19,7 @@ import (
 type inboxItem struct {
 	kind        inboxItemKind
 	requeued    bool // the message was held back during a leader change, and has memory of its own
+	isUntracked bool // of a publish; see reportLostPublish
 	subject     []byte
 	reply       []byte
 	header      []byte

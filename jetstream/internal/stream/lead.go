@@ -13,6 +13,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
+	"github.com/midge-nats/midge/jetstream/internal/failover"
 	"github.com/midge-nats/midge/jetstream/internal/source"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/protocol"
@@ -127,8 +128,15 @@ func (s *Stream) initLeaderState() {
 	}
 }
 
+// reportLostPublish tells a client or leafnode of this server that the leader of its publish has been deposed. Other publishes are
+// tracked by package failover on the server where they have entered, which may repeat them instead. [JC-141]
+func (s *Stream) reportLostPublish(reply []byte) {
+	if len(reply) > 0 && !s.Config().NoAck {
+		s.SendNow(reply, nil, nil, nil, failover.EncodeUnknownOutcome(s.Name))
+	}
+}
+
 // stopLeading discards the leader's state and calls rollback to undo the uncommitted changes.
-// Clients waiting for those changes get no reply, and retry.
 func (s *Stream) stopLeading(rollback func() error) error {
 	if !s.hasHandedOver {
 		s.unsubscribe()
@@ -147,6 +155,9 @@ func (s *Stream) stopLeading(rollback func() error) error {
 				s.recordFailedCommit(e, trace.CommitUnconfirmed, drops.StreamUnconfirmed)
 			} else if e.traced != nil && !e.traced.outcome.Deferred {
 				e.traced.fail(ErrNotLeader.Error(), drops.StreamNoLeader)
+			}
+			if e.isUntracked {
+				s.reportLostPublish(e.reply)
 			}
 			e.kind = effectNothing
 			s.runPostCommitEffect(e, ErrNotLeader)

@@ -47,6 +47,7 @@ type pendingAck struct {
 // copies the message into the inbox. [T-39]
 func (s *Stream) receivePublish(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 	it := inboxItem{kind: itemPublish, subject: m.Subject, reply: m.Reply, header: m.Header(), payload: m.Payload(), sender: p.Conn()}
+	it.isUntracked = p.IsUntrackedEntry(m)
 	if m.HdrLen > 0 && protocol.IsMQTTHousekeeping(m.Subject) && !s.acceptsMQTTDomain(&it) {
 		return false
 	}
@@ -155,6 +156,7 @@ func (s *Stream) refusePublish(p *incomingMessage, why *publishRefusal) {
 // sending e also completes that trace with outcome o.
 func (s *Stream) queueReply(p *incomingMessage, e *postCommitEffect, o trace.Outcome) {
 	s.needsLeaderCheck = s.needsLeaderCheck || e.kind == effectRefused
+	e.isUntracked = p.item != nil && p.item.isUntracked
 	if p.item != nil && p.item.traced != nil {
 		e.traced, p.item.traced.outcome = p.item.traced, o
 		p.item = nil
@@ -306,7 +308,7 @@ func (s *Stream) queueAppendResponse(r *store.Record, o *pendingAck, err error) 
 	}
 	e := postCommitEffect{kind: effectStored, seq: r.Seq, counterValue: o.counterValue}
 	if o.item != nil {
-		e.numPublishes, e.record, e.sender = 1, r, o.item.sender
+		e.numPublishes, e.record, e.sender, e.isUntracked = 1, r, o.item.sender, o.item.isUntracked
 	}
 	if o.item != nil && o.item.traced != nil {
 		e.traced = o.item.traced

@@ -417,6 +417,9 @@ func (s *Stream) handleInboxItem(it *inboxItem) {
 			s.queueTraceOutcome(&incomingMessage{item: it}, o)
 		case !s.IsLeader():
 			s.dropForLackOfLeader(it)
+			if it.isUntracked {
+				s.reportLostPublish(it.reply)
+			}
 		default:
 			s.processPublish(it)
 		}
