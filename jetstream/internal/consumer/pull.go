@@ -48,6 +48,9 @@ type waitingPull struct {
 	nextHeartbeat  int64  // time of the next heartbeat, or 0 if none is sent
 	seenByLastScan bool   // a call of EachLongWaitingPull has seen this request
 	isBacklogged   bool   // the requester must first read what is queued for it; see backlog.go
+
+	hasGatewayReply  bool  // reply has a gateway prefix; see pull_gateway.go
+	interestDeadline int64 // until when the inbox's interest is awaited, or 0 if it is not
 }
 
 // pullQueue is the queue of a consumer's waiting pull requests, in the order in which they are served.
@@ -141,6 +144,9 @@ func (c *Consumer) handlePull(m *Message) {
 	if r.Heartbeat > 0 {
 		p.nextHeartbeat = store.Later(now, r.Heartbeat)
 		c.env.Clock.Real.SetTimerIfEarlier(&q.expiryTimer, p.nextHeartbeat)
+	}
+	if core.IsGatewayReply(p.reply) {
+		q.watchGatewayInterest(c, p, now)
 	}
 	q.list = append(q.list, p)
 	q.notifyPullsChanged(true)
@@ -250,6 +256,10 @@ func (q *pullQueue) nextToServe(c *Consumer) int {
 func (q *pullQueue) send(c *Consumer, d delivery) {
 	i := q.nextToServe(c)
 	p := q.list[i]
+	if p.hasGatewayReply && !p.checkInterest(c) {
+		q.removeUnreachable(c, i)
+		return
+	}
 	if c.cfg.PriorityPolicy == api.PriorityPinned && q.pin.id == "" && p.PinID != "" {
 		q.remove(i)
 		// The request has a pin id but no client is pinned. The client must pull again without the id.
@@ -358,9 +368,8 @@ func (q *pullQueue) endOnRequest(c *Consumer, r core.EndPullsRequest) bool {
 
 // removeAbandoned removes the pulls whose reply subject has no interest.
 func (q *pullQueue) removeAbandoned(c *Consumer) {
-	acc := c.env.Account
 	for i := 0; i < len(q.list); {
-		if acc.HasInterest(q.list[i].reply) {
+		if q.list[i].checkInterest(c) {
 			i++
 			continue
 		}
@@ -386,7 +395,15 @@ func (q *pullQueue) expire(c *Consumer, now int64) {
 			}
 			continue
 		}
-		if p.nextHeartbeat > 0 && p.nextHeartbeat <= now {
+		isHeartbeatDue := p.nextHeartbeat > 0 && p.nextHeartbeat <= now
+		if p.hasGatewayReply && (isHeartbeatDue || p.interestDeadline > 0) && !p.checkInterest(c) {
+			q.removeUnreachable(c, i)
+			continue
+		}
+		if p.interestDeadline > 0 {
+			sooner(store.Later(now, gatewayInterestInterval))
+		}
+		if isHeartbeatDue {
 			if !c.sendHeartbeat(p.reply, "") {
 				q.removeUnreachable(c, i)
 				continue
