@@ -111,3 +111,33 @@ func TestPullAheadOfGatewayInterest(t *testing.T) {
 		b.expect("409 Leadership Change", time.Second) // the interest came too late, so the client must pull again
 	})
 }
+
+// A pull from another cluster waits through a step-down, also if it has come through an import. The new leader notices when the
+// client leaves. [J-40] [JC-122]
+func TestGatewayPullAfterStepDown(t *testing.T) {
+	const pull = "$JS.API.CONSUMER.MSG.NEXT.S.C"
+	const accounts = `system_account: SYS
+		accounts {
+			APP {jetstream: enabled, users: [{user: app, password: x}], exports: [{service: "` + pull + `", response: stream}]}
+			OTHER {users: [{user: other, password: x}], imports: [{service: {account: APP, subject: "` + pull + `"}, to: next}]}
+			SYS {}
+		}` + "\n"
+	inBubble(t, func(t *testing.T) {
+		a := withJetStream + accounts + inCluster("A", 1, 2, 3) + withGateway("A", "B", 4)
+		c := newSystem(t, a, a, a, accounts+withGateway("B", "A", 1, 2, 3))
+		time.Sleep(5 * time.Second) // for the links
+		far, near := c.nodes[3], c.nodes[0]
+		near.createQueue(object{})
+		imported := newInbox(t, far.connect(nats.UserInfo("other", "x")), nats.NewInbox()).send("next", "1")
+		leaving := newInbox(t, far.connect(), nats.NewInbox()).send(pull, "1")
+		staying := far.newInbox().send(pull, "1")
+		c.nodes[1].takeLead("S")
+		time.Sleep(3 * time.Second)
+		leaving.client.Close()
+		time.Sleep(100 * time.Millisecond)
+		for _, b := range []*inbox{imported, staying} {
+			testutil.Must(ask(near.client, "s.a", "job"))
+			b.expect("job", 100*time.Millisecond)
+		}
+	})
+}

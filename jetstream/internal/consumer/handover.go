@@ -123,6 +123,7 @@ func (c *Consumer) TakeOver(h *Handover) {
 			p.nextHeartbeat = store.Later(now, from.HeartbeatIn)
 			line.SetTimerIfEarlier(&q.expiryTimer, p.nextHeartbeat)
 		}
+		q.watchGatewayInterest(c, p, now)
 		q.list = append(q.list, p)
 		q.notifyPullsChanged(true)
 		c.recordWaitingPull()

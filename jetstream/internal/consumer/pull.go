@@ -145,9 +145,7 @@ func (c *Consumer) handlePull(m *Message) {
 		p.nextHeartbeat = store.Later(now, r.Heartbeat)
 		c.env.Clock.Real.SetTimerIfEarlier(&q.expiryTimer, p.nextHeartbeat)
 	}
-	if core.IsGatewayReply(p.reply) {
-		q.watchGatewayInterest(c, p, now)
-	}
+	q.watchGatewayInterest(c, p, now)
 	q.list = append(q.list, p)
 	q.notifyPullsChanged(true)
 	c.env.Strays.noteWaiting(p.reply)

@@ -15,10 +15,10 @@ import (
 // tell such interest from interest that has come and gone.
 const gatewayInterestInterval = 10 * time.Millisecond
 
-// watchGatewayInterest starts to track the inbox of a new pull request that has a gateway reply subject.
+// watchGatewayInterest starts to track the inbox of a pull request that is being queued, if it has a gateway reply subject.
 func (q *pullQueue) watchGatewayInterest(c *Consumer, p *waitingPull, now int64) {
-	p.hasGatewayReply = true
-	if !c.env.Account.HasInterest(core.TrimGatewayPrefix(p.reply)) {
+	p.hasGatewayReply = core.IsGatewayReply(p.reply)
+	if p.hasGatewayReply && !c.env.Account.HasInterest(core.TrimGatewayPrefix(p.reply)) {
 		p.interestDeadline = store.Later(now, core.GatewayReplyLifetime)
 		c.env.Clock.Real.SetTimerIfEarlier(&q.expiryTimer, store.Later(now, gatewayInterestInterval))
 	}
