@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"errors"
+	"fmt"
 	"reflect"
 	"testing"
 )
@@ -56,5 +57,29 @@ func TestModelsRefuseWrongResponses(t *testing.T) {
 				t.Errorf("got %v, want a violation by %v", h.check(), last.request)
 			}
 		})
+	}
+}
+
+// The last responses show which of many changes without a response have taken effect. The check must reach a verdict either way.
+func TestManyChangesWithoutResponse(t *testing.T) {
+	for consumer, isLegal := range map[string]bool{"c2": true, "unsent": false} {
+		h := newRound(&world{plan: newPlan(0), story: new(story)}, 0).streams[shortLived]
+		add := func(a action, token string, r result, c certainty) {
+			r.isUnknown, r.isDuringFault = c == unknown, a != consumerInfo
+			h.record("n1", request{a, token}, c == unknown, func() (any, certainty, string) { return r, c, "" })
+		}
+		for i := range maxOpenChanges / 2 {
+			add(createStream, fmt.Sprint("s", i), result{}, unknown)
+			add(createConsumer, fmt.Sprint("c", i), result{}, unknown)
+		}
+		for seq := range uint64(30) {
+			add(publish, "m", result{seq: seq + 1}, definite)
+		}
+		add(deleteStream, "", result{}, definite)
+		add(consumerInfo, "", result{token: consumer}, definite)
+		err := h.check()
+		if _, isViolation := errors.AsType[*violation](err); (err == nil) != isLegal || isViolation == isLegal {
+			t.Errorf("consumer %s: got %v", consumer, err)
+		}
 	}
 }

@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -66,15 +67,31 @@ type lifeState struct {
 	mayHaveRemains bool
 	// strays counts the publishes that such a server may have acknowledged. The new stream may store them too, at any later time.
 	strays int
+	// isOver means that endHistory has been ordered, so that only changes without a response are left.
+	isOver bool
 }
 
 // newLifeModel returns the model of the life of a stream and its consumer.
 func newLifeModel(initial life) porcupine.Model {
 	m := porcupine.NondeterministicModel{
 		Init: func() []any { return []any{lifeState{life: initial}} },
-		Step: func(state, input, output any) []any { return state.(lifeState).step(input.(request), output.(result)) },
+		Step: func(state, input, output any) []any {
+			s, r, got := state.(lifeState), input.(request), output.(result)
+			if s.isOver || r.action == endHistory {
+				return []any{lifeState{isOver: true}}
+			}
+			// A change without a response need not be tried where it has no effect, because it can follow endHistory instead.
+			// Otherwise Porcupine tries each subset of such changes at each point of the history, which can take hours.
+			return slices.DeleteFunc(s.step(r, got), func(next any) bool { return got.isUnknown && next == s })
+		},
 	}
 	return m.ToModel()
+}
+
+// appendEnd adds the operation endHistory, which begins after all responses.
+func appendEnd(operations []porcupine.Operation) []porcupine.Operation {
+	end := porcupine.Operation{Input: request{action: endHistory}, Call: math.MaxInt64 - 1, Output: result{}, Return: math.MaxInt64}
+	return append(operations, end)
 }
 
 // step returns the states that a request with a result may lead to, or none if the result is impossible.

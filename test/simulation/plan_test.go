@@ -65,6 +65,8 @@ const (
 	getKeyDirectly action = "direct get"
 	// skipSequences is no client's action. A stream with one replica may do it after a power failure. [J-67]
 	skipSequences action = "may skip sequences"
+	// endHistory is no client's action either. See newLifeModel.
+	endHistory action = "end of the history"
 )
 
 // actions lists what clients do with each kind of stream. An action that is listed twice is chosen twice as often.

@@ -31,7 +31,7 @@ func newRound(w *world, i int) *round {
 		r.names[kind] = fmt.Sprint(prefix, r.number)
 	}
 	for _, kind := range []streamKind{shortLived, withConsumer} {
-		r.streams[kind] = &history{story: w.story, object: r.names[kind], model: newLifeModel(life{stream: firstToken})}
+		r.streams[kind] = &history{story: w.story, object: r.names[kind], model: newLifeModel(life{stream: firstToken}), prepare: appendEnd}
 	}
 	r.streams[messageLog] = &history{story: w.story, object: r.names[messageLog], model: logModel, prepare: resolvePublishes}
 	for _, key := range bucketKeys {
