@@ -60,8 +60,15 @@ type compactionInput struct {
 	removedBits  []uint64 // bitmap of the segment's removed messages
 	numErased    int      // the segment's count of erased messages when the compaction was planned
 	firstLiveSeq uint64   // the stream's first sequence when the compaction was planned
-	isGarbage    bool     // only the segment's removals and its last commit may be needed, so the rest is not read
+	numLive      uint64   // the segment's live messages when the compaction was planned; valid if isSparse is set
+	isSparse     bool     // few frames are needed, and they can be found without a scan; see compact_sparse.go
 	repair       bool     // fetch damaged messages from other replicas
+}
+
+// isLive reports whether a message of the segment had not been removed when the compaction was planned.
+func (e *compactionInput) isLive(seq uint64) bool {
+	planned := segment{base: e.seg.base, removedBits: e.removedBits}
+	return seq >= e.firstLiveSeq && !planned.isRemoved(seq)
 }
 
 // isCheckpointDue reports whether the log has grown enough for a checkpoint, or there is something to compact. REQUIRES: wmu.
@@ -85,7 +92,7 @@ func (s *Store) planCompactionLocked(budget int64) []compactionInput {
 	for _, g := range s.chooseSegmentsToCompactLocked(budget) {
 		plan = append(plan, compactionInput{
 			seg: g, removedBits: slices.Clone(g.removedBits), numErased: g.numErased, firstLiveSeq: s.firstLiveSeq, repair: g.damaged,
-			isGarbage: g.isTracked && g.numLive == 0 && !g.damaged && g.header.Last < s.consumerSnapshotSeg,
+			numLive: g.numLive, isSparse: g.isTracked && s.hasFewMessages(g) && !g.damaged && g.header.Last < s.consumerSnapshotSeg,
 		})
 	}
 	return plan
@@ -97,7 +104,7 @@ const maxMergedSeqSpan = 1 << 30
 
 // chooseSegmentsToCompactLocked returns adjacent segments that are worth rewriting as one segment. Each of them is
 // small or at least half garbage. A damaged segment is chosen only if other replicas can repair it, and is then
-// returned alone.
+// returned alone. REQUIRES: wmu.
 func (s *Store) chooseSegmentsToCompactLocked(budget int64) []*segment {
 	if g := s.chooseSegmentToRepairLocked(); g != nil {
 		return []*segment{g}
@@ -115,7 +122,7 @@ func (s *Store) chooseSegmentsToCompactLocked(budget int64) []*segment {
 			garbage, n := worth(g)
 			lacksIndex := g.idx == nil && len(g.positions) > 0 && s.findIndexJobLocked(g) == nil
 			isLargeAndMostlyLive := 2*garbage < n && n > s.opt.SegmentBytes/4
-			if g == s.active || g.damaged || lacksIndex || isLargeAndMostlyLive {
+			if g == s.active || g.damaged || lacksIndex || isLargeAndMostlyLive || s.expectsRemovalsLocked(g) {
 				break
 			}
 			if j > i && g.base-s.segs[j-1].lastSeq > MaxGap {
@@ -224,11 +231,12 @@ func (c *compaction) copySegment(e compactionInput) (damaged bool, err error) {
 	s := c.s
 	s.mu.RLock()
 	snapshotAt := s.consumerSnapshotSeg
+	offsets, isSparse := c.locateNeededFramesLocked(&e)
 	s.mu.RUnlock()
 	from := int64(format.DataStart)
-	if e.isGarbage {
+	if isSparse {
 		from = max(from, e.seg.lastCommitOff)
-		if damaged, err := c.copyRemovals(e, from, snapshotAt); damaged || err != nil {
+		if damaged, err := c.copyFramesAt(&e, offsets, from, snapshotAt); damaged || err != nil {
 			return damaged, err
 		}
 	}
@@ -244,30 +252,8 @@ func (c *compaction) copySegment(e compactionInput) (damaged bool, err error) {
 	if e.repair && len(sc.Damage)+int(sc.Rest.Size)+len(b)-n > 0 {
 		c.appendFrame(format.KindLost, 0, nil) // an empty KindLost frame marks repaired damage; see truncateLogAtDamage
 	}
-	dead := segment{base: e.seg.base, removedBits: e.removedBits}
 	for _, fr := range sc.Frames {
-		frame := format.Frame(b[fr.Off-from : fr.End()-from])
-		var ok bool
-		switch fr.Kind {
-		case format.KindMessage:
-			var seq uint64
-			if seq, ok = format.MessageSeq(frame); ok && (seq < e.firstLiveSeq || dead.isRemoved(seq)) {
-				continue
-			}
-			if ok {
-				c.fetchMissingMessages(e.seg, seq)
-				ok = c.copyMessage(e.seg, frame, fr.Off)
-			}
-		case format.KindVoid:
-			var v format.ErasedMessage
-			if v, ok = format.ParseErasedMessage(frame.Body()); ok && v.Seq >= e.firstLiveSeq && !dead.isRemoved(v.Seq) {
-				c.fetchMissingMessages(e.seg, v.Seq)
-				ok = c.copyErasurePlaceholder(e.seg, &v)
-			}
-		default:
-			ok = c.copyFrame(e, frame, fr.Off, snapshotAt)
-		}
-		if !ok && !c.repairing {
+		if !c.copyFrame(&e, b[fr.Off-from:fr.End()-from], fr.Off, snapshotAt) && !c.repairing {
 			return true, nil
 		}
 	}
@@ -275,21 +261,25 @@ func (c *compaction) copySegment(e compactionInput) (damaged bool, err error) {
 	return false, nil
 }
 
-// copyRemovals reads the frames in the segment's removalOffs that begin before end, and copies those that are still needed.
-func (c *compaction) copyRemovals(e compactionInput, end int64, snapshotAt uint64) (damaged bool, err error) {
-	for _, off := range e.seg.removalOffs {
-		if off >= end {
-			break
+// copyFrame copies a frame if it is still needed. It returns false if the frame is invalid.
+func (c *compaction) copyFrame(e *compactionInput, frame format.Frame, off int64, snapshotAt uint64) bool {
+	switch frame.Kind() {
+	case format.KindMessage:
+		seq, ok := format.MessageSeq(frame)
+		if !ok || !e.isLive(seq) {
+			return ok
 		}
-		frame, err := c.s.readFrame(e.seg, off, new(store.Record))
-		if err != nil && !errors.Is(err, format.ErrFrame) {
-			return false, err
+		c.fetchMissingMessages(e.seg, seq)
+		return c.copyMessage(e.seg, frame, off)
+	case format.KindVoid:
+		v, ok := format.ParseErasedMessage(frame.Body())
+		if !ok || !e.isLive(v.Seq) {
+			return ok
 		}
-		if err != nil || !c.copyFrame(e, frame, off, snapshotAt) {
-			return true, nil
-		}
+		c.fetchMissingMessages(e.seg, v.Seq)
+		return c.copyErasurePlaceholder(e.seg, &v)
 	}
-	return false, nil
+	return c.copyNonMessageFrame(e, frame, off, snapshotAt)
 }
 
 // copyMessage re-encodes one message with the current options for compression and encryption.
@@ -349,9 +339,8 @@ func (c *compaction) recordMessage(seq uint64, subject []byte, at int64, size ui
 	}
 }
 
-// copyFrame copies a frame that is not a message, if the frame is still needed. It returns false if the frame is
-// invalid.
-func (c *compaction) copyFrame(e compactionInput, frame format.Frame, off int64, snapshotAt uint64) bool {
+// copyNonMessageFrame is copyFrame for a frame that is not a message.
+func (c *compaction) copyNonMessageFrame(e *compactionInput, frame format.Frame, off int64, snapshotAt uint64) bool {
 	k := frame.Kind()
 	b, ok := e.seg.codec.PlaintextBody(frame, off)
 	if !ok {
@@ -472,10 +461,7 @@ func (c *compaction) switchToNewSegment(run []compactionInput, tmp string) (*job
 // knows only the message's place in the old file. REQUIRES: wmu.
 func (s *Store) hasCopiedPendingErasure(run []compactionInput) bool {
 	isCopied := func(e erasure) bool {
-		return slices.ContainsFunc(run, func(in compactionInput) bool {
-			planned := segment{base: in.seg.base, removedBits: in.removedBits}
-			return e.seg == in.seg && e.void.Seq >= in.firstLiveSeq && !planned.isRemoved(e.void.Seq)
-		})
+		return slices.ContainsFunc(run, func(in compactionInput) bool { return e.seg == in.seg && in.isLive(e.void.Seq) })
 	}
 	return slices.ContainsFunc(s.batch.erasures, isCopied) ||
 		slices.ContainsFunc(s.uncommitted, func(b uncommittedBatch) bool { return slices.ContainsFunc(b.erasures, isCopied) })

@@ -74,6 +74,10 @@ type Options struct {
 	// Without EndAtGap that data is kept, and the messages in the gap are reported as lost.
 	EndAtGap bool
 
+	// ShortLived is set if nearly all messages are removed soon after they were written. A compaction then does not copy
+	// many recent messages, unless the disk is full.
+	ShortLived bool
+
 	// DiskFull reports whether the disk is low on space. While it returns true, the store frees space as early as it
 	// can and does not preallocate. DiskFull may be nil. [J-70]
 	DiskFull func() bool

@@ -99,14 +99,13 @@ func (c *compaction) beginRepair(e *compactionInput) error {
 
 // listLiveMessagesLocked lists the sequences of the segment's live messages, all of which the repaired segment must contain.
 func (c *compaction) listLiveMessagesLocked(e *compactionInput) error {
-	dead := segment{base: e.seg.base, removedBits: e.removedBits}
 	c.remainingSeqs = nil
 	for i := range e.seg.numPositions() {
 		p, err := e.seg.positionAt(i)
 		if err != nil {
 			return err
 		}
-		if seq := e.seg.seqOf(p); seq >= e.firstLiveSeq && !dead.isRemoved(seq) {
+		if seq := e.seg.seqOf(p); e.isLive(seq) {
 			c.remainingSeqs = append(c.remainingSeqs, seq)
 		}
 	}

@@ -53,11 +53,12 @@ type segment struct {
 	// numErased counts the messages that were overwritten in place. A compaction compares the count before and after
 	// copying the segment, to detect a concurrent erasure.
 	numErased int
-	// isTracked is set if the two fields below are complete, which requires that this process has written the whole segment.
-	// They locate the frames that a compaction may still need when all of the segment's messages have been removed.
-	isTracked     bool
-	removalOffs   []int64 // offsets of the frames that remove messages or report them as lost
-	lastCommitOff int64
+	// isTracked is set if the three fields below are valid, which requires that this process has written the whole segment.
+	// They locate the frames that a compaction may need besides the live messages.
+	isTracked          bool
+	removalOffs        []int64 // offsets of the frames that remove messages or report them as lost
+	hasUntrackedPurges bool    // removalOffs had no room for some purge frames
+	lastCommitOff      int64
 
 	localFrames format.Span // frames that are not sent to other replicas; see Store.snapshotConsumers
 }
@@ -72,10 +73,13 @@ func (g *segment) trackNextFrame(k format.Kind) {
 		g.lastCommitOff = g.end
 	case format.KindMessage, format.KindVoid, format.KindSkip, format.KindConsumer, format.KindConsumers, format.KindSnapshot, format.KindRemoveConsumer:
 	default:
-		if g.isTracked = g.isTracked && len(g.removalOffs) < maxTrackedRemovals; g.isTracked {
+		switch {
+		case g.isTracked && len(g.removalOffs) < maxTrackedRemovals:
 			g.removalOffs = append(g.removalOffs, g.end)
-		} else {
-			g.removalOffs = nil
+		case k == format.KindPurge:
+			g.hasUntrackedPurges = true
+		default:
+			g.isTracked, g.removalOffs = false, nil
 		}
 	}
 }

@@ -65,6 +65,7 @@ func Open(opt Options) (*Journal, error) {
 	// recovery. Skipping would make SyncedSeq jump ahead.
 	o.Mirror = true
 	o.EndAtGap = true
+	o.ShortLived = true
 	o.TailBytes = tailBytes
 	j := &Journal{logs: map[string]*Log{}, maxRecentBytes: opt.RecentBytes, unsynced: opt.Unsynced}
 	j.sweeper.wake = make(chan struct{}, 1)
