@@ -42,10 +42,13 @@ func restoreStream(r *request, resp *api.RestoreResponse) *api.Error {
 	if done, err := r.placeStreamAndForward(&q.Config); done {
 		return err
 	}
-	if err := r.engine.awaitMetaCatchUp(); err != nil {
+	if err := r.awaitMetaCatchUp(); err != nil {
 		return err
 	}
 	if acc.findStreamConfig(name) != nil || acc.offlineReason(name) != "" {
+		if r.mayHaveMissedDeletion() {
+			return api.ErrClusterNotAvail
+		}
 		return api.ErrStreamNameExistRestoreFailed
 	}
 	if !r.engine.clustered() {

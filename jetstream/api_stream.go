@@ -45,7 +45,7 @@ func createStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	if done, err := r.placeStreamAndForward(&q.StreamConfig); done {
 		return err
 	}
-	if err := r.engine.awaitMetaCatchUp(); err != nil {
+	if err := r.awaitMetaCatchUp(); err != nil {
 		return err
 	}
 	s, made, err := r.findOrAddStream(&q)
@@ -97,6 +97,8 @@ func (r *request) findOrAddStream(q *api.StreamRequest) (s *stream.Stream, made 
 		err = acc.checkCanAddStream(&q.StreamConfig, q.Pedantic)
 	} else if a := acc.assignment(q.Name); a != nil && a.ShowsStreamDeleted(s.ID) {
 		err = api.ErrClusterNotAvail // the reconciler is about to remove s
+	} else if r.mayHaveMissedDeletion() {
+		err = api.ErrClusterNotAvail
 	} else {
 		err = q.Prepare(acc.streamValidationEnv(q.Replicas), q.Pedantic)
 	}
@@ -275,7 +277,7 @@ func updateStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	if err := r.decode(&q); err != nil {
 		return err
 	}
-	if err := r.engine.awaitMetaCatchUp(); err != nil {
+	if err := r.awaitMetaCatchUp(); err != nil {
 		return err
 	}
 	acc := r.account

@@ -59,6 +59,6 @@ func (acc *account) awaitMirrorKnownToOrigin(c *api.StreamConfig) {
 	}
 	if origin := acc.assignment(c.Mirror.Name); origin.IsLive() {
 		// Ignore a failed wait, because the mirror has been created or deleted regardless.
-		_ = acc.engine.cluster.Load().registrar.AwaitMetaApplied(origin.Members...)
+		_, _ = acc.engine.cluster.Load().registrar.AwaitMetaApplied(origin.Members...)
 	}
 }

@@ -79,11 +79,21 @@ func (ce *clusterEngine) awaitLocalStream(acc *account, name string) (a *meta.As
 // awaitMetaCatchUp waits until this server has applied every acknowledged change to the stream assignments. A
 // configuration can then be validated against an up-to-date list of streams. On a standalone server it does nothing.
 // [JC-24]
-func (e *Engine) awaitMetaCatchUp() *api.Error {
-	if ce := e.cluster.Load(); ce != nil {
-		return ce.registrar.AwaitMetaApplied(e.opts.ServerName)
+func (r *request) awaitMetaCatchUp() (err *api.Error) {
+	if ce := r.engine.cluster.Load(); ce != nil {
+		r.execution.metaIndex, err = ce.registrar.AwaitMetaApplied(r.engine.opts.ServerName)
 	}
-	return nil
+	return err
+}
+
+// mayHaveMissedDeletion reports whether awaitMetaCatchUp has timed out, and the proxy does not know either that the request's stream
+// still exists. This server's stream of that name then proves nothing. [JC-24]
+func (r *request) mayHaveMissedDeletion() bool {
+	x := &r.execution
+	if x.metaIndex == 0 || r.engine.cluster.Load().node.MetaAppliedIndex() >= x.metaIndex {
+		return false
+	}
+	return !x.attempt.View.IsLive || x.attempt.View.MetaIndex < x.metaIndex
 }
 
 // forwardToAssignedStream handles a create request for a name that the meta leader has already assigned. If the

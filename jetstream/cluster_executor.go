@@ -32,6 +32,7 @@ type execution struct {
 
 	rank       proxy.Rank // with which this server has admitted the attempt
 	admittedAt time.Time
+	metaIndex  uint64 // that awaitMetaCatchUp has waited for, or 0
 	streamID   string // of the only stream that the handler may use; "" if the stream does not exist
 	isFenced   bool   // the earlier attempts are void
 	isResumed  bool   // an earlier attempt has begun, and may have taken effect without a record

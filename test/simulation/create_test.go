@@ -168,3 +168,54 @@ func testCreateInDoubt(t *testing.T, isKilled bool) {
 		r.mustSend(nats.NewMsg(name), 0)
 	})
 }
+
+// The leader of a stream has no link to the new meta leader, which deletes the stream in its place. The former meta leader shows it
+// that it is behind. It must not take its own stream for proof that the name is in use. [JC-24]
+func TestLaggingServerDoesNotVouchForDeletedStream(t *testing.T) {
+	for name, m := range map[string]*nats.Msg{
+		"same create":  apiRequest("STREAM.CREATE.S", streamConfig("first")),
+		"other create": apiRequest("STREAM.CREATE.S", streamConfig("newer")),
+		"update":       apiRequest("STREAM.UPDATE.S", streamConfig("first")),
+		"restore":      apiRequest("STREAM.RESTORE.S", object{"config": streamConfig("first")}),
+	} {
+		t.Run(name, func(t *testing.T) {
+			runRequestScene(t, nil, func(c *requestScene) {
+				end := c.cutLeaderFromNext()
+				c.background.Go(func() { c.sleep(500 * time.Millisecond); c.moveMetaLeader(c.next) })
+				sending("STREAM.DELETE.S", nil)(c)
+				if resp := c.send(c.leader.process.Load().app.Load(), m); resp.Error.Code != 10008 {
+					c.fail("got %+v from a server that has missed the deletion", resp)
+				}
+				end()
+				sending("STREAM.CREATE.S", streamConfig("newer"))(c)
+			})
+		})
+	}
+}
+
+// A proxy that has caught up with the meta group vouches for a stream whose leader has not. [JC-24]
+func TestCurrentProxyConfirmsStreamOfLaggingServer(t *testing.T) {
+	runRequestScene(t, nil, func(c *requestScene) {
+		defer c.cutLeaderFromNext()()
+		c.moveMetaLeader(c.next)
+		sending("STREAM.CREATE.OTHER", object{"name": "OTHER"})(c)
+		c.sleep(100 * time.Millisecond)
+		if resp := c.send(c.proxy.process.Load().app.Load(), apiRequest("STREAM.CREATE.S", streamConfig("first"))); resp.problem != "" {
+			c.fail("the create of an existing stream got %s", resp.problem)
+		}
+	})
+}
+
+func (c *requestScene) moveMetaLeader(to *machine) {
+	c.send(c.proxy.process.Load().admin.Load(), apiRequest("META.LEADER.STEPDOWN", object{"placement": object{"preferred": to.name}}))
+	c.sleep(100 * time.Millisecond)
+}
+
+// cutLeaderFromNext makes the proxy the meta leader, and stalls the link between the other two servers until end is called. It returns
+// when each takes the other for offline.
+func (c *requestScene) cutLeaderFromNext() (end func()) {
+	c.moveMetaLeader(c.proxy)
+	endOut, endIn := c.net.Stall(c.leader.ip, c.next.ip), c.net.Stall(c.next.ip, c.leader.ip)
+	c.sleep(6 * time.Second)
+	return func() { endOut(); endIn() }
+}

@@ -195,7 +195,7 @@ func (ch *Change) discardUnlessAssigned() error {
 	id := ch.storedID()
 	// That request may have been committed a moment ago.
 	if a := ch.assignment(); a == nil || a.ID != id {
-		if err := ch.cl.Registrar.AwaitMetaApplied(ch.srv.opt.Name); err != nil {
+		if _, err := ch.cl.Registrar.AwaitMetaApplied(ch.srv.opt.Name); err != nil {
 			return err
 		}
 	}

@@ -13,8 +13,8 @@ import (
 const AppliedMethod = "applied"
 
 // applyTimeout limits how long an API request waits for a server to apply committed changes. The limit is needed because a
-// server with a full disk may never apply them. After the timeout the request proceeds anyway. That is safe, because the
-// meta leader checks names, subjects and limits again.
+// server with a full disk may never apply them. After the timeout the request proceeds anyway. That is safe for a
+// change, because the meta leader checks names, subjects and limits again.
 const applyTimeout = time.Second
 
 // MetaAppliedIndex returns the index of the last committed meta group entry that this server has applied.
@@ -26,16 +26,15 @@ func (node *Node) setMetaApplied(index uint64) {
 }
 
 // AwaitMetaApplied waits until the given servers have applied the changes that were committed before the call. It skips
-// servers that are offline. It fails only if there is no meta leader.
-func (r *Registrar) AwaitMetaApplied(servers ...string) *api.Error {
-	var index uint64
-	err := r.requestFromLeader(AppliedMethod, struct{}{}, &index, func() *api.Error {
+// servers that are offline, and returns the index that it has waited for. It fails only if there is no meta leader.
+func (r *Registrar) AwaitMetaApplied(servers ...string) (index uint64, err *api.Error) {
+	err = r.requestFromLeader(AppliedMethod, struct{}{}, &index, func() *api.Error {
 		err := r.Node.ReadIndex() // a server that was paused may wrongly believe that it still leads
 		index = r.Node.MetaAppliedIndex()
 		return r.toAPIError(err)
 	})
 	if err != nil {
-		return err
+		return 0, err
 	}
 	r.RPC.CallAll(servers, func(server string) error {
 		if server != r.Server {
@@ -44,7 +43,7 @@ func (r *Registrar) AwaitMetaApplied(servers ...string) *api.Error {
 		r.Node.changed.Await(applyTimeout, nil, func() bool { return r.Node.MetaAppliedIndex() >= index })
 		return nil
 	})
-	return nil
+	return index, nil
 }
 
 // awaitAppliedBy asks another server, at growing intervals, until it has applied the entry with the given index.
