@@ -45,14 +45,12 @@ func (h *History) AddOmissionsTo(o *Omissions, account string, l *Ledger) {
 	}
 }
 
-// CountEvicted counts items that the archive has removed to make room.
-func (h *History) CountEvicted(items ...*Item) {
+// CountEvicted counts an item that the archive has removed to make room.
+func (h *History) CountEvicted(x *Item) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for _, x := range items {
-		if x.Result == nil && x.LeftOut == nil && !x.Time.Before(h.ends[x.Account]) {
-			h.tallyLocked(x.Account).other.Evicted += x.messages()
-		}
+	if x.Result == nil && !x.Time.Before(h.ends[x.Account]) {
+		h.tallyLocked(x.Account).other.Evicted += x.messages()
 	}
 }
 

@@ -68,6 +68,7 @@ type Disk struct {
 	unsampled    int64           // bytes written since the last sample
 	sampled      map[uint64]bool // the serials of the items in the last sample
 	rescued      []*drops.Item   // those of them whose own batch is gone
+	evicted      int             // how many records have been counted as evicted
 	isUnsynced   bool
 	isFailing    bool
 	reopenAt     time.Time
@@ -133,12 +134,12 @@ func (d *Disk) run() {
 			}
 		case <-maintenance.C:
 			d.writeEnds()
-			d.write(d.history.TakeTallies(false))
+			d.writeTallies()
 			d.keepUp()
 		case <-d.stop:
 			d.write(d.history.TakeQueued())
 			d.writeEnds()
-			d.write(d.history.TakeTallies(false))
+			d.writeTallies()
 			if s := d.store.Swap(nil); s != nil {
 				d.fail(s.Close())
 			}
@@ -159,6 +160,7 @@ func (d *Disk) open() error {
 	if state := s.State(); state.Messages > 0 {
 		d.unsampled = int64(state.Bytes) // the age of the last sample is unknown, so assume the worst
 	}
+	d.restoreSample(s)
 	d.store.Store(s)
 	return nil
 }
@@ -180,6 +182,14 @@ func (d *Disk) write(items []*drops.Item) {
 		if d.unmaintained >= d.opts.Store.SegmentBytes {
 			d.keepUp()
 		}
+	}
+}
+
+// writeTallies stores the tallies that have changed. Their own batch may evict records, which changes them again.
+func (d *Disk) writeTallies() {
+	for evicted := -1; evicted != d.evicted; {
+		evicted = d.evicted
+		d.write(d.history.TakeTallies(false))
 	}
 }
 

@@ -1,7 +1,9 @@
 package history
 
 import (
+	"errors"
 	"slices"
+	"time"
 
 	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -54,6 +56,43 @@ func (d *Disk) sampleIfDue(written int) {
 	}
 }
 
+// restoreSample finds the items of the last sample in s, and those of them whose own batch is gone. It skips damaged batches,
+// which searches report.
+func (d *Disk) restoreSample(s *file.Store) {
+	d.sampled, d.rescued = make(map[uint64]bool), nil
+	var batch store.Record
+	if s.LastFor(sampleSubject, 0, &batch) != nil {
+		return
+	}
+	oldest := findOldestItem(s)
+	for seq := batch.Seq; s.Load(seq, &batch) == nil && string(batch.Subject) == sampleSubject; seq-- {
+		for _, x := range decodeBatch(batch.Payload, nil) {
+			d.sampled[x.Serial] = true
+			isExpired := d.opts.MaxAge > 0 && time.Since(x.Time) > d.opts.MaxAge
+			if x.LeftOut == nil && !isExpired && (oldest == nil || x.Serial < oldest.Serial) {
+				d.rescued = append(d.rescued, x)
+			}
+		}
+	}
+}
+
+// findOldestItem returns the first item that is in a batch of its own and is no tally, or nil.
+func findOldestItem(s *file.Store) *drops.Item {
+	var batch store.Record
+	filter := store.NewFilter(batchSubject)
+	for from := uint64(1); ; {
+		seq, err := s.Next(filter, from, &batch)
+		if err == nil {
+			if items := decodeBatch(batch.Payload, nil); len(items) > 0 && items[0].LeftOut == nil {
+				return items[len(items)-1]
+			}
+		} else if !errors.Is(err, store.ErrLost) {
+			return nil
+		}
+		from = seq + 1
+	}
+}
+
 // makeRoom removes the oldest batches if one of the given size would not fit, and counts their items. The caller commits.
 func (d *Disk) makeRoom(s *file.Store, batchBytes int) error {
 	state, size := s.State(), d.opts.Store.Limits.MaxBytes
@@ -78,11 +117,14 @@ func (d *Disk) makeRoom(s *file.Store, batchBytes int) error {
 
 // countEvicted counts items whose own batch is gone, unless the last sample has them.
 func (d *Disk) countEvicted(items []*drops.Item) {
-	d.history.CountEvicted(slices.DeleteFunc(items, func(x *drops.Item) bool {
-		isRescued := x.LeftOut == nil && d.sampled[x.Serial]
-		if isRescued {
+	for _, x := range items {
+		switch {
+		case x.LeftOut != nil:
+		case d.sampled[x.Serial]:
 			d.rescued = append(d.rescued, x)
+		default:
+			d.history.CountEvicted(x)
+			d.evicted++
 		}
-		return isRescued
-	})...)
+	}
 }

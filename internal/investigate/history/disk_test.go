@@ -223,6 +223,67 @@ func TestDiskIsFair(t *testing.T) {
 	})
 }
 
+// Each record that is gone has been counted, wherever a restart falls between the batches, the samples and the evictions. [I-31]
+func TestRestartsLoseNoEvictions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs, o := vfs.NewMem(), DiskOptions{MaxBytes: 64 << 10}
+		b, kept := newDiskBench(t, fs, o), 0
+		defer func() { b.Close() }()
+		for i := range 150 {
+			for k := range 1 + i%7 {
+				b.keep(fmt.Sprint(i, "-", k, "-"), 5)
+				kept += 5
+			}
+			before := b.omissions("A").Evicted
+			b.Close()
+			counted := b.omissions("A").Evicted
+			b = newDiskBench(t, fs, o)
+			all := b.history.Search(drops.Search{Query: drops.Query{Limit: kept}, Accounts: []string{"A"}, Deadline: time.Now().Add(time.Second)})
+			// An earlier sample may still have some that count as evicted.
+			evicted := b.omissions("A").Evicted
+			if sum := int(evicted) + len(all.Items); evicted != counted || sum < kept || sum > kept+100 {
+				t.Fatalf("restart %d: %d of %d records are left; evicted are %d before the stop, %d after it and %d after the start",
+					i, len(all.Items), kept, before, counted, evicted)
+			}
+		}
+	})
+}
+
+// A record that only a sample has taken through a restart is counted when it leaves the samples. [I-31]
+func TestRescuedRecordsAreCountedAfterRestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const rare = 5
+		fs, o := vfs.NewMem(), DiskOptions{MaxBytes: 64 << 10}
+		b := newDiskBench(t, fs, o)
+		keepSubjects := func(account, prefix string, n int) {
+			ledger := drops.NewLedger(account, b.history)
+			for i := range n {
+				ledger.Keep(drops.NoInterest, drops.Record{Time: time.Now(), Subject: fmt.Sprint(prefix, i)})
+				b.keep("", 0)
+			}
+		}
+		countRare := func() int {
+			q := drops.Query{Subject: "rare.*", Limit: rare}
+			return len(b.history.Search(drops.Search{Query: q, Accounts: []string{"B"}, Deadline: time.Now().Add(time.Second)}).Items)
+		}
+		keepSubjects("B", "rare.", rare)
+		keepSubjects("A", "flood.", 1000)
+		b.Close()
+		b = newDiskBench(t, fs, o)
+		defer b.Close()
+		keepSubjects("A", "flood.", 1000)
+		if found, got := countRare(), b.omissions("B"); found != rare || got.Total() != 0 {
+			t.Errorf("beside one flood, %d records are left and the omissions are %+v", found, got)
+		}
+		for i := range 1000 {
+			keepSubjects(fmt.Sprint(i), "other.", 1)
+		}
+		if got := b.omissions("B"); got.Evicted != rare {
+			t.Errorf("beside many accounts, the omissions are %+v", got)
+		}
+	})
+}
+
 // A search says so if it has not read all of the disk, and one account's searches leave the disk to others. [I-1]
 func TestDiskReportsGaps(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
