@@ -46,7 +46,7 @@ func openJobStore(t *testing.T) *jobStore {
 }
 
 func (s *jobStore) tryPut() error {
-	payload := fmt.Sprintf("%300d", len(s.payloads))
+	payload := fmt.Sprintf("%299d.", len(s.payloads)) // without the dot, "4" and a byte of its checksum could read as "49"
 	if _, err := s.Append([]store.Record{{Time: 1, Subject: []byte("a"), Payload: []byte(payload)}}, false); err != nil {
 		return err
 	}
