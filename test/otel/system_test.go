@@ -42,6 +42,9 @@ const accounts = `
 // names are the servers: two clusters joined by gateways, and a leafnode.
 var names = []string{"EAST-1", "EAST-2", "EAST-3", "WEST-1", "WEST-2", "WEST-3", "EDGE"}
 
+// groupServers have one member of the queue group each.
+var groupServers = []string{"WEST-1", "WEST-2"}
+
 // system is two clusters and a leafnode that export to a collector. One server may be a nats-server, with midge trace
 // export beside it.
 type system struct {
@@ -178,7 +181,7 @@ func (s *system) subscribe() {
 	} {
 		s.plain = append(s.plain, harness.Subscribe(s.t, s.connect(to.server, to.user), to.subject))
 	}
-	for _, name := range []string{"WEST-1", "WEST-2"} {
+	for _, name := range groupServers {
 		s.group = append(s.group, harness.QueueSubscribe(s.t, s.connect(name, "shop"), "orders.v2.new", "packers"))
 	}
 }
@@ -240,6 +243,23 @@ func publishOrders(t *testing.T, nc *nats.Conn, copies int) (trace, span string)
 	return trace, span
 }
 
+// awaitGroup waits until the queue group has the orders of a trace, and returns how many each server's member got.
+func (s *system) awaitGroup(trace string, copies int) map[string]int {
+	got := make(map[string]int)
+	harness.WaitUntil(s.t, "the queue group has the orders", func() bool {
+		for i, sub := range s.group {
+			for m, err := sub.NextMsg(0); err == nil; m, err = sub.NextMsg(0) {
+				if strings.Contains(m.Header.Get("traceparent"), trace) {
+					got[groupServers[i]]++
+					copies--
+				}
+			}
+		}
+		return copies == 0
+	})
+	return got
+}
+
 // serversOnEveryPath lists the servers that every order passes through. It is random which queue group member gets an order, and
 // through which server the order enters the other cluster.
 var serversOnEveryPath = []string{"EAST-1", "EAST-2", "EAST-3", "WEST-3", "EDGE"}
@@ -262,14 +282,19 @@ func TestAnySubsetIsOneTree(t *testing.T) {
 		copies := 1 + 3*(i%2) // alternate between one message and four identical ones
 		trace, span := publishOrders(t, nc, copies)
 		publishers[trace] = span
-		harness.WaitUntil(t, fmt.Sprintf("the spans of %v", which), func() bool {
+		// A server forwards an order before it ends its span, so the next reload has to wait for the whole tree.
+		want := s.awaitGroup(trace, copies)
+		for _, name := range serversOnEveryPath {
+			want[name] = copies
+		}
+		harness.WaitUntil(t, fmt.Sprintf("the spans of %v in one tree", which), func() bool {
 			list := s.collector.trace(trace)
-			for _, name := range serversOnEveryPath {
-				if slices.Contains(which, name) && count(list, "route "+name) < copies {
+			for _, name := range which {
+				if count(list, "route "+name) < want[name] {
 					return false
 				}
 			}
-			return !slices.Contains(which, "EAST-1") || count(list, "store INVOICES") == copies
+			return checkTree(list, span) == "" && (!slices.Contains(which, "EAST-1") || count(list, "store INVOICES") == copies)
 		})
 		for _, sp := range s.collector.trace(trace) {
 			if name := strings.TrimPrefix(sp.Name, "route "); !slices.Contains(which, name) && sp.Name != "store INVOICES" {
