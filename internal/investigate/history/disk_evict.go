@@ -56,8 +56,8 @@ func (d *Disk) sampleIfDue(written int) {
 	}
 }
 
-// restoreSample finds the items of the last sample in s, and those of them whose own batch is gone. It skips damaged batches,
-// which searches report.
+// restoreSample finds the items of the last sample in s, and those of them whose own batch is gone. It reads backwards,
+// and stops at a damaged batch. As in makeRoom, damage may thus leave items uncounted; searches report it.
 func (d *Disk) restoreSample(s *file.Store) {
 	d.sampled, d.rescued = make(map[uint64]bool), nil
 	var batch store.Record
