@@ -293,7 +293,9 @@ func (d *dialer) awaitInfo(nc net.Conn, u *url.URL) (*protocol.Info, net.Conn, e
 	if err != nil {
 		return nil, nil, err
 	}
-	if info.ClientID == 0 || len(info.LeafURLs) == 0 {
+	// A hub with no_advertise may send no addresses, and an old one no info_on_connect. A client port sends neither. [leafnode.md 2.1]
+	isHub := info.InfoOnConnect || len(info.LeafURLs) > 0
+	if info.ClientID == 0 || !isHub {
 		return nil, nil, link.ErrWrongPort
 	}
 	if !secured && !isWebSocketURL(u) && (info.TLSRequired || r.TLS != nil || u.Scheme == "tls") {
