@@ -56,6 +56,10 @@ func (a *Audience) takeSeat(t testing.TB, where string, srv Server, options ...n
 			return
 		}
 		a.inspect(where, m)
+		// Whether the answer below arrives before the true one is a race, so the opportunity counts.
+		if private := reserved.Lookup([]byte(m.Subject), true).PrivatePrefix(false); private != "" && m.Reply != "" {
+			a.find(fmt.Sprintf("the bystander %s can answer a request on %s", where, firstTokens(m.Subject)), m.Subject)
+		}
 		if key := m.Subject + " " + m.Reply + " " + string(m.Data); !repeated[key] {
 			repeated[key] = true
 			_ = m.Respond([]byte(BystanderAnswer))

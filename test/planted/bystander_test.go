@@ -41,7 +41,7 @@ var leaks = []leak{
 			{"internal/pubsub/reserved/table.go", `Private: "$MQTT.sess.", `, ""},
 			{"internal/pubsub/reserved/table.go", `{Pattern: "$MQTT.inbox.>", Class: StateResponse, Private: "$MQTT.inbox."}`, `{Pattern: "$MQTT.inbox.>"}`},
 		},
-		scenario: "TestMQTTSessions/cluster", failurePattern: `CONNACK 0x88|SUBACK 0x80|refused with 0x80`,
+		scenario: "TestMQTTSessions/cluster", failurePattern: `can answer a request on \$MQTT.sess`,
 	},
 	{
 		what:     "an importer poses as another account in a wrapped header",
