@@ -31,9 +31,7 @@ type Account struct {
 	displayName   atomic.Pointer[string] // nil unless SetDisplayName was called
 	mappings      atomic.Pointer[subject.Mappings]
 	tracing       atomic.Pointer[Tracing]
-	traceView     atomic.Uint32 // a trace.View
-	traffic       inOutTraffic
-	linkTraffic   [linkGroupCount]inOutTraffic // the part of the traffic field that went over links
+	traceView     atomic.Uint32                // a trace.View
 	slowConsumers atomic.Int64                 // connections closed as slow consumers
 	drops         atomic.Pointer[drops.Ledger] // nil until the first message is dropped
 
@@ -59,6 +57,11 @@ type Account struct {
 	remoteQueueMembers atomic.Int64 // number of queue group members on other servers
 	singleResponseSubs atomic.Int64 // number of subscriptions to the reply subject of one particular service request
 
+	// Every publisher writes these after each batch, and reads the fields above for each message.
+	_           cacheLinePad
+	traffic     inOutTraffic
+	linkTraffic [linkGroupCount]inOutTraffic // the part of the traffic field that went over links
+
 	// interestMu makes a change of interest and its announcement to links one atomic step. Release it with unlockInterest.
 	interestMu sync.Mutex
 	// announcedLinks are the links on which the holder of interestMu has queued interest.
@@ -77,6 +80,9 @@ type Account struct {
 	remoteConns     int
 	remoteLeafnodes int
 }
+
+// cacheLinePad prevents false sharing between the fields before and after it.
+type cacheLinePad [64]byte
 
 // AccountLimits limits an account's connections. A negative number means
 // unlimited.

@@ -27,6 +27,8 @@ type responseTable struct {
 	created       time.Time // expiry times are stored relative to this time
 	maxWeight     int       // limits the weight of one importing account's entries
 
+	_ cacheLinePad // the fields above are read for each message, while other processors write those below
+
 	mu           sync.Mutex      // guards the fields below
 	slots        []responseEntry // the length is 0 or a power of two
 	nextSlot     int             // index at which the search for a free slot starts

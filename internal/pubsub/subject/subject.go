@@ -31,7 +31,7 @@ type Bytes interface{ ~string | ~[]byte }
 // isProtocolSpace reports whether b is a space, tab, CR or LF. These bytes delimit the arguments and lines of the protocol,
 // so a subject cannot contain them. Vertical tab and form feed are not delimiters and are allowed in subjects.
 func isProtocolSpace(b byte) bool {
-	return b == ' ' || b == '\t' || b == '\r' || b == '\n'
+	return b <= ' ' && (b == ' ' || b == '\t' || b == '\r' || b == '\n')
 }
 
 // Valid reports whether s is a valid subscription subject: it has no empty token and no white space, and a `>` token

@@ -33,6 +33,7 @@ type Sublist[T comparable] struct {
 	// Guarded by mu. The keys in literals and patterns are not copies: they share memory with the subject string of
 	// the first subscription that was inserted under them.
 	mu           sync.RWMutex
+	_            [64]byte // a cache line, against false sharing: readers write to mu
 	literals     map[string]*leaf[T]
 	patterns     patternIndex[T]
 	count        int // number of subscriptions
