@@ -23,6 +23,8 @@ const (
 	maxCachedSubjectBytes = 256
 	// While most lookups miss, a Cache stores only one in sparseAdmissionOneIn new subjects.
 	sparseAdmissionOneIn = 32
+	// After maxMissesInARow, a Cache does not even search its table for the subjects that it would not store.
+	maxMissesInARow = 1024
 	// matchesPerStatsFlush is the number of matches after which a Cache adds its statistics to the Sublist's counters.
 	matchesPerStatsFlush = 64
 	// maxMuteNanos is the longest time for which a subject stays muted.
@@ -40,7 +42,8 @@ const (
 // Hits in the second half of a set would have been misses in a table of half the size. The table grows as long as
 // such hits are frequent, since that suggests that a larger table would gain more hits. When most subjects are new,
 // the Cache admits only a few of them. That is cheaper, and it lets recurring subjects stay long enough to be hit,
-// even if they recur in a long cycle.
+// even if they recur in a long cycle. When all are new, as the subjects of a responder are, it also searches for only those
+// few, until one of them is a hit.
 type Cache[T comparable] struct {
 	sublist *Sublist[T]
 	last    *slot[T]  // the slot of the last subject that was matched; nil if that subject is not cached
@@ -52,6 +55,7 @@ type Cache[T comparable] struct {
 	// in the less recently used half of a set, which a table of half the size would have missed.
 	lookups, hits, lateHits, evictions int
 	sparseAdmission                    bool // most lookups miss, so only a sample of new subjects is stored
+	missesInARow                       int  // since the last hit in the table, up to maxMissesInARow
 
 	// Match statistics are added to the Sublist's counters in batches.
 	pendingStats matchCounts // not added yet
@@ -119,7 +123,8 @@ func (c *Cache[T]) lookup(s *Sublist[T], subj []byte) *Result[T] {
 		c.Reset()
 		c.sublist, c.slots, c.flushStatsAt = s, make([]slot[T], cacheWays), 1
 	}
-	if len(subj) > maxCachedSubjectBytes {
+	mayEvict := !c.sparseAdmission || rand.Uint32()%sparseAdmissionOneIn == 0
+	if len(subj) > maxCachedSubjectBytes || (!mayEvict && c.missesInARow == maxMissesInARow) {
 		c.last = nil
 		return c.match(subj)
 	}
@@ -135,13 +140,13 @@ func (c *Cache[T]) lookup(s *Sublist[T], subj []byte) *Result[T] {
 			return c.handleHit(&set[0], i, version)
 		}
 	}
-	return c.handleMiss(set, hash, version, subj)
+	return c.handleMiss(set, hash, version, subj, mayEvict)
 }
 
 // handleHit handles a cache hit in slot m, which was at position i of its set. It returns the slot's result, and
 // recomputes the result first if it is stale.
 func (c *Cache[T]) handleHit(m *slot[T], i int, version uint64) *Result[T] {
-	c.last = m
+	c.last, c.missesInARow = m, 0
 	c.hits++
 	if i >= cacheWays/2 {
 		c.lateHits++
@@ -154,12 +159,13 @@ func (c *Cache[T]) handleHit(m *slot[T], i int, version uint64) *Result[T] {
 	return m.result
 }
 
-// handleMiss looks subj up in the Sublist and caches the result in one of the given slots. If the Cache is thrashing, it
-// usually leaves the result uncached rather than evict a valid entry.
-func (c *Cache[T]) handleMiss(set []slot[T], hash, version uint64, subj []byte) *Result[T] {
+// handleMiss looks subj up in the Sublist and caches the result in one of the given slots. Unless mayEvict is set, it
+// leaves the result uncached rather than evict a valid entry.
+func (c *Cache[T]) handleMiss(set []slot[T], hash, version uint64, subj []byte, mayEvict bool) *Result[T] {
+	c.missesInARow = min(c.missesInARow+1, maxMissesInARow)
 	r := c.match(subj)
 	if last := &set[cacheWays-1]; last.result != nil && last.version == c.sublist.version(last.hash) {
-		if c.sparseAdmission && rand.Uint32()%sparseAdmissionOneIn != 0 {
+		if !mayEvict {
 			c.last = nil
 			return r
 		}

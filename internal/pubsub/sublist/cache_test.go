@@ -96,6 +96,33 @@ func TestCacheGrowsOnlyForRecurringSubjects(t *testing.T) {
 	}
 }
 
+// TestCacheRecoversFromUniqueSubjects checks that a cache that has stopped searching its table returns current results, and gets its
+// hits back once subjects recur.
+func TestCacheRecoversFromUniqueSubjects(t *testing.T) {
+	for _, recurring := range []int{1, 10, 300, 3000} {
+		s := New[*int]()
+		mustInsert(t, s, new(int), "*")
+		var c Cache[*int]
+		all := numberedSubjects(recurring + 20*maxMissesInARow)
+		subjects := all[:recurring]
+		for _, subj := range all[recurring:] {
+			c.Match(s, subj)
+		}
+		if !c.sparseAdmission || c.missesInARow != maxMissesInARow {
+			t.Fatalf("the table is still searched, after %d misses in a row", c.missesInARow)
+		}
+		mustInsert(t, s, new(int), ">")
+		for i := range 300_000 {
+			if n := len(c.Match(s, subjects[i%recurring]).Plain); n != 2 {
+				t.Fatalf("%d subjects: match %d has %d subscriptions, want 2", recurring, i, n)
+			}
+		}
+		if hits := countCacheHits(&c, s, subjects, sequentialOrder); int(hits)*10 < recurring*8 {
+			t.Errorf("%d hits of %d recurring subjects", hits, recurring)
+		}
+	}
+}
+
 // TestCacheStaysSmallForLongResults checks that the cache keeps only a few results if each has thousands of
 // subscriptions.
 func TestCacheStaysSmallForLongResults(t *testing.T) {
