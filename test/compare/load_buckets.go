@@ -12,6 +12,10 @@ import (
 // keyStride is a prime by which the workloads step through keys, to visit them out of order.
 const keyStride = 7919
 
+// maxLookups is the number of lookups in a store that has just been filled. They must take long enough that the result does not
+// depend on the point in the cycle of garbage collection at which the fill ended.
+const maxLookups = 5000
+
 // grownBucket is a bucket with one value for each key, and a gap for each value that was replaced.
 type grownBucket struct {
 	jetstream.KeyValue
@@ -68,7 +72,7 @@ func watchAllWorkload(options ...jetstream.WatchOpt) workloadFunc {
 
 // measureDeviceWatches reads the keys of one device at a time, by wildcard.
 func measureDeviceWatches(e *benchEnv, b grownBucket) (metricValues, error) {
-	watches := min(300, b.devices)
+	watches := min(maxLookups, b.devices)
 	return e.measureOperations(1, watches, func(_, i int) error {
 		return b.readCurrentValues(e, fmt.Sprintf("dev.%d.*", i*keyStride%b.devices), 2)
 	})

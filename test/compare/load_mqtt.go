@@ -153,7 +153,7 @@ func measureFilters(e *benchEnv, n int) (metricValues, error) {
 // measureRetainedLookup stores n retained messages. It then subscribes to wildcards that match one each, and waits for the SUBACK
 // and the message.
 func measureRetainedLookup(e *benchEnv, n int) (metricValues, error) {
-	const inFlight, maxLookups = 100, 300
+	const inFlight = 100
 	d, err := e.connectDevice(e.entryServer, "device", cleanSession)
 	if err != nil {
 		return nil, err
