@@ -17,7 +17,7 @@ const behindRatio = 0.95
 const behindHeading = "**other workloads in which midge is or was behind**"
 
 // longWorkloads take too long for findWorkloadsBehind, as outageWorkloads do. The page has sections on them.
-var longWorkloads = []string{"js-r3-rest", "js-r3-failover", "js-r3-consumers-kill", "js-r3-catch-up"}
+var longWorkloads = []string{"js-r3-rest", "js-r3-failover", "js-r3-consumers-kill", "js-r3-catch-up", "limit-consumers"}
 
 // listFiguresBehind returns those of a row's figures in which a binary is behind the reference.
 func (r metricsByBinary) listFiguresBehind(own, reference string) (list []string) {
