@@ -44,7 +44,7 @@ type openRequest struct {
 
 	// Guarded by openRequests.mu.
 	bytes     int
-	path      *watchedPath // the way of the request; nil until its reports are in
+	path      *watchedPath // the way of the request; nil until its reports are in, and once it is closed
 	watches   []*Watch     // those that have no result yet
 	responses []*responseReports
 	first     *responseReports // the first response to reach this server, or to end elsewhere
@@ -157,6 +157,7 @@ func (q *openRequest) start(path *watchedPath, watches []*Watch) bool {
 	if !q.engine.responses.Reserve(q.account, size) {
 		return false
 	}
+	path.hold()
 	q.bytes, q.path, q.watches = q.bytes+size, path, slices.DeleteFunc(watches, func(w *Watch) bool { return w.hasEnded })
 	return true
 }
@@ -181,7 +182,10 @@ func (q *openRequest) closeLocked() {
 		q.timer.Stop()
 	}
 	q.engine.responses.Release(q.account, q.bytes)
-	q.bytes, q.watches = 0, nil
+	if q.path != nil {
+		q.path.release()
+	}
+	q.bytes, q.path, q.watches = 0, nil, nil
 	q.request.Forget()
 }
 
@@ -256,11 +260,15 @@ func (q *openRequest) update(p *core.Publisher, change func()) {
 	t := &q.engine.requests
 	var due []requestVerdict
 	t.mu.Lock()
+	path := q.path
+	if path != nil {
+		path.hold()
+		defer path.release()
+	}
 	if t.open[q.request.ID()] == q {
 		change()
 		due = q.takeDueLocked()
 	}
-	path := q.path
 	t.mu.Unlock()
 	// At a shutdown, it is this server that leaves requests unanswered.
 	if len(due) > 0 && !q.engine.broker.IsClosing() {

@@ -2,6 +2,7 @@ package engine_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -34,6 +35,36 @@ func TestWatchesWithDifferentResponseTimeouts(t *testing.T) {
 		service.Receive("in.1", "", "", "")
 		if b.TakePublished(&late); late.Failed || late.Response.ServiceTime != 2*time.Second || late.Duration != 2*time.Second {
 			t.Errorf("took %v: %+v", late.Duration, late.Response)
+		}
+		b.ExpectNothingAwaited()
+	})
+}
+
+// Recorders are pooled. A request must keep its own until its last result, while other requests come and go. [I-41]
+func TestEachResultHasTheTraceOfItsRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := tracetest.NewEntry(t)
+		service := b.Join(core.KindClient, "A")
+		service.Sub("slow", "1")
+		service.Sub("fast", "2")
+		b.Client.Sub("in.*", "1")
+		b.WatchRequests("A", time.Minute)
+		b.WatchRequests("A", time.Second)
+		expectResult := func(subject string) {
+			t.Helper()
+			var r watch.Result
+			if b.TakePublished(&r); r.Subject != subject || !strings.Contains(string(r.Traces[0]), `"subj":"`+subject+`"`) {
+				t.Fatalf("got a result for %s with %s, want both for %s", r.Subject, r.Traces, subject)
+			}
+		}
+		b.Client.Receive("slow", "in.slow", "", "")
+		for range 2 { // once for each timeout
+			for range 10 {
+				b.Client.Receive("fast", "in.fast", "", "")
+				service.Receive("in.fast", "", "", "")
+				expectResult("fast")
+			}
+			expectResult("slow")
 		}
 		b.ExpectNothingAwaited()
 	})

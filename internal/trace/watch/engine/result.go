@@ -4,6 +4,7 @@ package engine
 
 import (
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/midge-nats/midge/core"
@@ -21,6 +22,17 @@ type watchedPath struct {
 	recorder *trace.Recorder  // the entry server's trace
 	reports  []*report.Report // the entry server's first
 	partial  bool             // a limit has kept the watch from following the message
+	refs     atomic.Int32     // see hold
+}
+
+// hold keeps the recorder valid until release is called. The results of one request may be published on several goroutines at once.
+func (path *watchedPath) hold() { path.refs.Add(1) }
+
+// release undoes hold. The last call frees the recorder.
+func (path *watchedPath) release() {
+	if path.refs.Add(-1) == 0 {
+		path.recorder.Free()
+	}
 }
 
 // publish publishes the result for those of the watches that want it. It overwrites watches. response is nil unless the

@@ -142,9 +142,10 @@ func (s *watchedMsg) assemble(p *core.Publisher, reports []*report.Report, missi
 	}
 	summarizeReports(&s.result, reports, missing)
 	path := &watchedPath{engine: s.engine, result: s.result, recorder: s.observation.Recorder, reports: reports, partial: s.partial}
+	path.hold()
+	defer path.release()
 	if !s.isRequest {
 		path.publish(p, s.watches, nil, nil)
-		path.recorder.Free()
 		return
 	}
 	isPrompt := func(w *Watch) bool { return w.responseTimeout == 0 }
