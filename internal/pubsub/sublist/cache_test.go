@@ -104,12 +104,19 @@ func TestCacheRecoversFromUniqueSubjects(t *testing.T) {
 		mustInsert(t, s, new(int), "*")
 		var c Cache[*int]
 		all := numberedSubjects(recurring + 20*maxMissesInARow)
-		subjects := all[:recurring]
-		for _, subj := range all[recurring:] {
+		subjects, unique := all[:recurring], all[recurring:]
+		for _, subj := range unique[maxMissesInARow:] {
 			c.Match(s, subj)
 		}
-		if !c.sparseAdmission || c.missesInARow != maxMissesInARow {
-			t.Fatalf("the table is still searched, after %d misses in a row", c.missesInARow)
+		searches := 0
+		for _, subj := range unique[:maxMissesInARow] {
+			before := c.lookups
+			if c.Match(s, subj); c.lookups != before {
+				searches++
+			}
+		}
+		if searches > maxMissesInARow/4 {
+			t.Fatalf("the table was searched for %d of %d unique subjects", searches, maxMissesInARow)
 		}
 		mustInsert(t, s, new(int), ">")
 		for i := range 300_000 {
