@@ -153,7 +153,10 @@ func measureFilters(e *benchEnv, n int) (metricValues, error) {
 // measureRetainedLookup stores n retained messages. It then subscribes to wildcards that match one each, and waits for the SUBACK
 // and the message.
 func measureRetainedLookup(e *benchEnv, n int) (metricValues, error) {
-	const inFlight = 100
+	const (
+		inFlight         = 100
+		filtersPerDevice = 20 // few, because measureFilters is the one that measures large sessions
+	)
 	d, err := e.connectDevice(e.entryServer, "device", cleanSession)
 	if err != nil {
 		return nil, err
@@ -169,7 +172,14 @@ func measureRetainedLookup(e *benchEnv, n int) (metricValues, error) {
 		}
 	}
 	lookups := min(maxLookups, n)
+	devices := make([]*device, lookups/filtersPerDevice+1)
+	for i := range devices {
+		if devices[i], err = e.connectDevice(e.entryServer, fmt.Sprint("reader-", i), cleanSession); err != nil {
+			return nil, err
+		}
+	}
 	return e.measureOperations(1, lookups, func(_, i int) error {
+		d := devices[i/filtersPerDevice]
 		d.queueSubscribe(fmt.Sprintf("site/%d/+", i*n/lookups), 0)
 		first, err := d.nextPacket()
 		if err != nil {
