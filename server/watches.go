@@ -20,6 +20,18 @@ type standingWatch struct {
 	exports bool
 }
 
+// hasSuccessor reports whether one of next still wants the results of w's open requests. One with a shorter response timeout does
+// not, because that is how an operator frees their memory.
+func (w standingWatch) hasSuccessor(next map[standingWatch]*engine.Watch) bool {
+	for n := range next {
+		waitsAsLong := cmp.Or(n.spec.ResponseTimeout, watch.DefaultResponseTimeout) >= cmp.Or(w.spec.ResponseTimeout, watch.DefaultResponseTimeout)
+		if n.spec.Account == w.spec.Account && n.spec.Subject == w.spec.Subject && n.exports == w.exports && waitsAsLong {
+			return true
+		}
+	}
+	return false
+}
+
 // applyStandingWatches starts and stops watches to match the trace.sample option. Unchanged watches keep running, so they
 // miss no messages during a reload. exporting reports whether span export is enabled. [D-26]
 func (s *Server) applyStandingWatches(opts *Options, exporting bool) {
@@ -42,7 +54,11 @@ func (s *Server) applyStandingWatches(opts *Options, exporting bool) {
 		}
 	}
 	for key, w := range s.standingWatches {
-		if next[key] == nil {
+		switch {
+		case next[key] != nil:
+		case key.hasSuccessor(next):
+			w.Stop()
+		default:
 			w.End()
 		}
 	}

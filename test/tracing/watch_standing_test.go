@@ -37,6 +37,37 @@ func TestWatchFromConfiguration(t *testing.T) {
 	expect()
 }
 
+// A reload that only adjusts a standing watch keeps its open requests. [D-26] [I-43]
+func TestStandingWatchReloadedWithOpenRequest(t *testing.T) {
+	t.Parallel()
+	sample := func(entry string) string {
+		return `trace { sample: [ {account: APP, subject: end}, {account: APP, ` + entry + "} ] }"
+	}
+	for entry, want := range map[string]string{
+		`subject: svc, response_timeout: "30m", rate: 5`: "svc",
+		`subject: svc, response_timeout: "1h"`:           "svc",
+		`subject: svc, response_timeout: "1m"`:           "end",
+		`subject: other, response_timeout: "30m"`:        "end",
+	} {
+		srv := startWatchServer(t, "A", sample(`subject: svc, response_timeout: "30m"`))
+		results := harness.Subscribe(t, watchClient(t, srv, "admin", ""), watch.SampleSubject)
+		app := watchClient(t, srv, "app", "")
+		requests := harness.Subscribe(t, app, "svc")
+		harness.Subscribe(t, app, "reply")
+		if err := app.PublishRequest("svc", "reply", nil); err != nil {
+			t.Fatal(err)
+		}
+		harness.Next(t, requests)
+		srv.Reload(t, "server_name: A"+watchAccounts+sample(entry))
+		harness.Publish(t, app, "reply", "")
+		harness.Publish(t, app, "end", "")
+		var r watch.Result
+		if err := json.Unmarshal(harness.Next(t, results).Data, &r); err != nil || r.Subject != want {
+			t.Errorf("%s: the first result is on %q, want %q: %v", entry, r.Subject, want, err)
+		}
+	}
+}
+
 // A watch of LAST selects the requests of FIRST by what MIDDLE makes of them, also after a reload has changed that. [D-20]
 func TestWatchFollowsReloadInTheMiddleOfAChain(t *testing.T) {
 	t.Parallel()
