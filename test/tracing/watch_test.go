@@ -249,6 +249,9 @@ func TestWatchErrors(t *testing.T) {
 		if status := c.Wait(t); status != 1 || !strings.Contains(c.Stderr(), want) {
 			t.Errorf("%s: exit status %d, want 1 and %q", flags, status, want)
 		}
+		if strings.Contains(c.Stderr(), "Watching ") {
+			t.Errorf("%s: the refused watch is announced: %s", flags, c.Stderr())
+		}
 	}
 	harness.WaitUntil(t, "no watch is left running", func() bool {
 		return strings.Count(srv.Log(), " started for ") == strings.Count(srv.Log(), "): stopped;")

@@ -105,13 +105,8 @@ func Connect(request watch.Request, opts Options) (*Lease, error) {
 			fail(fmt.Errorf("the server has closed the connection: %w", cmp.Or(nc.LastError(), nats.ErrConnectionClosed)))
 		}),
 		nats.ErrorHandler(func(nc *nats.Conn, _ *nats.Subscription, err error) {
-			switch {
-			case errors.Is(err, nats.ErrPermissionViolation):
-				fail(remedy.With(err, "a watch needs a user of the system account with these permissions:\n"+
-					"  publish: { allow: [%q] }, subscribe: { allow: [%q, %q] }",
-					watch.RequestSubject("*"), watch.ResultPrefix+"*", cmp.Or(nc.Opts.InboxPrefix, "_INBOX")+".>"))
-			case errors.Is(err, nats.ErrMaxSubscriptionsExceeded):
-				fail(remedy.With(err, "a watch needs two subscriptions"))
+			if refusal := explainRefusal(nc, err); refusal != nil {
+				fail(refusal)
 			}
 		}))
 	if err != nil {
@@ -125,6 +120,19 @@ func Connect(request watch.Request, opts Options) (*Lease, error) {
 		return nil, fmt.Errorf("subscribe to the results: %w", err)
 	}
 	return l, nil
+}
+
+// explainRefusal adds a remedy to an error with which the server refuses what a watch needs. It returns nil for any other error.
+func explainRefusal(nc *nats.Conn, err error) error {
+	switch {
+	case errors.Is(err, nats.ErrPermissionViolation):
+		return remedy.With(err, "a watch needs a user of the system account with these permissions:\n"+
+			"  publish: { allow: [%q] }, subscribe: { allow: [%q, %q] }",
+			watch.RequestSubject("*"), watch.ResultPrefix+"*", cmp.Or(nc.Opts.InboxPrefix, "_INBOX")+".>")
+	case errors.Is(err, nats.ErrMaxSubscriptionsExceeded):
+		return remedy.With(err, "a watch needs two subscriptions")
+	}
+	return nil
 }
 
 // Close closes the connection.
@@ -145,6 +153,10 @@ func (l *Lease) Start(ctx context.Context) (err error) {
 		return err
 	}
 	if err := l.startOnConnectedServer(ctx); err != nil {
+		return err
+	}
+	// A refusal of the subscription to the results has arrived before the response, but the error handler may not have run yet.
+	if err := explainRefusal(l.nc, l.nc.LastError()); err != nil {
 		return err
 	}
 	isAwaited := func(p watch.Peer) bool { return p.CanWatch && l.servers[p.ID] == nil }
