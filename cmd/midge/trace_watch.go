@@ -57,6 +57,7 @@ too. What a consumer delivers is not: watch the stream's own subject instead.
 
 A request is followed until its first response is back. It has failed if the response
 was dropped, found its requester gone, or did not come within --response-timeout.
+Without a response its duration is unknown, so --slower shows it too.
 
 This needs a user of the system account. On midge dev and with --dev, if there is no
 authentication, a client on loopback needs neither a user nor --account.
