@@ -128,7 +128,7 @@ func TestSmallMaxPayload(t *testing.T) {
 	t.Parallel()
 	s := startSystem(t, 1, "max_payload: 2048")
 	stream := s.createStream(t, jetstream.StreamConfig{Name: "S", Storage: jetstream.MemoryStorage})
-	const consumers = 300
+	const consumers = 60 // several responses for each message
 	for i := range consumers {
 		createConsumer(t, stream, jetstream.ConsumerConfig{Durable: fmt.Sprint("consumer-", i)})
 	}
