@@ -295,11 +295,20 @@ func (c *Conn) mayRetryWrite(err error) bool {
 	return c.tryWriter != nil && c.retriesWrites.Load() && c.drainDeadline.Load() == 0 && errors.Is(err, os.ErrDeadlineExceeded)
 }
 
+// A server that refuses a link sends -ERR and closes the socket, so a write may fail before that error has been read. In the first
+// refusalWindow of a link, the read loop therefore gets refusalReadTime to reach the end of the input. [I-24]
+const (
+	refusalWindow   = 10 * time.Second
+	refusalReadTime = 100 * time.Millisecond
+)
+
 // closeAfterWriteError closes the connection with the reason that fits err.
 func (c *Conn) closeAfterWriteError(err error) {
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		c.closeSlowConsumer(protocol.SlowConsumerWriteDeadline)
+	case c.Kind().IsLink() && time.Since(c.startTime) < refusalWindow:
+		time.AfterFunc(refusalReadTime, func() { c.Close(protocol.WriteError) })
 	case errors.Is(err, net.ErrClosed):
 		c.Close(protocol.ClientClosed)
 	default:
