@@ -2,14 +2,18 @@ package harness
 
 import (
 	"encoding/json"
+	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/midge-nats/midge/conf"
 )
 
 // Connect connects a client that is closed when the test ends. Asynchronous errors are ignored.
@@ -31,7 +35,7 @@ func ConnectTo(t testing.TB, url string, options ...nats.Option) *nats.Conn {
 
 // Dial is nats.Connect with the tests' timeout. The client library writes CONNECT and PING separately, and on a busy
 // host the server's first PING may then arrive before the PONG. The client library treats that as an error, so Dial
-// retries.
+// retries. So it does if the host is too busy to send CONNECT within the authentication timeout.
 func Dial(srv Server, options ...nats.Option) (*nats.Conn, error) {
 	return DialTo(srv.URL(), options...)
 }
@@ -49,11 +53,18 @@ func DialTo(url string, options ...nats.Option) (*nats.Conn, error) {
 	}
 	options = append(defaults, options...)
 	for again := 0; ; again++ {
+		began := time.Now()
 		nc, err := nats.Connect(url, options...)
-		if err == nil || again == 5 || !strings.Contains(err.Error(), "expected 'PONG', got 'PING'") {
+		if err == nil || again == 5 || !isLateHandshake(err, time.Since(began)) {
 			return nc, err
 		}
 	}
+}
+
+// isLateHandshake reports whether a connection has failed because one of the server's timers fired during the handshake.
+func isLateHandshake(err error, took time.Duration) bool {
+	hasTimedOut := errors.Is(err, syscall.EPIPE) || strings.Contains(strings.ToLower(err.Error()), "authentication timeout")
+	return (hasTimedOut && took.Seconds() >= conf.DefaultAuthTimeout) || strings.Contains(err.Error(), "expected 'PONG', got 'PING'")
 }
 
 // Subscribe creates a synchronous subscription and waits until the server has registered it.
