@@ -70,6 +70,45 @@ func TestEachResultHasTheTraceOfItsRequest(t *testing.T) {
 	})
 }
 
+// However a request ends, its recorder returns to the pool. [I-43]
+func TestEndedRequestFreesItsRecorder(t *testing.T) {
+	for _, end := range []string{"response", "timeout", "end of the watch"} {
+		synctest.Test(t, func(t *testing.T) {
+			b := tracetest.NewEntry(t)
+			service := b.Join(core.KindClient, "A")
+			service.Sub("svc", "1")
+			b.Client.Sub("in.*", "1")
+			w := b.WatchRequests("A", time.Second)
+
+			p := b.Client.Publisher()
+			m := p.PushFrame()
+			m.Account, m.Subject, m.Reply = b.Client.Account(), []byte("svc"), []byte("in.1")
+			b.Client.RecordIfWatched(m)
+			b.Client.StartTrace(m, core.TraceOptions{})
+			recorder := m.Trace.Watch()
+			p.Publish(m)
+			p.PopFrame()
+			p.EndBatch()
+			if synctest.Wait(); recorder.Subject() != "svc" {
+				t.Fatalf("the recorder was freed before the %s", end)
+			}
+
+			switch end {
+			case "response":
+				service.Receive("in.1", "", "", "")
+				b.TakePublished(new(watch.Result))
+			case "timeout":
+				b.TakePublished(new(watch.Result))
+			default:
+				w.End()
+			}
+			if b.ExpectNothingAwaited(); recorder.Subject() == "svc" {
+				t.Errorf("the recorder was not freed after the %s", end)
+			}
+		})
+	}
+}
+
 // Of several responses, one may be reported as dropped before the one that has used up the requester's subscription. [I-41]
 func TestOvertakenResponseIsNoFailure(t *testing.T) {
 	for want, responses := range map[watch.Outcome][]*trace.Response{
