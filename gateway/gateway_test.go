@@ -212,3 +212,10 @@ func TestGatewayPortRejectsInvalidConnections(t *testing.T) {
 		}
 	}
 }
+
+// The refusal on the wire is worded for the other server, so the dialing server logs its own view too. [G-2]
+func TestDialerLogsBothGatewayNames(t *testing.T) {
+	a := start(t, "A", "GA", nil)
+	b := harness.StartEmbedded(t, fmt.Sprintf(`gateway { name: GB, listen: "127.0.0.1:-1", gateways: [{name: WRONG, url: "nats://%s"}] }`, a.GatewayAddr()))
+	harness.AwaitLog(t, b, `Failing connection to gateway "WRONG", remote gateway name is "GA"`)
+}

@@ -137,6 +137,7 @@ func (c *Conn) handleFirstOutboundInfo(info *protocol.Info) error {
 	case info.Gateway == "":
 		return link.RefusalError(protocol.WrongGateway, "Attempt to connect to gateway %q using wrong port", want)
 	case info.Gateway != want:
+		m.deps.Broker.Log().Errorf("%s - Failing connection to gateway %q, remote gateway name is %.64q", c.conn, want, info.Gateway)
 		return link.RefusalError(protocol.WrongGateway, "Connection from %q rejected, wanted to connect to %q, this is %q", m.settings().Name, want, info.Gateway)
 	case m.deps.InCluster(info.ServerName):
 		return link.SilentCloseError(protocol.DuplicateServerName)

@@ -37,11 +37,12 @@ func (m *Manager) adoptClusterName(name string, dynamic bool) bool {
 }
 
 // hasOtherClusterName reports whether an INFO carries a different cluster name than this server's. If so, it also tries to
-// adopt that name, so that the next connection attempt can succeed.
-func (m *Manager) hasOtherClusterName(info *protocol.Info) bool {
+// adopt that name, so that the next connection attempt can succeed. It logs an error if neither server will adopt the other's.
+func (c *Conn) hasOtherClusterName(info *protocol.Info) bool {
+	m := c.manager
 	other := info.Cluster != "" && info.Cluster != m.settings().Name
-	if other {
-		m.adoptClusterName(info.Cluster, info.Dynamic)
+	if other && !m.adoptClusterName(info.Cluster, info.Dynamic) && !info.Dynamic {
+		m.deps.Broker.Log().Errorf("%s - Cluster name %.64q of server %.64q does not match this server's %q", c.conn, info.Cluster, info.ServerName, m.settings().Name)
 	}
 	return other
 }

@@ -38,3 +38,10 @@ func TestConfiguredNamesStay(t *testing.T) {
 		t.Errorf("%s has %d routes, %s has %d", a.ClusterName(), a.NumRoutes(), b.ClusterName(), b.NumRoutes())
 	}
 }
+
+// The dialing server closes the connection before it reads the other's refusal, so it must name the conflict itself. [R-12]
+func TestDialerLogsBothClusterNames(t *testing.T) {
+	a := harness.StartEmbedded(t, `server_name: a, cluster { name: A, listen: "127.0.0.1:-1" }`)
+	b := harness.StartEmbedded(t, `cluster { name: B, listen: "127.0.0.1:-1", routes: ["nats://`+a.ClusterAddr()+`"] }`)
+	harness.AwaitLog(t, b, `Cluster name "A" of server "a" does not match this server's "B"`)
+}

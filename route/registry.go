@@ -106,7 +106,7 @@ func (c *Conn) handleLaterInfo(info *protocol.Info) error {
 	switch known := c.info.Load(); {
 	case info.ServerID == own.ServerID:
 		return link.SilentCloseError(protocol.DuplicateRoute)
-	case c.manager.hasOtherClusterName(info):
+	case c.hasOtherClusterName(info):
 		return link.SilentCloseError(protocol.ClusterNameConflict)
 	case info.TraceUpdate:
 		c.traceDomains.SetPeer(c.conn, info)
