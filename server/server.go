@@ -112,8 +112,9 @@ type Server struct {
 	historyDisk       *history.Disk        // nil unless the history is kept on disk; guarded by reloadMu
 	historySettings   *historyDiskSettings // those of historyDisk, behind a pointer so that fmt cannot show the keys; guarded by reloadMu
 
-	standingMu      sync.Mutex // guards the field below
+	standingMu      sync.Mutex // guards the fields below
 	standingWatches map[standingWatch]*engine.Watch
+	stoppedWatches  map[*engine.Watch]standingWatch // replaced by a reload, with results pending
 }
 
 // lifecycleState is the stage of a server's lifecycle.

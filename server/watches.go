@@ -53,14 +53,24 @@ func (s *Server) applyStandingWatches(opts *Options, exporting bool) {
 			next[key] = s.watches.Start(engine.Config{Spec: key.spec, Dest: watch.SampleSubject, Export: export})
 		}
 	}
-	for key, w := range s.standingWatches {
-		switch {
-		case next[key] != nil:
-		case key.hasSuccessor(next):
-			w.Stop()
-		default:
+	stopped := make(map[*engine.Watch]standingWatch)
+	stop := func(w *engine.Watch, key standingWatch) {
+		if !key.hasSuccessor(next) {
 			w.End()
+			return
+		}
+		w.Stop()
+		if w.Stats().Pending > 0 {
+			stopped[w] = key
 		}
 	}
-	s.standingWatches = next
+	for w, key := range s.stoppedWatches {
+		stop(w, key)
+	}
+	for key, w := range s.standingWatches {
+		if next[key] == nil {
+			stop(w, key)
+		}
+	}
+	s.standingWatches, s.stoppedWatches = next, stopped
 }

@@ -3,6 +3,7 @@ package tracing_test
 import (
 	"encoding/json"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/midge-nats/midge/internal/trace/watch"
@@ -43,11 +44,14 @@ func TestStandingWatchReloadedWithOpenRequest(t *testing.T) {
 	sample := func(entry string) string {
 		return `trace { sample: [ {account: APP, subject: end}, {account: APP, ` + entry + "} ] }"
 	}
-	for entry, want := range map[string]string{
-		`subject: svc, response_timeout: "30m", rate: 5`: "svc",
-		`subject: svc, response_timeout: "1h"`:           "svc",
-		`subject: svc, response_timeout: "1m"`:           "end",
-		`subject: other, response_timeout: "30m"`:        "end",
+	const adjusted = `subject: svc, response_timeout: "30m", rate: 5`
+	for entries, want := range map[string]string{ // one entry for each reload
+		adjusted:                        "svc",
+		adjusted + ";" + adjusted + "0": "svc",
+		adjusted + ";" + adjusted + ";subject: other": "end",
+		`subject: svc, response_timeout: "1h"`:        "svc",
+		`subject: svc, response_timeout: "1m"`:        "end",
+		`subject: other, response_timeout: "30m"`:     "end",
 	} {
 		srv := startWatchServer(t, "A", sample(`subject: svc, response_timeout: "30m"`))
 		results := harness.Subscribe(t, watchClient(t, srv, "admin", ""), watch.SampleSubject)
@@ -58,12 +62,14 @@ func TestStandingWatchReloadedWithOpenRequest(t *testing.T) {
 			t.Fatal(err)
 		}
 		harness.Next(t, requests)
-		srv.Reload(t, "server_name: A"+watchAccounts+sample(entry))
+		for entry := range strings.SplitSeq(entries, ";") {
+			srv.Reload(t, "server_name: A"+watchAccounts+sample(entry))
+		}
 		harness.Publish(t, app, "reply", "")
 		harness.Publish(t, app, "end", "")
 		var r watch.Result
 		if err := json.Unmarshal(harness.Next(t, results).Data, &r); err != nil || r.Subject != want {
-			t.Errorf("%s: the first result is on %q, want %q: %v", entry, r.Subject, want, err)
+			t.Errorf("%s: the first result is on %q, want %q: %v", entries, r.Subject, want, err)
 		}
 	}
 }
