@@ -148,6 +148,7 @@ func (f *watchFlags) request() (watch.Request, error) {
 	case r.Account == "":
 		return r, remedy.With(errors.New("a watch needs the account of the publishers"),
 			"add --account NAME, or --account '$G' for users without an account.\n"+
+				"In operator mode, give the account's public key. Only a user of the system account can watch.\n"+
 				`To trace a message on the subject "watch" instead: midge trace -- watch PAYLOAD`)
 	case f.duration < 0:
 		return r, remedy.With(errors.New("--for must not be negative"), "for example: --for 1m")

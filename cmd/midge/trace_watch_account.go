@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/nats-io/nkeys"
+
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/base/remedy"
 	"github.com/midge-nats/midge/internal/base/shell"
@@ -38,10 +40,11 @@ func (p *program) chooseWatchAccount(f *watchFlags) (string, error) {
 	case 0:
 		return "", nil
 	case 1:
-		fmt.Fprintf(p.stderr, "Only account %s has %s. To watch another, add --account NAME.\n", wording.Text(cmp.Or(accounts[0].Name, accounts[0].ID)), has)
-		return accounts[0].ID, nil
+		a := accounts[0]
+		fmt.Fprintf(p.stderr, "Only account %s has %s. To watch another, add %s.\n", wording.Text(cmp.Or(a.Name, a.ID)), has, accountFlagLike(a))
+		return a.ID, nil
 	}
-	lines := []string{"add --account NAME for the account of the publishers:"}
+	lines := []string{"add " + accountFlagLike(accounts[0]) + " for the account of the publishers:"}
 	for _, a := range accounts[:min(len(accounts), maxListedAccounts)] {
 		line := fmt.Sprintf("  midge trace watch %s --account %s%s", shell.Quote(f.spec.Subject), shell.Quote(a.ID), f.connect.repeatFlags())
 		if a.Name != "" && a.Name != a.ID {
@@ -53,4 +56,12 @@ func (p *program) chooseWatchAccount(f *watchFlags) (string, error) {
 		lines = append(lines, fmt.Sprintf("  and %d more", more))
 	}
 	return "", remedy.With(fmt.Errorf("a watch needs the account of the publishers, and %d accounts have %s", len(accounts), has), "%s", strings.Join(lines, "\n"))
+}
+
+// accountFlagLike returns the form of --account on the servers that have a. In operator mode, it does not take a name.
+func accountFlagLike(a watcher.Account) string {
+	if nkeys.IsValidPublicAccountKey(a.ID) {
+		return "--account PUBLIC_KEY"
+	}
+	return "--account NAME"
 }

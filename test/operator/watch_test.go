@@ -37,3 +37,16 @@ func TestWatchInOperatorMode(t *testing.T) {
 	}
 	watch("APP").AwaitOutput(t, "--account "+r.app.public)
 }
+
+// The advice for a watch without --account can be followed in operator mode. [D-20]
+func TestWatchWithoutAccountInOperatorMode(t *testing.T) {
+	t.Parallel()
+	r := newRealm(t)
+	srv := harness.StartEmbedded(t, r.config(t, "MEMORY", r.app.public, r.account(t, r.app, "APP", nil)))
+	admin, _ := writeCredentials(t, r.system, func(*jwt.UserClaims) {})
+	alice, _ := writeCredentials(t, r.app, func(*jwt.UserClaims) {})
+	harness.Subscribe(t, harness.Connect(t, srv, nats.UserCredentials(alice)), "orders")
+	for creds, want := range map[string]string{admin: "add --account PUBLIC_KEY", alice: "Only a user of the system account"} {
+		harness.StartCommand(t, "trace", "watch", "orders", "--failed", "--server", srv.URL(), "--creds", creds, "--timeout", "1m").AwaitOutput(t, want)
+	}
+}
