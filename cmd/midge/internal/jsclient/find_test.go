@@ -31,15 +31,21 @@ func TestSmallMaxPayload(t *testing.T) {
 		defer srv.Shutdown()
 		nc := testutil.MustIn[*nats.Conn](t)(nats.Connect("", nats.InProcessServer(srv)))
 		defer nc.Close()
-		js := testutil.MustIn[nats.JetStreamContext](t)(nc.JetStream())
+		publisher := testutil.MustIn[*nats.Conn](t)(nats.Connect("", nats.InProcessServer(srv))) // a search omits its own drops
+		defer publisher.Close()
+		js := testutil.MustIn[nats.JetStreamContext](t)(publisher.JetStream())
 		testutil.MustIn[*nats.StreamInfo](t)(js.AddStream(&nats.StreamConfig{Name: "S", Subjects: []string{"S.>"}, Storage: nats.MemoryStorage}))
 		for i := range consumers {
 			testutil.MustIn[*nats.ConsumerInfo](t)(js.AddConsumer("S", &nats.ConsumerConfig{Durable: fmt.Sprint("consumer-", i), AckPolicy: nats.AckExplicitPolicy}))
 		}
 		for i := range messages {
 			m := &nats.Msg{Subject: "S.a", Header: nats.Header{"K": {"v"}}, Data: []byte(harness.Canary)}
-			if i == 0 {
+			switch i {
+			case 0:
 				m.Header.Set(nats.MsgIdHdr, strings.Repeat("<", 1900)) // six times as long in JSON
+			case 1:
+				m.Header.Set(nats.MsgIdHdr, "sent-twice")
+				testutil.MustIn[*nats.PubAck](t)(js.PublishMsg(m))
 			}
 			testutil.MustIn[*nats.PubAck](t)(js.PublishMsg(m))
 		}
@@ -54,6 +60,9 @@ func TestSmallMaxPayload(t *testing.T) {
 		}
 		if len(result.Messages) != messages || len(result.Unknown) != 0 {
 			t.Fatalf("found %d messages, want %d; unknown: %v", len(result.Messages), messages, result.DescribeUnknown())
+		}
+		if len(result.Drops) != 1 || result.Drops[0].Reason != "duplicate" {
+			t.Errorf("found the drops %+v, want one duplicate", result.Drops)
 		}
 		for i, m := range result.Messages {
 			names := map[string]bool{}
