@@ -50,3 +50,26 @@ func TestWatchWithoutAccountInOperatorMode(t *testing.T) {
 		harness.StartCommand(t, "trace", "watch", "orders", "--failed", "--server", srv.URL(), "--creds", creds, "--timeout", "1m").AwaitOutput(t, want)
 	}
 }
+
+// The permissions that the manual lists are enough to find the account, by a subscription or by its clients, and to watch it. [D-20]
+func TestWatchWithDocumentedPermissions(t *testing.T) {
+	t.Parallel()
+	r := newRealm(t)
+	srv := harness.StartEmbedded(t, r.config(t, "MEMORY", r.app.public, r.account(t, r.app, "APP", nil)))
+	admin, _ := writeCredentials(t, r.system, func(c *jwt.UserClaims) {
+		c.Pub.Allow.Add("$SYS.REQ.SERVER.*.WATCH", "$SYS.REQ.SERVER.*.ACCOUNTZ", "$SYS.REQ.SERVER.PING.SUBSZ", "$SYS.REQ.ACCOUNT.PING.STATZ")
+		c.Sub.Allow.Add("_INBOX.>", "$SYS.TRACE.WATCH.*")
+	})
+	alice, _ := user(t, r.app, func(*jwt.UserClaims) {})
+	nc := harness.Connect(t, srv, alice)
+	harness.Subscribe(t, nc, "orders.new")
+	for prefix, has := range map[string]string{"orders": "a subscriber", "bills": "clients"} {
+		w := harness.StartCommand(t, "trace", "watch", prefix+".*", "--failed", "--server", srv.URL(), "--creds", admin, "--timeout", "1m")
+		w.AwaitOutput(t, "Only account APP has "+has, "Watching ")
+		harness.Publish(t, nc, prefix+".lost", "")
+		w.AwaitOutput(t, prefix+".lost", "no_interest")
+	}
+	if strings.Contains(srv.Log(), "Violation") {
+		t.Error("the command has used a subject that the manual does not list")
+	}
+}
