@@ -61,7 +61,7 @@ clock-steps: ## step the wall clock under running servers; rebuilds the standard
 	MIDGE_CLOCK_STEPS=1 $(GO) test -v -count 1 -timeout 30m ./test/clocksteps
 
 build: ## the static binary ./midge
-	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o midge ./cmd/midge
+	CGO_ENABLED=0 $(GO) build -trimpath -gcflags=all=-dwarf=false -ldflags '$(LDFLAGS)' -o midge ./cmd/midge
 
 image: build ## a container image around the binary, from scratch
 	docker build -t midge:$(VERSION) -t midge:latest .
