@@ -25,6 +25,8 @@ type Grant struct {
 	Authenticated bool
 	// ProxyRequired is set if the user may connect through a trusted proxy only.
 	ProxyRequired bool
+	// IsAuthUser is set if the user is one of the auth_users of its account's auth callout.
+	IsAuthUser bool
 }
 
 // UserToken is the part of a user's JWT that monitoring shows.

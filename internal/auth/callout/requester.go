@@ -1,8 +1,6 @@
 package callout
 
 import (
-	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"strings"
@@ -13,9 +11,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/auth"
 	"github.com/midge-nats/midge/internal/auth/resolver"
-	"github.com/midge-nats/midge/internal/inbox"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -37,12 +33,7 @@ type Requester struct {
 	Config
 	loadSigner     func() (*signer, error)
 	publicCurveKey string // the public half of Config.CurveKey
-	inboxPrefix    string // prefix of reply subjects
-	context        context.Context
-	cancel         context.CancelFunc
-
-	mu      sync.Mutex // guards the field below
-	inboxes map[*core.Account]*inbox.Inbox
+	exchange       *exchange
 }
 
 // signer holds the key pair that signs requests. Its public key identifies this server to authorization services.
@@ -53,10 +44,7 @@ type signer struct {
 
 // NewRequester returns a Requester with the given configuration.
 func NewRequester(c Config) (*Requester, error) {
-	k := &Requester{
-		Config: c, inboxPrefix: "$SYS._INBOX." + rand.Text()[:8] + ".",
-		inboxes: make(map[*core.Account]*inbox.Inbox),
-	}
+	k := &Requester{Config: c, exchange: newExchange(c.Broker)}
 	var err error
 	if k.publicCurveKey, err = c.CurveKey.PublicKey(); err != nil {
 		return nil, fmt.Errorf("server curve key: %w", err)
@@ -72,20 +60,11 @@ func NewRequester(c Config) (*Requester, error) {
 		}
 		return &signer{keys, id}, nil
 	})
-	k.context, k.cancel = context.WithCancel(context.Background())
 	return k, nil
 }
 
 // Stop cancels all requests that are waiting for a response.
-func (k *Requester) Stop() {
-	k.cancel()
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	for _, in := range k.inboxes {
-		in.Close()
-	}
-	clear(k.inboxes)
-}
+func (k *Requester) Stop() { k.exchange.stop() }
 
 // AuthService describes the authorization service that a request is sent to.
 type AuthService struct {
@@ -103,9 +82,6 @@ const requestAudience = "nats-authorization-request"
 
 // xkeyHeader is the header with the public key of the server that encrypted the request.
 const xkeyHeader = "Nats-Server-Xkey"
-
-// errNoService is returned when no authorization service is subscribed to the request subject.
-var errNoService = errors.New("no authorization service listens")
 
 // maxReasonBytes limits the reason for a refusal in the log and in events.
 const maxReasonBytes = 1024
@@ -161,7 +137,7 @@ func (k *Requester) requestUserClaims(c *core.Conn, req *protocol.Connect, t Aut
 	if err != nil {
 		return nil, fmt.Errorf("authorization request: %w", err)
 	}
-	response, err := k.sendAndAwaitResponse(t.Account, header, payload)
+	response, err := k.exchange.sendAndAwaitResponse(t.Account, header, payload, k.Timeout())
 	if err != nil {
 		return nil, fmt.Errorf("authorization request: %w", err)
 	}
@@ -200,49 +176,6 @@ func (k *Requester) buildRequest(server *signer, c *core.Conn, req *protocol.Con
 		return nil, nil, err
 	}
 	return protocol.AppendWithHeader(nil, nil, xkeyHeader, k.publicCurveKey), sealed, nil
-}
-
-// sendAndAwaitResponse publishes a request and waits for the response.
-func (k *Requester) sendAndAwaitResponse(acc *core.Account, header, payload []byte) ([]byte, error) {
-	in, err := k.ensureInbox(acc)
-	if err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithTimeout(k.context, k.Timeout())
-	defer cancel()
-	response, err := in.AwaitFirst(ctx, func(reply []byte) error {
-		p := k.Broker.NewPublisher(core.KindSystem)
-		defer p.EndBatch()
-		if !p.PublishInternalWithIntent(core.IntentServer, acc, []byte(auth.CalloutSubject), reply, header, payload) {
-			return errNoService
-		}
-		return nil
-	})
-	switch {
-	case errors.Is(err, context.DeadlineExceeded):
-		return nil, errors.New("no response in time")
-	case errors.Is(err, context.Canceled), errors.Is(err, inbox.ErrClosed):
-		return nil, errors.New("server is shutting down")
-	}
-	return response, err
-}
-
-// ensureInbox returns the Requester's inbox in acc, which it opens if necessary.
-func (k *Requester) ensureInbox(acc *core.Account) (*inbox.Inbox, error) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if in := k.inboxes[acc]; in != nil {
-		return in, nil
-	}
-	if k.context.Err() != nil {
-		return nil, k.context.Err()
-	}
-	in, err := inbox.Open(inbox.Config{Account: acc, Prefix: k.inboxPrefix})
-	if err != nil {
-		return nil, err
-	}
-	k.inboxes[acc] = in
-	return in, nil
 }
 
 // jwtPrefix begins every JWT that is not encrypted.

@@ -121,5 +121,8 @@ func (s *ConfigAuthenticator) DenyAuthRequests(g *core.Grant, err error) (*core.
 	if err != nil || r == nil || g.Account != r.Account {
 		return g, err
 	}
-	return auth.DenyPublish(g, auth.CalloutSubject)
+	marked := *g
+	_, isIssued := g.AuthData.(*operator.User)
+	marked.IsAuthUser = !isIssued && slices.Contains(r.ExemptUsers, g.User)
+	return auth.DenyPublish(&marked, auth.CalloutSubject)
 }

@@ -97,6 +97,8 @@ func (a *account) authorizeUser(c *core.Conn, u *User, now time.Time) (*core.Gra
 		Token:   shown,
 		Limits:  core.UserLimits{Subscriptions: int(limits.Subs), PayloadBytes: limits.Payload},
 		Expires: expires,
+
+		IsAuthUser: u.Token != "" && a.claims.Authorization.AuthUsers.Contains(u.Claims.Subject),
 	}, nil
 }
 
