@@ -26,7 +26,10 @@ type request struct {
 	acceptEncoding string
 	payload        []byte
 	account        *core.Account // the requester's account
-	conn           *core.Conn    // the requester's connection; nil if it is on another server
+	conn           *core.Conn    // the connection that has brought the request to this server, or nil
+	// isRelayed is set if another server has imported the request into the system account. conn is then a link of that
+	// account, which has nothing to do with the requester.
+	isRelayed bool
 }
 
 // handler serves a system request and returns the data for the response, or nil if the response has no data.
@@ -47,6 +50,7 @@ func (s *System) serveRequests(acc *core.Account, subject string, bare bool, a h
 			subject: string(m.Subject), reply: string(m.Reply), payload: bytes.Clone(m.Payload()),
 			acceptEncoding: string(protocol.HeaderValue(m.Header(), trace.AcceptEncodingHeader)), account: acc, conn: p.Conn(),
 		}
+		r.isRelayed = m.From.IsLink() && !m.IsImported() && protocol.HasIdentity(m.Header(), protocol.RequestInfoHeader)
 		s.jobs.Push(func(p *core.Publisher) { s.sendResponse(p, r, bare, a) })
 		return true
 	})
@@ -321,7 +325,7 @@ func (s *System) ServiceImports(acc *core.Account) ([]*core.ServiceImport, error
 		{"$SYS.REQ.ACCOUNT.PING.CONNZ", own + ".CONNZ", false},
 		{"$SYS.REQ.SERVER.PING.CONNZ", own + ".CONNZ", false},
 		{"$SYS.REQ.ACCOUNT.PING.STATZ", own + ".STATZ", false},
-		{userInfoSubject, "$SYS.REQ.USER." + acc.Name() + ".INFO", true},
+		{userInfoSubject, userInfoSubjectOf(acc), true},
 	} {
 		x, err := core.NewServiceImport(s.account, im.remote, im.local, im.share, systemExport)
 		if err != nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/access"
 )
 
@@ -37,12 +38,17 @@ type AllowDeny struct {
 	Deny  []string `json:"deny,omitempty"`
 }
 
-// userInfo handles a user info request. Only the server that the requester is connected to responds.
+// userInfo handles a user info request. Only the server that the requester is connected to responds, and those
+// that the request reaches over a leafnode connection of the requester's own account. They describe that connection's
+// user.
 func (s *System) userInfo(r *request) (any, error) {
-	if r.conn == nil || r.conn.Grant() == nil {
+	if r.conn == nil || r.conn.Grant() == nil || r.isRelayed {
 		return nil, errNoResponse
 	}
 	g := r.conn.Grant()
+	if r.conn.Kind().IsLink() && r.subject != userInfoSubject && r.subject != userInfoSubjectOf(g.Account) {
+		return nil, errNoResponse
+	}
 	u := &UserInfo{User: g.User, Account: g.Account.Name(), AccountName: g.Account.DisplayName(), UserName: g.UserName}
 	if g.Permissions != nil {
 		rules := g.Permissions.Rules()
@@ -60,6 +66,9 @@ func (s *System) userInfo(r *request) (any, error) {
 	}
 	return u, nil
 }
+
+// userInfoSubjectOf returns the subject that the user info requests of acc have in the system account.
+func userInfoSubjectOf(acc *core.Account) string { return "$SYS.REQ.USER." + acc.Name() + ".INFO" }
 
 func allowDeny(allow, deny []string) *AllowDeny {
 	if len(allow) == 0 && len(deny) == 0 {
