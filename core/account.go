@@ -35,7 +35,8 @@ type Account struct {
 	slowConsumers atomic.Int64                 // connections closed as slow consumers
 	drops         atomic.Pointer[drops.Ledger] // nil until the first message is dropped
 
-	pause clientPause
+	pause   clientPause
+	callout accountCallout
 
 	// What each seam needs for an account. These fields are safe for concurrent use.
 	watches         atomic.Pointer[watchFilter]    // see SetSelector

@@ -18,7 +18,7 @@ func (p *Publisher) ApplySubjectMappings(m *Msg) bool {
 		return true
 	}
 	to, matched, lost := maps.Map(m.subject[:0], m.Subject)
-	if !matched {
+	if !matched || m.Account.isGuardedLogin(m.Subject) {
 		return true
 	}
 	if p.conn == nil || p.conn.mqtt == nil || lost { // an MQTT message may be mapped long before it is published
@@ -53,7 +53,7 @@ func (m *Msg) isMapped() bool {
 
 // CheckClientMsg returns an error if the client may not publish m, because of its subject or its reply subject.
 func (p *Publisher) CheckClientMsg(m *Msg) *protocol.Error {
-	if (m.Account.IsReservedSubject(m.Subject) && !p.admitStateWrite(m)) || !p.MayPublish(m.Subject) {
+	if (m.Account.IsReservedSubject(m.Subject) && !p.admitStateWrite(m) && !p.admitsLoginResponse(m)) || !p.MayPublish(m.Subject) {
 		return p.ReportDeniedSubject(m)
 	}
 	if IsReservedReply(m.Reply) {

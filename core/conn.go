@@ -26,6 +26,7 @@ type Conn struct {
 	nonce         string               // the nonce that the peer has to sign; empty if there is none
 	tlsFirst      bool                 // TLS began before INFO
 	remoteAccount string               // the other server's name for the account, if it differs from ours; see SetRemoteAccount
+	dialedUser    string               // see SetDialedUser
 	linkObserver  LinkObserver         // nil unless SetLinkObserver was called
 	valve         Valve                // nil on an ordinary server
 	inputEnded    chan struct{}        // closed when the read loop reads no more; nil if it is not an MQTT client

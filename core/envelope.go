@@ -33,6 +33,7 @@ const (
 	TagRequest                   // the mark of a followed request
 	TagResponse                  // the mark of its response
 	tagRepeat                    // the byte 1
+	tagAuthUsers                 // see authUsers
 )
 
 // envelope is what travels beside a message.
@@ -41,6 +42,7 @@ type envelope struct {
 	position      StreamPosition // valid unless role is noPosition
 	marks         string         // the encoded fields with exported tags
 	predatedFence fenceID        // the oldest fence of the receiver that the message predates
+	authUsers     authUsers      // who may receive a login request; it is sent among the marks
 
 	// An envelope with one of these fields comes without a message.
 	relayFence     fenceID // asks the receiver to relay this fence of the sender
@@ -111,6 +113,8 @@ func decodeEnvelope(name []byte) (e envelope) {
 			e.isHandover = value[0] == 1
 		case tag == tagRepeat:
 			e.isRepeat = value[0] == 1
+		case tag == tagAuthUsers:
+			e.authUsers = authUsers(value)
 		case tag == tagRelayFence:
 			e.relayFence = fenceID(field.DecodeNumber(value))
 		case tag == tagPredatedFence:

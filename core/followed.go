@@ -49,7 +49,7 @@ func (p *Publisher) awaitResponseFrom(sub *Subscription, m *Msg) (_ *trace.Respo
 
 // recordIfResponse starts the traces of m if it is an awaited response, and reports whether it has started one.
 func (p *Publisher) recordIfResponse(m *Msg) (started bool) {
-	if m.Account == nil || !m.Account.mayAwaitResponse(m.Subject) || p.isCurrentMsgTraceOnly() {
+	if m.Account == nil || !m.Account.mayAwaitResponse(m.Subject) || p.isCurrentMsgTraceOnly() || m.Account.isLogin(m.Subject) {
 		return false
 	}
 	return p.broker.responseTracer.RecordResponse(p, m)

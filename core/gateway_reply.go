@@ -151,7 +151,7 @@ func (p *Publisher) forwardToRequesterCluster(m *Msg) (delivered bool) {
 		return delivered
 	}
 	for _, c := range m.Account.Leafnodes() {
-		if c.Kind().IsSpoke() && p.ForwardTo(c, m, nil) {
+		if c.Kind().IsSpoke() && c.mayCarryLogin(m) && p.ForwardTo(c, m, nil) {
 			delivered = true
 		}
 	}

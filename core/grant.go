@@ -115,8 +115,11 @@ func (c *Conn) NotifyOpened() {
 func (c *Conn) setGrant(g *Grant) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.grant.Store(g)
+	before := c.grant.Swap(g)
 	c.grantVersion.Add(1)
+	if len(c.subs) > 0 && before != nil && before.IsAuthUser != g.IsAuthUser {
+		g.Account.reannounceLoginInterest()
+	}
 	c.hasAllowResponses.Store(g.Permissions.MayRespond())
 	c.setLogPrefix()
 	c.stopExpiryLocked()

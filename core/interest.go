@@ -17,17 +17,28 @@ func (a *Account) insertSubscription(s *Subscription) error {
 	if s.isInert() && subject.Valid(s.subject) {
 		return nil
 	}
+	isHidden, err := a.addToIndex(s)
+	if isHidden {
+		warnOfExcludedLogin(s)
+	}
+	return err
+}
+
+func (a *Account) addToIndex(s *Subscription) (isHidden bool, err error) {
 	a.interestMu.Lock()
 	defer a.unlockInterest()
 	if err := a.subs.Insert(s.subject, s.queue, s); err != nil {
-		return err
+		return false, err
+	}
+	if a.hasCallout() {
+		a.classifyLoginInterestLocked(s)
 	}
 	a.broker.subscriptions.Add(1)
 	if a.matchesSingleServiceReply(s.subject) {
 		a.singleResponseSubs.Add(1)
 	}
 	a.notifyObserversLocked(s, s.weight.Load())
-	return nil
+	return s.isHidden, nil
 }
 
 // removeSubscription removes s from the account's index, and ends the latency measurements that depended on it.
@@ -45,6 +56,7 @@ func (a *Account) removeFromIndex(s *Subscription) {
 			a.singleResponseSubs.Add(-1)
 		}
 		a.notifyObserversLocked(s, -s.weight.Load())
+		delete(a.callout.aliases, s)
 	}
 }
 
@@ -67,11 +79,14 @@ func (a *Account) notifyObserversLocked(s *Subscription, delta int32) {
 }
 
 func (a *Account) announceLocked(s *Subscription, delta int32) {
-	if s.isWithdrawn {
+	if s.isWithdrawn || s.isHidden {
 		return
 	}
 	for _, o := range a.broker.subscriptionObservers {
 		o.SubscriptionChanged(s, delta)
+	}
+	if alias := a.callout.aliases[s]; alias != nil {
+		a.announceLocked(alias, delta)
 	}
 }
 
@@ -106,7 +121,8 @@ func (a *Account) WithInterestLock(fn func()) {
 }
 
 // WithSubscriptions calls fn with an iterator over the account's subscriptions, including those that announce the
-// source subjects of mappings, and excluding withdrawn ones. The subscriptions cannot change while fn runs.
+// source subjects of mappings or login requests, and excluding withdrawn and hidden ones. The subscriptions cannot
+// change while fn runs.
 func (a *Account) WithSubscriptions(fn func(all iter.Seq[*Subscription])) {
 	a.interestMu.Lock()
 	defer a.unlockInterest()
@@ -116,8 +132,13 @@ func (a *Account) WithSubscriptions(fn func(all iter.Seq[*Subscription])) {
 				return
 			}
 		}
+		for s, alias := range a.callout.aliases {
+			if !s.isWithdrawn && !yield(alias) {
+				return
+			}
+		}
 		for s := range a.Subscriptions() {
-			if !s.isWithdrawn && !yield(s) {
+			if !s.isWithdrawn && !s.isHidden && !yield(s) {
 				return
 			}
 		}

@@ -68,24 +68,25 @@ func (v *Preview) Targets() (targets []Target, permitted bool) {
 	p.init(v.Account.broker, v.Leafnode, v.From)
 	w := &previewer{p: p, m: v.pushMsg(p), size: v.Size, links: make(map[previewLink]int)}
 	m := w.m
-	var prefix []byte
+	var receivers privateReceivers
 	if reserved.MayBeListed(m.Subject) {
 		e := m.Account.lookupReserved(m.Subject)
 		if !v.Imported && (e.Class == reserved.State || e.Class == reserved.StateFlowControl) {
 			m.intent = IntentState // the caller has checked that the sender may write state; see admitStateWrite
 		}
-		if !m.mayPublishToSubjectClass(e.Class) {
+		if !m.mayPublishToSubjectClass(e.Class) || (e.IsLogin && !p.mayPublishLogin(m)) {
 			return nil, false
 		}
-		prefix = m.privatePrefix(e)
+		receivers = p.selectPrivateReceivers(m, e, m.privatePrefix(e))
 	}
+	isPrivate := receivers.prefix != nil
 	r := m.Account.subs.Match(m.Subject)
 	groups := r.Queues
-	if prefix != nil {
-		groups = keepServerMembers(groups, prefix)
+	if isPrivate {
+		groups = receivers.keepMembers(groups)
 	}
 	for _, sub := range r.Plain {
-		if prefix == nil || isServersSubscription(sub, prefix) {
+		if !isPrivate || receivers.includes(sub) {
 			w.offer(sub)
 		}
 	}
@@ -99,7 +100,7 @@ func (v *Preview) Targets() (targets []Target, permitted bool) {
 	for i := range p.links {
 		w.addGateway(&p.links[i])
 	}
-	if prefix == nil {
+	if !isPrivate {
 		w.addLinksWithoutInterest()
 	}
 	return w.targets, true

@@ -77,13 +77,14 @@ func (a *Account) IsSystemAPI(s []byte) bool {
 // forge the request info header.
 func (p *Publisher) importsServerTraffic(sub *Subscription, m *Msg) bool {
 	local := p.importedSubject(sub.viaImport, m.Subject)
-	return sub.original.acc.IsSystemAPI(local) || IsStateSubject(local)
+	return sub.original.acc.IsSystemAPI(local) || IsStateSubject(local) || sub.original.acc.isLogin(local)
 }
 
 // IsServerOnlySubject reports whether only servers may publish to a subject. Clients may not, whatever their
-// permissions. [P-32]
+// permissions. The responses of an auth callout count too, although its users may send them. [P-32]
 func (a *Account) IsServerOnlySubject(subject []byte) bool {
-	return a.classifySubject(subject) >= reserved.ServerEvent
+	e := a.lookupReserved(subject)
+	return e.Class >= reserved.ServerEvent || (e.IsLogin && a.hasCallout())
 }
 
 // mayPublishToSubjectClass reports whether m may be published to a subject of the given class.
@@ -118,7 +119,7 @@ func (p *Publisher) mayPublishReserved(m *Msg, e *reserved.Entry) bool {
 	if e.Class == reserved.StateResponse && m.intent == IntentUserSubject && acc.IsSystem() {
 		m.intent = intentStateResponse
 	}
-	if !m.mayPublishToSubjectClass(e.Class) {
+	if !m.mayPublishToSubjectClass(e.Class) || (e.IsLogin && !p.mayPublishLogin(m)) {
 		if m.Trace != nil {
 			m.Trace.Fail(trace.PublishDenied(string(m.Subject)))
 		}
@@ -137,6 +138,8 @@ func (p *Publisher) mayPublishReserved(m *Msg, e *reserved.Entry) bool {
 // with which their subscriptions begin, or nil if clients may receive m too.
 func (m *Msg) privatePrefix(e *reserved.Entry) []byte {
 	switch prefix := e.PrivatePrefix(m.Account.isSystem.Load()); {
+	case e.IsLogin:
+		return loginPrefix(m.Subject)
 	case prefix != "" && !IsGatewayReply(m.Subject):
 		return m.Subject[:len(prefix)]
 	case prefix != "", m.intent == IntentState:
@@ -148,7 +151,7 @@ func (m *Msg) privatePrefix(e *reserved.Entry) []byte {
 // ServerInterestPrefix returns the prefix that a subscription of another cluster needs in order to receive m, or nil if any
 // matching subscription will do.
 func (m *Msg) ServerInterestPrefix() []byte {
-	if !m.intent.isAboutState() {
+	if !m.intent.isAboutState() && !m.Account.isLogin(m.Subject) {
 		return nil
 	}
 	return m.lookupPrivatePrefix()
@@ -175,19 +178,47 @@ func isServersSubscription(sub *Subscription, prefix []byte) bool {
 	}
 }
 
-// publishToServersOnly delivers m to this server's handlers and to other servers, but not to clients or importing accounts.
-func (p *Publisher) publishToServersOnly(m *Msg, prefix []byte) (delivered bool) {
+// privateReceivers selects the subscriptions that may receive a message which is meant for servers only.
+type privateReceivers struct {
+	prefix    []byte // see Msg.privatePrefix
+	isLogin   bool   // the message is login traffic, which is for a callout's users too
+	authUsers authUsers
+}
+
+// selectPrivateReceivers returns the receivers of m, whose subject has the entry e and the private prefix.
+func (p *Publisher) selectPrivateReceivers(m *Msg, e *reserved.Entry, prefix []byte) privateReceivers {
+	if !e.IsLogin {
+		return privateReceivers{prefix: prefix}
+	}
+	return privateReceivers{prefix: prefix, isLogin: true, authUsers: p.authUsersFor(m)}
+}
+
+func (r *privateReceivers) includes(sub *Subscription) bool {
+	if r.isLogin {
+		return mayReceiveLogin(sub, r.prefix, r.authUsers)
+	}
+	return isServersSubscription(sub, r.prefix)
+}
+
+// publishToServersOnly delivers m to this server's handlers and to other servers, but not to importing accounts. The
+// only clients that it delivers to are those that may receive login traffic.
+func (p *Publisher) publishToServersOnly(m *Msg, e *reserved.Entry, prefix []byte) (delivered bool) {
+	receivers := p.selectPrivateReceivers(m, e, prefix)
 	dropped, first, served := p.dropCount, len(p.links), len(p.servedQueues)
 	r := p.Match(m.Account, m.Subject)
 	for _, sub := range r.Plain {
-		if isServersSubscription(sub, prefix) && p.deliverToPlainSub(sub, m, first) {
+		if receivers.includes(sub) && p.deliverToPlainSub(sub, m, first) {
 			delivered = true
 		}
 	}
-	if len(r.Queues) > 0 && p.publishToQueueGroups(keepServerMembers(r.Queues, prefix), m, first) {
+	if len(r.Queues) > 0 && p.publishToQueueGroups(receivers.keepMembers(r.Queues), m, first) {
 		delivered = true
 	}
 	p.addGatewayTargets(m, p.servedQueues[served:])
+	isGuardedRequest := receivers.authUsers != "" && isLoginRequest(m.Subject)
+	if isGuardedRequest {
+		nameAuthUsers(p.links[first:], receivers.authUsers)
+	}
 	if len(p.links) > first && p.sendToLinks(first, m) {
 		delivered = true
 		if m.intent == IntentState && p.MayThrottle(m) {
@@ -195,16 +226,22 @@ func (p *Publisher) publishToServersOnly(m *Msg, prefix []byte) (delivered bool)
 		}
 	}
 	p.servedQueues = p.servedQueues[:served]
+	if len(p.exhaustedSubs) > 0 {
+		p.removeExhaustedSubs()
+	}
+	if !delivered && isGuardedRequest {
+		p.warnOfExcludedSubscriber(m, &receivers)
+	}
 	if !delivered && p.dropCount == dropped {
 		p.dropNoInterest(m)
 	}
 	return delivered
 }
 
-// keepServerMembers returns the queue groups without the members that isServersSubscription refuses. It copies the groups
-// only if there is such a member.
-func keepServerMembers(groups []sublist.Group[*Subscription], prefix []byte) []sublist.Group[*Subscription] {
-	isUsers := func(sub *Subscription) bool { return !isServersSubscription(sub, prefix) }
+// keepMembers returns the queue groups without the members that r does not include. It copies the groups only if there
+// is such a member.
+func (r *privateReceivers) keepMembers(groups []sublist.Group[*Subscription]) []sublist.Group[*Subscription] {
+	isUsers := func(sub *Subscription) bool { return !r.includes(sub) }
 	if !slices.ContainsFunc(groups, func(g sublist.Group[*Subscription]) bool { return slices.ContainsFunc(g.Members, isUsers) }) {
 		return groups
 	}
@@ -240,6 +277,9 @@ func (s *Subscription) isInert() bool {
 	if s.original != nil && isPrivatePattern(s.original.subject) {
 		return true
 	}
+	if s.original != nil && (s.original.subject == reserved.LoginSubject || s.viaImport.Local == reserved.LoginSubject) {
+		return true // the exporter's users could forge login requests
+	}
 	isUsers := s.servesUsers || s.original != nil || (s.conn != nil && s.conn.Kind().IsClient())
 	return isUsers && isPrivatePattern(s.subject)
 }
@@ -251,7 +291,7 @@ func (a *Account) isUnrestrictedSubject(s []byte) bool {
 		return true
 	}
 	e := a.lookupReserved(s)
-	return e.Class <= reserved.Publication && e.PrivatePrefix(a.isSystem.Load()) == ""
+	return e.Class <= reserved.Publication && e.PrivatePrefix(a.isSystem.Load()) == "" && !e.IsLogin
 }
 
 func cutPrefix(s []byte, prefix string) (rest []byte, ok bool) {

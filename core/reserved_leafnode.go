@@ -126,13 +126,16 @@ func (p *Publisher) acknowledgeDeniedCopy(m *Msg, isDenied func(subscriber *Conn
 }
 
 // AdmitStateTraffic checks a message that has arrived on the leafnode connection c. It reports whether the message is about
-// the account's state, in which case mappings must not change its subject, and whether it may be published.
+// the account's state or a login, in which case mappings must not change its subject, and whether it may be published.
 func (c *Conn) AdmitStateTraffic(m *Msg) (isState, ok bool) {
 	if !c.sharesState() && IsStateSubject(m.Reply) {
 		m.Reply = nil // otherwise the leafnode could make a stream respond to a request of this server
 	}
 	if isPublicationSubject(m.Reply) {
 		m.Reply = nil
+	}
+	if m.Account.isGuardedLogin(m.Subject) {
+		return true, c.admitLogin(m)
 	}
 	if !IsStateSubject(m.Subject) {
 		return false, true

@@ -32,7 +32,8 @@ func TestOwnMessagesReachByIntent(t *testing.T) {
 		{"$JS.API.DIRECT.GET.S.CONSUMER.CREATE.T", false, server},
 		{"$JS.ACK.S.C.1.1.1.1.0", false, server},
 		{"$JS.SNAPSHOT.RESTORE.S.abc", false, server},
-		{"$SYS.REQ.USER.AUTH", false, server},
+		{"$SYS.REQ.USER.INFO", false, server},
+		{"$SYS.REQ.USER.AUTH", false, nil}, // the account has no callout
 		{"$SYS.REQ.SERVER.x.RELOAD", true, server},
 		{"$SYS.ACCOUNT.A.CLAIMS.UPDATE", true, server},
 		{"$SYS.DEBUG.SUBSCRIBERS", true, server},

@@ -144,6 +144,9 @@ func (m *Msg) applyMappings() bool {
 		return true
 	}
 	to, matched, lost := maps.Map(nil, m.Subject)
+	if matched && m.Account.isGuardedLogin(m.Subject) {
+		return true
+	}
 	if matched && !lost {
 		m.SetMappedSubject(to)
 	}

@@ -65,7 +65,7 @@ func (p *Publisher) publishSpecial(m *Msg) (delivered bool) {
 	}
 	if entry != nil {
 		if prefix := m.privatePrefix(entry); prefix != nil {
-			return p.publishToServersOnly(m, prefix)
+			return p.publishToServersOnly(m, entry, prefix)
 		}
 		p.setMinReadPosition(m)
 	}

@@ -31,6 +31,10 @@ func (c *Conn) StartTrace(m *Msg, rules TraceOptions) (process bool) {
 	if !ok {
 		return true
 	}
+	if c.isPrivateLogin(m) {
+		m.disableTrace()
+		return !h.Only
+	}
 	if h.ResponseTimeout != "" { // a service that copies a request's headers must not have its own responses traced
 		m.ReplaceHeader(protocol.AppendWithoutHeader(nil, m.Header(), trace.ResponseHeader))
 	}

@@ -83,6 +83,9 @@ func (c *Conn) recordIfWatchedSlow(m *Msg, f *watchFilter) (selected bool) {
 	if c.Kind().IsLink() && IsStateSubject(m.Subject) { // a watch follows the original message, not the server's copies
 		return false
 	}
+	if c.isPrivateLogin(m) {
+		return false
+	}
 	sandbox := c.broker.sandbox
 	if sandbox != nil {
 		sandbox.RecordMsg(c, m)
@@ -92,6 +95,9 @@ func (c *Conn) recordIfWatchedSlow(m *Msg, f *watchFilter) (selected bool) {
 
 // RecordIfWatchedUpstream starts to record m, which has arrived with trace marks. Call it before RecordIfWatched.
 func (c *Conn) RecordIfWatchedUpstream(m *Msg) {
+	if c.isPrivateLogin(m) {
+		return
+	}
 	marks := c.ReceivedMarks(m)
 	// The watch comes first, because it has the hop id with which the observation begins.
 	for _, r := range [...]MarkReader{c.broker.watcher, c.broker.sandbox, c.broker.responseTracer} {

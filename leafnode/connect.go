@@ -1,8 +1,12 @@
 package leafnode
 
 import (
+	"cmp"
+	"encoding/base64"
+	"encoding/json"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/midge-nats/midge/core"
@@ -30,6 +34,7 @@ func (c *Conn) sendConnect(info *protocol.Info, u *url.URL) error {
 	if err := c.addCredentials(&connect, info, u); err != nil {
 		return err
 	}
+	c.conn.SetDialedUser(cmp.Or(jwtSubject(connect.JWT), connect.NKey, connect.User))
 	if err := c.conn.AdmitLeafnode(&core.Grant{Account: c.account}); err != nil {
 		return err
 	}
@@ -92,6 +97,20 @@ func (c *Conn) addCredentials(connect *protocol.LinkConnect, info *protocol.Info
 		connect.Token = connect.User
 	}
 	return nil
+}
+
+// jwtSubject returns the public key of the user of one of this server's own JWTs, or "" if token is none.
+func jwtSubject(token string) string {
+	parts := strings.Split(token, ".")
+	if len(parts) != 3 {
+		return ""
+	}
+	var claims struct{ Sub string }
+	payload, err := base64.RawURLEncoding.DecodeString(parts[1])
+	if err != nil || json.Unmarshal(payload, &claims) != nil {
+		return ""
+	}
+	return claims.Sub
 }
 
 // handleInfo handles an INFO from the other server. A hub sends an INFO in response to CONNECT, and again when its

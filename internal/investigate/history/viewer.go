@@ -60,5 +60,9 @@ func restrictsUsersSubjects(p *access.Permissions) bool {
 
 // isPrivate reports whether only servers receive the messages on subj, so that no client may subscribe to it. [P-32]
 func isPrivate(subj string, inSystem bool) bool {
-	return reserved.MayBeListed(subj) && reserved.Lookup(core.TrimAllGatewayPrefixes([]byte(subj)), inSystem).PrivatePrefix(inSystem) != ""
+	if !reserved.MayBeListed(subj) {
+		return false
+	}
+	e := reserved.Lookup(core.TrimAllGatewayPrefixes([]byte(subj)), inSystem)
+	return e.PrivatePrefix(inSystem) != "" || e.IsLogin
 }

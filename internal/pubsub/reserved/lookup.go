@@ -97,6 +97,9 @@ func (n *node) findAfter(s []byte, end int) *Entry {
 // unlisted is the entry of the subjects that the table does not list.
 var unlisted Entry
 
+// systemInboxes is the entry of the reply subjects of servers, other than those of login requests.
+var systemInboxes = root.find([]byte("$SYS._INBOX.x"))
+
 // MayBeListed is a quick check of whether the table could restrict s. It returns false for nearly all subjects, including
 // inboxes.
 func MayBeListed[S ~string | ~[]byte](s S) bool {
@@ -107,10 +110,14 @@ func MayBeListed[S ~string | ~[]byte](s S) bool {
 // entry of the class Ordinary with an empty pattern. A wildcard in s counts as a literal token. The caller must not modify
 // the result.
 func Lookup(s []byte, inSystem bool) *Entry {
-	if e := root.find(s); e != nil && (inSystem || !e.SystemOnly) {
-		return e
+	e := root.find(s)
+	switch {
+	case e == nil, e.SystemOnly && !inSystem:
+		return &unlisted
+	case e.IsLogin && inSystem && e.Class == Ordinary && !bytes.HasPrefix(s, []byte(LoginInboxPrefix)):
+		return systemInboxes
 	}
-	return &unlisted
+	return e
 }
 
 // PrivatePrefix returns e.Private if that applies to the system account or to another one, and "" otherwise.

@@ -9,7 +9,7 @@ import (
 func TestEntriesAreConsistent(t *testing.T) {
 	for e := range All() {
 		subject := strings.NewReplacer("*", "x", ">", "carried.y").Replace(e.Pattern)
-		if got := Lookup([]byte(subject), true); *got != e {
+		if got := Lookup([]byte(subject), !e.IsLogin); *got != e {
 			t.Errorf("%s has the entry %+v, want %+v", subject, *got, e)
 		}
 		needsPrefix := e.Class >= State && !strings.HasPrefix(e.Pattern, "$JS.")

@@ -47,7 +47,18 @@ type Entry struct {
 	// DenyOnly means that only the deny rules apply to the carried subject. A responder's allow list, for example, cannot
 	// name the reply subjects of its requesters.
 	DenyOnly bool
+	// IsLogin marks the requests of an auth callout and their responses. They are private to servers and the callout's
+	// users.
+	IsLogin bool
 }
+
+// LoginSubject is the subject of the requests to an auth callout service. [ADR-26]
+const LoginSubject = "$SYS.REQ.USER.AUTH"
+
+// LoginInboxPrefix begins the reply subjects of this server's login requests. They have the shape of a nats-server's,
+// which has a token of 8 characters and one more token after "$SYS._INBOX.". No other inbox has the underscore. It
+// tells the responses from those to other requests in the system account.
+const LoginInboxPrefix = "$SYS._INBOX._"
 
 // ReplicationPrefix begins the subjects of Raft messages and of requests between JetStream servers.
 const ReplicationPrefix = "$SYS._STREAMS."
@@ -66,6 +77,8 @@ var routing = []Entry{
 // system has the system's requests, which include those of watches, callouts and the test broker, and its events.
 var system = []Entry{
 	{Pattern: "$SYS.REQ.>", Class: Request},
+	{Pattern: LoginSubject, Class: Request, IsLogin: true},
+	{Pattern: "$SYS._INBOX.*.*", IsLogin: true},                   // in the system account, only under LoginInboxPrefix
 	{Pattern: "$SYS.ACCOUNT.>", Class: Request, SystemOnly: true}, // includes claims updates
 	{Pattern: "$SYS.DEBUG.>", Class: Request, SystemOnly: true},
 	{Pattern: "$SYS.SERVER.>", Class: ServerEvent, SystemOnly: true},
