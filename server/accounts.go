@@ -31,6 +31,7 @@ type compiledAccount struct {
 	exports        []*core.Export
 	streamImports  []*core.StreamImport
 	serviceImports []*core.ServiceImport
+	authUsers      []string // of the auth callout, if its service is in this account
 }
 
 // accountPositions remembers where each account is in the options. A start or reload looks up every account, which would otherwise
@@ -95,6 +96,11 @@ func (s *Server) compileAccounts(opts *Options) (*compiledAccounts, error) {
 			return nil, fmt.Errorf("account %q: %w", a.Name, err)
 		}
 		st.accounts = append(st.accounts, as)
+	}
+	for i, a := range st.accounts {
+		if b := opts.AuthCallout; b != nil && b.Account == a.account.Name() {
+			st.accounts[i].authUsers = b.AuthUsers
+		}
 	}
 	if err := s.buildImports(st, opts.Accounts); err != nil {
 		return nil, err
@@ -221,6 +227,7 @@ func compilePermissions(p *conf.Permissions) (*access.Permissions, error) {
 func (s *Server) applyAccounts(st *compiledAccounts) error {
 	for _, a := range st.accounts {
 		a.account.SetExports(a.exports) // first, because only an exporter passes changes on to the watches of other accounts
+		a.account.SetAuthUsers(a.authUsers)
 		a.account.SetMappings(a.mappings)
 		a.account.SetTraceView(a.traceView)
 		a.account.SetTracing(a.tracing)

@@ -158,6 +158,8 @@ func (s *Server) applyOptions(old, next *Options, st *compiledAccounts) {
 			c.Fail(e)
 		} else if g := rules.UpdatedGrant(c.Grant()); g != nil {
 			c.Peer().Regrant(s.denyAuthRequestPublish(g))
+		} else if b := next.AuthCallout; b != nil && b.Account == c.Account().Name() { // the callout is new in this account
+			c.Peer().Regrant(s.denyAuthRequestPublish(c.Grant()))
 		}
 	}
 	s.broker.EachConn(func(c *core.Conn) bool {

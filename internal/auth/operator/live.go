@@ -17,6 +17,7 @@ import (
 // the timer that closes the account's connections when the claims expire. The caller must hold m.mu.
 func (m *Manager) applyClaims(a *account) {
 	a.core.SetDisplayName(a.claims.Name)
+	a.core.SetAuthUsers(a.claims.Authorization.AuthUsers)
 	a.core.SetMappings(a.mappings)
 	a.core.SetTraceView(a.traceView)
 	a.core.SetTracing(a.tracing)
