@@ -8,11 +8,14 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/auth"
 	"github.com/midge-nats/midge/internal/inbox"
+	"github.com/midge-nats/midge/internal/pubsub/reserved"
 )
 
-// errNoService is returned when no authorization service is subscribed to the request subject.
+// retryInterval is the time between the attempts to find a service for a request that nobody has taken.
+const retryInterval = 100 * time.Millisecond
+
+// errNoService is returned when no authorization service has subscribed to the request subject within the timeout.
 var errNoService = errors.New("no authorization service listens")
 
 // exchange carries requests to authorization services, and their responses back. It is safe for concurrent use.
@@ -29,7 +32,7 @@ type exchange struct {
 }
 
 func newExchange(b *core.Broker) *exchange {
-	k := &exchange{broker: b, inboxPrefix: "$SYS._INBOX." + rand.Text()[:8] + ".", inboxes: make(map[*core.Account]*inbox.Inbox)}
+	k := &exchange{broker: b, inboxPrefix: reserved.LoginInboxPrefix + rand.Text()[:7] + ".", inboxes: make(map[*core.Account]*inbox.Inbox)}
 	k.context, k.cancel = context.WithCancel(context.Background())
 	return k
 }
@@ -45,7 +48,8 @@ func (k *exchange) stop() {
 	clear(k.inboxes)
 }
 
-// sendAndAwaitResponse publishes a request and waits for the response.
+// sendAndAwaitResponse publishes a request and waits for the response. It runs on the read loop of the connection that
+// logs in, so max_connections limits the number of waiting clients.
 func (k *exchange) sendAndAwaitResponse(acc *core.Account, header, payload []byte, timeout time.Duration) ([]byte, error) {
 	in, err := k.ensureInbox(acc)
 	if err != nil {
@@ -53,14 +57,7 @@ func (k *exchange) sendAndAwaitResponse(acc *core.Account, header, payload []byt
 	}
 	ctx, cancel := context.WithTimeout(k.context, timeout)
 	defer cancel()
-	response, err := in.AwaitFirst(ctx, func(reply []byte) error {
-		p := k.broker.NewPublisher(core.KindSystem)
-		defer p.EndBatch()
-		if !p.PublishInternalWithIntent(core.IntentServer, acc, []byte(auth.CalloutSubject), reply, header, payload) {
-			return errNoService
-		}
-		return nil
-	})
+	response, err := in.AwaitFirst(ctx, func(reply []byte) error { return k.sendUntilTaken(ctx, acc, reply, header, payload) })
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
 		return nil, errors.New("no response in time")
@@ -68,6 +65,28 @@ func (k *exchange) sendAndAwaitResponse(acc *core.Account, header, payload []byt
 		return nil, errors.New("server is shutting down")
 	}
 	return response, err
+}
+
+// sendUntilTaken publishes a request until a service, or a server with a service, takes it. A missing service is no
+// reason to refuse the login at once: it may be restarting, and clients stop reconnecting after two refusals.
+func (k *exchange) sendUntilTaken(ctx context.Context, acc *core.Account, reply, header, payload []byte) error {
+	for !k.send(acc, reply, header, payload) {
+		select {
+		case <-time.After(retryInterval):
+		case <-ctx.Done():
+			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+				return errNoService
+			}
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+func (k *exchange) send(acc *core.Account, reply, header, payload []byte) (isTaken bool) {
+	p := k.broker.BorrowPublisher()
+	defer k.broker.ReturnPublisher(p)
+	return p.PublishInternalWithIntent(core.IntentServer, acc, []byte(reserved.LoginSubject), reply, header, payload)
 }
 
 // ensureInbox returns the inbox in acc, which it opens if necessary.
