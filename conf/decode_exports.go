@@ -32,7 +32,7 @@ func init() {
 			}
 			d.decodeExportSubject(f, &e.Service)
 		},
-		"accounts":               func(d *decoder, e *E, f *field) { e.Accounts = d.stringList(f) },
+		"accounts":               func(d *decoder, e *E, f *field) { e.Accounts = exportAccounts(d, f) },
 		"account_token_position": intOption(func(e *E) *int { return &e.TokenPosition }),
 		"response_type":          func(d *decoder, e *E, f *field) { e.responsePos = f.Pos; d.decodeResponseType(&e.Export, f) },
 		"response_threshold": func(d *decoder, e *E, f *field) {
@@ -175,4 +175,12 @@ func (d *decoder) checkExport(e *exportEntry) {
 		return
 	}
 	d.fail(d.accountsPos, "Error adding service latency sampling for %q on subject %q: %s", e.Service, e.Latency.Subject, why)
+}
+
+// exportAccounts decodes the accounts that may import an export. An empty list leaves the export public.
+func exportAccounts(d *decoder, f *field) []string {
+	if names := d.stringList(f); len(names) > 0 {
+		return names
+	}
+	return nil
 }

@@ -142,10 +142,11 @@ func (a *Account) ExportOf(importer string, im *Import) (found *Export) {
 		if exported != narrowest {
 			narrowest, private, found = exported, false, nil
 		}
+		isRestricted := e.Accounts != nil || e.TokenPosition > 0
 		switch {
-		case e.Accounts != nil && !private:
+		case isRestricted && !private:
 			private, found = true, nil
-		case e.Accounts == nil && private:
+		case !isRestricted && private:
 			continue
 		}
 		if e.allowsImport(importer, subj) {
@@ -156,11 +157,12 @@ func (a *Account) ExportOf(importer string, im *Import) (found *Export) {
 }
 
 // allowsImport reports whether the account named importer may import subj, which must be covered by the export's subject.
+// A token position takes the place of the list of accounts.
 func (e *Export) allowsImport(importer, subj string) bool {
-	if e.Accounts != nil && !slices.Contains(e.Accounts, importer) {
-		return false
+	if e.TokenPosition > 0 {
+		return tokenAt(subj, e.TokenPosition) == importer
 	}
-	return e.TokenPosition == 0 || tokenAt(subj, e.TokenPosition) == importer
+	return e.Accounts == nil || slices.Contains(e.Accounts, importer)
 }
 
 // maxImportDepth is the length of the longest chain of imports that the search for cycles follows.

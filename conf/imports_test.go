@@ -17,6 +17,9 @@ func TestNarrowestExportDecides(t *testing.T) {
 		{`{X: a, accounts: [B]}, {X: a, accounts: [C]}`, "a", ""},
 		{`{X: a, accounts: [B]}, {X: a}`, "a", "C"},
 		{`{X: a}, {X: a, accounts: [B]}`, "a", "C"},
+		{`{X: a, accounts: []}`, "a", ""},
+		{`{X: "a.*", account_token_position: 2, accounts: [C]}`, "a.B", "C"},
+		{`{X: "a.*", account_token_position: 2}, {X: "a.*"}`, "a.B", "C"},
 		{`{X: ">"}, {X: "*.b", accounts: [B]}, {X: "a.*", accounts: [C]}`, "a.b", "B"},
 	} {
 		for _, word := range []string{"stream", "service"} {

@@ -175,7 +175,7 @@ func (k *deliveryWalk) missingImports(acc *conf.Account) (list []Step) {
 			text := fmt.Sprintf("account %s does not import the service %q that account %s exports", acc.Name, e.Service, name)
 			if k.model.needsActivation(e) {
 				text += " to those with an activation token"
-			} else if e.Accounts != nil && !slices.Contains(e.Accounts, acc.Name) {
+			} else if e.Accounts != nil && e.TokenPosition == 0 && !slices.Contains(e.Accounts, acc.Name) {
 				text += fmt.Sprintf(", and may not: it is for %s", strings.Join(e.Accounts, ", "))
 			}
 			list = append(list, Step{text, e.Pos.String()})
