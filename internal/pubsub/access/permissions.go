@@ -4,6 +4,7 @@ package access
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -133,6 +134,20 @@ func (p *Permissions) MayPublish(subj []byte) bool {
 	return p == nil || p.allowsPublish(subj, true)
 }
 
+// MayPublishWithin reports whether the allow and deny lists may permit publishing to some subject that pattern matches.
+// They do not if pattern overlaps no allowed subject, or if one denied subject covers it.
+func (p *Permissions) MayPublishWithin(pattern string) bool {
+	if p == nil || !subject.HasWildcard(pattern) {
+		return p.MayPublish([]byte(pattern))
+	}
+	covers := func(denied string) bool { return subject.IsSubset(pattern, denied) }
+	if p.responsesOnly || slices.ContainsFunc(p.rules.PublishDeny, covers) {
+		return false
+	}
+	overlaps := func(allowed string) bool { return subject.Overlaps(pattern, allowed) }
+	return p.publishAllow == nil || slices.ContainsFunc(p.rules.PublishAllow, overlaps)
+}
+
 // ListsAllow is like MayPublish, but ignores a subject that subj carries.
 func (p *Permissions) ListsAllow(subj []byte) bool { return p == nil || p.allowsPublish(subj, false) }
 
@@ -193,6 +208,24 @@ func (p *Permissions) CheckSubscription(subj, queue []byte) *protocol.Error {
 	return nil
 }
 
+// MatchesQueue reports whether the queue name of a rule covers a queue group. A group's name need not be a valid
+// subject. If it has wildcards, the rule must cover all that they stand for, so "v1.*" does not cover "v1.>".
+func MatchesQueue(queue, rule string) bool {
+	for {
+		want, restOfRule, ruleGoesOn := strings.Cut(rule, ".")
+		got, restOfQueue, queueGoesOn := strings.Cut(queue, ".")
+		switch {
+		case want == ">":
+			return true
+		case got == "" || got == ">" || (want != "*" && want != got):
+			return false
+		case !ruleGoesOn || !queueGoesOn:
+			return ruleGoesOn == queueGoesOn
+		}
+		queue, rule = restOfQueue, restOfRule
+	}
+}
+
 // isAllowed reports whether one of the allow rules covers a subscription to subj. A rule without a queue group also
 // covers queue subscriptions, unless another rule for subj names a queue group. In that case, only the named groups are
 // allowed. An invalid subject is never allowed.
@@ -206,7 +239,7 @@ func isAllowed(rules []subjectRule, subj, queue string) bool {
 		case !subject.IsSubset(subj, r.subject):
 		case r.queue == "":
 			plain = true
-		case queue != "" && subject.Matches(queue, r.queue):
+		case queue != "" && MatchesQueue(queue, r.queue):
 			return true
 		default:
 			named = true
@@ -219,7 +252,7 @@ func isAllowed(rules []subjectRule, subj, queue string) bool {
 // literal tokens, so the rule "a.*" denies a subscription to "a.>" but not a subscription to ">". [P-19]
 func isDenied(rules []subjectRule, subj, queue string) bool {
 	for _, r := range rules {
-		if r.queue != "" && (queue == "" || !subject.Matches(queue, r.queue)) {
+		if r.queue != "" && (queue == "" || !MatchesQueue(queue, r.queue)) {
 			continue
 		}
 		if subject.Matches(subj, r.subject) {
@@ -236,7 +269,7 @@ func (p *Permissions) NeedsDeliveryCheck(subj, queue string) bool {
 		return false
 	}
 	for _, d := range p.subDeny {
-		if (d.queue == "" || (queue != "" && subject.Matches(queue, d.queue))) && subject.Overlaps(subj, d.subject) {
+		if (d.queue == "" || (queue != "" && MatchesQueue(queue, d.queue))) && subject.Overlaps(subj, d.subject) {
 			return true
 		}
 	}
@@ -256,7 +289,7 @@ func (p *Permissions) MayReceive(subj []byte, queue string) bool {
 		return true
 	}
 	for _, d := range p.queueDeny {
-		if subject.Matches(queue, d.queue) && subject.Matches(subj, d.subject) {
+		if MatchesQueue(queue, d.queue) && subject.Matches(subj, d.subject) {
 			return false
 		}
 	}

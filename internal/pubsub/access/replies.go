@@ -5,6 +5,9 @@ import "time"
 // ReplyPermissions tracks the reply subjects to which a user may temporarily publish because it received a message with that
 // reply subject. It is not safe for concurrent use.
 type ReplyPermissions struct {
+	// OnRemove, unless nil, is called for each reply subject that is no longer tracked.
+	OnRemove func(reply []byte)
+
 	allowed   map[string]allowedReply // by reply subject
 	lastSweep time.Time               // when expired entries were last removed
 }
@@ -32,7 +35,7 @@ func (a *ReplyPermissions) Allow(reply []byte, r *Responses) {
 		a.lastSweep = now
 		for k, v := range a.allowed {
 			if !v.expires.IsZero() && now.After(v.expires) {
-				delete(a.allowed, k)
+				a.remove([]byte(k))
 			}
 		}
 	}
@@ -52,16 +55,23 @@ func (a *ReplyPermissions) ConsumePermission(subj []byte) bool {
 		return false
 	}
 	if !r.expires.IsZero() && time.Now().After(r.expires) {
-		delete(a.allowed, string(subj))
+		a.remove(subj)
 		return false
 	}
 	if r.remaining > 0 {
 		r.remaining--
 		if r.remaining == 0 {
-			delete(a.allowed, string(subj))
+			a.remove(subj)
 			return true
 		}
 		a.allowed[string(subj)] = r
 	}
 	return true
+}
+
+func (a *ReplyPermissions) remove(reply []byte) {
+	delete(a.allowed, string(reply))
+	if a.OnRemove != nil {
+		a.OnRemove(reply)
+	}
 }
