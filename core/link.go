@@ -110,7 +110,11 @@ func (c *Conn) MaySend(subject []byte) bool { return c.sendDeniedReason(subject,
 // MayRespond reports whether allow_responses lets the other server of a link publish to subject. It does if that server
 // was sent a request with this reply subject. In that case MayRespond uses up one permitted response.
 func (c *Conn) MayRespond(subject []byte) bool {
-	return c.hasAllowResponses.Load() && c.useResponsePermission(TrimGatewayPrefix(subject))
+	if !c.hasAllowResponses.Load() || !c.useResponsePermission(TrimGatewayPrefix(subject)) {
+		return false
+	}
+	c.flushQueued(false) // the interest in the subject may have been withdrawn
+	return true
 }
 
 // RemoveInterest removes a subscription of another server; an unknown key is ignored.

@@ -300,6 +300,9 @@ func (p *Publisher) sendToLink(t *linkTarget, m *Msg) string {
 // trace.NotDelivered reason.
 func (p *Publisher) queueForLink(c *Conn, line *protocol.LinkMsg, m *Msg) string {
 	reply := line.Reply
+	if len(reply) > 0 && len(m.DeliverSubject) > 0 {
+		reply = reply[:len(reply)-len("@")-len(m.DeliverSubject)] // the acknowledgement's subject
+	}
 	var permission *access.Responses
 	if len(reply) > 0 && c.hasAllowResponses.Load() && !p.isCurrentMsgTraceOnly() {
 		permission = c.allowResponsesRule(TrimGatewayPrefix(reply))
@@ -319,7 +322,7 @@ func (p *Publisher) queueForLink(c *Conn, line *protocol.LinkMsg, m *Msg) string
 		}
 	}
 	if permission != nil {
-		c.replies.Allow(TrimGatewayPrefix(reply), permission)
+		c.allowLinkResponseLocked(reply, permission)
 	}
 	// Strip the headers if the other server does not support them.
 	if m.HdrLen > 0 && o.flags&outHeaders == 0 {

@@ -19,6 +19,12 @@ import (
 // clients, but not those from further leafnodes behind it. [leafnode.md 7.1] [gateway.md 8.3]
 var gatewayReplyInterest = link.Interest{Subject: protocol.GatewayReplyPrefix + ">"}
 
+const (
+	// oldGatewayReplies is what nats-server 2.9 announces in addition to gatewayReplyInterest.
+	oldGatewayReplies = protocol.OldGatewayReplyPrefix + "*.>"
+	allAPIRequests    = protocol.StreamPrefix + "API.>"
+)
+
 // SubscriptionChanged announces a change of subscription s to each leafnode of the account that needs to know of it.
 // The delta argument is the change in the subscription count. SubscriptionChanged is called with the account's interest
 // lock held, so the protocol lines are sent in the order of the changes. [L-6] [L-7]
@@ -101,28 +107,31 @@ func (c *Conn) updateInterestCount(i link.Interest, delta int32) {
 func (c *Conn) EachSentInterest(f func(i link.Interest, n int32)) {
 	c.account.WithInterestLock(func() {
 		for i, n := range c.sentInterest {
-			if !c.withholdsInterest(i) && !c.isIgnoredBySpoke(i) {
+			if !c.withholdsInterest(i) {
 				f(i, n)
 			}
 		}
 	})
 }
 
-// withholdsInterest reports whether an interest must not be sent to the other server. Interest in replication subjects
-// is always withheld, because leafnodes take no part in replication. A spoke also withholds interest in subjects that
-// it is not allowed to subscribe to. [leafnode.md 7.2] [P-32]
+// withholdsInterest reports whether an interest must not be sent to the other server. That server learns only of
+// subjects on which it may send messages. Interest in replication subjects is always withheld, because leafnodes take no
+// part in replication. [leafnode.md 7.2] [P-32]
 func (c *Conn) withholdsInterest(i link.Interest) bool {
-	if strings.HasPrefix(i.Subject, core.ReplicationPrefix) {
+	switch {
+	case strings.HasPrefix(i.Subject, core.ReplicationPrefix):
 		return true
+	case strings.HasPrefix(i.Subject, loopPrefix), i.Subject == gatewayReplyInterest.Subject, i.Subject == oldGatewayReplies:
+		return false
+	case c.IsSpoke():
+		if !maySubscribe(c.permissions.Load(), i.Subject, i.Queue) {
+			return true
+		}
+	case i.Subject == allAPIRequests:
+		// The border of a domain does not hide that the API exists, so that a spoke can say why a request is not carried.
+		return false
 	}
-	return c.IsSpoke() && !isServerSubject(i.Subject) && !maySubscribe(c.permissions.Load(), i.Subject, i.Queue)
-}
-
-// isIgnoredBySpoke reports whether the other server is a spoke that is not allowed to publish to the subject of i. Such
-// a spoke ignores the interest.
-func (c *Conn) isIgnoredBySpoke(i link.Interest) bool {
-	p := c.permissions.Load()
-	return !c.IsSpoke() && p != nil && !isServerSubject(i.Subject) && !subject.HasWildcard(i.Subject) && !p.MayPublish([]byte(i.Subject))
+	return !c.receivePermissions.Load().MayPublishWithin(i.Subject)
 }
 
 // DescribeAccounts describes the accounts at both ends of the connection, the hub's account first. If both have the same
@@ -185,7 +194,7 @@ func maySubscribe(p *access.Permissions, subj, queue string) bool {
 // rule that names no queue group always applies.
 func ruleSubjectForQueue(rule, queue string) (subj string, ok bool) {
 	subj, group, named := strings.Cut(rule, " ")
-	return subj, !named || (queue != "" && subject.Matches(queue, strings.TrimSpace(group)))
+	return subj, !named || (queue != "" && access.MatchesQueue(queue, strings.TrimSpace(group)))
 }
 
 // checkInterestPermission checks an interest announced by the other server against that server's permissions. A forbidden

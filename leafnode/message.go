@@ -13,12 +13,9 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// The prefixes of subjects that permissions do not restrict: service responses and JetStream acknowledgements.
-// [leafnode.md 8]
-var (
-	serviceReplyPrefix = []byte(protocol.ServiceReplyPrefix)
-	ackPrefix          = []byte(protocol.AckPrefix)
-)
+// serviceReplyPrefix begins the only subjects that the other server may send whatever its permissions: the responses of
+// imported services. [leafnode.md 8]
+var serviceReplyPrefix = []byte(protocol.ServiceReplyPrefix)
 
 // handleMessage handles a message from the other server.
 func (c *Conn) handleMessage(p *protocol.Parser) error {
@@ -82,7 +79,7 @@ func (c *Conn) Admit(m *core.Msg, _ *protocol.Parser) (publish bool, err error) 
 // allow_responses. A gateway reply prefix is removed from the subject before the check.
 func (c *Conn) mayReceive(subj []byte) bool {
 	subj = core.TrimAllGatewayPrefixes(subj)
-	return c.receivePermissions.Load().MayPublish(subj) || bytes.HasPrefix(subj, serviceReplyPrefix) || bytes.HasPrefix(subj, ackPrefix)
+	return c.receivePermissions.Load().MayPublish(subj) || bytes.HasPrefix(subj, serviceReplyPrefix)
 }
 
 // applyMappings applies the account's subject mappings to m. If the message must be dropped, it returns the reason and

@@ -24,7 +24,7 @@ func TestRepliesOfRestrictedLeafnodes(t *testing.T) {
 		harness.AwaitDelivery(t, asker, service, "svc.first")
 		requests := harness.Subscribe(t, service, "svc.a")
 		responses := harness.Subscribe(t, asker, "responses")
-		harness.WaitUntil(t, "the interest has come", func() bool { return harness.HasInterest(t, hub, "svc.a") && harness.HasInterest(t, spoke, "responses") })
+		harness.WaitUntil(t, "the interest has come", func() bool { return harness.HasInterest(t, hub, "svc.a") })
 		if err := asker.PublishRequest("svc.a", "responses", nil); err != nil {
 			t.Fatal(err)
 		}

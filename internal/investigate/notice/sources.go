@@ -127,6 +127,10 @@ func describeRefusal(p *core.Publisher, n *Notice, m *core.Msg, isDenied bool, c
 		}
 		n.Client = client.Identify()
 	}
+	if !isDenied && refuser == nil && n.Kind == AckDropped {
+		n.Rule = nameSettingThatHidesHub(m.Account, n.Subject)
+		n.IsAtLink = n.Rule != ""
+	}
 	if !isDenied || refuser == nil {
 		return
 	}
@@ -138,6 +142,20 @@ func describeRefusal(p *core.Publisher, n *Notice, m *core.Msg, isDenied bool, c
 	default:
 		n.Rule = b.LocateRule(refuser.Grant(), n.Subject, true)
 	}
+}
+
+// nameSettingThatHidesHub returns the setting that keeps subj from being sent to one of the account's hubs, or "". A hub
+// does not announce its interest in such a subject.
+func nameSettingThatHidesHub(acc *core.Account, subj string) string {
+	for _, c := range acc.Leafnodes() {
+		if !c.Kind().IsSpoke() {
+			continue
+		}
+		if setting := nameDenyingSetting(c, subj, true); setting != "" {
+			return setting
+		}
+	}
+	return ""
 }
 
 // nameDenyingSetting returns the setting that keeps subj from being sent over the link c, or from being received, or "".
