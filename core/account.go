@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"iter"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -85,8 +86,7 @@ type Account struct {
 // cacheLinePad prevents false sharing between the fields before and after it.
 type cacheLinePad [64]byte
 
-// AccountLimits limits an account's connections. A negative number means
-// unlimited.
+// AccountLimits limits an account's connections. A negative number means unlimited, and 0 allows nothing.
 type AccountLimits struct {
 	Connections   int
 	Leafnodes     int
@@ -96,6 +96,21 @@ type AccountLimits struct {
 
 // Unlimited is the AccountLimits value that imposes no limits.
 var Unlimited = AccountLimits{-1, -1, -1, -1}
+
+// NewAccountLimits converts the limits in a JWT or a configuration. There, only -1 means unlimited, and a lower number
+// allows nothing.
+func NewAccountLimits(conns, leafnodes, subs, payloadBytes int64) AccountLimits {
+	convert := func(n int64) int64 {
+		if n < -1 {
+			return 0
+		}
+		return n
+	}
+	count := func(n int64) int { return int(min(convert(n), math.MaxInt)) }
+	return AccountLimits{
+		Connections: count(conns), Leafnodes: count(leafnodes), Subscriptions: count(subs), PayloadBytes: convert(payloadBytes),
+	}
+}
 
 // Tracing is an account's configuration for tracing messages that have a sampled traceparent header but name no trace
 // destination. [T-10]

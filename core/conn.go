@@ -92,7 +92,7 @@ type Conn struct {
 	mu          sync.Mutex // guards the fields below
 	subs        map[string]*Subscription
 	isWithdrawn bool        // see WithdrawSubscriptions
-	maxSubs     int         // 0 means unlimited
+	maxSubs     int         // 0 means unlimited; see ZeroLimit
 	expiryTimer *wall.Timer // closes the connection when its credentials expire; nil if they never do
 }
 
@@ -174,13 +174,13 @@ func (c *Conn) StartTime() time.Time { return c.startTime }
 func (c *Conn) String() string { return *c.logPrefix.Load() }
 
 // SetLimits sets the maximum size of the outbound queue in bytes, the timeout of one write, and the maximum number of
-// subscriptions (0 means unlimited). If the connection already has more than maxSubs subscriptions, it is closed.
+// subscriptions (0 means unlimited, and ZeroLimit none). If the connection already has more subscriptions, it is closed.
 func (c *Conn) SetLimits(maxPending int64, writeDeadline time.Duration, maxSubs int) {
 	c.outbound.setLimit(maxPending, c.Kind().IsLink())
 	c.writeDeadline.Store(int64(writeDeadline))
 	c.mu.Lock()
 	c.maxSubs = maxSubs
-	over := maxSubs > 0 && len(c.subs) > maxSubs
+	over := (maxSubs > 0 || maxSubs == ZeroLimit) && len(c.subs) > max(maxSubs, 0)
 	c.mu.Unlock()
 	if over {
 		c.Fail(protocol.ErrMaxSubscriptionsClose)

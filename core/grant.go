@@ -1,6 +1,8 @@
 package core
 
 import (
+	"cmp"
+	"math"
 	"time"
 
 	"github.com/midge-nats/midge/internal/pubsub/access"
@@ -38,25 +40,50 @@ type UserToken struct {
 	Rule string
 }
 
-// UserLimits are a user's limits for each connection. Zero or a negative number means unlimited.
+// UserLimits are a user's limits for each connection. ZeroLimit allows nothing. Zero or any other negative number means
+// unlimited.
 type UserLimits struct {
 	Subscriptions int
 	PayloadBytes  int64
 }
 
+// ZeroLimit stands for a limit of zero in the places where 0 means unlimited.
+const ZeroLimit = math.MinInt32
+
+// NewUserLimits converts the limits in a JWT. There, only -1 means unlimited, and 0 allows nothing.
+func NewUserLimits(subs, payloadBytes int64) UserLimits {
+	convert := func(n int64) int64 {
+		if n == 0 || n < -1 {
+			return ZeroLimit
+		}
+		return n
+	}
+	return UserLimits{Subscriptions: int(min(convert(subs), math.MaxInt)), PayloadBytes: convert(payloadBytes)}
+}
+
 // EffectiveLimits takes the server's limits for a client's subscriptions and payload size, and returns the strictest of
-// these, the account's and the user's. g may be nil.
+// these, the account's and the user's. The results are arguments for Conn.SetLimits and Conn.SetInputLimits: a limit of
+// zero is ZeroLimit for subscriptions, and 0 for the payload. g may be nil.
 func (g *Grant) EffectiveLimits(subs int, payload int64) (int, int64) {
 	if g == nil {
 		return subs, payload
 	}
 	l := g.Account.Limits()
-	return stricterLimit(stricterLimit(subs, l.Subscriptions), g.Limits.Subscriptions), stricterLimit(stricterLimit(payload, l.PayloadBytes), g.Limits.PayloadBytes)
+	subs = stricterLimit(subs, cmp.Or(l.Subscriptions, ZeroLimit))
+	subs = stricterLimit(subs, g.Limits.Subscriptions)
+	payload = stricterLimit(payload, cmp.Or(l.PayloadBytes, ZeroLimit))
+	payload = stricterLimit(payload, g.Limits.PayloadBytes)
+	if payload == ZeroLimit {
+		payload = 0
+	}
+	return subs, payload
 }
 
-// stricterLimit returns the stricter of two limits, where zero or a negative value means unlimited.
+// stricterLimit returns the stricter of two limits, which are encoded as in UserLimits.
 func stricterLimit[T int | int64](a, b T) T {
 	switch {
+	case a == ZeroLimit || b == ZeroLimit:
+		return ZeroLimit
 	case b <= 0:
 		return a
 	case a <= 0 || b < a:

@@ -199,6 +199,9 @@ func (c *Conn) Subscribe(subject, queue, sid []byte) error {
 		c.ReportDeniedSubscription(string(subject), string(queue), 0)
 		return e
 	}
+	if c.maxSubs == ZeroLimit {
+		return protocol.ErrMaxSubscriptions
+	}
 	if c.maxSubs > 0 && len(c.subs) >= c.maxSubs {
 		c.ReportDeniedSubscription(string(subject), string(queue), c.maxSubs)
 		return protocol.ErrMaxSubscriptions

@@ -46,12 +46,11 @@ func (c *Conn) exceedsSubscriptionLimit(n int) bool {
 
 // subscriptionLimit returns the lower of the account's and the user's limits on subscriptions. It is negative if neither has one.
 func (c *Conn) subscriptionLimit() int {
-	g := c.conn.Grant()
-	account, user := g.Account.Limits().Subscriptions, g.Limits.Subscriptions
-	if user > 0 && (account < 0 || user < account) {
-		return user
+	limit, _ := c.conn.Grant().EffectiveLimits(-1, -1)
+	if limit == core.ZeroLimit {
+		return 0
 	}
-	return account
+	return limit
 }
 
 // LimitsChanged applies the new limits of acc to its leafnode connections.

@@ -140,7 +140,7 @@ func (c *Conn) Version() int { return int(c.level.Load()) }
 
 // maxInputSize returns the size in bytes of the largest packet that the client may send after CONNECT.
 func (c *Conn) maxInputSize() int {
-	if most := c.conn.MaxPayload(); most > 0 {
+	if most := c.conn.MaxPayload(); most >= 0 {
 		return int(min(most+maxPacketOverhead, packet.MaxSize))
 	}
 	return packet.MaxSize

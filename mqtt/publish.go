@@ -107,7 +107,7 @@ func appendStoredHeader(h, subj []byte) []byte {
 
 func (c *Conn) exceedsMaxPayload(size int) bool {
 	most := c.conn.MaxPayload()
-	return most > 0 && int64(size) > most
+	return most >= 0 && int64(size) > most
 }
 
 // dropTooLarge counts pub as dropped. It may be incomplete.

@@ -116,7 +116,7 @@ func (s *Server) compileAccounts(opts *Options) (*compiledAccounts, error) {
 func (s *Server) buildAccount(a *conf.Account, cluster string, domains []subject.Mapping) (compiledAccount, error) {
 	as := compiledAccount{account: s.broker.Account(a.Name), limits: core.Unlimited, traceView: a.TraceView}
 	if l := a.Limits; l != nil {
-		as.limits = core.AccountLimits{Connections: l.MaxConn, Leafnodes: l.MaxLeafs, Subscriptions: l.MaxSubs, PayloadBytes: l.MaxPayload}
+		as.limits = core.NewAccountLimits(int64(l.MaxConn), int64(l.MaxLeafs), int64(l.MaxSubs), l.MaxPayload)
 	}
 	if a.TraceDest != "" {
 		as.tracing = &core.Tracing{Dest: a.TraceDest, Sampling: a.TraceSampling}

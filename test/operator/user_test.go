@@ -54,8 +54,6 @@ func TestScopedUsers(t *testing.T) {
 	}
 	more, _ := user(t, signer, func(c *jwt.UserClaims) { c.IssuerAccount = r.app.public })
 	expectRefused(t, srv, more)
-	unfit, _ := user(t, signer, func(c *jwt.UserClaims) { c.SetScoped(true); c.Name, c.IssuerAccount = "*", r.app.public })
-	expectRefused(t, srv, unfit)
 	unscoped, _ := user(t, plain, func(c *jwt.UserClaims) { c.IssuerAccount = r.app.public })
 	harness.Connect(t, srv, unscoped)
 	nameless, _ := user(t, plain, nil)

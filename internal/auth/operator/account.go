@@ -164,12 +164,15 @@ func newExport(e *jwt.Export) *core.Export {
 	case e.IsChunkedResponse():
 		x.Response = core.ResponseChunked
 	}
-	if e.TokenReq {
+	if needsActivation(e) {
 		// An empty list, unlike nil, means that an account needs an activation token to import.
 		x.ApprovedAccounts = []string{}
 	}
 	return x
 }
+
+// needsActivation reports whether an importer needs an activation token. An account token position takes its place.
+func needsActivation(e *jwt.Export) bool { return e.TokenReq && e.AccountTokenPosition == 0 }
 
 // convertMappings converts the subject mappings of an account's claims, and returns them sorted by source subject.
 func convertMappings(all jwt.Mapping) []subject.Mapping {
@@ -184,7 +187,7 @@ func convertMappings(all jwt.Mapping) []subject.Mapping {
 	return list
 }
 
-// convertPermissions converts the permissions in a JWT to access rules.
+// convertPermissions converts the permissions in a JWT to access rules, which may have invalid entries.
 func convertPermissions(p *jwt.Permissions) access.Rules {
 	r := access.Rules{
 		PublishAllow: p.Pub.Allow, PublishDeny: p.Pub.Deny, SubscribeAllow: p.Sub.Allow, SubscribeDeny: p.Sub.Deny,
@@ -198,9 +201,7 @@ func convertPermissions(p *jwt.Permissions) access.Rules {
 // limits returns the limits on the account's connections.
 func (a *account) limits() core.AccountLimits {
 	l := &a.claims.Limits
-	return core.AccountLimits{
-		Connections: int(l.Conn), Leafnodes: int(l.LeafNodeConn), Subscriptions: int(l.Subs), PayloadBytes: l.Payload,
-	}
+	return core.NewAccountLimits(l.Conn, l.LeafNodeConn, l.Subs, l.Payload)
 }
 
 // jetStreamLimits returns the account's JetStream limits, or nil if JetStream is not enabled for the account. [J-123]
@@ -214,10 +215,10 @@ func (a *account) jetStreamLimits() *jwt.OperatorLimits {
 // expiresAt returns the time at which the claims expire, or the zero time if they never do.
 func (a *account) expiresAt() time.Time { return claimTime(a.claims.Expires) }
 
-// expired reports whether the claims have expired, or are not valid yet.
+// expired reports whether the claims have expired. An account's "nbf" is ignored, as in nats-server.
 func (a *account) expired(now time.Time) bool {
 	e := a.expiresAt()
-	return (!e.IsZero() && !now.Before(e)) || now.Before(claimTime(a.claims.NotBefore))
+	return !e.IsZero() && !now.Before(e)
 }
 
 // claimTime converts a JWT timestamp in Unix seconds to a time. The value 0 means that the timestamp is not set, and

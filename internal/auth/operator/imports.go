@@ -97,7 +97,7 @@ func (a *account) authorizeImport(importer string, im *jwt.Import, remote string
 			return nil, time.Time{}, errors.New("not authorized: the account's key is not in its place")
 		}
 	}
-	if !e.claim.TokenReq {
+	if !needsActivation(e.claim) {
 		return e.core, time.Time{}, nil
 	}
 	ends, err := a.checkActivation(importer, e.claim, im, remote, now)

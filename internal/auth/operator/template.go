@@ -3,8 +3,10 @@ package operator
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
+	"unicode"
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/nats-io/jwt/v2"
@@ -22,32 +24,28 @@ type permissionTemplate struct {
 // yields a subject.
 const maxExpandedSubjects = 4096
 
-var (
-	placeholderPattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\{\{([^{}]*)\}\}`) })
-	// functionPattern matches the text inside a placeholder, such as "tag(team)".
-	functionPattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^\s*([a-z-]+)\(\s*([^()]*?)\s*\)\s*$`) })
-)
+var placeholderPattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\{\{[^}]+\}\}`) })
 
-// expandPermissions expands the placeholders in all subjects of p. If a placeholder in an allowed subject has no value,
-// the subject is dropped; if that empties the allow list, everything is denied. If a placeholder in a denied subject
-// has no value, expandPermissions returns an error, and the user is refused.
+// expandPermissions expands the placeholders in all subjects of p. In an allow list, what yields no valid subject is
+// left out; if that empties the list, everything is denied. In a deny list it is an error, and the user is refused,
+// because leaving it out would widen the user's rights.
 func (t *permissionTemplate) expandPermissions(p *jwt.Permissions) (jwt.Permissions, error) {
 	out := jwt.Permissions{Resp: p.Resp}
 	for _, pair := range []struct{ from, to *jwt.Permission }{{&p.Pub, &out.Pub}, {&p.Sub, &out.Sub}} {
 		for _, s := range pair.from.Allow {
-			filled, err := t.expand(s)
+			filled, _, err := t.expand(s)
 			if err != nil {
 				return out, err
 			}
 			pair.to.Allow = append(pair.to.Allow, filled...)
 		}
 		for _, s := range pair.from.Deny {
-			filled, err := t.expand(s)
+			filled, isComplete, err := t.expand(s)
 			if err != nil {
 				return out, err
 			}
-			if len(filled) == 0 {
-				return out, fmt.Errorf("template %q of a denied subject is not defined", s)
+			if !isComplete {
+				return out, fmt.Errorf("template %q of a denied subject yields no valid subject", s)
 			}
 			pair.to.Deny = append(pair.to.Deny, filled...)
 		}
@@ -58,75 +56,95 @@ func (t *permissionTemplate) expandPermissions(p *jwt.Permissions) (jwt.Permissi
 	return out, nil
 }
 
-// expand returns the subjects that one entry of a permission list expands to. It returns no subjects if a placeholder
-// in the entry has no value. A value that contains a wildcard is an error, so that a user's name or tag cannot widen
-// the user's permissions.
-func (t *permissionTemplate) expand(entry string) ([]string, error) {
-	at := placeholderPattern().FindStringSubmatchIndex(entry)
-	if at == nil {
-		return []string{entry}, nil
+// expand returns the valid entries that one entry of a permission list expands to, one for each combination of values.
+// A placeholder that occurs twice has the same value in both places. isComplete is false if a placeholder has no value,
+// or if a value was left out.
+func (t *permissionTemplate) expand(entry string) (list []string, isComplete bool, err error) {
+	placeholders := placeholderPattern().FindAllString(entry, -1)
+	if len(placeholders) == 0 {
+		return []string{entry}, true, nil
 	}
-	values, err := t.placeholderValues(entry[at[2]:at[3]])
-	if err != nil {
-		return nil, err
-	}
-	rest, err := t.expand(entry[at[1]:])
-	if err != nil {
-		return nil, err
-	}
-	if len(values)*len(rest) > maxExpandedSubjects {
-		return nil, fmt.Errorf("template %q has more than %d values", entry, maxExpandedSubjects)
-	}
-	var list []string
-	for _, v := range values {
-		if v == "" || !subject.ValidLiteral(v) || strings.ContainsAny(v, " \t") {
-			return nil, fmt.Errorf("template %q: value %q is not fit for a subject", entry, v)
+	slices.Sort(placeholders)
+	isComplete = true
+	combinations := [][]string{nil} // each has pairs of a placeholder and its value
+	for _, p := range slices.Compact(placeholders) {
+		all, err := t.placeholderValues(p)
+		if err != nil {
+			return nil, false, err
 		}
-		for _, r := range rest {
-			list = append(list, entry[:at[0]]+v+r)
+		values := slices.DeleteFunc(slices.Clone(all), isUnfitValue)
+		isComplete = isComplete && len(values) > 0 && len(values) == len(all)
+		if len(values)*len(combinations) > maxExpandedSubjects {
+			return nil, false, fmt.Errorf("template %q has more than %d values", entry, maxExpandedSubjects)
 		}
+		var longer [][]string
+		for _, pairs := range combinations {
+			for _, v := range values {
+				longer = append(longer, append(slices.Clip(pairs), p, v))
+			}
+		}
+		combinations = longer
 	}
-	return list, nil
+	for _, pairs := range combinations {
+		filled, isValid := fillEntry(entry, pairs)
+		if isValid {
+			list = append(list, filled)
+		}
+		isComplete = isComplete && isValid
+	}
+	return list, isComplete, nil
 }
 
-// placeholderValues returns the values that a placeholder stands for. The text argument is the part between the braces, such as
-// "tag(team)".
-func (t *permissionTemplate) placeholderValues(text string) ([]string, error) {
-	f := functionPattern().FindStringSubmatch(strings.ToLower(text))
-	if f == nil {
-		return nil, fmt.Errorf("template operation in %q is not defined", text)
+// isUnfitValue reports whether a value would change the form of an entry, by adding a queue group or a placeholder.
+// Wildcards are fit: whoever holds the signing key chooses the values.
+func isUnfitValue(v string) bool {
+	return strings.ContainsFunc(v, unicode.IsSpace) || placeholderPattern().MatchString(v)
+}
+
+// fillEntry replaces the placeholders in entry, and reports whether the subject and the queue name, if the entry has
+// one, are then valid. pairs has each placeholder followed by its value.
+func fillEntry(entry string, pairs []string) (filled string, isValid bool) {
+	filled = placeholderPattern().ReplaceAllStringFunc(entry, func(p string) string { return pairs[slices.Index(pairs, p)+1] })
+	// An empty value must not turn an entry for one queue group into an entry for all.
+	want := len(strings.Fields(placeholderPattern().ReplaceAllString(entry, "x")))
+	parts := strings.Fields(filled)
+	isInvalid := func(s string) bool { return !subject.Valid(s) }
+	return filled, len(parts) == want && want <= 2 && !slices.ContainsFunc(parts, isInvalid)
+}
+
+// placeholderValues returns the values that a placeholder, such as "{{tag(team)}}", stands for.
+func (t *permissionTemplate) placeholderValues(placeholder string) ([]string, error) {
+	call := strings.TrimSpace(placeholder[len("{{") : len(placeholder)-len("}}")])
+	switch strings.ToLower(call) {
+	case "name()":
+		return []string{t.user.Name}, nil
+	case "subject()":
+		return []string{t.user.Subject}, nil
+	case "account-name()":
+		return []string{t.account.Name}, nil
+	case "account-subject()":
+		return []string{accountOf(t.user)}, nil
 	}
-	name, arg := f[1], f[2]
+	function, rest, _ := strings.Cut(call, "(")
+	key, isClosed := strings.CutSuffix(rest, ")")
 	switch {
-	case name == "name" && arg == "":
-		return singletonOrNil(t.user.Name), nil
-	case name == "subject" && arg == "":
-		return singletonOrNil(t.user.Subject), nil
-	case name == "account-name" && arg == "":
-		return singletonOrNil(t.account.Name), nil
-	case name == "account-subject" && arg == "":
-		return singletonOrNil(accountOf(t.user)), nil
-	case name == "tag" && arg != "":
-		return tagValues(t.user.Tags, arg), nil
-	case name == "account-tag" && arg != "":
-		return tagValues(t.account.Tags, arg), nil
+	case !isClosed:
+	case function == "tag":
+		return tagValues(t.user.Tags, key), nil
+	case function == "account-tag":
+		return tagValues(t.account.Tags, key), nil
+	case strings.EqualFold(function, "tag"), strings.EqualFold(function, "account-tag"):
+		return nil, nil // nats-server admits the user, but finds no tag
 	}
-	return nil, fmt.Errorf("template operation in %q is not defined", text)
+	return nil, fmt.Errorf("template operation in %q is not defined", call)
 }
 
-// singletonOrNil returns a list that contains only v, or nil if v is empty.
-func singletonOrNil(v string) []string {
-	if v == "" {
-		return nil
-	}
-	return []string{v}
-}
-
-// tagValues returns the values of all tags with the given key. A tag has the form key:value.
+// tagValues returns the values of all tags with the given key. A tag has the form key:value, with the key in lower case.
+// Both parts may contain colons.
 func tagValues(tags jwt.TagList, key string) []string {
 	var list []string
 	for _, t := range tags {
-		if k, v, ok := strings.Cut(t, ":"); ok && strings.EqualFold(k, key) {
+		if v, ok := strings.CutPrefix(t, strings.ToLower(key)+":"); ok {
 			list = append(list, v)
 		}
 	}

@@ -95,7 +95,7 @@ func (a *account) authorizeUser(c *core.Conn, u *User, now time.Time) (*core.Gra
 	return &core.Grant{
 		Account: a.core, User: u.Claims.Subject, UserName: c.Broker().ShownName(u.Claims.Name, c.ConnectOptions()), Permissions: p, Authenticated: true, AuthData: u, ProxyRequired: limits.ProxyRequired,
 		Token:   shown,
-		Limits:  core.UserLimits{Subscriptions: int(limits.Subs), PayloadBytes: limits.Payload},
+		Limits:  core.NewUserLimits(limits.Subs, limits.Payload),
 		Expires: expires,
 
 		IsAuthUser: u.Token != "" && a.claims.Authorization.AuthUsers.Contains(u.Claims.Subject),
@@ -174,7 +174,7 @@ func (a *account) compilePermissions(l *jwt.UserPermissionLimits) (*access.Permi
 	if hasNoRules(r) {
 		return nil, nil
 	}
-	p, err := access.NewPermissions(r)
+	p, err := access.NewPermissions(r.WithoutInvalidEntries())
 	if err != nil {
 		return nil, fmt.Errorf("permissions: %w", err)
 	}

@@ -171,8 +171,10 @@ type ConnectedUser struct {
 	Account     string
 	Permissions *conf.Permissions // nil allows everything
 	MaxPayload  int64             // bytes; zero or negative means unlimited
-	Left        time.Time         // when the user has disconnected; zero while it is connected
-	Rule        string            // the JWT that has the permissions, such as drops.RuleInScope, or ""
+	// SendsNoPayload is set if the user's payload limit is zero.
+	SendsNoPayload bool      `json:",omitempty"`
+	Left           time.Time // when the user has disconnected; zero while it is connected
+	Rule           string    // the JWT that has the permissions, such as drops.RuleInScope, or ""
 }
 
 // toUser returns nil if c is nil.
@@ -180,7 +182,10 @@ func (c *ConnectedUser) toUser(name string) *user {
 	if c == nil {
 		return nil
 	}
-	return &user{name: name, account: c.Account, permissions: c.Permissions, maxPayload: c.MaxPayload, left: c.Left, jwtRule: c.Rule}
+	return &user{
+		name: name, account: c.Account, permissions: c.Permissions, maxPayload: c.MaxPayload, sendsNoPayload: c.SendsNoPayload,
+		left: c.Left, jwtRule: c.Rule,
+	}
 }
 
 // Model holds the accounts, users and limits that determine how messages are delivered.
@@ -213,6 +218,7 @@ type user struct {
 	jwtRule         string    // see ConnectedUser.Rule
 	left            time.Time // set if the user is known only from a connection that has ended
 	maxPayload      int64     // bytes; zero or negative means unlimited
+	sendsNoPayload  bool
 }
 
 // New returns a Model for the configuration o. The running and interest arguments provide the accounts and

@@ -70,6 +70,7 @@ func (k *deliveryWalk) checkMaxPayload(acc *conf.Account) bool {
 		}
 	}
 	if u := k.user; u != nil {
+		check(u.sendsNoPayload && size > 0, u.pos, "the user", "user %s may send: the payload limit is 0", u.name)
 		check(u.maxPayload > 0 && size > u.maxPayload, u.pos, "the user", "user %s may send: the payload limit is %d", u.name, u.maxPayload)
 	}
 	if l := acc.Limits; l != nil {

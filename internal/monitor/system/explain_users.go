@@ -91,6 +91,7 @@ func describeUser(g *core.Grant) *explain.ConnectedUser {
 		return nil
 	}
 	u := &explain.ConnectedUser{Account: g.Account.Name(), MaxPayload: g.Limits.PayloadBytes}
+	u.SendsNoPayload = g.Limits.PayloadBytes == core.ZeroLimit
 	if g.Token != nil {
 		u.Rule = g.Token.Rule
 	}
