@@ -17,13 +17,14 @@ import (
 func newAuthServer(t testing.TB, make func(testing.TB, *client.Settings) *testServer, anonymous bool) *testServer {
 	s := defaults()
 	s.AuthRequired, s.HasNoAuthUser, s.AuthTimeout = true, anonymous, time.Second
+	s.ConnectOptional = anonymous
 	b := make(t, s)
 	b.grant = func(o *protocol.Connect) (*core.Grant, error) {
 		switch {
 		case o.User == "u" && o.Pass == "p":
-			return &core.Grant{Account: b.broker.Account("A"), User: "u", Authenticated: true}, nil
+			return &core.Grant{Account: b.broker.Account("A"), User: "u"}, nil
 		case anonymous && o.User == "":
-			return &core.Grant{Account: b.broker.Account("ANY"), User: "nobody", Authenticated: true}, nil
+			return &core.Grant{Account: b.broker.Account("ANY"), User: "nobody"}, nil
 		case o.User == "late":
 			return nil, protocol.ErrUserExpired
 		}

@@ -21,7 +21,6 @@ func TestProtocolErrorsAreLogged(t *testing.T) {
 		"SUB " + strings.Repeat("a", 5e3): `maximum control line exceeded`,
 		`CONNECT {"protocol":7}|`:         `invalid client protocol`,
 		`CONNECT {"no_responders":true}|`: `no responders requires headers support`,
-		`CONNECT {"account":"B"}|`:        `Authorization Violation`,
 		`CONNECT {"pass":5}|`:             `CONNECT is not valid JSON, or has a value of the wrong type`,
 	} {
 		w := b.dial(crlf(hello + sent))

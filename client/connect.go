@@ -16,7 +16,7 @@ func (c *Conn) expectConnect() {
 	if !s.AuthRequired {
 		return
 	}
-	c.Parser.ConnectFirst = !s.HasNoAuthUser && !s.AllowAnonymous
+	c.Parser.ConnectFirst = !s.ConnectOptional
 	if s.AuthTimeout > 0 {
 		c.authTimer.Store(time.AfterFunc(s.AuthTimeout, func() { c.conn.Fail(protocol.ErrAuthTimeout) }))
 	}
@@ -74,9 +74,6 @@ func (c *Conn) handleConnect(arg []byte) error {
 		return err
 	}
 	stopTimer(&c.authTimer)
-	if o.NamesAccount() {
-		return c.logError(protocol.ErrAuthorization)
-	}
 	c.conn.SetConnectOptions(o)
 	c.conn.SetName(o.Name)
 	if err := c.authenticateAndBind(o); err != nil {

@@ -41,8 +41,6 @@ func TestTranscripts(t *testing.T) {
 		"protocol 2":              {`CONNECT {"protocol":2}|`, "-ERR 'invalid client protocol'|EOF Bad Client Protocol Version"},
 		"protocol -1":             {`CONNECT {"protocol":-1}|`, "-ERR 'invalid client protocol'|EOF Bad Client Protocol Version"},
 		"no_responders alone":     {`CONNECT {"no_responders":true}|`, "-ERR 'no responders requires headers support'|EOF No Responders Requires Headers"},
-		"account":                 {`CONNECT {"account":"A"}|`, "-ERR 'Authorization Violation'|EOF Authentication Failure"},
-		"new_account":             {`CONNECT {"new_account":true}|`, "-ERR 'Authorization Violation'|EOF Authentication Failure"},
 		"bad JSON":                {`CONNECT {"verbose":|`, "EOF Protocol Violation"},
 		"wrong type":              {`CONNECT {"verbose":"yes"}|`, "EOF Protocol Violation"},
 		"no argument":             {`CONNECT |`, "EOF Protocol Violation"},
@@ -164,7 +162,7 @@ func TestTranscriptsWithPermissions(t *testing.T) {
 				t.Fatal(err)
 			}
 			b.grant = func(*protocol.Connect) (*core.Grant, error) {
-				return &core.Grant{Account: b.broker.Account("A"), Permissions: perms, User: "u", Authenticated: true}, nil
+				return &core.Grant{Account: b.broker.Account("A"), Permissions: perms, User: "u"}, nil
 			}
 			b.dialAndExpect(row.send, row.want)
 		})

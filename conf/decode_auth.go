@@ -1,6 +1,10 @@
 package conf
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/midge-nats/midge/internal/base/redact"
+)
 
 // authBlock holds the values of an authorization block that is being decoded.
 type authBlock struct {
@@ -160,6 +164,12 @@ func (d *decoder) decodeAuthCallout(f *field) *AuthCallout {
 	decodeBlock(d, calloutFields, c, t, unknownField)
 	if c.Issuer == "" {
 		d.fail(f.Pos, "Authorization callouts require an issuer to be specified")
+	}
+	if c.Issuer != "" && !validAccountKey(c.Issuer) {
+		d.fail(f.Pos, "Expected callout user to be a valid public account nkey, got %q", redact.Keys(c.Issuer))
+	}
+	if c.XKey != "" && !validKey(c.XKey, prefixCurve) {
+		d.fail(f.Pos, "Expected callout xkey to be a valid public xkey, got %q", redact.Keys(c.XKey))
 	}
 	if len(c.AuthUsers) == 0 {
 		d.fail(f.Pos, "Authorization callouts require authorized users to be specified")

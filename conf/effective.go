@@ -12,6 +12,7 @@ import (
 type ineffectiveOptions struct {
 	positions      optionPositions
 	errs, warnings []Problem
+	notes          []Problem // need no change of the configuration
 }
 
 // refuseIf records an error if cond is true. The error says that the option named by path, such as "tls.verify", would
@@ -29,7 +30,8 @@ func (f *ineffectiveOptions) warnIf(cond bool, path, why string) {
 	}
 }
 
-// Unused returns warnings about options that have no effect but do not prevent the server from starting. [C-9]
+// Unused returns warnings about options that have no effect, or another effect on logins than in earlier releases. They do
+// not prevent the server from starting. [C-9]
 func (o *Options) Unused() []Problem { return o.findIneffectiveOptions().warnings }
 
 // checkNoSecurityOptionIgnored returns an error if an option that protects the server, such as a password or certificate check,
@@ -49,6 +51,7 @@ func (o *Options) findIneffectiveOptions() *ineffectiveOptions {
 	f.checkLinkPasswords(o)
 	f.checkClientTLS(o)
 	f.checkLinkAndWebSocketTLS(o)
+	f.checkLoginChanges(o)
 	f.checkMsgTrace(o)
 	f.checkMQTT(o)
 	f.warnIf(o.JetStream && o.JetStreamCipher != "" && o.JetStreamKey == "" && o.JetStreamOldKey == "", "jetstream.cipher",
@@ -114,13 +117,17 @@ func (f *ineffectiveOptions) checkListenerAuth(o *Options) {
 		f.refuseIf(w.Username != "" && len(o.Users) > 0, "websocket.authorization.user", shared)
 		f.refuseIf(w.Token != "" && len(o.Users) > 0, "websocket.authorization.token", shared)
 		f.warnIf(w.Token != "" && w.Username != "", "websocket.authorization.token", "the user takes its place")
+		const replaced = "with an operator, only JWTs admit WebSocket clients, although earlier releases accepted it; give the clients JWTs, and remove it"
+		f.warnIf(o.hasOperators() && w.Username != "", "websocket.authorization.user", replaced)
+		f.warnIf(o.hasOperators() && w.Token != "", "websocket.authorization.token", replaced)
 	}
 	if l.Port == 0 {
 		return
 	}
 	single := l.Username != "" || l.Nkey != ""
 	f.refuseIf(l.Password != "" && l.Username == "", "leafnodes.authorization.password", whyNeedsUser)
-	f.refuseIf(l.ProxyRequired && !single, "leafnodes.authorization.proxy_required", whySingleUserOnly)
+	f.refuseIf(l.ProxyRequired && o.leafnodesUseTopLevelUsers(), "leafnodes.authorization.proxy_required",
+		"it applies to the users of the same block only; set it for each user, or in the users' JWTs")
 	f.refuseIf(slices.ContainsFunc(l.Users, func(u *User) bool { return u.Permissions != nil }), "LeafNode.Users.Permissions",
 		"put the user into Users, where its permissions apply to leafnodes too")
 	f.warnIf(l.Account != "" && !single && len(l.Users) > 0, "leafnodes.authorization.account", `each entry of "users" names its own account`)
@@ -145,7 +152,7 @@ func (f *ineffectiveOptions) checkMQTT(o *Options) {
 	f.warnIf(o.hasOperators() && m.Token != "", "mqtt.authorization.token", replaced)
 	hasNoUsers := len(o.Users) == 0 && o.Username == "" && m.Username == ""
 	mapsCertificates := m.TLSBlock != nil && m.TLSBlock.Map
-	f.warnIf(mapsCertificates && (hasNoUsers || o.hasOperators() || o.AuthCallout != nil),
+	f.warnIf(mapsCertificates && (hasNoUsers || o.hasOperators()),
 		"mqtt.tls.verify_and_map", `no configured users are mapped to certificates; add them, or write "verify"`)
 }
 
@@ -197,18 +204,15 @@ func (f *ineffectiveOptions) checkLinkAndWebSocketTLS(o *Options) {
 		}
 		f.checkPinnedCerts(l.path, l.block, l.config)
 		f.refuseIf(l.block.RateLimit > 0, l.path+".connection_rate_limit", "only the top-level tls block limits the rate; limit this port in a firewall")
-		f.refuseIf(l.peers && l.block.Map, l.path+".verify_and_map", `restrict servers with "verify_cert_and_check_known_urls" or "pinned_certs"`)
 		f.warnIf(l.peers && l.block.HandshakeFirst, l.path+".handshake_first", "routes and gateways always do the TLS handshake first")
 	}
+	const needsUser = `name the certificates' user in the authorization block beside it, or write "verify"`
+	f.refuseIf(o.Cluster.TLSBlock.mapsCertificates() && len(o.Cluster.Users()) == 0, "cluster.tls.verify_and_map", needsUser)
+	f.refuseIf(o.Gateway.TLSBlock.mapsCertificates() && len(o.Gateway.Users()) == 0, "gateway.tls.verify_and_map", needsUser)
 	l := &o.LeafNode
-	if l.TLSBlock != nil && l.TLSBlock.Map && len(l.Users) == 0 && l.Username == "" {
-		const remedy = `list the certificates' users in leafnodes.authorization.users, or write "verify"`
-		// The leafnodes block has no users to map certificates to, so verify_and_map has no effect. That is an error if
-		// users are configured for clients, because a leafnode with any certificate could log in as any of them.
-		hasClientUsers := len(o.Users) > 0 || o.Username != ""
-		f.refuseIf(hasClientUsers, "leafnodes.tls.verify_and_map", remedy)
-		f.warnIf(!hasClientUsers, "leafnodes.tls.verify_and_map", remedy)
-	}
+	hasNamedUsers := len(l.Users) > 0 || l.Username != "" || (l.Nkey == "" && len(o.listNamedUsers()) > 0 && !o.hasOperators())
+	f.warnIf(l.TLSBlock.mapsCertificates() && !hasNamedUsers, "leafnodes.tls.verify_and_map",
+		`there are no users to map certificates to; add them, or write "verify"`)
 	for _, r := range l.Remotes {
 		f.checkPinnedCerts("leafnodes.remotes.tls", r.TLSBlock, r.TLSConfig)
 	}

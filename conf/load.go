@@ -51,8 +51,10 @@ func decodeIntoOptions(o *Options, t *tree, name string) (*Options, *Report, err
 	if len(d.problems) > 0 {
 		return nil, d.report, &Errors{d.problems}
 	}
-	o.Notes, o.positions = slices.Clone(d.report.Notes), optionPositions{}
+	o.positions = optionPositions{}
 	o.positions.add("", t, maxOptionPathDepth)
-	d.report.Notes = append(d.report.Notes, o.Unused()...)
+	ineffective := o.findIneffectiveOptions()
+	o.Notes = slices.Clone(d.report.Notes)
+	d.report.Notes = slices.Concat(d.report.Notes, ineffective.notes, ineffective.warnings)
 	return d.o, d.report, nil
 }

@@ -11,6 +11,7 @@ const (
 	prefixUser     = 20 << 3
 	prefixAccount  = 0
 	prefixOperator = 14 << 3
+	prefixCurve    = 23 << 3 // X
 	decodedKeyLen  = 1 + 32 + 2
 )
 

@@ -85,7 +85,6 @@ var verdicts = []struct {
 	{`cluster { port: -1, tls { @verify_and_map: false } }`, isSilent},
 	{`gateway { name: g, port: -1, tls { @verify_and_map: true } }`, isRefused},
 	{`leaf { port: -1, tls { @verify_and_map: true } }`, isWarned},
-	{`authorization { users: [{ user: u }] }, leaf { port: -1, tls { @verify_and_map: true } }`, isRefused},
 	{`leaf { port: -1, authorization { users: [{ user: u }] }, tls { @verify_and_map: true } }`, isSilent},
 	{`tls { @connection_rate_limit: 5 }`, isSilent},
 	{`cluster { port: -1, tls { @connection_rate_limit: 5 } }`, isRefused},

@@ -17,7 +17,7 @@ import (
 // them when it is created and on each reload. The error texts match nats-server's. [C-8] [C-22]
 func (o *Options) Validate() error {
 	for _, check := range []func() error{
-		o.checkLimits, o.checkMonitoring, o.checkAccounts, o.checkOperators, o.checkNoAuthUsers,
+		o.checkLimits, o.checkMonitoring, o.checkAccounts, o.checkOperators, o.checkNoAuthUsers, o.checkAuthCallout,
 		o.checkCluster, o.checkGateway, o.checkLeafnodes, o.checkMQTT, o.checkJetStream, o.checkWebsocket, o.checkOTLP, o.checkOCSP,
 		o.checkMsgTrace, o.checkNoSecurityOptionIgnored,
 	} {
@@ -138,6 +138,46 @@ func (o *Options) account(name string) *Account {
 // is accepted, because accounts are resolved at run time.
 func (o *Options) hasAccount(name string) bool {
 	return name == "" || name == GlobalAccount || name == o.SystemAccount || o.hasOperators() || o.account(name) != nil
+}
+
+// checkAuthCallout returns an error if allowed_accounts has a name that is no account. The users of the account that was
+// meant would skip the callout.
+func (o *Options) checkAuthCallout() error {
+	if o.AuthCallout == nil {
+		return nil
+	}
+	for _, name := range o.AuthCallout.AllowedAccounts {
+		if o.account(name) == nil {
+			text := fmt.Sprintf("auth_callout allowed account %q not found in configured accounts", name)
+			return &Errors{[]Problem{{Pos: o.positions["authorization.auth_callout.allowed_accounts"], Text: text}}}
+		}
+	}
+	return nil
+}
+
+// AdmitsAnonymous reports whether clients without credentials join the global account although users are configured.
+// They do if the system account is the only account, all users are its users, and nothing else asks for credentials.
+//
+func (o *Options) AdmitsAnonymous() bool {
+	system := cmp.Or(o.SystemAccount, DefaultSystemAccount)
+	isOther := func(a *Account) bool { return a.Name != system }
+	return o.hasOnlySystemUsers() && !slices.ContainsFunc(o.Accounts, isOther)
+}
+
+// hasOnlySystemUsers reports whether the users of the system account are all that the options say about the credentials
+// of clients.
+func (o *Options) hasOnlySystemUsers() bool {
+	hasSingleLogin := o.Username != "" || o.Authorization != ""
+	if o.AuthorizationBlock || hasSingleLogin || o.AuthCallout != nil {
+		return false
+	}
+	if o.NoSystemAccount || len(o.Users)+len(o.Nkeys) == 0 {
+		return false
+	}
+	system := cmp.Or(o.SystemAccount, DefaultSystemAccount)
+	isOther := func(a *Account) bool { return a == nil || a.Name != system }
+	return !slices.ContainsFunc(o.Users, func(u *User) bool { return isOther(u.Account) }) &&
+		!slices.ContainsFunc(o.Nkeys, func(u *NkeyUser) bool { return isOther(u.Account) })
 }
 
 // checkNoAuthUsers returns an error if the no_auth_user of the client, WebSocket or MQTT listener is not a configured

@@ -50,6 +50,13 @@ func (c *Conn) useResponsePermission(subj []byte) bool {
 	return c.replies.ConsumePermission(subj)
 }
 
+// forgetResponsePermissions ends the permissions that allow_responses has given for the requests received so far.
+func (c *Conn) forgetResponsePermissions() {
+	c.outbound.mu.Lock()
+	defer c.outbound.mu.Unlock()
+	c.replies = access.ReplyPermissions{}
+}
+
 // describeSubscription formats a refused subscription for the log.
 func describeSubscription(subj, queue, sid []byte) string {
 	if len(queue) > 0 {

@@ -23,10 +23,9 @@ type Grant struct {
 	Token *UserToken
 	// AuthData is private data of the authenticator, which uses it to check the connection again later.
 	AuthData any
-	// Authenticated is false if the connection was admitted without authentication, rather than as a known user.
-	Authenticated bool
-	// ProxyRequired is set if the user may connect through a trusted proxy only.
-	ProxyRequired bool
+	// IsUserClaimed is set if User is only the name that the peer gave, because the auth callout has named nobody. It is
+	// then shown, but gives no rights.
+	IsUserClaimed bool
 	// IsAuthUser is set if the user is one of the auth_users of its account's auth callout.
 	IsAuthUser bool
 }
@@ -105,11 +104,13 @@ func (c *Conn) Account() *Account {
 }
 
 // Admit gives an authenticated connection the account, permissions and limits in g. Call it on the read loop. A
-// connection that was admitted before loses its subscriptions and leaves its previous account. [P-28]
+// connection that was admitted before loses its subscriptions and its permissions to respond, and leaves its previous
+// account. [P-28]
 func (c *Conn) Admit(g *Grant) error {
 	old := c.grant.Load()
 	if old != nil {
 		c.UnsubscribeAll()
+		c.forgetResponsePermissions()
 		if old.Account != g.Account {
 			old.Account.removeConn(c)
 			if e := c.broker.events; e != nil {

@@ -122,7 +122,7 @@ func (c *Conn) isAuthUser(acc *Account, users authUsers) bool {
 	}
 	// Only the asking server has the callout. The name of a user that a service has issued proves nothing.
 	isIssued := g.Token != nil && g.Token.Rule == ""
-	return g.Authenticated && !isIssued && users.contains(g.User)
+	return !isIssued && users.contains(g.User)
 }
 
 // localAuthUsers returns the value of SetAuthUsers.

@@ -54,7 +54,8 @@ func (c *Conn) MayRequestFullTrace() bool {
 	if !c.Kind().IsClient() || g == nil {
 		return false
 	}
-	return slices.Contains(insiders, g.Account.name) || (g.User != "" && slices.Contains(insiders, g.Account.name+"/"+g.User))
+	hasName := g.User != "" && !g.IsUserClaimed
+	return slices.Contains(insiders, g.Account.name) || (hasName && slices.Contains(insiders, g.Account.name+"/"+g.User))
 }
 
 // WidestTraceView returns the most detailed trace view that the client c may request. [D-2]

@@ -73,9 +73,10 @@ func (c *Conn) handleConnect(arg []byte) error {
 	m := c.manager
 	// Store the credentials before checking them, so that a concurrent reload can recheck them.
 	c.peerCredentials.Store(&link.Credentials{User: connect.User, Password: connect.Pass})
+	if err := link.Authenticate(m.deps.Auth, c.conn, connect); err != nil {
+		return err
+	}
 	switch {
-	case m.settings().Username != "" && !m.deps.Authorize(connect.User, connect.Pass):
-		return protocol.ErrAuthorization
 	case connect.Gateway == "":
 		return protocol.ErrWrongPortGateway
 	case m.settings().RejectUnknown && !m.isConfigured(connect.Gateway):

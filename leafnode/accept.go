@@ -142,8 +142,12 @@ var errSameCluster = &protocol.Error{Text: "remote leafnode has same cluster nam
 // authenticates before the other checks, so only a peer with valid credentials learns that it has dialed the wrong port
 // or has an unacceptable cluster name. [L-2] [L-19]
 func (c *Conn) handleConnect(arg []byte) error {
-	if c.remote != nil || c.registered {
+	if c.remote != nil {
 		return nil
+	}
+	if c.registered {
+		c.log().Errorf("%s - authentication error: a leafnode cannot log in a second time", c.conn)
+		return protocol.ErrAuthorization
 	}
 	connect, err := protocol.ParseLinkConnect(arg)
 	if err != nil {
@@ -159,7 +163,7 @@ func (c *Conn) handleConnect(arg []byte) error {
 	c.peerConnect = connect
 	c.conn.SetConnectOptions(&connect.Connect)
 	c.conn.SetName(connect.Name)
-	grant, err := c.manager.deps.Authenticate(c.conn, connect)
+	grant, err := c.manager.deps.Auth.Authenticate(c.conn, &connect.Connect)
 	if err != nil {
 		c.log().Errorf("%s - authentication error: %v", c.conn, err)
 		if e, ok := errors.AsType[*protocol.Error](err); ok {

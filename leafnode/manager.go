@@ -20,9 +20,8 @@ type Deps struct {
 	Broker *core.Broker
 	// Info returns the server's INFO, without the fields that are specific to leafnodes.
 	Info func() *protocol.Info
-	// Authenticate checks a spoke's CONNECT and returns the spoke's grant. If the error is a *protocol.Error, it is
-	// sent to the spoke. [leafnode.md 5]
-	Authenticate func(c *core.Conn, connect *protocol.LinkConnect) (*core.Grant, error)
+	// Auth logs in the servers that dial this one. [leafnode.md 5]
+	Auth core.Authenticator
 	// Trust checks whether another server's certificate is still trusted under the current TLS options. It may be nil.
 	Trust link.TrustCheck
 	// Account returns the local account with the given name, to which a dialed connection is then bound. It may block

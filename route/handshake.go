@@ -108,9 +108,10 @@ func (c *Conn) handleConnect(arg []byte) error {
 	}
 	m := c.manager
 	s := m.settings()
+	if err := link.Authenticate(m.deps.Auth, c.conn, connect); err != nil {
+		return err
+	}
 	switch {
-	case s.Username != "" && !m.deps.Authorize(connect.User, connect.Pass):
-		return protocol.ErrAuthorization
 	case connect.Lang != "":
 		return protocol.ErrWrongPortRoute
 	case connect.Gateway != "":

@@ -14,6 +14,10 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
+type admitAll struct{}
+
+func (admitAll) Authenticate(*core.Conn, *protocol.Connect) (*core.Grant, error) { return nil, nil }
+
 // newRoutedManager returns a Manager with a route to a fake server. The fake server waits for a value on the respond
 // channel before it answers each PING.
 func newRoutedManager(t *testing.T, respond <-chan struct{}) *Manager {
@@ -23,7 +27,7 @@ func newRoutedManager(t *testing.T, respond <-chan struct{}) *Manager {
 		Broker:        core.New(goroutines, new(testutil.Log)),
 		Info:          func() *protocol.Info { return &protocol.Info{ServerID: "A", ServerName: "A"} },
 		SystemAccount: func() *core.Account { return nil },
-		Authorize:     func(_, _ string) bool { return true },
+		Auth:          admitAll{},
 		ClientURLs:    func() []string { return nil }, WebSocketURLs: func() []string { return nil }, LeafURLs: func() []string { return nil },
 		ServerJoined: func(*core.Conn) {}, ServerLeft: func(string) {}, URLsChanged: func() {},
 	}, &Settings{Name: "C", PingInterval: time.Minute, MaxPingsOut: 2, MaxControlLine: 4096, MaxPending: 1 << 20, WriteDeadline: time.Minute})

@@ -21,8 +21,8 @@ type Deps struct {
 	Info func() *protocol.Info
 	// SystemAccount returns the system account, or nil if there is none.
 	SystemAccount func() *core.Account
-	// Authorize checks the credentials of another server.
-	Authorize func(user, password string) bool
+	// Auth logs in the servers that dial this one.
+	Auth core.Authenticator
 	// Trust checks another server's certificate against the current options. It may be nil.
 	Trust link.TrustCheck
 	// CheckStaple returns an error if another server sent no OCSP staple although its first INFO shows that it should

@@ -8,17 +8,15 @@ import (
 
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/auth"
 	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/trace"
 )
 
-// compiledAccounts is the compiled form of the options for accounts and users. It is built completely before any of it is
+// compiledAccounts is the compiled form of the options for accounts. It is built completely before any of it is
 // applied, so that a reload changes either everything or nothing.
 type compiledAccounts struct {
 	accounts []compiledAccount
-	rules    *auth.Rules
 }
 
 // compiledAccount is the compiled configuration of one account.
@@ -58,18 +56,14 @@ func (p *accountPositions) find(accounts []*conf.Account, name string) *conf.Acc
 	return accounts[m[name]]
 }
 
-// compileAccounts compiles the options for accounts and users. It creates accounts that do not exist yet, but does
+// compileAccounts compiles the options for accounts. It creates accounts that do not exist yet, but does
 // not modify existing accounts.
 func (s *Server) compileAccounts(opts *Options) (*compiledAccounts, error) {
 	if _, _, err := parseClientAdvertise(opts, 0); err != nil {
 		return nil, err
 	}
-	st := &compiledAccounts{rules: &auth.Rules{
-		Users: make(map[string]*auth.User), NKeys: make(map[string]*auth.User),
-		Token: opts.Authorization, TokenProxyRequired: opts.ProxyRequired, GlobalAccount: s.broker.Account(core.GlobalAccount),
-		MapTLS: opts.TLSMap,
-	}}
-	global := compiledAccount{account: st.rules.GlobalAccount, limits: core.Unlimited}
+	st := new(compiledAccounts)
+	global := compiledAccount{account: s.broker.Account(core.GlobalAccount), limits: core.Unlimited}
 	// The cluster name is needed because a mapping's destination may be restricted to one cluster.
 	cluster := cmp.Or(opts.Cluster.Name, opts.Gateway.Name)
 	if s.routes != nil {
@@ -105,10 +99,7 @@ func (s *Server) compileAccounts(opts *Options) (*compiledAccounts, error) {
 	if err := s.buildImports(st, opts.Accounts); err != nil {
 		return nil, err
 	}
-	if err := s.buildUsers(st.rules, opts); err != nil {
-		return nil, err
-	}
-	return st, s.buildLoopbackUser(st.rules, opts)
+	return st, nil
 }
 
 // buildAccount compiles an account's limits, tracing and subject mappings. The domains argument holds the mappings of
@@ -139,39 +130,6 @@ func compileMappings(rules []subject.Mapping, configured []*conf.Mapping, cluste
 	return subject.NewMappings(rules, cluster)
 }
 
-// buildUsers adds the configured users and nkey users to the authentication rules r.
-func (s *Server) buildUsers(r *auth.Rules, opts *Options) error {
-	for _, u := range opts.Users {
-		p, err := compilePermissions(cmp.Or(u.Permissions, defaultPermissions(opts, u.Account)))
-		if err != nil {
-			return fmt.Errorf("user %q: %w", u.Username, err)
-		}
-		r.Users[u.Username] = &auth.User{
-			Name: u.Username, Password: u.Password, Account: s.accountOf(u.Account), Permissions: p,
-			ConnectionTypes: u.AllowedConnectionTypes, ProxyRequired: u.ProxyRequired,
-		}
-	}
-	for _, u := range opts.Nkeys {
-		p, err := compilePermissions(cmp.Or(u.Permissions, defaultPermissions(opts, u.Account)))
-		if err != nil {
-			return fmt.Errorf("nkey %q: %w", u.Nkey, err)
-		}
-		r.NKeys[u.Nkey] = &auth.User{
-			Name: u.Nkey, Account: s.accountOf(u.Account), Permissions: p, ConnectionTypes: u.AllowedConnectionTypes, ProxyRequired: u.ProxyRequired,
-		}
-	}
-	if opts.Username != "" {
-		r.SingleUser = &auth.User{Name: opts.Username, Password: opts.Password, Account: r.GlobalAccount, ProxyRequired: opts.ProxyRequired}
-	}
-	r.AllowAnonymous = !opts.AuthorizationBlock && hasOnlySystemUsers(r, opts)
-	if opts.NoAuthUser != "" {
-		if r.DefaultUser = r.Users[opts.NoAuthUser]; r.DefaultUser == nil {
-			r.DefaultUser = r.NKeys[opts.NoAuthUser]
-		}
-	}
-	return nil
-}
-
 // defaultPermissions returns the permissions that a user of the account gets if the user has none configured. If a is
 // nil, it returns the server-wide default.
 func defaultPermissions(opts *Options, a *conf.Account) *conf.Permissions {
@@ -179,22 +137,6 @@ func defaultPermissions(opts *Options, a *conf.Account) *conf.Permissions {
 		return opts.DefaultPermissions
 	}
 	return a.DefaultPermissions
-}
-
-// hasOnlySystemUsers reports whether all configured users belong to the system account. In that case, other clients can
-// still connect without credentials.
-func hasOnlySystemUsers(r *auth.Rules, opts *Options) bool {
-	if opts.NoSystemAccount || opts.AuthCallout != nil || r.Token != "" || r.SingleUser != nil {
-		return false
-	}
-	for _, users := range []map[string]*auth.User{r.Users, r.NKeys} {
-		for _, u := range users {
-			if u.Account.Name() != opts.SystemAccount {
-				return false
-			}
-		}
-	}
-	return true
 }
 
 // accountOf returns the running account for a configured account, or the global account if a is nil.
@@ -223,7 +165,7 @@ func compilePermissions(p *conf.Permissions) (*access.Permissions, error) {
 	return access.NewPermissions(r)
 }
 
-// applyAccounts applies the compiled options to the running accounts and users.
+// applyAccounts applies the compiled options to the running accounts.
 func (s *Server) applyAccounts(st *compiledAccounts) error {
 	for _, a := range st.accounts {
 		a.account.SetExports(a.exports) // first, because only an exporter passes changes on to the watches of other accounts
@@ -241,7 +183,6 @@ func (s *Server) applyAccounts(st *compiledAccounts) error {
 			return err
 		}
 	}
-	s.auth.Apply(st.rules)
 	return nil
 }
 

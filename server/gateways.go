@@ -21,9 +21,7 @@ func (s *Server) newGateways(opts *Options) *gateway.Manager {
 		Broker: s.broker, Info: newInfoFunc(s.fillGatewayInfo), SystemAccount: s.systemAccount, ClusterURLs: s.peerGatewayURLs, InCluster: s.isClusterMember,
 		RouteTo: s.routeTo, SendToRoutes: s.sendToRoutes, InterestChanged: s.onGatewayInterestChanged, AccountChanged: s.onGatewayAccountInterest,
 		CheckStaple: s.newOCSPStapleVerifier(revocation.KindGateway), Trust: s.verifyPeerCertOrClose,
-		Authorize: func(user, password string) bool {
-			return acceptsLinkCredentials(s.getOpts().Gateway.Users(), user, password)
-		},
+		Auth: s.auth,
 	}, set)
 }
 

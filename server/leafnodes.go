@@ -12,7 +12,6 @@ import (
 
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/auth"
 	"github.com/midge-nats/midge/internal/auth/revocation"
 	"github.com/midge-nats/midge/internal/base/netx"
 	"github.com/midge-nats/midge/internal/base/textfile"
@@ -25,14 +24,13 @@ import (
 
 // newLeafnodes creates the leafnode manager. It is created even if no leafnodes are configured, because a reload may
 // add a remote.
-func (s *Server) newLeafnodes(opts *Options, authenticator *auth.ProxyAuthenticator) (*leafnode.Manager, error) {
+func (s *Server) newLeafnodes(opts *Options) (*leafnode.Manager, error) {
 	set, err := leafSettings(opts)
 	if err != nil {
 		return nil, err
 	}
-	own := &leafAuth{server: s, proxyAuth: authenticator}
 	return leafnode.New(leafnode.Deps{
-		Broker: s.broker, Info: newInfoFunc(s.fillFullInfo), WebSocketURLs: s.clusterWebSocketAddrs, PeerURLs: s.peerLeafAddrs, Authenticate: own.authenticate, SystemAccount: s.systemAccount,
+		Broker: s.broker, Info: newInfoFunc(s.fillFullInfo), WebSocketURLs: s.clusterWebSocketAddrs, PeerURLs: s.peerLeafAddrs, Auth: s.auth, SystemAccount: s.systemAccount,
 		Trust: s.verifyPeerCertOrClose, Account: s.loadAccount, Cluster: func() string { return s.clusterNameForLeafnodes(s.getOpts()) }, HasGateways: opts.Gateway.Name != "",
 		AwaitNextHub: func(hub *core.Conn, isSoon bool) func() { return s.drainer.AwaitNextHub(hub, isSoon) },
 		PrepareMove:  func(hub *core.Conn, withdraw func()) func() { return s.drainer.PrepareMove(hub, withdraw) },

@@ -15,35 +15,34 @@ import (
 // loopbackUserName is how the log and monitoring show the auth.LoopbackUser.
 const loopbackUserName = "loopback"
 
-// buildLoopbackUser sets r.LoopbackUser if the options ask for it and configure no authentication. [D-27]
-func (s *Server) buildLoopbackUser(r *auth.Rules, opts *Options) error {
-	if opts.IsLocalClient == nil || opts.NoSystemAccount || r.RequiresAuth() || authenticatesClients(opts) || authenticatesLeafnodes(opts) {
-		return nil
+// compileLoopbackUser returns the loopback user if the options ask for it and configure no authentication, and otherwise
+// nil. [D-27]
+func (s *Server) compileLoopbackUser(shared *auth.Policy, opts *Options) (*auth.LoopbackUser, error) {
+	if opts.IsLocalClient == nil || opts.NoSystemAccount || shared.RequiresAuth() || authenticatesClients(opts) || authenticatesLeafnodes(opts) {
+		return nil, nil
 	}
 	// The routes and gateways of a sandbox have a generated password, and lead only to the other servers of the sandbox.
 	if authenticatesServers(opts) && !s.isInSandbox() {
-		return nil
+		return nil, nil
 	}
 	permissions, err := access.NewPermissions(access.Rules{
 		PublishAllow:   []string{watch.RequestSubject("*"), "$SYS.REQ.SERVER.*.EXPLAIN"},
 		SubscribeAllow: []string{watch.ResultPrefix + "*", "_INBOX.>"},
 	})
 	if err != nil {
-		return err
+		return nil, err
 	}
-	r.LoopbackUser = &auth.LoopbackUser{
+	return &auth.LoopbackUser{
 		User:        auth.User{Name: loopbackUserName, Account: s.broker.Account(opts.SystemAccount), Permissions: permissions},
 		ClientNames: []string{watch.ClientName, explain.ClientName},
 		IsLocal:     opts.IsLocalClient,
-	}
-	return nil
+	}, nil
 }
 
-// authenticatesClients reports whether clients are authenticated in a way that auth.Rules.RequiresAuth does not cover.
+// authenticatesClients reports whether clients are authenticated in a way that auth.Policy.RequiresAuth does not cover.
 func authenticatesClients(o *Options) bool {
-	delegates := hasOperators(o) || o.AuthCallout != nil || len(o.TrustedProxies) > 0
 	listenerHasCredentials := o.Websocket.Username != "" || o.Websocket.Token != "" || o.MQTT.Username != "" || o.MQTT.Token != ""
-	return delegates || listenerHasCredentials ||
+	return len(o.TrustedProxies) > 0 || listenerHasCredentials ||
 		slices.ContainsFunc([]*tls.Config{o.TLSConfig, o.Websocket.TLSConfig, o.MQTT.TLSConfig}, requestsCertificate)
 }
 

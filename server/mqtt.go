@@ -6,18 +6,15 @@ import (
 	"math"
 	"net"
 	"slices"
-	"strings"
 	"sync/atomic"
 
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/auth"
 	"github.com/midge-nats/midge/internal/base/memlimit"
 	"github.com/midge-nats/midge/internal/base/netx"
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/internal/monitor/system"
 	"github.com/midge-nats/midge/mqtt"
-	"github.com/midge-nats/midge/protocol"
 )
 
 type (
@@ -35,13 +32,12 @@ type mqttServer struct {
 }
 
 // newMQTTServer creates the MQTT part of the server. It returns nil if no MQTT port is configured.
-func (s *Server) newMQTTServer(opts *Options, next core.Authenticator) *mqttServer {
+func (s *Server) newMQTTServer(opts *Options) *mqttServer {
 	if opts.MQTT.Port == 0 {
 		return nil
 	}
 	return &mqttServer{Server: mqtt.NewServer(mqtt.Deps{
-		Broker: s.broker, ServerName: s.Name(), Reauthorize: s.reauthorize,
-		Auth: &auth.ProxyAuthenticator{Next: mqttAuth{s, next}, TrustedKeys: func() []string { return s.getOpts().TrustedProxies }},
+		Broker: s.broker, ServerName: s.Name(), Auth: s.auth, Reauthorize: s.reauthorize,
 		HasNATSServer: func() bool {
 			return slices.ContainsFunc(s.knownPeers(), func(p system.Peer) bool { return p.IsNATSServer })
 		},
@@ -94,42 +90,6 @@ func (s *Server) enableMQTTPersistence(acc *core.Account) {
 		s.mqtt.EnableJetStream(acc)
 	}
 }
-
-// mqttAuthRules returns the authentication rules for the MQTT client c. [Q-8] [Q-10]
-func mqttAuthRules(c *core.Conn, opts *Options, rules *auth.Rules) *auth.Rules {
-	o := &opts.MQTT
-	return listenerAuthRules(rules, tlsPolicyOf(c, opts).block, o.Username, o.Password, o.Token, o.NoAuthUser)
-}
-
-// mqttAuth authenticates MQTT clients.
-type mqttAuth struct {
-	server *Server
-	next   core.Authenticator // the server's own authenticator; used in operator mode or with an auth callout
-}
-
-// Authenticate implements core.Authenticator.
-func (a mqttAuth) Authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant, error) {
-	opts := a.server.getOpts()
-	switch o := &opts.MQTT; {
-	case hasOperators(opts):
-		withJWT := *req
-		// If default_sentinel is set, a password that is not a JWT is left for the auth callout to check.
-		if opts.DefaultSentinel == "" || strings.HasPrefix(req.Pass, natsJWTPrefix) {
-			withJWT.JWT = req.Pass
-		}
-		return a.next.Authenticate(c, &withJWT)
-	case opts.AuthCallout != nil && o.Username == "" && o.Token == "" && (o.NoAuthUser == "" || !auth.IsAnonymous(req)):
-		return a.next.Authenticate(c, req)
-	}
-	g, err := auth.New(mqttAuthRules(c, opts, a.server.auth.Rules())).Authenticate(c, req)
-	if err != nil {
-		return nil, err
-	}
-	return a.server.denyAuthRequestPublish(g), nil
-}
-
-// natsJWTPrefix is the base64 form of `{"typ":"JWT","alg":"ed25519`, with which the JWTs of NATS begin.
-const natsJWTPrefix = "eyJ0eXAiOiJKV1QiLCJhbGciOiJlZDI1NTE5"
 
 func mqttScheme(opts *Options) string {
 	if opts.MQTT.TLSConfig == nil {

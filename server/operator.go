@@ -14,7 +14,6 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/auth/operator"
 	"github.com/midge-nats/midge/internal/auth/resolver"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
@@ -96,8 +95,8 @@ func newTrust(opts *Options) (*operator.Trust, error) {
 	return operator.NewTrustFromClaims(given, Version)
 }
 
-// checkDefaultSentinelJWT returns an error if default_sentinel is set to a JWT that no client could connect with. It must be an
-// unexpired bearer user JWT.
+// checkDefaultSentinelJWT returns an error if default_sentinel is set to a JWT that no client could connect with. It must be a
+// bearer user JWT. One that has expired keeps out only the clients that depend on it, so the server still starts.
 func checkDefaultSentinelJWT(opts *Options) error {
 	if opts.DefaultSentinel == "" {
 		return nil
@@ -109,13 +108,14 @@ func checkDefaultSentinelJWT(opts *Options) error {
 	switch {
 	case err != nil:
 		return fmt.Errorf("default sentinel JWT not valid: %w", err)
-	case !c.BearerToken:
+	case !c.BearerToken && !mayBeScoped(c):
 		return errors.New("default sentinel must be a bearer token: clients have no key to sign with")
-	case c.Expires > 0 && c.Expires <= time.Now().Unix():
-		return fmt.Errorf("default sentinel JWT has expired at %v", time.Unix(c.Expires, 0).UTC())
 	}
 	return nil
 }
+
+// mayBeScoped reports whether a user's rights may come from the scope of a signing key, which can make it a bearer.
+func mayBeScoped(c *jwt.UserClaims) bool { return c.IssuerAccount != "" && c.HasEmptyPermissions() }
 
 func decodeUserJWT(token string) (c *jwt.UserClaims, err error) {
 	defer resolver.RecoverPanic(&err)
@@ -356,13 +356,6 @@ func (s *Server) stopOperatorMode() {
 	if o.urlResolver != nil {
 		o.urlResolver.Close()
 	}
-}
-
-// isOperatorGrant reports whether a grant was derived from a user JWT in operator mode. Reloading the configured
-// users does not affect such a grant.
-func (s *Server) isOperatorGrant(g *core.Grant) bool {
-	_, ok := g.AuthData.(*operator.User)
-	return ok
 }
 
 // accountJWT returns an account's JWT, or "" if the server is not in operator mode.

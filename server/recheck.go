@@ -4,7 +4,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"net/url"
-	"slices"
 
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/core"
@@ -17,14 +16,6 @@ import (
 	"github.com/midge-nats/midge/route"
 )
 
-// acceptsLinkCredentials reports whether user and password match one of the users that are configured for routes or gateways. If
-// no users are configured, any credentials are accepted.
-func acceptsLinkCredentials(users []conf.LinkUser, user, password string) bool {
-	return len(users) == 0 || slices.ContainsFunc(users, func(u conf.LinkUser) bool {
-		return auth.CredentialsMatch(u.Username, u.Password, user, password)
-	})
-}
-
 // defaultLinkCredentials returns the credentials of the first configured user. This server sends them when it dials a route
 // or gateway URL that contains no credentials.
 func defaultLinkCredentials(users []conf.LinkUser) (user, password string) {
@@ -36,26 +27,40 @@ func defaultLinkCredentials(users []conf.LinkUser) (user, password string) {
 
 var (
 	errPasswordNoLongerValid = errors.New("its user and password are no longer accepted")
-	errAccountRemoved        = errors.New("its account has been removed")
 	errNoCertificate         = errors.New("it has no certificate, and TLS is required now")
 )
+
+// enforcePolicies applies reloaded policies to the clients and leafnodes that have logged in. [C-18]
+func (s *Server) enforcePolicies(policies *auth.Policies) {
+	s.broker.EachConn(func(c *core.Conn) bool {
+		if c.Kind().IsClient() && auth.IdentityOf(c) != nil {
+			policies.For(c).Enforce(c)
+		}
+		return true
+	})
+	// A leafnode that is still in its handshake is checked when it has registered.
+	for _, l := range s.leafnodes.Peers() {
+		if c := l.Core(); auth.IdentityOf(c) != nil {
+			policies.For(c).Enforce(c)
+		}
+	}
+}
 
 // closeUntrustedConns closes the connections that the reloaded options would reject: routes and gateways whose
 // password is no longer valid, and any connection whose certificate is no longer trusted. Links that are still in their
 // TLS handshake, or are about to send credentials, are skipped here; they call verifyPeerCertOrClose later. [C-18]
 func (s *Server) closeUntrustedConns(old, next *Options) {
-	routes, gateways := cachedCredentialsCheck(next.Cluster.Users()), cachedCredentialsCheck(next.Gateway.Users())
+	login := s.auth.NewLinkCheck()
 	s.broker.EachConn(func(c *core.Conn) bool {
 		var presented *link.Credentials // nil unless c is an incoming link that has sent CONNECT
-		var accepts func(link.Credentials) bool
 		switch peer := c.Peer().(type) {
 		case *route.Conn:
-			presented, accepts = peer.PeerCredentials(), routes
+			presented = peer.PeerCredentials()
 		case *gateway.Conn:
-			presented, accepts = peer.PeerCredentials(), gateways
+			presented = peer.PeerCredentials()
 		}
 		switch {
-		case presented != nil && !accepts(*presented):
+		case presented != nil && login(c, &protocol.Connect{User: presented.User, Pass: presented.Password}) != nil:
 			s.closeUntrustedConn(c, errPasswordNoLongerValid)
 		case presented != nil || tlsState(c).HandshakeComplete:
 			if err := s.checkCertificate(c, old, next); err != nil {
@@ -69,27 +74,19 @@ func (s *Server) closeUntrustedConns(old, next *Options) {
 // reauthorize returns the grant that the user of a closed client connection has now, or an error if the user may no longer
 // connect.
 func (s *Server) reauthorize(c *core.Conn) (*core.Grant, error) {
-	opts, g := s.getOpts(), c.Grant()
 	if !s.configLoadTime().Before(c.StartTime()) {
-		if err := s.checkCertificate(c, nil, opts); err != nil {
+		if err := s.checkCertificate(c, nil, s.getOpts()); err != nil {
 			return nil, err
 		}
 	}
-	switch {
-	case hasOperators(opts):
+	if s.operators != nil {
 		return s.operators.manager.Reauthorize(c)
-	case !s.isOperatorGrant(g):
-		return s.callout.DenyAuthRequests(authRulesFor(c, opts, s.auth.Rules()).Reauthorize(c))
-	case !isConfiguredAccount(opts, g.Account.Name()):
-		return nil, errAccountRemoved
 	}
-	return s.callout.Reauthorize(c)
-}
-
-// isConfiguredAccount reports whether the options define an account. The broker also keeps those that a reload has removed.
-func isConfiguredAccount(opts *Options, name string) bool {
-	return name == core.GlobalAccount || name == opts.SystemAccount ||
-		slices.ContainsFunc(opts.Accounts, func(a *conf.Account) bool { return a.Name == name })
+	g, e := s.auth.Policies().For(c).Recheck(c)
+	if e != nil {
+		return nil, errors.New(e.Reason.String())
+	}
+	return g, nil
 }
 
 // verifyPeerCertOrClose reports whether the current options trust the peer's certificate, and closes c if they do not. It is
@@ -106,20 +103,6 @@ func (s *Server) closeUntrustedConn(c *core.Conn, why error) {
 	if _, closed := c.Closed(); !closed {
 		s.log.Warnf("%s - Closing the connection after the reload: %v", c, why)
 		c.Fail(protocol.ErrAuthorization)
-	}
-}
-
-// cachedCredentialsCheck returns a function that calls acceptsLinkCredentials and caches the results, so that all
-// connections of a route pool together need only one bcrypt comparison.
-func cachedCredentialsCheck(users []conf.LinkUser) func(link.Credentials) bool {
-	accepted := make(map[link.Credentials]bool)
-	return func(c link.Credentials) bool {
-		ok, checked := accepted[c]
-		if !checked {
-			ok = acceptsLinkCredentials(users, c.User, c.Password)
-			accepted[c] = ok
-		}
-		return ok
 	}
 }
 

@@ -79,6 +79,10 @@ func (s *Server) replaceOptions(old, next *Options) error {
 	if err != nil {
 		return err
 	}
+	policies, err := s.compilePolicies(next)
+	if err != nil {
+		return err
+	}
 	// This replaces the TLS configurations in next, so it must come before anything that uses them.
 	ocsp, err := s.prepareOCSPReload(next)
 	if err != nil {
@@ -96,7 +100,7 @@ func (s *Server) replaceOptions(old, next *Options) error {
 		return err
 	}
 	s.revocation.Apply(ocsp)
-	s.applyOptions(old, next, st)
+	s.applyOptions(old, next, st, policies)
 	export()
 	s.applyLinkSettings(links)
 	s.closeUntrustedConns(old, next)
@@ -111,8 +115,7 @@ func (s *Server) replaceOptions(old, next *Options) error {
 
 // applyOptions applies options that have already been validated. If a step fails, it logs the error and continues
 // with the remaining steps.
-func (s *Server) applyOptions(old, next *Options, st *compiledAccounts) {
-	before := s.auth.Rules()
+func (s *Server) applyOptions(old, next *Options, st *compiledAccounts, policies *auth.Policies) {
 	s.options.Store(next)
 	s.optionsLoadedAt.Store(new(time.Now()))
 	s.applyTracePolicy()
@@ -121,6 +124,7 @@ func (s *Server) applyOptions(old, next *Options, st *compiledAccounts) {
 	if err := s.applyAccounts(st); err != nil {
 		s.log.Errorf("Reload: %v", err)
 	}
+	s.auth.Apply(policies)
 	if err := s.reloadHistoryLocked(next); err != nil {
 		s.log.Errorf("Reload: %v", err)
 	}
@@ -140,40 +144,12 @@ func (s *Server) applyOptions(old, next *Options, st *compiledAccounts) {
 	}
 	s.reloadOperatorMode(next)
 	s.reloadSentinelAndResolverTLS(next)
-	s.reloadCallout(next)
-	s.clients.Apply(clientSettings(next, st.rules))
-	s.reloadWebSocket(next, st.rules)
+	s.clients.Apply(clientSettings(next, policies.Client))
+	s.reloadWebSocket(next, policies.WebSocket)
 	if s.mqtt != nil {
 		s.mqtt.Apply(s.mqttSettings(next))
 	}
-	recheck := func(c *core.Conn, was, rules *auth.Rules) {
-		if g := c.Grant(); s.isOperatorGrant(g) {
-			// Without an operator, the user comes from an auth callout, which is not asked again.
-			if !hasOperators(next) && !isConfiguredAccount(next, g.Account.Name()) {
-				s.closeUntrustedConn(c, errAccountRemoved)
-			}
-			return
-		}
-		if e := rules.CheckConnAfterReload(was, c, c.ConnectOptions()); e != nil {
-			c.Fail(e)
-		} else if g := rules.UpdatedGrant(c.Grant()); g != nil {
-			c.Peer().Regrant(s.denyAuthRequestPublish(g))
-		} else if b := next.AuthCallout; b != nil && b.Account == c.Account().Name() { // the callout is new in this account
-			c.Peer().Regrant(s.denyAuthRequestPublish(c.Grant()))
-		}
-	}
-	s.broker.EachConn(func(c *core.Conn) bool {
-		if c.Kind().IsClient() && c.Grant() != nil {
-			recheck(c, authRulesFor(c, old, before), authRulesFor(c, next, st.rules))
-		}
-		return true
-	})
-	for _, l := range s.leafnodes.Peers() {
-		// Only incoming leafnode connections have authenticated with this server and need to be checked again.
-		if c := l.Core(); c.ConnectOptions() != nil {
-			recheck(c, s.authRulesForLeafConn(c, old, before), s.authRulesForLeafConn(c, next, st.rules))
-		}
-	}
+	s.enforcePolicies(policies)
 	s.endHistoriesOfMissing(old, next)
 	if old.ProfBlockRate != next.ProfBlockRate {
 		runtime.SetBlockProfileRate(next.ProfBlockRate)

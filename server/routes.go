@@ -29,9 +29,7 @@ func (s *Server) newRoutes(opts *Options) (*route.Manager, error) {
 			return (s.operators != nil && nkeys.IsValidPublicAccountKey(account)) || s.broker.LookupAccount(account) != nil
 		},
 		CheckStaple: s.newOCSPStapleVerifier(revocation.KindRouter), Trust: s.verifyPeerCertOrClose, TraceDomainChanged: s.logTraceDomainNotices,
-		Authorize: func(user, password string) bool {
-			return acceptsLinkCredentials(s.getOpts().Cluster.Users(), user, password)
-		},
+		Auth: s.auth,
 	}, set), nil
 }
 

@@ -52,12 +52,11 @@ type Server struct {
 	broker           *core.Broker
 	watches          *engine.Engine
 	auth             *auth.Authenticator
-	operators        *operatorMode                // nil unless in operator mode
-	callout          *callout.ConfigAuthenticator // auth callout from the configuration; nil in operator mode
-	calloutRequester *callout.Requester           // sends requests to auth callout services
-	clients          *client.Server               // serves TCP and in-process clients
-	webSocket        *webSocketServer             // nil without a WebSocket listener
-	mqtt             *mqttServer                  // nil without an MQTT listener
+	operators        *operatorMode      // nil unless in operator mode
+	calloutRequester *callout.Requester // sends requests to auth callout services
+	clients          *client.Server     // serves TCP and in-process clients
+	webSocket        *webSocketServer   // nil without a WebSocket listener
+	mqtt             *mqttServer        // nil without an MQTT listener
 	monitor          *monitor.Monitor
 	system           *system.System // nil without a system account
 	jwtLimits        sync.Map       // *core.Account -> *jwt.OperatorLimits, if the account's JWT enables JetStream

@@ -13,7 +13,6 @@ import (
 
 	"github.com/midge-nats/midge/client"
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/auth"
 	"github.com/midge-nats/midge/internal/base/netx"
 	"github.com/midge-nats/midge/internal/monitor"
@@ -29,7 +28,6 @@ const webSocketHandshakeTimeout = 2 * time.Second
 type webSocketServer struct {
 	// Immutable after construction.
 	clients *client.Server
-	auth    *webSocketAuth
 
 	acceptOptions atomic.Pointer[websocket.AcceptOptions] // replaced on reload
 
@@ -37,13 +35,11 @@ type webSocketServer struct {
 }
 
 // newWebSocketServer creates the WebSocket part of the server. It returns nil if no WebSocket port is configured.
-func (s *Server) newWebSocketServer(opts *Options, rules *auth.Rules, next core.Authenticator) (*webSocketServer, error) {
+func (s *Server) newWebSocketServer(opts *Options, p *auth.Policy) (*webSocketServer, error) {
 	if opts.Websocket.Port == 0 {
 		return nil, nil
 	}
-	w := &webSocketServer{auth: &webSocketAuth{next: next}}
-	w.auth.apply(opts, rules)
-	w.clients = client.NewServer(s.broker, &auth.ProxyAuthenticator{Next: w.auth, TrustedKeys: func() []string { return s.getOpts().TrustedProxies }}, s.fillWebSocketInfo, s.systemAccount, webSocketSettings(opts, rules))
+	w := &webSocketServer{clients: client.NewServer(s.broker, s.auth, s.fillWebSocketInfo, s.systemAccount, webSocketSettings(opts, p))}
 	return w, w.apply(opts)
 }
 
@@ -74,84 +70,14 @@ func (w *webSocketServer) apply(opts *Options) error {
 }
 
 // webSocketSettings converts the options to the settings for WebSocket clients.
-func webSocketSettings(opts *Options, rules *auth.Rules) *client.Settings {
-	o, own := &opts.Websocket, webSocketAuthRules(opts, rules)
-	set := clientSettings(opts, own)
+func webSocketSettings(opts *Options, p *auth.Policy) *client.Settings {
+	o := &opts.Websocket
+	set := clientSettings(opts, p)
 	// TLS is handled before the WebSocket handshake, not by the client protocol.
 	set.TLS, set.HandshakeFirst, set.AllowNonTLS = nil, false, false
 	set.AuthTimeout = cmp.Or(seconds(o.AuthTimeout), set.AuthTimeout)
 	set.PingInterval = cmp.Or(o.PingInterval, set.PingInterval)
 	return set
-}
-
-// webSocketAuthRules returns the authentication rules for WebSocket clients.
-func webSocketAuthRules(opts *Options, rules *auth.Rules) *auth.Rules {
-	o := &opts.Websocket
-	return listenerAuthRules(rules, o.TLSBlock, o.Username, o.Password, o.Token, o.NoAuthUser)
-}
-
-// listenerAuthRules returns the authentication rules of the WebSocket or MQTT listener. They are those for TCP clients,
-// except that the listener has its own tls block, and may have its own user or token and its own no_auth_user.
-func listenerAuthRules(rules *auth.Rules, block *conf.TLS, user, password, token, noAuthUser string) *auth.Rules {
-	own := *rules
-	own.MapTLS = block != nil && block.Map
-	switch {
-	case user != "":
-		own.Token, own.SingleUser = "", &auth.User{Name: user, Password: password, Account: rules.GlobalAccount}
-	case token != "":
-		own.Token, own.SingleUser = token, nil
-	}
-	if user != "" || token != "" {
-		own.AllowAnonymous = false
-	}
-	if noAuthUser != "" {
-		if own.DefaultUser = own.Users[noAuthUser]; own.DefaultUser == nil {
-			own.DefaultUser = own.NKeys[noAuthUser]
-		}
-	}
-	return &own
-}
-
-// webSocketAuth authenticates WebSocket clients. Credentials that are missing from CONNECT may be taken from cookies.
-type webSocketAuth struct {
-	next   core.Authenticator // the server's own authenticator; used in operator mode or with an auth callout
-	config atomic.Pointer[webSocketAuthConfig]
-}
-
-// webSocketAuthConfig holds the settings of webSocketAuth that a reload replaces.
-type webSocketAuthConfig struct {
-	opts          *conf.WebsocketOpts
-	authenticator *auth.Authenticator
-	// delegated is true if credentials are checked by webSocketAuth.next: in operator mode, or with an auth callout.
-	delegated bool
-}
-
-func (a *webSocketAuth) apply(opts *Options, rules *auth.Rules) {
-	a.config.Store(&webSocketAuthConfig{
-		opts: &opts.Websocket, authenticator: auth.New(webSocketAuthRules(opts, rules)), delegated: hasOperators(opts) || opts.AuthCallout != nil,
-	})
-}
-
-// Authenticate implements core.Authenticator.
-func (a *webSocketAuth) Authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant, error) {
-	in := a.config.Load()
-	said := *req
-	if wc, ok := c.Transport().(*websocket.Conn); ok {
-		cookie := func(field *string, name string) {
-			if *field == "" && name != "" {
-				*field = wc.Cookie(name)
-			}
-		}
-		cookie(&said.JWT, in.opts.JWTCookie)
-		cookie(&said.User, in.opts.UserCookie)
-		cookie(&said.Pass, in.opts.PassCookie)
-		cookie(&said.Token, in.opts.TokenCookie)
-	}
-	ours := in.opts.Username != "" || in.opts.Token != "" || (in.opts.NoAuthUser != "" && auth.IsAnonymous(&said))
-	if in.delegated && !ours {
-		return a.next.Authenticate(c, &said)
-	}
-	return in.authenticator.Authenticate(c, &said)
 }
 
 // startWebSocket opens the WebSocket listener.
@@ -291,24 +217,12 @@ func (s *Server) sendInfoToClients() {
 }
 
 // reloadWebSocket applies changed options for WebSocket clients.
-func (s *Server) reloadWebSocket(next *Options, rules *auth.Rules) {
+func (s *Server) reloadWebSocket(next *Options, p *auth.Policy) {
 	if s.webSocket == nil {
 		return
 	}
-	s.webSocket.auth.apply(next, rules)
-	s.webSocket.clients.Apply(webSocketSettings(next, rules))
+	s.webSocket.clients.Apply(webSocketSettings(next, p))
 	if err := s.webSocket.apply(next); err != nil {
 		s.log.Errorf("Reload: %v", err)
 	}
-}
-
-// authRulesFor returns the authentication rules that apply to the client c, given those for TCP clients.
-func authRulesFor(c *core.Conn, opts *Options, rules *auth.Rules) *auth.Rules {
-	if c.MQTT() != nil {
-		return mqttAuthRules(c, opts, rules)
-	}
-	if netx.IsWebSocket(c.Transport()) {
-		return webSocketAuthRules(opts, rules)
-	}
-	return rules
 }

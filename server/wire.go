@@ -28,6 +28,14 @@ func (s *Server) buildComponents(opts *Options, trust *operator.Trust) error {
 	s.watches = engine.New(reports, response.NewTracer(reports))
 	s.broker.SetNoStall(opts.NoFastProducerStall)
 	s.broker.SetSizeLimits(int64(opts.MaxPayload), int(opts.MaxControlLine))
+	var err error
+	if s.calloutRequester, err = s.newCalloutRequester(); err != nil {
+		return err
+	}
+	if trust != nil {
+		s.initOperatorMode(opts, trust)
+		s.operators.manager.SetCalloutFunc(s.calloutRequester.ForAccount)
+	}
 	setup, err := s.compileAccounts(opts)
 	if err != nil {
 		return err
@@ -35,17 +43,17 @@ func (s *Server) buildComponents(opts *Options, trust *operator.Trust) error {
 	if s.revocation, err = s.newRevocationManager(opts); err != nil {
 		return err
 	}
-	s.auth = auth.New(setup.rules)
-	admits, err := s.newAuthenticator(opts, trust)
+	policies, err := s.compilePolicies(opts)
 	if err != nil {
 		return err
 	}
-	authenticator := &auth.ProxyAuthenticator{Next: admits, TrustedKeys: func() []string { return s.getOpts().TrustedProxies }}
-	s.clients = client.NewServer(s.broker, authenticator, s.fillFullInfo, s.systemAccount, clientSettings(opts, setup.rules))
-	if s.webSocket, err = s.newWebSocketServer(opts, setup.rules, authenticator); err != nil {
+	s.auth = new(auth.Authenticator)
+	s.auth.Apply(policies)
+	s.clients = client.NewServer(s.broker, s.auth, s.fillFullInfo, s.systemAccount, clientSettings(opts, policies.Client))
+	if s.webSocket, err = s.newWebSocketServer(opts, policies.WebSocket); err != nil {
 		return err
 	}
-	if s.mqtt = s.newMQTTServer(opts, authenticator); s.mqtt != nil {
+	if s.mqtt = s.newMQTTServer(opts); s.mqtt != nil {
 		s.broker.AddSubscriptionObserver(s.mqtt)
 	}
 	s.monitor = monitor.New(monitor.Source{
@@ -64,7 +72,7 @@ func (s *Server) buildComponents(opts *Options, trust *operator.Trust) error {
 		s.broker.SetGateways(s.gateways)
 		s.broker.AddSubscriptionObserver(s.gateways)
 	}
-	if s.leafnodes, err = s.newLeafnodes(opts, authenticator); err != nil {
+	if s.leafnodes, err = s.newLeafnodes(opts); err != nil {
 		return err
 	}
 	s.broker.AddSubscriptionObserver(s.leafnodes)
@@ -87,7 +95,7 @@ func (s *Server) buildComponents(opts *Options, trust *operator.Trust) error {
 	if s.operators != nil {
 		events = append(events, s.operators.manager)
 	}
-	s.broker.SetConnObserver(events)
+	s.broker.SetConnObserver(append(events, s.auth))
 	s.jetstream.Store(s.newJetStream(opts))
 	s.broker.AddSubscriptionObserver(jetStreamObserver{s})
 	if err := s.applyAccounts(setup); err != nil {
@@ -140,15 +148,18 @@ func (s *Server) describeServer(opts *Options) *trace.Server {
 	}
 }
 
-// clientSettings converts the options to the settings for client connections.
-func clientSettings(opts *Options, rules *auth.Rules) *client.Settings {
-	_, nkeyDefault := rules.NKeys[opts.NoAuthUser]
-	usesNKeys := len(rules.NKeys) > 0 || nkeyDefault || hasOperators(opts) || len(opts.TrustedProxies) > 0
+// clientSettings converts the options to the settings for the clients of a listener with the policy p.
+func clientSettings(opts *Options, p *auth.Policy) *client.Settings {
+	usesNKeys := len(p.NKeys) > 0 || hasOperators(opts) || len(opts.TrustedProxies) > 0
+	hasDefaultUser := p.DefaultUser != nil || opts.DefaultSentinel != ""
+	isDefaultAnonymous := p.DefaultUser != nil && p.DefaultUser.Name == ""
+	isDefaultNKey := p.DefaultUser != nil && p.NKeys[p.DefaultUser.Name] == p.DefaultUser
 	return &client.Settings{
 		MaxPayload: int64(opts.MaxPayload), MaxControlLine: int(opts.MaxControlLine), MaxPending: opts.MaxPending,
 		MaxSubs: opts.MaxSubs, MaxSubTokens: int(opts.MaxSubTokens), WriteDeadline: opts.WriteDeadline, RetryWrites: opts.WriteTimeout == conf.WriteRetry,
 		PingInterval: opts.PingInterval, MaxPingsOut: opts.MaxPingsOut, NoEarlyPing: opts.DisableShortFirstPing,
-		NoHeaders: opts.NoHeaderSupport, AuthRequired: rules.RequiresAuth() || hasOperators(opts), HasNoAuthUser: rules.DefaultUser != nil || opts.DefaultSentinel != "", AllowAnonymous: rules.AllowAnonymous,
+		NoHeaders: opts.NoHeaderSupport, AuthRequired: p.RequiresAuth(),
+		HasNoAuthUser: hasDefaultUser && !isDefaultAnonymous, ConnectOptional: hasDefaultUser && !isDefaultNKey,
 		AuthTimeout: seconds(opts.AuthTimeout), SendNonce: usesNKeys || opts.AuthCallout != nil || opts.AlwaysEnableNonce,
 		TLS: opts.TLSConfig, TLSTimeout: seconds(opts.TLSTimeout), AllowNonTLS: opts.AllowNonTLS,
 		HandshakeFirst: opts.TLSHandshakeFirst, TLSFallback: opts.TLSHandshakeFirstFallback,

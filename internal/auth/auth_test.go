@@ -32,48 +32,57 @@ func users(list ...*auth.User) map[string]*auth.User {
 	return m
 }
 
+func tokenUser(token string, acc *core.Account) *auth.User {
+	return &auth.User{Passwords: []string{token}, Account: acc}
+}
+
 // Each kind of credentials authenticates a client as the expected user. [A-5] [A-6] [P-21]
 func TestAuthenticate(t *testing.T) {
 	b := newBench(t)
 	global, a := b.account(core.GlobalAccount), b.account("A")
-	plain := &auth.User{Name: "plain", Password: "pw", Account: a}
-	crypt := &auth.User{Name: "crypt", Password: bcryptHash(t, "pw"), Account: a}
-	empty := &auth.User{Name: "empty", Account: a}
+	plain := &auth.User{Name: "plain", Passwords: []string{"pw"}, Account: a}
+	crypt := &auth.User{Name: "crypt", Passwords: []string{bcryptHash(t, "pw")}, Account: a}
+	certified := &auth.User{Name: "certified", Passwords: []string{""}, NeedsCertificate: true, Account: a}
+	empty := &auth.User{Name: "empty", Passwords: []string{""}, Account: a}
 	for name, row := range map[string]struct {
-		rules auth.Rules
-		said  *protocol.Connect
-		user  string // "-" for a refusal
-		where string
+		policy auth.Policy
+		said   *protocol.Connect
+		user   string // "-" for a refusal
+		where  string
 	}{
-		"nobody is asked":          {auth.Rules{}, connectWithPassword("x", "y"), "", "$G"},
-		"plain":                    {auth.Rules{Users: users(plain, crypt)}, connectWithPassword("plain", "pw"), "plain", "A"},
-		"plain, wrong":             {auth.Rules{Users: users(plain, crypt)}, connectWithPassword("plain", "pw2"), "-", ""},
-		"unknown":                  {auth.Rules{Users: users(plain, crypt)}, connectWithPassword("x", "pw"), "-", ""},
-		"nothing said":             {auth.Rules{Users: users(plain, crypt)}, connectWithPassword("", ""), "-", ""},
-		"hash":                     {auth.Rules{Users: users(plain, crypt)}, connectWithPassword("crypt", "pw"), "crypt", "A"},
-		"hash, wrong":              {auth.Rules{Users: users(plain, crypt)}, connectWithPassword("crypt", "pw2"), "-", ""},
-		"the hash is no password":  {auth.Rules{Users: users(plain, crypt)}, connectWithPassword("crypt", crypt.Password), "-", ""},
-		"empty password":           {auth.Rules{Users: users(empty)}, connectWithPassword("empty", ""), "empty", "A"},
-		"token":                    {auth.Rules{Token: "tok"}, &protocol.Connect{Token: "tok"}, "", "$G"},
-		"token, wrong":             {auth.Rules{Token: "tok"}, &protocol.Connect{Token: "to"}, "-", ""},
-		"token as password":        {auth.Rules{Token: "tok"}, connectWithPassword("tok", "tok"), "-", ""},
-		"token, hash":              {auth.Rules{Token: bcryptHash(t, "tok")}, &protocol.Connect{Token: "tok"}, "", "$G"},
-		"single":                   {auth.Rules{SingleUser: plain}, connectWithPassword("plain", "pw"), "plain", "A"},
-		"single, wrong name":       {auth.Rules{SingleUser: plain}, connectWithPassword("plaim", "pw"), "-", ""},
-		"single, wrong":            {auth.Rules{SingleUser: plain}, connectWithPassword("plain", ""), "-", ""},
-		"default":                  {auth.Rules{Users: users(plain, crypt), DefaultUser: crypt}, connectWithPassword("", ""), "crypt", "A"},
-		"default is not for users": {auth.Rules{Users: users(plain), DefaultUser: plain}, connectWithPassword("x", ""), "-", ""},
-		"default, password only":   {auth.Rules{Users: users(plain), DefaultUser: plain}, connectWithPassword("", "x"), "-", ""},
-		"default, nkeys unknown":   {auth.Rules{Users: users(plain), DefaultUser: plain}, &protocol.Connect{NKey: "UX"}, "plain", "A"},
-		"default, token":           {auth.Rules{Users: users(plain), DefaultUser: plain}, &protocol.Connect{Token: "x"}, "-", ""},
+		"nobody is asked":          {auth.Policy{OpenUser: &auth.User{Account: global}}, connectWithPassword("x", "y"), "", "$G"},
+		"plain":                    {auth.Policy{Users: users(plain, crypt)}, connectWithPassword("plain", "pw"), "plain", "A"},
+		"plain, wrong":             {auth.Policy{Users: users(plain, crypt)}, connectWithPassword("plain", "pw2"), "-", ""},
+		"unknown":                  {auth.Policy{Users: users(plain, crypt)}, connectWithPassword("x", "pw"), "-", ""},
+		"nothing said":             {auth.Policy{Users: users(plain, crypt)}, connectWithPassword("", ""), "-", ""},
+		"hash":                     {auth.Policy{Users: users(plain, crypt)}, connectWithPassword("crypt", "pw"), "crypt", "A"},
+		"hash, wrong":              {auth.Policy{Users: users(plain, crypt)}, connectWithPassword("crypt", "pw2"), "-", ""},
+		"the hash is no password":  {auth.Policy{Users: users(plain, crypt)}, connectWithPassword("crypt", crypt.Passwords[0]), "-", ""},
+		"empty password":           {auth.Policy{Users: users(empty)}, connectWithPassword("empty", ""), "empty", "A"},
+		"token":                    {auth.Policy{TokenUser: tokenUser("tok", global)}, &protocol.Connect{Token: "tok"}, "", "$G"},
+		"token, wrong":             {auth.Policy{TokenUser: tokenUser("tok", global)}, &protocol.Connect{Token: "to"}, "-", ""},
+		"token as password":        {auth.Policy{TokenUser: tokenUser("tok", global)}, connectWithPassword("tok", "tok"), "-", ""},
+		"token, hash":              {auth.Policy{TokenUser: tokenUser(bcryptHash(t, "tok"), global)}, &protocol.Connect{Token: "tok"}, "", "$G"},
+		"default":                  {auth.Policy{Users: users(plain, crypt), DefaultUser: crypt}, connectWithPassword("", ""), "crypt", "A"},
+		"default is not for users": {auth.Policy{Users: users(plain), DefaultUser: plain}, connectWithPassword("x", ""), "-", ""},
+		"default, password only":   {auth.Policy{Users: users(plain), DefaultUser: plain}, connectWithPassword("", "x"), "-", ""},
+		"default, nkeys unknown":   {auth.Policy{Users: users(plain), DefaultUser: plain}, &protocol.Connect{NKey: "UX"}, "plain", "A"},
+		"default, token":           {auth.Policy{Users: users(plain), DefaultUser: plain}, &protocol.Connect{Token: "x"}, "-", ""},
 		"default, a JWT that no operator issued": {
-			auth.Rules{Users: users(plain), DefaultUser: plain}, &protocol.Connect{JWT: "x", Sig: "y"}, "plain", "A"},
-		"only nkeys":           {auth.Rules{NKeys: users(plain)}, connectWithPassword("plain", "pw"), "-", ""},
-		"nkey without a nonce": {auth.Rules{NKeys: users(plain)}, &protocol.Connect{NKey: "plain"}, "-", ""},
+			auth.Policy{Users: users(plain), DefaultUser: plain}, &protocol.Connect{JWT: "x", Sig: "y"}, "plain", "A"},
+		"no method": {auth.Policy{}, connectWithPassword("", ""), "-", ""},
+		"default, its name as nkey": {
+			auth.Policy{Users: users(plain), NKeys: users(crypt), DefaultUser: plain}, &protocol.Connect{NKey: "plain"}, "-", ""},
+		"name of a certificate's user": {auth.Policy{Users: users(certified)}, connectWithPassword("certified", ""), "-", ""},
+		"that user as the default":     {auth.Policy{Users: users(certified), DefaultUser: certified}, connectWithPassword("certified", ""), "certified", "A"},
+		"user with no password at all": {auth.Policy{Users: users(&auth.User{Name: "key", Account: a})}, connectWithPassword("key", ""), "-", ""},
+		"chooses an account":           {auth.Policy{Users: users(plain)}, &protocol.Connect{User: "plain", Pass: "pw", Account: "A"}, "-", ""},
+		"asks for a new account":       {auth.Policy{DefaultUser: plain}, &protocol.Connect{NewAccount: true}, "-", ""},
+		"only nkeys":                   {auth.Policy{NKeys: users(plain)}, connectWithPassword("plain", "pw"), "-", ""},
+		"nkey without a nonce":         {auth.Policy{NKeys: users(plain)}, &protocol.Connect{NKey: "plain"}, "-", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			row.rules.GlobalAccount = global
-			g, err := auth.New(&row.rules).Authenticate(b.conn(nil, ""), row.said)
+			g, err := row.policy.Login(b.conn(nil, ""), row.said)
 			if row.user == "-" {
 				if err == nil {
 					t.Errorf("let in as %q", g.User)
@@ -83,7 +92,7 @@ func TestAuthenticate(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if g.User != row.user || g.Account.Name() != row.where || g.Authenticated != row.rules.RequiresAuth() {
+			if g.User != row.user || g.Account.Name() != row.where {
 				t.Errorf("let in as %+v", g)
 			}
 		})
@@ -110,7 +119,7 @@ func TestNKeys(t *testing.T) {
 	key, other := newKey(t), newKey(t)
 	public := publicOf(t, key)
 	u := &auth.User{Name: public, Account: b.account("A")}
-	a := auth.New(&auth.Rules{NKeys: users(u), Users: users(&auth.User{Name: "u", Password: "p", Account: b.account("A")})})
+	a := &auth.Policy{NKeys: users(u), Users: users(&auth.User{Name: "u", Passwords: []string{"p"}, Account: b.account("A")})}
 	encodings := map[string]*base64.Encoding{"url": base64.RawURLEncoding, "standard": base64.StdEncoding}
 	alphabets := map[bool]bool{} // whether signatures with and without "+" or "/" were seen
 	for i := range 40 {
@@ -118,7 +127,7 @@ func TestNKeys(t *testing.T) {
 		sig := sign(t, key, nonce)
 		alphabets[strings.ContainsAny(base64.StdEncoding.EncodeToString(sig), "+/")] = true
 		for name, e := range encodings {
-			g, err := a.Authenticate(b.conn(nil, nonce), &protocol.Connect{NKey: public, Sig: e.EncodeToString(sig)})
+			g, err := a.Login(b.conn(nil, nonce), &protocol.Connect{NKey: public, Sig: e.EncodeToString(sig)})
 			if err != nil || g.User != public {
 				t.Fatalf("%s: %v", name, err)
 			}
@@ -138,11 +147,11 @@ func TestNKeys(t *testing.T) {
 		"no base64":           {NKey: public, Sig: "!" + good},
 		"cut":                 {NKey: public, Sig: good[:40]},
 	} {
-		if _, err := a.Authenticate(b.conn(nil, nonce), said); err == nil {
+		if _, err := a.Login(b.conn(nil, nonce), said); err == nil {
 			t.Errorf("%s was taken", name)
 		}
 	}
-	if _, err := a.Authenticate(b.conn(nil, nonce), connectWithPassword("u", "p")); err != nil {
+	if _, err := a.Login(b.conn(nil, nonce), connectWithPassword("u", "p")); err != nil {
 		t.Errorf("a user beside nkeys: %v", err)
 	}
 }
@@ -150,8 +159,8 @@ func TestNKeys(t *testing.T) {
 // A configured user whose name is not a valid nkey cannot log in, whatever the signature.
 func TestInvalidConfiguredNKeyIsRefused(t *testing.T) {
 	b := newBench(t)
-	a := auth.New(&auth.Rules{NKeys: users(&auth.User{Name: "UNONE", Account: b.account("A")})})
-	if _, err := a.Authenticate(b.conn(nil, "nonce"), &protocol.Connect{NKey: "UNONE", Sig: "AAAA"}); err == nil {
+	a := &auth.Policy{NKeys: users(&auth.User{Name: "UNONE", Account: b.account("A")})}
+	if _, err := a.Login(b.conn(nil, "nonce"), &protocol.Connect{NKey: "UNONE", Sig: "AAAA"}); err == nil {
 		t.Error("taken")
 	}
 }
@@ -161,9 +170,9 @@ func TestInvalidConfiguredNKeyIsRefused(t *testing.T) {
 func TestDefaultNKey(t *testing.T) {
 	b := newBench(t)
 	u := &auth.User{Name: publicOf(t, newKey(t)), Account: b.account("A")}
-	a := auth.New(&auth.Rules{NKeys: users(u), DefaultUser: u})
+	a := &auth.Policy{NKeys: users(u), DefaultUser: u}
 	for _, said := range []*protocol.Connect{{}, {NKey: u.Name}, {NKey: u.Name, Sig: "wrong"}} {
-		if g, err := a.Authenticate(b.conn(nil, "nonce"), said); err != nil || g.User != u.Name {
+		if g, err := a.Login(b.conn(nil, "nonce"), said); err != nil || g.User != u.Name {
 			t.Errorf("%+v: %v", said, err)
 		}
 	}
@@ -193,26 +202,12 @@ func TestConnectionTypes(t *testing.T) {
 	}{
 		{nil, "STANDARD IN_PROCESS"}, {[]string{"standard"}, "STANDARD"}, {[]string{"MQTT", "In_Process"}, "IN_PROCESS"}, {[]string{"WEBSOCKET"}, ""},
 	} {
-		a := auth.New(&auth.Rules{Users: users(&auth.User{Name: "u", Password: "p", Account: b.account("A"), ConnectionTypes: row.types})})
+		a := &auth.Policy{Users: users(&auth.User{Name: "u", Passwords: []string{"p"}, Account: b.account("A"), ConnectionTypes: row.types})}
 		for typ, c := range conns {
-			if _, err := a.Authenticate(c, connectWithPassword("u", "p")); (err == nil) != strings.Contains(row.takes, typ) {
+			if _, err := a.Login(c, connectWithPassword("u", "p")); (err == nil) != strings.Contains(row.takes, typ) {
 				t.Errorf("%v: %s: %v", row.types, typ, err)
 			}
 		}
-	}
-}
-
-// New rules take effect as soon as they are applied.
-func TestApply(t *testing.T) {
-	b := newBench(t)
-	a := auth.New(&auth.Rules{Token: "old", GlobalAccount: b.account(core.GlobalAccount)})
-	next := &auth.Rules{Token: "new", GlobalAccount: b.account(core.GlobalAccount)}
-	a.Apply(next)
-	if a.Rules() != next {
-		t.Error("other rules")
-	}
-	if _, err := a.Authenticate(b.conn(nil, ""), &protocol.Connect{Token: "old"}); err == nil {
-		t.Error("the old token is taken")
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/auth"
 	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/logging"
 	"github.com/midge-nats/midge/protocol"
@@ -47,10 +48,16 @@ func (b *bench) conn(nc net.Conn, nonce string) *core.Conn {
 	return c
 }
 
-// admittedConn returns a connection that has been admitted with the account and permissions in g.
-func (b *bench) admittedConn(g *core.Grant) *core.Conn {
+// loggedInConn returns a connection that has logged in under p.
+func (b *bench) loggedInConn(p *auth.Policy, connect *protocol.Connect) *core.Conn {
+	b.t.Helper()
 	c := b.conn(nil, "")
-	if err := c.Admit(g); err != nil {
+	c.SetConnectOptions(connect)
+	g, err := p.Login(c, connect)
+	if err == nil {
+		err = c.Admit(g)
+	}
+	if err != nil {
 		b.t.Fatal(err)
 	}
 	return c

@@ -2,31 +2,97 @@ package auth
 
 import (
 	"crypto/x509"
+	"errors"
+	"fmt"
+	"maps"
 	"slices"
+	"strings"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/netx"
 )
 
-// certificateNames returns the names in a certificate that can match a user name, in the order in which they are tried:
-// e-mail addresses, DNS names, URIs, and finally the subject as a string.
-func certificateNames(cert *x509.Certificate) []string {
-	names := append(slices.Clone(cert.EmailAddresses), cert.DNSNames...)
-	for _, u := range cert.URIs {
-		names = append(names, u.String())
-	}
-	return append(names, cert.Subject.String())
+// CertificateMap finds the user that a TLS certificate names. It is immutable.
+type CertificateMap struct {
+	byName map[string]*User
+	// bySubject has the users whose names are distinguished names. These are often copied from the output of other
+	// programs, so the key ignores the order of the attributes, and alternative names such as E for EMAILADDRESS.
+	bySubject map[string][]*User
 }
 
-// userByDN returns the user whose name is the same distinguished name as the certificate's subject, or nil if there is
-// none. User names are often copied from the output of other programs, so the comparison allows attributes to be in a
-// different order, or to have alternative names such as E for EMAILADDRESS.
-func (r *Rules) userByDN(cert *x509.Certificate) *User {
-	subject := subjectAttributes(cert)
-	if len(subject) == 0 {
-		return nil
-	}
-	for name, u := range r.Users {
-		if slices.Equal(subject, parseDN(name)) {
-			return u
+// NewCertificateMap returns the map for a listener's users, which are keyed by name.
+func NewCertificateMap(users map[string]*User) *CertificateMap {
+	m := &CertificateMap{byName: users, bySubject: make(map[string][]*User)}
+	for _, name := range slices.Sorted(maps.Keys(users)) {
+		if attributes := parseDN(name); len(attributes) > 0 {
+			key := subjectKey(attributes)
+			m.bySubject[key] = append(m.bySubject[key], users[name])
 		}
 	}
-	return nil
+	return m
+}
+
+func subjectKey(attributes []string) string {
+	return fmt.Sprintf("%q", slices.Sorted(slices.Values(attributes)))
+}
+
+// findUser returns the first user that the peer's certificate names. If it names several, those that may use the type of
+// connection come first.
+func (m *CertificateMap) findUser(c *core.Conn) (*User, error) {
+	tc, ok := netx.FindTLSConn(c.Transport())
+	if !ok {
+		return nil, errors.New("no certificate: the connection is not TLS")
+	}
+	certs := tc.ConnectionState().PeerCertificates
+	if len(certs) == 0 {
+		return nil, errors.New("no client certificate")
+	}
+	named := m.listUsers(certs[0])
+	if len(named) == 0 {
+		return nil, fmt.Errorf("no user matches the certificate of %q", certs[0].Subject)
+	}
+	allowed := slices.IndexFunc(named, func(u *User) bool { return u.allowsType(c) })
+	return named[max(allowed, 0)], nil
+}
+
+// listUsers returns the users that a certificate names, in this order: by its e-mail addresses, DNS names and URIs; by its
+// subject, in the subject's own order and then in any; and by the attributes of the subject that package pkix has
+// fields for, which leaves out emailAddress and UID, with its domain components and then without.
+func (m *CertificateMap) listUsers(cert *x509.Certificate) []*User {
+	var named []*User
+	addNamed := func(names ...string) {
+		for _, name := range names {
+			if u := m.byName[name]; u != nil && name != "" {
+				named = append(named, u)
+			}
+		}
+	}
+	addNamed(cert.EmailAddresses...)
+	addNamed(cert.DNSNames...)
+	for _, u := range cert.URIs {
+		addNamed(u.String())
+	}
+	subject := subjectAttributes(cert)
+	inAnyOrder := m.bySubject[subjectKey(subject)]
+	for _, u := range inAnyOrder {
+		if slices.Equal(parseDN(u.Name), subject) {
+			named = append(named, u)
+		}
+	}
+	addNamed(cert.Subject.String())
+	named = append(named, inAnyOrder...)
+	common := cert.Subject.ToRDNSequence().String()
+	addNamed(common+formatDomainComponents(subject), common)
+	return named
+}
+
+// formatDomainComponents returns the DC attributes of a subject in their encoded order, as in ",DC=com,DC=example".
+func formatDomainComponents(subject []string) string {
+	var text strings.Builder
+	for _, attribute := range slices.Backward(subject) {
+		if value, ok := strings.CutPrefix(attribute, attributeTypes["DC"]+"="); ok {
+			text.WriteString(",DC=" + value)
+		}
+	}
+	return text.String()
 }

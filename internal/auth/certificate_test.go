@@ -14,7 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/auth"
 )
 
@@ -114,15 +113,20 @@ func TestCertificateIdentities(t *testing.T) {
 		"one part less":     {full, []string{"CN=cn,OU=unit"}, "-"},
 		"domain":            {domain, []string{"CN=cn,DC=example,DC=com"}, "CN=cn,DC=example,DC=com"},
 		"domain, reversed":  {domain, []string{"DC=com,DC=example,CN=cn"}, "DC=com,DC=example,CN=cn"},
-		"domain missing":    {domain, []string{"CN=cn"}, "-"},
+		"domain left out":   {domain, []string{"CN=cn"}, "CN=cn"},
+		"whole name first":  {domain, []string{"CN=cn", "CN=cn,DC=com,DC=example"}, "CN=cn,DC=com,DC=example"},
+		"own order first":   {domain, []string{"CN=cn,DC=com,DC=example", "DC=com,DC=example,CN=cn"}, "DC=com,DC=example,CN=cn"},
+		"other domain":      {domain, []string{"CN=cn,DC=example,DC=org"}, "-"},
+		"common attributes": {person, []string{`CN=Ann,O=Org\, Inc`}, `CN=Ann,O=Org\, Inc`},
 		"nobody":            {full, []string{"x"}, "-"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			rules := &auth.Rules{MapTLS: true, Users: make(map[string]*auth.User)}
+			policy := &auth.Policy{Users: make(map[string]*auth.User)}
 			for _, u := range row.users {
-				rules.Users[u] = &auth.User{Name: u, Password: "not asked for", Account: b.account("A")}
+				policy.Users[u] = &auth.User{Name: u, Passwords: []string{"y"}, Account: b.account("A")}
 			}
-			g, err := auth.New(rules).Authenticate(b.conn(handshakeTLS(t, row.cert), ""), connectWithPassword("x", "y"))
+			policy.Certificates = auth.NewCertificateMap(policy.Users)
+			g, err := policy.Login(b.conn(handshakeTLS(t, row.cert), ""), connectWithPassword("x", "y"))
 			switch {
 			case row.want == "-" && err == nil:
 				t.Errorf("let in as %q", g.User)
@@ -135,19 +139,39 @@ func TestCertificateIdentities(t *testing.T) {
 	}
 }
 
-// A certificate can also identify the single user of a configuration that has no list of users. A client without a
-// certificate, or without TLS, is refused. [A-7]
-func TestCertificateOfSingleUser(t *testing.T) {
+// A certificate selects the user, whatever name the client gives. That user's password has to match too, and no default
+// user stands in for a missing certificate. [A-7]
+func TestCertificateAndPassword(t *testing.T) {
 	b := newBench(t)
-	a := auth.New(&auth.Rules{MapTLS: true, SingleUser: &auth.User{Name: "host.x", Account: b.account(core.GlobalAccount)}})
-	cert := makeCert(t, &x509.Certificate{DNSNames: []string{"host.x"}})
-	if g, err := a.Authenticate(b.conn(handshakeTLS(t, cert), ""), connectWithPassword("", "")); err != nil || g.User != "host.x" {
-		t.Errorf("with the certificate: %v", err)
+	guest := &auth.User{Name: "guest", Passwords: []string{""}, Account: b.account("A")}
+	p := &auth.Policy{DefaultUser: guest, Users: users(guest,
+		&auth.User{Name: "admin", Passwords: []string{"secret"}, Account: b.account("A")},
+		&auth.User{Name: "sensor", Passwords: []string{""}, Account: b.account("A")},
+		&auth.User{Name: "device", Passwords: []string{""}, Account: b.account("A"), ConnectionTypes: []string{"MQTT"}},
+	)}
+	p.Certificates = auth.NewCertificateMap(p.Users)
+	for _, row := range []struct {
+		names            []string
+		user, pass, want string
+	}{
+		{[]string{"admin"}, "", "secret", "admin"}, {[]string{"admin"}, "admin", "", ""}, {[]string{"admin"}, "admin", "guess", ""},
+		{[]string{"sensor"}, "", "", "sensor"}, {[]string{"sensor"}, "admin", "", "sensor"}, {[]string{"sensor"}, "admin", "secret", ""},
+		{[]string{"stranger"}, "", "", ""}, {nil, "", "", ""}, {nil, "sensor", "", ""},
+		{[]string{"device"}, "", "", ""}, {[]string{"device", "sensor"}, "", "", "sensor"},
+	} {
+		var certs []tls.Certificate
+		if row.names != nil {
+			certs = append(certs, makeCert(t, &x509.Certificate{DNSNames: row.names}))
+		}
+		got := ""
+		if g, err := p.Login(b.conn(handshakeTLS(t, certs...), ""), connectWithPassword(row.user, row.pass)); err == nil {
+			got = g.User
+		}
+		if got != row.want {
+			t.Errorf("%+v: logged in as %q", row, got)
+		}
 	}
-	if _, err := a.Authenticate(b.conn(handshakeTLS(t), ""), connectWithPassword("host.x", "")); err == nil {
-		t.Error("let in without a certificate")
-	}
-	if _, err := a.Authenticate(b.conn(nil, ""), connectWithPassword("host.x", "")); err == nil {
-		t.Error("let in without TLS")
+	if _, err := p.Login(b.conn(nil, ""), connectWithPassword("sensor", "")); err == nil {
+		t.Error("logged in without TLS")
 	}
 }

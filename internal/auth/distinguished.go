@@ -45,7 +45,8 @@ type subjectAttribute struct {
 // set.
 type subjectAttributeSET []subjectAttribute
 
-// subjectAttributes returns the attributes of a certificate's subject as sorted strings of the form "OID=value".
+// subjectAttributes returns the attributes of a certificate's subject as strings of the form "OID=value", in the order
+// of RFC 4514, which is the reverse of the encoded one.
 func subjectAttributes(cert *x509.Certificate) []string {
 	var sets []subjectAttributeSET
 	if rest, err := asn1.Unmarshal(cert.RawSubject, &sets); err != nil || len(rest) > 0 {
@@ -57,7 +58,7 @@ func subjectAttributes(cert *x509.Certificate) []string {
 			parts = append(parts, a.Type.String()+"="+attributeText(a.Value.FullBytes))
 		}
 	}
-	slices.Sort(parts)
+	slices.Reverse(parts)
 	return parts
 }
 
@@ -93,7 +94,6 @@ func parseDN(name string) []string {
 		}
 		parts = append(parts, attribute+"="+unescapeValue(trimValue(value)))
 	}
-	slices.Sort(parts)
 	return parts
 }
 

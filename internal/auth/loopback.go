@@ -25,9 +25,9 @@ type LoopbackUser struct {
 // Only a direct connection to the client port qualifies. A WebSocket may have been opened by any web page, and the source
 // address in a PROXY header proves nothing.
 func (u *LoopbackUser) admits(c *core.Conn, req *protocol.Connect) bool {
-	if u == nil || req == nil || !slices.Contains(u.ClientNames, req.Name) {
+	if u == nil || !slices.Contains(u.ClientNames, req.Name) {
 		return false
 	}
 	nc := c.Transport()
-	return ConnectionType(c) == "STANDARD" && !netx.HasProxyHeader(nc) && u.IsLocal(nc)
+	return connectionType(c) == "STANDARD" && !netx.HasProxyHeader(nc) && u.IsLocal(nc)
 }

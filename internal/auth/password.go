@@ -3,10 +3,13 @@ package auth
 import (
 	"crypto/subtle"
 	"encoding/base64"
+	"errors"
 	"strings"
 
 	"github.com/nats-io/nkeys"
 	"golang.org/x/crypto/bcrypt"
+
+	"github.com/midge-nats/midge/core"
 )
 
 // IsBcrypt reports whether a configured password or token is a bcrypt hash. Such a hash begins with $2a$, $2b$, $2x$
@@ -23,6 +26,9 @@ func IsBcrypt(stored string) bool {
 
 func isDigit(c byte) bool { return c >= '0' && c <= '9' }
 
+// secretCheck is secretMatches, or a cheaper function for credentials that were checked before.
+type secretCheck func(stored, given string) bool
+
 // secretMatches reports whether a password or token matches the stored secret, which may be a bcrypt hash. The time
 // that the comparison takes does not depend on where they differ.
 func secretMatches(stored, given string) bool {
@@ -34,6 +40,17 @@ func secretMatches(stored, given string) bool {
 
 func constantTimeEqual(a, b string) bool {
 	return subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1
+}
+
+var errNoNonce = errors.New("no nonce was given to sign")
+
+// VerifyNonce checks that sig is a signature of the nonce that was sent to the peer, and that it is valid for
+// publicKey. [P-22]
+func VerifyNonce(c *core.Conn, publicKey, sig string) error {
+	if c.Nonce() == "" {
+		return errNoNonce
+	}
+	return verifySignature(publicKey, c.Nonce(), sig)
 }
 
 // verifySignature checks that sig is a signature of the nonce's text that is valid for publicKey. The signature is
@@ -53,10 +70,4 @@ func verifySignature(publicKey, nonce, sig string) error {
 		return errCredentials
 	}
 	return nil
-}
-
-// CredentialsMatch reports whether the user name and password that a peer has given match the configured ones. The
-// configured password may be a bcrypt hash.
-func CredentialsMatch(user, password, givenUser, givenPassword string) bool {
-	return constantTimeEqual(user, givenUser) && secretMatches(password, givenPassword)
 }

@@ -1,6 +1,8 @@
 package auth
 
 import (
+	"slices"
+
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -11,33 +13,15 @@ var (
 	errProxyNotTrusted = &protocol.Error{Text: protocol.ErrAuthorization.Text, Close: true, Reason: protocol.ProxyNotTrusted}
 )
 
-// ProxyAuthenticator wraps the authenticator Next and adds two checks: a proxy signature in a CONNECT must be from a
-// trusted proxy, and a user with ProxyRequired must connect through a trusted proxy. [accounts.md 3]
-type ProxyAuthenticator struct {
-	Next        core.Authenticator
-	TrustedKeys func() []string // public keys of the trusted proxies
-}
-
-// Authenticate implements core.Authenticator.
-func (p *ProxyAuthenticator) Authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant, error) {
-	return p.AuthenticateWith(c, req, func() (*core.Grant, error) { return p.Next.Authenticate(c, req) })
-}
-
-// AuthenticateWith is like Authenticate, but calls the function admit instead of p.Next. It ignores proxy signatures if
-// no trusted proxies are configured.
-func (p *ProxyAuthenticator) AuthenticateWith(c *core.Conn, req *protocol.Connect, admit func() (*core.Grant, error)) (*core.Grant, error) {
-	keys, trusted := p.TrustedKeys(), false
-	if req.ProxySig != "" && len(keys) > 0 {
-		for _, key := range keys {
-			trusted = trusted || VerifyNonce(c, key, req.ProxySig) == nil
-		}
-		if !trusted {
-			return nil, errProxyNotTrusted
-		}
+// verifyProxy reports whether a trusted proxy has signed the nonce. Another's signature is an error, unless no proxy is
+// trusted at all. [accounts.md 3]
+func (p *Policy) verifyProxy(c *core.Conn, claim *protocol.Connect) (bool, error) {
+	if claim.ProxySig == "" || len(p.TrustedProxies) == 0 {
+		return false, nil
 	}
-	g, err := admit()
-	if err == nil && g.ProxyRequired && !trusted {
-		return nil, errProxyRequired
+	hasSigned := func(key string) bool { return VerifyNonce(c, key, claim.ProxySig) == nil }
+	if !slices.ContainsFunc(p.TrustedProxies, hasSigned) {
+		return false, errProxyNotTrusted
 	}
-	return g, err
+	return true, nil
 }

@@ -1,7 +1,6 @@
 package auth
 
 import (
-	"cmp"
 	"reflect"
 
 	"github.com/midge-nats/midge/core"
@@ -12,79 +11,101 @@ import (
 // ErrCloseSilently closes a connection without an error message.
 var ErrCloseSilently = &protocol.Error{Close: true, Reason: protocol.AuthenticationFailure}
 
-// CheckConnAfterReload checks an open connection when a reload replaces oldRules with r. It returns the error to close the
-// connection with, or nil if the connection may stay open.
+// Enforce closes an open client or leafnode that p does not admit, and otherwise gives it the rights that it has under p.
+func (p *Policy) Enforce(c *core.Conn) {
+	old := c.Grant()
+	g, e := p.Recheck(c)
+	if e != nil {
+		c.Fail(e)
+	} else if g != old && c.Grant() == old { // otherwise a second CONNECT has logged in since
+		c.Peer().Regrant(g)
+	}
+}
+
+// Recheck takes a client or leafnode that has logged in under an earlier policy through the steps of a login again. It
+// returns the grant that c has under p, which is c's own if nothing has changed, or the error to close c with. [C-18]
 //
-// If the user was removed or has moved to another account, the connection is closed without an error message. If the
-// password has changed, or the user may no longer use this type of connection, the error is an authorization
-// violation. CheckConnAfterReload compares the old and the new configured password, because hashing the password of every client
-// again would take minutes. [C-18]
-func (r *Rules) CheckConnAfterReload(oldRules *Rules, c *core.Conn, connect *protocol.Connect) *protocol.Error {
-	g := c.Grant()
-	switch {
-	case r.LoopbackUser.admits(c, connect) && oldRules.LoopbackUser != nil:
-		return nil
-	case !r.RequiresAuth():
-		if g.Account != r.GlobalAccount || g.User != "" {
-			return ErrCloseSilently
+// It asks no callout and does not block. It hashes no password either, which would take minutes for all clients: the
+// configured password has to be the same text as before.
+func (p *Policy) Recheck(c *core.Conn) (*core.Grant, *protocol.Error) {
+	old, was := c.Grant(), IdentityOf(c)
+	proof := was
+	if was.Method == ByCallout {
+		proof = was.presented
+	}
+	if proof.Method == ByJWT {
+		if p.Operator == nil {
+			return nil, protocol.ErrAuthorization
 		}
-		return nil
-	case !g.Authenticated && r.AllowAnonymous && r.DefaultUser == nil:
-		return nil
-	case !g.Authenticated:
-		return protocol.ErrAuthorization
-	case g.User == "":
-		if r.Token != oldRules.Token || (r.TokenProxyRequired && !g.ProxyRequired) {
-			return protocol.ErrAuthorization
+		return old, nil // package operator follows the changes of JWTs
+	}
+	if p.Operator != nil {
+		return nil, protocol.ErrAuthorization
+	}
+	if was.Method != ByCallout && p.hasRemovedOrMoved(was) {
+		return nil, ErrCloseSilently
+	}
+	is, ok := p.proveAgain(c, proof)
+	if !ok || (is.Callout != nil) != (was.Method == ByCallout) {
+		return nil, protocol.ErrAuthorization
+	}
+	if was.Method == ByCallout {
+		if p.Callout.Service.CheckIssued(c, was) != nil {
+			return nil, protocol.ErrAuthorization
 		}
-		return nil
+		issued := *was
+		issued.IsInCalloutAccount = was.User.Account == p.Callout.Account
+		issued.replace(is)
+		is = &issued
 	}
-	was, is := oldRules.findUser(g.User), r.findUser(g.User)
-	switch {
-	case is == nil || is.Account != g.Account:
-		return ErrCloseSilently
-	case was == nil || was.Password != is.Password || !is.allowsType(ConnectionType(c)), is.ProxyRequired && !g.ProxyRequired:
-		return protocol.ErrAuthorization
-	case connect != nil && r.isAnonymous(connect) && is != r.findDefaultUser(c):
-		return protocol.ErrAuthorization
-	}
-	return nil
-}
-
-// Reauthorize returns the grant that the user of c has under the rules r, or an error if a reload to r would close c. Unlike
-// CheckConnAfterReload, it is for a connection that may have missed any number of reloads.
-func (r *Rules) Reauthorize(c *core.Conn) (*core.Grant, error) {
-	g, admittedBy := c.Grant(), new(Rules)
-	if u, ok := g.AuthData.(*User); ok {
-		admittedBy.SingleUser, admittedBy.Token = u, u.Password
-	}
-	if r.CheckConnAfterReload(admittedBy, c, c.ConnectOptions()) != nil {
-		return nil, errCredentials
-	}
-	return cmp.Or(r.UpdatedGrant(g), g), nil
-}
-
-// findDefaultUser returns the user that a connection without credentials is admitted as: the default user, or else
-// the user that the connection's certificate identifies. It returns nil if there is no such user.
-func (r *Rules) findDefaultUser(c *core.Conn) *User {
-	if r.DefaultUser != nil || !r.MapTLS {
-		return r.DefaultUser
-	}
-	u, err := r.UserByCertificate(c)
+	g, err := is.Grant(c)
 	if err != nil {
-		return nil
+		return nil, protocol.ErrAuthorization
 	}
-	return u
+	if g.Account != old.Account {
+		return nil, ErrCloseSilently
+	}
+	KeepEqualPermissions(g, old)
+	if g.Permissions == old.Permissions && g.IsAuthUser == old.IsAuthUser {
+		return old, nil
+	}
+	return g, nil
 }
 
-// UpdatedGrant returns the new grant, under the rules r, for an open connection whose current grant is g. It returns
-// nil if the user's permissions have not changed.
-func (r *Rules) UpdatedGrant(g *core.Grant) *core.Grant {
-	u := r.findUser(g.User)
-	if u == nil || reflect.DeepEqual(rulesOf(u.Permissions), rulesOf(g.Permissions)) {
-		return nil
+// hasRemovedOrMoved reports whether the user of id is missing from p, or is in another account.
+func (p *Policy) hasRemovedOrMoved(id *Identity) bool {
+	if id.name() == "" || (id.Method == ByLoopback && p.LoopbackUser != nil) {
+		return false
 	}
-	return u.Grant()
+	u := p.findUser(id.name())
+	return u == nil || u.Account != id.User.Account
+}
+
+// proveAgain applies p to the credentials with which c has proved was, and reports whether they prove the same user.
+func (p *Policy) proveAgain(c *core.Conn, was *Identity) (*Identity, bool) {
+	connect := c.ConnectOptions()
+	if connect == nil {
+		connect = new(protocol.Connect)
+	}
+	isUnchanged := func(stored, given string) bool {
+		if IsBcrypt(stored) {
+			return stored == was.password
+		}
+		return constantTimeEqual(stored, given)
+	}
+	is, err := p.prove(c, p.readClaim(c, connect), isUnchanged)
+	if err != nil {
+		return nil, false
+	}
+	return is, was.Method == Unproven || is.name() == was.name()
+}
+
+// KeepEqualPermissions gives next the permissions of old if both have the same rules. The connection then keeps its
+// caches, and a leafnode its link.
+func KeepEqualPermissions(next, old *core.Grant) {
+	if reflect.DeepEqual(rulesOf(next.Permissions), rulesOf(old.Permissions)) {
+		next.Permissions = old.Permissions
+	}
 }
 
 // rulesOf returns the rules that p was compiled from, or nil if p is nil.
@@ -94,12 +115,4 @@ func rulesOf(p *access.Permissions) *access.Rules {
 	}
 	r := p.Rules()
 	return &r
-}
-
-// findUser returns the user with the given name or public nkey, or nil if there is none.
-func (r *Rules) findUser(name string) *User {
-	if u := r.NKeys[name]; u != nil {
-		return u
-	}
-	return r.userNamed(name)
 }

@@ -70,7 +70,7 @@ func (b *bench) join(account, user string, subs ...string) *core.Conn {
 	c.SetConnectOptions(&protocol.Connect{Lang: "", Version: "1.2"})
 	c.SetName("name of " + user)
 	b.monitor.IncrementTotalClients()
-	if err := c.Admit(&core.Grant{Account: b.broker.Account(account), User: user, Authenticated: true}); err != nil {
+	if err := c.Admit(&core.Grant{Account: b.broker.Account(account), User: user}); err != nil {
 		b.t.Fatal(err)
 	}
 	for i, s := range subs {

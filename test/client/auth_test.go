@@ -185,7 +185,7 @@ func TestAuthTimeout(t *testing.T) {
 // account, unless another account has users or an authorization block requires credentials. [A-6]
 func TestOnlySystemUsers(t *testing.T) {
 	const system = `system_account: SYS
-accounts { SYS { users: [ { user: admin, password: s3cr3t } ] }, APP { %s } }
+accounts { SYS { users: [ { user: admin, password: s3cr3t } ] }, %s }
 %s`
 	harness.OnBinaryAndEmbedded(t, fmt.Sprintf(system, "", ""), func(t *testing.T, srv harness.Server) {
 		nc := expectAuthSuccess(t, srv)
@@ -194,9 +194,9 @@ accounts { SYS { users: [ { user: admin, password: s3cr3t } ] }, APP { %s } }
 		expectAuthFailure(t, srv, "unknown user", nats.UserInfo("ann", "other"))
 		closed := make(chan struct{})
 		nc.SetClosedHandler(func(*nats.Conn) { close(closed) })
-		srv.Reload(t, fmt.Sprintf(system, "users: [ { user: app, password: s3cr3t } ]", ""))
+		srv.Reload(t, fmt.Sprintf(system, "APP {}", ""))
 		harness.Receive(t, "the end of the connection without credentials", closed)
-		expectAuthFailure(t, srv, "no credentials beside another account's users")
+		expectAuthFailure(t, srv, "no credentials beside another account")
 		srv.Reload(t, fmt.Sprintf(system, "", "authorization { timeout: 2 }"))
 		expectAuthFailure(t, srv, "no credentials beside an authorization block")
 		srv.Reload(t, fmt.Sprintf(system, "", ""))

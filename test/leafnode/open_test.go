@@ -14,7 +14,7 @@ import (
 func TestOnlySystemUsers(t *testing.T) {
 	const config = `server_name: HUB
 		system_account: SYS
-		accounts { SYS { users: [{user: admin, password: pw}] }, APP { %s } }
+		accounts { SYS { users: [{user: admin, password: pw}] }, %s }
 		leafnodes { listen: "127.0.0.1:-1" }
 		websocket { listen: "127.0.0.1:-1", no_tls: true }`
 	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
@@ -30,7 +30,7 @@ func TestOnlySystemUsers(t *testing.T) {
 		}
 		defer web.Close()
 		harness.AwaitDelivery(t, web, here, "web")
-		hub.Reload(t, fmt.Sprintf(config, "users: [{user: app, password: pw}]"))
+		hub.Reload(t, fmt.Sprintf(config, "APP {}"))
 		harness.WaitUntil(t, "the leafnodes have left", func() bool { return leafs(t, hub) == 0 })
 	})
 }

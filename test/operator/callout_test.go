@@ -119,7 +119,7 @@ func TestStaticCallout(t *testing.T) {
 			app := harness.Connect(t, srv, append(options, nats.UserInfo("u", "APP"), nats.Name("the name"))...)
 			req := harness.Receive(t, "a request", s.requests)
 			if req.Audience != "nats-authorization-request" || req.Subject != s.issuer.public || req.ConnectOptions.Username != "u" ||
-				req.ClientInformation.Name != "the name" || req.ClientInformation.Nonce == "" || req.Server.XKey == "" || req.Server.ID != req.Issuer {
+				req.ClientInformation.Name != "the name" || req.ClientInformation.Nonce != "" || (req.Server.XKey != "") != sealed || req.Server.ID != req.Issuer {
 				t.Errorf("request %+v", req)
 			}
 			harness.Publish(t, app, "no", "x")
@@ -132,7 +132,7 @@ func TestStaticCallout(t *testing.T) {
 				t.Errorf("info %+v", info)
 			}
 			events := harness.Subscribe(t, nc, "$SYS.ACCOUNT.CLIENT.AUTH.ERR")
-			for _, account := range []string{"bad", "OTHER", "NONE", ""} {
+			for _, account := range []string{"bad", "NONE", ""} {
 				expectRefused(t, srv, nats.UserInfo("u", account))
 			}
 			var event struct {
@@ -143,6 +143,7 @@ func TestStaticCallout(t *testing.T) {
 				t.Errorf("the service's account hears %+v, %v", event, err)
 			}
 			expectRefused(t, srv, nats.UserInfo("auth", "wrong"))
+			harness.Connect(t, srv, nats.UserInfo("u", "OTHER")) // allowed_accounts does not limit where users are placed
 		})
 	}
 }
@@ -207,7 +208,7 @@ func TestCalloutAuthorizesLeafnodes(t *testing.T) {
 	for len(s.requests) > 1 {
 		<-s.requests
 	}
-	if r := harness.Receive(t, "a request", s.requests); r.ClientInformation.Kind != "Leafnode" || r.ClientInformation.Nonce == "" {
+	if r := harness.Receive(t, "a request", s.requests); r.ClientInformation.Kind != "Leafnode" || r.ClientInformation.Type != "" {
 		t.Errorf("the service is asked about %+v", r.ClientInformation)
 	}
 	expectLeafnodeClose(t, good, "User Authentication Expired")

@@ -120,7 +120,7 @@ func TestMQTTWithOperatorCallout(t *testing.T) {
 	for _, password := range []string{sentinel, "for the service"} {
 		harness.ConnectDevice(t, srv, harness.MQTTOptions{User: "u", Password: password}).Publish("a", "x", 1)
 		harness.Expect(t, sub, "a", "x")
-		if o := harness.Receive(t, "a request", s.requests).ConnectOptions; o.Password != password || o.Token != password || o.JWT != password {
+		if o := harness.Receive(t, "a request", s.requests).ConnectOptions; o.Password != password || o.Token != password || o.JWT != sentinel {
 			t.Errorf("the service got %+v", o)
 		}
 	}

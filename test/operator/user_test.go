@@ -162,8 +162,7 @@ func TestUselessSentinel(t *testing.T) {
 	for want, token := range map[string]string{
 		"not valid":      "eyJx",
 		"a bearer token": sentinel(func(c *jwt.UserClaims) { c.BearerToken = false }),
-		"has expired":    sentinel(func(c *jwt.UserClaims) { c.Expires = time.Now().Add(-time.Hour).Unix() }),
-		"<nil>":          sentinel(func(*jwt.UserClaims) {}),
+		"<nil>":          sentinel(func(c *jwt.UserClaims) { c.Expires = time.Now().Add(-time.Hour).Unix() }), // only its clients are refused
 	} {
 		_, err := server.NewServer(&server.Options{DontListen: true, TrustedKeys: []string{r.operator.public}, DefaultSentinel: token})
 		if got := fmt.Sprint(err); !strings.Contains(got, want) {

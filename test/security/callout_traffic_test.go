@@ -184,7 +184,6 @@ func TestQueueMemberOnOtherServerTakesNoLogin(t *testing.T) {
 			t.Errorf("the service got %d requests for 12 logins", got)
 		}
 		check(near)
-		harness.AwaitLog(t, servers[1], "gets no login requests", "one of the auth_users")
 	})
 }
 

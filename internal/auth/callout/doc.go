@@ -1,7 +1,6 @@
 // Package callout delegates authentication to a service: the server sends it a request for each client, and
 // gets a user JWT in response. [ADR-26]
 //
-// A [Requester] sends requests and checks the responses. [ConfigAuthenticator] is the core.Authenticator for a
-// configuration file with an auth_callout block. In operator mode, package operator uses the Requester for accounts
-// whose claims enable auth callout.
+// A [Requester] sends requests and checks the responses. It makes an auth.Callout for the auth_callout block of a
+// configuration, or for an account whose JWT enables auth callout.
 package callout

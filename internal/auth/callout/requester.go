@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/auth/operator"
 	"github.com/midge-nats/midge/internal/auth/resolver"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -66,61 +67,21 @@ func NewRequester(c Config) (*Requester, error) {
 // Stop cancels all requests that are waiting for a response.
 func (k *Requester) Stop() { k.exchange.stop() }
 
-// AuthService describes the authorization service that a request is sent to.
-type AuthService struct {
-	Account *core.Account // the account in which the service subscribes
-	Issuer  string        // public key of the service's issuer; becomes the sub claim of the request JWT
-	XKey    string        // the service's public encryption key; "" to send requests unencrypted
-	// UserClaims holds the user JWT that the client presented. It is nil except in operator mode.
-	UserClaims *jwt.UserClaims
-	// MaySign reports whether a response with these iss and issuer_account claims is trusted.
-	MaySign func(issuer, issuerAccount string) bool
-}
-
 // requestAudience is the audience claim in the JWT of an authorization request.
 const requestAudience = "nats-authorization-request"
 
 // xkeyHeader is the header with the public key of the server that encrypted the request.
 const xkeyHeader = "Nats-Server-Xkey"
 
-// maxReasonBytes limits the reason for a refusal in the log and in events.
-const maxReasonBytes = 1024
-
 // refusalError is the error text in the response of a service that refuses a client.
 type refusalError string
 
 func (e refusalError) Error() string { return "Auth callout service returned an error: " + string(e) }
 
-// Authorize sends an authorization request for a client to the service t, and passes the user claims from the response to
-// admit. It blocks the client's read loop while it waits. If either step fails, the reason is logged and reported to
-// Config.OnRefused, because the client is not told. [M-20]
-//
-// The JWT subject of the claims is a user nkey that was generated for this request. admit must check who signed the claims
-// and what they allow.
-func (k *Requester) Authorize(c *core.Conn, req *protocol.Connect, t AuthService, admit func(*jwt.UserClaims) (*core.Grant, error)) (*core.Grant, error) {
-	var g *core.Grant
-	claims, err := k.requestUserClaims(c, req, t)
-	if err == nil {
-		g, err = admit(claims)
-	}
-	if err == nil {
-		return g, nil
-	}
-	cause := err
-	if refusal, ok := errors.AsType[refusalError](err); ok {
-		cause = refusal
-	}
-	reason := k.Broker.ShownName(cause.Error(), req) // the service may quote the client's credentials
-	reason = strings.ToValidUTF8(strings.Clone(reason[:min(len(reason), maxReasonBytes)]), "")
-	k.Broker.Log().Warnf("%s - auth callout failed: %q", c, reason)
-	k.OnRefused(t.Account, c, reason)
-	if _, ok := errors.AsType[*protocol.Error](err); ok {
-		return nil, err // the client gets this one
-	}
-	return nil, errors.New("not authorized by the auth callout")
-}
-
-func (k *Requester) requestUserClaims(c *core.Conn, req *protocol.Connect, t AuthService) (*jwt.UserClaims, error) {
+// requestUserClaims sends an authorization request for a client to the service t, and returns the user claims from the
+// response. Their subject is a user nkey that was generated for this request. The caller must check who signed them, and
+// what they allow.
+func (k *Requester) requestUserClaims(client jwt.AuthorizationRequest, t *operator.CalloutAccount) (*jwt.UserClaims, error) {
 	server, err := k.loadSigner()
 	if err != nil {
 		return nil, fmt.Errorf("authorization request: %w", err)
@@ -133,7 +94,7 @@ func (k *Requester) requestUserClaims(c *core.Conn, req *protocol.Connect, t Aut
 	if err != nil {
 		return nil, fmt.Errorf("authorization request: %w", err)
 	}
-	header, payload, err := k.buildRequest(server, c, req, t, key)
+	header, payload, err := k.buildRequest(server, client, t, key)
 	if err != nil {
 		return nil, fmt.Errorf("authorization request: %w", err)
 	}
@@ -150,19 +111,17 @@ func (k *Requester) requestUserClaims(c *core.Conn, req *protocol.Connect, t Aut
 
 // buildRequest builds and signs an authorization request, encrypts it if the target has an XKey, and returns its header
 // and payload.
-func (k *Requester) buildRequest(server *signer, c *core.Conn, req *protocol.Connect, t AuthService, userKey string) (header, payload []byte, err error) {
-	claims := jwt.NewAuthorizationRequestClaims(t.Issuer)
+func (k *Requester) buildRequest(server *signer, client jwt.AuthorizationRequest, t *operator.CalloutAccount, userKey string) (header, payload []byte, err error) {
+	claims := jwt.NewAuthorizationRequestClaims(t.ID)
+	claims.AuthorizationRequest = client
 	claims.Audience = requestAudience
 	claims.Expires = time.Now().Add(k.Timeout()).Unix()
 	claims.UserNkey = userKey
 	claims.Server = k.Server()
-	claims.Server.ID, claims.Server.XKey = server.id, k.publicCurveKey
-	describeClient(&claims.AuthorizationRequest, c, req)
-	if t.UserClaims != nil {
-		claims.ClientInformation.NameTag, claims.ClientInformation.Tags = t.UserClaims.Name, t.UserClaims.Tags
-		if c.MQTT() != nil { // MQTT sends its JWT as the password; pass it on even if the sentinel JWT was used
-			claims.ConnectOptions.JWT = req.Pass
-		}
+	claims.Server.ID = server.id
+	// Some services encrypt their response whenever the request names a key.
+	if t.XKey != "" {
+		claims.Server.XKey = k.publicCurveKey
 	}
 	token, err := claims.Encode(server.keys)
 	if err != nil {
@@ -183,7 +142,7 @@ const jwtPrefix = "eyJ"
 
 // decodeResponse decodes a response and returns the user claims in it. It checks that the response was signed by the service,
 // is addressed to this server, and belongs to the request for userKey.
-func (k *Requester) decodeResponse(response []byte, server *signer, t AuthService, userKey string) (claims *jwt.UserClaims, err error) {
+func (k *Requester) decodeResponse(response []byte, server *signer, t *operator.CalloutAccount, userKey string) (claims *jwt.UserClaims, err error) {
 	defer resolver.RecoverPanic(&err)
 	if len(response) == 0 {
 		return nil, errors.New("empty")

@@ -17,93 +17,127 @@ type CalloutAccount struct {
 	Account *core.Account
 	ID      string // the account's public key
 	XKey    string // public key to encrypt requests for; "" for no encryption
-	// UserClaims is the user JWT that the client presented.
-	UserClaims *jwt.UserClaims
-	// MaySign reports whether a JWT with the given issuer and issuer_account claims counts as issued by the account.
+	// Presented is the user whose JWT has led the peer to the account.
+	Presented *User
+	// MaySign reports whether a response with the given issuer and issuer_account claims counts as the account's.
 	MaySign func(issuer, issuerAccount string) bool
+	// Admit returns the identity for the user in a response, or an error if the account may not issue that user.
+	Admit func(c *core.Conn, claims *jwt.UserClaims) (*auth.Identity, error)
 }
 
-// CalloutFunc is a function that requests a client's user claims from an authorization service, and returns what admit
-// makes of them. It verifies the signature of the claims; admit must check who signed them and what they allow.
-type CalloutFunc func(c *core.Conn, req *protocol.Connect, d CalloutAccount, admit func(*jwt.UserClaims) (*core.Grant, error)) (*core.Grant, error)
+// SetCalloutFunc sets the function that returns the authorization service of an account. It must be called before the
+// first connection is accepted.
+func (m *Manager) SetCalloutFunc(f func(CalloutAccount) auth.Callout) { m.callout = f }
 
-// SetCalloutFunc sets the function that sends requests to the authorization services of accounts. It must be called
-// before the first connection is accepted.
-func (m *Manager) SetCalloutFunc(d CalloutFunc) { m.callout = d }
-
-// Authenticate admits a client if its user JWT is signed by an account of a trusted operator and the client has
-// signed the nonce with the user's key. It blocks while the account's JWT is fetched.
-func (m *Manager) Authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant, error) {
-	g, err := m.authenticate(c, req)
+// Prove implements auth.Operator. The peer's JWT must be signed by an account of a trusted operator, and the peer must
+// have signed the nonce with the user's key. Prove blocks while the account's JWT is fetched.
+func (m *Manager) Prove(c *core.Conn, claim *protocol.Connect) (*auth.Identity, error) {
+	id, err := m.proveJWT(c, claim)
 	if err != nil {
-		m.recordRefusal(c, req)
+		m.recordRefusal(c, claim)
+		return nil, err
 	}
-	return g, err
+	id.OnRefused = func(error) { m.recordRefusal(c, claim) }
+	return id, nil
 }
 
-func (m *Manager) authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant, error) {
-	token := req.JWT
-	if token == "" {
-		token = *m.sentinel.Load()
-	}
-	if token == "" {
-		return nil, errors.New("no JWT")
-	}
-	claims, err := decodeUser(token)
+func (m *Manager) proveJWT(c *core.Conn, claim *protocol.Connect) (*auth.Identity, error) {
+	u, err := m.decodeUserOrSentinel(claim.JWT)
 	if err != nil {
 		return nil, err
 	}
-	a, g, err := m.admitUser(c, &User{Claims: claims, Token: token, isSentinel: req.JWT == ""})
+	id, err := m.identifyUser(c, u)
 	if err != nil {
 		return nil, err
 	}
-	limits, err := a.permissionsOf(claims)
+	a := u.admittedBy
+	limits, err := a.permissionsOf(u.Claims)
 	if err != nil {
 		return nil, err
 	}
 	if !limits.BearerToken {
-		if err := auth.VerifyNonce(c, claims.Subject, req.Sig); err != nil {
+		if err := auth.VerifyNonce(c, u.Claims.Subject, claim.Sig); err != nil {
 			return nil, err
 		}
 	}
-	if ext := &a.claims.Authorization; ext.IsEnabled() && !ext.AuthUsers.Contains(claims.Subject) {
-		return m.authenticateByCallout(c, req, a, claims)
+	if id.IsInCalloutAccount && !id.IsAuthUser {
+		id.Callout = m.callout(m.describeCallout(a, u))
 	}
-	return g, nil
+	return id, nil
 }
 
-// admitUser loads the account that a user belongs to, and checks the user against the account's claims. It returns
-// the account and the user's grant.
-func (m *Manager) admitUser(c *core.Conn, u *User) (*account, *core.Grant, error) {
-	id := accountOf(u.Claims)
-	if !m.accountMayConnect(id) {
-		return nil, nil, fmt.Errorf("account %s is not pinned", id)
+// decodeUserOrSentinel returns the user in token. The default sentinel stands in for a token that is no user JWT of
+// NATS, such as the password of an MQTT client.
+func (m *Manager) decodeUserOrSentinel(token string) (*User, error) {
+	u := &User{Token: token}
+	if sentinel := *m.sentinel.Load(); sentinel != "" && !isUserJWT(token) {
+		u = &User{Token: sentinel, isSentinel: true}
 	}
-	a, err := m.loadAccount(id)
+	if u.Token == "" {
+		return nil, errors.New("no JWT")
+	}
+	var err error
+	u.Claims, err = decodeUser(u.Token)
+	return u, err
+}
+
+func isUserJWT(token string) bool {
+	_, err := decodeUnvalidatedUser(token)
+	return err == nil
+}
+
+// identifyUser loads the account that a user belongs to, and checks the user against the account's claims.
+func (m *Manager) identifyUser(c *core.Conn, u *User) (*auth.Identity, error) {
+	account := accountOf(u.Claims)
+	if !m.accountMayConnect(account) {
+		return nil, fmt.Errorf("account %s is not pinned", account)
+	}
+	a, err := m.loadAccount(account)
 	if err != nil {
-		return nil, nil, fmt.Errorf("account JWT lookup error: %w", err)
+		return nil, fmt.Errorf("account JWT lookup error: %w", err)
 	}
 	if u.Claims.Issuer == a.id && m.Trust.strictKeys[a.claims.Issuer] {
-		return nil, nil, errSigningKeyRequired
+		return nil, errSigningKeyRequired
 	}
+	id := &auth.Identity{Method: auth.ByJWT}
+	return id, a.fillIdentity(id, c, u, time.Now())
+}
+
+// fillIdentity checks u against the account's claims, and sets the fields of id that follow from these.
+func (a *account) fillIdentity(id *auth.Identity, c *core.Conn, u *User, now time.Time) error {
 	u.admittedBy = a
-	g, err := a.authorizeUser(c, u, time.Now())
-	return a, g, err
-}
-
-// authenticateByCallout asks the account's authorization service to authenticate a client, and returns the grant for the
-// user that the service responds with. The presented argument holds the claims of the client's own user JWT, which the
-// account issued.
-func (m *Manager) authenticateByCallout(c *core.Conn, req *protocol.Connect, a *account, presented *jwt.UserClaims) (*core.Grant, error) {
-	if m.callout == nil {
-		return nil, errors.New("no authorization service can be asked")
+	user, err := a.authorizeUser(c, u, now)
+	if err != nil {
+		return err
 	}
-	service := CalloutAccount{Account: a.core, ID: a.id, XKey: a.claims.Authorization.XKey, UserClaims: presented, MaySign: a.hasSigningKey}
-	return m.callout(c, req, service, func(claims *jwt.UserClaims) (*core.Grant, error) { return m.admitCalloutUser(c, a, claims) })
+	callout := &a.claims.Authorization
+	id.User = user
+	id.IsInCalloutAccount = callout.IsEnabled()
+	id.IsAuthUser = u.Token != "" && callout.AuthUsers.Contains(u.Claims.Subject)
+	return nil
 }
 
-// admitCalloutUser returns the grant for the user that the authorization service of a has responded with.
-func (m *Manager) admitCalloutUser(c *core.Conn, a *account, claims *jwt.UserClaims) (*core.Grant, error) {
+// describeCallout describes the authorization service of a, for the login of the user presented.
+func (m *Manager) describeCallout(a *account, presented *User) CalloutAccount {
+	return CalloutAccount{
+		Account: a.core, ID: a.id, XKey: a.claims.Authorization.XKey, Presented: presented, MaySign: a.maySignResponse,
+		Admit: func(c *core.Conn, claims *jwt.UserClaims) (*auth.Identity, error) {
+			return m.admitCalloutUser(c, a, claims)
+		},
+	}
+}
+
+// maySignResponse reports whether a callout's response is the account's. It need not name the account, because the
+// server knows which one it has asked.
+func (a *account) maySignResponse(issuer, issuerAccount string) bool {
+	if issuerAccount != "" && issuerAccount != a.id {
+		return false
+	}
+	return a.hasSigningKey(issuer, a.id)
+}
+
+// admitCalloutUser returns the identity of the user that the authorization service of a has responded with.
+func (m *Manager) admitCalloutUser(c *core.Conn, a *account, claims *jwt.UserClaims) (*auth.Identity, error) {
 	vr, err := validate(claims)
 	if err != nil {
 		return nil, err
@@ -116,6 +150,5 @@ func (m *Manager) admitCalloutUser(c *core.Conn, a *account, claims *jwt.UserCla
 	if target != a.id && !allowed.Contains(target) && !allowed.Contains(jwt.AnyAccount) {
 		return nil, fmt.Errorf("authorization service may not place users in account %s", target)
 	}
-	_, g, err := m.admitUser(c, &User{Claims: claims})
-	return g, err
+	return m.identifyUser(c, &User{Claims: claims})
 }

@@ -2,8 +2,8 @@
 // sign user JWTs, and the server trusts only the operators that its configuration names.
 //
 // A [Trust] holds the operators' keys. A [Manager] holds the accounts in use: it gets their JWTs from a resolver,
-// compiles their claims into the accounts of package core, and authenticates users ([Manager] is a
-// core.Authenticator). A [Service] handles the subjects on which JWTs are pushed, and requests JWTs from other
+// compiles their claims into the accounts of package core, and proves the identities of users ([Manager] is an
+// auth.Operator). A [Service] handles the subjects on which JWTs are pushed, and requests JWTs from other
 // servers.
 //
 // An account is identified by its public key; the name in its claims is only for display. A JWT, also called a token,

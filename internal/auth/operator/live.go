@@ -3,13 +3,11 @@ package operator
 import (
 	"context"
 	"errors"
-	"reflect"
 	"slices"
 	"time"
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/auth"
-	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -51,14 +49,7 @@ func (m *Manager) expireAccount(a *account) {
 // jwtConns returns the connections of an account that were authenticated with a user JWT, including leafnode
 // connections. A leafnode connection that this server has opened to a hub is not among them.
 func jwtConns(acc *core.Account) []*core.Conn {
-	return slices.DeleteFunc(acc.Conns(), func(c *core.Conn) bool {
-		g := c.Grant()
-		if g == nil {
-			return true
-		}
-		_, ok := g.AuthData.(*User)
-		return !ok
-	})
+	return slices.DeleteFunc(acc.Conns(), func(c *core.Conn) bool { return UserOf(auth.IdentityOf(c)) == nil })
 }
 
 // recheckConns checks the connections of an account against the account's new claims. It first closes the connections
@@ -84,21 +75,15 @@ func (m *Manager) recheckConns(a *account) {
 // recheckGrant checks a connection against the account's claims. It returns either the connection's new grant or the
 // error to close the connection with. Both results are nil if the connection was not authenticated with a user JWT.
 func (a *account) recheckGrant(c *core.Conn, now time.Time) (*core.Grant, *protocol.Error) {
-	g := c.Grant()
-	if g == nil {
-		return nil, nil
-	}
-	before, ok := g.AuthData.(*User)
-	if !ok {
+	before := auth.IdentityOf(c)
+	if UserOf(before) == nil {
 		return nil, nil
 	}
 	if a.expired(now) {
 		return nil, protocol.ErrAccountExpired
 	}
-	u := *before
-	u.admittedBy = a
-	next, err := a.authorizeUser(c, &u, now)
-	switch {
+	id, u := *before, *UserOf(before)
+	switch err := a.fillIdentity(&id, c, &u, now); {
 	case errors.Is(err, errExpired):
 		return nil, protocol.ErrUserExpired
 	case errors.Is(err, errRevoked):
@@ -108,19 +93,12 @@ func (a *account) recheckGrant(c *core.Conn, now time.Time) (*core.Grant, *proto
 	case err != nil:
 		return nil, protocol.ErrAuthorization
 	}
-	if reflect.DeepEqual(permissionRulesOf(g), permissionRulesOf(next)) {
-		next.Permissions = g.Permissions
+	next, err := id.Grant(c)
+	if err != nil {
+		return nil, protocol.ErrAuthorization
 	}
+	auth.KeepEqualPermissions(next, c.Grant())
 	return next, nil
-}
-
-// permissionRulesOf returns the rules that a grant's permissions were compiled from, or nil if the grant allows everything.
-func permissionRulesOf(g *core.Grant) *access.Rules {
-	if g.Permissions == nil {
-		return nil
-	}
-	r := g.Permissions.Rules()
-	return &r
 }
 
 // DropAccounts unloads accounts whose JWTs were deleted, ends their histories, and closes their connections with the given error.
@@ -179,17 +157,13 @@ func (m *Manager) accountMayConnect(id string) bool {
 // have changed since the user was authenticated. This is needed because the code that applies such a change checks only
 // the connections that are already open.
 func (m *Manager) Opened(c *core.Conn) {
-	g := c.Grant()
-	if g == nil {
-		return
-	}
-	u, ok := g.AuthData.(*User)
-	if !ok {
+	u := UserOf(auth.IdentityOf(c))
+	if u == nil {
 		return
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	a := m.accounts[g.Account.Name()]
+	a := m.accounts[c.Account().Name()]
 	switch {
 	case a != nil && !m.accountMayConnect(a.id):
 		c.Fail(protocol.ErrAuthorization)
@@ -210,14 +184,13 @@ func (m *Manager) Opened(c *core.Conn) {
 // no longer connect. It is for a closed connection, which account updates do not reach. An authorization service is not
 // asked again, just as for an open connection.
 func (m *Manager) Reauthorize(c *core.Conn) (*core.Grant, error) {
-	g := c.Grant()
-	u, ok := g.AuthData.(*User)
-	if !ok {
-		return g, nil
+	u := UserOf(auth.IdentityOf(c))
+	if u == nil {
+		return c.Grant(), nil
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	a := m.accounts[g.Account.Name()]
+	a := m.accounts[c.Account().Name()]
 	if a == nil || !m.accountMayConnect(a.id) {
 		return nil, errors.New("account is deleted or not pinned")
 	}
@@ -307,7 +280,7 @@ func (m *Manager) SetSentinelJWT(token string) {
 	}
 	for _, a := range m.accounts {
 		for _, c := range jwtConns(a.core) {
-			if u, ok := c.Grant().AuthData.(*User); ok && u.isSentinel && u.Token == old {
+			if u := UserOf(auth.IdentityOf(c)); u != nil && u.isSentinel && u.Token == old {
 				c.Fail(protocol.ErrAuthorization)
 			}
 		}

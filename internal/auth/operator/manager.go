@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/auth"
 	"github.com/midge-nats/midge/internal/auth/resolver"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/nats-io/jwt/v2"
@@ -52,9 +53,9 @@ type Manager struct {
 	fetches        singleflight.Group     // merges concurrent fetches of the same account's JWT
 	context        context.Context        // canceled by Stop
 	cancel         context.CancelFunc
-	callout        CalloutFunc              // nil unless SetCalloutFunc was called
-	pinnedAccounts atomic.Pointer[[]string] // the only accounts whose users may connect; empty allows all
-	sentinel       atomic.Pointer[string]   // the user JWT for clients that present no JWT
+	callout        func(CalloutAccount) auth.Callout // nil unless Setfunc(CalloutAccount) auth.Callout was called
+	pinnedAccounts atomic.Pointer[[]string]          // the only accounts whose users may connect; empty allows all
+	sentinel       atomic.Pointer[string]            // the user JWT for clients that present no JWT
 
 	mu       sync.Mutex          // guards the fields below; also held while claims are applied to a core.Account
 	accounts map[string]*account // the loaded accounts, by public key

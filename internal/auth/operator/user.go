@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/midge-nats/midge/core"
@@ -17,13 +16,22 @@ import (
 	"github.com/nats-io/nkeys"
 )
 
-// User holds the claims with which a connection was authenticated. It is stored in the AuthData field of the
-// connection's grant, so that the user can be checked again when the account changes.
+// User holds the claims with which a connection was authenticated. It is stored in the connection's
+// auth.Identity, so that the user can be checked again when the account changes.
 type User struct {
 	Claims     *jwt.UserClaims
 	Token      string   // the encoded JWT; empty if an authorization service issued the claims
 	isSentinel bool     // the client presented no JWT, so Token is the default sentinel
 	admittedBy *account // the version of the account against which the user was last checked
+}
+
+// UserOf returns the claims behind an identity, or nil if there is no identity or it is not from a JWT.
+func UserOf(id *auth.Identity) *User {
+	if id == nil || id.User.JWT == nil {
+		return nil
+	}
+	u, _ := id.User.JWT.Claims.(*User)
+	return u
 }
 
 // decodeUser decodes a user JWT and checks its signature, its structure and its validity period. It does not check
@@ -53,9 +61,9 @@ func accountOf(c *jwt.UserClaims) string {
 	return c.Issuer
 }
 
-// authorizeUser checks a user against the account's claims and returns the user's grant. The checks run in the order
-// that accounts.md 10 specifies. The caller must check the signature of the nonce.
-func (a *account) authorizeUser(c *core.Conn, u *User, now time.Time) (*core.Grant, error) {
+// authorizeUser checks a user against the account's claims and returns what they say about the user. The caller
+// must check the signature of the nonce. [accounts.md 10]
+func (a *account) authorizeUser(c *core.Conn, u *User, now time.Time) (*auth.User, error) {
 	limits, err := a.permissionsOf(u.Claims)
 	if err != nil {
 		return nil, err
@@ -69,8 +77,6 @@ func (a *account) authorizeUser(c *core.Conn, u *User, now time.Time) (*core.Gra
 		return nil, errExpired
 	case limits.BearerToken && a.claims.Limits.DisallowBearer:
 		return nil, errors.New("account does not allow bearer tokens")
-	case !connTypeAllowed(limits.AllowedConnectionTypes, c):
-		return nil, errors.New("connection type not allowed")
 	case a.isUserRevoked(u.Claims):
 		return nil, errRevoked
 	case !clientAddressAllowed(limits.Src, c):
@@ -92,20 +98,20 @@ func (a *account) authorizeUser(c *core.Conn, u *User, now time.Time) (*core.Gra
 	if !limits.BearerToken && !u.Claims.BearerToken {
 		shown.JWT = u.Token
 	}
-	return &core.Grant{
-		Account: a.core, User: u.Claims.Subject, UserName: c.Broker().ShownName(u.Claims.Name, c.ConnectOptions()), Permissions: p, Authenticated: true, AuthData: u, ProxyRequired: limits.ProxyRequired,
-		Token:   shown,
-		Limits:  core.NewUserLimits(limits.Subs, limits.Payload),
-		Expires: expires,
-
-		IsAuthUser: u.Token != "" && a.claims.Authorization.AuthUsers.Contains(u.Claims.Subject),
+	return &auth.User{
+		Name: u.Claims.Subject, Account: a.core, Permissions: p,
+		ConnectionTypes: limits.AllowedConnectionTypes, ProxyRequired: limits.ProxyRequired,
+		JWT: &auth.UserJWT{
+			DisplayName: c.Broker().ShownName(u.Claims.Name, c.ConnectOptions()), Expires: expires, Shown: shown, Claims: u,
+			Limits: core.NewUserLimits(limits.Subs, limits.Payload),
+		},
 	}, nil
 }
 
-// AuthorizeCalloutUser checks a user whose claims come from an auth callout service, and returns the user's grant. The to argument
-// is the account that the service has chosen for the user. It is defined in the configuration file, not by a JWT. The
-// caller must check who signed the user's claims.
-func AuthorizeCalloutUser(c *core.Conn, u *User, to *core.Account, now time.Time) (*core.Grant, error) {
+// AuthorizeCalloutUser checks a user whose claims come from an auth callout service. The to argument is the account that
+// the service has chosen for the user. It is defined in the configuration file, not by a JWT. The caller must check who
+// signed the user's claims.
+func AuthorizeCalloutUser(c *core.Conn, u *User, to *core.Account, now time.Time) (*auth.User, error) {
 	a := &account{id: u.Claims.Issuer, claims: new(jwt.AccountClaims), core: to}
 	return a.authorizeUser(c, u, now)
 }
@@ -160,16 +166,11 @@ func (a *account) locatePermissions(u *User, l *jwt.UserPermissionLimits) string
 	return drops.RuleInUserJWT
 }
 
-// compilePermissions compiles a user's permissions, or the account's default permissions if the user has none. If the
-// account uses auth callout, the result also forbids publishing to the callout subject, because only this server may
-// send authorization requests. [ADR-26]
+// compilePermissions compiles a user's permissions, or the account's default permissions if the user has none.
 func (a *account) compilePermissions(l *jwt.UserPermissionLimits) (*access.Permissions, error) {
 	r := convertPermissions(&l.Permissions)
 	if hasNoRules(r) {
 		r = a.defaultRules
-	}
-	if a.claims.Authorization.IsEnabled() {
-		r.PublishDeny = append(slices.Clip(r.PublishDeny), auth.CalloutSubject)
 	}
 	if hasNoRules(r) {
 		return nil, nil
@@ -183,14 +184,6 @@ func (a *account) compilePermissions(l *jwt.UserPermissionLimits) (*access.Permi
 
 func hasNoRules(r access.Rules) bool {
 	return len(r.PublishAllow)+len(r.PublishDeny)+len(r.SubscribeAllow)+len(r.SubscribeDeny) == 0 && r.Responses == nil
-}
-
-// connTypeAllowed reports whether the connection's type, such as WEBSOCKET, is in the list. An empty list allows every
-// type.
-func connTypeAllowed(types jwt.StringList, c *core.Conn) bool {
-	return len(types) == 0 || slices.ContainsFunc(types, func(t string) bool {
-		return strings.EqualFold(t, auth.ConnectionType(c))
-	})
 }
 
 // clientAddressAllowed reports whether the client's address is in one of the networks. An empty list allows every

@@ -31,7 +31,7 @@ func TestUserCanQueryOwnAccountAndUser(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := b.join("A", "u")
-	c.Regrant(&core.Grant{Account: c.Account(), User: "u", Permissions: perms, Authenticated: true})
+	c.Regrant(&core.Grant{Account: c.Account(), User: "u", Permissions: perms})
 	b.join("B", "v")
 	list, err := b.system.ServiceImports(c.Account())
 	if err != nil {

@@ -51,7 +51,7 @@ func TestConnsOfDepartedServerAreForgotten(t *testing.T) {
 		admit := func() error {
 			socket, client := net.Pipe()
 			t.Cleanup(func() { client.Close() })
-			return b.broker.NewConn(socket, core.KindClient, new(fakePeer)).Admit(&core.Grant{Account: acc, Authenticated: true})
+			return b.broker.NewConn(socket, core.KindClient, new(fakePeer)).Admit(&core.Grant{Account: acc})
 		}
 		counts := []byte(`{"server":{"id":"GONE"},"acc":"A","conns":1}`)
 		b.requestPublisher.PublishInternalWithIntent(core.IntentServer, b.account, []byte("$SYS.SERVER.ACCOUNT.A.CONNS"), nil, nil, counts)

@@ -203,7 +203,7 @@ func (b *bench) join(account, user string) *core.Conn {
 	c := b.broker.NewConn(server, core.KindClient, new(fakePeer))
 	c.SetConnectOptions(&protocol.Connect{Lang: "go", Version: "1.2", User: "said"})
 	c.SetName("client name")
-	if err := c.Admit(&core.Grant{Account: b.broker.Account(account), User: user, Authenticated: true}); err != nil {
+	if err := c.Admit(&core.Grant{Account: b.broker.Account(account), User: user}); err != nil {
 		b.t.Fatal(err)
 	}
 	return c

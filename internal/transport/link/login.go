@@ -17,6 +17,16 @@ func CredentialsOf(u *url.URL) Credentials {
 	return Credentials{u.User.Username(), password}
 }
 
+// Authenticate logs in the server at the other end of a route or gateway. Such a server gets no grant, because it is
+// trusted with all accounts.
+func Authenticate(a core.Authenticator, c *core.Conn, connect *protocol.LinkConnect) error {
+	if _, err := a.Authenticate(c, &connect.Connect); err != nil {
+		c.Broker().Log().Debugf("%s - %v", c, err)
+		return protocol.ErrAuthorization
+	}
+	return nil
+}
+
 // Login remembers the credentials that an outgoing link has sent, so that the link can send another CONNECT when a
 // reload changes them. Otherwise the other server would close the link as soon as it stops accepting the old
 // credentials.
