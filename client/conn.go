@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"encoding/base64"
 	"net"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -34,6 +35,10 @@ type Conn struct {
 	firstPongSent atomic.Bool                // whether the client has been sent the PONG for its first PING after CONNECT
 	authTimer     atomic.Pointer[time.Timer] // enforces the authentication timeout
 	traceInbox    atomic.Pointer[string]     // prefix of the destinations that AllowTraceInbox has allowed
+
+	// infoMu is held from reading the server's state for an INFO until that INFO is queued, so that an older list of URLs
+	// cannot overtake a newer one.
+	infoMu sync.Mutex
 }
 
 // nonceBytes is the number of random bytes in the nonce that INFO carries. In base64 they take 15 characters. [P-22]
@@ -111,6 +116,8 @@ func (c *Conn) handlePing() {
 	if o := c.conn.ConnectOptions(); o == nil || o.Protocol < 1 || c.firstPongSent.Swap(true) {
 		return
 	}
+	c.infoMu.Lock()
+	defer c.infoMu.Unlock()
 	info := c.newInfo()
 	defer info.free()
 	info.ConnectInfo = true

@@ -45,6 +45,8 @@ func (s *Server) Apply(next *Settings) {
 func (s *Server) SendInfo() {
 	s.eachConn(func(c *Conn) {
 		if o := c.conn.ConnectOptions(); o != nil && o.Protocol >= 1 && c.firstPongSent.Load() {
+			c.infoMu.Lock()
+			defer c.infoMu.Unlock()
 			info := c.newInfo()
 			c.conn.Send(info.encode())
 			info.free()
