@@ -25,7 +25,8 @@ type Account struct {
 	running RunningAccount // the live account in a running server; nil until the server calls Bind
 }
 
-// AccountLimits limits an account's connections; -1 means unlimited.
+// AccountLimits limits an account's connections; -1 means unlimited, and 0 allows nothing. In an Account that
+// was not read from a file, a MaxSubs or MaxPayload of 0 means unlimited too.
 type AccountLimits struct {
 	MaxConn    int
 	MaxLeafs   int

@@ -86,6 +86,9 @@ func (f *ineffectiveOptions) checkLoginChanges(o *Options) {
 	if o.hasOperators() {
 		return
 	}
+	for _, a := range o.Accounts {
+		f.checkAccountChanges(a)
+	}
 	listeners := o.listUserListeners()
 	isMapped := slices.ContainsFunc(listeners, func(l userListener) bool { return l.maps })
 	for _, l := range listeners {
@@ -102,6 +105,21 @@ func (f *ineffectiveOptions) checkLoginChanges(o *Options) {
 	}
 	if o.AuthCallout != nil {
 		f.checkCalloutChanges(o)
+	}
+}
+
+// checkAccountChanges looks for the limits that used to be ignored, and for the lists of importers that are ignored now.
+func (f *ineffectiveOptions) checkAccountChanges(a *Account) {
+	isFromFile := a.Pos != Pos{}
+	if l := a.Limits; isFromFile && l != nil && (l.MaxSubs == 0 || l.MaxPayload == 0) {
+		f.notes = append(f.notes, Problem{Pos: a.Pos, Text: fmt.Sprintf(`a "max_subs" or "max_payload" of 0 allows account %q nothing; `+
+			"earlier releases took it for unlimited, which is -1", a.Name)})
+	}
+	for _, e := range a.Exports {
+		if e.TokenPosition > 0 && len(e.Accounts) > 0 {
+			f.warnings = append(f.warnings, Problem{Pos: e.Pos, Text: `"accounts" is not used: with "account_token_position", ` +
+				"every account may import the subjects with its own name; remove one of the two"})
+		}
 	}
 }
 

@@ -129,6 +129,9 @@ var verdicts = []struct {
 	{`trusted_keys: OPERATOR, authorization { @auth_callout { issuer: ACCOUNT, auth_users: [u] } }`, isRefused},
 	{`trusted_keys: OPERATOR, authorization { @user: u }`, isWarned},
 	{`trusted_keys: OPERATOR, authorization { @token: t }`, isWarned},
+	{`trusted_keys: OPERATOR, websocket { port: -1, no_tls: true, authorization { @token: t } }`, isWarned},
+	{`leafnodes { port: -1, authorization { users: [{ user: u }], @proxy_required: true } }`, isSilent},
+	{`cluster { port: -1, authorization { user: u }, tls { @verify_and_map: true } }`, isSilent},
 	{`trusted_keys: OPERATOR, authorization { @users: [{ user: u }] }`, isWarned},
 }
 

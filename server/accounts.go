@@ -107,7 +107,11 @@ func (s *Server) compileAccounts(opts *Options) (*compiledAccounts, error) {
 func (s *Server) buildAccount(a *conf.Account, cluster string, domains []subject.Mapping) (compiledAccount, error) {
 	as := compiledAccount{account: s.broker.Account(a.Name), limits: core.Unlimited, traceView: a.TraceView}
 	if l := a.Limits; l != nil {
-		as.limits = core.NewAccountLimits(int64(l.MaxConn), int64(l.MaxLeafs), int64(l.MaxSubs), l.MaxPayload)
+		subs, payload := int64(l.MaxSubs), l.MaxPayload
+		if a.Pos == (conf.Pos{}) { // in a program's options, 0 is a field that was left out
+			subs, payload = cmp.Or(subs, -1), cmp.Or(payload, -1)
+		}
+		as.limits = core.NewAccountLimits(int64(l.MaxConn), int64(l.MaxLeafs), subs, payload)
 	}
 	if a.TraceDest != "" {
 		as.tracing = &core.Tracing{Dest: a.TraceDest, Sampling: a.TraceSampling}
