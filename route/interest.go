@@ -132,6 +132,16 @@ func (c *Conn) sendInitialInterest() {
 	}
 }
 
+// resendInterest sends this server's complete interest again. A nats-server keeps its routes when a reload changes its
+// export permissions, and has discarded the interest that the old ones denied. [route.md 9.4]
+func (c *Conn) resendInterest() {
+	for acc := range c.manager.deps.Broker.Accounts() {
+		if c.carriesInterest(acc.Name()) {
+			acc.WithInterestLock(func() { c.sendAllInterest(acc, c.manager.tallies.ForAccount(acc)) })
+		}
+	}
+}
+
 // carriesInterest reports whether c is the connection on which this server announces its interest in an account.
 func (c *Conn) carriesInterest(account string) bool {
 	for _, p := range *c.manager.peerSnapshot.Load() {

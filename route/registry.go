@@ -5,6 +5,7 @@ import (
 	"github.com/midge-nats/midge/internal/transport/link"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
+	"reflect"
 )
 
 // register adds a connection to the Manager, given the INFO that the other server sent on it. If another connection
@@ -125,6 +126,9 @@ func (c *Conn) handleLaterInfo(info *protocol.Info) error {
 		c.manager.dialGossipedServer(info)
 	default:
 		c.info.Store(info)
+		if !reflect.DeepEqual(known.Export, info.Export) {
+			c.resendInterest()
+		}
 		c.manager.deps.URLsChanged()
 	}
 	return nil
