@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nats.go"
@@ -170,13 +169,12 @@ func TestZeroLimitsAllowNothing(t *testing.T) {
 	}
 }
 
-// As in nats-server, an account's "nbf" has no effect, and an account token position takes the place of an activation token.
-func TestClaimsThatRestrictNothing(t *testing.T) {
+// As in nats-server, an account token position takes the place of an activation token.
+func TestTokenPositionNeedsNoActivation(t *testing.T) {
 	t.Parallel()
 	r, importer := newRealm(t), newKey(t, nkeys.CreateAccount)
 	own := "x." + importer.public
 	exporting := r.account(t, r.app, "APP", func(c *jwt.AccountClaims) {
-		c.NotBefore = time.Now().Add(time.Hour).Unix()
 		c.Exports.Add(&jwt.Export{Subject: "x.*", Type: jwt.Stream, TokenReq: true, AccountTokenPosition: 2})
 	})
 	importing := r.account(t, importer, "I", func(c *jwt.AccountClaims) {

@@ -215,10 +215,10 @@ func (a *account) jetStreamLimits() *jwt.OperatorLimits {
 // expiresAt returns the time at which the claims expire, or the zero time if they never do.
 func (a *account) expiresAt() time.Time { return claimTime(a.claims.Expires) }
 
-// expired reports whether the claims have expired. An account's "nbf" is ignored, as in nats-server.
+// expired reports whether the claims have expired, or are not valid yet.
 func (a *account) expired(now time.Time) bool {
 	e := a.expiresAt()
-	return !e.IsZero() && !now.Before(e)
+	return (!e.IsZero() && !now.Before(e)) || now.Before(claimTime(a.claims.NotBefore))
 }
 
 // claimTime converts a JWT timestamp in Unix seconds to a time. The value 0 means that the timestamp is not set, and
