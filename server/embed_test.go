@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/test/harness"
 	"github.com/nats-io/nats.go"
@@ -138,4 +139,18 @@ func TestMethodsNeedRunningServer(t *testing.T) {
 	}
 	s.Shutdown()
 	check("after Shutdown")
+}
+
+// A program that leaves the limits of subscriptions and payloads out of an account's limits does not mean "none".
+func TestOmittedAccountLimitsAreUnlimited(t *testing.T) {
+	shop := server.NewAccount("SHOP")
+	shop.Limits = &conf.AccountLimits{MaxConn: 5}
+	s := harness.StartWithOptions(t, &server.Options{
+		Host: server.DEFAULT_HOST, Port: server.RANDOM_PORT,
+		Accounts: []*server.Account{shop}, Users: []*server.User{{Username: "ann", Password: "sesame", Account: shop}},
+	})
+	nc := harness.ConnectTo(t, s.ClientURL(), nats.UserInfo("ann", "sesame"))
+	sub := harness.Subscribe(t, nc, "a")
+	harness.Publish(t, nc, "a", "payload")
+	harness.Expect(t, sub, "a", "payload")
 }

@@ -1,0 +1,77 @@
+package security_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/trace"
+)
+
+// The callout's service can be behind a leafnode whose user is one of the leafnodes block. [A-33]
+func TestServiceBehindUserOfLeafnodesBlock(t *testing.T) {
+	harness.Simulate(t, func(t *testing.T) {
+		hub := harness.StartEmbedded(t, appWithCallout+
+			`leafnodes { listen: "127.0.0.1:-1", authorization { user: link, password: pw, account: APP } }`)
+		edge := harness.StartEmbedded(t, loginAccounts("", "")+remoteTo(hub, "link"))
+		s := new(loginService).run(t, logIn(t, edge, "service"))
+		logIn(t, hub, "anybody")
+		if n := s.requests.Load(); n != 1 {
+			t.Errorf("the service got %d requests", n)
+		}
+	})
+}
+
+// If the callout names nobody, the name that a client has given makes it an insider only if the client has proved it.
+// [A-32] [D-2]
+func TestClaimedNameMakesNoInsider(t *testing.T) {
+	srv := harness.StartEmbedded(t, appWithCallout+`trace { domain: hub, view: opaque, insiders: ["APP/plain"] }`)
+	new(loginService).run(t, logIn(t, srv, "service"))
+	for password, wantFull := range map[string]bool{"pw": true, "guess": false} {
+		nc := harness.Connect(t, srv, nats.UserInfo("plain", password))
+		harness.Subscribe(t, harness.Connect(t, srv, nats.UserInfo("u", "p"), nats.Name("the receiver")), "a")
+		traces := harness.Subscribe(t, nc, "traces."+password)
+		harness.PublishMsg(t, nc, &nats.Msg{Subject: "a", Header: nats.Header{"Nats-Trace-Dest": {traces.Subject}, trace.ViewHeader: {"full"}}})
+		if got := harness.Next(t, traces).Data; strings.Contains(string(got), "the receiver") != wantFull {
+			t.Errorf("with the password %q, the trace is %s", password, got)
+		}
+	}
+}
+
+// A second CONNECT ends the first user's permissions to respond. [P-28]
+func TestSecondLoginInheritsNoResponse(t *testing.T) {
+	srv := harness.StartEmbedded(t, `authorization { users: [{user: plain, password: pw}
+		{user: one, password: pw, permissions {allow_responses: true}}, {user: two, password: pw, permissions {allow_responses: true}}] }`)
+	w := harness.OpenWire(t, srv)
+	w.Send(t, `CONNECT {"verbose":false,"user":"one","pass":"pw"}|SUB work 1|`)
+	w.ExpectAlive(t)
+	if err := logIn(t, srv, "plain").PublishRequest("work", "reply", nil); err != nil {
+		t.Fatal(err)
+	}
+	w.ExpectLines(t, "MSG work 1 reply 0", "")
+	w.Send(t, `CONNECT {"user":"two"}|PUB reply 0||`)
+	if got := w.ExpectAlive(t); !slices.Contains(got, `-ERR 'Permissions Violation for Publish to "reply"'`) {
+		t.Errorf("got %q", got)
+	}
+}
+
+// Servers whose certificates name the user of the cluster form it without any password. [A-7] [A-31]
+func TestRoutesMapCertificates(t *testing.T) {
+	ca := harness.NewAuthority(t)
+	config := func(email, routes string) string {
+		cert, key := ca.Issue(t, email, email)
+		return fmt.Sprintf(`cluster { name: C, listen: "127.0.0.1:-1", routes: [%s], authorization { user: "route@example.com" }
+			tls { cert_file: %q, key_file: %q, ca_file: %q, verify_and_map: true } }`, routes, cert, key, ca.File)
+	}
+	seed := harness.StartEmbedded(t, config("route@example.com", ""))
+	route := fmt.Sprintf("%q", "nats://"+seed.ClusterAddr())
+	one := harness.StartEmbedded(t, config("route@example.com", route))
+	two := harness.StartEmbedded(t, config("route@example.com", route))
+	harness.AwaitDelivery(t, harness.Connect(t, one), harness.Connect(t, two), "a")
+	stranger := harness.StartEmbedded(t, config("client@example.com", route))
+	harness.AwaitLog(t, stranger, "Authorization Violation")
+}
