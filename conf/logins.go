@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
 // userListener describes a listener on which the top-level users can log in.
@@ -98,13 +100,24 @@ func (f *ineffectiveOptions) checkLoginChanges(o *Options) {
 			f.checkPasswordListener(o, &l)
 		}
 	}
-	if o.hasOnlySystemUsers() && o.NoAuthUser == "" && (isMapped || !o.AdmitsAnonymous()) {
-		f.warnings = append(f.warnings, loginChange(o.positions["accounts"], "with a second account or verify_and_map, "+
-			`clients without credentials are refused although only the system account has users; to admit them, set "no_auth_user"; `+
-			`to confirm that they are refused, add "authorization {}"`))
-	}
+	f.checkAnonymousClients(o, isMapped)
 	if o.AuthCallout != nil {
 		f.checkCalloutChanges(o)
+	}
+}
+
+// checkAnonymousClients looks for the clients without credentials that used to get in because only the system account has
+// users.
+func (f *ineffectiveOptions) checkAnonymousClients(o *Options, isMapped bool) {
+	const change = `%s is refused although only the system account has users; to admit it, %s; to confirm the refusal, add "authorization {}"`
+	if !o.hasOnlySystemUsers() || o.NoAuthUser != "" {
+		return
+	}
+	at := o.positions["accounts"]
+	if isMapped {
+		f.warnings = append(f.warnings, loginChange(at, change, "with verify_and_map, a certificate that names no user", "add its user"))
+	} else if !o.AdmitsAnonymous() {
+		f.warnings = append(f.warnings, loginChange(at, change, "with a second account, a client without credentials", `set "no_auth_user"`))
 	}
 }
 
@@ -142,7 +155,7 @@ func (f *ineffectiveOptions) checkMappingListener(o *Options, l *userListener) {
 		return
 	}
 	f.warnings = append(f.warnings, loginChange(untyped[0].Pos,
-		change+`; otherwise list the listeners that it uses in "allowed_connection_types"`, l.name, describeUsers(untyped)))
+		change+`; to confirm that it needs both, list its "allowed_connection_types"`, l.name, describeUsers(untyped)))
 }
 
 // checkPasswordListener looks for the users of certificates whom a listener without verify_and_map used to admit by name.
@@ -152,8 +165,8 @@ func (f *ineffectiveOptions) checkPasswordListener(o *Options, l *userListener) 
 	})
 	if len(users) > 0 {
 		f.warnings = append(f.warnings, loginChange(users[0].Pos, "%s has only a certificate, so the %s listener, which has no "+
-			"verify_and_map, refuses it; earlier releases could admit anybody who gave its name there; give the user a password, "+
-			`set verify_and_map there too, or leave %s out of its "allowed_connection_types"`,
+			"verify_and_map, refuses it; earlier releases could admit anybody who gave its name there; "+
+			`leave %s out of its "allowed_connection_types", set verify_and_map there too, or give it a password, which it then needs everywhere`,
 			describeUsers(users), l.name, strings.Join(l.connectionTypes, " and ")))
 	}
 }
@@ -198,6 +211,9 @@ func (f *ineffectiveOptions) checkCalloutChanges(o *Options) {
 			"websocket and mqtt blocks; let the service admit those that are to get in"))
 	}
 	account := cmp.Or(c.Account, GlobalAccount)
+	if a := o.account(account); a != nil {
+		f.checkCalloutImports(a)
+	}
 	isBystander := func(name string, a *Account) bool {
 		return a != nil && a.Name == account && !slices.Contains(c.AuthUsers, name)
 	}
@@ -207,5 +223,19 @@ func (f *ineffectiveOptions) checkCalloutChanges(o *Options) {
 	if isShared {
 		f.notes = append(f.notes, Problem{Pos: at, Text: fmt.Sprintf(`only "auth_users" get and answer login requests; in earlier `+
 			"releases, every user of account %q could; if one of those ran this configuration without an xkey, change the passwords and tokens of all users", account)})
+	}
+}
+
+// checkCalloutImports looks for the imports of a callout's account that used to lead to its service.
+func (f *ineffectiveOptions) checkCalloutImports(a *Account) {
+	const request = "$SYS.REQ.USER.AUTH"
+	if slices.ContainsFunc(a.Imports, func(im *Import) bool { return im.Service != "" && im.LocalSubject() == request }) {
+		return
+	}
+	for _, im := range a.Imports {
+		if im.Service != "" && subject.Matches(request, im.LocalSubject()) {
+			f.warnings = append(f.warnings, loginChange(im.Pos, "an import with a wildcard gets no login requests; "+
+				"if it leads to the auth callout's service, import exactly %q; otherwise narrow it", request))
+		}
 	}
 }

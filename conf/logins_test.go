@@ -28,7 +28,10 @@ func TestLoginChanges(t *testing.T) {
 		{mapped + users("{user: u, password: p, allowed_connection_types: [STANDARD]}"), "", "needs its password as well"},
 		{mapped + users("{user: u}") + "no_auth_user: u", `move "no_auth_user"`, ""},
 		{mapped + users("{user: u}") + "websocket { port: -1, no_tls: true, no_auth_user: u }", "", ""},
-		{system, "clients without credentials are refused", ""},
+		{system, "a client without credentials is refused", ""},
+		{mapped + `system_account: SYS, accounts { SYS { users: [{user: sys}] } }`, "to admit it, add its user", ""},
+		{`accounts { AUTH { imports: [{service: {account: E, subject: "$SYS.REQ.USER.*"}}] }, E { exports: [{service: "$SYS.>"}] } }
+			authorization { ` + callout + ", account: AUTH } }", "import exactly", ""},
 		{system + "authorization {}", "", ""},
 		{system + "no_auth_user: sys", "", ""},
 		{leaf + "websocket { port: -1, no_tls: true, authorization { token: t } }", "", "admit no leafnode"},

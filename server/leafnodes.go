@@ -30,12 +30,21 @@ func (s *Server) newLeafnodes(opts *Options) (*leafnode.Manager, error) {
 		return nil, err
 	}
 	return leafnode.New(leafnode.Deps{
-		Broker: s.broker, Info: newInfoFunc(s.fillFullInfo), WebSocketURLs: s.clusterWebSocketAddrs, PeerURLs: s.peerLeafAddrs, Auth: s.auth, SystemAccount: s.systemAccount,
+		Broker: s.broker, Info: newInfoFunc(s.fillFullInfo), WebSocketURLs: s.advertisedWebSocketAddrs, PeerURLs: s.peerLeafAddrs, Auth: s.auth, SystemAccount: s.systemAccount,
 		Trust: s.verifyPeerCertOrClose, Account: s.loadAccount, Cluster: func() string { return s.clusterNameForLeafnodes(s.getOpts()) }, HasGateways: opts.Gateway.Name != "",
 		AwaitNextHub: func(hub *core.Conn, isSoon bool) func() { return s.drainer.AwaitNextHub(hub, isSoon) },
 		PrepareMove:  func(hub *core.Conn, withdraw func()) func() { return s.drainer.PrepareMove(hub, withdraw) },
 		HasMetaGroup: func() bool { o := s.getOpts(); return o.JetStream && isJetStreamClustered(o) },
 	}, set), nil
+}
+
+// advertisedWebSocketAddrs returns the WebSocket addresses that spokes are told. Those that the cluster keeps from its
+// clients are not shown on the leafnode port either.
+func (s *Server) advertisedWebSocketAddrs() []string {
+	if s.getOpts().Cluster.NoAdvertise {
+		return nil
+	}
+	return s.clusterWebSocketAddrs()
 }
 
 // loadAccount returns the named account. In operator mode it first loads the account's claims, because they may not be

@@ -88,7 +88,7 @@ func (id *Identity) Grant(c *core.Conn) (*core.Grant, error) {
 	if err := id.checkConnection(c); err != nil {
 		return nil, err
 	}
-	permissions, err := id.addImplicitDenials(id.permissions(c))
+	permissions, err := id.addImplicitDenials(c, id.permissions(c))
 	if err != nil {
 		return nil, err
 	}
@@ -130,8 +130,11 @@ func (id *Identity) expiry() time.Time {
 
 // addImplicitDenials returns p with the denials that hold in the account of an authorization service. Nobody may pose
 // as the server, and only the service's own users may get its requests or answer them.
-func (id *Identity) addImplicitDenials(p *access.Permissions) (*access.Permissions, error) {
+func (id *Identity) addImplicitDenials(c *core.Conn, p *access.Permissions) (*access.Permissions, error) {
 	if !id.IsInCalloutAccount {
+		return p, nil
+	}
+	if id.IsAuthUser && c.Kind().IsLeafnode() { // it is a server, and may have the same callout
 		return p, nil
 	}
 	var r access.Rules

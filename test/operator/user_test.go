@@ -2,6 +2,7 @@ package operator_test
 
 import (
 	"fmt"
+	"math"
 	"strings"
 	"testing"
 	"time"
@@ -172,5 +173,15 @@ func TestUselessSentinel(t *testing.T) {
 	_, err := server.NewServer(&server.Options{DontListen: true, DefaultSentinel: sentinel(func(*jwt.UserClaims) {})})
 	if err == nil || !strings.Contains(err.Error(), "requires operators") {
 		t.Errorf("without operators: %v", err)
+	}
+}
+
+// An expiry before 1970 has passed; it does not mean "never".
+func TestNegativeExpiry(t *testing.T) {
+	r := newRealm(t)
+	srv := harness.StartEmbedded(t, r.config(t, "MEMORY", r.app.public, r.account(t, r.app, "APP", nil)))
+	for _, expires := range []int64{-1, math.MinInt64} {
+		as, _ := user(t, r.app, func(c *jwt.UserClaims) { c.Expires = expires })
+		expectRefused(t, srv, as)
 	}
 }

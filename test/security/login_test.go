@@ -1,13 +1,16 @@
 package security_test
 
 import (
+	"bufio"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/test/harness"
 	"github.com/midge-nats/midge/trace"
 )
@@ -74,4 +77,35 @@ func TestRoutesMapCertificates(t *testing.T) {
 	harness.AwaitDelivery(t, harness.Connect(t, one), harness.Connect(t, two), "a")
 	stranger := harness.StartEmbedded(t, config("client@example.com", route))
 	harness.AwaitLog(t, stranger, "Authorization Violation")
+}
+
+// A hub and an edge that both have the callout share a service on the hub. [A-33]
+func TestHubAndEdgeShareService(t *testing.T) {
+	for _, subject := range []string{loginSubject, "$SYS.REQ.USER.*"} {
+		harness.Simulate(t, func(t *testing.T) {
+			hub := harness.StartEmbedded(t, appWithCallout+leafListener)
+			edge := harness.StartEmbedded(t, appWithCallout+remoteTo(hub, "link"))
+			s := (&loginService{subject: subject}).run(t, logIn(t, hub, "service"))
+			logIn(t, edge, "near")
+			logIn(t, hub, "far")
+			if n := s.requests.Load(); n != 2 {
+				t.Errorf("%s: the service got %d requests", subject, n)
+			}
+		})
+	}
+}
+
+// The leafnode port shows no WebSocket address that the cluster does not advertise.
+func TestLeafnodePortShowsNoUnadvertisedAddress(t *testing.T) {
+	for _, noAdvertise := range []bool{false, true} {
+		srv := harness.StartEmbedded(t, leafListener+fmt.Sprintf(`
+			cluster { name: C, listen: "127.0.0.1:-1", no_advertise: %v }
+			websocket { listen: "127.0.0.1:-1", no_tls: true, advertise: "inner.example:80" }`, noAdvertise))
+		nc := testutil.Must(net.Dial("tcp", srv.LeafAddr()))
+		info := testutil.Must(bufio.NewReader(nc).ReadString('\n'))
+		nc.Close()
+		if strings.Contains(info, "inner.example") == noAdvertise {
+			t.Errorf("no_advertise %v: %s", noAdvertise, info)
+		}
+	}
 }

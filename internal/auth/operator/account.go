@@ -224,10 +224,10 @@ func (a *account) expired(now time.Time) bool {
 // claimTime converts a JWT timestamp in Unix seconds to a time. The value 0 means that the timestamp is not set, and
 // yields the zero time.
 func claimTime(seconds int64) time.Time {
-	if seconds <= 0 {
+	if seconds == 0 {
 		return time.Time{}
 	}
-	return time.Unix(seconds, 0)
+	return time.Unix(max(seconds, 0), 0) // a very negative number would overflow
 }
 
 // hasSigningKey reports whether issuer, a public key, may sign on behalf of the account. It may if it is the account's
