@@ -55,24 +55,28 @@ func NewAuthority(t testing.TB) *Authority {
 // may call it at once.
 func (a *Authority) Issue(t testing.TB, name, email string) (certFile, keyFile string) {
 	t.Helper()
+	names := x509.Certificate{Subject: pkix.Name{CommonName: name}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}}
+	if email != "" {
+		names.EmailAddresses = []string{email}
+	}
+	return a.IssueFor(t, names)
+}
+
+// IssueFor is like Issue, but the certificate has the subject and the alternative names of template, and no others.
+func (a *Authority) IssueFor(t testing.TB, template x509.Certificate) (certFile, keyFile string) {
+	t.Helper()
 	serial := a.serial.Add(1) + 1 // the authority's certificate has serial number 1
 	key := newKey(t)
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(serial), Subject: pkix.Name{CommonName: name},
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
-		KeyUsage:    x509.KeyUsageDigitalSignature,
-		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
-		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
-	}
-	if email != "" {
-		template.EmailAddresses = []string{email}
-	}
+	template.SerialNumber = big.NewInt(serial)
+	template.NotBefore, template.NotAfter = time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
+	template.KeyUsage = x509.KeyUsageDigitalSignature
+	template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
 	der, err := x509.MarshalECPrivateKey(key)
 	if err != nil {
 		t.Fatal(err)
 	}
 	file := fmt.Sprint(serial)
-	return a.writePEM(t, file+".pem", "CERTIFICATE", a.sign(t, template, key)), a.writePEM(t, file+".key", "EC PRIVATE KEY", der)
+	return a.writePEM(t, file+".pem", "CERTIFICATE", a.sign(t, &template, key)), a.writePEM(t, file+".key", "EC PRIVATE KEY", der)
 }
 
 // ClientTLSConfig returns the TLS settings of a client that trusts the authority.
