@@ -1,5 +1,5 @@
-// Package planted_test shows that the tests of replication notice when it is broken. Each
-// invariant of docs/design/replication.md has defects that are planted in the real code, by the go
+// Package planted_test shows that the tests of replication and security notice when these are broken. Each step of a
+// login and each invariant of docs/design/replication.md has defects that are planted in the real code, by the go
 // command's -overlay, so that no file changes.
 package planted_test
 
@@ -51,16 +51,7 @@ func TestTableFitsTheCode(t *testing.T) {
 	}
 	page := read(t, filepath.Join(root, "docs", "design", "replication.md"))
 	for _, d := range defects {
-		if n := strings.Count(read(t, filepath.Join(root, d.file)), d.old); n != 1 {
-			t.Errorf("invariant %d: %s has %q %d times, want once", d.invariant, d.file, d.old, n)
-		}
-		files, err := filepath.Glob(filepath.Join(root, d.pkg, "*_test.go"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		if !slices.ContainsFunc(files, func(file string) bool { return strings.Contains(read(t, file), "\nfunc "+d.test+"(") }) {
-			t.Errorf("invariant %d: %s has no %s", d.invariant, d.pkg, d.test)
-		}
+		d.checkFit(t)
 		if row := fmt.Sprintf("| %d | %s | `%s` | `%s` |", d.invariant, d.what, d.pkg, d.test); !strings.Contains(page, row) {
 			t.Errorf("docs/design/replication.md lacks the row\n%s", row)
 		}
@@ -69,29 +60,55 @@ func TestTableFitsTheCode(t *testing.T) {
 
 // Each test passes as the code is, and fails with its defect in the way that the table says.
 func TestDefectsAreFound(t *testing.T) {
-	if os.Getenv("MIDGE_PLANTED") == "" {
-		t.Skip("rebuilds the code for each defect: make planted")
-	}
+	skipUnlessPlanting(t)
 	passed := map[string]bool{}
 	for _, d := range defects {
 		t.Run(fmt.Sprintf("%02d %s", d.invariant, d.what), func(t *testing.T) {
-			if run := fmt.Sprint(d.pkg, d.test, d.seeds); !passed[run] {
-				if out, err := d.runTest(); err != nil || !strings.Contains(out, "--- PASS: "+d.test+" ") {
-					t.Fatalf("%s does not pass without the defect: %v\n%s", d.test, err, shorten(out))
-				}
-				passed[run] = true
-			}
-			out, err := d.runTest("-overlay", d.writeOverlay(t))
-			if err == nil {
-				t.Fatalf("%s passes with the defect", d.test)
-			}
-			line := regexp.MustCompile(`.*(` + d.failurePattern + `).*`).FindString(out)
-			if line == "" || !strings.Contains(out, "--- FAIL: "+d.test+" ") {
-				t.Fatalf("%s does not fail with %q:\n%s", d.test, d.failurePattern, shorten(out))
-			}
-			t.Logf("%s: %.200s", d.test, strings.TrimSpace(line))
+			d.expectFound(t, passed)
 		})
 	}
+}
+
+func skipUnlessPlanting(t *testing.T) {
+	t.Helper()
+	if os.Getenv("MIDGE_PLANTED") == "" {
+		t.Skip("rebuilds the code for each defect: make planted")
+	}
+}
+
+// checkFit checks that the code of the defect and its test exist.
+func (d *defect) checkFit(t *testing.T) {
+	t.Helper()
+	if n := strings.Count(read(t, filepath.Join(root, d.file)), d.old); n != 1 {
+		t.Errorf("%s: %s has %q %d times, want once", d.what, d.file, d.old, n)
+	}
+	files, err := filepath.Glob(filepath.Join(root, d.pkg, "*_test.go"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !slices.ContainsFunc(files, func(file string) bool { return strings.Contains(read(t, file), "\nfunc "+d.test+"(") }) {
+		t.Errorf("%s: %s has no %s", d.what, d.pkg, d.test)
+	}
+}
+
+// expectFound runs the test of the defect with it, and without it unless passed has that run.
+func (d *defect) expectFound(t *testing.T, passed map[string]bool) {
+	t.Helper()
+	if run := fmt.Sprint(d.pkg, d.test, d.seeds); !passed[run] {
+		if out, err := d.runTest(); err != nil || !strings.Contains(out, "--- PASS: "+d.test+" ") {
+			t.Fatalf("%s does not pass without the defect: %v\n%s", d.test, err, shorten(out))
+		}
+		passed[run] = true
+	}
+	out, err := d.runTest("-overlay", d.writeOverlay(t))
+	if err == nil {
+		t.Fatalf("%s passes with the defect", d.test)
+	}
+	line := regexp.MustCompile(`.*(` + d.failurePattern + `).*`).FindString(out)
+	if line == "" || !strings.Contains(out, "--- FAIL: "+d.test+" ") {
+		t.Fatalf("%s does not fail with %q:\n%s", d.test, d.failurePattern, shorten(out))
+	}
+	t.Logf("%s: %.200s", d.test, strings.TrimSpace(line))
 }
 
 // runTest runs the test of a defect, with the same seeds each time, and returns the output.
