@@ -42,7 +42,7 @@ var loginDefects = []loginDefect{
 	inComparison("callout", "the default user is not sent to the callout", "internal/auth/login.go",
 		"if id.Callout != nil {", "if id.Callout != nil && id.Method != ByDefault {", `callout/.*midge: in `),
 	inComparison("callout", "anybody may sign a response", "internal/auth/callout/requester.go",
-		"case !t.MaySign(r.Issuer, r.IssuerAccount):", "case false:", admitted),
+		"case !t.MaySign(r.Issuer, r.IssuerAccount):", "case false:", `nats-server: asked, refused.* midge: asked, in `),
 	inComparison("grant", "the type of connection is not checked", "internal/auth/identity.go",
 		"if !id.User.allowsType(c) {", "if false {", admitted),
 	inComparison("grant", "a required proxy is not checked", "internal/auth/identity.go",
