@@ -1,7 +1,6 @@
 package authdiff
 
 import (
-	"slices"
 	"strings"
 	"time"
 
@@ -58,12 +57,16 @@ func playUserPermissions(r *run) {
 		"deny queue v1.*":  func(c *jwt.UserClaims) { c.Sub.Deny.Add("v1.a v1.*") },
 		"allow v1.>.a":     func(c *jwt.UserClaims) { c.Pub.Allow.Add("v1.>.a", "v1.b") },
 		"deny v1.>.a":      func(c *jwt.UserClaims) { c.Pub.Deny.Add("v1.>.a", "v1.b") },
-		"no subscriptions": func(c *jwt.UserClaims) { c.Subs = 0 },
 		"no payload":       func(c *jwt.UserClaims) { c.NatsLimits.Payload = 0 },
 		"no data":          func(c *jwt.UserClaims) { c.NatsLimits.Data = 0 },
 	} {
 		n.notePermissions(name, userJWT(accountA, leafKey, edit))
 	}
+	// With a limit of 0 subscriptions, nats-server's outcome for a PUB depends on how soon it follows CONNECT.
+	w, nonce := r.openWire("s")
+	in := withJWT("", bearerJWT(accountA, func(c *jwt.UserClaims) { c.Subs = 0 }), nil)
+	lines, err := w.exchange(in.connect(listener{kind: kindClient}, newID(), nonce) + "SUB v1.a 1\r\n")
+	r.note("no subscriptions", "SUB v1.a", verdict(lines, err))
 }
 
 // notePermissions tries each operation on a new connection of a user, since a violation may end it.
@@ -80,15 +83,16 @@ func (n *node) notePermissions(row, token string) {
 		_, err := w.exchange(withJWT("", token, leafKey).connect(listener{kind: kindClient}, newID(), nonce))
 		outcome := refused
 		if err == nil {
-			lines, err := w.exchange(operation)
-			if strings.HasPrefix(operation, "PUB") { // nats-server also reports a limit of 0 subscriptions after the login
-				lines = slices.DeleteFunc(lines, func(line string) bool { return strings.Contains(line, "subscriptions exceeded") })
-			}
-			outcome = choose(err == nil && len(firstArguments(lines, "-ERR")) == 0, "permitted", "denied")
+			outcome = verdict(w.exchange(operation))
 		}
 		n.note(row, column, outcome)
 		w.Close()
 	}
+}
+
+// verdict returns the outcome of an operation from what the server has sent in return.
+func verdict(lines []string, err error) string {
+	return choose(err == nil && len(firstArguments(lines, "-ERR")) == 0, "permitted", "denied")
 }
 
 // shortLife is how long a JWT that is to expire stays valid. Its peers must connect in that time.
