@@ -46,7 +46,7 @@ func (o *Options) listUserListeners() []userListener {
 	return list
 }
 
-func (b *TLS) mapsCertificates() bool { return b != nil && b.Map }
+func (t *TLS) mapsCertificates() bool { return t != nil && t.Map }
 
 func (o *Options) leafnodesUseTopLevelUsers() bool {
 	l := &o.LeafNode

@@ -1,11 +1,12 @@
 package route
 
 import (
+	"reflect"
+
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/transport/link"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
-	"reflect"
 )
 
 // register adds a connection to the Manager, given the INFO that the other server sent on it. If another connection
