@@ -28,6 +28,7 @@ type Broker struct {
 	responseTracer        ResponseTracer
 	witness               Witness
 	dropFinder            DropFinder
+	keeper                Keeper
 	sandbox               Sandbox
 	latency               brokerLatency
 	newValve              func(c *Conn) Valve                                   // see SetValveFunc

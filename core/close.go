@@ -108,10 +108,18 @@ func (b *Broker) AbortCloses() {
 	}
 }
 
+// SealOutput makes the connection queue nothing more, so that no PONG or other response confirms what it reads from now on.
+func (c *Conn) SealOutput() {
+	c.outbound.mu.Lock()
+	defer c.outbound.mu.Unlock()
+	c.outbound.flags |= outClosed
+}
+
 // EndOutput closes only the writing half of the connection, once the queued data is written. The input is processed until the peer
 // closes its end or Close is called. A transport that cannot close one half is closed altogether. EndOutput does not block.
 func (c *Conn) EndOutput() {
 	c.isOutputEnded.Store(true)
+	c.SealOutput()
 	c.broker.Go("end output", func() {
 		nc := c.Transport()
 		c.drain(nc)

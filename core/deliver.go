@@ -186,6 +186,8 @@ func (p *Publisher) checkDelivery(sub *Subscription, m *Msg, subject []byte) (do
 			return true, trace.NotDeliveredNoEcho
 		}
 		return true, trace.NotDeliveredSubscriptionDenied
+	case c.isIntercepted() && p.divert(sub, m):
+		return true, ""
 	case p.broker.sandbox != nil:
 		return p.offerDeliveryToSandbox(sub, m, subject)
 	}

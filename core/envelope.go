@@ -34,6 +34,7 @@ const (
 	TagResponse                  // the mark of its response
 	tagRepeat                    // the byte 1
 	tagAuthUsers                 // see authUsers
+	tagKept                      // see keptAdd
 )
 
 // envelope is what travels beside a message.
@@ -43,6 +44,7 @@ type envelope struct {
 	marks         string         // the encoded fields with exported tags
 	predatedFence fenceID        // the oldest fence of the receiver that the message predates
 	authUsers     authUsers      // who may receive a login request; it is sent among the marks
+	kept          string         // the value of tagKept; it is sent among the marks
 
 	// An envelope with one of these fields comes without a message.
 	relayFence     fenceID // asks the receiver to relay this fence of the sender
@@ -115,6 +117,8 @@ func decodeEnvelope(name []byte) (e envelope) {
 			e.isRepeat = value[0] == 1
 		case tag == tagAuthUsers:
 			e.authUsers = authUsers(value)
+		case tag == tagKept:
+			e.kept = string(value)
 		case tag == tagRelayFence:
 			e.relayFence = fenceID(field.DecodeNumber(value))
 		case tag == tagPredatedFence:

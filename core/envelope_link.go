@@ -129,6 +129,8 @@ const (
 	MarkedArrival
 	// ConsumedArrival was only an envelope, which has been acted on. There is nothing to publish.
 	ConsumedArrival
+	// KeptArrival is a message for Conn.ReceiveKept, which must not be published.
+	KeptArrival
 )
 
 func (p *Publisher) applyEnvelope(m *Msg) Arrival {
@@ -146,6 +148,9 @@ func (p *Publisher) applyEnvelope(m *Msg) Arrival {
 	if e.role != noPosition && !p.kind.IsLeafnode() {
 		m.role, m.position = e.role, e.position
 		p.RecordWrittenPosition(m)
+	}
+	if e.kept != "" {
+		return KeptArrival
 	}
 	if e.marks != "" {
 		return MarkedArrival

@@ -188,6 +188,7 @@ func (a *Account) RemoveHandler(s *Subscription) {
 // no new one is added. Permissions are checked first, then the subscription limit, then the validity of the subject.
 // [P-13]
 func (c *Conn) Subscribe(subject, queue, sid []byte) error {
+	numKept := c.deliverKept(subject, queue, sid)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closeReason.Load() != 0 {
@@ -215,7 +216,7 @@ func (c *Conn) Subscribe(subject, queue, sid []byte) error {
 	c.recordActivity()
 	s := newSubscription(g.Account, c, subject, queue, sid, c.lastRead.Load())
 	s.needsDeliveryCheck.Store(c.needsDeliveryCheck(s, g.Permissions))
-	s.isWithdrawn = c.isWithdrawn
+	s.isWithdrawn, s.delivered = c.isWithdrawn, numKept
 	if err := g.Account.insertSubscription(s); err != nil {
 		return protocol.ErrInvalidSubject
 	}

@@ -77,7 +77,10 @@ func (p *Publisher) PublishAck(intent PublishIntent, at StreamPosition, acc *Acc
 	}
 	m.Account, m.Subject, m.intent = acc, subject, intent
 	m.SetContent(header, payload)
-	p.AttachWrittenPosition(m, at)
+	if at != (StreamPosition{}) {
+		m.role, m.position = positionWritten, at
+		p.RecordWrittenPosition(m)
+	}
 	p.logInternalMsg(m)
 	delivered := p.Publish(m)
 	p.PopFrame()
@@ -91,15 +94,6 @@ func (m *Msg) WrittenPosition() StreamPosition {
 		return StreamPosition{}
 	}
 	return m.position
-}
-
-// AttachWrittenPosition makes m the acknowledgement of the write at the given position, unless that is zero. Call it before m is
-// published.
-func (p *Publisher) AttachWrittenPosition(m *Msg, at StreamPosition) {
-	if at != (StreamPosition{}) {
-		m.role, m.position = positionWritten, at
-		p.RecordWrittenPosition(m)
-	}
 }
 
 // RecordWrittenPosition records the stream position of the write that m acknowledges, in each client and leafnode

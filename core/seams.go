@@ -120,6 +120,18 @@ type Interceptor interface {
 	// InterceptMsg is called on the client's read loop for each message that the client may publish. It reports whether it has
 	// dealt with m. If not, m is published as usual.
 	InterceptMsg(p *Publisher, m *Msg, isPull bool) (handled bool)
+	// InterceptResponse is called in place of the delivery of m to the diverted subscription sub, on the publisher's goroutine.
+	InterceptResponse(p *Publisher, sub *Subscription, m *Msg)
+}
+
+// Keeper keeps messages for the inboxes of clients that other servers have closed. Its methods must not block.
+type Keeper interface {
+	// Keep adds a message for an inbox of acc.
+	Keep(acc *Account, id InboxID, m KeptMsg)
+	// IsEmpty reports whether nothing is kept. It is called for each new subscription.
+	IsEmpty() bool
+	// Take removes the messages for an inbox, and returns those that may be delivered.
+	Take(id InboxID) []KeptMsg
 }
 
 // MsgHandler receives the messages of an internal subscription. It is called synchronously on the publisher's

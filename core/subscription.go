@@ -41,6 +41,7 @@ type Subscription struct {
 
 	isWithdrawn bool // see Withdraw; guarded by the account's interestMu
 	isHidden    bool // not announced, because it gets no login requests; guarded by the account's interestMu
+	isDiverted  bool // see Divert; guarded by the connection's Outbound.mu
 	hasConsumer bool // a JetStream consumer has delivered to it; guarded by the connection's Outbound.mu
 
 	// shadows are the copies of this subscription that stream imports have added to the exporting accounts. The field

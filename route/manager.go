@@ -199,6 +199,16 @@ func (m *Manager) StayingServers() (names []string) {
 	return names
 }
 
+// RoutesFor returns the connection that carries the messages of acc, for each other server.
+func (m *Manager) RoutesFor(acc *core.Account) (routes []*core.Conn) {
+	for _, p := range *m.peerSnapshot.Load() {
+		if c := p.connFor(acc.Name()); c != nil && c.open.Load() {
+			routes = append(routes, c.conn)
+		}
+	}
+	return routes
+}
+
 // AnnounceTraceDomain sends the tracing domain of Deps.Info on all connections, if it has changed. [D-14]
 func (m *Manager) AnnounceTraceDomain() {
 	for _, c := range m.Conns() {

@@ -44,7 +44,7 @@ func (t stopSchedule) limit(timeout time.Duration) time.Duration {
 func (s *Server) newDrainer() *drain.Drainer {
 	opt := drain.Options{Broker: s.broker, StayingServers: func() []string { return nil }}
 	if s.routes != nil {
-		opt.StayingServers = s.routes.StayingServers
+		opt.StayingServers, opt.RoutesFor = s.routes.StayingServers, s.routes.RoutesFor
 	}
 	if s.gateways != nil {
 		opt.Gateways = s.gateways
@@ -153,6 +153,7 @@ func (s *Server) finishDraining(t stopSchedule) {
 	_, spokes := s.listConnsToRelease()
 	s.release(spokes, t.at(reconnectsPercent))
 	s.drainer.Wait(t.at(reconnectsPercent))
+	s.drainer.AwaitLinks(t.at(reconnectsPercent))
 	s.shutDown(t, t.share(flushPercent))
 }
 

@@ -50,9 +50,9 @@ const (
 type inputMode = int32
 
 const (
-	relaying inputMode = iota // requests get another reply subject
-	late                      // likewise, and the output has ended
-	discarding
+	publishing inputMode = iota
+	late                 // the output has ended
+	discarding           // only once the output is sealed, so that nothing confirms what is dropped
 )
 
 // client is a connection that is being released. It implements core.Interceptor.
@@ -60,10 +60,11 @@ type client struct {
 	// Immutable after construction.
 	drainer   *Drainer
 	conn      *core.Conn
-	relay     *relay
+	inboxes   *inboxes
 	quietTime time.Duration
 
-	mode atomic.Int32 // an inputMode
+	mode      atomic.Int32 // an inputMode
+	latePulls latePulls
 
 	// Owned by the read loop.
 	lateTraffic core.Traffic
@@ -73,7 +74,7 @@ type client struct {
 }
 
 func newClient(d *Drainer, conn *core.Conn) *client {
-	return &client{drainer: d, conn: conn, relay: newRelay(d, conn), quietTime: minQuietTime + min(conn.RTT(), maxRTT)}
+	return &client{drainer: d, conn: conn, inboxes: newInboxes(d, conn), quietTime: minQuietTime + min(conn.RTT(), maxRTT)}
 }
 
 // release takes the steps of the package comment within the timeout. The caller closes the connection afterwards.
@@ -90,7 +91,7 @@ func (c *client) release(timeout time.Duration) {
 	defer endOutput()
 	requests, endRequests := context.WithTimeout(ctx, timeout/100*requestsPercent)
 	defer endRequests()
-	defer c.relay.close()
+	defer c.inboxes.close()
 
 	groups := c.leaveQueueGroups(requests)
 	c.conn.Intercept(c)
@@ -102,8 +103,8 @@ func (c *client) release(timeout time.Duration) {
 		c.awaitPong(output)
 		isSettled = c.await(output, stepTimeout, c.isSettled)
 	}
-	c.holdResponses(output, isSettled)
-	c.endOutput(output)
+	isFlooding := c.divertResponses(output, isSettled)
+	c.endOutput(output, isFlooding)
 	c.drainer.recordDeparture(groups)
 	c.finish(ctx)
 }
@@ -132,8 +133,8 @@ func (c *client) isClosed() bool {
 	return isClosed
 }
 
-// awaitOpenRequests waits for the responses to the requests that are open now. A busy client always has newer ones, but those are
-// relayed, so their responses may come at any time.
+// awaitOpenRequests waits for the responses to the requests that are open now. A busy client always has newer ones, whose
+// responses are kept for it.
 func (c *client) awaitOpenRequests(ctx context.Context) {
 	began := time.Now()
 	c.await(ctx, maxSentAge, func() bool {
@@ -150,6 +151,8 @@ func hasOpenRequest(c *core.Conn, counts func(core.OpenRequest) bool) bool {
 	}
 	return false
 }
+
+func isSent(r core.OpenRequest) bool { return !r.IsHeld }
 
 // timeSinceActivity returns how long no message has passed in either direction.
 func (c *client) timeSinceActivity() time.Duration {
@@ -169,7 +172,7 @@ func (c *client) isQuietMoment() bool {
 
 // isSettled reports whether this is a good moment to close.
 func (c *client) isSettled() bool {
-	return c.isQuietMoment() && !c.relay.hasOpenRequest() && !hasOpenRequest(c.conn, func(core.OpenRequest) bool { return true })
+	return c.isQuietMoment() && !hasOpenRequest(c.conn, func(core.OpenRequest) bool { return true })
 }
 
 // awaitPong waits until the client has read what it was sent.
@@ -181,24 +184,20 @@ func (c *client) awaitPong(ctx context.Context) {
 	}
 }
 
-// holdResponses is step 4. A client that sends one request after the other becomes quiet by it, because it gets no more responses.
-func (c *client) holdResponses(ctx context.Context, isSettled bool) {
-	c.relay.startHolding()
+// divertResponses is step 4. A client that sends one request after the other becomes quiet by it, because it gets no more responses.
+// It reports whether the client sends too much for its late messages to be published.
+func (c *client) divertResponses(ctx context.Context, isSettled bool) (isFlooding bool) {
+	c.inboxes.divert()
 	before, began := c.conn.Stats().In, time.Now()
-	c.await(ctx, stepTimeout, func() bool { return !hasOpenRequest(c.conn, func(r core.OpenRequest) bool { return !r.IsHeld }) })
 	if isSettled || c.await(ctx, 2*c.quietTime, c.isQuiet) {
-		return
+		return false
 	}
-	// The client does not wait for its responses. It may take those that are missing at the close for failures.
-	c.relay.deliverDirectly()
 	in, windows := c.conn.Stats().In, max(int64(time.Since(began)/floodWindow), 1)
-	if (in.Msgs-before.Msgs)/windows > maxLateMsgs || (in.Bytes-before.Bytes)/windows > maxLateBytes {
-		c.mode.Store(discarding)
-	}
+	return (in.Msgs-before.Msgs)/windows > maxLateMsgs || (in.Bytes-before.Bytes)/windows > maxLateBytes
 }
 
 // endOutput is step 5.
-func (c *client) endOutput(ctx context.Context) {
+func (c *client) endOutput(ctx context.Context, isFlooding bool) {
 	c.conn.WithdrawSubscriptions()
 	// Others cannot reach the client from now on, so distant servers are waited for only if they may have a consumer of it.
 	if inboxes := c.listConsumerInboxes(); len(inboxes) > 0 {
@@ -210,8 +209,13 @@ func (c *client) endOutput(ctx context.Context) {
 	c.await(ctx, c.quietTime, func() bool {
 		return !hasOpenRequest(c.conn, func(r core.OpenRequest) bool { return r.IsHeld && r.Age < stepTimeout })
 	})
-	c.relay.prepareToPassOn()
-	c.mode.CompareAndSwap(relaying, late)
+	c.conn.SealOutput()
+	c.mode.Store(late)
+	if isFlooding {
+		// The links have a backlog of its messages, which must arrive before it can send more through another server.
+		c.mode.Store(discarding)
+		c.drainer.awaitRoundTrip(ctx, c.conn.Account())
+	}
 	c.conn.EndOutput()
 }
 
@@ -227,14 +231,15 @@ func (c *client) finish(ctx context.Context) {
 			c.mode.Store(discarding)
 		}
 		isInputOver := c.isClosed() || time.Since(flushedAt) > lateTimeout+c.quietTime
-		return c.relay.passOn(time.Since(began)) && isInputOver
+		arePullsDone := c.latePulls.end(c.drainer, time.Since(began))
+		return c.inboxes.isDone(time.Since(began)) && arePullsDone && isInputOver
 	})
 }
 
 // InterceptMsg implements core.Interceptor.
 func (c *client) InterceptMsg(p *core.Publisher, m *core.Msg, isPull bool) (handled bool) {
 	if isPull {
-		c.relay.holdPull(m.Reply)
+		c.latePulls.add(c.conn, m.Reply)
 		return true
 	}
 	if c.mode.Load() == late {
@@ -248,5 +253,13 @@ func (c *client) InterceptMsg(p *core.Publisher, m *core.Msg, isPull bool) (hand
 		p.RecordDrop(m, drops.ClientClosed, nil)
 		return true
 	}
-	return len(m.Reply) > 0 && c.relay.publishRequest(p, m)
+	if len(m.Reply) > 0 {
+		c.inboxes.noteRequest(m.Reply)
+	}
+	return false
+}
+
+// InterceptResponse implements core.Interceptor.
+func (c *client) InterceptResponse(p *core.Publisher, sub *core.Subscription, m *core.Msg) {
+	c.inboxes.keep(p, sub, m)
 }

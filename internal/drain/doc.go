@@ -5,17 +5,17 @@
 // client has a goroutine for these steps (client.go):
 //
 //  1. Withdraw its queue subscriptions, if their groups have other members (queues.go).
-//  2. From now on, give each request a reply subject of this server (relay.go). Wait until the earlier requests that it has sent or
-//     received have their responses, and for a quiet moment.
+//  2. Wait until the requests that it has sent or received so far have their responses, and for a quiet moment.
 //  3. End its pulls, withdraw the subscriptions to which consumers deliver, and wait for the deliveries under way (pulls.go).
 //     New pulls are not published.
-//  4. From now on, hold the responses.
-//  5. Withdraw all its subscriptions, wait for the messages under way, and close the writing half.
-//  6. Publish what still arrives. When the client has subscribed on another server, pass on the held responses, and end the new pulls.
+//  4. Divert the inboxes of its requests: their messages go to the other servers from now on (inboxes.go).
+//  5. Withdraw its other subscriptions, wait for the messages under way, and close the writing half.
+//  6. Publish what still arrives. When the client has subscribed on another server, end the new pulls there.
 //
-// The client's subscriptions are withdrawn before it can renew them elsewhere, so no message reaches it on both ways.
+// The server on which the client subscribes again delivers what it has kept, to that subscription alone (keeper.go). No subject or
+// reply subject is changed, and no message is published twice.
 //
 // On a spoke whose hub stops or is lost, the clients stay, and are paused until it has the next hub (spoke.go).
 //
-// Lock order: Drainer.mu and relay.mu come before the locks of core. Neither is taken while the other is held.
+// Lock order: the locks of this package come before those of core. None is taken while another is held.
 package drain

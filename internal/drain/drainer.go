@@ -28,6 +28,8 @@ type Options struct {
 	Gateways core.Gateways // nil if the server has none
 	// StayingServers returns the names of the other servers of the cluster, except those that are stopping too.
 	StayingServers func() []string
+	// RoutesFor returns the route of an account to each other server. It is nil if the server is in no cluster.
+	RoutesFor func(*core.Account) []*core.Conn
 }
 
 // Drainer closes the connections of one server. It is safe for concurrent use.
@@ -37,20 +39,20 @@ type Drainer struct {
 	ctx   context.Context
 	abort context.CancelFunc
 
-	heldBytes atomic.Int64 // of the responses in all relays
-
 	mu         sync.Mutex // guards the fields below
 	leaving    map[*core.Conn]bool
 	groups     map[groupKey]*queueGroup
 	roundTrips map[*core.Account]*roundTrips
 }
 
-// New returns a Drainer, which does nothing until its methods are called.
+// New returns a Drainer, and makes the broker keep responses for the clients of other servers. Call it before the first connection
+// is created.
 func New(opt Options) *Drainer {
 	d := &Drainer{
 		opt: opt, leaving: make(map[*core.Conn]bool), groups: make(map[groupKey]*queueGroup), roundTrips: make(map[*core.Account]*roundTrips),
 	}
 	d.ctx, d.abort = context.WithCancel(context.Background())
+	opt.Broker.SetKeeper(&keeper{routesFor: opt.RoutesFor, inboxes: make(map[core.InboxID]*keptInbox)})
 	return d
 }
 
@@ -133,6 +135,32 @@ func (d *Drainer) AwaitMoves(links []*core.Conn, deadline time.Time) {
 			return isClosed
 		})
 		return len(links) == 0 || !d.HasClusterPeer()
+	})
+}
+
+// AwaitLinks waits until the other servers have read what they were sent, or until the deadline. Clients may have had a PONG for
+// those messages. A link is given up if its queue has not moved for linkTimeout. [C-28]
+func (d *Drainer) AwaitLinks(deadline time.Time) {
+	var waiting sync.WaitGroup
+	d.opt.Broker.EachConn(func(c *core.Conn) bool {
+		if c.Kind().IsLink() && c.IsEstablished() {
+			waiting.Go(func() { d.awaitLink(c, deadline) })
+		}
+		return true
+	})
+	waiting.Wait()
+}
+
+func (d *Drainer) awaitLink(c *core.Conn, deadline time.Time) {
+	pong := c.Probe()
+	stats, movedAt := c.Stats(), time.Now()
+	await(d.ctx, time.Until(deadline), func() bool {
+		now := c.Stats()
+		if now.Pending < stats.Pending {
+			movedAt = time.Now()
+		}
+		stats = now
+		return !isOpen(pong) || time.Since(movedAt) > linkTimeout
 	})
 }
 

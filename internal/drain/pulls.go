@@ -92,7 +92,7 @@ func (c *client) endPulls(inboxes []*core.Subscription) {
 			c.conn.Unsubscribe(s)
 			continue
 		}
-		c.relay.rememberInbox(s.Subject())
+		c.latePulls.rememberInbox(s)
 		c.conn.Unsubscribe(s)
 		endAtConsumer(s, pull)
 		endAtClient(s, pull)

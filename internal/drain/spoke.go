@@ -28,7 +28,7 @@ func (d *Drainer) PrepareMove(hub *core.Conn, withdraw func()) (resume func()) {
 	awaited := stepTimeout + min(hub.RTT(), maxRTT)
 	await(pause, awaited, func() bool {
 		return !slices.ContainsFunc(clients, func(c *core.Conn) bool {
-			return hasOpenRequest(c, func(r core.OpenRequest) bool { return !r.IsHeld })
+			return hasOpenRequest(c, isSent)
 		})
 	})
 	inboxes, pulls := listPullsTo(hub)

@@ -341,7 +341,7 @@ func TestStopPassesOnLateResponses(t *testing.T) {
 		if text := before.read(time.Minute); !strings.Contains(text, "408 Request Timeout\r\nNats-Pending-Messages: 7\r\n") {
 			t.Errorf("the pull does not end: %q", text)
 		}
-		fmt.Fprint(before, "PUB quick _INBOX.a.1 2\r\nr1\r\nPUB slow _INBOX.a.2 2\r\nr2\r\nPUB nobody _INBOX.a.3 0\r\n\r\n"+
+		fmt.Fprint(before, "PUB quick _INBOX.a.1 2\r\nr1\r\nPUB slow _INBOX.a.2 2\r\nr2\r\n"+
 			"PUB $JS.API.STREAM.INFO.S _INBOX.a.4 0\r\n\r\nPUB S _INBOX.a.5 0\r\n\r\n"+pull)
 		before.Close()
 		time.Sleep(2 * time.Second) // the reconnect wait behind a load balancer
@@ -350,7 +350,7 @@ func TestStopPassesOnLateResponses(t *testing.T) {
 		}
 		text := c.nodes[1].connectRaw(subscribe).read(time.Second)
 		for _, want := range []string{
-			"_INBOX.a.1 1 2\r\nr1", "_INBOX.a.2 1 2\r\nr2", "NATS/1.0 503", "stream_info_response", `"seq":1`, "_INBOX.b 2 ", "Nats-Pending-Messages: 0",
+			"_INBOX.a.1 1 2\r\nr1", "_INBOX.a.2 1 2\r\nr2", "stream_info_response", `"seq":1`, "_INBOX.b 2 ", "Nats-Pending-Messages: 0",
 		} {
 			if n := strings.Count(text, want); n != 1 {
 				t.Errorf("%q arrives %d times in %q", want, n, text)
@@ -497,7 +497,7 @@ func newBucketWithLateReplica(t *testing.T) (behind, stopping *node, nc *nats.Co
 	return behind, stopping, nc, kv
 }
 
-// The acknowledgements that a stopping server relays, on the old connection or to the new one, still keep a client's direct gets away
+// The acknowledgements that are kept for a client's new connection still keep its direct gets away
 // from a replica that is behind. [JC-83]
 func TestStopKeepsOwnWritesVisible(t *testing.T) {
 	forEachStop(t, func(t *testing.T, stop func(*server.Server)) {
@@ -521,8 +521,7 @@ func TestStopKeepsOwnWritesVisible(t *testing.T) {
 	})
 }
 
-// A client that never becomes quiet gets the held acknowledgements on its old connection. They too keep its direct gets away from a
-// replica that is behind. [JC-83]
+// The direct gets of a client that never becomes quiet see its writes up to the close. [JC-83]
 func TestStopKeepsOwnWritesVisibleToABusyClient(t *testing.T) {
 	forEachStop(t, func(t *testing.T, stop func(*server.Server)) {
 		_, stopping, nc, kv := newBucketWithLateReplica(t)

@@ -40,6 +40,11 @@ func Receive(c *core.Conn, acc *core.Account, p *protocol.Parser, r Receiver) er
 	if p.HdrLen > 0 {
 		m.HdrLen, m.HdrText = p.HdrLen, p.HdrText
 	}
+	if arrival == core.KeptArrival {
+		c.ReceiveKept(m)
+		pub.PopFrame()
+		return nil
+	}
 	if arrival == core.MarkedArrival {
 		c.RecordIfWatchedUpstream(m)
 	}

@@ -1,0 +1,156 @@
+package drain
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+)
+
+const (
+	// reconnectTimeout is how long a client has to subscribe on another server. Most libraries wait 2 s before they try the same
+	// address again, and up to 1 s more with TLS. Without TLS it covers a second attempt, since a load balancer may choose this server.
+	reconnectTimeout = 4500 * time.Millisecond
+
+	// maxInboxes and maxKeptResponses limit what is kept for one client.
+	maxInboxes       = 1024
+	maxKeptResponses = 8192
+)
+
+// inboxes are the subscriptions on which a client awaits responses. Once they are diverted, the responses go to the keepers of the
+// other servers, until the client has subscribed on one of them.
+type inboxes struct {
+	// Immutable after construction.
+	drainer *Drainer
+	conn    *core.Conn
+
+	mu       sync.Mutex                  // guards the fields below, and orders what is sent to the keepers
+	used     map[*core.Subscription]bool // by the requests before divert; nil from then on
+	diverted map[*core.Subscription]*divertedInbox
+	numKept  int
+	isClosed bool
+}
+
+type divertedInbox struct {
+	id     core.InboxID
+	isKept bool // the keepers have a response
+	isBack bool // the client has subscribed on another server, and gets its responses there
+}
+
+func newInboxes(d *Drainer, c *core.Conn) *inboxes {
+	return &inboxes{
+		drainer: d, conn: c, used: make(map[*core.Subscription]bool), diverted: make(map[*core.Subscription]*divertedInbox),
+	}
+}
+
+// noteRequest is called before a request of the client is published.
+func (x *inboxes) noteRequest(reply []byte) {
+	s := x.conn.FindInbox(reply)
+	if s == nil {
+		return
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.used == nil {
+		x.divertLocked(s)
+		return
+	}
+	if len(x.used) == maxInboxes { // a client may use each inbox only once
+		maps.DeleteFunc(x.used, func(s *core.Subscription, _ bool) bool { return s.IsClosed() })
+	}
+	if len(x.used) < maxInboxes {
+		x.used[s] = true
+	}
+}
+
+// divert diverts the inboxes of the requests so far, and of all later ones.
+func (x *inboxes) divert() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for s := range x.used {
+		x.divertLocked(s)
+	}
+	x.used = nil
+}
+
+func (x *inboxes) divertLocked(s *core.Subscription) {
+	d := x.drainer
+	if x.isClosed || x.diverted[s] != nil || len(x.diverted) == maxInboxes || !d.HasClusterPeer() {
+		return
+	}
+	// A consumer must notice that its inbox is gone. And a subscriber of the same subject could be taken for the client.
+	if s.HasConsumer() || s.LatestPull() != nil || d.isSubscribed(s, func(other *core.Subscription) bool { return other != s }) {
+		return
+	}
+	if s.Divert() {
+		x.diverted[s] = &divertedInbox{id: s.InboxID()}
+	}
+}
+
+// keep sends a message for the diverted inbox s to the keepers.
+func (x *inboxes) keep(p *core.Publisher, s *core.Subscription, m *core.Msg) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if in := x.diverted[s]; in != nil && !in.isBack && x.numKept < maxKeptResponses {
+		in.isKept = true
+		x.numKept++
+		p.SendToKeep(x.drainer.opt.RoutesFor(s.Account()), in.id, m)
+	}
+}
+
+// isDone ends the keeping for the inboxes that are back, and reports whether the client needs this server no longer. A response
+// may still have to pass it, because an import or a gateway has given the request a reply subject of this server.
+func (x *inboxes) isDone(sinceClose time.Duration) bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	isAwaited := false
+	for s, in := range x.diverted {
+		if !in.isBack && x.drainer.isOnOtherServer(s) {
+			x.forgetLocked(s, in)
+		}
+		isAwaited = isAwaited || in.isKept
+	}
+	if len(x.diverted) == 0 || !x.drainer.HasClusterPeer() {
+		return true
+	}
+	return (!isAwaited || sinceClose > reconnectTimeout) && !hasOpenRequest(x.conn, isSent)
+}
+
+// forgetLocked clears the keepers. The client could otherwise get its responses again at its next reconnect.
+func (x *inboxes) forgetLocked(s *core.Subscription, in *divertedInbox) {
+	if in.isKept {
+		b := x.drainer.opt.Broker
+		p := b.BorrowPublisher()
+		defer b.ReturnPublisher(p)
+		p.SendToForget(x.drainer.opt.RoutesFor(s.Account()), in.id, s.Account())
+	}
+	in.isKept, in.isBack = false, true
+}
+
+// close removes the diverted inboxes, and drops what is still kept.
+func (x *inboxes) close() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.isClosed = true
+	for s, in := range x.diverted {
+		x.forgetLocked(s, in)
+		s.RemoveDiverted()
+	}
+}
+
+// isSubscribed reports whether another cluster, or a subscription that counts, has exactly the subject of s.
+func (d *Drainer) isSubscribed(s *core.Subscription, counts func(*core.Subscription) bool) bool {
+	pattern := []byte(s.Subject())
+	if g := d.opt.Gateways; g != nil && g.HasSubscription(s.Account(), pattern, "") {
+		return true
+	}
+	return slices.ContainsFunc(s.Account().Sublist().MatchUncounted(pattern).Plain, func(other *core.Subscription) bool {
+		return other.Subject() == s.Subject() && other.Conn() != nil && counts(other)
+	})
+}
+
+func (d *Drainer) isOnOtherServer(s *core.Subscription) bool {
+	return d.isSubscribed(s, func(other *core.Subscription) bool { return other.Conn().Kind().IsLink() })
+}

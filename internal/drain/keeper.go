@@ -1,0 +1,100 @@
+package drain
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+)
+
+const (
+	// maxKeptBytes limits the responses that a server keeps. Further ones are dropped. Each counts with keptOverheadBytes.
+	maxKeptBytes      = 64 << 20
+	keptOverheadBytes = 256
+)
+
+// keeper keeps the responses for the clients that other servers have closed. It implements core.Keeper. [C-28]
+//
+// A response is delivered only if it was here before the client's subscription. It was then sent before any server knew of that
+// subscription, so it does not come on the usual way too, and it precedes all that do. A later one may be a repeat, and is never taken.
+type keeper struct {
+	routesFor func(*core.Account) []*core.Conn
+
+	bytes atomic.Int64 // written under mu
+
+	mu      sync.Mutex // guards the field below, and its entries
+	inboxes map[core.InboxID]*keptInbox
+}
+
+type keptInbox struct {
+	responses []keptResponse
+	expiry    *time.Timer // in case the stopping server dies
+}
+
+type keptResponse struct {
+	core.KeptMsg
+	// If the subject has another subscriber here, a copy may be on its way for that one, and would reach the new subscription too.
+	// These channels are closed when it has arrived.
+	probes []<-chan struct{}
+}
+
+// Keep implements core.Keeper.
+func (k *keeper) Keep(acc *core.Account, id core.InboxID, m core.KeptMsg) {
+	r := keptResponse{KeptMsg: m}
+	matches := acc.Sublist().MatchUncounted(m.Subject)
+	isHere := func(s *core.Subscription) bool { return s.Conn() == nil || !s.Conn().Kind().IsRoute() }
+	if len(matches.Queues) > 0 || slices.ContainsFunc(matches.Plain, isHere) {
+		for _, route := range k.routesFor(acc) {
+			r.probes = append(r.probes, route.Probe())
+		}
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.bytes.Load()+r.size() > maxKeptBytes {
+		return
+	}
+	in := k.inboxes[id]
+	if in == nil {
+		in = &keptInbox{expiry: time.AfterFunc(ReleaseTimeout, func() { k.Take(id) })}
+		k.inboxes[id] = in
+	}
+	in.responses = append(in.responses, r)
+	k.bytes.Add(r.size())
+}
+
+// IsEmpty implements core.Keeper.
+func (k *keeper) IsEmpty() bool { return k.bytes.Load() == 0 }
+
+// Take implements core.Keeper.
+func (k *keeper) Take(id core.InboxID) (list []core.KeptMsg) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	in := k.inboxes[id]
+	if in == nil {
+		return nil
+	}
+	delete(k.inboxes, id)
+	in.expiry.Stop()
+	isCertain := true // no copy of this response or an earlier one is under way
+	for _, r := range in.responses {
+		k.bytes.Add(-r.size())
+		isCertain = isCertain && !slices.ContainsFunc(r.probes, isOpen)
+		if isCertain {
+			list = append(list, r.KeptMsg)
+		}
+	}
+	return list
+}
+
+func (r *keptResponse) size() int64 { return int64(keptOverheadBytes + r.Size()) }
+
+func isOpen(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return false
+	default:
+		return true
+	}
+}
