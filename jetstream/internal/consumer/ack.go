@@ -102,14 +102,11 @@ func (c *Consumer) handleAck(m *Message) {
 	}
 }
 
-// AckIfPending handles an acknowledgement that may have been handled before. It was sent at the given time, in Unix nanoseconds.
-func (c *Consumer) AckIfPending(subject []byte, sentAt int64) {
+// AckIfPending handles an acknowledgement that may have been handled before. [JC-147]
+func (c *Consumer) AckIfPending(subject []byte) {
 	t, ok := ParseAck(subject)
-	p, isPending := c.state.State().GetPending(t.StreamSeq)
-	// It must not be for an earlier consumer of this name. A creation time from the future cannot show that, so the sequences have to. [J-171]
-	created := c.created.UnixNano()
-	isOwn := sentAt >= created || (c.env.Clock.IsFuture(created) && t.ConsumerSeq == p.ConsumerSeq)
-	if ok && isPending && isOwn {
+	_, isPending := c.state.State().GetPending(t.StreamSeq)
+	if ok && isPending && c.isOwnAck(t, subject) {
 		c.handleAck(&Message{Subject: subject})
 	}
 }

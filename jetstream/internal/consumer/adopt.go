@@ -3,13 +3,7 @@ package consumer
 // A first delivery is sent before it is committed, so a leader may be lost with the only record of it. Its client still
 // acknowledges it, and may wait for the confirmation. The next leader takes that acknowledgement as the record. [JC-148]
 
-import (
-	"bytes"
-	"fmt"
-	"time"
-
-	"github.com/midge-nats/midge/jetstream/store"
-)
+import "time"
 
 // maxAdoptedDeliveries limits the deliveries that one acknowledgement can stand for.
 const maxAdoptedDeliveries = 1 << 16
@@ -54,12 +48,12 @@ func (c *Consumer) mayBeLostDelivery(t AckTokens, subject []byte) bool {
 	switch {
 	case t.Deliveries != 1 || t.StreamSeq > l.lastStreamSeq:
 		return false
+	case t.StreamSeq <= c.outcomes.refilteredUpTo: // other filters have chosen the deliveries before it
+		return false
 	case t.ConsumerSeq <= l.afterConsumerSeq || t.ConsumerSeq-l.afterConsumerSeq > maxAdoptedDeliveries:
 		return false
 	case time.Duration(c.env.Clock.Real.Now()-l.openedAt) > c.ackWait(1):
 		return false
 	}
-	// The timestamp rules out a message of an earlier stream with the same name.
-	var r store.Record
-	return c.env.Messages.Load(t.StreamSeq, &r) == nil && c.MatchesSubject(r.Subject) && bytes.Contains(subject, fmt.Appendf(nil, ".%d.", r.Time))
+	return c.isOwnAck(t, subject)
 }

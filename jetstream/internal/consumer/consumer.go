@@ -21,6 +21,7 @@ type Consumer struct {
 	startSeq          uint64 // the first stream sequence that the consumer may deliver
 	lastPerSubjectEnd uint64 // a last_per_subject consumer delivers every message after this sequence
 	strandedUpTo      uint64 // see layout.ConsumerMeta.Stranded
+	exclusiveSeq      uint64 // see layout.ConsumerMeta.Exclusive
 	ackAddress        string // the tokens that identify the consumer in ack and flow control subjects
 
 	cfg           *api.ConsumerConfig

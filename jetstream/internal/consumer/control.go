@@ -168,6 +168,8 @@ func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 		}
 	}
 	start, resume, stranded := c.startSeq, c.lastPerSubjectEnd, c.strandedUpTo
+	exclusive := c.exclusiveSeq
+	c.exclusiveSeq = c.stream.LastSeq() + 1
 	if c.cfg.AckPolicy != api.AckFlowControl { // a mirror or source skips only what it has stored
 		c.markStranded(seq - 1)
 	}
@@ -180,9 +182,10 @@ func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 		// Start again with the last message of each subject, as of this reset.
 		c.lastPerSubjectEnd = c.env.Messages.State().LastSeq
 	}
-	if start != c.startSeq || resume != c.lastPerSubjectEnd || stranded != c.strandedUpTo {
+	if start != c.startSeq || resume != c.lastPerSubjectEnd || stranded != c.strandedUpTo || exclusive != c.exclusiveSeq {
 		if err := c.saveMeta(); err != nil {
 			c.startSeq, c.lastPerSubjectEnd, c.strandedUpTo = start, resume, stranded
+			c.exclusiveSeq = exclusive
 			return 0, api.ErrConsumerStoreFailed.With(err)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 func (c *Consumer) Meta() *layout.ConsumerMeta {
 	return &layout.ConsumerMeta{
 		Name: c.name, Created: c.created, Start: c.startSeq, Resume: c.lastPerSubjectEnd, Config: c.cfg, Stored: c.stateInStore,
-		Refiltered: c.outcomes.refilteredUpTo, Stranded: c.strandedUpTo,
+		Refiltered: c.outcomes.refilteredUpTo, Stranded: c.strandedUpTo, Exclusive: c.exclusiveSeq,
 	}
 }
 

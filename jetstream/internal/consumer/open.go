@@ -19,6 +19,7 @@ func New(s Stream, env *Env, name string, cfg *api.ConsumerConfig, p Preparation
 		return nil, err
 	}
 	c.findInitialPosition(p)
+	c.exclusiveSeq = c.findExclusiveSeq()
 	if err := c.saveInitialState(stateStartingAt(c.startSeq)); err != nil {
 		return nil, err
 	}
@@ -30,6 +31,7 @@ func New(s Stream, env *Env, name string, cfg *api.ConsumerConfig, p Preparation
 func Open(s Stream, env *Env, meta *layout.ConsumerMeta) (*Consumer, error) {
 	c := &Consumer{stream: s, env: env, name: meta.Name, created: meta.Created, startSeq: meta.Start, lastPerSubjectEnd: meta.Resume, stateInStore: meta.Stored}
 	c.outcomes.refilteredUpTo, c.strandedUpTo = meta.Refiltered, meta.Stranded
+	c.exclusiveSeq = meta.Exclusive
 	if err := c.configureAndOpenState(meta.Config); err != nil {
 		return nil, err
 	}
@@ -48,6 +50,7 @@ func Open(s Stream, env *Env, meta *layout.ConsumerMeta) (*Consumer, error) {
 func Restore(s Stream, env *Env, meta *layout.ConsumerMeta, st store.ConsumerState) (*Consumer, error) {
 	c := &Consumer{stream: s, env: env, name: meta.Name, created: meta.Created, startSeq: max(meta.Start, 1), lastPerSubjectEnd: meta.Resume}
 	c.outcomes.refilteredUpTo, c.strandedUpTo = meta.Refiltered, meta.Stranded
+	c.exclusiveSeq = s.LastSeq() + 1
 	if err := c.configureAndOpenState(meta.Config); err != nil {
 		return nil, err
 	}
@@ -188,6 +191,7 @@ func (c *Consumer) Close() bool {
 		return false
 	}
 	c.closed = true
+	c.env.predecessors.names.Add(c.name)
 	c.withdrawCount()
 	c.notifyIfLostWithLeader()
 	c.Unsubscribe()

@@ -87,7 +87,7 @@ type Stream interface {
 }
 
 // Env holds the dependencies and settings that all consumers of one stream share. Only NumConsumers and
-// lastRecounted change, on the stream's goroutine.
+// the unexported fields change, on the stream's goroutine.
 type Env struct {
 	Stream          string    // the stream's name
 	Created         time.Time // when the stream was created
@@ -116,6 +116,7 @@ type Env struct {
 
 	// lastRecounted has, for each wildcard filter, the consumer that last counted its messages after a large removal.
 	lastRecounted map[string]*Consumer
+	predecessors  predecessors
 }
 
 // StateChange describes one modification of a consumer's state, such as a delivery or an acknowledgement.

@@ -77,7 +77,7 @@ func (t *table) doubtRecentAcksLocked() {
 			}
 			s := t.ensureStreamLocked(info)
 			if len(s.acks) < maxQuestionAcks {
-				s.acks = append(s.acks, Ack{Subject: ack.subject, SentAt: ack.readAt.Time().UnixNano()})
+				s.acks = append(s.acks, Ack{Subject: ack.subject})
 			}
 		}
 	}

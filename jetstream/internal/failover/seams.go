@@ -47,7 +47,6 @@ type Question struct {
 // Ack is a positive acknowledgement that nobody waits for.
 type Ack struct {
 	Subject []byte `json:"subject"`
-	SentAt  int64  `json:"sent"` // Unix nanoseconds, to compare with the consumer's creation
 }
 
 // Confirmation is the answer to a Question. The leader has handled what this server had sent before the question, and its

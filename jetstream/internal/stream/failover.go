@@ -70,7 +70,7 @@ func (s *Stream) RecoverAcks(acks []failover.Ack) {
 	for _, ack := range acks {
 		_, name := failover.ParseConsumerSubject(ack.Subject)
 		if c := s.consumers[string(name)]; c != nil {
-			c.AckIfPending(ack.Subject, ack.SentAt)
+			c.AckIfPending(ack.Subject)
 		}
 	}
 }

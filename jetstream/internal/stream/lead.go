@@ -121,6 +121,7 @@ func (s *Stream) initLeaderState() {
 	state := s.Messages.State()
 	s.hasStagedChanges, s.numStateChanges = false, 0
 	s.lastSeq, s.lastCommittedSeq = state.LastSeq, state.LastSeq
+	s.consumerEnv.ForgetPredecessors(state.LastSeq)
 	s.index, s.committed = state.Applied, state.Applied
 	s.committedIndex.Store(state.Applied)
 	if !state.LastTime.IsZero() {

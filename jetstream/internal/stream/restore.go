@@ -137,6 +137,7 @@ func (s *Stream) EndRestore(lastSeq uint64) error {
 	s.forgetRemovals()
 	s.lastSeq = s.Messages.State().LastSeq
 	s.lastCommittedSeq = s.lastSeq
+	s.consumerEnv.ForgetPredecessors(s.lastSeq)
 	return nil
 }
 

@@ -304,6 +304,9 @@ type ConsumerMeta struct {
 	// Stranded is for a work queue. Up to this stream sequence, a change of filters or a reset may have left unfinished messages
 	// behind the consumer's position.
 	Stranded uint64 `json:"stranded,omitempty"`
+	// Exclusive is the first stream sequence that neither an earlier consumer of this name, nor this one before its last reset, can
+	// have delivered. It is 0 if an earlier release has written the metadata.
+	Exclusive uint64 `json:"exclusive,omitempty"`
 }
 
 // ConsumerFileName returns the name of a consumer's metadata file in a directory. If a case-insensitive file system maps
