@@ -192,9 +192,6 @@ func (r *request) admitAttempt(ce *clusterEngine, resp response) *api.Error {
 	if x.rank == proxy.Unfit {
 		return errNotExecuted
 	}
-	if r.mayBeExecutedAsBroadcast(ce) {
-		return errMayBeExecuted
-	}
 	if err := r.checkPreconditions(); err != nil {
 		return err
 	}
@@ -307,7 +304,7 @@ func (r *request) leaveToProxy(err *api.Error) bool {
 	case err == errNotExecuted:
 		r.endAttempt(proxy.Refused, nil)
 		return true
-	case err == errResponseLost, err == errMayBeExecuted, x.rank == proxy.StandIn, !mayBeDueToLeaderChange:
+	case err == errResponseLost, x.rank == proxy.StandIn, !mayBeDueToLeaderChange:
 		return false
 	}
 	isOverdue := x.attempt.Waited+time.Since(x.admittedAt) >= cluster.ElectionTimeout

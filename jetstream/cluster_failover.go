@@ -1,7 +1,6 @@
 package jetstream
 
 import (
-	"errors"
 	"maps"
 	"slices"
 	"sync/atomic"
@@ -159,16 +158,11 @@ func (ce *clusterEngine) askIfLeader(server string, q *failover.Question, cancel
 	}
 	c := new(failover.Confirmation)
 	err := ce.rpc.Call(server, confirmLeaderMethod, q, c, isGone)
-	if refused, ok := errors.AsType[*api.Error](err); ok && refused.ErrCode == api.ErrBadRequest.ErrCode {
-		// The last release lacks the method, but only a leader reports its backlog.
-		c.Leader, c.IsVague = server, true
-		err = ce.rpc.Call(server, backlogMethod, &meta.Key{Account: q.Account, Stream: q.Stream}, nil, isGone)
-	}
 	if err != nil || !ce.engine.broker.ProbeServer(server, isGone) {
 		return nil
 	}
 	c.IsDirect = ce.isDirect(server)
-	if q.MustSettle && (c.IsVague || !c.IsDirect) {
+	if q.MustSettle && !c.IsDirect {
 		time.Sleep(settleDelay)
 	}
 	return c

@@ -13,7 +13,9 @@ import (
 // The commits of midge's releases.
 const (
 	// LastRelease is the latest release.
-	LastRelease = "e83d56e4"
+	LastRelease = "be1ce94e"
+	// ReleaseBeforeHandover hands no consumers to the next leader, and keeps its journal outside the directory "jetstream".
+	ReleaseBeforeHandover = "e83d56e4"
 	// ReleaseBeforeProxies sends each API request to all servers, has no envelopes, and keeps no evidence for investigations.
 	ReleaseBeforeProxies = "e9111b00"
 	// ReleaseBeforeMQTT has no MQTT, watches or tracing domains, sends no stream positions, and records no requests in

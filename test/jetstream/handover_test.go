@@ -232,7 +232,7 @@ func TestPullThroughAStepDown(t *testing.T) {
 	})
 }
 
-// A successor of the last release takes no pulls over. The pull is ended, and the next one is served. [JC-123]
+// A pull stays open on its way to a successor of the last release, and back. [JC-115] [JC-122]
 func TestPullThroughAStepDownToTheLastRelease(t *testing.T) {
 	t.Parallel()
 	s := startOldCluster(t, harness.LastRelease)
@@ -244,17 +244,14 @@ func TestPullThroughAStepDownToTheLastRelease(t *testing.T) {
 	}
 	s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 1)
 	s.moveLeaderTo("S", 1)
-	waits := s.openPull("C", 2)
+	waits := s.openPull("C", 3)
 	s.expectDelivery(waits, "1")
-	s.expectCode(s.conns[0], "STREAM.LEADER.STEPDOWN.S", `{"placement":{"preferred":"N3"}}`, 0)
-	s.expectDelivery(waits, "Leadership Change")
-	if err := s.conns[0].PublishRequest("$JS.API.CONSUMER.MSG.NEXT.S.C", waits.Subject, nil); err != nil {
-		t.Fatal(err)
+	for i, leader := range []int{2, 1} {
+		s.moveLeaderTo("S", leader)
+		text := fmt.Sprint(i + 2)
+		check(t, errOf(s.clients[0].Publish(t.Context(), "S", []byte(text))))
+		s.expectDelivery(waits, text)
 	}
-	if _, err := s.clients[0].Publish(t.Context(), "S", []byte("2")); err != nil {
-		t.Fatal(err)
-	}
-	s.expectDelivery(waits, "2")
 }
 
 // When the only server of a stream stops, a client of another server is told to pull again. While the stream is offline, a request to

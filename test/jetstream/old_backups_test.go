@@ -13,7 +13,7 @@ import (
 
 // A backup that any release has written restores, with the pending messages and the position of its consumer. [J-120]
 func TestBackupsOfReleasesAreRestored(t *testing.T) {
-	for _, release := range []string{harness.FirstRelease, harness.ReleaseBeforeMQTT, harness.ReleaseBeforeProxies, harness.LastRelease} {
+	for _, release := range []string{harness.FirstRelease, harness.ReleaseBeforeMQTT, harness.ReleaseBeforeProxies, harness.ReleaseBeforeHandover, harness.LastRelease} {
 		t.Run(release, func(t *testing.T) {
 			config := func() string { return fmt.Sprintf("jetstream { store_dir: %q }", t.TempDir()) }
 			const pull = "$JS.API.CONSUMER.MSG.NEXT.S.C"

@@ -2,7 +2,6 @@ package jetstream_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"path/filepath"
@@ -86,10 +85,10 @@ func (s *oldCluster) publish(server, n int) {
 }
 
 // expectRefusal checks that a server logs the way to upgrade an old one, and still exchanges messages with it.
-func (s *oldCluster) expectRefusal(server, old int) {
+func (s *oldCluster) expectRefusal(server, old int, advice string) {
 	s.t.Helper()
-	s.awaitLog(server, fmt.Sprintf(`server "N%d" runs a version of midge that is too old`, old+1))
-	s.awaitLog(server, "upgrade through release e83d56e4, or stop all servers")
+	const refusal = `server "N%d" runs a version of midge that is too old for this server's meta group, and counts as offline: %s`
+	s.awaitLog(server, fmt.Sprintf(refusal, old+1, advice))
 	harness.AwaitDelivery(s.t, s.conns[server], s.conns[old], "to.old")
 	harness.AwaitDelivery(s.t, s.conns[old], s.conns[server], "from.old")
 }
@@ -125,7 +124,10 @@ func (s *oldCluster) expectWhole(replicas int) {
 // A cluster of any release is upgraded by stopping all of its servers. [JC-115]
 func TestUpgradeWithAFullStop(t *testing.T) {
 	t.Parallel()
-	for release, replicas := range map[string]int{harness.FirstRelease: 1, harness.ReleaseBeforeMQTT: 3, harness.ReleaseBeforeProxies: 3, harness.LastRelease: 3} {
+	for release, replicas := range map[string]int{
+		harness.FirstRelease: 1, harness.ReleaseBeforeMQTT: 3, harness.ReleaseBeforeProxies: 3, harness.ReleaseBeforeHandover: 3,
+		harness.LastRelease: 3,
+	} {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
 			s := startOldCluster(t, release)
@@ -134,9 +136,10 @@ func TestUpgradeWithAFullStop(t *testing.T) {
 				s.start(i)
 			}
 			s.expectWhole(replicas)
+			mustMove := release != harness.FirstRelease && release != harness.LastRelease
 			for i, dir := range s.dirs {
 				left := must[[]string](t)(filepath.Glob(filepath.Join(dir, "cluster", "*", "*")))
-				if log := s.servers[i].Log(); len(left) != 1 || strings.Contains(log, "has moved") != (release != harness.FirstRelease) {
+				if log := s.servers[i].Log(); len(left) != 1 || strings.Contains(log, "has moved") != mustMove {
 					t.Errorf("N%d has %q outside its volume, want only the guard:\n%s", i+1, left, log)
 				}
 			}
@@ -148,11 +151,11 @@ func TestUpgradeWithAFullStop(t *testing.T) {
 // through the last release. [JC-115]
 func TestUpgradedServerAmongOldOnes(t *testing.T) {
 	t.Parallel()
-	s := startOldCluster(t, harness.ReleaseBeforeProxies)
+	s := startOldCluster(t, harness.ReleaseBeforeHandover)
 	s.stop(2)
 	s.start(2)
-	s.expectRefusal(2, 0)
-	s.expectRefusal(2, 1)
+	s.expectRefusal(2, 0, "upgrade through release be1ce94e, or stop all servers")
+	s.expectRefusal(2, 1, "upgrade through release be1ce94e, or stop all servers")
 	for server := range s.servers {
 		s.publish(server, 2)
 	}
@@ -178,8 +181,8 @@ func TestOldMemberReturnsAfterTheUpgrade(t *testing.T) {
 	s.start(1)
 	s.publish(0, 2)
 	s.startRelease(2, harness.ReleaseBeforeProxies)
-	s.expectRefusal(0, 2)
-	s.expectRefusal(1, 2)
+	s.expectRefusal(0, 2, "stop all servers")
+	s.expectRefusal(1, 2, "stop all servers")
 	for server := range s.servers {
 		s.publish(server, 2)
 	}
@@ -199,7 +202,7 @@ func TestOldMemberReturnsAfterTheUpgrade(t *testing.T) {
 // New servers beside a cluster that is too old do not form a second meta group, although they are enough for one. [JC-115]
 func TestNewServersBesideAnOldCluster(t *testing.T) {
 	t.Parallel()
-	s := startOldCluster(t, harness.ReleaseBeforeProxies)
+	s := startOldCluster(t, harness.ReleaseBeforeHandover)
 	var added []harness.Server
 	for i := range 2 {
 		s.dirs = append(s.dirs, t.TempDir())
@@ -215,43 +218,4 @@ func TestNewServersBesideAnOldCluster(t *testing.T) {
 		}
 	}
 	s.publish(0, 2)
-}
-
-// Servers of the last release take every API request while a member from before it is offline. An upgraded server among them
-// says so, and each purge removes only what was published before its response, whoever leads. [JC-116]
-func TestUpgradeWhileAnOldMemberIsOffline(t *testing.T) {
-	t.Parallel()
-	s := startOldCluster(t, harness.ReleaseBeforeProxies)
-	s.stopAll()
-	s.startRelease(0, harness.LastRelease)
-	s.start(1)
-	s.awaitLog(1, `the members ["N3"] last ran a version of midge before e83d56e4`)
-	s.awaitLog(0, "all servers receive each API request")
-
-	for round := range 8 {
-		name, client := fmt.Sprint("P", round), round/2%2
-		s.expectCode(s.conns[client], "STREAM.CREATE."+name, fmt.Sprintf(`{"name":%q,"num_replicas":2}`, name), 0)
-		s.await("the leader is chosen", func() error {
-			if s.leaderOf(name, 2) == round%2 {
-				return nil
-			}
-			s.request(s.conns[client], "STREAM.LEADER.STEPDOWN."+name, "")
-			return errors.New("the other server led")
-		})
-		publish := func(id string) {
-			retry(t, "the message is stored", func(ctx context.Context) error {
-				return errOf(s.clients[client].Publish(ctx, name, nil, jetstream.WithMsgID(id)))
-			})
-		}
-		publish("before")
-		if round >= 4 {
-			check(t, s.conns[client].PublishRequest("$JS.API.STREAM.LEADER.STEPDOWN."+name, nats.NewInbox(), nil))
-		}
-		s.expectCode(s.conns[client], "STREAM.PURGE."+name, "", 0)
-		publish("after")
-		s.expectMessages(name, 1)
-	}
-	s.start(2)
-	s.awaitLog(0, "each API request goes to one server")
-	s.expectWhole(3)
 }

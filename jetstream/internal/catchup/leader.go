@@ -11,8 +11,7 @@ type HeldMessage struct {
 	Reply   []byte `json:"r,omitempty"`
 	Header  []byte `json:"h,omitempty"`
 	Payload []byte `json:"p,omitempty"`
-	// ForConsumer is set for a pull request, an acknowledgement or a flow control response. Such a message is sent only to a
-	// successor that has set Response.TakesConsumers, because any other would store it.
+	// ForConsumer is set for a pull request, an acknowledgement or a flow control response.
 	ForConsumer bool `json:"c,omitempty"`
 }
 

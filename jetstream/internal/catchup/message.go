@@ -42,7 +42,7 @@ type Response struct {
 	DifferingTotals *ReplicaTotals `json:"differs,omitempty"`  // set to the responder's totals if they differ from the leader's
 
 	Accepted          bool     `json:"accepted,omitempty"`  // the responder agrees to the step in Request.Forwarding
-	TakesConsumers    bool     `json:"consumers,omitempty"` // and knows HeldMessage.ForConsumer and LeaderTransferMessage.Consumers
+	TakesConsumers    bool     `json:"consumers,omitempty"` // only sent: without it, the last release hands no consumers over
 	PullReplySubjects [][]byte `json:"replies,omitempty"`   // reply subjects of waiting pull requests, if Pulls.Collect was set
 }
 

@@ -9,8 +9,14 @@ import (
 // member: it counts as offline, and no Raft messages are exchanged with it. To Raft that is a partition, so the side with
 // the majority continues, and no data is at risk. The server's routes are not affected. [JC-115]
 
-// upgradeAdvice tells the operator how to upgrade servers that are refused.
-const upgradeAdvice = "upgrade through release e83d56e4, or stop all servers and start them with this version"
+// adviseUpgrade tells the operator how to upgrade servers that are refused. The last release admits only the one before it.
+func adviseUpgrade(refused ...*Peer) string {
+	const fullStop = "stop all servers and start them with this version"
+	if slices.ContainsFunc(refused, func(peer *Peer) bool { return !peer.HasProxy }) {
+		return fullStop
+	}
+	return "upgrade through release be1ce94e, or " + fullStop
+}
 
 // admission is what this server has decided about another server's version.
 type admission uint8
@@ -24,13 +30,13 @@ const (
 
 // admitServer decides from a server's announcement whether its version may be a member of this server's groups.
 func (node *Node) admitServer(peer *Peer) bool {
-	if peer.HasProxy {
+	if peer.ProtocolLevel >= minProtocolLevel {
 		delete(node.refusedServers, peer.Server)
 		node.driver.flowControlFor(peer.Server).admission = admissionGranted
 		return true
 	}
 	if node.refusedServers.update(peer, time.Now()) {
-		node.opt.Log.Errorf("JetStream cluster: server %q runs a version of midge that is too old for this server's meta group, and counts as offline: %s", peer.Server, upgradeAdvice)
+		node.opt.Log.Errorf("JetStream cluster: server %q runs a version of midge that is too old for this server's meta group, and counts as offline: %s", peer.Server, adviseUpgrade(peer))
 		node.driver.flowControlFor(peer.Server).admission = admissionRefused
 		delete(node.otherServers, peer.Server)
 		node.stateIsStale = true
@@ -52,29 +58,10 @@ func (node *Node) waitsForRefusedMeta() bool {
 	node.self.BootstrapServer = ""
 	if node.isNewSecond {
 		if node.joinWaitSeconds++; node.joinWaitSeconds == leaderlessTimeoutSeconds {
-			node.opt.Log.Warnf("JetStream cluster: this server cannot join the meta group, whose servers %q are too old: %s", namesOf(members), upgradeAdvice)
+			node.opt.Log.Warnf("JetStream cluster: this server cannot join the meta group, whose servers %q are too old: %s", namesOf(members), adviseUpgrade(members...))
 		}
 	}
 	return true
-}
-
-// noteBroadcast sets next.BroadcastFor, and logs when it changes. Release e83d56e4 admits the servers that this one refuses, and
-// goes by its record of a member that is offline.
-func (node *Node) noteBroadcast(old, next *State) {
-	if next.CaughtUp && slices.ContainsFunc(next.Present, func(peer Peer) bool { return peer.ProtocolLevel < protocolLevel }) {
-		servers := namesOf(node.listRefusedServers())
-		for _, server := range next.Memberships.CurrentNames(next.Members) {
-			m, isRecorded := next.Memberships[server]
-			if isRecorded && !m.HasProxy && !m.Removed && !next.IsPresent(server) {
-				servers = append(servers, server)
-			}
-		}
-		slices.Sort(servers)
-		next.BroadcastFor = slices.Compact(servers)
-	}
-	if len(next.BroadcastFor) > 0 && !slices.Equal(next.BroadcastFor, old.BroadcastFor) {
-		node.opt.Log.Warnf("JetStream cluster: the members %q last ran a version of midge before e83d56e4, so servers of e83d56e4 take every API request, and one that the network delays may take effect twice: upgrade or remove those members", next.BroadcastFor)
-	}
 }
 
 func namesOf(servers []*Peer) (names []string) {

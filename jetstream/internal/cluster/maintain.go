@@ -164,7 +164,8 @@ func (node *Node) hasMetaLeader(others []*Peer) bool {
 // warnLeaderless logs which servers are missing while the meta group has no leader.
 func (node *Node) warnLeaderless(others []*Peer, members []raft.Member) {
 	if refused := node.listRefusedServers(); len(refused) > 0 {
-		node.opt.Log.Warnf("JetStream cluster: the meta group has no leader, and the servers %q are too old for it: %s", namesOf(refused), upgradeAdvice)
+		node.opt.Log.Warnf("JetStream cluster: the meta group has no leader, and the servers %q are too old for it: %s",
+			namesOf(refused), adviseUpgrade(refused...))
 		return
 	}
 	var missing []string

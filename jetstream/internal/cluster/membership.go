@@ -126,7 +126,7 @@ func (node *Node) onlineServerMemberships() Memberships {
 		if o.MetaGroup != "" && o.MetaGroup != node.self.MetaGroup {
 			continue
 		}
-		m := meta.Membership{Server: o.Server, HasProxy: o.HasProxy, Place: encodePlacementInfo(node.memberships[o.Server].Place, o.Place)}
+		m := meta.Membership{Server: o.Server, Place: encodePlacementInfo(node.memberships[o.Server].Place, o.Place)}
 		if disk, ok := node.driver.host.DiskIDOf(o.Server); ok {
 			m.Disk = disk
 		}

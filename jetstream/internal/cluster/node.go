@@ -119,9 +119,6 @@ type State struct {
 	// NameConflict is an error if this server has been renamed to the name of another member, which joined while this
 	// server was offline. Otherwise it is nil.
 	NameConflict error
-	// BroadcastFor lists the servers without a proxy for whose sake servers of release e83d56e4 in this cluster take every API
-	// request, and execute it if they are responsible. It is empty if there are none of either kind. [JC-116]
-	BroadcastFor []string
 }
 
 // IsCurrent reports whether the meta group has a leader, and this server has caught up with it.
@@ -142,8 +139,7 @@ func Open(opt Options) (*Node, error) {
 	node := &Node{
 		opt: opt, otherServers: make(peers), refusedServers: make(peers), sizeMismatchLogged: make(map[string]bool),
 		self: Peer{
-			Server: opt.Server, ClusterSize: max(opt.ClusterSize, 1), SupportsForming: true, SupportsFragments: true,
-			ProtocolLevel: protocolLevel, HasProxy: true,
+			Server: opt.Server, ClusterSize: max(opt.ClusterSize, 1), ProtocolLevel: protocolLevel, HasProxy: true,
 		},
 	}
 	node.updateExpectedServers()
@@ -521,7 +517,6 @@ func (node *Node) publishState() {
 		next.Present = append(next.Present, *o)
 	}
 	next.Present = append(next.Present, node.self)
-	node.noteBroadcast(old, next)
 	if old.Leader != next.Leader && next.Leader != "" {
 		node.opt.Log.Noticef("JetStream cluster: server %q is the meta leader", next.Leader)
 	}

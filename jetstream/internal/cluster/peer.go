@@ -27,22 +27,20 @@ type Peer struct {
 	Leaving bool `json:"leaving,omitempty"`
 	// ProtocolLevel is the server's protocolLevel.
 	ProtocolLevel int `json:"level,omitempty"`
-	// HasProxy is set if the server sends each API request to one executor. A server without it is too old to be a member
-	// of the meta group (admission.go).
+	// HasProxy is set if the server sends each API request to one executor. The last release refuses a server without it.
 	HasProxy bool `json:"proxy,omitempty"`
-	// SupportsForming and SupportsFragments are only sent. Without them, release e83d56e4 refuses this server, and sends it
-	// large Raft messages in one piece.
-	SupportsForming   bool `json:"confirms,omitempty"`
-	SupportsFragments bool `json:"fragments,omitempty"`
 	// Place describes the server's resources, for placing streams.
 	Place PlacementInfo `json:"place"`
 	// ReceivedAt is when the local server received this announcement.
 	ReceivedAt time.Time `json:"-"`
 }
 
-// protocolLevel is the version of the protocol between JetStream servers that this server announces. Release e83d56e4
-// announces 1.
-const protocolLevel = 2
+const (
+	// protocolLevel is the version of the protocol between JetStream servers that this server announces.
+	protocolLevel = 2
+	// minProtocolLevel is that of the last release. A server with a lower one is too old to be a member (admission.go).
+	minProtocolLevel = 2
+)
 
 // PlacementInfo contains what stream placement needs to know about a server: its cluster, tags, free space and load.
 type PlacementInfo struct {

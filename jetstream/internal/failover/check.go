@@ -193,8 +193,6 @@ func (q *request) isLost(c *Confirmation) bool {
 	switch {
 	case q.isClaimedByLeader(c):
 		return true
-	case c.IsVague:
-		return outstanding > 0 && q.link != nil && (q.link.IsDown() || (q.link.Kind().IsRoute() && q.link.Name() != c.Leader))
 	case q.kind == kindPull && q.inboxIndex < len(c.Waiting):
 		return outstanding > c.Waiting[q.inboxIndex]
 	}
@@ -215,8 +213,7 @@ func (s *streamState) mayRepeatLocked(q *request, c *Confirmation) bool {
 		return true
 	}
 	// On any other way, a server might deliver the repetition to core subscribers.
-	reachesOnlyStream := c.IsDirect && !c.IsVague
-	return reachesOnlyStream && q.id > s.overtaken && time.Since(q.copiedAt)+repeatMargin < s.DuplicateWindow
+	return c.IsDirect && q.id > s.overtaken && time.Since(q.copiedAt)+repeatMargin < s.DuplicateWindow
 }
 
 func (s *streamState) takeCopyLocked(q *request, c *Confirmation) *heldMsg {

@@ -48,10 +48,10 @@ func (t *table) isStaleClaim(inbox []byte, link *core.Conn) bool {
 func (q *request) hasClaim() bool { return q.claimant != nil || q.claimantInQuestion != nil }
 
 // isClaimedByLeader reports whether the claim in question is that of the leader that has sent c. The leader may know of a lost pull
-// request that has not passed this server. A leader of the last release cannot refute a claim.
+// request that has not passed this server.
 func (q *request) isClaimedByLeader(c *Confirmation) bool {
 	by := q.claimantInQuestion
-	return by != nil && (c.IsVague || (by.Kind().IsRoute() && by.Name() == c.Leader))
+	return by != nil && by.Kind().IsRoute() && by.Name() == c.Leader
 }
 
 // acceptClaims is called when no leader was found. It returns the statuses that were withheld.

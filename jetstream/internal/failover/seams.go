@@ -55,8 +55,6 @@ type Confirmation struct {
 	Leader string `json:"leader"`
 	// Waiting has, for each of Question.Inboxes, the number of messages that the pull requests at the leader still ask for.
 	Waiting []int64 `json:"waiting,omitempty"`
-	// IsVague is set if the leader runs an earlier release, and has only said that it leads.
-	IsVague bool `json:"-"`
 	// IsDirect is set if the leader is this server, or has a route to it.
 	IsDirect bool `json:"-"`
 }

@@ -18,9 +18,6 @@ type Membership struct {
 	// Place holds the server's cluster, tags and limits as JSON, so that replicas can be assigned to the server while
 	// it is offline.
 	Place string `json:"place,omitempty"`
-	// HasProxy is set if the server last ran a version of midge that sends each API request to one executor. Release
-	// e83d56e4 broadcasts requests while a member without it is offline.
-	HasProxy bool `json:"proxy,omitempty"`
 }
 
 // A Membership is stored in the form of a stream's tombstone, under a name that no real stream can have.

@@ -222,14 +222,13 @@ func TestDirectConsumerIsHandedOver(t *testing.T) {
 	})
 }
 
-// If the successor takes no pulls over, or the transfer fails, the former leader ends them only once another server subscribes for
-// the consumer. It passes the held acknowledgements to that server. [JC-123]
+// If the transfer fails, the former leader ends its pulls only once another server subscribes for the consumer.
+// It passes the held acknowledgements to that server. [JC-123]
 func TestPullsAreEndedOnceTheNextAreServed(t *testing.T) {
-	for name, refused := range map[string]catchup.LeaderTransferStep{"last release": "", "no transfer": catchup.StepAnnounceTransfer, "no forwarding": catchup.StepLast} {
+	for name, refused := range map[string]catchup.LeaderTransferStep{"no transfer": catchup.StepAnnounceTransfer, "no forwarding": catchup.StepLast} {
 		t.Run(name, func(t *testing.T) {
 			withTrio(t, func(t *testing.T, x *trio) {
 				x.addConsumer("PULL", api.ConsumerConfig{})
-				x.takesNoConsumers.Store(refused == "")
 				waits, held := x.newInbox("waits"), x.newInbox("held")
 				x.publish("one")
 				x.send(0, pullSubject, "waits", "2")

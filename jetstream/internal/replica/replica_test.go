@@ -86,8 +86,6 @@ type trio struct {
 	dropsRequests atomic.Bool  // replicas do not respond to each other's requests
 	isN1Offline   atomic.Bool  // the second server reports that its replica is not open
 	published     atomic.Int64 // calls of publish
-	// takesNoConsumers makes the replicas respond to a leadership transfer as the last release does.
-	takesNoConsumers atomic.Bool
 	// requestHook is a hook that is called with each request to another replica. If it returns false, the request is
 	// not delivered and the response is empty.
 	requestHook atomic.Pointer[func(server string, q *catchup.Request) bool]
@@ -166,7 +164,6 @@ func (x *trio) start(i int) {
 				return nil
 			}
 			*a = *x.registries[server[1]-'0'].serveRequest(q)
-			a.TakesConsumers = a.TakesConsumers && !x.takesNoConsumers.Load()
 			return nil
 		},
 	})

@@ -169,11 +169,9 @@ func (rep *Replica) cancelIfStillLeader(r *leaderTransferState, term uint64) (is
 func (rep *Replica) finishOutgoingTransfer(r *leaderTransferState, successor string, reply *catchup.Response) {
 	var consumers stream.Handover
 	rep.gate.withLock(func() { consumers = r.consumers })
-	takesConsumers := reply.Accepted && reply.TakesConsumers
 	if reply.Accepted {
 		rep.awaitSignal(r.stepReceived, time.After(forwardTimeout))
-	}
-	if !takesConsumers {
+	} else {
 		rep.Stream.AwaitConsumers(consumers, consumersTimeout) // until then, only this server subscribes for them
 	}
 	rep.pingLinks(successor)
@@ -182,11 +180,7 @@ func (rep *Replica) finishOutgoingTransfer(r *leaderTransferState, successor str
 	var held []catchup.HeldMessage
 	rep.runBetweenTurnsAndWait(func() { held = rep.openGate(r) })
 	held = append(held, rep.endTransfer(r)...)
-	if !takesConsumers {
-		if reply.Accepted {
-			publishes, _ := splitMessages(held)
-			rep.forward(successor, r.id, publishes, nil)
-		}
+	if !reply.Accepted {
 		rep.Stream.Redirect(consumers, held)
 		return
 	}
