@@ -51,8 +51,8 @@ func TestEvenlySplitBootstrap(t *testing.T) {
 		n.moveToPartition(1, "N2", "N4")
 		n.start("N1", "N2", "N3", "N4")
 		for receiver, late := range map[string]string{
-			"N1": `{"server":"N4","size":4,"proxy":true,"founder":"N1"}`, "N3": `{"server":"N4","size":4,"proxy":true,"founder":"N1"}`,
-			"N2": `{"server":"N3","size":4,"proxy":true,"founder":"N2"}`, "N4": `{"server":"N3","size":4,"proxy":true,"founder":"N2"}`,
+			"N1": `{"server":"N4","size":4,"level":2,"founder":"N1"}`, "N3": `{"server":"N4","size":4,"level":2,"founder":"N1"}`,
+			"N2": `{"server":"N3","size":4,"level":2,"founder":"N2"}`, "N4": `{"server":"N3","size":4,"level":2,"founder":"N2"}`,
 		} {
 			if err := n.nodes[receiver].HandleAnnouncement([]byte(late)); err != nil {
 				t.Fatal(err)
@@ -83,7 +83,7 @@ func TestLearnerOfLosingBootstrap(t *testing.T) {
 		}
 		n.moveToPartition(1, "N1")
 		n.start("N1", "N2", "N3")
-		if err := n.nodes["N1"].HandleAnnouncement([]byte(`{"server":"N3","size":3,"proxy":true,"founder":"N1"}`)); err != nil {
+		if err := n.nodes["N1"].HandleAnnouncement([]byte(`{"server":"N3","size":3,"level":2,"founder":"N1"}`)); err != nil {
 			t.Fatal(err)
 		}
 		for n.nodes["N3"].State().Leader != "N2" {
