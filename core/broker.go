@@ -30,6 +30,7 @@ type Broker struct {
 	dropFinder            DropFinder
 	keeper                Keeper
 	sandbox               Sandbox
+	pullKeeper            PullKeeper
 	latency               brokerLatency
 	newValve              func(c *Conn) Valve                                   // see SetValveFunc
 	requesterInfo         func(c *Conn, service string) []byte                  // see SetRequesterInfoFunc

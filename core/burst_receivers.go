@@ -3,6 +3,8 @@ package core
 // This file is on the hot path of message handling.
 
 import (
+	"slices"
+
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
 )
 
@@ -19,6 +21,9 @@ func (p *Publisher) findBurstReceivers() bool {
 	r := p.Match(b.account.acc, b.subject)
 	if b.hasHeaders && len(r.Plain) > 0 && b.account.acc.hasLeaderlessStream() && p.missesLeader(b.account.acc, b.subject, r) {
 		return false // each message may have an id, which its record needs
+	}
+	if b.hasHeaders && slices.ContainsFunc(r.Plain, (*Subscription).HasPulls) {
+		return false // each message may be a status
 	}
 	if len(r.Queues) > 0 && !b.skipQueues {
 		return false

@@ -121,6 +121,9 @@ func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 	if len(m.DeliverSubject) == 0 && (len(reply) > 0 || c.openRequests.Load() != nil) {
 		p.recordRequestOrResponse(c, subject, reply)
 	}
+	if m.HdrLen > 0 && m.HdrLen == m.Size() && len(reply) == 0 && (m.hasPullRest || sub.HasPulls()) && sub.takePullStatus(m) {
+		return ""
+	}
 	var permission *access.Responses
 	if len(reply) > 0 && c.hasAllowResponses.Load() {
 		permission = c.allowResponsesRule(reply)
@@ -150,6 +153,9 @@ func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 	counted.delivered++
 	if len(m.DeliverSubject) > 0 {
 		counted.hasConsumer = true
+		if sub.pulls != nil {
+			sub.countDeliveryLocked(m, reply, p.BatchStart())
+		}
 	}
 	if counted.delivered == counted.max {
 		p.exhaustedSubs = append(p.exhaustedSubs, counted)

@@ -44,6 +44,8 @@
 //     tables and timers are the Failover's.
 //   - Open requests (open_requests.go) and request times (request_times.go) are updated by deliveries to one client. A seam would
 //     cost each request an interface call.
+//   - The account of a client's pulls (pulls.go, held_pulls.go, pull_rest.go) is updated by each delivery, under the lock of the
+//     outbound queue. The waits and the renewal are the PullKeeper's.
 //   - Latency measurements under way (latency.go) are kept in the slots of service imports, and indexed by their reply subjects.
 //   - The request that ends pulls (end_pulls.go) is rewritten by a service import, from the import's slots.
 //   - The preview (preview.go) applies the rules of delivery without delivering, and has to change with them.

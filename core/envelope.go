@@ -35,6 +35,7 @@ const (
 	tagRepeat                    // the byte 1
 	tagAuthUsers                 // see authUsers
 	tagKept                      // see keptAdd
+	tagPullRest                  // the byte 1
 )
 
 // envelope is what travels beside a message.
@@ -78,6 +79,9 @@ func (e *envelope) appendName(dst []byte) []byte {
 	if e.isRepeat {
 		b = append(b, tagRepeat, 1, 1)
 	}
+	if e.hasPullRest {
+		b = append(b, tagPullRest, 1, 1)
+	}
 	b = field.AppendNumber(field.AppendNumber(b, tagRelayFence, uint64(e.relayFence)), tagPredatedFence, uint64(e.predatedFence))
 	b = field.AppendNumber(field.AppendNumber(b, tagPingGateways, e.pingGateways), tagPingedGateways, e.pingedGateways)
 	if e.notice != "" {
@@ -115,6 +119,8 @@ func decodeEnvelope(name []byte) (e envelope) {
 			e.isHandover = value[0] == 1
 		case tag == tagRepeat:
 			e.isRepeat = value[0] == 1
+		case tag == tagPullRest:
+			e.hasPullRest = value[0] == 1
 		case tag == tagAuthUsers:
 			e.authUsers = authUsers(value)
 		case tag == tagKept:

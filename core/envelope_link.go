@@ -42,6 +42,7 @@ func (m *Msg) intentForLinks() PublishIntent {
 // where the same stream name may refer to a different stream.
 func (t *linkTarget) addEnvelope(m *Msg) {
 	e := envelope{linkMetadata: linkMetadata{intent: m.intentForLinks(), isHandover: m.isHandover, isRepeat: m.isRepeat}, marks: t.marks, predatedFence: t.predatedFence}
+	e.hasPullRest = m.hasPullRest
 	if m.role != noPosition && !t.conn.Kind().IsLeafnode() {
 		e.role, e.position = m.role, m.position
 	}
@@ -145,6 +146,7 @@ func (p *Publisher) applyEnvelope(m *Msg) Arrival {
 		return ConsumedArrival
 	}
 	m.intent, m.isHandover, m.isRepeat, p.predatedFence = e.intent, e.isHandover, e.isRepeat, e.predatedFence
+	m.hasPullRest = e.hasPullRest
 	if e.role != noPosition && !p.kind.IsLeafnode() {
 		m.role, m.position = e.role, e.position
 		p.RecordWrittenPosition(m)

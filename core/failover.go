@@ -114,13 +114,7 @@ func (a *Account) hasLeaderlessStream() bool { return a.failover.hasLeaderlessSt
 // among those in r that may receive m.
 func (p *Publisher) steer(f Failover, m *Msg, r *sublist.Result[*Subscription]) (Steering, *sublist.Result[*Subscription]) {
 	if o := m.Account.failover.observer.Load(); o != nil && (m.intent != intentPeer || m.From.IsLink()) {
-		var link *Conn
-		if m.From == p.kind && p.kind.IsLink() {
-			link = p.conn
-		}
-		if !(*o).Observe(m, link) {
-			return SteerHeld, r
-		}
+		(*o).Observe(m)
 	}
 	if m.isRepeat {
 		r = p.selectForRepeat(m, r)
@@ -147,7 +141,7 @@ func (p *Publisher) steer(f Failover, m *Msg, r *sublist.Result[*Subscription]) 
 func withoutConsumersThatAreDown(r *sublist.Result[*Subscription]) *sublist.Result[*Subscription] {
 	rest := &sublist.Result[*Subscription]{Queues: r.Queues}
 	for _, sub := range r.Plain {
-		if c := sub.conn; c == nil || !c.Kind().IsLink() || !c.IsDown() || !strings.HasPrefix(sub.Subject(), apiPrefix+"CONSUMER.MSG.NEXT.") {
+		if c := sub.conn; c == nil || !c.Kind().IsLink() || !c.IsDown() || !strings.Contains(sub.Subject(), PullInfix) {
 			rest.Plain = append(rest.Plain, sub)
 		}
 	}

@@ -240,10 +240,10 @@ func (c *Conn) unsubscribeLocked(s *Subscription) {
 		return
 	}
 	delete(c.subs, s.sid)
-	if r := c.openRequests.Load(); r != nil {
-		r.forgetPullLocked(s)
-	}
 	s.remove()
+	if s.HasPulls() {
+		c.ensureOpenRequests().pulls.forgetPulls(s)
+	}
 }
 
 // remove marks s as closed and removes it from its account. It also removes the copies of s that stream imports have

@@ -81,6 +81,8 @@ type linkMetadata struct {
 	isHandover bool
 	// isRepeat is set if a publish is sent again, to its stream's new leader. Other subscribers may have had it already. [JC-142]
 	isRepeat bool
+	// hasPullRest is set if a server has put a pullmsg.Rest into the header. [JC-161]
+	hasPullRest bool
 }
 
 // IsHandover reports whether m is only for the queue group in m.Queues, and not for plain subscriptions.

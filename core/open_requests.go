@@ -13,11 +13,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/mono"
 )
 
-const (
-	requestSlotBits = 6
-	// maxRecordedPullBytes limits the body of a recorded pull. A longer one is recorded as empty.
-	maxRecordedPullBytes = 512
-)
+const requestSlotBits = 6
 
 // openRequests has the requests on a client's connection, in both directions, that have had no response yet.
 //
@@ -31,20 +27,14 @@ const (
 type openRequests struct {
 	slots       [1 << requestSlotBits]atomic.Uint64
 	interceptor atomic.Pointer[Interceptor]
-
-	// Guarded by Conn.mu.
-	interceptsPulls bool
-	pulls           map[*Subscription]*Pull // the latest pull for each inbox
-	sparePull       *Pull                   // for reuse, because a client may use each inbox only once
+	pulls       connPulls
+	lastPull    *Pull // of the message that the read loop is publishing, or nil
 }
 
 const (
 	slotIsHeld   = 1 << 31
 	slotTimeMask = slotIsHeld - 1
 )
-
-// Pull is a pull request that a client has sent to a JetStream consumer.
-type Pull struct{ Subject, Reply, Body []byte }
 
 // OpenRequest is a request without a response.
 type OpenRequest struct {
@@ -97,16 +87,17 @@ func (c *Conn) RecordOrIntercept(m *Msg) (handled bool) {
 func (c *Conn) recordOrIntercept(m *Msg) (handled bool) {
 	r, reply := c.ensureOpenRequests(), m.Reply
 	r.remove(m.Subject)
-	isPull := len(reply) > 0 && len(m.Subject) > len(PullInfix) && bytes.Contains(m.Subject, []byte(PullInfix))
-	switch {
-	case isPull && c.recordPull(r, m):
-		return false
-	case !isPull && len(reply) > 0:
+	r.lastPull = nil
+	if len(reply) > 0 && len(m.Subject) > len(PullInfix) && bytes.Contains(m.Subject, []byte(PullInfix)) {
+		r.lastPull, handled = c.recordPull(&r.pulls, m)
+		return handled
+	}
+	if len(reply) > 0 {
 		// Record first. Whoever changes what the interceptor does then finds each request that it has let pass.
 		r.add(reply, 0, c.lastRead.Load())
 	}
 	i := r.interceptor.Load()
-	if i == nil || !(*i).InterceptMsg(&c.publisher, m, isPull) {
+	if i == nil || !(*i).InterceptMsg(&c.publisher, m) {
 		return false
 	}
 	r.remove(reply)
@@ -122,8 +113,17 @@ func (p *Publisher) recordRequestOrResponse(c *Conn, subject, reply []byte) {
 	}
 }
 
-// ForgetRequest records that the client's request with the given reply subject will get no response.
-func (c *Conn) ForgetRequest(reply []byte) { c.ensureOpenRequests().remove(reply) }
+// ForgetRequest records that the request which the client's read loop has just published, with the given reply subject, has no
+// responders.
+func (c *Conn) ForgetRequest(reply []byte) {
+	r := c.ensureOpenRequests()
+	r.remove(reply)
+	if r.lastPull != nil {
+		c.outbound.mu.Lock()
+		r.lastPull.countStatusLocked([]byte("503"), nil, c.lastRead.Load())
+		c.outbound.mu.Unlock()
+	}
+}
 
 // OpenRequests yields the recent requests that the client has sent or received, and that have had no response. It omits pulls,
 // and may omit some others if many are open.
@@ -146,42 +146,6 @@ func (c *Conn) OpenRequests() iter.Seq[OpenRequest] {
 	}
 }
 
-// recordPull records the pull m, and returns true, unless the connection's pulls are intercepted.
-func (c *Conn) recordPull(r *openRequests, m *Msg) bool {
-	inbox := c.FindInbox(m.Reply)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if r.interceptsPulls {
-		return false
-	}
-	if inbox == nil || inbox.closed.Load() {
-		return true
-	}
-	pull := r.pulls[inbox]
-	if pull == nil {
-		pull, r.sparePull = r.sparePull, nil
-		if pull == nil {
-			pull = new(Pull)
-		}
-		if r.pulls == nil {
-			r.pulls = make(map[*Subscription]*Pull)
-		}
-		r.pulls[inbox] = pull
-	}
-	pull.Subject, pull.Reply, pull.Body = append(pull.Subject[:0], m.Subject...), append(pull.Reply[:0], m.Reply...), pull.Body[:0]
-	if body := m.Payload(); len(body) <= maxRecordedPullBytes {
-		pull.Body = append(pull.Body, body...)
-	}
-	return true
-}
-
-func (r *openRequests) forgetPullLocked(inbox *Subscription) {
-	if pull := r.pulls[inbox]; pull != nil {
-		delete(r.pulls, inbox)
-		r.sparePull = pull
-	}
-}
-
 // FindInbox returns the client's plain subscription that receives the responses on reply, or nil. If there are several, it returns
 // the one with the longest subject.
 func (c *Conn) FindInbox(reply []byte) (inbox *Subscription) {
@@ -198,19 +162,6 @@ func (c *Conn) FindInbox(reply []byte) (inbox *Subscription) {
 	return inbox
 }
 
-// LatestPull returns a copy of the latest pull whose reply subject matches the client's subscription s, or nil. The pull may have
-// ended. Pulls that an Interceptor has seen do not count.
-func (s *Subscription) LatestPull() *Pull {
-	s.conn.mu.Lock()
-	defer s.conn.mu.Unlock()
-	r := s.conn.openRequests.Load()
-	if r == nil || r.pulls[s] == nil {
-		return nil
-	}
-	pull := r.pulls[s]
-	return &Pull{bytes.Clone(pull.Subject), bytes.Clone(pull.Reply), bytes.Clone(pull.Body)}
-}
-
 // HasConsumer reports whether a JetStream consumer has delivered a message to the client's subscription s.
 func (s *Subscription) HasConsumer() bool {
 	s.conn.outbound.mu.Lock()
@@ -220,13 +171,6 @@ func (s *Subscription) HasConsumer() bool {
 
 // Intercept makes i see the client's messages from now on, except its pulls.
 func (c *Conn) Intercept(i Interceptor) { c.ensureOpenRequests().interceptor.Store(&i) }
-
-// InterceptPulls makes the connection's Interceptor see the pulls too.
-func (c *Conn) InterceptPulls() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.ensureOpenRequests().interceptsPulls = true
-}
 
 func (c *Conn) isIntercepted() bool {
 	r := c.openRequests.Load()

@@ -22,11 +22,10 @@ const rttMaxAge = time.Hour
 
 // pinger pings a quiet peer and measures the round trip.
 type pinger struct {
-	isSilent    atomic.Bool             // see Broker.MarkServerSilent
-	silence     atomic.Pointer[silence] // the latest, or nil
-	isStarted   atomic.Bool             // StartPing has been called, so the handshake is complete
-	isRelaying  atomic.Bool             // relayedFences is not empty
-	oldestFence atomic.Uint64           // the first of ownFences, or 0
+	isSilent    atomic.Bool   // see Broker.MarkServerSilent
+	isStarted   atomic.Bool   // StartPing has been called, so the handshake is complete
+	isRelaying  atomic.Bool   // relayedFences is not empty
+	oldestFence atomic.Uint64 // the first of ownFences, or 0
 
 	mu              sync.Mutex
 	timer           *time.Timer // nil until StartPing schedules the first PING
@@ -266,7 +265,7 @@ func (c *Conn) HandlePong() {
 	p := &c.ping
 	p.mu.Lock()
 	p.unansweredPings = 0
-	p.endSilence()
+	p.isSilent.Store(false)
 	// Do not measure the round-trip time if this PONG responds to a probe or a fence, because p.sentAt is the time of another PING.
 	probed := len(p.pending) > 0 && p.pending[0] != pendingPing{}
 	if len(p.pending) > 0 {

@@ -77,9 +77,8 @@ type LinkObserver interface {
 
 // ResponseObserver sees the messages of an account that may be responses of streams. Its methods must not block.
 type ResponseObserver interface {
-	// Observe is called for each message that another server has sent, or that this server has made. link is the connection
-	// on which m has arrived, or nil. The message is delivered only if Observe returns true.
-	Observe(m *Msg, link *Conn) bool
+	// Observe is called for each message that another server has sent, or that this server has made.
+	Observe(m *Msg)
 	// Awaits reports whether a message on subject would matter to Observe.
 	Awaits(subject []byte) bool
 	// Forget is called if a request for which Failover.Steer has returned SteerTracked has reached nobody.
@@ -117,9 +116,9 @@ type LatencyObserver interface {
 
 // Interceptor sees the messages of a client that is about to be closed; see Conn.Intercept.
 type Interceptor interface {
-	// InterceptMsg is called on the client's read loop for each message that the client may publish. It reports whether it has
+	// InterceptMsg is called on the client's read loop for each message that the client may publish, except pulls. It reports whether it has
 	// dealt with m. If not, m is published as usual.
-	InterceptMsg(p *Publisher, m *Msg, isPull bool) (handled bool)
+	InterceptMsg(p *Publisher, m *Msg) (handled bool)
 	// InterceptResponse is called in place of the delivery of m to the diverted subscription sub, on the publisher's goroutine.
 	InterceptResponse(p *Publisher, sub *Subscription, m *Msg)
 }
@@ -132,6 +131,12 @@ type Keeper interface {
 	IsEmpty() bool
 	// Take removes the messages for an inbox, and returns those that may be delivered.
 	Take(id InboxID) []KeptMsg
+}
+
+// PullKeeper keeps the pulls of clients open.
+type PullKeeper interface {
+	// RenewPull is given a held pull that its consumer may have lost. It must not block.
+	RenewPull(p *Pull)
 }
 
 // MsgHandler receives the messages of an internal subscription. It is called synchronously on the publisher's

@@ -5,6 +5,7 @@ package core
 import (
 	"bytes"
 
+	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -62,7 +63,7 @@ func (p *Publisher) joinReplyAndDeliverSubject(reply, deliver []byte) []byte {
 
 const (
 	// PullInfix precedes the names of the stream and the consumer in the subject of a pull request.
-	PullInfix = ".CONSUMER.MSG.NEXT."
+	PullInfix = pullmsg.Infix
 	// MaxConsumerSubjectBytes leaves room for the longest names of a domain, a stream and a consumer.
 	MaxConsumerSubjectBytes = 1024
 )

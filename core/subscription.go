@@ -34,6 +34,7 @@ type Subscription struct {
 	// message has to be checked. It is always true for a client in a sandbox. [P-19]
 	needsDeliveryCheck atomic.Bool
 	closed             atomic.Bool
+	hasPulls           atomic.Bool // see HasPulls
 	isOfflineStream    atomic.Bool // see AddOfflineStreamHandler
 	// weight is the number of queue group members that a remote queue subscription represents. It is 1 for all other
 	// subscriptions.
@@ -52,6 +53,8 @@ type Subscription struct {
 	// counted in its original subscription.
 	delivered uint64
 	max       uint64 // 0 means unlimited [P-14]
+
+	pulls *Pull // the latest of a list; guarded by the connection's Outbound.mu
 }
 
 // newSubscription returns a subscription that was created at the given time. It copies subject,

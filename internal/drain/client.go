@@ -63,14 +63,14 @@ type client struct {
 	inboxes   *inboxes
 	quietTime time.Duration
 
-	mode      atomic.Int32 // an inputMode
-	latePulls latePulls
+	mode atomic.Int32 // an inputMode
 
 	// Owned by the read loop.
 	lateTraffic core.Traffic
 
 	// Owned by release.
-	pullsEndedAt time.Time
+	signatures []*core.Subscription // that only this client had, by which it is recognized on another server
+	backAt     time.Time            // when it was recognized; zero before
 }
 
 func newClient(d *Drainer, conn *core.Conn) *client {
@@ -98,7 +98,6 @@ func (c *client) release(timeout time.Duration) {
 	c.awaitOpenRequests(requests)
 	c.vacate(output)
 	isSettled := c.await(requests, stepTimeout, c.isSettled)
-	c.conn.InterceptPulls()
 	if c.stopDeliveries(output) {
 		c.awaitPong(output)
 		isSettled = c.await(output, stepTimeout, c.isSettled)
@@ -160,7 +159,7 @@ func (c *client) timeSinceActivity() time.Duration {
 	if stats.Pending > 0 {
 		return 0
 	}
-	return min(time.Since(stats.LastActivity), time.Since(c.pullsEndedAt))
+	return time.Since(stats.LastActivity)
 }
 
 func (c *client) isQuiet() bool { return c.timeSinceActivity() >= c.quietTime }
@@ -202,7 +201,7 @@ func (c *client) endOutput(ctx context.Context, isFlooding bool) {
 	// Others cannot reach the client from now on, so distant servers are waited for only if they may have a consumer of it.
 	if inboxes := c.listConsumerInboxes(); len(inboxes) > 0 {
 		c.drainer.awaitRoundTrip(ctx, c.conn.Account())
-		c.endPulls(inboxes)
+		c.removePushInboxes(inboxes)
 	} else {
 		c.drainer.awaitRoundTrip(ctx, nil)
 	}
@@ -231,17 +230,13 @@ func (c *client) finish(ctx context.Context) {
 			c.mode.Store(discarding)
 		}
 		isInputOver := c.isClosed() || time.Since(flushedAt) > lateTimeout+c.quietTime
-		arePullsDone := c.latePulls.end(c.drainer, time.Since(began))
+		arePullsDone := c.handOverPulls(time.Since(began))
 		return c.inboxes.isDone(time.Since(began)) && arePullsDone && isInputOver
 	})
 }
 
 // InterceptMsg implements core.Interceptor.
-func (c *client) InterceptMsg(p *core.Publisher, m *core.Msg, isPull bool) (handled bool) {
-	if isPull {
-		c.latePulls.add(c.conn, m.Reply)
-		return true
-	}
+func (c *client) InterceptMsg(p *core.Publisher, m *core.Msg) (handled bool) {
 	if c.mode.Load() == late {
 		if c.lateTraffic.Msgs >= maxLateMsgs || c.lateTraffic.Bytes >= maxLateBytes {
 			c.mode.Store(discarding)

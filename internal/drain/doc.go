@@ -6,16 +6,18 @@
 //
 //  1. Withdraw its queue subscriptions, if their groups have other members (queues.go).
 //  2. Wait until the requests that it has sent or received so far have their responses, and for a quiet moment.
-//  3. End its pulls, withdraw the subscriptions to which consumers deliver, and wait for the deliveries under way (pulls.go).
-//     New pulls are not published.
+//  3. Take its pulls back, withdraw the subscriptions to which consumers deliver, and wait for the deliveries under way (pulls.go).
+//     New pulls are held.
 //  4. Divert the inboxes of its requests: their messages go to the other servers from now on (inboxes.go).
 //  5. Withdraw its other subscriptions, wait for the messages under way, and close the writing half.
-//  6. Publish what still arrives. When the client has subscribed on another server, end the new pulls there.
+//  6. Publish what still arrives. When the client has subscribed on another server, hand its pulls over to that one.
 //
 // The server on which the client subscribes again delivers what it has kept, to that subscription alone (keeper.go). No subject or
 // reply subject is changed, and no message is published twice.
 //
 // On a spoke whose hub stops or is lost, the clients stay, and are paused until it has the next hub (spoke.go).
+//
+// The package also renews the pulls that a consumer has lost while their client stays (pulls.go).
 //
 // Lock order: the locks of this package come before those of core. None is taken while another is held.
 package drain

@@ -53,6 +53,7 @@ func New(opt Options) *Drainer {
 	}
 	d.ctx, d.abort = context.WithCancel(context.Background())
 	opt.Broker.SetKeeper(&keeper{routesFor: opt.RoutesFor, inboxes: make(map[core.InboxID]*keptInbox)})
+	opt.Broker.SetPullKeeper(d)
 	return d
 }
 

@@ -81,7 +81,7 @@ func (x *inboxes) divertLocked(s *core.Subscription) {
 		return
 	}
 	// A consumer must notice that its inbox is gone. And a subscriber of the same subject could be taken for the client.
-	if s.HasConsumer() || s.LatestPull() != nil || d.isSubscribed(s, func(other *core.Subscription) bool { return other != s }) {
+	if s.HasConsumer() || s.HasPulls() || d.isSubscribed(s, func(other *core.Subscription) bool { return other != s }) {
 		return
 	}
 	if s.Divert() {

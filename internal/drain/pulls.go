@@ -1,34 +1,186 @@
 package drain
 
+// This file keeps a client's pulls open when its consumer, its hub or its server changes. core has the account of what the client
+// still expects. A pull is always taken back from its consumer before its rest is sent, so that a needless or repeated report of its
+// loss does no harm. [JC-143] [JC-161]
+
 import (
-	"bytes"
-	"cmp"
 	"context"
-	"encoding/json"
-	"fmt"
+	"crypto/rand"
 	"slices"
-	"strconv"
+	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/protocol"
 )
 
-// A client's server first asks the consumers to end its pulls. It then withdraws the inboxes, and ends the pulls itself too, because a
-// consumer may be of another version, or may not respond. [JC-161]
+const (
+	// takeBackTimeout is how long a consumer has to give a pull back before it is renewed.
+	takeBackTimeout = time.Second
+	// ownPullDelay is how long, in addition to two round trips, an inherited pull leaves its client to pull again by itself.
+	ownPullDelay = 50 * time.Millisecond
+	// A pull without an expiry looks for a missing consumer at each consumerInterval, until consumerTimeout.
+	consumerInterval = 250 * time.Millisecond
+	consumerTimeout  = time.Minute
+	// maxRenewedRequests limits the requests into which the rest of a pull is divided. The last has all that remains.
+	maxRenewedRequests = 64
+
+	// resubscribeTimeout is how long a client that is back has to renew its other subscriptions.
+	resubscribeTimeout = 250 * time.Millisecond
+	// maxSignatures limits client.signatures.
+	maxSignatures = 8
+)
+
+// RenewPull implements core.PullKeeper.
+func (d *Drainer) RenewPull(pull *core.Pull) {
+	d.opt.Broker.Go("renew pull", func() { d.renew(pull) })
+}
+
+func (d *Drainer) renew(pull *core.Pull) {
+	conn, began := pull.Inbox().Conn(), time.Now()
+	if pull.State().IsInherited {
+		d.pause(ownPullDelay + 2*min(conn.RTT(), maxRTT))
+	}
+	for d.ctx.Err() == nil {
+		d.pause(pollInterval) // the read loop may be publishing a pull
+		hasConsumer := takeBack(d.ctx, pull, takeBackTimeout)
+		// A library that sets no expiry has nothing that would make it pull again after "no responders".
+		if s := pull.State(); !hasConsumer && s.IsOpen && !s.Expires && time.Since(began) < consumerTimeout {
+			d.pause(consumerInterval)
+			continue
+		}
+		rest, isLostAgain := pull.Release()
+		if rest != nil {
+			sendRest(conn, rest)
+		}
+		if !isLostAgain {
+			return
+		}
+	}
+}
+
+func (d *Drainer) pause(duration time.Duration) {
+	select {
+	case <-time.After(duration):
+	case <-d.ctx.Done():
+	}
+}
+
+// takeBack asks the consumer to end a held pull, and waits for the response, which follows the last delivery. It returns false if
+// nobody has received the request.
+func takeBack(ctx context.Context, pull *core.Pull, timeout time.Duration) (hasConsumer bool) {
+	acc, inbox := pull.Inbox().Account(), pull.Reply()
+	// The reply subject differs from the client's in the last token of the inbox's literal part, so the same permissions apply.
+	at := len(inbox)
+	if n := countLiteralBytes(pull.Inbox().Subject()); n > 0 {
+		at = n
+	}
+	reply := slices.Concat(inbox[:at], []byte("-"+rand.Text()[:8]), inbox[at:])
+	responses := make(chan bool, 1)
+	receiver, err := acc.AddHandler(string(reply), "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+		select {
+		case responses <- !subject.HasPrefix(m.Header(), "NATS/1.0 503"):
+		default:
+		}
+		return true
+	})
+	if err != nil {
+		return true
+	}
+	defer acc.RemoveHandler(receiver)
+	p := pull.Inbox().Conn().Broker().NewPublisher(core.KindAccount)
+	request := core.EndPullsRequest{Inboxes: []string{string(inbox)}, IsStaying: true}
+	isReceived := publish(p, acc, pull.Subject(), reply, request.Encode())
+	p.EndBatch()
+	if !isReceived {
+		return false
+	}
+	select {
+	case hasConsumer = <-responses:
+		return hasConsumer
+	case <-time.After(timeout):
+	case <-ctx.Done():
+	}
+	return true
+}
+
+// countLiteralBytes returns the length of the tokens of pattern that precede its first wildcard.
+func countLiteralBytes(pattern string) (n int) {
+	for token := range subject.Tokens(pattern) {
+		if token == "*" || token == ">" {
+			break
+		}
+		n += len(token) + len(".")
+	}
+	return max(n-len("."), 0)
+}
+
+func takeBackAll(ctx context.Context, pulls []*core.Pull) {
+	var all sync.WaitGroup
+	for _, pull := range pulls {
+		all.Add(1)
+		pull.Inbox().Conn().Broker().Go("take pull back", func() {
+			defer all.Done()
+			takeBack(ctx, pull, linkTimeout)
+		})
+	}
+	all.Wait()
+}
+
+// sendRest publishes the rest of a pull in the client's name, or ends it. No request is larger than the client's own, which the
+// consumer's limits have allowed.
+func sendRest(conn *core.Conn, rest *pullmsg.Rest) {
+	r := rest.Request
+	if r.Expires > 0 && r.Expires < time.Millisecond {
+		sendStatus(conn, rest, pullmsg.EncodeEnd(pullmsg.ExpiredStatus, r.Batch, r.MaxBytes))
+		return
+	}
+	p := conn.NewPublisher()
+	defer p.EndBatch()
+	for n, left := 1, r.Batch; left > 0; n, left = n+1, left-r.Batch {
+		r.Batch = left
+		if n < maxRenewedRequests {
+			r.Batch = min(left, int(rest.Window.Msgs))
+		}
+		if publish(p, conn.Account(), []byte(rest.Subject), rest.Reply, r.Encode()) {
+			continue
+		}
+		if o := conn.ConnectOptions(); o != nil && o.NoResponders {
+			sendStatus(conn, rest, protocol.AppendNoResponders(nil, []byte(rest.Subject)))
+		}
+		return
+	}
+}
+
+func sendStatus(conn *core.Conn, rest *pullmsg.Rest, header []byte) {
+	p := conn.Broker().NewPublisher(core.KindAccount)
+	defer p.EndBatch()
+	p.PublishInternal(conn.Account(), rest.Reply, nil, header, nil)
+}
+
+func publish(p *core.Publisher, acc *core.Account, subj, reply, body []byte) (isReceived bool) {
+	m := p.PushFrame()
+	defer p.PopFrame()
+	m.Account, m.Subject, m.Reply = acc, subj, reply
+	m.SetContent(nil, body)
+	return p.Publish(m)
+}
 
 // stopDeliveries is step 3. It reports whether the client had any consumer. An inbox with a wildcard is left for step 5, because
 // it may also be waiting for responses.
 func (c *client) stopDeliveries(ctx context.Context) bool {
+	c.conn.HoldPullsForGood()
+	c.chooseSignatures()
 	inboxes := c.listConsumerInboxes()
 	if len(inboxes) == 0 {
 		return false
 	}
 	time.Sleep(pollInterval) // the read loop may be publishing a pull
-	c.drainer.askConsumersToEnd(ctx, inboxes, false)
+	takeBackAll(ctx, c.conn.ListPullsHeldForGood())
 	inboxes = slices.DeleteFunc(inboxes, func(s *core.Subscription) bool { return subject.HasWildcard(s.Subject()) })
 	if len(inboxes) == 0 {
 		return true
@@ -40,120 +192,59 @@ func (c *client) stopDeliveries(ctx context.Context) bool {
 	// A consumer that found the subscription just before it was withdrawn may queue its delivery after the PONG.
 	time.Sleep(pollInterval)
 	c.drainer.awaitRoundTrip(ctx, c.conn.Account())
-	c.endPulls(inboxes)
+	c.removePushInboxes(inboxes)
 	return true
-}
-
-// askConsumersToEnd sends a core.EndPullsRequest for each of the inboxes that has had a pull, and waits for the responses, which
-// follow the last deliveries. It reports for each inbox whether its consumer has ended any pull.
-func (d *Drainer) askConsumersToEnd(ctx context.Context, inboxes []*core.Subscription, isStaying bool) (isEnded []atomic.Bool) {
-	isEnded = make([]atomic.Bool, len(inboxes))
-	var numOpen atomic.Int64
-	var receivers []*core.Subscription
-	for i, s := range inboxes {
-		pull := s.LatestPull()
-		if pull == nil || !s.Account().HasInterest(pull.Subject) {
-			continue
-		}
-		at := cmp.Or(literalPrefixLen(s.Subject()), len(pull.Reply))
-		reply := slices.Concat(pull.Reply[:at], []byte(newTag()), pull.Reply[at:])
-		finish := sync.OnceFunc(func() { numOpen.Add(-1) })
-		receiver, err := s.Account().AddHandler(string(reply), "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-			isEnded[i].Store(m.Size() == 0)
-			finish()
-			return true
-		})
-		if err != nil {
-			continue
-		}
-		receivers = append(receivers, receiver)
-		numOpen.Add(1)
-		if !sendToConsumer(s, pull, reply, core.EndPullsRequest{Inboxes: []string{s.Subject()}, IsStaying: isStaying}.Encode()) {
-			finish()
-		}
-	}
-	await(ctx, linkTimeout, func() bool { return numOpen.Load() == 0 })
-	for _, s := range receivers {
-		s.Account().RemoveHandler(s)
-	}
-	return isEnded
 }
 
 // listConsumerInboxes returns the subscriptions to which a consumer has delivered, or has been asked to deliver.
 func (c *client) listConsumerInboxes() []*core.Subscription {
-	return slices.DeleteFunc(c.conn.Subscriptions(), func(s *core.Subscription) bool { return !s.HasConsumer() && s.LatestPull() == nil })
+	return slices.DeleteFunc(c.conn.Subscriptions(), func(s *core.Subscription) bool { return !s.HasConsumer() && !s.HasPulls() })
 }
 
-// endPulls removes withdrawn inboxes, and ends their pulls for both the consumer and the client.
-func (c *client) endPulls(inboxes []*core.Subscription) {
+// removePushInboxes stops the push consumers of this server, for which a withdrawn subscription still counts.
+func (c *client) removePushInboxes(inboxes []*core.Subscription) {
 	for _, s := range inboxes {
-		pull := s.LatestPull()
-		if pull == nil {
+		if !s.HasPulls() {
 			c.conn.Unsubscribe(s)
-			continue
 		}
-		c.latePulls.rememberInbox(s)
-		c.conn.Unsubscribe(s)
-		endAtConsumer(s, pull)
-		endAtClient(s, pull)
-		c.pullsEndedAt = time.Now()
 	}
 }
 
-// endAtConsumer sends a pull whose reply subject is in its body, which makes the consumer drop the pulls that have no subscriber.
-// Otherwise they would be served in addition to the client's next one, and could overflow its buffer.
-func endAtConsumer(inbox *core.Subscription, pull *core.Pull) {
-	if inbox.Account().HasInterest(pull.Subject) {
-		sendToConsumer(inbox, pull, nil, pull.Reply)
+// chooseSignatures must be called before the client can reconnect. Without them, the server would wait in vain for an inbox that the
+// client has given up, as an ordered consumer does at each reconnect.
+func (c *client) chooseSignatures() {
+	for _, s := range c.conn.Subscriptions() {
+		// Libraries have one subscription of this form for the responses to all requests.
+		isCandidate := len(c.signatures) < maxSignatures && s.Queue() == "" && strings.HasSuffix(s.Subject(), ".*")
+		if isCandidate && !c.drainer.isSubscribed(s, func(other *core.Subscription) bool { return other != s }) {
+			c.signatures = append(c.signatures, s)
+		}
 	}
 }
 
-// sendToConsumer publishes a message to the subject of a pull, and reports whether it had a receiver.
-func sendToConsumer(inbox *core.Subscription, pull *core.Pull, reply, body []byte) bool {
-	p := inbox.Conn().Broker().NewPublisher(core.KindAccount)
+// handOverPulls sends the rest of each pull whose inbox is on another server there. It reports whether nothing more is worth
+// waiting for.
+func (c *client) handOverPulls(sinceClose time.Duration) (isDone bool) {
+	d, isWaiting := c.drainer, false
+	for _, pull := range c.conn.ListPullsHeldForGood() {
+		if d.isOnOtherServer(pull.Inbox()) {
+			c.handOver(pull.TakeRest())
+		} else {
+			isWaiting = true
+		}
+	}
+	if c.backAt.IsZero() && isWaiting && (slices.ContainsFunc(c.signatures, d.isOnOtherServer) || !d.HasPeer()) {
+		c.backAt = time.Now()
+	}
+	return !isWaiting || sinceClose > reconnectTimeout || (!c.backAt.IsZero() && time.Since(c.backAt) > resubscribeTimeout)
+}
+
+func (c *client) handOver(rest *pullmsg.Rest) {
+	if rest == nil {
+		return
+	}
+	p := c.conn.Broker().NewPublisher(core.KindAccount)
 	defer p.EndBatch()
-	m := p.PushFrame()
-	defer p.PopFrame()
-	m.Account, m.Subject, m.Reply = inbox.Account(), pull.Subject, reply
-	m.SetContent(nil, body)
-	return p.Publish(m)
-}
-
-// endAtClient sends the status that ends a pull to a client that is about to be closed.
-func endAtClient(inbox *core.Subscription, pull *core.Pull) {
-	sendStatus(inbox, pull, expiryStatus(parsePull(pull.Body)))
-}
-
-// endAtStayingClient ends a pull of a client that keeps its connection. After a 408, the Fetch of nats.go's older API would wait for
-// its own timeout.
-func endAtStayingClient(inbox *core.Subscription, pull *core.Pull) {
-	sendStatus(inbox, pull, []byte("NATS/1.0 409 Leadership Change\r\n\r\n"))
-}
-
-func sendStatus(inbox *core.Subscription, pull *core.Pull, header []byte) {
-	if o := inbox.Conn().ConnectOptions(); o != nil && o.Headers {
-		size := strconv.AppendInt(nil, int64(len(header)), 10)
-		inbox.Conn().Send(slices.Concat(protocol.AppendHMsg(nil, pull.Reply, inbox.SID(), nil, size, size), header, []byte("\r\n")))
-	}
-}
-
-// pullSize is what a pull request asks for.
-type pullSize struct {
-	Batch    int `json:"batch"`
-	MaxBytes int `json:"max_bytes"`
-}
-
-// parsePull parses the body of a pull request, which is a JSON object or a batch size.
-func parsePull(body []byte) (size pullSize) {
-	if json.Unmarshal(body, &size) != nil {
-		size.Batch, _ = strconv.Atoi(string(bytes.TrimSpace(body))) // any other body asks for one message
-	}
-	return pullSize{Batch: max(size.Batch, 1), MaxBytes: max(size.MaxBytes, 0)}
-}
-
-// expiryStatus returns the header that ends a pull as if it had expired. Unlike a 409, clients report no error for it. They subtract
-// the undelivered size from what they expect, and ask for it again.
-func expiryStatus(undelivered pullSize) []byte {
-	const format = "NATS/1.0 408 Request Timeout\r\nNats-Pending-Messages: %d\r\nNats-Pending-Bytes: %d\r\n\r\n"
-	return fmt.Appendf(nil, format, undelivered.Batch, undelivered.MaxBytes)
+	header := pullmsg.EncodeEnd(pullmsg.ExpiredStatus, rest.Request.Batch, rest.Request.MaxBytes)
+	p.PublishPullRest(core.IntentUserSubject, c.conn.Account(), header, rest)
 }

@@ -1,6 +1,7 @@
 package crash_test
 
 import (
+	"bytes"
 	"testing"
 	"time"
 
@@ -9,7 +10,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// A pull with idle heartbeats is waiting when its leader is killed. The next leader ends it with "Leadership Change".
+// A pull with idle heartbeats is waiting when its leader is killed. It goes on at the next leader.
 // [JC-48] [JC-52]
 func TestPullOutlivesAKilledLeader(t *testing.T) {
 	t.Parallel()
@@ -34,11 +35,15 @@ func TestPullOutlivesAKilledLeader(t *testing.T) {
 		harness.Next(t, waits)
 	}
 	harness.Kill(t, x.servers[leader])
+	harness.WaitUntil(t, "the next leader stores a message", func() bool {
+		ack, err := nc.Request("s.a", []byte("next"), time.Second)
+		return err == nil && !bytes.Contains(ack.Data, []byte("error"))
+	})
 	m := harness.Next(t, waits)
 	for m.Header.Get("Status") == "100" {
 		m = harness.Next(t, waits)
 	}
-	if m.Header.Get("Status") != "409" || m.Header.Get("Description") != "Leadership Change" {
+	if string(m.Data) != "next" {
 		t.Errorf("the pull gets the response %v", m.Header)
 	}
 }

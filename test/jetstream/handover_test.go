@@ -254,7 +254,7 @@ func TestPullThroughAStepDownToTheLastRelease(t *testing.T) {
 	}
 }
 
-// When the only server of a stream stops, a client of another server is told to pull again. While the stream is offline, a request to
+// While the only server of a stream is stopped, a request to
 // create a consumer gets an error after which watchers try again. [JC-126]
 func TestStatusesOfAStreamThatIsOffline(t *testing.T) {
 	harness.Simulate(t, func(t *testing.T) {
@@ -265,7 +265,6 @@ func TestStatusesOfAStreamThatIsOffline(t *testing.T) {
 		waits := s.openPull("C", 2)
 		s.expectDelivery(waits, "1")
 		s.stop(1)
-		s.expectDelivery(waits, "Leadership Change")
 		s.expectCode(s.conns[0], "STREAM.INFO.S", "", 10118)
 		if a := s.request(s.conns[0], "CONSUMER.CREATE.S.W", consumerRequest("W", "S")); a.code() != 10008 {
 			t.Errorf("a new consumer gets %v", a.Error)

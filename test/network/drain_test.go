@@ -321,8 +321,8 @@ func TestStopLosesNoDelivery(t *testing.T) {
 	})
 }
 
-// A pull that has waited since before the stop ends before the close, also at the consumer. What the client writes after the close
-// is published, except its pull, and the responses reach its inbox on another server once. [C-28] [JC-161]
+// A pull that has waited since before the stop gets nothing while its client is away. What the client writes after the close
+// is published, and the responses reach its inbox on another server once. [C-28] [JC-161]
 func TestStopPassesOnLateResponses(t *testing.T) {
 	const subscribe, pull = "SUB _INBOX.a.* 1\r\nSUB _INBOX.b 2\r\n", "PUB $JS.API.CONSUMER.MSG.NEXT.S.C _INBOX.b 1\r\n7\r\n"
 	forEachStop(t, func(t *testing.T, stop func(*server.Server)) {
@@ -338,8 +338,8 @@ func TestStopPassesOnLateResponses(t *testing.T) {
 		time.Sleep(time.Minute)
 
 		go stop(leaving.server)
-		if text := before.read(time.Minute); !strings.Contains(text, "408 Request Timeout\r\nNats-Pending-Messages: 7\r\n") {
-			t.Errorf("the pull does not end: %q", text)
+		if text := before.read(time.Minute); strings.Contains(text, "_INBOX.b") {
+			t.Errorf("the pull ends: %q", text)
 		}
 		fmt.Fprint(before, "PUB quick _INBOX.a.1 2\r\nr1\r\nPUB slow _INBOX.a.2 2\r\nr2\r\n"+
 			"PUB $JS.API.STREAM.INFO.S _INBOX.a.4 0\r\n\r\nPUB S _INBOX.a.5 0\r\n\r\n"+pull)
@@ -350,7 +350,7 @@ func TestStopPassesOnLateResponses(t *testing.T) {
 		}
 		text := c.nodes[1].connectRaw(subscribe).read(time.Second)
 		for _, want := range []string{
-			"_INBOX.a.1 1 2\r\nr1", "_INBOX.a.2 1 2\r\nr2", "stream_info_response", `"seq":1`, "_INBOX.b 2 ", "Nats-Pending-Messages: 0",
+			"_INBOX.a.1 1 2\r\nr1", "_INBOX.a.2 1 2\r\nr2", "stream_info_response", `"seq":1`, "MSG S 2 $JS.ACK.",
 		} {
 			if n := strings.Count(text, want); n != 1 {
 				t.Errorf("%q arrives %d times in %q", want, n, text)

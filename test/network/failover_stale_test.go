@@ -71,32 +71,22 @@ func TestLeaderThatWakesUpEndsNoPullOfItsSuccessor(t *testing.T) {
 				c := newCluster(t)
 				leader, entry := c.nodes[0], c.nodes[1]
 				leader.createQueue(object{})
-				reused, idle := entry.newInbox().send(pullSubject, "1"), entry.newInbox().send(pullSubject, "1")
+				pull := entry.newInbox().send(pullSubject, "3")
 				time.Sleep(time.Second)
 				thaw := leader.freeze()
 				time.Sleep(killLimit)
-				for _, b := range []*inbox{reused, idle} {
-					b.expect("409 Leadership Change", time.Millisecond)
-					for len(b.msgs) > 0 { // both the client's server and the next leader may have ended it
-						b.expect("409 Leadership Change", time.Millisecond)
-					}
-				}
 				if entry.callAPI("STREAM.INFO.S", nil).Cluster.Leader != c.nodes[next].name {
 					c.nodes[next].takeLead("S")
 				}
 				time.Sleep(2 * time.Second)
-				served := entry.newInbox().send(pullSubject, "1")
 				entry.newInbox().send("s.a", "1").expect(`"seq":1`, time.Second)
-				served.expect("1", time.Second)
-				reused.send(pullSubject, "1")
-				fresh := entry.newInbox().send(pullSubject, "1")
+				pull.expect("1", time.Second)
 				thaw()
-				for _, b := range []*inbox{reused, idle, served, fresh} {
-					b.expectNothing()
-				}
-				entry.newInbox().send("s.a", "2").send("s.a", "3")
-				reused.expect("2", time.Second)
-				fresh.expect("3", time.Second)
+				pull.expectNothing()
+				entry.newInbox().send("s.a", "2").send("s.a", "3").send("s.a", "4")
+				pull.expect("2", time.Second)
+				pull.expect("3", time.Second)
+				pull.expectNothing()
 			})
 		})
 	}

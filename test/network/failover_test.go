@@ -221,7 +221,7 @@ func TestStreamThatStaysWithoutALeader(t *testing.T) {
 		pull.expect("503", time.Second)
 		ack.send("s.a", "2").expect("503", time.Millisecond)
 		c.nodes[2].start()
-		pull.expect("409 Leadership Change", 10*time.Second)
+		pull.expect("100 Idle Heartbeat", 25*time.Second)
 		entry.expectStored()
 	})
 }
@@ -263,7 +263,9 @@ func expectRequestsSettled(t *testing.T, client *nats.Conn, lose func(send func(
 	identified.expect(withID, killLimit)
 	conditional.expect(unknownOutcome, killLimit)
 	confirmation.expect("", killLimit)
-	pull.expect("409 Leadership Change", killLimit)
+	if withID != unknownOutcome {
+		pull.expect("identified", killLimit)
+	}
 	for _, get := range gets {
 		get.expect("first", killLimit)
 	}
@@ -415,7 +417,7 @@ func TestLossOfAFollowerEndsNoPull(t *testing.T) {
 }
 
 // [JC-145]
-func TestPullIsEndedWhenItsInboxReturns(t *testing.T) {
+func TestPullGoesOnWhenItsInboxReturns(t *testing.T) {
 	for name, killed := range map[string]int{"client on the leader": 0, "client on a follower": 1} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
@@ -427,7 +429,7 @@ func TestPullIsEndedWhenItsInboxReturns(t *testing.T) {
 				time.Sleep(100 * time.Millisecond)
 				c.nodes[2].newInbox().send("s.a", "1").expect(`"seq":1`, killLimit)
 				time.Sleep(time.Second)
-				newInbox(t, c.nodes[2].client, pull.subject).expect("409 Leadership Change", time.Second)
+				newInbox(t, c.nodes[2].client, pull.subject).expect("1", time.Second)
 			})
 		})
 	}

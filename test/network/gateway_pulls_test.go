@@ -108,7 +108,8 @@ func TestPullAheadOfGatewayInterest(t *testing.T) {
 		b = far.newInbox().send(pull, "1")
 		time.Sleep(2500 * time.Millisecond)
 		release()
-		b.expect("409 Leadership Change", time.Second) // the interest came too late, so the client must pull again
+		time.Sleep(time.Second)
+		expectDelivery(b, "the interest came late")
 	})
 }
 

@@ -53,7 +53,7 @@ func TestRequestsUnderWayToAKilledHub(t *testing.T) {
 		// The spoke has no hub yet, but does not say "no responders".
 		during := spoke.newInbox().send("s.c", "second")
 		during.expect(`"seq":2`, killLimit)
-		pull.expect("409 Leadership Change", killLimit)
+		pull.expect("second", killLimit)
 		for _, b := range []*inbox{first, publish, info, pull, core} {
 			b.expectNothing()
 		}

@@ -35,7 +35,7 @@ func newSpokeOfDomain(t *testing.T, routeRTT time.Duration) (c *cluster, leader 
 	return c, leader, testutil.Must(jetstream.NewWithDomain(c.nodes[3].connect(), "hub"))
 }
 
-// The hub sees the statuses with which the consumer ends the pulls for the move, and must not keep them from the clients. [L-39]
+// The spoke takes the pulls back for the move, and renews them through its next hub. [L-39]
 func TestPullsGoOnWhenTheHubStops(t *testing.T) {
 	for _, routeRTT := range []time.Duration{0, 4 * time.Millisecond, 40 * time.Millisecond} {
 		t.Run(fmt.Sprint(routeRTT), func(t *testing.T) {
@@ -83,22 +83,28 @@ func TestPullLostBeforeAnother(t *testing.T) {
 		spoke.findHub().killDuring(func() { b.send(domainPullSubject, "5") })
 		time.Sleep(300 * time.Millisecond) // for the next hub
 		b.send(domainPullSubject, "5").send(domainPullSubject, "5").expect("first", killLimit)
-		b.expect("409 Leadership Change", killLimit)
+		for range 20 {
+			testutil.Must(js.Publish(t.Context(), "S", []byte("more")))
+		}
+		for range 14 {
+			b.expect("more", killLimit)
+		}
 		b.expectNothing()
 	})
 }
 
-// A pull that was lost with the hub is ended however long the spoke has no other. [L-40]
+// A pull that was lost with the hub is renewed however long the spoke has no other. [L-40]
 func TestPullLostBeforeALongOutage(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c, _, js := newSpokeOfDomain(t, 0)
 		spoke := c.nodes[3]
 		testutil.Must(js.CreateConsumer(t.Context(), "S", jetstream.ConsumerConfig{Durable: "C"}))
+		testutil.Must(js.Publish(t.Context(), "S", []byte("first")))
 		var b *inbox
 		spoke.findHub().killDuring(func() { b = spoke.newInbox().send(domainPullSubject, "1") })
 		thaw := c.net.Freeze(spoke.ip)
 		time.Sleep(5 * time.Second)
 		thaw()
-		b.expect("409 Leadership Change", 2*killLimit)
+		b.expect("first", 2*killLimit)
 	})
 }

@@ -91,7 +91,7 @@ var graph = []layer{
 	{packages: []string{"client"}, mayImport: join(helpers, "core", "protocol", "trace", "internal/investigate/drops", "internal/pubsub/...")},
 	{packages: []string{"mqtt"}, mayImport: join(helpers, "core", "protocol", "trace", "internal/investigate/drops", "internal/pubsub/...", "internal/sandbox/fault", "mqtt/internal/packet")},
 	{packages: []string{"internal/inbox"}, mayImport: []string{"core"}},
-	{packages: []string{"internal/drain"}, mayImport: []string{"core", "protocol", "internal/investigate/drops", "internal/pubsub/subject"}},
+	{packages: []string{"internal/drain"}, mayImport: []string{"core", "protocol", "internal/investigate/drops", "internal/pubsub/pullmsg", "internal/pubsub/subject"}},
 	{packages: []string{"route", "gateway", "leafnode"}, mayImport: join(helpers, "internal/investigate/notice", "core", "protocol", "trace", "internal/investigate/drops", "internal/pubsub/...", "internal/transport/...")},
 
 	// The storage packages deal with records, and do not depend on connections.
@@ -119,9 +119,9 @@ var graph = []layer{
 	{packages: js("events"), mayImport: []string{"core", "protocol", "trace", "internal/investigate/drops", "jetstream/api", "jetstream/store", nuid}},
 	{packages: js("headers"), mayImport: []string{"protocol", "trace", "jetstream/api", "jetstream/store", cron}},
 	{packages: js("inflow"), mayImport: []string{"core", "internal/base/mono"}},
-	{packages: js("failover"), mayImport: []string{"core", "protocol", "internal/base/group", "internal/base/memlimit", "internal/base/mono", "internal/pubsub/subject", "internal/pubsub/sublist", "jetstream/api"}},
+	{packages: js("failover"), mayImport: []string{"core", "protocol", "internal/base/group", "internal/base/memlimit", "internal/base/mono", "internal/pubsub/pullmsg", "internal/pubsub/subject", "internal/pubsub/sublist", "jetstream/api"}},
 	{packages: js("backup"), mayImport: join(js("inflow"), "core", "jetstream/api", "jetstream/store", "internal/base/memlimit", "internal/base/wake", "jetstream/natsstore", nuid, compress)},
-	{packages: js("consumer"), mayImport: slices.Concat(helpers, js("clock", "events"), storagePackages, []string{"core", "protocol", "internal/investigate/diagnosis", "internal/investigate/notice", "internal/investigate/drops", "internal/pubsub/subject", nuid})},
+	{packages: js("consumer"), mayImport: slices.Concat(helpers, js("clock", "events"), storagePackages, []string{"core", "protocol", "internal/investigate/diagnosis", "internal/investigate/notice", "internal/investigate/drops", "internal/pubsub/pullmsg", "internal/pubsub/subject", nuid})},
 	{
 		packages:  js("source"),
 		mayImport: slices.Concat(helpers, js("clock", "consumer", "events", "headers", "inflow"), []string{"core", "protocol", "internal/investigate/diagnosis", "internal/pubsub/subject", "jetstream/api", "jetstream/store", nuid}),
@@ -132,7 +132,7 @@ var graph = []layer{
 		mayImport: slices.Concat(helpers, js("catchup", "clock", "consumer", "events", "failover", "headers", "proxy", "rpc", "search", "source"), storagePackages,
 			[]string{"core", "protocol", "trace", "internal/investigate/diagnosis", "internal/investigate/disclosure", "internal/investigate/notice", "internal/investigate/drops", "internal/pubsub/...", nuid}),
 	},
-	{packages: js("replica"), mayImport: slices.Concat(helpers, js("catchup", "raft", "rpc", "stream"), []string{"core", "jetstream/api", "jetstream/store/..."})},
+	{packages: js("replica"), mayImport: slices.Concat(helpers, js("catchup", "raft", "rpc", "stream"), []string{"core", "internal/pubsub/pullmsg", "jetstream/api", "jetstream/store/..."})},
 	{
 		packages: js("migrate"),
 		mayImport: slices.Concat(helpers, js("backup", "cluster", "consumer", "headers", "meta", "rpc", "source", "stream"), storagePackages,

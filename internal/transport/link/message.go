@@ -45,6 +45,7 @@ func Receive(c *core.Conn, acc *core.Account, p *protocol.Parser, r Receiver) er
 		pub.PopFrame()
 		return nil
 	}
+	pub.CheckPullRest(m)
 	if arrival == core.MarkedArrival {
 		c.RecordIfWatchedUpstream(m)
 	}

@@ -51,6 +51,8 @@ const (
 type WaitingPulls struct {
 	Term          uint64   `json:"term"`              // the sender's Raft term
 	ReplySubjects [][]byte `json:"replies,omitempty"` // the reply subjects of the waiting pull requests
+	// Rests has a pullmsg.Rest for each of the first of those. The last release does not send it.
+	Rests []json.RawMessage `json:"rests,omitempty"`
 	// Collect asks the follower to return the reply subjects that it got from an earlier leader. A new leader sets it.
 	// The follower forgets the subjects after returning them.
 	Collect bool `json:"collect,omitempty"`

@@ -12,25 +12,14 @@ import (
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/redact"
 	"github.com/midge-nats/midge/internal/investigate/diagnosis"
+	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/protocol"
 )
 
-// pullRequest is the body of a pull request. Durations are in nanoseconds. [jetstream-consumers.md 9]
-type pullRequest struct {
-	Batch         int           `json:"batch"`
-	Expires       time.Duration `json:"expires"`
-	NoWait        bool          `json:"no_wait"`
-	MaxBytes      int           `json:"max_bytes"`
-	Heartbeat     time.Duration `json:"idle_heartbeat"`
-	Group         string        `json:"group"`
-	PinID         string        `json:"id"`
-	Priority      int           `json:"priority"`
-	MinPending    uint64        `json:"min_pending"`
-	MinAckPending uint64        `json:"min_ack_pending"`
-}
+type pullRequest = pullmsg.Request
 
 // minPullHeartbeat is the minimum interval between the heartbeats of a pull request. Without it, a request for a
 // heartbeat every nanosecond would keep the stream from doing anything else.
@@ -96,7 +85,6 @@ func parsePull(body []byte) (r pullRequest, plain bool, err error) {
 // handlePull handles a pull request. [J-38]
 func (c *Consumer) handlePull(m *Message) {
 	if len(m.Reply) == 0 {
-		c.pulls.removeEnded(c, m.Payload)
 		return
 	}
 	if r, ok := core.ParseEndPullsRequest(m.Payload); ok {
@@ -107,7 +95,6 @@ func (c *Consumer) handlePull(m *Message) {
 		}
 		return
 	}
-	c.env.Strays.noteNewPull(m.Reply)
 	r, plain, err := parsePull(m.Payload)
 	c.recordPull()
 	if why := c.pullErrorStatus(m, &r, plain, err); why != "" {
@@ -215,8 +202,7 @@ func (c *Consumer) sendStatus(to []byte, line string) {
 // endPullWithStatus ends a pull request with a status message. The message tells the client how many of the requested messages
 // and bytes were not delivered. The result reports whether it had a receiver.
 func (c *Consumer) endPullWithStatus(p *waitingPull, line string) bool {
-	isReceived := c.stream.Send(p.reply, nil, nil, fmt.Appendf(nil, "%s %s\r\nNats-Pending-Messages: %d\r\nNats-Pending-Bytes: %d\r\n\r\n",
-		api.HeaderVersion, line, p.msgsLeft, max(p.bytesLeft, 0)), nil)
+	isReceived := c.stream.Send(p.reply, nil, nil, pullmsg.EncodeEnd(line, p.msgsLeft, max(p.bytesLeft, 0)), nil)
 	if !isReceived {
 		c.activity.hasAbandonedPull = true
 	}
@@ -334,13 +320,14 @@ func (q *pullQueue) endNoWaitPulls(c *Consumer) {
 	}
 }
 
-// endOnRequest ends the pulls that r covers, and reports whether there were any. Each reply subject gets a status, so a request that
-// comes after the client's reconnect only makes it pull again. [JC-161]
+// endOnRequest ends the pulls that r covers, and reports whether there were any. The client's server takes the statuses, unless it runs
+// the last release. [JC-161]
 func (q *pullQueue) endOnRequest(c *Consumer, r core.EndPullsRequest) bool {
-	status := "408 Request Timeout"
+	status := pullmsg.ExpiredStatus
 	if r.IsStaying {
-		status = api.LeadershipChange // after a 408, the Fetch of nats.go's older API would wait for its own timeout
+		status = api.LeadershipChange
 	}
+	q.env.Strays.forget(r)
 	var ended []*waitingPull
 	byReply := make(map[string]*waitingPull)
 	for i := len(q.list) - 1; i >= 0; i-- {
@@ -388,7 +375,7 @@ func (q *pullQueue) expire(c *Consumer, now int64) {
 		if p.expires > 0 && p.expires <= now {
 			q.remove(i)
 			c.lastUsed = now
-			if c.endPullWithStatus(p, "408 Request Timeout") {
+			if c.endPullWithStatus(p, pullmsg.ExpiredStatus) {
 				c.recordWaitingPull()
 			}
 			continue
@@ -450,16 +437,16 @@ func (q *pullQueue) notifyPullsChanged(isNew bool) {
 	}
 }
 
-// EachLongWaitingPull calls f with the reply subject of each long-waiting pull request. A request is long-waiting if it
+// EachLongWaitingPull calls f with the rest of each long-waiting pull request. A request is long-waiting if it
 // was already queued at the previous call of this method, or if all is set. The result reports whether others are queued too.
-// The subject is immutable, so f may keep it. The deliver subject of a mirror or source counts too; see direct.go. [JC-52]
-func (c *Consumer) EachLongWaitingPull(all bool, f func(reply []byte)) (newer bool) {
+// The deliver subject of a mirror or source counts too, as a rest that has only a reply subject; see direct.go. [JC-52]
+func (c *Consumer) EachLongWaitingPull(all bool, f func(pullmsg.Rest)) (newer bool) {
 	if isLostWithLeader(c.cfg) {
-		f(c.push.subject)
+		f(pullmsg.Rest{Reply: c.push.subject})
 	}
 	for _, p := range c.pulls.list {
 		if all || p.seenByLastScan {
-			f(p.reply)
+			f(p.rest(c))
 		} else {
 			newer = true
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/store"
 )
@@ -13,7 +14,7 @@ import (
 const (
 	// strayTimeout is how long a stream waits for the inbox of a stray pull request. It covers several attempts to reconnect.
 	strayTimeout = 10 * time.Second
-	// strayInterval is how often it looks for those inboxes. It is also the time that a client has to pull again by itself.
+	// strayInterval is how often it looks for those inboxes.
 	strayInterval = 100 * time.Millisecond
 	// maxStrays limits the stray pull requests of one stream.
 	maxStrays = 4096
@@ -23,13 +24,13 @@ const (
 	recentTimeout  = 3 * time.Second
 )
 
-// StrayPulls has the reply subjects of a stream's pull requests that have ended while nobody subscribed to them. If a client's
-// server has died, its inbox shows up on another, and the client goes on waiting. It is then told to pull again. [JC-145]
+// StrayPulls has the rests of a stream's pull requests that were removed while nobody subscribed to their reply subjects. If a client's
+// server has died, its inbox shows up on another, and the client goes on waiting. That server is then given the rest. [JC-145]
 //
 // The stream's goroutine owns it. Its methods do nothing for a nil StrayPulls.
 type StrayPulls struct {
 	env     *Env
-	end     func(reply []byte)
+	end     func(pullmsg.Rest)
 	byReply map[string]strayPull
 	timer   clock.Timer
 
@@ -43,23 +44,34 @@ type recentPull struct {
 }
 
 type strayPull struct {
-	expires     int64     // on the timeline Real
-	after       time.Time // if not zero, only a subscription that was made after this time counts
-	hasReturned bool      // the inbox had a subscriber at the last look
+	rest    pullmsg.Rest // has only a reply subject if the pull was complete
+	since   int64        // on the timeline Real
+	timeout time.Duration
+	after   time.Time // if not zero, only a subscription that was made after this time counts
 }
 
 // NewStrayPulls returns an empty set that calls end for each inbox that returns.
-func NewStrayPulls(env *Env, end func(reply []byte)) *StrayPulls {
+func NewStrayPulls(env *Env, end func(pullmsg.Rest)) *StrayPulls {
 	s := &StrayPulls{env: env, end: end}
 	s.timer.Fire = s.endReturned
 	return s
 }
 
-// Add records the reply subject of a pull request that has ended without a status.
-func (s *StrayPulls) Add(reply []byte) {
-	if s != nil {
-		s.watch(reply, time.Time{}, strayTimeout)
+// Add records the rest of a pull request that has ended without a status.
+func (s *StrayPulls) Add(rest pullmsg.Rest) {
+	if s == nil {
+		return
 	}
+	known := s.byReply[string(rest.Reply)].rest
+	s.watch(known.Join(rest), time.Time{}, strayTimeout)
+}
+
+func (p *waitingPull) rest(c *Consumer) pullmsg.Rest {
+	r := p.pullRequest
+	r.Batch, r.MaxBytes = p.msgsLeft, max(p.bytesLeft, 0)
+	r.Expires = timeLeft(p.expires, c.env.Clock.ReadRealTime())
+	window := pullmsg.Size{Msgs: int64(p.Batch), Bytes: int64(p.MaxBytes)}
+	return pullmsg.Rest{Subject: c.env.PullSubject(c.name), Reply: core.TrimGatewayPrefix(p.reply), Request: r, Window: window}
 }
 
 // noteWaiting records an accepted pull request. It keeps reply.
@@ -83,49 +95,49 @@ func (s *StrayPulls) WatchRecent() {
 	for _, p := range s.recent {
 		known, ok := s.byReply[string(p.reply)]
 		if p.reply != nil && (!ok || (!known.after.IsZero() && known.after.Before(p.arrivedAt))) {
-			s.watch(p.reply, p.arrivedAt, recentTimeout)
+			s.watch(pullmsg.Rest{Reply: p.reply}, p.arrivedAt, recentTimeout)
 		}
 	}
 }
 
-func (s *StrayPulls) watch(reply []byte, after time.Time, timeout time.Duration) {
+func (s *StrayPulls) watch(rest pullmsg.Rest, after time.Time, timeout time.Duration) {
 	if s.byReply == nil {
 		s.byReply = make(map[string]strayPull)
 	}
 	now := s.env.Clock.Real.Now()
 	if len(s.byReply) < maxStrays {
-		s.byReply[string(reply)] = strayPull{expires: store.Later(now, timeout), after: after}
+		s.byReply[string(rest.Reply)] = strayPull{rest, now, timeout, after}
 	}
 	s.env.Clock.Real.SetTimerIfEarlier(&s.timer, store.Later(now, strayInterval))
 }
 
-// noteNewPull forgets an inbox whose client has pulled again after its reconnect. A client behind a leafnode has noticed nothing,
-// and still counts on the old request.
-func (s *StrayPulls) noteNewPull(reply []byte) {
-	if s == nil || len(s.byReply) == 0 {
+// forget is called when the client's server has taken its pulls back.
+func (s *StrayPulls) forget(r core.EndPullsRequest) {
+	if s == nil {
 		return
 	}
-	reply = core.TrimGatewayPrefix(reply)
-	p, ok := s.byReply[string(reply)]
-	if !ok {
-		return
+	for _, inbox := range r.Inboxes {
+		delete(s.byReply, inbox)
 	}
-	if !p.after.IsZero() || !slices.ContainsFunc(s.env.Account.Sublist().MatchUncounted(reply).Plain, (*core.Subscription).IsBehindLeafnode) {
-		delete(s.byReply, string(reply))
+	for i := range s.recent {
+		if s.recent[i].reply != nil && r.Covers(s.recent[i].reply) {
+			s.recent[i] = recentPull{}
+		}
 	}
 }
 
 func (s *StrayPulls) endReturned(now int64) {
 	for reply, p := range s.byReply {
+		waited := time.Duration(now - p.since)
 		switch {
-		case now > p.expires:
+		case waited > p.timeout:
 			delete(s.byReply, reply)
-		case !s.isSubscribed(reply, p.after):
-		case p.hasReturned:
+		case s.isSubscribed(reply, p.after):
 			delete(s.byReply, reply)
-			s.end([]byte(reply))
-		default:
-			s.byReply[reply] = strayPull{p.expires, p.after, true}
+			if r := &p.rest.Request; r.Expires > 0 {
+				r.Expires = max(r.Expires-waited, 1)
+			}
+			s.end(p.rest)
 		}
 	}
 	if len(s.byReply) == 0 {
@@ -144,34 +156,22 @@ func (s *StrayPulls) isSubscribed(reply string, after time.Time) bool {
 	})
 }
 
-// DropPulls removes the waiting pull requests with the given reply subject.
-func (c *Consumer) DropPulls(reply []byte) {
+// TakePulls removes the waiting pull requests that have the reply subject of rest, and adds them to it.
+func (c *Consumer) TakePulls(rest pullmsg.Rest) pullmsg.Rest {
 	for i := len(c.pulls.list) - 1; i >= 0; i-- {
-		if bytes.Equal(c.pulls.list[i].reply, reply) {
+		if p := c.pulls.list[i]; bytes.Equal(p.reply, rest.Reply) {
+			rest = rest.Join(p.rest(c))
 			c.pulls.remove(i)
 		}
 	}
+	return rest
 }
 
 // removeUnreachable removes the pull at index i, whose reply subject has no subscriber.
 func (q *pullQueue) removeUnreachable(c *Consumer, i int) {
 	c.activity.hasAbandonedPull = true
-	q.env.Strays.Add(core.TrimGatewayPrefix(q.list[i].reply))
+	q.env.Strays.Add(q.list[i].rest(c))
 	q.remove(i)
-}
-
-// removeEnded handles the notice that a client's own server has ended the pull requests with the given reply subject. They must be
-// gone before the client subscribes again, and need no other status. Behind an import they have another reply subject. [JC-161]
-func (q *pullQueue) removeEnded(c *Consumer, reply []byte) {
-	q.removeAbandoned(c)
-	if s := q.env.Strays; s != nil {
-		delete(s.byReply, string(reply))
-		for i := range s.recent {
-			if bytes.Equal(s.recent[i].reply, reply) {
-				s.recent[i] = recentPull{}
-			}
-		}
-	}
 }
 
 // EachWaitingPull calls f with the reply subject of each waiting pull request, and the number of messages that it still asks for.

@@ -4,7 +4,6 @@ package failover
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"slices"
 	"time"
@@ -91,7 +90,6 @@ func (s *streamState) check() {
 			since, delay = time.Now(), 0
 			continue
 		}
-		s.table.send(s.acceptClaims())
 		delay = min(max(2*delay, minRetryDelay), maxRetryDelay)
 		switch waited := time.Since(since); {
 		case waited >= holdTimeout || !a.stream.CanElect || f.isStopping():
@@ -127,14 +125,13 @@ func (s *streamState) beginAttempt() *attempt {
 	now := time.Now()
 	for q := s.first; q != nil; q = q.next {
 		q.inQuestion = 0
-		if (!q.isInDoubt && !q.hasClaim() && !q.isOverdue(now)) || (q.kind == kindPull && len(a.Inboxes) == maxInboxes) {
+		if (!q.isInDoubt && !q.isOverdue(now)) || (q.kind == kindPull && len(a.Inboxes) == maxInboxes) {
 			continue
 		}
 		if !q.handoff.IsDone() {
 			a.isEarly = true
 			continue
 		}
-		q.claimantInQuestion, q.claimant = cmp.Or(q.claimant, q.claimantInQuestion), nil
 		q.inQuestion, a.MustSettle = q.expected, true
 		if q.kind == kindPull {
 			q.inboxIndex, a.Inboxes = len(a.Inboxes), append(a.Inboxes, bytes.Clone(q.reply))
@@ -163,7 +160,6 @@ func (s *streamState) settle(a *attempt, c *Confirmation) (responses []response)
 		switch {
 		case q.inQuestion == 0:
 		case !q.isLost(c):
-			q.claimantInQuestion = nil
 			q.isInDoubt = q.isInDoubt && s.isSuspect && q.expected > q.inQuestion
 			q.sentAt, q.isUnconfirmed = t.now, q.isUnconfirmed && q.expected > q.inQuestion
 		case !t.hasLocalSubscriber(q.reply): // so a response would not have passed this server
@@ -191,8 +187,6 @@ func (s *streamState) settle(a *attempt, c *Confirmation) (responses []response)
 func (q *request) isLost(c *Confirmation) bool {
 	outstanding := q.inQuestion - q.received
 	switch {
-	case q.isClaimedByLeader(c):
-		return true
 	case q.kind == kindPull && q.inboxIndex < len(c.Waiting):
 		return outstanding > c.Waiting[q.inboxIndex]
 	}
@@ -268,7 +262,7 @@ func (s *streamState) appendFailure(responses []response, q *request) []response
 	r := response{reply: bytes.Clone(q.reply)}
 	switch q.kind {
 	case kindPull:
-		r.header = statusHeader(api.LeadershipChange)
+		r.header = statusHeader(api.LeadershipChange) // the client's server renews the pull
 		return append(responses, r)
 	case kindPublish:
 		r = unknownOutcome(r.reply, s.info.Name)

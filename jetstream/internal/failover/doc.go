@@ -4,8 +4,7 @@
 //   - It holds a message that finds no subscription of its stream, until the stream has a leader again (hold.go).
 //   - It tracks the requests that have left over a link, until their responses pass (request.go).
 //
-// It also remembers the latest acknowledgements that have no response (acks.go), and withholds the statuses of a leader
-// that may have been replaced long ago (claims.go).
+// It also remembers the latest acknowledgements that have no response (acks.go).
 //
 // All this ends in a check (check.go), which has the stream's leader confirm that it has handled all that it has received. A request
 // that has no response by then is lost. It is repeated if that is safe, and otherwise answered. API requests are left to package

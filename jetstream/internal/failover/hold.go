@@ -141,7 +141,7 @@ func (s *streamState) release(mustEmpty bool) {
 
 // nextToRelease removes the message that was released last, if there is one, and returns the next or nil.
 //
-// A client that is told of a change of leader takes all its pull requests for ended, and pulls again. One that was held by then
+// A client's server that is told of a change of leader renews all pull requests of the inbox. One that was held by then
 // is void: the client would otherwise get more messages than it has room for.
 func (s *streamState) nextToRelease(previous *heldMsg, mustEmpty bool) (h *heldMsg, isVoid bool) {
 	t := s.table

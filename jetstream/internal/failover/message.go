@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
 	"github.com/midge-nats/midge/jetstream/api"
@@ -138,28 +139,12 @@ func looksLikeStream(info *core.StreamInfo, k kind, sub *core.Subscription) bool
 	return false
 }
 
-// countResponses returns the number of messages with which a stream completes the request m. For a pull request, it is much
-// cheaper than decoding the JSON. A wrong count costs at most a needless status after a server is lost.
+// countResponses returns the number of messages with which a stream completes the request m.
 func countResponses(k kind, m *core.Msg) int64 {
 	if k != kindPull {
 		return 1
 	}
-	body := bytes.TrimPrefix(m.Payload(), []byte("+NXT"))
-	if bytes.IndexByte(body, '{') >= 0 {
-		_, body, _ = bytes.Cut(body, []byte(`"batch"`))
-	}
-	return max(parseCount(bytes.TrimLeft(body, ": \t\r\n")), 1)
-}
-
-// parseCount returns the number at the start of b, or 0.
-func parseCount(b []byte) (n int64) {
-	for _, c := range b {
-		if c < '0' || c > '9' {
-			break
-		}
-		n = min(n*10+int64(c-'0'), maxBatch)
-	}
-	return n
+	return min(pullmsg.ParseSize(bytes.TrimPrefix(m.Payload(), []byte("+NXT"))).Msgs, maxBatch)
 }
 
 // isSafeToRepeat reports whether a second copy of the request m has no effect if the first has had one, and gets a true response.

@@ -8,9 +8,9 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/memlimit"
+	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/protocol"
 )
 
 const (
@@ -25,9 +25,6 @@ const (
 	maxAge = time.Minute
 )
 
-// pendingMessagesHeader tells how many messages a pull request still asked for when its consumer ended it.
-const pendingMessagesHeader = "Nats-Pending-Messages"
-
 // request stands for the requests under way that have one reply subject. Only pull requests commonly share one.
 type request struct {
 	stream     *streamState
@@ -41,9 +38,6 @@ type request struct {
 	copy       core.HeldMsg // zero unless the request may be repeated
 	copiedAt   time.Time
 	handoff    core.Handoff // of the latest
-
-	// The links of the withheld statuses that have come since and before the present attempt began, or nil; see claims.go.
-	claimant, claimantInQuestion *core.Conn
 
 	expected, received int64 // responses, or messages of pull requests
 	inQuestion         int64 // the value of expected when the present attempt of a check began; 0 if it is not about this request
@@ -165,7 +159,7 @@ func (t *table) removeLocked(q *request) {
 	}
 	delete(t.requests, q.key)
 	t.freeCopy(q)
-	q.handoff, q.claimant, q.claimantInQuestion = core.Handoff{}, nil, nil
+	q.handoff = core.Handoff{}
 	q.stream, q.link, q.prev, q.next, t.free = nil, nil, nil, t.free, q
 }
 
@@ -177,21 +171,16 @@ func (t *table) freeCopy(q *request) {
 }
 
 // Observe implements core.ResponseObserver.
-func (t *table) Observe(m *core.Msg, link *core.Conn) bool {
+func (t *table) Observe(m *core.Msg) {
 	key, status := t.tracker.hash(m.Subject), statusOf(m)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	q := t.findLocked(key, m.Subject)
-	if subject.HasPrefix(status, api.LeadershipChange) {
-		if isClaim(m.Header()) && t.withholdClaimLocked(q, m.Subject, link) {
-			return false
-		}
-		if t.numHolding > 0 && len(t.endedInboxes) < maxRequests {
-			t.endedInboxes[key] = t.lastID
-		}
+	if subject.HasPrefix(status, api.LeadershipChange) && t.numHolding > 0 && len(t.endedInboxes) < maxRequests {
+		t.endedInboxes[key] = t.lastID
 	}
 	if q == nil {
-		return true
+		return
 	}
 	switch {
 	case q.kind == kindPublish:
@@ -207,13 +196,12 @@ func (t *table) Observe(m *core.Msg, link *core.Conn) bool {
 	if q.received >= q.expected {
 		t.removeLocked(q)
 	}
-	return true
 }
 
 // endPull handles a status that ends a pull request. One that does not say how much was left stands for all requests of the inbox.
 func (q *request) endPull(header []byte) {
-	if left := protocol.HeaderValue(header, pendingMessagesHeader); left != nil {
-		q.received += parseCount(left)
+	if left, ok := pullmsg.ParsePendingCounts(header); ok {
+		q.received += min(left.Msgs, maxBatch)
 	} else {
 		q.received = q.expected
 	}
@@ -246,7 +234,7 @@ func (s *streamState) expireRequestsLocked() {
 	t := s.table
 	for q := range s.eachRequestLocked {
 		switch {
-		case t.now.Sub(q.sentAt) > maxAge && !q.hasClaim():
+		case t.now.Sub(q.sentAt) > maxAge:
 			t.removeLocked(q)
 		case q.isOverdue(t.now):
 			s.startCheckLocked()

@@ -92,7 +92,7 @@ func (x *fixture) newExchanges(tb testing.TB) map[string]func() {
 			if x.steer(request) != core.SteerTracked {
 				tb.Fatal("the request is not tracked")
 			}
-			x.account.ResponseObserver().Observe(response, x.route)
+			x.account.ResponseObserver().Observe(response)
 		}
 	}
 	ack := x.newMsg(core.KindClient, "$JS.ACK.S.C.1.1.1.1.0", "", "", "+ACK")

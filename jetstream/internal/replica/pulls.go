@@ -2,6 +2,8 @@ package replica
 
 import (
 	"bytes"
+	"encoding/json"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -10,14 +12,15 @@ import (
 	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/internal/base/rate"
+	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
 )
 
-// A leader that is killed cannot terminate the pull requests that are waiting on it. The client's server does that (package
-// failover), unless it has died too or has no JetStream. For those cases the next leader does it as well. To
-// make this possible, the leader sends its followers the reply subjects of the waiting pulls. It
-// sends them outside the Raft log, so nothing is written to disk and a quiesced group stays quiesced. A follower's
-// list may be stale, which is harmless: a client that is notified needlessly just pulls again. [JC-48] [JC-52]
+// A leader that is killed cannot report the loss of the pull requests that are waiting on it. The client's server notices it (package
+// failover), unless it has died too or has no JetStream. For those cases the next leader reports it as well. To
+// make this possible, the leader sends its followers what is left of the waiting pulls. It
+// sends that outside the Raft log, so nothing is written to disk and a quiesced group stays quiesced. A follower's
+// list may be stale. It counts only if the client has changed servers; otherwise its server has the true counts. [JC-48] [JC-52]
 
 const (
 	// promptScanDelay is the time between a new pull and the scan that reports it, if the budgets allow a prompt scan. On average, a
@@ -131,35 +134,53 @@ func (rep *Replica) sendWaitingPullsIfDue() {
 	// A replica that no longer leads has no term of its own. It uses the term of its last report, so that it can still
 	// tell the others that no pulls are waiting any more.
 	now, size := catchup.WaitingPulls{Term: p.reported.Term}, 0
+	rests := make(map[string]pullmsg.Rest)
 	rep.runBetweenTurnsAndWait(func() {
 		now.Term = max(now.Term, rep.streamTerm)
-		p.changed.Store(rep.stateMachine.EachLongWaitingPull(p.isPrompt.Swap(false), func(reply []byte) {
-			if size += len(reply); size <= maxPullBytes && len(now.ReplySubjects) < maxPulls {
-				now.ReplySubjects = append(now.ReplySubjects, reply)
+		p.changed.Store(rep.stateMachine.EachLongWaitingPull(p.isPrompt.Swap(false), func(rest pullmsg.Rest) {
+			size += len(rest.Reply)
+			if size <= maxPullBytes && len(rests) < maxPulls {
+				rests[string(rest.Reply)] = rests[string(rest.Reply)].Join(rest)
 			}
 		}))
 	})
 	if rep.isStopping() {
 		return
 	}
-	slices.SortFunc(now.ReplySubjects, bytes.Compare)
-	now.ReplySubjects = slices.CompactFunc(now.ReplySubjects, bytes.Equal)
+	for _, reply := range slices.Sorted(maps.Keys(rests)) {
+		now.ReplySubjects = append(now.ReplySubjects, rests[reply].Reply)
+	}
 	if !slices.EqualFunc(now.ReplySubjects, p.reported.ReplySubjects, bytes.Equal) || (len(now.ReplySubjects) > 0 && (now.Term != p.reported.Term || p.isResendDue())) {
+		now.Rests = encodeRests(now.ReplySubjects, rests)
 		p.reported = now
 		p.numReported.Store(int64(len(now.ReplySubjects)))
 		if p.reportedAt.Store(nil); len(now.ReplySubjects) > 0 {
 			p.reportedAt.Store(new(time.Now()))
 		}
-		rep.broadcastWaitingPulls(&now, func([][]byte) {})
+		rep.broadcastWaitingPulls(&now, func(*catchup.Response) {})
 	}
 	if p.scanning.Store(false); p.changed.Load() {
 		p.scheduleScan()
 	}
 }
 
-// broadcastWaitingPulls sends q to all reachable replicas concurrently, passes the reply subjects in each response to the
+// encodeRests returns the rests of as many of the first reply subjects as fit into maxPullBytes.
+func encodeRests(replies [][]byte, rests map[string]pullmsg.Rest) (list []json.RawMessage) {
+	size := 0
+	for _, reply := range replies {
+		text, _ := json.Marshal(rests[string(reply)]) // it has only numbers and strings
+		size += len(text)
+		if size > maxPullBytes {
+			break
+		}
+		list = append(list, text)
+	}
+	return list
+}
+
+// broadcastWaitingPulls sends q to all reachable replicas concurrently, passes each response to the
 // callback, and waits until all requests have finished.
-func (rep *Replica) broadcastWaitingPulls(q *catchup.WaitingPulls, onResponse func(replies [][]byte)) {
+func (rep *Replica) broadcastWaitingPulls(q *catchup.WaitingPulls, onResponse func(*catchup.Response)) {
 	var asking group.Group
 	for _, c := range rep.Progress() {
 		if c.Unreachable {
@@ -168,7 +189,7 @@ func (rep *Replica) broadcastWaitingPulls(q *catchup.WaitingPulls, onResponse fu
 		asking.Go("ask about pulls", func() {
 			var a catchup.Response
 			if rep.opt.SendRequest(c.Server, &catchup.Request{Group: rep.opt.Group, Pulls: q}, &a) == nil {
-				onResponse(a.PullReplySubjects)
+				onResponse(&a)
 			}
 		})
 	}
@@ -177,38 +198,44 @@ func (rep *Replica) broadcastWaitingPulls(q *catchup.WaitingPulls, onResponse fu
 
 // handleLeaderRequest handles the leader's request about waiting pulls. Normally it saves the list that q carries. If q.Collect is
 // set, it instead returns the list that the previous leader sent.
-func (p *pullTracker) handleLeaderRequest(q *catchup.WaitingPulls) (replies [][]byte) {
+func (p *pullTracker) handleLeaderRequest(q *catchup.WaitingPulls) *catchup.Response {
+	a := new(catchup.Response)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
 	case q.Collect && q.Term > p.received.Term:
-		replies, p.received = p.received.ReplySubjects, catchup.WaitingPulls{Term: q.Term}
+		a.PullReplySubjects, a.PullRests = p.received.ReplySubjects, p.received.Rests
+		p.received = catchup.WaitingPulls{Term: q.Term}
 	case !q.Collect && q.Term >= p.received.Term:
 		p.received = *q
 	}
-	return replies
+	return a
 }
 
-// endPreviousLeaderPulls terminates the pull requests that were waiting on the previous leader. Their clients then pull
-// again. This replica may have lost its list of those pulls in a restart, so the other replicas' lists are used too.
+// endPreviousLeaderPulls reports the loss of the pull requests that were waiting on the previous leader.
+// This replica may have lost its list of those pulls in a restart, so the other replicas' lists are used too.
 // It is not called after a complete leadership transfer. The method runs on the stream's goroutine, once the consumers accept pulls.
 func (rep *Replica) endPreviousLeaderPulls(term uint64) {
 	s := rep.Stream
 	ended := make(map[string]bool)
-	end := func(replies [][]byte) {
-		for _, reply := range replies {
+	end := func(a *catchup.Response) {
+		for i, reply := range a.PullReplySubjects {
+			var rest pullmsg.Rest
+			if i >= len(a.PullRests) || json.Unmarshal(a.PullRests[i], &rest) != nil {
+				rest = pullmsg.Rest{Reply: reply}
+			}
 			if !ended[string(reply)] {
 				ended[string(reply)] = true
-				s.EndLostPull(reply)
+				s.ReportLostPull(rest)
 			}
 		}
 	}
 	q := &catchup.WaitingPulls{Term: term, Collect: true}
 	end(rep.pulls.handleLeaderRequest(q))
 	s.Env.Broker.Go("stream's pulls", func() {
-		rep.broadcastWaitingPulls(q, func(replies [][]byte) {
-			if len(replies) > 0 {
-				s.RunBetweenTurns(false, func() { end(replies) })
+		rep.broadcastWaitingPulls(q, func(a *catchup.Response) {
+			if len(a.PullReplySubjects) > 0 {
+				s.RunBetweenTurns(false, func() { end(a) })
 			}
 		})
 	})

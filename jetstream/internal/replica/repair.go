@@ -75,7 +75,7 @@ func (r *Registry) serveRequest(q *catchup.Request) *catchup.Response {
 		return &catchup.Response{Accepted: rep.handleTransferMessage(q.Forwarding), TakesConsumers: true}
 	}
 	if rep != nil && q.Pulls != nil {
-		return &catchup.Response{PullReplySubjects: rep.pulls.handleLeaderRequest(q.Pulls)}
+		return rep.pulls.handleLeaderRequest(q.Pulls)
 	}
 	if rep != nil {
 		return catchup.ServeMessageRequest(rep.Stream.FileStore(), q)

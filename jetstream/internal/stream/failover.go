@@ -4,7 +4,7 @@ import (
 	"math"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/internal/failover"
 )
@@ -16,11 +16,11 @@ func (s *Stream) newStrayPulls() *consumer.StrayPulls {
 	if !s.Env.Clustered {
 		return nil
 	}
-	return consumer.NewStrayPulls(&s.consumerEnv, func(reply []byte) {
+	return consumer.NewStrayPulls(&s.consumerEnv, func(rest pullmsg.Rest) {
 		for _, c := range s.consumers {
-			c.DropPulls(reply)
+			rest = c.TakePulls(rest)
 		}
-		s.askToPullAgain(reply)
+		s.reportLostPull(rest)
 	})
 }
 
@@ -33,18 +33,23 @@ func (s *Stream) WatchRecentPulls() {
 	})
 }
 
-// EndLostPull ends a pull request that was waiting at an earlier leader, at once or when its client has reconnected. [JC-145]
-func (s *Stream) EndLostPull(reply []byte) {
+// ReportLostPull tells the client's server of a pull request that was waiting at an earlier leader, at once or when the client has
+// reconnected. [JC-145]
+func (s *Stream) ReportLostPull(rest pullmsg.Rest) {
 	switch {
-	case s.Env.Account.HasInterest(reply):
-		s.askToPullAgain(reply)
+	case s.Env.Account.HasInterest(rest.Reply):
+		s.reportLostPull(rest)
 	case s.IsLeader():
-		s.consumerEnv.Strays.Add(reply)
+		s.consumerEnv.Strays.Add(rest)
 	}
 }
 
-func (s *Stream) askToPullAgain(reply []byte) {
-	s.SendNow(reply, nil, nil, statusHeader(api.LeadershipChange), nil)
+func (s *Stream) reportLostPull(rest pullmsg.Rest) {
+	if rest.Subject == "" {
+		s.SendNow(rest.Reply, nil, nil, leadershipChangeHeader, nil)
+	} else {
+		s.publisher.PublishPullRest(s.outputIntent(), s.Env.Account, leadershipChangeHeader, &rest)
+	}
 }
 
 // CountRequestedMessages returns, for each inbox, how many messages its waiting pull requests still ask for. [JC-143]

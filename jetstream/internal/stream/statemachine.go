@@ -9,6 +9,7 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/queue"
+	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
@@ -213,7 +214,7 @@ func (sm *StateMachine) OnWaitingPullsChanged(changed func(isNew bool)) {
 // EachLongWaitingPull calls f with the reply subject of each long-waiting pull request of the stream's consumers. A
 // request is long-waiting if it was already waiting at the previous call of this method, or if all is set. The result reports whether
 // newer requests are waiting too.
-func (sm *StateMachine) EachLongWaitingPull(all bool, f func(reply []byte)) (newer bool) {
+func (sm *StateMachine) EachLongWaitingPull(all bool, f func(pullmsg.Rest)) (newer bool) {
 	for _, x := range sm.stream.consumers {
 		newer = x.EachLongWaitingPull(all, f) || newer
 	}

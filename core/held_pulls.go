@@ -1,0 +1,129 @@
+package core
+
+// This file has what the PullKeeper does with the pulls that it holds.
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/midge-nats/midge/internal/base/mono"
+	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
+)
+
+// HoldPulls holds the client's open pulls whose subjects are selected, and returns them. One that has another holder is left out, and
+// counts as lost again. The caller's function must not use the connection.
+func (c *Conn) HoldPulls(selects func(subject []byte) bool) (held []*Pull) {
+	c.eachPull(func(p *Pull) {
+		if !p.isOpenLocked(mono.Now()) || !selects(p.subject) {
+			return
+		}
+		p.isLostAgain = p.isHeld
+		if p.holdLocked() {
+			held = append(held, p)
+		}
+	})
+	return held
+}
+
+// ListPullSubjects returns the subjects of the client's recent pulls.
+func (c *Conn) ListPullSubjects() (subjects []string) {
+	if c.Kind().IsClient() {
+		c.eachPull(func(p *Pull) { subjects = append(subjects, string(p.subject)) })
+	}
+	return subjects
+}
+
+// HoldPullsForGood holds all pulls of a client that is about to be closed, including its later ones. Release has no effect on them.
+func (c *Conn) HoldPullsForGood() {
+	r := &c.ensureOpenRequests().pulls
+	c.outbound.mu.Lock()
+	r.isLeaving = true
+	c.outbound.mu.Unlock()
+	c.eachPull(func(p *Pull) {
+		p.isHeld = true
+		if !slices.Contains(r.leaving, p) {
+			r.leaving = append(r.leaving, p)
+		}
+	})
+}
+
+// ListPullsHeldForGood returns those that are open.
+func (c *Conn) ListPullsHeldForGood() []*Pull {
+	r, now := &c.ensureOpenRequests().pulls, mono.Now()
+	c.outbound.mu.Lock()
+	defer c.outbound.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(r.leaving), func(p *Pull) bool { return !p.isOpenLocked(now) })
+}
+
+// eachPull calls f with Outbound.mu held.
+func (c *Conn) eachPull(f func(*Pull)) {
+	inboxes := slices.DeleteFunc(c.Subscriptions(), func(s *Subscription) bool { return !s.HasPulls() })
+	c.outbound.mu.Lock()
+	defer c.outbound.mu.Unlock()
+	for _, s := range inboxes {
+		for p := s.pulls; p != nil; p = p.next {
+			f(p)
+		}
+	}
+}
+
+// PullState describes a held pull.
+type PullState struct{ IsOpen, Expires, IsInherited bool }
+
+// State returns the present state of a held pull.
+func (p *Pull) State() PullState {
+	o := &p.inbox.conn.outbound
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return PullState{IsOpen: p.isOpenLocked(mono.Now()), Expires: p.expiresAt != 0, IsInherited: p.isInherited}
+}
+
+// Release ends the hold, and returns what the caller has to send in the client's name, or nil. No consumer may have the pull by then.
+// If it was reported lost meanwhile, it stays held and isLostAgain is set, because a consumer may have got it after all.
+func (p *Pull) Release() (rest *pullmsg.Rest, isLostAgain bool) {
+	c := p.inbox.conn
+	r := &c.ensureOpenRequests().pulls
+	c.outbound.mu.Lock()
+	defer c.outbound.mu.Unlock()
+	switch {
+	case r.isLeaving:
+		return nil, false
+	case p.isLostAgain:
+		p.isLostAgain = false
+		return nil, true
+	}
+	p.isHeld, p.isRefused = false, false
+	if p.left.Bytes > 0 { // one request stands for them all
+		p.left = pullmsg.Size{Msgs: min(p.left.Msgs, p.window.Msgs), Bytes: min(p.left.Bytes, p.window.Bytes)}
+	}
+	p.latest = p.left
+	return p.restLocked(), false
+}
+
+// TakeRest returns what is left of a pull that is held for good, or nil, and leaves nothing.
+func (p *Pull) TakeRest() *pullmsg.Rest {
+	o := &p.inbox.conn.outbound
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	rest := p.restLocked()
+	p.left = pullmsg.Size{}
+	return rest
+}
+
+func (p *Pull) restLocked() *pullmsg.Rest {
+	now := mono.Now()
+	if !p.isOpenLocked(now) {
+		return nil
+	}
+	rest := &pullmsg.Rest{Subject: string(p.subject), Inbox: p.inbox.subject, Reply: bytes.Clone(p.reply), Window: p.window}
+	r := &rest.Request
+	*r = pullmsg.DecodeOptions(p.body)
+	r.Batch, r.MaxBytes = int(p.left.Msgs), int(p.left.Bytes)
+	if p.expiresAt != 0 {
+		r.Expires = max(p.expiresAt.Sub(now), 1)
+	}
+	if r.PinID == "" {
+		r.PinID = string(p.pinID)
+	}
+	return rest
+}

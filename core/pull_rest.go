@@ -1,0 +1,48 @@
+package core
+
+// This file carries what is left of a pull to its client's next server. [JC-161]
+
+import (
+	"bytes"
+	"strings"
+
+	"github.com/midge-nats/midge/internal/base/mono"
+	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
+)
+
+// PublishPullRest sends rest to its inbox, in a status with the given header. A mark in the envelope shows that a server has made
+// it. Otherwise whoever may publish to an inbox could make its client pull.
+func (p *Publisher) PublishPullRest(intent PublishIntent, acc *Account, header []byte, rest *pullmsg.Rest) {
+	m := p.PushFrame()
+	defer p.PopFrame()
+	m.Account, m.Subject = acc, rest.Reply
+	m.intent, m.hasPullRest = intent, true
+	m.SetContent(rest.AddTo(header), nil)
+	p.Publish(m)
+}
+
+// CheckPullRest is called for a message from another server. A leafnode may hand over only a pull that it could send itself.
+func (p *Publisher) CheckPullRest(m *Msg) {
+	if m.hasPullRest && p.kind.IsLeafnode() {
+		m.hasPullRest = p.conn.mayPull(pullmsg.DecodeRest(m.Subject, m.Header()))
+	}
+}
+
+func (c *Conn) mayPull(rest *pullmsg.Rest) bool {
+	return rest != nil && c.Grant().Permissions.MayPublish([]byte(rest.Subject)) && !c.Account().IsReservedSubject([]byte(rest.Subject)) &&
+		!IsReservedReply(rest.Reply)
+}
+
+// admitPullRest returns the rest in m if the client's subscription s may continue it. Subscribers that only watch the inbox may not.
+func (s *Subscription) admitPullRest(m *Msg) *pullmsg.Rest {
+	rest := pullmsg.DecodeRest(m.Subject, m.Header())
+	if !s.conn.mayPull(rest) || s.queue != "" || mono.Since(s.created) > maxInheritingAge {
+		return nil
+	}
+	prefix := string(rest.Reply[:bytes.LastIndexByte(rest.Reply, '.')+1])
+	isUsualInbox := s.subject == string(rest.Reply) || (s.subject == prefix+"*" && strings.Count(prefix, ".") > 1)
+	if s.subject == rest.Inbox || (rest.Inbox == "" && isUsualInbox) {
+		return rest
+	}
+	return nil
+}

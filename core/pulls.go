@@ -1,0 +1,305 @@
+package core
+
+// This file keeps account of a client's pulls, as the client's library does. It is on the hot path of message handling.
+//
+// No status that ends a pull early suits all libraries. So the client's server takes such a status in the client's place, and the
+// PullKeeper sends what is left of the pull again. [JC-143]
+
+import (
+	"bytes"
+	"time"
+
+	"github.com/midge-nats/midge/internal/base/mono"
+	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/protocol"
+)
+
+const (
+	// maxPullsPerInbox limits the reply subjects with open pulls that are recorded for one subscription. The record of a complete
+	// one is reused once there are minPullsPerInbox.
+	maxPullsPerInbox = 256
+	minPullsPerInbox = 4
+	// maxRecordedPullBytes limits the body of a recorded pull.
+	maxRecordedPullBytes = 1024
+	// expirySlack is how long after a pull's expiry its status may still arrive.
+	expirySlack = 5 * time.Second
+	// maxInheritingAge is the age up to which a subscription may be one that its client has renewed after a reconnect.
+	maxInheritingAge = 15 * time.Second
+)
+
+// Pull stands for the pull requests of a client that have one reply subject. While it is held, the client's further requests are
+// added to it and not published. Whoever holds it must call Release.
+//
+// The connection's Outbound.mu guards it, because a delivery has that lock anyway. The subjects do not change while it is held.
+type Pull struct {
+	inbox          *Subscription
+	next           *Pull // of the same inbox, and older
+	subject, reply []byte
+	body           []byte // of the latest request
+	pinID          []byte // of the latest delivery
+
+	left      pullmsg.Size // what the client still expects
+	latest    pullmsg.Size // what the latest request asks for
+	window    pullmsg.Size // the most that one request has asked for
+	expiresAt mono.Time    // of the latest request; 0 for never
+	heardAt   mono.Time    // when the client has last got something, or has begun to wait
+	heartbeat time.Duration
+
+	isHeld      bool
+	isLostAgain bool // it was reported lost while it was held
+	isInherited bool // it comes from the client's previous connection, and the client has not pulled since
+	isRefused   bool // the client has got "no responders", and may not count on it
+	hasGroup    bool // it may be pinned
+}
+
+// connPulls is what a connection has of its pulls, besides the lists of its subscriptions. Outbound.mu guards it.
+type connPulls struct {
+	spare     *Pull // for reuse, because a client may use each inbox only once
+	isLeaving bool  // see Conn.HoldPullsForGood
+	leaving   []*Pull
+}
+
+// SetPullKeeper sets the broker's PullKeeper. Call it before the broker has clients.
+func (b *Broker) SetPullKeeper(k PullKeeper) { b.pullKeeper = k }
+
+// recordPull records the pull request m of the client c. It returns nil if it cannot, and reports whether m must not be published.
+func (c *Conn) recordPull(r *connPulls, m *Msg) (pull *Pull, isHeld bool) {
+	inbox, body, now := c.FindInbox(m.Reply), m.Payload(), c.lastRead.Load()
+	if inbox == nil || c.broker.pullKeeper == nil || len(body) > maxRecordedPullBytes || subject.HasPrefix(body, endPullsPrefix) {
+		return nil, false
+	}
+	c.outbound.mu.Lock()
+	pull = r.ensurePullLocked(inbox, m.Subject, m.Reply, now)
+	if pull == nil {
+		c.outbound.mu.Unlock()
+		return nil, false
+	}
+	mustRenew := pull.addRequestLocked(body, now) && pull.holdLocked()
+	isHeld = pull.isHeld
+	c.outbound.mu.Unlock()
+	if mustRenew {
+		c.broker.pullKeeper.RenewPull(pull)
+	}
+	return pull, isHeld
+}
+
+// ensurePullLocked returns nil if there is no space, or if the reply subject is in use for another consumer.
+func (r *connPulls) ensurePullLocked(inbox *Subscription, subj, reply []byte, now mono.Time) *Pull {
+	pull := inbox.findPullLocked(reply)
+	switch {
+	case inbox.closed.Load():
+		return nil
+	case pull != nil && bytes.Equal(pull.subject, subj):
+		return pull
+	case pull != nil && (pull.isHeld || pull.isOpenLocked(now)):
+		return nil
+	case pull == nil:
+		pull = r.addPullLocked(inbox, now)
+	}
+	if pull == nil {
+		return nil
+	}
+	*pull = Pull{
+		inbox: inbox, next: pull.next, subject: append(pull.subject[:0], subj...), reply: append(pull.reply[:0], reply...),
+		body: pull.body[:0], pinID: pull.pinID[:0], isHeld: r.isLeaving,
+	}
+	if r.isLeaving {
+		r.leaving = append(r.leaving, pull)
+	}
+	return pull
+}
+
+// addPullLocked puts an unused record in front of those of the inbox.
+func (r *connPulls) addPullLocked(inbox *Subscription, now mono.Time) (pull *Pull) {
+	var unused **Pull
+	n := 0
+	for at := &inbox.pulls; *at != nil; at = &(*at).next {
+		n++
+		if !(*at).isHeld && !(*at).isOpenLocked(now) {
+			unused = at
+		}
+	}
+	switch {
+	case unused != nil && n >= minPullsPerInbox:
+		pull = *unused
+		*unused = pull.next
+	case n >= maxPullsPerInbox:
+		return nil
+	case r.spare != nil:
+		pull, r.spare = r.spare, nil
+	default:
+		pull = new(Pull)
+	}
+	pull.next, inbox.pulls = inbox.pulls, pull
+	inbox.hasPulls.Store(true)
+	return pull
+}
+
+func (s *Subscription) findPullLocked(reply []byte) *Pull {
+	pull := s.pulls
+	for pull != nil && !bytes.Equal(pull.reply, reply) {
+		pull = pull.next
+	}
+	return pull
+}
+
+func (p *Pull) isOpenLocked(now mono.Time) bool {
+	return p.left.Msgs > 0 && (p.expiresAt == 0 || now.Sub(p.expiresAt) < expirySlack)
+}
+
+// addRequestLocked reports whether the request takes the place of inherited ones, which the consumer may still have.
+func (p *Pull) addRequestLocked(body []byte, now mono.Time) (replaces bool) {
+	size := pullmsg.ParseSize(body)
+	// A library starts afresh after two missed heartbeats, and some do after a reconnect.
+	replaces = p.isInherited && p.left.Msgs > 0 && size.Covers(p.window)
+	isGivenUp := p.heartbeat > 0 && now.Sub(p.heardAt)/2 >= p.heartbeat
+	hasExpiredHere := p.isHeld && p.expiresAt != 0 && now > p.expiresAt
+	if replaces || isGivenUp || hasExpiredHere || p.isRefused || !p.isOpenLocked(now) {
+		p.left, p.heardAt = pullmsg.Size{}, now
+	}
+	p.isInherited, p.isRefused = false, false
+	p.addLocked(size, size)
+	p.setBodyLocked(body, now)
+	return replaces
+}
+
+func (p *Pull) addLocked(size, window pullmsg.Size) {
+	p.latest = size
+	p.left = pullmsg.Size{Msgs: min(p.left.Msgs+size.Msgs, pullmsg.MaxNumber), Bytes: min(p.left.Bytes+size.Bytes, pullmsg.MaxNumber)}
+	p.window = pullmsg.Size{Msgs: max(p.window.Msgs, window.Msgs), Bytes: max(p.window.Bytes, window.Bytes)}
+}
+
+func (p *Pull) setBodyLocked(body []byte, now mono.Time) {
+	p.body = append(p.body[:0], body...)
+	p.heartbeat = time.Duration(pullmsg.FindNumber(body, `"idle_heartbeat"`))
+	p.hasGroup = bytes.Contains(body, []byte(`"group"`))
+	p.expiresAt = 0
+	if expires := pullmsg.FindNumber(body, `"expires"`); expires > 0 {
+		p.expiresAt = now.Add(time.Duration(expires))
+	}
+}
+
+func (p *Pull) subtractLocked(size pullmsg.Size) {
+	hasByteLimit := p.left.Bytes > 0
+	p.left = pullmsg.Size{Msgs: p.left.Msgs - size.Msgs, Bytes: max(p.left.Bytes-size.Bytes, 0)}
+	if p.left.Msgs <= 0 || (hasByteLimit && p.left.Bytes == 0) {
+		p.left = pullmsg.Size{}
+	}
+}
+
+// holdLocked reports whether the caller has become the holder.
+func (p *Pull) holdLocked() bool {
+	wasHeld := p.isHeld
+	p.isHeld = true
+	return !wasHeld
+}
+
+// countDeliveryLocked records a consumer's message for the inbox s. reply is the reply subject as the client sees it.
+func (s *Subscription) countDeliveryLocked(m *Msg, reply []byte, now mono.Time) {
+	p := s.findPullLocked(m.Subject)
+	if p == nil {
+		return
+	}
+	p.subtractLocked(pullmsg.Size{Msgs: 1, Bytes: int64(len(m.DeliverSubject) + len(reply) + m.Size())})
+	p.heardAt, p.isRefused = now, false
+	if p.hasGroup {
+		p.pinID = append(p.pinID[:0], protocol.HeaderValue(m.Header(), "Nats-Pin-Id")...)
+	}
+}
+
+// takePullStatus records a message without payload for the inbox s, and reports whether the client must not get it.
+func (s *Subscription) takePullStatus(m *Msg) (isTaken bool) {
+	c := s.conn
+	status, isStatus := cutPrefix(m.Header(), pullmsg.StatusPrefix)
+	if !isStatus || c.broker.pullKeeper == nil || s.viaImport != nil {
+		return false
+	}
+	var rest *pullmsg.Rest
+	if m.hasPullRest {
+		rest = s.admitPullRest(m)
+	}
+	r, now := &c.ensureOpenRequests().pulls, mono.Now()
+	c.outbound.mu.Lock()
+	if rest != nil && (m.From.IsLink() || !r.isLeaving) { // a server does not inherit what it hands over
+		r.inheritLocked(s, rest, now)
+	}
+	p, mustRenew := s.findPullLocked(m.Subject), false
+	switch {
+	case p == nil:
+	case pullmsg.IsLoss(m.Header()):
+		isTaken = true
+		// A status with counts is the answer to the holder's EndPullsRequest.
+		_, isAnswer := pullmsg.ParsePendingCounts(m.Header())
+		p.isLostAgain = p.isLostAgain || (p.isHeld && !isAnswer)
+		mustRenew = p.isOpenLocked(now) && p.holdLocked()
+	default:
+		p.countStatusLocked(status, m.Header(), now)
+	}
+	c.outbound.mu.Unlock()
+	if mustRenew {
+		c.broker.pullKeeper.RenewPull(p)
+	}
+	return isTaken
+}
+
+func (p *Pull) countStatusLocked(status, header []byte, now mono.Time) {
+	p.heardAt = now
+	size, hasCounts := pullmsg.ParsePendingCounts(header)
+	switch {
+	case subject.HasPrefix(status, "100"):
+	case hasCounts:
+		p.subtractLocked(size)
+	case subject.HasPrefix(status, "503") && p.heartbeat > 0:
+		p.isRefused = true // a library that pulls continuously goes on waiting [JC-144]
+	case subject.HasPrefix(status, "409 Consumer Deleted"):
+		p.left = pullmsg.Size{}
+	default:
+		p.subtractLocked(p.latest)
+	}
+}
+
+// inheritLocked adds the rest of a pull that the client has sent on its previous connection, unless it has pulled as much on this one.
+func (r *connPulls) inheritLocked(inbox *Subscription, rest *pullmsg.Rest, now mono.Time) {
+	if p := inbox.findPullLocked(rest.Reply); p != nil && p.window.Covers(rest.Window) {
+		return
+	}
+	p := r.ensurePullLocked(inbox, []byte(rest.Subject), rest.Reply, now)
+	if p == nil {
+		return
+	}
+	body := rest.Request.Encode()
+	if len(p.body) == 0 {
+		p.setBodyLocked(body, now)
+		p.heardAt, p.isInherited = now, true
+	}
+	p.addLocked(pullmsg.ParseSize(body), rest.Window)
+}
+
+// forgetPulls is called when the subscription s is removed. A client that is leaving keeps its pulls beyond its connection.
+func (r *connPulls) forgetPulls(s *Subscription) {
+	c := s.conn
+	c.outbound.mu.Lock()
+	if !r.isLeaving || c.closeReason.Load() == 0 {
+		for p := s.pulls; p != nil; p = p.next {
+			p.left = pullmsg.Size{}
+		}
+	}
+	if p := s.pulls; p != nil && !p.isHeld && p.next == nil {
+		r.spare = p
+	}
+	s.pulls = nil
+	c.outbound.mu.Unlock()
+}
+
+// HasPulls reports whether the client has sent a pull request for its subscription s. The request may have ended.
+func (s *Subscription) HasPulls() bool { return s.hasPulls.Load() }
+
+// Inbox returns the client's subscription.
+func (p *Pull) Inbox() *Subscription { return p.inbox }
+
+// Subject returns the subject of a held pull, which the caller must not modify.
+func (p *Pull) Subject() []byte { return p.subject }
+
+// Reply returns the reply subject of a held pull, which the caller must not modify.
+func (p *Pull) Reply() []byte { return p.reply }

@@ -1,0 +1,205 @@
+package network
+
+import (
+	"fmt"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/server"
+)
+
+// pullSetting has a stream on the third server, and a client that may have to go a long way to it.
+type pullSetting struct {
+	configs      []string
+	client       int
+	user, prefix string
+}
+
+func listPullSettings() map[string]pullSetting {
+	common := shortLameDuck + withImportedAPI
+	trio := common + withJetStream + asHub + inCluster("C", 1, 2, 3)
+	near := common + inCluster("A", 1, 2) + withGateway("A", "B", 3)
+	far := common + withJetStream + withGateway("B", "A", 2)
+	spokeOf := func(login string, hubs ...int) string {
+		return common + "leafnodes {remotes: [{account: APP, no_randomize: true, urls: " + urls(login, 7422, hubs) + "}]}\n"
+	}
+	inDomain := common + "jetstream {max_mem: 1GB, max_file: 1GB, domain: hub}\n" + asHub
+	edge := spokeOf("app:x@", 3) + inCluster("E", 1, 2)
+	return map[string]pullSetting{
+		"route":                   {[]string{trio, trio, trio}, 0, "app", "$JS.API"},
+		"import":                  {[]string{trio, trio, trio}, 0, "other", "X.API"},
+		"import and gateway":      {[]string{near, near, far}, 0, "other", "X.API"},
+		"gateway":                 {[]string{near, near, far}, 0, "app", "$JS.API"},
+		"cluster of spokes":       {[]string{edge, edge, inDomain}, 0, "app", "$JS.hub.API"},
+		"single spokes":           {[]string{spokeOf("app:x@", 3), spokeOf("app:x@", 3), inDomain}, 0, "app", "$JS.hub.API"},
+		"import on a leaving hub": {[]string{trio, trio, trio, spokeOf("other:x@", 1, 2)}, 3, "app", "X.API"},
+	}
+}
+
+// createPulled creates the stream S with the consumer C on this server, and returns a function that adds messages.
+func (n *node) createPulled(isReplicated bool, consumer object) (publish func(count int)) {
+	n.client = n.connect()
+	if isReplicated {
+		n.createStream("S", object{})
+	} else {
+		n.callAPI("STREAM.CREATE.S", object{"name": "S"})
+	}
+	consumer["durable_name"], consumer["ack_policy"], consumer["ack_wait"] = "C", "explicit", time.Hour
+	n.callAPI("CONSUMER.CREATE.S.C", object{"stream_name": "S", "config": consumer})
+	time.Sleep(time.Second)
+	last := 0
+	return func(count int) {
+		for range count {
+			last++
+			testutil.Must(ask(n.client, "S", strconv.Itoa(last)))
+		}
+	}
+}
+
+// expectOnly waits for the messages with these numbers, and checks that nothing follows.
+func (b *inbox) expectOnly(first, last int) {
+	b.t.Helper()
+	for i := first; i <= last; i++ {
+		if m := b.expect(strconv.Itoa(i), killLimit); string(m.Data) != strconv.Itoa(i) {
+			b.t.Fatalf("got %q, want %d", describe(m), i)
+		}
+	}
+	b.expectNothing()
+}
+
+// A client that does nothing at a reconnect gets exactly the rest of its pull, and no status. [JC-161] [L-39]
+func TestPullStaysOpenThroughAStop(t *testing.T) {
+	for name, s := range listPullSettings() {
+		t.Run(name, func(t *testing.T) {
+			forEachStop(t, func(t *testing.T, stop func(*server.Server)) {
+				c := prepareForStops(newSystem(t, s.configs...))
+				publish := c.nodes[2].createPulled(s.configs[0] == s.configs[2], object{})
+				b := newInbox(t, c.nodes[s.client].connect(nats.UserInfo(s.user, "x")), nats.NewInbox())
+				publish(2)
+				b.send(s.prefix+".CONSUMER.MSG.NEXT.S.C", `{"batch":5}`).expectOnly(1, 2)
+				stop(c.nodes[0].server)
+				publish(10)
+				b.expectOnly(3, 5)
+			})
+		})
+	}
+}
+
+// The pull that a server has inherited outlives its leader too, and ends once, on time and with true counts. [JC-143] [JC-161]
+func TestPullKeepsItsLimits(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		config := shortLameDuck + withJetStream + withAccounts("enabled") + inCluster("C", 1, 2, 3)
+		c := prepareForStops(newSystem(t, config, config, config))
+		publish := c.nodes[2].createPulled(true, object{})
+		b, began := newInbox(t, c.nodes[0].connect(), nats.NewInbox()), time.Now()
+		b.send(pullSubject, `{"batch":5,"max_bytes":10000,"expires":40000000000}`)
+		publish(1)
+		size := b.expect("1", time.Second).Size()
+		c.nodes[0].server.DrainAndShutdown()
+		publish(1)
+		second := b.expect("2", time.Second)
+		size += second.Size()
+		second.Respond(nil)
+		c.nodes[0].kill()
+		c.nodes[0].start()
+		time.Sleep(10 * time.Second)
+		c.nodes[2].kill()
+		end := b.expect("408", time.Minute)
+		got := end.Header.Get("Nats-Pending-Messages") + " " + end.Header.Get("Nats-Pending-Bytes")
+		if want, took := fmt.Sprint(3, 10000-size), time.Since(began); got != want || took.Round(time.Second) != 40*time.Second {
+			t.Errorf("the pull ends after %v with %s left, want %s", took, got, want)
+		}
+		b.expectNothing()
+	})
+}
+
+// A client that pulls its whole batch again after the reconnect gets only that. One that asks for less gets the rest too. [JC-161]
+func TestPullAfterAReconnect(t *testing.T) {
+	for batch, want := range map[string]int{"5": 5, "2": 7} {
+		t.Run(batch, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				c := newTrio(t, withJetStream)
+				publish := c.nodes[2].createPulled(true, object{"max_batch": 5})
+				subject := nats.NewInbox()
+				nc := c.nodes[0].connect(nats.ReconnectHandler(func(nc *nats.Conn) { nc.PublishRequest(pullSubject, subject, []byte(batch)) }))
+				b := newInbox(t, nc, subject).send(pullSubject, "5")
+				c.nodes[0].server.DrainAndShutdown()
+				publish(20)
+				b.expectOnly(1, want)
+			})
+		})
+	}
+}
+
+// [JC-161]
+func TestPullOfAnAbsentClientHoldsNobodyUp(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c := newTrio(t, withJetStream)
+		publish := c.nodes[2].createPulled(true, object{})
+		isGone := make(chan struct{}, 2)
+		nc := c.nodes[0].connect(nats.ReconnectWait(3*time.Second), nats.DisconnectErrHandler(func(*nats.Conn, error) { isGone <- struct{}{} }))
+		absent := newInbox(t, nc, nats.NewInbox()).send(pullSubject, "2")
+		present := c.nodes[2].newInbox().send(pullSubject, "2")
+		go c.nodes[0].server.DrainAndShutdown()
+		<-isGone
+		publish(4)
+		present.expect("1", time.Second)
+		present.expect("2", time.Second)
+		absent.expect("3", 4*time.Second)
+		absent.expectOnly(4, 4)
+	})
+}
+
+// [JC-161]
+func TestPinnedPullStaysPinnedThroughAStop(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c := newTrio(t, withJetStream)
+		publish := c.nodes[2].createPulled(true, object{"priority_policy": "pinned_client", "priority_groups": []string{"g"}})
+		b := newInbox(t, c.nodes[0].connect(), nats.NewInbox()).send(pullSubject, `{"batch":2,"group":"g"}`)
+		publish(1)
+		b.expect("1", time.Second)
+		c.nodes[0].server.DrainAndShutdown()
+		publish(2)
+		b.expectOnly(2, 2)
+	})
+}
+
+// [JC-126] [JC-143]
+func TestPullWaitsForTheOnlyServerOfItsStream(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c := newTrio(t, withJetStream)
+		only := c.nodes[2]
+		only.createPulled(true, object{})
+		only.callAPI("STREAM.UPDATE.S", object{"name": "S", "num_replicas": 1})
+		time.Sleep(5 * time.Second)
+		nc := c.nodes[0].connect()
+		b := newInbox(t, nc, nats.NewInbox()).send(pullSubject, "1")
+		time.Sleep(time.Second)
+		only.stop()
+		b.expectNothing()
+		only.start()
+		c.await("the stream", 10*time.Second, func() bool {
+			_, err := ask(nc, "S", "1")
+			return err == nil
+		})
+		b.expectOnly(1, 1)
+	})
+}
+
+// Whoever may publish to an inbox cannot make its client pull. [JC-161]
+func TestClientCannotHandOverAPull(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c := newTrio(t, withJetStream)
+		c.nodes[2].createPulled(true, object{})(1)
+		b := newInbox(t, c.nodes[0].connect(), "in")
+		header := "NATS/1.0 408 Request Timeout\r\nMidge-Pull: " +
+			`{"subject":"` + pullSubject + `","reply":"aW4=","request":{"batch":1},"window":{"msgs":1}}` + "\r\n\r\n"
+		c.nodes[1].connectRaw(fmt.Sprintf("HPUB in %d %[1]d\r\n%s\r\n", len(header), header))
+		b.expect("408", time.Second)
+		b.expectNothing()
+	})
+}
