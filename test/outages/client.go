@@ -44,6 +44,9 @@ type Client struct {
 // Context returns a context that ends when the applications are closed. It has no deadline.
 func (c *Client) Context() context.Context { return c.ctx }
 
+// Conn returns the client's connection.
+func (c *Client) Conn() *nats.Conn { return c.nc }
+
 // Report records an error, or progress if err is nil.
 func (c *Client) Report(err error) {
 	if c.ctx.Err() != nil {
@@ -76,9 +79,9 @@ func (c *Client) Repeat(f func() error) {
 	}()
 }
 
-// receive calls f, which waits for messages and reports them, until the applications are closed. It pauses only after an
+// Receive calls f, which waits for messages and reports them, until the applications are closed. It pauses only after an
 // error.
-func (c *Client) receive(f func() error) {
+func (c *Client) Receive(f func() error) {
 	go func() {
 		for c.ctx.Err() == nil {
 			began := time.Now()

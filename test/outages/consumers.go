@@ -11,9 +11,14 @@ import (
 
 var errEmptyBatch = errors.New("empty batch")
 
+// CreateDurable creates a pull consumer of the feed in the first of the [Streams]. It has the client's name.
+func (c *Client) CreateDurable() (jetstream.Consumer, error) {
+	return c.js.CreateConsumer(c.ctx, orders, jetstream.ConsumerConfig{Durable: c.Name, FilterSubject: feedSubject})
+}
+
 func withDurable(start func(*Client, jetstream.Consumer) error) func(*Client) error {
 	return func(c *Client) error {
-		consumer, err := c.js.CreateConsumer(c.ctx, orders, jetstream.ConsumerConfig{Durable: c.Name, FilterSubject: feedSubject})
+		consumer, err := c.CreateDurable()
 		if err != nil {
 			return err
 		}
@@ -67,7 +72,7 @@ func (c *Client) iterate(consumer jetstream.Consumer, handle func(jetstream.Msg)
 		return err
 	}
 	c.stop = iterator.Stop
-	c.receive(func() error {
+	c.Receive(func() error {
 		m, err := iterator.Next()
 		if err == nil {
 			handle(m)
@@ -83,12 +88,12 @@ func fetch(c *Client, consumer jetstream.Consumer) error {
 }
 
 func fetchOne(c *Client, consumer jetstream.Consumer) error {
-	c.receive(func() error { return c.handleBatch(consumer.Fetch(1)) })
+	c.Receive(func() error { return c.handleBatch(consumer.Fetch(1)) })
 	return nil
 }
 
 func fetchNoWait(c *Client, consumer jetstream.Consumer) error {
-	c.receive(func() error {
+	c.Receive(func() error {
 		err := c.handleBatch(consumer.FetchNoWait(10))
 		if err != nil && !errors.Is(err, errEmptyBatch) {
 			return err
@@ -100,7 +105,7 @@ func fetchNoWait(c *Client, consumer jetstream.Consumer) error {
 }
 
 func next(c *Client, consumer jetstream.Consumer) error {
-	c.receive(func() error {
+	c.Receive(func() error {
 		m, err := consumer.Next()
 		if err == nil {
 			c.handle(m)
@@ -149,6 +154,14 @@ func (c *Client) handleLegacy(m *nats.Msg) {
 	c.noteDelivery(meta.Sequence.Consumer)
 }
 
+// Handle acknowledges and reports a message that has come from the client's durable consumer to a plain subscription.
+func (c *Client) Handle(m *nats.Msg) {
+	c.handleLegacy(m)
+	if err := m.Respond([]byte("+ACK")); err != nil {
+		c.Report(err)
+	}
+}
+
 func legacyPush(c *Client) error {
 	js, err := c.nc.JetStream()
 	if err == nil {
@@ -166,7 +179,7 @@ func legacyPull(c *Client) error {
 	if err != nil {
 		return err
 	}
-	c.receive(func() error {
+	c.Receive(func() error {
 		batch, err := sub.Fetch(1)
 		for _, m := range batch {
 			c.handleLegacy(m)
@@ -217,7 +230,7 @@ func orderedMessages(c *Client, consumer jetstream.Consumer) error {
 // so that it counts like that of any other call.
 func orderedNext(c *Client, consumer jetstream.Consumer) error {
 	const createTimeout = 10 * time.Second
-	c.receive(func() error {
+	c.Receive(func() error {
 		began := time.Now()
 		m, err := consumer.Next()
 		if err == nil && time.Since(began) > createTimeout {

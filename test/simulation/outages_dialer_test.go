@@ -3,12 +3,15 @@ package simulation
 import (
 	"bufio"
 	"bytes"
+	"errors"
 	"io"
 	"net"
 	"regexp"
 	"strconv"
 	"sync"
 	"time"
+
+	"github.com/nats-io/nats.go"
 
 	"github.com/midge-nats/midge/internal/dev/simnet"
 )
@@ -35,6 +38,12 @@ type dialer struct {
 	host    *simnet.Host
 	delay   time.Duration
 	isPaced bool
+	// reconnectWait stands for a library that waits before each reconnect. Dial cannot sleep, because of the connection's lock.
+	reconnectWait time.Duration
+
+	// Owned by the goroutine that connects.
+	hasConnected bool
+	dialsAt      time.Time // when the reconnect wait ends
 
 	mu       sync.Mutex // guards the fields below
 	awaited  string     // the reply subject of the request that creates a watcher
@@ -42,11 +51,29 @@ type dialer struct {
 	held     []byte     // messages that wait for the response
 }
 
+var errWaiting = errors.New("the reconnect wait has not ended")
+
+// install is the nats.Option for d.
+func (d *dialer) install(o *nats.Options) error {
+	o.CustomDialer = d
+	if d.reconnectWait > 0 {
+		o.MaxReconnect, o.ReconnectWait, o.ReconnectJitter = -1, d.reconnectWait, 0
+	}
+	return nil
+}
+
 func (d *dialer) Dial(_, addr string) (net.Conn, error) {
+	if d.hasConnected {
+		d.hasConnected, d.dialsAt = false, time.Now().Add(d.reconnectWait)
+	}
+	if time.Now().Before(d.dialsAt) {
+		return nil, errWaiting
+	}
 	nc, err := d.host.Dial(addr, time.Second)
 	if err != nil {
 		return nil, err
 	}
+	d.hasConnected = true
 	return &clientConn{Conn: nc.(*simnet.Conn), dialer: d, in: bufio.NewReader(nc)}, nil
 }
 

@@ -152,7 +152,8 @@ func (m *maintenance) connectApplication(activity string, first int) (*nats.Conn
 	if m.setting.edge != noEdge && activity != "feed" {
 		servers = m.machines[len(m.machines)-1:]
 	}
-	return m.connect(servers, m.logins.app, &dialer{isPaced: slices.Contains(pacedActivities, activity)})
+	d := &dialer{isPaced: slices.Contains(pacedActivities, activity), reconnectWait: reconnectWaits[activity]}
+	return m.connect(servers, m.logins.app, d)
 }
 
 // connect returns a connection that begins with the first of the servers. Its other options are the library's defaults.
@@ -162,7 +163,7 @@ func (m *maintenance) connect(servers []*machine, login nats.Option, d *dialer) 
 		urls = append(urls, server.ip+clientPort)
 	}
 	d.host, d.delay = m.net.Host(clientIP), m.drawClientDelay()
-	return nats.Connect(strings.Join(urls, ","), nats.DontRandomize(), login, nats.SetCustomDialer(d))
+	return nats.Connect(strings.Join(urls, ","), nats.DontRandomize(), login, d.install)
 }
 
 func (m *maintenance) drawClientDelay() time.Duration {

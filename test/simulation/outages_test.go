@@ -27,8 +27,9 @@ var outageSeedsInCI = []uint64{7, 10, 16, 27, 33, 36, 37, 38}
 
 // TestOutages runs applications through an operation, and bounds the time for which each stands still. The seed modulo 8
 // is the operation, and the rest of it modulo 5 is the setting, so 40 seeds in a row have each pair once.
-func TestOutages(t *testing.T) {
-	seeds := outageSeedsInCI
+func TestOutages(t *testing.T) { runOutages(t, outageSeedsInCI, outages.Activities) }
+
+func runOutages(t *testing.T, seeds []uint64, activities []outages.Activity) {
 	if os.Getenv("MIDGE_SEED") != "" || os.Getenv("MIDGE_SEEDS") != "" {
 		seeds = nil
 		for seed, end := testutil.SeedRange(len(operations) * len(settings)); seed < end; seed++ {
@@ -37,6 +38,7 @@ func TestOutages(t *testing.T) {
 	}
 	for _, seed := range seeds {
 		m := newMaintenance(seed)
+		m.activities = activities
 		t.Run(fmt.Sprintf("MIDGE_SEED=%d,%s,%s", seed, m.operation.name, m.setting.name), func(t *testing.T) {
 			began := cpuTime(t)
 			w := simulate(t, m.newPlan(), func(w *world) { m.run(t, w) })
@@ -50,13 +52,14 @@ func TestOutages(t *testing.T) {
 
 // maintenance is one operation on a cluster whose applications are at work.
 type maintenance struct {
-	*world    // nil until it runs
-	seed      uint64
-	random    *rand.Rand
-	operation operation
-	setting   setting
-	logins    logins
-	lasted    time.Duration // until the applications were closed
+	*world     // nil until it runs
+	seed       uint64
+	random     *rand.Rand
+	operation  operation
+	setting    setting
+	activities []outages.Activity
+	logins     logins
+	lasted     time.Duration // until the applications were closed
 }
 
 func newMaintenance(seed uint64) *maintenance {
@@ -88,6 +91,7 @@ func (m *maintenance) run(t *testing.T, w *world) {
 		t.Errorf("the operation fails: %v", err)
 	}
 	for _, r := range results {
+		r.Standstill -= reconnectWaits[r.Activity]
 		if !r.OK() {
 			t.Error(r)
 		}
@@ -110,7 +114,7 @@ func (m *maintenance) run(t *testing.T, w *world) {
 
 // chooseLoad returns all activities at a slow pace. Every other 40 seeds have only a few, so busy that calls are under way at most moments.
 func (m *maintenance) chooseLoad() (activities []outages.Activity, interval time.Duration) {
-	activities, interval = slices.Clone(outages.Activities), between(m.random, 100*time.Millisecond, 150*time.Millisecond)
+	activities, interval = slices.Clone(m.activities), between(m.random, 100*time.Millisecond, 150*time.Millisecond)
 	isBusy := m.seed/uint64(len(operations)*len(settings))%2 == 1
 	if isBusy {
 		m.random.Shuffle(len(activities), func(i, j int) { activities[i], activities[j] = activities[j], activities[i] })
