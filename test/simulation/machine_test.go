@@ -59,7 +59,7 @@ func (m *machine) options(host conf.Network) *server.Options {
 			panic(err) // a mistake in the test
 		}
 		o.ConfigFile, o.NoSigs, o.Network, o.StoreDir = "", true, host, filepath.Join(m.world.dir, m.name)
-		o.LameDuckGracePeriod, o.LameDuckDuration = lameDuckGracePeriod, lameDuckDuration // less than a file may set
+		o.LameDuckGracePeriod, o.LameDuckDuration = lameDuckGracePeriod, m.world.plan.chooseLameDuckDuration()
 		return o
 	}
 	o := simserver.ClusterOptions(m.ip, len(m.world.machines))

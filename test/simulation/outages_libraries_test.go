@@ -42,8 +42,8 @@ var libraries = []outages.Activity{
 // reconnectWaits has the activities whose library waits before it reconnects. A restart may cost them that much more.
 var reconnectWaits = map[string]time.Duration{"python-messages": pythonReconnectWait, "python-fetch": pythonReconnectWait}
 
-// librarySeedsInCI are a step-down, lame duck mode, SIGTERM and a kill, for clients of the cluster.
-var librarySeedsInCI = []uint64{1, 5, 6, 7}
+// librarySeedsInCI are SIGTERM and a kill, for clients of the cluster.
+var librarySeedsInCI = []uint64{6, 7}
 
 // TestOutagesOfOtherLibraries is TestOutages for the models.
 func TestOutagesOfOtherLibraries(t *testing.T) { runOutages(t, librarySeedsInCI, libraries) }

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/test/outages"
 )
@@ -19,7 +20,7 @@ const (
 	sigtermLimit = 10 * time.Second
 
 	lameDuckGracePeriod = time.Second
-	lameDuckDuration    = 4 * time.Second
+	lameDuckDuration    = 4 * time.Second // less than a file may set
 )
 
 // operation is something that an operator or a fault does to a cluster.
@@ -36,7 +37,7 @@ var operations = []operation{
 	{name: "scale", run: (*maintenance).scale},
 	{name: "move", needsSpare: true, run: (*maintenance).moveLeaders},
 	{name: "move-unreplicated", run: (*maintenance).moveUnreplicated},
-	{name: "lame-duck", run: restartEach(lameDuckDuration, func(p *process) { p.server.LameDuckShutdown() })},
+	{name: "lame-duck", run: (*maintenance).restartInLameDuckMode},
 	{name: "sigterm", run: restartEach(sigtermLimit, func(p *process) { p.server.DrainAndShutdown() })},
 	{name: "kill", kind: outages.Kill, run: restartEach(0, func(*process) {})},
 }
@@ -52,6 +53,18 @@ func (m *maintenance) reload() error {
 		}
 	}
 	return nil
+}
+
+// chooseLameDuckDuration leaves the last client time to reconnect, as any duration does that a file may set.
+func (p *plan) chooseLameDuckDuration() time.Duration {
+	if p.hasSlowClients {
+		return conf.MinLameDuckDuration
+	}
+	return lameDuckDuration
+}
+
+func (m *maintenance) restartInLameDuckMode() error {
+	return restartEach(m.plan.chooseLameDuckDuration(), func(p *process) { p.server.LameDuckShutdown() })(m)
 }
 
 // restartEach restarts one server of the cluster after the other, and waits for the health checks between, as Kubernetes does.

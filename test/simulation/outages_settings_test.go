@@ -90,6 +90,7 @@ func (m *maintenance) newPlan() *plan {
 		members++
 	}
 	p := &plan{seed: m.seed, servers: members, configs: map[string]string{}}
+	p.hasSlowClients = slices.ContainsFunc(m.activities, func(a outages.Activity) bool { return reconnectWaits[a.Name] > 0 })
 	if m.setting.edge != noEdge {
 		p.servers++
 	}

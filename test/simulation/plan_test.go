@@ -20,6 +20,8 @@ type plan struct {
 	delays  [][]time.Duration // of the healthy links, by sender and receiver
 	configs map[string]string // the servers' configurations by name, or nil for one cluster with the accounts APP and SYS
 	rounds  []roundPlan
+
+	hasSlowClients bool // some wait for seconds before they reconnect
 }
 
 // roundPlan is what happens to one set of streams. All times count from the start of the round.
