@@ -130,8 +130,10 @@ func (n *node) connectRaw(operations string) rawClient {
 	nc := testutil.Must(n.server.InProcessConn())
 	n.t.Cleanup(func() { nc.Close() })
 	fmt.Fprint(nc, `CONNECT {"user":"app","pass":"x","verbose":false,"pedantic":false,"headers":true,"no_responders":true}`+"\r\n"+operations)
-	return rawClient{nc, bufio.NewReader(nc)}
+	return newRawClient(nc)
 }
+
+func newRawClient(nc net.Conn) rawClient { return rawClient{nc, bufio.NewReader(nc)} }
 
 // read returns what the server sends until it closes, or for the given time.
 func (c rawClient) read(limit time.Duration) string {

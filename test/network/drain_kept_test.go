@@ -1,0 +1,106 @@
+package network
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/midge-nats/midge/internal/dev/simnet"
+	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/server"
+)
+
+const subscribeToInbox = "SUB _INBOX.a.* 1\r\n"
+
+// stopWithLateRequest stops n, whose client sends a request to the subject echo once it is closed.
+func (n *node) stopWithLateRequest() {
+	before := n.connectRaw(subscribeToInbox)
+	time.Sleep(time.Second)
+	go n.server.DrainAndShutdown()
+	before.read(time.Minute)
+	fmt.Fprint(before, "PUB echo _INBOX.a.1 4\r\nkept\r\n")
+	before.Close()
+}
+
+// A kept response goes to the client's renewed subscription alone, and once. Other subscribers get it when it is sent. [C-28]
+func TestKeptResponseHasOneReceiver(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		config := "authorization {users: [{user: app, password: x}, {user: other, password: x}]}\n" + inCluster("C", 1, 2, 3)
+		c := prepareForStops(newSystem(t, config, config, config))
+		serve(c.nodes[2].connect(), "echo", "", 0)
+		listener := c.nodes[1].connectRaw("SUB _INBOX.> 1\r\n")
+		c.nodes[0].stopWithLateRequest()
+		time.Sleep(100 * time.Millisecond)
+
+		// They subscribe at the same instant, before the stopping server learns of any of them.
+		clients := []rawClient{listener, c.nodes[1].connectRaw("SUB _INBOX.a.* 2\r\nSUB _INBOX.a.1 1\r\n")}
+		stranger := testutil.Must(c.nodes[1].server.InProcessConn())
+		defer stranger.Close()
+		fmt.Fprint(stranger, `CONNECT {"user":"other","pass":"x"}`+"\r\n"+subscribeToInbox)
+		time.Sleep(time.Microsecond)
+		clients = append(clients, newRawClient(stranger), c.nodes[1].connectRaw(subscribeToInbox))
+		time.Sleep(100 * time.Millisecond)
+		clients = append(clients, c.nodes[2].connectRaw(subscribeToInbox))
+		for i, want := range []int{1, 0, 0, 1, 0} {
+			if text := clients[i].read(time.Second); strings.Count(text, "kept") != want {
+				t.Errorf("client %d reads %q, want the response %d times", i, text, want)
+			}
+		}
+	})
+}
+
+// A response for another subscriber is still on its way to the client's next server when the kept copy is there. [C-28]
+func TestKeptResponseIsNotRepeatedByASlowRoute(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c := newTrio(t, "")
+		leaving, next, far := c.nodes[0], c.nodes[1], c.nodes[2]
+		serve(far.connect(), "echo", "", 0)
+		testutil.Must(next.connect().SubscribeSync("_INBOX.>"))
+		c.net.Limit(far.ip, next.ip, simnet.Shape{Delay: 200 * time.Millisecond})
+		leaving.stopWithLateRequest()
+		time.Sleep(100 * time.Millisecond)
+		if text := next.connectRaw(subscribeToInbox).read(time.Second); strings.Count(text, "kept") != 1 {
+			t.Errorf("the client reads %q", text)
+		}
+	})
+}
+
+// Each message before a PONG or +OK reaches its subscriber, also from a flood, and over a link that has a backlog. [C-28]
+func TestStopConfirmsNothingThatItDrops(t *testing.T) {
+	for name, tc := range map[string]struct {
+		batch        int
+		connect      string
+		confirmation string
+		per          int // messages for each confirmation
+		shape        simnet.Shape
+	}{
+		"flood":     {batch: 500, confirmation: "PONG\r\n", per: 500},
+		"verbose":   {batch: 500, connect: `CONNECT {"user":"app","pass":"x","verbose":true}` + "\r\n", confirmation: "+OK\r\n", per: 1},
+		"thin link": {batch: 50, confirmation: "PONG\r\n", per: 50, shape: simnet.Shape{BytesPerSecond: 50_000}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			forEachStop(t, func(t *testing.T, stop func(*server.Server)) {
+				c := newTrio(t, "")
+				subscriber := c.nodes[1].connectRaw("SUB events 1\r\n")
+				publisher := c.nodes[0].connectRaw(tc.connect)
+				publisher.read(time.Second)
+				c.net.Limit(c.nodes[0].ip, c.nodes[1].ip, tc.shape)
+				go func() {
+					batch := strings.Repeat("PUB events 0\r\n\r\n", tc.batch) + "PING\r\n"
+					for err := error(nil); err == nil; time.Sleep(5 * time.Millisecond) {
+						_, err = fmt.Fprint(publisher, batch)
+					}
+				}()
+				go stop(c.nodes[0].server)
+				received := make(chan int)
+				go func() { received <- strings.Count(subscriber.read(15*time.Second), "MSG events") }()
+				confirmed := strings.Count(publisher.read(time.Minute), tc.confirmation) * tc.per
+				publisher.Close()
+				if n := <-received; n < confirmed || confirmed == 0 {
+					t.Errorf("%d of %d confirmed messages arrive", n, confirmed)
+				}
+			})
+		})
+	}
+}
