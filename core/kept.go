@@ -7,6 +7,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"fmt"
+	"slices"
 
 	"github.com/midge-nats/midge/internal/base/field"
 )
@@ -68,18 +69,23 @@ func (p *Publisher) divert(sub *Subscription, m *Msg) bool {
 // The value of tagKept is one of these bytes, followed by an InboxID.
 const (
 	keptAdd    = '+'
+	keptLate   = '1' // like keptAdd, but the inbox exists already
 	keptForget = '-'
 )
 
-// SendToKeep asks the servers of the given routes to keep m for an inbox.
-func (p *Publisher) SendToKeep(routes []*Conn, id InboxID, m *Msg) {
+// SendToKeep passes m to the Keepers behind the given routes. isLate says that the inbox is on one of those servers already.
+func (p *Publisher) SendToKeep(routes []*Conn, id InboxID, m *Msg, isLate bool) {
+	action := byte(keptAdd)
+	if isLate {
+		action = keptLate
+	}
 	n := p.pushCopyWithoutContent(m)
 	if n == nil {
 		return
 	}
 	defer p.PopFrame()
 	n.SetContent(m.Header(), m.Payload())
-	p.sendKept(routes, keptAdd, id, n)
+	p.sendKept(routes, action, id, n)
 }
 
 // SendToForget asks the servers of the given routes to drop what they keep for an inbox of acc.
@@ -121,11 +127,11 @@ func (c *Conn) ReceiveKept(m *Msg) {
 		return
 	}
 	switch id := InboxID([]byte(value[1:])); value[0] {
-	case keptAdd:
+	case keptAdd, keptLate:
 		keeper.Keep(m.Account, id, KeptMsg{
 			Subject: bytes.Clone(m.Subject), reply: bytes.Clone(m.Reply), deliverSubject: bytes.Clone(m.DeliverSubject),
 			header: bytes.Clone(m.Header()), payload: bytes.Clone(m.Payload()), written: m.WrittenPosition(),
-		})
+		}, value[0] == keptLate)
 	case keptForget:
 		keeper.Take(id)
 	}
@@ -147,14 +153,53 @@ func (c *Conn) deliverKept(subject, queue, sid []byte) (delivered uint64) {
 	p := c.broker.BorrowPublisher()
 	defer c.broker.ReturnPublisher(p)
 	for _, k := range keeper.Take(s.InboxID()) {
-		m := p.PushFrame()
-		m.Account, m.Subject, m.Reply, m.DeliverSubject = g.Account, k.Subject, k.reply, k.deliverSubject
-		m.SetContent(k.header, k.payload)
-		if k.written != (StreamPosition{}) {
-			recordWrittenPosition([]*Subscription{s}, k.written)
-		}
-		p.DeliverTo(s, m, false)
+		p.DeliverTo(s, p.pushKept(s, k), false)
 		p.PopFrame()
 	}
 	return s.delivered
+}
+
+// DeliverAsFirst delivers k to the inbox with the given id, if that is on this server and has had no message.
+func (a *Account) DeliverAsFirst(id InboxID, k KeptMsg) {
+	subs := a.subs.MatchUncounted(k.Subject).Plain
+	i := slices.IndexFunc(subs, func(s *Subscription) bool {
+		return s.conn != nil && s.conn.Kind().IsClient() && s.conn.mqtt == nil && s.viaImport == nil && s.InboxID() == id
+	})
+	if i < 0 || len(k.reply) > 0 || !subs[i].conn.mayReceive(k.Subject, "") {
+		return
+	}
+	s, c := subs[i], subs[i].conn
+	p := a.broker.BorrowPublisher()
+	defer a.broker.ReturnPublisher(p)
+	m := p.pushKept(s, k)
+	defer p.PopFrame()
+	// Publisher.deliver would let another message come between the check and the delivery.
+	o := &c.outbound
+	o.mu.Lock()
+	isFirst := s.delivered == 0 && !s.isDiverted && o.flags&outClosed == 0
+	if isFirst {
+		s.delivered++
+		o.sent.add(appendMsgLocked(c, m.Subject, s.sid, nil, m))
+	}
+	isExhausted := s.reachedMaxMsgsLocked()
+	o.mu.Unlock()
+	if !isFirst {
+		return
+	}
+	p.recordRequestOrResponse(c, m.Subject, nil)
+	c.flushQueued(true)
+	if isExhausted {
+		c.Unsubscribe(s)
+	}
+}
+
+// pushKept pushes a frame with k, which is about to be delivered to s.
+func (p *Publisher) pushKept(s *Subscription, k KeptMsg) *Msg {
+	m := p.PushFrame()
+	m.Account, m.Subject, m.Reply, m.DeliverSubject = s.acc, k.Subject, k.reply, k.deliverSubject
+	m.SetContent(k.header, k.payload)
+	if k.written != (StreamPosition{}) {
+		recordWrittenPosition([]*Subscription{s}, k.written)
+	}
+	return m
 }

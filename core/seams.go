@@ -125,8 +125,8 @@ type Interceptor interface {
 
 // Keeper keeps messages for the inboxes of clients that other servers have closed. Its methods must not block.
 type Keeper interface {
-	// Keep adds a message for an inbox of acc.
-	Keep(acc *Account, id InboxID, m KeptMsg)
+	// Keep takes a message for an inbox of acc. If isLate is set, no later subscription may get it.
+	Keep(acc *Account, id InboxID, m KeptMsg, isLate bool)
 	// IsEmpty reports whether nothing is kept. It is called for each new subscription.
 	IsEmpty() bool
 	// Take removes the messages for an inbox, and returns those that may be delivered.

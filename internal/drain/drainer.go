@@ -52,8 +52,8 @@ func New(opt Options) *Drainer {
 		opt: opt, leaving: make(map[*core.Conn]bool), groups: make(map[groupKey]*queueGroup), roundTrips: make(map[*core.Account]*roundTrips),
 	}
 	d.ctx, d.abort = context.WithCancel(context.Background())
-	opt.Broker.SetKeeper(&keeper{routesFor: opt.RoutesFor, inboxes: make(map[core.InboxID]*keptInbox)})
 	opt.Broker.SetPullKeeper(d)
+	opt.Broker.SetKeeper(&keeper{opt: opt, inboxes: make(map[core.InboxID]*keptInbox)})
 	return d
 }
 

@@ -35,8 +35,8 @@ type inboxes struct {
 
 type divertedInbox struct {
 	id     core.InboxID
-	isKept bool // the keepers have a response
-	isBack bool // the client has subscribed on another server, and gets its responses there
+	isKept bool      // the keepers have a response
+	backAt time.Time // when the client was seen to subscribe on another server; zero before
 }
 
 func newInboxes(d *Drainer, c *core.Conn) *inboxes {
@@ -93,11 +93,15 @@ func (x *inboxes) divertLocked(s *core.Subscription) {
 func (x *inboxes) keep(p *core.Publisher, s *core.Subscription, m *core.Msg) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if in := x.diverted[s]; in != nil && !in.isBack && x.numKept < maxKeptResponses {
-		in.isKept = true
-		x.numKept++
-		p.SendToKeep(x.drainer.opt.RoutesFor(s.Account()), in.id, m)
+	in := x.diverted[s]
+	isBack := !in.backAt.IsZero()
+	// The sender's server learns of the new subscription at about the same time as this one.
+	if x.numKept == maxKeptResponses || (isBack && time.Since(in.backAt) > maxRTT) {
+		return
 	}
+	in.isKept = !isBack
+	x.numKept++
+	p.SendToKeep(x.drainer.opt.RoutesFor(s.Account()), in.id, m, isBack)
 }
 
 // isDone ends the keeping for the inboxes that are back, and reports whether the client needs this server no longer. A response
@@ -107,7 +111,7 @@ func (x *inboxes) isDone(sinceClose time.Duration) bool {
 	defer x.mu.Unlock()
 	isAwaited := false
 	for s, in := range x.diverted {
-		if !in.isBack && x.drainer.isOnOtherServer(s) {
+		if in.backAt.IsZero() && x.drainer.isOnOtherServer(s) {
 			x.forgetLocked(s, in)
 		}
 		isAwaited = isAwaited || in.isKept
@@ -126,7 +130,7 @@ func (x *inboxes) forgetLocked(s *core.Subscription, in *divertedInbox) {
 		defer b.ReturnPublisher(p)
 		p.SendToForget(x.drainer.opt.RoutesFor(s.Account()), in.id, s.Account())
 	}
-	in.isKept, in.isBack = false, true
+	in.isKept, in.backAt = false, time.Now()
 }
 
 // close removes the diverted inboxes, and drops what is still kept.

@@ -17,10 +17,11 @@ const (
 
 // keeper keeps the responses for the clients that other servers have closed. It implements core.Keeper. [C-28]
 //
-// A response is delivered only if it was here before the client's subscription. It was then sent before any server knew of that
-// subscription, so it does not come on the usual way too, and it precedes all that do. A later one may be a repeat, and is never taken.
+// A response that was here before the client's subscription was sent before any server knew of that. So it does not come on the usual
+// way too, and it precedes all that do. A later one may be a repeat or be overtaken. It is delivered only if the subscription has
+// still had no message when all routes have been read up to now.
 type keeper struct {
-	routesFor func(*core.Account) []*core.Conn
+	opt Options
 
 	bytes atomic.Int64 // written under mu
 
@@ -35,20 +36,24 @@ type keptInbox struct {
 
 type keptResponse struct {
 	core.KeptMsg
-	// If the subject has another subscriber here, a copy may be on its way for that one, and would reach the new subscription too.
+	// If the subject has any subscriber here, a copy may be on its way for that one, and would reach the new subscription too.
 	// These channels are closed when it has arrived.
 	probes []<-chan struct{}
 }
 
 // Keep implements core.Keeper.
-func (k *keeper) Keep(acc *core.Account, id core.InboxID, m core.KeptMsg) {
+func (k *keeper) Keep(acc *core.Account, id core.InboxID, m core.KeptMsg, isLate bool) {
 	r := keptResponse{KeptMsg: m}
 	matches := acc.Sublist().MatchUncounted(m.Subject)
 	isHere := func(s *core.Subscription) bool { return s.Conn() == nil || !s.Conn().Kind().IsRoute() }
 	if len(matches.Queues) > 0 || slices.ContainsFunc(matches.Plain, isHere) {
-		for _, route := range k.routesFor(acc) {
+		for _, route := range k.opt.RoutesFor(acc) {
 			r.probes = append(r.probes, route.Probe())
 		}
+		k.opt.Broker.Go("deliver kept response", func() { r.deliverAsFirst(acc, id) })
+	}
+	if isLate {
+		return
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -86,6 +91,18 @@ func (k *keeper) Take(id core.InboxID) (list []core.KeptMsg) {
 		}
 	}
 	return list
+}
+
+func (r *keptResponse) deliverAsFirst(acc *core.Account, id core.InboxID) {
+	timeout := time.After(linkTimeout)
+	for _, pong := range r.probes {
+		select {
+		case <-pong:
+		case <-timeout:
+			return
+		}
+	}
+	acc.DeliverAsFirst(id, r.KeptMsg)
 }
 
 func (r *keptResponse) size() int64 { return int64(keptOverheadBytes + r.Size()) }

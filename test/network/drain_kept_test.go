@@ -66,6 +66,21 @@ func TestKeptResponseIsNotRepeatedByASlowRoute(t *testing.T) {
 	})
 }
 
+// A response arrives once, whenever the client subscribes again. [C-28]
+func TestResponseCrossesTheNewSubscription(t *testing.T) {
+	for wait := time.Duration(0); wait <= 8*time.Millisecond; wait += 1500 * time.Microsecond {
+		inBubble(t, func(t *testing.T) {
+			c := newTrio(t, "")
+			serve(c.nodes[2].connect(), "echo", "", 0)
+			c.nodes[0].stopWithLateRequest()
+			time.Sleep(wait)
+			if text := c.nodes[1].connectRaw(subscribeToInbox).read(time.Second); strings.Count(text, "kept") != 1 {
+				t.Errorf("after %v, the client reads %q", wait, text)
+			}
+		})
+	}
+}
+
 // Each message before a PONG or +OK reaches its subscriber, also from a flood, and over a link that has a backlog. [C-28]
 func TestStopConfirmsNothingThatItDrops(t *testing.T) {
 	for name, tc := range map[string]struct {
