@@ -191,7 +191,7 @@ func (c *Conn) updateNeedsDeliveryCheck(s *Subscription, p *access.Permissions) 
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s.needsDeliveryCheck.Store(filtered)
-	for _, shadow := range s.shadows {
+	for _, shadow := range s.listShadows() {
 		shadow.needsDeliveryCheck.Store(filtered)
 	}
 }

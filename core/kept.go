@@ -30,7 +30,7 @@ func (s *Subscription) Divert() bool {
 	c := s.conn
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.subs[s.sid] != s || s.closed.Load() || len(s.shadows) > 0 {
+	if c.subs[s.sid] != s || s.closed.Load() || len(s.listShadows()) > 0 {
 		return false
 	}
 	delete(c.subs, s.sid)

@@ -136,7 +136,7 @@ func (a *Account) addHandlerShadowSubs(s *Subscription) {
 			a.broker.log.Errorf("Account %q: import of %q: %v", a.name, remote, err)
 			continue
 		}
-		s.shadows = append(s.shadows, shadow)
+		s.shadows = new(append(s.listShadows(), shadow))
 	}
 }
 
@@ -192,13 +192,13 @@ func (c *Conn) addShadowSubsLocked(s *Subscription) {
 			c.broker.log.Errorf("%s - Import of %q: %v", c, remote, err)
 			continue
 		}
-		s.shadows = append(s.shadows, shadow)
+		s.shadows = new(append(s.listShadows(), shadow))
 	}
 }
 
 // removeShadowSubs removes the copies of s (its shadows) that stream imports have added to the exporting accounts.
 func (s *Subscription) removeShadowSubs() {
-	for _, shadow := range s.shadows {
+	for _, shadow := range s.listShadows() {
 		shadow.closed.Store(true)
 		shadow.acc.removeSubscription(shadow)
 	}

@@ -46,8 +46,9 @@ type Subscription struct {
 	hasConsumer bool // a JetStream consumer has delivered to it; guarded by the connection's Outbound.mu
 
 	// shadows are the copies of this subscription that stream imports have added to the exporting accounts. The field
-	// is guarded by the connection's mu or, for an internal subscription, by the account's handlersMu.
-	shadows []*Subscription
+	// is guarded by the connection's mu or, for an internal subscription, by the account's handlersMu. Few
+	// subscriptions have any, so a pointer keeps the others small.
+	shadows *[]*Subscription
 
 	// The delivery count and its maximum are guarded by the connection's Outbound.mu. Deliveries to a shadow are
 	// counted in its original subscription.
@@ -168,3 +169,11 @@ func (s *Subscription) IsServiceImport() bool { return s.private && s.servesUser
 
 // IsClosed reports whether s has been removed.
 func (s *Subscription) IsClosed() bool { return s.closed.Load() }
+
+// listShadows returns the shadows of s. The caller must hold the lock that guards them.
+func (s *Subscription) listShadows() []*Subscription {
+	if s.shadows == nil {
+		return nil
+	}
+	return *s.shadows
+}

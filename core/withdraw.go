@@ -12,7 +12,7 @@ func (s *Subscription) Withdraw() {
 	if c := s.conn; c != nil {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		for _, shadow := range s.shadows {
+		for _, shadow := range s.listShadows() {
 			shadow.withdrawFromAccount()
 		}
 	}
