@@ -170,7 +170,7 @@ func (x *extremes) sendAll(from *asker, subject string, bodies []any, then strin
 
 func (x *extremes) pullsAndAcks() {
 	const info = "$JS.API.CONSUMER.INFO.S.C"
-	pull := fieldsIn(x.t, "jetstream/internal/consumer/pull.go")
+	pull := fieldsIn(x.t, "internal/pubsub/pullmsg/pullmsg.go")
 	x.sendAll(x.app, "$JS.API.CONSUMER.MSG.NEXT.S.C", append(variants(x.rand, object{"batch": 1, "expires": time.Second}, pull), extremeNumbers...), info)
 	x.resetStream()
 	x.app.send("$JS.API.CONSUMER.MSG.NEXT.S.C", "5")
