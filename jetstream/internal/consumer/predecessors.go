@@ -19,7 +19,9 @@ type predecessors struct {
 
 // ForgetPredecessors is called when the stream begins to lead, or has been restored. It then has messages of which it cannot
 // tell who has delivered them.
-func (env *Env) ForgetPredecessors(lastSeq uint64) { env.predecessors = predecessors{unknownUpTo: lastSeq} }
+func (env *Env) ForgetPredecessors(lastSeq uint64) {
+	env.predecessors = predecessors{unknownUpTo: lastSeq}
+}
 
 // findExclusiveSeq returns the first sequence that no earlier consumer with the name of this new one can have delivered.
 func (c *Consumer) findExclusiveSeq() uint64 {
