@@ -59,5 +59,5 @@ const (
 	closed = "closed"
 )
 
-// stateOf tells whether the server still serves a client.
-func stateOf(c *nats.Conn) string { return choose(c.FlushTimeout(patience) == nil, stays, closed) }
+// stateOf returns a text that says whether the server still serves a client.
+func stateOf(c *nats.Conn) string { return choose(c.FlushTimeout(waitTimeout) == nil, stays, closed) }

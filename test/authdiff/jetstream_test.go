@@ -178,7 +178,7 @@ func playExtendedDomain(r *run) {
 
 // awaitAPI repeats a request until it succeeds. A cluster that has no leader yet may drop it.
 func (r *run) awaitAPI(c *nats.Conn, subject, data string) (response apiResponse) {
-	harness.WaitUpTo(r.t, 4*patience, subject+" succeeds", func() bool {
+	harness.WaitUpTo(r.t, 4*waitTimeout, subject+" succeeds", func() bool {
 		m, err := c.Request(subject, []byte(data), time.Second)
 		if err != nil {
 			return false

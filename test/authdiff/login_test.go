@@ -144,7 +144,7 @@ func (n *node) attemptOnce(l listener, in login) string {
 		c = n.dial(cmp.Or(l.port, n.name))
 	}
 	defer c.Close()
-	c.SetDeadline(time.Now().Add(patience))
+	c.SetDeadline(time.Now().Add(waitTimeout))
 	if in.transport == tlsFirst || (in.transport == usualTLS && !l.sendsInfoBeforeTLS()) {
 		c = tls.Client(c, n.certs.clientConfig(in.cert))
 	}

@@ -17,7 +17,7 @@ var leafCredentials = withPassword("leaf", "leaf", "pw")
 func (r *run) openWire(port string) (w *wire, nonce string) {
 	w = newWire(r.dial(port))
 	r.t.Cleanup(func() { w.Close() })
-	w.SetDeadline(time.Now().Add(4 * patience))
+	w.SetDeadline(time.Now().Add(4 * waitTimeout))
 	nonce, err := w.readNonce()
 	testutil.Check(r.t, err)
 	return w, nonce
@@ -31,7 +31,7 @@ func (r *run) openLeaf(in login) *wire {
 	return w
 }
 
-// state tells whether the server still serves the connection.
+// state returns a text that says whether the server still serves the connection.
 func (w *wire) state() string {
 	_, err := w.exchange("")
 	return choose(err == nil, stays, closed)

@@ -15,8 +15,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// patience limits each wait for a server. It only catches hangs: no outcome is defined by a time without an event.
-const patience = 15 * time.Second
+// waitTimeout limits each wait for a server. It only catches hangs: no outcome is defined by a time without an event.
+const waitTimeout = 15 * time.Second
 
 // scenario fills a table of cells. It does the same whichever program it runs on.
 type scenario struct {
@@ -45,7 +45,7 @@ type cell struct {
 // table holds the outcomes of one run.
 type table map[cell]string
 
-// startCell says whether the servers have accepted their configurations. If not, the scenario ends there.
+// startCell records whether the servers have accepted their configurations. If not, the scenario ends there.
 var startCell = cell{row: "configuration", column: "start"}
 
 // The outcomes of startCell.

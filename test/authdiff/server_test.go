@@ -37,7 +37,7 @@ func (r *run) start(name, config string) *node {
 	if name == r.scenario.natsServer {
 		p = program{path: p.natsServerPath}
 	}
-	n := &node{run: r, name: name, isMidge: p.isMidge, web: http.Client{Timeout: patience, Transport: &http.Transport{}}}
+	n := &node{run: r, name: name, isMidge: p.isMidge, web: http.Client{Timeout: waitTimeout, Transport: &http.Transport{}}}
 	n.writeConfig(config)
 	r.t.Cleanup(func() {
 		n.web.CloseIdleConnections()
@@ -86,7 +86,7 @@ func (n *node) startEmbedded() error {
 		n.embedded.Shutdown()
 		n.embedded.WaitForShutdown()
 	})
-	if !n.embedded.ReadyForConnections(patience) {
+	if !n.embedded.ReadyForConnections(waitTimeout) {
 		return fmt.Errorf("not ready: %w", n.embedded.StartError())
 	}
 	return nil
@@ -129,7 +129,7 @@ func (n *node) reload(config string) (isAccepted bool) {
 func (r *run) dial(name string) (c net.Conn) {
 	harness.WaitUntil(r.t, name+" listens", func() bool { // nats-server may open its route port after it is ready
 		var err error
-		c, err = net.DialTimeout("tcp", r.addr(name), patience)
+		c, err = net.DialTimeout("tcp", r.addr(name), waitTimeout)
 		return err == nil
 	})
 	c.(*net.TCPConn).SetLinger(0)

@@ -65,7 +65,7 @@ func playSystemRequests(r *run) {
 	ask := func(row string, c *nats.Conn, subject, body string, header nats.Header) {
 		request := &nats.Msg{Subject: strings.Replace(subject, ".ID.", "."+b.ConnectedServerId()+".", 1), Header: header, Data: []byte(body)}
 		wg.Go(func() {
-			outcome := describeResponse(c.RequestMsg(request, patience))
+			outcome := describeResponse(c.RequestMsg(request, waitTimeout))
 			mu.Lock()
 			defer mu.Unlock()
 			r.note(row, subject, outcome)
@@ -96,7 +96,7 @@ func systemSubjects() []string {
 	return subjects
 }
 
-// describeResponse tells whether a response has data, and which names of others it shows.
+// describeResponse returns a text that says whether a response has data, and which names of others it shows.
 func describeResponse(m *nats.Msg, err error) string {
 	switch {
 	case errors.Is(err, nats.ErrNoResponders):
