@@ -229,7 +229,7 @@ func (g *Group) sendSnapshot(r snapshotRequest, appliedAtRequest uint64) {
 	x := &r.part
 	index, request := x.logPosition.Index, x.data
 	if index == 0 {
-		index, request = g.applied, nil
+		index, request = g.snapshotIndex(), nil
 	}
 	term, ok := g.log.Term(index)
 	if !ok {
@@ -408,6 +408,7 @@ func (g *Group) replaceLog(s *pb.Snapshot) error {
 	at := journal.LogPosition{Index: s.GetMetadata().GetIndex(), Term: s.GetMetadata().GetTerm()}
 	g.members, g.saved.members, g.changes = g.catchUp.members, g.catchUp.members, nil
 	g.applied, g.lastIndex = at.Index, at.Index
+	g.partial = partialProposal{}
 	g.catchUp.installed, g.saved.unusable = false, false
 	g.host.addPeers(&g.members)
 	return g.log.Reset(at, appendPersistentState(nil, &g.saved))

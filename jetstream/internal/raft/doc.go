@@ -24,6 +24,7 @@
 // # What a group does by itself
 //
 //	entries.go    proposes, writes and applies entries; calls the state machine
+//	split.go      spreads a proposal that is too large for one entry over several
 //	readindex.go  confirms that the leader is still the leader, for reads
 //	quiesce.go    quiesces an idle group; elects a new leader when the leader's server is unreachable
 //	change.go     adds and removes servers, one step at a time (SetDesiredServers)

@@ -32,6 +32,7 @@ var (
 // Propose appends an entry to the log. It calls encode with the entry's index to get the entry's data, and appends
 // nothing if encode returns nil. The state machine must have applied the entry by the time encode returns. Later the
 // group calls StateMachine.Committed when the entry is committed, or StateMachine.Follow if leadership is lost first.
+// Data that is too large for one entry takes several indexes; see split.go.
 func (g *Group) Propose(encode func(index uint64) []byte) error {
 	if err := g.prepareProposal(); err != nil {
 		return err
@@ -97,16 +98,22 @@ func (g *Group) appendProposal(index uint64, data []byte) error {
 	if data == nil {
 		return nil
 	}
-	g.uncommittedSizes = append(g.uncommittedSizes, len(data))
-	g.uncommittedBytes += len(data)
-	if len(data) == 0 || len(data) > maxEntryBytes || index != g.lastIndex+1 {
+	if len(data) == 0 || len(data) > maxProposalBytes || index != g.lastIndex+1 {
 		g.stopLocally(fmt.Errorf("group %s: entry %d of %d bytes after entry %d", g.name, index, len(data), g.lastIndex))
 		return g.err
 	}
-	g.callRaftRecoveringPanic(func() error { return g.node.Propose(data) })
+	entries := [][]byte{data}
+	if limits := g.host.splitLimits; limits.mustSplit(data) {
+		entries = limits.split(data)
+	}
+	for _, entry := range entries {
+		g.uncommittedSizes = append(g.uncommittedSizes, len(entry))
+		g.uncommittedBytes += len(entry)
+		g.callRaftRecoveringPanic(func() error { return g.node.Propose(entry) })
+	}
 	g.processReady()
-	if g.leads && g.lastIndex != index {
-		g.stopLocally(fmt.Errorf("group %s: entry %d became %d", g.name, index, g.lastIndex))
+	if last := index + uint64(len(entries)) - 1; g.leads && g.lastIndex != last {
+		g.stopLocally(fmt.Errorf("group %s: entry %d became %d", g.name, last, g.lastIndex))
 	}
 	return g.err
 }
@@ -270,11 +277,12 @@ func (g *Group) applyCommitted(m *pb.Message) {
 }
 
 func (g *Group) applyEntry(e *pb.Entry) error {
-	if e.GetType() != pb.EntryNormal {
-		return g.applyConfChange(e)
-	}
-	index := e.GetIndex()
+	index, proposal, err := g.partial.add(e, g.stateMachineIndex)
 	switch {
+	case err != nil:
+		return err
+	case e.GetType() != pb.EntryNormal:
+		return g.applyConfChange(e)
 	case len(e.GetData()) == 0:
 		// This is the empty entry that a new leader appends, so all entries of earlier terms are now applied.
 		st := g.node.BasicStatus()
@@ -289,17 +297,22 @@ func (g *Group) applyEntry(e *pb.Entry) error {
 		}
 		g.uncommittedBytes -= g.uncommittedSizes[0]
 		g.uncommittedSizes = slices.Delete(g.uncommittedSizes, 0, 1)
+		if proposal == nil {
+			return nil
+		}
 		g.stateMachineIndex = index
 		g.reportCommitTiming(index)
 		return g.stateMachine.Committed(index)
+	case proposal == nil:
+		return nil
 	case index <= g.stateMachineIndex:
 		if r, ok := g.stateMachine.(Replayer); ok {
-			return r.Replay(index, e.GetData())
+			return r.Replay(index, proposal)
 		}
 		return nil
 	}
 	g.stateMachineIndex = index
-	return g.stateMachine.Apply(index, e.GetData())
+	return g.stateMachine.Apply(index, proposal)
 }
 
 // send sends a message to another member.

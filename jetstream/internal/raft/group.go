@@ -44,6 +44,7 @@ type Group struct {
 	members           members            // the membership at the applied index
 	changes           []membershipChange // the applied membership changes that are still in the log
 	stateMachineIndex uint64             // the last index that the state machine contains; may be ahead of applied
+	partial           partialProposal    // the applied pieces of a proposal whose last piece is still to come
 	// leaderCommit is the commit index that the leader has last reported. It is kept here because etcd/raft caps its own
 	// commit index, and that in a heartbeat, at the end of the follower's log.
 	leaderCommit    uint64

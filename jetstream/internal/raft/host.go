@@ -54,6 +54,7 @@ type Options struct {
 // Host runs all groups of a server. See the package comment for how it is driven.
 type Host struct {
 	opt                  Options
+	splitLimits          splitLimits
 	pacer                Pacer             // opt.Transport, or nil if that is no Pacer
 	self                 journalPosition   // the current position of this server's journal
 	runs                 []serverRun       // this server's most recent runs, oldest first
@@ -120,7 +121,7 @@ func (b *Batch) CanWriteInline() bool {
 // Open creates a Host on a journal. It does not open the groups in the journal; call RestartGroup for each. Open also
 // records a new random ID for this run of the server, which lasts from startup to exit.
 func Open(opt Options) (*Host, error) {
-	h := &Host{opt: opt, nextBatch: &Batch{}, namesByDisk: make(map[uint64]string), lastSnapshotRequestID: randomID() >> 32}
+	h := &Host{opt: opt, splitLimits: defaultSplitLimits, nextBatch: &Batch{}, namesByDisk: make(map[uint64]string), lastSnapshotRequestID: randomID() >> 32}
 	h.groupsByName = make(map[string]*Group)
 	h.pacer, _ = opt.Transport.(Pacer)
 	if err := h.recordStartupInJournal(); err != nil {

@@ -120,6 +120,9 @@ func (g *Group) mayAckBeforeSync(entries []*pb.Entry) bool {
 		if e.GetType() != pb.EntryNormal {
 			return false // a membership change must never be lost
 		}
+		if isPiece(e.GetData()) {
+			return false // a state machine's index would not show that it has pieces which the log has lost
+		}
 	}
 	return true
 }

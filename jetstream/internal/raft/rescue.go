@@ -244,7 +244,7 @@ func (g *Group) AskIfRemoved(servers []string) {
 // stopAfterRescueByPeer ends the group on this server, because another member has taken over the group alone (see Host.Rescue). It
 // first passes the log's unapplied entries to the state machine: some of them may have been acknowledged.
 func (g *Group) stopAfterRescueByPeer() {
-	from := max(g.applied, g.stateMachineIndex) + 1
+	from := g.applied + 1
 	for g.err == nil && !g.catchUp.needed && from <= g.lastIndex {
 		list, err := g.log.Entries(from, g.lastIndex, maxUncommittedBytes)
 		if err != nil {
@@ -252,12 +252,8 @@ func (g *Group) stopAfterRescueByPeer() {
 			break
 		}
 		for i := range list {
-			if e := &list[i]; e.Kind == byte(pb.EntryNormal) && len(e.Data) > 0 && err == nil {
-				if g.leads {
-					err = g.stateMachine.Committed(e.Index)
-				} else {
-					err = g.stateMachine.Apply(e.Index, e.Data)
-				}
+			if err == nil {
+				err = g.applyAfterRescueByPeer(toRaftEntry(&list[i]))
 			}
 		}
 		if err != nil {
@@ -266,6 +262,18 @@ func (g *Group) stopAfterRescueByPeer() {
 		from = list[len(list)-1].Index + 1
 	}
 	g.stopLocally(ErrDroppedByRescue)
+}
+
+// applyAfterRescueByPeer passes the proposal that an entry completes to the state machine, unless that has it already.
+func (g *Group) applyAfterRescueByPeer(e *pb.Entry) error {
+	index, proposal, err := g.partial.add(e, g.stateMachineIndex)
+	switch {
+	case proposal == nil || index <= g.stateMachineIndex:
+		return err
+	case g.leads:
+		return g.stateMachine.Committed(index)
+	}
+	return g.stateMachine.Apply(index, proposal)
 }
 
 // AbandonMembership records that this server has permanently discarded its state machine for the named group. The group

@@ -70,6 +70,7 @@ type world struct {
 	faultsPaused   bool // no faults are injected, and no random proposals are made
 	slowMachines   bool // state machines sometimes return ErrPending
 	isPaced        bool // the servers have a pacedTransport
+	splitLimits    splitLimits
 	errs           []error
 	steps          int
 	log            []string
@@ -173,6 +174,7 @@ func (w *world) start(n int) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", s.name, err)
 	}
+	s.host.splitLimits = w.splitLimits
 	w.logf("start %s disk %d run %d", s.name, s.host.self.disk%1000, len(s.host.runs))
 	for _, name := range s.host.SavedGroups() {
 		for i := range simGroups {
@@ -679,7 +681,7 @@ func (w *world) String() string {
 
 // newWorld starts all servers, and bootstraps the groups.
 func newWorld(seed uint64, plant defect, forgets bool) (*world, error) {
-	w := &world{rng: rand.New(rand.NewPCG(seed, 3)), plantedDefect: plant, acksBeforeSync: forgets, faultsPaused: true}
+	w := &world{rng: rand.New(rand.NewPCG(seed, 3)), plantedDefect: plant, acksBeforeSync: forgets, faultsPaused: true, splitLimits: defaultSplitLimits}
 	for i := range simServers {
 		w.servers = append(w.servers, &server{name: fmt.Sprint("N", i+1), disk: vfs.NewMem()})
 	}

@@ -104,14 +104,17 @@ func (s *Store) writeBatch(from int64, level SyncLevel) error {
 	return s.overwriteErasedMessages()
 }
 
+// maxRemovalsPerFrame keeps a list of removed messages within format.MaxFrameBytes, however they are scattered.
+const maxRemovalsPerFrame = 1 << 20
+
 // finishBatchLocked appends the frames that list the batch's removed, erased and lost messages, followed by the
 // commit frame.
 func (s *Store) finishBatchLocked(applied uint64) {
 	// The commit frame records the stream's first sequence (Commit.Floor), so removals below it need not be listed.
 	removed := slices.DeleteFunc(s.batch.removedSeqs, func(seq uint64) bool { return seq < s.firstLiveSeq })
-	if len(removed) > 0 {
-		slices.Sort(removed)
-		s.finishFrame(format.AppendRanges(s.beginFrame(format.KindRemove, 0), removed))
+	slices.Sort(removed)
+	for seqs := range slices.Chunk(removed, maxRemovalsPerFrame) {
+		s.finishFrame(format.AppendRanges(s.beginFrame(format.KindRemove, 0), seqs))
 	}
 	s.batch.removedSeqs = removed[:0]
 	for i := range s.batch.erasures {
