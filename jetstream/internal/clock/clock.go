@@ -84,8 +84,11 @@ func (c *Clock) readClocks() (wall int64, step time.Duration) {
 }
 
 // FireDueTimers fires the due timers of both timelines, the earliest first.
-func (c *Clock) FireDueTimers() {
-	for {
+func (c *Clock) FireDueTimers() { c.FireDueTimersWhile(func() bool { return true }) }
+
+// FireDueTimersWhile is like FireDueTimers, but leaves the remaining timers due as soon as mayFire returns false.
+func (c *Clock) FireDueTimersWhile(mayFire func() bool) {
+	for mayFire() {
 		switch {
 		case c.isDue() && (!c.Real.isDue() || c.toRealTime(c.NextDeadline()) <= c.Real.NextDeadline()):
 			c.fireNext()

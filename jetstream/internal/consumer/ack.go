@@ -169,12 +169,23 @@ func (c *Consumer) ack(t AckTokens) {
 		c.publishAckMetric(t, count, time.Duration(max(c.env.Clock.Now()-p.Time, 0)))
 	}
 	if c.stream.Config().Retention != api.LimitsRetention {
-		for _, seq := range released {
-			c.stream.RemoveMessageIfUnneeded(c, seq, nil)
-		}
+		c.releaseMessages(released)
 	}
 	if wasStalled {
 		c.stream.WakeConsumer(c)
+	}
+}
+
+// releaseMessages lets the stream remove acknowledged messages, whose sequences are sorted.
+func (c *Consumer) releaseMessages(seqs []uint64) {
+	// Later steps find the messages by the consumer's filters and position, so these must tell, and must still be there.
+	isLasting := !c.IsVolatile() && c.cfg.InactiveThreshold == 0 && !IsForMirrorOrSource(c.cfg)
+	hasPlainHistory := len(seqs) > 1 && seqs[0] > max(c.strandedUpTo, c.outcomes.refilteredUpTo)
+	if isLasting && hasPlainHistory && c.stream.RemoveInStepsIfMany(c, store.SeqRange{First: seqs[0], Last: seqs[len(seqs)-1]}, len(seqs)) {
+		return
+	}
+	for _, seq := range seqs {
+		c.stream.RemoveMessageIfUnneeded(c, seq, nil)
 	}
 }
 

@@ -158,11 +158,12 @@ func (c *Consumer) Info() *api.ConsumerInfo {
 	st := c.state.State()
 	now := c.env.Clock.WallTime().UTC()
 	c.pulls.removeAbandoned(c)
+	numAckPending, numRedelivered := c.countUnacked()
 	i := &api.ConsumerInfo{
 		Stream: c.env.Stream, Name: c.name, Created: c.created, Config: c.cfg.Shown(), Time: now,
 		Delivered:     api.SequenceInfo{Consumer: st.Delivered.Consumer, Stream: st.Delivered.Stream, Last: timeOrNil(c.lastDeliveryTime)},
 		AckFloor:      api.SequenceInfo{Consumer: st.AckFloor.Consumer, Stream: st.AckFloor.Stream, Last: timeOrNil(c.lastAckTime)},
-		NumAckPending: st.NumPending(), NumRedelivered: st.NumRedelivered(), NumWaiting: c.pulls.len(), NumPending: c.numPending(),
+		NumAckPending: numAckPending, NumRedelivered: numRedelivered, NumWaiting: c.pulls.len(), NumPending: c.numPending(),
 		PushBound: c.push.hasInterest,
 	}
 	if IsForMirrorOrSource(c.cfg) {

@@ -7,12 +7,16 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// deferredChanges holds changes to pending messages for which the stream's commit had no room. A step of the clock, or the end of
-// the last ack wait, can concern all pending messages of all consumers at once, which may be more than a Raft entry takes.
+// deferredChanges holds changes to pending messages for which the stream's commit had no room. A step of the clock, the end of
+// the last ack wait or a purge can concern all unacknowledged messages of all consumers at once, which would make a huge Raft
+// entry. [JC-191]
 type deferredChanges struct {
 	timer   clock.Timer
 	times   map[uint64]int64   // the delivery times that replace the stored ones, by stream sequence
 	giveUps map[uint64]failure // the messages that have reached max_deliver
+	// removals has the removed messages that the state still lists, and whether each was purged. A new leader finds them again
+	// with ForgetRemovedDeliveries.
+	removals map[uint64]bool
 }
 
 // deferralDelay is the time between two attempts to propose deferred changes.
@@ -29,7 +33,7 @@ func (d *deferredChanges) deliveryTime(p store.Pending) int64 {
 // dropOutdated drops the changes that ch replaces.
 func (d *deferredChanges) dropOutdated(ch *StateChange) {
 	if ch.Kind == Reset {
-		d.times, d.giveUps = nil, nil
+		d.times, d.giveUps, d.removals = nil, nil, nil
 	} else if ch.Kind == Deliver && d.times != nil {
 		delete(d.times, ch.Delivery.StreamSeq)
 	}
@@ -51,12 +55,39 @@ func (c *Consumer) deferGiveUp(seq uint64, how failure) {
 	c.setDeferralTimer()
 }
 
+func (c *Consumer) deferRemoval(seq uint64, purged bool) {
+	if c.deferred.removals == nil {
+		c.deferred.removals = make(map[uint64]bool)
+	}
+	c.deferred.removals[seq] = purged
+	c.setDeferralTimer()
+}
+
+// countUnacked returns num_ack_pending and num_redelivered, without the removed messages that the state still lists.
+func (c *Consumer) countUnacked() (numPending, numRedelivered int) {
+	st := c.state.State()
+	numPending, numRedelivered = st.NumPending(), st.NumRedelivered()
+	for seq := range c.deferred.removals {
+		if _, isPending := st.GetPending(seq); isPending {
+			numPending--
+		}
+		if st.Redelivered[seq] > 1 {
+			numRedelivered--
+		}
+	}
+	return numPending, numRedelivered
+}
+
 func (c *Consumer) setDeferralTimer() {
 	c.env.Clock.Real.SetTimerIfEarlier(&c.deferred.timer, store.Later(c.env.Clock.Real.Now(), deferralDelay))
 }
 
 // proposeDeferred proposes as many deferred changes as the next commit has room for.
 func (c *Consumer) proposeDeferred() {
+	if !c.proposeDeferredRemovals() {
+		c.setDeferralTimer()
+		return
+	}
 	d, st := &c.deferred, c.state.State()
 	for seq, at := range d.times {
 		if !c.stream.HasRoomForChanges() {
@@ -81,4 +112,30 @@ func (c *Consumer) proposeDeferred() {
 		}
 	}
 	d.giveUps = nil
+}
+
+// maxReplacedEntries is how many messages a state may list that is proposed as a whole instead of the changes that lead to it.
+const maxReplacedEntries = 256
+
+// proposeDeferredRemovals takes removed messages out of the state while the next commit has room, and reports whether none is left.
+func (c *Consumer) proposeDeferredRemovals() (done bool) {
+	d, st := &c.deferred, c.state.State()
+	numLeft := len(st.Redelivered) - len(d.removals)
+	isMostlyRemoved := st.NumPending() == 0 && numLeft < min(len(d.removals), maxReplacedEntries)
+	if isMostlyRemoved && c.stream.HasRoomForChanges() {
+		rest := st.Clone()
+		for seq := range d.removals {
+			rest.Ack(seq, false)
+		}
+		c.propose(StateChange{Kind: Reset, State: &rest})
+	}
+	for seq, purged := range d.removals {
+		if !c.stream.HasRoomForChanges() {
+			return false
+		}
+		delete(d.removals, seq)
+		c.dropDelivery(seq, purged)
+	}
+	d.removals = nil
+	return true
 }

@@ -2,6 +2,7 @@ package consumer
 
 import (
 	"errors"
+	"math"
 	"slices"
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
@@ -53,10 +54,8 @@ func (c *Consumer) AdvanceAfterPurge(filter string, firstSeq uint64, findFirstMa
 		return
 	}
 	c.recordAdvance(firstSeq)
-	n := st.Clone()
-	n.Delivered.Stream, n.AckFloor.Stream = firstSeq-1, firstSeq-1
-	n.AckFloor.Consumer = n.Delivered.Consumer
-	c.propose(StateChange{Kind: Reset, State: &n})
+	// A delivery that needs no acknowledgement moves the ack floor too. A new state would list all that has reached max_deliver.
+	c.propose(StateChange{Kind: Deliver, Flag: true, Delivery: store.Delivery{ConsumerSeq: st.Delivered.Consumer, StreamSeq: firstSeq - 1}})
 	c.nextSeq = firstSeq
 	c.stream.WakeConsumer(c)
 }
@@ -136,23 +135,52 @@ func (c *Consumer) UpdateAfterUnlistedRemovals(firstSeq, lastSeq uint64, purged 
 	}
 }
 
+// ForgetRemovedDeliveries stops waiting for the removed messages whose changes the previous leader had deferred. It reads no message
+// that still exists.
+func (c *Consumer) ForgetRemovedDeliveries() {
+	unacked := c.unackedSeqs(math.MaxUint64)
+	stored := c.env.Messages.DropRemoved(slices.Clone(unacked))
+	for _, seq := range unacked {
+		if len(stored) > 0 && stored[0] == seq {
+			stored = stored[1:]
+		} else if c.isRemoved(seq) { // and not damaged
+			c.forgetDelivery(seq, true)
+		}
+	}
+}
+
 // forgetDelivery stops waiting for the acknowledgement of a removed message. It publishes an advisory unless the message
 // was purged, and reports whether the message was pending.
 func (c *Consumer) forgetDelivery(seq uint64, purged bool) bool {
 	st := c.state.State()
 	_, pending := st.GetPending(seq)
 	_, gaveUp := st.Redelivered[seq]
-	switch {
-	case pending && !purged:
-		c.terminate(seq, endedByRemoval, "Unacknowledged message was deleted")
-	case pending, gaveUp:
-		if pending {
-			c.outcomes.abandoned.add(seq, seq, maxSkippedRanges)
-		}
-		c.propose(StateChange{Kind: Ack, Seq: seq})
-		c.stream.WakeConsumer(c)
+	_, isDeferred := c.deferred.removals[seq]
+	if isDeferred || (!pending && !gaveUp) {
+		return false
+	}
+	// The store logs acknowledgements in order as one, so these need no room.
+	isOldest := pending && !st.HasPendingBetween(0, seq-1)
+	if isOldest || c.stream.HasRoomForChanges() {
+		c.dropDelivery(seq, purged)
+	} else {
+		c.deferRemoval(seq, purged)
 	}
 	return pending
+}
+
+// dropDelivery takes a removed message out of the state.
+func (c *Consumer) dropDelivery(seq uint64, purged bool) {
+	_, pending := c.state.State().GetPending(seq)
+	if pending && !purged {
+		c.terminate(seq, endedByRemoval, "Unacknowledged message was deleted")
+		return
+	}
+	if pending {
+		c.outcomes.abandoned.add(seq, seq, maxSkippedRanges)
+	}
+	c.propose(StateChange{Kind: Ack, Seq: seq})
+	c.stream.WakeConsumer(c)
 }
 
 // NeedsMessage reports whether the stream must keep a message for this consumer. A message that matches the filters is

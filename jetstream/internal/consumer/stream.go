@@ -41,6 +41,9 @@ type Stream interface {
 	// RemoveMessageIfUnneeded removes a message that a consumer has finished with, unless another consumer needs the message. subj is
 	// the message's subject, or nil if the caller does not know it.
 	RemoveMessageIfUnneeded(by *Consumer, seq uint64, subj []byte)
+	// RemoveInStepsIfMany is for n messages within seqs that a consumer has finished with. If they are too many for one Raft entry,
+	// it starts to remove those that no consumer needs, and returns true.
+	RemoveInStepsIfMany(by *Consumer, seqs store.SeqRange, n int) bool
 	// RemoveUnneededMessages removes the messages that match filters and that no consumer needs. It is called after a consumer's
 	// filters or position have changed.
 	RemoveUnneededMessages(changed *Consumer, filters []string)

@@ -3,6 +3,8 @@ package raft
 import (
 	"bytes"
 	"errors"
+	"math"
+	"os"
 	"strings"
 	"testing"
 	"testing/cryptotest"
@@ -47,9 +49,11 @@ func TestSplitProposalsAreAtomic(t *testing.T) {
 
 // A proposal of ten times the size of an entry reaches all replicas, as does one that begins like a piece. [JC-190]
 func TestLargeProposalIsSplit(t *testing.T) {
-	const limit = 1000
 	w := newCluster(t)
-	w.setSplitLimits(splitLimits{wholeBytes: limit, pieceBytes: limit / 32})
+	if os.Getenv("MIDGE_GROWTH") == "" {
+		w.setSplitLimits(splitLimits{wholeBytes: 1000, pieceBytes: 32})
+	}
+	limit := w.splitLimits.wholeBytes
 	w.tickUntil(t, "complete", w.healthy)
 	leader := w.leader(0)
 	g, m := leader.host.Group(groupName(0)), leader.machines[0]
@@ -66,7 +70,7 @@ func TestLargeProposalIsSplit(t *testing.T) {
 			return w.servers[0].machines[0].committedState.sum == want && w.servers[1].machines[0].committedState.sum == want &&
 				w.servers[2].machines[0].committedState.sum == want
 		})
-		entries, err := g.log.Entries(first, g.lastIndex, maxEntryBytes)
+		entries, err := g.log.Entries(first, g.lastIndex, math.MaxUint64)
 		if err != nil || (len(proposal) == limit && len(entries) != 1) {
 			t.Fatalf("%d bytes are %d entries: %v", len(proposal), len(entries), err)
 		}

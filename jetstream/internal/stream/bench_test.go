@@ -200,6 +200,9 @@ func (b *bench) turn(a action) {
 // deliver lets the consumers deliver all they can.
 func (b *bench) deliver() {
 	for len(b.stream.runnable) > 0 {
+		if !b.stream.HasRoomForChanges() {
+			b.stream.commitTurn()
+		}
 		b.stream.runConsumerDeliveries(deliveryBudget)
 	}
 	b.stream.publisher.EndBatch()

@@ -246,13 +246,27 @@ func (s *Stream) ConsumerBacklog() (waiting uint64) {
 func (s *Stream) Propose(state store.Consumer, ch consumer.StateChange) (count uint64) {
 	s.storeForWrite()
 	s.numStateChanges++
+	if ch.Kind == consumer.Reset {
+		s.numStateChanges += ch.State.NumPending() + len(ch.State.Redelivered)
+	}
 	s.mustCommit = s.mustCommit || !s.HasRoomForChanges()
 	return ch.Apply(state)
 }
 
 // HasRoomForChanges implements consumer.Stream.
 func (s *Stream) HasRoomForChanges() bool {
-	return s.numStateChanges < maxStateChanges || !s.isReplicated()
+	return s.numStateChanges < cmp.Or(s.Env.maxStateChanges, maxStateChanges) || !s.isReplicated()
+}
+
+// RemoveInStepsIfMany implements consumer.Stream. [JC-191]
+func (s *Stream) RemoveInStepsIfMany(by *consumer.Consumer, seqs store.SeqRange, n int) bool {
+	if n <= stepMessages || !s.isReplicated() {
+		return false
+	}
+	for _, filter := range by.Filters() {
+		s.startRemoval(&longRemoval{kind: removeUnneeded, filter: filter, nextSeq: seqs.First, endSeq: seqs.Last + 1})
+	}
+	return true
 }
 
 // ConfirmAck implements consumer.Stream.

@@ -2,97 +2,289 @@ package stream
 
 import (
 	"fmt"
+	"os"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/internal/raft/journal"
+	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// An event that concerns every pending message does not make a Raft entry that grows with their number. One that is too large
-// would stop the leader's replica, and then that of each successor. [J-170]
-func TestEntriesDoNotGrowWithPendingMessages(t *testing.T) {
-	const (
-		numConsumers, numMessages = 8, maxStateChanges / 4
-		ackWait                   = 1000 * time.Hour // that of addPushConsumer
-		step                      = 2 * ackWait
-	)
-	purge := func(p store.Purge) func(*bench) {
-		return func(b *bench) { b.run(func() { b.call(func() { b.stream.StartPurge(p) }) }) }
+const (
+	sizeTestConsumers = 10
+	sizeTestAckWait   = 1000 * time.Hour // that of addPushConsumer
+)
+
+// sizeTestLimit returns the limit on the changes in one entry. It is the real one only in make growth.
+func sizeTestLimit() int {
+	if os.Getenv("MIDGE_GROWTH") != "" {
+		return maxStateChanges
 	}
-	giveUp := func(b *bench) {
-		time.Sleep(ackWait) // fake time
-		b.runTimers()
+	return 200
+}
+
+// newSizeBench returns a replicated stream whose consumers together wait for ten times as many acknowledgements as one entry may
+// change. The messages alternate between s.0 and s.1.
+func newSizeBench(t *testing.T) *bench {
+	t.Helper()
+	b := newRemovalBench(t, api.StreamConfig{Replicas: 3, Retention: api.InterestRetention})
+	b.stream.Env.maxStateChanges = sizeTestLimit()
+	for i := range sizeTestConsumers {
+		b.addPushConsumer(t, api.ConsumerConfig{Durable: fmt.Sprint("C", i), MaxDeliver: 1}, sizeTestLimit())
 	}
-	stepClock := func(d time.Duration) func(*bench) {
-		return func(b *bench) {
-			b.stream.followClockStep(d)
-			b.runTimers()
+	b.fill(sizeTestLimit(), "", func(i int) string { return fmt.Sprint("s.", i%2) })
+	b.deliver()
+	b.replicate(t)
+	return b
+}
+
+// settle runs and commits turns for some milliseconds of fake time, and returns the size of the largest entry.
+func (b *bench) settle(t *testing.T) (maxBytes int) {
+	t.Helper()
+	for range 40 {
+		b.run(func() {})
+		b.stream.runConsumerDeliveries(deliveryBudget)
+		b.stream.continueRemovals()
+		b.stream.mustCommit = true
+		b.stream.commitTurn()
+		for _, entry := range b.changes {
+			maxBytes = max(maxBytes, len(entry.bytes))
+		}
+		if err := b.commit(); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Millisecond) // fake time
+	}
+	return maxBytes
+}
+
+// checkUnacked checks how many messages each consumer lists as pending and as given up, also on the follower.
+func (b *bench) checkUnacked(t *testing.T, numPending, numGivenUp int) {
+	t.Helper()
+	for name, leader := range b.stream.consumers {
+		st := leader.State()
+		if st.NumPending() != numPending || len(st.Redelivered) != numGivenUp {
+			t.Fatalf("%s has %d pending and %d given up, want %d and %d", name, st.NumPending(), len(st.Redelivered), numPending, numGivenUp)
+		}
+		if follower, err := b.follower().Messages.Consumer(name); err != nil || !follower.State().Equal(st) {
+			t.Fatalf("%s differs on the follower: %v", name, err)
 		}
 	}
-	for name, c := range map[string]struct {
-		prepare, event func(*bench)
-		maxBytes       int
-		numPending     int
-		timeShift      time.Duration
-	}{
-		"purge":                   {event: purge(store.Purge{}), maxBytes: 1000},
-		"purge of all but one":    {event: purge(store.Purge{Keep: 1}), maxBytes: 1000, numPending: 1},
-		"max_deliver":             {event: giveUp, maxBytes: 5 * maxStateChanges},
-		"purge after max_deliver": {prepare: giveUp, event: purge(store.Purge{}), maxBytes: 1000},
-		"clock step":              {event: stepClock(step), maxBytes: 20 * maxStateChanges, numPending: numMessages, timeShift: step},
-		"clock step back":         {event: stepClock(-time.Hour), maxBytes: 20 * maxStateChanges, numPending: numMessages, timeShift: -time.Hour},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				b := newRemovalBench(t, api.StreamConfig{Replicas: 3, Retention: api.InterestRetention})
-				for i := range numConsumers {
-					b.addPushConsumer(t, api.ConsumerConfig{Durable: fmt.Sprint("C", i), MaxDeliver: 1}, numMessages)
-				}
-				b.fill(numMessages, "", func(int) string { return "s.a" })
-				b.deliver()
-				wantTime := time.Now().Add(c.timeShift).UnixNano()
-				b.replicate(t)
-				if c.prepare != nil {
-					c.prepare(b)
-				}
-				if err := b.commit(); err != nil {
-					t.Fatal(err)
-				}
+}
 
-				c.event(b)
-				for _, entry := range b.changes {
-					if limit := min(c.maxBytes, journal.MaxEntryBytes); len(entry.bytes) > limit {
-						t.Errorf("an entry has %d bytes, want at most %d", len(entry.bytes), limit)
+func purgeEvent(p store.Purge) func(*bench) {
+	return func(b *bench) { b.run(func() { b.call(func() { b.stream.StartPurge(p) }) }) }
+}
+
+func eachConsumerEvent(do func(*Stream, *consumer.Consumer)) func(*bench) {
+	return func(b *bench) {
+		for _, c := range b.stream.SortedConsumers() {
+			do(b.stream, c)
+		}
+	}
+}
+
+func giveUpEvent(*bench) { time.Sleep(sizeTestAckWait) } // fake time
+
+// An event that concerns every unacknowledged message does not make a Raft entry that grows with their number. [JC-191]
+func TestEntriesDoNotGrowWithUnackedMessages(t *testing.T) {
+	n := sizeTestLimit()
+	rollup := func(b *bench) { b.fill(1, rollupHeader, func(int) string { return "s.1" }) }
+	lowerLimit := func(b *bench) {
+		old, next := b.stream.Config(), *b.stream.Config()
+		next.MaxMsgs = int64(n / 2)
+		if err := b.stream.configure(&next); err != nil || b.stream.updateLimits(old) != nil {
+			t.Error("the limit is not lowered")
+		}
+	}
+	deleteHalf := func(b *bench) {
+		for seq := 2; seq <= n; seq += 2 {
+			b.stream.removeMessage(uint64(seq), store.CauseMaxAge)
+		}
+		b.stream.notifyRemoved()
+	}
+	reset := eachConsumerEvent(func(_ *Stream, c *consumer.Consumer) { _, _ = c.Reset(1) }) // the state shows the result
+	for name, c := range map[string]struct {
+		event   func(*bench)
+		numLeft int // of the first messages
+		numNew  int
+	}{
+		"purge":                {event: purgeEvent(store.Purge{})},
+		"purge of all but one": {event: purgeEvent(store.Purge{Keep: 1}), numLeft: 1},
+		"purge of a half":      {event: purgeEvent(store.Purge{Keep: uint64(n / 2)}), numLeft: n / 2},
+		"purge of a subject":   {event: purgeEvent(store.Purge{Filter: "s.1"}), numLeft: n / 2},
+		"purge beyond the end": {event: purgeEvent(store.Purge{Seq: uint64(2 * n)})},
+		"rollup":               {event: rollup, numLeft: n / 2, numNew: 1},
+		"lower limit":          {event: lowerLimit, numLeft: n / 2},
+		"expiry":               {event: deleteHalf, numLeft: n / 2},
+		"reset":                {event: reset, numNew: n},
+		"delete":               {event: eachConsumerEvent(func(s *Stream, c *consumer.Consumer) { s.RemoveConsumer(c, true) })},
+	} {
+		for _, hasGivenUp := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s, given up: %v", name, hasGivenUp), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					b := newSizeBench(t)
+					numPending, numGivenUp := c.numLeft+c.numNew, 0
+					if hasGivenUp {
+						giveUpEvent(b)
+						checkEntrySize(t, b.settle(t), 5*n)
+						numPending, numGivenUp = c.numNew, c.numLeft
 					}
-				}
-				if err := b.commit(); err != nil {
-					t.Fatal(err)
-				}
-				for name, leader := range b.stream.consumers {
-					follower, err := b.follower().Messages.Consumer(name)
-					if st := leader.State(); err != nil || st.NumPending() != c.numPending || !follower.State().Equal(st) {
-						t.Fatalf("%s has %d pending messages, want %d, also on the follower: %v", name, st.NumPending(), c.numPending, err)
+					c.event(b)
+					bytesPerChange := 5
+					if c.numNew > 1 {
+						bytesPerChange = 28 // a delivery has a time, and a consumer ends its round of them
 					}
-					for p := range follower.State().EachPending {
-						if p.Time != wantTime {
-							t.Fatalf("%s has the delivery %+v, want the time %d", name, p, wantTime)
-						}
-					}
-				}
+					checkEntrySize(t, b.settle(t), bytesPerChange*n+300)
+					b.checkUnacked(t, numPending, numGivenUp)
+				})
 			})
+		}
+	}
+}
+
+func checkEntrySize(t *testing.T, size, limit int) {
+	t.Helper()
+	if size > limit {
+		t.Errorf("an entry has %d bytes, want at most %d", size, limit)
+	}
+}
+
+// A step of the clock moves every pending delivery, in entries of limited size. [J-170] [JC-191]
+func TestEntriesDoNotGrowWithClockSteps(t *testing.T) {
+	for _, step := range []time.Duration{2 * sizeTestAckWait, -time.Hour} {
+		synctest.Test(t, func(t *testing.T) {
+			b := newSizeBench(t)
+			want := time.Now().Add(step).UnixNano()
+			b.stream.followClockStep(step)
+			checkEntrySize(t, b.settle(t), 20*sizeTestLimit())
+			b.checkUnacked(t, sizeTestLimit(), 0)
+			for name, c := range b.stream.consumers {
+				for p := range c.State().EachPending {
+					if p.Time != want {
+						t.Fatalf("%s has the delivery %+v, want the time %d", name, p, want)
+					}
+				}
+			}
 		})
 	}
 }
 
-// runTimers lets a few milliseconds of fake time pass, with one turn in each.
-func (b *bench) runTimers() {
-	for range 5 {
-		b.stream.clock.UpdateTimelines()
-		b.stream.clock.FireDueTimers()
-		b.stream.commitTurn()
-		time.Sleep(time.Millisecond)
+// Consumers report a purge at once, and a new leader finishes what its predecessor has deferred. [JC-191]
+func TestDeferredRemovalsSurviveTheLeader(t *testing.T) {
+	for _, hasGivenUp := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			b := newSizeBench(t)
+			numPending, numGivenUp := sizeTestLimit()/2, 0
+			if hasGivenUp {
+				giveUpEvent(b)
+				b.settle(t)
+				numPending, numGivenUp = numGivenUp, numPending
+			}
+			if _, err := b.stream.Purge(store.Purge{Filter: "s.1"}); err != nil {
+				t.Fatal(err)
+			}
+			for name, c := range b.stream.consumers {
+				if got := c.Info().NumAckPending; got != numPending {
+					t.Errorf("%s reports %d pending messages, want %d", name, got, numPending)
+				}
+			}
+			if err := b.commit(); err != nil {
+				t.Fatal(err)
+			}
+			if err := b.stepDownAndElect(true); err != nil {
+				t.Fatal(err)
+			}
+			checkEntrySize(t, b.settle(t), 5*sizeTestLimit()+300)
+			b.checkUnacked(t, numPending, numGivenUp)
+		})
 	}
+}
+
+// A consumer that a purge moves on does not log the messages that it has given up. [JC-191]
+func TestAdvanceAfterPurgeIsSmall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newSizeBench(t)
+		giveUpEvent(b)
+		b.settle(t)
+		next := b.stream.lastSeq + 100
+		for _, c := range b.stream.consumers {
+			c.AdvanceAfterPurge("", next, nil)
+			if st := c.State(); st.Delivered.Stream != next-1 || st.AckFloor != st.Delivered {
+				t.Errorf("delivered %v and ack floor %v, want both before %d", st.Delivered, st.AckFloor, next)
+			}
+		}
+		checkEntrySize(t, b.settle(t), 300)
+		b.checkUnacked(t, 0, sizeTestLimit())
+	})
+}
+
+// One acknowledgement of very many scattered messages removes them in steps, also across a change of leader. [JC-191]
+func TestEntriesDoNotGrowWithCumulativeAck(t *testing.T) {
+	n := 3 * stepMessages
+	if os.Getenv("MIDGE_GROWTH") != "" {
+		n = 10 * stepMessages
+	}
+	for _, retention := range []api.Retention{api.InterestRetention, api.WorkQueueRetention} {
+		synctest.Test(t, func(t *testing.T) {
+			b := newRemovalBench(t, api.StreamConfig{Replicas: 3, Retention: retention})
+			b.addPushConsumer(t, api.ConsumerConfig{Durable: "OTHER", FilterSubject: "s.0"}, 1)
+			cfg := *b.stream.Consumer("OTHER").Config()
+			cfg.Durable, cfg.Name, cfg.FilterSubject, cfg.AckPolicy, cfg.MaxAckPending = "ALL", "ALL", "s.1", api.AckAll, n+1
+			if _, err := b.stream.AddConsumer("ALL", &cfg); err != nil {
+				t.Fatal(err)
+			}
+			ackSubject := ""
+			b.watch = func(m *core.Msg) {
+				if tokens, _ := consumer.ParseAck(m.Reply); tokens.ConsumerSeq == uint64(n) {
+					ackSubject = string(m.Reply)
+				}
+			}
+			b.fill(2*n+2, "", func(i int) string { return fmt.Sprint("s.", i%2) })
+			b.deliver()
+			b.replicate(t)
+			b.run(func() { b.publish(ackSubject, "_INBOX.1", "", "") })
+			checkEntrySize(t, len(b.changes[0].bytes), 300)
+			if err := b.commit(); err != nil {
+				t.Fatal(err)
+			}
+			if err := b.stepDownAndElect(retention == api.WorkQueueRetention); err != nil {
+				t.Fatal(err)
+			}
+			checkEntrySize(t, b.settle(t), 3*stepMessages)
+			for _, s := range b.replicas {
+				others, own := s.Messages.SubjectState("s.0").Messages, s.Messages.SubjectState("s.1").Messages
+				if others != uint64(n+1) || own != 1 {
+					t.Errorf("%v: %d messages of the other consumer and %d of its own are left, want %d and 1", retention, others, own, n+1)
+				}
+			}
+		})
+	}
+}
+
+// Schedules that are due at once fire in several entries. [JC-191]
+func TestEntriesDoNotGrowWithDueSchedules(t *testing.T) {
+	const size = maxTurnBytes / 10
+	numSchedules := uint64(25)
+	if os.Getenv("MIDGE_GROWTH") != "" {
+		numSchedules = 100
+	}
+	synctest.Test(t, func(t *testing.T) {
+		b := newRemovalBench(t, api.StreamConfig{Replicas: 3, AllowMsgSchedules: true})
+		at := time.Now().Add(time.Minute).UTC().Format(time.RFC3339)
+		header := api.HeaderVersion + "\r\nNats-Schedule: @at " + at + "\r\nNats-Schedule-Target: s.target\r\n\r\n"
+		for i := range numSchedules {
+			b.run(func() { b.publish(fmt.Sprint("s.due.", i), "", header, strings.Repeat("x", size)) })
+		}
+		b.replicate(t)
+		time.Sleep(2 * time.Minute) // fake time
+		checkEntrySize(t, b.settle(t), maxTurnBytes+2*size)
+		if got := b.follower().Messages.SubjectState("s.target").Messages; got != numSchedules {
+			t.Errorf("%d schedules have fired, want %d", got, numSchedules)
+		}
+	})
 }

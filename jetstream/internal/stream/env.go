@@ -28,6 +28,8 @@ type Env struct {
 	OnHalt func(s *Stream)
 	// OnConfigChange, if not nil, is called after the result of s.Config has changed. It must not wait for the stream.
 	OnConfigChange func(s *Stream)
+
+	maxStateChanges int // replaces the constant unless it is 0; for tests
 }
 
 // Host is the interface through which a stream uses its account, for storage limits and direct gets.

@@ -28,7 +28,7 @@ type entryLog interface {
 	ReadIndex() (request uint64)
 }
 
-// These limits keep a Raft entry small enough for one record of the journal.
+// These limits keep a Raft entry small, whatever the size of the stream. The group splits a turn that exceeds an entry all the same.
 const (
 	// maxTurnBytes is the maximum number of bytes that a replicated stream takes from its inbox for one Raft entry.
 	maxTurnBytes = 1 << 20
@@ -37,9 +37,28 @@ const (
 	maxMessageBytes = 24 << 20
 	// maxConfigBytes is the maximum size of a consumer's configuration as JSON.
 	maxConfigBytes = maxMessageBytes
-	// maxStateChanges is the number of changes to consumers' states in one entry from which the consumers defer those that can wait.
+	// maxStateChanges is the number of changes to consumers' states in one entry from which deliveries, and other changes
+	// that can wait, are left for the next.
 	maxStateChanges = 16 << 10
 )
+
+// fireDueTimers fires the timers that are due. A replicated stream leaves the rest for its next turn once they have added
+// maxTurnBytes to the entry, because any number of schedules or inactive consumers may be due at once. [JC-191]
+func (s *Stream) fireDueTimers() {
+	const overheadBytes = 64 // of a message or a metadata change, roughly
+	numRecs, numChanges := len(s.recs), len(s.metadataChanges)
+	size := 0
+	s.clock.FireDueTimersWhile(func() bool {
+		for ; numRecs < len(s.recs); numRecs++ {
+			r := &s.recs[numRecs]
+			size += overheadBytes + len(r.Subject) + len(r.Header) + len(r.Payload)
+		}
+		for ; numChanges < len(s.metadataChanges); numChanges++ {
+			size += overheadBytes + 2*len(s.metadataChanges[numChanges].Consumer.Name) // the store names the consumer too
+		}
+		return size < maxTurnBytes || !s.isReplicated()
+	})
+}
 
 // errNotProposed means that the Raft group does not accept a proposal at the moment. The stream keeps the changes and
 // proposes them later.

@@ -99,6 +99,7 @@ func (s *Stream) startRemoval(r *longRemoval) {
 			return false
 		}
 		r.endSeq, r.isResumed = max(r.endSeq, o.endSeq), o.isResumed
+		r.nextSeq = min(r.nextSeq, o.nextSeq)
 		return true
 	})
 	state, err := s.storeForWrite().Consumer(r.stateName())

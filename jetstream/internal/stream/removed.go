@@ -210,6 +210,10 @@ func (s *Stream) forgetRemovedDeliveries(c *consumer.Consumer) {
 	if c.HasUnackedUpTo(lastSeq) {
 		c.UpdateAfterUnlistedRemovals(st.FirstSeq, lastSeq, true)
 	}
+	hasGaps := st.FirstSeq+st.Messages <= st.LastSeq
+	if hasGaps && c.HasUnackedUpTo(st.LastSeq) {
+		c.ForgetRemovedDeliveries()
+	}
 }
 
 // removeUnneededMessage removes a message that no consumer needs, so that none has to be notified. The cause is

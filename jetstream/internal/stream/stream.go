@@ -3,6 +3,7 @@ package stream
 import (
 	"errors"
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -373,7 +374,7 @@ func (s *Stream) runTurn() {
 			s.appendAcceptedMessages()
 		}
 	}
-	s.clock.FireDueTimers()
+	s.fireDueTimers()
 	s.storeQueuedSourceMessages()
 	s.commitTurn()
 }
@@ -442,7 +443,11 @@ func (s *Stream) handleInboxItem(it *inboxItem) {
 func (s *Stream) runConsumerDeliveries(budget int) {
 	list := s.runnable
 	s.runnable = s.spareRunnable[:0]
-	for _, c := range list {
+	for i, c := range list {
+		if !s.HasRoomForChanges() { // the others go first after the commit
+			s.runnable = slices.Insert(s.runnable, 0, list[i:]...)
+			break
+		}
 		c.InRunQueue = false
 		if !s.holdsDeliveries && !s.isWaitingForRemoval(c) && c.Deliver(budget) {
 			s.WakeConsumer(c)

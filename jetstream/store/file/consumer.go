@@ -31,7 +31,6 @@ type consumer struct {
 	deliveredBefore store.SeqPair // state.Delivered before the first staged change
 	stagedChanges   []byte        // encoded as described at store.ConsumerOp
 	acks            ackRun        // the latest acknowledgements in stagedChanges
-	acksGivenUp     bool          // stagedChanges acknowledges a message that has reached max_deliver
 	removed         bool          // RemoveConsumer has deleted the consumer
 }
 
@@ -106,7 +105,7 @@ func (c *consumer) stageChange(fn func()) {
 	c.s.mu.Lock()
 	defer c.s.mu.Unlock()
 	if len(c.stagedChanges) == 0 {
-		c.deliveredBefore, c.acks, c.acksGivenUp = c.state.Delivered, ackRun{}, false
+		c.deliveredBefore, c.acks = c.state.Delivered, ackRun{}
 		c.s.changedConsumers = append(c.s.changedConsumers, c)
 	}
 	fn()
@@ -120,12 +119,11 @@ func (c *consumer) Deliver(d store.Delivery, noAck bool) {
 // Ack implements store.Consumer.
 func (c *consumer) Ack(streamSeq uint64, all bool) (found bool) {
 	c.stageChange(func() {
-		oldest, start, numPending := c.oldestPending(), len(c.stagedChanges), c.state.NumPending()
+		oldest, start := c.oldestPending(), len(c.stagedChanges)
 		c.stagedChanges, found = c.state.AppendAck(c.stagedChanges, streamSeq, all)
 		if found && !all && oldest.StreamSeq == streamSeq {
 			c.joinAck(oldest, start)
 		}
-		c.acksGivenUp = c.acksGivenUp || (found && c.state.NumPending() == numPending)
 	})
 	return found
 }
@@ -150,7 +148,6 @@ func (s *Store) stageConsumersLocked() {
 		b := format.AppendConsumerName(s.beginFrame(format.KindConsumer, 0), c.name)
 		b = binary.AppendUvarint(b, c.deliveredBefore.Consumer)
 		b = binary.AppendUvarint(b, c.deliveredBefore.Stream)
-		c.shortenIfEmptied()
 		s.finishFrame(append(b, c.stagedChanges...))
 		c.stagedChanges = c.stagedChanges[:0]
 	}

@@ -7,7 +7,7 @@ import (
 )
 
 // A purge acknowledges the pending messages of every consumer, in order and in one batch. Logged one by one, they might not fit
-// into a Raft entry. This file replaces them with shorter changes that lead to the same state.
+// into a Raft entry. This file replaces them with a shorter change that leads to the same state.
 
 // ackRun describes consecutive staged changes, each of which has acknowledged the oldest pending message.
 type ackRun struct {
@@ -35,12 +35,4 @@ func (c *consumer) joinAck(p store.Pending, offset int) {
 		c.stagedChanges = binary.AppendUvarint(append(b, byte(store.ConsumerAck)), p.StreamSeq)
 	}
 	run.end, run.last = len(c.stagedChanges), p
-}
-
-// shortenIfEmptied replaces the staged changes with the state if that lists no message. It does so only for messages that have
-// reached max_deliver, which have no cumulative acknowledgement, because a replica allocates when its state is replaced.
-func (c *consumer) shortenIfEmptied() {
-	if c.acksGivenUp && c.state.NumPending() == 0 && len(c.state.Redelivered) == 0 {
-		c.stagedChanges = c.state.AppendState(append(c.stagedChanges[:0], byte(store.ConsumerReset)))
-	}
 }
