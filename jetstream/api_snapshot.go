@@ -11,6 +11,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/internal/events"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
+	"github.com/midge-nats/midge/jetstream/store"
 )
 
 // snapshotStream handles STREAM.SNAPSHOT, and then sends the archive. [J-120]
@@ -33,6 +34,7 @@ func snapshotStream(r *request, resp *api.SnapshotResponse) *api.Error {
 	failed := s.Call(func() {
 		shown := s.APIState(nil)
 		sn.contents = backup.Contents{APIState: &shown, State: s.Messages.State(), Messages: s.Messages}
+		sn.contents.View = backup.OpenView(s.Messages.(store.Viewer))
 		resp.Config, resp.State = s.Config().Shown(), &shown
 		if q.NoConsumers {
 			return
@@ -45,6 +47,9 @@ func snapshotStream(r *request, resp *api.SnapshotResponse) *api.Error {
 		failed = sn.contents.CheckRestorable()
 	}
 	if failed != nil {
+		if view := sn.contents.View; view != nil {
+			view.Close()
+		}
 		return api.ErrStreamSnapshot.With(failed)
 	}
 	r.engine.publishAdvisory(r.publisher, r.account.core, events.AdvisoryPrefix+"STREAM.SNAPSHOT_CREATE."+s.Name, "advisory.v1.snapshot_create", func(ev events.Advisory) any {
@@ -99,6 +104,7 @@ func (sn *streamBackup) writeArchive() error {
 
 // run sends the archive and publishes the completion advisory.
 func (sn *streamBackup) run() {
+	defer sn.contents.View.Close()
 	s, ca := sn.stream, sn.stream.Env.Account
 	p := s.Env.Broker.NewPublisher(core.KindJetStream)
 	err := sn.sender.Send(p, ca, func() (err error) {

@@ -130,3 +130,44 @@ func TestSnapshotLosesItsClient(t *testing.T) {
 		})
 	}
 }
+
+// Keys that are overwritten during a backup are in it with their old values, and their publishers do not wait for it. [J-120]
+func TestSnapshotHasOverwrittenKeys(t *testing.T) {
+	const numKeys, valueBytes = 40, 64 << 10 // more than the compressor buffers
+	for _, storage := range []string{"file", "memory"} {
+		synctest.Test(t, func(t *testing.T) {
+			b := startBench(t, vfs.NewMem(), nil)
+			config := streamConfig{"name": "S", "subjects": []string{"key.*"}, "storage": storage, "max_msgs_per_subject": 1}
+			must(t, b.createStream(config))
+			putAll := func(size int) {
+				for i := range numKeys {
+					value := make([]byte, size)
+					_, _ = rand.NewChaCha8([32]byte{byte(i)}).Read(value) // never fails
+					_, err := b.put(fmt.Sprint("key.", i), string(value))
+					must(t, err)
+				}
+			}
+			putAll(valueBytes)
+			chunks := b.listen("chunks")
+			must(t, b.requestAPI("STREAM.SNAPSHOT.S", map[string]any{"deliver_subject": chunks.subject, "window_size": 1024}, nil))
+			m := expectStatus(t, chunks, "")
+			putAll(1)
+			var data []byte
+			for m.status() == "" {
+				data = append(data, m.payload...)
+				if m.reply != "" {
+					b.send(m.reply, "", "", nil)
+				}
+				var err error
+				m, err = chunks.next()
+				must(t, err)
+			}
+			if m.status() != "204" {
+				t.Fatalf("%s: the backup ends with %s", storage, m.status())
+			}
+			must(t, b.requestAPI("STREAM.DELETE.S", nil, nil))
+			must(t, b.restore(config, data))
+			expectStreamState(t, b, storage, numKeys, 1) // the old values
+		})
+	}
+}

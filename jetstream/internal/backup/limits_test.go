@@ -71,7 +71,7 @@ func stateWithPending(n uint64) *store.ConsumerState {
 
 // contentsOf returns the contents of a stream that claims a number of messages, and has none.
 func contentsOf(messages uint64, consumers ...Consumer) *Contents {
-	c := &Contents{Consumers: consumers, Messages: memory.Open(store.Limits{}, 1)}
+	c := &Contents{Consumers: consumers, View: memory.Open(store.Limits{}, 1).OpenView(0)}
 	c.State.Messages = messages
 	return c
 }
@@ -94,10 +94,11 @@ func TestLargestMessagesAreRead(t *testing.T) {
 	subject := []byte(consumerEntryPrefix + strings.Repeat("s", math.MaxUint16-len(consumerEntryPrefix)))
 	body := make([]byte, store.MaxRecordBytes-len(subject))
 	want := []store.Record{{Subject: subject, Payload: body, Time: 1}, {Subject: subject, Header: body, Time: 1}, {Time: math.MaxInt64}}
-	if _, err := c.Messages.Append(want, false); err != nil {
+	messages := memory.Open(store.Limits{}, 1)
+	if _, err := messages.Append(want, false); err != nil {
 		t.Fatal(err)
 	}
-	c.State = c.Messages.State()
+	c.State, c.View = messages.State(), messages.OpenView(0)
 	if got := roundTrip(t, c); !slices.EqualFunc(got, want, func(a, b store.Record) bool { return a.Equal(&b) }) {
 		t.Errorf("the %d messages differ from the %d that were written", len(got), len(want))
 	}

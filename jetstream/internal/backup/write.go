@@ -8,6 +8,7 @@ import (
 
 	"github.com/klauspost/compress/s2"
 
+	"github.com/midge-nats/midge/internal/base/memlimit"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/natsstore"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -17,11 +18,21 @@ import (
 type Contents struct {
 	// APIState is the stream's state as the API reports it. It is written to the archive.
 	APIState *api.StreamState
-	// State is the state of the store, taken at the same moment as APIState. Messages after State.LastSeq are left out
-	// of the archive.
+	// State is the state of the store, taken at the same moment as APIState.
 	State     store.State
 	Consumers []Consumer
-	Messages  store.Stream
+	// Messages is the store, which Verify reads.
+	Messages store.Stream
+	// View has the messages of the same moment. Write reads it, so that a key that is overwritten meanwhile keeps its old value.
+	View store.View
+}
+
+// maxRetainedBytes limits the memory in which a memory stream keeps removed messages for one backup.
+const maxRetainedBytes = 256 << 20
+
+// OpenView returns the view for Contents.View, which the caller must close. Call it on the stream's goroutine.
+func OpenView(messages store.Viewer) store.View {
+	return messages.OpenView(memlimit.Cap(maxRetainedBytes, 16))
 }
 
 // These errors refuse a backup that could not be restored.
@@ -48,7 +59,7 @@ func (c *Contents) CheckRestorable() error {
 	return nil
 }
 
-// Write writes an archive of a stream. The stream may keep changing during the call.
+// Write writes an archive of a stream. The stream may keep changing during the call, which does not affect the archive.
 func Write(to io.Writer, c *Contents) error {
 	w := s2.NewWriter(to, s2.WriterConcurrency(1))
 	if _, err := w.Write([]byte(archiveMagic)); err != nil {
@@ -75,11 +86,17 @@ func Write(to io.Writer, c *Contents) error {
 			return err
 		}
 	}
-	err := c.eachMessage(func(rec *store.Record) error {
-		return put(&archiveEntry{name: string(rec.Subject), time: rec.Time, seq: rec.Seq, header: rec.Header, payload: rec.Payload})
-	})
-	if err != nil {
-		return err
+	for {
+		rec, err := c.View.Next()
+		if errors.Is(err, store.ErrNotFound) {
+			break
+		}
+		if err == nil {
+			err = put(&archiveEntry{name: string(rec.Subject), time: rec.Time, seq: rec.Seq, header: rec.Header, payload: rec.Payload})
+		}
+		if err != nil {
+			return err
+		}
 	}
 	if err := put(new(archiveEntry)); err != nil {
 		return err
@@ -88,10 +105,7 @@ func Write(to io.Writer, c *Contents) error {
 }
 
 // Verify reads every message, so that damage is found before anything is sent.
-func (c *Contents) Verify() error { return c.eachMessage(func(*store.Record) error { return nil }) }
-
-// eachMessage calls fn for each message up to the sequence c.State.LastSeq.
-func (c *Contents) eachMessage(fn func(*store.Record) error) error {
+func (c *Contents) Verify() error {
 	var rec store.Record
 	for seq := c.State.FirstSeq; seq <= c.State.LastSeq && c.State.Messages > 0; seq++ {
 		at, err := c.Messages.Next(nil, seq, &rec)
@@ -102,9 +116,6 @@ func (c *Contents) eachMessage(fn func(*store.Record) error) error {
 			return fmt.Errorf("message %d: %w", at, err)
 		}
 		seq = at
-		if err := fn(&rec); err != nil {
-			return err
-		}
 	}
 	return nil
 }

@@ -31,6 +31,7 @@ func (s *Store) Maintain(budget int64) (bool, error) {
 		budget = defaultMaintainBytes
 	}
 	s.releaseResourcesIfIdle()
+	s.releaseRetainedIfDiskFull()
 	if s.maintainCalls++; s.maintainCalls%repairRetryCalls == 0 {
 		s.mu.Lock()
 		s.lastRepairSegmentID = 0
@@ -431,6 +432,9 @@ func (c *compaction) switchToNewSegment(run []compactionInput, tmp string) (*job
 	if !ok || s.hasCopiedPendingErasure(run) {
 		// The new segment is out of date; a later compaction retries. A reload may have removed its file.
 		return &job{work: func() { c.cleanupErr = metafile.RemoveIfMidgeFile(s.opt.FS, s.path(tmp)) }}, nil
+	}
+	for _, e := range run {
+		s.retainForViewsLocked(e.seg.id)
 	}
 	if err := s.opt.FS.Rename(s.path(tmp), s.path(format.SegmentName(c.newSeg.id))); err != nil {
 		return nil, err

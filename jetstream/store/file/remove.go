@@ -191,6 +191,7 @@ func (s *Store) advanceFirstLiveSeqLocked(seq uint64) {
 	n := 0
 	for n < len(s.segs) && s.segs[n] != s.active && s.segs[n].numLive == 0 && s.segs[n].lastSeq < s.firstLiveSeq &&
 		s.segs[n].header.Last < s.consumerSnapshotSeg {
+		s.retainForViewsLocked(s.segs[n].id)
 		s.obsoleteSegs = append(s.obsoleteSegs, s.segs[n])
 		n++
 	}

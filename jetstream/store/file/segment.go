@@ -37,6 +37,8 @@ type segment struct {
 	lastTime  int64
 	// removedBits is a bitmap of the removed sequences, in which bit 0 stands for base. It is nil if none was removed.
 	removedBits []uint64
+	// sharesRemovedBits is set if a view may use removedBits, which must then be copied before a change.
+	sharesRemovedBits bool
 	// positions has the position of each message, in sequence order, and subjectIDs has the subject of each. Both are used
 	// only while the segment has no index.
 	positions  []format.Position
@@ -105,10 +107,10 @@ func (g *segment) isRemoved(seq uint64) bool {
 
 func (g *segment) markRemoved(seq uint64) {
 	d := seq - g.base
-	if need := int(d>>6) + 1; need > len(g.removedBits) {
-		grown := make([]uint64, max(need, int((g.lastSeq-g.base)>>6)+1))
+	if need := int(d>>6) + 1; need > len(g.removedBits) || g.sharesRemovedBits {
+		grown := make([]uint64, max(need, len(g.removedBits), int((g.lastSeq-g.base)>>6)+1))
 		copy(grown, g.removedBits)
-		g.removedBits = grown
+		g.removedBits, g.sharesRemovedBits = grown, false
 	}
 	g.removedBits[d>>6] |= 1 << (d & 63)
 }

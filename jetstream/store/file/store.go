@@ -96,6 +96,7 @@ type Store struct {
 
 	indexJobs    []*indexJob   // the indexes that have yet to be installed, oldest first; guarded by mu
 	spareBuilder *indexBuilder // for the next indexJob, or nil; guarded by mu
+	views        []*view       // the open ones; guarded by mu
 
 	// headerlessSegments lists the segment files whose header recovery could not read.
 	headerlessSegments []uint64

@@ -40,6 +40,7 @@ type Store struct {
 	ageScanFrom        uint64 // sequence at which the search for messages older than max_age begins
 	consumers          store.ConsumerTable[consumer]
 	removals           *store.RemovalList // nil unless SetRemovalList was called
+	views              []*view            // the open ones
 }
 
 // block holds the messages of messagesPerBlock consecutive sequences.
@@ -217,6 +218,7 @@ func (s *Store) remove(seq uint64) bool {
 	if m == nil {
 		return false
 	}
+	s.retainForViews(seq, m)
 	s.removals.AddWithHeader(seq, m.data[:m.subjectLen], m.data[m.subjectLen:][:m.headerLen])
 	s.totals.Messages--
 	s.totals.Bytes -= m.size()

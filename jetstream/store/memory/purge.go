@@ -37,6 +37,7 @@ const minRemoveAll = 4096
 
 // removeAll removes all messages without visiting them.
 func (s *Store) removeAll() {
+	s.retainAllForViews()
 	s.listAll()
 	s.removals.AddUnlisted(s.next - 1)
 	s.subjectTable.Reset()

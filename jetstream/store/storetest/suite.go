@@ -24,6 +24,7 @@ type Options struct {
 // Run runs the whole suite.
 func Run(t *testing.T, o Options) {
 	t.Run("Random", func(t *testing.T) { testRandom(t, o) })
+	t.Run("Views", func(t *testing.T) { testViews(t, o) })
 	t.Run("Empty", func(t *testing.T) { testEmpty(t, o) })
 	t.Run("Atomic", func(t *testing.T) { testAtomic(t, o) })
 	t.Run("DiscardNew", func(t *testing.T) { testDiscardNew(t, o) })
