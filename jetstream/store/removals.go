@@ -7,7 +7,7 @@ type Removal struct {
 	Seq uint64
 	// Subject is empty if the message is damaged and its subject is unknown.
 	Subject []byte
-	// Purged is set if a purge or a rollup has removed the message.
+	// Purged is set if a purge has removed the message. A rollup is no purge, even if it is carried out as one.
 	Purged bool
 }
 
@@ -72,12 +72,14 @@ type removalEntry struct {
 // IsEnabled reports whether the list collects removals.
 func (l *RemovalList) IsEnabled() bool { return l != nil && l.Enabled }
 
-// SetPurging sets Removal.Purged for the removals that follow.
+// SetPurging sets Removal.Purged for the removals that follow, unless their cause is CauseRollup.
 func (l *RemovalList) SetPurging(on bool) {
 	if l != nil {
 		l.purging = on
 	}
 }
+
+func (l *RemovalList) isPurge() bool { return l.purging && l.cause != CauseRollup }
 
 // IsKeepingDetails reports whether the list keeps causes, headers and spans. l may be nil.
 func (l *RemovalList) IsKeepingDetails() bool { return l != nil && l.KeepsDetails }
@@ -104,7 +106,7 @@ func (l *RemovalList) AddWithHeader(seq uint64, subject, header []byte) {
 		l.headers = append(l.headers, header...)
 	}
 	l.subjects = append(l.subjects, subject...)
-	l.entries = append(l.entries, removalEntry{seq, uint32(len(l.subjects)), uint32(len(l.headers)), l.purging, l.cause})
+	l.entries = append(l.entries, removalEntry{seq, uint32(len(l.subjects)), uint32(len(l.headers)), l.isPurge(), l.cause})
 }
 
 // WantsEach reports whether a store that drops n messages at once should call Add for each, if it can do so without reading them.
@@ -145,7 +147,7 @@ func (l *RemovalList) Spans() []RemovedSpan { return l.spans }
 // AddUnlisted records that any message up to lastSeq may have been removed.
 func (l *RemovalList) AddUnlisted(lastSeq uint64) {
 	if l.IsEnabled() {
-		l.unlisted = Removal{Seq: max(l.unlisted.Seq, lastSeq), Purged: l.unlisted.Purged || l.purging}
+		l.unlisted = Removal{Seq: max(l.unlisted.Seq, lastSeq), Purged: l.unlisted.Purged || l.isPurge()}
 	}
 }
 

@@ -145,9 +145,6 @@ func filtersOrAll(cfg *api.ConsumerConfig) []string {
 // PublishActionAdvisory publishes the advisory that the consumer was created or deleted. subjectToken goes into the
 // advisory's subject, for example "DELETED". The action argument goes into its body, for example "delete".
 func (c *Consumer) PublishActionAdvisory(subjectToken, action string) {
-	if c.cfg.Direct {
-		return
-	}
 	c.stream.PublishAdvisory(events.AdvisoryPrefix+"CONSUMER."+subjectToken+"."+c.env.Stream+"."+c.name, "advisory.v1.consumer_action", func(ev events.Advisory) any {
 		return &events.ConsumerAdvisory{Advisory: ev, Stream: c.env.Stream, Consumer: c.name, Action: action}
 	})

@@ -27,7 +27,6 @@ func (c *Consumer) PauseRemaining() time.Duration {
 func (c *Consumer) setPauseTimer() {
 	if c.Paused() {
 		c.env.Clock.SetTimer(&c.pauseTimer, store.Nanos(*c.cfg.PauseUntil))
-		c.publishPauseAdvisory(true)
 		return
 	}
 	c.env.Clock.StopTimer(&c.pauseTimer)
@@ -63,6 +62,7 @@ func (c *Consumer) SetPause(until time.Time) error {
 	}
 	if c.Paused() {
 		c.setPauseTimer()
+		c.publishPauseAdvisory(true)
 		c.pulls.endNoWaitPulls(c)
 	} else if changed {
 		c.env.Clock.StopTimer(&c.pauseTimer)

@@ -24,7 +24,13 @@ func New(s Stream, env *Env, name string, cfg *api.ConsumerConfig, p Preparation
 		return nil, err
 	}
 	c.nextSeq = c.startSeq
-	return c, c.startTimersAndSubscribe()
+	if err := c.startTimersAndSubscribe(); err != nil {
+		return c, err
+	}
+	if c.Paused() {
+		c.publishPauseAdvisory(true)
+	}
+	return c, nil
 }
 
 // Open recovers a consumer from its stored metadata and state.

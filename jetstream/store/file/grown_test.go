@@ -181,12 +181,12 @@ func TestOverwritesReadNothing(t *testing.T) {
 	if after := s.State(); after.Messages != keys || after.Bytes != before.Bytes || after.FirstSeq != keys+1 {
 		t.Errorf("the state is %+v, and was %+v", after, before)
 	}
-	// A rollup, with which clients purge a key, replaces the value too, but consumers learn of it as a purge.
+	// A rollup, with which clients purge a key, replaces the value too.
 	removals := store.RemovalList{Enabled: true}
 	s.SetRemovalList(&removals)
 	for _, rollup := range []store.Rollup{store.RollupSubject, store.RollupSubject, store.RollupNone} {
 		name := keyName(keys / 2)
-		want := store.Removal{Seq: s.SubjectState(string(name)).Last, Subject: name, Purged: rollup == store.RollupSubject}
+		want := store.Removal{Seq: s.SubjectState(string(name)).Last, Subject: name}
 		reads = 0
 		removals.Clear()
 		appendAndCommit(t, s, []store.Record{{Time: 1, Subject: name, Payload: make([]byte, 128), Rollup: rollup}})

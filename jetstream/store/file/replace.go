@@ -37,7 +37,6 @@ func (s *Store) addReplacingLocked(r *store.Record, off, frameBytes int64, size 
 	previous, isKnown := s.notedMessageInfoLocked(id)
 	s.addMessageLocked(s.active, r, off, frameBytes, size)
 	isRollup := r.Rollup == store.RollupSubject
-	s.removals.SetPurging(isRollup)
 	if isRollup {
 		s.removals.SetCause(store.CauseRollup)
 	} else {
@@ -53,7 +52,6 @@ func (s *Store) addReplacingLocked(r *store.Record, off, frameBytes int64, size 
 	case isRollup:
 		s.rollupSubjectLocked(r.Subject, r.Seq)
 	}
-	s.removals.SetPurging(false)
 	if s.trimSubjectLocked(id, 1); s.subjects.Entry(id).Messages == 1 {
 		s.subjects.SetNote(id, uint32(makeSizeNote(size, frameBytes, len(r.Header) > 0)))
 	}

@@ -81,8 +81,6 @@ func (s *Store) findUnfinishedRollupLocked(filter string) int {
 func (s *Store) runRollupStepLocked(i int) (done bool) {
 	r := s.unfinishedRollups[i]
 	s.removals.SetCause(store.CauseRollup)
-	s.removals.SetPurging(true)
-	defer s.removals.SetPurging(false)
 	if !r.cursor.match.MatchSome(&s.subjects) || !s.removeInOrderLocked(&r.orderedRemoval, s.countMessagesPerRollupStepLocked()) {
 		return false
 	}
@@ -125,16 +123,13 @@ func (s *Store) dropAllForRollupLocked() {
 		return
 	}
 	s.removals.SetCause(store.CauseRollup)
-	s.removals.SetPurging(true)
 	s.stopReportingLostRangeLocked(1, s.nextSeq-1)
 	s.dropAllLocked()
-	s.removals.SetPurging(false)
 }
 
 // rollupLocked performs the rollup of the message that was just added.
 func (s *Store) rollupLocked(r *store.Record) {
 	s.removals.SetCause(store.CauseRollup)
-	s.removals.SetPurging(true)
 	switch r.Rollup {
 	case store.RollupSubject:
 		s.rollupSubjectLocked(r.Subject, r.Seq)
@@ -144,7 +139,6 @@ func (s *Store) rollupLocked(r *store.Record) {
 		s.dropBelowLocked(r.Seq)
 	}
 	s.enforceSubjectLimitLocked(r.Subject) // what this removes belongs to an unfinished rollup
-	s.removals.SetPurging(false)
 	s.makeRoomLocked(nil)
 }
 

@@ -166,7 +166,6 @@ func (s *Store) append(r *store.Record) error {
 	}
 	if r.Rollup == store.RollupAll && s.totals.Messages >= minRemoveAll {
 		s.removals.SetCause(store.CauseRollup)
-		s.removals.SetPurging(true)
 		s.removeAll()
 	}
 	id := s.subjectTable.Intern(r.Subject)
@@ -195,7 +194,6 @@ func (s *Store) append(r *store.Record) error {
 		s.ttls.Add(e, r.Seq)
 	}
 	s.removals.SetCause(store.CauseRollup)
-	s.removals.SetPurging(true)
 	switch r.Rollup {
 	case store.RollupSubject:
 		s.purgeSubject(id, r.Seq)
@@ -206,7 +204,6 @@ func (s *Store) append(r *store.Record) error {
 	case store.RollupAll:
 		s.removeBelow(r.Seq)
 	}
-	s.removals.SetPurging(false)
 	s.enforceSubjectLimit(id)
 	r.Evicted, r.EvictedSubject = s.enforceLimits()
 	return nil
