@@ -1,0 +1,130 @@
+package pairdiff
+
+import (
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/midge-nats/midge/internal/dev/testutil"
+)
+
+// difference is a known difference from nats-server. A fault of midge gets no line.
+type difference struct {
+	manual string // words of the item in the manual that gives the reason
+	// Regular expressions for the name of the pair, the key, and the two values. An empty one matches all.
+	pairs, keys, natsServer, midge string
+	// isLasting is set if the servers hold other messages from then on, so that the rest of the run cannot be compared.
+	isLasting bool
+}
+
+// Parts of the expressions.
+const (
+	absent     = `^$`
+	schedules  = `(at|every|cron|sample|schedttl)`
+	mirrors    = `(mirror|mirrorsame|promote)`
+	purging    = `(rollup|rollupall|ttlmarkers|markers|remove|denydelete|` + schedules + `)` // markers and schedules roll up
+	purges     = `\b` + purging + `\b`
+	terminated = `^advisory \S+MSG_TERMINATED.*Unacknowledged message was deleted`
+)
+
+// both matches a pair of two features in either order.
+func both(a, b string) string { return `^(` + a + `\+` + b + `|` + b + `\+` + a + `)$` }
+
+var differences = []difference{
+	// Advisories and metrics
+	{manual: "`CONSUMER.RESET` has an audit advisory", keys: `^audit \S+CONSUMER\.RESET\.`, natsServer: absent},
+	{manual: "`sample_freq` also applies with `ack_policy: all`", pairs: `ackall`, keys: `^advisory \S+METRIC`, natsServer: absent},
+	{manual: "`MSG_TERMINATED` is published for each pending message", pairs: purges, keys: terminated},
+
+	// Consumers
+	{manual: "`ack_floor` stays below the oldest unacknowledged message", pairs: purges, keys: `^consumer .* \.ack_floor `},
+	{manual: "A removed message does not count toward `max_ack_pending`", pairs: purges, keys: `^consumer .* \.num_ack_pending`},
+	{
+		manual: "The remaining unacknowledged messages are still redelivered",
+		pairs:  both(purging, "backoff"), keys: `^delivered end |\.num_redelivered|MAX_DELIVERIES`, isLasting: true,
+	},
+	{manual: "gives up on a message when its last `ack_wait` ends", pairs: `backoff`, keys: `^consumer .* \.num_ack_pending`},
+	{manual: "messages that the filter skipped, or that were removed", pairs: `filter|` + purges, keys: `^consumer .* \.delivered \.stream_seq`},
+	{manual: "one too many after a rollup of all subjects", pairs: both("rollupall", "filter"), keys: `^consumer first \.num_pending`, isLasting: true},
+
+	// Streams
+	{
+		manual: "Message IDs are remembered for the whole `duplicate_window`",
+		pairs:  `dedup`, keys: `^ack end `, midge: `duplicate:true`, isLasting: true,
+	},
+	{
+		manual: "A full stream accepts a message that replaces others",
+		pairs:  `discardnew|discardsubject`, keys: `^ack `, natsServer: `err_code:10077`, isLasting: true,
+	},
+	{
+		manual: "A rollup removes only the messages that it replaces",
+		pairs:  both(purging, "maxmsgs"), keys: `^stored \w+ S #`, natsServer: absent, isLasting: true,
+	},
+	{manual: "A republished delete marker has `Nats-Last-Sequence: 0`", keys: `^republished `, midge: `Sequence: 0 \| Nats-Marker-Reason`},
+	{
+		manual: "Each schedule fires at its own time",
+		pairs:  both("every", `(persubject|ttlmarkers)`), keys: `^watched later `,
+	},
+	{manual: "is refused with error 10043", pairs: `rollupall`, keys: `^ack change delete \.error `},
+
+	// Mirrors and sources
+	{
+		manual: "Mirrors keep all headers",
+		pairs:  both(`(atomic|expectsubject|expectlast)`, mirrors), keys: `^(stored|watched|delivered) `, midge: `Nats-(Batch|Expected)-`,
+	},
+	{manual: "`lag` counts the messages that wait", pairs: `discard|sealed`, keys: `^state \w+ SC \.\w+ \.lag`},
+	{manual: "also skip a message that `discard_new_per_subject` refuses", pairs: both(mirrors, "discardsubject"), keys: `^stored first SC`, isLasting: true},
+	{manual: "reports error 10059 as soon as its origin is deleted", pairs: `promote`, keys: `^state \w+ SC \.\w+ \.error `, natsServer: absent},
+	{
+		manual: "may get no messages for some seconds after a restart",
+		pairs:  both(`(mirror|source)`, `(interest|workqueue)`), keys: `^(stored|state) end SC? `, isLasting: true,
+	},
+
+	// Restarts of nats-server
+	{
+		manual: "A sealed stream with schedules or counters",
+		pairs:  both(`(counter|`+schedules+`)`, "sealed"), keys: `^stored quiet S `, isLasting: true,
+	},
+	{
+		manual: "An interest stream keeps its unacknowledged messages",
+		pairs:  both(`(markers|ttlmarkers|`+schedules+`)`, "interest"), keys: `^stored quiet S #`, natsServer: absent, isLasting: true,
+	},
+	{
+		manual: "A message with `Nats-TTL: never` stays",
+		pairs:  both("never", `(maxage|markers)`), keys: `^stored quiet S #`, natsServer: absent, midge: `never`, isLasting: true,
+	},
+}
+
+func (d difference) matches(p pair, m mismatch) bool {
+	for _, part := range [][2]string{{d.pairs, p.String()}, {d.keys, m.key}, {d.natsServer, m.want}, {d.midge, m.got}} {
+		if !regexp.MustCompile(part[0]).MatchString(part[1]) {
+			return false
+		}
+	}
+	return true
+}
+
+// dropKnown returns the mismatches between nats-server and midge that no known difference explains.
+func dropKnown(p pair, all []mismatch) (unknown []mismatch) {
+	for _, m := range all {
+		i := slices.IndexFunc(differences, func(d difference) bool { return d.matches(p, m) })
+		if i < 0 {
+			unknown = append(unknown, m)
+		} else if differences[i].isLasting {
+			break
+		}
+	}
+	return unknown
+}
+
+func TestManualExplainsDifferences(t *testing.T) {
+	const page = "../../docs/reference/differences.md"
+	text := strings.Join(strings.Fields(string(testutil.MustIn[[]byte](t)(os.ReadFile(page)))), " ")
+	for _, d := range differences {
+		if !strings.Contains(text, d.manual) {
+			t.Errorf("%s does not say %q", page, d.manual)
+		}
+	}
+}
