@@ -35,19 +35,37 @@ func both(a, b string) string { return `^(` + a + `\+` + b + `|` + b + `\+` + a 
 var differences = []difference{
 	// Advisories and metrics
 	{manual: "`CONSUMER.RESET` has an audit advisory", keys: `^audit \S+CONSUMER\.RESET\.`, natsServer: absent},
-	{manual: "`sample_freq` also applies with `ack_policy: all`", pairs: `ackall`, keys: `^advisory \S+METRIC`, natsServer: absent},
+	{
+		manual: "`sample_freq` also applies with `ack_policy: all`",
+		pairs:  `ackall`, keys: `^advisory \S+METRIC`, natsServer: absent,
+	},
 	{manual: "`MSG_TERMINATED` is published for each pending message", pairs: purges, keys: terminated},
 
 	// Consumers
-	{manual: "`ack_floor` stays below the oldest unacknowledged message", pairs: purges, keys: `^consumer .* \.ack_floor `},
-	{manual: "A removed message does not count toward `max_ack_pending`", pairs: purges, keys: `^consumer .* \.num_ack_pending`},
+	{
+		manual: "`ack_floor` stays below the oldest unacknowledged message",
+		pairs:  purges, keys: `^consumer .* \.ack_floor `,
+	},
+	{
+		manual: "A removed message does not count toward `max_ack_pending`",
+		pairs:  purges, keys: `^consumer .* \.num_ack_pending`,
+	},
 	{
 		manual: "The remaining unacknowledged messages are still redelivered",
 		pairs:  both(purging, "backoff"), keys: `^delivered end |\.num_redelivered|MAX_DELIVERIES`, isLasting: true,
 	},
-	{manual: "gives up on a message when its last `ack_wait` ends", pairs: `backoff`, keys: `^consumer .* \.num_ack_pending`},
-	{manual: "messages that the filter skipped, or that were removed", pairs: `filter|` + purges, keys: `^consumer .* \.delivered \.stream_seq`},
-	{manual: "one too many after a rollup of all subjects", pairs: both("rollupall", "filter"), keys: `^consumer first \.num_pending`, isLasting: true},
+	{
+		manual: "gives up on a message when its last `ack_wait` ends",
+		pairs:  `backoff`, keys: `^consumer .* \.num_ack_pending`,
+	},
+	{
+		manual: "messages that the filter skipped, or that were removed",
+		pairs:  `filter|` + purges, keys: `^consumer .* \.delivered \.stream_seq`,
+	},
+	{
+		manual: "one too many after a rollup of all subjects",
+		pairs:  both("rollupall", "filter"), keys: `^consumer first \.num_pending`, isLasting: true,
+	},
 
 	// Streams
 	{
@@ -67,7 +85,7 @@ var differences = []difference{
 		manual: "Each schedule fires at its own time",
 		pairs:  both("every", `(persubject|ttlmarkers)`), keys: `^watched later `,
 	},
-	{manual: "is refused with error 10043", pairs: `rollupall`, keys: `^ack change delete \.error `},
+	{manual: "is refused with error 10043", pairs: `rollupall|maxmsgs`, keys: `^ack change delete \.error `},
 
 	// Mirrors and sources
 	{
@@ -75,8 +93,14 @@ var differences = []difference{
 		pairs:  both(`(atomic|expectsubject|expectlast)`, mirrors), keys: `^(stored|watched|delivered) `, midge: `Nats-(Batch|Expected)-`,
 	},
 	{manual: "`lag` counts the messages that wait", pairs: `discard|sealed`, keys: `^state \w+ SC \.\w+ \.lag`},
-	{manual: "also skip a message that `discard_new_per_subject` refuses", pairs: both(mirrors, "discardsubject"), keys: `^stored first SC`, isLasting: true},
-	{manual: "reports error 10059 as soon as its origin is deleted", pairs: `promote`, keys: `^state \w+ SC \.\w+ \.error `, natsServer: absent},
+	{
+		manual: "also skip a message that `discard_new_per_subject` refuses",
+		pairs:  both(mirrors, "discardsubject"), keys: `^stored first SC`, isLasting: true,
+	},
+	{
+		manual: "reports error 10059 as soon as its origin is deleted",
+		pairs:  `promote`, keys: `^state \w+ SC \.\w+ \.error `, natsServer: absent,
+	},
 	{
 		manual: "may get no messages for some seconds after a restart",
 		pairs:  both(`(mirror|source)`, `(interest|workqueue)`), keys: `^(stored|state) end SC? `, isLasting: true,
