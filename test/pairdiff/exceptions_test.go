@@ -27,7 +27,7 @@ func hasOpenFault(p pair, s setting) bool {
 	switch {
 	case s.isTogether && is(`\b(at|every|sample|schedttl)\b`): // schedules that are due at once fire in any order
 		return true
-	case s.faults == baseline.faults:
+	case s.faults == baseline.faults && s.transferAhead == 0:
 		return false
 	}
 	// A restart or a change of leader starts a stopped schedule again, and changes a promoted mirror's schedules and IDs.

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/test/harness"
@@ -62,7 +63,8 @@ func chooseSettings(seed uint64) []setting {
 		{replicas: 1, storage: "file", isTogether: !isTogether, faults: chooseFaults(noFault, restart, kill, kill)},
 		{
 			replicas: 3, storage: []string{"file", "memory"}[random.IntN(2)], isTogether: random.IntN(2) == 0,
-			faults: chooseFaults(noFault, restart, kill, stepDown, killLeader),
+			faults:        chooseFaults(noFault, restart, kill, stepDown, killLeader),
+			transferAhead: time.Duration(max(random.IntN(16)-7, 0)) * linkDelay / 2, // 0 for every other seed
 		},
 	}
 }

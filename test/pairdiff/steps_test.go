@@ -56,6 +56,9 @@ type setting struct {
 	// isTogether sends the messages of a burst in one write, so that a stream takes them in one turn.
 	isTogether bool
 	faults     [3]fault // before the first timers, after the features' changes, and after the last timers
+	// transferAhead is how long before some of the timers the leaders step down, so that those come due during the
+	// transfer. With 0 they do not.
+	transferAhead time.Duration
 }
 
 var baseline = setting{replicas: 1, storage: "file", faults: [3]fault{noFault, noFault, noFault}}
@@ -65,7 +68,11 @@ func (s setting) String() string {
 	if s.isTogether {
 		pace = "together"
 	}
-	return fmt.Sprintf("R%d,%s,%s,%s,%s,%s", s.replicas, s.storage, pace, s.faults[0], s.faults[1], s.faults[2])
+	name := fmt.Sprintf("R%d,%s,%s,%s,%s,%s", s.replicas, s.storage, pace, s.faults[0], s.faults[1], s.faults[2])
+	if s.transferAhead > 0 {
+		name += fmt.Sprint(",transfer", s.transferAhead.Microseconds())
+	}
+	return name
 }
 
 // system is the servers on which pairs run. Each pair has an account of its own.
@@ -101,6 +108,15 @@ func play(sys system, s setting, pairs []pair) (seen []*outcome) {
 
 	began := time.Now().Truncate(time.Second).Add(2 * time.Second) // cron schedules fire at whole seconds
 	waitUntil := func(d time.Duration) { time.Sleep(time.Until(began.Add(d))) }
+	transferAt := func(timers ...time.Duration) {
+		if s.transferAhead == 0 {
+			return
+		}
+		for _, due := range timers {
+			waitUntil(due - s.transferAhead)
+			inject(sys, stepDown, clients)
+		}
+	}
 	waitUntil(0)
 	inParallel(clients, func(c *client) {
 		c.publishRound("first", began)
@@ -109,9 +125,11 @@ func play(sys system, s setting, pairs []pair) (seen []*outcome) {
 	})
 	waitUntil(earlyFault)
 	inject(sys, s.faults[0], clients)
+	transferAt(cronDelay, atDelay)
 	waitUntil(changeTime)
 	inParallel(clients, (*client).applyChanges)
 	inject(sys, s.faults[1], clients)
+	transferAt(maxAge, atDelay+firedTTL)
 	waitUntil(laterTime - settleTime)
 	inParallel(clients, func(c *client) {
 		c.inspect("later")
