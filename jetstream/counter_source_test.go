@@ -48,16 +48,20 @@ func TestCounterKeepsItsSources(t *testing.T) {
 	arrived(5, "36")
 }
 
-// A counter leaves out a sourced message that is not a counter value, and goes on with the next one. [J-99]
+// A counter leaves out a sourced message that no counter has stored. [J-99]
 func TestCounterSkipsSourcedText(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := startBench(t, vfs.NewMem(), nil)
 		must(t, b.createStream(streamConfig{"name": "FROM", "subjects": []string{"c"}}))
-		for _, payload := range []string{"text", `{"val":"x"}`, `{"val":"7"}`} {
+		for _, payload := range []string{"text", `{"val":"x"}`, `{"val":"5"}`} {
 			_, err := b.put("c", payload)
 			must(t, err)
 		}
-		must(t, b.createStream(streamConfig{"name": "S", "allow_msg_counter": true, "sources": []any{map[string]any{"name": "FROM"}}}))
+		must(t, b.createStream(streamConfig{"name": "COUNTS", "subjects": []string{"n"}, "allow_msg_counter": true}))
+		_, err := b.put("n", "", "Nats-Incr", "7")
+		must(t, err)
+		sources := []any{map[string]any{"name": "FROM"}, map[string]any{"name": "COUNTS"}}
+		must(t, b.createStream(streamConfig{"name": "S", "allow_msg_counter": true, "sources": sources}))
 		<-time.After(time.Second)
 		if got, _ := payloadsAfter(b, "S", 0); len(got) != 1 || got[0] != `{"val":"7"}` {
 			t.Errorf("the stream has %q, want only the value 7", got)

@@ -117,7 +117,7 @@ var graph = []layer{
 	// Consumers and sources access their stream through an interface, and a stream accesses its account through an
 	// interface.
 	{packages: js("events"), mayImport: []string{"core", "protocol", "trace", "internal/investigate/drops", "jetstream/api", "jetstream/store", nuid}},
-	{packages: js("headers"), mayImport: []string{"protocol", "trace", "jetstream/api", "jetstream/store", cron}},
+	{packages: js("headers"), mayImport: []string{"internal/base/token", "protocol", "trace", "jetstream/api", "jetstream/store", cron}},
 	{packages: js("inflow"), mayImport: []string{"core", "internal/base/mono"}},
 	{packages: js("failover"), mayImport: []string{"core", "protocol", "internal/base/group", "internal/base/memlimit", "internal/base/mono", "internal/pubsub/pullmsg", "internal/pubsub/subject", "internal/pubsub/sublist", "jetstream/api"}},
 	{packages: js("backup"), mayImport: join(js("inflow"), "core", "jetstream/api", "jetstream/store", "internal/base/memlimit", "internal/base/wake", "jetstream/natsstore", nuid, compress)},

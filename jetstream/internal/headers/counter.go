@@ -50,26 +50,46 @@ func ParseCounterPayload(payload []byte) (*big.Int, bool) {
 	return ParseCounter(body.Value)
 }
 
-// UpdateCounterSourcesHeader records the new total of one source of a counter. headerValue is the value of a
-// Nats-Counter-Sources header: a JSON object of totals, keyed by stream and then by subject. UpdateCounterSourcesHeader
-// returns the updated value, and the amount by which that source's total has grown. The amount is nil if headerValue is
-// malformed.
-func UpdateCounterSourcesHeader(headerValue, stream, subject string, total *big.Int) (next string, grown *big.Int) {
-	sources := make(map[string]map[string]string)
-	if headerValue != "" && (json.Unmarshal([]byte(headerValue), &sources) != nil || sources == nil) {
-		return "", nil
+// CounterSources is the value of a Nats-Counter-Sources header: the latest total of each source of a counter, by stream
+// and then by subject.
+type CounterSources map[string]map[string]string
+
+// ParseCounterSources parses the value of a Nats-Counter-Sources header, which is empty if there is no such header.
+func ParseCounterSources(value string) (CounterSources, bool) {
+	totals := make(CounterSources)
+	if value == "" {
+		return totals, true
 	}
-	if sources[stream] == nil {
-		sources[stream] = make(map[string]string)
+	err := json.Unmarshal([]byte(value), &totals)
+	return totals, err == nil && totals != nil
+}
+
+// Has reports whether a source has a total.
+func (c CounterSources) Has(stream, subject string) bool { return c[stream][subject] != "" }
+
+// Set records the total of a source.
+func (c CounterSources) Set(stream, subject string, total *big.Int) {
+	if c[stream] == nil {
+		c[stream] = make(map[string]string)
 	}
-	before, ok := ParseCounter(sources[stream][subject])
+	c[stream][subject] = total.String()
+}
+
+// Remove forgets the total of a source and returns it. A missing or malformed total counts as 0.
+func (c CounterSources) Remove(stream, subject string) *big.Int {
+	total, ok := ParseCounter(c[stream][subject])
+	delete(c[stream], subject)
+	if len(c[stream]) == 0 {
+		delete(c, stream)
+	}
 	if !ok {
-		before = new(big.Int)
+		return new(big.Int)
 	}
-	sources[stream][subject] = total.String()
-	b, err := json.Marshal(sources)
-	if err != nil {
-		return "", nil
-	}
-	return string(b), new(big.Int).Sub(total, before)
+	return total
+}
+
+// String returns the value of the header.
+func (c CounterSources) String() string {
+	text, _ := json.Marshal(c) // cannot fail: strings always encode
+	return string(text)
 }

@@ -125,6 +125,20 @@ func (h *Publish) HasScheduleHeaders() bool {
 	return h.Schedule != nil || h.ScheduleNext != nil || h.Scheduler != nil
 }
 
+// EndsSchedule reports whether the message cancels the schedule that it names, or is the last that this produces.
+func (h *Publish) EndsSchedule() bool {
+	return h.Scheduler != nil && h.Schedule == nil && string(h.ScheduleNext) == "purge"
+}
+
+// conditionPrefixes lists the prefixes of the header lines that concern only the publish which has brought a message.
+var conditionPrefixes = [][]byte{[]byte("Nats-Expected-"), []byte("Nats-Batch-")}
+
+// StripConditions returns a copy of a header block without the conditions and the batch headers of a publish.
+func StripConditions(hdr []byte) []byte {
+	b := append(make([]byte, 0, len(hdr)), api.HeaderVersion+"\r\n"...)
+	return append(AppendLinesWithout(b, hdr, conditionPrefixes), crlf...)
+}
+
 // StripStatus returns a copy of a header block without the status that follows the version on its first line.
 func StripStatus(hdr []byte) []byte {
 	_, rest, _ := bytes.Cut(hdr, crlf)

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"strconv"
 
+	"github.com/midge-nats/midge/internal/base/token"
+	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -50,9 +52,29 @@ func hasValue(hdr, name []byte, isWanted func(value []byte) bool) bool {
 //
 // A message that a nats-server has stored may lack the last fields.
 type Origin struct {
-	Stream   []byte
+	Stream   []byte // as returned by QualifyName
 	Seq      uint64
+	Subject  []byte
 	StreamID []byte
+}
+
+// apiHashLen is the length of the hash that QualifyName adds to a name.
+const apiHashLen = 8
+
+// QualifyName returns the name by which the headers Nats-Stream-Source and Nats-Counter-Sources know a source. For an
+// external one, a colon and a hash of the API prefix follow the stream's name, as on nats-server. [jetstream-api.md 9]
+func QualifyName(cfg *api.StreamSource) string {
+	if cfg.External == nil || cfg.External.APIPrefix == "" {
+		return cfg.Name
+	}
+	return cfg.Name + ":" + token.HashName(cfg.External.APIPrefix, apiHashLen)
+}
+
+// IsStream reports whether the origin is a stream with the given name, in any account or domain.
+func (o *Origin) IsStream(name string) bool {
+	n := len(name)
+	isQualified := len(o.Stream) == n+1+apiHashLen && o.Stream[n] == ':'
+	return (isQualified || len(o.Stream) == n) && string(o.Stream[:n]) == name
 }
 
 // ParseOrigin returns the origin of a sourced message, which points into hdr.
@@ -67,5 +89,5 @@ func ParseOrigin(hdr []byte) (o Origin, ok bool) {
 		return o, false
 	}
 	seq, err := strconv.ParseUint(string(fields[1]), 10, 64)
-	return Origin{Stream: fields[0], Seq: seq, StreamID: fields[5]}, err == nil
+	return Origin{Stream: fields[0], Seq: seq, Subject: fields[4], StreamID: fields[5]}, err == nil
 }

@@ -2,10 +2,13 @@ package migrate
 
 import (
 	"cmp"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/headers"
+	"github.com/midge-nats/midge/jetstream/internal/source"
 	"github.com/midge-nats/midge/jetstream/natsstore"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/protocol"
@@ -71,31 +74,48 @@ func (p *sourcePositions) addFromMessage(m *store.Record) {
 }
 
 // resumeState returns the position at which the source described by cfg resumes, in the form of a consumer state.
-// Several external origins may have the same stream name, and their positions cannot be told apart. resumeState then
-// uses the lowest position, because duplicate messages are better than lost ones.
 func (p sourcePositions) resumeState(cfg *api.StreamSource) store.ConsumerState {
-	filters, dests := cmp.Or(cfg.FilterSubject, ">"), ">"
-	if len(cfg.SubjectTransforms) > 0 {
-		var from, to []string
-		for _, t := range cfg.SubjectTransforms {
-			from, to = append(from, cmp.Or(t.Source, ">")), append(to, cmp.Or(t.Destination, ">"))
-		}
-		filters, dests = strings.Join(from, "\f"), strings.Join(to, "\f")
-	}
-	lowest := uint64(0)
-	// Try the key with filters and destinations first, and then the bare name that nats-server 2.9 writes.
-	for _, rest := range []string{" " + filters + " " + dests, ""} {
-		for key, at := range p {
-			name, ok := strings.CutSuffix(key, rest)
-			name, _, external := strings.Cut(name, ":")
-			if ok && name == cfg.Name && external == (cfg.External != nil && rest != "") && (lowest == 0 || at.Seq < lowest) {
-				lowest = at.Seq
-			}
-		}
-		if lowest > 0 {
-			break
+	name, transforms := headers.QualifyName(cfg), source.NormalTransforms(cfg)
+	var ofAll, ofOne sourcePosition
+	for key, at := range p {
+		switch listed := parseTransforms(key, name); {
+		case slices.Equal(listed, transforms):
+			ofAll = laterPosition(ofAll, at)
+		case len(listed) == 1 && slices.Contains(transforms, listed[0]): // midge names only the filter that has matched
+			ofOne = laterPosition(ofOne, at)
 		}
 	}
-	at := store.SeqPair{Stream: lowest}
+	// nats-server 2.9 writes only the name.
+	at := store.SeqPair{Stream: cmp.Or(ofAll.Seq, ofOne.Seq, p[name].Seq, p[cfg.Name].Seq)}
 	return store.ConsumerState{Delivered: at, AckFloor: at}
+}
+
+// laterPosition returns the position that was recorded later. It may be the lower one, if the origin was recreated.
+func laterPosition(a, b sourcePosition) sourcePosition {
+	if cmp.Or(cmp.Compare(a.RecordedAtSeq, b.RecordedAtSeq), cmp.Compare(a.Seq, b.Seq)) > 0 {
+		return a
+	}
+	return b
+}
+
+// parseTransforms returns the filters and destinations in a key of sourcePositions, as source.NormalTransforms does. It
+// returns nil if the key has none, or is not about the named origin.
+func parseTransforms(key, name string) []api.SubjectTransform {
+	f := strings.Split(key, " ")
+	if len(f) != 3 || f[0] != name {
+		return nil
+	}
+	filters, dests := strings.Split(f[1], "\f"), strings.Split(f[2], "\f")
+	if len(filters) != len(dests) {
+		return nil
+	}
+	var cfg api.StreamSource
+	for i, filter := range filters {
+		t := api.SubjectTransform{Source: filter, Destination: dests[i]}
+		if t.Destination == ">" {
+			t.Destination = ""
+		}
+		cfg.SubjectTransforms = append(cfg.SubjectTransforms, t)
+	}
+	return source.NormalTransforms(&cfg)
 }

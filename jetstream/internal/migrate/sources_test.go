@@ -12,7 +12,7 @@ import (
 // A source resumes at the position that nats-server had reached, whichever form of key nats-server used for it. No
 // message is sourced twice, and none is skipped.
 func TestSourcesResumeWhereTheyWere(t *testing.T) {
-	external := &api.ExternalStream{APIPrefix: "$JS.hub.API"}
+	external := &api.ExternalStream{APIPrefix: "EU.API"}
 	transforms := []api.SubjectTransform{{Source: "t.b", Destination: "x.b"}, {Source: "t.c", Destination: "x.c"}}
 	for _, c := range []struct {
 		headers []string
@@ -26,7 +26,11 @@ func TestSourcesResumeWhereTheyWere(t *testing.T) {
 		{[]string{"S 3", "S 5 > > a AbCdEfGh"}, nil, api.StreamSource{Name: "S"}, 5},
 		{[]string{"S 90 > > a AbCdEfGh", "S 5 > > a another1"}, nil, api.StreamSource{Name: "S"}, 5}, // the origin stream was recreated
 		{[]string{"S 7 t.b\ft.c x.b\fx.c t.b AbCdEfGh"}, nil, api.StreamSource{Name: "S", SubjectTransforms: transforms}, 7},
-		{[]string{"S:hub12345 7 > > a AbCdEfGh", "S 4 > > a AbCdEfGh"}, nil, api.StreamSource{Name: "S", External: external}, 7},
+		{[]string{"S:o21F4vhF 7 > > a AbCdEfGh", "S 4 > > a AbCdEfGh"}, nil, api.StreamSource{Name: "S", External: external}, 7},
+		{[]string{"S:o21F4vhF 7 > > a AbCdEfGh", "S:another1 4 > > a AbCdEfGh"}, nil, api.StreamSource{Name: "S", External: external}, 7},
+		{[]string{"S:another1 4 > > a AbCdEfGh"}, nil, api.StreamSource{Name: "S", External: external}, 0},
+		{[]string{"S 7 t.c\ft.b x.c\fx.b t.b AbCdEfGh"}, nil, api.StreamSource{Name: "S", SubjectTransforms: transforms}, 7},
+		{[]string{"S 7 t.c x.c t.c AbCdEfGh", "S 8 t.b x.b t.b AbCdEfGh"}, nil, api.StreamSource{Name: "S", SubjectTransforms: transforms}, 8},
 		{nil, []natsstore.Source{{Name: "S > >", Seq: 8}}, api.StreamSource{Name: "S"}, 8},
 		{[]string{"S 6 > > a AbCdEfGh"}, []natsstore.Source{{Name: "S > >", Seq: 8}}, api.StreamSource{Name: "S"}, 8},
 		{[]string{"", "", "S 9 > > a AbCdEfGh"}, []natsstore.Source{{Name: "S > >", Seq: 8}}, api.StreamSource{Name: "S"}, 9},

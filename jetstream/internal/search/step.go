@@ -260,9 +260,14 @@ func (x *Step) addRecord(rec *store.Record) {
 	m.setID(headers.MsgID(rec.Header))
 	o, ok := headers.ParseOrigin(rec.Header)
 	for _, src := range x.stream.Config().Sources {
-		if ok && src.Name == string(o.Stream) && (m.CopyOf == nil || !m.CopyOf.External) {
+		if ok && namesSource(&o, src) && (m.CopyOf == nil || !m.CopyOf.External) {
 			isExternal := !src.IsInDomain(x.stream.Domain)
 			m.CopyOf = &api.CopyOrigin{Stream: src.Name, Seq: o.Seq, StreamID: string(o.StreamID[:min(len(o.StreamID), maxStreamIDBytes)]), External: isExternal}
 		}
 	}
+}
+
+// namesSource reports whether a message may have come from src. Not all servers qualify the name of an external source.
+func namesSource(o *headers.Origin, src *api.StreamSource) bool {
+	return string(o.Stream) == src.Name || (o.IsStream(src.Name) && string(o.Stream) == headers.QualifyName(src))
 }

@@ -8,5 +8,5 @@
 // request.go creates the consumer on the origin and detects when it has been lost. receive.go stores the delivered
 // messages, in order and once each, and wait.go queues the messages for which there is no space yet. purged.go looks
 // for purges that were missed during an outage, stall.go reports an origin that responds but does not deliver, and
-// cleaner.go deletes consumers that are no longer needed.
+// cleaner.go deletes consumers that are no longer needed. key.go tells the sources of a stream apart.
 package source

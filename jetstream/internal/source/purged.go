@@ -4,12 +4,12 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"strconv"
 	"time"
 
 	"github.com/nats-io/nuid"
 
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/headers"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -171,11 +171,10 @@ func (src *Source) originSeq(rec *store.Record) uint64 {
 	if src.isMirror {
 		return rec.Seq
 	}
-	f := bytes.Split(protocol.HeaderValue(rec.Header, "Nats-Stream-Source"), []byte(" "))
-	if len(f) != 6 || string(f[0]) != src.config.Name || string(f[4]) != string(rec.Subject) || string(f[5]) != src.originHash() {
+	o, ok := headers.ParseOrigin(rec.Header)
+	isOwn := ok && o.IsStream(src.config.Name) && string(o.StreamID) == src.OriginID()
+	if !isOwn || !bytes.Equal(o.Subject, rec.Subject) {
 		return 0
 	}
-	// The header may be malformed, because a client can set it too. An invalid sequence yields 0.
-	seq, _ := strconv.ParseUint(string(f[1]), 10, 64)
-	return seq
+	return o.Seq
 }

@@ -174,27 +174,23 @@ func (src *Source) storeMessage(m *originMessage) bool {
 // storeNewMessage stores a new message, unless it is filtered out, and advances the position in the origin. It returns
 // false if the stream currently has no space for the message.
 func (src *Source) storeNewMessage(m *originMessage) bool {
-	subj, wanted := src.mapSubject(m.subject)
-	switch {
-	case !wanted:
-		src.savePosition(m.streamSeq)
-	case src.isMirror:
-		if !src.stream.StoreMirrored(store.Record{Seq: m.streamSeq, Time: m.time, Subject: subj, Header: src.stripUntrustedTrace(m.header), Payload: m.payload}) {
+	if subj, wanted := src.MapSubject(m.subject); wanted {
+		from := MessageOrigin{Source: src, Subject: m.subject, Seq: m.streamSeq, Time: m.time}
+		header := src.stripUntrustedTrace(m.header)
+		if !src.isMirror {
+			header = src.sourceHeader(m, header)
+		}
+		if !src.stream.StoreCopy(from, subj, header, m.payload) {
 			return false
 		}
-	default:
-		from := MessageOrigin{Source: src.config.Name, Subject: m.subject}
-		if !src.stream.StoreSourced(from, subj, src.sourceHeader(m), m.payload) {
-			return false
-		}
-		src.savePosition(m.streamSeq)
 	}
+	src.savePosition(m.streamSeq)
 	src.seq, src.sourcedAt = m.streamSeq, src.env.Clock.Now()
 	return true
 }
 
-// mapSubject returns the subject to store a message under, or nil and false if it is filtered out.
-func (src *Source) mapSubject(subj []byte) ([]byte, bool) {
+// MapSubject returns the subject to store a message under, or nil and false if it is filtered out.
+func (src *Source) MapSubject(subj []byte) ([]byte, bool) {
 	if len(src.transforms) == 0 {
 		return subj, true
 	}
@@ -232,7 +228,9 @@ func (src *Source) savePosition(seq uint64) {
 }
 
 // strippedHeaderPrefixes lists the prefixes of the header lines that are removed from a sourced message.
-var strippedHeaderPrefixes = [][]byte{[]byte("Nats-Expected-"), []byte("Nats-Batch-"), []byte("Nats-Stream-Source:")}
+var strippedHeaderPrefixes = [][]byte{
+	[]byte("Nats-Expected-"), []byte("Nats-Batch-"), []byte("Nats-Stream-Source:"), []byte("Nats-Request-Info:"),
+}
 
 // stripUntrustedTrace returns the header block to store for a message. If the origin is external, the lifecycle trace headers
 // are removed, because a trace destination is trusted only from streams of the same account.
@@ -249,9 +247,9 @@ func (src *Source) stripUntrustedTrace(header []byte) []byte {
 // strippedHeaderPrefixes, followed by a header that identifies the origin:
 //
 //	Nats-Stream-Source: <stream> <seq> <filter> <dest> <original subject> <origin>
-func (src *Source) sourceHeader(m *originMessage) []byte {
+func (src *Source) sourceHeader(m *originMessage, own []byte) []byte {
 	b := append([]byte{}, api.HeaderVersion+"\r\n"...)
-	b = headers.AppendLinesWithout(b, src.stripUntrustedTrace(m.header), strippedHeaderPrefixes)
+	b = headers.AppendLinesWithout(b, own, strippedHeaderPrefixes)
 	filter, dest := src.config.FilterSubject, ""
 	for _, by := range src.transforms {
 		if subject.Matches(m.subject, by.source) {
@@ -265,12 +263,13 @@ func (src *Source) sourceHeader(m *originMessage) []byte {
 	if dest == "" {
 		dest = ">"
 	}
-	return fmt.Appendf(b, "Nats-Stream-Source: %s %d %s %s %s %s\r\n\r\n", src.config.Name, m.streamSeq, filter, dest, m.subject, src.originHash())
+	return fmt.Appendf(b, "Nats-Stream-Source: %s %d %s %s %s %s\r\n\r\n",
+		src.qualifiedName, m.streamSeq, filter, dest, m.subject, src.OriginID())
 }
 
-// originHash returns eight characters that distinguish origins with the same name. The result is the origin's identity
+// OriginID returns eight characters that distinguish origins with the same name. The result is the origin's identity
 // if the origin's server reports one. Otherwise it is a hash of the origin's name and of its account or API prefix.
-func (src *Source) originHash() string {
+func (src *Source) OriginID() string {
 	if src.identity != "" {
 		return src.identity
 	}
@@ -287,7 +286,7 @@ func (src *Source) originHash() string {
 // was created, so that it never reports an old message as not found. A mirror that filters or transforms subjects never
 // serves these direct gets. [J-94]
 func (src *Source) serveDirectGetsIfReady() {
-	if src.config.FilterSubject != "" || len(src.config.SubjectTransforms) > 0 {
+	if src.config.FilterSubject != "" || len(src.transforms) > 0 || src.stream.Config().SubjectTransform != nil {
 		return
 	}
 	if !src.isMirror || !src.stream.Config().MirrorDirect || src.directGetSubs != nil {

@@ -2,9 +2,6 @@ package source
 
 import (
 	"cmp"
-	"encoding/json"
-	"hash/fnv"
-	"strconv"
 	"strings"
 	"time"
 
@@ -15,6 +12,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
+	"github.com/midge-nats/midge/jetstream/internal/headers"
 	"github.com/midge-nats/midge/jetstream/internal/inflow"
 	"github.com/midge-nats/midge/jetstream/store"
 )
@@ -29,12 +27,14 @@ import (
 // A Source must be used only on the local stream's goroutine.
 type Source struct {
 	// Immutable after construction.
-	stream       Stream
-	env          *Env
-	config       *api.StreamSource
-	isMirror     bool
-	transforms   []subjectTransform
-	consumerName string // name of the consumer on the origin
+	stream        Stream
+	env           *Env
+	config        *api.StreamSource
+	isMirror      bool
+	transforms    []subjectTransform
+	key           string // distinguishes it from the other sources of the stream; see findKey
+	qualifiedName string // see headers.QualifyName
+	consumerName  string // name of the consumer on the origin
 
 	// The position in the origin.
 	cursor    store.Consumer // persists seq; nil for a mirror, whose position is the stream's last sequence
@@ -119,11 +119,15 @@ func New(s Stream, env *Env, cfg *api.StreamSource, isMirror bool, lastTime int6
 		}
 		src.transforms = append(src.transforms, m)
 	}
+	src.qualifiedName = headers.QualifyName(cfg)
+	if err := src.findKey(); err != nil {
+		return nil, err
+	}
 	kind := "JS_SRC_"
 	if isMirror {
 		kind = "JS_MIRROR_"
 	}
-	src.consumerName = kind + token.HashName(src.env.Domain+" "+src.env.Account.Name()+" "+src.env.Stream+" "+src.key(), 8)
+	src.consumerName = kind + token.HashName(src.env.Domain+" "+src.env.Account.Name()+" "+src.env.Stream+" "+src.key, 8)
 	if cfg.Consumer != nil {
 		src.consumerName, src.durable = cfg.Consumer.Name, true
 	}
@@ -177,7 +181,7 @@ func (src *Source) openCursor() (err error) {
 // cursorName returns the name under which the local store keeps this Source's position in the origin. The name ends
 // with the origin's identity, if one is given.
 func (src *Source) cursorName(identity string) string {
-	name := cursorPrefix + src.key()
+	name := cursorPrefix + src.key
 	if src.isMirror {
 		name = mirrorCursorPrefix + src.config.Name
 	}
@@ -211,20 +215,6 @@ func (src *Source) saveOriginIdentity(identity string) {
 	if !src.isMirror {
 		src.cursor = next
 	}
-}
-
-// key returns a name for a source that does not depend on the order of the sources in the stream's configuration.
-func (src *Source) key() string {
-	h := fnv.New64a()
-	text, err := json.Marshal([]any{src.config.Name, src.config.FilterSubject, src.config.SubjectTransforms, src.config.External})
-	if err == nil {
-		_, err = h.Write(text)
-	}
-	// This cannot happen: strings always encode, and writing to a hash never fails.
-	if err != nil {
-		return src.config.Name
-	}
-	return src.config.Name + " " + strconv.FormatUint(h.Sum64(), 36)
 }
 
 // ResetToStoredPosition resets the position to the one in the store, after a commit was rolled back. The messages that
@@ -304,6 +294,3 @@ func (src *Source) IsMirror() bool { return src.isMirror }
 
 // Config returns the configuration of the mirror or source.
 func (src *Source) Config() *api.StreamSource { return src.config }
-
-// CursorName returns the name of the consumer state in which the local store keeps a source's position in its origin.
-func CursorName(cfg *api.StreamSource) string { return (&Source{config: cfg}).cursorName("") }

@@ -16,11 +16,9 @@ type Stream interface {
 	// LastSeq returns the sequence of the last message.
 	LastSeq() uint64
 
-	// StoreMirrored stores a message with the sequence and time that it has in the origin. StoreSourced stores a
-	// message under a new sequence, like a published one. Both return false if the stream currently has no space for
-	// the message.
-	StoreMirrored(m store.Record) bool
-	StoreSourced(from MessageOrigin, subj, header, payload []byte) bool
+	// StoreCopy stores a message of the origin, unless the stream has no use for it. It returns false if the stream
+	// currently cannot take the message.
+	StoreCopy(from MessageOrigin, subj, header, payload []byte) bool
 	// AdvanceLastSeq advances the last sequence of an empty stream to seq, so that the next message gets seq+1.
 	AdvanceLastSeq(seq uint64)
 
@@ -65,8 +63,10 @@ type Message struct {
 	Subject, Reply, Header, Payload []byte
 }
 
-// MessageOrigin identifies the origin of a sourced message.
+// MessageOrigin identifies the origin of a mirrored or sourced message.
 type MessageOrigin struct {
-	Source  string // the origin's name
+	Source  *Source
 	Subject []byte // the message's subject in the origin
+	Seq     uint64 // its sequence there
+	Time    int64  // its timestamp there, in Unix nanoseconds
 }

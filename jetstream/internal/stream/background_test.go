@@ -41,7 +41,7 @@ func TestPublishesGoOnWhileMsgIDsAreSaved(t *testing.T) {
 	b.stream.awaitSavedMsgIDs()
 	b.stream.dedupe = msgIDs{window: b.stream.Config().Duplicates}
 	upTo, err := b.stream.loadMsgIDs()
-	if seq, _ := b.stream.findDuplicate([]byte("first")); upTo != 1 || seq != 1 || err != nil {
+	if seq, _ := b.stream.ingester.findDuplicate([]byte("first")); upTo != 1 || seq != 1 || err != nil {
 		t.Errorf("the saved ids reach to %d, and have the first message at %d: %v", upTo, seq, err)
 	}
 }

@@ -9,13 +9,20 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/events"
-	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )
 
 // maxBatchIDLen is the maximum length of a batch id.
 const maxBatchIDLen = 64
+
+// batcher holds a leader's open batches, and passes their messages to the ingester. [J-101] [J-102]
+type batcher struct {
+	stream      *Stream
+	atomic      map[string]*atomicBatch // by id
+	stagedBytes int                     // total size of the messages staged in atomic batches
+	fast        map[string]*fastBatch   // by id
+}
 
 // atomicBatch is an atomic batch whose messages are still arriving. They are kept in memory only, because the
 // publisher is guaranteed nothing until the batch is committed. [J-101] [jetstream-api.md 8.11]
@@ -30,74 +37,75 @@ type atomicBatch struct {
 // messages of the batch would make, so that the later messages can be checked against them.
 type batchStaging struct {
 	subjects    map[string]bool     // subjects of the earlier messages
+	schedules   map[string]bool     // whether the latest of them on each subject defines a schedule
 	ids         map[string]bool     // message ids of the earlier messages
 	counters    map[string]*big.Int // counter values after the earlier messages, by subject
 	numMessages uint64
 }
 
 // handleAtomicBatch handles one message of an atomic batch.
-func (s *Stream) handleAtomicBatch(p *incomingMessage) {
-	s.appendAcceptedMessages()
-	if why := s.checkBatchMessage(p); why != nil {
-		s.refusePublish(p, &publishRefusal{err: why})
+func (br *batcher) handleAtomicBatch(p *incomingMessage) {
+	s := br.stream
+	s.ingester.appendAccepted()
+	if why := br.checkBatchMessage(p); why != nil {
+		s.ingester.refusePublish(p, &publishRefusal{err: why})
 		return
 	}
 	h, id := &p.headers, string(p.headers.BatchID)
 	seq, err := strconv.ParseUint(string(h.BatchSeq), 10, 64)
 	if err != nil {
-		s.refusePublish(p, &publishRefusal{err: api.ErrAtomicPublishMissingSeq})
+		s.ingester.refusePublish(p, &publishRefusal{err: api.ErrAtomicPublishMissingSeq})
 		return
 	}
-	b := s.batches[id]
+	b := br.atomic[id]
 	if b == nil {
-		if why := s.checkBatchStart(p, seq); why != nil {
-			s.refusePublish(p, &publishRefusal{err: why})
-			if seq != 1 && !p.traceOnly {
-				s.publishBatchAbandonedAdvisory(id, "incomplete")
-			}
+		if why := br.checkBatchStart(p, seq); why != nil {
+			// There is no advisory: the batch has ended already, and had one then if it was abandoned.
+			s.ingester.refusePublish(p, &publishRefusal{err: why})
 			return
 		}
 		b = &atomicBatch{id: id}
 		if !p.traceOnly {
-			s.openBatch(b)
+			br.openBatch(b)
 		}
 	}
-	why, reason := s.checkBatchAppend(b, p, seq)
+	why, reason := br.checkBatchAppend(b, p, seq)
 	if p.traceOnly {
-		s.traceBatchMessage(b, p, why)
+		br.traceBatchMessage(b, p, why)
 		return
 	}
 	if why != nil {
-		s.dropBatch(b, reason)
-		s.refusePublish(p, &publishRefusal{err: why})
+		br.dropBatch(b, reason)
+		s.ingester.refusePublish(p, &publishRefusal{err: why})
 		return
 	}
-	s.stageMessage(b, p)
+	br.stageMessage(b, p)
 	s.clock.Real.SetTimer(&b.idleTimer, s.clock.Real.Now()+int64(s.Env.Limits.MaxBatchTimeout))
 	if h.BatchCommit == nil {
 		s.queueReply(p, &postCommitEffect{kind: effectEmpty}, trace.Outcome{Subject: string(p.subject)})
 		return
 	}
-	s.commitBatch(b, p)
+	br.commitBatch(b, p)
 }
 
 // traceBatchMessage handles a trace-only message of an atomic batch: it records in the trace what would happen to the
 // message, without changing the batch. checkErr is the error from the earlier checks, or nil if the message passed
 // them. [T-41]
-func (s *Stream) traceBatchMessage(b *atomicBatch, p *incomingMessage, checkErr *api.Error) {
+func (br *batcher) traceBatchMessage(b *atomicBatch, p *incomingMessage, checkErr *api.Error) {
+	s := br.stream
 	if checkErr != nil {
-		s.refusePublish(p, &publishRefusal{err: checkErr})
+		s.ingester.refusePublish(p, &publishRefusal{err: checkErr})
 		return
 	}
 	all := atomicBatch{id: b.id, msgs: slices.Clone(b.msgs)}
 	if !bytes.Equal(p.headers.BatchCommit, batchEOB) {
 		m := *p
-		m.item = nil
+		m.item, m.origin = nil, fromBatch
 		all.msgs = append(all.msgs, m)
 	}
 	if p.headers.BatchCommit != nil {
-		if why := s.checkBatch(&all); why != nil {
-			s.refusePublish(p, why)
+		if why := br.checkBatch(&all); why != nil {
+			s.ingester.refusePublish(p, why)
 			return
 		}
 	}
@@ -105,8 +113,8 @@ func (s *Stream) traceBatchMessage(b *atomicBatch, p *incomingMessage, checkErr 
 }
 
 // checkBatchMessage applies the checks that every message of a batch must pass.
-func (s *Stream) checkBatchMessage(p *incomingMessage) *api.Error {
-	c := s.Config()
+func (br *batcher) checkBatchMessage(p *incomingMessage) *api.Error {
+	c := br.stream.Config()
 	switch {
 	case c.Sealed:
 		return api.ErrStreamSealed
@@ -121,25 +129,26 @@ func (s *Stream) checkBatchMessage(p *incomingMessage) *api.Error {
 }
 
 // checkBatchStart returns an error if a message may not begin a new atomic batch.
-func (s *Stream) checkBatchStart(p *incomingMessage, seq uint64) *api.Error {
+func (br *batcher) checkBatchStart(p *incomingMessage, seq uint64) *api.Error {
+	s := br.stream
 	l := &s.Env.Limits
 	switch {
 	case seq != 1 || bytes.Equal(p.headers.BatchCommit, batchEOB):
 		return api.ErrAtomicPublishIncompleteBatch
-	case len(s.batches) >= l.MaxBatchInflightPerStream, s.Env.Batches.Atomic.Load() >= int64(l.MaxBatchInflightTotal):
+	case len(br.atomic) >= l.MaxBatchInflightPerStream, s.Env.Batches.Atomic.Load() >= int64(l.MaxBatchInflightTotal):
 		return api.ErrAtomicPublishTooManyInflight
 	}
 	return nil
 }
 
 // openBatch registers a new atomic batch.
-func (s *Stream) openBatch(b *atomicBatch) {
-	b.idleTimer.Fire = func(int64) { s.dropBatch(b, "timeout") }
-	if s.batches == nil {
-		s.batches = make(map[string]*atomicBatch)
+func (br *batcher) openBatch(b *atomicBatch) {
+	b.idleTimer.Fire = func(int64) { br.dropBatch(b, "timeout") }
+	if br.atomic == nil {
+		br.atomic = make(map[string]*atomicBatch)
 	}
-	s.batches[b.id] = b
-	s.Env.Batches.Atomic.Add(1)
+	br.atomic[b.id] = b
+	br.stream.Env.Batches.Atomic.Add(1)
 }
 
 // batchEOB ("end of batch") is the value of the Nats-Batch-Commit header that commits a batch without storing the
@@ -148,7 +157,8 @@ var batchEOB = []byte("eob")
 
 // checkBatchAppend checks whether a message may be added to batch b. If not, the batch must be abandoned: checkBatchAppend returns
 // the error for the publisher and the reason for the advisory. An empty reason means that no advisory is published.
-func (s *Stream) checkBatchAppend(b *atomicBatch, p *incomingMessage, seq uint64) (*api.Error, string) {
+func (br *batcher) checkBatchAppend(b *atomicBatch, p *incomingMessage, seq uint64) (*api.Error, string) {
+	s := br.stream
 	h := &p.headers
 	commit := h.BatchCommit
 	eob := bytes.Equal(commit, batchEOB)
@@ -167,7 +177,7 @@ func (s *Stream) checkBatchAppend(b *atomicBatch, p *incomingMessage, seq uint64
 	if !eob && s.isReplicated() && b.bytes+size > maxMessageBytes {
 		return api.ErrAtomicPublishTooLargeBatch.With(len(b.msgs)), "large"
 	}
-	if !eob && s.batchBytes+size > s.Env.MaxBufferedBytes {
+	if !eob && br.stagedBytes+size > s.Env.MaxBufferedBytes {
 		return api.ErrAtomicPublishTooManyInflight, "large"
 	}
 	return nil, ""
@@ -175,62 +185,38 @@ func (s *Stream) checkBatchAppend(b *atomicBatch, p *incomingMessage, seq uint64
 
 // stageMessage adds a copy of a message to its batch. If the message is an end-of-batch marker, stageMessage instead
 // adds the commit header to the previous message.
-func (s *Stream) stageMessage(b *atomicBatch, p *incomingMessage) {
+func (br *batcher) stageMessage(b *atomicBatch, p *incomingMessage) {
 	if bytes.Equal(p.headers.BatchCommit, batchEOB) {
 		last := &b.msgs[len(b.msgs)-1]
 		last.header = protocol.AppendWithHeader(nil, last.header, "Nats-Batch-Commit", "1")
 		return
 	}
 	m := incomingMessage{
-		subject: bytes.Clone(p.subject), header: bytes.Clone(p.header), payload: bytes.Clone(p.payload), storedTrace: p.storedTrace,
+		subject: bytes.Clone(p.subject), header: bytes.Clone(p.header), payload: bytes.Clone(p.payload),
+		origin: fromBatch, storedTrace: p.storedTrace,
 	}
 	m.headers.Parse(m.header)
 	b.msgs = append(b.msgs, m)
 	size := len(p.subject) + len(p.header) + len(p.payload)
 	b.bytes += size
-	s.batchBytes += size
+	br.stagedBytes += size
 }
 
 // commitBatch stores all messages of a batch, or none.
-func (s *Stream) commitBatch(b *atomicBatch, p *incomingMessage) {
-	s.closeBatch(b)
-	if why := s.checkBatch(b); why != nil {
-		s.refusePublish(p, why)
+func (br *batcher) commitBatch(b *atomicBatch, p *incomingMessage) {
+	s := br.stream
+	br.closeBatch(b)
+	if why := br.checkBatch(b); why != nil {
+		s.ingester.refusePublish(p, why)
 		return
 	}
-	recs := make([]store.Record, 0, len(b.msgs))
-	for i := range b.msgs {
-		m := &b.msgs[i]
-		recs = append(recs, store.Record{
-			Time: s.nextTimestamp(), TTL: m.ttl, Subject: m.subject, Header: s.storedHeader(m), Payload: m.payload, Rollup: m.rollup,
-		})
-	}
-	s.mustCommit = true
-	s.makeRoomFor(recs)
-	previous := s.findPrevSeqsForRepublish(recs)
-	if _, err := s.storeForWrite().Append(recs, true); err != nil {
-		s.refusePublish(p, &publishRefusal{err: api.ErrStreamStoreFailed.With(err), traceText: err.Error()})
+	if err := s.ingester.appendBatch(b.msgs); err != nil {
+		s.ingester.refusePublish(p, &publishRefusal{err: api.ErrStreamStoreFailed.With(err), traceText: err.Error()})
 		return
-	}
-	s.lastSeq = s.Messages.State().LastSeq
-	for i := range recs {
-		r := &recs[i]
-		s.dedupe.lastID = string(b.msgs[i].headers.MsgID)
-		s.dedupe.add(s.dedupe.lastID, r.Seq, s.clock.Now())
-		if previous != nil && !s.lacksInterest(r.Subject) {
-			s.effects = append(s.effects, postCommitEffect{kind: effectRepublish, record: r, seq: previous[i]})
-		}
-		s.setMessageTimers(r)
-	}
-	s.onMessagesAppended(recs)
-	for i := range recs {
-		if s.lacksInterest(recs[i].Subject) {
-			s.removeUnneededMessage(recs[i].Seq, store.CauseUnknown)
-		}
 	}
 	last := &b.msgs[len(b.msgs)-1]
 	ack := postCommitEffect{kind: effectStored, numPublishes: int32(len(b.msgs)), seq: s.lastSeq, batchID: b.id, batchSize: len(b.msgs), counterValue: last.counterValue}
-	ack.record = &recs[len(recs)-1]
+	ack.record = s.ingester.lastRecord()
 	if p.item != nil {
 		ack.sender = p.item.sender
 	}
@@ -240,86 +226,87 @@ func (s *Stream) commitBatch(b *atomicBatch, p *incomingMessage) {
 }
 
 // checkBatch checks each message of a batch against the store and against the earlier messages of the batch.
-func (s *Stream) checkBatch(b *atomicBatch) *publishRefusal {
+func (br *batcher) checkBatch(b *atomicBatch) *publishRefusal {
+	s := br.stream
 	s.updateUsage()
-	s.batchStaging = &batchStaging{subjects: map[string]bool{}, ids: map[string]bool{}, counters: map[string]*big.Int{}}
-	defer func() { s.batchStaging = nil }()
+	staging := &batchStaging{
+		subjects: map[string]bool{}, schedules: map[string]bool{}, ids: map[string]bool{}, counters: map[string]*big.Int{},
+	}
+	s.ingester.staging = staging
+	defer func() { s.ingester.staging = nil }()
 	for i := range b.msgs {
 		m := &b.msgs[i]
 		if m.headers.ExpectedLastID != nil {
 			return &publishRefusal{err: api.ErrAtomicPublishUnsupportedHeaderBatch.With("Nats-Expected-Last-Msg-Id")}
 		}
 		if id := m.headers.MsgID; id != nil {
-			if _, dup := s.findDuplicate(id); dup || s.batchStaging.ids[string(id)] {
+			if _, dup := s.ingester.findDuplicate(id); dup || staging.ids[string(id)] {
 				return &publishRefusal{err: api.ErrAtomicPublishContainsDuplicateMessage}
 			}
-			s.batchStaging.ids[string(id)] = true
+			staging.ids[string(id)] = true
 		}
-		if why := s.checkMessage(m); why != nil {
+		if why := s.ingester.check(m); why != nil {
 			return why
 		}
 		if i > 0 && m.headers.ExpectedLastSeq != nil { // only the first message may have this condition
 			return &publishRefusal{err: api.ErrStreamWrongLastSequenceConstant}
 		}
-		if why := s.batchStaging.checkRollup(m); why != nil {
+		if why := staging.checkRollup(m); why != nil {
 			return why
 		}
-		if why := s.checkStorable(m); why != nil {
-			return why
+		if s.Config().AllowMsgSchedules {
+			staging.schedules[string(m.subject)] = m.headers.Schedule != nil
 		}
-		s.raiseTTLToDeleteMarkerTTL(m)
-		s.batchStaging.subjects[string(m.subject)] = true
-		s.batchStaging.numMessages++
+		staging.subjects[string(m.subject)] = true
+		staging.numMessages++
 	}
 	return nil
 }
 
 // closeBatch removes an atomic batch from the open batches, and stops its timer.
-func (s *Stream) closeBatch(b *atomicBatch) {
-	if s.batches[b.id] != b {
+func (br *batcher) closeBatch(b *atomicBatch) {
+	if br.atomic[b.id] != b {
 		return
 	}
-	delete(s.batches, b.id)
-	s.clock.StopTimer(&b.idleTimer)
-	s.batchBytes -= b.bytes
-	s.Env.Batches.Atomic.Add(-1)
+	delete(br.atomic, b.id)
+	br.stream.clock.StopTimer(&b.idleTimer)
+	br.stagedBytes -= b.bytes
+	br.stream.Env.Batches.Atomic.Add(-1)
 }
 
-// closeBatches discards all open batches, releasing their share of the server's limits.
-func (s *Stream) closeBatches() {
-	for _, b := range s.batches {
-		s.closeBatch(b)
+// closeAll discards all open batches, releasing their share of the server's limits.
+func (br *batcher) closeAll() {
+	for _, b := range br.atomic {
+		br.closeBatch(b)
 	}
-	for _, b := range s.fastBatches {
-		s.closeFastBatch(b)
+	for _, b := range br.fast {
+		br.closeFastBatch(b)
 	}
 }
 
 // dropBatch ends a batch without storing it, and publishes an advisory unless reason is empty.
-func (s *Stream) dropBatch(b *atomicBatch, reason string) {
-	s.closeBatch(b)
-	if reason != "" {
-		s.publishBatchAbandonedAdvisory(b.id, reason)
+func (br *batcher) dropBatch(b *atomicBatch, reason string) {
+	s := br.stream
+	br.closeBatch(b)
+	if reason == "" {
+		return
 	}
-}
-
-// publishBatchAbandonedAdvisory publishes the advisory for an abandoned batch.
-func (s *Stream) publishBatchAbandonedAdvisory(id, reason string) {
-	s.PublishAdvisory(events.AdvisoryPrefix+"STREAM.BATCH_ABANDONED."+s.Name, "advisory.v1.stream_batch_abandoned", func(ev events.Advisory) any {
-		return &events.BatchAbandonedAdvisory{Advisory: ev, Stream: s.Name, Batch: id, Reason: reason}
+	subj := events.AdvisoryPrefix + "STREAM.BATCH_ABANDONED." + s.Name
+	s.PublishAdvisory(subj, "advisory.v1.stream_batch_abandoned", func(ev events.Advisory) any {
+		return &events.BatchAbandonedAdvisory{Advisory: ev, Stream: s.Name, Batch: b.id, Reason: reason}
 	})
 }
 
-// reconfigureBatches drops the open atomic batches or fast batches if the new configuration c no longer allows them.
-func (s *Stream) reconfigureBatches(c *api.StreamConfig) {
+// reconfigure drops the open atomic batches or fast batches if the new configuration c no longer allows them.
+func (br *batcher) reconfigure(c *api.StreamConfig) {
 	if !c.AllowAtomicPublish {
-		for _, b := range s.batches {
-			s.dropBatch(b, "incomplete")
+		for _, b := range br.atomic {
+			br.dropBatch(b, "incomplete")
 		}
 	}
 	if !c.AllowBatchPublish {
-		for _, b := range s.fastBatches {
-			s.closeFastBatch(b)
+		for _, b := range br.fast {
+			br.closeFastBatch(b)
 		}
 	}
 }

@@ -15,6 +15,9 @@ import (
 
 // This file is on the hot path of message handling.
 
+// maxHeaderBytes is the size of the largest header block that a client may publish. [J-25]
+const maxHeaderBytes = 65535
+
 var errSubjectTooLong = errors.New("subject is too long")
 
 // publishRefusal is the reason why a message is not stored. If err is nil, the message is a duplicate.
@@ -22,54 +25,28 @@ type publishRefusal struct {
 	err       *api.Error
 	traceText string // error text for the message's trace; if empty, the text of err is used
 	seq       uint64 // for a duplicate, the sequence of the original message
-}
-
-// checkMessage runs all checks that are possible before a message is stored, in the same order as nats-server.
-// [J-22]
-func (s *Stream) checkMessage(p *incomingMessage) *publishRefusal {
-	if why := s.checkWriteOrder(p); why != nil {
-		return why
-	}
-	c := s.Config()
-	p.subject = s.transformSubject(p.subject)
-	if why := s.checkRecordSize(p, s.isReplicated()); why != nil {
-		return why
-	}
-	if c.Sealed {
-		return &publishRefusal{err: api.ErrStreamSealed}
-	}
-	if len(p.header) > 0 || c.AllowMsgCounter {
-		if why := s.checkHeaders(p, c); why != nil {
-			return why
-		}
-	}
-	if why := s.checkSize(p, c); why != nil && !s.ignoresUnwanted(p) {
-		return why
-	}
-	if s.readOnlyErr.Load() != nil {
-		return &publishRefusal{err: api.ErrInsufficientResources}
-	}
-	return nil
+	isByStore bool   // the store has refused the message, which is then counted and traced already
+	isFinal   bool   // the message itself is at fault, so a source must not wait and try it again
 }
 
 // checkRecordSize refuses a message that is too large for the store or for the log of a replicated stream, or whose
 // subject is too long for a protocol control line.
-func (s *Stream) checkRecordSize(p *incomingMessage, replicated bool) *publishRefusal {
+func (in *ingester) checkRecordSize(p *incomingMessage, replicated bool) *api.Error {
 	if n := len(p.subject) + len(p.header) + len(p.payload); n > store.MaxRecordBytes || (n > maxMessageBytes && replicated) {
-		return &publishRefusal{err: api.ErrStreamStoreFailed.With(store.ErrTooLarge)}
+		return api.ErrStreamStoreFailed.With(store.ErrTooLarge)
 	}
-	if len(p.subject) > s.Env.Broker.MaxSubjectLen() {
-		return &publishRefusal{err: api.ErrStreamStoreFailed.With(errSubjectTooLong)}
+	if len(p.subject) > in.stream.Env.Broker.MaxSubjectLen() && p.takes(stepValidate) {
+		return api.ErrStreamStoreFailed.With(errSubjectTooLong)
 	}
 	return nil
 }
 
 // checkSize refuses a message or a header that is larger than the stream allows.
-func (s *Stream) checkSize(p *incomingMessage, c *api.StreamConfig) *publishRefusal {
-	if exceedsMaxMsgSize(p, c) {
+func (in *ingester) checkSize(p *incomingMessage, c *api.StreamConfig) *publishRefusal {
+	if exceedsMaxMsgSize(p, c) && p.takes(stepLimits) {
 		return &publishRefusal{err: api.ErrStreamMessageExceedsMaximum, traceText: "maximum payload exceeded"}
 	}
-	if len(p.header) > maxHeaderBytes && !s.storesMQTTProperties() {
+	if len(p.header) > maxHeaderBytes && p.takes(stepValidate) && !in.stream.storesMQTTProperties() {
 		return &publishRefusal{err: api.ErrStreamHeaderExceedsMaximum}
 	}
 	return nil
@@ -81,26 +58,31 @@ func exceedsMaxMsgSize(p *incomingMessage, c *api.StreamConfig) bool {
 }
 
 // transformSubject returns the subject under which the stream stores a message. [J-90]
-func (s *Stream) transformSubject(subj []byte) []byte {
-	if s.transform != nil {
-		if to, ok := s.transform.Apply(string(subj)); ok {
+func (in *ingester) transformSubject(subj []byte) []byte {
+	if in.stream.transform != nil {
+		if to, ok := in.stream.transform.Apply(string(subj)); ok {
 			return []byte(to)
 		}
 	}
 	return subj
 }
 
-// checkStorable runs the checks that apply only to a message that will take up storage. An interest stream
-// skips them for a message that no consumer wants.
-func (s *Stream) checkStorable(p *incomingMessage) *publishRefusal {
-	if err := s.checkSpace(p); err != nil {
-		return &publishRefusal{err: err}
+// applyTransform transforms the subject of a message. If that makes it too long, only a publisher can be told. Other
+// messages keep their subject, so that they are not lost and hold up no others.
+func (in *ingester) applyTransform(p *incomingMessage) {
+	to := in.transformSubject(p.subject)
+	if p.takes(stepValidate) || !in.stream.Env.Broker.SubjectGrewTooLong(p.subject, to) {
+		p.subject = to
 	}
-	if p.headers.TTL != nil {
-		ttl, ok := s.parseTTL(p.headers.TTL)
-		if !ok {
-			return &publishRefusal{err: api.ErrMessageTTLInvalid}
-		}
+}
+
+// checkTTL sets p.ttl from the message's header. Without validation, a TTL that the stream cannot use is ignored. [J-97]
+func (in *ingester) checkTTL(p *incomingMessage, c *api.StreamConfig) *publishRefusal {
+	ttl, ok := in.parseTTL(p.headers.TTL)
+	if !ok && p.takes(stepValidate) {
+		return &publishRefusal{err: api.ErrMessageTTLInvalid}
+	}
+	if ok && c.AllowMsgTTL {
 		p.ttl = ttl
 	}
 	return nil
@@ -117,10 +99,11 @@ const maxClaimAheadBytes = 64 << 10
 
 // checkSpace returns an error if storing a message would exceed a server or account limit. Otherwise it claims the
 // message's size, so that the checks of later messages, in any stream, include it. [J-25]
-func (s *Stream) checkSpace(p *incomingMessage) *api.Error {
+func (in *ingester) checkSpace(p *incomingMessage) *api.Error {
+	s := in.stream
 	size := int64(store.FileMsgBytes(len(p.subject), len(p.header), len(p.payload)))
-	if s.batchStaging != nil {
-		return s.claimStorageAfterRollups(size) // an atomic batch is appended as a whole, and checkBatch has just updated the usage
+	if in.staging != nil {
+		return in.claimStorageAfterRollups(size) // an atomic batch is appended as a whole, and checkBatch has just updated the usage
 	}
 	if size <= s.unusedClaimBytes {
 		s.unusedClaimBytes -= size
@@ -132,78 +115,29 @@ func (s *Stream) checkSpace(p *incomingMessage) *api.Error {
 		return nil
 	}
 	// Space is short. Find out how much the accepted messages really take, and check again before refusing.
-	s.appendAcceptedMessages()
+	in.appendAccepted()
 	s.updateUsage() // the append may have evicted messages
-	why := s.claimStorageAfterRollups(size)
-	if why != nil && s.isNeededToFreeMQTTStorage(p) {
+	why := in.claimStorageAfterRollups(size)
+	if why != nil && in.isNeededToFreeMQTTStorage(p) {
 		why = s.claimStorage(size, -mqttHeadroomBytes)
 	}
 	return why
 }
 
-// checkHeaders validates a message's JetStream headers and checks the conditions that they state, such as an expected
-// last sequence.
-func (s *Stream) checkHeaders(p *incomingMessage, c *api.StreamConfig) *publishRefusal {
-	h := &p.headers
-	if err := h.CheckIncrement(c, p.payload); err != nil {
-		return &publishRefusal{err: err}
-	}
-	if h.ExpectedStream != nil && string(h.ExpectedStream) != s.Name {
-		return &publishRefusal{err: api.ErrStreamNotMatch, traceText: "expected stream does not match"}
-	}
-	if h.TTL != nil && !c.AllowMsgTTL {
-		if ttl, ok := headers.ParseTTL(h.TTL); ok && ttl != 0 {
-			return &publishRefusal{err: api.ErrMessageTTLDisabled}
-		}
-	}
-	if why := s.checkExpectedHeaders(p); why != nil {
-		return why
-	}
-	if h.HasScheduleHeaders() {
-		if err := s.checkSchedule(p, c); err != nil {
-			return &publishRefusal{err: err}
-		}
-	}
-	if h.Source != nil {
-		return &publishRefusal{err: api.ErrMessageSourceHdrNotAllowed}
-	}
-	if h.MsgID != nil {
-		// A message that is too large gets the size error, even if its id is a duplicate.
-		if seq, ok := s.findDuplicate(h.MsgID); ok && !exceedsMaxMsgSize(p, c) {
-			return &publishRefusal{seq: seq, traceText: "msgid is duplicate"}
-		}
-	}
-	if h.ExpectedLastID != nil {
-		// First append the accepted messages to the store. The store may refuse the last of them, and that would change the
-		// stream's last message ID.
-		s.appendAcceptedMessages()
-		if last := s.dedupe.lastID; string(h.ExpectedLastID) != last {
-			return &publishRefusal{err: api.ErrStreamWrongLastMsgID.With(last), traceText: fmt.Sprintf("last msgid mismatch: %q vs %q", h.ExpectedLastID, last)}
-		}
-	}
-	if why := checkRollup(p, c); why != nil {
-		return why
-	}
-	if c.AllowMsgCounter {
-		return s.applyCounterIncrement(p)
-	}
-	return nil
-}
-
 // checkExpectedHeaders checks the headers in which a publisher states the expected last sequence of the stream or of a
 // subject. [J-24]
-func (s *Stream) checkExpectedHeaders(p *incomingMessage) *publishRefusal {
+func (in *ingester) checkExpectedHeaders(p *incomingMessage) *publishRefusal {
 	h := &p.headers
 	if h.ExpectedLastSubjectSeq != nil {
-		s.appendAcceptedMessages()
+		in.appendAccepted()
 		subj := p.subject
 		if h.ExpectedLastSubjectSeqSubject != nil {
 			subj = h.ExpectedLastSubjectSeqSubject
 		}
-		if s.batchStaging != nil && s.batchStaging.subjects[string(subj)] {
+		if in.staging != nil && in.staging.subjects[string(subj)] {
 			return &publishRefusal{err: api.ErrStreamWrongLastSequenceConstant}
 		}
-		want, last := parseExpectedSeq(h.ExpectedLastSubjectSeq), s.lastSeqFor(subj)
+		want, last := parseExpectedSeq(h.ExpectedLastSubjectSeq), in.lastSeqFor(subj)
 		if want != last {
 			return &publishRefusal{err: api.ErrStreamWrongLastSequence.With(last), traceText: fmt.Sprintf("last sequence by subject mismatch: %d vs %d", want, last)}
 		}
@@ -213,15 +147,26 @@ func (s *Stream) checkExpectedHeaders(p *incomingMessage) *publishRefusal {
 	if h.ExpectedLastSeq == nil {
 		return nil
 	}
-	s.appendAcceptedMessages()
-	last := s.lastSeq
-	if s.batchStaging != nil {
-		last += s.batchStaging.numMessages
+	in.appendAccepted()
+	last := in.stream.lastSeq
+	if in.staging != nil {
+		last += in.staging.numMessages
 	}
 	if want := parseExpectedSeq(h.ExpectedLastSeq); want != last {
 		return &publishRefusal{err: api.ErrStreamWrongLastSequence.With(last), traceText: fmt.Sprintf("last sequence mismatch: %d vs %d", want, last)}
 	}
 	return nil
+}
+
+// checkExpectedLastID checks the value of a Nats-Expected-Last-Msg-Id header. [J-24]
+func (in *ingester) checkExpectedLastID(want []byte) *publishRefusal {
+	in.appendAccepted() // the store may refuse the last of them, which changes the last id
+	last := in.stream.dedupe.lastID
+	if string(want) == last {
+		return nil
+	}
+	text := fmt.Sprintf("last msgid mismatch: %q vs %q", want, last)
+	return &publishRefusal{err: api.ErrStreamWrongLastMsgID.With(last), traceText: text}
 }
 
 // parseExpectedSeq parses the value of an expected-sequence header. A malformed value yields MaxUint64, which matches no
@@ -236,7 +181,8 @@ func parseExpectedSeq(value []byte) uint64 {
 
 // lastSeqFor returns the sequence of the last message on subj, which may contain wildcards, or 0 if there is no such
 // message.
-func (s *Stream) lastSeqFor(subj []byte) uint64 {
+func (in *ingester) lastSeqFor(subj []byte) uint64 {
+	s := in.stream
 	text := string(subj)
 	s.settleLastMessage(text)
 	if !subject.HasWildcard(text) {
@@ -264,7 +210,7 @@ func formatErrorForTrace(e *api.Error) string {
 
 // parseTTL parses the TTL of a message that is being stored now. It rejects a TTL for which the expiry time would
 // overflow.
-func (s *Stream) parseTTL(v []byte) (time.Duration, bool) {
+func (in *ingester) parseTTL(v []byte) (time.Duration, bool) {
 	d, ok := headers.ParseTTL(v)
-	return d, ok && int64(d) <= math.MaxInt64-s.clock.Now()
+	return d, ok && int64(d) <= math.MaxInt64-in.stream.clock.Now()
 }

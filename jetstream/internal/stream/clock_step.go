@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/internal/clock"
-	"github.com/midge-nats/midge/jetstream/internal/headers"
 )
 
 // leaderClock converts the timestamps in log entries to a follower's own clock, so that a step of either clock does not end the
@@ -38,13 +37,7 @@ func (s *Stream) followClockStep(step time.Duration) {
 	for _, c := range s.consumers {
 		c.FollowClockStep(step)
 	}
-	for _, sc := range s.schedules {
-		at := sc.firesAt
-		if _, isInterval := sc.spec.(headers.IntervalSchedule); isInterval {
-			at = at.Add(step)
-		}
-		s.resumeSchedule(sc, at)
-	}
+	s.scheduler.followClockStep(step)
 }
 
 // correctFutureTimes keeps the times that a new leader finds in its store from holding anything up. They are in the future if

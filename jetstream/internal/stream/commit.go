@@ -66,7 +66,7 @@ func (s *Stream) commit() (done bool) {
 		s.handleCommitFailure(err)
 	}
 	s.losses.commit()
-	s.schedulesChanged = false
+	s.scheduler.hasChanged = false
 	if s.Config().PersistMode == api.AsyncPersist {
 		s.clock.Real.SetTimerIfEarlier(&s.flushTimer, s.clock.Real.Now()+int64(flushDelay))
 	}

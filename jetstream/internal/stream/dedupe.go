@@ -14,13 +14,14 @@ import (
 )
 
 // findDuplicate returns the sequence of the message that was already stored under id, if any.
-func (s *Stream) findDuplicate(id []byte) (uint64, bool) {
+func (in *ingester) findDuplicate(id []byte) (uint64, bool) {
+	s := in.stream
 	s.dedupe.expire(s.clock.Now())
 	if _, ok := s.dedupe.findSeq(id, s.clock.Now()); !ok {
 		return 0, false
 	}
 	// The original message may still be queued for the store. Append it now, so that it has its final sequence.
-	s.appendAcceptedMessages()
+	in.appendAccepted()
 	return s.dedupe.findSeq(id, s.clock.Now())
 }
 
@@ -204,12 +205,14 @@ func (s *Stream) lastMsgID() (string, error) {
 // resetToStoredState resets the stream's in-memory state to match its store after a failed commit was rolled back. The
 // argument is the last sequence that survived the rollback.
 func (s *Stream) resetToStoredState(last uint64) {
-	s.recs, s.pendingAcks, s.numAppended = s.recs[:0], s.pendingAcks[:0], 0
+	s.ingester.forgetAccepted()
 	s.forgetRemovals()
 	s.losses.rollBack(last)
 	s.rollBackMsgIDs(last)
 	s.scheduleIndex.rollBack(last)
-	s.reloadSchedules()
+	if s.scheduler.hasChanged {
+		s.scheduler.reload()
+	}
 	s.resetExpiryBounds()
 	for _, c := range s.consumers {
 		c.ResetToStoredState()

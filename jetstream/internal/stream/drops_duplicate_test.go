@@ -38,8 +38,8 @@ func TestCompareWithUncommittedCounter(t *testing.T) {
 	})
 	defer b.stop()
 	header := func(n string) []byte { return []byte("NATS/1.0\r\nNats-Incr: " + n + "\r\n\r\n") }
-	b.stream.processPublish(&inboxItem{subject: []byte("a"), header: header("5")})
-	b.stream.appendAcceptedMessages()
+	b.stream.ingester.processPublish(&inboxItem{subject: []byte("a"), header: header("5")})
+	b.stream.ingester.appendAccepted()
 	for n, want := range map[string]string{"5": drops.DuplicateSame, "6": drops.DuplicateOtherPayload} {
 		if got := b.stream.compareWithOriginal(&droppedMessage{subject: []byte("a"), header: header(n), seq: 1}); got != want {
 			t.Errorf("an increment of %s: %s", n, got)

@@ -53,9 +53,9 @@ func TestFailedCommitCountsItsPublishes(t *testing.T) {
 	for why, err := range map[drops.Reason]error{drops.StreamLimits: store.ErrFull, drops.StreamUnconfirmed: errors.New("I/O error")} {
 		b := newUnlimitedBench(t)
 		for range 3 {
-			b.stream.processPublish(&inboxItem{subject: []byte("a")})
+			b.stream.ingester.processPublish(&inboxItem{subject: []byte("a")})
 		}
-		b.stream.appendAcceptedMessages()
+		b.stream.ingester.appendAccepted()
 		b.stream.handleCommitFailure(err)
 		b.expectDropped(t, why, 3)
 		b.stop()

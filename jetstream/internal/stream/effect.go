@@ -20,6 +20,7 @@ type postCommitEffect struct {
 	kind  postCommitEffectKind
 
 	// The fields below describe the result of a publish.
+	origin       origin // for effectRepublish
 	isUntracked  bool   // see reportLostPublish
 	numPublishes int32  // number of published messages that count as dropped if the commit fails
 	seq          uint64 // the message's sequence; for effectRepublish, the previous sequence on its subject
@@ -87,12 +88,12 @@ func (s *Stream) finishPostCommitEffects() {
 		s.readIndex = s.log.ReadIndex()
 	}
 	if s.needsLeaderCheck = false; s.committed < s.index || s.confirmedReadIndex < s.readIndex || len(s.waitingTurns) > 0 {
-		s.waitingTurns = append(s.waitingTurns, turnAwaitingCommit{index: s.index, readIndex: s.readIndex, lastSeq: s.lastSeq, metadata: s.metadataChanges, turnBuffers: turnBuffers{s.effects, s.recs}})
+		s.waitingTurns = append(s.waitingTurns, turnAwaitingCommit{index: s.index, readIndex: s.readIndex, lastSeq: s.lastSeq, metadata: s.metadataChanges, turnBuffers: turnBuffers{s.effects, s.ingester.recs}})
 		next := turnBuffers{}
 		if n := len(s.spareBuffers); n > 0 {
 			next, s.spareBuffers = s.spareBuffers[n-1], s.spareBuffers[:n-1]
 		}
-		s.metadataChanges, s.effects, s.recs = nil, next.effects, next.recs
+		s.metadataChanges, s.effects, s.ingester.recs = nil, next.effects, next.recs
 		return
 	}
 	s.lastCommittedSeq = s.lastSeq
@@ -170,7 +171,7 @@ func (s *Stream) runPostCommitEffect(e *postCommitEffect, err error) {
 	}
 	switch {
 	case e.kind == effectRepublish && s.republish != nil:
-		if subj, header, payload := s.republish.apply(s.Name, e.record, e.seq); s.Env.Broker.SubjectGrewTooLong(e.record.Subject, subj) {
+		if subj, header, payload := s.republish.apply(s.Name, e.record, e.origin, e.seq); s.Env.Broker.SubjectGrewTooLong(e.record.Subject, subj) {
 			s.countDropped(drops.SubjectTooLong, 1, &droppedMessage{subject: e.record.Subject, header: e.record.Header, seq: e.record.Seq, detail: "republish"})
 		} else if subj != nil {
 			s.publisher.Republish(s.outputIntent().ForConfiguredSubject(), s.Env.Account, s.Name, subj, header, payload)
@@ -230,7 +231,7 @@ func (s *Stream) handleCommitFailure(err error) {
 	}
 	clear(s.effects)
 	s.effects = s.effects[:0]
-	s.closeRolledBackFastBatches(last)
+	s.batcher.closeRolledBackFastBatches(last)
 	s.abandonRemovals(err)
 	s.clock.Real.SetTimerIfEarlier(&s.removalRetryTimer, s.clock.Real.Now()+int64(removalRetryDelay))
 	s.resetToStoredState(last)

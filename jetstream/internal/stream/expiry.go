@@ -2,13 +2,13 @@ package stream
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/events"
 	"github.com/midge-nats/midge/jetstream/internal/headers"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/protocol"
 )
 
 const (
@@ -21,7 +21,7 @@ const (
 // expireMessages removes expired messages and leaves delete markers if configured. [J-26] [J-97] [J-98]
 func (s *Stream) expireMessages() {
 	c := s.Config()
-	if c.MaxAge <= 0 && !c.AllowMsgTTL {
+	if c.Sealed || (c.MaxAge <= 0 && !c.AllowMsgTTL) { // sealing ends TTLs as it ends max_age
 		s.clock.StopTimer(&s.expiryTimer)
 		return
 	}
@@ -29,7 +29,7 @@ func (s *Stream) expireMessages() {
 		s.clock.SetTimer(&s.expiryTimer, s.clock.Now()+int64(minExpiryInterval))
 		return
 	}
-	s.appendAcceptedMessages()
+	s.ingester.appendAccepted()
 	if c.MaxAge > 0 {
 		s.recordArrival(c.MaxAge)
 	}
@@ -60,6 +60,7 @@ func (s *Stream) removeExpired(due []uint64) {
 	var markerHeader []byte
 	if ttl := s.Config().SubjectDeleteMarkerTTL; ttl > 0 {
 		markerHeader = fmt.Appendf(nil, api.HeaderVersion+"\r\nNats-Marker-Reason: MaxAge\r\nNats-TTL: %v\r\nNats-Rollup: sub\r\n\r\n", ttl)
+		slices.Sort(due) // the latest message of a subject decides whether it leaves a marker
 	}
 	reader := store.NewFilter() // reads ahead, because most messages expire in the order of their sequences
 	for _, seq := range due {
@@ -67,11 +68,11 @@ func (s *Stream) removeExpired(due []uint64) {
 	}
 	s.mustCommit = true
 	s.notifyRemoved()
-	s.appendAcceptedMessages()
+	s.ingester.appendAccepted()
 }
 
-// expireMessage removes one expired message. If markerHeader is not nil and the message was the last on its subject,
-// expireMessage accepts a delete marker with that header.
+// expireMessage removes one expired message. If markerHeader is not nil and no message is left on the subject,
+// expireMessage admits a delete marker with that header.
 func (s *Stream) expireMessage(seq uint64, reader *store.Filter, markerHeader []byte) {
 	var sub store.SubjectState
 	if markerHeader != nil {
@@ -81,17 +82,13 @@ func (s *Stream) expireMessage(seq uint64, reader *store.Filter, markerHeader []
 	}
 	s.TraceMessageAtSeq(events.Expire, seq, "", 0)
 	s.removeMessage(seq, s.findExpiryCause(seq, reader))
-	if sub.Last != seq {
+	if sub.Messages != 1 {
 		return
 	}
-	s.recs = append(s.recs, store.Record{
-		Time: s.nextTimestamp(), TTL: s.Config().SubjectDeleteMarkerTTL, Subject: []byte(sub.Subject), Header: markerHeader, Rollup: store.RollupSubject,
-	})
-	s.pendingAcks = append(s.pendingAcks, pendingAck{})
-	s.lastSeq++
-	if sub.Messages > 1 {
-		// Roll up the older messages now, or one of them could expire as the subject's last and leave a second marker.
-		s.appendAcceptedMessages()
+	marker := incomingMessage{origin: fromMarker, subject: []byte(sub.Subject), header: markerHeader}
+	marker.headers.Parse(markerHeader)
+	if why := s.ingester.admit(&marker); why != nil {
+		s.logFailure(why.err)
 	}
 }
 
@@ -117,28 +114,12 @@ func (s *Stream) setExpiryTimer() {
 	}
 }
 
-// setMessageTimers arms the timers for a new message's TTL and schedule.
-func (s *Stream) setMessageTimers(r *store.Record) {
-	if at := r.Expires(); at > 0 {
-		if s.clock.IsFuture(r.Time) { // as in a mirror whose origin's clock is ahead
-			at = store.Later(s.clock.Now(), r.TTL)
-			s.expiryBounds.ttls.Add(at, r.Seq)
-		}
-		s.clock.SetTimerIfEarlier(&s.expiryTimer, at)
+// setTTLTimer makes sure that the expiry timer fires when the TTL of a new message ends.
+func (s *Stream) setTTLTimer(r *store.Record) {
+	at := r.Expires()
+	if s.clock.IsFuture(r.Time) { // as in a mirror whose origin's clock is ahead
+		at = store.Later(s.clock.Now(), r.TTL)
+		s.expiryBounds.ttls.Add(at, r.Seq)
 	}
-	if s.Config().AllowMsgSchedules {
-		s.updateSchedules(r)
-	}
-}
-
-// raiseTTLToDeleteMarkerTTL makes sure that a message's TTL, if it has one, is at least the stream's delete marker TTL.
-// [jetstream-api.md 8.8]
-func (s *Stream) raiseTTLToDeleteMarkerTTL(p *incomingMessage) {
-	c := s.Config()
-	m := c.SubjectDeleteMarkerTTL
-	if m <= 0 || c.MaxMsgsPerSubject == 1 || p.ttl <= 0 || p.ttl >= m {
-		return
-	}
-	p.ttl = m
-	p.header = protocol.AppendWithHeader(nil, p.header, "Nats-TTL", fmt.Sprint(int64(m/time.Second)))
+	s.clock.SetTimerIfEarlier(&s.expiryTimer, at)
 }

@@ -2,6 +2,7 @@ package stream
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"time"
 
@@ -169,4 +170,14 @@ func (s *Stream) findOverdueByAge(reader *store.Filter) (due []uint64) {
 		}
 	}
 	return due
+}
+
+// retryIfUnreadable reports whether err is a temporary read failure. If so, it sets the given timer to fire in one
+// second.
+func (s *Stream) retryIfUnreadable(retry *clock.Timer, err error) bool {
+	unreadable := errors.Is(store.ReadFailure(err), store.ErrUnreadable)
+	if unreadable {
+		s.clock.SetTimer(retry, s.clock.Now()+int64(time.Second))
+	}
+	return unreadable
 }

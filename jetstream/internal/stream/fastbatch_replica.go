@@ -71,10 +71,11 @@ func (s *Stream) rememberFastBatch(b *fastBatchProgress) {
 }
 
 // resumeFastBatches opens the batches that the previous leader has left open.
-func (s *Stream) resumeFastBatches() {
+func (br *batcher) resumeFastBatches() {
+	s := br.stream
 	s.changedFastBatches = nil // closed when this replica last stopped leading
 	for _, id := range slices.Sorted(maps.Keys(s.committedFastBatches)) {
-		b := s.openFastBatch(*s.committedFastBatches[id])
+		b := br.openFastBatch(*s.committedFastBatches[id])
 		s.clock.Real.SetTimer(&b.idleTimer, s.clock.ReadRealTime()+int64(s.Env.Limits.MaxBatchTimeout))
 	}
 }

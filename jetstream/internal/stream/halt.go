@@ -36,7 +36,7 @@ func (s *Stream) haltAfterPanic() {
 	for _, src := range s.sources {
 		release(src.StopKeepingOriginConsumer)
 	}
-	release(s.closeBatches)
+	release(s.batcher.closeAll)
 	s.publisher.EndBatch()
 	switch {
 	case s.stepDown != nil:

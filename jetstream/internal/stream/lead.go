@@ -23,24 +23,23 @@ import (
 // leaderState is the state that only a stream's leader has, apart from its subscriptions. All of it is derived from the
 // store, so it can be discarded and rebuilt at each leader change.
 type leaderState struct {
-	recs                []store.Record             // the publishes accepted from the current batch of input
-	pendingAcks         []pendingAck               // element i has what is needed to acknowledge recs[i]
-	numAppended         int                        // number of leading elements of recs that are already in the store
-	unusedClaimBytes    int64                      // the part of Stream.uncountedBytes that was claimed for messages still to come
-	restoredBytes       uint64                     // bytes that a restore has stored since its last commit
-	lastSeq             uint64                     // the stream's last sequence, including the messages in recs
-	lastTime            int64                      // timestamp of the last message, in Unix nanoseconds
-	mustCommit          bool                       // the current batch of input needs a commit
-	hasHandedOver       bool                       // see StateMachine.HandOver
-	pause               snapshotPause              // suspends processing while a follower waits for a snapshot
-	lazyCommitTimer     clock.Timer                // triggers a delayed commit of changes that no response waits for
-	deletionLog         *deletionLog               // nil until a consumer is deleted
-	refusals            []diagnosis.PublishRefusal // see refusals.go
-	sourceBlockage      string                     // why a message from an origin was last not stored
-	sourceRefusal       *api.Error                 // the error behind sourceBlockage
-	flushTimer          clock.Timer                // flushes a stream with asynchronous persistence
-	expiryTimer         clock.Timer                // removes messages that exceed max_age or their TTL
-	scheduleReloadTimer clock.Timer                // retries loading the schedules after a read error
+	ingester  ingester
+	batcher   batcher
+	scheduler scheduler
+
+	unusedClaimBytes int64                      // the part of Stream.uncountedBytes that was claimed for messages still to come
+	restoredBytes    uint64                     // bytes that a restore has stored since its last commit
+	lastSeq          uint64                     // the stream's last sequence, including the messages in recs
+	mustCommit       bool                       // the current batch of input needs a commit
+	hasHandedOver    bool                       // see StateMachine.HandOver
+	pause            snapshotPause              // suspends processing while a follower waits for a snapshot
+	lazyCommitTimer  clock.Timer                // triggers a delayed commit of changes that no response waits for
+	deletionLog      *deletionLog               // nil until a consumer is deleted
+	refusals         []diagnosis.PublishRefusal // see refusals.go
+	sourceBlockage   string                     // why a message from an origin was last not stored
+	sourceRefusal    *api.Error                 // the error behind sourceBlockage
+	flushTimer       clock.Timer                // flushes a stream with asynchronous persistence
+	expiryTimer      clock.Timer                // removes messages that exceed max_age or their TTL
 
 	longRemovals      []*longRemoval // unfinished removals, oldest first; see removal_steps.go
 	newRollups        []*longRemoval // those that the store has left unfinished in the current append
@@ -52,8 +51,6 @@ type leaderState struct {
 	comparisons      rate.Bucket
 	removalRequester *api.RemovalRequester // see AttributeRemovals
 	unhandled        unhandledSet          // reusable; the consumers that had yet to handle the message of which they are being notified
-
-	writeOrder writeOrder // only for the streams of MQTT
 
 	metadataChanges  []metadataChange     // pending changes to metadata, such as the configuration
 	effects          []postCommitEffect   // responses and other output that wait for the next commit
@@ -85,13 +82,7 @@ type leaderState struct {
 	deletedConsumers  consumer.ApproximateNameSet          // deleted consumers whose state may still be on disk
 
 	sources            []*source.Source
-	nextBlockedWarning int64                   // earliest time of the next warning that a source is blocked, in Unix nanoseconds
-	batches            map[string]*atomicBatch // open atomic batches, by id
-	batchBytes         int                     // total size of the messages staged in atomic batches
-	fastBatches        map[string]*fastBatch
-	batchStaging       *batchStaging        // pending changes of the atomic batch being checked, or nil
-	schedules          map[string]*schedule // by subject
-	schedulesChanged   bool                 // schedules have changed since the last commit
+	nextBlockedWarning int64 // earliest time of the next warning that a source is blocked, in Unix nanoseconds
 }
 
 // ErrNotLeader is returned when changes were not committed because another server is the leader.
@@ -105,16 +96,29 @@ var ErrFollower = fmt.Errorf("%w", ErrNotLeader)
 // the stream's goroutine.
 func (s *Stream) IsLeader() bool { return s.consumers != nil }
 
+// clearLeaderState gives the stream the empty leader's state of a follower.
+func (s *Stream) clearLeaderState() {
+	s.leaderState = leaderState{
+		ingester: ingester{stream: s}, batcher: batcher{stream: s}, scheduler: scheduler{stream: s},
+	}
+}
+
 // initLeaderState initializes the leader's state from the store. The caller completes the setup by calling RecoverConsumers,
 // Serve, ResumeAfterRecovery and StartSources.
 func (s *Stream) initLeaderState() {
 	s.clock.UpdateTimelines() // an earlier step of the clock does not concern the leader's state
-	s.leaderState = leaderState{consumers: make(map[string]*consumer.Consumer), offlineReasons: make(map[string]string), consumersByFilter: sublist.New[*consumer.Consumer]()}
+	s.clearLeaderState()
+	s.consumers, s.offlineReasons = make(map[string]*consumer.Consumer), make(map[string]string)
+	s.consumersByFilter = sublist.New[*consumer.Consumer]()
 	s.lazyCommitTimer.Fire = func(int64) { s.mustCommit = true }
 	s.removalRetryTimer.Fire = func(int64) { s.retryRemovals() }
 	s.flushTimer.Fire = func(int64) { s.flushFileStore() }
 	s.expiryTimer.Fire = func(int64) { s.expireMessages() }
-	s.scheduleReloadTimer.Fire = func(int64) { s.appendAcceptedMessages(); s.schedulesChanged = true; s.reloadSchedules() }
+	s.scheduler.reloadTimer.Fire = func(int64) {
+		s.ingester.appendAccepted()
+		s.scheduler.reload()
+	}
+	s.scheduler.timer.Fire = s.scheduler.fireNext
 	s.removals.KeepsDetails = true
 	s.Messages.SetRemovalList(&s.removals)
 	s.enableRollupSteps()
@@ -125,7 +129,7 @@ func (s *Stream) initLeaderState() {
 	s.index, s.committed = state.Applied, state.Applied
 	s.committedIndex.Store(state.Applied)
 	if !state.LastTime.IsZero() {
-		s.lastTime = state.LastTime.UnixNano()
+		s.ingester.lastTime = state.LastTime.UnixNano()
 	}
 }
 
@@ -177,7 +181,7 @@ func (s *Stream) stopLeading(rollback func() error) error {
 	for _, src := range s.sources {
 		src.StopKeepingOriginConsumer()
 	}
-	s.closeBatches()
+	s.batcher.closeAll()
 	s.abandonRemovals(ErrNotLeader)
 	err := rollback()
 	s.hasStagedChanges, s.numStateChanges, s.index = false, 0, s.committed
@@ -189,7 +193,7 @@ func (s *Stream) stopLeading(rollback func() error) error {
 	s.clock.StopAllTimers()
 	s.numVisibleConsumers.Store(0)
 	s.offlineNames.Store(nil)
-	s.leaderState = leaderState{}
+	s.clearLeaderState()
 	if s.committedConfig != s.Config() {
 		err = errors.Join(err, s.configure(s.committedConfig))
 	}

@@ -39,7 +39,7 @@ func TestLeadLostBetweenTurns(t *testing.T) {
 func TestSimulationDetectsLostLeaderState(t *testing.T) {
 	for name, forget := range map[string]func(s *Stream){
 		"ids":       func(s *Stream) { s.dedupe = msgIDs{window: s.dedupe.window} },
-		"schedules": func(s *Stream) { s.schedules = nil },
+		"schedules": func(s *Stream) { s.clock.StopTimer(&s.scheduler.timer) },
 		"expiry":    func(s *Stream) { s.clock.StopTimer(&s.expiryTimer) },
 		"consumers": func(s *Stream) {
 			for _, c := range s.consumers {

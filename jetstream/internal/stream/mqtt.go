@@ -27,8 +27,8 @@ const mqttHeadroomBytes = 1 << 20
 // isNeededToFreeMQTTStorage reports whether p is a write that MQTT needs in order to free storage. Such a write resumes or removes
 // an existing session, completes a QoS 2 delivery, or removes a retained message. If a full account refused these writes,
 // its MQTT clients could never consume the messages that fill the account.
-func (s *Stream) isNeededToFreeMQTTStorage(p *incomingMessage) bool {
-	switch s.Name {
+func (in *ingester) isNeededToFreeMQTTStorage(p *incomingMessage) bool {
+	switch in.stream.Name {
 	case "$MQTT_sess":
 		replaced := protocol.HeaderValue(p.header, "Nats-Expected-Last-Subject-Sequence")
 		return replaced != nil && string(replaced) != "0"
@@ -44,7 +44,8 @@ func (s *Stream) isNeededToFreeMQTTStorage(p *incomingMessage) bool {
 func (s *Stream) redeliversInOrder() bool { return s.Name == "$MQTT_msgs" }
 
 // ignoresUnwanted reports whether p is an MQTT message that no session wants, so that its size does not matter.
-func (s *Stream) ignoresUnwanted(p *incomingMessage) bool {
+func (in *ingester) ignoresUnwanted(p *incomingMessage) bool {
+	s := in.stream
 	return s.Name == "$MQTT_msgs" && string(protocol.HeaderValue(p.header, protocol.IfWantedHeader)) == "true" && s.lacksInterest(p.subject)
 }
 

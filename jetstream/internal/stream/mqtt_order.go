@@ -98,8 +98,9 @@ func (s *Stream) isRefusalOfRepeatedWrite(why *api.Error) bool {
 
 // checkWriteOrder refuses a write to a stream of MQTT if this leader has not processed its predecessor, or has processed a
 // write of a later connection. It also removes the header that numbers the write.
-func (s *Stream) checkWriteOrder(p *incomingMessage) *publishRefusal {
-	if len(p.header) == 0 || !s.isMQTT() {
+func (in *ingester) checkWriteOrder(p *incomingMessage) *publishRefusal {
+	s := in.stream
+	if !s.isMQTT() {
 		return nil
 	}
 	value := protocol.HeaderValue(p.header, protocol.WriteOrderHeader)
@@ -118,7 +119,7 @@ func (s *Stream) checkWriteOrder(p *incomingMessage) *publishRefusal {
 	if epoch >= 1<<protocol.EpochBits {
 		epoch = 0
 	}
-	if err := s.writeOrder.admit(number, previous, client, epoch); err != nil {
+	if err := in.writeOrder.admit(number, previous, client, epoch); err != nil {
 		return &publishRefusal{err: err}
 	}
 	return nil

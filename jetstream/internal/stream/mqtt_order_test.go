@@ -77,10 +77,11 @@ func TestWriteOrderHeaderIsRemoved(t *testing.T) {
 			it := &inboxItem{header: []byte(block), requeued: isRequeued}
 			p := &incomingMessage{header: it.header, item: it}
 			s := &Stream{Name: "$MQTT_msgs", Env: &Env{}}
-			if why := s.checkWriteOrder(p); why != nil || string(p.header) != start+id+"\r\n" {
+			s.clearLeaderState()
+			if why := s.ingester.checkWriteOrder(p); why != nil || string(p.header) != start+id+"\r\n" {
 				t.Errorf("%q has become %q, with the refusal %v", block, p.header, why)
 			}
-			if s.writeOrder.admit(2, 1, 0, 0) != nil {
+			if s.ingester.writeOrder.admit(2, 1, 0, 0) != nil {
 				t.Errorf("the write in %q was not recorded", block)
 			}
 			if isRequeued && string(it.header) != block {

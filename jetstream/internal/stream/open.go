@@ -25,6 +25,7 @@ func New(env *Env, cfg *api.StreamConfig, created time.Time, dir string) *Stream
 		publisher: env.Broker.NewPublisher(core.KindJetStream), timer: time.NewTimer(time.Hour), clock: clock.New(env.Wall),
 		shortLived: layout.ShortLivedFiles{FS: env.FS, StreamDir: dir}, constructedAt: time.Now(), entrance: new(entrance),
 	}
+	s.clearLeaderState()
 	s.clock.SetOffset(env.ClockOffset)
 	s.clock.OnStep(s.followClockStep)
 	s.config.Store(cfg)

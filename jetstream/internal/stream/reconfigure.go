@@ -32,7 +32,8 @@ func (s *Stream) Reconfigure(next *api.StreamConfig) *api.Error {
 		s.removeConsumedMessages()
 	}
 	s.expireMessages()
-	s.reconfigureBatches(next)
+	s.batcher.reconfigure(next)
+	s.scheduler.reconfigure(old)
 	return nil
 }
 

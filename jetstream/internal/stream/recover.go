@@ -28,7 +28,7 @@ func (s *Stream) ResumeAfterRecovery() {
 	}
 	s.correctFutureTimes()
 	s.expireMessages()
-	s.recoverSchedules()
+	s.scheduler.load()
 	for _, c := range s.consumers {
 		s.WakeConsumer(c)
 	}

@@ -40,6 +40,7 @@ const (
 	removeUnneeded  removalKind = "unneeded" // see RemoveUnneededMessages
 	removeConsumed  removalKind = "consumed" // see removeConsumedMessages
 	removeSourced   removalKind = "sourced"  // see removeMsgsKeptForSourcing
+	removeEnded     removalKind = "ended"    // schedules that a later message has ended; see scheduler.reconfigure
 )
 
 // longRemoval is a removal that may take several steps.
@@ -134,6 +135,11 @@ func (s *Stream) resumeRemovals() {
 	}
 }
 
+// hasRemoval reports whether a long removal of the given kind is unfinished.
+func (s *Stream) hasRemoval(kind removalKind) bool {
+	return slices.ContainsFunc(s.longRemovals, func(r *longRemoval) bool { return r.kind == kind })
+}
+
 // hasRemovalWork reports whether continueRemovals has anything to do.
 func (s *Stream) hasRemovalWork() bool { return len(s.longRemovals) > 0 || len(s.heldCalls) > 0 }
 
@@ -170,7 +176,7 @@ func (s *Stream) runHeldCalls() {
 			s.heldCalls = nil
 		}
 		call()
-		s.appendAcceptedMessages()
+		s.ingester.appendAccepted()
 	}
 }
 
@@ -203,6 +209,8 @@ func (s *Stream) runRemovalStep() {
 		done = s.lowerLimits(r)
 	case r.kind == removeRolledUp:
 		done = s.continueRollup(r)
+	case r.kind == removeEnded:
+		done = s.scheduler.removeEnded(r)
 	case r.kind == removePurged && r.filter == ">":
 		done = s.purgeOldest(r)
 	default:
@@ -236,6 +244,15 @@ func (s *Stream) removeMatching(r *longRemoval) (done bool) {
 	// A consumer whose filters have changed may still wait for an unneeded message. As after a purge, it sends no advisory.
 	s.removals.SetPurging(true)
 	defer s.removals.SetPurging(false)
+	return s.readNextStep(r, func(m *store.Record) {
+		if r.kind == removePurged || s.isUnneeded(r.kind, m.Seq, m.Subject) {
+			s.removeMessage(m.Seq, r.cause())
+		}
+	})
+}
+
+// readNextStep calls visit with the messages of r's next step, in order. It reports whether that was the last step.
+func (s *Stream) readNextStep(r *longRemoval, visit func(m *store.Record)) (done bool) {
 	for n, size, m := 0, 0, &s.scratch; n < stepMessages && size < stepBytes; n++ {
 		seq, err := s.Messages.Next(r.matcher, r.nextSeq, m)
 		r.skippedSome = r.skippedSome || (err != nil && !errors.Is(err, store.ErrNotFound))
@@ -246,9 +263,7 @@ func (s *Stream) removeMatching(r *longRemoval) (done bool) {
 			continue
 		}
 		size += len(m.Header) + len(m.Payload)
-		if r.kind == removePurged || s.isUnneeded(r.kind, seq, m.Subject) {
-			s.removeMessage(seq, r.cause())
-		}
+		visit(m)
 	}
 	return false
 }
@@ -263,7 +278,8 @@ func (s *Stream) isWaitingForRemoval(c *consumer.Consumer) bool {
 func (s *Stream) settleSubject(subj string) {
 	for _, r := range s.longRemovals {
 		switch {
-		case r.kind == removeOverLimit || !subject.Valid(subj) || !subject.Overlaps(subj, r.filter):
+		case r.kind == removeOverLimit || r.kind == removeEnded:
+		case !subject.Valid(subj) || !subject.Overlaps(subj, r.filter):
 		case (r.kind == removePurged || r.kind == removeRolledUp) && subject.IsSubset(subj, r.filter):
 			s.purgeBefore(r, r.endSeq, subj)
 		default:
@@ -328,7 +344,7 @@ func (s *Stream) retryRemovals() {
 	if s.readOnlyErr.Load() != nil {
 		return
 	}
-	s.appendAcceptedMessages()
+	s.ingester.appendAccepted()
 	s.resumeRemovals()
 	s.FinishRemovals()
 	// A removal that has lost its description may have left the limits of one of its steps.

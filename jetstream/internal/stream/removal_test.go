@@ -250,7 +250,7 @@ func limitCase(change func(c *api.StreamConfig), want uint64) longRemovalCase {
 
 func rollupCase(subj string, want uint64, size int) longRemovalCase {
 	return longRemovalCase{want: want, size: size, start: func(_ *testing.T, s *Stream) *PurgeResult {
-		s.processPublish(&inboxItem{kind: itemPublish, subject: []byte(subj), header: []byte(rollupHeader)})
+		s.ingester.processPublish(&inboxItem{kind: itemPublish, subject: []byte(subj), header: []byte(rollupHeader)})
 		return nil
 	}}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/events"
+	"github.com/midge-nats/midge/jetstream/internal/headers"
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
@@ -29,12 +30,16 @@ func newRepublishRule(r *api.RePublish) (*republishRule, error) {
 
 // apply builds the message to republish for the stored message m. It returns a nil subj if m is not to be republished.
 // prevSeq is the sequence of the previous message on the subject of m.
-func (r *republishRule) apply(stream string, m *store.Record, prevSeq uint64) (subj, header, payload []byte) {
+func (r *republishRule) apply(stream string, m *store.Record, from origin, prevSeq uint64) (subj, header, payload []byte) {
 	to, ok := r.transform.Apply(string(m.Subject))
 	if !ok || !subject.ValidLiteral(to) {
 		return nil, nil, nil
 	}
 	header = appendStoredHeader(nil, stream, m)
+	if !from.takes(stepConditions) {
+		// Its conditions and its batch were about an earlier publish. A stream that gets the copy would refuse it for them.
+		header = headers.StripConditions(header)
+	}
 	header = fmt.Appendf(header[:len(header)-2], "Nats-Last-Sequence: %d\r\n", prevSeq)
 	payload = m.Payload
 	if r.headersOnly {

@@ -42,8 +42,8 @@ func (s *Stream) CheckRestoredSize(rec *store.Record) error {
 	}
 	p, c := incomingMessage{subject: rec.Subject, header: rec.Header, payload: rec.Payload}, s.Config()
 	// The other replicas get the message in a snapshot, so the limit of a log entry does not apply.
-	if why := s.checkRecordSize(&p, false); why != nil {
-		return why.err
+	if err := s.ingester.checkRecordSize(&p, false); err != nil {
+		return err
 	}
 	// The header that names a sourced message's origin has three subjects.
 	origin := min(len(protocol.HeaderValue(p.header, "Nats-Stream-Source")), 3*s.Env.Broker.MaxSubjectLen())
@@ -55,7 +55,7 @@ func (s *Stream) CheckRestoredSize(rec *store.Record) error {
 	if limit > 0 && size > limit {
 		return fmt.Errorf("%w: raise max_payload, which is %d", api.ErrStreamMessageExceedsMaximum, limit)
 	}
-	switch why := s.checkSize(&p, c); {
+	switch why := s.ingester.checkSize(&p, c); {
 	case why == nil:
 		return nil
 	case exceedsMaxMsgSize(&p, c):

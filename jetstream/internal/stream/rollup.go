@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/api"
@@ -25,8 +24,6 @@ var (
 func checkRollup(p *incomingMessage, c *api.StreamConfig) *publishRefusal {
 	v := p.headers.Rollup
 	switch {
-	case v == nil:
-		return nil
 	case !c.AllowRollup || c.DenyPurge:
 		return &publishRefusal{err: api.ErrStreamRollupFailed.With(errRollupNotPermitted), traceText: errRollupNotPermitted.Error()}
 	case bytes.EqualFold(v, rollupSub):
@@ -90,9 +87,7 @@ func (s *Stream) startNewRollups() {
 }
 
 // isRollingUp reports whether a rollup is among the long removals.
-func (s *Stream) isRollingUp() bool {
-	return slices.ContainsFunc(s.longRemovals, func(r *longRemoval) bool { return r.kind == removeRolledUp })
-}
+func (s *Stream) isRollingUp() bool { return s.hasRemoval(removeRolledUp) }
 
 // continueRollup runs a step of a rollup, and reports whether that was the last step.
 func (s *Stream) continueRollup(r *longRemoval) (done bool) {
@@ -116,7 +111,8 @@ func (s *Stream) finishStoreRollups() {
 }
 
 // claimStorageAfterRollups is like claimStorage, but refuses only when no unfinished rollup has space left to free.
-func (s *Stream) claimStorageAfterRollups(size int64) *api.Error {
+func (in *ingester) claimStorageAfterRollups(size int64) *api.Error {
+	s := in.stream
 	why := s.claimStorage(size, 0)
 	for why != nil && s.isRollingUp() {
 		s.runRemovalStep()

@@ -1,8 +1,8 @@
 package stream
 
 import (
-	"bytes"
-	"errors"
+	"cmp"
+	"container/heap"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,8 +14,21 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/internal/headers"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/protocol"
 )
+
+// scheduler runs a leader's schedules, and passes the messages that they produce to the ingester. [J-100]
+type scheduler struct {
+	stream          *Stream
+	bySubject       map[string]*schedule
+	queue           scheduleQueue
+	timer           clock.Timer // fires the first schedule of queue
+	reloadTimer     clock.Timer // retries loading the schedules after a read error
+	hasChanged      bool        // schedules were added or stopped since the last commit
+	replaced        []uint64    // see rememberReplaced
+	numReplacedKept int         // length of replaced after the last pruning
+	firedAt         int64       // the time of the turn that firedBytes is about
+	firedBytes      int
+}
 
 // schedule is a message schedule: a stored message that makes the stream produce other messages at set times. [J-100]
 // [jetstream-api.md 8.10]
@@ -23,9 +36,10 @@ type schedule struct {
 	subject  string
 	seq      uint64 // sequence of the message that defines the schedule
 	spec     headers.Schedule
-	storedAt time.Time // timestamp of that message
-	firesAt  time.Time // when the schedule fires next
-	timer    clock.Timer
+	storedAt time.Time      // timestamp of that message
+	firesAt  time.Time      // when the schedule fires next
+	deadline int64          // the same in Unix nanoseconds, but later if the schedule has to wait
+	queuePos int            // index in scheduler.queue + 1, or 0
 	state    store.Consumer // internal consumer that stores the next firing time; nil if that is not stored
 }
 
@@ -36,128 +50,50 @@ const scheduleStatePrefix = "$schedule "
 // minScheduleDelay is the minimum delay before a schedule fires.
 const minScheduleDelay = 250 * time.Millisecond
 
-// checkSchedule validates the headers of a message that defines or cancels a schedule.
-func (s *Stream) checkSchedule(p *incomingMessage, c *api.StreamConfig) *api.Error {
-	h := &p.headers
-	if !c.AllowMsgSchedules {
-		return api.ErrMessageSchedulesDisabled
+// update updates the schedules for a newly stored message. The message replaces any schedule on its own
+// subject, and may define a new one.
+func (sr *scheduler) update(r *store.Record) {
+	if old := sr.bySubject[string(r.Subject)]; old != nil {
+		sr.stop(old)
+		sr.rememberReplaced(old.seq)
 	}
-	if h.Schedule == nil {
-		return s.checkScheduleCancel(p)
-	}
-	switch _, err := headers.ParseSchedule(string(h.Schedule), h.ScheduleZone); {
-	case errors.Is(err, headers.ErrTimeZone):
-		return api.ErrMessageSchedulesTimeZoneInvalid
-	case err != nil:
-		return api.ErrMessageSchedulesPatternInvalid
-	}
-	if h.ScheduleTTL != nil {
-		if _, ok := s.parseTTL(h.ScheduleTTL); !ok {
-			return api.ErrMessageSchedulesTTLInvalid
-		}
-	}
-	if h.ScheduleRollup != nil && !bytes.EqualFold(h.ScheduleRollup, rollupSub) {
-		return api.ErrMessageSchedulesRollupInvalid
-	}
-	if h.ScheduleTTL != nil && !c.AllowMsgTTL {
-		return api.ErrMessageTTLDisabled
-	}
-	if err := s.checkScheduleSubjects(string(p.subject), h); err != nil {
-		return err
-	}
-	if h.Rollup != nil && !bytes.EqualFold(h.Rollup, rollupSub) {
-		return api.ErrMessageSchedulesRollupInvalid
-	}
-	if h.Rollup == nil {
-		p.header = protocol.AppendWithHeader(nil, p.header, "Nats-Rollup", "sub")
-		p.headers.Rollup = rollupSub
-	}
-	return nil
-}
-
-// checkScheduleSubjects checks a schedule's target and source subjects: first that each is valid, then that each
-// belongs to the stream. schedSubj is the subject of the schedule itself. [J-100]
-func (s *Stream) checkScheduleSubjects(schedSubj string, h *headers.Publish) *api.Error {
-	target, source := string(h.ScheduleTarget), string(h.ScheduleSource)
-	hasSource := h.ScheduleSource != nil
-	switch {
-	case !subject.ValidLiteral(target) || target == schedSubj || len(target) > s.Env.Broker.MaxSubjectLen():
-		return api.ErrMessageSchedulesTargetInvalid
-	case hasSource && (!subject.ValidLiteral(source) || source == target || source == schedSubj || len(source) > s.Env.Broker.MaxSubjectLen()):
-		return api.ErrMessageSchedulesSourceInvalid
-	case !s.hasSubject(target):
-		return api.ErrMessageSchedulesTargetInvalid
-	case hasSource && !s.hasSubject(source):
-		return api.ErrMessageSchedulesSourceInvalid
-	}
-	return nil
-}
-
-// hasSubject reports whether a literal subject matches one of the stream's subjects.
-func (s *Stream) hasSubject(subj string) bool {
-	return slices.ContainsFunc(s.Config().Subjects, func(own string) bool { return subject.Matches(subj, own) })
-}
-
-// checkScheduleCancel validates the headers of a published message that cancels a schedule.
-func (s *Stream) checkScheduleCancel(p *incomingMessage) *api.Error {
-	h := &p.headers
-	name := string(h.Scheduler)
-	if h.Scheduler == nil || string(h.ScheduleNext) != "purge" || name == string(p.subject) || !subject.ValidLiteral(name) {
-		return api.ErrMessageSchedulesSchedulerInvalid
-	}
-	s.appendAcceptedMessages()
-	if s.Messages.LastFor(name, 0, &s.scratch) == nil && protocol.HeaderValue(s.scratch.Header, "Nats-Schedule") == nil {
-		return api.ErrMessageSchedulesSchedulerInvalid
-	}
-	return nil
-}
-
-// updateSchedules updates the schedules for a newly stored message. The message replaces any schedule on its own
-// subject. It may also define a new schedule, or end the schedule on another subject.
-func (s *Stream) updateSchedules(r *store.Record) {
-	subj := string(r.Subject)
-	s.stopSchedule(subj)
 	if len(r.Header) == 0 {
 		return
 	}
 	var h headers.Publish
 	h.Parse(r.Header)
 	if h.Schedule != nil {
-		s.scheduleIndex.add(r)
-		s.maintainScheduleIndex(0)
-		s.addSchedule(subj, r.Seq, clock.UnixTime(r.Time), &h)
-		return
-	}
-	if string(h.ScheduleNext) == "purge" && h.Scheduler != nil {
-		s.endSchedule(string(h.Scheduler))
+		sr.stream.scheduleIndex.add(r)
+		sr.stream.maintainScheduleIndex(0)
+		sr.add(string(r.Subject), r.Seq, clock.UnixTime(r.Time), &h)
 	}
 }
 
-// endSchedule removes a schedule after its last firing, or when a client cancels it. It runs as part of an append,
-// which then notifies the consumers of the removal.
-func (s *Stream) endSchedule(subj string) {
-	s.stopSchedule(subj)
-	_, _ = s.storeForRemoval(store.CausePurge).Purge(store.Purge{Filter: subj}) // the commit reports any error
+// end removes the schedule on a subject, which the message at endSeq has ended. A later schedule on the subject
+// stays. The caller notifies the consumers of the removal.
+func (sr *scheduler) end(subj string, endSeq uint64) {
+	s := sr.stream
+	if sc := sr.bySubject[subj]; sc != nil {
+		sr.stop(sc)
+	}
+	_, _ = s.storeForRemoval(store.CausePurge).Purge(store.Purge{Filter: subj, Seq: endSeq}) // the commit reports any error
 }
 
-// stopSchedule stops the schedule on a subject, if there is one, and removes its stored firing time. It does not
-// remove the schedule's message.
-func (s *Stream) stopSchedule(subj string) {
-	old := s.schedules[subj]
-	if old == nil {
-		return
-	}
-	s.clock.StopTimer(&old.timer)
-	delete(s.schedules, subj)
-	s.schedulesChanged = true
-	if old.state != nil {
-		s.removeStoredState(old.state.Name())
+// stop stops a schedule, and removes its stored firing time. It does not remove the schedule's message.
+func (sr *scheduler) stop(sc *schedule) {
+	heap.Remove(&sr.queue, sc.queuePos-1)
+	sr.resetTimer()
+	delete(sr.bySubject, sc.subject)
+	sr.hasChanged = true
+	if sc.state != nil {
+		sr.stream.removeStoredState(sc.state.Name())
 	}
 }
 
-// addSchedule registers the schedule that a stored message defines, and sets its timer. If the firing time has
+// add registers the schedule that a stored message defines, and sets its timer. If the firing time has
 // already passed, the schedule fires at once.
-func (s *Stream) addSchedule(subj string, seq uint64, from time.Time, h *headers.Publish) {
+func (sr *scheduler) add(subj string, seq uint64, from time.Time, h *headers.Publish) {
+	s := sr.stream
 	when, err := headers.ParseSchedule(string(h.Schedule), h.ScheduleZone)
 	if err != nil {
 		// Ignore the schedule: it was stored by a server that supports more schedule patterns.
@@ -169,12 +105,11 @@ func (s *Stream) addSchedule(subj string, seq uint64, from time.Time, h *headers
 		return
 	}
 	sc := &schedule{subject: subj, seq: seq, spec: when, storedAt: from}
-	sc.timer.Fire = func(int64) { s.fireSchedule(sc) }
-	if s.schedules == nil {
-		s.schedules = make(map[string]*schedule)
+	if sr.bySubject == nil {
+		sr.bySubject = make(map[string]*schedule)
 	}
-	s.schedules[subj] = sc
-	s.schedulesChanged = true
+	sr.bySubject[subj] = sc
+	sr.hasChanged = true
 	if s.clock.IsFuture(from.UnixNano()) {
 		from = clock.UnixTime(s.clock.Now())
 	}
@@ -183,14 +118,15 @@ func (s *Stream) addSchedule(subj string, seq uint64, from time.Time, h *headers
 		at = from
 	}
 	if _, once := when.(headers.OnceSchedule); !once && s.Dir != "" {
-		at = s.findNextFireTime(sc, at, h)
+		at = sr.findNextFireTime(sc, at, h)
 	}
-	s.resumeSchedule(sc, at)
+	sr.resume(sc, at)
 }
 
-// resumeSchedule sets a schedule to a firing time that may be from a clock that was ahead of this one. A recurring schedule does not
+// resume sets a schedule to a firing time that may be from a clock that was ahead of this one. A recurring schedule does not
 // wait for such a time. A cron schedule skips its next occurrence only if that is the one for which it has last fired. [J-171]
-func (s *Stream) resumeSchedule(sc *schedule, at time.Time) {
+func (sr *scheduler) resume(sc *schedule, at time.Time) {
+	s := sr.stream
 	next := sc.spec.Next(clock.UnixTime(s.clock.Now()))
 	switch sc.spec.(type) {
 	case headers.OnceSchedule:
@@ -210,9 +146,9 @@ func (s *Stream) resumeSchedule(sc *schedule, at time.Time) {
 		}
 	}
 	if sc.state != nil && sc.state.State().Delivered.Consumer != uint64(at.UnixNano()) {
-		s.storeNextFireTime(sc, at)
+		sr.storeNextFireTime(sc, at)
 	}
-	s.setScheduleTimer(sc, at)
+	sr.setFireTime(sc, at)
 }
 
 // findNextFireTime returns the next firing time of a recurring schedule. It uses the first of these that applies:
@@ -221,7 +157,8 @@ func (s *Stream) resumeSchedule(sc *schedule, at time.Time) {
 //   - the time given as the at argument, unless it has passed
 //   - the time announced in the last message that the schedule produced
 //   - a time computed from the current time
-func (s *Stream) findNextFireTime(sc *schedule, at time.Time, h *headers.Publish) time.Time {
+func (sr *scheduler) findNextFireTime(sc *schedule, at time.Time, h *headers.Publish) time.Time {
+	s := sr.stream
 	var err error
 	if sc.state, err = s.Messages.Consumer(scheduleStatePrefix + strconv.FormatUint(sc.seq, 10)); err != nil {
 		s.Env.Log.Warnf("JetStream stream '%s > %s' cannot store the next time of schedule %q: %v", s.Env.Account.Name(), s.Name, sc.subject, err)
@@ -232,7 +169,7 @@ func (s *Stream) findNextFireTime(sc *schedule, at time.Time, h *headers.Publish
 	}
 	if store.Nanos(at) < s.clock.Now() {
 		at = sc.spec.Next(s.clock.WallTime())
-		if s.Messages.LastFor(string(h.ScheduleTarget), 0, &s.scratch) == nil {
+		if s.Messages.LastFor(string(s.ingester.transformSubject(h.ScheduleTarget)), 0, &s.scratch) == nil {
 			var made headers.Publish
 			made.Parse(s.scratch.Header)
 			if next, err := time.Parse(time.RFC3339Nano, string(made.ScheduleNext)); err == nil && string(made.Scheduler) == sc.subject {
@@ -244,117 +181,76 @@ func (s *Stream) findNextFireTime(sc *schedule, at time.Time, h *headers.Publish
 }
 
 // storeNextFireTime stores the next firing time of a recurring schedule.
-func (s *Stream) storeNextFireTime(sc *schedule, at time.Time) {
+func (sr *scheduler) storeNextFireTime(sc *schedule, at time.Time) {
 	if sc.state != nil {
-		s.Propose(sc.state, consumer.StateChange{Kind: consumer.Deliver, Flag: true, Delivery: store.Delivery{
-			ConsumerSeq: uint64(at.UnixNano()), StreamSeq: sc.seq, Time: s.clock.Now(), Count: 1,
+		sr.stream.Propose(sc.state, consumer.StateChange{Kind: consumer.Deliver, Flag: true, Delivery: store.Delivery{
+			ConsumerSeq: uint64(at.UnixNano()), StreamSeq: sc.seq, Time: sr.stream.clock.Now(), Count: 1,
 		}})
 	}
 }
 
-// setScheduleTimer arms a schedule's timer for a wall-clock time.
-func (s *Stream) setScheduleTimer(sc *schedule, at time.Time) {
-	sc.firesAt = at
-	s.clock.SetTimer(&sc.timer, max(store.Nanos(at), s.clock.Now()+int64(minScheduleDelay)))
+// reload forgets the schedules, and loads them from the store.
+func (sr *scheduler) reload() {
+	sr.bySubject, sr.queue = nil, nil
+	sr.resetTimer()
+	sr.load()
 }
 
-// fireSchedule stores the message that a schedule produces.
-func (s *Stream) fireSchedule(sc *schedule) {
-	s.appendAcceptedMessages() // they may replace or cancel the schedule
-	if s.schedules[sc.subject] != sc {
+// runsSchedules reports whether the schedules of a stream with the configuration c fire.
+func runsSchedules(c *api.StreamConfig) bool { return c.AllowMsgSchedules && !c.Sealed }
+
+// reconfigure stops the schedules of a stream that was sealed, and starts those of a stream that has begun to
+// allow them. Such a stream has copied its schedules from another one, where some may have ended since.
+func (sr *scheduler) reconfigure(old *api.StreamConfig) {
+	s := sr.stream
+	if runsSchedules(old) == runsSchedules(s.Config()) {
 		return
 	}
-	s.settleSubject(sc.subject)
-	if err := s.Messages.Load(sc.seq, &s.scratch); s.retryIfUnreadable(&sc.timer, err) {
-		return
-	} else if err != nil {
-		s.stopSchedule(sc.subject)
-		return
+	sr.reload()
+	if len(sr.bySubject) > 0 || sr.reloadTimer.IsSet() {
+		s.startRemoval(&longRemoval{kind: removeEnded, filter: ">", endSeq: s.lastSeq + 1})
 	}
-	var h headers.Publish
-	header, payload := bytes.Clone(s.scratch.Header), bytes.Clone(s.scratch.Payload)
-	h.Parse(header)
-	next := time.Time{}
-	if _, once := sc.spec.(headers.OnceSchedule); !once {
-		next = sc.spec.Next(clock.UnixTime(s.clock.Now()))
-	}
-	if h.ScheduleSource != nil {
-		s.settleSubject(string(h.ScheduleSource))
-		if err := s.Messages.LastFor(string(h.ScheduleSource), 0, &s.scratch); s.retryIfUnreadable(&sc.timer, err) {
+}
+
+// removeEnded runs a step of the removal r, which reads the stream's messages in order and removes the
+// schedules that they have ended. It reports whether that was the last step.
+func (sr *scheduler) removeEnded(r *longRemoval) (done bool) {
+	s := sr.stream
+	return s.readNextStep(r, func(m *store.Record) {
+		var h headers.Publish
+		h.Parse(m.Header)
+		if !h.EndsSchedule() {
 			return
-		} else if err == nil {
-			header, payload = bytes.Clone(s.scratch.Header), bytes.Clone(s.scratch.Payload)
 		}
-	}
-	p := incomingMessage{subject: bytes.Clone(h.ScheduleTarget), payload: payload}
-	p.header = headers.BuildScheduledHeader(header, sc.subject, next, &h)
-	p.headers.Parse(p.header)
-	if ttl, ok := headers.ParseTTL(h.ScheduleTTL); ok && h.ScheduleTTL != nil {
-		p.ttl = ttl
-	}
-	if h.ScheduleRollup != nil {
-		p.rollup = store.RollupSubject
-	}
-	// The message of a one-time schedule without a source takes the place of the schedule, so it needs no further space.
-	var why *api.Error
-	if !next.IsZero() || h.ScheduleSource != nil {
-		why = s.checkSpace(&p)
-	}
-	s.advanceSchedule(sc, next, why == nil)
-	if why == nil {
-		s.acceptPublish(&p)
-		s.appendAcceptedMessages()
-	} else if !next.IsZero() {
-		s.countRefused(&p, &publishRefusal{err: why})
+		sc := cmp.Or(sr.bySubject[string(h.Scheduler)], sr.bySubject[string(s.ingester.transformSubject(h.Scheduler))])
+		if sc != nil && sc.seq < m.Seq {
+			sr.end(sc.subject, m.Seq)
+		}
+	})
+}
+
+// followClockStep follows a step of the wall clock. [J-170]
+func (sr *scheduler) followClockStep(step time.Duration) {
+	for _, sc := range sr.bySubject {
+		at := sc.firesAt
+		if _, isInterval := sc.spec.(headers.IntervalSchedule); isInterval {
+			at = at.Add(step)
+		}
+		sr.resume(sc, at)
 	}
 }
 
-// advanceSchedule sets a schedule that was due to its next time, which is zero for a one-time schedule. If the schedule's
-// message did not fit within the storage limits, a recurring schedule misses that occurrence, and a one-time schedule
-// tries again in a second. [J-25]
-func (s *Stream) advanceSchedule(sc *schedule, next time.Time, fits bool) {
-	switch {
-	case !next.IsZero():
-		s.storeNextFireTime(sc, next)
-		s.setScheduleTimer(sc, next)
-	case fits:
-		s.stopSchedule(sc.subject)
-	default:
-		s.clock.SetTimer(&sc.timer, s.clock.Now()+int64(time.Second))
-	}
-}
-
-// retryIfUnreadable reports whether err is a temporary read failure. If so, it sets the given timer to fire in one
-// second.
-func (s *Stream) retryIfUnreadable(retry *clock.Timer, err error) bool {
-	unreadable := errors.Is(store.ReadFailure(err), store.ErrUnreadable)
-	if unreadable {
-		s.clock.SetTimer(retry, s.clock.Now()+int64(time.Second))
-	}
-	return unreadable
-}
-
-// reloadSchedules reloads the schedules from the store after a commit was rolled back.
-func (s *Stream) reloadSchedules() {
-	if !s.schedulesChanged {
-		return
-	}
-	for _, sc := range s.schedules {
-		s.clock.StopTimer(&sc.timer)
-	}
-	s.schedules = nil
-	s.recoverSchedules()
-}
-
-// recoverSchedules loads the schedules from the store. A schedule that has missed several firing times fires only
+// load loads the schedules from the store. A schedule that has missed several firing times fires only
 // once.
-func (s *Stream) recoverSchedules() {
-	if !s.Config().AllowMsgSchedules {
+func (sr *scheduler) load() {
+	s := sr.stream
+	if !runsSchedules(s.Config()) {
 		return
 	}
 	kept := s.Messages.Consumers()
+	sr.loadReplaced(kept)
 	for _, seq := range s.listScheduleCandidates() {
-		if err := s.Messages.Load(seq, &s.scratch); s.retryIfUnreadable(&s.scheduleReloadTimer, err) {
+		if err := s.Messages.Load(seq, &s.scratch); s.retryIfUnreadable(&sr.reloadTimer, err) {
 			// Skip the cleanup below: until all schedules are loaded, it is not known which stored firing times are
 			// obsolete.
 			return
@@ -363,16 +259,16 @@ func (s *Stream) recoverSchedules() {
 		}
 		var h headers.Publish
 		h.Parse(s.scratch.Header)
-		if h.Schedule == nil {
+		if _, isReplaced := slices.BinarySearch(sr.replaced, seq); isReplaced || h.Schedule == nil {
 			continue
 		}
 		if subj := string(s.scratch.Subject); s.Messages.SubjectState(subj).Last == seq {
-			s.addSchedule(subj, seq, clock.UnixTime(s.scratch.Time), &h)
+			sr.add(subj, seq, clock.UnixTime(s.scratch.Time), &h)
 		}
 	}
 	// Remove the stored firing times of schedules whose messages were removed.
 	inUse := make(map[string]bool)
-	for _, sc := range s.schedules {
+	for _, sc := range sr.bySubject {
 		if sc.state != nil {
 			inUse[sc.state.Name()] = true
 		}

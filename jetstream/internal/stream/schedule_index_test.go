@@ -53,7 +53,7 @@ func (b scheduleBench) fill(numSubjects int) {
 func (b scheduleBench) expectAfterElection(another bool, want ...string) {
 	b.t.Helper()
 	b.check(b.stepDownAndElect(another))
-	if got := slices.Sorted(maps.Keys(b.stream.schedules)); !slices.Equal(got, want) {
+	if got := slices.Sorted(maps.Keys(b.stream.scheduler.bySubject)); !slices.Equal(got, want) {
 		b.t.Fatalf("the new leader has the schedules %q, want %q", got, want)
 	}
 }

@@ -26,7 +26,7 @@ func (s searchedStream) AskLeader(ask func(search.Leader)) (isCommitted bool, er
 
 // FindMsgID implements search.Leader.
 func (s searchedStream) FindMsgID(id []byte) (seq uint64, storedAt int64) {
-	seq, ok := s.findDuplicate(id)
+	seq, ok := s.ingester.findDuplicate(id)
 	if !ok {
 		return 0, 0
 	}

@@ -21,7 +21,7 @@ func (s *Stream) isReplicated() bool {
 
 // hasUncommittedChanges reports whether the stream has changes that are not committed yet.
 func (s *Stream) hasUncommittedChanges() bool {
-	return s.isReplicated() && (s.hasStagedChanges || len(s.metadataChanges) > 0 || s.committed < s.index || s.numAppended < len(s.recs))
+	return s.isReplicated() && (s.hasStagedChanges || len(s.metadataChanges) > 0 || s.committed < s.index || s.ingester.hasUnappended())
 }
 
 // SendWithIntent implements source.Stream. It publishes a message at once, and reports whether a subscriber received it.

@@ -1,7 +1,6 @@
 package stream
 
 import (
-	"bytes"
 	"reflect"
 	"slices"
 	"time"
@@ -10,9 +9,7 @@ import (
 	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/events"
-	"github.com/midge-nats/midge/jetstream/internal/headers"
 	"github.com/midge-nats/midge/jetstream/internal/source"
-	"github.com/midge-nats/midge/jetstream/store"
 )
 
 // StartSources starts and stops mirroring and sourcing to match the configuration.
@@ -36,7 +33,7 @@ func (s *Stream) reconcileSources() {
 				return
 			}
 		}
-		src, err := source.New(s, &s.sourceEnv, cfg, mirror, s.lastTime)
+		src, err := source.New(s, &s.sourceEnv, cfg, mirror, s.ingester.lastTime)
 		if err != nil {
 			s.Env.Log.Errorf("JetStream stream '%s > %s' cannot source from %q: %v", s.Env.Account.Name(), s.Name, cfg.Name, err)
 			return
@@ -51,7 +48,11 @@ func (s *Stream) reconcileSources() {
 		keep(cfg, false)
 	}
 	for _, src := range old {
-		if src != nil {
+		switch {
+		case src == nil:
+		case slices.ContainsFunc(s.sources, src.SharesConsumerWith):
+			src.StopKeepingOriginConsumer()
+		default:
 			// Stop the old sources only after the new ones have started. Otherwise an origin with interest retention
 			// could briefly have no consumer and drop messages.
 			src.Stop()
@@ -69,8 +70,7 @@ func (s *Stream) ScheduleRemovedSourceCleanup(next *api.StreamConfig) error {
 	}
 	return s.Inspect(func() {
 		for _, src := range s.sources {
-			stays := func(cfg *api.StreamSource) bool { return reflect.DeepEqual(src.Config(), cfg) }
-			if !stays(next.Mirror) && !slices.ContainsFunc(next.Sources, stays) {
+			if !src.ContinuesAs(next.Mirror) && !slices.ContainsFunc(next.Sources, src.ContinuesAs) {
 				src.ScheduleConsumerDeletion()
 			}
 		}
@@ -106,40 +106,6 @@ func (s *Stream) DescribeSources(info *api.StreamInfo) {
 	}))
 }
 
-func (s *Stream) isDuplicate(id []byte) bool {
-	_, dup := s.findDuplicate(id)
-	return dup
-}
-
-// prepareToStoreSourced reports whether a mirrored or sourced message can be stored at the moment. It also applies the
-// message's TTL and rollup headers, if this stream allows them. [J-28] [J-97]
-func (s *Stream) prepareToStoreSourced(p *incomingMessage) bool {
-	c := s.Config()
-	p.headers.Parse(p.header)
-	if p.headers.TTL != nil && c.AllowMsgTTL {
-		p.ttl, _ = headers.ParseTTL(p.headers.TTL)
-	}
-	// The result is ignored: if the stream does not allow rollups, the message is stored as an ordinary message.
-	checkRollup(p, c)
-	m := droppedMessage{subject: p.subject, header: p.header, payload: p.payload, refusal: api.ErrInsufficientResources}
-	if c.Sealed {
-		m.refusal = api.ErrStreamSealed
-	}
-	if s.readOnlyErr.Load() != nil || c.Sealed {
-		s.sourceBlockage, s.sourceRefusal = s.describeRefusal(&m), m.refusal
-		return false
-	}
-	why := api.ErrStreamMessageExceedsMaximum
-	if !exceedsMaxMsgSize(p, c) {
-		why = s.checkSpace(p)
-	}
-	if m.refusal = why; why != nil {
-		s.sourceBlockage, s.sourceRefusal = s.describeRefusal(&m), m.refusal
-		s.warnOfBlockedSource(why.Description)
-	}
-	return why == nil
-}
-
 // blockedSourceWarningInterval is the shortest time between two warnings of warnOfBlockedSource. It is long because a stream
 // with discard: new may be meant to hold its origin back.
 const blockedSourceWarningInterval = 10 * time.Minute
@@ -153,19 +119,6 @@ func (s *Stream) warnOfBlockedSource(why string) {
 	}
 }
 
-// appendSourcedMessage appends the mirrored or sourced message that was just queued, and reports whether the store
-// accepted it.
-func (s *Stream) appendSourcedMessage() bool {
-	s.appendAcceptedMessages()
-	r := &s.recs[len(s.recs)-1]
-	if r.Err != nil {
-		m := droppedMessage{subject: r.Subject, header: r.Header, payload: r.Payload, refusal: storeErrorToAPI(r.Err)}
-		s.sourceBlockage, s.sourceRefusal = s.describeRefusal(&m), m.refusal
-		s.warnOfBlockedSource(r.Err.Error())
-	}
-	return r.Err == nil
-}
-
 // storeQueuedSourceMessages stores mirrored and sourced messages that were waiting for space.
 func (s *Stream) storeQueuedSourceMessages() {
 	for _, src := range s.sources {
@@ -173,52 +126,31 @@ func (s *Stream) storeQueuedSourceMessages() {
 	}
 }
 
-// StoreMirrored implements source.Stream: it stores a message under the origin's
-// sequence and time. [J-92]
-func (s *Stream) StoreMirrored(m store.Record) bool {
-	p := incomingMessage{subject: m.Subject, header: m.Header, payload: m.Payload, sourced: true}
-	if !s.prepareToStoreSourced(&p) {
-		return false
+// StoreCopy implements source.Stream. [J-92] [J-93]
+func (s *Stream) StoreCopy(from source.MessageOrigin, subj, header, payload []byte) bool {
+	p := incomingMessage{origin: fromSource, copyOf: from, subject: subj, header: header, payload: payload}
+	event := events.Source
+	if from.Source.IsMirror() {
+		p.origin, event = fromMirror, events.Mirror
 	}
-	s.mustCommit = true
-	s.recs = append(s.recs, store.Record{
-		Seq: m.Seq, Time: m.Time, TTL: p.ttl, Subject: p.subject, Header: p.header, Payload: p.payload, Rollup: p.rollup,
-	})
-	s.pendingAcks = append(s.pendingAcks, pendingAck{})
-	if !s.appendSourcedMessage() {
-		return false
-	}
-	s.TraceMessage(events.Mirror, &s.recs[len(s.recs)-1], "", 0)
-	return true
-}
-
-// StoreSourced implements source.Stream: it stores a message from a source under a new sequence and timestamp of this
-// stream. [J-93]
-func (s *Stream) StoreSourced(from source.MessageOrigin, subj, header, payload []byte) bool {
-	p := incomingMessage{subject: bytes.Clone(s.transformSubject(subj)), header: header, payload: payload, sourced: true}
-	if !s.prepareToStoreSourced(&p) {
-		return false
-	}
-	accepted := true
+	p.headers.Parse(header)
+	why := s.ingester.admitNow(&p)
 	switch {
-	case p.headers.MsgID != nil && s.dedupe.window > 0 && s.isDuplicate(p.headers.MsgID):
+	case why == nil:
+		if !p.isSkipped() {
+			s.TraceMessage(event, s.ingester.lastRecord(), "", 0)
+		}
+	case why.err == nil:
 		s.tallyRefusal(drops.Duplicate, nil, 1)
-		accepted = false
-	case s.Config().AllowMsgCounter:
-		if accepted = s.addSourcedCounter(from, &p); accepted {
-			s.acceptPublish(&p)
-		}
-	case s.lacksInterest(p.subject):
-		s.skipWithoutInterest(&p)
-		accepted = false
+	case why.isFinal:
+		s.countRefused(&p, why)
 	default:
-		s.acceptPublish(&p)
-	}
-	if accepted {
-		if !s.appendSourcedMessage() {
-			return false
+		m := droppedMessage{subject: p.subject, header: p.header, payload: p.payload, refusal: why.err}
+		s.sourceBlockage, s.sourceRefusal = s.describeRefusal(&m), why.err
+		if !s.Config().Sealed && s.readOnlyErr.Load() == nil { // the first is meant, and the second was logged
+			s.warnOfBlockedSource(why.err.Description)
 		}
-		s.TraceMessage(events.Source, &s.recs[len(s.recs)-1], "", 0)
+		return false
 	}
 	return true
 }

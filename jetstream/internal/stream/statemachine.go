@@ -175,7 +175,7 @@ func (sm *StateMachine) Lead(existing ...*core.Subscription) error {
 	s := sm.stream
 	s.initLeaderState()
 	s.completeIndex.Store(0) // a leader has applied all committed entries
-	s.resumeFastBatches()
+	s.batcher.resumeFastBatches()
 	// Call Serve even if an earlier step fails. Serve takes ownership of the existing subscriptions, so that they are
 	// unsubscribed when the stream steps down.
 	// A follower's store only repeats the leader's removals, so it still has the limits that it was opened with.

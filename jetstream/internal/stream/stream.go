@@ -178,7 +178,7 @@ func (s *Stream) runTurns() {
 		s.saveMsgIDs()
 		s.logFailure(s.shortLived.Flush())
 	}
-	s.closeBatches()
+	s.batcher.closeAll()
 }
 
 // awaitWork waits until the inbox has items or the timer fires, and then locks s.busy. It returns false if the stream
@@ -370,8 +370,8 @@ func (s *Stream) runTurn() {
 			size = 0
 		}
 		s.handleInboxItem(it)
-		if len(s.recs)-s.numAppended >= maxAppendedAtOnce && s.removals.Enabled {
-			s.appendAcceptedMessages()
+		if len(s.ingester.recs)-s.ingester.numAppended >= maxAppendedAtOnce && s.removals.Enabled {
+			s.ingester.appendAccepted()
 		}
 	}
 	s.fireDueTimers()
@@ -389,7 +389,7 @@ const maxCommitBytes = 8 << 20
 
 // commitTurn commits the pending changes, and sends the responses that were waiting for the commit.
 func (s *Stream) commitTurn() {
-	s.appendAcceptedMessages()
+	s.ingester.appendAccepted()
 	if s.uncountedBytes.Load() > 0 {
 		s.updateUsage() // before the wait for the disk, because the claims may overstate what was stored
 	}
@@ -397,8 +397,7 @@ func (s *Stream) commitTurn() {
 		return
 	}
 	s.finishPostCommitEffects()
-	clear(s.recs)
-	s.recs, s.pendingAcks, s.numAppended = s.recs[:0], s.pendingAcks[:0], 0
+	s.ingester.forgetAccepted()
 }
 
 // handleInboxItem dispatches one item by its kind.
@@ -422,7 +421,7 @@ func (s *Stream) handleInboxItem(it *inboxItem) {
 				s.reportLostPublish(it.reply)
 			}
 		default:
-			s.processPublish(it)
+			s.ingester.processPublish(it)
 		}
 		return
 	case itemSource:
@@ -430,7 +429,7 @@ func (s *Stream) handleInboxItem(it *inboxItem) {
 		return
 	}
 	// Append the accepted publishes first, so that this item sees them in the store.
-	s.appendAcceptedMessages()
+	s.ingester.appendAccepted()
 	switch it.kind {
 	case itemConsumer:
 		s.handleConsumerMessage(it)
@@ -489,7 +488,9 @@ func (s *Stream) releaseIdleMemory() {
 	}
 	var quiet bool
 	if s.input, quiet = s.inbox.shrink(s.reusableTurnInput()); quiet && len(s.effects) == 0 {
-		s.recs, s.pendingAcks, s.effects, s.spareBuffers, s.scratch = nil, nil, nil, nil, store.Record{}
+		s.ingester.recs, s.ingester.pendingAcks = nil, nil
+		s.effects, s.spareBuffers = nil, nil
+		s.scratch = store.Record{}
 		s.removals.FreeMemory()
 		s.filterGroups, s.bulkRemovals = nil, nil
 		s.publisher.EndBatchAndFreeBuffers()

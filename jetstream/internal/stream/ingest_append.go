@@ -1,0 +1,170 @@
+package stream
+
+import (
+	"errors"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/events"
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/trace"
+)
+
+// This file is on the hot path of message handling.
+
+// pendingAck holds what is needed to acknowledge a message, and to take its last steps, once it has been appended.
+type pendingAck struct {
+	reply         []byte
+	counterValue  string
+	msgID         string
+	endedSchedule string
+	item          *inboxItem
+	origin        origin
+	isUnwanted    bool
+}
+
+// hasUnappended reports whether accepted messages have yet to reach the store.
+func (in *ingester) hasUnappended() bool { return in.numAppended < len(in.recs) }
+
+// appendAccepted appends all accepted messages to the store in one call, and queues their responses.
+func (in *ingester) appendAccepted() {
+	if in.hasUnappended() {
+		_ = in.appendToStore(false) // each message has its own response
+	}
+}
+
+// appendBatch stores all messages of an atomic batch, which have passed their checks, or none. The caller responds.
+func (in *ingester) appendBatch(msgs []incomingMessage) error {
+	in.appendAccepted()
+	for i := range msgs {
+		in.accept(&msgs[i])
+	}
+	return in.appendToStore(true)
+}
+
+// appendToStore appends the accepted messages, and takes the steps that follow for those that the store has taken.
+func (in *ingester) appendToStore(isAtomic bool) error {
+	s := in.stream
+	recs, owners := in.recs[in.numAppended:], in.pendingAcks[in.numAppended:]
+	in.numAppended = len(in.recs)
+	s.makeRoomFor(recs)
+	lastSeqs := in.findLastSeqsForRepublish(recs)
+	_, err := s.storeForWrite().Append(recs, isAtomic)
+	hasUnwanted := false
+	for i := range recs {
+		r, o := &recs[i], &owners[i]
+		if r.Err == nil {
+			r.Err = err
+		}
+		if !isAtomic {
+			in.queueAppendResponse(r, o)
+		}
+		if r.Err == nil {
+			in.finishStored(r, o, lastSeqs)
+			hasUnwanted = hasUnwanted || o.isUnwanted
+		} else if o.msgID != "" {
+			s.dedupe.remove(o.msgID)
+		}
+	}
+	s.lastSeq = s.Messages.State().LastSeq
+	s.onMessagesAppended(recs)
+	for i := 0; hasUnwanted && i < len(recs); i++ {
+		if owners[i].isUnwanted {
+			s.removeUnneededMessage(recs[i].Seq, store.CauseUnknown)
+		}
+	}
+	return err
+}
+
+// queueAppendResponse queues the acknowledgement for a record that was passed to the store, or the error response if
+// the store refused it.
+func (in *ingester) queueAppendResponse(r *store.Record, o *pendingAck) {
+	s := in.stream
+	if r.Err != nil {
+		refusal := storeErrorToAPI(r.Err)
+		s.countStoreRefusal(r, o, refusal)
+		if errors.Is(r.Err, store.ErrFull) {
+			s.Env.Host.RecordRefusedWrite(r.Err)
+		}
+		p := incomingMessage{reply: o.reply, item: o.item}
+		s.queueReply(&p, &postCommitEffect{kind: effectRefused, err: refusal}, trace.Outcome{
+			Subject: string(r.Subject), Error: r.Err.Error(), Drop: events.StoreDropReason(r.Err).String(),
+		})
+		return
+	}
+	e := postCommitEffect{kind: effectStored, seq: r.Seq, counterValue: o.counterValue}
+	if o.item != nil {
+		e.numPublishes, e.record = 1, r
+		e.sender, e.isUntracked = o.item.sender, o.item.isUntracked
+	}
+	if o.item != nil && o.item.traced != nil {
+		e.traced = o.item.traced
+		e.traced.outcome.Subject, e.traced.outcome.Seq = string(r.Subject), r.Seq
+	}
+	s.queuePostCommitEffect(&e, o.reply)
+}
+
+// finishStored takes the steps that need the sequence of a stored message. Later messages of the same append may be in
+// the store already, so nothing here may concern sequences above that of r. It updates lastSeqs, which is the result of
+// findLastSeqsForRepublish.
+func (in *ingester) finishStored(r *store.Record, o *pendingAck, lastSeqs map[string]uint64) {
+	s := in.stream
+	s.dedupe.lastID = o.msgID
+	if o.msgID != "" {
+		s.dedupe.setSeq(o.msgID, r.Seq)
+	}
+	if o.endedSchedule != "" {
+		s.scheduler.end(o.endedSchedule, r.Seq)
+	}
+	if o.origin.takes(stepTimers) {
+		if r.TTL > 0 {
+			s.setTTLTimer(r)
+		}
+		if s.Config().AllowMsgSchedules {
+			s.scheduler.update(r)
+		}
+	}
+	if lastSeqs == nil || o.isUnwanted {
+		return
+	}
+	if o.origin.takes(stepRepublish) {
+		e := postCommitEffect{kind: effectRepublish, origin: o.origin, record: r, seq: lastSeqs[string(r.Subject)]}
+		s.effects = append(s.effects, e)
+	}
+	lastSeqs[string(r.Subject)] = r.Seq
+}
+
+// findLastSeqsForRepublish returns the last sequence of each subject of recs, which republished messages carry in a
+// header. It returns nil if the stream does not republish. [J-91]
+func (in *ingester) findLastSeqsForRepublish(recs []store.Record) map[string]uint64 {
+	s := in.stream
+	if s.republish == nil {
+		return nil
+	}
+	lastSeqs := make(map[string]uint64)
+	for i := range recs {
+		if _, isKnown := lastSeqs[string(recs[i].Subject)]; isKnown {
+			continue
+		}
+		subj := string(recs[i].Subject)
+		if s.isRollingUp() {
+			s.settleLastMessage(subj)
+		}
+		lastSeqs[subj] = s.Messages.SubjectState(subj).Last
+	}
+	return lastSeqs
+}
+
+// forgetAccepted empties the list of accepted messages, after they have been committed or rolled back.
+func (in *ingester) forgetAccepted() {
+	clear(in.recs)
+	in.recs, in.pendingAcks = in.recs[:0], in.pendingAcks[:0]
+	in.numAppended = 0
+}
+
+// storeErrorToAPI returns the API error for a message that the store has refused with err.
+func storeErrorToAPI(err error) *api.Error {
+	if errors.Is(err, store.ErrFull) {
+		return api.ErrInsufficientResources
+	}
+	return api.ErrStreamStoreFailed.With(err)
+}
