@@ -191,7 +191,7 @@ func TestPromotedCopyFiresOnlyPendingSchedules(t *testing.T) {
 		t.Run(fmt.Sprintf("mirror=%v,rollups=%v,restart=%v", isMirror, rollsUp, restarts), func(t *testing.T) {
 			runIngestTest(t, func(b *ingestBench) {
 				b.create("S", streamConfig{"allow_msg_schedules": true})
-				cfg := streamConfig{"sources": []fields{{"name": "S"}}, "allow_rollup_hdrs": rollsUp, "duplicate_window": time.Hour}
+				cfg := streamConfig{"sources": []fields{{"name": "S"}}, "allow_rollup_hdrs": rollsUp}
 				if isMirror {
 					cfg["mirror"], cfg["sources"] = fields{"name": "S"}, nil
 				}

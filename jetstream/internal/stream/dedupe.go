@@ -5,6 +5,7 @@ package stream
 import (
 	"encoding/json"
 
+	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
 	"github.com/midge-nats/midge/jetstream/store/layout"
@@ -145,6 +146,14 @@ func (s *Stream) recoverMsgIDs(now int64) error {
 		s.dedupe.lastID = s.dedupe.findID(state.LastSeq)
 	}
 	return nil
+}
+
+// openDuplicateWindow reads the ids of the latest messages if an update has given the stream a duplicate window, as it does
+// when a mirror becomes an ordinary stream. old is the configuration before the update. [J-23]
+func (s *Stream) openDuplicateWindow(old *api.StreamConfig) {
+	if old.Duplicates <= 0 && s.dedupe.window > 0 {
+		s.logFailure(s.readMsgIDs(0, s.clock.ReadStreamTime()-int64(s.dedupe.window)))
+	}
 }
 
 // readMsgIDs adds the ids of the messages after the sequence known that were stored at or after the time since.

@@ -39,8 +39,9 @@
 //   - The stream and its turns: stream.go, env.go, subscriptions.go, inbox.go, commit.go, effect.go and send.go.
 //   - Opening, updating and stopping a stream: open.go, recover.go, restore.go, reconfigure.go,
 //     info.go and halt.go (after a panic).
-//   - Publishing: publish.go, check.go, space.go and dedupe*.go, with batch.go, fastbatch*.go,
-//     counter.go, rollup.go, schedule.go and republish.go for the optional features.
+//   - The one way into the stream: ingest*.go, with the steps in check.go, space.go, dedupe*.go, counter.go,
+//     rollup.go, schedule_check.go and republish.go.
+//   - What feeds it: publish.go, batch.go and fastbatch*.go, schedule*.go, expiry.go and sources.go.
 //   - Before a publish reaches the inbox, on any server: subjectindex.go finds its stream, and
 //     throttle*.go slow down publishers that are faster than the stream.
 //   - Reading: direct*.go serve direct gets, find.go selects a message, and position.go lets a client

@@ -231,7 +231,9 @@ func (s *Stream) applyEntry(index uint64, text []byte) ([]metadataChange, error)
 	}
 	for _, n := range metadata {
 		if err == nil && n.Kind == metadataConfig {
+			old := s.Config()
 			err = s.configure(n.Config)
+			s.openDuplicateWindow(old)
 		}
 	}
 	if err != nil {

@@ -46,11 +46,11 @@ const (
 // maxTurnBytes to the entry, because any number of schedules or inactive consumers may be due at once. [JC-191]
 func (s *Stream) fireDueTimers() {
 	const overheadBytes = 64 // of a message or a metadata change, roughly
-	numRecs, numChanges := len(s.recs), len(s.metadataChanges)
+	numRecs, numChanges := len(s.ingester.recs), len(s.metadataChanges)
 	size := 0
 	s.clock.FireDueTimersWhile(func() bool {
-		for ; numRecs < len(s.recs); numRecs++ {
-			r := &s.recs[numRecs]
+		for ; numRecs < len(s.ingester.recs); numRecs++ {
+			r := &s.ingester.recs[numRecs]
 			size += overheadBytes + len(r.Subject) + len(r.Header) + len(r.Payload)
 		}
 		for ; numChanges < len(s.metadataChanges); numChanges++ {

@@ -31,6 +31,7 @@ func (s *Stream) Reconfigure(next *api.StreamConfig) *api.Error {
 	if next.Retention == api.InterestRetention && old.Retention != next.Retention {
 		s.removeConsumedMessages()
 	}
+	s.openDuplicateWindow(old)
 	s.expireMessages()
 	s.batcher.reconfigure(next)
 	s.scheduler.reconfigure(old)

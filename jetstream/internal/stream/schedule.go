@@ -26,8 +26,6 @@ type scheduler struct {
 	hasChanged      bool        // schedules were added or stopped since the last commit
 	replaced        []uint64    // see rememberReplaced
 	numReplacedKept int         // length of replaced after the last pruning
-	firedAt         int64       // the time of the turn that firedBytes is about
-	firedBytes      int
 }
 
 // schedule is a message schedule: a stored message that makes the stream produce other messages at set times. [J-100]

@@ -13,12 +13,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-const (
-	// scheduleRetryDelay is how long a schedule waits if it cannot fire and must not miss its turn.
-	scheduleRetryDelay = time.Second
-	// firingOverheadBytes is roughly what a firing adds to a log entry besides its message and the schedule's subject.
-	firingOverheadBytes = 128
-)
+// scheduleRetryDelay is how long a schedule waits if it cannot fire and must not miss its turn.
+const scheduleRetryDelay = time.Second
 
 // scheduleQueue is a heap of schedules in the order in which they fire. Those that have waited for the same deadline
 // fire in the order in which they were due, and then in the order in which they were stored. [J-100]
@@ -86,21 +82,15 @@ func (sr *scheduler) resetTimer() {
 	}
 }
 
-// fireNext fires the first schedule of the queue if it is due. However many are due, a turn fires only as many
-// as fit in one log entry.
+// fireNext fires the first schedule of the queue if it is due.
 func (sr *scheduler) fireNext(now int64) {
 	s := sr.stream
 	s.ingester.appendAccepted() // they may replace or cancel the schedule
-	if sr.firedAt != now {
-		sr.firedAt, sr.firedBytes = now, 0
-	}
 	switch {
 	case len(sr.queue) == 0 || sr.queue[0].deadline > now:
 		sr.resetTimer()
 	case s.hasRemoval(removeEnded):
 		s.clock.SetTimer(&sr.timer, now+int64(minScheduleDelay))
-	case sr.firedBytes >= maxTurnBytes:
-		s.clock.SetTimer(&sr.timer, now+1)
 	default:
 		sr.fire(sr.queue[0])
 	}
@@ -115,7 +105,6 @@ func (sr *scheduler) fire(sc *schedule) {
 		next = sc.spec.Next(clock.UnixTime(s.clock.Now()))
 	}
 	p, err := sr.buildMessage(sc, next)
-	sr.firedBytes += firingOverheadBytes + len(sc.subject) + len(p.subject) + len(p.header) + len(p.payload)
 	switch {
 	case errors.Is(store.ReadFailure(err), store.ErrUnreadable):
 		sr.retry(sc)
