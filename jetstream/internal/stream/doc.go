@@ -52,7 +52,7 @@
 //     packages consumer and source need; follower.go describes the consumers of a follower.
 //   - The log: log.go has its two implementations, entry.go the format of an entry, metadata.go stores
 //     metadata changes, and totals.go detects replicas that have diverged.
-//   - Replication: statemachine.go, snapshot.go and lead.go. pause.go and drain.go stop a leader until all its
+//   - Replication: statemachine.go, snapshot.go and lead.go. pause.go stops a leader until all its
 //     turns are committed.
 //   - Planned changes of leader: divert.go holds messages back, handover.go passes the consumers on, and
 //     suspend.go bridges the time in which a stream is reopened.

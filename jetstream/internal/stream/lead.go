@@ -32,7 +32,6 @@ type leaderState struct {
 	lastSeq          uint64                     // the stream's last sequence, including the messages in recs
 	mustCommit       bool                       // the current batch of input needs a commit
 	hasHandedOver    bool                       // see StateMachine.HandOver
-	pause            snapshotPause              // suspends processing while a follower waits for a snapshot
 	lazyCommitTimer  clock.Timer                // triggers a delayed commit of changes that no response waits for
 	deletionLog      *deletionLog               // nil until a consumer is deleted
 	refusals         []diagnosis.PublishRefusal // see refusals.go
@@ -98,6 +97,7 @@ func (s *Stream) IsLeader() bool { return s.consumers != nil }
 
 // clearLeaderState gives the stream the empty leader's state of a follower.
 func (s *Stream) clearLeaderState() {
+	s.pause.end(pauseForSnapshot)
 	s.leaderState = leaderState{
 		ingester: ingester{stream: s}, batcher: batcher{stream: s}, scheduler: scheduler{stream: s},
 	}

@@ -86,7 +86,7 @@ func (s *Stream) openStore(cfg *api.StreamConfig) (store.TimedStream, error) {
 	// A replica's store need not sync each commit, because the Raft log has the changes that are not synced yet.
 	if s.Replicated {
 		opt.Replicated, opt.Sync, opt.Identity = true, file.SyncInterval, s.StoreIdentity
-		opt.Drain = func() func() { return s.drain.await(s.inbox.signal, s.done) }
+		opt.Drain = func() func() { return s.pause.awaitForMaintenance(s.inbox.signal, s.done) }
 	}
 	st, err := file.Open(opt)
 	if err != nil {

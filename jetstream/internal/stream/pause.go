@@ -2,36 +2,89 @@ package stream
 
 import (
 	"errors"
+	"sync/atomic"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
 const (
-	// pauseTimeout is the longest time for which a leader suspends request processing to send a snapshot. The timeout
-	// expires if the follower does not repeat its snapshot request.
+	// pauseTimeout is the longest time for which one request pauses a leader. It passes if the group cannot commit, or if
+	// a follower does not repeat its request for a snapshot.
 	pauseTimeout = time.Second
-	// pauseCooldown is the minimum time between a pause that timed out and the next pause.
+	// pauseCooldown is the minimum time between a pause for a snapshot that timed out and the next.
 	pauseCooldown = 10 * time.Second
 )
 
-// snapshotPause suspends a busy leader's request processing while a follower waits for a snapshot. The leader can send
-// a snapshot only when all its changes are committed. The zero value is not paused. A pause is owned by the goroutine
-// that writes to the store.
-type snapshotPause struct{ until time.Time }
+// pauseReason is something that the store can do only while all its changes are committed.
+type pauseReason int
 
-// update records the result of an attempt to read a snapshot, and reports whether the leader is paused. If err is
-// store.ErrUncommitted, the leader pauses until the next snapshot request. In case no such request arrives, wake is
-// called after pauseTimeout.
-func (p *snapshotPause) update(err error, wake func()) bool {
-	if !errors.Is(err, store.ErrUncommitted) {
-		p.until = time.Time{}
-	} else if time.Since(p.until) > pauseCooldown {
-		p.until = time.Now().Add(pauseTimeout)
-		time.AfterFunc(pauseTimeout, wake)
-	}
-	return p.isActive()
+const (
+	pauseForSnapshot    pauseReason = iota // read a snapshot for a follower
+	pauseForMaintenance                    // write a checkpoint, which frees disk space
+	numPauseReasons
+)
+
+// pause stops a leader from processing its inbox, so that all its changes become committed. A busy leader never reaches
+// that state by itself. A paused stream looks again every lazyCommitDelay, so a pause that times out needs no timer. The
+// zero value is not paused. Any goroutine may use it, but only one for each reason.
+type pause struct {
+	until     [numPauseReasons]mono.Atomic  // when the pause for each reason times out; 0 if there is none
+	committed atomic.Pointer[chan struct{}] // signaled once all changes are committed; nil if nobody waits
 }
 
-// isActive reports whether the leader is paused.
-func (p *snapshotPause) isActive() bool { return !p.until.IsZero() && time.Now().Before(p.until) }
+func (p *pause) begin(why pauseReason) { p.until[why].Store(mono.Now().Add(pauseTimeout)) }
+
+func (p *pause) end(why pauseReason) { p.until[why].Store(0) }
+
+// isActive reports whether the leader must not process its inbox.
+func (p *pause) isActive() bool {
+	for why := range p.until {
+		if until := p.until[why].Load(); until != 0 && mono.Now() < until {
+			return true
+		}
+	}
+	return false
+}
+
+// signalCommitted tells awaitForMaintenance that the paused leader has no uncommitted changes.
+func (p *pause) signalCommitted() {
+	if committed := p.committed.Swap(nil); committed != nil {
+		close(*committed)
+	}
+}
+
+// awaitForMaintenance pauses the leader, and calls wake so that the leader notices. It returns when all changes are
+// committed, the stream has ended, or pauseTimeout has passed. The caller must then call resume.
+func (p *pause) awaitForMaintenance(wake func(), ended <-chan struct{}) (resume func()) {
+	committed := make(chan struct{})
+	p.begin(pauseForMaintenance)
+	p.committed.Store(&committed)
+	wake()
+	select {
+	case <-committed:
+		p.begin(pauseForMaintenance) // the caller needs time too
+	case <-ended:
+	case <-time.After(pauseTimeout):
+	}
+	return func() {
+		p.committed.Store(nil)
+		p.end(pauseForMaintenance)
+		wake()
+	}
+}
+
+// updateForSnapshot records the result of an attempt to read a snapshot. If err is store.ErrUncommitted, the leader
+// pauses until the next attempt. It calls wake if it begins or ends a pause, so that the leader notices.
+func (p *pause) updateForSnapshot(err error, wake func()) {
+	until := p.until[pauseForSnapshot].Load()
+	switch isUncommitted := errors.Is(err, store.ErrUncommitted); {
+	case isUncommitted && mono.Since(until) > pauseCooldown:
+		p.begin(pauseForSnapshot)
+		wake()
+	case !isUncommitted && until != 0:
+		p.end(pauseForSnapshot)
+		wake()
+	}
+}

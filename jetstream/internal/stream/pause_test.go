@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/vfs"
@@ -51,5 +52,34 @@ func TestBusyLeaderSendsSnapshot(t *testing.T) {
 		if s.mustDelayTurn() {
 			t.Error("the leader stays paused")
 		}
+	})
+}
+
+// A leader stays paused until each reason for it has ended or timed out.
+func TestPauseForTwoReasons(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var p pause
+		expect := func(when string, want bool) {
+			t.Helper()
+			if p.isActive() != want {
+				t.Errorf("%s: paused is %v", when, !want)
+			}
+		}
+		p.updateForSnapshot(store.ErrUncommitted, func() {})
+		resume := p.awaitForMaintenance(p.signalCommitted, nil)
+		p.updateForSnapshot(nil, func() {})
+		expect("after the snapshot", true)
+		resume()
+		expect("after both", false)
+
+		p.updateForSnapshot(store.ErrUncommitted, func() {})
+		p.awaitForMaintenance(p.signalCommitted, nil)()
+		expect("after the maintenance", true)
+		<-time.After(pauseTimeout)
+		p.updateForSnapshot(store.ErrUncommitted, func() {})
+		expect("after the timeout", false)
+		<-time.After(pauseCooldown + 1)
+		p.updateForSnapshot(store.ErrUncommitted, func() {})
+		expect("after the cooldown", true)
 	})
 }

@@ -30,7 +30,7 @@ func (sm *StateMachine) Snapshot(index uint64, request []byte) (part []byte, err
 	s, messages := sm.stream, sm.stream.FileStore()
 	// A snapshot cannot be read while changes are uncommitted. In that case, pause the leader and commit at once,
 	// without waiting for lazyCommitDelay.
-	defer func() { s.mustCommit = s.pause.update(err, s.inbox.signal) || s.mustCommit }()
+	defer func() { s.pause.updateForSnapshot(err, s.inbox.signal) }()
 	s.finishStoreRollups()
 	s.notifyRemoved()
 	switch {

@@ -67,7 +67,7 @@ type Stream struct {
 	savingIDs           sync.Mutex                       // held while another goroutine saves the message ids
 	inlineReadsResumeAt atomic.Int64                     // nanoseconds since constructedAt until which TryServeLast declines
 	shortLived          layout.ShortLivedFiles           // the metadata files of short-lived consumers
-	drain               drainRequest                     // lets maintenance suspend the leader until all its changes are committed
+	pause               pause                            // stops the leader until all its changes are committed
 	isRelocated         atomic.Bool                      // the stream continues in another Stream or on other servers, and this one is about to be closed
 	maintenance         maintenanceState
 
@@ -311,7 +311,7 @@ func (s *Stream) runRaftEventsInline() bool {
 	}
 	// Stream.Work may proceed only if no commit is due and the leader is not paused for a snapshot or for maintenance.
 	// The stream's goroutine handles the other cases.
-	return ok && !s.mustCommit && !s.pause.isActive() && !s.drain.isRequested()
+	return ok && !s.mustCommit && !s.pause.isActive()
 }
 
 // mustDelayTurn reports whether a replicated stream must wait before it processes more input. It must if its last
@@ -323,14 +323,15 @@ func (s *Stream) mustDelayTurn() bool {
 	if s.groupEvents == nil {
 		return false
 	}
-	draining := s.drain.isRequested()
-	if s.mustCommit = s.mustCommit || (draining && s.hasStagedChanges); s.mustCommit || s.pause.isActive() {
+	isPaused := s.pause.isActive()
+	s.mustCommit = s.mustCommit || (isPaused && s.hasStagedChanges) // without waiting for lazyCommitDelay
+	if s.mustCommit || isPaused {
 		s.commitTurn()
 	}
-	if draining && !s.hasUncommittedChanges() {
-		s.drain.signalDone()
+	if isPaused && !s.hasUncommittedChanges() {
+		s.pause.signalCommitted()
 	}
-	return s.mustCommit || draining || s.pause.isActive() || (s.committed < s.index && s.FileStore().IsSegmentFull())
+	return s.mustCommit || isPaused || (s.committed < s.index && s.FileStore().IsSegmentFull())
 }
 
 // yieldToRaftEvents is called instead of processing input when a replicated stream has to wait for its Raft group. It
