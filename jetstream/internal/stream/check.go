@@ -184,7 +184,7 @@ func parseExpectedSeq(value []byte) uint64 {
 func (in *ingester) lastSeqFor(subj []byte) uint64 {
 	s := in.stream
 	text := string(subj)
-	s.settleLastMessage(text)
+	s.remover.settleLastMessage(text)
 	if !subject.HasWildcard(text) {
 		return s.Messages.SubjectState(text).Last
 	}

@@ -33,7 +33,7 @@ func (s *Stream) followClockStep(step time.Duration) {
 	if !s.IsLeader() {
 		return
 	}
-	s.shiftExpiryBounds(step)
+	s.expirer.shiftBounds(step)
 	for _, c := range s.consumers {
 		c.FollowClockStep(step)
 	}
@@ -44,7 +44,7 @@ func (s *Stream) followClockStep(step time.Duration) {
 // the clock that wrote them was ahead of this one. [J-171]
 func (s *Stream) correctFutureTimes() {
 	s.dedupe.limitTimes(s.clock.Now())
-	s.resetExpiryBounds()
+	s.expirer.resetBounds()
 	for _, c := range s.consumers {
 		c.CorrectAckWaits()
 	}

@@ -24,19 +24,6 @@ func (s *Stream) storeForWrite() store.Stream {
 	return s.Messages
 }
 
-// storeForRemoval is like storeForWrite, for one call of Remove or Purge.
-func (s *Stream) storeForRemoval(cause store.RemovalCause) store.Stream {
-	s.removals.SetCause(cause)
-	return s.storeForWrite()
-}
-
-// removeMessage removes a message, and reports whether there was one. It ignores disk errors, because the next commit reports
-// them.
-func (s *Stream) removeMessage(seq uint64, cause store.RemovalCause) bool {
-	found, _ := s.storeForRemoval(cause).Remove(seq, false)
-	return found
-}
-
 // skipTo sets the sequence of the next message. It ignores disk errors, because the next commit reports them.
 func (s *Stream) skipTo(next uint64) { _ = s.storeForWrite().Skip(next) }
 
@@ -65,7 +52,7 @@ func (s *Stream) commit() (done bool) {
 	if err != nil {
 		s.handleCommitFailure(err)
 	}
-	s.losses.commit()
+	s.remover.losses.commit()
 	s.scheduler.hasChanged = false
 	if s.Config().PersistMode == api.AsyncPersist {
 		s.clock.Real.SetTimerIfEarlier(&s.flushTimer, s.clock.Real.Now()+int64(flushDelay))

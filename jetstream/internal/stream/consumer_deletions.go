@@ -34,7 +34,7 @@ func (s *Stream) recordDeletion(c *consumer.Consumer) {
 		s.deletionLog = new(deletionLog)
 	}
 	now, list := clock.UnixTime(s.clock.Now()), &s.deletionLog.requested
-	d := deletion{diagnosis.Deletion{At: now, By: s.removalRequester, Count: 1, First: now}, c.Name()}
+	d := deletion{diagnosis.Deletion{At: now, By: s.remover.requester, Count: 1, First: now}, c.Name()}
 	d.AckFloor.Stream, d.AckFloor.Consumer = c.State().AckFloor.Stream, c.State().AckFloor.Consumer
 	if previous := s.findDeletion(d.name, disclosure.Operator()); now.Sub(previous.At) < diagnosis.RareMemory {
 		d.Count, d.First = previous.Count+1, previous.First

@@ -40,7 +40,7 @@ func (s *Stream) AddPreparedConsumer(name string, cfg *api.ConsumerConfig, p con
 func (s *Stream) registerConsumer(c *consumer.Consumer) error {
 	s.consumers[c.Name()] = c
 	s.updateConsumerCount()
-	s.inherited.add(c)
+	s.remover.inherited.add(c)
 	if !c.Config().Direct {
 		s.addVisibleConsumer(c)
 	}
@@ -56,12 +56,12 @@ func (s *Stream) registerConsumer(c *consumer.Consumer) error {
 // updateConsumerCount passes the number of consumers to the parts whose work or memory it limits.
 func (s *Stream) updateConsumerCount() {
 	n := len(s.consumers)
-	s.removals.Enabled, s.removals.NumConsumers, s.consumerEnv.NumConsumers = n > 0, n, n
+	s.remover.list.Enabled, s.remover.list.NumConsumers, s.consumerEnv.NumConsumers = n > 0, n, n
 }
 
 // addFilters adds a consumer's filter subjects to the stream's indexes of consumers by subject.
 func (s *Stream) addFilters(c *consumer.Consumer) error {
-	s.filterGroups = nil
+	s.remover.filterGroups = nil
 	if s.Config().Retention == api.WorkQueueRetention { // which no update can change
 		s.workQueueFilters.Set(c.Name(), c.Filters())
 	} else if s.purgeFilters != nil {
@@ -76,7 +76,7 @@ func (s *Stream) addFilters(c *consumer.Consumer) error {
 }
 
 func (s *Stream) removeFilters(c *consumer.Consumer, filters []string) {
-	s.filterGroups = nil
+	s.remover.filterGroups = nil
 	for _, f := range filters {
 		s.consumersByFilter.Remove(f, "", c)
 	}
@@ -153,7 +153,7 @@ func (s *Stream) UpdateConsumer(c *consumer.Consumer, next *api.ConsumerConfig) 
 		return err
 	}
 	if !slices.Equal(old, c.Filters()) {
-		s.inherited.add(c)
+		s.remover.inherited.add(c)
 	}
 	s.removeFilters(c, old)
 	if err := s.addFilters(c); err != nil {
@@ -170,7 +170,7 @@ func (s *Stream) RemoveConsumer(c *consumer.Consumer, deleteState bool) {
 	}
 	delete(s.consumers, c.Name())
 	delete(s.awaitingCommit, c)
-	delete(s.inherited.lastSeqs, c)
+	delete(s.remover.inherited.lastSeqs, c)
 	s.updateConsumerCount()
 	s.removeFilters(c, c.Filters())
 	if s.Config().Retention == api.WorkQueueRetention {
@@ -189,7 +189,7 @@ func (s *Stream) RemoveConsumer(c *consumer.Consumer, deleteState bool) {
 		s.mustCommit = true
 	}
 	if c.Config().Sourcing {
-		s.removeMsgsKeptForSourcing(c.Filters())
+		s.remover.removeMsgsKeptForSourcing(c.Filters())
 	} else {
 		s.RemoveUnneededMessages(c, c.Filters())
 	}
@@ -264,7 +264,7 @@ func (s *Stream) RemoveInStepsIfMany(by *consumer.Consumer, seqs store.SeqRange,
 		return false
 	}
 	for _, filter := range by.Filters() {
-		s.startRemoval(&longRemoval{kind: removeUnneeded, filter: filter, nextSeq: seqs.First, endSeq: seqs.Last + 1})
+		s.remover.startRemoval(&longRemoval{kind: removeUnneeded, filter: filter, nextSeq: seqs.First, endSeq: seqs.Last + 1})
 	}
 	return true
 }
@@ -305,7 +305,7 @@ func (s *Stream) Enqueue(fn func()) { s.inbox.push(inboxItem{kind: itemCall, cal
 func (s *Stream) onMessagesAppended(recs []store.Record) {
 	first := slices.IndexFunc(recs, func(r store.Record) bool { return r.Err == nil })
 	if first < 0 {
-		s.notifyRemoved() // an append that fails may have removed messages before it failed
+		s.remover.notifyRemoved() // an append that fails may have removed messages before it failed
 		return
 	}
 	affected, early := s.consumers, false
@@ -318,10 +318,10 @@ func (s *Stream) onMessagesAppended(recs []store.Record) {
 		early = early || c.NextSeq() > recs[first].Seq
 	}
 	if early {
-		s.removeBeforeConsumerStart(recs)
+		s.remover.removeBeforeConsumerStart(recs)
 	}
-	s.notifyRemovedByAppend(recs)
-	s.setExpiryTimer()
+	s.remover.notifyRemovedByAppend(recs)
+	s.expirer.setMaxAgeTimer()
 }
 
 // hasManyConsumers reports whether looking a subject up in consumersByFilter is cheaper than asking each consumer. The

@@ -45,7 +45,7 @@ func (in *ingester) applyCounter(p *incomingMessage) *publishRefusal {
 func (in *ingester) readCounter(subj string) (value *big.Int, sources string, why *publishRefusal) {
 	s := in.stream
 	in.appendAccepted()
-	s.settleLastMessage(subj)
+	s.remover.settleLastMessage(subj)
 	last := &s.scratch
 	err := s.Messages.LastFor(subj, 0, last)
 	if failure := store.ReadFailure(err); failure != nil {

@@ -215,17 +215,17 @@ func (s *Stream) lastMsgID() (string, error) {
 // argument is the last sequence that survived the rollback.
 func (s *Stream) resetToStoredState(last uint64) {
 	s.ingester.forgetAccepted()
-	s.forgetRemovals()
-	s.losses.rollBack(last)
+	s.remover.forgetRemovals()
+	s.remover.losses.rollBack(last)
 	s.rollBackMsgIDs(last)
 	s.scheduleIndex.rollBack(last)
 	if s.scheduler.hasChanged {
 		s.scheduler.reload()
 	}
-	s.resetExpiryBounds()
+	s.expirer.resetBounds()
 	for _, c := range s.consumers {
 		c.ResetToStoredState()
 		c.CorrectAckWaits()
 	}
-	s.clock.SetTimerIfEarlier(&s.expiryTimer, s.clock.Now()+int64(minExpiryInterval))
+	s.clock.SetTimerIfEarlier(&s.expirer.timer, s.clock.Now()+int64(minExpiryInterval))
 }

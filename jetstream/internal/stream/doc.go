@@ -15,6 +15,12 @@
 // busy, and the next turn takes all of it. Consumers deliver at the end of a turn, and they deliver only durable
 // messages. [J-60] [J-61]
 //
+// # Ways in and out
+//
+// Every message enters through the ingester, and stepTable says which of its steps each origin takes. The batcher, the
+// scheduler and the expirer feed it, as do publishes, mirrors and sources. The remover is the way out. All five are part of
+// the leader's state. [J-180]
+//
 // # The log
 //
 // A turn's changes to the store are one entry of the stream's log. Replies wait until that entry is committed. The
@@ -46,7 +52,8 @@
 //     throttle*.go slow down publishers that are faster than the stream.
 //   - Reading: direct*.go serve direct gets, find.go selects a message, and position.go lets a client
 //     read its own writes from a replica. searched.go implements the interfaces of package search.
-//   - Removing: retention.go, expiry.go, erase.go and removed.go, which notifies the consumers.
+//   - Removing: remover.go, with purge.go, retention.go, limits.go, expiry*.go and erase.go. removal_steps.go splits
+//     large removals, and removed*.go notify the consumers.
 //     removal_history.go remembers why messages are gone.
 //   - Consumers, mirrors and sources: consumers.go and sources.go implement the interfaces that
 //     packages consumer and source need; follower.go describes the consumers of a follower.

@@ -232,8 +232,8 @@ func (s *Stream) handleCommitFailure(err error) {
 	clear(s.effects)
 	s.effects = s.effects[:0]
 	s.batcher.closeRolledBackFastBatches(last)
-	s.abandonRemovals(err)
-	s.clock.Real.SetTimerIfEarlier(&s.removalRetryTimer, s.clock.Real.Now()+int64(removalRetryDelay))
+	s.remover.abandonRemovals(err)
+	s.clock.Real.SetTimerIfEarlier(&s.remover.retryTimer, s.clock.Real.Now()+int64(removalRetryDelay))
 	s.resetToStoredState(last)
 	for _, src := range s.sources {
 		src.ResetToStoredPosition()

@@ -97,15 +97,15 @@ func TestEntriesDoNotGrowWithUnackedMessages(t *testing.T) {
 	lowerLimit := func(b *bench) {
 		old, next := b.stream.Config(), *b.stream.Config()
 		next.MaxMsgs = int64(n / 2)
-		if err := b.stream.configure(&next); err != nil || b.stream.updateLimits(old) != nil {
+		if err := b.stream.configure(&next); err != nil || b.stream.remover.updateLimits(old) != nil {
 			t.Error("the limit is not lowered")
 		}
 	}
 	deleteHalf := func(b *bench) {
 		for seq := 2; seq <= n; seq += 2 {
-			b.stream.removeMessage(uint64(seq), store.CauseMaxAge)
+			b.stream.remover.removeMessage(uint64(seq), store.CauseMaxAge)
 		}
-		b.stream.notifyRemoved()
+		b.stream.remover.notifyRemoved()
 	}
 	reset := eachConsumerEvent(func(_ *Stream, c *consumer.Consumer) { _, _ = c.Reset(1) }) // the state shows the result
 	for name, c := range map[string]struct {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/events"
 	"github.com/midge-nats/midge/jetstream/internal/headers"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -18,42 +19,52 @@ const (
 	minExpiryInterval = 50 * time.Millisecond
 )
 
+// expirer finds the messages whose time has come, has the remover remove them, and passes their delete markers to the
+// ingester.
+type expirer struct {
+	stream *Stream
+	timer  clock.Timer // removes messages that exceed max_age or their TTL
+	bounds expiryBounds
+}
+
 // expireMessages removes expired messages and leaves delete markers if configured. [J-26] [J-97] [J-98]
-func (s *Stream) expireMessages() {
+func (ex *expirer) expireMessages() {
+	s := ex.stream
 	c := s.Config()
 	if c.Sealed || (c.MaxAge <= 0 && !c.AllowMsgTTL) { // sealing ends TTLs as it ends max_age
-		s.clock.StopTimer(&s.expiryTimer)
+		s.clock.StopTimer(&ex.timer)
 		return
 	}
-	if len(s.longRemovals) > 0 { // a message that is about to be removed must leave no marker
-		s.clock.SetTimer(&s.expiryTimer, s.clock.Now()+int64(minExpiryInterval))
+	if len(s.remover.longRemovals) > 0 { // a message that is about to be removed must leave no marker
+		s.clock.SetTimer(&ex.timer, s.clock.Now()+int64(minExpiryInterval))
 		return
 	}
 	s.ingester.appendAccepted()
 	if c.MaxAge > 0 {
-		s.recordArrival(c.MaxAge)
+		ex.recordArrival(c.MaxAge)
 	}
 	due, next := s.Messages.Expired(s.clock.Now(), maxExpiredPerTurn, nil)
 	switch {
 	case len(due) == maxExpiredPerTurn:
-		s.clock.SetTimer(&s.expiryTimer, s.clock.Now()+1)
+		s.clock.SetTimer(&ex.timer, s.clock.Now()+1)
 	case next > 0:
-		s.clock.SetTimer(&s.expiryTimer, max(next, s.clock.Now()+int64(minExpiryInterval)))
+		s.clock.SetTimer(&ex.timer, max(next, s.clock.Now()+int64(minExpiryInterval)))
 	default:
-		s.clock.StopTimer(&s.expiryTimer)
+		s.clock.StopTimer(&ex.timer)
 	}
 	// Expire messages only after the timer has been set above. Storing a delete marker may move the timer to an earlier
 	// time, which must not be overwritten.
-	s.removeExpired(due)
-	if len(due) < maxExpiredPerTurn && len(s.longRemovals) == 0 {
-		s.removeExpired(s.findOverdue())
+	ex.removeExpired(due)
+	if len(due) < maxExpiredPerTurn && len(s.remover.longRemovals) == 0 {
+		ex.removeExpired(ex.findOverdue())
 	} else {
-		s.clock.SetTimerIfEarlier(&s.expiryTimer, s.clock.Now()+int64(minExpiryInterval))
+		s.clock.SetTimerIfEarlier(&ex.timer, s.clock.Now()+int64(minExpiryInterval))
 	}
 }
 
 // removeExpired removes the given expired messages.
-func (s *Stream) removeExpired(due []uint64) {
+func (ex *expirer) removeExpired(due []uint64) {
+	s := ex.stream
 	if len(due) == 0 {
 		return
 	}
@@ -64,16 +75,17 @@ func (s *Stream) removeExpired(due []uint64) {
 	}
 	reader := store.NewFilter() // reads ahead, because most messages expire in the order of their sequences
 	for _, seq := range due {
-		s.expireMessage(seq, reader, markerHeader)
+		ex.expireMessage(seq, reader, markerHeader)
 	}
 	s.mustCommit = true
-	s.notifyRemoved()
+	s.remover.notifyRemoved()
 	s.ingester.appendAccepted()
 }
 
 // expireMessage removes one expired message. If markerHeader is not nil and no message is left on the subject,
 // expireMessage admits a delete marker with that header.
-func (s *Stream) expireMessage(seq uint64, reader *store.Filter, markerHeader []byte) {
+func (ex *expirer) expireMessage(seq uint64, reader *store.Filter, markerHeader []byte) {
+	s := ex.stream
 	var sub store.SubjectState
 	if markerHeader != nil {
 		if at, err := s.Messages.Next(reader, seq, &s.scratch); err == nil && at == seq && !headers.IsDeleteMarker(s.scratch.Header) {
@@ -81,7 +93,7 @@ func (s *Stream) expireMessage(seq uint64, reader *store.Filter, markerHeader []
 		}
 	}
 	s.TraceMessageAtSeq(events.Expire, seq, "", 0)
-	s.removeMessage(seq, s.findExpiryCause(seq, reader))
+	s.remover.removeMessage(seq, ex.findExpiryCause(seq, reader))
 	if sub.Messages != 1 {
 		return
 	}
@@ -93,7 +105,8 @@ func (s *Stream) expireMessage(seq uint64, reader *store.Filter, markerHeader []
 }
 
 // findExpiryCause returns which has ended first for an expired message: its TTL or the stream's max_age.
-func (s *Stream) findExpiryCause(seq uint64, reader *store.Filter) store.RemovalCause {
+func (ex *expirer) findExpiryCause(seq uint64, reader *store.Filter) store.RemovalCause {
+	s := ex.stream
 	c := s.Config()
 	if c.MaxAge <= 0 {
 		return store.CauseTTL
@@ -106,20 +119,22 @@ func (s *Stream) findExpiryCause(seq uint64, reader *store.Filter) store.Removal
 	return store.CauseMaxAge
 }
 
-// setExpiryTimer makes sure that the expiry timer fires within max_age. It is called after each append.
-func (s *Stream) setExpiryTimer() {
+// setMaxAgeTimer makes sure that the expiry timer fires within max_age. It is called after each append.
+func (ex *expirer) setMaxAgeTimer() {
+	s := ex.stream
 	if age := s.Config().MaxAge; age > 0 {
-		s.recordArrival(age)
-		s.clock.SetTimerIfEarlier(&s.expiryTimer, store.Later(s.clock.Now(), age))
+		ex.recordArrival(age)
+		s.clock.SetTimerIfEarlier(&ex.timer, store.Later(s.clock.Now(), age))
 	}
 }
 
 // setTTLTimer makes sure that the expiry timer fires when the TTL of a new message ends.
-func (s *Stream) setTTLTimer(r *store.Record) {
+func (ex *expirer) setTTLTimer(r *store.Record) {
+	s := ex.stream
 	at := r.Expires()
 	if s.clock.IsFuture(r.Time) { // as in a mirror whose origin's clock is ahead
 		at = store.Later(s.clock.Now(), r.TTL)
-		s.expiryBounds.ttls.Add(at, r.Seq)
+		ex.bounds.ttls.Add(at, r.Seq)
 	}
-	s.clock.SetTimerIfEarlier(&s.expiryTimer, at)
+	s.clock.SetTimerIfEarlier(&ex.timer, at)
 }

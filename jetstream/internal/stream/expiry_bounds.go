@@ -38,8 +38,9 @@ type arrival struct {
 }
 
 // recordArrival notes that the stream has all messages up to its last sequence. They must have been appended.
-func (s *Stream) recordArrival(maxAge time.Duration) {
-	b, now := &s.expiryBounds, s.clock.Now()
+func (ex *expirer) recordArrival(maxAge time.Duration) {
+	s := ex.stream
+	b, now := &ex.bounds, s.clock.Now()
 	n, interval := len(b.arrivals), int64(max(maxAge/arrivalsPerMaxAge, minArrivalInterval))
 	switch {
 	case s.lastSeq < b.ageFrom, n > 0 && b.arrivals[n-1].seq == s.lastSeq:
@@ -50,15 +51,16 @@ func (s *Stream) recordArrival(maxAge time.Duration) {
 	}
 }
 
-// resetExpiryBounds starts over, for a new leader or after a rollback.
-func (s *Stream) resetExpiryBounds() {
-	s.expiryBounds = expiryBounds{ageFrom: 1, ownFrom: s.lastSeq + 1}
-	s.boundTTLs(0)
+// resetBounds starts over, for a new leader or after a rollback.
+func (ex *expirer) resetBounds() {
+	ex.bounds = expiryBounds{ageFrom: 1, ownFrom: ex.stream.lastSeq + 1}
+	ex.boundTTLs(0)
 }
 
-// shiftExpiryBounds follows a step of the clock.
-func (s *Stream) shiftExpiryBounds(step time.Duration) {
-	b := &s.expiryBounds
+// shiftBounds follows a step of the clock.
+func (ex *expirer) shiftBounds(step time.Duration) {
+	s := ex.stream
+	b := &ex.bounds
 	for _, list := range [][]arrival{b.arrivals, b.unread} {
 		for i := range list {
 			list[i].at += int64(step)
@@ -68,17 +70,18 @@ func (s *Stream) shiftExpiryBounds(step time.Duration) {
 		b.ttls[i].Expires = store.Later(b.ttls[i].Expires, step)
 	}
 	if step < 0 {
-		s.boundTTLs(step)
+		ex.boundTTLs(step)
 	}
 	b.ownFrom = s.lastSeq + 1
-	if s.expiryTimer.IsSet() {
-		s.clock.SetTimerIfEarlier(&s.expiryTimer, s.clock.Now())
+	if ex.timer.IsSet() {
+		s.clock.SetTimerIfEarlier(&ex.timer, s.clock.Now())
 	}
 }
 
 // boundTTLs adds the messages with a TTL whose timestamps are too late. step is by how much the clock was just set back, if it was.
-func (s *Stream) boundTTLs(step time.Duration) {
-	b, c, now := &s.expiryBounds, s.Config(), s.clock.Now()
+func (ex *expirer) boundTTLs(step time.Duration) {
+	s := ex.stream
+	b, c, now := &ex.bounds, s.Config(), s.clock.Now()
 	if !c.AllowMsgTTL {
 		return
 	}
@@ -106,27 +109,29 @@ func (s *Stream) boundTTLs(step time.Duration) {
 }
 
 // findOverdue returns the messages that have passed their bounds, and sets the expiry timer for the next. The caller must remove them.
-func (s *Stream) findOverdue() []uint64 {
+func (ex *expirer) findOverdue() []uint64 {
+	s := ex.stream
 	reader := store.NewFilter()
-	s.readBoundedTTLs(reader)
-	due := s.findOverdueByAge(reader)
-	b := &s.expiryBounds
+	ex.readBoundedTTLs(reader)
+	due := ex.findOverdueByAge(reader)
+	b := &ex.bounds
 	for len(b.ttls) > 0 && b.ttls[0].Expires <= s.clock.Now() && len(due) < maxExpiredPerTurn {
 		due = append(due, b.ttls.Pop().Seq)
 	}
 	switch {
 	case len(b.unread) > 0 || len(due) == maxExpiredPerTurn:
-		s.clock.SetTimerIfEarlier(&s.expiryTimer, s.clock.Now()+1)
+		s.clock.SetTimerIfEarlier(&ex.timer, s.clock.Now()+1)
 	case len(b.ttls) > 0:
-		s.clock.SetTimerIfEarlier(&s.expiryTimer, max(b.ttls[0].Expires, s.clock.Now()+int64(minExpiryInterval)))
+		s.clock.SetTimerIfEarlier(&ex.timer, max(b.ttls[0].Expires, s.clock.Now()+int64(minExpiryInterval)))
 	}
 	slices.Sort(due)
 	return s.Messages.DropRemoved(slices.Compact(due))
 }
 
 // readBoundedTTLs moves some messages from expiryBounds.unread to expiryBounds.ttls. One that cannot be read expires by its timestamp.
-func (s *Stream) readBoundedTTLs(reader *store.Filter) {
-	b := &s.expiryBounds
+func (ex *expirer) readBoundedTTLs(reader *store.Filter) {
+	s := ex.stream
+	b := &ex.bounds
 	n := min(len(b.unread), maxExpiredPerTurn)
 	for _, a := range b.unread[:n] {
 		seq, err := s.Messages.Next(reader, a.seq, &s.scratch)
@@ -140,13 +145,14 @@ func (s *Stream) readBoundedTTLs(reader *store.Filter) {
 }
 
 // findOverdueByAge returns messages that the stream has had for max_age, and sets the expiry timer for the next.
-func (s *Stream) findOverdueByAge(reader *store.Filter) (due []uint64) {
-	b, maxAge, now := &s.expiryBounds, s.Config().MaxAge, s.clock.Now()
+func (ex *expirer) findOverdueByAge(reader *store.Filter) (due []uint64) {
+	s := ex.stream
+	b, maxAge, now := &ex.bounds, s.Config().MaxAge, s.clock.Now()
 	for budget := maxExpiredPerTurn; maxAge > 0 && len(b.arrivals) > 0; b.arrivals = b.arrivals[1:] {
 		a := b.arrivals[0]
 		if end := store.Later(a.at, maxAge); end > now {
-			if s.expiryTimer.IsSet() { // otherwise no message is left to expire
-				s.clock.SetTimerIfEarlier(&s.expiryTimer, max(end, now+int64(minExpiryInterval)))
+			if ex.timer.IsSet() { // otherwise no message is left to expire
+				s.clock.SetTimerIfEarlier(&ex.timer, max(end, now+int64(minExpiryInterval)))
 			}
 			break
 		}
@@ -154,11 +160,11 @@ func (s *Stream) findOverdueByAge(reader *store.Filter) (due []uint64) {
 		b.ageFrom = max(b.ageFrom, min(s.Messages.SeqByTime(now-int64(maxAge)+1), a.seq+1))
 		for ; b.ageFrom <= a.seq; budget-- {
 			if budget == 0 {
-				s.clock.SetTimerIfEarlier(&s.expiryTimer, now+1)
+				s.clock.SetTimerIfEarlier(&ex.timer, now+1)
 				return due
 			}
 			seq, err := s.Messages.Next(reader, b.ageFrom, &s.scratch)
-			if s.retryIfUnreadable(&s.expiryTimer, err) {
+			if s.retryIfUnreadable(&ex.timer, err) {
 				return due
 			}
 			if seq == 0 || seq > a.seq {

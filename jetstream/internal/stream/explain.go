@@ -73,7 +73,7 @@ func (s *Stream) ConsumerFacts(c *consumer.Consumer, asker disclosure.Asker) *di
 	if s.mayCountClaims() {
 		f.Stranded = c.CountStranded()
 	}
-	if s.needsOnlyLatestValues(c.Name()) {
+	if s.remover.needsOnlyLatestValues(c.Name()) {
 		f.Losses = slices.DeleteFunc(f.Losses, func(l diagnosis.Loss) bool {
 			return l.Cause == api.RemovedByMaxMsgsPerSubject || l.Cause == api.RemovedByRollup
 		})

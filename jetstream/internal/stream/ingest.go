@@ -234,16 +234,16 @@ func (in *ingester) skipWithoutInterest(p *incomingMessage) {
 	switch p.rollup {
 	case store.RollupSubject, store.RollupMatching:
 		if p.rollup == store.RollupMatching || !subject.HasWildcard(p.subject) { // a purge would expand the wildcards
-			_, _ = s.purge(store.Purge{Filter: string(p.subject)}, store.CauseRollup) // the commit reports any error
+			_, _ = s.remover.purge(store.Purge{Filter: string(p.subject)}, store.CauseRollup) // the commit reports any error
 		}
 	case store.RollupAll:
-		_, _ = s.purge(store.Purge{}, store.CauseRollup) // the commit reports any error
+		_, _ = s.remover.purge(store.Purge{}, store.CauseRollup) // the commit reports any error
 	}
 	in.advanceLastSeq(p)
 	s.countDroppedPublish(drops.StreamNoInterest, p, droppedMessage{seq: s.lastSeq})
 	if p.endedSchedule != "" {
 		s.scheduler.end(p.endedSchedule, s.lastSeq)
-		s.notifyRemoved()
+		s.remover.notifyRemoved()
 	}
 	s.skipTo(s.lastSeq + 1)
 	id := msgIDRecord{ID: string(p.headers.MsgID), Seq: s.lastSeq, At: s.clock.Now()}

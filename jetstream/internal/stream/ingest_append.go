@@ -46,7 +46,7 @@ func (in *ingester) appendToStore(isAtomic bool) error {
 	s := in.stream
 	recs, owners := in.recs[in.numAppended:], in.pendingAcks[in.numAppended:]
 	in.numAppended = len(in.recs)
-	s.makeRoomFor(recs)
+	s.remover.makeRoomFor(recs)
 	lastSeqs := in.findLastSeqsForRepublish(recs)
 	_, err := s.storeForWrite().Append(recs, isAtomic)
 	hasUnwanted := false
@@ -69,7 +69,7 @@ func (in *ingester) appendToStore(isAtomic bool) error {
 	s.onMessagesAppended(recs)
 	for i := 0; hasUnwanted && i < len(recs); i++ {
 		if owners[i].isUnwanted {
-			s.removeUnneededMessage(recs[i].Seq, store.CauseUnknown)
+			s.remover.removeUnneededMessage(recs[i].Seq, store.CauseUnknown)
 		}
 	}
 	return err
@@ -117,7 +117,7 @@ func (in *ingester) finishStored(r *store.Record, o *pendingAck, lastSeqs map[st
 	}
 	if o.origin.takes(stepTimers) {
 		if r.TTL > 0 {
-			s.setTTLTimer(r)
+			s.expirer.setTTLTimer(r)
 		}
 		if s.Config().AllowMsgSchedules {
 			s.scheduler.update(r)
@@ -146,8 +146,8 @@ func (in *ingester) findLastSeqsForRepublish(recs []store.Record) map[string]uin
 			continue
 		}
 		subj := string(recs[i].Subject)
-		if s.isRollingUp() {
-			s.settleLastMessage(subj)
+		if s.remover.isRollingUp() {
+			s.remover.settleLastMessage(subj)
 		}
 		lastSeqs[subj] = s.Messages.SubjectState(subj).Last
 	}

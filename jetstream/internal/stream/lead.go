@@ -26,10 +26,12 @@ type leaderState struct {
 	ingester  ingester
 	batcher   batcher
 	scheduler scheduler
+	remover   remover
+	expirer   expirer
 
 	unusedClaimBytes int64                      // the part of Stream.uncountedBytes that was claimed for messages still to come
 	restoredBytes    uint64                     // bytes that a restore has stored since its last commit
-	lastSeq          uint64                     // the stream's last sequence, including the messages in recs
+	lastSeq          uint64                     // the stream's last sequence, including the accepted messages
 	mustCommit       bool                       // the current batch of input needs a commit
 	hasHandedOver    bool                       // see StateMachine.HandOver
 	lazyCommitTimer  clock.Timer                // triggers a delayed commit of changes that no response waits for
@@ -38,18 +40,8 @@ type leaderState struct {
 	sourceBlockage   string                     // why a message from an origin was last not stored
 	sourceRefusal    *api.Error                 // the error behind sourceBlockage
 	flushTimer       clock.Timer                // flushes a stream with asynchronous persistence
-	expiryTimer      clock.Timer                // removes messages that exceed max_age or their TTL
 
-	longRemovals      []*longRemoval // unfinished removals, oldest first; see removal_steps.go
-	newRollups        []*longRemoval // those that the store has left unfinished in the current append
-	removalRetryTimer clock.Timer    // finishes them after a failed commit
-
-	expiryBounds     expiryBounds
-	removalHistory   removalHistory // why the latest messages were removed
-	losses           lossMarks
-	comparisons      rate.Bucket
-	removalRequester *api.RemovalRequester // see AttributeRemovals
-	unhandled        unhandledSet          // reusable; the consumers that had yet to handle the message of which they are being notified
+	comparisons rate.Bucket
 
 	metadataChanges  []metadataChange     // pending changes to metadata, such as the configuration
 	effects          []postCommitEffect   // responses and other output that wait for the next commit
@@ -69,15 +61,11 @@ type leaderState struct {
 	consumersByFilter *sublist.Sublist[*consumer.Consumer] // consumers by filter subject
 	workQueueFilters  subject.Index                        // the filters of a work queue's consumers, by consumer name
 	purgeFilters      *subject.Index                       // the same for other streams; nil until overlapIndex is called
-	filterGroups      *filterGroups                        // nil until groupConsumers is called
 	visibleConsumers  []*consumer.Consumer                 // all but the direct consumers, sorted by name
 	runnable          []*consumer.Consumer                 // consumers that may have messages to deliver
 	spareRunnable     []*consumer.Consumer                 // spare slice that is swapped with the runnable field
 	awaitingCommit    map[*consumer.Consumer]struct{}      // consumers whose next message is not committed yet
 	numSourcing       int                                  // number of consumers that feed mirrors or sources
-	removals          store.RemovalList                    // removed messages of which the consumers do not know yet
-	bulkRemovals      []store.RemovedMessage               // reusable memory for notifyRemovedInBulk
-	inherited         inheritedDeliveries                  // deliveries that consumersByFilter may not lead to
 	deletedConsumers  consumer.ApproximateNameSet          // deleted consumers whose state may still be on disk
 
 	sources            []*source.Source
@@ -100,6 +88,7 @@ func (s *Stream) clearLeaderState() {
 	s.pause.end(pauseForSnapshot)
 	s.leaderState = leaderState{
 		ingester: ingester{stream: s}, batcher: batcher{stream: s}, scheduler: scheduler{stream: s},
+		remover: remover{stream: s}, expirer: expirer{stream: s},
 	}
 }
 
@@ -111,17 +100,17 @@ func (s *Stream) initLeaderState() {
 	s.consumers, s.offlineReasons = make(map[string]*consumer.Consumer), make(map[string]string)
 	s.consumersByFilter = sublist.New[*consumer.Consumer]()
 	s.lazyCommitTimer.Fire = func(int64) { s.mustCommit = true }
-	s.removalRetryTimer.Fire = func(int64) { s.retryRemovals() }
+	s.remover.retryTimer.Fire = func(int64) { s.remover.retryRemovals() }
 	s.flushTimer.Fire = func(int64) { s.flushFileStore() }
-	s.expiryTimer.Fire = func(int64) { s.expireMessages() }
+	s.expirer.timer.Fire = func(int64) { s.expirer.expireMessages() }
 	s.scheduler.reloadTimer.Fire = func(int64) {
 		s.ingester.appendAccepted()
 		s.scheduler.reload()
 	}
 	s.scheduler.timer.Fire = s.scheduler.fireNext
-	s.removals.KeepsDetails = true
-	s.Messages.SetRemovalList(&s.removals)
-	s.enableRollupSteps()
+	s.remover.list.KeepsDetails = true
+	s.Messages.SetRemovalList(&s.remover.list)
+	s.remover.enableRollupSteps()
 	state := s.Messages.State()
 	s.hasStagedChanges, s.numStateChanges = false, 0
 	s.lastSeq, s.lastCommittedSeq = state.LastSeq, state.LastSeq
@@ -182,7 +171,7 @@ func (s *Stream) stopLeading(rollback func() error) error {
 		src.StopKeepingOriginConsumer()
 	}
 	s.batcher.closeAll()
-	s.abandonRemovals(ErrNotLeader)
+	s.remover.abandonRemovals(ErrNotLeader)
 	err := rollback()
 	s.hasStagedChanges, s.numStateChanges, s.index = false, 0, s.committed
 	s.rollBackMsgIDs(s.Messages.State().LastSeq)

@@ -40,7 +40,7 @@ func TestSimulationDetectsLostLeaderState(t *testing.T) {
 	for name, forget := range map[string]func(s *Stream){
 		"ids":       func(s *Stream) { s.dedupe = msgIDs{window: s.dedupe.window} },
 		"schedules": func(s *Stream) { s.clock.StopTimer(&s.scheduler.timer) },
-		"expiry":    func(s *Stream) { s.clock.StopTimer(&s.expiryTimer) },
+		"expiry":    func(s *Stream) { s.clock.StopTimer(&s.expirer.timer) },
 		"consumers": func(s *Stream) {
 			for _, c := range s.consumers {
 				c.Close()

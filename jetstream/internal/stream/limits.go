@@ -9,24 +9,26 @@ import (
 )
 
 // updateLimits applies the limits of a new configuration, in steps if they remove many messages.
-func (s *Stream) updateLimits(old *api.StreamConfig) error {
+func (rm *remover) updateLimits(old *api.StreamConfig) error {
+	s := rm.stream
 	st, l := s.Messages.State(), layout.LimitsOf(s.Config())
 	lowersPerSubject := l.MaxMsgsPerSubject > 0 && (old.MaxMsgsPerSubject <= 0 || l.MaxMsgsPerSubject < old.MaxMsgsPerSubject)
 	trims := lowersPerSubject && !fitsInOneStep(st.Messages-min(st.Messages, uint64(st.Subjects)), &st)
 	if !trims && limitsOfNextStep(l, &st) == l {
-		defer s.notifyRemoved()
+		defer rm.notifyRemoved()
 		return s.storeForWrite().SetLimits(l)
 	}
-	s.startRemoval(&longRemoval{kind: removeOverLimit, filter: ">", trimsSubjects: trims})
-	if len(s.longRemovals) > 0 {
-		s.runRemovalStep() // so that no publish meets the old limits
+	rm.startRemoval(&longRemoval{kind: removeOverLimit, filter: ">", trimsSubjects: trims})
+	if len(rm.longRemovals) > 0 {
+		rm.runRemovalStep() // so that no publish meets the old limits
 	}
 	return nil
 }
 
 // lowerLimits runs a step towards the limits of the configuration, and reports whether that was the last step. Like the
 // store, it enforces the per-subject limit first. It ignores disk errors, because the next commit reports them.
-func (s *Stream) lowerLimits(r *longRemoval) (done bool) {
+func (rm *remover) lowerLimits(r *longRemoval) (done bool) {
+	s := rm.stream
 	l := layout.LimitsOf(s.Config())
 	// With discard_new_per_subject, the store needs the limit at once to refuse publishes.
 	if r.trimsSubjects && l.MaxMsgsPerSubject > 0 && !l.DiscardNewPerSubject {
@@ -67,7 +69,8 @@ func limitsOfNextStep(l store.Limits, st *store.State) store.Limits {
 
 // setStoreLimits gives the store its limits at once, unless a long removal is lowering them. If that removes messages,
 // the next commit includes the removals.
-func (s *Stream) setStoreLimits(l store.Limits) error {
+func (rm *remover) setStoreLimits(l store.Limits) error {
+	s := rm.stream
 	if slices.Contains(s.Messages.Consumers(), store.LimitsRemovalState) {
 		return nil
 	}

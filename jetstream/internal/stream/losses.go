@@ -70,42 +70,43 @@ func (l *lossMarks) rollBack(lastSeq uint64) {
 	l.uncommitted = l.uncommitted[:0]
 }
 
-// countIfLost counts m as dropped if a limit has removed it, and a consumer in s.unhandled has thereby lost it.
-func (s *Stream) countIfLost(b *lossBatch, m *store.RemovedMessage) {
+// countIfLost counts m as dropped if a limit has removed it, and a consumer in rm.unhandled has thereby lost it.
+func (rm *remover) countIfLost(b *lossBatch, m *store.RemovedMessage) {
 	if !m.Cause.IsLimit() {
 		return
 	}
-	for i := range s.unhandled.entries {
-		e := &s.unhandled.entries[i]
-		if m.Seq >= e.First && m.Seq <= e.Last && e.State != api.UnhandledIfMatching && s.countsAsLoss(m.Cause, e.Name) {
-			s.countLoss(b, m, e.Name)
+	for i := range rm.unhandled.entries {
+		e := &rm.unhandled.entries[i]
+		if m.Seq >= e.First && m.Seq <= e.Last && e.State != api.UnhandledIfMatching && rm.countsAsLoss(m.Cause, e.Name) {
+			rm.countLoss(b, m, e.Name)
 			return
 		}
 	}
 }
 
 // countsAsLoss reports whether a message counts as dropped if it is removed before the named consumer has handled it.
-func (s *Stream) countsAsLoss(cause store.RemovalCause, name string) bool {
-	return cause.IsLimit() && (cause != store.CauseMaxMsgsPerSubject || !s.needsOnlyLatestValues(name))
+func (rm *remover) countsAsLoss(cause store.RemovalCause, name string) bool {
+	return cause.IsLimit() && (cause != store.CauseMaxMsgsPerSubject || !rm.needsOnlyLatestValues(name))
 }
 
 // countLoss counts m, which the named consumer has lost, as dropped.
-func (s *Stream) countLoss(b *lossBatch, m *store.RemovedMessage, name string) {
-	if !s.losses.mark(m.Seq, m.Cause) {
+func (rm *remover) countLoss(b *lossBatch, m *store.RemovedMessage, name string) {
+	if !rm.losses.mark(m.Seq, m.Cause) {
 		return
 	}
 	if m.Cause != b.last.Cause || (b.numDeclined < maxDeclinedLosses && !bytes.Equal(m.Subject, b.last.Subject)) {
-		s.flushLosses(b)
+		rm.flushLosses(b)
 		b.isDeclined = false
 	}
 	if b.n, b.last, b.consumer = b.n+1, *m, name; !b.isDeclined {
-		s.flushLosses(b)
+		rm.flushLosses(b)
 	}
 }
 
 // needsOnlyLatestValues reports whether the named consumer watches or copies a key-value bucket or the state of MQTT. Such a
 // consumer loses nothing if it gets a newer value in place of an older one.
-func (s *Stream) needsOnlyLatestValues(name string) bool {
+func (rm *remover) needsOnlyLatestValues(name string) bool {
+	s := rm.stream
 	if !strings.HasPrefix(s.Name, "KV_") && !strings.HasPrefix(s.Name, "$MQTT_") {
 		return false
 	}
@@ -114,7 +115,7 @@ func (s *Stream) needsOnlyLatestValues(name string) bool {
 }
 
 // flushLosses counts the messages of b as dropped.
-func (s *Stream) flushLosses(b *lossBatch) {
+func (rm *remover) flushLosses(b *lossBatch) {
 	if b.n == 0 {
 		return
 	}
@@ -123,10 +124,10 @@ func (s *Stream) flushLosses(b *lossBatch) {
 		reason = drops.Expired
 	}
 	b.isDeclined = true
-	s.Env.Account.RecordDropsOn(m.Subject, reason, b.n, func() drops.Record {
+	rm.stream.Env.Account.RecordDropsOn(m.Subject, reason, b.n, func() drops.Record {
 		b.isDeclined = false
-		return s.describeDrop(b.n, &droppedMessage{
-			subject: m.Subject, header: s.loadRemovedHeader(m), seq: m.Seq, consumer: b.consumer, detail: string(apiRemovalCauses[m.Cause]),
+		return rm.stream.describeDrop(b.n, &droppedMessage{
+			subject: m.Subject, header: rm.loadRemovedHeader(m), seq: m.Seq, consumer: b.consumer, detail: string(apiRemovalCauses[m.Cause]),
 		})
 	})
 	if b.n = 0; b.isDeclined {
@@ -135,7 +136,8 @@ func (s *Stream) flushLosses(b *lossBatch) {
 }
 
 // loadRemovedHeader returns the header block of m, or nil if it has none or the store no longer has it.
-func (s *Stream) loadRemovedHeader(m *store.RemovedMessage) []byte {
+func (rm *remover) loadRemovedHeader(m *store.RemovedMessage) []byte {
+	s := rm.stream
 	var rec store.Record
 	if f := s.FileStore(); f != nil && len(m.Header) == 0 && m.Cause == store.CauseMaxMsgsPerSubject && f.LoadRemoved(m.Seq, &rec) == nil {
 		return rec.Header

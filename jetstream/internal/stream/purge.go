@@ -45,7 +45,7 @@ func (s *Stream) StartPurge(p store.Purge) *PurgeResult {
 		empties := filter == ">" && endSeq > st.LastSeq // which the store does without reading anything
 		if !empties && !fitsInOneStep(endSeq-min(endSeq, st.FirstSeq), &st) {
 			result.purged = numMatching - s.Messages.NumPending(matcher, endSeq)
-			s.startRemoval(&longRemoval{kind: removePurged, filter: filter, endSeq: endSeq, result: result, requester: s.removalRequester})
+			s.remover.startRemoval(&longRemoval{kind: removePurged, filter: filter, endSeq: endSeq, result: result, requester: s.remover.requester})
 			return result
 		}
 	}
@@ -56,44 +56,47 @@ func (s *Stream) StartPurge(p store.Purge) *PurgeResult {
 }
 
 // Purge runs a purge in one step and returns the number of messages removed. Call it on the stream's goroutine.
-func (s *Stream) Purge(p store.Purge) (purged uint64, err error) { return s.purge(p, store.CausePurge) }
+func (s *Stream) Purge(p store.Purge) (purged uint64, err error) {
+	return s.remover.purge(p, store.CausePurge)
+}
 
-func (s *Stream) purge(p store.Purge, cause store.RemovalCause) (purged uint64, err error) {
-	purged, err = s.storeForRemoval(cause).Purge(p)
+func (rm *remover) purge(p store.Purge, cause store.RemovalCause) (purged uint64, err error) {
+	s := rm.stream
+	purged, err = rm.storeForRemoval(cause).Purge(p)
 	// If the purge's sequence is beyond the end of the stream, the next message gets that sequence, as on nats-server.
 	if p.Filter == "" && p.Seq > s.lastSeq+1 && s.Config().Mirror == nil {
 		s.skipTo(p.Seq)
 		s.lastSeq = p.Seq - 1
 	}
-	s.notifyPurged(p.Filter)
+	rm.notifyPurged(p.Filter)
 	return purged, err
 }
 
 // purgeBefore removes the messages before endSeq that match filter, as a part of the long removal r. It ignores disk
 // errors, because the next commit reports them.
-func (s *Stream) purgeBefore(r *longRemoval, endSeq uint64, filter string) {
+func (rm *remover) purgeBefore(r *longRemoval, endSeq uint64, filter string) {
 	if endSeq > 0 { // 0 would mean no bound
-		_, _ = s.storeForRemoval(r.cause()).Purge(store.Purge{Filter: filter, Seq: endSeq})
-		s.AttributeRemovals(r.requester, s.notifyRemoved)
+		_, _ = rm.storeForRemoval(r.cause()).Purge(store.Purge{Filter: filter, Seq: endSeq})
+		rm.stream.AttributeRemovals(r.requester, rm.notifyRemoved)
 	}
 }
 
 // purgeOldest runs a step of a purge without a filter, and reports whether that was the last step. The step is larger than
 // others, because the store drops whole segments without reading their messages.
-func (s *Stream) purgeOldest(r *longRemoval) (done bool) {
+func (rm *remover) purgeOldest(r *longRemoval) (done bool) {
 	const stepSeqs = 8 * stepMessages
-	r.nextSeq = min(max(r.nextSeq, s.Messages.State().FirstSeq)+stepSeqs, r.endSeq)
-	s.purgeBefore(r, r.nextSeq, "")
+	r.nextSeq = min(max(r.nextSeq, rm.stream.Messages.State().FirstSeq)+stepSeqs, r.endSeq)
+	rm.purgeBefore(r, r.nextSeq, "")
 	return r.nextSeq == r.endSeq
 }
 
 // finishPurge ends a purge after its last step.
-func (s *Stream) finishPurge(r *longRemoval) {
-	if r.skippedSome || s.Messages.State().Lost.Count > 0 {
-		s.purgeBefore(r, r.endSeq, r.filter) // only the store knows the subjects of damaged messages
+func (rm *remover) finishPurge(r *longRemoval) {
+	if r.skippedSome || rm.stream.Messages.State().Lost.Count > 0 {
+		rm.purgeBefore(r, r.endSeq, r.filter) // only the store knows the subjects of damaged messages
 	}
-	s.notifyPurged(r.filter)
+	rm.notifyPurged(r.filter)
 	if result := r.result; result != nil {
-		s.AfterTurn(func(err error) { result.done <- err })
+		rm.stream.AfterTurn(func(err error) { result.done <- err })
 	}
 }

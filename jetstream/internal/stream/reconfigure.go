@@ -25,14 +25,14 @@ func (s *Stream) Reconfigure(next *api.StreamConfig) *api.Error {
 	for _, c := range s.consumers {
 		s.logFailure(c.ClampReplicas(next))
 	}
-	if err := s.updateLimits(old); err != nil {
+	if err := s.remover.updateLimits(old); err != nil {
 		return api.ErrStreamUpdate.With(err)
 	}
 	if next.Retention == api.InterestRetention && old.Retention != next.Retention {
-		s.removeConsumedMessages()
+		s.remover.removeConsumedMessages()
 	}
 	s.openDuplicateWindow(old)
-	s.expireMessages()
+	s.expirer.expireMessages()
 	s.batcher.reconfigure(next)
 	s.scheduler.reconfigure(old)
 	return nil
@@ -79,8 +79,8 @@ func (s *Stream) DeleteMsg(seq uint64, erase bool) *api.Error {
 		return api.ErrStreamMsgDeleteFailed.With("stream store EOF")
 	}
 	s.TraceMessageAtSeq(events.Delete, seq, "", 0)
-	found, err := s.storeForRemoval(store.CauseDelete).Remove(seq, erase)
-	s.notifyRemoved()
+	found, err := s.remover.storeForRemoval(store.CauseDelete).Remove(seq, erase)
+	s.remover.notifyRemoved()
 	if err != nil && !errors.Is(err, store.ErrNotFound) && !errors.Is(err, store.ErrDeleted) {
 		return api.ErrStreamMsgDeleteFailed.With(err)
 	}

@@ -20,14 +20,14 @@ import (
 
 // ResumeAfterRecovery restarts expiry, schedules and delivery after recovery. Call it on the stream's goroutine.
 func (s *Stream) ResumeAfterRecovery() {
-	s.notifyRemoved() // a new leader has just enforced the limits
+	s.remover.notifyRemoved() // a new leader has just enforced the limits
 	s.ensureScheduleIndex()
-	s.resumeRemovals()
+	s.remover.resumeRemovals()
 	if s.lostMemoryConsumers && s.Config().Retention == api.InterestRetention {
-		s.removeConsumedMessages()
+		s.remover.removeConsumedMessages()
 	}
 	s.correctFutureTimes()
-	s.expireMessages()
+	s.expirer.expireMessages()
 	s.scheduler.load()
 	for _, c := range s.consumers {
 		s.WakeConsumer(c)
@@ -190,7 +190,7 @@ func (s *Stream) recoverConsumer(meta *layout.ConsumerMeta) error {
 	if err != nil {
 		return err
 	}
-	s.forgetRemovedDeliveries(c)
+	s.remover.forgetRemovedDeliveries(c)
 	// Deliveries and acknowledgements may have been lost with the previous leader. A device would get those messages only
 	// after the ack wait, behind newer ones.
 	if s.isReplicated() && s.redeliversInOrder() {

@@ -250,7 +250,7 @@ func TestRemovalsOfEarlierTermsAreUnknown(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.callAndFinish(func() { _ = b.stream.DeleteMsg(6, false) }) // rolled back
-	if n := len(b.follower().removals.Spans()); n > 0 {
+	if n := len(b.follower().remover.list.Spans()); n > 0 {
 		t.Errorf("the follower keeps %d spans", n)
 	}
 	if err := b.stepDownAndElect(false); err != nil {
@@ -279,12 +279,12 @@ func TestEvictionAllocs(t *testing.T) {
 			}
 			seq, subj, header := uint64(0), []byte("s.0"), []byte("NATS/1.0\r\nNats-Msg-Id: 1\r\n\r\n")
 			evict := func() {
-				s.removals.SetCause(store.CauseMaxMsgs)
+				s.remover.list.SetCause(store.CauseMaxMsgs)
 				for range 1000 {
 					seq++
-					s.removals.AddWithHeader(seq, subj, header)
+					s.remover.list.AddWithHeader(seq, subj, header)
 				}
-				s.notifyRemovedAfter(1000)
+				s.remover.notifyRemovedAfter(1000)
 			}
 			for range 10 {
 				evict()
@@ -296,7 +296,7 @@ func TestEvictionAllocs(t *testing.T) {
 			if len(got.Unhandled) != min(numConsumers, maxUnhandledPerSet) || got.UnhandledIncomplete != (numConsumers > maxUnhandledPerSet) {
 				t.Errorf("with %d consumers, the removal is %+v", numConsumers, got)
 			}
-			if n := len(s.removalHistory.logs[store.CauseMaxMsgs].ranges); n != 1 {
+			if n := len(s.remover.history.logs[store.CauseMaxMsgs].ranges); n != 1 {
 				t.Errorf("with %d consumers, there are %d ranges", numConsumers, n)
 			}
 			b.expectDropped(t, drops.StreamLimits, int64(seq)*int64(min(numConsumers, 1)))
@@ -312,11 +312,11 @@ func TestPurgeListsFewerMessagesForManyConsumers(t *testing.T) {
 			b.addPushConsumer(t, api.ConsumerConfig{Durable: fmt.Sprint("C", i)}, 1)
 		}
 		b.callAndFinish(func() {
-			_, err := b.stream.storeForRemoval(store.CausePurge).Purge(store.Purge{})
-			if n := b.stream.removals.Len(); err != nil || n > 0 {
+			_, err := b.stream.remover.storeForRemoval(store.CausePurge).Purge(store.Purge{})
+			if n := b.stream.remover.list.Len(); err != nil || n > 0 {
 				t.Errorf("%d removals are listed: %v", n, err)
 			}
-			b.stream.notifyPurged("")
+			b.stream.remover.notifyPurged("")
 		})
 		if got := b.stream.RemovalOf(500); got.RemovedBy != api.RemovedByPurge || len(got.Unhandled) == 0 {
 			t.Errorf("the removal is %+v", got)

@@ -34,15 +34,15 @@ var apiRemovalCauses = [store.NumRemovalCauses]api.RemovalCause{
 // RemovalOf returns what the stream remembers about the removal of seq, which must have no message. A follower remembers nothing.
 // Call it on the stream's goroutine. [I-22]
 func (s *Stream) RemovalOf(seq uint64) api.Removal {
-	r := s.removalHistory.find(seq)
+	r := s.remover.history.find(seq)
 	r.UnhandledIncomplete = r.UnhandledIncomplete || len(s.offlineReasons) > 0
 	return r
 }
 
 // forgetRemovals empties the history, because removals were undone or belong to a backup.
-func (s *Stream) forgetRemovals() {
-	s.removals.Clear()
-	s.removalHistory = removalHistory{}
+func (rm *remover) forgetRemovals() {
+	rm.list.Clear()
+	rm.history = removalHistory{}
 }
 
 // removalHistory holds a leader's latest removals. Each cause has a log of its own, so that the scattered replacements in a

@@ -93,9 +93,10 @@ func countMessagesPerStep(st *store.State) uint64 {
 
 // startRemoval stores the description of a long removal, and queues it. If the description cannot be stored, because
 // the filter is very long or the disk is full, it runs all steps at once.
-func (s *Stream) startRemoval(r *longRemoval) {
+func (rm *remover) startRemoval(r *longRemoval) {
+	s := rm.stream
 	// The new removal covers an unfinished one with the same description.
-	s.longRemovals = slices.DeleteFunc(s.longRemovals, func(o *longRemoval) bool {
+	rm.longRemovals = slices.DeleteFunc(rm.longRemovals, func(o *longRemoval) bool {
 		if o.kind != r.kind || o.filter != r.filter || o.result != nil {
 			return false
 		}
@@ -108,40 +109,42 @@ func (s *Stream) startRemoval(r *longRemoval) {
 		s.Propose(state, consumer.StateChange{Kind: consumer.Reset, State: &store.ConsumerState{Delivered: store.SeqPair{Consumer: r.endSeq}}})
 	}
 	s.mustCommit = true
-	s.queueRemoval(r)
+	rm.queueRemoval(r)
 	if err != nil {
 		s.FinishRemovals()
 	}
 }
 
-func (s *Stream) queueRemoval(r *longRemoval) {
+func (rm *remover) queueRemoval(r *longRemoval) {
 	r.matcher = store.NewFilter(r.filter)
-	s.longRemovals = append(s.longRemovals, r)
-	s.isRemoving.Store(true)
+	rm.longRemovals = append(rm.longRemovals, r)
+	rm.stream.isRemoving.Store(true)
 }
 
 // resumeRemovals queues the long removals that the store describes.
-func (s *Stream) resumeRemovals() {
-	for _, name := range s.Messages.Consumers() {
+func (rm *remover) resumeRemovals() {
+	for _, name := range rm.stream.Messages.Consumers() {
 		rest, ok := strings.CutPrefix(name, store.RemovalStatePrefix)
 		kind, filter, _ := strings.Cut(rest, " ")
-		if !ok || !subject.Valid(filter) || slices.ContainsFunc(s.longRemovals, func(r *longRemoval) bool { return r.stateName() == name }) {
+		if !ok || !subject.Valid(filter) || slices.ContainsFunc(rm.longRemovals, func(r *longRemoval) bool { return r.stateName() == name }) {
 			continue
 		}
-		if state, err := s.Messages.Consumer(name); err == nil {
+		if state, err := rm.stream.Messages.Consumer(name); err == nil {
 			endSeq := state.State().Delivered.Consumer
-			s.queueRemoval(&longRemoval{kind: removalKind(kind), filter: filter, endSeq: endSeq, trimsSubjects: true, isResumed: true})
+			rm.queueRemoval(&longRemoval{kind: removalKind(kind), filter: filter, endSeq: endSeq, trimsSubjects: true, isResumed: true})
 		}
 	}
 }
 
 // hasRemoval reports whether a long removal of the given kind is unfinished.
-func (s *Stream) hasRemoval(kind removalKind) bool {
-	return slices.ContainsFunc(s.longRemovals, func(r *longRemoval) bool { return r.kind == kind })
+func (rm *remover) hasRemoval(kind removalKind) bool {
+	return slices.ContainsFunc(rm.longRemovals, func(r *longRemoval) bool { return r.kind == kind })
 }
 
 // hasRemovalWork reports whether continueRemovals has anything to do.
-func (s *Stream) hasRemovalWork() bool { return len(s.longRemovals) > 0 || len(s.heldCalls) > 0 }
+func (s *Stream) hasRemovalWork() bool {
+	return len(s.remover.longRemovals) > 0 || len(s.heldCalls) > 0
+}
 
 // continueRemovals runs the next step of a long removal. After the last step, it runs the calls that were held back.
 func (s *Stream) continueRemovals() {
@@ -150,8 +153,8 @@ func (s *Stream) continueRemovals() {
 	}
 	s.publisher.EndBatch()
 	runtime.Gosched() // on a single core, the connections run only if the stream yields
-	if len(s.longRemovals) > 0 {
-		s.runRemovalStep()
+	if len(s.remover.longRemovals) > 0 {
+		s.remover.runRemovalStep()
 	} else {
 		s.runHeldCalls()
 	}
@@ -170,7 +173,7 @@ func (s *Stream) runOrHoldCall(call func()) {
 // runHeldCalls runs the calls that were held back, until one of them starts another long removal.
 func (s *Stream) runHeldCalls() {
 	s.clock.UpdateTimelines()
-	for len(s.heldCalls) > 0 && len(s.longRemovals) == 0 {
+	for len(s.heldCalls) > 0 && len(s.remover.longRemovals) == 0 {
 		call := s.heldCalls[0]
 		if s.heldCalls = s.heldCalls[1:]; len(s.heldCalls) == 0 {
 			s.heldCalls = nil
@@ -191,43 +194,44 @@ func (s *Stream) drainRemovals() {
 // FinishRemovals runs all remaining steps of the long removals. A call that may have started one needs it before it reads the
 // stream. Call it on the stream's goroutine.
 func (s *Stream) FinishRemovals() {
-	for len(s.longRemovals) > 0 {
-		if r := s.longRemovals[0]; r.kind == removePurged {
-			s.purgeBefore(r, r.endSeq, r.filter) // this logs the filter instead of each message
+	for len(s.remover.longRemovals) > 0 {
+		if r := s.remover.longRemovals[0]; r.kind == removePurged {
+			s.remover.purgeBefore(r, r.endSeq, r.filter) // this logs the filter instead of each message
 			r.nextSeq = r.endSeq
 		}
-		s.runRemovalStep()
+		s.remover.runRemovalStep()
 	}
 }
 
 // runRemovalStep runs one step of the oldest long removal.
-func (s *Stream) runRemovalStep() {
-	r := s.longRemovals[0]
+func (rm *remover) runRemovalStep() {
+	s := rm.stream
+	r := rm.longRemovals[0]
 	var done bool
 	switch {
 	case r.kind == removeOverLimit:
-		done = s.lowerLimits(r)
+		done = rm.lowerLimits(r)
 	case r.kind == removeRolledUp:
-		done = s.continueRollup(r)
+		done = rm.continueRollup(r)
 	case r.kind == removeEnded:
 		done = s.scheduler.removeEnded(r)
 	case r.kind == removePurged && r.filter == ">":
-		done = s.purgeOldest(r)
+		done = rm.purgeOldest(r)
 	default:
-		done = s.removeMatching(r)
+		done = rm.removeMatching(r)
 	}
-	s.AttributeRemovals(r.requester, s.notifyRemoved)
+	s.AttributeRemovals(r.requester, rm.notifyRemoved)
 	// Each step is an entry of its own, so that the followers work in steps too.
 	s.mustCommit = s.mustCommit || done || (s.hasStagedChanges && s.isReplicated())
 	if !done {
 		return
 	}
 	if r.kind == removePurged {
-		s.finishPurge(r)
+		rm.finishPurge(r)
 	}
 	s.removeStoredState(r.stateName())
-	s.longRemovals = slices.Delete(s.longRemovals, 0, 1)
-	s.isRemoving.Store(len(s.longRemovals) > 0 || len(s.newRollups) > 0)
+	rm.longRemovals = slices.Delete(rm.longRemovals, 0, 1)
+	s.isRemoving.Store(len(rm.longRemovals) > 0 || len(rm.newRollups) > 0)
 	if r.hidesMessages() {
 		for _, c := range s.consumers {
 			s.WakeConsumer(c)
@@ -237,24 +241,24 @@ func (s *Stream) runRemovalStep() {
 
 // removeMatching runs a step that reads the messages that match r's filter in order, and removes those of r's kind. It
 // reports whether that was the last step.
-func (s *Stream) removeMatching(r *longRemoval) (done bool) {
-	if r.kind != removePurged && !s.mayRemoveUnneeded() {
+func (rm *remover) removeMatching(r *longRemoval) (done bool) {
+	if r.kind != removePurged && !rm.mayRemoveUnneeded() {
 		return true
 	}
 	// A consumer whose filters have changed may still wait for an unneeded message. As after a purge, it sends no advisory.
-	s.removals.SetPurging(true)
-	defer s.removals.SetPurging(false)
-	return s.readNextStep(r, func(m *store.Record) {
-		if r.kind == removePurged || s.isUnneeded(r.kind, m.Seq, m.Subject) {
-			s.removeMessage(m.Seq, r.cause())
+	rm.list.SetPurging(true)
+	defer rm.list.SetPurging(false)
+	return rm.readNextStep(r, func(m *store.Record) {
+		if r.kind == removePurged || rm.isUnneeded(r.kind, m.Seq, m.Subject) {
+			rm.removeMessage(m.Seq, r.cause())
 		}
 	})
 }
 
 // readNextStep calls visit with the messages of r's next step, in order. It reports whether that was the last step.
-func (s *Stream) readNextStep(r *longRemoval, visit func(m *store.Record)) (done bool) {
-	for n, size, m := 0, 0, &s.scratch; n < stepMessages && size < stepBytes; n++ {
-		seq, err := s.Messages.Next(r.matcher, r.nextSeq, m)
+func (rm *remover) readNextStep(r *longRemoval, visit func(m *store.Record)) (done bool) {
+	for n, size, m := 0, 0, &rm.stream.scratch; n < stepMessages && size < stepBytes; n++ {
+		seq, err := rm.stream.Messages.Next(r.matcher, r.nextSeq, m)
 		r.skippedSome = r.skippedSome || (err != nil && !errors.Is(err, store.ErrNotFound))
 		if seq == 0 || seq >= r.endSeq {
 			return true
@@ -269,45 +273,46 @@ func (s *Stream) readNextStep(r *longRemoval, visit func(m *store.Record)) (done
 }
 
 // isWaitingForRemoval reports whether c must not deliver, because its next message may be about to be removed.
-func (s *Stream) isWaitingForRemoval(c *consumer.Consumer) bool {
-	return slices.ContainsFunc(s.longRemovals, func(r *longRemoval) bool { return r.hidesMessages() && c.FiltersOverlap(r.filter) })
+func (rm *remover) isWaitingForRemoval(c *consumer.Consumer) bool {
+	return slices.ContainsFunc(rm.longRemovals, func(r *longRemoval) bool { return r.hidesMessages() && c.FiltersOverlap(r.filter) })
 }
 
 // settleSubject removes the messages on subj that a long removal has yet to reach. Call it before a decision that depends on
 // them. subj may contain wildcards.
-func (s *Stream) settleSubject(subj string) {
-	for _, r := range s.longRemovals {
+func (rm *remover) settleSubject(subj string) {
+	for _, r := range rm.longRemovals {
 		switch {
 		case r.kind == removeOverLimit || r.kind == removeEnded:
 		case !subject.Valid(subj) || !subject.Overlaps(subj, r.filter):
 		case (r.kind == removePurged || r.kind == removeRolledUp) && subject.IsSubset(subj, r.filter):
-			s.purgeBefore(r, r.endSeq, subj)
+			rm.purgeBefore(r, r.endSeq, subj)
 		default:
-			s.FinishRemovals()
+			rm.stream.FinishRemovals()
 			return
 		}
 	}
 }
 
 // settleLastMessage is like settleSubject, for a decision that depends only on the last message on subj.
-func (s *Stream) settleLastMessage(subj string) {
-	if len(s.longRemovals) == 0 || !subject.Valid(subj) {
+func (rm *remover) settleLastMessage(subj string) {
+	if len(rm.longRemovals) == 0 || !subject.Valid(subj) {
 		return
 	}
 	last := uint64(0)
 	if !subject.HasWildcard(subj) {
-		last = s.Messages.SubjectState(subj).Last
+		last = rm.stream.Messages.SubjectState(subj).Last
 	}
-	if slices.ContainsFunc(s.longRemovals, func(r *longRemoval) bool { return last < r.endSeq && subject.Overlaps(subj, r.filter) }) {
-		s.settleSubject(subj)
+	if slices.ContainsFunc(rm.longRemovals, func(r *longRemoval) bool { return last < r.endSeq && subject.Overlaps(subj, r.filter) }) {
+		rm.settleSubject(subj)
 	}
 }
 
 // makeRoomFor runs steps of the long removals until recs fit within the stream's limits. Otherwise the messages that are
 // about to be removed would cause the limits to remove others, or to refuse recs.
-func (s *Stream) makeRoomFor(recs []store.Record) {
+func (rm *remover) makeRoomFor(recs []store.Record) {
+	s := rm.stream
 	frees := func(r *longRemoval) bool { return r.kind != removeOverLimit }
-	if len(s.longRemovals) == 0 {
+	if len(rm.longRemovals) == 0 {
 		return
 	}
 	size := uint64(0)
@@ -315,24 +320,24 @@ func (s *Stream) makeRoomFor(recs []store.Record) {
 		size += store.FileMsgBytes(len(recs[i].Subject), len(recs[i].Header), len(recs[i].Payload))
 	}
 	limits := store.Limits{MaxMsgs: s.Config().MaxMsgs, MaxBytes: s.Config().MaxBytes}
-	for slices.ContainsFunc(s.longRemovals, frees) {
+	for slices.ContainsFunc(rm.longRemovals, frees) {
 		if st := s.Messages.State(); !limits.Exceeded(store.Totals{Messages: st.Messages + uint64(len(recs)), Bytes: st.Bytes + size}) {
 			return
 		}
-		s.runRemovalStep()
+		rm.runRemovalStep()
 	}
 }
 
 // abandonRemovals forgets the long removals after their latest steps were rolled back. Their descriptions stay in the store.
-func (s *Stream) abandonRemovals(err error) {
-	for _, r := range s.longRemovals {
+func (rm *remover) abandonRemovals(err error) {
+	for _, r := range rm.longRemovals {
 		if r.result != nil {
 			r.result.done <- err
 		}
 	}
-	s.finishStoreRollups()
-	s.longRemovals, s.newRollups = nil, nil
-	s.isRemoving.Store(false)
+	rm.finishStoreRollups()
+	rm.longRemovals, rm.newRollups = nil, nil
+	rm.stream.isRemoving.Store(false)
 }
 
 // removalRetryDelay is how long after a failed commit the stream finishes the long removals that the store describes.
@@ -340,14 +345,15 @@ const removalRetryDelay = time.Second
 
 // retryRemovals finishes the long removals after a failed commit. It does so in one commit, which a full disk needs to get
 // its space back.
-func (s *Stream) retryRemovals() {
+func (rm *remover) retryRemovals() {
+	s := rm.stream
 	if s.readOnlyErr.Load() != nil {
 		return
 	}
 	s.ingester.appendAccepted()
-	s.resumeRemovals()
+	rm.resumeRemovals()
 	s.FinishRemovals()
 	// A removal that has lost its description may have left the limits of one of its steps.
-	s.logFailure(s.setStoreLimits(layout.LimitsOf(s.Config())))
-	s.notifyRemoved()
+	s.logFailure(rm.setStoreLimits(layout.LimitsOf(s.Config())))
+	rm.notifyRemoved()
 }

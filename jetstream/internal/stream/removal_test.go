@@ -335,8 +335,8 @@ func TestLongRemovalGoesInSteps(t *testing.T) {
 				b.call(func() { seen = s.Messages.State().Messages })
 				b.publish("s.b.1", "_INBOX.1", "", "x")
 			})
-			if acks != 1 || seen != 0 || len(s.longRemovals) == 0 || s.isStoreCommitted() {
-				t.Fatalf("during %d removals, %d publishes were acknowledged and a request saw %d messages", len(s.longRemovals), acks, seen)
+			if acks != 1 || seen != 0 || len(s.remover.longRemovals) == 0 || s.isStoreCommitted() {
+				t.Fatalf("during %d removals, %d publishes were acknowledged and a request saw %d messages", len(s.remover.longRemovals), acks, seen)
 			}
 			if s.Config().MaxMsgs <= 0 && s.Config().MaxBytes <= 0 && s.Config().MaxMsgsPerSubject <= 0 {
 				want++
@@ -360,8 +360,8 @@ func TestLongRemovalIsResumed(t *testing.T) {
 		begin := func(t *testing.T, b *bench) {
 			b.run(func() { b.call(func() { c.start(t, b.stream) }) })
 			b.stream.continueRemovals()
-			if err := b.commit(); err != nil || len(b.stream.longRemovals) == 0 {
-				t.Fatalf("%d removals are unfinished, %v", len(b.stream.longRemovals), err)
+			if err := b.commit(); err != nil || len(b.stream.remover.longRemovals) == 0 {
+				t.Fatalf("%d removals are unfinished, %v", len(b.stream.remover.longRemovals), err)
 			}
 		}
 		t.Run(name+"/crash", func(t *testing.T) {
@@ -397,8 +397,8 @@ func TestPublishDuringPurge(t *testing.T) {
 	b.fill(1, "", alternatingSubject) // the full stream must not make room by removing the first message on s.b.0
 	b.fill(1, "NATS/1.0\r\nNats-Expected-Last-Subject-Sequence: 0\r\n\r\n", func(int) string { return "s.a.9" })
 	delivered := s.Consumer("A").State().Delivered
-	if b.deliver(); len(s.longRemovals) == 0 || s.Consumer("A").State().Delivered != delivered {
-		t.Errorf("during %d removals, the consumer went from %v to %v", len(s.longRemovals), delivered, s.Consumer("A").State().Delivered)
+	if b.deliver(); len(s.remover.longRemovals) == 0 || s.Consumer("A").State().Delivered != delivered {
+		t.Errorf("during %d removals, the consumer went from %v to %v", len(s.remover.longRemovals), delivered, s.Consumer("A").State().Delivered)
 	}
 	b.finishSteps(t, longRemovalSize/2+2)
 	if b.deliver(); s.Consumer("A").State().Delivered.Stream != longRemovalSize+1 || s.Messages.State().FirstSeq != 2 {
@@ -417,7 +417,7 @@ func TestFullDiskDuringPurge(t *testing.T) {
 		b.setDiskFull(true)
 		b.send("s.b.0", "", "refused")
 		if _, err := result.Wait(); !errors.Is(err, store.ErrFull) || s.hasRemovalWork() {
-			t.Fatalf("the purge has ended with %v, and %d removals are unfinished", err, len(s.longRemovals))
+			t.Fatalf("the purge has ended with %v, and %d removals are unfinished", err, len(s.remover.longRemovals))
 		}
 		b.setDiskFull(false)
 		<-time.After(2 * removalRetryDelay)

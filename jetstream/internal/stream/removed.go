@@ -14,64 +14,65 @@ import (
 // A message may be removed before a consumer has delivered it, or while the consumer waits for its acknowledgement. The
 // consumer must be notified, or the message would keep counting in num_pending or against max_ack_pending. [J-42]
 //
-// The store adds each removal to leaderState.removals. Code that changes the store must call notifyRemoved before a consumer
+// The store adds each removal to remover.list. Code that changes the store must call notifyRemoved before a consumer
 // counts its messages again, or the consumer would subtract the removals from a count that lacks them already.
 
 // notifyRemoved tells the consumers about the messages that the store has removed since the last call. It also records them in
 // the removalHistory, and counts those as dropped that a consumer has lost.
-func (s *Stream) notifyRemoved() { s.notifyRemovedAfter(0) }
+func (rm *remover) notifyRemoved() { rm.notifyRemovedAfter(0) }
 
 // notifyRemovedAfter is notifyRemoved after an append of numAppended messages.
-func (s *Stream) notifyRemovedAfter(numAppended int) {
+func (rm *remover) notifyRemovedAfter(numAppended int) {
+	s := rm.stream
 	// An append visits the consumers of each new message anyway. If it removes about as many, it must not allocate.
-	mayGroup := s.removals.Len() > 2*numAppended
+	mayGroup := rm.list.Len() > 2*numAppended
 	var losses lossBatch
-	bulk := s.bulkRemovals[:0] // see removed_bulk.go
-	for i := range s.removals.Len() {
-		m := s.removals.At(i)
-		s.unhandled.reset()
+	bulk := rm.bulk[:0] // see removed_bulk.go
+	for i := range rm.list.Len() {
+		m := rm.list.At(i)
+		rm.unhandled.reset()
 		if s.hasManyConsumers() && subject.ValidLiteral(m.Subject) {
 			// A lookup alone may take time for each matching consumer, so the rest of the list follows the first costly message.
-			if len(bulk) > 0 || !s.notifyMatchingConsumers(&m, mayGroup) {
-				bulk = append(slices.Grow(bulk, s.removals.Len()-i), m)
+			if len(bulk) > 0 || !rm.notifyMatchingConsumers(&m, mayGroup) {
+				bulk = append(slices.Grow(bulk, rm.list.Len()-i), m)
 				continue
 			}
 		} else {
 			for _, c := range s.consumers {
-				s.notifyConsumer(c, &m)
+				rm.notifyConsumer(c, &m)
 			}
 		}
-		s.removalHistory.add(m.Cause, store.SeqSpan{First: m.Seq, Last: m.Seq}, s.clock.Now(), s.removalRequester, &s.unhandled)
-		s.countIfLost(&losses, &m)
+		rm.history.add(m.Cause, store.SeqSpan{First: m.Seq, Last: m.Seq}, s.clock.Now(), rm.requester, &rm.unhandled)
+		rm.countIfLost(&losses, &m)
 	}
-	s.notifyRemovedInBulk(bulk, &losses)
-	s.bulkRemovals = bulk
-	if spans := s.removals.Spans(); len(spans) > 0 {
-		s.recordRemovedSpans(spans, &losses)
+	rm.notifyRemovedInBulk(bulk, &losses)
+	rm.bulk = bulk
+	if spans := rm.list.Spans(); len(spans) > 0 {
+		rm.recordRemovedSpans(spans, &losses)
 	}
-	s.flushLosses(&losses)
-	if lastSeq, purged := s.removals.Unlisted(); lastSeq > 0 {
+	rm.flushLosses(&losses)
+	if lastSeq, purged := rm.list.Unlisted(); lastSeq > 0 {
 		firstSeq := s.Messages.State().FirstSeq
 		for _, c := range s.consumers {
 			c.UpdateAfterUnlistedRemovals(firstSeq, lastSeq, purged)
 		}
 	}
-	s.removals.Clear()
+	rm.list.Clear()
 }
 
-// notifyConsumer passes a removal to c, and adds c to s.unhandled if it had yet to handle the message.
-func (s *Stream) notifyConsumer(c *consumer.Consumer, r *store.RemovedMessage) {
+// notifyConsumer passes a removal to c, and adds c to rm.unhandled if it had yet to handle the message.
+func (rm *remover) notifyConsumer(c *consumer.Consumer, r *store.RemovedMessage) {
 	if state := c.UpdateAfterRemoval(r.Removal); state != "" {
-		s.unhandled.add(c.Name(), state, store.SeqRange{Last: math.MaxUint64})
-		s.recordLoss(c, r.Cause, r.Seq, 1, state)
+		rm.unhandled.add(c.Name(), state, store.SeqRange{Last: math.MaxUint64})
+		rm.recordLoss(c, r.Cause, r.Seq, 1, state)
 	}
 }
 
 // recordLoss tells c, for its notes, that n messages up to lastSeq, which it had yet to handle, were removed. [I-15]
-func (s *Stream) recordLoss(c *consumer.Consumer, cause store.RemovalCause, lastSeq, n uint64, state api.UnhandledState) {
+func (rm *remover) recordLoss(c *consumer.Consumer, cause store.RemovalCause, lastSeq, n uint64, state api.UnhandledState) {
 	switch {
 	case cause == store.CauseUnknown, cause == store.CauseAck, n == 0:
-	case state == api.UnhandledIfMatching, lastSeq <= s.losses.undoneUpTo: // a failed commit may have brought back a counted one
+	case state == api.UnhandledIfMatching, lastSeq <= rm.losses.undoneUpTo: // a failed commit may have brought back a counted one
 		c.RecordLoss(apiRemovalCauses[cause], false, lastSeq, 0, n)
 	default:
 		c.RecordLoss(apiRemovalCauses[cause], state == api.UnhandledUnacknowledged, lastSeq, n, 0)
@@ -93,39 +94,40 @@ func countWithin(span *store.SeqSpan, bounds store.SeqRange) (lastSeq, n uint64)
 }
 
 // recordRemovedSpans records the removals that the store has not listed one by one. Call it before the consumers learn of them.
-func (s *Stream) recordRemovedSpans(spans []store.RemovedSpan, losses *lossBatch) {
+func (rm *remover) recordRemovedSpans(spans []store.RemovedSpan, losses *lossBatch) {
+	s := rm.stream
 	bounds := store.SeqRange{First: math.MaxUint64}
 	for i := range spans {
 		bounds = store.SeqRange{First: min(bounds.First, spans[i].First), Last: max(bounds.Last, spans[i].Last)}
 	}
-	s.unhandled.reset()
+	rm.unhandled.reset()
 	var omitted []*consumer.Consumer
 	for _, c := range s.consumers {
-		if s.unhandled.addPosition(c, bounds); s.unhandled.isIncomplete {
+		if rm.unhandled.addPosition(c, bounds); rm.unhandled.isIncomplete {
 			omitted = append(omitted, c)
 		}
 	}
-	s.recordPossibleLosses(omitted, spans)
+	rm.recordPossibleLosses(omitted, spans)
 	for i := range spans {
 		span := &spans[i]
-		s.removalHistory.add(span.Cause, span.SeqSpan, s.clock.Now(), s.removalRequester, &s.unhandled)
-		for _, e := range s.unhandled.entries {
+		rm.history.add(span.Cause, span.SeqSpan, s.clock.Now(), rm.requester, &rm.unhandled)
+		for _, e := range rm.unhandled.entries {
 			lastSeq, n := countWithin(&span.SeqSpan, e.SeqRange)
-			s.recordLoss(s.consumers[e.Name], span.Cause, lastSeq, n, e.State)
+			rm.recordLoss(s.consumers[e.Name], span.Cause, lastSeq, n, e.State)
 		}
-		if !span.Cause.IsLimit() || len(s.unhandled.entries) == 0 {
+		if !span.Cause.IsLimit() || len(rm.unhandled.entries) == 0 {
 			continue
 		}
 		for seq := span.First; seq <= span.Last; seq++ {
 			if span.Contains(seq) {
-				s.countIfLost(losses, &store.RemovedMessage{Removal: store.Removal{Seq: seq}, Cause: span.Cause})
+				rm.countIfLost(losses, &store.RemovedMessage{Removal: store.Removal{Seq: seq}, Cause: span.Cause})
 			}
 		}
 	}
 }
 
-// recordPossibleLosses gives the consumers that s.unhandled has no room for an upper bound of what they have lost in the spans.
-func (s *Stream) recordPossibleLosses(consumers []*consumer.Consumer, spans []store.RemovedSpan) {
+// recordPossibleLosses gives the consumers that rm.unhandled has no room for an upper bound of what they have lost in the spans.
+func (rm *remover) recordPossibleLosses(consumers []*consumer.Consumer, spans []store.RemovedSpan) {
 	if len(consumers) == 0 {
 		return
 	}
@@ -143,7 +145,7 @@ func (s *Stream) recordPossibleLosses(consumers []*consumer.Consumer, spans []st
 		}
 		for cause, total := range byCause {
 			if first <= total.lastSeq {
-				s.recordLoss(c, store.RemovalCause(cause), total.lastSeq, min(total.n, total.lastSeq-first+1), api.UnhandledIfMatching)
+				rm.recordLoss(c, store.RemovalCause(cause), total.lastSeq, min(total.n, total.lastSeq-first+1), api.UnhandledIfMatching)
 			}
 		}
 	}
@@ -152,30 +154,30 @@ func (s *Stream) recordPossibleLosses(consumers []*consumer.Consumer, spans []st
 // AttributeRemovals calls remove, and records requester, which may be nil, for the purges and deletes that it starts. Call it on the
 // stream's goroutine. [I-22]
 func (s *Stream) AttributeRemovals(requester *api.RemovalRequester, remove func()) {
-	previous := s.removalRequester
-	s.removalRequester = requester
+	previous := s.remover.requester
+	s.remover.requester = requester
 	remove()
-	s.removalRequester = previous
+	s.remover.requester = previous
 }
 
 // notifyMatchingConsumers passes a removal to the consumers that it may concern. It does nothing and returns false if the
 // removal is left to notifyRemovedInBulk.
-func (s *Stream) notifyMatchingConsumers(r *store.RemovedMessage, mayGroup bool) (ok bool) {
-	matching := s.consumersByFilter.Match(r.Subject).Plain
-	if mayGroup && s.isTooCostlyOneByOne(len(matching)) {
+func (rm *remover) notifyMatchingConsumers(r *store.RemovedMessage, mayGroup bool) (ok bool) {
+	matching := rm.stream.consumersByFilter.Match(r.Subject).Plain
+	if mayGroup && rm.isTooCostlyOneByOne(len(matching)) {
 		return false
 	}
 	for _, c := range matching {
-		s.notifyConsumer(c, r)
+		rm.notifyConsumer(c, r)
 	}
-	if r.Seq > s.inherited.lastSeq {
+	if r.Seq > rm.inherited.lastSeq {
 		return true
 	}
-	for c, lastSeq := range s.inherited.lastSeqs {
+	for c, lastSeq := range rm.inherited.lastSeqs {
 		if !c.HasUnackedUpTo(lastSeq) {
-			delete(s.inherited.lastSeqs, c)
+			delete(rm.inherited.lastSeqs, c)
 		} else if r.Seq <= lastSeq {
-			s.notifyConsumer(c, r)
+			rm.notifyConsumer(c, r)
 		}
 	}
 	return true
@@ -201,10 +203,10 @@ func (d *inheritedDeliveries) add(c *consumer.Consumer) {
 }
 
 // forgetRemovedDeliveries stops a recovered consumer from waiting for messages that were removed before it was opened.
-func (s *Stream) forgetRemovedDeliveries(c *consumer.Consumer) {
-	st := s.Messages.State()
+func (rm *remover) forgetRemovedDeliveries(c *consumer.Consumer) {
+	st := rm.stream.Messages.State()
 	lastSeq := max(st.FirstSeq, 1) - 1
-	if f := s.FileStore(); f != nil && f.Recovery().Trimmed { // checking later messages reads each of them
+	if f := rm.stream.FileStore(); f != nil && f.Recovery().Trimmed { // checking later messages reads each of them
 		lastSeq = st.LastSeq
 	}
 	if c.HasUnackedUpTo(lastSeq) {
@@ -218,25 +220,26 @@ func (s *Stream) forgetRemovedDeliveries(c *consumer.Consumer) {
 
 // removeUnneededMessage removes a message that no consumer needs, so that none has to be notified. The cause is
 // store.CauseUnknown if no consumer ever needed it, as for a message that is not stored for lack of interest.
-func (s *Stream) removeUnneededMessage(seq uint64, cause store.RemovalCause) {
-	l := &s.removals
+func (rm *remover) removeUnneededMessage(seq uint64, cause store.RemovalCause) {
+	l := &rm.list
 	enabled, keepsDetails := l.Enabled, l.KeepsDetails
 	l.Enabled, l.KeepsDetails = false, false
-	if s.removeMessage(seq, cause) {
-		s.removalHistory.add(cause, store.SeqSpan{First: seq, Last: seq}, s.clock.Now(), nil, nil)
+	if rm.removeMessage(seq, cause) {
+		rm.history.add(cause, store.SeqSpan{First: seq, Last: seq}, rm.stream.clock.Now(), nil, nil)
 	}
 	l.Enabled, l.KeepsDetails = enabled, keepsDetails
 }
 
 // notifyRemovedByAppend tells the consumers which messages were removed when recs were appended. An append removes messages
 // through the stream's limits or through a rollup. A rollup is reported as a purge.
-func (s *Stream) notifyRemovedByAppend(recs []store.Record) {
-	if s.Config().AllowRollup && !s.isRollingUp() { // the append may also have finished an earlier rollup
-		s.removalHistory.rollupSeq = findSoleRollup(recs)
+func (rm *remover) notifyRemovedByAppend(recs []store.Record) {
+	s := rm.stream
+	if s.Config().AllowRollup && !rm.isRollingUp() { // the append may also have finished an earlier rollup
+		rm.history.rollupSeq = findSoleRollup(recs)
 	}
-	s.notifyRemovedAfter(len(recs))
-	s.removalHistory.rollupSeq = 0
-	s.startNewRollups()
+	rm.notifyRemovedAfter(len(recs))
+	rm.history.rollupSeq = 0
+	rm.startNewRollups()
 	if len(s.consumers) == 0 {
 		return
 	}
@@ -250,9 +253,9 @@ func (s *Stream) notifyRemovedByAppend(recs []store.Record) {
 			firstSeq = s.Messages.State().FirstSeq
 		}
 		if r.Rollup == store.RollupAll {
-			s.advanceConsumers("", firstSeq)
+			rm.advanceConsumers("", firstSeq)
 		} else {
-			s.advanceConsumers(string(r.Subject), firstSeq)
+			rm.advanceConsumers(string(r.Subject), firstSeq)
 		}
 	}
 }
@@ -272,18 +275,19 @@ func findSoleRollup(recs []store.Record) (seq uint64) {
 
 // notifyPurged tells the consumers about a purge. They advance to the first remaining message, even if the purge
 // removed nothing. [jetstream-api.md 6.3]
-func (s *Stream) notifyPurged(filter string) {
-	s.notifyRemoved()
-	s.advanceConsumers(filter, s.Messages.State().FirstSeq)
+func (rm *remover) notifyPurged(filter string) {
+	rm.notifyRemoved()
+	rm.advanceConsumers(filter, rm.stream.Messages.State().FirstSeq)
 }
 
 // advanceConsumers moves the consumers past the messages of a purge with the given filter. firstSeq is the stream's first
 // sequence.
-func (s *Stream) advanceConsumers(filter string, firstSeq uint64) {
+func (rm *remover) advanceConsumers(filter string, firstSeq uint64) {
+	s := rm.stream
 	firstMatch := uint64(0)
 	findFirstMatch := func() uint64 {
 		if firstMatch == 0 {
-			firstMatch = s.findFirstMatch(filter, firstSeq)
+			firstMatch = rm.findFirstMatch(filter, firstSeq)
 		}
 		return firstMatch
 	}
@@ -306,7 +310,8 @@ func (s *Stream) advanceConsumers(filter string, firstSeq uint64) {
 
 // findFirstMatch returns the sequence of the first message that matches filter, or the stream's next sequence if there is
 // none. If it cannot tell, it returns firstSeq, the stream's first sequence.
-func (s *Stream) findFirstMatch(filter string, firstSeq uint64) uint64 {
+func (rm *remover) findFirstMatch(filter string, firstSeq uint64) uint64 {
+	s := rm.stream
 	if !subject.HasWildcard(filter) {
 		if sub := s.Messages.SubjectState(filter); sub.Messages > 0 {
 			return sub.First

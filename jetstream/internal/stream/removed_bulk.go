@@ -19,8 +19,8 @@ import (
 const maxRemovalVisits = 128 * 1024
 
 // isTooCostlyOneByOne reports whether a listed removal that matches numMatching consumers is left to notifyRemovedInBulk.
-func (s *Stream) isTooCostlyOneByOne(numMatching int) bool {
-	return numMatching > maxUnhandledPerSet && numMatching > maxRemovalVisits/s.removals.Len()
+func (rm *remover) isTooCostlyOneByOne(numMatching int) bool {
+	return numMatching > maxUnhandledPerSet && numMatching > maxRemovalVisits/rm.list.Len()
 }
 
 // filterGroups groups a stream's consumers by filter. Building it costs more than using it, so it is kept for the next steps of a
@@ -53,7 +53,7 @@ type removalFate struct {
 }
 
 // notifyRemovedInBulk is notifyRemoved for messages with literal subjects. It reorders them.
-func (s *Stream) notifyRemovedInBulk(removed []store.RemovedMessage, losses *lossBatch) {
+func (rm *remover) notifyRemovedInBulk(removed []store.RemovedMessage, losses *lossBatch) {
 	for len(removed) > 0 {
 		cause, isPurged := removed[0].Cause, removed[0].Purged
 		n := 0
@@ -64,16 +64,16 @@ func (s *Stream) notifyRemovedInBulk(removed []store.RemovedMessage, losses *los
 			}
 		}
 		slices.SortFunc(removed[:n], func(a, b store.RemovedMessage) int { return cmp.Compare(a.Seq, b.Seq) })
-		s.notifyRemovedForOneCause(removed[:n], losses)
+		rm.notifyRemovedForOneCause(removed[:n], losses)
 		removed = removed[n:]
 	}
 }
 
 // notifyRemovedForOneCause is notifyRemovedInBulk for sorted messages that were all removed in the same way.
-func (s *Stream) notifyRemovedForOneCause(removed []store.RemovedMessage, losses *lossBatch) {
+func (rm *remover) notifyRemovedForOneCause(removed []store.RemovedMessage, losses *lossBatch) {
 	cause := removed[0].Cause
 	set := consumer.RemovedSeqs{All: make([]uint64, len(removed)), Purged: removed[0].Purged}
-	index := s.groupConsumers().index
+	index := rm.groupConsumers().index
 	var affected []*filterGroup
 	for i := range removed {
 		set.All[i] = removed[i].Seq
@@ -86,27 +86,27 @@ func (s *Stream) notifyRemovedForOneCause(removed []store.RemovedMessage, losses
 		}
 	}
 	fates := make([]removalFate, len(removed))
-	s.updateGroupMembers(&set, cause, fates)
+	rm.updateGroupMembers(&set, cause, fates)
 	for _, g := range affected {
 		g.addToFates(set.All, fates)
 		g.Seqs = nil
 	}
-	now := s.clock.Now()
+	now := rm.stream.clock.Now()
 	for i, fate := range fates {
 		r := &removed[i]
-		s.removalHistory.add(cause, store.SeqSpan{First: r.Seq, Last: r.Seq}, now, s.removalRequester, &unhandledSet{isIncomplete: fate.wasUnhandled})
+		rm.history.add(cause, store.SeqSpan{First: r.Seq, Last: r.Seq}, now, rm.requester, &unhandledSet{isIncomplete: fate.wasUnhandled})
 		if fate.lostBy != nil {
-			s.countLoss(losses, r, fate.lostBy.Name())
+			rm.countLoss(losses, r, fate.lostBy.Name())
 		}
 	}
 }
 
 // updateGroupMembers passes the removals to each consumer, and notes its position in its groups. fates corresponds to set.All. This
 // is the only pass over the consumers, and it allocates nothing for those that are behind.
-func (s *Stream) updateGroupMembers(set *consumer.RemovedSeqs, cause store.RemovalCause, fates []removalFate) {
-	for _, m := range s.filterGroups.members {
+func (rm *remover) updateGroupMembers(set *consumer.RemovedSeqs, cause store.RemovalCause, fates []removalFate) {
+	for _, m := range rm.filterGroups.members {
 		c := m.consumer
-		from, isLoss := c.FirstSeqByFilter(), s.countsAsLoss(cause, c.Name())
+		from, isLoss := c.FirstSeqByFilter(), rm.countsAsLoss(cause, c.Name())
 		for _, g := range m.groups {
 			g.firstWaiting = min(g.firstWaiting, from)
 			if isLoss && from < g.slowestFrom {
@@ -115,7 +115,7 @@ func (s *Stream) updateGroupMembers(set *consumer.RemovedSeqs, cause store.Remov
 		}
 		lastSeq, n, isExact := c.UpdateAfterRemovals(set, m.removals, func(seq uint64, wasDelivered bool) {
 			if wasDelivered {
-				s.recordLoss(c, cause, seq, 1, api.UnhandledUnacknowledged)
+				rm.recordLoss(c, cause, seq, 1, api.UnhandledUnacknowledged)
 			}
 			i, _ := slices.BinarySearch(set.All, seq)
 			fates[i].wasUnhandled = true
@@ -124,10 +124,10 @@ func (s *Stream) updateGroupMembers(set *consumer.RemovedSeqs, cause store.Remov
 			}
 		})
 		state := api.UnhandledWaiting
-		if !isExact || set.All[0] <= s.losses.undoneUpTo {
+		if !isExact || set.All[0] <= rm.losses.undoneUpTo {
 			state = api.UnhandledIfMatching // n is an upper bound
 		}
-		s.recordLoss(c, cause, lastSeq, n, state)
+		rm.recordLoss(c, cause, lastSeq, n, state)
 	}
 }
 
@@ -149,14 +149,14 @@ func (g *filterGroup) addToFates(all []uint64, fates []removalFate) {
 	}
 }
 
-// groupConsumers returns s.filterGroups, which it builds if necessary.
-func (s *Stream) groupConsumers() *filterGroups {
-	if s.filterGroups != nil {
-		return s.filterGroups
+// groupConsumers returns rm.filterGroups, which it builds if necessary.
+func (rm *remover) groupConsumers() *filterGroups {
+	if rm.filterGroups != nil {
+		return rm.filterGroups
 	}
 	index, byFilter := sublist.New[*filterGroup](), make(map[string]*filterGroup)
-	members := make([]groupMember, 0, len(s.consumers))
-	for _, c := range s.SortedConsumers() {
+	members := make([]groupMember, 0, len(rm.stream.consumers))
+	for _, c := range rm.stream.SortedConsumers() {
 		m := groupMember{consumer: c}
 		for _, filter := range c.Filters() {
 			g := byFilter[filter]
@@ -169,6 +169,6 @@ func (s *Stream) groupConsumers() *filterGroups {
 		}
 		members = append(members, m)
 	}
-	s.filterGroups = &filterGroups{index, members}
-	return s.filterGroups
+	rm.filterGroups = &filterGroups{index, members}
+	return rm.filterGroups
 }

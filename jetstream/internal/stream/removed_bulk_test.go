@@ -263,9 +263,9 @@ func TestFilterGroupsFollowConsumers(t *testing.T) {
 	s, changed := b.stream, b.stream.Consumer("crowd0")
 	removeDownTo := func(n int64) { b.changeConfig(t, func(c *api.StreamConfig) { c.MaxMsgs = n }) }
 	removeDownTo(5001)
-	groups := s.filterGroups
+	groups := s.remover.filterGroups
 	removeDownTo(4002)
-	if groups == nil || s.filterGroups != groups {
+	if groups == nil || s.remover.filterGroups != groups {
 		t.Error("the groups were built again")
 	}
 

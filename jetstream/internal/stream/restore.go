@@ -134,7 +134,7 @@ func (s *Stream) EndRestore(lastSeq uint64) error {
 	if err := s.storeForWrite().SetLimits(layout.LimitsOf(s.Config())); err != nil {
 		return err
 	}
-	s.forgetRemovals()
+	s.remover.forgetRemovals()
 	s.lastSeq = s.Messages.State().LastSeq
 	s.lastCommittedSeq = s.lastSeq
 	s.consumerEnv.ForgetPredecessors(s.lastSeq)

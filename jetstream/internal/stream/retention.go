@@ -17,20 +17,20 @@ func (s *Stream) lacksInterest(subj []byte) bool {
 
 // mustKeepAllMessages reports whether an interest stream must keep all messages because a consumer is
 // offline and its interest is unknown. [J-68]
-func (s *Stream) mustKeepAllMessages() bool {
-	return len(s.offlineReasons) > 0 && s.Config().Retention == api.InterestRetention
+func (rm *remover) mustKeepAllMessages() bool {
+	return len(rm.stream.offlineReasons) > 0 && rm.stream.Config().Retention == api.InterestRetention
 }
 
 // consumersMayShareMessages reports whether a message may have to be kept for several consumers. That is the case on an interest
 // stream, and on a work queue that feeds a mirror or source. [J-27]
-func (s *Stream) consumersMayShareMessages() bool {
-	return s.Config().Retention == api.InterestRetention || s.hasSourcingConsumers()
+func (rm *remover) consumersMayShareMessages() bool {
+	return rm.stream.Config().Retention == api.InterestRetention || rm.stream.hasSourcingConsumers()
 }
 
 // RemoveMessageIfUnneeded implements consumer.Stream. It removes a message that a consumer has finished with, unless another consumer
 // needs the message. [jetstream-api.md 8.7]
 func (s *Stream) RemoveMessageIfUnneeded(by *consumer.Consumer, seq uint64, subj []byte) {
-	if s.mustKeepAllMessages() {
+	if s.remover.mustKeepAllMessages() {
 		return
 	}
 	needs := func(c *consumer.Consumer) bool {
@@ -43,7 +43,7 @@ func (s *Stream) RemoveMessageIfUnneeded(by *consumer.Consumer, seq uint64, subj
 		// If the message's subject is not known, assume that the consumer needs the message.
 		return subj == nil || c.MatchesSubject(subj)
 	}
-	if s.consumersMayShareMessages() {
+	if s.remover.consumersMayShareMessages() {
 		if subj == nil && s.hasManyConsumers() && s.Messages.Load(seq, &s.scratch) == nil {
 			subj = s.scratch.Subject
 		}
@@ -51,25 +51,25 @@ func (s *Stream) RemoveMessageIfUnneeded(by *consumer.Consumer, seq uint64, subj
 			return
 		}
 	}
-	s.removeUnneededMessage(seq, store.CauseAck)
+	s.remover.removeUnneededMessage(seq, store.CauseAck)
 }
 
 // removeBeforeConsumerStart removes newly appended messages from an interest stream if they precede the start sequence
 // of every consumer. No consumer would ever acknowledge such messages.
-func (s *Stream) removeBeforeConsumerStart(recs []store.Record) {
-	if s.Config().Retention != api.InterestRetention || s.mustKeepAllMessages() {
+func (rm *remover) removeBeforeConsumerStart(recs []store.Record) {
+	if rm.stream.Config().Retention != api.InterestRetention || rm.mustKeepAllMessages() {
 		return
 	}
 	for i := range recs {
-		if r := &recs[i]; r.Err == nil && !s.isMessageNeeded(r.Seq, r.Subject) {
-			s.removeUnneededMessage(r.Seq, store.CauseUnknown)
+		if r := &recs[i]; r.Err == nil && !rm.isMessageNeeded(r.Seq, r.Subject) {
+			rm.removeUnneededMessage(r.Seq, store.CauseUnknown)
 		}
 	}
 }
 
 // isMessageNeeded reports whether any consumer needs a message.
-func (s *Stream) isMessageNeeded(seq uint64, subj []byte) bool {
-	return s.anyConsumerOfSubject(subj, func(c *consumer.Consumer) bool { return c.NeedsMessage(seq, subj) })
+func (rm *remover) isMessageNeeded(seq uint64, subj []byte) bool {
+	return rm.stream.anyConsumerOfSubject(subj, func(c *consumer.Consumer) bool { return c.NeedsMessage(seq, subj) })
 }
 
 // anyConsumerOfSubject is like anyConsumer, but may skip the consumers whose filters do not match subj. It skips none if
@@ -95,23 +95,24 @@ func (s *Stream) anyConsumer(match func(c *consumer.Consumer) bool) bool {
 // of any other removes nothing there. [J-27]
 func (s *Stream) RemoveUnneededMessages(changed *consumer.Consumer, filters []string) {
 	if s.Config().Retention != api.WorkQueueRetention || changed.Config().Sourcing {
-		s.startUnneededRemoval(removeUnneeded, filters)
+		s.remover.startUnneededRemoval(removeUnneeded, filters)
 	}
 }
 
 // removeConsumedMessages removes the messages that all interested consumers have finished with. It runs when a limits stream
 // becomes an interest stream, and when in-memory consumers were lost in a restart. Messages that match no consumer's
 // filters are kept for consumers that are created later. [J-12] [J-27]
-func (s *Stream) removeConsumedMessages() { s.startUnneededRemoval(removeConsumed, []string{">"}) }
+func (rm *remover) removeConsumedMessages() { rm.startUnneededRemoval(removeConsumed, []string{">"}) }
 
 // mayRemoveUnneeded reports whether the stream removes messages that no consumer needs.
-func (s *Stream) mayRemoveUnneeded() bool {
-	return s.Config().Retention != api.LimitsRetention && !s.deleting && !s.mustKeepAllMessages()
+func (rm *remover) mayRemoveUnneeded() bool {
+	return rm.stream.Config().Retention != api.LimitsRetention && !rm.stream.deleting && !rm.mustKeepAllMessages()
 }
 
 // startUnneededRemoval removes the messages of the given kind that match filters, in steps if many match.
-func (s *Stream) startUnneededRemoval(kind removalKind, filters []string) {
-	if !s.mayRemoveUnneeded() {
+func (rm *remover) startUnneededRemoval(kind removalKind, filters []string) {
+	s := rm.stream
+	if !rm.mayRemoveUnneeded() {
 		return
 	}
 	st := s.Messages.State()
@@ -128,19 +129,20 @@ func (s *Stream) startUnneededRemoval(kind removalKind, filters []string) {
 	}
 	if isSmall {
 		for done := st.Messages == 0; !done; {
-			done = s.removeMatching(all)
+			done = rm.removeMatching(all)
 		}
-		s.notifyRemoved()
+		rm.notifyRemoved()
 		return
 	}
 	for _, filter := range filters {
-		s.startRemoval(&longRemoval{kind: kind, filter: filter, endSeq: all.endSeq})
+		rm.startRemoval(&longRemoval{kind: kind, filter: filter, endSeq: all.endSeq})
 	}
 }
 
 // isUnneeded reports whether a removal of the given kind removes a message.
-func (s *Stream) isUnneeded(kind removalKind, seq uint64, subj []byte) bool {
-	if s.isMessageNeeded(seq, subj) {
+func (rm *remover) isUnneeded(kind removalKind, seq uint64, subj []byte) bool {
+	s := rm.stream
+	if rm.isMessageNeeded(seq, subj) {
 		return false
 	}
 	switch kind {
@@ -180,12 +182,13 @@ func (s *Stream) AckSourcedRange(c *consumer.Consumer, from, to uint64) {
 //
 // Usually this method does the same as RemoveUnneededMessages. The exception is a work queue with only sourcing consumers left. There, a
 // message is removed if no remaining consumer needs it and at least one has finished with it.
-func (s *Stream) removeMsgsKeptForSourcing(filters []string) {
+func (rm *remover) removeMsgsKeptForSourcing(filters []string) {
+	s := rm.stream
 	kind := removeUnneeded
 	if s.Config().Retention == api.WorkQueueRetention && s.numSourcing == len(s.consumers) {
 		kind = removeSourced
 	}
-	s.startUnneededRemoval(kind, filters)
+	rm.startUnneededRemoval(kind, filters)
 }
 
 // hasSourcingConsumers reports whether the stream has sourcing consumers, which feed a mirror or source.

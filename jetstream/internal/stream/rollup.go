@@ -66,46 +66,46 @@ func (b *batchStaging) checkRollup(p *incomingMessage) *publishRefusal {
 // remove. They use the stored description only to bring the consumers up to date.
 
 // enableRollupSteps makes a file store leave large rollups unfinished.
-func (s *Stream) enableRollupSteps() {
-	f := s.FileStore()
+func (rm *remover) enableRollupSteps() {
+	f := rm.stream.FileStore()
 	if f == nil {
 		return
 	}
 	f.SetRollupSteps(file.RollupSteps{Messages: stepMessages, Bytes: stepBytes, OnUnfinished: func(filter string, seq uint64) {
-		s.isRemoving.Store(true)
-		s.newRollups = append(s.newRollups, &longRemoval{kind: removeRolledUp, filter: filter, endSeq: seq})
+		rm.stream.isRemoving.Store(true)
+		rm.newRollups = append(rm.newRollups, &longRemoval{kind: removeRolledUp, filter: filter, endSeq: seq})
 	}})
 }
 
 // startNewRollups starts a long removal for each rollup that the last append has left unfinished.
-func (s *Stream) startNewRollups() {
-	for len(s.newRollups) > 0 {
-		r := s.newRollups[0]
-		s.newRollups = s.newRollups[1:]
-		s.startRemoval(r)
+func (rm *remover) startNewRollups() {
+	for len(rm.newRollups) > 0 {
+		r := rm.newRollups[0]
+		rm.newRollups = rm.newRollups[1:]
+		rm.startRemoval(r)
 	}
 }
 
 // isRollingUp reports whether a rollup is among the long removals.
-func (s *Stream) isRollingUp() bool { return s.hasRemoval(removeRolledUp) }
+func (rm *remover) isRollingUp() bool { return rm.hasRemoval(removeRolledUp) }
 
 // continueRollup runs a step of a rollup, and reports whether that was the last step.
-func (s *Stream) continueRollup(r *longRemoval) (done bool) {
-	if f := s.FileStore(); f != nil && !f.ContinueRollup(r.filter) {
+func (rm *remover) continueRollup(r *longRemoval) (done bool) {
+	if f := rm.stream.FileStore(); f != nil && !f.ContinueRollup(r.filter) {
 		return false
 	}
 	if r.isResumed {
-		s.removals.SetPurging(true)
-		s.removals.AddUnlisted(r.endSeq - 1)
-		s.removals.SetPurging(false)
+		rm.list.SetPurging(true)
+		rm.list.AddUnlisted(r.endSeq - 1)
+		rm.list.SetPurging(false)
 	}
-	s.notifyPurged(r.filter)
+	rm.notifyPurged(r.filter)
 	return true
 }
 
 // finishStoreRollups makes the store's memory agree with its log.
-func (s *Stream) finishStoreRollups() {
-	if f := s.FileStore(); f != nil {
+func (rm *remover) finishStoreRollups() {
+	if f := rm.stream.FileStore(); f != nil {
 		f.FinishRollups()
 	}
 }
@@ -114,8 +114,8 @@ func (s *Stream) finishStoreRollups() {
 func (in *ingester) claimStorageAfterRollups(size int64) *api.Error {
 	s := in.stream
 	why := s.claimStorage(size, 0)
-	for why != nil && s.isRollingUp() {
-		s.runRemovalStep()
+	for why != nil && s.remover.isRollingUp() {
+		s.remover.runRemovalStep()
 		size += s.uncountedBytes.Load() // updateUsage releases the claims of an atomic batch's earlier messages
 		s.updateUsage()
 		why = s.claimStorage(size, 0)

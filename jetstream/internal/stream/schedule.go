@@ -74,7 +74,7 @@ func (sr *scheduler) end(subj string, endSeq uint64) {
 	if sc := sr.bySubject[subj]; sc != nil {
 		sr.stop(sc)
 	}
-	_, _ = s.storeForRemoval(store.CausePurge).Purge(store.Purge{Filter: subj, Seq: endSeq}) // the commit reports any error
+	_, _ = s.remover.storeForRemoval(store.CausePurge).Purge(store.Purge{Filter: subj, Seq: endSeq}) // the commit reports any error
 }
 
 // stop stops a schedule, and removes its stored firing time. It does not remove the schedule's message.
@@ -206,7 +206,7 @@ func (sr *scheduler) reconfigure(old *api.StreamConfig) {
 	}
 	sr.reload()
 	if len(sr.bySubject) > 0 || sr.reloadTimer.IsSet() {
-		s.startRemoval(&longRemoval{kind: removeEnded, filter: ">", endSeq: s.lastSeq + 1})
+		s.remover.startRemoval(&longRemoval{kind: removeEnded, filter: ">", endSeq: s.lastSeq + 1})
 	}
 }
 
@@ -214,7 +214,7 @@ func (sr *scheduler) reconfigure(old *api.StreamConfig) {
 // schedules that they have ended. It reports whether that was the last step.
 func (sr *scheduler) removeEnded(r *longRemoval) (done bool) {
 	s := sr.stream
-	return s.readNextStep(r, func(m *store.Record) {
+	return s.remover.readNextStep(r, func(m *store.Record) {
 		var h headers.Publish
 		h.Parse(m.Header)
 		if !h.EndsSchedule() {

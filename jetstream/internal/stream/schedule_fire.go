@@ -89,7 +89,7 @@ func (sr *scheduler) fireNext(now int64) {
 	switch {
 	case len(sr.queue) == 0 || sr.queue[0].deadline > now:
 		sr.resetTimer()
-	case s.hasRemoval(removeEnded):
+	case s.remover.hasRemoval(removeEnded):
 		s.clock.SetTimer(&sr.timer, now+int64(minScheduleDelay))
 	default:
 		sr.fire(sr.queue[0])
@@ -115,8 +115,8 @@ func (sr *scheduler) fire(sc *schedule) {
 		// Storing the message ends the schedule, unless the schedule's subject has wildcards and so cannot be purged.
 		if s.ingester.admitNow(&p) == nil && sr.bySubject[sc.subject] == sc {
 			sr.stop(sc)
-			s.removeMessage(sc.seq, store.CausePurge)
-			s.notifyRemoved()
+			s.remover.removeMessage(sc.seq, store.CausePurge)
+			s.remover.notifyRemoved()
 		}
 	default:
 		sr.storeNextFireTime(sc, next)
@@ -131,7 +131,7 @@ func (sr *scheduler) fire(sc *schedule) {
 // zero time if it does not.
 func (sr *scheduler) buildMessage(sc *schedule, next time.Time) (p incomingMessage, err error) {
 	s := sr.stream
-	s.settleSubject(sc.subject)
+	s.remover.settleSubject(sc.subject)
 	if err := s.Messages.Load(sc.seq, &s.scratch); err != nil {
 		return p, err
 	}
@@ -141,7 +141,7 @@ func (sr *scheduler) buildMessage(sc *schedule, next time.Time) (p incomingMessa
 	p.origin = fromSchedule
 	if h.ScheduleSource != nil {
 		sampled := s.ingester.findStoredSubject(h.ScheduleSource)
-		s.settleSubject(sampled)
+		s.remover.settleSubject(sampled)
 		err := s.Messages.LastFor(sampled, 0, &s.scratch)
 		if errors.Is(store.ReadFailure(err), store.ErrUnreadable) {
 			return p, err

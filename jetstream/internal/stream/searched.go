@@ -43,4 +43,6 @@ func (s searchedStream) ConsumersAfter(name string) []*consumer.Consumer {
 }
 
 // NeedsOnlyLatestValues implements search.Leader.
-func (s searchedStream) NeedsOnlyLatestValues(name string) bool { return s.needsOnlyLatestValues(name) }
+func (s searchedStream) NeedsOnlyLatestValues(name string) bool {
+	return s.remover.needsOnlyLatestValues(name)
+}

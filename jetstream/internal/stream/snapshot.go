@@ -31,8 +31,8 @@ func (sm *StateMachine) Snapshot(index uint64, request []byte) (part []byte, err
 	// A snapshot cannot be read while changes are uncommitted. In that case, pause the leader and commit at once,
 	// without waiting for lazyCommitDelay.
 	defer func() { s.pause.updateForSnapshot(err, s.inbox.signal) }()
-	s.finishStoreRollups()
-	s.notifyRemoved()
+	s.remover.finishStoreRollups()
+	s.remover.notifyRemoved()
 	switch {
 	case request == nil:
 		if sm.firstStorePart, err = sm.snapshotSender.Snapshot(messages, index, nil); err == nil {

@@ -179,7 +179,7 @@ func (sm *StateMachine) Lead(existing ...*core.Subscription) error {
 	// Call Serve even if an earlier step fails. Serve takes ownership of the existing subscriptions, so that they are
 	// unsubscribed when the stream steps down.
 	// A follower's store only repeats the leader's removals, so it still has the limits that it was opened with.
-	failed := errors.Join(s.setStoreLimits(layout.LimitsOf(s.Config())), s.RecoverConsumers(), s.Serve(existing...))
+	failed := errors.Join(s.remover.setStoreLimits(layout.LimitsOf(s.Config())), s.RecoverConsumers(), s.Serve(existing...))
 	if err := s.runUnlessFailed(func() error { return failed }); err != nil {
 		return fmt.Errorf("lead stream %s: %w", s.Name, err)
 	}

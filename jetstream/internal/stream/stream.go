@@ -371,7 +371,7 @@ func (s *Stream) runTurn() {
 			size = 0
 		}
 		s.handleInboxItem(it)
-		if len(s.ingester.recs)-s.ingester.numAppended >= maxAppendedAtOnce && s.removals.Enabled {
+		if len(s.ingester.recs)-s.ingester.numAppended >= maxAppendedAtOnce && s.remover.list.Enabled {
 			s.ingester.appendAccepted()
 		}
 	}
@@ -449,7 +449,7 @@ func (s *Stream) runConsumerDeliveries(budget int) {
 			break
 		}
 		c.InRunQueue = false
-		if !s.holdsDeliveries && !s.isWaitingForRemoval(c) && c.Deliver(budget) {
+		if !s.holdsDeliveries && !s.remover.isWaitingForRemoval(c) && c.Deliver(budget) {
 			s.WakeConsumer(c)
 		}
 	}
@@ -492,8 +492,8 @@ func (s *Stream) releaseIdleMemory() {
 		s.ingester.recs, s.ingester.pendingAcks = nil, nil
 		s.effects, s.spareBuffers = nil, nil
 		s.scratch = store.Record{}
-		s.removals.FreeMemory()
-		s.filterGroups, s.bulkRemovals = nil, nil
+		s.remover.list.FreeMemory()
+		s.remover.filterGroups, s.remover.bulk = nil, nil
 		s.publisher.EndBatchAndFreeBuffers()
 	}
 }

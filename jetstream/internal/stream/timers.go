@@ -58,8 +58,8 @@ func (s *Stream) fireTimersAndReport(confirmLeader bool, finished chan<- TimerSt
 	}
 	// Fire the expiry timer now. A message may have expired although the timer is not due, because expiry checks are at
 	// least minExpiryInterval apart.
-	if s.expiryTimer.IsSet() {
-		s.clock.SetTimerIfEarlier(&s.expiryTimer, s.clock.Now())
+	if s.expirer.timer.IsSet() {
+		s.clock.SetTimerIfEarlier(&s.expirer.timer, s.clock.Now())
 	}
 	s.clock.FireDueTimers()
 	s.mustCommit = s.mustCommit || s.hasStagedChanges

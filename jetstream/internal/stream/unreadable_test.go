@@ -34,7 +34,7 @@ func TestRetentionGivesUpOnReadErrors(t *testing.T) {
 		b.send("s.1", "", "text")
 		messages := b.stream.Messages
 		b.stream.Messages = &unreadableStore{TimedStream: messages, t: t}
-		b.stream.startUnneededRemoval(removeUnneeded, []string{">"})
+		b.stream.remover.startUnneededRemoval(removeUnneeded, []string{">"})
 		b.stream.Messages = messages
 		if n := messages.State().Messages; n != 1 {
 			t.Errorf("%d messages are left, want 1", n)
