@@ -87,7 +87,21 @@ var differences = []difference{
 	},
 	{manual: "is refused with error 10043", pairs: `rollupall|maxmsgs`, keys: `^ack change delete \.error `},
 
+	{manual: "has the last message's `val`", pairs: both("counter", "atomic"), keys: `^ack `, midge: `val:`},
+	{
+		manual: "Nothing expires in a sealed stream",
+		pairs:  both(`(ttl|schedttl)`, "sealed"), keys: `^stored later S #`, natsServer: absent, isLasting: true,
+	},
+
 	// Mirrors and sources
+	{
+		manual: "fires the schedules that are pending",
+		pairs:  both(schedules, "promote"), keys: `^stored later SC #`, isLasting: true,
+	},
+	{
+		manual: "affects only later messages",
+		pairs:  both("ttlmarkers", "promote"), keys: `^stored later SC #`, natsServer: absent, isLasting: true,
+	},
 	{
 		manual: "Mirrors keep all headers",
 		pairs:  both(`(atomic|expectsubject|expectlast)`, mirrors), keys: `^(stored|watched|delivered) `, midge: `Nats-(Batch|Expected)-`,

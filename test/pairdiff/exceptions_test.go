@@ -3,6 +3,7 @@ package pairdiff
 import (
 	"regexp"
 	"slices"
+	"strings"
 )
 
 // A consumer never gets a message that is replaced in the turn that stores it. These expressions match what that changes.
@@ -18,18 +19,25 @@ func dependsOnSetting(p pair, s setting, m mismatch) bool {
 	if !s.isTogether || !slices.ContainsFunc(p, func(f feature) bool { return f.replaces }) {
 		return false
 	}
-	return changedByReplacing.MatchString(m.key) || (p.readsCopy() && changedInCopy.MatchString(m.key))
+	if changedByReplacing.MatchString(m.key) || (p.readsCopy() && changedInCopy.MatchString(m.key)) {
+		return true
+	}
+	switch p.String() {
+	case "schedttl+promote": // the mirror misses fired messages that the next one rolls up, and so fires their schedules itself
+		return strings.HasPrefix(m.key, "ack end ")
+	case "ttlmarkers+every": // the limit removes a pending schedule for its successor, before the cancellation does
+		return strings.Contains(m.key, "MSG_TERMINATED") && m.want == ""
+	}
+	return false
 }
 
 // hasOpenFault reports whether a known fault of midge makes a pair differ from the baseline in a setting.
 func hasOpenFault(p pair, s setting) bool {
-	is := func(expression string) bool { return regexp.MustCompile(expression).MatchString(p.String()) }
-	switch {
-	case s.isTogether && is(`\b(at|every|sample|schedttl)\b`): // schedules that are due at once fire in any order
-		return true
-	case s.faults == baseline.faults && s.transferAhead == 0:
-		return false
+	switch p.String() {
+	case "cron+promote", "every+promote": // a promoted memory stream repeats the last occurrence of a schedule
+		return s.replicas == 1 && s.storage == "memory"
+	case "dedup+promote": // a promoted mirror forgets the copied IDs at a restart
+		return s.replicas == 1 && (s.faults[1] != noFault || s.faults[2] != noFault)
 	}
-	// A restart or a change of leader starts a stopped schedule again, and changes a promoted mirror's schedules and IDs.
-	return is(both("ttl", schedules)) || is(both("promote", `(dedup|`+schedules+`)`))
+	return false
 }
