@@ -6,7 +6,6 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
 // Capacity is the part of Options that a reload may change.
@@ -54,7 +53,7 @@ const defaultMaxStoreSteps = 32
 func (e *Engine) updateDefaultMaxStore() {
 	free := int64(UnknownFreeBytes)
 	if e.opts.FreeBytes != nil {
-		free = e.opts.FreeBytes(layout.StateDir(e.opts.Dir))
+		free = e.opts.FreeBytes(e.stateDir)
 	}
 	limit, old := max((free+e.diskBytes.Load())/4*3, 1), e.defaultMaxStore.Load()
 	if max(limit-old, old-limit) > old/defaultMaxStoreSteps {

@@ -29,7 +29,7 @@ func writeFile(t *testing.T, disk vfs.FS, name, text string) {
 func TestForeignFilesAreLeftAlone(t *testing.T) {
 	disk := vfs.NewMem()
 	others := []string{
-		"data/reserve", "data/jetstream/midge.state/reserve", "data/jetstream/notes.txt", "data/jetstream/APP/notes.txt",
+		"data/reserve", "data/jetstream/$G/midge.state/reserve", "data/jetstream/notes.txt", "data/jetstream/APP/notes.txt",
 		"data/jetstream/APP/streams/ORDERS/meta.inf", "data/jetstream/APP/streams/msgs/msgs/1.blk",
 		"data/jetstream/APP/.deleted-by-me/keep", "data/jetstream/APP/T/mine", "data/jetstream/APP/T/msgs/1.blk",
 	}

@@ -30,6 +30,7 @@ type Engine struct {
 	broker    *core.Broker
 	system    *core.Account
 	opts      Options
+	stateDir  string
 	log       core.Logger
 	startedAt time.Time
 	requests  *rpc.Queue[*request]
@@ -109,11 +110,12 @@ func New(b *core.Broker, system *core.Account, opts Options) *Engine {
 			FS: opts.FS, Dir: opts.Dir, Originals: opts.MigrationSource, Free: opts.FreeBytes, Cipher: opts.Cipher, Key: opts.Key, PreviousKey: opts.PreviousKey,
 		}),
 	}
+	e.stateDir = e.findStateDir()
 	e.SetCapacity(opts.Capacity)
 	e.updateDefaultMaxStore()
 	e.reserve = e.newDiskReserve()
 	e.opts.FS, e.files.FS = &e.files, e.reserve.wrapFS()
-	e.redo = redo.New(e.opts.FS, opts.Dir, layout.StateDir(opts.Dir), e.logRedoProblem)
+	e.redo = redo.New(e.opts.FS, opts.Dir, e.stateDir, e.logRedoProblem)
 	e.standby = e.newStandby()
 	e.catalogs = e.newCatalogServer()
 	return e
@@ -150,7 +152,7 @@ func (e *Engine) Start() error {
 	if e.standby.IsStandingBy() {
 		return nil
 	}
-	unlock, err := layout.CreateAndLock(e.opts.FS, e.opts.Dir)
+	unlock, err := layout.CreateAndLock(e.opts.FS, e.opts.Dir, e.statePlace())
 	if err != nil {
 		if errors.Is(err, fs.ErrPermission) { // typically a root-owned volume in a container
 			err = fmt.Errorf("%w: midge's user has to be allowed to write there", err)

@@ -4,7 +4,6 @@ import (
 	"errors"
 
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
 // This file handles a full disk on this server. cluster_space.go handles full disks on other servers. [J-70]
@@ -20,7 +19,7 @@ var errDiskFull = errors.New("the disk is full: " + DiskFullRemedy)
 // newDiskReserve returns the disk space reserve for the store directory.
 func (e *Engine) newDiskReserve() *diskReserve {
 	o := &e.opts
-	opt := diskReserveOptions{FS: o.FS, Dir: layout.StateDir(o.Dir), Log: e.log, Size: o.ReserveBytes, OnFullChange: e.broadcastNodeState}
+	opt := diskReserveOptions{FS: o.FS, Dir: e.stateDir, Log: e.log, Size: o.ReserveBytes, OnFullChange: e.broadcastNodeState}
 	if e.isClusterConfigured() && o.FreeBytes != nil {
 		opt.FreeBytes, opt.UsedBytes = func() int64 { return o.FreeBytes(opt.Dir) }, e.diskBytes.Load
 	}

@@ -20,7 +20,8 @@ func TestAllStateIsOnTheVolume(t *testing.T) {
 			time.Sleep(leaderTimeout)
 			must(t, b.createStream(streamConfig{"name": "S"}))
 			b.stop()
-			must(t, b.engine.MoveState())
+			_, err := b.engine.MoveState()
+			must(t, err)
 			var outside []string
 			for _, name := range disk.Files() {
 				if !strings.HasPrefix(name, "data/jetstream/") {

@@ -295,7 +295,7 @@ func (c *volumeCluster) keepFull(n int) {
 	for i, v := range c.volumes[:n] {
 		c.await("the journal is small", func(context.Context) error {
 			v.fill()
-			if size := v.usedBytesIn(filepath.Join(layout.StateDir(c.dirs[i]), "cluster")); size > 2<<20 {
+			if size := v.usedBytesIn(filepath.Join(layout.ClusteredPlace.Dir(c.dirs[i]), "cluster")); size > 2<<20 {
 				return fmt.Errorf("it has %d bytes", size)
 			}
 			return nil
@@ -350,7 +350,7 @@ func TestDisksFilledUnderLoad(t *testing.T) {
 		c.await("the reserves have grown with the load", func(context.Context) error {
 			c.publishWithRetry("BIG", 100)
 			for _, dir := range c.dirs {
-				if size := totalFileBytes(filepath.Join(layout.StateDir(dir), server.ReserveFile)); size < 2*server.DiskReserveBytes {
+				if size := totalFileBytes(filepath.Join(layout.ClusteredPlace.Dir(dir), server.ReserveFile)); size < 2*server.DiskReserveBytes {
 					return fmt.Errorf("one has %d bytes", size)
 				}
 			}

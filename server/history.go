@@ -136,6 +136,12 @@ func (s *Server) applyHistoryLocked(opts *Options, isStarting bool) error {
 	if s.historySettings != nil && next == *s.historySettings {
 		return nil
 	}
+	// Unless a reload has just enabled the history, the start of the server or of JetStream has made this check.
+	if next.dir != "" && !isStarting && !opts.JetStream {
+		if err := s.checkDisks(opts); err != nil {
+			return fmt.Errorf("trace.history: %w", err)
+		}
+	}
 	if s.closeHistoryLocked(); next.dir == "" {
 		return nil
 	}
@@ -152,6 +158,9 @@ func (s *Server) applyHistoryLocked(opts *Options, isStarting bool) error {
 		return err
 	}
 	s.historyDisk, s.historySettings = d, &next
+	if !opts.JetStream {
+		s.startDiskRecord()
+	}
 	return nil
 }
 

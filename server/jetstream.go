@@ -290,7 +290,10 @@ func (s *Server) toggleJetStream(old, next *Options) error {
 // startJetStreamAtRuntime starts a newly created engine while the server is already running. If it fails, JetStream is
 // left disabled.
 func (s *Server) startJetStreamAtRuntime(opts *Options) error {
-	wait, err := false, s.prepareStoreDir(opts)
+	wait, err := false, s.checkDisks(opts)
+	if err == nil {
+		err = s.prepareStoreDir(opts)
+	}
 	if err == nil {
 		wait, err = s.resumeJetStreamOrStandby(opts)
 	}
@@ -342,7 +345,8 @@ func (s *Server) startJetStream(opts *Options) error {
 	if err := e.Start(); err != nil || s.isMemoryOnly(opts) {
 		return err
 	}
-	if err := vfs.CheckLocks(layout.StateDir(s.effectiveStoreDir(opts))); err != nil {
+	s.startDiskRecord()
+	if err := vfs.CheckLocks(layout.FindStateDir(vfs.OS{}, s.effectiveStoreDir(opts))); err != nil {
 		s.log.Warnf("JetStream: %v: make sure that no other server, and no \"midge store\", uses %s at the same time", err, s.effectiveStoreDir(opts))
 	}
 	sync := `always: acknowledged messages are on stable storage (tests are faster with sync_interval: "2m")`

@@ -50,7 +50,7 @@ func (s *Server) effectiveStoreDir(opts *Options) string {
 	if hasStoreDir(opts) {
 		dir := filepath.Clean(opts.StoreDir)
 		above := filepath.Dir(dir)
-		wasUsed := exists(filepath.Join(above, lockFile)) || exists(layout.StateDir(above))
+		wasUsed := exists(filepath.Join(above, lockFile)) || exists(layout.FindStateDir(vfs.OS{}, above))
 		if filepath.Base(dir) == streamsDirName && wasUsed && !exists(filepath.Join(dir, streamsDirName)) {
 			return above
 		}
@@ -79,8 +79,15 @@ func (s *Server) storeDisk(opts *Options) vfs.FS {
 // prepareStoreDir chooses JetStream's directory, and brings what an earlier version has stored there into the present layout.
 func (s *Server) prepareStoreDir(opts *Options) error {
 	err := s.chooseStoreDir(opts)
-	if e := s.jetstream.Load(); e != nil && err == nil {
-		return e.MoveState()
+	e := s.jetstream.Load()
+	if e == nil || err != nil {
+		return err
+	}
+	isOutdated, err := e.MoveState()
+	if isOutdated {
+		next := s.newJetStream(opts)
+		s.jetstream.Store(next)
+		next.EnableSameAccountsAs(e)
 	}
 	return err
 }
@@ -148,7 +155,7 @@ func (s *Server) switchToTempStoreDir(opts *Options) error {
 
 // tryLockDir creates a store directory if necessary, locks it and unlocks it again.
 func tryLockDir(dir string) error {
-	unlock, err := layout.CreateAndLock(vfs.OS{}, dir)
+	unlock, err := layout.CreateAndLock(vfs.OS{}, dir, layout.StandalonePlace)
 	if err != nil {
 		return err
 	}
@@ -160,7 +167,7 @@ func tryLockDir(dir string) error {
 // are known to have JetStream.
 func checkStoreWritable(storeDir string, accounts []string) error {
 	streams := filepath.Join(storeDir, streamsDirName)
-	dirs := []string{streams, layout.StateDir(storeDir)}
+	dirs := []string{streams, layout.FindStateDir(vfs.OS{}, storeDir)}
 	if !exists(streams) { // a volume may be mounted there, in a store_dir that belongs to the image
 		dirs = append(dirs, storeDir)
 	}

@@ -27,6 +27,7 @@ import (
 	"github.com/midge-nats/midge/internal/monitor/system"
 	"github.com/midge-nats/midge/internal/trace/watch/engine"
 	"github.com/midge-nats/midge/jetstream"
+	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/jetstream/vfs"
 	"github.com/midge-nats/midge/leafnode"
 	"github.com/midge-nats/midge/route"
@@ -80,6 +81,8 @@ type Server struct {
 	options          atomic.Pointer[Options]          // immutable once stored; a reload swaps it
 	jetstream        atomic.Pointer[jetstream.Engine] // nil while JetStream is disabled; a reload may swap it
 	memoryOnly       atomic.Bool                      // JetStream runs without a store directory; set by chooseStoreDir
+	disks            atomic.Pointer[layout.Disks]     // set by checkDisks
+	isRecordingDisks atomic.Bool                      // set by startDiskRecord
 	portsFileContent atomic.Pointer[[]byte]           // content of the ports file; nil if none was written
 
 	shutdownErr atomic.Pointer[error] // error that made the server shut itself down, or nil
@@ -236,7 +239,7 @@ func (s *Server) start() error {
 	if err := writePidFile(opts.PidFile); err != nil {
 		return err
 	}
-	for _, start := range []func(*Options) error{s.startOCSP, s.startProfiling, s.startMonitoring} {
+	for _, start := range []func(*Options) error{s.checkDisks, s.startOCSP, s.startProfiling, s.startMonitoring} {
 		if err := start(opts); err != nil {
 			return err
 		}

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/jetstream/store/metafile"
@@ -91,11 +92,19 @@ func isInStoreDir(dir string) bool {
 		return false
 	}
 	for _, d := range []string{dir, filepath.Dir(dir)} {
-		if (filepath.Base(d) == "jetstream" && hasLockFile(filepath.Dir(d))) || hasLockFile(filepath.Join(d, layout.StateDirName)) {
+		if (filepath.Base(d) == "jetstream" && hasLockFile(filepath.Dir(d))) || hasStateFile(d, "LOCK") {
 			return true
 		}
 	}
-	return hasLockFile(dir) || hasLockFile(layout.StateDir(dir))
+	return hasLockFile(dir) || hasLockFile(layout.FindStateDir(vfs.OS{}, dir))
+}
+
+// hasStateFile reports whether a directory of accounts, whatever it is called, has a state directory with the named file.
+func hasStateFile(accountsDir, name string) bool {
+	return slices.ContainsFunc(layout.StatePlaces, func(p layout.StatePlace) bool {
+		_, err := os.Stat(filepath.Join(accountsDir, string(p), name))
+		return err == nil
+	})
 }
 
 // hasLockFile reports whether dir has the file that a server leaves in each directory that it has locked.

@@ -24,6 +24,7 @@ import (
 	"github.com/midge-nats/midge/jetstream"
 	"github.com/midge-nats/midge/jetstream/natsstore"
 	"github.com/midge-nats/midge/jetstream/store/file"
+	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -72,6 +73,9 @@ func (p *program) importStore(dir string, f *storeFlags, configs []string, impor
 	}
 	if _, err := os.Stat(dir); err != nil {
 		return remedy.With(err, "name the store_dir of the nats-server")
+	}
+	if _, err := layout.CheckDisks(filepath.ToSlash(dir)); err != nil {
+		return err
 	}
 	o, err := p.storeOptions(dir, &flags)
 	if err != nil {

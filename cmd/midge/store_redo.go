@@ -47,7 +47,7 @@ func (ls *redoLogs) eachStream(dir string, f *storeFlags, fn func(string, file.O
 		storeDir, rel, found := ls.find(dir)
 		if !found {
 			// The log's records name their stores by paths that begin with "jetstream".
-			if volume := filepath.Join(resolveLinks(dir), "../../.."); hasRedoLog(filepath.Join(volume, layout.StateDirName)) {
+			if volume := filepath.Join(resolveLinks(dir), "../../.."); hasStateFile(volume, redo.FileName) {
 				return fmt.Errorf("the redo log in %s can be replayed only if that directory is called %q: mount or link it under that name", volume, layout.AccountsDirName)
 			}
 			return fn(dir, o)
@@ -86,7 +86,7 @@ func (ls *redoLogs) find(msgsDir string) (storeDir, rel string, found bool) {
 		storeDir = filepath.Join(dir, "../../../..") // jetstream/ACCOUNT/STREAM/msgs
 		rel, _ = filepath.Rel(storeDir, dir)         // cannot fail for a parent
 		storeDir = resolveLinks(storeDir)
-		if hasRedoLog(layout.StateDir(storeDir)) || hasRedoLog(storeDir) || ls.byDir[storeDir] != nil {
+		if hasRedoLog(layout.FindStateDir(vfs.OS{}, storeDir)) || hasRedoLog(storeDir) || ls.byDir[storeDir] != nil {
 			return storeDir, rel, true
 		}
 	}
@@ -109,10 +109,10 @@ func (ls *redoLogs) open(storeDir string) (l *redoLog, err error) {
 	}
 	streams := layout.MsgsDirs{FS: vfs.OS{}, StoreDir: storeDir}
 	if ls.repair {
-		l.log = redo.New(vfs.OS{}, storeDir, layout.StateDir(storeDir), func(err error) { fmt.Fprintln(ls.p.stderr, err) })
+		l.log = redo.New(vfs.OS{}, storeDir, layout.FindStateDir(vfs.OS{}, storeDir), func(err error) { fmt.Fprintln(ls.p.stderr, err) })
 		l.report, err = l.log.Recover(streams)
 	} else {
-		l.report, err = redo.Check(vfs.OS{}, storeDir, layout.StateDir(storeDir), streams)
+		l.report, err = redo.Check(vfs.OS{}, storeDir, layout.FindStateDir(vfs.OS{}, storeDir), streams)
 	}
 	if err != nil {
 		return nil, errors.Join(err, l.unlock())

@@ -41,7 +41,7 @@ func writeCrashedStreamConfig(dir string) error {
 func crashedStore(t *testing.T) string {
 	live, crashed := t.TempDir(), t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		log := redo.New(vfs.OS{}, live, layout.StateDir(live), func(err error) { t.Error(err) })
+		log := redo.New(vfs.OS{}, live, layout.StandalonePlace.Dir(live), func(err error) { t.Error(err) })
 		_, err := log.Recover(layout.MsgsDirs{FS: vfs.OS{}, StoreDir: live})
 		failOnErrors(t, err, writeCrashedStreamConfig(live))
 		s, err := file.Open(file.Options{FS: vfs.OS{}, Dir: live + crashedStream + "/msgs", Redo: log})
@@ -83,7 +83,7 @@ func TestRepairReplaysTheRedoLog(t *testing.T) {
 		{"intact", func(string) error { return nil }, 0, "8 records of 1 stream", "10 messages"},
 		{"in the former place", func(dir string) error {
 			guard := dir + crashedStream + "/msgs/"
-			return errors.Join(os.Rename(filepath.Join(layout.StateDir(dir), redo.FileName), filepath.Join(dir, redo.FileName)),
+			return errors.Join(os.Rename(filepath.Join(layout.StandalonePlace.Dir(dir), redo.FileName), filepath.Join(dir, redo.FileName)),
 				os.Rename(guard+format.GuardName, guard+format.FormerGuardName))
 		}, 0, "8 records of 1 stream", "10 messages"},
 		{"beside the guard of a former journal", func(dir string) error { return layout.GuardFormerJournal(vfs.OS{}, dir) }, 0, "1 stream, 0 with", "10 messages"},
@@ -95,7 +95,7 @@ func TestRepairReplaysTheRedoLog(t *testing.T) {
 		}, 0, "0 with problems", " 0 messages"},
 		{"missing segment", func(dir string) error { return os.Remove(dir + crashedSegment) }, 1, "1 with problems", " 0 messages"},
 		{"damaged log", func(dir string) error {
-			name := filepath.Join(layout.StateDir(dir), redo.FileName)
+			name := filepath.Join(layout.StandalonePlace.Dir(dir), redo.FileName)
 			b, err := os.ReadFile(name)
 			return errors.Join(err, os.WriteFile(name, bytes.Replace(b, []byte("message 4"), []byte("massage 4"), 1), 0o600))
 		}, 1, "bytes are damaged", "9 messages"},
@@ -107,7 +107,7 @@ func TestRepairReplaysTheRedoLog(t *testing.T) {
 			expectStoreCommand(t, "repair", dir, c.status, c.report)
 			expectStoreCommand(t, "check", dir, 0, c.after)
 			for name, want := range map[string]bool{redo.FileName: false, format.LostPrefix + redo.FileName: c.status == 1} {
-				if _, err := os.Stat(filepath.Join(layout.StateDir(dir), name)); (err == nil) != want {
+				if _, err := os.Stat(filepath.Join(layout.StandalonePlace.Dir(dir), name)); (err == nil) != want {
 					t.Errorf("%s exists: %v, want %v", name, err == nil, want)
 				}
 			}

@@ -158,7 +158,7 @@ func TestRepairLeavesReplicatedStoresAlone(t *testing.T) {
 			if what == "replica" {
 				err = layout.WriteStream(vfs.OS{}, stream, m.StreamMeta, "G")
 			} else {
-				journal := filepath.Join(layout.StateDir(dir), "cluster", "journal")
+				journal := filepath.Join(layout.StandalonePlace.Dir(dir), "cluster", "journal")
 				err = errors.Join(os.MkdirAll(filepath.Dir(journal), 0o700), os.Rename(msgs, journal))
 				msgs = journal
 			}
@@ -260,7 +260,7 @@ func TestRepairSkipsNothingAfterCleanShutdown(t *testing.T) {
 // The history of failures is checked, but it is no stream.
 func TestStoreCheckWithHistory(t *testing.T) {
 	dir := fillStore(t)
-	if err := os.CopyFS(filepath.Join(layout.StateDir(dir), "history"), os.DirFS(filepath.Join(dir, "jetstream", "$G", "S", "msgs"))); err != nil {
+	if err := os.CopyFS(filepath.Join(layout.StandalonePlace.Dir(dir), "history"), os.DirFS(filepath.Join(dir, "jetstream", "$G", "S", "msgs"))); err != nil {
 		t.Fatal(err)
 	}
 	p := newTestProgram(nil)

@@ -22,7 +22,7 @@ func TestNATSServerStartsOnMidgesVolume(t *testing.T) {
 		peer := startPeer(t, config)
 		stream{t, peer}.ask("CREATE.OTHER", `{"name":"OTHER"}`)
 		peer.Stop(t)
-		if _, err := os.Stat(layout.StateDir(dir)); err != nil {
+		if _, err := os.Stat(layout.StandalonePlace.Dir(dir)); err != nil {
 			t.Fatal(err)
 		}
 		stream{t, harness.StartBinary(t, config)}.awaitMessageCount("Q", 3)

@@ -179,9 +179,9 @@ func TestAccountRemovedByReload(t *testing.T) {
 
 		srv.Reload(t, configOfAccounts(dir, "B"))
 		quarantineCopy(t, s.streamDir(0, "S"), s.streamDir(0, "S"))
-		check(t, metafile.Write(vfs.OS{}, filepath.Join(layout.StateDir(dir), "readers"), "A", []byte(`[{"stream":"O","name":"reader"}]`)))
+		check(t, metafile.Write(vfs.OS{}, filepath.Join(layout.StandalonePlace.Dir(dir), "readers"), "A", []byte(`[{"stream":"O","name":"reader"}]`)))
 		s.expectCode(s.connectAsSystem(0), "ACCOUNT.PURGE.A", "", 0)
-		for _, name := range []string{"jetstream/A", "jetstream/midge.state/readers/A.meta"} {
+		for _, name := range []string{"jetstream/A", "jetstream/$G/midge.state/readers/A.meta"} {
 			if !isGone(filepath.Join(dir, name)) {
 				t.Errorf("%s is left", name)
 			}

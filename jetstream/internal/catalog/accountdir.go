@@ -60,5 +60,6 @@ func (srv *Server) hasDirSimilarTo(account string) bool {
 	}
 	plain := layout.FileName(account)
 	similar := slices.Concat(l.byLowerCase[strings.ToLower(plain)], l.byLowerCase[strings.ToLower(layout.DistinctFileName(account))])
+	similar = append(similar, l.byLowerCase[strings.ToLower(account)]...) // as nats-server names it
 	return slices.ContainsFunc(similar, func(name string) bool { return name != plain })
 }

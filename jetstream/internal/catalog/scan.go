@@ -35,7 +35,7 @@ func (c *Catalog) scan() {
 	unreadable := make(map[string]error)
 	for _, name := range names {
 		dir := path.Join(c.Dir(), name)
-		if strings.HasPrefix(name, layout.ImportingPrefix) || !c.holdsUnknownStream(dir) {
+		if name == layout.StateDirName || strings.HasPrefix(name, layout.ImportingPrefix) || !c.holdsUnknownStream(dir) {
 			continue
 		}
 		m, err := c.readMetadata(dir)

@@ -18,6 +18,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/raft/journal"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file"
+	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/jetstream/store/metafile"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
@@ -205,19 +206,16 @@ func (node *Node) updateExpectedServers() {
 	}
 }
 
-// usableFileName is the file that stores the name of the meta group, once a majority of the servers has joined it.
-const usableFileName = "usable"
-
 // wasMetaUsable reports whether the named meta group was in use before this server restarted. Such a group remains in use
 // even if fewer than a majority of the servers are present.
 func (node *Node) wasMetaUsable(group string) bool {
-	m, err := metafile.Read(node.opt.Store.FS, node.opt.Store.Dir, usableFileName)
+	m, err := metafile.Read(node.opt.Store.FS, node.opt.Store.Dir, layout.MetaUsableFile)
 	return err == nil && string(m.Data) == group
 }
 
 // HasMeta reports whether the node stored in dir has ever belonged to a meta group that was in use.
 func HasMeta(fs vfs.FS, dir string) bool {
-	_, err := metafile.Read(fs, dir, usableFileName)
+	_, err := metafile.Read(fs, dir, layout.MetaUsableFile)
 	return err == nil
 }
 
@@ -229,7 +227,7 @@ func (node *Node) HadMetaGroupAtStartup() bool { return node.startedWithMeta }
 func (node *Node) markMetaUsable() {
 	name, o := node.self.MetaGroup, node.opt.Store
 	node.driver.workers.Go("mark meta group usable", func() {
-		if err := metafile.Write(o.FS, o.Dir, usableFileName, []byte(name)); err != nil {
+		if err := metafile.Write(o.FS, o.Dir, layout.MetaUsableFile, []byte(name)); err != nil {
 			node.opt.Log.Warnf("JetStream cluster: %v", err)
 		}
 	})

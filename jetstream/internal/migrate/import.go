@@ -23,7 +23,7 @@ import (
 //	<dir>/jetstream/<account>/streams/<stream>/     the original, which is only read
 //	<dir>/jetstream/<account>/.importing-<stream>/  the copy, until it is complete and verified
 //	<dir>/jetstream/<account>/<stream>/             the finished copy, an ordinary midge stream
-//	<dir>/jetstream/midge.state/imported/*.meta     an import record for each migrated stream
+//	<state directory>/imported/*.meta               an import record for each migrated stream
 //
 // A single rename turns the finished copy into a stream. The checkpoint file stays in the renamed directory, so that
 // after a crash right after the rename the stream is still recognized as migrated rather than created in midge. The
@@ -113,7 +113,7 @@ func Import(o Options) (list []Result, err error) {
 		return nil, listErr
 	}
 	if !o.DryRun {
-		unlock, lockErr := layout.CreateAndLock(o.FS, o.Dir)
+		unlock, lockErr := layout.CreateAndLock(o.FS, o.Dir, layout.StandalonePlace)
 		if lockErr != nil {
 			return nil, fmt.Errorf("%s: %w", o.Dir, withOperatorAdvice(lockErr))
 		}

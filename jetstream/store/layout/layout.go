@@ -83,10 +83,25 @@ func digest(name string) string {
 // that AccountDir can avoid a name that differs from one of them only in case.
 func AccountDir(names []string, account string) string {
 	name, apart := FileName(account), DistinctFileName(account)
+	if usesNATSServerDir(names, account) {
+		return account
+	}
 	if !slices.Contains(names, name) && slices.ContainsFunc(names, func(other string) bool { return other == apart || strings.EqualFold(other, name) }) {
 		return apart
 	}
 	return name
+}
+
+// usesNATSServerDir reports whether an account whose name needs escaping keeps its streams in the directory that a nats-server has made
+// under the unescaped name. After a rollback, any other directory would fail that server's health check. The names argument lists
+// the existing account directories. [J-79]
+func usesNATSServerDir(names []string, account string) bool {
+	// With a percent sign, the name could be the escaped name of another account.
+	if strings.Contains(account, "%") || account == StateDirName || len(account) > maxFileName {
+		return false
+	}
+	hasOwnDir := slices.Contains(names, FileName(account)) || slices.Contains(names, DistinctFileName(account))
+	return !hasOwnDir && slices.Contains(names, account)
 }
 
 // ListAccounts returns the names of the accounts that have streams in a subdirectory of dir, or still have to clean up after
@@ -112,6 +127,9 @@ func isAccountDir(fs vfs.FS, dir string) bool {
 		return vfs.IsShortage(err) // which proves nothing about dir
 	}
 	for _, n := range names {
+		if n == StateDirName {
+			continue
+		}
 		if kind := ClassifyDir(fs, path.Join(dir, n)); kind == HoldsStream || kind == HoldsLeftovers || slices.Contains(NATSServerDirs, n) {
 			return true
 		}

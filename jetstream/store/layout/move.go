@@ -54,17 +54,19 @@ func (m *Mover) Move() error {
 	_ = metafile.Remove(m.FS, m.StoreDir, stoppedFile)
 	for _, p := range Parts {
 		if err := m.movePart(p); err != nil {
-			return fmt.Errorf("move %s to %s: %w", m.formerDir(p), StateDir(m.StoreDir), err)
+			return fmt.Errorf("move %s to %s: %w", m.formerDir(p), m.stateDir(), err)
 		}
 	}
 	return nil
 }
 
+func (m *Mover) stateDir() string { return FindStateDir(m.FS, m.StoreDir) }
+
 func (m *Mover) formerDir(p Part) string { return path.Join(m.StoreDir, string(p)) }
 
 func (m *Mover) warnOfFormerPlace(name string, cause error) {
 	m.Warnf("JetStream keeps %s in its place, because it cannot be moved to %s: %v. It is lost with the container if only %s is a volume. The next start tries again",
-		name, StateDir(m.StoreDir), cause, path.Join(m.StoreDir, AccountsDirName))
+		name, m.stateDir(), cause, path.Join(m.StoreDir, AccountsDirName))
 }
 
 func (m *Mover) moveLeaderFile() error {
@@ -72,7 +74,7 @@ func (m *Mover) moveLeaderFile() error {
 	if err != nil {
 		return nil //nolint:nilerr // FindLeaderDir ignores such a file too
 	}
-	if err := metafile.Write(m.FS, StateDir(m.StoreDir), LeaderFile, record.Data); err != nil {
+	if err := metafile.Write(m.FS, m.stateDir(), LeaderFile, record.Data); err != nil {
 		return err
 	}
 	return metafile.Remove(m.FS, m.StoreDir, LeaderFile)
@@ -90,7 +92,7 @@ func (m *Mover) movePart(p Part) error {
 			m.warnOfFormerPlace(former, err)
 		} else {
 			files.isMoved = true
-			m.Noticef("JetStream has moved %s to %s", former, StateDir(m.StoreDir))
+			m.Noticef("JetStream has moved %s to %s", former, m.stateDir())
 		}
 	}
 	// An unfinished copy only takes space, and the next start tries again to remove it.
@@ -114,16 +116,12 @@ func (m *Mover) mustStay(p Part, files *partFiles) bool {
 	if slices.ContainsFunc(files.dirs, func(sub string) bool { return vfs.IsLinkOrMountPoint(path.Join(former, sub)) }) {
 		return true
 	}
-	if p != HistoryPart {
-		return false
-	}
-	unlock, err := m.FS.Lock(former)
-	return err != nil || unlock() != nil
+	return p == HistoryPart && m.isOpen(former)
 }
 
 // copyAndMark does steps 1 to 3, except for the last sync. After an error the former files are still in use.
 func (m *Mover) copyAndMark(p Part, files *partFiles) (err error) {
-	former, copied, target := m.formerDir(p), m.copyDir(p), path.Join(StateDir(m.StoreDir), string(p))
+	former, copied, target := m.formerDir(p), m.copyDir(p), path.Join(m.stateDir(), string(p))
 	if err := m.removeCopy(p); err != nil {
 		return err
 	}
@@ -143,7 +141,7 @@ func (m *Mover) copyAndMark(p Part, files *partFiles) (err error) {
 			return err
 		}
 	}
-	if err := m.setAside(target); err != nil {
+	if err := m.setAside(target, path.Dir(target)); err != nil {
 		return err
 	}
 	if err := m.FS.Rename(copied, target); err != nil {
@@ -161,7 +159,7 @@ func (m *Mover) copyAndMark(p Part, files *partFiles) (err error) {
 }
 
 func (m *Mover) copyDir(p Part) string {
-	return path.Join(StateDir(m.StoreDir), movingDirName, string(p))
+	return path.Join(m.stateDir(), movingDirName, string(p))
 }
 
 // checkSpace returns an error if a copy of the files would leave the streams too little space.
@@ -181,7 +179,7 @@ func (m *Mover) checkSpace(dir string, files *partFiles) error {
 		}
 		need += 2 * size
 	}
-	if free := m.FreeBytes(StateDir(m.StoreDir)); free < need {
+	if free := m.FreeBytes(m.stateDir()); free < need {
 		return fmt.Errorf("that needs %d MiB of free space, and there are %d MiB", need>>20+1, free>>20)
 	}
 	return nil
@@ -235,24 +233,27 @@ func copyFile(disk vfs.FS, from, to string, buf []byte) (err error) {
 	return dst.Sync()
 }
 
-// setAside renames the directory of a part, if it exists, to make way for a later one.
-func (m *Mover) setAside(dir string) error {
+// setAside moves a directory, if it exists, below stateDir to make way for a later one.
+func (m *Mover) setAside(dir, stateDir string) error {
 	names, err := m.FS.List(path.Dir(dir))
 	if err != nil || !slices.Contains(names, path.Base(dir)) {
+		return err
+	}
+	if names, err = m.FS.List(stateDir); err != nil {
 		return err
 	}
 	name := "replaced-1"
 	for n := 2; slices.Contains(names, name); n++ {
 		name = fmt.Sprint("replaced-", n)
 	}
-	parent := path.Join(path.Dir(dir), name)
+	parent := path.Join(stateDir, name)
 	if err := m.FS.MkdirAll(parent); err != nil {
 		return err
 	}
 	if err := m.FS.Rename(dir, path.Join(parent, path.Base(dir))); err != nil {
 		return err
 	}
-	m.Warnf("JetStream replaces %s with the one in %s, which was in use last. The replaced one is in %s until you remove it", dir, m.StoreDir, parent)
+	m.Warnf("JetStream replaces %s with the one that was in use last. The replaced one is in %s of the state directory until you remove it", dir, name)
 	return m.FS.SyncDir(parent)
 }
 

@@ -44,7 +44,7 @@ func writeFormerStore(t *testing.T, disk vfs.FS, dir string) {
 		putFile(t, disk, path.Join(dir, name), []byte("of somebody else"))
 	}
 	testutil.Check(t, metafile.Write(disk, dir, LeaderFile, []byte("N1")))
-	testutil.Check(t, disk.MkdirAll(StateDir(dir)))
+	testutil.Check(t, disk.MkdirAll(ClusteredPlace.Dir(dir)))
 }
 
 func newFormerStore(t *testing.T) *vfs.Mem {
@@ -115,7 +115,7 @@ func TestMoveSurvivesACrashAtEachStep(t *testing.T) {
 			again, _ := newMover(wreck)
 			testutil.Check(t, again.Move())
 			expectMoved(t, wreck, when)
-			later := path.Join(StateDir("data"), "cluster/journal", format.SegmentName(3))
+			later := path.Join(ClusteredPlace.Dir("data"), "cluster/journal", format.SegmentName(3))
 			putFile(t, wreck, later, []byte("later"))
 			wreck = wreck.Crash(rng)
 			again, _ = newMover(wreck)
@@ -184,7 +184,7 @@ func TestMoveAfterAnEarlierVersionHasRunAgain(t *testing.T) {
 	putFile(t, disk, "data/imported/NEW.meta", contentOf("NEW"))
 	testutil.Check(t, m.Move())
 	for _, name := range []string{"imported/NEW.meta", "replaced-1/imported/A%2FS.meta"} {
-		if disk.Bytes(path.Join(StateDir("data"), name)) == nil || !log.Has("replaced-1") {
+		if disk.Bytes(path.Join(ClusteredPlace.Dir("data"), name)) == nil || !log.Has("replaced-1") {
 			t.Errorf("no %s in %q, or no warning:\n%s", name, disk.Files(), log)
 		}
 	}
@@ -198,7 +198,7 @@ func TestLinkedPartStays(t *testing.T) {
 	}
 	writeFormerStore(t, disk, dir)
 	testutil.Check(t, (&Mover{FS: disk, StoreDir: dir, Noticef: t.Logf, Warnf: t.Errorf}).Move())
-	for p, want := range map[Part]string{ClusterPart: dir, ImportedPart: StateDir(dir)} {
+	for p, want := range map[Part]string{ClusterPart: dir, ImportedPart: ClusteredPlace.Dir(dir)} {
 		if got, err := FindPart(disk, dir, p); got != path.Join(want, string(p)) {
 			t.Errorf("%s is in %s, %v", p, got, err)
 		}
@@ -228,12 +228,12 @@ func (d readOnlyStoreDir) Lock(name string) (func() error, error) {
 // The lock excludes an earlier version, which locks only the store_dir, and another container, which shares only the volume. [J-79]
 func TestLockCoversStoreDirAndVolume(t *testing.T) {
 	disk := vfs.NewMem()
-	unlock := testutil.MustIn[func() error](t)(CreateAndLock(disk, "data"))
+	unlock := testutil.MustIn[func() error](t)(CreateAndLock(disk, "data", ClusteredPlace))
 	_, earlierErr := disk.Lock("data")
-	if _, err := CreateAndLock(readOnlyStoreDir{disk}, "data"); !errors.Is(err, vfs.ErrLocked) || !errors.Is(earlierErr, vfs.ErrLocked) {
+	if _, err := CreateAndLock(readOnlyStoreDir{disk}, "data", ClusteredPlace); !errors.Is(err, vfs.ErrLocked) || !errors.Is(earlierErr, vfs.ErrLocked) {
 		t.Errorf("another container: %v; an earlier version: %v", err, earlierErr)
 	}
 	testutil.Check(t, unlock())
-	_, err := CreateAndLock(readOnlyStoreDir{disk}, "data")
+	_, err := CreateAndLock(readOnlyStoreDir{disk}, "data", ClusteredPlace)
 	testutil.Check(t, err)
 }

@@ -23,19 +23,18 @@ import (
 //	                           /history/   the history of failures
 //	                           /leader.meta, stopped.meta, redo.wal, reserve, LOCK
 //
+// A standalone server has that directory in jetstream/$G; see StatePlace.
+//
 // Up to store format 6, all of this was in <dir> itself. A part is used in that former place until it has been moved; see move.go.
 // [J-79]
 const (
 	// AccountsDirName is the directory in a store_dir that holds the accounts' directories and the state directory.
 	AccountsDirName = "jetstream"
-	// StateDirName is the name of the state directory. No account's directory has it, because FileName escapes dots.
+	// StateDirName is the name of the state directory. No directory of an account or a stream has it, because of its dot.
 	StateDirName = "midge.state"
 	// LeaderFile is the metadata that says whether a server serves streams or stands by.
 	LeaderFile = "leader"
 )
-
-// StateDir returns the state directory of a store_dir.
-func StateDir(storeDir string) string { return path.Join(storeDir, AccountsDirName, StateDirName) }
 
 // Part is a subdirectory of the state directory.
 type Part string
@@ -62,7 +61,11 @@ func FindPart(disk vfs.FS, storeDir string, p Part) (string, error) {
 	case files.isInUse():
 		return former, nil
 	}
-	return path.Join(StateDir(storeDir), string(p)), nil
+	place, err := findStatePlace(disk, storeDir, StandalonePlace)
+	if err != nil {
+		return "", err
+	}
+	return path.Join(place.Dir(storeDir), string(p)), nil
 }
 
 // FindLeaderDir returns the directory in which LeaderFile is to be read and written.
@@ -70,7 +73,7 @@ func FindLeaderDir(disk vfs.FS, storeDir string) string {
 	if _, err := metafile.Read(disk, storeDir, LeaderFile); err == nil {
 		return storeDir
 	}
-	return StateDir(storeDir)
+	return FindStateDir(disk, storeDir)
 }
 
 // partFiles is what midge has made in the directory of a part. The paths are relative to that directory.
@@ -150,26 +153,31 @@ func IsFormerJournal(disk vfs.FS, dir string) bool {
 // excludes other containers with the same volume, and the one in the store_dir excludes versions before store format 7. One is enough
 // if the other cannot be created, as in a read-only store_dir around a writable volume.
 func Lock(disk vfs.FS, storeDir string) (unlock func() error, err error) {
-	return lock(disk, storeDir, func() error { return nil })
+	return lock(disk, storeDir, FindStateDir(disk, storeDir), func(string) error { return nil })
 }
 
-// CreateAndLock is like Lock, but first creates the store_dir and, unless the disk is full, the state directory.
-func CreateAndLock(disk vfs.FS, storeDir string) (unlock func() error, err error) {
+// CreateAndLock is like Lock, but first creates the store_dir and, unless the disk is full, the state directory. A store
+// that has none gets it in the given place.
+func CreateAndLock(disk vfs.FS, storeDir string, ifNew StatePlace) (unlock func() error, err error) {
 	if err := disk.MkdirAll(storeDir); err != nil {
 		return nil, err
 	}
-	return lock(disk, storeDir, func() error { return disk.MkdirAll(StateDir(storeDir)) })
+	place, err := findStatePlace(disk, storeDir, ifNew)
+	if err != nil {
+		return nil, err
+	}
+	return lock(disk, storeDir, place.Dir(storeDir), disk.MkdirAll)
 }
 
-func lock(disk vfs.FS, storeDir string, createStateDir func() error) (unlock func() error, err error) {
+func lock(disk vfs.FS, storeDir, stateDir string, createDir func(string) error) (unlock func() error, err error) {
 	unlockOuter, outerErr := disk.Lock(storeDir)
 	isOuterOptional := errors.Is(outerErr, fs.ErrPermission) || errors.Is(outerErr, syscall.EROFS) || vfs.IsNoSpace(outerErr)
 	if outerErr != nil && !isOuterOptional {
 		return nil, outerErr
 	}
 	var unlockInner func() error
-	if err = createStateDir(); err == nil {
-		unlockInner, err = disk.Lock(StateDir(storeDir))
+	if err = createDir(stateDir); err == nil {
+		unlockInner, err = disk.Lock(stateDir)
 	}
 	isInnerMissing := errors.Is(err, vfs.ErrNotExist) || vfs.IsNoSpace(err)
 	switch {

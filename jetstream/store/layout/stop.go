@@ -37,21 +37,21 @@ func (d *SyncTrackingFS) recordFailure(err error) error {
 func (d *SyncTrackingFS) MarkCleanShutdown(storeDir string) {
 	if !d.syncFailed.Load() && len(ListAccounts(d, path.Join(storeDir, AccountsDirName))) > 0 {
 		// An error is harmless: without the marker, the next startup is only slower.
-		_ = metafile.Write(d, StateDir(storeDir), stoppedFile, nil)
+		_ = metafile.Write(d, FindStateDir(d, storeDir), stoppedFile, nil)
 	}
 }
 
 // ClearShutdownMarker removes the marker that MarkCleanShutdown wrote. It must be called before any directory in the store_dir
 // changes.
 func ClearShutdownMarker(fs vfs.FS, storeDir string) error {
-	return metafile.Remove(fs, StateDir(storeDir), stoppedFile)
+	return metafile.Remove(fs, FindStateDir(fs, storeDir), stoppedFile)
 }
 
 // SyncDirsIfUncleanShutdown syncs the directories of a store_dir, unless the previous server shut down cleanly. A killed server
 // may have left directory entries unsynced, and the new server must make them durable before it relies on them.
 // [J-63]
 func SyncDirsIfUncleanShutdown(fs vfs.FS, storeDir string) error {
-	_, unread := metafile.Read(fs, StateDir(storeDir), stoppedFile)
+	_, unread := metafile.Read(fs, FindStateDir(fs, storeDir), stoppedFile)
 	// ClearShutdownMarker also syncs the state directory.
 	failed := ClearShutdownMarker(fs, storeDir)
 	if unread == nil {
@@ -67,9 +67,10 @@ func SyncDirsIfUncleanShutdown(fs vfs.FS, storeDir string) error {
 		return names
 	}
 	sync(storeDir)
-	// These are the former places of the parts. The loop over the accounts includes the state directory.
+	// The loop over the accounts includes the state directory, and the parts in ClusteredPlace.
 	for _, p := range Parts {
 		sync(path.Join(storeDir, string(p)))
+		sync(path.Join(StandalonePlace.Dir(storeDir), string(p)))
 	}
 	root := path.Join(storeDir, AccountsDirName)
 	for _, account := range sync(root) {

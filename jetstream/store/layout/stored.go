@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -127,5 +128,5 @@ func listAccountDir(fs vfs.FS, root, account string) (string, []string) {
 	accounts, _ := fs.List(root)
 	dir := path.Join(root, AccountDir(accounts, account))
 	names, _ := fs.List(dir)
-	return dir, names
+	return dir, slices.DeleteFunc(names, func(name string) bool { return name == StateDirName })
 }
