@@ -215,16 +215,3 @@ func (acc *account) localUsage(tier int) api.Usage {
 
 // RecordRefusedWrite records why a message was not stored, for the log. It implements stream.Host.
 func (acc *account) RecordRefusedWrite(why error) { acc.engine.reserve.recordRefusedWrite(why) }
-
-// subscribeAPI subscribes to $JS.API.> in the account itself, with a handler that discards requests. A request to an
-// unknown API subject then times out instead of getting "no responders".
-func (acc *account) subscribeAPI() error {
-	sub, err := acc.core.AddPrivateHandler(api.Prefix+">", acc.engine.ignoreRequest, core.WithTraceOnly)
-	if err != nil {
-		return err
-	}
-	acc.mu.Lock()
-	defer acc.mu.Unlock()
-	acc.subs = append(acc.subs, sub)
-	return nil
-}

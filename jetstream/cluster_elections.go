@@ -26,19 +26,11 @@ func stepDown(r *request, resp *api.SuccessResponse) *api.Error {
 	s, err := r.findStream(3)
 	rep := r.account.replica(s)
 	if err == nil && len(r.tokens) > 4 {
-		replicas, leads := 0, true
-		failed := s.Inspect(func() {
-			leads = s.IsLeader()
-			if c := s.Consumer(r.tokens[4]); c != nil {
-				replicas = max(c.Config().Copies(s.Config()), 1)
-			}
-		})
-		switch {
-		case !leads:
-			return errNotExecuted
-		case failed != nil || replicas == 0:
-			return api.ErrConsumerNotFound
-		case replicas == 1:
+		config, err := findLedConsumerConfig(s, r.tokens[4])
+		if err != nil {
+			return err
+		}
+		if config.Copies(s.Config()) <= 1 {
 			rep = nil
 		}
 	}
@@ -49,6 +41,24 @@ func stepDown(r *request, resp *api.SuccessResponse) *api.Error {
 	}
 	resp.Success = err == nil
 	return err
+}
+
+// findLedConsumerConfig returns the configuration of a consumer, or errNotExecuted if this server does not lead its stream.
+func findLedConsumerConfig(s *stream.Stream, name string) (config *api.ConsumerConfig, _ *api.Error) {
+	leads := true
+	failed := s.Inspect(func() {
+		leads = s.IsLeader()
+		if c := s.Consumer(name); c != nil {
+			config = c.Config()
+		}
+	})
+	switch {
+	case !leads:
+		return nil, errNotExecuted
+	case failed != nil || config == nil:
+		return nil, api.ErrConsumerNotFound
+	}
+	return config, nil
 }
 
 // transferLeadershipOnce records the request in the stream's log, and then transfers the leadership. Without the record, the

@@ -62,7 +62,7 @@ func (ce *clusterEngine) startProxy() error {
 	return ce.engine.subscribeToAPI(core.APIQueueGroup, func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		r := ce.engine.parseRequest(p, m)
 		if r == nil {
-			return !isPullOrDirectGet(m.Subject)
+			return ce.engine.refuseUnserved(p, m)
 		}
 		ce.submit(p, rpc.CallerOfPublisher(p), r)
 		return true

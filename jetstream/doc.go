@@ -11,6 +11,7 @@
 //	engine, options, reload        the Engine: start, stop and configuration
 //	account, tier                  an account's streams, usage and limits
 //	request, overload, advisory    the path of an API request: queue, endpoint, response, audit
+//	unserved                       the errors for requests that no endpoint serves
 //	api_*, purge, reads, sourcing  the API's handlers, direct gets, and consumers of mirrors and sources
 //	restore_limits                 the limits that apply to a restore
 //	catalog                        the connection to package catalog, which alone opens and closes streams

@@ -18,8 +18,8 @@ type endpoint struct {
 	// accountToken is the index of the token that names the stream's account, or 0 if that is the client's.
 	accountToken int
 
-	systemOnly      bool // other accounts get no response [JC-62]
-	clusterOnly     bool // a standalone server sends no response
+	systemOnly      bool // other accounts get an error [JC-62]
+	clusterOnly     bool // a standalone server sends an error
 	keepsErrorType  bool // an error has the endpoint's type even for the system account, which has no JetStream
 	isInfo          bool // counts against Options.MaxInfoRequests [jetstream-api.md 2]
 	batches         bool // the handler sets request.call, unless it fails; see requestBatch
@@ -84,7 +84,7 @@ func handle[T any, P interface {
 	return handler{func() response { return P(new(T)) }, func(r *request, resp response) *api.Error { return run(r, resp.(P)) }}
 }
 
-// endpoints lists the subjects of the API. A request to any other subject gets no response.
+// endpoints lists the subjects of the API. For any other subject, see unserved.go.
 // [J-1] [jetstream-api.md 2]
 var endpoints = []endpoint{
 	{pattern: "INFO", typ: "account_info", handler: handle(accountInfo), isInfo: true, keepsErrorType: true},
@@ -124,6 +124,10 @@ var endpoints = []endpoint{
 	},
 	{
 		pattern: "CONSUMER.LEADER.STEPDOWN.*.*", typ: "consumer_leader_stepdown", handler: handle(stepDown), streamToken: 3,
+		effect: changesInTurn, repeat: repeatSuccess,
+	},
+	{
+		pattern: "CONSUMER.PEER.EVACUATE.*.*", typ: "consumer_evacuate_peer", handler: handle(evacuateConsumer), streamToken: 3,
 		effect: changesInTurn, repeat: repeatSuccess,
 	},
 

@@ -72,31 +72,15 @@ func (e *Engine) subscribeToAPI(queue string, h core.MsgHandler, opts ...core.Ha
 	return nil
 }
 
-// ignoreRequest is a subscription handler that accepts requests under $JS.API and discards them. As a result, a request
-// to an unknown API subject times out instead of getting "no responders". The handler declines pull requests and direct
-// gets. It also declines trace-only requests, which do not reach the API in the system account. [J-1] [T-43]
-func (e *Engine) ignoreRequest(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-	if m.IsTraceOnly() {
-		return false
-	}
-	return !isPullOrDirectGet(m.Subject)
-}
-
-// isPullOrDirectGet reports whether a subject under $JS.API is served by a consumer or stream, and not by an endpoint.
-func isPullOrDirectGet(subject []byte) bool {
-	rest := string(subject[min(len(api.Prefix), len(subject)):])
-	return strings.HasPrefix(rest, api.PullPrefix) || strings.HasPrefix(rest, api.DirectPrefix)
-}
-
 // receiveRequest is the handler of a standalone server's API requests. It runs on the publisher's goroutine.
 func (e *Engine) receiveRequest(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 	if r := e.parseRequest(p, m); r != nil {
 		return e.enqueueRequest(p, rpc.CallerOf(p, m), r)
 	}
-	return !isPullOrDirectGet(m.Subject)
+	return e.refuseUnserved(p, m)
 }
 
-// parseRequest returns the request in a message, or nil if the message gets no response.
+// parseRequest returns the request in a message, or nil if no endpoint serves it.
 func (e *Engine) parseRequest(p *core.Publisher, m *core.Msg) *request {
 	r := e.newRequest(string(m.Subject))
 	if r == nil {
@@ -104,18 +88,23 @@ func (e *Engine) parseRequest(p *core.Publisher, m *core.Msg) *request {
 	}
 	r.reply, r.header, r.payload = string(m.Reply), bytes.Clone(m.Header()), bytes.Clone(m.Payload())
 	r.conn = p.Conn()
-	from, imported := p.RequesterAccount(m)
-	r.clientAccount, r.accountName = from, from.Name()
-	if info := protocol.HeaderValue(m.Header(), api.RequestInfoHeader); info != nil && (imported || !m.From.IsClient()) {
-		r.clientInfo = bytes.Clone(info)
-		if !imported {
-			r.clientAccount, r.accountName = nil, api.ReadCaller(r.clientInfo).Account
-		}
+	r.clientAccount, r.accountName = findRequester(p, m)
+	if _, imported := p.RequesterAccount(m); imported || !m.From.IsClient() {
+		r.clientInfo = bytes.Clone(protocol.HeaderValue(m.Header(), api.RequestInfoHeader))
 	}
 	if r.accountName == "" || !r.isServed() {
 		return nil
 	}
 	return r
+}
+
+// findRequester returns the account of a request's client, and its name. The account is nil if another server has imported the request.
+func findRequester(p *core.Publisher, m *core.Msg) (*core.Account, string) {
+	from, imported := p.RequesterAccount(m)
+	if info := protocol.HeaderValue(m.Header(), api.RequestInfoHeader); info != nil && !imported && !m.From.IsClient() {
+		return nil, api.ReadCaller(info).Account
+	}
+	return from, from.Name()
 }
 
 // newRequest returns a request to a subject under $JS.API, or nil if there is no such endpoint.
@@ -298,10 +287,7 @@ func (r *request) mayTakeEffectAfter(err *api.Error) bool {
 
 // errOfflineForNow takes the place of api.ErrStreamOffline for a request that a client library sends on its own. nats.go ends a
 // watcher for good on error 10118, although the stream's servers may be back a moment later. [JC-126]
-var errOfflineForNow = &api.Error{
-	Code: api.ErrClusterNotAvail.Code, ErrCode: api.ErrClusterNotAvail.ErrCode,
-	Description: api.ErrClusterNotAvail.Description + ": " + api.ErrStreamOffline.Description,
-}
+var errOfflineForNow = withDetail(api.ErrClusterNotAvail, api.ErrStreamOffline.Description)
 
 // respond sends the response, and publishes the audit advisory.
 func (r *request) respond(resp response, err *api.Error) {

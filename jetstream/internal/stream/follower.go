@@ -5,12 +5,13 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/jetstream/store/metafile"
 )
 
 // ConsumerInfosIfFollower describes the consumers of a follower, sorted by name. It returns nil on the leader. Fields that
-// only the leader maintains, such as num_pending and num_waiting, are zero. [JC-101]
+// only the leader maintains, such as num_waiting, are zero. num_pending is counted on request, at no cost for each message. [JC-101]
 func (s *Stream) ConsumerInfosIfFollower() (list []*api.ConsumerInfo) {
 	follows := false
 	if s.Inspect(func() { follows = !s.IsLeader() }) != nil || !follows {
@@ -40,6 +41,10 @@ func (s *Stream) ConsumerInfosIfFollower() (list []*api.ConsumerInfo) {
 			})
 		}
 	})
+	// Count on the caller's goroutine too, because a wildcard may match many subjects.
+	for _, i := range list {
+		i.NumPending = consumer.CountUndelivered(s.Messages, stored[i.Name], i.Delivered.Stream)
+	}
 	return list
 }
 

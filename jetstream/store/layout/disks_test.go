@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/midge-nats/midge/internal/dev/testutil"
-	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store/metafile"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
@@ -16,7 +15,7 @@ import (
 // newClusteredStore returns a store_dir with one replica, whose ClusterPart is in the given directory.
 func newClusteredStore(t *testing.T, clusterDir string) string {
 	dir, disk := filepath.ToSlash(t.TempDir())+"/store", vfs.NoSyncFS{}
-	testutil.Check(t, WriteStream(disk, dir+"/jetstream/APP/S", StreamMeta{Name: "S", Config: new(api.StreamConfig)}, "group"))
+	testutil.Check(t, metafile.Write(disk, dir+"/jetstream/APP/S", StreamFile, []byte(`{"name":"S","config":{"name":"S"},"group":"G"}`)))
 	testutil.Check(t, metafile.Write(disk, dir+"/"+clusterDir, MetaUsableFile, []byte("list-1")))
 	for _, sub := range []string{
 		clusterDir + "/journal", clusterDir + "/list-1", "jetstream/midge.state/history", "jetstream/midge.state/imported",

@@ -42,18 +42,32 @@ func ChooseStateDir(disk vfs.FS, storeDir string, ifNew StatePlace) string {
 }
 
 // findStatePlace returns the place that is in use. If both exist, that is ClusteredPlace, because an earlier version, which knows no
-// other, has then run last. With an error the result is StandalonePlace: a directory made there by mistake hides no other.
+// other, has then run last. With an error the result is a guess, at which a directory that is made by mistake hides no other.
 func findStatePlace(disk vfs.FS, storeDir string, ifNew StatePlace) (StatePlace, error) {
-	for _, p := range StatePlaces {
-		switch _, err := disk.List(p.Dir(storeDir)); {
-		case errors.Is(err, vfs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
-		case err == nil, errors.Is(err, fs.ErrPermission):
-			return p, nil
-		default:
-			return StandalonePlace, err
-		}
+	isClustered, clusteredErr := mayExist(disk, ClusteredPlace.Dir(storeDir))
+	if isClustered && clusteredErr == nil {
+		return ClusteredPlace, nil
+	}
+	isStandalone, err := mayExist(disk, StandalonePlace.Dir(storeDir))
+	switch {
+	case isStandalone:
+		return StandalonePlace, errors.Join(clusteredErr, err)
+	case isClustered:
+		return ClusteredPlace, clusteredErr
 	}
 	return ifNew, nil
+}
+
+// mayExist reports whether a directory exists. With an error that is unknown, and the result is true.
+func mayExist(disk vfs.FS, dir string) (bool, error) {
+	switch _, err := disk.List(dir); {
+	case errors.Is(err, vfs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
+		return false, nil
+	case errors.Is(err, fs.ErrPermission):
+		return true, nil
+	default:
+		return true, err
+	}
 }
 
 // MoveStateDir renames the state directory to the given place. No process may use the store. A directory that cannot be renamed stays
@@ -61,7 +75,7 @@ func findStatePlace(disk vfs.FS, storeDir string, ifNew StatePlace) (StatePlace,
 func (m *Mover) MoveStateDir(to StatePlace) error {
 	from, err := findStatePlace(m.FS, m.StoreDir, to)
 	if err != nil || from == to {
-		return err
+		return nil //nolint:nilerr // whatever uses the directory reports the error
 	}
 	source, target := from.Dir(m.StoreDir), to.Dir(m.StoreDir)
 	if err := m.renameStateDir(source, target); err != nil {
