@@ -129,7 +129,7 @@ func TestHistoryOnDisk(t *testing.T) {
 	}
 	harness.WaitUntil(t, "all are found once", func() bool { return len(find(t, a, drops.Query{TraceID: traceID, Limit: 1000}).Drops) == 500 })
 	srv.Stop(t)
-	err := filepath.WalkDir(filepath.Join(dir, "jetstream", "$G", "midge.state", "history"), func(path string, e fs.DirEntry, err error) error {
+	err := filepath.WalkDir(filepath.Join(dir, "jetstream", "midge.state", "history"), func(path string, e fs.DirEntry, err error) error {
 		if text, _ := os.ReadFile(path); bytes.Contains(text, []byte("order-")) {
 			t.Errorf("%s is not encrypted", path)
 		}

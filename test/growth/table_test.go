@@ -14,7 +14,8 @@ import (
 
 // unmeasured has the API requests that the table lacks. They move whole replicas to a fourth server, or change the cluster.
 var unmeasured = []string{
-	"STREAM.PEER.REMOVE", "STREAM.PEER.EVACUATE", "STREAM.CANCEL_MOVE", "ACCOUNT.STREAM.MOVE", "ACCOUNT.STREAM.CANCEL_MOVE",
+	"STREAM.PEER.REMOVE", "STREAM.PEER.EVACUATE", "CONSUMER.PEER.EVACUATE",
+	"STREAM.CANCEL_MOVE", "ACCOUNT.STREAM.MOVE", "ACCOUNT.STREAM.CANCEL_MOVE",
 	"SERVER.REMOVE", "SERVER.ADMIT", "SERVER.EVACUATE",
 }
 

@@ -236,7 +236,7 @@ func (x *extremes) apiRequests() {
 		{"CONSUMER.RESET.S.C", object{}, fieldsOf[api.ResetRequest]()},
 		{"STREAM.MSG.DELETE.S", object{"seq": 1}, fieldsOf[api.MsgDeleteRequest]()},
 		{"STREAM.PURGE.S", object{"filter": "S.2"}, fieldsOf[api.PurgeRequest]()},
-		{"STREAM.PEER.REMOVE.S", object{}, peer}, {"STREAM.PEER.EVACUATE.S", object{}, peer},
+		{"STREAM.PEER.REMOVE.S", object{}, peer}, {"STREAM.PEER.EVACUATE.S", object{}, peer}, {"CONSUMER.PEER.EVACUATE.S.C", object{}, peer},
 		{"SERVER.REMOVE", object{}, peer}, {"SERVER.ADMIT", object{}, peer}, {"SERVER.EVACUATE", object{}, peer}, {"ACCOUNT.PURGE.B", nil, nil},
 		{"ACCOUNT.STREAM.MOVE.A.S", object{"server": "nobody"}, fieldsOf[api.MoveRequest]()}, {"ACCOUNT.STREAM.CANCEL_MOVE.A.S", nil, nil},
 		{"STREAM.LEADER.STEPDOWN.S", nowhere, step}, {"CONSUMER.LEADER.STEPDOWN.S.C", nowhere, step}, {"META.LEADER.STEPDOWN", nowhere, step},
