@@ -204,6 +204,9 @@ func TestPromotedCopyFiresOnlyPendingSchedules(t *testing.T) {
 				b.publish("s.cancel", "", cancelling("s.plan.3", "Nats-Msg-Id", "id")...)
 				b.publish("s.plan.3", "pending", delayed(time.Minute, "s.run")...)
 				b.wait(5 * time.Second)
+				if restarts {
+					b.restartAfter(0) // which saves the message ids of a stream without a duplicate window
+				}
 				must(b.t, b.requestAPI("STREAM.DELETE.S", nil, nil))
 				b.update("COPY", streamConfig{"mirror": nil, "sources": nil, "subjects": []string{"s.>"}, "allow_msg_schedules": true})
 				if restarts {
@@ -216,6 +219,24 @@ func TestPromotedCopyFiresOnlyPendingSchedules(t *testing.T) {
 				b.expect("COPY", "s.run", "s.run=fired s.run=pending")
 				b.expect("COPY", "s.plan.*", "")
 			})
+		})
+	}
+}
+
+// A promoted mirror goes on with a recurring schedule where its origin has left off. [J-100]
+func TestPromotedMirrorRepeatsNoOccurrence(t *testing.T) {
+	for _, storage := range []string{"file", "memory"} {
+		runIngestTest(t, func(b *ingestBench) {
+			b.create("S", streamConfig{"allow_msg_schedules": true})
+			b.create("COPY", streamConfig{"mirror": fields{"name": "S"}, "storage": storage})
+			b.publish("s.plan", storage, "Nats-Schedule", "@every 10s", "Nats-Schedule-Target", "s.run")
+			b.wait(15 * time.Second)
+			must(b.t, b.requestAPI("STREAM.DELETE.S", nil, nil))
+			b.update("COPY", streamConfig{"mirror": nil, "subjects": []string{"s.>"}, "allow_msg_schedules": true})
+			b.wait(4 * time.Second)
+			b.expect("COPY", "s.run", "s.run="+storage)
+			b.wait(2 * time.Second)
+			b.expect("COPY", "s.run", "s.run="+storage+" s.run="+storage)
 		})
 	}
 }

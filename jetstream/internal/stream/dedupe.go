@@ -54,7 +54,7 @@ func (s *Stream) saveMsgIDs() {
 		return
 	}
 	s.dedupe.expire(s.clock.Now())
-	m := savedMsgIDs{Seq: s.lastSeq, Last: s.dedupe.lastID, IDs: s.dedupe.allRecords()}
+	m := savedMsgIDs{Seq: s.lastSeq, Last: s.dedupe.lastID, IDs: s.dedupe.allRecords(), HasNoWindow: s.dedupe.window <= 0}
 	s.Env.Broker.Go("save message ids", func() {
 		defer s.savingIDs.Unlock()
 		if err := s.writeMsgIDs(&m); err != nil {
@@ -99,7 +99,7 @@ func (s *Stream) saveMsgIDsAfterCommit() {
 }
 
 // loadMsgIDs loads the message ids that were saved on disk. It returns the last sequence that they cover, or 0 if the
-// file is missing, damaged or ahead of the store.
+// file is missing, damaged, ahead of the store, or older than the duplicate window itself.
 func (s *Stream) loadMsgIDs() (uint64, error) {
 	if s.Dir == "" {
 		return 0, nil
@@ -121,6 +121,9 @@ func (s *Stream) loadMsgIDs() (uint64, error) {
 	}
 	s.dedupe.lastID = m.Last
 	s.requests.Add(m.Requests...)
+	if m.HasNoWindow && s.dedupe.window > 0 {
+		return 0, nil
+	}
 	return m.Seq, nil
 }
 
@@ -152,6 +155,7 @@ func (s *Stream) recoverMsgIDs(now int64) error {
 // when a mirror becomes an ordinary stream. old is the configuration before the update. [J-23]
 func (s *Stream) openDuplicateWindow(old *api.StreamConfig) {
 	if old.Duplicates <= 0 && s.dedupe.window > 0 {
+		s.savedIDsSeq.Store(0)
 		s.logFailure(s.readMsgIDs(0, s.clock.ReadStreamTime()-int64(s.dedupe.window)))
 	}
 }

@@ -214,4 +214,6 @@ type savedMsgIDs struct {
 	IDs  []msgIDRecord `json:"ids,omitempty"`
 	// Requests are the API requests that a replicated stream's log has recorded.
 	Requests []proxy.Record `json:"requests,omitempty"`
+	// HasNoWindow is set if the stream had no duplicate window, so that IDs says nothing about the messages up to Seq.
+	HasNoWindow bool `json:"no_window,omitempty"`
 }

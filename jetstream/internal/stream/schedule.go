@@ -115,7 +115,7 @@ func (sr *scheduler) add(subj string, seq uint64, from time.Time, h *headers.Pub
 	if at.IsZero() {
 		at = from
 	}
-	if _, once := when.(headers.OnceSchedule); !once && s.Dir != "" {
+	if _, once := when.(headers.OnceSchedule); !once {
 		at = sr.findNextFireTime(sc, at, h)
 	}
 	sr.resume(sc, at)
@@ -151,19 +151,20 @@ func (sr *scheduler) resume(sc *schedule, at time.Time) {
 
 // findNextFireTime returns the next firing time of a recurring schedule. It uses the first of these that applies:
 //
-//   - the stored firing time (schedules migrated from nats-server have none)
+//   - the stored firing time (schedules that are in memory, mirrored or migrated from nats-server have none)
 //   - the time given as the at argument, unless it has passed
 //   - the time announced in the last message that the schedule produced
 //   - a time computed from the current time
 func (sr *scheduler) findNextFireTime(sc *schedule, at time.Time, h *headers.Publish) time.Time {
 	s := sr.stream
-	var err error
-	if sc.state, err = s.Messages.Consumer(scheduleStatePrefix + strconv.FormatUint(sc.seq, 10)); err != nil {
-		s.Env.Log.Warnf("JetStream stream '%s > %s' cannot store the next time of schedule %q: %v", s.Env.Account.Name(), s.Name, sc.subject, err)
-		return at
-	}
-	if kept := sc.state.State().Delivered.Consumer; kept != 0 {
-		return clock.UnixTime(int64(kept))
+	if s.Dir != "" {
+		var err error
+		sc.state, err = s.Messages.Consumer(scheduleStatePrefix + strconv.FormatUint(sc.seq, 10))
+		if err != nil {
+			s.Env.Log.Warnf("JetStream stream '%s > %s' cannot store the next time of schedule %q: %v", s.Env.Account.Name(), s.Name, sc.subject, err)
+		} else if kept := sc.state.State().Delivered.Consumer; kept != 0 {
+			return clock.UnixTime(int64(kept))
+		}
 	}
 	if store.Nanos(at) < s.clock.Now() {
 		at = sc.spec.Next(s.clock.WallTime())

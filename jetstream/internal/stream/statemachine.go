@@ -87,7 +87,7 @@ type Checkpoint struct {
 // Checkpoint returns a checkpoint at the replica's last committed entry. A leader may already have applied later entries.
 func (sm *StateMachine) Checkpoint() Checkpoint {
 	s := sm.stream
-	m := Checkpoint{Index: sm.Applied(), ids: savedMsgIDs{Seq: s.Messages.State().LastSeq}}
+	m := Checkpoint{Index: sm.Applied(), ids: savedMsgIDs{Seq: s.Messages.State().LastSeq, HasNoWindow: s.dedupe.window <= 0}}
 	if s.IsLeader() {
 		m.Index, m.ids.Seq = s.committed, s.lastCommittedSeq
 	}
