@@ -379,7 +379,7 @@ func unpinConsumer(r *request, _ *api.SuccessResponse) *api.Error {
 	})
 }
 
-// resetConsumer handles CONSUMER.RESET. If the consumer does not exist, there is no response.
+// resetConsumer handles CONSUMER.RESET.
 func resetConsumer(r *request, resp *api.ConsumerResetResponse) *api.Error {
 	var q api.ResetRequest
 	if !api.Empty(r.payload) {
@@ -402,9 +402,6 @@ func resetConsumer(r *request, resp *api.ConsumerResetResponse) *api.Error {
 	})
 	if err == nil {
 		err = r.runCallNow()
-	}
-	if err == api.ErrConsumerNotFound || err == api.ErrStreamNotFound {
-		r.reply = ""
 	}
 	return err
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/protocol"
 )
 
 // A request that no endpoint serves gets an error at once, because a timeout would suggest that the cluster is in trouble. One
@@ -56,7 +57,12 @@ func (acc *account) receiveUnimportedRequest(p *core.Publisher, _ *core.Subscrip
 // refuseUnserved handles a message in the system account for which parseRequest has returned no request that is served.
 func (e *Engine) refuseUnserved(p *core.Publisher, m *core.Msg) bool {
 	if isPullOrDirectGet(m.Subject) {
-		return false
+		if !e.clustered() {
+			return false
+		}
+		// The system account has no streams. If this proxy declined the message, the next would get it, and the client no status.
+		e.respondInline(p, e.system, core.IntentUserSubject, m, protocol.AppendNoResponders(nil, m.Subject), nil)
+		return true
 	}
 	from, name := findRequester(p, m)
 	if from == nil {
@@ -111,9 +117,6 @@ func hasOwnService(acc *core.Account, subject []byte) bool {
 
 // refuseRequest sends the error for a request of the account named requester, which has arrived in the account in.
 func (e *Engine) refuseRequest(p *core.Publisher, in *core.Account, requester string, m *core.Msg) {
-	if len(m.Reply) == 0 {
-		return
-	}
 	body, err := json.Marshal(e.explainUnserved(string(m.Subject), requester == e.system.Name()))
 	if err != nil {
 		e.log.Errorf("JetStream response to %s: %v", m.Subject, err)
@@ -123,10 +126,18 @@ func (e *Engine) refuseRequest(p *core.Publisher, in *core.Account, requester st
 	if in.Name() == requester {
 		intent = core.IntentUserSubject
 	}
+	e.respondInline(p, in, intent, m, nil, body)
+}
+
+// respondInline responds to m, if it asks for that, from within the handler that p has called.
+func (e *Engine) respondInline(p *core.Publisher, in *core.Account, intent core.PublishIntent, m *core.Msg, header, body []byte) {
+	if len(m.Reply) == 0 {
+		return
+	}
 	own := e.broker.BorrowPublisher()
 	defer e.broker.ReturnPublisher(own)
 	own.DelegateFlush(p)
-	own.PublishAck(intent, core.StreamPosition{}, in, m.Reply, nil, body)
+	own.PublishAck(intent, core.StreamPosition{}, in, m.Reply, header, body)
 }
 
 // refusal is the response to a request that is not served.

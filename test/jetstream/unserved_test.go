@@ -2,6 +2,7 @@ package jetstream_test
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -56,6 +57,14 @@ func TestUnservedRequestGetsOneError(t *testing.T) {
 		}
 		expectResponses(t, system, api.Prefix+"META.RESCUE", 10224)
 		expectResponses(t, s.conns[0], api.Prefix+"INFO", 0)
+		for _, name := range []string{"CONSUMER.MSG.NEXT.S.C", "DIRECT.GET.S"} {
+			if _, err := system.Request(api.Prefix+name, nil, time.Second); !errors.Is(err, nats.ErrNoResponders) {
+				t.Errorf("%s in the system account: %v", name, err)
+			}
+		}
+		expectResponses(t, s.conns[0], api.Prefix+"CONSUMER.RESET.S.C", 10059)
+		s.create(jetstream.StreamConfig{Name: "S"}, 0)
+		expectResponses(t, s.conns[0], api.Prefix+"CONSUMER.RESET.S.C", 10014)
 	})
 }
 

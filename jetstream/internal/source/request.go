@@ -246,7 +246,7 @@ func (src *Source) checkOriginAlive() {
 		src.reach = diagnosis.ReachUnanswered
 	}
 	if src.config.Consumer != nil && src.err == nil {
-		// A reset request for a consumer that does not exist gets no response, so report the silence as "not found".
+		// nats-server does not respond to a reset of a consumer that does not exist, so report the silence as "not found".
 		src.err = api.ErrConsumerNotFound
 	}
 	src.RequestConsumer()
