@@ -21,8 +21,11 @@ const (
 	// maxCatchUps is the maximum number of groups on a server that fetch a snapshot at the same time.
 	maxCatchUps = 2
 	// snapshotTimeoutTicks is how long a replica waits for a requested part of a snapshot, or for the news that the part
-	// is waiting for the link.
+	// is waiting for the link or the state machine.
 	snapshotTimeoutTicks = 20
+	// maxEncodingTicks is how much longer a replica is kept waiting for a part that the sender's state machine is working on.
+	// Encoding the states of large consumers takes seconds, and would begin again with each new request.
+	maxEncodingTicks = 600
 )
 
 // catchUp tracks a replica's progress in fetching a snapshot.
@@ -243,6 +246,7 @@ func (g *Group) sendSnapshot(r snapshotRequest, appliedAtRequest uint64) {
 			// would start a new snapshot.
 			x.data = []byte{}
 		}
+		g.encodingRequests = append(g.encodingRequests, r)
 		g.retries = append(g.retries, func() { g.sendSnapshot(r, appliedAtRequest) })
 		return
 	}
@@ -269,8 +273,8 @@ func (g *Group) sendSnapshot(r snapshotRequest, appliedAtRequest uint64) {
 	})
 }
 
-// reportSnapshotQueued is called on each tick while a part of a snapshot for the member to is waiting for the link. It
-// keeps both ends from giving up on the transfer.
+// reportSnapshotQueued is called on each tick while a part of a snapshot for the member to is waiting for the link or the
+// state machine. It keeps both ends from giving up on the transfer.
 func (g *Group) reportSnapshotQueued(p *peer, to uint64) {
 	h := g.host
 	if g.snapshotSentAt = h.ticks; g.err == nil {
@@ -378,7 +382,7 @@ func (g *Group) installSnapshotPart(x *framePart, first bool) {
 // RetryStateMachineCalls repeats the calls to the state machine that returned ErrPending.
 func (g *Group) RetryStateMachineCalls() {
 	list := g.retries
-	g.retries = nil
+	g.retries, g.encodingRequests = nil, nil
 	for _, again := range list {
 		if g.err == nil {
 			again()
@@ -425,8 +429,14 @@ func (g *Group) serveSnapshotRequests() {
 	}
 }
 
-// tickCatchUp abandons a transfer whose response is overdue. startCatchUps starts a new one.
+// tickCatchUp abandons a transfer whose response is overdue. startCatchUps starts a new one. It also keeps alive the
+// transfers for which this member is encoding a part.
 func (g *Group) tickCatchUp() {
+	for i := range g.encodingRequests {
+		if r := &g.encodingRequests[i]; g.host.ticks < r.deadlineTick+maxEncodingTicks {
+			g.reportSnapshotQueued(r.from, r.part.from)
+		}
+	}
 	c := &g.catchUp
 	if c.fetching && len(g.retries) == 0 {
 		if c.waitedTicks++; c.waitedTicks > snapshotTimeoutTicks {

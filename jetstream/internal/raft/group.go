@@ -99,6 +99,7 @@ type Group struct {
 	recovery         *logRecovery // nil unless this member is recovering
 	catchUp          catchUp
 	retries          []func()          // calls to the state machine that returned ErrPending
+	encodingRequests []snapshotRequest // requests for which the state machine has returned ErrPending
 	snapshotRequests []snapshotRequest // requests that wait until the leader has no uncommitted entries
 }
 

@@ -51,6 +51,7 @@ type stateMachine struct {
 	partsInstalled   byte
 	endErr           error
 	returnedPending  bool // the last Snapshot or InstallSnapshot call returned ErrPending
+	isEncoding       bool // Snapshot returns ErrPending
 }
 
 // commitHistory records what has been committed in one group. Every replica is checked against it.
@@ -189,7 +190,7 @@ func (m *stateMachine) Snapshot(index uint64, ask []byte) ([]byte, error) {
 	if ask == nil { // take the snapshot now, even if it is returned only by a retry
 		m.servedSnapshot = machineState{index, m.committedState.sum}
 	}
-	if m.shouldReturnPending() {
+	if m.isEncoding || m.shouldReturnPending() {
 		return nil, ErrPending
 	}
 	if len(ask) == 0 {
