@@ -96,6 +96,9 @@ type PreviousPlacement struct {
 // tombstoneLifetime is how long the tombstone of a deleted stream is kept.
 const tombstoneLifetime = 30 * 24 * time.Hour
 
+// maxExpiredTombstones is how many tombstones one entry removes. [JC-191]
+const maxExpiredTombstones = 4096
+
 // Options configure a StateMachine.
 type Options struct {
 	// Store specifies the directory and the encryption keys. Open sets its other fields.
@@ -280,20 +283,25 @@ func (sm *StateMachine) putTombstone(k Key, t *Record) error {
 }
 
 // expireTombstones removes the tombstones that are older than tombstoneLifetime. It reads all records, so it does that at most
-// once an hour.
+// once an hour, unless it has had to leave some for the next deletion.
 func (sm *StateMachine) expireTombstones(now time.Time) error {
 	if time.Since(sm.expiredAt) < time.Hour {
 		return nil
 	}
-	sm.expiredAt = time.Now()
+	numExpired := 0
 	for k, rec := range sm.records {
+		if numExpired == maxExpiredTombstones {
+			return nil
+		}
 		if !rec.Deleted.IsZero() && now.Sub(rec.Deleted) > tombstoneLifetime {
 			if _, err := sm.store.Remove(sm.store.SubjectState(k.subject()).Last, false); err != nil {
 				return fmt.Errorf("forget stream %s: %w", k.Stream, err)
 			}
 			delete(sm.records, k)
+			numExpired++
 		}
 	}
+	sm.expiredAt = time.Now()
 	return nil
 }
 

@@ -198,6 +198,31 @@ func TestDeletedStreamsAreForgotten(t *testing.T) {
 	})
 }
 
+// One deletion removes a limited number of old tombstones, and the next goes on at once. [JC-191]
+func TestTombstonesExpireInSteps(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		y := newTestGroup(t, 1)
+		leader := y.servers[0]
+		leader.Lead(1)
+		deleteStream := func(name string) {
+			y.must(leader.Put(Key{"A", name}, &Record{ID: "1"}))
+			y.must(leader.Delete(Key{"A", name}))
+		}
+		for i := range maxExpiredTombstones + 10 {
+			deleteStream(fmt.Sprint("S", i))
+		}
+		y.commit(leader)
+		<-time.After(tombstoneLifetime + time.Hour)
+		for _, want := range []int{11, 1} {
+			deleteStream("NEW")
+			y.commit(leader)
+			if len(leader.records) != want {
+				t.Errorf("%d records are left, want %d", len(leader.records), want)
+			}
+		}
+	})
+}
+
 func TestLeaderWithoutUncommittedChangesStepsDownWithoutReadingRecords(t *testing.T) {
 	const numStreams = 1000
 	y := newTestGroup(t, 1)

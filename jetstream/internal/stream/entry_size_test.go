@@ -45,7 +45,7 @@ func newSizeBench(t *testing.T) *bench {
 // settle runs and commits turns for some milliseconds of fake time, and returns the size of the largest entry.
 func (b *bench) settle(t *testing.T) (maxBytes int) {
 	t.Helper()
-	for range 40 {
+	for range 40 + sizeTestLimit()/deliveryBudget {
 		b.run(func() {})
 		b.stream.runConsumerDeliveries(deliveryBudget)
 		b.stream.continueRemovals()
