@@ -30,14 +30,3 @@ func dependsOnSetting(p pair, s setting, m mismatch) bool {
 	}
 	return false
 }
-
-// hasOpenFault reports whether a known fault of midge makes a pair differ from the baseline in a setting.
-func hasOpenFault(p pair, s setting) bool {
-	switch p.String() {
-	case "cron+promote", "every+promote": // a promoted memory stream repeats the last occurrence of a schedule
-		return s.replicas == 1 && s.storage == "memory"
-	case "dedup+promote": // a promoted mirror forgets the copied IDs at a restart
-		return s.replicas == 1 && (s.faults[1] != noFault || s.faults[2] != noFault)
-	}
-	return false
-}

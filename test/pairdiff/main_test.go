@@ -81,9 +81,7 @@ func TestSettingsAgree(t *testing.T) {
 						mismatches := slices.DeleteFunc(findMismatches(want[i], got), func(m mismatch) bool {
 							return dependsOnSetting(pairs[i], s, m)
 						})
-						if !hasOpenFault(pairs[i], s) {
-							report(t, fmt.Sprint(pairs[i], ",", s), mismatches, want[i], got)
-						}
+						report(t, fmt.Sprint(pairs[i], ",", s), mismatches, want[i], got)
 					}
 				})
 			}
