@@ -131,8 +131,14 @@ func TestStateTrafficByRoute(t *testing.T) {
 // Whatever a link sends, the result can be passed on in an envelope without a change.
 func FuzzEnvelope(f *testing.F) {
 	f.Add(bytes.Join(namesFor(fullEnvelope, true), []byte(" ")))
+	for tag := range byte(32) {
+		f.Add(base64.RawURLEncoding.AppendEncode([]byte(envelopePrefix), []byte{tag, 1, 1}))
+	}
 	f.Fuzz(func(t *testing.T, line []byte) {
 		e := newLink(KindRoute, true).readEnvelope(bytes.Fields(line))
+		// These two are for the receiving server alone.
+		e.authUsers = ""
+		e.kept = ""
 		if again := decodeEnvelope(e.appendName(nil)); !reflect.DeepEqual(again, e) || e.intent == IntentServer {
 			t.Errorf("%+v became %+v", e, again)
 		}
