@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
@@ -59,7 +60,7 @@ func (r EndPullsRequest) Covers(reply []byte) bool {
 // subjects that the pulls have there. Only a server can cause the search for them.
 func (im *ServiceImport) importedPayload(m *Msg) []byte {
 	payload := m.Payload()
-	if m.From.IsClient() || !subject.HasPrefix(payload, endPullsPrefix) || !bytes.Contains(m.Subject, []byte(PullInfix)) {
+	if m.From.IsClient() || !subject.HasPrefix(payload, endPullsPrefix) || !bytes.Contains(m.Subject, []byte(pullmsg.Infix)) {
 		return payload
 	}
 	r, ok := ParseEndPullsRequest(payload)

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
 )
@@ -141,7 +142,7 @@ func (p *Publisher) steer(f Failover, m *Msg, r *sublist.Result[*Subscription]) 
 func withoutConsumersThatAreDown(r *sublist.Result[*Subscription]) *sublist.Result[*Subscription] {
 	rest := &sublist.Result[*Subscription]{Queues: r.Queues}
 	for _, sub := range r.Plain {
-		if c := sub.conn; c == nil || !c.Kind().IsLink() || !c.IsDown() || !strings.Contains(sub.Subject(), PullInfix) {
+		if c := sub.conn; c == nil || !c.Kind().IsLink() || !c.IsDown() || !strings.Contains(sub.Subject(), pullmsg.Infix) {
 			rest.Plain = append(rest.Plain, sub)
 		}
 	}

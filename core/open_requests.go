@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/mono"
+	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
 )
 
 const requestSlotBits = 6
@@ -88,7 +89,7 @@ func (c *Conn) recordOrIntercept(m *Msg) (handled bool) {
 	r, reply := c.ensureOpenRequests(), m.Reply
 	r.remove(m.Subject)
 	r.lastPull = nil
-	if len(reply) > 0 && len(m.Subject) > len(PullInfix) && bytes.Contains(m.Subject, []byte(PullInfix)) {
+	if len(reply) > 0 && len(m.Subject) > len(pullmsg.Infix) && bytes.Contains(m.Subject, []byte(pullmsg.Infix)) {
 		r.lastPull, handled = c.recordPull(&r.pulls, m)
 		return handled
 	}

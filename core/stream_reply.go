@@ -5,7 +5,6 @@ package core
 import (
 	"bytes"
 
-	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -61,12 +60,8 @@ func (p *Publisher) joinReplyAndDeliverSubject(reply, deliver []byte) []byte {
 	return p.replyScratch
 }
 
-const (
-	// PullInfix precedes the names of the stream and the consumer in the subject of a pull request.
-	PullInfix = pullmsg.Infix
-	// MaxConsumerSubjectBytes leaves room for the longest names of a domain, a stream and a consumer.
-	MaxConsumerSubjectBytes = 1024
-)
+// MaxConsumerSubjectBytes leaves room for the longest names of a domain, a stream and a consumer.
+const MaxConsumerSubjectBytes = 1024
 
 // SplitAckSubject returns the part "<stream>.<consumer>" of an ack subject and what follows the next dot, or nil if subj is no
 // ack subject.

@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -55,7 +55,7 @@ type openRequest struct{ subject, reply []byte }
 
 // NoteRequest implements core.LinkObserver. It leaves pull requests to Deps.AwaitNextHub.
 func (r *openRequests) NoteRequest(subj, reply []byte) {
-	isPull := bytes.Contains(subj, []byte(core.PullInfix)) // an import may give it any prefix
+	isPull := bytes.Contains(subj, []byte(pullmsg.Infix)) // an import may give it any prefix
 	if isPull || hasJetStreamPrefix(subj) {
 		r.usesJetStream.Store(true)
 	}

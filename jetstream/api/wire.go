@@ -1,13 +1,15 @@
 package api
 
+import "github.com/midge-nats/midge/internal/pubsub/pullmsg"
+
 // HeaderVersion begins every header block. It is the whole first line if the message has no status.
 const HeaderVersion = "NATS/1.0"
 
 // The subject prefixes of the API and of flow control, and the names of request headers.
 const (
 	Prefix       = "$JS.API."
-	PullPrefix   = "CONSUMER.MSG.NEXT." // subjects of pull requests, after "$JS.API."
-	DirectPrefix = "DIRECT.GET."        // subjects of direct gets, after "$JS.API."
+	PullPrefix   = pullmsg.Operation // subjects of pull requests, after "$JS.API."
+	DirectPrefix = "DIRECT.GET."     // subjects of direct gets, after "$JS.API."
 	FlowPrefix   = "$JS.FC."
 
 	RequestInfoHeader   = "Nats-Request-Info"

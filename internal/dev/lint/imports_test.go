@@ -95,7 +95,7 @@ var graph = []layer{
 	{packages: []string{"route", "gateway", "leafnode"}, mayImport: join(helpers, "internal/investigate/notice", "core", "protocol", "trace", "internal/investigate/drops", "internal/pubsub/...", "internal/transport/...")},
 
 	// The storage packages deal with records, and do not depend on connections.
-	{packages: []string{"jetstream/api"}, mayImport: []string{"internal/pubsub/subject"}},
+	{packages: []string{"jetstream/api"}, mayImport: []string{"internal/pubsub/pullmsg", "internal/pubsub/subject"}},
 	{packages: []string{"internal/investigate/diagnosis"}, mayImport: []string{"internal/base/shell", "internal/base/wording", "internal/investigate/drops", "internal/pubsub/subject", "jetstream/api"}},
 	{packages: []string{"internal/investigate/disclosure"}, mayImport: []string{"trace", "internal/investigate/drops", "internal/pubsub/...", "jetstream/api"}},
 	{packages: []string{"internal/investigate/diagnosis/nearest"}, mayImport: []string{"internal/base/wording"}},

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"strings"
 
+	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -31,7 +32,7 @@ func Remedy(reason string, x *Record) string {
 		return LinkRuleRemedy
 	case hasNoInterest && x.StoredSubject != "":
 		return "Check that the consumer's client runs, and that permissions, imports and links let it receive on the subject of the delivery."
-	case hasNoInterest && (strings.HasPrefix(x.Subject, "$JS.ACK.") || strings.Contains(x.Subject, ".API.CONSUMER.MSG.NEXT.")):
+	case hasNoInterest && (strings.HasPrefix(x.Subject, "$JS.ACK.") || strings.Contains(x.Subject, ".API"+pullmsg.Infix)):
 		return "Check that the consumer exists, and that imports and links carry the subject to its stream."
 	case hasNoInterest && x.LooksLikeResponse():
 		return "Raise the requester's timeout, or respond sooner. midge trace --request shows the time that the responder takes, and the way back."

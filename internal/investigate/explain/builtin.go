@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
 )
 
 // JetStreamAPI is the description of the receiver of JetStream API requests.
@@ -15,7 +16,7 @@ const JetStreamAPI = "the JetStream API"
 // consumers and streams subscribe to those themselves.
 func IsJetStreamRequest(subj string) bool {
 	rest, ok := strings.CutPrefix(subj, "$JS.API.")
-	return ok && !strings.HasPrefix(rest, "CONSUMER.MSG.NEXT.") && !strings.HasPrefix(rest, "DIRECT.GET.")
+	return ok && !strings.HasPrefix(rest, pullmsg.Operation) && !strings.HasPrefix(rest, "DIRECT.GET.")
 }
 
 // addBuiltinRules returns a copy of a configured account, extended by the mappings and service imports that only the

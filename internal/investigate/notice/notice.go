@@ -11,6 +11,7 @@ import (
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/field"
 	"github.com/midge-nats/midge/internal/base/redact"
+	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
@@ -60,7 +61,7 @@ func cutConsumerNames(kind Kind, subj []byte) (names, rest []byte) {
 	if kind != PullDenied {
 		return core.SplitAckSubject(subj)
 	}
-	_, names, _ = bytes.Cut(subj, []byte(core.PullInfix))
+	_, names, _ = bytes.Cut(subj, []byte(pullmsg.Infix))
 	if len(subj) > core.MaxConsumerSubjectBytes || bytes.Count(names, []byte(".")) != 1 {
 		return nil, nil
 	}

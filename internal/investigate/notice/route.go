@@ -13,6 +13,7 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/rate"
+	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -185,7 +186,7 @@ func (r *router) enqueueExporters(a *core.Account, n Notice) {
 // isOwn is set if the consumer is known to be one of a, here or elsewhere.
 func (r *router) findConsumer(a *core.Account, n *Notice) (links []*core.Conn, isLocal, isOwn bool) {
 	names, _ := cutConsumerNames(n.Kind, []byte(n.Subject))
-	pull, subjects := protocol.StreamPrefix+"API"+core.PullInfix+string(names), []string{n.Subject}
+	pull, subjects := pullmsg.Prefix+string(names), []string{n.Subject}
 	if n.Kind != PullDenied {
 		subjects = append(subjects, pull) // a consumer without acknowledgements subscribes only to this
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/investigate/explain"
+	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )
@@ -148,7 +149,7 @@ func (b *brokerInterest) addInternalReceiver(d *explain.Delivery, t *core.Target
 		return
 	case strings.HasPrefix(pattern, protocol.ServiceReplyPrefix) && !t.Account.AwaitsResponse([]byte(t.Subject)):
 		return
-	case strings.HasPrefix(pattern, protocol.AckPrefix), strings.HasPrefix(pattern, "$JS.API.CONSUMER.MSG.NEXT."):
+	case strings.HasPrefix(pattern, protocol.AckPrefix), strings.HasPrefix(pattern, pullmsg.Prefix):
 		r.Who = "a JetStream consumer"
 	}
 	if r.Refused != "" {

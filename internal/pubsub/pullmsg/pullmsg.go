@@ -12,8 +12,15 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Infix precedes the names of the stream and the consumer in the subject of a pull request.
-const Infix = ".CONSUMER.MSG.NEXT."
+// The names of the stream and the consumer follow these in the subject of a pull request.
+const (
+	// Operation follows the prefix of the JetStream API.
+	Operation = "CONSUMER.MSG.NEXT."
+	// Prefix begins the subject in the consumer's own account and domain.
+	Prefix = protocol.StreamPrefix + "API." + Operation
+	// Infix is in the subject everywhere. An import or a domain may give it any prefix.
+	Infix = "." + Operation
+)
 
 const (
 	// LostStatus tells a client's server that no consumer has the client's pulls any more.
@@ -82,12 +89,21 @@ func EncodeEnd(status string, msgs, bytes int) []byte {
 
 // FindNumber returns the number that follows a quoted key in JSON, or 0.
 func FindNumber(body []byte, key string) int64 {
-	_, value, _ := bytes.Cut(body, []byte(key))
-	return parseNumber(value)
+	for len(body) > 0 {
+		_, body, _ = bytes.Cut(body, []byte(key))
+		// Without a colon it is a value, such as a priority group named "batch".
+		if rest := bytes.TrimLeft(body, space); subject.HasPrefix(rest, ":") {
+			return parseNumber(rest[1:])
+		}
+	}
+	return 0
 }
 
+// space has the characters that JSON allows between tokens.
+const space = " \t\r\n"
+
 func parseNumber(b []byte) (n int64) {
-	for _, c := range bytes.TrimLeft(b, ": \t\r\n") {
+	for _, c := range bytes.TrimLeft(b, space) {
 		if c < '0' || c > '9' {
 			break
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/redact"
+	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/trace/mark"
 	"github.com/midge-nats/midge/internal/trace/watch"
@@ -64,7 +65,7 @@ func IsExpected(m *core.Msg) bool {
 }
 
 func isPullRequest(m *core.Msg) bool {
-	return bytes.Contains(m.Subject, []byte(core.PullInfix)) || (subject.HasPrefix(m.Subject, protocol.AckPrefix) && subject.HasPrefix(m.Payload(), "+NXT"))
+	return bytes.Contains(m.Subject, []byte(pullmsg.Infix)) || (subject.HasPrefix(m.Subject, protocol.AckPrefix) && subject.HasPrefix(m.Payload(), "+NXT"))
 }
 
 // FollowRequest implements core.ResponseTracer. It decides whether the requester's trace r continues with the response.
@@ -208,7 +209,7 @@ func (*Tracer) DeliverRequest(sub *core.Subscription, m *core.Msg) (_ *trace.Res
 	if f := d.requests[mark.ForWatch]; f != nil {
 		reply := m.Reply
 		if sub.Conn() == nil {
-			f.isPull = f.isPull || subject.HasPrefix(m.Subject, protocol.StreamPrefix+"API"+core.PullInfix)
+			f.isPull = f.isPull || subject.HasPrefix(m.Subject, pullmsg.Prefix)
 		} else if peer, ok := sub.Conn().MQTT().(mqttResponder); ok {
 			reply = peer.ResponseSubject(m)
 		}

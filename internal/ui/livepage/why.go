@@ -13,6 +13,7 @@ import (
 	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/ui/tracepage"
+	"github.com/midge-nats/midge/jetstream/api"
 )
 
 // DropDetail explains one drop. All but Now comes from its record, so it stays true whatever has changed since. [I-34]
@@ -134,7 +135,7 @@ func (x *record) concernedConsumer() consumerName {
 // parseConsumerSubject returns the consumer that an acknowledgement or a pull request is for, and the sequence that is
 // acknowledged. The results are zero for other subjects. [J-110]
 func parseConsumerSubject(subj string) (n consumerName, seq uint64) {
-	if _, names, isPull := strings.Cut(subj, ".API.CONSUMER.MSG.NEXT."); isPull && strings.HasPrefix(subj, "$JS.") && strings.Count(names, ".") == 1 {
+	if _, names, isPull := strings.Cut(subj, ".API."+api.PullPrefix); isPull && strings.HasPrefix(subj, "$JS.") && strings.Count(names, ".") == 1 {
 		n.stream, n.consumer, _ = strings.Cut(names, ".")
 		return n, 0
 	}
