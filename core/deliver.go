@@ -118,8 +118,9 @@ func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 	if c.mqtt != nil {
 		return p.deliverToMQTT(sub, subject, reply, m)
 	}
+	isResponse := false
 	if len(m.DeliverSubject) == 0 && (len(reply) > 0 || c.openRequests.Load() != nil) {
-		p.recordRequestOrResponse(c, subject, reply)
+		isResponse = p.recordRequestOrResponse(c, subject, reply)
 	}
 	if m.HdrLen > 0 && m.HdrLen == m.Size() && len(reply) == 0 && (m.hasPullRest || sub.HasPulls()) && sub.takePullStatus(m) {
 		return ""
@@ -151,6 +152,9 @@ func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 		}
 	}
 	counted.delivered++
+	if isResponse {
+		counted.responses++
+	}
 	if len(m.DeliverSubject) > 0 {
 		counted.hasConsumer = true
 		if sub.pulls != nil {

@@ -7,11 +7,13 @@ import (
 	"bytes"
 	"encoding/binary"
 	"iter"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
 const requestSlotBits = 6
@@ -64,11 +66,22 @@ func (r *openRequests) add(reply []byte, flags uint64, now mono.Time) {
 	r.slots[f>>(32-requestSlotBits)].Store(f<<32 | flags | toMillis(now)&slotTimeMask)
 }
 
-func (r *openRequests) remove(reply []byte) {
+// remove reports whether the client had sent a request with this reply subject.
+func (r *openRequests) remove(reply []byte) (wasSent bool) {
 	f := fingerprint(reply)
-	if slot := &r.slots[f>>(32-requestSlotBits)]; slot.Load()>>32 == f {
-		slot.Store(0)
+	slot := &r.slots[f>>(32-requestSlotBits)]
+	value := slot.Load()
+	if value>>32 != f {
+		return false
 	}
+	slot.Store(0)
+	return value&slotIsHeld == 0
+}
+
+func (r *openRequests) isSent(reply []byte) bool {
+	f := fingerprint(reply)
+	value := r.slots[f>>(32-requestSlotBits)].Load()
+	return value>>32 == f && value&slotIsHeld == 0
 }
 
 func (c *Conn) ensureOpenRequests() *openRequests {
@@ -105,13 +118,15 @@ func (c *Conn) recordOrIntercept(m *Msg) (handled bool) {
 	return true
 }
 
-// recordRequestOrResponse records a message that is being delivered to the client c.
-func (p *Publisher) recordRequestOrResponse(c *Conn, subject, reply []byte) {
+// recordRequestOrResponse records a message that is being delivered to the client c, and reports whether it answers
+// an open request.
+func (p *Publisher) recordRequestOrResponse(c *Conn, subject, reply []byte) (isResponse bool) {
 	r := c.ensureOpenRequests()
-	r.remove(subject)
+	isResponse = r.remove(subject)
 	if len(reply) > 0 {
 		r.add(reply, slotIsHeld, p.BatchStart())
 	}
+	return isResponse
 }
 
 // ForgetRequest records that the request which the client's read loop has just published, with the given reply subject, has no
@@ -161,6 +176,35 @@ func (c *Conn) FindInbox(reply []byte) (inbox *Subscription) {
 		}
 	}
 	return inbox
+}
+
+// ExpectsResponse reports whether the client seems to wait for a response, or for a further part of one, on its
+// subscription s. Finding the inbox of each request would slow down the hot path, so this is inferred.
+func (s *Subscription) ExpectsResponse() bool {
+	c := s.conn
+	r := c.openRequests.Load()
+	if r == nil || s.queue != "" {
+		return false
+	}
+	c.outbound.mu.Lock()
+	hasResponse := s.responses > 0
+	hasOtherMsgs := uint32(s.delivered) != s.responses
+	c.outbound.mu.Unlock()
+	if !subject.HasWildcard(s.subject) {
+		return hasResponse || r.isSent([]byte(s.subject))
+	}
+	if !strings.HasSuffix(s.subject, ".*") { // the form of a library's subscription for all its responses
+		return false
+	}
+	if hasOtherMsgs {
+		return hasResponse // the others may have been further parts
+	}
+	for request := range c.OpenRequests() {
+		if !request.IsHeld {
+			return true
+		}
+	}
+	return false
 }
 
 // HasConsumer reports whether a JetStream consumer has delivered a message to the client's subscription s.

@@ -23,6 +23,7 @@ const rttMaxAge = time.Hour
 // pinger pings a quiet peer and measures the round trip.
 type pinger struct {
 	isSilent    atomic.Bool   // see Broker.MarkServerSilent
+	isStopping  atomic.Bool   // see Broker.MarkServerStopping
 	isStarted   atomic.Bool   // StartPing has been called, so the handshake is complete
 	isRelaying  atomic.Bool   // relayedFences is not empty
 	oldestFence atomic.Uint64 // the first of ownFences, or 0

@@ -11,6 +11,18 @@ func (b *Broker) MarkServerSilent(server string) {
 	}
 }
 
+// MarkServerStopping records on its routes that another server of the cluster has announced its stop.
+func (b *Broker) MarkServerStopping(server string) {
+	for key := range b.routes.Range {
+		if c := key.(*Conn); c.Name() == server {
+			c.ping.isStopping.Store(true)
+		}
+	}
+}
+
+// IsPeerStopping reports whether the server behind the route c has announced its stop.
+func (c *Conn) IsPeerStopping() bool { return c.ping.isStopping.Load() }
+
 // isLastResort reports whether the queue group member s is chosen only if no other member is available.
 func (s *Subscription) isLastResort() bool {
 	return s.IsBehindLeafnode() || (s.conn != nil && s.conn.ping.isSilent.Load())

@@ -44,6 +44,8 @@ type Subscription struct {
 	isHidden    bool // not announced, because it gets no login requests; guarded by the account's interestMu
 	isDiverted  bool // see Divert; guarded by the connection's Outbound.mu
 	hasConsumer bool // a JetStream consumer has delivered to it; guarded by the connection's Outbound.mu
+	// responses counts the deliveries that have answered an open request. It is guarded by the connection's Outbound.mu.
+	responses uint32
 
 	// shadows are the copies of this subscription that stream imports have added to the exporting accounts. The field
 	// is guarded by the connection's mu or, for an internal subscription, by the account's handlersMu. Few

@@ -40,7 +40,7 @@ type linkWatcher struct {
 // LinkClosing implements core.Failover. [JC-145]
 func (w linkWatcher) LinkClosing(c *core.Conn) {
 	w.Tracker.LinkClosing(c)
-	if !c.Kind().IsRoute() {
+	if !c.Kind().IsRoute() || c.IsPeerStopping() { // a server that stops loses no delivery
 		return
 	}
 	for _, rep := range w.cluster.replicas.All() {

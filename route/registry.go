@@ -127,6 +127,9 @@ func (c *Conn) handleLaterInfo(info *protocol.Info) error {
 		c.manager.dialGossipedServer(info)
 	default:
 		c.info.Store(info)
+		if info.LameDuck {
+			c.conn.Broker().MarkServerStopping(c.conn.Name())
+		}
 		if !reflect.DeepEqual(known.Export, info.Export) {
 			c.resendInterest()
 		}

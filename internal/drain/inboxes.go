@@ -27,16 +27,17 @@ type inboxes struct {
 	conn    *core.Conn
 
 	mu       sync.Mutex                  // guards the fields below, and orders what is sent to the keepers
-	used     map[*core.Subscription]bool // by the requests before divert; nil from then on
+	used     map[*core.Subscription]bool // by the requests since Conn.Intercept; nil after divert
 	diverted map[*core.Subscription]*divertedInbox
 	numKept  int
 	isClosed bool
 }
 
 type divertedInbox struct {
-	id     core.InboxID
-	isKept bool      // the keepers have a response
-	backAt time.Time // when the client was seen to subscribe on another server; zero before
+	id          core.InboxID
+	isExpecting bool      // a response may come at any time
+	isKept      bool      // the keepers have a response
+	backAt      time.Time // when the client was seen to subscribe on another server; zero before
 }
 
 func newInboxes(d *Drainer, c *core.Conn) *inboxes {
@@ -67,8 +68,15 @@ func (x *inboxes) noteRequest(reply []byte) {
 
 // divert diverts the inboxes of the requests so far, and of all later ones.
 func (x *inboxes) divert() {
+	expecting := slices.DeleteFunc(x.conn.Subscriptions(), func(s *core.Subscription) bool { return !s.ExpectsResponse() })
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	for _, s := range expecting {
+		x.divertLocked(s)
+		if in := x.diverted[s]; in != nil {
+			in.isExpecting = true
+		}
+	}
 	for s := range x.used {
 		x.divertLocked(s)
 	}
@@ -114,7 +122,7 @@ func (x *inboxes) isDone(sinceClose time.Duration) bool {
 		if in.backAt.IsZero() && x.drainer.isOnOtherServer(s) {
 			x.forgetLocked(s, in)
 		}
-		isAwaited = isAwaited || in.isKept
+		isAwaited = isAwaited || in.isKept || (in.isExpecting && in.backAt.IsZero())
 	}
 	if len(x.diverted) == 0 || !x.drainer.HasClusterPeer() {
 		return true

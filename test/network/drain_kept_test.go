@@ -81,6 +81,63 @@ func TestResponseCrossesTheNewSubscription(t *testing.T) {
 	}
 }
 
+// The request is much older than the stop, and its response, or a further part, comes while the client is away. [C-28]
+func TestResponseToAnOldRequestIsKept(t *testing.T) {
+	const subscribeToOne = "SUB _INBOX.a.1 1\r\n"
+	for name, tc := range map[string]struct {
+		subscribe    string
+		earlierParts int
+	}{
+		"shared inbox":        {subscribeToInbox, 0},
+		"own inbox":           {subscribeToOne, 0},
+		"shared inbox, parts": {subscribeToInbox, 2},
+		"own inbox, parts":    {subscribeToOne, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			forEachStop(t, func(t *testing.T, stop func(*server.Server)) {
+				c := newTrio(t, "")
+				service := c.nodes[2].connectRaw("SUB slow 1\r\n")
+				time.Sleep(time.Second)
+				before := c.nodes[0].connectRaw(tc.subscribe + "SUB news.* 2\r\nPUB slow _INBOX.a.1 0\r\n\r\n")
+				time.Sleep(time.Second)
+				fmt.Fprint(service, strings.Repeat("PUB _INBOX.a.1 0\r\n\r\n", tc.earlierParts)+"PUB news.a 0\r\n\r\n")
+				time.Sleep(20 * time.Second)
+
+				go stop(c.nodes[0].server)
+				before.read(time.Minute)
+				before.Close()
+				time.Sleep(time.Second)
+				fmt.Fprint(service, "PUB _INBOX.a.1 4\r\nkept\r\nPUB news.a 6\r\nmissed\r\n")
+				time.Sleep(time.Second)
+				text := c.nodes[1].connectRaw(tc.subscribe + "SUB news.* 2\r\n").read(time.Second)
+				if strings.Count(text, "kept") != 1 || strings.Contains(text, "missed") {
+					t.Errorf("the client reads %q", text)
+				}
+				c.nodes[0].server.WaitForShutdown()
+			})
+		})
+	}
+}
+
+// The next server keeps the response, but the user may not read it there. [C-28]
+func TestKeptResponseNeedsThePermission(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		const users = "authorization {users: [{user: app, password: x%s}]}\n"
+		allowed := fmt.Sprintf(users, "") + inCluster("C", 1, 2, 3)
+		denied := fmt.Sprintf(users, `, permissions: {subscribe: {deny: "_INBOX.a.1"}}`) + inCluster("C", 1, 2, 3)
+		c := prepareForStops(newSystem(t, allowed, denied, allowed))
+		serve(c.nodes[2].connect(), "echo", "", 0)
+		c.nodes[0].stopWithLateRequest()
+		time.Sleep(100 * time.Millisecond)
+		clients := []rawClient{c.nodes[1].connectRaw(subscribeToInbox), c.nodes[2].connectRaw(subscribeToInbox)}
+		for i, client := range clients {
+			if text := client.read(time.Second); strings.Count(text, "kept") != i {
+				t.Errorf("client %d reads %q", i, text)
+			}
+		}
+	})
+}
+
 // Each message before a PONG or +OK reaches its subscriber, also from a flood, and over a link that has a backlog. [C-28]
 func TestStopConfirmsNothingThatItDrops(t *testing.T) {
 	for name, tc := range map[string]struct {

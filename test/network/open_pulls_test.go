@@ -190,6 +190,27 @@ func TestPullWaitsForTheOnlyServerOfItsStream(t *testing.T) {
 	})
 }
 
+// A client that has got all it has asked for is told nothing when it changes servers. [JC-145]
+func TestCompletePullIsNotEndedAgain(t *testing.T) {
+	for name, leave := range map[string]func(*node){
+		"stop":       func(n *node) { n.server.DrainAndShutdown() },
+		"later kill": func(n *node) { time.Sleep(6 * time.Second); n.kill() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				c := newTrio(t, withJetStream)
+				c.nodes[2].createPulled(true, object{})(1)
+				b := newInbox(t, c.nodes[0].connect(nats.NoReconnect()), nats.NewInbox())
+				b.send(pullSubject, "1").expect("1", time.Second)
+				leave(c.nodes[0])
+				b = newInbox(t, c.nodes[1].connect(), b.subject)
+				time.Sleep(5 * time.Second)
+				b.expectNothing()
+			})
+		})
+	}
+}
+
 // Whoever may publish to an inbox cannot make its client pull. [JC-161]
 func TestClientCannotHandOverAPull(t *testing.T) {
 	inBubble(t, func(t *testing.T) {

@@ -35,6 +35,7 @@ type waitingPull struct {
 	delivered      int    // messages delivered
 	expires        int64  // Unix nanoseconds, 0 for never
 	nextHeartbeat  int64  // time of the next heartbeat, or 0 if none is sent
+	endedAt        int64  // when it was removed from its queue, or 0
 	seenByLastScan bool   // a call of EachLongWaitingPull has seen this request
 	isBacklogged   bool   // the requester must first read what is queued for it; see backlog.go
 
@@ -135,7 +136,7 @@ func (c *Consumer) handlePull(m *Message) {
 	q.watchGatewayInterest(c, p, now)
 	q.list = append(q.list, p)
 	q.notifyPullsChanged(true)
-	c.env.Strays.noteWaiting(p.reply)
+	c.env.Strays.noteWaiting(p)
 	q.pin.refreshTimeout(c, p)
 	if c.Paused() {
 		q.endNoWaitPulls(c)
@@ -301,6 +302,7 @@ func (q *pullQueue) send(c *Consumer, d delivery) {
 // remove removes the pull at index i.
 func (q *pullQueue) remove(i int) {
 	q.notifyPullsChanged(false)
+	q.list[i].endedAt = q.env.Clock.Real.Now()
 	copy(q.list[i:], q.list[i+1:])
 	q.list[len(q.list)-1] = nil
 	q.list = q.list[:len(q.list)-1]
@@ -421,6 +423,7 @@ func (q *pullQueue) endAll(c *Consumer, line string, pending bool) {
 	q.pin.stop(c)
 	for _, p := range q.list {
 		q.notifyPullsChanged(false)
+		p.endedAt = q.env.Clock.Real.Now()
 		if pending {
 			c.endPullWithStatus(p, line)
 		} else {

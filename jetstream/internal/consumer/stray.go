@@ -22,6 +22,8 @@ const (
 	// recentTimeout is for how long. Most of those inboxes are gone for good.
 	numRecentPulls = 64
 	recentTimeout  = 3 * time.Second
+	// maxTransitTime is how long after the end of a pull request its last delivery or status may be lost with a server.
+	maxTransitTime = 5 * time.Second
 )
 
 // StrayPulls has the rests of a stream's pull requests that were removed while nobody subscribed to their reply subjects. If a client's
@@ -39,8 +41,8 @@ type StrayPulls struct {
 }
 
 type recentPull struct {
-	reply     []byte
-	arrivedAt time.Time
+	*waitingPull // nil if it was forgotten
+	arrivedAt    time.Time
 }
 
 type strayPull struct {
@@ -74,15 +76,15 @@ func (p *waitingPull) rest(c *Consumer) pullmsg.Rest {
 	return pullmsg.Rest{Subject: c.env.PullSubject(c.name), Reply: core.TrimGatewayPrefix(p.reply), Request: r, Window: window}
 }
 
-// noteWaiting records an accepted pull request. It keeps reply.
-func (s *StrayPulls) noteWaiting(reply []byte) {
+// noteWaiting records an accepted pull request.
+func (s *StrayPulls) noteWaiting(p *waitingPull) {
 	if s == nil {
 		return
 	}
 	if len(s.recent) < numRecentPulls {
 		s.recent = append(s.recent, recentPull{})
 	}
-	s.recent[s.next] = recentPull{reply, time.Now()}
+	s.recent[s.next] = recentPull{p, time.Now()}
 	s.next = (s.next + 1) % numRecentPulls
 }
 
@@ -92,9 +94,13 @@ func (s *StrayPulls) WatchRecent() {
 	if s == nil {
 		return
 	}
+	now := s.env.Clock.Real.Now()
 	for _, p := range s.recent {
+		if p.waitingPull == nil || (p.endedAt != 0 && time.Duration(now-p.endedAt) > maxTransitTime) {
+			continue
+		}
 		known, ok := s.byReply[string(p.reply)]
-		if p.reply != nil && (!ok || (!known.after.IsZero() && known.after.Before(p.arrivedAt))) {
+		if !ok || (!known.after.IsZero() && known.after.Before(p.arrivedAt)) {
 			s.watch(pullmsg.Rest{Reply: p.reply}, p.arrivedAt, recentTimeout)
 		}
 	}
@@ -120,7 +126,7 @@ func (s *StrayPulls) forget(r core.EndPullsRequest) {
 		delete(s.byReply, inbox)
 	}
 	for i := range s.recent {
-		if s.recent[i].reply != nil && r.Covers(s.recent[i].reply) {
+		if s.recent[i].waitingPull != nil && r.Covers(s.recent[i].reply) {
 			s.recent[i] = recentPull{}
 		}
 	}
