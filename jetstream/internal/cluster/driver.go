@@ -108,6 +108,7 @@ func newRaftDriver(opt raftDriverOptions) (*raftDriver, error) {
 	d.host, err = raft.Open(raft.Options{
 		Server: opt.server, Journal: opt.journal, Transport: d, Join: opt.join, Boot: opt.boot, Unsynced: opt.unsynced,
 		OnServerSilent: opt.onServerSilent, StartSync: d.startSync,
+		KeepsLog: func(group string) bool { return !isMetaGroup(group) }, // see Node.leaveMeta
 	})
 	return d, err
 }

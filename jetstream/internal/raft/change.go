@@ -18,7 +18,8 @@ import (
 // the way, and the change needs a majority of both the old and the new members.
 //
 // A group that has fewer voters than desired does not wait for a server that is unreachable or whose learner does not
-// respond. It promotes the learners that have caught up, and removes no member.
+// respond. It promotes the learners that have caught up, and removes no member. An unreachable third server becomes a
+// voter all the same; see addUnreachableVoter.
 //
 // A server whose disk has changed counts as a new server, and its former member is removed.
 func (g *Group) SetDesiredServers(servers []string) {
@@ -60,7 +61,7 @@ func (g *Group) advanceMembership() {
 		switch {
 		case m != nil:
 		case here:
-			g.addLearner(Member{ID: g.members.highestID + 1, Server: server, Disk: disk})
+			g.addMember(pb.ConfChangeAddLearnerNode, server, disk)
 			return
 		// The server is unreachable. Keep its existing member, if any, because it may return with the same disk.
 		default:
@@ -87,6 +88,8 @@ func (g *Group) advanceMembership() {
 	if absent {
 		if len(promote) > 0 && g.members.countVoters() < len(g.desiredServers) {
 			g.proposeVoterChange(promote, nil)
+		} else {
+			g.addUnreachableVoter()
 		}
 		return
 	}
@@ -106,6 +109,36 @@ func (g *Group) advanceMembership() {
 		} else {
 			_ = g.TransferLeadership("")
 		}
+	}
+}
+
+// addUnreachableVoter makes the third server of a group a voter while it is unreachable. A majority of two voters and
+// of three is the same number, so that costs nothing. Only a leader can add a member: without this step, the group
+// would stay down if one of the two voters were lost before the third server is back. [JC-153]
+func (g *Group) addUnreachableVoter() {
+	if len(g.desiredServers) != 3 || g.members.countVoters() != 2 || !g.host.opt.KeepsLog(g.name) {
+		return
+	}
+	others := slices.DeleteFunc(slices.Clone(g.desiredServers), func(server string) bool {
+		return slices.ContainsFunc(g.members.list, func(m Member) bool { return m.Server == server && m.Role == Voter })
+	})
+	if len(others) != 1 {
+		return
+	}
+	server := others[0]
+	disk, isReachable := g.host.diskIDOf(server)
+	if disk == 0 {
+		disk = g.host.findRecordedDisk(server)
+	}
+	if isReachable || disk == 0 {
+		return
+	}
+	m := g.members.findByServerAndDiskID(server, disk)
+	switch {
+	case m != nil:
+		g.proposeVoterChange([]uint64{m.ID}, nil)
+	case len(g.members.list) == 2:
+		g.addMember(pb.ConfChangeAddNode, server, disk)
 	}
 }
 
@@ -180,11 +213,12 @@ func (g *Group) markSeen(id uint64) {
 	g.seenAt[id] = g.host.ticks
 }
 
-// addLearner proposes to add a member as a learner.
-func (g *Group) addLearner(m Member) {
+// addMember proposes to add a new member as a learner or a voter.
+func (g *Group) addMember(change pb.ConfChangeType, server string, disk uint64) {
+	m := Member{ID: g.members.highestID + 1, Server: server, Disk: disk}
 	added := members{highestID: m.ID, list: []Member{m}}
 	g.proposeConfChange(&pb.ConfChangeV2{
-		Changes: []*pb.ConfChangeSingle{{Type: pb.ConfChangeAddLearnerNode.Enum(), NodeId: &m.ID}},
+		Changes: []*pb.ConfChangeSingle{{Type: change.Enum(), NodeId: &m.ID}},
 		Context: appendMembers(nil, &added),
 	})
 }

@@ -62,6 +62,38 @@ func TestGrowthDoesNotWaitForSilentLearner(t *testing.T) {
 	}
 }
 
+// N3 is down while the group grows to three. Once it is back with its disk, it makes a majority with either of the
+// others. [JC-153]
+func TestUnreachableServerBecomesAVoter(t *testing.T) {
+	for lost := range 2 {
+		w := newCluster(t)
+		w.desiredServers[0] = []string{"N1"}
+		w.tickUntil(t, "alone", w.hasConverged)
+		w.stop(w.servers[2], false)
+		wait := func(n int) { w.tickUntil(t, "later", func() bool { n--; return n < 0 }) }
+		wait(2 * unreachableTicks)
+		w.desiredServers[0] = []string{"N1", "N2", "N3"}
+		wait(2 * memberTimeoutTicks)
+		if err := w.propose(w.servers[0], 0); err != nil {
+			t.Fatal(err)
+		}
+		wait(1)
+		w.stop(w.servers[lost], false)
+		wait(2 * electionTicks)
+		if err := w.start(2); err != nil {
+			t.Fatal(err)
+		}
+		survivor := w.servers[1-lost]
+		w.tickUntil(t, "elected", func() bool { return w.leader(0) == survivor })
+		w.tickUntil(t, "accepted", func() bool { return w.propose(survivor, 0) == nil })
+		w.tickUntil(t, "acknowledged", func() bool { return w.stats.acked == 2 })
+		if err := w.start(lost); err != nil {
+			t.Fatal(err)
+		}
+		w.tickUntil(t, "equal", w.hasConverged)
+	}
+}
+
 // A group shrinks from three members to one, and its leader is partitioned in the middle of that change. The leader
 // alone is a majority of the new members but not of the old ones, so it acknowledges nothing until the partition heals.
 func TestChangeOfMembersNeedsBothMajorities(t *testing.T) {

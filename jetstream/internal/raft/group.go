@@ -228,9 +228,16 @@ func (h *Host) RestartGroup(name string, stateMachine StateMachine) (*Group, err
 }
 
 // joinGroup creates this server's member of a group that has just added this server. x must be the first message from
-// the group's leader. joinGroup returns nil for any other message, or if this server must not join.
+// the group's leader, or a candidate's request to a voter that was added while it was unreachable. Such a voter has
+// acknowledged nothing, so its empty log is correct. joinGroup returns nil for any other message, or if this server
+// must not join.
 func (h *Host) joinGroup(p *peer, x *framePart) *Group {
-	if x.kind != partMessage || (x.message.GetType() != pb.MsgApp && x.message.GetType() != pb.MsgHeartbeat) {
+	if x.kind != partMessage {
+		return nil
+	}
+	isFromLeader := x.message.GetType() == pb.MsgApp || x.message.GetType() == pb.MsgHeartbeat
+	mayVote := x.message.GetType() == pb.MsgPreVote && h.opt.KeepsLog(x.group)
+	if !isFromLeader && !mayVote {
 		return nil
 	}
 	l := h.opt.Journal.Log(x.group)

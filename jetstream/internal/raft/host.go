@@ -39,6 +39,9 @@ type Options struct {
 	// Join returns a new state machine for a group that has added this server as a member. It returns nil if this
 	// server must not join the group, or not yet.
 	Join func(group string) StateMachine
+	// KeepsLog reports whether every server keeps its log of a group for as long as the group exists. A member
+	// without a log has then never taken part, and may vote; see Group.addUnreachableVoter. It may be nil.
+	KeepsLog func(group string) bool
 	// Boot identifies the current boot of the operating system, or is 0 if that is unknown. A change of Boot means
 	// that unsynced data may have been lost.
 	Boot uint64
@@ -123,6 +126,9 @@ func (b *Batch) CanWriteInline() bool {
 func Open(opt Options) (*Host, error) {
 	h := &Host{opt: opt, splitLimits: defaultSplitLimits, nextBatch: &Batch{}, namesByDisk: make(map[uint64]string), lastSnapshotRequestID: randomID() >> 32}
 	h.groupsByName = make(map[string]*Group)
+	if opt.KeepsLog == nil {
+		h.opt.KeepsLog = func(string) bool { return false }
+	}
 	h.pacer, _ = opt.Transport.(Pacer)
 	if err := h.recordStartupInJournal(); err != nil {
 		return nil, fmt.Errorf("open groups: %w", err)

@@ -32,7 +32,7 @@ func (g *Group) proposeNextObserverChange() bool {
 		switch m := g.members.findByServerAndDiskID(server, disk); {
 		case !here:
 		case m == nil && len(g.members.list) < maxMembers:
-			g.addLearner(Member{ID: g.members.highestID + 1, Server: server, Disk: disk})
+			g.addMember(pb.ConfChangeAddLearnerNode, server, disk)
 			return true
 		case m != nil && m.Role&Voter != 0 && m.ID != g.id && g.hasMajorityWithout(m.ID):
 			g.proposeConfChange(&pb.ConfChangeV2{Changes: []*pb.ConfChangeSingle{{Type: pb.ConfChangeAddLearnerNode.Enum(), NodeId: new(m.ID)}}})

@@ -22,6 +22,20 @@ func (h *Host) SetServerNameForDisk(disk uint64, server string) {
 	}
 }
 
+// findRecordedDisk returns the disk that SetServerNameForDisk has recorded for a server, or 0 unless there is just one.
+func (h *Host) findRecordedDisk(server string) (found uint64) {
+	for disk, name := range h.namesByDisk {
+		if name != server {
+			continue
+		}
+		if found != 0 {
+			return 0
+		}
+		found = disk
+	}
+	return found
+}
+
 // applyRename is called when a peer first reports a disk ID. If that disk was known under another server name,
 // applyRename updates the name in all groups.
 func (h *Host) applyRename(p *peer) {

@@ -170,6 +170,7 @@ func (w *world) start(n int) error {
 	}
 	s.host, err = Open(Options{
 		Server: s.name, Journal: j, Transport: transport, Join: join, Boot: s.disk.Boot(), Unsynced: w.acksBeforeSync,
+		KeepsLog: func(string) bool { return true },
 	})
 	if err != nil {
 		return fmt.Errorf("%s: %w", s.name, err)

@@ -1,0 +1,29 @@
+package network
+
+import (
+	"fmt"
+	"testing"
+	"time"
+)
+
+// A stream is created while one of its servers is down. That server returns only after another has failed. [JC-153]
+func TestStreamCreatedWhileAServerIsDown(t *testing.T) {
+	for lost := range 2 {
+		t.Run(fmt.Sprintf("server %d fails", lost+1), func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				c := newCluster(t)
+				staying := c.nodes[1-lost]
+				c.nodes[2].stop()
+				time.Sleep(10 * time.Second)
+				staying.callAPI("STREAM.CREATE.S", object{"name": "S", "num_replicas": 3})
+				staying.newInbox().send("S", "1").expect(`"seq":1`, killLimit)
+				time.Sleep(time.Second)
+				c.nodes[lost].kill()
+				time.Sleep(10 * time.Second)
+				c.nodes[2].start()
+				time.Sleep(10 * time.Second)
+				staying.newInbox().send("S", "2").expect(`"seq":2`, killLimit)
+			})
+		})
+	}
+}
