@@ -34,7 +34,7 @@ func TestRestoreWhileOneIsAway(t *testing.T) {
 		s.stop(2)
 		s.expectCode(s.conns[0], "STREAM.INFO.S", "", 10059) // once there is a meta leader
 		restore(t, s.conns[0], "S", about, chunks)
-		s.awaitDetail(s.conns[0], "S", "N3: the server is offline")
+		s.awaitOfflineVoter(s.conns[0], "S", "N3")
 		if info := must[*jetstream.StreamInfo](t)(s.describe(s.clients[0], "S")); info.Config.Replicas != 3 {
 			t.Fatalf("it is restored with %d replicas", info.Config.Replicas)
 		}

@@ -41,17 +41,18 @@ func (s *jsCluster) requestWithExtensions(nc *nats.Conn, subject string) *apiRes
 // connected to and whichever responds. [J-151] [JC-14]
 func TestDetailIsSentOnRequest(t *testing.T) {
 	harness.Simulate(t, func(t *testing.T) {
-		s := startCluster(t, 3, 0)
-		s.stop(2)
+		s := startCluster(t, 5, 0)
+		s.awaitMetaSize(5)
+		s.stop(4)
 		const (
-			stream   = `{"name":"S","num_replicas":3}`
+			stream   = `{"name":"S","num_replicas":5}`
 			consumer = `{"stream_name":"S","config":{"durable_name":"C"}}`
 		)
-		s.await("a stream on two of three", func() error {
-			_, err := s.clients[0].CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Replicas: 3})
+		s.await("a stream on four of five", func() error {
+			_, err := s.clients[0].CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Replicas: 5})
 			return err
 		})
-		s.awaitDetail(s.conns[0], "S", "N3: the server is offline")
+		s.awaitDetail(s.conns[0], "S", "N5: the server is offline")
 		for _, c := range [][2]string{
 			{"STREAM.INFO.S", ""}, {"STREAM.LIST", ""}, {"STREAM.UPDATE.S", stream}, {"STREAM.CREATE.S", stream},
 			{"CONSUMER.CREATE.S.C", consumer}, {"CONSUMER.INFO.S.C", ""}, {"CONSUMER.LIST.S", ""}, {"CONSUMER.RESET.S.C", ""},

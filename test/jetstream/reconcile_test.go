@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -25,6 +26,19 @@ func (s *jsCluster) awaitDetail(nc *nats.Conn, name, want string) {
 	s.t.Helper()
 	s.await("stream info names "+want, func() error {
 		if a := s.requestWithExtensions(nc, "STREAM.INFO."+name); a.Cluster == nil || a.Cluster.Desired == nil || a.Cluster.Desired.Status.Detail != want {
+			return fmt.Errorf("%+v, %v", a.Cluster, a.Error)
+		}
+		return nil
+	})
+}
+
+// awaitOfflineVoter waits until a stream has all its members, and shows the given one as offline. [JC-153]
+func (s *jsCluster) awaitOfflineVoter(nc *nats.Conn, name, server string) {
+	s.t.Helper()
+	s.await("stream info names "+server, func() error {
+		a := s.requestWithExtensions(nc, "STREAM.INFO."+name)
+		isOffline := func(r *api.Replica) bool { return r.Name == server && r.Offline && !r.Current }
+		if a.Cluster == nil || a.Cluster.Desired != nil || !slices.ContainsFunc(a.Cluster.Replicas, isOffline) {
 			return fmt.Errorf("%+v, %v", a.Cluster, a.Error)
 		}
 		return nil
@@ -114,7 +128,7 @@ func TestTwoOfThreeCreateAndGrow(t *testing.T) {
 		s.expectCode(s.conns[at], "STREAM.UPDATE.GROWN", `{"name":"GROWN","num_replicas":3}`, 0)
 		s.expectCode(s.conns[at], "STREAM.CREATE.NEW", `{"name":"NEW","num_replicas":3}`, 0)
 		for _, name := range []string{"GROWN", "NEW"} {
-			s.awaitDetail(s.conns[at], name, fmt.Sprintf("N%d: the server is offline", away+1))
+			s.awaitOfflineVoter(s.conns[at], name, fmt.Sprintf("N%d", away+1))
 			must[*jetstream.PubAck](t)(s.clients[other].Publish(t.Context(), name, nil))
 		}
 		s.expectCode(s.conns[at], "STREAM.UPDATE.NEW", `{"name":"NEW","num_replicas":5}`, 10005)
