@@ -13,11 +13,11 @@ import (
 
 // detectCertificateRequest returns an option that stores true in *requested when the server asks for a client
 // certificate. The connection error does not reliably show that a certificate was needed: in TLS 1.3, a rejected client
-// may see only a closed socket.
+// may see only a closed socket. The option has no effect unless an earlier one or the URL asks for TLS.
 func (c *connectFlags) detectCertificateRequest(requested *atomic.Bool) nats.Option {
 	return func(o *nats.Options) error {
-		if !o.Secure && firstURL(c.server).Scheme == "ws" {
-			return nil // for WebSocket, nats.go would turn on TLS as soon as there is a TLSConfig
+		if scheme := firstURL(c.server).Scheme; !o.Secure && scheme != "tls" && scheme != "wss" {
+			return nil // nats.go would insist on TLS as soon as there is a TLSConfig
 		}
 		if o.TLSConfig == nil {
 			o.TLSConfig = &tls.Config{MinVersion: tls.VersionTLS12}
