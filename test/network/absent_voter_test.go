@@ -6,6 +6,24 @@ import (
 	"time"
 )
 
+// The leader has uncommitted changes, and only a replica that needs a snapshot can help to commit them. [JC-153]
+func TestMajorityWithAReplicaThatNeedsASnapshot(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c := newCluster(t)
+		c.nodes[2].stop()
+		time.Sleep(10 * time.Second)
+		leader := c.nodes[0]
+		leader.createStream("S", object{})
+		leader.newInbox().send("S", "1").expect(`"seq":1`, killLimit)
+		time.Sleep(10 * time.Second)
+		c.nodes[1].kill()
+		leader.newInbox().send("S", "2")
+		c.nodes[2].start()
+		time.Sleep(10 * time.Second)
+		leader.newInbox().send("S", "3").expect(`"seq":`, killLimit)
+	})
+}
+
 // A stream is created while one of its servers is down. That server returns only after another has failed. [JC-153]
 func TestStreamCreatedWhileAServerIsDown(t *testing.T) {
 	for lost := range 2 {

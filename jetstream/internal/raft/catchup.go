@@ -240,6 +240,7 @@ func (g *Group) sendSnapshot(r snapshotRequest, appliedAtRequest uint64) {
 		return
 	}
 	data, err := g.stateMachine.Snapshot(index, request)
+	g.recordRefusedSnapshot(x.from, errors.Is(err, store.ErrUncommitted))
 	if errors.Is(err, ErrPending) {
 		if x.logPosition.Index, x.data = index, request; request == nil {
 			// Make the retry continue with the snapshot in progress. An empty request does that, whereas a nil request
@@ -271,6 +272,26 @@ func (g *Group) sendSnapshot(r snapshotRequest, appliedAtRequest uint64) {
 		kind: partSnapshot, group: g.name, to: x.from, from: g.id, number: x.number,
 		logPosition: journal.LogPosition{Index: index, Term: term}, members: g.membersAt(index), data: data,
 	})
+}
+
+// recordRefusedSnapshot records whether a member's request for a snapshot has to wait for a commit.
+func (g *Group) recordRefusedSnapshot(member uint64, isRefused bool) {
+	if !isRefused {
+		delete(g.refusedSnapshots, member)
+		return
+	}
+	if g.refusedSnapshots == nil {
+		g.refusedSnapshots = make(map[uint64]journal.LogPosition)
+	}
+	g.refusedSnapshots[member] = journal.LogPosition{Index: g.applied, Term: g.term}
+}
+
+// awaitsCommitForSnapshot reports whether nothing has been committed since this leader refused a follower's request
+// for a snapshot. If the commit needs that follower, each waits for the other. So the follower does not count as active
+// meanwhile. A leader without another majority then steps down and rolls its changes back, which frees the snapshot.
+func (g *Group) awaitsCommitForSnapshot(follower uint64) bool {
+	at, isRefused := g.refusedSnapshots[follower]
+	return isRefused && at == journal.LogPosition{Index: g.applied, Term: g.term}
 }
 
 // reportSnapshotQueued is called on each tick while a part of a snapshot for the member to is waiting for the link or the

@@ -80,6 +80,8 @@ type Group struct {
 	probesThisTick map[uint64]int // by follower ID; see admitHeartbeatResponse
 
 	needsSnapshot map[uint64]bool // by follower ID; see recordSnapshotNeed
+	// refusedSnapshots has, by member ID, the term and applied index at which a snapshot had to wait for a commit.
+	refusedSnapshots map[uint64]journal.LogPosition
 
 	failedFetches map[uint64]failedFetches // by member ID, while there is no leader; see noteSnapshotRequest
 

@@ -300,7 +300,7 @@ func (g *Group) receiveMessage(p *peer, m *pb.Message) {
 		return
 	case pb.MsgHeartbeatResp:
 		g.recordSnapshotNeed(m.GetFrom(), m.GetReject())
-		if !g.admitHeartbeatResponse(m.GetFrom()) {
+		if g.awaitsCommitForSnapshot(m.GetFrom()) || !g.admitHeartbeatResponse(m.GetFrom()) {
 			return
 		}
 	case pb.MsgTimeoutNow:
