@@ -25,6 +25,8 @@ func TestScheduleOverRestarts(t *testing.T) {
 		must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"s.*"}, "allow_msg_schedules": true}))
 		_, err := b.put("s.hourly", "", "Nats-Schedule", "@every 1h", "Nats-Schedule-Target", "s.made")
 		must(t, err)
+		_, err = b.put("s.far", "", "Nats-Schedule", "@every 2562047h", "Nats-Schedule-Target", "s.made") // beyond the range of Unix nanoseconds
+		must(t, err)
 		made := func(when string, want int) {
 			t.Helper()
 			var purged struct{ Purged int }

@@ -108,7 +108,7 @@ func (sr *scheduler) add(subj string, seq uint64, from time.Time, h *headers.Pub
 	}
 	sr.bySubject[subj] = sc
 	sr.hasChanged = true
-	if s.clock.IsFuture(from.UnixNano()) {
+	if s.clock.IsFuture(store.Nanos(from)) {
 		from = clock.UnixTime(s.clock.Now())
 	}
 	at := when.Next(from)
@@ -143,7 +143,7 @@ func (sr *scheduler) resume(sc *schedule, at time.Time) {
 			at = next
 		}
 	}
-	if sc.state != nil && sc.state.State().Delivered.Consumer != uint64(at.UnixNano()) {
+	if sc.state != nil && sc.state.State().Delivered.Consumer != uint64(store.Nanos(at)) {
 		sr.storeNextFireTime(sc, at)
 	}
 	sr.setFireTime(sc, at)
@@ -183,7 +183,7 @@ func (sr *scheduler) findNextFireTime(sc *schedule, at time.Time, h *headers.Pub
 func (sr *scheduler) storeNextFireTime(sc *schedule, at time.Time) {
 	if sc.state != nil {
 		sr.stream.Propose(sc.state, consumer.StateChange{Kind: consumer.Deliver, Flag: true, Delivery: store.Delivery{
-			ConsumerSeq: uint64(at.UnixNano()), StreamSeq: sc.seq, Time: sr.stream.clock.Now(), Count: 1,
+			ConsumerSeq: uint64(store.Nanos(at)), StreamSeq: sc.seq, Time: sr.stream.clock.Now(), Count: 1,
 		}})
 	}
 }
