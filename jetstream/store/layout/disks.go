@@ -192,7 +192,7 @@ func isEmptyDir(name string) bool {
 	if err != nil {
 		return false
 	}
-	defer f.Close()
+	defer func() { _ = f.Close() }() // it was only read
 	_, err = f.Readdirnames(1)
 	return errors.Is(err, io.EOF)
 }
