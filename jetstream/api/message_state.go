@@ -30,6 +30,33 @@ type ClientIdentity struct {
 	Server string `json:"server,omitempty"`
 }
 
+// AttemptEnd says how a delivery has ended.
+type AttemptEnd string
+
+// The ends of an Attempt.
+const (
+	AttemptOpen         AttemptEnd = "open" // the consumer still waits for the client's answer
+	AttemptAcknowledged AttemptEnd = "acknowledged"
+	AttemptRefused      AttemptEnd = "refused"   // with a NAK
+	AttemptTimedOut     AttemptEnd = "timed_out" // the ack wait has passed
+	AttemptGivenUp      AttemptEnd = "given_up"  // the last one that max_deliver allows has failed; see LastFailure
+	AttemptTerminated   AttemptEnd = "terminated"
+	// AttemptUnknown means that it has ended in another way, as by the removal of the message, or that the leader does not know how.
+	AttemptUnknown AttemptEnd = "unknown"
+)
+
+// Attempt is one delivery of a message by a consumer. Members that are unknown are zero. [I-21]
+type Attempt struct {
+	// Delivery is the delivery count, 1 for the first. A list of attempts may leave some out.
+	Delivery uint64 `json:"delivery"`
+	// Client got the delivery. The acknowledgement may have come from the client of an earlier attempt.
+	Client *ClientIdentity `json:"client,omitempty"`
+	Start  time.Time       `json:"start,omitzero"`
+	// Duration is the time from Start to the end or, for an open attempt, to the time of the response.
+	Duration time.Duration `json:"duration,omitempty"`
+	End      AttemptEnd    `json:"end"`
+}
+
 // ConsumerMessageState is the state of one message for one consumer. Members that are unknown or do not apply are zero. [I-21]
 type ConsumerMessageState struct {
 	Name  string        `json:"name"`
@@ -37,6 +64,8 @@ type ConsumerMessageState struct {
 	// Time is when the message was given up, terminated or acknowledged late or, if it is unacknowledged, when it was first delivered.
 	Time       *time.Time `json:"time,omitempty"`
 	Deliveries uint64     `json:"deliveries,omitempty"`
+	// Attempts are the deliveries that the leader knows of, the earliest first. Deliveries may be higher than their number.
+	Attempts []Attempt `json:"attempts,omitempty"`
 	// NextDelivery is when an unacknowledged message is due again.
 	NextDelivery *time.Time `json:"next_delivery,omitempty"`
 	// Holder is the client that got the last delivery. For an acknowledged message, it is set only if the consumer has several.
