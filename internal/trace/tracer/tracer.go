@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/midge-nats/midge/internal/base/remedy"
+	"github.com/midge-nats/midge/internal/trace/watch"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 )
@@ -40,6 +41,8 @@ type Request struct {
 	Compress       bool // let servers compress their traces
 	// ResponseTimeout is how long TraceRequest waits for the response. It is 0 for any other use.
 	ResponseTimeout time.Duration
+	// Follow is for how long streams are to follow the message after they have stored it, or 0.
+	Follow time.Duration
 	// ServerFlags is appended to the commands that a remedy or hint suggests.
 	ServerFlags string
 }
@@ -59,6 +62,12 @@ type Message struct {
 
 	reply     *nats.Msg // the first message on the reply subject
 	replyTime time.Duration
+	lives     watch.Lives
+}
+
+// Life returns the lifecycle events that have arrived. Unlike Events, it has those of all types.
+func (s *Message) Life() []trace.Life {
+	return s.lives.Events("")
 }
 
 // pathSignature returns a string that describes the shape of the message's tree and marks the servers whose trace is
@@ -218,6 +227,9 @@ func (t *Tracer) FollowStreamEvents(d, pingTimeout time.Duration, done func() bo
 	for pending := len(t.traces); !done() && pending > 0; pending-- {
 		t.addTrace(<-t.traces)
 	}
+	for _, s := range t.sent {
+		s.lives.Expire(time.Now())
+	}
 	return err
 }
 
@@ -308,6 +320,9 @@ func (t *Tracer) sendRequest(r *Request, deliver bool, reply string) (*Message, 
 	if deliver && r.ResponseTimeout > 0 && !t.omitViewHeader {
 		m.Header.Set(trace.ResponseHeader, r.ResponseTimeout.String())
 	}
+	if deliver && r.Follow > 0 && !t.omitViewHeader {
+		m.Header.Set(trace.FollowHeader, r.Follow.String())
+	}
 	if !deliver {
 		m.Header.Set(trace.OnlyHeader, "true")
 		m.Header.Set(trace.RoomHeader, "true")
@@ -362,8 +377,11 @@ func (t *Tracer) addTrace(m *nats.Msg) {
 		t.addResponse(m)
 		return
 	}
-	if event, ok := parseStreamEvent(m.Data); ok {
-		s.Events = append(s.Events, event)
+	if life, ok := trace.ParseLife(m.Data); ok {
+		s.lives.Add(life, time.Now())
+		if event, ok := parseStreamEvent(m.Data); ok && !life.Type.IsOnlyForFollowing() {
+			s.Events = append(s.Events, event)
+		}
 		return
 	}
 	encoding := m.Header.Get(trace.ContentEncodingHeader)

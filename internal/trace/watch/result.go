@@ -44,6 +44,9 @@ type Result struct {
 	Failed bool `json:"failed,omitempty"`
 	// Response is nil unless the message is a request. [I-41]
 	Response *Response `json:"response,omitempty"`
+	// FollowID is set if the watch has asked the streams that store the message to follow it. Their events have the same
+	// id, and may arrive before the result; see Lives. [D-42]
+	FollowID string `json:"follow_id,omitempty"`
 
 	// Traces holds one trace message for each server, the entry server's first, and then those of the response. Package
 	// trace/link joins them into a tree. Some may be left out to keep the result within max_payload.

@@ -30,6 +30,10 @@ const (
 // configuration rather than started by a client. [D-26]
 const SampleSubject = "$SYS.TRACE.SAMPLE"
 
+// LifePrefix begins the subjects in the system account for the lifecycle events of the messages that standing watches
+// have sampled. One token follows, which stands for the entry server. [D-42]
+const LifePrefix = "$SYS.TRACE.LIFE."
+
 // Spec selects the messages that a watch reports.
 type Spec struct {
 	Account string `json:"account"`
