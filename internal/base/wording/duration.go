@@ -58,10 +58,13 @@ func Latency(d time.Duration) string {
 	return d.Round(unit).String()
 }
 
-// SpacedLatency is like Latency, with a space before the unit, as in "7.26 µs". Its largest unit is the second.
+// SpacedLatency is like Latency, with a space before the unit, as in "7.26 µs". From a minute on it has two units, as in
+// "2 min 5 s". It is the format of all durations in timelines and on pages.
 func SpacedLatency(d time.Duration) string {
 	value, unit := float64(d), "ns"
 	switch {
+	case d >= time.Minute:
+		return formatTwoUnits(d)
 	case d >= time.Second:
 		value, unit = d.Seconds(), "s"
 	case d >= time.Millisecond:
@@ -82,6 +85,21 @@ func SpacedLatency(d time.Duration) string {
 		text = strings.TrimRight(strings.TrimRight(text, "0"), ".")
 	}
 	return text + " " + unit
+}
+
+// formatTwoUnits formats d in its two largest units, leaving out a second one that is 0.
+func formatTwoUnits(d time.Duration) string {
+	large, largeName, small, smallName := time.Minute, "min", time.Second, "s"
+	switch {
+	case d >= 24*time.Hour:
+		large, largeName, small, smallName = 24*time.Hour, "d", time.Hour, "h"
+	case d >= time.Hour:
+		large, largeName, small, smallName = time.Hour, "h", time.Minute, "min"
+	}
+	if d%large < small {
+		return fmt.Sprintf("%d %s", d/large, largeName)
+	}
+	return fmt.Sprintf("%d %s %d %s", d/large, largeName, d%large/small, smallName)
 }
 
 // PreciseLatency formats d with at most three decimals, such as "15.437ms".

@@ -64,6 +64,7 @@ var graph = []layer{
 	{packages: []string{"conf/..."}, mayImport: join(helpers, "conf/internal/conflang", "internal/pubsub/subject", "internal/trace/watch", "trace", jwt)},
 	{packages: []string{"internal/process"}, mayImport: []string{"conf", "internal/base/textfile"}},
 	{packages: []string{"internal/trace/outcome"}, mayImport: []string{"trace", "trace/link", "internal/investigate/drops"}},
+	{packages: []string{"internal/trace/timeline"}, mayImport: []string{"internal/base/wording", "trace", "trace/link"}},
 	{packages: []string{"trace/render"}, mayImport: []string{"internal/base/wording", "trace", "trace/link", "internal/trace/outcome"}},
 	{packages: []string{"trace/..."}, mayImport: []string{"trace/...", "internal/pubsub/header", compress}}, // they work with trace messages from any server
 
@@ -148,7 +149,7 @@ var graph = []layer{
 	{packages: []string{"internal/investigate/history"}, mayImport: join(storagePackages, "core", "trace", "internal/base/group", "internal/investigate/disclosure", "internal/investigate/drops", "internal/pubsub/...")},
 	{
 		packages:  []string{"internal/investigate/finder"},
-		mayImport: join(helpers, "internal/investigate/diagnosis", "internal/investigate/diagnosis/nearest", "internal/investigate/drops", "internal/pubsub/subject", "jetstream/api", "trace/link"),
+		mayImport: join(helpers, "internal/investigate/diagnosis", "internal/investigate/diagnosis/nearest", "internal/investigate/drops", "internal/pubsub/subject", "internal/trace/timeline", "jetstream/api", "trace", "trace/link"),
 	},
 	{packages: []string{"internal/broadcast"}, mayImport: []string{natsgo}},
 	{packages: []string{"internal/investigate/diagnosis/report"}, mayImport: join(helpers, "internal/investigate/diagnosis", "jetstream/api", natsgo)},
@@ -173,7 +174,7 @@ var graph = []layer{
 	{
 		packages: []string{"internal/ui/..."},
 		mayImport: join(helpers, "trace/...", "internal/ui/...", "internal/investigate/diagnosis", "internal/investigate/explain", "internal/investigate/drops", "internal/pubsub/subject",
-			"internal/trace/watch", "internal/trace/outcome", "jetstream/api"),
+			"internal/trace/watch", "internal/trace/outcome", "internal/trace/timeline", "jetstream/api"),
 	},
 
 	// The clients of tracing, for the command.
@@ -210,7 +211,7 @@ var graph = []layer{
 		packages: []string{"cmd/..."},
 		mayImport: slices.Concat(helpers, storagePackages, []string{
 			"internal/investigate/explain", "internal/trace/tracer", "internal/trace/watcher",
-			"internal/broadcast", "internal/investigate/finder", "internal/sandbox", "internal/investigate/diagnosis/...", "internal/testbroker/...", "internal/trace/outcome",
+			"internal/broadcast", "internal/investigate/finder", "internal/sandbox", "internal/investigate/diagnosis/...", "internal/testbroker/...", "internal/trace/outcome", "internal/trace/timeline",
 			"cmd/midge/internal/...", "server/...", "conf", "trace/...", "jetstream", "jetstream/natsstore", "internal/process", "internal/pubsub/subject",
 			"internal/investigate/drops", "internal/trace/watch", "internal/monitor/...", "internal/trace/otel/...", "internal/ui/...", cobra, pflag, natsgo, nkeys, jwt, xsys, slimotlp,
 		}),

@@ -136,8 +136,8 @@ func (a *drawingBuilder) drawVisit(i int) {
 		box = a.addDomainCard(i)
 	} else if !ok {
 		box = a.addCard(card{Class: "silent", Name: name, Target: fmt.Sprintf("s%d", i), id: id}, v.cluster)
-		if v.timeKnown {
-			a.cards[box].Time = a.timeText(v, v.at)
+		if v.TimeKnown {
+			a.cards[box].Time = a.timeText(v, v.At)
 		}
 		a.byID[id], a.byName[name] = box, box
 	}

@@ -13,16 +13,6 @@ import (
 
 // This file shows the way back of the response to a request. [I-40]
 
-// recordResponseArrival records when a response reached its first server, which had delivered the request.
-func (c *commonTimeline) recordResponseArrival(n *link.Node) {
-	delivered := c.arrivals[n.Request]
-	a := arrival{at: delivered.at + sinceArrival(n.Request, n.Message.Ingress()), timeKnown: delivered.timeKnown && !n.Missing}
-	if a.sentAt = a.at; n.Message.Response != nil {
-		a.sentAt = min(max(a.at-n.Message.Response.ServiceTime, delivered.at), a.at)
-	}
-	c.arrivals[n] = a
-}
-
 // startsResponse reports whether the visit is that of a response to its first server.
 func (v *serverVisit) startsResponse() bool { return v.node != nil && v.node.Request != nil }
 
@@ -33,9 +23,9 @@ func (w *waterfall) addResponderRow(i int) {
 		return
 	}
 	r, in := v.node.Message.Response, v.node.Message.Ingress()
-	took := wording.SpacedLatency(min(max(r.ServiceTime, 0), maxDuration))
-	s := waterfallRow{Visit: i, Depth: v.depth, Icon: "quiet", Label: "response after " + took, At: w.timeText(v, v.at)}
-	switch s.Bars = []bar{w.bar("responder", v.sentAt, v.at)}; {
+	took := wording.SpacedLatency(max(r.ServiceTime, 0))
+	s := waterfallRow{Visit: i, Depth: v.depth, Icon: "quiet", Label: "response after " + took, At: w.timeText(v, v.At)}
+	switch s.Bars = []bar{w.bar("responder", v.SentAt, v.At)}; {
 	case r.Responder != "":
 		s.Phrase = makePhrase("", r.Responder, "responded after "+took)
 	case in.Kind == trace.Account:

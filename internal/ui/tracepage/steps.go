@@ -9,6 +9,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/investigate/explain"
 	"github.com/midge-nats/midge/internal/trace/outcome"
+	"github.com/midge-nats/midge/internal/trace/timeline"
 	"github.com/midge-nats/midge/internal/trace/watch"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
@@ -72,7 +73,7 @@ func (s *waterfallRow) iconClass() string {
 // waterfall is the timeline chart of a trace. It has a step for each arrival at a server and for each event on that
 // server.
 type waterfall struct {
-	*commonTimeline
+	*timeline.Clocks
 	visits      []serverVisit
 	end         time.Duration // time of the last event
 	traceOnly   bool
@@ -82,13 +83,13 @@ type waterfall struct {
 }
 
 func newWaterfall(r *Report) *waterfall {
-	w := &waterfall{commonTimeline: newCommonTimeline(r.Root, r.ReturnTimes), traceOnly: !r.Delivered, explanation: r.Explanation}
-	w.visits, w.response = collectVisits(r.Root, w.commonTimeline), r.judgeResponse()
+	w := &waterfall{Clocks: timeline.NewClocks(r.Root, r.ReturnTimes), traceOnly: !r.Delivered, explanation: r.Explanation}
+	w.visits, w.response = collectVisits(r.Root, w.Clocks), r.judgeResponse()
 	for _, v := range w.visits {
-		w.end = max(w.end, v.at)
+		w.end = max(w.end, v.At)
 		if v.node != nil {
 			for i := range v.node.Message.Events {
-				w.end = max(w.end, w.eventTime(v.node, &v.node.Message.Events[i]))
+				w.end = max(w.end, w.EventTime(v.node, &v.node.Message.Events[i]))
 			}
 		}
 	}
@@ -113,16 +114,18 @@ func (w *waterfall) addEventRows(i int) {
 			own = append(own, e)
 		}
 	}
-	slices.SortStableFunc(own, func(a, b *trace.Event) int { return cmp.Compare(sinceArrival(v.node, a), sinceArrival(v.node, b)) })
+	slices.SortStableFunc(own, func(a, b *trace.Event) int {
+		return cmp.Compare(timeline.SinceArrival(v.node, a), timeline.SinceArrival(v.node, b))
+	})
 	for _, e := range own {
 		s := w.rowForEvent(e)
 		if v.isOpaqueDomain() && s.Icon == "client" && s.Fault == nil {
 			s.Icon, s.Label, s.Phrase = "inside", "receivers inside", makePhrase(w.deliveryVerb()+" clients or streams inside", v.server())
 		}
 		s.Visit, s.Depth = i, v.depth+1
-		at, from := w.eventTime(v.node, e), w.eventTime(v.node, e)
+		at, from := w.EventTime(v.node, e), w.EventTime(v.node, e)
 		if e.Type == trace.JetStreamType {
-			from = v.at // a stream's bar starts at the message's arrival and ends at the event
+			from = v.At // a stream's bar starts at the message's arrival and ends at the event
 		}
 		s.At = w.timeText(v, at)
 		s.Bars = []bar{w.bar(s.iconClass(), from, at)}
@@ -182,8 +185,8 @@ func (w *waterfall) addArrivalRow(i int) {
 		s.Phrase = makePhrase("not sent on to", v.server(), by)
 	case v.isDomainWithoutTrace():
 		s.Phrase = makePhrase("gap: a domain that shows no trace")
-		if d, ok := v.node.TimeSpent(); ok && len(w.skewedServers) == 0 {
-			s.Bars = append(s.Bars, w.bar("gap", v.at, v.at+min(d, w.end-v.at)))
+		if d, ok := v.node.TimeSpent(); ok && len(w.Skewed) == 0 {
+			s.Bars = append(s.Bars, w.bar("gap", v.At, v.At+min(d, w.end-v.At)))
 		}
 	case v.node == nil && v.via.Error != trace.DeliveredNoSupport && trace.IsWarning(v.via.Error):
 		s.Warning = v.via.Error
@@ -204,15 +207,15 @@ func (w *waterfall) addArrivalRow(i int) {
 	}
 	if d, ok := v.transitTime(); ok {
 		s.Hop = wording.SpacedLatency(d)
-		s.Bars = append(s.Bars, w.bar("travel", v.sentAt, v.at))
+		s.Bars = append(s.Bars, w.bar("travel", v.SentAt, v.At))
 	}
-	s.At = w.timeText(v, v.at)
+	s.At = w.timeText(v, v.At)
 	if v.node != nil && !v.node.Missing {
-		last := v.at
+		last := v.At
 		for j := range v.node.Message.Events {
-			last = max(last, w.eventTime(v.node, &v.node.Message.Events[j]))
+			last = max(last, w.EventTime(v.node, &v.node.Message.Events[j]))
 		}
-		s.Bars = append(s.Bars, w.bar("server", v.at, last))
+		s.Bars = append(s.Bars, w.bar("server", v.At, last))
 	}
 	w.steps = append(w.steps, s)
 }
@@ -220,16 +223,16 @@ func (w *waterfall) addArrivalRow(i int) {
 // timeText formats the time of an event during visit v. If the server's clock is wrong, the time is shown relative to
 // the message's arrival at that server, and the arrival time is shown as an upper bound.
 func (w *waterfall) timeText(v *serverVisit, at time.Duration) string {
-	if v.timeKnown {
+	if v.TimeKnown {
 		return wording.SpacedLatency(at)
 	}
 	if v.node == nil || v.node.Missing || v.node.Message.Ingress().Time.IsZero() {
 		return ""
 	}
-	if at > v.at {
-		return "+ " + wording.SpacedLatency(at-v.at)
+	if at > v.At {
+		return "+ " + wording.SpacedLatency(at-v.At)
 	}
-	if back, ok := w.returnTimes[v.node.Hop]; ok && !v.isOnWayBack {
+	if back, ok := w.ReturnTimes[v.node.Hop]; ok && !v.isOnWayBack {
 		return "within " + wording.SpacedLatency(back)
 	}
 	return "?"

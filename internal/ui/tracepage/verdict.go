@@ -155,9 +155,9 @@ func receiverCountQualifier(o *outcome.Outcome) string {
 
 // notes returns warnings about clock skew and about missing or truncated traces.
 func (w *waterfall) notes(r *Report) (notes []string) {
-	if len(w.skewedServers) > 0 {
+	if len(w.Skewed) > 0 {
 		var names []string
-		for _, n := range w.skewedServers {
+		for _, n := range w.Skewed {
 			names = append(names, SanitizeText(n.Name()))
 		}
 		instead := "the order, and the time spent on the server itself (+)."

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/wording"
+	"github.com/midge-nats/midge/internal/trace/timeline"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 )
@@ -15,7 +16,7 @@ type serverVisit struct {
 	via           *trace.Event // the previous server's egress event; nil at the first server
 	previousVisit int          // index of the previous visit; -1 at the first server
 	depth         int          // number of hops from the first server
-	arrival
+	timeline.Arrival
 	fault       *deliveryFailure // why the message did not reach the server, or nil
 	cluster     string           // "" for a server that is not in a cluster
 	isOnWayBack bool             // it is the response that arrives
@@ -23,12 +24,12 @@ type serverVisit struct {
 
 // collectVisits returns all visits of the message in depth-first order, so each visit comes after the visit that forwarded
 // the message to it. Those of responses come last.
-func collectVisits(root *link.Node, c *commonTimeline) []serverVisit {
+func collectVisits(root *link.Node, c *timeline.Clocks) []serverVisit {
 	var all []serverVisit
 	var add func(n *link.Node, from, depth int)
 	add = func(n *link.Node, from, depth int) {
 		me := len(all)
-		all = append(all, serverVisit{node: n, via: n.Via, previousVisit: from, depth: depth, arrival: c.arrivals[n]})
+		all = append(all, serverVisit{node: n, via: n.Via, previousVisit: from, depth: depth, Arrival: c.Arrivals[n]})
 		all[me].cluster = clusterOf(all, &all[me])
 		for i := range n.Message.Events {
 			e := &n.Message.Events[i]
@@ -41,8 +42,8 @@ func collectVisits(root *link.Node, c *commonTimeline) []serverVisit {
 				}
 				continue
 			}
-			sent := c.eventTime(n, e)
-			v := serverVisit{via: e, previousVisit: me, depth: depth + 1, arrival: arrival{sentAt: sent, at: sent}, fault: deliveryFailureOf(e)}
+			sent := c.EventTime(n, e)
+			v := serverVisit{via: e, previousVisit: me, depth: depth + 1, Arrival: timeline.Arrival{SentAt: sent, At: sent}, fault: deliveryFailureOf(e)}
 			v.cluster = clusterOf(all, &v)
 			all = append(all, v)
 		}
@@ -85,7 +86,7 @@ func (w *waterfall) formatTimeInDomain(v *serverVisit) string {
 	switch {
 	case ok && v.isOpaqueDomain():
 		return wording.SpacedLatency(d) + " inside"
-	case ok && len(w.skewedServers) == 0:
+	case ok && len(w.Skewed) == 0:
 		return wording.SpacedLatency(d) + " across"
 	}
 	return ""
@@ -114,5 +115,5 @@ func (v *serverVisit) sentNoTrace() bool { return v.fault == nil && (v.node == n
 // transitTime returns the message's transit time from the previous server. It returns false if the timestamps do not allow
 // computing that time.
 func (v *serverVisit) transitTime() (time.Duration, bool) {
-	return v.at - v.sentAt, v.via != nil && v.timeKnown && !v.node.Parent.IsGap()
+	return v.At - v.SentAt, v.via != nil && v.TimeKnown && !v.node.Parent.IsGap()
 }

@@ -1,0 +1,167 @@
+// Package timeline is the model of a stored message's life, from the publish to the last acknowledgement. The terminal,
+// the trace page, the live page and midge find all draw it. [D-44]
+//
+// [Build] makes a [Message] from a trace and lifecycle events, and [Join] puts the messages of one trace id under their
+// causes. [Summarize] gives the headline, [NewChart] the rows and the axis, and [WriteText] draws them in a terminal.
+//
+// Names come from the network. Only WriteText makes them safe to show.
+package timeline
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/midge-nats/midge/trace"
+	"github.com/midge-nats/midge/trace/link"
+)
+
+// Message is one published message. Members that are unknown are zero.
+type Message struct {
+	Subject   string
+	Publisher string    // the name of the client
+	Published time.Time // by the clock of the first server
+
+	// Context is the message's traceparent, and Spans has the ids of the spans that servers have made for it.
+	Context trace.SpanContext
+	Spans   []trace.SpanID
+
+	// Took is how long its way through the servers took.
+	Took time.Duration
+	// Age is for how long after the publish its fate is known. What still waits is drawn up to there.
+	Age time.Duration
+	// IsCut is set if it has had more than MaxEvents events.
+	IsCut bool
+
+	Stored  []*Stored
+	Effects []*Message // the messages that it has caused; see Join
+}
+
+// Stored is a message in one stream.
+type Stored struct {
+	Account, Stream string
+	Seq             uint64
+	// Time is when it was stored. It is by the clock of the stream's server, as are all times below it.
+	Time time.Time
+	// After is the time from the publish until then. It is 0 for a copy.
+	After time.Duration
+	// CopiedBy is set for a copy: to trace.LifeMirror or trace.LifeSource, or trace.LifeCopy if it may be either. Stream may then
+	// be unknown. CopyState is Handled if the copy is stored, or else Waiting, Lost or Untold.
+	CopiedBy  trace.LifeType
+	CopyState State
+
+	// Consumers are those that match the message. There may be others unless ListsConsumers is set.
+	Consumers      []*Consumer
+	ListsConsumers bool
+	MoreConsumers  int // that match too, and of which nothing is known
+	Copies         []*Stored
+	Marks          []Mark
+	// Unfollowed is when the server stopped reporting on the message, and UnfollowedBy is why, such as trace.FollowTimeLimit.
+	Unfollowed   time.Time
+	UnfollowedBy string
+}
+
+// Mark is something that has happened to a stored message without a consumer.
+type Mark struct {
+	Type   trace.LifeType // trace.LifeExpire, trace.LifeDelete, trace.LifeRemove or trace.LifeRepublish
+	Time   time.Time
+	Detail string // the subject of a republish, or the cause of a removal
+}
+
+// State is how far a consumer has come with a message.
+type State int
+
+// The states of a consumer, the worst first.
+const (
+	GivenUp    State = iota // max_deliver is reached
+	Terminated              // by the client
+	Lost                    // the stream has removed the message first
+	Waiting                 // for the first delivery, or for another
+	Working                 // a client has the message
+	Untold                  // it is not known
+	Skipped                 // the consumer was deleted first, or moved past the message
+	Handled
+)
+
+// Consumer is what one consumer has done with a stored message.
+type Consumer struct {
+	Name   string
+	IsPush bool
+	State  State
+	// Settled is when it reached a final state, if that is known.
+	Settled time.Time
+	// Attempts has the earliest first, and may have gaps.
+	Attempts []Attempt
+}
+
+// End says how an attempt has ended. Its value is the word that is shown.
+type End string
+
+// The ends of an attempt.
+const (
+	NoAnswerYet  End = "no answer yet"
+	Acknowledged End = "acknowledged"
+	Refused      End = "refused"
+	TimedOut     End = "timed out"
+	Termination  End = "terminated"
+	Sent         End = "sent" // the consumer expects no acknowledgement
+	EndUnknown   End = "end unknown"
+)
+
+// Attempt is one delivery. Members that are unknown are zero.
+type Attempt struct {
+	Number       uint64 // the delivery count
+	Client       Client
+	Start, Ended time.Time
+	End          End
+	Delay        time.Duration // that a refusal has asked for
+}
+
+// Client is the client that has got a delivery.
+type Client struct{ Name, User, Server string }
+
+// String returns the best name that the client has, or "" if it is unknown.
+func (c Client) String() string {
+	switch {
+	case c.Name != "":
+		return c.Name
+	case c.User != "":
+		return "user " + c.User
+	case c.Server != "":
+		return "on " + link.ShortName(c.Server)
+	}
+	return ""
+}
+
+func (c *Consumer) isOpen() bool { return c.State == Waiting || c.State == Working }
+
+// lastAttempt returns the latest attempt, or nil.
+func (c *Consumer) lastAttempt() *Attempt {
+	if len(c.Attempts) == 0 {
+		return nil
+	}
+	return &c.Attempts[len(c.Attempts)-1]
+}
+
+// settledAt returns when the consumer was done with the message, or the zero time.
+func (c *Consumer) settledAt() time.Time {
+	if last := c.lastAttempt(); last != nil && c.State == Handled {
+		return cmp.Or(c.Settled, last.Ended)
+	}
+	return c.Settled
+}
+
+// walkMessages calls f for the messages and their effects, causes first.
+func walkMessages(list []*Message, f func(*Message)) {
+	for _, m := range list {
+		f(m)
+		walkMessages(m.Effects, f)
+	}
+}
+
+// walkStored calls f for the stored messages and their copies, originals first.
+func walkStored(list []*Stored, f func(*Stored)) {
+	for _, s := range list {
+		f(s)
+		walkStored(s.Copies, f)
+	}
+}
