@@ -45,3 +45,31 @@ func TestStreamCreatedWhileAServerIsDown(t *testing.T) {
 		})
 	}
 }
+
+// Three of five servers are a majority, also if some of them were down when the stream was created. [JC-153]
+func TestStreamWithFiveReplicasCreatedWhileServersAreDown(t *testing.T) {
+	for numDown := 1; numDown <= 2; numDown++ {
+		t.Run(fmt.Sprint(numDown, " down"), func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				c := newSystem(t, "", "", "", "", "")
+				staying, late := c.nodes[2], c.nodes[5-numDown:]
+				time.Sleep(10 * time.Second)
+				for _, n := range late {
+					n.stop()
+				}
+				time.Sleep(10 * time.Second)
+				staying.callAPI("STREAM.CREATE.S", object{"name": "S", "num_replicas": 5})
+				staying.newInbox().send("S", "1").expect(`"seq":1`, killLimit)
+				time.Sleep(time.Second)
+				c.nodes[0].kill()
+				c.nodes[1].kill()
+				time.Sleep(10 * time.Second)
+				for _, n := range late {
+					n.start()
+				}
+				time.Sleep(10 * time.Second)
+				staying.newInbox().send("S", "2").expect(`"seq":2`, killLimit)
+			})
+		})
+	}
+}

@@ -18,7 +18,7 @@ import (
 // the way, and the change needs a majority of both the old and the new members.
 //
 // A group that has fewer voters than desired does not wait for a server that is unreachable or whose learner does not
-// respond. It promotes the learners that have caught up, and removes no member. An unreachable third server becomes a
+// respond. It promotes the learners that have caught up, and removes no member. An unreachable server may become a
 // voter all the same; see addUnreachableVoter.
 //
 // A server whose disk has changed counts as a new server, and its former member is removed.
@@ -112,34 +112,58 @@ func (g *Group) advanceMembership() {
 	}
 }
 
-// addUnreachableVoter makes the third server of a group a voter while it is unreachable. A majority of two voters and
-// of three is the same number, so that costs nothing. Only a leader can add a member: without this step, the group
-// would stay down if one of the two voters were lost before the third server is back. [JC-153]
+// addUnreachableVoter makes an unreachable server a voter of a group of three or five, if the reachable voters are a majority
+// of that number. Only a leader can add a member: without this step, the group would stay down if voters were lost before the
+// server is back, although a majority of its servers is up. [JC-153]
 func (g *Group) addUnreachableVoter() {
-	if len(g.desiredServers) != 3 || g.members.countVoters() != 2 || !g.host.opt.KeepsLog(g.name) {
+	if len(g.desiredServers)%2 == 0 || !g.host.opt.KeepsLog(g.name) {
 		return
 	}
-	others := slices.DeleteFunc(slices.Clone(g.desiredServers), func(server string) bool {
-		return slices.ContainsFunc(g.members.list, func(m Member) bool { return m.Server == server && m.Role == Voter })
-	})
-	if len(others) != 1 {
+	others := slices.Clone(g.desiredServers)
+	numReachable := 0
+	for i := range g.members.list {
+		m := &g.members.list[i]
+		if m.Role&Learner != 0 {
+			continue
+		}
+		if !slices.Contains(others, m.Server) {
+			return // a replica is moving
+		}
+		others = slices.DeleteFunc(others, func(server string) bool { return server == m.Server })
+		if m.ID == g.id || g.host.canReach(m) {
+			numReachable++
+		}
+	}
+	if 2*numReachable <= len(g.desiredServers) {
 		return
 	}
-	server := others[0]
+	for _, server := range others {
+		if g.proposeUnreachableVoter(server) {
+			return
+		}
+	}
+}
+
+// proposeUnreachableVoter proposes a server as a voter, and reports whether it did. The server must be unreachable, and its disk known.
+func (g *Group) proposeUnreachableVoter(server string) bool {
 	disk, isReachable := g.host.diskIDOf(server)
 	if disk == 0 {
 		disk = g.host.findRecordedDisk(server)
 	}
 	if isReachable || disk == 0 {
-		return
+		return false
 	}
+	isInTheWay := func(m Member) bool { return m.Server == server || !slices.Contains(g.desiredServers, m.Server) }
 	m := g.members.findByServerAndDiskID(server, disk)
 	switch {
 	case m != nil:
 		g.proposeVoterChange([]uint64{m.ID}, nil)
-	case len(g.members.list) == 2:
+	case slices.ContainsFunc(g.members.list, isInTheWay):
+		return false
+	default:
 		g.addMember(pb.ConfChangeAddNode, server, disk)
 	}
+	return true
 }
 
 // leaveJointConfig proposes to leave a joint configuration. etcd/raft normally proposes that by itself when it applies
