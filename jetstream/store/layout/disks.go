@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"slices"
@@ -21,14 +22,15 @@ import (
 // if one of these holds: [J-80]
 //
 //   - A symbolic link leads nowhere.
-//   - A directory is empty, and disksFile says that it was a link or a mount point with files in it.
+//   - A directory is empty, and disksFile says that it was a link or a mount point with files in it. It is not the directory that had
+//     them, which the server may have emptied just before a crash.
 //   - The directory of the journal or of ClusterPart is empty, although other files show that the server has had a journal. This
 //     needs no disksFile, which earlier versions did not write.
 //
 // A directory that the operator has removed is not empty in this sense, and neither is a new disk with its lost+found.
 
-// disksFile is the metadata that lists the links and mount points that have files. It is kept both in the store_dir and in the state
-// directory, because either may be the one that is absent.
+// disksFile is the metadata that has the inode numbers of the links and mount points with files. It is kept both in the store_dir and
+// in the state directory, because either may be the one that is absent.
 const disksFile = "disks"
 
 // MetaUsableFile is the metadata in ClusterPart that names the meta group, once a majority of the servers has joined it.
@@ -40,12 +42,13 @@ type Disks struct {
 	// The paths are relative to storeDir.
 	separate []string // the links and mount points
 	streams  []string // the directories in the accounts' directories
-	recorded []string // the content of disksFile
+
+	recorded map[string]uint64 // the content of disksFile
 }
 
 // CheckDisks returns an error with a remedy if a part of a store may be on a disk that is not mounted yet. It changes nothing.
 func CheckDisks(storeDir string) (*Disks, error) {
-	d := &Disks{storeDir: storeDir}
+	d := &Disks{storeDir: storeDir, recorded: make(map[string]uint64)}
 	if err := vfs.CheckLinks(storeDir); err != nil {
 		return nil, err
 	}
@@ -53,8 +56,8 @@ func CheckDisks(storeDir string) (*Disks, error) {
 		return nil, err
 	}
 	d.readRecord()
-	for _, name := range d.recorded {
-		if isEmptyDir(d.path(name)) {
+	for _, name := range slices.Sorted(maps.Keys(d.recorded)) {
+		if isEmptyDir(d.path(name)) && !d.isRecordedDir(name) {
 			return nil, d.newEmptyError(name, "it had files on another disk or behind a link")
 		}
 	}
@@ -62,6 +65,13 @@ func CheckDisks(storeDir string) (*Disks, error) {
 }
 
 func (d *Disks) path(name string) string { return path.Join(d.storeDir, name) }
+
+// isRecordedDir reports whether a path is known to lead to the same directory as when it was recorded. A device's number may change
+// with each boot, so only the inode's is compared.
+func (d *Disks) isRecordedDir(name string) bool {
+	inode := vfs.FindInode(d.path(name))
+	return inode != 0 && inode == d.recorded[name] && slices.Contains(d.separate, name)
+}
 
 // visit checks the entries of a directory that a server would use, and what is below them.
 func (d *Disks) visit(dir string) error {
@@ -204,13 +214,11 @@ func (d *Disks) recordDirs() []string {
 // readRecord reads both copies of disksFile. A copy that is missing or damaged proves nothing.
 func (d *Disks) readRecord() {
 	for _, dir := range d.recordDirs() {
-		var names []string
-		if m, err := metafile.Read(vfs.OS{}, dir, disksFile); err == nil && json.Unmarshal(m.Data, &names) == nil {
-			d.recorded = append(d.recorded, names...)
+		var inodes map[string]uint64
+		if m, err := metafile.Read(vfs.OS{}, dir, disksFile); err == nil && json.Unmarshal(m.Data, &inodes) == nil {
+			maps.Copy(d.recorded, inodes)
 		}
 	}
-	slices.Sort(d.recorded)
-	d.recorded = slices.Compact(d.recorded)
 }
 
 // NeedsRecord reports whether Record has anything to do.
@@ -219,9 +227,13 @@ func (d *Disks) NeedsRecord() bool { return len(d.separate)+len(d.recorded) > 0 
 // Record saves which links and mount points have files, if that has changed. A server calls it from time to time, because it
 // may itself fill or empty such a directory. One copy is enough, as in a read-only store_dir around a writable volume.
 func (d *Disks) Record() error {
-	filled := slices.DeleteFunc(slices.Clone(d.separate), func(name string) bool { return isEmptyDir(d.path(name)) })
-	slices.Sort(filled)
-	if slices.Equal(filled, d.recorded) {
+	filled := make(map[string]uint64)
+	for _, name := range d.separate {
+		if !isEmptyDir(d.path(name)) {
+			filled[name] = vfs.FindInode(d.path(name))
+		}
+	}
+	if maps.Equal(filled, d.recorded) {
 		return nil
 	}
 	text, err := json.Marshal(filled)

@@ -101,6 +101,9 @@ func TestEmptiedDiskIsNotAbsent(t *testing.T) {
 	disks := testutil.MustIn[*Disks](t)(CheckDisks(dir))
 	testutil.Check(t, disks.Record())
 	testutil.Check(t, metafile.Remove(vfs.OS{}, consumers, "data"))
+	if vfs.FindInode(consumers) != 0 {
+		testutil.MustIn[*Disks](t)(CheckDisks(dir)) // as after a crash
+	}
 	testutil.Check(t, disks.Record())
 	testutil.MustIn[*Disks](t)(CheckDisks(dir))
 }
