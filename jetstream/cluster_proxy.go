@@ -195,6 +195,9 @@ func (r proxiedRequest) GiveUp(p *core.Publisher, g *proxy.GivenUp) {
 	r.engine.enqueueRequest(p, rpc.CallerNamed("given up"), r.request)
 }
 
+// Refuse implements proxy.Client.
+func (r proxiedRequest) Refuse(p *core.Publisher) { r.refuseForOverload(p) }
+
 // explainGivenUp returns the error for a request without an executor, unless the meta group shows that it has succeeded.
 func (r *request) explainGivenUp(ce *clusterEngine, resp response) *api.Error {
 	g := r.execution.givenUp

@@ -1,15 +1,22 @@
 package jetstream
 
 import (
+	"encoding/json"
+
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/investigate/drops"
+	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/events"
+	"github.com/midge-nats/midge/jetstream/internal/proxy"
 	"github.com/midge-nats/midge/jetstream/internal/rpc"
 )
 
-// By the time the queue is full (10,000 requests by default), the clients that sent the requests have long timed out.
+// By the time the queue is full (10,000 requests by default), the clients that sent the requests have probably timed out.
 // Serving the oldest request first would help nobody, and later requests would wait just as long. So all queued
-// requests are dropped together, which lets the server respond to new requests in time. [J-128]
+// requests are dropped together with an error, which lets the server respond to new requests in time. [J-128]
+
+// errTooManyRequests has the code on which clients try again.
+var errTooManyRequests = withDetail(api.ErrClusterNotAvail, "too many API requests are waiting")
 
 // enqueueRequest queues a request for the workers, and reports whether the engine is running. If the queue is full, it drops the
 // request along with the requests that are already queued. p may be nil.
@@ -19,9 +26,28 @@ func (e *Engine) enqueueRequest(p *core.Publisher, who rpc.Caller, r *request) b
 		e.reportDroppedRequests(r.subject, len(dropped))
 	}
 	for _, r := range dropped {
-		r.drop(p)
+		r.refuseForOverload(p)
 	}
 	return started
+}
+
+// refuseForOverload responds to a request that will not run. To be cheap, it loads no account and publishes no audit advisory. p is the
+// calling goroutine's publisher, or nil.
+func (r *request) refuseForOverload(p *core.Publisher) {
+	e := r.engine
+	body, err := json.Marshal(api.Response{Type: api.TypeOf(r.endpoint.typ), Error: errTooManyRequests})
+	if err != nil || r.reply == "" {
+		r.drop(p)
+		return
+	}
+	if a := r.execution.attempt; a != nil {
+		e.cluster.Load().executor.Finish(p, a, &proxy.Result{Outcome: proxy.Unavailable, Body: body})
+		return
+	}
+	own := e.broker.BorrowPublisher()
+	defer e.broker.ReturnPublisher(own)
+	own.DelegateFlush(p)
+	r.publishResponse(own, core.StreamPosition{}, nil, body)
 }
 
 // reportDroppedRequests reports that n requests were dropped when one with the given subject arrived.

@@ -11,7 +11,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// While a disk stalls, API requests queue up. At the limit the queued ones are dropped, the system account
+// While a disk stalls, API requests queue up. At the limit the queued ones get an error, the system account
 // gets an advisory, and the server continues. Read-only requests do not displace changes. [J-128]
 func TestTooManyRequests(t *testing.T) {
 	for _, c := range []struct {
@@ -50,11 +50,15 @@ func TestTooManyRequests(t *testing.T) {
 			first := b.request(api.Prefix+"STREAM.CREATE.A", "", []byte(`{"name":"A"}`))
 			<-stalled
 			b.request(api.Prefix+"STREAM.CREATE.B", "", []byte(`{"name":"B"}`))
+			oldest := b.request(api.Prefix+c.flood, "", []byte(`{"name":"C"}`))
 			for len(advisories) == 0 {
 				b.request(api.Prefix+c.flood, "", []byte(`{"name":"C"}`))
 			}
 			if n := <-advisories; n != c.dropped {
 				t.Errorf("%d requests were dropped, want %d", n, c.dropped)
+			}
+			if m, err := oldest.next(); err != nil || !strings.Contains(m.payload, `"err_code":10008`) {
+				t.Errorf("a dropped request: %s, %v", m.payload, err)
 			}
 			close(resume)
 			if m, err := first.next(); err != nil || !strings.Contains(m.payload, `"did_create":true`) {

@@ -21,12 +21,17 @@ type oldCluster struct {
 	numStored int // messages in S; each has its sequence as its body and id
 }
 
-func startOldCluster(t *testing.T, release string) *oldCluster {
-	t.Helper()
-	s := &oldCluster{jsCluster: &jsCluster{
+// newUnstartedCluster returns a cluster whose three servers the caller must attach.
+func newUnstartedCluster(t *testing.T) *oldCluster {
+	return &oldCluster{jsCluster: &jsCluster{
 		t: t, servers: make([]harness.Server, 3), dirs: []string{t.TempDir(), t.TempDir(), t.TempDir()},
 		clients: make([]jetstream.JetStream, 3), conns: make([]*nats.Conn, 3),
 	}}
+}
+
+func startOldCluster(t *testing.T, release string) *oldCluster {
+	t.Helper()
+	s := newUnstartedCluster(t)
 	config := jetstream.StreamConfig{Name: "S", Replicas: 1}
 	for i := range s.servers {
 		s.startRelease(i, release)

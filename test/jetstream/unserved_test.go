@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -138,5 +139,33 @@ func TestEvacuateConsumer(t *testing.T) {
 			}
 			return err
 		})
+	})
+}
+
+// Each request of a flood gets one response, also where the queues overflow. [J-128]
+func TestFloodOfRequestsIsAnswered(t *testing.T) {
+	harness.Simulate(t, func(t *testing.T) {
+		s := newUnstartedCluster(t)
+		for i := range s.servers {
+			// The first server overflows as the executor, and the others as proxies.
+			limit := fmt.Sprintf("request_queue_limit: %d, cluster_size", 4+16*i)
+			s.attach(i, harness.StartEmbedded(t, strings.Replace(s.config(i), "cluster_size", limit, 1)))
+		}
+		s.awaitAllHealthy()
+		s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 0)
+		s.moveLeaderTo("S", 0)
+		for _, nc := range s.conns {
+			for _, subject := range []string{"STREAM.INFO.S", "STREAM.PURGE.S"} {
+				const n = 200
+				inbox := must[*nats.Subscription](t)(nc.SubscribeSync(nats.NewInbox()))
+				for range n {
+					check(t, nc.PublishRequest(api.Prefix+subject, inbox.Subject, nil))
+				}
+				time.Sleep(2 * time.Second) // simulated time
+				if got, _, err := inbox.Pending(); got != n {
+					t.Errorf("%d requests to %s have %d responses: %v", n, subject, got, err)
+				}
+			}
+		}
 	})
 }

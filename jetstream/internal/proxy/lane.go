@@ -18,6 +18,9 @@ const (
 	maxSearch = 4 * time.Second
 	// maxWait is how long a proxy waits for an executor that is online.
 	maxWait = 30 * time.Second
+	// maxChangeWait takes its place for a change whose executor still replies to queries. The client must not get an error
+	// while that may take effect, so it would get nothing.
+	maxChangeWait = 10 * time.Minute
 	// maxSettleWait is how long a proxy waits for an executor if it can derive the response from the meta group.
 	maxSettleWait = 2 * time.Second
 	// maxAdoptionWait is the age up to which a change may turn to a newer stream of the same name. [JC-24]
@@ -98,7 +101,7 @@ func (l *lane) advanceHead(c *call, now time.Time) {
 	switch {
 	case !isAdopted && (!c.isPending() || maySettle):
 		l.giveUp(c, v, true)
-	case waited >= maxWait, waited >= maxSearch && !c.isPending():
+	case waited >= l.findMaxWait(c, now), waited >= maxSearch && !c.isPending():
 		l.giveUp(c, v, false)
 	case c.mayBeLost && c.isPending():
 		l.resend(c, 0, now)
@@ -108,6 +111,14 @@ func (l *lane) advanceHead(c *call, now time.Time) {
 	default:
 		l.findExecutor(c, now)
 	}
+}
+
+// findMaxWait returns how long the head may wait for its result.
+func (l *lane) findMaxWait(c *call, now time.Time) time.Duration {
+	if c.Kind != Read && c.isPending() && now.Sub(l.proxy.contacts[c.server].heardAt) < maxSearch {
+		return maxChangeWait
+	}
+	return maxWait
 }
 
 // latestView returns the newer of this server's view and that of the other servers, with the head's placement.
@@ -280,6 +291,24 @@ func (l *lane) giveUp(c *call, v View, isVoid bool) {
 	l.finish(c, "")
 	if isVoid || !c.mustStaySilent() {
 		l.proxy.outbox = append(l.proxy.outbox, outgoing{client: c.client, givenUp: &GivenUp{ID: c.id, View: v, MayHaveRun: c.mayRepeat()}})
+	}
+}
+
+// refuseWaiting refuses the requests that have changed nothing and cannot do so any more.
+func (l *lane) refuseWaiting() {
+	x, head := l.proxy, l.calls[0]
+	l.calls = slices.DeleteFunc(l.calls, func(c *call) bool {
+		if c.Kind != Read && c.isInDoubt() {
+			return false
+		}
+		x.closeCall(c)
+		x.refuse(c.client)
+		return true
+	})
+	if len(l.calls) == 0 {
+		delete(x.lanes, l.key)
+	} else if l.calls[0] != head {
+		l.search = search{}
 	}
 }
 

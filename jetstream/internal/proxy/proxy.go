@@ -21,6 +21,8 @@ type Client interface {
 	Respond(p *core.Publisher, r *Result)
 	// GiveUp responds to a request without an executor.
 	GiveUp(p *core.Publisher, g *GivenUp)
+	// Refuse responds to a request that was not executed, because too many are open.
+	Refuse(p *core.Publisher)
 }
 
 // GivenUp is what a proxy knows about a request for which it has found no executor.
@@ -57,6 +59,9 @@ type Proxy struct {
 	timer    *time.Timer        // calls tick; nil while no request is open
 	isClosed bool
 
+	numRefused    int       // the refused requests that Submit has yet to report
+	nextClearance time.Time // when a full proxy next refuses its open requests
+
 	// outbox holds what must be done in order, but without the lock. Only the goroutine that has set isFlushing does it.
 	outbox, spareOutbox []outgoing
 	isFlushing          bool
@@ -68,7 +73,7 @@ type contact struct {
 	heardAt time.Time
 }
 
-// outgoing is an attempt for a server, or else a call that is given up.
+// outgoing is an attempt for a server, or else a call that is given up, or else one that is refused.
 type outgoing struct {
 	server  string
 	attempt *Attempt
@@ -93,17 +98,48 @@ func New(opt Options) *Proxy {
 	}
 }
 
-// Submit takes charge of a request. If too many requests are open, it drops all of them, and returns their number. [J-128]
-func (x *Proxy) Submit(p *core.Publisher, q *Request, client Client) (dropped int) {
+// Submit takes charge of a request. If too many requests are open, it refuses this one and all others, except for changes that are under
+// way. The result is the number of refused requests that the caller must report. [J-128]
+func (x *Proxy) Submit(p *core.Publisher, q *Request, client Client) (numRefused int) {
 	x.mu.Lock()
 	defer x.flushAndUnlock(p)
 	if x.isClosed {
 		return 0
 	}
-	if len(x.open) >= x.opt.Limit {
-		return 1 + x.dropAll()
+	now := time.Now()
+	mayClear := !now.Before(x.nextClearance)
+	if len(x.open) < x.opt.Limit {
+		x.openCall(q, client, now)
+	} else {
+		if mayClear {
+			x.refuseWaiting(now)
+		}
+		x.refuse(client)
 	}
-	key, now := laneKey{q.Caller, q.Owner, q.Stream}, time.Now()
+	if mayClear {
+		numRefused, x.numRefused = x.numRefused, 0
+	}
+	return numRefused
+}
+
+// refuseWaiting refuses the open requests that are not under way. If that makes little room, it is not due again for a while, so that
+// the next requests do not each cost a search and a report.
+func (x *Proxy) refuseWaiting(now time.Time) {
+	for _, l := range x.lanes {
+		l.refuseWaiting()
+	}
+	if len(x.open) > x.opt.Limit/2 {
+		x.nextClearance = now.Add(checkInterval)
+	}
+}
+
+func (x *Proxy) refuse(client Client) {
+	x.numRefused++
+	x.outbox = append(x.outbox, outgoing{client: client})
+}
+
+func (x *Proxy) openCall(q *Request, client Client, now time.Time) {
+	key := laneKey{q.Caller, q.Owner, q.Stream}
 	l := x.lanes[key]
 	if l == nil {
 		l = &lane{proxy: x, key: key}
@@ -116,7 +152,6 @@ func (x *Proxy) Submit(p *core.Publisher, q *Request, client Client) (dropped in
 	if x.timer == nil {
 		x.timer = time.AfterFunc(tickInterval, x.tick)
 	}
-	return 0
 }
 
 // HandleResult handles the reply to an attempt. It does not retain the header and body.
@@ -156,14 +191,8 @@ func (x *Proxy) Close() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.isClosed = true
-	x.dropAll()
-}
-
-func (x *Proxy) dropAll() (n int) {
-	n, x.floor = len(x.open), x.lastSeq+1
 	clear(x.open)
 	clear(x.lanes)
-	return n
 }
 
 // tick is the retry loop.
@@ -223,9 +252,12 @@ func (x *Proxy) sendUnlocked(p *core.Publisher, batch []outgoing) {
 	x.mu.Unlock()
 	defer x.mu.Lock()
 	for _, o := range batch {
-		if o.givenUp != nil {
+		switch {
+		case o.givenUp != nil:
 			o.client.GiveUp(p, o.givenUp)
-		} else if !x.opt.Send(p, o.server, o.attempt) {
+		case o.client != nil:
+			o.client.Refuse(p)
+		case !x.opt.Send(p, o.server, o.attempt):
 			x.HandleResult(p, &Result{Ticket: o.attempt.Ticket, From: o.server, Outcome: undelivered})
 		}
 	}

@@ -62,6 +62,8 @@ func (s *stage) GiveUp(p *core.Publisher, _ *GivenUp) {
 	s.Respond(p, &Result{Body: []byte("given up")})
 }
 
+func (s *stage) Refuse(p *core.Publisher) { s.Respond(p, &Result{Body: []byte("refused")}) }
+
 // volunteer replies to the query for the first request.
 func (s *stage) volunteer(server string, run uint64, rank Rank) {
 	s.HandleResult(nil, &Result{Ticket: ticket(1, 1, 0, 0), From: server, FromRun: run, Outcome: Refused, Rank: rank})
@@ -200,6 +202,13 @@ func TestProxy(t *testing.T) {
 			s.volunteer("B", 20, Responsible)
 			s.reply("B", 20, 2, Succeeded, "created")
 		}, 2, []string{"created"}},
+		"a long change gets its response while its executor replies": {Change, replicated, func(s *stage) {
+			for range 3 * maxWait / time.Second {
+				time.Sleep(time.Second)
+				s.volunteer("A", 10, Responsible)
+			}
+			s.reply("A", 10, 1, Succeeded, "purged")
+		}, 1, []string{"purged"}},
 		"the search for an executor ends": {Read, replicated, func(s *stage) {
 			s.locked(func() { s.absent = "A" })
 		}, 1, []string{"given up"}},
@@ -221,13 +230,47 @@ func TestProxy(t *testing.T) {
 	}
 }
 
-func TestFullProxyDropsAllRequests(t *testing.T) {
+// [J-128]
+func TestFullProxyRefusesAllRequests(t *testing.T) {
 	s := newStage(t, replicated)
 	for _, want := range []int{0, 0, 0, 4, 0} {
-		if dropped := s.Submit(nil, new(Request), s); dropped != want {
-			t.Errorf("%d requests are dropped, want %d", dropped, want)
+		if n := s.Submit(nil, new(Request), s); n != want {
+			t.Errorf("%d requests are refused, want %d", n, want)
 		}
 	}
+	s.locked(func() {
+		if !slices.Equal(s.responses, slices.Repeat([]string{"refused"}, 4)) {
+			t.Errorf("the responses are %q, want four refusals", s.responses)
+		}
+	})
+}
+
+// Changes that are under way get their own responses. The refusals behind them are reported together. [J-128]
+func TestFullProxyKeepsChangesUnderWay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStage(t, replicated)
+		submit := func(want int) {
+			t.Helper()
+			if n := s.Submit(nil, &Request{Kind: Change}, s); n != want {
+				t.Errorf("%d refusals are reported, want %d", n, want)
+			}
+		}
+		submit(0)
+		s.volunteer("A", 10, Responsible)
+		s.reply("A", 10, 1, Succeeded, "first")
+		s.rememberLeader("G", "A")
+		for _, want := range []int{0, 0, 0, 1, 0} {
+			submit(want)
+		}
+		time.Sleep(checkInterval)
+		submit(2)
+		s.HandleResult(nil, &Result{Ticket: ticket(1, 2, 1, 0), From: "A", FromRun: 10, Body: []byte("second"), Outcome: Succeeded})
+		s.locked(func() {
+			if want := []string{"first", "refused", "refused", "refused", "second"}; !slices.Equal(s.responses, want) {
+				t.Errorf("the responses are %q, want %q", s.responses, want)
+			}
+		})
+	})
 }
 
 func TestExecutor(t *testing.T) {
