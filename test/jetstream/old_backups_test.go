@@ -58,3 +58,34 @@ func TestBackupsOfReleasesAreRestored(t *testing.T) {
 		})
 	}
 }
+
+// The last release has written the plain name of an external source into its messages. The restored stream goes on after them. [J-120]
+func TestOldBackupKeepsItsExternalSource(t *testing.T) {
+	config := func() string {
+		return fmt.Sprintf(`jetstream { store_dir: %q }, mappings { "FAR.API.>": "$JS.API.>" }`, t.TempDir())
+	}
+	expectCopy := func(js jetstream.JetStream, seq uint64) {
+		m := eventually(t, "the message is sourced", func() (*jetstream.RawStreamMsg, error) {
+			return must[jetstream.Stream](t)(js.Stream(t.Context(), "S")).GetMsg(t.Context(), seq)
+		})
+		if string(m.Data) != fmt.Sprint(seq) {
+			t.Errorf("message %d is a copy of %s", seq, m.Data)
+		}
+	}
+	ctx, js := open(t, harness.StartMidgeRelease(t, harness.LastRelease, config()))
+	must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "FROM"}))
+	for seq := 1; seq <= 3; seq++ {
+		must[*jetstream.PubAck](t)(js.Publish(ctx, "FROM", fmt.Append(nil, seq)))
+	}
+	from := &jetstream.StreamSource{Name: "FROM", External: &jetstream.ExternalStream{APIPrefix: "FAR.API"}}
+	must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Sources: []*jetstream.StreamSource{from}}))
+	expectCopy(js, 3)
+	about, chunks := backup(t, js.Conn(), "S")
+	originAbout, originChunks := backup(t, js.Conn(), "FROM")
+
+	ctx, js = open(t, harness.StartEmbedded(t, config()))
+	restore(t, js.Conn(), "FROM", originAbout, originChunks)
+	must[*jetstream.PubAck](t)(js.Publish(ctx, "FROM", []byte("4")))
+	restore(t, js.Conn(), "S", about, chunks)
+	expectCopy(js, 4)
+}

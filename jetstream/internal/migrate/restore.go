@@ -125,7 +125,7 @@ func (r *streamRestorer) finishRestore(lastSeq uint64) error {
 		if err != nil {
 			return err
 		}
-		state := r.sources.resumeState(cfg)
+		state := r.sources.resumeRestored(cfg, r.config.Sources)
 		s.Propose(cursor, consumer.StateChange{Kind: consumer.Reset, State: &state})
 	}
 	return s.CommitRestore()

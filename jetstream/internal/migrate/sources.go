@@ -90,6 +90,24 @@ func (p sourcePositions) resumeState(cfg *api.StreamSource) store.ConsumerState 
 	return store.ConsumerState{Delivered: at, AckFloor: at}
 }
 
+// resumeRestored is resumeState for one of the sources of a restored stream. Earlier releases have written the plain name of an
+// external origin. Such a position is the source's own unless another source has that name too.
+func (p sourcePositions) resumeRestored(cfg *api.StreamSource, all []*api.StreamSource) store.ConsumerState {
+	state := p.resumeState(cfg)
+	hasNamesake := slices.ContainsFunc(all, func(other *api.StreamSource) bool {
+		isOtherOrigin := other.Name == cfg.Name && headers.QualifyName(other) != headers.QualifyName(cfg)
+		return isOtherOrigin && slices.ContainsFunc(source.NormalTransforms(other), func(t api.SubjectTransform) bool {
+			return slices.Contains(source.NormalTransforms(cfg), t)
+		})
+	})
+	if state.Delivered.Stream > 0 || hasNamesake {
+		return state
+	}
+	plain := *cfg
+	plain.External = nil
+	return p.resumeState(&plain)
+}
+
 // laterPosition returns the position that was recorded later. It may be the lower one, if the origin was recreated.
 func laterPosition(a, b sourcePosition) sourcePosition {
 	if cmp.Or(cmp.Compare(a.RecordedAtSeq, b.RecordedAtSeq), cmp.Compare(a.Seq, b.Seq)) > 0 {

@@ -45,3 +45,15 @@ func TestSourcesResumeWhereTheyWere(t *testing.T) {
 		}
 	}
 }
+
+// A position under a plain name is not that of an external source if it may be that of another stream with the same name.
+func TestRestoredSourceLeavesItsNamesakesPosition(t *testing.T) {
+	var p sourcePositions
+	p.addFromMessage(&store.Record{Seq: 1, Header: []byte("NATS/1.0\r\nNats-Stream-Source: S 7 > > a AbCdEfGh\r\n\r\n")})
+	external := &api.StreamSource{Name: "S", External: &api.ExternalStream{APIPrefix: "EU.API"}}
+	for other, want := range map[*api.StreamSource]uint64{{Name: "S"}: 0, {Name: "S", FilterSubject: "b"}: 7, {Name: "T"}: 7} {
+		if at := p.resumeRestored(external, []*api.StreamSource{other, external}).Delivered.Stream; at != want {
+			t.Errorf("beside %+v it resumes after %d, want %d", other, at, want)
+		}
+	}
+}
