@@ -58,11 +58,18 @@ func newAccount(e *Engine, ca *core.Account) *account {
 		},
 		Account: ca, Broker: e.broker, Log: e.log, Interest: &e.interest, Batches: &e.batches, Host: acc,
 		Redo:            e.redo,
+		IsUpgrading:     e.isUpgrading,
 		ConsumerCleaner: source.NewConsumerCleaner(ca, e.broker, layout.ConsumerDeletionsFile{FS: o.FS, StoreDir: o.Dir, AccountDir: func() string { return acc.catalog.Dir() }}),
 	}
 	notice.SetHandler(ca, func(n *notice.Notice) { e.receiveNotice(ca.Name(), n) })
 	acc.catalog = e.catalogs.NewCatalog(acc.streamEnv, acc.publishStreamElected, acc.markInUse)
 	return acc
+}
+
+// isUpgrading is stream.Env.IsUpgrading.
+func (e *Engine) isUpgrading() bool {
+	ce := e.cluster.Load()
+	return ce != nil && ce.node.State().IsUpgrading()
 }
 
 // AddUsage adds to the bytes that the account and the server have stored. It implements stream.Host.

@@ -125,6 +125,11 @@ type State struct {
 // IsCurrent reports whether the meta group has a leader, and this server has caught up with it.
 func (s *State) IsCurrent() bool { return s.Usable && s.Leader != "" && s.CaughtUp }
 
+// IsUpgrading reports whether a server of the last release is online.
+func (s *State) IsUpgrading() bool {
+	return slices.ContainsFunc(s.Present, func(peer Peer) bool { return peer.ProtocolLevel < protocolLevel })
+}
+
 // ErrNoLeader means that the meta group has no leader, or that this server is not the leader.
 var ErrNoLeader = errors.New("this server is not the meta leader")
 

@@ -37,7 +37,7 @@ type Peer struct {
 
 const (
 	// protocolLevel is the version of the protocol between JetStream servers that this server announces.
-	protocolLevel = 2
+	protocolLevel = 3
 	// minProtocolLevel is that of the last release. A server with a lower one is too old to be a member (admission.go).
 	minProtocolLevel = 2
 )

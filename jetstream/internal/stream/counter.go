@@ -104,8 +104,17 @@ func (in *ingester) findSourcedIncrement(p *incomingMessage, header string) (inc
 		}
 	}
 	before.Add(before, totals.Remove(name, subj))
+	if name != plainName && !totals.Has(plainName, subj) && in.mayGetOldLeader() && !src.HasNamesake() {
+		name = plainName // that leader would otherwise count the source a second time
+	}
 	totals.Set(name, subj, value)
 	return new(big.Int).Sub(value, before), totals.String()
+}
+
+// mayGetOldLeader reports whether a server of the last release may lead the stream next.
+func (in *ingester) mayGetOldLeader() bool {
+	s := in.stream
+	return s.Config().Replicas > 1 && s.Env.IsUpgrading != nil && s.Env.IsUpgrading()
 }
 
 // maxCounterLookback is how many of a counter's latest messages ownsPlainName reads.
