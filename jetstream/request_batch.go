@@ -62,7 +62,9 @@ func (b *requestBatch) run() {
 		return
 	}
 	b.requests = nil
-	runInOneTurn(requests)
+	for rest := requests; len(rest) > 0; {
+		rest = runInOneTurn(rest)
+	}
 	requests = slices.DeleteFunc(requests, func(r *request) bool { return r.responded })
 	for _, r := range requests {
 		r.runWithRecovery(func() { r.call.result = r.finishCall(r.call) })
@@ -78,17 +80,21 @@ func (b *requestBatch) run() {
 	b.publisher.EndBatch()
 }
 
-// runInOneTurn runs the calls of requests on their stream, and waits for the commit.
-func runInOneTurn(requests []*request) {
+// runInOneTurn runs the calls of requests on their stream, and waits for the commit. It returns the requests behind one that has
+// started a long removal. Finishing that for them would put all of it into one Raft entry. [JC-191]
+func runInOneTurn(requests []*request) (rest []*request) {
 	s := requests[0].target
 	for _, r := range requests {
 		r.call.failed = stream.ErrStreamGone
 	}
 	// The error can be ignored, because each call gets its own. They may differ, since a call can commit early.
 	_ = s.Inspect(func() {
-		for _, r := range requests {
+		for i, r := range requests {
+			if i > 0 && s.IsRemoving() {
+				rest = requests[i:]
+				return
+			}
 			c := r.call
-			s.FinishRemovals() // the previous request may have started one
 			c.hasRun = true
 			c.run()
 			s.AfterTurn(func(failed error) {
@@ -99,6 +105,7 @@ func runInOneTurn(requests []*request) {
 			})
 		}
 	})
+	return rest
 }
 
 // runCallNow runs r.call outside any batch, for a handler that needs its result.

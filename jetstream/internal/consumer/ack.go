@@ -178,10 +178,11 @@ func (c *Consumer) ack(t AckTokens) {
 
 // releaseMessages lets the stream remove acknowledged messages, whose sequences are sorted.
 func (c *Consumer) releaseMessages(seqs []uint64) {
-	// Later steps find the messages by the consumer's filters and position, so these must tell, and must still be there.
+	// Later steps find the messages by the consumer's filters. In a work queue they also need its position, so it must still be there.
 	isLasting := !c.IsVolatile() && c.cfg.InactiveThreshold == 0 && !IsForMirrorOrSource(c.cfg)
+	isFoundLater := isLasting || c.stream.Config().Retention == api.InterestRetention
 	hasPlainHistory := len(seqs) > 1 && seqs[0] > max(c.strandedUpTo, c.outcomes.refilteredUpTo)
-	if isLasting && hasPlainHistory && c.stream.RemoveInStepsIfMany(c, store.SeqRange{First: seqs[0], Last: seqs[len(seqs)-1]}, len(seqs)) {
+	if isFoundLater && hasPlainHistory && c.stream.RemoveInStepsIfMany(c, store.SeqRange{First: seqs[0], Last: seqs[len(seqs)-1]}, len(seqs)) {
 		return
 	}
 	for _, seq := range seqs {

@@ -17,6 +17,9 @@ type deferredChanges struct {
 	// removals has the removed messages that the state still lists, and whether each was purged. A new leader finds them again
 	// with ForgetRemovedDeliveries.
 	removals map[uint64]bool
+	// removedBefore stands for the removed messages before this sequence that had reached max_deliver. A purge may concern
+	// millions of them, and would take long if it listed each.
+	removedBefore uint64
 }
 
 // deferralDelay is the time between two attempts to propose deferred changes.
@@ -34,6 +37,7 @@ func (d *deferredChanges) deliveryTime(p store.Pending) int64 {
 func (d *deferredChanges) dropOutdated(ch *StateChange) {
 	if ch.Kind == Reset {
 		d.times, d.giveUps, d.removals = nil, nil, nil
+		d.removedBefore = 0
 	} else if ch.Kind == Deliver && d.times != nil {
 		delete(d.times, ch.Delivery.StreamSeq)
 	}
@@ -55,24 +59,41 @@ func (c *Consumer) deferGiveUp(seq uint64, how failure) {
 	c.setDeferralTimer()
 }
 
-func (c *Consumer) deferRemoval(seq uint64, purged bool) {
+func (c *Consumer) deferRemoval(seq uint64, purged, isPending bool) {
+	c.setDeferralTimer()
+	if firstSeq := c.env.Messages.State().FirstSeq; seq < firstSeq && !isPending {
+		c.deferred.removedBefore = firstSeq
+		return
+	}
 	if c.deferred.removals == nil {
 		c.deferred.removals = make(map[uint64]bool)
 	}
 	c.deferred.removals[seq] = purged
-	c.setDeferralTimer()
+}
+
+// isRemovalDeferred reports whether a message that the state lists is known to be removed.
+func (c *Consumer) isRemovalDeferred(seq uint64) bool {
+	if seq < c.deferred.removedBefore {
+		if _, isPending := c.state.State().GetPending(seq); !isPending {
+			return true
+		}
+	}
+	_, isDeferred := c.deferred.removals[seq]
+	return isDeferred
 }
 
 // countUnacked returns num_ack_pending and num_redelivered, without the removed messages that the state still lists.
 func (c *Consumer) countUnacked() (numPending, numRedelivered int) {
 	st := c.state.State()
-	numPending, numRedelivered = st.NumPending(), st.NumRedelivered()
+	numPending = st.NumPending()
 	for seq := range c.deferred.removals {
 		if _, isPending := st.GetPending(seq); isPending {
 			numPending--
 		}
-		if st.Redelivered[seq] > 1 {
-			numRedelivered--
+	}
+	for seq, count := range st.Redelivered {
+		if count > 1 && !c.isRemovalDeferred(seq) {
+			numRedelivered++
 		}
 	}
 	return numPending, numRedelivered
@@ -119,16 +140,14 @@ const maxReplacedEntries = 256
 
 // proposeDeferredRemovals takes removed messages out of the state while the next commit has room, and reports whether none is left.
 func (c *Consumer) proposeDeferredRemovals() (done bool) {
-	d, st := &c.deferred, c.state.State()
-	numLeft := len(st.Redelivered) - len(d.removals)
-	isMostlyRemoved := st.NumPending() == 0 && numLeft < min(len(d.removals), maxReplacedEntries)
-	if isMostlyRemoved && c.stream.HasRoomForChanges() {
-		rest := st.Clone()
-		for seq := range d.removals {
-			rest.Ack(seq, false)
-		}
-		c.propose(StateChange{Kind: Reset, State: &rest})
+	d := &c.deferred
+	if len(d.removals) == 0 && d.removedBefore == 0 {
+		return true
 	}
+	if !c.stream.HasRoomForChanges() {
+		return false
+	}
+	c.replaceStateIfMostlyRemoved()
 	for seq, purged := range d.removals {
 		if !c.stream.HasRoomForChanges() {
 			return false
@@ -137,5 +156,40 @@ func (c *Consumer) proposeDeferredRemovals() (done bool) {
 		c.dropDelivery(seq, purged)
 	}
 	d.removals = nil
+	if d.removedBefore == 0 {
+		return true
+	}
+	for seq := range c.state.State().Redelivered {
+		if !c.isRemovalDeferred(seq) {
+			continue
+		}
+		if !c.stream.HasRoomForChanges() {
+			return false
+		}
+		c.dropDelivery(seq, true)
+	}
+	d.removedBefore = 0
 	return true
+}
+
+// replaceStateIfMostlyRemoved proposes the state without the removed messages, if that is smaller than their removals.
+func (c *Consumer) replaceStateIfMostlyRemoved() {
+	st := c.state.State()
+	if st.NumPending() > 0 {
+		return
+	}
+	left := make(map[uint64]uint64)
+	for seq, count := range st.Redelivered {
+		if c.isRemovalDeferred(seq) {
+			continue
+		}
+		left[seq] = count
+		if len(left) == maxReplacedEntries {
+			return
+		}
+	}
+	if numRemoved := len(st.Redelivered) - len(left); numRemoved > len(left) {
+		rest := &store.ConsumerState{Delivered: st.Delivered, AckFloor: st.Delivered, Redelivered: left}
+		c.propose(StateChange{Kind: Reset, State: rest})
+	}
 }

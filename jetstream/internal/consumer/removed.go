@@ -12,21 +12,25 @@ import (
 
 // unackedSeqs returns, in ascending order, the sequences of the messages that are unacknowledged or have reached
 // max_deliver. It returns only sequences that are lower than limit.
-func (c *Consumer) unackedSeqs(limit uint64) (list []uint64) {
-	st := c.state.State()
-	st.EachPending(func(w store.Pending) bool {
-		if w.StreamSeq >= limit {
-			return false
-		}
-		list = append(list, w.StreamSeq)
-		return true
-	})
+func (c *Consumer) unackedSeqs(limit uint64) []uint64 {
+	st, list := c.state.State(), c.pendingSeqs(limit)
 	for seq := range st.Redelivered {
 		if _, pending := st.GetPending(seq); !pending && seq < limit {
 			list = append(list, seq)
 		}
 	}
 	slices.Sort(list)
+	return list
+}
+
+// pendingSeqs is like unackedSeqs, without the messages that have reached max_deliver.
+func (c *Consumer) pendingSeqs(limit uint64) (list []uint64) {
+	for p := range c.state.State().EachPending {
+		if p.StreamSeq >= limit {
+			break
+		}
+		list = append(list, p.StreamSeq)
+	}
 	return list
 }
 
@@ -125,13 +129,30 @@ func (c *Consumer) UpdateAfterUnlistedRemovals(firstSeq, lastSeq uint64, purged 
 		c.pending.known, c.pending.wasOutdated = false, true
 	}
 	c.outcomes.missedUpTo = max(c.outcomes.missedUpTo, lastSeq)
-	if lastSeq >= firstSeq {
-		c.skipDeletedMessages()
+	if lastSeq < firstSeq {
+		c.forgetDeliveriesBefore(lastSeq+1, purged)
+		return
 	}
+	c.skipDeletedMessages()
 	for _, seq := range c.unackedSeqs(lastSeq + 1) {
-		if seq < firstSeq || c.isRemoved(seq) {
+		if !c.isRemovalDeferred(seq) && (seq < firstSeq || c.isRemoved(seq)) {
 			c.forgetDelivery(seq, purged)
 		}
+	}
+}
+
+// forgetDeliveriesBefore is like forgetDelivery for each message before endSeq. Once the commit is full, its time does not
+// depend on how many have reached max_deliver.
+func (c *Consumer) forgetDeliveriesBefore(endSeq uint64, purged bool) {
+	for _, seq := range c.pendingSeqs(endSeq) {
+		c.forgetDelivery(seq, purged)
+	}
+	if len(c.state.State().Redelivered) == 0 {
+		return
+	}
+	c.deferred.removedBefore = max(c.deferred.removedBefore, endSeq)
+	if !c.proposeDeferredRemovals() {
+		c.setDeferralTimer()
 	}
 }
 
@@ -152,11 +173,13 @@ func (c *Consumer) ForgetRemovedDeliveries() {
 // forgetDelivery stops waiting for the acknowledgement of a removed message. It publishes an advisory unless the message
 // was purged, and reports whether the message was pending.
 func (c *Consumer) forgetDelivery(seq uint64, purged bool) bool {
+	if c.isRemovalDeferred(seq) {
+		return false
+	}
 	st := c.state.State()
 	_, pending := st.GetPending(seq)
 	_, gaveUp := st.Redelivered[seq]
-	_, isDeferred := c.deferred.removals[seq]
-	if isDeferred || (!pending && !gaveUp) {
+	if !pending && !gaveUp {
 		return false
 	}
 	// The store logs acknowledgements in order as one, so these need no room.
@@ -164,7 +187,7 @@ func (c *Consumer) forgetDelivery(seq uint64, purged bool) bool {
 	if isOldest || c.stream.HasRoomForChanges() {
 		c.dropDelivery(seq, purged)
 	} else {
-		c.deferRemoval(seq, purged)
+		c.deferRemoval(seq, purged, pending)
 	}
 	return pending
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/events"
+	"github.com/midge-nats/midge/jetstream/internal/headers"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )
@@ -41,6 +42,19 @@ type batchStaging struct {
 	ids         map[string]bool     // message ids of the earlier messages
 	counters    map[string]*big.Int // counter values after the earlier messages, by subject
 	numMessages uint64
+}
+
+// mayExceedEntry reports whether the open atomic batches together are too large for one Raft entry. A turn then commits at most
+// one of them. [JC-191]
+func (br *batcher) mayExceedEntry() bool {
+	return br.stagedBytes > maxMessageBytes && br.stream.isReplicated()
+}
+
+// endsAtomicBatch reports whether an item asks to commit an atomic batch.
+func endsAtomicBatch(it *inboxItem) bool {
+	var h headers.Publish
+	h.Parse(it.header)
+	return h.BatchCommit != nil
 }
 
 // handleAtomicBatch handles one message of an atomic batch.

@@ -3,12 +3,14 @@ package stream
 import (
 	"fmt"
 	"os"
+	"runtime"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/queue"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -287,4 +289,90 @@ func TestEntriesDoNotGrowWithDueSchedules(t *testing.T) {
 			t.Errorf("%d schedules have fired, want %d", got, numSchedules)
 		}
 	})
+}
+
+// Once the commit is full, a purge does no work for each message that a consumer has given up. [JC-191]
+func TestPurgeDoesNotListGivenUpMessages(t *testing.T) {
+	const n, numConsumers = 60_000, 4
+	synctest.Test(t, func(t *testing.T) {
+		b := newRemovalBench(t, api.StreamConfig{Replicas: 3})
+		b.fill(n, "", func(int) string { return "s.0" })
+		end := store.SeqPair{Consumer: 2 * n, Stream: n}
+		givenUp := store.ConsumerState{Delivered: end, AckFloor: end, Redelivered: make(map[uint64]uint64)}
+		for seq := range uint64(n) {
+			givenUp.Redelivered[seq+1] = 2
+		}
+		for i := range numConsumers {
+			cfg := api.ConsumerConfig{Durable: fmt.Sprint("C", i), MaxDeliver: 2, DeliverPolicy: api.DeliverNew}
+			state, err := b.stream.Messages.Consumer(b.addPushConsumer(t, cfg, 1).Name())
+			if err != nil {
+				t.Fatal(err)
+			}
+			b.stream.Propose(state, consumer.StateChange{Kind: consumer.Reset, State: &givenUp})
+		}
+		b.replicate(t)
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		if _, err := b.stream.Purge(store.Purge{Keep: 1000}); err != nil {
+			t.Fatal(err)
+		}
+		runtime.ReadMemStats(&after)
+		if size := after.TotalAlloc - before.TotalAlloc; size > 8*n*numConsumers {
+			t.Errorf("the purge allocates %d bytes", size)
+		}
+		for name, c := range b.stream.consumers {
+			if got := c.Info().NumRedelivered; got != 1000 {
+				t.Errorf("%s reports %d redelivered messages, want 1000", name, got)
+			}
+		}
+		checkEntrySize(t, b.settle(t), 5*maxStateChanges)
+		b.checkUnacked(t, 0, 1000)
+	})
+}
+
+// What a mirror has stored without acknowledging it is removed from an interest stream in steps. [JC-191]
+func TestEntriesDoNotGrowWithSourcedRange(t *testing.T) {
+	const n = 6 * stepMessages
+	synctest.Test(t, func(t *testing.T) {
+		b := newRemovalBench(t, api.StreamConfig{Replicas: 3, Retention: api.InterestRetention})
+		b.addPushConsumer(t, api.ConsumerConfig{Durable: "OTHER", FilterSubject: "s.0"}, 1)
+		b.addPushConsumer(t, api.ConsumerConfig{Durable: "MIRROR", FilterSubject: "s.1"}, 1)
+		b.fill(n+2, "", func(i int) string { return fmt.Sprint("s.", i%2) })
+		b.replicate(t)
+		c := b.stream.Consumer("MIRROR")
+		if _, err := c.Reset(n + 1); err != nil {
+			t.Fatal(err)
+		}
+		b.stream.AckSourcedRange(c, 1, n+1)
+		checkEntrySize(t, b.settle(t), 3*stepMessages)
+		follower := b.follower().Messages
+		if others, own := follower.SubjectState("s.0").Messages, follower.SubjectState("s.1").Messages; others != n/2+1 || own != 1 {
+			t.Errorf("%d messages of the other consumer and %d of its own are left, want %d and 1", others, own, n/2+1)
+		}
+	})
+}
+
+// Atomic batches that together exceed an entry are committed in turns of their own. [JC-191]
+func TestLargeBatchesDoNotShareATurn(t *testing.T) {
+	b := newRemovalBench(t, api.StreamConfig{Replicas: 3, AllowAtomicPublish: true})
+	b.replicate(t)
+	s := b.stream
+	send := func(id string, seq int, more string) {
+		b.publish("s.0", "", fmt.Sprintf("%s\r\nNats-Batch-Id: %s\r\nNats-Batch-Sequence: %d\r\n%s\r\n", api.HeaderVersion, id, seq, more), "x")
+	}
+	ids := []string{"a", "b", "c"}
+	for _, id := range ids {
+		b.run(func() { send(id, 1, "") })
+	}
+	s.groupEvents = queue.New[func()](1)
+	s.batcher.stagedBytes += maxMessageBytes // as if they were large
+	for _, id := range ids {
+		send(id, 2, "")
+		send(id, 3, "Nats-Batch-Commit: 1\r\n")
+	}
+	for range ids {
+		if s.input = s.inbox.take(turnInput{}, s.turnByteLimit()); len(s.input.items) != 2 {
+			t.Fatalf("a turn takes %d messages, want the 2 of one batch", len(s.input.items))
+		}
+	}
 }

@@ -268,6 +268,19 @@ func (b *inbox) take(t turnInput, maxBytes int) turnInput {
 	return turnInput{items, b.takeFinishedChunksLocked(items)}
 }
 
+// countBytesThrough returns the size of the oldest items up to and including the first for which isLast is true, but at most maxBytes.
+func (b *inbox) countBytesThrough(isLast func(*inboxItem) bool, maxBytes int) (size int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for i := range b.items {
+		size += b.items[i].size()
+		if size >= maxBytes || isLast(&b.items[i]) {
+			break
+		}
+	}
+	return min(size, maxBytes)
+}
+
 // takeFinishedChunksLocked removes and returns the chunks that no queued item points into, now that the given items have been
 // taken. A chunk with both taken and queued items stays with the queued ones, whose turn ends last.
 func (b *inbox) takeFinishedChunksLocked(taken []inboxItem) [][]byte {

@@ -141,6 +141,9 @@ func (rm *remover) hasRemoval(kind removalKind) bool {
 	return slices.ContainsFunc(rm.longRemovals, func(r *longRemoval) bool { return r.kind == kind })
 }
 
+// IsRemoving reports whether a long removal is unfinished. The stream holds back further calls until it is.
+func (s *Stream) IsRemoving() bool { return s.isRemoving.Load() }
+
 // hasRemovalWork reports whether continueRemovals has anything to do.
 func (s *Stream) hasRemovalWork() bool {
 	return len(s.remover.longRemovals) > 0 || len(s.heldCalls) > 0

@@ -164,6 +164,12 @@ func (rm *remover) isUnneeded(kind removalKind, seq uint64, subj []byte) bool {
 // other consumer needs. Consumer c feeds a mirror or source, which has already stored these messages but has not
 // acknowledged them.
 func (s *Stream) AckSourcedRange(c *consumer.Consumer, from, to uint64) {
+	if from < to && s.Config().Retention == api.InterestRetention {
+		n := min(to-from, s.Messages.State().Messages)
+		if s.RemoveInStepsIfMany(c, store.SeqRange{First: from, Last: min(to-1, s.lastSeq)}, int(n)) {
+			return
+		}
+	}
 	var rec store.Record
 	filter := store.NewFilter(c.Config().Filters()...)
 	for from < to {

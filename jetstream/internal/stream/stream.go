@@ -271,7 +271,7 @@ func (s *Stream) runInlineTurn() {
 		s.inbox.signal()
 		return
 	}
-	ok := !s.mayAwaitAllowance()
+	ok := !s.mayAwaitAllowance() && !s.batcher.mayExceedEntry()
 	if ok {
 		s.input, ok = s.inbox.takeAllUnlessStreamWoken(s.reusableTurnInput())
 	}
@@ -349,6 +349,9 @@ func (s *Stream) yieldToRaftEvents() {
 func (s *Stream) turnByteLimit() int {
 	if s.groupEvents == nil {
 		return math.MaxInt
+	}
+	if s.batcher.mayExceedEntry() {
+		return s.inbox.countBytesThrough(endsAtomicBatch, maxTurnBytes)
 	}
 	return maxTurnBytes
 }
