@@ -47,9 +47,9 @@ func (p *Publisher) noteReceiver(sub *Subscription, m *Msg) {
 	}
 }
 
-// TakeReceiver returns the client of acc on this server that has received the delivery which p has just published, or nil.
-// Call it after each delivery.
-func (p *Publisher) TakeReceiver(acc *Account) *ClientIdentity {
+// TakeReceiver returns the subscription through which a client of acc on this server has received the delivery which p has
+// just published, or nil. Call it after each delivery.
+func (p *Publisher) TakeReceiver(acc *Account) *Subscription {
 	if p.publishState == nil {
 		return nil
 	}
@@ -61,7 +61,7 @@ func (p *Publisher) TakeReceiver(acc *Account) *ClientIdentity {
 	if sub.IsEavesdropper() || sub.conn.Account() != acc {
 		return nil
 	}
-	return sub.conn.Identify()
+	return sub
 }
 
 // noteLinkDelivery is called for each JetStream delivery m that is about to be sent over the link c.

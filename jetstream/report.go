@@ -145,6 +145,7 @@ func (acc *account) streamDetail(s *stream.Stream, o api.JszOptions) *api.Stream
 	}
 	var consumers []*api.ConsumerInfo
 	err := s.Inspect(func() {
+		d.Latencies = s.Latencies()
 		for _, c := range s.SortedConsumers() {
 			consumers = append(consumers, c.Info())
 		}

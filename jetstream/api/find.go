@@ -85,6 +85,8 @@ type FoundMessage struct {
 	Subject string    `json:"subject,omitempty"`
 	ID      string    `json:"id,omitempty"`
 	Time    time.Time `json:"time,omitzero"`
+	// Traceparent is the header of that name, if it has the usual length. It needs a permit.
+	Traceparent string `json:"traceparent,omitempty"`
 	// Truncated is set if the end of Subject or ID was cut off, so that the response fits.
 	Truncated bool `json:"truncated,omitempty"`
 	// Damaged is set if the message is stored, but cannot be read.

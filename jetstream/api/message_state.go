@@ -41,7 +41,7 @@ const (
 	AttemptTimedOut     AttemptEnd = "timed_out" // the ack wait has passed
 	AttemptGivenUp      AttemptEnd = "given_up"  // the last one that max_deliver allows has failed; see LastFailure
 	AttemptTerminated   AttemptEnd = "terminated"
-	// AttemptUnknown means that it has ended in another way, as by the removal of the message, or that the leader does not know how.
+	// AttemptUnknown means that it has ended in another way, as by the answer to an earlier one, or that the leader does not know how.
 	AttemptUnknown AttemptEnd = "unknown"
 )
 
@@ -49,12 +49,14 @@ const (
 type Attempt struct {
 	// Delivery is the delivery count, 1 for the first. A list of attempts may leave some out.
 	Delivery uint64 `json:"delivery"`
-	// Client got the delivery. The acknowledgement may have come from the client of an earlier attempt.
+	// Client got the delivery.
 	Client *ClientIdentity `json:"client,omitempty"`
 	Start  time.Time       `json:"start,omitzero"`
 	// Duration is the time from Start to the end or, for an open attempt, to the time of the response.
 	Duration time.Duration `json:"duration,omitempty"`
 	End      AttemptEnd    `json:"end"`
+	// AcknowledgedAfter is the time from Start to an acknowledgement that came after the attempt had failed.
+	AcknowledgedAfter time.Duration `json:"acknowledged_after,omitempty"`
 }
 
 // ConsumerMessageState is the state of one message for one consumer. Members that are unknown or do not apply are zero. [I-21]

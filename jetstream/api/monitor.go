@@ -169,6 +169,9 @@ type StreamDetail struct {
 	// Causes has the cause of each of Consumers, by its name. It is set only with both the Busiest and the Causes option, which
 	// together put the stuck consumers and their streams first. [I-14]
 	Causes map[string]Cause `json:"causes,omitempty"`
+
+	// Latencies is for /metrics. It is set with the Consumers option, once the stream has delivered a message here.
+	Latencies *StreamLatencies `json:"-"`
 }
 
 // ConsumerGroup pairs a consumer's name with the name of its Raft group.

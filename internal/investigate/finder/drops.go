@@ -84,10 +84,10 @@ func (r *Result) resolveGivenUp() {
 		switch {
 		case c == nil || c.State != api.StateSettled || (c.Started != nil && !d.Time.After(*c.Started)):
 		case d.IsLateAck():
-			*c = api.ConsumerMessageState{Name: c.Name, State: api.StateAcknowledged, Detail: "late, after the consumer had given it up"}
+			*c = api.ConsumerMessageState{Name: c.Name, State: api.StateAcknowledged, Detail: "late, after the consumer had given it up", Attempts: c.Attempts}
 		case c.Started != nil:
 			*c = api.ConsumerMessageState{
-				Name: c.Name, State: api.StateMaxDeliveries, Time: new(d.Time),
+				Name: c.Name, State: api.StateMaxDeliveries, Time: new(d.Time), Attempts: c.Attempts,
 				Detail: "according to the history, which has no later acknowledgement; the leader no longer knows",
 			}
 		}
@@ -103,7 +103,7 @@ func (r *Result) resolveRemovals(q *Query) {
 		switch c := r.MessageOf(&d).findConsumer(d.Consumer); {
 		case c == nil || !isRemovalByLimit(&d):
 		case c.State == api.StateSettled && d.IsLateAck():
-			*c = api.ConsumerMessageState{Name: c.Name, State: api.StateAcknowledged, Detail: "after the stream had removed it"}
+			*c = api.ConsumerMessageState{Name: c.Name, State: api.StateAcknowledged, Detail: "after the stream had removed it", Attempts: c.Attempts}
 		case c.State == api.StateSettled:
 			c.Detail = "it may have been delivered and handled, so check that before publishing it again"
 		case c.State == api.StateAcknowledged && !c.Implied && (isForOne || d.Messages <= 1):

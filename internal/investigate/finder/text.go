@@ -208,17 +208,9 @@ func describeRollup(stream string, r *api.RollupMessage) string {
 }
 
 func (t *resultText) describeState(m *Message, c *api.ConsumerMessageState) string {
-	at, deliveries := "", ""
+	at, deliveries := "", describeDeliveries(c)
 	if c.Time != nil {
 		at = " at " + t.clock(*c.Time)
-	}
-	if c.Deliveries == 1 {
-		deliveries = ", after 1 delivery"
-	} else if c.Deliveries > 1 {
-		deliveries = ", after " + wording.Thousands(c.Deliveries) + " deliveries"
-	}
-	if h := c.Holder; h != nil && deliveries != "" && cmp.Or(h.Name, h.User) != "" {
-		deliveries += " to " + wording.Text(cmp.Or(h.Name, "user "+h.User))
 	}
 	text := wording.Text(string(c.State))
 	switch c.State {
@@ -258,15 +250,21 @@ func (t *resultText) describeState(m *Message, c *api.ConsumerMessageState) stri
 	case api.StateSettled:
 		text = "settled in an unknown way, so a loss cannot be ruled out"
 	case api.StateAcknowledged:
+		if c.Deliveries > 1 && c.Time == nil { // a late acknowledgement has a detail that continues the word
+			text += deliveries
+		}
 		if c.Implied && c.Detail == "" {
 			text += ", perhaps only by the acknowledgement of a later message, because ack_policy is all"
 		}
-		if h := c.Holder; h != nil && cmp.Or(h.Name, h.User) != "" {
+		if h := c.Holder; c.Deliveries <= 1 && nameClient(h) != "" {
 			text += "; it was delivered to " + describeParty(&drops.Party{Name: h.Name, User: h.User})
 		}
 	}
 	if c.Detail != "" {
 		text += ": " + wording.Text(c.Detail)
+	}
+	if c.State == api.StateAcknowledged && c.Deliveries > 1 && c.Time != nil {
+		text += "; it had " + strings.TrimPrefix(deliveries, ", after ")
 	}
 	return text
 }

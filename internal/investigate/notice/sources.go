@@ -55,6 +55,9 @@ func (w *linkWitness) NoteReceiver(sub *core.Subscription, m *core.Msg) {
 	if names == nil || !budget.HasRoom(now, limit) || sub.IsEavesdropper() || m.IsImported() || sub.Conn().Account() != m.Account {
 		return
 	}
+	if sub.Subject() != string(m.Subject) && isBystander(w.publisher, m, sub.Conn()) {
+		return
+	}
 	if !m.Account.HidesTopology() && !core.IsStateSubject(reply) && budget.TryAdd(now, limit) {
 		id := sub.Conn().Identify()
 		n := &Notice{Kind: Received, Subject: string(reply), Client: id, Server: id.Server}

@@ -59,11 +59,13 @@ func (s *metricEmitter) emit(kind prometheus.ValueType, name string, value float
 func makeLabelPairs(labels []label) []*dto.LabelPair {
 	pairs := make([]*dto.LabelPair, len(labels))
 	for i, l := range labels {
-		pairs[i] = &dto.LabelPair{Name: new(l.name), Value: new(string([]rune(l.value)))}
+		pairs[i] = &dto.LabelPair{Name: new(l.name), Value: new(toValidUTF8(l.value))}
 	}
 	slices.SortFunc(pairs, func(a, b *dto.LabelPair) int { return strings.Compare(a.GetName(), b.GetName()) })
 	return pairs
 }
+
+func toValidUTF8(s string) string { return string([]rune(s)) }
 
 // sample is a prometheus.Metric that can share its labels. prometheus.NewConstMetric copies them for each metric, which takes most
 // of the memory of a scrape. The description names no labels; the registry takes them from Write.

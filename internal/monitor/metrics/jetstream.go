@@ -29,6 +29,7 @@ func (s *metricEmitter) emitJsz(z *api.Jsz) {
 	for _, a := range z.Details {
 		s.emitJetStreamAccount(a, labels)
 	}
+	s.emitLatencies(z.Details)
 	if z.Causes != nil {
 		s.emitCauses(z.Causes)
 	}

@@ -140,6 +140,7 @@ func (c *Consumer) ack(t AckTokens) {
 	} else {
 		c.recordAckAfterEnding(t)
 	}
+	c.acknowledgeAttempts(t, p, pending)
 	var released []uint64
 	if all && (c.env.TracesLifecycle || c.stream.Config().Retention != api.LimitsRetention) {
 		c.state.State().EachPending(func(w store.Pending) bool {
@@ -227,6 +228,7 @@ func (c *Consumer) nak(t AckTokens, arg []byte) {
 			Advisory: ev, Stream: c.env.Stream, Consumer: c.name, ConsumerSeq: t.ConsumerSeq, StreamSeq: t.StreamSeq, Deliveries: count,
 		}
 	})
+	c.answerAttempt(t, attemptRefused)
 	delay := nakDelay(arg)
 	c.evidence.lastNak, c.evidence.isLastNakPlain = c.env.Clock.Now(), delay <= 0
 	c.recordFailure(t.StreamSeq, delay <= 0)
@@ -284,8 +286,10 @@ func (c *Consumer) handleTermAck(t AckTokens, reason string) {
 		c.handleAckForNonPending(t.StreamSeq)
 		return
 	}
+	c.answerAttempt(t, attemptTerminated)
 	c.terminate(t.StreamSeq, endedByClient, reason)
 	if c.acksAreCumulative() {
+		t.Deliveries = 0 // it acknowledges no delivery of this message
 		c.ack(t)
 	}
 }

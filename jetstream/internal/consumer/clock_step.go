@@ -16,6 +16,7 @@ const maxStepForEvidence = 5 * time.Second
 // FollowClockStep keeps the consumer's waits at their lengths after a step of the wall clock, and its pause at its end.
 func (c *Consumer) FollowClockStep(step time.Duration) {
 	c.shiftAckWaits(step)
+	c.attempts.shiftOpenAttempts(step)
 	c.replay.prevSentAt += int64(step)
 	if c.replay.dueAt != 0 {
 		c.replay.dueAt += int64(step)

@@ -57,6 +57,7 @@ type Consumer struct {
 	activity  activity
 	outcomes  outcomes
 	holders   holders
+	attempts  attemptLog
 	incidents *incidents // nil until there is one
 
 	lastDeliveryTime, lastAckTime time.Time   // times of the last delivery and ack; zero if there was none
@@ -96,6 +97,7 @@ func (c *Consumer) NextSeq() uint64 { return max(c.state.State().Delivered.Strea
 func (c *Consumer) ResetToStoredState() {
 	c.resumeFromState()
 	c.outcomes.beginTerm(c)
+	c.matchAttemptsToState()
 	c.holders, c.evidence.progress = holders{inboxes: c.holders.inboxes}, nil
 	c.redelivery.resumeAckWaits(c)
 	c.stream.WakeConsumer(c)

@@ -203,8 +203,10 @@ func (c *Consumer) HandleNotice(n *notice.Notice) {
 	case n.Kind == notice.Departed:
 		c.recordRemoteDeparture(n)
 		return
+	case n.Kind == notice.Received && n.Inbox != "" && c.cfg.DeliverGroup != "":
+		return // the client is in no queue group, so it merely listens
 	case n.Kind == notice.Received && n.Inbox != "" && n.Client != nil && !n.IsForeign:
-		c.nameInbox(n.Inbox, n.Client)
+		c.nameInbox(n)
 	}
 	t, ok := ParseAck([]byte(n.Subject))
 	if d.seq = t.StreamSeq; !ok || !c.isOutstanding(d.seq) || !c.isOwnAckSubject(n.Subject, d.seq) {
@@ -214,7 +216,7 @@ func (c *Consumer) HandleNotice(n *notice.Notice) {
 	switch n.Kind {
 	case notice.Received:
 		if isPending && t.Deliveries == c.countDeliveries(d.seq) && !n.IsForeign {
-			c.holders.setHolder(c.state.State(), d.seq, n.Client)
+			c.nameHolder(d.seq, n.Client)
 		}
 	case notice.DeliveryDropped:
 		c.evidence.ensureTroubles().deliveryDrop = d
@@ -225,7 +227,7 @@ func (c *Consumer) HandleNotice(n *notice.Notice) {
 			return
 		}
 		if c.evidence.ensureTroubles().ackDrop = d; isPending && n.Client != nil && t.Deliveries == c.countDeliveries(d.seq) {
-			c.holders.setHolder(c.state.State(), d.seq, n.Client)
+			c.nameHolder(d.seq, n.Client)
 		}
 	}
 }

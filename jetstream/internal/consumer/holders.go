@@ -51,6 +51,19 @@ type holders struct {
 	clients   [maxClients]*core.ClientIdentity // as receivers, but one for each connection
 }
 
+// IdentifyClient returns the client that has received a delivery through sub. It returns nil if sub is nil, or merely listens
+// to a push consumer whose own client may be elsewhere.
+func (c *Consumer) IdentifyClient(sub *core.Subscription) *core.ClientIdentity {
+	switch {
+	case sub == nil:
+		return nil
+	case !c.cfg.Push():
+	case sub.Subject() != c.cfg.DeliverSubject, c.cfg.DeliverGroup != "" && sub.Queue() != c.cfg.DeliverGroup:
+		return nil
+	}
+	return sub.Conn().Identify()
+}
+
 // RecordReceiver notes that the message at seq was sent to a client, which is nil if it is not known.
 func (c *Consumer) RecordReceiver(seq uint64, isFirst bool, to *core.ClientIdentity) {
 	h, now := &c.holders, c.env.Clock.Now()
@@ -58,6 +71,9 @@ func (c *Consumer) RecordReceiver(seq uint64, isFirst bool, to *core.ClientIdent
 	if h.last = to; to != nil {
 		h.addReceiver(to, now)
 		h.addClient(to)
+	}
+	if !isFirst {
+		c.attempts.nameRepeat(seq, to)
 	}
 	switch {
 	case c.cfg.AckPolicy == api.AckNone:

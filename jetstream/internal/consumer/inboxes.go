@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/investigate/notice"
 )
 
 // maxInboxes is how many of the inboxes that it has last delivered to a consumer remembers.
@@ -48,18 +49,30 @@ func (h *holders) ensureInbox(subj []byte) *inbox {
 	return b
 }
 
-// nameInbox records which client on another server subscribes to subj.
-func (c *Consumer) nameInbox(subj string, client *core.ClientIdentity) {
-	key := hashInbox([]byte(subj))
+// nameInbox records which client on another server subscribes to the inbox of n.
+func (c *Consumer) nameInbox(n *notice.Notice) {
+	key, client := hashInbox([]byte(n.Inbox)), n.Client
 	for _, b := range c.holders.inboxes {
 		switch {
 		case b.key != key:
 		case !isNamed(b.client):
 			*b.client = *client
 		case *b.client != *client:
-			b.client = client // the earlier deliveries keep their holder
+			// The earlier deliveries keep their holder. Those from this one on were sent before the change was known.
+			c.unnameClient(b.client, c.findDeliveryTime(n.Subject))
+			b.client = new(*client)
 		}
 	}
+}
+
+// findDeliveryTime returns the time of the pending delivery with the given ack subject, or 0 if that is not known.
+func (c *Consumer) findDeliveryTime(ackSubject string) int64 {
+	t, _ := ParseAck([]byte(ackSubject))
+	p, isPending := c.state.State().GetPending(t.StreamSeq)
+	if !isPending || t.Deliveries != c.countDeliveries(t.StreamSeq) {
+		return 0
+	}
+	return c.currentAttempt(p).start
 }
 
 // isNamed reports whether id is neither nil nor the stand-in of an inbox whose client is unknown.

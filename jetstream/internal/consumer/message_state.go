@@ -146,7 +146,7 @@ func (c *Consumer) describeFinished(s *api.ConsumerMessageState, seq uint64, isG
 	default:
 		s.State, s.Implied = api.StateAcknowledged, c.cfg.AckPolicy == api.AckAll
 		if c.holders.receivers[1].client != nil {
-			s.Holder = c.showClient(c.holders.find(seq).holder, true)
+			s.Holder = c.ClientOf(seq)
 		}
 	}
 	// The state keeps a given-up message while the stream has it, unless max_deliver is 1 on a limits stream; see stopRedelivery.
@@ -162,7 +162,7 @@ func (c *Consumer) describeFinished(s *api.ConsumerMessageState, seq uint64, isG
 // describePending describes an unacknowledged message, without its subject and id. See showClient for showsClients.
 func (c *Consumer) describePending(p store.Pending, showsClients bool) api.PendingMessage {
 	run, now := c.holders.find(p.StreamSeq), c.env.Clock.Now()
-	m := api.PendingMessage{Seq: p.StreamSeq, Deliveries: c.countDeliveries(p.StreamSeq), Holder: c.showClient(run.holder, showsClients)}
+	m := api.PendingMessage{Seq: p.StreamSeq, Deliveries: c.countDeliveries(p.StreamSeq), Holder: c.showClient(c.findHolder(p.StreamSeq), showsClients)}
 	first := run.firstDelivered
 	if first == 0 && m.Deliveries == 1 && p.Time <= now {
 		first = p.Time

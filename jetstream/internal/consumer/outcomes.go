@@ -124,6 +124,8 @@ func (c *Consumer) recordReset(seq uint64) {
 	o.passed.removeFrom(seq)
 	o.inherited.removeFrom(seq)
 	o.markRepeated(func(ended uint64) bool { return ended >= seq })
+	c.forgetAttemptsFrom(seq)
+	c.env.noteOutcome()
 }
 
 // markRepeated marks the endings of the messages that will be delivered again.
@@ -138,7 +140,8 @@ func (o *outcomes) markRepeated(isRepeated func(seq uint64) bool) {
 // recordEnding remembers that a message is being given up or terminated. It sets the time and the holder of e.
 func (c *Consumer) recordEnding(e ending) {
 	o := &c.outcomes
-	e.at, e.holder = c.env.Clock.Now(), c.holders.find(e.seq).holder
+	e.at, e.holder = c.env.Clock.Now(), c.findHolder(e.seq)
+	c.env.noteOutcome()
 	if len(o.endings) < maxEndings {
 		o.endings = append(o.endings, e)
 		return

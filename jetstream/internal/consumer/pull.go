@@ -276,6 +276,7 @@ func (q *pullQueue) send(c *Consumer, d delivery) {
 	if p.inbox == nil {
 		p.inbox = c.holders.ensureInbox(p.reply)
 	}
+	c.beginAttempt(d)
 	c.stream.ReportReceiver(c.needsCommit(d), c, d.seq, d.count == 1, p.inbox.client)
 	q.pin.pinClientIfNewID(c, p, id)
 	c.redelivery.dequeueDelivered(d.seq)

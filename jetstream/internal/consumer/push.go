@@ -207,6 +207,7 @@ func (p *pushState) send(d delivery) bool {
 		p.inbox = c.holders.ensureInbox(p.subject)
 		p.inbox.client = new(core.ClientIdentity)
 	}
+	c.beginAttempt(d)
 	c.stream.ReportReceiver(c.needsCommit(d), c, d.seq, d.count == 1, p.inbox.client)
 	c.redelivery.dequeueDelivered(d.seq)
 	c.advancePastDelivery(d)

@@ -145,6 +145,7 @@ func (r *redeliveryState) queueAndSetTimer(c *Consumer, due []uint64) {
 			continue
 		}
 		how := c.findFailureOfDue(seq)
+		c.timeOutAttempt(seq, how)
 		if how == failedByTimeout {
 			c.evidence.lastTimeout = c.env.Clock.Now()
 		}
@@ -204,6 +205,7 @@ func (c *Consumer) stopRedelivery(seq uint64, how failure) {
 	// Decide whether to keep the message's delivery count. Interest and work queue streams need it even after a single
 	// delivery: the count marks the message as still needed, so the stream keeps it for dead-letter handlers.
 	remember := n > 1 || c.stream.Config().Retention != api.LimitsRetention
+	c.giveUpAttempt(seq)
 	if c.propose(StateChange{Kind: GiveUp, Seq: seq, Flag: remember}) == 0 {
 		return
 	}

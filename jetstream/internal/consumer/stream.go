@@ -89,7 +89,7 @@ type Stream interface {
 	DeleteConsumer(c *Consumer) error
 }
 
-// Env holds the dependencies and settings that all consumers of one stream share. Only NumConsumers and
+// Env holds the dependencies and settings that all consumers of one stream share. Only NumConsumers, Latencies and
 // the unexported fields change, on the stream's goroutine.
 type Env struct {
 	Stream          string    // the stream's name
@@ -117,9 +117,20 @@ type Env struct {
 	// Strays has the pull requests whose clients could not be reached. It is nil on a standalone server.
 	Strays *StrayPulls
 
+	// Latencies is updated by the consumers.
+	Latencies api.StreamLatencies
+	// OutcomesChanged, if not nil, is called when the delivery of a message has taken an unusual course. It must be very cheap.
+	OutcomesChanged func()
+
 	// lastRecounted has, for each wildcard filter, the consumer that last counted its messages after a large removal.
 	lastRecounted map[string]*Consumer
 	predecessors  predecessors
+}
+
+func (e *Env) noteOutcome() {
+	if e.OutcomesChanged != nil {
+		e.OutcomesChanged()
+	}
 }
 
 // StateChange describes one modification of a consumer's state, such as a delivery or an acknowledgement.

@@ -33,6 +33,18 @@ func HasTraceID(hdr, id []byte) bool {
 	})
 }
 
+// Traceparent returns the first traceparent header that has the length of version 00, or "".
+func Traceparent(hdr []byte) (value string) {
+	const length = 55
+	hasValue(hdr, traceparentName, func(v []byte) bool {
+		if len(v) == length {
+			value = string(v)
+		}
+		return value != ""
+	})
+	return value
+}
+
 // hasValue reports whether isWanted accepts the trimmed value of any line with the given name, in any case.
 func hasValue(hdr, name []byte, isWanted func(value []byte) bool) bool {
 	_, rest, _ := bytes.Cut(hdr, crlf)

@@ -90,6 +90,7 @@ func (x *Step) describeConsumer(leader Leader, c *consumer.Consumer, m *match) a
 			state.Missed, state.Uncertain, state.Filters = false, false, nil
 		}
 	}
+	c.AddAttempts(&state, m.Seq)
 	if !x.limits.Asker.SeesContent() {
 		state.Filters, state.Reason = nil, ""
 	}
@@ -97,6 +98,9 @@ func (x *Step) describeConsumer(leader Leader, c *consumer.Consumer, m *match) a
 	state.Ordered = cfg.AckPolicy == api.AckNone && cfg.Durable == "" && (cfg.MemoryStorage || cfg.FlowControl)
 	if !x.limits.Asker.SeesClients() {
 		state.Holder = nil
+		for i := range state.Attempts {
+			state.Attempts[i].Client = nil
+		}
 	}
 	return state
 }
@@ -211,6 +215,10 @@ func shrinkToFit(m *api.FoundMessage, maxBytes int) {
 			m.Consumers[0].Filters = nil
 		case len(m.Consumers) > 0 && m.Consumers[0].Reason != "":
 			m.Consumers[0].Reason = ""
+		case len(m.Consumers) > 0 && len(m.Consumers[0].Attempts) > 0:
+			m.Consumers[0].Attempts = m.Consumers[0].Attempts[1:]
+		case m.Traceparent != "":
+			m.Traceparent = ""
 		case *longer != "":
 			*longer, m.Truncated = strings.ToValidUTF8((*longer)[:len(*longer)/2], ""), true
 		default:

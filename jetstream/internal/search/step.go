@@ -258,6 +258,7 @@ func (x *Step) addRecord(rec *store.Record) {
 	}
 	m.Subject = string(rec.Subject)
 	m.setID(headers.MsgID(rec.Header))
+	m.Traceparent = headers.Traceparent(rec.Header)
 	o, ok := headers.ParseOrigin(rec.Header)
 	for _, src := range x.stream.Config().Sources {
 		if ok && namesSource(&o, src) && (m.CopyOf == nil || !m.CopyOf.External) {

@@ -398,5 +398,13 @@ func (s *Stream) ConsumerOfflineReason(name string) string {
 	return s.offlineReasons[layout.FileName(name)]
 }
 
+// Latencies returns a copy of the stream's histograms, or nil if they are empty. Call it on the stream's goroutine.
+func (s *Stream) Latencies() *api.StreamLatencies {
+	if s.consumerEnv.Latencies == (api.StreamLatencies{}) {
+		return nil
+	}
+	return new(s.consumerEnv.Latencies)
+}
+
 // NumVisibleConsumers returns the number of consumers that are visible to users. Any goroutine may call it.
 func (s *Stream) NumVisibleConsumers() int { return int(s.numVisibleConsumers.Load()) }

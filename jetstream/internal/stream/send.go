@@ -96,8 +96,9 @@ func (s *Stream) ReportReceiver(needsCommit bool, c *consumer.Consumer, seq uint
 
 // reportReceiverOf tells the consumer of d, if there is one, who has received the message that was published last.
 func (s *Stream) reportReceiverOf(d heldDelivery) {
-	if to := s.publisher.TakeReceiver(s.Env.Account); d.consumer != nil {
-		d.consumer.RecordReceiver(d.seq, d.isFirst, cmp.Or(to, d.standIn))
+	sub := s.publisher.TakeReceiver(s.Env.Account)
+	if d.consumer != nil {
+		d.consumer.RecordReceiver(d.seq, d.isFirst, cmp.Or(d.consumer.IdentifyClient(sub), d.standIn))
 	}
 }
 
