@@ -39,6 +39,7 @@ func (s *Server) WatchTraces(receive func(account string, body []byte, encoding 
 }
 
 // WatchSamples calls receive with the result for each message that any server traces because of its trace.sample option,
+// and with the lifecycle events of those messages, which [trace.ParseLife] recognizes,
 // until stop is called. The receive function may be called concurrently, must return quickly, and must not retain its
 // argument. WatchSamples is meant for HTTP handlers in other midge packages. [D-26]
 func (s *Server) WatchSamples(receive func(result []byte)) (stop func(), err error) {
@@ -46,14 +47,23 @@ func (s *Server) WatchSamples(receive func(result []byte)) (stop func(), err err
 	if acc == nil {
 		return nil, errNoSurvey
 	}
-	sub, err := acc.AddHandler(watch.SampleSubject, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+	handle := func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		receive(m.Payload())
 		return true
-	})
+	}
+	results, err := acc.AddHandler(watch.SampleSubject, "", handle)
 	if err != nil {
 		return nil, fmt.Errorf("results of standing watches: %w", err)
 	}
-	return func() { acc.RemoveHandler(sub) }, nil
+	events, err := acc.AddHandler(watch.LifePrefix+"*", "", handle)
+	if err != nil {
+		acc.RemoveHandler(results)
+		return nil, fmt.Errorf("events of standing watches: %w", err)
+	}
+	return func() {
+		acc.RemoveHandler(results)
+		acc.RemoveHandler(events)
+	}, nil
 }
 
 // OpenTraceInbox lets the in-process client with connection id cid use subjects that match inbox+".*" as trace

@@ -50,7 +50,7 @@ func (s *Server) applyStandingWatches(opts *Options, exporting bool) {
 		key := standingWatch{watch.Spec(sample), exporting}
 		key.spec.Rate = cmp.Or(key.spec.Rate, watch.DefaultRate)
 		if next[key] = cmp.Or(next[key], s.standingWatches[key]); next[key] == nil {
-			next[key] = s.watches.Start(engine.Config{Spec: key.spec, Dest: watch.SampleSubject, Export: export})
+			next[key] = s.watches.Start(engine.Config{Spec: key.spec, Dest: watch.SampleSubject, LifeDest: s.watches.LifeSubject(), Export: export})
 		}
 	}
 	stopped := make(map[*engine.Watch]standingWatch)

@@ -86,9 +86,13 @@ func (s *System) listOutagesForWatch(account string) (texts []string) {
 }
 
 func (s *System) startLease(p *core.Publisher, r *watchRequest) *watchLease {
+	config := engine.Config{Spec: r.Spec, Dest: watch.ResultPrefix + r.ID}
+	if r.Follow {
+		config.LifeDest = config.Dest
+	}
 	l := &watchLease{
 		request: watch.Request{ID: r.ID, Spec: r.Spec}, requester: r.Requester, started: time.Now(),
-		watch: s.watches.Start(engine.Config{Spec: r.Spec, Dest: watch.ResultPrefix + r.ID}),
+		watch: s.watches.Start(config),
 	}
 	if s.leases.byID == nil {
 		s.leases.byID = make(map[string]*watchLease)

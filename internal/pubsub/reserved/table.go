@@ -92,6 +92,7 @@ var tracing = []Entry{
 	{Pattern: "$SYS.TRACE.REPORT.>", Class: ServerEvent, SystemOnly: true},
 	{Pattern: "$SYS.TRACE.WATCH.>"},
 	{Pattern: "$SYS.TRACE.SAMPLE"},
+	{Pattern: "$SYS.TRACE.LIFE.>"},
 }
 
 var jetStream = []Entry{

@@ -68,6 +68,10 @@ type Trace struct {
 	ID         uint64 // identifies the message's reports on the entry server
 	Hop        string // the hop id that the receiving server puts in its report
 	Parent     string // the sender's span, as in a trace.ParentHeader; may be empty
+
+	// Only for a watch that wants streams to follow the message. Older servers ignore them. [D-42]
+	FollowID       string
+	FollowSubjects string // in the system account, separated by spaces
 }
 
 // isValid reports whether a received mark is safe to use in subjects and reports, and to pass on.
@@ -76,12 +80,17 @@ func (k *Trace) isValid() bool {
 }
 
 // encodeTrace encodes View and FromClient as one byte each, ID as a uvarint, and Inbox, Hop and Parent as texts.
+// FollowID and FollowSubjects follow as texts, if they are set.
 func encodeTrace(k *Trace) []byte {
 	b := []byte{byte(k.View), 0}
 	if k.FromClient {
 		b[1] = 1
 	}
-	return field.AppendText(field.AppendText(field.AppendText(binary.AppendUvarint(b, k.ID), k.Inbox), k.Hop), k.Parent)
+	b = field.AppendText(field.AppendText(field.AppendText(binary.AppendUvarint(b, k.ID), k.Inbox), k.Hop), k.Parent)
+	if k.FollowID != "" {
+		b = field.AppendText(field.AppendText(b, k.FollowID), k.FollowSubjects)
+	}
+	return b
 }
 
 // decodeTrace returns nil if b is not a valid mark.
@@ -104,6 +113,10 @@ func decodeTrace(b []byte) *Trace {
 	}
 	if !k.isValid() {
 		return nil
+	}
+	if id, rest, ok := field.CutText(b); ok && len(id) > 0 {
+		subjects, _, _ := field.CutText(rest)
+		k.FollowID, k.FollowSubjects = string(id), string(subjects)
 	}
 	return k
 }

@@ -43,6 +43,8 @@ type Request struct {
 	// Stop ends the watch; the Spec is then ignored. A server stops selecting new messages at once, but keeps the watch
 	// until its pending results are complete. The client therefore repeats the request until Status.Ended is set.
 	Stop bool `json:"stop,omitempty"`
+	// Follow asks for the lifecycle events of the watched messages, on the subject of the results. [D-42]
+	Follow bool `json:"follow,omitempty"`
 	// ListPeers asks the client's own server to fill in Status.Peers.
 	ListPeers bool `json:"list_peers,omitempty"`
 }

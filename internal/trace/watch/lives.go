@@ -68,6 +68,9 @@ func (ls *Lives) Add(e trace.Life, now time.Time) (changed []string) {
 	f.lastSeq, f.lastTime, f.heardAt = e.FeedSeq, e.Time, now
 	if e.Type == trace.LifeStored {
 		l := ls.ensureLife(e.FollowID)
+		if len(l.events) >= maxEventsOfMessage {
+			return changed
+		}
 		l.open[e.Feed], f.open[l] = e, struct{}{}
 	}
 	l := ls.byID[e.FollowID]
@@ -133,6 +136,17 @@ func (ls *Lives) endFeed(feedID, reason string, at time.Time) (changed []string)
 		changed = append(changed, l.id)
 	}
 	return changed
+}
+
+// End ends a message that its reader no longer follows.
+func (ls *Lives) End(id, reason string) {
+	l := ls.byID[id]
+	if l == nil {
+		return
+	}
+	for feedID := range l.open {
+		ls.end(l, feedID, reason, ls.feeds[feedID].lastTime)
+	}
 }
 
 // Expire ends the messages whose streams have fallen silent, and returns their ids. Call it about once a second.

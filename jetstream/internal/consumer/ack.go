@@ -11,6 +11,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/events"
 	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/trace"
 )
 
 // The code in this file is on the hot path: it runs for every acknowledgement.
@@ -142,7 +143,8 @@ func (c *Consumer) ack(t AckTokens) {
 	}
 	c.acknowledgeAttempts(t, p, pending)
 	var released []uint64
-	if all && (c.env.TracesLifecycle || c.stream.Config().Retention != api.LimitsRetention) {
+	isTraced := c.env.TracesLifecycle || c.env.Follower != nil
+	if all && (isTraced || c.stream.Config().Retention != api.LimitsRetention) {
 		c.state.State().EachPending(func(w store.Pending) bool {
 			if w.StreamSeq > t.StreamSeq {
 				return false
@@ -154,8 +156,9 @@ func (c *Consumer) ack(t AckTokens) {
 		released = append(released, t.StreamSeq)
 	}
 	wasStalled := c.isAtMaxAckPending()
-	if c.env.TracesLifecycle {
+	if isTraced {
 		for _, seq := range released {
+			c.reportEvent(trace.Life{Type: trace.LifeAck, Seq: seq})
 			c.stream.TraceMessageAtSeq(events.Ack, seq, c.name, c.countDeliveries(seq))
 		}
 	}
@@ -232,6 +235,7 @@ func (c *Consumer) nak(t AckTokens, arg []byte) {
 	delay := nakDelay(arg)
 	c.evidence.lastNak, c.evidence.isLastNakPlain = c.env.Clock.Now(), delay <= 0
 	c.recordFailure(t.StreamSeq, delay <= 0)
+	c.reportEvent(trace.Life{Type: trace.LifeNak, Seq: t.StreamSeq, Delay: max(delay, 0)})
 	c.stream.TraceMessageAtSeq(events.Nak, t.StreamSeq, c.name, count)
 	if delay > 0 {
 		c.recordDelayedNak(t.StreamSeq)
@@ -304,6 +308,9 @@ func (c *Consumer) terminate(seq uint64, kind endingKind, reason string) {
 	wasStalled := c.isAtMaxAckPending()
 	c.recordEnding(ending{seq: seq, deliveries: count, kind: kind, reason: clipReason(reason)})
 	c.stream.TraceMessageAtSeq(events.Term, seq, c.name, count)
+	if kind != endedByRemoval {
+		c.reportEvent(trace.Life{Type: trace.LifeTerm, Seq: seq})
+	}
 	c.propose(StateChange{Kind: Ack, Seq: seq})
 	c.lastAckTime = time.Unix(0, c.env.Clock.Now())
 	c.publishTerminatedAdvisory(seq, p.ConsumerSeq, count, reason)

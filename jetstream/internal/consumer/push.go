@@ -40,6 +40,10 @@ type pushState struct {
 	flowReplySubject string        // reply subject of the outstanding flow control request, or "" if there is none
 	flowRequestBytes int           // bytes that will count as confirmed when the flow control request gets its response
 	flowRequestSeq   uint64        // consumer sequence at which the latest flow control request was sent
+
+	// For the copies of followed messages; see follow.go.
+	flowRequestStreamSeq uint64 // stream sequence at which the latest flow control request was sent
+	lastFollowedSeq      uint64 // the last followed message that no response has confirmed, or 0
 }
 
 // init initializes p for the consumer c.
@@ -216,6 +220,7 @@ func (p *pushState) send(d delivery) bool {
 	p.armHeartbeat()
 	if c.cfg.FlowControl {
 		p.addToFlowControlWindow(size)
+		p.confirmCopyIfFollowed(d.seq)
 	}
 	return true
 }
@@ -237,7 +242,7 @@ func (p *pushState) sendFlowRequest() {
 		id[i] = letters[rand.IntN(len(letters))]
 	}
 	p.flowReplySubject = api.FlowPrefix + p.c.ackAddress + "." + string(id[:])
-	p.flowRequestedAt = p.c.env.Clock.Real.Now()
+	p.flowRequestedAt, p.flowRequestStreamSeq = p.c.env.Clock.Real.Now(), p.c.state.State().Delivered.Stream
 	p.flowRequestBytes, p.flowRequestSeq = p.unconfirmedBytes, p.c.state.State().Delivered.Consumer
 	p.c.stream.Send(p.subject, []byte(p.flowReplySubject), nil, []byte(api.HeaderVersion+" 100 FlowControl Request\r\n\r\n"), nil)
 }
@@ -256,7 +261,8 @@ func (c *Consumer) handleFlowResponse(m *Message) {
 	p.flowReplySubject = ""
 	p.windowBytes = min(p.nextWindowBytes(), memlimit.Cap(maxWindowBytes, 128))
 	p.unconfirmedBytes = max(p.unconfirmedBytes-p.flowRequestBytes, 0)
-	if p.isWindowFull() {
+	p.reportConfirmedCopies()
+	if p.isWindowFull() && p.flowReplySubject == "" {
 		p.sendFlowRequest() // the window has shrunk, so no delivery will send the next request
 	}
 	c.stream.WakeConsumer(c)

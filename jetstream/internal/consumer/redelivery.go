@@ -9,6 +9,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/events"
 	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/trace"
 )
 
 // redeliveryState tracks when a consumer's unacknowledged messages time out, and queues them for redelivery. [J-45]
@@ -148,6 +149,8 @@ func (r *redeliveryState) queueAndSetTimer(c *Consumer, due []uint64) {
 		c.timeOutAttempt(seq, how)
 		if how == failedByTimeout {
 			c.evidence.lastTimeout = c.env.Clock.Now()
+			c.reportEvent(trace.Life{Type: trace.LifeTimeout, Seq: seq})
+			c.stream.TraceMessageAtSeq(events.Timeout, seq, c.name, c.countDeliveries(seq))
 		}
 		c.recordFailure(seq, how == failedByTimeout && len(c.cfg.BackOff) == 0)
 		r.queueOrGiveUp(c, seq, how)
@@ -213,6 +216,7 @@ func (c *Consumer) stopRedelivery(seq uint64, how failure) {
 	c.stream.PublishAdvisory(events.AdvisoryPrefix+"CONSUMER.MAX_DELIVERIES."+c.env.Stream+"."+c.name, "advisory.v1.max_deliver", func(ev events.Advisory) any {
 		return &events.ConsumerAdvisory{Advisory: ev, Stream: c.env.Stream, Consumer: c.name, StreamSeq: seq, Deliveries: n}
 	})
+	c.reportEvent(trace.Life{Type: trace.LifeMaxDeliveries, Seq: seq})
 	c.stream.TraceMessageAtSeq(events.MaxDeliveries, seq, c.name, n)
 	// One message fewer is pending, so max_ack_pending may allow another delivery.
 	c.stream.WakeConsumer(c)
@@ -236,6 +240,7 @@ func (r *redeliveryState) loadNext(c *Consumer) (delivery, bool) {
 		}
 		r.pop()
 		c.terminate(seq, endedByRemoval, "")
+		c.reportEvent(trace.Life{Type: trace.LifeRemove, Seq: seq})
 	}
 	return delivery{}, false
 }

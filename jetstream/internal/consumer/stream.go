@@ -121,6 +121,8 @@ type Env struct {
 	Latencies api.StreamLatencies
 	// OutcomesChanged, if not nil, is called when the delivery of a message has taken an unusual course. It must be very cheap.
 	OutcomesChanged func()
+	// Follower is nil unless the stream follows a message.
+	Follower MessageFollower
 
 	// lastRecounted has, for each wildcard filter, the consumer that last counted its messages after a large removal.
 	lastRecounted map[string]*Consumer

@@ -2,8 +2,6 @@ package events
 
 import (
 	"bytes"
-	"encoding/json"
-	"time"
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -35,25 +33,13 @@ const (
 	Ack           = "ack"
 	Nak           = "nak"
 	Term          = "term"
+	Timeout       = "timeout" // only for spans
 	MaxDeliveries = "max_deliveries"
 	Expire        = "expire"
 	Delete        = "delete"
 	Mirror        = "mirror"
 	Source        = "source"
 )
-
-// lifecycleJSON is the JSON form of a lifecycle event.
-type lifecycleJSON struct {
-	Type       string    `json:"type"`
-	Time       time.Time `json:"ts"`
-	Account    string    `json:"acc"`
-	Stream     string    `json:"stream"`
-	Seq        uint64    `json:"seq"`
-	Subject    string    `json:"subject"`
-	To         string    `json:"to,omitempty"`
-	Consumer   string    `json:"consumer,omitempty"`
-	Deliveries uint64    `json:"deliveries,omitempty"`
-}
 
 // StripLifecycleHeaders returns a header block without the lifecycle headers.
 func StripLifecycleHeaders(hdr []byte) []byte {
@@ -92,29 +78,15 @@ func (r *LifecyclePublisher) isHiddenFromTraces() bool {
 
 // PublishEvent exports the event l of the message m as a span, and sends it to the message's trace destination. It fills in
 // the fields of l that describe the stream and the message.
-func (r *LifecyclePublisher) PublishEvent(m *store.Record, l trace.Life) {
+func (r *LifecyclePublisher) PublishEvent(m *store.Record, l trace.Life, isOnlyForSpans bool) {
 	l.Account, l.Stream, l.Subject, l.Seq = r.Account.Name(), r.Stream, string(m.Subject), m.Seq
 	r.exportSpan(m, l)
 	dest := protocol.HeaderValue(m.Header, TraceHeader)
-	if len(dest) == 0 || !r.Account.HasInterest(dest) {
+	if isOnlyForSpans || len(dest) == 0 || !r.Account.HasInterest(dest) {
 		return
 	}
 	if r.isHiddenFromTraces() && len(protocol.HeaderValue(m.Header, InsiderHeader)) == 0 {
 		return
 	}
-	block := r.Broker.TraceServerInfo()
-	if block == nil {
-		return
-	}
-	now := l.Time.UTC()
-	text, err := json.Marshal(&lifecycleJSON{
-		Type: string(l.Type), Time: now, Account: l.Account, Stream: l.Stream, Seq: l.Seq, Subject: l.Subject, To: l.To, Consumer: l.Consumer, Deliveries: l.Deliveries,
-	})
-	// This cannot happen, because strings and numbers always encode.
-	if err != nil {
-		return
-	}
-	body := block.AppendJSON([]byte(`{"server":`), r.Broker.NextEventSeq(), now)
-	body = append(append(append(body, `,"js":`...), text...), '}')
-	r.Publisher.PublishInternal(r.Account, bytes.Clone(dest), nil, nil, body)
+	r.publish(Destination{Subject: string(dest)}, l)
 }

@@ -32,6 +32,7 @@ func (r *LifecyclePublisher) exportSpan(m *store.Record, l trace.Life) {
 	}
 	if ok {
 		l.Stored, l.Store = time.Unix(0, m.Time), stored.SpanContext
+		l.MsgID = string(protocol.HeaderValue(m.Header, "Nats-Msg-Id"))
 		r.Broker.ExportLifecycleEvent(&l)
 	}
 }

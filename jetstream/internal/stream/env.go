@@ -13,7 +13,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// Env holds the dependencies and settings that the server provides to all streams of an account. It is immutable.
+// Env holds the dependencies and settings that the server provides to all streams of an account. Its exported fields are immutable.
 type Env struct {
 	Options
 	Account         *core.Account
@@ -26,6 +26,8 @@ type Env struct {
 	Host            Host
 	// OnHalt, if not nil, is called when a panic has stopped an unreplicated stream. It must not block.
 	OnHalt func(s *Stream)
+
+	numFollowed atomic.Int64 // the messages that these streams follow
 	// OnConfigChange, if not nil, is called after the result of s.Config has changed. It must not wait for the stream.
 	OnConfigChange func(s *Stream)
 	// IsUpgrading reports whether a server of the last release may become the leader of a replicated stream. It may be nil.

@@ -1,5 +1,9 @@
 package stream
 
+import (
+	"github.com/midge-nats/midge/trace"
+)
+
 // A panic during processing may leave the stream, its consumers and its store inconsistent. So the stream halts as if
 // the process had been killed: nothing more is committed, no pending request is acknowledged, and the store is closed
 // without writing. The server then reopens the stream from disk, which contains only complete commits.
@@ -37,6 +41,7 @@ func (s *Stream) haltAfterPanic() {
 		release(src.StopKeepingOriginConsumer)
 	}
 	release(s.batcher.closeAll)
+	release(func() { s.followed.endAll(trace.FollowStopped) })
 	s.publisher.EndBatch()
 	switch {
 	case s.stepDown != nil:

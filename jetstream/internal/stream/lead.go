@@ -28,6 +28,7 @@ type leaderState struct {
 	scheduler scheduler
 	remover   remover
 	expirer   expirer
+	followed  messageFollower
 
 	unusedClaimBytes int64                      // the part of Stream.uncountedBytes that was claimed for messages still to come
 	restoredBytes    uint64                     // bytes that a restore has stored since its last commit
@@ -86,9 +87,10 @@ func (s *Stream) IsLeader() bool { return s.consumers != nil }
 // clearLeaderState gives the stream the empty leader's state of a follower.
 func (s *Stream) clearLeaderState() {
 	s.pause.end(pauseForSnapshot)
+	s.followed.endAll(trace.FollowLeaderChange)
 	s.leaderState = leaderState{
 		ingester: ingester{stream: s}, batcher: batcher{stream: s}, scheduler: scheduler{stream: s},
-		remover: remover{stream: s}, expirer: expirer{stream: s},
+		remover: remover{stream: s}, expirer: expirer{stream: s}, followed: messageFollower{stream: s},
 	}
 }
 

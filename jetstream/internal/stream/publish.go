@@ -23,7 +23,7 @@ func (s *Stream) receivePublish(p *core.Publisher, _ *core.Subscription, m *core
 		return false
 	}
 	if r := m.Trace; r != nil {
-		it.traced = &tracedPublish{recorder: r, event: r.JetStream(s.Name), queued: time.Now()}
+		it.traced = &tracedPublish{recorder: r, event: r.JetStream(s.Name), queued: time.Now(), follow: s.listFollowRequests(m)}
 		r.Hold()
 	}
 	if s.inbox.enqueue(it, p.DeferWorkForClient(s)) {

@@ -43,6 +43,7 @@ func (rm *remover) notifyRemovedAfter(numAppended int) {
 			}
 		}
 		rm.history.add(m.Cause, store.SeqSpan{First: m.Seq, Last: m.Seq}, s.clock.Now(), rm.requester, &rm.unhandled)
+		rm.stream.followed.reportRemoval(m.Cause, store.SeqSpan{First: m.Seq, Last: m.Seq})
 		rm.countIfLost(&losses, &m)
 	}
 	rm.notifyRemovedInBulk(bulk, &losses)
@@ -111,6 +112,7 @@ func (rm *remover) recordRemovedSpans(spans []store.RemovedSpan, losses *lossBat
 	for i := range spans {
 		span := &spans[i]
 		rm.history.add(span.Cause, span.SeqSpan, s.clock.Now(), rm.requester, &rm.unhandled)
+		rm.stream.followed.reportRemoval(span.Cause, span.SeqSpan)
 		for _, e := range rm.unhandled.entries {
 			lastSeq, n := countWithin(&span.SeqSpan, e.SeqRange)
 			rm.recordLoss(s.consumers[e.Name], span.Cause, lastSeq, n, e.State)

@@ -95,6 +95,7 @@ func (rm *remover) notifyRemovedForOneCause(removed []store.RemovedMessage, loss
 	for i, fate := range fates {
 		r := &removed[i]
 		rm.history.add(cause, store.SeqSpan{First: r.Seq, Last: r.Seq}, now, rm.requester, &unhandledSet{isIncomplete: fate.wasUnhandled})
+		rm.stream.followed.reportRemoval(cause, store.SeqSpan{First: r.Seq, Last: r.Seq})
 		if fate.lostBy != nil {
 			rm.countLoss(losses, r, fate.lostBy.Name())
 		}

@@ -99,6 +99,7 @@ func (s *Stream) reportReceiverOf(d heldDelivery) {
 	sub := s.publisher.TakeReceiver(s.Env.Account)
 	if d.consumer != nil {
 		d.consumer.RecordReceiver(d.seq, d.isFirst, cmp.Or(d.consumer.IdentifyClient(sub), d.standIn))
+		s.followed.reportDelivery(d.consumer, d.seq, d.isFirst)
 	}
 }
 

@@ -119,7 +119,7 @@ type Stream struct {
 	// messages that only those consumers needed.
 	lostMemoryConsumers bool
 	deleting            bool         // the stream is being deleted
-	consumerEnv         consumer.Env // shared by all consumers; the stream changes only NumConsumers once the store is open
+	consumerEnv         consumer.Env // shared by all consumers; the stream changes only NumConsumers and Follower once the store is open
 	sourceEnv           source.Env   // shared by the mirror or sources; immutable once the store is open
 
 	leaderState
@@ -172,6 +172,7 @@ func (s *Stream) runTurns() {
 	if s.commit() {
 		s.finishPostCommitEffects()
 	}
+	s.followed.endAll(trace.FollowStopped)
 	s.publisher.EndBatch()
 	if !s.deleting {
 		s.awaitSavedMsgIDs()
@@ -216,6 +217,7 @@ func (s *Stream) reusableTurnInput() turnInput {
 // s.busy.
 func (s *Stream) endTurn() {
 	s.maintenance.pace.markActive()
+	s.followed.endFinished()
 	// Streams that have shared a sync respond at the same time, often to the same connections.
 	if f := s.FileStore(); f != nil && f.IsSharingSyncs() {
 		s.publisher.YieldBeforeFlush()

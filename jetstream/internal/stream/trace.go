@@ -3,7 +3,6 @@ package stream
 import (
 	"time"
 
-	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/events"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/protocol"
@@ -55,34 +54,47 @@ func (t *storedTraceHeaders) addLifecycleHeaders(hdr []byte) []byte {
 // TraceMessage reports a lifecycle event of a message, if lifecycle tracing is on. For an event that involves no
 // consumer, the consumer and deliveries arguments are zero.
 func (s *Stream) TraceMessage(what string, m *store.Record, consumer string, deliveries uint64) {
-	at := s.clock.Now() // the event keeps this time even if it is sent later
-	if s.hasLifecycleTracing(m) && s.hasUncommittedChanges() {
-		kept := store.Record{Seq: m.Seq, Time: m.Time, TTL: m.TTL}
-		kept.SetBody(m.Subject, m.Header, m.Payload)
-		s.effects = append(s.effects, postCommitEffect{fn: func(err error) {
-			if err == nil {
-				s.reportLifecycle(what, at, &kept, consumer, deliveries)
-			}
-		}})
+	if !s.hasLifecycleTracing(m) {
 		return
 	}
-	s.reportLifecycle(what, at, m, consumer, deliveries)
+	if !s.hasUncommittedChanges() {
+		s.prepareEvent(what, m, consumer, deliveries)(nil)
+		return
+	}
+	kept := store.Record{Seq: m.Seq, Time: m.Time, TTL: m.TTL}
+	kept.SetBody(m.Subject, m.Header, m.Payload)
+	s.effects = append(s.effects, postCommitEffect{fn: s.prepareEvent(what, &kept, consumer, deliveries)})
 }
 
-func (s *Stream) reportLifecycle(what string, at int64, m *store.Record, consumer string, deliveries uint64) {
-	if s.hasLifecycleTracing(m) {
-		c := s.consumers[consumer]
-		s.lifecyclePublisher().PublishEvent(m, trace.Life{
-			Type: trace.LifeType(what), Time: time.Unix(0, at), Consumer: consumer, Deliveries: deliveries,
-			Acknowledged: c != nil && c.Config().AckPolicy != api.AckNone,
-		})
+// prepareEvent describes a lifecycle event as of now. The result reports it, unless the commit has failed.
+func (s *Stream) prepareEvent(what string, m *store.Record, consumer string, deliveries uint64) func(commitErr error) {
+	l := trace.Life{Type: trace.LifeType(what), Time: time.Unix(0, s.clock.Now()), Consumer: consumer, Deliveries: deliveries}
+	c := s.consumers[consumer]
+	if c != nil {
+		l.Acknowledged = c.ExpectsAcks()
+	}
+	if c != nil && what != events.Deliver && what != events.Redeliver {
+		l.Client = c.DescribeClient(m.Seq)
+	}
+	// A publisher that follows the message gets the events of its consumers that way. [D-40]
+	isOnlyForSpans := l.Type.IsOnlyForFollowing() || (c != nil && s.followed.isFollowingForPublisher(m.Seq))
+	return func(commitErr error) {
+		if commitErr != nil {
+			return
+		}
+		if c != nil && (what == events.Deliver || what == events.Redeliver) {
+			l.Client = c.DescribeClient(m.Seq) // known only once the delivery has been sent
+		}
+		s.lifecyclePublisher().PublishEvent(m, l, isOnlyForSpans)
 	}
 }
 
 // reportRepublish reports that the committed message m was republished on subj. [J-91]
 func (s *Stream) reportRepublish(m *store.Record, subj []byte) {
+	s.followed.reportRepublish(m.Seq, subj)
 	if s.hasLifecycleTracing(m) {
-		s.lifecyclePublisher().PublishEvent(m, trace.Life{Type: trace.LifeRepublish, Time: time.Unix(0, s.clock.ReadStreamTime()), To: string(subj)})
+		l := trace.Life{Type: trace.LifeRepublish, Time: time.Unix(0, s.clock.ReadStreamTime()), To: string(subj)}
+		s.lifecyclePublisher().PublishEvent(m, l, s.followed.isFollowingForPublisher(m.Seq))
 	}
 }
 
@@ -108,10 +120,5 @@ func (s *Stream) TraceMessageAtSeq(typ string, seq uint64, consumer string, deli
 	if s.Messages.Load(seq, &m) != nil || !s.hasLifecycleTracing(&m) {
 		return
 	}
-	at := s.clock.Now()
-	s.effects = append(s.effects, postCommitEffect{fn: func(err error) {
-		if err == nil {
-			s.reportLifecycle(typ, at, &m, consumer, deliveries)
-		}
-	}})
+	s.effects = append(s.effects, postCommitEffect{fn: s.prepareEvent(typ, &m, consumer, deliveries)})
 }

@@ -15,6 +15,7 @@ type tracedPublish struct {
 	recorder *trace.Recorder
 	event    *trace.JetStreamEvent
 	outcome  trace.Outcome
+	follow   []followRequest
 
 	queued, started time.Time     // when the message entered the inbox, and when the stream began to process it
 	commit          *commitTiming // shared by the traced messages that are committed together
@@ -75,4 +76,8 @@ func (s *Stream) finishPublishTrace(t *tracedPublish, err error) {
 	}
 	t.event.Complete(*o)
 	s.publisher.FinishTrace(t.recorder)
+	isStored := err == nil && o.Error == "" && o.Seq != 0 && !o.Duplicate && !o.NoInterest
+	if isStored && len(t.follow) > 0 && s.IsLeader() {
+		s.followed.start(o.Seq, o.Subject, t.follow)
+	}
 }

@@ -2,7 +2,7 @@
 //
 // A watch selects a message where it enters the server (selector.go), also under another name (alias.go). Each server on its way
 // reports to that entry server (watched.go), which publishes the result (result.go). The result of a request waits for the
-// response (request.go).
+// response (request.go). Streams follow the message after they have stored it (follow.go).
 package engine
 
 import (

@@ -53,6 +53,9 @@ func (s *selector) SelectRepublished(p *core.Publisher, m *core.Msg, stream stri
 	watched := last.engine.follow(p.Observe(m, trace.Ingress{Kind: trace.JetStream, Name: stream}, ""))
 	watched.watches, watched.result = watches, newResult(m)
 	watched.result.Stream = stream
+	for _, w := range watches {
+		watched.askToFollow(w)
+	}
 }
 
 // CountSkipped implements core.Selector. The watches that match the messages have skipped the one before them. Skipping the rest

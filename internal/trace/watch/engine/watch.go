@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"bytes"
 	"cmp"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/trace/watch"
+	"github.com/midge-nats/midge/protocol"
 )
 
 // Config configures a watch: the messages to trace, and the destinations of the results.
@@ -20,6 +22,9 @@ type Config struct {
 	// Export, if not nil, is called with each result. It must neither block nor modify the result. A watch without
 	// Export is idle while Dest has no subscriber.
 	Export func(*watch.Result)
+	// LifeDest, if set, is the subject in the system account for the lifecycle events of the selected messages. They are
+	// followed only while it has a subscriber, and never by a watch with a filter, which selects all of them. [D-42]
+	LifeDest string
 }
 
 // Watch traces the matching messages that enter at this server from clients and leafnodes, or that its streams republish. [D-20]
@@ -32,6 +37,8 @@ type Watch struct {
 	infix          string // the text after the token with the first wildcard, up to the next wildcard
 	// responseTimeout is how long a request waits for its response, or 0 if the watch does not follow responses.
 	responseTimeout time.Duration
+	// omitsAcks is set if the subject consists of wildcards alone, and so does not ask for acknowledgements and pulls.
+	omitsAcks bool
 	// These are set in an alias, which only selects messages for the original watch; see alias.go.
 	original   *Watch
 	accepts    func(subj []byte) bool
@@ -51,6 +58,7 @@ type Watch struct {
 
 func newWatch(e *Engine, cfg Config) *Watch {
 	w := &Watch{engine: e, config: cfg, dest: []byte(cfg.Dest)}
+	w.omitsAcks = strings.Trim(cfg.Subject, "*.>") == ""
 	w.prefix, w.suffix = subject.Affixes(cfg.Subject)
 	if i := strings.IndexAny(cfg.Subject, "*>"); i >= 0 {
 		_, w.infix, _ = strings.Cut(cfg.Subject[i:], ".")
@@ -118,6 +126,9 @@ func (w *Watch) matches(c *core.Conn, subj []byte) bool {
 	if (!c.Kind().IsClient() && !c.Kind().IsLeafnode()) || (cfg.Client != "" && cfg.Client != c.Name()) {
 		return false
 	}
+	if w.originalOrSelf().omitsAcks && isAckOrPull(subj) {
+		return false
+	}
 	g := c.Grant()
 	// Other servers send their reports and results on these subjects. Watching such a message would produce another
 	// report, in an endless loop.
@@ -125,6 +136,12 @@ func (w *Watch) matches(c *core.Conn, subj []byte) bool {
 		return false
 	}
 	return (cfg.User == "" || cfg.User == g.User || cfg.User == g.UserName) && w.matchesSubject(subj)
+}
+
+// isAckOrPull reports whether a client sends on subj to get or to acknowledge the messages of a consumer. A pull may have the
+// prefix of a JetStream domain or of an import. [D-39]
+func isAckOrPull(subj []byte) bool {
+	return subject.HasPrefix(subj, protocol.AckPrefix) || subject.HasPrefix(subj, "$JS.FC.") || bytes.Contains(subj, []byte(".CONSUMER.MSG.NEXT."))
 }
 
 func (w *Watch) matchesSubject(subj []byte) bool {

@@ -19,6 +19,7 @@ type watchedMsg struct {
 	engine      *Engine
 	observation *core.Observation
 	request     *response.Request // nil unless a watch awaits the response to the message
+	follow      followRequest
 
 	// Only on the entry server.
 	watches   []*Watch
@@ -55,6 +56,7 @@ func (w *Watch) record(c *core.Conn, m *core.Msg) {
 	}
 	s.watches = append(s.watches, w)
 	s.followResponse(m, w)
+	s.askToFollow(w)
 }
 
 func newResult(m *core.Msg) watch.Result {
@@ -76,6 +78,7 @@ func (e *Engine) ReadMarks(c *core.Conn, m *core.Msg, fields string) {
 	o.IsRelayed = true
 	s := e.follow(o)
 	s.ID, s.Hop, s.Inbox = k.ID, k.Hop, k.Inbox
+	s.follow = readFollowRequest(k)
 	if received := marks.Request[mark.ForWatch]; received != nil {
 		request := received.ForRequest()
 		request.Inbox = k.Inbox
@@ -90,7 +93,7 @@ func (s *watchedMsg) Forward(x core.Crossing) (failed string) {
 	e.Error = reports.CheckLink(x.Link())
 	if e.Error == "" {
 		inbox, ok := s.NextInbox(&reports.Watches, r)
-		if !ok || !x.AddMarks(mark.Set{Watch: &mark.Trace{Inbox: inbox, ID: s.ID, Hop: e.Hop}}.Encode()) {
+		if !ok || !s.follow.addMark(x, mark.Trace{Inbox: inbox, ID: s.ID, Hop: e.Hop}) {
 			e.Error, s.partial = trace.DeliveredWatchLimit, true
 		} else if s.request != nil {
 			s.request.AddMark(x)

@@ -1,0 +1,264 @@
+package stream
+
+// A leader follows a traced message from its commit until its consumers have finished with it. All that it knows is in its
+// memory, so the stored message is the same as without a trace, and following ends with the leadership. [D-40]
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/internal/clock"
+	"github.com/midge-nats/midge/jetstream/internal/consumer"
+	"github.com/midge-nats/midge/jetstream/internal/events"
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/trace"
+)
+
+// Limits on the messages that are followed at once. A new one takes the place of the stream's oldest. [D-41]
+const (
+	maxFollowedInStream  = 2048
+	maxFollowedInAccount = 8192 // on one server
+)
+
+// followCheckInterval is how often a stream looks for what no event tells it, such as a deleted consumer.
+const followCheckInterval = trace.FollowHeartbeat / 4
+
+// messageFollower has the messages that a stream follows. It implements consumer.MessageFollower.
+type messageFollower struct {
+	stream   *Stream
+	messages []*followedMessage // sorted by sequence
+	changed  []*followedMessage // those that may be finished at the end of the turn
+	feeds    map[events.Destination]*events.Feed
+	timer    clock.Timer
+}
+
+// followedMessage is a message, with those who read its events and the consumers that it matches.
+type followedMessage struct {
+	seq       uint64
+	subject   string
+	readers   []followReader
+	consumers []followedConsumer
+}
+
+// followReader is a followRequest that has been accepted.
+type followReader struct {
+	feed     *events.Feed
+	id       string
+	deadline int64 // on the timeline Real
+}
+
+// followedConsumer is what one consumer has done with a followed message.
+type followedConsumer struct {
+	trace.LifeConsumer
+	deliveries  uint64
+	lacksClient bool // the client of the last delivery has not been reported
+	isFinished  bool
+}
+
+// start begins to follow the message at seq, which has just been committed.
+func (f *messageFollower) start(seq uint64, subj string, requests []followRequest) {
+	s := f.stream
+	m := &followedMessage{seq: seq, subject: subj}
+	if f.find(seq) != nil || !f.addReaders(m, requests) {
+		return
+	}
+	if len(f.messages) > 0 && f.isFull() {
+		f.end(f.messages[0], trace.FollowMessageLimit)
+	}
+	isRefused := f.isFull() // by the other streams of the account
+	f.add(m)
+	// A later message of the same commit may have replaced it.
+	isRemoved := errorIsRemoval(s.Messages.Load(seq, &s.scratch))
+	matches := f.listMatches(m, isRemoved)
+	for _, c := range matches.Consumers {
+		m.consumers = append(m.consumers, followedConsumer{LifeConsumer: c})
+	}
+	f.publish(m, trace.Life{Type: trace.LifeStored, Matches: matches})
+	switch {
+	case isRemoved:
+		f.endRemoved(m, store.CauseUnknown)
+	case isRefused && !m.isFinished():
+		f.end(m, trace.FollowMessageLimit)
+	default:
+		f.changed = append(f.changed, m)
+	}
+}
+
+func (f *messageFollower) isFull() bool {
+	return len(f.messages) >= maxFollowedInStream || f.stream.Env.numFollowed.Load() >= maxFollowedInAccount
+}
+
+// addReaders accepts the requests whose destinations have a subscriber, and reports whether there is one.
+func (f *messageFollower) addReaders(m *followedMessage, requests []followRequest) bool {
+	s := f.stream
+	for _, r := range requests {
+		if !s.lifecyclePublisher().HasReader(r.dest) {
+			continue
+		}
+		if f.feeds == nil {
+			f.feeds = make(map[events.Destination]*events.Feed)
+		}
+		if f.feeds[r.dest] == nil {
+			f.feeds[r.dest] = events.NewFeed(r.dest)
+		}
+		feed := f.feeds[r.dest]
+		feed.NumMessages++
+		m.readers = append(m.readers, followReader{feed, r.id, s.clock.ReadRealTime() + int64(r.duration)})
+	}
+	return len(m.readers) > 0
+}
+
+func (f *messageFollower) add(m *followedMessage) {
+	s := f.stream
+	f.messages = slices.Insert(f.messages, f.search(m.seq), m)
+	s.Env.numFollowed.Add(1)
+	s.consumerEnv.Follower = f
+	if !f.timer.IsSet() {
+		f.timer.Fire = f.check
+		s.clock.Real.SetTimer(&f.timer, s.clock.ReadRealTime()+int64(followCheckInterval))
+	}
+}
+
+// listMatches returns the consumers that are to get m.
+func (f *messageFollower) listMatches(m *followedMessage, isRemoved bool) *trace.LifeMatches {
+	s, subj := f.stream, []byte(m.subject)
+	var list []*consumer.Consumer
+	for _, c := range s.findMatchingConsumers([]store.Record{{Subject: subj}}) {
+		if c.IsAwaiting(m.seq, subj) || (isRemoved && c.MatchesSubject(subj)) {
+			list = append(list, c)
+		}
+	}
+	slices.SortFunc(list, func(a, b *consumer.Consumer) int { return strings.Compare(a.Name(), b.Name()) })
+	matches := &trace.LifeMatches{Omitted: max(len(list)-trace.MaxFollowedConsumers, 0)}
+	for _, c := range list[:len(list)-matches.Omitted] {
+		matches.Consumers = append(matches.Consumers, c.Describe())
+	}
+	return matches
+}
+
+// search returns the index of the first message whose sequence is at least seq.
+func (f *messageFollower) search(seq uint64) int {
+	i, _ := slices.BinarySearchFunc(f.messages, seq, func(m *followedMessage, seq uint64) int { return cmp.Compare(m.seq, seq) })
+	return i
+}
+
+// find returns the message at seq, or nil if it is not followed.
+func (f *messageFollower) find(seq uint64) *followedMessage {
+	if n := len(f.messages); n == 0 || seq > f.messages[n-1].seq {
+		return nil
+	}
+	if m := f.messages[f.search(seq)]; m.seq == seq {
+		return m
+	}
+	return nil
+}
+
+// IsFollowing implements consumer.MessageFollower.
+func (f *messageFollower) IsFollowing(seq uint64) bool { return f.find(seq) != nil }
+
+// isFollowingForPublisher reports whether the events of the message at seq go to its own trace destination.
+func (f *messageFollower) isFollowingForPublisher(seq uint64) bool {
+	m := f.find(seq)
+	return m != nil && slices.ContainsFunc(m.readers, func(r followReader) bool { return !r.feed.IsWatch })
+}
+
+// publish sends an event of m to all its readers.
+func (f *messageFollower) publish(m *followedMessage, l trace.Life) {
+	l.Time = clock.UnixTime(f.stream.clock.ReadStreamTime())
+	for _, r := range m.readers {
+		f.publishTo(r, m, l)
+	}
+}
+
+func (f *messageFollower) publishTo(r followReader, m *followedMessage, l trace.Life) {
+	l.Seq, l.Subject = m.seq, m.subject
+	l.FollowID = r.id
+	r.feed.SentAt = f.stream.clock.Real.Now()
+	f.stream.lifecyclePublisher().PublishToFeed(r.feed, l)
+}
+
+// isFinished reports whether all consumers have finished with the message.
+func (m *followedMessage) isFinished() bool {
+	return !slices.ContainsFunc(m.consumers, func(c followedConsumer) bool { return !c.isFinished })
+}
+
+// endFinished ends the messages that have been finished in this turn. Until its end, they may have further events.
+func (f *messageFollower) endFinished() {
+	for _, m := range f.changed {
+		if m.isFinished() {
+			f.end(m, trace.FollowDone)
+		}
+	}
+	f.changed = nil
+}
+
+// end stops following m, and tells its readers why.
+func (f *messageFollower) end(m *followedMessage, reason string) {
+	if m.isFinished() && reason != trace.FollowRemoved {
+		reason = trace.FollowDone
+	}
+	f.endReaders(m, reason, func(followReader) bool { return true })
+}
+
+// endReaders stops following m for the readers that isEnding selects.
+func (f *messageFollower) endReaders(m *followedMessage, reason string, isEnding func(followReader) bool) {
+	s := f.stream
+	if len(m.readers) == 0 {
+		return
+	}
+	m.readers = slices.DeleteFunc(m.readers, func(r followReader) bool {
+		if !isEnding(r) {
+			return false
+		}
+		f.publishTo(r, m, trace.Life{Type: trace.LifeEnd, Time: clock.UnixTime(s.clock.ReadStreamTime()), Reason: reason})
+		r.feed.NumMessages--
+		return true
+	})
+	if len(m.readers) > 0 {
+		return
+	}
+	i := f.search(m.seq)
+	f.messages = slices.Delete(f.messages, i, i+1)
+	s.Env.numFollowed.Add(-1)
+	if len(f.messages) == 0 {
+		f.messages, s.consumerEnv.Follower = nil, nil
+	}
+}
+
+// endAll stops following all messages.
+func (f *messageFollower) endAll(reason string) {
+	for len(f.messages) > 0 {
+		f.end(f.messages[len(f.messages)-1], reason)
+	}
+}
+
+// check applies the time limit, looks at the consumers, and sends heartbeats.
+func (f *messageFollower) check(now int64) {
+	s, publisher := f.stream, f.stream.lifecyclePublisher()
+	unread := make(map[*events.Feed]bool)
+	for dest, feed := range f.feeds {
+		unread[feed] = !publisher.HasReader(dest)
+	}
+	f.endFinished()
+	for _, m := range slices.Clone(f.messages) {
+		f.checkConsumers(m)
+		if !m.isFinished() {
+			f.endReaders(m, trace.FollowTimeLimit, func(r followReader) bool { return r.deadline <= now })
+			f.endReaders(m, trace.FollowLost, func(r followReader) bool { return unread[r.feed] })
+		}
+	}
+	for dest, feed := range f.feeds {
+		switch {
+		case feed.NumMessages == 0:
+			delete(f.feeds, dest)
+		case time.Duration(now-feed.SentAt) >= trace.FollowHeartbeat-followCheckInterval:
+			feed.SentAt = now
+			publisher.PublishToFeed(feed, trace.Life{Type: trace.LifeHeartbeat, Time: clock.UnixTime(s.clock.Now())})
+		}
+	}
+	if len(f.feeds) > 0 {
+		s.clock.Real.SetTimer(&f.timer, now+int64(followCheckInterval))
+	}
+}
