@@ -16,6 +16,7 @@ import (
 	"github.com/midge-nats/midge/internal/investigate/explain"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/trace/tracer"
+	"github.com/midge-nats/midge/trace"
 )
 
 // traceFlags are the flags of midge trace.
@@ -140,6 +141,9 @@ func (f *traceFlags) request(args []string) (tracer.Request, error) {
 	}
 	if f.follow > 0 && !r.Deliver {
 		return r, errFollowNeedsDeliver
+	}
+	if f.follow > 0 {
+		r.Follow = min(f.follow, trace.MaxFollowTime-followMargin) + followMargin
 	}
 	for _, h := range f.header {
 		key, value, ok := strings.Cut(h, ":")

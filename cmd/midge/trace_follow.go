@@ -4,32 +4,34 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/midge-nats/midge/internal/base/remedy"
 	"github.com/midge-nats/midge/internal/trace/outcome"
+	"github.com/midge-nats/midge/internal/trace/timeline"
 	"github.com/midge-nats/midge/internal/trace/tracer"
-	"github.com/midge-nats/midge/internal/ui/tracepage"
 )
 
-// toPageStreamEvent converts a stream event to the type that the HTML and SVG output of a trace uses.
-func toPageStreamEvent(s *tracer.StreamEvent) tracepage.StreamEvent {
-	return tracepage.StreamEvent{
-		Time: s.JS.Time, Type: s.JS.Type, Server: s.Server.Name, Stream: s.JS.Stream, Seq: s.JS.Seq, To: s.JS.To, Consumer: s.JS.Consumer, Deliveries: s.JS.Deliveries,
-	}
+// followMargin is for how much longer than --follow the streams are asked to follow, so that they do not end first.
+const followMargin = time.Second
+
+// buildTimeline returns the timeline of msg as it is now.
+func buildTimeline(msg *tracer.Message) []*timeline.Message {
+	return []*timeline.Message{timeline.Build(msg.Collector.Root(), msg.Life(), time.Since(msg.Published))}
 }
 
 // followStreamEvents implements --follow: it prints what happens to msg after a stream has stored it, such as
-// deliveries to consumers. After new events it calls updateFiles to rewrite the HTML and SVG files, so that the files
-// are up to date if the command is interrupted.
+// deliveries to consumers, and at the end its timeline. After new events it calls updateFiles to rewrite the HTML and SVG
+// files, so that the files are up to date if the command is interrupted.
 func (p *program) followStreamEvents(t *tracer.Tracer, msg *tracer.Message, f *traceFlags, updateFiles func() error) error {
 	if !f.json {
 		fmt.Fprintf(p.stdout, "\nEvents in streams during the next %v:\n", f.follow)
 	}
-	shown := 0
+	shown, drawn := 0, 0
 	var writeErr error
 	show := func() bool {
-		if shown < len(msg.Events) {
-			writeErr = updateFiles()
+		if n := len(msg.Life()); drawn < n {
+			drawn, writeErr = n, updateFiles()
 		}
 		for ; shown < len(msg.Events); shown++ {
 			if s := &msg.Events[shown]; f.json {
@@ -43,17 +45,28 @@ func (p *program) followStreamEvents(t *tracer.Tracer, msg *tracer.Message, f *t
 	if err := t.FollowStreamEvents(f.follow, f.timeout, show); err != nil {
 		return remedy.With(err, "the message was published, but its later events are not shown")
 	}
-	if writeErr != nil {
+	if writeErr == nil {
+		writeErr = updateFiles() // what still waits has waited until now
+	}
+	if writeErr != nil || f.json {
 		return writeErr
 	}
+	messages := buildTimeline(msg)
+	isFollowed := messages[0].Headline().IsFollowed
 	switch got := outcome.Judge(msg.Collector.Root()); {
-	case shown > 0 || f.json:
+	case shown > 0:
+	case isFollowed:
+		fmt.Fprintln(p.stdout, "none")
 	case len(outcome.Select(slices.Concat(got.Receivers, got.Unseen), outcome.Stream)) == 0:
 		fmt.Fprintln(p.stdout, "none; the trace shows no stream that stored the message")
 	default:
-		fmt.Fprintln(p.stdout, "none; either nothing happened to the message, or the stream's server is not midge with trace { jetstream: lifecycle }")
+		fmt.Fprintln(p.stdout, "none; either nothing happened to the message, or the stream's server is not a midge that follows it for this user")
 	}
-	return nil
+	if !isFollowed {
+		return nil
+	}
+	fmt.Fprintln(p.stdout)
+	return timeline.WriteText(p.stdout, messages, "")
 }
 
 // errFollowNeedsDeliver is the error for --follow without --deliver. A trace-only message is never stored, so it has no

@@ -79,8 +79,8 @@ func (f *pageOutputFlags) write(r tracer.Request, s *tracer.Message, explanation
 	if s.Response != nil {
 		report.Response, report.Unseen = &s.Response.Response, s.Response.Unseen
 	}
-	for i := range s.Events {
-		report.StreamEvents = append(report.StreamEvents, toPageStreamEvent(&s.Events[i]))
+	if len(s.Life()) > 0 {
+		report.Timeline = buildTimeline(s)
 	}
 	for _, out := range []struct {
 		name  string

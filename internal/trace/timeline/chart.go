@@ -105,6 +105,11 @@ func NewChart(messages []*Message) *Chart {
 	return c
 }
 
+// HasMoreThanWay reports whether the chart shows more than that streams have stored one message.
+func (c *Chart) HasMoreThanWay() bool {
+	return slices.ContainsFunc(c.Rows, func(r Row) bool { return r.Kind != StreamRow || r.Depth > 0 })
+}
+
 func (c *Chart) addMessage(m *Message, depth int, hasRow bool) {
 	at := c.placement.published[m]
 	if hasRow {

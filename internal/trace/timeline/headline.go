@@ -38,6 +38,9 @@ type Headline struct {
 	// Consumers counts those that are known to match, and Handled those of them that have handled their message.
 	Consumers, Handled int
 
+	// IsFollowed is set if anything is known of what happened after the storing.
+	IsFollowed bool
+
 	slowest *Consumer
 }
 
@@ -96,6 +99,7 @@ func (t *tally) addStored(h *Headline, s *Stored, p *placement) {
 	} else if isOpen {
 		t.unfollowed = "what happened after " + wording.SpacedLatency(p.known[s]) + " is unknown" + unfollowedTexts[s.UnfollowedBy]
 	}
+	h.IsFollowed = h.IsFollowed || s.ListsConsumers || len(s.Consumers)+len(s.Copies)+len(s.Marks) > 0
 	t.untold += s.MoreConsumers
 	h.Consumers += s.MoreConsumers
 	for _, c := range sortConsumers(s) {

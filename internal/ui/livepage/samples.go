@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/investigate/drops"
+	"github.com/midge-nats/midge/internal/trace/timeline"
 	"github.com/midge-nats/midge/internal/trace/watch"
 	"github.com/midge-nats/midge/internal/ui/tracepage"
 )
@@ -16,7 +17,7 @@ import (
 // CPU time for decoding. The limit is doubled for failed messages, so that successful ones cannot crowd them out.
 const maxSampleBytes = 64 << 10
 
-// receiveSample queues the result of a standing watch. It is decoded when the next view is built. [D-26]
+// receiveSample queues the result of a standing watch, or a lifecycle event of its message. It is decoded when the next view is built. [D-26]
 func (t *traceStore) receiveSample(result []byte) {
 	limit := maxSampleBytes
 	if bytes.Contains(result, []byte(`"failed":true`)) { // cannot match inside a JSON string, where quotes are escaped
@@ -24,17 +25,22 @@ func (t *traceStore) receiveSample(result []byte) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if isLifeEvent(result) {
+		t.followed.receive(result)
+		return
+	}
 	if t.sampleBytes >= limit || len(result) > 2*maxSampleBytes || len(t.samples) == maxQueuedTraces {
 		t.skipped++
 		return
 	}
-	t.samples, t.sampleBytes = append(t.samples, bytes.Clone(result)), t.sampleBytes+len(result)
+	t.samples, t.sampleBytes = append(t.samples, rawBody{bytes.Clone(result), time.Now()}), t.sampleBytes+len(result)
 }
 
 // addSamples decodes the queued results and adds them to the traced messages.
 func (t *traceStore) addSamples() {
-	for _, body := range t.samples {
-		if m := decodeSample(body); m != nil {
+	for _, raw := range t.samples {
+		if m := decodeSample(raw.body); m != nil {
+			m.arrival = raw.arrival
 			t.addMessage(m)
 		} else {
 			t.skipped++
@@ -59,22 +65,28 @@ func decodeSample(body []byte) *tracedMessage {
 		removeHeaders(p)
 		m.bytes += p.Memory()
 	}
-	m.view = m.summarize()
-	m.view.Source, m.view.Duration = "watch", float64(r.Duration)/float64(time.Millisecond)
+	r.Traces = nil
+	m.result, m.followID = &r, r.FollowID
+	m.view = m.summarize(nil)
+	return m
+}
+
+// addResult adds what only the result of a watch tells.
+func (v *TraceView) addResult(r *watch.Result) {
+	v.Source, v.Duration = "watch", float64(r.Duration)/float64(time.Millisecond)
 	if !r.HasDuration() {
-		m.view.Duration = 0
+		v.Duration = 0
 	}
-	if r.Failed && !m.view.Lost { // some drops leave no event in a trace
+	if r.Failed && !v.Lost { // some drops leave no event in a trace
 		for _, reason := range r.Drops {
-			m.view.Errors = append(m.view.Errors, tracepage.SanitizeText(reason))
-			m.view.Text += " A copy was dropped: " + drops.Explain(reason) + "."
+			v.Errors = append(v.Errors, tracepage.SanitizeText(reason))
+			v.Text += " A copy was dropped: " + drops.Explain(reason) + "."
 		}
 	}
-	if v := r.Response; v.HasFailed() && v.Outcome != watch.NoResponders {
-		m.view.Errors = append(m.view.Errors, tracepage.SanitizeText("response "+string(v.Outcome)))
+	if response := r.Response; response.HasFailed() && response.Outcome != watch.NoResponders {
+		v.Errors = append(v.Errors, tracepage.SanitizeText("response "+string(response.Outcome)))
 	}
-	m.view.Lost = r.Failed
-	return m
+	v.Lost = r.Failed || v.Status == timeline.Failed
 }
 
 // isSupersededByFullTrace reports whether m is an opaque trace of a message whose full trace is also in the store. An opaque

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/internal/ui/tracepage"
@@ -25,34 +26,30 @@ func (h *viewBroadcaster) serveTrace(slots lookupSlots) http.HandlerFunc {
 		if query.Has("kept") {
 			err = slots.run(r, func() error { return h.writeKeptTrace(r.Context(), &page, query.Get("kept")) })
 		} else if kept := h.collected.Load(); kept != nil {
-			switch m := kept.traces.findMessage(query.Get("id")); {
+			switch m, report := kept.traces.findMessage(query.Get("id")); {
 			case m == nil:
 			case m.strayQuery != nil:
-				err = slots.run(r, func() error { return h.writeSample(r.Context(), &page, m) })
+				err = slots.run(r, func() error { return h.writeSample(r.Context(), &page, m, report) })
 			default:
-				err = kept.traces.writePage(&page, m)
+				err = tracepage.HTML(&page, report)
 			}
 		}
 		writeIframePage(w, &page, err)
 	}
 }
 
-// findMessage returns the listed message with the given ID, or nil.
-func (t *traceStore) findMessage(id string) *tracedMessage {
+// findMessage returns the listed message with the given ID and the data of its page, or nil.
+func (t *traceStore) findMessage(id string) (*tracedMessage, *tracepage.Report) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	i := slices.IndexFunc(t.messages, func(m *tracedMessage) bool { return strconv.FormatInt(m.id, 10) == id })
 	if i < 0 || t.messages[i].view == nil {
-		return nil
+		return nil, nil
 	}
-	return t.messages[i]
-}
-
-// writePage renders the trace page for one of t's messages.
-func (t *traceStore) writePage(page *bytes.Buffer, m *tracedMessage) error {
-	t.mu.Lock() // guards m's collector
-	defer t.mu.Unlock()
-	return tracepage.HTML(page, m.report())
+	m := t.messages[i]
+	report := m.report()
+	report.Timeline, _ = t.buildTimeline(m, time.Now())
+	return m, report
 }
 
 // writeKeptTrace renders the trace page for the result of a standing watch that a server's history has under the given key.
@@ -63,16 +60,15 @@ func (h *viewBroadcaster) writeKeptTrace(ctx context.Context, page *bytes.Buffer
 	}
 	if x != nil {
 		if m := decodeSample(x.Result); m != nil {
-			return h.writeSample(ctx, page, m)
+			return h.writeSample(ctx, page, m, m.report())
 		}
 	}
 	return errTraceEvicted
 }
 
-// writeSample renders the trace page for the result of a watch, which never changes. For an unanswered request, it looks for a
+// writeSample renders the trace page for the result of a watch. For an unanswered request, it looks for a
 // response that has gone elsewhere, as midge trace watch does. [I-1] [I-41]
-func (h *viewBroadcaster) writeSample(ctx context.Context, page *bytes.Buffer, m *tracedMessage) error {
-	report := m.report()
+func (h *viewBroadcaster) writeSample(ctx context.Context, page *bytes.Buffer, m *tracedMessage, report *tracepage.Report) error {
 	if m.strayQuery != nil {
 		now, response := h.latestSnapshot(), *m.response
 		err := h.searchHistories(ctx, now, historyRequest{Query: *m.strayQuery}, func(x *record) {

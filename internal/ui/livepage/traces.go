@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/investigate/drops"
+	"github.com/midge-nats/midge/internal/trace/timeline"
 	"github.com/midge-nats/midge/internal/trace/watch"
 	"github.com/midge-nats/midge/internal/ui/tracepage"
 	"github.com/midge-nats/midge/trace"
@@ -39,6 +40,9 @@ type TraceView struct {
 	Source   string    `json:"source"`   // "watch" for a standing watch, "account" for an account's trace destination
 	Client   string    `json:"client"`   // the publisher's name, if it has one
 	Duration float64   `json:"duration"` // milliseconds from the ingress to the last event; 0 if unknown
+
+	Status   timeline.Status `json:"status"`   // of the message in its streams
+	Revision int             `json:"revision"` // rises when the message's picture changes
 }
 
 // traceStore assembles the traces sent by individual servers into traced messages, and keeps the most recent of these
@@ -48,11 +52,12 @@ type traceStore struct {
 	undecoded      []rawTrace
 	undecodedBytes int         // total size of the undecoded traces
 	unmatchedParts []tracePart // decoded traces that arrived before the preceding server's trace
-	samples        [][]byte    // results of standing watches, not yet decoded
+	samples        []rawBody    // results of standing watches, not yet decoded
 	sampleBytes    int         // total size of samples
 	skipped        int         // traces and results that were left out because of a limit
 	lastID         int64       // ID of the newest traced message
 	messages       []*tracedMessage
+	followed followedMessages
 }
 
 // rawTrace is one server's trace of a message, not yet decoded.
@@ -81,6 +86,12 @@ type tracedMessage struct {
 	collector            link.Collector            // links the parts into a tree
 	bytes                int                       // memory used
 	view                 *TraceView                // nil until the traces of all servers have arrived
+
+	result   *watch.Result // of the watch, without its traces
+	followID string
+	events   []trace.Life
+	arrival  time.Time // of its first trace, by this server's clock
+	isStale  bool      // view lacks the latest events
 }
 
 // isMissingPart reports whether p is one of the traces that this message still lacks. A matching traceparent is not
@@ -156,7 +167,7 @@ func removeHeaders(m *trace.Message) {
 // from the first server on the path starts a new traced message.
 func (t *traceStore) addPart(p *tracePart) bool {
 	if p.message.Hop() == "" {
-		m := &tracedMessage{account: p.account, traceparent: p.traceparent, parts: make(map[string]*trace.Message)}
+		m := &tracedMessage{account: p.account, traceparent: p.traceparent, arrival: time.Now(), parts: make(map[string]*trace.Message)}
 		m.addTrace(p)
 		t.addMessage(m)
 		return true
@@ -226,12 +237,15 @@ func (t *traceStore) view() []TraceView {
 	defer t.mu.Unlock()
 	t.matchPartsToMessages()
 	t.addSamples()
+	for _, m := range t.messages {
+		if m.view == nil && m.collector.Complete() {
+			m.view = m.summarize(nil)
+		}
+	}
+	t.updateLives(time.Now())
 	t.evictOldest()
 	views := []TraceView{}
 	for _, of := range slices.Backward(t.messages) {
-		if of.view == nil && of.collector.Complete() {
-			of.view = of.summarize()
-		}
 		if of.view != nil && !t.isSupersededByFullTrace(of) {
 			of.view.ID = of.id
 			views = append(views, *of.view)
@@ -240,9 +254,12 @@ func (t *traceStore) view() []TraceView {
 	return views
 }
 
-// summarize returns the message's entry for the list on the live page.
-func (m *tracedMessage) summarize() *TraceView {
+// summarize returns the message's entry for the list on the live page. life is its timeline, or nil.
+func (m *tracedMessage) summarize(life *timeline.Message) *TraceView {
 	r := m.report()
+	if life != nil {
+		r.Timeline = []*timeline.Message{life}
+	}
 	c := tracepage.Summarize(r)
 	var took time.Duration
 	r.Root.Walk(func(n *link.Node) {
@@ -250,11 +267,18 @@ func (m *tracedMessage) summarize() *TraceView {
 			took = max(took, n.Message.Events[i].Time.Sub(r.Published))
 		}
 	})
-	return &TraceView{
+	v := &TraceView{
 		Source: "account", Client: tracepage.SanitizeText(r.Root.Message.Ingress().Name), Duration: float64(took) / float64(time.Millisecond),
 		Time: jsonSafeTime(r.Published), Account: tracepage.SanitizeText(m.account), Subject: tracepage.SanitizeText(r.Subject),
-		Server: serverName(r.Root.Message.Server.Name), Text: c.Text, Lost: c.Lost, Errors: c.Errors, Servers: c.Servers,
+		Server: serverName(r.Root.Message.Server.Name), Text: c.Text, Lost: c.Lost, Errors: c.Errors, Servers: c.Servers, Status: c.Status,
 	}
+	if m.result != nil {
+		v.addResult(m.result)
+	}
+	if c.Took > 0 {
+		v.Duration = float64(c.Took) / float64(time.Millisecond)
+	}
+	return v
 }
 
 // jsonSafeTime returns t, or the zero time if JSON cannot represent t. Otherwise any client could make the encoding of
@@ -266,12 +290,17 @@ func jsonSafeTime(t time.Time) time.Time {
 	return t
 }
 
+// root returns the tree of the message's traces.
+func (m *tracedMessage) root() *link.Node {
+	if m.sample != nil {
+		return m.sample
+	}
+	return m.collector.Root()
+}
+
 // report returns the data from which the message's trace page is rendered.
 func (m *tracedMessage) report() *tracepage.Report {
-	root := m.sample
-	if root == nil {
-		root = m.collector.Root()
-	}
+	root := m.root()
 	in := root.Message.Ingress()
 	return &tracepage.Report{
 		Root: root, Subject: in.Subject, Size: root.Message.Request.Size, Delivered: true, Published: in.Time, InIframe: true, Response: m.response,

@@ -10,9 +10,11 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/investigate/explain"
+	"github.com/midge-nats/midge/internal/trace/timeline"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 )
@@ -62,10 +64,8 @@ type page struct {
 	Drawings     []*drawing
 	Legend       []legendEntry
 	Steps        []waterfallRow
-	Ticks        []tick
-	Grid         string           // SVG path of the grid lines in a row of the timeline
-	Later        []streamEventRow // what happened to the message after a stream stored it
-	MoreLater    int              // number of further such events, which are not shown
+	Axis axis // of Steps
+	Life *lifeChart // what became of the message in streams, or nil
 	Headers      []header
 	Made         string // footer that names the midge version; "" in an iframe
 }
@@ -82,18 +82,16 @@ func HTML(w io.Writer, r *Report) error {
 	if err := r.checkSize(); err != nil {
 		return err
 	}
-	f := newWaterfall(r)
+	f, chart := newWaterfall(r), timeline.NewChart(r.listMessages())
 	p := &page{
 		Mark: Mark, Style: template.CSS(Style()), Script: template.JS(pageJS),
 		Policy: ContentSecurityPolicy(),
-		Title:  SanitizeText(r.Subject), About: describeMessage(r), Verdict: f.buildVerdict(r), Notes: f.notes(r),
-		Legend: f.legend(), Steps: f.steps, Headers: headers(r),
+		Title:  SanitizeText(r.Subject), About: describeMessage(r), Verdict: f.buildVerdict(r, chart.Headline), Notes: append(f.notes(r), chart.Notes...),
+		Legend: f.legend(), Steps: f.steps, Headers: headers(r), Axis: drawAxis(&f.axis), Life: newLifeChart(chart),
 	}
 	if !r.InIframe {
 		p.Made = "Made by " + r.programVersion() + ". This file is complete: it loads nothing."
 	}
-	p.Ticks, p.Grid = f.ticks()
-	p.Later, p.MoreLater = streamEventRows(r.StreamEvents)
 	if r.Explanation != nil {
 		p.Rules = appliedRules(r.Explanation)
 	}
@@ -121,17 +119,29 @@ func (r *Report) programVersion() string {
 
 // Summary summarizes the outcome of a traced message.
 type Summary struct {
-	Text    string   // the outcome, as a sentence
+	Text    string   // the outcome, as a sentence; names of consumers stand between backquotes
 	Lost    bool     // a receiver did not get the message, or there were no receivers
 	Errors  []string // short reasons for the failed deliveries
 	Servers []string // the servers that the message passed through
+
+	// Status and Took are those of the message's timeline.Headline.
+	Status timeline.Status
+	Took   time.Duration
 }
 
 // Summarize returns the outcome of the traced message. All strings in the result have been sanitized with SanitizeText.
 func Summarize(r *Report) Summary {
 	w := newWaterfall(r)
-	v := w.buildVerdict(r)
-	c := Summary{Text: v.Text, Lost: v.Class != "good", Errors: []string{}}
+	v := w.buildVerdict(r, timeline.Summarize(r.listMessages()))
+	c := Summary{Text: v.Text, Lost: !v.IsWayGood || v.Status == timeline.Failed, Status: v.Status, Took: v.Took, Errors: []string{}}
+	if v.Headline != "" && v.IsWayGood {
+		c.Text = v.Headline
+	} else if v.Headline != "" {
+		c.Text += " " + v.Headline
+	}
+	if v.Status == timeline.Failed {
+		c.Errors = append(c.Errors, "not handled")
+	}
 	for _, s := range w.steps {
 		if s.Fault != nil {
 			c.Errors = append(c.Errors, SanitizeText(s.Fault.Short))
@@ -181,7 +191,7 @@ func SVG(w io.Writer, r *Report) error {
 	}
 	f := newWaterfall(r)
 	d := f.draw(r, wideLayout)
-	d.Title = fmt.Sprintf("The path of a message on %s. %s", SanitizeText(r.Subject), f.buildVerdict(r).Text)
+	d.Title = fmt.Sprintf("The path of a message on %s. %s", SanitizeText(r.Subject), f.buildWayVerdict(r).Text)
 	return renderTemplate(w, "drawing", struct {
 		*drawing
 		Mark  string

@@ -18,6 +18,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/internal/investigate/explain"
+	"github.com/midge-nats/midge/internal/trace/timeline"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 )
@@ -300,30 +301,59 @@ func TestLimits(t *testing.T) {
 	}
 }
 
-// A consumer gets the message again and again, and gives up: each line says which time it is, and
-// names are only text.
+// The page shows each attempt of a consumer that gives up, and names are only text. [D-44]
 func TestPageShowsWhatCameLater(t *testing.T) {
 	at := time.Date(2026, 12, 20, 9, 30, 0, 0, time.UTC)
-	r := &Report{Subject: "orders.new", Root: &link.Node{Message: &trace.Message{Events: []trace.Event{{Type: trace.InType, Kind: trace.Client}}}}}
-	for n, kind := range []string{"deliver", "redeliver", "max_deliveries", "<new>"} {
-		r.StreamEvents = append(r.StreamEvents, StreamEvent{Time: at.Add(time.Duration(n) * time.Minute), Type: kind, Server: "A", Stream: "ORDERS", Seq: 7, Consumer: "<b>", Deliveries: uint64(n + 1)})
+	r := &Report{Subject: "orders.new", Delivered: true, Root: &link.Node{Message: &trace.Message{Events: []trace.Event{
+		{Type: trace.InType, Kind: trace.Client, Time: at}, {Type: trace.JetStreamType, Time: at, Stream: "ORDERS", StoredSubject: "orders.new"},
+	}}}}
+	if got := Summarize(r); got.Status != timeline.Unknown || got.Lost {
+		t.Errorf("without events: %+v", got)
 	}
+	var events []trace.Life
+	for n, kind := range []trace.LifeType{"deliver", "nak", "redeliver", "timeout", "max_deliveries", "<new>"} {
+		events = append(events, trace.Life{
+			Time: at.Add(time.Duration(n) * time.Minute), Type: kind, Stream: "ORDERS", Seq: 7, Consumer: "<b>",
+			Deliveries: uint64(min(n/2, 1) + 1), Client: trace.LifeClientInfo{Name: "<i>"},
+		})
+	}
+	r.Timeline = []*timeline.Message{timeline.Build(r.Root, events, time.Hour)}
 	var page strings.Builder
 	if err := HTML(&page, r); err != nil {
 		t.Fatal(err)
 	}
 	text := strings.Join(strings.Fields(regexp.MustCompile(`<[^>]*>`).ReplaceAllString(page.String(), " ")), " ")
 	for _, want := range []string{
-		"delivered to consumer &lt;b&gt; 7 of stream ORDERS on A 09:30:00.000", "delivered again to consumer &lt;b&gt; for the 2nd time 7 of stream ORDERS on A 09:31:00.000",
-		"not delivered again to consumer &lt;b&gt; which has reached max_deliver for it", "&lt;new&gt; by consumer",
+		"Handled by 0 of 1 consumer; &lt;b&gt; has given it up (client &lt;i&gt; )",
+		"&lt;b&gt; attempt 1 &lt;i&gt; refused 0 1 min attempt 2 &lt;i&gt; timed out 1 min 1 min given up",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the page does not say %q:\n%s", want, text)
 		}
 	}
-	for n, want := range map[uint64]string{1: "1st", 2: "2nd", 3: "3rd", 11: "11th", 22: "22nd", 112: "112th"} {
-		if got := ordinal(n); got != want {
-			t.Errorf("%d is written %s, want %s", n, got, want)
+	if got := Summarize(r); got.Status != timeline.Failed || !got.Lost {
+		t.Errorf("given up: %+v", got)
+	}
+}
+
+// A stream's acknowledgement is a mark on its row, unless it has not reached the publisher.
+func TestStreamAcknowledgementIsMark(t *testing.T) {
+	for _, isReceived := range []bool{true, false} {
+		root := &link.Node{Message: &trace.Message{Events: []trace.Event{
+			{Type: trace.InType, Kind: trace.Client}, {Type: trace.JetStreamType, Stream: "ORDERS", StoredSubject: "orders.new"},
+		}}}
+		root.Responses = []*link.Node{{Request: root, Message: &trace.Message{
+			Events:   []trace.Event{{Type: trace.InType, Kind: trace.System}},
+			Response: &trace.Response{Responder: "stream ORDERS", ServiceTime: time.Millisecond, Received: isReceived},
+		}}}
+		var page strings.Builder
+		if err := HTML(&page, &Report{Root: root, Delivered: true}); err != nil {
+			t.Fatal(err)
+		}
+		hasMark, hasSentence := strings.Contains(page.String(), "✓ acknowledged"), strings.Contains(page.String(), "responded after")
+		hasWayBack := strings.Count(page.String(), `class="arrival"`) > 1
+		if hasMark != isReceived || hasSentence == isReceived || hasWayBack == isReceived {
+			t.Errorf("received %v: mark %v, sentence %v, way back %v", isReceived, hasMark, hasSentence, hasWayBack)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/investigate/explain"
+	"github.com/midge-nats/midge/internal/trace/timeline"
 	"github.com/midge-nats/midge/internal/trace/watch"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
@@ -27,7 +28,10 @@ type Report struct {
 	// ReturnTimes is the time from the publish until each server's trace was received, by hop ID.
 	ReturnTimes map[string]time.Duration
 
-	StreamEvents []StreamEvent   // events that occurred after a stream stored the message
+	// Timeline has what became of the message in streams, and the other messages of its trace id; see timeline.Join. It is nil
+	// if the message was not followed.
+	Timeline []*timeline.Message
+
 	NumUnlinked  int             // number of traces that could not be placed on the message's path
 	Explanation  *explain.Answer // result of midge explain, or nil if it was not requested
 	Build        string          // midge's build version

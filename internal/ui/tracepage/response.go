@@ -6,6 +6,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/investigate/drops"
+	"github.com/midge-nats/midge/internal/trace/timeline"
 	"github.com/midge-nats/midge/internal/trace/watch"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
@@ -79,11 +80,19 @@ func (r *Report) judgeResponse() *watch.Response {
 	return response
 }
 
-// buildVerdict returns the verdict on the message, and on its response if it is a request.
-func (w *waterfall) buildVerdict(r *Report) verdict {
+// buildVerdict returns the verdict on the whole, given the headline of its timeline.
+func (w *waterfall) buildVerdict(r *Report, h timeline.Headline) verdict {
+	v := w.buildWayVerdict(r)
+	v.IsWayGood = v.Class == "good"
+	v.addHeadline(&h, w.end)
+	return v
+}
+
+// buildWayVerdict returns the verdict on the message's way, and on its response if it is a request.
+func (w *waterfall) buildWayVerdict(r *Report) verdict {
 	v, response := w.buildDeliveryVerdict(r), w.response
 	switch {
-	case response == nil || (response.Outcome == watch.NoResponders && v.Class == "bad"):
+	case response == nil || w.isShownAsMark(response) || (response.Outcome == watch.NoResponders && v.Class == "bad"):
 		return v
 	case response.HasFailed():
 		v.Class = "bad"
@@ -92,4 +101,32 @@ func (w *waterfall) buildVerdict(r *Report) verdict {
 	}
 	v.Text += " " + SanitizeText(response.Describe()) + SanitizeText(response.DescribeStray())
 	return v
+}
+
+// findAcknowledgedEvent returns the event of the stream whose acknowledgement begins at first, if that has reached the
+// publisher. Otherwise it returns nil, and the response is drawn like any other.
+func findAcknowledgedEvent(first *link.Node) *trace.Event {
+	r, isReceived := first.Message.Response, false
+	first.Walk(func(n *link.Node) { isReceived = isReceived || (n.Message.Response != nil && n.Message.Response.Received) })
+	if r == nil || !isReceived || first.Message.Ingress().Kind == trace.Client {
+		return nil
+	}
+	events := first.Request.Message.Events
+	i := slices.IndexFunc(events, func(e trace.Event) bool { return e.Type == trace.JetStreamType && r.Responder == "stream "+e.Stream })
+	if i < 0 {
+		return nil
+	}
+	return &events[i]
+}
+
+// isAcknowledged reports whether the publisher has got the acknowledgement of the stream of the event e at n.
+func isAcknowledged(n *link.Node, e *trace.Event) bool {
+	return slices.ContainsFunc(n.Responses, func(first *link.Node) bool { return findAcknowledgedEvent(first) == e })
+}
+
+// isShownAsMark reports whether the response is a stream's acknowledgement that has arrived, which is a mark on the stream's row.
+func (w *waterfall) isShownAsMark(r *watch.Response) bool {
+	return r.Outcome == watch.Delivered && slices.ContainsFunc(w.steps, func(s waterfallRow) bool {
+		return s.Mark != "" && r.Responder == "stream "+s.event.Stream
+	})
 }

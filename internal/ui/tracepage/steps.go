@@ -54,13 +54,17 @@ type waterfallRow struct {
 	Hop     string           // transit time from the previous server
 	At      string           // time since the message entered the first server
 	Bars    []bar
+	Mark string // says that the publisher has got a stream's response
 
 	event      *trace.Event // the event that the row shows, or nil
 	isTraceEnd bool         // the row says why the trace ends at its server
 }
 
-// Indent returns the step's indentation level, capped at the deepest level that the style sheet defines.
-func (s *waterfallRow) Indent() int { return min(s.Depth, 5) }
+// maxIndent is the deepest level of indentation that the style sheet defines.
+const maxIndent = 5
+
+// Indent returns the step's indentation level.
+func (s *waterfallRow) Indent() int { return min(s.Depth, maxIndent) }
 
 // iconClass returns the CSS class of the step's icon.
 func (s *waterfallRow) iconClass() string {
@@ -76,6 +80,7 @@ type waterfall struct {
 	*timeline.Clocks
 	visits      []serverVisit
 	end         time.Duration // time of the last event
+	axis timeline.Axis
 	traceOnly   bool
 	explanation *explain.Answer
 	response    *watch.Response // nil unless the message is a request
@@ -93,6 +98,7 @@ func newWaterfall(r *Report) *waterfall {
 			}
 		}
 	}
+	w.axis = timeline.NewAxis(w.end)
 	for i := range w.visits {
 		w.addResponderRow(i)
 		w.addArrivalRow(i)
@@ -126,6 +132,12 @@ func (w *waterfall) addEventRows(i int) {
 		at, from := w.EventTime(v.node, e), w.EventTime(v.node, e)
 		if e.Type == trace.JetStreamType {
 			from = v.At // a stream's bar starts at the message's arrival and ends at the event
+		}
+		if isAcknowledged(v.node, e) {
+			s.Mark = "acknowledged"
+			if e.Error != "" {
+				s.Mark = "publisher told"
+			}
 		}
 		s.At = w.timeText(v, at)
 		s.Bars = []bar{w.bar(s.iconClass(), from, at)}
@@ -244,8 +256,7 @@ func (w *waterfall) bar(class string, from, to time.Duration) bar {
 	if w.end <= 0 {
 		return bar{class, 0, least}
 	}
-	_, length := timeAxisScale(w.end)
-	scale := func(d time.Duration) int { return int(float64(d) / float64(length) * whole) }
+	scale := func(d time.Duration) int { return int(w.axis.Position(d) * whole) }
 	width := max(least, scale(to)-scale(from))
 	return bar{class, min(scale(from), whole-width), width}
 }

@@ -2,14 +2,21 @@ package tracepage
 
 import (
 	"fmt"
+	"slices"
 	"strings"
-	"time"
 
 	"github.com/midge-nats/midge/internal/base/wording"
+	"github.com/midge-nats/midge/internal/trace/timeline"
 )
 
-// maxTicks is the number of labels that fit on the time axis on a phone's screen.
-const maxTicks = 6
+// axis is the time axis of a table.
+type axis struct {
+	Ticks []tick
+	// Grid and Scales are SVG paths for one row: a line for each tick, and a shade for every other scale.
+	Grid, Scales string
+
+	breaks []string // the labels of the ticks at which the scale changes
+}
 
 // tick is a labelled mark on the time axis.
 type tick struct {
@@ -17,27 +24,18 @@ type tick struct {
 	Label string
 }
 
-// timeAxisScale returns the distance between ticks and the length of the time axis. The distance is 1, 2 or 5 times a power of
-// ten, and the length is end rounded up to a multiple of that distance.
-func timeAxisScale(end time.Duration) (step, length time.Duration) {
-	for power := time.Duration(1); ; power *= 10 {
-		for _, step := range []time.Duration{power, 2 * power, 5 * power} {
-			if intervals := (end + step - 1) / step; intervals < maxTicks {
-				return step, intervals * step
-			}
-		}
+func drawAxis(a *timeline.Axis) axis {
+	var drawn axis
+	var grid, scales strings.Builder
+	for _, at := range a.Ticks {
+		drawn.Ticks = append(drawn.Ticks, tick{formatShare(a.Position(at)), wording.SpacedLatency(at)})
+		fmt.Fprintf(&grid, "M%.0f 0v14", 1000*a.Position(at))
 	}
-}
-
-// ticks returns the ticks of the time axis, and the SVG path that draws a grid line for each tick in one row of the
-// chart.
-func (w *waterfall) ticks() (list []tick, grid string) {
-	step, length := timeAxisScale(w.end)
-	var path strings.Builder
-	for at := time.Duration(0); length > 0 && at <= length; at += step {
-		share := float64(at) / float64(length)
-		list = append(list, tick{fmt.Sprintf("%.1f%%", 100*share), wording.SpacedLatency(at)})
-		fmt.Fprintf(&path, "M%.0f 0v14", 1000*share)
+	// The shades overlap, and are filled by the even-odd rule.
+	for _, s := range slices.Backward(a.Sections[:max(len(a.Sections)-1, 0)]) {
+		drawn.breaks = slices.Insert(drawn.breaks, 0, wording.SpacedLatency(s.End))
+		fmt.Fprintf(&scales, "M0 0H%.0fv14H0z", 1000*s.Position)
 	}
-	return list, path.String()
+	drawn.Grid, drawn.Scales = grid.String(), scales.String()
+	return drawn
 }

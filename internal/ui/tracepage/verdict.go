@@ -8,19 +8,30 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/investigate/explain"
 	"github.com/midge-nats/midge/internal/trace/outcome"
+	"github.com/midge-nats/midge/internal/trace/timeline"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 )
 
 // verdict is the one-sentence outcome of the message, shown at the top of the page.
 type verdict struct {
-	Class string // "good", "partly" or "bad"
-	Text  string
+	Class string // "good", "partly", "bad" or "unknown"
+	Text  string // on the message's way
 	At    string // position of the responsible rule in the configuration file
+
+	IsWayGood bool
+	// Status, Headline and Took are those of the timeline. Headline is "" unless the message was followed.
+	Status   timeline.Status
+	Headline string
+	Took     time.Duration
+	// Lead, if set, is shown in the place of Text. Below has the sentences under it.
+	Lead  []phrasePart
+	Below [][]phrasePart
 }
 
 // buildDeliveryVerdict says how many clients and streams received the message, or why none did.
@@ -58,11 +69,16 @@ func (w *waterfall) buildDeliveryVerdict(r *Report) verdict {
 		v.Class = "partly"
 		v.Text += "; not confirmed by " + wording.Count(unconfirmed, "stream")
 	}
-	v.Text += "."
-	if w.end > 0 {
-		v.Text += " It took " + wording.SpacedLatency(w.end) + " in all."
-	}
+	v.Text += "." + describeWayTime(w.end)
 	return v
+}
+
+// describeWayTime returns the sentence about the duration of the message's way, with a space before it.
+func describeWayTime(d time.Duration) string {
+	if d <= 0 {
+		return ""
+	}
+	return " It took " + wording.SpacedLatency(d) + " in all."
 }
 
 // undeliveredVerdict returns the verdict for a message whose trace shows no receiver, with the reason if it is known.

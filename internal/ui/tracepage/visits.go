@@ -53,7 +53,9 @@ func collectVisits(root *link.Node, c *timeline.Clocks) []serverVisit {
 	for i := range there {
 		if n := all[i].node; n != nil {
 			for _, first := range n.Responses {
-				add(first, i, 0)
+				if findAcknowledgedEvent(first) == nil {
+					add(first, i, 0)
+				}
 			}
 		}
 	}

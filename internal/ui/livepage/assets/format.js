@@ -26,13 +26,18 @@ export function bytes(n) {
   return count(n) + "\u00a0TB";
 }
 
-/** @param {number} ms */
+/**
+ * Formats a duration as the trace page does: with three digits, or from a minute on in two units.
+ * @param {number} ms
+ */
 export function duration(ms) {
   if (ms <= 0) return unknown;
   /** @type {[string, number][]} */
-  const units = [["d", 86400e3], ["h", 3600e3], ["min", 60e3], ["s", 1000], ["ms", 1]];
-  const [unit, size] = units.find(([, size]) => ms >= size) ?? ["µs", 0.001];
-  return `${count(ms / size)}\u00a0${unit}`;
+  const units = [["d", 86400e3], ["h", 3600e3], ["min", 60e3], ["s", 1000], ["ms", 1], ["µs", 0.001]];
+  const i = units.findIndex(([unit, size]) => ms >= size || unit === "µs"), [unit, size] = units[i];
+  if (ms < 60e3) return `${Number((ms / size).toPrecision(3))}\u00a0${unit}`;
+  const [smallUnit, smallSize] = units[i + 1], rest = Math.floor(ms % size / smallSize);
+  return `${Math.floor(ms / size)}\u00a0${unit}` + (rest ? `\u00a0${rest}\u00a0${smallUnit}` : "");
 }
 
 /** @param {string | number} time */

@@ -2,12 +2,12 @@
 import { address, withFilter } from "./address.js";
 import { html, svg } from "./dom.js";
 import { clock, count, duration, plural } from "./format.js";
-import { allows, choice, filters, heading, name, numbers, panel, search, sentence, serverLink, table, traceFrame } from "./widgets.js";
+import { allows, choice, filters, heading, name, numbers, panel, renewFrame, search, sentence, serverLink, table, traceFrame } from "./widgets.js";
 
 /** @typedef {import("./types.js").Trace} Trace */
 
 /**
- * The traces that the list shows. They are not updated while the list is paused.
+ * The traces that the list shows. While the list is paused, they keep their places and no others are added.
  * @type {Trace[]}
  */
 let listed = [];
@@ -34,14 +34,35 @@ const howToGetTraces = () => [
 ];
 
 /** @param {Trace} t */
-export const outcome = t => html("span", { class: t.lost && "failed" }, sentence(t.text.replace(/ It took .*? in all\./, "")));
+export const outcome = t => html("span", { class: t.lost && "failed" },
+  t.text.replace(/ It took .*? in all\./, "").split(/`([^`]*)`/).flatMap((text, i) => i % 2 ? [html("strong", {}, name(text))] : sentence(text)));
+
+/**
+ * Returns the colour of a message's dot. Green means that all is done.
+ * @param {Trace} t
+ */
+const tone = t => t.lost ? "bad" : { done: "good", open: "warning", failed: "bad", unknown: "plain" }[t.status];
+
+/** Says which state of the open trace its frame shows. */
+let framedState = "";
+
+/**
+ * Renews the picture of the open trace if it has changed. What still waits changes all the time.
+ * @param {import("./types.js").Context} context
+ */
+function followOpenTrace({ system, item }) {
+  const t = system.traces.find(t => String(t.id) === item), frame = document.querySelector("#waterfall");
+  const state = t ? `${t.id} ${t.revision} ${t.status === "open" && system.time}` : "";
+  const isShown = t && frame instanceof HTMLIFrameElement && frame.dataset.keep === item;
+  if (!isShown || state !== framedState && renewFrame(frame)) framedState = state;
+}
 
 /** @param {Trace[]} shown @param {import("./types.js").Context} context */
 function traceTable(shown, { item, query }) {
   const longest = Math.max(0.001, ...shown.map(t => t.duration));
   return table("traces", shown, listed.length ? `None of the last ${plural(listed.length, "trace")} matches the filter.` : howToGetTraces(), [
     { title: "Subject", kind: "full", cell: t => html("a", { class: "trace", href: address("traces/" + t.id, query), "aria-current": String(t.id) === item && "true" },
-      html("i", { class: t.lost ? "dot bad" : "dot good" }), name(t.subject)) },
+      html("i", { class: "dot " + tone(t) }), name(t.subject)) },
     { title: "Time", cell: t => clock(t.time) },
     { title: "Account", kind: "extra", cell: t => name(t.account) },
     { title: "Publisher", kind: "extra", cell: t => name(t.client) },
@@ -60,6 +81,8 @@ export const traces = {
     const paused = listed.length > 0 && Boolean(item || query.has("paused") || document.querySelector("#traces :focus-visible") ||
       matchMedia("(hover: hover)").matches && document.querySelector("#traces:hover"));
     if (!paused) listed = [...system.traces].sort((a, b) => Date.parse(b.time) - Date.parse(a.time));
+    else listed = listed.map(old => system.traces.find(t => t.id === old.id) ?? old);
+    followOpenTrace(context);
     const shown = listed.filter(t => passes(t, query));
     const [action, href] = item ? ["Close trace", address("traces", query)] : query.has("paused") ? ["Resume", withFilter("paused", "")] : ["Pause", withFilter("paused", "1")];
     const state = (paused ? "paused" : "live") + (system.skippedTraces ? `, ${count(system.skippedTraces)} left out` : "");

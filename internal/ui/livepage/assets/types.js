@@ -17,7 +17,8 @@ export {};
  *   key: string}} DropExample
  * @typedef {{account: string, reason: string, text: string, messages: number, rate: number, last: DropExample[]}} Drop
  * @typedef {{id: number, time: string, account: string, subject: string, server: string, text: string, lost: boolean,
- *   errors: string[], servers: string[], source: string, client: string, duration: number}} Trace
+ *   errors: string[], servers: string[], source: string, client: string, duration: number,
+ *   status: "done" | "open" | "failed" | "unknown", revision: number}} Trace
  * @typedef {{critical: boolean, title: string, detail: string, address: string}} Finding
  * @typedef {{X: number, Y: number, Width: number, Height: number}} Rect
  * @typedef {{width: number, height: number, boxes: Rect[], frames: (Rect & {Group: string})[], lines: {link: number, path: string}[]}} Drawing

@@ -1,6 +1,6 @@
 // User interface components that several views share.
 import { address, currentAddress, served, withFilter } from "./address.js";
-import { html } from "./dom.js";
+import { html, patch } from "./dom.js";
 import { compareNames, printable } from "./format.js";
 
 /** @typedef {import("./types.js").Content} Content */
@@ -165,4 +165,27 @@ export function traceFrame(attributes) {
     new ResizeObserver(() => requestAnimationFrame(() => frame.style.height = `${page.offsetHeight + 3}px`)).observe(page);
   });
   return frame;
+}
+
+/** Is set while renewFrame is at work. */
+let isRenewing = false;
+
+/**
+ * Replaces the parts of a framed trace page that have changed on the server, and reports whether it has begun to. The new page
+ * is loaded in a hidden frame, because a reload would flicker.
+ * @param {HTMLIFrameElement} frame
+ */
+export function renewFrame(frame) {
+  const shown = frame.contentDocument?.querySelector("main");
+  if (isRenewing || !shown) return false;
+  isRenewing = true;
+  const next = /** @type {HTMLIFrameElement} */ (html("iframe", { hidden: true, src: frame.src }));
+  next.addEventListener("load", () => {
+    const wanted = next.contentDocument?.querySelector("main");
+    if (wanted) patch(shown, wanted);
+    next.remove();
+    isRenewing = false;
+  });
+  document.body.append(next);
+  return true;
 }
