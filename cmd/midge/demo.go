@@ -32,7 +32,8 @@ func (p *program) demoCommand() *cobra.Command {
 		Long: `Start a small NATS system inside this process, on free ports of this machine, send
 one message through it, and show where it went: through a subject mapping, into a
 second account and its stream, over routes, a gateway and a leafnode, to wildcard
-subscribers, one member of a queue group and an MQTT device.`,
+subscribers, one member of a queue group and an MQTT device. Then show what the
+three consumers of the stream do with it.`,
 		Example: `  midge demo
   midge demo --html trace.html     # the same as a diagram
   midge demo --fault denied        # why does this message not arrive?
@@ -103,7 +104,7 @@ func (p *program) traceForDemo(t demo.TraceCommand) (published time.Time, err er
 	return p.trace(&traceFlags{
 		connect: connectFlags{server: t.Server, user: t.User, password: t.Password},
 		pages:   pageOutputFlags{html: t.Pages.HTML, svg: t.Pages.SVG},
-		header:  t.Header, explain: t.Explain, deliver: true, timeout: demo.Timeout,
+		header:  t.Header, explain: t.Explain, follow: t.Follow, deliver: true, timeout: demo.Timeout,
 	}, t.Args)
 }
 

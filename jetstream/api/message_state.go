@@ -89,6 +89,8 @@ type ConsumerMessageState struct {
 	Uncertain bool `json:"uncertain,omitempty"`
 	// Implied is set if a message counts as acknowledged even if no client has received it, because the ack policy is none or all.
 	Implied bool `json:"implied,omitempty"`
+	// Push is set for a push consumer that has not delivered the message.
+	Push bool `json:"push,omitempty"`
 	// Ordered is set for an ordered consumer, whose client notices a gap and asks again with a new consumer.
 	Ordered bool `json:"ordered,omitempty"`
 	// Started is set for a settled message, unless the consumer is known to have gone back to it. It is when the consumer was

@@ -57,6 +57,7 @@ func FormatResult(r *Result, q *Query, connect ConnectFlags, now time.Time) stri
 	for _, d := range slices.Backward(others) {
 		t.writeDrop(d)
 	}
+	t.writeTimelines()
 	if r.IsEmpty() {
 		t.writeNothingFound()
 	}

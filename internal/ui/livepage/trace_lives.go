@@ -102,7 +102,9 @@ func (t *traceStore) updateLives(now time.Time) {
 	}
 }
 
-func (m *tracedMessage) context() (trace.SpanContext, bool) { return trace.ParseTraceparent(m.traceparent) }
+func (m *tracedMessage) context() (trace.SpanContext, bool) {
+	return trace.ParseTraceparent(m.traceparent)
+}
 
 // buildTimeline returns the picture of m and the other messages with its trace id, and m's place in it.
 func (t *traceStore) buildTimeline(m *tracedMessage, now time.Time) (picture []*timeline.Message, own *timeline.Message) {

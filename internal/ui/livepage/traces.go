@@ -52,12 +52,12 @@ type traceStore struct {
 	undecoded      []rawTrace
 	undecodedBytes int         // total size of the undecoded traces
 	unmatchedParts []tracePart // decoded traces that arrived before the preceding server's trace
-	samples        []rawBody    // results of standing watches, not yet decoded
+	samples        []rawBody   // results of standing watches, not yet decoded
 	sampleBytes    int         // total size of samples
 	skipped        int         // traces and results that were left out because of a limit
 	lastID         int64       // ID of the newest traced message
 	messages       []*tracedMessage
-	followed followedMessages
+	followed       followedMessages
 }
 
 // rawTrace is one server's trace of a message, not yet decoded.

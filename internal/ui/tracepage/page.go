@@ -64,8 +64,8 @@ type page struct {
 	Drawings     []*drawing
 	Legend       []legendEntry
 	Steps        []waterfallRow
-	Axis axis // of Steps
-	Life *lifeChart // what became of the message in streams, or nil
+	Axis         axis       // of Steps
+	Life         *lifeChart // what became of the message in streams, or nil
 	Headers      []header
 	Made         string // footer that names the midge version; "" in an iframe
 }

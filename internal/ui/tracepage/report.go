@@ -32,10 +32,10 @@ type Report struct {
 	// if the message was not followed.
 	Timeline []*timeline.Message
 
-	NumUnlinked  int             // number of traces that could not be placed on the message's path
-	Explanation  *explain.Answer // result of midge explain, or nil if it was not requested
-	Build        string          // midge's build version
-	InIframe     bool            // the page is shown in an iframe, not saved as a file
+	NumUnlinked int             // number of traces that could not be placed on the message's path
+	Explanation *explain.Answer // result of midge explain, or nil if it was not requested
+	Build       string          // midge's build version
+	InIframe    bool            // the page is shown in an iframe, not saved as a file
 
 	// Response is the verdict on the response to a request, or nil. Unseen says where its trace was blind.
 	Response *watch.Response

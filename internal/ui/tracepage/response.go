@@ -107,7 +107,9 @@ func (w *waterfall) buildWayVerdict(r *Report) verdict {
 // publisher. Otherwise it returns nil, and the response is drawn like any other.
 func findAcknowledgedEvent(first *link.Node) *trace.Event {
 	r, isReceived := first.Message.Response, false
-	first.Walk(func(n *link.Node) { isReceived = isReceived || (n.Message.Response != nil && n.Message.Response.Received) })
+	first.Walk(func(n *link.Node) {
+		isReceived = isReceived || (n.Message.Response != nil && n.Message.Response.Received)
+	})
 	if r == nil || !isReceived || first.Message.Ingress().Kind == trace.Client {
 		return nil
 	}

@@ -54,7 +54,7 @@ type waterfallRow struct {
 	Hop     string           // transit time from the previous server
 	At      string           // time since the message entered the first server
 	Bars    []bar
-	Mark string // says that the publisher has got a stream's response
+	Mark    string // says that the publisher has got a stream's response
 
 	event      *trace.Event // the event that the row shows, or nil
 	isTraceEnd bool         // the row says why the trace ends at its server
@@ -80,7 +80,7 @@ type waterfall struct {
 	*timeline.Clocks
 	visits      []serverVisit
 	end         time.Duration // time of the last event
-	axis timeline.Axis
+	axis        timeline.Axis
 	traceOnly   bool
 	explanation *explain.Answer
 	response    *watch.Response // nil unless the message is a request

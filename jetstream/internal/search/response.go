@@ -95,6 +95,7 @@ func (x *Step) describeConsumer(leader Leader, c *consumer.Consumer, m *match) a
 		state.Filters, state.Reason = nil, ""
 	}
 	cfg := c.Config()
+	state.Push = cfg.DeliverSubject != "" && state.State == api.StateWaiting
 	state.Ordered = cfg.AckPolicy == api.AckNone && cfg.Durable == "" && (cfg.MemoryStorage || cfg.FlowControl)
 	if !x.limits.Asker.SeesClients() {
 		state.Holder = nil

@@ -41,6 +41,7 @@ type TraceCommand struct {
 	Server, User, Password string
 	Header                 []string
 	Explain                string
+	Follow                 time.Duration
 	Pages                  Pages
 }
 
@@ -110,8 +111,14 @@ func (d *Demo) showScenario() (published time.Time, err error) {
 	for _, c := range Clients {
 		fmt.Fprintf(d.Stdout, "    %v\n", c)
 	}
-	fmt.Fprintf(d.Stdout, "    %v by MQTT\n\n", device)
-	return d.Trace(d.newTraceCommand("shop", message))
+	fmt.Fprintf(d.Stdout, "    %v by MQTT\n", device)
+	if err := s.startConsumers(); err != nil {
+		return published, err
+	}
+	fmt.Fprintf(d.Stdout, "The stream %q has three consumers. Nobody pulls from %q.\n\n", invoiceStream.Name, idleConsumer)
+	t := d.newTraceCommand("shop", message)
+	t.Follow = followTime
+	return d.Trace(t)
 }
 
 // traceFault traces the fault's message, and explains why that message is not delivered.
@@ -127,7 +134,7 @@ func (d *Demo) traceFault() error {
 
 func (d *Demo) newTraceCommand(user string, args []string) TraceCommand {
 	t := TraceCommand{
-		Args: args, Server: d.system.startOrder[0].ClientURL(), User: user, Password: "demo", Header: []string{"Order-Id: 42"}, Pages: d.Pages,
+		Args: args, Server: d.system.startOrder[0].ClientURL(), User: user, Password: "demo", Header: []string{orderHeader + ": 42"}, Pages: d.Pages,
 	}
 	if d.span != nil {
 		t.Header = append(t.Header, d.span.traceparentHeader())

@@ -113,6 +113,9 @@ var (
 // message is the subject and the payload of the message that the demo traces.
 var message = []string{"orders.new", `{"item":"hat"}`}
 
+// orderHeader is a header that only the traced message has.
+const orderHeader = "Order-Id"
+
 // dirPlaceholder is the placeholder for the store directory in a demo configuration. configName is the file
 // name by which the output refers to these configurations.
 const (
@@ -129,6 +132,7 @@ type System struct {
 	servers    map[string]*server.Server
 	startOrder []*server.Server // the servers in the order they were started
 	clients    []*nats.Conn
+	workers    []jetstream.ConsumeContext
 	goroutines group.Group // reads the messages of device
 }
 
@@ -284,6 +288,9 @@ func (s *System) Connect(c Client) error {
 
 // Stop stops the clients, then the servers in reverse order.
 func (s *System) Stop() {
+	for _, w := range s.workers {
+		w.Stop()
+	}
 	for _, nc := range s.clients {
 		nc.Close()
 	}

@@ -38,6 +38,7 @@ const (
 	publishInterval = 100 * time.Millisecond // how often the publishers send
 	retention       = 10 * time.Minute       // keeps the streams from growing for as long as the demo runs
 	batchInterval   = 45 * time.Second       // how often the consumer "reports" catches up
+	archiveInterval = 8 * time.Second        // how often idleConsumer does
 	setupTimeout    = 30 * time.Second       // includes the election of a leader
 )
 
@@ -144,16 +145,26 @@ func (t *traffic) startStreamTraffic() error {
 		if err != nil {
 			return err
 		}
-		t.runPeriodically(interval, func() {
-			const batchSize = 5000
-			if batch, err := c.FetchNoWait(batchSize); err == nil {
-				for m := range batch.Messages() {
-					_ = m.Ack() // if this fails, the message is redelivered in a later batch
-				}
-			}
-		})
+		t.fetchPeriodically(c, interval)
 	}
+	archive, err := js.CreateOrUpdateConsumer(ctx, invoices.Name, jetstream.ConsumerConfig{Durable: idleConsumer})
+	if err != nil {
+		return err
+	}
+	t.fetchPeriodically(archive, archiveInterval)
 	return nil
+}
+
+// fetchPeriodically acknowledges all that waits for c, at the given interval.
+func (t *traffic) fetchPeriodically(c jetstream.Consumer, interval time.Duration) {
+	t.runPeriodically(interval, func() {
+		const batchSize = 5000
+		if batch, err := c.FetchNoWait(batchSize); err == nil {
+			for m := range batch.Messages() {
+				_ = m.Ack() // if this fails, the message is redelivered in a later batch
+			}
+		}
+	})
 }
 
 // createStream creates a stream. It retries until ctx ends, because the servers may still be forming their cluster.

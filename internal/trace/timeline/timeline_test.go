@@ -1,0 +1,214 @@
+package timeline
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/midge-nats/midge/trace"
+	"github.com/midge-nats/midge/trace/link"
+)
+
+const ms = time.Millisecond
+
+var start = time.Date(2026, 12, 20, 9, 30, 0, 0, time.UTC)
+
+// storedTrace returns the trace of a message that the stream has stored 400 µs after its publish at the given time.
+func storedTrace(at time.Duration, publisher, subject, stream string) *link.Node {
+	return &link.Node{Message: &trace.Message{Events: []trace.Event{
+		{Type: trace.InType, Time: start.Add(at), Name: publisher, Subject: subject},
+		{Type: trace.JetStreamType, Time: start.Add(at + 400*time.Microsecond), Stream: stream, StoredSubject: subject},
+	}}}
+}
+
+func event(typ trace.LifeType, at time.Duration, consumer string, deliveries uint64, client string) trace.Life {
+	return trace.Life{
+		Type: typ, Time: start.Add(at), Stream: "ORDERS", Seq: 7, Consumer: consumer, Deliveries: deliveries,
+		Client: trace.LifeClientInfo{Name: client}, Feed: "f", Acknowledged: true,
+	}
+}
+
+func storedEvent(consumers ...string) trace.Life {
+	e := event(trace.LifeStored, 300*time.Microsecond, "", 0, "")
+	e.Matches = &trace.LifeMatches{}
+	for _, name := range consumers {
+		e.Matches.Consumers = append(e.Matches.Consumers, trace.LifeConsumer{Name: name})
+	}
+	return e
+}
+
+func with(e trace.Life, change func(*trace.Life)) trace.Life {
+	change(&e)
+	return e
+}
+
+func buildOrder(events ...trace.Life) *Message {
+	return Build(storedTrace(0, "shop", "orders.new", "ORDERS"), events, 3*time.Second)
+}
+
+func lateOrder() []trace.Life {
+	return []trace.Life{
+		storedEvent("audit", "billing", "shipping"),
+		event(trace.LifeDeliver, ms, "billing", 1, "worker-1"), event(trace.LifeDeliver, ms, "shipping", 1, ""),
+		event(trace.LifeAck, 5*ms, "shipping", 1, "packer"), event(trace.LifeNak, 20*ms, "billing", 1, "worker-1"),
+		event(trace.LifeRedeliver, 100*ms, "billing", 2, "worker-2"), event(trace.LifeAck, 1100*ms, "billing", 2, "worker-2"),
+	}
+}
+
+// [D-44]
+func TestLateOrder(t *testing.T) {
+	var b strings.Builder
+	if err := WriteText(&b, []*Message{buildOrder(lateOrder()...)}, ""); err != nil {
+		t.Fatal(err)
+	}
+	lines := strings.Split(b.String(), "\n")
+	for i, want := range []string{
+		"Handled by 2 of 3 consumers in 1.1 s; `audit` has not pulled it.",
+		"The slowest was `billing`, with 2 attempts: client `worker-2` had it for 1 s.",
+		"client waited took",
+		"stream ORDERS #7 stored 400 µs ━",
+		"audit still waiting 3 s",
+		"billing attempt 1 worker-1 refused 600 µs 19 ms",
+		"attempt 2 worker-2 acknowledged 80 ms 1 s",
+		"shipping packer acknowledged 600 µs 4 ms",
+	} {
+		if i >= len(lines) || !strings.HasPrefix(strings.Join(strings.Fields(lines[i]), " "), want) {
+			t.Fatalf("line %d does not begin with %q:\n%s", i+1, want, b.String())
+		}
+	}
+	t.Log("\n" + b.String())
+}
+
+// Only a message with which all is done is green, and what is not known is said to be unknown. [D-44]
+func TestHeadlines(t *testing.T) {
+	deliver, ack := event(trace.LifeDeliver, ms, "a", 1, "w"), event(trace.LifeAck, 2*ms, "a", 1, "w")
+	timeout := event(trace.LifeTimeout, time.Second, "a", 1, "w")
+	withCopy := with(storedEvent(), func(e *trace.Life) {
+		e.Matches.Consumers = []trace.LifeConsumer{{Name: "m", IsCopy: true, To: "BACKUP"}}
+	})
+	for _, c := range []struct {
+		status Status
+		text   string
+		events []trace.Life
+	}{
+		{Unknown, "Stored in `ORDERS`; what consumers did with it is unknown.", nil},
+		{Done, "Stored in `ORDERS`; no consumer matches it.", []trace.Life{storedEvent()}},
+		{Done, "Handled by 1 of 1 consumer in 2 ms.", []trace.Life{storedEvent("a"), deliver, ack}},
+		{Done, "Handled by 1 of 1 consumer in 1 ms.", []trace.Life{storedEvent("a"), with(deliver, func(e *trace.Life) { e.Acknowledged = false })}},
+		{Done, "Handled by 1 of 1 consumer in 2 s.", []trace.Life{storedEvent("a"), deliver, timeout, event(trace.LifeAck, 2*time.Second, "a", 1, "")}},
+		{Unknown, "Handled by 1 of 1 consumer in 2 ms; whether other consumers of `ORDERS` match is unknown.", []trace.Life{deliver, ack}},
+		{Unknown, "Handled by 1 of 3 consumers in 2 ms; what 2 others did is unknown.",
+			[]trace.Life{with(storedEvent("a"), func(e *trace.Life) { e.Matches.Omitted = 2 }), deliver, ack}},
+		{Open, "Handled by 0 of 5 consumers; `a`, `b`, `c` and 2 more have not pulled it.", []trace.Life{storedEvent("a", "b", "c", "d", "e")}},
+		{Open, "Handled by 0 of 1 consumer; `a` has not acknowledged it yet (client `w`).", []trace.Life{storedEvent("a"), deliver}},
+		{Open, "Handled by 0 of 1 consumer; `a` has let it time out (client `w`).", []trace.Life{storedEvent("a"), deliver, timeout}},
+		{Failed, "Handled by 0 of 1 consumer; `a` has given it up (client `w`).",
+			[]trace.Life{storedEvent("a"), deliver, timeout, event(trace.LifeMaxDeliveries, time.Second, "a", 1, "")}},
+		{Failed, "Handled by 0 of 1 consumer; `a` has terminated it (client `w`).", []trace.Life{storedEvent("a"), deliver, event(trace.LifeTerm, 2*ms, "a", 1, "")}},
+		{Failed, "Handled by 0 of 1 consumer; `a` had not handled it when it was removed.", []trace.Life{storedEvent("a"), event(trace.LifeRemove, ms, "", 0, "")}},
+		{Unknown, "Handled by 0 of 1 consumer; `a` was deleted or moved past it.", []trace.Life{storedEvent("a"), event(trace.LifeSkip, ms, "a", 0, "")}},
+		{Unknown, "Handled by 0 of 1 consumer; `a` has not pulled it; what happened after 1 s is unknown, because the stream's leader changed.",
+			[]trace.Life{storedEvent("a"), with(event(trace.LifeEnd, time.Second, "", 0, ""), func(e *trace.Life) { e.Reason = trace.FollowLeaderChange })}},
+		{Open, "Stored in `ORDERS`; no consumer matches it; it is not yet copied to `BACKUP`.", []trace.Life{withCopy, event(trace.LifeDeliver, ms, "m", 1, "")}},
+		{Done, "Stored in `ORDERS`; no consumer matches it.", []trace.Life{withCopy, event(trace.LifeCopy, ms, "m", 1, "")}},
+	} {
+		if h := buildOrder(c.events...).Headline(); h.Text != c.text || h.Status != c.status {
+			t.Errorf("got  %s: %s\nwant %s: %s", h.Status, h.Text, c.status, c.text)
+		}
+	}
+}
+
+// The times of a stream whose clock is an hour behind are still right, and a copy is not drawn before its original.
+func TestClocksDiffer(t *testing.T) {
+	events := lateOrder()
+	events = append(events, with(event(trace.LifeMirror, -time.Minute, "", 0, ""), func(e *trace.Life) { e.Stream = "BACKUP" }))
+	for i := range events {
+		events[i].Time = events[i].Time.Add(-time.Hour)
+	}
+	c := NewChart([]*Message{buildOrder(events...)})
+	copied := c.Rows[len(c.Rows)-1]
+	if !strings.Contains(c.Headline.Text, " in 1.1 s") || copied.Name != "BACKUP" || copied.Took != "" || len(c.Notes) != 1 {
+		t.Errorf("headline %q, copy %+v, notes %q", c.Headline.Text, copied, c.Notes)
+	}
+}
+
+// [D-44]
+func TestJoin(t *testing.T) {
+	context := func(span byte) trace.SpanContext {
+		return trace.SpanContext{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{span}}
+	}
+	publish := func(at time.Duration, publisher string, span byte) *Message {
+		m := Build(storedTrace(at, publisher, "e", "EVENTS"), nil, 0)
+		m.Context = context(span)
+		return m
+	}
+	order := buildOrder(lateOrder()...)
+	order.Context, order.Spans = context(1), []trace.SpanID{{2}}
+	passedOn, named := publish(time.Second, "worker-2", 1), publish(-time.Hour, "early clock", 2)
+	sibling, unnamed := publish(ms, "shop", 1), publish(2*time.Second, "worker-2", 3)
+	roots := Join([]*Message{unnamed, passedOn, sibling, named, order})
+	if !slices.Equal(roots, []*Message{order, sibling, unnamed}) || !slices.Equal(order.Effects, []*Message{named, passedOn}) {
+		t.Errorf("%d roots, and the order has %d effects", len(roots), len(order.Effects))
+	}
+	named.Spans = []trace.SpanID{{1}}
+	if roots := Join([]*Message{order, named}); len(roots) != 1 {
+		t.Errorf("a circle has %d roots", len(roots))
+	}
+}
+
+// Microseconds and minutes each have a fair share of one axis. [D-44]
+func TestAxis(t *testing.T) {
+	times := []time.Duration{40 * time.Microsecond, 15 * ms, 2 * time.Second, 4 * time.Minute}
+	a, before := NewAxis(times...), 0.0
+	for _, at := range times {
+		if x := a.Position(at); x-before < 0.1 || x > 1 {
+			t.Errorf("%v is at %.2f, after %.2f", at, x, before)
+		}
+		before = a.Position(at)
+	}
+	if a = NewAxis(9 * ms); len(a.Sections) != 1 || len(a.Ticks) != maxTicks {
+		t.Errorf("one time gives %+v", a)
+	}
+}
+
+func TestChartLimits(t *testing.T) {
+	events := []trace.Life{storedEvent()}
+	for n := range uint64(30) {
+		at := time.Duration(n+1) * ms
+		events = append(events, event(trace.LifeDeliver, at, "again", n+1, "w"), event(trace.LifeNak, at, "again", n+1, "w"))
+	}
+	for i := range 150 {
+		events = append(events, event(trace.LifeDeliver, ms, fmt.Sprint(i), 1, "w"), event(trace.LifeAck, 2*ms, fmt.Sprint(i), 1, "w"))
+	}
+	rows := NewChart([]*Message{buildOrder(events...)}).Rows
+	if len(rows) != 1+MaxAttempts+2+(MaxConsumers-1)+1 || rows[1+MaxAttempts/2].End != "20 attempts not shown" || rows[len(rows)-1].Before != "51 more consumers" {
+		t.Errorf("%d rows, the last is %+v", len(rows), rows[len(rows)-1])
+	}
+}
+
+// Any client may publish events to a trace destination.
+func FuzzBuild(f *testing.F) {
+	seed, err := json.Marshal(lateOrder())
+	if err != nil {
+		f.Fatal(err)
+	}
+	f.Add(seed)
+	f.Add([]byte(`[{"type":"mirror","stream":"B","ts":"9999-01-01T00:00:00Z"},{"type":"ack","stream":"B","consumer":"\u001b[2J"},{"type":"copy"},{"type":"end"}]`))
+	f.Fuzz(func(t *testing.T, text []byte) {
+		var events []trace.Life
+		if json.Unmarshal(text, &events) != nil {
+			return
+		}
+		var b strings.Builder
+		if err := WriteText(&b, []*Message{buildOrder(events...)}, ""); err != nil || strings.Contains(b.String(), "\x1b") {
+			t.Errorf("%v: %q", err, b.String())
+		}
+		if err := WriteText(io.Discard, []*Message{Build(nil, events, 0)}, ""); err != nil {
+			t.Error(err)
+		}
+	})
+}
