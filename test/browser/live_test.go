@@ -58,6 +58,7 @@ func TestLivePage(t *testing.T) {
 	for name, look := range map[string]func(*testing.T, *browser){
 		"demo": checkDemo, "traces": checkLiveTraces, "many servers": checkManyServers, "many clients": checkManyClients,
 		"faults": checkDemoFaults, "nginx": checkBehindNginx, "outage": checkOutage, "investigation": checkInvestigation, "notes": checkNotes,
+		"timeline": checkLiveTimeline,
 	} {
 		t.Run(name, func(sub *testing.T) {
 			b.t, b.problems = sub, nil

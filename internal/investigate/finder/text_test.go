@@ -36,6 +36,13 @@ func TestFindText(t *testing.T) {
   archive   waiting, behind 1,204 others
   returns   does not match its filter orders.returned
 
+Handled by 1 of 3 consumers; ` + "`billing` has given it up; `archive`" + ` has not pulled it.
+                   client                      waited  took  0    10 min     20 min    30 min    40 min
+stream ORDERS #17          stored                            ━
+  billing                  given up                                  ◆
+  archive                  still waiting  38 min 19 s        ········································>
+  packing                  acknowledged
+
 Searched 1,500,000 messages in 1 stream, back to 2026-04-28 14:02:11 (3d ago).
 Unknown: cannot search stream A, B: offline
 `

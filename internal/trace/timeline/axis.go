@@ -10,8 +10,9 @@ const (
 	maxTicks = 6
 	// maxSections is the number of scales that one axis has.
 	maxSections = 4
-	// minShare is the inverse of the share of a section below which times get a section of their own.
-	minShare = 20
+	// Times that fall within the first 1/minShare of a section get a section of their own. A section in the middle needs
+	// 1/minMiddleShare, because each one makes short attempts look longer.
+	minShare, minMiddleShare = 20, 200
 )
 
 // Axis is the time axis of a picture. It consists of sections, each linear and much longer than the one before, so that
@@ -36,15 +37,17 @@ func NewAxis(times ...time.Duration) Axis {
 	last := min(times[len(times)-1], 4*maxDuration)
 	step := roundUp((last + maxTicks - 2) / (maxTicks - 1))
 	ends := []time.Duration{(last + step - 1) / step * step}
-	for _, t := range slices.Backward(times) {
-		if t >= time.Microsecond && t <= ends[0]/minShare {
+	times = slices.DeleteFunc(times, func(t time.Duration) bool { return t < time.Microsecond })
+	for i, t := range slices.Backward(times) {
+		isOuter := i == 0 || len(ends) == 1
+		if t <= ends[0]/minMiddleShare || (isOuter && t <= ends[0]/minShare) {
 			ends = slices.Insert(ends, 0, roundUp(t))
 		}
 	}
 	if excess := len(ends) - maxSections; excess > 0 {
 		ends = slices.Delete(ends, 1, 1+excess)
 	}
-	width := [maxSections]float64{0, 0.26, 0.19, 0.15}[len(ends)-1]
+	width := [maxSections]float64{0, 0.22, 0.17, 0.15}[len(ends)-1]
 	a := Axis{Ticks: []time.Duration{0}}
 	for i, end := range ends[:len(ends)-1] {
 		a.Sections = append(a.Sections, Section{end, width * float64(i+1)})

@@ -162,7 +162,7 @@ func TestJoin(t *testing.T) {
 
 // Microseconds and minutes each have a fair share of one axis. [D-44]
 func TestAxis(t *testing.T) {
-	times := []time.Duration{40 * time.Microsecond, 15 * ms, 2 * time.Second, 4 * time.Minute}
+	times := []time.Duration{40 * time.Microsecond, 5 * ms, 2 * time.Second, 4 * time.Minute}
 	a, before := NewAxis(times...), 0.0
 	for _, at := range times {
 		if x := a.Position(at); x-before < 0.1 || x > 1 {

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/midge-nats/midge/internal/ui/tracepage"
 )
 
 // sampleTrace is a trace message that takes a server's ID and the time of the ingress.
@@ -32,7 +34,8 @@ func TestFailedSampleOutlastsBusyWatch(t *testing.T) {
 		t.Errorf("%d traces, %d skipped, the oldest is %+v", len(views), all.numSkipped(), oldest)
 	}
 	var page bytes.Buffer
-	if err := all.writePage(&page, all.findMessage(fmt.Sprint(oldest.ID))); err != nil || !strings.Contains(page.String(), "packer") || strings.Contains(page.String(), "Secret") {
+	_, report := all.findMessage(fmt.Sprint(oldest.ID))
+	if err := tracepage.HTML(&page, report); err != nil || !strings.Contains(page.String(), "packer") || strings.Contains(page.String(), "Secret") {
 		t.Errorf("%v, the page is\n%s", err, &page)
 	}
 }

@@ -24,7 +24,7 @@ func TestDetailPhrase(t *testing.T) {
 func TestUnconfirmedCommitIsNoLoss(t *testing.T) {
 	stored := trace.Event{Type: trace.JetStreamType, Stream: "R", StoredSubject: "a"}
 	r := report(t, message("N1", "", 0, ingressEvent(trace.Client), stored, trace.Event{Type: trace.JetStreamType, Stream: "S", Error: trace.CommitUnconfirmed}))
-	if got := newWaterfall(r).buildVerdict(r).Text; !strings.HasPrefix(got, "Delivered to 1 stream; not confirmed by 1 stream.") {
+	if got := newWaterfall(r).buildWayVerdict(r).Text; !strings.HasPrefix(got, "Delivered to 1 stream; not confirmed by 1 stream.") {
 		t.Error(got)
 	}
 }
