@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"testing"
 	"time"
 
@@ -52,5 +53,29 @@ func TestPipelinedRequestsKeepTheirOrder(t *testing.T) {
 				t.Fatalf("response %d arrived on %s, want success %v: %s", i, m.Subject, want, m.Data)
 			}
 		}
+	})
+}
+
+// A request behind one that starts a long removal sees all of it. [JC-191]
+func TestPipelinedRequestWaitsForALongRemoval(t *testing.T) {
+	harness.Simulate(t, func(t *testing.T) {
+		const n = 10_000
+		s := startCluster(t, 3, 0)
+		nc := s.conns[0]
+		st := s.create(jetstream.StreamConfig{Name: "S", Replicas: 3, Retention: jetstream.InterestPolicy}, 0)
+		must[jetstream.Consumer](t)(st.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "OLD"}))
+		for range n {
+			check(t, nc.Publish("S", nil))
+		}
+		s.expectMessages("S", n)
+		responses := must[*nats.Subscription](t)(nc.SubscribeSync("responses"))
+		check(t, nc.PublishRequest("$JS.API.CONSUMER.DELETE.S.OLD", "responses", nil))
+		check(t, nc.PublishRequest("$JS.API.CONSUMER.CREATE.S.NEW", "responses", []byte(`{"stream_name":"S","config":{"ack_policy":"explicit"}}`)))
+		for _, want := range []string{`"success":true`, `"num_pending":0`} {
+			if m := must[*nats.Msg](t)(responses.NextMsg(time.Minute)); !strings.Contains(string(m.Data), want) {
+				t.Errorf("the response is %s, want %s", m.Data, want)
+			}
+		}
+		s.expectMessages("S", 0)
 	})
 }

@@ -59,6 +59,10 @@ var differences = []difference{
 		pairs:  `backoff`, keys: `^consumer .* \.num_ack_pending`,
 	},
 	{
+		manual: "gives up on a message when its last `ack_wait` ends",
+		pairs:  both("(maxmsgs|persubject)", "backoff"), keys: `^advisory \S+MAX_DELIVERIES|` + terminated,
+	},
+	{
 		manual: "messages that the filter skipped, or that were removed",
 		pairs:  `filter|` + purges, keys: `^consumer .* \.delivered \.stream_seq`,
 	},
