@@ -25,7 +25,7 @@ const (
 )
 
 // accountFailover tells Publish which of an account's messages a change of a stream's leader may concern. It is read for each
-// message, so it is not behind the seam.
+// message, so it is kept here, where that costs no call of the Failover.
 type accountFailover struct {
 	observer            atomic.Pointer[ResponseObserver] // see SetResponseObserver
 	holdsMessages       atomic.Bool                      // see SetHoldsMessages
@@ -65,7 +65,7 @@ func (a *Account) ResponseObserver() ResponseObserver {
 	return nil
 }
 
-// Handoff is the step from Failover.Steer to the queues of a message's receivers. Until it is done, a PING or request of another
+// Handoff tells whether a message that Failover.Steer has seen has been queued for its receivers. Until it has, a PING or request of another
 // goroutine can overtake the message. The zero value is done.
 type Handoff struct {
 	publisher *publisherFailover
@@ -172,8 +172,8 @@ func (p *Publisher) IsUntrackedEntry(m *Msg) bool {
 	return p.isEntryOf(m) && p.failover.numTracked == 0
 }
 
-// mayMissLeader spares most messages the search for their stream: those that only a part of this server receives, and those
-// that nobody waits for and that have a subscriber.
+// mayMissLeader reports whether the Failover must look up the stream of m. Most messages are spared that: those whose only receiver
+// is a handler on this server, and those that have a subscriber and no reply subject.
 func mayMissLeader(m *Msg, r *sublist.Result[*Subscription]) bool {
 	isRequest := len(m.Reply) > 0
 	switch {

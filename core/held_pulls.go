@@ -1,6 +1,6 @@
 package core
 
-// This file has what the PullKeeper does with the pulls that it holds.
+// This file has the methods with which the PullKeeper holds pulls, and releases them.
 
 import (
 	"bytes"
@@ -10,8 +10,8 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
 )
 
-// HoldPulls holds the client's open pulls whose subjects are selected, and returns them. One that has another holder is left out, and
-// counts as lost again. The caller's function must not use the connection.
+// HoldPulls holds the client's open pulls whose subjects are selected, and returns them. A pull that is held already is left out, and
+// its holder will renew it once more. The caller's function must not use the connection.
 func (c *Conn) HoldPulls(selects func(subject []byte) bool) (held []*Pull) {
 	c.eachPull(func(p *Pull) {
 		if !p.isOpenLocked(mono.Now()) || !selects(p.subject) {
@@ -47,7 +47,7 @@ func (c *Conn) HoldPullsForGood() {
 	})
 }
 
-// ListPullsHeldForGood returns those that are open.
+// ListPullsHeldForGood returns the open pulls among those of HoldPullsForGood.
 func (c *Conn) ListPullsHeldForGood() []*Pull {
 	r, now := &c.ensureOpenRequests().pulls, mono.Now()
 	c.outbound.mu.Lock()
@@ -93,7 +93,7 @@ func (p *Pull) Release() (rest *pullmsg.Rest, isLostAgain bool) {
 		return nil, true
 	}
 	p.isHeld, p.isRefused = false, false
-	if p.left.Bytes > 0 { // one request stands for them all
+	if p.left.Bytes > 0 { // a byte limit cannot be divided, so the rest must fit into one request
 		p.left = pullmsg.Size{Msgs: min(p.left.Msgs, p.window.Msgs), Bytes: min(p.left.Bytes, p.window.Bytes)}
 	}
 	p.latest = p.left
@@ -117,8 +117,8 @@ func (p *Pull) restLocked() *pullmsg.Rest {
 	}
 	rest := &pullmsg.Rest{Subject: string(p.subject), Inbox: p.inbox.subject, Reply: bytes.Clone(p.reply), Window: p.window}
 	r := &rest.Request
-	*r = pullmsg.DecodeOptions(p.body)
-	r.Batch, r.MaxBytes = int(p.left.Msgs), int(p.left.Bytes)
+	*r, _, _ = pullmsg.Decode(p.body) // the consumer has refused an invalid one
+	r.Batch, r.MaxBytes = p.left.Msgs, p.left.Bytes
 	if p.expiresAt != 0 {
 		r.Expires = max(p.expiresAt.Sub(now), 1)
 	}

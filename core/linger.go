@@ -12,6 +12,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/internal/base/netx"
+	"github.com/midge-nats/midge/internal/base/wake"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -66,24 +67,15 @@ func (c *Conn) startLinger(nc net.Conn, reason protocol.CloseReason) {
 
 // endInput records that the read loop reads no more. Only the read loop calls it.
 func (c *Conn) endInput() {
-	if c.inputEnded != nil && !isClosedChan(c.inputEnded) {
+	if c.inputEnded != nil && !wake.IsClosed(c.inputEnded) {
 		close(c.inputEnded)
-	}
-}
-
-func isClosedChan(ch <-chan struct{}) bool {
-	select {
-	case <-ch:
-		return true
-	default:
-		return false
 	}
 }
 
 // discardInput reads until the client closes its end, or has had enough time to read the output.
 func (l *lingeringSocket) discardInput(b *Broker) {
 	for waited := time.Duration(0); waited < maxLinger; {
-		hasEnded := isClosedChan(l.outputEnded)
+		hasEnded := wake.IsClosed(l.outputEnded)
 		if l.socket.SetReadDeadline(time.Now().Add(lingerPollInterval)) != nil {
 			return
 		}
@@ -95,7 +87,8 @@ func (l *lingeringSocket) discardInput(b *Broker) {
 			continue
 		}
 		waited += lingerPollInterval
-		if isStopping := b.closeAllReason.Load() != 0; isStopping && (n == 0 || waited >= maxLingerAtShutdown) {
+		isStopping := b.closeAllReason.Load() != 0
+		if isStopping && (n == 0 || waited >= maxLingerAtShutdown) {
 			return
 		}
 	}

@@ -103,10 +103,10 @@ func (c *Conn) recordOrIntercept(m *Msg) (handled bool) {
 	r.remove(m.Subject)
 	r.lastPull = nil
 	if len(reply) > 0 && len(m.Subject) > len(pullmsg.Infix) && bytes.Contains(m.Subject, []byte(pullmsg.Infix)) {
-		r.lastPull, handled = c.recordPull(&r.pulls, m)
+		r.lastPull, handled = c.recordPull(&r.pulls, m.Subject, reply, m.Payload())
 		return handled
 	}
-	if len(reply) > 0 {
+	if len(reply) > 0 && !c.recordAckNext(&r.pulls, m) {
 		// Record first. Whoever changes what the interceptor does then finds each request that it has let pass.
 		r.add(reply, 0, c.lastRead.Load())
 	}

@@ -1,12 +1,13 @@
 package core
 
-// This file keeps account of a client's pulls, as the client's library does. It is on the hot path of message handling.
+// This file counts what a client's pulls still ask for, as the client's library does. It is on the hot path of message handling.
 //
-// No status that ends a pull early suits all libraries. So the client's server takes such a status in the client's place, and the
-// PullKeeper sends what is left of the pull again. [JC-143]
+// Libraries react differently to a status that ends a pull early, and some stop for good. So the client's server keeps such a status
+// from the client, and the PullKeeper sends what is left of the pull again. [JC-143]
 
 import (
 	"bytes"
+	"math"
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/mono"
@@ -16,12 +17,14 @@ import (
 )
 
 const (
-	// maxPullsPerInbox limits the reply subjects with open pulls that are recorded for one subscription. The record of a complete
-	// one is reused once there are minPullsPerInbox.
+	// maxPullsPerInbox limits the reply subjects with open pulls that are recorded for one subscription. Records of
+	// complete pulls are reused once the subscription has minPullsPerInbox records.
 	maxPullsPerInbox = 256
 	minPullsPerInbox = 4
-	// maxRecordedPullBytes limits the body of a recorded pull.
+	// maxRecordedPullBytes limits the body of a recorded pull. A longer one is recorded without its spaces and unknown keys.
 	maxRecordedPullBytes = 1024
+	// maxExpiry keeps the time of an expiry from overflowing.
+	maxExpiry = math.MaxInt64 / 2
 	// expirySlack is how long after a pull's expiry its status may still arrive.
 	expirySlack = 5 * time.Second
 	// maxInheritingAge is the age up to which a subscription may be one that its client has renewed after a reconnect.
@@ -49,33 +52,48 @@ type Pull struct {
 	isHeld      bool
 	isLostAgain bool // it was reported lost while it was held
 	isInherited bool // it comes from the client's previous connection, and the client has not pulled since
-	isRefused   bool // the client has got "no responders", and may not count on it
+	isRefused   bool // the client has got "no responders", and may have given the pull up
 	hasGroup    bool // it may be pinned
+	isShared    bool // several consumers send to the reply subject, so it is not counted any more
 }
 
-// connPulls is what a connection has of its pulls, besides the lists of its subscriptions. Outbound.mu guards it.
+// connPulls is the state of a connection's pulls that belongs to no subscription. Outbound.mu guards it.
 type connPulls struct {
 	spare     *Pull // for reuse, because a client may use each inbox only once
 	isLeaving bool  // see Conn.HoldPullsForGood
 	leaving   []*Pull
+	uncounted []UncountedPull
+
+	lastSubject []byte // of the latest pull request
 }
 
 // SetPullKeeper sets the broker's PullKeeper. Call it before the broker has clients.
 func (b *Broker) SetPullKeeper(k PullKeeper) { b.pullKeeper = k }
 
-// recordPull records the pull request m of the client c. It returns nil if it cannot, and reports whether m must not be published.
-func (c *Conn) recordPull(r *connPulls, m *Msg) (pull *Pull, isHeld bool) {
-	inbox, body, now := c.FindInbox(m.Reply), m.Payload(), c.lastRead.Load()
-	if inbox == nil || c.broker.pullKeeper == nil || len(body) > maxRecordedPullBytes || subject.HasPrefix(body, endPullsPrefix) {
+// recordPull records a pull request of the client c. It returns nil if its deliveries cannot be counted, and reports whether the
+// request must not be published.
+func (c *Conn) recordPull(r *connPulls, subj, reply, body []byte) (pull *Pull, isHeld bool) {
+	if _, isEnd := pullmsg.ParseEndRequest(body); isEnd || c.broker.pullKeeper == nil {
 		return nil, false
 	}
+	if len(body) > maxRecordedPullBytes {
+		request, _, err := pullmsg.Decode(body)
+		if err != nil {
+			return nil, false
+		}
+		body = request.Encode()
+	}
+	inbox, summary, now := c.FindInbox(reply), pullmsg.Summarize(body), c.lastRead.Load()
 	c.outbound.mu.Lock()
-	pull = r.ensurePullLocked(inbox, m.Subject, m.Reply, now)
+	r.lastSubject = append(r.lastSubject[:0], subj...)
+	if inbox != nil && len(body) <= maxRecordedPullBytes {
+		pull = r.ensurePullLocked(inbox, subj, reply, now)
+	}
 	if pull == nil {
 		c.outbound.mu.Unlock()
-		return nil, false
+		return nil, c.recordUncountedPull(r, inbox, subj, reply, summary.Size)
 	}
-	mustRenew := pull.addRequestLocked(body, now) && pull.holdLocked()
+	mustRenew := pull.addRequestLocked(body, summary, now) && pull.holdLocked()
 	isHeld = pull.isHeld
 	c.outbound.mu.Unlock()
 	if mustRenew {
@@ -84,18 +102,57 @@ func (c *Conn) recordPull(r *connPulls, m *Msg) (pull *Pull, isHeld bool) {
 	return pull, isHeld
 }
 
+// recordAckNext records the pull request in an acknowledgement with "+NXT", and reports whether it has. That message does not tell
+// the pull subject, which an import or a domain may have changed. So the client must have pulled from the same consumer with this
+// reply subject, or in its latest request.
+func (c *Conn) recordAckNext(r *connPulls, m *Msg) bool {
+	body, isNext := cutPrefix(m.Payload(), "+NXT")
+	if !isNext || !subject.HasPrefix(m.Subject, ackPrefix) {
+		return false
+	}
+	inbox := c.FindInbox(m.Reply)
+	c.outbound.mu.Lock()
+	subj := r.lastSubject
+	if p := inbox.findPullLocked(m.Reply); p != nil && namesSameConsumer(p.subject, m.Subject) {
+		subj = p.subject
+	}
+	var buf [128]byte
+	subj = append(buf[:0], subj...)
+	c.outbound.mu.Unlock()
+	if !namesSameConsumer(subj, m.Subject) {
+		return false
+	}
+	if pull, isHeld := c.recordPull(r, subj, m.Reply, body); pull != nil && isHeld {
+		// The acknowledgement is published all the same, so the holder must take the pull back once more.
+		c.outbound.mu.Lock()
+		pull.isLostAgain = pull.isHeld
+		c.outbound.mu.Unlock()
+	}
+	return true
+}
+
+func namesSameConsumer(pullSubject, ackSubject []byte) bool {
+	at := bytes.Index(pullSubject, []byte(pullmsg.Infix))
+	if at < 0 {
+		return false
+	}
+	names := pullSubject[at+len(pullmsg.Infix)-1:] // with the dot before them
+	_, after, _ := bytes.Cut(ackSubject, names)
+	return subject.HasPrefix(after, ".")
+}
+
 // ensurePullLocked returns nil if there is no space, or if the reply subject is in use for another consumer.
 func (r *connPulls) ensurePullLocked(inbox *Subscription, subj, reply []byte, now mono.Time) *Pull {
 	pull := inbox.findPullLocked(reply)
 	switch {
 	case inbox.closed.Load():
 		return nil
-	case pull != nil && bytes.Equal(pull.subject, subj):
-		return pull
-	case pull != nil && (pull.isHeld || pull.isOpenLocked(now)):
-		return nil
 	case pull == nil:
 		pull = r.addPullLocked(inbox, now)
+	case bytes.Equal(pull.subject, subj) && !pull.isShared:
+		return pull
+	case pull.isInUseLocked(now):
+		return nil
 	}
 	if pull == nil {
 		return nil
@@ -116,7 +173,7 @@ func (r *connPulls) addPullLocked(inbox *Subscription, now mono.Time) (pull *Pul
 	n := 0
 	for at := &inbox.pulls; *at != nil; at = &(*at).next {
 		n++
-		if !(*at).isHeld && !(*at).isOpenLocked(now) {
+		if !(*at).isInUseLocked(now) {
 			unused = at
 		}
 	}
@@ -136,7 +193,11 @@ func (r *connPulls) addPullLocked(inbox *Subscription, now mono.Time) (pull *Pul
 	return pull
 }
 
+// findPullLocked returns nil if s is nil, or has no record for the reply subject.
 func (s *Subscription) findPullLocked(reply []byte) *Pull {
+	if s == nil {
+		return nil
+	}
 	pull := s.pulls
 	for pull != nil && !bytes.Equal(pull.reply, reply) {
 		pull = pull.next
@@ -148,35 +209,38 @@ func (p *Pull) isOpenLocked(now mono.Time) bool {
 	return p.left.Msgs > 0 && (p.expiresAt == 0 || now.Sub(p.expiresAt) < expirySlack)
 }
 
-// addRequestLocked reports whether the request takes the place of inherited ones, which the consumer may still have.
-func (p *Pull) addRequestLocked(body []byte, now mono.Time) (replaces bool) {
-	size := pullmsg.ParseSize(body)
+func (p *Pull) isInUseLocked(now mono.Time) bool {
+	return p.isHeld || p.isShared || p.isOpenLocked(now)
+}
+
+// addRequestLocked reports whether the request replaces inherited ones. The caller must then renew the pull, because the consumer
+// may still have those.
+func (p *Pull) addRequestLocked(body []byte, summary pullmsg.Summary, now mono.Time) (replaces bool) {
 	// A library starts afresh after two missed heartbeats, and some do after a reconnect.
-	replaces = p.isInherited && p.left.Msgs > 0 && size.Covers(p.window)
+	replaces = p.isInherited && p.left.Msgs > 0 && summary.Covers(p.window)
 	isGivenUp := p.heartbeat > 0 && now.Sub(p.heardAt)/2 >= p.heartbeat
 	hasExpiredHere := p.isHeld && p.expiresAt != 0 && now > p.expiresAt
 	if replaces || isGivenUp || hasExpiredHere || p.isRefused || !p.isOpenLocked(now) {
 		p.left, p.heardAt = pullmsg.Size{}, now
 	}
 	p.isInherited, p.isRefused = false, false
-	p.addLocked(size, size)
-	p.setBodyLocked(body, now)
+	p.addLocked(summary.Size, summary.Size)
+	p.setBodyLocked(body, summary, now)
 	return replaces
 }
 
 func (p *Pull) addLocked(size, window pullmsg.Size) {
 	p.latest = size
-	p.left = pullmsg.Size{Msgs: min(p.left.Msgs+size.Msgs, pullmsg.MaxNumber), Bytes: min(p.left.Bytes+size.Bytes, pullmsg.MaxNumber)}
-	p.window = pullmsg.Size{Msgs: max(p.window.Msgs, window.Msgs), Bytes: max(p.window.Bytes, window.Bytes)}
+	p.left = p.left.Add(size)
+	p.window = p.window.Max(window)
 }
 
-func (p *Pull) setBodyLocked(body []byte, now mono.Time) {
+func (p *Pull) setBodyLocked(body []byte, summary pullmsg.Summary, now mono.Time) {
 	p.body = append(p.body[:0], body...)
-	p.heartbeat = time.Duration(pullmsg.FindNumber(body, `"idle_heartbeat"`))
-	p.hasGroup = bytes.Contains(body, []byte(`"group"`))
+	p.heartbeat, p.hasGroup = summary.Heartbeat, summary.HasGroup
 	p.expiresAt = 0
-	if expires := pullmsg.FindNumber(body, `"expires"`); expires > 0 {
-		p.expiresAt = now.Add(time.Duration(expires))
+	if summary.Expires > 0 {
+		p.expiresAt = now.Add(min(summary.Expires, maxExpiry))
 	}
 }
 
@@ -201,7 +265,7 @@ func (s *Subscription) countDeliveryLocked(m *Msg, reply []byte, now mono.Time) 
 	if p == nil {
 		return
 	}
-	p.subtractLocked(pullmsg.Size{Msgs: 1, Bytes: int64(len(m.DeliverSubject) + len(reply) + m.Size())})
+	p.subtractLocked(pullmsg.Size{Msgs: 1, Bytes: len(m.DeliverSubject) + len(reply) + m.Size()})
 	p.heardAt, p.isRefused = now, false
 	if p.hasGroup {
 		p.pinID = append(p.pinID[:0], protocol.HeaderValue(m.Header(), "Nats-Pin-Id")...)
@@ -226,10 +290,10 @@ func (s *Subscription) takePullStatus(m *Msg) (isTaken bool) {
 	}
 	p, mustRenew := s.findPullLocked(m.Subject), false
 	switch {
-	case p == nil:
+	case p == nil || p.isShared:
 	case pullmsg.IsLoss(m.Header()):
 		isTaken = true
-		// A status with counts is the answer to the holder's EndPullsRequest.
+		// A status with counts is the answer to the holder's EndRequest.
 		_, isAnswer := pullmsg.ParsePendingCounts(m.Header())
 		p.isLostAgain = p.isLostAgain || (p.isHeld && !isAnswer)
 		mustRenew = p.isOpenLocked(now) && p.holdLocked()
@@ -259,7 +323,8 @@ func (p *Pull) countStatusLocked(status, header []byte, now mono.Time) {
 	}
 }
 
-// inheritLocked adds the rest of a pull that the client has sent on its previous connection, unless it has pulled as much on this one.
+// inheritLocked adds the rest of a pull that the client has sent on its previous connection. It drops the rest if the client has
+// already sent an equally large request on this connection, because its library has then started afresh.
 func (r *connPulls) inheritLocked(inbox *Subscription, rest *pullmsg.Rest, now mono.Time) {
 	if p := inbox.findPullLocked(rest.Reply); p != nil && p.window.Covers(rest.Window) {
 		return
@@ -269,11 +334,12 @@ func (r *connPulls) inheritLocked(inbox *Subscription, rest *pullmsg.Rest, now m
 		return
 	}
 	body := rest.Request.Encode()
+	summary := pullmsg.Summarize(body)
 	if len(p.body) == 0 {
-		p.setBodyLocked(body, now)
+		p.setBodyLocked(body, summary, now)
 		p.heardAt, p.isInherited = now, true
 	}
-	p.addLocked(pullmsg.ParseSize(body), rest.Window)
+	p.addLocked(summary.Size, rest.Window)
 }
 
 // forgetPulls is called when the subscription s is removed. A client that is leaving keeps its pulls beyond its connection.

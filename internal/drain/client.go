@@ -71,6 +71,7 @@ type client struct {
 	// Owned by release.
 	signatures []*core.Subscription // that only this client had, by which it is recognized on another server
 	backAt     time.Time            // when it was recognized; zero before
+	uncounted  []core.UncountedPull // that have still to be ended
 }
 
 func newClient(d *Drainer, conn *core.Conn) *client {
@@ -183,7 +184,7 @@ func (c *client) awaitPong(ctx context.Context) {
 	}
 }
 
-// divertResponses is step 4. A client that sends one request after the other becomes quiet by it, because it gets no more responses.
+// divertResponses is step 4. A client that sends one request after the other gets no more responses now, and so becomes quiet.
 // It reports whether the client sends too much for its late messages to be published.
 func (c *client) divertResponses(ctx context.Context, isSettled bool) (isFlooding bool) {
 	c.inboxes.divert()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/wake"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -66,7 +67,7 @@ func (d *Drainer) HasPeer() bool { return d.HasClusterPeer() || d.opt.Broker.Has
 // HasClusterPeer reports whether another server of the cluster stays.
 func (d *Drainer) HasClusterPeer() bool { return len(d.opt.StayingServers()) > 0 }
 
-// ProbeLinks pings the links and returns. Those that do not respond will be overdue before a client waits for them.
+// ProbeLinks pings the links and returns. A link that does not respond is then known to be overdue, and no client waits for it.
 func (d *Drainer) ProbeLinks() {
 	d.opt.Broker.EachConn(func(c *core.Conn) bool {
 		c.ProbeIfLink()
@@ -161,7 +162,7 @@ func (d *Drainer) awaitLink(c *core.Conn, deadline time.Time) {
 			movedAt = time.Now()
 		}
 		stats = now
-		return !isOpen(pong) || time.Since(movedAt) > linkTimeout
+		return wake.IsClosed(pong) || time.Since(movedAt) > linkTimeout
 	})
 }
 

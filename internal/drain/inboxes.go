@@ -88,7 +88,8 @@ func (x *inboxes) divertLocked(s *core.Subscription) {
 	if x.isClosed || x.diverted[s] != nil || len(x.diverted) == maxInboxes || !d.HasClusterPeer() {
 		return
 	}
-	// A consumer must notice that its inbox is gone. And a subscriber of the same subject could be taken for the client.
+	// A consumer's inbox is not diverted, because the consumer must notice that it is gone. Nor is one whose subject has another
+	// subscriber, which could be mistaken for the client after its reconnect.
 	if s.HasConsumer() || s.HasPulls() || d.isSubscribed(s, func(other *core.Subscription) bool { return other != s }) {
 		return
 	}
@@ -152,7 +153,7 @@ func (x *inboxes) close() {
 	}
 }
 
-// isSubscribed reports whether another cluster, or a subscription that counts, has exactly the subject of s.
+// isSubscribed reports whether exactly the subject of s has a subscription in another cluster, or one for which counts is true.
 func (d *Drainer) isSubscribed(s *core.Subscription, counts func(*core.Subscription) bool) bool {
 	pattern := []byte(s.Subject())
 	if g := d.opt.Gateways; g != nil && g.HasSubscription(s.Account(), pattern, "") {
@@ -163,6 +164,4 @@ func (d *Drainer) isSubscribed(s *core.Subscription, counts func(*core.Subscript
 	})
 }
 
-func (d *Drainer) isOnOtherServer(s *core.Subscription) bool {
-	return d.isSubscribed(s, func(other *core.Subscription) bool { return other.Conn().Kind().IsLink() })
-}
+func (d *Drainer) isOnOtherServer(s *core.Subscription) bool { return d.isSubscribed(s, isLink) }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/wake"
 )
 
 const (
@@ -17,9 +18,9 @@ const (
 
 // keeper keeps the responses for the clients that other servers have closed. It implements core.Keeper. [C-28]
 //
-// A response that was here before the client's subscription was sent before any server knew of that. So it does not come on the usual
-// way too, and it precedes all that do. A later one may be a repeat or be overtaken. It is delivered only if the subscription has
-// still had no message when all routes have been read up to now.
+// A response that arrives before the client subscribes here was sent before any server knew of the new subscription. So no second copy
+// is routed to that subscription, and the response is older than all that are. A response that arrives later may have a second copy, or
+// may have been overtaken. It is delivered only if the subscription has still had no message after a round trip on all routes.
 type keeper struct {
 	opt Options
 
@@ -85,7 +86,9 @@ func (k *keeper) Take(id core.InboxID) (list []core.KeptMsg) {
 	isCertain := true // no copy of this response or an earlier one is under way
 	for _, r := range in.responses {
 		k.bytes.Add(-r.size())
-		isCertain = isCertain && !slices.ContainsFunc(r.probes, isOpen)
+		for _, pong := range r.probes {
+			isCertain = isCertain && wake.IsClosed(pong)
+		}
 		if isCertain {
 			list = append(list, r.KeptMsg)
 		}
@@ -106,12 +109,3 @@ func (r *keptResponse) deliverAsFirst(acc *core.Account, id core.InboxID) {
 }
 
 func (r *keptResponse) size() int64 { return int64(keptOverheadBytes + r.Size()) }
-
-func isOpen(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return false
-	default:
-		return true
-	}
-}

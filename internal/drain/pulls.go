@@ -1,8 +1,8 @@
 package drain
 
-// This file keeps a client's pulls open when its consumer, its hub or its server changes. core has the account of what the client
-// still expects. A pull is always taken back from its consumer before its rest is sent, so that a needless or repeated report of its
-// loss does no harm. [JC-143] [JC-161]
+// This file keeps a client's pulls open when its consumer, its hub or its server changes. Package core counts what the client still
+// expects. A pull is always taken back from its consumer before its rest is sent, so a needless or repeated report of its loss does
+// no harm. [JC-143] [JC-161]
 
 import (
 	"context"
@@ -21,7 +21,7 @@ import (
 const (
 	// takeBackTimeout is how long a consumer has to give a pull back before it is renewed.
 	takeBackTimeout = time.Second
-	// ownPullDelay is how long, in addition to two round trips, an inherited pull leaves its client to pull again by itself.
+	// ownPullDelay is how long, in addition to two round trips, an inherited pull waits in case its client pulls again by itself.
 	ownPullDelay = 50 * time.Millisecond
 	// A pull without an expiry looks for a missing consumer at each consumerInterval, until consumerTimeout.
 	consumerInterval = 250 * time.Millisecond
@@ -47,7 +47,7 @@ func (d *Drainer) renew(pull *core.Pull) {
 	}
 	for d.ctx.Err() == nil {
 		d.pause(pollInterval) // the read loop may be publishing a pull
-		hasConsumer := takeBack(d.ctx, pull, takeBackTimeout)
+		hasConsumer := d.takeBack(d.ctx, pull, takeBackTimeout)
 		// A library that sets no expiry has nothing that would make it pull again after "no responders".
 		if s := pull.State(); !hasConsumer && s.IsOpen && !s.Expires && time.Since(began) < consumerTimeout {
 			d.pause(consumerInterval)
@@ -70,20 +70,28 @@ func (d *Drainer) pause(duration time.Duration) {
 	}
 }
 
-// takeBack asks the consumer to end a held pull, and waits for the response, which follows the last delivery. It returns false if
-// nobody has received the request.
-func takeBack(ctx context.Context, pull *core.Pull, timeout time.Duration) (hasConsumer bool) {
-	acc, inbox := pull.Inbox().Account(), pull.Reply()
+// takeBack asks the consumer to end a held pull. It returns false if nobody has received the request.
+func (d *Drainer) takeBack(ctx context.Context, pull *core.Pull, timeout time.Duration) (hasConsumer bool) {
+	inbox := pull.Reply()
 	// The reply subject differs from the client's in the last token of the inbox's literal part, so the same permissions apply.
 	at := len(inbox)
 	if n := countLiteralBytes(pull.Inbox().Subject()); n > 0 {
 		at = n
 	}
 	reply := slices.Concat(inbox[:at], []byte("-"+rand.Text()[:8]), inbox[at:])
+	request := pullmsg.EndRequest{Inboxes: []string{string(inbox)}, IsStaying: true}
+	return d.endPulls(ctx, pull.Inbox().Account(), pull.Subject(), reply, request, timeout)
+}
+
+// endPulls sends the request to a consumer, and waits for the response, which follows the last delivery. It returns false if nobody
+// has received the request.
+func (d *Drainer) endPulls(
+	ctx context.Context, acc *core.Account, subj, reply []byte, request pullmsg.EndRequest, timeout time.Duration,
+) (hasConsumer bool) {
 	responses := make(chan bool, 1)
 	receiver, err := acc.AddHandler(string(reply), "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		select {
-		case responses <- !subject.HasPrefix(m.Header(), "NATS/1.0 503"):
+		case responses <- !subject.HasPrefix(m.Header(), pullmsg.StatusPrefix+"503"):
 		default:
 		}
 		return true
@@ -92,9 +100,8 @@ func takeBack(ctx context.Context, pull *core.Pull, timeout time.Duration) (hasC
 		return true
 	}
 	defer acc.RemoveHandler(receiver)
-	p := pull.Inbox().Conn().Broker().NewPublisher(core.KindAccount)
-	request := core.EndPullsRequest{Inboxes: []string{string(inbox)}, IsStaying: true}
-	isReceived := publish(p, acc, pull.Subject(), reply, request.Encode())
+	p := d.opt.Broker.NewPublisher(core.KindAccount)
+	isReceived := publish(p, acc, subj, reply, request.Encode())
 	p.EndBatch()
 	if !isReceived {
 		return false
@@ -119,14 +126,10 @@ func countLiteralBytes(pattern string) (n int) {
 	return max(n-len("."), 0)
 }
 
-func takeBackAll(ctx context.Context, pulls []*core.Pull) {
+func (d *Drainer) takeBackAll(ctx context.Context, pulls []*core.Pull) {
 	var all sync.WaitGroup
 	for _, pull := range pulls {
-		all.Add(1)
-		pull.Inbox().Conn().Broker().Go("take pull back", func() {
-			defer all.Done()
-			takeBack(ctx, pull, linkTimeout)
-		})
+		all.Go(func() { d.takeBack(ctx, pull, linkTimeout) })
 	}
 	all.Wait()
 }
@@ -136,7 +139,7 @@ func takeBackAll(ctx context.Context, pulls []*core.Pull) {
 func sendRest(conn *core.Conn, rest *pullmsg.Rest) {
 	r := rest.Request
 	if r.Expires > 0 && r.Expires < time.Millisecond {
-		sendStatus(conn, rest, pullmsg.EncodeEnd(pullmsg.ExpiredStatus, r.Batch, r.MaxBytes))
+		sendStatus(conn, rest.Reply, pullmsg.EncodeEnd(pullmsg.ExpiredStatus, r.Batch, r.MaxBytes))
 		return
 	}
 	p := conn.NewPublisher()
@@ -144,22 +147,22 @@ func sendRest(conn *core.Conn, rest *pullmsg.Rest) {
 	for n, left := 1, r.Batch; left > 0; n, left = n+1, left-r.Batch {
 		r.Batch = left
 		if n < maxRenewedRequests {
-			r.Batch = min(left, int(rest.Window.Msgs))
+			r.Batch = min(left, rest.Window.Msgs)
 		}
 		if publish(p, conn.Account(), []byte(rest.Subject), rest.Reply, r.Encode()) {
 			continue
 		}
 		if o := conn.ConnectOptions(); o != nil && o.NoResponders {
-			sendStatus(conn, rest, protocol.AppendNoResponders(nil, []byte(rest.Subject)))
+			sendStatus(conn, rest.Reply, protocol.AppendNoResponders(nil, []byte(rest.Subject)))
 		}
 		return
 	}
 }
 
-func sendStatus(conn *core.Conn, rest *pullmsg.Rest, header []byte) {
+func sendStatus(conn *core.Conn, reply, header []byte) {
 	p := conn.Broker().NewPublisher(core.KindAccount)
 	defer p.EndBatch()
-	p.PublishInternal(conn.Account(), rest.Reply, nil, header, nil)
+	p.PublishInternal(conn.Account(), reply, nil, header, nil)
 }
 
 func publish(p *core.Publisher, acc *core.Account, subj, reply, body []byte) (isReceived bool) {
@@ -176,11 +179,13 @@ func (c *client) stopDeliveries(ctx context.Context) bool {
 	c.conn.HoldPullsForGood()
 	c.chooseSignatures()
 	inboxes := c.listConsumerInboxes()
-	if len(inboxes) == 0 {
+	c.uncounted = c.conn.TakeUncountedPulls()
+	if len(inboxes)+len(c.uncounted) == 0 {
 		return false
 	}
 	time.Sleep(pollInterval) // the read loop may be publishing a pull
-	takeBackAll(ctx, c.conn.ListPullsHeldForGood())
+	c.drainer.takeBackAll(ctx, c.conn.ListPullsHeldForGood())
+	c.endUncountedPulls(ctx)
 	inboxes = slices.DeleteFunc(inboxes, func(s *core.Subscription) bool { return subject.HasWildcard(s.Subject()) })
 	if len(inboxes) == 0 {
 		return true
@@ -194,6 +199,45 @@ func (c *client) stopDeliveries(ctx context.Context) bool {
 	c.drainer.awaitRoundTrip(ctx, c.conn.Account())
 	c.removePushInboxes(inboxes)
 	return true
+}
+
+// endUncountedPulls has the consumers end the pulls that cannot be handed over. Only they know the true counts.
+func (c *client) endUncountedPulls(ctx context.Context) {
+	var all sync.WaitGroup
+	for _, pull := range c.uncounted {
+		reply := append([]byte("_INBOX."), rand.Text()...) // the import replaces it before any permission applies
+		request := pullmsg.EndRequest{Inboxes: []string{pull.Reply}}
+		all.Go(func() { c.drainer.endPulls(ctx, c.conn.Account(), []byte(pull.Subject), reply, request, linkTimeout) })
+	}
+	all.Wait()
+}
+
+// endHeldUncountedPulls ends the uncounted pulls that were never published, if their inboxes are on another server by now. It reports
+// whether any are left.
+func (c *client) endHeldUncountedPulls() (isWaiting bool) {
+	c.uncounted = slices.DeleteFunc(append(c.uncounted, c.conn.TakeUncountedPulls()...), func(pull core.UncountedPull) bool {
+		if pull.Held.Msgs == 0 {
+			return true
+		}
+		if !hasRemoteInterest(c.conn.Account(), []byte(pull.Reply)) {
+			return false
+		}
+		sendStatus(c.conn, []byte(pull.Reply), pullmsg.EncodeEnd(pullmsg.ExpiredStatus, pull.Held.Msgs, pull.Held.Bytes))
+		return true
+	})
+	return len(c.uncounted) > 0
+}
+
+func isLink(s *core.Subscription) bool { return s.Conn() != nil && s.Conn().Kind().IsLink() }
+
+func hasRemoteInterest(acc *core.Account, subj []byte) bool {
+	matches := acc.Sublist().MatchUncounted(subj)
+	for _, group := range matches.Queues {
+		if slices.ContainsFunc(group.Members, isLink) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(matches.Plain, isLink) || acc.HasGatewayInterest(subj)
 }
 
 // listConsumerInboxes returns the subscriptions to which a consumer has delivered, or has been asked to deliver.
@@ -210,8 +254,9 @@ func (c *client) removePushInboxes(inboxes []*core.Subscription) {
 	}
 }
 
-// chooseSignatures must be called before the client can reconnect. Without them, the server would wait in vain for an inbox that the
-// client has given up, as an ordered consumer does at each reconnect.
+// chooseSignatures selects subscriptions by which the client can be recognized on another server. It must be called before the client
+// can reconnect. Without them, the server would wait in vain for an inbox that the client has given up, as an ordered consumer does
+// at each reconnect.
 func (c *client) chooseSignatures() {
 	for _, s := range c.conn.Subscriptions() {
 		// Libraries have one subscription of this form for the responses to all requests.
@@ -225,7 +270,8 @@ func (c *client) chooseSignatures() {
 // handOverPulls sends the rest of each pull whose inbox is on another server there. It reports whether nothing more is worth
 // waiting for.
 func (c *client) handOverPulls(sinceClose time.Duration) (isDone bool) {
-	d, isWaiting := c.drainer, false
+	d := c.drainer
+	isWaiting := c.endHeldUncountedPulls()
 	for _, pull := range c.conn.ListPullsHeldForGood() {
 		if d.isOnOtherServer(pull.Inbox()) {
 			c.handOver(pull.TakeRest())

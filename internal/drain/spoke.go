@@ -28,7 +28,7 @@ func (d *Drainer) PrepareMove(hub *core.Conn, withdraw func()) (resume func()) {
 	})
 	subjects := listPullSubjects(hub)
 	pulls := holdPulls(acc, subjects)
-	takeBackAll(pause, pulls)
+	d.takeBackAll(pause, pulls)
 	withdraw()
 	// A consumer that found the interest just before it was withdrawn may queue its delivery after the first PONG.
 	for range 2 {
@@ -43,8 +43,8 @@ func (d *Drainer) PrepareMove(hub *core.Conn, withdraw func()) (resume func()) {
 	}
 }
 
-// AwaitNextHub implements leafnode.Deps.AwaitNextHub. A consumer knows nothing of a pull that was lost on its way, nor that deliveries
-// were. [L-40]
+// AwaitNextHub implements leafnode.Deps.AwaitNextHub. The spoke renews the pulls that went to the lost hub, because a
+// consumer cannot know which requests and deliveries were lost on the way. [L-40]
 func (d *Drainer) AwaitNextHub(hub *core.Conn, isSoon bool) (resume func()) {
 	pause, endPause := context.WithTimeout(d.ctx, maxPause)
 	if isSoon {

@@ -2,7 +2,9 @@ package network
 
 import (
 	"fmt"
+	"math"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -193,15 +195,19 @@ func TestPullWaitsForTheOnlyServerOfItsStream(t *testing.T) {
 // A client that has got all it has asked for is told nothing when it changes servers. [JC-145]
 func TestCompletePullIsNotEndedAgain(t *testing.T) {
 	for name, leave := range map[string]func(*node){
-		"stop":       func(n *node) { n.server.DrainAndShutdown() },
-		"later kill": func(n *node) { time.Sleep(6 * time.Second); n.kill() },
+		"stop":                           func(n *node) { n.server.DrainAndShutdown() },
+		"later kill":                     func(n *node) { time.Sleep(6 * time.Second); n.kill() },
+		"kill after the acknowledgement": func(n *node) { time.Sleep(100 * time.Millisecond); n.kill() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				c := newTrio(t, withJetStream)
 				c.nodes[2].createPulled(true, object{})(1)
 				b := newInbox(t, c.nodes[0].connect(nats.NoReconnect()), nats.NewInbox())
-				b.send(pullSubject, "1").expect("1", time.Second)
+				m := b.send(pullSubject, "1").expect("1", time.Second)
+				if strings.HasSuffix(name, "acknowledgement") {
+					m.Respond(nil)
+				}
 				leave(c.nodes[0])
 				b = newInbox(t, c.nodes[1].connect(), b.subject)
 				time.Sleep(5 * time.Second)
@@ -222,5 +228,120 @@ func TestClientCannotHandOverAPull(t *testing.T) {
 		c.nodes[1].connectRaw(fmt.Sprintf("HPUB in %d %[1]d\r\n%s\r\n", len(header), header))
 		b.expect("408", time.Second)
 		b.expectNothing()
+	})
+}
+
+const importedPullSubject = "X.API.CONSUMER.MSG.NEXT.S.C"
+
+// forEachLoss runs the test with a client of the first server, which imports the API. The stream S has the consumer C.
+func forEachLoss(t *testing.T, test func(t *testing.T, leader *node, nc *nats.Conn, publish func(count int), lose func())) {
+	for name, lose := range map[string]func(*cluster){
+		"stop":          func(c *cluster) { c.nodes[0].server.DrainAndShutdown() },
+		"killed leader": func(c *cluster) { c.nodes[2].kill() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				c := prepareForStops(newSystem(t, listPullSettings()["import"].configs...))
+				c.nodes[2].createPulled(true, object{})
+				publisher, last := c.nodes[1].connect(), 0
+				publish := func(count int) {
+					for range count {
+						last++
+						testutil.Must(ask(publisher, "S", strconv.Itoa(last)))
+					}
+				}
+				test(t, c.nodes[2], c.nodes[0].connect(nats.UserInfo("other", "x")), publish, func() { lose(c) })
+			})
+		})
+	}
+}
+
+// [JC-143]
+func TestPullIsCountedAsTheConsumerReadsIt(t *testing.T) {
+	for name, body := range map[string]string{
+		"capitals":     `{"Batch":5}`,
+		"repeated key": `{"batch":1,"batch":5}`,
+		"long":         `{"note":"` + strings.Repeat("x", 2000) + `","batch":5}`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			forEachLoss(t, func(t *testing.T, _ *node, nc *nats.Conn, publish func(int), lose func()) {
+				publish(2)
+				b := newInbox(t, nc, nats.NewInbox())
+				b.send(importedPullSubject, body).expectOnly(1, 2)
+				lose()
+				publish(10)
+				b.expectOnly(3, 5)
+			})
+		})
+	}
+}
+
+// [JC-143]
+func TestLargestPullKeepsItsCounts(t *testing.T) {
+	forEachLoss(t, func(t *testing.T, _ *node, nc *nats.Conn, publish func(int), lose func()) {
+		publish(1)
+		b := newInbox(t, nc, nats.NewInbox())
+		b.send(importedPullSubject, fmt.Sprintf(`{"batch":%d,"max_bytes":%[1]d,"expires":20000000000}`, math.MaxInt))
+		size := b.expect("1", time.Second).Size()
+		time.Sleep(time.Second) // until the delivery is committed
+		lose()
+		end := b.expect("408", time.Minute)
+		got := end.Header.Get("Nats-Pending-Messages") + " " + end.Header.Get("Nats-Pending-Bytes")
+		if want := fmt.Sprint(math.MaxInt-1, math.MaxInt-size); got != want {
+			t.Errorf("the pull ends with %s left, want %s", got, want)
+		}
+	})
+}
+
+// [JC-143]
+func TestPullInAnAcknowledgementStaysOpen(t *testing.T) {
+	for _, name := range []string{"same inbox", "new inbox"} {
+		t.Run(name, func(t *testing.T) {
+			forEachLoss(t, func(t *testing.T, _ *node, nc *nats.Conn, publish func(int), lose func()) {
+				publish(1)
+				b := newInbox(t, nc, nats.NewInbox())
+				first := b.send(importedPullSubject, "1").expect("1", time.Second)
+				if name == "new inbox" {
+					b = newInbox(t, nc, nats.NewInbox())
+				}
+				b.send(first.Reply, "+NXT").expectNothing() // the export of acknowledgements allows only one response
+				lose()
+				publish(10)
+				b.expectOnly(2, 2)
+			})
+		})
+	}
+}
+
+// A queue group's pull cannot be counted. It ends with a status, and so does each pull with which the client reacts too early. [JC-161]
+func TestPullOfAQueueGroupEndsWithAStatus(t *testing.T) {
+	forEachLoss(t, func(t *testing.T, _ *node, nc *nats.Conn, publish func(int), lose func()) {
+		b := &inbox{t, nc, nats.NewInbox(), make(chan *nats.Msg, 100)}
+		left := 5
+		testutil.Must(nc.QueueSubscribe(b.subject, "q", func(m *nats.Msg) {
+			if len(m.Data) == 0 {
+				nc.PublishRequest(importedPullSubject, b.subject, []byte(strconv.Itoa(left)))
+				return
+			}
+			left--
+			b.msgs <- m
+		}))
+		publish(2)
+		b.send(importedPullSubject, "5").expectOnly(1, 2)
+		lose()
+		publish(10)
+		b.expectOnly(3, 5)
+	})
+}
+
+// [JC-161]
+func TestPullsThatShareAnInboxEndWithAStatus(t *testing.T) {
+	forEachLoss(t, func(t *testing.T, leader *node, nc *nats.Conn, _ func(int), lose func()) {
+		leader.callAPI("CONSUMER.CREATE.S.D", object{"stream_name": "S", "config": object{"durable_name": "D", "ack_policy": "explicit"}})
+		b := newInbox(t, nc, nats.NewInbox()).send(importedPullSubject, "2").send("X.API.CONSUMER.MSG.NEXT.S.D", "3")
+		b.expectNothing()
+		lose()
+		b.expect("40", killLimit)
+		b.expect("40", killLimit)
 	})
 }

@@ -54,3 +54,13 @@ func (s *Signal) Await(timeout time.Duration, stop <-chan struct{}, isDone func(
 		}
 	}
 }
+
+// IsClosed reports whether c, on which nothing is ever sent, has been closed. It does not block.
+func IsClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}

@@ -92,7 +92,7 @@ var graph = []layer{
 	{packages: []string{"client"}, mayImport: join(helpers, "core", "protocol", "trace", "internal/investigate/drops", "internal/pubsub/...")},
 	{packages: []string{"mqtt"}, mayImport: join(helpers, "core", "protocol", "trace", "internal/investigate/drops", "internal/pubsub/...", "internal/sandbox/fault", "mqtt/internal/packet")},
 	{packages: []string{"internal/inbox"}, mayImport: []string{"core"}},
-	{packages: []string{"internal/drain"}, mayImport: []string{"core", "protocol", "internal/investigate/drops", "internal/pubsub/pullmsg", "internal/pubsub/subject"}},
+	{packages: []string{"internal/drain"}, mayImport: []string{"core", "protocol", "internal/base/wake", "internal/investigate/drops", "internal/pubsub/pullmsg", "internal/pubsub/subject"}},
 	{packages: []string{"route", "gateway", "leafnode"}, mayImport: join(helpers, "internal/investigate/notice", "core", "protocol", "trace", "internal/investigate/drops", "internal/pubsub/...", "internal/transport/...")},
 
 	// The storage packages deal with records, and do not depend on connections.
@@ -120,7 +120,7 @@ var graph = []layer{
 	{packages: js("events"), mayImport: []string{"core", "protocol", "trace", "internal/investigate/drops", "jetstream/api", "jetstream/store", nuid}},
 	{packages: js("headers"), mayImport: []string{"internal/base/token", "protocol", "trace", "jetstream/api", "jetstream/store", cron}},
 	{packages: js("inflow"), mayImport: []string{"core", "internal/base/mono"}},
-	{packages: js("failover"), mayImport: []string{"core", "protocol", "internal/base/group", "internal/base/memlimit", "internal/base/mono", "internal/pubsub/pullmsg", "internal/pubsub/subject", "internal/pubsub/sublist", "jetstream/api"}},
+	{packages: js("failover"), mayImport: []string{"core", "protocol", "internal/base/group", "internal/base/memlimit", "internal/base/mono", "internal/base/wake", "internal/pubsub/pullmsg", "internal/pubsub/subject", "internal/pubsub/sublist", "jetstream/api"}},
 	{packages: js("backup"), mayImport: join(js("inflow"), "core", "jetstream/api", "jetstream/store", "internal/base/memlimit", "internal/base/wake", "jetstream/natsstore", nuid, compress)},
 	{packages: js("consumer"), mayImport: slices.Concat(helpers, js("clock", "events"), storagePackages, []string{"core", "protocol", "internal/investigate/diagnosis", "internal/investigate/notice", "internal/investigate/drops", "internal/pubsub/pullmsg", "internal/pubsub/subject", nuid})},
 	{

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
+	"strconv"
 	"time"
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
@@ -34,8 +35,6 @@ const (
 	pendingMessagesHeader = "Nats-Pending-Messages"
 	pendingBytesHeader    = "Nats-Pending-Bytes"
 	restHeader            = "Midge-Pull"
-	// MaxNumber limits the counts and durations of a pull, so that sums cannot overflow.
-	MaxNumber = math.MaxInt64 / 16
 )
 
 // Request is the body of a pull request. Durations are in nanoseconds. [jetstream-consumers.md 9]
@@ -59,27 +58,30 @@ func (r Request) Encode() []byte {
 	return body
 }
 
+// Size returns what the request asks for.
+func (r Request) Size() Size { return Size{max(r.Batch, 1), max(r.MaxBytes, 0)} }
+
 // Size is what pull requests ask for. Bytes is 0 if there is no limit.
 type Size struct {
-	Msgs  int64 `json:"msgs"`
-	Bytes int64 `json:"bytes,omitempty"`
+	Msgs  int `json:"msgs"`
+	Bytes int `json:"bytes,omitempty"`
 }
+
+// Add returns the sum of two sizes. A count that would overflow is the largest int.
+func (s Size) Add(other Size) Size {
+	return Size{s.Msgs + min(other.Msgs, math.MaxInt-s.Msgs), s.Bytes + min(other.Bytes, math.MaxInt-s.Bytes)}
+}
+
+// Max returns the larger of each count.
+func (s Size) Max(other Size) Size { return Size{max(s.Msgs, other.Msgs), max(s.Bytes, other.Bytes)} }
 
 // Covers reports whether s asks for at least as much as other.
 func (s Size) Covers(other Size) bool { return s.Msgs >= other.Msgs && s.Bytes >= other.Bytes }
 
-// ParseSize returns what the body of a pull request asks for. It is much cheaper than decoding the JSON.
-func ParseSize(body []byte) Size {
-	if bytes.IndexByte(body, '{') < 0 {
-		return Size{Msgs: max(parseNumber(body), 1)}
-	}
-	return Size{max(FindNumber(body, `"batch"`), 1), FindNumber(body, `"max_bytes"`)}
-}
-
 // ParsePendingCounts returns what was left of the pull that a status with the given header ends, if the status tells.
 func ParsePendingCounts(header []byte) (left Size, ok bool) {
 	msgs := protocol.HeaderValue(header, pendingMessagesHeader)
-	return Size{parseNumber(msgs), parseNumber(protocol.HeaderValue(header, pendingBytesHeader))}, msgs != nil
+	return Size{parseCount(msgs), parseCount(protocol.HeaderValue(header, pendingBytesHeader))}, msgs != nil
 }
 
 // EncodeEnd returns the header of a status that ends a pull, and tells how much of it was left.
@@ -87,29 +89,12 @@ func EncodeEnd(status string, msgs, bytes int) []byte {
 	return fmt.Appendf(nil, "%s%s\r\n%s: %d\r\n%s: %d\r\n\r\n", StatusPrefix, status, pendingMessagesHeader, msgs, pendingBytesHeader, bytes)
 }
 
-// FindNumber returns the number that follows a quoted key in JSON, or 0.
-func FindNumber(body []byte, key string) int64 {
-	for len(body) > 0 {
-		_, body, _ = bytes.Cut(body, []byte(key))
-		// Without a colon it is a value, such as a priority group named "batch".
-		if rest := bytes.TrimLeft(body, space); subject.HasPrefix(rest, ":") {
-			return parseNumber(rest[1:])
-		}
+func parseCount(text []byte) int {
+	if len(text) == 0 {
+		return 0 // Atoi would allocate an error
 	}
-	return 0
-}
-
-// space has the characters that JSON allows between tokens.
-const space = " \t\r\n"
-
-func parseNumber(b []byte) (n int64) {
-	for _, c := range bytes.TrimLeft(b, space) {
-		if c < '0' || c > '9' {
-			break
-		}
-		n = min(n*10+int64(c-'0'), MaxNumber)
-	}
-	return n
+	n, _ := strconv.Atoi(string(text)) // 0 if it is no number
+	return max(n, 0)
 }
 
 // Rest is what is left of the pulls with one reply subject. It travels to the client's inbox in a status. If the client has
@@ -128,10 +113,10 @@ func (a Rest) Join(b Rest) Rest {
 		a.Reply = b.Reply
 		return a
 	}
-	b.Request.Batch += min(a.Request.Batch, math.MaxInt-b.Request.Batch)
-	b.Request.MaxBytes += min(a.Request.MaxBytes, math.MaxInt-b.Request.MaxBytes)
+	sum := b.Request.Size().Add(Size{a.Request.Batch, a.Request.MaxBytes})
+	b.Request.Batch, b.Request.MaxBytes = sum.Msgs, sum.Bytes
 	b.Request.Expires = max(a.Request.Expires, b.Request.Expires)
-	b.Window = Size{max(a.Window.Msgs, b.Window.Msgs), max(a.Window.Bytes, b.Window.Bytes)}
+	b.Window = a.Window.Max(b.Window)
 	return b
 }
 
@@ -145,7 +130,8 @@ func (a Rest) AddTo(header []byte) []byte {
 func DecodeRest(reply, header []byte) *Rest {
 	r := new(Rest)
 	err := json.Unmarshal(protocol.HeaderValue(header, restHeader), r)
-	if err != nil || r.Window.Msgs < 1 || r.Request.Batch < 1 || !bytes.Equal(r.Reply, reply) {
+	hasValidCounts := r.Window.Msgs > 0 && r.Window.Bytes >= 0 && r.Request.Batch > 0
+	if err != nil || !hasValidCounts || !bytes.Equal(r.Reply, reply) {
 		return nil
 	}
 	if !bytes.Contains([]byte(r.Subject), []byte(Infix)) || !subject.ValidLiteral(r.Subject) {
@@ -157,10 +143,4 @@ func DecodeRest(reply, header []byte) *Rest {
 // IsLoss reports whether the status with this header says that no consumer has the pull any more.
 func IsLoss(header []byte) bool {
 	return subject.HasPrefix(header, StatusPrefix+LostStatus) || protocol.HeaderValue(header, restHeader) != nil
-}
-
-// DecodeOptions returns the request with the given body. A body that is no JSON object has no options.
-func DecodeOptions(body []byte) (r Request) {
-	_ = json.Unmarshal(body, &r) // the consumer has refused an invalid one
-	return r
 }

@@ -1,7 +1,7 @@
 package pullmsg
 
 import (
-	"encoding/json"
+	"fmt"
 	"math"
 	"reflect"
 	"testing"
@@ -10,23 +10,53 @@ import (
 
 const testSubject = Prefix + "S.C"
 
-// The quick search finds what the consumer's decoder finds. [JC-143]
-func TestParseSize(t *testing.T) {
-	for body, want := range map[string]Size{
-		``:                                    {Msgs: 1},
-		`7`:                                   {Msgs: 7},
-		`{}`:                                  {Msgs: 1},
-		`{"batch":-3}`:                        {Msgs: 1},
-		`{"max_bytes":900,"batch":10}`:        {Msgs: 10, Bytes: 900},
-		"{ \"batch\" :\n\t10 }":               {Msgs: 10},
-		`{"group":"batch","batch":10}`:        {Msgs: 10},
-		`{"group":"max_bytes","max_bytes":5}`: {Msgs: 1, Bytes: 5},
-		`{"batch":9223372036854775807}`:       {Msgs: MaxNumber},
-	} {
-		if got := ParseSize([]byte(body)); got != want {
+var sizeByBody = map[string]Size{
+	``:                                       {Msgs: 1},
+	`7`:                                      {Msgs: 7},
+	`+7`:                                     {Msgs: 7},
+	`7 {`:                                    {Msgs: 1},
+	`99999999999999999999`:                   {Msgs: 1},
+	`{}`:                                     {Msgs: 1},
+	`{"batch":-3,"max_bytes":-1}`:            {Msgs: 1},
+	`{"max_bytes":900,"batch":10}`:           {Msgs: 10, Bytes: 900},
+	"{ \"batch\" :\n\t10 }":                  {Msgs: 10},
+	`{"group":"batch","batch":10}`:           {Msgs: 10},
+	`{"Batch":5,"MAX_BYTES":9}`:              {Msgs: 5, Bytes: 9},
+	`{"b\u0061tch":5}`:                       {Msgs: 5},
+	`{"batch":1,"batch":5}`:                  {Msgs: 5},
+	`{"batch":5,"batch":null}`:               {Msgs: 5},
+	`{"batch":5,"x":{"y":1,"batch":2}}`:      {Msgs: 5},
+	`{"batch":5,"id":"a,\"batch\":2"}`:       {Msgs: 5},
+	`{"group":"g","group":null}`:             {Msgs: 1},
+	`{"expires":-4,"idle_heartbeat":3}`:      {Msgs: 1},
+	fmt.Sprintf(`{"batch":%d}`, math.MaxInt): {Msgs: math.MaxInt},
+}
+
+// [JC-143]
+func TestSummarize(t *testing.T) {
+	for body, want := range sizeByBody {
+		if got := Summarize([]byte(body)).Size; got != want {
 			t.Errorf("%s asks for %+v, want %+v", body, got, want)
 		}
 	}
+}
+
+// A client's server reads each valid pull as the consumer does. [JC-143]
+func FuzzSummarize(f *testing.F) {
+	for body := range sizeByBody {
+		f.Add([]byte(body))
+	}
+	f.Fuzz(func(t *testing.T, body []byte) {
+		got := Summarize(body)
+		r, isPlain, err := Decode(body)
+		if r.Batch < 1 || got.Msgs < 1 || got.Bytes < 0 || (isPlain && err != nil) {
+			t.Errorf("%q is read as %+v, and decoded as %+v: %v", body, got, r, err)
+		}
+		want := Summary{r.Size(), r.Expires, r.Heartbeat, r.Group != ""}
+		if err == nil && got != want {
+			t.Errorf("%q is read as %+v, want %+v", body, got, want)
+		}
+	})
 }
 
 func TestEndTellsThePendingCounts(t *testing.T) {
@@ -43,7 +73,7 @@ func TestEndTellsThePendingCounts(t *testing.T) {
 // A consumer refuses a heartbeat of more than half the expiry.
 func TestEncodeShortensTheHeartbeat(t *testing.T) {
 	body := Request{Batch: 1, Expires: 4 * time.Second, Heartbeat: 15 * time.Second}.Encode()
-	if got := DecodeOptions(body).Heartbeat; got != 2*time.Second {
+	if got := Summarize(body).Heartbeat; got != 2*time.Second {
 		t.Errorf("the heartbeat is %v", got)
 	}
 }
@@ -77,27 +107,15 @@ func TestDecodeRest(t *testing.T) {
 	}
 }
 
-// Any input gives counts within the limits, and no name of a priority group changes them.
-func FuzzCounts(f *testing.F) {
-	f.Add([]byte(`{"batch":10,"max_bytes":900}`), uint32(10))
-	f.Add([]byte("batch"), uint32(10))
-	f.Add(Rest{Subject: testSubject}.AddTo(EncodeEnd(ExpiredStatus, 1, 2)), uint32(0))
-	f.Fuzz(func(t *testing.T, text []byte, batch uint32) {
-		left, _ := ParsePendingCounts(text)
-		for _, size := range []Size{left, ParseSize(text)} {
-			if min(size.Msgs, size.Bytes) < 0 || max(size.Msgs, size.Bytes) > MaxNumber {
-				t.Errorf("%q has the counts %+v", text, size)
-			}
+// No header gives a negative count.
+func FuzzStatus(f *testing.F) {
+	f.Add(Rest{Subject: testSubject}.AddTo(EncodeEnd(ExpiredStatus, 1, 2)))
+	f.Fuzz(func(t *testing.T, header []byte) {
+		if left, _ := ParsePendingCounts(header); min(left.Msgs, left.Bytes) < 0 {
+			t.Errorf("%q has the counts %+v", header, left)
 		}
-		if rest := DecodeRest(nil, text); rest != nil && !IsLoss(text) {
-			t.Errorf("%q has a rest, but is no loss", text)
-		}
-		body, err := json.Marshal(struct {
-			Group string `json:"group"`
-			Batch uint32 `json:"batch"`
-		}{string(text), batch})
-		if got := ParseSize(body); err != nil || got != (Size{Msgs: max(int64(batch), 1)}) {
-			t.Errorf("%s asks for %+v: %v", body, got, err)
+		if rest := DecodeRest(nil, header); rest != nil && !IsLoss(header) {
+			t.Errorf("%q has a rest, but is no loss", header)
 		}
 	})
 }

@@ -8,22 +8,6 @@ import (
 	"github.com/midge-nats/midge/internal/base/group"
 )
 
-// A parsed pull request always asks for at least one message, and parsePull returns an error only for a JSON body.
-func FuzzPull(f *testing.F) {
-	for _, s := range []string{"", "5", "-1", "{}", `{"batch":10,"expires":1000,"no_wait":true,"max_bytes":3}`, `{"batch":"x"}`, "{", " 7 ", "99999999999999999999", `{"batch":-9223372036854775808}`} {
-		f.Add([]byte(s))
-	}
-	f.Fuzz(func(t *testing.T, body []byte) {
-		r, plain, err := parsePull(body)
-		if r.Batch < 1 {
-			t.Errorf("a batch of %d", r.Batch)
-		}
-		if plain && err != nil {
-			t.Errorf("a plain body cannot be wrong: %v", err)
-		}
-	})
-}
-
 // The numbers of an ack subject survive a round trip, and arbitrary input does not panic.
 func FuzzAckSubject(f *testing.F) {
 	f.Add("S", "C", uint64(1), uint64(2), uint64(3), int64(4), uint64(5), []byte("$JS.ACK.S.C.1.2.3.4.5"))

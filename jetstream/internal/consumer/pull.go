@@ -2,11 +2,8 @@ package consumer
 
 import (
 	"bytes"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"math"
-	"strconv"
 	"time"
 
 	"github.com/midge-nats/midge/core"
@@ -33,6 +30,7 @@ type waitingPull struct {
 	msgsLeft       int    // messages still to deliver
 	bytesLeft      int    // bytes still allowed by MaxBytes
 	delivered      int    // messages delivered
+	lastSeq        uint64 // the stream sequence of the last one
 	expires        int64  // Unix nanoseconds, 0 for never
 	nextHeartbeat  int64  // time of the next heartbeat, or 0 if none is sent
 	endedAt        int64  // when it was removed from its queue, or 0
@@ -59,36 +57,12 @@ func (q *pullQueue) init(c *Consumer) {
 
 func (q *pullQueue) len() int { return len(q.list) }
 
-// parsePull parses the body of a pull request, which is a JSON object or a batch size. Any other body is treated as a
-// request for one message. The plain result is true if the body is not a JSON object.
-func parsePull(body []byte) (r pullRequest, plain bool, err error) {
-	body = bytes.TrimSpace(body)
-	plain = true
-	switch {
-	case len(body) == 0:
-	case body[0] == '{':
-		plain = false
-		err = json.Unmarshal(body, &r)
-		var typ *json.UnmarshalTypeError
-		if errors.As(err, &typ) {
-			// Use the type name that appears in nats-server's error text.
-			typ.Struct = "JSApiConsumerGetNextRequest"
-		}
-	default:
-		if n, e := strconv.Atoi(string(body)); e == nil {
-			r.Batch = n
-		}
-	}
-	r.Batch = max(r.Batch, 1)
-	return r, plain, err
-}
-
 // handlePull handles a pull request. [J-38]
 func (c *Consumer) handlePull(m *Message) {
 	if len(m.Reply) == 0 {
 		return
 	}
-	if r, ok := core.ParseEndPullsRequest(m.Payload); ok {
+	if r, ok := pullmsg.ParseEndRequest(m.Payload); ok {
 		if c.pulls.endOnRequest(c, r) {
 			c.stream.Send(m.Reply, nil, nil, nil, nil)
 		} else {
@@ -96,7 +70,7 @@ func (c *Consumer) handlePull(m *Message) {
 		}
 		return
 	}
-	r, plain, err := parsePull(m.Payload)
+	r, plain, err := pullmsg.Decode(m.Payload)
 	c.recordPull()
 	if why := c.pullErrorStatus(m, &r, plain, err); why != "" {
 		c.recordRefusal(diagnosis.Refusal{Status: redact.Truncate(why)})
@@ -136,7 +110,7 @@ func (c *Consumer) handlePull(m *Message) {
 	q.watchGatewayInterest(c, p, now)
 	q.list = append(q.list, p)
 	q.notifyPullsChanged(true)
-	c.env.Strays.noteWaiting(p)
+	c.env.Strays.noteWaiting(c, p)
 	q.pin.refreshTimeout(c, p)
 	if c.Paused() {
 		q.endNoWaitPulls(c)
@@ -282,6 +256,7 @@ func (q *pullQueue) send(c *Consumer, d delivery) {
 	c.redelivery.dequeueDelivered(d.seq)
 	c.advancePastDelivery(d)
 	c.recordDelivery(d, seq)
+	p.lastSeq = d.seq
 	p.msgsLeft--
 	p.delivered++
 	p.bytesLeft -= size
@@ -323,9 +298,9 @@ func (q *pullQueue) endNoWaitPulls(c *Consumer) {
 	}
 }
 
-// endOnRequest ends the pulls that r covers, and reports whether there were any. The client's server takes the statuses, unless it runs
-// the last release. [JC-161]
-func (q *pullQueue) endOnRequest(c *Consumer, r core.EndPullsRequest) bool {
+// endOnRequest ends the pulls that r covers, and reports whether there were any. The client's server keeps the statuses
+// from the client if it counts those pulls. [JC-161]
+func (q *pullQueue) endOnRequest(c *Consumer, r pullmsg.EndRequest) bool {
 	status := pullmsg.ExpiredStatus
 	if r.IsStaying {
 		status = api.LeadershipChange
@@ -335,7 +310,7 @@ func (q *pullQueue) endOnRequest(c *Consumer, r core.EndPullsRequest) bool {
 	byReply := make(map[string]*waitingPull)
 	for i := len(q.list) - 1; i >= 0; i-- {
 		p := q.list[i]
-		if !r.Covers(p.reply) {
+		if !r.Covers(core.TrimGatewayPrefix(p.reply)) {
 			continue
 		}
 		q.remove(i)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
+	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/store"
 )
@@ -42,7 +43,19 @@ type StrayPulls struct {
 
 type recentPull struct {
 	*waitingPull // nil if it was forgotten
+	consumer     *Consumer
 	arrivedAt    time.Time
+}
+
+// isAcknowledged reports whether the pull is complete, and its client has shown that it has got the last message.
+func (p recentPull) isAcknowledged() bool {
+	c := p.consumer
+	endsWithStatus := p.msgsLeft > 0 || p.bytesLeft > 0
+	if endsWithStatus || c.closed || c.cfg.AckPolicy != api.AckExplicit {
+		return false
+	}
+	_, isPending := c.state.State().GetPending(p.lastSeq)
+	return !isPending
 }
 
 type strayPull struct {
@@ -72,19 +85,18 @@ func (p *waitingPull) rest(c *Consumer) pullmsg.Rest {
 	r := p.pullRequest
 	r.Batch, r.MaxBytes = p.msgsLeft, max(p.bytesLeft, 0)
 	r.Expires = timeLeft(p.expires, c.env.Clock.ReadRealTime())
-	window := pullmsg.Size{Msgs: int64(p.Batch), Bytes: int64(p.MaxBytes)}
-	return pullmsg.Rest{Subject: c.env.PullSubject(c.name), Reply: core.TrimGatewayPrefix(p.reply), Request: r, Window: window}
+	return pullmsg.Rest{Subject: c.env.PullSubject(c.name), Reply: core.TrimGatewayPrefix(p.reply), Request: r, Window: p.Size()}
 }
 
 // noteWaiting records an accepted pull request.
-func (s *StrayPulls) noteWaiting(p *waitingPull) {
+func (s *StrayPulls) noteWaiting(c *Consumer, p *waitingPull) {
 	if s == nil {
 		return
 	}
 	if len(s.recent) < numRecentPulls {
 		s.recent = append(s.recent, recentPull{})
 	}
-	s.recent[s.next] = recentPull{p, time.Now()}
+	s.recent[s.next] = recentPull{p, c, time.Now()}
 	s.next = (s.next + 1) % numRecentPulls
 }
 
@@ -96,7 +108,7 @@ func (s *StrayPulls) WatchRecent() {
 	}
 	now := s.env.Clock.Real.Now()
 	for _, p := range s.recent {
-		if p.waitingPull == nil || (p.endedAt != 0 && time.Duration(now-p.endedAt) > maxTransitTime) {
+		if p.waitingPull == nil || (p.endedAt != 0 && time.Duration(now-p.endedAt) > maxTransitTime) || p.isAcknowledged() {
 			continue
 		}
 		known, ok := s.byReply[string(p.reply)]
@@ -118,7 +130,7 @@ func (s *StrayPulls) watch(rest pullmsg.Rest, after time.Time, timeout time.Dura
 }
 
 // forget is called when the client's server has taken its pulls back.
-func (s *StrayPulls) forget(r core.EndPullsRequest) {
+func (s *StrayPulls) forget(r pullmsg.EndRequest) {
 	if s == nil {
 		return
 	}
@@ -126,7 +138,7 @@ func (s *StrayPulls) forget(r core.EndPullsRequest) {
 		delete(s.byReply, inbox)
 	}
 	for i := range s.recent {
-		if s.recent[i].waitingPull != nil && r.Covers(s.recent[i].reply) {
+		if s.recent[i].waitingPull != nil && r.Covers(core.TrimGatewayPrefix(s.recent[i].reply)) {
 			s.recent[i] = recentPull{}
 		}
 	}

@@ -1,6 +1,6 @@
 package failover
 
-// An acknowledgement without a reply subject dies with a leader that has not committed it. Its message would be delivered again
+// An acknowledgement without a reply subject is lost if the leader fails before committing it. Its message would be delivered again
 // after the ack wait, and a consumer with a small max_ack_pending would stand still until then. So the latest ones of each connection
 // go to the next leader. [JC-147]
 

@@ -73,7 +73,8 @@ type attempt struct {
 
 func (s *streamState) check() {
 	f := s.table.tracker
-	since, delay := time.Now(), time.Duration(0) // since when, and how long before this attempt, no leader was found
+	since := time.Now()     // when the search for a leader began
+	var delay time.Duration // the pause before this attempt
 	for a := s.beginAttempt(); a != nil; a = s.beginAttempt() {
 		a.MustSettle = a.MustSettle || delay > 0
 		deadline := attemptDeadline(since)
@@ -146,7 +147,7 @@ func (s *streamState) beginAttempt() *attempt {
 	return nil
 }
 
-// settle ends the requests that the leader has neither responded to nor waiting. It puts those that are repeated in front of the
+// settle ends the requests that have had no response and are not waiting at the leader. It puts those that are repeated in front of the
 // held messages, and returns the responses to the others.
 func (s *streamState) settle(a *attempt, c *Confirmation) (responses []response) {
 	t := s.table
@@ -186,8 +187,7 @@ func (s *streamState) settle(a *attempt, c *Confirmation) (responses []response)
 // isLost reports whether a request in question will get no response from the leader that has sent c.
 func (q *request) isLost(c *Confirmation) bool {
 	outstanding := q.inQuestion - q.received
-	switch {
-	case q.kind == kindPull && q.inboxIndex < len(c.Waiting):
+	if q.kind == kindPull && q.inboxIndex < len(c.Waiting) {
 		return outstanding > c.Waiting[q.inboxIndex]
 	}
 	return outstanding > 0

@@ -141,8 +141,8 @@ func (s *streamState) release(mustEmpty bool) {
 
 // nextToRelease removes the message that was released last, if there is one, and returns the next or nil.
 //
-// A client's server that is told of a change of leader renews all pull requests of the inbox. One that was held by then
-// is void: the client would otherwise get more messages than it has room for.
+// A client's server that is told of a change of leader renews all pull requests of the inbox. That includes those that were
+// held at the time. They are void, because the client would otherwise get more messages than it has asked for.
 func (s *streamState) nextToRelease(previous *heldMsg, mustEmpty bool) (h *heldMsg, isVoid bool) {
 	t := s.table
 	t.mu.Lock()

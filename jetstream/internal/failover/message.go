@@ -144,7 +144,7 @@ func countResponses(k kind, m *core.Msg) int64 {
 	if k != kindPull {
 		return 1
 	}
-	return min(pullmsg.ParseSize(bytes.TrimPrefix(m.Payload(), []byte("+NXT"))).Msgs, maxBatch)
+	return min(int64(pullmsg.Summarize(bytes.TrimPrefix(m.Payload(), []byte("+NXT"))).Msgs), maxBatch)
 }
 
 // isSafeToRepeat reports whether a second copy of the request m has no effect if the first has had one, and gets a true response.
@@ -163,11 +163,10 @@ func isSafeToRepeat(k kind, m *core.Msg) bool {
 
 // statusOf returns the status line of m from its code on, or nil if m is no status message.
 func statusOf(m *core.Msg) []byte {
-	const prefix = api.HeaderVersion + " "
-	if m.HdrLen != m.Size() || !subject.HasPrefix(m.Header(), prefix) {
+	if m.HdrLen != m.Size() || !subject.HasPrefix(m.Header(), pullmsg.StatusPrefix) {
 		return nil
 	}
-	return m.Header()[len(prefix):]
+	return m.Header()[len(pullmsg.StatusPrefix):]
 }
 
-func statusHeader(line string) []byte { return []byte(api.HeaderVersion + " " + line + "\r\n\r\n") }
+func statusHeader(line string) []byte { return []byte(pullmsg.StatusPrefix + line + "\r\n\r\n") }

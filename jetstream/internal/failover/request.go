@@ -40,7 +40,7 @@ type request struct {
 	handoff    core.Handoff // of the latest
 
 	expected, received int64 // responses, or messages of pull requests
-	inQuestion         int64 // the value of expected when the present attempt of a check began; 0 if it is not about this request
+	inQuestion         int64 // the value of expected when a check's present attempt began; 0 if that does not ask about it
 	inboxIndex         int   // of a pull request in question, in Question.Inboxes
 	isInDoubt          bool  // a server was lost while it was under way
 	isUnconfirmed      bool  // it has left through a gateway, and no leader has said since that it has arrived
@@ -93,7 +93,7 @@ func (s *streamState) mayTrackLocked(k kind, m *core.Msg, to *receivers) bool {
 	case k == kindPull && !to.isLive:
 		// After "no responders", a client that pulls continuously waits for two heartbeats. A status from the next leader ends
 		// that wait. [JC-144]
-		return s.isLeaderless && bytes.Contains(m.Payload(), []byte(`"idle_heartbeat"`))
+		return s.isLeaderless && pullmsg.Summarize(m.Payload()).Heartbeat > 0
 	case k == kindPublish && (s.NoAck || bytes.HasSuffix(m.Reply, []byte(".$FI"))): // a fast batch has few acknowledgements
 		return false
 	}
@@ -201,7 +201,7 @@ func (t *table) Observe(m *core.Msg) {
 // endPull handles a status that ends a pull request. One that does not say how much was left stands for all requests of the inbox.
 func (q *request) endPull(header []byte) {
 	if left, ok := pullmsg.ParsePendingCounts(header); ok {
-		q.received += min(left.Msgs, maxBatch)
+		q.received += min(int64(left.Msgs), maxBatch)
 	} else {
 		q.received = q.expected
 	}
@@ -220,7 +220,7 @@ func (t *table) Forget(m *core.Msg) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	q := t.findLocked(t.tracker.hash(m.Reply), m.Reply)
-	if q == nil || q.kind == kindPull { // a refused pull request is worth a status from the next leader
+	if q == nil || q.kind == kindPull { // a refused pull request stays, so that it is renewed when there is a leader
 		return
 	}
 	q.received++

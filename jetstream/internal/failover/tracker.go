@@ -10,6 +10,7 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/base/wake"
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
 )
 
@@ -95,14 +96,7 @@ func (f *Tracker) Close() {
 	f.workers.Wait()
 }
 
-func (f *Tracker) isStopping() bool {
-	select {
-	case <-f.stop:
-		return true
-	default:
-		return false
-	}
-}
+func (f *Tracker) isStopping() bool { return wake.IsClosed(f.stop) }
 
 // pause returns after d, or when the tracker is closed.
 func (f *Tracker) pause(d time.Duration) {
