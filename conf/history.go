@@ -16,7 +16,7 @@ const (
 )
 
 // HistoryOpts configures the history of dropped messages and of the results of standing watches. The zero value keeps 4 MB of
-// it, in memory only. [I-31] [I-32]
+// it in memory, and up to 8 MB in the store directory if the server has one. [I-31] [I-32]
 type HistoryOpts struct {
 	// MaxMemory is the size in memory, in bytes; 0 selects the default.
 	MaxMemory int64
@@ -24,15 +24,18 @@ type HistoryOpts struct {
 	MaxBytes int64
 	// MaxAge is how long records are kept; 0 means until there is no room for them.
 	MaxAge time.Duration
+	// MemoryOnly keeps the history off the disk.
+	MemoryOnly bool
 }
 
-// IsOnDisk reports whether the history is kept in the store directory.
-func (h HistoryOpts) IsOnDisk() bool { return h.MaxBytes > 0 || h.MaxAge > 0 }
+// IsOnDisk reports whether the options ask for a history in the store directory, in the place of the default one.
+func (h HistoryOpts) IsOnDisk() bool { return !h.MemoryOnly && (h.MaxBytes > 0 || h.MaxAge > 0) }
 
 var historyFields = optionDecoders[HistoryOpts]{
-	"max_memory": sizeOption(func(h *HistoryOpts) *int64 { return &h.MaxMemory }),
-	"max_bytes":  sizeOption(func(h *HistoryOpts) *int64 { return &h.MaxBytes }),
-	"max_age":    durationOption(func(h *HistoryOpts) *time.Duration { return &h.MaxAge }),
+	"max_memory":  sizeOption(func(h *HistoryOpts) *int64 { return &h.MaxMemory }),
+	"max_bytes":   sizeOption(func(h *HistoryOpts) *int64 { return &h.MaxBytes }),
+	"memory_only": boolOption(func(h *HistoryOpts) *bool { return &h.MemoryOnly }),
+	"max_age":     durationOption(func(h *HistoryOpts) *time.Duration { return &h.MaxAge }),
 }
 
 // checkHistory validates the history block.
@@ -40,6 +43,8 @@ func (o *Options) checkHistory() error {
 	switch h := o.MsgTrace.History; {
 	case h.MaxAge < 0:
 		return errors.New("max_age cannot be negative")
+	case h.MemoryOnly && h.MaxBytes != 0:
+		return errors.New("max_bytes is the size on disk, which memory_only turns off: remove one of them")
 	case h.MaxBytes != 0 && h.MaxBytes < minHistoryBytes:
 		return fmt.Errorf("max_bytes should be at least 16KB, got %d", h.MaxBytes)
 	case h.MaxMemory != 0 && (h.MaxMemory < minHistoryBytes || h.MaxMemory > maxHistoryMemory):

@@ -279,6 +279,9 @@ func (c *Conn) UnsubscribeSID(sid []byte, max uint64) {
 	defer c.mu.Unlock()
 	c.recordActivity()
 	if s := c.subs[string(sid)]; s != nil && (max == 0 || s.setMaxMsgs(max)) {
+		if w := c.broker.witness; w != nil && max == 0 {
+			w.NoteUnsubscribe(s)
+		}
 		c.unsubscribeLocked(s)
 	}
 }

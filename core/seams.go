@@ -198,6 +198,8 @@ type Witness interface {
 	NoteAdmission(c *Conn, isAdmitted bool)
 	// NoteDeparture is called when c has closed, and still has its subscriptions.
 	NoteDeparture(c *Conn)
+	// NoteUnsubscribe is called when a client has ended a subscription. The caller holds the lock of its connection.
+	NoteUnsubscribe(s *Subscription)
 	// ForgetClients is called when the account's history ends.
 	ForgetClients(acc *Account)
 	// NewLinkWitness returns the LinkWitness for the messages of p.

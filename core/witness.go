@@ -139,3 +139,16 @@ func (c *Conn) SendNotice(a *Account, notice string) {
 		c.flushQueued(true)
 	}
 }
+
+// HasLinkOf reports whether s stands for a link, and that is up again. acc is the account of s, or nil if it is not loaded.
+func (b *Broker) HasLinkOf(acc *Account, s *drops.Subscriber) (isUp bool) {
+	if !s.IsLink() {
+		return false
+	}
+	b.EachConn(func(c *Conn) bool {
+		_, isClosed := c.Closed()
+		isUp = !isClosed && c.Kind().String() == s.Kind && c.Name() == s.Name && (c.Kind().IsRoute() || c.Account() == acc)
+		return !isUp
+	})
+	return isUp
+}

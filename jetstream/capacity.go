@@ -23,6 +23,11 @@ type Capacity struct {
 // announcement.
 func (e *Engine) SetCapacity(c Capacity) { e.capacity.Store(&c) }
 
+// UnusedStoreBytes returns how much of max_file_store the streams leave. It may be negative.
+func (e *Engine) UnusedStoreBytes() int64 {
+	return e.storageLimit(api.FileStorage) - e.diskBytes.Load()
+}
+
 // storageLimit returns the server's limit on the messages in a kind of storage in bytes, or 0 if there is none.
 func (e *Engine) storageLimit(kind api.Storage) int64 {
 	switch c := e.capacity.Load(); {

@@ -126,3 +126,11 @@ func (s *session) appendMatchingFilters(list []OfflineSubscription, subjects []s
 	}
 	return list
 }
+
+// SessionLifetime returns how long the client's session outlasts its connection. Call it once the read loop has ended.
+func (c *Conn) SessionLifetime() time.Duration {
+	if c.session == nil {
+		return 0
+	}
+	return c.session.lifetime()
+}

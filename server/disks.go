@@ -20,7 +20,15 @@ func (s *Server) checkDisks(opts *Options) error {
 			return fmt.Errorf("jwt directory: %w", err)
 		}
 	}
-	if !usesStoreDir(opts) || s.simulatedDisk != nil {
+	if !usesStoreDir(opts) {
+		return nil
+	}
+	return s.checkStoreDisks(opts)
+}
+
+// checkStoreDisks is the part of checkDisks that concerns the store_dir.
+func (s *Server) checkStoreDisks(opts *Options) error {
+	if s.simulatedDisk != nil {
 		return nil
 	}
 	dir := s.effectiveStoreDir(opts)

@@ -24,11 +24,19 @@ import (
 // maxWatchedResultBytes is the size to which the result of a standing watch is cut for the history.
 const maxWatchedResultBytes = 16 << 10
 
+// The size of the history on disk, unless the options set one. It is smaller if it would be more than a share of max_file_store. [I-32]
+const (
+	defaultHistoryBytes    = 8 << 20
+	minDefaultHistoryBytes = 16 << 10
+	defaultHistoryShare    = 16 // one part in this many
+)
+
 // historyDiskSettings are the options with which the history's store is opened. They are zero if there is none.
 type historyDiskSettings struct {
 	dir, cipher, key, previousKey string
 	maxBytes                      int64
 	maxAge                        time.Duration
+	isDefault                     bool
 }
 
 // newDropFinder returns the service that searches the histories of all servers. [I-23]
@@ -119,33 +127,31 @@ func (s *Server) reloadHistoryLocked(opts *Options) error {
 func (s *Server) applyHistoryLocked(opts *Options, isStarting bool) error {
 	o, h := opts.MsgTrace.History, s.broker.History()
 	h.SetLimits(int(cmp.Or(o.MaxMemory, drops.DefaultMaxBytes)), o.MaxAge)
-	var next historyDiskSettings
-	if o.IsOnDisk() && !s.isStopping() {
-		if s.isMemoryOnly(opts) {
-			return errors.New("trace.history needs a directory, and the default one cannot be made: set store_dir or -sd")
-		}
-		dir, err := layout.FindPart(s.storeDisk(opts), s.effectiveStoreDir(opts), layout.HistoryPart)
-		if err != nil {
-			return fmt.Errorf("trace.history: %w", err)
-		}
-		next = historyDiskSettings{
-			dir: dir, cipher: opts.JetStreamCipher, key: opts.JetStreamKey, previousKey: opts.JetStreamOldKey,
-			maxBytes: cmp.Or(o.MaxBytes, conf.DefaultHistoryMaxBytes), maxAge: o.MaxAge,
-		}
+	next, err := s.chooseHistoryDisk(opts)
+	if err != nil {
+		return err
 	}
 	if s.historySettings != nil && next == *s.historySettings {
 		return nil
 	}
-	// Unless a reload has just enabled the history, the start of the server or of JetStream has made this check.
-	if next.dir != "" && !isStarting && !opts.JetStream {
-		if err := s.checkDisks(opts); err != nil {
+	// With JetStream, its start has made this check. So has that of the server, if the options ask for the history.
+	if next.dir != "" && !opts.JetStream && (!isStarting || next.isDefault) {
+		err := s.checkStoreDisks(opts)
+		if err != nil && !next.isDefault {
 			return fmt.Errorf("trace.history: %w", err)
+		}
+		if err != nil {
+			s.log.Warnf("The history of failures is kept in memory only: %v", err)
+			next = historyDiskSettings{}
 		}
 	}
 	if s.closeHistoryLocked(); next.dir == "" {
 		return nil
 	}
 	disk := history.DiskOptions{Store: file.Options{Dir: next.dir}, MaxBytes: next.maxBytes, MaxAge: next.maxAge}
+	if next.isDefault {
+		disk.IsOptional, disk.Room = true, s.findRoomForHistory
+	}
 	disk.Store.Cipher, disk.Store.Key, disk.Store.PreviousKey = storeKeys(opts)
 	if disk.Store.FS, disk.FreeBytes = findDisk(next.dir); s.simulatedDisk != nil {
 		disk.Store.FS, disk.FreeBytes = s.simulatedDisk, nil
@@ -162,6 +168,55 @@ func (s *Server) applyHistoryLocked(opts *Options, isStarting bool) error {
 		s.startDiskRecord()
 	}
 	return nil
+}
+
+// chooseHistoryDisk returns the settings of the history's store. Only a history that the options ask for can cause an error.
+func (s *Server) chooseHistoryDisk(opts *Options) (none historyDiskSettings, _ error) {
+	o := opts.MsgTrace.History
+	next := historyDiskSettings{
+		cipher: opts.JetStreamCipher, key: opts.JetStreamKey, previousKey: opts.JetStreamOldKey,
+		maxBytes: cmp.Or(o.MaxBytes, conf.DefaultHistoryMaxBytes), maxAge: o.MaxAge, isDefault: !o.IsOnDisk(),
+	}
+	switch {
+	case s.isStopping(), next.isDefault && !s.keepsDefaultHistory(opts):
+		return none, nil
+	case s.isMemoryOnly(opts):
+		return none, errors.New("trace.history needs a directory, and the default one cannot be made: set store_dir or -sd")
+	case next.isDefault && opts.JetStreamMaxStore > 0:
+		next.maxBytes = min(max(opts.JetStreamMaxStore/defaultHistoryShare, minDefaultHistoryBytes), defaultHistoryBytes)
+	case next.isDefault:
+		next.maxBytes = defaultHistoryBytes
+	}
+	var err error
+	next.dir, err = layout.FindPart(s.storeDisk(opts), s.effectiveStoreDir(opts), layout.HistoryPart)
+	switch {
+	case err == nil:
+		return next, nil
+	case next.isDefault:
+		s.log.Warnf("The history of failures is kept in memory only: %v", err)
+		return none, nil
+	}
+	return none, fmt.Errorf("trace.history: %w", err)
+}
+
+// keepsDefaultHistory reports whether the server has a store directory that it may use for the history, and will find again. The
+// default directory is shared by all programs that embed a server, so only the command uses that.
+func (s *Server) keepsDefaultHistory(opts *Options) bool {
+	if opts.MsgTrace.History.MemoryOnly || opts.HasNoFileStore() || s.simulatedDisk != nil || s.isMemoryOnly(opts) {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return opts.StoreDir != "" && s.tempStoreDir == ""
+}
+
+// findRoomForHistory returns how many bytes the default history may take. It counts towards max_file_store by giving way to the
+// streams, which therefore keep all of that size to reserve and to fill.
+func (s *Server) findRoomForHistory() int64 {
+	if e := s.jetstream.Load(); e != nil {
+		return e.UnusedStoreBytes()
+	}
+	return defaultHistoryBytes
 }
 
 // stopHistory closes the history's store. It is called at shutdown, once no more messages can be dropped.

@@ -52,18 +52,5 @@ func (m systemAdapter) ListOutages(accounts []string) (list []explain.Outage) {
 		hubs = append(hubs, s.leafnodes.UnreachableHubs(account)...)
 	}
 	addAll("leafnode connection", "leafnode connection to the hub at %s", hubs, s.leafnodes.ListRefusals())
-	addLost := func(gap drops.Gap, leafnode string) {
-		list = append(list, explain.Outage{
-			Server: s.Name(), Text: fmt.Sprintf("has lost server %q: %s", gap.Server, gap.Why), LostLeafnode: leafnode,
-			Remedy: "start the lost server if it is still needed, or ask it why it does not connect",
-		})
-	}
-	routes, leafnodes := s.dropFinder.ListDepartures(accounts)
-	for _, gap := range routes {
-		addLost(gap, "")
-	}
-	for _, gap := range leafnodes {
-		addLost(gap, gap.Server)
-	}
 	return list
 }

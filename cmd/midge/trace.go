@@ -201,11 +201,9 @@ func (p *program) trace(f *traceFlags, args []string) (published time.Time, err 
 	if err != nil {
 		return published, p.explainWithoutTrace(f, request, err)
 	}
-	outages, hasUnusedLeafnode := describeOutages(t.Conn(), &request, result)
+	outages := describeMissingSubscriber(t.Conn(), &request, result)
 	if r := result.Response; r != nil && len(outages) > 0 {
 		r.Remedy = strings.Join(outages, "\n")
-	} else if r != nil && hasUnusedLeafnode {
-		r.Remedy = unusedLeafnodeRemedy + r.Remedy
 	}
 	var why *explain.Answer
 	var explainErr error // the trace is printed, and the files are written, in spite of it

@@ -14,6 +14,7 @@ import (
 	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/internal/trace/tracer"
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 )
 
@@ -23,31 +24,47 @@ const (
 	maxOutageLines = 5
 )
 
-const unusedLeafnodeRemedy = "This server has a leafnode connection, but it has no interest in the subject. " +
-	"If the service is behind it, the connection may be bound to the wrong account. "
-
-// describeOutages returns lines about the links that are down, if a message has found no subscriber. The search for drops names
-// them to an ordinary user, as far as its permissions and the tracing domains allow. [I-24]
-// hasUnusedLeafnode reports whether the message has stayed on a server where its account has a leafnode connection, and
-// no rule of that connection explains it.
-func describeOutages(nc *nats.Conn, r *tracer.Request, s *tracer.Message) (lines []string, hasUnusedLeafnode bool) {
+// describeMissingSubscriber returns lines about who had subscribed to a message that has found no subscriber, or about a similar
+// subject, or else about the links that are down. The search for drops tells an ordinary user, as far as its permissions and the
+// tracing domains allow. [I-24] [I-56]
+func describeMissingSubscriber(nc *nats.Conn, r *tracer.Request, s *tracer.Message) []string {
 	root := s.Collector.Root()
 	if root == nil || !root.Message.Midge {
-		return nil, false
+		return nil
 	}
 	if ending, _ := root.Ending(); ending != link.NoInterest {
-		return nil, false
+		return nil
+	}
+	subj := r.Subject
+	for _, e := range root.Message.Events {
+		if e.Type == trace.MappingType && e.To != "" {
+			subj = e.To
+		}
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), outageTimeout)
 	defer cancel()
-	answer, err := jsclient.New(nc, api.Prefix, outageTimeout).FindDrops(ctx, drops.Query{Since: s.Published, Limit: 1})
+	// The query has no time, because the clock here may differ from the servers'.
+	answer, err := jsclient.New(nc, api.Prefix, outageTimeout).FindDrops(ctx, drops.Query{Absence: true, Subject: subj, Limit: 1})
 	if err != nil {
-		return nil, false // midge explain names them too
+		return nil // midge explain tells it too
 	}
 	down := slices.DeleteFunc(answer.Missing, func(g drops.Gap) bool { return !g.IsLinkDown })
-	if len(down) == 0 {
-		return nil, answer.HasLeafnode && len(root.Children()) == 0 && !s.MayBeHiddenByRule()
+	a, now := &answer.Absence, time.Now()
+	switch {
+	case a.Subscriber != nil && !s.MayBeHiddenByRule():
+		a.Subscriber.Server = link.ShortName(a.Subscriber.Server)
+		formatAge := func(t time.Time) string { return wording.Age(max(now.Sub(t), 0)) + " ago" }
+		return []string{wording.Escape(a.Describe(now, formatAge) + " " + a.Remedy(now))}
+	case a.Similar != "" && subj == r.Subject:
+		return []string{wording.Escape(drops.DescribeSimilar(a.Similar))}
+	case len(down) == 0:
+		return nil
 	}
+	return describeOutages(down, r, s)
+}
+
+// describeOutages returns lines about the links that are down.
+func describeOutages(down []drops.Gap, r *tracer.Request, s *tracer.Message) (lines []string) {
 	lines = []string{"Bring up the links that are down, if the subscriber is behind one:"}
 	var commands []string
 	for _, gap := range down[:min(len(down), maxOutageLines)] {
@@ -65,5 +82,5 @@ func describeOutages(nc *nats.Conn, r *tracer.Request, s *tracer.Message) (lines
 	if len(down) > maxOutageLines {
 		lines = append(lines, fmt.Sprintf("  and %d more", len(down)-maxOutageLines))
 	}
-	return append(lines, commands...), false
+	return append(lines, commands...)
 }

@@ -112,9 +112,8 @@ never shown. The servers log who watches.`,
 }
 
 // allowWatchAsSubject resolves an ambiguity: "midge trace watch" can also mean tracing a message on the subject
-// "watch". If args are valid for midge trace, which has no --account flag, the watch command is removed from root.
-// The exception is a next word that looks like a subject rather than a payload: the user has then probably forgotten
-// --account.
+// "watch". If args are valid only for midge trace, or the next word is missing or can only be a payload, the watch command is
+// removed from root.
 func (p *program) allowWatchAsSubject(root *cobra.Command, args []string) {
 	c, rest, err := root.Find(args)
 	if err != nil || c.Name() != "watch" {
@@ -129,7 +128,7 @@ func (p *program) allowWatchAsSubject(root *cobra.Command, args []string) {
 		return
 	}
 	if words, ok := parse(p.traceWatchCommand()); ok {
-		if word := strings.Join(words, ""); subject.Valid(word) && strings.ContainsAny(word, ".*>") && !strings.ContainsAny(word, `{["<`) {
+		if word := strings.Join(words, ""); subject.Valid(word) && !strings.ContainsAny(word, `{["<`) {
 			return
 		}
 		fmt.Fprintln(p.stderr, `Tracing a message on the subject "watch". To watch real messages, see midge trace watch --help.`)

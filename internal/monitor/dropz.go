@@ -53,7 +53,7 @@ const (
 func (m *Monitor) dropzPage(q *queryParser) (any, int, error) {
 	o := DropzOptions{Account: q.text("acc"), Watched: q.bool("watched"), Query: drops.Query{
 		ID: q.text("id"), TraceID: q.text("trace_id"), Subject: q.text("subject"), Stream: q.text("stream"), Seq: uint64(max(q.int("seq"), 0)),
-		Since: q.time("since"), Until: q.time("until"), Limit: q.int("limit"),
+		Since: q.time("since"), Until: q.time("until"), Limit: q.int("limit"), Absence: q.bool("absence"),
 	}}
 	if q.err != nil {
 		return nil, 0, q.err
@@ -117,6 +117,9 @@ func (m *Monitor) Dropz(o DropzOptions) (*Dropz, error) {
 
 // searchHistory returns as many of the matching items as fit into a message.
 func (m *Monitor) searchHistory(s drops.Search) *drops.Found {
+	if s.Absence {
+		return m.findSubscriber(s)
+	}
 	f := m.Broker.History().Search(s)
 	room := min(int(m.Options().MaxPayload), maxSearchBytes) - searchHeadroom
 	for i, x := range f.Items {
@@ -127,6 +130,19 @@ func (m *Monitor) searchHistory(s drops.Search) *drops.Found {
 		}
 	}
 	return &f
+}
+
+// findSubscriber returns the subscriber that a message has missed. Without an account it finds none. [I-56]
+func (m *Monitor) findSubscriber(s drops.Search) *drops.Found {
+	f := &drops.Found{Items: []*drops.Item{}}
+	if len(s.Accounts) == 0 {
+		return f
+	}
+	f.Subscriber = m.Broker.History().FindSubscriber(s.Accounts[0], s.Subject, s.AbsenceTime())
+	if f.Subscriber != nil {
+		f.Subscriber.IsLinkUp = m.Broker.HasLinkOf(m.Broker.LookupAccount(s.Accounts[0]), f.Subscriber)
+	}
+	return f
 }
 
 // countDropped returns the number of an account's discarded messages by reason; the result may be nil if there are

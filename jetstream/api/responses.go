@@ -262,6 +262,9 @@ type PriorityGroupState struct {
 type OriginInfo struct {
 	Created time.Time `json:"created"`
 	LastSeq uint64    `json:"last_seq"`
+	// FirstSeq and FirstTime are those of its oldest message. They are zero if it has none.
+	FirstSeq  uint64    `json:"first_seq,omitempty"`
+	FirstTime time.Time `json:"first_ts,omitzero"`
 }
 
 // ConsumerInfo describes a consumer. [jetstream-consumers.md 5]

@@ -357,8 +357,8 @@ func TestForgottenStreamImportIsNamedOnlyIfItFits(t *testing.T) {
 			"public.delivered": {true, ""},
 			"public.delivreed": {true, "Check the spelling"},
 			"public.imported":  {false, ""},
-			"private.x":        {false, "Check the spelling"},
-			"unexported":       {false, "Check the spelling"},
+			"private.x":        {false, "Check that the subscriber runs"},
+			"unexported":       {false, "Check that the subscriber runs"},
 		} {
 			a := s.explain(h, subject)
 			isNoted := strings.Contains(fmt.Sprint(a.Notes), `in account B, which does not import it from the stream export "public.*"`)
@@ -377,7 +377,7 @@ func TestRemedyForWrongBindingWorks(t *testing.T) {
 		hub.edit, leaf.edit = strings.NewReplacer("B { ", "B { users: [ { user: Bleaf, password: x } ], "), strings.NewReplacer("Aleaf:x", "Bleaf:x")
 		s.startAll()
 		s.subscribe(hub, "news")
-		s.checkRemedy(leaf, "Check the spelling", func() {
+		s.checkRemedy(leaf, "Check that the subscriber runs", func() {
 			const advice = `give the remote a user of that account. To look for the subscriber, run midge explain for "news" with --account B`
 			if a := s.explain(s.hostOf(leaf), "news"); !strings.Contains(fmt.Sprint(a.Notes), advice) {
 				t.Errorf("got %+v", a)
@@ -423,7 +423,7 @@ func TestHidingRuleIsNotBlamed(t *testing.T) {
 			if namesSubject {
 				check("prices.get", "If the message is meant to cross the link")
 			} else {
-				check("prices.get", "Check the spelling")
+				check("prices.get", "Check that the subscriber runs")
 			}
 			s.subscribe(hub, "prices.get")
 			check("prices.gte", "Check the spelling")

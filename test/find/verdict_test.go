@@ -63,7 +63,7 @@ func TestNextCommand(t *testing.T) {
 
 	publishCore(t, s.js.Conn(), "nobody.listens", "lost")
 	check(t, s.js.Conn().Flush())
-	if text := s.run(t, 1, "--id", "lost").Stdout(); !strings.Contains(text, "Remedy: Check the spelling") || strings.Contains(text, "midge explain") {
+	if text := s.run(t, 1, "--id", "lost").Stdout(); !strings.Contains(text, "Remedy: Check that the subscriber runs") || strings.Contains(text, "midge explain") {
 		t.Errorf("want a remedy instead of a command in:\n%s", text)
 	}
 }

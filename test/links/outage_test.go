@@ -104,8 +104,9 @@ func TestOutageEnds(t *testing.T) {
 	awaitExplanation(t, one, "app", "no interest", "!has no", "!likely_cause")
 	awaitGaps(t, hub, `"server":"one"`)
 	two.Stop(t)
-	awaitExplanation(t, hub, "app", "server 'hub' has lost server 'two'")
-	awaitExplanation(t, one, "app", "server 'one' has lost server 'two'")
+	awaitGaps(t, hub, "it disconnected at")
+	awaitExplanation(t, hub, "app", "no interest", "!two") // it had no subscriber [I-56]
+	awaitExplanation(t, one, "app", "no interest", "!two")
 }
 
 func TestOpaqueDomainHidesOutages(t *testing.T) {
@@ -181,23 +182,6 @@ func TestDomainHidesLostLeafnode(t *testing.T) {
 		edge := startEdge(t, hub.LeafAddr())
 		awaitGaps(t, hub, `"server":"edge"`)
 		edge.Stop(t)
-		awaitExplanation(t, hub, "app", "has lost server 'edge'")
 		awaitGaps(t, hub, gap, "!edge")
-	}
-}
-
-// A leafnode that has moved to another server of the hub is not lost, whichever server is asked.
-func TestMovedLeafnodeIsNotLost(t *testing.T) {
-	t.Parallel()
-	hubs := harness.Cluster{}.Start(t, harness.StartEmbedded, 3, func(i int) string {
-		return fmt.Sprintf("server_name: hub%d%sleafnodes { listen: \"127.0.0.1:-1\" }\n", i, outageAccounts)
-	})
-	edge := startEdge(t, hubs[1].LeafAddr())
-	awaitGaps(t, hubs[0], `"server":"edge"`)
-	edge.Stop(t)
-	awaitExplanation(t, hubs[0], "app", "server 'hub1' has lost server 'edge'")
-	startEdge(t, hubs[2].LeafAddr())
-	for _, hub := range hubs {
-		awaitExplanation(t, hub, "app", "no interest", "!has lost")
 	}
 }

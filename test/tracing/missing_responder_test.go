@@ -38,7 +38,7 @@ func TestExplainNamesLeafnodeBinding(t *testing.T) {
 	awaitExplanation(t, hub, "orders.find", "OTHER", `"svc" subscribes to "orders.find", but in account APP`)
 	const unbound = `account APP has no leafnode connection between this server and server "F": that server's account APP is bound to account OTHER here, as user other`
 	awaitExplanation(t, hub, "orders.find", "APP", ": delivered", unbound)
-	expectVerdict(t, leaf, "orders.find", "a leafnode connection, but it has no interest", "midge explain orders.find --account APP")
+	expectVerdict(t, leaf, "orders.find", "midge explain orders.find --account APP")
 
 	// A leafnode that is bound as it should be gets no note, and does not hide the other.
 	good := startWatchServer(t, "G", responseAccounts+`leafnodes { remotes: [ {url: "nats://app:x@`+hub.LeafAddr()+`", account: APP} ] }`)

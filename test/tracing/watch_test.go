@@ -258,13 +258,14 @@ func TestWatchErrors(t *testing.T) {
 	})
 }
 
-// Command lines that traced the subject "watch" before there was such a command still do.
+// Command lines that traced the subject "watch" before there was such a command still do, unless they name a subject.
 func TestWatchAsSubject(t *testing.T) {
 	t.Parallel()
 	srv := harness.StartEmbedded(t, "")
 	for args, want := range map[string]string{
 		"watch":               `Message on "watch", 0 bytes`,
-		"watch hello":         `Message on "watch", 5 bytes`,
+		"watch orders":        "add --account NAME",
+		"-- watch hello":      `Message on "watch", 5 bytes`,
 		`watch {"n":1.5}`:     `Message on "watch", 9 bytes`,
 		"watch a.b --deliver": `Message on "watch", 3 bytes, to be delivered`,
 		"--deliver watch a.b": `Message on "watch", 3 bytes, to be delivered`,

@@ -27,6 +27,8 @@ type SourceFacts struct {
 	BlockedBy *api.Error        // the refusal behind Blockage, or nil
 	Reach     Reach
 	Way       Way
+	// FirstMissed and LastMissed are the sequences that a mirror has from an earlier stream of its origin's name, or 0.
+	FirstMissed, LastMissed uint64
 	// HidesSubjects is set if the asker may see no filter. [I-3]
 	HidesSubjects bool
 }
@@ -77,6 +79,14 @@ func diagnoseSource(stream string, f *SourceFacts, age time.Duration) api.Source
 			Remedy: remedyForBlockage(f) + " The later messages wait in the origin, as long as its own limits keep them.",
 		}}
 	}
+	if f.LastMissed > 0 {
+		s.Notes = append(s.Notes, api.Note{
+			Kind: api.NoteRecreated, Problem: true,
+			Text: fmt.Sprintf("its origin was deleted and created again. The mirror lacks the new origin's messages %d to %d: under those sequences it has the old one's.",
+				f.FirstMissed, f.LastMissed),
+			Remedy: "Save what is needed of the mirror, and create it again. A stream with a source would have begun again by itself.",
+		})
+	}
 	return s
 }
 
@@ -92,7 +102,7 @@ func remedyForBlockage(f *SourceFacts) string {
 	return "Raise that limit, or remove messages."
 }
 
-// describeSelection says which messages of its origin a mirror or source has, once it has caught up.
+// describeSelection describes a mirror or source that has caught up. Nobody has compared its messages with the origin's.
 func describeSelection(f *SourceFacts) string {
 	var filters, limits []string
 	for _, t := range f.SubjectTransforms {
@@ -113,12 +123,12 @@ func describeSelection(f *SourceFacts) string {
 	}
 	switch selection := " (" + strings.Join(limits, "; ") + ")."; {
 	case len(limits) == 0 && f.IsEmpty:
-		return "it has all messages of its origin, which has none."
+		return "it has caught up with its origin, which has no messages."
 	case len(limits) == 0:
-		return "it has all messages of its origin."
+		return "it has caught up with its origin."
 	case f.IsEmpty:
 		return "it has no messages, because its origin has none that it selects" + selection
 	default:
-		return "it has all messages of its origin that it selects" + selection
+		return "it has caught up with the messages of its origin that it selects" + selection
 	}
 }

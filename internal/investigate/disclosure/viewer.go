@@ -63,6 +63,12 @@ func (v *Viewer) MayAsk(domain string) bool {
 // Filter removes from a what the viewer may not see.
 func (v *Viewer) Filter(a *drops.Answer, q *drops.Query) {
 	removeHidden(a, func(e *drops.Entry) bool { return v.Admit(e, q) })
+	if !v.MaySeeSubject(q.Subject) {
+		a.Absence = drops.Absence{}
+	}
+	if !v.MaySeeSubject(a.Absence.Similar) {
+		a.Absence.Similar = ""
+	}
 	a.Restricted = a.Restricted || v.IsRestricted || (v.hidesID && q.ID != "")
 }
 
@@ -81,7 +87,7 @@ func removeHidden(a *drops.Answer, admit func(*drops.Entry) bool) {
 // Admit removes from e what the viewer may not see, and reports whether to show the rest. The rest must still match q, or its
 // presence in the answer would reveal the removed parts.
 func (v *Viewer) Admit(e *drops.Entry, q *drops.Query) bool {
-	if !v.maySeeSubject(e.Subject) || !v.maySeeSubject(e.StoredSubject) || !v.mayReadStream(e) {
+	if !v.MaySeeSubject(e.Subject) || !v.MaySeeSubject(e.StoredSubject) || !v.mayReadStream(e) {
 		// What remains is the state of a message, for those who could ask its stream about it.
 		if q.Seq == 0 || !v.mayRequest(e.Domain, api.FindPrefix+e.Stream) {
 			return false
@@ -92,7 +98,7 @@ func (v *Viewer) Admit(e *drops.Entry, q *drops.Query) bool {
 		e.ID = ""
 		removeDetail(e)
 	}
-	if !v.maySeeSubject(e.OriginalSubject()) {
+	if !v.MaySeeSubject(e.OriginalSubject()) {
 		e.Mapping = new(drops.Renaming)
 	}
 	return q.Matches(&e.Record)
@@ -114,9 +120,9 @@ func removeDetail(e *drops.Entry) {
 	}
 }
 
-// maySeeSubject reports whether the viewer could have received a message on s, and on the subject that s carries. No permission
+// MaySeeSubject reports whether the viewer could have received a message on s, and on the subject that s carries. No permission
 // can be checked against a truncated subject.
-func (v *Viewer) maySeeSubject(s string) bool {
+func (v *Viewer) MaySeeSubject(s string) bool {
 	carried, _ := reserved.Carried([]byte(s))
 	return s == "" || (len(s) < drops.MaxSubjectBytes && v.MayReceive([]byte(s)) && (len(carried) == 0 || v.MayReceive(carried)))
 }
@@ -145,6 +151,7 @@ func RemoveOtherAccounts(e *drops.Entry) {
 func (v *Viewer) FilterOpaque(a *drops.Answer, domain string, client *drops.Party) {
 	// The domain names a stream or consumer only to those whom the JetStream API would tell it.
 	removeHidden(a, v.mayReadStream)
+	a.Absence = drops.Absence{}
 	for i := range a.Drops {
 		e := &a.Drops[i]
 		if e.Consumer != "" && !v.mayRequest(e.Domain, "CONSUMER.INFO."+e.Stream+"."+e.Consumer) {

@@ -19,6 +19,8 @@ const (
 	ClosedProtocol         Closing = "protocol"
 	ClosedKicked           Closing = "kicked"
 	ClosedShutdown         Closing = "shutdown"
+	ClosedReplaced         Closing = "replaced"
+	Unsubscribed           Closing = "unsubscribed" // only the subscription has ended
 	ClosedOther            Closing = "other"
 )
 
@@ -42,6 +44,7 @@ var closingTexts = map[Closing]struct{ why, remedy string }{
 	ClosedMaxPayload:       {"it published a message larger than max_payload", "Make its messages smaller or raise the limit, and restart the client."},
 	ClosedMaxSubscriptions: {"it had more subscriptions than the limit allows", "Raise the limit on subscriptions or use fewer, and restart the client."},
 	ClosedProtocol:         {"it violated the protocol", "The server's log says how. Correct the client, and restart it."},
+	ClosedReplaced:         {"another connection has taken its client ID", "Give each client an ID of its own, and let it subscribe when it connects."},
 	ClosedKicked:           {"an operator kicked it", "Find out why it was kicked, and restart the client."},
 	ClosedShutdown:         {"its server shut down", "Give the client the addresses of the other servers, and let it reconnect without a limit."},
 }
@@ -55,6 +58,8 @@ func (c Closing) Describe(isRefusal bool, when string) string {
 	switch {
 	case c == ClosedByClient:
 		return "closed its connection " + when
+	case c == Unsubscribed:
+		return "unsubscribed " + when
 	case c == ClosedBroken:
 		return "lost its connection " + when
 	case why == "":

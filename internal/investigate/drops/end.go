@@ -2,6 +2,7 @@ package drops
 
 import (
 	"container/heap"
+	"slices"
 	"time"
 )
 
@@ -46,6 +47,7 @@ func (h *History) endLocked(account string, at time.Time) bool {
 	}
 	h.ends[account] = at
 	delete(h.tallies, account)
+	h.departures.end(account, at)
 	h.archive.remove(func(x *Item) bool { return x.Account == account && !x.Time.After(at) })
 	a := h.accounts[account]
 	if a == nil {
@@ -106,7 +108,7 @@ func (h *History) SaveEnds(save func(*Item) bool) {
 	}
 }
 
-// Accounts returns the names of the accounts that have items in memory or a tally.
+// Accounts returns the names of the accounts that have items in memory, a tally or departures.
 func (h *History) Accounts() (names []string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -114,9 +116,11 @@ func (h *History) Accounts() (names []string) {
 		names = append(names, name)
 	}
 	for name := range h.tallies {
-		if h.accounts[name] == nil {
-			names = append(names, name)
-		}
+		names = append(names, name)
 	}
-	return names
+	for name := range h.departures.accounts {
+		names = append(names, name)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }

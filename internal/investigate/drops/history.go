@@ -76,6 +76,7 @@ type History struct {
 	subjects        map[subjectKey]*subjectItems // one map for all accounts, because maps do not shrink
 	fullest         ranking[*accountItems]
 	archive         archiveQueue
+	departures      departureTable
 	tallies         map[string]*tally    // by account
 	ends            map[string]time.Time // by account; see End
 	futureEnds      map[string]uint64    // by account, the last time from the future that End was given, in Unix nanoseconds
@@ -117,6 +118,7 @@ func NewHistory() *History {
 		started: time.Now(), maxBytes: DefaultMaxBytes,
 		accounts: make(map[string]*accountItems), subjects: make(map[subjectKey]*subjectItems), tallies: make(map[string]*tally),
 		ends: make(map[string]time.Time), futureEnds: make(map[string]uint64), unsavedEnds: make(map[string]bool),
+		departures: departureTable{accounts: make(map[string]*accountDepartures)},
 	}
 }
 

@@ -22,6 +22,8 @@ type Query struct {
 	Until   time.Time `json:"until,omitzero"`
 	// Limit is the largest number of records to return. The newest are preferred.
 	Limit int `json:"limit,omitempty"`
+	// Absence asks who had subscribed to Subject before Until, instead of for records. [I-56]
+	Absence bool `json:"absence,omitempty"`
 }
 
 // Entry is a record with what its place in a history says about it.
@@ -42,6 +44,8 @@ type Answer struct {
 	HasLeafnode bool `json:"has_leafnode,omitempty"`
 	// Drops holds the matching records, the newest first.
 	Drops []Entry `json:"drops"`
+	// Absence answers a query with Absence.
+	Absence Absence `json:"absence,omitzero"`
 	// More is set if further records match.
 	More bool `json:"more,omitempty"`
 	// Restricted is set if the asker's permissions hide some subjects or streams. It does not tell whether any record matched there.

@@ -52,7 +52,7 @@ var reasons = [reasonCount + 1]struct {
 }{
 	NoInterest: {
 		"no_interest", noLoss, "nobody subscribes to it",
-		"Check the spelling of the subject, and that the subscriber runs, in this account or behind an import. To keep messages for an absent subscriber, use a stream.",
+		"Check that the subscriber runs, in this account or behind an import. To keep messages for an absent subscriber, use a stream.",
 	},
 	PublishDenied: {
 		"publish_denied", loss, "its sender may not publish it",

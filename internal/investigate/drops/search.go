@@ -31,6 +31,8 @@ func (q *Query) Normalize() error {
 		return errors.New("the name of the stream is too long")
 	case q.Seq != 0 && q.Stream == "":
 		return errors.New("a sequence needs a stream")
+	case q.Absence && !subject.ValidLiteral(q.Subject):
+		return errors.New("absence needs a subject without wildcards")
 	case q.Limit < 0:
 		return errors.New("the limit cannot be negative")
 	}
@@ -71,6 +73,8 @@ type Found struct {
 	Items []*Item `json:"items"`          // the newest first
 	More  bool    `json:"more,omitempty"` // further items match
 	Reach
+	// Subscriber answers a query with Absence.
+	Subscriber *Subscriber `json:"subscriber,omitempty"`
 }
 
 // Search returns the newest items that match s. It may read the disk until the deadline.

@@ -19,6 +19,7 @@ type Binding struct {
 	PeerAccount string // empty if the other server has not named it
 	Account     string
 	User        string // the user that the other server has connected as, if any
+	HasInterest bool   // the other server has a subscription that matches the message
 }
 
 // noteSilentHubs says in which account of each hub the message would arrive.
@@ -42,12 +43,23 @@ func (k *deliveryWalk) noteSilentHubs() {
 		if h.depth == 1 {
 			note.At = k.model.locateRemote(h.End.Remote)
 		}
-		k.addNote(note)
+		k.result.hubNotes = append(k.result.hubNotes, note)
 	}
 }
 
-// NoteBindings notes the leafnode connections that may be meant for the answer's account, and are bound to another: all if
-// the message reaches no account that has one, and otherwise those whose other end has the account's name.
+// NoteHubs names the hubs that have no interest in the message, unless it is known why nobody gets it.
+func (a *Answer) NoteHubs() {
+	if !a.hasKnownCause() {
+		a.Notes = append(a.Notes, a.hubNotes...)
+	}
+}
+
+// hasKnownCause reports whether there is evidence of why nobody subscribes. A link without such evidence is then not mentioned. [I-56]
+func (a *Answer) hasKnownCause() bool { return a.hasMissingSubscriber || a.looksMisspelled }
+
+// NoteBindings notes the leafnode connections that may be meant for the answer's account, and are bound to another: those that
+// have a subscriber of the subject behind them, and, if nothing else explains the loss of the message, those whose other end has the
+// account's name.
 func (a *Answer) NoteBindings(all []Binding, reached []string) {
 	if strings.HasPrefix(a.Subject, "$") {
 		return
@@ -58,11 +70,10 @@ func (a *Answer) NoteBindings(all []Binding, reached []string) {
 			served[b.Peer] = true
 		}
 	}
-	others := slices.DeleteFunc(slices.Clone(all), func(b Binding) bool { return served[b.Peer] })
-	namesakes := slices.DeleteFunc(slices.Clone(others), func(b Binding) bool { return b.PeerAccount != a.Account })
-	if len(namesakes) > 0 || len(served) > 0 {
-		others = namesakes
-	}
+	others := slices.DeleteFunc(slices.Clone(all), func(b Binding) bool {
+		mayBeMeant := (b.HasInterest && a.Verdict != Delivered) || (b.PeerAccount == a.Account && !a.hasKnownCause())
+		return served[b.Peer] || !mayBeMeant
+	})
 	slices.SortFunc(others, func(x, y Binding) int { return cmp.Or(cmp.Compare(x.Peer, y.Peer), cmp.Compare(x.Account, y.Account)) })
 	for _, b := range others[:min(len(others), maxBindings)] {
 		text := fmt.Sprintf("account %s has no leafnode connection between this server and %s: that server", a.Account, nameServer(b.Peer))

@@ -3,28 +3,41 @@ package explain
 // This file says where the subscriber is that a message was probably meant for.
 
 import (
+	"cmp"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
+// maxMissingSubscribers limits the subscribers that an answer names as refused or gone.
+const maxMissingSubscribers = 4
+
 // MissingSubscriber is a subscription to the subject that a server has refused, or a subscriber that has left it.
 type MissingSubscriber struct {
 	Step
 	Remedy     string `json:"remedy,omitempty"`
 	IsLeafnode bool   `json:"leafnode,omitempty"` // the subscription is that of a leafnode connection
+	// Left is when the subscriber has gone, in Unix nanoseconds, or 0 if it was refused.
+	Left             int64 `json:"left,omitempty"`
+	IsBehindLostLink bool  `json:"behind_lost_link,omitempty"`
 }
 
-// NoteMissingSubscribers adds a note for each of the subscribers, and takes the first for the likely cause.
+// NoteMissingSubscribers adds a note for each of the subscribers, and takes the first for the likely cause. Those that were
+// refused come first, and then the last to have gone.
 func (a *Answer) NoteMissingSubscribers(list []MissingSubscriber) {
+	rank := func(m MissingSubscriber) int64 { return cmp.Or(m.Left, math.MaxInt64) }
+	slices.SortStableFunc(list, func(x, y MissingSubscriber) int { return cmp.Compare(rank(y), rank(x)) })
+	list = list[:min(len(list), maxMissingSubscribers)]
 	for _, m := range list {
 		a.Notes = append(a.Notes, m.Step)
 	}
 	if len(list) > 0 {
 		a.suspect(list[0].Step, list[0].Remedy)
-		a.hasMissingSubscriber = true
+		a.hasMissingSubscriber, a.isBehindLostLink = true, list[0].IsBehindLostLink
+		a.Nearest = nil // somebody has meant this very subject
 	}
 }
 

@@ -117,15 +117,19 @@ type Answer struct {
 	// LostPercent is the part of the messages, from 1 to 99, that weighted mappings keep from every receiver. It is 0 if they all
 	// fare alike, as far as is known. The verdict is on the others.
 	LostPercent int `json:"lost_percent,omitempty"`
+	// NeedsQoS is set if only offline MQTT sessions would get the message, so that one of QoS 0 is lost.
+	NeedsQoS bool `json:"needs_qos,omitempty"`
 	// UserLeft is when the user has disconnected, if the permissions are those of its last connection to this server.
 	UserLeft time.Time `json:"user_left,omitzero"`
 
 	// Subjects lists the subject that the message has in each account that it reaches.
 	Subjects []string `json:"-"`
 
-	fromConfig           bool // subscriptions are unknown, so Receivers lists the users who may subscribe
-	hasMissingSubscriber bool // LikelyCause is a subscriber that a server has refused or lost, or that lacks an import
-	looksMisspelled      bool // somebody subscribes to nearly the subject, in its account or behind a service import
+	fromConfig           bool   // subscriptions are unknown, so Receivers lists the users who may subscribe
+	hasMissingSubscriber bool   // LikelyCause is a subscriber that a server has refused or lost, or that lacks an import
+	isBehindLostLink     bool   // LikelyCause is a subscriber behind a link that is still down
+	hubNotes             []Step // see NoteHubs
+	looksMisspelled      bool   // somebody subscribes to nearly the subject, in its account or behind a service import
 }
 
 // Interest gives access to the subscriptions of a running server.
@@ -296,6 +300,7 @@ func (w *Model) Ask(q Question) (*Answer, error) {
 		k.addMQTTSessions(acc)
 		k.setVerdict(acc)
 		k.addJetStreamSteps()
+		k.noteQoS()
 		if k.result.Verdict != NotDelivered {
 			k.noteLoss()
 		}
@@ -303,7 +308,7 @@ func (w *Model) Ask(q Question) (*Answer, error) {
 	// The subject may be a typo, so suggest similar subjects.
 	if rule := k.result.Rule; rule == ByPermission || rule == ByImport || rule == ByInterest {
 		k.result.Nearest = w.similarSubjects(acc, u, q.Subject)
-		k.result.looksMisspelled = isNearMiss(q.Subject, k.result.Nearest)
+		k.result.suspectTypo()
 	}
 	k.noteSimilarServices()
 	if hint := TopicHint(q.Subject); hint != "" && q.Topic == "" && k.result.Rule == ByInterest {

@@ -139,6 +139,17 @@ func (k *deliveryWalk) addMQTTSessions(acc *conf.Account) {
 	}
 }
 
+// noteQoS points out that a message which only offline sessions would get is lost unless it is published with QoS 1 or 2. [Q-36]
+func (k *deliveryWalk) noteQoS() {
+	a := k.result
+	isOnline := func(r Receiver) bool { return r.mayGetMessage() && (r.MQTT == nil || !r.MQTT.Offline) }
+	if !k.isStoredForSession || a.Topic == "" {
+		return
+	}
+	a.NeedsQoS = a.Verdict == Delivered && !slices.ContainsFunc(a.Receivers, isOnline)
+	k.addNote(Step{Text: "an offline MQTT session keeps only messages that are published with QoS 1 or 2: it misses one of QoS 0"})
+}
+
 // describePersistence returns the rest of a sentence that begins with the account's name, such as "has no MQTT
 // persistence: ...". sessions is nil if there is no running server. [Q-5]
 func (w *Model) describePersistence(acc *conf.Account, sessions *MQTTSessions) string {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/base/wording"
+	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
@@ -63,13 +64,23 @@ func (w *Model) similarSubjects(acc *conf.Account, u *user, subj string) []strin
 	return names
 }
 
-// isNearMiss reports whether one of the patterns differs from subj only in case, in one letter, or in two swapped ones.
-func isNearMiss(subj string, patterns []string) bool {
-	return slices.ContainsFunc(patterns, func(p string) bool {
-		a, b := strings.ToLower(subj), strings.ToLower(fillWildcards(p, subj))
-		distance := wording.Distance(a, b, 3)
-		return distance <= 1 || (distance == 2 && slices.Equal(slices.Sorted(slices.Values([]byte(a))), slices.Sorted(slices.Values([]byte(b)))))
-	})
+// findNearMiss returns the first of the patterns that differs from subj only as by a typo, or "".
+func findNearMiss(subj string, patterns []string) string {
+	for _, p := range patterns {
+		if subject.CorrectTypo(subj, p) != "" {
+			return p
+		}
+	}
+	return ""
+}
+
+// suspectTypo suggests a misspelling if one of the nearest subjects is near enough. [I-56]
+func (a *Answer) suspectTypo() {
+	meant := findNearMiss(a.Subject, a.Nearest)
+	a.looksMisspelled = meant != ""
+	if a.looksMisspelled && a.HasNoSubscriber() && a.Remedy == drops.NoInterest.Remedy() {
+		a.Remedy = drops.DescribeSimilar(meant)
+	}
 }
 
 // noteSimilarServices names the subjects that a request may have been meant for, in the account that a service import takes it to.
@@ -85,7 +96,7 @@ func (k *deliveryWalk) noteSimilarServices() {
 	}
 	note := Step{Text: fmt.Sprintf("it reaches account %s as %q, and the nearest subjects there are: %s", k.exporter.Name, k.exportedSubject, strings.Join(near, ", "))}
 	a.Notes = append(a.Notes, note)
-	if isNearMiss(k.exportedSubject, near) {
+	if findNearMiss(k.exportedSubject, near) != "" {
 		a.suspect(note, "If that is the service, let it subscribe to the imported subject, or export and import the one that it has.")
 		a.looksMisspelled = true
 	}

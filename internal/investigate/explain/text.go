@@ -24,6 +24,9 @@ func (a *Answer) WriteTo(w io.Writer) (int64, error) {
 	if a.LostPercent > 0 && a.Verdict != NotDelivered {
 		verdict += fmt.Sprintf(", but %d %% of the messages are lost (%s)", a.LostPercent, ByMapping)
 	}
+	if a.NeedsQoS {
+		verdict += ", but only with QoS 1 or 2; with QoS 0 it is lost"
+	}
 	printf("%s from %s: %s", a.Subject, who, verdict)
 	line := func(mark string, s Step) {
 		printf("  %s %s", mark, s.Text)

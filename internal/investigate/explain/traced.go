@@ -56,7 +56,7 @@ func (a *Answer) agreeWithFailure(f *outcome.End) {
 	}
 	a.stop(o)
 	a.Receivers = slices.DeleteFunc(a.Receivers, func(r Receiver) bool { return r.Refused == "" && !a.fromConfig })
-	a.Unknown, a.Nearest = nil, nil
+	a.Unknown, a.Nearest, a.NeedsQoS = nil, nil, false
 	if rule := f.FindHidingRule(); rule != "" {
 		a.Unknown = []Step{{Text: rule}}
 	}

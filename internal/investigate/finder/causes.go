@@ -54,6 +54,7 @@ func (s *Search) findCauses(ctx context.Context) {
 	g.Go("find stuck consumers", func() { s.findStuckConsumers(ctx) })
 	g.Go("find missing copies", func() { s.findMissingCopies(ctx) })
 	g.Go("find stalled sources", func() { s.findStalledSources(ctx) })
+	g.Go("find absences", func() { s.findAbsences(ctx) })
 	s.findSubjectHints(ctx)
 	g.Wait()
 }
@@ -181,7 +182,7 @@ func explainMissingCopy(m *Message, stream string, origins []*api.StreamSource, 
 		return c
 	}
 	for i, src := range sources {
-		if src.Origin == m.Stream && (src.Cause != api.CauseHealthy || src.Lag > 0) {
+		if src.Origin == m.Stream && (src.Cause != api.CauseHealthy || src.Lag > 0 || len(src.Notes) > 0) {
 			return MissingCopy{Stream: stream, Source: &sources[i].Diagnosis}
 		}
 	}

@@ -25,6 +25,8 @@ type Result struct {
 	Stalled []api.SourceSummary `json:"stalled,omitempty"`
 	// SubjectHints is about the subjects of drops that nobody subscribed to, or about the query's if nothing was found.
 	SubjectHints []SubjectHint `json:"subject_hints,omitempty"`
+	// Absences is about the subjects of drops that nobody subscribed to.
+	Absences []*Absence `json:"absences,omitempty"`
 
 	// Searched and DropsSearched say how far back the search has looked.
 	Searched      []Coverage       `json:"searched"`

@@ -308,11 +308,12 @@ func (t *resultText) writeDrop(d *drops.Entry) {
 		facts = append(facts, text)
 	}
 	t.writeIndented(strings.Join(facts, "; "))
+	remedy := t.writeAbsence(d)
 	if d.Reason == drops.NoInterest.String() && t.isFirstMention("subject "+d.Subject) {
 		t.writeIndented(t.describeSubjectHint(d.Subject, d.Time))
 	}
 	if outcome == Lost {
-		t.writeRemedy(2, drops.Remedy(d.Reason, &d.Record))
+		t.writeRemedy(2, remedy)
 	}
 }
 

@@ -32,6 +32,7 @@ func (t *resultText) writeNothingFound() {
 		hint = t.describeYoungStream()
 	}
 	t.writeIndented(hint)
+	t.writeCutOffSubscriber()
 	t.writeStalledSources()
 }
 

@@ -63,17 +63,6 @@ func (d *departures) list(account string, links []*core.Conn, since time.Time) (
 	return gaps
 }
 
-// ListDepartures returns the servers of the cluster, and the leafnodes of the accounts, that have lately disconnected and are not back.
-func (f *Finder) ListDepartures(accounts []string) (routes, leafnodes []drops.Gap) {
-	links, _ := f.server.Routes()
-	for _, name := range accounts {
-		if acc := f.server.Broker.LookupAccount(name); acc != nil {
-			leafnodes = append(leafnodes, f.departures.list(name, acc.EstablishedLeafnodes(), f.server.Broker.History().EndOf(name))...)
-		}
-	}
-	return f.departures.list("", links, time.Time{}), leafnodes
-}
-
 // serverIDBytes is the length of a server's id, which is a public nkey that begins with N.
 const serverIDBytes = 56
 

@@ -36,6 +36,8 @@ const (
 	minFreeBytes = 8 << 20
 	// maxScans limits the searches that read the disk at the same time. An account has one at most.
 	maxScans = 2
+	// minCapacity is the size of the batches that stay if there is no room, because they may say who has taken it.
+	minCapacity = 32 << 10
 )
 
 // DiskOptions configure a Disk.
@@ -46,6 +48,11 @@ type DiskOptions struct {
 	MaxAge   time.Duration // 0 for none
 	// FreeBytes returns the free space on the disk. It may be nil.
 	FreeBytes func(dir string) int64
+	// Room returns how many bytes others leave for the history. It may be nil.
+	Room func() int64
+	// IsOptional is set if nobody has asked for the disk. Its files are then made only when there is something to write, and
+	// OpenDisk does not fail.
+	IsOptional bool
 }
 
 // Disk keeps a history in a file store. A disk that is full, failing or slow costs only records, which are counted. [I-32]
@@ -62,6 +69,7 @@ type Disk struct {
 
 	store           atomic.Pointer[file.Store] // nil while the store has failed; written by the Disk's goroutine
 	hasLoggedDamage atomic.Bool
+	isUnmade        atomic.Bool // the store has no files yet
 
 	// Owned by the Disk's goroutine.
 	unmaintained int64           // bytes written since the last maintenance
@@ -72,6 +80,10 @@ type Disk struct {
 	isUnsynced   bool
 	isFailing    bool
 	reopenAt     time.Time
+
+	departureMark        uint64 // see drops.History.ListDepartures
+	departureBytes       int64  // written since departurePeriodStart
+	departurePeriodStart time.Time
 }
 
 // OpenDisk begins to keep h on disk, until Close. If restores is true, it first fills the memory of h from there. It fails only
@@ -85,15 +97,10 @@ func OpenDisk(h *drops.History, opts DiskOptions, restores bool, log core.Logger
 	d := &Disk{
 		history: h, opts: opts, log: log, opened: time.Now(),
 		queued: make(chan struct{}, 1), scans: scanSlots{all: make(chan struct{}, maxScans), byAccount: make(map[string]chan struct{})},
-		stop: make(chan struct{}), done: make(chan struct{}),
+		stop: make(chan struct{}), done: make(chan struct{}), departureMark: 1,
 	}
-	if err := o.FS.MkdirAll(o.Dir); err != nil && !vfs.IsShortage(err) {
-		return nil, fmt.Errorf("make the directory of trace.history: %w", err)
-	}
-	if err := d.open(); errors.Is(err, vfs.ErrLocked) {
-		return nil, fmt.Errorf("open trace.history: %w: give each server its own store_dir", err)
-	} else if err != nil {
-		d.fail(err)
+	if err := d.openAtStart(); err != nil {
+		return nil, err
 	}
 	if restores {
 		h.Restore(d, time.Now().Add(restoreTime))
@@ -101,6 +108,28 @@ func OpenDisk(h *drops.History, opts DiskOptions, restores bool, log core.Logger
 	h.SetArchive(d)
 	d.goroutines.Go("write history", d.run)
 	return d, nil
+}
+
+// openAtStart returns only the errors of OpenDisk.
+func (d *Disk) openAtStart() error {
+	o := &d.opts.Store
+	if d.opts.IsOptional {
+		if names, _ := o.FS.List(o.Dir); len(names) == 0 { // the first write reports an error
+			d.isUnmade.Store(true)
+		} else {
+			d.fail(d.open())
+		}
+		return nil
+	}
+	if err := o.FS.MkdirAll(o.Dir); err != nil && !vfs.IsShortage(err) {
+		return fmt.Errorf("make the directory of trace.history: %w", err)
+	}
+	err := d.open()
+	if errors.Is(err, vfs.ErrLocked) {
+		return fmt.Errorf("open trace.history: %w: give each server its own store_dir", err)
+	}
+	d.fail(err)
+	return nil
 }
 
 // Close writes the items that wait, and closes the store.
@@ -135,10 +164,12 @@ func (d *Disk) run() {
 		case <-maintenance.C:
 			d.writeEnds()
 			d.writeTallies()
+			d.writeNewDepartures()
 			d.keepUp()
 		case <-d.stop:
 			d.write(d.history.TakeQueued())
 			d.writeEnds()
+			d.writeAllDepartures()
 			d.writeTallies()
 			if s := d.store.Swap(nil); s != nil {
 				d.fail(s.Close())
@@ -150,6 +181,9 @@ func (d *Disk) run() {
 
 func (d *Disk) open() error {
 	d.reopenAt = time.Now().Add(reopenPause)
+	if err := d.opts.Store.FS.MkdirAll(d.opts.Store.Dir); err != nil {
+		return err
+	}
 	s, err := file.Open(d.opts.Store)
 	if err != nil {
 		return err
@@ -161,7 +195,9 @@ func (d *Disk) open() error {
 		d.unsampled = int64(state.Bytes) // the age of the last sample is unknown, so assume the worst
 	}
 	d.restoreSample(s)
+	d.restoreDepartures(s)
 	d.store.Store(s)
+	d.isUnmade.Store(false)
 	return nil
 }
 
@@ -193,11 +229,24 @@ func (d *Disk) writeTallies() {
 	}
 }
 
+// capacity returns how many bytes of batches the store may have now.
+func (d *Disk) capacity() int64 {
+	size := d.opts.Store.Limits.MaxBytes
+	if d.opts.Room == nil {
+		return size
+	}
+	overhead := d.opts.MaxBytes - size
+	return min(size, max(d.opts.Room()-overhead, minCapacity))
+}
+
 // batchBytes returns the size at which a batch takes no further item.
-func (d *Disk) batchBytes() int { return int(min(d.opts.MaxBytes/32, maxBatchBytes)) }
+func (d *Disk) batchBytes() int { return int(min(d.opts.MaxBytes/32, d.capacity()/16, maxBatchBytes)) }
 
 // writeBatch reports whether it has stored the batch.
 func (d *Disk) writeBatch(subject string, batch []byte) bool {
+	if d.isUnmade.Load() && time.Now().After(d.reopenAt) {
+		d.fail(d.open())
+	}
 	s := d.store.Load()
 	if s == nil {
 		return false
@@ -228,7 +277,7 @@ func (d *Disk) keepUp() {
 	d.unmaintained = 0
 	s := d.store.Load()
 	if s == nil {
-		if time.Now().After(d.reopenAt) {
+		if !d.isUnmade.Load() && time.Now().After(d.reopenAt) {
 			d.fail(d.open())
 		}
 		return
@@ -237,6 +286,9 @@ func (d *Disk) keepUp() {
 	if end := d.findExpiredEnd(s); end != 0 {
 		_, err = s.Purge(store.Purge{Seq: end})
 		err, d.isUnsynced = errors.Join(err, s.Commit(0)), true
+	}
+	if err == nil && int64(s.State().Bytes) > d.capacity() { // others have taken the room
+		err, d.isUnsynced = errors.Join(d.makeRoom(s, 0), s.Commit(0)), true
 	}
 	if err == nil && d.isUnsynced {
 		err, d.isUnsynced = s.Sync(), false

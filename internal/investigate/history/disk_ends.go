@@ -14,6 +14,9 @@ const endSubject = "end"
 
 // writeEnds stores the ends that are new, or that could not be stored before.
 func (d *Disk) writeEnds() {
+	if d.isUnmade.Load() { // there is nothing to hide yet
+		return
+	}
 	d.history.SaveEnds(func(x *drops.Item) bool { return d.writeBatch(endSubject, append(encode(x), '\n')) })
 }
 

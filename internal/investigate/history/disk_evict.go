@@ -26,7 +26,7 @@ const (
 
 // sampleIfDue is called after each batch with its size.
 func (d *Disk) sampleIfDue(written int) {
-	size := d.opts.Store.Limits.MaxBytes
+	size := d.capacity()
 	if d.unsampled += int64(written + batchOverheadBytes); d.unsampled < min(size/2, maxUnsampledBytes) {
 		return
 	}
@@ -95,7 +95,7 @@ func findOldestItem(s *file.Store) *drops.Item {
 
 // makeRoom removes the oldest batches if one of the given size would not fit, and counts their items. The caller commits.
 func (d *Disk) makeRoom(s *file.Store, batchBytes int) error {
-	state, size := s.State(), d.opts.Store.Limits.MaxBytes
+	state, size := s.State(), d.capacity()
 	excess := int64(state.Bytes) + int64(batchBytes+batchOverheadBytes) - size
 	if excess <= 0 || state.Messages == 0 {
 		return nil

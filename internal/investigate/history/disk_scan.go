@@ -28,6 +28,9 @@ const (
 func (d *Disk) Scan(q *drops.Search, yield func(x *drops.Item, isCopy bool) bool) drops.Reach {
 	timeout := time.NewTimer(time.Until(q.Deadline))
 	defer timeout.Stop()
+	if d.isUnmade.Load() {
+		return drops.Reach{Since: d.opened}
+	}
 	s := d.store.Load()
 	if s == nil {
 		return drops.Reach{Since: time.Now(), Incomplete: whyDiskFailed}

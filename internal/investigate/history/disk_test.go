@@ -396,3 +396,28 @@ func TestEndFromTheFutureCountsOnce(t *testing.T) {
 		b.Close()
 	})
 }
+
+// The default history makes no file until it has something to keep, and gives way to those who need its room. [I-32]
+func TestOptionalDiskGivesWay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var room atomic.Int64
+		room.Store(1 << 30)
+		fs := vfs.NewMem()
+		b := newDiskBench(t, fs, DiskOptions{MaxBytes: 1 << 20, IsOptional: true, Room: room.Load})
+		defer b.Close()
+		time.Sleep(2 * maintenanceInterval)
+		if names, _ := fs.List("history"); len(names) > 0 || b.search("a0").Incomplete != "" {
+			t.Errorf("an empty history has the files %v, or cannot be searched", names)
+		}
+		b.keep("a", 1000)
+		if len(b.search("a0").Items) != 1 {
+			t.Error("the oldest record is not on disk")
+		}
+		room.Store(0)
+		time.Sleep(2 * maintenanceInterval)
+		b.keep("b", 1)
+		if size := b.store.Load().State().Bytes; size > minCapacity || b.unwritten() > 0 {
+			t.Errorf("without room, it has %d bytes and has left out %d records", size, b.unwritten())
+		}
+	})
+}

@@ -157,6 +157,9 @@ func sendQuery(c *core.Conn, id uint64, q query) bool {
 
 // searchOwnHistory returns this server's part of the answer. acc may be nil.
 func (f *Finder) searchOwnHistory(acc *core.Account, q *query, viewers []*disclosure.Viewer, deadline time.Time) *drops.Answer {
+	if q.Absence {
+		return &drops.Answer{Absence: f.findOwnAbsence(acc, q, viewers), Searched: []drops.Coverage{{Server: f.server.Name}}}
+	}
 	h, domain := f.server.Broker.History(), f.server.Settings().JetStreamDomain
 	found := h.Search(drops.Search{Query: q.Query, Accounts: []string{q.Account}, Deadline: deadline, IsVisible: func(e drops.Entry) bool {
 		e.Domain = domain

@@ -75,6 +75,7 @@ func (r *report) encodeWithin(maxPayload int64) []byte {
 func merge(dst, src *drops.Answer) {
 	dst.Drops, dst.Searched, dst.Missing = append(dst.Drops, src.Drops...), append(dst.Searched, src.Searched...), append(dst.Missing, src.Missing...)
 	dst.More, dst.Restricted = dst.More || src.More, dst.Restricted || src.Restricted
+	dst.Absence.Add(&src.Absence)
 	if len(src.Drops) > 0 {
 		keepNewest(dst, drops.MaxLimit)
 	}
@@ -113,6 +114,8 @@ func shrink(a *drops.Answer) bool {
 		a.Missing = []drops.Gap{{Server: fmt.Sprintf("at least %d servers", len(a.Missing)), Why: "they could not be searched"}}
 	case len(a.Drops) > 0:
 		a.Drops, a.More = a.Drops[:len(a.Drops)*3/4], true
+	case !a.Absence.IsZero():
+		a.Absence = drops.Absence{}
 	default:
 		return false
 	}

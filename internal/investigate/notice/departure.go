@@ -1,6 +1,6 @@
 package notice
 
-// This file remembers why clients have gone, or cannot come back, for those who miss a consumer's client or a subscriber. [I-10]
+// This file remembers why clients have gone, or cannot come back, for those who miss a consumer's client. [I-10]
 
 import (
 	"cmp"
@@ -12,7 +12,6 @@ import (
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/redact"
 	"github.com/midge-nats/midge/internal/investigate/drops"
-	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -20,9 +19,6 @@ const (
 	// An account remembers maxDepartures on each server, for departureMemory.
 	maxDepartures   = 32
 	departureMemory = 24 * time.Hour
-	// A departure has up to maxDepartedSubjects of the client's subscriptions, of up to maxDepartedSubjectBytes.
-	maxDepartedSubjects     = 16
-	maxDepartedSubjectBytes = 256
 	// maxConsumersToTell limits the consumers on other servers that are told of one departure.
 	maxConsumersToTell = 16
 )
@@ -33,8 +29,6 @@ type Departure struct {
 	Why       drops.Closing
 	At        time.Time
 	IsRefusal bool
-
-	subjects []string // sorted
 }
 
 // clientFate is what the identities of one connection share. Through it, a consumer learns of the end of a client of its own
@@ -73,6 +67,7 @@ func (f *clientFate) addConsumer(names []byte, ackSubject string) {
 
 // NoteDeparture implements core.Witness.
 func (Witness) NoteDeparture(c *core.Conn) {
+	noteSubscriber(c)
 	acc := c.Account()
 	if acc == nil || !c.Kind().IsClient() {
 		return
@@ -82,15 +77,7 @@ func (Witness) NoteDeparture(c *core.Conn) {
 		return
 	}
 	d := &Departure{Client: c.Identify(), Why: classifyClosing(c), At: time.Now()}
-	for _, s := range subs {
-		// Inboxes and the subjects of the server are of no interest, and a leading wildcard is no sign that a subject was meant.
-		if len(d.subjects) < maxDepartedSubjects && len(s.Subject()) <= maxDepartedSubjectBytes && !s.IsClosed() &&
-			!strings.HasPrefix(s.Subject(), "_INBOX.") && strings.IndexAny(s.Subject(), "$*>") != 0 {
-			d.subjects = append(d.subjects, s.Subject())
-		}
-	}
-	slices.Sort(d.subjects)
-	if len(d.subjects) > 0 || d.Why.IsByServer() {
+	if d.Why.IsByServer() {
 		addDeparture(acc, d)
 	}
 	f := fateOf(d.Client)
@@ -161,7 +148,7 @@ func addDeparture(a *core.Account, d *Departure) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.departures = slices.DeleteFunc(n.departures, func(old *Departure) bool {
-		return old.IsRefusal == d.IsRefusal && old.Client.IsNamesake(d.Client) && slices.Equal(old.subjects, d.subjects)
+		return old.IsRefusal == d.IsRefusal && old.Client.IsNamesake(d.Client)
 	})
 	n.departures = append(slices.Delete(n.departures, 0, max(len(n.departures)+1-maxDepartures, 0)), d)
 }
@@ -181,9 +168,4 @@ func FindDeparture(a *core.Account, matches func(*Departure) bool) *Departure {
 // FindRefusalAfter returns the latest refusal of a namesake of the client that has left with d, or nil.
 func FindRefusalAfter(a *core.Account, d *Departure) *Departure {
 	return FindDeparture(a, func(r *Departure) bool { return r.IsRefusal && r.At.After(d.At) && r.Client.IsNamesake(d.Client) })
-}
-
-// HadSubscribed reports whether the client is known to have had a subscription that matches subj.
-func (d *Departure) HadSubscribed(subj string) bool {
-	return slices.ContainsFunc(d.subjects, func(s string) bool { return subject.Matches(subj, s) })
 }

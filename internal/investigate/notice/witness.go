@@ -23,7 +23,8 @@ type accountState struct {
 	handler atomic.Pointer[func(n *Notice)]
 	// deliveryLinks is the set of routes and leafnodes (*Conn) on which JetStream deliveries have arrived. They are the way back
 	// to a consumer whose subscriptions are not announced to this server.
-	deliveryLinks sync.Map
+	deliveryLinks     sync.Map
+	unsubscribeBudget rate.Bucket
 
 	mu                           sync.Mutex
 	quietUntil                   map[uint64]mono.Time // by the hash of a kind and a consumer, when the next notice is due; see claimNotice

@@ -117,10 +117,11 @@ func (s *System) explainWithin(q explain.Question, maxWait time.Duration) (*expl
 		s.noteMissingSubscriber(model, answer, interest.reached, servers.denials)
 	}
 	if err == nil && len(interest.accounts) > 0 { // otherwise the message stops before any link
+		answer.NoteHubs()
 		if answer.Account != s.account.Name() {
-			answer.NoteBindings(s.listBindings(), interest.accounts)
+			answer.NoteBindings(s.listBindings(answer.Subject), interest.accounts)
 		}
-		answer.NoteOutages(servers.listOutages(model.Server, interest.accounts))
+		answer.NoteOutages(servers.listOutages(interest.accounts))
 	}
 	return answer, err
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/internal/investigate/explain"
 	"github.com/midge-nats/midge/internal/investigate/notice"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
@@ -18,8 +19,6 @@ import (
 const (
 	// maxOtherAccounts limits the accounts whose subscribers are looked at for one explanation.
 	maxOtherAccounts = 100
-	// maxOtherDenials limits the missing subscribers of other servers that an explanation names.
-	maxOtherDenials = 3
 )
 
 // noteMissingSubscriber adds to an answer without receivers what this server knows of refused subscriptions, and of subscribers
@@ -35,7 +34,7 @@ func (s *System) noteMissingSubscriber(model *explain.Model, a *explain.Answer, 
 		return
 	}
 	if a.HasNoSubscriber() {
-		a.NoteMissingSubscribers(append(s.listMissingSubscribers(reached), denials[:min(len(denials), maxOtherDenials)]...))
+		a.NoteMissingSubscribers(append(s.listMissingSubscribers(reached), denials...))
 	}
 	isMapped := !slices.Equal(a.Subjects, []string{a.Subject}) // a mapping or an import has decided where the message belongs
 	isExported := slices.ContainsFunc(own.Exports(), func(e *core.Export) bool { return !e.IsService && subject.Matches(a.Subject, e.Subject) })
@@ -115,13 +114,18 @@ func (s *System) findDenial(reached []explain.Message) *explain.MissingSubscribe
 }
 
 // listBindings returns the leafnode connections of this server, other than those of the system account.
-func (s *System) listBindings() (list []explain.Binding) {
+func (s *System) listBindings(subj string) (list []explain.Binding) {
 	s.broker.EachConn(func(c *core.Conn) bool {
 		if !c.Kind().IsLeafnode() || c.LinkRules() == nil || c.Account().IsSystem() {
 			return true
 		}
 		if l, ok := c.Peer().(core.LeafnodeLink); ok {
-			list = append(list, explain.Binding{Peer: c.Name(), PeerAccount: l.PeerAccount(), Account: c.Account().Name(), User: c.Grant().User})
+			hasInterest := c.Account().HasInterest([]byte(subj)) && slices.ContainsFunc(c.Subscriptions(), func(sub *core.Subscription) bool {
+				return drops.IsMeant(sub.Subject(), "") && subject.Matches(subj, sub.Subject())
+			})
+			list = append(list, explain.Binding{
+				Peer: c.Name(), PeerAccount: l.PeerAccount(), Account: c.Account().Name(), User: c.Grant().User, HasInterest: hasInterest,
+			})
 		}
 		return true
 	})
@@ -130,22 +134,21 @@ func (s *System) listBindings() (list []explain.Binding) {
 
 // describeDepartedSubscriber says how the last subscriber of subj has left this server, and whether it is refused since.
 func describeDepartedSubscriber(acc *core.Account, subj string) []explain.MissingSubscriber {
-	d := notice.FindDeparture(acc, func(d *notice.Departure) bool { return d.HadSubscribed(subj) })
-	if d == nil {
+	now := time.Now()
+	s := acc.Broker().History().FindSubscriber(acc.Name(), subj, now)
+	if s == nil {
 		return nil
 	}
-	describe := func(d *notice.Departure) string {
-		return d.Why.Describe(d.IsRefusal, time.Since(d.At).Round(time.Second).String()+" ago")
+	s.IsLinkUp = acc.Broker().HasLinkOf(acc, s)
+	formatAge := func(t time.Time) string { return now.Sub(t).Round(time.Second).String() + " ago" }
+	m := explain.MissingSubscriber{Step: explain.Step{Text: s.Describe(now, formatAge(s.Time))}, Remedy: s.Remedy(now), Left: s.Time.UnixNano()}
+	m.IsBehindLostLink = s.IsLink() && !s.IsLinkUp
+	left := &notice.Departure{Client: &core.ClientIdentity{Name: s.Name, User: s.User}, At: s.Time}
+	if refusal := notice.FindRefusalAfter(acc, left); refusal != nil && !s.IsLink() {
+		m.Text += ". It " + refusal.Why.Describe(true, formatAge(refusal.At))
+		m.Remedy = cmp.Or(refusal.Why.Remedy(), m.Remedy)
 	}
-	text := fmt.Sprintf("client %q", d.Client.Name)
-	if d.Client.User != "" {
-		text += fmt.Sprintf(" of user %q", d.Client.User)
-	}
-	text += " subscribed to it, and " + describe(d)
-	if refusal := notice.FindRefusalAfter(acc, d); refusal != nil {
-		text, d = text+". It "+describe(refusal), refusal
-	}
-	return []explain.MissingSubscriber{{Step: explain.Step{Text: text}, Remedy: cmp.Or(d.Why.Remedy(), "Start that client again.")}}
+	return []explain.MissingSubscriber{m}
 }
 
 // findSubscribersOutside returns a subscriber of subj for each account other than own, sorted by account. A subscription that begins

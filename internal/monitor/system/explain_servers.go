@@ -75,7 +75,6 @@ type otherServers struct {
 	deadline time.Time                   // at most explain.MaxWait after the first question
 	inbox    *explainInbox               // nil until the first question
 	outages  []explain.Outage            // of the servers that have answered
-	linked   []string                    // the names of the servers to which those have links
 	denials  []explain.MissingSubscriber // the subscribers that those have refused or lost
 }
 
@@ -121,29 +120,15 @@ func (o *otherServers) Await(timeout time.Duration) (a explain.Reply, ok bool) {
 		return explain.Reply{ID: r.number, Err: errOlderRelease}, true
 	}
 	o.outages = append(o.outages, response.Data.Outages...)
-	for _, l := range response.Data.Links {
-		o.linked = append(o.linked, l.Server)
-	}
 	if d := response.Data.Denial; d != nil && !slices.Contains(o.denials, *d) {
 		o.denials = append(o.denials, *d)
 	}
 	return explain.Reply{ID: r.number, Visit: response.Data}, true
 }
 
-// listOutages returns the outages of this server and of those that have answered, without the leafnodes that have moved to another.
-func (o *otherServers) listOutages(self string, accounts []string) []explain.Outage {
-	s := o.system
-	linked := append([]string{self}, o.linked...)
-	for _, name := range accounts {
-		if acc := s.broker.LookupAccount(name); acc != nil {
-			for _, c := range acc.EstablishedLeafnodes() {
-				linked = append(linked, c.Name())
-			}
-		}
-	}
-	return slices.DeleteFunc(append(s.server.ListOutages(accounts), o.outages...), func(x explain.Outage) bool {
-		return x.LostLeafnode != "" && slices.Contains(linked, x.LostLeafnode)
-	})
+// listOutages returns the outages of this server and of those that have answered.
+func (o *otherServers) listOutages(accounts []string) []explain.Outage {
+	return append(o.system.server.ListOutages(accounts), o.outages...)
 }
 
 func (o *otherServers) close() {

@@ -320,3 +320,30 @@ func (tr *Tracer) takeAwaited(a *core.Account, subj []byte, who mark.Follower, w
 	}
 	return nil
 }
+
+// takeForWatch is takeAwaited for a watch's entry that awaits a response from the given source. If the request had other receivers,
+// a successor awaits theirs, in case this one is dropped. The successor may be nil.
+func (tr *Tracer) takeForWatch(a *core.Account, subj []byte, from msgSource) (e, successor *awaitedReply) {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	list := listAwaitedLocked(a, subj)
+	i := slices.IndexFunc(list, func(e *awaitedReply) bool { return e.follower == mark.ForWatch && e.findResponderLocked(from) != nil })
+	if i < 0 {
+		return nil, nil
+	}
+	e = list[i]
+	tr.removeLocked(e)
+	if len(e.responders) < 2 {
+		return e, nil
+	}
+	successor = &awaitedReply{
+		tracer: tr, follower: e.follower, mark: e.mark, account: a, subject: e.subject, created: time.Now(),
+		onArrival: e.onArrival, requester: e.requester,
+		responders: slices.DeleteFunc(slices.Clone(e.responders), func(r responder) bool { return r.conn == from.conn }),
+	}
+	successor.mark.Timeout -= time.Since(e.created)
+	if len(successor.responders) == 0 || !tr.addLocked(successor) {
+		return e, nil
+	}
+	return e, successor
+}

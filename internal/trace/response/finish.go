@@ -4,6 +4,7 @@ package response
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/midge-nats/midge/core"
@@ -36,8 +37,16 @@ func (s *traces) Finish(p *core.Publisher) {
 	}
 	if t := s.byFollower[mark.ForWatch]; t != nil {
 		t.recorder.SetExport(export) // so that the watch exports no second span [D-26]
+		if t.successor != nil && !t.isLost() {
+			t.successor.tracer.remove(t.successor)
+		}
 		t.finishForWatch(p)
 	}
+}
+
+// isLost reports whether this server has kept the response from a requester that may still be waiting.
+func (t *responseTrace) isLost() bool {
+	return !t.outcome.Received && !t.isForwarded && slices.ContainsFunc(t.outcome.Drops, drops.IsLoss)
 }
 
 // finishForWatch reports to the entry server of the request, which may be this server.

@@ -34,6 +34,7 @@ type responseTrace struct {
 
 	account     *core.Account // where the response is now, and mark.Dest belongs
 	requester   uint64        // the id of the requester's connection, if this is the entry server of a watch
+	successor   *awaitedReply // see takeForWatch
 	isForwarded bool
 	gotRequest  bool // the response is from a receiver of the request on this server
 	innerHops   int  // number of hop ids issued for servers inside the tracing domain
@@ -77,12 +78,17 @@ func (tr *Tracer) RecordResponse(p *core.Publisher, m *core.Msg) (started bool) 
 		return false
 	}
 	for who, t := range all {
-		e := tr.takeAwaited(m.Account, m.Subject, mark.Follower(who), func(e *awaitedReply) bool {
-			if t != nil {
-				return e.mark.RequestID == t.mark.RequestID
-			}
-			return e.findResponderLocked(from) != nil
-		})
+		var e, successor *awaitedReply
+		if t == nil && mark.Follower(who) == mark.ForWatch {
+			e, successor = tr.takeForWatch(m.Account, m.Subject, from)
+		} else {
+			e = tr.takeAwaited(m.Account, m.Subject, mark.Follower(who), func(e *awaitedReply) bool {
+				if t != nil {
+					return e.mark.RequestID == t.mark.RequestID
+				}
+				return e.findResponderLocked(from) != nil
+			})
+		}
 		switch {
 		case e != nil || mark.Follower(who) != mark.ForWatch:
 		case t == nil:
@@ -99,6 +105,7 @@ func (tr *Tracer) RecordResponse(p *core.Publisher, m *core.Msg) (started bool) 
 		}
 		if t == nil {
 			t, started = tr.startResponse(p, m, e, from), true
+			t.successor = successor
 		}
 		t.noteArrival(e)
 	}

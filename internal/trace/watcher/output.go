@@ -90,6 +90,7 @@ func (o *Output) add(data []byte) error {
 	}
 	if r.Response.AddCause(root); o.strays != nil {
 		o.strays.addStray(r)
+		o.summary.addAbsence(r, o.strays)
 	}
 	path := DescribePath(r, root)
 	o.summary.add(path, r, len(data))

@@ -11,6 +11,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/internal/trace/watch"
+	"github.com/midge-nats/midge/trace/link"
 )
 
 // The output waits for a lookup. So after maxLookups, or after they have taken maxLookupTime, there are none for lookupPause.
@@ -20,7 +21,7 @@ const (
 	lookupPause   = 5 * time.Second
 )
 
-// strayFinder looks up the reply subjects of unanswered requests, as far as it can. It has a connection of its own, so that a
+// strayFinder looks up the reply subjects of unanswered requests, and missing subscribers, as far as it can. It has a connection of its own, so that a
 // missing permission or a limit does not end the watch.
 type strayFinder struct {
 	connect    func(...nats.Option) (*nats.Conn, error)
@@ -40,10 +41,13 @@ func (f *strayFinder) close() {
 
 // addStray sets r.Response.Stray if r is an unanswered request, and a message on its reply subject has been dropped since.
 func (f *strayFinder) addStray(r *watch.Result) {
-	q := r.StrayQuery()
-	if q == nil {
-		return
+	if q := r.StrayQuery(); q != nil {
+		f.lookUp(func() { r.Response.Stray = f.findDrop(*q) })
 	}
+}
+
+// lookUp calls ask with a connection, unless the limits forbid that.
+func (f *strayFinder) lookUp(ask func()) {
 	start := time.Now()
 	if start.Sub(f.lastLookup) >= lookupPause {
 		f.numLookups, f.timeSpent = 0, 0
@@ -51,19 +55,43 @@ func (f *strayFinder) addStray(r *watch.Result) {
 	if f.numLookups >= maxLookups || f.timeSpent >= maxLookupTime || (f.nc != nil && errors.Is(f.nc.LastError(), nats.ErrPermissionViolation)) {
 		return
 	}
-	r.Response.Stray = f.findDrop(*q)
+	if f.ensureConnection() {
+		ask()
+	}
 	f.numLookups, f.timeSpent, f.lastLookup = f.numLookups+1, f.timeSpent+time.Since(start), time.Now()
+}
+
+func (f *strayFinder) ensureConnection() bool {
+	if f.nc != nil && !f.nc.IsClosed() {
+		return true
+	}
+	nc, err := f.connect(IgnoreErrors())
+	if err == nil {
+		f.nc = nc
+	}
+	return err == nil
+}
+
+// findAbsence asks all servers for the subscriber that the message of r has missed.
+func (f *strayFinder) findAbsence(r *watch.Result) (a drops.Absence) {
+	request := struct {
+		Account string `json:"acc"`
+		drops.Query
+	}{r.Account, drops.NewAbsenceQuery(r.Subject, r.Time)}
+	awaited := f.numServers
+	survey(f.nc, "$SYS.REQ.SERVER.PING.DROPZ", request, maxLookupTime, func(server string, z *struct{ Found drops.Found }) bool {
+		if s := z.Found.Subscriber; s != nil {
+			s.Server = link.ShortName(server)
+			a.Subscriber = drops.ChooseLater(a.Subscriber, s)
+		}
+		awaited--
+		return awaited > 0
+	})
+	return a
 }
 
 // findDrop returns a drop of any server and account that matches q, or nil.
 func (f *strayFinder) findDrop(q drops.Query) (found *drops.Item) {
-	if f.nc == nil || f.nc.IsClosed() {
-		nc, err := f.connect(IgnoreErrors())
-		if err != nil {
-			return nil
-		}
-		f.nc = nc
-	}
 	awaited := f.numServers
 	survey(f.nc, "$SYS.REQ.SERVER.PING.DROPZ", q, maxLookupTime, func(server string, z *struct{ Found drops.Found }) bool {
 		if items := z.Found.Items; len(items) > 0 && items[0] != nil {

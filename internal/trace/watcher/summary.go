@@ -17,6 +17,7 @@ import (
 const (
 	// maxSummaryPaths applies to delivered and to failed messages separately, so that a rare failure is not crowded out.
 	maxSummaryPaths = 100
+	maxAbsences     = 20
 	maxExampleBytes = 128 << 10 // a larger result is not kept for the page
 )
 
@@ -28,6 +29,7 @@ type summary struct {
 	delivered, failed map[string]*pathSummary // by the path's text
 	reasons           []string                // the known drop reasons that explain failures
 	responseNotes     []string                // the meaning of the verdicts on responses
+	absences          map[string]string       // by subject, who had subscribed to it; "" if that is unknown
 	subjects          subjectSummaries        // nil unless the summary is by subject
 }
 
@@ -81,6 +83,22 @@ func (s *summary) add(path string, r *watch.Result, size int) {
 		p.total += r.Duration
 		p.longest = max(p.longest, r.Duration)
 	}
+}
+
+// addAbsence looks up who had subscribed to the subject of r, if r is its first message that has found no subscriber. [I-56]
+func (s *summary) addAbsence(r *watch.Result, f *strayFinder) {
+	_, isKnown := s.absences[r.Subject]
+	lacksSubscriber := r.Receivers == 0 && slices.Contains(r.Drops, drops.NoInterest.String()) && drops.IsMeant(r.Subject, "")
+	if isKnown || !lacksSubscriber || len(s.absences) >= maxAbsences {
+		return
+	}
+	f.lookUp(func() {
+		if s.absences == nil {
+			s.absences = make(map[string]string)
+		}
+		a := f.findAbsence(r)
+		s.absences[r.Subject] = wording.Escape(a.Describe(r.Time, func(t time.Time) string { return "at " + t.Local().Format(time.DateTime) }))
+	})
 }
 
 // sortedPaths returns the paths of failed messages, followed by those of delivered messages. Each group is sorted by
@@ -141,6 +159,11 @@ func (s *summary) formatTable() string {
 func (s *summary) explainDrops() (lines []string) {
 	for _, name := range slices.Sorted(slices.Values(s.reasons)) {
 		lines = append(lines, name+": "+drops.Explain(name))
+	}
+	for _, subj := range slices.Sorted(maps.Keys(s.absences)) {
+		if text := s.absences[subj]; text != "" {
+			lines = append(lines, wording.Text(subj)+": "+text)
+		}
 	}
 	return append(lines, slices.Sorted(slices.Values(s.responseNotes))...)
 }

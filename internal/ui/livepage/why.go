@@ -5,8 +5,10 @@ import (
 	"context"
 	"fmt"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/midge-nats/midge/internal/base/shell"
 	"github.com/midge-nats/midge/internal/base/wording"
@@ -52,7 +54,13 @@ func (h *viewBroadcaster) lookUpDrop(ctx context.Context, query url.Values) (*Dr
 		return &DropDetail{IsGone: true, Story: []string{}, Now: []Statement{}}, nil
 	}
 	d := explainRecord(now, x)
+	if err := h.addAbsence(ctx, now, x, d); err != nil {
+		return nil, err
+	}
 	d.Now = append(d.Now, h.askAboutRule(ctx, now, x)...)
+	if slices.ContainsFunc(d.Now, func(s Statement) bool { return strings.HasPrefix(s.Text, hasChanged) }) {
+		d.Remedy = "" // it has happened
+	}
 	if n := x.concernedConsumer(); n.consumer != "" {
 		c, err := h.explainConsumer(ctx, now, now.locate(n, &x.server))
 		if err != nil {
@@ -61,6 +69,29 @@ func (h *viewBroadcaster) lookUpDrop(ctx context.Context, query url.Values) (*Dr
 		d.Now = append(d.Now, Statement{Text: c.Verdict})
 	}
 	return d, nil
+}
+
+// addAbsence adds who had subscribed to a message that nobody got. [I-56]
+func (h *viewBroadcaster) addAbsence(ctx context.Context, now *snapshot, x *record, d *DropDetail) error {
+	if !x.is(drops.NoInterest) || x.StoredSubject != "" || !subject.ValidLiteral(x.Subject) || !drops.IsMeant(x.Subject, "") {
+		return nil
+	}
+	request := struct {
+		Account string `json:"acc"`
+		drops.Query
+	}{x.Account, drops.NewAbsenceQuery(x.Subject, x.Time)}
+	var a drops.Absence
+	_, err := h.ask(ctx, inquiry{"DROPZ", []any{request}, askTimeout, now.respondingServers("DROPZ")}, func(e *envelope) {
+		if f, err := e.decodeFound(); err == nil && f.Subscriber != nil {
+			f.Subscriber.Server = serverName(e.Server.Name)
+			a.Subscriber = drops.ChooseLater(a.Subscriber, f.Subscriber)
+		}
+	})
+	if a.Subscriber != nil {
+		formatLead := func(t time.Time) string { return wording.Age(max(x.Time.Sub(t), 0)) + " earlier" }
+		d.Story, d.Remedy = append(d.Story, tracepage.SanitizeProse(a.Describe(x.Time, formatLead))), a.Remedy(x.Time)
+	}
+	return err
 }
 
 // explainRecord returns the explanation of a drop, without the statements about the present.

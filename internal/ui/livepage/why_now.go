@@ -22,6 +22,8 @@ import (
 const (
 	explainTimeout = 4 * time.Second // a server waits three seconds for other servers and streams
 	maxStatements  = 8
+	// hasChanged begins a statement that the cause of a drop is gone.
+	hasChanged = "This has changed: "
 )
 
 // askAboutRule returns what can be said now about the rule that has dropped x. That is nothing if the drop was due to the
@@ -153,7 +155,7 @@ func (s *statements) judgeInterest(x *record, a *explain.Answer) {
 			who += ", such as " + names[0]
 		}
 		if x.isFromOwnClient() {
-			s.say("", "This has changed: the subject now has %s. The dropped message is not sent again.", who)
+			s.say("", hasChanged+"the subject now has %s. The dropped message is not sent again.", who)
 		} else {
 			s.say("", "The subject has %s. The message came from elsewhere, and may have reached receivers on other servers.", who)
 		}
@@ -208,7 +210,7 @@ func (s *statements) judgeStream(x *record, a *explain.Answer) {
 	case a.Rule == explain.ByLeader && a.Because != nil:
 		s.say("", "%s.", capitalize(a.Because.Text))
 	case i >= 0 && x.is(drops.StreamNoLeader) && a.Receivers[i].Unknown == "":
-		s.say("", "This has changed: stream %s has a leader again. The dropped message is not sent again.", x.Stream)
+		s.say("", hasChanged+"stream %s has a leader again. The dropped message is not sent again.", x.Stream)
 	}
 }
 

@@ -166,7 +166,11 @@ func (c *Consumer) Info() *api.ConsumerInfo {
 		PushBound: c.push.hasInterest,
 	}
 	if IsForMirrorOrSource(c.cfg) {
-		i.Origin = &api.OriginInfo{Created: c.env.Created, LastSeq: c.env.Messages.State().LastSeq}
+		origin := c.env.Messages.State()
+		i.Origin = &api.OriginInfo{Created: c.env.Created, LastSeq: origin.LastSeq}
+		if origin.Messages > 0 {
+			i.Origin.FirstSeq, i.Origin.FirstTime = origin.FirstSeq, origin.FirstTime.UTC()
+		}
 	}
 	if c.Paused() {
 		i.Paused, i.PauseRemaining = true, c.PauseRemaining()

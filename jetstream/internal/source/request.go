@@ -299,6 +299,7 @@ func (src *Source) handleResponse(header, body []byte) {
 		return
 	}
 	src.markOriginAlive()
+	src.origin = r.Origin
 	src.durable = r.Config.AckPolicy == api.AckFlowControl
 	if src.durableMayExist = src.durable; src.durable && src.env.InMemory {
 		src.ScheduleConsumerDeletion()

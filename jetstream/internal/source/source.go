@@ -72,6 +72,7 @@ type Source struct {
 	lastContact    int64                // when the origin last sent anything, in Unix nanoseconds; 0 if never
 	err            *api.Error           // why sourcing currently fails, or nil
 	reach          diagnosis.Reach      // of the last request for a consumer
+	origin         *api.OriginInfo      // from the last response, or nil
 	directGetSubs  []*core.Subscription // subscriptions through which a mirror serves direct gets for its origin
 }
 
@@ -285,6 +286,20 @@ func (src *Source) lag() uint64 {
 
 // Reach returns what has become of the latest request to the origin. [I-11]
 func (src *Source) Reach() diagnosis.Reach { return src.reach }
+
+// FindForeignSeqs returns the sequences under which a mirror has messages of an earlier stream of its origin's name, instead of the
+// origin's own. last is 0 if it is not known to have any. An origin that was restored has messages from before its creation.
+func (src *Source) FindForeignSeqs() (first, last uint64) {
+	o := src.origin
+	if !src.isMirror || o == nil || o.FirstSeq == 0 || o.FirstTime.Before(o.Created) {
+		return 0, 0
+	}
+	var m store.Record
+	if _, err := src.env.Messages.Next(store.NewFilter(">"), o.FirstSeq, &m); err != nil || m.Time >= o.Created.UnixNano() {
+		return 0, 0
+	}
+	return o.FirstSeq, max(src.env.Messages.SeqByTime(o.Created.UnixNano())-1, o.FirstSeq)
+}
 
 // IsBlocked reports whether messages have arrived that the local stream cannot store yet.
 func (src *Source) IsBlocked() bool { return src.waiting.hasMessages() }

@@ -161,6 +161,7 @@ func (s *Stream) SourceFacts() (list []diagnosis.SourceFacts) {
 		if f.IsEmpty = f.Seq == 0; f.IsMirror {
 			f.IsEmpty = st.Messages == 0 && st.LastSeq == 0
 		}
+		f.FirstMissed, f.LastMissed = src.FindForeignSeqs()
 		if src.IsBlocked() {
 			f.Blockage, f.BlockedBy = s.sourceBlockage, s.sourceRefusal
 		}

@@ -292,8 +292,10 @@ func (q *openRequest) takeDueLocked() (due []requestVerdict) {
 		deadline, n := q.opened.Add(timeout), len(q.watches)
 		isAnswered := q.first != nil && !q.firstAt.After(deadline)
 		if isAnswered {
-			deadline = q.firstAt.Add(watch.ReportTimeout)
 			q.preferDeliveredLocked()
+			if reportsDue := q.firstAt.Add(watch.ReportTimeout); !q.awaitsOtherResponderLocked() || reportsDue.After(deadline) {
+				deadline = reportsDue
+			}
 		}
 		if wait := time.Until(deadline); wait > 0 && (!isAnswered || q.first.Outstanding > 0 || q.mayBeOvertakenLocked()) {
 			q.setTimerLocked(wait)
@@ -312,14 +314,26 @@ func (q *openRequest) takeDueLocked() (due []requestVerdict) {
 	return due
 }
 
-// mayBeOvertakenLocked reports whether the first response may have found no subscription because another one has used it up. Of two
-// that reach this server at once, either may be delivered, and the report about that one may come later.
+// mayBeOvertakenLocked reports whether the first response was dropped, and another may have been or be delivered. Of two that reach
+// this server at once, either may use up the subscription, and the report about that one may come later.
 func (q *openRequest) mayBeOvertakenLocked() bool {
 	if q.path.result.Receivers < 2 || q.first.Outstanding > 0 {
 		return false
 	}
 	r := q.first.summarize()
-	return r.Outcome == watch.Dropped && !drops.IsLoss(r.Reason)
+	return r.Outcome == watch.Dropped && (!drops.IsLoss(r.Reason) || q.awaitsOtherResponderLocked())
+}
+
+// awaitsOtherResponderLocked reports whether the first response was lost, and another receiver of the request may still respond.
+func (q *openRequest) awaitsOtherResponderLocked() bool {
+	numLost := 0
+	for _, set := range q.responses {
+		if r := set.summarize(); set.Outstanding == 0 && r.Outcome == watch.Dropped {
+			numLost++
+		}
+	}
+	first := q.first.summarize()
+	return first.Outcome == watch.Dropped && drops.IsLoss(first.Reason) && numLost < q.path.result.Receivers
 }
 
 // preferDeliveredLocked takes the response that has overtaken the first one in its place.

@@ -230,3 +230,25 @@ func TestEndedWatchForgetsItsRequests(t *testing.T) {
 		b.ExpectNothingAwaited()
 	})
 }
+
+// A request has not failed if one response is lost, and that of another receiver is delivered later. [I-41]
+func TestSecondResponderAnswers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := tracetest.NewEntry(t)
+		first, second := b.Join(core.KindClient, "A"), b.Join(core.KindClient, "A")
+		first.Sub("svc", "1")
+		second.Sub("svc", "1")
+		b.Client.Sub("in.*", "1")
+		b.WatchRequests("A", time.Minute)
+		b.Client.Receive("svc", "in.1", "", "")
+		first.Publisher().RecordTooLargeDrop(first.Account(), []byte("in.1"), nil)
+		first.Publisher().EndBatch()
+		time.Sleep(30 * time.Second)
+		second.Receive("in.1", "", "", "")
+		var r watch.Result
+		if b.TakePublished(&r); r.Failed || r.Response.Outcome != watch.Delivered || r.Response.ServiceTime != 30*time.Second {
+			t.Errorf("failed: %v, %+v", r.Failed, r.Response)
+		}
+		b.ExpectNothingAwaited()
+	})
+}

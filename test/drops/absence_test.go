@@ -1,0 +1,179 @@
+package drops_test
+
+// This file tests that "nobody subscribes" says who did, also after a restart. [I-56]
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/midge-nats/midge/test/harness"
+)
+
+const absenceAccounts = `
+	system_account: SYS
+	accounts {
+		SYS { users: [{user: sys, password: sys}] }
+		A { jetstream: on, users: [{user: a, password: a}, {user: blind, password: blind, permissions: {subscribe: {deny: "orders.>"}}}] }
+	}
+`
+
+// awaitCommand repeats a command until its output has the texts, and lacks those that begin with "!".
+func awaitCommand(t *testing.T, srv harness.Server, user, command string, texts ...string) {
+	t.Helper()
+	var out string
+	defer func() {
+		if t.Failed() {
+			t.Logf("the last output of %s:\n%s", command, out)
+		}
+	}()
+	harness.WaitUntil(t, fmt.Sprintf("%s says %q", command, texts), func() bool {
+		c := harness.StartCommand(t, append(strings.Fields(command), "--server", srv.URL(), "--user", user, "--password", user)...)
+		c.Wait(t)
+		out = c.Stdout()
+		for _, text := range texts {
+			if text, isAbsent := strings.CutPrefix(text, "!"); strings.Contains(out, text) == isAbsent {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+func connectNamed(t *testing.T, srv harness.Server, name string) *nats.Conn {
+	return harness.Connect(t, srv, nats.UserInfo("a", "a"), nats.Name(name), nats.NoReconnect())
+}
+
+func awaitNoInterest(t *testing.T, srv harness.Server, subject string) {
+	t.Helper()
+	awaitCommand(t, srv, "a", "trace "+subject, "would reach nobody")
+}
+
+func TestAnswersOutlastRollingRestart(t *testing.T) {
+	t.Parallel()
+	var routes, configs []string
+	for range 3 {
+		routes = append(routes, harness.FreeAddr(t))
+	}
+	var servers []harness.Server
+	for i, addr := range routes {
+		cluster := harness.Cluster{Listen: addr, Routes: routes}
+		configs = append(configs, fmt.Sprintf("server_name: N%d\njetstream { store_dir: %q }\n%s%s", i, t.TempDir(), absenceAccounts, cluster))
+		servers = append(servers, harness.StartEmbedded(t, configs[i]))
+	}
+	harness.AwaitHealthy(t, servers...)
+	shop, billing, mailer := connectNamed(t, servers[0], "shop"), connectNamed(t, servers[1], "billing"), connectNamed(t, servers[2], "mailer")
+	harness.Subscribe(t, billing, "orders.*")
+	harness.Subscribe(t, mailer, "mails")
+	harness.AwaitDelivery(t, shop, billing, "probe.billing")
+	harness.AwaitDelivery(t, shop, mailer, "probe.mailer")
+	awaitCommand(t, servers[0], "a", "trace ordres.new", `Check the spelling of the subject: somebody subscribes to "orders.new"`)
+	awaitCommand(t, servers[0], "blind", "trace ordres.new", "would reach nobody", "!orders.new")
+	awaitCommand(t, servers[0], "a", "trace invoices", "would reach nobody", "!spelling")
+	billing.Close()
+	if err := mailer.Drain(); err != nil {
+		t.Fatal(err)
+	}
+	awaitNoInterest(t, servers[0], "orders.new")
+	awaitNoInterest(t, servers[0], "mails")
+
+	const left = `client "billing" of user "a" subscribed to it, and closed its connection`
+	w := harness.StartCommand(t, "trace", "watch", "orders.new", "--account", "A", "--server", servers[0].URL(), "--user", "sys", "--password", "sys")
+	harness.WaitUntil(t, "the watch shows a message", func() bool {
+		harness.PublishMsg(t, shop, newMsg("orders.new", "o-1"))
+		return strings.Contains(w.Stdout(), "no_interest")
+	})
+	w.Interrupt(t)
+	w.AwaitOutput(t, left)
+	harness.Publish(t, shop, "mails", "")
+
+	for i := range servers {
+		servers[i].Stop(t)
+		servers[i] = harness.StartEmbedded(t, configs[i])
+		harness.AwaitHealthy(t, servers...)
+	}
+	for _, command := range []string{"find --id o-1", "find --subject orders.new", "find --trace-id " + traceID, "trace orders.new"} {
+		awaitCommand(t, servers[2], "a", command, `On server "N1", `+left, "Start that client again.", "!spelling")
+	}
+	awaitCommand(t, servers[2], "sys", "explain orders.new --account A", left, "!has lost server")
+	awaitCommand(t, servers[0], "a", "find --subject mails", `client "mailer" of user "a" subscribed to it, and unsubscribed`)
+	awaitCommand(t, servers[0], "blind", "trace orders.new", "would reach nobody", "!billing")
+
+	harness.Subscribe(t, connectNamed(t, servers[1], "billing"), "orders.*")
+	awaitCommand(t, servers[2], "a", "find --id o-1", left, "has a subscriber now", "!Remedy")
+}
+
+func TestOnlyLinkWithSubscriberIsNamed(t *testing.T) {
+	t.Parallel()
+	hub := harness.StartEmbedded(t, "server_name: hub\nleafnodes { listen: \"127.0.0.1:-1\" }"+absenceAccounts)
+	leaf := harness.StartEmbedded(t, fmt.Sprintf("server_name: edge\nleafnodes { remotes: [{url: \"nats://a:a@%s\"}] }", hub.LeafAddr()))
+	device, shop := harness.Connect(t, leaf), connectNamed(t, hub, "shop")
+	harness.Subscribe(t, device, "valves.>")
+	harness.AwaitDelivery(t, shop, device, "probe")
+	awaitCommand(t, hub, "a", "trace --request prices", "no_responders", "!leafnode")
+	leaf.Stop(t)
+	awaitNoInterest(t, hub, "valves.open")
+	harness.Publish(t, shop, "valves.open", "")
+
+	const behind = `a subscriber was behind the leafnode connection to server "edge"`
+	awaitCommand(t, hub, "a", "find --subject valves.open", behind)
+	awaitCommand(t, hub, "sys", "explain valves.open --account A", behind)
+	awaitCommand(t, hub, "sys", "explain prices --account A", "nobody subscribes", "!edge", "!spelling")
+}
+
+func TestOfflineSessionIsNamed(t *testing.T) {
+	t.Parallel()
+	srv := harness.StartEmbedded(t, fmt.Sprintf("server_name: hub\njetstream { store_dir: %q }\nmqtt { listen: \"127.0.0.1:-1\" }%s", t.TempDir(), absenceAccounts))
+	harness.ConnectDevice(t, srv, harness.MQTTOptions{ID: "pump", Resume: true, User: "a", Password: "a"}).Subscribe("plant/cmd", 1).Disconnect()
+	awaitCommand(t, srv, "sys", "explain --topic plant/cmd --as a", "offline MQTT session", "with QoS 0 it is lost")
+	harness.Publish(t, connectNamed(t, srv, "control"), "plant.cmd", "")
+	awaitCommand(t, srv, "a", "find --subject plant.cmd", `client "pump"`, "MQTT session was offline", "Remedy: Publish and subscribe with QoS 1")
+}
+
+// The default history needs no option, takes nothing from streams, and can be turned off. [I-32]
+func TestDefaultHistory(t *testing.T) {
+	t.Parallel()
+	for option, want := range map[string]string{"": "no_interest", "trace { history { memory_only: true } }": "Nothing found"} {
+		config := fmt.Sprintf("jetstream { store_dir: %q, max_file_store: 64KB }\n%s%s", t.TempDir(), option, absenceAccounts)
+		srv := harness.StartEmbedded(t, config)
+		nc := connectNamed(t, srv, "shop")
+		harness.PublishMsg(t, nc, newMsg("orders.new", "o-1"))
+		js, err := jetstream.New(nc)
+		if err == nil {
+			_, err = js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "ALL", MaxBytes: 64 << 10})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		srv.Stop(t)
+		awaitCommand(t, harness.StartEmbedded(t, config), "a", "find --id o-1", want)
+	}
+}
+
+func TestMirrorOfRecreatedOriginLacksMessages(t *testing.T) {
+	t.Parallel()
+	srv := harness.StartEmbedded(t, fmt.Sprintf("jetstream { store_dir: %q }%s", t.TempDir(), absenceAccounts))
+	js, err := jetstream.New(connectNamed(t, srv, "shop"))
+	check := func(_ any, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	check(nil, err)
+	fill := func(n int) {
+		check(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S"}))
+		for range n {
+			check(js.Publish(t.Context(), "S", nil))
+		}
+	}
+	fill(2)
+	check(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "M", Mirror: &jetstream.StreamSource{Name: "S"}}))
+	awaitCommand(t, srv, "a", "explain --stream M", "it has caught up", "!lacks")
+	check(nil, js.DeleteStream(t.Context(), "S"))
+	fill(3)
+	awaitCommand(t, srv, "a", "explain --stream M", "lacks the new origin's messages 1 to 2")
+}
