@@ -39,7 +39,8 @@ func (c *Conn) authenticateAndBind(o *protocol.Connect) error {
 	g, err := c.server.auth.Authenticate(c.conn, o)
 	if err != nil {
 		if e, ok := errors.AsType[*protocol.Error](err); ok {
-			return c.logError(e)
+			c.server.broker.Log().Errorf("%s - %v%s (%s)", c.conn, e, c.describeUser(o), e.Reason)
+			return e
 		}
 		c.server.broker.Log().Errorf("%s - authentication error%s", c.conn, c.describeUser(o))
 		c.server.broker.Log().Debugf("%s - %v", c.conn, err)

@@ -214,7 +214,8 @@ func (d *decoder) decodeTraceFlag(o *Options, f *field, to *bool) {
 	}
 }
 
-// decodeMaxConnections decodes max_connections, where 0 means unlimited. [C-25]
+// decodeMaxConnections decodes max_connections, where 0 admits no client. It becomes -1, because 0 in
+// Options selects the default. [C-25]
 func (d *decoder) decodeMaxConnections(o *Options, f *field) {
 	if v, ok := typedValue[int64](d, f); ok {
 		o.MaxConn = int(v)

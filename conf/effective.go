@@ -54,6 +54,7 @@ func (o *Options) findIneffectiveOptions() *ineffectiveOptions {
 	f.checkLoginChanges(o)
 	f.checkMsgTrace(o)
 	f.checkMQTT(o)
+	f.checkStorageLimits(o)
 	f.warnIf(o.JetStream && o.JetStreamCipher != "" && o.JetStreamKey == "" && o.JetStreamOldKey == "", "jetstream.cipher",
 		`without "key", streams are stored unencrypted`)
 	f.warnIf(o.JetStream && o.JetStreamOldKey != "" && o.JetStreamKey == "", "jetstream.prev_key", `without "key", encrypted streams are not opened`)
@@ -62,8 +63,9 @@ func (o *Options) findIneffectiveOptions() *ineffectiveOptions {
 }
 
 const (
-	whyNeedsUser      = `it needs a "user" beside it`
-	whySingleUserOnly = "it applies to a single user or token only; set it for each user, or in the users' JWTs"
+	whyNeedsUser          = `it needs a "user" beside it`
+	whySingleUserOnly     = "it applies to a single user or token only; set it for each user, or in the users' JWTs"
+	whyCalloutPermissions = "the users of auth_callout have the permissions in their JWTs; let the service set them"
 )
 
 // checkClientAuth looks for options in the top-level authorization block that would not take effect.
@@ -85,8 +87,15 @@ func (f *ineffectiveOptions) checkClientAuth(o *Options) {
 			slices.ContainsFunc(o.Nkeys, func(u *NkeyUser) bool { return sameAccount(u.Account, a) })
 		if !hasUser {
 			f.errs = append(f.errs, Problem{Pos: a.Pos, Text: fmt.Sprintf(`"default_permissions" of account %q would be ignored: `+
-				"the users of auth_callout have the permissions in their JWTs; let the service set them", a.Name)})
+				whyCalloutPermissions, a.Name)})
+		} else {
+			f.notes = append(f.notes, Problem{Pos: a.Pos, Text: fmt.Sprintf(`"default_permissions" of account %q apply only to `+
+				"clients that skip the callout: "+whyCalloutPermissions, a.Name)})
 		}
+	}
+	if o.AuthCallout != nil && o.DefaultPermissions != nil {
+		f.notes = append(f.notes, Problem{Pos: o.positions["authorization.default_permissions"],
+			Text: `"default_permissions" apply only to clients that skip the callout: ` + whyCalloutPermissions})
 	}
 	f.warnIf(o.Username != "" && (len(o.Users) > 0 || o.Authorization != ""), "authorization.user", "a list of users or a token takes its place")
 	f.warnIf(o.Authorization != "" && len(o.Users) > 0, "authorization.token", "the list of users takes its place")
@@ -133,6 +142,30 @@ func (f *ineffectiveOptions) checkListenerAuth(o *Options) {
 	f.warnIf(l.Account != "" && !single && len(l.Users) > 0, "leafnodes.authorization.account", `each entry of "users" names its own account`)
 	f.warnIf(l.Nkey != "" && l.Username != "", "leafnodes.authorization.nkey", "the user takes its place")
 	f.warnIf(single && len(l.Users) > 0, "leafnodes.authorization.users", "the single user or nkey takes their place")
+}
+
+// checkStorageLimits looks for accounts whose limits add up to more than a standalone server has. That is no error,
+// because released versions start with it. [J-132]
+func (f *ineffectiveOptions) checkStorageLimits(o *Options) {
+	if !o.JetStream || o.Cluster.Port != 0 || o.Gateway.Port != 0 {
+		return
+	}
+	check := func(option string, size int64, limitOf func(*JetStreamLimits) int64) {
+		left := size
+		for _, a := range o.Accounts {
+			if size <= 0 || a.JetStream == nil {
+				continue
+			}
+			left -= max(limitOf(a.JetStream), 0)
+			if left < 0 {
+				f.warnings = append(f.warnings, Problem{Pos: a.Pos, Text: fmt.Sprintf("with account %q, the accounts' limits add up to "+
+					"more than %q, so one account can take the space of another; lower the limits, or raise that size", a.Name, option)})
+				return
+			}
+		}
+	}
+	check("max_memory_store", o.JetStreamMaxMemory, func(l *JetStreamLimits) int64 { return l.MaxMemory })
+	check("max_file_store", o.JetStreamMaxStore, func(l *JetStreamLimits) int64 { return l.MaxStore })
 }
 
 // checkMQTT looks for options of the mqtt block that would not take effect.

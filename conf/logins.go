@@ -85,6 +85,10 @@ func selectUsers(users []*User, keep func(*User) bool) []*User {
 
 func (f *ineffectiveOptions) checkLoginChanges(o *Options) {
 	f.checkLeafnodeLoginChanges(o)
+	if o.MaxConn < 0 {
+		f.warnings = append(f.warnings, loginChange(o.positions["max_connections"], `a "max_connections" of 0 or less refuses `+
+			"every client, although earlier releases took it for unlimited; to admit clients, write a large number, or remove it"))
+	}
 	if o.hasOperators() {
 		return
 	}

@@ -42,6 +42,11 @@ func TestLoginChanges(t *testing.T) {
 		{own + "websocket { port: -1, no_tls: true, no_auth_user: auth }, authorization { " + callout + ", account: AUTH } }", "", "also decides about"},
 		{"authorization { users: [{user: auth, password: p}], " + callout + " } }", "", "change the passwords and tokens"},
 		{"accounts { A { limits { max_subs: 0 } } }", "", `allows account "A" nothing`},
+		{"max_connections: 0", "refuses every client", ""},
+		{"max_conn: -1", "refuses every client", ""},
+		{"max_connections: 1", "", ""},
+		{`accounts { AUTH { users: [{user: auth, password: p}], default_permissions { publish: a } } }
+			authorization { ` + callout + ", account: AUTH } }", "", "only to clients that skip the callout"},
 		{"accounts { A { limits { max_conn: 5 } } }", "", ""},
 		{`accounts { A { exports: [{stream: "a.*", account_token_position: 2, accounts: [B]}] }, B {} }`, `"accounts" is not used`, ""},
 	} {
@@ -50,6 +55,22 @@ func TestLoginChanges(t *testing.T) {
 			if !strings.Contains(kind.got, kind.want) || (kind.want == "") != (kind.got == "") {
 				t.Errorf("%s\ngot %q, want %q", row.config, kind.got, kind.want)
 			}
+		}
+	}
+}
+
+// The limits of a standalone server's accounts must fit into its storage together. [J-132]
+func TestExcessStorageLimits(t *testing.T) {
+	const accounts = `accounts { A { jetstream { max_file: 8MB, max_mem: 1MB } }, B { jetstream { max_file: 8MB } }, C { jetstream: enabled } }`
+	for config, want := range map[string]string{
+		"jetstream { max_file_store: 10MB }":                        `account "B", the accounts' limits add up to more than "max_file_store"`,
+		"jetstream { max_memory_store: 1KB }":                       `"max_memory_store"`,
+		"jetstream { max_file_store: 16MB, max_memory_store: 1MB }": "",
+		"jetstream { max_file_store: 10MB }, server_name: s, cluster { name: C, port: -1, routes: [\"nats://h:1\"] }": "",
+	} {
+		got, _ := loadWarningsAndNotes(t, config+"\n"+accounts)
+		if !strings.Contains(got, want) || (want == "") != (got == "") {
+			t.Errorf("%s\ngot %q, want %q", config, got, want)
 		}
 	}
 }

@@ -42,7 +42,6 @@ func TestNegativeValues(t *testing.T) {
 		{"jetstream {%s}", `sync_interval: "-1s"`, "warning"},
 		{"jetstream {limits {batch {%s}}}", `timeout: "-1s"`, "warning"},
 		{"jetstream {%s}", "max_file_store: -1", ""},
-		{"%s", "max_connections: -1", ""},
 		{"accounts {A {limits {%s}}}", "max_payload: -1", ""},
 	} {
 		text := c.at.with("\n" + c.option + "\n")

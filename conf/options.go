@@ -36,7 +36,7 @@ type Options struct {
 	Tags                  []string
 	Metadata              map[string]string
 	FeatureFlags          map[string]bool
-	MaxConn               int   // maximum number of connections; negative means unlimited
+	MaxConn               int   // maximum number of clients; 0 selects the default, and a negative value admits none
 	MaxSubs               int   // maximum number of subscriptions per connection; 0 means unlimited
 	MaxSubTokens          uint8 // maximum number of tokens in the subject of a subscription
 	MaxControlLine        int32 // bytes

@@ -17,6 +17,7 @@ var canonicalNames = map[string]string{
 	"ws": "websocket", "leaf": "leafnodes", "pass": "password", "username": "user", "first": "handshake_first", "immediate": "handshake_first",
 	"account_resolver": "resolver", "accounts_resolver": "resolver", "auth_hook": "auth_callout",
 	"permissions": "default_permissions", "default_permission": "default_permissions",
+	"max_conn":    "max_connections",
 	"deny_import": "deny_imports", "deny_export": "deny_exports",
 }
 

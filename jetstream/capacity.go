@@ -48,6 +48,30 @@ func (e *Engine) reservationLimit(kind api.Storage) int64 {
 	return e.storageLimit(kind)
 }
 
+// warnOfExcessLimits warns if the limits of the accounts have changed, and add up to more than a standalone server has.
+// It runs in the background, so that it sums many new accounts once, and sees a reload as a whole. [J-132]
+func (e *Engine) warnOfExcessLimits() {
+	isChanged := e.hasNewLimits.Swap(false)
+	if !isChanged || e.cluster.Load() != nil {
+		return
+	}
+	var memory, file float64 // the sums of int64 could overflow
+	for _, acc := range e.accountList() {
+		acc.mu.RLock()
+		memory += float64(max(acc.limits.MaxMemory, 0))
+		file += float64(max(acc.limits.MaxStore, 0))
+		acc.mu.RUnlock()
+	}
+	warn := func(kind api.Storage, sum float64) {
+		if size := e.storageLimit(kind); size > 0 && sum > float64(size) {
+			e.log.Warnf("JetStream's accounts may store %.0f bytes together, but %s is %d, so one account can take the space of another: "+
+				"lower their limits, or raise that size", sum, meta.SizeOption(kind), size)
+		}
+	}
+	warn(api.MemoryStorage, memory)
+	warn(api.FileStorage, file)
+}
+
 // UnknownFreeBytes is the free space that is assumed for a disk that does not report any.
 const UnknownFreeBytes = 1 << 40
 

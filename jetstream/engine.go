@@ -42,6 +42,8 @@ type Engine struct {
 	// defaultMaxStore is the default of max_file_store in bytes, and peakDefaultMaxStore its highest value since the start.
 	defaultMaxStore, peakDefaultMaxStore atomic.Int64
 
+	hasNewLimits atomic.Bool // an account's limits were set since warnOfExcessLimits has last looked
+
 	// The bytes that all accounts together have stored, by storage type.
 	memoryBytes, diskBytes atomic.Int64
 	// claimedMemoryBytes and claimedDiskBytes count the accepted messages that are not in memoryBytes or diskBytes yet.
@@ -274,6 +276,7 @@ func (e *Engine) EnableAccount(ca *core.Account, limits api.AccountLimits, tiers
 	}
 	e.mu.Unlock()
 	acc.setLimits(limits, tiers)
+	e.hasNewLimits.Store(true)
 	if fresh && started {
 		acc.load()
 		acc.catalog.ResumeSources()
@@ -379,6 +382,7 @@ func (e *Engine) maintain() {
 	runMaintenance(e.stop, e.opts.syncPeriod(), func(tick int) {
 		wall.UpdateTimelines()
 		e.maintainStreams(tick)
+		e.warnOfExcessLimits()
 	}, sync)
 }
 

@@ -165,10 +165,11 @@ func (c *Conn) handleConnect(arg []byte) error {
 	c.conn.SetName(connect.Name)
 	grant, err := c.manager.deps.Auth.Authenticate(c.conn, &connect.Connect)
 	if err != nil {
-		c.log().Errorf("%s - authentication error: %v", c.conn, err)
 		if e, ok := errors.AsType[*protocol.Error](err); ok {
+			c.log().Errorf("%s - authentication error: %v - User %q (%s)", c.conn, err, c.conn.ShownUser(), e.Reason)
 			return e
 		}
+		c.log().Errorf("%s - authentication error: %v - User %q", c.conn, err, c.conn.ShownUser())
 		return protocol.ErrAuthorization
 	}
 	own := c.manager.settings()

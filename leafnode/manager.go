@@ -200,7 +200,10 @@ func (m *Manager) info() *protocol.Info {
 	i.TLSRequired = m.settings().TLS != nil
 	i.TLSVerify = i.TLSRequired && m.settings().TLS.ClientCAs != nil
 	i.IP = netx.JoinHostPort(i.Host, i.Port)
-	i.LeafURLs = []string{i.IP}
+	i.LeafURLs = []string{} // nats-server 2.9 accepts an empty list, but not a missing one
+	if !m.settings().NoAdvertise {
+		i.LeafURLs = append(i.LeafURLs, i.IP)
+	}
 	if m.deps.PeerURLs != nil {
 		for _, u := range m.deps.PeerURLs() {
 			if !slices.Contains(i.LeafURLs, u) {

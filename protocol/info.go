@@ -93,7 +93,7 @@ type Info struct {
 	GatewayOrigin     bool   `json:"midge_origin,omitempty"`        // midge extension: the sender accepts LMSG [G-41]
 
 	// The following fields are used on leafnode connections. [leafnode.md 2.1]
-	LeafURLs      []string `json:"leafnode_urls,omitempty"`
+	LeafURLs      []string `json:"leafnode_urls,omitzero"`
 	InfoOnConnect bool     `json:"info_on_connect,omitempty"` // the sender responds to CONNECT with another INFO
 }
 

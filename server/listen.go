@@ -82,6 +82,9 @@ func (s *Server) acceptLoop(l net.Listener, serve func(net.Conn)) {
 	}
 }
 
+// isFull reports whether max_connections leaves no room for another client. A negative limit admits none. [C-25]
+func (s *Server) isFull() bool { return s.NumClients() >= s.getOpts().MaxConn }
+
 // serveClient serves one client until its connection ends.
 func (s *Server) serveClient(nc net.Conn, clients *client.Server) {
 	// A client whose WebSocket handshake has outlasted the listener would miss its turn to be closed with care.
@@ -90,7 +93,7 @@ func (s *Server) serveClient(nc net.Conn, clients *client.Server) {
 		return
 	}
 	s.monitor.IncrementTotalClients()
-	if most := s.getOpts().MaxConn; most > 0 && s.NumClients() >= most {
+	if s.isFull() {
 		s.log.Errorf("maximum connections exceeded")
 		clients.Refuse(nc, protocol.ErrMaxConnections)
 		return

@@ -127,8 +127,7 @@ func (s *Server) serveMQTT(nc net.Conn) {
 		return
 	}
 	s.monitor.IncrementTotalClients()
-	most := s.getOpts().MaxConn
-	s.mqtt.Serve(nc, most > 0 && s.NumClients() >= most)
+	s.mqtt.Serve(nc, s.isFull())
 }
 
 // mqttPort returns the port of the MQTT listener, or 0 if there is none.

@@ -190,8 +190,8 @@ func (s *Server) applyLinkSettings(l linkSettings) {
 
 // closeExcessClients closes the clients that exceed max_connections after a reload has lowered it. [C-18]
 func (s *Server) closeExcessClients(limit int) {
-	over := s.NumClients() - limit
-	if limit <= 0 || over <= 0 {
+	over := s.NumClients() - max(limit, 0)
+	if over <= 0 {
 		return
 	}
 	closed := 0

@@ -133,6 +133,8 @@ func leafScenarios() (scenarios []scenario) {
 				}
 			}
 		}},
+		{name: "leaf/allow-crosses", play: func(r *run) { playWildcardOverLeaf(r, `"pub.*"`, "pub.*", "*.a") }},
+		{name: "leaf/deny-one-token", play: func(r *run) { playWildcardOverLeaf(r, `{deny: "*"}`, "mark.for.*", ">") }},
 		{name: "leaf/imports-and-gateway", play: playLeafWithImports},
 		{name: "leaf/reload-remote", play: func(r *run) {
 			hub := r.start("hub", linkUsers("")+hubBlock(""))
@@ -179,6 +181,16 @@ func reversedScenarios() (scenarios []scenario) {
 }
 
 // playLeafBehindRoute has a further server on each side of the restricted link.
+// playWildcardOverLeaf notes what a filter gets, on each side of a leafnode with the same rule for both directions.
+func playWildcardOverLeaf(r *run, rule, markers, filter string) {
+	atHub := r.start("hub", linkUsers("permissions {publish: "+rule+", subscribe: "+rule+"}")+hubBlock("")).connect(as("a"))
+	atEdge := r.start("edge", remoteBlock(leafLogin, "")).connect()
+	for row, p := range map[string]path{"to the edge": r.pathOf(atHub, atEdge), "to the hub": r.pathOf(atEdge, atHub)} {
+		p.markers = markers
+		r.note(row, filter, p.carried([]string{filter}, "", probes))
+	}
+}
+
 func playLeafBehindRoute(r *run, userOptions, remoteOptions string) {
 	r.start("hub", linkUsers(userOptions)+hubBlock("")+clusterBlock("hub", ""))
 	b := r.start("b", linkUsers(userOptions)+clusterBlock("b", "", "hub"))

@@ -76,7 +76,7 @@ func TestBothServers(t *testing.T) {
 func otherScenarios() []scenario {
 	return slices.Concat(routeScenarios(), leafScenarios(), gatewayScenarios(), dialScenarios(), rawScenarios(),
 		acknowledgementScenarios(), domainScenarios(), changeScenarios(), jwtScenarios(), exportScenarios(),
-		systemScenarios(), hearingScenarios(), mixedLoginScenarios())
+		systemScenarios(), hearingScenarios(), mixedLoginScenarios(), limitScenarios(), deviceScenarios())
 }
 
 // forEach runs a parallel subtest for each scenario. They end before the cleanup functions of t begin.

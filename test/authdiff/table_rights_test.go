@@ -12,10 +12,15 @@ func linkDifferences() []difference {
 		"The other side cannot know of the denial, and no denied message crosses.",
 		[]*pattern{{scenario: "leaf/reversed-remote-deny-to-hub", row: "link", natsServer: closed, midge: stays}},
 	}, {
-		"A subscription to `>` behind a leafnode whose allow list has only `*.a`",
+		"A wildcard subscription on either side of a leafnode is permitted in part: `>` with the allow list `*.a`, `*.a` with `pub.*`, " +
+			"or `>` with the deny list `*`",
 		"Gets nothing", "Gets the allowed subjects",
 		"The leafnode has proved its identity, and each message is checked against its permissions.",
-		[]*pattern{{scenario: "leaf/allow-overlaps", column: ">", natsServer: "nothing", midge: `pub\.a secret\.a`}},
+		[]*pattern{
+			{scenario: "leaf/allow-overlaps", column: ">", natsServer: "nothing", midge: `pub\.a secret\.a`},
+			{scenario: "leaf/allow-crosses", natsServer: "nothing", midge: `pub\.a`},
+			{scenario: "leaf/deny-one-token", natsServer: "nothing", midge: `pub\.a pub\.secret secret\.a`},
+		},
 	}, {
 		"A leafnode subscribes with a queue group that its permissions name",
 		"Closes the link", "Ignores the subscription",
@@ -45,6 +50,26 @@ func permissionDifferences() []difference {
 			{scenario: "jwt/permissions", row: `(allow|deny queue) v1\.\*`, column: `SUB .*v1\.>`, natsServer: "permitted", midge: "denied"},
 			{scenario: "jwt/template-tag", row: `team:\*`, column: `SUB v1\.>`, natsServer: "permitted", midge: "denied"},
 		},
+	}, {
+		"An MQTT device subscribes to `a/#`, and may subscribe to `a.>` but not to `a`",
+		"Refuses the filter", "Grants it, and withholds `a`",
+		"The device has proved its identity, and gets only what its permissions say.",
+		[]*pattern{{scenario: "device/parent-topic", column: "a/#", natsServer: "denied", midge: "permitted"}},
+	}, {
+		"An account has `default_permissions`, and only a callout gives it users",
+		"Starts, and applies them to nobody", "Does not start",
+		"Stricter. The configuration promises a protection that it would not give. Let the service set the permissions.",
+		[]*pattern{onlyNATSServerStarts("limit/default-permissions-of-callout")},
+	}, {
+		"The server's `max_control_line` is negative, or its `max_subscriptions` is below -1",
+		"Closes every client", "Takes the default",
+		"The value is a mistake, and no way to refuse clients. They prove their identity as usual.",
+		[]*pattern{{scenario: "limit/(max_control_line=-.|max_subscriptions=-2)", row: "client", natsServer: refused, midge: stays}},
+	}, {
+		"The storage limits of a standalone server's accounts add up to more than it has",
+		"Does not start", "Starts with a warning",
+		"The store must still open. No account gets more than its limit, but one can find the server full.",
+		[]*pattern{{scenario: "limit/storage-exceeded", natsServer: doesNotStart, midge: starts}},
 	}, {
 		"A scope has a template in the queue group of an entry",
 		"Allows nothing", "Expands it",
@@ -122,9 +147,9 @@ func changeDifferences() []difference {
 		"The rights are the same afterwards.",
 		[]*pattern{{scenario: "update/full-scope-narrowed", row: "client", natsServer: closed, midge: "stays, receives pub.a"}},
 	}, {
-		"The user of an MQTT device expires",
+		"The user of an MQTT device expires, or a reload removes it",
 		"Publishes its will", "Drops its will",
 		"Stricter. A will is published only if its user still has the right.",
-		[]*pattern{{scenario: "jwt/user-ends", column: "will", natsServer: "published", midge: "dropped"}},
+		[]*pattern{{scenario: "jwt/user-ends|device/user-removed", column: "will", natsServer: "published", midge: "dropped"}},
 	}}
 }

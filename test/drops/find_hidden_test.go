@@ -89,3 +89,33 @@ func TestFindHidesStreamsOfOpaqueDomain(t *testing.T) {
 	}
 	awaitAnswer(t, edges["noget"], q, "[] [acme noget] []")
 }
+
+// Only those who may ask for the account's connections learn the names of other users. [I-53]
+func TestFindHidesOtherUsers(t *testing.T) {
+	t.Parallel()
+	hub := harness.StartEmbedded(t, leafPort+`server_name: HUB
+		accounts { A { users: [
+			{user: a, password: a}
+			{user: api, password: api, permissions: {publish: ["$JS.API.>", "own"]}}
+			{user: connz, password: connz, permissions: {publish: ["$JS.API.>", "$SYS.REQ.ACCOUNT.PING.CONNZ"]}}
+		] } }`)
+	edge := harness.StartEmbedded(t, leafConfig("EDGE", "api", hub.LeafAddr(), ""))
+	a, limited := connectAs(t, hub, "a"), connectAs(t, hub, "api")
+	harness.PublishMsg(t, a, newMsg("other", "x"))
+	harness.PublishMsg(t, limited, newMsg("own", "x"))
+	for i, c := range []struct {
+		asker         *nats.Conn
+		subject, user string
+	}{
+		{limited, "other", ""},
+		{limited, "own", "api"},
+		{harness.Connect(t, edge), "other", ""},
+		{connectAs(t, hub, "connz"), "other", "a"},
+		{a, "own", "api"},
+	} {
+		answer := awaitAnswer(t, c.asker, drops.Query{Subject: c.subject}, "[HUB:"+c.subject+"] [EDGE HUB] []")
+		if got := answer.Drops[0].From.User; got != c.user {
+			t.Errorf("case %d: the sender is %q, want %q", i, got, c.user)
+		}
+	}
+}

@@ -109,3 +109,38 @@ func TestLeafnodePortShowsNoUnadvertisedAddress(t *testing.T) {
 		}
 	}
 }
+
+// With no_advertise, a hub gives its leafnodes no address to dial. The list is there, because nats-server 2.9 needs it.
+func TestHubAdvertisesNoAddress(t *testing.T) {
+	srv := harness.StartEmbedded(t, `leafnodes { listen: "127.0.0.1:-1", no_advertise: true }`)
+	nc := testutil.Must(net.Dial("tcp", srv.LeafAddr()))
+	defer nc.Close()
+	info := testutil.Must(bufio.NewReader(nc).ReadString('\n'))
+	if !strings.Contains(info, `"leafnode_urls":[]`) {
+		t.Error(info)
+	}
+}
+
+// A max_connections of 0 or less closes the clients at a reload, and refuses new ones. [C-25]
+func TestNoConnectionsAdmitNoClient(t *testing.T) {
+	for _, limit := range []string{"0", "-1"} {
+		srv := harness.StartEmbedded(t, "max_connections: 10")
+		before := harness.OpenWire(t, srv)
+		before.Send(t, `CONNECT {"verbose":false}|`)
+		before.ExpectAlive(t)
+		srv.Reload(t, "max_connections: "+limit)
+		for _, w := range []*harness.Wire{before, harness.OpenWire(t, srv)} {
+			if got := w.ReadUntilClosed(t); !slices.Contains(got, "-ERR 'maximum connections exceeded'") {
+				t.Errorf("limit %s: a client gets %q", limit, got)
+			}
+		}
+		harness.AwaitLog(t, srv, "refuses every client")
+	}
+}
+
+// The log warns of accounts that may store more than the disk holds, which no check of the file can know. [J-132]
+func TestExcessStorageLimitsAreLogged(t *testing.T) {
+	srv := harness.StartEmbedded(t, fmt.Sprintf(`jetstream { store_dir: %q }
+		accounts { A { jetstream { max_file: 9000000000000000000 } }, B { jetstream { max_file: 9000000000000000000 } } }`, t.TempDir()))
+	harness.AwaitLog(t, srv, "may store 18000000000000000000 bytes together, but max_file_store")
+}

@@ -73,3 +73,12 @@ func TestProxyRequired(t *testing.T) {
 		}
 	}
 }
+
+// The log names the user who has come without the proxy that it needs. [A-25]
+func TestMissingProxyIsLoggedWithUser(t *testing.T) {
+	for _, open := range []func(testing.TB, harness.Server) *harness.Wire{harness.OpenWire, harness.OpenLeaf} {
+		srv := harness.StartEmbedded(t, leafListener+"\nauthorization { users: [{user: far, password: pw, proxy_required: true}] }")
+		open(t, srv).Send(t, `CONNECT {"user":"far","pass":"pw","name":"x","verbose":false}|`)
+		harness.AwaitLog(t, srv, `User "far" (Proxy Required)`)
+	}
+}

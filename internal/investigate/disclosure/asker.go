@@ -5,6 +5,7 @@
 //	content: subjects, filters, ids, quoted text    whoever may read the messages
 //	the account's clients, servers and rules        its own users, unless a tracing domain hides them
 //	the sender of a message                         whoever sees both content and clients
+//	other users' names in the records of drops      whoever may also ask for the account's connections
 //	payloads, and the clients of other accounts     no user of the account
 //
 // The operator, who has the system account or the monitoring port, sees all but payloads and redacted headers. Only the operator

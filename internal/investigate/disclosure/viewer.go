@@ -146,6 +146,32 @@ func RemoveOtherAccounts(e *drops.Entry) {
 	}
 }
 
+// connectionsRequest is the request that tells a user the connections of its account, with their users.
+const connectionsRequest = "$SYS.REQ.ACCOUNT.PING.CONNZ"
+
+// RemoveOtherUsers removes the names of other users from a, unless the viewer may ask for the account's connections. A
+// subscriber does not learn them, and a user without a password logs in by its name alone. own is the viewer's connection.
+func (v *Viewer) RemoveOtherUsers(a *drops.Answer, own *drops.Party) {
+	if v.Requests.MayPublish([]byte(connectionsRequest)) {
+		return
+	}
+	hideUser := func(p *drops.Party) *drops.Party {
+		if p == nil || p.User == own.User {
+			return p
+		}
+		hidden := *p // the history shares p
+		hidden.User = ""
+		return &hidden
+	}
+	for i := range a.Drops {
+		e := &a.Drops[i]
+		e.From, e.To = hideUser(e.From), hideUser(e.To)
+	}
+	if s := a.Absence.Subscriber; s != nil {
+		s.Party = *hideUser(&s.Party)
+	}
+}
+
 // FilterOpaque removes from the records of an opaque tracing domain what it hides from the viewer. client is nil unless the viewer
 // is a client of the domain. [D-7]
 func (v *Viewer) FilterOpaque(a *drops.Answer, domain string, client *drops.Party) {

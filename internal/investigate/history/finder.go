@@ -154,6 +154,7 @@ func (f *Finder) answerClient(c *core.Conn, g *core.Grant, q *query, settings *S
 	r.leaveDomain(settings.TraceDomain, c.DescribeForDrop(), v)
 	a := &r.Outside
 	v.Filter(a, &q.Query)
+	v.RemoveOtherUsers(a, c.DescribeForDrop())
 	a.Restricted = a.Restricted || g.Permissions != nil
 	a.HasLeafnode = !g.Account.HidesTopology() && len(g.Account.EstablishedLeafnodes()) > 0
 	keepNewest(a, q.Limit)
@@ -211,6 +212,10 @@ func (f *Finder) answerLink(c *core.Conn, q *query, v *disclosure.Viewer) *repor
 	}
 	v.Filter(&r.Inside, &q.Query)
 	v.Filter(&r.Outside, &q.Query)
+	if c.Kind().IsLeafnode() && !c.Kind().IsSpoke() {
+		v.RemoveOtherUsers(&r.Inside, c.DescribeForDrop())
+		v.RemoveOtherUsers(&r.Outside, c.DescribeForDrop())
+	}
 	return r
 }
 
