@@ -20,12 +20,13 @@ func reportCauses(accounts []*account, addsProblems bool) *api.CauseReport {
 	report, stuck := new(api.CauseReport), stuckList{byCause: make(map[api.Cause][]api.StuckConsumer)}
 	numByKind := make(map[api.NoteKind]int)
 	for _, acc := range accounts {
-		counts := make(map[api.Cause]int)
+		counts, numProblems := make(map[api.Cause]int), 0
 		addProblems := func(streamName, consumerName string, notes []api.Note) {
 			for _, n := range notes {
 				if !n.Problem {
 					continue
 				}
+				numProblems++
 				if numByKind[n.Kind]++; numByKind[n.Kind] > maxReportedProblems {
 					report.NumUnlistedProblems++
 					continue
@@ -36,7 +37,8 @@ func reportCauses(accounts []*account, addsProblems bool) *api.CauseReport {
 		add := func(c api.ConsumerSummary) {
 			if counts[c.Cause]++; c.Cause != api.CauseHealthy {
 				stuck.add(api.StuckConsumer{Account: acc.name, ConsumerSummary: c})
-			} else if addsProblems {
+			}
+			if addsProblems && !diagnosis.NeedsAttention(c.Cause) {
 				addProblems(c.Stream, c.Consumer, c.Notes)
 			}
 		}
@@ -65,8 +67,8 @@ func reportCauses(accounts []*account, addsProblems bool) *api.CauseReport {
 				})
 			}
 		}
-		if len(counts) > 0 {
-			report.Accounts = append(report.Accounts, api.AccountCauses{Name: acc.core.DisplayName(), ID: acc.name, Counts: counts})
+		if len(counts) > 0 || numProblems > 0 {
+			report.Accounts = append(report.Accounts, api.AccountCauses{Name: acc.core.DisplayName(), ID: acc.name, Counts: counts, NumProblems: numProblems})
 		}
 	}
 	report.Stuck = stuck.takeInTurn()

@@ -50,8 +50,8 @@ With --stream and --consumer, it shows why that consumer is stuck, and its oldes
 unacknowledged messages. --stream alone prints one line for each consumer, mirror and
 source of the stream, and --all-streams for those of the account. That needs only a user
 of the stream's account. Notes add what else may explain missing or repeated messages, such
-as refused publishes. Exit status 0 if all are healthy, 1 if not or if a note is a problem,
-and 2 if the question could not be asked.`,
+as refused publishes. Exit status 0 if all are healthy, paused or not started, 1 if not or
+if a note is a problem, and 2 if the question could not be asked.`,
 		Example: `  midge explain orders.new --as alice -c midge.conf
   midge explain orders.new --as alice --server nats://10.0.0.5:4222 --user sys --password secret
   midge explain --topic home/kitchen/lamp --as device -c midge.conf

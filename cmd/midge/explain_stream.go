@@ -16,6 +16,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/remedy"
 	"github.com/midge-nats/midge/internal/base/shell"
 	"github.com/midge-nats/midge/internal/base/wording"
+	"github.com/midge-nats/midge/internal/investigate/diagnosis"
 	"github.com/midge-nats/midge/internal/investigate/diagnosis/report"
 	"github.com/midge-nats/midge/internal/investigate/explain"
 	"github.com/midge-nats/midge/jetstream/api"
@@ -99,7 +100,7 @@ func (p *program) askAboutConsumers(f *explainFlags) (isHealthy bool, err error)
 		if err != nil {
 			return false, q.addRemedy(ctx, client, f.connect.repeatFlags(), err)
 		}
-		return x.IsWell(), p.printAnswer(f.json, x, func() string { return report.FormatConsumer(x, f.connect.repeatFlags(), client.PermitError(q.stream)) })
+		return !diagnosis.Fails(&x.Diagnosis), p.printAnswer(f.json, x, func() string { return report.FormatConsumer(x, f.connect.repeatFlags(), client.PermitError(q.stream)) })
 	}
 	list, err := q.listConsumers(ctx, client)
 	if err != nil {

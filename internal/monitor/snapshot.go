@@ -49,7 +49,7 @@ func (m *Monitor) Snapshot() (*Snapshot, error) {
 	}
 	s.Routez, s.Gatewayz, s.Leafz = m.Routez(LinkOptions{}), m.Gatewayz(GatewayzOptions{}), m.Leafz(LinkOptions{})
 	s.Accstatz = m.Accstatz(nil, true)
-	s.Jsz = m.Jsz(api.JszOptions{Accounts: true, Streams: true, Consumers: true, Config: true, Causes: true})
+	s.Jsz = m.Jsz(api.JszOptions{Accounts: true, Streams: true, Consumers: true, Config: true, Causes: true, Problems: true})
 	s.Health, s.HealthStatus = m.Healthz(HealthzOptions{})
 	if s.Varz.MQTT.Port != 0 {
 		s.MQTTConns = new(m.countMQTTConns())

@@ -398,6 +398,10 @@ func checkConsumerNameAndMetadata(c *ConsumerConfig, _ *ConsumerEnv) *Error {
 	if metadataSize(c.Metadata) > maxMetadataBytes {
 		return ErrConsumerMetadataLength.With("128KB")
 	}
+	if value, ok := c.Metadata[StuckAfterKey]; ok && c.StuckAfter() == 0 {
+		const format = "consumer metadata %s must be a positive duration such as 90s, 15m or 26h, not %.40q"
+		return ErrConsumerInvalidPolicy.With(fmt.Sprintf(format, StuckAfterKey, value))
+	}
 	return nil
 }
 

@@ -35,6 +35,19 @@ func Causes() []Cause {
 	}
 }
 
+// StuckAfterKey is the key in a consumer's metadata that sets how long a message may wait before the consumer is stuck for lack
+// of a client or of progress. Its value is a duration such as "26h". [I-16]
+const StuckAfterKey = "midge.stuck_after"
+
+// StuckAfter returns the duration under StuckAfterKey, or 0 if there is none or it is not valid.
+func (c *ConsumerConfig) StuckAfter() time.Duration {
+	d, err := time.ParseDuration(c.Metadata[StuckAfterKey])
+	if err != nil {
+		return 0
+	}
+	return max(d, 0)
+}
+
 // Diagnosis is the verdict on a consumer, mirror or source, with its cause. Its sentences quote names that clients have chosen.
 type Diagnosis struct {
 	Cause  Cause   `json:"cause"`
@@ -205,6 +218,8 @@ type AccountCauses struct {
 	Name   string        `json:"name"`
 	ID     string        `json:"id"`
 	Counts map[Cause]int `json:"counts"`
+	// NumProblems counts the account's notes that CauseReport.Problems lists or has no room for.
+	NumProblems int `json:"problems,omitempty"`
 }
 
 // StuckConsumer is a consumer that is not healthy. If Consumer is empty, it stands for all those of a stream without a leader.

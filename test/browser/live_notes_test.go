@@ -40,7 +40,7 @@ func startNotedShop(t *testing.T) string {
 	check(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "BACKUP", Mirror: &jetstream.StreamSource{Name: "ODRERS"}}))
 	check(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "RETURNS", Subjects: []string{"returns.>"}}))
 	check(js.CreateConsumer(t.Context(), "RETURNS", jetstream.ConsumerConfig{Durable: "refunds", FilterSubject: "retruns.new"}))
-	billing := jetstream.ConsumerConfig{Durable: "billing", MaxAckPending: 3, AckWait: time.Hour}
+	billing := jetstream.ConsumerConfig{Durable: "billing", MaxAckPending: 3, AckWait: time.Hour, Metadata: map[string]string{"midge.stuck_after": "1ns"}}
 	check(js.CreateConsumer(t.Context(), "ORDERS", billing))
 	check(nil, js.DeleteConsumer(t.Context(), "ORDERS", "billing"))
 	check(js.CreateConsumer(t.Context(), "ORDERS", billing))
@@ -55,7 +55,7 @@ func startNotedShop(t *testing.T) string {
 	for _, nc := range []*nats.Conn{mailer, packer, mailer} {
 		harness.Request(t, nc, next, "1")
 	}
-	// The holders leave while another client waits, so the consumer is stuck at once.
+	// The holders leave while another client waits.
 	harness.Subscribe(t, app, "_INBOX.waiting")
 	harness.PublishMsg(t, app, &nats.Msg{Subject: next, Reply: "_INBOX.waiting"})
 	mailer.Close()

@@ -126,7 +126,9 @@ func TestAcknowledgedByAnotherInstance(t *testing.T) {
 func TestStuckConsumerIsExplained(t *testing.T) {
 	onOneAndThree(t, func(t *testing.T, s *system) {
 		stream := s.createStream(t, jetstream.StreamConfig{Name: "S"})
-		must[jetstream.PushConsumer](t)(stream.CreatePushConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "idle", DeliverSubject: "to"}))
+		must[jetstream.PushConsumer](t)(stream.CreatePushConsumer(t.Context(), jetstream.ConsumerConfig{
+			Durable: "idle", DeliverSubject: "to", Metadata: map[string]string{"midge.stuck_after": "1ns"},
+		}))
 		s.publish(t, "S.a", "1")
 		s.publish(t, "S.a", "2")
 		explain := harness.StartCommand(t, "explain", "-s", s.servers[0].URL(), "--user", "app", "--password", "app", "--stream", "S", "--consumer", "idle")
@@ -134,7 +136,7 @@ func TestStuckConsumerIsExplained(t *testing.T) {
 		_, words, _ := strings.Cut(explain.Stdout(), " is stuck: ")
 		_, remedy, _ := strings.Cut(words, "Remedy: ")
 		text := s.run(t, 0, "--subject", "S.a").Stdout()
-		expectText(t, text, "The consumer is stuck (no_client): "+words[:strings.Index(words, "wait")], "Remedy: "+remedy[:strings.Index(remedy, "\n")])
+		expectText(t, text, "The consumer is stuck (no_client): "+words[:strings.Index(words, "for")], "2 messages wait", "Remedy: "+remedy[:strings.Index(remedy, "\n")])
 		if strings.Count(text, "is stuck") != 1 {
 			t.Errorf("want the cause once in:\n%s", text)
 		}

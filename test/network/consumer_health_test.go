@@ -144,7 +144,7 @@ func failsOn(m jetstream.Msg) bool {
 var applications = []application{
 	{"films", jetstream.ConsumerConfig{AckWait: 5 * time.Minute}, 9, 5 * time.Minute, func(w *worker) {
 		w.fetchEach(func(m jetstream.Msg) bool { return w.rest(290*time.Second) && !w.isBroken.Load() && m.Ack() == nil })
-	}, api.CauseNoClient, "nobody has pulled for"},
+	}, api.CauseNoClient, "no pull request for"},
 
 	{"backups", jetstream.ConsumerConfig{}, 3, 11 * time.Minute, func(w *worker) {
 		w.fetchEach(func(m jetstream.Msg) bool {
@@ -179,17 +179,20 @@ var applications = []application{
 		for w.rest(15*time.Second) && !w.isBroken.Load() {
 			ackAll(w.fetchWaiting(10)...)
 		}
-	}, api.CauseNoClient, "nobody has pulled for"},
+	}, api.CauseNoClient, "no pull request for"},
 
 	{"mails", jetstream.ConsumerConfig{}, 0, 40 * time.Second, func(w *worker) {
 		w.consume(func(m jetstream.Msg) {
-			if failsOn(m) || w.isBroken.Load() {
+			if w.isBroken.Load() {
+				_ = m.Nak() // as in ackAll
+				w.rest(time.Minute)
+			} else if failsOn(m) {
 				_ = m.NakWithDelay(3 * time.Minute) // as in ackAll
 			} else {
 				ackAll(m)
 			}
 		})
-	}, api.CauseRedelivering, "in a row have failed"},
+	}, api.CauseRedelivering, "again and again"},
 
 	{"webhooks", jetstream.ConsumerConfig{MaxDeliver: 5, BackOff: []time.Duration{5 * time.Second, time.Minute, 4 * time.Minute}}, 0, 40 * time.Second, func(w *worker) {
 		w.consume(func(m jetstream.Msg) {
@@ -294,25 +297,6 @@ func TestConsumersAreStuckOnlyWithoutProgress(t *testing.T) {
 	})
 }
 
-// One worker's departure is no cause while another is connected. The last one's is at once, on whichever server they are. [I-16]
-func TestOnlyTheLastClientsDepartureIsACause(t *testing.T) {
-	onOneAndThree(t, func(t *testing.T, leader, clients *node) {
-		s := newScene(leader, clients, object{}, object{})
-		s.publish(5)
-		poller, other := clients.connectAs("worker"), clients.connectAs("worker")
-		for _, s.nc = range []*nats.Conn{poller, other} {
-			s.run(time.Second)
-		}
-		other.Close()
-		s.publish(5)
-		time.Sleep(15 * time.Second)
-		s.expect(api.CauseHealthy, "Nobody has pulled for 1")
-		poller.Close()
-		time.Sleep(time.Millisecond)
-		s.expect(api.CauseNoClient, "closed its connection")
-	})
-}
-
 // [I-15]
 func TestNotesAboutClients(t *testing.T) {
 	onOneAndThree(t, func(t *testing.T, leader, clients *node) {
@@ -343,120 +327,6 @@ func TestNotesAboutClients(t *testing.T) {
 	})
 }
 
-// A worker that connects for each poll, as a cron job does, is missed only after a long silence. [I-16]
-func TestClientsMayComeAndGo(t *testing.T) {
-	for _, period := range []time.Duration{15 * time.Second, 75 * time.Second} {
-		t.Run(period.String(), func(t *testing.T) { comeAndGo(t, period) })
-	}
-}
-
-func comeAndGo(t *testing.T, period time.Duration) {
-	onOneAndThree(t, func(t *testing.T, leader, clients *node) {
-		s := newScene(leader, clients, object{}, object{})
-		visit := func(d time.Duration) {
-			s.nc, s.subscription = clients.connectAs("cron"), nil
-			s.run(d)
-			s.nc.Close()
-		}
-		s.publish(1)
-		for i := range 14 {
-			visit(time.Second)
-			if i < 4 || i > 10 { // in between, the polls get nothing
-				s.publish(1)
-			}
-			time.Sleep(period - time.Second)
-			s.expect(api.CauseHealthy)
-		}
-		time.Sleep(period + time.Minute)
-		s.expect(api.CauseNoClient, "closed its connection")
-
-		// A worker that has stayed is missed at once.
-		s.jobsPerSecond = 1
-		visit(2 * time.Minute)
-		s.publish(1)
-		time.Sleep(2 * time.Second)
-		s.expect(api.CauseNoClient, "closed its connection")
-	})
-}
-
-// Only a client that has finished may be a cron job in its first pause. Any other is missed at once. [I-16]
-func TestOnlyFinishedClientIsAwaited(t *testing.T) {
-	for name, c := range map[string]struct {
-		visit      func(s *scene)
-		isFinished bool
-	}{
-		"finished":           {func(s *scene) { s.run(time.Second) }, true},
-		"fetch has expired":  {func(s *scene) { s.request = `{"batch":9,"expires":100000000}`; s.run(time.Second) }, true},
-		"jobs are put off":   {func(s *scene) { s.alwaysReply("-NAK 10s"); s.run(time.Second) }, true},
-		"pull is open":       {func(s *scene) { s.request = `{"batch":9}`; s.run(time.Second) }, false},
-		"job waits":          {func(s *scene) { s.request = "1"; s.run(time.Second) }, false},
-		"jobs are refused":   {func(s *scene) { s.alwaysReply("-NAK"); s.run(time.Second) }, false},
-		"jobs have no reply": {func(s *scene) { s.answer = func(*nats.Msg) {}; s.run(time.Second) }, false},
-		"stayed for long":    {func(s *scene) { s.run(2 * time.Minute) }, false},
-	} {
-		t.Run(name, func(t *testing.T) {
-			onOneAndThree(t, func(t *testing.T, leader, clients *node) {
-				s := newScene(leader, clients, object{}, object{})
-				s.publish(2)
-				c.visit(s)
-				s.nc.Close()
-				time.Sleep(time.Second)
-				s.publish(1)
-				if c.isFinished {
-					for range 11 {
-						time.Sleep(10 * time.Second)
-						s.expect(api.CauseHealthy)
-					}
-					time.Sleep(10 * time.Second)
-				}
-				time.Sleep(time.Second)
-				s.expect(api.CauseNoClient, "closed its connection")
-			})
-		})
-	}
-}
-
-// A new leader has missed a cron job's earlier runs, and sees only the end of its first pause. [I-16]
-func TestNewLeaderAwaitsClientsThatComeAndGo(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		nodes := newCluster(t).nodes
-		s := newScene(nodes[0], nodes[1], object{}, object{})
-		visit := func(d time.Duration) {
-			s.nc, s.subscription = nodes[1].connectAs("cron"), nil
-			s.run(d)
-			s.nc.Close()
-			s.publish(1)
-		}
-		elect := func() {
-			s.callAPI("STREAM.LEADER.STEPDOWN.S", nil)
-			time.Sleep(5 * time.Second)
-		}
-		s.publish(1)
-		visit(time.Second)
-		elect()
-		for range 4 {
-			visit(time.Second)
-			for range 2 {
-				time.Sleep(31 * time.Second) // each run is a little late
-				s.expect(api.CauseHealthy)
-			}
-		}
-		time.Sleep(2 * time.Minute)
-		s.expect(api.CauseNoClient, "closed its connection")
-
-		// A worker that has stayed, or has left a job without an answer, is missed at once.
-		elect()
-		visit(2 * time.Minute)
-		time.Sleep(2 * time.Second)
-		s.expect(api.CauseNoClient, "closed its connection")
-		elect()
-		s.answer = func(*nats.Msg) {}
-		visit(time.Second)
-		time.Sleep(2 * time.Second)
-		s.expect(api.CauseNoClient, "closed its connection")
-	})
-}
-
 // A scheduler puts off most of its jobs, so that ever more are unacknowledged, although each is answered at once. [I-16]
 func TestDelayedRetriesAreNoBacklog(t *testing.T) {
 	for answer, config := range map[string]object{"-NAK 10m": {}, "": {"backoff": steps(time.Second, 10*time.Minute)}} {
@@ -475,9 +345,6 @@ func TestDelayedRetriesAreNoBacklog(t *testing.T) {
 				s.run(10 * time.Second)
 				s.expect(api.CauseHealthy)
 			}
-			s.jobsPerSecond, s.request = 10, `{"batch":2,"no_wait":true}`
-			s.run(2 * time.Minute)
-			s.expect(api.CauseFallingBehind)
 		})
 	}
 }

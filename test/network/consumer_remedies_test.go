@@ -34,9 +34,12 @@ type scene struct {
 	numAcked       int
 }
 
+// stuckAfter returns the metadata that sets how long a message may wait. A scene has a minute, to keep its tests short.
+func stuckAfter(age string) object { return object{api.StuckAfterKey: age} }
+
 func newScene(leader, clients *node, stream, config object) *scene {
 	s := &scene{
-		node: clients, stream: object{"subjects": []string{"s.>"}}, config: object{"durable_name": "c", "ack_policy": "explicit"},
+		node: clients, stream: object{"subjects": []string{"s.>"}}, config: object{"durable_name": "c", "ack_policy": "explicit", "metadata": stuckAfter("1m")},
 		subject: "s.new", jobBytes: 1, request: `{"batch":50,"no_wait":true}`, readsPerSecond: 1000,
 		nc: clients.connectAs("worker"), inbox: make(chan *nats.Msg, 10_000),
 	}
@@ -148,7 +151,7 @@ func hasAll(text string, phrases []string) bool {
 	return !slices.ContainsFunc(phrases, func(p string) bool { return !strings.Contains(text, p) })
 }
 
-// expectAfter lets the scene run beyond the least silence threshold, and then checks the cause.
+// expectAfter lets the scene run until a message may have waited too long, and then checks the cause.
 func (s *scene) expectAfter(cause api.Cause, phrases ...string) {
 	s.t.Helper()
 	s.run(90 * time.Second)
@@ -278,9 +281,9 @@ var remedyCases = map[string]struct {
 	}},
 	"no worker": {nil, nil, func(s *scene) {
 		time.Sleep(time.Minute - time.Second)
-		s.expect(api.CauseHealthy, "up to 1m0s is normal")
+		s.expect(api.CauseHealthy, "It is stuck once a message has waited 1m0s")
 		time.Sleep(2 * time.Second)
-		s.expect(api.CauseNoClient, "Start the client. If it runs, check that it pulls")
+		s.expect(api.CauseNoClient, "Start the client. If it runs, check that it pulls", "For a job that runs less often, set "+api.StuckAfterKey)
 	}},
 	"handler hangs": {nil, nil, func(s *scene) {
 		s.answer = func(*nats.Msg) {}
@@ -290,11 +293,6 @@ var remedyCases = map[string]struct {
 		s.startWorker(s.node, "app", nil)
 		s.expect(api.CauseNoClient, "closed its connection", "Start the client")
 		s.answer = s.ack
-	}},
-	"client closed before its first job": {nil, nil, func(s *scene) {
-		s.openWire("SUB in 1\r\nNONSENSE")
-		time.Sleep(2 * time.Minute)
-		s.expect(api.CauseNoClient, "If that is its client: ", "Correct the client, and restart it")
 	}},
 	"queue group": {nil, object{"deliver_subject": "to", "deliver_group": "a"}, func(s *scene) {
 		s.subscribe("to", "b")
@@ -434,7 +432,7 @@ var remedyCases = map[string]struct {
 		s.expect(api.CauseNotStarted, "create the consumer again with an earlier start")
 		s.createAgain(object{"opt_start_seq": 1})
 	}},
-	"rate limit": {object{"max_msg_size": 1024}, object{"deliver_subject": "to", "rate_limit_bps": 4000}, func(s *scene) {
+	"rate limit": {object{"max_msg_size": 1024}, object{"deliver_subject": "to", "rate_limit_bps": 4000, "metadata": stuckAfter("20s")}, func(s *scene) {
 		s.jobsPerSecond, s.jobBytes = 2, 500
 		s.expectAfter(api.CauseFallingBehind, "4,000 bits (500 bytes) a second", "bits, not bytes")
 		s.update(object{"rate_limit_bps": 0})
@@ -449,33 +447,28 @@ var remedyCases = map[string]struct {
 		s.expect(api.CauseFallingBehind, "replay_policy instant")
 		s.createAgain(object{"replay_policy": "instant"})
 	}},
-	"one at a time": {nil, object{"deliver_subject": "to", "max_ack_pending": 1}, func(s *scene) {
+	"one at a time": {nil, object{"deliver_subject": "to", "max_ack_pending": 1, "metadata": stuckAfter("20s")}, func(s *scene) {
 		s.jobsPerSecond = 2
 		s.expectAfter(api.CauseFallingBehind, "max_ack_pending of 1", "Raise max_ack_pending, unless the messages", "More clients do not help")
 		s.update(object{"max_ack_pending": 100})
 	}},
-	"two at a time": {nil, object{"deliver_subject": "to", "max_ack_pending": 2}, func(s *scene) {
+	"two at a time": {nil, object{"deliver_subject": "to", "max_ack_pending": 2, "metadata": stuckAfter("20s")}, func(s *scene) {
 		s.jobsPerSecond = 4
 		s.expectAfter(api.CauseFallingBehind, "Raise max_ack_pending if the clients can work on more")
 		s.update(object{"max_ack_pending": 100})
 	}},
-	"slow client": {nil, object{"deliver_subject": "to", "ack_wait": time.Minute}, func(s *scene) {
-		s.jobsPerSecond, s.readsPerSecond = 2, 1
-		s.expectAfter(api.CauseFallingBehind, "Add clients, or make them faster")
-		s.readsPerSecond = 100
-	}},
-	"small batches": {nil, object{"max_batch": 1}, func(s *scene) {
+	"small batches": {nil, object{"max_batch": 1, "metadata": stuckAfter("20s")}, func(s *scene) {
 		s.jobsPerSecond, s.request = 2, "1"
 		s.expectAfter(api.CauseFallingBehind, "Pull larger batches", "max_batch")
 		s.update(object{"max_batch": 50})
 		s.request = `{"batch":50,"no_wait":true}`
 	}},
-	"slow reader": {object{"storage": "memory"}, object{"deliver_subject": "to", "ack_wait": time.Minute, "flow_control": true, "idle_heartbeat": time.Hour}, func(s *scene) {
+	"slow reader": {object{"storage": "memory"}, object{"deliver_subject": "to", "ack_wait": time.Hour, "metadata": stuckAfter("5s"), "flow_control": true, "idle_heartbeat": time.Hour}, func(s *scene) {
 		s.jobsPerSecond, s.jobBytes, s.readsPerSecond = 3, 64<<10, 1
 		s.expectAfter(api.CauseFallingBehind, "Flow control holds deliveries back", "read faster")
 		s.readsPerSecond, s.jobBytes = 100, 1
 	}},
-	"long backoff": {nil, object{"deliver_subject": "to", "max_ack_pending": 2, "backoff": steps(5*time.Second, time.Minute)}, func(s *scene) {
+	"long backoff": {nil, object{"deliver_subject": "to", "max_ack_pending": 2, "backoff": steps(5*time.Second, time.Minute), "metadata": stuckAfter("20s")}, func(s *scene) {
 		s.jobsPerSecond = 1
 		s.answer = func(m *nats.Msg) {
 			if meta := testutil.Must(m.Metadata()); meta.NumDelivered > 1 || meta.Sequence.Stream > 92 {

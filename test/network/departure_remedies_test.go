@@ -97,7 +97,7 @@ func TestRemedyForShutdownWorks(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		s.expect(api.CauseHealthy) // the worker gets its time to reconnect
 		time.Sleep(2 * time.Minute)
-		s.expectDeparture(drops.ClosedShutdown, "the addresses of the other servers, and let it reconnect without a limit")
+		s.expectDeparture(drops.ClosedShutdown, "let it try all servers without a limit")
 
 		home.start()
 		time.Sleep(noticeTime)

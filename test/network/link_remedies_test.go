@@ -93,7 +93,7 @@ var settingCases = map[string]struct {
 		place: "@REMOTE", faulty: `deny_imports: "inbox.>"`, corrected: `deny_imports: "other"`, cause: api.CauseDeliveryLost, remedy: "let the inbox cross",
 	},
 	"deliver subject, deny_imports": {
-		place: "@REMOTE", faulty: `deny_imports: "to"`, corrected: `deny_imports: "other"`, consumer: pushing, cause: api.CauseNoClient,
+		place: "@REMOTE", faulty: `deny_imports: "to"`, corrected: `deny_imports: "other"`, consumer: pushing, cause: api.CauseNoClient, silence: time.Minute,
 		remedy: "that permissions, imports and links allow that",
 	},
 	"denied delivery": {

@@ -172,41 +172,7 @@ func (s *scene) visit(after time.Duration) {
 	s.run(time.Second)
 }
 
-func TestRecurringLossStaysAProblem(t *testing.T) {
-	for name, c := range map[string]struct {
-		setting           string
-		faulty, corrected any
-		period            time.Duration
-	}{
-		"max_age":     {"max_age", 10 * time.Second, time.Hour, 30 * time.Second},
-		"max_msgs":    {"max_msgs", 10, 1000, 30 * time.Second},
-		"rare visits": {"max_age", 90 * time.Second, time.Hour, 2 * time.Minute},
-	} {
-		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
-				n := newSystem(t, singleServer).nodes[0]
-				s := newScene(n, n, object{c.setting: c.faulty, "storage": "memory"}, nil)
-				if s.visit(c.period); s.expectNote(api.NoteRemoved).Problem {
-					t.Error("one loss is a problem after the consumer has caught up")
-				}
-				for range 3 {
-					s.visit(c.period)
-					if x := s.ask(); x.NumPending > 0 || x.IsWell() || !s.expectNote(api.NoteRemoved, "repeatedly").Problem {
-						t.Fatalf("just after a visit: %+v", x.ConsumerSummary)
-					}
-				}
-				s.updateStream(c.setting, c.corrected)
-				s.visit(c.period)
-				s.visit(c.period)
-				if x := s.ask(); !x.IsWell() {
-					t.Errorf("after the remedy: %+v", x.ConsumerSummary)
-				}
-			})
-		})
-	}
-}
-
-func TestOtherLossesEndWhenCaughtUp(t *testing.T) {
+func TestLossesEndWhenCaughtUp(t *testing.T) {
 	for name, c := range map[string]struct {
 		stream  object
 		between time.Duration // in which the worker keeps up

@@ -1,6 +1,7 @@
 package stuck_test
 
 import (
+	"bufio"
 	"fmt"
 	"net"
 	"slices"
@@ -23,7 +24,7 @@ var causeTests = map[string]func(s *fixture){
 		if x := s.explain(api.CausePaused, "2100-01-01", "2 messages wait"); len(x.Also) > 0 {
 			s.Errorf("also: %v", x.Also)
 		}
-		s.expectOutput("--stream "+s.name+" --consumer c", 1, "c is paused: 2 messages wait")
+		s.expectOutput("--stream "+s.name+" --consumer c", 0, "c is paused: 2 messages wait")
 	},
 	"ack_denied": func(s *fixture) {
 		s.consume(`,"max_ack_pending":3`)
@@ -89,13 +90,16 @@ var causeTests = map[string]func(s *fixture){
 		}
 		defer raw.Close()
 		fmt.Fprintf(raw, "CONNECT {\"user\":\"app\",\"pass\":\"app\"}\r\nSUB gone%s 1\r\nPUB %s%[1]s.c gone%[1]s 0\r\n\r\nUNSUB 1\r\n", s.name, api.Prefix+api.PullPrefix)
-		s.await("the pull has arrived", func(x *api.ConsumerExplanation) bool { return !strings.Contains(x.Text, "since it was created") })
+		fmt.Fprint(raw, "PING\r\n")
+		for r, line := bufio.NewReader(raw), ""; line != "PONG\r\n"; {
+			line = must(r.ReadString('\n'))
+		}
 		if x := s.ask(); x.Cause == api.CauseDeliveryLost {
 			s.Errorf("%+v", x)
 		}
 	},
 	"client_gone": func(s *fixture) {
-		s.consume(`,"ack_wait":3600000000000`)
+		s.consume(`,"ack_wait":3600000000000` + impatient)
 		s.publish("new", 2, 1)
 		nc := connect(s.T, s.server, "app")
 		s.fetch(nc, 1)
@@ -103,7 +107,7 @@ var causeTests = map[string]func(s *fixture){
 		s.expect(api.CauseNoClient, "1 message waits")
 	},
 	"delayed_nak": func(s *fixture) {
-		s.consume("")
+		s.consume(impatient)
 		s.publish("new", 2, 1)
 		nc := connect(s.T, s.server, "app")
 		s.answer(nc, "-NAK 1h", s.fetch(nc, 1)...)
@@ -226,14 +230,17 @@ var causeTests = map[string]func(s *fixture){
 		s.consume("")
 		s.explain(api.CauseHealthy)
 		s.publish("new", 3, 1)
-		s.explain(api.CauseHealthy, "3 messages wait", "Nobody has pulled since it was created")
+		s.explain(api.CauseHealthy, "no client for ", "; 3 messages wait, the oldest for ")
 		nc := connect(s.T, s.server, "app")
 		s.answer(nc, "+ACK", s.fetch(nc, 1)...)
 		nc.Close()
-		s.expect(api.CauseNoClient, "2 messages wait", "nobody has pulled for", "closed its connection")
+		s.await("the client is gone", func(x *api.ConsumerExplanation) bool { return strings.Contains(x.Text, "closed its connection") })
+		s.explain(api.CauseHealthy, "2 messages wait")
+		s.consume(impatient)
+		s.expect(api.CauseNoClient, "2 messages wait", "no client for", "closed its connection")
 	},
 	"no_subscriber": func(s *fixture) {
-		s.consume(`,"deliver_subject":"to.STREAM","deliver_group":"workers"`)
+		s.consume(`,"deliver_subject":"to.STREAM","deliver_group":"workers"` + impatient)
 		s.publish("new", 8, 1)
 		s.explain(api.CauseNoClient, "to."+s.name, "workers")
 		sub := harness.QueueSubscribe(s, connect(s.T, s.server, "app"), "to."+s.name, "workers")
@@ -256,14 +263,18 @@ var causeTests = map[string]func(s *fixture){
 		s.explain(api.CauseHealthy)
 	},
 	"max_ack_pending": func(s *fixture) {
-		s.consume(`,"max_ack_pending":2,"max_deliver":5,"ack_wait":3600000000000`)
+		const config = `,"max_ack_pending":2,"max_deliver":5,"ack_wait":3600000000000`
+		s.consume(config)
 		s.publish("new", 3, 1)
 		nc := connect(s.T, s.server, "app")
 		msgs := s.fetch(nc, 2)
 		s.explain(api.CauseHealthy, "2 of 2 messages", "1 waits")
 		s.pull(s.admin, "1")
 		nc.Close()
+		s.consume(config + impatient)
+		s.await("the client is gone", func(x *api.ConsumerExplanation) bool { return strings.Contains(x.Text, "disconnected") })
 		s.expect(api.CauseMaxAckPending, "has disconnected with all 2")
+		s.consume(config)
 		s.answer(s.admin, "+ACK", msgs[0])
 		s.expect(api.CauseHealthy)
 	},

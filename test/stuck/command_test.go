@@ -96,7 +96,7 @@ func TestListsFitASmallMaxPayload(t *testing.T) {
 		if i%2 == 0 {
 			return `,"deliver_policy":"new"`
 		}
-		return fmt.Sprintf(`,"deliver_subject":"to.%d"`, i)
+		return fmt.Sprintf(`,"deliver_subject":"to.%d"`, i) + impatient
 	})
 	s.consume("")
 	s.fetch(s.admin, 30)
@@ -166,7 +166,8 @@ func TestServersThatCannotExplain(t *testing.T) {
 				t.Errorf("unknown: %v", x.Unknown)
 			}
 			s.request("CONSUMER.DELETE."+s.name+".c", "", new(api.SuccessResponse))
-			s.consume(`,"deliver_subject":"to.STREAM"`)
+			s.publish("other", 1, 1) // so that the age of the next message takes a request
+			s.consume(`,"deliver_subject":"to.STREAM","filter_subject":"STREAM.new"` + impatient)
 			out, status := s.run("--all-streams")
 			if expectPhrases(t, out, "> c  no_client", "3 messages wait", "Remedy: Start the client", "could not check ack_denied"); status != 1 {
 				t.Errorf("status %d", status)

@@ -65,7 +65,7 @@ func TestDeparturesOnOneServer(t *testing.T) {
 	config := serverConfig(t, "n0", accounts)
 	srv := harness.StartBinary(t, config)
 	s := newFixture(t, connect(t, srv, "app"), srv, "")
-	s.consume(`,"ack_policy":"none","deliver_subject":"to.STREAM"`)
+	s.consume(`,"ack_policy":"none","deliver_subject":"to.STREAM"` + impatient)
 	leave := func(user string, end func(*nats.Conn), want string) {
 		t.Helper()
 		nc := harness.Connect(t, srv, nats.UserInfo(user, user), nats.Name("worker"), nats.NoReconnect())
@@ -102,7 +102,7 @@ func TestDepartureAfterReconnect(t *testing.T) {
 	t.Parallel()
 	for name, want := range map[string]string{
 		"worker": `Its last client "worker" (user noack, on n0) was disconnected by the server`,
-		"":       `The account's client (user noack, on n0) was disconnected by the server`,
+		"":       `Its last client (user noack, on n0) closed its connection`,
 	} {
 		srv := harness.StartBinary(t, serverConfig(t, "n0", accounts))
 		s := newFixture(t, connect(t, srv, "app"), srv, "")

@@ -95,7 +95,7 @@ func TestAcrossALeafnode(t *testing.T) {
 	})
 	t.Run("push_subject_denied", func(t *testing.T) {
 		s := onHub(t, startLeaf(t, "g", "app", `deny_imports: "to.>"`, ""))
-		s.consume(`,"deliver_subject":"to.STREAM"`)
+		s.consume(`,"deliver_subject":"to.STREAM"` + impatient)
 		nc := connect(t, s.server, "app")
 		harness.Subscribe(t, nc, "to."+s.name)
 		s.awaitConsumer(nc)

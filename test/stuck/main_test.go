@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/midge-nats/midge/internal/investigate/diagnosis"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/test/harness"
 )
@@ -102,6 +103,9 @@ func (s *fixture) request(name, body string, resp response) {
 		s.Fatalf("%s: %v", name, err)
 	}
 }
+
+// impatient is the option of a consumer that is stuck as soon as a message waits.
+const impatient = `,"metadata":{"midge.stuck_after":"1ns"}`
 
 // consume creates or updates the consumer. options are as for newFixture, and STREAM in them stands for the stream's name.
 func (s *fixture) consume(options string) {
@@ -207,7 +211,7 @@ func (s *fixture) explain(cause api.Cause, phrases ...string) *api.ConsumerExpla
 		s.Fatalf("%v: %s", err, out)
 	}
 	isHealthy := cause == api.CauseHealthy
-	if x.Cause != cause || (status == 0) != x.IsWell() || status > 1 || (x.Remedy == "") != isHealthy || x.Pending == nil || x.Also == nil {
+	if x.Cause != cause || (status == 1) != diagnosis.Fails(&x.Diagnosis) || status > 1 || (x.Remedy == "") != isHealthy || x.Pending == nil || x.Also == nil {
 		s.Fatalf("want %s, got status %d and %s", cause, status, out)
 	}
 	s.Log(x.Text)

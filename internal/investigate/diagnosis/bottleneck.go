@@ -3,7 +3,6 @@ package diagnosis
 // This file names what limits the rate of a consumer, because more clients help against only one of the limits.
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
@@ -17,14 +16,15 @@ const (
 )
 
 func describeFallingBehind(f *Facts) (text, remedy string) {
-	text, remedy = describeRates(f)
-	why, specific := describeBottleneck(f)
-	return text + why, cmp.Or(specific, remedy)
+	arrived, finished := f.Progress.rates()
+	why, remedy := describeBottleneck(f)
+	return fmt.Sprintf("it handles %s messages/s, while %s messages/s arrive for it, and %s%s.%s",
+		formatRate(finished), formatRate(arrived), countWaiting(f.Waiting), describeAge(f), why), remedy
 }
 
 // describeFullWindow is describeMaxAckPending, unless the unacknowledged messages only wait for a later redelivery.
 func describeFullWindow(f *Facts) (text, remedy string) {
-	if delays, remedy := describeDelays(f); delays != "" && !f.IsLooping && !f.AreHoldersGone {
+	if delays, remedy := describeDelays(f); delays != "" && !f.IsLooping {
 		return describeBacklog(f) + delays, remedy
 	}
 	return describeMaxAckPending(f)
@@ -46,7 +46,7 @@ func describeBottleneck(f *Facts) (text, remedy string) {
 	case f.isHeldByReplay():
 		return " The reason is its replay_policy original, which keeps the intervals at which the messages were stored.", replayRemedy
 	}
-	if text, remedy = describeDelays(f); text != "" && (f.isAtMaxAckPending() || f.Waiting == 0) {
+	if text, remedy = describeDelays(f); text != "" && f.isAtMaxAckPending() {
 		return text, remedy
 	}
 	if text = ""; f.LastHandlingTime > 0 {
@@ -61,14 +61,14 @@ func describeBottleneck(f *Facts) (text, remedy string) {
 			"Raise max_ack_pending if the clients can work on more messages at a time. Otherwise make them acknowledge sooner, or add clients." + describeAckPendingCap(f)
 	case !f.FlowRequested.IsZero():
 		return " Flow control holds deliveries back until the client has read the earlier ones." + text, "Make the client read faster."
-	case !f.Config.Push() && f.Pulls == 0 && f.Waiting > 0:
+	case !f.Config.Push() && f.Pulls == 0:
 		remedy = "Pull larger batches, or more often. If the clients are busy all the time, add clients or make them faster."
 		if n := f.Config.MaxRequestBatch; n > 0 {
 			remedy += " The consumer's max_batch limits a batch to " + countMessages(n) + "."
 		}
 		return " No pull request is waiting, so the clients set the pace." + text, remedy
 	}
-	return text, ""
+	return text, "Make the client read faster."
 }
 
 // describeDelays returns a space and a sentence if the unacknowledged messages wait for a redelivery that was put off, or "".
@@ -87,5 +87,5 @@ func describeDelays(f *Facts) (text, remedy string) {
 // isBackingOff reports whether messages have timed out, and may still wait for the time that backoff gives them.
 func (f *Facts) isBackingOff() bool {
 	backoff := f.Config.BackOff
-	return len(backoff) > 0 && f.Unacked > 0 && f.since(f.LastTimeout) < max(slices.Max(backoff), MinSilenceThreshold)
+	return len(backoff) > 0 && f.Unacked > 0 && f.since(f.LastTimeout) < slices.Max(backoff)
 }

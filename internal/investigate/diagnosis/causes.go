@@ -19,15 +19,14 @@ const (
 	refusalMemory = time.Minute
 	// RecurrenceWindow is how long refusals count although other pull requests are accepted between them.
 	RecurrenceWindow = 2 * time.Second
-	// maxReconnectTime is how long a client that has left may take to show itself on another connection.
+	// maxReconnectTime is how long a client that a server has closed may take to show itself on another connection.
 	maxReconnectTime = time.Second
 	// nextPullTime is how long a client may take to ask again after it has used up the bytes of a pull request.
 	nextPullTime = 500 * time.Millisecond
 	// MinFailures is the number of failed deliveries from which a message counts as coming again and again.
 	MinFailures = 2
-	// minGivenUp and minFailing are the numbers of messages in a row from which the fault is not that of a few messages.
+	// minGivenUp is the number of messages in a row from which the fault is not that of one message.
 	minGivenUp = 2
-	minFailing = 3
 )
 
 // rule is all that this package knows about a cause.
@@ -135,49 +134,57 @@ func (f *Facts) hasRefusedPull() bool {
 }
 
 func (f *Facts) hasHeldPulls() bool {
-	return f.ArePullsHeld && f.hasWork() && !f.IsWorkedOn && f.isLong(f.Silence.Progress)
+	return f.ArePullsHeld && !f.IsWorkedOn && f.isOverdue(f.Silence.Progress)
 }
 
 // isForMQTT reports whether the consumer belongs to an MQTT session, whose messages are meant to wait while the device is away.
 func (f *Facts) isForMQTT() bool { return strings.HasPrefix(f.Stream, "$MQTT_") }
 
-// hasFinishedReader reports whether nobody reads from a consumer that is made to be left behind, as an ordered one is.
-func (f *Facts) hasFinishedReader() bool {
+// isLeftToExpire reports whether nobody reads from a consumer without a durable name, which the server then deletes.
+func (f *Facts) isLeftToExpire() bool {
 	c := f.Config
-	isDisposable := c.Durable == "" && c.AckPolicy == api.AckNone && c.InactiveThreshold > 0 && !c.Sourcing
+	isDisposable := c.Durable == "" && c.InactiveThreshold > 0 && !c.Sourcing
 	return isDisposable && !f.IsBound && f.Pulls == 0 && f.DeniedSubscription == nil
+}
+
+// needsNoClient reports whether the consumer is meant to be without a client, as it is at present.
+func (f *Facts) needsNoClient() bool { return f.isLeftToExpire() || (f.isForMQTT() && !f.IsBound) }
+
+// lacksClient reports whether no client asks for messages or works on one.
+func (f *Facts) lacksClient() bool {
+	if f.Config.Push() {
+		return !f.IsBound
+	}
+	return f.Pulls == 0 && !f.IsWorkedOn
 }
 
 func (f *Facts) hasNoClient() bool {
 	switch {
-	case f.isForMQTT() || !f.hasWork() || f.hasFinishedReader():
+	case !f.hasWork() || !f.lacksClient() || f.needsNoClient() || f.IsPaused:
 		return false
-	case f.Config.Push():
-		return !f.IsBound && !f.MayReconnect
-	case f.Pulls > 0 || f.IsWorkedOn:
-		return false
+	case f.IsSubscriberKeptOut:
+		return true
+	case f.WereClientsClosed && f.Silence.Client >= maxReconnectTime:
+		return true
 	}
-	return f.isLong(f.Silence.Client) || (f.HasClientLeft && !f.MayReconnect && f.Silence.Client >= maxReconnectTime)
+	canDeliver := f.Due > 0 || !f.isAtMaxAckPending()
+	return canDeliver && f.isOverdue(min(f.Silence.Client, f.Silence.Progress))
 }
 
 func (f *Facts) isAtMaxAckPending() bool { return f.MaxAckPending > 0 && f.Unacked >= f.MaxAckPending }
 
 // isHeldByMaxAckPending ignores a busy consumer, which is at its limit most of the time.
 func (f *Facts) isHeldByMaxAckPending() bool {
-	if !f.isAtMaxAckPending() || f.Waiting == 0 || (f.isForMQTT() && !f.IsBound) {
-		return false
-	}
-	return f.isLong(f.Silence.Progress) || (f.AreHoldersGone && !f.MayReconnect && f.Silence.Progress >= maxReconnectTime)
+	return f.isAtMaxAckPending() && f.Waiting > 0 && !f.needsNoClient() && !f.IsPaused && f.isOverdue(f.Silence.Progress)
 }
 
-// isHeldByFlowControl allows for the window, which doubles with each response.
 func (f *Facts) isHeldByFlowControl() bool {
-	return !f.FlowRequested.IsZero() && f.IsBound && f.hasWork() && f.isLong(f.Silence.Progress) && f.Silence.Progress/4 > f.LastFlowResponseTime
+	return !f.FlowRequested.IsZero() && f.IsBound && f.isOverdue(min(f.Silence.Progress, f.since(f.FlowRequested)))
 }
 
-// isRedelivering ignores retries that are delayed on purpose, unless nothing else succeeds.
+// isRedelivering ignores retries that are delayed on purpose.
 func (f *Facts) isRedelivering() bool {
-	return f.IsLooping || f.GivenUpInARow >= minGivenUp || (f.FailingInARow >= minFailing && f.isLong(f.Silence.Failure))
+	return (f.IsLooping || f.GivenUpInARow >= minGivenUp) && !f.needsNoClient()
 }
 
 func (f *Facts) startsAtLaterSeq() bool { return f.StartSeq > f.StreamLastSeq+1 }

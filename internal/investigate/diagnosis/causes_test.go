@@ -16,7 +16,7 @@ func ago(d time.Duration) time.Time { return now.Add(-d) }
 
 // Evidence ages, and the ordinary life of a consumer raises no alarm. test/stuck brings about each cause. [I-10]
 func TestThresholds(t *testing.T) {
-	const long = MinSilenceThreshold + time.Second
+	const long = DefaultStuckAfter + time.Second
 	for _, c := range []struct {
 		name   string
 		change func(f *Facts)
@@ -56,51 +56,28 @@ func TestThresholds(t *testing.T) {
 		{"busy at the limit", func(f *Facts) { f.Unacked, f.Silence.Progress = 10, time.Minute }, api.CauseHealthy},
 		{"stalled at the limit", func(f *Facts) { f.Unacked, f.Silence.Progress = 10, long }, api.CauseMaxAckPending},
 		{"within a long ack wait", func(f *Facts) { f.Unacked, f.Silence.Progress, f.Config.AckWait = 10, long, time.Hour }, api.CauseHealthy},
-		{"the holders have left", func(f *Facts) { f.Unacked, f.Silence.Progress, f.AreHoldersGone = 10, time.Second, true }, api.CauseMaxAckPending},
-		{"a slow reader with a large window", func(f *Facts) {
-			f.IsBound, f.FlowRequested, f.Silence.Progress, f.LastFlowResponseTime = true, ago(long), long, 40*time.Second
-		}, api.CauseHealthy},
 		{"waiting for the next message", func(f *Facts) { f.StartSeq, f.StreamLastSeq = 8, 7 }, api.CauseHealthy},
-		{"between two pulls", func(f *Facts) { f.Pulls, f.Silence.Client = 0, time.Minute }, api.CauseHealthy},
-		{"no more pulls", func(f *Facts) { f.Pulls, f.Silence.Client = 0, long }, api.CauseNoClient},
-		{"a slow rhythm", func(f *Facts) { f.Pulls, f.Silence = 0, Silence{Client: 6 * time.Minute, LongestGap: 5 * time.Minute} }, api.CauseHealthy},
-		{"the client has left", func(f *Facts) { f.Pulls, f.Silence.Client, f.HasClientLeft = 0, 2*time.Second, true }, api.CauseNoClient},
-		{"a reader has finished", func(f *Facts) {
-			f.Pulls, f.Silence.Client, f.HasClientLeft, f.Config.AckPolicy, f.Config.InactiveThreshold = 0, long, true, api.AckNone, time.Hour
+		{"between two pulls", func(f *Facts) { f.Pulls, f.Silence = 0, Silence{time.Minute, time.Minute} }, api.CauseHealthy},
+		{"no more pulls", func(f *Facts) { f.Pulls, f.Silence = 0, Silence{long, long} }, api.CauseNoClient},
+		{"a young message", func(f *Facts) { f.Pulls, f.Silence, f.Waited = 0, Silence{long, long}, time.Minute }, api.CauseHealthy},
+		{"a nightly job", func(f *Facts) {
+			f.Pulls, f.Silence, f.Config.Metadata = 0, Silence{long, long}, map[string]string{api.StuckAfterKey: "26h"}
 		}, api.CauseHealthy},
-		{"a few delayed retries", func(f *Facts) { f.Repeated, f.FailingInARow, f.Silence.Failure = 9, 2, time.Hour }, api.CauseHealthy},
-		{"nothing but retries", func(f *Facts) { f.FailingInARow, f.Silence.Failure = 3, long }, api.CauseRedelivering},
+		{"the client was closed", func(f *Facts) { f.Pulls, f.Silence.Client, f.WereClientsClosed = 0, 2*time.Second, true }, api.CauseNoClient},
+		{"a reader has finished", func(f *Facts) {
+			f.Pulls, f.Silence, f.Unacked, f.IsLooping, f.Config.InactiveThreshold = 0, Silence{long, long}, 10, true, time.Hour
+		}, api.CauseHealthy},
+		{"delayed retries", func(f *Facts) { f.Repeated, f.Delayed, f.Unacked = 9, 9, 9 }, api.CauseHealthy},
 		{"one message was given up", func(f *Facts) { f.GivenUpInARow = 1 }, api.CauseHealthy},
 		{"all are", func(f *Facts) { f.GivenUpInARow = 2 }, api.CauseRedelivering},
 	} {
 		f := &Facts{
 			Stream: "S", Config: &api.ConsumerConfig{AckPolicy: api.AckExplicit, AckWait: 30 * time.Second}, Now: now,
-			Waiting: 100, Pulls: 1, MaxAckPending: 10,
+			Waiting: 100, Waited: 2 * time.Hour, Pulls: 1, MaxAckPending: 10,
 		}
 		if c.change(f); Diagnose(f).Cause != c.want {
 			t.Errorf("%s: want %s, got %+v", c.name, c.want, Diagnose(f))
 		}
-	}
-}
-
-// [I-16]
-func TestRhythmOutlastsASilenceButNotAnOutage(t *testing.T) {
-	var r Rhythm
-	var at time.Duration
-	record := func(n int, gap time.Duration) {
-		for range n {
-			at += gap
-			r.Record(int64(at), gap)
-		}
-	}
-	record(1, time.Hour)
-	record(300, time.Second)
-	if got := r.LongestGap(); got != time.Hour {
-		t.Errorf("after an hourly batch, the gap is %v", got)
-	}
-	record(1200, time.Second)
-	if got := r.LongestGap(); got != time.Second {
-		t.Errorf("long after an outage, the gap is %v", got)
 	}
 }
 
@@ -138,7 +115,7 @@ func TestNoFullStopFollowsASubject(t *testing.T) {
 			d.At, d.Subject = now, "SUBJ"
 			f := &Facts{
 				Config: &api.ConsumerConfig{DeliverSubject: "SUBJ", FilterSubject: "SUBJ"}, Now: now, StartSeq: 9, NearestSubjects: nearest,
-				AckDrop: &d, Refusal: Refusal{At: now, Denial: &d}, Progress: Progress{{}, {At: 1}},
+				AckDrop: &d, Refusal: Refusal{At: now, Denial: &d}, Progress: Progress{samples: [3]Sample{2: {At: 1}}},
 			}
 			for _, r := range rules {
 				text, remedy := r.describe(f)

@@ -1,5 +1,7 @@
 package diagnosis
 
+// This file says what is known about a client that is missed. [I-18]
+
 import (
 	"cmp"
 	"strings"
@@ -18,10 +20,11 @@ type Departure struct {
 	IsRefusal bool
 }
 
-// SilentHolder is the client of the last delivery, if it has stopped answering and is not known to have left.
-type SilentHolder struct {
-	Client      *api.ClientIdentity // nil if it is unknown or hidden
-	IsConnected bool                // known only of a client of the leader's server
+// LastClient is the client of a consumer's last delivery, or one with its name and user.
+type LastClient struct {
+	Client      *api.ClientIdentity // nil if it is hidden
+	IsConnected bool                // known only of the leader's server
+	Departure   *Departure          // nil if none is known
 }
 
 func (d *Departure) describe() string {
@@ -33,27 +36,47 @@ func identify(client *api.ClientIdentity) string {
 	return strings.TrimPrefix(nameClient(&Drop{Client: client}), "The client")
 }
 
+// describeLastClient returns a space and the sentences about the last client, or "". The remedy is "" if it only needs to be started.
+func describeLastClient(f *Facts) (text, remedy string) {
+	c, refused := f.LastClient, f.RefusedClient
+	switch {
+	case c == nil && refused != nil:
+		return " The account's client" + identify(refused.Client) + " " + refused.describe() + " Whether it uses this consumer is unknown.", ""
+	case c == nil:
+		return "", ""
+	}
+	text = " Its last client" + identify(c.Client) + " "
+	switch {
+	case c.Departure == nil:
+		text += choose(f.LastTimeout.After(f.LastAnswer), "has not answered the messages that it got, and ", "")
+		text += choose(c.IsConnected, "is still connected.", "is not known to have left.")
+		return text, restartSilentClient + choose(c.IsConnected, "", " If it no longer runs, start it.")
+	case c.IsConnected:
+		return text + c.Departure.describe() + " A client of that name and user is connected now.", restartSilentClient
+	case refused != nil:
+		return text + c.Departure.describe() + " It " + refused.describe(), cmp.Or(refused.Why.Remedy(), c.Departure.Why.Remedy())
+	}
+	return text + c.Departure.describe(), c.Departure.Why.Remedy()
+}
+
+const restartSilentClient = "Look for a handler that hangs in that client, or for a pull or subscription that has ended, and restart it."
+
 func describeNoClient(f *Facts) (text, remedy string) {
-	text, remedy = describeAbsence(f)
-	if f.DeniedSubscription != nil {
-		return text, remedy
-	}
-	if d := f.Departure; d != nil {
-		text += " Its last client" + identify(d.Client) + " " + d.describe()
-		remedy = cmp.Or(d.Why.Remedy(), remedy)
-	} else if h := f.SilentHolder; h != nil && !f.Config.Push() {
-		text += " Its last client" + identify(h.Client) + " has not answered the messages that it got, and " +
-			choose(h.IsConnected, "is still connected.", "is not known to have left.")
-		remedy = "Look for a handler that hangs in that client, and restart it." + choose(h.IsConnected, "", " If it no longer runs, start it.")
-	}
-	if d := f.RefusedClient; d != nil {
-		return text + " It " + d.describe(), cmp.Or(d.Why.Remedy(), remedy)
-	}
-	if d := f.Suspect; d != nil {
-		text += " The account's client" + identify(d.Client) + " " + d.describe() + " Whether it uses this consumer is unknown."
-		if r := d.Why.Remedy(); r != "" {
-			remedy = "If that is its client: " + r + " Otherwise: " + remedy
+	text = describeWaiting(f)
+	remedy = "Start the client. If it runs, check that it pulls from this consumer, in this account and domain, and that links allow that."
+	if f.Config.Push() {
+		var subscribers string
+		subscribers, remedy = describeSubscribers(f)
+		if text += subscribers; f.DeniedSubscription != nil || len(f.OtherGroups) > 0 {
+			return text, remedy
 		}
 	}
-	return text, remedy
+	client, specific := describeLastClient(f)
+	if f.MayBeWorkedOn {
+		client += " Whether a client still reports progress on the unacknowledged messages is unknown."
+	}
+	if specific == "" && !f.Config.Push() {
+		remedy += " For a job that runs less often, set " + api.StuckAfterKey + " in the consumer's metadata."
+	}
+	return text + client, cmp.Or(specific, remedy)
 }

@@ -4,7 +4,7 @@
 // info and stream info have, if the server is not a midge that can explain. So both give the same verdict in the same words,
 // as do /metrics and the live page. [I-1] [I-13]
 //
-// causes.go has the table of the causes with their conditions, and text.go the sentences. silence.go says when a silence is long,
+// causes.go has the table of the causes with their conditions, and text.go the sentences. silence.go says when silence is a cause,
 // filter.go when a filter is wrong, and progress.go when a consumer falls behind. The files notes*.go have the notes beside the
 // cause. docs/reference/consumer-causes.md lists them all.
 package diagnosis

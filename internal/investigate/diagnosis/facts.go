@@ -26,7 +26,8 @@ type Facts struct {
 	Unmatched                     uint64 // the newest stored messages, if an idle consumer's filter matches none of them
 	NearestSubjects               []string
 
-	Waiting       uint64 // messages before their first delivery
+	Waiting       uint64        // messages before their first delivery
+	Waited        time.Duration // by the oldest message of Waiting and Due; 0 if unknown
 	Unacked       int
 	Due           int // those of Unacked that wait for a redelivery
 	MaxAckPending int // 0 if there is no limit
@@ -48,21 +49,19 @@ type Facts struct {
 	// IsWorkedOn is set if a client that is not known to have left has a message, which it has not refused and whose ack wait has
 	// not ended. MayBeWorkedOn is set if reports of progress would not show.
 	IsWorkedOn, MayBeWorkedOn bool
-	HasClientLeft             bool          // all clients of the recent deliveries have disconnected, not as a cron job does, and none has shown itself since
-	MayReconnect              bool          // the server of a recent client has just shut down
-	AreHoldersGone            bool          // those of all unacknowledged messages have disconnected, and none has answered since
+	WereClientsClosed         bool          // a server has closed or refuses all clients of the recent deliveries, other than by its shutdown
 	LastHandlingTime          time.Duration // from the delivery to the last acknowledgement
 	// Why the deliver subject, or the inbox of the last pull request, may have no subscriber.
-	DeniedSubscription *Drop
-	SubscriptionLimit  int      // the limit that has refused DeniedSubscription, or 0 if permissions have
-	IsLeafnodeDenied   bool     // DeniedSubscription is that of a leafnode connection, which is not named
-	UnreachableInbox   string   // of the last pull request
-	HidingRule         string   // a sentence about a link's setting
-	OtherGroups        []string // the queue groups that subscribe to the deliver subject, but are not the consumer's
-	// What has become of the last client, and of its attempts to connect again. Suspect is any other client of the account that
-	// the server has closed or refused.
-	Departure, RefusedClient, Suspect *Departure
-	SilentHolder                      *SilentHolder
+	DeniedSubscription  *Drop
+	IsSubscriberKeptOut bool        // a subscription to the deliver subject was refused, or is in another queue group
+	SubscriptionLimit   int         // the limit that has refused DeniedSubscription, or 0 if permissions have
+	IsLeafnodeDenied    bool        // DeniedSubscription is that of a leafnode connection, which is not named
+	UnreachableInbox    string      // of the last pull request
+	HidingRule          string      // a sentence about a link's setting
+	OtherGroups         []string    // the queue groups that subscribe to the deliver subject, but are not the consumer's
+	LastClient          *LastClient // nil if it is unknown, or is not missed
+	// RefusedClient is an attempt of the last client to connect again or, if that client is unknown, of any client of the account.
+	RefusedClient *Departure
 
 	Receivers []api.ClientIdentity // of the recent deliveries, one for each name
 
@@ -72,7 +71,6 @@ type Facts struct {
 
 	Repeated       int     // unacknowledged messages that have failed at least MinFailures times
 	IsLooping      bool    // one of them has last failed in a way that had it delivered again without a delay
-	FailingInARow  int     // messages that were delivered since the last acknowledgement, and have failed as often or wait for the delay of a NAK
 	IsLastNakPlain bool    // it had no delay
 	MostRepeated   Message // the oldest of those with the most deliveries
 	MostDeliveries uint64  // of MostRepeated; 0 if unknown
@@ -81,9 +79,8 @@ type Facts struct {
 	LastUnreachablePull   time.Time // when a pull request arrived whose reply subject had no subscriber
 	Refusal               Refusal
 	Lateness              Lateness
-	FlowRequested         time.Time     // when the flow control request was sent that holds up deliveries
-	LastFlowResponseTime  time.Duration // how long the previous response took
-	Progress              Progress      // see Progress.EndingWith
+	FlowRequested         time.Time // when the flow control request was sent that holds up deliveries
+	Progress              Progress
 
 	// For the notes.
 	Predecessor               Deletion
@@ -151,12 +148,16 @@ func (f *Facts) since(t time.Time) time.Duration {
 	return f.Now.Sub(t)
 }
 
-// HasSeenClient reports whether the evidence has any sign of a client.
-func (f *Facts) HasSeenClient() bool {
-	return !f.LastPull.IsZero() || !f.LastDelivery.IsZero() || !f.LastAnswer.IsZero()
+// SetOldestWaiting takes the time at which the next message was stored. It has not waited before start, or during a pause.
+func (f *Facts) SetOldestWaiting(stored, start time.Time) {
+	waited := min(f.since(stored), f.since(start))
+	if until := f.Config.PauseUntil; until != nil && !f.IsPaused {
+		waited = min(waited, f.since(*until))
+	}
+	f.Waited = max(f.Waited, waited)
 }
 
-// FromInfo returns the facts that stream info and consumer info give. The caller may add those about the filter. [I-13]
+// FromInfo returns the facts that stream info and consumer info give. The caller may add those about the filter and the next message. [I-13]
 func FromInfo(info *api.StreamInfo, i *api.ConsumerInfo) *Facts {
 	stream := info.State
 	f := &Facts{
@@ -184,8 +185,14 @@ func FromInfo(info *api.StreamInfo, i *api.ConsumerInfo) *Facts {
 	if i.NumRedelivered == 0 { // the last delivery was a first one
 		f.Silence.Progress = silence
 	}
+	if f.Waiting > 0 && f.Waiting == stream.Messages {
+		f.SetOldestWaiting(stream.FirstTime, i.Created)
+	}
 	if f.MayBeWorkedOn = f.Unacked > 0; f.Pulls == 0 && silence >= i.Config.AckWait {
 		f.Due = f.Unacked
+	}
+	if f.Due > 0 {
+		f.Waited = max(f.Waited, silence)
 	}
 	if n := min(i.NumRedelivered, i.NumAckPending); n > 0 {
 		// Above the ack floor, each delivery beyond the number of sequences is a redelivery.
@@ -193,7 +200,7 @@ func FromInfo(info *api.StreamInfo, i *api.ConsumerInfo) *Facts {
 		if deliveries >= messages+MinFailures*uint64(n) {
 			f.Repeated = n
 			// Whether the retries are delayed on purpose is unknown, so only the lack of progress speaks against them.
-			f.IsLooping = f.isLong(f.Silence.Progress)
+			f.IsLooping = f.Silence.Progress > StuckAfter(f.Config)
 		}
 		if !f.IsLooping {
 			f.Unchecked = append(f.Unchecked, api.CauseRedelivering)

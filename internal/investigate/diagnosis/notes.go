@@ -21,8 +21,6 @@ const (
 	RoutineMemory = time.Hour
 	// lossProblemAge is how long after a loss the consumer counts as losing messages, if it has not caught up.
 	lossProblemAge = time.Minute
-	// minLossPause is the least time between two losses that are separate occasions.
-	minLossPause = time.Second
 )
 
 // Deletion describes the last end of a consumer of some name.
@@ -62,30 +60,11 @@ type Loss struct {
 	Count, Possible uint64
 	At              time.Time // of the last one
 	Seq             uint64    // 0 if the last one was acknowledged
-	// LongestPause is the longest time between the occasions of a loss that recurs, or 0.
-	LongestPause time.Duration
-	HasCaughtUp  bool // since the last loss, a message has arrived while none waited
 }
 
-// RecordPause is called before a further loss is added to l. It is a separate occasion if a client has come and caught up since the
-// last one, so an outage and the recovery from it are one occasion. longestGap is that of the consumer's Rhythm.
-func (l *Loss) RecordPause(now time.Time, hasClientCome bool, longestGap time.Duration) {
-	switch pause := now.Sub(l.At); {
-	case l.Count == 0 || pause > SilenceThreshold(0, longestGap):
-		l.LongestPause = 0
-	case hasClientCome && l.HasCaughtUp && pause >= minLossPause:
-		l.LongestPause = max(l.LongestPause, pause)
-	}
-	l.HasCaughtUp = false
-}
-
-// isRecurring reports whether the next loss is to be expected, even if the consumer has just caught up. Buckets, a message's own time
-// to live and the limit per subject are meant to remove what is out of date.
-func (f *Facts) isRecurring(l *Loss) bool {
-	if l.LongestPause == 0 || l.WasDelivered || drops.IsBucket(f.Stream) || l.Cause == api.RemovedByTTL || l.Cause == api.RemovedByMaxMsgsPerSubject {
-		return false
-	}
-	return f.since(l.At) < SilenceThreshold(0, min(l.LongestPause, f.Silence.LongestGap))
+// isAskedFor reports whether the removal is how the stream is meant to get rid of what is out of date.
+func (f *Facts) isAskedFor(l *Loss) bool {
+	return drops.IsBucket(f.Stream) || l.Cause == api.RemovedByTTL || l.Cause == api.RemovedByMaxMsgsPerSubject
 }
 
 // listNotes returns the notes about a consumer with the given cause.
@@ -163,11 +142,7 @@ func noteLoss(f *Facts, l *Loss) api.Note {
 	}
 	n.Text = fmt.Sprintf("%s removed %s, last %s.%s", remover, what, f.ago(l.At), doubt)
 	n.Remedy = drops.Remedy(reason.String(), &drops.Record{Consumer: f.Consumer, Detail: string(l.Cause)})
-	isLosing := l.Count > 0 && f.since(l.At) < lossProblemAge && f.Waiting > 0
-	if f.isRecurring(l) {
-		n.Text, isLosing = n.Text+" It has lost messages repeatedly.", true
-	}
-	n.Problem = isLosing && !f.hasFinishedReader()
+	n.Problem = l.Count > 0 && f.since(l.At) < lossProblemAge && f.Waiting > 0 && !f.isAskedFor(l) && !f.isLeftToExpire()
 	return n
 }
 

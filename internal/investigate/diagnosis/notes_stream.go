@@ -27,6 +27,7 @@ type StreamFacts struct {
 	Now      time.Time
 	LastSeq  uint64
 	Refusals []PublishRefusal
+	HasRoom  bool // neither max_msgs nor max_bytes can refuse the next message
 	// Unclaimed counts those of the Messages of a work queue that match the filter of none of its consumers.
 	Messages, Unclaimed uint64
 	// MemorySince is when the server started, if the messages are only in its memory. Created is then set too.
@@ -56,9 +57,9 @@ func (r *PublishRefusal) isAtStreamLimit() bool {
 	return r.Error != nil && drops.IsStreamFull(r.Error.Description)
 }
 
-// isCurrent reports whether the refusal is recent, and the stream has stored nothing since.
+// isCurrent reports whether the refusal is recent, and the stream has neither stored a message nor got room since.
 func (f *StreamFacts) isCurrent(r *PublishRefusal) bool {
-	return r.LastSeq == f.LastSeq && f.Now.Sub(r.Last) < refusalProblemAge
+	return r.LastSeq == f.LastSeq && f.Now.Sub(r.Last) < refusalProblemAge && !(f.HasRoom && r.isAtStreamLimit())
 }
 
 const unclaimedRemedy = "Add a consumer for their subjects. One that gets a wider filter does not go back to the messages that it has passed."
@@ -135,6 +136,9 @@ func noteRefusal(f *StreamFacts, r *PublishRefusal, showsMessages bool) api.Note
 	}
 	if isForLackOfRoom && r.LastSeq != f.LastSeq {
 		n.Text += " The stream has stored messages since."
+		n.Remedy = "If it happens again: " + n.Remedy
+	} else if f.HasRoom && r.isAtStreamLimit() {
+		n.Text += " The stream has room again."
 		n.Remedy = "If it happens again: " + n.Remedy
 	}
 	if x.IsOtherMessage() {

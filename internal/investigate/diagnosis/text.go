@@ -29,16 +29,28 @@ func (f *Facts) countGivenUp() int { return max(f.GivenUpLately.Count, f.GivenUp
 // describeBacklog returns a sentence with the numbers of unacknowledged and waiting messages.
 func describeBacklog(f *Facts) string {
 	behind := fmt.Sprintf("%s %s behind them", wording.Thousands(f.Waiting), choose(f.Waiting == 1, "waits", "wait"))
+	waiting := countWaiting(f.Waiting)
+	if f.Waiting > 0 {
+		behind, waiting = behind+describeAge(f), waiting+describeAge(f)
+	}
 	switch {
 	case f.isAtMaxAckPending():
 		return fmt.Sprintf("%s of %s messages are unacknowledged (max_ack_pending), and %s.", wording.Thousands(f.Unacked), wording.Thousands(f.MaxAckPending), behind)
 	case f.Unacked > 0:
-		return fmt.Sprintf("%s %s unacknowledged, and %s.", countMessages(f.Unacked), choose(f.Unacked == 1, "is", "are"), countWaiting(f.Waiting))
+		return fmt.Sprintf("%s %s unacknowledged, and %s.", countMessages(f.Unacked), choose(f.Unacked == 1, "is", "are"), waiting)
 	case f.countGivenUp() > 0:
 		n := f.countGivenUp()
-		return fmt.Sprintf("%s %s given up (max_deliver), and %s.", countMessages(n), choose(n == 1, "was", "were"), countWaiting(f.Waiting))
+		return fmt.Sprintf("%s %s given up (max_deliver), and %s.", countMessages(n), choose(n == 1, "was", "were"), waiting)
 	}
-	return countWaiting(f.Waiting) + "."
+	return waiting + "."
+}
+
+// describeAge continues a clause that counts the waiting messages.
+func describeAge(f *Facts) string {
+	if f.Waited <= 0 {
+		return ""
+	}
+	return choose(f.Waiting+uint64(f.Due) == 1, ", for ", ", the oldest for ") + wording.Duration(f.Waited)
 }
 
 func describeDeniedAck(f *Facts) (text, remedy string) {
@@ -139,43 +151,37 @@ func describeRefusedPull(f *Facts) (text, remedy string) {
 	return text + ".", "Correct the client's pull requests."
 }
 
-// describeAbsence returns for how long, or on which subject, a client has been missing.
-func describeAbsence(f *Facts) (text, remedy string) {
-	text = countWaiting(f.Waiting+uint64(f.Due)) + ", and nobody "
-	if cfg := f.Config; cfg.Push() {
-		if text += "subscribes to " + f.listSubjects(cfg.DeliverSubject) + " (its deliver subject)"; cfg.DeliverGroup != "" {
-			text += fmt.Sprintf(" in the queue group %.160q", cfg.DeliverGroup)
-		}
-		text += "."
-		if n := len(f.OtherGroups); n > 0 {
-			text += fmt.Sprintf(" The queue %s %s %s to it.", choose(n == 1, "group", "groups"), listSome(f.OtherGroups), choose(n == 1, "subscribes", "subscribe"))
-		}
-		if text += describeMissingSubscriber(f); f.DeniedSubscription != nil {
-			return text, adviseOnDeniedSubscription(f, "the deliver subject")
-		}
-		if len(f.OtherGroups) > 0 {
-			return text, "If those are its clients, make their queue group and the consumer's deliver_group the same. Otherwise start its client."
-		}
-		return text, "Start the client. If it runs, check that it subscribes to exactly that subject and queue group, and that permissions, imports and links allow that." + restartIfRefused
+// describeWaiting returns a sentence about how long a client has been missing, and what waits for it.
+func describeWaiting(f *Facts) string {
+	text := "no client"
+	if c := f.LastClient; c != nil && (c.IsConnected || c.Departure == nil) {
+		text = choose(f.Config.Push(), "no subscriber", "no pull request")
 	}
-	if text += describeSilentClients(f) + "."; f.MayBeWorkedOn {
-		text += " Whether a client still reports progress on the unacknowledged messages is unknown."
+	if f.Silence.Client < f.since(f.ResumedAt) {
+		text += " for " + wording.Duration(f.Silence.Client)
+	} else {
+		text += " since the last restart or change of leader, " + f.ago(f.ResumedAt)
 	}
-	return text, "Start the client. If it runs, check that it pulls from this consumer, in this account and domain, and that links allow that."
+	return text + "; " + countWaiting(f.Waiting+uint64(f.Due)) + describeAge(f) + "."
 }
 
-// describeSilentClients returns the words after "nobody".
-func describeSilentClients(f *Facts) string {
-	silence := wording.Duration(f.Silence.Client)
-	switch {
-	case f.HasSeenClient():
-		return "has pulled for " + silence
-	case !f.ResumedAt.IsZero():
-		return "has pulled since the last restart or change of leader, " + silence + " ago"
-	case f.HasDelivered:
-		return "is pulling"
+// describeSubscribers returns a space and the sentences about a deliver subject that lacks a subscriber.
+func describeSubscribers(f *Facts) (text, remedy string) {
+	cfg := f.Config
+	if text = " Nobody subscribes to " + f.listSubjects(cfg.DeliverSubject) + " (its deliver subject)"; cfg.DeliverGroup != "" {
+		text += fmt.Sprintf(" in the queue group %.160q", cfg.DeliverGroup)
 	}
-	return "has pulled since it was created, " + silence + " ago"
+	text += "."
+	if n := len(f.OtherGroups); n > 0 {
+		text += fmt.Sprintf(" The queue %s %s %s to it.", choose(n == 1, "group", "groups"), listSome(f.OtherGroups), choose(n == 1, "subscribes", "subscribe"))
+	}
+	if text += describeMissingSubscriber(f); f.DeniedSubscription != nil {
+		return text, adviseOnDeniedSubscription(f, "the deliver subject")
+	}
+	if len(f.OtherGroups) > 0 {
+		return text, "If those are its clients, make their queue group and the consumer's deliver_group the same. Otherwise start its client."
+	}
+	return text, "Start the client. If it runs, check that it subscribes to exactly that subject and queue group, and that permissions, imports and links allow that." + restartIfRefused
 }
 
 // restartIfRefused is for a refusal that the leader cannot know of, such as one by another server.
@@ -261,10 +267,8 @@ func describeFlowControl(f *Facts) (text, remedy string) {
 func describeRedeliveries(f *Facts) (text, remedy string) {
 	which := "these messages"
 	switch m := f.MostRepeated; {
-	case !f.IsLooping && f.GivenUpInARow >= minGivenUp:
-		text = countMessages(f.GivenUpInARow) + " in a row came again and again until max_deliver"
 	case !f.IsLooping:
-		text = countMessages(f.FailingInARow) + " in a row have failed, and none has succeeded for " + wording.Duration(f.Silence.Failure)
+		text = countMessages(f.GivenUpInARow) + " in a row came again and again until max_deliver"
 	case m.Seq == 0:
 		text = fmt.Sprintf("%s %s again and again", countMessages(f.Repeated), choose(f.Repeated == 1, "comes", "come"))
 	case f.Repeated == 1:
@@ -316,19 +320,14 @@ func describeStart(f *Facts) (text, remedy string) {
 	return fmt.Sprintf("its start time is %s, in %s.", t.UTC().Format(time.RFC3339), wording.Duration(t.Sub(f.Now))), remedy
 }
 
-func describeRates(f *Facts) (text, remedy string) {
-	arrived, finished := f.Progress.rates()
-	return fmt.Sprintf("it handles %s messages/s, while %s messages/s arrive for it, and %s.", formatRate(finished), formatRate(arrived), countWaiting(f.Waiting)),
-		"Add clients, or make them faster. Larger batches or a higher max_ack_pending may help."
-}
-
 func describeHealth(f *Facts) string {
 	switch {
 	case f.isForMQTT() && !f.IsBound:
 		return "its MQTT session is not connected, and " + countWaiting(f.Waiting+uint64(f.Unacked)) + "."
-	case f.Waiting > 0 && f.hasFinishedReader():
-		return fmt.Sprintf("nobody reads from it at present, and %s. Such a consumer is deleted %s after its reader has finished (inactive_threshold).",
-			countWaiting(f.Waiting), wording.Duration(f.Config.InactiveThreshold))
+	case f.hasWork() && f.isLeftToExpire():
+		return describeWaiting(f) + " It has no durable name, and is deleted " + wording.Duration(f.Config.InactiveThreshold) + " after its last use (inactive_threshold)."
+	case f.hasWork() && f.lacksClient():
+		return describeEarlySilence(f)
 	case f.Waiting > 0 || f.Unacked > 0:
 		return describeBacklog(f) + describeActivity(f)
 	case f.countGivenUp() > 0:
@@ -337,19 +336,30 @@ func describeHealth(f *Facts) string {
 	return "no message waits or is unacknowledged. " + describeIdleness(f)
 }
 
+// describeEarlySilence is for a consumer whose client has not been missing for long enough to be a cause.
+func describeEarlySilence(f *Facts) string {
+	text := describeWaiting(f)
+	if n := f.Unacked - f.Due; n > 0 {
+		text += " " + countMessages(n) + choose(n == 1, " is", " are") + " unacknowledged, and not yet due again."
+	}
+	if f.Config.Push() {
+		subscribers, _ := describeSubscribers(f)
+		text += subscribers
+	}
+	client, _ := describeLastClient(f)
+	return text + client + " It is stuck once a message has waited " + wording.Duration(StuckAfter(f.Config)) + " without progress."
+}
+
 // describeActivity returns a space and a sentence for each thing that a healthy consumer with a backlog is doing.
 func describeActivity(f *Facts) (text string) {
-	normal := "; up to " + wording.Duration(f.silenceThreshold()) + " is normal for it."
 	switch {
 	case f.IsWorkedOn:
 		text = " It waits for its clients to finish, and last made progress " + wording.Duration(f.Silence.Progress) + " ago."
-	case f.hasWork() && !f.Config.Push() && f.Pulls == 0:
-		text = " Nobody " + describeSilentClients(f) + normal
 	case f.hasWork():
 		text = " It last made progress " + wording.Duration(f.Silence.Progress) + " ago."
 	}
 	if n := f.Repeated; n > 0 {
-		text += " " + countMessages(n) + choose(n == 1, " has", " have") + " failed more than once, and will be retried."
+		text += " " + countMessages(n) + choose(n == 1, " has", " have") + " come more than once, and will be retried."
 	}
 	return text
 }

@@ -25,3 +25,6 @@ func Verdict(s *api.ConsumerSummary) string {
 func NeedsAttention(cause api.Cause) bool {
 	return cause != api.CauseHealthy && cause != api.CausePaused && cause != api.CauseNotStarted
 }
+
+// Fails reports whether a diagnosis makes midge explain fail. The metrics and the live page count the same. [I-14]
+func Fails(d *api.Diagnosis) bool { return NeedsAttention(d.Cause) || api.HasProblem(d.Notes) }

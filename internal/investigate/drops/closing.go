@@ -46,7 +46,7 @@ var closingTexts = map[Closing]struct{ why, remedy string }{
 	ClosedProtocol:         {"it violated the protocol", "The server's log says how. Correct the client, and restart it."},
 	ClosedReplaced:         {"another connection has taken its client ID", "Give each client an ID of its own, and let it subscribe when it connects."},
 	ClosedKicked:           {"an operator kicked it", "Find out why it was kicked, and restart the client."},
-	ClosedShutdown:         {"its server shut down", "Give the client the addresses of the other servers, and let it reconnect without a limit."},
+	ClosedShutdown:         {"its server shut down", "If the client has not reconnected, let it try all servers without a limit. If it has, restart it."},
 }
 
 // IsByServer reports whether the server has ended the connection, rather than the client or the network.

@@ -139,6 +139,8 @@ func (Witness) NoteAdmission(c *core.Conn, isAdmitted bool) {
 	n := stateOf(a)
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	n.clientsByName = nil
+	n.numAdmissions++
 	n.departures = slices.DeleteFunc(n.departures, func(d *Departure) bool { return d.IsRefusal && d.Client.IsNamesake(c.Identify()) })
 }
 

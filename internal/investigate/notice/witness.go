@@ -29,8 +29,10 @@ type accountState struct {
 	mu                           sync.Mutex
 	quietUntil                   map[uint64]mono.Time // by the hash of a kind and a consumer, when the next notice is due; see claimNotice
 	dropBudget, unreportedBudget rate.Bucket
-	denials                      []*DeniedSubscription // oldest first
-	departures                   []*Departure          // oldest first
+	denials                      []*DeniedSubscription             // oldest first
+	departures                   []*Departure                      // oldest first
+	clientsByName                map[string][]*core.ClientIdentity // see indexClients
+	numAdmissions                uint64
 }
 
 // ensure returns the value in v, and stores a new one first if there is none.

@@ -41,6 +41,7 @@ func (s *metricEmitter) emitCauses(report *api.CauseReport) {
 		for _, cause := range api.Causes() {
 			s.emitGauge("midge_consumers", float64(a.Counts[cause]), label{"account", a.Name}, label{"account_id", a.ID}, label{"cause", string(cause)})
 		}
+		s.emitGauge("midge_stream_problems", float64(a.NumProblems), label{"account", a.Name}, label{"account_id", a.ID})
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/internal/trace/watch"
+	"github.com/midge-nats/midge/jetstream/api"
 )
 
 // Finding is something that needs an operator's attention.
@@ -154,7 +155,13 @@ func (f *findings) addUnintendedDrops(all []DropView, since time.Time) {
 // isHarmless reports whether it needs no attention that the message was dropped.
 func isHarmless(x DropExampleView) bool {
 	return isWatchRequest(x) || x.record.IsAskedForAgain() || x.record.IsConflict() || isPermitRequest(x) || isUnreadDelivery(x) ||
-		isUnsentSystemMessage(x)
+		isUnsentSystemMessage(x) || isOutdatedValue(x)
+}
+
+// isOutdatedValue reports whether a newer value or the message's own time to live has removed it, as was asked for. [I-15]
+func isOutdatedValue(x DropExampleView) bool {
+	isRemoval := x.record.Reason == drops.StreamLimits.String() || x.record.Reason == drops.Expired.String()
+	return isRemoval && (x.record.Detail == string(api.RemovedByMaxMsgsPerSubject) || x.record.Detail == string(api.RemovedByTTL))
 }
 
 // isUnsentSystemMessage reports whether a server's own request or event has met a link that was closing, as whenever another server

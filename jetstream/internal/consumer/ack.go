@@ -240,7 +240,7 @@ func (c *Consumer) nak(t AckTokens, arg []byte) {
 	if delay > 0 {
 		c.recordDelayedNak(t.StreamSeq)
 		c.redelivery.removeFromQueue(t.StreamSeq)
-		c.redelivery.postpone(c, t.StreamSeq, c.env.Clock.Now()+min(int64(delay), math.MaxInt64-c.env.Clock.Now()))
+		c.redelivery.postpone(c, t.StreamSeq, c.env.Clock.Now()+min(int64(delay), math.MaxInt64-c.env.Clock.Now()), nakDelayBit)
 		return
 	}
 	c.redelivery.queueOrGiveUp(c, t.StreamSeq, failedByNak)
@@ -274,7 +274,7 @@ func (c *Consumer) extendAckWait(t AckTokens) {
 		return
 	}
 	c.recordProgress(false)
-	c.redelivery.postpone(c, t.StreamSeq, c.env.Clock.Now()+int64(c.ackWait(c.countDeliveries(t.StreamSeq))))
+	c.redelivery.postpone(c, t.StreamSeq, c.env.Clock.Now()+int64(c.ackWait(c.countDeliveries(t.StreamSeq))), 0)
 }
 
 // handleTermAck handles +TERM. With AckAll it also acknowledges the earlier messages.

@@ -17,6 +17,8 @@ const maxStepForEvidence = 5 * time.Second
 func (c *Consumer) FollowClockStep(step time.Duration) {
 	c.shiftAckWaits(step)
 	c.attempts.shiftOpenAttempts(step)
+	c.activity.client += int64(step)
+	c.activity.progress += int64(step)
 	c.replay.prevSentAt += int64(step)
 	if c.replay.dueAt != 0 {
 		c.replay.dueAt += int64(step)
@@ -45,7 +47,7 @@ func (c *Consumer) shiftAckWaits(d time.Duration) {
 		return
 	}
 	st.EachPending(func(p store.Pending) bool {
-		at := store.Later(c.deferred.deliveryTime(p), d)
+		at := store.Later(c.deferred.deliveryTime(p), d&^nakDelayBit)
 		if c.stream.HasRoomForChanges() {
 			c.setDeliveryTime(p.StreamSeq, at)
 		} else {

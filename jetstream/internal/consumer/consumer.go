@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/investigate/diagnosis"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/events"
@@ -22,15 +23,17 @@ type Consumer struct {
 	lastPerSubjectEnd uint64 // a last_per_subject consumer delivers every message after this sequence
 	strandedUpTo      uint64 // see layout.ConsumerMeta.Stranded
 	exclusiveSeq      uint64 // see layout.ConsumerMeta.Exclusive
+	redirectedAt      int64  // see layout.ConsumerMeta.Redirected
 	ackAddress        string // the tokens that identify the consumer in ack and flow control subjects
 
-	cfg           *api.ConsumerConfig
-	state         store.Consumer
-	filter        *store.Filter
-	recountKeys   []string // see listRecountKeys
-	subs          []*core.Subscription
-	samplePercent int // percent of acknowledgements published as metrics
-	maxAckPending int // maximum number of unacknowledged deliveries, or 0 for no limit
+	cfg            *api.ConsumerConfig
+	state          store.Consumer
+	filter         *store.Filter
+	recountKeys    []string // see listRecountKeys
+	subs           []*core.Subscription
+	samplePercent  int           // percent of acknowledgements published as metrics
+	sampleInterval time.Duration // see diagnosis.SampleInterval
+	maxAckPending  int           // maximum number of unacknowledged deliveries, or 0 for no limit
 
 	nextSeq            uint64 // the stream sequence at which the search for the next message starts
 	lastPerSubjectSeqs lastSeqsPerSubject
@@ -98,7 +101,7 @@ func (c *Consumer) ResetToStoredState() {
 	c.resumeFromState()
 	c.outcomes.beginTerm(c)
 	c.matchAttemptsToState()
-	c.holders, c.evidence.progress = holders{inboxes: c.holders.inboxes}, nil
+	c.holders, c.evidence.progress = holders{inboxes: c.holders.inboxes}, diagnosis.Progress{}
 	c.redelivery.resumeAckWaits(c)
 	c.stream.WakeConsumer(c)
 }
@@ -126,6 +129,7 @@ func (c *Consumer) configure(cfg *api.ConsumerConfig) error {
 		return err
 	}
 	c.cfg, c.samplePercent, c.maxAckPending = cfg, sample, cfg.MaxAckPending
+	c.sampleInterval = diagnosis.SampleInterval(cfg)
 	if c.maxAckPending < 0 {
 		// A consumer with unlimited max_ack_pending is still subject to the server's or account's limit.
 		c.maxAckPending = c.env.MaxAckPending()

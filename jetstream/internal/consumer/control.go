@@ -168,8 +168,8 @@ func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 		}
 	}
 	start, resume, stranded := c.startSeq, c.lastPerSubjectEnd, c.strandedUpTo
-	exclusive := c.exclusiveSeq
-	c.exclusiveSeq = c.stream.LastSeq() + 1
+	exclusive, redirected := c.exclusiveSeq, c.redirectedAt
+	c.exclusiveSeq, c.redirectedAt = c.stream.LastSeq()+1, c.env.Clock.Now()
 	if c.cfg.AckPolicy != api.AckFlowControl { // a mirror or source skips only what it has stored
 		c.markStranded(seq - 1)
 	}
@@ -182,12 +182,10 @@ func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 		// Start again with the last message of each subject, as of this reset.
 		c.lastPerSubjectEnd = c.env.Messages.State().LastSeq
 	}
-	if start != c.startSeq || resume != c.lastPerSubjectEnd || stranded != c.strandedUpTo || exclusive != c.exclusiveSeq {
-		if err := c.saveMeta(); err != nil {
-			c.startSeq, c.lastPerSubjectEnd, c.strandedUpTo = start, resume, stranded
-			c.exclusiveSeq = exclusive
-			return 0, api.ErrConsumerStoreFailed.With(err)
-		}
+	if err := c.saveMeta(); err != nil {
+		c.startSeq, c.lastPerSubjectEnd, c.strandedUpTo = start, resume, stranded
+		c.exclusiveSeq, c.redirectedAt = exclusive, redirected
+		return 0, api.ErrConsumerStoreFailed.With(err)
 	}
 	c.ensureIncidents().reset = diagnosis.Reset{At: c.now(), From: st.AckFloor.Stream + 1, To: seq}
 	c.restartDeliveryAt(seq)
@@ -202,7 +200,7 @@ func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 func (c *Consumer) restartDeliveryAt(seq uint64) {
 	c.recordReset(seq)
 	c.holders, c.lost = holders{}, lostDeliveries{}
-	c.evidence.progress, c.evidence.troubles, c.evidence.resumedDeliveries = nil, nil, 0
+	c.evidence.progress, c.evidence.troubles, c.evidence.resumedDeliveries = diagnosis.Progress{}, nil, 0
 	c.resetToStartAt(seq)
 	c.evidence.loopingSeq = 0
 	c.recordProgress(true)

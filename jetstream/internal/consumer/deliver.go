@@ -187,10 +187,10 @@ func (c *Consumer) skipTo(next uint64) {
 func (c *Consumer) recordDelivery(d delivery, consumerSeq uint64) {
 	noAck := c.cfg.AckPolicy == api.AckNone
 	c.propose(StateChange{Kind: Deliver, Flag: noAck, Delivery: store.Delivery{
-		ConsumerSeq: consumerSeq, StreamSeq: d.seq, Time: c.env.Clock.Now(), Count: d.count,
+		ConsumerSeq: consumerSeq, StreamSeq: d.seq, Time: c.env.Clock.Now() &^ nakDelayBit, Count: d.count,
 	}})
 	c.lastDeliveryTime, c.lastUsed = time.Unix(0, c.env.Clock.Now()), c.env.Clock.Real.Now()
-	c.activity.client = c.env.Clock.Real.Now() // a wait for messages is no gap in the client's rhythm
+	c.recordSignOfLife()
 	switch {
 	// Trace nothing here: the mirror or source that receives the message reports its own lifecycle event.
 	case IsForMirrorOrSource(c.cfg):
@@ -217,7 +217,7 @@ func (c *Consumer) advancePastDelivery(d delivery) {
 	c.recordAdvance(d.seq)
 	c.evidence.numDelivered++
 	c.evidence.lastFirstDelivery, c.evidence.hasDelivered = c.env.Clock.Now(), true
-	c.activity.progress = c.env.Clock.Real.Now()
+	c.recordProgress(false)
 	c.nextSeq = d.seq + 1
 	c.lastPerSubjectSeqs.dropBefore(c.nextSeq)
 	c.decrementPendingCount()

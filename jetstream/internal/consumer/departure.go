@@ -12,14 +12,13 @@ import (
 	"github.com/midge-nats/midge/internal/investigate/diagnosis"
 	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/internal/investigate/notice"
-	"github.com/midge-nats/midge/jetstream/store"
 )
 
 const (
 	// departureSlack is how long after a client's departure its pull requests may arrive, and deliveries be sent to it.
 	departureSlack = time.Second
-	// suspectMemory is how long the departure of a client counts that may have nothing to do with the consumer.
-	suspectMemory = time.Hour
+	// refusalMemory is how long the refusal of a client is named that may have nothing to do with the consumer.
+	refusalMemory = time.Minute
 	// maxRemoteDepartures is how many departures from other servers a consumer remembers.
 	maxRemoteDepartures = 2 * maxClients
 )
@@ -62,110 +61,58 @@ func isSinceSilence(d *notice.Departure, silence time.Duration) bool {
 	return d != nil && time.Since(d.At)-departureSlack <= silence
 }
 
-// haveClientsLeft reports whether the clients of the recent deliveries have all disconnected, and nobody has pulled or answered since.
-func (c *Consumer) haveClientsLeft(silence time.Duration) (isSilent bool) {
-	for _, id := range c.holders.clients {
-		d := c.findDeparture(id)
-		if id != nil && d == nil {
-			return false
-		}
-		isSilent = isSilent || isSinceSilence(d, silence)
-	}
-	return isSilent
+// wereClientsClosed reports whether the clients of the recent deliveries have all gone, and a server has closed the last one or
+// refuses it. A client that closes by itself, loses its connection or sees its server shut down is only silent.
+func (c *Consumer) wereClientsClosed(last, refusal *notice.Departure) bool {
+	isPresent := func(id *core.ClientIdentity) bool { return id != nil && c.findDeparture(id) == nil }
+	isClosed := last.Why.IsByServer() && last.Why != drops.ClosedShutdown
+	return (isClosed || refusal != nil) && !slices.ContainsFunc(c.holders.clients[:], isPresent)
 }
 
-// hasClientFinished reports whether the last client has done what a cron job does: it has stayed briefly, and has closed its connection
-// with no pull request open and no message waiting. The caller checks that it has answered all. A client that has got no message is
-// unknown, so its visit ends with its last pull request.
-func (c *Consumer) hasClientFinished(f *diagnosis.Facts) bool {
-	a, absence := &c.activity, f.Silence.Client
-	if f.LastPull.IsZero() || f.Pulls > 0 || a.hasAbandonedPull {
-		return false
-	}
-	if c.holders.last != nil {
-		d := c.findDeparture(c.holders.last)
-		if d == nil || d.Why != drops.ClosedByClient {
-			return false
-		}
-		absence = min(absence, time.Since(d.At))
-	}
-	if stay := time.Duration(c.env.Clock.Real.Now()-a.lastReturn) - absence; stay >= diagnosis.MinSilenceThreshold {
-		return false
-	}
-	if f.Waiting == 0 {
-		return true
-	}
-	var next store.Record
-	_, err := c.env.Messages.Next(c.filter, c.nextSeq, &next)
-	return err == nil && time.Duration(c.env.Clock.Now()-next.Time) <= absence
-}
-
-// addSilentHolder adds the last client, which has let the ack wait of a message end, unless it has answered since or has left.
-func (c *Consumer) addSilentHolder(f *diagnosis.Facts, showsClients bool) {
+// findLastDeparture returns how the last client has gone, or nil if that is unknown or another client has shown itself since.
+func (c *Consumer) findLastDeparture(silence time.Duration) *notice.Departure {
 	id := c.holders.last
-	if f.LastTimeout.After(f.LastAnswer) && c.findDeparture(id) == nil && !c.env.Account.HasLeft(id) {
-		f.SilentHolder = &diagnosis.SilentHolder{Client: c.showClient(id, showsClients), IsConnected: showsClients && id.ConnID != 0}
+	last := c.findDeparture(id)
+	if t := c.evidence.troubles; t != nil && len(t.remoteDepartures) > 0 && !isNamed(id) {
+		last = t.remoteDepartures[len(t.remoteDepartures)-1]
 	}
+	// The client may have reconnected since its last delivery. Without a name, it cannot be told from others of its user.
+	if last != nil && last.Client.Name != "" {
+		last = cmp.Or(notice.FindDeparture(c.env.Account, func(d *notice.Departure) bool {
+			return d.Why.IsByServer() && !d.IsRefusal && d.At.After(last.At) && last.Client.IsNamesake(d.Client)
+		}), last)
+	}
+	if !isSinceSilence(last, silence) {
+		return nil
+	}
+	return last
 }
 
-// mayClientReconnect reports whether the server of a recent client has shut down so lately that the client may still be looking for
-// another, or waiting for a pull request that was lost.
-func (c *Consumer) mayClientReconnect() bool {
-	return slices.ContainsFunc(c.holders.clients[:], func(id *core.ClientIdentity) bool {
-		d := c.findDeparture(id)
-		return d != nil && d.Why == drops.ClosedShutdown && time.Since(d.At) < diagnosis.MinSilenceThreshold
-	})
-}
-
-// addDeparture adds how the last client has gone, and whether it is refused. If that is unknown, it adds the client of the account
-// that this server has last closed or refused, preferably a namesake of one that has had a message.
-func (c *Consumer) addDeparture(f *diagnosis.Facts, showsClients bool) {
-	if f.IsBound || f.Pulls > 0 || (f.Waiting == 0 && f.Due == 0) || !showsClients {
+// addLastClient adds what has become of the last client, if messages wait and nobody asks for them.
+func (c *Consumer) addLastClient(f *diagnosis.Facts, showsClients bool) {
+	if f.IsBound || f.Pulls > 0 || (f.Waiting == 0 && f.Due == 0) {
 		return
 	}
 	describe := func(d *notice.Departure) *diagnosis.Departure {
-		if d == nil {
+		if d == nil || !showsClients {
 			return nil
 		}
-		return &diagnosis.Departure{Client: c.showClient(d.Client, showsClients), Why: d.Why, Age: time.Since(d.At), IsRefusal: d.IsRefusal}
+		return &diagnosis.Departure{Client: c.showClient(d.Client, true), Why: d.Why, Age: time.Since(d.At), IsRefusal: d.IsRefusal}
 	}
-	isSinceLastUse := func(d *notice.Departure) bool { return isSinceSilence(d, f.Silence.Client) || !f.HasSeenClient() }
-	acc, last := c.env.Account, c.findDeparture(c.holders.last)
-	if t := c.evidence.troubles; t != nil && len(t.remoteDepartures) > 0 && !isNamed(c.holders.last) {
-		last = t.remoteDepartures[len(t.remoteDepartures)-1]
-	}
-	if last != nil && !isSinceLastUse(last) {
-		last = nil
-	}
-	id := c.holders.last
-	isLocal := id != nil && id.ConnID != 0
-	if last == nil && isLocal && !acc.HasLeft(id) {
-		return
-	}
-	findClosed := func(matches func(*notice.Departure) bool) *notice.Departure {
-		return notice.FindDeparture(acc, func(d *notice.Departure) bool { return d.Why.IsByServer() && isSinceLastUse(d) && matches(d) })
-	}
-	// The client may have reconnected since its last delivery. Without a name, it cannot be told from others of its user.
-	if id != nil && id.Name != "" {
-		later := findClosed(func(d *notice.Departure) bool {
-			isLater := last == nil || d.At.After(last.At)
-			return isLater && !d.IsRefusal && id.IsNamesake(d.Client)
-		})
-		if last = cmp.Or(later, last); last == nil {
-			last = findClosed(func(d *notice.Departure) bool { return id.IsNamesake(d.Client) })
+	acc, id := c.env.Account, c.holders.last
+	switch last := c.findLastDeparture(f.Silence.Client); {
+	case last != nil:
+		refusal, isBack := notice.FindRefusalAfter(acc, last), notice.IsNamesakeConnected(acc, last.Client)
+		f.WereClientsClosed = !isBack && c.wereClientsClosed(last, refusal)
+		if showsClients {
+			f.LastClient = &diagnosis.LastClient{Client: c.showClient(last.Client, true), IsConnected: isBack, Departure: describe(last)}
+			f.RefusedClient = describe(refusal)
 		}
+	case !isNamed(id):
+		f.RefusedClient = describe(notice.FindDeparture(acc, func(d *notice.Departure) bool {
+			return d.IsRefusal && time.Since(d.At) < refusalMemory && !strings.HasPrefix(d.Client.Name, "midge ")
+		}))
+	case showsClients && c.findDeparture(id) == nil && !acc.HasLeft(id):
+		f.LastClient = &diagnosis.LastClient{Client: c.showClient(id, true), IsConnected: id.ConnID != 0}
 	}
-	if last != nil {
-		f.Departure, f.RefusedClient = describe(last), describe(notice.FindRefusalAfter(acc, last))
-		if f.RefusedClient != nil || last.Why.IsByServer() {
-			return
-		}
-	}
-	hasReceived := func(d *notice.Departure) bool {
-		return slices.ContainsFunc(c.holders.receivers[:], func(r receiver) bool { return isNamed(r.client) && r.client.IsNamesake(d.Client) })
-	}
-	f.Suspect = describe(cmp.Or(findClosed(hasReceived), findClosed(func(d *notice.Departure) bool {
-		isCommand := strings.HasPrefix(d.Client.Name, "midge ")
-		return !isCommand && time.Since(d.At) < suspectMemory
-	})))
 }

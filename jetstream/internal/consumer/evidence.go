@@ -27,7 +27,7 @@ type evidence struct {
 	lastNak, lastTimeout                    int64
 	isLastNakPlain                          bool   // it had no delay
 	loopingSeq                              uint64 // a message that has failed again and again, last without a delay; it may not be pending any more
-	lastFlowResponseTime, lastHandlingTime  time.Duration
+	lastHandlingTime                        time.Duration
 	lastUnreported                          int64 // when a delivery was last said to have gone to a server that sends no notices
 	hasDelivered                            bool  // with its present filter
 
@@ -70,32 +70,22 @@ func (c *Consumer) now() time.Time { return clock.UnixTime(c.env.Clock.Now()) }
 // recordArrivals counts n new messages that match the filter, and that are not yet in c.pending.
 func (c *Consumer) recordArrivals(n uint64) {
 	e, s := &c.evidence, c.takeSample()
-	interval := diagnosis.SampleInterval(c.cfg.AckWait, c.activity.rhythm.LongestGap())
 	isCaughtUp := c.pending.n == 0 && s.Finished == e.numDelivered
-	e.progress.RecordArrival(s, interval, isCaughtUp)
-	if isCaughtUp { // there was no progress to make
-		c.activity.progress = s.At
-	}
-	if c.incidents != nil && c.pending.n == 0 {
-		c.incidents.recordCatchUp()
+	e.progress.RecordArrival(s, c.sampleInterval, isCaughtUp)
+	if isCaughtUp { // a message may bring an old timestamp from its origin, but has not waited here
+		c.recordProgress(false)
 	}
 	e.numArrived += int64(n)
-	c.activity.arrival = s.At
 }
 
 func (c *Consumer) takeSample() diagnosis.Sample {
 	return diagnosis.Sample{At: c.env.Clock.Real.Now(), Arrived: c.evidence.numArrived, Finished: c.evidence.numDelivered - int64(c.state.State().NumPending())}
 }
 
-// recordPull is called for each pull request.
+// recordPull is called for each pull request, and when one expires whose client has waited until then.
 func (c *Consumer) recordPull() {
 	c.evidence.lastPull = c.env.Clock.Now()
 	c.recordSignOfLife()
-}
-
-// recordWaitingPull notes that a client has been waiting until now, which is no gap in its rhythm.
-func (c *Consumer) recordWaitingPull() {
-	c.evidence.lastPull, c.activity.client = c.env.Clock.Now(), c.env.Clock.Real.Now()
 }
 
 // recordAnswer is called for each acknowledgement of any kind. It shows that the message and its answer have got through.
@@ -172,7 +162,7 @@ func (c *Consumer) recordAcceptedPull() {
 // recordUpdate forgets the evidence that an update of the configuration may have made obsolete.
 func (e *evidence) recordUpdate(old, next *api.ConsumerConfig) {
 	if !slices.Equal(old.Filters(), next.Filters()) {
-		e.hasDelivered, e.progress = false, nil
+		e.hasDelivered, e.progress = false, diagnosis.Progress{}
 	}
 	t := e.troubles
 	if t == nil {

@@ -29,11 +29,11 @@ func (c *Consumer) Facts(showsClients bool) *diagnosis.Facts {
 		Waiting: c.numPending(), Unacked: st.NumPending(), MaxAckPending: max(c.maxAckPending, 0), AckPendingCap: c.findAckPendingCap(),
 		IsPaused: c.Paused(), IsBound: c.push.hasInterest, Pulls: c.pulls.len(), ArePullsHeld: c.pulls.areHeldByPriority(c),
 		LastPull: timeOrZero(e.lastPull), LastDelivery: c.lastDeliveryTime, LastAck: c.lastAckTime, LastAnswer: timeOrZero(e.lastAnswer),
-		Silence: c.measureSilence(), IsLooping: c.isLooping(), IsLastNakPlain: e.isLastNakPlain, LastNak: timeOrZero(e.lastNak), LastTimeout: timeOrZero(e.lastTimeout),
-		LastFlowResponseTime: e.lastFlowResponseTime, LastHandlingTime: e.lastHandlingTime,
-		RemovesConsumed: c.stream.Config().Retention != api.LimitsRetention, Progress: e.progress.EndingWith(c.takeSample()),
+		IsLooping: c.isLooping(), IsLastNakPlain: e.isLastNakPlain, LastNak: timeOrZero(e.lastNak), LastTimeout: timeOrZero(e.lastTimeout),
+		LastHandlingTime: e.lastHandlingTime,
+		RemovesConsumed:  c.stream.Config().Retention != api.LimitsRetention, Progress: e.progress,
 	}
-	f.HasClientLeft, f.MayReconnect = c.haveClientsLeft(f.Silence.Client) && !c.doClientsComeAndGo(), c.mayClientReconnect()
+	f.Progress.Latest = c.takeSample()
 	// This spares most consumers that have caught up the search, which passes over the subjects whose messages have expired.
 	isLastDeliveryStored := e.hasDelivered && e.lastFirstDelivery != 0 && st.Delivered.Stream >= msgs.FirstSeq && msgs.Deleted == 0
 	f.MatchesNothing = f.MayMatchNothing() && !isLastDeliveryStored && !c.matchesStoredMessage()
@@ -41,16 +41,12 @@ func (c *Consumer) Facts(showsClients bool) *diagnosis.Facts {
 	if p := &c.push; p.flowReplySubject != "" && p.isWindowFull() {
 		f.FlowRequested = f.Now.Add(time.Duration(p.flowRequestedAt - c.env.Clock.Real.Now()))
 	}
-	if hasUnanswered := c.addPendingFacts(f, showsClients); !hasUnanswered && c.hasClientFinished(f) {
-		f.HasClientLeft = false
-		if c.activity.numReturns == 0 { // no whole pause has been measured, and most such jobs run every minute
-			f.Silence.LongestGap = max(f.Silence.LongestGap, time.Minute)
-		}
-	}
+	c.addSilence(f)
+	c.addPendingFacts(f)
 	c.addGivenUp(f)
 	c.addTroubles(f, showsClients)
 	c.addMissingSubscriber(f, showsClients)
-	c.addDeparture(f, showsClients)
+	c.addLastClient(f, showsClients)
 	c.addReceivers(f, showsClients)
 	c.addIncidents(f, showsClients)
 	c.addLostEvidence(f)
@@ -139,31 +135,21 @@ func (q *pullQueue) areHeldByPriority(c *Consumer) bool {
 	return len(q.list) > 0
 }
 
-// addPendingFacts adds the facts about the oldest unacknowledged messages. It reports whether a client has left one without an answer, or
-// has refused it without a delay.
-func (c *Consumer) addPendingFacts(f *diagnosis.Facts, showsClients bool) (hasUnanswered bool) {
-	inspected, numAbandoned, isSilentSince, isLastClientOverdue := 0, 0, false, false
+// addPendingFacts adds the facts about the oldest unacknowledged messages.
+func (c *Consumer) addPendingFacts(f *diagnosis.Facts) {
+	inspected := 0
 	c.state.State().EachPending(func(p store.Pending) bool {
 		deliveries := c.countDeliveries(p.StreamSeq)
-		failures, isDelayed := deliveries-1, c.evidence.isDelayedByNak(p.StreamSeq, deliveries)
+		failures := deliveries - 1
 		switch _, isQueued := c.redelivery.queued[p.StreamSeq]; {
 		case isQueued:
 			f.Due++
 			failures++
-			if !isDelayed {
-				hasUnanswered, isLastClientOverdue = true, isLastClientOverdue || c.holders.isHeldByLast(p.StreamSeq)
-			}
-		case isDelayed:
+			c.addWaitOfDue(f, p)
+		case c.isPutOff(p):
 			failures++
-		case !f.IsWorkedOn && p.Time <= c.env.Clock.Now(): // a later time is that of a NAK's delay
-			if d := c.findDeparture(c.holders.find(p.StreamSeq).holder); d == nil {
-				f.IsWorkedOn = true
-			} else {
-				numAbandoned, isSilentSince = numAbandoned+1, isSilentSince || isSinceSilence(d, f.Silence.Progress)
-			}
-		}
-		if p.StreamSeq > c.activity.deliveredAtAck && (isDelayed || failures >= diagnosis.MinFailures) {
-			f.FailingInARow++
+		case !f.IsWorkedOn:
+			f.IsWorkedOn = c.findDeparture(c.holders.find(p.StreamSeq).holder) == nil
 		}
 		if failures >= diagnosis.MinFailures {
 			if f.Repeated++; deliveries > f.MostDeliveries {
@@ -173,14 +159,9 @@ func (c *Consumer) addPendingFacts(f *diagnosis.Facts, showsClients bool) (hasUn
 		inspected++
 		return inspected < maxInspectedPending
 	})
-	f.AreHoldersGone = numAbandoned == inspected && isSilentSince
 	if f.Unacked > inspected {
 		f.Due = max(f.Due, min(len(c.redelivery.queued), f.Unacked))
 	}
-	if isLastClientOverdue {
-		c.addSilentHolder(f, showsClients)
-	}
-	return hasUnanswered || numAbandoned > 0 || f.IsWorkedOn || f.LastTimeout.After(f.LastAnswer)
 }
 
 // addGivenUp adds the messages that have reached max_deliver. The stored state has them as counts of messages that are not pending.
@@ -236,15 +217,24 @@ func (c *Consumer) addMissingSubscriber(f *diagnosis.Facts, showsClients bool) {
 	} else if t != nil {
 		subj = t.unreachableInbox
 	}
-	if subj == "" || (f.Waiting == 0 && f.Due == 0) || !showsClients {
+	if subj == "" || (f.Waiting == 0 && f.Due == 0) {
+		return
+	}
+	denied := notice.FindDeniedSubscription(c.env.Account, subj)
+	var otherGroups []string
+	if c.cfg.Push() {
+		otherGroups = slices.DeleteFunc(c.env.Account.ListQueueGroups(subj), func(name string) bool { return name == c.cfg.DeliverGroup })
+		f.IsSubscriberKeptOut = denied != nil || len(otherGroups) > 0
+	}
+	if !showsClients {
 		return
 	}
 	if c.cfg.Push() {
-		f.OtherGroups = slices.DeleteFunc(c.env.Account.ListQueueGroups(subj), func(name string) bool { return name == c.cfg.DeliverGroup })
+		f.OtherGroups = otherGroups
 	} else if !strings.HasPrefix(subj, protocol.ServiceReplyPrefix) && !protocol.ForGateways(subj) { // it is the client's own
 		f.UnreachableInbox = subj
 	}
-	if d := notice.FindDeniedSubscription(c.env.Account, subj); d != nil {
+	if d := denied; d != nil {
 		f.DeniedSubscription = &diagnosis.Drop{Rule: d.Rule, IsLifted: d.IsLifted, IsRechecked: !d.HasLeft}
 		if f.SubscriptionLimit, f.IsLeafnodeDenied = d.Limit, d.IsLeafnode; !d.IsLeafnode {
 			f.DeniedSubscription.Client = c.showClient(d.Client, showsClients)
@@ -309,7 +299,7 @@ func (c *Consumer) addLostEvidence(f *diagnosis.Facts) {
 	if !c.cfg.Push() && f.LastPull.IsZero() {
 		f.Unchecked = append(f.Unchecked, api.CausePullRefused)
 	}
-	if f.Waiting > 0 && f.Now.Sub(f.ResumedAt) < diagnosis.MinSilenceThreshold {
+	if f.Waited > diagnosis.StuckAfter(c.cfg) && !f.Progress.IsKnown() {
 		f.Unchecked = append(f.Unchecked, api.CauseFallingBehind)
 	}
 	if f.TrustsFilter() && c.evidence.lastFirstDelivery == 0 {

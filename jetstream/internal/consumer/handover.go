@@ -126,7 +126,7 @@ func (c *Consumer) TakeOver(h *Handover) {
 		q.watchGatewayInterest(c, p, now)
 		q.list = append(q.list, p)
 		q.notifyPullsChanged(true)
-		c.recordWaitingPull()
+		c.recordPull()
 	}
 	c.stream.WakeConsumer(c)
 }

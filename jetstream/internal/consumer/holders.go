@@ -151,12 +151,6 @@ func (h *holders) find(seq uint64) deliveryRun {
 	return deliveryRun{}
 }
 
-// isHeldByLast reports whether the message at seq is known to have gone to the client that got the last delivery.
-func (h *holders) isHeldByLast(seq uint64) bool {
-	id := h.find(seq).holder
-	return id != nil && h.last != nil && *id == *h.last
-}
-
 // setHolder changes the holder of one message, for which it splits the message's run.
 func (h *holders) setHolder(st *store.ConsumerState, seq uint64, to *core.ClientIdentity) {
 	if h.find(seq).holder == to {

@@ -36,13 +36,6 @@ func (in *incidents) findLoss(cause api.RemovalCause, wasDelivered bool) *diagno
 	return nil
 }
 
-// recordCatchUp is called when a message arrives while none waits. Hot path.
-func (in *incidents) recordCatchUp() {
-	for i := range in.losses {
-		in.losses[i].HasCaughtUp = true
-	}
-}
-
 // RecordLoss notes that messages up to seq were removed before the consumer had handled them. See diagnosis.Loss for the counts.
 func (c *Consumer) RecordLoss(cause api.RemovalCause, wasDelivered bool, seq, count, possible uint64) {
 	in, now := c.ensureIncidents(), c.now()
@@ -53,11 +46,6 @@ func (c *Consumer) RecordLoss(cause api.RemovalCause, wasDelivered bool, seq, co
 	}
 	if l.Cause == "" || now.Unix()-l.At.Unix() > int64(diagnosis.RareMemory.Seconds()) {
 		*l = diagnosis.Loss{Cause: cause, WasDelivered: wasDelivered}
-	}
-	if count > 0 {
-		lastVisit := max(c.evidence.lastPull, c.evidence.lastAnswer)
-		hasClientCome := !timeOrZero(lastVisit).Before(l.At) || !c.lastDeliveryTime.Before(l.At)
-		l.RecordPause(now, hasClientCome, c.activity.rhythm.LongestGap())
 	}
 	l.Count, l.Possible, l.At, l.Seq = l.Count+count, l.Possible+possible, now, seq
 }
@@ -110,7 +98,7 @@ func (c *Consumer) addHold(f *diagnosis.Facts, showsClients bool) {
 		_, isQueued := c.redelivery.queued[p.StreamSeq]
 		switch other := c.holders.find(p.StreamSeq).holder; {
 		case isQueued:
-		case c.evidence.isDelayedByNak(p.StreamSeq, c.countDeliveries(p.StreamSeq)), p.Time > c.env.Clock.Now():
+		case c.isPutOff(p), p.Time > c.env.Clock.Now():
 			f.Delayed++
 		case h.Count == 0 && !c.hasReachedMaxDeliver(p.StreamSeq):
 			holder = other

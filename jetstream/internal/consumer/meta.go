@@ -13,7 +13,7 @@ import (
 func (c *Consumer) Meta() *layout.ConsumerMeta {
 	return &layout.ConsumerMeta{
 		Name: c.name, Created: c.created, Start: c.startSeq, Resume: c.lastPerSubjectEnd, Config: c.cfg, Stored: c.stateInStore,
-		Refiltered: c.outcomes.refilteredUpTo, Stranded: c.strandedUpTo, Exclusive: c.exclusiveSeq,
+		Refiltered: c.outcomes.refilteredUpTo, Stranded: c.strandedUpTo, Exclusive: c.exclusiveSeq, Redirected: c.redirectedAt,
 	}
 }
 
@@ -111,7 +111,12 @@ func (c *Consumer) saveMeta() error {
 // must stay installed. The client's retry would otherwise look like an update that changes nothing.
 func (c *Consumer) saveConfig(next *api.ConsumerConfig) error {
 	old, refiltered, stranded, passing := c.cfg, c.outcomes.refilteredUpTo, c.strandedUpTo, c.isShortLived()
+	redirected := c.redirectedAt
+	if next.PauseUntil != old.PauseUntil && c.Paused() {
+		c.redirectedAt = c.env.Clock.Now()
+	}
 	if !slices.Equal(old.Filters(), next.Filters()) {
+		c.redirectedAt = c.env.Clock.Now()
 		c.outcomes.refilteredUpTo = c.stream.LastSeq()
 		c.markStranded(c.state.State().Delivered.Stream)
 	}
@@ -120,6 +125,7 @@ func (c *Consumer) saveConfig(next *api.ConsumerConfig) error {
 	err := c.saveMeta()
 	if err != nil {
 		c.cfg, c.outcomes.refilteredUpTo, c.strandedUpTo = old, refiltered, stranded
+		c.redirectedAt = redirected
 	}
 	return err
 }

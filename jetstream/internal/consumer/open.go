@@ -37,7 +37,7 @@ func New(s Stream, env *Env, name string, cfg *api.ConsumerConfig, p Preparation
 func Open(s Stream, env *Env, meta *layout.ConsumerMeta) (*Consumer, error) {
 	c := &Consumer{stream: s, env: env, name: meta.Name, created: meta.Created, startSeq: meta.Start, lastPerSubjectEnd: meta.Resume, stateInStore: meta.Stored}
 	c.outcomes.refilteredUpTo, c.strandedUpTo = meta.Refiltered, meta.Stranded
-	c.exclusiveSeq = meta.Exclusive
+	c.exclusiveSeq, c.redirectedAt = meta.Exclusive, meta.Redirected
 	if err := c.configureAndOpenState(meta.Config); err != nil {
 		return nil, err
 	}
@@ -56,7 +56,7 @@ func Open(s Stream, env *Env, meta *layout.ConsumerMeta) (*Consumer, error) {
 func Restore(s Stream, env *Env, meta *layout.ConsumerMeta, st store.ConsumerState) (*Consumer, error) {
 	c := &Consumer{stream: s, env: env, name: meta.Name, created: meta.Created, startSeq: max(meta.Start, 1), lastPerSubjectEnd: meta.Resume}
 	c.outcomes.refilteredUpTo, c.strandedUpTo = meta.Refiltered, meta.Stranded
-	c.exclusiveSeq = s.LastSeq() + 1
+	c.exclusiveSeq, c.redirectedAt = s.LastSeq()+1, env.Clock.Now()
 	if err := c.configureAndOpenState(meta.Config); err != nil {
 		return nil, err
 	}

@@ -177,11 +177,7 @@ func (c *Consumer) sendStatus(to []byte, line string) {
 // endPullWithStatus ends a pull request with a status message. The message tells the client how many of the requested messages
 // and bytes were not delivered. The result reports whether it had a receiver.
 func (c *Consumer) endPullWithStatus(p *waitingPull, line string) bool {
-	isReceived := c.stream.Send(p.reply, nil, nil, pullmsg.EncodeEnd(line, p.msgsLeft, max(p.bytesLeft, 0)), nil)
-	if !isReceived {
-		c.activity.hasAbandonedPull = true
-	}
-	return isReceived
+	return c.stream.Send(p.reply, nil, nil, pullmsg.EncodeEnd(line, p.msgsLeft, max(p.bytesLeft, 0)), nil)
 }
 
 // canServePull reports whether any waiting pull request can be served. If none can, it ends the no_wait requests.
@@ -354,7 +350,7 @@ func (q *pullQueue) expire(c *Consumer, now int64) {
 			q.remove(i)
 			c.lastUsed = now
 			if c.endPullWithStatus(p, pullmsg.ExpiredStatus) {
-				c.recordWaitingPull()
+				c.recordPull()
 			}
 			continue
 		}

@@ -90,9 +90,10 @@ func (p *pushState) checkInterest() {
 		return
 	}
 	p.hasInterest = bound
+	c.recordSignOfLife()
 	if bound {
 		p.unconfirmedBytes, p.flowReplySubject, p.inbox = 0, "", nil
-		c.activity.progress = c.env.Clock.Real.Now() // the new subscriber gets its time
+		c.recordProgress(false) // the new subscriber gets its time
 		p.armHeartbeat()
 		c.stream.WakeConsumer(c)
 	}
@@ -257,7 +258,6 @@ func (c *Consumer) handleFlowResponse(m *Message) {
 		c.recordProgress(true)
 		c.ackFromFlowResponse(m.Header)
 	}
-	c.evidence.lastFlowResponseTime = time.Duration(c.env.Clock.Real.Now() - p.flowRequestedAt)
 	p.flowReplySubject = ""
 	p.windowBytes = min(p.nextWindowBytes(), memlimit.Cap(maxWindowBytes, 128))
 	p.unconfirmedBytes = max(p.unconfirmedBytes-p.flowRequestBytes, 0)

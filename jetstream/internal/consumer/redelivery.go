@@ -76,10 +76,11 @@ func (r *redeliveryState) scheduleScan(c *Consumer, at int64) {
 }
 
 // postpone reschedules the redelivery of a pending message for the given time. It does so by shifting the stored
-// delivery time, so the change survives a restart.
-func (r *redeliveryState) postpone(c *Consumer, seq uint64, at int64) {
+// delivery time, so the change survives a restart. mark is nakDelayBit or 0.
+func (r *redeliveryState) postpone(c *Consumer, seq uint64, at, mark int64) {
 	delete(c.deferred.giveUps, seq)
-	c.setDeliveryTime(seq, at-int64(c.ackWait(c.countDeliveries(seq))))
+	shifted := at - int64(c.ackWait(c.countDeliveries(seq)))
+	c.setDeliveryTime(seq, shifted&^nakDelayBit|mark)
 	// Repeated postponements of one message must not fill the heap.
 	if n := len(r.deadlines); n == 0 || n > 2*c.state.State().NumPending() {
 		r.scheduleScan(c, at)
@@ -92,7 +93,7 @@ func (r *redeliveryState) postpone(c *Consumer, seq uint64, at int64) {
 // dueAt returns when a pending message is due for redelivery, or 0 if it is never redelivered.
 func (r *redeliveryState) dueAt(c *Consumer, p store.Pending) int64 {
 	if w := c.ackWait(c.countDeliveries(p.StreamSeq)); w > 0 {
-		return store.Later(c.deferred.deliveryTime(p), w)
+		return store.Later(c.deferred.deliveryTime(p)&^nakDelayBit, w)
 	}
 	return 0
 }

@@ -1,85 +1,57 @@
 package consumer
 
-// This file measures for how long a consumer's clients have been silent, and what is usual for them. It is on the hot path. [I-16]
+// This file measures for how long a consumer's messages have waited, and its clients have been silent. Its record methods are on
+// the hot path. [I-16]
 
 import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/investigate/diagnosis"
+	"github.com/midge-nats/midge/jetstream/internal/clock"
+	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// activity has the times of a consumer's last events. They are of the Real timeline, so that neither a step of the wall clock nor
-// a test server's advance looks like silence.
+// nakDelayBit is set in the stored time of a pending message while a NAK's delay puts it off, and clear otherwise. So a new leader
+// can tell that delay from an ack wait, at the cost of a nanosecond of precision.
+const nakDelayBit = 1
+
+// activity has the stream's times of a consumer's last events.
 type activity struct {
-	client, progress, arrival int64 // see diagnosis.Silence
-	firstFailure              int64
-	hasFailed                 bool // firstFailure is set
-	rhythm                    diagnosis.Rhythm
-	// numReturns counts the brief visits in a row that have followed a client's departure. The last began at lastReturn.
-	numReturns int
-	lastReturn int64
-	// hasAbandonedPull is set if a pull request has been found without its requester since the last visit began.
-	hasAbandonedPull bool
+	client, progress int64 // see diagnosis.Silence
 	// deliveredAtAck is the last sequence that had been delivered when a message was last acknowledged.
 	deliveredAtAck uint64
 }
 
-// beginActivity makes all silences begin now.
+// beginActivity takes the last events from the stored state, so that a restart neither ends a silence nor begins one.
 func (c *Consumer) beginActivity() {
-	now, st := c.env.Clock.Real.Now(), c.state.State()
-	c.activity = activity{client: now, progress: now, arrival: now, lastReturn: now, deliveredAtAck: st.Delivered.Stream}
+	st, start := c.state.State(), c.findWaitingStart()
+	last := min(max(st.ClockReading, start), c.env.Clock.Now())
+	c.activity = activity{client: last, progress: last, deliveredAtAck: st.Delivered.Stream}
+	if c.isAtMaxAckPending() && c.countRedeliveredPending() == min(st.NumPending(), maxInspectedPending) {
+		c.activity.progress = start // the last delivery was a repetition
+	}
 	if st.AckFloor.Stream+uint64(st.NumPending()) == st.Delivered.Stream { // none above the floor is acknowledged
 		c.activity.deliveredAtAck = st.AckFloor.Stream
 	}
 }
 
-// recordSignOfLife is called when a client pulls or answers.
-func (c *Consumer) recordSignOfLife() {
-	a, now := &c.activity, c.env.Clock.Real.Now()
-	gap := time.Duration(now - a.client)
-	a.rhythm.Record(now, gap)
-	switch {
-	case gap < departureSlack:
-	case c.holders.last == nil: // a client is unknown until it gets a message, so any pull may begin a visit
-		a.lastReturn, a.hasAbandonedPull = now, false
-	case c.findDeparture(c.holders.last) != nil:
-		if !a.isVisitBrief() {
-			a.numReturns = 0
-		}
-		a.numReturns, a.lastReturn, a.hasAbandonedPull = min(a.numReturns+1, minReturns), now, false
-	}
-	a.client = now
-}
+// findWaitingStart returns the time before which no message has waited for the consumer, however old it is.
+func (c *Consumer) findWaitingStart() int64 { return max(c.created.UnixNano(), c.redirectedAt) }
 
-// minReturns is the number of returns from which they are a habit. One may be a restart.
-const minReturns = 2
+// recordSignOfLife is called when a client pulls, gets a message, answers or unsubscribes.
+func (c *Consumer) recordSignOfLife() { c.activity.client = c.env.Clock.Now() }
 
-func (a *activity) isVisitBrief() bool {
-	return time.Duration(a.client-a.lastReturn) < diagnosis.MinSilenceThreshold
-}
-
-// doClientsComeAndGo reports whether the last client has left of its own accord after a brief visit, like those before it. A cron
-// job does that, so only a long silence shows that it is missing.
-func (c *Consumer) doClientsComeAndGo() bool {
-	d := c.findDeparture(c.holders.last)
-	return d != nil && !d.Why.IsByServer() && c.activity.numReturns >= minReturns && c.activity.isVisitBrief()
-}
-
-// recordProgress is called when a client has finished a message, or reports that it works on one.
+// recordProgress is called when a client has finished a message, or works on one.
 func (c *Consumer) recordProgress(isFinished bool) {
-	a := &c.activity
-	a.progress, a.hasFailed = c.env.Clock.Real.Now(), false
+	c.activity.progress = c.env.Clock.Now()
 	if isFinished {
-		a.deliveredAtAck = c.state.State().Delivered.Stream
+		c.activity.deliveredAtAck = c.state.State().Delivered.Stream
 	}
 }
 
 // recordFailure is called when a delivery of the pending message at seq has failed. isHasty is set if it is known that nobody has
 // asked for a delay before the next one.
 func (c *Consumer) recordFailure(seq uint64, isHasty bool) {
-	if a := &c.activity; !a.hasFailed {
-		a.firstFailure, a.hasFailed = c.env.Clock.Real.Now(), true
-	}
 	e := &c.evidence
 	if !isHasty && e.loopingSeq == seq {
 		e.loopingSeq = 0
@@ -89,19 +61,36 @@ func (c *Consumer) recordFailure(seq uint64, isHasty bool) {
 	}
 }
 
+// isLooping reports whether a message has come again after its repeated failure. Until then, its client may just be away.
 func (c *Consumer) isLooping() bool {
-	_, isPending := c.state.State().GetPending(c.evidence.loopingSeq)
-	return isPending
+	seq := c.evidence.loopingSeq
+	_, isPending := c.state.State().GetPending(seq)
+	return isPending && c.countDeliveries(seq) > diagnosis.MinFailures
 }
 
-func (c *Consumer) measureSilence() diagnosis.Silence {
-	a, now := &c.activity, c.env.Clock.Real.Now()
-	s := diagnosis.Silence{
-		Client: time.Duration(now - a.client), Progress: time.Duration(now - a.progress), Arrival: time.Duration(now - a.arrival),
-		LongestGap: a.rhythm.LongestGap(),
+// isPutOff reports whether the last delivery of a pending message was refused with a delay.
+func (c *Consumer) isPutOff(p store.Pending) bool { return c.deferred.deliveryTime(p)&nakDelayBit != 0 }
+
+// addSilence adds how long the clients have been silent, and how long the next message has waited.
+func (c *Consumer) addSilence(f *diagnosis.Facts) {
+	now := c.env.Clock.Now()
+	f.Silence = diagnosis.Silence{Client: time.Duration(now - c.activity.client), Progress: time.Duration(now - c.activity.progress)}
+	if f.Waiting == 0 {
+		return
 	}
-	if a.hasFailed {
-		s.Failure = time.Duration(now - a.firstFailure)
+	from := max(c.nextSeq, c.lastPerSubjectSeqs.first())
+	var next store.Record
+	if _, err := c.env.Messages.Next(c.filter, from, &next); err == nil {
+		f.SetOldestWaiting(clock.UnixTime(next.Time), clock.UnixTime(c.findWaitingStart()))
 	}
-	return s
+}
+
+// addWaitOfDue adds how long a message has waited that is due for a redelivery: since its last delivery, or since the end of the
+// delay that a NAK or backoff has asked for.
+func (c *Consumer) addWaitOfDue(f *diagnosis.Facts, p store.Pending) {
+	since := c.deferred.deliveryTime(p)
+	if c.isPutOff(p) || len(c.cfg.BackOff) > 0 {
+		since = c.redelivery.dueAt(c, p)
+	}
+	f.SetOldestWaiting(clock.UnixTime(since), clock.UnixTime(c.findWaitingStart()))
 }

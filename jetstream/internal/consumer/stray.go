@@ -187,7 +187,6 @@ func (c *Consumer) TakePulls(rest pullmsg.Rest) pullmsg.Rest {
 
 // removeUnreachable removes the pull at index i, whose reply subject has no subscriber.
 func (q *pullQueue) removeUnreachable(c *Consumer, i int) {
-	c.activity.hasAbandonedPull = true
 	q.env.Strays.Add(q.list[i].rest(c))
 	q.remove(i)
 }

@@ -105,7 +105,9 @@ func (s *Stream) RefusalFacts(asker disclosure.Asker) *diagnosis.StreamFacts {
 	if s.isForMQTT() { // their refusals are part of the protocol
 		return f
 	}
-	f.Refusals = slices.Clone(s.refusals)
+	cfg := s.Config()
+	isBelowLimits := cfg.MaxBytes <= 0 && (cfg.MaxMsgs <= 0 || st.Messages < uint64(cfg.MaxMsgs))
+	f.Refusals, f.HasRoom = slices.Clone(s.refusals), isBelowLimits || cfg.Discard != api.DiscardNew
 	if f.IsFull() {
 		f.Unclaimed = s.countUnclaimed()
 	}

@@ -85,7 +85,7 @@ func (s *Store) encodeClocksLocked() []byte {
 	var readings []byte
 	var n uint64
 	for name, c := range s.consumers.All() {
-		if c.state.NumPending() > 0 && c.state.ClockReading != 0 {
+		if c.state.ClockReading != 0 {
 			readings = binary.AppendVarint(format.AppendConsumerName(readings, name), c.state.ClockReading)
 			n++
 		}

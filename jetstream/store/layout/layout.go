@@ -325,6 +325,9 @@ type ConsumerMeta struct {
 	// Exclusive is the first stream sequence that neither an earlier consumer of this name, nor this one before its last reset, can
 	// have delivered. It is 0 if an earlier release has written the metadata.
 	Exclusive uint64 `json:"exclusive,omitempty"`
+	// Redirected is when the consumer was last reset, resumed or given other filters, in Unix nanoseconds. No message has
+	// waited for it since an earlier time.
+	Redirected int64 `json:"redirected,omitempty"`
 }
 
 // ConsumerFileName returns the name of a consumer's metadata file in a directory. If a case-insensitive file system maps

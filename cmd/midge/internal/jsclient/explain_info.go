@@ -29,6 +29,7 @@ type infoExplainer struct {
 	hasAllSubjects bool
 	numComparisons int
 	isRedacted     bool
+	mayNotRead     bool // the user may not get the stream's messages
 }
 
 // newInfoExplainer returns a diagnosis instead if the stream has no leader.
@@ -124,7 +125,33 @@ func (x *infoExplainer) diagnose(ctx context.Context, i *api.ConsumerInfo) api.C
 	if f.MayMatchNothing() {
 		x.checkFilter(ctx, f)
 	}
+	isSilent := f.Silence.Progress > diagnosis.StuckAfter(f.Config)
+	if isSilent && f.Waiting > 0 && f.Waiting < f.StreamMessages && !x.findOldestWaiting(ctx, f, i) {
+		f.Unchecked = append(f.Unchecked, api.CauseNoClient, api.CauseMaxAckPending)
+	}
 	return diagnosis.Diagnose(f)
+}
+
+// findOldestWaiting gets the consumer's next message for its age, and reports whether it could.
+func (x *infoExplainer) findOldestWaiting(ctx context.Context, f *diagnosis.Facts, i *api.ConsumerInfo) (isFound bool) {
+	x.mayNotRead = x.mayNotRead || !x.client.MayReadMessages(ctx, x.stream)
+	if x.mayNotRead { // the stream's newest message gives the least age
+		f.SetOldestWaiting(x.info.State.LastTime, i.Created)
+		return f.Waited > diagnosis.StuckAfter(f.Config)
+	}
+	filters := f.Config.Filters()
+	if len(filters) == 0 {
+		filters = []string{">"}
+	}
+	for _, filter := range filters {
+		var resp api.MsgGetResponse
+		request := map[string]any{"seq": i.Delivered.Stream + 1, "next_by_subj": filter}
+		if x.client.Request(ctx, "STREAM.MSG.GET."+x.stream, request, &resp) == nil && resp.Message != nil {
+			f.SetOldestWaiting(resp.Message.Time, i.Created)
+			isFound = true
+		}
+	}
+	return isFound
 }
 
 // checkFilter compares the consumer's filters with the stream's subjects.

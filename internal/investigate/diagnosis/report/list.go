@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/midge-nats/midge/internal/investigate/diagnosis"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
@@ -33,9 +34,9 @@ type StreamError struct {
 	Error  string `json:"error"`
 }
 
-// IsHealthy reports whether nothing in the list has a problem.
+// IsHealthy reports whether nothing in the list needs attention.
 func (l *ConsumerList) IsHealthy() bool {
-	return !slices.ContainsFunc(l.Consumers, func(c api.ConsumerSummary) bool { return !c.IsWell() }) &&
+	return !slices.ContainsFunc(l.Consumers, func(c api.ConsumerSummary) bool { return diagnosis.Fails(&c.Diagnosis) }) &&
 		!slices.ContainsFunc(l.Sources, func(s api.SourceSummary) bool { return !s.IsWell() }) &&
 		!slices.ContainsFunc(l.Streams, func(s StreamNotes) bool { return api.HasProblem(s.Notes) })
 }
