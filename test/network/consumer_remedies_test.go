@@ -291,7 +291,7 @@ var remedyCases = map[string]struct {
 		time.Sleep(2 * time.Minute)
 		s.expect(api.CauseNoClient, `Its last client "worker"`, "has not answered the messages", "Look for a handler that hangs")
 		s.startWorker(s.node, "app", nil)
-		s.expect(api.CauseNoClient, "closed its connection", "Start the client")
+		s.expect(api.CauseNoClient, "closed its connection", "If that one stays silent")
 		s.answer = s.ack
 	}},
 	"queue group": {nil, object{"deliver_subject": "to", "deliver_group": "a"}, func(s *scene) {

@@ -44,8 +44,9 @@ func TestReadmeShowsAStuckConsumer(t *testing.T) {
 	if i < 0 {
 		t.Fatal("the README shows no stuck consumer")
 	}
-	want := strings.TrimSuffix(examples[i].output, "...\n")
-	if out := examples[i].check(s, flags...); !strings.HasPrefix(out, want) { // check ignores the numbers
+	age := regexp.MustCompile(`the oldest for \S+`)
+	want := age.ReplaceAllString(strings.TrimSuffix(examples[i].output, "...\n"), "")
+	if out := age.ReplaceAllString(examples[i].check(s, flags...), ""); !strings.HasPrefix(out, want) { // check ignores the numbers
 		t.Errorf("the README shows\n%s\nbut the output is\n%s", want, out)
 	}
 }

@@ -52,7 +52,7 @@ func describeLastClient(f *Facts) (text, remedy string) {
 		text += choose(c.IsConnected, "is still connected.", "is not known to have left.")
 		return text, restartSilentClient + choose(c.IsConnected, "", " If it no longer runs, start it.")
 	case c.IsConnected:
-		return text + c.Departure.describe() + " A client of that name and user is connected now.", restartSilentClient
+		return text + c.Departure.describe() + " A client of that name and user is connected now.", "If that one stays silent: " + restartSilentClient
 	case refused != nil:
 		return text + c.Departure.describe() + " It " + refused.describe(), cmp.Or(refused.Why.Remedy(), c.Departure.Why.Remedy())
 	}

@@ -238,7 +238,6 @@ func (c *Consumer) nak(t AckTokens, arg []byte) {
 	c.reportEvent(trace.Life{Type: trace.LifeNak, Seq: t.StreamSeq, Delay: max(delay, 0)})
 	c.stream.TraceMessageAtSeq(events.Nak, t.StreamSeq, c.name, count)
 	if delay > 0 {
-		c.recordDelayedNak(t.StreamSeq)
 		c.redelivery.removeFromQueue(t.StreamSeq)
 		c.redelivery.postpone(c, t.StreamSeq, c.env.Clock.Now()+min(int64(delay), math.MaxInt64-c.env.Clock.Now()), nakDelayBit)
 		return

@@ -45,9 +45,7 @@ type troubles struct {
 	unreachableInbox                  string
 	refusal                           diagnosis.Refusal
 	lateness                          diagnosis.Lateness
-	repeats                           []ackedRepeat     // oldest first
-	delayed                           map[uint64]uint64 // by sequence, the number of the delivery that was refused with a delay
-	delayedForgottenUpTo              uint64            // up to this sequence, delayed may be incomplete
+	repeats                           []ackedRepeat // oldest first
 }
 
 // drop is a notice that the consumer has accepted.
@@ -96,7 +94,6 @@ func (c *Consumer) recordAnswer(seq uint64) {
 	if t == nil {
 		return
 	}
-	delete(t.delayed, seq)
 	if t.ackDrop != nil && t.ackDrop.seq == seq {
 		t.ackDrop = nil
 	}
@@ -105,29 +102,12 @@ func (c *Consumer) recordAnswer(seq uint64) {
 	}
 }
 
-// recordDelayedNak notes that no client works on a message, although it is not due.
-func (c *Consumer) recordDelayedNak(seq uint64) {
-	t := c.evidence.ensureTroubles()
-	if len(t.delayed) >= maxInspectedPending {
-		t.delayed, t.delayedForgottenUpTo = nil, c.state.State().Delivered.Stream
-	}
-	if t.delayed == nil {
-		t.delayed = make(map[uint64]uint64)
-	}
-	t.delayed[seq] = c.countDeliveries(seq)
-}
-
-// isDelayedByNak reports whether the last of the deliveries of a pending message was refused with a delay.
-func (e *evidence) isDelayedByNak(seq, deliveries uint64) bool {
-	return e.troubles != nil && e.troubles.delayed[seq] == deliveries
-}
-
-// findFailureOfDue returns why a pending message has become due. The stored state does not tell the delay of a NAK from an ack wait.
+// findFailureOfDue returns why a pending message has become due. The stored state does not tell a plain NAK from a timeout.
 func (c *Consumer) findFailureOfDue(seq uint64) failure {
-	switch t := c.evidence.troubles; {
-	case c.evidence.isDelayedByNak(seq, c.countDeliveries(seq)):
+	switch p, _ := c.state.State().GetPending(seq); {
+	case c.isPutOff(p):
 		return failedByDelayedNak
-	case c.outcomes.inherited.mayHave(seq) && c.holders.find(seq).holder == nil, t != nil && seq <= t.delayedForgottenUpTo:
+	case c.outcomes.inherited.mayHave(seq) && c.holders.find(seq).holder == nil:
 		return failedSomehow
 	}
 	return failedByTimeout
