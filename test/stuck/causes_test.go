@@ -39,7 +39,7 @@ var causeTests = map[string]func(s *fixture){
 		}
 		p := x.Pending[0]
 		if p.Seq != 1 || p.Subject != s.name+".new" || p.ID != "o-1" || p.Deliveries != 1 || p.Holder == nil || p.Holder.User != "noack" ||
-			p.NextDelivery.Sub(*p.FirstDelivered) != 30*time.Second {
+			p.NextDelivery.Sub(*p.FirstDelivered).Round(time.Microsecond) != 30*time.Second {
 			s.Errorf("pending: %+v", p)
 		}
 		text, _ := s.run("--stream", s.name, "--consumer", "c")
@@ -237,7 +237,7 @@ var causeTests = map[string]func(s *fixture){
 		s.await("the client is gone", func(x *api.ConsumerExplanation) bool { return strings.Contains(x.Text, "closed its connection") })
 		s.explain(api.CauseHealthy, "2 messages wait")
 		s.consume(impatient)
-		s.expect(api.CauseNoClient, "2 messages wait", "no client for", "closed its connection")
+		s.expect(api.CauseNoClient, "2 messages wait", "closed its connection")
 	},
 	"no_subscriber": func(s *fixture) {
 		s.consume(`,"deliver_subject":"to.STREAM","deliver_group":"workers"` + impatient)

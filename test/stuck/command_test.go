@@ -162,7 +162,7 @@ func TestServersThatCannotExplain(t *testing.T) {
 			s.explain(api.CauseFilterMatchesNothing, s.name+".new")
 			s.consume(`,"filter_subject":"STREAM.new","max_ack_pending":1`)
 			s.fetch(s.admin, 1)
-			if x := s.explain(api.CauseHealthy, "1 of 1"); !slices.Contains(x.Unknown, api.CauseAckDenied) {
+			if x := s.explain(api.CauseHealthy, "1 message is unacknowledged"); !slices.Contains(x.Unknown, api.CauseAckDenied) {
 				t.Errorf("unknown: %v", x.Unknown)
 			}
 			s.request("CONSUMER.DELETE."+s.name+".c", "", new(api.SuccessResponse))

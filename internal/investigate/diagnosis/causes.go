@@ -164,7 +164,7 @@ func (f *Facts) hasNoClient() bool {
 		return false
 	case f.IsSubscriberKeptOut:
 		return true
-	case f.WereClientsClosed && f.Silence.Client >= maxReconnectTime:
+	case f.WereClientsClosed && (f.Config.Push() || f.Silence.Client >= maxReconnectTime):
 		return true
 	}
 	canDeliver := f.Due > 0 || !f.isAtMaxAckPending()

@@ -64,7 +64,7 @@ func isSinceSilence(d *notice.Departure, silence time.Duration) bool {
 // wereClientsClosed reports whether the clients of the recent deliveries have all gone, and a server has closed the last one or
 // refuses it. A client that closes by itself, loses its connection or sees its server shut down is only silent.
 func (c *Consumer) wereClientsClosed(last, refusal *notice.Departure) bool {
-	isPresent := func(id *core.ClientIdentity) bool { return id != nil && c.findDeparture(id) == nil }
+	isPresent := func(id *core.ClientIdentity) bool { return isNamed(id) && c.findDeparture(id) == nil }
 	isClosed := last.Why.IsByServer() && last.Why != drops.ClosedShutdown
 	return (isClosed || refusal != nil) && !slices.ContainsFunc(c.holders.clients[:], isPresent)
 }
