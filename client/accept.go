@@ -141,7 +141,7 @@ func (c *Conn) waitForTLS(nc net.Conn, fallback time.Duration) (net.Conn, error)
 // handshakeTLS runs the server side of the TLS handshake on nc, within the configured TLS timeout. On success, c reads
 // and writes through the returned TLS connection.
 func (c *Conn) handshakeTLS(nc net.Conn, s *Settings) (net.Conn, error) {
-	tc := tls.Server(nc, s.TLS)
+	tc := netx.TLSServer(nc, s.TLS)
 	if err := netx.Handshake(tc, s.TLSTimeout); err != nil {
 		return nil, handshakeError{err}
 	}

@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"context"
-	"crypto/tls"
 
 	"github.com/midge-nats/midge/internal/base/netx"
 	"github.com/midge-nats/midge/internal/transport/link"
@@ -34,7 +33,7 @@ func (r *remoteCluster) probeServerID(address string) (serverID string) {
 	}
 	defer nc.Close()
 	if cfg, limit := r.clientTLS(host); cfg != nil {
-		tc := tls.Client(nc, cfg)
+		tc := netx.TLSClient(nc, cfg)
 		if netx.Handshake(tc, min(limit, link.ProbeTLSTimeout)) != nil {
 			return ""
 		}

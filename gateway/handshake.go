@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"crypto/tls"
 	"net"
 	"slices"
 	"time"
@@ -17,7 +16,7 @@ func (m *Manager) serveAccepted(nc net.Conn) {
 	limit := m.settings().AuthTimeout
 	if m.settings().TLS != nil {
 		limit = m.settings().TLSTimeout + time.Second
-		if !c.handshakeTLS(tls.Server(nc, link.ServerTLS(m.settings().TLS, m.settings().knownURLs())), m.settings().TLSTimeout) {
+		if !c.handshakeTLS(netx.TLSServer(nc, link.ServerTLS(m.settings().TLS, m.settings().knownURLs())), m.settings().TLSTimeout) {
 			return
 		}
 	}
@@ -37,7 +36,7 @@ func (m *Manager) serveAccepted(nc net.Conn) {
 func (m *Manager) serveDialed(nc net.Conn, r *remoteCluster, host string, replaces *Conn) *Conn {
 	c := m.newConn(nc, r)
 	c.replaces = replaces
-	if cfg, limit := r.clientTLS(host); cfg != nil && !c.handshakeTLS(tls.Client(nc, cfg), limit) {
+	if cfg, limit := r.clientTLS(host); cfg != nil && !c.handshakeTLS(netx.TLSClient(nc, cfg), limit) {
 		return c
 	}
 	c.ended = make(chan struct{})
@@ -48,7 +47,7 @@ func (m *Manager) serveDialed(nc net.Conn, r *remoteCluster, host string, replac
 }
 
 // handshakeTLS performs the TLS handshake and reports whether it succeeded. On failure it closes the connection.
-func (c *Conn) handshakeTLS(tc *tls.Conn, limit time.Duration) bool {
+func (c *Conn) handshakeTLS(tc *netx.TLSConn, limit time.Duration) bool {
 	if err := netx.Handshake(tc, limit); err != nil {
 		if c.IsOutbound() || !netx.IsProbe(err) {
 			c.conn.LogHandshakeError("TLS gateway", err)

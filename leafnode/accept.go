@@ -3,7 +3,6 @@ package leafnode
 import (
 	"cmp"
 	"crypto/rand"
-	"crypto/tls"
 	"errors"
 	"net"
 	"os"
@@ -72,7 +71,7 @@ func (c *Conn) sendInfoAndStartTLS(nc net.Conn) error {
 	if secure == nil {
 		return nil
 	}
-	tc := tls.Server(nc, secure)
+	tc := netx.TLSServer(nc, secure)
 	if err := netx.Handshake(tc, orDefault(s.TLSTimeout, defaultTLSTimeout)); err != nil {
 		return err
 	}

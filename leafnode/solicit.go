@@ -318,7 +318,7 @@ func (d *dialer) handshakeTLS(nc net.Conn, u *url.URL) (net.Conn, error) {
 			cfg.ServerName = d.tlsServerName
 		}
 	}
-	tc := tls.Client(nc, cfg)
+	tc := netx.TLSClient(nc, cfg)
 	if err := netx.Handshake(tc, orDefault(d.remote.TLSTimeout, defaultTLSTimeout)); err != nil {
 		return nil, fmt.Errorf("%w: %w", errTLSHandshake, err)
 	}

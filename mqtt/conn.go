@@ -1,7 +1,6 @@
 package mqtt
 
 import (
-	"crypto/tls"
 	"math"
 	"net"
 	"sync"
@@ -107,7 +106,7 @@ func (s *Server) Serve(nc net.Conn, overLimit bool) {
 	s.log.Debugf("%s - Client connection created", c.conn)
 	set := s.settings.Load()
 	if set.TLS != nil && !netx.IsWebSocket(nc) {
-		tc := tls.Server(nc, set.TLS)
+		tc := netx.TLSServer(nc, set.TLS)
 		if err := netx.Handshake(tc, set.TLSTimeout); err != nil {
 			if !netx.IsProbe(err) {
 				c.conn.LogHandshakeError("TLS", err)

@@ -2,7 +2,6 @@ package route
 
 import (
 	"cmp"
-	"crypto/tls"
 	"fmt"
 	"net"
 	"net/url"
@@ -18,7 +17,7 @@ import (
 func (m *Manager) serveAccepted(nc net.Conn) {
 	c := m.newConn(nc, nil)
 	if m.settings().TLS != nil {
-		tc := tls.Server(nc, link.ServerTLS(m.settings().TLS, m.settings().knownURLs()))
+		tc := netx.TLSServer(nc, link.ServerTLS(m.settings().TLS, m.settings().knownURLs()))
 		if err := netx.Handshake(tc, m.settings().TLSTimeout); err != nil {
 			if !netx.IsProbe(err) {
 				c.conn.LogHandshakeError("TLS route", err)
@@ -52,7 +51,7 @@ func (m *Manager) serveDialed(nc net.Conn, t *dialTarget) *Conn {
 		if cfg.ServerName == "" {
 			cfg.ServerName = m.settings().tlsName(t)
 		}
-		tc := tls.Client(nc, cfg)
+		tc := netx.TLSClient(nc, cfg)
 		if err := netx.Handshake(tc, m.settings().TLSTimeout); err != nil {
 			c.conn.LogHandshakeError("TLS route", err)
 			c.conn.AbortHandshake(protocol.TLSHandshakeFailure)

@@ -7,7 +7,7 @@ import (
 
 // Handshake runs the TLS handshake with the given timeout. If the peer hangs up before its hello, the error is
 // marked for [IsProbe].
-func Handshake(tc *tls.Conn, timeout time.Duration) error {
+func Handshake(tc *TLSConn, timeout time.Duration) error {
 	if err := tc.SetDeadline(time.Now().Add(timeout)); err != nil {
 		return err
 	}

@@ -59,7 +59,7 @@ const noMaskingHeader = "Nats-No-Masking"
 // too long, or if its request is invalid or not allowed; the caller must then close the socket.
 func (r *AcceptOptions) Accept(nc net.Conn) (*Conn, error) {
 	if r.TLS != nil {
-		tc := tls.Server(nc, r.TLS)
+		tc := netx.TLSServer(nc, r.TLS)
 		if err := netx.Handshake(tc, r.TLSTimeout); err != nil {
 			return nil, fmt.Errorf("%w: %w", ErrTLS, err)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/gobwas/ws"
 
+	"github.com/midge-nats/midge/internal/base/netx"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -31,7 +32,8 @@ type Conn struct {
 	mask    bool   // frames to the peer are masked
 	cookies map[string]string
 
-	forwardedFor string // see ForwardedFor
+	forwardedFor string         // see ForwardedFor
+	tryWriter    netx.TryWriter // nil if the connection supports only blocking writes
 
 	in receiver // used only by the goroutine that reads
 
@@ -52,7 +54,7 @@ type connParams struct {
 }
 
 func newConn(nc net.Conn, a connParams) *Conn {
-	c := &Conn{Conn: nc, deflate: a.deflate, mask: a.masked && a.side.ClientSide()}
+	c := &Conn{Conn: nc, deflate: a.deflate, mask: a.masked && a.side.ClientSide(), tryWriter: netx.NewTryWriter(nc)}
 	src := io.Reader(nc)
 	if len(a.readAhead) > 0 {
 		src = io.MultiReader(bytes.NewReader(bytes.Clone(a.readAhead)), nc)
@@ -95,6 +97,12 @@ func (c *Conn) Read(p []byte) (int, error) {
 func (c *Conn) Write(p []byte) (n int, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if err := c.finishFrameLocked(); err != nil {
+		return 0, err
+	}
+	n = min(c.out.numFramed, len(p))
+	c.out.numFramed -= n
+	p = p[n:]
 	for len(p) > 0 && err == nil {
 		part := p[:min(len(p), maxFramePayload)]
 		if err = c.writeLocked(ws.OpBinary, part); err == nil {
@@ -103,6 +111,32 @@ func (c *Conn) Write(p []byte) (n int, err error) {
 		}
 	}
 	return n, err
+}
+
+// TryWrite implements netx.TryWriter. It reports either all of p as written, or nothing. It sends nothing that needs
+// compression or several frames, because that would delay the caller.
+func (c *Conn) TryWrite(p []byte) (int, error) {
+	needsDeflate := c.deflate && len(p) >= minDeflateSize
+	if needsDeflate || len(p) > maxFramePayload || c.tryWriter == nil {
+		return 0, nil
+	}
+	if !c.mu.TryLock() {
+		return 0, nil // the response to a control frame may be blocked
+	}
+	defer c.mu.Unlock()
+	if c.out.err != nil || c.out.numFramed > 0 {
+		return 0, c.out.err
+	}
+	frame, err := c.out.buildFrame(ws.OpBinary, p, false, c.mask)
+	if err != nil {
+		return 0, c.out.endFrame(err)
+	}
+	n, err := c.tryWriter.TryWrite(frame)
+	if n < len(frame) {
+		c.out.unsent, c.out.numFramed = frame[n:], len(p)
+		return 0, err
+	}
+	return len(p), c.out.endFrame(err)
 }
 
 // SetWriteDeadline sets the deadline for Write, including a call that is in progress. Responses to control frames
@@ -116,19 +150,23 @@ func (c *Conn) SetWriteDeadline(t time.Time) error {
 
 // writeLocked sends one frame.
 func (c *Conn) writeLocked(op ws.OpCode, payload []byte) error {
-	if c.out.closed {
-		return net.ErrClosed
+	if err := c.finishFrameLocked(); err != nil {
+		return err
 	}
 	frame, err := c.out.buildFrame(op, payload, c.deflate && op.IsData(), c.mask)
 	if err == nil {
 		_, err = c.Conn.Write(frame)
 	}
-	if err != nil {
-		// Part of the frame may have been sent, so no further frames can follow.
-		c.out.closed = true
+	return c.out.endFrame(err)
+}
+
+// finishFrameLocked sends what TryWrite has left of a frame. It returns an error if no further frame can be sent.
+func (c *Conn) finishFrameLocked() error {
+	if c.out.err != nil || len(c.out.unsent) == 0 {
+		return c.out.err
 	}
-	c.out.release()
-	return err
+	_, err := c.Conn.Write(c.out.unsent)
+	return c.out.endFrame(err)
 }
 
 // handleControl responds to a control frame, whose payload is at most 125 bytes. The response waits for any Write in
@@ -192,7 +230,11 @@ func (c *Conn) sendClose(code ws.StatusCode, reason string) {
 		return
 	}
 	defer c.mu.Unlock()
-	if c.out.closed {
+	if c.out.err != nil {
+		return
+	}
+	defer func() { c.out.err = net.ErrClosed }()
+	if len(c.out.unsent) > 0 {
 		return
 	}
 	var body []byte
@@ -203,7 +245,6 @@ func (c *Conn) sendClose(code ws.StatusCode, reason string) {
 	if c.Conn.SetWriteDeadline(time.Now().Add(controlWriteTimeout)) == nil {
 		_ = c.writeLocked(ws.OpClose, body[:min(len(body), ws.MaxControlFramePayloadSize)])
 	}
-	c.out.closed = true
 }
 
 // closeCode returns the WebSocket status code for a close reason. It returns 0 for reasons, such as a write error,

@@ -19,10 +19,13 @@ const minDeflateSize = 64
 type sender struct {
 	frameBuf []byte // pooled buffer with the current frame
 	header   [ws.MaxHeaderSize]byte
-	closed   bool // nothing can be sent any more
+	unsent   []byte // the end of the current frame, if TryWrite could not send all of it
+	// numFramed is the number of bytes at the start of the next write that TryWrite has already put into a frame.
+	numFramed int
+	err       error // why nothing can be sent any more
 }
 
-// buildFrame builds a frame for payload. The result is valid until release is called. Each frame is a complete message;
+// buildFrame builds a frame for payload. The result is valid until endFrame is called. Each frame is a complete message;
 // messages are never fragmented.
 func (s *sender) buildFrame(op ws.OpCode, payload []byte, deflate, mask bool) ([]byte, error) {
 	h := ws.Header{Fin: true, OpCode: op, Length: int64(len(payload))}
@@ -51,10 +54,13 @@ func (s *sender) buildFrame(op ws.OpCode, payload []byte, deflate, mask bool) ([
 	return s.frameBuf, nil
 }
 
-// release returns the buffer of the current frame to the pool.
-func (s *sender) release() {
+// endFrame frees the current frame, and returns err, the result of writing it. After an error, part of the frame may have been
+// sent, so no further frame can follow.
+func (s *sender) endFrame(err error) error {
 	bufpool.Put(s.frameBuf)
-	s.frameBuf = nil
+	s.frameBuf, s.unsent = nil, nil
+	s.err = err
+	return err
 }
 
 // frameAppender is an io.Writer that appends to the frame that a sender is building.
