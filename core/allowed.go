@@ -12,14 +12,13 @@ import (
 // MayPublish uses up one permitted response, so call it exactly once for each message. [P-19]
 func (p *Publisher) MayPublish(subj []byte) bool {
 	rules := p.conn.grant.Load().Permissions
-	return rules == nil || p.permissionCache.MayPublish(rules, subj) || (rules.MayRespond() && p.conn.useResponsePermission(subj))
+	return rules == nil || rules.MayPublish(subj) || (rules.MayRespond() && p.conn.useResponsePermission(subj))
 }
 
 // MayPublishTraces reports whether the connection may publish to the trace destination dest. Unlike MayPublish, it
 // ignores allow_responses. [T-14]
 func (p *Publisher) MayPublishTraces(dest []byte) bool {
-	rules := p.conn.grant.Load().Permissions
-	return rules == nil || p.permissionCache.MayPublish(rules, dest)
+	return p.conn.grant.Load().Permissions.MayPublish(dest)
 }
 
 // mayReceive reports whether the connection's permissions allow it to receive a message on subj. If queue is not

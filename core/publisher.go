@@ -4,7 +4,6 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )
@@ -35,7 +34,6 @@ type Publisher struct {
 	traces                 []*trace.Recorder     // completed traces, to be published at the end of the batch
 	stallTime              time.Duration         // total time that the publisher was stalled in this batch
 	msgsWrittenAtLastPause int64                 // messages written to a slow receiver when the publisher last paused for it
-	permissionCache        access.Cache          // caches checks of the connection's publish permissions
 }
 
 // publishState is the part of a Publisher that is allocated on the first publish. Most connections of a large server

@@ -4,28 +4,38 @@ package access
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
 )
 
-// patternSet is an index of the subjects in an allow or deny list. A nil *patternSet matches nothing.
+// maxScannedPatterns is the length of the longest list that is searched entry by entry. A longer one needs an index, whose
+// lookup costs about as much as comparing that many entries.
+const maxScannedPatterns = 24
+
+// patternSet holds the subjects of an allow or deny list. A nil *patternSet matches nothing.
 //
-// A check of the first byte rules out most subjects without an index lookup: the subjects in the deny lists of links
+// A check of the first byte rules out most subjects without a search: the subjects in the deny lists of links
 // between servers begin with a dollar sign, and most other subjects do not.
 type patternSet struct {
-	index      *sublist.Sublist[int]
-	firstBytes [256]bool // firstBytes[b] reports whether a subject that begins with byte b can match
+	scanned    []pattern
+	index      *sublist.Sublist[int] // nil if the list is short, and in scanned
+	firstBytes [256]bool             // firstBytes[b] reports whether a subject that begins with byte b can match
 }
 
-// newPatternSet builds an index of the subjects in list. It returns nil if list is empty.
+// pattern is a subject that is split before its first wildcard.
+type pattern struct{ prefix, rest string }
+
+// newPatternSet compiles the subjects in list. It returns nil if list is empty.
 func newPatternSet(list []string) (*patternSet, error) {
 	if len(list) == 0 {
 		return nil, nil
 	}
-	p := &patternSet{index: sublist.New[int]()}
+	p := new(patternSet)
+	index := sublist.New[int]()
 	for i, s := range list {
-		if err := p.index.Insert(s, "", i); err != nil {
+		if err := index.Insert(s, "", i); err != nil {
 			return nil, fmt.Errorf("subject %q is not a valid subject", s)
 		}
 		p.firstBytes[s[0]] = true
@@ -35,10 +45,51 @@ func newPatternSet(list []string) (*patternSet, error) {
 			}
 		}
 	}
+	if len(list) > maxScannedPatterns {
+		p.index = index
+		return p, nil
+	}
+	for _, s := range list {
+		p.scanned = append(p.scanned, splitPattern(s))
+	}
 	return p, nil
+}
+
+func splitPattern(s string) pattern {
+	start := 0
+	for token := range strings.SplitSeq(s, ".") {
+		if token == "*" || token == ">" {
+			return pattern{s[:start], s[start:]}
+		}
+		start += len(token) + 1
+	}
+	return pattern{prefix: s}
 }
 
 // match reports whether any pattern in p matches subj.
 func (p *patternSet) match(subj []byte) bool {
-	return p != nil && (len(subj) == 0 || p.firstBytes[subj[0]]) && p.index.HasInterest(subj)
+	return p != nil && len(subj) > 0 && p.firstBytes[subj[0]] && p.search(subj)
+}
+
+func (p *patternSet) search(subj []byte) bool {
+	if p.index != nil {
+		return p.index.HasInterest(subj)
+	}
+	for i := range p.scanned {
+		if p.scanned[i].match(subj) {
+			return true
+		}
+	}
+	return false
+}
+
+// match reports whether p matches subj, which is not empty.
+func (p *pattern) match(subj []byte) bool {
+	if p.prefix != "" && p.prefix[0] != subj[0] {
+		return false
+	}
+	if p.rest == "" {
+		return string(subj) == p.prefix
+	}
+	return subject.HasPrefix(subj, p.prefix) && subject.Matches(subj[len(p.prefix):], p.rest)
 }

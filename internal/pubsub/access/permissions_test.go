@@ -34,17 +34,14 @@ func TestPublishPermissions(t *testing.T) {
 		{Rules{Responses: responses, PublishAllow: []string{"a"}}, "a", "b"},
 	} {
 		p := compile(t, row.rules)
-		var remembered Cache
-		for range 2 { // the second pass is served from the cache
-			for _, s := range strings.Fields(row.allowed) {
-				if !remembered.MayPublish(p, []byte(s)) {
-					t.Errorf("%+v: %s is refused", row.rules, s)
-				}
+		for _, s := range strings.Fields(row.allowed) {
+			if !p.MayPublish([]byte(s)) {
+				t.Errorf("%+v: %s is refused", row.rules, s)
 			}
-			for _, s := range strings.Fields(row.refused) {
-				if remembered.MayPublish(p, []byte(s)) {
-					t.Errorf("%+v: %s is allowed", row.rules, s)
-				}
+		}
+		for _, s := range strings.Fields(row.refused) {
+			if p.MayPublish([]byte(s)) {
+				t.Errorf("%+v: %s is allowed", row.rules, s)
 			}
 		}
 	}
