@@ -64,3 +64,23 @@ func (v *Varints) Byte() byte {
 	}
 	return 0
 }
+
+// AppendText appends a text after its length.
+func AppendText[S string | []byte](b []byte, text S) []byte {
+	return append(binary.AppendUvarint(b, uint64(len(text))), text...)
+}
+
+// Text reads what AppendText has written.
+func (v *Varints) Text() string { return string(v.Bytes(v.Count(1))) }
+
+// AppendSpan appends a span.
+func AppendSpan(b []byte, s SeqSpan) []byte {
+	u := binary.AppendUvarint
+	return u(u(u(b, s.First), s.Last-s.First), s.members)
+}
+
+// Span reads what AppendSpan has written.
+func (v *Varints) Span() SeqSpan {
+	first := v.Uint()
+	return SeqSpan{First: first, Last: first + v.Uint(), members: v.Uint()}
+}

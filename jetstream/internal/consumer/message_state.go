@@ -133,7 +133,7 @@ func (c *Consumer) describeFinished(s *api.ConsumerMessageState, seq uint64, isG
 	switch {
 	case isGone && o.abandoned.has(seq):
 		s.State, s.Missed, s.Detail = api.StateUnacknowledged, true, RemovedAfterDelivery
-	case seq <= o.termStart && !isInherited:
+	case o.unknown.mayHave(seq) && !isInherited:
 		s.Detail = "that was before the last restart or change of leader"
 	case o.abandoned.mayHave(seq):
 		s.Detail = "a reset or purge may have ended the wait for its acknowledgement"

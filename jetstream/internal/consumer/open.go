@@ -92,6 +92,7 @@ func (c *Consumer) startFromStoredState() error {
 	if err := c.startTimersAndSubscribe(); err != nil {
 		return err
 	}
+	c.recallOutcomes()
 	c.redelivery.resumeAckWaits(c)
 	return nil
 }

@@ -71,8 +71,8 @@ type outcomes struct {
 	nextEnding    int      // where the next ending goes once the ring is full
 	forgottenUpTo uint64   // the highest sequence whose ending has left the ring
 
-	termStart uint64    // the last sequence that was delivered before the term began
-	inherited seqRanges // the messages that were pending then
+	unknown   seqRanges // what was finished before the term began, unless an earlier leader has said how
+	inherited seqRanges // the messages that were pending when the term began
 	passed    seqRanges // the sequences that the consumer has moved past without delivering them
 	abandoned seqRanges // pending messages that a purge or reset has dropped
 
@@ -84,19 +84,42 @@ type outcomes struct {
 // beginTerm forgets which messages were acknowledged, because the consumer's state has just been loaded or rolled back.
 func (o *outcomes) beginTerm(c *Consumer) {
 	st, msgs := c.state.State(), c.env.Messages.State()
-	o.termStart, o.inherited = max(o.termStart, st.Delivered.Stream), seqRanges{}
+	o.unknown, o.inherited = seqRanges{}, seqRanges{}
+	o.addUnknown(st, []store.SeqRange{{First: 1, Last: st.Delivered.Stream}})
 	st.EachPending(func(p store.Pending) bool {
 		o.inherited.add(p.StreamSeq, p.StreamSeq, maxInheritedRanges)
 		return true
 	})
 	o.passed.removeFrom(st.Delivered.Stream + 1)
+	o.markUnfinished(st)
+	if o.missedUpTo = max(o.missedUpTo, max(msgs.FirstSeq, 1)-1); msgs.Deleted > 0 {
+		o.missedUpTo = max(o.missedUpTo, msgs.LastSeq)
+	}
+}
+
+// addUnknown adds those sequences of the sorted ranges to o.unknown that are not pending.
+func (o *outcomes) addUnknown(st *store.ConsumerState, ranges []store.SeqRange) {
+	for p := range st.EachPending {
+		for len(ranges) > 0 && ranges[0].Last < p.StreamSeq {
+			o.unknown.add(ranges[0].First, ranges[0].Last, maxInheritedRanges)
+			ranges = ranges[1:]
+		}
+		if len(ranges) > 0 && ranges[0].First <= p.StreamSeq {
+			o.unknown.add(ranges[0].First, p.StreamSeq-1, maxInheritedRanges)
+			ranges[0].First = p.StreamSeq + 1
+		}
+	}
+	for _, r := range ranges {
+		o.unknown.add(r.First, r.Last, maxInheritedRanges)
+	}
+}
+
+// markUnfinished marks the endings that a state does not have.
+func (o *outcomes) markUnfinished(st *store.ConsumerState) {
 	o.markRepeated(func(seq uint64) bool {
 		_, isPending := st.GetPending(seq)
 		return isPending || seq > st.Delivered.Stream
 	})
-	if o.missedUpTo = max(o.missedUpTo, max(msgs.FirstSeq, 1)-1); msgs.Deleted > 0 {
-		o.missedUpTo = max(o.missedUpTo, msgs.LastSeq)
-	}
 }
 
 // recordAdvance is called before the consumer's position moves to nextSeq without a delivery of the messages in between.

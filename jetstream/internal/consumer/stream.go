@@ -89,8 +89,8 @@ type Stream interface {
 	DeleteConsumer(c *Consumer) error
 }
 
-// Env holds the dependencies and settings that all consumers of one stream share. Only NumConsumers, Latencies and
-// the unexported fields change, on the stream's goroutine.
+// Env holds the dependencies and settings that all consumers of one stream share. Only NumConsumers, Latencies,
+// SavedOutcomes and the unexported fields change, on the stream's goroutine.
 type Env struct {
 	Stream          string    // the stream's name
 	Created         time.Time // when the stream was created
@@ -123,6 +123,8 @@ type Env struct {
 	OutcomesChanged func()
 	// Follower is nil unless the stream follows a message.
 	Follower MessageFollower
+	// SavedOutcomes has the results of an earlier leader's AppendOutcomes by name, until the consumers have been opened.
+	SavedOutcomes map[string][]byte
 
 	// lastRecounted has, for each wildcard filter, the consumer that last counted its messages after a large removal.
 	lastRecounted map[string]*Consumer

@@ -65,6 +65,7 @@ func (s *Stream) commit() (done bool) {
 func (s *Stream) commitChanges() error {
 	s.writeStagedConsumers()
 	s.stageFastBatchProgress()
+	s.stageOutcomes()
 	index, committed, err := s.log.Commit(s.index, s.hasStagedChanges, s.metadataChanges, s.nextTiming)
 	if errors.Is(err, errNotProposed) {
 		return err

@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"bytes"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -27,7 +28,8 @@ import (
 //	totals:        messages | bytes | first | last | subjects | consumers
 //
 // A fast batch is encoded as a removed short-lived consumer with flagFastBatch, the name fastBatchRecordName, and its progress as
-// the text. An attempt is one with flagAttempt, the name attemptRecordName, and its proxy.Record as the text. Logs of earlier
+// the text. An attempt is one with flagAttempt, the name attemptRecordName, and its proxy.Record as the text. Outcomes (see
+// outcomes.go) are one with flagOutcomes. A release that does not know a flag removes a consumer that cannot exist. Logs of earlier
 // releases also have such consumers with flagRequest, the name "api.request", and an ID of 8 bytes as the text.
 type metadataChange struct {
 	Kind      metadataKind
@@ -37,6 +39,7 @@ type metadataChange struct {
 	Totals    catchup.ReplicaTotals // for metadataTotals
 	Attempt   *proxy.Record         // for metadataAttempt
 	FastBatch *fastBatchProgress    // for metadataFastBatch
+	Outcomes  []byte                // for metadataOutcomes
 }
 
 // metadataKind identifies the kind of state that a metadataChange carries.
@@ -51,6 +54,7 @@ const (
 	metadataRequest                           // no longer written, and skipped in stored logs; encoded as metadataConsumer
 	metadataFastBatch                         // the progress of a fast batch; encoded as metadataConsumer
 	metadataAttempt                           // an API request from a proxy; encoded as metadataConsumer
+	metadataOutcomes                          // what has become of messages; encoded as metadataConsumer
 )
 
 const (
@@ -62,10 +66,12 @@ const (
 	flagRequest    = 4  // the record is about an API request instead of a consumer
 	flagFastBatch  = 8  // the record is about a fast batch instead of a consumer
 	flagAttempt    = 16 // the record is about a proxy's attempt instead of a consumer
+	flagOutcomes   = 32 // the record has the stream's outcomes instead of a consumer
 
 	// These are not valid consumer names, because they contain a dot.
 	fastBatchRecordName = "fast.batch"
 	attemptRecordName   = "api.attempt"
+	outcomesRecordName  = "stream.outcomes"
 
 	requestIDBytes = 8
 )
@@ -92,6 +98,11 @@ func encodeEntry(metadata []metadataChange, changes []byte) ([]byte, error) {
 		if n.Kind == metadataAttempt {
 			b = text(append(b, byte(metadataConsumer), flagShortLived|flagRemoved|flagAttempt), attemptRecordName)
 			b = text(b, string(n.Attempt.Encode()))
+			continue
+		}
+		if n.Kind == metadataOutcomes {
+			b = text(append(b, byte(metadataConsumer), flagShortLived|flagRemoved|flagOutcomes), outcomesRecordName)
+			b = store.AppendText(b, n.Outcomes)
 			continue
 		}
 		b = append(b, byte(n.Kind))
@@ -145,6 +156,10 @@ func ParseEntry(b []byte) (metadata []metadataChange, changes []byte, err error)
 				rec, err := proxy.ParseRecord(text)
 				n, v.Bad = metadataChange{Kind: metadataAttempt, Attempt: rec}, v.Bad || err != nil
 				n.Consumer.Passing = true // like a short-lived consumer, it is restored by StateMachine.Replay
+				break
+			}
+			if flags&flagOutcomes != 0 {
+				n = metadataChange{Kind: metadataOutcomes, Outcomes: bytes.Clone(text)}
 				break
 			}
 			n.Consumer = layout.ConsumerRecord{Name: string(name), Passing: flags&flagShortLived != 0}

@@ -42,7 +42,8 @@ type leaderState struct {
 	sourceRefusal    *api.Error                 // the error behind sourceBlockage
 	flushTimer       clock.Timer                // flushes a stream with asynchronous persistence
 
-	comparisons rate.Bucket
+	comparisons      rate.Bucket
+	outcomesSchedule outcomesSchedule
 
 	metadataChanges  []metadataChange     // pending changes to metadata, such as the configuration
 	effects          []postCommitEffect   // responses and other output that wait for the next commit
@@ -103,6 +104,7 @@ func (s *Stream) initLeaderState() {
 	s.consumersByFilter = sublist.New[*consumer.Consumer]()
 	s.lazyCommitTimer.Fire = func(int64) { s.mustCommit = true }
 	s.remover.retryTimer.Fire = func(int64) { s.remover.retryRemovals() }
+	s.outcomesSchedule.timer.Fire = func(int64) { s.proposeOutcomes() }
 	s.flushTimer.Fire = func(int64) { s.flushFileStore() }
 	s.expirer.timer.Fire = func(int64) { s.expirer.expireMessages() }
 	s.scheduler.reloadTimer.Fire = func(int64) {
@@ -116,6 +118,7 @@ func (s *Stream) initLeaderState() {
 	state := s.Messages.State()
 	s.hasStagedChanges, s.numStateChanges = false, 0
 	s.lastSeq, s.lastCommittedSeq = state.LastSeq, state.LastSeq
+	s.recallOutcomes()
 	s.consumerEnv.ForgetPredecessors(state.LastSeq)
 	s.index, s.committed = state.Applied, state.Applied
 	s.committedIndex.Store(state.Applied)

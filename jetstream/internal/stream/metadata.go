@@ -10,7 +10,8 @@ import (
 )
 
 // writeMetadataFiles writes the consumer and configuration changes of a committed entry to their files. If the replica stops
-// before all are written, it writes them again after the restart. Fast batches and API requests are only remembered.
+// before all are written, it writes them again after the restart. Fast batches, API requests and outcomes are only
+// remembered.
 func (s *Stream) writeMetadataFiles(metadata []metadataChange) error {
 	var longLived []layout.ConsumerRecord
 	for i := range metadata {
@@ -29,6 +30,8 @@ func (s *Stream) writeMetadataFiles(metadata []metadataChange) error {
 			s.rememberFastBatch(n.FastBatch)
 		case metadataAttempt:
 			s.requests.Add(*n.Attempt)
+		case metadataOutcomes:
+			s.keepOutcomes(n.Outcomes, false)
 		case metadataMsgID:
 		}
 		if err != nil {

@@ -52,7 +52,7 @@ func (s *Stream) Open(cfg *api.StreamConfig) error {
 		Stream: s.Name, Created: s.Created, Account: s.Env.Account, Messages: st, Clock: &s.clock, Log: s.Env.Log, FS: s.Env.FS, Dir: s.Dir,
 		Interest: s.Env.Interest, TracesLifecycle: s.Env.TraceLifecycle, Domain: s.Env.Domain, FullAckSubjects: s.Env.FullAckSubjects, MaxPayload: s.Env.MaxPayload,
 		MaxAckPending: func() int { return s.Env.Host.MaxAckPending(s.Config()) }, Replicated: s.Replicated,
-		Clustered: s.Env.Clustered, Strays: s.newStrayPulls(),
+		Clustered: s.Env.Clustered, Strays: s.newStrayPulls(), OutcomesChanged: func() { s.noteOutcome(unusualOutcomeDelay) },
 	}
 	s.sourceEnv = source.Env{Stream: s.Name, Account: s.Env.Account, Messages: st, Clock: &s.clock, Log: s.Env.Log, Domain: s.Env.Domain, ConsumerCleaner: s.Env.ConsumerCleaner, InMemory: s.Dir == ""}
 	s.log = localLog{Messages: st}
@@ -60,6 +60,7 @@ func (s *Stream) Open(cfg *api.StreamConfig) error {
 		return errors.Join(err, st.Close())
 	}
 	s.committedConfig = cfg
+	s.loadOutcomes()
 	s.initLeaderState()
 	if err := s.recoverMsgIDs(s.clock.ReadStreamTime()); err != nil {
 		return errors.Join(err, st.Close())

@@ -58,6 +58,7 @@ func (s *Stream) logRecovery(r file.Recovery) {
 
 // RecoverConsumers opens the consumers that are on disk.
 func (s *Stream) RecoverConsumers() error {
+	defer func() { s.consumerEnv.SavedOutcomes = nil }()
 	if s.Dir == "" {
 		return nil
 	}

@@ -51,6 +51,8 @@ type removalHistory struct {
 	logs [store.NumRemovalCauses]*removalLog // nil until a message is removed for the cause
 	// rollupSeq is the message to which add attributes a rollup, or 0.
 	rollupSeq uint64
+	// The stream clears these when it commits; see routineOutcomeDelay.
+	hasNews, hasUnusualNews bool
 }
 
 // removalLog holds the latest removals of one cause. A range contains only sequences that were removed at its time and for that
@@ -80,7 +82,10 @@ func (h *removalHistory) add(cause store.RemovalCause, seqs store.SeqSpan, now i
 	}
 	l := h.logs[cause]
 	r := removedRange{SeqSpan: seqs, earliest: now, latest: now, unhandled: l.unhandled.intern(unhandled)}
-	if requester != nil && (cause == store.CausePurge || cause == store.CauseDelete) {
+	isRequested := cause == store.CausePurge || cause == store.CauseDelete
+	h.hasNews = true
+	h.hasUnusualNews = h.hasUnusualNews || isRequested || r.unhandled != unhandledRef{}
+	if requester != nil && isRequested {
 		r.requester = l.internRequester(requester)
 	} else if cause == store.CauseRollup {
 		r.rollupSeq = h.rollupSeq

@@ -108,6 +108,7 @@ func (sm *StateMachine) Save(m *Checkpoint) error {
 	if err := sm.stream.shortLived.Flush(); err != nil {
 		return err
 	}
+	sm.stream.writeOutcomes()
 	// Skip saving the message ids if m.Index is 0. That means a snapshot is being installed, so the ids may be
 	// incomplete.
 	if err := sm.stream.Messages.Sync(); err != nil || m.Index == 0 {
@@ -150,6 +151,11 @@ func (sm *StateMachine) Replay(text []byte) error {
 	// If the entry erases a message, record that again for PopLastErasureLogIndex. The earlier record was lost in the
 	// restart, and the message's data may still be in the Raft log.
 	sm.stream.recordErasures(sm.Applied(), changes)
+	for _, n := range metadata {
+		if n.Kind == metadataOutcomes {
+			sm.stream.keepOutcomes(n.Outcomes, true)
+		}
+	}
 	unsaved := slices.DeleteFunc(metadata, func(n metadataChange) bool { return !n.Consumer.Passing && n.Kind != metadataAttempt })
 	return errors.Join(err, sm.stream.writeMetadataFiles(unsaved))
 }
@@ -192,7 +198,10 @@ func (sm *StateMachine) Lead(existing ...*core.Subscription) error {
 // leadership transfer. This replica delivers nothing after that, unless it remains the leader.
 func (sm *StateMachine) BeginLeadershipTransfer(transfer func() error) {
 	s := sm.stream
-	if s.mustCommit = s.mustCommit || s.IsLeader(); s.mustCommit {
+	if s.IsLeader() {
+		s.proposeOutcomes()
+	}
+	if s.mustCommit {
 		s.commitTurn()
 	}
 	if s.mustCommit {

@@ -70,6 +70,7 @@ type Stream struct {
 	pause               pause                            // stops the leader until all its changes are committed
 	isRelocated         atomic.Bool                      // the stream continues in another Stream or on other servers, and this one is about to be closed
 	maintenance         maintenanceState
+	outcomes            keptOutcomes
 
 	busy sync.Mutex // held while the stream processes input; guards the fields below
 
@@ -177,6 +178,7 @@ func (s *Stream) runTurns() {
 	if !s.deleting {
 		s.awaitSavedMsgIDs()
 		s.saveMsgIDs()
+		s.saveOutcomesAtStop()
 		s.logFailure(s.shortLived.Flush())
 	}
 	s.batcher.closeAll()

@@ -39,6 +39,7 @@ const (
 	RestoringFile = "restoring" // marks a restore that is not complete
 	DeletedFile   = "deleted"   // marks a stream that is being deleted
 	DedupeFile    = "dedupe"    // the saved message ids; it also shows that MsgsDir has had files
+	OutcomesFile  = "outcomes"  // what has become of messages, for searches; it may be missing or old
 	MsgsDir       = "msgs"
 	ConsumersDir  = "consumers"
 	ShortLivedDir = "passing"

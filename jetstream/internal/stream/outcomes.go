@@ -1,0 +1,221 @@
+package stream
+
+// A leader knows what has become of messages: why they were removed, and how consumers have dealt with them. It encodes
+// these outcomes as a whole, for the next leader. A replicated stream puts them into its log, before it transfers the
+// leadership and now and then in case it fails. Each replica keeps the latest in a file. Nothing but searches depends on
+// them, so outcomes that are missing or old only make an answer less exact. [I-91]
+//
+//	version 1 | stream id | generation | last sequence | removals | (consumer's name, its outcomes)...
+
+import (
+	"encoding/binary"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/internal/clock"
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/file/format"
+	"github.com/midge-nats/midge/jetstream/store/layout"
+	"github.com/midge-nats/midge/jetstream/store/metafile"
+)
+
+const (
+	outcomesVersion = 1
+
+	// The first maxSavedConsumers consumers by name share maxConsumerOutcomeBytes.
+	maxSavedConsumers       = 4096
+	maxConsumerOutcomeBytes = 512 << 10
+
+	// A leader proposes its outcomes this long after a change. A routine one is a removal that nobody has asked for, of a
+	// message that no consumer needed.
+	unusualOutcomeDelay = 100 * time.Millisecond
+	routineOutcomeDelay = 30 * time.Second
+	// After that it pauses, for at least minOutcomesPause, so as not to exceed outcomeBytesPerSecond.
+	minOutcomesPause      = time.Second
+	outcomeBytesPerSecond = 1 << 10
+)
+
+// encodedOutcomes is immutable.
+type encodedOutcomes struct {
+	text       []byte
+	streamID   string
+	generation uint64 // higher for later outcomes
+	lastSeq    uint64
+	body       []byte // the part of text from the removals on
+}
+
+// parseOutcomesHead returns nil if text does not begin like encoded outcomes.
+func parseOutcomesHead(text []byte) *encodedOutcomes {
+	v := store.Varints{Rest: text}
+	version := v.Byte()
+	o := &encodedOutcomes{text: text, streamID: v.Text(), generation: v.Uint(), lastSeq: v.Uint()}
+	if v.Bad || version != outcomesVersion {
+		return nil
+	}
+	o.body = v.Rest
+	return o
+}
+
+// keptOutcomes holds the latest committed outcomes of a replica. Any goroutine may use it.
+type keptOutcomes struct {
+	latest  atomic.Pointer[encodedOutcomes]
+	writeMu sync.Mutex
+	written *encodedOutcomes // what the file has; guarded by writeMu
+}
+
+// outcomesSchedule decides when a replicated stream's leader proposes its outcomes.
+type outcomesSchedule struct {
+	timer       clock.Timer
+	delay       time.Duration // the shortest that a change since the last proposal has asked for; 0 if there was none
+	pausedUntil int64         // on the timeline Real
+	isDue       bool
+}
+
+// noteOutcome makes a replicated stream propose its outcomes after a delay. Hot path.
+func (s *Stream) noteOutcome(delay time.Duration) {
+	x := &s.outcomesSchedule
+	if (x.delay != 0 && x.delay <= delay) || s.groupEvents == nil || !s.IsLeader() {
+		return
+	}
+	x.delay = delay
+	s.clock.Real.SetTimerIfEarlier(&x.timer, max(s.clock.Real.Now()+int64(delay), x.pausedUntil))
+}
+
+// proposeOutcomes makes the next commit include the outcomes.
+func (s *Stream) proposeOutcomes() { s.outcomesSchedule.isDue, s.mustCommit = true, true }
+
+// stageOutcomes adds the outcomes to the entry that is about to be proposed, if they are due. They are then committed together
+// with the last changes that they describe.
+func (s *Stream) stageOutcomes() {
+	x, h := &s.outcomesSchedule, &s.remover.history
+	if h.hasUnusualNews {
+		s.noteOutcome(unusualOutcomeDelay)
+	} else if h.hasNews {
+		s.noteOutcome(routineOutcomeDelay)
+	}
+	h.hasNews, h.hasUnusualNews = false, false
+	if !x.isDue {
+		return
+	}
+	x.isDue, x.delay = false, 0
+	s.clock.StopTimer(&x.timer)
+	o := s.encodeOutcomes()
+	if o == nil {
+		return
+	}
+	pause := max(minOutcomesPause, time.Duration(len(o.text))*time.Second/outcomeBytesPerSecond)
+	x.pausedUntil = s.clock.Real.Now() + int64(pause)
+	isOutcomes := func(n metadataChange) bool { return n.Kind == metadataOutcomes } // from a proposal that was refused
+	s.metadataChanges = append(slices.DeleteFunc(s.metadataChanges, isOutcomes), metadataChange{Kind: metadataOutcomes, Outcomes: o.text})
+}
+
+// encodeOutcomes returns a leader's outcomes, or nil if it has never had any.
+func (s *Stream) encodeOutcomes() *encodedOutcomes {
+	generation := uint64(1)
+	if old := s.outcomes.latest.Load(); old != nil {
+		generation = old.generation + 1
+	}
+	b := store.AppendText([]byte{outcomesVersion}, s.ID)
+	b = binary.AppendUvarint(binary.AppendUvarint(b, generation), s.Messages.State().LastSeq)
+	b = s.remover.history.appendTo(b)
+	isEmpty := s.remover.history.isEmpty()
+
+	consumers, room := s.visibleConsumers[:min(len(s.visibleConsumers), maxSavedConsumers)], maxConsumerOutcomeBytes
+	var part []byte
+	for i, c := range consumers {
+		part = c.AppendOutcomes(part[:0], room/(len(consumers)-i)-len(c.Name()))
+		if len(part) > 0 {
+			b = store.AppendText(store.AppendText(b, c.Name()), part)
+			room -= len(c.Name()) + len(part)
+			isEmpty = false
+		}
+	}
+	if isEmpty && generation == 1 {
+		return nil
+	}
+	return parseOutcomesHead(b)
+}
+
+// keepOutcomes takes the outcomes from a committed log entry or from the file. Those of an entry that is replayed after a
+// restart may be older than the file's.
+func (s *Stream) keepOutcomes(text []byte, isReplayed bool) {
+	o, old := parseOutcomesHead(text), s.outcomes.latest.Load()
+	if o == nil || o.streamID != s.ID || (isReplayed && old != nil && old.generation >= o.generation) {
+		return
+	}
+	s.outcomes.latest.Store(o)
+}
+
+// recallOutcomes gives a new leader the removals of the earlier ones, and prepares the rest for RecoverConsumers.
+func (s *Stream) recallOutcomes() {
+	s.consumerEnv.SavedOutcomes = nil
+	o := s.outcomes.latest.Load()
+	if o == nil || o.lastSeq > s.Messages.State().LastSeq { // the store has lost its end, and will use those sequences again
+		return
+	}
+	v := store.Varints{Rest: o.body}
+	history := parseRemovalHistory(&v)
+	byConsumer := make(map[string][]byte)
+	for len(v.Rest) > 0 && !v.Bad {
+		name := v.Text()
+		byConsumer[name] = v.Bytes(v.Count(1))
+	}
+	if !v.Bad {
+		s.remover.history, s.consumerEnv.SavedOutcomes = history, byConsumer
+	}
+}
+
+// loadOutcomes reads the file, if there is one that can be read.
+func (s *Stream) loadOutcomes() {
+	if s.Dir == "" {
+		return
+	}
+	env := s.Env
+	meta, err := metafile.Read(env.FS, s.Dir, layout.OutcomesFile)
+	if err != nil {
+		return
+	}
+	if text, err := format.Unseal(env.Cipher, [][]byte{env.Key, env.PreviousKey}, meta.Data); err == nil {
+		s.keepOutcomes(text, false)
+	}
+	if len(env.PreviousKey) == 0 { // otherwise the file may need the new key
+		s.outcomes.written = s.outcomes.latest.Load()
+	}
+}
+
+// saveOutcomesAtStop writes the file of a stream that stops in an orderly way.
+func (s *Stream) saveOutcomesAtStop() {
+	hasRecoveredConsumers := s.IsLeader() && s.consumerEnv.SavedOutcomes == nil
+	if s.Dir != "" && hasRecoveredConsumers && s.broken == nil && !s.hasUncommittedChanges() {
+		if o := s.encodeOutcomes(); o != nil && !o.hasBodyOf(s.outcomes.latest.Load()) {
+			s.outcomes.latest.Store(o)
+		}
+	}
+	s.writeOutcomes()
+}
+
+func (o *encodedOutcomes) hasBodyOf(other *encodedOutcomes) bool {
+	return other != nil && o.lastSeq == other.lastSeq && slices.Equal(o.body, other.body)
+}
+
+// writeOutcomes writes the latest committed outcomes to the file, unless it has them. Any goroutine may call it.
+func (s *Stream) writeOutcomes() {
+	k, env := &s.outcomes, s.Env
+	k.writeMu.Lock()
+	defer k.writeMu.Unlock()
+	o := k.latest.Load()
+	if o == k.written || s.readOnlyErr.Load() != nil {
+		return
+	}
+	text, err := format.Seal(env.Cipher, env.Key, o.text)
+	if err == nil {
+		err = metafile.WriteUnsynced(env.FS, s.Dir, layout.OutcomesFile, text)
+	}
+	if err != nil {
+		env.Log.Warnf("JetStream stream '%s > %s': save the outcomes of messages: %v", env.Account.Name(), s.Name, err)
+		return
+	}
+	k.written = o
+}
