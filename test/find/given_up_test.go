@@ -9,7 +9,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// The record of a drop tells what a new leader does not know, unless the consumer has gone back to the message. [I-21]
+// A new leader knows that a message was given up, unless the consumer has gone back to the message. [I-21]
 func TestGivenUpUnderEarlierLeader(t *testing.T) {
 	t.Parallel()
 	s := startSystem(t, 3, "")
@@ -35,7 +35,7 @@ func TestGivenUpUnderEarlierLeader(t *testing.T) {
 	s.replaceLeader(t, "S")
 	harness.Request(t, s.js.Conn(), "$JS.API.CONSUMER.RESET.S.reset", `{"seq":1}`)
 	check(t, next(t, consumers["reset"]).DoubleAck(t.Context()))
-	want := map[string]string{"late": "acknowledged", "purged": "max_deliveries", "reset": "settled", "recreated": "settled", "fine": "settled"}
+	want := map[string]string{"late": "acknowledged", "purged": "max_deliveries", "reset": "settled", "recreated": "acknowledged", "fine": "acknowledged"}
 	s.find(t, 1, "--id", "m").expect(t, "S:1").expectStates(t, want)
 	check(t, stream.Purge(t.Context()))
 	s.find(t, 1, "--stream", "S", "--seq", "1").expect(t, "S:1").expectStates(t, want)
@@ -102,23 +102,23 @@ func TestAckAfterRemovalIsNoLoss(t *testing.T) {
 	expectAnswers()
 }
 
-// A new leader knows neither why a message is gone nor whether a delivery was acknowledged. The text allows for a purge after the
-// delivery, and does not blame the stream's limits. [I-1] [I-21] [I-22]
+// After a crash, a leader may know neither why a message is gone nor whether a delivery was acknowledged. The text allows
+// for a purge after the delivery, and does not blame the stream's limits. [I-1] [I-21] [I-22]
 func TestPurgedUnderEarlierLeader(t *testing.T) {
 	t.Parallel()
-	s := startSystem(t, 3, "")
+	s := startSystem(t, 1, "")
 	stream := s.createStream(t, jetstream.StreamConfig{Name: "S"})
 	s.publish(t, "S.a", "m")
 	next(t, createConsumer(t, stream, jetstream.ConsumerConfig{Durable: "delivered"}))
 	check(t, stream.Purge(t.Context()))
-	s.replaceLeader(t, "S")
+	s.restartWithoutOutcomes(t)
 	text := s.run(t, 0, "--stream", "S", "--seq", "1").Stdout()
 	expectText(t, text, "the cause is unknown", "settled", "a loss cannot be ruled out")
 
 	s.publish(t, "S.a", "n")
 	s.publish(t, "S.a", "o")
-	check(t, stream.DeleteMsg(t.Context(), 2))
-	s.replaceLeader(t, "S")
+	check(t, must[jetstream.Stream](t)(s.js.Stream(t.Context(), "S")).DeleteMsg(t.Context(), 2))
+	s.restartWithoutOutcomes(t)
 	text = s.run(t, 1, "--stream", "S", "--seq", "2").Stdout()
 	expectText(t, text, "the cause is unknown", "Remedy: If the consumer needs it, publish the message again, with a new Nats-Msg-Id.\n")
 }
@@ -137,5 +137,9 @@ func testFilterChanged(t *testing.T, s *system) {
 	must[jetstream.Consumer](t)(stream.UpdateConsumer(t.Context(), config))
 	expectText(t, s.run(t, 0, "--stream", "S", "--seq", "1").Stdout(), "was done with it, or its filter excluded it")
 	s.replaceLeader(t, "S")
-	expectText(t, s.run(t, 0, "--stream", "S", "--seq", "1").Stdout(), "had another filter then")
+	expectText(t, s.run(t, 0, "--stream", "S", "--seq", "1").Stdout(), "was done with it, or its filter excluded it")
+	if len(s.servers) == 1 {
+		s.restartWithoutOutcomes(t)
+		expectText(t, s.run(t, 0, "--stream", "S", "--seq", "1").Stdout(), "had another filter then")
+	}
 }

@@ -47,13 +47,9 @@ func TestConsumerStates(t *testing.T) {
 		s.replaceLeader(t, "ORDERS")
 		states := s.find(t, anyVerdict, "--id", "o-1").expect(t, "ORDERS:1").states()
 		for name, state := range want {
-			wasDone := state == "acknowledged" || state == "terminated" || state == "max_deliveries"
-			if got := states[name]; got != state && !(wasDone && got == "settled") {
+			if got := states[name]; got != state {
 				t.Errorf("%s was %s, and is %s under the new leader", name, state, got)
 			}
-		}
-		if states["picky"] != "settled" {
-			t.Errorf("the new leader calls a terminated message %s", states["picky"])
 		}
 	})
 }

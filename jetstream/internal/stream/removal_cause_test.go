@@ -240,7 +240,7 @@ func TestPurgeAndFilteredConsumers(t *testing.T) {
 	}
 }
 
-// A new leader knows nothing of earlier removals, and a rollback leaves no record of those that it undoes. [I-22]
+// A new leader knows nothing of removals that were not saved, and a rollback leaves no record of those that it undoes. [I-22]
 func TestRemovalsOfEarlierTermsAreUnknown(t *testing.T) {
 	b := newRemovalBench(t, api.StreamConfig{})
 	b.fill(10, "", alternate)

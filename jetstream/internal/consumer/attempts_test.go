@@ -1,0 +1,92 @@
+package consumer
+
+import (
+	"testing"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/memory"
+)
+
+// newConsumerWithAttempts returns a bare consumer that has delivered each of n messages count times.
+func newConsumerWithAttempts(n, count uint64) *Consumer {
+	c, to := newBareConsumer(), &core.ClientIdentity{Name: "anna", ConnID: 7}
+	c.name, c.startSeq, c.env.Messages = "c", 1, memory.Open(store.Limits{}, 1)
+	for seq := uint64(1); seq <= n; seq++ {
+		c.deliverBare(seq, to)
+		for d := uint64(2); d <= count; d++ {
+			c.endAttempt(seq, attemptRefused)
+			c.beginAttempt(delivery{seq, d})
+			c.RecordReceiver(seq, false, to)
+			c.state.Deliver(store.Delivery{ConsumerSeq: seq, StreamSeq: seq, Count: d}, false)
+		}
+	}
+	return c
+}
+
+// [I-90]
+func TestAttemptsAreBounded(t *testing.T) {
+	c := newConsumerWithAttempts(maxAttemptLists+5, maxAttemptsPerList+2)
+	g := &c.attempts
+	if len(g.lists) != maxAttemptLists || len(g.bySeq) != maxAttemptLists || g.forgottenUpTo != 5 {
+		t.Errorf("%d lists, %d in the index, forgotten up to %d", len(g.lists), len(g.bySeq), g.forgottenUpTo)
+	}
+	if l := g.bySeq[6].attempts; len(l) != maxAttemptsPerList || l[0].delivery != 1 || l[1].delivery != 4 {
+		t.Errorf("want the first attempt and the last ones, got %+v", l)
+	}
+
+	const maxBytes = 4 << 10
+	text := c.AppendOutcomes(nil, maxBytes)
+	saved, ok := parseOutcomes(text)
+	if !ok || len(text) > maxBytes {
+		t.Fatalf("%d bytes, valid: %v", len(text), ok)
+	}
+	if got := saved.attempts.forgottenUpTo + uint64(len(saved.attempts.lists)); got != maxAttemptLists+5 {
+		t.Errorf("%d messages are kept or known to be forgotten", got)
+	}
+	if id := saved.attempts.bySeq[maxAttemptLists+5].last().client; *id != (core.ClientIdentity{Name: "anna"}) {
+		t.Errorf("the client is %+v, want its name without its connection", id)
+	}
+}
+
+// The deliveries that went to an inbox before its new subscriber was known are not put down to the old one. [I-90]
+func TestUnnameClient(t *testing.T) {
+	c, old := newBareConsumer(), &core.ClientIdentity{Name: "anna"}
+	c.holders.runs = []deliveryRun{{1, 1, 10, old}, {2, 3, 20, old}}
+	c.unnameClient(old, 20)
+	if c.findHolder(1) != old || c.findHolder(3) != nil {
+		t.Errorf("the runs are %+v", c.holders.runs)
+	}
+}
+
+// After a crash, the saved outcomes are old. What was finished since then is not taken for acknowledged. [I-91]
+func TestRecallOldOutcomes(t *testing.T) {
+	c := newConsumerWithAttempts(4, 1)
+	c.state.Ack(1, false)
+	c.state.Ack(3, false)
+	c.env.SavedOutcomes = map[string][]byte{"c": c.AppendOutcomes(nil, 1<<10)}
+	c.deliverBare(5, nil)
+	c.deliverBare(6, nil)
+	c.state.Ack(2, false)
+	c.state.Ack(6, false)
+
+	c.outcomes.beginTerm(c)
+	c.recallOutcomes()
+	for i, want := range []bool{false, true, false, false, false, true} {
+		if got := c.outcomes.unknown.mayHave(uint64(i + 1)); got != want {
+			t.Errorf("message %d is unknown: %v", i+1, got)
+		}
+	}
+}
+
+func FuzzOutcomes(f *testing.F) {
+	f.Add(newConsumerWithAttempts(3, 2).AppendOutcomes(nil, 1<<10))
+	f.Fuzz(func(t *testing.T, text []byte) {
+		c := newConsumerWithAttempts(3, 2)
+		c.env.SavedOutcomes = map[string][]byte{"c": text}
+		c.recallOutcomes()
+		if _, ok := parseOutcomes(c.AppendOutcomes(nil, 1<<20)); !ok {
+			t.Error("the outcomes cannot be read after they were saved again")
+		}
+	})
+}
