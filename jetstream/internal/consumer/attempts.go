@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/investigate/notice"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -125,6 +126,13 @@ func (g *attemptLog) addFirstTry(t firstTry) {
 	g.nextFirstTry = (g.nextFirstTry + 1) % maxFirstTries
 }
 
+func (g *attemptLog) findFirstTry(seq uint64) *firstTry {
+	if i := slices.IndexFunc(g.firstTries, func(t firstTry) bool { return t.seq == seq }); i >= 0 {
+		return &g.firstTries[i]
+	}
+	return nil
+}
+
 // orderFirstTries rotates the ring so that the oldest is first.
 func (g *attemptLog) orderFirstTries() {
 	if g.nextFirstTry > 0 {
@@ -196,6 +204,20 @@ func (c *Consumer) nameHolder(seq uint64, client *core.ClientIdentity) {
 	}
 }
 
+// nameEndedAttempt takes a notice of who has got the delivery t, which the client's answer may have overtaken.
+func (c *Consumer) nameEndedAttempt(t AckTokens, n *notice.Notice) {
+	g := &c.attempts
+	var client **core.ClientIdentity
+	if a := g.bySeq[t.StreamSeq].find(t.Deliveries); a != nil {
+		client = &a.client
+	} else if first := g.findFirstTry(t.StreamSeq); first != nil && t.Deliveries == 1 {
+		client = &first.client
+	}
+	if client != nil && !isNamed(*client) && c.isOwnAckSubject(n.Subject, t.StreamSeq) {
+		*client = n.Client
+	}
+}
+
 // findHolder returns who has got the last delivery of a message, or nil.
 func (c *Consumer) findHolder(seq uint64) *core.ClientIdentity {
 	if l := c.attempts.bySeq[seq]; l != nil {
@@ -204,8 +226,12 @@ func (c *Consumer) findHolder(seq uint64) *core.ClientIdentity {
 	return c.holders.find(seq).holder
 }
 
-// ClientOf returns the client that has got the last delivery of a message, or nil if that is not known.
+// ClientOf returns the client that has got the last delivery of a message, or nil if that is not known. With
+// ack_policy none, call it only for the message of the latest RecordReceiver.
 func (c *Consumer) ClientOf(seq uint64) *api.ClientIdentity {
+	if c.cfg.AckPolicy == api.AckNone {
+		return c.showClient(c.holders.last, true)
+	}
 	return c.showClient(c.findHolder(seq), true)
 }
 
@@ -373,8 +399,7 @@ func (c *Consumer) unnameClient(standIn *core.ClientIdentity, since int64) {
 func (c *Consumer) AddAttempts(s *api.ConsumerMessageState, seq uint64) {
 	g := &c.attempts
 	p, isPending := c.state.State().GetPending(seq)
-	l := g.bySeq[seq]
-	i := slices.IndexFunc(g.firstTries, func(t firstTry) bool { return t.seq == seq })
+	l, t := g.bySeq[seq], g.findFirstTry(seq)
 	var list []attempt
 	switch {
 	case s.State == api.StateFiltered, s.State == api.StateBeforeStart, s.State == api.StateWaiting:
@@ -382,8 +407,7 @@ func (c *Consumer) AddAttempts(s *api.ConsumerMessageState, seq uint64) {
 		list = l.attempts
 	case isPending:
 		list = []attempt{c.currentAttempt(p)}
-	case i >= 0:
-		t := &g.firstTries[i]
+	case t != nil:
 		list = []attempt{{delivery: 1, start: t.start, ended: t.ended, client: t.client, end: attemptAcknowledged}}
 	case s.State == api.StateAcknowledged && seq <= g.forgottenUpTo:
 		s.Holder = nil

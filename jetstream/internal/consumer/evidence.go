@@ -179,6 +179,9 @@ func (c *Consumer) HandleNotice(n *notice.Notice) {
 		c.nameInbox(n)
 	}
 	t, ok := ParseAck([]byte(n.Subject))
+	if ok && n.Kind == notice.Received && !n.IsForeign {
+		c.nameEndedAttempt(t, n)
+	}
 	if d.seq = t.StreamSeq; !ok || !c.isOutstanding(d.seq) || !c.isOwnAckSubject(n.Subject, d.seq) {
 		return
 	}
@@ -196,7 +199,10 @@ func (c *Consumer) HandleNotice(n *notice.Notice) {
 		if isDueToElection || c.cfg.AckPolicy == api.AckNone || d.seq > c.state.State().Delivered.Stream {
 			return
 		}
-		if c.evidence.ensureTroubles().ackDrop = d; isPending && n.Client != nil && t.Deliveries == c.countDeliveries(d.seq) {
+		c.evidence.ensureTroubles().ackDrop = d
+		// The receiver may have passed the message on to the client that acknowledges it.
+		isReceiverUnknown := isPending && !isNamed(c.findHolder(d.seq))
+		if isReceiverUnknown && n.Client != nil && t.Deliveries == c.countDeliveries(d.seq) {
 			c.nameHolder(d.seq, n.Client)
 		}
 	}
