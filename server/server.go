@@ -116,6 +116,7 @@ type Server struct {
 
 	standingMu      sync.Mutex // guards the fields below
 	standingWatches map[standingWatch]*engine.Watch
+	followedSub     *core.Subscription              // see subscribeToFollowedLocked
 	stoppedWatches  map[*engine.Watch]standingWatch // replaced by a reload, with results pending
 }
 

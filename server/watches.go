@@ -4,13 +4,43 @@ import (
 	"cmp"
 	"encoding/json"
 
+	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/trace/watch"
 	"github.com/midge-nats/midge/internal/trace/watch/engine"
+	"github.com/midge-nats/midge/trace"
 )
 
 // watchExporter is a SpanExporter that can also export the messages selected by the trace.sample option.
 type watchExporter interface {
 	ExportWatched(account string, traces []json.RawMessage)
+}
+
+// followExporter is a watchExporter that can also export what happens to those messages in streams.
+type followExporter interface {
+	ExportFollowed(account string, traces []json.RawMessage, followID string)
+	ExportFollowedEvent(l *trace.Life)
+}
+
+// subscribeToFollowedLocked passes the lifecycle events of the standing watches to e, or to nobody if e is nil. [O-48]
+func (s *Server) subscribeToFollowedLocked(e followExporter) {
+	acc := s.systemAccount()
+	switch {
+	case acc == nil:
+	case e == nil && s.followedSub != nil:
+		acc.RemoveHandler(s.followedSub)
+		s.followedSub = nil
+	case e != nil && s.followedSub == nil:
+		var err error
+		s.followedSub, err = acc.AddHandler(s.watches.LifeSubject(), "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+			if l, ok := trace.ParseLife(m.Payload()); ok && l.Feed != "" {
+				e.ExportFollowedEvent(&l)
+			}
+			return true
+		})
+		if err != nil {
+			s.log.Warnf("Watched messages get no spans after they are stored: %v", err)
+		}
+	}
 }
 
 // standingWatch holds the settings of one entry of the trace.sample option, which continuously traces a sample of the
@@ -37,14 +67,24 @@ func (w standingWatch) hasSuccessor(next map[standingWatch]*engine.Watch) bool {
 func (s *Server) applyStandingWatches(opts *Options, exporting bool) {
 	export := s.keepWatched
 	e, canExport := s.exporter.(watchExporter)
+	follower, canFollow := s.exporter.(followExporter)
 	if exporting = exporting && canExport; exporting {
 		export = func(r *watch.Result) {
 			s.keepWatched(r)
-			e.ExportWatched(r.Account, r.Traces)
+			if canFollow {
+				follower.ExportFollowed(r.Account, r.Traces, r.FollowID)
+			} else {
+				e.ExportWatched(r.Account, r.Traces)
+			}
 		}
 	}
 	s.standingMu.Lock()
 	defer s.standingMu.Unlock()
+	if exporting && len(opts.MsgTrace.Sample) > 0 {
+		s.subscribeToFollowedLocked(follower)
+	} else {
+		s.subscribeToFollowedLocked(nil)
+	}
 	next := make(map[standingWatch]*engine.Watch)
 	for _, sample := range opts.MsgTrace.Sample {
 		key := standingWatch{watch.Spec(sample), exporting}

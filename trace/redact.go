@@ -18,6 +18,9 @@ var neverRedacted = []string{"Nats-Trace-*", "Midge-Trace-*", TraceparentHeader}
 // IsNeverRedacted reports whether the named header stays visible in traces even if it is listed for redaction. [D-12]
 func IsNeverRedacted(name string) bool { return matchesHeader(neverRedacted, header.Name(name)) }
 
+// IsRedacted reports whether Redact, given the names, hides the value of the named header.
+func IsRedacted(names []string, name string) bool { return isRedacted(names, header.Name(name)) }
+
 // Redact hides the values of the named headers from the trace message. Names match in any case, also inside an
 // Nmqtt-Prop header, and a name that ends in * is a prefix. [D-12]
 func (h *Headers) Redact(names []string) {

@@ -55,6 +55,10 @@ published it, who received it and how long that took, or why it was not delivere
 A summary by path or by subject follows at the end. What a stream republishes is watched
 too. What a consumer delivers is not: watch the stream's own subject instead.
 
+A message that a stream stores gets a further line when its consumers have finished with
+it, or are late; --tree draws its timeline. That is left out with --failed and --slower.
+A watch of '>' leaves out pulls and acknowledgements: watch '$JS.>' for those.
+
 A request is followed until its first response is back. It has failed if the response
 was dropped, found its requester gone, or did not come within --response-timeout.
 Without a response its duration is unknown, so --slower shows it too.
@@ -139,7 +143,7 @@ func (p *program) allowWatchAsSubject(root *cobra.Command, args []string) {
 // request validates the flags, and builds the request for the servers from them.
 func (f *watchFlags) request() (watch.Request, error) {
 	const idLength = 12 // 60 random bits
-	r := watch.Request{ID: rand.Text()[:idLength], Spec: f.spec}
+	r := watch.Request{ID: rand.Text()[:idLength], Spec: f.spec, Follow: !f.spec.Failed && f.spec.Slower == 0}
 	if r.ResponseTimeout == watch.DefaultResponseTimeout {
 		r.ResponseTimeout = 0 // keeps the request within a small max_payload
 	}

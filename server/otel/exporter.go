@@ -10,6 +10,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/trace/otel/otlp"
 	"github.com/midge-nats/midge/internal/trace/otel/spans"
+	"github.com/midge-nats/midge/internal/trace/watch"
 	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/trace"
 )
@@ -36,7 +37,8 @@ type Exporter struct {
 	limiters      sync.Map                     // account name -> *accountLimiters
 	messageCounts [numResults]atomic.Int64     // number of messages with each result
 
-	unacked unackedDeliveries // unacknowledged deliveries; owned by the run goroutine
+	unacked  unackedDeliveries                 // unacknowledged deliveries; owned by the run goroutine
+	followed watch.Followed[[]spans.StoreSpan] // the watched messages that streams follow; owned by the run goroutine
 
 	// Guarded by mu.
 	mu     sync.Mutex
@@ -188,8 +190,17 @@ func (x *Exporter) Close(within time.Duration) {
 func (x *Exporter) run() {
 	var t dropPeriod
 	var list []inboxItem
+	var nextExpiry <-chan time.Time
+	x.followed.Finish = x.exportFollowedMessage
 	for {
+		if nextExpiry == nil && x.followed.IsWaiting() {
+			nextExpiry = time.After(time.Second)
+		}
 		select {
+		case <-nextExpiry:
+			nextExpiry = nil
+			list = x.drainInbox(list)
+			x.followed.Expire(time.Now())
 		case <-x.inbox.signal:
 			x.awaitBatch()
 			list = x.drainInbox(list)
@@ -199,6 +210,7 @@ func (x *Exporter) run() {
 			t.endIfQuiet(x)
 		case <-x.stopping:
 			x.drainInbox(list)
+			x.followed.FinishAll()
 			return
 		}
 	}
@@ -233,6 +245,8 @@ func (x *Exporter) drainInbox(list []inboxItem) []inboxItem {
 		case s == nil: // exporting was disabled after the items were queued
 		case w.watched != nil:
 			x.exportWatchResult(s, w.watched)
+		case w.lifecycleEvent != nil && w.lifecycleEvent.Feed != "":
+			x.followed.AddEvent(*w.lifecycleEvent, time.Now())
 		case w.lifecycleEvent != nil:
 			x.exportLifecycleEvent(s, w.server, w.lifecycleEvent)
 		default:

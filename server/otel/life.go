@@ -1,6 +1,7 @@
 package otel
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/midge-nats/midge/internal/trace/otel/spans"
@@ -24,8 +25,9 @@ type deliveryKey struct {
 
 // deliveryInfo records when a message was delivered, and its delivery count.
 type deliveryInfo struct {
-	at    time.Time
-	count uint64 // delivery count; 1 for the first delivery
+	at     time.Time
+	count  uint64 // delivery count; 1 for the first delivery
+	client trace.LifeClientInfo
 }
 
 func (d *unackedDeliveries) add(key deliveryKey, o deliveryInfo) {
@@ -48,22 +50,27 @@ func (d *unackedDeliveries) remove(key deliveryKey) (deliveryInfo, bool) {
 
 // settlements maps each kind of acknowledgement to the outcome that is recorded in the delivery's span.
 var settlements = map[trace.LifeType]spans.DeliveryOutcome{
-	trace.LifeAck: spans.Acked, trace.LifeNak: spans.Nacked, trace.LifeTerm: spans.Terminated,
+	trace.LifeAck: spans.Acked, trace.LifeNak: spans.Nacked, trace.LifeTerm: spans.Terminated, trace.LifeTimeout: spans.TimedOut,
 }
 
 // exportLifecycleEvent builds the spans for a lifecycle event of a stored message. The span of a delivery lasts until the consumer
-// sends an ack, nak or term, or until the message is redelivered. [otel.md 10]
+// sends an ack, nak or term, or until the ack wait ends. [otel.md 10]
 func (x *Exporter) exportLifecycleEvent(s *activeConfig, server *trace.Server, l *trace.Life) {
 	key := deliveryKey{l.Account, l.Stream, l.Consumer, l.Seq}
 	before, open := x.unacked.remove(key)
 	settled, settles := settlements[l.Type]
 	switch {
 	case open && settles:
-		x.addSpan(s, server, l, before.at, settled)
+		ended := *l
+		ended.Client = cmp.Or(before.client, l.Client) // one on another server may be known only now
+		x.addSpan(s, server, &ended, before.at, settled)
+		return
+	case l.Type == trace.LifeTimeout:
 		return
 	case open: // the earlier delivery timed out: the message is being redelivered or given up on
 		earlier := *l
 		earlier.Type, earlier.Deliveries = trace.LifeDeliver, before.count
+		earlier.Client = before.client
 		x.addSpan(s, server, &earlier, before.at, spans.TimedOut)
 	}
 	// The rate limit also applies to lifecycle events, because a new consumer on an existing stream may cause an
@@ -73,7 +80,7 @@ func (x *Exporter) exportLifecycleEvent(s *activeConfig, server *trace.Server, l
 		return
 	}
 	if l.Acknowledged && (l.Type == trace.LifeDeliver || l.Type == trace.LifeRedeliver) {
-		x.unacked.add(key, deliveryInfo{l.Time, l.Deliveries})
+		x.unacked.add(key, deliveryInfo{l.Time, l.Deliveries, l.Client})
 		return
 	}
 	x.addSpan(s, server, l, l.Time, settled)

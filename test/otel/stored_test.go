@@ -68,6 +68,12 @@ func checkSettled(t *testing.T, list []span, stream string, more ...string) {
 	for _, name := range more {
 		want[name+"   "] = 1
 	}
+	for _, s := range list {
+		isFirst := s.Name == "deliver billing" && s.attributes["messaging.nats.deliveries"] == "1"
+		if a := s.attributes; s.parent == store && (a["messaging.message.id"] == "" || isFirst != (a["messaging.nats.wait.delivery_ns"] != "")) {
+			t.Errorf("%s has the attributes %v", s.Name, a)
+		}
+	}
 	if !maps.Equal(got, want) {
 		t.Errorf("below the span that stored the message are\n%v\nwant\n%v", got, want)
 	}

@@ -113,3 +113,37 @@ func TestWatchCommandExportsSpans(t *testing.T) {
 	w.AwaitOutput(t, "The collector accepted 3 spans")
 	c.expectWatchedTree(t, "orders.new", "")
 }
+
+// The command and a standing watch both show what consumers do with a watched message, with default settings. [D-42] [O-48]
+func TestWatchesFollowStoredMessage(t *testing.T) {
+	t.Parallel()
+	ofCommand, ofServer := newCollector(t), newCollector(t)
+	a, _, pub := startWatchedPair(t, fmt.Sprintf(`trace { otlp { url: %q, interval: "20ms" }, sample: [ {account: APP, subject: "orders.>"} ] }`, ofServer.URL), "")
+	worker := harness.Connect(t, a, nats.UserInfo("app", "x"), nats.Name("worker"))
+	for _, name := range []string{"billing", "audit"} {
+		harness.Request(t, pub, "$JS.API.CONSUMER.CREATE.ORDERS."+name, fmt.Sprintf(`{"stream_name":"ORDERS","config":{"durable_name":%q,"ack_policy":"explicit"}}`, name))
+	}
+	w := harness.StartCommand(t, "trace", "watch", "orders.>", "--account", "APP", "--server", a.URL(), "--user", "admin", "--password", "x", "--otlp", ofCommand.URL)
+	w.AwaitOutput(t, "Watching ")
+	harness.PublishMsg(t, pub, &nats.Msg{Subject: "orders.new", Header: nats.Header{"Nats-Msg-Id": {"order-7"}}})
+	for _, answer := range []string{"-NAK", "+ACK"} {
+		harness.Request(t, worker, harness.Request(t, worker, "$JS.API.CONSUMER.MSG.NEXT.ORDERS.billing", "1").Reply, answer)
+	}
+	w.AwaitOutput(t, "orders.new, message 1 of ORDERS: Handled by 1 of 2 consumers", "has not pulled it")
+	w.Interrupt(t)
+	w.AwaitOutput(t, "The collector accepted 6 spans")
+	a.Stop(t)
+	for _, c := range []*collector{ofCommand, ofServer} {
+		list := c.spansOf("orders.new")
+		var got []string
+		for _, s := range list {
+			if a := s.attributes; s.parent == spanCalled(list, "store ORDERS") {
+				got = append(got, strings.Join([]string{s.Name, a["messaging.nats.settled"], a["messaging.nats.client.name"], a["messaging.message.id"]}, ","))
+			}
+		}
+		want := []string{"deliver billing,ack,worker,order-7", "deliver billing,nak,worker,order-7", "wait audit,unknown,,order-7"}
+		if slices.Sort(got); !slices.Equal(got, want) {
+			t.Errorf("below the store span are %q, want %q", got, want)
+		}
+	}
+}

@@ -170,7 +170,7 @@ var graph = []layer{
 	},
 
 	// The OpenTelemetry exporter and the web UI do not depend on package server.
-	{packages: []string{"internal/trace/otel/..."}, mayImport: join(helpers, "conf", "trace", "trace/link", "internal/trace/otel/...", "internal/investigate/drops", compress, slimotlp, protobuf)},
+	{packages: []string{"internal/trace/otel/..."}, mayImport: join(helpers, "conf", "trace", "trace/link", "internal/trace/otel/...", "internal/trace/timeline", "internal/investigate/drops", compress, slimotlp, protobuf)},
 	{
 		packages: []string{"internal/ui/..."},
 		mayImport: join(helpers, "trace/...", "internal/ui/...", "internal/investigate/diagnosis", "internal/investigate/explain", "internal/investigate/drops", "internal/pubsub/subject",
@@ -184,7 +184,7 @@ var graph = []layer{
 	},
 	{
 		packages:  []string{"internal/trace/watcher"},
-		mayImport: join(helpers, "internal/broadcast", "internal/investigate/drops", "internal/pubsub/subject", "internal/trace/otel/otlp", "internal/trace/otel/spans", "internal/trace/outcome", "internal/trace/watch", "internal/ui/tracepage", "trace", "trace/link", "trace/render", natsgo, nkeys),
+		mayImport: join(helpers, "internal/broadcast", "internal/investigate/drops", "internal/pubsub/subject", "internal/trace/otel/otlp", "internal/trace/otel/spans", "internal/trace/outcome", "internal/trace/timeline", "internal/trace/watch", slimotlp, "internal/ui/tracepage", "trace", "trace/link", "trace/render", natsgo, nkeys),
 	},
 
 	// Layer 5: the embedding API, which must not pull in heavy dependencies (see TestServerStaysLight).

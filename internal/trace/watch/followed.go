@@ -62,6 +62,9 @@ func (f *Followed[T]) Expire(now time.Time) {
 	}
 }
 
+// IsWaiting reports whether a message has yet to be finished.
+func (f *Followed[T]) IsWaiting() bool { return len(f.waiting) > 0 }
+
 // Each calls visit for the messages that are still followed, the oldest first.
 func (f *Followed[T]) Each(visit func(message T, events []trace.Life)) {
 	for _, id := range f.sortedIDs() {

@@ -17,10 +17,14 @@ import (
 	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/trace/otel/otlp"
 	"github.com/midge-nats/midge/internal/trace/otel/spans"
+	"github.com/midge-nats/midge/internal/trace/timeline"
 	"github.com/midge-nats/midge/internal/trace/watch"
 	"github.com/midge-nats/midge/internal/ui/tracepage"
+	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 	"github.com/midge-nats/midge/trace/render"
+
+	tracepb "go.opentelemetry.io/proto/slim/otlp/trace/v1"
 )
 
 const (
@@ -54,6 +58,9 @@ type Output struct {
 	summary summary
 	strays  *strayFinder // set by Lease.Receive
 
+	followed watch.Followed[*followedMessage]
+	writeErr error // of a followed message
+
 	subjectWidth, publisherWidth int // the widest so far
 	numSpans                     int
 	latest                       time.Time // the latest time that a line has shown
@@ -65,6 +72,7 @@ func NewOutput(opts OutputOptions) *Output {
 	o := &Output{
 		opts: opts, summary: summary{keepExamples: opts.HTMLFile != ""}, subjectWidth: minColumnWidth, publisherWidth: minColumnWidth,
 	}
+	o.followed.Finish = o.finishFollowed
 	if opts.BySubject {
 		o.summary.subjects = make(subjectSummaries)
 	}
@@ -78,8 +86,14 @@ func (o *Output) Close() {
 	}
 }
 
-// add prints and counts one result. It ignores data that is not a result.
+// add prints and counts one result, or takes in a lifecycle event. It ignores other data.
 func (o *Output) add(data []byte) error {
+	if bytes.HasPrefix(data, []byte(`{"server":{`)) {
+		if e, ok := trace.ParseLife(data); ok {
+			o.followed.AddEvent(e, time.Now())
+		}
+		return o.wrapWriteErr()
+	}
 	r := new(watch.Result)
 	if json.Unmarshal(data, r) != nil || r.Subject == "" {
 		return nil
@@ -94,16 +108,29 @@ func (o *Output) add(data []byte) error {
 	}
 	path := DescribePath(r, root)
 	o.summary.add(path, r, len(data))
+	var stores []spans.StoreSpan
 	if o.opts.Sender != nil {
-		for _, made := range o.opts.Maker.SampledMessageSpans(root) {
-			o.numSpans += len(made.ScopeSpans[0].Spans)
-			o.opts.Sender.Add(made, nil)
-		}
+		var list []*tracepb.ResourceSpans
+		list, stores = o.opts.Maker.SampledMessageSpans(root)
+		o.export(list)
 	}
-	if err := o.print(r, root, path); err != nil {
-		return fmt.Errorf("write the result: %w", err)
+	o.writeErr = cmp.Or(o.writeErr, o.print(r, root, path))
+	o.follow(r, root, stores)
+	return o.wrapWriteErr()
+}
+
+func (o *Output) wrapWriteErr() error {
+	if o.writeErr != nil {
+		return fmt.Errorf("write the result: %w", o.writeErr)
 	}
 	return nil
+}
+
+func (o *Output) export(list []*tracepb.ResourceSpans) {
+	for _, made := range list {
+		o.numSpans += len(made.ScopeSpans[0].Spans)
+		o.opts.Sender.Add(made, nil)
+	}
 }
 
 func (o *Output) print(r *watch.Result, root *link.Node, path string) error {
@@ -145,6 +172,7 @@ func (o *Output) formatTime(t time.Time) string {
 
 // Finish prints the summary of a watch that has stopped, writes the page and sends the remaining spans.
 func (o *Output) Finish(l *Lease) error {
+	o.followed.FinishAll()
 	totals, caveats := l.totals, l.describeCaveats()
 	w := o.opts.Stdout
 	if o.opts.JSON {
@@ -189,6 +217,9 @@ func (o *Output) writePage(counts string, caveats []string) error {
 				path.Example = &tracepage.Report{
 					Root: root, Subject: r.Subject, Size: root.Message.Request.Size, Delivered: true, Published: r.Time, InIframe: true,
 					Response: r.Response,
+				}
+				if s.timeline != nil {
+					_ = []*timeline.Message{s.timeline} //TMP
 				}
 			}
 		}

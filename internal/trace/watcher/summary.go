@@ -10,6 +10,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/investigate/drops"
+	"github.com/midge-nats/midge/internal/trace/timeline"
 	"github.com/midge-nats/midge/internal/trace/watch"
 )
 
@@ -40,10 +41,22 @@ type pathSummary struct {
 	count          uint64
 	numTimed       uint64 // messages whose duration is known; only they count in total and longest
 	total, longest time.Duration
-	example        *watch.Result // the slowest, or nil
+	example        *watch.Result     // the slowest, or nil
+	timeline       *timeline.Message // of example, or nil
 }
 
 func (s *pathSummary) mean() time.Duration { return s.total / time.Duration(max(s.numTimed, 1)) }
+
+// addTimeline keeps the timeline of a result that is an example.
+func (s *summary) addTimeline(r *watch.Result, m *timeline.Message) {
+	for _, paths := range []map[string]*pathSummary{s.delivered, s.failed} {
+		for _, p := range paths {
+			if p.example == r {
+				p.timeline = m
+			}
+		}
+	}
+}
 
 // add counts a result whose JSON has the given size.
 func (s *summary) add(path string, r *watch.Result, size int) {
@@ -75,7 +88,7 @@ func (s *summary) add(path string, r *watch.Result, size int) {
 		paths[path] = p
 	}
 	if s.keepExamples && r.Duration >= p.longest && size <= maxExampleBytes {
-		p.example = r
+		p.example, p.timeline = r, nil
 	}
 	p.count++
 	if r.HasDuration() {

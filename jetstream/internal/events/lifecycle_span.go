@@ -21,6 +21,15 @@ func ParentSpanHeaderValue(r *trace.Recorder, stored *trace.JetStreamEvent) stri
 	return a.String()
 }
 
+// readMsgID returns the Nats-Msg-Id of m, or "" if it has none or the option trace.redact hides it. [D-12]
+func (r *LifecyclePublisher) readMsgID(m *store.Record) string {
+	const name = "Nats-Msg-Id"
+	if trace.IsRedacted(r.Broker.TracePolicy().Redact, name) {
+		return ""
+	}
+	return string(protocol.HeaderValue(m.Header, name))
+}
+
 // exportSpan exports a lifecycle event of the message m as a span, if the message's own trace was exported. [otel.md
 // 10]
 func (r *LifecyclePublisher) exportSpan(m *store.Record, l trace.Life) {
@@ -32,7 +41,7 @@ func (r *LifecyclePublisher) exportSpan(m *store.Record, l trace.Life) {
 	}
 	if ok {
 		l.Stored, l.Store = time.Unix(0, m.Time), stored.SpanContext
-		l.MsgID = string(protocol.HeaderValue(m.Header, "Nats-Msg-Id"))
+		l.MsgID = r.readMsgID(m)
 		r.Broker.ExportLifecycleEvent(&l)
 	}
 }

@@ -14,6 +14,8 @@ import (
 // for hours as a few dots on a long line. [O-45]
 const maxTraceAge = time.Minute
 
+const deliverOperation = "deliver"
+
 // DeliveryOutcome says how the delivery of a stored message to a consumer ended. [O-47]
 type DeliveryOutcome string
 
@@ -25,6 +27,10 @@ const (
 	Nacked     DeliveryOutcome = "nak"
 	Terminated DeliveryOutcome = "term"
 	TimedOut   DeliveryOutcome = "timeout"
+
+	// Only for the messages that a watch follows.
+	Undelivered DeliveryOutcome = "undelivered" // the message or the consumer was removed first
+	Unknown     DeliveryOutcome = "unknown"     // it was unfinished when following ended; no error
 )
 
 // LifecycleSpan builds the span for something that happened to a stored message, such as its delivery or expiry. A
@@ -51,6 +57,9 @@ func (k *Maker) LifecycleSpan(server *trace.ServerInfo, l *trace.Life, began tim
 	}
 	operation, of := lifecycleOperation(l)
 	s.Name = strings.TrimSpace(operation + " " + sanitizeText(of))
+	if l.Type == trace.LifeStored { // a delivery that has not begun
+		s.Name = "wait " + sanitizeText(of)
+	}
 
 	a := attributes{}
 	a.addString(systemKey, "nats")
@@ -58,7 +67,10 @@ func (k *Maker) LifecycleSpan(server *trace.ServerInfo, l *trace.Life, began tim
 	a.addString(destinationKey, k.redactSubject(l.Subject))
 	a.addString(accountKey, l.Account)
 	a.addString(streamKey, l.Stream)
-	a.addInt(streamSeqKey, int64(l.Seq))
+	if l.Seq != 0 {
+		a.addInt(streamSeqKey, int64(l.Seq))
+	}
+	k.addMessageID(&a, l.MsgID, messageIDOf(l.Stream, l.Seq))
 	if l.To != "" {
 		a.addString(toKey, k.redactSubject(l.To))
 	}
@@ -66,8 +78,16 @@ func (k *Maker) LifecycleSpan(server *trace.ServerInfo, l *trace.Life, began tim
 		a.addString(consumerKey, l.Consumer)
 		a.addInt(deliveriesKey, int64(l.Deliveries))
 	}
+	if operation == deliverOperation && l.Deliveries == 1 && began.After(l.Stored) {
+		a.addDuration(deliveryWaitKey, began.Sub(l.Stored))
+	}
+	if !k.RedactNames {
+		a.addString(clientNameKey, l.Client.Name)
+	}
+	a.addString(clientServerKey, l.Client.Server)
+	a.addString(reasonKey, l.Reason)
 	a.addString(settledKey, string(settled))
-	if settled != Unsettled && settled != Acked {
+	if settled != Unsettled && settled != Acked && settled != Unknown {
 		a.addString(errorKey, string(settled))
 		s.Status = &tracepb.Status{Code: tracepb.Status_STATUS_CODE_ERROR}
 	}
@@ -79,12 +99,14 @@ func (k *Maker) LifecycleSpan(server *trace.ServerInfo, l *trace.Life, began tim
 // the operation.
 func lifecycleOperation(l *trace.Life) (operation, of string) {
 	switch l.Type {
-	case trace.LifeMirror, trace.LifeSource:
+	case trace.LifeMirror, trace.LifeSource, trace.LifeCopy:
 		return "copy", l.Stream
 	case trace.LifeExpire, trace.LifeDelete, trace.LifeRepublish:
 		return string(l.Type), l.Stream
+	case trace.LifeRemove:
+		return string(trace.LifeDelete), l.Stream
 	case trace.LifeMaxDeliveries:
 		return string(l.Type), l.Consumer
 	}
-	return "deliver", l.Consumer
+	return deliverOperation, l.Consumer
 }

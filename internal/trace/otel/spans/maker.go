@@ -21,6 +21,7 @@ const (
 	destinationKey = "messaging.destination.name"
 	temporaryKey   = "messaging.destination.temporary"
 	sizeKey        = "messaging.message.envelope.size"
+	messageIDKey   = "messaging.message.id"
 	clientIDKey    = "messaging.client.id"
 	groupKey       = "messaging.consumer.group.name"
 	errorKey       = "error.type"
@@ -43,6 +44,9 @@ const (
 	streamSeqKey    = "messaging.nats.stream_seq"
 	settledKey      = "messaging.nats.settled"  // how a delivery ended, such as ack or timeout
 	responseKey     = "messaging.nats.response" // the message is the response to a traced request
+	clientServerKey = "messaging.nats.client.server"
+	deliveryWaitKey = "messaging.nats.wait.delivery_ns" // from storing to the first delivery
+	reasonKey       = "messaging.nats.reason"           // why a message was removed, or is no longer followed
 	serviceTimeKey  = "messaging.nats.service_time_ns"
 )
 
@@ -140,6 +144,7 @@ func (k *Maker) serverSpan(m *trace.Message, ids *IDs) *tracepb.Span {
 	a.addString(destinationKey, k.redactSubject(in.Subject))
 	a.addFlag(temporaryKey, strings.HasPrefix(in.Subject, "_INBOX.") || strings.HasPrefix(in.Subject, "_R_."))
 	a.addInt(sizeKey, int64(m.Request.Size))
+	k.addMessageID(&a, msgIDHeader(m), "")
 	a.addString(accountKey, in.Account)
 	a.addString(ingressKey, in.Kind.String())
 	k.addSender(&a, in)
@@ -197,9 +202,35 @@ func (k *Maker) streamSpan(m *trace.Message, event int, ids *IDs) *tracepb.Span 
 	a.addFlag(noInterestKey, e.NoInterest)
 	a.addFlag(duplicateKey, e.Duplicate || fault.isDuplicate)
 	a.addStreamDetail(&e.StreamDetail)
+	k.addMessageID(&a, msgIDHeader(m), messageIDOf(e.Stream, e.Seq))
 	k.addFault(s, &a, fault)
 	s.Attributes = a.list
 	return s
+}
+
+// addMessageID adds the message's id: the one from its publisher if that may be shown, or else the one from its stream. [O-25]
+func (k *Maker) addMessageID(a *attributes, fromPublisher, fromStream string) {
+	if fromPublisher == "" || fromPublisher == trace.Redacted || k.RedactSubjects {
+		a.addString(messageIDKey, fromStream)
+		return
+	}
+	a.addString(messageIDKey, fromPublisher)
+}
+
+// msgIDHeader returns the Nats-Msg-Id of the traced message, or "".
+func msgIDHeader(m *trace.Message) string {
+	if values := m.Request.Header["Nats-Msg-Id"]; len(values) > 0 && values[0] != trace.Redacted {
+		return values[0]
+	}
+	return ""
+}
+
+// messageIDOf returns the id of a stored message that has none of its own, or "" if seq is 0.
+func messageIDOf(stream string, seq uint64) string {
+	if seq == 0 {
+		return ""
+	}
+	return stream + ":" + strconv.FormatUint(seq, 10)
 }
 
 // newSpan returns a span with the fields that are common to all spans of a trace message.
