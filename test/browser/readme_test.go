@@ -18,7 +18,7 @@ import (
 )
 
 // readmeScreen is the screen that the README's picture of a trace is taken from.
-var readmeScreen = screen{"readme", 1000, 1090, false}
+var readmeScreen = screen{"readme", 1200, 1000, false}
 
 // overviewScreen ends below the charts of the live page's overview.
 var overviewScreen = screen{"readme", 1200, 806, false}
@@ -41,6 +41,10 @@ func TestReadmePictures(t *testing.T) {
 	b.awaitChartPoints(60)
 	b.await(`/slowly/.test(text("#findings"))`)
 	b.saveSmallScreenshot(filepath.Join(dir, "live-page.png"))
+	b.click(`nav [href$="traces"]`)
+	b.await(`all("#traces tr").find(row => /archive has not pulled/.test(row.innerText))?.querySelector("a").dispatchEvent(new MouseEvent("click"))`)
+	b.await(`framed(".life") && one("iframe").offsetHeight > 500`)
+	b.saveSmallScreenshot(filepath.Join(dir, "live-traces.png"))
 }
 
 // saveSmallScreenshot saves a screenshot of the visible part of the page as a PNG file, with reduced colours to keep the file

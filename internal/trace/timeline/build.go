@@ -243,8 +243,18 @@ func (c *Consumer) endAttempt(e *trace.Life, end End, next State) {
 	if last := c.lastAttempt(); last == nil || last.Number < e.Deliveries { // the event of the delivery is missing
 		c.beginAttempt(&trace.Life{Deliveries: e.Deliveries})
 	}
-	if last := c.lastAttempt(); last.End == NoAnswerYet {
-		last.End, last.Ended, last.Delay = end, e.Time, e.Delay
+	last := c.lastAttempt()
+	own := last
+	if i := slices.IndexFunc(c.Attempts, func(a Attempt) bool { return a.Number == e.Deliveries }); i >= 0 && e.Deliveries < last.Number {
+		own = &c.Attempts[i]
+	}
+	switch {
+	case own.End == NoAnswerYet:
+		own.End, own.Ended, own.Delay = end, e.Time, e.Delay
+	case end == Acknowledged && c.State != Handled:
+		own.IsAcknowledgedLate = true
+	case next == Waiting:
+		return // about an attempt that is over
 	}
 	isLateAck := next == Handled && c.State != Handled
 	if !c.isOpen() && !isLateAck {

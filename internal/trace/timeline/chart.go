@@ -251,6 +251,7 @@ func (c *Chart) makeStateRow(s *Stored, consumer *Consumer, idleSince time.Time)
 	if last := consumer.lastAttempt(); last != nil {
 		end = last.End
 	}
+	late := slices.IndexFunc(consumer.Attempts, func(a Attempt) bool { return a.IsAcknowledgedLate })
 	var row Row
 	switch state := consumer.State; {
 	case consumer.isOpen() && !s.Unfollowed.IsZero():
@@ -269,10 +270,10 @@ func (c *Chart) makeStateRow(s *Stored, consumer *Consumer, idleSince time.Time)
 		row = Row{End: "removed first", Status: Failed}
 	case state == Untold && end != EndUnknown:
 		row = Row{End: string(EndUnknown), Status: Unknown}
-	case state == Handled && end == "":
-		row = Row{End: string(Acknowledged), Status: Done}
+	case state == Handled && late >= 0:
+		row = Row{Client: consumer.Attempts[late].Client.String(), End: "acknowledged late", Status: Done}
 	case state == Handled && end != Acknowledged && end != Sent:
-		row = Row{End: "acknowledged late", Status: Done}
+		row = Row{End: string(Acknowledged), Status: Done}
 	default:
 		return row, false
 	}

@@ -114,6 +114,8 @@ type Attempt struct {
 	Start, Ended time.Time
 	End          End
 	Delay        time.Duration // that a refusal has asked for
+	// IsAcknowledgedLate is set if its client has acknowledged the message after the attempt had ended.
+	IsAcknowledgedLate bool
 }
 
 // Client is the client that has got a delivery.

@@ -122,6 +122,19 @@ func TestHeadlines(t *testing.T) {
 	}
 }
 
+// The acknowledgement of a client whose attempt has timed out is not put down to the client of the next attempt.
+func TestLateAcknowledgement(t *testing.T) {
+	m := buildOrder(storedEvent("a"), event(trace.LifeDeliver, ms, "a", 1, "anna"), event(trace.LifeTimeout, 2*ms, "a", 1, ""),
+		event(trace.LifeRedeliver, 3*ms, "a", 2, "bert"), event(trace.LifeAck, 4*ms, "a", 1, ""))
+	var got []string
+	for _, r := range NewChart([]*Message{m}).Rows[1:] {
+		got = append(got, r.Client+" "+r.End)
+	}
+	if want := []string{"anna timed out", "bert end unknown", "anna acknowledged late"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 // The times of a stream whose clock is an hour behind are still right, and a copy is not drawn before its original.
 func TestClocksDiffer(t *testing.T) {
 	events := lateOrder()

@@ -125,7 +125,9 @@ func (v *verdict) addHeadline(h *timeline.Headline, way time.Duration) {
 	}
 	if v.IsWayGood {
 		v.Lead = splitNames(h.Text)
-		v.Below = append(v.Below, []phrasePart{{Text: v.Text}})
+		if v.hasOtherReceivers {
+			v.Below = append(v.Below, []phrasePart{{Text: v.Text}})
+		}
 	} else {
 		v.Below = append([][]phrasePart{splitNames(h.Text)}, v.Below...)
 	}

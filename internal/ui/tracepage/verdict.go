@@ -24,7 +24,8 @@ type verdict struct {
 	Text  string // on the message's way
 	At    string // position of the responsible rule in the configuration file
 
-	IsWayGood bool
+	IsWayGood         bool
+	hasOtherReceivers bool // than streams
 	// Status, Headline and Took are those of the timeline. Headline is "" unless the message was followed.
 	Status   timeline.Status
 	Headline string
@@ -57,7 +58,7 @@ func (w *waterfall) buildDeliveryVerdict(r *Report) verdict {
 		to = append(to, wording.Count(streams, "stream"))
 	}
 	to = append(to, abbreviateNames(others)...)
-	v := verdict{Class: "good", Text: "Delivered to " + joinWithAnd(to)}
+	v := verdict{Class: "good", Text: "Delivered to " + joinWithAnd(to), hasOtherReceivers: len(o.Receivers) > streams}
 	if w.traceOnly {
 		v.Text = "Would be delivered to " + joinWithAnd(to)
 	}
