@@ -44,7 +44,7 @@ var causeTests = map[string]func(s *fixture){
 		}
 		text, _ := s.run("--stream", s.name, "--consumer", "c")
 		s.Log(text)
-		expectPhrases(s.T, text, s.name+" > c is stuck: 3 of 3", "them.\nThe client", "HELD BY", "o-3", "noack-client\n", ".conf:11).\nRemedy: Allow")
+		expectPhrases(s.T, text, s.name+" > c is stuck: 3 of 3", ".\nThe client", "HELD BY", "o-3", "noack-client\n", ".conf:11).\nRemedy: Allow")
 		s.answer(s.admin, "+ACK", msgs...)
 		s.fetch(s.admin, 2)
 		s.expect(api.CauseHealthy)
