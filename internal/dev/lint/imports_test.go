@@ -122,7 +122,7 @@ var graph = []layer{
 	{packages: js("inflow"), mayImport: []string{"core", "internal/base/mono"}},
 	{packages: js("failover"), mayImport: []string{"core", "protocol", "internal/base/group", "internal/base/memlimit", "internal/base/mono", "internal/base/wake", "internal/pubsub/pullmsg", "internal/pubsub/subject", "internal/pubsub/sublist", "jetstream/api"}},
 	{packages: js("backup"), mayImport: join(js("inflow"), "core", "jetstream/api", "jetstream/store", "internal/base/memlimit", "internal/base/wake", "jetstream/natsstore", nuid, compress)},
-	{packages: js("consumer"), mayImport: slices.Concat(helpers, js("clock", "events"), storagePackages, []string{"core", "protocol", "internal/investigate/diagnosis", "internal/investigate/notice", "internal/investigate/drops", "internal/pubsub/pullmsg", "internal/pubsub/subject", nuid})},
+	{packages: js("consumer"), mayImport: slices.Concat(helpers, js("clock", "events"), storagePackages, []string{"core", "protocol", "trace", "internal/investigate/diagnosis", "internal/investigate/notice", "internal/investigate/drops", "internal/pubsub/pullmsg", "internal/pubsub/subject", nuid})},
 	{
 		packages:  js("source"),
 		mayImport: slices.Concat(helpers, js("clock", "consumer", "events", "headers", "inflow"), []string{"core", "protocol", "internal/investigate/diagnosis", "internal/pubsub/subject", "jetstream/api", "jetstream/store", nuid}),
