@@ -153,7 +153,7 @@ func TestDemo(t *testing.T) {
 		t.Fatalf("status %d, %s", status, p.errs.String())
 	}
 	for _, want := range []string{
-		`Mapping subject:"orders.v2.new"`, `account:"BILLING"`, `stream:"INVOICES"`, `Client "audit"`, `queue:"packers"`,
+		`Mapping subject:"orders.v2.new"`, `account:"BILLING"`, `stream:"ORDERS"`, `Client "audit"`, `queue:"packers"`,
 		`Client "label-printer"`, `mqtt:"3.1.1" topic:"orders/v2/new" qos:0`, "7 clients, ", "1 gateway, 1 leafnode, 1 stream",
 	} {
 		if !strings.Contains(p.out.String(), want) {

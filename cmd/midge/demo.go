@@ -31,7 +31,7 @@ func (p *program) demoCommand() *cobra.Command {
 		Short: "Start a small system and show a traced message",
 		Long: `Start a small NATS system inside this process, on free ports of this machine, send
 one message through it, and show where it went: through a subject mapping, into a
-second account and its stream, over routes, a gateway and a leafnode, to wildcard
+stream and a second account, over routes, a gateway and a leafnode, to wildcard
 subscribers, one member of a queue group and an MQTT device. Then show what the
 three consumers of the stream do with it.`,
 		Example: `  midge demo

@@ -12,7 +12,7 @@ func TestOpaqueDemo(t *testing.T) {
 	}
 	_, traces, _ := strings.Cut(p.out.String(), "What an outsider sees")
 	outsider, insider, _ := strings.Cut(traces, "What an insider sees")
-	for _, inner := range []string{"WEST", "BILLING", "INVOICES", "audit", "packers"} {
+	for _, inner := range []string{"WEST", "BILLING", "ORDERS", "audit", "packers"} {
 		if strings.Contains(outsider, inner) || !strings.Contains(insider, inner) {
 			t.Errorf("only the insider should see %s in\n%s", inner, traces)
 		}

@@ -60,7 +60,7 @@ func (p *program) followStreamEvents(t *tracer.Tracer, msg *tracer.Message, f *t
 	case len(outcome.Select(slices.Concat(got.Receivers, got.Unseen), outcome.Stream)) == 0:
 		fmt.Fprintln(p.stdout, "none; the trace shows no stream that stored the message")
 	default:
-		fmt.Fprintln(p.stdout, "none; either nothing happened to the message, or the stream's server is not a midge that follows it for this user")
+		fmt.Fprintln(p.stdout, "none; a message is followed only in the streams of your own account, on a midge that no tracing domain hides")
 	}
 	if !isFollowed {
 		return nil

@@ -27,7 +27,7 @@ func TestTraceThroughStream(t *testing.T) {
 	_, out, errs := runTrace(t, srv.URL(), "s", "--deliver", "--follow", "10ms", "--html", page, "--timeout", "30s")
 	contains(out+errs, " seq:1 wait_turn:", " wait_disk:", " republish ", `, to "out"`)
 	html, _ := os.ReadFile(page)
-	contains(string(html), "at sequence", "for the disk", "was republished on")
+	contains(string(html), "at sequence", "for the disk", "republished on")
 
 	_, recorded, _ := runTrace(t, srv.URL(), "s", "--json", "--timeout", "30s")
 	contains(recorded, "wait_turn")

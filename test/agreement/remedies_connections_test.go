@@ -149,7 +149,7 @@ func TestRemediesForOutagesWork(t *testing.T) {
 }
 
 func TestRemediesForAbsentServersWork(t *testing.T) {
-	for remedy, isHubAway := range map[string]bool{"start the other server": true, "start the lost server": false} {
+	for remedy, isHubAway := range map[string]bool{"To bring that link up, start the other server": true, "Start that server if it has stopped": false} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newSystem(t)
 			away, other := s.addServer("away", "", ""), s.addServer("other", "", "")

@@ -164,7 +164,7 @@ func TestRemovalCauses(t *testing.T) {
 
 		s.replaceLeader(t, "purge")
 		m := s.find(t, anyVerdict, "--stream", "purge", "--seq", "1").expect(t, "purge:1")
-		if m.RemovedBy != "unknown" || m.states()["idle"] == "acknowledged" {
+		if m.RemovedBy != "purge" || m.states()["idle"] != "waiting" { // [I-91]
 			t.Errorf("under the new leader: %+v", m)
 		}
 	})

@@ -41,18 +41,18 @@ func (s *jsCluster) requestWithExtensions(nc *nats.Conn, subject string) *apiRes
 // connected to and whichever responds. [J-151] [JC-14]
 func TestDetailIsSentOnRequest(t *testing.T) {
 	harness.Simulate(t, func(t *testing.T) {
-		s := startCluster(t, 5, 0)
-		s.awaitMetaSize(5)
-		s.stop(4)
+		s := startCluster(t, 4, 0) // among three or five, the absent server would be a replica already [JC-153]
+		s.awaitMetaSize(4)
+		s.stop(3)
 		const (
-			stream   = `{"name":"S","num_replicas":5}`
+			stream   = `{"name":"S","num_replicas":4}`
 			consumer = `{"stream_name":"S","config":{"durable_name":"C"}}`
 		)
-		s.await("a stream on four of five", func() error {
-			_, err := s.clients[0].CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Replicas: 5})
+		s.await("a stream on three of four", func() error {
+			_, err := s.clients[0].CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Replicas: 4})
 			return err
 		})
-		s.awaitDetail(s.conns[0], "S", "N5: the server is offline")
+		s.awaitDetail(s.conns[0], "S", "N4: the server is offline")
 		for _, c := range [][2]string{
 			{"STREAM.INFO.S", ""}, {"STREAM.LIST", ""}, {"STREAM.UPDATE.S", stream}, {"STREAM.CREATE.S", stream},
 			{"CONSUMER.CREATE.S.C", consumer}, {"CONSUMER.INFO.S.C", ""}, {"CONSUMER.LIST.S", ""}, {"CONSUMER.RESET.S.C", ""},

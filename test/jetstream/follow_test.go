@@ -35,8 +35,17 @@ func (r *lifeReader) expect(want ...string) {
 		}
 		var result watch.Result
 		switch l, ok := trace.ParseLife(m.Data); {
-		case ok && l.Type != trace.LifeHeartbeat && l.Type != trace.LifeClient:
-			got, r.ids = append(got, describeLife(&l)), append(r.ids, l.FollowID)
+		case ok && l.Type == trace.LifeClient:
+			// A fast answer overtakes the name of a client on another server.
+			attempt := fmt.Sprintf(" %s#%d", l.Consumer, l.Deliveries)
+			for i, text := range got {
+				if strings.HasSuffix(text, attempt) && !strings.Contains(text, "deliver") {
+					got[i] += " " + l.Client.Name + " " + l.Client.User
+				}
+			}
+		case ok && l.Type != trace.LifeHeartbeat:
+			got = append(got, describeLife(&l))
+			r.ids = append(r.ids, l.FollowID)
 		case json.Unmarshal(m.Data, &result) == nil && result.Subject != "":
 			r.results = append(r.results, result)
 		}

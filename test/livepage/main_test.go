@@ -101,7 +101,8 @@ func expectWhy(t *testing.T, d livepage.DropDetail, then, now string) {
 	for _, s := range d.Now {
 		present = append(present, s.Text+" "+s.At)
 	}
-	if got := d.Verdict + " " + strings.Join(d.Story, " "); !strings.Contains(got, then) || !strings.HasPrefix(got, "Dropped") || d.Remedy == "" {
+	hasChanged := strings.Contains(strings.Join(present, "\n"), "This has changed") // then the remedy has happened
+	if got := d.Verdict + " " + strings.Join(d.Story, " "); !strings.Contains(got, then) || !strings.HasPrefix(got, "Dropped") || (d.Remedy == "") != hasChanged {
 		t.Errorf("the record says %q with the remedy %q, want %q", got, d.Remedy, then)
 	}
 	if got := strings.Join(present, "\n"); !strings.Contains(got, now) || strings.Contains(got, "Would be delivered") {

@@ -26,7 +26,7 @@ var remedyFiles = []string{
 var remedyTests = []string{"test/*/*remedies*_test.go", "internal/trace/tracer/response_*_test.go", "server/*remedies*_test.go"}
 
 // describingWords begin the sentences that advise nothing. Any other word is taken for an imperative or its condition.
-var describingWords = strings.Fields(`A An At But Flow It Its Messages No Nobody Of Permissions Such The They Whether With`)
+var describingWords = strings.Fields(`A An At But Flow It Its Messages No Nobody Of Permissions Such That The They Whether With`)
 
 const onlyLooks = "it changes nothing, and only says where to look"
 
@@ -45,6 +45,7 @@ var unapplied = map[string]string{
 	"look at /leafz":         onlyLooks,
 	"one was sent":           onlyLooks,
 	"To see more":            onlyLooks,
+	"that server runs":       onlyLooks,
 	"see a response":         onlyLooks,
 	"wants more messages":    "only a race with the end of the subscription brings it about",
 	"drain the subscription": "only a race with the delivery brings it about",

@@ -58,6 +58,7 @@ func TestWatchWithDocumentedPermissions(t *testing.T) {
 	srv := harness.StartEmbedded(t, r.config(t, "MEMORY", r.app.public, r.account(t, r.app, "APP", nil)))
 	admin, _ := writeCredentials(t, r.system, func(c *jwt.UserClaims) {
 		c.Pub.Allow.Add("$SYS.REQ.SERVER.*.WATCH", "$SYS.REQ.SERVER.*.ACCOUNTZ", "$SYS.REQ.SERVER.PING.SUBSZ", "$SYS.REQ.ACCOUNT.PING.STATZ")
+		c.Pub.Allow.Add("$SYS.REQ.SERVER.PING.DROPZ")
 		c.Sub.Allow.Add("_INBOX.>", "$SYS.TRACE.WATCH.*")
 	})
 	alice, _ := user(t, r.app, func(*jwt.UserClaims) {})

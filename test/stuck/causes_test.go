@@ -514,8 +514,10 @@ func TestEvidenceIsUnknownAfterAnElection(t *testing.T) {
 	s.awaitCause(api.CauseAckDenied)
 
 	s.request("STREAM.LEADER.STEPDOWN."+s.name, "", new(api.SuccessResponse))
-	if x := s.expect(api.CauseHealthy); !slices.Contains(x.Unknown, api.CauseAckDenied) || len(x.Pending) != 1 || x.Pending[0].Holder != nil {
+	if x := s.expect(api.CauseHealthy); !slices.Contains(x.Unknown, api.CauseAckDenied) || len(x.Pending) != 1 {
 		t.Errorf("%+v", x)
+	} else if holder := x.Pending[0].Holder; holder != nil && holder.Name != "noack-client" {
+		t.Errorf("the message is put down to %+v", holder)
 	}
 	s.await("it occurs again", func(x *api.ConsumerExplanation) bool {
 		s.answer(nc, "+ACK", msgs...)

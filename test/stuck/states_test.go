@@ -112,7 +112,7 @@ func TestOnlyAcknowledgedMessagesAreCalledSo(t *testing.T) {
 	}
 }
 
-// [I-21]
+// A terminated message stays so, and one that was given up counts as acknowledged late. [I-21] [I-91]
 func TestStatesAfterARestart(t *testing.T) {
 	t.Parallel()
 	config := serverConfig(t, "n0", accounts)
@@ -130,5 +130,5 @@ func TestStatesAfterARestart(t *testing.T) {
 	s.server = harness.StartBinary(t, config)
 	s.admin = connect(t, s.server, "app")
 	s.answer(s.admin, "+ACK", m[:3]...)
-	s.expectStates(1, api.StateAcknowledged, api.StateSettled, api.StateSettled, api.StateUnacknowledged)
+	s.expectStates(1, api.StateAcknowledged, api.StateTerminated, api.StateAcknowledged, api.StateUnacknowledged)
 }

@@ -219,7 +219,7 @@ func (o *Output) writePage(counts string, caveats []string) error {
 					Response: r.Response,
 				}
 				if s.timeline != nil {
-					_ = []*timeline.Message{s.timeline} //TMP
+					path.Example.Timeline = []*timeline.Message{s.timeline}
 				}
 			}
 		}

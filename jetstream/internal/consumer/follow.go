@@ -5,6 +5,7 @@ package consumer
 import (
 	"cmp"
 
+	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/trace"
 )
@@ -37,8 +38,26 @@ func (c *Consumer) Describe() trace.LifeConsumer {
 }
 
 // DescribeClient returns who got the last delivery of the message at seq, as far as that is known.
-func (c *Consumer) DescribeClient(seq uint64) trace.LifeClientInfo {
-	id := c.ClientOf(seq)
+func (c *Consumer) DescribeClient(seq uint64) trace.LifeClientInfo { return describeClient(c.ClientOf(seq)) }
+
+// DescribeClientOfDelivery is like DescribeClient for any delivery, also one that has ended.
+func (c *Consumer) DescribeClientOfDelivery(seq, delivery uint64) trace.LifeClientInfo {
+	var client *core.ClientIdentity
+	list, first := c.attempts.bySeq[seq], c.attempts.findFirstTry(seq)
+	switch a := list.find(delivery); {
+	case a != nil:
+		client = a.client
+	case list != nil || delivery > 1:
+		return trace.LifeClientInfo{}
+	case first != nil:
+		client = first.client
+	default:
+		client = c.holders.find(seq).holder
+	}
+	return describeClient(c.showClient(client, true))
+}
+
+func describeClient(id *api.ClientIdentity) trace.LifeClientInfo {
 	if id == nil {
 		return trace.LifeClientInfo{}
 	}

@@ -40,6 +40,8 @@ type followedMessage struct {
 	subject   string
 	readers   []followReader
 	consumers []followedConsumer
+	// isOverdue is set if the last check has found the message finished, but without the names of all its clients.
+	isOverdue bool
 }
 
 // followReader is a followRequest that has been accepted.
@@ -52,9 +54,9 @@ type followReader struct {
 // followedConsumer is what one consumer has done with a followed message.
 type followedConsumer struct {
 	trace.LifeConsumer
-	deliveries  uint64
-	lacksClient bool // the client of the last delivery has not been reported
-	isFinished  bool
+	deliveries uint64
+	unnamed    []uint64 // the latest deliveries whose client has not been reported
+	isFinished bool
 }
 
 // start begins to follow the message at seq, which has just been committed.
@@ -184,10 +186,15 @@ func (m *followedMessage) isFinished() bool {
 	return !slices.ContainsFunc(m.consumers, func(c followedConsumer) bool { return !c.isFinished })
 }
 
+// awaitsClient reports whether a client's name may still arrive. Its server sends it, and a fast answer overtakes it.
+func (m *followedMessage) awaitsClient() bool {
+	return !m.isOverdue && slices.ContainsFunc(m.consumers, func(c followedConsumer) bool { return len(c.unnamed) > 0 })
+}
+
 // endFinished ends the messages that have been finished in this turn. Until its end, they may have further events.
 func (f *messageFollower) endFinished() {
 	for _, m := range f.changed {
-		if m.isFinished() {
+		if m.isFinished() && !m.awaitsClient() {
 			f.end(m, trace.FollowDone)
 		}
 	}
@@ -244,9 +251,14 @@ func (f *messageFollower) check(now int64) {
 	f.endFinished()
 	for _, m := range slices.Clone(f.messages) {
 		f.checkConsumers(m)
-		if !m.isFinished() {
+		switch {
+		case !m.isFinished():
 			f.endReaders(m, trace.FollowTimeLimit, func(r followReader) bool { return r.deadline <= now })
 			f.endReaders(m, trace.FollowLost, func(r followReader) bool { return unread[r.feed] })
+		case m.awaitsClient():
+			m.isOverdue = true
+		default:
+			f.end(m, trace.FollowDone)
 		}
 	}
 	for dest, feed := range f.feeds {

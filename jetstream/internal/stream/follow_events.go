@@ -39,7 +39,8 @@ func (f *messageFollower) reportDelivery(c *consumer.Consumer, seq uint64, isFir
 	}
 	typ := trace.LifeRedeliver
 	if isFirst {
-		typ, fc.deliveries = trace.LifeDeliver, 0
+		typ = trace.LifeDeliver
+		fc.deliveries, fc.unnamed = 0, nil
 	}
 	fc.deliveries++
 	if !fc.IsCopy {
@@ -70,11 +71,37 @@ func (f *messageFollower) ReportEvent(c *consumer.Consumer, l trace.Life) {
 func (f *messageFollower) publishAttempt(m *followedMessage, fc *followedConsumer, c *consumer.Consumer, l trace.Life) {
 	l.Consumer, l.Deliveries = fc.Name, fc.deliveries
 	l.Acknowledged, l.Client = c.ExpectsAcks(), c.DescribeClient(m.seq)
-	fc.lacksClient = l.Client == trace.LifeClientInfo{}
+	fc.recordNaming(l.Client != trace.LifeClientInfo{} || !c.ExpectsAcks())
 	f.publish(m, l)
 	if fc.isFinished {
 		f.changed = append(f.changed, m)
 	}
+}
+
+// maxUnnamed is for how many deliveries of a message by one consumer the client is looked up later.
+const maxUnnamed = 10
+
+// recordNaming notes whether the client of the last delivery has been reported, or never will be.
+func (fc *followedConsumer) recordNaming(isDone bool) {
+	fc.unnamed = slices.DeleteFunc(fc.unnamed, func(delivery uint64) bool { return delivery == fc.deliveries })
+	if !isDone {
+		fc.unnamed = append(fc.unnamed, fc.deliveries)
+		fc.unnamed = fc.unnamed[max(len(fc.unnamed)-maxUnnamed, 0):]
+	}
+}
+
+// publishLateClients reports the clients that have become known since their deliveries.
+func (f *messageFollower) publishLateClients(m *followedMessage, fc *followedConsumer, c *consumer.Consumer) {
+	var unnamed []uint64
+	for _, delivery := range fc.unnamed {
+		client := c.DescribeClientOfDelivery(m.seq, delivery)
+		if client == (trace.LifeClientInfo{}) {
+			unnamed = append(unnamed, delivery)
+			continue
+		}
+		f.publish(m, trace.Life{Type: trace.LifeClient, Consumer: fc.Name, Deliveries: delivery, Acknowledged: true, Client: client})
+	}
+	fc.unnamed = unnamed
 }
 
 // ReportCopies implements consumer.MessageFollower.
@@ -133,16 +160,18 @@ func (f *messageFollower) checkConsumers(m *followedMessage) {
 	}
 	for i := range m.consumers {
 		fc := &m.consumers[i]
+		c := s.consumers[fc.Name]
+		if c != nil {
+			f.publishLateClients(m, fc, c)
+		}
 		if fc.isFinished || fc.IsCopy {
 			continue
 		}
-		switch c := s.consumers[fc.Name]; {
+		switch {
 		case c == nil:
 			f.publishSkip(m, fc, trace.SkipConsumerDeleted)
 		case c.IsAwaiting(m.seq, subj):
-			if fc.lacksClient && c.DescribeClient(m.seq) != (trace.LifeClientInfo{}) {
-				f.publishAttempt(m, fc, c, trace.Life{Type: trace.LifeClient})
-			}
+			continue
 		case c.ExpectsAcks() || len(s.effects)+len(s.waitingTurns) == 0: // or else its delivery may wait for a commit
 			f.publishSkip(m, fc, trace.SkipPassedOver)
 		}

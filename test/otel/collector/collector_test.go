@@ -92,7 +92,7 @@ func TestDemoReachesCollector(t *testing.T) {
 			names[value]++
 		}
 	}
-	for _, name := range []string{"publish orders.new", "route EAST-1", "route EAST-2", "route EAST-3", "route WEST-3", "route EDGE", "store INVOICES"} {
+	for _, name := range []string{"publish orders.new", "route EAST-1", "route EAST-2", "route EAST-3", "route WEST-3", "route EDGE", "store ORDERS"} {
 		if names[name] != 1 {
 			t.Errorf("%d spans called %q, want 1", names[name], name)
 		}

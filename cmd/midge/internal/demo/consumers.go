@@ -12,10 +12,10 @@ import (
 // followTime is for how long the demo follows its message in the stream.
 const followTime = time.Second
 
-// idleConsumer is the consumer of invoiceStream that nobody pulls from, until there is traffic.
+// idleConsumer is the consumer of orderStream that nobody pulls from, until there is traffic.
 const idleConsumer = "archive"
 
-// worker is a client that handles the messages of a consumer of invoiceStream.
+// worker is a client that handles the messages of a consumer of orderStream.
 type worker struct {
 	server, name, consumer string
 	handle                 func(jetstream.Msg) error
@@ -45,12 +45,12 @@ func sendMail(m jetstream.Msg) error {
 	return m.Ack()
 }
 
-// startConsumers creates the consumers of invoiceStream, and connects their workers.
+// startConsumers creates the consumers of orderStream, and connects their workers.
 func (s *System) startConsumers() error {
 	ctx, cancel := context.WithTimeout(context.Background(), setupTimeout)
 	defer cancel()
 	for i, w := range workers {
-		nc, err := s.connectQuietly(w.server, "billing", w.name)
+		nc, err := s.connectQuietly(w.server, "shop", w.name)
 		if err != nil {
 			return err
 		}
@@ -59,11 +59,12 @@ func (s *System) startConsumers() error {
 			return err
 		}
 		if i == 0 {
-			if _, err := js.CreateConsumer(ctx, invoiceStream.Name, jetstream.ConsumerConfig{Durable: idleConsumer}); err != nil {
+			s.archive, err = js.CreateConsumer(ctx, orderStream.Name, jetstream.ConsumerConfig{Durable: idleConsumer})
+			if err != nil {
 				return fmt.Errorf("consumer %q: %w", idleConsumer, err)
 			}
 		}
-		c, err := js.CreateOrUpdateConsumer(ctx, invoiceStream.Name, jetstream.ConsumerConfig{Durable: w.consumer})
+		c, err := js.CreateOrUpdateConsumer(ctx, orderStream.Name, jetstream.ConsumerConfig{Durable: w.consumer})
 		if err != nil {
 			return fmt.Errorf("consumer %q: %w", w.consumer, err)
 		}

@@ -115,7 +115,7 @@ func (d *Demo) showScenario() (published time.Time, err error) {
 	if err := s.startConsumers(); err != nil {
 		return published, err
 	}
-	fmt.Fprintf(d.Stdout, "The stream %q has three consumers. Nobody pulls from %q.\n\n", invoiceStream.Name, idleConsumer)
+	fmt.Fprintf(d.Stdout, "The stream %q has three consumers. Nobody pulls from %q.\n\n", orderStream.Name, idleConsumer)
 	t := d.newTraceCommand("shop", message)
 	t.Follow = followTime
 	return d.Trace(t)

@@ -75,7 +75,7 @@ func (f *Fault) prepare(s *System) error {
 		return s.Connect(f.client)
 	}
 	// Storing one message fills the stream, so it will reject the traced message.
-	return s.addStream(*f.stream, "receipts.old")
+	return s.addStream("billing", *f.stream, "receipts.old")
 }
 
 // printScenario prints a description of the fault scenario, followed by the configuration that all servers share.

@@ -42,7 +42,7 @@ system_account: SYS
 accounts {
   SYS { users: [ { user: admin, password: demo } ] }
   SHOP {
-    users: [
+    jetstream: enabled, users: [
       { user: shop, password: demo }
       { user: apprentice, password: demo, permissions: { publish: { deny: "orders.>" } } }
       { user: visitor, password: demo, permissions: { subscribe: { deny: "news.staff" } } }
@@ -107,7 +107,8 @@ var (
 		{"WEST-3", "shop", "statistics", "orders.>", ""},
 		{"EDGE", "shop", "counter", "orders.>", ""},
 	}
-	invoiceStream = jetstream.StreamConfig{Name: "INVOICES", Subjects: []string{"bill.*"}, NoAck: true}
+	// orderStream is in the publisher's own account, because a trace does not show the consumers of another.
+	orderStream = jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.v2.new"}, NoAck: true, MaxAge: retention}
 )
 
 // message is the subject and the payload of the message that the demo traces.
@@ -133,6 +134,7 @@ type System struct {
 	startOrder []*server.Server // the servers in the order they were started
 	clients    []*nats.Conn
 	workers    []jetstream.ConsumeContext
+	archive    jetstream.Consumer // see idleConsumer; nil before startConsumers
 	goroutines group.Group // reads the messages of device
 }
 
@@ -166,7 +168,7 @@ func (s *System) Start(servers []Server, clients []Client) (err error) {
 			return fmt.Errorf("client %q: %w", c.Name, err)
 		}
 	}
-	return s.addStream(invoiceStream)
+	return s.addStream("shop", orderStream)
 }
 
 // waitFor waits until isReady returns true. After Timeout it returns an error with the given text.
@@ -206,9 +208,9 @@ func (s *System) allLinksUp() bool {
 	return true
 }
 
-// addStream creates a stream in the BILLING account, and publishes one empty message to each of the given subjects.
-func (s *System) addStream(config jetstream.StreamConfig, subjects ...string) error {
-	nc, err := nats.Connect(s.startOrder[0].ClientURL(), nats.UserInfo("billing", "demo"), nats.Timeout(Timeout), nats.NoReconnect())
+// addStream creates a stream in the account of a user, and publishes one empty message to each of the given subjects.
+func (s *System) addStream(user string, config jetstream.StreamConfig, subjects ...string) error {
+	nc, err := nats.Connect(s.startOrder[0].ClientURL(), nats.UserInfo(user, "demo"), nats.Timeout(Timeout), nats.NoReconnect())
 	if err != nil {
 		return fmt.Errorf("stream %q: %w", config.Name, err)
 	}

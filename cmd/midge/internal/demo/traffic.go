@@ -131,11 +131,6 @@ func (t *traffic) startStreamTraffic() error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), setupTimeout)
 	defer cancel()
-	invoices := invoiceStream
-	invoices.MaxAge = retention
-	if _, err := js.UpdateStream(ctx, invoices); err != nil {
-		return err
-	}
 	payments, err := createStream(ctx, js, jetstream.StreamConfig{Name: "PAYMENTS", Subjects: []string{"paid.*"}, Replicas: 3, MaxAge: retention})
 	if err != nil {
 		return err
@@ -147,11 +142,9 @@ func (t *traffic) startStreamTraffic() error {
 		}
 		t.fetchPeriodically(c, interval)
 	}
-	archive, err := js.CreateOrUpdateConsumer(ctx, invoices.Name, jetstream.ConsumerConfig{Durable: idleConsumer})
-	if err != nil {
-		return err
+	if archive := t.system.archive; archive != nil {
+		t.fetchPeriodically(archive, archiveInterval)
 	}
-	t.fetchPeriodically(archive, archiveInterval)
 	return nil
 }
 

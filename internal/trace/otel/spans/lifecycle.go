@@ -78,8 +78,8 @@ func (k *Maker) LifecycleSpan(server *trace.ServerInfo, l *trace.Life, began tim
 		a.addString(consumerKey, l.Consumer)
 		a.addInt(deliveriesKey, int64(l.Deliveries))
 	}
-	if operation == deliverOperation && l.Deliveries == 1 && began.After(l.Stored) {
-		a.addDuration(deliveryWaitKey, began.Sub(l.Stored))
+	if operation == deliverOperation && l.Deliveries == 1 && !l.Stored.IsZero() {
+		a.addInt(deliveryWaitKey, max(began.Sub(l.Stored), 0).Nanoseconds())
 	}
 	if !k.RedactNames {
 		a.addString(clientNameKey, l.Client.Name)

@@ -1,6 +1,6 @@
 package drops_test
 
-// This file tests that "nobody subscribes" says who did, also after a restart. [I-56]
+// This file tests that "nobody subscribes" says who did, also after a restart, and that its remedies work. [I-56]
 
 import (
 	"fmt"
@@ -99,7 +99,9 @@ func TestAnswersOutlastRollingRestart(t *testing.T) {
 		awaitCommand(t, servers[2], "a", command, `On server "N1", `+left, "Start that client again.", "!spelling")
 	}
 	awaitCommand(t, servers[2], "sys", "explain orders.new --account A", left, "!has lost server")
-	awaitCommand(t, servers[0], "a", "find --subject mails", `client "mailer" of user "a" subscribed to it, and unsubscribed`)
+	awaitCommand(t, servers[0], "a", "find --subject mails", `client "mailer" of user "a" subscribed to it, and unsubscribed`, "Let that client subscribe again")
+	harness.Subscribe(t, connectNamed(t, servers[2], "mailer"), "mails")
+	awaitCommand(t, servers[0], "a", "trace mails", `"mailer"`, "!nobody")
 	awaitCommand(t, servers[0], "blind", "trace orders.new", "would reach nobody", "!billing")
 
 	harness.Subscribe(t, connectNamed(t, servers[1], "billing"), "orders.*")
@@ -109,12 +111,15 @@ func TestAnswersOutlastRollingRestart(t *testing.T) {
 func TestOnlyLinkWithSubscriberIsNamed(t *testing.T) {
 	t.Parallel()
 	hub := harness.StartEmbedded(t, "server_name: hub\nleafnodes { listen: \"127.0.0.1:-1\" }"+absenceAccounts)
-	leaf := harness.StartEmbedded(t, fmt.Sprintf("server_name: edge\nleafnodes { remotes: [{url: \"nats://a:a@%s\"}] }", hub.LeafAddr()))
+	link := harness.NewFaultProxy(t, hub.LeafAddr())
+	leaf := harness.StartEmbedded(t, fmt.Sprintf("server_name: edge\nleafnodes { remotes: [{url: \"nats://a:a@%s\"}] }", link.Addr()))
 	device, shop := harness.Connect(t, leaf), connectNamed(t, hub, "shop")
 	harness.Subscribe(t, device, "valves.>")
 	harness.AwaitDelivery(t, shop, device, "probe")
 	awaitCommand(t, hub, "a", "trace --request prices", "no_responders", "!leafnode")
+	link.DropTraffic() // or else the leafnode might withdraw the subscription as it stops
 	leaf.Stop(t)
+	link.CloseConns()
 	awaitNoInterest(t, hub, "valves.open")
 	harness.Publish(t, shop, "valves.open", "")
 
@@ -131,6 +136,29 @@ func TestOfflineSessionIsNamed(t *testing.T) {
 	awaitCommand(t, srv, "sys", "explain --topic plant/cmd --as a", "offline MQTT session", "with QoS 0 it is lost")
 	harness.Publish(t, connectNamed(t, srv, "control"), "plant.cmd", "")
 	awaitCommand(t, srv, "a", "find --subject plant.cmd", `client "pump"`, "MQTT session was offline", "Remedy: Publish and subscribe with QoS 1")
+
+	harness.Request(t, connectNamed(t, srv, "control"), "$MQTT.pub.plant.cmd", "start")
+	if got := harness.ConnectDevice(t, srv, harness.MQTTOptions{ID: "pump", Resume: true, User: "a", Password: "a"}).Next(); string(got.Payload) != "start" {
+		t.Errorf("the session has kept %+v", got)
+	}
+}
+
+func TestReplacedDeviceIsNamed(t *testing.T) {
+	t.Parallel()
+	srv := harness.StartEmbedded(t, fmt.Sprintf("server_name: hub\njetstream { store_dir: %q }\nmqtt { listen: \"127.0.0.1:-1\" }%s", t.TempDir(), absenceAccounts))
+	connect := func(id string) *harness.Device {
+		return harness.ConnectDevice(t, srv, harness.MQTTOptions{ID: id, User: "a", Password: "a"})
+	}
+	connect("pump").Subscribe("plant/cmd", 0)
+	connect("pump")
+	awaitCommand(t, srv, "a", "trace plant.cmd", "another connection has taken its client ID", "Give each client an ID of its own")
+
+	pump := connect("pump-1").Subscribe("plant/cmd", 0)
+	connect("pump-2")
+	harness.Publish(t, connectNamed(t, srv, "control"), "plant.cmd", "start")
+	if got := pump.Next(); string(got.Payload) != "start" {
+		t.Errorf("the device has got %+v", got)
+	}
 }
 
 // The default history needs no option, takes nothing from streams, and can be turned off. [I-32]
@@ -175,5 +203,9 @@ func TestMirrorOfRecreatedOriginLacksMessages(t *testing.T) {
 	awaitCommand(t, srv, "a", "explain --stream M", "it has caught up", "!lacks")
 	check(nil, js.DeleteStream(t.Context(), "S"))
 	fill(3)
-	awaitCommand(t, srv, "a", "explain --stream M", "lacks the new origin's messages 1 to 2")
+	awaitCommand(t, srv, "a", "explain --stream M", "lacks the new origin's messages 1 to 2", "Save what is needed of the mirror")
+
+	check(nil, js.DeleteStream(t.Context(), "M"))
+	check(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "M", Mirror: &jetstream.StreamSource{Name: "S"}}))
+	awaitCommand(t, srv, "a", "explain --stream M", "it has caught up", "!lacks")
 }
