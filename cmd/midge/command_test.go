@@ -155,6 +155,7 @@ func TestDemo(t *testing.T) {
 	for _, want := range []string{
 		`Mapping subject:"orders.v2.new"`, `account:"BILLING"`, `stream:"ORDERS"`, `Client "audit"`, `queue:"packers"`,
 		`Client "label-printer"`, `mqtt:"3.1.1" topic:"orders/v2/new" qos:0`, "7 clients, ", "1 gateway, 1 leafnode, 1 stream",
+		"of 3 consumers", "`archive`", "still waiting", "stream ORDERS #1",
 	} {
 		if !strings.Contains(p.out.String(), want) {
 			t.Errorf("no %s in\n%s", want, p.out.String())

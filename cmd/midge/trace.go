@@ -201,7 +201,7 @@ func (p *program) trace(f *traceFlags, args []string) (published time.Time, err 
 	if err != nil {
 		return published, p.explainWithoutTrace(f, request, err)
 	}
-	outages := describeMissingSubscriber(t.Conn(), &request, result)
+	outages := describeMissingSubscriber(t.Conn(), &request, result, f.explain != "")
 	if r := result.Response; r != nil && len(outages) > 0 {
 		r.Remedy = strings.Join(outages, "\n")
 	}

@@ -27,7 +27,7 @@ const (
 // describeMissingSubscriber returns lines about who had subscribed to a message that has found no subscriber, or about a similar
 // subject, or else about the links that are down. The search for drops tells an ordinary user, as far as its permissions and the
 // tracing domains allow. [I-24] [I-56]
-func describeMissingSubscriber(nc *nats.Conn, r *tracer.Request, s *tracer.Message) []string {
+func describeMissingSubscriber(nc *nats.Conn, r *tracer.Request, s *tracer.Message, isExplained bool) []string {
 	root := s.Collector.Root()
 	if root == nil || !root.Message.Midge {
 		return nil
@@ -55,7 +55,7 @@ func describeMissingSubscriber(nc *nats.Conn, r *tracer.Request, s *tracer.Messa
 		a.Subscriber.Server = link.ShortName(a.Subscriber.Server)
 		formatAge := func(t time.Time) string { return wording.Age(max(now.Sub(t), 0)) + " ago" }
 		return []string{wording.Escape(a.Describe(now, formatAge) + " " + a.Remedy(now))}
-	case a.Similar != "" && subj == r.Subject:
+	case a.Similar != "" && subj == r.Subject && !isExplained: // an explanation lists the similar subjects itself
 		return []string{wording.Escape(drops.DescribeSimilar(a.Similar))}
 	case len(down) == 0:
 		return nil

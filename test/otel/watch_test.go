@@ -2,6 +2,8 @@ package otel_test
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -118,12 +120,14 @@ func TestWatchCommandExportsSpans(t *testing.T) {
 func TestWatchesFollowStoredMessage(t *testing.T) {
 	t.Parallel()
 	ofCommand, ofServer := newCollector(t), newCollector(t)
+	page := filepath.Join(t.TempDir(), "watch.html")
 	a, _, pub := startWatchedPair(t, fmt.Sprintf(`trace { otlp { url: %q, interval: "20ms" }, sample: [ {account: APP, subject: "orders.>"} ] }`, ofServer.URL), "")
 	worker := harness.Connect(t, a, nats.UserInfo("app", "x"), nats.Name("worker"))
 	for _, name := range []string{"billing", "audit"} {
 		harness.Request(t, pub, "$JS.API.CONSUMER.CREATE.ORDERS."+name, fmt.Sprintf(`{"stream_name":"ORDERS","config":{"durable_name":%q,"ack_policy":"explicit"}}`, name))
 	}
-	w := harness.StartCommand(t, "trace", "watch", "orders.>", "--account", "APP", "--server", a.URL(), "--user", "admin", "--password", "x", "--otlp", ofCommand.URL)
+	w := harness.StartCommand(t, "trace", "watch", "orders.>", "--account", "APP", "--server", a.URL(), "--user", "admin", "--password", "x",
+		"--otlp", ofCommand.URL, "--html", page)
 	w.AwaitOutput(t, "Watching ")
 	harness.PublishMsg(t, pub, &nats.Msg{Subject: "orders.new", Header: nats.Header{"Nats-Msg-Id": {"order-7"}}})
 	for _, answer := range []string{"-NAK", "+ACK"} {
@@ -132,6 +136,10 @@ func TestWatchesFollowStoredMessage(t *testing.T) {
 	w.AwaitOutput(t, "orders.new, message 1 of ORDERS: Handled by 1 of 2 consumers", "has not pulled it")
 	w.Interrupt(t)
 	w.AwaitOutput(t, "The collector accepted 6 spans")
+	w.Wait(t)
+	if html, err := os.ReadFile(page); !strings.Contains(string(html), "Handled by 1 of 2 consumers") {
+		t.Errorf("the page has no timeline: %v", err)
+	}
 	a.Stop(t)
 	for _, c := range []*collector{ofCommand, ofServer} {
 		list := c.spansOf("orders.new")

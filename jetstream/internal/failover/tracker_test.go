@@ -218,7 +218,8 @@ func TestRequestIsNotLostBeforeItIsQueued(t *testing.T) {
 func TestCountResponses(t *testing.T) {
 	for body, want := range map[string]int64{
 		"": 1, "7": 7, "+NXT 3": 3, `+NXT {"batch":4}`: 4, `{"expires":9, "batch" : 25}`: 25, `{"expires":9}`: 1, `{"batch":-2}`: 1,
-		`{"batch":99999999999999999999999}`: maxBatch,
+		`{"batch":9223372036854775807}`:     maxBatch,
+		`{"batch":99999999999999999999999}`: 1, // the consumer refuses it
 	} {
 		m := new(core.Msg)
 		m.SetContent(nil, []byte(body))

@@ -97,9 +97,9 @@ func TestRecordedFaults(t *testing.T) {
 		"a2": {"route ONE account=APP client.id=6 client.name=app deliveries=0 destination.name=nobody.x forwards=0 ingress=client " +
 			"message.envelope.size=83 no_interest=true operation.name=route system=nats"},
 		"a3": {"route ONE account=APP client.id=6 client.name=app deliveries=0 destination.name=few.1 forwards=0 ingress=client " +
-			"message.envelope.size=99 operation.name=route system=nats",
-			"store FEW account=APP destination.name=few.1 operation.name=store stream=FEW system=nats"},
-		"a4": {"", "store FEW account=APP destination.name=few.1 duplicate=true operation.name=store stream=FEW system=nats"},
+			"message.envelope.size=99 message.id=a operation.name=route system=nats",
+			"store FEW account=APP destination.name=few.1 message.id=a operation.name=store stream=FEW system=nats"},
+		"a4": {"", "store FEW account=APP destination.name=few.1 duplicate=true message.id=a operation.name=store stream=FEW system=nats"},
 		"a5": {"", `store FEW ERROR "maximum messages exceeded" account=APP destination.name=few.2 error.type=limit_exceeded operation.name=store stream=FEW system=nats`},
 		"a6": {"", `store FEW ERROR "expected stream does not match" account=APP destination.name=few.3 error.type=expectation_failed operation.name=store stream=FEW system=nats`},
 		"a7": {"route ONE account=APP client.id=8 client.name=app deliveries=0 destination.name=ok.x forwards=0 ingress=client " +
