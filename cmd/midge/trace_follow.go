@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/remedy"
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/trace/outcome"
 	"github.com/midge-nats/midge/internal/trace/timeline"
 	"github.com/midge-nats/midge/internal/trace/tracer"
@@ -15,9 +16,9 @@ import (
 // followMargin is for how much longer than --follow the streams are asked to follow, so that they do not end first.
 const followMargin = time.Second
 
-// buildTimeline returns the timeline of msg as it is now.
+// buildTimeline returns the timeline of msg as far as it is known.
 func buildTimeline(msg *tracer.Message) []*timeline.Message {
-	return []*timeline.Message{timeline.Build(msg.Collector.Root(), msg.Life(), time.Since(msg.Published))}
+	return []*timeline.Message{timeline.Build(msg.Collector.Root(), msg.Life(), msg.KnownAge())}
 }
 
 // followStreamEvents implements --follow: it prints what happens to msg after a stream has stored it, such as
@@ -46,7 +47,7 @@ func (p *program) followStreamEvents(t *tracer.Tracer, msg *tracer.Message, f *t
 		return remedy.With(err, "the message was published, but its later events are not shown")
 	}
 	if writeErr == nil {
-		writeErr = updateFiles() // what still waits has waited until now
+		writeErr = updateFiles() // what still waits has waited until the last heartbeat
 	}
 	if writeErr != nil || f.json {
 		return writeErr
@@ -66,7 +67,13 @@ func (p *program) followStreamEvents(t *tracer.Tracer, msg *tracer.Message, f *t
 		return nil
 	}
 	fmt.Fprintln(p.stdout)
-	return timeline.WriteText(p.stdout, messages, "")
+	if err := timeline.WriteText(p.stdout, messages, ""); err != nil {
+		return err
+	}
+	if m := messages[0]; m.Headline().Status == timeline.Open {
+		fmt.Fprintf(p.stdout, "This is as of the stream's last report, %s after the publish.\n", wording.SpacedLatency(m.Age))
+	}
+	return nil
 }
 
 // errFollowNeedsDeliver is the error for --follow without --deliver. A trace-only message is never stored, so it has no

@@ -130,6 +130,22 @@ func TestFollowReportsAttempts(t *testing.T) {
 	}
 }
 
+// A late answer is about its own delivery, not about the one that another client has. [D-40]
+func TestFollowReportsLateAnswers(t *testing.T) {
+	for typ, answer := range map[string]func(jetstream.Msg) error{"ack": jetstream.Msg.Ack, "nak": jetstream.Msg.Nak, "term": jetstream.Msg.Term} {
+		runFollowScene(t, "", jetstream.StreamConfig{}, func(t *testing.T, s *followScene) {
+			c := s.addConsumer(jetstream.ConsumerConfig{Durable: "c", AckWait: time.Second})
+			other := must[jetstream.JetStream](t)(jetstream.New(harness.Connect(t, s.srv, nats.Name("other"))))
+			s.publish("1m")
+			first := fetch(t, c, 1)[0]
+			s.expect("stored c", "deliver c#1", "timeout c#1 worker")
+			fetch(t, must[jetstream.Consumer](t)(other.Consumer(t.Context(), "S", "c")), 1)
+			check(t, answer(first))
+			s.expect("redeliver c#2", typ+" c#1 worker")
+		})
+	}
+}
+
 func TestFollowReportsEachMessageOfACumulativeAck(t *testing.T) {
 	runFollowScene(t, "", jetstream.StreamConfig{Retention: jetstream.InterestPolicy}, func(t *testing.T, s *followScene) {
 		c := s.addConsumer(jetstream.ConsumerConfig{Durable: "c", AckPolicy: jetstream.AckAllPolicy})

@@ -145,8 +145,8 @@ func buildConsumer(c *api.ConsumerMessageState, state timeline.State) *timeline.
 		if !a.Start.IsZero() && a.Duration > 0 && a.End != api.AttemptOpen {
 			attempt.Ended = a.Start.Add(a.Duration)
 		}
-		attempt.IsAcknowledgedLate = a.AcknowledgedAfter > 0
-		if attempt.IsAcknowledgedLate && !a.Start.IsZero() {
+		if a.AcknowledgedAfter > 0 && !a.Start.IsZero() {
+			attempt.LateEnd = timeline.Acknowledged
 			built.Settled = cmp.Or(built.Settled, a.Start.Add(a.AcknowledgedAfter))
 		}
 		built.Attempts = append(built.Attempts, attempt)

@@ -72,7 +72,7 @@ func (b *builder) addTrace(m *Message, root *link.Node) {
 			at := clocks.EventTime(n, e)
 			m.Took = max(m.Took, at)
 			if isStoring(e) {
-				s := &Stored{Stream: e.Stream, Seq: e.Seq, Time: e.Time, After: at}
+				s := &Stored{Stream: e.Stream, Seq: e.Seq, Server: n.Message.Server.Name, Time: e.Time, After: at}
 				m.Stored = append(m.Stored, s)
 				b.stored[storedKey{e.Stream, e.Seq}] = s
 				b.arrivals[s] = n.Message.Ingress().Time
@@ -251,8 +251,8 @@ func (c *Consumer) endAttempt(e *trace.Life, end End, next State) {
 	switch {
 	case own.End == NoAnswerYet:
 		own.End, own.Ended, own.Delay = end, e.Time, e.Delay
-	case end == Acknowledged && c.State != Handled:
-		own.IsAcknowledgedLate = true
+	case end == Acknowledged && c.State != Handled, end == Termination && c.isOpen():
+		own.LateEnd = end
 	case next == Waiting:
 		return // about an attempt that is over
 	}

@@ -14,7 +14,7 @@ import (
 // Limits of a chart. Its headline counts what it leaves out.
 const (
 	MaxConsumers = 100 // of one stored message; the worst and the slowest are shown
-	MaxAttempts  = 10  // of one consumer; the first and the last are shown
+	MaxAttempts  = 10  // of one consumer; the first, the last ones and the longest in between are shown
 	MaxRows      = 1000
 )
 
@@ -187,7 +187,8 @@ func (c *Chart) addMark(s *Stored, mark Mark, depth int) {
 func (c *Chart) addConsumer(s *Stored, consumer *Consumer, depth int) {
 	attempts := consumer.Attempts
 	if len(attempts) > MaxAttempts {
-		attempts = slices.Concat(attempts[:MaxAttempts/2], attempts[len(attempts)-MaxAttempts/2:])
+		recent := len(attempts) - (MaxAttempts - 2)
+		attempts = slices.Concat([]Attempt{attempts[0], findLongest(attempts[1:recent])}, attempts[recent:])
 	}
 	var rows []Row
 	idleSince, number := s.Time, uint64(0)
@@ -200,7 +201,7 @@ func (c *Chart) addConsumer(s *Stored, consumer *Consumer, depth int) {
 		if len(attempts) > 1 || a.Number > 1 {
 			row.After = "attempt " + strconv.FormatUint(a.Number, 10)
 		}
-		row.IsSlowest = consumer == c.Headline.slowest && a == consumer.longestAttempt()
+		row.IsSlowest = consumer == c.Headline.slowest && a == findLongest(attempts)
 		rows = append(rows, row)
 		idleSince, number = a.Ended, a.Number
 	}
@@ -238,7 +239,8 @@ func (c *Chart) makeAttemptRow(s *Stored, a *Attempt, idleSince time.Time) Row {
 		to = p.known[s]
 	}
 	if !idleSince.IsZero() && !a.Start.IsZero() {
-		row.Waited = wording.SpacedLatency(between(idleSince, a.Start))
+		// A stream reads its clock once for each turn, so it cannot measure a wait within one.
+		row.Waited = cmp.Or(formatKnown(between(idleSince, a.Start)), "at once")
 		row.Bars = append(row.Bars, Bar{WaitBar, p.at(s, idleSince), from})
 	}
 	row.Took, row.Bars = formatKnown(to-from), append(row.Bars, Bar{kind, from, to})
@@ -251,7 +253,7 @@ func (c *Chart) makeStateRow(s *Stored, consumer *Consumer, idleSince time.Time)
 	if last := consumer.lastAttempt(); last != nil {
 		end = last.End
 	}
-	late := slices.IndexFunc(consumer.Attempts, func(a Attempt) bool { return a.IsAcknowledgedLate })
+	late := consumer.findLateAnswer(Acknowledged)
 	var row Row
 	switch state := consumer.State; {
 	case consumer.isOpen() && !s.Unfollowed.IsZero():
@@ -265,13 +267,13 @@ func (c *Chart) makeStateRow(s *Stored, consumer *Consumer, idleSince time.Time)
 	case state == GivenUp:
 		row = Row{End: "given up", Status: Failed}
 	case state == Terminated && end != Termination:
-		row = Row{End: string(Termination), Status: Failed}
+		row = Row{Client: consumer.responsibleClient().String(), End: string(Termination), Status: Failed}
 	case state == Lost:
 		row = Row{End: "removed first", Status: Failed}
 	case state == Untold && end != EndUnknown:
 		row = Row{End: string(EndUnknown), Status: Unknown}
-	case state == Handled && late >= 0:
-		row = Row{Client: consumer.Attempts[late].Client.String(), End: "acknowledged late", Status: Done}
+	case state == Handled && late != nil:
+		row = Row{Client: late.Client.String(), End: "acknowledged late", Status: Done}
 	case state == Handled && end != Acknowledged && end != Sent:
 		row = Row{End: string(Acknowledged), Status: Done}
 	default:

@@ -56,7 +56,8 @@ type tally struct {
 	isWaiting         bool        // for something that is still followed
 	open              []*Consumer // all that have not handled their message
 	finishes          []time.Duration
-	isUntimed         bool // it is unknown when some consumer handled it
+	slowestServer     string // of the stream of the slowest consumer
+	isUntimed         bool   // it is unknown when some consumer handled it
 }
 
 // Summarize returns the headline of the messages and their effects.
@@ -74,7 +75,7 @@ func Summarize(messages []*Message) Headline {
 		h.Took, h.slowest = 0, nil
 	}
 	if t.hasOutlier(h.slowest) {
-		h.Slowest = describeSlowest(h.slowest, slices.Max(t.finishes))
+		h.Slowest = describeSlowest(h.slowest, slices.Max(t.finishes), t.slowestServer)
 	} else {
 		h.slowest = nil
 	}
@@ -113,7 +114,7 @@ func (t *tally) addStored(h *Headline, s *Stored, p *placement) {
 		at := p.at(s, c.settledAt())
 		own := at - p.stored[s] // the consumer of an effect is not slow because its message came late
 		if len(t.finishes) == 0 || own > slices.Max(t.finishes) {
-			h.slowest = c
+			h.slowest, t.slowestServer = c, s.Server
 		}
 		h.Took = max(h.Took, at)
 		t.finishes = append(t.finishes, own)
@@ -210,8 +211,8 @@ func describeOpen(open []*Consumer) (clauses []string) {
 			continue
 		}
 		clause := quote(names[0]) + " " + kind.one
-		if last := groups[kind][0].lastAttempt(); last != nil && last.Client.String() != "" {
-			clause += " (client " + quote(last.Client.String()) + ")"
+		if client := groups[kind][0].responsibleClient().String(); client != "" {
+			clause += " (client " + quote(client) + ")"
 		}
 		clauses = append(clauses, clause)
 	}
@@ -243,36 +244,42 @@ func (c *Consumer) predicate() predicate {
 	return predicate{"has not pulled it", "have not pulled it"}
 }
 
-// describeSlowest names the slowest consumer, and says where most of its time went: to waiting, or to which client.
-func describeSlowest(c *Consumer, total time.Duration) string {
+// describeSlowest names the slowest consumer, and says where most of its time went: to waiting, or to which client. The
+// server is that of its stream.
+func describeSlowest(c *Consumer, total time.Duration, server string) string {
 	text := "The slowest was " + quote(c.Name)
-	if n := c.lastAttempt().Number; n > 1 {
-		text += ", with " + wording.CountThousands(n, "attempt")
+	count := c.lastAttempt().Number
+	if count > 1 {
+		text += ", with " + wording.CountThousands(count, "attempt")
 	}
-	longest := c.longestAttempt()
-	took := between(longest.Start, longest.Ended)
-	if took == 0 {
-		return text + "."
-	}
-	client := "its client"
-	if name := longest.Client.String(); name != "" {
-		client = "client " + quote(name)
-	}
-	waited := total
+	longest := findLongest(c.Attempts)
+	rest, isComplete := total, uint64(len(c.Attempts)) == count
 	for _, a := range c.Attempts {
-		waited -= between(a.Start, a.Ended)
+		rest -= a.duration()
+		isComplete = isComplete && !a.Start.IsZero() && !a.Ended.IsZero()
 	}
-	if waited > total/2 && uint64(len(c.Attempts)) == c.lastAttempt().Number {
-		text += ": the message waited for " + wording.SpacedLatency(waited) + ", and "
-	} else {
+	switch {
+	case longest.duration() == 0, !isComplete && rest > longest.duration(): // an unknown attempt may have taken longer
+		return text + "."
+	case isComplete && rest > total/2:
+		text += ": the message waited for " + wording.SpacedLatency(rest) + ", and "
+	default:
 		text += ": "
 	}
-	return text + client + " had it for " + wording.SpacedLatency(took) + "."
+	return text + longest.describeDuration(server) + "."
 }
 
-// longestAttempt returns the ended attempt that took longest. c must have an attempt.
-func (c *Consumer) longestAttempt() Attempt {
-	return slices.MaxFunc(c.Attempts, func(a, b Attempt) int { return cmp.Compare(between(a.Start, a.Ended), between(b.Start, b.Ended)) })
+// describeDuration says how long the attempt took. The stream's server measures that, so a client is said to have had the
+// message for so long only if no link lies between them.
+func (a Attempt) describeDuration(server string) string {
+	client, took := "its client", wording.SpacedLatency(a.duration())
+	if name := a.Client.String(); name != "" {
+		client = "client " + quote(name)
+	}
+	if server != "" && a.Client.Server == server {
+		return client + " had it for " + took
+	}
+	return "an attempt with " + client + " took " + took + ", including the way there and back"
 }
 
 // quote puts a name between backquotes.

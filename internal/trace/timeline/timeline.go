@@ -9,6 +9,7 @@ package timeline
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/midge-nats/midge/trace"
@@ -40,6 +41,7 @@ type Message struct {
 type Stored struct {
 	Account, Stream string
 	Seq             uint64
+	Server          string // that has stored it, and measures the attempts
 	// Time is when it was stored. It is by the clock of the stream's server, as are all times below it.
 	Time time.Time
 	// After is the time from the publish until then. It is 0 for a copy.
@@ -114,8 +116,22 @@ type Attempt struct {
 	Start, Ended time.Time
 	End          End
 	Delay        time.Duration // that a refusal has asked for
-	// IsAcknowledgedLate is set if its client has acknowledged the message after the attempt had ended.
-	IsAcknowledgedLate bool
+	// LateEnd is Acknowledged or Termination if its client has settled the message so after the attempt had ended.
+	LateEnd End
+}
+
+// duration returns how long the attempt took, or 0 if that is unknown.
+func (a Attempt) duration() time.Duration { return between(a.Start, a.Ended) }
+
+// findLongest returns the attempt that took longest, and of equal ones the last. The list must not be empty.
+func findLongest(attempts []Attempt) Attempt {
+	longest := attempts[0]
+	for _, a := range attempts {
+		if a.duration() >= longest.duration() {
+			longest = a
+		}
+	}
+	return longest
 }
 
 // Client is the client that has got a delivery.
@@ -142,6 +158,26 @@ func (c *Consumer) lastAttempt() *Attempt {
 		return nil
 	}
 	return &c.Attempts[len(c.Attempts)-1]
+}
+
+// findLateAnswer returns the attempt whose client has settled the message with end after that attempt, or nil.
+func (c *Consumer) findLateAnswer(end End) *Attempt {
+	if i := slices.IndexFunc(c.Attempts, func(a Attempt) bool { return a.LateEnd == end }); i >= 0 {
+		return &c.Attempts[i]
+	}
+	return nil
+}
+
+// responsibleClient returns the client that has terminated the message, or else the one that has got it last.
+func (c *Consumer) responsibleClient() Client {
+	a := c.lastAttempt()
+	if a != nil && c.State == Terminated && a.End != Termination {
+		a = c.findLateAnswer(Termination)
+	}
+	if a == nil {
+		return Client{}
+	}
+	return a.Client
 }
 
 // settledAt returns when the consumer was done with the message, or the zero time.

@@ -19,16 +19,20 @@ var start = time.Date(2026, 12, 20, 9, 30, 0, 0, time.UTC)
 
 // storedTrace returns the trace of a message that the stream has stored 400 µs after its publish at the given time.
 func storedTrace(at time.Duration, publisher, subject, stream string) *link.Node {
-	return &link.Node{Message: &trace.Message{Events: []trace.Event{
+	return &link.Node{Message: &trace.Message{Server: trace.ServerInfo{Name: "hub"}, Events: []trace.Event{
 		{Type: trace.InType, Time: start.Add(at), Name: publisher, Subject: subject},
 		{Type: trace.JetStreamType, Time: start.Add(at + 400*time.Microsecond), Stream: stream, StoredSubject: subject},
 	}}}
 }
 
 func event(typ trace.LifeType, at time.Duration, consumer string, deliveries uint64, client string) trace.Life {
+	var info trace.LifeClientInfo
+	if client != "" {
+		info = trace.LifeClientInfo{Name: client, Server: "hub"}
+	}
 	return trace.Life{
 		Type: typ, Time: start.Add(at), Stream: "ORDERS", Seq: 7, Consumer: consumer, Deliveries: deliveries,
-		Client: trace.LifeClientInfo{Name: client}, Feed: "f", Acknowledged: true,
+		Client: info, Feed: "f", Acknowledged: true,
 	}
 }
 
@@ -135,6 +139,47 @@ func TestLateAcknowledgement(t *testing.T) {
 	}
 }
 
+func TestLateTermination(t *testing.T) {
+	m := buildOrder(storedEvent("a"), event(trace.LifeDeliver, ms, "a", 1, "anna"), event(trace.LifeTimeout, 2*ms, "a", 1, ""),
+		event(trace.LifeRedeliver, 3*ms, "a", 2, "bert"), event(trace.LifeTerm, 4*ms, "a", 1, ""))
+	c := NewChart([]*Message{m})
+	if last := c.Rows[len(c.Rows)-1]; last.Client != "anna" || !strings.HasSuffix(c.Headline.Text, "terminated it (client `anna`).") {
+		t.Errorf("headline %q, last row %+v", c.Headline.Text, last)
+	}
+}
+
+// A client is blamed only for time that it is known to have taken. [D-44]
+func TestSlowestClient(t *testing.T) {
+	events := []trace.Life{storedEvent("a")}
+	var at time.Duration
+	for n := uint64(1); n <= 30; n++ {
+		client, took := "quick", ms
+		if n == 12 {
+			client, took = "slow", 2*time.Second
+		}
+		events = append(events, event(trace.LifeDeliver, at, "a", n, client), event(trace.LifeNak, at+took, "a", n, client))
+		at += took
+	}
+	events[len(events)-1].Type = trace.LifeAck
+	m := buildOrder(events...)
+	expect := func(want string) {
+		t.Helper()
+		if got := m.Headline().Slowest; got != "The slowest was `a`, with 30 attempts"+want {
+			t.Errorf("got %q, want the end %q", got, want)
+		}
+	}
+	expect(": client `slow` had it for 2 s.")
+	rows := NewChart([]*Message{m}).Rows
+	if rows[3].Client != "slow" || !rows[3].IsSlowest || rows[len(rows)-1].Waited != "at once" {
+		t.Errorf("the rows are %+v", rows)
+	}
+	c := m.Stored[0].Consumers[0]
+	c.Attempts[11].Client.Server = "leaf"
+	expect(": an attempt with client `slow` took 2 s, including the way there and back.")
+	c.Attempts = slices.Delete(c.Attempts, 1, 21)
+	expect(".")
+}
+
 // The times of a stream whose clock is an hour behind are still right, and a copy is not drawn before its original.
 func TestClocksDiffer(t *testing.T) {
 	events := lateOrder()
@@ -198,7 +243,7 @@ func TestChartLimits(t *testing.T) {
 		events = append(events, event(trace.LifeDeliver, ms, fmt.Sprint(i), 1, "w"), event(trace.LifeAck, 2*ms, fmt.Sprint(i), 1, "w"))
 	}
 	rows := NewChart([]*Message{buildOrder(events...)}).Rows
-	if len(rows) != 1+MaxAttempts+2+(MaxConsumers-1)+1 || rows[1+MaxAttempts/2].End != "20 attempts not shown" || rows[len(rows)-1].Before != "51 more consumers" {
+	if len(rows) != 1+MaxAttempts+2+(MaxConsumers-1)+1 || rows[2].End != "20 attempts not shown" || rows[len(rows)-1].Before != "51 more consumers" {
 		t.Errorf("%d rows, the last is %+v", len(rows), rows[len(rows)-1])
 	}
 }

@@ -70,6 +70,11 @@ func (s *Message) Life() []trace.Life {
 	return s.lives.Events("")
 }
 
+// KnownAge returns for how long after the publish the message's fate is known. A link may have stalled since.
+func (s *Message) KnownAge() time.Duration {
+	return s.lives.KnownUntil("", time.Now()).Sub(s.Published)
+}
+
 // pathSignature returns a string that describes the shape of the message's tree and marks the servers whose trace is
 // missing. It omits hop ids, because a tracing domain that hides its servers assigns random ones to each message. [D-8]
 func (s *Message) pathSignature() string {
@@ -228,7 +233,7 @@ func (t *Tracer) FollowStreamEvents(d, pingTimeout time.Duration, done func() bo
 		t.addTrace(<-t.traces)
 	}
 	for _, s := range t.sent {
-		s.lives.Expire(time.Now())
+		s.lives.ExpireOverdue(time.Now())
 	}
 	return err
 }

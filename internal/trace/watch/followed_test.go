@@ -65,3 +65,19 @@ func FuzzLives(f *testing.F) {
 		}
 	})
 }
+
+// Nothing is claimed about the time since a stream was last heard. [D-43]
+func TestLivesOverAStalledLink(t *testing.T) {
+	var ls Lives
+	heardAt := time.Now()
+	ls.Add(trace.Life{Type: trace.LifeStored, Feed: "f", FeedSeq: 1}, heardAt)
+	now := heardAt.Add(trace.FollowHeartbeat)
+	ls.ExpireOverdue(now)
+	if until := ls.KnownUntil("", now); !ls.IsOpen("") || !until.Equal(heardAt) {
+		t.Errorf("open: %v, known for %v", ls.IsOpen(""), until.Sub(heardAt))
+	}
+	ls.ExpireOverdue(now.Add(trace.FollowHeartbeat))
+	if events := ls.Events(""); events[len(events)-1].Reason != trace.FollowLost {
+		t.Errorf("the events are %+v", events)
+	}
+}

@@ -150,9 +150,30 @@ func (ls *Lives) End(id, reason string) {
 }
 
 // Expire ends the messages whose streams have fallen silent, and returns their ids. Call it about once a second.
-func (ls *Lives) Expire(now time.Time) (changed []string) {
+func (ls *Lives) Expire(now time.Time) (changed []string) { return ls.expire(now, FeedTimeout) }
+
+// ExpireOverdue is like Expire for a reader that stops now, and so cannot wait for a heartbeat that is overdue.
+func (ls *Lives) ExpireOverdue(now time.Time) { ls.expire(now, trace.FollowHeartbeat*3/2) }
+
+// KnownUntil returns the time up to which the events of a message are known to have arrived: when the streams that still
+// follow it were last heard, or else now.
+func (ls *Lives) KnownUntil(id string, now time.Time) time.Time {
+	l := ls.byID[id]
+	if l == nil {
+		return now
+	}
+	until := now
+	for feedID := range l.open {
+		if heardAt := ls.feeds[feedID].heardAt; heardAt.Before(until) {
+			until = heardAt
+		}
+	}
+	return until
+}
+
+func (ls *Lives) expire(now time.Time, timeout time.Duration) (changed []string) {
 	for id, f := range ls.feeds {
-		if now.Sub(f.heardAt) > FeedTimeout {
+		if now.Sub(f.heardAt) > timeout {
 			changed = append(changed, ls.endFeed(id, trace.FollowLost, f.lastTime)...)
 			delete(ls.feeds, id)
 		}

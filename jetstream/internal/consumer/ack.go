@@ -158,8 +158,9 @@ func (c *Consumer) ack(t AckTokens) {
 	wasStalled := c.isAtMaxAckPending()
 	if isTraced {
 		for _, seq := range released {
-			c.reportEvent(trace.Life{Type: trace.LifeAck, Seq: seq})
-			c.stream.TraceMessageAtSeq(events.Ack, seq, c.name, c.countDeliveries(seq))
+			delivery := c.findAnsweredDelivery(t, seq)
+			c.reportEvent(trace.Life{Type: trace.LifeAck, Seq: seq, Deliveries: delivery})
+			c.stream.TraceMessageAtSeq(events.Ack, seq, c.name, delivery)
 		}
 	}
 	if n := c.propose(StateChange{Kind: Ack, Seq: t.StreamSeq, Flag: all}); n == 0 || (!pending && !all) {
@@ -235,8 +236,9 @@ func (c *Consumer) nak(t AckTokens, arg []byte) {
 	delay := nakDelay(arg)
 	c.evidence.lastNak, c.evidence.isLastNakPlain = c.env.Clock.Now(), delay <= 0
 	c.recordFailure(t.StreamSeq, delay <= 0)
-	c.reportEvent(trace.Life{Type: trace.LifeNak, Seq: t.StreamSeq, Delay: max(delay, 0)})
-	c.stream.TraceMessageAtSeq(events.Nak, t.StreamSeq, c.name, count)
+	delivery := c.findAnsweredDelivery(t, t.StreamSeq)
+	c.reportEvent(trace.Life{Type: trace.LifeNak, Seq: t.StreamSeq, Deliveries: delivery, Delay: max(delay, 0)})
+	c.stream.TraceMessageAtSeq(events.Nak, t.StreamSeq, c.name, delivery)
 	if delay > 0 {
 		c.redelivery.removeFromQueue(t.StreamSeq)
 		c.redelivery.postpone(c, t.StreamSeq, c.env.Clock.Now()+min(int64(delay), math.MaxInt64-c.env.Clock.Now()), nakDelayBit)
@@ -290,15 +292,17 @@ func (c *Consumer) handleTermAck(t AckTokens, reason string) {
 		return
 	}
 	c.answerAttempt(t, attemptTerminated)
-	c.terminate(t.StreamSeq, endedByClient, reason)
+	c.terminate(t, endedByClient, reason)
 	if c.acksAreCumulative() {
 		t.Deliveries = 0 // it acknowledges no delivery of this message
 		c.ack(t)
 	}
 }
 
-// terminate stops the redelivery of a pending message that was not processed.
-func (c *Consumer) terminate(seq uint64, kind endingKind, reason string) {
+// terminate stops the redelivery of a pending message that was not processed. Without a client's answer, t has only
+// the stream sequence.
+func (c *Consumer) terminate(t AckTokens, kind endingKind, reason string) {
+	seq := t.StreamSeq
 	p, ok := c.state.State().GetPending(seq)
 	if !ok {
 		return
@@ -306,9 +310,10 @@ func (c *Consumer) terminate(seq uint64, kind endingKind, reason string) {
 	count := c.countDeliveries(seq)
 	wasStalled := c.isAtMaxAckPending()
 	c.recordEnding(ending{seq: seq, deliveries: count, kind: kind, reason: clipReason(reason)})
-	c.stream.TraceMessageAtSeq(events.Term, seq, c.name, count)
+	delivery := c.findAnsweredDelivery(t, seq)
+	c.stream.TraceMessageAtSeq(events.Term, seq, c.name, delivery)
 	if kind != endedByRemoval {
-		c.reportEvent(trace.Life{Type: trace.LifeTerm, Seq: seq})
+		c.reportEvent(trace.Life{Type: trace.LifeTerm, Seq: seq, Deliveries: delivery})
 	}
 	c.propose(StateChange{Kind: Ack, Seq: seq})
 	c.lastAckTime = time.Unix(0, c.env.Clock.Now())

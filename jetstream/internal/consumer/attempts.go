@@ -19,7 +19,8 @@ const (
 	minAttemptLists          = 16
 	maxAttemptLists          = 1000
 	maxAttemptListsPerStream = 16 * maxAttemptLists
-	// maxAttemptsPerList keeps the first attempt of a message and the last ones. An attempt takes 48 bytes.
+	// maxAttemptsPerList keeps the first attempt of a message, the last ones, and the longest in between.
+	// An attempt takes 48 bytes.
 	maxAttemptsPerList = 10
 	// maxFirstTries is how many of the messages that were acknowledged at their first attempt a consumer remembers.
 	maxFirstTries = 64
@@ -54,6 +55,14 @@ type attempt struct {
 	isUnsent     bool // RecordReceiver has yet to be called for it
 }
 
+// duration returns how long the attempt took, or 0 if that is unknown.
+func (a *attempt) duration() int64 {
+	if a.start == 0 {
+		return 0
+	}
+	return max(a.ended-a.start, 0)
+}
+
 // attemptList has the attempts of a message whose first one has not simply been acknowledged.
 type attemptList struct {
 	seq      uint64
@@ -78,7 +87,11 @@ func (l *attemptList) add(a attempt) {
 		l.last().end = attemptUnknown
 	}
 	if len(l.attempts) == maxAttemptsPerList {
-		l.attempts = slices.Delete(l.attempts, 1, 2)
+		shorter := 1
+		if l.attempts[2].duration() < l.attempts[1].duration() {
+			shorter = 2
+		}
+		l.attempts = slices.Delete(l.attempts, shorter, shorter+1)
 	}
 	l.attempts = append(l.attempts, a)
 }
@@ -431,7 +444,7 @@ func (c *Consumer) describeAttempt(a attempt, isPending bool) api.Attempt {
 	shown := api.Attempt{Delivery: a.delivery, Client: c.showClient(a.client, true), End: apiAttemptEnds[a.end]}
 	if a.start != 0 {
 		shown.Start = clock.UnixTime(a.start)
-		shown.Duration = time.Duration(max(a.ended-a.start, 0))
+		shown.Duration = time.Duration(a.duration())
 		shown.AcknowledgedAfter = time.Duration(max(a.lateAck-a.start, 0))
 	}
 	return shown

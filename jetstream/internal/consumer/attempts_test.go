@@ -49,6 +49,20 @@ func TestAttemptsAreBounded(t *testing.T) {
 	}
 }
 
+// [I-90]
+func TestLongestAttemptIsKept(t *testing.T) {
+	var l attemptList
+	for n := uint64(1); n <= 30; n++ {
+		l.add(attempt{delivery: n, start: 1, ended: 2, end: attemptRefused})
+		if n == 12 {
+			l.last().ended = 2000
+		}
+	}
+	if l.find(1) == nil || l.find(12) == nil || l.find(23) == nil || len(l.attempts) != maxAttemptsPerList {
+		t.Errorf("want the first, the longest and the last ones, got %+v", l.attempts)
+	}
+}
+
 // The deliveries that went to an inbox before its new subscriber was known are not put down to the old one. [I-90]
 func TestUnnameClient(t *testing.T) {
 	c, old := newBareConsumer(), &core.ClientIdentity{Name: "anna"}

@@ -14,7 +14,8 @@ import (
 type MessageFollower interface {
 	// IsFollowing reports whether the message at seq is followed.
 	IsFollowing(seq uint64) bool
-	// ReportEvent reports what c has done with the message at l.Seq, which need not be followed.
+	// ReportEvent reports what c has done with the message at l.Seq, which need not be followed. The event is
+	// about the last delivery unless l.Deliveries is set.
 	ReportEvent(c *Consumer, l trace.Life)
 	// ReportCopies reports that the mirror or source of c has stored what c has delivered up to lastSeq.
 	ReportCopies(c *Consumer, lastSeq uint64)
@@ -25,6 +26,16 @@ func (c *Consumer) reportEvent(l trace.Life) {
 	if f := c.env.Follower; f != nil {
 		f.ReportEvent(c, l)
 	}
+}
+
+// findAnsweredDelivery returns which delivery of the message at seq the answer t is about. A late answer is about an
+// earlier one than the last, which another client may have.
+func (c *Consumer) findAnsweredDelivery(t AckTokens, seq uint64) uint64 {
+	last := c.countDeliveries(seq)
+	if seq != t.StreamSeq || t.Deliveries == 0 {
+		return last
+	}
+	return min(t.Deliveries, last)
 }
 
 // Describe returns the consumer as the first event of a followed message lists it.
@@ -38,7 +49,9 @@ func (c *Consumer) Describe() trace.LifeConsumer {
 }
 
 // DescribeClient returns who got the last delivery of the message at seq, as far as that is known.
-func (c *Consumer) DescribeClient(seq uint64) trace.LifeClientInfo { return describeClient(c.ClientOf(seq)) }
+func (c *Consumer) DescribeClient(seq uint64) trace.LifeClientInfo {
+	return describeClient(c.ClientOf(seq))
+}
 
 // DescribeClientOfDelivery is like DescribeClient for any delivery, also one that has ended.
 func (c *Consumer) DescribeClientOfDelivery(seq, delivery uint64) trace.LifeClientInfo {

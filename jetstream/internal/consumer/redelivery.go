@@ -240,7 +240,7 @@ func (r *redeliveryState) loadNext(c *Consumer) (delivery, bool) {
 			return delivery{}, false
 		}
 		r.pop()
-		c.terminate(seq, endedByRemoval, "")
+		c.terminate(AckTokens{StreamSeq: seq}, endedByRemoval, "")
 		c.reportEvent(trace.Life{Type: trace.LifeRemove, Seq: seq})
 	}
 	return delivery{}, false

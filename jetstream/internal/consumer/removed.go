@@ -196,7 +196,7 @@ func (c *Consumer) forgetDelivery(seq uint64, purged bool) bool {
 func (c *Consumer) dropDelivery(seq uint64, purged bool) {
 	_, pending := c.state.State().GetPending(seq)
 	if pending && !purged {
-		c.terminate(seq, endedByRemoval, "Unacknowledged message was deleted")
+		c.terminate(AckTokens{StreamSeq: seq}, endedByRemoval, "Unacknowledged message was deleted")
 		return
 	}
 	if pending {

@@ -67,11 +67,15 @@ func (f *messageFollower) ReportEvent(c *consumer.Consumer, l trace.Life) {
 	}
 }
 
-// publishAttempt publishes an event about the last delivery of m by c.
+// publishAttempt publishes an event about a delivery of m by c: the one in l.Deliveries, or else the last.
 func (f *messageFollower) publishAttempt(m *followedMessage, fc *followedConsumer, c *consumer.Consumer, l trace.Life) {
-	l.Consumer, l.Deliveries = fc.Name, fc.deliveries
-	l.Acknowledged, l.Client = c.ExpectsAcks(), c.DescribeClient(m.seq)
-	fc.recordNaming(l.Client != trace.LifeClientInfo{} || !c.ExpectsAcks())
+	l.Consumer, l.Acknowledged = fc.Name, c.ExpectsAcks()
+	if isLate := l.Deliveries > 0 && l.Deliveries < fc.deliveries; isLate {
+		l.Client = c.DescribeClientOfDelivery(m.seq, l.Deliveries)
+	} else {
+		l.Deliveries, l.Client = fc.deliveries, c.DescribeClient(m.seq)
+		fc.recordNaming(l.Client != trace.LifeClientInfo{} || !c.ExpectsAcks())
+	}
 	f.publish(m, l)
 	if fc.isFinished {
 		f.changed = append(f.changed, m)

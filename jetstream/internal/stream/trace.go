@@ -74,7 +74,7 @@ func (s *Stream) prepareEvent(what string, m *store.Record, consumer string, del
 		l.Acknowledged = c.ExpectsAcks()
 	}
 	if c != nil && what != events.Deliver && what != events.Redeliver {
-		l.Client = c.DescribeClient(m.Seq)
+		l.Client = c.DescribeClientOfDelivery(m.Seq, deliveries)
 	}
 	// A publisher that follows the message gets the events of its consumers that way. [D-40]
 	isOnlyForSpans := l.Type.IsOnlyForFollowing() || (c != nil && s.followed.isFollowingForPublisher(m.Seq))
