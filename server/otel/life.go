@@ -30,6 +30,13 @@ type deliveryInfo struct {
 	client trace.LifeClientInfo
 }
 
+// describe returns the event for the span of a delivery that a later event has ended.
+func (o deliveryInfo) describe(later *trace.Life) *trace.Life {
+	l := *later
+	l.Type, l.Deliveries, l.Client = trace.LifeDeliver, o.count, o.client
+	return &l
+}
+
 func (d *unackedDeliveries) add(key deliveryKey, o deliveryInfo) {
 	if d.current == nil || len(d.current) >= maxUnacked {
 		d.older, d.current = d.current, make(map[deliveryKey]deliveryInfo)
@@ -60,6 +67,8 @@ func (x *Exporter) exportLifecycleEvent(s *activeConfig, server *trace.Server, l
 	before, open := x.unacked.remove(key)
 	settled, settles := settlements[l.Type]
 	switch {
+	case open && settles && l.Deliveries < before.count: // a late answer says nothing about the client of the last delivery
+		x.addSpan(s, server, before.describe(l), before.at, spans.Unknown)
 	case open && settles:
 		ended := *l
 		ended.Client = cmp.Or(before.client, l.Client) // one on another server may be known only now
@@ -68,10 +77,7 @@ func (x *Exporter) exportLifecycleEvent(s *activeConfig, server *trace.Server, l
 	case l.Type == trace.LifeTimeout:
 		return
 	case open: // the earlier delivery timed out: the message is being redelivered or given up on
-		earlier := *l
-		earlier.Type, earlier.Deliveries = trace.LifeDeliver, before.count
-		earlier.Client = before.client
-		x.addSpan(s, server, &earlier, before.at, spans.TimedOut)
+		x.addSpan(s, server, before.describe(l), before.at, spans.TimedOut)
 	}
 	// The rate limit also applies to lifecycle events, because a new consumer on an existing stream may cause an
 	// event for every stored message. [O-36]

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -192,11 +193,10 @@ func TestAcknowledgementOfSeveral(t *testing.T) {
 	}
 }
 
-// Events that happen to a message more than a minute after it was stored form a separate trace, which links to the span
-// that stored it. [O-45]
-func TestLaterAcknowledgementIsATraceOfItsOwn(t *testing.T) {
-	c := newCollector(t)
-	opts, _, err := conf.Parse(fmt.Sprintf("listen: \"127.0.0.1:-1\"\ntrace { otlp { url: %q } }", c.URL), "one.conf")
+// enableExporter returns an exporter that sends to the URL, for a server that is not started.
+func enableExporter(t *testing.T, url string) *otel.Exporter {
+	t.Helper()
+	opts, _, err := conf.Parse(fmt.Sprintf("listen: \"127.0.0.1:-1\"\ntrace { otlp { url: %q } }", url), "one.conf")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -209,6 +209,40 @@ func TestLaterAcknowledgementIsATraceOfItsOwn(t *testing.T) {
 	if err != nil || !apply() {
 		t.Fatalf("nothing is exported: %v", err)
 	}
+	return exporter
+}
+
+// A late acknowledgement is not put down to the client of the next delivery. [O-47]
+func TestLateAcknowledgementKeepsItsClient(t *testing.T) {
+	c := newCollector(t)
+	exporter, now := enableExporter(t, c.URL), time.Now()
+	parent := trace.SpanContext{TraceID: trace.NewTraceID(), SpanID: trace.NewSpanID(), Flags: 1}
+	export := func(typ trace.LifeType, delivery uint64, client string) {
+		exporter.ExportLife(&trace.Server{Name: "ONE", ID: "N1", Version: "2.15.0"}, &trace.Life{
+			Type: typ, Time: now, Account: "$G", Stream: "ORDERS", Seq: 1, Consumer: "billing", Deliveries: delivery,
+			Client: trace.LifeClientInfo{Name: client}, Acknowledged: true, Stored: now, Store: parent,
+		})
+	}
+	export(trace.LifeDeliver, 1, "anna")
+	export(trace.LifeRedeliver, 2, "bert")
+	export(trace.LifeAck, 1, "anna")
+	exporter.Close(20 * time.Second)
+
+	var got []string
+	for _, s := range c.trace(parent.TraceID.String()) {
+		got = append(got, s.attributes["messaging.nats.client.name"]+" "+s.attributes["messaging.nats.settled"])
+	}
+	slices.Sort(got)
+	if want := []string{"anna ack", "anna timeout", "bert unknown"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// Events that happen to a message more than a minute after it was stored form a separate trace, which links to the span
+// that stored it. [O-45]
+func TestLaterAcknowledgementIsATraceOfItsOwn(t *testing.T) {
+	c := newCollector(t)
+	exporter := enableExporter(t, c.URL)
 	stored := time.Now().Add(-time.Hour)
 	parent := trace.SpanContext{TraceID: trace.NewTraceID(), SpanID: trace.NewSpanID(), Flags: 1}
 	for i, e := range []struct {

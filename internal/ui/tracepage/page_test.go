@@ -325,7 +325,7 @@ func TestPageShowsWhatCameLater(t *testing.T) {
 	text := strings.Join(strings.Fields(regexp.MustCompile(`<[^>]*>`).ReplaceAllString(page.String(), " ")), " ")
 	for _, want := range []string{
 		"Handled by 0 of 1 consumer; &lt;b&gt; has given it up (client &lt;i&gt; )",
-		"&lt;b&gt; attempt 1 &lt;i&gt; refused 0 1 min attempt 2 &lt;i&gt; timed out 1 min 1 min given up",
+		"&lt;b&gt; attempt 1 &lt;i&gt; refused at once 1 min attempt 2 &lt;i&gt; timed out 1 min 1 min given up",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the page does not say %q:\n%s", want, text)

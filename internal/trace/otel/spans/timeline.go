@@ -26,9 +26,6 @@ var attemptOutcomes = map[timeline.End]DeliveryOutcome{
 	timeline.NoAnswerYet: Unknown, timeline.EndUnknown: Unknown,
 }
 
-// lateAnswers maps the answers that came after their attempt had ended. Each gets a span of its own.
-var lateAnswers = map[timeline.End]trace.LifeType{timeline.Acknowledged: trace.LifeAck, timeline.Termination: trace.LifeTerm}
-
 // FollowedMessageSpans builds the spans of a watched message's timeline, below the spans in which it was stored. [O-48]
 func (k *Maker) FollowedMessageSpans(stores []StoreSpan, events []trace.Life) (list []*tracepb.ResourceSpans) {
 	if len(events) == 0 {
@@ -64,9 +61,9 @@ func (k *Maker) storedSpans(parent *StoreSpan, s *timeline.Stored, known time.Ti
 		for _, a := range c.Attempts {
 			l := trace.Life{Type: trace.LifeDeliver, Time: cmp.Or(a.Ended, known), Consumer: c.Name, Deliveries: a.Number, Client: trace.LifeClientInfo(a.Client)}
 			add(l, cmp.Or(a.Start, l.Time), attemptOutcomes[a.End])
-			if typ, isLate := lateAnswers[a.LateEnd]; isLate {
-				l.Type, l.Time = typ, c.Settled
-				add(l, l.Time, Unsettled)
+			if a.LateEnd != "" {
+				l.Time = c.Settled
+				add(l, l.Time, attemptOutcomes[a.LateEnd])
 			}
 		}
 		switch {
