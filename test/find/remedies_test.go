@@ -96,24 +96,9 @@ func TestRemediesWork(t *testing.T) {
 			remedy: []string{"Check whether the client has handled it", newID}, apply: (*incident).sendAgain,
 		},
 		"max_msgs": {stream: config{MaxMsgs: 1}, lose: displace, remedy: []string{"limit", newID}, apply: raise(func(c *config) { c.MaxMsgs = 10 })},
-		"per_subject": {
-			stream: config{MaxMsgsPerSubject: 1}, lose: displace,
-			remedy: []string{"max_msgs_per_subject", newID}, apply: raise(func(c *config) { c.MaxMsgsPerSubject = 10 }),
-		},
 		"max_age": {
 			stream: config{MaxAge: 100 * time.Millisecond}, lose: func(x *incident) { x.send(x.name); awaitMessages(x.t, x.stream, 0) },
 			remedy: []string{"max_age", newID}, apply: raise(func(c *config) { c.MaxAge = time.Hour }),
-		},
-		"rollup": {
-			stream: config{AllowRollup: true},
-			lose:   func(x *incident) { x.send(x.name); x.publish(x.t, x.name+".b", "", "Nats-Rollup", "all") },
-			remedy: []string{"publish with Nats-Rollup: sub", "turn off the stream's allow_rollup_hdrs"},
-			apply: func(x *incident) {
-				x.sendAgain()
-				x.publish(x.t, x.name+".b", "", "Nats-Rollup", "sub")
-				x.update(func(c *config) { c.AllowRollup = false })
-				x.publishRefused(x.t, x.name+".b", "another", 1, "Nats-Rollup", "all")
-			},
 		},
 		"full": {
 			stream: config{MaxMsgs: 1, Discard: jetstream.DiscardNew}, lose: refuseSecond,

@@ -112,15 +112,19 @@ func TestRemovalCauses(t *testing.T) {
 					s.publish(t, cause+".a", "")
 					check(t, next(t, m).DoubleAck(t.Context()))
 				}
-				text := s.run(t, 1, "--id", "id-"+cause).Stdout()
+				status, state := 1, "lost: it was removed"
+				if cause == "max_msgs_per_subject" || cause == "rollup" { // what a configuration asks for is no loss [I-26]
+					status, state = 0, "not delivered: a newer value has replaced it"
+				}
+				text := s.run(t, status, "--id", "id-"+cause).Stdout()
 				limit := map[string]string{"max_age": "200ms", "max_msgs": "1", "max_bytes": "130", "max_msgs_per_subject": "1"}[cause]
 				numRemedies := strings.Count(text, "  Remedy: ")
-				if expectText(t, text, "  idle    lost: it was removed"); strings.Contains(text, "waiting") || numRemedies != 1 ||
+				if expectText(t, text, "  idle    "+state); strings.Contains(text, "waiting") || numRemedies != status ||
 					strings.Contains(text, "; the limit is "+limit+"\n") != (limit != "") {
 					t.Errorf("want no waiting consumer, one remedy for the loss and the limit %q in:\n%s", limit, text)
 				}
 				for _, args := range [][]string{{"--stream", cause, "--seq", "1"}, {"--id", "id-" + cause}} {
-					m := s.find(t, 1, args...).expect(t, cause+":1")
+					m := s.find(t, status, args...).expect(t, cause+":1")
 					if m.State != "removed" || m.RemovedBy != cause || time.Since(m.RemovedAt).Abs() > time.Hour {
 						t.Errorf("%v: %+v", args, m)
 					}

@@ -20,6 +20,7 @@ const (
 	ReadAgain                 // the client of an ordered consumer asks again for what it has missed
 	ConsumerGone              // the consumer no longer exists, and its client may have gone on with another
 	Settled                   // the consumer is done with the message, and it is not known how
+	Replaced                  // a newer value has taken its place, as the stream's configuration asks
 )
 
 // IsLoss reports whether one of r.Drops is known to mean that its message is missing somewhere.
@@ -33,6 +34,8 @@ func (r *Result) Judge(d *drops.Entry) Outcome {
 		return lostIf(d.IsOtherMessage())
 	case d.IsAskedForAgain():
 		return lostIf(len(r.Messages) == 0) // it has yet to arrive
+	case isRemovalByLimit(d) && (d.Detail == string(api.RemovedByMaxMsgsPerSubject) || m.isReplaced()):
+		return Replaced
 	case d.IsConflict() && drops.IsBucket(d.Stream):
 		return Conflict
 	case m == nil, d.Reason == drops.StreamNoInterest.String() && m.State == api.MessageRemoved: // the latter has a sequence, but was never stored
@@ -68,6 +71,26 @@ func judgeForConsumer(d *drops.Entry, m *Message) Outcome {
 		return Settled
 	}
 	return Lost
+}
+
+// isReplaced reports whether a newer message has taken the place of m, which may be nil.
+func (m *Message) isReplaced() bool {
+	return m != nil && m.Removal != nil && (m.RemovedBy == api.RemovedByMaxMsgsPerSubject || m.RemovedBy == api.RemovedByRollup)
+}
+
+// resolveReplacement takes back the losses of a replaced message, because its stream is configured to keep the newer one. [I-26]
+func (m *Message) resolveReplacement() {
+	for i := range m.Consumers {
+		c := &m.Consumers[i]
+		if !c.Missed || !m.isReplaced() {
+			continue
+		}
+		c.Detail = "a newer value has replaced it, as the stream is configured"
+		if c.Uncertain {
+			c.Detail += "; it may not have matched the filter"
+		}
+		c.Missed, c.Uncertain, c.Filters = false, false, nil
+	}
 }
 
 func lostIf(isLost bool) Outcome {

@@ -112,8 +112,11 @@ type Unknown struct {
 	Err    error  `json:"-"`
 }
 
-// finish sorts the lists. Unknown streams come before unknown drops.
+// finish resolves the replaced messages, and sorts the lists. Unknown streams come before unknown drops.
 func (r *Result) finish() {
+	for _, m := range r.Messages {
+		m.resolveReplacement()
+	}
 	slices.SortStableFunc(r.Drops, func(a, b drops.Entry) int { return b.Time.Compare(a.Time) })
 	slices.SortFunc(r.Searched, func(a, b Coverage) int { return cmp.Compare(a.Stream, b.Stream) })
 	slices.SortStableFunc(r.Unknown, func(a, b Unknown) int { return cmp.Or(cmp.Compare(b.What, a.What), cmp.Compare(a.Stream, b.Stream)) })
@@ -166,6 +169,11 @@ func (m *Message) findConsumer(name string) *api.ConsumerMessageState {
 // listsAllConsumers reports whether a consumer that m does not list does not exist.
 func (m *Message) listsAllConsumers() bool { return !m.MoreConsumers && !m.ConsumersRedacted }
 
+// isCopyFrom reports whether m shows that the named stream of the same account has stored its original.
+func (m *Message) isCopyFrom(stream string) bool {
+	return m.CopyOf != nil && !m.CopyOf.External && m.CopyOf.Stream == stream
+}
+
 func hasLost(c api.ConsumerMessageState) bool {
 	return c.Missed || c.State == api.StateTerminated || c.State == api.StateMaxDeliveries
 }
@@ -177,7 +185,7 @@ func (r *Result) MessageOf(d *drops.Entry) *Message {
 			return m.Stream == d.Stream && m.Seq == d.Seq && m.facts.isMeantBy(d)
 		}
 		// The same id on another subject, or in another stream, is another message.
-		isSameWay := m.Stream == d.Stream || (d.Stream == "" && (m.Subject == d.Subject || m.Subject == ""))
+		isSameWay := m.Stream == d.Stream || m.isCopyFrom(d.Stream) || (d.Stream == "" && (m.Subject == d.Subject || m.Subject == ""))
 		return d.ID != "" && (m.ID == d.ID || drops.ShortID(m.ID) == d.ID) && isSameWay
 	})
 	if i < 0 {

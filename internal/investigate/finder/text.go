@@ -45,6 +45,7 @@ func FormatResult(r *Result, q *Query, connect ConnectFlags, now time.Time) stri
 		case m != nil && isDuplicate(d) && !d.IsOtherMessage():
 			duplicates[m] = append(duplicates[m], d)
 		case m != nil && m.IsLostTo(d.Consumer) && (m.Removal != nil || d.Reason == drops.MaxDeliveries.String()),
+			m.findConsumer(d.Consumer) != nil && r.Judge(d) == Replaced,
 			d.Reason == drops.MaxDeliveries.String() && r.Judge(d) == AcknowledgedLater:
 			// The consumer's line says the same.
 		default:
@@ -95,7 +96,7 @@ func (t *resultText) writeMessage(m *Message, duplicates []*drops.Entry) {
 	if t.wasNeverStored(m) {
 		facts = append(facts, "acknowledged to its publisher, but not stored: the stream has interest retention, and no consumer wanted it")
 	} else if m.Removal != nil {
-		facts = append(facts, t.describeRemoval(m.Removal))
+		facts = append(facts, t.describeRemoval(m))
 	}
 	if m.Unverified {
 		facts = append(facts, "whether it matches --subject, --since and --until is unknown")
@@ -104,7 +105,9 @@ func (t *resultText) writeMessage(m *Message, duplicates []*drops.Entry) {
 	if m.Removal != nil && m.Rollup != nil {
 		t.writeIndented(describeRollup(m.Stream, m.Rollup))
 	}
-	t.writeRemedy(2, remedyForMessage(m))
+	if m.Damaged {
+		t.writeRemedy(2, "Check the disk of the stream's server, and "+publishAgain+".")
+	}
 	width := 0
 	for _, c := range m.Consumers {
 		width = max(width, min(utf8.RuneCountInString(wording.Text(c.Name)), maxConsumerColumn))
@@ -116,6 +119,9 @@ func (t *resultText) writeMessage(m *Message, duplicates []*drops.Entry) {
 			remedy = remedyForConsumer(m, &c)
 		}
 		t.writeRemedy(width+5, remedy)
+	}
+	if advice := adviseOnReplacement(m); advice != "" && t.isFirstMention(advice) {
+		t.writeIndented(advice)
 	}
 	t.writeLackOfConsumers(m)
 	if t.query.Seq != 0 && m.Stream == t.query.Stream && (m.Removal == nil || m.RemovedBy == api.RemovedByUnknown) {
@@ -163,15 +169,21 @@ func (t *resultText) describeRetries(duplicates []*drops.Entry) string {
 }
 
 var removalTexts = map[api.RemovalCause]string{
-	api.RemovedByAck: "removed, because no consumer needed it any more (acknowledged),", api.RemovedByPurge: "removed by a purge",
+	api.RemovedByAck: "removed, because no consumer needed it any more,", api.RemovedByPurge: "removed by a purge",
 	api.RemovedByDelete: "removed by a delete", api.RemovedByRollup: "removed by a rollup",
 }
 
-func (t *resultText) describeRemoval(r *api.Removal) string {
+func (t *resultText) describeRemoval(m *Message) string {
+	r := m.Removal
 	if r.RemovedBy == api.RemovedByUnknown {
 		return "removed; the cause is unknown, because the stream's leader has no record of it"
 	}
 	text := cmp.Or(removalTexts[r.RemovedBy], "removed by "+wording.Text(string(r.RemovedBy)))
+	// The end of a consumer removes messages in the same way, so only a consumer's state shows an acknowledgement.
+	isAcknowledged := func(c api.ConsumerMessageState) bool { return c.State == api.StateAcknowledged }
+	if r.RemovedBy == api.RemovedByAck && slices.ContainsFunc(m.Consumers, isAcknowledged) {
+		text = strings.TrimSuffix(text, ",") + " (acknowledged),"
+	}
 	if !r.RemovedAfter.IsZero() && t.clock(r.RemovedAfter) != t.clock(r.RemovedAt) {
 		text += " between " + t.clock(r.RemovedAfter) + " and " + t.clockAndAge(r.RemovedAt)
 	} else {
@@ -303,7 +315,11 @@ func (t *resultText) writeDrop(d *drops.Entry) {
 	}
 	outcome := t.result.Judge(d)
 	if m := t.result.MessageOf(d); outcome == StoredAnyway && d.Seq == 0 {
-		facts = append(facts, fmt.Sprintf("no loss, because it was stored as %s %d", wording.Text(m.Stream), m.Seq))
+		at := position{m.Stream, m.Seq}
+		if m.isCopyFrom(d.Stream) {
+			at = position{d.Stream, m.CopyOf.Seq}
+		}
+		facts = append(facts, fmt.Sprintf("no loss, because it was stored as %s %d", wording.Text(at.stream), at.seq))
 	} else if text := outcomeTexts[outcome]; text != "" {
 		facts = append(facts, text)
 	}
@@ -323,6 +339,7 @@ var outcomeTexts = map[Outcome]string{
 	ReadAgain:         "no loss, because the client of an ordered consumer asks for it again",
 	ConsumerGone:      "no known loss: that consumer is gone, and the client of an ordered consumer goes on with a new one",
 	Settled:           "no known loss: the consumer has settled it since",
+	Replaced:          "no loss, because a newer value has replaced it, as the stream is configured",
 }
 
 // describeSender names the sender in a record. If that is a link, the publisher is behind it.

@@ -88,6 +88,10 @@ func (t *resultText) describeDropCoverage() string {
 		extent = "the drops that permissions do not hide,"
 	}
 	text := fmt.Sprintf(" Searched %s back to %s", extent, t.clockAndAge(since))
+	// The histories of the servers begin at different times, and since is the latest of those.
+	if n := len(r.Drops); n > 0 && r.Drops[n-1].Time.Before(since.Truncate(time.Second)) {
+		text += ", and some of them back to " + t.clockAndAge(r.Drops[n-1].Time)
+	}
 	if leftOut > 0 {
 		text += "; " + wording.Count(int(leftOut), "other drop") + " had no record"
 	}
@@ -173,7 +177,7 @@ func (t *resultText) writeNextStep() {
 	case q.Subject != "":
 		t.WriteString("If it was removed, search with --id, or with --stream and --seq.\n")
 	default:
-		t.WriteString("If it was removed long ago, search with --stream and --seq. If it may have reached no stream, search with --subject.\n")
+		t.WriteString("If it was removed, its id may be forgotten: search with --stream and --seq. If it may have reached no stream, search with --subject.\n")
 	}
 }
 

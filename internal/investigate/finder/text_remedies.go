@@ -20,21 +20,21 @@ func (t *resultText) writeRemedy(indent int, text string) {
 	}
 }
 
-// remedyForMessage returns "" unless something has happened to m that concerns all its consumers.
-func remedyForMessage(m *Message) string {
+// adviseOnReplacement returns "" unless a newer message has replaced m. That is no loss, so the advice is no remedy.
+func adviseOnReplacement(m *Message) string {
 	const noRollup = "If each message counts, publish without Nats-Rollup, or turn off the stream's allow_rollup_hdrs."
 	switch {
-	case m.Damaged:
-		return "Check the disk of the stream's server, and " + publishAgain + "."
-	case !isRolledUp(m):
+	case !m.isReplaced() || drops.IsBucket(m.Stream):
 		return ""
+	case m.RemovedBy == api.RemovedByMaxMsgsPerSubject:
+		return "If each message counts, raise max_msgs_per_subject, or give each message a subject of its own."
 	case m.Rollup != nil && m.Rollup.Scope == "all":
 		return "To replace only the messages on one subject, publish with Nats-Rollup: sub. " + noRollup
 	}
 	return noRollup
 }
 
-// remedyForConsumer returns "" unless the consumer has lost m in a way for which remedyForMessage has nothing.
+// remedyForConsumer returns "" unless the consumer has lost m in another way than by damage.
 func remedyForConsumer(m *Message, c *api.ConsumerMessageState) string {
 	ifNeeded := "If the consumer needs it, " + publishAgain + "."
 	if c.State == api.StateUnacknowledged {
@@ -47,21 +47,17 @@ func remedyForConsumer(m *Message, c *api.ConsumerMessageState) string {
 		return "Find out why the client does not acknowledge it. Unless the work was done anyway, " + publishAgain + "."
 	case c.State == api.StateTerminated:
 		return "Find out why the client has terminated it. " + ifNeeded
-	case !c.Missed || m.Removal == nil || isRolledUp(m):
+	case !c.Missed || m.Removal == nil:
 		return ""
 	}
 	x := &drops.Record{Consumer: c.Name, Detail: string(m.RemovedBy)}
 	switch m.RemovedBy {
 	case api.RemovedByMaxAge, api.RemovedByTTL:
 		return drops.Remedy(drops.Expired.String(), x) + " " + ifNeeded
-	case api.RemovedByMaxMsgs, api.RemovedByMaxBytes, api.RemovedByMaxMsgsPerSubject:
+	case api.RemovedByMaxMsgs, api.RemovedByMaxBytes:
 		return drops.Remedy(drops.StreamLimits.String(), x) + " " + ifNeeded
 	case api.RemovedByPurge, api.RemovedByDelete:
 		return ifNeeded + " The stream's deny_purge and deny_delete prevent such removals."
 	}
 	return ifNeeded
-}
-
-func isRolledUp(m *Message) bool {
-	return m.Removal != nil && m.RemovedBy == api.RemovedByRollup
 }
