@@ -72,6 +72,9 @@ func Diagnose(f *Facts) api.ConsumerSummary {
 	}
 	if s.Cause == "" {
 		s.Cause, s.Text = api.CauseHealthy, describeHealth(f)+describeSettings(f)+describeReceivers(f)
+		if failures := describeFailures(f); failures != "" {
+			s.Text = failures + upperFirst(s.Text)
+		}
 	}
 	s.Notes = listNotes(f, s.Cause)
 	s.Redacted = f.hasHidden

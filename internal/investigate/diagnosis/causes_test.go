@@ -137,3 +137,20 @@ func TestEarlierDeliveriesExcuseAFilterOnlyWhereConsumingRemoves(t *testing.T) {
 		}
 	}
 }
+
+// Refusals and terminations are no cause, but the answer begins with them and claims no progress.
+func TestFailuresComeFirst(t *testing.T) {
+	for want, f := range map[string]*Facts{
+		"2 messages have come more than once, up to 16 times, last refused 3s ago; no message has ever been acknowledged. 2 ": {
+			Unacked: 2, Delayed: 1, Repeated: 2, MostDeliveries: 16, Deliveries: 20, UnackedDeliveries: 20, LastNak: ago(3 * time.Second), IsWorkedOn: true,
+		},
+		"1 message has come more than once, up to 3 times. 1 ":            {Unacked: 1, Delayed: 1, Repeated: 1, MostDeliveries: 3, Deliveries: 4, UnackedDeliveries: 3},
+		"64 messages were terminated lately (deliveries in all: 64). No ": {Deliveries: 64, Terminated: Endings{Count: 64, At: now}},
+	} {
+		f.Config, f.Now, f.Pulls = new(api.ConsumerConfig), now, 1
+		s := Diagnose(f)
+		if !strings.HasPrefix(s.Text, want) || strings.Contains(s.Text, "progress") || Fails(&s.Diagnosis) || Verdict(&s) != "is not stuck" {
+			t.Errorf("%s: %s\nwant %s", Verdict(&s), s.Text, want)
+		}
+	}
+}

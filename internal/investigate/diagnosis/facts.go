@@ -31,6 +31,8 @@ type Facts struct {
 	Unacked       int
 	Due           int // those of Unacked that wait for a redelivery
 	MaxAckPending int // 0 if there is no limit
+	// Deliveries counts all that the consumer has made, and UnackedDeliveries at most those of Unacked. Both are 0 if unknown.
+	Deliveries, UnackedDeliveries uint64
 	// AckPendingCap is the highest max_ack_pending that the stream, the account and the server allow, or 0.
 	AckPendingCap int
 

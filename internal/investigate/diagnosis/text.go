@@ -320,6 +320,21 @@ func describeStart(f *Facts) (text, remedy string) {
 	return fmt.Sprintf("its start time is %s, in %s.", t.UTC().Format(time.RFC3339), wording.Duration(t.Sub(f.Now))), remedy
 }
 
+// describeFailures returns the sentences that come before those of describeHealth if the clients refuse or terminate messages.
+func describeFailures(f *Facts) (text string) {
+	if f.Repeated > 0 && f.Deliveries > 0 {
+		text = fmt.Sprintf("%s %s come more than once, up to %s times", countMessages(f.Repeated), choose(f.Repeated == 1, "has", "have"), wording.Thousands(f.MostDeliveries))
+		if f.LastNak.After(f.LastTimeout) {
+			text += ", last refused " + f.ago(f.LastNak)
+		}
+		text += choose(f.UnackedDeliveries == f.Deliveries, "; no message has ever been acknowledged. ", ". ")
+	}
+	if e := &f.Terminated; e.Count > 0 {
+		text += fmt.Sprintf("%s %s terminated lately (deliveries in all: %s). ", countMessages(e.Count), choose(e.Count == 1, "was", "were"), wording.Thousands(f.Deliveries))
+	}
+	return text
+}
+
 func describeHealth(f *Facts) string {
 	switch {
 	case f.isForMQTT() && !f.IsBound:
@@ -350,18 +365,12 @@ func describeEarlySilence(f *Facts) string {
 	return text + client + " It is stuck once a message has waited " + wording.Duration(StuckAfter(f.Config)) + " without progress."
 }
 
-// describeActivity returns a space and a sentence for each thing that a healthy consumer with a backlog is doing.
-func describeActivity(f *Facts) (text string) {
-	switch {
-	case f.IsWorkedOn:
-		text = " It waits for its clients to finish, and last made progress " + wording.Duration(f.Silence.Progress) + " ago."
-	case f.hasWork():
-		text = " It last made progress " + wording.Duration(f.Silence.Progress) + " ago."
+// describeActivity returns a space and a sentence about the progress of a healthy consumer with a backlog, or "".
+func describeActivity(f *Facts) string {
+	if (!f.IsWorkedOn && !f.hasWork()) || (f.Repeated > 0 && !f.LastAck.After(f.LastNak)) || f.Terminated.Count > 0 {
+		return "" // a delivery that fails is no progress to a reader
 	}
-	if n := f.Repeated; n > 0 {
-		text += " " + countMessages(n) + choose(n == 1, " has", " have") + " come more than once, and will be retried."
-	}
-	return text
+	return choose(f.IsWorkedOn, " It waits for its clients to finish, and", " It") + " last made progress " + wording.Duration(f.Silence.Progress) + " ago."
 }
 
 // describeSettings returns a space and a sentence for each setting that keeps messages, or a part of them, from a healthy consumer.

@@ -137,9 +137,11 @@ func (q *pullQueue) areHeldByPriority(c *Consumer) bool {
 
 // addPendingFacts adds the facts about the oldest unacknowledged messages.
 func (c *Consumer) addPendingFacts(f *diagnosis.Facts) {
+	f.Deliveries = c.state.State().Delivered.Consumer
 	inspected := 0
 	c.state.State().EachPending(func(p store.Pending) bool {
 		deliveries := c.countDeliveries(p.StreamSeq)
+		f.UnackedDeliveries += deliveries
 		failures := deliveries - 1
 		switch _, isQueued := c.redelivery.queued[p.StreamSeq]; {
 		case isQueued:

@@ -182,7 +182,9 @@ func writeRows(w io.Writer, name string, d *api.Diagnosis, hasRemedies bool) {
 			fmt.Fprintf(w, "\t\t%s\n", wording.Escape(remedy))
 		}
 	}
-	if d.Cause != "" {
+	if d.Cause == api.CauseHealthy && !d.IsWell() { // the word would deny the problem below it
+		write("note", d.Text, "", false)
+	} else if d.Cause != "" {
 		write(string(d.Cause), d.Text, d.Remedy, hasRemedies)
 	}
 	for _, n := range d.Notes {
