@@ -48,7 +48,8 @@ type Account struct {
 
 	exports       atomic.Pointer[[]*Export]
 	streamImports atomic.Pointer[[]*StreamImport]
-	responses     atomic.Pointer[responseTable] // created on the first request to an exported service
+	pullImports   atomic.Pointer[[]*ServiceImport] // see setPullImports
+	responses     atomic.Pointer[responseTable]    // created on the first request to an exported service
 
 	importMu       sync.Mutex // guards the field below; taken before interestMu
 	serviceImports []*ServiceImport

@@ -3,7 +3,6 @@ package core
 // This file takes a pullmsg.EndRequest through a service import. [JC-161]
 
 import (
-	"bytes"
 	"cmp"
 	"slices"
 	"time"
@@ -22,7 +21,7 @@ func (im *ServiceImport) importedPayload(m *Msg) []byte {
 		return payload
 	}
 	r, ok := pullmsg.ParseEndRequest(payload)
-	if !ok || !bytes.Contains(m.Subject, []byte(pullmsg.Infix)) {
+	if !ok || !im.importer.isPullSubject(m.Subject) {
 		return payload
 	}
 	r.Inboxes = im.From.responseTable().listCoveredReplies(im, r)

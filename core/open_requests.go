@@ -4,7 +4,6 @@ package core
 // choose the moment to close it. [C-27]
 
 import (
-	"bytes"
 	"encoding/binary"
 	"iter"
 	"strings"
@@ -12,7 +11,6 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/mono"
-	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
@@ -102,7 +100,7 @@ func (c *Conn) recordOrIntercept(m *Msg) (handled bool) {
 	r, reply := c.ensureOpenRequests(), m.Reply
 	r.remove(m.Subject)
 	r.lastPull = nil
-	if len(reply) > 0 && len(m.Subject) > len(pullmsg.Infix) && bytes.Contains(m.Subject, []byte(pullmsg.Infix)) {
+	if len(reply) > 0 && m.Account.isPullSubject(m.Subject) {
 		r.lastPull, handled = c.recordPull(&r.pulls, m.Subject, reply, m.Payload())
 		return handled
 	}

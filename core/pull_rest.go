@@ -29,8 +29,11 @@ func (p *Publisher) CheckPullRest(m *Msg) {
 }
 
 func (c *Conn) mayPull(rest *pullmsg.Rest) bool {
-	return rest != nil && c.Grant().Permissions.MayPublish([]byte(rest.Subject)) && !c.Account().IsReservedSubject([]byte(rest.Subject)) &&
-		!IsReservedReply(rest.Reply)
+	if rest == nil || IsReservedReply(rest.Reply) {
+		return false
+	}
+	acc, subj := c.Account(), []byte(rest.Subject)
+	return acc.isPullSubject(subj) && !acc.IsReservedSubject(subj) && c.Grant().Permissions.MayPublish(subj)
 }
 
 // admitPullRest returns the rest in m if the client's subscription s may continue it. Subscribers that only watch the inbox may not.

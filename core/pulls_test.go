@@ -1,6 +1,10 @@
 package core
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
+)
 
 type fakePullKeeper struct{ renewed []*Pull }
 
@@ -26,5 +30,24 @@ func TestPullAccountAllocs(t *testing.T) {
 	pullAndDeliver()
 	if n := testing.AllocsPerRun(100, pullAndDeliver); n != 0 || !inbox.HasPulls() {
 		t.Errorf("pulls allocate %v times, want 0", n)
+	}
+}
+
+// Another server can hand over a pull, but no other request. [JC-161]
+func TestOnlyPullsAreInherited(t *testing.T) {
+	c := newBench(t).join(KindClient, "A")
+	im, err := NewServiceImport(c.Broker().Account("B"), "$JS.API.CONSUMER.*.*.>", "c.*.*.>", false, new(Export))
+	if err == nil {
+		err = c.Account().SetServiceImports([]*ServiceImport{im})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for subject, want := range map[string]bool{
+		pullmsg.Prefix + "S.C": true, "c.MSG.NEXT.S.C": true, "$JS.API.STREAM.DELETE.S": false, "c.DELETE.S.C": false,
+	} {
+		if got := c.mayPull(&pullmsg.Rest{Subject: subject, Reply: []byte("in")}); got != want {
+			t.Errorf("%s: %t, want %t", subject, got, want)
+		}
 	}
 }

@@ -97,6 +97,7 @@ func (a *Account) SetServiceImports(list []*ServiceImport) error {
 		}
 	}
 	a.serviceImports = next
+	a.setPullImports(next)
 	for _, im := range next {
 		if im.sub != nil {
 			continue

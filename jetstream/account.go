@@ -59,6 +59,7 @@ func newAccount(e *Engine, ca *core.Account) *account {
 		Account: ca, Broker: e.broker, Log: e.log, Interest: &e.interest, Batches: &e.batches, Host: acc,
 		Redo:            e.redo,
 		IsUpgrading:     e.isUpgrading,
+		NumFollowed:     new(atomic.Int64),
 		ConsumerCleaner: source.NewConsumerCleaner(ca, e.broker, layout.ConsumerDeletionsFile{FS: o.FS, StoreDir: o.Dir, AccountDir: func() string { return acc.catalog.Dir() }}),
 	}
 	notice.SetHandler(ca, func(n *notice.Notice) { e.receiveNotice(ca.Name(), n) })

@@ -18,7 +18,7 @@ import (
 )
 
 // readmeScreen is the screen that the README's picture of a trace is taken from.
-var readmeScreen = screen{"readme", 1200, 1000, false}
+var readmeScreen = screen{"readme", 1200, 1060, false}
 
 // overviewScreen ends below the charts of the live page's overview.
 var overviewScreen = screen{"readme", 1200, 806, false}
@@ -39,7 +39,7 @@ func TestReadmePictures(t *testing.T) {
 	b.saveSmallScreenshot(filepath.Join(dir, "trace-page.png"))
 	b.openLive(startDemo(t, ""), "", overviewScreen)
 	b.awaitChartPoints(60)
-	b.await(`/slowly/.test(text("#findings"))`)
+	b.await(`/Drops on/.test(text("#findings"))`)
 	b.saveSmallScreenshot(filepath.Join(dir, "live-page.png"))
 	b.click(`nav [href$="traces"]`)
 	b.await(`all("#traces tr").find(row => /archive has not pulled/.test(row.innerText))?.querySelector("a").dispatchEvent(new MouseEvent("click"))`)

@@ -138,7 +138,7 @@ func TestOfflineSessionIsNamed(t *testing.T) {
 	awaitCommand(t, srv, "a", "find --subject plant.cmd", `client "pump"`, "MQTT session was offline", "Remedy: Publish and subscribe with QoS 1")
 
 	harness.Request(t, connectNamed(t, srv, "control"), "$MQTT.pub.plant.cmd", "start")
-	if got := harness.ConnectDevice(t, srv, harness.MQTTOptions{ID: "pump", Resume: true, User: "a", Password: "a"}).Next(); string(got.Payload) != "start" {
+	if got := harness.ConnectDevice(t, srv, harness.MQTTOptions{ID: "pump", Resume: true, User: "a", Password: "a"}).Next(); got.Payload != "start" {
 		t.Errorf("the session has kept %+v", got)
 	}
 }
@@ -156,7 +156,7 @@ func TestReplacedDeviceIsNamed(t *testing.T) {
 	pump := connect("pump-1").Subscribe("plant/cmd", 0)
 	connect("pump-2")
 	harness.Publish(t, connectNamed(t, srv, "control"), "plant.cmd", "start")
-	if got := pump.Next(); string(got.Payload) != "start" {
+	if got := pump.Next(); got.Payload != "start" {
 		t.Errorf("the device has got %+v", got)
 	}
 }

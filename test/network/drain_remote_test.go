@@ -21,6 +21,8 @@ const withImportedAPI = `system_account: SYS
 		APP {jetstream: enabled, users: [{user: app, password: x}], exports: [{service: "$JS.API.>", response_type: stream}, {service: "$JS.ACK.>"}]}
 		OTHER {users: [{user: other, password: x}], imports: [
 			{service: {account: APP, subject: "$JS.API.>"}, to: "X.API.>"}, {service: {account: APP, subject: "$JS.ACK.>"}}
+			{service: {account: APP, subject: "$JS.API.CONSUMER.MSG.NEXT.S.*"}, to: "next.*"}
+			{service: {account: APP, subject: "$JS.API.CONSUMER.*.NEXT.>"}, to: "consumer.*.>"}
 		]}
 		SYS {}
 	}` + "\n"

@@ -276,6 +276,22 @@ func TestPullIsCountedAsTheConsumerReadsIt(t *testing.T) {
 	}
 }
 
+// [JC-143] [JC-161]
+func TestPullThroughRenamingImportStaysOpen(t *testing.T) {
+	for _, subject := range []string{"next.C", "consumer.MSG.S.C"} {
+		t.Run(subject, func(t *testing.T) {
+			forEachLoss(t, func(t *testing.T, _ *node, nc *nats.Conn, publish func(int), lose func()) {
+				publish(2)
+				b := newInbox(t, nc, nats.NewInbox())
+				b.send(subject, "5").expectOnly(1, 2)
+				lose()
+				publish(10)
+				b.expectOnly(3, 5)
+			})
+		})
+	}
+}
+
 // [JC-143]
 func TestLargestPullKeepsItsCounts(t *testing.T) {
 	forEachLoss(t, func(t *testing.T, _ *node, nc *nats.Conn, publish func(int), lose func()) {

@@ -126,7 +126,8 @@ func (a Rest) AddTo(header []byte) []byte {
 	return fmt.Appendf(nil, "%s%s: %s\r\n\r\n", bytes.TrimSuffix(header, []byte("\r\n")), restHeader, text)
 }
 
-// DecodeRest returns the rest in the header of a status for the given reply subject, or nil if it has no valid one.
+// DecodeRest returns the rest in the header of a status for the given reply subject, or nil if it has no valid one. Only the
+// account's imports tell whether its subject is that of a pull, so the caller must check that.
 func DecodeRest(reply, header []byte) *Rest {
 	r := new(Rest)
 	err := json.Unmarshal(protocol.HeaderValue(header, restHeader), r)
@@ -134,7 +135,7 @@ func DecodeRest(reply, header []byte) *Rest {
 	if err != nil || !hasValidCounts || !bytes.Equal(r.Reply, reply) {
 		return nil
 	}
-	if !bytes.Contains([]byte(r.Subject), []byte(Infix)) || !subject.ValidLiteral(r.Subject) {
+	if !subject.ValidLiteral(r.Subject) {
 		return nil
 	}
 	return r

@@ -93,11 +93,10 @@ func TestDecodeRest(t *testing.T) {
 		t.Errorf("%+v became %+v", valid, got)
 	}
 	for name, change := range map[string]func(*Rest){
-		"other inbox":   func(r *Rest) { r.Reply = []byte("out") },
-		"other request": func(r *Rest) { r.Subject = "$JS.API.STREAM.DELETE.S" },
-		"wildcard":      func(r *Rest) { r.Subject = Prefix + "S.*" },
-		"no messages":   func(r *Rest) { r.Request.Batch = 0 },
-		"no window":     func(r *Rest) { r.Window = Size{} },
+		"other inbox": func(r *Rest) { r.Reply = []byte("out") },
+		"wildcard":    func(r *Rest) { r.Subject = Prefix + "S.*" },
+		"no messages": func(r *Rest) { r.Request.Batch = 0 },
+		"no window":   func(r *Rest) { r.Window = Size{} },
 	} {
 		rest := valid
 		change(&rest)

@@ -131,9 +131,9 @@ type Env struct {
 	predecessors  predecessors
 }
 
-func (e *Env) noteOutcome() {
-	if e.OutcomesChanged != nil {
-		e.OutcomesChanged()
+func (env *Env) noteOutcome() {
+	if env.OutcomesChanged != nil {
+		env.OutcomesChanged()
 	}
 }
 

@@ -21,13 +21,12 @@ type Env struct {
 	Log             core.Logger
 	Interest        *consumer.InterestNotifier // tracks subscribers for the push consumers of all streams
 	Batches         *OpenBatches               // counts the open batches of all streams
+	NumFollowed     *atomic.Int64              // counts the messages that the account's streams follow
 	ConsumerCleaner *source.ConsumerCleaner    // shared by the account's mirrors and sources
 	Redo            *redo.Log                  // lets the stores of all streams share syncs; may be nil
 	Host            Host
 	// OnHalt, if not nil, is called when a panic has stopped an unreplicated stream. It must not block.
 	OnHalt func(s *Stream)
-
-	numFollowed atomic.Int64 // the messages that these streams follow
 	// OnConfigChange, if not nil, is called after the result of s.Config has changed. It must not wait for the stream.
 	OnConfigChange func(s *Stream)
 	// IsUpgrading reports whether a server of the last release may become the leader of a replicated stream. It may be nil.

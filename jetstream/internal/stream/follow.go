@@ -89,7 +89,7 @@ func (f *messageFollower) start(seq uint64, subj string, requests []followReques
 }
 
 func (f *messageFollower) isFull() bool {
-	return len(f.messages) >= maxFollowedInStream || f.stream.Env.numFollowed.Load() >= maxFollowedInAccount
+	return len(f.messages) >= maxFollowedInStream || f.stream.Env.NumFollowed.Load() >= maxFollowedInAccount
 }
 
 // addReaders accepts the requests whose destinations have a subscriber, and reports whether there is one.
@@ -115,7 +115,7 @@ func (f *messageFollower) addReaders(m *followedMessage, requests []followReques
 func (f *messageFollower) add(m *followedMessage) {
 	s := f.stream
 	f.messages = slices.Insert(f.messages, f.search(m.seq), m)
-	s.Env.numFollowed.Add(1)
+	s.Env.NumFollowed.Add(1)
 	s.consumerEnv.Follower = f
 	if !f.timer.IsSet() {
 		f.timer.Fire = f.check
@@ -228,7 +228,7 @@ func (f *messageFollower) endReaders(m *followedMessage, reason string, isEnding
 	}
 	i := f.search(m.seq)
 	f.messages = slices.Delete(f.messages, i, i+1)
-	s.Env.numFollowed.Add(-1)
+	s.Env.NumFollowed.Add(-1)
 	if len(f.messages) == 0 {
 		f.messages, s.consumerEnv.Follower = nil, nil
 	}

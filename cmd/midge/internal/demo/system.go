@@ -135,7 +135,7 @@ type System struct {
 	clients    []*nats.Conn
 	workers    []jetstream.ConsumeContext
 	archive    jetstream.Consumer // see idleConsumer; nil before startConsumers
-	goroutines group.Group // reads the messages of device
+	goroutines group.Group        // reads the messages of device
 }
 
 // String describes the client in one line, for the introduction that the demo prints.
