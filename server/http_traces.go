@@ -39,31 +39,44 @@ func (s *Server) WatchTraces(receive func(account string, body []byte, encoding 
 }
 
 // WatchSamples calls receive with the result for each message that any server traces because of its trace.sample option,
-// and with the lifecycle events of those messages, which [trace.ParseLife] recognizes,
 // until stop is called. The receive function may be called concurrently, must return quickly, and must not retain its
 // argument. WatchSamples is meant for HTTP handlers in other midge packages. [D-26]
 func (s *Server) WatchSamples(receive func(result []byte)) (stop func(), err error) {
+	return s.receiveFromWatches(watch.SampleSubject, receive)
+}
+
+// FollowSamples is like WatchSamples, but also asks streams to follow those messages. It passes their lifecycle events to
+// receive too; [trace.ParseLife] recognizes them. [D-42]
+func (s *Server) FollowSamples(receive func(resultOrEvent []byte)) (stop func(), err error) {
+	stopResults, err := s.WatchSamples(receive)
+	if err != nil {
+		return nil, err
+	}
+	stopEvents, err := s.receiveFromWatches(watch.LifePrefix+"*", receive)
+	if err != nil {
+		stopResults()
+		return nil, err
+	}
+	return func() {
+		stopResults()
+		stopEvents()
+	}, nil
+}
+
+// receiveFromWatches passes the payloads on a subject of the system account to receive.
+func (s *Server) receiveFromWatches(subj string, receive func([]byte)) (stop func(), err error) {
 	acc := s.systemAccount()
 	if acc == nil {
 		return nil, errNoSurvey
 	}
-	handle := func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+	sub, err := acc.AddHandler(subj, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		receive(m.Payload())
 		return true
-	}
-	results, err := acc.AddHandler(watch.SampleSubject, "", handle)
+	})
 	if err != nil {
 		return nil, fmt.Errorf("results of standing watches: %w", err)
 	}
-	events, err := acc.AddHandler(watch.LifePrefix+"*", "", handle)
-	if err != nil {
-		acc.RemoveHandler(results)
-		return nil, fmt.Errorf("events of standing watches: %w", err)
-	}
-	return func() {
-		acc.RemoveHandler(results)
-		acc.RemoveHandler(events)
-	}, nil
+	return func() { acc.RemoveHandler(sub) }, nil
 }
 
 // OpenTraceInbox lets the in-process client with connection id cid use subjects that match inbox+".*" as trace

@@ -13,7 +13,7 @@ func addLivePage(srv *server.Server, o *conf.Options) {
 	source := func(receive func(page string, response []byte)) (livepage.MonitorPoller, error) {
 		return srv.NewSurvey(receive)
 	}
-	system := livepage.System{StartSurvey: source, Watch: srv.WatchTraces, WatchSamples: srv.WatchSamples, Trace: pageTracer{srv}.trace}
+	system := livepage.System{StartSurvey: source, Watch: srv.WatchTraces, WatchSamples: srv.FollowSamples, Trace: pageTracer{srv}.trace}
 	for path, h := range livepage.Handlers(cmp.Or(o.HTTPHost, o.Host), system) {
 		srv.HandleHTTP(path, h)
 	}

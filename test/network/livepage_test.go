@@ -24,7 +24,7 @@ type livePage struct {
 
 func (n *node) newLivePage() livePage {
 	survey := func(receive func(string, []byte)) (livepage.MonitorPoller, error) { return n.server.NewSurvey(receive) }
-	system := livepage.System{StartSurvey: survey, Watch: n.server.WatchTraces, WatchSamples: n.server.WatchSamples}
+	system := livepage.System{StartSurvey: survey, Watch: n.server.WatchTraces, WatchSamples: n.server.FollowSamples}
 	return livePage{n.t, livepage.Handlers(n.ip, system)["/ui/events"]}
 }
 

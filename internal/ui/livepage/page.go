@@ -33,7 +33,8 @@ type NewMonitorPollerFunc func(receive func(page string, body []byte)) (MonitorP
 // called.
 type TraceWatcher func(receive func(account string, body []byte, encoding string)) (stop func(), err error)
 
-// SampleWatcher calls receive with each result of the standing watches, a watch.Result in JSON, until stop is called.
+// SampleWatcher calls receive with each result of the standing watches, a watch.Result in JSON, and with the lifecycle
+// events of their messages, until stop is called.
 // The receive function does not retain its argument. [D-26]
 type SampleWatcher func(receive func(result []byte)) (stop func(), err error)
 
