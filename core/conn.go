@@ -52,6 +52,7 @@ type Conn struct {
 	grant               atomic.Pointer[Grant]
 	grantVersion        atomic.Uint64 // incremented whenever grant is replaced
 	writeDeadline       atomic.Int64  // nanoseconds; 0 means none
+	isEncrypted         atomic.Bool   // whether the transport uses TLS
 	retriesWrites       atomic.Bool   // whether a write that made progress is retried after a timeout
 	drainDeadline       mono.Atomic   // deadline for the last writes; 0 until closing
 	maxPayload          atomic.Int64  // bytes; negative for unlimited
@@ -139,6 +140,8 @@ func (c *Conn) SetTransport(nc net.Conn) {
 
 func (c *Conn) setTransport(nc net.Conn) {
 	c.nc, c.tryWriter = nc, netx.NewTryWriter(nc)
+	_, isEncrypted := netx.FindTLSConn(nc)
+	c.isEncrypted.Store(isEncrypted)
 	if c.valve != nil && c.tryWriter != nil {
 		c.tryWriter = c.valve.WrapWriter(c.tryWriter)
 	}

@@ -11,6 +11,10 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
+// maxEncryptedReceivers is the most receivers of a batch for which the publisher's goroutine encrypts. With more, their writer
+// goroutines are faster: they use the other cores, and each write carries the output of several batches.
+const maxEncryptedReceivers = 16
+
 // flush flushes the connections for which the current batch has queued data.
 func (p *Publisher) flush() {
 	if p.flusher != nil {
@@ -27,9 +31,14 @@ func (p *Publisher) flush() {
 		}
 		p.toFlush[0] = nil
 	default:
+		isWide := len(p.toFlush) > maxEncryptedReceivers
 		for i, c := range p.toFlush {
 			p.toFlush[i] = nil
-			p.flushFanOutReceiver(c)
+			if isWide && c.isEncrypted.Load() {
+				c.flush(false, p.BatchStart())
+			} else {
+				p.flushFanOutReceiver(c)
+			}
 		}
 	}
 	p.toFlush = p.toFlush[:0]
