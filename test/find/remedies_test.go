@@ -225,3 +225,48 @@ func expectRemedy(t *testing.T, text string, parts ...string) {
 	}
 	expectText(t, remedy, parts...)
 }
+
+// A replaced value is no loss. Whoever wants each message follows the advice, and the next one then stays. [I-26]
+func TestAdviceOnReplacementWorks(t *testing.T) {
+	t.Parallel()
+	type config = jetstream.StreamConfig
+	s := startSystem(t, 1, "")
+	for name, c := range map[string]struct {
+		stream  config
+		replace func(*incident)
+		advice  string
+		apply   func(*incident)
+	}{
+		"per_subject": {
+			config{MaxMsgsPerSubject: 1}, func(x *incident) { x.send("later") }, "If each message counts, raise max_msgs_per_subject",
+			func(x *incident) { x.update(func(c *config) { c.MaxMsgsPerSubject = 10 }); x.send("latest") },
+		},
+		"rollup_all": {
+			config{AllowRollup: true}, func(x *incident) { x.publish(x.t, x.name+".b", "", "Nats-Rollup", "all") },
+			"To replace only the messages on one subject, publish with Nats-Rollup: sub",
+			func(x *incident) { x.publish(x.t, x.name+".b", "", "Nats-Rollup", "sub") },
+		},
+		"rollup_sub": {
+			config{AllowRollup: true}, func(x *incident) { x.send("later", "Nats-Rollup", "sub") }, "turn off the stream's allow_rollup_hdrs",
+			func(x *incident) {
+				x.update(func(c *config) { c.AllowRollup = false })
+				x.publishRefused(x.t, x.subject(), "another", 1, "Nats-Rollup", "sub")
+			},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			x := &incident{system: s, t: t, name: name, config: c.stream}
+			x.config.Name = name
+			x.stream = s.createStream(t, x.config)
+			x.config = x.stream.CachedInfo().Config
+			createConsumer(t, x.stream, jetstream.ConsumerConfig{Durable: "C"})
+			x.send(name)
+			c.replace(x)
+			expectText(t, s.run(t, 0, "--stream", name, "--seq", "1").Stdout(), c.advice)
+
+			x.sendAgain()
+			c.apply(x)
+			must[*jetstream.RawStreamMsg](t)(x.stream.GetMsg(t.Context(), 3))
+		})
+	}
+}
