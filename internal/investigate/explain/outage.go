@@ -17,6 +17,8 @@ type Outage struct {
 	Remedy string `json:"remedy"`
 	// IsConfigured is set if the server keeps dialing the other. Otherwise it has lately refused the other, which may be meant.
 	IsConfigured bool `json:"configured,omitempty"`
+	// LostLeafnode is the name of a leafnode that has disconnected. Only earlier releases report that as an outage.
+	LostLeafnode string `json:"lost_leafnode,omitempty"`
 }
 
 // mayConcern reports whether the outage may have to do with the message. [I-56]
@@ -24,7 +26,7 @@ func (a *Answer) mayConcern(o *Outage) bool {
 	if a.isBehindLostLink || a.Verdict == Delivered { // the outage may say why that link stays down, or hide further subscribers
 		return o.IsConfigured
 	}
-	return !a.hasKnownCause()
+	return o.LostLeafnode == "" && !a.hasKnownCause()
 }
 
 // NoteOutages adds notes for the outages of the servers that were asked.
