@@ -38,7 +38,8 @@ func redactConnect(b *core.Broker, arg []byte) string {
 // which is taken from o.
 func isCredential(b *core.Broker, key string, o *protocol.Connect) bool {
 	// Fold the key's case as encoding/json does when it matches keys to fields.
-	switch key = strings.ToLower(strings.ToUpper(key)); key {
+	key = strings.ToLower(strings.ToUpper(key))
+	switch key {
 	case "jwt", "sig", "proxy_sig":
 		return true
 	case "headers": // looks secret to redact.IsSecretName, but is a flag

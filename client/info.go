@@ -25,7 +25,8 @@ func (c *Conn) newInfo() *infoLine {
 	i.MaxPayload = c.conn.MaxPayload()
 	i.ClientID = c.conn.ID()
 	// Behind a proxy, the client's IP address is not known until the PROXY header has been read. [V-20]
-	if i.ClientIP = ""; c.proxy == nil || c.proxy.HeaderDone() {
+	i.ClientIP = ""
+	if c.proxy == nil || c.proxy.HeaderDone() {
 		i.ClientIP, _ = c.conn.RemoteHost()
 	}
 	i.Nonce = c.conn.Nonce()

@@ -58,7 +58,8 @@ func (c *Conn) HandleParseError(err error, p *protocol.Parser) {
 	if !traced || h.OriginAccount != "" || !trace.Wanted(p.Wire, acc.Tracing() != nil) {
 		return
 	}
-	if t := acc.Tracing(); h.External {
+	t := acc.Tracing()
+	if h.External {
 		if t == nil || !core.ShouldSample(t.Sampling) {
 			return
 		}

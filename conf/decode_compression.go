@@ -41,7 +41,8 @@ func compressionOption[T any](parts func(*T) (mode *string, rtt *[]time.Duration
 func (d *decoder) decodeCompressionMode(f *field, mode *string, onMode string) {
 	switch v := f.Node.Value.(type) {
 	case bool:
-		if *mode = "off"; v {
+		*mode = "off"
+		if v {
 			*mode = onMode
 		}
 	case string:

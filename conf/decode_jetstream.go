@@ -32,7 +32,8 @@ func init() {
 		"key": func(d *decoder, j *J, f *field) {
 			if v, ok := typedValue[string](d, f); ok {
 				// Reject an empty encryption key. It may be an accident, such as an unset environment variable.
-				if j.JetStreamKey = v; v == "" {
+				j.JetStreamKey = v
+				if v == "" {
 					d.fail(f.Pos, "%q is empty: streams would be stored unencrypted; set a key, or remove the option", f.Key)
 				}
 			}

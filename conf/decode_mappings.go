@@ -116,7 +116,8 @@ func (d *decoder) checkMapping(m *Mapping, at position) {
 			return
 		}
 		seen[k] = true
-		if total[dest.Cluster] += int(dest.Weight); total[dest.Cluster] > 100 {
+		total[dest.Cluster] += int(dest.Weight)
+		if total[dest.Cluster] > 100 {
 			fail("total weight needs to be <= 100")
 			return
 		}

@@ -66,7 +66,8 @@ func decodeOCSPCache(d *decoder, o *Options, f *field) {
 	decodeBoolOrMap(d, f, c, set, optionDecoders[C]{
 		"type": func(d *decoder, c *C, f *field) {
 			stringOption(func(c *C) *string { return &c.Type })(d, c, f)
-			if c.Type = strings.ToLower(c.Type); c.Type != OCSPCacheLocal && c.Type != OCSPCacheNone {
+			c.Type = strings.ToLower(c.Type)
+			if c.Type != OCSPCacheLocal && c.Type != OCSPCacheNone {
 				d.fail(f.Pos, "error parsing OCSP peer cache config, unknown type [%s]: use local or none", c.Type)
 			}
 		},
@@ -95,7 +96,8 @@ func decodeOCSPMode(d *decoder, c *OCSPConfig, f *field) {
 	if !ok {
 		return
 	}
-	if c.Mode, ok = modes[strings.ToLower(name)]; !ok {
+	c.Mode, ok = modes[strings.ToLower(name)]
+	if !ok {
 		d.fail(f.Pos, "error parsing ocsp config: unsupported ocsp mode %q: use auto, always, must or never", name)
 	}
 }

@@ -10,7 +10,8 @@ func TestMQTTTimeoutDefaults(t *testing.T) {
 	o := &Options{TLSConfig: &tls.Config{}, MQTT: MQTTOpts{Port: 8883, TLSConfig: &tls.Config{}}}
 	o.SetDefaults()
 	o = o.Clone()
-	if o.SetDefaults(); o.MQTTConnectTimeout() != 30 || o.MQTT.TLSTimeout != 30 || o.AuthTimeout != 3 {
+	o.SetDefaults()
+	if o.MQTTConnectTimeout() != 30 || o.MQTT.TLSTimeout != 30 || o.AuthTimeout != 3 {
 		t.Errorf("CONNECT %v, TLS %v, NATS clients %v", o.MQTTConnectTimeout(), o.MQTT.TLSTimeout, o.AuthTimeout)
 	}
 	for text, want := range map[string]float64{

@@ -65,7 +65,8 @@ func (c *importChecker) checkExport(e *Export) {
 // tokenAt returns the n-th token of subj, counting from 1, or "" if subj has fewer than n tokens.
 func tokenAt(subj string, n int) string {
 	for token := range subject.Tokens(subj) {
-		if n--; n == 0 {
+		n--
+		if n == 0 {
 			return token
 		}
 	}

@@ -31,7 +31,8 @@ func (c *ClusterOpts) Listen(s string) error {
 	if err != nil {
 		return errors.New("missing port in address")
 	}
-	if c.Port, err = strconv.Atoi(port); err != nil || c.Port == 0 || c.Port < -1 || c.Port > 65535 {
+	c.Port, err = strconv.Atoi(port)
+	if err != nil || c.Port == 0 || c.Port < -1 || c.Port > 65535 {
 		return fmt.Errorf("could not parse port %q", port)
 	}
 	c.Host = host

@@ -217,7 +217,8 @@ func TestStoreSizeOfZero(t *testing.T) {
 	if len(report.Warnings) > 0 || len(report.Notes) != 1 || !strings.Contains(report.Notes[0].Text, "set a size or remove the option") {
 		t.Errorf("the report is %+v", report)
 	}
-	if o.JetStreamMaxMemory = 1 << 20; o.HasNoMemoryStore() {
+	o.JetStreamMaxMemory = 1 << 20
+	if o.HasNoMemoryStore() {
 		t.Error("a program cannot raise the size")
 	}
 }

@@ -36,7 +36,8 @@ func TestMsgTraceMistakes(t *testing.T) {
 		o, _, err := Parse("accounts { A { users: [{user: alice, password: p}] } }\n"+text, "t.conf")
 		if err == nil {
 			o.SetDefaults()
-			if err = o.Validate(); err == nil {
+			err = o.Validate()
+			if err == nil {
 				err = &Errors{o.Unused()}
 			}
 		}

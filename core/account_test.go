@@ -23,7 +23,8 @@ func TestActiveAccountsHaveAClientOrALeafnode(t *testing.T) {
 		{func() { one.removeConn(client) }, 1},
 		{func() { other.removeConn(otherClient) }, 0},
 	} {
-		if step.do(); b.NumActiveAccounts() != step.want {
+		step.do()
+		if b.NumActiveAccounts() != step.want {
 			t.Fatalf("after step %d, %d accounts are active, want %d", i, b.NumActiveAccounts(), step.want)
 		}
 	}

@@ -92,7 +92,8 @@ func (p *Publisher) ReportDeniedSubject(m *Msg) *protocol.Error {
 
 // ReportDeniedReply is like ReportDeniedSubject, for the reply subject.
 func (p *Publisher) ReportDeniedReply(m *Msg) *protocol.Error {
-	if p.recordIfResponse(m); m.Trace != nil {
+	p.recordIfResponse(m)
+	if m.Trace != nil {
 		m.Trace.Fail(trace.ReplyDenied(string(m.Reply)))
 	}
 	p.broker.log.Errorf("%s - Publish Violation - Reply %q", p.conn, m.Reply)

@@ -104,7 +104,8 @@ func (b *Broker) NewConn(nc net.Conn, kind Kind, peer Peer) *Conn {
 	c.kind.Store(uint32(kind))
 	c.retriesWrites.Store(kind.IsLink())
 	c.startWriter = c.writeLoop
-	if c.mqtt, _ = peer.(MQTTPeer); c.mqtt != nil {
+	c.mqtt, _ = peer.(MQTTPeer)
+	if c.mqtt != nil {
 		c.inputEnded = make(chan struct{})
 	}
 	c.publisher.init(b, c, kind)

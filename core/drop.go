@@ -113,7 +113,8 @@ func (p *Publisher) RecordTooLargeDrop(acc *Account, subject, header []byte) {
 	if acc != nil && acc.MayBeWatched(m.Subject) {
 		p.conn.RecordIfWatched(m)
 	}
-	if p.recordIfResponse(m); m.Trace != nil {
+	p.recordIfResponse(m)
+	if m.Trace != nil {
 		m.Trace.Fail(trace.MaxPayload)
 	}
 	m.SetContent(header, nil)
@@ -153,7 +154,8 @@ func (m *Msg) asDelivery() *Msg {
 // locateDelivery sets the stored subject of x from the delivery m, and the stream, consumer and sequence from its ack subject,
 // unless they are another account's. The subject and the stream decide who may see the message's ids. [I-3] [I-30]
 func locateDelivery(x *drops.Record, m *Msg) {
-	if x.StoredSubject = string(m.DeliverSubject); m.crossedAccount {
+	x.StoredSubject = string(m.DeliverSubject)
+	if m.crossedAccount {
 		return
 	}
 	names, numbers := SplitAckSubject(TrimGatewayPrefix(m.Reply))

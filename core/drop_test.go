@@ -140,7 +140,8 @@ func TestForwardedServerEventsAreNoDrops(t *testing.T) {
 		route.pub(subj, "")
 	}
 	counts := make(map[string]int64)
-	if route.Account().Drops().AddCountsTo(counts); counts["no_interest"] != 1 {
+	route.Account().Drops().AddCountsTo(counts)
+	if counts["no_interest"] != 1 {
 		t.Errorf("dropped %v, want one message", counts)
 	}
 }

@@ -105,10 +105,12 @@ func decodeEnvelope(name []byte) (e envelope) {
 		if !ok {
 			return unreadable
 		}
-		switch b = rest; {
+		b = rest
+		switch {
 		case len(value) == 0:
 		case tag == tagIntent:
-			if e.intent = PublishIntent(value[0]); e.intent >= intentCount || e.intent == IntentServer {
+			e.intent = PublishIntent(value[0])
+			if e.intent >= intentCount || e.intent == IntentServer {
 				e.intent = unreadable.intent
 			}
 		case tag == tagPosition && len(value) > positionBytes && positionRole(value[0]).isValid():

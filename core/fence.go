@@ -171,7 +171,8 @@ func (p *pinger) addFenceLocked(w pendingPing) {
 func (p *pinger) removeFenceLocked(w pendingPing) {
 	if w.relayedFor == nil {
 		var oldest fenceID
-		if p.ownFences = p.ownFences[1:]; len(p.ownFences) > 0 {
+		p.ownFences = p.ownFences[1:]
+		if len(p.ownFences) > 0 {
 			oldest = p.ownFences[0]
 		}
 		p.oldestFence.Store(uint64(oldest))

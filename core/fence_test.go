@@ -75,7 +75,8 @@ func TestFenceCoversTheLinksOfItsScope(t *testing.T) {
 			if !b.joinLink(kind).receiveOnLink() || !b.join(KindClient, "A").pub("a", "") {
 				t.Errorf("scope %d, %v: the message of a later link or a client is refused", scope, kind)
 			}
-			if link.HandlePong(); !link.receiveOnLink() {
+			link.HandlePong()
+			if !link.receiveOnLink() {
 				t.Errorf("scope %d, %v: refused after the PONG", scope, kind)
 			}
 		}

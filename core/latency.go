@@ -76,7 +76,8 @@ func (im *ServiceImport) startLatencyMeasurement(p *Publisher, n, m *Msg) *Laten
 	var header []HeaderField
 	switch {
 	case l.Sampling == 0:
-		if header = FindSamplingHeaders(m.Header()); header == nil {
+		header = FindSamplingHeaders(m.Header())
+		if header == nil {
 			return nil
 		}
 	case l.Sampling < 100 && int(p.random.Uint64()%100) >= l.Sampling:
@@ -174,7 +175,8 @@ func (a *pendingLatencyReplies) Add(reply []byte) {
 func (a *pendingLatencyReplies) Remove(reply []byte) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.replies[string(reply)]--; a.replies[string(reply)] <= 0 {
+	a.replies[string(reply)]--
+	if a.replies[string(reply)] <= 0 {
 		delete(a.replies, string(reply))
 	}
 	a.nonEmpty.Store(len(a.replies) > 0)

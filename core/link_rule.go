@@ -158,7 +158,8 @@ func (a *Account) someLeafnodes(n int) (list []*Conn) {
 	a.connMu.Lock()
 	defer a.connMu.Unlock()
 	for c := range a.leafnodes {
-		if list = append(list, c); len(list) == n {
+		list = append(list, c)
+		if len(list) == n {
 			break
 		}
 	}

@@ -64,7 +64,8 @@ func tokensMatch(subj, pattern []string) bool {
 
 // count records a delivery to s.
 func (m *model) count(s *modelSub) {
-	if s.delivered++; s.delivered == s.limit {
+	s.delivered++
+	if s.delivered == s.limit {
 		m.remove(s)
 	}
 }
@@ -118,7 +119,8 @@ func (w *modelRunner) unsubscribe(conn int) {
 	sid, max := fmt.Sprint(w.r.IntN(12)), w.r.IntN(6)
 	w.members[conn].UnsubscribeSID([]byte(sid), uint64(max))
 	if s := w.model.find(conn, sid); s != nil {
-		if s.limit = max; s.delivered >= max {
+		s.limit = max
+		if s.delivered >= max {
 			w.model.remove(s)
 		}
 	}

@@ -23,7 +23,8 @@ func TestSlowConsumersShareBudget(t *testing.T) {
 					continue
 				}
 				o.appendLocked(randomData[:64<<10])
-				if peak = max(peak, outboundBudget.Used()); o.pendingBytes > o.maxPending {
+				peak = max(peak, outboundBudget.Used())
+				if o.pendingBytes > o.maxPending {
 					o.flags |= outClosed
 					o.discardLocked()
 					open--

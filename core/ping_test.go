@@ -235,7 +235,8 @@ func TestReadLoopCloses(t *testing.T) {
 			}
 			l.end()
 			reason, _ := l.conn.Closed()
-			if got += reason.String(); got != want {
+			got += reason.String()
+			if got != want {
 				t.Errorf("%q: %q, want %q", input, got, want)
 			}
 			if fmt.Sprint(l.peer.closed) != fmt.Sprint([]protocol.CloseReason{reason}) {
@@ -284,7 +285,8 @@ func TestAwaitRoutes(t *testing.T) {
 				time.AfterFunc(time.Duration(i+1)*time.Second, f)
 			}
 			start := time.Now()
-			if l.conn.broker.PingRoutesAndWait(time.Minute); time.Since(start) != want {
+			l.conn.broker.PingRoutesAndWait(time.Minute)
+			if time.Since(start) != want {
 				t.Errorf("it waits for %v, want %v", time.Since(start), want)
 			}
 		}

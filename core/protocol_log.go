@@ -62,7 +62,8 @@ func (p *Publisher) logInternalMsg(m *Msg) {
 // [C-23]
 func (t *ProtocolLog) LogPayload(log Logger, who any, direction string, body []byte, hdrLen int) {
 	if t.HeadersOnly {
-		if body = body[:hdrLen]; len(body) == 0 {
+		body = body[:hdrLen]
+		if len(body) == 0 {
 			return
 		}
 	}

@@ -60,7 +60,8 @@ func (p *Publisher) deliverToQueueGroup(members []*Subscription, m *Msg) bool {
 		if p.tryQueueMember(members[at], m) {
 			return true
 		}
-		if at++; at == n {
+		at++
+		if at == n {
 			at = 0
 		}
 	}
@@ -107,7 +108,8 @@ func (p *Publisher) tryWeightedMembers(g *sublist.Group[*Subscription], m *Msg, 
 		}
 	}
 	if total > 0 {
-		if served, here = p.tryQueueMembersFrom(g, m, first, p.drawMember(g, m, total, false), false); served {
+		served, here = p.tryQueueMembersFrom(g, m, first, p.drawMember(g, m, total, false), false)
+		if served {
 			return served, here
 		}
 	}
@@ -162,7 +164,8 @@ func (p *Publisher) redirectQueueMessage(g *sublist.Group[*Subscription], m *Msg
 			total = 0
 		}
 		n := int(sub.weight.Load())
-		if total += n; p.randomBelow(total) < n {
+		total += n
+		if p.randomBelow(total) < n {
 			chosen = sub
 		}
 	}
@@ -200,7 +203,8 @@ func (p *Publisher) tryQueueMembersFrom(g *sublist.Group[*Subscription], m *Msg,
 		if !p.isEligibleMember(sub, m) || sub.isLastResort() != lastResort {
 			continue
 		}
-		if draw -= int(sub.weight.Load()); draw < 0 {
+		draw -= int(sub.weight.Load())
+		if draw < 0 {
 			start = i
 			break
 		}

@@ -247,7 +247,8 @@ func (r *privateReceivers) keepMembers(groups []sublist.Group[*Subscription]) []
 	}
 	var kept []sublist.Group[*Subscription]
 	for _, g := range groups {
-		if g.Members = slices.DeleteFunc(slices.Clone(g.Members), isUsers); len(g.Members) > 0 {
+		g.Members = slices.DeleteFunc(slices.Clone(g.Members), isUsers)
+		if len(g.Members) > 0 {
 			kept = append(kept, g)
 		}
 	}

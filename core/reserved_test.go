@@ -56,7 +56,8 @@ func TestOwnMessagesReachByIntent(t *testing.T) {
 		var got []PublishIntent
 		for _, intent := range all {
 			arrived = false
-			if p.PublishWithIntent(intent, acc, []byte(c.subject), nil, nil, nil); arrived {
+			p.PublishWithIntent(intent, acc, []byte(c.subject), nil, nil, nil)
+			if arrived {
 				got = append(got, intent)
 			}
 		}

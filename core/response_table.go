@@ -205,7 +205,8 @@ func (t *responseTable) expireWithin(id token.Token, d time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if r := t.findLocked(id); r != nil {
-		if r.expires = min(r.expires, now+d); r.expires < t.timerDue {
+		r.expires = min(r.expires, now+d)
+		if r.expires < t.timerDue {
 			t.setTimerLocked(now, r.expires)
 		}
 	}

@@ -47,7 +47,8 @@ func NewServiceImport(exporter *Account, subj, localSubj string, share bool, exp
 	if err != nil {
 		return nil, fmt.Errorf("failed to create mapping transform for service import subject from %q to %q: %w", localSubj, subj, err)
 	}
-	if im.toRemote, err = t.Inverse(); err != nil {
+	im.toRemote, err = t.Inverse()
+	if err != nil {
 		return nil, fmt.Errorf("failed to create mapping transform for service import subject from %q to %q: %w", localSubj, subj, err)
 	}
 	im.Local = im.toRemote.Source()
@@ -138,7 +139,8 @@ func (im *ServiceImport) deliver(p *Publisher, _ *Subscription, m *Msg) (deliver
 	}
 	n.Account, n.From, n.intent, n.importedBy, n.crossedAccount = im.From, m.From, m.intent, im, true
 	n.Trace = m.Trace.Watch()
-	if n.firstImport, n.originalRequest = m.firstImport, m.originalRequest; n.firstImport == nil {
+	n.firstImport, n.originalRequest = m.firstImport, m.originalRequest
+	if n.firstImport == nil {
 		n.firstImport, n.originalRequest = im, m
 	}
 	switch {

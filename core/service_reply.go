@@ -84,7 +84,8 @@ func (t *responseTable) deliver(p *Publisher, _ *Subscription, m *Msg) (delivere
 		// The requester chose the reply subject, so keep the response away from reserved subjects. Flow control
 		// subjects are an exception, because a client may be responding to a consumer's flow control request. The
 		// exception does not apply if a server generated the response.
-		if n.intent = IntentFlowControl; m.intent.isServerOutput() {
+		n.intent = IntentFlowControl
+		if m.intent.isServerOutput() {
 			n.intent = IntentUserSubject
 		}
 		// Only a server can have sent a request with such a reply subject.

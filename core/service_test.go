@@ -265,7 +265,8 @@ func TestServiceImportsChange(t *testing.T) {
 			t.Errorf("interest in %s: %v", subj, !want)
 		}
 	}
-	if set(); acc.SubscriptionCount() != 0 {
+	set()
+	if acc.SubscriptionCount() != 0 {
 		t.Errorf("%d subscriptions are left", acc.SubscriptionCount())
 	}
 	if _, err := NewServiceImport(exp, "a.*", "b", false, new(Export)); err == nil {

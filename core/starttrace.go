@@ -120,7 +120,8 @@ func (c *Conn) attachTrace(m *Msg, h trace.Headers, size int) {
 func (c *Conn) TraceOversizedMsg(h trace.Headers, acc *Account, p *protocol.Parser) {
 	m := c.publisher.pushPlaceholderMsg(acc, p.Subject)
 	m.Reply = p.Reply
-	if c.attachTrace(m, h, p.Size); m.Trace != nil {
+	c.attachTrace(m, h, p.Size)
+	if m.Trace != nil {
 		m.Trace.Fail(trace.MaxPayload)
 	}
 	c.publisher.PopFrame()
@@ -130,7 +131,8 @@ func (c *Conn) TraceOversizedMsg(h trace.Headers, acc *Account, p *protocol.Pars
 // The size argument is the message's size in bytes, including its headers.
 func (c *Conn) newRecorder(h trace.Headers, acc *Account, subj []byte, size int) *trace.Recorder {
 	in := c.NewIngress()
-	if in.Subject = string(subj); acc != nil {
+	in.Subject = string(subj)
+	if acc != nil {
 		in.Account = acc.name
 	}
 	h.Redact(c.broker.tracePolicy.Load().Redact)

@@ -26,7 +26,8 @@ func TestReplyOfStreamNamesTheSubject(t *testing.T) {
 		"$JS.ACK":                             {"$JS.ACK", ""}, "$": {"$", ""}, "_GR_.": {"_GR_.", ""},
 	} {
 		m := new(Msg)
-		if m.SetReply([]byte(reply)); string(m.Reply) != want[0] || string(m.DeliverSubject) != want[1] {
+		m.SetReply([]byte(reply))
+		if string(m.Reply) != want[0] || string(m.DeliverSubject) != want[1] {
 			t.Errorf("%q is the reply %q and shows %q, want %q", reply, m.Reply, m.DeliverSubject, want)
 		}
 	}

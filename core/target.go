@@ -190,7 +190,8 @@ func (p *Publisher) truncateLinkTargets(first int) {
 // account. [L-30] [T-31]
 func (p *Publisher) sendToTarget(t *linkTarget, m *Msg) string {
 	if m.HdrLen > 0 && (t.imported || m.crossedAccount) && needsMQTTImportedHeader(t.conn, m) {
-		if m = p.pushWithHeader(m, protocol.MQTTImportedHeader, "1"); m == nil {
+		m = p.pushWithHeader(m, protocol.MQTTImportedHeader, "1")
+		if m == nil {
 			return trace.NotDeliveredClientClosed
 		}
 		defer p.PopFrame()

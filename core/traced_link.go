@@ -89,7 +89,8 @@ func (x Crossing) SendWithHop() (e trace.Egress, failed string) {
 	e = c.NewEgress(r.NextHop())
 	failed = c.sendDeniedReason(p.importedSubject(t.renamingImport, m.Subject), "")
 	if failed == "" && !c.peerSupportsTracing.Load() {
-		if e.Error = trace.DeliveredNoSupport; r.Only() {
+		e.Error = trace.DeliveredNoSupport
+		if r.Only() {
 			failed = trace.NotDeliveredNoSupport
 		}
 	}
@@ -143,7 +144,8 @@ func (x Crossing) SendUntraced() string {
 	if n == nil {
 		return trace.NotDeliveredClientClosed
 	}
-	if n.SetContent(withTracingDisabled(m.Header()), m.Payload()); !t.conn.acceptsPayload(n.Size()) {
+	n.SetContent(withTracingDisabled(m.Header()), m.Payload())
+	if !t.conn.acceptsPayload(n.Size()) {
 		n.SetContent(withoutTraceHeaders(m.Header()), m.Payload())
 	}
 	failed := p.sendToTarget(t, n)

@@ -96,7 +96,8 @@ func (p *Publisher) runDeferredWork() {
 	p.startBackgroundWork()
 	for d.numStarted < len(d.inline) {
 		d.numStarted++
-		if d.inline[d.numStarted-1].Work(p); d.numStarted%workersPerFlush == 0 {
+		d.inline[d.numStarted-1].Work(p)
+		if d.numStarted%workersPerFlush == 0 {
 			p.flush()
 		}
 	}

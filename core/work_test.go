@@ -36,13 +36,16 @@ func TestDeferredWorkRunsAfterBatch(t *testing.T) {
 		c.pubInBatch("in", "", "")
 		c.pubInBatch("out", "", payload)
 	}
-	if c.Publisher().EndBatch(); calls != 1 || taken != 2 {
+	c.Publisher().EndBatch()
+	if calls != 1 || taken != 2 {
 		t.Errorf("called %d times after the batch, want once; taken %d times, want 2", calls, taken)
 	}
-	if c.Publisher().EndBatch(); calls != 1 {
+	c.Publisher().EndBatch()
+	if calls != 1 {
 		t.Error("called again after a batch that asked for nothing")
 	}
-	if link.pub("in", ""); calls != 1 || w.notified != 1 {
+	link.pub("in", "")
+	if calls != 1 || w.notified != 1 {
 		t.Errorf("after a message from a link: %d calls and %d wake-ups, want 1 of each", calls, w.notified)
 	}
 }
@@ -58,7 +61,8 @@ func TestWorkersShareAFlush(t *testing.T) {
 			own := b.broker.BorrowPublisher()
 			own.DelegateFlush(p)
 			own.PublishToUserSubject(listener.Account(), []byte("out"), nil, nil, nil, []byte(payload))
-			if b.broker.ReturnPublisher(own); listener.Stats().Pending == 0 {
+			b.broker.ReturnPublisher(own)
+			if listener.Stats().Pending == 0 {
 				t.Errorf("%s was written before the end of the batch", payload)
 			}
 		}})
@@ -74,7 +78,8 @@ func TestDeferredWorkIsBounded(t *testing.T) {
 		calls++
 		p.DeferWork(w)
 	}
-	if newBench(t).broker.NewPublisher(KindJetStream).RunWorkers([]DeferredWorker{w}); calls != 2*maxDeferredWork {
+	newBench(t).broker.NewPublisher(KindJetStream).RunWorkers([]DeferredWorker{w})
+	if calls != 2*maxDeferredWork {
 		t.Errorf("%d calls, want %d", calls, 2*maxDeferredWork)
 	}
 }

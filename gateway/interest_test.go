@@ -13,7 +13,8 @@ func TestRemoteInterestMatch(t *testing.T) {
 	c := new(Conn)
 	w, known := &c.interest, new(matchCache)
 	w.onChange = func(_ string, i link.Interest, by int32) {
-		if heard[i] += by; heard[i] == 0 {
+		heard[i] += by
+		if heard[i] == 0 {
 			delete(heard, i)
 		}
 	}

@@ -36,7 +36,8 @@ func matchCacheOf(p *core.Publisher, acc *core.Account) *matchCache {
 func (m *matchCache) match(c *Conn, account string, subject []byte) (plain bool, groups []sublist.Group[*interestEntry]) {
 	a := m.cacheFor(c)
 	if a.interest == nil {
-		if a.interest = c.interest.forAccount(account); a.interest == nil {
+		a.interest = c.interest.forAccount(account)
+		if a.interest == nil {
 			return false, nil
 		}
 	}

@@ -27,7 +27,8 @@ func (m *Manager) AskDialersToMove() (asked []*core.Conn) {
 
 // startMove dials a replacement for the outbound connection c, which stays in use meanwhile.
 func (c *Conn) startMove() {
-	if m := c.manager; !c.isMoving.Swap(true) {
+	m := c.manager
+	if !c.isMoving.Swap(true) {
 		m.deps.Broker.Go("dial gateway", func() { m.dialEachAddress(c.remote, c) })
 	}
 }

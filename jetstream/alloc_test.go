@@ -18,7 +18,8 @@ func (b *bench) signalEachBurst(t *testing.T, subj string) chan struct{} {
 	t.Helper()
 	full, n := make(chan struct{}, 1), 0 // buffered, because the goroutine that waits may itself deliver the last message
 	_, err := b.account.AddHandler(subj, "", func(*core.Publisher, *core.Subscription, *core.Msg) bool {
-		if n++; n == allocBurst {
+		n++
+		if n == allocBurst {
 			n = 0
 			full <- struct{}{}
 		}

@@ -48,12 +48,14 @@ func (r *request) newCreateConsumerCall(s *stream.Stream, q *api.ConsumerCall, r
 		defer func() { staged = s.StagedConsumer(q.Name) }()
 		had := s.Consumer(q.Name)
 		err = r.runOnce(s, func() (hash uint64, err *api.Error) {
-			if resp.ConsumerInfo, err = r.account.createConsumer(s, q, prepared); err == nil {
+			resp.ConsumerInfo, err = r.account.createConsumer(s, q, prepared)
+			if err == nil {
 				hash = hashConsumer(resp.Name, resp.Created)
 			}
 			return hash, err
 		})
-		if made = s.Consumer(q.Name); made == had {
+		made = s.Consumer(q.Name)
+		if made == had {
 			made = nil
 		}
 		if made == nil || !layout.IsShortLived(made.Config()) {
@@ -281,7 +283,8 @@ func deleteConsumer(r *request, resp *api.SuccessResponse) *api.Error {
 	requester := r.describeRequester()
 	return r.withConsumer(func(s *stream.Stream, c *consumer.Consumer) *api.Error {
 		var err error
-		if s.AttributeRemovals(requester, func() { err = s.DeleteConsumer(c) }); err != nil {
+		s.AttributeRemovals(requester, func() { err = s.DeleteConsumer(c) })
+		if err != nil {
 			return api.ErrStreamGeneralError.With(err)
 		}
 		resp.Success = true
@@ -351,7 +354,8 @@ func pauseConsumer(r *request, resp *api.PauseResponse) *api.Error {
 			return api.ErrConsumerStoreFailed.With(err)
 		}
 		resp.Until = q.Until
-		if resp.Paused = c.Paused(); resp.Paused {
+		resp.Paused = c.Paused()
+		if resp.Paused {
 			resp.Remaining = c.PauseRemaining()
 		}
 		return nil

@@ -135,7 +135,8 @@ func buildExplanation(s *stream.Stream, name string, asker disclosure.Asker) (*a
 			err = errNotExecuted
 		case c != nil:
 			facts, x.Pending = s.ConsumerFacts(c, asker), c.OldestPending(maxExplainedPending, asker.SeesClients())
-			if streamFacts, sourceFacts = s.Facts(asker), s.SourceFacts(); facts.IsFilterIdle() {
+			streamFacts, sourceFacts = s.Facts(asker), s.SourceFacts()
+			if facts.IsFilterIdle() {
 				facts.Unmatched = c.CountUnmatched()
 			}
 		case s.ConsumerOfflineReason(name) != "":
@@ -300,7 +301,8 @@ func summarizeOffline(streamName, consumerName string) api.ConsumerSummary {
 
 func (p *explainPage) addConsumer(f *diagnosis.Facts) bool {
 	if f.MatchesNothing && !p.resp.Redacted && p.numFilters < maxFiltersForPage {
-		if p.numFilters++; p.subjects == nil {
+		p.numFilters++
+		if p.subjects == nil {
 			p.subjects = p.stream.ListSomeSubjects(maxSubjectsForPage)
 		}
 		f.NearestSubjects = nearest.Subjects(f.Config.Filters(), p.subjects)

@@ -29,7 +29,8 @@ func diagnoseSources(s *stream.Stream, sources []diagnosis.SourceFacts, asker di
 		w, request := &f.Way, f.APIPrefix()+".CONSUMER.CREATE."+f.Name
 		w.ImportsAPI = slices.ContainsFunc(acc.ServiceImports(), func(im *core.ServiceImport) bool { return subject.Matches(request, im.Local) })
 		w.ImportsDeliveries = slices.ContainsFunc(acc.StreamImports(), func(im *core.StreamImport) bool { return subject.Overlaps(f.DeliverPrefix()+".>", im.Local) })
-		if w.ShowsLinks = asker.SeesClients(); w.ShowsLinks && f.Reach == diagnosis.ReachNoResponders {
+		w.ShowsLinks = asker.SeesClients()
+		if w.ShowsLinks && f.Reach == diagnosis.ReachNoResponders {
 			w.HasLeafnodes, w.LinkedDomains, w.HidingRule = len(acc.EstablishedLeafnodes()) > 0, listDomains(), acc.DescribeHidingRule(request)
 		}
 	}

@@ -99,7 +99,8 @@ func (r *request) listCopyingStreams(resp *api.FindResponse, maxBytes int) {
 	})
 	slices.Sort(names)
 	for _, name := range names {
-		if maxBytes -= search.JSONSize(name) + 1; maxBytes < 0 {
+		maxBytes -= search.JSONSize(name) + 1
+		if maxBytes < 0 {
 			resp.MoreCopies = true
 			return
 		}

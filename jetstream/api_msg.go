@@ -33,7 +33,8 @@ func getMsg(r *request, resp *api.MsgGetResponse) *api.Error {
 	var leads bool
 	r.call = &streamCall{
 		run: func() {
-			switch leads = s.RequireLeadership(); {
+			leads = s.RequireLeadership()
+			switch {
 			case !leads:
 			case q.NextFor != "" && q.LastFor == "" && r.wantsExtensions():
 				resp.IsLastMatch, readErr = stream.FindNextAndLookAhead(s.Messages, &q, &rec)

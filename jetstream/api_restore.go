@@ -139,13 +139,15 @@ func (rs *streamRestore) createStreamFromArchive(info *api.StreamInfo) (err erro
 	acc, name := rs.account, rs.config.Name
 	rs.config.Stamp()
 	var s *stream.Stream
-	if acc.catalog.Do(name, func(ch *catalog.Change) { s, err = ch.BeginRestore(rs.config) }); err != nil {
+	acc.catalog.Do(name, func(ch *catalog.Change) { s, err = ch.BeginRestore(rs.config) })
+	if err != nil {
 		return err
 	}
 	defer acc.catalog.Do(name, func(ch *catalog.Change) { err = errors.Join(err, ch.AbortRestore(s)) })
 	limits := &restoreLimits{account: acc, stream: s}
 	defer limits.release()
-	if err = rs.runWithPanicRecovery(func() error { return migrate.Restore(s, rs.receiver, limits, &rs.engine.restoreMemory) }); err == nil {
+	err = rs.runWithPanicRecovery(func() error { return migrate.Restore(s, rs.receiver, limits, &rs.engine.restoreMemory) })
+	if err == nil {
 		err = limits.checkFinalSize()
 	}
 	if err != nil {

@@ -55,7 +55,8 @@ func createStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	if err != nil {
 		return err
 	}
-	if r.target = s; made {
+	r.target = s
+	if made {
 		// Publish the advisory only after the response has been filled in. The new stream may itself store the
 		// advisory, and the response would then count that message.
 		defer r.publishStreamAdvisory(q.Name, "CREATED", "create")
@@ -84,7 +85,8 @@ func (r *request) findOrAddStream(q *api.StreamRequest) (s *stream.Stream, made 
 	acc := r.account
 	ch := acc.catalog.Begin(q.Name)
 	defer ch.End()
-	if s = ch.Stream(); s == nil {
+	s = ch.Stream()
+	if s == nil {
 		if why := acc.offlineReason(q.Name); why != "" {
 			return nil, false, api.ErrStreamOfflineReason.With(why)
 		}
@@ -213,7 +215,8 @@ func (acc *account) checkAccountReservation(c, old *api.StreamConfig) *api.Error
 	l, streams, err := acc.tierLimits(c.Replicas)
 	// A stream that moves to another tier counts as a new stream in that tier.
 	if old.Name != "" && !by.Together(c, old) && err == nil {
-		if more = by.Reserved(c); l.MaxStreams > 0 && streams >= l.MaxStreams {
+		more = by.Reserved(c)
+		if l.MaxStreams > 0 && streams >= l.MaxStreams {
 			return api.ErrMaximumStreamsLimit
 		}
 	}
@@ -449,7 +452,8 @@ func purgeStream(r *request, resp *api.PurgeResponse) *api.Error {
 	}
 	if result != nil { // nil if an earlier leader has executed the request
 		var failed error
-		if resp.Purged, failed = result.Wait(); failed != nil {
+		resp.Purged, failed = result.Wait()
+		if failed != nil {
 			return api.ErrStreamPurgeFailed.With(failed)
 		}
 	}

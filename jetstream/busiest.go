@@ -105,7 +105,8 @@ func (b *streamBacklog) describe(maxConsumers int, addsCauses bool) *api.StreamD
 		for _, c := range list[:min(maxConsumers, len(list))] {
 			i := c.Info()
 			i.Config = nil
-			if d.Consumers = append(d.Consumers, i); addsCauses {
+			d.Consumers = append(d.Consumers, i)
+			if addsCauses {
 				facts = append(facts, c.Facts(true))
 			}
 		}

@@ -37,7 +37,8 @@ func TestSlowChangeDelaysOnlyItsStream(t *testing.T) {
 				t.Errorf("during the change, %d streams are open; want only SLOW", len(acc.sortedStreams()))
 			}
 		})
-		if synctest.Wait(); acc.stream("SLOW") != nil {
+		synctest.Wait()
+		if acc.stream("SLOW") != nil {
 			t.Error("the deleted stream is open after its change has ended")
 		}
 	})

@@ -34,8 +34,10 @@ func stepDown(r *request, resp *api.SuccessResponse) *api.Error {
 			rep = nil
 		}
 	}
-	if q := new(api.StepDownRequest); err == nil && rep != nil {
-		if err = api.DecodeOptional(r.payload, q, true); err == nil {
+	q := new(api.StepDownRequest)
+	if err == nil && rep != nil {
+		err = api.DecodeOptional(r.payload, q, true)
+		if err == nil {
 			err = r.transferLeadershipOnce(rep, q)
 		}
 	}
@@ -68,7 +70,8 @@ func (r *request) transferLeadershipOnce(rep *replica.Replica, q *api.StepDownRe
 	r.awaitSuccessor(rep, q)
 	// If the stream has closed, the transfer reports that.
 	_ = s.Inspect(func() {
-		if err = errNotExecuted; s.IsLeader() {
+		err = errNotExecuted
+		if s.IsLeader() {
 			err = r.runOnce(s, func() (uint64, *api.Error) { return 0, nil })
 		}
 	})

@@ -69,7 +69,8 @@ func (ce *clusterEngine) newAttemptedRequest(a *proxy.Attempt) *request {
 		return nil
 	}
 	r.accountName, r.reply, r.header, r.payload, r.clientInfo = a.Account, a.Reply, a.Header, a.Payload, a.ClientInfo
-	if r.execution.attempt = a; !r.isServed() {
+	r.execution.attempt = a
+	if !r.isServed() {
 		return nil
 	}
 	return r
@@ -186,7 +187,8 @@ func (r *request) isAboutUnassignedLocalStream(v *proxy.View) bool {
 // admitAttempt is request.admit for a proxy's attempt.
 func (r *request) admitAttempt(ce *clusterEngine, resp response) *api.Error {
 	x := &r.execution
-	if x.admittedAt = time.Now(); ce.executor.IsDue(x.attempt) {
+	x.admittedAt = time.Now()
+	if ce.executor.IsDue(x.attempt) {
 		x.rank = r.rankAsExecutor(ce)
 	}
 	if x.rank == proxy.Unfit {
@@ -350,7 +352,8 @@ func (r *request) respondToProxy(err *api.Error, header, body []byte) {
 
 // drop ends a request without a response. p is the calling goroutine's publisher, or nil.
 func (r *request) drop(p *core.Publisher) {
-	if r.responded = true; r.execution.attempt != nil {
+	r.responded = true
+	if r.execution.attempt != nil {
 		r.engine.cluster.Load().executor.Finish(p, r.execution.attempt, &proxy.Result{Outcome: proxy.Unavailable})
 	}
 }

@@ -109,12 +109,14 @@ func (ce *clusterEngine) collectStreamListEntries(acc *account, names []string) 
 		canceled := func() bool { return ctx.Err() != nil || !ce.node.State().IsPresent(server) }
 		for pending := names; len(pending) > 0 && err == nil; pending = c.namesToRetry() {
 			var list []*api.StreamInfo
-			if q := (&describeStreamsRequest{acc.name, pending}); server == own {
+			q := (&describeStreamsRequest{acc.name, pending})
+			if server == own {
 				list = ce.describeStreams(q)
 			} else {
 				err = ce.rpc.Call(server, describeMethod, q, &list, canceled)
 			}
-			if c.add(server, list); c.isComplete() {
+			c.add(server, list)
+			if c.isComplete() {
 				cancel()
 			}
 			select {

@@ -101,7 +101,8 @@ func (acc *account) isMoving(s *stream.Stream, a *meta.Assignment) bool {
 	}
 	have := []string{acc.engine.opts.ServerName}
 	for _, c := range rep.Progress() {
-		if have = append(have, c.Server); c.IsLearner() {
+		have = append(have, c.Server)
+		if c.IsLearner() {
 			return true
 		}
 	}

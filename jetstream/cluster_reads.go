@@ -83,7 +83,8 @@ func (h *delayedDirectGets) popAll(k directGetQueueKey, done int) []*stream.Dire
 	defer h.mu.Unlock()
 	h.count -= done
 	gets := h.queues[k]
-	if h.queues[k] = nil; len(gets) == 0 {
+	h.queues[k] = nil
+	if len(gets) == 0 {
 		delete(h.queues, k)
 	}
 	return gets
@@ -140,7 +141,8 @@ func (ce *clusterEngine) dispatchDelayedDirectGets(p *core.Publisher, k directGe
 			g.MinPosition = found.Position
 		}
 		if s := ce.localReplicaIfCaughtUp(k.Key, g.MinPosition); s != nil {
-			if g.Stream = s; ce.engine.enqueueDirectGet(g) {
+			g.Stream = s
+			if ce.engine.enqueueDirectGet(g) {
 				continue
 			}
 		} else if found != nil && found.Server != ce.engine.opts.ServerName {
@@ -316,7 +318,8 @@ func (ce *clusterEngine) requestStreamCreationTime(k meta.Key, canceled func() b
 		leader, known := ce.registrar.Leader()
 		var refused *api.Error
 		if known && leader == ce.engine.opts.ServerName {
-			if created, refused = ce.reportStreamCreationTime(&k); refused == nil {
+			created, refused = ce.reportStreamCreationTime(&k)
+			if refused == nil {
 				return created, true
 			}
 		} else if known {

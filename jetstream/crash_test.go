@@ -123,7 +123,8 @@ func (l *ledger) runUntilDiskFails(disk vfs.FS, call, lasts int, cause error) er
 		close(b.responsesEnded)
 	}()
 	for range 60 {
-		if err = l.step(); err != nil { // stop here: the ledger can track only one unconfirmed removal
+		err = l.step()
+		if err != nil { // stop here: the ledger can track only one unconfirmed removal
 			break
 		}
 	}

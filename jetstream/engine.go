@@ -169,7 +169,8 @@ func (e *Engine) Start() error {
 	if err := layout.SyncDirsIfUncleanShutdown(e.opts.FS, e.opts.Dir); err != nil {
 		e.log.Warnf("JetStream store_dir %q: %v", e.opts.Dir, err)
 	}
-	if err = e.recoverRedoLog(); err == nil {
+	err = e.recoverRedoLog()
+	if err == nil {
 		err = e.startCluster()
 	}
 	if err != nil {

@@ -82,7 +82,8 @@ func TestSuccessHoldsAfterAFault(t *testing.T) {
 				})
 				err := ch.send(r)
 				r.faults.SetHook(nil)
-				if reached = r.faults.Calls() >= from; err != nil {
+				reached = r.faults.Calls() >= from
+				if err != nil {
 					err = ch.send(r)
 				}
 				after := startRig(t, r.disk.Kill(), true)
@@ -215,7 +216,8 @@ func TestShortageAtStartLosesNoID(t *testing.T) {
 		disk := first.disk.Kill()
 		faults := &vfs.Faults{FS: disk, Hook: vfs.FailCall(nth, syscall.EMFILE)}
 		b, err := newBench(faults, func(o *Options) { o.SyncAlways = true })
-		if reached = faults.Calls() >= nth; err != nil {
+		reached = faults.Calls() >= nth
+		if err != nil {
 			continue
 		}
 		faults.SetHook(nil)

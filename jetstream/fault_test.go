@@ -51,7 +51,8 @@ func TestFullDisk(t *testing.T) {
 			if c := apiErrorCode(err); err != nil && c != 10023 && c != 10077 {
 				t.Fatalf("full at call %d: %v", nth, err)
 			}
-			if kept[text] = err == nil; err != nil {
+			kept[text] = err == nil
+			if err != nil {
 				refused++
 			}
 			if i%3 == 0 {
@@ -421,7 +422,8 @@ func TestStalledDisk(t *testing.T) {
 	for refused := false; !refused; {
 		in := b.request("a", "", payload)
 		m, ok := in.poll()
-		if refused = ok; !refused {
+		refused = ok
+		if !refused {
 			waiting = append(waiting, in)
 		} else if !strings.HasPrefix(m.status(), "429") {
 			t.Fatalf("got %q %s while the disk stalls", m.status(), m.payload)

@@ -109,7 +109,8 @@ func archive(magic string, entries ...archiveEntry) []byte {
 		text = entries[i].append(text)
 	}
 	_, err := w.Write(text)
-	if err = errors.Join(err, w.Close()); err != nil {
+	err = errors.Join(err, w.Close())
+	if err != nil {
 		panic(err) // unreachable: writing to a buffer cannot fail
 	}
 	return b.Bytes()

@@ -52,7 +52,8 @@ func (g *memoryReleaser) releaseIfDue() {
 	if g.baselineIsStale {
 		g.baselineHeapBytes = held
 	}
-	if g.baselineIsStale = g.isDue(allocated, held); g.baselineIsStale && !releasingMemory.Swap(true) {
+	g.baselineIsStale = g.isDue(allocated, held)
+	if g.baselineIsStale && !releasingMemory.Swap(true) {
 		g.releases.Go("release memory", func() {
 			defer releasingMemory.Store(false)
 			debug.FreeOSMemory()
@@ -82,7 +83,8 @@ func (g *memoryReleaser) isDue(allocated, held uint64) bool {
 	if fresh > max(quietAllocBytes, g.peakAllocBytes/quietPeakDivisor) || g.releasesLeft == 0 {
 		return false
 	}
-	if g.releasesLeft--; g.releasesLeft == 0 {
+	g.releasesLeft--
+	if g.releasesLeft == 0 {
 		g.peakAllocBytes, g.releasedEarly = 0, fresh > quietAllocBytes
 	}
 	return true

@@ -10,7 +10,8 @@ func TestReleasesOnlyAfterABurst(t *testing.T) {
 	// between two samples, held is the initial heap size, and live is the heap size after a release.
 	releases := func(perLook, held, live uint64) (n int) {
 		for range 10 {
-			if allocated += perLook; g.isDue(allocated, held) {
+			allocated += perLook
+			if g.isDue(allocated, held) {
 				n, held, g.baselineHeapBytes = n+1, live, live
 			}
 		}

@@ -208,7 +208,8 @@ func (l *ledger) publishDuplicates(limit int) {
 			}
 			return err
 		})
-		if limit--; limit == 0 {
+		limit--
+		if limit == 0 {
 			return
 		}
 	}
@@ -383,7 +384,8 @@ func (l *ledger) read(s *stream.Stream) (recoveredMsgs, map[string]store.Consume
 		last = s.Messages.State().LastSeq
 		for seq := uint64(1); seq <= last; seq++ {
 			var r store.Record
-			if seq, failed = s.Messages.Next(nil, seq, &r); failed != nil {
+			seq, failed = s.Messages.Next(nil, seq, &r)
+			if failed != nil {
 				break
 			}
 			all[seq] = r
@@ -454,7 +456,8 @@ func (l *ledger) auditMessages(all recoveredMsgs) error {
 	for seq, r := range all {
 		f, ok := l.stored[seq]
 		if !ok {
-			if f, ok = l.unacked[string(r.Payload)]; !ok {
+			f, ok = l.unacked[string(r.Payload)]
+			if !ok {
 				return fmt.Errorf("message %d %q was never published, or was removed", seq, r.Payload)
 			}
 		}

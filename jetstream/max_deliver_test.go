@@ -39,7 +39,8 @@ func TestLoweredMaxDeliver(t *testing.T) {
 						b.send(got[0].reply, "", "", []byte(response))
 					}
 				}
-				if <-time.After(c.wait); c.restart {
+				<-time.After(c.wait)
+				if c.restart {
 					b.stop()
 					b = startBench(t, disk, nil)
 				}

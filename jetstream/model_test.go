@@ -279,7 +279,8 @@ func (r *modelRun) consume() error {
 			what := "+ACK"
 			switch r.rng.IntN(4) {
 			case 0:
-				if what = "-NAK"; !slices.Contains(c.redeliveries, seq) {
+				what = "-NAK"
+				if !slices.Contains(c.redeliveries, seq) {
 					c.redeliveries = append(c.redeliveries, seq)
 				}
 			case 1:

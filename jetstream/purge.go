@@ -14,8 +14,11 @@ func purgeAccount(r *request, resp *api.AccountPurgeResponse) (err *api.Error) {
 	var failed error
 	if r.engine.clustered() {
 		deleted, err = r.engine.unassignAllStreams(name)
-	} else if deleted, failed = r.engine.catalogs.PurgeAccount(name); failed != nil {
-		err = api.ErrStreamDelete.With(failed)
+	} else {
+		deleted, failed = r.engine.catalogs.PurgeAccount(name)
+		if failed != nil {
+			err = api.ErrStreamDelete.With(failed)
+		}
 	}
 	if err == nil { // the other servers of a cluster do so when they apply the purge
 		r.engine.broker.EndHistory(name, time.Now())

@@ -19,7 +19,8 @@ func TestBusyStreamsShareSyncsAndSurviveAPowerLoss(t *testing.T) {
 	var sharedSyncs atomic.Int32
 	b := startBench(t, &vfs.Faults{FS: disk, Hook: func(_ int, op vfs.Op, name string) error {
 		if op == vfs.OpSync {
-			if runtime.Gosched(); strings.HasSuffix(name, redo.FileName) { // other streams run, as during a real sync
+			runtime.Gosched()
+			if strings.HasSuffix(name, redo.FileName) { // other streams run, as during a real sync
 				sharedSyncs.Add(1)
 			}
 		}
@@ -48,7 +49,8 @@ func TestBusyStreamsShareSyncsAndSurviveAPowerLoss(t *testing.T) {
 	}
 	for i := range streams {
 		info, err := after.streamInfo(fmt.Sprint("S", i))
-		if must(t, err); info.State.Messages != rounds {
+		must(t, err)
+		if info.State.Messages != rounds {
 			t.Errorf("S%d has %d of %d messages", i, info.State.Messages, rounds)
 		}
 	}

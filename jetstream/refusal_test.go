@@ -43,7 +43,8 @@ func TestWhichPublishErrorWins(t *testing.T) {
 	} {
 		_, err := b.put("s.1", "", step.header...)
 		var got *api.Error
-		if errors.As(err, &got); (step.want == nil && err != nil) || (step.want != nil && (got == nil || got.ErrCode != step.want.ErrCode)) {
+		errors.As(err, &got)
+		if (step.want == nil && err != nil) || (step.want != nil && (got == nil || got.ErrCode != step.want.ErrCode)) {
 			t.Errorf("%q: %v, want %v", step.header, err, step.want)
 		}
 	}

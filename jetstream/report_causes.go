@@ -27,7 +27,8 @@ func reportCauses(accounts []*account, addsProblems bool) *api.CauseReport {
 					continue
 				}
 				numProblems++
-				if numByKind[n.Kind]++; numByKind[n.Kind] > maxReportedProblems {
+				numByKind[n.Kind]++
+				if numByKind[n.Kind] > maxReportedProblems {
 					report.NumUnlistedProblems++
 					continue
 				}
@@ -35,7 +36,8 @@ func reportCauses(accounts []*account, addsProblems bool) *api.CauseReport {
 			}
 		}
 		add := func(c api.ConsumerSummary) {
-			if counts[c.Cause]++; c.Cause != api.CauseHealthy {
+			counts[c.Cause]++
+			if c.Cause != api.CauseHealthy {
 				stuck.add(api.StuckConsumer{Account: acc.name, ConsumerSummary: c})
 			}
 			if addsProblems && !diagnosis.NeedsAttention(c.Cause) {
@@ -93,7 +95,8 @@ type stuckList struct {
 }
 
 func (l *stuckList) add(c api.StuckConsumer) {
-	if l.total++; len(l.byCause[c.Cause]) < maxReportedStuck {
+	l.total++
+	if len(l.byCause[c.Cause]) < maxReportedStuck {
 		l.byCause[c.Cause] = append(l.byCause[c.Cause], c)
 	}
 }

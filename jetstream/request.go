@@ -150,7 +150,8 @@ func (r *request) streamName() string {
 func (r *request) resolveAccounts() bool {
 	e := r.engine
 	if r.clientAccount == nil {
-		if r.clientAccount = e.findAccount(r.accountName); r.clientAccount == nil {
+		r.clientAccount = e.findAccount(r.accountName)
+		if r.clientAccount == nil {
 			return false
 		}
 	}

@@ -99,7 +99,8 @@ func runInOneTurn(requests []*request) (rest []*request) {
 			c.run()
 			s.AfterTurn(func(failed error) {
 				// On a follower the call has failed, and requestBatch.run leaves the request to its proxy.
-				if c.failed = failed; failed == nil && c.precedesDeliveries && s.IsLeader() {
+				c.failed = failed
+				if failed == nil && c.precedesDeliveries && s.IsLeader() {
 					r.respondOnce(c.response, c.finish(nil))
 				}
 			})

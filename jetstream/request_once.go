@@ -51,7 +51,8 @@ func (r *request) commitRecord(ce *clusterEngine, isDone bool) (verdict proxy.Ve
 			return verdict, 0, errNotExecuted
 		}
 		err = rep.Stream.Call(func() {
-			if verdict, result = rep.Stream.CheckRequest(rec.Ticket); verdict < proxy.Done {
+			verdict, result = rep.Stream.CheckRequest(rec.Ticket)
+			if verdict < proxy.Done {
 				rep.Stream.RecordRequest(rec)
 			}
 		})

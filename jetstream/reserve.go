@@ -146,7 +146,8 @@ func (r *diskReserve) fillReserveFile() {
 func (r *diskReserve) fillReserveFileLocked() (err error) {
 	f, err := r.opt.FS.Open(r.filePath)
 	if errors.Is(err, vfs.ErrNotExist) {
-		if err = r.opt.FS.MkdirAll(r.opt.Dir); err == nil {
+		err = r.opt.FS.MkdirAll(r.opt.Dir)
+		if err == nil {
 			f, err = r.opt.FS.Create(r.filePath)
 		}
 	}
@@ -158,7 +159,8 @@ func (r *diskReserve) fillReserveFileLocked() (err error) {
 	if err != nil {
 		return err
 	}
-	if r.isOwnFile = r.isOwnFile || isReserveFile(f, size, r.size); !r.isOwnFile {
+	r.isOwnFile = r.isOwnFile || isReserveFile(f, size, r.size)
+	if !r.isOwnFile {
 		r.opt.Log.Warnf("JetStream: %s is not midge's and is left alone, so no space is reserved for a full disk", r.filePath)
 		r.size = 0
 		return nil
@@ -231,7 +233,8 @@ func (r *diskReserve) release(need int) bool {
 	}
 	// Some file systems need free space to truncate a file. If truncating fails, remove the whole file.
 	if err != nil {
-		if rest = 0; r.opt.FS.Remove(r.filePath) != nil {
+		rest = 0
+		if r.opt.FS.Remove(r.filePath) != nil {
 			return false
 		}
 	}

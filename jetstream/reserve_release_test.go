@@ -37,7 +37,8 @@ func TestReserveIsReleasedInSteps(t *testing.T) {
 			t.Fatalf("a write of %d bytes: %d, %v, and %d are left, want %d", x.write, n, err, left, x.left)
 		}
 	}
-	if r.maintain(); r.isFull() || len(mem.Bytes("data/reserve")) != size {
+	r.maintain()
+	if r.isFull() || len(mem.Bytes("data/reserve")) != size {
 		t.Error("the reserve is not restored")
 	}
 }
@@ -54,11 +55,13 @@ func TestHeadroom(t *testing.T) {
 		FS: mem, Dir: "data", Size: 4 << 20, Log: new(testutil.Log),
 		FreeBytes: func() int64 { return free }, UsedBytes: func() int64 { return 80<<20 - free }, OnFullChange: func() { changes++ },
 	})
-	if r.fillReserveFile(); !r.hasSpaceFor(1 << 20) {
+	r.fillReserveFile()
+	if !r.hasSpaceFor(1 << 20) {
 		t.Error("a message is refused with a quarter of the disk free")
 	}
 	free = 9 << 20
-	if r.maintain(); r.hasSpaceFor(1) || changes != 1 {
+	r.maintain()
+	if r.hasSpaceFor(1) || changes != 1 {
 		t.Errorf("a message is admitted with less than an eighth free, after %d changes", changes)
 	}
 	if !r.claimSpace(5<<20) || r.claimSpace(1<<20) {

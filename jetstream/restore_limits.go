@@ -49,7 +49,8 @@ func (l *restoreLimits) AdmitBytes(size int64) error {
 	}
 	for deadline := time.Now().Add(restoreSpaceTimeout + rand.N(2*restoreSpaceTimeout)); time.Now().Before(deadline) && acc.sleep(restorePollInterval); {
 		l.remoteUsage = nil
-		if err = acc.checkStorageWithRemoteUsage(c, size, l.bytesOnOtherServers); err == nil {
+		err = acc.checkStorageWithRemoteUsage(c, size, l.bytesOnOtherServers)
+		if err == nil {
 			return nil
 		}
 	}

@@ -196,7 +196,8 @@ func TestRestoreIsCheckedLikeCreatesAndPublishes(t *testing.T) {
 					b := startBench(t, disk, c.server)
 					must(t, b.createStream(streamConfig{"name": "other", "storage": storage, "max_bytes": 100_000}))
 					limits := api.Unlimited
-					if limits.MaxStore, limits.MaxMemory = 1<<20, 1<<20; c.account != nil {
+					limits.MaxStore, limits.MaxMemory = 1<<20, 1<<20
+					if c.account != nil {
 						c.account(&limits)
 					}
 					must(t, b.engine.EnableAccount(b.account, limits, nil))

@@ -42,7 +42,8 @@ func (s *singleLeaderStandbyPolicy) initialRole(alone bool) Role {
 		s.record.Leader, s.record.Claim = "", api.Claim{}
 		s.saveLocked()
 	}
-	if s.leader, s.leaderClaim = s.record.Leader, s.record.Claim; s.leader != "" {
+	s.leader, s.leaderClaim = s.record.Leader, s.record.Claim
+	if s.leader != "" {
 		close(s.becameStandby)
 		s.opt.Log.Errorf("%s", s.standbyReason(s.record.Leader))
 		return RoleStandby

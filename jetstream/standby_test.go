@@ -71,7 +71,8 @@ func TestLeaderReportsCompetingServer(t *testing.T) {
 		if e.HandleLeaderClaim("other", nil) || len(e.healthProblems("")) != 0 {
 			t.Errorf("with one that serves: %+v", e.healthProblems(""))
 		}
-		if e.HandleLeaderClaim("other", &api.Claim{Since: time.Now().Add(-time.Hour), Streams: true}); e.OwnLeaderClaim() != nil {
+		e.HandleLeaderClaim("other", &api.Claim{Since: time.Now().Add(-time.Hour), Streams: true})
+		if e.OwnLeaderClaim() != nil {
 			t.Error("the one who has had streams longer does not lead")
 		}
 	})

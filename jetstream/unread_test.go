@@ -124,7 +124,8 @@ func TestUnreadableScheduleFiresLater(t *testing.T) {
 		faults.SetHook(failReads)
 		<-time.After(time.Hour + time.Minute)
 		faults.SetHook(nil)
-		if <-time.After(2 * time.Second); !hasFired(b) {
+		<-time.After(2 * time.Second)
+		if !hasFired(b) {
 			t.Error("it could not be read at its time, and does not fire afterwards")
 		}
 		b.stop()

@@ -301,7 +301,8 @@ func (b *bench) requestAPIWithHeader(subj, header string, body, into any) error 
 	var text []byte
 	if body != nil {
 		var err error
-		if text, err = json.Marshal(body); err != nil {
+		text, err = json.Marshal(body)
+		if err != nil {
 			return err
 		}
 	}

@@ -114,7 +114,8 @@ func (c *Conn) negotiateCompression(arg []byte) error {
 	// has a leafnode port of its own.
 	c.conn.SetPeerLimits(info.MaxPayload, 0)
 	s := c.manager.settings().Compression
-	if c.compressionMode, err = s.Negotiate(info.Compression); err != nil || !link.IsCompressedMode(c.compressionMode) {
+	c.compressionMode, err = s.Negotiate(info.Compression)
+	if err != nil || !link.IsCompressedMode(c.compressionMode) {
 		return err
 	}
 	c.conn.WrapTransport(nil, func(nc net.Conn) net.Conn { return c.startCompression(nc, s) })
@@ -243,7 +244,8 @@ func nonQueueSubjects(rules []string) []string {
 // leafnode protocol cannot express rules for queue groups, so they are left out. If the list has only queue group
 // rules, every subject is denied, because an empty allow list would allow every subject.
 func subscribeAllowAndDeny(r access.Rules) (allow, deny []string) {
-	if allow = nonQueueSubjects(r.SubscribeAllow); len(allow) == 0 && len(r.SubscribeAllow) > 0 {
+	allow = nonQueueSubjects(r.SubscribeAllow)
+	if len(allow) == 0 && len(r.SubscribeAllow) > 0 {
 		return nil, []string{">"}
 	}
 	return allow, nil

@@ -77,7 +77,8 @@ func (c *Conn) setPeerLimits(version string, maxPayload int64, maxControlLine in
 func (c *Conn) addCredentials(connect *protocol.LinkConnect, info *protocol.Info, u *url.URL) error {
 	if id := c.remote.Identity; id != nil {
 		var err error
-		if connect.JWT, connect.NKey, connect.Sig, err = id([]byte(info.Nonce)); err != nil {
+		connect.JWT, connect.NKey, connect.Sig, err = id([]byte(info.Nonce))
+		if err != nil {
 			return err
 		}
 	}
@@ -93,7 +94,8 @@ func (c *Conn) addCredentials(connect *protocol.LinkConnect, info *protocol.Info
 	}
 	connect.User = user.Username()
 	var with bool
-	if connect.Pass, with = user.Password(); !with {
+	connect.Pass, with = user.Password()
+	if !with {
 		connect.Token = connect.User
 	}
 	return nil

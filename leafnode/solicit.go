@@ -88,7 +88,8 @@ func (d *dialer) Connect() error {
 		return err
 	}
 	d.quickAttempts = 0
-	if d.retryAfter = c.retryAfter; d.retryAfter > 0 {
+	d.retryAfter = c.retryAfter
+	if d.retryAfter > 0 {
 		// The connection ended with an error that an administrator has to fix. The hub was reachable, so leave the
 		// count of failed attempts unchanged.
 		return link.ErrNotCounted
@@ -180,7 +181,8 @@ func hostPort(u *url.URL) string {
 // connect makes one connection and serves it until it ends. It returns an error if no connection could be
 // established.
 func (d *dialer) connect() (_ *Conn, err error) {
-	if d.remote = d.nextRemote.Load(); d.remote == nil {
+	d.remote = d.nextRemote.Load()
+	if d.remote == nil {
 		return nil, link.ErrUnwanted
 	}
 	u := d.nextURL()
@@ -208,7 +210,8 @@ func (d *dialer) connect() (_ *Conn, err error) {
 	ended := make(chan struct{})
 	defer close(ended)
 	d.connEnded.Store(&ended)
-	if d.conn.Store(c); d.nextRemote.Load() == nil {
+	d.conn.Store(c)
+	if d.nextRemote.Load() == nil {
 		c.conn.Close(protocol.ClientClosed)
 	}
 	info, tc, err := d.awaitInfo(nc, u)
@@ -220,7 +223,8 @@ func (d *dialer) connect() (_ *Conn, err error) {
 		c.conn.AbortHandshake(reason)
 		return nil, err
 	}
-	if info, tc, err = c.negotiateWithHub(info, tc); err != nil {
+	info, tc, err = c.negotiateWithHub(info, tc)
+	if err != nil {
 		c.conn.AbortHandshake(protocol.ProtocolViolation)
 		return nil, err
 	}
@@ -254,7 +258,8 @@ func (c *Conn) negotiateWithHub(info *protocol.Info, nc net.Conn) (*protocol.Inf
 		return info, nc, nil
 	}
 	var err error
-	if c.compressionMode, err = s.Negotiate(info.Compression); err != nil || !link.IsCompressedMode(c.compressionMode) {
+	c.compressionMode, err = s.Negotiate(info.Compression)
+	if err != nil || !link.IsCompressedMode(c.compressionMode) {
 		return info, nc, err
 	}
 	own := c.manager.info()
@@ -280,12 +285,14 @@ func (d *dialer) awaitInfo(nc net.Conn, u *url.URL) (*protocol.Info, net.Conn, e
 	var err error
 	secured := r.HandshakeFirst || u.Scheme == "wss" || (u.Scheme == "ws" && r.TLS != nil)
 	if secured {
-		if nc, err = d.handshakeTLS(nc, u); err != nil {
+		nc, err = d.handshakeTLS(nc, u)
+		if err != nil {
 			return nil, nil, err
 		}
 	}
 	if isWebSocketURL(u) {
-		if nc, err = d.upgradeToWebSocket(nc, u); err != nil {
+		nc, err = d.upgradeToWebSocket(nc, u)
+		if err != nil {
 			return nil, nil, fmt.Errorf("websocket: %w", err)
 		}
 	}
@@ -299,7 +306,8 @@ func (d *dialer) awaitInfo(nc net.Conn, u *url.URL) (*protocol.Info, net.Conn, e
 		return nil, nil, link.ErrWrongPort
 	}
 	if !secured && !isWebSocketURL(u) && (info.TLSRequired || r.TLS != nil || u.Scheme == "tls") {
-		if nc, err = d.handshakeTLS(nc, u); err != nil {
+		nc, err = d.handshakeTLS(nc, u)
+		if err != nil {
 			return nil, nil, err
 		}
 	}

@@ -83,7 +83,8 @@ func (s *Server) account(acc *core.Account) *account {
 			writeBase: rand.Uint64(),
 			conns:     make(map[string]*Conn), wills: make(map[string]*Conn), discarded: make(map[string]cleanConnect),
 		}
-		if a.streams = newStreams(a); a.domain != "" {
+		a.streams = newStreams(a)
+		if a.domain != "" {
 			a.streamDomain.Store(&a.domain)
 		}
 		s.accounts[acc] = a

@@ -65,7 +65,8 @@ func (c *Conn) newAckLocked(kind packet.Type, id uint16) *pendingAck {
 	ack := &pendingAck{account: c.account, conn: c, kind: kind, id: id}
 	ack.remaining.Store(1)
 	q := &c.acks
-	if q.length++; q.first == nil {
+	q.length++
+	if q.first == nil {
 		q.first = ack
 	} else {
 		q.last.next = ack
@@ -109,7 +110,8 @@ func (k *pendingAck) complete(p *core.Publisher, e *packet.Error) {
 	if k.remaining.Add(-1) > 0 {
 		return
 	}
-	if e = k.err.Load(); e == nil && k.hasNoInterest() {
+	e = k.err.Load()
+	if e == nil && k.hasNoInterest() {
 		var from *core.Conn
 		if k.conn != nil {
 			from = k.conn.conn
@@ -147,7 +149,8 @@ func (k *pendingAck) finishTrace(p *core.Publisher, e *packet.Error) {
 	if e == nil && k.hasNoInterest() {
 		d.Drop = drops.NoInterest.String()
 	} else if e != nil && e.Code != packet.NotAuthorized { // a denial is in the trace already
-		if d.Drop = drops.StreamUnconfirmed.String(); e.Code == packet.QuotaExceeded {
+		d.Drop = drops.StreamUnconfirmed.String()
+		if e.Code == packet.QuotaExceeded {
 			d.Drop = drops.StreamLimits.String()
 		}
 		if k.conn != nil { // the publisher of a message on $MQTT.pub may still be adding events

@@ -160,7 +160,8 @@ func (a *account) apiSubject(endpoint string) []byte {
 func (a *account) requestJetStreamAPI(s *stream, deadline time.Time, endpoint string, body object) (r response, err error) {
 	var payload []byte
 	if body != nil {
-		if payload, err = json.Marshal(body); err != nil {
+		payload, err = json.Marshal(body)
+		if err != nil {
 			return r, err
 		}
 	}
@@ -171,7 +172,8 @@ func (a *account) requestJetStreamAPI(s *stream, deadline time.Time, endpoint st
 func (a *account) roundTripWithRetry(template request) (resp response, err error) {
 	for timeout := firstAttemptTimeout; ; {
 		var payload []byte
-		if payload, err = a.roundTrip(&template, timeout); err == nil {
+		payload, err = a.roundTrip(&template, timeout)
+		if err == nil {
 			resp, err = parseResponse(payload)
 		}
 		switch {
@@ -266,7 +268,8 @@ const extensionsHeader = headerStart + "Midge-Extensions:true" + crlf + crlf
 func (s *stream) loadNextMsg(deadline time.Time, pattern string, from uint64, looksAhead bool) (m *storedMsg, isLast bool, err error) {
 	a := s.account
 	template := request{stream: s, subject: a.apiSubject("STREAM.MSG.GET." + s.name), deadline: deadline, inboxShard: a.chooseLane(s)}
-	if template.payload, err = json.Marshal(nextMsgQuery{from, pattern}); err != nil {
+	template.payload, err = json.Marshal(nextMsgQuery{from, pattern})
+	if err != nil {
 		return nil, false, err
 	}
 	if looksAhead {

@@ -151,10 +151,12 @@ func (c *Conn) Process(buf []byte) (used, need int, err error) {
 	for used < len(buf) && e == nil && !c.isClosing() {
 		var f packet.Frame
 		var size int
-		if f, size, e = packet.NextFrame(buf[used:]); e == nil {
+		f, size, e = packet.NextFrame(buf[used:])
+		if e == nil {
 			e = c.checkSize(&f, size)
 		}
-		if need = max(used+size-len(buf), 0); e != nil || need > 0 {
+		need = max(used+size-len(buf), 0)
+		if e != nil || need > 0 {
 			break
 		}
 		used += size
@@ -233,7 +235,8 @@ func (c *Conn) handleSessionPacket(f packet.Frame) (e *packet.Error) {
 			return
 		}
 		var s packet.Subscribe
-		if s, e = packet.ParseSubscribe(c.version, &f); e == nil && f.Type == packet.SUBSCRIBE {
+		s, e = packet.ParseSubscribe(c.version, &f)
+		if e == nil && f.Type == packet.SUBSCRIBE {
 			e = c.handleSubscribe(&s)
 		} else if e == nil {
 			e = c.handleUnsubscribe(&s)
@@ -266,7 +269,8 @@ func (c *Conn) setIdleTimer(d time.Duration, f func()) {
 	if c.idleTimer != nil {
 		c.idleTimer.Stop()
 	}
-	if c.idleTimer = nil; d > 0 && !c.closed {
+	c.idleTimer = nil
+	if d > 0 && !c.closed {
 		c.idleTimer = time.AfterFunc(d, f)
 	}
 }

@@ -66,7 +66,8 @@ func (c *Conn) applyConnect(req *packet.Connect) *packet.Error {
 	c.isBridge = req.IsBridge
 	c.wantsReasons = props.Int(packet.RequestProblemInfo, 1) == 1
 	c.window.limit = min(int(props.Int(packet.ReceiveMaximum, maxWindow)), set.MaxAckPending, maxWindow)
-	if c.requestedExpiry = props.Int(packet.SessionExpiry, 0); c.version != packet.V5 && !c.cleanStart {
+	c.requestedExpiry = props.Int(packet.SessionExpiry, 0)
+	if c.version != packet.V5 && !c.cleanStart {
 		c.requestedExpiry = neverExpires
 	}
 	if c.clientID == "" {

@@ -129,7 +129,8 @@ type ackNumbers struct {
 
 // parseAckSubject returns the numbers in the reply subject of a consumer's delivery. seq is 0 for any other subject.
 func parseAckSubject(reply []byte) ackNumbers {
-	if reply = core.TrimGatewayPrefix(reply); !subject.HasPrefix(reply, protocol.AckPrefix) {
+	reply = core.TrimGatewayPrefix(reply)
+	if !subject.HasPrefix(reply, protocol.AckPrefix) {
 		return ackNumbers{}
 	}
 	i := -4 // skip the four tokens before the numbers, or six if the subject includes domain and account
@@ -215,7 +216,8 @@ func (c *Conn) handleConsumerMsg(p *core.Publisher, s *subscription, consumer st
 	default:
 		d = newDelivery(s)
 		d.source, d.storedAt, d.consumerSeq, d.dup = src, n.time, n.consumerSeq, n.deliveries > 1 && !w.knowsOpen
-		if d.unloaded = w.prefetchedBytes > c.server.settings.Load().MaxPending; !d.unloaded {
+		d.unloaded = w.prefetchedBytes > c.server.settings.Load().MaxPending
+		if !d.unloaded {
 			c.fillFromStoredMsgLocked(d, m.DeliverSubject, m.Header(), m.Payload())
 		}
 		c.enqueueLocked(p, d)
@@ -246,7 +248,8 @@ func (c *Conn) loadFirstWaitingMsg(d *delivery) {
 	}
 	c.withLockIfOpen(func(p *core.Publisher) {
 		w, sentQoS := &c.window, d.qos
-		if w.loading, d.unloaded = false, false; m != nil {
+		w.loading, d.unloaded = false, false
+		if m != nil {
 			w.adjustCounts(d, -1)
 			c.fillFromStoredMsgLocked(d, []byte(m.Subject), m.Header, m.Payload)
 			w.adjustCounts(d, 1)

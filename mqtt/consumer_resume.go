@@ -61,7 +61,8 @@ func (a *account) resumeConsumer(config *consumerConfig, info response) error {
 		return err
 	}
 	// nats-server and earlier versions of midge do not move a consumer that has a subscriber.
-	if info, err = a.messages.loadConsumer(config.Durable); err != nil {
+	info, err = a.messages.loadConsumer(config.Durable)
+	if err != nil {
 		return err
 	}
 	return a.redirectConsumer(config, info)

@@ -16,7 +16,8 @@ import (
 // Deliver implements core.MQTTPeer.
 func (c *Conn) Deliver(p *core.Publisher, to *core.Subscription, subj, reply []byte, m *core.Msg) (refusal string) {
 	d := delivery{message: message{subject: subj, reply: reply, header: m.Header(), payload: m.Payload()}}
-	if d.parseHeader(); !d.header.isPlain() {
+	d.parseHeader()
+	if !d.header.isPlain() {
 		d.header = d.header.withoutImportedResponse(reply)
 	}
 	c.mu.Lock()
@@ -24,12 +25,14 @@ func (c *Conn) Deliver(p *core.Publisher, to *core.Subscription, subj, reply []b
 	if c.closed {
 		return trace.NotDeliveredClientClosed
 	}
-	if d.sub = c.subs[to.SID()]; d.sub == nil || isInternalSubject(m.Subject) {
+	d.sub = c.subs[to.SID()]
+	if d.sub == nil || isInternalSubject(m.Subject) {
 		return core.NoMatch
 	}
 	d.isForeign = d.sub.NoLocal && isImported(to, m)
 	hadRetain := d.retain
-	if refusal = c.applySubscriptionOptionsLocked(&d); refusal != "" {
+	refusal = c.applySubscriptionOptionsLocked(&d)
+	if refusal != "" {
 		return refusal
 	}
 	payload, refusal := c.encodePublishLocked(&d)
@@ -125,13 +128,15 @@ func (c *Conn) encodePublishLocked(d *delivery) (payload []byte, refusal string)
 		pub.Properties = c.propertyBuf
 	}
 	c.topicBuf = topic.AppendFromSubject(c.topicBuf[:0], d.subject)
-	if pub.Topic = c.topicBuf; !isSendableTopic(pub.Topic) {
+	pub.Topic = c.topicBuf
+	if !isSendableTopic(pub.Topic) {
 		return nil, trace.NotDeliveredMQTTTopic
 	}
 	if isSparkplugDeath(d.subject) {
 		pub.Payload = withTimestamp(pub.Payload)
 	}
-	if c.packetBuf = pub.AppendWithoutPayload(c.packetBuf[:0], c.version); len(c.packetBuf)+len(pub.Payload) > c.maxPacketSize {
+	c.packetBuf = pub.AppendWithoutPayload(c.packetBuf[:0], c.version)
+	if len(c.packetBuf)+len(pub.Payload) > c.maxPacketSize {
 		return nil, trace.NotDeliveredMQTTPacketSize
 	}
 	return pub.Payload, ""

@@ -98,7 +98,8 @@ func (c *Conn) delayPublish(m *core.Msg, in *message, ack *pendingAck, f *fault.
 // be held until its PUBREL. If not, it completes ack.
 func (c *Conn) injectFaultBeforePubrel(m *core.Msg, in *message, ack *pendingAck, f *fault.Effect) bool {
 	if !f.Drop {
-		if setEntry(&c.heldFaults, ack.id, f); f.LoseAck {
+		setEntry(&c.heldFaults, ack.id, f)
+		if f.LoseAck {
 			ack.kind = 0
 		}
 		return true

@@ -66,7 +66,8 @@ func (s *session) saveFilters(keys []string) error {
 	if err := s.writeRecordWithLog(); err != nil {
 		return err
 	}
-	if log.isOpen = true; old != nil {
+	log.isOpen = true
+	if old != nil {
 		s.account.deleteParts(old.seqs)
 	}
 	return nil
@@ -162,12 +163,14 @@ func (s *session) replayLog() error {
 }
 
 func (r *sessionRecord) applyChange(change *filterChange) {
-	if f := parseFilterKey(change.Key); change.Options != nil {
+	f := parseFilterKey(change.Key)
+	if change.Options != nil {
 		r.setFilter(f, *change.Options)
 	} else {
 		r.deleteFilter(f)
 	}
-	if delete(r.Consumers, change.Key); change.Consumer.isValid() {
+	delete(r.Consumers, change.Key)
+	if change.Consumer.isValid() {
 		setEntry(&r.Consumers, change.Key, change.Consumer)
 	}
 }

@@ -49,7 +49,8 @@ func (a *account) handleNATSPublish(p *core.Publisher, _ *core.Subscription, m *
 		return false
 	}
 	n.SetIntent(core.IntentConfigured)
-	if n.Trace = m.Trace; n.Trace != nil {
+	n.Trace = m.Trace
+	if n.Trace != nil {
 		n.Trace.Mapping(string(n.Subject))
 		detail := trace.MQTT{Topic: string(topic.AppendFromSubject(nil, n.Subject)), QoS: int(in.qos), Retain: in.retain}
 		if original := n.Trace.IngressMQTT(); original != nil { // an MQTT client sent the message, through an import

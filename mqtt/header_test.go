@@ -30,7 +30,8 @@ func FuzzProperties(f *testing.F) {
 		}
 		for _, h := range []headerBlock{live, decodeStoredHeader(nil, stored, 1)} {
 			m := message{header: h}
-			if m.parseHeader(); m.qos != 1 || !bytes.Equal(appendHeaderProperties(nil, &m), props) {
+			m.parseHeader()
+			if m.qos != 1 || !bytes.Equal(appendHeaderProperties(nil, &m), props) {
 				t.Errorf("%q becomes %q, and comes back as %q with QoS %d", props, h, appendHeaderProperties(nil, &m), m.qos)
 			}
 		}

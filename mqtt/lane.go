@@ -38,7 +38,8 @@ func (l *requestLane) send(a *account, r *request) {
 			l.publisher.EndBatch()
 		}
 	}()
-	if a.sendRequest(l.publisher, r); l.senders.Load() == 1 {
+	a.sendRequest(l.publisher, r)
+	if l.senders.Load() == 1 {
 		a.yieldIfBusy(l.publisher)
 	}
 }

@@ -24,7 +24,8 @@ func (s *session) storeParts(parts [][]byte, subjectOf func(i int) string) ([]ui
 			stream: a.qos2in, subject: []byte(subjectOf(i)), header: append(a.newSessionHeaderBlock(), crlf...),
 			payload: parts[i], deadline: a.requestDeadline(), isWrite: true,
 		})
-		if seqs[i] = r.Seq; hasCode(err, codeStoreFailed) && strings.Contains(err.Error(), "per subject") {
+		seqs[i] = r.Seq
+		if hasCode(err, codeStoreFailed) && strings.Contains(err.Error(), "per subject") {
 			return nil // an earlier attempt has stored it
 		}
 		return err

@@ -84,7 +84,8 @@ func (c *Conn) convertPublish(pub *packet.Publish, m *message) *packet.Error {
 	if len(pub.Properties) > 0 {
 		h = appendStoredHeader(appendPropertyHeaders(h, pub.Properties), c.subjectBuf)
 		if response, ok := pub.Properties.Find(packet.ResponseTopic); ok {
-			if c.subjectBuf = topic.AppendSubject(c.subjectBuf, response.Value); !topic.Valid(response.Value) || len(c.subjectBuf)-end > set.MaxControlLine {
+			c.subjectBuf = topic.AppendSubject(c.subjectBuf, response.Value)
+			if !topic.Valid(response.Value) || len(c.subjectBuf)-end > set.MaxControlLine {
 				return packet.NewError(packet.ProtocolError, "the Response Topic is not a valid topic")
 			}
 			m.reply = c.subjectBuf[end:]
@@ -124,7 +125,8 @@ func (c *Conn) publish(in *message, ack *pendingAck) {
 	e := c.startTrace(m, in, ack)
 	if e == nil {
 		var ok bool
-		if ok, e = c.admitPublish(m); ok && ack != nil && ack.will != nil {
+		ok, e = c.admitPublish(m)
+		if ok && ack != nil && ack.will != nil {
 			ok = ack.will.awaitClearance(m.Subject, in.retain && !m.IsTraceOnly() && !isInternalSubject(m.Subject))
 		}
 		if ok {
@@ -206,7 +208,8 @@ func (c *Conn) admitPublish(m *core.Msg) (ok bool, _ *packet.Error) {
 	case m.Account.Mappings() != nil && !p.ApplySubjectMappings(m):
 		return false, nil
 	default:
-		if e = p.CheckClientMsg(m); e == nil && subject.HasPrefix(m.Subject, protocol.MQTTPublishPrefix) {
+		e = p.CheckClientMsg(m)
+		if e == nil && subject.HasPrefix(m.Subject, protocol.MQTTPublishPrefix) {
 			e = unwrapPublishSubject(p, m)
 		}
 	}
@@ -221,7 +224,8 @@ func (c *Conn) admitPublish(m *core.Msg) (ok bool, _ *packet.Error) {
 // to SUBJECT. The message is then processed like any other PUBLISH: it is acknowledged once it is stored, and the
 // server sends no response of its own to the Response Topic.
 func unwrapPublishSubject(p *core.Publisher, m *core.Msg) *protocol.Error {
-	if m.Subject = m.Subject[len(protocol.MQTTPublishPrefix):]; m.Trace != nil {
+	m.Subject = m.Subject[len(protocol.MQTTPublishPrefix):]
+	if m.Trace != nil {
 		m.Trace.Mapping(string(m.Subject))
 	}
 	if isInternalSubject(m.Subject) || m.Account.IsReservedSubject(m.Subject) {

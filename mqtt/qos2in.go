@@ -71,7 +71,8 @@ func (c *Conn) storeUntilPubrel(in *message, dup bool, ack *pendingAck) {
 	m := c.pushMsg(in)
 	defer p.PopFrame()
 	if ok, e := c.admitPublish(m); !ok {
-		if m.Subject = in.subject; c.startTrace(m, in, nil) == nil && m.Trace != nil && e != nil {
+		m.Subject = in.subject
+		if c.startTrace(m, in, nil) == nil && m.Trace != nil && e != nil {
 			m.Trace.Fail(e.Text)
 		}
 		ack.complete(p, e)
@@ -81,7 +82,8 @@ func (c *Conn) storeUntilPubrel(in *message, dup bool, ack *pendingAck) {
 		return
 	}
 	h := appendHeader(a.newSessionHeaderBlock(), qosHeader, []byte{'2', '0' + packet.PublishFlags(2, in.retain)})
-	if h = appendHeader(h, subjectHeader, m.Subject); !bytes.Equal(m.Subject, in.subject) {
+	h = appendHeader(h, subjectHeader, m.Subject)
+	if !bytes.Equal(m.Subject, in.subject) {
 		h = appendHeader(h, unmappedHeader, in.subject)
 	}
 	if g := c.conn.Grant(); g.Permissions.MayRespond() && !g.Permissions.MayPublish(m.Subject) {
@@ -121,7 +123,8 @@ func (a *account) storeUnreleasedQoS2(p *core.Publisher, r request, replaces boo
 func (a *account) replaceUnreleasedQoS2(r request, ack *pendingAck) {
 	old, err := a.qos2in.loadMsg(r.deadline, object{"last_by_subj": string(r.subject)})
 	if old != nil {
-		if err = ack.conn.checkOwnsSession(); err == nil {
+		err = ack.conn.checkOwnsSession()
+		if err == nil {
 			err = a.qos2in.deleteMsg(old.Seq)
 		}
 	}
@@ -235,7 +238,8 @@ func (c *Conn) storeReleasedQoS2(h *releasedQoS2Message) {
 	a, p, header := c.account, c.conn.Publisher(), h.stored.Header
 	h.message = decodeStoredMessage(nil, protocol.HeaderValue(header, subjectHeader), header, h.stored.Payload, 2)
 	flags, err := strconv.ParseUint(string(protocol.HeaderValue(header, qosHeader)), 16, 8)
-	if h.retain = err == nil && flags&packet.FlagRetain != 0; h.retain {
+	h.retain = err == nil && flags&packet.FlagRetain != 0
+	if h.retain {
 		h.header = protocol.AppendWithHeader(nil, h.header, retainHeader, "1")
 	}
 	if !c.mayRelease(h) {
@@ -291,10 +295,12 @@ func (c *Conn) deliverReleasedQoS2(h *releasedQoS2Message) {
 	}
 	var e *packet.Error
 	if c.startTrace(m, &h.message, ack) == nil {
-		if m.Subject = h.subject; m.Trace != nil && unmapped != nil {
+		m.Subject = h.subject
+		if m.Trace != nil && unmapped != nil {
 			m.Trace.Mapping(string(m.Subject))
 		}
-		if c.embedCorrelationInReply(m); h.fault != nil {
+		c.embedCorrelationInReply(m)
+		if h.fault != nil {
 			e = c.publishWithFault(m, &h.message, ack, h.fault)
 		} else if p.PublishAllowingNoInterest(m) {
 			ack.setUnwanted(m)

@@ -180,7 +180,8 @@ func (s *session) writeRecord(record *sessionRecord) error {
 		}
 		// The conflicting write may be this owner's own earlier write, if its acknowledgement was lost.
 		var current *session
-		if current, err = a.loadRecord(s.ID); err == nil {
+		current, err = a.loadRecord(s.ID)
+		if err == nil {
 			if current.Midge.Owner != s.Midge.Owner || current.seq == s.seq {
 				return errRecordChanged
 			}

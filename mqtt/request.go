@@ -193,7 +193,8 @@ func (a *account) finishRequest(p *core.Publisher, r *request, m *core.Msg, err 
 	t := &a.requests
 	t.mu.Lock()
 	open := t.byID[r.id] != nil
-	if delete(t.byID, r.id); open && r.write != nil {
+	delete(t.byID, r.id)
+	if open && r.write != nil {
 		t.removeWriteLocked(r, m)
 	}
 	t.mu.Unlock()
@@ -218,7 +219,8 @@ func (a *account) expireRequests() {
 				overdue = append(overdue, r.stream)
 			}
 		}
-		if more = len(t.byID) > 0; !more {
+		more = len(t.byID) > 0
+		if !more {
 			t.checking, t.byID, t.lastWrites = false, nil, nil
 		}
 		t.mu.Unlock()

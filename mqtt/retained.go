@@ -90,7 +90,8 @@ func (c *Conn) continueReplays(r *retainedReplay) {
 		case c.sendRetainedBatch(r):
 			c.extendHold()
 			c.mu.Lock()
-			if r, c.replays = nil, slices.Delete(c.replays, 0, 1); len(c.replays) > 0 {
+			r, c.replays = nil, slices.Delete(c.replays, 0, 1)
+			if len(c.replays) > 0 {
 				r = c.replays[0]
 			}
 			c.mu.Unlock()
@@ -183,12 +184,14 @@ func (a *account) readRetained(r *retainedReplay, deadline time.Time) error {
 	if err != nil && !isNoJetStream(err) {
 		return err
 	}
-	if r.exhausted = m == nil; r.exhausted {
+	r.exhausted = m == nil
+	if r.exhausted {
 		return nil
 	}
 	r.addMatching(wanted, m)
 	// Many filters match one topic. If the leader has not said so, a second request shows that for less than it costs to begin a batch.
-	if r.exhausted = isLast || !hasWildcard; r.exhausted || isFirst {
+	r.exhausted = isLast || !hasWildcard
+	if r.exhausted || isFirst {
 		return nil
 	}
 	if r.lastSeq == 0 {
@@ -215,7 +218,8 @@ func (a *account) readRetained(r *retainedReplay, deadline time.Time) error {
 // addMatching advances r past msgs, and adds to r.page those that match pattern and were stored before reading began.
 func (r *retainedReplay) addMatching(pattern string, msgs ...*storedMsg) {
 	for _, m := range msgs {
-		if r.nextSeq = m.Seq + 1; (r.lastSeq == 0 || m.Seq <= r.lastSeq) && subject.Matches(m.Subject, pattern) {
+		r.nextSeq = m.Seq + 1
+		if (r.lastSeq == 0 || m.Seq <= r.lastSeq) && subject.Matches(m.Subject, pattern) {
 			r.page = append(r.page, m)
 		}
 	}

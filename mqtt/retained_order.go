@@ -49,7 +49,8 @@ func (c *Conn) beginReplayLocked(s *subscription, isNew bool) *retainedReplay {
 	c.endReplayLocked(s.replay)
 	s.replay = &retainedReplay{sub: s, lastWrite: c.account.lastRetain.Load(), nextSeq: 1, replayOrder: replayOrder{mayPromote: isNew}}
 	w := &c.window
-	if w.numReplays++; w.hold == nil {
+	w.numReplays++
+	if w.hold == nil {
 		hold := &liveHold{}
 		hold.stall = time.AfterFunc(maxReplayStall, func() {
 			c.withLockIfOpen(func(p *core.Publisher) {

@@ -18,7 +18,8 @@ func borrowScratch() *scratch { return scratchPool.Get().(*scratch) }
 
 // release gives s back. Its bytes must not be used afterwards.
 func (s *scratch) release() {
-	if s.bytes = s.bytes[:0]; cap(s.bytes) <= maxScratchBytes {
+	s.bytes = s.bytes[:0]
+	if cap(s.bytes) <= maxScratchBytes {
 		scratchPool.Put(s)
 	}
 }

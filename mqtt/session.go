@@ -105,10 +105,12 @@ func (c *Conn) openSession() (present bool, err error) {
 	if err := s.deleteUnusedConsumers(slices.Collect(maps.Keys(s.Consumers))); err != nil {
 		return true, err
 	}
-	if err = c.resumeConsumers(); err != nil || s.Pubrel == nil {
+	err = c.resumeConsumers()
+	if err != nil || s.Pubrel == nil {
 		return true, err
 	}
-	if _, err = a.pubrels.loadOrRecreateConsumer(s.Pubrel); err == nil {
+	_, err = a.pubrels.loadOrRecreateConsumer(s.Pubrel)
+	if err == nil {
 		s.storedPubrels, err = c.loadPubrels()
 	}
 	return true, err
@@ -127,7 +129,8 @@ func (c *Conn) claimSession(cleanStart, awaitsTakeover bool) (present bool, err 
 		c.server.sleepUnlessStopped(retryPause)
 		return false, errRecordChanged
 	}
-	if present = !cleanStart && s.isResumable(); !present {
+	present = !cleanStart && s.isResumable()
+	if !present {
 		if c.requestedExpiry == 0 {
 			return false, s.remove(c.token)
 		}

@@ -68,15 +68,18 @@ func (c *Conn) storeSubscriptions(requests []*filterRequest) {
 	}
 	// During an outage the record is corrected later: by the next write, and when the session is resumed.
 	isOutage := slices.ContainsFunc(added, func(n pendingConsumer) bool { return isTemporary(failures[n.key]) })
-	if count := len(s.Consumers); err == nil && !isOutage {
+	count := len(s.Consumers)
+	if err == nil && !isOutage {
 		if s.hasLeftovers {
 			keys = s.listKeys()
 		}
-		if err = s.deleteUnusedConsumers(keys); err == nil && (mustSave || len(s.Consumers) < count) {
+		err = s.deleteUnusedConsumers(keys)
+		if err == nil && (mustSave || len(s.Consumers) < count) {
 			err = s.saveFilters(keys)
 		}
 	}
-	if s.hasLeftovers = err != nil || isOutage; s.hasLeftovers && s.log != nil {
+	s.hasLeftovers = err != nil || isOutage
+	if s.hasLeftovers && s.log != nil {
 		s.log.isOpen = false // the log lacks the filters that were restored
 	}
 	if errors.Is(err, errRecordChanged) {
@@ -122,8 +125,10 @@ func (c *Conn) addFiltersToRecord(requests []*filterRequest, before map[string]s
 func (s *session) createConsumers(list []pendingConsumer, err error) map[string]error {
 	failures := make(map[string]error)
 	for _, n := range list {
-		if failures[n.key] = err; err == nil {
-			if failures[n.key] = s.account.messages.createConsumer(n.config); isTemporary(failures[n.key]) {
+		failures[n.key] = err
+		if err == nil {
+			failures[n.key] = s.account.messages.createConsumer(n.config)
+			if isTemporary(failures[n.key]) {
 				err = failures[n.key]
 			}
 		}

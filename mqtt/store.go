@@ -162,7 +162,8 @@ func (a *account) deleteRetained(p *core.Publisher, seq uint64) {
 
 // storeInStream publishes r to its stream, and calls done with the message's sequence or an error.
 func (a *account) storeInStream(p *core.Publisher, r *request, done func(p *core.Publisher, seq uint64, err error)) {
-	if r.isWrite = true; !a.server.settings.Load().HasLinks {
+	r.isWrite = true
+	if !a.server.settings.Load().HasLinks {
 		r.write = nil // nothing is lost within a server
 	}
 	r.done = func(p *core.Publisher, m *core.Msg, err error) {

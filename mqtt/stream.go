@@ -98,7 +98,8 @@ func (s *stream) repeatWrites() {
 
 // holdRequestsLocked directs further requests to the backlog, and makes sure that sendBacklog runs.
 func (s *stream) holdRequestsLocked() {
-	if s.ready.Store(false); !s.isSending {
+	s.ready.Store(false)
+	if !s.isSending {
 		s.isSending = true
 		s.account.server.deps.Broker.Go("mqtt backlog", s.sendBacklog)
 	}

@@ -27,7 +27,8 @@ type filter struct {
 func parseFilter(text []byte) (f filter, ok bool) {
 	if rest, shared := bytes.CutPrefix(text, []byte("$share/")); shared {
 		var group []byte
-		if group, text, _ = bytes.Cut(rest, []byte("/")); !topic.Valid(group) || len(text) == 0 {
+		group, text, _ = bytes.Cut(rest, []byte("/"))
+		if !topic.Valid(group) || len(text) == 0 {
 			return f, false
 		}
 		f.group = string(topic.AppendSubject(nil, group))
@@ -108,7 +109,8 @@ func (c *Conn) handleSubscribe(s *packet.Subscribe) *packet.Error {
 	}
 	requests := make([]*filterRequest, len(s.Filters))
 	for i, x := range s.Filters {
-		if requests[i] = c.newFilterRequest(x, s.SubscriptionID); x.NoLocal && requests[i].group != "" {
+		requests[i] = c.newFilterRequest(x, s.SubscriptionID)
+		if x.NoLocal && requests[i].group != "" {
 			return packet.NewError(packet.ProtocolError, "a shared subscription cannot have No Local")
 		}
 	}
@@ -119,7 +121,8 @@ func (c *Conn) handleSubscribe(s *packet.Subscribe) *packet.Error {
 	var replays []*retainedReplay
 	var failure *packet.Error
 	for i, r := range requests {
-		if codes[i] = packet.Code(r.QoS); r.err != nil {
+		codes[i] = packet.Code(r.QoS)
+		if r.err != nil {
 			codes[i], failure = r.err.Code, cmp.Or(failure, r.err)
 			continue
 		}
@@ -217,7 +220,8 @@ func (c *Conn) activateSubscription(f filter, o subscriptionOptions, wantsRetain
 	if s.consumer != consumer {
 		c.unbindConsumer(s)
 	}
-	if delete(c.noLocalKeys, key); o.NoLocal {
+	delete(c.noLocalKeys, key)
+	if o.NoLocal {
 		setEntry(&c.noLocalKeys, key, struct{}{})
 	}
 	c.mu.Lock()

@@ -67,14 +67,16 @@ func (a *account) startSweepIfDue() {
 		return
 	}
 	reachable := a.sessions.isReachable()
-	if w.wasCutOff = w.wasCutOff || !reachable; !reachable || time.Since(w.sweptAt) < sweepInterval {
+	w.wasCutOff = w.wasCutOff || !reachable
+	if !reachable || time.Since(w.sweptAt) < sweepInterval {
 		w.running.Store(false)
 		return
 	}
 	a.server.deps.Broker.Go("mqtt sweep", func() {
 		defer w.running.Store(false)
 		err := a.sweepSessions()
-		if w.sweptAt, w.wasCutOff = time.Now(), isTemporary(err); err != nil {
+		w.sweptAt, w.wasCutOff = time.Now(), isTemporary(err)
+		if err != nil {
 			a.server.log.Debugf("MQTT in account %q: removing expired sessions: %v", a.core.Name(), err)
 		}
 	})
@@ -127,7 +129,8 @@ func (a *account) readChangedSessions() error {
 	if info.State.LastSeq > w.lastSeq {
 		// A narrower filter would make each request test all subjects of the stream.
 		err = a.sessions.eachMsg(">", w.lastSeq+1, func(m *storedMsg) {
-			if w.lastSeq = m.Seq; !subject.Matches(m.Subject, a.sessions.prefix+"*") {
+			w.lastSeq = m.Seq
+			if !subject.Matches(m.Subject, a.sessions.prefix+"*") {
 				return
 			}
 			s := a.decodeSession(m)

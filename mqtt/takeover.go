@@ -167,7 +167,8 @@ func (a *account) applyTakeover(t takeoverMsg) (responses []takeoverMsg) {
 func (a *account) contestLocked(c *Conn, t takeoverMsg) (contests []takeoverMsg) {
 	t.verb = "contest"
 	for _, w := range a.pendingWills[t.clientID] {
-		if w.contests++; c == nil || w.token != c.token {
+		w.contests++
+		if c == nil || w.token != c.token {
 			t.oldToken = w.token
 			contests = append(contests, t)
 		}
@@ -176,7 +177,8 @@ func (a *account) contestLocked(c *Conn, t takeoverMsg) (contests []takeoverMsg)
 		return contests
 	}
 	c.rivals = append(c.rivals[max(len(c.rivals)-maxRivals, 0):], t.newToken)
-	if t.oldToken = c.token; !c.announced {
+	t.oldToken = c.token
+	if !c.announced {
 		c.contests = append(c.contests, t)
 		return contests
 	}

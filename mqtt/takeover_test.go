@@ -103,7 +103,8 @@ func TestOneSimultaneousConnectionStaysDespiteClockSkew(t *testing.T) {
 	forEachSkew(t, func(t *testing.T, a, b *skewedServer) {
 		for range 2 { // the second pair also replaces the winner of the first
 			onA, onB := a.connect(), b.connect()
-			if exchangeTakeovers(a, b); onA.isClosing() == onB.isClosing() {
+			exchangeTakeovers(a, b)
+			if onA.isClosing() == onB.isClosing() {
 				t.Fatalf("closed is %v for both connections", onA.isClosing())
 			}
 		}
@@ -120,7 +121,8 @@ func TestLaterConnectionHasHigherEpochDespiteClockSkew(t *testing.T) {
 		for i, s := range []*skewedServer{a, b, a, a, b} {
 			s.account.awaitRoutesOnce.Do(func() {})
 			epoch := s.connect().fence.epoch
-			if exchangeTakeovers(a, b); epoch <= last {
+			exchangeTakeovers(a, b)
+			if epoch <= last {
 				t.Fatalf("connection %d has the epoch %d, after %d", i, epoch, last)
 			}
 			last = epoch

@@ -34,7 +34,8 @@ func (c *Conn) closeWindow(reason protocol.CloseReason) (open []unackedDelivery)
 	w := c.window
 	c.window = deliveryWindow{}
 	c.mu.Unlock()
-	if w.endHold(); w.resendTimer != nil {
+	w.endHold()
+	if w.resendTimer != nil {
 		w.resendTimer.Stop()
 	}
 	why := drops.ClientClosed
@@ -106,7 +107,8 @@ func (c *Conn) saveWithUnacked(list []unackedDelivery) error {
 	}
 	var restErr error
 	c.updatePartSize()
-	if s.Midge.Open = inline; len(rest) > 0 {
+	s.Midge.Open = inline
+	if len(rest) > 0 {
 		s.Midge.Overflow, restErr = s.storeOverflow(rest)
 	}
 	err := s.save()

@@ -72,7 +72,8 @@ func (c *Conn) holdLocked() {
 
 // extend gives another server the time to publish a will. It returns false if that has happened too often.
 func (h *connectHold) extend() bool {
-	if h.numWaits++; h.numWaits > maxWillWaits {
+	h.numWaits++
+	if h.numWaits > maxWillWaits {
 		return false
 	}
 	h.deadline = time.Now().Add(willWait)
@@ -97,7 +98,8 @@ func (c *Conn) awaitEarlierWills(isAccepted, hasWill bool) {
 		delete(a.rollCalls, h.call.id)
 	}
 	c.hold = nil
-	if c.hasStarted = isAccepted && !c.takenOver; !c.hasStarted {
+	c.hasStarted = isAccepted && !c.takenOver
+	if !c.hasStarted {
 		return
 	}
 	for _, w := range a.pendingWills[c.clientID] {
@@ -202,7 +204,8 @@ func (a *account) judgeWill(w *pendingWill) willVerdict {
 		}
 		// An announcement that arrives during the roll call is decided by the end of the next one.
 		contests, successor := w.contests, w.successor
-		if answers = a.askAboutWillLocked(w); w.contests == contests && w.successor == successor {
+		answers = a.askAboutWillLocked(w)
+		if w.contests == contests && w.successor == successor {
 			break
 		}
 	}
@@ -232,7 +235,8 @@ func (a *account) askAboutWillLocked(w *pendingWill) map[string]rollCallAnswer {
 	question := takeoverMsg{verb: "will", newToken: w.successor, oldToken: w.token, clientID: w.clientID}
 	ask := func() { a.server.withPublisher(func(p *core.Publisher) { a.publishRollCall(p, question, call.id) }) }
 	a.mu.Unlock()
-	if ask(); !knowsPeers {
+	ask()
+	if !knowsPeers {
 		a.server.deps.Broker.PingRoutesAndWait(repeatTicks * rollCallTick)
 	}
 	a.mu.Lock()
@@ -249,7 +253,8 @@ func (a *account) askAboutWillLocked(w *pendingWill) map[string]rollCallAnswer {
 		a.mu.Unlock()
 		isAnswer, isStopping := a.server.await(call.changed, rollCallTick), a.server.isStopping()
 		if !isAnswer {
-			if ticks++; ticks%repeatTicks == 0 {
+			ticks++
+			if ticks%repeatTicks == 0 {
 				ask()
 			}
 		}

@@ -114,10 +114,12 @@ func (w *willPublication) isObsolete() bool {
 func (w *willPublication) readRetained(subj []byte, deadline time.Time) (token string) {
 	s := w.account.retained
 	m, err := s.loadMsg(deadline, object{"last_by_subj": s.prefix + string(subj)})
-	if w.err = err; err != nil {
+	w.err = err
+	if err != nil {
 		return ""
 	}
-	if w.replacesSeq, w.hasRead = 0, true; m == nil {
+	w.replacesSeq, w.hasRead = 0, true
+	if m == nil {
 		return ""
 	}
 	w.replacesSeq = m.Seq

@@ -114,7 +114,8 @@ func (w *deliveryWindow) add(d *delivery) {
 	if d.source.Seq != 0 {
 		w.bySource[d.source] = d
 	}
-	switch w.adjustCounts(d, 1); {
+	w.adjustCounts(d, 1)
+	switch {
 	case d.state != stateWaiting:
 	case w.hold != nil && !d.isRetained:
 		w.hold.held = append(w.hold.held, d)
@@ -192,7 +193,8 @@ func (c *Conn) sendWaitingLocked(p *core.Publisher) {
 			c.server.deps.Broker.Go("mqtt load", func() { c.loadFirstWaitingMsg(d) })
 			return
 		}
-		if w.waiting[0] = nil; len(w.waiting) == 1 && cap(w.waiting) == 1 {
+		w.waiting[0] = nil
+		if len(w.waiting) == 1 && cap(w.waiting) == 1 {
 			w.waiting = w.waiting[:0] // keep the slice's memory for reuse
 		} else {
 			w.waiting = w.waiting[1:]
@@ -222,7 +224,8 @@ func (c *Conn) sendLocked(p *core.Publisher, d *delivery) {
 	case refusal != "":
 		c.dropDelivery(d, drops.ReasonFromTrace(refusal))
 	default:
-		if c.writePublishLocked(p, d, payload); d.qos > 0 {
+		c.writePublishLocked(p, d, payload)
+		if d.qos > 0 {
 			c.startAckWaitLocked(d)
 			return
 		}
@@ -237,7 +240,8 @@ func (c *Conn) dropDelivery(d *delivery, why drops.Reason) {
 // finishDeliveryLocked removes d from the window, and queues the JetStream ack for its stored PUBREL or message, if any.
 func (c *Conn) finishDeliveryLocked(d *delivery) {
 	w := &c.window
-	if w.remove(d); d.source.Seq != 0 && d.sub != nil && d.sub.consumer == d.source.Consumer {
+	w.remove(d)
+	if d.source.Seq != 0 && d.sub != nil && d.sub.consumer == d.source.Consumer {
 		d.sub.progress.addFinished(storedID{d.source.Seq, d.storedAt}, c.server.settings.Load())
 	}
 	if d.pubrelSeq != 0 {
@@ -289,8 +293,10 @@ func (c *Conn) sendPubrelLocked(p *core.Publisher, d *delivery) {
 // startAckWaitLocked schedules d to be resent if it is not acknowledged within AckWait. It does nothing for MQTT 5, which
 // forbids resending on the same connection.
 func (c *Conn) startAckWaitLocked(d *delivery) {
-	if w := &c.window; c.version != packet.V5 {
-		if d.sentAt = time.Now(); w.resendTimer == nil {
+	w := &c.window
+	if c.version != packet.V5 {
+		d.sentAt = time.Now()
+		if w.resendTimer == nil {
 			w.resendTimer = time.AfterFunc(c.server.settings.Load().AckWait, func() { c.withLockIfOpen(c.resendLocked) })
 		}
 	}
@@ -312,7 +318,8 @@ func (c *Conn) resendLocked(p *core.Publisher) {
 			c.sendPubrelLocked(p, d)
 		}
 	}
-	if c.sendWaitingLocked(p); w.inFlight == 0 {
+	c.sendWaitingLocked(p)
+	if w.inFlight == 0 {
 		w.resendTimer = nil
 	} else {
 		w.resendTimer.Reset(max(next, wait/10))

@@ -64,11 +64,13 @@ func (c *Conn) newWrite() *write {
 func (t *requestTable) addWriteLocked(r *request) {
 	w := r.write
 	w.chain.stream = r.stream
-	if w.isKept = t.keptBytes+len(r.payload) <= maxKeptBytes; w.isKept {
+	w.isKept = t.keptBytes+len(r.payload) <= maxKeptBytes
+	if w.isKept {
 		t.keptBytes += len(r.payload)
 		r.payload = bytes.Clone(r.payload)
 	}
-	if w.previous = t.lastWrites[w.chain]; w.previous != nil {
+	w.previous = t.lastWrites[w.chain]
+	if w.previous != nil {
 		w.previous.write.next = r
 	}
 	setEntry(&t.lastWrites, w.chain, r)
@@ -137,7 +139,8 @@ func (t *requestTable) markSent(r *request) {
 	now := time.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if r.write.repeatAt = now.Add(repeatInterval); r.write.firstSentAt.IsZero() {
+	r.write.repeatAt = now.Add(repeatInterval)
+	if r.write.firstSentAt.IsZero() {
 		r.write.firstSentAt = now
 	}
 }

@@ -36,7 +36,8 @@ func tokenEnd(b []byte, i int) int {
 				i += 8
 				continue
 			}
-			if i += bits.TrailingZeros64(hit) >> 3; b[i] == ' ' {
+			i += bits.TrailingZeros64(hit) >> 3
+			if b[i] == ' ' {
 				return i
 			}
 			break
@@ -88,7 +89,8 @@ func lastToken(b []byte) (token, before []byte) {
 func splitArgs(b []byte, dst [][]byte) int {
 	for n := 0; ; n++ {
 		var token []byte
-		if token, b = nextToken(b); token == nil {
+		token, b = nextToken(b)
+		if token == nil {
 			return n
 		}
 		if n == len(dst) {

@@ -204,7 +204,8 @@ func nextLine(b []byte, i int) int {
 		if n < 0 {
 			return 0
 		}
-		if at += n + 1; n > 0 && b[at-len(crlf)] == '\r' {
+		at += n + 1
+		if n > 0 && b[at-len(crlf)] == '\r' {
 			return at
 		}
 	}

@@ -62,7 +62,8 @@ func parseInSteps(t *testing.T, p *Parser, input []byte, step int) []string {
 			if n < 1 {
 				t.Fatalf("incomplete, but %d bytes needed", n)
 			}
-			if needed = end + n; end == len(input) {
+			needed = end + n
+			if end == len(input) {
 				return out
 			}
 			end = min(end+step, len(input))

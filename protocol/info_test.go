@@ -60,10 +60,12 @@ func TestInfoRoundTrip(t *testing.T) {
 	if err != nil || !reflect.DeepEqual(got, info) {
 		t.Errorf("got %+v, %v", got, err)
 	}
-	if got, err = ParseInfo([]byte(`{"future":{"a":[1]},"SERVER_ID":"x"}`)); err != nil || got.ServerID != "x" {
+	got, err = ParseInfo([]byte(`{"future":{"a":[1]},"SERVER_ID":"x"}`))
+	if err != nil || got.ServerID != "x" {
 		t.Errorf("got %+v, %v", got, err)
 	}
-	if _, err = ParseInfo([]byte(`{"proto":"x"}`)); err != ErrBadArguments {
+	_, err = ParseInfo([]byte(`{"proto":"x"}`))
+	if err != ErrBadArguments {
 		t.Errorf("wrong type: %v", err)
 	}
 }

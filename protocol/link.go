@@ -22,12 +22,14 @@ func (p *Parser) parseOriginAndAccount(origin bool, arg []byte) (rest []byte, ok
 	hasOrigin, hasAccount := p.expectsOriginAndAccount(origin)
 	p.Origin, p.Account = nil, nil
 	if hasOrigin {
-		if p.Origin, arg = nextToken(arg); p.Origin == nil {
+		p.Origin, arg = nextToken(arg)
+		if p.Origin == nil {
 			return nil, false
 		}
 	}
 	if hasAccount {
-		if p.Account, arg = nextToken(arg); p.Account == nil {
+		p.Account, arg = nextToken(arg)
+		if p.Account == nil {
 			return nil, false
 		}
 	}
@@ -48,13 +50,15 @@ func (p *Parser) parseMessageArgs(v *verb, arg []byte) error {
 	if !ok {
 		return ErrBadArguments
 	}
-	if p.Subject, arg = nextToken(arg); p.Subject == nil {
+	p.Subject, arg = nextToken(arg)
+	if p.Subject == nil {
 		return ErrBadArguments
 	}
 	total, arg := lastToken(arg)
 	var hdr []byte
 	if v.sizeArgCount == 2 {
-		if hdr, arg = lastToken(arg); hdr == nil {
+		hdr, arg = lastToken(arg)
+		if hdr == nil {
 			return ErrBadArguments
 		}
 	}
@@ -96,7 +100,8 @@ func (p *Parser) parseReplyAndQueues(arg []byte) bool {
 	}
 	for {
 		var queue []byte
-		if queue, rest = nextToken(rest); queue == nil {
+		queue, rest = nextToken(rest)
+		if queue == nil {
 			return true
 		}
 		p.Queues = append(p.Queues, queue)

@@ -216,11 +216,13 @@ func (p *Parser) parseArgsAndBody(v *verb, arg, buf []byte, n int) (Op, int, err
 	var err error
 	switch v.op {
 	case OpPub, OpHPub:
-		if err = p.parsePubArgs(v.op, arg); err == nil {
+		err = p.parsePubArgs(v.op, arg)
+		if err == nil {
 			return p.parseBody(v.op, buf, n)
 		}
 	case OpMsg, OpHMsg:
-		if err = p.parseMessageArgs(v, arg); err == nil {
+		err = p.parseMessageArgs(v, arg)
+		if err == nil {
 			return p.parseBody(v.op, buf, n)
 		}
 	case OpSub:
@@ -234,7 +236,8 @@ func (p *Parser) parseArgsAndBody(v *verb, arg, buf []byte, n int) (Op, int, err
 	case OpAccountSub, OpAccountUnsub:
 		err = p.parseAccountArgs(arg)
 	case OpConnect, OpInfo:
-		if p.Arg = trimSeparators(arg); len(p.Arg) == 0 {
+		p.Arg = trimSeparators(arg)
+		if len(p.Arg) == 0 {
 			err = ErrBadArguments
 		}
 	case OpErr:

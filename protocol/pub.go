@@ -67,7 +67,8 @@ func (p *Parser) parseHeaderlessFast(buf []byte, argsStart, subjectStart int) in
 		}
 		reply = buf[start:replyEnd:replyEnd]
 		start = replyEnd + 1
-		if size, end = parseSizeFast(buf, start); end == 0 {
+		size, end = parseSizeFast(buf, start)
+		if end == 0 {
 			return 0
 		}
 	}
@@ -130,7 +131,8 @@ func (p *Parser) parseHPubFast(buf []byte) int {
 		}
 		reply = buf[start:replyEnd:replyEnd]
 		start = replyEnd + 1
-		if hdr, hdrEnd, size, end = parseSizesFast(buf, start); end == 0 {
+		hdr, hdrEnd, size, end = parseSizesFast(buf, start)
+		if end == 0 {
 			return 0
 		}
 	}
@@ -163,7 +165,8 @@ func parseSizesFast(buf []byte, i int) (hdr, hdrEnd, size, end int) {
 			break
 		}
 		hdr = hdr*10 + int(d)
-		if i++; i-start > maxDigits {
+		i++
+		if i-start > maxDigits {
 			return 0, 0, 0, 0
 		}
 	}
@@ -208,11 +211,13 @@ func (p *Parser) parsePubArgs(op Op, arg []byte) error {
 func (p *Parser) setSizes(hdr, total []byte) error {
 	p.HdrLen, p.HdrText = 0, nil
 	p.SizeText = total
-	if p.Size = parseNumber(total); p.Size < 0 {
+	p.Size = parseNumber(total)
+	if p.Size < 0 {
 		return ErrBadArguments
 	}
 	if hdr != nil {
-		if p.HdrLen = parseNumber(hdr); p.HdrLen < 0 || p.HdrLen > p.Size {
+		p.HdrLen = parseNumber(hdr)
+		if p.HdrLen < 0 || p.HdrLen > p.Size {
 			return ErrBadArguments
 		}
 		// HdrText stays nil for an empty header block, so that the message is delivered as MSG.

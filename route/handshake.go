@@ -180,7 +180,8 @@ func (c *Conn) handleInfo(arg []byte) error {
 func (c *Conn) negotiateCompression(info *protocol.Info) (expectInfo bool, err error) {
 	c.compressionNegotiated = true
 	s := c.manager.settings().Compression
-	if c.compressionMode, err = s.Negotiate(info.Compression); err != nil || !link.IsCompressedMode(c.compressionMode) {
+	c.compressionMode, err = s.Negotiate(info.Compression)
+	if err != nil || !link.IsCompressedMode(c.compressionMode) {
 		return false, err
 	}
 	own := c.manager.info()

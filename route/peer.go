@@ -141,7 +141,8 @@ func (m *Manager) claimSlot(c *Conn, id string, peerPoolSize int) (displaced *Co
 		p = &peer{id: id, settings: s, pooled: yes, slots: make([]*Conn, size)}
 	}
 	if c.url != nil && c.dedicatedAccount == "" && p.pooled {
-		if c.slot = p.firstFreeSlot(); c.slot < 0 {
+		c.slot = p.firstFreeSlot()
+		if c.slot < 0 {
 			c.slot = 0
 			return nil, false, false
 		}
@@ -171,7 +172,8 @@ func (m *Manager) releaseSlot(c *Conn, serverID string) (lastOfPool, last bool) 
 	}
 	p = p.withConnReplaced(c, nil)
 	m.peers[serverID] = p
-	if last = len(p.conns()) == 0; last {
+	last = len(p.conns()) == 0
+	if last {
 		delete(m.peers, serverID)
 	}
 	m.updatePeerSnapshotLocked()

@@ -156,7 +156,8 @@ func (c *Conn) describeFailure() *dialFailure {
 	}
 	f := &dialFailure{link.NewCloseFailure(c.conn, c.IsAccepted()), c.authRequiredBy}
 	if info := c.info.Load(); info != nil {
-		if f.serverID = info.ServerID; info.ServerName == c.manager.deps.Info().ServerName {
+		f.serverID = info.ServerID
+		if info.ServerName == c.manager.deps.Info().ServerName {
 			f.Failure = link.NewServerNameFailure(info.ServerName)
 		}
 	}

@@ -70,13 +70,15 @@ func (s *Server) compileAccounts(opts *Options) (*compiledAccounts, error) {
 		cluster = s.routes.Name()
 	}
 	var err error
-	if global.mappings, err = compileMappings(s.configuredAPIMappings(opts, core.GlobalAccount), opts.Mappings, cluster); err != nil {
+	global.mappings, err = compileMappings(s.configuredAPIMappings(opts, core.GlobalAccount), opts.Mappings, cluster)
+	if err != nil {
 		return nil, err
 	}
 	st.accounts = append(st.accounts, global)
 	if !opts.NoSystemAccount {
 		system := compiledAccount{account: s.broker.Account(opts.SystemAccount), limits: core.Unlimited}
-		if system.mappings, err = compileMappings(domainMappings(opts, opts.SystemAccount), nil, cluster); err != nil {
+		system.mappings, err = compileMappings(domainMappings(opts, opts.SystemAccount), nil, cluster)
+		if err != nil {
 			return nil, err
 		}
 		configured := slices.ContainsFunc(opts.Accounts, func(a *conf.Account) bool { return a.Name == opts.SystemAccount })

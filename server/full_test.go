@@ -89,7 +89,8 @@ func (c *volumeCluster) start(i int, limit int64) {
 	c.check(err)
 	s.SetLogger(c.logs[i], false, false)
 	c.servers[i] = s
-	if s.Start(); !s.ReadyForConnections(time.Minute) {
+	s.Start()
+	if !s.ReadyForConnections(time.Minute) {
 		c.t.Fatalf("N%d does not start: %v", i, s.StartError())
 	}
 }
@@ -141,7 +142,8 @@ func (c *volumeCluster) await(what string, f func(ctx context.Context) error) {
 	for deadline := time.Now().Add(time.Minute); ; <-time.After(50 * time.Millisecond) {
 		ctx, cancel := context.WithTimeout(c.t.Context(), 3*time.Second)
 		err := f(ctx)
-		if cancel(); err == nil {
+		cancel()
+		if err == nil {
 			return
 		} else if time.Now().After(deadline) {
 			c.t.Fatalf("%s: %v", what, err)
@@ -389,7 +391,8 @@ func TestLimitIsTheWholeVolume(t *testing.T) {
 				case <-ack.Ok():
 					stored += size
 				case err := <-ack.Err():
-					if refused++; !isNoSpaceRefusal(err) {
+					refused++
+					if !isNoSpaceRefusal(err) {
 						t.Fatalf("after %d bytes: %v", stored, err)
 					}
 				case <-time.After(time.Minute):

@@ -145,7 +145,8 @@ func (s *Server) applyHistoryLocked(opts *Options, isStarting bool) error {
 			next = historyDiskSettings{}
 		}
 	}
-	if s.closeHistoryLocked(); next.dir == "" {
+	s.closeHistoryLocked()
+	if next.dir == "" {
 		return nil
 	}
 	disk := history.DiskOptions{Store: file.Options{Dir: next.dir}, MaxBytes: next.maxBytes, MaxAge: next.maxAge}
@@ -153,7 +154,8 @@ func (s *Server) applyHistoryLocked(opts *Options, isStarting bool) error {
 		disk.IsOptional, disk.Room = true, s.findRoomForHistory
 	}
 	disk.Store.Cipher, disk.Store.Key, disk.Store.PreviousKey = storeKeys(opts)
-	if disk.Store.FS, disk.FreeBytes = findDisk(next.dir); s.simulatedDisk != nil {
+	disk.Store.FS, disk.FreeBytes = findDisk(next.dir)
+	if s.simulatedDisk != nil {
 		disk.Store.FS, disk.FreeBytes = s.simulatedDisk, nil
 	}
 	if s.isInSandbox() {
@@ -239,7 +241,8 @@ func (s *Server) keepWatched(r *watch.Result) {
 	kept.Traces = make([]json.RawMessage, 0, len(r.Traces))
 	for i, text := range r.Traces {
 		text, header := removeUsersHeaders(text)
-		if kept.AddTrace(text); i > 0 {
+		kept.AddTrace(text)
+		if i > 0 {
 			continue
 		}
 		for name, values := range header {

@@ -34,10 +34,12 @@ func newIdentity(opts *Options) (*identity, error) {
 		return nil, fmt.Errorf("server curve key: %w", err)
 	}
 	id := &identity{signer: sync.OnceValues(nkeys.CreateServer), curveKey: curve, name: opts.ServerName}
-	if id.publicKey, err = id.newID(opts); err != nil {
+	id.publicKey, err = id.newID(opts)
+	if err != nil {
 		return nil, fmt.Errorf("server id: %w", err)
 	}
-	if id.xkey, err = curve.PublicKey(); err != nil {
+	id.xkey, err = curve.PublicKey()
+	if err != nil {
 		return nil, fmt.Errorf("server curve key: %w", err)
 	}
 	if id.name == "" {

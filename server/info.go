@@ -66,7 +66,8 @@ func parseClientAdvertise(opts *Options, listenPort int) (host string, port int,
 	if opts.ClientAdvertise == "" {
 		return "", 0, nil
 	}
-	if host, port, err = netx.SplitHostPort(opts.ClientAdvertise, listenPort); err != nil {
+	host, port, err = netx.SplitHostPort(opts.ClientAdvertise, listenPort)
+	if err != nil {
 		return "", 0, fmt.Errorf("client_advertise: %w", err)
 	}
 	return host, port, nil

@@ -129,7 +129,8 @@ func newLeafRemote(r *conf.RemoteLeafOpts, l *conf.LeafNodeOpts) (*leafnode.Remo
 	}
 	if r.Proxy != nil {
 		var err error
-		if remote.Proxy, err = newLeafProxy(r.Proxy); err != nil {
+		remote.Proxy, err = newLeafProxy(r.Proxy)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -173,7 +174,8 @@ func signWithCreds(file string, nonce []byte) (token, _, sig string, err error) 
 	if err != nil {
 		return "", "", "", fmt.Errorf("leafnode credentials: %w", err)
 	}
-	if token, err = jwt.ParseDecoratedJWT(text); err != nil {
+	token, err = jwt.ParseDecoratedJWT(text)
+	if err != nil {
 		return "", "", "", fmt.Errorf("leafnode credentials %q: %w", file, err)
 	}
 	// If the file has no JWT, the parser may return the secret seed instead, which must not be sent to the hub. Every
@@ -264,7 +266,8 @@ func (s *Server) leafListener() net.Listener { return s.leafnodes.Listener() }
 
 // sign signs a nonce with the key pair. It returns the pair's public key and the signature.
 func sign(keys nkeys.KeyPair, nonce []byte) (public, sig string, err error) {
-	if public, err = keys.PublicKey(); err != nil {
+	public, err = keys.PublicKey()
+	if err != nil {
 		return "", "", fmt.Errorf("leafnode nkey: %w", err)
 	}
 	raw, err := keys.Sign(nonce)

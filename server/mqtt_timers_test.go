@@ -35,7 +35,8 @@ func (f mqttFixture) connect(o harness.MQTTOptions) *harness.Device {
 func (f mqttFixture) expectAfter(want time.Duration, wait func()) {
 	f.t.Helper()
 	start := time.Now()
-	if wait(); time.Since(start) != want {
+	wait()
+	if time.Since(start) != want {
 		f.t.Errorf("waited %v, want %v", time.Since(start), want)
 	}
 }
@@ -158,7 +159,8 @@ func TestMQTTSessionExpiry(t *testing.T) {
 			for _, away := range []time.Duration{c.lifetime - time.Second, c.lifetime + time.Second} {
 				d.Disconnect(c.disconnect)
 				time.Sleep(away)
-				if d = f.connect(c.connect); d.Connack.Present != (away < c.lifetime) {
+				d = f.connect(c.connect)
+				if d.Connack.Present != (away < c.lifetime) {
 					f.t.Errorf("Session Present is %v after %v of %v", d.Connack.Present, away, c.lifetime)
 				}
 			}

@@ -24,7 +24,8 @@ func listGaps(what string, outages []link.Outage) (gaps []drops.Gap) {
 func (m systemAdapter) ListOutages(accounts []string) (list []explain.Outage) {
 	s := m.Server
 	add := func(text string, o link.Outage, isConfigured bool) {
-		if text += ": " + o.Text; o.Detail != "" {
+		text += ": " + o.Text
+		if o.Detail != "" {
 			text += " (" + o.Detail + ")"
 		}
 		list = append(list, explain.Outage{Server: s.Name(), Text: text, Remedy: o.Remedy, IsConfigured: isConfigured})

@@ -171,7 +171,8 @@ type linkSettings struct {
 
 func newLinkSettings(opts *Options) (l linkSettings, err error) {
 	l.gateways = gatewaySettings(opts)
-	if l.routes, err = routeSettings(opts); err != nil {
+	l.routes, err = routeSettings(opts)
+	if err != nil {
 		return l, err
 	}
 	l.leafnodes, err = leafSettings(opts)

@@ -81,10 +81,12 @@ func routeSettings(opts *Options) (*route.Settings, error) {
 	}
 	if c.Permissions != nil {
 		var err error
-		if set.Import, err = compileLinkPermissions(c.Permissions.Publish); err != nil {
+		set.Import, err = compileLinkPermissions(c.Permissions.Publish)
+		if err != nil {
 			return nil, err
 		}
-		if set.Export, err = compileLinkPermissions(c.Permissions.Subscribe); err != nil {
+		set.Export, err = compileLinkPermissions(c.Permissions.Subscribe)
+		if err != nil {
 			return nil, err
 		}
 	}

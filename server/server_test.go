@@ -137,7 +137,8 @@ func TestFirstConnectionIsServed(t *testing.T) {
 		g.Go("start", s.Start)
 		var nc net.Conn
 		for begun := time.Now(); nc == nil; {
-			if nc, err = net.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", port)); err != nil && time.Since(begun) > time.Minute {
+			nc, err = net.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", port))
+			if err != nil && time.Since(begun) > time.Minute {
 				t.Fatal(err)
 			}
 		}

@@ -35,10 +35,12 @@ func TestBuild(t *testing.T) {
 	}
 
 	defer func(was string) { build = was }(build)
-	if build = ""; Build() == "" {
+	build = ""
+	if Build() == "" {
 		t.Error("no build at all")
 	}
-	if build = "v7"; Build() != "v7" {
+	build = "v7"
+	if Build() != "v7" {
 		t.Errorf("Build() = %q, want what the linker was told", Build())
 	}
 }

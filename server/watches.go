@@ -68,7 +68,8 @@ func (s *Server) applyStandingWatches(opts *Options, exporting bool) {
 	export := s.keepWatched
 	e, canExport := s.exporter.(watchExporter)
 	follower, canFollow := s.exporter.(followExporter)
-	if exporting = exporting && canExport; exporting {
+	exporting = exporting && canExport
+	if exporting {
 		export = func(r *watch.Result) {
 			s.keepWatched(r)
 			if canFollow {
@@ -89,7 +90,8 @@ func (s *Server) applyStandingWatches(opts *Options, exporting bool) {
 	for _, sample := range opts.MsgTrace.Sample {
 		key := standingWatch{watch.Spec(sample), exporting}
 		key.spec.Rate = cmp.Or(key.spec.Rate, watch.DefaultRate)
-		if next[key] = cmp.Or(next[key], s.standingWatches[key]); next[key] == nil {
+		next[key] = cmp.Or(next[key], s.standingWatches[key])
+		if next[key] == nil {
 			next[key] = s.watches.Start(engine.Config{Spec: key.spec, Dest: watch.SampleSubject, LifeDest: s.watches.LifeSubject(), Export: export})
 		}
 	}

@@ -29,7 +29,8 @@ func (s *Server) buildComponents(opts *Options, trust *operator.Trust) error {
 	s.broker.SetNoStall(opts.NoFastProducerStall)
 	s.broker.SetSizeLimits(int64(opts.MaxPayload), int(opts.MaxControlLine))
 	var err error
-	if s.calloutRequester, err = s.newCalloutRequester(); err != nil {
+	s.calloutRequester, err = s.newCalloutRequester()
+	if err != nil {
 		return err
 	}
 	if trust != nil {
@@ -40,7 +41,8 @@ func (s *Server) buildComponents(opts *Options, trust *operator.Trust) error {
 	if err != nil {
 		return err
 	}
-	if s.revocation, err = s.newRevocationManager(opts); err != nil {
+	s.revocation, err = s.newRevocationManager(opts)
+	if err != nil {
 		return err
 	}
 	policies, err := s.compilePolicies(opts)
@@ -50,10 +52,12 @@ func (s *Server) buildComponents(opts *Options, trust *operator.Trust) error {
 	s.auth = new(auth.Authenticator)
 	s.auth.Apply(policies)
 	s.clients = client.NewServer(s.broker, s.auth, s.fillFullInfo, s.systemAccount, clientSettings(opts, policies.Client))
-	if s.webSocket, err = s.newWebSocketServer(opts, policies.WebSocket); err != nil {
+	s.webSocket, err = s.newWebSocketServer(opts, policies.WebSocket)
+	if err != nil {
 		return err
 	}
-	if s.mqtt = s.newMQTTServer(opts); s.mqtt != nil {
+	s.mqtt = s.newMQTTServer(opts)
+	if s.mqtt != nil {
 		s.broker.AddSubscriptionObserver(s.mqtt)
 	}
 	s.monitor = monitor.New(monitor.Source{
@@ -62,17 +66,20 @@ func (s *Server) buildComponents(opts *Options, trust *operator.Trust) error {
 		Routes: s.routeList, Cluster: s.clusterState, Gateways: s.gatewayState, Leafnodes: s.leafnodeList, LeafOptions: s.leafnodeVarz, Interest: s.linkInterest, Streams: s.jetStreamMonitorSource,
 		RaftGroups: s.raftGroups, WebSocket: s.webSocketVarz, MQTTPort: s.mqttPort, IsLameDuck: s.isDraining, OCSPCache: s.ocspCacheInfo, TraceDomainNotices: s.traceDomainNotices,
 	})
-	if s.routes, err = s.newRoutes(opts); err != nil {
+	s.routes, err = s.newRoutes(opts)
+	if err != nil {
 		return err
 	}
 	if s.routes != nil {
 		s.broker.AddSubscriptionObserver(s.routes)
 	}
-	if s.gateways = s.newGateways(opts); s.gateways != nil {
+	s.gateways = s.newGateways(opts)
+	if s.gateways != nil {
 		s.broker.SetGateways(s.gateways)
 		s.broker.AddSubscriptionObserver(s.gateways)
 	}
-	if s.leafnodes, err = s.newLeafnodes(opts); err != nil {
+	s.leafnodes, err = s.newLeafnodes(opts)
+	if err != nil {
 		return err
 	}
 	s.broker.AddSubscriptionObserver(s.leafnodes)

@@ -39,7 +39,8 @@ func queryMonitoringPage[Result, Options, Internal, Page any](o *Options, genera
 	internal := new(Internal)
 	if o != nil {
 		var err error
-		if internal, err = convertViaJSON[Internal](o); err != nil {
+		internal, err = convertViaJSON[Internal](o)
+		if err != nil {
 			return nil, err
 		}
 	}

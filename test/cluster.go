@@ -50,7 +50,8 @@ func NewSuperCluster(t testing.TB, clusters, serversEach int, options ...Option)
 	}
 	var err error
 	// The methods do not use t.Context, because it ends before the test's cleanup functions run.
-	if c.system, err = testbroker.Start(context.Background(), s.Config); err != nil {
+	c.system, err = testbroker.Start(context.Background(), s.Config)
+	if err != nil {
 		t.Fatalf("midge: start the servers: %v\n%s", err, c.logs.format())
 	}
 	t.Cleanup(func() {

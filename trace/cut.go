@@ -38,7 +38,8 @@ func (r *Recorder) AppendCut(dst []byte, s *Server, seq uint64, now time.Time, l
 	kept, start := 0, r.start.Local()
 	for _, i := range order {
 		scratch = r.appendEvent(scratch[:0], new(r.events[i].withTruncatedMQTTFields()), start)
-		if space -= len(scratch) + len(","); space < 0 {
+		space -= len(scratch) + len(",")
+		if space < 0 {
 			if r.truncationRank(i) == rankRequired {
 				return dst, false
 			}
@@ -99,11 +100,14 @@ func truncateHeader(block string, space int) (cut string, omitted int) {
 		}
 		if i := slices.IndexFunc(needed, func(n string) bool { return n == name || (n == TraceparentHeader && strings.EqualFold(n, name)) }); i >= 0 {
 			needed = slices.Delete(needed, i, i+1)
-		} else if scratch = appendString(appendString(scratch[:0], name), value); len(scratch)+len(":[],") <= space {
-			space -= len(scratch) + len(":[],")
 		} else {
-			omitted++
-			continue
+			scratch = appendString(appendString(scratch[:0], name), value)
+			if len(scratch)+len(":[],") <= space {
+				space -= len(scratch) + len(":[],")
+			} else {
+				omitted++
+				continue
+			}
 		}
 		writeHeader(&b, name, value)
 	}

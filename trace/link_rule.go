@@ -37,7 +37,8 @@ func (l *linkRule) appendJSONFields(dst []byte) []byte {
 	if l == nil {
 		return dst
 	}
-	if dst = appendString(append(dst, `,"rule":`...), l.text); l.staysInDomain {
+	dst = appendString(append(dst, `,"rule":`...), l.text)
+	if l.staysInDomain {
 		dst = append(dst, `,"stays_in_domain":true`...)
 	}
 	return dst

@@ -170,7 +170,8 @@ func (r *Recorder) Mapping(to string) {
 // DropByMapping records that the weights of the mapping, which must be the last event, have dropped the message. Only a trace with
 // the [DetailHeader] shows that.
 func (r *Recorder) DropByMapping() {
-	if r.events[len(r.events)-1].isDropped = r.headers.Detail; r.watch != nil && r.watch != r {
+	r.events[len(r.events)-1].isDropped = r.headers.Detail
+	if r.watch != nil && r.watch != r {
 		r.watch.DropByMapping()
 	}
 }

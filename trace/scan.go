@@ -89,7 +89,8 @@ func startsWithSampledTraceparent(rest []byte) bool {
 		return false
 	}
 	if !bytes.HasPrefix(rest[end:], crlfBytes) {
-		if end = bytes.Index(rest, crlfBytes); end < 0 {
+		end = bytes.Index(rest, crlfBytes)
+		if end < 0 {
 			return false
 		}
 	}

@@ -35,7 +35,8 @@ func checkValueCounts(text []byte, limit int) (events int, err error) {
 		case '}', ']':
 			depth--
 		case ',':
-			if values++; depth == 2 {
+			values++
+			if depth == 2 {
 				events++
 			}
 		}

@@ -91,7 +91,8 @@ func (r *Recorder) Summarize() Summary {
 			}
 		}
 		if received {
-			if s.Receivers++; s.Receivers == 1 {
+			s.Receivers++
+			if s.Receivers == 1 {
 				s.FirstDelivery = r.start.Add(at)
 			}
 		}
@@ -102,7 +103,8 @@ func (r *Recorder) Summarize() Summary {
 		if m.End.After(s.End) {
 			s.End = m.End
 		}
-		if s.Receivers += len(m.Stores()); s.Receivers > 0 && s.FirstDelivery.IsZero() {
+		s.Receivers += len(m.Stores())
+		if s.Receivers > 0 && s.FirstDelivery.IsZero() {
 			s.FirstDelivery = s.End
 		}
 		if m.Drop != "" && !slices.Contains(s.StreamDrops, m.Drop) {

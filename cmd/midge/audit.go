@@ -75,7 +75,8 @@ func (p *program) auditInterest(f *auditFlags) error {
 				return !slices.Contains(r.Differences, d)
 			})
 		}
-		if r = next; len(r.Differences) == 0 {
+		r = next
+		if len(r.Differences) == 0 {
 			break
 		}
 	}

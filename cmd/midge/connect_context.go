@@ -51,7 +51,8 @@ func (c *connectFlags) applyContext() error {
 	name, err := c.contextName()
 	if err == nil && name != "" {
 		c.context = name
-		if err = c.loadContext(); err != nil {
+		err = c.loadContext()
+		if err != nil {
 			err = fmt.Errorf("context %q: %w", name, err)
 		}
 	}

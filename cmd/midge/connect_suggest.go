@@ -60,7 +60,8 @@ func hideURLCredentials(urls string, hasPlaceholder bool) string {
 		return "URL" // a comma may be part of a password
 	}
 	for i, u := range list {
-		if list[i] = withoutPassword(u); hasPlaceholder && list[i] != u {
+		list[i] = withoutPassword(u)
+		if hasPlaceholder && list[i] != u {
 			scheme, host, ok := strings.Cut(list[i], "://")
 			if !ok {
 				scheme, host = "nats", scheme

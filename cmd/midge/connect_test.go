@@ -66,7 +66,8 @@ func TestConnectWithFilesFromWindows(t *testing.T) {
 	}
 	srv = harness.StartEmbedded(t, fmt.Sprintf("authorization { users: [{nkey: %s}] }", public))
 	c = &connectFlags{server: srv.URL(), nkey: savedOnWindows(t, file)}
-	if nc, err = c.connect("tool", 5*time.Second); err != nil {
+	nc, err = c.connect("tool", 5*time.Second)
+	if err != nil {
 		t.Fatal(err)
 	}
 	nc.Close()

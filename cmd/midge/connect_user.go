@@ -27,7 +27,8 @@ func (c *connectFlags) userOptions() (o []nats.Option, err error) {
 	}
 	sign := func([]byte) ([]byte, error) { return nil, nil } // a bearer JWT needs no signature
 	if keys != nil {
-		if c.publicKey, err = keys.PublicKey(); err != nil {
+		c.publicKey, err = keys.PublicKey()
+		if err != nil {
 			return nil, fmt.Errorf("key of the user: %w", err)
 		}
 		sign = keys.Sign
@@ -54,7 +55,8 @@ func (c *connectFlags) readUserKeys() (token string, keys nkeys.KeyPair, err err
 		if err != nil {
 			return "", nil, fmt.Errorf("credentials file: %w", err)
 		}
-		if token, err = parseUserJWT(text); err == nil {
+		token, err = parseUserJWT(text)
+		if err == nil {
 			keys, err = nkeys.ParseDecoratedUserNKey(text)
 		}
 		if err != nil {
@@ -63,7 +65,8 @@ func (c *connectFlags) readUserKeys() (token string, keys nkeys.KeyPair, err err
 		}
 		return token, keys, nil
 	}
-	if token = c.jwt; token != "" && !strings.HasPrefix(token, jwtPrefix) {
+	token = c.jwt
+	if token != "" && !strings.HasPrefix(token, jwtPrefix) {
 		text, err := c.readSecret(c.jwt)
 		if err == nil {
 			token, err = parseUserJWT(text)
@@ -80,7 +83,8 @@ func (c *connectFlags) readUserKeys() (token string, keys nkeys.KeyPair, err err
 		if err != nil {
 			return "", nil, fmt.Errorf("nkey file: %w", err)
 		}
-		if keys, err = nkeys.ParseDecoratedUserNKey(text); err != nil {
+		keys, err = nkeys.ParseDecoratedUserNKey(text)
+		if err != nil {
 			return "", nil, remedy.With(fmt.Errorf("nkey file %q: %w", file, err), "the file holds one line that starts with SU")
 		}
 	}

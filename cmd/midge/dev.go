@@ -126,7 +126,8 @@ func (d *devRunner) run(p *program) (err error) {
 	}
 	defer func() { err = errors.Join(err, sys.Close()) }()
 	ready := devReadyLine{Seed: d.seed, TLS: d.tlsFiles}
-	if ready.Servers, err = d.exposeOnPublicAddresses(ctx, sys, &goroutines); err != nil {
+	ready.Servers, err = d.exposeOnPublicAddresses(ctx, sys, &goroutines)
+	if err != nil {
 		return err
 	}
 	l, err := d.listen(d.controlPort)
@@ -156,7 +157,8 @@ func (d *devRunner) buildConfig(p *program) (c testbroker.Config, err error) {
 		Configure: d.configureServer, Prepare: addTelemetryAndLivePage, Logger: newDevLoggers(p.stderr, d.verbose),
 	}
 	if c.ConfigFile == "" {
-		if c.ConfigFile, err = mountedConfigFile(filepath.SplitList(p.getenv(imageConfigsEnvVar))); err != nil {
+		c.ConfigFile, err = mountedConfigFile(filepath.SplitList(p.getenv(imageConfigsEnvVar)))
+		if err != nil {
 			return c, err
 		}
 	}
@@ -171,7 +173,8 @@ func (d *devRunner) buildConfig(p *program) (c testbroker.Config, err error) {
 		}
 	}
 	if d.streamsFile != "" {
-		if c.Assets, err = assets.ReadFile(d.streamsFile); err != nil {
+		c.Assets, err = assets.ReadFile(d.streamsFile)
+		if err != nil {
 			return c, err
 		}
 	}
@@ -187,7 +190,8 @@ func (d *devRunner) prepareTLS() (err error) {
 		keyMode = 0o644 // the tests on the host run as another user
 	}
 	hosts := append(netx.ExpandWildcardHost(d.host), "localhost", "127.0.0.1", "::1", d.publicHost())
-	if d.tlsFiles, d.tlsConfig, err = devtls.EnsureCertificates(d.tlsDir, hosts, keyMode); err != nil {
+	d.tlsFiles, d.tlsConfig, err = devtls.EnsureCertificates(d.tlsDir, hosts, keyMode)
+	if err != nil {
 		return fmt.Errorf("--tls: %w", err)
 	}
 	return nil

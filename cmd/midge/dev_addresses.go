@@ -156,7 +156,8 @@ func (a *devAddresses) exposeOnPublicAddresses(ctx context.Context, sys *testbro
 	}
 	for i, n := range sys.Nodes() {
 		ports := n.Ports()
-		if ports.Nats, err = expose(clientURLs, i, a.port); err == nil && monitorURLs != nil {
+		ports.Nats, err = expose(clientURLs, i, a.port)
+		if err == nil && monitorURLs != nil {
 			ports.Monitoring, err = expose(monitorURLs, i, a.httpPort)
 		}
 		if err != nil {

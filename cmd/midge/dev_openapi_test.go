@@ -71,7 +71,8 @@ func TestOpenAPIMatchesRoutesAndCommands(t *testing.T) {
 			calls = append(calls, call)
 			var all, query []string
 			for _, p := range op.Parameters {
-				if all = append(all, p.Name); p.In == "query" {
+				all = append(all, p.Name)
+				if p.In == "query" {
 					query = append(query, p.Name)
 				}
 			}
@@ -103,7 +104,8 @@ func TestOpenAPIMatchesTypes(t *testing.T) {
 		typ := reflect.TypeOf(v)
 		var keys []string
 		for f := range typ.Fields() {
-			if key, _, _ := strings.Cut(f.Tag.Get("json"), ","); f.Name == "Data" {
+			key, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+			if f.Name == "Data" {
 				keys = append(keys, "data", "data_base64")
 			} else if f.IsExported() {
 				keys = append(keys, key)

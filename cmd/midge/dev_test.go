@@ -81,7 +81,8 @@ func (d *devProcess) assertLivePage(monitor string) {
 	d.t.Helper()
 	resp, err := http.Get(monitor + "/ui/")
 	d.check(err)
-	if resp.Body.Close(); resp.StatusCode != http.StatusOK {
+	resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
 		d.t.Errorf("live page at %s: %s", monitor, resp.Status)
 	}
 }
@@ -197,7 +198,8 @@ func TestDevSeed(t *testing.T) {
 		}
 		return list
 	}
-	if a, again, b := survivors("1"), survivors("1"), survivors("2"); a != again || a == b {
+	a, again, b := survivors("1"), survivors("1"), survivors("2")
+	if a != again || a == b {
 		t.Errorf("seed 1: %s\nagain: %s\nseed 2: %s", a, again, b)
 	}
 }

@@ -89,7 +89,8 @@ if a note is a problem, and 2 if the question could not be asked.`,
 			if f.question.User == "" && f.question.Account == "" {
 				admitted := false
 				if f.config == "" {
-					if admitted, err = f.connect.isAdmittedAsLoopbackUser(explain.ClientName, f.timeout); err != nil {
+					admitted, err = f.connect.isAdmittedAsLoopbackUser(explain.ClientName, f.timeout)
+					if err != nil {
 						return err
 					}
 				}

@@ -117,13 +117,16 @@ func (f *findFlags) parseQuery(flags *pflag.FlagSet, args []string, now time.Tim
 			return remedy.With(fmt.Errorf("--header: %q is not a header", f.header), "write it as name:value, such as Customer:42")
 		}
 	}
-	if q.TraceID, err = parseTraceID(q.TraceID); err != nil {
+	q.TraceID, err = parseTraceID(q.TraceID)
+	if err != nil {
 		return err
 	}
-	if q.Since, err = parseTimeFlag("since", f.since, now); err != nil {
+	q.Since, err = parseTimeFlag("since", f.since, now)
+	if err != nil {
 		return err
 	}
-	if q.Until, err = parseTimeFlag("until", f.until, now); err != nil {
+	q.Until, err = parseTimeFlag("until", f.until, now)
+	if err != nil {
 		return err
 	}
 	switch {

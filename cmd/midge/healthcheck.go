@@ -91,7 +91,8 @@ func (h *healthcheck) checkLocalServer(ctx context.Context, p *program) error {
 		o = &conf.Options{HTTPPort: h.port}
 		o.SetDefaults()
 	}
-	if h.url = localHealthzURL(o); h.url != "" {
+	h.url = localHealthzURL(o)
+	if h.url != "" {
 		h.localServer = true
 		err := h.checkHealthz(ctx, p.stdout)
 		var dial *net.OpError

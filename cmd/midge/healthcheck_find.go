@@ -52,7 +52,8 @@ func (p *program) runningServerOptions(proc string) (*conf.Options, error) {
 		if !filepath.IsAbs(file) {
 			file = filepath.Join(dir, "cwd", file)
 		}
-		if opts, _, err = conf.Load(file); err != nil {
+		opts, _, err = conf.Load(file)
+		if err != nil {
 			return nil, err
 		}
 	}

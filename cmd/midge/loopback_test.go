@@ -77,7 +77,8 @@ func checkWatchAndExplain(t *testing.T, url string) {
 	}
 	t.Cleanup(func() { cmd.Wait() }) // the end of the test's context kills the process
 	for lines := bufio.NewScanner(out); lines.Scan(); {
-		switch t.Log(lines.Text()); {
+		t.Log(lines.Text())
+		switch {
 		case strings.HasPrefix(lines.Text(), `Watching "orders.>" in account "$G"`):
 			harness.Publish(t, harness.ConnectTo(t, url), "orders.new", "hat")
 		case strings.Contains(lines.Text(), "billing"):
@@ -208,7 +209,8 @@ func TestAuthenticationDisablesLoopbackUser(t *testing.T) {
 		} else if err != nil {
 			t.Fatal(err)
 		}
-		if harness.Flush(t, nc); nc.IsSystemAccount() {
+		harness.Flush(t, nc)
+		if nc.IsSystemAccount() {
 			t.Errorf("%s: the client is in the system account", config)
 		}
 		nc.Close()
@@ -232,7 +234,8 @@ func TestAdviceAddsSystemUser(t *testing.T) {
 	var line string
 	for _, command := range []string{"trace watch a.> --account $G", "explain a --account $G", "trace a --explain " + s.ClientURL()} {
 		out := runCommand(command + " -s " + s.ClientURL())
-		if line = regexp.MustCompile(`accounts \{.*`).FindString(out); line == "" {
+		line = regexp.MustCompile(`accounts \{.*`).FindString(out)
+		if line == "" {
 			t.Fatalf("midge %s:\n%s", command, out)
 		}
 	}

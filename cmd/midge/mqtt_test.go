@@ -73,7 +73,8 @@ func commandOutput(line string, more ...string) string {
 // explainOnServer runs midge explain. It repeats the command if a loaded machine has made the server run out of time.
 func explainOnServer(srv harness.Server, args string) (out string) {
 	for range 10 {
-		if out = commandOutput("explain --user sys --password p --timeout 30s "+args, "--server", srv.URL()); !strings.Contains(out, "is incomplete") {
+		out = commandOutput("explain --user sys --password p --timeout 30s "+args, "--server", srv.URL())
+		if !strings.Contains(out, "is incomplete") {
 			break
 		}
 	}
@@ -124,7 +125,8 @@ func TestExplainTopicOnServer(t *testing.T) {
 	srv := startDeviceServer(t, "")
 	expectTexts(t, explainOnServer(srv, "--as dev --topic home/lamp"), "has MQTT persistence:", "(no interest)")
 	var info struct{ Streams int }
-	if harness.RequestJSON(t, harness.Connect(t, srv), "$JS.API.INFO", "", &info); info.Streams != 0 {
+	harness.RequestJSON(t, harness.Connect(t, srv), "$JS.API.INFO", "", &info)
+	if info.Streams != 0 {
 		t.Errorf("explain has created %d streams", info.Streams)
 	}
 	leaveSession(t, srv, "sleeper", "home", 1, "home/#", "$share/g/jobs")

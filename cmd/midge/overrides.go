@@ -161,19 +161,23 @@ func (v flagValues) overrideTLS(o *conf.Options) error {
 // buildTLSConfigFromFlags returns the TLS configuration that results from applying the -tls flags to the tls block of the
 // configuration file. The block's other settings, such as pinned certificates and min_version, are kept.
 func buildTLSConfigFromFlags(o *conf.Options) (config *tls.Config, err error) {
-	if config = o.TLSConfig.Clone(); config == nil {
+	config = o.TLSConfig.Clone()
+	if config == nil {
 		config = &tls.Config{MinVersion: tls.VersionTLS12}
 	}
 	if b := o.TLSBlock; b == nil || len(config.Certificates) == 0 || b.CertFile != o.TLSCert || b.KeyFile != o.TLSKey {
-		if config.Certificates, err = loadFlagCertificate(o); err != nil {
+		config.Certificates, err = loadFlagCertificate(o)
+		if err != nil {
 			return nil, err
 		}
 	}
-	if config.ClientAuth = tls.NoClientCert; o.TLSVerify {
+	config.ClientAuth = tls.NoClientCert
+	if o.TLSVerify {
 		config.ClientAuth = tls.RequireAndVerifyClientCert
 	}
 	if o.TLSCaCert != "" {
-		if config.ClientCAs, err = readCAFile(o.TLSCaCert); err != nil {
+		config.ClientCAs, err = readCAFile(o.TLSCaCert)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -70,7 +70,8 @@ func commandReference(root *cobra.Command) string {
 // provides, one for each shell.
 func documentedCommands(c *cobra.Command) (list []*cobra.Command) {
 	for _, sub := range c.Commands() {
-		if list = append(list, sub); sub.Name() != "completion" {
+		list = append(list, sub)
+		if sub.Name() != "completion" {
 			list = append(list, documentedCommands(sub)...)
 		}
 	}

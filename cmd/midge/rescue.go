@@ -82,7 +82,8 @@ func (p *program) rescue(f *rescueFlags, streams []string) error {
 		return err
 	}
 	if f.account != "" && !slices.ContainsFunc(groups, func(g *rescue.Group) bool { return g.Account == f.account }) {
-		if f.account, err = f.resolveAccount(nc); err != nil {
+		f.account, err = f.resolveAccount(nc)
+		if err != nil {
 			return err
 		}
 	}

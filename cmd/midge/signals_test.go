@@ -104,7 +104,8 @@ func TestReloadNotifiesServiceManager(t *testing.T) {
 	if _, err := fmt.Sscanf(string(b[:n]), "RELOADING=1\nMONOTONIC_USEC=%d", &micros); err != nil || micros <= 0 {
 		t.Errorf("first state %q: %v", b[:n], err)
 	}
-	if n, err = manager.Read(b); err != nil || string(b[:n]) != "READY=1" {
+	n, err = manager.Read(b)
+	if err != nil || string(b[:n]) != "READY=1" {
 		t.Errorf("second state %q, %v", b[:n], err)
 	}
 }

@@ -104,7 +104,8 @@ func (ls *redoLogs) open(storeDir string) (l *redoLog, err error) {
 		return l, nil
 	}
 	l = new(redoLog)
-	if l.unlock, err = layout.Lock(vfs.OS{}, storeDir); err != nil {
+	l.unlock, err = layout.Lock(vfs.OS{}, storeDir)
+	if err != nil {
 		return nil, err
 	}
 	streams := layout.MsgsDirs{FS: vfs.OS{}, StoreDir: storeDir}

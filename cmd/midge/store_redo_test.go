@@ -54,7 +54,8 @@ func crashedStore(t *testing.T) string {
 		for i := range uint64(10) {
 			_, err := s.Append([]store.Record{{Subject: []byte("s"), Payload: fmt.Append(nil, "message ", i), Time: 1}}, false)
 			failOnErrors(t, err, s.Commit(i+1))
-			if synctest.Wait(); !s.IsSharingSyncs() {
+			synctest.Wait()
+			if !s.IsSharingSyncs() {
 				synced, err = os.ReadFile(live + crashedSegment)
 				failOnErrors(t, err)
 			}

@@ -121,7 +121,8 @@ func TestRepairReportsSkippedSequences(t *testing.T) {
 			if !c.hasCheckpoint {
 				err = errors.Join(err, os.Remove(filepath.Join(msgs, format.CheckpointName)))
 			}
-			if err = errors.Join(err, os.Truncate(segment, int64(size))); err != nil {
+			err = errors.Join(err, os.Truncate(segment, int64(size)))
+			if err != nil {
 				t.Fatal(err)
 			}
 			p := newTestProgram(nil)
@@ -163,7 +164,8 @@ func TestRepairLeavesReplicatedStoresAlone(t *testing.T) {
 				msgs = journal
 			}
 			segment := filepath.Join(msgs, format.SegmentName(1))
-			if err = errors.Join(err, os.Truncate(segment, format.DataStart+100)); err != nil {
+			err = errors.Join(err, os.Truncate(segment, format.DataStart+100))
+			if err != nil {
 				t.Fatal(err)
 			}
 			for _, c := range []struct {

@@ -57,7 +57,8 @@ func TestParallelServersWithoutStoreDir(t *testing.T) {
 	for i := range servers {
 		started.Go(func() { servers[i] = startProcess(t, env, "-js", "-a", "127.0.0.1", "-p", "-1") })
 	}
-	if started.Wait(); t.Failed() {
+	started.Wait()
+	if t.Failed() {
 		return
 	}
 	for _, p := range servers {

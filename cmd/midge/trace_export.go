@@ -126,10 +126,12 @@ func (f *exportFlags) checkArgs(args []string) error {
 // settings returns the OTLP export settings, resolved from the flags and the environment.
 func (f *exportFlags) settings(getenv func(string) string) (s *otlp.Settings, warnings []string, err error) {
 	o := &f.otlp
-	if o.Headers, err = parsePairs("headers", f.headers); err != nil {
+	o.Headers, err = parsePairs("headers", f.headers)
+	if err != nil {
 		return nil, nil, err
 	}
-	if o.Attributes, err = parsePairs("attributes", f.attributes); err != nil {
+	o.Attributes, err = parsePairs("attributes", f.attributes)
+	if err != nil {
 		return nil, nil, err
 	}
 	for _, what := range f.redact {

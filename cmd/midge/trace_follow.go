@@ -35,7 +35,8 @@ func (p *program) followStreamEvents(t *tracer.Tracer, msg *tracer.Message, f *t
 			drawn, writeErr = n, updateFiles()
 		}
 		for ; shown < len(msg.Events); shown++ {
-			if s := &msg.Events[shown]; f.json {
+			s := &msg.Events[shown]
+			if f.json {
 				fmt.Fprintf(p.stdout, "%s\n", s.Raw)
 			} else {
 				fmt.Fprintln(p.stdout, s)

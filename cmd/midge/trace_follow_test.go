@@ -35,16 +35,19 @@ func TestTraceFollows(t *testing.T) {
 		}
 	}
 	page := filepath.Join(t.TempDir(), "trace.html")
-	if status, _, errs = runTrace(t, url, "foo", "--deliver", "--follow", "300ms", "--html", page); status != 0 {
+	status, _, errs = runTrace(t, url, "foo", "--deliver", "--follow", "300ms", "--html", page)
+	if status != 0 {
 		t.Errorf("status %d, stderr %s", status, errs)
 	}
 	if text, err := os.ReadFile(page); err != nil || !strings.Contains(string(text), `<bdi>c</bdi>`) || !strings.Contains(string(text), "expired") {
 		t.Errorf("the page does not say what became of the message, %v:\n%s", err, text)
 	}
-	if status, out, _ = runTrace(t, url, "foo", "--deliver", "--follow", "300ms", "--json"); status != 0 || strings.Count(out, `"js":{"type"`) != 2 {
+	status, out, _ = runTrace(t, url, "foo", "--deliver", "--follow", "300ms", "--json")
+	if status != 0 || strings.Count(out, `"js":{"type"`) != 2 {
 		t.Errorf("status %d, as JSON:\n%s", status, out)
 	}
-	if status, _, errs = runTrace(t, url, "foo", "--follow", "1s"); status == 0 || !strings.Contains(errs, "--deliver") {
+	status, _, errs = runTrace(t, url, "foo", "--follow", "1s")
+	if status == 0 || !strings.Contains(errs, "--deliver") {
 		t.Errorf("without delivery: status %d, %s", status, errs)
 	}
 }

@@ -75,7 +75,8 @@ func describeOutages(down []drops.Gap, r *tracer.Request, s *tracer.Message) (li
 			command = fmt.Sprintf("as a user of the system account of server %q, run: midge explain %s --account ACCOUNT --server URL", name, shell.Quote(r.Subject))
 		}
 		lines = append(lines, "  "+wording.Text(line))
-		if command = "For the error and its remedy, " + command; !slices.Contains(commands, command) {
+		command = "For the error and its remedy, " + command
+		if !slices.Contains(commands, command) {
 			commands = append(commands, command)
 		}
 	}

@@ -32,7 +32,8 @@ func TestCommandsNameRouteThatIsDown(t *testing.T) {
 			got = out.String() + p.errs.String()
 			return strings.Contains(got, gap)
 		})
-		if t.Log(got); !strings.Contains(got, want) {
+		t.Log(got)
+		if !strings.Contains(got, want) {
 			t.Errorf("%s does not print %q", command, want)
 		}
 	}

@@ -64,7 +64,8 @@ func TestTraceWithExplanation(t *testing.T) {
 		t.Errorf("the page does not say why: %v", err)
 	}
 	other := filepath.Join(dir, "other.html")
-	if status, _, errs = runTrace(t, url, "foo", "--explain", filepath.Join(dir, "none.conf"), "--html", other); status != 1 || !strings.Contains(errs, "none.conf") {
+	status, _, errs = runTrace(t, url, "foo", "--explain", filepath.Join(dir, "none.conf"), "--html", other)
+	if status != 1 || !strings.Contains(errs, "none.conf") {
 		t.Errorf("status %d, stderr %s", status, errs)
 	}
 	if _, err := os.Stat(other); err != nil {

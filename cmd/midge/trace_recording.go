@@ -49,7 +49,8 @@ func readRecordedTrace(file string) (*recordedTrace, error) {
 		}
 		c.Add(m)
 	}
-	switch r.root = c.Root(); {
+	r.root = c.Root()
+	switch {
 	case r.root == nil || !subject.ValidLiteral(r.Subject):
 		return nil, errors.New(file + ": it contains no trace")
 	case r.Size < 0 || r.Size > maxRecordingBytes:

@@ -16,7 +16,8 @@ import (
 func wantTrace(t *testing.T, url, args string, status int, texts ...string) string {
 	t.Helper()
 	got, out, errs := runTrace(t, url, strings.Fields(args)...)
-	if out += errs; got != status {
+	out += errs
+	if got != status {
 		t.Errorf("%s: status %d, want %d\n%s", args, got, status, out)
 	}
 	for _, text := range texts {
@@ -78,7 +79,8 @@ func TestTraceJetStreamRequests(t *testing.T) {
 	exists := func() bool {
 		return strings.Contains(string(harness.Request(t, nc, "$JS.API.STREAM.NAMES", "").Data), `"S"`)
 	}
-	if wantTrace(t, srv.URL(), create, 0, "!--X ", "nothing was delivered"); exists() {
+	wantTrace(t, srv.URL(), create, 0, "!--X ", "nothing was delivered")
+	if exists() {
 		t.Error("tracing created the stream")
 	}
 	wantTrace(t, srv.URL(), create+" --deliver", 0, "!--X ", "Request to the JetStream API", id[:8]+"…", "!"+id)

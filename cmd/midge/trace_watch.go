@@ -85,7 +85,8 @@ never shown. The servers log who watches.`,
 			return nil
 		},
 		RunE: func(c *cobra.Command, args []string) error {
-			if f.spec.Subject, f.stopTimeout = args[0], f.timeout; !c.Flags().Changed("timeout") {
+			f.spec.Subject, f.stopTimeout = args[0], f.timeout
+			if !c.Flags().Changed("timeout") {
 				f.stopTimeout = max(f.timeout, min(f.spec.ResponseTimeout, maxStopWait)+time.Second)
 			}
 			if err := checkResponseTimeout(f.spec.ResponseTimeout); err != nil {
@@ -170,7 +171,8 @@ func (f *watchFlags) request() (watch.Request, error) {
 func (p *program) watch(f *watchFlags) error {
 	if f.spec.Account == "" {
 		var err error
-		if f.spec.Account, err = p.chooseWatchAccount(f); err != nil {
+		f.spec.Account, err = p.chooseWatchAccount(f)
+		if err != nil {
 			return err
 		}
 	}

@@ -58,7 +58,8 @@ func VerifyNonce(c *core.Conn, publicKey, sig string) error {
 func verifySignature(publicKey, nonce, sig string) error {
 	raw, err := base64.RawURLEncoding.DecodeString(sig)
 	if err != nil {
-		if raw, err = base64.StdEncoding.DecodeString(sig); err != nil {
+		raw, err = base64.StdEncoding.DecodeString(sig)
+		if err != nil {
 			return errCredentials
 		}
 	}

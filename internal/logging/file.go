@@ -126,7 +126,8 @@ func (s *rotatingFile) rotate() {
 	backup := s.name + "." + time.Now().Format(backupLayout)
 	err := s.moveTo(backup)
 	if err == nil {
-		if err = s.open(); err == nil {
+		err = s.open()
+		if err == nil {
 			// The \r makes this line end in \r\n, like the same notice in nats-server. [C-14]
 			s.logRotationEvent(levelInfo, "Rotated log, backup saved as %q\r", backup)
 			if err := closeFile(old); err != nil {
@@ -208,7 +209,8 @@ func (s *rotatingFile) backups() []string {
 		if _, err := time.Parse(backupLayout, suffix); err != nil {
 			continue
 		}
-		if name := filepath.Join(dir, e.Name()); suffix > latest {
+		name := filepath.Join(dir, e.Name())
+		if suffix > latest {
 			fromFuture = append(fromFuture, name)
 		} else {
 			list = append(list, name)

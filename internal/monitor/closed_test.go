@@ -33,7 +33,8 @@ func TestClosedRecordCutsCredentials(t *testing.T) {
 	}
 
 	ci.JWT = strings.Repeat("j", 4096)
-	if ci.truncate(); len(ci.JWT) != 4096 {
+	ci.truncate()
+	if len(ci.JWT) != 4096 {
 		t.Errorf("a JWT within the limit has %d bytes left", len(ci.JWT))
 	}
 }

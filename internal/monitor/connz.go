@@ -69,7 +69,8 @@ func (m *Monitor) Connz(o ConnzOptions) (*Connz, error) {
 		var ci connEntry
 		m.Broker.EachConn(func(c *core.Conn) bool {
 			if _, closed := c.Closed(); !closed && isListedInConnz(c.Kind()) {
-				if ci = newConnEntry(c); o.matches(&ci) {
+				ci = newConnEntry(c)
+				if o.matches(&ci) {
 					list.add(&ci)
 					if o.Sort == "rtt" {
 						measureRTT(c)

@@ -79,7 +79,8 @@ func (m *Monitor) Dropz(o DropzOptions) (*Dropz, error) {
 		system = acc.Name()
 	}
 	if o.Account != "" {
-		if selected = []string{o.Account}; o.Account == system {
+		selected = []string{o.Account}
+		if o.Account == system {
 			selected = append(selected, "")
 		}
 	}
@@ -106,7 +107,8 @@ func (m *Monitor) Dropz(o DropzOptions) (*Dropz, error) {
 		if a.Dropped == nil { // the records are from before a restart
 			a.Dropped = map[string]int64{}
 		}
-		if m.Broker.History().AddOmissionsTo(&a.LeftOut, acc.Name(), acc.Drops()); acc.Name() == system {
+		m.Broker.History().AddOmissionsTo(&a.LeftOut, acc.Name(), acc.Drops())
+		if acc.Name() == system {
 			m.Broker.History().AddOmissionsTo(&a.LeftOut, "", m.Broker.Drops())
 		}
 		z.Accounts = append(z.Accounts, a)
@@ -124,7 +126,8 @@ func (m *Monitor) searchHistory(s drops.Search) *drops.Found {
 	room := min(int(m.Options().MaxPayload), maxSearchBytes) - searchHeadroom
 	for i, x := range f.Items {
 		text, err := json.Marshal(x)
-		if room -= len(text) + len(","); err != nil || room < 0 {
+		room -= len(text) + len(",")
+		if err != nil || room < 0 {
 			f.Items, f.More = f.Items[:i], true
 			break
 		}

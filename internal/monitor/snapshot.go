@@ -41,10 +41,12 @@ func (m *Monitor) Snapshot() (*Snapshot, error) {
 		m.countRequest(path)
 	}
 	var err error
-	if s.Connz, err = m.Connz(ConnzOptions{Limit: maxSnapshotConns}); err != nil {
+	s.Connz, err = m.Connz(ConnzOptions{Limit: maxSnapshotConns})
+	if err != nil {
 		return nil, err
 	}
-	if s.Subsz, err = m.Subsz(SubszOptions{}); err != nil {
+	s.Subsz, err = m.Subsz(SubszOptions{})
+	if err != nil {
 		return nil, err
 	}
 	s.Routez, s.Gatewayz, s.Leafz = m.Routez(LinkOptions{}), m.Gatewayz(GatewayzOptions{}), m.Leafz(LinkOptions{})

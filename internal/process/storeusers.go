@@ -88,7 +88,8 @@ func (s *natsServer) storeDir() (string, error) {
 		if err != nil {
 			return "", err
 		}
-		if o, _, err = conf.Load(file); err != nil {
+		o, _, err = conf.Load(file)
+		if err != nil {
 			return "", err
 		}
 	}

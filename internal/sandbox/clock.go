@@ -71,7 +71,8 @@ func (c *Clock) AdvanceWithWarnings(ctx context.Context, d time.Duration) (warni
 		fmt.Errorf("%w: the work that is due takes more than %v; advance in smaller parts", ErrInvalidAdvance, advanceTimeout))
 	defer cancel()
 	c.sandbox.workers.beginAdvance()
-	if err = c.stepThroughDeadlines(ctx, d); err != nil {
+	err = c.stepThroughDeadlines(ctx, d)
+	if err != nil {
 		err = fmt.Errorf("the clock stopped after %v of %v: %w", (c.Offset() - start).Round(time.Millisecond), d, err)
 	}
 	return c.sandbox.workers.endAdvance(), err

@@ -80,7 +80,8 @@ func (r *timerRunner) runDueTimers(ctx context.Context, movesOn bool) (time.Time
 			return next, context.Cause(ctx)
 		case movesOn:
 			var err error
-			if status, err = r.checkWorkers(ctx, leaders); err != nil {
+			status, err = r.checkWorkers(ctx, leaders)
+			if err != nil {
 				return next, err
 			}
 		}

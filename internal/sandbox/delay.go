@@ -144,7 +144,8 @@ func (q *delayQueue) popDue() (d *delayedMsg, wait time.Duration) {
 		q.changed = nil
 		return nil, 0
 	}
-	if wait = time.Until(q.msgs[0].due); wait > 0 {
+	wait = time.Until(q.msgs[0].due)
+	if wait > 0 {
 		return nil, wait
 	}
 	d, q.msgs[0] = q.msgs[0], nil

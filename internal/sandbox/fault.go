@@ -117,17 +117,20 @@ func (f *Fault) UnmarshalJSON(text []byte) error {
 	}
 	*f = Fault(j.faultFields)
 	if j.Probability != nil {
-		if f.Probability = *j.Probability; f.Probability == 0 {
+		f.Probability = *j.Probability
+		if f.Probability == 0 {
 			return errProbability
 		}
 	}
 	if j.Count != nil {
-		if f.Count = *j.Count; f.Count == 0 {
+		f.Count = *j.Count
+		if f.Count == 0 {
 			return errors.New("count must be at least 1; leave it out for no limit")
 		}
 	}
 	if j.Delay != "" {
-		if f.Delay, err = time.ParseDuration(j.Delay); err != nil {
+		f.Delay, err = time.ParseDuration(j.Delay)
+		if err != nil {
 			return fmt.Errorf(`delay %.64q is not a duration such as "200ms"`, j.Delay)
 		}
 	}

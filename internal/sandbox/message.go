@@ -112,7 +112,8 @@ func (m *Message) UnmarshalJSON(text []byte) error {
 		return err
 	}
 	*m = Message(j.messageFields)
-	if m.Data = j.Binary; j.Text != nil {
+	m.Data = j.Binary
+	if j.Text != nil {
 		m.Data = []byte(*j.Text)
 	}
 	return nil

@@ -98,10 +98,12 @@ func (d *trackedDelivery) isListening() bool {
 
 // parseAckSubject returns the consumer and the numbers in the reply subject of a consumer's delivery.
 func parseAckSubject(c *core.Conn, subject []byte) (key consumerKey, t jetstream.AckTokens, ok bool) {
-	if subject = core.TrimGatewayPrefix(subject); !bytes.HasPrefix(subject, []byte(protocol.AckPrefix)) {
+	subject = core.TrimGatewayPrefix(subject)
+	if !bytes.HasPrefix(subject, []byte(protocol.AckPrefix)) {
 		return key, t, false
 	}
-	if t, ok = jetstream.ParseAck(subject); !ok {
+	t, ok = jetstream.ParseAck(subject)
+	if !ok {
 		return key, t, false
 	}
 	const plainTokens = 9 // the longer form has a domain and an account before the stream [J-36]

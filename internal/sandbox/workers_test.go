@@ -33,7 +33,8 @@ func (c *cluster) work(batch int32, handle func(n int32, m *nats.Msg)) *atomic.I
 			return
 		}
 		n := deliveries.Add(1)
-		if handle(n, m); n%batch == 0 {
+		handle(n, m)
+		if n%batch == 0 {
 			nc.Request("service.bookkeeping", nil, timeout)
 			pull()
 		}

@@ -87,7 +87,8 @@ func (nw *network) isIsolated() bool {
 func (nw *network) setIsolated(isolated bool) {
 	nw.mu.Lock()
 	defer nw.mu.Unlock()
-	if nw.isolated = isolated; isolated {
+	nw.isolated = isolated
+	if isolated {
 		for _, nc := range nw.conns {
 			nc.Close()
 		}

@@ -110,7 +110,8 @@ func (n *Node) start() error {
 		reloaded.Network = in.network
 		return err
 	}
-	if in.server, err = server.NewSandboxServer(o, n.system.Sandbox); err != nil {
+	in.server, err = server.NewSandboxServer(o, n.system.Sandbox)
+	if err != nil {
 		return err
 	}
 	in.Server = n.system.Sandbox.FindServer(in.server.ID())

@@ -37,7 +37,8 @@ func (n *Node) buildOptions() (o *conf.Options, err error) {
 	c := &n.system.config
 	o = new(conf.Options)
 	if c.ConfigFile != "" && !n.IsLeaf {
-		if o, _, err = conf.Load(c.ConfigFile); err != nil {
+		o, _, err = conf.Load(c.ConfigFile)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -114,7 +115,8 @@ func (n *Node) chooseAddresses(o *conf.Options) (err error) {
 			*l.host = cmp.Or(*l.host, o.Host)
 		}
 		if *l.port == server.RANDOM_PORT {
-			if *l.port, err = n.ports.reserve(name); err != nil {
+			*l.port, err = n.ports.reserve(name)
+			if err != nil {
 				return err
 			}
 		}

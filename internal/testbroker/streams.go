@@ -174,7 +174,8 @@ func (sys *System) assignDefaultAccount() (err error) {
 	sys.config.Assets = slices.Clone(sys.config.Assets)
 	for i := range sys.config.Assets {
 		if a := &sys.config.Assets[i]; a.Account == "" {
-			if a.Account, err = sys.Nodes()[0].findDefaultAccount(); err != nil {
+			a.Account, err = sys.Nodes()[0].findDefaultAccount()
+			if err != nil {
 				return a.WrapError(err)
 			}
 		}
@@ -304,7 +305,8 @@ func (sys *System) StepDown(ctx context.Context, account, stream string) (leader
 		// A transfer fails if no follower has caught up, so repeat it until the leader has changed.
 		var requested time.Time
 		return poll(ctx, func() (err error) {
-			if leader, err = sys.awaitLeader(ctx, id); err != nil || leader != old {
+			leader, err = sys.awaitLeader(ctx, id)
+			if err != nil || leader != old {
 				return err
 			}
 			if time.Since(requested) > time.Second {

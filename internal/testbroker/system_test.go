@@ -86,7 +86,8 @@ func TestLoseTheLeader(t *testing.T) {
 				t.Errorf("the server's client: %v", err)
 			}
 			leader, err := sys.StreamLeader(ctx, "", "ORDERS")
-			if check(t, err); leader == old {
+			check(t, err)
+			if leader == old {
 				t.Fatal("the leader has not changed")
 			}
 			publish(t, leader, 2)
@@ -132,7 +133,8 @@ func TestKillSendsNoEvent(t *testing.T) {
 	events, _ := nc.SubscribeSync("$SYS.SERVER.*.SHUTDOWN")
 	check(t, errors.Join(nc.FlushTimeout(timeout), nodes[1].Kill(t.Context()), nodes[2].Stop(t.Context())))
 	m, err := events.NextMsg(timeout)
-	if check(t, err); !strings.Contains(m.Subject, nodes[2].Server().ID()) {
+	check(t, err)
+	if !strings.Contains(m.Subject, nodes[2].Server().ID()) {
 		t.Errorf("first event: %s", m.Data)
 	}
 }
@@ -191,7 +193,8 @@ func TestResetEndsWaitingPulls(t *testing.T) {
 		nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.ORDERS.c", sub.Subject, nil)
 		check(t, errors.Join(nc.FlushTimeout(timeout), sys.Reset(t.Context())))
 		m, err := sub.NextMsg(timeout)
-		if check(t, err); m.Header.Get("Status") != "409" {
+		check(t, err)
+		if m.Header.Get("Status") != "409" {
 			t.Fatalf("the pull request got %v", m.Header)
 		}
 		nc.Close()

@@ -52,7 +52,8 @@ func ParseConsumerCall(tokens []string, body []byte, strict bool) (*ConsumerCall
 			return nil, ErrConsumerCreateFilterSubjectMismatch
 		}
 	}
-	if q.Ephemeral = q.Name == ""; !q.Ephemeral {
+	q.Ephemeral = q.Name == ""
+	if !q.Ephemeral {
 		c.Name = q.Name
 	}
 	return q, nil

@@ -85,7 +85,8 @@ func TestConsumerLevels(t *testing.T) {
 		}
 	}
 	c := preparedConsumer(t, `{"ack_policy":"flow_control","deliver_subject":"d","max_ack_pending":5}`)
-	if c.Stamp(); c.Metadata["_nats.req.level"] != "4" {
+	c.Stamp()
+	if c.Metadata["_nats.req.level"] != "4" {
 		t.Errorf("acks by flow control: %v", c.Metadata)
 	}
 }

@@ -246,7 +246,8 @@ func (e *StreamEnv) transitiveSources(c *StreamConfig, of filteredStream) map[fi
 		next = next[:len(next)-1]
 		o := c
 		if f.stream != c.Name {
-			if o = e.Origin(f.stream); o == nil {
+			o = e.Origin(f.stream)
+			if o == nil {
 				continue
 			}
 		}

@@ -247,7 +247,8 @@ func (b *tarReader) eachBlockChunk(visit func([]byte) error) error {
 		if _, err := io.ReadFull(b.archive, b.blockBuf[have:]); err != nil {
 			return fmt.Errorf("%w: %w", ErrBackup, err)
 		}
-		if left -= n; left == 0 {
+		left -= n
+		if left == 0 {
 			return visit(b.blockBuf)
 		}
 		if have == 0 && isCompressed(b.blockBuf) {
@@ -340,7 +341,8 @@ func (b *tarReader) emitCurrentConsumer() error {
 	b.currentConsumer, b.stateFileData = nil, nil
 	var of struct{ Created time.Time }
 	err := json.Unmarshal(c.Config, &of)
-	if c.Created = of.Created; err == nil && state != nil {
+	c.Created = of.Created
+	if err == nil && state != nil {
 		c.State, err = parseConsumerState(state, b.v.Memory.ReservePending)
 	}
 	if err != nil {

@@ -77,7 +77,8 @@ func (s *Stream) findPartialBatch() error {
 			s.addNote("%s: %v", path.Join(batchesDir, f.Name()), err)
 			continue
 		}
-		if r.staged = staged; !r.hasBatchID(id) {
+		r.staged = staged
+		if !r.hasBatchID(id) {
 			continue
 		}
 		if err := r.collectAffectedMessages(s); err != nil || r.total <= r.storedCount {
@@ -251,7 +252,8 @@ func (r *partialBatch) visitRemainingMessages(skipBlocks int, v *Visitor, block 
 		}
 		return v.Message(m)
 	}, func(n int) error {
-		if done = n; done <= skipBlocks {
+		done = n
+		if done <= skipBlocks {
 			return nil
 		}
 		return block(done, last)

@@ -78,7 +78,8 @@ func TestPartialBatchIsCompleted(t *testing.T) {
 		t.Errorf("counted are %d messages, %v", totals.Messages, err)
 	}
 
-	if s, err = OpenStream(streamWithPartialBatch("Nats-Batch-Commit: 1\r\n"), Ref{"A", "S"}, nil); err != nil {
+	s, err = OpenStream(streamWithPartialBatch("Nats-Batch-Commit: 1\r\n"), Ref{"A", "S"}, nil)
+	if err != nil {
 		t.Fatal(err)
 	}
 	if all, last := readAll(t, s); len(all) != 4 || last != 4 {

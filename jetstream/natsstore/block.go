@@ -100,7 +100,8 @@ func decompressChunks(b []byte) (plain []byte, damaged bool) {
 				damaged = true
 				continue
 			}
-			if chunk, err = s2.Decode(chunk[:cap(chunk)], data); err != nil {
+			chunk, err = s2.Decode(chunk[:cap(chunk)], data)
+			if err != nil {
 				damaged = true
 				continue
 			}
@@ -144,7 +145,8 @@ func (v *recordVisitor) visit(stream string, number uint64, plain []byte) error 
 			if bad < 0 {
 				bad = off
 			}
-			if budget -= hashed; budget < 0 || len(plain)-off < minRecordBytes {
+			budget -= hashed
+			if budget < 0 || len(plain)-off < minRecordBytes {
 				break
 			}
 			off++

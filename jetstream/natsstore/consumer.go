@@ -139,7 +139,8 @@ func (s *Stream) readConsumer(name string) Consumer {
 	if c.Err != nil {
 		return c
 	}
-	if c.Config, c.Created, c.Err = readMeta(s.dir, subdir, k, s.Name+"/"+name); c.Err != nil {
+	c.Config, c.Created, c.Err = readMeta(s.dir, subdir, k, s.Name+"/"+name)
+	if c.Err != nil {
 		return c
 	}
 	b, err := readFile(s.dir, path.Join(subdir, stateFile), maxIndexOrStateBytes)

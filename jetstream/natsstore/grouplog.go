@@ -107,7 +107,8 @@ func (g *groupLog) eachEntry(f func(entry []byte) error) error {
 					break
 				}
 				kind, data := b[4], b[5:4+size]
-				if b = b[4+size:]; kind != stateMachineEntry || len(data) == 0 {
+				b = b[4+size:]
+				if kind != stateMachineEntry || len(data) == 0 {
 					continue
 				}
 				if err := f(data); err != nil {

@@ -66,7 +66,8 @@ func readIndex(dir fs.FS, file, stream string, s *decrypter) *index {
 		if err != nil || len(b) < checksumBytes || !encryptedIndexHasValidChecksum(b, stream) {
 			return nil
 		}
-		if b, err = s.decryptFile(b[:len(b)-checksumBytes]); err != nil {
+		b, err = s.decryptFile(b[:len(b)-checksumBytes])
+		if err != nil {
 			return nil
 		}
 		plain = bytes.NewReader(b)
@@ -138,7 +139,8 @@ type reserveMemoryFunc func(bytes int) error
 // reserveMemoryUpTo returns a reserveMemoryFunc that fails once more than limit bytes have been reserved in total.
 func reserveMemoryUpTo(limit int) reserveMemoryFunc {
 	return func(n int) error {
-		if limit -= n; limit < 0 {
+		limit -= n
+		if limit < 0 {
 			return errTooLarge
 		}
 		return nil
@@ -148,7 +150,8 @@ func reserveMemoryUpTo(limit int) reserveMemoryFunc {
 // addToSet adds seq to dst, and reserves the memory by which dst has grown.
 func (n *indexDecoder) addToSet(dst *seqSet, seq uint64) {
 	before := dst.bytes
-	if dst.add(seq); dst.bytes > before && n.err == nil {
+	dst.add(seq)
+	if dst.bytes > before && n.err == nil {
 		n.err = n.reserve(dst.bytes - before)
 	}
 }
@@ -306,7 +309,8 @@ func parseBlockIndex(r io.Reader, reserve reserveMemoryFunc) (*index, error) {
 		if n.err != nil {
 			break
 		}
-		if n.addToSet(&x.deleted, x.first+d); n.err != nil {
+		n.addToSet(&x.deleted, x.first+d)
+		if n.err != nil {
 			return nil, n.err
 		}
 	}

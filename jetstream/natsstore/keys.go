@@ -63,7 +63,8 @@ func openKeyFile(file []byte, keys Keys, account, ownerName string) (*decrypter,
 		if err != nil {
 			return nil, err
 		}
-		if s.seed, err = box.Open(nil, s.nonce, file[n:], nil); err == nil {
+		s.seed, err = box.Open(nil, s.nonce, file[n:], nil)
+		if err == nil {
 			return s, nil
 		}
 	}

@@ -86,7 +86,8 @@ func (c *Cluster) ReadLog(s *Stream, stored Stored) (*Log, error) {
 	}
 	r.initFromSnapshot(g.snapshot)
 	err = g.eachEntry(func(entry []byte) error {
-		if err := r.readEntry(entry); r.err == nil {
+		err := r.readEntry(entry)
+		if r.err == nil {
 			r.err = err
 		}
 		return nil
@@ -193,7 +194,8 @@ func (r *logReader) readBatchMessage(entry []byte) error {
 	if place == 1 {
 		r.dropBatch(&m)
 	}
-	if r.batchBytes += len(m.Subject) + len(m.Header) + len(m.Payload) + changeOverheadBytes; r.batchBytes > maxLogTailBytes {
+	r.batchBytes += len(m.Subject) + len(m.Header) + len(m.Payload) + changeOverheadBytes
+	if r.batchBytes > maxLogTailBytes {
 		return errLogTailTooLarge
 	}
 	r.batch = append(r.batch, m)
@@ -201,7 +203,8 @@ func (r *logReader) readBatchMessage(entry []byte) error {
 		return nil
 	}
 	batch := r.batch
-	if r.batch, r.batchBytes = nil, 0; uint64(len(batch)) != place {
+	r.batch, r.batchBytes = nil, 0
+	if uint64(len(batch)) != place {
 		return fmt.Errorf("%w: a batch of %d messages has %d", errMalformedEntry, place, len(batch))
 	}
 	for i := range batch {
@@ -300,7 +303,8 @@ func (r *logReader) addSkippedSeqs(count uint64) {
 // add appends c to log.Behind, unless an error has occurred or maxLogTailBytes would be exceeded. size is the number of
 // bytes of data in c.
 func (r *logReader) add(c Change, size int) {
-	if r.size += size + changeOverheadBytes; r.err == nil && r.size > maxLogTailBytes {
+	r.size += size + changeOverheadBytes
+	if r.err == nil && r.size > maxLogTailBytes {
 		r.err = errLogTailTooLarge
 	}
 	if r.err == nil {

@@ -98,7 +98,8 @@ func openDir(dir fs.FS, ref Ref, keys Keys) (*Stream, error) {
 	s := &Stream{Ref: ref, dir: dir, blocksDir: msgsDir, keys: keys}
 	key, err := readFile(dir, metaKeyFile, maxMetaBytes)
 	if err == nil {
-		if s.decrypter, err = openKeyFile(key, keys, ref.Account, ref.Name); err != nil {
+		s.decrypter, err = openKeyFile(key, keys, ref.Account, ref.Name)
+		if err != nil {
 			return nil, err
 		}
 	} else if !errors.Is(err, fs.ErrNotExist) {
@@ -108,10 +109,14 @@ func openDir(dir fs.FS, ref Ref, keys Keys) (*Stream, error) {
 	if errors.Is(s.ConfigErr, fs.ErrPermission) {
 		return nil, s.ConfigErr
 	}
-	if s.blocks, err = blockNumbers(dir, newMsgsDir); err == nil && len(s.blocks) > 0 {
+	s.blocks, err = blockNumbers(dir, newMsgsDir)
+	if err == nil && len(s.blocks) > 0 {
 		s.blocksDir = newMsgsDir
-	} else if s.blocks, err = blockNumbers(dir, msgsDir); err != nil {
-		return nil, err
+	} else {
+		s.blocks, err = blockNumbers(dir, msgsDir)
+		if err != nil {
+			return nil, err
+		}
 	}
 	for _, n := range s.blocks {
 		info, err := fs.Stat(dir, s.blockFilePath(n, ".blk"))
@@ -141,7 +146,8 @@ func readMeta(dir fs.FS, subdir string, s *decrypter, name string) (config []byt
 	if err == nil && strings.TrimSpace(string(sum)) != checksumHex(name, b) {
 		return nil, created, fmt.Errorf("%w: %s does not match its checksum", ErrConfig, metaFile)
 	}
-	if b, err = s.decryptFile(b); err != nil {
+	b, err = s.decryptFile(b)
+	if err != nil {
 		return nil, created, fmt.Errorf("%w: %w", ErrConfig, err)
 	}
 	var of struct{ Created time.Time }

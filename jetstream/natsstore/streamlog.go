@@ -42,7 +42,8 @@ func parseMessage(b []byte) (m loggedMessage, err error) {
 	case len(b) > 0 && b[0] == storeMessage:
 		b = b[1:]
 	case len(b) > 0 && b[0] == storeCompressed:
-		if b, err = decompressS2(b[1:]); err != nil {
+		b, err = decompressS2(b[1:])
+		if err != nil {
 			return m, err
 		}
 	default:

@@ -164,8 +164,11 @@ func (s *ConsumerState) Ack(streamSeq uint64, all bool) bool {
 		}
 	} else if i, ok := s.find(streamSeq); ok {
 		found = s.markAcked(i)
-	} else if _, found = s.Redelivered[streamSeq]; found { // the message had reached max_deliver; see GiveUp
-		delete(s.Redelivered, streamSeq)
+	} else {
+		_, found = s.Redelivered[streamSeq]
+		if found { // the message had reached max_deliver; see GiveUp
+			delete(s.Redelivered, streamSeq)
+		}
 	}
 	if !found {
 		return false

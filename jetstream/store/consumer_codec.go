@@ -161,11 +161,13 @@ func (s *ConsumerState) Replay(b []byte) error {
 				s.Deliver(d, op == ConsumerDeliverNoAck)
 			}
 		case ConsumerAck, ConsumerAckAll:
-			if seq := v.Uint(); !v.Bad {
+			seq := v.Uint()
+			if !v.Bad {
 				s.Ack(seq, op == ConsumerAckAll)
 			}
 		case ConsumerGiveUp:
-			if seq, keep := v.Uint(), v.Byte(); !v.Bad {
+			seq, keep := v.Uint(), v.Byte()
+			if !v.Bad {
 				s.GiveUp(seq, keep == 1)
 			}
 		case ConsumerReset:

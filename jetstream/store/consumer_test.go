@@ -136,11 +136,13 @@ func TestAckFloorWithSequenceGaps(t *testing.T) {
 		if all {
 			want.Stream = 1
 		}
-		if s.Ack(1, all); s.AckFloor != want {
+		s.Ack(1, all)
+		if s.AckFloor != want {
 			t.Errorf("all %v: floor %+v, want %+v", all, s.AckFloor, want)
 		}
 		s.Ack(9, all)
-		if s.Ack(5, all); s.AckFloor != s.Delivered {
+		s.Ack(5, all)
+		if s.AckFloor != s.Delivered {
 			t.Errorf("all %v: floor %+v when nothing is pending, want %+v", all, s.AckFloor, s.Delivered)
 		}
 	}

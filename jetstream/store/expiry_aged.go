@@ -36,7 +36,8 @@ func AppendExpiredByMaxAge(now int64, maxAge time.Duration, from *uint64, read f
 			continue // the message's own TTL has expired, so ExpiryHeap.AppendExpired has already returned it
 		}
 		if ends := Later(m.Time, maxAge); ends > now || len(seqs) >= limit {
-			if ends = max(ends, 1); soonest == 0 || ends < soonest {
+			ends = max(ends, 1)
+			if soonest == 0 || ends < soonest {
 				soonest = ends
 			}
 			break

@@ -20,7 +20,8 @@ func (s *SeqSpan) Join(o SeqSpan) bool {
 	switch {
 	case s.members|o.members == 0 && (s.Last+1 == o.First || o.Last+1 == s.First):
 	case first/64 == last/64:
-		if s.members = s.bitsInBlock() | o.bitsInBlock(); uint64(bits.OnesCount64(s.members)) == last-first+1 {
+		s.members = s.bitsInBlock() | o.bitsInBlock()
+		if uint64(bits.OnesCount64(s.members)) == last-first+1 {
 			s.members = 0
 		}
 	default:

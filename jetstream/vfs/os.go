@@ -95,7 +95,8 @@ func (OS) SyncDir(name string) error {
 	if isUnsupported(err) {
 		err = nil
 	}
-	if cerr := d.Close(); err == nil {
+	cerr := d.Close()
+	if err == nil {
 		err = cerr
 	}
 	return err

@@ -192,7 +192,8 @@ func TestDurableMemLosesNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 		boot := m.Boot()
-		if m = m.Crash(rand.New(rand.NewPCG(i, 0))); string(m.Bytes(name)) != "unsynced" || m.Boot() == boot {
+		m = m.Crash(rand.New(rand.NewPCG(i, 0)))
+		if string(m.Bytes(name)) != "unsynced" || m.Boot() == boot {
 			t.Fatalf("after crash %d, the file has %q, and the boot id is %d after %d", i, m.Bytes(name), m.Boot(), boot)
 		}
 	}

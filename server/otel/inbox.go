@@ -120,7 +120,8 @@ func (b *inbox) decrementPending(account string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.numPending--
-	if b.pending[account]--; b.pending[account] == 0 {
+	b.pending[account]--
+	if b.pending[account] == 0 {
 		delete(b.pending, account)
 	}
 }

@@ -129,7 +129,8 @@ func TestWeightedMapping(t *testing.T) {
 				traces = s.traceOnly(h, "A", subject, "")
 			}
 			a := s.explain(h, subject)
-			if a.AgreeWith(traces.Root()); a.Rule != explain.ByMapping || a.Because.At == "" || len(a.Receivers) != 1 {
+			a.AgreeWith(traces.Root())
+			if a.Rule != explain.ByMapping || a.Because.At == "" || len(a.Receivers) != 1 {
 				t.Errorf("%s: %+v", subject, a)
 			}
 			a, err := h.model.Ask(explain.Question{Subject: subject, Account: "A"})
@@ -137,7 +138,8 @@ func TestWeightedMapping(t *testing.T) {
 				t.Fatal(err)
 			}
 			// Only the trace of a dropped message shows the cause: the file does not say who subscribes to "split".
-			if a.AgreeWith(traces.Root()); (a.Rule == explain.ByMapping) != (subject == "lossy") || (a.Rule == "") != (subject == "split") {
+			a.AgreeWith(traces.Root())
+			if (a.Rule == explain.ByMapping) != (subject == "lossy") || (a.Rule == "") != (subject == "split") {
 				t.Errorf("%s, from the file: %+v", subject, a)
 			}
 		}

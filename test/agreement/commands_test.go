@@ -187,7 +187,8 @@ func TestStreamsThatRefuse(t *testing.T) {
 	expect(t, explainOn(s.hub, "$NRG.x"), 1, "reserved for servers")
 
 	var info struct{ State struct{ Messages int } }
-	if harness.RequestJSON(t, app, "$JS.API.STREAM.INFO.open", "", &info); info.State.Messages != 0 {
+	harness.RequestJSON(t, app, "$JS.API.STREAM.INFO.open", "", &info)
+	if info.State.Messages != 0 {
 		t.Errorf("the stream has stored %d messages", info.State.Messages)
 	}
 }

@@ -52,13 +52,15 @@ func TestSilentServer(t *testing.T) {
 		for subject, most := range map[string]time.Duration{"second": time.Second / 2, "nobody": 2 * time.Second} {
 			h, start := s.hosts[0], time.Now()
 			h.clients["SYS"].Publish("$SYS.REQ.SERVER."+h.srv.ID()+".EXPLAIN", h.inbox(), fmt.Sprintf(`{"account":"A","subject":%q}`, subject))
-			if <-time.After(most); len(h.clients["SYS"].take()) != 1 {
+			<-time.After(most)
+			if len(h.clients["SYS"].take()) != 1 {
 				t.Errorf("%s: no answer after %v", subject, time.Since(start))
 			}
 		}
 		h := s.hosts[0]
 		h.clients["SYS"].Publish("$SYS.REQ.SERVER."+h.srv.ID()+".EXPLAIN", h.inbox(), `{"account":"A","subject":"third","max_wait":300000000}`)
-		if <-time.After(400 * time.Millisecond); len(h.clients["SYS"].take()) != 1 {
+		<-time.After(400 * time.Millisecond)
+		if len(h.clients["SYS"].take()) != 1 {
 			t.Error("no answer after max_wait")
 		}
 	})
@@ -107,7 +109,8 @@ func TestReplicatedStream(t *testing.T) {
 			settle()
 		}
 		var ack struct{ Seq int }
-		if s.request(s.hosts[0], "A", "orders", payload, &ack); ack.Seq == 0 {
+		s.request(s.hosts[0], "A", "orders", payload, &ack)
+		if ack.Seq == 0 {
 			t.Error("the stream stores nothing after the remedy")
 		}
 	})

@@ -49,7 +49,8 @@ func TestRandomSystems(t *testing.T) {
 				for i := range messages {
 					m := s.sendMessage()
 					m.checkBlame(open[i].explained)
-					if m.checkKeptOut(open[i].received); !m.check() {
+					m.checkKeptOut(open[i].received)
+					if !m.check() {
 						t.Fatalf("%s\n%s", m, strings.Join(s.story, "\n"))
 					}
 				}
@@ -86,7 +87,8 @@ func (s *system) sendMessage() *message {
 	}
 	var response struct{ Data *explain.Answer }
 	s.request(h, "SYS", "$SYS.REQ.SERVER."+h.srv.ID()+".EXPLAIN", string(body), &response)
-	if m.fromFile, err = h.model.Ask(q); err != nil || response.Data == nil {
+	m.fromFile, err = h.model.Ask(q)
+	if err != nil || response.Data == nil {
 		s.t.Fatalf("%+v: no answer: %v", q, err)
 	}
 	m.explained = response.Data
@@ -102,7 +104,8 @@ func (s *system) sendMessage() *message {
 	}
 	for _, st := range s.streams {
 		var info struct{ State struct{ Messages uint64 } }
-		if s.request(st.host, st.account, "$JS.API.STREAM.INFO."+st.name, "", &info); info.State.Messages > st.lastSeq {
+		s.request(st.host, st.account, "$JS.API.STREAM.INFO."+st.name, "", &info)
+		if info.State.Messages > st.lastSeq {
 			m.received[st.name], st.lastSeq = true, info.State.Messages
 		}
 	}

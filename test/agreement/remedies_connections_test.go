@@ -136,7 +136,8 @@ func TestRemediesForOutagesWork(t *testing.T) {
 				s.subscribe(first, "news")
 				s.checkRemedy(second, c.remedy, func() {
 					// A remedy that does not ask for a restart must work by a reload.
-					if mistaken.edit = nil; strings.Contains(s.explain(s.hostOf(second), "news").Remedy, "restart") {
+					mistaken.edit = nil
+					if strings.Contains(s.explain(s.hostOf(second), "news").Remedy, "restart") {
 						s.restart(s.hostOf(mistaken))
 						s.subscribers = nil
 						s.subscribe(first, "news")
@@ -189,7 +190,8 @@ func TestRemedyForStalledHubWorks(t *testing.T) {
 		s.startHost(hub)
 		s.subscribe(hub, "news")
 		s.hostOf(leaf).clients["A"].Publish("news", "", payload)
-		if synctest.Wait(); len(s.subscribers[0].take()) == 0 {
+		synctest.Wait()
+		if len(s.subscribers[0].take()) == 0 {
 			t.Error("the message is still lost")
 		}
 	})

@@ -77,7 +77,8 @@ func TestRemedyForSealedStreamWorks(t *testing.T) {
 		}
 		for subject, want := range map[string]int{"old": 0, "new": 1} {
 			var ack struct{ Seq int }
-			if s.request(h, "A", subject, payload, &ack); ack.Seq != want {
+			s.request(h, "A", subject, payload, &ack)
+			if ack.Seq != want {
 				t.Errorf("%s: sequence %d, want %d", subject, ack.Seq, want)
 			}
 		}

@@ -65,7 +65,8 @@ func (r *remedyRun) subscribeTwice() {
 
 func (r *remedyRun) callAPI(subject, body string) {
 	var response struct{ Error any }
-	if r.request(r.to, "A", "$JS.API."+subject, body, &response); response.Error != nil {
+	r.request(r.to, "A", "$JS.API."+subject, body, &response)
+	if response.Error != nil {
 		r.t.Fatalf("%s: %v", subject, response.Error)
 	}
 }
@@ -398,7 +399,8 @@ func TestRemedyForDomainWorks(t *testing.T) {
 			t.Errorf("%+v", a)
 		}
 		var info struct{ Domain string }
-		if s.request(s.hostOf(leaf), "A", "$JS.central.API.INFO", "", &info); info.Domain != "central" {
+		s.request(s.hostOf(leaf), "A", "$JS.central.API.INFO", "", &info)
+		if info.Domain != "central" {
 			t.Errorf("the response is from domain %q", info.Domain)
 		}
 	})

@@ -164,7 +164,8 @@ func (s *system) addStream(h *host) {
 	limit := s.one(`"max_msgs":-1`, `"max_msgs":1,"discard":"new"`, `"max_msg_size":1`, `"max_msgs":-1,"retention":"interest"`)
 	config := fmt.Sprintf(`{"name":%q,"subjects":[%q],"storage":"memory",%s}`, st.name, s.one("a.x", "a.*", "b.*", "c.>"), limit)
 	var response struct{ Error any }
-	if s.request(h, st.account, "$JS.API.STREAM.CREATE."+st.name, config, &response); response.Error != nil {
+	s.request(h, st.account, "$JS.API.STREAM.CREATE."+st.name, config, &response)
+	if response.Error != nil {
 		s.t.Fatalf("stream %s: %v", config, response.Error)
 	}
 	s.streams = append(s.streams, st)

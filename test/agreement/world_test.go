@@ -171,7 +171,8 @@ func (w *world) drawAccounts() string {
 	text := "accounts {\nSYS { users: [ { user: SYS, password: x } ] }\n"
 	for _, name := range accounts {
 		lines := append(body[name], "JETSTREAM")
-		if from := w.one(literals...); w.chance(30) {
+		from := w.one(literals...)
+		if w.chance(30) {
 			lines = append(lines, fmt.Sprintf("mappings: { %q: %q }", from, w.one(literals...)))
 		} else if w.chance(5) {
 			lines = append(lines, fmt.Sprintf("mappings: { %q: [ { destination: %[1]q, weight: 0%% } ] }", from))

@@ -30,7 +30,8 @@ func (x *fleet) each(b *testing.B, parallel int, f func(i int) error) {
 			}
 		})
 	}
-	if wg.Wait(); failed.Load() > 0 {
+	wg.Wait()
+	if failed.Load() > 0 {
 		b.Fatalf("%d devices failed", failed.Load())
 	}
 }
@@ -41,7 +42,8 @@ func (x *fleet) connect(i, round int) error {
 	if err != nil {
 		return err
 	}
-	if x.devices[i] = c; c.Connack.Code != 0 || c.Connack.Present != (x.persistent && round > 0) {
+	x.devices[i] = c
+	if c.Connack.Code != 0 || c.Connack.Present != (x.persistent && round > 0) {
 		return fmt.Errorf("CONNACK %+v", c.Connack)
 	}
 	if err := c.Send(harness.MQTTPacket{Type: harness.MQTTSubscribe, ID: 1, Topic: fmt.Sprint("command/", i), QoS: 1}); err != nil {
@@ -60,7 +62,8 @@ func (x *fleet) echo(i int) error {
 	err := c.Send(harness.MQTTPacket{Type: harness.MQTTPublish, ID: 1, Topic: fmt.Sprint("command/", i), QoS: 1})
 	for n := 0; n < 2 && err == nil; n++ {
 		var p harness.MQTTPacket
-		if p, err = c.Receive(); err == nil && p.Type == harness.MQTTPublish {
+		p, err = c.Receive()
+		if err == nil && p.Type == harness.MQTTPublish {
 			err = c.Send(harness.MQTTPacket{Type: harness.MQTTPuback, ID: p.ID})
 		}
 	}

@@ -53,7 +53,8 @@ func TestQoS1ReusesDeliveries(t *testing.T) {
 		if err == nil {
 			_, err = io.ReadFull(c, got)
 		}
-		if copy(puback[2:], got[idAt:]); err == nil {
+		copy(puback[2:], got[idAt:])
+		if err == nil {
 			_, err = c.Write(puback)
 		}
 		if err != nil || !bytes.Equal(got[:idAt], publish[:idAt]) || got[payloadAt] != publish[payloadAt] {

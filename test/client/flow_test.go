@@ -27,7 +27,8 @@ func TestFlushIsABarrier(t *testing.T) {
 			}
 			harness.Flush(t, sender)
 			harness.Flush(t, receiver)
-			if total += round; pendingMessages(t, sub) != total {
+			total += round
+			if pendingMessages(t, sub) != total {
 				t.Fatalf("%d messages are here, want %d", pendingMessages(t, sub), total)
 			}
 		}
@@ -198,10 +199,12 @@ func TestTwoThousandConnections(t *testing.T) {
 				return err
 			}
 			conns[i] = nc
-			if subs[i], err = nc.SubscribeSync("all"); err != nil {
+			subs[i], err = nc.SubscribeSync("all")
+			if err != nil {
 				return err
 			}
-			if _, err = nc.SubscribeSync(fmt.Sprint("one.", i)); err != nil {
+			_, err = nc.SubscribeSync(fmt.Sprint("one.", i))
+			if err != nil {
 				return err
 			}
 			return nc.Flush()

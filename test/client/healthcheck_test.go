@@ -22,10 +22,14 @@ func probe(t *testing.T, addr, text string, reset bool) {
 	if _, err := io.WriteString(nc, text); err != nil {
 		t.Fatal(err)
 	}
-	if tcp := nc.(*net.TCPConn); reset {
+	tcp := nc.(*net.TCPConn)
+	if reset {
 		_ = tcp.SetLinger(0)
-	} else if _ = tcp.CloseWrite(); nc.SetReadDeadline(time.Now().Add(time.Minute)) == nil {
-		_, _ = io.Copy(io.Discard, nc) // until the server has dealt with the connection
+	} else {
+		_ = tcp.CloseWrite()
+		if nc.SetReadDeadline(time.Now().Add(time.Minute)) == nil {
+			_, _ = io.Copy(io.Discard, nc) // until the server has dealt with the connection
+		}
 	}
 }
 

@@ -61,10 +61,12 @@ func (c *command) findWorkloadsBehind(ctx context.Context, candidates []workload
 		for _, rounds := range slices.Compact([]int{1, c.rounds}) {
 			var err error
 			r, err = c.measure(ctx, w, rounds, "[not on the page]")
-			if errs = append(errs, err); ctx.Err() != nil {
+			errs = append(errs, err)
+			if ctx.Err() != nil {
 				return errors.Join(errs...)
 			}
-			if isBehind = err == nil && len(r.listFiguresBehind(c.binaries[0].name, c.binaries[1].name)) > 0; !isBehind {
+			isBehind = err == nil && len(r.listFiguresBehind(c.binaries[0].name, c.binaries[1].name)) > 0
+			if !isBehind {
 				break
 			}
 		}

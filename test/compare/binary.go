@@ -63,7 +63,8 @@ func findBinary(name, path string) (serverBinary, error) {
 	if err != nil {
 		return serverBinary{}, err
 	}
-	if path, err = filepath.Abs(path); err != nil {
+	path, err = filepath.Abs(path)
+	if err != nil {
 		return serverBinary{}, err
 	}
 	version, err := queryVersion(path)

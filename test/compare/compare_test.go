@@ -203,7 +203,8 @@ func TestSerialAndPacedTablesAreWritten(t *testing.T) {
 func TestFailedRoundIsRepeated(t *testing.T) {
 	attempts := 0
 	w := workload{name: "w", topology: func(*benchEnv) error { return nil }, load: func(*benchEnv, int) (metricValues, error) {
-		if attempts++; attempts < 3 {
+		attempts++
+		if attempts < 3 {
 			return nil, errors.New("bad luck")
 		}
 		return metricValues{rate: 1}, nil

@@ -45,7 +45,8 @@ func dial(addr, connect string) (*conn, error) {
 		return nil, err
 	}
 	c := newConn(socket)
-	if err = c.await("INFO "); err == nil {
+	err = c.await("INFO ")
+	if err == nil {
 		err = c.send(connect)
 	}
 	if err != nil {
@@ -177,10 +178,12 @@ func (c *conn) next() (m message, err error) {
 	if err != nil || size < 0 || len(fields) < withoutReply {
 		return m, fmt.Errorf("invalid control line %q", c.line)
 	}
-	if m.subject = fields[1]; len(fields) > withoutReply {
+	m.subject = fields[1]
+	if len(fields) > withoutReply {
 		m.reply = fields[3]
 	}
-	if m.data, err = c.reader.Peek(size + len("\r\n")); err != nil {
+	m.data, err = c.reader.Peek(size + len("\r\n"))
+	if err != nil {
 		return m, err
 	}
 	_, err = c.reader.Discard(len(m.data))

@@ -179,7 +179,8 @@ func (e *benchEnv) publishAsync(js jetstream.JetStream, n int, subject func(i in
 		if err != nil {
 			return err
 		}
-		if futures = append(futures, future); len(futures) < cap(futures) && i < n-1 {
+		futures = append(futures, future)
+		if len(futures) < cap(futures) && i < n-1 {
 			continue
 		}
 		timeout := time.After(stallTimeout)

@@ -209,7 +209,8 @@ func measureSyncRate(dir string, d time.Duration) (perSecond float64, err error)
 		_, err := file.WriteAt(payload, 0)
 		return errors.Join(err, syncData(file))
 	}
-	if err = overwrite(); err == nil { // allocates the block
+	err = overwrite()
+	if err == nil { // allocates the block
 		perSecond, err = measureCallRate(d, overwrite)
 	}
 	return perSecond, errors.Join(err, file.Close())

@@ -232,7 +232,8 @@ func measureObjectPutGet(e *benchEnv, js jetstream.JetStream, n int) (metricValu
 		var back []byte
 		var getErr error
 		err := retry(e.ctx, 10*time.Millisecond, func() error {
-			if back, getErr = store.GetBytes(e.ctx, name); errors.Is(getErr, jetstream.ErrObjectNotFound) {
+			back, getErr = store.GetBytes(e.ctx, name)
+			if errors.Is(getErr, jetstream.ErrObjectNotFound) {
 				return getErr // a replica that is a moment behind may not know the object yet
 			}
 			return nil

@@ -58,7 +58,8 @@ func measureFailoverWithConsumers(e *benchEnv, js jetstream.JetStream, n int) (m
 		if err != nil {
 			return nil, err
 		}
-		if s, err = js.Stream(e.ctx, streamName); err != nil {
+		s, err = js.Stream(e.ctx, streamName)
+		if err != nil {
 			return nil, err
 		}
 		ack, delivery, err := e.killAndAwaitDelivery(leader, js.Conn(), e.findConsumerLedBy(leader, s, consumers))

@@ -48,7 +48,8 @@ func measureFind(e *benchEnv, js jetstream.JetStream, n int) (metricValues, erro
 	if err != nil {
 		return nil, err
 	}
-	if f[usualPublishRate], err = publish("usual", max(n/4, 1)); err != nil {
+	f[usualPublishRate], err = publish("usual", max(n/4, 1))
+	if err != nil {
 		return nil, err
 	}
 	var done atomic.Bool
@@ -84,7 +85,8 @@ func searchStream(nc *nats.Conn) (searched uint64, err error) {
 		} else if step.Error != nil {
 			return 0, step.Error
 		}
-		if searched, q.Before = searched+step.Searched, step.Next; step.Next == 0 {
+		searched, q.Before = searched+step.Searched, step.Next
+		if step.Next == 0 {
 			return searched, nil
 		}
 	}

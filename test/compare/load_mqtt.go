@@ -174,7 +174,8 @@ func measureRetainedLookup(e *benchEnv, n int) (metricValues, error) {
 	lookups := min(maxLookups, n)
 	devices := make([]*device, lookups/filtersPerDevice+1)
 	for i := range devices {
-		if devices[i], err = e.connectDevice(e.entryServer, fmt.Sprint("reader-", i), cleanSession); err != nil {
+		devices[i], err = e.connectDevice(e.entryServer, fmt.Sprint("reader-", i), cleanSession)
+		if err != nil {
 			return nil, err
 		}
 	}

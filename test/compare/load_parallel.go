@@ -138,7 +138,8 @@ func measureImportedRequests(e *benchEnv, n int) (metricValues, error) {
 			return nil, err
 		}
 		go respond(responder)
-		if clients[i], err = e.dial(e.entryServer, fmt.Sprintf("_INBOX.%d.*", i)); err != nil {
+		clients[i], err = e.dial(e.entryServer, fmt.Sprintf("_INBOX.%d.*", i))
+		if err != nil {
 			return nil, err
 		}
 	}

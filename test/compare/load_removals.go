@@ -166,7 +166,8 @@ func measureLargePurge(e *benchEnv, js jetstream.JetStream, n int) (metricValues
 		for err == nil && (len(latencies) == 0 || !done.Load()) {
 			var ack *nats.Msg
 			began := time.Now()
-			if ack, err = publisher.Request("k.1.0", payload, stallTimeout); err == nil && !isPubAck(ack) {
+			ack, err = publisher.Request("k.1.0", payload, stallTimeout)
+			if err == nil && !isPubAck(ack) {
 				err = errors.New("a publish was refused")
 			}
 			latencies = append(latencies, time.Since(began))

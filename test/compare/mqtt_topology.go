@@ -32,7 +32,8 @@ user root
 func findMosquitto() (serverBinary, error) {
 	path, err := exec.LookPath(mosquittoName)
 	if err != nil {
-		if path, err = exec.LookPath("/usr/sbin/" + mosquittoName); err != nil {
+		path, err = exec.LookPath("/usr/sbin/" + mosquittoName)
+		if err != nil {
 			return serverBinary{}, errors.New("it is not installed")
 		}
 	}

@@ -128,7 +128,8 @@ func parsePage(text string, t *table) (*resultsPage, error) {
 // splitRows returns the cells of each line that is not blank.
 func splitRows(table string) (rows [][]string, err error) {
 	for line := range strings.Lines(table) {
-		if line = strings.TrimSpace(line); line == "" {
+		line = strings.TrimSpace(line)
+		if line == "" {
 			continue
 		}
 		cells := strings.Split(line, "|")
@@ -245,7 +246,8 @@ func (p *resultsPage) String() string {
 	for _, r := range p.rows {
 		to := &table
 		if r.isMQTT() {
-			if to = &mqttTable; to.Len() == 0 {
+			to = &mqttTable
+			if to.Len() == 0 {
 				to.WriteString("\n" + mqttTableHeader)
 			}
 		}

@@ -88,7 +88,8 @@ func runRelay(settings string) (err error) {
 	}
 	sockets := make([]io.ReadWriter, 1+r.Receivers)
 	for i := range sockets {
-		if sockets[i], err = openInheritedSocket(uintptr(firstInherited + i)); err != nil {
+		sockets[i], err = openInheritedSocket(uintptr(firstInherited + i))
+		if err != nil {
 			return err
 		}
 	}
@@ -142,7 +143,8 @@ func (e *benchEnv) startRelayChain(r relay, hops, receivers int) (sender *net.TC
 		ends, next = append(ends, near), append(next, far)
 	}
 	for range hops {
-		if sender, err = e.startRelay(r, next...); err != nil {
+		sender, err = e.startRelay(r, next...)
+		if err != nil {
 			return nil, nil, err
 		}
 		next = []*net.TCPConn{sender}
@@ -157,10 +159,12 @@ func (e *benchEnv) newSocketPair() (near, far *net.TCPConn, err error) {
 		return nil, nil, err
 	}
 	defer io.Closer(listener).Close()
-	if near, err = net.DialTCP("tcp", nil, listener.Addr().(*net.TCPAddr)); err != nil {
+	near, err = net.DialTCP("tcp", nil, listener.Addr().(*net.TCPAddr))
+	if err != nil {
 		return nil, nil, err
 	}
-	if far, err = listener.AcceptTCP(); err != nil {
+	far, err = listener.AcceptTCP()
+	if err != nil {
 		return nil, nil, errors.Join(err, near.Close())
 	}
 	e.closers = append(e.closers, func() { _, _ = near.Close(), far.Close() }) // nothing is left to send

@@ -33,7 +33,8 @@ func (c *command) saveJSON(results map[string]metricsByBinary) error {
 // loadJSON returns the results with which a run begins, and sets c.repeatedRounds. Both are empty unless it resumes another.
 func (c *command) loadJSON() (map[string]metricsByBinary, error) {
 	results := map[string]metricsByBinary{}
-	if c.repeatedRounds = map[string]int{}; !c.resumes {
+	c.repeatedRounds = map[string]int{}
+	if !c.resumes {
 		return results, nil
 	}
 	data, err := os.ReadFile(c.jsonFile)

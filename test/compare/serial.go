@@ -65,7 +65,8 @@ func (c *command) runSerialRound(ctx context.Context, w workload, n int, b serve
 	var err error
 	if b.isMidge() {
 		n *= profiledFactor
-		if r.source, err = c.loadSource(b); err != nil {
+		r.source, err = c.loadSource(b)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -63,7 +63,8 @@ func (e *benchEnv) addCluster(configOf func(i int, name string) string) error {
 	for i, name := range []string{"A", "B", "C"} {
 		config := fmt.Sprintf("http: %s\ncluster { name: C, listen: %s, routes: [nats://%s] }\n%s",
 			monitors[i], routes[i], strings.Join(routes, ", nats://"), configOf(i, name))
-		if e.exitServer, err = e.addServer(name, config); err != nil {
+		e.exitServer, err = e.addServer(name, config)
+		if err != nil {
 			return err
 		}
 		e.exitServer.monitorAddr = monitors[i]
@@ -82,7 +83,8 @@ func twoLinkedServers(in, out string) topology {
 			return err
 		}
 		fill := strings.NewReplacer("$IN", addrs[0], "$OUT", addrs[1]).Replace
-		if e.exitServer, err = e.addServer("B", fill(out)); err != nil {
+		e.exitServer, err = e.addServer("B", fill(out))
+		if err != nil {
 			return err
 		}
 		e.entryServer, err = e.addServer("A", fill(in))

@@ -210,7 +210,8 @@ func (r *scenarioRun) normalizeAddress(address string) string {
 	host, port, _ := strings.Cut(address, ":")
 	for _, variables := range r.variables {
 		for _, listener := range listeners {
-			if name := variables["name"]; strings.HasSuffix(variables[listener], ":"+port) {
+			name := variables["name"]
+			if strings.HasSuffix(variables[listener], ":"+port) {
 				return fmt.Sprintf("%s:<%s.%s>", host, cmp.Or(r.normalizer.roles[name], name), listener)
 			}
 		}

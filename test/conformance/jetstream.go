@@ -114,7 +114,8 @@ func (r *scenarioRun) awaitLeader(spec leaderSpec) {
 	}
 	var group groupInfo
 	r.await(func() (err error) {
-		if group, err = r.fetchGroupInfo(spec); err != nil {
+		group, err = r.fetchGroupInfo(spec)
+		if err != nil {
 			return err
 		}
 		return group.checkReady(spec.Replicas, not)

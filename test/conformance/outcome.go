@@ -144,7 +144,8 @@ func (r *scenarioRun) buildOutcome(direct outcome, events []event) outcome {
 func (r *scenarioRun) tracesBySource(events []event) map[string][]*message {
 	traces := make(map[string][]*message)
 	for _, e := range events {
-		if source := r.normalizer.displayName(e.source); e.trace {
+		source := r.normalizer.displayName(e.source)
+		if e.trace {
 			traces[source] = append(traces[source], e.message)
 		}
 	}

@@ -187,7 +187,8 @@ func (c condition) evaluate(v any) error {
 // awaitCondition calls look until its result satisfies a condition, and returns that result.
 func (r *scenarioRun) awaitCondition(c condition, look func() (any, error)) (v any) {
 	r.await(func() (err error) {
-		if v, err = look(); err != nil {
+		v, err = look()
+		if err != nil {
 			return err
 		}
 		return c.evaluate(v)

@@ -157,7 +157,8 @@ func perform(ctx context.Context, js jetstream.JetStream, kv jetstream.KeyValue,
 	switch {
 	case !c.Write:
 		var e jetstream.KeyValueEntry
-		if e, err = kv.Get(ctx, c.Key); err == nil {
+		e, err = kv.Get(ctx, c.Key)
+		if err == nil {
 			return kvmodel.Outcome{Entry: kvmodel.Entry{Value: string(e.Value()), Revision: e.Revision()}}
 		}
 		if errors.Is(err, jetstream.ErrKeyNotFound) {
@@ -167,7 +168,8 @@ func perform(ctx context.Context, js jetstream.JetStream, kv jetstream.KeyValue,
 		m := nats.NewMsg("$KV.b." + c.Key)
 		m.Header.Set("KV-Operation", "DEL")
 		var ack *jetstream.PubAck
-		if ack, err = js.PublishMsg(ctx, m); err == nil {
+		ack, err = js.PublishMsg(ctx, m)
+		if err == nil {
 			return kvmodel.Outcome{Entry: kvmodel.Entry{Revision: ack.Sequence}}
 		}
 	case c.Last == 0:

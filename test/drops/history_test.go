@@ -170,7 +170,8 @@ func TestHistoryAfterReloadBeforeStart(t *testing.T) {
 	if err := srv.ReloadOptions(opts); err != nil {
 		t.Fatal(err)
 	}
-	if srv.Start(); !srv.ReadyForConnections(time.Minute) {
+	srv.Start()
+	if !srv.ReadyForConnections(time.Minute) {
 		t.Fatal(srv.StartError())
 	}
 	resp, err := http.Get("http://" + srv.MonitorAddr().String() + "/dropz?acc=A")

@@ -242,7 +242,8 @@ func TestStreamDropRecords(t *testing.T) {
 					s.createStream(c.stream)
 					c.run(s)
 					wantCounts, want := map[string]int64{}, []streamRecord(nil)
-					if x := c.want; c.reason != "" {
+					x := c.want
+					if c.reason != "" {
 						x.Subject, x.ID, x.TraceID, x.Stream = "job.1", "a", streamTraceID, "S"
 						if name == "routed" && size > 1 {
 							x.From = party{"Router", fmt.Sprint("N", (s.leader+1)%size)}
@@ -264,7 +265,8 @@ func TestStreamDropRecords(t *testing.T) {
 
 // createStream creates the stream with a replica on each server, and connects to its leader. The default name is S.
 func (s *streamScene) createStream(cfg jetstream.StreamConfig) {
-	if cfg.Subjects, cfg.Replicas = []string{"job.*"}, len(s.servers); cfg.Name == "" {
+	cfg.Subjects, cfg.Replicas = []string{"job.*"}, len(s.servers)
+	if cfg.Name == "" {
 		cfg.Name = "S"
 	}
 	s.connect(0, s.account)

@@ -108,7 +108,8 @@ func TestNoStoreDir(t *testing.T) {
 		t.Error("the second server does not find its streams again")
 	}
 	first.Shutdown()
-	if first, _ = start(); countStoredMessages(t, first) != 1 {
+	first, _ = start()
+	if countStoredMessages(t, first) != 1 {
 		t.Error("the first server does not find its streams again")
 	}
 	if dirs, err := os.ReadDir(temporary); err != nil || len(dirs) != 2 {

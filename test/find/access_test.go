@@ -43,7 +43,8 @@ func TestFindRevealsNothingWithoutMsgGet(t *testing.T) {
 
 		for _, format := range []string{"--json=true", "--json=false"} {
 			text := s.run(t, 0, as("blind", "--stream", "SECRET", "--seq", "1", format)...).Stdout()
-			if expectText(t, text, "waiting"); strings.Contains(text, "hidden") || strings.Contains(text, traceID) {
+			expectText(t, text, "waiting")
+			if strings.Contains(text, "hidden") || strings.Contains(text, traceID) {
 				t.Errorf("the output reveals a subject or header:\n%s", text)
 			}
 		}
@@ -52,7 +53,8 @@ func TestFindRevealsNothingWithoutMsgGet(t *testing.T) {
 		expectText(t, s.run(t, 0, bySeq...).Stdout(), "Consumers with a filter are left out")
 		expectText(t, s.run(t, 2, as("blind", "--id", "absent")...).Stdout(), "Nothing found in the streams that could be searched", "SECRET")
 		a := s.find(t, 0, as("blind", "--id", "hidden")...)
-		if a.expect(t, "OPEN:1"); len(a.Drops) != 0 || len(a.Unknown) != 1 || a.Unknown[0].Stream != "SECRET" {
+		a.expect(t, "OPEN:1")
+		if len(a.Drops) != 0 || len(a.Unknown) != 1 || a.Unknown[0].Stream != "SECRET" {
 			t.Errorf("%+v", a)
 		}
 		expectText(t, s.run(t, 2, as("blind", "--id", "hidden", "--stream", "SECRET")...).Stderr(), "STREAM.MSG.GET")
@@ -155,7 +157,8 @@ func TestThroughGateway(t *testing.T) {
 	s.publish(t, "SECRET.a", "stored")
 	check(t, next(t, createConsumer(t, stream, jetstream.ConsumerConfig{Durable: "c"})).DoubleAck(t.Context()))
 	m := s.find(t, 0, "--id", "stored").expect(t, "SECRET:1")
-	if m.expectStates(t, map[string]string{"c": "acknowledged"}); m.Subject != "SECRET.a" {
+	m.expectStates(t, map[string]string{"c": "acknowledged"})
+	if m.Subject != "SECRET.a" {
 		t.Errorf("%+v", m)
 	}
 	s.run(t, 2, as("blind", "--id", "stored")...)

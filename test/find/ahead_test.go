@@ -15,7 +15,8 @@ func TestMessagesAheadInLargeStream(t *testing.T) {
 	s := startSystem(t, 1, "")
 	stream := s.createStream(t, jetstream.StreamConfig{Name: "S", Storage: jetstream.MemoryStorage})
 	for seq := 1; seq <= messages; seq++ {
-		if subject := fmt.Sprint("S.", seq%2, ".", seq%2000); seq%1000 == 0 {
+		subject := fmt.Sprint("S.", seq%2, ".", seq%2000)
+		if seq%1000 == 0 {
 			s.publish(t, subject, "")
 		} else if err := s.js.Conn().Publish(subject, nil); err != nil {
 			t.Fatal(err)

@@ -255,7 +255,8 @@ func TestMappedSubject(t *testing.T) {
 		t.Errorf("the other account's subject is in:\n%s", text)
 	}
 	text = s.run(t, 1, as("deaf", "--id", "mapped")...).Stdout()
-	if expectText(t, text, "a mapping has given it this subject", remedy); strings.Contains(text, "old.") {
+	expectText(t, text, "a mapping has given it this subject", remedy)
+	if strings.Contains(text, "old.") {
 		t.Errorf("the hidden subject is in:\n%s", text)
 	}
 	expectText(t, s.run(t, 1, as("deaf", "--subject", "old.1")...).Stdout(), "Nothing found")

@@ -24,7 +24,8 @@ func TestGivenUpUnderEarlierLeader(t *testing.T) {
 		m := next(t, c)
 		harness.Request(t, s.js.Conn(), m.Reply(), "-NAK")
 		awaitConsumer(t, c, func(i *jetstream.ConsumerInfo) bool { return i.NumAckPending == 0 })
-		if consumers[name] = c; name == "late" {
+		consumers[name] = c
+		if name == "late" {
 			check(t, m.DoubleAck(t.Context()))
 		}
 	}
@@ -91,7 +92,8 @@ func TestAckAfterRemovalIsNoLoss(t *testing.T) {
 		t.Helper()
 		for _, args := range [][]string{{"done"}, {"--stream", "S", "--seq", "1"}} {
 			text := s.run(t, 0, args...).Stdout()
-			if expectText(t, text, "acknowledged: after the stream had removed it"); strings.Contains(text, "Remedy") {
+			expectText(t, text, "acknowledged: after the stream had removed it")
+			if strings.Contains(text, "Remedy") {
 				t.Errorf("%s: a remedy for a job that was done:\n%s", args, text)
 			}
 		}

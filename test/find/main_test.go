@@ -95,7 +95,8 @@ func (s *system) createStream(t *testing.T, c jetstream.StreamConfig) (stream je
 	}
 	harness.WaitUpTo(t, timeout, "the stream "+c.Name, func() bool {
 		var err error
-		if stream, err = s.js.CreateStream(t.Context(), c); err != nil {
+		stream, err = s.js.CreateStream(t.Context(), c)
+		if err != nil {
 			t.Log(err) // a server may still be joining
 		}
 		return err == nil

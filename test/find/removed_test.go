@@ -94,7 +94,8 @@ func TestRemovedMessages(t *testing.T) {
 		s.backUpAndRestore(t, "R")
 		s.find(t, anyVerdict, "--id", "R-1").expect(t, "R:1").expectStates(t, map[string]string{"picky": "settled", "filtered": "filtered"})
 		m := s.find(t, 1, "--stream", "R", "--seq", "2").expect(t, "R:2")
-		if m.expectStates(t, map[string]string{"picky": "waiting", "filtered": "waiting"}); m.RemovedBy != "unknown" || !m.Consumers[0].Uncertain {
+		m.expectStates(t, map[string]string{"picky": "waiting", "filtered": "waiting"})
+		if m.RemovedBy != "unknown" || !m.Consumers[0].Uncertain {
 			t.Errorf("%+v", m)
 		}
 	})

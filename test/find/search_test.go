@@ -51,27 +51,32 @@ func TestSelectors(t *testing.T) {
 			last := fmt.Sprint("S:", n+2)
 
 			a := s.find(t, 0, "--id", "first")
-			if a.expect(t, "S:1"); len(a.Searched) != 1 || a.Searched[0].Messages != n+2 {
+			a.expect(t, "S:1")
+			if len(a.Searched) != 1 || a.Searched[0].Messages != n+2 {
 				t.Errorf("searched %+v", a.Searched)
 			}
 			s.find(t, 0, "--trace-id", strings.ToUpper(traceID)).expect(t, "S:1")
 			s.find(t, 0, "--header", "customer: 42").expect(t, last+" S:1")
 			s.find(t, 1, "--header", "Customer:4").expect(t, "")
-			if a = s.find(t, 0, "--header", "Customer:42", "--limit", "1"); !a.More {
+			a = s.find(t, 0, "--header", "Customer:42", "--limit", "1")
+			if !a.More {
 				t.Error("the limit is not reported")
 			}
 			a.expect(t, last)
-			if a = s.find(t, 0, "--id", "S-7", "--subject", "*.7"); a.Searched[0].Messages != n/10 {
+			a = s.find(t, 0, "--id", "S-7", "--subject", "*.7")
+			if a.Searched[0].Messages != n/10 {
 				t.Errorf("searched %+v despite the subject", a.Searched)
 			}
 			a.expect(t, "S:8")
 			s.find(t, 1, "--id", "S-7", "--subject", "S.8").expect(t, "")
-			if a = s.find(t, 0, "--subject", "S.3", "--limit", "700"); len(a.Messages) != 700 || a.Messages[699].Seq != n+4-7000 {
+			a = s.find(t, 0, "--subject", "S.3", "--limit", "700")
+			if len(a.Messages) != 700 || a.Messages[699].Seq != n+4-7000 {
 				t.Errorf("found %d messages", len(a.Messages))
 			}
 
 			at := must[*jetstream.RawStreamMsg](t)(stream.GetMsg(t.Context(), n+2)).Time
-			if a = s.find(t, 0, "--header", "Customer:42", "--since", at.Format(time.RFC3339Nano)); a.Searched[0].Messages != 1 {
+			a = s.find(t, 0, "--header", "Customer:42", "--since", at.Format(time.RFC3339Nano))
+			if a.Searched[0].Messages != 1 {
 				t.Errorf("searched %+v despite the time", a.Searched)
 			}
 			a.expect(t, last)
@@ -178,10 +183,12 @@ func TestOfflineStream(t *testing.T) {
 		return err == nil && accountErr == nil
 	})
 	a := s.find(t, 0, "--id", "x")
-	if a.expect(t, "SAFE:1"); len(a.Unknown) == 0 || a.Unknown[0].Stream != "LONE" || !strings.Contains(a.Unknown[0].Reason, "offline") {
+	a.expect(t, "SAFE:1")
+	if len(a.Unknown) == 0 || a.Unknown[0].Stream != "LONE" || !strings.Contains(a.Unknown[0].Reason, "offline") {
 		t.Errorf("unknown: %+v", a.Unknown)
 	}
-	if a = s.find(t, 2, "--id", "y"); len(a.Searched) != 1 || len(a.Unknown) == 0 {
+	a = s.find(t, 2, "--id", "y")
+	if len(a.Searched) != 1 || len(a.Unknown) == 0 {
 		t.Errorf("%+v", a)
 	}
 	expectText(t, s.run(t, 2, "--stream", "LONE", "--seq", "1").Stderr(), "LONE", "offline")

@@ -119,7 +119,8 @@ func TestRemovalCauses(t *testing.T) {
 				text := s.run(t, status, "--id", "id-"+cause).Stdout()
 				limit := map[string]string{"max_age": "200ms", "max_msgs": "1", "max_bytes": "130", "max_msgs_per_subject": "1"}[cause]
 				numRemedies := strings.Count(text, "  Remedy: ")
-				if expectText(t, text, "  idle    "+state); strings.Contains(text, "waiting") || numRemedies != status ||
+				expectText(t, text, "  idle    "+state)
+				if strings.Contains(text, "waiting") || numRemedies != status ||
 					strings.Contains(text, "; the limit is "+limit+"\n") != (limit != "") {
 					t.Errorf("want no waiting consumer, one remedy for the loss and the limit %q in:\n%s", limit, text)
 				}
@@ -141,7 +142,8 @@ func TestRemovalCauses(t *testing.T) {
 			s.publish(t, name+".a", name)
 			check(t, next(t, worker).DoubleAck(t.Context()))
 			m := s.find(t, 0, "--id", name).expect(t, name+":1")
-			if m.expectStates(t, map[string]string{"worker": "acknowledged"}); m.RemovedBy != "acknowledged" {
+			m.expectStates(t, map[string]string{"worker": "acknowledged"})
+			if m.RemovedBy != "acknowledged" {
 				t.Errorf("%+v", m)
 			}
 		}
@@ -183,7 +185,8 @@ func TestDrops(t *testing.T) {
 			t.Fatal("the full stream has stored a message")
 		}
 		a := s.find(t, 1, "--id", "second")
-		if a.expect(t, ""); len(a.Drops) != 1 || a.Drops[0].Reason != "stream_limits" || a.Drops[0].Subject != "FULL.a" || a.Drops[0].Time.IsZero() {
+		a.expect(t, "")
+		if len(a.Drops) != 1 || a.Drops[0].Reason != "stream_limits" || a.Drops[0].Subject != "FULL.a" || a.Drops[0].Time.IsZero() {
 			t.Errorf("%+v", a.Drops)
 		}
 		check(t, stream.Purge(t.Context()))
@@ -199,7 +202,8 @@ func TestDrops(t *testing.T) {
 
 		// This account has no JetStream, and sees only its own drops.
 		publishCore(t, s.connect(t, "partner").Conn(), "nobody.listens", "third")
-		if a = s.find(t, 1, as("partner", "--id", "third")...); len(a.Drops) != 1 || a.Drops[0].Reason != "no_interest" {
+		a = s.find(t, 1, as("partner", "--id", "third")...)
+		if len(a.Drops) != 1 || a.Drops[0].Reason != "no_interest" {
 			t.Errorf("%+v", a.Drops)
 		}
 	})

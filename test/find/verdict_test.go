@@ -30,7 +30,8 @@ func TestDuplicates(t *testing.T) {
 			sender = "from a publisher on or behind server N0"
 		}
 		text := s.run(t, 0, "--id", "retry").Stdout()
-		if expectText(t, text, "; sent again at ", ", a duplicate, "+sender+"\n"); strings.Contains(text, "unknown") {
+		expectText(t, text, "; sent again at ", ", a duplicate, "+sender+"\n")
+		if strings.Contains(text, "unknown") {
 			t.Errorf("the retry was not compared:\n%s", text)
 		}
 		for _, part := range []string{"payload", "subject"} {
@@ -125,7 +126,8 @@ func TestUnopenedStream(t *testing.T) {
 	s.servers[0] = harness.StartEmbedded(t, config)
 	expectText(t, s.run(t, 2, "--id", "BROKEN").Stdout(), "Unknown: cannot search stream BROKEN: ", "offline")
 	a := s.find(t, 0, "--id", "WELL")
-	if a.expect(t, "WELL:1"); len(a.Unknown) != 1 || a.Unknown[0].Stream != "BROKEN" {
+	a.expect(t, "WELL:1")
+	if len(a.Unknown) != 1 || a.Unknown[0].Stream != "BROKEN" {
 		t.Errorf("%+v", a)
 	}
 }

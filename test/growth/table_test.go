@@ -59,7 +59,8 @@ func TestTableMarksWhatTheDocsCallLinear(t *testing.T) {
 	}
 	slices.Sort(marked)
 	slices.Sort(documented)
-	if marked = slices.Compact(marked); !slices.Equal(marked, documented) {
+	marked = slices.Compact(marked)
+	if !slices.Equal(marked, documented) {
 		t.Errorf("the table marks\n%s\nbut limits.md names\n%s", strings.Join(marked, "\n"), strings.Join(documented, "\n"))
 	}
 }

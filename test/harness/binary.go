@@ -53,10 +53,12 @@ var builtBinary struct {
 func Binary(t testing.TB) string {
 	t.Helper()
 	builtBinary.once.Do(func() {
-		if builtBinary.path = os.Getenv("MIDGE_TEST_BIN"); builtBinary.path != "" {
+		builtBinary.path = os.Getenv("MIDGE_TEST_BIN")
+		if builtBinary.path != "" {
 			return
 		}
-		if builtBinary.dir, builtBinary.err = os.MkdirTemp("", "midge-test"); builtBinary.err != nil {
+		builtBinary.dir, builtBinary.err = os.MkdirTemp("", "midge-test")
+		if builtBinary.err != nil {
 			return
 		}
 		builtBinary.path = filepath.Join(builtBinary.dir, "midge")

@@ -68,7 +68,8 @@ func runClientLoad(task string) error {
 	conns := make([]net.Conn, c.Clients)
 	for i := range conns {
 		var err error
-		if conns[i], err = connectLoadClient(addr, i); err != nil {
+		conns[i], err = connectLoadClient(addr, i)
+		if err != nil {
 			return fmt.Errorf("client %d of the load: %w", i, err)
 		}
 	}

@@ -36,7 +36,8 @@ func StartEmbedded(t testing.TB, config string) Server {
 	if err != nil {
 		t.Fatalf("configuration: %v", err)
 	}
-	if e.srv, err = newServer(opts); err != nil {
+	e.srv, err = newServer(opts)
+	if err != nil {
 		t.Fatalf("new server: %v", err)
 	}
 	e.srv.SetLogger(newLogger(e.log), false, false)

@@ -116,7 +116,8 @@ func (c *FaultProxy) SetWriteDelay(delay time.Duration) {
 func (c *FaultProxy) StallOnText(texts ...string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.stallTriggers = texts; c.released == nil {
+	c.stallTriggers = texts
+	if c.released == nil {
 		c.released = make(chan struct{})
 	}
 }

@@ -185,7 +185,8 @@ func (l *Load) administer(ctx context.Context, n int) (err error) {
 		if isKept(n / adminSteps) {
 			return nil
 		}
-		if err = l.js.DeleteStream(ctx, name); errors.Is(err, jetstream.ErrStreamNotFound) {
+		err = l.js.DeleteStream(ctx, name)
+		if errors.Is(err, jetstream.ErrStreamNotFound) {
 			l.notFound[name] = true // an earlier attempt should have deleted it
 			return nil
 		}

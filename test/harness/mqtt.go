@@ -129,7 +129,8 @@ func HandshakeMQTT(nc net.Conn, o MQTTOptions) (c *MQTTClient, err error) {
 		flags, rest = flags|0x40, append(rest, EncodeMQTTString(o.Password)...)
 	}
 	fixed := binary.BigEndian.AppendUint16([]byte{c.version, flags}, o.KeepAlive)
-	if _, err = c.Write(mqttFrame(MQTTConnect<<4, EncodeMQTTString(name), fixed, c.encodeProperties(o.Properties), rest)); err == nil {
+	_, err = c.Write(mqttFrame(MQTTConnect<<4, EncodeMQTTString(name), fixed, c.encodeProperties(o.Properties), rest))
+	if err == nil {
 		c.Connack, err = c.Expect(MQTTConnack)
 	}
 	if err != nil {
@@ -202,11 +203,13 @@ func (c *MQTTClient) decode(first byte, body []byte) (p MQTTPacket) {
 		return b
 	}
 	takeProperties := func() {
-		if size, n := binary.Uvarint(body); c.version == 5 {
+		size, n := binary.Uvarint(body)
+		if c.version == 5 {
 			p.Properties = take(n + int(size))[n:]
 		}
 	}
-	switch p.Type = first >> 4; p.Type {
+	p.Type = first >> 4
+	switch p.Type {
 	case MQTTPublish:
 		p.Topic, p.QoS, p.Retain, p.Dup = string(take(int(binary.BigEndian.Uint16(take(2))))), first>>1&3, first&1 != 0, first&8 != 0
 		if p.QoS > 0 {

@@ -112,12 +112,16 @@ func (d *Device) Ping() {
 // TryPublish publishes p and completes the acknowledgement flow for its QoS. It returns the PUBACK or PUBREC, if any.
 func (d *Device) TryPublish(p MQTTPacket) (ack MQTTPacket) {
 	d.t.Helper()
-	if p.Type = MQTTPublish; p.QoS == 0 {
+	p.Type = MQTTPublish
+	if p.QoS == 0 {
 		d.MustSend(p)
 		d.Ping()
-	} else if ack = d.Request(p, MQTTPublish+p.QoS); p.QoS == 2 && ack.Code < 0x80 {
-		d.MustSend(MQTTPacket{Type: MQTTPubrel, ID: ack.ID})
-		d.Await(MQTTPubcomp)
+	} else {
+		ack = d.Request(p, MQTTPublish+p.QoS)
+		if p.QoS == 2 && ack.Code < 0x80 {
+			d.MustSend(MQTTPacket{Type: MQTTPubrel, ID: ack.ID})
+			d.Await(MQTTPubcomp)
+		}
 	}
 	return ack
 }
@@ -188,7 +192,8 @@ func (d *Device) Next() MQTTPacket {
 func (d *Device) ExpectMessages(summaries ...string) (last MQTTPacket) {
 	d.t.Helper()
 	for _, want := range summaries {
-		if last = d.Next(); last.Summary() != want {
+		last = d.Next()
+		if last.Summary() != want {
 			d.t.Fatalf("%s got %.200q, want %.200q", d.name, last.Summary(), want)
 		}
 	}
@@ -198,7 +203,8 @@ func (d *Device) ExpectMessages(summaries ...string) (last MQTTPacket) {
 // ExpectNothing checks that the server has queued no further packet for the device.
 func (d *Device) ExpectNothing() {
 	d.t.Helper()
-	if d.Ping(); len(d.held) > 0 {
+	d.Ping()
+	if len(d.held) > 0 {
 		d.t.Fatalf("%s got %.300s, want nothing", d.name, fmt.Sprintf("%+v", d.held))
 	}
 }
@@ -295,8 +301,11 @@ func (p MQTTPacket) PropertyValues(wanted MQTTProperty) (values []string) {
 		id := MQTTProperty(readInt(1))
 		if size := mqttIntSizes[id]; size > 0 {
 			value = fmt.Sprint(readInt(size))
-		} else if value = readText(); id == UserProperty {
-			value += "=" + readText()
+		} else {
+			value = readText()
+			if id == UserProperty {
+				value += "=" + readText()
+			}
 		}
 		if id == wanted {
 			values = append(values, value)

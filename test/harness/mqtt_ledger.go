@@ -73,14 +73,16 @@ func (l *DeviceLedger) Publisher(r *rand.Rand, qos byte) func(c *MQTTClient) err
 		for {
 			if open.Type == 0 {
 				finish := false
-				if l.With(func() { finish = l.Finish }); finish {
+				l.With(func() { finish = l.Finish })
+				if finish {
 					l.With(func() { l.Finished++ })
 					return nil
 				}
 				open = MQTTPacket{Type: MQTTPublish, ID: uint16(n%3 + 1), Topic: fmt.Sprint("q/", qos), Payload: strconv.Itoa(n), QoS: qos, Retain: true}
 			}
 			response, p := MQTTPublish+qos, open
-			if open.Dup = true; p.Type == MQTTPubrel {
+			open.Dup = true
+			if p.Type == MQTTPubrel {
 				response = MQTTPubcomp
 			}
 			if err := c.Send(p); err != nil || l.moves(r, 40) {
@@ -89,7 +91,8 @@ func (l *DeviceLedger) Publisher(r *rand.Rand, qos byte) func(c *MQTTClient) err
 			if _, err := c.Expect(response); err != nil {
 				return err
 			}
-			if open.Type = MQTTPubrel; response != MQTTPubrec {
+			open.Type = MQTTPubrel
+			if response != MQTTPubrec {
 				open.Type, n = 0, n+1
 				l.With(func() { l.Acked[qos] = n })
 			}
@@ -111,10 +114,12 @@ func (l *DeviceLedger) Subscriber(r *rand.Rand) func(c *MQTTClient) error {
 			case MQTTPubrel:
 				delete(unreleased, p.ID)
 			case MQTTPublish:
-				if n, _ := strconv.Atoi(p.Payload); p.QoS == 1 || !unreleased[p.ID] {
+				n, _ := strconv.Atoi(p.Payload)
+				if p.QoS == 1 || !unreleased[p.ID] {
 					l.With(func() { l.Received[p.QoS][n]++ })
 				}
-				if response.Type = MQTTPublish + p.QoS; p.QoS == 2 {
+				response.Type = MQTTPublish + p.QoS
+				if p.QoS == 2 {
 					unreleased[p.ID] = true
 				}
 			default:

@@ -42,7 +42,8 @@ func NewAuthority(t testing.TB) *Authority {
 	}
 	der := a.sign(t, a.cert, a.key)
 	var err error
-	if a.cert, err = x509.ParseCertificate(der); err != nil {
+	a.cert, err = x509.ParseCertificate(der)
+	if err != nil {
 		t.Fatal(err)
 	}
 	a.Pool.AddCert(a.cert)

@@ -127,7 +127,8 @@ func (w *Wire) SendBytes(t testing.TB, data []byte) {
 func (w *Wire) ReadLine(t testing.TB) (line string, ok bool) {
 	t.Helper()
 	for {
-		if line, ok = w.readAnyLine(t); !ok || line != "PING" {
+		line, ok = w.readAnyLine(t)
+		if !ok || line != "PING" {
 			return line, ok
 		}
 	}

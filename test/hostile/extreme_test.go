@@ -67,10 +67,12 @@ func (x *extremes) try(subject string, body any, f func()) {
 	x.app.about = fmt.Sprintf("%.200s %.600s", subject, asJSON(body))
 	x.sys.about = x.app.about
 	f()
-	if metrics.Read(allocated); allocated[0].Value.Uint64()-before > maxAllocatedBytes {
+	metrics.Read(allocated)
+	if allocated[0].Value.Uint64()-before > maxAllocatedBytes {
 		x.t.Errorf("%s allocates %d MB", x.app.about, (allocated[0].Value.Uint64()-before)/megabyte)
 	}
-	if x.sent++; x.sent%64 != 0 {
+	x.sent++
+	if x.sent%64 != 0 {
 		return
 	}
 	for _, srv := range x.servers {
@@ -315,7 +317,8 @@ func (x *extremes) pages() {
 		}
 		for _, v := range values {
 			query := m[2] + "=" + url.QueryEscape(fmt.Sprint(v))
-			if queries = append(queries, query); m[1] == "int" {
+			queries = append(queries, query)
+			if m[1] == "int" {
 				queries = append(queries, query+"&subs=1&accounts=1&streams=1&offset=1&limit=1")
 			}
 		}

@@ -80,7 +80,8 @@ func TestFiveThousandReconnects(t *testing.T) {
 				case 2:
 					_, err = fmt.Fprintf(nc, "CONNECT {}\r\nPUB a 10\r\nabc")
 				case 3:
-					if _, err = fmt.Fprintf(nc, "%sPING\r\n", connectLine("polite")); err == nil {
+					_, err = fmt.Fprintf(nc, "%sPING\r\n", connectLine("polite"))
+					if err == nil {
 						_, err = nc.Read(make([]byte, 1))
 					}
 				}

@@ -110,7 +110,8 @@ func TestDevCluster(t *testing.T) {
 		resp, err := http.Post(control+path, "application/json", nil)
 		check(err)
 		defer resp.Body.Close()
-		if body, _ := io.ReadAll(resp.Body); resp.StatusCode != http.StatusOK {
+		body, _ := io.ReadAll(resp.Body)
+		if resp.StatusCode != http.StatusOK {
 			t.Fatalf("%s: %s", path, body)
 		}
 	}

@@ -124,7 +124,8 @@ func awaitInterest(t *testing.T, from, to *nats.Conn) {
 	sub := harness.Subscribe(t, to, probe)
 	tries := 0
 	harness.WaitUntil(t, "a probe crosses", func() bool {
-		if tries++; forgetful && tries%maxProbes == 0 {
+		tries++
+		if forgetful && tries%maxProbes == 0 {
 			unsubscribe(t, sub)
 			probe = nats.NewInbox()
 			sub = harness.Subscribe(t, to, probe)

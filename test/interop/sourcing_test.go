@@ -197,7 +197,8 @@ func (p *pair) publish(n int) {
 	}
 	list := make([]nats.PubAckFuture, n)
 	for i := range list {
-		if list[i], err = js.PublishAsync("a", fmt.Append(nil, p.sent+i)); err != nil {
+		list[i], err = js.PublishAsync("a", fmt.Append(nil, p.sent+i))
+		if err != nil {
 			p.t.Fatal(err)
 		}
 	}

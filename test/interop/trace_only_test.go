@@ -32,7 +32,8 @@ func TestTracedAckDoesNotReachNATSServer(t *testing.T) {
 			}
 		}
 		var info struct{ State struct{ Messages int } }
-		if harness.RequestJSON(t, nc, "$JS.API.STREAM.INFO.JOBS", "", &info); info.State.Messages != 1 {
+		harness.RequestJSON(t, nc, "$JS.API.STREAM.INFO.JOBS", "", &info)
+		if info.State.Messages != 1 {
 			t.Error("the job is gone")
 		}
 	})

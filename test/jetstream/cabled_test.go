@@ -137,7 +137,8 @@ func (c *cabledCluster) createBucket(name string) jetstream.KeyValue {
 	c.t.Helper()
 	var kv jetstream.KeyValue
 	retry(c.t, "the bucket is created", func(ctx context.Context) (err error) {
-		if kv, err = c.admin.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: name, Replicas: 3, History: 5, Placement: onReplicas}); err == nil {
+		kv, err = c.admin.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: name, Replicas: 3, History: 5, Placement: onReplicas})
+		if err == nil {
 			// An attempt that timed out may have stored the value, and tests count on its revision being 1.
 			_, err = c.admin.Publish(ctx, "$KV."+name+".k", []byte("old"), jetstream.WithMsgID("old"))
 		}
@@ -175,7 +176,8 @@ func (c *cabledCluster) metaLeader() int {
 	var jsz struct {
 		Meta struct{ Leader string } `json:"meta_cluster"`
 	}
-	if harness.GetJSON(c.t, c.servers[outsider], "/jsz", &jsz); jsz.Meta.Leader == "" {
+	harness.GetJSON(c.t, c.servers[outsider], "/jsz", &jsz)
+	if jsz.Meta.Leader == "" {
 		return -1
 	}
 	return indexOf(jsz.Meta.Leader)

@@ -332,7 +332,8 @@ func TestClusteredStreamsOfOneAccount(t *testing.T) {
 			}
 			return fmt.Errorf("a message beyond its limit of 2 MB: %w", err)
 		})
-		if info, err = s.clients[0].AccountInfo(ctx); err != nil || info.Store > 3_500_000 {
+		info, err = s.clients[0].AccountInfo(ctx)
+		if err != nil || info.Store > 3_500_000 {
 			t.Errorf("the account may have 2 MB and has %d: %v", info.Store, err)
 		}
 	})
@@ -519,7 +520,8 @@ func TestCreatedIsUsableAtOnce(t *testing.T) {
 			}
 			for n := 0; n < 5 && err == nil; n++ {
 				var c jetstream.Consumer
-				if c, err = st.CreateConsumer(ctx, jetstream.ConsumerConfig{}); err == nil {
+				c, err = st.CreateConsumer(ctx, jetstream.ConsumerConfig{})
+				if err == nil {
 					_, err = c.Next()
 				}
 			}

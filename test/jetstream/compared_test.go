@@ -37,7 +37,8 @@ func TestReplicaThatDiffers(t *testing.T) {
 			t.Fatal(err)
 		}
 		applied := replica.State().Applied
-		if _, err = replica.Remove(7, false); err == nil {
+		_, err = replica.Remove(7, false)
+		if err == nil {
 			err = errors.Join(replica.Commit(applied), replica.Close())
 		}
 		if err != nil {

@@ -79,7 +79,8 @@ func (c *cabledCluster) leadMeta(server int) {
 			var jsz struct {
 				Meta struct{ Leader string } `json:"meta_cluster"`
 			}
-			if harness.GetJSON(c.t, srv, "/jsz", &jsz); jsz.Meta.Leader != name {
+			harness.GetJSON(c.t, srv, "/jsz", &jsz)
+			if jsz.Meta.Leader != name {
 				_, err := sys.RequestWithContext(ctx, api.Prefix+"META.LEADER.STEPDOWN", fmt.Appendf(nil, `{"placement":{"preferred":%q}}`, name))
 				return errors.Join(fmt.Errorf("%q leads it", jsz.Meta.Leader), err)
 			}
@@ -289,7 +290,8 @@ func TestCreateIsPlacedOnASilentServer(t *testing.T) {
 		var a apiResponse
 		m, err := c.admin.Conn().Request(api.Prefix+"STREAM.CREATE.S", must[[]byte](t)(json.Marshal(config)), 2*timeout)
 		check(t, err)
-		if check(t, json.Unmarshal(m.Data, &a)); a.Error != nil && a.code() != 10008 {
+		check(t, json.Unmarshal(m.Data, &a))
+		if a.Error != nil && a.code() != 10008 {
 			t.Fatalf("the create gets %+v", a.Error)
 		}
 		placed := c.createStream(config).Cluster
@@ -454,7 +456,8 @@ func TestRestoreEndsWithoutAMetaLeader(t *testing.T) {
 		nc = s.conns[1-other]
 		s.stop(other)
 		var a apiResponse
-		if check(t, json.Unmarshal(must[*nats.Msg](t)(nc.Request(to, nil, timeout)).Data, &a)); a.code() != 10008 {
+		check(t, json.Unmarshal(must[*nats.Msg](t)(nc.Request(to, nil, timeout)).Data, &a))
+		if a.code() != 10008 {
 			t.Errorf("the restore ends with %+v", a.Error)
 		}
 	})

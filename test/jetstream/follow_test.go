@@ -66,7 +66,8 @@ func describeLife(l *trace.Life) string {
 	if l.Matches != nil {
 		var names []string
 		for _, c := range l.Matches.Consumers {
-			if names = append(names, c.Name); c.IsCopy {
+			names = append(names, c.Name)
+			if c.IsCopy {
 				names[len(names)-1] = ">" + c.To
 			}
 		}

@@ -197,7 +197,8 @@ func droppedOn(t *testing.T, srv harness.Server) map[string]int {
 	var page struct {
 		Accounts []struct{ Dropped map[string]int }
 	}
-	if harness.GetJSON(t, srv, "/dropz?acc=$G", &page); len(page.Accounts) != 1 {
+	harness.GetJSON(t, srv, "/dropz?acc=$G", &page)
+	if len(page.Accounts) != 1 {
 		t.Fatalf("/dropz has %+v", page)
 	}
 	return page.Accounts[0].Dropped

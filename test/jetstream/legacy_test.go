@@ -42,7 +42,8 @@ func TestLegacyManager(t *testing.T) {
 		if i := must[*nats.StreamInfo](t)(js.StreamInfo("L", &nats.StreamInfoRequest{SubjectsFilter: "l.*"})); i.Config.Description != "d" || len(i.State.Subjects) != 6 {
 			t.Errorf("stream info %+v", i)
 		}
-		if a, b, c := drainChannel(js.Streams()), drainChannel(js.StreamsInfo()), drainChannel(js.StreamNames(nats.StreamListFilter("l.1"))); len(a) != 1 || len(b) != 1 || !slices.Equal(c, []string{"L"}) {
+		a, b, c := drainChannel(js.Streams()), drainChannel(js.StreamsInfo()), drainChannel(js.StreamNames(nats.StreamListFilter("l.1")))
+		if len(a) != 1 || len(b) != 1 || !slices.Equal(c, []string{"L"}) {
 			t.Errorf("streams %v %v %q", a, b, c)
 		}
 		if name := must[string](t)(js.StreamNameBySubject("l.7")); name != "L" {
@@ -166,7 +167,8 @@ func TestLegacyPull(t *testing.T) {
 		batch := must[nats.MessageBatch](t)(bound.FetchBatch(2, nats.PullMaxBytes(1<<10), nats.MaxWait(timeout)))
 		list := drainChannel(batch.Messages())
 		harness.Receive(t, "the end of the batch", batch.Done())
-		if check(t, batch.Error()); len(list) != 2 || string(list[0].Data) != "2" {
+		check(t, batch.Error())
+		if len(list) != 2 || string(list[0].Data) != "2" {
 			t.Fatalf("a batch of %d", len(list))
 		}
 		check(t, errors.Join(list[0].Nak(), list[1].Term()))

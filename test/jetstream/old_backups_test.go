@@ -26,7 +26,8 @@ func TestBackupsOfReleasesAreRestored(t *testing.T) {
 			must[jetstream.Consumer](t)(s.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "C", AckWait: time.Hour}))
 			var pendingAcks []string
 			for seq := 1; seq <= 4; seq++ {
-				if m := must[*nats.Msg](t)(js.Conn().Request(pull, nil, timeout)); seq%2 == 1 {
+				m := must[*nats.Msg](t)(js.Conn().Request(pull, nil, timeout))
+				if seq%2 == 1 {
 					check(t, m.AckSync(nats.AckWait(timeout)))
 				} else {
 					pendingAcks = append(pendingAcks, m.Reply)

@@ -41,7 +41,8 @@ func (s *jsCluster) addServer() {
 func (s *jsCluster) expectCode(nc *nats.Conn, subject, body string, want int) (a *apiResponse) {
 	s.t.Helper()
 	s.await("a leader for "+subject, func() error {
-		if a = s.request(nc, subject, body); a.code() == 10008 {
+		a = s.request(nc, subject, body)
+		if a.code() == 10008 {
 			return a.Error
 		}
 		return nil
@@ -148,7 +149,8 @@ func TestReplaceServersAfterARescue(t *testing.T) {
 				offline = append(offline, r.Name)
 			}
 		}
-		if slices.Sort(offline); !slices.Equal(offline, []string{"N2", "N3"}) {
+		slices.Sort(offline)
+		if !slices.Equal(offline, []string{"N2", "N3"}) {
 			return fmt.Errorf("offline are %q", offline)
 		}
 		return nil

@@ -77,7 +77,8 @@ func TestOwnWritesAndMirrors(t *testing.T) {
 		var leader, mirror int
 		harness.WaitUpTo(t, timeout, "the two streams have different leaders", func() bool {
 			leader, _, _ = c.roles("KV_B")
-			if mirror, _, _ = c.roles("M"); mirror == leader {
+			mirror, _, _ = c.roles("M")
+			if mirror == leader {
 				requestWithoutError(t, c.admin.Conn(), &nats.Msg{Subject: "$JS.API.STREAM.LEADER.STEPDOWN.M"})
 			}
 			return mirror != leader
@@ -139,7 +140,8 @@ func TestPositionsAreHidden(t *testing.T) {
 			if m.Subject == "probe" || strings.HasPrefix(m.Subject, "$JS.EVENT") {
 				continue
 			}
-			if seen++; strings.Contains(fmt.Sprint(m.Subject, m.Reply, m.Header, string(m.Data)), "$_M:") {
+			seen++
+			if strings.Contains(fmt.Sprint(m.Subject, m.Reply, m.Header, string(m.Data)), "$_M:") {
 				t.Errorf("a subscriber gets %+v", m)
 			}
 		}

@@ -334,7 +334,8 @@ func TestOwnWritesWhileReplicasChange(t *testing.T) {
 				if err != nil || m.Header.Get("Status") == "500" { // it may fail while a replica closes
 					continue
 				}
-				if seen.Add(1); string(m.Data) != value {
+				seen.Add(1)
+				if string(m.Data) != value {
 					t.Errorf("wrote %s, read %q %v", value, m.Data, m.Header)
 					return
 				}

@@ -32,7 +32,8 @@ func TestPipelinedRequestsKeepTheirOrder(t *testing.T) {
 				name, extra = "push", `,"deliver_subject":"nowhere"`
 			}
 			endpoint, body := "CONSUMER.INFO.S."+name, ""
-			switch succeeds[i] = exists[name]; rng.IntN(6) {
+			succeeds[i] = exists[name]
+			switch rng.IntN(6) {
 			case 0, 1:
 				endpoint, body = "CONSUMER.CREATE.S."+name, `{"stream_name":"S","config":{"inactive_threshold":60000000000`+extra+`}}`
 				succeeds[i], exists[name] = true, true

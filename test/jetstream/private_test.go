@@ -207,7 +207,8 @@ func TestSystemUsersForgeNoServerTraffic(t *testing.T) {
 			}
 			m := must[*nats.Msg](t)(harness.Connect(t, srv, nats.UserInfo("sys", "sys")).RequestMsg(
 				&nats.Msg{Subject: "$JS.API.STREAM.PURGE.PAY", Header: nats.Header{"Nats-Request-Info": {`{"acc":"A"}`}}}, timeout))
-			if check(t, json.Unmarshal(m.Data, &response)); response.Error.Code != 10039 {
+			check(t, json.Unmarshal(m.Data, &response))
+			if response.Error.Code != 10039 {
 				t.Errorf("a purge in the name of another account gets the response %s", m.Data)
 			}
 		}
@@ -231,7 +232,8 @@ func TestSystemLeafnodeOfAnotherDomain(t *testing.T) {
 			w.Send(t, fmt.Sprintf("HMSG %s.STREAM.INFO.PAY _R_.%s.1 %d %[3]d|%s|", api, domain, len(header), header))
 			for line := ""; !strings.HasPrefix(line, "LMSG _R_."); {
 				var open bool
-				if line, open = w.ReadLine(t); !open {
+				line, open = w.ReadLine(t)
+				if !open {
 					t.Fatal("the link was closed")
 				}
 			}

@@ -33,7 +33,8 @@ func (s *jsCluster) awaitReplicas(nc *nats.Conn, name string, replicas int) (ser
 		}
 		servers = []int{int(c.Leader[1] - '1')}
 		for _, r := range c.Replicas {
-			if servers = append(servers, int(r.Name[1]-'1')); !r.Current {
+			servers = append(servers, int(r.Name[1]-'1'))
+			if !r.Current {
 				return errors.New(r.Name + " is not current")
 			}
 		}

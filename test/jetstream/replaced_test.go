@@ -145,7 +145,8 @@ func (l *ledger) check(t *testing.T, js jetstream.JetStream, name string) {
 	missing := 0
 	for seq, text := range l.stored {
 		if have[seq] != text {
-			if missing++; missing < 5 {
+			missing++
+			if missing < 5 {
 				t.Errorf("%s: message %d is %q, and was acknowledged as %q", name, seq, have[seq], text)
 			}
 		}
@@ -166,7 +167,8 @@ func (c *replacedCluster) awaitCurrent(js jetstream.JetStream, name string) (lea
 		ctx, cancel := context.WithTimeout(c.t.Context(), time.Second)
 		defer cancel()
 		s, err := js.Stream(ctx, name)
-		if last = err; err != nil {
+		last = err
+		if err != nil {
 			return false
 		}
 		i := s.CachedInfo()

@@ -73,7 +73,8 @@ func TestStreamWithThreeReplicas(t *testing.T) {
 		var page struct {
 			HAAssets int `json:"ha_assets"`
 		}
-		if harness.GetJSON(t, s.servers[0], "/jsz", &page); page.HAAssets != 2 {
+		harness.GetJSON(t, s.servers[0], "/jsz", &page)
+		if page.HAAssets != 2 {
 			t.Errorf("a server has %d Raft groups, want the meta group and one stream", page.HAAssets)
 		}
 		publish := func(from, to int) {
@@ -96,7 +97,8 @@ func TestStreamWithThreeReplicas(t *testing.T) {
 		for i, srv := range s.servers {
 			s.await("a consumer on each server", func() error {
 				var page struct{ Consumers int }
-				if harness.GetJSON(t, srv, "/jsz", &page); page.Consumers != 1 {
+				harness.GetJSON(t, srv, "/jsz", &page)
+				if page.Consumers != 1 {
 					return fmt.Errorf("/jsz of N%d counts %d", i+1, page.Consumers)
 				}
 				return nil
@@ -254,7 +256,8 @@ func TestDeliveriesBeforeAStepDown(t *testing.T) {
 			// The stream info and the new leader's interest in pulls travel on different route connections.
 			var m jetstream.Msg
 			s.await("the consumer takes pulls", func() error {
-				if m, err = c.Next(); errors.Is(err, nats.ErrNoResponders) {
+				m, err = c.Next()
+				if errors.Is(err, nats.ErrNoResponders) {
 					return err
 				}
 				return nil

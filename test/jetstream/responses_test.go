@@ -39,7 +39,8 @@ func TestConsumersOfAnUnknownStream(t *testing.T) {
 			Limit     int
 			Consumers json.RawMessage
 		}
-		if harness.RequestJSON(t, s.conns[0], api.Prefix+"CONSUMER.LIST.NONE", "", &page); page.Limit != api.ListPage || string(page.Consumers) != "[]" {
+		harness.RequestJSON(t, s.conns[0], api.Prefix+"CONSUMER.LIST.NONE", "", &page)
+		if page.Limit != api.ListPage || string(page.Consumers) != "[]" {
 			t.Errorf("the list has %s, with the limit %d", page.Consumers, page.Limit)
 		}
 	})
@@ -51,7 +52,8 @@ func TestConsumerInfoWithABody(t *testing.T) {
 		nc := harness.Connect(t, harness.StartEmbedded(t, withStreams(t)))
 		for body, want := range map[string]int{`{"offset":1}`: 10038, "{}": 10059} {
 			var a apiResponse
-			if harness.RequestJSON(t, nc, api.Prefix+"CONSUMER.INFO.S.C", body, &a); a.code() != want {
+			harness.RequestJSON(t, nc, api.Prefix+"CONSUMER.INFO.S.C", body, &a)
+			if a.code() != want {
 				t.Errorf("with %s: error %v, want %d", body, a.Error, want)
 			}
 		}

@@ -112,7 +112,8 @@ func TestLifecycleTraceInOpaqueDomain(t *testing.T) {
 		for _, from := range []jetstream.Stream{mirror, st} {
 			c := must[jetstream.Consumer](t)(from.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "c"}))
 			for _, m := range fetch(t, c, 3) {
-				if check(t, m.DoubleAck(ctx)); strings.Contains(fmt.Sprint(m.Headers()), "Midge-") {
+				check(t, m.DoubleAck(ctx))
+				if strings.Contains(fmt.Sprint(m.Headers()), "Midge-") {
 					t.Errorf("delivered with %v", m.Headers())
 				}
 			}

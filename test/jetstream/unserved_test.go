@@ -29,7 +29,8 @@ func expectResponses(t *testing.T, nc *nats.Conn, subject string, want ...int) {
 			break
 		}
 		var resp api.Response
-		if check(t, json.Unmarshal(m.Data, &resp)); resp.Error == nil {
+		check(t, json.Unmarshal(m.Data, &resp))
+		if resp.Error == nil {
 			resp.Error = new(api.Error)
 		}
 		got = append(got, int(resp.Error.ErrCode))

@@ -28,7 +28,8 @@ func awaitText(t *testing.T, nc *nats.Conn, subject, body string, parts ...strin
 		}
 	}()
 	harness.WaitUntil(t, fmt.Sprintf("the response has %q", parts), func() bool {
-		if got = strings.ReplaceAll(string(harness.Request(t, nc, subject, body).Data), `\"`, "'"); strings.Contains(got, "s3cret") {
+		got = strings.ReplaceAll(string(harness.Request(t, nc, subject, body).Data), `\"`, "'")
+		if strings.Contains(got, "s3cret") {
 			t.Errorf("a password is shown: %s", got)
 		}
 		for _, part := range parts {

@@ -69,7 +69,8 @@ func TestTracesOfSampledMessagesAreWhole(t *testing.T) {
 	}
 	harness.ExpectNothing(t, here, traces)
 	for id, list := range servers {
-		if slices.Sort(list); !slices.Equal(list, []string{"ONE", "TWO"}) {
+		slices.Sort(list)
+		if !slices.Equal(list, []string{"ONE", "TWO"}) {
 			t.Errorf("message %s is traced by %v", id, list)
 		}
 	}

@@ -141,7 +141,8 @@ func TestInvestigateCluster(t *testing.T) {
 		check(t, err)
 		d := p.why(t, "PUSH.new", "subscription_denied")
 		expectWhy(t, d, "delivery of message 1 (PUSH.new) by consumer c of stream PUSH.", "PUSH > c ")
-		if expectWhy(t, d, "meant for client mailer (user noack)", ""); d.Stored != "PUSH.new" || !strings.Contains(d.To, "mailer") {
+		expectWhy(t, d, "meant for client mailer (user noack)", "")
+		if d.Stored != "PUSH.new" || !strings.Contains(d.To, "mailer") {
 			t.Errorf("the drop is %+v", d)
 		}
 	})
@@ -196,7 +197,8 @@ func TestInvestigateCluster(t *testing.T) {
 			}
 		}
 		var d livepage.DropDetail
-		if harness.GetJSON(t, p.server, "/ui/drop?key=1-1", &d); !d.IsGone {
+		harness.GetJSON(t, p.server, "/ui/drop?key=1-1", &d)
+		if !d.IsGone {
 			t.Errorf("an unknown drop is %+v", d)
 		}
 		if r := p.search(t, "$SYS.>"); len(r.Drops) > 0 || r.Searched != 3 || len(r.Missing) > 0 {
@@ -263,7 +265,8 @@ func TestWhyNoResponse(t *testing.T) {
 	for _, m := range p.view.Load().Traces {
 		want := `A message on the reply subject was dropped in account "BI" at "edge" (no_interest), from "reports", as user "bi".`
 		if m.Subject == "price.denied" {
-			if want = "a link does not carry the reply subject"; !strings.Contains(m.Text, want) || !strings.Contains(m.Text, "deny_exports") {
+			want = "a link does not carry the reply subject"
+			if !strings.Contains(m.Text, want) || !strings.Contains(m.Text, "deny_exports") {
 				t.Errorf("the list says %q", m.Text)
 			}
 		}

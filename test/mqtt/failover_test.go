@@ -127,7 +127,8 @@ func TestDevicesOutliveTheLeader(t *testing.T) {
 					harness.WaitUntil(t, "messages on "+topic+" are acknowledged", func() bool { return count.Load() > before+20 || t.Failed() })
 				}
 			}
-			if awaitProgress(); fault == "killed" {
+			awaitProgress()
+			if fault == "killed" {
 				harness.Kill(t, servers[2])
 			} else {
 				thaw := harness.Pause(t, servers[2])

@@ -39,7 +39,8 @@ func checkFilters(t *testing.T, srv harness.Server, o options, count int) {
 	d.Ping() // the subscriptions are restored
 	for i := range count {
 		topic := fmt.Sprint("f/", i)
-		if pub.Publish(topic, "x", 0); i != 2 && i != 30 {
+		pub.Publish(topic, "x", 0)
+		if i != 2 && i != 30 {
 			d.ExpectMessages(topic + " x q0")
 		}
 	}
@@ -63,7 +64,8 @@ func TestChangeOfAFilterWritesLittle(t *testing.T) {
 	countParts := func() int { return intMember(callAPI(t, nc, "STREAM.INFO.$MQTT_qos2in", ""), "state.last_seq") }
 	before := countParts()
 	for i := range 40 {
-		if filter := fmt.Sprint("g/", i/2); i%2 == 0 {
+		filter := fmt.Sprint("g/", i/2)
+		if i%2 == 0 {
 			d.Subscribe(filter, 0)
 		} else {
 			d.Unsubscribe(filter)

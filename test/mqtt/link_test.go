@@ -96,7 +96,8 @@ func TestOrderAfterResumeInCluster(t *testing.T) {
 	d := connect(t, srv, with(persistent5("d"), harness.ReceiveMaximum.EncodeInt(1))).Subscribe("a", 1)
 	pub := connect(t, srv, clean5("pub"))
 	for i := range 20 {
-		if pub.Publish("a", fmt.Sprint(i), 1); i == 10 {
+		pub.Publish("a", fmt.Sprint(i), 1)
+		if i == 10 {
 			d.Await(harness.MQTTPublish)
 			d.CloseAbruptly()
 		}

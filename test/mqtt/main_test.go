@@ -151,7 +151,8 @@ func expectInAnyOrder(t *testing.T, d *harness.Device, want ...string) {
 // member returns the value at a path such as "a.0.b" in a JSON document, or nil.
 func member(document []byte, path string) (v any) {
 	d := json.NewDecoder(bytes.NewReader(document))
-	if d.UseNumber(); d.Decode(&v) != nil {
+	d.UseNumber()
+	if d.Decode(&v) != nil {
 		return nil
 	}
 	for key := range strings.SplitSeq(path, ".") {

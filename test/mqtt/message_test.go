@@ -113,7 +113,8 @@ func TestRepeatedQoS2PacketsDeliverOnce(t *testing.T) {
 		d := connect(t, srv, o)
 		for _, dup := range []bool{false, true} {
 			d.MustSend(packet{Type: harness.MQTTPublish, Topic: "a", Payload: "x", QoS: 2, ID: 7, Dup: dup})
-			if d.Await(harness.MQTTPubrec); o.Resume {
+			d.Await(harness.MQTTPubrec)
+			if o.Resume {
 				d = connect(t, srv, o)
 			}
 		}

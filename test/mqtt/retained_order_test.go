@@ -96,8 +96,11 @@ func TestLiveMessagesOvertakeALongReplay(t *testing.T) {
 	for numRetained+numLive < count-1+live {
 		if p := d.Next(); !p.Retain {
 			numLive++
-		} else if numRetained++; p.Topic == "odd/1399" {
-			t.Fatal("the retained message has followed a newer one")
+		} else {
+			numRetained++
+			if p.Topic == "odd/1399" {
+				t.Fatal("the retained message has followed a newer one")
+			}
 		}
 	}
 	check(t, "live messages", numLive, live)

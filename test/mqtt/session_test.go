@@ -65,7 +65,8 @@ func TestStoredPubrelOfAnUndeliveredMessage(t *testing.T) {
 		check(t, "PUBREL comes first", must(d.Expect(harness.MQTTPubrel)).ID, 7)
 		d.MustSend(packet{Type: harness.MQTTPubcomp, ID: 7})
 		earlier := d.Await(harness.MQTTPublish)
-		if check(t, "payload", earlier.Payload, "earlier"); earlier.Dup {
+		check(t, "payload", earlier.Payload, "earlier")
+		if earlier.Dup {
 			d.Acknowledge(earlier)
 		}
 	}

@@ -93,7 +93,8 @@ func TestReplacementRaisesNoAlarm(t *testing.T) {
 		old.stop()
 		admin := node{cluster: c}
 		var err error
-		if admin.client, err = nats.Connect("", nats.InProcessServer(first.server), nats.UserInfo("sys", "x"), nats.NoReconnect()); err != nil {
+		admin.client, err = nats.Connect("", nats.InProcessServer(first.server), nats.UserInfo("sys", "x"), nats.NoReconnect())
+		if err != nil {
 			t.Fatal(err)
 		}
 		defer admin.client.Close()

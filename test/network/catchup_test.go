@@ -44,7 +44,8 @@ func (x transfer) check(to *node, want int) {
 	})
 	if !halfway.IsZero() { // it is zero if most of the bytes had arrived before
 		share := 100 * x.idealTime() / 2 / max(time.Since(halfway), 1)
-		if t.Logf("the second half has used %d %% of the link", share); share < 80 {
+		t.Logf("the second half has used %d %% of the link", share)
+		if share < 80 {
 			t.Error("want at least 80 %")
 		}
 	}
@@ -178,7 +179,8 @@ func TestMirrorLetsOtherTrafficPass(t *testing.T) {
 			longest = max(longest, time.Since(began))
 			return to.countMessages() == 300
 		})
-		if t.Logf("a request took up to %v", longest); longest > 2*time.Second {
+		t.Logf("a request took up to %v", longest)
+		if longest > 2*time.Second {
 			t.Error("want at most 2s")
 		}
 	})

@@ -145,7 +145,8 @@ func (n *node) start() {
 	}
 	s.Start()
 	n.server = s
-	if n.client, err = nats.Connect("", nats.InProcessServer(s), nats.UserInfo("app", "x"), nats.NoReconnect()); err != nil {
+	n.client, err = nats.Connect("", nats.InProcessServer(s), nats.UserInfo("app", "x"), nats.NoReconnect())
+	if err != nil {
 		n.t.Error(err)
 	}
 }

@@ -39,7 +39,8 @@ func onOneAndThree(t *testing.T, test func(t *testing.T, leader, clients *node))
 
 // createLedStream creates a stream that this server leads. On the servers of newCluster it has three replicas.
 func (n *node) createLedStream(name string, config object) {
-	if config["name"] = name; n.config != "" {
+	config["name"] = name
+	if n.config != "" {
 		n.callAPI("STREAM.CREATE."+name, config)
 	} else {
 		n.createStream(name, config)
@@ -228,7 +229,8 @@ func expectAllWell(t *testing.T, asked *node, since time.Time) {
 	t.Helper()
 	for _, stream := range []string{"JOBS", "KV_LOCKS"} {
 		var page api.StreamExplainResponse
-		if asked.explain(stream, &page); api.HasProblem(page.Notes) {
+		asked.explain(stream, &page)
+		if api.HasProblem(page.Notes) {
 			t.Fatalf("after %v: %+v", time.Since(since), page.Notes)
 		}
 		if stream == "KV_LOCKS" && (len(page.Notes) != 1 || page.Notes[0].Remedy != "") {
@@ -290,7 +292,8 @@ func TestConsumersAreStuckOnlyWithoutProgress(t *testing.T) {
 				t.Errorf("%s is not among the findings %s", a.name, findings)
 			}
 			var x api.ConsumerExplanation
-			if clients.explain("JOBS."+a.name, &x); x.Cause != a.cause || !strings.Contains(x.Text, a.phrase) {
+			clients.explain("JOBS."+a.name, &x)
+			if x.Cause != a.cause || !strings.Contains(x.Text, a.phrase) {
 				t.Errorf("want %s with %q, got %+v", a.cause, a.phrase, x.ConsumerSummary)
 			}
 		}
@@ -364,7 +367,8 @@ func TestReusedIDsAreAProblemWhileTheyLoseMessages(t *testing.T) {
 				t.Errorf("without a permit, the comparison shows: %+v", note)
 			}
 			var page api.StreamExplainResponse
-			if n.explainWithPermit("S", &page); api.HasProblem(page.Notes) != isProblem {
+			n.explainWithPermit("S", &page)
+			if api.HasProblem(page.Notes) != isProblem {
 				t.Errorf("after %q: %+v", payloads, page.Notes)
 			}
 		}

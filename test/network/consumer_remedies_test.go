@@ -361,7 +361,8 @@ var remedyCases = map[string]struct {
 		// The worker commits three jobs together.
 		jobs := make(map[uint64]*nats.Msg)
 		s.answer = func(m *nats.Msg) {
-			if jobs[testutil.Must(m.Metadata()).Sequence.Stream] = m; len(jobs) >= 3 {
+			jobs[testutil.Must(m.Metadata()).Sequence.Stream] = m
+			if len(jobs) >= 3 {
 				s.ack(m)
 			}
 		}
@@ -404,7 +405,8 @@ var remedyCases = map[string]struct {
 		s.alwaysReply("-NAK 20s")
 		s.publish(1)
 		s.run(10 * time.Second)
-		if s.answer = s.ack; s.ask().NumAckPending != 1 {
+		s.answer = s.ack
+		if s.ask().NumAckPending != 1 {
 			s.t.Error("a NAK with a delay has used up the deliveries")
 		}
 	}},
@@ -421,7 +423,8 @@ var remedyCases = map[string]struct {
 	"transformed subject": {object{"subject_transform": object{"src": ">", "dest": "eu.>"}}, object{"filter_subject": "s.new"}, func(s *scene) {
 		s.expect(api.CauseFilterMatchesNothing)
 		var page api.StreamExplainResponse
-		if s.explainWithPermit("S", &page); !strings.Contains(fmt.Sprint(page.Consumers[0].Notes), "Filter by the transformed subject") {
+		s.explainWithPermit("S", &page)
+		if !strings.Contains(fmt.Sprint(page.Consumers[0].Notes), "Filter by the transformed subject") {
 			s.t.Errorf("got %+v", page.Consumers[0])
 		}
 		s.update(object{"filter_subject": "eu.s.later"})
@@ -541,7 +544,8 @@ func TestJobsLeftInAQueueAreNotForgotten(t *testing.T) {
 			s.expectNote(api.NoteStranded, "7 messages")
 			s.replaceLeader()
 			s.resetAsAdvised(s.expectNote(api.NoteStranded, "7 messages", "Have it go back"))
-			if s.expectFlow(); s.numAcked != 9 {
+			s.expectFlow()
+			if s.numAcked != 9 {
 				t.Errorf("%d jobs were handled, want 9", s.numAcked)
 			}
 		})
@@ -556,7 +560,8 @@ func TestJobsLeftInAQueueAreNotForgotten(t *testing.T) {
 			s.expect(api.CauseHealthy, "3 messages were given up")
 			s.answer = s.ack
 			s.resetAsAdvised(s.expectNote(api.NoteGivenUp, "The stream is full", "3 of the 3", "To have them delivered again"))
-			if s.expectFlow(); s.numAcked != 4 {
+			s.expectFlow()
+			if s.numAcked != 4 {
 				t.Errorf("%d jobs were handled, want 4", s.numAcked)
 			}
 		})

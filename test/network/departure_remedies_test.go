@@ -49,7 +49,8 @@ func TestRemediesForFaultyClientsWork(t *testing.T) {
 		drops.ClosedStale: {remedy: "Restart the client unless it connects again", provoke: func(*scene, net.Conn) { time.Sleep(time.Minute) }},
 		drops.ClosedProtocol: {remedy: "Correct the client, and restart it", provoke: func(s *scene, worker net.Conn) {
 			testutil.Must(worker.Write([]byte("NONSENSE\r\n")))
-			if synctest.Wait(); !s.log.Has("Unknown Protocol Operation") {
+			synctest.Wait()
+			if !s.log.Has("Unknown Protocol Operation") {
 				s.t.Error("the log does not say how the protocol was violated")
 			}
 		}},

@@ -61,7 +61,8 @@ type firstRunning []*node
 
 func (nodes firstRunning) InProcessConn() (nc net.Conn, err error) {
 	for _, n := range nodes {
-		if nc, err = n.server.InProcessConn(); err == nil {
+		nc, err = n.server.InProcessConn()
+		if err == nil {
 			break
 		}
 	}
@@ -517,7 +518,8 @@ func TestStopKeepsOwnWritesVisible(t *testing.T) {
 			return err
 		})
 		stop(stopping.server)
-		if end(); nc.ConnectedServerId() != behind.server.ID() {
+		end()
+		if nc.ConnectedServerId() != behind.server.ID() {
 			t.Errorf("the client is on %q", nc.ConnectedServerName())
 		}
 	})
@@ -545,7 +547,8 @@ func TestStopKeepsOwnWritesVisibleToABusyClient(t *testing.T) {
 		before := gets.Load()
 		stop(stopping.server)
 		end()
-		if calls.Wait(); gets.Load() == before {
+		calls.Wait()
+		if gets.Load() == before {
 			t.Error("no put was acknowledged during the stop")
 		}
 	})

@@ -145,7 +145,8 @@ var dropCases = map[drops.Reason]struct {
 		b.send()
 	}},
 	drops.ClientClosed: {remedy: "Drain the connection before closing it", run: func(b *burst) {
-		if b.message.Data = make([]byte, 32<<10); !b.isCorrected {
+		b.message.Data = make([]byte, 32<<10)
+		if !b.isCorrected {
 			reader := b.openWire("SUB news 1")
 			b.send()
 			testutil.Check(b.t, reader.Close())
@@ -198,7 +199,8 @@ var dropCases = map[drops.Reason]struct {
 	}},
 	drops.TooManyRequests: {remedy: "or wait for acknowledgements", jetStream: "max_buffered_msgs: 5", run: func(b *burst) {
 		b.callAPI("STREAM.CREATE.S", object{"name": "S", "subjects": []string{"news"}})
-		if b.callAPI("STREAM.PURGE.S", nil); b.isCorrected {
+		b.callAPI("STREAM.PURGE.S", nil)
+		if b.isCorrected {
 			b.publish("news", burstSize, 0)
 		} else {
 			b.openWire(strings.Repeat("PUB news 0\r\n\r\n", burstSize) + "PING")
@@ -227,7 +229,8 @@ var dropCases = map[drops.Reason]struct {
 			b.openWire(strings.Repeat("PUB news 0\r\n\r\n", burstSize) + "PING")
 		}
 		b.net.ResetConns(simnet.PairOf(b.ip, b.leaf.ip))
-		if time.Sleep(noticeTime); b.isCorrected {
+		time.Sleep(noticeTime)
+		if b.isCorrected {
 			b.leaf.callAPI("CONSUMER.CREATE.S.c", object{"stream_name": "S", "config": object{"name": "c", "deliver_subject": "to", "ack_policy": "none"}})
 			testutil.Must(b.leaf.client.ChanSubscribe("to", b.inbox))
 		}

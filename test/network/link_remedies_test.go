@@ -140,7 +140,8 @@ func (s *scene) startWorker(on *node, user string, prepare func(*scene)) {
 	s.nc = testutil.Must(nats.Connect("", nats.InProcessServer(on.server), nats.UserInfo(user, "x"), nats.NoReconnect(), nats.Name("worker"),
 		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})))
 	s.t.Cleanup(s.nc.Close)
-	if s.subscription = nil; prepare != nil {
+	s.subscription = nil
+	if prepare != nil {
 		prepare(s)
 	}
 	if to, isPush := s.config["deliver_subject"].(string); isPush && s.subscription == nil {

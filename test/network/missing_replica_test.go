@@ -120,7 +120,8 @@ func TestUnusedReplicasAreNotEmptied(t *testing.T) {
 			n.start()
 		}
 		for _, n := range c.nodes {
-			if n.awaitHealthy(time.Minute); n.log.Has("has lost") {
+			n.awaitHealthy(time.Minute)
+			if n.log.Has("has lost") {
 				t.Errorf("%s has logged a loss", n.name)
 			}
 		}

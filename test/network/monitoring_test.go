@@ -39,7 +39,8 @@ func TestMonitoringDoesNotHoldUpReplication(t *testing.T) {
 			}
 		}
 		time.Sleep(3 * time.Second)
-		if end(); longest > 20*time.Millisecond || len(responses) != cap(responses) {
+		end()
+		if longest > 20*time.Millisecond || len(responses) != cap(responses) {
 			t.Errorf("a publish takes %v, and %d of %d requests have a response", longest, len(responses), cap(responses))
 		}
 	})

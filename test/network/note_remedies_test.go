@@ -62,7 +62,8 @@ var noteCases = map[string]struct {
 			for range 3 {
 				testutil.Must(s.nc.Request(s.subject, []byte("job"), requestTimeout))
 			}
-			if s.run(time.Second); !isCorrected {
+			s.run(time.Second)
+			if !isCorrected {
 				s.publish(1)
 			}
 		},
@@ -86,7 +87,8 @@ var noteCases = map[string]struct {
 	"deleted at each start": {
 		consumer: object{"deliver_policy": "new"}, kind: api.NoteRecreated, remedy: "create or update it without deleting it",
 		act: func(s *scene, isCorrected bool) {
-			if s.publish(3); !isCorrected {
+			s.publish(3)
+			if !isCorrected {
 				s.callAPI("CONSUMER.DELETE.S.c", nil)
 			}
 			s.update(nil)
@@ -138,7 +140,8 @@ func TestRemediesOfNotesWork(t *testing.T) {
 				n := newSystem(t, singleServer).nodes[0]
 				s := newScene(n, n, c.stream, c.consumer)
 				countHandled := func(isCorrected bool) int {
-					if s.numAcked = 0; c.act != nil {
+					s.numAcked = 0
+					if c.act != nil {
 						c.act(s, isCorrected)
 					} else {
 						s.publish(3)
@@ -150,7 +153,8 @@ func TestRemediesOfNotesWork(t *testing.T) {
 				if countHandled(false) == 3 {
 					t.Fatal("each job is handled")
 				}
-				if s.expectNote(c.kind, c.remedy); c.apply != nil {
+				s.expectNote(c.kind, c.remedy)
+				if c.apply != nil {
 					c.apply(s)
 				}
 				if got := countHandled(true); got != 3 {
@@ -185,7 +189,8 @@ func TestLossesEndWhenCaughtUp(t *testing.T) {
 				n := newSystem(t, singleServer).nodes[0]
 				s := newScene(n, n, c.stream, nil)
 				for range 3 {
-					if s.visit(30 * time.Second); s.expectNote(api.NoteRemoved).Problem {
+					s.visit(30 * time.Second)
+					if s.expectNote(api.NoteRemoved).Problem {
 						t.Fatalf("just after a visit: %+v", s.ask().ConsumerSummary)
 					}
 					s.run(c.between)

@@ -193,7 +193,8 @@ func (c *originCase) check(t *testing.T) {
 		c.prepare(s)
 	}
 	s.configureCopy("CREATE", beforeRemedy(c.stream))
-	if time.Sleep(5 * time.Second); c.spoil != nil {
+	time.Sleep(5 * time.Second)
+	if c.spoil != nil {
 		c.spoil(s)
 	}
 	time.Sleep(time.Minute)
@@ -241,7 +242,8 @@ func TestRemedyForLeaderlessOriginWorks(t *testing.T) {
 		s.origin.kill()
 		time.Sleep(time.Minute)
 		var origin api.StreamExplainResponse
-		if s.copy.explain("O", &origin); origin.NoLeader == nil || s.ask().Cause != api.CauseNoLeader || s.ask().Remedy != "Check that the origin has a leader: midge explain --stream O" {
+		s.copy.explain("O", &origin)
+		if origin.NoLeader == nil || s.ask().Cause != api.CauseNoLeader || s.ask().Remedy != "Check that the origin has a leader: midge explain --stream O" {
 			t.Fatalf("got %+v, and for the origin %+v", s.ask(), origin)
 		}
 		s.origin.start()

@@ -104,7 +104,8 @@ func TestRemediesForLostServersWork(t *testing.T) {
 				s.expectDrop(drops.StreamNoLeader, "Bring back a majority of the stream's servers, or its only one")
 				c.apply(nodes[:c.numLost])
 				time.Sleep(noticeTime)
-				if s.expectFlow(); s.numAcked != 4 {
+				s.expectFlow()
+				if s.numAcked != 4 {
 					t.Errorf("%d jobs were handled, want 4", s.numAcked)
 				}
 			})
@@ -184,7 +185,8 @@ func TestRemediesForDamagedFilesWork(t *testing.T) {
 					copy(n.Disk.Bytes(file), content)
 				}
 				s.restart()
-				if s.expectFlow(); s.numAcked != 4 {
+				s.expectFlow()
+				if s.numAcked != 4 {
 					t.Errorf("%d jobs were handled, want 4", s.numAcked)
 				}
 			})

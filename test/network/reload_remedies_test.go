@@ -70,7 +70,8 @@ func TestInboxPrefixNeedsPermit(t *testing.T) {
 			t.Errorf("without a permit: %+v", x.ConsumerSummary)
 		}
 		var page api.StreamExplainResponse
-		if s.explainWithPermit("S", &page); !strings.Contains(page.Consumers[0].Text, "reply subject (inbox.>)") {
+		s.explainWithPermit("S", &page)
+		if !strings.Contains(page.Consumers[0].Text, "reply subject (inbox.>)") {
 			t.Errorf("with a permit: %+v", page.Consumers[0])
 		}
 	})

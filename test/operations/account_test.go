@@ -246,7 +246,8 @@ func (w *world) probeLimit(s *stream) {
 	var numStored int64 // includes the attempts whose outcome is unknown
 	publish := func(size int) (err error) {
 		w.retryRequest(acc, s, "publish to "+s.name, func(a attempt) error {
-			if err = w.publish(a.ctx, a.client, s.name, s.ledger, newPayload(size)); code(err) == 10002 {
+			err = w.publish(a.ctx, a.client, s.name, s.ledger, newPayload(size))
+			if code(err) == 10002 {
 				return nil
 			}
 			numStored++

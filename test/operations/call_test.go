@@ -142,7 +142,8 @@ func (w *world) retryRequest(acc *account, s *stream, what string, try func(atte
 		c, err := w.connect(acc)
 		if err == nil {
 			ctx, cancel := context.WithTimeout(w.t.Context(), requestTimeout)
-			if err = try(attempt{c, ctx, n > 0}); err != nil {
+			err = try(attempt{c, ctx, n > 0})
+			if err != nil {
 				err = fmt.Errorf("%w (through %s)", err, c.server.slot)
 			}
 			cancel()

@@ -40,7 +40,8 @@ type storedMessage struct {
 // getMessage asks the leader for a message. Its sequence is 0 if there is none.
 func (a attempt) getMessage(stream string, request fields) (seq uint64, data string, err error) {
 	var res storedMessage
-	if err = a.request(a.ctx, "STREAM.MSG.GET."+stream, request, &res); code(err) == 10037 {
+	err = a.request(a.ctx, "STREAM.MSG.GET."+stream, request, &res)
+	if code(err) == 10037 {
 		err = nil
 	}
 	return res.Message.Seq, string(res.Message.Data), err
@@ -109,7 +110,8 @@ func (w *world) judgeConsumers(s *stream, has map[uint64]string) {
 			w.fail("consumer %s of %v has %d pending and %d unacknowledged, want %d in all", c.Name, s, c.NumPending, c.NumAckPending, open)
 		}
 	}
-	if slices.Sort(names); !slices.Equal(names, slices.Sorted(slices.Values(s.consumers))) {
+	slices.Sort(names)
+	if !slices.Equal(names, slices.Sorted(slices.Values(s.consumers))) {
 		w.fail("%v has the consumers %q, want %q", s, names, s.consumers)
 	}
 }

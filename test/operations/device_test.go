@@ -134,7 +134,8 @@ func (w *world) judgeDevices() {
 	receive := func(c *harness.MQTTClient, topics map[string]bool) error {
 		for len(topics) > 0 {
 			m, err := c.Expect(harness.MQTTPublish)
-			if delete(topics, m.Topic); err == nil && m.QoS > 0 {
+			delete(topics, m.Topic)
+			if err == nil && m.QoS > 0 {
 				err = c.Send(harness.MQTTPacket{Type: harness.MQTTPuback, ID: m.ID})
 			}
 			if err != nil {

@@ -67,7 +67,8 @@ func (w *world) checkSettled() error {
 	}
 	for _, srv := range w.servers {
 		var err error
-		if pages[srv], err = srv.readJsz(); err != nil {
+		pages[srv], err = srv.readJsz()
+		if err != nil {
 			return err
 		}
 		if err := errors.Join(w.checkServer(srv, pages[srv], infos), w.checkFiles(srv), w.checkTokens(srv)); err != nil {
@@ -293,7 +294,8 @@ func (w *world) checkUsage(srv *server, acc *account, infos map[*stream]*streamI
 		var want usage
 		for _, s := range w.streamsOf(acc, n) {
 			state := infos[s].State
-			if bytes := state.Bytes * uint64(s.replicas); s.memory {
+			bytes := state.Bytes * uint64(s.replicas)
+			if s.memory {
 				want.memory += bytes
 			} else {
 				want.file += bytes

@@ -104,7 +104,8 @@ func (w *world) draw(rounds int, do func(step)) {
 			if i == troubleAt {
 				do(w.drawTrouble())
 			}
-			if w.operations++; w.trouble != nil || time.Since(w.lastDisturbance) < time.Second {
+			w.operations++
+			if w.trouble != nil || time.Since(w.lastDisturbance) < time.Second {
 				w.numOperationsInTrouble++
 			}
 			do(w.drawOperation())

@@ -139,7 +139,8 @@ func (w *world) drawConsumer() step {
 	s.consumers = s.consumers[1:]
 	return step{fmt.Sprint("delete consumer ", name, " of ", s), func() {
 		wiped := s.wiped
-		if w.prepare(s); !wiped {
+		w.prepare(s)
+		if !wiped {
 			w.requestAPI(s, "CONSUMER.DELETE."+s.name+"."+name, nil, nil, 10014)
 		}
 	}}

@@ -24,7 +24,8 @@ type streamInfo struct {
 func (w *world) drawStream(s *stream) step {
 	s.memory = w.rng.IntN(4) == 0
 	s.placement = placement{pick(w.rng, s.account.domain.clusters...), pick(w.rng, "", "", "", "upper")}
-	if s.replicas = w.drawReplicas(s); s.replicas == 0 || len(w.streams) >= maxStreams {
+	s.replicas = w.drawReplicas(s)
+	if s.replicas == 0 || len(w.streams) >= maxStreams {
 		return step{}
 	}
 	w.addStream(s)

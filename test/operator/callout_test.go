@@ -47,7 +47,8 @@ func (s *service) buildResponse(m *nats.Msg) ([]byte, error) {
 	data, from := m.Data, m.Header.Get("Nats-Server-Xkey")
 	if s.curve != nil {
 		var err error
-		if data, err = s.curve.Open(data, from); err != nil {
+		data, err = s.curve.Open(data, from)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -65,7 +66,8 @@ func (s *service) buildResponse(m *nats.Msg) ([]byte, error) {
 		if s.signer != nil {
 			signer = *s.signer
 		}
-		if resp.Jwt, err = u.Encode(signer); err != nil {
+		resp.Jwt, err = u.Encode(signer)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -139,7 +139,8 @@ func TestExplainWithTieredLimits(t *testing.T) {
 	})
 	_, err := s.js.Publish("s", make([]byte, 4000))
 	check(t, err)
-	if _, err = s.js.PublishMsg(&nats.Msg{Subject: "s", Data: make([]byte, 2000), Header: nats.Header{"Nats-Msg-Id": {"big"}}}); err == nil {
+	_, err = s.js.PublishMsg(&nats.Msg{Subject: "s", Data: make([]byte, 2000), Header: nats.Header{"Nats-Msg-Id": {"big"}}})
+	if err == nil {
 		t.Fatal("the tier has room")
 	}
 	for size, want := range map[string]string{"100": ": delivered", "2000": "resource limits exceeded for account", "8001": "max_payload is 8000"} {

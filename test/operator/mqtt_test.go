@@ -18,7 +18,8 @@ const mqttListener = "\nmqtt { listen: \"127.0.0.1:-1\", js_api_timeout: \"15s\"
 func bearerDevice(t *testing.T, acc key, with func(c *jwt.UserClaims)) harness.MQTTOptions {
 	t.Helper()
 	c := jwt.NewUserClaims(newKey(t, nkeys.CreateUser).public)
-	if c.BearerToken = true; with != nil {
+	c.BearerToken = true
+	if with != nil {
 		with(c)
 	}
 	return harness.MQTTOptions{ID: "device", Version: 5, Resume: true, Properties: harness.SessionExpiry.EncodeInt(600), User: "ignored", Password: encode(t, c, acc)}
@@ -30,7 +31,8 @@ func expectMQTTRefused(t *testing.T, srv harness.Server, o harness.MQTTOptions, 
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _ = c.Close(); c.Connack.Code != code {
+	_ = c.Close()
+	if c.Connack.Code != code {
 		t.Errorf("CONNACK %#x, want %#x", c.Connack.Code, code)
 	}
 }

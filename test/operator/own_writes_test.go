@@ -30,7 +30,8 @@ func TestOwnWritesInOperatorMode(t *testing.T) {
 		}
 		var kv nats.KeyValue
 		harness.WaitUpTo(t, time.Minute, "three replicas serve direct gets", func() bool {
-			if kv, err = js.CreateKeyValue(&nats.KeyValueConfig{Bucket: "B", Replicas: 3}); err != nil {
+			kv, err = js.CreateKeyValue(&nats.KeyValueConfig{Bucket: "B", Replicas: 3})
+			if err != nil {
 				return false
 			}
 			var subsz struct{ Total int }

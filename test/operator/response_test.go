@@ -35,7 +35,8 @@ func TestResponseInOperatorMode(t *testing.T) {
 	alice, _ := writeCredentials(t, shop, func(*jwt.UserClaims) {})
 	for status, c := range [][2]string{{"allowed", "was delivered"}, {"denied", "was dropped (publish_denied)"}} {
 		run := harness.StartCommand(t, "trace", "--request", "prices."+c[0], "--server", srv.URL(), "--creds", alice, "--response-timeout", "20s")
-		if run.AwaitOutput(t, `"`+c[0]+`" responded after`, c[1]); run.Wait(t) != status {
+		run.AwaitOutput(t, `"`+c[0]+`" responded after`, c[1])
+		if run.Wait(t) != status {
 			t.Errorf("%s: the exit status is not %d", c[0], status)
 		}
 	}

@@ -79,7 +79,8 @@ func (c *collector) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	body, err := io.ReadAll(z)
 	var got collectorpb.ExportTraceServiceRequest
-	if err = cmp.Or(err, proto.Unmarshal(body, &got)); err != nil || r.URL.Path != "/v1/traces" {
+	err = cmp.Or(err, proto.Unmarshal(body, &got))
+	if err != nil || r.URL.Path != "/v1/traces" {
 		c.t.Errorf("a request to %s: %v", r.URL.Path, err)
 	}
 	c.mu.Lock()

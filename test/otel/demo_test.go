@@ -134,7 +134,8 @@ func next(t *testing.T, consumer jetstream.Consumer) (m jetstream.Msg) {
 	t.Helper()
 	harness.WaitUntil(t, "the consumer is known", func() bool {
 		var err error
-		if m, err = consumer.Next(jetstream.FetchMaxWait(20 * time.Second)); err != nil && !errors.Is(err, nats.ErrNoResponders) {
+		m, err = consumer.Next(jetstream.FetchMaxWait(20 * time.Second))
+		if err != nil && !errors.Is(err, nats.ErrNoResponders) {
 			t.Fatal(err)
 		}
 		if err != nil || len(m.Headers()) > 0 {

@@ -45,7 +45,8 @@ func TestMQTTPublishExportsSpan(t *testing.T) {
 		}
 		want := map[string]string{"version": "5", "topic": "a/b.c", "qos": fmt.Sprint(p.qos)}
 		checkMQTTAttributes(t, texts(list[0].Events[0].Attributes), want)
-		if want["retain"], want["retained"], want["stored"] = "true", "true", ""; p.qos > 0 {
+		want["retain"], want["retained"], want["stored"] = "true", "true", ""
+		if p.qos > 0 {
 			want["stored"] = "true"
 		}
 		checkMQTTAttributes(t, list[0].attributes, want)

@@ -61,7 +61,8 @@ func checkSettled(t *testing.T, list []span, stream string, more ...string) {
 	t.Helper()
 	store, got := spanCalled(list, "store "+stream), make(map[string]int)
 	for _, s := range list {
-		if a := s.attributes; s.parent == store {
+		a := s.attributes
+		if s.parent == store {
 			got[strings.Join([]string{s.Name, a["messaging.nats.deliveries"], a["messaging.nats.settled"], a["error.type"]}, " ")]++
 		}
 	}
@@ -105,7 +106,8 @@ func TestStoredMessageKeepsItsSpan(t *testing.T) {
 	harness.WaitUntil(t, "the mirror has a copy", func() bool { return count(c.trace(id), "copy COPY") == 1 })
 	srv.Shutdown()
 
-	if js, err = jetstream.New(harness.ConnectTo(t, start(t, config).ClientURL())); err != nil {
+	js, err = jetstream.New(harness.ConnectTo(t, start(t, config).ClientURL()))
+	if err != nil {
 		t.Fatal(err)
 	}
 	for _, stream := range []string{"ORDERS", "COPY"} {
@@ -172,7 +174,8 @@ func TestAcknowledgementOfSeveral(t *testing.T) {
 	}
 	var last jetstream.Msg
 	for range ids {
-		if last, err = consumer.Next(jetstream.FetchMaxWait(20 * time.Second)); err != nil {
+		last, err = consumer.Next(jetstream.FetchMaxWait(20 * time.Second))
+		if err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -145,12 +145,14 @@ func TestWatchesFollowStoredMessage(t *testing.T) {
 		list := c.spansOf("orders.new")
 		var got []string
 		for _, s := range list {
-			if a := s.attributes; s.parent == spanCalled(list, "store ORDERS") {
+			a := s.attributes
+			if s.parent == spanCalled(list, "store ORDERS") {
 				got = append(got, strings.Join([]string{s.Name, a["messaging.nats.settled"], a["messaging.nats.client.name"], a["messaging.message.id"]}, ","))
 			}
 		}
 		want := []string{"deliver billing,ack,worker,order-7", "deliver billing,nak,worker,order-7", "wait audit,unknown,,order-7"}
-		if slices.Sort(got); !slices.Equal(got, want) {
+		slices.Sort(got)
+		if !slices.Equal(got, want) {
 			t.Errorf("below the store span are %q, want %q", got, want)
 		}
 	}

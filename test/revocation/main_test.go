@@ -112,7 +112,8 @@ func embed(t *testing.T, config string) (*program, error) {
 		return nil, err
 	}
 	opts.NoSigs, opts.LogFile = true, p.file+".log"
-	if p.Server, err = server.NewServer(opts); err != nil {
+	p.Server, err = server.NewServer(opts)
+	if err != nil {
 		return nil, err
 	}
 	t.Cleanup(p.Shutdown)
@@ -122,7 +123,8 @@ func embed(t *testing.T, config string) (*program, error) {
 func run(t *testing.T, config string) *program {
 	t.Helper()
 	p := testutil.Must(embed(t, config))
-	if p.Start(); p.StartError() != nil {
+	p.Start()
+	if p.StartError() != nil {
 		t.Fatal(p.StartError())
 	}
 	return p

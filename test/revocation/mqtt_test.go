@@ -13,7 +13,8 @@ func TestMQTTListener(t *testing.T) {
 	srv := harness.StartEmbedded(t, noCache+stapleAlways+"mqtt { listen: \"127.0.0.1:-1\", authorization { timeout: 15 }\n"+a.issue("server").block(verifyPeers)+"}")
 	addr := harness.MQTTAddr(t, srv)
 	tc := handshake(t, addr, false, a.issue("valid").client())
-	if harness.NewDevice(t, tc, harness.MQTTOptions{}).Ping(); len(tc.OCSPResponse()) == 0 {
+	harness.NewDevice(t, tc, harness.MQTTOptions{}).Ping()
+	if len(tc.OCSPResponse()) == 0 {
 		t.Error("the listener has not stapled a response")
 	}
 	if _, err := harness.HandshakeMQTT(handshake(t, addr, false, a.issue("lost").setResponse(revoked).client()), harness.MQTTOptions{}); err == nil {

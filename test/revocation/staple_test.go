@@ -147,7 +147,8 @@ func TestOwnCertificateIsRevoked(t *testing.T) {
 	expectLog(t, command, "[CN=server]: revoked")
 	expectLog(t, command, "exit status 1")
 	harness.WaitUntil(t, "the embedded server stops", func() bool { return !embedded.Running() })
-	if embedded.WaitForShutdown(); !errors.Is(embedded.ShutdownError(), server.ErrCertificateRevoked) {
+	embedded.WaitForShutdown()
+	if !errors.Is(embedded.ShutdownError(), server.ErrCertificateRevoked) {
 		t.Errorf("ShutdownError: %v", embedded.ShutdownError())
 	}
 	harness.WaitUntil(t, "the revocation is stapled", func() bool {
@@ -160,7 +161,8 @@ func TestOwnCertificateIsRevoked(t *testing.T) {
 
 	again := testutil.Must(embed(t, stapleAlways+own.block("")))
 	again.ConfigureLogger()
-	if again.Start(); !errors.Is(again.StartError(), server.ErrCertificateRevoked) || again.Running() {
+	again.Start()
+	if !errors.Is(again.StartError(), server.ErrCertificateRevoked) || again.Running() {
 		t.Errorf("StartError: %v, running: %v", again.StartError(), again.Running())
 	}
 }
@@ -182,7 +184,8 @@ func TestStartWithoutResponder(t *testing.T) {
 		p.Shutdown()
 	}
 	p := testutil.Must(embed(t, stapleAlways+own.block("")))
-	if p.Start(); p.StartError() == nil || !strings.Contains(p.StartError().Error(), "bad OCSP status update for certificate [CN=server]") {
+	p.Start()
+	if p.StartError() == nil || !strings.Contains(p.StartError().Error(), "bad OCSP status update for certificate [CN=server]") {
 		t.Errorf("StartError: %v", p.StartError())
 	}
 	p = run(t, own.block(""))

@@ -12,7 +12,8 @@ func TestSamplesAreOfTheirKind(t *testing.T) {
 	content := map[Kind]string{Store: "jetstream", Cluster: "n3/jetstream", Backup: "backup"}
 	Each(t, func(t *testing.T, s Sample) {
 		var want struct{ Kind Kind }
-		if s.DecodeExpectation(t, &want); want.Kind != s.Kind {
+		s.DecodeExpectation(t, &want)
+		if want.Kind != s.Kind {
 			t.Errorf("its name makes it a %s, it is a %s", s.Kind, want.Kind)
 		}
 		if entries, err := os.ReadDir(filepath.Join(s.Dir, content[s.Kind])); len(entries) == 0 {

@@ -83,7 +83,8 @@ func readUntil(t *testing.T, w *harness.Wire, text string) string {
 		if !open {
 			t.Fatalf("closed before %q, after:\n%s", text, &lines)
 		}
-		if lines.WriteString(line + "\n"); strings.Contains(line, text) {
+		lines.WriteString(line + "\n")
+		if strings.Contains(line, text) {
 			return lines.String()
 		}
 	}
@@ -234,7 +235,8 @@ func TestDialedHubHearsNoResponse(t *testing.T) {
 					prefixes++
 				}
 			}
-			if w.ExpectAlive(t); prefixes == 0 {
+			w.ExpectAlive(t)
+			if prefixes == 0 {
 				t.Fatal("the edge has no reply prefix")
 			}
 			harness.AwaitDelivery(t, atEdge, atHub, "subscribed")

@@ -47,7 +47,8 @@ func (r *round) useBucket(p *process, s step) certainty {
 		op.Value, m.Data = "", nil
 		m.Header.Set("KV-Operation", "DEL")
 	case updateKey:
-		if op.Last = r.seen.get(subject); op.Last > 0 {
+		op.Last = r.seen.get(subject)
+		if op.Last > 0 {
 			m.Header.Set(nats.ExpectedLastSubjSeqHdr, fmt.Sprint(op.Last))
 		}
 	}

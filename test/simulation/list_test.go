@@ -18,7 +18,8 @@ func TestStreamListAfterTheLeaderFails(t *testing.T) {
 		failing, metaLeader := c.machines[i], c.machines[(i+1)%len(c.machines)]
 		c.makeLeader(metaLeader)
 		c.retry(func() error {
-			if c.do("STREAM.LEADER.STEPDOWN.S", object{"placement": object{"preferred": home}}); c.do("STREAM.INFO.S", nil).Cluster.Leader != home {
+			c.do("STREAM.LEADER.STEPDOWN.S", object{"placement": object{"preferred": home}})
+			if c.do("STREAM.INFO.S", nil).Cluster.Leader != home {
 				return fmt.Errorf("%s does not lead the stream", home)
 			}
 			return nil

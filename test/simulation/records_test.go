@@ -89,7 +89,8 @@ func TestUpdateIsRecordedWithItsChange(t *testing.T) {
 			}
 			update.moveOn(c)
 		})
-		if c.awaitHealth(); !update.isKept(c) {
+		c.awaitHealth()
+		if !update.isKept(c) {
 			c.fail("the update has taken effect again")
 		}
 	})
@@ -165,7 +166,8 @@ func TestRecordSurvivesSnapshot(t *testing.T) {
 		c.removePeer(c.spare)
 		c.makeLeader(c.leader)
 		end()
-		if c.sleep(3 * time.Second); !purge.isKept(c.requestScene) {
+		c.sleep(3 * time.Second)
+		if !purge.isKept(c.requestScene) {
 			c.fail("the purge has taken effect again")
 		}
 	})
@@ -181,7 +183,8 @@ func TestLatePeerRemoveHasNoEffect(t *testing.T) {
 		c.removePeer(c.spare)
 		c.makeLeader(c.leader)
 		end()
-		if c.sleep(5 * time.Second); !c.hasReplica(c.proxy) {
+		c.sleep(5 * time.Second)
+		if !c.hasReplica(c.proxy) {
 			c.fail("the replica has been removed again")
 		}
 	})

@@ -26,7 +26,8 @@ func TestEntryOfADeposedLeaderPrecedesLaterChanges(t *testing.T) {
 		create["action"] = "create"
 		c.mustSend(apiRequest("CONSUMER.CREATE.S.C", create), 0)
 		c.makeLeader(c.leader)
-		if c.sleep(3 * time.Second); !tt.isKept(c) {
+		c.sleep(3 * time.Second)
+		if !tt.isKept(c) {
 			c.fail("%s has deleted the newer consumer", tt.subject)
 		}
 	})

@@ -175,7 +175,8 @@ func TestLateAttemptHasNoEffect(t *testing.T) {
 					tt.moveOn(c)
 					c.makeLeader(c.leader)
 					end()
-					if c.sleep(3 * time.Second); !tt.isKept(c) {
+					c.sleep(3 * time.Second)
+					if !tt.isKept(c) {
 						c.fail("%s has taken effect again", tt.subject)
 					}
 				})
@@ -231,7 +232,8 @@ func TestMetaStepDownRunsOnce(t *testing.T) {
 		}
 		before := countElections()
 		resp := c.send(c.proxy.process.Load().admin.Load(), apiRequest("META.LEADER.STEPDOWN", nil))
-		if c.sleep(3 * time.Second); resp.problem != "" || countElections() != before+1 {
+		c.sleep(3 * time.Second)
+		if resp.problem != "" || countElections() != before+1 {
 			c.fail("the response is %q, after %d elections", resp.problem, countElections()-before)
 		}
 	})

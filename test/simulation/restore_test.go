@@ -42,7 +42,8 @@ func (r *round) expectWholeOrAbsent(name string) (isWhole bool) {
 	r.awaitHealth()
 	r.sleep(time.Second)
 	info := r.mustSend(apiRequest("STREAM.INFO."+name, nil), streamNotFound)
-	if isWhole = info.Error.Code == 0; isWhole && info.State.Messages != 1 {
+	isWhole = info.Error.Code == 0
+	if isWhole && info.State.Messages != 1 {
 		r.fail("the restored stream %s has %d messages", name, info.State.Messages)
 	}
 	return isWhole

@@ -287,7 +287,8 @@ var causeTests = map[string]func(s *fixture){
 		}
 		s.fetch(s.admin, 1)
 		x := s.expect(api.CauseRedelivering, "message 2 ("+s.name+".new, id o-2) comes again", "3 deliveries", "NAK")
-		if expectPhrases(s.T, x.Remedy, "message 2", "+TERM"); strings.Contains(x.Remedy, "max_ack_pending") {
+		expectPhrases(s.T, x.Remedy, "message 2", "+TERM")
+		if strings.Contains(x.Remedy, "max_ack_pending") {
 			s.Errorf("%+v", x)
 		}
 		expectPhrases(s.T, s.ask().Text, "message 2 comes again") // no subject or id without a permit

@@ -169,7 +169,8 @@ func TestServersThatCannotExplain(t *testing.T) {
 			s.publish("other", 1, 1) // so that the age of the next message takes a request
 			s.consume(`,"deliver_subject":"to.STREAM","filter_subject":"STREAM.new"` + impatient)
 			out, status := s.run("--all-streams")
-			if expectPhrases(t, out, "> c  no_client", "3 messages wait", "Remedy: Start the client", "could not check ack_denied"); status != 1 {
+			expectPhrases(t, out, "> c  no_client", "3 messages wait", "Remedy: Start the client", "could not check ack_denied")
+			if status != 1 {
 				t.Errorf("status %d", status)
 			}
 			if out, status := s.run("--stream", "ABSENT"); status != 2 || !strings.Contains(out, "ABSENT") {
@@ -208,7 +209,8 @@ func BenchmarkIdleConsumersOfManySubjects(b *testing.B) {
 	nc := harness.Connect(b, srv)
 	harness.Request(b, nc, "$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s.>"]}`)
 	for i := 1; i <= subjects; i++ {
-		if subject := fmt.Sprint("s.", i%2, ".", i); i%1000 == 0 {
+		subject := fmt.Sprint("s.", i%2, ".", i)
+		if i%1000 == 0 {
 			harness.Request(b, nc, subject, "")
 		} else if err := nc.Publish(subject, nil); err != nil {
 			b.Fatal(err)

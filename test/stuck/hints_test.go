@@ -46,7 +46,8 @@ func TestOfflineStreamOfSingleServerIsReported(t *testing.T) {
 		t.Errorf("the metrics count %q", n)
 	}
 	var names api.StreamNamesResponse
-	if s.request("STREAM.NAMES", "", &names); names.Total != 0 {
+	s.request("STREAM.NAMES", "", &names)
+	if names.Total != 0 {
 		t.Errorf("other clients get %v", names.Streams)
 	}
 }

@@ -33,7 +33,8 @@ func BenchmarkExplainAfterRemovals(b *testing.B) {
 				nc := harness.Connect(b, srv)
 				harness.Request(b, nc, "$JS.API.STREAM.CREATE.S", fmt.Sprintf(config, ""))
 				for i := 1; i <= numMessages; i++ {
-					if subject := fmt.Sprint("s.", i%4, ".", i%numSubjects); i%1000 == 0 {
+					subject := fmt.Sprint("s.", i%4, ".", i%numSubjects)
+					if i%1000 == 0 {
 						harness.Request(b, nc, subject, "")
 					} else if err := nc.Publish(subject, nil); err != nil {
 						b.Fatal(err)
@@ -58,7 +59,8 @@ func BenchmarkExplainAfterRemovals(b *testing.B) {
 				removalTime += time.Since(began)
 				b.StartTimer()
 				c := harness.StartCommand(b, "explain", "--server", srv.URL(), "--stream", "S")
-				if status := c.Wait(b); strings.Count(c.Stdout(), "\n") < numConsumers {
+				status := c.Wait(b)
+				if strings.Count(c.Stdout(), "\n") < numConsumers {
 					b.Fatalf("status %d", status)
 				}
 			}

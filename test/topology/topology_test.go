@@ -180,7 +180,8 @@ func (w *world) subscribe() error {
 	c := w.anyClient()
 	if c == nil || w.rand.IntN(3) == 0 {
 		var err error
-		if c, err = w.connect(pick(w.rand, w.running()), pick(w.rand, accounts)); err != nil {
+		c, err = w.connect(pick(w.rand, w.running()), pick(w.rand, accounts))
+		if err != nil {
 			return err
 		}
 	}

@@ -76,7 +76,8 @@ func TestOpaqueDomainKeepsCanaries(t *testing.T) {
 			for _, text := range w.outsideTexts() {
 				for _, name := range canaryPattern.FindAllString(text, -1) {
 					// The header Nats-Request-Info tells a service the requester's account.
-					if w.known[name] = true; name != "canaryapp" {
+					w.known[name] = true
+					if name != "canaryapp" {
 						t.Fatalf("the test is blind to %s, which is visible without tracing: %s", name, text)
 					}
 				}

@@ -44,7 +44,8 @@ func TestOpaqueDomainIsOneHop(t *testing.T) {
 		if i > 0 && !e.Time.After(m.Ingress().Time) {
 			t.Errorf("no time has passed until %+v", e)
 		}
-		if e.Time = (time.Time{}); !reflect.DeepEqual(e, wantEvents[e.Name]) {
+		e.Time = (time.Time{})
+		if !reflect.DeepEqual(e, wantEvents[e.Name]) {
 			t.Errorf("got %+v, want %+v", e, wantEvents[e.Name])
 		}
 	}
@@ -256,7 +257,8 @@ func TestReplicatedStreamInOpaqueDomain(t *testing.T) {
 			t.Fatalf("stored %+v: %v", m, err)
 		}
 		m.Header.Del(trace.DetailHeader)
-		if m.Header.Del(trace.DestHeader); len(m.Header) > 0 || !reflect.ValueOf(p.opaque.Events[1].StreamDetail).IsZero() {
+		m.Header.Del(trace.DestHeader)
+		if len(m.Header) > 0 || !reflect.ValueOf(p.opaque.Events[1].StreamDetail).IsZero() {
 			t.Errorf("from %s: stored %v, traced %s", n.name, m.Header, p.opaqueJSON)
 		}
 	}
@@ -279,7 +281,8 @@ func addDomainStream(t *testing.T, owner, reader *nats.Conn, name, subject strin
 		for {
 			m := harness.Next(t, sub)
 			harness.Request(t, reader, m.Reply, "+ACK")
-			if list = append(list, m); string(m.Data) == last {
+			list = append(list, m)
+			if string(m.Data) == last {
 				return list
 			}
 		}

@@ -21,7 +21,8 @@ func TestResponseBehindDeniedInboxes(t *testing.T) {
 	awaitInterest(t, near, "orders.edge")
 
 	r := traceRequest(t, hub, "orders.edge")
-	if r.expect(t, "dropped publish_denied edge", "F"); !strings.Contains(r.Response.LinkRule, "deny_exports") {
+	r.expect(t, "dropped publish_denied edge", "F")
+	if !strings.Contains(r.Response.LinkRule, "deny_exports") {
 		t.Errorf("the rule is %q", r.Response.LinkRule)
 	}
 
@@ -99,7 +100,8 @@ func TestWatchFindsAccount(t *testing.T) {
 	}
 	for _, subject := range []string{"both.x", "nobody.listens"} {
 		c := watch(subject)
-		if c.AwaitOutput(t, "2 accounts have", subject+" --account APP --server", subject+" --account OTHER --server"); c.Wait(t) != 1 {
+		c.AwaitOutput(t, "2 accounts have", subject+" --account APP --server", subject+" --account OTHER --server")
+		if c.Wait(t) != 1 {
 			t.Errorf("%s: the exit status is not 1", subject)
 		}
 	}

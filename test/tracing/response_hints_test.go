@@ -28,7 +28,8 @@ func TestResponseToRequesterWithoutSubscription(t *testing.T) {
 	}
 	w.Interrupt(t)
 	w.AwaitOutput(t, "the inbox prefix that its permissions expect", "the requester is connected, but has no subscription")
-	if w.Wait(t); strings.Count(w.Stdout(), "_INBOX.a") != 1 {
+	w.Wait(t)
+	if strings.Count(w.Stdout(), "_INBOX.a") != 1 {
 		t.Errorf("the summary's paths have reply subjects:\n%s", w.Stdout())
 	}
 }

@@ -179,7 +179,8 @@ func TestResponseRefusedByLink(t *testing.T) {
 		{"orders.small", "answers.denied", "subscription_denied", "Allow the reply subject", "B"},
 	} {
 		r := traceRequest(t, a, c[0], "--reply", c[1])
-		if r.expect(t, "dropped "+c[2]+" svc", c[4]); !strings.Contains(r.Response.Remedy, c[3]) {
+		r.expect(t, "dropped "+c[2]+" svc", c[4])
+		if !strings.Contains(r.Response.Remedy, c[3]) {
 			t.Errorf("%s: the remedy is %q", c[2], r.Response.Remedy)
 		}
 		expectWatched(t, w, c[0], "dropped "+c[2]+" svc", true)

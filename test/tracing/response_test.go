@@ -193,10 +193,12 @@ func TestResponseOnOneServer(t *testing.T) {
 
 	// Without allow_trace the requester sees the way back from the import on, and the operator all of it. [I-42]
 	closed := traceRequest(t, srv, "orders.closed.ok")
-	if closed.expect(t, "delivered", "A"); strings.Contains(closed.raw, "billing") || len(closed.Response.Unseen) != 1 {
+	closed.expect(t, "delivered", "A")
+	if strings.Contains(closed.raw, "billing") || len(closed.Response.Unseen) != 1 {
 		t.Errorf("an import without allow_trace shows %s", closed.raw)
 	}
-	if expectWatched(t, w, "orders.closed.ok", "delivered billing", false); closed.Response.ServiceTime == 0 {
+	expectWatched(t, w, "orders.closed.ok", "delivered billing", false)
+	if closed.Response.ServiceTime == 0 {
 		t.Error("the verdict through an import has no service_time")
 	}
 
@@ -213,7 +215,8 @@ func TestResponseOnOneServer(t *testing.T) {
 		} {
 			words := strings.Fields(args)
 			run := runRequest(t, srv, "orders."+words[0], words[1:]...)
-			if run.AwaitOutput(t, want...); run.Wait(t) != 1 || strings.Contains(run.Stdout(), "othermuted") {
+			run.AwaitOutput(t, want...)
+			if run.Wait(t) != 1 || strings.Contains(run.Stdout(), "othermuted") {
 				t.Errorf("%s: %s", args, run.Stdout())
 			}
 		}
@@ -277,7 +280,8 @@ func TestResponseOnOneServer(t *testing.T) {
 
 	t.Run("drawings", func(t *testing.T) {
 		run := runRequest(t, srv, "orders.late", "--mermaid", "--html", "t.html", "--svg", "t.svg")
-		if run.AwaitOutput(t, "Response from hasty after"); run.Wait(t) != 1 {
+		run.AwaitOutput(t, "Response from hasty after")
+		if run.Wait(t) != 1 {
 			t.Error("the exit status is not 1")
 		}
 		for _, name := range []string{"t.html", "t.svg"} {
@@ -362,7 +366,8 @@ func TestResponseThroughTheSystem(t *testing.T) {
 		if strings.Contains(c.wayBack, "A1 B") && strings.Contains(r.wayBack(), "A2") {
 			c.wayBack = strings.Replace(c.wayBack, "A1", "A1 A2", 1)
 		}
-		if r.expect(t, c.verdict, c.wayBack); strings.HasSuffix(c.subject, ".f") {
+		r.expect(t, c.verdict, c.wayBack)
+		if strings.HasSuffix(c.subject, ".f") {
 			expectWatched(t, w, "orders."+c.subject, "unknown left_watch", false)
 			continue
 		}
@@ -437,7 +442,8 @@ func TestResponseInTracingDomain(t *testing.T) {
 			}
 			for subject, want := range map[string][2]string{"orders.inside": inside, "orders.denied": denied} {
 				r := traceRequest(t, leaf, subject, quick...)
-				if r.expect(t, want[0], want[1]); strings.Contains(r.raw, "INNER") || strings.Contains(r.raw, "muted") {
+				r.expect(t, want[0], want[1])
+				if strings.Contains(r.raw, "INNER") || strings.Contains(r.raw, "muted") {
 					t.Errorf("%s reveals the inside: %s", subject, r.raw)
 				}
 			}
@@ -474,7 +480,8 @@ func TestResponseBesideOtherServers(t *testing.T) {
 			traceRequest(t, a, "orders.far").expect(t, "delivered", "A")
 			traceRequest(t, old, "orders.near").expect(t, "delivered", "")
 			r := traceRequest(t, a, "orders.silent", "--response-timeout", "300ms")
-			if r.expect(t, "unanswered far", ""); len(r.Response.Unseen) != 1 || !strings.Contains(r.Response.Unseen[0], `"OLD" does not trace this response`) {
+			r.expect(t, "unanswered far", "")
+			if len(r.Response.Unseen) != 1 || !strings.Contains(r.Response.Unseen[0], `"OLD" does not trace this response`) {
 				t.Errorf("the command does not say what it cannot see: %q", r.Response.Unseen)
 			}
 			w.Interrupt(t)

@@ -28,7 +28,8 @@ func TestWatchRedactsAcrossServers(t *testing.T) {
 		harness.PublishMsg(t, pub, &nats.Msg{Subject: subject, Header: nats.Header{"Authorization": {"CANARY"}}})
 		w.AwaitOutput(t, subject)
 	}
-	if w.Interrupt(t); strings.Contains(w.Stdout(), "CANARY") || strings.Count(w.Stdout(), "[redacted]") != 4 {
+	w.Interrupt(t)
+	if strings.Contains(w.Stdout(), "CANARY") || strings.Count(w.Stdout(), "[redacted]") != 4 {
 		t.Error("the header is not redacted in all four trace messages")
 	}
 }

@@ -201,7 +201,8 @@ func randomWatchFrame(rng *rand.Rand, publisher, run int) string {
 // consume records and acknowledges what the stream has stored, and empties the stream.
 func (x *watchTraffic) consume(run int) {
 	check := func(err error) {
-		if x.t.Helper(); err != nil {
+		x.t.Helper()
+		if err != nil {
 			x.t.Fatal(err)
 		}
 	}
@@ -227,7 +228,8 @@ func (x *watchTraffic) readAll(run int) {
 		r.wire.Send(x.t, "PING|")
 		for line := ""; line != "PONG"; {
 			var open bool
-			if line, open = r.wire.ReadLine(x.t); !open {
+			line, open = r.wire.ReadLine(x.t)
+			if !open {
 				x.t.Fatalf("%s was disconnected", r.name)
 			}
 			switch words := strings.Fields(line); words[0] {

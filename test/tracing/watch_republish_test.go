@@ -34,7 +34,8 @@ func TestWatchShowsRepublishedMessages(t *testing.T) {
 		t.Errorf("the failures are %s", failed.Stdout())
 	}
 	harness.Publish(t, app, "orders.own", "")
-	if ofClient.AwaitOutput(t, "orders.own"); strings.Contains(ofClient.Stdout(), "stream IN") {
+	ofClient.AwaitOutput(t, "orders.own")
+	if strings.Contains(ofClient.Stdout(), "stream IN") {
 		t.Errorf("the watch of a client shows\n%s", ofClient.Stdout())
 	}
 }

@@ -124,7 +124,8 @@ func (s *shell) step(command, want string) {
 		s.t.FailNow()
 	}
 	if _, pidFile, ok := strings.Cut(command, "--signal term="); ok {
-		if err = harness.Receive(s.t, "the server stops", s.servers[pidFile]); err != nil {
+		err = harness.Receive(s.t, "the server stops", s.servers[pidFile])
+		if err != nil {
 			s.t.FailNow()
 		}
 		delete(s.servers, pidFile)
@@ -176,7 +177,8 @@ func (s *shell) start(args []string) {
 // indentation does not count.
 func matches(out, want string) bool {
 	for line := range strings.Lines(want) {
-		if line = strings.TrimSpace(line); line == "" || line == "..." {
+		line = strings.TrimSpace(line)
+		if line == "" || line == "..." {
 			continue
 		}
 		pattern := strings.ReplaceAll(regexp.QuoteMeta(line), `\.\.\.`, ".*")

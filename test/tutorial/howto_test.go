@@ -47,7 +47,8 @@ func (e example) check(s *shell, flags ...string) string {
 		var err error
 		out, err = s.run(append(strings.Fields(e.command), flags...))
 		for line := range strings.Lines(e.output) {
-			if line = strings.TrimSpace(line); line != "..." && !strings.Contains(measured.ReplaceAllString(out, ""), measured.ReplaceAllString(line, "")) {
+			line = strings.TrimSpace(line)
+			if line != "..." && !strings.Contains(measured.ReplaceAllString(out, ""), measured.ReplaceAllString(line, "")) {
 				s.t.Logf("$ %s\n%s\nerror: %v\nthe page shows: %s", e.command, out, err, line)
 				return false
 			}

@@ -47,7 +47,8 @@ func (c *Collector) Add(m *trace.Message) bool {
 	if c.bytes+size > maxBytes {
 		return false
 	}
-	if c.bytes += size; m.Response != nil {
+	c.bytes += size
+	if m.Response != nil {
 		return c.addToResponse(m)
 	}
 	return c.place(m)

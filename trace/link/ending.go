@@ -32,7 +32,8 @@ func (n *Node) Ending() (ending Ending, name string) {
 		switch e := &n.Message.Events[i]; e.Type {
 		case trace.EgressType, trace.JetStreamType:
 			// The border of a JetStream domain also stops the requests that this server answers.
-			if staysInDomain = e.StaysInDomain; !staysInDomain {
+			staysInDomain = e.StaysInDomain
+			if !staysInDomain {
 				return NoEnding, ""
 			}
 		case trace.MappingType:

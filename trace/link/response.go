@@ -51,7 +51,8 @@ func (c *Collector) attachResponses(root *Node) {
 		if first == nil {
 			continue
 		}
-		if first.Request = byHop[r.requestHop]; first.Request == nil {
+		first.Request = byHop[r.requestHop]
+		if first.Request == nil {
 			first.Request = root
 		}
 		first.Request.Responses = append(first.Request.Responses, first)

@@ -247,7 +247,8 @@ func (p *parser) redactWord(word string) string {
 func (p *parser) skipSeparator() {
 	if p.peek() == ':' || p.peek() == '=' {
 		p.offset++
-		if p.skipBlanks(); len(p.scopes) == 1 {
+		p.skipBlanks()
+		if len(p.scopes) == 1 {
 			return
 		}
 	}

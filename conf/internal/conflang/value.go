@@ -41,7 +41,8 @@ func (p *parser) parseValue() *Node {
 // enterNested increments the nesting depth at the start of a map or array, and fails the parse if the depth exceeds
 // maxDepth.
 func (p *parser) enterNested() {
-	if p.depth++; p.depth > maxDepth {
+	p.depth++
+	if p.depth > maxDepth {
 		p.fail("Maps and arrays are nested more than %d deep", maxDepth)
 	}
 }
@@ -159,7 +160,8 @@ func (p *parser) parseBlockString() string {
 		}
 		end := p.offset
 		p.offset++
-		if p.skipBlanks(); p.offset == len(p.text) || p.peek() == '\n' {
+		p.skipBlanks()
+		if p.offset == len(p.text) || p.peek() == '\n' {
 			return p.text[begin:end]
 		}
 	}

@@ -47,7 +47,8 @@ type signer struct {
 func NewRequester(c Config) (*Requester, error) {
 	k := &Requester{Config: c, exchange: newExchange(c.Broker)}
 	var err error
-	if k.publicCurveKey, err = c.CurveKey.PublicKey(); err != nil {
+	k.publicCurveKey, err = c.CurveKey.PublicKey()
+	if err != nil {
 		return nil, fmt.Errorf("server curve key: %w", err)
 	}
 	k.loadSigner = sync.OnceValues(func() (*signer, error) {
@@ -151,7 +152,8 @@ func (k *Requester) decodeResponse(response []byte, server *signer, t *operator.
 		if t.XKey == "" {
 			return nil, errors.New("sealed, but no xkey is configured")
 		}
-		if response, err = k.CurveKey.Open(response, t.XKey); err != nil {
+		response, err = k.CurveKey.Open(response, t.XKey)
+		if err != nil {
 			return nil, fmt.Errorf("open: %w", err)
 		}
 	}
@@ -173,7 +175,8 @@ func (k *Requester) decodeResponse(response []byte, server *signer, t *operator.
 	case vr.IsBlocking(true):
 		return nil, fmt.Errorf("not valid: %w", vr.Issues[0])
 	}
-	if claims, err = jwt.DecodeUserClaims(r.Jwt); err != nil {
+	claims, err = jwt.DecodeUserClaims(r.Jwt)
+	if err != nil {
 		return nil, fmt.Errorf("user JWT: %w", err)
 	}
 	vr = jwt.CreateValidationResults()

@@ -125,7 +125,8 @@ func (m *Manager) compileAccount(id, token string, c *jwt.AccountClaims) (a *acc
 		problems = append(problems, errDataLimit)
 	}
 	var err error
-	if a.mappings, err = subject.NewMappings(list, m.cluster()); err != nil {
+	a.mappings, err = subject.NewMappings(list, m.cluster())
+	if err != nil {
 		problems = append(problems, err)
 	}
 	if t := c.Trace; t != nil && subject.ValidLiteral(string(t.Destination)) {

@@ -31,12 +31,14 @@ func (m *Manager) compileImports(a *account, now time.Time) (streams []*core.Str
 		x, ends, err := from.authorizeImport(a.id, im, remote, now)
 		if err == nil && im.IsStream() {
 			var s *core.StreamImport
-			if s, err = core.NewStreamImport(from.core, remote, local, im.AllowTrace); err == nil {
+			s, err = core.NewStreamImport(from.core, remote, local, im.AllowTrace)
+			if err == nil {
 				streams = append(streams, s)
 			}
 		} else if err == nil {
 			var s *core.ServiceImport
-			if s, err = core.NewServiceImport(from.core, remote, local, im.Share, x); err == nil {
+			s, err = core.NewServiceImport(from.core, remote, local, im.Share, x)
+			if err == nil {
 				if m.formsCycle(a.core, s) {
 					err = errors.New("import forms a cycle")
 				} else {

@@ -233,7 +233,8 @@ func (m *Manager) findToken(ctx context.Context, id string) (string, error) {
 	if err == nil || !errors.Is(err, resolver.ErrUnknownAccount) || s.FetchRemote == nil {
 		return token, err
 	}
-	if token, err = s.FetchRemote(ctx, id); err != nil {
+	token, err = s.FetchRemote(ctx, id)
+	if err != nil {
 		return "", errFetchTimeout
 	}
 	// Validate the JWT before saving it, because the server reads the saved JWTs at its next startup.
@@ -310,7 +311,8 @@ func (m *Manager) recompileImports(a *account) {
 	all := services
 	if m.ServiceImports != nil {
 		var err error
-		if all, err = m.ServiceImports(a.core, services); err != nil {
+		all, err = m.ServiceImports(a.core, services)
+		if err != nil {
 			m.logProblems(a, []error{err})
 		}
 	}

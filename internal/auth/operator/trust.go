@@ -69,11 +69,13 @@ func readOperator(text string) (c *jwt.OperatorClaims, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("error parsing operator JWT: %w", err)
 		}
-		if text, err = jwt.ParseDecoratedJWT(b); err != nil {
+		text, err = jwt.ParseDecoratedJWT(b)
+		if err != nil {
 			return nil, fmt.Errorf("error parsing operator JWT: %w", err)
 		}
 	}
-	if c, err = jwt.DecodeOperatorClaims(strings.TrimSpace(text)); err != nil {
+	c, err = jwt.DecodeOperatorClaims(strings.TrimSpace(text))
+	if err != nil {
 		return nil, fmt.Errorf("error parsing operator JWT: %w", err)
 	}
 	vr := jwt.CreateValidationResults()
@@ -115,14 +117,16 @@ func (t *Trust) addOperator(c *jwt.OperatorClaims, version string) error {
 func checkMinServerVersion(c *jwt.OperatorClaims, version string) error {
 	var want [3]int
 	var err error
-	if want[0], want[1], want[2], err = jwt.ParseServerVersion(c.AssertServerVersion); err != nil {
+	want[0], want[1], want[2], err = jwt.ParseServerVersion(c.AssertServerVersion)
+	if err != nil {
 		return err
 	}
 	have := strings.SplitN(version, ".", len(want))
 	for i, part := range []string{"major", "minor", "update"} {
 		n := 0
 		if i < len(have) {
-			if n, err = strconv.Atoi(have[i]); err != nil {
+			n, err = strconv.Atoi(have[i])
+			if err != nil {
 				return fmt.Errorf("server version %q: %w", version, err)
 			}
 		}

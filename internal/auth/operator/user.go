@@ -38,7 +38,8 @@ func UserOf(id *auth.Identity) *User {
 // whether the signer is trusted.
 func decodeUser(token string) (c *jwt.UserClaims, err error) {
 	defer resolver.RecoverPanic(&err)
-	if c, err = jwt.DecodeUserClaims(token); err != nil {
+	c, err = jwt.DecodeUserClaims(token)
+	if err != nil {
 		return nil, fmt.Errorf("User JWT not valid: %w", err)
 	}
 	if !nkeys.IsValidPublicUserKey(c.Subject) {
@@ -212,7 +213,8 @@ func connectWindowEnd(l *jwt.UserLimits, now time.Time) (until time.Time, ok boo
 	zone := time.Local
 	if l.Locale != "" {
 		var err error
-		if zone, err = time.LoadLocation(l.Locale); err != nil {
+		zone, err = time.LoadLocation(l.Locale)
+		if err != nil {
 			return time.Time{}, false
 		}
 	}

@@ -29,7 +29,8 @@ func account(t *testing.T) (id string, token func(description string) string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if id, err = acc.PublicKey(); err != nil {
+	id, err = acc.PublicKey()
+	if err != nil {
 		t.Fatal(err)
 	}
 	return id, func(description string) string {
@@ -103,7 +104,8 @@ func TestCacheEvictsByLRUAndTTL(t *testing.T) {
 		var ids [3]string
 		save := func(i int) {
 			id, token := account(t)
-			if ids[i] = id; d.Save(id, token("")) != nil {
+			ids[i] = id
+			if d.Save(id, token("")) != nil {
 				t.Fatal("not saved")
 			}
 		}

@@ -31,7 +31,8 @@ func decodeSubjectAndTime(token string) (id string, at int64, err error) {
 // error.
 func Decode(token string) (c *jwt.AccountClaims, err error) {
 	defer RecoverPanic(&err)
-	if c, err = jwt.DecodeAccountClaims(token); err != nil {
+	c, err = jwt.DecodeAccountClaims(token)
+	if err != nil {
 		return nil, err
 	}
 	if !nkeys.IsValidPublicAccountKey(c.Subject) {

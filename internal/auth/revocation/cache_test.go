@@ -47,7 +47,8 @@ func TestDamagedLinesAreSkipped(t *testing.T) {
 	file := cacheHeader + "junk\n" + line + strings.Repeat("x", 3*maxLineBytes) + "\n" + line + line[:70]
 	n := 0
 	err := readEntries(strings.NewReader(file), func(key fingerprint, e entry) {
-		if n++; key != (fingerprint{1}) || string(e.raw) != "der" || e.status != ocsp.Revoked || e.thisUpdate.Unix() != 5 {
+		n++
+		if key != (fingerprint{1}) || string(e.raw) != "der" || e.status != ocsp.Revoked || e.thisUpdate.Unix() != 5 {
 			t.Errorf("read %x: %+v", key, e)
 		}
 	})

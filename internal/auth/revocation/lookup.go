@@ -53,7 +53,8 @@ func (m *Manager) startStatusLookup(q statusQuery, w validityWindow) *statusLook
 	key := requestKey{fingerprintOf(q.cert), q.timeout}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if l.flight = m.flights[key]; l.flight == nil {
+	l.flight = m.flights[key]
+	if l.flight == nil {
 		f := &inFlightRequest{done: make(chan struct{}), isRetry: m.timedOutCerts[key.cert], deadline: l.started.Add(q.timeout)}
 		l.flight, m.flights[key] = f, f
 		m.deps.Goroutines.Go("ocsp request", func() {
@@ -75,7 +76,8 @@ func (m *Manager) refreshStatus(q statusQuery, w validityWindow) fetchResult {
 	if err != nil {
 		return fetchResult{err: err}
 	}
-	if r = responseToKeep(known, r); r.isCurrent(w) || r.revoked() {
+	r = responseToKeep(known, r)
+	if r.isCurrent(w) || r.revoked() {
 		m.peerCache.put(q.cert, r)
 	}
 	return fetchResult{response: r}

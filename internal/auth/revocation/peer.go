@@ -118,7 +118,8 @@ func (m *Manager) awaitRejectionReason(p *peerPolicy, l *statusLookup) (reason s
 		if !p.AllowWhenCAUnreachable || m.ctx.Err() != nil {
 			return reasonFetchFailed
 		}
-		if r = m.peerCache.get(l.certWithIssuer); !r.revoked() {
+		r = m.peerCache.get(l.certWithIssuer)
+		if !r.revoked() {
 			log.Warnf("Failed to obtain OCSP CA response for [%s] but AllowWhenCAUnreachable set; no cached revocation so allowing", name)
 			return ""
 		}

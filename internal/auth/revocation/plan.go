@@ -198,7 +198,8 @@ func (p *OCSPPlan) setCacheSettings(o *conf.Options) {
 		p.peerCacheSettings.dir = cmp.Or(c.LocalStore, conf.DefaultOCSPCacheDir)
 	}
 	p.saveInterval = max(cmp.Or(secondsToDuration(c.SaveInterval), secondsToDuration(conf.DefaultOCSPSaveInterval)), time.Second)
-	if dir := filepath.Clean(o.StoreDir); o.StoreDir != "" && len(p.staples) > 0 {
+	dir := filepath.Clean(o.StoreDir)
+	if o.StoreDir != "" && len(p.staples) > 0 {
 		// Do not put the cache inside the jetstream directory, where every subdirectory is taken for an account.
 		if filepath.Base(dir) == "jetstream" {
 			dir = filepath.Dir(dir)

@@ -76,7 +76,8 @@ func TestRenewalSchedule(t *testing.T) {
 			wait = s.updateAndScheduleRenewal(nil)
 			failures++
 		}
-		if wait = s.updateAndScheduleRenewal(nil); failures < 10 || failures > 30 || wait > time.Second {
+		wait = s.updateAndScheduleRenewal(nil)
+		if failures < 10 || failures > 30 || wait > time.Second {
 			t.Errorf("%d attempts before it expired, the next after %v", failures, wait)
 		}
 		for range 10 {

@@ -62,7 +62,8 @@ func (b *basicResponse) findSigner(issuer *x509.Certificate) (*x509.Certificate,
 			continue
 		}
 		// Check the delegation first, so that no time is spent on a key of a stranger's choice.
-		if err = checkDelegate(cert, issuer); err == nil {
+		err = checkDelegate(cert, issuer)
+		if err == nil {
 			err = b.checkSignature(cert)
 		}
 		if err != nil {
@@ -122,7 +123,8 @@ func (b *basicResponse) checkPSSSignature(signer *x509.Certificate) error {
 		if err != nil || info.Algorithm.Algorithm.String() != oidRSAPSS {
 			return errors.New("the signature is RSA-PSS, but the signer has no RSA key")
 		}
-		if key, err = x509.ParsePKCS1PublicKey(info.Key.RightAlign()); err != nil {
+		key, err = x509.ParsePKCS1PublicKey(info.Key.RightAlign())
+		if err != nil {
 			return err
 		}
 	}

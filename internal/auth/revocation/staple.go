@@ -101,7 +101,8 @@ func (m *Manager) renewStaple(s *staple) error {
 		}
 	}
 	if err == nil {
-		switch r = responseToKeep(s.latest(), r); {
+		r = responseToKeep(s.latest(), r)
+		switch {
 		case r.status == ocsp.Unknown:
 			err = errors.New("the status is unknown")
 		case !r.revoked() && !r.isCurrent(stapleWindow):

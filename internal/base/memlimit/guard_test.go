@@ -67,7 +67,8 @@ func TestGuardIgnoresGarbage(t *testing.T) {
 		h.used = 20 * mib
 		for range 1000 {
 			pass(sampleInterval)
-			if h.garbage += mib; IsShort() {
+			h.garbage += mib
+			if IsShort() {
 				t.Fatalf("refuses with %d MiB of garbage", h.garbage/mib)
 			}
 		}

@@ -38,7 +38,8 @@ func SplitHostPort(addr string, defaultPort int) (host string, port int, err err
 // without brackets. It returns the host without brackets.
 func parseBareHost(addr string) (string, bool) {
 	if inner, ok := strings.CutPrefix(addr, "["); ok {
-		if inner, ok = strings.CutSuffix(inner, "]"); ok {
+		inner, ok = strings.CutSuffix(inner, "]")
+		if ok {
 			addr = inner
 			return addr, addr != "" && !strings.ContainsFunc(addr, unicode.IsSpace)
 		}

@@ -53,7 +53,8 @@ var ErrOnlySelf = errors.New("all addresses are this server's own")
 // random order, except that the most recently dialed address is tried last. If all attempts fail, Dial returns the
 // error of the last attempt. ctx can cut the lookup short; timeout applies to each address.
 func (d *Dialer) Dial(ctx context.Context, n Network, host string, port int, timeout time.Duration) (nc net.Conn, err error) {
-	if d.resolvedAddrs, err = ResolveAddresses(ctx, n, host, port); err != nil {
+	d.resolvedAddrs, err = ResolveAddresses(ctx, n, host, port)
+	if err != nil {
 		return nil, err
 	}
 	if !d.selfRetryAt.IsZero() && !time.Now().Before(d.selfRetryAt) && !slices.ContainsFunc(d.resolvedAddrs, func(a string) bool { return !slices.Contains(d.selfAddrs, a) }) {
@@ -66,7 +67,8 @@ func (d *Dialer) Dial(ctx context.Context, n Network, host string, port int, tim
 			continue
 		}
 		d.lastAddr = addr
-		if nc, err = n.Dial(addr, timeout); err == nil {
+		nc, err = n.Dial(addr, timeout)
+		if err == nil {
 			return nc, nil
 		}
 	}

@@ -103,7 +103,8 @@ func (s *pipeBuffer) setDeadline(d *deadline, t time.Time) {
 		d.timer.Stop()
 		d.timer = nil
 	}
-	if d.at = t; !t.IsZero() {
+	d.at = t
+	if !t.IsZero() {
 		d.timer = time.AfterFunc(time.Until(t), s.wake)
 	}
 	s.changed.Broadcast()

@@ -44,7 +44,8 @@ func (c *progressConn) Write(b []byte) (written int, err error) {
 			return written, err
 		}
 		n, err := c.Conn.Write(b[written:])
-		if written += n; n == 0 || !errors.Is(err, os.ErrDeadlineExceeded) {
+		written += n
+		if n == 0 || !errors.Is(err, os.ErrDeadlineExceeded) {
 			return written, err
 		}
 	}
@@ -63,7 +64,8 @@ func (c *progressConn) renewDeadline() error {
 func (c *progressConn) SetWriteDeadline(t time.Time) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.userDeadline = t; t.IsZero() {
+	c.userDeadline = t
+	if t.IsZero() {
 		t = time.Now().Add(c.timeout) // for a write that is in progress
 	}
 	return c.Conn.SetWriteDeadline(t)

@@ -106,7 +106,8 @@ func (p *ProxyConn) readHeader() error {
 
 // consume removes the first n bytes of p.buffered, and releases the buffer when it is empty.
 func (p *ProxyConn) consume(n int) {
-	if p.buffered = p.buffered[n:]; len(p.buffered) == 0 {
+	p.buffered = p.buffered[n:]
+	if len(p.buffered) == 0 {
 		p.buffered = nil
 	}
 }

@@ -68,11 +68,13 @@ func TestPushQuietlyAndPopUnlessSignalled(t *testing.T) {
 	if got, ok := q.PopUnlessSignalled(nil); !ok || !slices.Equal(got, []int{1, 2}) || signalled() {
 		t.Errorf("popped %v, %v", got, ok)
 	}
-	if q.Signal(); signalled() {
+	q.Signal()
+	if signalled() {
 		t.Error("signalled for an empty queue")
 	}
 	q.PushWithoutSignal(3)
-	if q.Signal(); !signalled() {
+	q.Signal()
+	if !signalled() {
 		t.Error("not signalled for a value that was left")
 	}
 	if got, ok := q.PopUnlessSignalled(nil); ok {

@@ -61,7 +61,8 @@ func ReadKeyMaterial(name string) ([]byte, error) {
 // often introduce such flaws.
 func CleanKeyMaterial(text []byte) (clean []byte) {
 	for line := range bytes.FieldsFuncSeq(text, func(r rune) bool { return r == '\n' || r == '\r' }) {
-		if line = bytes.TrimFunc(line, isInvisible); len(line) == 0 {
+		line = bytes.TrimFunc(line, isInvisible)
+		if len(line) == 0 {
 			continue
 		}
 		if bytes.HasPrefix(line, []byte("---")) {
@@ -174,10 +175,12 @@ func decodeUTF16(raw []byte, order binary.ByteOrder) (string, error) {
 	for i := 0; i < len(units); i++ {
 		r := rune(units[i])
 		if utf16.IsSurrogate(r) {
-			if i++; i == len(units) {
+			i++
+			if i == len(units) {
 				return "", errUTF16
 			}
-			if r = utf16.DecodeRune(r, rune(units[i])); r == utf8.RuneError {
+			r = utf16.DecodeRune(r, rune(units[i]))
+			if r == utf8.RuneError {
 				return "", errUTF16
 			}
 		}

@@ -86,7 +86,8 @@ func constantPrefix(e ast.Expr, pkg string, constants map[string]ast.Expr) (text
 			return constantPrefix(e.Sel, other.Name, constants)
 		}
 	case *ast.BinaryExpr:
-		if text, isComplete = constantPrefix(e.X, pkg, constants); isComplete && e.Op == token.ADD {
+		text, isComplete = constantPrefix(e.X, pkg, constants)
+		if isComplete && e.Op == token.ADD {
 			rest, isComplete := constantPrefix(e.Y, pkg, constants)
 			return text + rest, isComplete
 		}

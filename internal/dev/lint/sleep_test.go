@@ -43,7 +43,8 @@ func TestRealSleepsAreFound(t *testing.T) {
 	} {
 		s := source{path: "x_test.go", fset: token.NewFileSet()}
 		var err error
-		if s.ast, err = parser.ParseFile(s.fset, s.path, "package x; "+code, 0); err != nil {
+		s.ast, err = parser.ParseFile(s.fset, s.path, "package x; "+code, 0)
+		if err != nil {
 			t.Fatal(err)
 		}
 		if got := realSleeps([]source{s}); len(got) != want {

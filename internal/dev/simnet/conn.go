@@ -71,7 +71,8 @@ func (s *stream) takeArrivedLocked(b []byte) (n int) {
 		}
 		copied := copy(b[n:], p.data)
 		n += copied
-		if p.data = p.data[copied:]; len(p.data) == 0 {
+		p.data = p.data[copied:]
+		if len(p.data) == 0 {
 			s.packets = s.packets[1:]
 		}
 	}

@@ -108,7 +108,8 @@ const (
 // Cut partitions two hosts.
 func (n *Network) Cut(p Pair, kind CutKind) {
 	n.change(func() {
-		if n.cuts[p] = kind; kind == Reset {
+		n.cuts[p] = kind
+		if kind == Reset {
 			n.resetConnsLocked(p)
 		}
 	})

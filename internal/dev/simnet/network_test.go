@@ -21,7 +21,8 @@ func connect(t *testing.T) (n *Network, h *Host, near, far net.Conn) {
 		t.Fatal(err)
 	}
 	h = n.Host(a)
-	if near, err = h.Dial(b+":1", time.Second); err != nil {
+	near, err = h.Dial(b+":1", time.Second)
+	if err != nil {
 		t.Fatal(err)
 	}
 	far, _ = l.Accept()

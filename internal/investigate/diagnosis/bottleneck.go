@@ -46,10 +46,12 @@ func describeBottleneck(f *Facts) (text, remedy string) {
 	case f.isHeldByReplay():
 		return " The reason is its replay_policy original, which keeps the intervals at which the messages were stored.", replayRemedy
 	}
-	if text, remedy = describeDelays(f); text != "" && f.isAtMaxAckPending() {
+	text, remedy = describeDelays(f)
+	if text != "" && f.isAtMaxAckPending() {
 		return text, remedy
 	}
-	if text = ""; f.LastHandlingTime > 0 {
+	text = ""
+	if f.LastHandlingTime > 0 {
 		text = " The last acknowledgement came " + wording.Duration(f.LastHandlingTime) + " after its delivery."
 	}
 	switch {

@@ -75,7 +75,8 @@ func TestThresholds(t *testing.T) {
 			Stream: "S", Config: &api.ConsumerConfig{AckPolicy: api.AckExplicit, AckWait: 30 * time.Second}, Now: now,
 			Waiting: 100, Waited: 2 * time.Hour, Pulls: 1, MaxAckPending: 10,
 		}
-		if c.change(f); Diagnose(f).Cause != c.want {
+		c.change(f)
+		if Diagnose(f).Cause != c.want {
 			t.Errorf("%s: want %s, got %+v", c.name, c.want, Diagnose(f))
 		}
 	}

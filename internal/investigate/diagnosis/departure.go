@@ -67,7 +67,8 @@ func describeNoClient(f *Facts) (text, remedy string) {
 	if f.Config.Push() {
 		var subscribers string
 		subscribers, remedy = describeSubscribers(f)
-		if text += subscribers; f.DeniedSubscription != nil || len(f.OtherGroups) > 0 {
+		text += subscribers
+		if f.DeniedSubscription != nil || len(f.OtherGroups) > 0 {
 			return text, remedy
 		}
 	}

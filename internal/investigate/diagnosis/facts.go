@@ -190,7 +190,8 @@ func FromInfo(info *api.StreamInfo, i *api.ConsumerInfo) *Facts {
 	if f.Waiting > 0 && f.Waiting == stream.Messages {
 		f.SetOldestWaiting(stream.FirstTime, i.Created)
 	}
-	if f.MayBeWorkedOn = f.Unacked > 0; f.Pulls == 0 && silence >= i.Config.AckWait {
+	f.MayBeWorkedOn = f.Unacked > 0
+	if f.Pulls == 0 && silence >= i.Config.AckWait {
 		f.Due = f.Unacked
 	}
 	if f.Due > 0 {

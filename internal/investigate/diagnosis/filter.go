@@ -82,7 +82,8 @@ func (f *Facts) isFilterBeforeTransform() bool {
 func LooksMisspelled(filters []string, matching func(filter string) iter.Seq[string]) bool {
 	numQueries := 0
 	has := func(tokens []string, isLookalike func(subj string) bool) bool {
-		if numQueries++; numQueries > maxLookalikeQueries {
+		numQueries++
+		if numQueries > maxLookalikeQueries {
 			return false
 		}
 		numSubjects := 0
@@ -90,7 +91,8 @@ func LooksMisspelled(filters []string, matching func(filter string) iter.Seq[str
 			if isLookalike(subj) {
 				return true
 			}
-			if numSubjects++; numSubjects == maxLookalikeSubjects {
+			numSubjects++
+			if numSubjects == maxLookalikeSubjects {
 				break
 			}
 		}

@@ -152,7 +152,8 @@ func (e *Endings) describe(f *Facts) string {
 	if e.Count == 1 && !e.IsPartial {
 		text = fmt.Sprintf("message %d, %s", e.Seq, f.ago(e.At))
 	}
-	if text += fmt.Sprintf(", after %s %s", wording.Thousands(e.Deliveries), choose(e.Deliveries == 1, "delivery", "deliveries")); e.Client != nil {
+	text += fmt.Sprintf(", after %s %s", wording.Thousands(e.Deliveries), choose(e.Deliveries == 1, "delivery", "deliveries"))
+	if e.Client != nil {
 		text += " to " + lowerFirst(nameClient(&Drop{Client: e.Client}))
 	}
 	return text

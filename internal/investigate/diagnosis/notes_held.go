@@ -128,7 +128,8 @@ func noteGivenUp(f *Facts) api.Note {
 	if e.IsByPlainNak && len(f.Config.BackOff) > 0 {
 		n.Text, n.Remedy = n.Text+plainNakText, plainNakRemedy
 	}
-	if n.Problem = f.isFullOfGivenUp(); n.Problem {
+	n.Problem = f.isFullOfGivenUp()
+	if n.Problem {
 		n.Text += fmt.Sprintf(" The stream is full and refuses new messages, and %s of the %s that it keeps were given up.", wording.Thousands(f.GivenUpStored), wording.Thousands(f.StreamMessages))
 	}
 	if f.isOnWorkQueue() && f.GivenUpStored > 0 {

@@ -127,7 +127,8 @@ func noteRefusal(f *StreamFacts, r *PublishRefusal, showsMessages bool) api.Note
 	}
 	// Other refusals are due to the message, and a publisher may well expect them.
 	isDueToStream := isForLackOfRoom || r.Error == api.ErrStreamSealed
-	if n.Problem = isDueToStream && f.isCurrent(r); n.Problem {
+	n.Problem = isDueToStream && f.isCurrent(r)
+	if n.Problem {
 		n.Text += " The stream has stored nothing since."
 		if r.isAtStreamLimit() && f.Unclaimed > f.Messages/2 { // a higher limit would fill up too
 			n.Text += fmt.Sprintf(" No consumer's filter matches %s of its %s.", wording.Thousands(f.Unclaimed), countMessages(f.Messages))

@@ -102,7 +102,8 @@ func TestSlowWorkersFallBehind(t *testing.T) {
 	r, between := newRand(t)
 	for i := range 40 {
 		w, from := workload{rate: between(1, 20), burst: 1, batch: 1 + r.IntN(500)}, 25*time.Minute
-		switch w.capacity = w.rate * between(0.15, 0.7); i % 4 {
+		w.capacity = w.rate * between(0.15, 0.7)
+		switch i % 4 {
 		case 1:
 			w.backlog = r.IntN(100_000)
 		case 2: // it takes a part of the messages at once

@@ -91,7 +91,8 @@ func describeLostDelivery(f *Facts) (text, remedy string) {
 	text = describeBacklog(f) + " "
 	if !f.hasDroppedDelivery() {
 		text += "The deliveries cannot reach the client: its pull requests arrive, but no subscription to their reply subject" + f.describeInbox() + " does."
-		if text += describeMissingSubscriber(f); f.DeniedSubscription != nil {
+		text += describeMissingSubscriber(f)
+		if f.DeniedSubscription != nil {
 			return text, adviseOnDeniedSubscription(f, "its inbox")
 		}
 		return text, "Allow the client to subscribe to its inbox, and let the inbox cross each leafnode connection (deny_imports, the permissions of its user)." + restartIfRefused
@@ -168,14 +169,16 @@ func describeWaiting(f *Facts) string {
 // describeSubscribers returns a space and the sentences about a deliver subject that lacks a subscriber.
 func describeSubscribers(f *Facts) (text, remedy string) {
 	cfg := f.Config
-	if text = " Nobody subscribes to " + f.listSubjects(cfg.DeliverSubject) + " (its deliver subject)"; cfg.DeliverGroup != "" {
+	text = " Nobody subscribes to " + f.listSubjects(cfg.DeliverSubject) + " (its deliver subject)"
+	if cfg.DeliverGroup != "" {
 		text += fmt.Sprintf(" in the queue group %.160q", cfg.DeliverGroup)
 	}
 	text += "."
 	if n := len(f.OtherGroups); n > 0 {
 		text += fmt.Sprintf(" The queue %s %s %s to it.", choose(n == 1, "group", "groups"), listSome(f.OtherGroups), choose(n == 1, "subscribes", "subscribe"))
 	}
-	if text += describeMissingSubscriber(f); f.DeniedSubscription != nil {
+	text += describeMissingSubscriber(f)
+	if f.DeniedSubscription != nil {
 		return text, adviseOnDeniedSubscription(f, "the deliver subject")
 	}
 	if len(f.OtherGroups) > 0 {
@@ -230,7 +233,8 @@ func describeLateAcks(f *Facts) (text, remedy string) {
 }
 
 func describeMaxAckPending(f *Facts) (text, remedy string) {
-	if text = describeBacklog(f); !f.LastAck.IsZero() {
+	text = describeBacklog(f)
+	if !f.LastAck.IsZero() {
 		text += fmt.Sprintf(" The last acknowledgement came %s ago.", wording.Duration(f.since(f.LastAck)))
 	}
 	if f.isRedelivering() { // a higher limit would only put off the stall
@@ -277,7 +281,8 @@ func describeRedeliveries(f *Facts) (text, remedy string) {
 	default:
 		text = fmt.Sprintf("%s come again and again, such as message %s with %s deliveries", countMessages(f.Repeated), nameMessage(m), wording.Thousands(f.MostDeliveries))
 	}
-	if remedy = "Find out why the client fails on " + which + "."; f.IsLooping {
+	remedy = "Find out why the client fails on " + which + "."
+	if f.IsLooping {
 		remedy += " Let it terminate what it cannot handle (+TERM), or " + choose(f.Config.MaxDeliver > 0, "lower", "set") + " max_deliver" +
 			choose(len(f.Config.BackOff) > 1, ", and give backoff no more steps than that.", ".")
 	}

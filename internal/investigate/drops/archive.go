@@ -59,7 +59,8 @@ func (q *archiveQueue) remove(matches func(*Item) bool) {
 func (h *History) SetArchive(a Archive) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.archive.archive = a; a == nil {
+	h.archive.archive = a
+	if a == nil {
 		return
 	}
 	var items []*Item
@@ -108,7 +109,8 @@ func (h *History) FairestFirst() []*Item {
 		for _, x := range items {
 			key := keyOf(x)
 			turn := counts[key]
-			if counts[key]++; turn == len(turns) {
+			counts[key]++
+			if turn == len(turns) {
 				turns = append(turns, nil)
 			}
 			turns[turn] = append(turns[turn], x)

@@ -194,7 +194,8 @@ func (h *History) evictLocked() {
 			x.ledger.evicted.Add(x.messages())
 		}
 		freed := x.size()
-		if s.count, s.weight = s.count-1, s.weight-1-freed/weightBytes; s.count > 0 {
+		s.count, s.weight = s.count-1, s.weight-1-freed/weightBytes
+		if s.count > 0 {
 			s.oldest = x.next
 			heap.Fix(&a.fullest, 0)
 		} else {
@@ -202,7 +203,8 @@ func (h *History) evictLocked() {
 			delete(h.subjects, s.key)
 			freed += subjectBytes + len(s.key.subject)
 		}
-		if a.bytes -= freed; len(a.fullest) > 0 {
+		a.bytes -= freed
+		if len(a.fullest) > 0 {
 			heap.Fix(&h.fullest, 0)
 		} else {
 			heap.Pop(&h.fullest)

@@ -209,7 +209,8 @@ func FuzzSetIDs(f *testing.F) {
 		var x Record
 		x.SetIDs(header)
 		q := Query{ID: ShortID(x.ID), TraceID: x.TraceID}
-		if x.prepare("A"); q.Normalize() != nil || !q.Matches(&x) || len(x.ID) > maxIDBytes {
+		x.prepare("A")
+		if q.Normalize() != nil || !q.Matches(&x) || len(x.ID) > maxIDBytes {
 			t.Errorf("%+v is not found by its own ids", x)
 		}
 	})

@@ -42,7 +42,8 @@ func chooseLast(items []*Item) (chosen []*Item) {
 	counts := make(map[string]int)
 	for _, x := range items {
 		group := groupOf(x.Subject)
-		if counts[group]++; counts[group] == 1 {
+		counts[group]++
+		if counts[group] == 1 {
 			chosen = append(chosen, x)
 		} else if len(repeats) < lastCount {
 			repeats = append(repeats, x)

@@ -80,7 +80,8 @@ func (a *Answer) NoteBindings(all []Binding, reached []string) {
 		if b.PeerAccount != "" {
 			text += "'s account " + b.PeerAccount
 		}
-		if text += " is bound to account " + b.Account + " here"; b.User != "" {
+		text += " is bound to account " + b.Account + " here"
+		if b.User != "" {
 			text += ", as user " + b.User
 		}
 		a.Notes = append(a.Notes, Step{Text: text})

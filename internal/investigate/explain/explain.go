@@ -268,7 +268,8 @@ func New(o *conf.Options, running []*conf.Account, interest Interest) *Model {
 func (w *Model) Ask(q Question) (*Answer, error) {
 	if q.Topic != "" {
 		var err error
-		if q.Subject, err = TopicSubject(q.Topic); err != nil {
+		q.Subject, err = TopicSubject(q.Topic)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -325,7 +326,8 @@ func (w *Model) Ask(q Question) (*Answer, error) {
 func (w *Model) findPublisher(q *Question) (*user, error) {
 	var u *user
 	if q.User != "" {
-		if u = w.findUser(q.Account, q.User); u == nil {
+		u = w.findUser(q.Account, q.User)
+		if u == nil {
 			return nil, w.errUnknownUser(q.User)
 		}
 		q.Account = u.account

@@ -120,7 +120,8 @@ func (f fakeInterest) Deliver(m explain.Message) (d explain.Delivery) {
 		d.Stream = explain.ClusteredStream{Name: "LEADERLESS", Stores: true}
 	}
 	r, ok := f[m.Account+" "+m.Subject]
-	if r.SeenSubject = m.Subject; r.Refused != "" {
+	r.SeenSubject = m.Subject
+	if r.Refused != "" {
 		r.Rule = explain.ByPermission
 	}
 	switch {

@@ -117,7 +117,8 @@ func (q *questioner) awaitAll() {
 		}
 		h := q.asked[id]
 		q.open--
-		if h.err = err; err == nil && v.Error != "" {
+		h.err = err
+		if err == nil && v.Error != "" {
 			h.err = unansweredError{v.Error}
 		} else if err == nil {
 			h.visit, h.carries = v, h.carries && v.Obstacle == nil
@@ -272,7 +273,8 @@ func (k *deliveryWalk) addVisitSteps(h *hop) {
 		a.WeightedMapping = &s
 	}
 	k.streams = append(k.streams, v.Streams...)
-	if a.MoreReceivers += v.MoreReceivers; v.MoreLinks > 0 {
+	a.MoreReceivers += v.MoreReceivers
+	if v.MoreLinks > 0 {
 		k.addLinkReceiver(h).Unknown = fmt.Sprintf("%s has %d more links than fit into its answer", server, v.MoreLinks)
 		k.leavesSight = true
 	}

@@ -158,7 +158,8 @@ func (w *Model) newObstacle(end *LinkEnd, r *access.LinkRule, subj string, isInb
 		o.Text += " " + end.User
 	}
 	entry := r.DenyingEntry(subj, true)
-	switch o.Text += " on " + owner; {
+	o.Text += " on " + owner
+	switch {
 	case entry != "":
 		o.Text += fmt.Sprintf(" denies %q", entry)
 		o.NamesSubject = entry != ">"
@@ -233,7 +234,8 @@ func (k *deliveryWalk) addInboundNotes(ends []*LinkEnd, subj string) {
 		s := k.model.newObstacle(end, r, subj, true).Step
 		s.Text = "in the other direction, " + s.Text
 		k.addNote(s)
-		if notes++; notes == maxInboundNotes {
+		notes++
+		if notes == maxInboundNotes {
 			return
 		}
 	}

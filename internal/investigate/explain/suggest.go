@@ -130,7 +130,8 @@ func (k *deliveryWalk) missedStreamImports(acc *conf.Account) (notes []Step) {
 			near = append(near[:maxNearImports], "…")
 		}
 		text := fmt.Sprintf("account %s does not get it: it imports %s from %s, but not %q", name, strings.Join(near, ", "), acc.Name, subj)
-		if notes = append(notes, Step{text, at.String()}); len(notes) == maxSuggestions {
+		notes = append(notes, Step{text, at.String()})
+		if len(notes) == maxSuggestions {
 			break
 		}
 	}

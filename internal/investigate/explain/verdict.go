@@ -142,7 +142,8 @@ func summarizeRefusals(refused []Receiver) Obstacle {
 	if i := slices.IndexFunc(refused, func(r Receiver) bool { return r.Rule == ByPermission }); i >= 0 {
 		o.Rule, o.Remedy = ByPermission, cmp.Or(refused[i].Remedy, drops.SubscriptionDenied.Remedy())
 	}
-	if r := &refused[0]; len(refused) == 1 {
+	r := &refused[0]
+	if len(refused) == 1 {
 		o.Step = Step{r.describe() + " subscribes to it, but " + r.Refused, r.At}
 	}
 	return o

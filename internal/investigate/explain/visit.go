@@ -158,7 +158,8 @@ func (k *deliveryWalk) refuseHiddenSubscriptions(a Arrival) {
 		for i := range end.Rules.Receive {
 			if r := &end.Rules.Receive[i]; r.HidesSubscription(pattern) {
 				o := k.model.newObstacle(end, r, pattern, true)
-				if o.Text += fmt.Sprintf(", which hides the subscription to %q", pattern); r.IsPeers {
+				o.Text += fmt.Sprintf(", which hides the subscription to %q", pattern)
+				if r.IsPeers {
 					o.At, o.IsPeers = a.ExportAt, false
 				}
 				return o

@@ -268,7 +268,8 @@ func (k *deliveryWalk) followServiceImport(acc *conf.Account, im *conf.Import, s
 		if err != nil {
 			return
 		}
-		if t, err = t.Inverse(); err != nil {
+		t, err = t.Inverse()
+		if err != nil {
 			return
 		}
 		remote, _ = t.Apply(subj)

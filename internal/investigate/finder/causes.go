@@ -99,7 +99,8 @@ func (s *Search) findMissingCopies(ctx context.Context) {
 			if hasIt || slices.ContainsFunc(s.result.Unknown, func(u Unknown) bool { return u.Stream == stream }) {
 				continue
 			}
-			if lacking[stream] = append(lacking[stream], m); len(lacking[stream]) == 1 {
+			lacking[stream] = append(lacking[stream], m)
+			if len(lacking[stream]) == 1 {
 				streams = append(streams, stream)
 			}
 		}
@@ -222,8 +223,11 @@ func (s *Search) findSubjectHints(ctx context.Context) {
 		if i := slices.IndexFunc(filters, func(f string) bool { return subject.Matches(subj, f) }); i >= 0 {
 			h.StreamSubject, h.Matches = filters[i], true
 			h.StoredAs = transformSubject(owners[filters[i]].Config.SubjectTransform, subj)
-		} else if h.StreamSubject = nearest.Filter(filters, subj); !isComplete {
-			continue // a stream that is not listed may match
+		} else {
+			h.StreamSubject = nearest.Filter(filters, subj)
+			if !isComplete {
+				continue // a stream that is not listed may match
+			}
 		}
 		if info := owners[h.StreamSubject]; info != nil {
 			h.Stream, h.Created = info.Config.Name, *cmp.Or(info.Created, new(time.Time))

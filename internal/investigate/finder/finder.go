@@ -176,7 +176,8 @@ func (s *Search) listStreams(ctx context.Context) []string {
 	names := []string{s.query.Stream}
 	if s.query.Stream == "" {
 		var err error
-		if names, err = s.api.StreamNames(ctx); errors.Is(err, ErrNoJetStream) {
+		names, err = s.api.StreamNames(ctx)
+		if errors.Is(err, ErrNoJetStream) {
 			s.result.HasNoJetStream = true
 		} else if err != nil {
 			s.addUnknown(Unknown{What: UnknownStreams, Err: err})

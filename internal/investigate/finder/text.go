@@ -314,7 +314,8 @@ func (t *resultText) writeDrop(d *drops.Entry) {
 		facts = append(facts, "on "+formatName(d.Server))
 	}
 	outcome := t.result.Judge(d)
-	if m := t.result.MessageOf(d); outcome == StoredAnyway && d.Seq == 0 {
+	m := t.result.MessageOf(d)
+	if outcome == StoredAnyway && d.Seq == 0 {
 		at := position{m.Stream, m.Seq}
 		if m.isCopyFrom(d.Stream) {
 			at = position{d.Stream, m.CopyOf.Seq}

@@ -261,7 +261,8 @@ func (d *Disk) writeBatch(subject string, batch []byte) bool {
 		_, err = s.Append(records, false)
 	}
 	// Commit also after an error, because it is what undoes a failed change.
-	if err = errors.Join(err, records[0].Err, s.Commit(0)); err != nil {
+	err = errors.Join(err, records[0].Err, s.Commit(0))
+	if err != nil {
 		d.fail(err)
 		return false
 	}

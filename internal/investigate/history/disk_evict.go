@@ -27,7 +27,8 @@ const (
 // sampleIfDue is called after each batch with its size.
 func (d *Disk) sampleIfDue(written int) {
 	size := d.capacity()
-	if d.unsampled += int64(written + batchOverheadBytes); d.unsampled < min(size/2, maxUnsampledBytes) {
+	d.unsampled += int64(written + batchOverheadBytes)
+	if d.unsampled < min(size/2, maxUnsampledBytes) {
 		return
 	}
 	room, sampled := int(min(size/4, maxSampleBytes)), make(map[uint64]bool)
@@ -107,7 +108,8 @@ func (d *Disk) makeRoom(s *file.Store, batchBytes int) error {
 			excess -= int64(d.batchBytes()) // it is damaged, so nothing can be counted
 			continue
 		}
-		if excess -= int64(len(batch.Payload)); string(batch.Subject) == batchSubject {
+		excess -= int64(len(batch.Payload))
+		if string(batch.Subject) == batchSubject {
 			d.countEvicted(decodeBatch(batch.Payload, nil))
 		}
 	}

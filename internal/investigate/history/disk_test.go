@@ -41,7 +41,8 @@ func newDiskBench(t *testing.T, fs vfs.FS, o DiskOptions) *diskBench {
 	b := &diskBench{fs: &vfs.Faults{FS: fs}, ledger: drops.NewLedger("A", h)}
 	o.Store.FS, o.Store.Dir = b.fs, "history"
 	var err error
-	if b.Disk, err = OpenDisk(h, o, true, &b.log); err != nil {
+	b.Disk, err = OpenDisk(h, o, true, &b.log)
+	if err != nil {
 		t.Fatal(err)
 	}
 	return b

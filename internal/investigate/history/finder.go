@@ -148,7 +148,8 @@ func (f *Finder) answerClient(c *core.Conn, g *core.Grant, q *query, settings *S
 		q.Asker = &asker{Rules: g.Permissions.Rules(), Domain: settings.JetStreamDomain}
 	}
 	r := f.gather(c, q, v)
-	if r.View = max(r.View, g.Account.DefaultTraceView()); c.WidestTraceView() < g.Account.DefaultTraceView() {
+	r.View = max(r.View, g.Account.DefaultTraceView())
+	if c.WidestTraceView() < g.Account.DefaultTraceView() {
 		r.View = c.WidestTraceView() // an insider
 	}
 	r.leaveDomain(settings.TraceDomain, c.DescribeForDrop(), v)
@@ -184,7 +185,8 @@ func (f *Finder) ServeLink(c *core.Conn, call core.LinkCall) {
 		return
 	}
 	v := f.newPeerViewer(c)
-	if q.Time = min(q.Time, searchTime); c.Kind().IsLeafnode() {
+	q.Time = min(q.Time, searchTime)
+	if c.Kind().IsLeafnode() {
 		la, _ := c.LeafnodeAccess()
 		q.Account, q.ViaLeafnode, q.Isolated = c.Account().Name(), true, la.IsIsolated && !c.Kind().IsSpoke()
 	}
@@ -256,7 +258,8 @@ func (f *Finder) countSearch(account string, delta int) bool {
 		return false
 	}
 	f.numSearches += delta
-	if f.byAccount[account] += delta; f.byAccount[account] == 0 {
+	f.byAccount[account] += delta
+	if f.byAccount[account] == 0 {
 		delete(f.byAccount, account)
 	}
 	return true

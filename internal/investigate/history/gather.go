@@ -143,7 +143,8 @@ func (f *Finder) send(links []*core.Conn, q *query, r *report) (id uint64, call 
 // sendQuery sends as much of q as the server behind c may know, and reports whether that fits the link's max_payload.
 func sendQuery(c *core.Conn, id uint64, q query) bool {
 	if c.Kind().IsLeafnode() {
-		if q.Account, q.ViaLeafnode, q.Isolated = "", false, false; !c.Kind().IsSpoke() {
+		q.Account, q.ViaLeafnode, q.Isolated = "", false, false
+		if !c.Kind().IsSpoke() {
 			q.Asker = nil
 		}
 	}

@@ -126,7 +126,8 @@ func shrink(a *drops.Answer) bool {
 func combine(list []drops.Coverage, name string) drops.Coverage {
 	all := drops.Coverage{Server: name}
 	for _, c := range list {
-		if all.LeftOut += c.LeftOut; c.Since.After(all.Since) {
+		all.LeftOut += c.LeftOut
+		if c.Since.After(all.Since) {
 			all.Since = c.Since
 		}
 	}

@@ -124,13 +124,15 @@ func decodeNotice(b []byte) *Notice {
 	var client core.ClientIdentity
 	for _, target := range [...]*string{&n.Reason, &n.Server, &n.Rule, &client.Name, &client.User, &n.Inbox} {
 		var text []byte
-		if text, rest, ok = field.CutText(rest); !ok {
+		text, rest, ok = field.CutText(rest)
+		if !ok {
 			return nil
 		}
 		*target = redact.Truncate(string(text))
 	}
 	client.RemoteConnID, _ = binary.Uvarint(rest) // 0 if it is missing
-	if client.Server = n.Server; b[2]&noticeHasClient != 0 {
+	client.Server = n.Server
+	if b[2]&noticeHasClient != 0 {
 		n.Client = &client
 	}
 	return n

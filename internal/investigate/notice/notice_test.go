@@ -109,7 +109,8 @@ func TestNoticesGoOnlyWhereTheirConsumerMayBe(t *testing.T) {
 		t.Errorf("other leafnodes get %q, and the exporter %d notices", sent, countNamesake())
 	}
 	countOwn := addConsumer(b, own)
-	if sendNotice(own, notice); countOwn() != 1 || countNamesake() != 1 {
+	sendNotice(own, notice)
+	if countOwn() != 1 || countNamesake() != 1 {
 		t.Errorf("the account's own consumer has %d notices, and its namesake %d", countOwn(), countNamesake())
 	}
 }

@@ -152,8 +152,11 @@ func (r *router) sendGuessToLeafnode(c *core.Conn, a *core.Account, n Notice) {
 	}
 	if r.arrivedOn != nil {
 		n.hideOrigin()
-	} else if n.Client = nil; !n.IsAtLink {
-		n.Rule = ""
+	} else {
+		n.Client = nil
+		if !n.IsAtLink {
+			n.Rule = ""
+		}
 	}
 	c.SendNotice(a, n.encode())
 }
@@ -199,7 +202,8 @@ func (r *router) findConsumer(a *core.Account, n *Notice) (links []*core.Conn, i
 			case n.IsForeign && c.Kind().IsLeafnode() && !strings.Contains(s.Subject(), "."+string(names)): // it merely listens
 			case c.Kind().IsLink() && (subj != pull || c.MaySend([]byte(pull))):
 				// Leafnodes announce their imports like consumers.
-				if isOwn = isOwn || (s.Subject() == pull && c.Kind().IsRoute()); !slices.Contains(links, c) {
+				isOwn = isOwn || (s.Subject() == pull && c.Kind().IsRoute())
+				if !slices.Contains(links, c) {
 					links = append(links, c)
 				}
 			}

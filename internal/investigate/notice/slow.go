@@ -23,7 +23,8 @@ func (Witness) NoteUnsent(c *core.Conn, blocks [][]byte) {
 	for _, b := range blocks {
 		unsent = appendUnsentDeliveries(unsent, b, c.Kind().IsLeafnode())
 	}
-	if acc := c.Account(); len(unsent) > 0 {
+	acc := c.Account()
+	if len(unsent) > 0 {
 		c.Broker().Go("consumer notice", func() { noticeUnsentDeliveries(c, acc, unsent) }) // the caller may hold c's lock
 	}
 }
@@ -66,7 +67,8 @@ func noticeUnsentDeliveries(c *core.Conn, acc *core.Account, unsent []unsentDeli
 	subs := c.Subscriptions()
 	for _, d := range unsent {
 		n := &Notice{Kind: DeliveryDropped, Subject: d.ackSubject, Reason: drops.SlowConsumer.String(), Server: c.Broker().ServerName()}
-		if n.IsAtLink = c.Kind().IsLink(); !n.IsAtLink {
+		n.IsAtLink = c.Kind().IsLink()
+		if !n.IsAtLink {
 			if slices.ContainsFunc(subs, func(s *core.Subscription) bool { return s.SID() == d.sid && s.IsEavesdropper() }) {
 				continue
 			}

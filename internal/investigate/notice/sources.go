@@ -103,7 +103,8 @@ func (Witness) NoteDrop(p *core.Publisher, m *core.Msg, r drops.Reason, to *core
 	case !isDenied && r != drops.NoInterest:
 		return
 	case !subject.HasPrefix(subj, protocol.AckPrefix):
-		if kind = PullDenied; !isDenied || to != nil {
+		kind = PullDenied
+		if !isDenied || to != nil {
 			return
 		}
 	}
@@ -124,7 +125,8 @@ func describeRefusal(p *core.Publisher, n *Notice, m *core.Msg, isDenied bool, c
 	}
 	n.IsAtLink = refuser != nil && refuser.Kind().IsLink()
 	if client != nil && client.Kind().IsClient() {
-		if n.IsForeign = client.Account() != m.Account; n.IsForeign {
+		n.IsForeign = client.Account() != m.Account
+		if n.IsForeign {
 			n.hideOrigin()
 			return
 		}

@@ -81,7 +81,8 @@ func (m *sample) Desc() *prometheus.Desc { return m.desc }
 
 // Write implements prometheus.Metric.
 func (m *sample) Write(out *dto.Metric) error {
-	if out.Label = m.labels; m.kind == prometheus.CounterValue {
+	out.Label = m.labels
+	if m.kind == prometheus.CounterValue {
 		out.Counter = &dto.Counter{Value: &m.value}
 	} else {
 		out.Gauge = &dto.Gauge{Value: &m.value}

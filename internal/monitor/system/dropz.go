@@ -31,7 +31,8 @@ func (s *System) newDropzHandler() handler {
 			var z *monitor.Dropz
 			var err error
 			search := func() {
-				if z, err = s.monitor.Dropz(o); err != nil {
+				z, err = s.monitor.Dropz(o)
+				if err != nil {
 					err = malformedRequestError{err}
 				}
 			}

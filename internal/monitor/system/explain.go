@@ -107,7 +107,8 @@ func (s *System) explainWithin(q explain.Question, maxWait time.Duration) (*expl
 	servers := &otherServers{system: s}
 	defer servers.close()
 	interest := &brokerInterest{system: s, preview: core.Preview{From: core.KindClient, Size: clampSize(q.Size)}}
-	if now := time.Now(); maxWait > 0 { // the streams are asked first, and must leave time for the servers
+	now := time.Now()
+	if maxWait > 0 { // the streams are asked first, and must leave time for the servers
 		interest.deadline, servers.deadline = now.Add(min(maxWait/2, allProbesTimeout)), now.Add(maxWait)
 	}
 	model := s.newModel(interest)

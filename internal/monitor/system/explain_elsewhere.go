@@ -159,7 +159,8 @@ func (s *System) findSubscribersOutside(own *core.Account, subj string) (found [
 		if acc == own || acc.IsSystem() || !acc.HasInterest([]byte(subj)) {
 			continue
 		}
-		if numAccounts++; numAccounts > maxOtherAccounts {
+		numAccounts++
+		if numAccounts > maxOtherAccounts {
 			break
 		}
 		targets, _ := (&core.Preview{From: core.KindClient, Account: acc, Subject: subj}).Targets()

@@ -42,7 +42,8 @@ func (b *brokerInterest) Deliver(m explain.Message) (d explain.Delivery) {
 	}
 	v.Account, v.Subject, v.Imported, v.QueuesOnly = acc, m.Subject, m.Imported, v.QueuesOnly && !m.Mapped
 	targets, permitted := v.Targets()
-	if d.IsReserved = !permitted; d.IsReserved {
+	d.IsReserved = !permitted
+	if d.IsReserved {
 		return d
 	}
 	if strings.HasPrefix(m.Subject, "$JS.API.") && acc.IsSystemAPI([]byte(m.Subject)) {
@@ -79,7 +80,8 @@ func listOtherQueues(v core.Preview) (names []string) {
 	v.QueuesOnly = false
 	targets, _ := v.Targets() // the caller has seen that it is permitted
 	for _, t := range targets {
-		if names = append(names, t.Queues...); t.Sub != nil {
+		names = append(names, t.Queues...)
+		if t.Sub != nil {
 			names = append(names, t.Sub.Queue())
 		}
 	}
@@ -110,7 +112,8 @@ func describeClient(t *core.Target) explain.Receiver {
 		r.Who, r.MQTT = fmt.Sprintf("MQTT client %.256q", c.Name()), &explain.MQTTReceiver{ClientID: c.Name()}
 		r.MQTT.Filter, r.MQTT.QoS = peer.DescribeSubscription(t.Sub)
 		if !t.Sub.IsImported() { // an import may change the subject
-			if r.Refused = explain.MQTTNonDeliveryReason(t.Sub.Subject(), t.Subject); r.Refused != "" {
+			r.Refused = explain.MQTTNonDeliveryReason(t.Sub.Subject(), t.Subject)
+			if r.Refused != "" {
 				r.Rule = explain.ByInterest
 			}
 		}
@@ -227,7 +230,8 @@ func (b *brokerInterest) describeLink(v *core.Preview, t *core.Target) explain.L
 		i := slices.IndexFunc(subs, func(s core.GatewaySubscription) bool {
 			return s.Cluster == peer.DialedCluster() && (s.Queue == "" || slices.Contains(t.Queues, s.Queue))
 		})
-		if l.HasInterest = l.HasInterest && i >= 0; l.HasInterest {
+		l.HasInterest = l.HasInterest && i >= 0
+		if l.HasInterest {
 			l.Receiver.Subject, l.Receiver.Queue = subs[i].Subject, subs[i].Queue
 		}
 	}

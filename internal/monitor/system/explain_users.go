@@ -76,7 +76,8 @@ func (b *brokerInterest) ConnectedUser(account, name string) *explain.ConnectedU
 	})
 	var left time.Time
 	if newest == nil {
-		if newest, left = b.system.departedUsers.find(matches); newest == nil {
+		newest, left = b.system.departedUsers.find(matches)
+		if newest == nil {
 			return nil
 		}
 	}

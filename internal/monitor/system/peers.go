@@ -151,7 +151,8 @@ func (s *System) WatchServers() error {
 		return err
 	}
 	s.trackSubscription(s.account, sub)
-	if sub, err = s.watches.SubscribeToReports(s.account); err != nil {
+	sub, err = s.watches.SubscribeToReports(s.account)
+	if err != nil {
 		return err
 	}
 	s.trackSubscription(s.account, sub)

@@ -255,7 +255,8 @@ func TestNoReplySubjectNoResponse(t *testing.T) {
 			left = append(left, s.Subject())
 		}
 	}
-	if slices.Sort(left); left != nil {
+	slices.Sort(left)
+	if left != nil {
 		t.Errorf("left: %v", left)
 	}
 }

@@ -102,7 +102,8 @@ func (s *System) statsz() *Statsz {
 	if st.SlowConsumers > 0 {
 		st.SlowConsumerStats = &v.SlowConsumerStats
 	}
-	if st.StaleConnections = v.StaleConnections; st.StaleConnections > 0 {
+	st.StaleConnections = v.StaleConnections
+	if st.StaleConnections > 0 {
 		st.StaleConnStats = &v.StaleConnStats
 	}
 	if js := v.JetStream; js.Config != nil {

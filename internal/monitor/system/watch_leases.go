@@ -50,7 +50,8 @@ func (s *System) applyWatchRequest(p *core.Publisher, r *watchRequest) (*watch.S
 		return nil, &watchError{http.StatusConflict, "a watch with this id is stopping, or running for another user or with other settings"}
 	case r.Stop:
 		l.watch.Stop()
-		if l.stopping = true; l.watch.Stats().Pending == 0 {
+		l.stopping = true
+		if l.watch.Stats().Pending == 0 {
 			return s.endLease(p, l, watch.EndStopped), nil
 		}
 	}
@@ -79,7 +80,8 @@ func (s *System) listOutagesForWatch(account string) (texts []string) {
 			texts = append(texts, o.Text)
 		}
 	}
-	if kept := maxWatchOutages - 1; len(texts) > maxWatchOutages {
+	kept := maxWatchOutages - 1
+	if len(texts) > maxWatchOutages {
 		texts = append(texts[:kept], fmt.Sprintf("has %d more links that are down", len(texts)-kept))
 	}
 	return texts
@@ -115,7 +117,8 @@ func (s *System) endLease(p *core.Publisher, l *watchLease, reason string) *watc
 	l.watch.End()
 	delete(s.leases.byID, l.request.ID)
 	status := s.leaseStatus(l)
-	if status.Ended = reason; l.stopping {
+	status.Ended = reason
+	if l.stopping {
 		status.Ended = watch.EndStopped
 	}
 	s.broker.Log().Noticef("Watch %s ended for %v: %s; %d reported, %d left out, %d discarded by its filter, %d pending",

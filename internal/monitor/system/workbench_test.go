@@ -60,7 +60,8 @@ type bench struct {
 // Reload implements system.Server. It counts the call, and then panics or returns an error if the test has asked for
 // that.
 func (b *bench) Reload() error {
-	if b.reloads++; b.reloadPanics.Load() {
+	b.reloads++
+	if b.reloadPanics.Load() {
 		panic("planted")
 	}
 	return b.reloadErr

@@ -56,16 +56,20 @@ type subjectRule struct{ subject, queue string }
 func NewPermissions(r Rules) (*Permissions, error) {
 	p := &Permissions{rules: r}
 	var err error
-	if p.publishAllow, err = newPatternSet(r.PublishAllow); err != nil {
+	p.publishAllow, err = newPatternSet(r.PublishAllow)
+	if err != nil {
 		return nil, err
 	}
-	if p.publishDeny, err = newPatternSet(r.PublishDeny); err != nil {
+	p.publishDeny, err = newPatternSet(r.PublishDeny)
+	if err != nil {
 		return nil, err
 	}
-	if p.subAllow, err = parseSubjectRules(r.SubscribeAllow); err != nil {
+	p.subAllow, err = parseSubjectRules(r.SubscribeAllow)
+	if err != nil {
 		return nil, err
 	}
-	if p.subDeny, err = parseSubjectRules(r.SubscribeDeny); err != nil {
+	p.subDeny, err = parseSubjectRules(r.SubscribeDeny)
+	if err != nil {
 		return nil, err
 	}
 	p.subDeny = append(p.subDeny, denyCarriers(p.subDeny)...)
@@ -77,7 +81,8 @@ func NewPermissions(r Rules) (*Permissions, error) {
 			p.queueDeny = append(p.queueDeny, d)
 		}
 	}
-	if p.deliverDeny, err = newPatternSet(plain); err != nil {
+	p.deliverDeny, err = newPatternSet(plain)
+	if err != nil {
 		return nil, err
 	}
 	if r.Responses != nil {

@@ -46,7 +46,8 @@ func NameOf(buf, name, value []byte) Name {
 	for n.Is(Wrapper) {
 		inner, rest, _ := bytes.Cut(trim(value), []byte("."))
 		inner, _ = base64url.AppendDecode(buf[:0], bytes.TrimRight(inner, "=")) // after an error, inner is what was valid
-		if n = trim(inner); n.Is(Wrapper) {                                     // rare, so values are decoded only here
+		n = trim(inner)
+		if n.Is(Wrapper) { // rare, so values are decoded only here
 			value, _ = base64url.AppendDecode(nil, bytes.TrimRight(rest, "="))
 		}
 	}

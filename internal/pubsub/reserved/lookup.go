@@ -133,7 +133,8 @@ func Carried(s []byte) (carried []byte, e *Entry) {
 	if len(s) == 0 || s[0] != '$' {
 		return nil, nil
 	}
-	if e = Lookup(s, false); !e.Carries {
+	e = Lookup(s, false)
+	if !e.Carries {
 		return nil, nil
 	}
 	for range strings.Count(e.Pattern, ".") {

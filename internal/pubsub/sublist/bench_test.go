@@ -122,7 +122,8 @@ func BenchmarkMatchRandom(b *testing.B) {
 				if r.IsEmpty() {
 					b.Fatal("no match")
 				}
-				if i++; i == len(subjects) {
+				i++
+				if i == len(subjects) {
 					i = 0
 				}
 			}
@@ -143,7 +144,8 @@ func BenchmarkMatchRandomTrie(b *testing.B) {
 		if len(t.match(subjects[i])) != 1 {
 			b.Fatal("no match")
 		}
-		if i++; i == len(subjects) {
+		i++
+		if i == len(subjects) {
 			i = 0
 		}
 	}
@@ -162,7 +164,8 @@ func BenchmarkMatchHot(b *testing.B) {
 			i := 0
 			for b.Loop() {
 				cache.Match(s, subjects[i])
-				if i++; i == n {
+				i++
+				if i == n {
 					i = 0
 				}
 			}

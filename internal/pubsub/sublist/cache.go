@@ -104,7 +104,8 @@ func (c *Cache[T]) LastSubjectHasTag(tag uint64) bool { return c.last != nil && 
 // given time in nanoseconds. It does nothing unless subj is the subject of the last Match, and is cached.
 func (c *Cache[T]) MuteLastSubject(subj []byte, hasHeader bool, until int64) {
 	if m := c.last; m != nil && string(m.subject) == string(subj) {
-		if m.mutedUntil = until &^ 1; hasHeader {
+		m.mutedUntil = until &^ 1
+		if hasHeader {
 			m.mutedUntil++
 		}
 	}
@@ -169,7 +170,8 @@ func (c *Cache[T]) handleMiss(set []slot[T], hash, version uint64, subj []byte, 
 			c.last = nil
 			return r
 		}
-		if c.evictions++; c.evictions >= len(c.slots) {
+		c.evictions++
+		if c.evictions >= len(c.slots) {
 			c.adaptToMissRate(r)
 			set = c.slotsFor(hash)
 		}
@@ -235,7 +237,8 @@ func (c *Cache[T]) match(subj []byte) *Result[T] {
 // in batches. The first batches are small, so that the statistics of a server with little traffic are exact.
 func (c *Cache[T]) countMatch(hit uint64) {
 	c.pendingStats.hits += hit
-	if c.pendingStats.matches++; c.pendingStats.matches >= c.flushStatsAt {
+	c.pendingStats.matches++
+	if c.pendingStats.matches >= c.flushStatsAt {
 		c.flushStats()
 	}
 }
@@ -244,7 +247,8 @@ func (c *Cache[T]) countMatch(hit uint64) {
 // Match.
 func (c *Cache[T]) CountRepeatedMatches(n uint64) {
 	c.pendingStats.hits += n
-	if c.pendingStats.matches += n; c.pendingStats.matches >= c.flushStatsAt {
+	c.pendingStats.matches += n
+	if c.pendingStats.matches >= c.flushStatsAt {
 		c.flushStats()
 	}
 }

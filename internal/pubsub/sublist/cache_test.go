@@ -111,7 +111,8 @@ func TestCacheRecoversFromUniqueSubjects(t *testing.T) {
 		searches := 0
 		for _, subj := range unique[:maxMissesInARow] {
 			before := c.lookups
-			if c.Match(s, subj); c.lookups != before {
+			c.Match(s, subj)
+			if c.lookups != before {
 				searches++
 			}
 		}

@@ -136,15 +136,19 @@ func (w workload) run(t *testing.T, r subjectGenerator) {
 			if got, want := s.Remove(k.Subject, k.Queue, v), m.remove(k, v); got != want {
 				t.Fatalf("Remove(%q) = %v, want %v", k, got, want)
 			}
-		} else if m.insert(k, v); s.Insert(k.Subject, k.Queue, v) != nil {
-			t.Fatalf("Insert(%q) refused", k)
+		} else {
+			m.insert(k, v)
+			if s.Insert(k.Subject, k.Queue, v) != nil {
+				t.Fatalf("Insert(%q) refused", k)
+			}
 		}
 		for _, subj := range []string{
 			r.subject([]string{"a", "b", "c", "dd", "*", ">", ""}, w.depth),
 			r.subject([]string{"a", "b"}, w.depth),
 		} {
 			result := checkMatchAgainstModel(t, s, &cache, m, subj)
-			if said := formatResult(t, result); kept[result] == "" {
+			said := formatResult(t, result)
+			if kept[result] == "" {
 				kept[result] = said
 			}
 		}

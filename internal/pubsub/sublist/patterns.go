@@ -94,7 +94,8 @@ func (p *patternIndex[T]) find(pattern string) *leaf[T] {
 	}
 	for {
 		token, next, more := strings.Cut(rest, ".")
-		switch rest = next; {
+		rest = next
+		switch {
 		case token == ">" && !more:
 			return n.fullWildcard
 		case token == "*" && !more:
@@ -280,7 +281,8 @@ func (b *branches[T]) addChild(token string) *child[T] {
 // removed.
 func (b *branches[T]) removeChild(token string) {
 	if b.byName != nil {
-		if delete(b.byName, token); len(b.byName) == 0 {
+		delete(b.byName, token)
+		if len(b.byName) == 0 {
 			b.byName = nil
 		}
 		return

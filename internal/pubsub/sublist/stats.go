@@ -93,13 +93,15 @@ func (s *Sublist[T]) snapshot(limit int) []entry[T] {
 	defer s.mu.RUnlock()
 	all := make([]entry[T], 0, min(s.count, limit))
 	for subj, l := range s.literals {
-		if all = l.snapshot(subj, all); len(all) == cap(all) {
+		all = l.snapshot(subj, all)
+		if len(all) == cap(all) {
 			return all
 		}
 	}
 	all = s.patterns.root.snapshot("", all)
 	for prefix, tree := range s.patterns.byPrefix {
-		if all = tree.snapshot(prefix+".", all); len(all) == cap(all) {
+		all = tree.snapshot(prefix+".", all)
+		if len(all) == cap(all) {
 			break
 		}
 	}
@@ -125,7 +127,8 @@ func (n *node[T]) snapshot(path string, all []entry[T]) []entry[T] {
 		all = n.children.list[i].snapshot(path, all)
 	}
 	for _, c := range n.children.byName {
-		if all = c.snapshot(path, all); len(all) == cap(all) {
+		all = c.snapshot(path, all)
+		if len(all) == cap(all) {
 			break
 		}
 	}

@@ -97,7 +97,8 @@ func (s *Sublist[T]) Remove(subj, queue string, v T) bool {
 		removed = s.patterns.remove(subj, queue, v)
 	} else if l := s.literals[subj]; l != nil {
 		var last bool
-		if removed, last = l.remove(queue, v); last {
+		removed, last = l.remove(queue, v)
+		if last {
 			delete(s.literals, subj)
 			s.shrinkLocked()
 		}

@@ -52,7 +52,8 @@ func (t *cachedTrie) match(subj []byte) []*subscription {
 	result = t.root.match(bytes.Split(subj, []byte(".")), nil)
 	if len(t.results) > maxTrieCachedResults {
 		for subj := range t.results {
-			if delete(t.results, subj); len(t.results) < maxTrieCachedResults*3/4 {
+			delete(t.results, subj)
+			if len(t.results) < maxTrieCachedResults*3/4 {
 				break
 			}
 		}

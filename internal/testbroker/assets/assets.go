@@ -255,8 +255,10 @@ func (o object) popString(key string, to *string) error {
 // decodeConfig decodes an entry's configuration into v, and also returns it as JSON. The configuration is the value of
 // the key "config", as in the API's info responses, or else the whole entry.
 func (o object) decodeConfig(v any) (config json.RawMessage, err error) {
-	if config = o["config"]; config == nil {
-		if config, err = json.Marshal(o); err != nil {
+	config = o["config"]
+	if config == nil {
+		config, err = json.Marshal(o)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -43,15 +43,18 @@ func TestOpaqueTraceWithoutReports(t *testing.T) {
 		b, start := tracetest.NewEntry(t), time.Now()
 		b.Client.Receive("far", "", tracetest.TracedToOut, "")
 		k := b.TakeMarks().Domain
-		if <-b.Published; time.Since(start) != time.Second {
+		<-b.Published
+		if time.Since(start) != time.Second {
 			t.Errorf("published after %v", time.Since(start))
 		}
-		if b.Report(k, report.Report{Hop: "1"}); len(b.Published) > 0 {
+		b.Report(k, report.Report{Hop: "1"})
+		if len(b.Published) > 0 {
 			t.Error("a late report caused a second trace message")
 		}
 		b.Reports.Domains.MaxBytes = 0
 		b.Client.Receive("far", "", tracetest.TracedToOut, "")
-		if k = b.TakeMarks().Domain; k.View != trace.ViewOpaque || k.Inbox != "" || len(b.Published) != 1 {
+		k = b.TakeMarks().Domain
+		if k.View != trace.ViewOpaque || k.Inbox != "" || len(b.Published) != 1 {
 			t.Errorf("with a full table: mark %+v, %d trace messages", k, len(b.Published))
 		}
 	})
@@ -66,11 +69,13 @@ func TestForgedDomainMarks(t *testing.T) {
 	for c, opaque := range map[*coretest.Conn]bool{leaf: true, b.Route: false} {
 		var m trace.Message
 		c.Receive("near", "", tracetest.TracedToOut, "", full)
-		if b.TakePublished(&m); m.IsOpaque() != opaque {
+		b.TakePublished(&m)
+		if m.IsOpaque() != opaque {
 			t.Errorf("from a %v: %+v", c.Kind(), m.Server)
 		}
 	}
-	if b.Route.Receive("near", "", tracetest.TracedToOut, ""); len(b.Published) > 0 {
+	b.Route.Receive("near", "", tracetest.TracedToOut, "")
+	if len(b.Published) > 0 {
 		t.Error("a message from inside without a mark was traced")
 	}
 	if err := b.Route.AddInterest(b.Client.Account(), []byte("far"), full, nil, []byte("q"), 1); err != nil {

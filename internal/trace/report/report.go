@@ -61,7 +61,8 @@ func (r *Report) Encode(limit int) ([]byte, error) {
 	for ; err == nil && len(line) >= limit && len(cut.Exits) > 0; line, err = json.Marshal(&cut) {
 		cut.Exits = cut.Exits[:len(cut.Exits)*3/4]
 	}
-	if line = append(line, '\n'); len(line)+len(r.TraceMessage) <= limit {
+	line = append(line, '\n')
+	if len(line)+len(r.TraceMessage) <= limit {
 		line = append(line, r.TraceMessage...)
 	}
 	return line, err

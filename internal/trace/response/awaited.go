@@ -51,7 +51,8 @@ func (tr *Tracer) reserveLocked(who mark.Follower, acc *core.Account, n int) boo
 func (tr *Tracer) releaseLocked(who mark.Follower, acc *core.Account, n int) {
 	q := &tr.quotas[who]
 	q.used -= n
-	if q.byAccount[acc] -= n; q.byAccount[acc] == 0 {
+	q.byAccount[acc] -= n
+	if q.byAccount[acc] == 0 {
 		delete(q.byAccount, acc)
 	}
 }
@@ -275,7 +276,8 @@ func (e *awaitedReply) leaveTableLocked() {
 }
 
 func deleteAwaited[K comparable](lists map[K][]*awaitedReply, key K, e *awaitedReply) {
-	if lists[key] = slices.DeleteFunc(lists[key], func(other *awaitedReply) bool { return other == e }); len(lists[key]) == 0 {
+	lists[key] = slices.DeleteFunc(lists[key], func(other *awaitedReply) bool { return other == e })
+	if len(lists[key]) == 0 {
 		delete(lists, key)
 	}
 }

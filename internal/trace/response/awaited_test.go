@@ -93,7 +93,8 @@ func TestFollowedRequestsThroughImportAreBounded(t *testing.T) {
 		reply := takeReply(service)
 		service.Receive(reply, "", "", "")
 		var m trace.Message
-		if b.TakePublished(&m); !m.Response.Received {
+		b.TakePublished(&m)
+		if !m.Response.Received {
 			t.Errorf("%+v", m.Response)
 		}
 		time.Sleep(response.TraceReturnTime + time.Second)
@@ -130,11 +131,13 @@ func TestSilentHandlerRevealsNoOtherMessage(t *testing.T) {
 		service.Receive(takeReply(service), "", "", "for another")
 		p := b.Broker.NewPublisher(core.KindSystem)
 		p.PublishInternal(acc, []byte("in.1"), nil, []byte("NATS/1.0\r\nNats-Stream: S\r\n\r\n"), []byte("republished"))
-		if p.EndBatch(); len(b.Published) > 0 {
+		p.EndBatch()
+		if len(b.Published) > 0 {
 			t.Fatalf("traced: %s", <-b.Published)
 		}
 		p.PublishInternal(acc, []byte("in.1"), nil, nil, []byte("ack"))
-		if p.EndBatch(); len(b.Published) != 1 {
+		p.EndBatch()
+		if len(b.Published) != 1 {
 			t.Error("the handler's response is not traced")
 		}
 	})
@@ -158,7 +161,8 @@ func TestRequesterFollowsFirstResponseInTime(t *testing.T) {
 		b.ExpectNothingAwaited()
 		service.Receive("in.2", "", "", "c")
 		var m trace.Message
-		if b.TakePublished(&m); !m.Response.Received || len(b.Published) > 0 {
+		b.TakePublished(&m)
+		if !m.Response.Received || len(b.Published) > 0 {
 			t.Errorf("%+v, and %d more trace messages", m.Response, len(b.Published))
 		}
 		if got, want := b.Client.TakeOutput(), "MSG in.1 1 1\r\na\r\nMSG in.1 1 1\r\nb\r\nMSG in.2 1 1\r\nc\r\n"; got != want {

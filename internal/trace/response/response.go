@@ -95,7 +95,8 @@ func (tr *Tracer) RecordResponse(p *core.Publisher, m *core.Msg) (started bool) 
 			e = tr.takeAwaited(m.Account, m.Subject, mark.ForWatch, func(*awaitedReply) bool { return true })
 		case t.Inbox == tr.reports.Inbox && t.requester == 0:
 			// The responder's server has named an earlier request with this reply subject, which somebody else has answered.
-			if e = tr.takeAwaited(m.Account, m.Subject, mark.ForWatch, func(e *awaitedReply) bool { return e.onArrival != nil }); e != nil {
+			e = tr.takeAwaited(m.Account, m.Subject, mark.ForWatch, func(e *awaitedReply) bool { return e.onArrival != nil })
+			if e != nil {
 				t.recorder.Free()
 				t = nil
 			}

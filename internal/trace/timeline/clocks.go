@@ -88,7 +88,8 @@ func SinceArrival(n *link.Node, e *trace.Event) time.Duration {
 func (c *Clocks) recordResponseArrival(n *link.Node) {
 	delivered := c.Arrivals[n.Request]
 	a := Arrival{At: delivered.At + SinceArrival(n.Request, n.Message.Ingress()), TimeKnown: delivered.TimeKnown && !n.Missing}
-	if a.SentAt = a.At; n.Message.Response != nil {
+	a.SentAt = a.At
+	if n.Message.Response != nil {
 		a.SentAt = min(max(a.At-n.Message.Response.ServiceTime, delivered.At), a.At)
 	}
 	c.Arrivals[n] = a

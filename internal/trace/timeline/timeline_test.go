@@ -228,7 +228,8 @@ func TestAxis(t *testing.T) {
 		}
 		before = a.Position(at)
 	}
-	if a = NewAxis(9 * ms); len(a.Sections) != 1 || len(a.Ticks) != maxTicks {
+	a = NewAxis(9 * ms)
+	if len(a.Sections) != 1 || len(a.Ticks) != maxTicks {
 		t.Errorf("one time gives %+v", a)
 	}
 }

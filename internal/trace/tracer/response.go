@@ -97,7 +97,8 @@ func (t *Tracer) subscribeToReply(timeout time.Duration) error {
 		return nil
 	}
 	_, err := t.nc.ChanSubscribe(t.request.Reply, t.traces)
-	if err = cmp.Or(err, t.nc.FlushTimeout(timeout)); err == nil {
+	err = cmp.Or(err, t.nc.FlushTimeout(timeout))
+	if err == nil {
 		err = t.nc.LastError()
 	}
 	switch {
@@ -181,14 +182,16 @@ func (s *Message) judgeResponse(dropped *watch.Response, timeout time.Duration) 
 		r.Outcome, r.Reason = watch.NoResponders, findDropReason(outcome.Judge(root))
 	default:
 		r.Outcome, r.Timeout = watch.Unanswered, timeout
-		if r.Responder, r.ServiceTime = s.findResponder(); r.ServiceTime > 0 {
+		r.Responder, r.ServiceTime = s.findResponder()
+		if r.ServiceTime > 0 {
 			r.Detail = watch.DetailUnderWay
 		} else {
 			got := findReceivers(root)
 			r.Responder = got.nameFirst()
 		}
 	}
-	if r.Text = r.Describe(); r.Outcome == watch.Unanswered || (r.Outcome == watch.Delivered && r.Responder == "") {
+	r.Text = r.Describe()
+	if r.Outcome == watch.Unanswered || (r.Outcome == watch.Delivered && r.Responder == "") {
 		r.Unseen = describeUnseen(root)
 	}
 	if r.Outcome == watch.Unanswered && timeout > watch.MaxTracedResponseTimeout {

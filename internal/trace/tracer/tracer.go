@@ -224,7 +224,8 @@ func (t *Tracer) TraceRepeatedly(count int, interval, timeout time.Duration) ([]
 func (t *Tracer) FollowStreamEvents(d, pingTimeout time.Duration, done func() bool) error {
 	err := t.receiveUntil(context.Background(), d, done)
 	if err == nil {
-		if err = t.nc.FlushTimeout(pingTimeout); err != nil {
+		err = t.nc.FlushTimeout(pingTimeout)
+		if err != nil {
 			err = fmt.Errorf("the connection to the server was lost: %w", err)
 		}
 	}

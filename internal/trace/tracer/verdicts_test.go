@@ -111,7 +111,8 @@ func describeWithAllTools(t *testing.T, s *Message) string {
 	add("page", found[1]+":", html.UnescapeString(regexp.MustCompile(`<[^>]*>`).ReplaceAllString(found[2], "")))
 
 	a := &explain.Answer{Verdict: explain.Unknown}
-	if a.AgreeWith(root); a.Because == nil {
+	a.AgreeWith(root)
+	if a.Because == nil {
 		add("explain", a.Verdict)
 	} else {
 		add("explain", a.Verdict, "("+a.Rule+"):", a.Because.Text, "|", a.Remedy)

@@ -115,7 +115,8 @@ func (r *Result) Tree() (*link.Node, []*trace.Message) {
 		if err != nil {
 			continue // the tree shows the server as missing
 		}
-		if messages = append(messages, m); i == 0 && m.Response == nil {
+		messages = append(messages, m)
+		if i == 0 && m.Response == nil {
 			c.AddRoot(m)
 		} else {
 			c.Add(m)

@@ -36,9 +36,11 @@ func FindAccounts(nc *nats.Conn, pattern string, timeout time.Duration) (account
 		return nil, ""
 	}
 	names, has := findSubscribedAccounts(nc, pattern, timeout), "a subscriber, stream or import for the subject"
-	if delete(names, system); len(names) != 1 {
+	delete(names, system)
+	if len(names) != 1 {
 		active := findActiveAccounts(nc, timeout)
-		if delete(active, system); len(active) == 1 || len(names) == 0 {
+		delete(active, system)
+		if len(active) == 1 || len(names) == 0 {
 			names, has = active, "clients"
 		}
 	}

@@ -112,7 +112,8 @@ func Connect(request watch.Request, opts Options) (*Lease, error) {
 	if err != nil {
 		return nil, err
 	}
-	if l.results, err = l.nc.SubscribeSync(watch.ResultPrefix + request.ID); err == nil {
+	l.results, err = l.nc.SubscribeSync(watch.ResultPrefix + request.ID)
+	if err == nil {
 		err = l.results.SetPendingLimits(maxPendingResults, maxPendingResultBytes)
 	}
 	if err != nil {

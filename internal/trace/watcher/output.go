@@ -102,7 +102,8 @@ func (o *Output) add(data []byte) error {
 	if r.Size == 0 && root != nil { // the result of an older server
 		r.Size = root.Message.Request.Size
 	}
-	if r.Response.AddCause(root); o.strays != nil {
+	r.Response.AddCause(root)
+	if o.strays != nil {
 		o.strays.addStray(r)
 		o.summary.addAbsence(r, o.strays)
 	}
@@ -159,7 +160,8 @@ func (o *Output) print(r *watch.Result, root *link.Node, path string) error {
 // the lines instead would hold each one back for as long as a request may wait for its response.
 func (o *Output) formatTime(t time.Time) string {
 	text := t.Local().Format("15:04:05.000")
-	if t = t.Truncate(time.Millisecond); !t.Before(o.latest) {
+	t = t.Truncate(time.Millisecond)
+	if !t.Before(o.latest) {
 		o.latest = t
 		return text + " "
 	}

@@ -193,7 +193,8 @@ func (l *Lease) describeCaveats() (lines []string) {
 			stale = append(stale, serverLabel(s.name))
 		}
 	}
-	if slices.Sort(stale); len(stale) > 0 {
+	slices.Sort(stale)
+	if len(stale) > 0 {
 		lines = append(lines, "These counts may be too low: no final counts arrived from "+strings.Join(slices.Compact(stale), ", "))
 	}
 	return append(lines, l.gaps.describe()...)

@@ -111,7 +111,8 @@ func describeStray(x *drops.Item) string {
 	}
 	text := fmt.Sprintf("; a message on the reply subject was dropped in account %s at %s (%s)", wording.Text(x.Account), formatName(x.Server), wording.Text(x.Reason))
 	if from := x.From; from != nil {
-		if text += ", from " + wording.Text(strings.ToLower(from.Kind)); from.Name != "" {
+		text += ", from " + wording.Text(strings.ToLower(from.Kind))
+		if from.Name != "" {
 			text += " " + formatName(from.Name)
 		}
 		if from.User != "" {

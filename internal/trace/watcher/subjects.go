@@ -58,7 +58,8 @@ func (all subjectSummaries) add(r *watch.Result) {
 		all[subject] = s
 	}
 	s.count++
-	if s.bytes += uint64(max(r.Size, 0)); r.Failed {
+	s.bytes += uint64(max(r.Size, 0))
+	if r.Failed {
 		s.failed++
 	}
 	if r.HasDuration() {

@@ -60,7 +60,8 @@ func (s *summary) addTimeline(r *watch.Result, m *timeline.Message) {
 
 // add counts a result whose JSON has the given size.
 func (s *summary) add(path string, r *watch.Result, size int) {
-	if s.count++; s.count == 1 {
+	s.count++
+	if s.count == 1 {
 		s.delivered, s.failed = make(map[string]*pathSummary), make(map[string]*pathSummary)
 	}
 	if s.subjects != nil {

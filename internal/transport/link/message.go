@@ -58,7 +58,8 @@ func Receive(c *core.Conn, acc *core.Account, p *protocol.Parser, r Receiver) er
 		if acc != nil {
 			pub.CountReceived(acc, m.Size())
 		}
-		if process, err = r.Admit(m, p); process {
+		process, err = r.Admit(m, p)
+		if process {
 			pub.Publish(m)
 			pub.StartBurst(m, p.Lead())
 		} else if acc == nil {

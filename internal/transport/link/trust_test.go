@@ -29,7 +29,8 @@ func certificate(t *testing.T, seed byte, issuer *x509.Certificate, from, until 
 	if err != nil {
 		t.Fatal(err)
 	}
-	if c, err = x509.ParseCertificate(der); err != nil {
+	c, err = x509.ParseCertificate(der)
+	if err != nil {
 		t.Fatal(err)
 	}
 	return c

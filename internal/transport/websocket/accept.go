@@ -90,7 +90,8 @@ func (r *AcceptOptions) Accept(nc net.Conn) (*Conn, error) {
 	if err := r.switchProtocols(nc, req, a); err != nil {
 		return nil, err
 	}
-	if a.readAhead, err = src.Peek(src.Buffered()); err != nil {
+	a.readAhead, err = src.Peek(src.Buffered())
+	if err != nil {
 		return nil, err
 	}
 	c := newConn(nc, a)

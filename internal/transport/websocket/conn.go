@@ -105,7 +105,8 @@ func (c *Conn) Write(p []byte) (n int, err error) {
 	p = p[n:]
 	for len(p) > 0 && err == nil {
 		part := p[:min(len(p), maxFramePayload)]
-		if err = c.writeLocked(ws.OpBinary, part); err == nil {
+		err = c.writeLocked(ws.OpBinary, part)
+		if err == nil {
 			n += len(part)
 			p = p[len(part):]
 		}

@@ -57,10 +57,12 @@ func Dial(nc net.Conn, to *url.URL, w DialOptions) (*Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	if a.deflate, err = deflateAccepted(hs.Extensions); err != nil {
+	a.deflate, err = deflateAccepted(hs.Extensions)
+	if err != nil {
 		return nil, err
 	}
-	if a.readAhead, err = bufferedBytes(early); err != nil {
+	a.readAhead, err = bufferedBytes(early)
+	if err != nil {
 		return nil, err
 	}
 	return newConn(nc, a), nc.SetDeadline(time.Time{})

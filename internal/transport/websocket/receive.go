@@ -57,7 +57,8 @@ func (r *receiver) read(p []byte) (int, error) {
 			}
 		}
 		n, err := r.readMessage(p)
-		if r.size += int64(n); r.size > r.maxMessage {
+		r.size += int64(n)
+		if r.size > r.maxMessage {
 			return 0, errTooBig
 		}
 		if r.skipPayload {
@@ -150,7 +151,8 @@ func (r *receiver) nextFrame() error {
 func (r *receiver) checkHeader(h *ws.Header) error {
 	var err error
 	if r.deflate {
-		if *h, err = r.compression.UnsetBits(*h); err != nil {
+		*h, err = r.compression.UnsetBits(*h)
+		if err != nil {
 			return newViolation(ws.StatusProtocolError, err.Error())
 		}
 	}

@@ -55,7 +55,8 @@ func Place(boxes []Box, links []Link, s Options) *Drawing {
 		return d
 	}
 	for columns := max(1, s.Width/(s.BoxWidth+topToBottomColumnGap)); ; columns-- {
-		if d = layOut(boxes, links, s, true, columns); d.Width <= s.Width || columns == 1 {
+		d = layOut(boxes, links, s, true, columns)
+		if d.Width <= s.Width || columns == 1 {
 			return d
 		}
 	}

@@ -91,7 +91,8 @@ func (h *viewBroadcaster) addListener() (*pollLoop, error) {
 func (h *viewBroadcaster) removeListener(l *pollLoop) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.listeners--; h.listeners > 0 {
+	h.listeners--
+	if h.listeners > 0 {
 		return
 	}
 	h.loop = nil
@@ -111,7 +112,8 @@ func (h *viewBroadcaster) removeListener(l *pollLoop) {
 
 // subscribe creates the MonitorPoller and subscribes to traces. The caller must call unsubscribe even if subscribe fails.
 func (l *pollLoop) subscribe(s System) (err error) {
-	if l.survey, err = s.StartSurvey(l.receive); err != nil {
+	l.survey, err = s.StartSurvey(l.receive)
+	if err != nil {
 		return err
 	}
 	l.closers = append(l.closers, l.survey.Close)

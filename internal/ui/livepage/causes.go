@@ -181,7 +181,8 @@ func (f *findings) addStuckConsumers(v *View) {
 		}
 		*f = append(*f, Finding{Title: fmt.Sprintf("%s > %s %s", c.stream.Name, c.Name, verdict), Detail: detail, Address: c.Address})
 	}
-	if numOthers = max(numOthers, len(stuck)) - shown; numOthers > 0 {
+	numOthers = max(numOthers, len(stuck)) - shown
+	if numOthers > 0 {
 		f.add(false, "streams", wording.CountIrregular(numOthers, "more consumer is", "more consumers are")+" stuck", "midge explain --all-streams lists all of an account")
 	}
 }

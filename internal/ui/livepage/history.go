@@ -111,7 +111,8 @@ func (h *history) addLocked(group string, figures map[string]float64) {
 func (h *history) expireLocked() {
 	for group, series := range h.groups {
 		for name, points := range series {
-			if series[name] = pointsAfter(points, h.now-float64(historySpan.Milliseconds())); len(series[name]) == 0 {
+			series[name] = pointsAfter(points, h.now-float64(historySpan.Milliseconds()))
+			if len(series[name]) == 0 {
 				delete(series, name)
 				h.numSeries--
 			}
@@ -133,7 +134,8 @@ func (h *history) pointsAfter(group string, t int64) map[string][]point {
 	defer h.mu.Unlock()
 	found := make(map[string][]point)
 	for name, points := range h.groups[group] {
-		if points = pointsAfter(points, float64(t)); len(points) > 0 {
+		points = pointsAfter(points, float64(t))
+		if len(points) > 0 {
 			found[name] = slices.Clip(points)
 		}
 	}

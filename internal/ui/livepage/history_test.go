@@ -66,10 +66,12 @@ func TestHistoryIsBounded(t *testing.T) {
 	for i := range maxSeries + 1 {
 		v.Drops = append(v.Drops, DropView{Reason: fmt.Sprint(i)})
 	}
-	if h.record(v, time.Time{}); len(h.pointsAfter("drops", 0)) != maxSeries {
+	h.record(v, time.Time{})
+	if len(h.pointsAfter("drops", 0)) != maxSeries {
 		t.Errorf("%d series are kept", h.numSeries)
 	}
-	if h.record(&View{Time: 1 + historySpan.Milliseconds()}, time.Time{}); h.numSeries != 0 {
+	h.record(&View{Time: 1 + historySpan.Milliseconds()}, time.Time{})
+	if h.numSeries != 0 {
 		t.Errorf("%d series have not expired", h.numSeries)
 	}
 }

@@ -129,7 +129,8 @@ func (h *viewBroadcaster) ask(ctx context.Context, q inquiry, accept func(*envel
 			if json.Unmarshal(body, &e) != nil || e.Server.ID == "" {
 				continue
 			}
-			if counts[e.Server.ID]++; counts[e.Server.ID] == len(q.requests) {
+			counts[e.Server.ID]++
+			if counts[e.Server.ID] == len(q.requests) {
 				delete(unfinished, e.Server.ID)
 			}
 			accept(&e)

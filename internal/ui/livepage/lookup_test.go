@@ -167,7 +167,8 @@ func TestLookupsWithOlderServers(t *testing.T) {
 			t.Errorf("the consumer is %+v, %v", c, err)
 		}
 		time.Sleep(lateResponseTime)
-		if synctest.Wait(); system.openSurveys != 0 {
+		synctest.Wait()
+		if system.openSurveys != 0 {
 			t.Errorf("%d surveys stay open", system.openSurveys)
 		}
 	})

@@ -228,7 +228,8 @@ func TestAllListenersShareOneView(t *testing.T) {
 	if w := other(); len(w.Servers) != 2 {
 		t.Errorf("the other page has servers %+v", w.Servers)
 	}
-	if s.mu.Lock(); s.openSurveys != 1 {
+	s.mu.Lock()
+	if s.openSurveys != 1 {
 		t.Errorf("%d surveys are open for two pages", s.openSurveys)
 	}
 	s.mu.Unlock()
@@ -255,7 +256,8 @@ func TestListenersAreLimited(t *testing.T) {
 	for _, l := range open {
 		h.removeListener(l)
 	}
-	if <-s.closed; h.loop != nil {
+	<-s.closed
+	if h.loop != nil {
 		t.Error("the loop is still there")
 	}
 	broken := errors.New("no system account")

@@ -67,7 +67,8 @@ func (f *findings) addProblems(v *View) {
 	for i := range v.Streams {
 		s := &v.Streams[i]
 		for _, p := range s.Problems {
-			if numByKind[p.kind]++; numByKind[p.kind] > maxFindingsPerNoteKind {
+			numByKind[p.kind]++
+			if numByKind[p.kind] > maxFindingsPerNoteKind {
 				continue
 			}
 			numOthers--

@@ -108,7 +108,8 @@ func (h *viewBroadcaster) findRecord(ctx context.Context, now *snapshot, key str
 		return nil, err
 	}
 	if kept := h.collected.Load(); kept != nil && !isWatched {
-		if found = kept.state.recentDrops.find(key); found != nil && !found.mayBeTruncated {
+		found = kept.state.recentDrops.find(key)
+		if found != nil && !found.mayBeTruncated {
 			return found, nil
 		}
 	}

@@ -65,7 +65,8 @@ func parseSearch(text string) (queries []drops.Query, commands []string, err err
 	}
 	add := func(q drops.Query, flag, value string, isLikely bool) {
 		if check := q; check.Normalize() == nil {
-			if queries = append(queries, q); isLikely {
+			queries = append(queries, q)
+			if isLikely {
 				commands = append(commands, "midge find "+flag+" "+shell.Quote(value))
 			}
 		}
@@ -103,7 +104,8 @@ func (f *foundRecords) add(x *record) {
 	if isKnown {
 		return
 	}
-	if f.list = slices.Insert(f.list, at, x); len(f.list) > f.limit {
+	f.list = slices.Insert(f.list, at, x)
+	if len(f.list) > f.limit {
 		f.list, f.hasMore = f.list[:f.limit], true
 	}
 }

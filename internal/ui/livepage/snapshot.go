@@ -74,7 +74,8 @@ func (now *snapshot) findStream(n consumerName) *StreamView {
 // locate returns n with the system that holds its stream, for a name that the server s has reported. That is the server's own
 // system if it has such a stream. Otherwise the server has only forwarded a message, and the system is left open.
 func (now *snapshot) locate(n consumerName, s *serverIdentity) consumerName {
-	if n.system = s.clusterOrServerName(); now.findStream(n) == nil {
+	n.system = s.clusterOrServerName()
+	if now.findStream(n) == nil {
 		n.system = ""
 	}
 	return n

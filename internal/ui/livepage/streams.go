@@ -102,7 +102,8 @@ func streamsOf(all []*server) []StreamView {
 		v.Account = tracepage.SanitizeText(k.account)
 		v.id = consumerName{account: of[0].accountID, stream: k.name, system: k.system}
 		n := consumerName{account: v.id.account, stream: k.name}
-		if v.Key = v.Account + "/" + v.Name; namesakes[key{k.account, k.name, ""}] > 1 {
+		v.Key = v.Account + "/" + v.Name
+		if namesakes[key{k.account, k.name, ""}] > 1 {
 			v.Key += "/" + tracepage.SanitizeText(k.system)
 			n.system = k.system
 		}

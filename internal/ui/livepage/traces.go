@@ -184,7 +184,8 @@ func (t *traceStore) addPart(p *tracePart) bool {
 func (t *traceStore) addMessage(m *tracedMessage) {
 	t.lastID++
 	m.id = t.lastID
-	if t.messages = append(t.messages, m); len(t.messages) > maxTracedMessages {
+	t.messages = append(t.messages, m)
+	if len(t.messages) > maxTracedMessages {
 		i := max(0, slices.IndexFunc(t.messages[:maxTracedMessages/2+1], func(m *tracedMessage) bool { return m.view == nil || !m.view.Lost }))
 		t.messages = slices.Delete(t.messages, i, i+1)
 	}
@@ -224,7 +225,8 @@ func (t *traceStore) matchPartsToMessages() {
 func (t *traceStore) evictOldest() {
 	space := maxTraceMemory
 	for i, m := range slices.Backward(t.messages) {
-		if space -= m.bytes; space < 0 {
+		space -= m.bytes
+		if space < 0 {
 			t.messages = slices.Delete(t.messages, 0, i+1)
 			return
 		}

@@ -41,7 +41,8 @@ func TestMessagesWithSameTraceparent(t *testing.T) {
 	for range 2 * maxTracedMessages {
 		all.receive("A", first("orders.new", "west"), "")
 	}
-	if all.view(); len(all.messages) != maxTracedMessages {
+	all.view()
+	if len(all.messages) != maxTracedMessages {
 		t.Errorf("%d messages are remembered", len(all.messages))
 	}
 }

@@ -26,7 +26,8 @@ func (w *waterfall) addResponderRow(i int) {
 	r, in := v.node.Message.Response, v.node.Message.Ingress()
 	took := wording.SpacedLatency(max(r.ServiceTime, 0))
 	s := waterfallRow{Visit: i, Depth: v.depth, Icon: "quiet", Label: "response after " + took, At: w.timeText(v, v.At)}
-	switch s.Bars = []bar{w.bar("responder", v.SentAt, v.At)}; {
+	s.Bars = []bar{w.bar("responder", v.SentAt, v.At)}
+	switch {
 	case r.Responder != "":
 		s.Phrase = makePhrase("", r.Responder, "responded after "+took)
 	case in.Kind == trace.Account:

@@ -75,9 +75,12 @@ func readEntry(r *bufio.Reader, reserve func(bytes int) error) (*archiveEntry, e
 	}
 	e := new(archiveEntry)
 	var headerLen, payloadLen uint64
-	if e.time, err = binary.ReadVarint(r); err == nil {
-		if e.seq, err = binary.ReadUvarint(r); err == nil {
-			if headerLen, err = binary.ReadUvarint(r); err == nil {
+	e.time, err = binary.ReadVarint(r)
+	if err == nil {
+		e.seq, err = binary.ReadUvarint(r)
+		if err == nil {
+			headerLen, err = binary.ReadUvarint(r)
+			if err == nil {
 				payloadLen, err = binary.ReadUvarint(r)
 			}
 		}

@@ -39,7 +39,8 @@ func (srv *Server) reconcile(account string, streams []string, mayDefer bool) (r
 	for len(results) < len(streams) {
 		c := srv.opt.Find(account)
 		// Take the stream again if JetStream was enabled or disabled for the account meanwhile.
-		if r := p.reconcileStream(c, streams[len(results)], mayDefer); srv.opt.Find(account) == c {
+		r := p.reconcileStream(c, streams[len(results)], mayDefer)
+		if srv.opt.Find(account) == c {
 			results = append(results, r)
 		}
 	}
@@ -264,7 +265,8 @@ func (ch *Change) actOnAssignment(action reconcile.Action, want *meta.Assignment
 // closeFailed closes a stream that has halted, or whose replica has failed. A memory stream is lost, as in a restart.
 func (ch *Change) closeFailed(s *stream.Stream, hasHalted bool) {
 	_ = ch.close(s, keepFiles) // the store was abandoned, and does not close cleanly
-	if ch.hasHalted = hasHalted && s.Dir != ""; s.Dir == "" {
+	ch.hasHalted = hasHalted && s.Dir != ""
+	if s.Dir == "" {
 		ch.logf(ch.srv.log.Errorf, " was in memory, and is gone after an internal error")
 	}
 }

@@ -187,7 +187,8 @@ func (c *Catalog) requestAssignment(s *stream.Stream) {
 	// The meta leader may report the name or a subject as taken although there is no conflict: this stream may have an
 	// assignment that has not arrived here yet. So check for the conflict locally too.
 	if err := ch.Assign(s.Config()); err != nil && err.IsTaken() && ch.conflicts(s.Config(), s.Created) {
-		if err := errors.Join(errStreamConflict, ch.close(s, keepFiles)); s.Dir != "" {
+		err := errors.Join(errStreamConflict, ch.close(s, keepFiles))
+		if s.Dir != "" {
 			ch.setOffline(err)
 		} else {
 			ch.logf(c.srv.log.Errorf, " was in memory, and is gone: %v", err)

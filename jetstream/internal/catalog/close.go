@@ -50,7 +50,8 @@ func (ch *Change) stop(s *stream.Stream, f fate) (wasStarted bool) {
 		}
 		ch.cl.Replicas.Remove(rep)
 	}
-	if wasStarted = s == ch.stream || s == ch.running; wasStarted {
+	wasStarted = s == ch.stream || s == ch.running
+	if wasStarted {
 		if f != shutDown {
 			s.StopSources()
 		}
@@ -73,7 +74,8 @@ func (ch *Change) stop(s *stream.Stream, f fate) (wasStarted bool) {
 	if !wasStarted {
 		return false
 	}
-	if ch.running, ch.stored = nil, nil; s.Dir == "" {
+	ch.running, ch.stored = nil, nil
+	if s.Dir == "" {
 		ch.setAbsent()
 	} else {
 		ch.setState(closed, s.Dir, nil, nil)

@@ -283,7 +283,8 @@ func (c *Catalog) withdrawHalfCreated(a *meta.Assignment, cause string) error {
 	if err := cl.Registrar.DeleteHalfCreatedStream(k, a.ID); err != nil {
 		return err
 	}
-	if cl.Assignments.AwaitChanged(k, a); c.Assignment(k.Stream).IsDeleted() {
+	cl.Assignments.AwaitChanged(k, a)
+	if c.Assignment(k.Stream).IsDeleted() {
 		c.srv.log.Noticef("JetStream stream '%s > %s' is withdrawn: %s before its create had finished", k.Account, k.Stream, cause)
 	}
 	return nil

@@ -98,7 +98,8 @@ func (c *Catalog) do(name string, f func(ch *Change)) {
 
 func (c *Catalog) awaitLoaded() {
 	for c.isLoading.Load() {
-		if next := c.changed.Next(); c.isLoading.Load() {
+		next := c.changed.Next()
+		if c.isLoading.Load() {
 			<-next
 		}
 	}
@@ -146,10 +147,12 @@ func (ch *Change) End() {
 	}
 	needsSteps := ch.state == closed && !ch.isReconciler
 	ch.update(func() {
-		if ch.reserved = nil; ch.state == absent {
+		ch.reserved = nil
+		if ch.state == absent {
 			ch.dir = ""
 		}
-		if ch.numChanges--; ch.isUnused() {
+		ch.numChanges--
+		if ch.isUnused() {
 			delete(ch.c.entries, ch.name)
 		}
 		needsSteps = needsSteps || ch.deferrals > 0

@@ -38,7 +38,8 @@ func (ch *Change) joinGroup(s *stream.Stream, rec *meta.Record, how joining) (re
 	opt.IsInitial = isEmpty && rec.Forming
 	c := ch.c
 	opt.OnLead = func() { c.onLead(s, rep) }
-	if rep, err = replica.New(s, opt); err == nil {
+	rep, err = replica.New(s, opt)
+	if err == nil {
 		ch.cl.Replicas.Add(rep)
 		if how == asNewMember {
 			err = rep.AbandonMembership()
@@ -49,7 +50,8 @@ func (ch *Change) joinGroup(s *stream.Stream, rec *meta.Record, how joining) (re
 	}
 	ch.start(s)
 	ch.enter(s)
-	switch existed, err = rep.RestartGroup(); {
+	existed, err = rep.RestartGroup()
+	switch {
 	case err != nil || existed:
 	case how == bootstrap:
 		err = rep.Bootstrap()
@@ -109,7 +111,8 @@ func (ch *Change) bootstrapAndSave(s *stream.Stream, rec *meta.Record) error {
 	if !existed && !rep.AwaitBootstrapped(rpc.Timeout) {
 		return errNoResponse
 	}
-	if err = s.SaveRaftGroupName(rec.Group); err != nil {
+	err = s.SaveRaftGroupName(rec.Group)
+	if err != nil {
 		return errors.Join(err, ch.close(s, keepFiles))
 	}
 	return nil
@@ -139,7 +142,8 @@ func (ch *Change) openAndBootstrap(a *meta.Assignment) error {
 	// An empty store has taken a random identity if it was opened while this server did not know the assignment. The other
 	// replicas would refuse its changes.
 	if err == nil && s.FileStore().Identity() != a.StoreIdentity && !s.HasHadMessages() {
-		if err = errors.Join(ch.close(s, keepFiles), metafile.RemoveMidgeFiles(ch.c.env.FS, path.Join(ch.dir, layout.MsgsDir))); err == nil {
+		err = errors.Join(ch.close(s, keepFiles), metafile.RemoveMidgeFiles(ch.c.env.FS, path.Join(ch.dir, layout.MsgsDir)))
+		if err == nil {
 			s, err = ch.openStoredReplica(a.StreamConfig, a)
 		}
 	}
@@ -150,7 +154,8 @@ func (ch *Change) openAndBootstrap(a *meta.Assignment) error {
 	if err := s.RecordUse(); err != nil {
 		return errors.Join(err, ch.close(s, keepFiles))
 	}
-	if err = ch.bootstrapAndSave(s, a.Record); errors.Is(err, errNoResponse) {
+	err = ch.bootstrapAndSave(s, a.Record)
+	if errors.Is(err, errNoResponse) {
 		return nil
 	}
 	return err

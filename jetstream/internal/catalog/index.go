@@ -17,7 +17,8 @@ func (c *Catalog) reindexLocked(e *entry) {
 	if e.stream != nil {
 		cfg = e.stream.Config()
 	}
-	if c.configs.Set(e.name, cfg); e.why != nil || len(e.shadowed) > 0 {
+	c.configs.Set(e.name, cfg)
+	if e.why != nil || len(e.shadowed) > 0 {
 		c.withOfflineDirs[e] = struct{}{}
 	} else {
 		delete(c.withOfflineDirs, e)

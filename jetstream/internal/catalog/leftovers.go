@@ -142,7 +142,8 @@ func (srv *Server) discardLeftoverDir(ch *Change, dir string) (err error) {
 		err = ch.discardStored()
 	default:
 		ch.update(func() { delete(ch.c.ignoredDirs, dir) })
-		if err = ch.c.discardDir(dir); err == nil {
+		err = ch.c.discardDir(dir)
+		if err == nil {
 			ch.update(func() { delete(ch.shadowed, dir) })
 		}
 	}

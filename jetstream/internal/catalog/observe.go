@@ -49,7 +49,8 @@ func (ch *Change) nextAttempt() time.Time {
 func (ch *Change) readStored() (err error) {
 	if ch.stored == nil {
 		var m *layout.StreamFileMeta
-		if m, _, err = layout.ReadStream(ch.c.env.FS, ch.dir); err == nil {
+		m, _, err = layout.ReadStream(ch.c.env.FS, ch.dir)
+		if err == nil {
 			ch.stored = m
 		}
 	}

@@ -145,13 +145,15 @@ func (ch *Change) openUnreplicated() error {
 	if err != nil {
 		return err
 	}
-	if err = s.RecoverConsumers(); err == nil {
+	err = s.RecoverConsumers()
+	if err == nil {
 		err = ch.assignRecoveredStream(s)
 	}
 	if err != nil {
 		return errors.Join(err, ch.close(s, keepFiles))
 	}
-	if err = ch.serve(s, fromDisk); ch.stream != s {
+	err = ch.serve(s, fromDisk)
+	if ch.stream != s {
 		return err
 	}
 	// At startup, thousands of streams may be opened before any of them is used, so do not keep their files open.
@@ -197,7 +199,8 @@ func (ch *Change) chooseDir() (string, error) {
 		ch.update(func() {
 			for _, e := range ch.c.entries {
 				isOthers := e != ch.entry && isName(e.dir)
-				if inUse = isOthers || (e.restoring != nil && isName(e.restoring.Dir)); inUse {
+				inUse = isOthers || (e.restoring != nil && isName(e.restoring.Dir))
+				if inUse {
 					return
 				}
 			}

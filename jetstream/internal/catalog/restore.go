@@ -97,7 +97,8 @@ func (ch *Change) moveToDisk() error {
 	ch.suspension = old.Suspend(func() {})
 	ch.stop(old, keepFiles)
 	ch.update(func() { ch.dir = dir })
-	if err = ch.serveCopyOf(old, dir); err != nil && ch.state == absent {
+	err = ch.serveCopyOf(old, dir)
+	if err != nil && ch.state == absent {
 		err = errors.Join(err, ch.serveCopyOf(old, ""))
 	}
 	return errors.Join(err, old.Messages.Close())

@@ -77,7 +77,8 @@ func (c *Catalog) holdsUnknownStream(dir string) bool {
 		return true
 	default:
 		err := layout.ClearStreamDir(c.env.FS, dir, layout.RestoringFile, layout.DeletedFile)
-		if err = c.ignoreForeignFilesError(dir, err); err != nil {
+		err = c.ignoreForeignFilesError(dir, err)
+		if err != nil {
 			c.srv.log.Warnf("JetStream clear %s: %v", dir, err)
 		}
 	}

@@ -70,7 +70,8 @@ func (srv *Server) FinishStartup(awaitMetaLeader func() bool, stop <-chan struct
 			srv.Reconciler.Add(k)
 		}
 	case phaseWithholding:
-		if cl.Node.AwaitState(withholdTimeout, stop, (*cluster.State).IsCurrent); !srv.opt.IsRunning() {
+		cl.Node.AwaitState(withholdTimeout, stop, (*cluster.State).IsCurrent)
+		if !srv.opt.IsRunning() {
 			return
 		}
 		srv.phase.Store(phaseReleasing)
@@ -84,7 +85,8 @@ func (srv *Server) FinishStartup(awaitMetaLeader func() bool, stop <-chan struct
 
 // serveUnlessWithheld subscribes an unreplicated stream from disk to its subjects, unless it has been or may have been deleted.
 func (ch *Change) serveUnlessWithheld(s *stream.Stream) error {
-	if ch.isWithheld = ch.srv.phase.Load() == phaseWithholding; ch.isWithheld {
+	ch.isWithheld = ch.srv.phase.Load() == phaseWithholding
+	if ch.isWithheld {
 		return nil
 	}
 	if a := ch.assignment(); a != nil && a.ShowsStreamDeleted(s.ID) {

@@ -430,7 +430,8 @@ func (w *world) step() error {
 		}
 	case k < 920: // compact the log up to the entry that the store has applied
 		if g != nil && len(s.machine.uncommitted) == 0 {
-			if err = s.machine.store.Sync(); err == nil {
+			err = s.machine.store.Sync()
+			if err == nil {
 				err = g.CompactLog(s.machine.store.State().Applied)
 			}
 		}

@@ -142,7 +142,8 @@ func (f *MessageFetcher) fetchFrom(server string, seq uint64) error {
 		case len(a.Piece) == 0 || a.Size > maxResponseBytes || len(f.buffered)+len(a.Piece) > a.Size:
 			return errMalformedResponse
 		}
-		if f.buffered = append(f.buffered, a.Piece...); len(f.buffered) == a.Size {
+		f.buffered = append(f.buffered, a.Piece...)
+		if len(f.buffered) == a.Size {
 			return nil
 		}
 	}
@@ -154,7 +155,8 @@ func (f *MessageFetcher) takeBuffered(seq uint64, into *store.Record) bool {
 	for len(f.buffered) > 0 {
 		v := store.Varints{Rest: f.buffered}
 		b := v.Bytes(v.Count(1))
-		if f.buffered = v.Rest; !readMessage(b, into) || into.Seq > seq {
+		f.buffered = v.Rest
+		if !readMessage(b, into) || into.Seq > seq {
 			f.buffered = nil
 		} else if into.Seq == seq {
 			return true

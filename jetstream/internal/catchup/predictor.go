@@ -15,7 +15,8 @@ func (p *Predictor) PredictRequest(request, part []byte) []byte {
 	var q snapshotRequest
 	if len(request) > 0 {
 		var err error
-		if q, err = parseSnapshotRequest(request); err != nil {
+		q, err = parseSnapshotRequest(request)
+		if err != nil {
 			return nil
 		}
 	}

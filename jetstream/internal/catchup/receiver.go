@@ -91,7 +91,8 @@ func (t *SnapshotReceiver) applyResponse(into *file.Store, index, next uint64, d
 		if err := into.ApplyRemovedRanges(data); err != nil {
 			return false, err
 		}
-		if t.request = (snapshotRequest{phase: phaseRemoved, from: next, below: t.request.below}); next >= t.request.below {
+		t.request = (snapshotRequest{phase: phaseRemoved, from: next, below: t.request.below})
+		if next >= t.request.below {
 			t.request = snapshotRequest{phase: phaseMessages, from: t.request.below}
 		}
 	case phaseMessages:

@@ -76,7 +76,8 @@ func (s *SnapshotSender) Snapshot(from *file.Store, index uint64, request []byte
 		*s = SnapshotSender{snapshot: snapshot, index: index}
 	} else {
 		var err error
-		if q, err = parseSnapshotRequest(request); err != nil {
+		q, err = parseSnapshotRequest(request)
+		if err != nil {
 			return nil, err
 		}
 	}

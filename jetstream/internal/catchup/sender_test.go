@@ -30,7 +30,8 @@ func TestSnapshotIsSentInSmallParts(t *testing.T) {
 		if len(part) > 128<<10+2*messageBytes {
 			t.Fatalf("a part has %d bytes", len(part))
 		}
-		if ask, err = receiver.InstallSnapshot(into, 1, part, first, func(*store.Record) {}); err != nil {
+		ask, err = receiver.InstallSnapshot(into, 1, part, first, func(*store.Record) {})
+		if err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -52,7 +53,8 @@ func TestLargeMessageIsSentInPieces(t *testing.T) {
 		if err != nil || len(part) > maxPieceBytes {
 			t.Fatalf("a piece has %d bytes: %v", len(part), err)
 		}
-		if request, err = receiver.InstallSnapshot(into, 1, part, first, func(*store.Record) {}); err != nil {
+		request, err = receiver.InstallSnapshot(into, 1, part, first, func(*store.Record) {})
+		if err != nil {
 			t.Fatal(err)
 		}
 	}

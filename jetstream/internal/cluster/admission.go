@@ -57,7 +57,8 @@ func (node *Node) waitsForRefusedMeta() bool {
 	}
 	node.self.BootstrapServer = ""
 	if node.isNewSecond {
-		if node.joinWaitSeconds++; node.joinWaitSeconds == leaderlessTimeoutSeconds {
+		node.joinWaitSeconds++
+		if node.joinWaitSeconds == leaderlessTimeoutSeconds {
 			node.opt.Log.Warnf("JetStream cluster: this server cannot join the meta group, whose servers %q are too old: %s", namesOf(members), adviseUpgrade(members...))
 		}
 	}

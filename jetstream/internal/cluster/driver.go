@@ -262,7 +262,8 @@ func (d *raftDriver) callInBatch(p *core.Publisher, f func()) error {
 	}
 	// Run the queued events first, so that f keeps its place in the order of events.
 	d.runEvents()
-	if f(); p != nil && p.DeferWork(d) {
+	f()
+	if p != nil && p.DeferWork(d) {
 		d.unlockAndWakeWorkers(p)
 	} else {
 		d.processAndUnlock(nil)
@@ -440,7 +441,8 @@ func (d *raftDriver) writeBatches() {
 				d.runMu.Unlock()
 				return
 			}
-			if b = d.processReadyGroups(); b != nil {
+			b = d.processReadyGroups()
+			if b != nil {
 				// This goroutine has another batch to write, so it has no time to run the state machines itself.
 				d.unlockAndWakeWorkers(nil)
 			} else if streams := d.passToHelpers(d.unlockAndSend()); len(streams) > 0 {

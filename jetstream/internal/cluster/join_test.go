@@ -17,7 +17,8 @@ func TestLateServerJoinsPromptly(t *testing.T) {
 			n.wait(5*time.Second + delay)
 			n.start("N3")
 			n.wait(500 * time.Millisecond)
-			if n.leader("N1", "N2", "N3"); !n.nodes["N3"].State().CaughtUp {
+			n.leader("N1", "N2", "N3")
+			if !n.nodes["N3"].State().CaughtUp {
 				t.Errorf("after a delay of %v: N3 has not caught up", delay)
 			}
 		})

@@ -44,7 +44,8 @@ func (sm *metaStateMachine) Follow(leader string) {
 
 // InstallSnapshot implements raft.StateMachine.
 func (sm *metaStateMachine) InstallSnapshot(index uint64, part []byte, first bool) (nextRequest []byte, err error) {
-	if nextRequest, err = sm.StateMachine.InstallSnapshot(index, part, first); err == nil && nextRequest == nil {
+	nextRequest, err = sm.StateMachine.InstallSnapshot(index, part, first)
+	if err == nil && nextRequest == nil {
 		sm.node.setMetaApplied(index)
 	}
 	return nextRequest, err

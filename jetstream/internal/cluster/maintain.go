@@ -88,7 +88,8 @@ func (node *Node) bootstrapMetaIfChosen(others []*Peer) {
 	name := metaGroupPrefix + strconv.FormatUint(rand.Uint64(), 36)
 	sm, err := node.openMeta(name)
 	if err == nil {
-		if node.group, err = node.driver.host.Bootstrap(name, sm); node.group == nil {
+		node.group, err = node.driver.host.Bootstrap(name, sm)
+		if node.group == nil {
 			err = errors.Join(err, sm.Close())
 		}
 	}
@@ -208,7 +209,8 @@ func (node *Node) warnNotAddedToMeta(others []*Peer) {
 	if len(members) == 0 {
 		node.joinWaitSeconds = 0
 	} else if node.isNewSecond {
-		if node.joinWaitSeconds++; node.joinWaitSeconds == leaderlessTimeoutSeconds {
+		node.joinWaitSeconds++
+		if node.joinWaitSeconds == leaderlessTimeoutSeconds {
 			node.opt.Log.Warnf("JetStream cluster: this server is new or has lost its disk, and cannot join the meta group of %q, which has no leader: start its missing servers with their disks or, if those are lost for good, run midge js rescue", members)
 		}
 	}

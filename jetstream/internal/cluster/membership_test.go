@@ -37,7 +37,8 @@ func (n *network) expectMembers(want ...string) (leader string) {
 			}
 		}
 	})
-	if slices.Sort(voters); !slices.Equal(voters, want) {
+	slices.Sort(voters)
+	if !slices.Equal(voters, want) {
 		n.t.Fatalf("the voters are %q, want %q", voters, want)
 	}
 	return leader
@@ -87,7 +88,8 @@ func TestRemovedServerStaysRemoved(t *testing.T) {
 		n.start("N6")
 		rest = append(rest, "N6")
 		n.failOnError(n.nodes[n.expectMembers(rest...)].TransferLeadership("N6"))
-		if leader = n.expectMembers(rest...); leader != "N6" {
+		leader = n.expectMembers(rest...)
+		if leader != "N6" {
 			t.Fatalf("%s leads", leader)
 		}
 		n.failOnError(n.assignStream(leader, "S"))

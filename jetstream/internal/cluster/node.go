@@ -495,7 +495,8 @@ func (node *Node) publishState() {
 	}
 	node.stateIsStale = false
 	next := &State{CaughtUp: caughtUp, Memberships: node.memberships, Removed: node.isRemoved() && (caughtUp || old.Removed)}
-	if next.NameConflict = node.checkOwnNameConflict(false); next.NameConflict != nil && old.NameConflict == nil {
+	next.NameConflict = node.checkOwnNameConflict(false)
+	if next.NameConflict != nil && old.NameConflict == nil {
 		node.opt.Log.Errorf("JetStream cluster: %v", next.NameConflict)
 	}
 	if node.group != nil {

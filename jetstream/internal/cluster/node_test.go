@@ -337,7 +337,8 @@ func TestDamagedMetaStore(t *testing.T) {
 		n.stop("N3")
 		damaged := 0
 		for _, name := range n.disks["N3"].Files() {
-			if b := n.disks["N3"].Bytes(name); strings.HasSuffix(name, ".seg") && strings.Contains(name, "/list-") {
+			b := n.disks["N3"].Bytes(name)
+			if strings.HasSuffix(name, ".seg") && strings.Contains(name, "/list-") {
 				if i := bytes.Index(b, []byte("id of ONE")); i >= 0 {
 					b[i] ^= 1
 					damaged++
@@ -407,7 +408,8 @@ func TestClusterSizeMismatchIsLogged(t *testing.T) {
 		n.start("N2")
 		n.wait(5 * time.Second)
 		want := `JetStream cluster: server "N2" has cluster_size 3, this one 2: they form no meta group until the values match`
-		if got := fmt.Sprint(n.logs["N1"].Lines()); n.nodes["N1"].State().Usable || !slices.Contains(n.logs["N1"].Lines(), "ERR "+want) {
+		got := fmt.Sprint(n.logs["N1"].Lines())
+		if n.nodes["N1"].State().Usable || !slices.Contains(n.logs["N1"].Lines(), "ERR "+want) {
 			t.Errorf("N1 says %s", got)
 		}
 	})

@@ -90,7 +90,8 @@ type peers map[string]*Peer
 
 // update records a server's announcement, and reports whether the server was unknown until then.
 func (m peers) update(x *Peer, now time.Time) (first bool) {
-	if first = m[x.Server] == nil; first && len(m) >= maxPeers {
+	first = m[x.Server] == nil
+	if first && len(m) >= maxPeers {
 		return false
 	}
 	m[x.Server] = new(*x)

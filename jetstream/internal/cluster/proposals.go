@@ -57,10 +57,12 @@ func (node *Node) proposePendingChanges() {
 func (node *Node) proposeChange(c *pendingMetaChange) error {
 	var failed error
 	err := node.group.Propose(func(index uint64) (entry []byte) {
-		if failed = c.do(node.meta.StateMachine); failed != nil {
+		failed = c.do(node.meta.StateMachine)
+		if failed != nil {
 			return nil
 		}
-		if entry, failed = node.meta.DrainChangesAsLogEntry(index); entry != nil {
+		entry, failed = node.meta.DrainChangesAsLogEntry(index)
+		if entry != nil {
 			c.index = index
 		}
 		return entry

@@ -32,7 +32,8 @@ func (ms Memberships) findRecordsToUpdate(present Memberships) (records []meta.M
 		if now.Disk == 0 || ms.checkNameConflict(server, now.Disk, false) != nil {
 			continue
 		}
-		if now.Removed = ms.findByDiskID(now.Disk).Removed; now != old {
+		now.Removed = ms.findByDiskID(now.Disk).Removed
+		if now != old {
 			records = append(records, now)
 		}
 		// A new disk has taken the name of a removed server. Keep the old disk's removal on record, under a name that

@@ -25,7 +25,8 @@ func (node *Node) RecordRequest(rec proxy.Record) (verdict proxy.Verdict, result
 		var sessions proxy.Sessions
 		sessions.Add(records...)
 		var o outcome
-		if o.verdict, o.result = sessions.Check(rec.Ticket); o.verdict < proxy.Done {
+		o.verdict, o.result = sessions.Check(rec.Ticket)
+		if o.verdict < proxy.Done {
 			sessions.Add(rec)
 		}
 		text, err := json.Marshal(sessions.Records())

@@ -25,7 +25,8 @@ func TestWindowFollowsTheLink(t *testing.T) {
 		{1e6, 600 * time.Millisecond, 600e3, 900e3},
 		{1e9, 100 * time.Microsecond, maxWindowBytes, maxWindowBytes},
 	} {
-		if w.settle(link.bytesPerSecond, link.roundTrip); w.size() < link.least || w.size() > link.most {
+		w.settle(link.bytesPerSecond, link.roundTrip)
+		if w.size() < link.least || w.size() > link.most {
 			t.Errorf("%+v: the window has %d bytes", link, w.size())
 		}
 	}

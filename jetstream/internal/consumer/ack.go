@@ -41,7 +41,8 @@ func ParseAck(subj []byte) (t AckTokens, ok bool) {
 	var numbers [5]uint64
 	for i := range least {
 		token, rest, _ := bytes.Cut(subj, dot)
-		if subj = rest; i < skip {
+		subj = rest
+		if i < skip {
 			continue
 		}
 		v, err := strconv.ParseUint(string(token), 10, 64)

@@ -101,7 +101,8 @@ func (c *Consumer) resetIdleTimer() {
 // active while a valid pull request is waiting or a delivery is within its ack wait.
 func (c *Consumer) deleteIfIdle() {
 	if c.cfg.Push() {
-		if c.push.checkInterest(); c.push.hasInterest {
+		c.push.checkInterest()
+		if c.push.hasInterest {
 			return
 		}
 	} else {
@@ -173,7 +174,8 @@ func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 	if c.cfg.AckPolicy != api.AckFlowControl { // a mirror or source skips only what it has stored
 		c.markStranded(seq - 1)
 	}
-	if c.startSeq = min(c.startSeq, seq); seq > c.stream.LastSeq()+1 {
+	c.startSeq = min(c.startSeq, seq)
+	if seq > c.stream.LastSeq()+1 {
 		// The sequence is beyond the end of the stream. Save it as the start sequence, so that the reset survives a
 		// restart.
 		c.startSeq = seq

@@ -182,7 +182,8 @@ func (c *Consumer) HandleNotice(n *notice.Notice) {
 	if ok && n.Kind == notice.Received && !n.IsForeign {
 		c.nameEndedAttempt(t, n)
 	}
-	if d.seq = t.StreamSeq; !ok || !c.isOutstanding(d.seq) || !c.isOwnAckSubject(n.Subject, d.seq) {
+	d.seq = t.StreamSeq
+	if !ok || !c.isOutstanding(d.seq) || !c.isOwnAckSubject(n.Subject, d.seq) {
 		return
 	}
 	_, isPending := c.state.State().GetPending(d.seq)

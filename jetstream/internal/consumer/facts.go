@@ -154,7 +154,8 @@ func (c *Consumer) addPendingFacts(f *diagnosis.Facts) {
 			f.IsWorkedOn = c.findDeparture(c.holders.find(p.StreamSeq).holder) == nil
 		}
 		if failures >= diagnosis.MinFailures {
-			if f.Repeated++; deliveries > f.MostDeliveries {
+			f.Repeated++
+			if deliveries > f.MostDeliveries {
 				f.MostRepeated.Seq, f.MostDeliveries = p.StreamSeq, deliveries
 			}
 		}
@@ -238,7 +239,8 @@ func (c *Consumer) addMissingSubscriber(f *diagnosis.Facts, showsClients bool) {
 	}
 	if d := denied; d != nil {
 		f.DeniedSubscription = &diagnosis.Drop{Rule: d.Rule, IsLifted: d.IsLifted, IsRechecked: !d.HasLeft}
-		if f.SubscriptionLimit, f.IsLeafnodeDenied = d.Limit, d.IsLeafnode; !d.IsLeafnode {
+		f.SubscriptionLimit, f.IsLeafnodeDenied = d.Limit, d.IsLeafnode
+		if !d.IsLeafnode {
 			f.DeniedSubscription.Client = c.showClient(d.Client, showsClients)
 		}
 	} else {
@@ -278,7 +280,8 @@ func (c *Consumer) addUnreported(f *diagnosis.Facts) {
 	if at == 0 || f.LastDelivery.Sub(clock.UnixTime(at)) > 2*notice.UnreportedInterval {
 		return
 	}
-	if f.Unchecked = append(f.Unchecked, api.CauseDeliveryLost); c.cfg.AckPolicy != api.AckNone {
+	f.Unchecked = append(f.Unchecked, api.CauseDeliveryLost)
+	if c.cfg.AckPolicy != api.AckNone {
 		f.Unchecked = append(f.Unchecked, api.CauseAckDenied)
 	}
 	if f.UncheckedReason != "" {

@@ -68,7 +68,8 @@ func (c *Consumer) IdentifyClient(sub *core.Subscription) *core.ClientIdentity {
 func (c *Consumer) RecordReceiver(seq uint64, isFirst bool, to *core.ClientIdentity) {
 	h, now := &c.holders, c.env.Clock.Now()
 	n := len(h.runs)
-	if h.last = to; to != nil {
+	h.last = to
+	if to != nil {
 		h.addReceiver(to, now)
 		h.addClient(to)
 	}

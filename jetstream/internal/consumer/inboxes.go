@@ -42,8 +42,11 @@ func (h *holders) ensureInbox(subj []byte) *inbox {
 	if i := slices.IndexFunc(h.inboxes, func(b *inbox) bool { return b.key == key }); i >= 0 {
 		b = h.inboxes[i]
 		h.inboxes = slices.Delete(h.inboxes, i, i+1)
-	} else if b = (&inbox{key, new(core.ClientIdentity)}); len(h.inboxes) == maxInboxes {
-		h.inboxes = slices.Delete(h.inboxes, 0, 1)
+	} else {
+		b = (&inbox{key, new(core.ClientIdentity)})
+		if len(h.inboxes) == maxInboxes {
+			h.inboxes = slices.Delete(h.inboxes, 0, 1)
+		}
 	}
 	h.inboxes = append(h.inboxes, b)
 	return b

@@ -37,7 +37,8 @@ func (i *InterestNotifier) watch(c *Consumer) (stop func()) {
 		if at := slices.Index(list, c); at >= 0 {
 			list = slices.Delete(list, at, at+1)
 		}
-		if i.watched[key] = list; len(list) == 0 {
+		i.watched[key] = list
+		if len(list) == 0 {
 			delete(i.watched, key)
 		}
 	}

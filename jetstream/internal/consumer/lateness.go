@@ -78,7 +78,8 @@ func (c *Consumer) recordAckAfterEnding(t AckTokens) {
 	// Only giving up leaves the count of a message that is not pending.
 	switch e, count := c.outcomes.findEnding(t.StreamSeq), c.state.State().Redelivered[t.StreamSeq]; {
 	case e != nil && e.kind == endedByMaxDeliver:
-		if wait := c.ackWait(e.deliveries); e.failure == failedByTimeout {
+		wait := c.ackWait(e.deliveries)
+		if e.failure == failedByTimeout {
 			c.recordLateAck(wait+time.Duration(c.env.Clock.Now()-e.at), wait, true)
 		}
 		e.kind, e.at = endedThenAcked, c.env.Clock.Now()

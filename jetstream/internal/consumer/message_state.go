@@ -60,7 +60,8 @@ func (c *Consumer) describeEnding(s *api.ConsumerMessageState, e *ending) {
 		s.State, s.Detail = api.StateSettled, "it was given up or terminated once, and then the consumer went back to it"
 		return
 	case endedByMaxDeliver:
-		if s.State = api.StateMaxDeliveries; e.failure == failedByNak || e.failure == failedByDelayedNak {
+		s.State = api.StateMaxDeliveries
+		if e.failure == failedByNak || e.failure == failedByDelayedNak {
 			s.LastFailure, s.Detail = api.FailedByNak, "the client refused the last one with NAK"
 		} else if e.failure == failedByTimeout {
 			s.LastFailure, s.Detail = api.FailedByTimeout, "no acknowledgement of the last one arrived in time; the ack wait is "+c.ackWait(e.deliveries).String()

@@ -13,7 +13,8 @@ func TestNameSetHasNoFalseNegatives(t *testing.T) {
 		if i < maxNames && names.MayHave(name) {
 			t.Fatalf("the set is not full, but may have %s before it is added", name)
 		}
-		if names.Add(name); !names.MayHave(name) {
+		names.Add(name)
+		if !names.MayHave(name) {
 			t.Fatalf("it denies %s", name)
 		}
 	}

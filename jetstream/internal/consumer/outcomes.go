@@ -92,7 +92,8 @@ func (o *outcomes) beginTerm(c *Consumer) {
 	})
 	o.passed.removeFrom(st.Delivered.Stream + 1)
 	o.markUnfinished(st)
-	if o.missedUpTo = max(o.missedUpTo, max(msgs.FirstSeq, 1)-1); msgs.Deleted > 0 {
+	o.missedUpTo = max(o.missedUpTo, max(msgs.FirstSeq, 1)-1)
+	if msgs.Deleted > 0 {
 		o.missedUpTo = max(o.missedUpTo, msgs.LastSeq)
 	}
 }

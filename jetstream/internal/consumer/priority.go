@@ -89,7 +89,8 @@ func (n *pinState) addPinHeader(c *Consumer, p *waitingPull, header []byte) (id 
 	if c.cfg.PriorityPolicy != api.PriorityPinned || (n.id == "" && p.Group == "") {
 		return "", header
 	}
-	if id = n.id; id == "" {
+	id = n.id
+	if id == "" {
 		id = nuid.Next()
 	}
 	if len(header) == 0 {

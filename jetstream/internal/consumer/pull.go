@@ -89,7 +89,8 @@ func (c *Consumer) handlePull(m *Message) {
 	}
 	if len(q.list) >= max(c.cfg.MaxWaiting, 1) {
 		const status = "409 Exceeded MaxWaiting"
-		if c.recordRefusal(diagnosis.Refusal{Status: status}); r.Heartbeat == 0 {
+		c.recordRefusal(diagnosis.Refusal{Status: status})
+		if r.Heartbeat == 0 {
 			c.sendStatus(m.Reply, status)
 		}
 		return

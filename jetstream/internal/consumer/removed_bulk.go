@@ -69,7 +69,8 @@ func (c *Consumer) subtractRemoved(byFilter []*FilterRemovals) (lastSeq, n uint6
 			continue
 		}
 		last := seqs[len(seqs)-1]
-		if c.outcomes.missedUpTo = max(c.outcomes.missedUpTo, last); last < from {
+		c.outcomes.missedUpTo = max(c.outcomes.missedUpTo, last)
+		if last < from {
 			continue
 		}
 		lastSeq, n = max(lastSeq, last), n+uint64(len(seqs)-countBelow(seqs, from))

@@ -47,7 +47,8 @@ func (c *Consumer) findInitialPosition(p Preparation) {
 			return
 		}
 	}
-	if c.lastPerSubjectEnd = st.LastSeq; p.LastSeq > 0 {
+	c.lastPerSubjectEnd = st.LastSeq
+	if p.LastSeq > 0 {
 		c.lastPerSubjectEnd = min(p.LastSeq, st.LastSeq) // a rollback may have lowered the last sequence
 	}
 	c.lastPerSubjectSeqs = lastSeqsPerSubject{seqs: c.findLastSeqPerSubject(c.filter, c.lastPerSubjectEnd)}

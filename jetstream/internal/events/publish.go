@@ -38,7 +38,8 @@ func (ev *ElectionAdvisory) Publish(p *core.Publisher, owner, system *core.Accou
 	for _, acc := range []*core.Account{owner, system} {
 		err = errors.Join(err, Publish(p, acc, domain, subj, "advisory.v1."+kind+strings.ToLower(eventName), func(e Advisory) any {
 			x := *ev
-			if x.Advisory = e; acc == system {
+			x.Advisory = e
+			if acc == system {
 				x.Account = owner.Name()
 			}
 			return &x

@@ -57,7 +57,8 @@ func (p cronSchedule) Next(t time.Time) time.Time {
 		if next.IsZero() {
 			return next
 		}
-		if next = next.Add(-offset); next.Before(from) {
+		next = next.Add(-offset)
+		if next.Before(from) {
 			return from
 		}
 		if end.IsZero() || next.Before(end) {
@@ -65,7 +66,8 @@ func (p cronSchedule) Next(t time.Time) time.Time {
 		}
 		if !end.After(from) {
 			// For a zone that is given by a rule, ZoneBounds ends a leap year one day early.
-			if end = end.Add(24 * time.Hour); next.Before(end) {
+			end = end.Add(24 * time.Hour)
+			if next.Before(end) {
 				return next
 			}
 		}

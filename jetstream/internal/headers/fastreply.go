@@ -39,7 +39,8 @@ func ParseFastBatchReply(reply []byte) (r FastBatchReply, ok bool) {
 	}
 	t = t[len(t)-5:]
 	r.ID = string(t[0])
-	if r.Flow, _ = strconv.ParseUint(string(t[1]), 10, 32); r.Flow == 0 { // a flow that is too large reads as the maximum
+	r.Flow, _ = strconv.ParseUint(string(t[1]), 10, 32)
+	if r.Flow == 0 { // a flow that is too large reads as the maximum
 		r.Flow = defaultFlow
 	}
 	switch string(t[2]) {
@@ -51,10 +52,12 @@ func ParseFastBatchReply(reply []byte) (r FastBatchReply, ok bool) {
 	}
 	var err error
 	// The number must fit in the count of an api.PubAck.
-	if r.Seq, err = strconv.ParseUint(string(t[3]), 10, strconv.IntSize-1); err != nil || r.Seq == 0 {
+	r.Seq, err = strconv.ParseUint(string(t[3]), 10, strconv.IntSize-1)
+	if err != nil || r.Seq == 0 {
 		return r, false
 	}
-	if r.Op, err = strconv.Atoi(string(t[4])); err != nil || r.Op < FastStart || r.Op > FastPing {
+	r.Op, err = strconv.Atoi(string(t[4]))
+	if err != nil || r.Op < FastStart || r.Op > FastPing {
 		return r, false
 	}
 	switch r.Op {

@@ -30,7 +30,8 @@ func (x *ConfigIndex) Set(name string, c *api.StreamConfig) {
 		x.byReplicas[max(old.Replicas, 1)]--
 	}
 	if origin := localOrigin(old); origin != "" {
-		if x.mirrors[origin] = slices.DeleteFunc(x.mirrors[origin], func(m string) bool { return m == name }); len(x.mirrors[origin]) == 0 {
+		x.mirrors[origin] = slices.DeleteFunc(x.mirrors[origin], func(m string) bool { return m == name })
+		if len(x.mirrors[origin]) == 0 {
 			delete(x.mirrors, origin)
 		}
 	}

@@ -24,7 +24,8 @@ func appendDroppingOldest(list []string, name string) []string {
 // because rec may be based on an outdated record.
 func (rec *Record) inheritDeletionHistory(old *Record) *Record {
 	next := *rec
-	if next.DeletedIDs = nil; old == nil {
+	next.DeletedIDs = nil
+	if old == nil {
 		return &next
 	}
 	if rec.Deleted.IsZero() {

@@ -32,7 +32,8 @@ func (sm *StateMachine) applyRecords(writeToStore func(onRecord func(*store.Reco
 		sm.records[c.key] = c.record
 		list = append(list, c)
 	})
-	if err = errors.Join(err, bad); err == nil && sm.store.State().Messages != uint64(len(sm.records)) {
+	err = errors.Join(err, bad)
+	if err == nil && sm.store.State().Messages != uint64(len(sm.records)) {
 		// The store and sm.records differ in size, because the leader has removed old tombstones. Reload the records.
 		err = sm.loadAll()
 	}

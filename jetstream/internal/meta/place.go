@@ -127,7 +127,8 @@ func chooseServers(servers []Server, cluster string, tags []string, r *Placement
 	absent := 0
 	for _, s := range fit {
 		if s.Offline && !slices.Contains(r.CurrentServers, s.Name) {
-			if absent++; 2*absent >= r.Config.Replicas { // a majority of the replicas must be on servers that are online
+			absent++
+			if 2*absent >= r.Config.Replicas { // a majority of the replicas must be on servers that are online
 				why.add(serverOffline, "")
 				break
 			}
@@ -142,7 +143,8 @@ func chooseServers(servers []Server, cluster string, tags []string, r *Placement
 			}
 			taken[tag] = true
 		}
-		if chosen = append(chosen, s.Name); len(chosen) == max(r.Config.Replicas, 1) {
+		chosen = append(chosen, s.Name)
+		if len(chosen) == max(r.Config.Replicas, 1) {
 			slices.Sort(chosen)
 			return chosen
 		}

@@ -30,7 +30,8 @@ func (s *server) open(t *testing.T) {
 	s.StateMachine, err = Open(Options{
 		Store: file.Options{FS: s.disk, Dir: "list"},
 		OnCommitted: func(k Key, x *Record) {
-			if delete(s.reportedIDs, k); x.Deleted.IsZero() {
+			delete(s.reportedIDs, k)
+			if x.Deleted.IsZero() {
 				s.reportedIDs[k] = x.ID
 			}
 		},

@@ -52,7 +52,8 @@ func readNATSMeta(disk vfs.FS, storeDir string) (*natsMeta, error) {
 // importNATSClusterMeta finds out whether the server belonged to a cluster, and if so saves its natsMeta.
 func (imp *importer) importNATSClusterMeta(root fs.FS) error {
 	var err error
-	if imp.cluster, err = natsstore.OpenCluster(root, imp.keys); err != nil {
+	imp.cluster, err = natsstore.OpenCluster(root, imp.keys)
+	if err != nil {
 		return err
 	}
 	if imp.cluster == nil || imp.DryRun {

@@ -40,7 +40,8 @@ func decodeStoredConfig(text []byte, into any) error {
 			return fmt.Errorf("midge does not know the setting %q: %s", name, value)
 		}
 		delete(members, name)
-		if text, err = json.Marshal(members); err != nil {
+		text, err = json.Marshal(members)
+		if err != nil {
 			return err
 		}
 	}

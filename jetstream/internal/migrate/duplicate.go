@@ -42,7 +42,8 @@ func CopyStream(dst, src *stream.Stream) error {
 		}
 		was, err := src.Messages.Consumer(name)
 		cursor, failed := dst.Messages.Consumer(name)
-		if err = errors.Join(err, failed); err != nil {
+		err = errors.Join(err, failed)
+		if err != nil {
 			return err
 		}
 		dst.Propose(cursor, consumer.StateChange{Kind: consumer.Reset, State: new(was.State().Clone())})

@@ -68,7 +68,8 @@ func (si *streamImport) eachFullyAcked(fn func(seq uint64) error) error {
 	wants := func(r consumerProgress) bool { return r.matchesFilter(&rec) }
 	needs := func(r consumerProgress) bool { return r.matchesFilter(&rec) && !r.hasAcked(&rec) }
 	for seq := uint64(1); seq <= last; seq++ {
-		if seq, err = si.store.Next(nil, seq, &rec); err != nil || seq > last {
+		seq, err = si.store.Next(nil, seq, &rec)
+		if err != nil || seq > last {
 			return nil //nolint:nilerr // no more messages; the comparison has shown that all are readable
 		}
 		if slices.ContainsFunc(readers, wants) && !slices.ContainsFunc(readers, needs) {
@@ -91,7 +92,8 @@ func (si *streamImport) handleLeftoverAckedMessages() error {
 	queue := si.config.Retention == api.WorkQueueRetention
 	count, first := 0, "" // first lists up to ten sequences for the report.
 	err := si.eachFullyAcked(func(seq uint64) error {
-		if count++; count <= 10 {
+		count++
+		if count <= 10 {
 			first += fmt.Sprint(" ", seq)
 		}
 		if queue {

@@ -59,7 +59,8 @@ func TestAcknowledgedMessagesAreBackAfterACrash(t *testing.T) {
 		if err := s.Close(); err != nil {
 			t.Error(err)
 		}
-		if there = strings.TrimSpace(there); there != want.there {
+		there = strings.TrimSpace(there)
+		if there != want.there {
 			t.Errorf("%s: the stream has %s, want %s", retention, there, want.there)
 		}
 	}

@@ -261,7 +261,8 @@ func (imp *importer) importStream(root fs.FS, ref natsstore.Ref, r *Result) erro
 	err = si.copyAndCompare()
 	// The copy was resumed, and a power loss may have damaged its earlier part. Start over, but only once.
 	if errors.Is(err, errCopyDiffers) && si.resumed {
-		if err = layout.ClearStreamDir(imp.FS, si.dir, checkpointFile); err == nil {
+		err = layout.ClearStreamDir(imp.FS, si.dir, checkpointFile)
+		if err == nil {
 			si = &streamImport{imp: imp, original: s, config: cfg, replicas: replicas, dir: si.dir}
 			err = si.prepareDir(now)
 		}

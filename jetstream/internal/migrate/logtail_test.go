@@ -84,7 +84,8 @@ func (h *history) remove(entry string, seqs ...uint64) {
 
 func (h *history) skipSequences(count uint64) {
 	for range count {
-		if h.numLogged++; h.flags == "" {
+		h.numLogged++
+		if h.flags == "" {
 			h.log = append(h.log, samples.MessageEntry(h.seq, 0, "", "", ""))
 		}
 		h.seq++

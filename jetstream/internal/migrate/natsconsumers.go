@@ -118,7 +118,8 @@ func (si *streamImport) setConsumers(deleted []string) error {
 			failed = errors.Join(failed, err)
 		}
 	})
-	if err = errors.Join(err, failed); err != nil {
+	err = errors.Join(err, failed)
+	if err != nil {
 		return err
 	}
 	for i := range si.original.Consumers {

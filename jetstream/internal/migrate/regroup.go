@@ -69,7 +69,8 @@ type pendingBootstrap struct{ id, why string }
 func NewClusterMigrator(opt ClusterMigratorOptions) *ClusterMigrator {
 	p := &ClusterMigrator{opt: opt, waiting: make(map[meta.Key]*MigratedReplica), loggedUnservedDirs: make(map[string]bool)}
 	var err error
-	if p.natsMeta, err = readNATSMeta(opt.FS, opt.Dir); err != nil {
+	p.natsMeta, err = readNATSMeta(opt.FS, opt.Dir)
+	if err != nil {
 		opt.Log.Errorf("JetStream: the meta group of the nats-server cluster cannot be read: %v", err)
 		p.natsMeta = nil
 	}
@@ -334,7 +335,8 @@ func (p *ClusterMigrator) serveRequest(q *clusterMigrationRequest) any {
 		}
 		return replicaConsumers{Readable: err == nil, List: list}
 	case q.Bootstrap != nil:
-		if q.Bootstrap.Replica = p.findReplica(q.Bootstrap.Replica); q.Bootstrap.Replica != nil {
+		q.Bootstrap.Replica = p.findReplica(q.Bootstrap.Replica)
+		if q.Bootstrap.Replica != nil {
 			if err := p.opt.Bootstrap(q.Bootstrap); err != nil {
 				p.opt.Log.Warnf("JetStream stream '%s > %s' cannot start yet: %v", q.Bootstrap.Replica.Account, q.Bootstrap.Replica.Stream, err)
 			}

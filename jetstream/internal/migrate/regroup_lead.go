@@ -106,7 +106,8 @@ func (p *ClusterMigrator) collectReplicaReports(st *cluster.State) (list []repli
 		err := p.opt.RPC.Call(server, RegroupMethod, &clusterMigrationRequest{}, &o, nil)
 		mu.Lock()
 		defer mu.Unlock()
-		if whole = whole && err == nil && !o.Partial; err == nil {
+		whole = whole && err == nil && !o.Partial
+		if err == nil {
 			list = append(list, o)
 		}
 		return err

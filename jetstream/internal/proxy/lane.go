@@ -323,7 +323,8 @@ func (l *lane) finish(c *call, server string) {
 	if l.isActive {
 		// What has happened to the head's attempts has probably happened to those behind it too.
 		for _, next := range l.calls[:min(len(l.calls), window)] {
-			if next.mayBeLost = next.server == server; !next.mayBeLost {
+			next.mayBeLost = next.server == server
+			if !next.mayBeLost {
 				next.abandon()
 			}
 		}

@@ -25,7 +25,8 @@ func (e *encoder) putNumbers(list ...uint64) {
 
 func (e *encoder) putFlags(list ...bool) {
 	for _, isSet := range list {
-		if *e = append(*e, 0); isSet {
+		*e = append(*e, 0)
+		if isSet {
 			(*e)[len(*e)-1] = 1
 		}
 	}

@@ -127,7 +127,8 @@ func (p *peer) countHeldBytes() (n int) {
 // appendBulkToFrame adds x to the outgoing frame, and counts the frame against the window.
 func (h *Host) appendBulkToFrame(p *peer, x *framePart, w Window) {
 	p.outFrameHasBulk = true
-	if h.appendToFrame(p, x); len(p.outFrame) >= w.pieceBytes() {
+	h.appendToFrame(p, x)
+	if len(p.outFrame) >= w.pieceBytes() {
 		h.sendFrame(p)
 	}
 }
@@ -148,7 +149,8 @@ func (h *Host) drainBacklogs(p *peer) {
 		}
 		p.mustFlush = true
 		if p.outFragments.isDone() {
-			if p.backlogs = slices.Delete(p.backlogs, 0, 1); len(b.parts) > 0 {
+			p.backlogs = slices.Delete(p.backlogs, 0, 1)
+			if len(b.parts) > 0 {
 				p.backlogs = append(p.backlogs, b)
 			}
 		}

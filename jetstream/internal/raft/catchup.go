@@ -107,7 +107,8 @@ func (g *Group) handleSnapshotOffer(p *peer, m *pb.Message) {
 	first := m.GetIndex()
 	commit := g.node.BasicStatus().GetCommit()
 	c := &g.catchUp
-	switch c.deferredLeader = 0; {
+	c.deferredLeader = 0
+	switch {
 	case c.installed && c.position.Index+1 >= first && c.position.Index > commit:
 		g.reportSnapshotInstalled()
 	case commit+1 >= first:
@@ -161,9 +162,11 @@ func (g *Group) chooseSnapshotSource() uint64 {
 	}
 	// If there is no leader, try the members in rotation. Any member can serve the snapshot, or respond that this
 	// member was removed. The last unknown sender has a turn too, because the membership here may be old.
-	if n := len(g.members.list); from == etcdraft.None {
+	n := len(g.members.list)
+	if from == etcdraft.None {
 		from = g.unknownSender.ID
-		if c.sourceTurn = (c.sourceTurn + 1) % (n + 1); c.sourceTurn < n {
+		c.sourceTurn = (c.sourceTurn + 1) % (n + 1)
+		if c.sourceTurn < n {
 			from = g.members.list[c.sourceTurn].ID
 		}
 	}
@@ -242,7 +245,8 @@ func (g *Group) sendSnapshot(r snapshotRequest, appliedAtRequest uint64) {
 	data, err := g.stateMachine.Snapshot(index, request)
 	g.recordRefusedSnapshot(x.from, errors.Is(err, store.ErrUncommitted))
 	if errors.Is(err, ErrPending) {
-		if x.logPosition.Index, x.data = index, request; request == nil {
+		x.logPosition.Index, x.data = index, request
+		if request == nil {
 			// Make the retry continue with the snapshot in progress. An empty request does that, whereas a nil request
 			// would start a new snapshot.
 			x.data = []byte{}
@@ -298,7 +302,8 @@ func (g *Group) awaitsCommitForSnapshot(follower uint64) bool {
 // state machine. It keeps both ends from giving up on the transfer.
 func (g *Group) reportSnapshotQueued(p *peer, to uint64) {
 	h := g.host
-	if g.snapshotSentAt = h.ticks; g.err == nil {
+	g.snapshotSentAt = h.ticks
+	if g.err == nil {
 		h.send(p, &framePart{kind: partSnapshotQueued, group: g.name, to: to, from: g.id})
 	}
 }
@@ -460,7 +465,8 @@ func (g *Group) tickCatchUp() {
 	}
 	c := &g.catchUp
 	if c.fetching && len(g.retries) == 0 {
-		if c.waitedTicks++; c.waitedTicks > snapshotTimeoutTicks {
+		c.waitedTicks++
+		if c.waitedTicks > snapshotTimeoutTicks {
 			c.fetching = false
 		}
 	}
@@ -472,7 +478,8 @@ func (g *Group) tickCatchUp() {
 // tickWithoutCampaigning replaces etcd/raft's tick for a member that must not campaign, because it needs a snapshot or is
 // recovering. All it does is forget a leader that has been silent for too long.
 func (g *Group) tickWithoutCampaigning() {
-	if g.catchUp.silentTicks++; g.catchUp.silentTicks > electionTicks {
+	g.catchUp.silentTicks++
+	if g.catchUp.silentTicks > electionTicks {
 		g.catchUp.silentTicks = 0
 		g.callRaftRecoveringPanic(g.node.ForgetLeader)
 	}

@@ -275,7 +275,8 @@ func (g *Group) applyConfChange(e *pb.Entry) error {
 	var added members
 	if len(c.GetContext()) > 0 {
 		var err error
-		if added, err = readMembers(&store.Varints{Rest: c.GetContext()}); err != nil {
+		added, err = readMembers(&store.Varints{Rest: c.GetContext()})
+		if err != nil {
 			return err
 		}
 	}

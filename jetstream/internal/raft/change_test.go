@@ -26,7 +26,8 @@ func TestOldReplicaStaysUntilNewOneCatchesUp(t *testing.T) {
 	if err := w.propose(leader, 0); err != nil {
 		t.Fatal(err)
 	}
-	if w.deliverUntilIdle(t); w.stats.acked != 1 {
+	w.deliverUntilIdle(t)
+	if w.stats.acked != 1 {
 		t.Fatal("without N2 nothing is acknowledged")
 	}
 	w.partitioned[0][3] = false
@@ -54,7 +55,8 @@ func TestGrowthDoesNotWaitForSilentLearner(t *testing.T) {
 		if err := w.propose(w.servers[0], 0); err != nil {
 			t.Fatal(err)
 		}
-		if w.deliverUntilIdle(t); w.stats.acked != 1 {
+		w.deliverUntilIdle(t)
+		if w.stats.acked != 1 {
 			t.Fatalf("with N%d silent nothing is acknowledged:%s", silent+1, w)
 		}
 		w.partitioned[0][silent] = false
@@ -118,7 +120,8 @@ func TestChangeOfMembersNeedsBothMajorities(t *testing.T) {
 	if err := w.propose(leader, 0); err != nil {
 		t.Fatal(err)
 	}
-	if w.deliverUntilIdle(t); w.stats.acked != 0 {
+	w.deliverUntilIdle(t)
+	if w.stats.acked != 0 {
 		t.Fatalf("the leader has acknowledged an entry alone, with the members %v", g.Members())
 	}
 	w.partitioned = [simServers][simServers]bool{}

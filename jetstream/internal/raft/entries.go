@@ -197,7 +197,8 @@ func (g *Group) writeLog(m *pb.Message) {
 	if needed {
 		entries := make([]journal.Entry, len(m.GetEntries()))
 		for i, e := range m.GetEntries() {
-			if entries[i] = fromRaftEntry(e); e.GetType() != pb.EntryNormal {
+			entries[i] = fromRaftEntry(e)
+			if e.GetType() != pb.EntryNormal {
 				g.unannouncedChangeIndex = e.GetIndex()
 			}
 		}

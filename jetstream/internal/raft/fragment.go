@@ -40,7 +40,8 @@ func (h *Host) sendFragment(p *peer, w Window) {
 	n := min(len(f.rest), w.pieceBytes())
 	h.appendBulkToFrame(p, &framePart{kind: partFragment, fragment: f.next, data: f.rest[:n]}, w)
 	f.next.offset += uint64(n)
-	if f.rest = f.rest[n:]; f.isDone() {
+	f.rest = f.rest[n:]
+	if f.isDone() {
 		*f = outFragments{}
 	}
 }
@@ -56,7 +57,8 @@ func (h *Host) receiveFragment(p *peer, x *framePart) error {
 	if x.fragment.id != f.id || x.fragment.offset != uint64(len(f.data)) {
 		return nil
 	}
-	if f.data = append(f.data, x.data...); uint64(len(f.data)) < x.fragment.total {
+	f.data = append(f.data, x.data...)
+	if uint64(len(f.data)) < x.fragment.total {
 		return nil
 	}
 	v := store.Varints{Rest: f.data}

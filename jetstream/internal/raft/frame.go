@@ -138,7 +138,8 @@ func appendPart(b []byte, p *framePart) []byte {
 	if p.kind == partVerifyPosition || p.kind == partPositionVerified {
 		return appendJournalPosition(b, p.positionToVerify)
 	}
-	if f := p.fragment; p.kind == partFragment {
+	f := p.fragment
+	if p.kind == partFragment {
 		return append(u(u(u(u(b, f.id), f.offset), f.total), uint64(len(p.data))), p.data...)
 	}
 	b = append(u(b, uint64(len(p.group))), p.group...)
@@ -241,10 +242,12 @@ func readPart(v *store.Varints) (p framePart, err error) {
 		p.data = v.Bytes(v.Count(1))
 	case partSnapshot, partSnapshotAhead:
 		p.number, p.logPosition = v.Uint(), journal.LogPosition{Index: v.Uint(), Term: v.Uint()}
-		if p.members, err = readMembers(v); err != nil {
+		p.members, err = readMembers(v)
+		if err != nil {
 			return p, err
 		}
-		if p.data = v.Bytes(v.Count(1)); p.kind == partSnapshotAhead {
+		p.data = v.Bytes(v.Count(1))
+		if p.kind == partSnapshotAhead {
 			p.request = v.Bytes(v.Count(1))
 		}
 	default:

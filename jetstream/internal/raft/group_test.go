@@ -632,7 +632,8 @@ func TestRequiredSnapshotSurvivesAPowerFailure(t *testing.T) {
 	if isDurable {
 		t.Fatal("the record is called durable before it is written")
 	}
-	if s.host.FinishWrite(b, b.Write()); !isDurable {
+	s.host.FinishWrite(b, b.Write())
+	if !isDurable {
 		t.Fatal("the written record is not called durable")
 	}
 	j, err := journal.Open(w.journalOptions(s.disk.Crash(w.rng)))

@@ -142,10 +142,12 @@ func (h *Host) recordStartupInJournal() error {
 	if err != nil {
 		return err
 	}
-	if h.peerPositionsLog, err = j.Create(peerPositionsLogName); err != nil {
+	h.peerPositionsLog, err = j.Create(peerPositionsLogName)
+	if err != nil {
 		return err
 	}
-	if err = h.beginRecovery(); err != nil {
+	err = h.beginRecovery()
+	if err != nil {
 		return err
 	}
 	h.self.disk = randomID()
@@ -269,7 +271,8 @@ func (h *Host) Tick() {
 	}
 	h.advanceOwnPosition()
 	for _, p := range h.peers {
-		if p.silentTicks++; p.silentTicks == unreachableTicks && !p.unreachable {
+		p.silentTicks++
+		if p.silentTicks == unreachableTicks && !p.unreachable {
 			p.unreachable = true
 			h.handleServerLost(p)
 			if h.opt.OnServerSilent != nil {
@@ -392,7 +395,8 @@ func (h *Host) markPeerAlive(p *peer, now journalPosition) {
 		p.dropBacklogs()
 	}
 	before := p.disk
-	if p.disk = now.disk; before != 0 && before != now.disk {
+	p.disk = now.disk
+	if before != 0 && before != now.disk {
 		// The server has a new journal, so the members that its old disk held are gone. Treat it as lost, even though it
 		// never timed out.
 		h.handleServerLost(p)
@@ -437,7 +441,8 @@ func (h *Host) ProcessReadyGroups() *Batch {
 	for i := 0; i < len(h.dirty); i++ { // processing a group may queue more
 		g := h.dirty[i]
 		g.dirty = false
-		if g.processReady(); g.leads && g.isAddingMembers() {
+		g.processReady()
+		if g.leads && g.isAddingMembers() {
 			// Add members without waiting for a tick, because a client may be waiting for a new stream.
 			g.advanceMembership()
 		}
@@ -445,7 +450,8 @@ func (h *Host) ProcessReadyGroups() *Batch {
 	clear(h.dirty)
 	h.dirty = h.dirty[:0]
 	for _, p := range h.peers {
-		if h.drainBacklogs(p); p.mustFlush {
+		h.drainBacklogs(p)
+		if p.mustFlush {
 			h.sendFrame(p)
 		}
 	}
@@ -453,7 +459,8 @@ func (h *Host) ProcessReadyGroups() *Batch {
 		return nil
 	}
 	b := h.nextBatch
-	if b.journal = h.opt.Journal.TakeBatch(); b.journal == nil {
+	b.journal = h.opt.Journal.TakeBatch()
+	if b.journal == nil {
 		return nil
 	}
 	h.nextBatch, h.batchBeingWritten = &Batch{groups: h.spareGroups, replies: h.spareReplies}, b

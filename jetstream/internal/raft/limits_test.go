@@ -43,7 +43,8 @@ func TestLargestLogIsRead(t *testing.T) {
 	if err != nil || !bytes.Equal(got[0].Data, entries[0].Data) || !bytes.Equal(j.Log(name).State(), l.State()) {
 		t.Errorf("the largest record differs: %v", err)
 	}
-	if got, err = j.Log(name).Entries(2, uint64(len(entries)), frameFlushBytes); err != nil || len(got) > maxEntriesPerMessage {
+	got, err = j.Log(name).Entries(2, uint64(len(entries)), frameFlushBytes)
+	if err != nil || len(got) > maxEntriesPerMessage {
 		t.Errorf("a message would have %d entries: %v", len(got), err)
 	}
 }

@@ -214,7 +214,8 @@ func (m *stateMachine) InstallSnapshot(index uint64, part []byte, first bool) ([
 	if part[0] != m.partsInstalled || taking != m.incomingSnapshot {
 		m.world.recordError(fmt.Errorf("%s: part %d of %v, want %d of %v", m.label, part[0], taking, m.partsInstalled, m.incomingSnapshot))
 	}
-	if m.partsInstalled++; m.partsInstalled < snapshotParts {
+	m.partsInstalled++
+	if m.partsInstalled < snapshotParts {
 		return []byte{m.partsInstalled}, nil
 	}
 	m.world.stats.installed++

@@ -100,7 +100,8 @@ func TestFailoverOfManyGroups(t *testing.T) {
 			}
 		}
 		c.proposeAll()
-		if c.deliverUntilIdle(t); c.stats.acked != groups || len(c.errs) > 0 {
+		c.deliverUntilIdle(t)
+		if c.stats.acked != groups || len(c.errs) > 0 {
 			t.Errorf("%d groups have acknowledged %d entries: %v", groups, c.stats.acked, c.errs)
 		}
 	}

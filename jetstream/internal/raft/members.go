@@ -56,7 +56,8 @@ const rescuedFlag = 64
 //	highest id | count | rescued id, if any | (id, server: length, bytes, disk: 8 bytes, role: 1 byte)...
 func appendMembers(b []byte, m *members) []byte {
 	u := binary.AppendUvarint
-	if b = u(b, m.highestID); m.rescuedID > 0 {
+	b = u(b, m.highestID)
+	if m.rescuedID > 0 {
 		b = u(u(b, uint64(len(m.list))+rescuedFlag), m.rescuedID)
 	} else {
 		b = u(b, uint64(len(m.list)))

@@ -48,7 +48,8 @@ func (g *Group) hasMajorityWithout(id uint64) bool {
 	voters, reached := 0, 0
 	for i := range g.members.list {
 		if m := &g.members.list[i]; m.ID != id && m.Role&Voter != 0 {
-			if voters++; g.host.canReach(m) {
+			voters++
+			if g.host.canReach(m) {
 				reached++
 			}
 		}

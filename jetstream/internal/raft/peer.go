@@ -239,7 +239,8 @@ func (h *Host) sendFrame(p *peer) {
 	} else {
 		h.opt.Transport.Send(p.name, p.outFrame)
 	}
-	if p.outFrame, p.sentThisTick, p.mustFlush = p.outFrame[:0], true, false; cap(p.outFrame) > maxReusedFrameBytes {
+	p.outFrame, p.sentThisTick, p.mustFlush = p.outFrame[:0], true, false
+	if cap(p.outFrame) > maxReusedFrameBytes {
 		p.outFrame = nil
 	}
 }

@@ -24,13 +24,15 @@ func TestAcknowledgementWaitsForASecondDisk(t *testing.T) {
 		}
 		w.links[0][n], s.batch = nil, s.host.ProcessReadyGroups() // leave the batch unwritten, as on a slow disk
 	}
-	if w.deliverUntilIdle(t); w.stats.acked != 0 {
+	w.deliverUntilIdle(t)
+	if w.stats.acked != 0 {
 		t.Fatal("an entry is acknowledged that only one disk has")
 	}
 	second := w.servers[1]
 	second.host.FinishWrite(second.batch, second.batch.Write())
 	second.batch = nil
-	if w.deliverUntilIdle(t); w.stats.acked != 1 {
+	w.deliverUntilIdle(t)
+	if w.stats.acked != 1 {
 		t.Fatal("an entry is not acknowledged that two disks have")
 	}
 	for _, s := range w.servers[:3] {
@@ -63,7 +65,8 @@ func TestMajorityThatLostAnEntryElectsNoLeader(t *testing.T) {
 	if err := w.propose(leader, 0); err != nil {
 		t.Fatal(err)
 	}
-	if w.deliverUntilIdle(t); w.stats.acked != 1 {
+	w.deliverUntilIdle(t)
+	if w.stats.acked != 1 {
 		t.Fatal("the entry is not acknowledged")
 	}
 	w.stop(forgetful, true)

@@ -70,7 +70,8 @@ func (g *Group) tickTransfer() {
 	if g.transferTicksLeft == 0 {
 		return
 	}
-	if g.transferTicksLeft--; g.transferTicksLeft > 0 {
+	g.transferTicksLeft--
+	if g.transferTicksLeft > 0 {
 		return
 	}
 	g.successor = 0

@@ -14,7 +14,8 @@ import (
 // request. If a majority confirms it, ReadIndexConfirmed is called on the state machine, which must be a ReadIndexer;
 // otherwise Follow is called.
 func (g *Group) ReadIndex() (request uint64, err error) {
-	if g.processReady(); !g.leads {
+	g.processReady()
+	if !g.leads {
 		return 0, ErrNotLeader
 	}
 	g.unquiesce()

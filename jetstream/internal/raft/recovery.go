@@ -61,7 +61,8 @@ type logEnd struct {
 // the journal as recovering. It also records whether entries may be left unsynced from now on; the next startup needs
 // that for the same check.
 func (h *Host) beginRecovery() (err error) {
-	if h.bootLog, err = h.opt.Journal.Create(bootLogName); err != nil {
+	h.bootLog, err = h.opt.Journal.Create(bootLogName)
+	if err != nil {
 		return err
 	}
 	boot := binary.LittleEndian.AppendUint64(nil, h.opt.Boot)
@@ -246,7 +247,8 @@ func (g *Group) findLongestLog() (best journal.LogPosition, ok bool) {
 			}
 			all++
 			w, known := d.logEnds[m.ID]
-			if known = known && w.receivedAt+logEndExpiryTicks >= d.ticks; known && isBehind(best, w.last) {
+			known = known && w.receivedAt+logEndExpiryTicks >= d.ticks
+			if known && isBehind(best, w.last) {
 				best = w.last
 			}
 			if known || m.ID == g.id {

@@ -140,7 +140,8 @@ func (g *Group) LacksMajority() bool {
 			if m.Role&role == 0 {
 				continue
 			}
-			if all++; g.host.isMemberLost(m) || g.failedFetches[m.ID].isLasting() {
+			all++
+			if g.host.isMemberLost(m) || g.failedFetches[m.ID].isLasting() {
 				lost++
 			}
 		}

@@ -21,7 +21,8 @@ func newReservation(t *testing.T) reservation {
 	r.tickUntil(t, "known to N4", func() bool { _, ok := r.leader.host.diskIDOf("N4"); return ok })
 	r.group = r.leader.host.Group(groupName(0))
 	var err error
-	if r.index, err = r.group.ReserveIndex(); r.index == 0 {
+	r.index, err = r.group.ReserveIndex()
+	if r.index == 0 {
 		t.Fatalf("no index is reserved: %v", err)
 	}
 	return r

@@ -22,7 +22,8 @@ type refusedJoin struct {
 const maxRefusedJoins = 64
 
 func (h *Host) keepRefusedJoin(p *peer, x *framePart) {
-	if delete(h.refusedJoins, x.group); len(h.refusedJoins) >= maxRefusedJoins {
+	delete(h.refusedJoins, x.group)
+	if len(h.refusedJoins) >= maxRefusedJoins {
 		return
 	}
 	if h.refusedJoins == nil {

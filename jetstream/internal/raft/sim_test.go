@@ -204,7 +204,8 @@ func (w *world) stop(s *server, power bool) {
 	if s.batch != nil && w.rng.IntN(2) == 0 {
 		left := w.rng.IntN(8)
 		s.faults.SetHook(func(int, vfs.Op, string) error {
-			if left--; left >= 0 {
+			left--
+			if left >= 0 {
 				return nil
 			}
 			if wreck == nil && power {
@@ -458,7 +459,8 @@ func (w *world) read(s *server, i int) {
 	for _, index := range m.history.lastAckedByTerm {
 		r.ackedIndex = max(r.ackedIndex, index)
 	}
-	if m.reads = append(m.reads, r); w.plantedDefect == readsWithoutReadIndex {
+	m.reads = append(m.reads, r)
+	if w.plantedDefect == readsWithoutReadIndex {
 		m.ReadIndexConfirmed(request)
 	}
 }

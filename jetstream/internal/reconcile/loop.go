@@ -149,7 +149,8 @@ func (l *Loop) reconcileQueued(name string, a *accountReconcileState) {
 		}
 		l.scheduleRetryLocked(name, a)
 	}
-	if a.hasGoroutine = false; len(a.outOfSync)+len(a.queue) == 0 {
+	a.hasGoroutine = false
+	if len(a.outOfSync)+len(a.queue) == 0 {
 		delete(l.accounts, name)
 	}
 }

@@ -27,14 +27,16 @@ func TestLoopBacksOffUntilInSync(t *testing.T) {
 		var tries atomic.Int32
 		var inSync atomic.Bool
 		l := newLoop(t, func(string) Result {
-			if tries.Add(1); inSync.Load() {
+			tries.Add(1)
+			if inSync.Load() {
 				return Result{}
 			}
 			return Result{State: Failed, Reason: "disk full"}
 		})
 		k, began := meta.Key{Account: "A", Stream: "S"}, time.Now()
 		l.Add(k)
-		if synctest.Wait(); tries.Load() != 0 || l.IsCaughtUp() {
+		synctest.Wait()
+		if tries.Load() != 0 || l.IsCaughtUp() {
 			t.Fatal("it works before Start")
 		}
 		l.Start()
@@ -73,11 +75,13 @@ func TestBlockedAccountDelaysNoOther(t *testing.T) {
 		synctest.Wait()
 		l.Add(meta.Key{Account: "SLOW", Stream: "S"})
 		l.Add(meta.Key{Account: "QUICK", Stream: "S"})
-		if synctest.Wait(); slow.Load() != 1 || quick.Load() != 1 || l.IsCaughtUp() {
+		synctest.Wait()
+		if slow.Load() != 1 || quick.Load() != 1 || l.IsCaughtUp() {
 			t.Errorf("while one waits: %d and %d passes", slow.Load(), quick.Load())
 		}
 		close(release)
-		if synctest.Wait(); slow.Load() != 2 || !l.IsCaughtUp() {
+		synctest.Wait()
+		if slow.Load() != 2 || !l.IsCaughtUp() {
 			t.Errorf("afterwards: %d passes", slow.Load())
 		}
 	})

@@ -41,12 +41,14 @@ func TestCatchingUpStallsNoPublish(t *testing.T) {
 		}
 		<-begun
 		for i, began := 0, time.Now(); i < 2000 && returned.State().LastSeq < last; i++ {
-			if x.publish(fmt.Sprint("meanwhile ", i)); time.Since(began) > 0 {
+			x.publish(fmt.Sprint("meanwhile ", i))
+			if time.Since(began) > 0 {
 				t.Errorf("publish %d has waited %v", i, time.Since(began))
 				break
 			}
 		}
-		if <-time.After(10 * time.Second); returned.State().LastSeq != b.stream.Messages.State().LastSeq {
+		<-time.After(10 * time.Second)
+		if returned.State().LastSeq != b.stream.Messages.State().LastSeq {
 			t.Errorf("the replica has come to message %d of %d", returned.State().LastSeq, b.stream.Messages.State().LastSeq)
 		}
 		for i := range x.nodes {

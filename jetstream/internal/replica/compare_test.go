@@ -45,7 +45,8 @@ func TestReplicaThatDiffersIsReplaced(t *testing.T) {
 					}
 				}
 			}
-			if compare(); replaced != [3]bool{} {
+			compare()
+			if replaced != [3]bool{} {
 				t.Fatalf("replicas that are equal are replaced: %v", replaced)
 			}
 			altered := []int{1}
@@ -64,7 +65,8 @@ func TestReplicaThatDiffersIsReplaced(t *testing.T) {
 				<-time.After(10 * time.Second)
 			}
 			x.publish("text 20")
-			if compare(); !replaced[odd] || replaced[1-odd] || replaced[2] {
+			compare()
+			if !replaced[odd] || replaced[1-odd] || replaced[2] {
 				t.Errorf("the replica of N%d differs, replaced are %v", odd, replaced)
 			}
 			log := ""
@@ -89,10 +91,12 @@ func (x *trio) removeMessageOnDisk(i int, seq uint64) {
 		x.t.Fatal(err)
 	}
 	applied := s.State().Applied
-	if _, err = s.Remove(seq, false); err == nil {
+	_, err = s.Remove(seq, false)
+	if err == nil {
 		err = s.Commit(applied)
 	}
-	if err = errors.Join(err, s.Close()); err != nil {
+	err = errors.Join(err, s.Close())
+	if err != nil {
 		x.t.Fatal(err)
 	}
 }

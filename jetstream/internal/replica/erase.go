@@ -29,7 +29,8 @@ func (r *Registry) eraseFromJournalIfDue() {
 	if time.Now().Before(e.nextCheck) {
 		return
 	}
-	if e.nextCheck = time.Now().Add(eraseCheckInterval - saveCheckInterval/2); r.eraseFromJournal() {
+	e.nextCheck = time.Now().Add(eraseCheckInterval - saveCheckInterval/2)
+	if r.eraseFromJournal() {
 		e.nextCheck = time.Now().Add(erasePause)
 	}
 }

@@ -148,7 +148,8 @@ func (rep *Replica) awaitForwardedMessages(r *leaderTransferState) bool {
 // it may have stored the publishes that will be forwarded. If it has yet to learn that it was deposed, it has no fence against
 // those that the announcing leader has stored.
 func (rep *Replica) holdAsIncomingLeader(r *leaderTransferState, term uint64) {
-	if r.termWhenAnnounced = rep.streamTerm; rep.streamTerm != 0 {
+	r.termWhenAnnounced = rep.streamTerm
+	if rep.streamTerm != 0 {
 		return
 	}
 	rep.stateMachine.SetInterceptor(rep.gate.intercept)

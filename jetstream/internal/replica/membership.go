@@ -35,7 +35,8 @@ func (rep *Replica) RestartGroup() (found bool, err error) {
 		h := rep.opt.Groups.Host()
 		// The group may be open already, if its leader has added this replica in the meantime.
 		rep.group = h.Group(rep.opt.Group)
-		if found = rep.group != nil || h.HasSavedGroup(rep.opt.Group); found && rep.group == nil {
+		found = rep.group != nil || h.HasSavedGroup(rep.opt.Group)
+		if found && rep.group == nil {
 			rep.group, err = h.RestartGroup(rep.opt.Group, rep)
 		}
 		// The server may have stopped after the group removed this replica, and before its files were deleted.
@@ -150,7 +151,8 @@ func (rep *Replica) AbandonMembership() error {
 func (rep *Replica) LeaveGroup(forget bool) error {
 	return rep.runOnRaftGoroutine(func() error {
 		rep.opt.OnRemoved, rep.hasLeft = func() {}, true
-		if h := rep.opt.Groups.Host(); forget {
+		h := rep.opt.Groups.Host()
+		if forget {
 			h.RemoveGroupLog(rep.opt.Group)
 		} else {
 			h.CloseGroup(rep.opt.Group)

@@ -154,12 +154,14 @@ func (rep *Replica) sendWaitingPullsIfDue() {
 		now.Rests = encodeRests(now.ReplySubjects, rests)
 		p.reported = now
 		p.numReported.Store(int64(len(now.ReplySubjects)))
-		if p.reportedAt.Store(nil); len(now.ReplySubjects) > 0 {
+		p.reportedAt.Store(nil)
+		if len(now.ReplySubjects) > 0 {
 			p.reportedAt.Store(new(time.Now()))
 		}
 		rep.broadcastWaitingPulls(&now, func(*catchup.Response) {})
 	}
-	if p.scanning.Store(false); p.changed.Load() {
+	p.scanning.Store(false)
+	if p.changed.Load() {
 		p.scheduleScan()
 	}
 }

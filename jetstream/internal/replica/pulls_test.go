@@ -93,7 +93,8 @@ func TestFollowersAreRemindedOfPulls(t *testing.T) {
 		x.replicas[0].Maintain()
 		<-time.After(time.Second)
 		x.stop(0)
-		if <-time.After(10 * time.Second); waits.Load() != 1 {
+		<-time.After(10 * time.Second)
+		if waits.Load() != 1 {
 			t.Errorf("the pull is told %d times", waits.Load())
 		}
 	})
@@ -109,7 +110,8 @@ func TestReportedPullsSurviveAStepDown(t *testing.T) {
 		if err := x.replicas[0].TransferLeadership("N1"); err != nil {
 			t.Fatal(err)
 		}
-		if <-time.After(10 * time.Second); waits.Load() != 0 {
+		<-time.After(10 * time.Second)
+		if waits.Load() != 0 {
 			t.Errorf("the successor tells the pull %d times", waits.Load())
 		}
 	})
@@ -144,7 +146,8 @@ func TestPullReportingIsBounded(t *testing.T) {
 			x.send(0, fmt.Sprint(api.Prefix, api.PullPrefix, "S.C", n%10), fmt.Sprint("waits.", n), "")
 			synctest.Wait()
 		}
-		if <-time.After(time.Second); most.Load() != maxPulls || x.replicas[0].Applied() != before {
+		<-time.After(time.Second)
+		if most.Load() != maxPulls || x.replicas[0].Applied() != before {
 			t.Errorf("followers hear of %d pulls, and the log goes from %d to %d", most.Load(), before, x.replicas[0].Applied())
 		}
 	})

@@ -49,7 +49,8 @@ func (r *Registry) RunSaveLoop(stop <-chan struct{}) {
 			}
 		}
 		r.unsavedBytes.Store(r.countUnsavedBytes())
-		if earliest = began.Add(saveTimeDivisor * time.Since(began)); due {
+		earliest = began.Add(saveTimeDivisor * time.Since(began))
+		if due {
 			regular = began.Add(saveInterval)
 		}
 	})

@@ -30,7 +30,8 @@ func TestReplicasAreSavedEarly(t *testing.T) {
 			b.client.PublishToUserSubject(b.account, []byte("s.x"), nil, nil, nil, large)
 			x.publish(fmt.Sprint("behind large one ", i))
 		}
-		if <-time.After(time.Second); rep.savedIndex.Load() != rep.stateMachine.Applied() {
+		<-time.After(time.Second)
+		if rep.savedIndex.Load() != rep.stateMachine.Applied() {
 			t.Error("the replica is not saved after many bytes")
 		}
 		if isSavedAfter("one more") {

@@ -103,7 +103,8 @@ func (rep *Replica) pollCreationConfirmed() bool {
 	rep.Stream.Env.Broker.Go("stream has formed", func() {
 		ok := confirm()
 		rep.opt.Groups.Enqueue(func() {
-			if rep.confirmingCreate = false; ok {
+			rep.confirmingCreate = false
+			if ok {
 				rep.opt.ConfirmCreated = nil
 				rep.serveAsLeaderIfReady()
 			}

@@ -50,7 +50,8 @@ func TestShortLivedConsumersSurviveAKill(t *testing.T) {
 		x.changeShortLived("unsaved", "deleted", "brief")
 		var killed [3]*vfs.Mem
 		for i, disk := range x.disks {
-			if killed[i] = disk.Clone(); strings.Contains(strings.Join(disk.Files(), " "), "unsaved") {
+			killed[i] = disk.Clone()
+			if strings.Contains(strings.Join(disk.Files(), " "), "unsaved") {
 				t.Errorf("N%d has written the consumer's file before a save", i)
 			}
 		}

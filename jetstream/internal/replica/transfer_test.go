@@ -103,7 +103,8 @@ func TestTransferWithoutForwarding(t *testing.T) {
 			synctest.Wait()
 			return false
 		})
-		if x.expectStored("held"); !x.replicas[1].Leadership().Leads {
+		x.expectStored("held")
+		if !x.replicas[1].Leadership().Leads {
 			t.Error("the second server does not lead")
 		}
 	})

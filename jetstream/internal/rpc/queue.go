@@ -132,7 +132,8 @@ func (q *Queue[T]) RunWorker(handle func(T), finish func()) {
 	for e := range q.ready {
 		for more := true; more; {
 			handle(e.request)
-			if e.request, more = q.next(e.caller, false); !more {
+			e.request, more = q.next(e.caller, false)
+			if !more {
 				finish()
 				e.request, more = q.next(e.caller, true)
 			}

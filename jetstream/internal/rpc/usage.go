@@ -150,7 +150,8 @@ func (x *RemoteUsage) nextReport(here map[string]StoredBytes, online []string) *
 // removeReportsLocked drops the reports for which the function outdated returns true.
 func (x *RemoteUsage) removeReportsLocked(outdated func(server string, u reportedUsage) bool) {
 	for k, servers := range x.servers {
-		if maps.DeleteFunc(servers, outdated); len(servers) == 0 {
+		maps.DeleteFunc(servers, outdated)
+		if len(servers) == 0 {
 			delete(x.servers, k)
 		}
 	}

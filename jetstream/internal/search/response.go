@@ -84,7 +84,8 @@ func (x *Step) describeConsumer(leader Leader, c *consumer.Consumer, m *match) a
 		applyRemoval(&state, c, m)
 		qualifyByFilters(&state, c, m)
 		if state.Missed && m.RemovedBy == api.RemovedByMaxMsgsPerSubject && leader.NeedsOnlyLatestValues(state.Name) {
-			if state.Detail = "a newer value has replaced it, which is no loss for this consumer"; state.Uncertain {
+			state.Detail = "a newer value has replaced it, which is no loss for this consumer"
+			if state.Uncertain {
 				state.Detail += "; it may not have matched the filter"
 			}
 			state.Missed, state.Uncertain, state.Filters = false, false, nil
@@ -180,7 +181,8 @@ func (x *Step) fillResponse() {
 	for i := range resp.Messages {
 		m, all := &resp.Messages[i], x.matches[i].Consumers
 		for n := len(m.Consumers); n < len(all) && room > 0; n++ {
-			if room -= JSONSize(&all[n]) + 1; room >= 0 {
+			room -= JSONSize(&all[n]) + 1
+			if room >= 0 {
 				m.Consumers = all[:n+1]
 			}
 		}

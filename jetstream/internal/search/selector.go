@@ -53,7 +53,8 @@ func newSelector(q *api.FindRequest, cfg *api.StreamConfig) (*selector, error) {
 		if len(o.Seqs) == 0 || len(o.Seqs) > maxOriginSeqs || q.Seq != 0 {
 			return nil, fmt.Errorf("copies_of needs 1 to %d sequences, and excludes seq", maxOriginSeqs)
 		}
-		if seqs := slices.Compact(slices.Sorted(slices.Values(o.Seqs))); cfg.Mirror != nil && cfg.Mirror.Name == o.Stream {
+		seqs := slices.Compact(slices.Sorted(slices.Values(o.Seqs)))
+		if cfg.Mirror != nil && cfg.Mirror.Name == o.Stream {
 			x.seqs, x.isInFilteredMirror = seqs, cfg.Mirror.FilterSubject != "" || len(cfg.Mirror.SubjectTransforms) > 0
 		} else if slices.ContainsFunc(cfg.Sources, func(src *api.StreamSource) bool { return src.Name == o.Stream }) {
 			x.originSeqs = seqs

@@ -107,7 +107,8 @@ func (x *Step) lookUp(upTo uint64) error {
 		}
 		switch err := s.Messages.Load(seq, &rec); {
 		case err == nil:
-			if x.countRead(&rec); x.selects(&rec) {
+			x.countRead(&rec)
+			if x.selects(&rec) {
 				x.addRecord(&rec)
 			}
 		case errors.Is(err, store.ErrNotFound):
@@ -183,7 +184,8 @@ func (x *Step) readBackwards(reader store.ReverseReader, first, upTo uint64, dea
 		switch {
 		case err == nil && seq >= first:
 			unchecked += readCostBytes + len(rec.Header) + len(rec.Payload)
-			if x.countRead(&rec); x.selects(&rec) {
+			x.countRead(&rec)
+			if x.selects(&rec) {
 				x.addRecord(&rec)
 			}
 		case err == nil, errors.Is(err, store.ErrNotFound):
@@ -240,7 +242,8 @@ func (x *Step) addUnread(seq uint64, storedAt int64, err error) *match {
 	}
 	selectsByTime := q.CopiesOf == nil && !(q.Since.IsZero() && q.Until.IsZero()) // for copies, the time only shortens the search
 	m.Unverified = !x.mustMatchSubject || (selectsByTime && storedAt == 0)
-	if m.State, m.Damaged = api.MessageRemoved, errors.Is(err, store.ErrLost); m.Damaged {
+	m.State, m.Damaged = api.MessageRemoved, errors.Is(err, store.ErrLost)
+	if m.Damaged {
 		m.State = api.MessageStored
 	}
 	return m

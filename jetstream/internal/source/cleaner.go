@@ -153,7 +153,8 @@ func (r *ConsumerCleaner) removeReference(e *originConsumer) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	key := e.key()
-	if r.userCounts[key]--; r.userCounts[key] > 0 {
+	r.userCounts[key]--
+	if r.userCounts[key] > 0 {
 		return false
 	}
 	delete(r.userCounts, key)
@@ -228,7 +229,8 @@ func (r *ConsumerCleaner) handleResponseLocked(i int, a *consumerResponse) {
 	// The consumer has a subscriber. The subscriber may be just the removed source, whose unsubscribe has not reached
 	// the origin yet, so check several times before giving up.
 	case a.PushBound:
-		if e.numBoundResponses++; e.numBoundResponses >= maxBoundResponses {
+		e.numBoundResponses++
+		if e.numBoundResponses >= maxBoundResponses {
 			r.abandonDeletionLocked(i, "another client uses it")
 		}
 	default:

@@ -146,7 +146,8 @@ const maxOriginSeq = api.MaxSeq + 1<<62
 // parseDelivery parses the ack subject of a delivered message, in either of its two formats. It returns the
 // sequences, the message's timestamp and the number of pending messages.
 func parseDelivery(reply []byte) (t consumer.AckTokens, at int64, pending uint64, ok bool) {
-	if t, ok = consumer.ParseAck(reply); !ok || t.StreamSeq > maxOriginSeq {
+	t, ok = consumer.ParseAck(reply)
+	if !ok || t.StreamSeq > maxOriginSeq {
 		return t, 0, 0, false
 	}
 	parts := bytes.Split(reply, []byte("."))
@@ -302,7 +303,8 @@ func (src *Source) serveDirectGetsIfReady() {
 		if err != nil || src.directGetSubs != nil || src.deliverSub == nil {
 			return
 		}
-		if src.directGetSubs, err = src.stream.ServeDirectGetsForOrigin(src.config.Name); err != nil {
+		src.directGetSubs, err = src.stream.ServeDirectGetsForOrigin(src.config.Name)
+		if err != nil {
 			src.env.Log.Errorf("JetStream stream '%s > %s': %v", src.env.Account.Name(), src.env.Stream, err)
 		}
 	})

@@ -104,7 +104,8 @@ func (src *Source) metadata() map[string]string {
 // restarts after the last message that was acknowledged to it.
 func (src *Source) resetConsumer(seq uint64) {
 	var body []byte
-	if src.acceptFirstGap = seq > 0; src.acceptFirstGap {
+	src.acceptFirstGap = seq > 0
+	if src.acceptFirstGap {
 		body, _ = json.Marshal(&api.ResetRequest{Seq: seq}) // cannot fail: a number always encodes
 	}
 	src.sendConsumerRequest("CONSUMER.RESET."+src.config.Name+"."+src.consumerName, body)
@@ -141,7 +142,8 @@ func (src *Source) sendConsumerRequest(endpoint string, body []byte) {
 			}
 			return
 		}
-		if src.resetHadNoResponders = src.isResetOfAutoCreatedConsumer(endpoint); src.resetHadNoResponders {
+		src.resetHadNoResponders = src.isResetOfAutoCreatedConsumer(endpoint)
+		if src.resetHadNoResponders {
 			src.env.Clock.Real.SetTimer(&src.retryTimer, src.env.Clock.Real.Now())
 			return
 		}
@@ -301,7 +303,8 @@ func (src *Source) handleResponse(header, body []byte) {
 	src.markOriginAlive()
 	src.origin = r.Origin
 	src.durable = r.Config.AckPolicy == api.AckFlowControl
-	if src.durableMayExist = src.durable; src.durable && src.env.InMemory {
+	src.durableMayExist = src.durable
+	if src.durable && src.env.InMemory {
 		src.ScheduleConsumerDeletion()
 	}
 	// Use the response's pending count only if no message has arrived yet. A message that overtook the response had a

@@ -172,7 +172,8 @@ func (src *Source) openCursor() (err error) {
 		src.seq = src.stream.LastSeq()
 		return nil
 	}
-	if src.cursor, err = src.env.Messages.Consumer(name); err != nil {
+	src.cursor, err = src.env.Messages.Consumer(name)
+	if err != nil {
 		return err
 	}
 	src.seq = src.cursor.State().Delivered.Stream
@@ -209,7 +210,8 @@ func (src *Source) saveOriginIdentity(identity string) {
 	}
 	src.stream.RequireCommit()
 	src.stream.Propose(next, consumer.StateChange{Kind: consumer.Reset, State: &state})
-	if old := src.cursorName(src.identity); src.identity != "" || src.cursor != nil {
+	old := src.cursorName(src.identity)
+	if src.identity != "" || src.cursor != nil {
 		src.stream.RemoveSourceCursor(old)
 	}
 	src.identity = identity

@@ -44,7 +44,8 @@ func (src *Source) checkFlowControlStall(reply []byte) {
 // checkDeliveryStall is called when the origin has confirmed a consumer, which then sends at least heartbeats.
 func (src *Source) checkDeliveryStall() {
 	src.stall.flowControlReply = nil
-	if src.stall.silentConsumers++; src.stall.silentConsumers <= maxSilentConsumers {
+	src.stall.silentConsumers++
+	if src.stall.silentConsumers <= maxSilentConsumers {
 		return
 	}
 	err := api.ErrSourceConsumerSetupFailed

@@ -26,7 +26,8 @@ func (q *unstoredMessageQueue) clear() { *q = unstoredMessageQueue{} }
 // is cleared.
 func (q *unstoredMessageQueue) push(m *originMessage) {
 	size := len(m.subject) + len(m.header) + len(m.payload)
-	if q.overflowed = q.overflowed || (q.hasMessages() && q.bytes+size > maxWaitingBytes); q.overflowed {
+	q.overflowed = q.overflowed || (q.hasMessages() && q.bytes+size > maxWaitingBytes)
+	if q.overflowed {
 		return
 	}
 	kept := *m

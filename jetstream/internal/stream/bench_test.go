@@ -291,7 +291,8 @@ func (b *bench) commit() error {
 		}
 		b.changes, b.committing = nil, true
 		err := s.completeTurns(s.index)
-		if b.committing = false; err != nil {
+		b.committing = false
+		if err != nil {
 			return err
 		}
 	}

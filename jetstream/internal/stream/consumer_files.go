@@ -55,7 +55,8 @@ func (s *Stream) saveLongLivedConsumer(n layout.ConsumerRecord) error {
 // writeStagedConsumers writes the staged metadata, and deletes the consumers for which that fails.
 func (s *Stream) writeStagedConsumers() {
 	f, staged := &s.consumerFiles, s.consumerFiles.staged
-	if f.staged = nil; len(staged) == 0 || s.deleting {
+	f.staged = nil
+	if len(staged) == 0 || s.deleting {
 		return
 	}
 	records := make([]layout.ConsumerRecord, 0, len(staged))

@@ -334,7 +334,8 @@ func (s *Stream) findMatchingConsumers(recs []store.Record) map[string]*consumer
 	found, numMatches := make(map[string]*consumer.Consumer), 0
 	for i := range recs {
 		matching := s.consumersByFilter.Match(recs[i].Subject).Plain
-		if numMatches += len(matching); numMatches > len(s.consumers)/4 || !subject.ValidLiteral(recs[i].Subject) {
+		numMatches += len(matching)
+		if numMatches > len(s.consumers)/4 || !subject.ValidLiteral(recs[i].Subject) {
 			return s.consumers
 		}
 		for _, c := range matching {

@@ -139,7 +139,8 @@ func (s *Stream) recoverMsgIDs(now int64) error {
 		return err
 	}
 	last, err := s.lastMsgID()
-	if s.dedupe.lastID = last; err != nil || s.dedupe.window <= 0 {
+	s.dedupe.lastID = last
+	if err != nil || s.dedupe.window <= 0 {
 		return err
 	}
 	if err := s.readMsgIDs(known, now-int64(s.dedupe.window)); err != nil {
@@ -181,7 +182,8 @@ func (s *Stream) readMsgIDs(known uint64, since int64) error {
 			break
 		}
 		seq = at
-		if addRemovedBefore(seq); err == nil {
+		addRemovedBefore(seq)
+		if err == nil {
 			add(&s.scratch)
 		}
 	}

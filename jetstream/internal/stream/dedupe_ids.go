@@ -73,7 +73,8 @@ func (d *msgIDs) addAll(rows []msgIDRecord, now int64, leader *leaderClock) {
 		d.add(r.ID, r.Seq, at)
 		d.lastID = r.ID
 	}
-	if clear(rows); cap(rows) <= maxSpareRows {
+	clear(rows)
+	if cap(rows) <= maxSpareRows {
 		d.spareRows = rows[:0]
 	}
 }

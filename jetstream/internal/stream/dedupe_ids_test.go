@@ -37,7 +37,8 @@ func TestWriteIDsAreLimited(t *testing.T) {
 			t.Errorf("%s is known: %v, want %v", name, got, want)
 		}
 	}
-	if d.expire(5 + int64(time.Minute)); len(d.ids)+len(d.writes.blocks) != 0 || len(d.writes.chunks) > 1 {
+	d.expire(5 + int64(time.Minute))
+	if len(d.ids)+len(d.writes.blocks) != 0 || len(d.writes.chunks) > 1 {
 		t.Errorf("%d ids, %d blocks and %d chunks have outlived the window", len(d.ids), len(d.writes.blocks), len(d.writes.chunks))
 	}
 }

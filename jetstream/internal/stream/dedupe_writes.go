@@ -122,7 +122,8 @@ func (w *writeIDs) remove(e *writeEntry) {
 	}
 	key := e.number / writesPerBlock
 	b := w.blocks[key]
-	if b.present &^= bitOfWrite(e.number); b.present == 0 {
+	b.present &^= bitOfWrite(e.number)
+	if b.present == 0 {
 		delete(w.blocks, key)
 	} else {
 		w.blocks[key] = b
@@ -138,7 +139,8 @@ func (w *writeIDs) expire(now int64, window time.Duration) {
 			return
 		}
 		w.remove(e)
-		if w.first++; w.first%writesPerChunk == 0 {
+		w.first++
+		if w.first%writesPerChunk == 0 {
 			w.chunks[0], w.chunks = nil, w.chunks[1:]
 		}
 	}

@@ -59,7 +59,8 @@ func (g *DirectGet) Serve(p *core.Publisher) bool {
 // serve is Serve, except that it returns true for a get that was interrupted.
 func (g *DirectGet) serve(p *core.Publisher) bool {
 	if g.requiresMinPosition() {
-		if g.installCountAtStart = g.Stream.SnapshotInstallCount(); !g.Stream.HasReached(g.MinPosition) {
+		g.installCountAtStart = g.Stream.SnapshotInstallCount()
+		if !g.Stream.HasReached(g.MinPosition) {
 			return false
 		}
 	}

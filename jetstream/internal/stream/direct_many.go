@@ -97,7 +97,8 @@ func (s *Stream) readConsistentView(q *api.MsgGetRequest) (v view, err error) {
 		earlier = view{}
 	}
 	for range maxViewAttempts {
-		if err = s.RunAndAwaitCommit(func() { v = readView(s.Messages, q, f, new(s.Messages.State()), &earlier) }, nil); err == nil {
+		err = s.RunAndAwaitCommit(func() { v = readView(s.Messages, q, f, new(s.Messages.State()), &earlier) }, nil)
+		if err == nil {
 			break
 		}
 		earlier = view{} // the commit has failed, so the view may hold messages that were rolled back
@@ -168,7 +169,8 @@ func (v *view) readBatch(messages store.TimedStream, q *api.MsgGetRequest, f *st
 		v.status = statusNotFound
 		return
 	}
-	if v.nextSeq = next; !atEnd {
+	v.nextSeq = next
+	if !atEnd {
 		v.numPending = messages.NumPending(f, next)
 	}
 	// An unbroken run of the messages that existed at the start is exact. This spares a stream that removes its oldest
@@ -183,7 +185,8 @@ func (v *view) readLastMessages(messages store.TimedStream, q *api.MsgGetRequest
 	// A time and the sequences below it are looked up in two steps, between which a message may be replaced.
 	v.isExact = q.UpToTime == nil
 	var seqs []uint64
-	if seqs, v.upTo, v.status = findLastSeqs(messages, q, f, start); v.status != "" {
+	seqs, v.upTo, v.status = findLastSeqs(messages, q, f, start)
+	if v.status != "" {
 		return
 	}
 	first, _ := slices.BinarySearch(seqs, q.Seq)
@@ -213,8 +216,10 @@ func findLastSeqs(messages store.TimedStream, q *api.MsgGetRequest, f *store.Fil
 	if len(f.Subjects()) == 0 || q.UpToSeq > start.LastSeq {
 		return nil, 0, statusNoResults
 	}
-	if upTo = q.UpToSeq; q.UpToTime != nil {
-		if upTo = messages.SeqAfterTime(store.Nanos(*q.UpToTime)); upTo <= max(start.FirstSeq, 1) {
+	upTo = q.UpToSeq
+	if q.UpToTime != nil {
+		upTo = messages.SeqAfterTime(store.Nanos(*q.UpToTime))
+		if upTo <= max(start.FirstSeq, 1) {
 			return nil, 0, statusNoResults
 		}
 		upTo--

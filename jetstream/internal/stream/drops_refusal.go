@@ -62,7 +62,8 @@ func (s *Stream) findRefusingSetting(m *droppedMessage) string {
 // describeExpectedSeq says which last sequence a header block expects.
 func describeExpectedSeq(header []byte) string {
 	var h headers.Publish
-	switch h.Parse(header); {
+	h.Parse(header)
+	switch {
 	case h.ExpectedLastSeq != nil && h.ExpectedLastSubjectSeq != nil:
 		return fmt.Sprintf("its Nats-Expected-Last-Sequence is %.20q, and its Nats-Expected-Last-Subject-Sequence %.20q", h.ExpectedLastSeq, h.ExpectedLastSubjectSeq)
 	case h.ExpectedLastSeq != nil:

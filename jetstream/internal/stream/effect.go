@@ -87,7 +87,8 @@ func (s *Stream) finishPostCommitEffects() {
 	if s.needsLeaderCheck && s.IsLeader() {
 		s.readIndex = s.log.ReadIndex()
 	}
-	if s.needsLeaderCheck = false; s.committed < s.index || s.confirmedReadIndex < s.readIndex || len(s.waitingTurns) > 0 {
+	s.needsLeaderCheck = false
+	if s.committed < s.index || s.confirmedReadIndex < s.readIndex || len(s.waitingTurns) > 0 {
 		s.waitingTurns = append(s.waitingTurns, turnAwaitingCommit{index: s.index, readIndex: s.readIndex, lastSeq: s.lastSeq, metadata: s.metadataChanges, turnBuffers: turnBuffers{s.effects, s.ingester.recs}})
 		next := turnBuffers{}
 		if n := len(s.spareBuffers); n > 0 {

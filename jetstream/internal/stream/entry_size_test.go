@@ -371,7 +371,8 @@ func TestLargeBatchesDoNotShareATurn(t *testing.T) {
 		send(id, 3, "Nats-Batch-Commit: 1\r\n")
 	}
 	for range ids {
-		if s.input = s.inbox.take(turnInput{}, s.turnByteLimit()); len(s.input.items) != 2 {
+		s.input = s.inbox.take(turnInput{}, s.turnByteLimit())
+		if len(s.input.items) != 2 {
 			t.Fatalf("a turn takes %d messages, want the 2 of one batch", len(s.input.items))
 		}
 	}

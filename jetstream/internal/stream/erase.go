@@ -72,7 +72,8 @@ func (s *Stream) currentErasureSweep() *file.SweepProgress {
 	defer e.mu.Unlock()
 	if !e.markerChecked {
 		_, err := metafile.Read(s.Env.FS, s.Dir, sweepFile)
-		if e.markerChecked = !vfs.IsShortage(err); e.markerChecked && !errors.Is(err, vfs.ErrNotExist) {
+		e.markerChecked = !vfs.IsShortage(err)
+		if e.markerChecked && !errors.Is(err, vfs.ErrNotExist) {
 			e.sweep = new(file.SweepProgress)
 		}
 	}

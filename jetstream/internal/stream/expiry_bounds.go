@@ -139,7 +139,8 @@ func (ex *expirer) readBoundedTTLs(reader *store.Filter) {
 			b.ttls.Add(store.Later(a.at, s.scratch.TTL), seq)
 		}
 	}
-	if b.unread = b.unread[n:]; len(b.unread) == 0 {
+	b.unread = b.unread[n:]
+	if len(b.unread) == 0 {
 		b.unread = nil
 	}
 }

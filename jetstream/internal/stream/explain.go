@@ -34,7 +34,8 @@ func (s *Stream) EachConsumerFacts(after string, asker disclosure.Asker, yield f
 		var step []*diagnosis.Facts
 		isLeader := false
 		if err := s.Inspect(func() {
-			if isLeader = s.IsLeader(); isLeader {
+			isLeader = s.IsLeader()
+			if isLeader {
 				step, isDone = s.gatherFacts(after, asker)
 			}
 		}); err != nil {
@@ -44,7 +45,8 @@ func (s *Stream) EachConsumerFacts(after string, asker disclosure.Asker, yield f
 			return ErrFollower
 		}
 		for _, f := range step {
-			if after = f.Consumer; !yield(f) {
+			after = f.Consumer
+			if !yield(f) {
 				return nil
 			}
 		}
@@ -160,7 +162,8 @@ func (s *Stream) SourceFacts() (list []diagnosis.SourceFacts) {
 	st := s.Messages.State()
 	for _, src := range s.sources {
 		f := diagnosis.SourceFacts{SourceInfo: src.Info(), IsMirror: src.IsMirror(), Config: src.Config(), Reach: src.Reach()}
-		if f.IsEmpty = f.Seq == 0; f.IsMirror {
+		f.IsEmpty = f.Seq == 0
+		if f.IsMirror {
 			f.IsEmpty = st.Messages == 0 && st.LastSeq == 0
 		}
 		f.FirstMissed, f.LastMissed = src.FindForeignSeqs()

@@ -59,7 +59,8 @@ func (br *batcher) handleFastBatch(p *incomingMessage) {
 		return
 	}
 	if b == nil {
-		if b = br.startFastBatch(&r); r.Op == headers.FastStart {
+		b = br.startFastBatch(&r)
+		if r.Op == headers.FastStart {
 			br.ackFastBatch(p, b)
 		}
 	}

@@ -221,7 +221,8 @@ func (b *inbox) newChunkLocked(n int) []byte {
 	}
 	for k := len(b.freeChunks); k > 0; k-- {
 		c := b.freeChunks[k-1]
-		if b.freeChunks = slices.Delete(b.freeChunks, k-1, k); cap(c) >= size {
+		b.freeChunks = slices.Delete(b.freeChunks, k-1, k)
+		if cap(c) >= size {
 			return c
 		}
 	}

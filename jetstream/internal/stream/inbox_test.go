@@ -53,7 +53,8 @@ func TestPartialTakesKeepItemsIntact(t *testing.T) {
 			if it.requeued {
 				continue
 			}
-			if taken++; bytes.Count(it.payload, []byte{taken}) != len(it.payload) {
+			taken++
+			if bytes.Count(it.payload, []byte{taken}) != len(it.payload) {
 				t.Fatalf("an item of %d bytes was overwritten", len(it.payload))
 			}
 		}

@@ -22,7 +22,8 @@ func (s *Stream) Describe(info *api.StreamInfo, q *api.StreamInfoRequest, page *
 		list = subjects.NewPage(q.SubjectsFilter, q.Offset, api.SubjectsPage)
 	}
 	if err := s.Inspect(func() {
-		if state, now = s.APIState(q), s.clock.WallTime().UTC(); list != nil {
+		state, now = s.APIState(q), s.clock.WallTime().UTC()
+		if list != nil {
 			isComplete = s.Messages.ReadSubjectPage(list)
 		}
 	}); err != nil {

@@ -200,7 +200,8 @@ func (in *ingester) accept(p *incomingMessage) {
 	in.recs = append(in.recs, store.Record{
 		TTL: p.ttl, Subject: p.subject, Header: p.header, Payload: p.payload, Rollup: p.rollup,
 	})
-	if r := in.lastRecord(); p.takes(stepSequence) {
+	r := in.lastRecord()
+	if p.takes(stepSequence) {
 		r.Time = in.nextTimestamp()
 	} else {
 		r.Seq, r.Time = p.copyOf.Seq, p.copyOf.Time

@@ -304,7 +304,8 @@ func (r *streamPair) advanceTime(pause time.Duration) error {
 			b.turn(action{do: func(*bench) {}})
 			err := b.commit()
 			b.deliver()
-			if err = errors.Join(err, b.commit()); err != nil {
+			err = errors.Join(err, b.commit())
+			if err != nil {
 				return err
 			}
 		}

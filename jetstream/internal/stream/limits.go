@@ -33,7 +33,8 @@ func (rm *remover) lowerLimits(r *longRemoval) (done bool) {
 	// With discard_new_per_subject, the store needs the limit at once to refuse publishes.
 	if r.trimsSubjects && l.MaxMsgsPerSubject > 0 && !l.DiscardNewPerSubject {
 		meanwhile := l
-		if meanwhile.MaxMsgsPerSubject = 0; !l.DiscardNew {
+		meanwhile.MaxMsgsPerSubject = 0
+		if !l.DiscardNew {
 			meanwhile.MaxMsgs, meanwhile.MaxBytes = 0, 0
 		}
 		st := s.Messages.State()

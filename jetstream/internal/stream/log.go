@@ -106,7 +106,8 @@ func (l groupLog) Commit(last uint64, changed bool, metadata []metadataChange, t
 	index = last
 	var failed error
 	err = l.Propose(func(next uint64) (text []byte) {
-		if text, failed = l.encodeTurn(next, metadata); text != nil {
+		text, failed = l.encodeTurn(next, metadata)
+		if text != nil {
 			index = next
 			if timing != nil {
 				l.TrackCommitTiming(index, timing.set)

@@ -98,7 +98,8 @@ func (rm *remover) countLoss(b *lossBatch, m *store.RemovedMessage, name string)
 		rm.flushLosses(b)
 		b.isDeclined = false
 	}
-	if b.n, b.last, b.consumer = b.n+1, *m, name; !b.isDeclined {
+	b.n, b.last, b.consumer = b.n+1, *m, name
+	if !b.isDeclined {
 		rm.flushLosses(b)
 	}
 }
@@ -130,7 +131,8 @@ func (rm *remover) flushLosses(b *lossBatch) {
 			subject: m.Subject, header: rm.loadRemovedHeader(m), seq: m.Seq, consumer: b.consumer, detail: string(apiRemovalCauses[m.Cause]),
 		})
 	})
-	if b.n = 0; b.isDeclined {
+	b.n = 0
+	if b.isDeclined {
 		b.numDeclined++
 	}
 }

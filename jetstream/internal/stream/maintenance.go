@@ -32,7 +32,8 @@ func (s *Stream) RunMaintenance(tick, scrubBytes int) (read int) {
 	s.continueErasureSweep()
 	if s.Dir != "" && s.readOnlyErr.Load() == nil {
 		var err error
-		if read, err = c.scrub.scrubNextMessages(s.Messages, scrubBytes); read > 0 {
+		read, err = c.scrub.scrubNextMessages(s.Messages, scrubBytes)
+		if read > 0 {
 			c.pace.markActive()
 		}
 		s.handleMaintenanceError(err)
@@ -83,7 +84,8 @@ func (s *Stream) MaintainStore() {
 	s.releaseIdleMemory()
 	s.requests.Expire()
 	more, err := s.Messages.Maintain(maxCompactBytesPerTick)
-	if s.handleMaintenanceError(err); more {
+	s.handleMaintenanceError(err)
+	if more {
 		s.maintenance.pace.markActive()
 	}
 	// Save the message ids from time to time. A replicated stream does that in StateMachine.Save instead.

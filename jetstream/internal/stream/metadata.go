@@ -79,11 +79,13 @@ func (s *Stream) SyncIfConsumerNameReused(name string, found bool) (err error) {
 	}
 	s.mustCommit = true
 	s.AfterTurn(func(failed error) { err = failed })
-	if s.commitTurn(); err != nil {
+	s.commitTurn()
+	if err != nil {
 		return err
 	}
 	err = s.Messages.Sync()
-	if s.handleMaintenanceError(err); err == nil {
+	s.handleMaintenanceError(err)
+	if err == nil {
 		s.deletedConsumers = consumer.ApproximateNameSet{}
 	}
 	return err

@@ -114,7 +114,8 @@ func (s *Stream) configure(cfg *api.StreamConfig) error {
 		}
 		s.republish = rp
 	}
-	if used := s.usedBytes.Load(); cfg.Replicas != s.Config().Replicas { // accounts track usage per replica count
+	used := s.usedBytes.Load()
+	if cfg.Replicas != s.Config().Replicas { // accounts track usage per replica count
 		s.Env.Host.AddUsage(s.Config(), -used)
 		s.Env.Host.AddUsage(cfg, used)
 		s.unusedClaimBytes = 0

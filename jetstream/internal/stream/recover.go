@@ -75,7 +75,8 @@ func (s *Stream) RecoverConsumers() error {
 		return err
 	}
 	dir = path.Join(s.Dir, layout.ShortLivedDir)
-	if names, err = metafile.List(fs, dir); err != nil {
+	names, err = metafile.List(fs, dir)
+	if err != nil {
 		return err
 	}
 	for i, stored := range readConsumerFiles(fs, dir, names) {

@@ -50,7 +50,8 @@ func TestStaggeredAckWaitsNeedNoScans(t *testing.T) {
 		var nakSubject string
 		b.watch = func(m *core.Msg) {
 			tokens, _ := consumer.ParseAck(m.Reply)
-			if got = append(got, tokens.StreamSeq); tokens.StreamSeq == nakked {
+			got = append(got, tokens.StreamSeq)
+			if tokens.StreamSeq == nakked {
 				nakSubject = string(m.Reply)
 			}
 		}

@@ -20,7 +20,8 @@ func onBothStores(t *testing.T, cfg api.StreamConfig, test func(t *testing.T, b 
 		t.Run(fmt.Sprint("in memory ", inMemory), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				b := newRemovalBench(t, cfg)
-				if old := b.stream; inMemory {
+				old := b.stream
+				if inMemory {
 					old.StopServing()
 					b.stream = New(old.Env, old.Config(), old.Created, "")
 					b.stream.busy.Lock()
@@ -159,7 +160,8 @@ func TestRemovalCauses(t *testing.T) {
 						case seq == deleted:
 							want = api.Removal{RemovedBy: api.RemovedByDelete, RemovedAt: s.Created.UTC()}
 						default:
-							if numRemoved++; c.want == api.RemovedByPurge {
+							numRemoved++
+							if c.want == api.RemovedByPurge {
 								want.RequestedBy = alice
 							}
 							if unacked[seq] {

@@ -20,7 +20,8 @@ func FuzzRemovalHistory(f *testing.F) {
 	f.Add(h.appendTo(nil))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		v := store.Varints{Rest: text}
-		if h := parseRemovalHistory(&v); !v.Bad && len(text) < maxRemovalLogBytes/2 {
+		h := parseRemovalHistory(&v)
+		if !v.Bad && len(text) < maxRemovalLogBytes/2 {
 			expectSameAfterSave(t, &h)
 		}
 	})

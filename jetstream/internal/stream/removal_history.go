@@ -128,7 +128,8 @@ func (l *removalLog) makeRoom(now int64) {
 	size := cap(l.ranges)
 	mayMerge := size >= minCompactedRanges && now >= l.nextCompaction
 	if mayMerge {
-		if l.mergeRanges(now); len(l.ranges) <= size*3/4 {
+		l.mergeRanges(now)
+		if len(l.ranges) <= size*3/4 {
 			return
 		}
 	}

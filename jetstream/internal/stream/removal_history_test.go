@@ -32,7 +32,8 @@ func TestRemovalHistoryAgreesWithModel(t *testing.T) {
 		for range 20_000 {
 			if rng.IntN(300) == 0 {
 				f = fact{cause: []store.RemovalCause{store.CauseAck, store.CauseMaxMsgsPerSubject, store.CauseDelete}[rng.IntN(3)], at: f.at}
-				if window = []int{1, 10, 200, 50_000}[rng.IntN(4)]; f.cause == store.CauseDelete {
+				window = []int{1, 10, 200, 50_000}[rng.IntN(4)]
+				if f.cause == store.CauseDelete {
 					f.requester = &api.RemovalRequester{User: []string{"a", "b"}[rng.IntN(2)]}
 				}
 				set.reset()

@@ -178,7 +178,8 @@ func (s *Stream) runHeldCalls() {
 	s.clock.UpdateTimelines()
 	for len(s.heldCalls) > 0 && len(s.remover.longRemovals) == 0 {
 		call := s.heldCalls[0]
-		if s.heldCalls = s.heldCalls[1:]; len(s.heldCalls) == 0 {
+		s.heldCalls = s.heldCalls[1:]
+		if len(s.heldCalls) == 0 {
 			s.heldCalls = nil
 		}
 		call()
@@ -266,7 +267,8 @@ func (rm *remover) readNextStep(r *longRemoval, visit func(m *store.Record)) (do
 		if seq == 0 || seq >= r.endSeq {
 			return true
 		}
-		if r.nextSeq = seq + 1; err != nil {
+		r.nextSeq = seq + 1
+		if err != nil {
 			continue
 		}
 		size += len(m.Header) + len(m.Payload)

@@ -341,7 +341,8 @@ func TestLongRemovalGoesInSteps(t *testing.T) {
 			if s.Config().MaxMsgs <= 0 && s.Config().MaxBytes <= 0 && s.Config().MaxMsgsPerSubject <= 0 {
 				want++
 			}
-			if b.finishSteps(t, want); seen != want {
+			b.finishSteps(t, want)
+			if seen != want {
 				t.Errorf("the request saw %d messages, want %d", seen, want)
 			}
 			if result == nil {
@@ -397,11 +398,13 @@ func TestPublishDuringPurge(t *testing.T) {
 	b.fill(1, "", alternatingSubject) // the full stream must not make room by removing the first message on s.b.0
 	b.fill(1, "NATS/1.0\r\nNats-Expected-Last-Subject-Sequence: 0\r\n\r\n", func(int) string { return "s.a.9" })
 	delivered := s.Consumer("A").State().Delivered
-	if b.deliver(); len(s.remover.longRemovals) == 0 || s.Consumer("A").State().Delivered != delivered {
+	b.deliver()
+	if len(s.remover.longRemovals) == 0 || s.Consumer("A").State().Delivered != delivered {
 		t.Errorf("during %d removals, the consumer went from %v to %v", len(s.remover.longRemovals), delivered, s.Consumer("A").State().Delivered)
 	}
 	b.finishSteps(t, longRemovalSize/2+2)
-	if b.deliver(); s.Consumer("A").State().Delivered.Stream != longRemovalSize+1 || s.Messages.State().FirstSeq != 2 {
+	b.deliver()
+	if s.Consumer("A").State().Delivered.Stream != longRemovalSize+1 || s.Messages.State().FirstSeq != 2 {
 		t.Errorf("the consumer is at %v, and the stream begins at %d", s.Consumer("A").State().Delivered, s.Messages.State().FirstSeq)
 	}
 }

@@ -104,7 +104,8 @@ func (rm *remover) recordRemovedSpans(spans []store.RemovedSpan, losses *lossBat
 	rm.unhandled.reset()
 	var omitted []*consumer.Consumer
 	for _, c := range s.consumers {
-		if rm.unhandled.addPosition(c, bounds); rm.unhandled.isIncomplete {
+		rm.unhandled.addPosition(c, bounds)
+		if rm.unhandled.isIncomplete {
 			omitted = append(omitted, c)
 		}
 	}

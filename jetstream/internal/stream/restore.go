@@ -82,7 +82,8 @@ func (s *Stream) StoreRestoredMessage(rec store.Record) error {
 		return fmt.Errorf("message %d: %w", rec.Seq, err)
 	}
 	s.updateUsage()
-	if s.restoredBytes += store.FileMsgBytes(len(rec.Subject), len(rec.Header), len(rec.Payload)); s.restoredBytes < uint64(memlimit.Cap(restoreCommitBytes, 64)) {
+	s.restoredBytes += store.FileMsgBytes(len(rec.Subject), len(rec.Header), len(rec.Payload))
+	if s.restoredBytes < uint64(memlimit.Cap(restoreCommitBytes, 64)) {
 		return nil
 	}
 	s.restoredBytes = 0

@@ -177,7 +177,8 @@ func (s *Stream) AckSourcedRange(c *consumer.Consumer, from, to uint64) {
 		if seq == 0 || seq >= to {
 			break
 		}
-		if from = seq + 1; err == nil {
+		from = seq + 1
+		if err == nil {
 			s.RemoveMessageIfUnneeded(c, seq, rec.Subject)
 		}
 	}

@@ -102,7 +102,8 @@ func TestPublishDuringRollup(t *testing.T) {
 			if steps := b.countSteps(); steps < 3 {
 				t.Errorf("only %d steps were left", steps)
 			}
-			if b.finishSteps(t, c.want); b.stream.Messages.State().FirstSeq != 1 || b.stream.lastSeq != rollupSize+3 {
+			b.finishSteps(t, c.want)
+			if b.stream.Messages.State().FirstSeq != 1 || b.stream.lastSeq != rollupSize+3 {
 				t.Errorf("the state is %+v", b.stream.Messages.State())
 			}
 		})

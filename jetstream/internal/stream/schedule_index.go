@@ -75,7 +75,8 @@ func (s *Stream) maintainScheduleIndex(maxReads int) {
 			x.seqs = append(x.seqs, seq)
 		}
 	}
-	if x.unread = x.unread[n:]; len(x.unread) == 0 {
+	x.unread = x.unread[n:]
+	if len(x.unread) == 0 {
 		x.unread = nil // frees the array
 	}
 	if len(x.seqs) <= 2*x.numKept || (s.IsLeader() && len(x.pruned) > 0 && s.committed <= x.prunedAt) {

@@ -87,7 +87,8 @@ type heldDelivery struct {
 
 // ReportReceiver implements consumer.Stream.
 func (s *Stream) ReportReceiver(needsCommit bool, c *consumer.Consumer, seq uint64, isFirst bool, standIn *core.ClientIdentity) {
-	if d := (heldDelivery{c, seq, isFirst, standIn}); s.holdsDelivery(needsCommit) {
+	d := (heldDelivery{c, seq, isFirst, standIn})
+	if s.holdsDelivery(needsCommit) {
 		s.effects[len(s.effects)-1].message.delivery = d
 	} else {
 		s.reportReceiverOf(d)

@@ -35,7 +35,8 @@ func (sm *StateMachine) Snapshot(index uint64, request []byte) (part []byte, err
 	s.remover.notifyRemoved()
 	switch {
 	case request == nil:
-		if sm.firstStorePart, err = sm.snapshotSender.Snapshot(messages, index, nil); err == nil {
+		sm.firstStorePart, err = sm.snapshotSender.Snapshot(messages, index, nil)
+		if err == nil {
 			sm.snapshotMetadata, err = s.snapshotMetadata()
 		}
 		if err != nil {
@@ -109,7 +110,8 @@ func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (
 		s.unsubscribe()
 		sm.snapshotReceiver, sm.storePartBegun, sm.servesDirect = catchup.SnapshotReceiver{}, false, false
 		s.dedupe, s.committedFastBatches, s.scheduleIndex = msgIDs{window: s.dedupe.window}, nil, nil
-		if err = s.FileStore().BeginSnapshotInstall(); err == nil {
+		err = s.FileStore().BeginSnapshotInstall()
+		if err == nil {
 			// Direct gets watch this counter to detect a snapshot installation during their read. Increment it here:
 			// BeginSnapshotInstall has reset the replica's position to 0, and nothing has been removed yet.
 			s.snapshotInstalls.Add(1)

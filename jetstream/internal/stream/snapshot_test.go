@@ -57,7 +57,8 @@ func TestInstallIsInterrupted(t *testing.T) {
 					t.Fatal(err)
 				}
 				b := newBenchOn(t, wreck, cfg)
-				if applied := b.stream.Messages.State().Applied; consumers == 0 {
+				applied := b.stream.Messages.State().Applied
+				if consumers == 0 {
 					lacking++
 					if applied != 0 {
 						t.Errorf("seed %d, wreck %d: the replica has no consumers, but reports applied index %d", seed, i, applied)
@@ -131,7 +132,8 @@ func TestTotalsAfterASnapshot(t *testing.T) {
 		check(err)
 		for first := true; ; first = false {
 			request, err := follower.InstallSnapshot(index, part, first)
-			if check(err); request == nil {
+			check(err)
+			if request == nil {
 				break
 			}
 			part, err = leader.Snapshot(index, request)
@@ -189,7 +191,8 @@ func TestPositionAfterASnapshot(t *testing.T) {
 		put()
 		for first := true; ; first = false {
 			request, err := follower.InstallSnapshot(written.Index, part, first)
-			if check(err); request == nil {
+			check(err)
+			if request == nil {
 				break
 			}
 			part, err = leader.Snapshot(written.Index, request)

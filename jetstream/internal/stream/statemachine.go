@@ -234,7 +234,8 @@ func (sm *StateMachine) EachLongWaitingPull(all bool, f func(pullmsg.Rest)) (new
 // follower keeps serving them even while the group has no leader.
 func (sm *StateMachine) StartServingDirectGets() error {
 	s := sm.stream
-	if sm.servesDirect = true; !s.IsLeader() && !s.Config().AllowDirect {
+	sm.servesDirect = true
+	if !s.IsLeader() && !s.Config().AllowDirect {
 		s.unsubscribe()
 	}
 	s.subsMu.Lock()

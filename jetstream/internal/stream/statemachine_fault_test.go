@@ -60,10 +60,12 @@ func TestConsumerIsOfflineOnlyWhereItIsDamaged(t *testing.T) {
 		file := bad.disk.Bytes("data/consumers/EACH.meta")
 		file[len(file)/2] ^= 1
 		s := bad.bench.stream
-		if all.transferAndWait(bad); s.ConsumerOfflineReason("EACH") == "" || len(s.HealthProblems()) != 1 {
+		all.transferAndWait(bad)
+		if s.ConsumerOfflineReason("EACH") == "" || len(s.HealthProblems()) != 1 {
 			t.Fatalf("the consumer is not offline, and health says %v", s.HealthProblems())
 		}
-		if all.transferAndWait(good); len(s.HealthProblems()) > 0 {
+		all.transferAndWait(good)
+		if len(s.HealthProblems()) > 0 {
 			t.Errorf("as a follower it still says %v", s.HealthProblems())
 		}
 		good.bench.turn(action{do: func(b *bench) {
@@ -76,7 +78,8 @@ func TestConsumerIsOfflineOnlyWhereItIsDamaged(t *testing.T) {
 			})
 		}})
 		all.stepUntil("all have the update", all.allCaughtUp)
-		if all.transferAndWait(bad); s.Consumer("EACH") == nil || s.ConsumerOfflineReason("EACH") != "" || len(s.HealthProblems()) > 0 {
+		all.transferAndWait(bad)
+		if s.Consumer("EACH") == nil || s.ConsumerOfflineReason("EACH") != "" || len(s.HealthProblems()) > 0 {
 			t.Errorf("the consumer is offline for %q, and health says %v", s.ConsumerOfflineReason("EACH"), s.HealthProblems())
 		}
 	})

@@ -328,14 +328,16 @@ func (all *simCluster) step() error {
 		}
 	case k < 910:
 		if g != nil && g.IsLeader() && m.sm.stream.IsLeader() && (!m.broken || !m.sm.stream.mustDelayTurn()) {
-			if err = m.addConsumer(); err == nil {
+			err = m.addConsumer()
+			if err == nil {
 				m.runClientAction()
 			}
 		}
 	case k < 925: // truncate the log up to what the store has saved
 		if g != nil {
 			mark := m.sm.Checkpoint()
-			if err = m.sm.Save(&mark); err == nil {
+			err = m.sm.Save(&mark)
+			if err == nil {
 				err = g.CompactLog(mark.Index)
 			}
 		}
@@ -346,7 +348,8 @@ func (all *simCluster) step() error {
 	if b := m.host.ProcessReadyGroups(); b != nil {
 		m.batch = b
 	}
-	if m.recordError(errors.Join(err, m.host.Err())); m.broken && (err != nil || m.host.Err() != nil || all.rng.IntN(30) == 0) {
+	m.recordError(errors.Join(err, m.host.Err()))
+	if m.broken && (err != nil || m.host.Err() != nil || all.rng.IntN(30) == 0) {
 		m.stop(all.rng.IntN(2) == 0)
 	}
 	return all.err

@@ -372,7 +372,8 @@ func (s *Stream) runTurn() {
 	size := 0
 	for i := range s.input.items {
 		it := &s.input.items[i]
-		if size += len(it.header) + len(it.payload); size > maxCommitBytes {
+		size += len(it.header) + len(it.payload)
+		if size > maxCommitBytes {
 			s.commitTurn()
 			s.publisher.EndBatch()
 			size = 0
@@ -495,7 +496,8 @@ func (s *Stream) releaseIdleMemory() {
 		return
 	}
 	var quiet bool
-	if s.input, quiet = s.inbox.shrink(s.reusableTurnInput()); quiet && len(s.effects) == 0 {
+	s.input, quiet = s.inbox.shrink(s.reusableTurnInput())
+	if quiet && len(s.effects) == 0 {
 		s.ingester.recs, s.ingester.pendingAcks = nil, nil
 		s.effects, s.spareBuffers = nil, nil
 		s.scratch = store.Record{}

@@ -66,13 +66,15 @@ func (x *SubjectIndex) Set(account, stream string, subjects []string, lacksLeade
 		// Insert fails only for an invalid subject, which would match no message anyway.
 		_ = a.bySubject.Insert(subj, "", e)
 	}
-	if a.byName[stream] = e; len(subjects) == 0 && lacksLeader == nil {
+	a.byName[stream] = e
+	if len(subjects) == 0 && lacksLeader == nil {
 		delete(a.byName, stream)
 	}
 	if x.accounts == nil {
 		x.accounts = make(map[string]*accountIndex)
 	}
-	if x.accounts[account] = a; len(a.byName) == 0 {
+	x.accounts[account] = a
+	if len(a.byName) == 0 {
 		delete(x.accounts, account)
 	}
 }

@@ -140,7 +140,8 @@ func (t *PublishThrottle) awaitCatchUp() bool {
 			goal = &b
 		}
 		moved := b.Server != t.lastBacklog.Server || b.processedBytes() != t.lastBacklog.processedBytes()
-		if t.lastBacklog = b; b.hasProcessedMostOf(goal.Received) {
+		t.lastBacklog = b
+		if b.hasProcessedMostOf(goal.Received) {
 			return true
 		}
 		if moved {

@@ -27,7 +27,8 @@ func withTotals(metadata []metadataChange, s *file.Store) []metadataChange {
 	for i := range metadata {
 		if metadata[i].Kind == metadataTotals {
 			var ok bool
-			if metadata[i].Totals, ok = catchup.TotalsOf(s); !ok || s.HasUnfinishedRollup() {
+			metadata[i].Totals, ok = catchup.TotalsOf(s)
+			if !ok || s.HasUnfinishedRollup() {
 				return slices.Delete(slices.Clone(metadata), i, i+1)
 			}
 		}

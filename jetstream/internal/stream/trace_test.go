@@ -88,7 +88,8 @@ func TestTraceNamesDropReason(t *testing.T) {
 	for _, mode := range []string{"", "ok", "fail"} {
 		batches := 0
 		reply := func() string { // none, or one that starts a new fast batch
-			if batches++; mode == "" {
+			batches++
+			if mode == "" {
 				return ""
 			}
 			return fmt.Sprintf("r.%s%d.1.%[1]s.1.0.$FI", mode, batches)

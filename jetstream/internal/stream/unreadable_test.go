@@ -17,7 +17,8 @@ type unreadableStore struct {
 }
 
 func (u *unreadableStore) Next(*store.Filter, uint64, *store.Record) (uint64, error) {
-	if u.reads++; u.reads > 100 {
+	u.reads++
+	if u.reads > 100 {
 		u.t.Fatal("it is read over and over")
 	}
 	return 0, errors.New("input/output error")

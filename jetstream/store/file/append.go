@@ -62,7 +62,8 @@ func (s *Store) Append(recs []store.Record, atomic bool) (int, error) {
 	stored := 0
 	for i := range recs {
 		s.makeRoomLocked(recs[i : i+1])
-		if recs[i].Err = s.appendLocked(&recs[i]); recs[i].Err != nil {
+		recs[i].Err = s.appendLocked(&recs[i])
+		if recs[i].Err != nil {
 			recs[i].Seq = 0
 			continue
 		}

@@ -135,7 +135,8 @@ func BenchmarkAppend(b *testing.B) {
 				b.SetBytes(128)
 				n := 0
 				for b.Loop() {
-					if n++; n%batch == 0 {
+					n++
+					if n%batch == 0 {
 						appendAndCommit(b, s, recs)
 					}
 				}
@@ -153,7 +154,8 @@ func BenchmarkAppendLimited(b *testing.B) {
 	b.ReportAllocs()
 	n := 0
 	for b.Loop() {
-		if n++; n%256 == 0 {
+		n++
+		if n%256 == 0 {
 			appendAndCommit(b, s, recs)
 		}
 	}
@@ -204,7 +206,8 @@ func BenchmarkReplay(b *testing.B) {
 		for b.Loop() {
 			closeBench(b, s)
 			var err error
-			if s, err = Open(o); err != nil {
+			s, err = Open(o)
+			if err != nil {
 				b.Fatal(err)
 			}
 		}

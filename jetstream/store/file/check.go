@@ -230,9 +230,11 @@ func (c *checker) checkCheckpoint() error {
 	if err == nil {
 		defer c.s.files.Release(h)
 		var size int64
-		if size, err = f.Size(); err == nil {
+		size, err = f.Size()
+		if err == nil {
 			b := make([]byte, size)
-			if _, err = f.ReadAt(b, 0); err == nil || errors.Is(err, io.EOF) {
+			_, err = f.ReadAt(b, 0)
+			if err == nil || errors.Is(err, io.EOF) {
 				err = c.checkForMissingSegments(b)
 			}
 		}

@@ -285,13 +285,15 @@ func TestRepairOfEmptiedStream(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = s.Purge(store.Purge{})
-	if err = errors.Join(err, s.Close()); err != nil {
+	err = errors.Join(err, s.Close())
+	if err != nil {
 		t.Fatal(err)
 	}
 	if report, err := Repair(opt, nil); err != nil || report.Lost.Count > 0 || len(report.Recovery.Damage) > 0 {
 		t.Fatalf("repair: %+v, %v", report, err)
 	}
-	if s, err = Open(opt); err != nil {
+	s, err = Open(opt)
+	if err != nil {
 		t.Fatal(err)
 	}
 	if st := s.State(); st.Messages != 0 || st.LastSeq != m.Next-1 {

@@ -33,7 +33,8 @@ func (s *Store) CommitAt(applied uint64, level SyncLevel) error {
 	if err == nil {
 		err = s.stageErr
 	}
-	if s.stageErr = nil; err != nil {
+	s.stageErr = nil
+	if err != nil {
 		return s.discardUnwrittenChanges(err)
 	}
 	if err := s.checkWritable(); err != nil {
@@ -231,7 +232,8 @@ func (s *Store) sync() error {
 		err = s.syncActiveSegment()
 		s.syncFailed = err != nil
 	}
-	if err = s.reportSyncToRedoLog(err); vfs.IsShortage(err) {
+	err = s.reportSyncToRedoLog(err)
+	if vfs.IsShortage(err) {
 		return wrapResourceShortage(err)
 	} else if err != nil {
 		return s.markFailed(fmt.Errorf("sync: %w", err))

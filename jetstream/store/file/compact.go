@@ -32,7 +32,8 @@ func (s *Store) Maintain(budget int64) (bool, error) {
 	}
 	s.releaseResourcesIfIdle()
 	s.releaseRetainedIfDiskFull()
-	if s.maintainCalls++; s.maintainCalls%repairRetryCalls == 0 {
+	s.maintainCalls++
+	if s.maintainCalls%repairRetryCalls == 0 {
 		s.mu.Lock()
 		s.lastRepairSegmentID = 0
 		s.mu.Unlock()
@@ -184,7 +185,8 @@ func (s *Store) compact(run []compactionInput) error {
 			// the affected messages report them as lost.
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			if e.seg.damaged = true; s.opt.Replicated {
+			e.seg.damaged = true
+			if s.opt.Replicated {
 				return nil
 			}
 			return s.reindexLocked(e.seg)

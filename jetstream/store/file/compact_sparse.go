@@ -55,7 +55,8 @@ func (c *compaction) locateNeededFramesLocked(e *compactionInput) (offsets []int
 		if err != nil {
 			return nil, false
 		}
-		if seq = g.seqOf(p); e.isLive(seq) {
+		seq = g.seqOf(p)
+		if e.isLive(seq) {
 			offsets = append(offsets, p.FileOffset())
 		}
 	}

@@ -197,7 +197,8 @@ func TestCompactionKeepsUntrackedPurges(t *testing.T) {
 	}
 	f.add("busy", 2000)
 	f.purge("busy", 0)
-	if f.maintain(); f.segs[0].header.Generation != 0 || len(f.segs) != 2 {
+	f.maintain()
+	if f.segs[0].header.Generation != 0 || len(f.segs) != 2 {
 		t.Fatalf("want all segments but the first compacted into one, got %d", len(f.segs))
 	}
 	f.expectAfterReplay(kept)
@@ -223,7 +224,8 @@ func TestShortLivedMessagesAreNotCopied(t *testing.T) {
 				t.Errorf("the recent messages were copied, with %d bytes read", read)
 			}
 			release(f, &isFull)
-			if f.maintain(); f.segs[0].end > 400*sparsePayloadBytes {
+			f.maintain()
+			if f.segs[0].end > 400*sparsePayloadBytes {
 				t.Errorf("the first segment still has %d bytes", f.segs[0].end)
 			}
 		})

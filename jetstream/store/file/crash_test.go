@@ -150,7 +150,8 @@ func TestKillAnywhere(t *testing.T) {
 			torn += n
 		}
 	}
-	if t.Logf("%d unfinished writes", torn); torn == 0 && to-from >= 100 { // a few seeds may have none
+	t.Logf("%d unfinished writes", torn)
+	if torn == 0 && to-from >= 100 { // a few seeds may have none
 		t.Error("no kill was in the middle of a write")
 	}
 }
@@ -217,7 +218,8 @@ func killOnce(seed uint64, level SyncLevel) (torn int, err error) {
 		}
 		disk = wreck
 		var rec Recovery
-		if model, rec, err = recoverAndMatchModel(options(disk), committed, pending); err != nil {
+		model, rec, err = recoverAndMatchModel(options(disk), committed, pending)
+		if err != nil {
 			return torn, fmt.Errorf("life %d, killed at call %d: %w", life, off, err)
 		}
 		if rec.Torn != nil {

@@ -34,7 +34,8 @@ func (r *recoverer) truncateLogAtDamage(g *segment, sc *format.ScanResult, name 
 	}
 	n = countCommittedFrames(sc.Frames[:n])
 	end := g.end
-	if g.end = format.DataStart; n > 0 {
+	g.end = format.DataStart
+	if n > 0 {
 		g.end = sc.Frames[n-1].End()
 	}
 	sc.Frames, sc.Damage = sc.Frames[:n], nil

@@ -129,7 +129,8 @@ func checkDamagedStore(disk *vfs.Mem, opt Options, m *storetest.Model) (found bo
 			return found, fmt.Errorf("next from %d: %d, %w", at, seq, err)
 		}
 		at = seq + 1
-		if seqs++; seqs > 200 {
+		seqs++
+		if seqs > 200 {
 			return found, errors.New("a replay does not end")
 		}
 	}

@@ -39,7 +39,8 @@ func TestRecoveryFinishesAnErasure(t *testing.T) {
 			var wreck *vfs.Mem
 			calls := 0
 			faults.SetHook(func(int, vfs.Op, string) error {
-				if calls++; calls < call {
+				calls++
+				if calls < call {
 					return nil
 				}
 				if wreck == nil {
@@ -50,7 +51,8 @@ func TestRecoveryFinishesAnErasure(t *testing.T) {
 			if _, err := s.Remove(1, true); err == nil {
 				s.Commit(2)
 			}
-			if killed = wreck != nil; !killed {
+			killed = wreck != nil
+			if !killed {
 				break
 			}
 

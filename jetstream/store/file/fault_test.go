@@ -41,7 +41,8 @@ func failCall(seed uint64, n int, cause error) error {
 		err := runner.Step()
 		before := committed
 		if err == nil {
-			if err = runner.Commit(); err == nil {
+			err = runner.Commit()
+			if err == nil {
 				committed = model.Clone()
 				continue
 			}

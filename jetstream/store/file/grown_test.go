@@ -20,7 +20,8 @@ func keyName(i int) []byte { return fmt.Appendf(nil, "$KV.B.dev.%d.%c", i/2, 'a'
 func putKeys(tb testing.TB, s *Store, n int, key func(i int) int) {
 	recs, value := make([]store.Record, 0, 256), make([]byte, 128)
 	for i := range n {
-		if recs = append(recs, store.Record{Time: 1, Subject: keyName(key(i)), Payload: value}); len(recs) == cap(recs) || i == n-1 {
+		recs = append(recs, store.Record{Time: 1, Subject: keyName(key(i)), Payload: value})
+		if len(recs) == cap(recs) || i == n-1 {
 			appendAndCommit(tb, s, recs)
 			recs = recs[:0]
 		}
@@ -46,7 +47,8 @@ func TestReadsInStoreWithGaps(t *testing.T) {
 	putKeys(t, s, keys, func(i int) int { return i })
 	putKeys(t, s, keys*3/4, func(i int) int { return i * 7919 % keys })
 	for more := true; more; {
-		if more, err = s.Maintain(0); err != nil {
+		more, err = s.Maintain(0)
+		if err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -81,7 +83,8 @@ func TestQueriesAboutManySubjects(t *testing.T) {
 	putKeys(t, s, keys, func(i int) int { return i })
 	putKeys(t, s, keys, func(i int) int { return i * 7919 % keys })
 	for more := true; more; {
-		if more, err = s.Maintain(0); err != nil {
+		more, err = s.Maintain(0)
+		if err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -119,7 +122,8 @@ func TestQueriesAboutManySubjects(t *testing.T) {
 	}
 	putKeys(t, s, keys/2, func(i int) int { return i })
 	for more := true; more; {
-		if more, err = s.Maintain(0); err != nil {
+		more, err = s.Maintain(0)
+		if err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -144,7 +148,8 @@ func TestCountOfFewSubjectsSkipsPositions(t *testing.T) {
 		t.Fatal(err)
 	}
 	for more := true; more; {
-		if more, err = s.Maintain(0); err != nil {
+		more, err = s.Maintain(0)
+		if err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -231,7 +236,8 @@ func BenchmarkLargeBucket(b *testing.B) {
 			f := store.NewFilter(filter(), filter())
 			for seq, n := uint64(0), s.NumPending(f, 2); n > 0; n-- {
 				var err error
-				if seq, err = s.Next(f, seq+1, &rec); err != nil {
+				seq, err = s.Next(f, seq+1, &rec)
+				if err != nil {
 					b.Fatal(err)
 				}
 			}
@@ -250,7 +256,8 @@ func BenchmarkLargeBucket(b *testing.B) {
 			closeErr := s.Close()
 			b.StartTimer()
 			var err error
-			if s, err = Open(s.opt); errors.Join(closeErr, err) != nil {
+			s, err = Open(s.opt)
+			if errors.Join(closeErr, err) != nil {
 				b.Fatal(closeErr, err)
 			}
 		}

@@ -71,7 +71,8 @@ func (x *index) subjectRow(i int) (hash uint64, first, count int, err error) {
 // parseRow decodes the row with which b begins, and checks its range.
 func (x *index) parseRow(b []byte) (hash uint64, first, count int, err error) {
 	r := format.ParseRow(b)
-	if first, count = int(r.First), int(r.Count); first > x.Posts || count > x.Posts-first {
+	first, count = int(r.First), int(r.Count)
+	if first > x.Posts || count > x.Posts-first {
 		return 0, 0, 0, format.ErrIndex
 	}
 	return r.Hash, first, count, nil
@@ -127,7 +128,8 @@ func (s *Store) openIndex(g *segment) (*index, error) {
 	}
 	x := &index{cacheID: lastIndexCacheID.Add(1), file: h, files: s.files, cache: s.indexCache, IndexHeader: ih}
 	if err == nil {
-		if x.aead, err = ih.DerivePageCipher(s.opt.keys()); err != nil {
+		x.aead, err = ih.DerivePageCipher(s.opt.keys())
+		if err != nil {
 			err = fmt.Errorf("%w: %w", format.ErrIndex, err)
 		}
 	}

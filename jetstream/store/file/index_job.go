@@ -57,7 +57,8 @@ func (s *Store) installIndexLocked(j *indexJob) {
 	}
 	j.run()
 	s.indexJobs, s.spareBuilder = slices.Delete(s.indexJobs, i, i+1), j.builder
-	if g := j.seg; j.idx != nil {
+	g := j.seg
+	if j.idx != nil {
 		g.idx, g.positions, g.subjectIDs = j.idx, nil, nil
 	}
 }

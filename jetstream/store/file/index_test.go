@@ -142,7 +142,8 @@ func TestCompactionBudget(t *testing.T) {
 	}
 	busy.Deliver(store.Delivery{ConsumerSeq: 1, StreamSeq: 4, Count: 1}, false)
 	for more := true; more; rounds++ {
-		if more, err = s.Maintain(budget); err != nil {
+		more, err = s.Maintain(budget)
+		if err != nil {
 			t.Fatal(err)
 		}
 		copied := int64(0)

@@ -21,7 +21,8 @@ func (s *Store) lastSeqsLocked(m *subjects.Matcher, upTo uint64, limit int) ([]u
 		switch e := s.subjects.Entry(id); {
 		case e.Messages == 0:
 		case upTo == 0 || e.Last <= upTo:
-			if seqs = append(seqs, e.Last); len(seqs) > limit {
+			seqs = append(seqs, e.Last)
+			if len(seqs) > limit {
 				return seqs, nil
 			}
 		case e.First <= upTo:

@@ -68,18 +68,21 @@ func (s *Store) loadNextLocal(f *store.Filter, from uint64, into *store.Record) 
 		seq, at, err := s.locateNext(c, from, into)
 		g, off := at.seg, at.off
 		if errors.Is(err, format.ErrIndex) {
-			if err = s.reindex(g); err == nil {
+			err = s.reindex(g)
+			if err == nil {
 				continue
 			}
 		}
 		if err != nil {
 			return seq, err
 		}
-		if err = at.err; !at.loaded {
+		err = at.err
+		if !at.loaded {
 			err = s.loadWithReadAhead(c, g, off, at.end, f != nil, into)
 		}
 		if err != nil || into.Seq != seq {
-			if err = s.handleReadError(g, seq, off, err); err != nil {
+			err = s.handleReadError(g, seq, off, err)
+			if err != nil {
 				return seq, err
 			}
 			continue
@@ -109,7 +112,8 @@ func (s *Store) locateNext(c *filterCursor, fromSeq uint64, into *store.Record) 
 	if err != nil {
 		return 0, at, err
 	}
-	if at.end = at.seg.end; at.seg == s.active {
+	at.end = at.seg.end
+	if at.seg == s.active {
 		at.end = s.tail.off
 	}
 	at.loaded, at.err = s.loadFromTailLocked(at.seg, at.off, into)
@@ -143,7 +147,8 @@ func (s *Store) nextMatchLocked(c *filterCursor, fromSeq uint64) (uint64, *segme
 	c.match.MatchNewSubjects(&s.subjects)
 	if !c.match.MatchesAllKnownSubjects() {
 		var isExact bool
-		if fromSeq, last, isExact = s.matchBoundsLocked(c.match, fromSeq); isExact {
+		fromSeq, last, isExact = s.matchBoundsLocked(c.match, fromSeq)
+		if isExact {
 			if g, off, err := s.findLocked(fromSeq); err == nil {
 				return fromSeq, g, off, nil
 			}
@@ -213,7 +218,8 @@ func (c *filterCursor) nextLiveInSegment(g *segment, from uint64) (format.Positi
 		if err != nil {
 			return 0, false, err
 		}
-		if c.lastIndex, c.lastSeq = k, g.seqOf(p); !g.isRemoved(c.lastSeq) {
+		c.lastIndex, c.lastSeq = k, g.seqOf(p)
+		if !g.isRemoved(c.lastSeq) {
 			return p, true, nil
 		}
 	}
@@ -243,7 +249,8 @@ func (s *Store) nextInSegmentLocked(c *filterCursor, g *segment, from, last uint
 // collectMatchesLocked updates the cursor to list the positions of the matching messages of segment g, at least those with
 // sequences in [from, last]. c.match must be up to date.
 func (s *Store) collectMatchesLocked(c *filterCursor, g *segment, from, last uint64) error {
-	if from = max(from, g.base); c.seg != g || from < c.scannedFrom {
+	from = max(from, g.base)
+	if c.seg != g || from < c.scannedFrom {
 		c.seg, c.scannedFrom, c.numScanned, c.matchPositions = g, 0, 0, c.matchPositions[:0]
 		if g.idx == nil {
 			c.scannedFrom = min(from, g.lastSeq+1)
@@ -395,7 +402,8 @@ func (s *Store) nextOfSubjectLocked(id subjects.ID, fromSeq uint64) (uint64, err
 		k, err := searchPostings(g, first, count, fromSeq)
 		for ; err == nil && k < first+count; k++ {
 			var p format.Position
-			if p, err = g.idx.posting(k); err == nil && !g.isRemoved(g.seqOf(p)) {
+			p, err = g.idx.posting(k)
+			if err == nil && !g.isRemoved(g.seqOf(p)) {
 				return g.seqOf(p), nil
 			}
 		}
@@ -440,7 +448,8 @@ func lastInPostings(g *segment, first, count int, upTo uint64) (uint64, error) {
 	end := first + count
 	if upTo < g.lastSeq {
 		var err error
-		if end, err = searchPostings(g, first, count, upTo+1); err != nil {
+		end, err = searchPostings(g, first, count, upTo+1)
+		if err != nil {
 			return 0, err
 		}
 	}

@@ -138,7 +138,8 @@ func (s *Store) purgeBoundForKeepLocked(filter string, numToKeep uint64) uint64 
 	for range numToSkip {
 		at, g, _, err := s.nextMatchLocked(c, seq)
 		if errors.Is(err, format.ErrIndex) {
-			if err = s.reindexLocked(g); err == nil {
+			err = s.reindexLocked(g)
+			if err == nil {
 				at, _, _, err = s.nextMatchLocked(c, seq)
 			}
 		}

@@ -37,7 +37,8 @@ func (s *Store) LastFor(filter string, upTo uint64, into *store.Record) error {
 	for {
 		best := uint64(0)
 		err := s.withIndexRetry(func() (err error) {
-			if best = s.lostNewestBySubject[filter]; upTo == 0 && s.lost.Has(best) {
+			best = s.lostNewestBySubject[filter]
+			if upTo == 0 && s.lost.Has(best) {
 				return nil
 			}
 			best = 0
@@ -123,7 +124,8 @@ func (s *Store) LastSeqs(f *store.Filter, upTo uint64, limit int) ([]uint64, boo
 	var seqs []uint64
 	var isPrepared bool
 	err := s.withIndexRetry(func() (err error) {
-		if seqs, isPrepared = m.TakeLastSeqs(&s.subjects, upTo); isPrepared {
+		seqs, isPrepared = m.TakeLastSeqs(&s.subjects, upTo)
+		if isPrepared {
 			seqs = s.dropRemovedSeqsLocked(seqs)
 			return nil
 		}
@@ -391,7 +393,8 @@ func (s *Store) LoadLastLocally(subj []byte, into *store.Record) error {
 	if err != nil {
 		return err
 	}
-	if err = s.loadLocal(seq, into); errors.Is(err, store.ErrNotFound) || (err == nil && string(into.Subject) != string(subj)) {
+	err = s.loadLocal(seq, into)
+	if errors.Is(err, store.ErrNotFound) || (err == nil && string(into.Subject) != string(subj)) {
 		return store.ErrDeleted // the message was rolled back in the meantime
 	}
 	return err

@@ -23,19 +23,22 @@ func (s *Store) loadLocal(seq uint64, into *store.Record) error {
 		g, off := at.seg, at.off
 		if err != nil {
 			if g != nil && errors.Is(err, format.ErrIndex) {
-				if err = s.reindex(g); err == nil {
+				err = s.reindex(g)
+				if err == nil {
 					continue
 				}
 			}
 			return err
 		}
-		if err = at.err; !at.loaded {
+		err = at.err
+		if !at.loaded {
 			err = s.loadFromDisk(g, off, into)
 		}
 		if err == nil && into.Seq == seq {
 			return nil
 		}
-		if err = s.handleReadError(g, seq, off, err); err != nil {
+		err = s.handleReadError(g, seq, off, err)
+		if err != nil {
 			return err
 		}
 	}
@@ -54,7 +57,8 @@ type messageLocation struct {
 func (s *Store) locateMessage(seq uint64, into *store.Record) (at messageLocation, err error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if at.seg, at.off, err = s.findLocked(seq); err == nil {
+	at.seg, at.off, err = s.findLocked(seq)
+	if err == nil {
 		at.loaded, at.err = s.loadFromTailLocked(at.seg, at.off, into)
 	}
 	return at, err
@@ -126,7 +130,8 @@ func (s *Store) handleReadError(g *segment, seq uint64, off int64, err error) er
 // loadFromTailLocked reads a message from the in-memory tail of the log. The result done is false if the message is not
 // in the tail.
 func (s *Store) loadFromTailLocked(g *segment, off int64, into *store.Record) (done bool, err error) {
-	if s.countActiveSegmentRead(g); g != s.active || off < s.tail.off {
+	s.countActiveSegmentRead(g)
+	if g != s.active || off < s.tail.off {
 		return false, nil
 	}
 	f := g.codec.VerifyFrame(s.tail.buf[off-s.tail.off:], off)
@@ -168,7 +173,8 @@ func (s *Store) readFrame(g *segment, off int64, into *store.Record) (format.Fra
 	}
 	if size > n {
 		b = into.Bytes(size)
-		if n, err = f.ReadAt(b, off); err != nil && !errors.Is(err, io.EOF) {
+		n, err = f.ReadAt(b, off)
+		if err != nil && !errors.Is(err, io.EOF) {
 			return nil, err
 		}
 	}

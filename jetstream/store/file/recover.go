@@ -283,7 +283,8 @@ func (r *recoverer) readHeader(id uint64, name string) (*segment, error) {
 		r.reportDamage(Damage{File: name, Bytes: format.HeaderBytes, What: "one of two header copies is damaged"})
 	}
 	g := &segment{header: head, id: id, base: head.Base, lastSeq: head.Base - 1, file: h, end: head.End}
-	if g.codec, err = head.OpenCodec(s.opt.keys()); err != nil {
+	g.codec, err = head.OpenCodec(s.opt.keys())
+	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", name, err)
 	}
 	s.streamID = head.Stream
@@ -294,7 +295,8 @@ func (r *recoverer) readHeader(id uint64, name string) (*segment, error) {
 func (r *recoverer) replayAll() error {
 	s := r.s
 	if s.streamID == 0 {
-		if s.streamID = s.opt.Identity; s.streamID == 0 {
+		s.streamID = s.opt.Identity
+		if s.streamID == 0 {
 			var b [8]byte
 			_, _ = rand.Read(b[:]) // never fails
 			s.streamID = binary.LittleEndian.Uint64(b[:]) | 1

@@ -80,8 +80,10 @@ func (s *Store) reportSyncToRedoLog(err error) error {
 		return err
 	}
 	s.unpinRedoFile()
-	if err = s.redo.writer.FinishSync(err); err != nil {
-		if s.redo.zerosEnd = (logPosition{}); s.active != nil {
+	err = s.redo.writer.FinishSync(err)
+	if err != nil {
+		s.redo.zerosEnd = (logPosition{})
+		if s.active != nil {
 			s.redo.failedSegment = s.active.id
 		}
 		return err

@@ -115,7 +115,8 @@ func TestGuardExistsOnlyWhileTheRedoLogMayBeNeeded(t *testing.T) {
 		}
 		b := newRedoBench(t, disk)
 		for _, texts := range [][]string{nil, loggedTexts} {
-			if b.check(b.open("x", texts...).Close()); slices.Contains(disk.Files(), guard) {
+			b.check(b.open("x", texts...).Close())
+			if slices.Contains(disk.Files(), guard) {
 				t.Errorf("the guard is left after %d commits and Close", len(texts))
 			}
 		}
@@ -138,7 +139,8 @@ func TestAppendThroughRedoLogAllocs(t *testing.T) {
 		// allocation that most commits make.
 		n := testing.AllocsPerRun(200, func() {
 			for range 2 {
-				if appendAndCommit(t, s, recs); s.IsSharingSyncs() {
+				appendAndCommit(t, s, recs)
+				if s.IsSharingSyncs() {
 					shared++
 				}
 			}

@@ -109,13 +109,15 @@ func crashWithRedoLog(seed uint64) error {
 		o := crashOptions(seed, fs)
 		o.SegmentBytes <<= seed % 3 * 2
 		var err error
-		if o.Redo, err = recoverBusyRedoLog(fs); err != nil {
+		o.Redo, err = recoverBusyRedoLog(fs)
+		if err != nil {
 			return err
 		}
 		startRedoLog(fs, o.Redo)
 		committed, pending, err := runUntilCrash(o, runner, runner.Model)
 		disk = cut()
-		if _ = o.Redo.Close(); err != nil { // Close fails without power
+		_ = o.Redo.Close()
+		if err != nil { // Close fails without power
 			return fmt.Errorf("life %d: %w", life, err)
 		}
 		fs, cut = cutPowerAtCall(disk, 1+rng.IntN(30), rng)
@@ -124,10 +126,12 @@ func crashWithRedoLog(seed uint64) error {
 		_ = interrupted.Close()
 
 		o.FS = disk
-		if o.Redo, err = recoverBusyRedoLog(disk); err == nil {
+		o.Redo, err = recoverBusyRedoLog(disk)
+		if err == nil {
 			runner.Model, _, err = recoverAndMatchModel(o, committed, pending)
 		}
-		if err = errors.Join(err, o.Redo.Close()); err != nil {
+		err = errors.Join(err, o.Redo.Close())
+		if err != nil {
 			return fmt.Errorf("life %d: %w", life, err)
 		}
 		if slices.Contains(disk.Files(), keptRedoPath) {
@@ -237,7 +241,8 @@ func TestRedoLogIsRemovedWhenIdle(t *testing.T) {
 			}
 			return nil
 		})
-		if b.check(commitText(s, "secret")); segmentSyncs.Load() > 0 {
+		b.check(commitText(s, "secret"))
+		if segmentSyncs.Load() > 0 {
 			t.Error("the commit has synced its segment")
 		}
 		_, err := s.Remove(2, true)
@@ -286,7 +291,8 @@ func TestRedoLogLeavesAForeignFile(t *testing.T) {
 		_, _ = f.WriteAt([]byte("notes"), 0)
 		b := newRedoBench(t, disk)
 		s := b.open("x", "a", "b", "c")
-		if b.check(b.log.Close()); s.IsSharingSyncs() || string(disk.Bytes(redoPath)) != "notes" {
+		b.check(b.log.Close())
+		if s.IsSharingSyncs() || string(disk.Bytes(redoPath)) != "notes" {
 			t.Errorf("the file now holds %q", disk.Bytes(redoPath))
 		}
 	})

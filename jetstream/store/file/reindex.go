@@ -75,7 +75,8 @@ func (s *Store) rebuildIndexLocked(g *segment) error {
 		s.files.CloseWhenUnused(g.idx.file)
 		g.idx = nil
 	}
-	if g.positions, g.subjectIDs = ents, names; !short {
+	g.positions, g.subjectIDs = ents, names
+	if !short {
 		s.buildIndexLocked(g)
 	}
 	return nil

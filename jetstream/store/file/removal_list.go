@@ -43,7 +43,8 @@ func (s *Store) subjectName(id subjects.ID) []byte {
 // empty if there is none, or if the index cannot be read.
 func (r *positionReader) findLiveRun(g *segment, seq uint64) (first, end uint64) {
 	for seq = g.skipRemoved(seq); seq <= g.lastSeq; seq = g.skipRemoved(seq) {
-		if end = g.skipLive(seq); end > seq {
+		end = g.skipLive(seq)
+		if end > seq {
 			return seq, end
 		}
 		k, err := r.search(g, seq)

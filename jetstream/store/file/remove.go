@@ -32,7 +32,8 @@ type messageInfo struct {
 func (s *Store) readMessageInfoLocked(seq uint64) (messageInfo, error) {
 	g, off, err := s.findLocked(seq)
 	if g != nil && errors.Is(err, format.ErrIndex) {
-		if err = s.reindexLocked(g); err == nil {
+		err = s.reindexLocked(g)
+		if err == nil {
 			g, off, err = s.findLocked(seq)
 		}
 	}
@@ -45,7 +46,8 @@ func (s *Store) readMessageInfoLocked(seq uint64) (messageInfo, error) {
 	b, err := s.peekFrameLocked(g, off, &s.scratchRecord)
 	if err == nil {
 		var f messageInfo
-		if f, err = s.messageInfoLocked(g, b, off); err == nil && f.seq == seq {
+		f, err = s.messageInfoLocked(g, b, off)
+		if err == nil && f.seq == seq {
 			return f, nil
 		}
 		if err == nil {
@@ -65,17 +67,22 @@ func (s *Store) readMessageInfoLocked(seq uint64) (messageInfo, error) {
 // window if possible. The result aliases the buffer of m.
 func (s *Store) peekFrameLocked(g *segment, off int64, m *store.Record) (format.Frame, error) {
 	var f format.Frame
-	if s.countActiveSegmentRead(g); g == s.active && off >= s.tail.off {
-		if f = g.codec.VerifyFrame(s.tail.buf[off-s.tail.off:], off); f == nil {
+	s.countActiveSegmentRead(g)
+	if g == s.active && off >= s.tail.off {
+		f = g.codec.VerifyFrame(s.tail.buf[off-s.tail.off:], off)
+		if f == nil {
 			return nil, format.ErrFrame
 		}
-	} else if f = s.removalWindow.frame(g, off); f == nil && s.removalWindow.isNear(g, off) {
-		end := g.end
-		if g == s.active {
-			end = s.writtenEnd
-		}
-		s.removalWindow.refill(s, g, off, end)
+	} else {
 		f = s.removalWindow.frame(g, off)
+		if f == nil && s.removalWindow.isNear(g, off) {
+			end := g.end
+			if g == s.active {
+				end = s.writtenEnd
+			}
+			s.removalWindow.refill(s, g, off, end)
+			f = s.removalWindow.frame(g, off)
+		}
 	}
 	if f == nil {
 		s.removalWindow.resetTo(g, off)
@@ -134,7 +141,8 @@ func (s *Store) removeFromTotalsLocked(g *segment, seq uint64, frame int64, acco
 	g.numLive--
 	s.setHeaderCountLocked(g, min(g.numWithHeaders, g.numLive))
 	g.liveBytes = max(0, g.liveBytes-frame)
-	if account = min(account, g.accountedBytes); g.numLive == 0 {
+	account = min(account, g.accountedBytes)
+	if g.numLive == 0 {
 		// This was the segment's last live message, so subtract all remaining bytes. This corrects any error from the
 		// estimated sizes of damaged messages.
 		account = g.accountedBytes
@@ -163,7 +171,8 @@ func (s *Store) removeFromSubjectLocked(id subjects.ID, seq uint64) {
 	if seq == last {
 		prev, err := s.lastOfSubjectLocked(id, seq-1)
 		if errors.Is(err, format.ErrIndex) {
-			if err = s.reindexAllLocked(); err == nil {
+			err = s.reindexAllLocked()
+			if err == nil {
 				prev, err = s.lastOfSubjectLocked(id, seq-1)
 			}
 		}
@@ -185,7 +194,8 @@ func (s *Store) advanceFirstLiveSeqLocked(seq uint64) {
 			floor = first
 		}
 	}
-	if s.firstLiveSeq = floor; s.opt.Replicated && s.lost.Count > 0 {
+	s.firstLiveSeq = floor
+	if s.opt.Replicated && s.lost.Count > 0 {
 		s.clearLostLocked(1, floor-1)
 	}
 	n := 0
@@ -216,7 +226,8 @@ func (s *Store) firstLiveLocked(seq uint64) (uint64, bool) {
 		k, err := g.searchPosition(seq)
 		for ; err == nil && k < g.numPositions(); k++ {
 			var e format.Position
-			if e, err = g.positionAt(k); err != nil {
+			e, err = g.positionAt(k)
+			if err != nil {
 				break
 			}
 			if at := g.seqOf(e); !g.isRemoved(at) {
@@ -240,7 +251,8 @@ func (s *Store) removeLocked(seq uint64, alreadyLogged bool) (messageInfo, error
 	f, err := s.readMessageInfoLocked(seq)
 	if s.opt.Replicated && errors.Is(err, store.ErrLost) {
 		var g *segment
-		if g, f.off, err = s.findLocked(seq); err == nil {
+		g, f.off, err = s.findLocked(seq)
+		if err == nil {
 			f = s.estimateMessageInfoLocked(g, seq, f.off)
 		}
 	}
@@ -291,7 +303,8 @@ func (s *Store) enforceLimitsLocked() (removed int, subject []byte) {
 		if !ok {
 			break
 		}
-		if removed++; id != subjects.None {
+		removed++
+		if id != subjects.None {
 			subject = s.subjects.Name(id)
 		}
 	}

@@ -90,7 +90,8 @@ func (c *compaction) beginRepair(e *compactionInput) error {
 	c.s.lastRepairSegmentID, c.repairing = e.seg.id, true
 	err := c.listLiveMessagesLocked(e)
 	if errors.Is(err, format.ErrIndex) {
-		if err = c.s.reindexLocked(e.seg); err == nil {
+		err = c.s.reindexLocked(e.seg)
+		if err == nil {
 			err = c.listLiveMessagesLocked(e)
 		}
 	}

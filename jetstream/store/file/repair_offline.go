@@ -135,7 +135,8 @@ func prepareRepair(opt *Options) (checkpointFindings, error) {
 			err = restoreHeaderCopy(*opt, g.id)
 		}
 	}
-	if c.close(); err != nil || c.s.checkpoint.segment == 0 {
+	c.close()
+	if err != nil || c.s.checkpoint.segment == 0 {
 		return checkpointFindings{}, err
 	}
 	s, err := Open(*opt)

@@ -65,7 +65,8 @@ func TestErasedMessageCountsUntilItIsRemoved(t *testing.T) {
 		t.Helper()
 		index++
 		changes, err := leader.Changes(index)
-		if err = errors.Join(err, leader.WriteCommitted(index), s.Apply(index, changes, func(*store.Record) {})); err != nil {
+		err = errors.Join(err, leader.WriteCommitted(index), s.Apply(index, changes, func(*store.Record) {}))
+		if err != nil {
 			t.Fatal(err)
 		}
 		return changes
@@ -134,7 +135,8 @@ func TestMissingSegmentIsRepairedFromAReplica(t *testing.T) {
 	}
 	for more := true; more; {
 		var err error
-		if more, err = s.Maintain(0); err != nil {
+		more, err = s.Maintain(0)
+		if err != nil {
 			t.Fatal(err)
 		}
 	}

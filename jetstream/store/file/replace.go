@@ -52,7 +52,8 @@ func (s *Store) addReplacingLocked(r *store.Record, off, frameBytes int64, size 
 	case isRollup:
 		s.rollupSubjectLocked(r.Subject, r.Seq)
 	}
-	if s.trimSubjectLocked(id, 1); s.subjects.Entry(id).Messages == 1 {
+	s.trimSubjectLocked(id, 1)
+	if s.subjects.Entry(id).Messages == 1 {
 		s.subjects.SetNote(id, uint32(makeSizeNote(size, frameBytes, len(r.Header) > 0)))
 	}
 }

@@ -88,7 +88,8 @@ func (s *Store) encodeChangesLocked(prefix []byte, from int64) ([]byte, error) {
 		isLocal := frame.Kind() == format.KindLost || (off >= s.active.localFrames.Off && off < s.active.localFrames.End())
 		if frame.Kind() != format.KindCommit && !isLocal {
 			var ok bool
-			if b, ok = s.active.codec.AppendFrameAsChange(b, frame, off); !ok {
+			b, ok = s.active.codec.AppendFrameAsChange(b, frame, off)
+			if !ok {
 				return nil, s.markFailed(fmt.Errorf("frame at %d cannot be read back", off))
 			}
 		}
@@ -199,7 +200,8 @@ func (s *Store) Apply(applied uint64, changes []byte, onMessage func(m *store.Re
 	}
 	v := store.Varints{Rest: changes}
 	stream, c, ok := format.ReadChangesHeader(&v)
-	if c.Applied = applied; !ok || stream != s.streamID || c.Next < s.nextSeq || c.Next > maxAppliedSeq || c.Floor > c.Next {
+	c.Applied = applied
+	if !ok || stream != s.streamID || c.Next < s.nextSeq || c.Next > maxAppliedSeq || c.Floor > c.Next {
 		return format.ErrInvalidChanges
 	}
 	if err := s.prepareForChanges(c.Next, int64(len(changes))); err != nil {
@@ -213,7 +215,8 @@ func (s *Store) Apply(applied uint64, changes []byte, onMessage func(m *store.Re
 		if c.Floor >= s.nextSeq && s.totals.Messages >= minPurgeInOrder && !format.HasErasures(changes) {
 			s.dropAllLocked()
 		}
-		if ok = r.applyChanges(&v); ok {
+		ok = r.applyChanges(&v)
+		if ok {
 			r.replayCommit(&c)
 			s.finishBatchLocked(applied)
 		}

@@ -167,7 +167,8 @@ func TestReplicasStayEqual(t *testing.T) {
 		}
 		err := a.lead(0)
 		for n := 0; n < 600 && err == nil; n++ {
-			if err = a.step(); errors.Is(err, store.ErrUncommitted) {
+			err = a.step()
+			if errors.Is(err, store.ErrUncommitted) {
 				err = a.rollBackAndLead()
 			}
 		}
@@ -252,7 +253,8 @@ func TestUnusedStreamBeginsAtZero(t *testing.T) {
 	}
 	defer s.Close()
 	_, err = s.Consumer("C")
-	if err = errors.Join(err, s.Commit(5)); err != nil {
+	err = errors.Join(err, s.Commit(5))
+	if err != nil {
 		t.Fatal(err)
 	}
 	replayed, err := Open(Options{FS: disk.Kill(), Dir: "x", Identity: 7, Replicated: true})

@@ -75,7 +75,8 @@ func (s *Store) rewriteUnsyncedRange(u *unsyncedSegmentRange) error {
 		return err
 	}
 	b := make([]byte, u.to-u.from)
-	if _, err = f.ReadAt(b, u.from); errors.Is(err, io.EOF) {
+	_, err = f.ReadAt(b, u.from)
+	if errors.Is(err, io.EOF) {
 		err = nil
 	}
 	if got := u.codec.Scan(b, u.from); err == nil && (len(got.Damage) > 0 || got.Rest.Size > 0 || len(got.Frames) == 0) {

@@ -107,7 +107,8 @@ func TestOutOfDescriptors(t *testing.T) {
 				if (op != vfs.OpOpen && op != vfs.OpCreate && op != vfs.OpList) || !out {
 					return nil
 				}
-				if calls++; calls > from && calls <= from+15 {
+				calls++
+				if calls > from && calls <= from+15 {
 					return fmt.Errorf("open %s: %w", name, cause)
 				}
 				return nil
@@ -125,7 +126,8 @@ func TestOutOfDescriptors(t *testing.T) {
 				}
 				recs := []store.Record{{Time: 1, Subject: []byte("a"), Payload: []byte(fmt.Sprint(i, strings.Repeat(".", 300)))}}
 				n, err := s.Append(recs, false)
-				if cerr := s.Commit(uint64(i)); err == nil {
+				cerr := s.Commit(uint64(i))
+				if err == nil {
 					err = cerr
 				}
 				if err == nil && n == 1 {
@@ -143,7 +145,8 @@ func TestOutOfDescriptors(t *testing.T) {
 			if err := s.Close(); err != nil {
 				t.Errorf("%v from call %d: close: %v", cause, from, err)
 			}
-			if s, err = Open(Options{FS: disk, Dir: "x"}); err != nil {
+			s, err = Open(Options{FS: disk, Dir: "x"})
+			if err != nil {
 				t.Fatal(err)
 			}
 			st := s.State()
@@ -180,10 +183,12 @@ func TestFailedRemovalDiscardsItsBatch(t *testing.T) {
 	if err := errors.Join(s.Commit(1), s.Close()); err != nil {
 		t.Fatal(err)
 	}
-	if s, err = Open(Options{FS: faults, Dir: "x"}); err != nil { // after reopening, the next change must create a segment
+	s, err = Open(Options{FS: faults, Dir: "x"})
+	if err != nil { // after reopening, the next change must create a segment
 		t.Fatal(err)
 	}
-	if c, err = s.Consumer("C"); err != nil {
+	c, err = s.Consumer("C")
+	if err != nil {
 		t.Fatal(err)
 	}
 	acknowledge := func(full bool, end func() error) (removed, ended error) {
@@ -213,10 +218,12 @@ func TestFailedRemovalDiscardsItsBatch(t *testing.T) {
 	if removed, closed := acknowledge(true, s.Close); !errors.Is(removed, store.ErrFull) || closed != nil {
 		t.Errorf("removed: %v, closed: %v", removed, closed)
 	}
-	if s, err = Open(Options{FS: faults, Dir: "x"}); err != nil {
+	s, err = Open(Options{FS: faults, Dir: "x"})
+	if err != nil {
 		t.Fatal(err)
 	}
-	if c, err = s.Consumer("C"); err != nil || c.State().NumPending() != 1 {
+	c, err = s.Consumer("C")
+	if err != nil || c.State().NumPending() != 1 {
 		t.Fatalf("after a stop %d wait for acknowledgement, %v", c.State().NumPending(), err)
 	}
 	if err := errors.Join(acknowledge(false, commit)); err != nil || s.State().Messages != 0 || c.State().NumPending() != 0 {

@@ -29,23 +29,27 @@ func (r *reverseReader) Previous(upTo uint64, into *store.Record) (uint64, error
 		seq, at, err := r.locatePrevious(upTo, into)
 		if err != nil {
 			if errors.Is(err, format.ErrIndex) {
-				if err = s.reindex(at.seg); err == nil {
+				err = s.reindex(at.seg)
+				if err == nil {
 					continue
 				}
 			}
 			return seq, err
 		}
-		if err = at.err; !at.loaded {
+		err = at.err
+		if !at.loaded {
 			err = r.loadWithReadBehind(at, into)
 		}
 		r.lastRead = at
 		if err != nil || into.Seq != seq {
-			if err = s.handleReadError(at.seg, seq, at.off, err); err == nil {
+			err = s.handleReadError(at.seg, seq, at.off, err)
+			if err == nil {
 				r.seg = nil // the positions may be outdated
 				continue
 			}
 			if errors.Is(err, store.ErrLost) && s.fetch != nil {
-				if err = s.fetch(seq, into); errors.Is(err, store.ErrNotFound) {
+				err = s.fetch(seq, into)
+				if errors.Is(err, store.ErrNotFound) {
 					err = store.ErrDeleted // earlier messages may still match
 				}
 			}
@@ -78,10 +82,12 @@ func (r *reverseReader) locatePrevious(upTo uint64, into *store.Record) (seq uin
 	if err != nil {
 		return g.base, at, err
 	}
-	if seq = g.seqOf(p); seq < s.firstLiveSeq {
+	seq = g.seqOf(p)
+	if seq < s.firstLiveSeq {
 		return 0, at, store.ErrNotFound
 	}
-	if at.off, at.end = p.FileOffset(), g.end; g == s.active {
+	at.off, at.end = p.FileOffset(), g.end
+	if g == s.active {
 		at.end = s.tail.off
 	}
 	at.loaded, at.err = s.loadFromTailLocked(g, at.off, into)
@@ -90,7 +96,8 @@ func (r *reverseReader) locatePrevious(upTo uint64, into *store.Record) (seq uin
 
 // lastInSegmentLocked finds the last matching live message of g at or below upTo. It fails with store.ErrDeleted if there is none.
 func (r *reverseReader) lastInSegmentLocked(g *segment, upTo uint64) (format.Position, error) {
-	if r.match.MatchNewSubjects(&r.store.subjects); r.match.MatchesAllKnownSubjects() {
+	r.match.MatchNewSubjects(&r.store.subjects)
+	if r.match.MatchesAllKnownSubjects() {
 		return r.lastLiveInSegment(g, upTo)
 	}
 	if err := r.store.collectMatchesLocked(r.filterCursor, g, g.base, upTo); err != nil {
@@ -110,7 +117,8 @@ func (r *reverseReader) lastLiveInSegment(g *segment, upTo uint64) (format.Posit
 	end := r.lastIndex
 	if r.lastRead.seg != g || r.lastSeq != upTo+1 {
 		var err error
-		if end, err = r.positions.search(g, upTo+1); err != nil {
+		end, err = r.positions.search(g, upTo+1)
+		if err != nil {
 			return 0, err
 		}
 	}

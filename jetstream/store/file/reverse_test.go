@@ -44,17 +44,21 @@ func TestReverseReaderSurvivesCompaction(t *testing.T) {
 				if errors.Is(err, store.ErrNotFound) {
 					break
 				}
-				if upTo = seq - 1; errors.Is(err, store.ErrDeleted) {
+				upTo = seq - 1
+				if errors.Is(err, store.ErrDeleted) {
 					continue
 				}
-				if check(nil, err); string(rec.Payload) != fmt.Sprintf("%01000d", seq) {
+				check(nil, err)
+				if string(rec.Payload) != fmt.Sprintf("%01000d", seq) {
 					t.Fatalf("message %d has another payload", seq)
 				}
-				if got = append(got, seq); len(got) == compactAfter {
+				got = append(got, seq)
+				if len(got) == compactAfter {
 					compactFully(t, s)
 				}
 			}
-			if check(nil, s.Close()); !slices.Equal(got, want) {
+			check(nil, s.Close())
+			if !slices.Equal(got, want) {
 				t.Errorf("with a compaction after %d messages, the reader returns %v", compactAfter, got)
 			}
 		}

@@ -182,7 +182,8 @@ func (s *Store) matchesManyLocked(m *subjects.Matcher) bool {
 	}
 	n, limit := uint64(0), s.countMessagesPerRollupStepLocked()
 	for id := range m.Each {
-		if n += s.subjects.Entry(id).Messages; n > limit {
+		n += s.subjects.Entry(id).Messages
+		if n > limit {
 			return true
 		}
 	}

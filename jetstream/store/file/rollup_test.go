@@ -131,7 +131,8 @@ func (a *rollupTrial) step() {
 	case k == 37:
 		_, err := a.stepped.Maintain(0)
 		a.must(err)
-		if _, err = a.stepped.SweepRemovedMessages(new(SweepProgress)); !errors.Is(err, store.ErrUncommitted) {
+		_, err = a.stepped.SweepRemovedMessages(new(SweepProgress))
+		if !errors.Is(err, store.ErrUncommitted) {
 			a.must(err)
 		}
 	case k == 38:
@@ -142,7 +143,8 @@ func (a *rollupTrial) step() {
 		a.openStepped()
 	}
 	a.commit()
-	if a.compare("the follower", a.follower); !a.stepped.HasUnfinishedRollup() {
+	a.compare("the follower", a.follower)
+	if !a.stepped.HasUnfinishedRollup() {
 		a.compare("the store", a.stepped)
 	}
 }

@@ -91,7 +91,8 @@ func (x *Snapshot) Removed(from, below uint64) (gone []byte, next uint64, err er
 		} else if err != nil {
 			return nil, 0, err
 		}
-		if live = min(live, below); live > from {
+		live = min(live, below)
+		if live > from {
 			gone = binary.AppendUvarint(binary.AppendUvarint(gone, from-last), live-from)
 			last = live
 		}

@@ -332,7 +332,8 @@ func (s *Store) Close() error {
 	} else if !s.batch.dirty && len(s.changedConsumers) == 0 {
 		err = nil
 	}
-	if jobErr := s.awaitJobs(); err == nil {
+	jobErr := s.awaitJobs()
+	if err == nil {
 		err = jobErr
 	}
 	// The replay does nothing after a clean close. The redo log reports and retries a failure.
@@ -343,7 +344,8 @@ func (s *Store) Close() error {
 	s.closed = true
 	s.closeAllFilesWhenUnused()
 	s.mu.Unlock()
-	if uerr := s.unlock(); err == nil {
+	uerr := s.unlock()
+	if err == nil {
 		err = uerr
 	}
 	if err != nil {

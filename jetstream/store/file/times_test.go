@@ -25,7 +25,8 @@ func TestSeqByTimeSkipsRemovedFront(t *testing.T) {
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if s, err = Open(o); err != nil {
+	s, err = Open(o)
+	if err != nil {
 		t.Fatal(err)
 	}
 	reads := 0

@@ -174,7 +174,8 @@ func (v *view) hasChanged(g *viewedSegment) bool {
 
 // readFrame returns the verified frame at off, and its size. The frame is nil if it is too large to be a message.
 func (v *view) readFrame(g *viewedSegment, off int64) (frame format.Frame, size int64, err error) {
-	if frame = v.window.frame(g.seg, off); frame != nil {
+	frame = v.window.frame(g.seg, off)
+	if frame != nil {
 		return frame, int64(len(frame)), nil
 	}
 	if err := v.fillWindow(g, off, readAheadBytes); err != nil {
@@ -192,7 +193,8 @@ func (v *view) readFrame(g *viewedSegment, off int64) (frame format.Frame, size 
 			return nil, 0, err
 		}
 	}
-	if frame = v.window.frame(g.seg, off); frame == nil {
+	frame = v.window.frame(g.seg, off)
+	if frame == nil {
 		return nil, 0, store.ErrLost
 	}
 	return frame, int64(n), nil

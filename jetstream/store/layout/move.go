@@ -148,7 +148,8 @@ func (m *Mover) copyAndMark(p Part, files *partFiles) (err error) {
 		return err
 	}
 	var marker vfs.File
-	if err = errors.Join(m.FS.SyncDir(path.Dir(copied)), m.FS.SyncDir(path.Dir(target))); err == nil {
+	err = errors.Join(m.FS.SyncDir(path.Dir(copied)), m.FS.SyncDir(path.Dir(target)))
+	if err == nil {
 		marker, err = m.FS.Create(path.Join(former, movedMarker))
 	}
 	if err != nil {
@@ -174,7 +175,8 @@ func (m *Mover) checkSpace(dir string, files *partFiles) error {
 			return err
 		}
 		size, err := f.Size()
-		if err = errors.Join(err, f.Close()); err != nil {
+		err = errors.Join(err, f.Close())
+		if err != nil {
 			return err
 		}
 		need += 2 * size
@@ -239,7 +241,8 @@ func (m *Mover) setAside(dir, stateDir string) error {
 	if err != nil || !slices.Contains(names, path.Base(dir)) {
 		return err
 	}
-	if names, err = m.FS.List(stateDir); err != nil {
+	names, err = m.FS.List(stateDir)
+	if err != nil {
 		return err
 	}
 	name := "replaced-1"

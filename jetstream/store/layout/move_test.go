@@ -120,14 +120,16 @@ func TestMoveSurvivesACrashAtEachStep(t *testing.T) {
 			wreck = wreck.Crash(rng)
 			again, _ = newMover(wreck)
 			testutil.Check(t, again.Move())
-			if expectMoved(t, wreck, when); wreck.Bytes(later) == nil {
+			expectMoved(t, wreck, when)
+			if wreck.Bytes(later) == nil {
 				t.Fatalf("%s: what was written after the move is lost", when)
 			}
 		}
 		return nil
 	}})
 	testutil.Check(t, m.Move())
-	if expectMoved(t, disk, "without a crash"); log.Has("WRN") {
+	expectMoved(t, disk, "without a crash")
+	if log.Has("WRN") {
 		t.Errorf("the move warns:\n%s", log)
 	}
 }
@@ -149,7 +151,8 @@ func TestMoveSurvivesAnErrorAtEachStep(t *testing.T) {
 		expectWhole(t, disk, when)
 		m, _ = newMover(disk)
 		testutil.Check(t, m.Move())
-		if expectMoved(t, disk, when); faults.Calls() < n {
+		expectMoved(t, disk, when)
+		if faults.Calls() < n {
 			return
 		}
 	}
@@ -170,7 +173,8 @@ func TestMoveWithoutSpace(t *testing.T) {
 			m.FreeBytes = func(string) int64 { return 1 << 20 }
 		}
 		testutil.Check(t, m.Move())
-		if expectWhole(t, disk, "without space"); !slices.Equal(disk.Files(), before) || !log.Has("keeps data/cluster in its place") {
+		expectWhole(t, disk, "without space")
+		if !slices.Equal(disk.Files(), before) || !log.Has("keeps data/cluster in its place") {
 			t.Errorf("the files are %q, and the log is:\n%s", disk.Files(), log)
 		}
 	}

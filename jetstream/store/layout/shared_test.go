@@ -64,7 +64,8 @@ func TestConsumerFilesSurvivePowerFailures(t *testing.T) {
 			old := maps.Clone(want)
 			for range 1 + rng.IntN(12) {
 				n := newRecord(fmt.Sprint("C", rng.IntN(20)), step)
-				if want[n.Name] = string(n.Text); rng.IntN(2) == 0 {
+				want[n.Name] = string(n.Text)
+				if rng.IntN(2) == 0 {
 					n.Text = nil
 					delete(want, n.Name)
 				}
@@ -76,7 +77,8 @@ func TestConsumerFilesSurvivePowerFailures(t *testing.T) {
 				if op == vfs.OpOpen || op == vfs.OpRead {
 					return nil
 				}
-				if wrecks = append(wrecks, mem.Crash(rng)); n == failAt {
+				wrecks = append(wrecks, mem.Crash(rng))
+				if n == failAt {
 					return vfs.ErrIO
 				}
 				return nil

@@ -68,7 +68,8 @@ func (f *ShortLivedFiles) Defer(n ConsumerRecord) error {
 	if f.deferred == nil {
 		f.deferred = make(map[string][]byte)
 	}
-	if f.deferred[n.Name] = n.Text; len(f.deferred) < maxDeferredRecords {
+	f.deferred[n.Name] = n.Text
+	if len(f.deferred) < maxDeferredRecords {
 		return nil
 	}
 	return f.flushLocked()

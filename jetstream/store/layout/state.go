@@ -176,7 +176,8 @@ func lock(disk vfs.FS, storeDir, stateDir string, createDir func(string) error) 
 		return nil, outerErr
 	}
 	var unlockInner func() error
-	if err = createDir(stateDir); err == nil {
+	err = createDir(stateDir)
+	if err == nil {
 		unlockInner, err = disk.Lock(stateDir)
 	}
 	isInnerMissing := errors.Is(err, vfs.ErrNotExist) || vfs.IsNoSpace(err)

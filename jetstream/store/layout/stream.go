@@ -22,7 +22,8 @@ func (e *DirMismatchError) Error() string {
 // directory. If the error is a DirMismatchError, the metadata is returned as well. The boolean result reports whether
 // one of the metadata file's two generations (see package metafile) is damaged.
 func ReadStream(fs vfs.FS, dir string) (meta *StreamFileMeta, damaged bool, err error) {
-	if meta, damaged, err = ReadStreamFile(fs, dir); err != nil {
+	meta, damaged, err = ReadStreamFile(fs, dir)
+	if err != nil {
 		return nil, damaged, err
 	}
 	if dirName := cmp.Or(meta.DirName, meta.Name); dirName != path.Base(dir) {

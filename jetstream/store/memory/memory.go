@@ -119,7 +119,8 @@ func (s *Store) Append(recs []store.Record, atomic bool) (int, error) {
 	}
 	stored := 0
 	for i := range recs {
-		if recs[i].Err = s.append(&recs[i]); recs[i].Err != nil {
+		recs[i].Err = s.append(&recs[i])
+		if recs[i].Err != nil {
 			recs[i].Seq = 0
 			continue
 		}
@@ -237,7 +238,8 @@ func (s *Store) remove(seq uint64) bool {
 	}
 	*m = message{}
 	if b := s.blocks[seq/messagesPerBlock]; b != nil {
-		if b.numLive--; b.numLive == 0 {
+		b.numLive--
+		if b.numLive == 0 {
 			delete(s.blocks, seq/messagesPerBlock)
 		}
 	}

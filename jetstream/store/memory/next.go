@@ -61,7 +61,8 @@ func (s *Store) nextMatchingSeq(c *filterCursor, from uint64) uint64 {
 		return s.firstLive(from)
 	}
 	if c.epoch == s.subjectTable.Epoch() && c.from <= from && from < c.end {
-		if from = s.popUpcoming(c, from); from < c.end {
+		from = s.popUpcoming(c, from)
+		if from < c.end {
 			return from
 		}
 	}
@@ -164,7 +165,8 @@ func (s *Store) NumPending(f *store.Filter, from uint64) (n uint64) {
 	for from < s.next {
 		b, start := s.blocks[from/messagesPerBlock], from%messagesPerBlock
 		count := min(messagesPerBlock-start, s.next-from)
-		switch from += count; {
+		from += count
+		switch {
 		case b == nil:
 		case matchesAll && start == 0:
 			n += uint64(b.numLive)

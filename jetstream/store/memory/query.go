@@ -222,7 +222,8 @@ func (s *Store) Expired(now int64, limit int, into []uint64) (due []uint64, next
 	due, next = s.ttls.AppendExpired(now, limit, func(seq uint64) bool { return s.messageAt(seq) != nil }, into[:0])
 	s.timeRuns.DropBelow(s.firstLiveSeq)
 	return s.timeRuns.AppendExpiredByMaxAge(now, s.limits.MaxAge, &s.ageScanFrom, func(seq uint64) (store.MessageExpiryInfo, bool) {
-		if seq = s.firstLive(max(seq, s.firstLiveSeq)); seq >= s.next {
+		seq = s.firstLive(max(seq, s.firstLiveSeq))
+		if seq >= s.next {
 			return store.MessageExpiryInfo{}, false
 		}
 		m := s.messageAt(seq)

@@ -35,7 +35,8 @@ func (r *reverseReader) Previous(upTo uint64, into *store.Record) (uint64, error
 		return 0, store.ErrClosed
 	}
 	numMatching, matchesAll := r.match.MatchNewSubjects(&s.subjectTable), r.match.MatchesAllKnownSubjects()
-	if upTo = min(upTo, s.next-1); !matchesAll && numMatching <= maxLookedUpSubjects {
+	upTo = min(upTo, s.next-1)
+	if !matchesAll && numMatching <= maxLookedUpSubjects {
 		upTo = r.lastOfSubjects(upTo)
 	}
 	if upTo < s.firstLiveSeq || s.totals.Messages == 0 {

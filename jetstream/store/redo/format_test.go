@@ -21,7 +21,8 @@ func sampleLog(dirs ...string) []byte {
 func TestDamageCostsOneRecord(t *testing.T) {
 	for i := range sampleLog("a", "b", "c") {
 		b, want := sampleLog("a", "b", "c"), 3
-		if b[i] ^= 0x55; i >= recordsStart {
+		b[i] ^= 0x55
+		if i >= recordsStart {
 			want = 2
 		}
 		if c := parseLog(b); len(c.recordsByDir) != want || (c.unreadableBytes > 0) != (want < 3) || c.isForeign {
@@ -34,7 +35,8 @@ func TestDamageCostsOneRecord(t *testing.T) {
 func TestDamageIsToldFromAnUnfinishedWrite(t *testing.T) {
 	for last, want := range map[string]bool{"c": false, "b": true} {
 		b := sampleLog("a", "b", last)
-		if b[recordsStart] = 0; parseLog(b).isDamaged != want {
+		b[recordsStart] = 0
+		if parseLog(b).isDamaged != want {
 			t.Errorf("last record of %s: damaged is not %v", last, want)
 		}
 	}

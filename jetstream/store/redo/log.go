@@ -180,7 +180,8 @@ func (l *Log) commit(g commitGroup) error {
 	err := l.appendAndSync(g.records)
 	if err != nil {
 		// The stores may undo these batches, and a replay must not bring them back.
-		if result = declined; l.file.Truncate(l.syncedEnd.Load()) != nil {
+		result = declined
+		if l.file.Truncate(l.syncedEnd.Load()) != nil {
 			result = inDoubt
 		}
 		_ = l.file.Sync() // best effort, like the undo in a store

@@ -76,7 +76,8 @@ func (l *Log) Recover(streams Streams) (Report, error) {
 	err = l.retireFile()
 	report := r.Report
 	report.Unapplied = maps.Clone(r.Unapplied) // a retry may add to the original
-	if l.canStart = err == nil; err != nil {
+	l.canStart = err == nil
+	if err != nil {
 		l.goroutine.Go(func() { l.retryRetirement(err) })
 	}
 	return report, nil

@@ -17,7 +17,8 @@ type storeFiles struct {
 }
 
 func readStoreFiles(fs vfs.FS, dir string) (s storeFiles, err error) {
-	if s.names, err = fs.List(dir); err != nil && !errors.Is(err, vfs.ErrNotExist) {
+	s.names, err = fs.List(dir)
+	if err != nil && !errors.Is(err, vfs.ErrNotExist) {
 		return s, err
 	}
 	for _, name := range s.names {
@@ -29,7 +30,8 @@ func readStoreFiles(fs vfs.FS, dir string) (s storeFiles, err error) {
 			return s, err
 		}
 		h, valid, err := readSegmentHeader(f)
-		if err = errors.Join(err, f.Close()); err != nil {
+		err = errors.Join(err, f.Close())
+		if err != nil {
 			return s, err
 		}
 		if valid {

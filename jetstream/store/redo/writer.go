@@ -114,7 +114,8 @@ func (l *Log) joinGroup(w *Writer, r *record) bool {
 		l.unsynced[w.dir], w.syncFailed = w, false
 	}
 	l.next.records = appendRecord(l.next.records, l.marker, r)
-	if l.next.writers = append(l.next.writers, w); len(l.next.writers) == 1 {
+	l.next.writers = append(l.next.writers, w)
+	if len(l.next.writers) == 1 {
 		select {
 		case l.wake <- struct{}{}:
 		default:

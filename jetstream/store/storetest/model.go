@@ -324,7 +324,8 @@ func (m *Model) checkReverse(reader store.ReverseReader, list []Message) error {
 		if seq == 0 || seq > upTo || (!isSkip && (err != nil || len(list) == 0)) {
 			return fmt.Errorf("previous from %d is %d, %w; %d are left", upTo, seq, err, len(list))
 		}
-		if upTo = seq - 1; !isSkip {
+		upTo = seq - 1
+		if !isSkip {
 			if err := list[len(list)-1].checkEqual(&r); err != nil {
 				return fmt.Errorf("previous: %w", err)
 			}

@@ -163,7 +163,8 @@ func (r *Runner) append() error {
 	seqs := make([]uint64, len(recs))
 	stored := 0
 	for i := range recs {
-		if want[i] = r.Model.Append(&recs[i]); want[i] == nil {
+		want[i] = r.Model.Append(&recs[i])
+		if want[i] == nil {
 			seqs[i] = r.Model.Next - 1
 			stored++
 		}

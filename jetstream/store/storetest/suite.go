@@ -67,7 +67,8 @@ func testRandom(t *testing.T, o Options) {
 				err = r.Model.Check(s)
 			}
 			if err == nil && !o.Volatile && r.Rand.IntN(60) == 0 {
-				if err = r.Commit(); err == nil {
+				err = r.Commit()
+				if err == nil {
 					err = s.Close()
 				}
 				if err == nil {

@@ -259,7 +259,8 @@ func (m *Matcher) MatchingIDs(t *Table) iter.Seq[ID] {
 // subjects that one of the two matches, and fails if those are more than half as many as m matches.
 func (m *Matcher) CountDifference(other *Matcher, t *Table) (n int64, ok bool) {
 	numMatching := m.MatchNewSubjects(t)
-	if other.MatchNewSubjects(t); !m.storesIDs || !other.storesIDs {
+	other.MatchNewSubjects(t)
+	if !m.storesIDs || !other.storesIDs {
 		return 0, m.storesIDs == other.storesIDs
 	}
 	if m.bits == nil || other.bits == nil { // few subjects match
@@ -276,7 +277,8 @@ func (m *Matcher) CountDifference(other *Matcher, t *Table) (n int64, ok bool) {
 		own := m.word(i)
 		for differing := own ^ other.word(i); differing != 0; differing &= differing - 1 {
 			bit := bits.TrailingZeros64(differing)
-			if count := int64(t.entries[i<<6+bit].Messages); own&(1<<bit) != 0 {
+			count := int64(t.entries[i<<6+bit].Messages)
+			if own&(1<<bit) != 0 {
 				n += count
 			} else {
 				n -= count

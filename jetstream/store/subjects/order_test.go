@@ -111,7 +111,8 @@ type hookLock struct {
 }
 
 func (l *hookLock) Lock() {
-	if l.steps++; l.between != nil {
+	l.steps++
+	if l.between != nil {
 		l.between()
 	}
 }

@@ -44,12 +44,14 @@ func (m *Matcher) PrepareLastSeqs(t *Table, lock sync.Locker, upTo uint64, lastO
 	seqs := make([]uint64, 0, m.MatchInSteps(t, lock))
 	next, failed := ID(0), false
 	runSteps(lock, func() bool {
-		if failed = m.epoch != t.epoch; failed {
+		failed = m.epoch != t.epoch
+		if failed {
 			return true
 		}
 		visited := 0
 		m.eachFrom(next, func(id ID) bool {
-			if visited++; visited > StepSubjects {
+			visited++
+			if visited > StepSubjects {
 				next = id
 				return false
 			}
@@ -133,7 +135,8 @@ func (p *Page) ReadStep(t *Table) (done bool) {
 		if messages == 0 {
 			return
 		}
-		if p.Total++; p.Total > p.offset && len(p.Subjects) < p.limit {
+		p.Total++
+		if p.Total > p.offset && len(p.Subjects) < p.limit {
 			p.Subjects = append(p.Subjects, Count{string(t.Name(id)), messages})
 		}
 	})

@@ -57,7 +57,8 @@ func (w *walk) skipFrom(name []byte) bool {
 			if tokenBytes == 0 {
 				return true // name is too short, but the next name may extend it
 			}
-			if matched += tokenBytes; pattern == "*" {
+			matched += tokenBytes
+			if pattern == "*" {
 				return w.skipPrefix(name[:matched])
 			}
 			pattern = pattern[len("*."):]

@@ -67,7 +67,8 @@ var connectReturnCodes = map[Code]Code{
 func AppendConnack(dst []byte, v Version, sessionPresent bool, code Code, props Properties) []byte {
 	if v != V5 {
 		var ok bool
-		if code, ok = connectReturnCodes[code]; !ok {
+		code, ok = connectReturnCodes[code]
+		if !ok {
 			return dst
 		}
 	}

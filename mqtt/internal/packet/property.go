@@ -112,7 +112,8 @@ func (ps Properties) AppendUserProperty(name, value []byte) Properties {
 }
 
 func (r *reader) readProperty() (p Property) {
-	switch p.ID = PropertyID(r.readInt(1)); {
+	p.ID = PropertyID(r.readInt(1))
+	switch {
 	case intSizes[p.ID] > 0:
 		p.Int = r.readInt(int(intSizes[p.ID]))
 	case p.ID == SubscriptionID:

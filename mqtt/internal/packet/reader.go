@@ -21,7 +21,8 @@ func (r *reader) require(ok bool, code Code, text string) {
 }
 
 func (r *reader) readBytes(n int) (b []byte) {
-	if r.require(n <= len(r.rest), MalformedPacket, "a field is longer than its packet"); r.err == nil {
+	r.require(n <= len(r.rest), MalformedPacket, "a field is longer than its packet")
+	if r.err == nil {
 		b, r.rest = r.rest[:n:n], r.rest[n:]
 	}
 	return b
@@ -38,7 +39,8 @@ func (r *reader) readInt(size int) (n uint32) {
 func (r *reader) readVarint() (n uint32) {
 	for i := range 4 {
 		c := r.readInt(1)
-		if n |= c & 0x7f << (7 * i); c < 0x80 {
+		n |= c & 0x7f << (7 * i)
+		if c < 0x80 {
 			r.require(c != 0 || i == 0, MalformedPacket, "a variable byte integer is longer than necessary")
 			return n
 		}

@@ -94,7 +94,8 @@ func request(nc *nats.Conn, subject, body string, into any, timeout time.Duratio
 // requestWithRetry repeats a read-only request until it succeeds or fails with errNotFound.
 func requestWithRetry(nc *nats.Conn, subject, body string, into any) (err error) {
 	await(func() error {
-		if err = request(nc, subject, body, into, requestTimeout); errors.Is(err, errNotFound) {
+		err = request(nc, subject, body, into, requestTimeout)
+		if errors.Is(err, errNotFound) {
 			return nil
 		}
 		return err

@@ -153,10 +153,12 @@ func (a *API) advanceClock(r *request) (any, error) {
 
 func (a *API) listMessages(r *request) (_ any, err error) {
 	q := sandbox.Query{Subject: r.query.Get("subject"), Account: r.query.Get("account"), Client: r.query.Get("client")}
-	if q.Wait, err = parseDuration("wait", cmp.Or(r.query.Get("wait"), "0")); err != nil {
+	q.Wait, err = parseDuration("wait", cmp.Or(r.query.Get("wait"), "0"))
+	if err != nil {
 		return nil, err
 	}
-	if q.Count, err = strconv.Atoi(cmp.Or(r.query.Get("count"), "0")); err != nil {
+	q.Count, err = strconv.Atoi(cmp.Or(r.query.Get("count"), "0"))
+	if err != nil {
 		return nil, fmt.Errorf("count must be a whole number, not %.64q", r.query.Get("count"))
 	}
 	if err := a.System.CheckAccount(q.Account); err != nil {

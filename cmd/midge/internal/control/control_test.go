@@ -66,7 +66,8 @@ func TestWrongCalls(t *testing.T) {
 	} {
 		w := serve(h, newRequest(line))
 		var got ErrorResponse
-		if json.Unmarshal(w.Body.Bytes(), &got); w.Code != http.StatusBadRequest || !strings.Contains(got.Error, reason) {
+		json.Unmarshal(w.Body.Bytes(), &got)
+		if w.Code != http.StatusBadRequest || !strings.Contains(got.Error, reason) {
 			t.Errorf("%.70s: %d %s; want 400 and %q", line, w.Code, w.Body, reason)
 		}
 	}

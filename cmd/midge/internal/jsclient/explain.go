@@ -110,7 +110,8 @@ func (c *Client) ListStreamNames(ctx context.Context) (names []string, isStale b
 			return nil, false, err
 		}
 		isStale = isStale || page.Stale
-		if names = append(names, page.Streams...); len(page.Streams) == 0 || len(names) >= page.Total {
+		names = append(names, page.Streams...)
+		if len(page.Streams) == 0 || len(names) >= page.Total {
 			slices.Sort(names)
 			return slices.Compact(names), isStale, nil
 		}

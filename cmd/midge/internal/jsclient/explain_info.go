@@ -102,7 +102,8 @@ func (c *Client) ExplainStreamFromInfo(ctx context.Context, stream string) (*api
 			d := diagnosis.Leaderless{OfflineReason: "the consumer's leader does not respond"}.Diagnose()
 			all.Consumers = append(all.Consumers, api.ConsumerSummary{Stream: stream, Consumer: name, Diagnosis: d})
 		}
-		if offset += max(page.Limit, len(page.Consumers)); len(page.Consumers)+len(page.Missing) == 0 || offset >= page.Total || offset == 0 {
+		offset += max(page.Limit, len(page.Consumers))
+		if len(page.Consumers)+len(page.Missing) == 0 || offset >= page.Total || offset == 0 {
 			all.Redacted = x.isRedacted
 			return all, nil
 		}
@@ -159,7 +160,8 @@ func (x *infoExplainer) checkFilter(ctx context.Context, f *diagnosis.Facts) {
 	if x.subjects == nil {
 		var resp api.StreamInfoResponse
 		err := x.client.Request(ctx, "STREAM.INFO."+x.stream, map[string]string{"subjects_filter": ">"}, &resp)
-		if x.subjects = []string{}; err == nil && resp.State != nil {
+		x.subjects = []string{}
+		if err == nil && resp.State != nil {
 			x.subjects = slices.AppendSeq(x.subjects, maps.Keys(resp.State.Subjects))
 			x.hasAllSubjects = len(x.subjects) > 0 && len(x.subjects) >= resp.Total
 		}
@@ -170,16 +172,19 @@ func (x *infoExplainer) checkFilter(ctx context.Context, f *diagnosis.Facts) {
 			return
 		}
 	}
-	if f.MatchesNothing = x.hasAllSubjects; !f.MatchesNothing {
+	f.MatchesNothing = x.hasAllSubjects
+	if !f.MatchesNothing {
 		f.Unchecked = append(f.Unchecked, api.CauseFilterMatchesNothing)
 		return
 	}
-	if x.numComparisons += len(x.subjects); x.numComparisons > maxFilterComparisons {
+	x.numComparisons += len(x.subjects)
+	if x.numComparisons > maxFilterComparisons {
 		f.Unchecked = append(f.Unchecked, api.CauseFilterMatchesNothing)
 		return
 	}
 	f.IsMisspelled = f.MayBeMisspelled() && diagnosis.LooksMisspelled(filters, x.eachSubject)
-	if x.isRedacted = !x.client.MayReadMessages(ctx, x.stream); !x.isRedacted {
+	x.isRedacted = !x.client.MayReadMessages(ctx, x.stream)
+	if !x.isRedacted {
 		f.NearestSubjects = nearest.Subjects(filters, x.subjects)
 	}
 }

@@ -141,7 +141,8 @@ func (x *Exporter) Add(in Message) {
 		return
 	}
 	x.buffered = append(x.buffered, h)
-	if x.bufferedBytes += h.bytes; x.bufferedBytes > maxBufferedBytes {
+	x.bufferedBytes += h.bytes
+	if x.bufferedBytes > maxBufferedBytes {
 		x.export(x.popBufferedMessages(time.Time{}))
 	}
 }

@@ -28,7 +28,8 @@ const exporterEnvPrefix = "OTEL_EXPORTER_OTLP_"
 // platforms set that variable in every container. [O-11]
 func (e *environment) exportEnabled(given *conf.OTLP) bool {
 	disabled := false
-	if readEnv(e, &disabled, parseBool, "OTEL_SDK_DISABLED"); disabled {
+	readEnv(e, &disabled, parseBool, "OTEL_SDK_DISABLED")
+	if disabled {
 		return false
 	}
 	exporters := strings.FieldsFunc(strings.ToLower(e.get("OTEL_TRACES_EXPORTER")), func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
@@ -156,7 +157,8 @@ func parseHeaders(s string) (map[string]string, error) {
 func parsePairs(s string) (map[string]string, error) {
 	m := make(map[string]string)
 	for pair := range strings.SplitSeq(s, ",") {
-		if pair = strings.TrimSpace(pair); pair == "" {
+		pair = strings.TrimSpace(pair)
+		if pair == "" {
 			continue
 		}
 		key, value, ok := strings.Cut(pair, "=")
@@ -174,7 +176,8 @@ func parsePairs(s string) (map[string]string, error) {
 func parseText(s string) (string, error) { return s, nil }
 
 func parseBool(s string) (bool, error) {
-	if s = strings.ToLower(s); s != "true" && s != "false" {
+	s = strings.ToLower(s)
+	if s != "true" && s != "false" {
 		return false, fmt.Errorf("it has to be true or false")
 	}
 	return s == "true", nil

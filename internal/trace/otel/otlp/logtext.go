@@ -27,7 +27,8 @@ func decodeRPCStatusMessage(body []byte) string {
 			}
 			break
 		}
-		if n = protowire.ConsumeFieldValue(number, kind, rest); n < 0 {
+		n = protowire.ConsumeFieldValue(number, kind, rest)
+		if n < 0 {
 			break
 		}
 		rest = rest[n:]
@@ -84,7 +85,8 @@ func newSecretRedactor(s *Settings) secretRedactor {
 
 // redactAndQuote makes untrusted text safe to log: it redacts the secrets, and then shortens and quotes the text.
 func (list secretRedactor) redactAndQuote(text string) string {
-	if text = list.redact(text); len(text) > maxLoggedTextBytes {
+	text = list.redact(text)
+	if len(text) > maxLoggedTextBytes {
 		text = strings.ToValidUTF8(text[:maxLoggedTextBytes], "") + "..."
 	}
 	return strconv.Quote(text)

@@ -52,7 +52,8 @@ func (w *lastWarning) logIfNew(log Log, from *collectorClient, text string, now 
 	if log == nil || text == "" || now.Sub(w.at) < warningInterval {
 		return
 	}
-	if text = from.secrets.redactAndQuote(text); text != w.text {
+	text = from.secrets.redactAndQuote(text)
+	if text != w.text {
 		*w = lastWarning{text, now}
 		log.Warnf("The collector %s accepts spans, but warns: %s", from.settings.Address(), text)
 	}

@@ -91,7 +91,8 @@ func (q *queue) add(account string, rs *tracepb.ResourceSpans, now time.Time, ba
 			list, more = append(list, e), more.Plus(QueueUsage{1, e.bytes})
 		}
 	}
-	if m.pendingSpans = len(list); len(list) == 0 {
+	m.pendingSpans = len(list)
+	if len(list) == 0 {
 		return true, false
 	}
 	q.mu.Lock()
@@ -143,7 +144,8 @@ func (q *queue) takeBatch(maxSpans int, interval time.Duration, now time.Time) (
 			n++
 		}
 		batch, bytes = append(batch, l.entries[:n]...), bytes+size
-		if q.rotateAccountsLocked(QueueUsage{n, size}); alone {
+		q.rotateAccountsLocked(QueueUsage{n, size})
+		if alone {
 			break
 		}
 	}
@@ -193,7 +195,8 @@ func reportOutcome(batch []queuedSpan, o Outcome, numRejected int) {
 			m.worstOutcome = max(m.worstOutcome, Rejected)
 		}
 		m.worstOutcome = max(m.worstOutcome, o)
-		if m.pendingSpans--; m.pendingSpans == 0 && m.done != nil {
+		m.pendingSpans--
+		if m.pendingSpans == 0 && m.done != nil {
 			m.done(m.worstOutcome)
 		}
 	}

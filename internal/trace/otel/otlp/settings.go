@@ -45,7 +45,8 @@ func Resolve(given *conf.OTLP, getenv func(string) string) (s *Settings, warning
 		s.OTLP = *given
 	}
 	if s.URL != "" {
-		if s.Endpoint, err = conf.ParseOTLPURL(s.URL); err != nil {
+		s.Endpoint, err = conf.ParseOTLPURL(s.URL)
+		if err != nil {
 			return nil, nil, fmt.Errorf("otlp: %w", err)
 		}
 	}
@@ -54,7 +55,8 @@ func Resolve(given *conf.OTLP, getenv func(string) string) (s *Settings, warning
 		return nil, env.warnings, fmt.Errorf("otlp: %w", err)
 	}
 	s.fillDefaults()
-	if s.TLS, err = loadTLS(&s.OTLP); err != nil {
+	s.TLS, err = loadTLS(&s.OTLP)
+	if err != nil {
 		return nil, env.warnings, fmt.Errorf("otlp: %w", err)
 	}
 	return s, env.warnings, nil

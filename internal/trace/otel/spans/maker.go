@@ -149,7 +149,8 @@ func (k *Maker) serverSpan(m *trace.Message, ids *IDs) *tracepb.Span {
 	a.addString(ingressKey, in.Kind.String())
 	k.addSender(&a, in)
 	k.addMQTT(&a, in.MQTT)
-	if a.addFlag(responseKey, m.Response != nil); m.Response != nil && m.Response.ServiceTime > 0 {
+	a.addFlag(responseKey, m.Response != nil)
+	if m.Response != nil && m.Response.ServiceTime > 0 {
 		a.addInt(serviceTimeKey, int64(m.Response.ServiceTime))
 	}
 	counted := countEgresses(m)

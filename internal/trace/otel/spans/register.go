@@ -206,7 +206,8 @@ func (r *Registry) nearestAncestor(p *TracePosition) trace.SpanID {
 		return p.ParentSpanID()
 	}
 	for at := p.Position; at != trace.Origin; {
-		if at = parentPosition(at); at == p.HeaderSpanPosition {
+		at = parentPosition(at)
+		if at == p.HeaderSpanPosition {
 			break
 		}
 		if id := p.spanIDAt(at); r.isAssigned(spanKey{p.Trace, id}) {

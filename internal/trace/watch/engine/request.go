@@ -168,7 +168,8 @@ func (t *openRequests) forgetWatch(w *Watch) {
 	defer t.mu.Unlock()
 	w.hasEnded = true
 	for _, q := range t.open {
-		if q.watches = slices.DeleteFunc(q.watches, func(other *Watch) bool { return other == w }); q.path != nil && len(q.watches) == 0 {
+		q.watches = slices.DeleteFunc(q.watches, func(other *Watch) bool { return other == w })
+		if q.path != nil && len(q.watches) == 0 {
 			q.closeLocked()
 		}
 	}
@@ -304,8 +305,11 @@ func (q *openRequest) takeDueLocked() (due []requestVerdict) {
 		var v requestVerdict
 		if isAnswered {
 			v = q.judgeFirstResponseLocked()
-		} else if v = q.judgeTimeoutLocked(timeout); q.watches[n-1].responseTimeout > timeout {
-			n = slices.IndexFunc(q.watches, func(w *Watch) bool { return w.responseTimeout > timeout })
+		} else {
+			v = q.judgeTimeoutLocked(timeout)
+			if q.watches[n-1].responseTimeout > timeout {
+				n = slices.IndexFunc(q.watches, func(w *Watch) bool { return w.responseTimeout > timeout })
+			}
 		}
 		v.watches, q.watches = q.watches[:n:n], q.watches[n:]
 		due = append(due, v)
@@ -383,7 +387,8 @@ func (q *openRequest) reportReplyLocked() string {
 func (q *openRequest) judgeTimeoutLocked(timeout time.Duration) (v requestVerdict) {
 	r, unknown := &watch.Response{Outcome: watch.Unanswered, Timeout: timeout}, ""
 	for _, part := range q.path.reports {
-		switch r.Responder = cmp.Or(r.Responder, part.Responder); {
+		r.Responder = cmp.Or(r.Responder, part.Responder)
+		switch {
 		case part.TraceEnds:
 			unknown = watch.DetailLeftWatch
 		case !part.FollowsResponse && (part.Receivers > 0 || part == q.path.reports[0]):
@@ -394,7 +399,8 @@ func (q *openRequest) judgeTimeoutLocked(timeout time.Duration) (v requestVerdic
 		unknown = watch.DetailNoReport
 	}
 	for _, set := range q.responses {
-		if sent := set.summarize(); set != q.first && len(set.Reports) > 0 {
+		sent := set.summarize()
+		if set != q.first && len(set.Reports) > 0 {
 			v.reports, r.Detail = slices.Clone(set.Reports), watch.DetailUnderWay
 			if sent.ServiceTime > 0 {
 				r.Responder, r.ServiceTime = sent.Responder, sent.ServiceTime
@@ -404,7 +410,8 @@ func (q *openRequest) judgeTimeoutLocked(timeout time.Duration) (v requestVerdic
 			}
 		}
 	}
-	if v.response = r; unknown != "" {
+	v.response = r
+	if unknown != "" {
 		r.Outcome, r.Detail, r.Timeout = watch.Unknown, unknown, 0
 	} else {
 		r.Reply = q.reportReplyLocked()

@@ -28,12 +28,14 @@ func TestWatchesWithDifferentResponseTimeouts(t *testing.T) {
 		b.WatchRequests("A", time.Second)
 		b.Client.Receive("svc", "in.1", "", "")
 		var early, late watch.Result
-		if b.TakePublished(&early); early.Response.Outcome != watch.Unanswered || !early.Failed || time.Since(start) != time.Second {
+		b.TakePublished(&early)
+		if early.Response.Outcome != watch.Unanswered || !early.Failed || time.Since(start) != time.Second {
 			t.Errorf("after %v: %+v", time.Since(start), early.Response)
 		}
 		time.Sleep(time.Second)
 		service.Receive("in.1", "", "", "")
-		if b.TakePublished(&late); late.Failed || late.Response.ServiceTime != 2*time.Second || late.Duration != 2*time.Second {
+		b.TakePublished(&late)
+		if late.Failed || late.Response.ServiceTime != 2*time.Second || late.Duration != 2*time.Second {
 			t.Errorf("took %v: %+v", late.Duration, late.Response)
 		}
 		b.ExpectNothingAwaited()
@@ -53,7 +55,8 @@ func TestEachResultHasTheTraceOfItsRequest(t *testing.T) {
 		expectResult := func(subject string) {
 			t.Helper()
 			var r watch.Result
-			if b.TakePublished(&r); r.Subject != subject || !strings.Contains(string(r.Traces[0]), `"subj":"`+subject+`"`) {
+			b.TakePublished(&r)
+			if r.Subject != subject || !strings.Contains(string(r.Traces[0]), `"subj":"`+subject+`"`) {
 				t.Fatalf("got a result for %s with %s, want both for %s", r.Subject, r.Traces, subject)
 			}
 		}
@@ -102,7 +105,8 @@ func TestEndedRequestFreesItsRecorder(t *testing.T) {
 			default:
 				w.End()
 			}
-			if b.ExpectNothingAwaited(); recorder.Subject() == "svc" {
+			b.ExpectNothingAwaited()
+			if recorder.Subject() == "svc" {
 				t.Errorf("the recorder was not freed after the %s", end)
 			}
 		})
@@ -128,7 +132,8 @@ func TestOvertakenResponseIsNoFailure(t *testing.T) {
 				b.Report(request, report.Report{Response: part})
 			}
 			var r watch.Result
-			if b.TakePublished(&r); r.Response.Outcome != want {
+			b.TakePublished(&r)
+			if r.Response.Outcome != want {
 				t.Errorf("%+v, want %s", r.Response, want)
 			}
 			b.ExpectNothingAwaited()
@@ -146,7 +151,8 @@ func TestUnansweredNeedsFollowingServer(t *testing.T) {
 			k := b.TakeMarks().Watch
 			b.Report(k, report.Report{Hop: k.Hop, Receivers: 1, FollowsResponse: follows})
 			var r watch.Result
-			if b.TakePublished(&r); r.Response.Outcome != want || r.Failed != follows {
+			b.TakePublished(&r)
+			if r.Response.Outcome != want || r.Failed != follows {
 				t.Errorf("%+v, want %s", r.Response, want)
 			}
 			b.ExpectNothingAwaited()
@@ -224,7 +230,8 @@ func TestEndedWatchForgetsItsRequests(t *testing.T) {
 		b.Client.Receive("svc", "in.2", "", "")
 		long.End()
 		var r watch.Result
-		if b.TakePublished(&r); r.Response.Timeout != time.Second {
+		b.TakePublished(&r)
+		if r.Response.Timeout != time.Second {
 			t.Errorf("%+v", r.Response)
 		}
 		b.ExpectNothingAwaited()
@@ -246,7 +253,8 @@ func TestSecondResponderAnswers(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		second.Receive("in.1", "", "", "")
 		var r watch.Result
-		if b.TakePublished(&r); r.Failed || r.Response.Outcome != watch.Delivered || r.Response.ServiceTime != 30*time.Second {
+		b.TakePublished(&r)
+		if r.Failed || r.Response.Outcome != watch.Delivered || r.Response.ServiceTime != 30*time.Second {
 			t.Errorf("failed: %v, %+v", r.Failed, r.Response)
 		}
 		b.ExpectNothingAwaited()

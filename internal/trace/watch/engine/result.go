@@ -81,7 +81,8 @@ func summarizeReports(result *watch.Result, reports []*report.Report, missing in
 		result.Receivers += r.Receivers
 		result.Drops = distinct.Append(result.Drops, r.Drops...)
 	}
-	if result.Missing = missing; missing == 0 && failedToReachStream(reports) {
+	result.Missing = missing
+	if missing == 0 && failedToReachStream(reports) {
 		result.Drops = distinct.Append(result.Drops, drops.StreamNoLeader.String())
 	}
 	result.Failed = result.Receivers == 0 || missing > 0 || slices.ContainsFunc(result.Drops, drops.IsLoss)

@@ -100,7 +100,8 @@ func TestWatchNoticesMissedStreamInReports(t *testing.T) {
 		}
 		expectStats(t, w, watch.Stats{Filtered: 2, Reported: 1})
 		var lost watch.Result
-		if b.TakePublished(&lost); !slices.Equal(lost.Drops, []string{"stream_no_leader"}) {
+		b.TakePublished(&lost)
+		if !slices.Equal(lost.Drops, []string{"stream_no_leader"}) {
 			t.Errorf("%+v", lost)
 		}
 	})
@@ -128,7 +129,8 @@ func TestWatchSkipsStoredCopies(t *testing.T) {
 	leaf.Receive("$MQTT.msgs.a", "", "", "")
 	leaf.Receive("a", "", "", "")
 	var result watch.Result
-	if b.TakePublished(&result); result.Subject != "a" {
+	b.TakePublished(&result)
+	if result.Subject != "a" {
 		t.Errorf("the watch shows %q", result.Subject)
 	}
 }
@@ -147,10 +149,12 @@ func TestWatchFollowsChangesInAChainOfImports(t *testing.T) {
 	if err := first.SetServiceImports([]*core.ServiceImport{im}); err != nil {
 		t.Fatal(err)
 	}
-	if b.ImportServices(second, last); !first.MayBeWatched([]byte("help.LAST")) {
+	b.ImportServices(second, last)
+	if !first.MayBeWatched([]byte("help.LAST")) {
 		t.Error("the watch misses the requests that the new import leads to it")
 	}
-	if b.ImportServices(second); first.MayBeWatched([]byte("help.LAST")) {
+	b.ImportServices(second)
+	if first.MayBeWatched([]byte("help.LAST")) {
 		t.Error("the watch selects requests that no longer lead to it")
 	}
 }
@@ -181,7 +185,8 @@ func TestSlowerKeepsUnreportedMessage(t *testing.T) {
 		b.Watches.Start(engine.Config{Spec: watch.Spec{Account: "A", Subject: "*", Rate: 1, Slower: watch.ReportTimeout / 2}, Dest: "out"})
 		b.Client.Receive("far", "", "", "")
 		var r watch.Result
-		if b.TakePublished(&r); r.Missing != 1 {
+		b.TakePublished(&r)
+		if r.Missing != 1 {
 			t.Errorf("%d reports are missing, want 1", r.Missing)
 		}
 	})
@@ -244,7 +249,8 @@ func TestWatchKeepsReceiversOfMappedSubject(t *testing.T) {
 	m.Account, m.Subject = b.Client.Account(), []byte("old")
 	m.SetContent(nil, nil)
 	b.Client.RecordIfWatched(m)
-	if m.Subject = []byte("out"); !p.Publish(m) {
+	m.Subject = []byte("out")
+	if !p.Publish(m) {
 		t.Error("the message did not reach the subscriber of its new subject")
 	}
 	p.PopFrame()

@@ -148,7 +148,8 @@ func (b *Batch) appendRecords(writes []stagedWrite, size int) error {
 		return nil
 	}
 	text := slices.Grow(b.journal.scratch[:0], size)
-	if b.journal.scratch = text; cap(text) > 2*maxPartBytes {
+	b.journal.scratch = text
+	if cap(text) > 2*maxPartBytes {
 		b.journal.scratch = nil
 	}
 	recs := make([]store.Record, len(writes))

@@ -74,7 +74,8 @@ func Open(opt Options) (*Journal, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open journal: %w", err)
 	}
-	if j.store = s; j.maxRecentBytes <= 0 {
+	j.store = s
+	if j.maxRecentBytes <= 0 {
 		j.maxRecentBytes = 16 << 20
 	}
 	if err := j.load(); err != nil {

@@ -399,7 +399,8 @@ func runCrashSeed(seed uint64) error {
 				}
 			}
 			under = now
-			if err = flush(j); err != nil {
+			err = flush(j)
+			if err != nil {
 				break
 			}
 			durable, place = under, j.SyncedSeq()

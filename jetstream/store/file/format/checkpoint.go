@@ -75,7 +75,8 @@ func OpenCheckpoint(b []byte, keys [][]byte) (stream uint64, body []byte, err er
 	}
 	if a != nil {
 		var n [nonceBytes]byte
-		if body, err = a.Open(nil, nonceAt(&n, 0), body, nil); err != nil {
+		body, err = a.Open(nil, nonceAt(&n, 0), body, nil)
+		if err != nil {
 			return 0, nil, ErrCheckpoint
 		}
 	}

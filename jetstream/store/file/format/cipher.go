@@ -45,7 +45,8 @@ func newFileKey(c Cipher, key []byte, purpose string) (a cipher.AEAD, hint keyHi
 		return nil, hint, nil
 	}
 	_, _ = rand.Read(hint[:saltBytes]) // rand.Read never returns an error; it crashes the process instead
-	if a, err = newAEAD(c, key, hint[:saltBytes], purpose); err != nil {
+	a, err = newAEAD(c, key, hint[:saltBytes], purpose)
+	if err != nil {
 		return nil, hint, err
 	}
 	var n [nonceBytes]byte
