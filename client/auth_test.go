@@ -16,7 +16,9 @@ import (
 // also has a no_auth_user, so clients without credentials join account ANY.
 func newAuthServer(t testing.TB, make func(testing.TB, *client.Settings) *testServer, anonymous bool) *testServer {
 	s := defaults()
-	s.AuthRequired, s.HasNoAuthUser, s.AuthTimeout = true, anonymous, time.Second
+	s.AuthRequired = true
+	s.HasNoAuthUser = anonymous
+	s.AuthTimeout = time.Second
 	s.ConnectOptional = anonymous
 	b := make(t, s)
 	b.grant = func(o *protocol.Connect) (*core.Grant, error) {

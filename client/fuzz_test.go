@@ -30,7 +30,10 @@ func FuzzClient(f *testing.F) {
 		f.Add([]byte(seed))
 	}
 	s := defaults()
-	s.MaxPayload, s.MaxPending, s.MaxSubs, s.ProtocolLog = 4000, 1<<20, 50, new(core.ProtocolLog)
+	s.MaxPayload = 4000
+	s.MaxPending = 1 << 20
+	s.MaxSubs = 50
+	s.ProtocolLog = new(core.ProtocolLog)
 	s.PingInterval = 0 // do not send PINGs to the bystander client
 	b := newPipeServer(f, s)
 	b.broker.SetTraceServerInfo(&trace.Server{Name: "S1", ID: "NID"})

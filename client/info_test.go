@@ -115,7 +115,9 @@ func TestApplySettingsToOpenConnections(t *testing.T) {
 		w := b.dial(crlf(plainConnect + "PUB a 5|12345|SUB a 1|SUB b 2|PING|"))
 		w.expectLines("PONG")
 		next := defaults()
-		next.MaxPayload, next.MaxSubs, next.PingInterval = 4, 2, time.Second
+		next.MaxPayload = 4
+		next.MaxSubs = 2
+		next.PingInterval = time.Second
 		b.clients.Apply(next)
 		if b.clients.Settings() != next {
 			t.Error("other settings")

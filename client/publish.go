@@ -23,7 +23,9 @@ func (c *Conn) publish(op protocol.Op, p *protocol.Parser) error {
 	pub := c.conn.Publisher()
 	acc := c.conn.Account()
 	m := pub.PushFrame()
-	m.Account, m.Subject, m.Reply = acc, p.Subject, p.Reply
+	m.Account = acc
+	m.Subject = p.Subject
+	m.Reply = p.Reply
 	m.Wire, m.SizeText = p.Wire, p.SizeText
 	if op == protocol.OpHPub && p.HdrLen > 0 {
 		m.HdrLen, m.HdrText = p.HdrLen, p.HdrText

@@ -210,7 +210,9 @@ func TestTLSFirstFallback(t *testing.T) {
 // With a fallback delay and AllowNonTLS, a client that sends plain text at once is served.
 func TestTLSFirstFallbackPlain(t *testing.T) {
 	b := newTestServer(t, tlsSettings(func(s *client.Settings) {
-		s.HandshakeFirst, s.TLSFallback, s.AllowNonTLS = true, 5*time.Second, true
+		s.HandshakeFirst = true
+		s.TLSFallback = 5 * time.Second
+		s.AllowNonTLS = true
 	}))
 	w := b.wrapConn(b.connect())
 	w.send(crlf(plainConnect + "SUB a 1|PUB a 1|x|PING|"))

@@ -35,7 +35,9 @@ func (w *rawClient) readMsg() (m msg) {
 		}
 		return n
 	}
-	total, hdr, words := size(f[len(f)-1]), 0, f[3:len(f)-1]
+	total := size(f[len(f)-1])
+	hdr := 0
+	words := f[3 : len(f)-1]
 	if f[0] == "HMSG" {
 		hdr, words = size(f[len(f)-2]), f[3:len(f)-2]
 	}

@@ -127,8 +127,13 @@ func decodeAuthorization(d *decoder, o *Options, f *field) {
 	}
 	applyDefaultPermissions(a.users, a.nkeys, a.defaultPermissions)
 	o.AuthorizationBlock = true
-	o.Username, o.Password, o.Authorization, o.AuthTimeout = a.user, a.password, a.token, a.timeout
-	o.DefaultPermissions, o.AuthCallout, o.ProxyRequired = a.defaultPermissions, a.callout, a.proxyRequired
+	o.Username = a.user
+	o.Password = a.password
+	o.Authorization = a.token
+	o.AuthTimeout = a.timeout
+	o.DefaultPermissions = a.defaultPermissions
+	o.AuthCallout = a.callout
+	o.ProxyRequired = a.proxyRequired
 	o.Users = append(a.users, o.Users...)
 	o.Nkeys = append(a.nkeys, o.Nkeys...)
 	d.refuseDuplicateUsers(f.Pos, a.users, a.nkeys)

@@ -70,7 +70,12 @@ func decodeLeafAuth(d *decoder, l *LeafNodeOpts, f *field) {
 		}
 		seen[u.Username] = true
 	}
-	l.Username, l.Password, l.AuthTimeout, l.Account, l.Nkey, l.Users = a.user, a.password, a.timeout, a.account, a.nkey, a.users
+	l.Username = a.user
+	l.Password = a.password
+	l.AuthTimeout = a.timeout
+	l.Account = a.account
+	l.Nkey = a.nkey
+	l.Users = a.users
 	l.ProxyRequired = a.proxyRequired
 }
 

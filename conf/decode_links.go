@@ -34,7 +34,9 @@ func tlsOption[T any](targets func(*T) tlsOptionFields, fields *optionDecoders[t
 	return func(d *decoder, to *T, f *field) {
 		if t, cfg := d.decodeTLSBlock(f, *fields); t != nil {
 			p := targets(to)
-			*p.config, *p.timeout, *p.block = cfg, t.Timeout, t
+			*p.config = cfg
+			*p.timeout = t.Timeout
+			*p.block = t
 		}
 	}
 }
@@ -75,7 +77,10 @@ func init() {
 		},
 		"authorization": func(d *decoder, c *C, f *field) {
 			if a := d.decodeLinkAuthorization(f, "Cluster"); a != nil {
-				c.Username, c.Password, c.OtherUsers, c.AuthTimeout = a.user, a.password, a.otherUsers, a.timeout
+				c.Username = a.user
+				c.Password = a.password
+				c.OtherUsers = a.otherUsers
+				c.AuthTimeout = a.timeout
 				// Permissions inside the authorization block are deprecated. The cluster's own permissions option
 				// takes precedence.
 				c.Permissions = cmp.Or(c.Permissions, a.defaultPermissions)
@@ -110,7 +115,10 @@ func initGatewayFields() {
 		"host":   stringOption(func(g *G) *string { return &g.Host }),
 		"authorization": func(d *decoder, g *G, f *field) {
 			if a := d.decodeLinkAuthorization(f, "Gateway"); a != nil {
-				g.Username, g.Password, g.OtherUsers, g.AuthTimeout = a.user, a.password, a.otherUsers, a.timeout
+				g.Username = a.user
+				g.Password = a.password
+				g.OtherUsers = a.otherUsers
+				g.AuthTimeout = a.timeout
 				if a.defaultPermissions != nil {
 					d.fail(f.Pos, `"permissions" is not supported for gateways: restrict the users or accounts instead`)
 				}

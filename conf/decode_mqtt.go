@@ -15,7 +15,10 @@ func init() {
 		"tls":    tlsOption(func(m *M) tlsOptionFields { return tlsOptionFields{&m.TLSConfig, &m.TLSTimeout, &m.TLSBlock} }, &tlsFields),
 		"authorization": func(d *decoder, m *M, f *field) {
 			if a := d.decodeAuthorization(f, websocketMQTTAuthFields); a != nil {
-				m.Username, m.Password, m.Token, m.AuthTimeout = a.user, a.password, a.token, a.timeout
+				m.Username = a.user
+				m.Password = a.password
+				m.Token = a.token
+				m.AuthTimeout = a.timeout
 			}
 		},
 		"no_auth_user":                stringOption(func(m *M) *string { return &m.NoAuthUser }),

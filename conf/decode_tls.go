@@ -256,9 +256,15 @@ func decodeClientTLS(d *decoder, o *Options, f *field) {
 	if t == nil {
 		return
 	}
-	o.TLSBlock, o.TLSConfig, o.TLS = t, cfg, true
-	o.TLSCert, o.TLSKey, o.TLSCaCert = t.CertFile, t.KeyFile, t.CaFile
-	o.TLSVerify, o.TLSMap, o.TLSTimeout = t.Verify, t.Map, t.Timeout
+	o.TLSBlock = t
+	o.TLSConfig = cfg
+	o.TLS = true
+	o.TLSCert = t.CertFile
+	o.TLSKey = t.KeyFile
+	o.TLSCaCert = t.CaFile
+	o.TLSVerify = t.Verify
+	o.TLSMap = t.Map
+	o.TLSTimeout = t.Timeout
 	o.TLSHandshakeFirst, o.TLSHandshakeFirstFallback = t.HandshakeFirst, t.Fallback
 	o.TLSRateLimit = t.RateLimit
 }

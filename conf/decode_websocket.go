@@ -21,7 +21,10 @@ func init() {
 		"compression":       boolOption(func(w *W) *bool { return &w.Compression }),
 		"authorization": func(d *decoder, w *W, f *field) {
 			if a := d.decodeAuthorization(f, websocketMQTTAuthFields); a != nil {
-				w.Username, w.Password, w.Token, w.AuthTimeout = a.user, a.password, a.token, a.timeout
+				w.Username = a.user
+				w.Password = a.password
+				w.Token = a.token
+				w.AuthTimeout = a.timeout
 			}
 		},
 		"jwt_cookie":    stringOption(func(w *W) *string { return &w.JWTCookie }),

@@ -102,7 +102,9 @@ func (o *Options) setLinkDefaults() {
 	if o.Cluster.Port != 0 {
 		setDefault(&o.Cluster.PoolSize, DefaultPoolSize)
 	}
-	c, g, l := &o.Cluster, &o.Gateway, &o.LeafNode
+	c := &o.Cluster
+	g := &o.Gateway
+	l := &o.LeafNode
 	setListenerDefaults(c.Port, &c.Host, &c.AuthTimeout, &c.TLSTimeout, c.TLSConfig != nil)
 	setListenerDefaults(g.Port, &g.Host, &g.AuthTimeout, &g.TLSTimeout, g.TLSConfig != nil)
 	setListenerDefaults(l.Port, &l.Host, &l.AuthTimeout, &l.TLSTimeout, l.TLSConfig != nil)

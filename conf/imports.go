@@ -141,7 +141,9 @@ func (a *Account) ExportOf(importer string, im *Import) (found *Export) {
 			continue
 		}
 		if exported != narrowest {
-			narrowest, private, found = exported, false, nil
+			narrowest = exported
+			private = false
+			found = nil
 		}
 		isRestricted := e.Accounts != nil || e.TokenPosition > 0
 		switch {

@@ -151,8 +151,12 @@ func (r *RemoteLeafOpts) Same(o *RemoteLeafOpts) bool {
 	if (a.TLSConfig == nil) != (b.TLSConfig == nil) {
 		return false
 	}
-	a.TLSConfig, a.TLSTimeout, a.TLSBlock = nil, 0, nil
-	b.TLSConfig, b.TLSTimeout, b.TLSBlock = nil, 0, nil
+	a.TLSConfig = nil
+	a.TLSTimeout = 0
+	a.TLSBlock = nil
+	b.TLSConfig = nil
+	b.TLSTimeout = 0
+	b.TLSBlock = nil
 	return !optionsDiffer(a, b)
 }
 

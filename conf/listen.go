@@ -43,6 +43,8 @@ func (c *ClusterOpts) Listen(s string) error {
 	if !ok {
 		return errors.New("expected cluster password to be set")
 	}
-	c.Username, c.Password, c.OtherUsers = u.User.Username(), password, nil
+	c.Username = u.User.Username()
+	c.Password = password
+	c.OtherUsers = nil
 	return nil
 }

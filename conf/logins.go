@@ -25,7 +25,9 @@ type userListener struct {
 // listUserListeners returns the open listeners on which the top-level users can log in.
 func (o *Options) listUserListeners() []userListener {
 	const top = "no_auth_user"
-	w, m, l := &o.Websocket, &o.MQTT, &o.LeafNode
+	w := &o.Websocket
+	m := &o.MQTT
+	l := &o.LeafNode
 	list := []userListener{{"client", []string{"STANDARD"}, o.TLSMap, o.NoAuthUser, top}}
 	add := func(name string, block *TLS, noAuthUser string, connectionTypes ...string) {
 		path := top

@@ -117,7 +117,9 @@ var defaultsElsewhere = map[string]string{
 func provideExampleFiles(t *testing.T) {
 	t.Chdir(t.TempDir())
 	writeCertificates(t, ".", "server.key", "server.pem", "other.pem", "ca.pem")
-	operator, account, user := testutil.Must(nkeys.CreateOperator()), testutil.Must(nkeys.CreateAccount()), testutil.Must(nkeys.CreateUser())
+	operator := testutil.Must(nkeys.CreateOperator())
+	account := testutil.Must(nkeys.CreateAccount())
+	user := testutil.Must(nkeys.CreateUser())
 	public := func(k nkeys.KeyPair) string { return testutil.Must(k.PublicKey()) }
 	for name, value := range map[string]string{
 		"PASSWORD": "new secret", "OLD_PASSWORD": "old secret", "KEY_SHA256": strings.Repeat("ab", 32),

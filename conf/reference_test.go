@@ -62,7 +62,9 @@ func acceptedKeys(t *testing.T, at configTemplate, keys []string) []string {
 // The reference page has exactly the blocks, options and aliases that the decoder has. [C-9]
 func TestReferenceHasEveryOption(t *testing.T) {
 	t.Parallel()
-	r, keys, reached := readReference(t), possibleKeys(t), map[string]bool{}
+	r := readReference(t)
+	keys := possibleKeys(t)
+	reached := map[string]bool{}
 	r.walk(func(anchor string, at configTemplate) {
 		var documented []string
 		for _, o := range r.blocks[anchor] {

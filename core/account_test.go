@@ -9,7 +9,9 @@ import (
 func TestActiveAccountsHaveAClientOrALeafnode(t *testing.T) {
 	b := New(new(group.Group), nil)
 	one, other := b.Account("ONE"), b.Account("OTHER")
-	client, leafnode, otherClient := new(Conn), new(Conn), new(Conn)
+	client := new(Conn)
+	leafnode := new(Conn)
+	otherClient := new(Conn)
 	for i, step := range []struct {
 		do   func()
 		want int

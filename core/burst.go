@@ -65,7 +65,10 @@ func (p *Publisher) StartBurst(m *Msg, linePrefix []byte) {
 		st = p.switchAccount(m.Account)
 	}
 	b := &p.burst
-	b.prefix, b.subject, b.origin, b.account = linePrefix, m.Subject, m.Origin, st
+	b.prefix = linePrefix
+	b.subject = m.Subject
+	b.origin = m.Origin
+	b.account = st
 	b.hasHeaders, b.skipQueues = m.HdrLen > 0, m.QueuesOnly
 }
 

@@ -32,7 +32,10 @@ func (p *Publisher) deliverBurst() {
 	}
 	clear(b.buffered[:b.count])
 	burstBuffers.Put(b.buffered)
-	b.buffered, b.count, b.bufferedBytes, b.msgBytes = nil, 0, 0, 0
+	b.buffered = nil
+	b.count = 0
+	b.bufferedBytes = 0
+	b.msgBytes = 0
 }
 
 // deliverBurstToClient queues the buffered messages for a client's subscription. It returns false,

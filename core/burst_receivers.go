@@ -102,6 +102,9 @@ func (p *Publisher) findBurstLinks() {
 // burst share.
 func (p *Publisher) pushBurstMsg() *Msg {
 	b, m := &p.burst, p.PushFrame()
-	m.Account, m.Subject, m.Origin, m.QueuesOnly = b.account.acc, b.subject, b.origin, b.skipQueues
+	m.Account = b.account.acc
+	m.Subject = b.subject
+	m.Origin = b.origin
+	m.QueuesOnly = b.skipQueues
 	return m
 }

@@ -336,7 +336,9 @@ func (c *Conn) Stats() ConnStats {
 	f := ConnStats{In: c.receivedTraffic.load(), LastActivity: wall.Correct(lastActivity)}
 	c.outbound.mu.Lock()
 	defer c.outbound.mu.Unlock()
-	f.Out, f.Pending, f.Stalls = c.outbound.sent, c.outbound.pendingBytes, c.outbound.stalls
+	f.Out = c.outbound.sent
+	f.Pending = c.outbound.pendingBytes
+	f.Stalls = c.outbound.stalls
 	return f
 }
 

@@ -289,7 +289,9 @@ func (p *Publisher) keepNoInterestRecord(m *Msg, st *publisherAccountState) {
 	d.unmapped, d.isImported = m.unmapped, m.originalRequest != nil && !subject.HasPrefix(m.Subject, "$") // not the servers' own imports
 	r, hasHeader := p.keepDropRecord(m.Account.ensureDropLedger(), &d), m.HdrLen > 0
 	if r.PrefixBytes > 0 && r.PrefixBytes <= len(st.muted.prefix) {
-		st.muted.batch, st.muted.hasHeader, st.muted.length = p.BatchStart(), hasHeader, uint8(copy(st.muted.prefix[:], m.Subject[:r.PrefixBytes]))
+		st.muted.batch = p.BatchStart()
+		st.muted.hasHeader = hasHeader
+		st.muted.length = uint8(copy(st.muted.prefix[:], m.Subject[:r.PrefixBytes]))
 	} else {
 		st.cache.MuteLastSubject(m.Subject, hasHeader, r.Until)
 	}

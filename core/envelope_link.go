@@ -108,7 +108,9 @@ func (c *Conn) ReceivedMarks(m *Msg) string { return c.readEnvelope(m.Queues).ma
 // DecodeQueueNames sets the queue group names that another server sent with m, and takes m's intent and stream position from
 // the envelope among them. m.Account and m.Subject must already be set.
 func (p *Publisher) DecodeQueueNames(m *Msg, names [][]byte) Arrival {
-	m.Queues, m.QueuesOnly, p.predatedFence = names, true, 0
+	m.Queues = names
+	m.QueuesOnly = true
+	p.predatedFence = 0
 	if len(m.DeliverSubject) > 0 {
 		if w := p.ensureLinkWitness(); w != nil {
 			w.NoteArrival(m.Account)
@@ -145,7 +147,10 @@ func (p *Publisher) applyEnvelope(m *Msg) Arrival {
 	if p.conn.handleBareEnvelope(&e) {
 		return ConsumedArrival
 	}
-	m.intent, m.isHandover, m.isRepeat, p.predatedFence = e.intent, e.isHandover, e.isRepeat, e.predatedFence
+	m.intent = e.intent
+	m.isHandover = e.isHandover
+	m.isRepeat = e.isRepeat
+	p.predatedFence = e.predatedFence
 	m.hasPullRest = e.hasPullRest
 	if e.role != noPosition && !p.kind.IsLeafnode() {
 		m.role, m.position = e.role, e.position

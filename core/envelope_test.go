@@ -79,9 +79,13 @@ func TestSubscribersForgeNoEnvelope(t *testing.T) {
 func TestPositionOnLinks(t *testing.T) {
 	sent := &Msg{linkMetadata: linkMetadata{role: positionNeeded}, position: StreamPosition{StreamKey("A", []byte("S")), -1, LatestPosition}}
 	for _, kind := range []Kind{KindRoute, KindGateway, KindLeafHub, KindLeafSpoke} {
-		route, target, got := &linkTarget{conn: newLink(KindRoute, true)}, &linkTarget{conn: newLink(kind, true)}, new(Msg)
+		route := &linkTarget{conn: newLink(KindRoute, true)}
+		target := &linkTarget{conn: newLink(kind, true)}
+		got := new(Msg)
 		allocs := testing.AllocsPerRun(10, func() {
-			route.queues, target.queues, got.linkMetadata = route.queues[:0], target.queues[:0], linkMetadata{}
+			route.queues = route.queues[:0]
+			target.queues = target.queues[:0]
+			got.linkMetadata = linkMetadata{}
 			route.addEnvelope(sent)
 			target.addEnvelope(sent)
 			target.conn.publisher.DecodeQueueNames(got, route.queues)
@@ -108,7 +112,9 @@ func TestStateTrafficByRoute(t *testing.T) {
 		{false, intentPeer, "mi"},
 	} {
 		b := newBench(t)
-		route, acc, got := b.join(KindRoute, "A"), b.broker.Account("A"), ""
+		route := b.join(KindRoute, "A")
+		acc := b.broker.Account("A")
+		got := ""
 		route.SetPeerEnvelopeSupport(c.hasEnvelopes)
 		for _, subj := range []string{"$MQTT.msgs.a", "$MQTT.connect._", "$MQTT.inbox.a"} {
 			if _, err := acc.AddHandler(subj, "", func(*Publisher, *Subscription, *Msg) bool { got += subj[6:7]; return true }); err != nil {

@@ -113,7 +113,9 @@ func TestFenceIsRelayed(t *testing.T) {
 	} {
 		leader, relay := newBench(t), newBench(t)
 		leader.broker.gateways = new(fakeGateways)
-		toRelay, toLeader, upstream := leader.joinLink(tt.toRelay), relay.joinLink(tt.toLeader), relay.joinLink(tt.upstream)
+		toRelay := leader.joinLink(tt.toRelay)
+		toLeader := relay.joinLink(tt.toLeader)
+		upstream := relay.joinLink(tt.upstream)
 		_, takenByOld := leader.newIntake("a")
 		fenced, takenByNew := leader.newIntake("a")
 		fenced.Raise(leader.broker.Account("A").SetFence(tt.scope))

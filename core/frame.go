@@ -17,10 +17,24 @@ func (p *Publisher) PushFrame() *Msg {
 	}
 	m := &p.frames[p.depth]
 	p.depth++
-	m.Reply, m.DeliverSubject, m.HdrText, m.Queues, m.Origin = nil, nil, nil, nil, nil
-	m.HdrLen, m.QueuesOnly, m.From, m.ToGateways, m.Trace = 0, false, p.kind, false, nil
-	m.importedBy, m.firstImport, m.originalRequest, m.traceDest, m.crossedAccount = nil, nil, nil, "", false
-	m.linkMetadata, m.matched.length, m.unmapped = linkMetadata{}, 0, nil
+	m.Reply = nil
+	m.DeliverSubject = nil
+	m.HdrText = nil
+	m.Queues = nil
+	m.Origin = nil
+	m.HdrLen = 0
+	m.QueuesOnly = false
+	m.From = p.kind
+	m.ToGateways = false
+	m.Trace = nil
+	m.importedBy = nil
+	m.firstImport = nil
+	m.originalRequest = nil
+	m.traceDest = ""
+	m.crossedAccount = false
+	m.linkMetadata = linkMetadata{}
+	m.matched.length = 0
+	m.unmapped = nil
 	return m
 }
 

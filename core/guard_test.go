@@ -13,7 +13,9 @@ import (
 func TestPanicInHandler(t *testing.T) {
 	log := new(testutil.Log)
 	b := core.New(new(group.Group), log)
-	acc, p, heard := b.Account("A"), b.NewPublisher(core.KindSystem), 0
+	acc := b.Account("A")
+	p := b.NewPublisher(core.KindSystem)
+	heard := 0
 	for subject, h := range map[string]core.MsgHandler{
 		"bad":  func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool { p.PushFrameCopy(m); panic("planted") },
 		"good": func(*core.Publisher, *core.Subscription, *core.Msg) bool { heard++; return true },

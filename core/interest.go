@@ -160,7 +160,9 @@ func (a *Account) AddHandler(subject, queue string, h MsgHandler, opts ...Handle
 // AddPrivateHandler is like AddHandler, but the subscription is announced only to leafnodes.
 func (a *Account) AddPrivateHandler(subject string, h MsgHandler, opts ...HandlerOption) (*Subscription, error) {
 	s := newSubscription(a, nil, []byte(subject), nil, nil, mono.Now())
-	s.handler, s.private, s.servesUsers = withPanicRecovery(h, opts), true, slices.Contains(opts, withUsersAsReceivers)
+	s.handler = withPanicRecovery(h, opts)
+	s.private = true
+	s.servesUsers = slices.Contains(opts, withUsersAsReceivers)
 	if err := a.insertSubscription(s); err != nil {
 		return nil, err
 	}

@@ -196,7 +196,10 @@ func (a *Account) DeliverAsFirst(id InboxID, k KeptMsg) {
 // pushKept pushes a frame with k, which is about to be delivered to s.
 func (p *Publisher) pushKept(s *Subscription, k KeptMsg) *Msg {
 	m := p.PushFrame()
-	m.Account, m.Subject, m.Reply, m.DeliverSubject = s.acc, k.Subject, k.reply, k.deliverSubject
+	m.Account = s.acc
+	m.Subject = k.Subject
+	m.Reply = k.reply
+	m.DeliverSubject = k.deliverSubject
 	m.SetContent(k.header, k.payload)
 	if k.written != (StreamPosition{}) {
 		recordWrittenPosition([]*Subscription{s}, k.written)

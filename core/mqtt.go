@@ -185,7 +185,9 @@ func (p *Publisher) PublishToConn(c *Conn, m *Msg) (delivered bool) {
 // only if it has none.
 func (p *Publisher) PublishToOneQueueMember(queue string, m *Msg) bool {
 	r, first := m.Account.subs.Match(m.Subject), len(p.links)
-	m.Queues, m.QueuesOnly, m.isHandover = [][]byte{[]byte(queue)}, true, true
+	m.Queues = [][]byte{[]byte(queue)}
+	m.QueuesOnly = true
+	m.isHandover = true
 	hasPlain := make(map[*Conn]bool)
 	for _, sub := range r.Plain {
 		hasPlain[sub.conn] = true

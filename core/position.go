@@ -75,7 +75,9 @@ func (p *Publisher) PublishAck(intent PublishIntent, at StreamPosition, acc *Acc
 	if m == nil {
 		return false
 	}
-	m.Account, m.Subject, m.intent = acc, subject, intent
+	m.Account = acc
+	m.Subject = subject
+	m.intent = intent
 	m.SetContent(header, payload)
 	if at != (StreamPosition{}) {
 		m.role, m.position = positionWritten, at

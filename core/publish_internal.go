@@ -48,7 +48,11 @@ func (p *Publisher) publishInternal(from Kind, intent PublishIntent, acc *Accoun
 	if m == nil {
 		return false
 	}
-	m.From, m.Account, m.Subject, m.Reply, m.DeliverSubject = from, acc, subject, reply, deliver
+	m.From = from
+	m.Account = acc
+	m.Subject = subject
+	m.Reply = reply
+	m.DeliverSubject = deliver
 	m.intent = intent
 	m.SetContent(header, payload)
 	p.logInternalMsg(m)

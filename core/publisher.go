@@ -66,7 +66,11 @@ type publishState struct {
 }
 
 // init initializes a zero Publisher. c is nil for an internal publisher.
-func (p *Publisher) init(b *Broker, c *Conn, k Kind) { p.broker, p.conn, p.kind = b, c, k }
+func (p *Publisher) init(b *Broker, c *Conn, k Kind) {
+	p.broker = b
+	p.conn = c
+	p.kind = k
+}
 
 // initPublishState allocates p.publishState and seeds its random number generator.
 func (p *Publisher) initPublishState() {

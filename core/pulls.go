@@ -83,7 +83,9 @@ func (c *Conn) recordPull(r *connPulls, subj, reply, body []byte) (pull *Pull, i
 		}
 		body = request.Encode()
 	}
-	inbox, summary, now := c.FindInbox(reply), pullmsg.Summarize(body), c.lastRead.Load()
+	inbox := c.FindInbox(reply)
+	summary := pullmsg.Summarize(body)
+	now := c.lastRead.Load()
 	c.outbound.mu.Lock()
 	r.lastSubject = append(r.lastSubject[:0], subj...)
 	if inbox != nil && len(body) <= maxRecordedPullBytes {

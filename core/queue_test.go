@@ -38,7 +38,9 @@ func isFairShare(n, total int, share float64) bool {
 func TestQueueGroupIsIdentifiedByName(t *testing.T) {
 	const total = 3000
 	b := newBench(t)
-	pub, one, two := b.join(KindClient, ""), b.join(KindClient, ""), b.join(KindClient, "")
+	pub := b.join(KindClient, "")
+	one := b.join(KindClient, "")
+	two := b.join(KindClient, "")
 	one.sub("a q 1")
 	one.sub("* q 2")
 	two.sub("> q 3")
@@ -109,7 +111,10 @@ func TestQueuesNamedByLink(t *testing.T) {
 	send := func(queues ...[]byte) {
 		p := link.Publisher()
 		msg := p.PushFrame()
-		msg.Account, msg.Subject, msg.Wire, msg.SizeText = link.Account(), []byte("a"), []byte("x\r\n"), []byte("1")
+		msg.Account = link.Account()
+		msg.Subject = []byte("a")
+		msg.Wire = []byte("x\r\n")
+		msg.SizeText = []byte("1")
 		msg.Queues, msg.QueuesOnly = queues, true
 		p.Publish(msg)
 		p.PopFrame()

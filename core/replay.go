@@ -55,8 +55,12 @@ func (p *Publisher) CopyMsg(m *Msg) HeldMsg {
 		sent = m.originalRequest.Subject
 	}
 	h.memory = bufpool.Get(len(m.Subject) + len(m.Reply) + m.Size() + len(m.Origin) + len(sent))[:0]
-	h.Subject, h.Reply, h.header = h.keep(m.Subject), h.keep(m.Reply), h.keep(m.Header())
-	h.payload, h.origin, h.sentSubject = h.keep(m.Payload()), h.keep(m.Origin), h.keep(sent)
+	h.Subject = h.keep(m.Subject)
+	h.Reply = h.keep(m.Reply)
+	h.header = h.keep(m.Header())
+	h.payload = h.keep(m.Payload())
+	h.origin = h.keep(m.Origin)
+	h.sentSubject = h.keep(sent)
 	return h
 }
 
@@ -97,8 +101,15 @@ type Replayer struct{ publishers map[*Conn]*Publisher }
 func (x *Replayer) Publish(h *HeldMsg) (delivered bool) {
 	p := x.publisherFor(h.from)
 	m := p.PushFrame()
-	m.Account, m.Subject, m.Reply, m.Origin, m.Trace = h.account, h.Subject, h.Reply, h.origin, h.trace
-	m.Queues, m.QueuesOnly, m.crossedAccount, m.isRepeat = h.queues, h.queuesOnly, h.crossedAccount, h.repeatFor != ""
+	m.Account = h.account
+	m.Subject = h.Subject
+	m.Reply = h.Reply
+	m.Origin = h.origin
+	m.Trace = h.trace
+	m.Queues = h.queues
+	m.QueuesOnly = h.queuesOnly
+	m.crossedAccount = h.crossedAccount
+	m.isRepeat = h.repeatFor != ""
 	m.SetContent(h.header, h.payload)
 	p.failover.replayed = h
 	delivered = p.Publish(m)

@@ -204,7 +204,9 @@ func (r *privateReceivers) includes(sub *Subscription) bool {
 // only clients that it delivers to are those that may receive login traffic.
 func (p *Publisher) publishToServersOnly(m *Msg, e *reserved.Entry, prefix []byte) (delivered bool) {
 	receivers := p.selectPrivateReceivers(m, e, prefix)
-	dropped, first, served := p.dropCount, len(p.links), len(p.servedQueues)
+	dropped := p.dropCount
+	first := len(p.links)
+	served := len(p.servedQueues)
 	r := p.Match(m.Account, m.Subject)
 	for _, sub := range r.Plain {
 		if receivers.includes(sub) && p.deliverToPlainSub(sub, m, first) {

@@ -36,11 +36,20 @@ func newServiceRoundTrip(t testing.TB, hdr string) (round func()) {
 		}
 	}
 	payload := strings.Repeat("m", 128) + crlf
-	ask, response, subject, inbox, size := []byte(hdr+payload), []byte(payload), []byte("my.a"), []byte("inbox"), []byte("128")
+	ask := []byte(hdr + payload)
+	response := []byte(payload)
+	subject := []byte("my.a")
+	inbox := []byte("inbox")
+	size := []byte("128")
 	send := func(m *benchConn, subject, reply, wire []byte, header int) {
 		p := m.Publisher()
 		msg := p.PushFrame()
-		msg.Account, msg.Subject, msg.Reply, msg.Wire, msg.HdrLen, msg.SizeText = m.Account(), subject, reply, wire, header, size
+		msg.Account = m.Account()
+		msg.Subject = subject
+		msg.Reply = reply
+		msg.Wire = wire
+		msg.HdrLen = header
+		msg.SizeText = size
 		p.Publish(msg)
 		p.PopFrame()
 		p.EndBatch()
@@ -119,7 +128,9 @@ func TestPendingResponsesAreLimited(t *testing.T) {
 		b := newBench(t)
 		export := &Export{ResponseThreshold: time.Minute}
 		b.importService("svc", "", export)
-		svc, asker, other := b.join(KindClient, "EXP"), b.join(KindClient, "IMP"), b.join(KindClient, "OTHER")
+		svc := b.join(KindClient, "EXP")
+		asker := b.join(KindClient, "IMP")
+		other := b.join(KindClient, "OTHER")
 		im, err := NewServiceImport(svc.Account(), "svc", "", false, export)
 		if err == nil {
 			err = other.Account().SetServiceImports([]*ServiceImport{im})
@@ -194,7 +205,9 @@ func TestResponseTableIsFreedAfterExpiry(t *testing.T) {
 func TestResponsesReachOtherSubscribers(t *testing.T) {
 	b := newBench(t)
 	b.importService("svc", "", new(Export))
-	svc, asker, spy := b.join(KindClient, "EXP"), b.join(KindClient, "IMP"), b.join(KindClient, "EXP")
+	svc := b.join(KindClient, "EXP")
+	asker := b.join(KindClient, "IMP")
+	spy := b.join(KindClient, "EXP")
 	svc.sub("svc 1")
 	asker.sub("inbox 2")
 	for i, pattern := range []string{">", "_R_.>", "*.*.*", "exact", "*.*.exact", "_R_.*.exact", "other", "*.*"} {

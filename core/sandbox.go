@@ -40,7 +40,9 @@ func (p *Publisher) InjectNoRespondersFault(sub *Subscription, request *Msg) boo
 		return false
 	}
 	defer p.PopFrame()
-	m.Account, m.From, m.Subject = request.Account, KindAccount, request.Reply
+	m.Account = request.Account
+	m.From = KindAccount
+	m.Subject = request.Reply
 	m.SetContent(protocol.AppendNoResponders(nil, request.Subject), nil)
 	done, refusal := p.offerDeliveryToSandbox(sub, m, m.Subject)
 	if refusal != "" {

@@ -137,7 +137,11 @@ func (im *ServiceImport) deliver(p *Publisher, _ *Subscription, m *Msg) (deliver
 		p.RecordDrop(m, drops.ImportChain, nil)
 		return false
 	}
-	n.Account, n.From, n.intent, n.importedBy, n.crossedAccount = im.From, m.From, m.intent, im, true
+	n.Account = im.From
+	n.From = m.From
+	n.intent = m.intent
+	n.importedBy = im
+	n.crossedAccount = true
 	n.Trace = m.Trace.Watch()
 	n.firstImport, n.originalRequest = m.firstImport, m.originalRequest
 	if n.firstImport == nil {
@@ -218,7 +222,9 @@ func (im *ServiceImport) sendRequest(p *Publisher, n, m *Msg) (delivered bool) {
 // popImportedMsg removes n, the copy of a message that an import made, from the top of p.frames. It clears n.Trace
 // first, because the trace belongs to the original message.
 func (p *Publisher) popImportedMsg(n *Msg) {
-	n.Trace, n.importedBy, n.crossedAccount = nil, nil, false
+	n.Trace = nil
+	n.importedBy = nil
+	n.crossedAccount = false
 	p.PopFrame()
 }
 

@@ -80,7 +80,10 @@ func (t *responseTable) deliver(p *Publisher, _ *Subscription, m *Msg) (delivere
 	if im != nil {
 		// The response is published as the importing account's own message (KindAccount), so it may be sent to any
 		// kind of connection.
-		n.Account, n.From, n.crossedAccount, n.Trace = im.importer, KindAccount, true, m.Trace.Watch()
+		n.Account = im.importer
+		n.From = KindAccount
+		n.crossedAccount = true
+		n.Trace = m.Trace.Watch()
 		// The requester chose the reply subject, so keep the response away from reserved subjects. Flow control
 		// subjects are an exception, because a client may be responding to a consumer's flow control request. The
 		// exception does not apply if a server generated the response.
@@ -94,7 +97,10 @@ func (t *responseTable) deliver(p *Publisher, _ *Subscription, m *Msg) (delivere
 		if isForServer {
 			n.intent = intentStateResponse
 		}
-		n.subject, n.Subject, n.Reply, n.DeliverSubject = reply, reply, m.Reply, m.DeliverSubject
+		n.subject = reply
+		n.Subject = reply
+		n.Reply = m.Reply
+		n.DeliverSubject = m.DeliverSubject
 		forward := isTrace || isForServer || n.applyMappings()
 		why := drops.Mapping
 		if forward && p.broker.SubjectGrewTooLong(reply, n.Subject) {
@@ -163,7 +169,10 @@ func copyResponse(n, m *Msg) bool {
 		r.ServiceImport(n.Account.name, string(m.Subject), string(n.Subject))
 	}
 	if !r.Requested() {
-		n.Wire, n.HdrLen, n.HdrText, n.SizeText = m.Wire, m.HdrLen, m.HdrText, m.SizeText
+		n.Wire = m.Wire
+		n.HdrLen = m.HdrLen
+		n.HdrText = m.HdrText
+		n.SizeText = m.SizeText
 		return true
 	}
 	n.SetContent(protocol.AppendWithHeader(nil, m.Header(), trace.DestHeader, trace.DestDisabled), m.Payload())

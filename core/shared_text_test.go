@@ -56,7 +56,9 @@ func TestHandlerPublishesMeanwhile(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	before, after, far := b.join(KindClient, "A"), b.join(KindClient, "A"), b.linkTo("A", "news", true)
+	before := b.join(KindClient, "A")
+	after := b.join(KindClient, "A")
+	far := b.linkTo("A", "news", true)
 	before.sub("> 1")
 	after.sub("news 1")
 	p := b.broker.NewPublisher(KindSystem)

@@ -36,7 +36,9 @@ func NewStreamImport(exporter *Account, subj, localSubj string, allowTrace bool)
 	if err != nil {
 		return nil, fmt.Errorf("failed to create mapping transform for stream import subject from %q to %q: %w", subj, localSubj, err)
 	}
-	im.toLocal, im.toRemote, im.Local = t, back, back.Source()
+	im.toLocal = t
+	im.toRemote = back
+	im.Local = back.Source()
 	return im, nil
 }
 
@@ -186,7 +188,9 @@ func (c *Conn) addShadowSubsLocked(s *Subscription) {
 			continue
 		}
 		shadow := newSubscription(im.From, c, []byte(remote), []byte(s.queue), []byte(s.sid), s.created)
-		shadow.original, shadow.viaImport, shadow.isWithdrawn = s, im, c.isWithdrawn
+		shadow.original = s
+		shadow.viaImport = im
+		shadow.isWithdrawn = c.isWithdrawn
 		shadow.needsDeliveryCheck.Store(c.needsDeliveryCheck(s, c.grant.Load().Permissions))
 		if err := im.From.insertSubscription(shadow); err != nil {
 			c.broker.log.Errorf("%s - Import of %q: %v", c, remote, err)

@@ -46,8 +46,12 @@ func TestStreamMessageOnLinks(t *testing.T) {
 	p := b.broker.NewPublisher(KindJetStream)
 	send := func() {
 		m := p.PushFrame()
-		m.Account, m.Subject, m.DeliverSubject = b.broker.Account(GlobalAccount), []byte("deliver"), []byte("stored")
-		m.Reply, m.Wire, m.SizeText = []byte("$JS.ACK.S.D.1.2.3.4.5"), []byte("x\r\n"), []byte("1")
+		m.Account = b.broker.Account(GlobalAccount)
+		m.Subject = []byte("deliver")
+		m.DeliverSubject = []byte("stored")
+		m.Reply = []byte("$JS.ACK.S.D.1.2.3.4.5")
+		m.Wire = []byte("x\r\n")
+		m.SizeText = []byte("1")
 		if !p.Publish(m) {
 			t.Error("nobody took it")
 		}

@@ -217,7 +217,12 @@ func (p *Publisher) sendToTarget(t *linkTarget, m *Msg) string {
 func (p *Publisher) pushCopyWithoutContent(m *Msg) *Msg {
 	n := p.PushFrame()
 	if n != nil {
-		n.Account, n.Subject, n.Reply, n.DeliverSubject, n.From, n.Origin = m.Account, m.Subject, m.Reply, m.DeliverSubject, m.From, m.Origin
+		n.Account = m.Account
+		n.Subject = m.Subject
+		n.Reply = m.Reply
+		n.DeliverSubject = m.DeliverSubject
+		n.From = m.From
+		n.Origin = m.Origin
 		n.linkMetadata, n.position = m.linkMetadata, m.position
 	}
 	return n

@@ -38,7 +38,9 @@ func TestHandlersDoNotSeeTraceOnly(t *testing.T) {
 func (m *benchConn) whileTraceOnly(subj, reply string, f func(*Msg)) {
 	p := m.Publisher()
 	msg := p.PushFrame()
-	msg.Account, msg.Subject, msg.Reply = m.Account(), []byte(subj), []byte(reply)
+	msg.Account = m.Account()
+	msg.Subject = []byte(subj)
+	msg.Reply = []byte(reply)
 	msg.SetContent([]byte("NATS/1.0\r\n"+traceOnlyHeaders+"\r\n\r\n"), nil)
 	msg.Trace = trace.NewRecorder(trace.Headers{Only: true}, trace.Ingress{}, msg.Size(), time.Now())
 	f(msg)

@@ -41,7 +41,10 @@ func (p *Publisher) deliverTraced(sub *Subscription, m *Msg) string {
 	if c.mqtt != nil {
 		e.MQTT = c.mqtt.DescribeDelivery(sub, p.deliverySubject(sub, m), m)
 	}
-	e.Subscription, e.Queue, e.Error, e.Responder = sub.subject, sub.queue, failed, responder
+	e.Subscription = sub.subject
+	e.Queue = sub.queue
+	e.Error = failed
+	e.Responder = responder
 	r.Egress(e)
 	if t := m.responseTrace(); t != nil {
 		t.NoteDelivery(sub, m, e)

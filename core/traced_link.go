@@ -54,7 +54,9 @@ func (x Crossing) AddMarks(fields string) bool {
 
 // Send passes the message to its next observer, and after the last one to the link. It returns "", or a trace.NotDelivered reason.
 func (x Crossing) Send() string {
-	p, t, m := x.publisher, x.target, x.Msg
+	p := x.publisher
+	t := x.target
+	m := x.Msg
 	if o := m.Observation(); o != nil {
 		for i, f := range o.listObservers() {
 			if i >= x.next && f != nil {
@@ -84,7 +86,9 @@ func (x Crossing) SendUnchanged() string { return x.publisher.sendToTarget(x.tar
 // trace. A trace-only message is not sent if the other server does not support tracing. It returns the egress, and "" or
 // a trace.NotDelivered reason. [T-28] [T-33]
 func (x Crossing) SendWithHop() (e trace.Egress, failed string) {
-	p, t, m := x.publisher, x.target, x.Msg
+	p := x.publisher
+	t := x.target
+	m := x.Msg
 	r, c := m.Trace, t.conn
 	e = c.NewEgress(r.NextHop())
 	failed = c.sendDeniedReason(p.importedSubject(t.renamingImport, m.Subject), "")
@@ -136,7 +140,9 @@ func withoutTraceHeaders(hdr []byte) []byte {
 // tracing. The trace ends here, and a header tells the other server not to start a new trace. A trace-only
 // message is not sent, but counts as delivered. It returns "", or a trace.NotDelivered reason. [T-49]
 func (x Crossing) SendUntraced() string {
-	p, t, m := x.publisher, x.target, x.Msg
+	p := x.publisher
+	t := x.target
+	m := x.Msg
 	if m.Trace.Only() {
 		return ""
 	}

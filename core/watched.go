@@ -114,7 +114,9 @@ func (p *Publisher) Republish(intent PublishIntent, acc *Account, stream string,
 	if m == nil {
 		return
 	}
-	m.Account, m.Subject, m.intent = acc, subject, intent
+	m.Account = acc
+	m.Subject = subject
+	m.intent = intent
 	m.SetContent(header, payload)
 	// Only the first frame finishes a trace, and only the streams of users have this intent.
 	if w := acc.watches.Load(); w != nil && w.selector != nil && w.sieve.MayMatch(subject) && p.depth == 1 && intent == IntentConfigured {

@@ -15,7 +15,9 @@ func (w *worker) Notify()           { w.notified++ }
 // The publisher of a link (such as a route) wakes the worker, so that the work never runs on the link's goroutine.
 func TestDeferredWorkRunsAfterBatch(t *testing.T) {
 	b := newBench(t)
-	c, listener, link := b.join(KindClient, ""), b.join(KindClient, ""), b.join(KindRoute, "")
+	c := b.join(KindClient, "")
+	listener := b.join(KindClient, "")
+	link := b.join(KindRoute, "")
 	listener.sub("out 1")
 	calls := 0
 	w := &worker{work: func(*Publisher) {

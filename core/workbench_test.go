@@ -258,7 +258,10 @@ func (s *fakeSocket) Write(b []byte) (n int, err error) {
 			can = min(can, s.allowedBytes)
 			s.allowedBytes -= can
 		}
-		changed, closed, deadline, fail := s.changed, s.closed, s.deadline, s.fail
+		changed := s.changed
+		closed := s.closed
+		deadline := s.deadline
+		fail := s.fail
 		if fail == nil && !closed {
 			s.written = append(s.written, b[:can]...)
 			n, b = n+can, b[can:]

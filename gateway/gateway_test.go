@@ -57,7 +57,9 @@ func TestThreeClustersFindEachOther(t *testing.T) {
 		}
 		return true
 	})
-	na, nb, nc := harness.ConnectTo(t, a.ClientURL()), harness.ConnectTo(t, b.ClientURL()), harness.ConnectTo(t, c.ClientURL())
+	na := harness.ConnectTo(t, a.ClientURL())
+	nb := harness.ConnectTo(t, b.ClientURL())
+	nc := harness.ConnectTo(t, c.ClientURL())
 	harness.AwaitDelivery(t, na, nb, "probe.1")
 	harness.AwaitDelivery(t, nb, nc, "probe.2")
 	harness.AwaitDelivery(t, nc, na, "probe.3")

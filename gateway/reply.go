@@ -50,7 +50,9 @@ func (m *Manager) deliverReply(p *core.Publisher, msg *core.Msg, plain []byte) b
 	if n == nil {
 		return false
 	}
-	n.Subject, n.From, n.QueuesOnly = plain, core.KindGateway, false
+	n.Subject = plain
+	n.From = core.KindGateway
+	n.QueuesOnly = false
 	n.ToGateways = !bytes.HasPrefix(plain, serviceReplyPrefix)
 	p.RecordWrittenPosition(n)
 	delivered := p.Publish(n)

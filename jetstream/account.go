@@ -146,9 +146,13 @@ func (acc *account) usedBytes(tier int, kind api.Storage, elsewhere int64) int64
 // accounts. [I-3]
 func (acc *account) DescribeStorageLimit(c *api.StreamConfig, size int64, err *api.Error) string {
 	e := acc.engine
-	ofAccount, ofServer, serverLimit := "max_store", "max_file_store", e.storageLimit(api.FileStorage)
+	ofAccount := "max_store"
+	ofServer := "max_file_store"
+	serverLimit := e.storageLimit(api.FileStorage)
 	if !isOnDisk(c) {
-		ofAccount, ofServer, serverLimit = "max_memory", "max_memory_store", e.storageLimit(api.MemoryStorage)
+		ofAccount = "max_memory"
+		ofServer = "max_memory_store"
+		serverLimit = e.storageLimit(api.MemoryStorage)
 	}
 	switch l, tier := acc.limitsOf(c.Replicas); {
 	case err == api.ErrAccountResourcesExceeded && l.Bytes(c.Storage) >= 0:

@@ -34,7 +34,9 @@ func TestPublishAllocs(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}, "storage": "memory", "max_msgs": 1000}))
 	acked := b.signalEachBurst(t, "acks")
-	subj, reply, payload := []byte("a"), []byte("acks"), make([]byte, 100)
+	subj := []byte("a")
+	reply := []byte("acks")
+	payload := make([]byte, 100)
 	burst := func() {
 		for range allocBurst {
 			b.publish.PublishWithIntent(core.IntentServer, b.account, subj, reply, nil, payload)

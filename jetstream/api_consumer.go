@@ -399,7 +399,9 @@ func resetConsumer(r *request, resp *api.ConsumerResetResponse) *api.Error {
 		}
 		seq, err := resetConsumerTo(r, s, c, q.Seq)
 		if err == nil {
-			resp.ConsumerInfo, resp.ResetSeq, r.execution.result = c.Info(), seq, seq
+			resp.ConsumerInfo = c.Info()
+			resp.ResetSeq = seq
+			r.execution.result = seq
 			r.account.addClusterInfo(s, resp.ConsumerInfo)
 		}
 		return err

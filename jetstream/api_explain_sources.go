@@ -31,7 +31,9 @@ func diagnoseSources(s *stream.Stream, sources []diagnosis.SourceFacts, asker di
 		w.ImportsDeliveries = slices.ContainsFunc(acc.StreamImports(), func(im *core.StreamImport) bool { return subject.Overlaps(f.DeliverPrefix()+".>", im.Local) })
 		w.ShowsLinks = asker.SeesClients()
 		if w.ShowsLinks && f.Reach == diagnosis.ReachNoResponders {
-			w.HasLeafnodes, w.LinkedDomains, w.HidingRule = len(acc.EstablishedLeafnodes()) > 0, listDomains(), acc.DescribeHidingRule(request)
+			w.HasLeafnodes = len(acc.EstablishedLeafnodes()) > 0
+			w.LinkedDomains = listDomains()
+			w.HidingRule = acc.DescribeHidingRule(request)
 		}
 	}
 	return diagnosis.DiagnoseSources(s.Name, sources, time.Since(s.Created).Abs())

@@ -56,7 +56,9 @@ func findMessages(r *request, resp *api.FindResponse) *api.Error {
 	if err := runSearchStep(s, &q, limits, resp); err != nil {
 		return err
 	}
-	resp.StreamID, resp.Created, resp.Domain = s.ID, s.Created, r.engine.opts.Domain
+	resp.StreamID = s.ID
+	resp.Created = s.Created
+	resp.Domain = r.engine.opts.Domain
 	resp.InMemory, resp.ServerStarted = s.Config().Storage == api.MemoryStorage, s.SoleServerStart()
 	if len(resp.Messages) > 0 && q.ConsumersAfter == "" {
 		r.listCopyingStreams(resp, listBytes-search.JSONSize(resp.Messages))

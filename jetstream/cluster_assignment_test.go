@@ -116,7 +116,9 @@ func TestAssignmentArrivesWhileStoredStreamIsExamined(t *testing.T) {
 
 		assignments := &b.engine.cluster.Load().assignments
 		replicated := *assignments.Get("APP", "S").Record
-		replicated.Group, replicated.Members, replicated.BootstrapServer = "G", []string{"N1", "N2"}, "N2"
+		replicated.Group = "G"
+		replicated.Members = []string{"N1", "N2"}
+		replicated.BootstrapServer = "N2"
 		assignments.Clear()
 		var hasArrived atomic.Bool
 		disk.SetHook(func(_ int, op vfs.Op, name string) error {

@@ -88,7 +88,9 @@ type censusTaker struct {
 
 // takeCensus asks all online servers for the sizes of an account's streams, or of all streams if the name is "".
 func (ce *clusterEngine) takeCensus(account string) *census {
-	own, before, servers := ce.engine.opts.ServerName, ce.node.State(), ce.listKnownServers()
+	own := ce.engine.opts.ServerName
+	before := ce.node.State()
+	servers := ce.listKnownServers()
 	t := &censusTaker{cluster: ce, account: account, silent: slices.Clone(servers), sizes: make(map[meta.Key]streamSize)}
 	t.record(own, ce.listStreamSizes(account, false))
 	q := &censusRequest{Account: account}

@@ -68,7 +68,11 @@ func (ce *clusterEngine) newAttemptedRequest(a *proxy.Attempt) *request {
 	if r == nil {
 		return nil
 	}
-	r.accountName, r.reply, r.header, r.payload, r.clientInfo = a.Account, a.Reply, a.Header, a.Payload, a.ClientInfo
+	r.accountName = a.Account
+	r.reply = a.Reply
+	r.header = a.Header
+	r.payload = a.Payload
+	r.clientInfo = a.ClientInfo
 	r.execution.attempt = a
 	if !r.isServed() {
 		return nil
@@ -93,7 +97,9 @@ func (ce *clusterEngine) replyToQueries() {
 
 // rankAsExecutor returns how well this server is suited to execute the attempt.
 func (r *request) rankAsExecutor(ce *clusterEngine) proxy.Rank {
-	a, k, own := r.execution.attempt, r.streamKey(), r.engine.opts.ServerName
+	a := r.execution.attempt
+	k := r.streamKey()
+	own := r.engine.opts.ServerName
 	v, st := ce.viewOf(k), ce.node.State()
 	if v.MetaIndex < a.View.MetaIndex && (a.View.IsPlaced() || ce.isOpen(k, &a.View)) {
 		v = a.View // this server is behind, but has what the request needs
@@ -246,7 +252,9 @@ func (r *request) checkUnassignedStream(ce *clusterEngine, k meta.Key) *api.Erro
 
 // checkStandIn returns the error for a request whose stream has no leader or server, or nil if the request needs neither.
 func (r *request) checkStandIn(ce *clusterEngine, k meta.Key, v *proxy.View) *api.Error {
-	c, rep, a := r.endpoint, ce.findReplica(k, v), ce.assignments.GetLive(k.Account, k.Stream)
+	c := r.endpoint
+	rep := ce.findReplica(k, v)
+	a := ce.assignments.GetLive(k.Account, k.Stream)
 	switch {
 	case v.Group == "" && v.Servers[0] == r.engine.opts.ServerName:
 		return api.ErrStreamOffline // this server is starting

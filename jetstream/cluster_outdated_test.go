@@ -19,7 +19,10 @@ var keyOfS = meta.Key{Account: "APP", Stream: "S"}
 func (b *bench) admitAttempt(t *testing.T, operation string, a *proxy.Attempt) *request {
 	t.Helper()
 	ce := b.engine.cluster.Load()
-	a.Account, a.Owner, a.Stream, a.Subject = keyOfS.Account, keyOfS.Account, keyOfS.Stream, api.Prefix+operation+".S"
+	a.Owner = keyOfS.Account
+	a.Account = keyOfS.Account
+	a.Stream = keyOfS.Stream
+	a.Subject = api.Prefix + operation + ".S"
 	r := ce.newAttemptedRequest(a)
 	r.account = b.engine.account(keyOfS.Account)
 	r.execution.rank = r.rankAsExecutor(ce)

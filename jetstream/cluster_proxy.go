@@ -126,7 +126,10 @@ func (ce *clusterEngine) viewOf(k meta.Key) proxy.View {
 	if a == nil {
 		return v
 	}
-	v.StreamID, v.IsLive, v.IsWithdrawn, v.DeletedBy = a.ID, a.IsLive(), a.Withdrawn, a.DeletedBy
+	v.StreamID = a.ID
+	v.IsLive = a.IsLive()
+	v.IsWithdrawn = a.Withdrawn
+	v.DeletedBy = a.DeletedBy
 	if n := len(a.DeletedIDs); n > 0 {
 		v.PreviousID = a.DeletedIDs[n-1]
 	}

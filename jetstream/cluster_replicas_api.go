@@ -39,7 +39,9 @@ func (acc *account) clusterInfo(s *stream.Stream) *api.ClusterInfo {
 	}
 	who := rep.Leadership()
 	c.Group = api.GroupName("S", s.Config(), s.Config().Replicas, s.ID)
-	c.SystemAccount, c.TrafficAccount, c.Leader = true, e.system.Name(), who.Leader
+	c.SystemAccount = true
+	c.TrafficAccount = e.system.Name()
+	c.Leader = who.Leader
 	if who.Leads {
 		c.Since = new(wall.Correct(who.Since).UTC())
 	}

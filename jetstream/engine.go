@@ -227,7 +227,9 @@ func (e *Engine) Stop() {
 	e.prepareReplicasForStop()
 	e.mu.Lock()
 	e.started = false
-	subs, accounts, unlock := e.subs, e.accountListLocked(), e.unlockDir
+	subs := e.subs
+	accounts := e.accountListLocked()
+	unlock := e.unlockDir
 	e.subs = nil
 	e.mu.Unlock()
 	for _, h := range subs {

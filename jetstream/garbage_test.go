@@ -12,7 +12,9 @@ func TestReleasesOnlyAfterABurst(t *testing.T) {
 		for range 10 {
 			allocated += perLook
 			if g.isDue(allocated, held) {
-				n, held, g.baselineHeapBytes = n+1, live, live
+				n = n + 1
+				held = live
+				g.baselineHeapBytes = live
 			}
 		}
 		return n

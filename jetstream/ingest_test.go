@@ -187,7 +187,9 @@ func TestUnwantedMessages(t *testing.T) {
 // A copy that begins to allow schedules fires the pending ones, and none that has ended in its origin. [J-92] [J-100]
 func TestPromotedCopyFiresOnlyPendingSchedules(t *testing.T) {
 	for i := range 8 {
-		isMirror, rollsUp, restarts := i&1 != 0, i&2 != 0, i&4 != 0
+		isMirror := i&1 != 0
+		rollsUp := i&2 != 0
+		restarts := i&4 != 0
 		t.Run(fmt.Sprintf("mirror=%v,rollups=%v,restart=%v", isMirror, rollsUp, restarts), func(t *testing.T) {
 			runIngestTest(t, func(b *ingestBench) {
 				b.create("S", streamConfig{"allow_msg_schedules": true})

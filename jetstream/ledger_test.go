@@ -378,7 +378,9 @@ type recoveredMsgs map[uint64]store.Record
 
 // read reads the stream, and the consumers' states.
 func (l *ledger) read(s *stream.Stream) (recoveredMsgs, map[string]store.ConsumerState, uint64, error) {
-	all, states, last := recoveredMsgs{}, map[string]store.ConsumerState{}, uint64(0)
+	all := recoveredMsgs{}
+	states := map[string]store.ConsumerState{}
+	last := uint64(0)
 	var failed error
 	err := s.Call(func() {
 		last = s.Messages.State().LastSeq
@@ -485,7 +487,9 @@ func (l *ledger) auditMessages(all recoveredMsgs) error {
 			return fmt.Errorf("of a batch of %d messages %d are stored", len(payloads), n)
 		}
 	}
-	l.stored, l.removal, l.batches = stored, nil, nil
+	l.stored = stored
+	l.removal = nil
+	l.batches = nil
 	for p := range present {
 		delete(l.unacked, p)
 	}
@@ -538,7 +542,9 @@ func (l *ledger) auditConsumers(all recoveredMsgs, states map[string]store.Consu
 			done[seq] = over
 		}
 		maps.DeleteFunc(done, func(_ uint64, v bool) bool { return !v })
-		c.ackConfirmed, c.ackSent, c.fetchedMsgs = done, map[uint64]bool{}, nil
+		c.ackConfirmed = done
+		c.ackSent = map[uint64]bool{}
+		c.fetchedMsgs = nil
 	}
 	return nil
 }

@@ -16,7 +16,9 @@ func TestLongReadsBesidePublisher(t *testing.T) {
 	forEachStorage(t, func(t *testing.T, storage string) {
 		b := startBench(t, vfs.NewMem(), nil)
 		must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"k.>"}, "storage": storage, "max_msgs_per_subject": 1}))
-		writer, acks, written := b.broker.NewPublisher(core.KindJetStream), b.listen("acks"), 0
+		writer := b.broker.NewPublisher(core.KindJetStream)
+		acks := b.listen("acks")
+		written := 0
 		write := func(n int) error {
 			for reply := ""; n > 0; n, written = n-1, written+1 {
 				if n == 1 {

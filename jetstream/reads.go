@@ -55,7 +55,9 @@ func (acc *account) receiveDirectGet(s *stream.Stream, p *core.Publisher, m *cor
 		return true
 	}
 	g := &stream.DirectGet{Stream: s, Caller: rpc.CallerOf(p, m)}
-	g.Reply, g.Header, g.Body = bytes.Clone(m.Reply), bytes.Clone(m.Header()), bytes.Clone(m.Payload())
+	g.Reply = bytes.Clone(m.Reply)
+	g.Header = bytes.Clone(m.Header())
+	g.Body = bytes.Clone(m.Payload())
 	if s.Env.Clustered { // a standalone server has every write, but would never reach core.LatestPosition
 		g.MinPosition = m.MinReadPosition()
 	}

@@ -26,7 +26,9 @@ func TestDirectGetAllocs(t *testing.T) {
 		}
 		_, err := b.put("k.last", "last")
 		must(t, err)
-		got, reply, client := b.signalEachBurst(t, "got"), []byte("got"), b.engine.broker.NewPublisher(core.KindClient)
+		got := b.signalEachBurst(t, "got")
+		reply := []byte("got")
+		client := b.engine.broker.NewPublisher(core.KindClient)
 		burst := func() {
 			for _, subj := range gets[:allocBurst] {
 				client.PublishWithIntent(core.IntentServer, b.account, subj, reply, nil, nil)

@@ -104,7 +104,9 @@ func (l *stuckList) add(c api.StuckConsumer) {
 // takeInTurn returns at most maxReportedStuck consumers, in the order of their causes. It takes them from all causes in turn, so
 // that a frequent cause does not hide a rare one.
 func (l *stuckList) takeInTurn() (list []api.StuckConsumer) {
-	causes, shares, room := api.Causes(), make(map[api.Cause]int), maxReportedStuck
+	causes := api.Causes()
+	shares := make(map[api.Cause]int)
+	room := maxReportedStuck
 	for turn := range maxReportedStuck {
 		for _, cause := range causes {
 			if room > 0 && turn < len(l.byCause[cause]) {

@@ -86,7 +86,9 @@ func (e *Engine) parseRequest(p *core.Publisher, m *core.Msg) *request {
 	if r == nil {
 		return nil
 	}
-	r.reply, r.header, r.payload = string(m.Reply), bytes.Clone(m.Header()), bytes.Clone(m.Payload())
+	r.reply = string(m.Reply)
+	r.header = bytes.Clone(m.Header())
+	r.payload = bytes.Clone(m.Payload())
 	r.conn = p.Conn()
 	r.clientAccount, r.accountName = findRequester(p, m)
 	if _, imported := p.RequesterAccount(m); imported || !m.From.IsClient() {

@@ -38,9 +38,17 @@ func prepareSourcingConsumer(s *stream.Stream, q *api.ConsumerCall) *consumer.Co
 		c.Name = q.Name
 		return nil
 	}
-	c.Direct, c.Durable, c.AckPolicy = false, q.Name, api.AckFlowControl
-	c.AckWait, c.BackOff, c.MaxDeliver, c.MaxAckPending = 0, nil, -1, 0
-	c.FlowControl, c.Heartbeat, c.InactiveThreshold, c.MemoryStorage = true, time.Second, 0, false
+	c.Direct = false
+	c.Durable = q.Name
+	c.AckPolicy = api.AckFlowControl
+	c.AckWait = 0
+	c.BackOff = nil
+	c.MaxDeliver = -1
+	c.MaxAckPending = 0
+	c.FlowControl = true
+	c.Heartbeat = time.Second
+	c.InactiveThreshold = 0
+	c.MemoryStorage = false
 	if old := s.Consumer(q.Name); old != nil && old.Config().Sourcing && old.Config().AckPolicy == api.AckFlowControl {
 		return old
 	}

@@ -22,7 +22,9 @@ func BenchmarkPublish(b *testing.B) {
 					return true
 				})
 				must(b, err)
-				subj, reply, payload := []byte("a"), []byte("acks"), make([]byte, 128)
+				subj := []byte("a")
+				reply := []byte("acks")
+				payload := make([]byte, 128)
 				b.ReportAllocs()
 				for n := 0; n < b.N; n += together {
 					for range together {

@@ -175,7 +175,10 @@ func (l *lane) end() {
 
 // forwardMessage publishes a message on the other side.
 func (l *lane) forwardMessage(to *bench, m *core.Msg, subj string) {
-	reply, deliver, header, payload := string(m.Reply), string(m.DeliverSubject), string(m.Header()), string(m.Payload())
+	reply := string(m.Reply)
+	deliver := string(m.DeliverSubject)
+	header := string(m.Header())
+	payload := string(m.Payload())
 	l.add(func(p *core.Publisher) {
 		if deliver == "" { // it may be a request, which a link carries too
 			p.PublishWithIntent(core.IntentServer, to.account, []byte(subj), []byte(reply), []byte(header), []byte(payload))

@@ -95,7 +95,9 @@ func (c *Conn) compressionOffer(nc net.Conn) string {
 // firstInfo returns the INFO line that is sent to a spoke before its CONNECT, and sent again when compression begins.
 func (c *Conn) firstInfo(compression string) []byte {
 	info := c.manager.info()
-	info.ClientID, info.Nonce, info.Compression = c.conn.ID(), c.conn.Nonce(), compression
+	info.ClientID = c.conn.ID()
+	info.Nonce = c.conn.Nonce()
+	info.Compression = compression
 	return info.Marshal()
 }
 
@@ -187,7 +189,9 @@ func (c *Conn) handleConnect(arg []byte) error {
 	if err := c.conn.AdmitLeafnode(grant); err != nil {
 		return err
 	}
-	c.account, c.cluster, c.remoteAccount = grant.Account, connect.Cluster, connect.RemoteAccount
+	c.account = grant.Account
+	c.cluster = connect.Cluster
+	c.remoteAccount = connect.RemoteAccount
 	c.conn.SetRemoteAccount(c.remoteAccount)
 	c.isolated = own.Isolate || connect.Isolate
 	c.Parser.ConnectFirst = false

@@ -30,7 +30,10 @@ func (c *Conn) sendConnect(info *protocol.Info, u *url.URL) error {
 		Domain: own.Domain, JetStream: own.JetStream, Isolate: r.RequestIsolation, Compression: c.compressionMode, RemoteAccount: r.Account,
 		Envelopes: true, Calls: true, KnowsMQTT: true, TraceControl: true,
 	}
-	connect.Name, connect.Version, connect.Headers, connect.Protocol = own.ServerName, own.Version, true, trace.Level
+	connect.Name = own.ServerName
+	connect.Version = own.Version
+	connect.Headers = true
+	connect.Protocol = trace.Level
 	if err := c.addCredentials(&connect, info, u); err != nil {
 		return err
 	}

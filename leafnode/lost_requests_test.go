@@ -7,7 +7,9 @@ import (
 
 func TestRecordingARequestAllocatesNothing(t *testing.T) {
 	r := &openRequests{seed: maphash.MakeSeed(), slotByReply: make(map[uint64]int), streamSubjects: []string{"orders.*"}}
-	subj, reply, ack := []byte("orders.new"), []byte("_INBOX.abc.1"), []byte(`{"stream":"ORDERS","seq":1}`)
+	subj := []byte("orders.new")
+	reply := []byte("_INBOX.abc.1")
+	ack := []byte(`{"stream":"ORDERS","seq":1}`)
 	allocs := testing.AllocsPerRun(100, func() {
 		r.NoteRequest(subj, reply)
 		r.noteResponse(reply, ack)

@@ -193,10 +193,16 @@ func (m *Manager) ClusterRenamed() {
 // info returns the INFO of this server for spokes. [L-1]
 func (m *Manager) info() *protocol.Info {
 	i := m.deps.Info()
-	i.Intents, i.Envelopes, i.TraceControl, i.KnowsMQTT, i.Calls = true, true, true, true, true
+	i.Intents = true
+	i.Envelopes = true
+	i.TraceControl = true
+	i.KnowsMQTT = true
+	i.Calls = true
 	i.Proto, i.MaxControlLine = trace.Level, protocol.AnnouncedControlLine(m.settings().MaxControlLine)
 	i.Host, i.Port = netx.PublicAddress(m.settings().Host, m.settings().Advertise, m.Port())
-	i.Headers, i.AuthRequired, i.InfoOnConnect = true, true, true
+	i.Headers = true
+	i.AuthRequired = true
+	i.InfoOnConnect = true
 	i.TLSRequired = m.settings().TLS != nil
 	i.TLSVerify = i.TLSRequired && m.settings().TLS.ClientCAs != nil
 	i.IP = netx.JoinHostPort(i.Host, i.Port)
@@ -211,8 +217,12 @@ func (m *Manager) info() *protocol.Info {
 			}
 		}
 	}
-	i.Cluster, i.Dynamic, i.LameDuck = m.deps.Cluster(), false, false
-	i.ConnectURLs, i.WSConnectURLs, i.XKey = nil, nil, ""
+	i.Cluster = m.deps.Cluster()
+	i.Dynamic = false
+	i.LameDuck = false
+	i.ConnectURLs = nil
+	i.WSConnectURLs = nil
+	i.XKey = ""
 	if m.deps.WebSocketURLs != nil && !m.settings().NoAdvertise {
 		i.WSConnectURLs = m.deps.WebSocketURLs()
 	}

@@ -29,7 +29,9 @@ const maxProxyResponse = 32 << 10
 // dial opens a connection to the hub at u, through the remote's proxy if it has one. ctx can cut the lookup of
 // the host name short.
 func (d *dialer) dial(ctx context.Context, u *url.URL) (net.Conn, error) {
-	network, limit, p := d.manager.settings().Network, orDefault(d.remote.DialTimeout, defaultDialTimeout), d.remote.Proxy
+	network := d.manager.settings().Network
+	limit := orDefault(d.remote.DialTimeout, defaultDialTimeout)
+	p := d.remote.Proxy
 	to := hostPort(u)
 	if p != nil {
 		to = p.Address

@@ -144,9 +144,13 @@ func (d *dialer) addDiscoveredURLs(info *protocol.Info) {
 	if d.remote.IgnoreDiscovered {
 		return
 	}
-	scheme, path, addrs := "nats-leaf", "", info.LeafURLs
+	scheme := "nats-leaf"
+	path := ""
+	addrs := info.LeafURLs
 	if known := d.remote.URLs[0]; isWebSocketURL(known) {
-		scheme, path, addrs = known.Scheme, known.Path, info.WSConnectURLs
+		scheme = known.Scheme
+		path = known.Path
+		addrs = info.WSConnectURLs
 	}
 	var urls []*url.URL
 	for _, a := range addrs {

@@ -17,7 +17,9 @@ import (
 // of all subjects, so the connection carries it only if the permissions hide nothing that the other server could learn from
 // it: if they restrict nothing, or if they allow reading the state through the JetStream API.
 func (c *Conn) updateStateAccess() {
-	own, incoming, user := c.manager.deps.Info(), c.receivePermissions.Load(), c.permissions.Load()
+	own := c.manager.deps.Info()
+	incoming := c.receivePermissions.Load()
+	user := c.permissions.Load()
 	domains := []string{""}
 	if own.Domain != "" {
 		domains = append(domains, own.Domain)

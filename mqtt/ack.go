@@ -145,7 +145,9 @@ func (k *pendingAck) deferTraceUntilStored(r *trace.Recorder) {
 // finishTrace records the outcome in the trace and releases it. e is the publish's error, or nil.
 func (k *pendingAck) finishTrace(p *core.Publisher, e *packet.Error) {
 	d := k.traceDetail
-	d.Stored, d.Retained, d.End = k.stored, k.retained && e == nil, time.Now()
+	d.Stored = k.stored
+	d.Retained = k.retained && e == nil
+	d.End = time.Now()
 	if e == nil && k.hasNoInterest() {
 		d.Drop = drops.NoInterest.String()
 	} else if e != nil && e.Code != packet.NotAuthorized { // a denial is in the trace already

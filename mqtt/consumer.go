@@ -191,7 +191,9 @@ func (c *Conn) unbindConsumers() {
 // handleConsumerMsg queues a message that the named consumer of s has delivered. Hot path.
 func (c *Conn) handleConsumerMsg(p *core.Publisher, s *subscription, consumer string, m *core.Msg) {
 	n := parseAckSubject(m.Reply)
-	src, w, progress := deliverySource{consumer, n.seq}, &c.window, &s.progress
+	src := deliverySource{consumer, n.seq}
+	w := &c.window
+	progress := &s.progress
 	c.mu.Lock()
 	defer c.unlockAndSendAcks(p)
 	if c.closed || n.seq == 0 || s.consumer != consumer || progress.isRestarting {
@@ -215,7 +217,10 @@ func (c *Conn) handleConsumerMsg(p *core.Publisher, s *subscription, consumer st
 	case isBehind && n.deliveries == 1: // from a former leader that was frozen; the present one repeats what is still due
 	default:
 		d = newDelivery(s)
-		d.source, d.storedAt, d.consumerSeq, d.dup = src, n.time, n.consumerSeq, n.deliveries > 1 && !w.knowsOpen
+		d.source = src
+		d.storedAt = n.time
+		d.consumerSeq = n.consumerSeq
+		d.dup = n.deliveries > 1 && !w.knowsOpen
 		d.unloaded = w.prefetchedBytes > c.server.settings.Load().MaxPending
 		if !d.unloaded {
 			c.fillFromStoredMsgLocked(d, m.DeliverSubject, m.Header(), m.Payload())

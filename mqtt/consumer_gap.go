@@ -44,9 +44,12 @@ func endsBefore(list []storedID, seq uint64) bool {
 func (g *consumerProgress) addFinished(id storedID, set *Settings) {
 	switch {
 	case time.Since(g.finishedSince) > set.AckWait:
-		g.finished, g.finishedEarlier, g.finishedSince = nil, g.finished, time.Now()
+		g.finishedEarlier = g.finished
+		g.finished = nil
+		g.finishedSince = time.Now()
 	case len(g.finished) >= set.MaxAckPending: // the subscription is busy, so it will need the memory again
-		g.finished, g.finishedEarlier, g.finishedSince = g.finishedEarlier[:0], g.finished, time.Now()
+		g.finished, g.finishedEarlier = g.finishedEarlier[:0], g.finished
+		g.finishedSince = time.Now()
 	}
 	if endsBefore(g.finished, id.seq) {
 		g.finished = append(g.finished, id)

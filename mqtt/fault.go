@@ -79,7 +79,10 @@ func (c *Conn) discardPublish(m *core.Msg, ack *pendingAck, f *fault.Effect) *pa
 // acknowledgement is queued only after the delay, so that neither later publishes nor closing the connection wait for
 // it.
 func (c *Conn) delayPublish(m *core.Msg, in *message, ack *pendingAck, f *fault.Effect) bool {
-	kind, id, qos, retain := ack.kind, ack.id, in.qos, in.retain
+	kind := ack.kind
+	id := ack.id
+	qos := in.qos
+	retain := in.retain
 	kept := c.injector().DelayMsg(c.conn, m, f.Delay, func(p *core.Publisher, m *core.Msg) {
 		c.mu.Lock()
 		late := c.newAckLocked(kind, id)

@@ -49,7 +49,9 @@ func (s *session) saveFilters(keys []string) error {
 	}
 	log, old := s.log, (*filterLog)(nil)
 	if log == nil || !log.isOpen || log.numChanges > maxChangesPerFilter*(s.numFilters+len(s.Consumers)) {
-		log, old, keys = &filterLog{Name: rand.Text()[:12]}, s.log, s.listKeys()
+		log = &filterLog{Name: rand.Text()[:12]}
+		old = s.log
+		keys = s.listKeys()
 	}
 	log.isOpen = false
 	if err := s.appendChanges(log, keys); err != nil {
@@ -76,7 +78,10 @@ func (s *session) saveFilters(keys []string) error {
 // writeRecordWithLog stores the record with s.log in place of its filters and consumers.
 func (s *session) writeRecordWithLog() error {
 	record := s.sessionRecord
-	record.Subs, record.Consumers, record.Midge.Options, record.Midge.Log = nil, nil, nil, s.log
+	record.Subs = nil
+	record.Consumers = nil
+	record.Midge.Options = nil
+	record.Midge.Log = s.log
 	return s.writeRecord(&record)
 }
 
@@ -117,7 +122,9 @@ func (s *session) appendChanges(log *filterLog, keys []string) error {
 	}
 	seqs, err := s.storeParts(parts, func(i int) string { return s.logSubject(log, log.Parts+i) })
 	if err == nil {
-		log.Parts, log.Tail, log.seqs = log.Parts+len(parts), nil, append(log.seqs, seqs...)
+		log.Parts = log.Parts + len(parts)
+		log.Tail = nil
+		log.seqs = append(log.seqs, seqs...)
 	}
 	return err
 }

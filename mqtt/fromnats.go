@@ -138,6 +138,8 @@ func (a *account) handleCorrelatedReply(p *core.Publisher, _ *core.Subscription,
 		return false
 	}
 	defer p.PopFrame()
-	n.DeliverSubject, n.Reply, n.Trace = n.Subject, m.Reply, m.Trace
+	n.DeliverSubject = n.Subject
+	n.Reply = m.Reply
+	n.Trace = m.Trace
 	return p.PublishToConn(c, n)
 }

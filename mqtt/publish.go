@@ -93,7 +93,11 @@ func (c *Conn) convertPublish(pub *packet.Publish, m *message) *packet.Error {
 	}
 	h = append(h, crlf...)
 	c.headerBuf = h
-	m.subject, m.header, m.payload, m.qos, m.retain = c.subjectBuf[:end], h, pub.Payload, pub.QoS, pub.Retain
+	m.subject = c.subjectBuf[:end]
+	m.header = h
+	m.payload = pub.Payload
+	m.qos = pub.QoS
+	m.retain = pub.Retain
 	return nil
 }
 
@@ -162,7 +166,9 @@ func (a *account) publishAdmitted(p *core.Publisher, m *core.Msg, in *message, a
 // pushMsg pushes a message onto the connection's publisher.
 func (c *Conn) pushMsg(in *message) *core.Msg {
 	m := c.conn.Publisher().PushFrame()
-	m.Account, m.Subject, m.Reply = c.account.core, in.subject, in.reply
+	m.Account = c.account.core
+	m.Subject = in.subject
+	m.Reply = in.reply
 	m.SetContent(in.header, in.payload)
 	return m
 }

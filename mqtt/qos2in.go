@@ -235,7 +235,9 @@ func (c *Conn) storeReleasedQoS2(h *releasedQoS2Message) {
 	if h.stored == nil {
 		return
 	}
-	a, p, header := c.account, c.conn.Publisher(), h.stored.Header
+	a := c.account
+	p := c.conn.Publisher()
+	header := h.stored.Header
 	h.message = decodeStoredMessage(nil, protocol.HeaderValue(header, subjectHeader), header, h.stored.Payload, 2)
 	flags, err := strconv.ParseUint(string(protocol.HeaderValue(header, qosHeader)), 16, 8)
 	h.retain = err == nil && flags&packet.FlagRetain != 0

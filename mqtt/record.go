@@ -59,7 +59,10 @@ type unackedDelivery struct {
 func (d *delivery) toUnacked() unackedDelivery {
 	o := unackedDelivery{ID: d.id, QoS: d.qos, Filter: d.sub.key(), Seq: d.source.Seq, Released: d.state == stateReleased}
 	if o.Seq == 0 && !o.Released {
-		o.Retain, o.Subject, o.Header, o.Payload = d.retain, d.subject, d.header, d.payload
+		o.Retain = d.retain
+		o.Subject = d.subject
+		o.Header = d.header
+		o.Payload = d.payload
 	}
 	return o
 }
@@ -131,7 +134,9 @@ func (a *account) decodeSession(m *storedMsg) *session {
 	if !s.Pubrel.isValid() {
 		s.Pubrel = nil
 	}
-	s.log, s.Midge.Log, s.numFilters = s.Midge.Log, nil, len(s.filters())
+	s.numFilters = len(s.filters())
+	s.log = s.Midge.Log
+	s.Midge.Log = nil
 	return s
 }
 

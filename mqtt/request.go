@@ -143,7 +143,9 @@ func (a *account) publishRequest(p *core.Publisher, r *request) bool {
 func (a *account) pushMsg(p *core.Publisher, subject, header, payload []byte) *core.Msg {
 	m := p.PushFrame()
 	if m != nil {
-		m.Account, m.From, m.Subject = a.core, core.KindAccount, subject
+		m.Account = a.core
+		m.From = core.KindAccount
+		m.Subject = subject
 		m.SetContent(header, payload)
 	}
 	return m
@@ -221,7 +223,9 @@ func (a *account) expireRequests() {
 		}
 		more = len(t.byID) > 0
 		if !more {
-			t.checking, t.byID, t.lastWrites = false, nil, nil
+			t.checking = false
+			t.byID = nil
+			t.lastWrites = nil
 		}
 		t.mu.Unlock()
 		for _, s := range overdue {

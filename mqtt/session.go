@@ -33,7 +33,9 @@ type cleanConnect struct {
 // discardStoredSession removes the stored session for a clean CONNECT. If the streams do not respond in time, the
 // removal is left to the sweeper.
 func (c *Conn) discardStoredSession() {
-	a, done, by := c.account, make(chan struct{}), cleanConnect{c.token, mono.Now()}
+	a := c.account
+	done := make(chan struct{})
+	by := cleanConnect{c.token, mono.Now()}
 	a.mu.Lock()
 	if len(a.discarded) < maxDiscarded {
 		a.discarded[c.clientID] = by
@@ -152,7 +154,9 @@ func (c *Conn) claimSession(cleanStart, awaitsTakeover bool) (present bool, err 
 		return false, err
 	}
 	a.deleteParts(parts)
-	c.session, s.wasClosed, s.Midge.Open = s, old.Closed || !present, append(old.Open, more...)
+	c.session = s
+	s.wasClosed = old.Closed || !present
+	s.Midge.Open = append(old.Open, more...)
 	a.mu.Lock()
 	c.ownsRecord = true
 	a.mu.Unlock()
@@ -266,7 +270,9 @@ func (c *Conn) closeSession(open []unackedDelivery) {
 	} else {
 		// Append to Open, because it still holds the previous connection's deliveries if this connection's CONNECT has
 		// failed.
-		s.Midge.Server, s.Midge.Cluster, s.Midge.Ended = "", "", time.Now().UTC()
+		s.Midge.Server = ""
+		s.Midge.Cluster = ""
+		s.Midge.Ended = time.Now().UTC()
 		c.account.sessionEnds.note(s)
 		s.Midge.Closed = s.wasClosed || c.accepted.Load()
 		err = c.saveWithUnacked(append(s.Midge.Open, open...))

@@ -232,7 +232,9 @@ func (c *Conn) activateSubscription(f filter, o subscriptionOptions, wantsRetain
 	if s.consumer != consumer {
 		s.progress = consumerProgress{}
 	}
-	c.subs[key], s.subscriptionOptions, s.consumer = s, o, consumer
+	c.subs[key] = s
+	s.subscriptionOptions = o
+	s.consumer = consumer
 	if !wantsRetained {
 		return nil
 	}

@@ -123,7 +123,9 @@ func (a *account) readChangedSessions() error {
 	}
 	readsAll := w.candidates == nil || w.wasCutOff || w.maxExpiry != maxExpiry || info.State.LastSeq < w.lastSeq
 	if readsAll {
-		w.candidates, w.lastSeq, w.maxExpiry = make(map[string]*session), 0, maxExpiry
+		w.candidates = make(map[string]*session)
+		w.lastSeq = 0
+		w.maxExpiry = maxExpiry
 	}
 	errLost := packet.NewError(packet.UnspecifiedError, "the session has expired or was taken over")
 	if info.State.LastSeq > w.lastSeq {
@@ -144,7 +146,12 @@ func (a *account) readChangedSessions() error {
 			delete(w.candidates, s.ID)
 			if s.mayNeedRemoval() {
 				a.sessionEnds.note(s)
-				s.Subs, s.Consumers, s.Pubrel, s.Midge.Options, s.Midge.Open, s.log = nil, nil, nil, nil, nil, nil
+				s.Subs = nil
+				s.Consumers = nil
+				s.Pubrel = nil
+				s.Midge.Options = nil
+				s.Midge.Open = nil
+				s.log = nil
 				w.candidates[s.ID] = s
 			}
 		})
@@ -193,7 +200,10 @@ func (a *account) sweepSession(seen *session) error {
 	switch token := a.server.newOwnerToken(); {
 	case err != nil || s.seq != seen.seq:
 	case s.isResumable():
-		s.Midge.Owner, s.Midge.Server, s.Midge.Cluster, s.Midge.Ended = token, "", "", time.Now().UTC()
+		s.Midge.Owner = token
+		s.Midge.Server = ""
+		s.Midge.Cluster = ""
+		s.Midge.Ended = time.Now().UTC()
 		err = s.save()
 	default:
 		err = s.remove(token)

@@ -138,9 +138,14 @@ func (c *Conn) tryDelayWill() willFate {
 // and must not keep the session, the aliases and the buffers of c in memory.
 func (c *Conn) copyForWill() *Conn {
 	will := *c.will
-	will.Topic, will.Properties, will.Payload = bytes.Clone(will.Topic), bytes.Clone(will.Properties), bytes.Clone(will.Payload)
+	will.Topic = bytes.Clone(will.Topic)
+	will.Properties = bytes.Clone(will.Properties)
+	will.Payload = bytes.Clone(will.Payload)
 	w := c.copyIdentity()
-	w.will, w.pendingWill, w.sessionEnd, w.connectBytes = &will, c.pendingWill, c.sessionEnd, c.connectBytes
+	w.will = &will
+	w.pendingWill = c.pendingWill
+	w.sessionEnd = c.sessionEnd
+	w.connectBytes = c.connectBytes
 	if len(c.noLocalKeys) > 0 { // convertPublish only asks whether there are any
 		w.noLocalKeys = map[string]struct{}{"": {}}
 	}

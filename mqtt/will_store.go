@@ -200,7 +200,9 @@ func (w *willPublication) end() {
 
 // retryRetained makes another attempt to store the retained will, and sets w.err.
 func (w *willPublication) retryRetained() {
-	a, hadRead, earlierSeq := w.account, w.hasRead, w.replacesSeq
+	a := w.account
+	hadRead := w.hasRead
+	earlierSeq := w.replacesSeq
 	a.mu.Lock()
 	isOvertaken := w.isOvertakenHere
 	w.isAwaitedHere = false // that connection no longer waits, so the other servers have a say again

@@ -36,7 +36,9 @@ func TestNoAllocations(t *testing.T) {
 
 func TestNoAllocationsWriting(t *testing.T) {
 	dst := make([]byte, 0, 1024)
-	a, b, c := []byte("subject"), []byte("17"), []byte("reply")
+	a := []byte("subject")
+	b := []byte("17")
+	c := []byte("reply")
 	m := LinkMsg{Origin: a, Account: a, Subject: a, Reply: c, Queues: [][]byte{a, b}, HdrText: b, SizeText: b}
 	i := Interest{Origin: "O", Account: "A", Subject: "s", Queue: "q", Weight: 123456}
 	hdr := []byte("NATS/1.0\r\nA: b\r\n\r\n")

@@ -6,7 +6,9 @@ import (
 )
 
 func TestAppendClientControlLines(t *testing.T) {
-	subject, sid, reply := []byte("a"), []byte("1"), []byte("r")
+	subject := []byte("a")
+	sid := []byte("1")
+	reply := []byte("r")
 	for want, got := range map[string][]byte{
 		"MSG a 1 002\r\n":       AppendMsg(nil, subject, sid, nil, []byte("002")),
 		"MSG a 1 r 2\r\n":       AppendMsg(nil, subject, sid, reply, []byte("2")),

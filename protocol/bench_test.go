@@ -34,7 +34,9 @@ func BenchmarkNext(b *testing.B) {
 
 func BenchmarkAppendMsg(b *testing.B) {
 	dst := make([]byte, 0, 128)
-	subject, sid, size := []byte("perf.s0"), []byte("17"), []byte("128")
+	subject := []byte("perf.s0")
+	sid := []byte("17")
+	size := []byte("128")
 	b.ReportAllocs()
 	for b.Loop() {
 		dst = AppendMsg(dst[:0], subject, sid, nil, size)

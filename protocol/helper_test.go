@@ -48,7 +48,9 @@ func describeOp(op Op, p *Parser) string {
 func parseInSteps(t *testing.T, p *Parser, input []byte, step int) []string {
 	t.Helper()
 	var out []string
-	start, end, needed := 0, 0, 0
+	start := 0
+	end := 0
+	needed := 0
 	for {
 		op, n, err := p.Next(input[start:end])
 		switch {

@@ -16,10 +16,22 @@ func TestClientInfo(t *testing.T) {
 	if got := string(info.Marshal()); got != want {
 		t.Errorf("got  %q\nwant %q", got, want)
 	}
-	info.AuthRequired, info.TLSRequired, info.TLSVerify, info.TLSAvailable = true, true, true, true
-	info.GitCommit, info.JetStream, info.Nonce, info.Cluster, info.Dynamic = "abc", true, "n", "C", true
-	info.Domain, info.ConnectURLs, info.WSConnectURLs = "D", []string{"h:1"}, []string{"w:1"}
-	info.LameDuck, info.ConnectInfo, info.RemoteAccount, info.IsSystem = true, true, "$G", true
+	info.AuthRequired = true
+	info.TLSRequired = true
+	info.TLSVerify = true
+	info.TLSAvailable = true
+	info.GitCommit = "abc"
+	info.JetStream = true
+	info.Nonce = "n"
+	info.Cluster = "C"
+	info.Dynamic = true
+	info.Domain = "D"
+	info.ConnectURLs = []string{"h:1"}
+	info.WSConnectURLs = []string{"w:1"}
+	info.LameDuck = true
+	info.ConnectInfo = true
+	info.RemoteAccount = "$G"
+	info.IsSystem = true
 	keys := "server_id server_name version proto git_commit go host port headers auth_required tls_required tls_verify " +
 		"tls_available max_payload jetstream client_id client_ip nonce cluster cluster_dynamic domain connect_urls " +
 		"ws_connect_urls ldm connect_info remote_account acc_is_sys api_lvl xkey"

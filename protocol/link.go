@@ -118,7 +118,9 @@ func (p *Parser) parseLinkSubArgs(v *verb, arg []byte) error {
 	var tokens [3][]byte
 	switch splitArgs(arg, tokens[:]) {
 	case 1:
-		p.Subject, p.Queue, p.Weight = tokens[0], nil, 0
+		p.Subject = tokens[0]
+		p.Queue = nil
+		p.Weight = 0
 	case 3:
 		p.Subject, p.Queue = tokens[0], tokens[1]
 		p.Weight = max(1, parseNumber(tokens[2]))

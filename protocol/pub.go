@@ -43,7 +43,9 @@ func (p *Parser) parseMsgFast(buf []byte) int {
 	}
 	n := p.parseHeaderlessFast(buf, head, start)
 	if n > 0 {
-		p.FromLeaf, p.Origin, p.Account = p.Dialect == Leaf, nil, account
+		p.FromLeaf = p.Dialect == Leaf
+		p.Origin = nil
+		p.Account = account
 		p.clearQueues()
 	}
 	return n

@@ -5,9 +5,13 @@ func (p *Parser) parseSubArgs(arg []byte) error {
 	var tokens [3][]byte
 	switch splitArgs(arg, tokens[:]) {
 	case 2:
-		p.Subject, p.Queue, p.SID = tokens[0], nil, tokens[1]
+		p.Subject = tokens[0]
+		p.Queue = nil
+		p.SID = tokens[1]
 	case 3:
-		p.Subject, p.Queue, p.SID = tokens[0], tokens[1], tokens[2]
+		p.Subject = tokens[0]
+		p.Queue = tokens[1]
+		p.SID = tokens[2]
 	default:
 		return ErrBadArguments
 	}
@@ -22,7 +26,9 @@ func (p *Parser) parseUnsubArgs(arg []byte) error {
 	if n != 1 && n != 2 {
 		return ErrBadArguments
 	}
-	p.SID, p.Max, p.HasMax = tokens[0], 0, false
+	p.SID = tokens[0]
+	p.Max = 0
+	p.HasMax = false
 	if n == 2 {
 		if limit := parseNumber(tokens[1]); limit >= 0 {
 			p.Max, p.HasMax = limit, true

@@ -74,7 +74,11 @@ func (m *Manager) newConn(nc net.Conn, t *dialTarget) *Conn {
 	s := m.settings()
 	c := &Conn{manager: m, settings: s}
 	if t != nil {
-		c.url, c.configured, c.gossipMode, c.expectedServerID, c.dedicatedAccount = t.url, t.configured, t.gossipMode, t.serverID, t.account
+		c.url = t.url
+		c.configured = t.configured
+		c.gossipMode = t.gossipMode
+		c.expectedServerID = t.serverID
+		c.dedicatedAccount = t.account
 		c.address, c.configuredHost = nc.RemoteAddr().String(), t.configuredHost
 	}
 	c.conn = m.deps.Broker.NewConn(nc, core.KindRoute, c)

@@ -73,7 +73,10 @@ func (m *Manager) serveDialed(nc net.Conn, t *dialTarget) *Conn {
 func (c *Conn) buildConnect() *protocol.LinkConnect {
 	s := c.manager.settings()
 	hello := &protocol.LinkConnect{Cluster: s.Name, Dynamic: s.DynamicName, LeafOrigin: true, LeafNoOrigin: true}
-	hello.Echo, hello.Headers, hello.Name, hello.TLSRequired = true, true, c.manager.deps.Info().ServerID, s.TLS != nil
+	hello.Echo = true
+	hello.Headers = true
+	hello.Name = c.manager.deps.Info().ServerID
+	hello.TLSRequired = s.TLS != nil
 	login := c.credentials(s)
 	hello.User, hello.Pass = login.User, login.Password
 	return hello

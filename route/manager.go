@@ -232,11 +232,21 @@ func (m *Manager) info() *protocol.Info {
 	i.Headers, i.MaxControlLine = true, protocol.AnnouncedControlLine(m.settings().MaxControlLine)
 	i.AuthRequired = m.settings().Username != ""
 	i.TLSRequired, i.TLSVerify = m.settings().TLS != nil, m.settings().TLS != nil
-	i.CanStaple, i.Envelopes, i.TraceControl, i.Calls = i.TLSRequired, true, true, true
+	i.CanStaple = i.TLSRequired
+	i.Envelopes = true
+	i.TraceControl = true
+	i.Calls = true
 	i.Cluster, i.Dynamic = m.settings().Name, m.settings().DynamicName
 	i.Import, i.Export = m.Permissions()
-	i.LeafOrigin, i.LeafOriginUnsub, i.LeafNoOrigin = true, true, true
-	i.ClientID, i.ClientIP, i.Nonce, i.XKey, i.APILevel, i.JetStream = 0, "", "", "", 0, false
+	i.LeafOrigin = true
+	i.LeafOriginUnsub = true
+	i.LeafNoOrigin = true
+	i.ClientID = 0
+	i.ClientIP = ""
+	i.Nonce = ""
+	i.XKey = ""
+	i.APILevel = 0
+	i.JetStream = false
 	i.RoutePoolSize, i.Compression = m.settings().PoolSize, m.settings().Compression.Mode
 	i.ConnectURLs, i.LeafURLs = nil, m.deps.LeafURLs()
 	if !m.settings().NoAdvertise {

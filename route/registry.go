@@ -27,7 +27,10 @@ func (m *Manager) register(c *Conn, info *protocol.Info) error {
 	c.stopAuthTimer()
 	if c.url != nil {
 		own := m.info()
-		own.Compression, own.RoutePoolIdx, own.RouteAccount, own.GossipMode = c.compressionMode, c.slot, c.dedicatedAccount, c.gossipMode
+		own.Compression = c.compressionMode
+		own.RoutePoolIdx = c.slot
+		own.RouteAccount = c.dedicatedAccount
+		own.GossipMode = c.gossipMode
 		c.conn.Send(c.traceDomains.RecordAndMarshalInfo(own))
 	}
 	c.registered = true

@@ -40,7 +40,9 @@ func TestThreeServersFindEachOther(t *testing.T) {
 	harness.WaitUntil(t, "everybody has two routes", func() bool {
 		return a.NumRoutes() == 2 && b.NumRoutes() == 2 && c.NumRoutes() == 2
 	})
-	na, nb, nc := harness.ConnectTo(t, a.ClientURL()), harness.ConnectTo(t, b.ClientURL()), harness.ConnectTo(t, c.ClientURL())
+	na := harness.ConnectTo(t, a.ClientURL())
+	nb := harness.ConnectTo(t, b.ClientURL())
+	nc := harness.ConnectTo(t, c.ClientURL())
 	harness.AwaitDelivery(t, nb, nc, "probe.1")
 	harness.AwaitDelivery(t, nc, na, "probe.2")
 	sub, err := nc.SubscribeSync("news.*")

@@ -78,7 +78,9 @@ func (a runningAccount) EnableJetStream(limits *JetStreamAccountLimits) error {
 	s := a.server
 	s.reloadMu.Lock()
 	defer s.reloadMu.Unlock()
-	e, opts, acc := s.jetstream.Load(), s.getOpts(), s.broker.Account(a.name)
+	e := s.jetstream.Load()
+	opts := s.getOpts()
+	acc := s.broker.Account(a.name)
 	if e == nil {
 		return errJetStreamDisabled
 	}

@@ -51,7 +51,9 @@ func withVolumeCluster(t *testing.T, size int, capacity int64, scenario func(t *
 	test.Synctest(t, func(t *testing.T) {
 		c := &volumeCluster{t: t, network: simnet.New(), servers: make([]*server.Server, size), acked: make(map[string]uint64)}
 		for i := range size {
-			c.dirs, c.volumes, c.logs = append(c.dirs, t.TempDir()), append(c.volumes, newVolume(capacity)), append(c.logs, new(testutil.Log))
+			c.dirs = append(c.dirs, t.TempDir())
+			c.volumes = append(c.volumes, newVolume(capacity))
+			c.logs = append(c.logs, new(testutil.Log))
 			volumes.Store(c.dirs[i], c.volumes[i])
 			for other := range size {
 				c.network.Limit(simserver.IP(i), simserver.IP(other), routeShape)
@@ -84,7 +86,9 @@ func (c *volumeCluster) start(i int, limit int64) {
 	c.check(os.WriteFile(name, []byte(text), 0o600))
 	opts, _, err := conf.Load(name)
 	c.check(err)
-	opts.Host, opts.Network, opts.NoSigs = simserver.IP(i), c.network.Host(simserver.IP(i)), true
+	opts.Host = simserver.IP(i)
+	opts.Network = c.network.Host(simserver.IP(i))
+	opts.NoSigs = true
 	s, err := server.NewSimulatedServer(opts, new(sandbox.Machine))
 	c.check(err)
 	s.SetLogger(c.logs[i], false, false)

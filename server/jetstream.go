@@ -44,16 +44,23 @@ func (s *Server) newJetStream(opts *Options) *jetstream.Engine {
 	}
 	o.FS, o.FreeBytes = findDisk(o.Dir)
 	if s.simulatedDisk != nil {
-		o.FS, o.FreeBytes, o.ReserveBytes = s.simulatedDisk, nil, 0
+		o.FS = s.simulatedDisk
+		o.FreeBytes = nil
+		o.ReserveBytes = 0
 	}
 	if s.isInSandbox() {
 		o.FS, o.ReserveBytes = vfs.NoSyncFS{}, 0
 	}
 	if s.isMemoryOnly(opts) {
-		o.MemoryOnly, o.FS, o.FreeBytes, o.ReserveBytes = true, vfs.NewMem(), nil, 0
+		o.MemoryOnly = true
+		o.FS = vfs.NewMem()
+		o.FreeBytes = nil
+		o.ReserveBytes = 0
 	}
 	if hasLinks(opts) && isJetStreamClustered(opts) {
-		o.ClusterSize, o.ClusterName, o.UniqueTag = opts.JetStreamClusterSize, s.clusterNameForLeafnodes(opts), opts.JetStreamUniqueTag
+		o.ClusterSize = opts.JetStreamClusterSize
+		o.ClusterName = s.clusterNameForLeafnodes(opts)
+		o.UniqueTag = opts.JetStreamUniqueTag
 		o.CountServers = func() int { return s.countJetStreamServers(s.getOpts()) }
 		if s.routes != nil {
 			o.AwaitInterest = s.routes.AwaitInterestPropagation

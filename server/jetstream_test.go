@@ -198,7 +198,9 @@ func TestRedeliveryAfterNakDelay(t *testing.T) {
 func TestMessagesExpireByMaxAgeAndTTL(t *testing.T) {
 	forEachStorageWithFakeClock(t, func(t *testing.T, _ *nats.Conn, js storageClient) {
 		s := newStream(t, js, func(c *jetstream.StreamConfig) {
-			c.MaxAge, c.AllowMsgTTL, c.SubjectDeleteMarkerTTL = 24*period, true, period
+			c.MaxAge = 24 * period
+			c.AllowMsgTTL = true
+			c.SubjectDeleteMarkerTTL = period
 		})
 		publish(t, js, "s.age")
 		publish(t, js, "s.ttl", jetstream.WithMsgTTL(2*period))

@@ -209,7 +209,9 @@ func (s *Server) leafnodeList() []*monitor.LeafInfo {
 	var list []*monitor.LeafInfo
 	for _, c := range s.leafnodes.Peers() {
 		l := s.monitor.DescribeLeafnode(c.Core())
-		l.Account, l.IsIsolated, l.Compression = c.Account().Name(), c.Isolated(), c.Compression()
+		l.Account = c.Account().Name()
+		l.IsIsolated = c.Isolated()
+		l.Compression = c.Compression()
 		list = append(list, l)
 	}
 	return list

@@ -22,7 +22,9 @@ func (s *Server) ConfigureLogger() {
 		return
 	}
 	s.mu.Lock()
-	s.ownsLogger, s.hasCustomLogger, s.logLevels = true, false, nil
+	s.ownsLogger = true
+	s.hasCustomLogger = false
+	s.logLevels = nil
 	s.mu.Unlock()
 	s.log.SetLevels(opts.Debug, opts.Trace)
 	format := logging.Format{PID: os.Getpid(), NoTime: !opts.Logtime, UTC: opts.LogtimeUTC, JSON: opts.LogJSON}
@@ -84,7 +86,9 @@ func (s *Server) SetLogger(l Logger, debug, trace bool) { s.SetLoggerV2(l, debug
 // SetLoggerV2 is like SetLogger. If systemTrace is set, the operations of the system account are traced too.
 func (s *Server) SetLoggerV2(l Logger, debug, trace, systemTrace bool) {
 	s.mu.Lock()
-	s.ownsLogger, s.hasCustomLogger, s.logLevels = false, true, &logLevels{debug, trace, systemTrace}
+	s.ownsLogger = false
+	s.hasCustomLogger = true
+	s.logLevels = &logLevels{debug, trace, systemTrace}
 	s.mu.Unlock()
 	s.applyLogLevels()
 	s.log.SetLogger(l)
@@ -95,7 +99,9 @@ func (s *Server) applyLogLevels() {
 	opts := *s.getOpts()
 	s.mu.Lock()
 	if l := s.logLevels; l != nil {
-		opts.Debug, opts.Trace, opts.TraceVerbose = l.debug, l.trace, l.systemTrace
+		opts.Debug = l.debug
+		opts.Trace = l.trace
+		opts.TraceVerbose = l.systemTrace
 	}
 	s.mu.Unlock()
 	s.log.SetLevels(opts.Debug, opts.Trace)

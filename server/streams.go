@@ -22,7 +22,9 @@ func (s *Server) EnableJetStream(config *JetStreamConfig) error {
 		next.JetStream = true
 		if c := config; c != nil {
 			next.JetStreamMaxMemory, next.JetStreamMaxStore = c.MaxMemory, c.MaxStore
-			next.JetStreamDomain, next.JetStreamUniqueTag, next.JetStreamStrict = c.Domain, c.UniqueTag, c.Strict
+			next.JetStreamDomain = c.Domain
+			next.JetStreamUniqueTag = c.UniqueTag
+			next.JetStreamStrict = c.Strict
 			next.SyncInterval, next.SyncAlways = c.SyncInterval, c.SyncAlways
 			if c.StoreDir != "" {
 				next.StoreDir = filepath.Clean(c.StoreDir)

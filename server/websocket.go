@@ -74,7 +74,9 @@ func webSocketSettings(opts *Options, p *auth.Policy) *client.Settings {
 	o := &opts.Websocket
 	set := clientSettings(opts, p)
 	// TLS is handled before the WebSocket handshake, not by the client protocol.
-	set.TLS, set.HandshakeFirst, set.AllowNonTLS = nil, false, false
+	set.TLS = nil
+	set.HandshakeFirst = false
+	set.AllowNonTLS = false
 	set.AuthTimeout = cmp.Or(seconds(o.AuthTimeout), set.AuthTimeout)
 	set.PingInterval = cmp.Or(o.PingInterval, set.PingInterval)
 	return set

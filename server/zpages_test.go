@@ -31,6 +31,8 @@ func TestPagesAreCopies(t *testing.T) {
 		if v.Tags[0] != "a" || v.Websocket.AllowedOrigins[0] != "http://a" || c.SubsDetail[0].Subject != "a" {
 			t.Fatalf("tags %q, origins %q, subscriptions %v", v.Tags, v.Websocket.AllowedOrigins, c.SubsDetail)
 		}
-		v.Tags[0], v.Websocket.AllowedOrigins[0], c.SubsDetail[0].Subject = "b", "http://b", "b"
+		v.Tags[0] = "b"
+		v.Websocket.AllowedOrigins[0] = "http://b"
+		c.SubsDetail[0].Subject = "b"
 	}
 }

@@ -81,7 +81,9 @@ func TestFlushReachesAllServers(t *testing.T) {
 			conns = append(conns, nc)
 		}
 		for i := range 10 * len(conns) * len(conns) {
-			from, to, subject := i%len(conns), i/len(conns)%len(conns), fmt.Sprint("service.", i)
+			from := i % len(conns)
+			to := i / len(conns) % len(conns)
+			subject := fmt.Sprint("service.", i)
 			testutil.Must(conns[to].Subscribe(subject, func(m *nats.Msg) { m.Respond(nil) }))
 			expect(t, "error", conns[to].FlushTimeout(time.Minute), nil)
 			if _, err := conns[from].Request(subject, nil, time.Minute); err != nil {

@@ -287,7 +287,9 @@ func TestParseReadsWhatAppendWrites(t *testing.T) {
 		if err != nil {
 			t.Fatalf("Accept-Encoding %q: %v", accept, err)
 		}
-		in, eg, js := m.Events[0], m.Events[1], m.Events[2]
+		in := m.Events[0]
+		eg := m.Events[1]
+		js := m.Events[2]
 		if m.Server.Name != "S" || m.Server.Seq != 3 || m.Hops != 1 || m.Hop() != "2.1" || m.Request.Size != 54 {
 			t.Errorf("message is %+v", m)
 		}

@@ -16,7 +16,9 @@ func (r *Recorder) Message(s *Server) *Message {
 	for i := range r.events {
 		m.Events[i] = r.events[i].toEvent(r.start)
 	}
-	m.Events[0].Fault, m.AwaitsResponse, m.Response = r.fault, r.awaitsResponse, r.response
+	m.Events[0].Fault = r.fault
+	m.AwaitsResponse = r.awaitsResponse
+	m.Response = r.response
 	if r.export != nil {
 		m.Span = string(r.export.appendSpanContext(nil))
 	}
@@ -65,8 +67,12 @@ func (e *event) toEvent(start time.Time) Event {
 		read.Subscription = e.subject
 	case jetStreamEvent:
 		out := e.stream.outcomeOrDefault(e.sinceIngress)
-		read.Time, read.Name, read.Stream = start.Add(out.sinceIngress), "", e.name
-		read.StoredSubject, read.NoInterest, read.Error = out.Subject, out.NoInterest, out.Error
+		read.Time = start.Add(out.sinceIngress)
+		read.Name = ""
+		read.Stream = e.name
+		read.StoredSubject = out.Subject
+		read.NoInterest = out.NoInterest
+		read.Error = out.Error
 		read.StreamDetail = out.StreamDetail
 	}
 	return read

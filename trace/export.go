@@ -81,7 +81,9 @@ func (h *Headers) NewExport(fromLink, adhoc bool) (e Export, announced, ok bool)
 	if fromLink && announcement != "" {
 		a, valid := ParseAnnouncement(announcement)
 		if valid && a.Leads(e.Position) && (!c.found || a.TraceID == c.context.TraceID) {
-			e.Span, e.Parent, announced = a.SpanContext, a.SpanID, true
+			e.Span = a.SpanContext
+			e.Parent = a.SpanID
+			announced = true
 		}
 	}
 	if !c.found && !announced {

@@ -122,7 +122,10 @@ const maxPooledEvents = 256
 // [T-18]
 func NewRecorder(h Headers, in Ingress, msgSize int, now time.Time) *Recorder {
 	r := recorderPool.Get().(*Recorder)
-	r.headers, r.ingress, r.size, r.start = h, in, msgSize, now
+	r.headers = h
+	r.ingress = in
+	r.size = msgSize
+	r.start = now
 	if in.Kind == Client {
 		r.headers.Hop = "" // ignore a hop id that a client sent [T-29]
 	}
@@ -274,8 +277,16 @@ func (r *Recorder) Free() {
 	}
 	clear(r.events)
 	r.events = r.events[:0]
-	r.headers, r.ingress, r.hops, r.export = Headers{}, Ingress{}, 0, nil
-	r.watch, r.view, r.state, r.fault = nil, ViewFull, nil, ""
-	r.response, r.awaitsResponse, r.requestState = nil, false, nil
+	r.headers = Headers{}
+	r.ingress = Ingress{}
+	r.hops = 0
+	r.export = nil
+	r.watch = nil
+	r.view = ViewFull
+	r.state = nil
+	r.fault = ""
+	r.response = nil
+	r.awaitsResponse = false
+	r.requestState = nil
 	recorderPool.Put(r)
 }

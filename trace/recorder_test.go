@@ -74,7 +74,9 @@ func TestEgressKeysByKind(t *testing.T) {
 		r := record(t, Ingress{Account: "A"})
 		r.Egress(c.in)
 		got := parsed(t, r).Events[1]
-		c.want.Type, c.want.CID, c.want.Time = EgressType, 1, got.Time
+		c.want.Type = EgressType
+		c.want.CID = 1
+		c.want.Time = got.Time
 		if got != c.want {
 			t.Errorf("egress to %v of account %s:\n got %+v\nwant %+v", c.in.Kind, c.in.Account, got, c.want)
 		}

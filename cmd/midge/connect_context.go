@@ -115,8 +115,13 @@ func (c *connectFlags) loadContext() error {
 		if x.NSC != "" {
 			return errors.New("nsc is not supported: give the user's credentials file with --creds")
 		}
-		c.user, c.password, c.token = x.User, cmp.Or(c.password, x.Password), x.Token
-		c.creds, c.nkey, c.jwt, c.seed = c.expandPath(x.Creds), c.expandPath(x.NKey), x.JWT, cmp.Or(c.seed, x.Seed)
+		c.user = x.User
+		c.password = cmp.Or(c.password, x.Password)
+		c.token = x.Token
+		c.creds = c.expandPath(x.Creds)
+		c.nkey = c.expandPath(x.NKey)
+		c.jwt = x.JWT
+		c.seed = cmp.Or(c.seed, x.Seed)
 		for _, secret := range []*string{&c.password, &c.token} {
 			if strings.HasPrefix(*secret, "env://") || strings.HasPrefix(*secret, "file://") {
 				text, err := c.readSecret(*secret)

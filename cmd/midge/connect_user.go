@@ -36,7 +36,9 @@ func (c *connectFlags) userOptions() (o []nats.Option, err error) {
 	switch {
 	case token != "":
 		if claims, err := jwt.DecodeUserClaims(token); err == nil { // the server will reject an invalid JWT
-			c.claims, c.jwtUser, c.jwtAccount = claims, claims.Subject, cmp.Or(claims.IssuerAccount, claims.Issuer)
+			c.claims = claims
+			c.jwtUser = claims.Subject
+			c.jwtAccount = cmp.Or(claims.IssuerAccount, claims.Issuer)
 		}
 		o = append(o, nats.UserJWT(func() (string, error) { return token, nil }, sign))
 	case keys != nil:

@@ -44,14 +44,18 @@ func (a *devAddresses) registerAddressFlags(f *pflag.FlagSet) {
 
 // fillAddressDefaults fills in the defaults that depend on other flags, and checks the result.
 func (a *devAddresses) fillAddressDefaults(f *pflag.FlagSet, inImage bool) error {
-	host, httpPort, controlPort := "127.0.0.1", defaultMonitorPort, defaultControlPort
+	host := "127.0.0.1"
+	httpPort := defaultMonitorPort
+	controlPort := defaultControlPort
 	if inImage {
 		host = "0.0.0.0"
 	} else if f.Changed("port") {
 		// An explicit client port suggests that several instances are running, so avoid the fixed default ports.
 		httpPort, controlPort = server.RANDOM_PORT, server.RANDOM_PORT
 	}
-	a.host, a.port, a.controlPort = cmp.Or(a.host, host), cmp.Or(a.port, conf.DefaultPort), cmp.Or(a.controlPort, controlPort)
+	a.host = cmp.Or(a.host, host)
+	a.port = cmp.Or(a.port, conf.DefaultPort)
+	a.controlPort = cmp.Or(a.controlPort, controlPort)
 	if !f.Changed("http_port") {
 		a.httpPort = httpPort
 	}
@@ -95,7 +99,9 @@ func (a *devAddresses) isLocalClient(nc net.Conn) bool {
 // setAddresses sets the listeners in the options of the server with the given index.
 func (a *devAddresses) setAddresses(index int, o *conf.Options) {
 	if !a.usesForwarders() {
-		o.Host, o.Port, o.HTTPPort = a.host, nthPort(a.port, index), nthPort(a.httpPort, index)
+		o.Host = a.host
+		o.Port = nthPort(a.port, index)
+		o.HTTPPort = nthPort(a.httpPort, index)
 		if a.advertise != "" {
 			o.ClientAdvertise = netx.JoinHostPort(a.advertise, o.Port)
 			if o.Websocket.Port > 0 {

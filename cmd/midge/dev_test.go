@@ -198,7 +198,9 @@ func TestDevSeed(t *testing.T) {
 		}
 		return list
 	}
-	a, again, b := survivors("1"), survivors("1"), survivors("2")
+	a := survivors("1")
+	again := survivors("1")
+	b := survivors("2")
 	if a != again || a == b {
 		t.Errorf("seed 1: %s\nagain: %s\nseed 2: %s", a, again, b)
 	}

@@ -25,7 +25,10 @@ func startShopServer(t *testing.T, config string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o.Host, o.Port, o.NoLog, o.NoSigs = "127.0.0.1", -1, true, true
+	o.Host = "127.0.0.1"
+	o.Port = -1
+	o.NoLog = true
+	o.NoSigs = true
 	s := harness.StartWithOptions(t, o)
 	for _, c := range [][4]string{{"worker", "w", "orders.v2.*", "workers"}, {"keeper", "k", "stock.level.*", ""}} {
 		nc, err := nats.Connect(s.ClientURL(), nats.UserInfo(c[0], c[1]), nats.Name("the "+c[0]))

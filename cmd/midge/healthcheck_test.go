@@ -78,7 +78,9 @@ func TestHealthcheckFindsLocalServer(t *testing.T) {
 // The advice for a certificate from an unknown authority names the flag that helps.
 func TestHealthcheckWithUnknownAuthority(t *testing.T) {
 	dir := t.TempDir()
-	cert, key, file := filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem"), filepath.Join(dir, "x.conf")
+	cert := filepath.Join(dir, "cert.pem")
+	key := filepath.Join(dir, "key.pem")
+	file := filepath.Join(dir, "x.conf")
 	writeCertificate(t, cert, key)
 	config := fmt.Sprintf(`listen: "127.0.0.1:-1", https: "127.0.0.1:-1", tls { cert_file: %q, key_file: %q }`, cert, key)
 	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {

@@ -83,7 +83,9 @@ func (v flagValues) overrideLogLevels(o *conf.Options) {
 		o.Debug, o.Trace = b, b
 	}
 	if b, ok := v.boolean("DVV"); ok {
-		o.Debug, o.Trace, o.TraceVerbose = b, b, b
+		o.Debug = b
+		o.Trace = b
+		o.TraceVerbose = b
 	}
 }
 
@@ -143,8 +145,14 @@ func (v flagValues) overrideTLS(o *conf.Options) error {
 		}
 	}
 	if b, ok := v.boolean("tls"); ok && !b {
-		o.TLSConfig, o.TLSBlock, o.TLSCert, o.TLSKey, o.TLSCaCert = nil, nil, "", "", ""
-		o.TLSVerify, o.TLSMap, o.TLSHandshakeFirst = false, false, false
+		o.TLSConfig = nil
+		o.TLSBlock = nil
+		o.TLSCert = ""
+		o.TLSKey = ""
+		o.TLSCaCert = ""
+		o.TLSVerify = false
+		o.TLSMap = false
+		o.TLSHandshakeFirst = false
 		return nil
 	}
 	if !given {

@@ -207,7 +207,9 @@ func TestFlagsSurviveReload(t *testing.T) {
 // logged, and the server keeps its current configuration. [C-17]
 func TestReloadRefusedForFlags(t *testing.T) {
 	dir := t.TempDir()
-	file, cert, key := filepath.Join(dir, "x.conf"), filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
+	file := filepath.Join(dir, "x.conf")
+	cert := filepath.Join(dir, "cert.pem")
+	key := filepath.Join(dir, "key.pem")
 	writeCertificate(t, cert, key)
 	write := func(text string) {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {

@@ -60,7 +60,10 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 				}
 				return save(string(text))
 			}
-			ca, cert, key, creds := resave(authority.File), resave(cert), resave(key), save(creds)
+			ca := resave(authority.File)
+			cert := resave(cert)
+			key := resave(key)
+			creds := save(creds)
 			included := save(config)
 			if way.name == "CR" { // the configuration parser refuses this, and says why
 				included = saveFile(t, t.TempDir(), "file", config)

@@ -105,7 +105,10 @@ func (p *program) eachStream(dir string, f *storeFlags, fn func(dir string, o fi
 	if len(dirs) == 0 && !isInStoreDir(dir) {
 		return remedy.With(fmt.Errorf("no streams in %s", dir), "name the store_dir of a server, or a directory in it")
 	}
-	streams, bad, locked, isHistoryBad := 0, 0, false, false
+	streams := 0
+	bad := 0
+	locked := false
+	isHistoryBad := false
 	for _, d := range dirs {
 		if !isHistoryDir(d) {
 			streams++

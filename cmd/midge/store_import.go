@@ -82,7 +82,9 @@ func (p *program) importStore(dir string, f *storeFlags, configs []string, impor
 		return err
 	}
 	importOpts.Dir, importOpts.Free = filepath.ToSlash(dir), freeBytes
-	importOpts.Cipher, importOpts.Key, importOpts.PreviousKey = o.Cipher, o.Key, o.PreviousKey
+	importOpts.Cipher = o.Cipher
+	importOpts.Key = o.Key
+	importOpts.PreviousKey = o.PreviousKey
 	list, err := jetstream.Import(importOpts)
 	fmt.Fprint(p.progressWriter(), "\r\033[K")
 	if err == nil && len(list) == 0 {
@@ -213,7 +215,9 @@ func readStreamOrServerConfig(name string, f *storeFlags, streams map[string][]b
 		return nil, remedy.With(err, "it is neither a server's configuration nor a stream's as JSON")
 	}
 	if o.JetStreamKey != "" {
-		f.key, f.previousKey, f.cipher = o.JetStreamKey, o.JetStreamOldKey, "chacha"
+		f.key = o.JetStreamKey
+		f.previousKey = o.JetStreamOldKey
+		f.cipher = "chacha"
 		if o.JetStreamCipher == "aes" {
 			f.cipher = "aes"
 		}

@@ -25,7 +25,10 @@ func parseTestConfig(t *testing.T, config string) *conf.Options {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o.Host, o.Port, o.NoLog, o.NoSigs = "127.0.0.1", -1, true, true
+	o.Host = "127.0.0.1"
+	o.Port = -1
+	o.NoLog = true
+	o.NoSigs = true
 	return o
 }
 
@@ -80,7 +83,9 @@ func TestExplainNamesStreamsAndAPI(t *testing.T) {
 		}`, t.TempDir())
 	srv := harness.StartEmbedded(t, config)
 	harness.Request(t, harness.Connect(t, srv, nats.UserInfo("a", "p")), "$JS.API.STREAM.CREATE.S", `{"name":"S","storage":"memory"}`)
-	url, live, file := "a:p@"+srv.Addr(), " --explain nats://sys:p@"+srv.Addr(), " --explain "+saveFile(t, t.TempDir(), "a.conf", config)
+	url := "a:p@" + srv.Addr()
+	live := " --explain nats://sys:p@" + srv.Addr()
+	file := " --explain " + saveFile(t, t.TempDir(), "a.conf", config)
 	const delivered = "account A: delivered\n"
 	wantTrace(t, url, "$JS.API.STREAM.DELETE.S"+live, 0, delivered, "the JetStream API of account")
 	wantTrace(t, url, "$JS.hub.API.STREAM.DELETE.S"+live, 0, delivered, "the JetStream API of account")

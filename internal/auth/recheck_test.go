@@ -13,7 +13,9 @@ import (
 // closed without an error message. [C-18]
 func TestRecheck(t *testing.T) {
 	b := newBench(t)
-	global, a, other := b.account(core.GlobalAccount), b.account("A"), b.account("B")
+	global := b.account(core.GlobalAccount)
+	a := b.account("A")
+	other := b.account("B")
 	u := func(name, pass string, acc *core.Account) *auth.User {
 		return &auth.User{Name: name, Passwords: []string{pass}, Account: acc}
 	}

@@ -168,7 +168,9 @@ func sendStatus(conn *core.Conn, reply, header []byte) {
 func publish(p *core.Publisher, acc *core.Account, subj, reply, body []byte) (isReceived bool) {
 	m := p.PushFrame()
 	defer p.PopFrame()
-	m.Account, m.Subject, m.Reply = acc, subj, reply
+	m.Account = acc
+	m.Subject = subj
+	m.Reply = reply
 	m.SetContent(nil, body)
 	return p.Publish(m)
 }

@@ -99,7 +99,9 @@ func (s *rotatingFile) open() error {
 	if err != nil {
 		return errors.Join(fmt.Errorf("open log file: %w", err), closeFile(file))
 	}
-	s.file, s.size, s.rotateAtSize = file, info.Size(), s.opts.SizeLimit
+	s.file = file
+	s.size = info.Size()
+	s.rotateAtSize = s.opts.SizeLimit
 	return nil
 }
 

@@ -105,7 +105,10 @@ func newConnEntry(c *core.Conn) connEntry {
 func (ci *connEntry) fillDetails(now time.Time, subs bool) {
 	c := ci.conn
 	ci.conn = nil
-	ci.Kind, ci.Name, ci.Uptime, ci.Idle = c.Kind().String(), c.Name(), formatUptime(now.Sub(ci.Start)), formatUptime(now.Sub(ci.LastActivity))
+	ci.Kind = c.Kind().String()
+	ci.Name = c.Name()
+	ci.Uptime = formatUptime(now.Sub(ci.Start))
+	ci.Idle = formatUptime(now.Sub(ci.LastActivity))
 	if c.Kind().IsClient() {
 		ci.Type = c.ClientType()
 	}
@@ -118,7 +121,9 @@ func (ci *connEntry) fillDetails(now time.Time, subs bool) {
 	if g := c.Grant(); g != nil {
 		ci.NameTag = g.Account.DisplayName()
 		if t := g.Token; t != nil {
-			ci.JWT, ci.IssuerKey, ci.Tags = t.JWT, t.Issuer, t.Tags
+			ci.JWT = t.JWT
+			ci.IssuerKey = t.Issuer
+			ci.Tags = t.Tags
 		}
 	}
 	ci.TLSFirst = c.TLSFirst()

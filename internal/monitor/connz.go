@@ -136,7 +136,12 @@ func (o *ConnzOptions) clearUnrequestedFields(c *connEntry) {
 		c.Account = ""
 	}
 	if !o.Auth {
-		c.AuthorizedUser, c.Account, c.JWT, c.IssuerKey, c.NameTag, c.Tags = "", "", "", "", "", nil
+		c.AuthorizedUser = ""
+		c.Account = ""
+		c.JWT = ""
+		c.IssuerKey = ""
+		c.NameTag = ""
+		c.Tags = nil
 	}
 }
 

@@ -117,7 +117,9 @@ func (m *Monitor) Gatewayz(o GatewayzOptions) *Gatewayz {
 	if s == nil {
 		return z
 	}
-	z.Name, z.Host, z.Port = s.Info.Name, s.Info.Host, s.Info.Port
+	z.Name = s.Info.Name
+	z.Host = s.Info.Host
+	z.Port = s.Info.Port
 	for _, l := range s.Outbound {
 		if o.selectsCluster(l.Name) {
 			z.OutboundGateways[l.Name] = m.describeGateway(&l, &o)

@@ -101,7 +101,9 @@ func exportsInfo(exports []*core.Export) []ExportInfo {
 	for _, e := range exports {
 		x := ExportInfo{Subject: e.Subject, Type: streamType, Approved: e.ApprovedAccounts, AllowTrace: e.AllowTrace}
 		if e.IsService {
-			x.Type, x.ResponseType, x.Latency = serviceType, e.Response.String(), latencyInfo(e.Latency)
+			x.Type = serviceType
+			x.ResponseType = e.Response.String()
+			x.Latency = latencyInfo(e.Latency)
 		}
 		list = append(list, x)
 	}

@@ -49,7 +49,9 @@ func (m *Monitor) Snapshot() (*Snapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.Routez, s.Gatewayz, s.Leafz = m.Routez(LinkOptions{}), m.Gatewayz(GatewayzOptions{}), m.Leafz(LinkOptions{})
+	s.Routez = m.Routez(LinkOptions{})
+	s.Gatewayz = m.Gatewayz(GatewayzOptions{})
+	s.Leafz = m.Leafz(LinkOptions{})
 	s.Accstatz = m.Accstatz(nil, true)
 	s.Jsz = m.Jsz(api.JszOptions{Accounts: true, Streams: true, Consumers: true, Config: true, Causes: true, Problems: true})
 	s.Health, s.HealthStatus = m.Healthz(HealthzOptions{})

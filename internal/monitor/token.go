@@ -36,7 +36,9 @@ func describeToken(token string) AccountToken {
 	if json.Unmarshal(t.Claims, &said) != nil {
 		return t
 	}
-	t.Issuer, t.Tags, t.expires = said.Issuer, said.Nats.Tags, said.Expires
+	t.Issuer = said.Issuer
+	t.Tags = said.Nats.Tags
+	t.expires = said.Expires
 	for user, at := range said.Nats.Revocations {
 		if t.Revoked == nil {
 			t.Revoked = make(map[string]time.Time)

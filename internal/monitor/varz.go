@@ -174,22 +174,51 @@ func (m *Monitor) VarzWithoutConfig() *Varz {
 
 // Varz returns the server's current statistics and configuration.
 func (m *Monitor) Varz() *Varz {
-	o, info, v := m.Options(), m.Info(), m.VarzWithoutConfig()
-	v.ID, v.Name, v.Version, v.Build, v.Proto, v.Go = info.ServerID, info.ServerName, info.Version, m.Build, 1, info.Go
-	v.Host, v.Port, v.ConnectURLs, v.WSConnectURLs = info.Host, info.Port, info.ConnectURLs, info.WSConnectURLs
-	v.AuthRequired, v.TLSRequired, v.TLSVerify = info.AuthRequired, o.TLSConfig != nil && !o.AllowNonTLS, o.TLSVerify || o.TLSMap
-	v.MaxConn, v.MaxSubs, v.PingInterval, v.PingMax = o.MaxConn, o.MaxSubs, o.PingInterval, o.MaxPingsOut
-	v.HTTPHost, v.HTTPPort, v.HTTPBasePath, v.HTTPSPort = o.HTTPHost, m.HTTPPort(), o.HTTPBasePath, o.HTTPSPort
-	v.MaxControlLine, v.MaxPayload, v.MaxPending = o.MaxControlLine, int(o.MaxPayload), o.MaxPending
-	v.AuthTimeout, v.TLSTimeout, v.WriteDeadline = o.AuthTimeout, o.TLSTimeout, o.WriteDeadline
-	v.HTTPReqStats, v.ConfigLoadTime, v.ConfigDigest = m.requestCounts(), m.ConfigLoadTime().UTC(), m.ConfigDigest()
-	v.Tags, v.Metadata, v.FeatureFlags, v.Proxies = o.Tags, o.Metadata, o.FeatureFlags, trustedProxies(o.TrustedProxies)
+	o := m.Options()
+	info := m.Info()
+	v := m.VarzWithoutConfig()
+	v.ID = info.ServerID
+	v.Name = info.ServerName
+	v.Version = info.Version
+	v.Build = m.Build
+	v.Proto = 1
+	v.Go = info.Go
+	v.Host = info.Host
+	v.Port = info.Port
+	v.ConnectURLs = info.ConnectURLs
+	v.WSConnectURLs = info.WSConnectURLs
+	v.AuthRequired = info.AuthRequired
+	v.TLSRequired = o.TLSConfig != nil && !o.AllowNonTLS
+	v.TLSVerify = o.TLSVerify || o.TLSMap
+	v.MaxConn = o.MaxConn
+	v.MaxSubs = o.MaxSubs
+	v.PingInterval = o.PingInterval
+	v.PingMax = o.MaxPingsOut
+	v.HTTPHost = o.HTTPHost
+	v.HTTPPort = m.HTTPPort()
+	v.HTTPBasePath = o.HTTPBasePath
+	v.HTTPSPort = o.HTTPSPort
+	v.MaxControlLine = o.MaxControlLine
+	v.MaxPayload = int(o.MaxPayload)
+	v.MaxPending = o.MaxPending
+	v.AuthTimeout = o.AuthTimeout
+	v.TLSTimeout = o.TLSTimeout
+	v.WriteDeadline = o.WriteDeadline
+	v.HTTPReqStats = m.requestCounts()
+	v.ConfigLoadTime = m.ConfigLoadTime().UTC()
+	v.ConfigDigest = m.ConfigDigest()
+	v.Tags = o.Tags
+	v.Metadata = o.Metadata
+	v.FeatureFlags = o.FeatureFlags
+	v.Proxies = trustedProxies(o.TrustedProxies)
 	if b := m.Broker.TraceServerInfo(); b != nil {
 		// Prefer the broker's feature flags: they include the defaults, while the options have only the configured
 		// flags.
 		v.FeatureFlags = b.FeatureFlags
 	}
-	v.Operators, v.OperatorClaims, v.TLSCertNotAfter = o.Operators, decodeAllClaims(o.Operators), earliestCertExpiry(o.TLSConfig)
+	v.OperatorClaims = decodeAllClaims(o.Operators)
+	v.Operators = o.Operators
+	v.TLSCertNotAfter = earliestCertExpiry(o.TLSConfig)
 	if l := debug.SetMemoryLimit(-1); l != math.MaxInt64 {
 		v.MemLimit = l
 	}

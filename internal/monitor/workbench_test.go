@@ -86,7 +86,10 @@ func (b *bench) publish(c *core.Conn, subject string, n int) {
 	p := c.Publisher()
 	for range n {
 		m := p.PushFrame()
-		m.Account, m.Subject, m.Wire, m.SizeText = c.Account(), []byte(subject), []byte("12345\r\n"), []byte("5")
+		m.Account = c.Account()
+		m.Subject = []byte(subject)
+		m.Wire = []byte("12345\r\n")
+		m.SizeText = []byte("5")
 		p.CountReceived(m.Account, m.Size())
 		p.Publish(m)
 		p.PopFrame()

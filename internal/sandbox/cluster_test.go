@@ -101,7 +101,9 @@ func (c *cluster) connect(i int, name string, opts ...nats.Option) *nats.Conn {
 // addStream creates the stream S for the subjects "s.>", with a replica on each server.
 func (c *cluster) addStream(nc *nats.Conn, cfg nats.StreamConfig) nats.JetStreamContext {
 	js := testutil.Must(nc.JetStream(nats.MaxWait(timeout)))
-	cfg.Name, cfg.Subjects, cfg.Replicas = "S", []string{"s.>"}, len(c.servers)
+	cfg.Name = "S"
+	cfg.Subjects = []string{"s.>"}
+	cfg.Replicas = len(c.servers)
 	harness.WaitUntil(c.t, "the stream is created", func() bool {
 		_, err := js.AddStream(&cfg)
 		return err == nil

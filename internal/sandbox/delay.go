@@ -65,7 +65,9 @@ func (h *brokerHooks) DelayMsg(c *core.Conn, m *core.Msg, delay time.Duration, p
 
 // delayDelivery copies m, and delivers the copy to sub after the delay. It returns false if the server cannot queue it.
 func (q *delayQueue) delayDelivery(p *core.Publisher, sub *core.Subscription, m *core.Msg, delay time.Duration) bool {
-	from, isImported, shown := m.From, m.IsImported(), bytes.Clone(m.DeliverSubject)
+	from := m.From
+	isImported := m.IsImported()
+	shown := bytes.Clone(m.DeliverSubject)
 	d := newDelayedMsg(cmp.Or(p.Conn(), sub.Conn()), m, delay)
 	d.discard = func(p *core.Publisher, m *core.Msg) { p.RecordDrop(m, drops.InjectedFault, sub.Conn()) }
 	d.publish = func(p *core.Publisher, m *core.Msg) {
@@ -159,7 +161,10 @@ func (q *delayQueue) popDue() (d *delayedMsg, wait time.Duration) {
 func (d *delayedMsg) runWithNewPublisher(handle func(*core.Publisher, *core.Msg)) {
 	p := d.from.NewPublisher()
 	m := p.PushFrame()
-	m.Account, m.Subject, m.Reply, m.Trace = d.account, d.subject, d.reply, d.trace
+	m.Account = d.account
+	m.Subject = d.subject
+	m.Reply = d.reply
+	m.Trace = d.trace
 	m.SetContent(d.header, d.payload)
 	handle(p, m)
 	p.PopFrame()

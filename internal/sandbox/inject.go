@@ -91,7 +91,9 @@ func (r *MessageRecord) addFault(m *core.Msg, f *fault.Effect) {
 	}
 	r.update(recorded.id, func(e *messageEntry) {
 		if e.msg.Fault == "" {
-			e.msg.Fault, e.msg.FaultID, e.sentAt = Action(f.Action), f.ID, e.sentAt.Add(f.Delay)
+			e.msg.Fault = Action(f.Action)
+			e.msg.FaultID = f.ID
+			e.sentAt = e.sentAt.Add(f.Delay)
 		}
 	})
 }

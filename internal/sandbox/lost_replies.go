@@ -58,7 +58,9 @@ func (l *lostReplies) trackRequest(c *core.Conn, m *core.Msg, hit bool) {
 		r = l.addLocked(key)
 	}
 	l.requests++
-	r.requester, r.request, r.reused = c, l.requests, false
+	r.requester = c
+	r.request = l.requests
+	r.reused = false
 	r.unanswered++
 }
 

@@ -91,7 +91,9 @@ func (r *MessageRecord) Clear() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.firstID += uint64(len(r.entries))
-	r.entries, r.lastSeq, r.bytes = nil, 0, 0
+	r.entries = nil
+	r.lastSeq = 0
+	r.bytes = 0
 }
 
 // add appends an entry and returns its id.

@@ -118,7 +118,10 @@ func (e *messageEntry) isUndelivered() bool {
 // toMessage returns the complete Message, which shares no mutable memory with the entry.
 func (e *messageEntry) toMessage() Message {
 	m := e.msg
-	m.Data, m.Deliveries, m.Streams, m.Drops = bytes.Clone(m.Data), slices.Clone(m.Deliveries), slices.Clone(m.Streams), slices.Clone(m.Drops)
+	m.Data = bytes.Clone(m.Data)
+	m.Deliveries = slices.Clone(m.Deliveries)
+	m.Streams = slices.Clone(m.Streams)
+	m.Drops = slices.Clone(m.Drops)
 	m.Headers, m.Outcome = parseHeaders(e.header), e.outcome()
 	if m.MQTT != nil {
 		m.MQTT = new(*m.MQTT)

@@ -132,7 +132,10 @@ func (ws *workers) trackDelivery(s *Server, c *core.Conn, m *core.Msg, withheld 
 	if previous != nil && previous.reply == string(m.Reply) {
 		// The same delivery reaches another subscriber, or arrives after a delay. Follow the client that is likely to respond.
 		if !withheld && (previous.withheld || c == w.responder) {
-			previous.server, previous.conn, previous.at, previous.withheld = s, c, time.Now(), false
+			previous.server = s
+			previous.conn = c
+			previous.at = time.Now()
+			previous.withheld = false
 		}
 		return
 	}

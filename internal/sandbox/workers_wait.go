@@ -117,7 +117,9 @@ func (ws *workers) awaitsPullLocked(w *worker, o jetstream.Outstanding) bool {
 		return false
 	}
 	if w.starvedIn != ws.advance {
-		w.starvedIn, w.starvedAt, w.gaveUpPull = ws.advance, time.Now(), false
+		w.starvedIn = ws.advance
+		w.starvedAt = time.Now()
+		w.gaveUpPull = false
 	}
 	if !w.gaveUpPull && time.Since(w.starvedAt) >= ws.responseTimeout>>w.missedPulls {
 		w.gaveUpPull = true

@@ -85,10 +85,20 @@ func declareSystemAccount(o *conf.Options) {
 // setPerServerOptions replaces the options that servers in one process cannot share, and those that would leave files behind.
 func (n *Node) setPerServerOptions(o *conf.Options) {
 	o.ServerName, o.NoSigs = n.Name, true
-	o.Host, o.Port, o.ClientAdvertise = loopback, server.RANDOM_PORT, ""
-	o.HTTPHost, o.HTTPPort, o.HTTPSPort, o.ProfPort = "", 0, 0, 0
-	o.PidFile, o.PortsFileDir, o.LogFile = "", "", ""
-	o.Cluster, o.Routes, o.Gateway, o.JetStreamClusterSize = conf.ClusterOpts{}, nil, conf.GatewayOpts{}, 0
+	o.Host = loopback
+	o.Port = server.RANDOM_PORT
+	o.ClientAdvertise = ""
+	o.HTTPHost = ""
+	o.HTTPPort = 0
+	o.HTTPSPort = 0
+	o.ProfPort = 0
+	o.PidFile = ""
+	o.PortsFileDir = ""
+	o.LogFile = ""
+	o.Cluster = conf.ClusterOpts{}
+	o.Routes = nil
+	o.Gateway = conf.GatewayOpts{}
+	o.JetStreamClusterSize = 0
 	o.JetStream, o.StoreDir = true, filepath.Join(n.system.dir.path, n.Name)
 	o.SyncAlways, o.SyncInterval = false, syncInterval
 	o.ReconnectErrorReports = reconnectErrorReports
@@ -154,7 +164,10 @@ func (n *Node) addGateways(o *conf.Options) error {
 	if sys.config.Clusters == 1 {
 		return nil
 	}
-	g.Name, g.Host, g.Username, g.Password = n.Cluster, loopback, linkUser, *sys.linkPassword
+	g.Name = n.Cluster
+	g.Host = loopback
+	g.Username = linkUser
+	g.Password = *sys.linkPassword
 	var remote *conf.RemoteGatewayOpts
 	for _, peer := range sys.Nodes()[:sys.numClusterServers()] {
 		port, err := peer.ports.reserve("gateway")

@@ -409,7 +409,9 @@ func (q *MsgGetRequest) Selects() bool {
 
 // Conflicts reports whether the request has selectors that exclude each other. [jetstream-api.md 6.5, 7]
 func (q *MsgGetRequest) Conflicts() bool {
-	last, next, multi := q.LastFor != "", q.NextFor != "", len(q.MultiLast) > 0
+	last := q.LastFor != ""
+	next := q.NextFor != ""
+	multi := len(q.MultiLast) > 0
 	switch {
 	case q.Seq > 0 && q.StartTime != nil, q.UpToSeq > 0 && q.UpToTime != nil, next && multi:
 		return true

@@ -229,7 +229,9 @@ func checkDeleteMarkers(c *StreamConfig, env *StreamEnv) *Error {
 	if env.pedantic && (!c.AllowRollup || c.DenyPurge) {
 		return errInvalid("subject delete marker cannot be set if roll-ups are disabled")
 	}
-	c.AllowMsgTTL, c.AllowRollup, c.DenyPurge = true, true, false
+	c.AllowMsgTTL = true
+	c.AllowRollup = true
+	c.DenyPurge = false
 	return nil
 }
 

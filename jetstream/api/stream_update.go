@@ -46,7 +46,9 @@ func CheckUpdate(old, next *StreamConfig) *Error {
 // Seal applies the settings that sealing a stream implies.
 func (c *StreamConfig) Seal() {
 	c.MaxAge, c.Discard = 0, DiscardNew
-	c.DenyDelete, c.DenyPurge, c.AllowRollup = true, true, false
+	c.DenyDelete = true
+	c.DenyPurge = true
+	c.AllowRollup = false
 }
 
 // Equal reports whether two configurations are the same, ignoring the metadata keys that servers add.

@@ -100,7 +100,9 @@ func (s *Stream) findLastBatchMessage() (r *partialBatch, id string, err error) 
 	for i := len(s.blocks) - 1; i >= 0 && r.seq == 0 && err == nil; i-- {
 		newest := uint64(0) // highest sequence in the block, including deleted messages
 		err = s.scanBlock(s.blocks[i], func(m *store.Record) {
-			r.seq, r.time, newest = m.Seq, m.Time, m.Seq
+			r.seq = m.Seq
+			r.time = m.Time
+			newest = m.Seq
 			id = string(protocol.HeaderValue(m.Header, batchIDHeader))
 			r.storedCount = batchSeq(m.Header)
 			if protocol.HeaderValue(m.Header, batchCommitHeader) != nil || r.storedCount == 0 {
@@ -223,7 +225,9 @@ func counterValue(payload []byte) *big.Int {
 // visitRemainingMessages passes the remaining messages of the batch to v as if the stream had stored them. It passes nothing from the
 // first skipBlocks blocks of the staging store, so that an interrupted Visit can resume.
 func (r *partialBatch) visitRemainingMessages(skipBlocks int, v *Visitor, block func(done int, last uint64) error) error {
-	before, last, done := maps.Clone(r.earlierMessages), r.seq, 0
+	before := maps.Clone(r.earlierMessages)
+	last := r.seq
+	done := 0
 	return r.eachRemainingMessage(func(m *store.Record, place uint64) error {
 		last = r.seq + place - r.storedCount
 		m.Seq, m.Time = last, r.time

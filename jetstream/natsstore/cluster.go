@@ -131,7 +131,9 @@ func (c *Cluster) readAssignments() error {
 	if err := g.eachEntry(c.applyEntry); err != nil {
 		return err
 	}
-	c.Term, c.Index, c.Servers = g.term, g.index, c.countServers()
+	c.Servers = c.countServers()
+	c.Term = g.term
+	c.Index = g.index
 	return nil
 }
 

@@ -72,7 +72,9 @@ func (g *groupLog) readSnapshot(dir fs.FS) error {
 		sum := newChecksum(g.Name)
 		body := b[:len(b)-checksumBytes]
 		_, _ = sum.Write(body) // a hash never fails
-		term, index, members := binary.LittleEndian.Uint64(b), binary.LittleEndian.Uint64(b[8:]), uint64(binary.LittleEndian.Uint32(b[16:]))
+		term := binary.LittleEndian.Uint64(b)
+		index := binary.LittleEndian.Uint64(b[8:])
+		members := uint64(binary.LittleEndian.Uint32(b[16:]))
 		if sum.Sum64() != binary.LittleEndian.Uint64(b[len(body):]) || members > uint64(len(body)-20) || index < g.snapIndex {
 			continue
 		}

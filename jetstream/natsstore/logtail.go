@@ -144,7 +144,10 @@ func (r *logReader) initFromSnapshot(snapshot []byte) {
 
 // reset discards the changes collected so far, because the stream's blocks already include them.
 func (r *logReader) reset() {
-	r.log, r.size, r.err, r.lastSeq = Log{}, 0, nil, r.Last
+	r.log = Log{}
+	r.size = 0
+	r.err = nil
+	r.lastSeq = r.Last
 }
 
 // readEntry adds the change that one log entry describes. It ignores the kinds of entries that do not affect

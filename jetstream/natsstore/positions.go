@@ -92,7 +92,9 @@ func (p *consumerReplay) apply(entry []byte) {
 			return
 		}
 		before := store.SeqPair{Stream: max(binary.LittleEndian.Uint64(v.Rest), 1) - 1}
-		p.Delivered, p.AckFloor, p.changed = before, before, true
+		p.Delivered = before
+		p.AckFloor = before
+		p.changed = true
 	case deliverMessage:
 		d := store.Delivery{ConsumerSeq: v.Uint(), StreamSeq: v.Uint(), Count: v.Uint(), Time: v.Int()}
 		if !v.Bad && d.ConsumerSeq > p.Delivered.Consumer {

@@ -139,7 +139,11 @@ func parseSnapshot(b []byte) (s streamSnapshot, err error) {
 		return s, err
 	}
 	v := store.Varints{Rest: b[2:]}
-	s.Messages, _, _, s.LastSeq, s.Refused = v.Uint(), v.Uint(), v.Uint(), v.Uint(), v.Uint()
+	s.Messages = v.Uint()
+	_ = v.Uint()
+	_ = v.Uint()
+	s.LastSeq = v.Uint()
+	s.Refused = v.Uint()
 	if v.Bad {
 		return streamSnapshot{}, errMalformedEntry
 	}

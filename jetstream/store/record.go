@@ -100,7 +100,9 @@ func (r *Record) SetBody(subject, header, payload []byte) {
 	n := copy(b, subject)
 	m := n + copy(b[n:], header)
 	copy(b[m:], payload)
-	r.Subject, r.Header, r.Payload = b[:n:n], b[n:m:m], b[m:]
+	r.Subject = b[:n:n]
+	r.Header = b[n:m:m]
+	r.Payload = b[m:]
 }
 
 // Equal reports whether two records hold the same message.

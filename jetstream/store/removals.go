@@ -172,14 +172,20 @@ func (l *RemovalList) At(i int) RemovedMessage {
 
 // Clear empties the list, and keeps its memory for reuse.
 func (l *RemovalList) Clear() {
-	l.entries, l.subjects, l.headers, l.spans = l.entries[:0], l.subjects[:0], l.headers[:0], l.spans[:0]
+	l.entries = l.entries[:0]
+	l.subjects = l.subjects[:0]
+	l.headers = l.headers[:0]
+	l.spans = l.spans[:0]
 	l.numRanges, l.unlisted = 0, Removal{}
 }
 
 // FreeMemory frees the memory of an empty list.
 func (l *RemovalList) FreeMemory() {
 	if len(l.entries)+len(l.spans) == 0 {
-		l.entries, l.subjects, l.headers, l.spans = nil, nil, nil, nil
+		l.entries = nil
+		l.subjects = nil
+		l.headers = nil
+		l.spans = nil
 	}
 }
 

@@ -72,7 +72,9 @@ func TestMemBehavesLikeOS(t *testing.T) {
 
 // TestCrashKeepsWhatWasSynced: an unsynced write may be lost, kept or torn.
 func TestCrashKeepsWhatWasSynced(t *testing.T) {
-	lost, kept, torn := 0, 0, 0
+	lost := 0
+	kept := 0
+	torn := 0
 	for seed := range uint64(200) {
 		disk := NewMem()
 		f, err := disk.Create("a")

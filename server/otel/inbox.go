@@ -90,7 +90,9 @@ func (b *inbox) add(w inboxItem) bool {
 		b.mu.Unlock()
 		return false
 	}
-	b.list, b.used[account], b.free = append(b.list, w), own.Plus(more), b.free.Minus(more)
+	b.list = append(b.list, w)
+	b.used[account] = own.Plus(more)
+	b.free = b.free.Minus(more)
 	b.pending[account]++
 	b.numPending++
 	all := inboxCapacity.Minus(b.free)

@@ -33,7 +33,9 @@ type deliveryInfo struct {
 // describe returns the event for the span of a delivery that a later event has ended.
 func (o deliveryInfo) describe(later *trace.Life) *trace.Life {
 	l := *later
-	l.Type, l.Deliveries, l.Client = trace.LifeDeliver, o.count, o.client
+	l.Type = trace.LifeDeliver
+	l.Deliveries = o.count
+	l.Client = o.client
 	return &l
 }
 

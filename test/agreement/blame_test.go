@@ -73,7 +73,9 @@ func TestIsolatingHub(t *testing.T) {
 func startSpokeOfTwoHubs(t *testing.T) *system {
 	s := &system{world: new(world), t: t, net: simnet.New()}
 	const accounts = `accounts { SYS { users: [ { user: SYS, password: x } ] }, A { users: [ { user: A, password: x } ] } }` + "\n"
-	east, west, spoke := s.add("east", accounts), s.add("west", accounts), s.add("spoke", accounts)
+	east := s.add("east", accounts)
+	west := s.add("west", accounts)
+	spoke := s.add("spoke", accounts)
 	spoke.remotes = fmt.Sprintf(`{ url: "nats-leaf://A:x@%[1]s:7422", account: A }, { url: "nats-leaf://SYS:x@%[1]s:7422", account: SYS }
 		{ url: "nats-leaf://A:x@%s:7422", account: A }`, east.ip, west.ip)
 	for _, n := range s.nodes {

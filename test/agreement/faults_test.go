@@ -20,7 +20,9 @@ func startCluster(t *testing.T, size int, domain, more string) *system {
 		users: [ { user: A, password: x } ] } }` + "\n" + more + "\n"
 	for i := range size {
 		n := s.add(fmt.Sprint("C", i+1), accounts)
-		n.cluster, n.isRouted, n.domain = "C", true, domain
+		n.cluster = "C"
+		n.isRouted = true
+		n.domain = domain
 	}
 	for _, n := range s.nodes {
 		s.startHost(n)

@@ -110,7 +110,9 @@ func TestClusterWithOneConnectionToHub(t *testing.T) {
 	const reason = "does not pass messages from its routes to its hub"
 	synctest.Test(t, func(t *testing.T) {
 		s := newSystem(t)
-		hub, first, second := s.addServer("hub", "", ""), s.addServer("C1", "", ""), s.addServer("C2", "", "")
+		hub := s.addServer("hub", "", "")
+		first := s.addServer("C1", "", "")
+		second := s.addServer("C2", "", "")
 		joinCluster("C", first, second)
 		hub.dial(first, "hub: true")
 		s.startAll()
@@ -122,7 +124,10 @@ func TestClusterWithOneConnectionToHub(t *testing.T) {
 	})
 	synctest.Test(t, func(t *testing.T) {
 		s := newSystem(t)
-		hub, first, second, third := s.addServer("hub", "", ""), s.addServer("L1", "", ""), s.addServer("L2", "", ""), s.addServer("L3", "", "")
+		hub := s.addServer("hub", "", "")
+		first := s.addServer("L1", "", "")
+		second := s.addServer("L2", "", "")
+		third := s.addServer("L3", "", "")
 		joinCluster("L", first, second, third)
 		first.dial(hub, "")
 		second.dial(hub, "")
@@ -153,7 +158,9 @@ func TestQueueGroupBehindCarryingLink(t *testing.T) {
 	t.Run("route", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := newSystem(t)
-			first, second, leaf := s.addServer("C1", "", ""), s.addServer("C2", "", ""), s.addServer("leaf", "", "")
+			first := s.addServer("C1", "", "")
+			second := s.addServer("C2", "", "")
+			leaf := s.addServer("leaf", "", "")
 			leaf.dial(first, `deny_exports: ["work.a"]`)
 			joinCluster("C", first, second)
 			second.permissions = `permissions { import: { allow: ["work.a", ` + alwaysAllowed + `] } }`
@@ -167,7 +174,10 @@ func TestQueueGroupBehindCarryingLink(t *testing.T) {
 	t.Run("isolation", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := newSystem(t)
-			hub, isolated, middle, far := s.addServer("hub", "", ""), s.addServer("L1", "", ""), s.addServer("L2", "", ""), s.addServer("L3", "", "")
+			hub := s.addServer("hub", "", "")
+			isolated := s.addServer("L1", "", "")
+			middle := s.addServer("L2", "", "")
+			far := s.addServer("L3", "", "")
 			isolated.dial(hub, "request_isolation: true")
 			middle.dial(hub, "")
 			far.dial(middle, "")
@@ -183,8 +193,13 @@ func TestQueueGroupBehindCarryingLink(t *testing.T) {
 func TestQueueGroupPrefersLosingServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSystem(t)
-		near, far, leaf := s.addServer("C1", "", ""), s.addServer("D1", "", ""), s.addServer("leaf", "mappings: { work: other }", "")
-		near.cluster, near.hasGateways, far.cluster, far.hasGateways = "C", true, "D", true
+		near := s.addServer("C1", "", "")
+		far := s.addServer("D1", "", "")
+		leaf := s.addServer("leaf", "mappings: { work: other }", "")
+		near.cluster = "C"
+		near.hasGateways = true
+		far.cluster = "D"
+		far.hasGateways = true
 		leaf.dial(near, "")
 		s.startAll()
 		s.subscribe(far, "work q")
@@ -198,7 +213,9 @@ func TestHiddenBehindGatewayAndRoute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSystem(t)
 		near, first := s.addServer("C1", "", ""), s.addServer("D1", "", "")
-		near.cluster, near.hasGateways, first.hasGateways = "C", true, true
+		near.cluster = "C"
+		near.hasGateways = true
+		first.hasGateways = true
 		second := s.addServer("D2", "", "")
 		joinCluster("D", first, second)
 		second.hasGateways, first.permissions = true, `permissions { export: { allow: ["work.a", `+alwaysAllowed+`] } }`
@@ -218,7 +235,9 @@ func TestHiddenBehindGatewayAndRoute(t *testing.T) {
 func TestHiddenBehindRouteAndLeafnode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSystem(t)
-		first, second, leaf := s.addServer("C1", "", ""), s.addServer("C2", "", ""), s.addServer("leaf", "", "")
+		first := s.addServer("C1", "", "")
+		second := s.addServer("C2", "", "")
+		leaf := s.addServer("leaf", "", "")
 		joinCluster("C", first, second)
 		first.permissions = `permissions { export: { allow: ["work.a", ` + alwaysAllowed + `] } }`
 		leaf.dial(second, "")

@@ -99,7 +99,10 @@ func TestRemediesForOutagesWork(t *testing.T) {
 	asLeafnode := func(first, second *node) { second.dial(first, "") }
 	asCluster := func(first, second *node) { joinCluster("C", first, second) }
 	asGateways := func(first, second *node) {
-		first.cluster, first.hasGateways, second.cluster, second.hasGateways = "C", true, "D", true
+		first.cluster = "C"
+		first.hasGateways = true
+		second.cluster = "D"
+		second.hasGateways = true
 	}
 	asLeafnodeOfCluster := func(first, second *node) {
 		joinCluster("C", first)

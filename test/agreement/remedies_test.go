@@ -302,7 +302,9 @@ func (s *system) checkRemedy(from *node, remedy string, apply func()) {
 func TestRemediesForTopologyWork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSystem(t)
-		hub, isolated, other := s.addServer("hub", "", ""), s.addServer("L1", "", ""), s.addServer("L2", "", "")
+		hub := s.addServer("hub", "", "")
+		isolated := s.addServer("L1", "", "")
+		other := s.addServer("L2", "", "")
 		isolated.dial(hub, "request_isolation: true")
 		other.dial(hub, "")
 		s.startAll()
@@ -311,7 +313,9 @@ func TestRemediesForTopologyWork(t *testing.T) {
 	})
 	synctest.Test(t, func(t *testing.T) {
 		s := newSystem(t)
-		hub, first, second := s.addServer("hub", "", ""), s.addServer("L1", "", ""), s.addServer("L2", "", "")
+		hub := s.addServer("hub", "", "")
+		first := s.addServer("L1", "", "")
+		second := s.addServer("L2", "", "")
 		joinCluster("L", first, second)
 		first.dial(hub, "")
 		s.startAll()

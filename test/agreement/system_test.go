@@ -96,7 +96,11 @@ func (s *system) configure(h *host) *conf.Options {
 	file, o := load(), load()
 	file.SetDefaults()
 	h.model = explain.New(file, nil, nil)
-	o.Host, o.DontListen, o.Network, o.NoLog, o.NoSigs = h.ip, true, h.network, true, true
+	o.Host = h.ip
+	o.DontListen = true
+	o.Network = h.network
+	o.NoLog = true
+	o.NoSigs = true
 	return o
 }
 

@@ -63,7 +63,9 @@ func newWorld(seed uint64, isOpen bool) *world {
 		size := 1 + w.IntN(3)
 		for i := range size {
 			n := w.add(fmt.Sprintf("%c%d", 'C'+rune(c), i+1), shared)
-			n.cluster, n.isRouted, n.hasGateways = string('C'+rune(c)), size > 1, clusters > 1
+			n.cluster = string('C' + rune(c))
+			n.isRouted = size > 1
+			n.hasGateways = clusters > 1
 			if n.isRouted && w.chance(30) {
 				n.permissions = w.linkRule(fmt.Sprintf("permissions { %s: %s }", w.one("import", "export"), w.drawPermission(false)))
 			}
@@ -75,7 +77,9 @@ func newWorld(seed uint64, isOpen bool) *world {
 	for i := range w.IntN(4) {
 		hub := w.nodes[w.IntN(len(w.nodes))]
 		n := w.add(fmt.Sprintf("L%d", i+1), w.drawAccounts())
-		n.hub, n.system, n.remotes = hub, i+1, w.drawRemote(hub)
+		n.hub = hub
+		n.system = i + 1
+		n.remotes = w.drawRemote(hub)
 		if w.chance(70) {
 			n.system = hub.system
 			n.remotes += fmt.Sprintf("\n{ url: \"nats-leaf://SYS:x@%s:7422\", account: SYS, ignore_discovered_servers: true }", hub.ip)
@@ -86,7 +90,11 @@ func newWorld(seed uint64, isOpen bool) *world {
 		case w.chance(30) && !strings.Contains(n.remotes, "hub: true"): // a spoke with two connections to one cluster is a loop
 			n.cluster, n.isRouted = n.name, true
 			twin := w.add(n.name+"b", n.accounts)
-			twin.cluster, twin.isRouted, twin.hub, twin.system, twin.remotes = n.cluster, true, hub, n.system, n.remotes
+			twin.cluster = n.cluster
+			twin.isRouted = true
+			twin.hub = hub
+			twin.system = n.system
+			twin.remotes = n.remotes
 		}
 	}
 	return w

@@ -169,7 +169,9 @@ func (h hearing) playDevice(r *run) {
 // work logs in, fails to, makes requests and uses JetStream. Servers publish their events after the fact, so it all
 // happens three times, and a request to the system follows: what the first time has caused has then arrived.
 func (h *hearing) work() {
-	exporter, importer, system := h.enter("E"), h.enter("I"), h.enter("SYS")
+	exporter := h.enter("E")
+	importer := h.enter("I")
+	system := h.enter("SYS")
 	harness.Respond(h.t, exporter, "service", func(*nats.Msg) []byte { return nil })
 	for range 3 {
 		wrong := h.admit("APP")

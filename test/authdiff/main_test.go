@@ -23,7 +23,9 @@ func TestLoginsMatchRecording(t *testing.T) {
 	if *tryAll {
 		midge.selection = allLogins
 	}
-	certs, recordings, results := newCertificates(t), readRecordings(t), newResults(t)
+	certs := newCertificates(t)
+	recordings := readRecordings(t)
+	results := newResults(t)
 	forEach(t, loginScenarios(), func(t *testing.T, s scenario) {
 		if recordings[s.name] == "" {
 			t.Fatal("the scenario is not recorded: run TestBothServers with -record")
@@ -39,7 +41,9 @@ func TestBothServers(t *testing.T) {
 	natsServer := program{path: reference, natsServerPath: reference}
 	midge := program{path: harness.Binary(t), isMidge: true, natsServerPath: reference}
 	embedded := program{isMidge: true, selection: inProcessLogins}
-	certs, recordings, results := newCertificates(t), readRecordings(t), newResults(t)
+	certs := newCertificates(t)
+	recordings := readRecordings(t)
+	results := newResults(t)
 	logins, others := loginScenarios(), otherScenarios()
 	var live sync.Map
 	forEach(t, others, func(t *testing.T, s scenario) {

@@ -44,7 +44,9 @@ func TestStreamMemory(t *testing.T) {
 		}
 		fraction = n
 	}
-	messages, subjects, consumers := fullMessages/fraction, fullSubjects/fraction, fullConsumers/fraction
+	messages := fullMessages / fraction
+	subjects := fullSubjects / fraction
+	consumers := fullConsumers / fraction
 	srv := harness.StartBinary(t, fmt.Sprintf("jetstream { store_dir: %q, sync_interval: \"2m\" }", t.TempDir()))
 	nc := harness.Connect(t, srv)
 	js, err := jetstream.New(nc)

@@ -39,7 +39,9 @@ func checkBehindNginx(t *testing.T, b *browser) {
 		t.Fatal(err)
 	}
 	locations := string(regexp.MustCompile(`location /nats/ \{[^}]*\}`).Find(manual)) + "location /bare/ { proxy_pass http://127.0.0.1:8222/; }"
-	dir, plain, secure := t.TempDir(), harness.FreePort(t), harness.FreePort(t)
+	dir := t.TempDir()
+	plain := harness.FreePort(t)
+	secure := harness.FreePort(t)
 	config := fmt.Appendf(nil, nginxConfig, plain, secure, cert, key, strings.ReplaceAll(locations, "http://127.0.0.1:8222", srv.MonitorURL()))
 	if err := os.WriteFile(filepath.Join(dir, "nginx.conf"), config, 0o600); err != nil {
 		t.Fatal(err)

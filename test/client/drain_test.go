@@ -55,7 +55,9 @@ func TestDrainSubscription(t *testing.T) {
 func TestDrainQueueMember(t *testing.T) {
 	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		const n = 2000
-		sender, leaver, stayer := harness.Connect(t, srv), harness.Connect(t, srv), harness.Connect(t, srv)
+		sender := harness.Connect(t, srv)
+		leaver := harness.Connect(t, srv)
+		stayer := harness.Connect(t, srv)
 		var got atomic.Int32
 		all := make(chan struct{})
 		count := func(*nats.Msg) {

@@ -226,7 +226,9 @@ listen nats
 		t.Fatal(err)
 	}
 	cmd := exec.CommandContext(t.Context(), program, "-db", "-f", file)
-	cmd.ExtraFiles, cmd.Stdout, cmd.Stderr = []*os.File{socket}, io.Discard, t.Output()
+	cmd.ExtraFiles = []*os.File{socket}
+	cmd.Stdout = io.Discard
+	cmd.Stderr = t.Output()
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}

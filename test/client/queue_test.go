@@ -79,7 +79,9 @@ func TestQueueGroupsByName(t *testing.T) {
 // When a member leaves a queue group, the remaining members receive all messages.
 func TestQueueMemberLeaves(t *testing.T) {
 	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
-		sender, leaver, stayer := harness.Connect(t, srv), harness.Connect(t, srv), harness.Connect(t, srv)
+		sender := harness.Connect(t, srv)
+		leaver := harness.Connect(t, srv)
+		stayer := harness.Connect(t, srv)
 		harness.QueueSubscribe(t, leaver, "work", "q")
 		sub := harness.QueueSubscribe(t, stayer, "work", "q")
 		leaver.Close()

@@ -112,7 +112,9 @@ func TestOnlyWholeRunRewritesPages(t *testing.T) {
 	t.Parallel()
 	const sampleReadme = "By <!-- ratio p1s1-128 -->444."
 	dir := t.TempDir()
-	page, readme, raw := filepath.Join(dir, "page.md"), filepath.Join(dir, "readme.md"), filepath.Join(dir, "raw.json")
+	page := filepath.Join(dir, "page.md")
+	readme := filepath.Join(dir, "readme.md")
+	raw := filepath.Join(dir, "raw.json")
 	os.WriteFile(page, []byte(samplePage), 0o600)
 	os.WriteFile(readme, []byte(sampleReadme), 0o600)
 	read := func(file string) string {

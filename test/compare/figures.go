@@ -140,7 +140,9 @@ func formatValue(v float64) string {
 
 // addLatencies adds the percentiles of some latencies.
 func (f metricValues) addLatencies(all []time.Duration) {
-	f[latency50], f[latency99], f[latency999] = percentile(all, 50), percentile(all, 99), percentile(all, 99.9)
+	f[latency50] = percentile(all, 50)
+	f[latency99] = percentile(all, 99)
+	f[latency999] = percentile(all, 99.9)
 }
 
 // percentile returns a percentile of the latencies, in microseconds. It sorts the slice, which must not be empty.

@@ -86,7 +86,9 @@ func (e *benchEnv) measureRelayThroughput(hops, receivers, blockBytes int, d tim
 	if err != nil {
 		return 0, err
 	}
-	block, sent, began := bytes.Repeat([]byte("x"), blockBytes), 0, time.Now()
+	block := bytes.Repeat([]byte("x"), blockBytes)
+	sent := 0
+	began := time.Now()
 	tasks := []func() error{func() error {
 		for ; sent == 0 || time.Since(began) < d; sent++ {
 			if _, err := sender.Write(block); err != nil {

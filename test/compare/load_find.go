@@ -73,7 +73,9 @@ func searchStream(nc *nats.Conn) (searched uint64, err error) {
 		if err != nil {
 			return 0, err
 		}
-		nonce, permit, step := rand.Text(), new(api.MsgGetResponse), new(api.FindResponse)
+		nonce := rand.Text()
+		permit := new(api.MsgGetResponse)
+		step := new(api.FindResponse)
 		digest := nats.Header{api.PermitDigestHeader: {api.PermitDigest(nonce, name, body)}}
 		if err := requestJSON(nc, &nats.Msg{Subject: api.Prefix + "STREAM.MSG.GET." + streamName, Header: digest}, permit); err != nil {
 			return 0, err

@@ -169,6 +169,8 @@ func (e *benchEnv) measurePacedPublishes(n int, subjects []string, streams, size
 	}
 	delete(f, rate)
 	f.addLatencies(latencies)
-	f[pacedRate], f[pacedSeconds], f[maxLatency] = float64(e.pace), float64(n)/float64(e.pace), microseconds(slices.Max(latencies))
+	f[pacedRate] = float64(e.pace)
+	f[pacedSeconds] = float64(n) / float64(e.pace)
+	f[maxLatency] = microseconds(slices.Max(latencies))
 	return f, nil
 }

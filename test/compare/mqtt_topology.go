@@ -51,7 +51,9 @@ func (e *benchEnv) addMosquitto(addr string) error {
 	if err := os.WriteFile(s.basePath+".conf", fmt.Appendf(nil, mosquittoConfig, port, host, e.dir), 0o600); err != nil {
 		return err
 	}
-	e.servers, e.entryServer, e.exitServer = []*server{s}, s, s
+	e.servers = []*server{s}
+	e.entryServer = s
+	e.exitServer = s
 	return s.start(e.ctx)
 }
 

@@ -172,7 +172,9 @@ func (r *serialRound) computeFigures() metricValues {
 			f[name] = max(f[name], 100*b.Share)
 			mostSerial = max(mostSerial, all*b.Share)
 			if 100*b.Share > f[serialShare] {
-				f[serialShare], f[serialTime], f[serverCPU] = 100*b.Share, all*b.Share, all
+				f[serialShare] = 100 * b.Share
+				f[serialTime] = all * b.Share
+				f[serverCPU] = all
 			}
 		}
 	}

@@ -76,7 +76,9 @@ func (s *server) start(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(err, log.Close()) }()
 	running, interrupt := context.WithCancel(ctx)
 	cmd := exec.CommandContext(running, s.binary, "-c", s.basePath+".conf")
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, processAttributes()
+	cmd.Stdout = log
+	cmd.Stderr = log
+	cmd.SysProcAttr = processAttributes()
 	cmd.Env = s.environment
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(os.Interrupt) }, stopTimeout
 	began := time.Now()
@@ -85,7 +87,9 @@ func (s *server) start(ctx context.Context) (err error) {
 		return err
 	}
 	exited := make(chan struct{})
-	s.process, s.interrupt, s.exited = cmd.Process, interrupt, exited
+	s.process = cmd.Process
+	s.interrupt = interrupt
+	s.exited = exited
 	go func() {
 		_ = cmd.Wait() // the log says why it has ended
 		close(exited)

@@ -135,7 +135,9 @@ func (r *scenarioRun) unsubscribe(spec unsubSpec) {
 }
 
 func (r *scenarioRun) publish(spec pubSpec) {
-	subject, reply, data := r.expandTemplate(spec.Subject), r.expandTemplate(spec.Reply), r.expandTemplate(spec.Data)
+	subject := r.expandTemplate(spec.Subject)
+	reply := r.expandTemplate(spec.Reply)
+	data := r.expandTemplate(spec.Data)
 	if spec.Size > 0 {
 		data = strings.Repeat("x", spec.Size)
 	}

@@ -109,7 +109,10 @@ func (r *scenarioRun) probeClient(clients map[string]*client, login, server stri
 	key := login + " " + server
 	spec, known := r.logins[login]
 	if _, tried := clients[key]; !tried && known && r.server(server).running() {
-		spec.ID, spec.Server, spec.Name, spec.NoEcho = "probe", server, new(string), false
+		spec.ID = "probe"
+		spec.Server = server
+		spec.Name = new(string)
+		spec.NoEcho = false
 		c, err := r.dial(spec, func(event) {})
 		if err != nil {
 			c = nil

@@ -128,7 +128,9 @@ func (h *history) work(ctx context.Context, js jetstream.JetStream, kv jetstream
 		case 0, 1:
 			c.Write, c.Value = true, fmt.Sprintf("%d.%d.%d", client, i, rng.Uint32())
 		case 2, 3:
-			c.Write, c.Value, c.Last = true, fmt.Sprintf("%d.%d.%d", client, i, rng.Uint32()), seen[c.Key]
+			c.Write = true
+			c.Value = fmt.Sprintf("%d.%d.%d", client, i, rng.Uint32())
+			c.Last = seen[c.Key]
 		case 4:
 			c.Write = rng.IntN(3) == 0
 		}

@@ -65,7 +65,9 @@ func TestAnswersOutlastRollingRestart(t *testing.T) {
 		servers = append(servers, harness.StartEmbedded(t, configs[i]))
 	}
 	harness.AwaitHealthy(t, servers...)
-	shop, billing, mailer := connectNamed(t, servers[0], "shop"), connectNamed(t, servers[1], "billing"), connectNamed(t, servers[2], "mailer")
+	shop := connectNamed(t, servers[0], "shop")
+	billing := connectNamed(t, servers[1], "billing")
+	mailer := connectNamed(t, servers[2], "mailer")
 	harness.Subscribe(t, billing, "orders.*")
 	harness.Subscribe(t, mailer, "mails")
 	harness.AwaitDelivery(t, shop, billing, "probe.billing")

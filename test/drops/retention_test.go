@@ -244,7 +244,10 @@ func TestStreamDropRecords(t *testing.T) {
 					wantCounts, want := map[string]int64{}, []streamRecord(nil)
 					x := c.want
 					if c.reason != "" {
-						x.Subject, x.ID, x.TraceID, x.Stream = "job.1", "a", streamTraceID, "S"
+						x.Subject = "job.1"
+						x.ID = "a"
+						x.TraceID = streamTraceID
+						x.Stream = "S"
 						if name == "routed" && size > 1 {
 							x.From = party{"Router", fmt.Sprint("N", (s.leader+1)%size)}
 						}

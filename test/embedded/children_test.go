@@ -36,8 +36,12 @@ func runChildren(t *testing.T) {
 // still leaves its directory and ports to the next one.
 func TestRestartBesideChildProcesses(t *testing.T) {
 	streams, ports := test.DefaultTestOptions, test.DefaultTestOptions
-	streams.Port, streams.JetStream, streams.StoreDir = -1, true, t.TempDir()
-	ports.Port, ports.HTTPPort, ports.ProfPort = freePort(t), freePort(t), freePort(t)
+	streams.Port = -1
+	streams.JetStream = true
+	streams.StoreDir = t.TempDir()
+	ports.Port = freePort(t)
+	ports.HTTPPort = freePort(t)
+	ports.ProfPort = freePort(t)
 	ports.Cluster = server.ClusterOpts{Name: "C", Host: ports.Host, Port: freePort(t)}
 	ports.LeafNode = server.LeafNodeOpts{Host: ports.Host, Port: freePort(t)}
 	ports.Websocket = server.WebsocketOpts{Host: ports.Host, Port: freePort(t), NoTLS: true}

@@ -27,7 +27,10 @@ func TestTLS(t *testing.T) {
 	ca := harness.NewAuthority(t)
 	cert, key := ca.Issue(t, "server", "")
 	opts := test.DefaultTestOptions
-	opts.Port, opts.TLS, opts.TLSCert, opts.TLSKey = -1, true, cert, key
+	opts.Port = -1
+	opts.TLS = true
+	opts.TLSCert = cert
+	opts.TLSKey = key
 	plain := test.RunServer(&opts)
 	defer plain.Shutdown()
 	expectEcho(t, connect(t, plain))
@@ -83,7 +86,9 @@ func TestTrustedOperators(t *testing.T) {
 	me := nats.UserJWT(func() (string, error) { return token, nil }, user.Sign)
 
 	opts := test.DefaultTestOptions
-	opts.Port, opts.TrustedOperators, opts.AccountResolver = -1, []*jwt.OperatorClaims{trusted}, resolver
+	opts.Port = -1
+	opts.TrustedOperators = []*jwt.OperatorClaims{trusted}
+	opts.AccountResolver = resolver
 	s := test.RunServer(&opts)
 	defer s.Shutdown()
 	expectEcho(t, connect(t, s, me))
@@ -102,7 +107,10 @@ func TestTrustedOperators(t *testing.T) {
 		t.Fatal(err)
 	}
 	opts = test.DefaultTestOptions
-	opts.Port, opts.TrustedOperators, opts.AccountResolver, opts.SystemAccount = -1, []*jwt.OperatorClaims{trusted}, files, id(system)
+	opts.Port = -1
+	opts.TrustedOperators = []*jwt.OperatorClaims{trusted}
+	opts.AccountResolver = files
+	opts.SystemAccount = id(system)
 	kept := test.RunServer(&opts)
 	defer kept.Shutdown()
 	if err := files.Store(id(account), sign(jwt.NewAccountClaims(id(account)), operator)); err != nil {
@@ -193,7 +201,9 @@ func TestOptionsFromFile(t *testing.T) {
 	shop := server.NewAccount("SHOP")
 	opts = server.Options{Accounts: []*server.Account{shop}, Users: []*server.User{{Username: "ann", Account: shop}}, Tags: []string{"a"}}
 	clone := opts.Clone()
-	clone.Users[0].Username, clone.Accounts[0].Name, clone.Tags[0] = "bob", "OTHER", "b"
+	clone.Users[0].Username = "bob"
+	clone.Accounts[0].Name = "OTHER"
+	clone.Tags[0] = "b"
 	if opts.Users[0].Username != "ann" || shop.Name != "SHOP" || opts.Tags[0] != "a" {
 		t.Errorf("the clone's changes are in %+v", opts)
 	}
@@ -226,7 +236,10 @@ func TestReloadOptions(t *testing.T) {
 // The monitoring pages have the same types in the program and over the network.
 func TestMonitoringTypes(t *testing.T) {
 	opts := test.DefaultTestOptions
-	opts.Port, opts.HTTPPort, opts.JetStream, opts.StoreDir = -1, -1, true, t.TempDir()
+	opts.Port = -1
+	opts.HTTPPort = -1
+	opts.JetStream = true
+	opts.StoreDir = t.TempDir()
 	system := server.NewAccount("SYS")
 	opts.Accounts, opts.SystemAccount = []*server.Account{system}, "SYS"
 	opts.Users = []*server.User{{Username: "admin", Password: "p", Account: system}}
@@ -284,7 +297,10 @@ func TestMonitoringTypes(t *testing.T) {
 // A program asks the server in it for the pages that others read over HTTP.
 func TestPagesWithoutNetwork(t *testing.T) {
 	hub := test.DefaultTestOptions
-	hub.Port, hub.ServerName, hub.LeafNode.Host, hub.LeafNode.Port = -1, "hub", "127.0.0.1", -1
+	hub.Port = -1
+	hub.ServerName = "hub"
+	hub.LeafNode.Host = "127.0.0.1"
+	hub.LeafNode.Port = -1
 	hub.Cluster = server.ClusterOpts{Name: "C", Host: "127.0.0.1", Port: -1}
 	s := test.RunServer(&hub)
 	defer s.Shutdown()
@@ -339,7 +355,9 @@ func TestOwnLog(t *testing.T) {
 	for _, wanted := range []bool{true, false} {
 		log := new(testutil.Log)
 		opts := test.DefaultTestOptions
-		opts.Port, opts.Debug, opts.Trace = -1, !wanted, !wanted
+		opts.Port = -1
+		opts.Debug = !wanted
+		opts.Trace = !wanted
 		s := test.RunServerCallback(&opts, func(s *server.Server) { s.SetLogger(log, wanted, wanted) })
 		expectEcho(t, connect(t, s))
 		s.Shutdown()

@@ -188,7 +188,9 @@ func TestChosenPorts(t *testing.T) {
 // The methods of a server work after Shutdown, and before Start. [E-4]
 func TestMethodsBeforeStartAndAfterShutdown(t *testing.T) {
 	opts := test.DefaultTestOptions
-	opts.Port, opts.JetStream, opts.StoreDir = -1, true, t.TempDir()
+	opts.Port = -1
+	opts.JetStream = true
+	opts.StoreDir = t.TempDir()
 	s := server.New(&opts)
 	look := func(when string, running bool) {
 		t.Helper()

@@ -24,11 +24,15 @@ func TestAccountsShare(t *testing.T) {
 	check(shop.AddStreamExport("orders.>", []*server.Account{audit}))
 	check(audit.AddStreamImport(shop, "orders.>", "shop"))
 	opts := test.DefaultTestOptions
-	opts.Port, opts.Accounts, opts.NoAuthUser = -1, []*server.Account{shop, audit}, "guest"
+	opts.Port = -1
+	opts.Accounts = []*server.Account{shop, audit}
+	opts.NoAuthUser = "guest"
 	opts.Users = []*server.User{{Username: "ann", Account: shop}, {Username: "bob", Account: audit}, {Username: "guest"}}
 	s := test.RunServer(&opts)
 	defer s.Shutdown()
-	ann, bob, guest := connect(t, s, nats.UserInfo("ann", "")), connect(t, s, nats.UserInfo("bob", "")), connect(t, s)
+	ann := connect(t, s, nats.UserInfo("ann", ""))
+	bob := connect(t, s, nats.UserInfo("bob", ""))
+	guest := connect(t, s)
 
 	seen, err := bob.SubscribeSync("shop.orders.>")
 	check(err)

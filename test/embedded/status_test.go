@@ -29,7 +29,10 @@ func TestClusterStatus(t *testing.T) {
 	var all []*server.Server
 	for n := range 3 {
 		opts := test.DefaultTestOptions
-		opts.Port, opts.JetStream, opts.StoreDir, opts.ServerName = -1, true, t.TempDir(), fmt.Sprintf("n%d", n)
+		opts.Port = -1
+		opts.JetStream = true
+		opts.StoreDir = t.TempDir()
+		opts.ServerName = fmt.Sprintf("n%d", n)
 		opts.Cluster = server.ClusterOpts{Name: "testing", Host: "127.0.0.1", Port: -1}
 		if n > 0 {
 			opts.Routes = server.RoutesFromStr(fmt.Sprintf("nats://%s", all[0].ClusterAddr()))
@@ -85,7 +88,9 @@ func TestClusterStatus(t *testing.T) {
 func TestStatusOfSingleServer(t *testing.T) {
 	t.Parallel()
 	opts := test.DefaultTestOptions
-	opts.Port, opts.JetStream, opts.StoreDir = -1, true, t.TempDir()
+	opts.Port = -1
+	opts.JetStream = true
+	opts.StoreDir = t.TempDir()
 	s := test.RunServerCallback(&opts, func(s *server.Server) {
 		if s.JetStreamIsCurrent() || s.LDMClientByID(1) == nil || s.NumRemotes() != 0 || s.NumSlowConsumers() != 0 {
 			t.Error("the server is active before its start")

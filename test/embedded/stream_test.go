@@ -61,7 +61,9 @@ func TestRestartWithStreams(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			opts := test.DefaultTestOptions
-			opts.Port, opts.JetStream, opts.StoreDir = freePort(t), true, t.TempDir()
+			opts.Port = freePort(t)
+			opts.JetStream = true
+			opts.StoreDir = t.TempDir()
 			s := test.RunServer(&opts)
 			storeMessage(t, s)
 			url := s.ClientURL()
@@ -123,7 +125,10 @@ func TestClusterInOneProcess(t *testing.T) {
 	routes := ""
 	for n := range 3 {
 		opts := test.DefaultTestOptions
-		opts.Port, opts.JetStream, opts.StoreDir, opts.ServerName = -1, true, t.TempDir(), fmt.Sprintf("n%d", n)
+		opts.Port = -1
+		opts.JetStream = true
+		opts.StoreDir = t.TempDir()
+		opts.ServerName = fmt.Sprintf("n%d", n)
 		opts.Cluster = server.ClusterOpts{Name: "testing", Host: "127.0.0.1", Port: -1}
 		opts.Routes = server.RoutesFromStr(routes)
 		s := test.RunServer(&opts)
@@ -193,7 +198,9 @@ func TestEnableAndDisableJetStream(t *testing.T) {
 func TestAccountWithStreams(t *testing.T) {
 	shop, other := server.NewAccount("SHOP"), server.NewAccount("OTHER")
 	opts := test.DefaultTestOptions
-	opts.Port, opts.JetStream, opts.StoreDir = -1, true, t.TempDir()
+	opts.Port = -1
+	opts.JetStream = true
+	opts.StoreDir = t.TempDir()
 	opts.Accounts = []*server.Account{shop, other}
 	opts.Users = []*server.User{{Username: "shop", Password: "p", Account: shop}, {Username: "other", Password: "p", Account: other}, {Username: "global", Password: "p"}}
 	s := test.RunServer(&opts)

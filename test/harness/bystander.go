@@ -120,7 +120,9 @@ func (b Bystander) neighborConfig(t testing.TB, servers []Server) string {
 	default:
 		t.Fatal("a bystander needs a listener for routes or leafnodes; see Bystander.Beside")
 	}
-	global, account, imports := fmt.Sprintf("authorization { users: [%s] }", b.UserEntry()), "", ""
+	global := fmt.Sprintf("authorization { users: [%s] }", b.UserEntry())
+	account := ""
+	imports := ""
 	if b.Account != "" {
 		global = ""
 		account = fmt.Sprintf("%q { users: [%s], exports: [{ service: %q }] }", b.Account, b.UserEntry(), bystanderService)

@@ -24,7 +24,9 @@ type Command struct {
 func StartCommand(t testing.TB, args ...string) *Command {
 	t.Helper()
 	c := &Command{Dir: t.TempDir(), cmd: exec.Command(Binary(t), args...), done: make(chan struct{})}
-	c.cmd.Dir, c.cmd.Stdout, c.cmd.Stderr = c.Dir, &c.stdout, &c.stderr
+	c.cmd.Dir = c.Dir
+	c.cmd.Stdout = &c.stdout
+	c.cmd.Stderr = &c.stderr
 	c.cmd.Env = []string{"HOME=" + c.Dir, "GOCOVERDIR=" + os.Getenv("GOCOVERDIR")}
 	if err := c.cmd.Start(); err != nil {
 		t.Fatal(err)

@@ -115,7 +115,9 @@ func DialMQTT(addr string, o MQTTOptions) (*MQTTClient, error) {
 // HandshakeMQTT is DialMQTT on a connection that is open already. On error it closes the connection.
 func HandshakeMQTT(nc net.Conn, o MQTTOptions) (c *MQTTClient, err error) {
 	c = &MQTTClient{Conn: nc, Timeout: timeout, version: cmp.Or(o.Version, 4), in: bufio.NewReader(nc)}
-	name, flags, rest := "MQTT", flagIf(!o.Resume, 0x02), EncodeMQTTString(o.ID)
+	name := "MQTT"
+	flags := flagIf(!o.Resume, 0x02)
+	rest := EncodeMQTTString(o.ID)
 	if c.version == 3 {
 		name = "MQIsdp"
 	}
@@ -156,7 +158,9 @@ func ConnectMQTT(t testing.TB, srv Server, o MQTTOptions) *MQTTClient {
 
 // Send writes a packet.
 func (c *MQTTClient) Send(p MQTTPacket) error {
-	id, props, first := binary.BigEndian.AppendUint16(nil, p.ID), c.encodeProperties(p.Properties), p.Type<<4
+	id := binary.BigEndian.AppendUint16(nil, p.ID)
+	props := c.encodeProperties(p.Properties)
+	first := p.Type << 4
 	var b, reason []byte
 	if p.Code != 0 || p.Properties != nil {
 		reason = append([]byte{p.Code}, props...)
@@ -211,7 +215,10 @@ func (c *MQTTClient) decode(first byte, body []byte) (p MQTTPacket) {
 	p.Type = first >> 4
 	switch p.Type {
 	case MQTTPublish:
-		p.Topic, p.QoS, p.Retain, p.Dup = string(take(int(binary.BigEndian.Uint16(take(2))))), first>>1&3, first&1 != 0, first&8 != 0
+		p.Topic = string(take(int(binary.BigEndian.Uint16(take(2)))))
+		p.QoS = first >> 1 & 3
+		p.Retain = first&1 != 0
+		p.Dup = first&8 != 0
 		if p.QoS > 0 {
 			p.ID = binary.BigEndian.Uint16(take(2))
 		}

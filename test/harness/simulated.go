@@ -110,7 +110,10 @@ func newServer(opts *server.Options) (*server.Server, error) {
 		return server.NewServer(opts)
 	}
 	opts.Override = func(o *server.Options) error {
-		o.Network, o.NoSigs, o.HTTPHost, o.HTTPPort = n, true, "", 0
+		o.Network = n
+		o.NoSigs = true
+		o.HTTPHost = ""
+		o.HTTPPort = 0
 		return nil
 	}
 	if err := opts.Override(opts); err != nil {

@@ -220,7 +220,9 @@ type apiRequest struct {
 
 // apiRequests sends the requests that create nothing. It fails for a request that it does not know.
 func (x *extremes) apiRequests() {
-	list, step, peer := fieldsOf[api.ListRequest](), fieldsOf[api.StepDownRequest](), fieldsOf[api.PeerRequest]()
+	list := fieldsOf[api.ListRequest]()
+	step := fieldsOf[api.StepDownRequest]()
+	peer := fieldsOf[api.PeerRequest]()
 	nowhere := object{"placement": object{"preferred": "nobody"}}
 	requests := []apiRequest{
 		{"INFO", nil, nil}, {"STREAM.CREATE.N", nil, nil}, {"STREAM.UPDATE.N", nil, nil}, {"STREAM.DELETE.N", nil, nil},

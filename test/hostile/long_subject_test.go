@@ -15,7 +15,9 @@ import (
 func TestLongSubjectsAreRefused(t *testing.T) {
 	t.Parallel()
 	servers := startStreamServers(t, 2)
-	a, routes, long := newAsker(t, servers[0], "a"), linkIDs(t, servers[0]), strings.Repeat("x", 4097)
+	a := newAsker(t, servers[0], "a")
+	routes := linkIDs(t, servers[0])
+	long := strings.Repeat("x", 4097)
 	refused := func(subject string, valid any, path, value, want string) {
 		t.Helper()
 		if got := a.ask("$JS.API."+subject, with(valid, strings.Split(path, "."), value)); !strings.Contains(got, want) {

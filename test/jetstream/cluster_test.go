@@ -54,9 +54,12 @@ func (s *jsCluster) config(i int) string {
 // superclusterConfig returns the cluster and gateway blocks of a server in one of two clusters.
 func (s *jsCluster) superclusterConfig(i int) string {
 	near := len(s.dirs) - s.numInSecondCluster
-	name, other, from := "NEAR", "FAR", 0
+	name := "NEAR"
+	other := "FAR"
+	from := 0
 	if i >= near {
-		name, other, from = other, name, near
+		name, other = other, name
+		from = near
 	}
 	links, gateways := harness.Cluster{Name: name}, ""
 	if i > from {

@@ -93,7 +93,9 @@ func runFollowScene(t *testing.T, config string, cfg jetstream.StreamConfig, sce
 		srv := harness.StartEmbedded(t, fmt.Sprintf("jetstream { store_dir: %q }\n%s", t.TempDir(), config))
 		nc := harness.Connect(t, srv, nats.Name("worker"))
 		js := must[jetstream.JetStream](t)(jetstream.New(nc))
-		cfg.Name, cfg.Subjects, cfg.Storage = "S", []string{"s.*"}, jetstream.MemoryStorage
+		cfg.Name = "S"
+		cfg.Subjects = []string{"s.*"}
+		cfg.Storage = jetstream.MemoryStorage
 		stream := must[jetstream.Stream](t)(js.CreateStream(t.Context(), cfg))
 		scenario(t, &followScene{&lifeReader{t: t, sub: harness.Subscribe(t, nc, "life")}, srv, js, stream})
 	})

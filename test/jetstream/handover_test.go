@@ -65,7 +65,10 @@ func TestPlannedChangesGoUnnoticed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			harness.Simulate(t, func(t *testing.T) {
 				s, config := startCluster(t, change.size, change.far), change.config
-				config.Name, config.Subjects, config.AllowDirect, config.MaxMsgsPerSubject = "S", []string{"S", "work.*"}, true, 10
+				config.Name = "S"
+				config.Subjects = []string{"S", "work.*"}
+				config.AllowDirect = true
+				config.MaxMsgsPerSubject = 10
 				s.create(config, 1)
 				waits := s.openPull("IDLE", 3)
 				s.expectDelivery(waits, "1")

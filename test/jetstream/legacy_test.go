@@ -42,9 +42,11 @@ func TestLegacyManager(t *testing.T) {
 		if i := must[*nats.StreamInfo](t)(js.StreamInfo("L", &nats.StreamInfoRequest{SubjectsFilter: "l.*"})); i.Config.Description != "d" || len(i.State.Subjects) != 6 {
 			t.Errorf("stream info %+v", i)
 		}
-		a, b, c := drainChannel(js.Streams()), drainChannel(js.StreamsInfo()), drainChannel(js.StreamNames(nats.StreamListFilter("l.1")))
+		a := drainChannel(js.Streams())
+		b := drainChannel(js.StreamsInfo())
+		c := drainChannel(js.StreamNames(nats.StreamListFilter("l.1")))
 		if len(a) != 1 || len(b) != 1 || !slices.Equal(c, []string{"L"}) {
-			t.Errorf("streams %v %v %q", a, b, c)
+			t.Errorf("streams %v %v %q", listed, b, c)
 		}
 		if name := must[string](t)(js.StreamNameBySubject("l.7")); name != "L" {
 			t.Errorf("l.7 belongs to %q", name)
@@ -61,8 +63,9 @@ func TestLegacyManager(t *testing.T) {
 		}
 		must[*nats.ConsumerInfo](t)(js.AddConsumer("L", &nats.ConsumerConfig{Durable: "c", AckPolicy: nats.AckExplicitPolicy}))
 		must[*nats.ConsumerInfo](t)(js.UpdateConsumer("L", &nats.ConsumerConfig{Durable: "c", AckPolicy: nats.AckExplicitPolicy, Description: "d"}))
-		if a, b, c := drainChannel(js.Consumers("L")), drainChannel(js.ConsumersInfo("L")), drainChannel(js.ConsumerNames("L")); len(a) != 1 || len(b) != 1 || !slices.Equal(c, []string{"c"}) {
-			t.Errorf("consumers %v %v %q", a, b, c)
+		listed := drainChannel(js.Consumers("L"))
+		if b, c := drainChannel(js.ConsumersInfo("L")), drainChannel(js.ConsumerNames("L")); len(listed) != 1 || len(b) != 1 || !slices.Equal(c, []string{"c"}) {
+			t.Errorf("consumers %v %v %q", listed, b, c)
 		}
 	})
 }

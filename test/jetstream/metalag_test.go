@@ -20,7 +20,10 @@ func TestRequestsSeeEarlierStreamChanges(t *testing.T) {
 				t.Helper()
 				return must[jetstream.Stream](t)(js.CreateStream(ctx, c))
 			}
-			a, b, c, subjects := fmt.Sprint("A", i), fmt.Sprint("B", i), fmt.Sprint("C", i), []string{fmt.Sprint("s", i)}
+			a := fmt.Sprint("A", i)
+			b := fmt.Sprint("B", i)
+			c := fmt.Sprint("C", i)
+			subjects := []string{fmt.Sprint("s", i)}
 			origin := create(jetstream.StreamConfig{Name: a, Subjects: subjects, AllowDirect: true, Replicas: 1 + i%2*2})
 			expectAlternates := func(want int) {
 				t.Helper()

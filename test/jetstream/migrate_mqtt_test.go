@@ -61,13 +61,17 @@ func TestMigrationOfDevices(t *testing.T) {
 		for _, m := range [][2]string{{"r/1", "old"}, {"r/1", "new"}, {"r/2", "gone"}, {"r/2", ""}} {
 			publish(m[0], m[1], true)
 		}
-		sessions, consumers, releasedID := uint64(2), 2, uint16(0) // without the clean session
+		sessions := uint64(2) // without the clean session
+		consumers := 2
+		releasedID := uint16(0)
 		if hasQoS2 {
 			exact := resume("exact")
 			exchange(exact, packet{Type: harness.MQTTSubscribe, Topic: "e", QoS: 2}, harness.MQTTSuback)
 			exchange(pub, packet{Type: harness.MQTTPublish, Topic: "e", Payload: "received", QoS: 2}, harness.MQTTPubrec)
 			exchange(pub, packet{Type: harness.MQTTPubrel}, harness.MQTTPubcomp)
-			sessions, consumers, releasedID = 3, 3, must[packet](t)(exact.Expect(harness.MQTTPublish)).ID
+			sessions = 3
+			consumers = 3
+			releasedID = must[packet](t)(exact.Expect(harness.MQTTPublish)).ID
 			exchange(exact, packet{Type: harness.MQTTPubrec, ID: releasedID}, harness.MQTTPubrel)
 			exchange(pub, packet{Type: harness.MQTTPublish, ID: 77, Topic: "e", Payload: "held", QoS: 2}, harness.MQTTPubrec)
 		}

@@ -32,7 +32,9 @@ func (s *jsCluster) connectAsSystem(i int) *nats.Conn {
 // addServer starts one more server.
 func (s *jsCluster) addServer() {
 	s.t.Helper()
-	s.servers, s.clients, s.conns = append(s.servers, nil), append(s.clients, nil), append(s.conns, nil)
+	s.servers = append(s.servers, nil)
+	s.clients = append(s.clients, nil)
+	s.conns = append(s.conns, nil)
 	s.dirs = append(s.dirs, s.t.TempDir())
 	s.start(len(s.dirs) - 1)
 }
@@ -353,7 +355,9 @@ func TestLastReplicaIsAssignedAgain(t *testing.T) {
 			}
 		}
 		s.dirs = append(s.dirs, t.TempDir(), t.TempDir()) // so that the new meta group is the larger one
-		s.servers, s.clients, s.conns = make([]harness.Server, 5), make([]jetstream.JetStream, 5), make([]*nats.Conn, 5)
+		s.servers = make([]harness.Server, 5)
+		s.clients = make([]jetstream.JetStream, 5)
+		s.conns = make([]*nats.Conn, 5)
 		for i := 1; i < 5; i++ {
 			s.start(i)
 		}

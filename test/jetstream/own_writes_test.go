@@ -53,7 +53,10 @@ func TestOwnWritesOfEveryKind(t *testing.T) {
 		}
 		for i := range configs {
 			cfg := &configs[i]
-			cfg.Subjects, cfg.Replicas, cfg.AllowDirect, cfg.Placement = []string{cfg.Name + ".*"}, 3, true, onReplicas
+			cfg.Subjects = []string{cfg.Name + ".*"}
+			cfg.Replicas = 3
+			cfg.AllowDirect = true
+			cfg.Placement = onReplicas
 			c.createStream(*cfg)
 		}
 		for _, subject := range []string{"S.deleted", "S.purged", "S.limited", "S.last", "QUEUE.job"} {
@@ -230,7 +233,10 @@ func TestOwnWritesToAStreamCreatedAgain(t *testing.T) {
 	harness.Simulate(t, func(t *testing.T) {
 		c, ctx := startCabled(t, nil), t.Context()
 		c.createBucket("B")
-		deleter, creator, writer, earlier := c.connect(outsider), c.connect(outsider), c.connect(outsider), c.connect(outsider)
+		deleter := c.connect(outsider)
+		creator := c.connect(outsider)
+		writer := c.connect(outsider)
+		earlier := c.connect(outsider)
 		for range 5 { // so the old stream has the higher index
 			put(t, earlier.Conn(), "$KV.B.k", "old")
 		}
@@ -275,7 +281,9 @@ func TestReadsStayWithTheirReplica(t *testing.T) {
 		c := startCabled(t, nil)
 		c.createBucket("B")
 		c.createBucket("OTHER")
-		reader, writer, elsewhere := c.connect(outsider).Conn(), c.connect(outsider).Conn(), c.connect(outsider).Conn()
+		reader := c.connect(outsider).Conn()
+		writer := c.connect(outsider).Conn()
+		elsewhere := c.connect(outsider).Conn()
 		put(t, writer, "$KV.B.k", "new")
 		put(t, elsewhere, "$KV.OTHER.k", "new")
 		c.awaitServingGets("KV_B")
@@ -302,7 +310,9 @@ func TestReadsStayWithTheirReplica(t *testing.T) {
 			// One series may miss a replica; see awaitStaleGet.
 			harness.WaitUntil(t, "each replica has counted a share", func() bool {
 				sendGets(t, nc, directGetSubject("B", "k"), "").expect("new")
-				a, b, c := received(0)-before[0], received(1)-before[1], received(2)-before[2]
+				a := received(0) - before[0]
+				b := received(1) - before[1]
+				c := received(2) - before[2]
 				return min(a, b, c) > 0 && a+b+c >= numGets
 			})
 		}

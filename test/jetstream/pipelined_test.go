@@ -40,7 +40,9 @@ func TestPipelinedRequestsKeepTheirOrder(t *testing.T) {
 			case 2:
 				endpoint, exists[name] = "CONSUMER.DELETE.S."+name, false
 			case 3:
-				endpoint, body, succeeds[i] = "CONSUMER.CREATE.S."+name, "{", false
+				endpoint = "CONSUMER.CREATE.S." + name
+				body = "{"
+				succeeds[i] = false
 			case 4:
 				endpoint, succeeds[i] = "STREAM.INFO.S", true
 			}

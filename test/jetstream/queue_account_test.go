@@ -49,7 +49,9 @@ func TestQueueIsSourcedByAnotherAccount(t *testing.T) {
 			as := func(user string) jetstream.JetStream {
 				return must[jetstream.JetStream](t)(jetstream.New(harness.Connect(t, srv, nats.UserInfo(user, "pwd"))))
 			}
-			ctx, near, far = t.Context(), as("origin"), as("copy")
+			ctx = t.Context()
+			near = as("origin")
+			far = as("copy")
 		}
 		reopen()
 		for _, kind := range []jetstream.RetentionPolicy{jetstream.WorkQueuePolicy, jetstream.InterestPolicy} {

@@ -191,7 +191,9 @@ func TestPurgeReachesMirrorsAndSources(t *testing.T) {
 			create("S", func(c *jetstream.StreamConfig) { c.Sources = []*jetstream.StreamSource{from} }),
 		}
 		all := create("ALL", func(c *jetstream.StreamConfig) {
-			c.Sources, c.AllowRollup, c.AllowMsgTTL = []*jetstream.StreamSource{from}, false, false
+			c.Sources = []*jetstream.StreamSource{from}
+			c.AllowRollup = false
+			c.AllowMsgTTL = false
 		})
 		count := func(s jetstream.Stream) uint64 { return must[*jetstream.StreamInfo](t)(s.Info(ctx)).State.Msgs }
 		for _, subject := range []string{"b.password", "b.token"} {

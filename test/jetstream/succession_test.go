@@ -76,9 +76,13 @@ func TestSuccessorWinsAfterTheMetaGroupIsLost(t *testing.T) {
 				newer := indexOf(s.awaitPeers(c.successor.Name, max(c.successor.Replicas, 1))[0])
 				s.loseMetaGroup()
 
-				first, last, served := newer, older, uint64(2)
+				first := newer
+				last := older
+				served := uint64(2)
 				if c.olderFirst {
-					first, last, served = older, newer, fillCount
+					first = older
+					last = newer
+					served = fillCount
 				}
 				s.start(first)
 				s.start(3 - older - newer)

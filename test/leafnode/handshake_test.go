@@ -20,7 +20,9 @@ func TestDialingHub(t *testing.T) {
 		below := start(t, hubConfig("BELOW", "", ""))
 		middle := start(t, fmt.Sprintf(`server_name: MIDDLE
 			leafnodes { reconnect: 1, remotes: [ { url: %q }, { url: %q, hub: true } ] }`, leafURL(top, ""), leafURL(below, "")))
-		ct, cm, cb := harness.Connect(t, top), harness.Connect(t, middle), harness.Connect(t, below)
+		ct := harness.Connect(t, top)
+		cm := harness.Connect(t, middle)
+		cb := harness.Connect(t, below)
 		harness.AwaitDelivery(t, cb, cm, "up.one")
 		harness.AwaitDelivery(t, cb, ct, "up.two")
 		harness.AwaitDelivery(t, ct, cb, "down.two")
@@ -151,7 +153,9 @@ func keys(t *testing.T, pair nkeys.KeyPair) (public, seed string) {
 
 // In operator mode, a spoke logs in to its account with a credentials file. [L-5]
 func TestCredentialsFile(t *testing.T) {
-	operator, signer, person := pairOf(t, nkeys.CreateOperator), pairOf(t, nkeys.CreateAccount), pairOf(t, nkeys.CreateUser)
+	operator := pairOf(t, nkeys.CreateOperator)
+	signer := pairOf(t, nkeys.CreateAccount)
+	person := pairOf(t, nkeys.CreateUser)
 	operatorKey, _ := keys(t, operator)
 	accountKey, _ := keys(t, signer)
 	userKey, userSeed := keys(t, person)

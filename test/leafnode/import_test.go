@@ -97,7 +97,10 @@ func TestImportBesideLinkedAccounts(t *testing.T) {
 		as := func(srv harness.Server, user string) *nats.Conn {
 			return harness.Connect(t, srv, nats.UserInfo(user, "pw"))
 		}
-		shop, app, below, belowShop := as(hub, "s"), as(hub, "a"), as(spoke, "a"), as(spoke, "s")
+		shop := as(hub, "s")
+		app := as(hub, "a")
+		below := as(spoke, "a")
+		belowShop := as(spoke, "s")
 		served, events := harness.Subscribe(t, shop, "buy"), harness.Subscribe(t, app, "ev.x")
 		harness.Subscribe(t, below, "ev.x")
 		for _, pair := range [][2]*nats.Conn{{app, below}, {below, app}, {shop, belowShop}, {belowShop, shop}} {

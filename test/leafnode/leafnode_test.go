@@ -96,7 +96,9 @@ func awaitResponse(t *testing.T, nc *nats.Conn, subj, want string) {
 func TestRequestsCross(t *testing.T) {
 	h, addr := hub(t)
 	one, two := spokeOf(t, "ONE", addr), spokeOf(t, "TWO", addr)
-	ch, c1, c2 := client(t, h.ClientURL()), client(t, one.ClientURL()), client(t, two.ClientURL())
+	ch := client(t, h.ClientURL())
+	c1 := client(t, one.ClientURL())
+	c2 := client(t, two.ClientURL())
 	respondWith(t, ch, "at.hub", "q", "hub")
 	respondWith(t, c1, "at.one", "", "one")
 	awaitResponse(t, c1, "at.hub", "hub")

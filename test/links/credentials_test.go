@@ -304,9 +304,15 @@ func TestNewCredentialsArePresentedToPeers(t *testing.T) {
 		const open = "server_name: %[1]s\n%s { name: %s, listen: \"127.0.0.1:%d\", %s }"
 		for _, kind := range []string{"cluster", "gateway"} {
 			port, ownPort := harness.FreePort(t), harness.FreePort(t)
-			name, own, dial, n := "C", "C", `pool_size: -1, routes: ["nats://u:%s@127.0.0.1:%d"]`, 1
+			name := "C"
+			own := "C"
+			dial := `pool_size: -1, routes: ["nats://u:%s@127.0.0.1:%d"]`
+			n := 1
 			if kind == "gateway" {
-				name, own, dial, n = "P", "M", `gateways: [{name: P, url: "nats://u:%s@127.0.0.1:%d"}]`, 2
+				name = "P"
+				own = "M"
+				dial = `gateways: [{name: P, url: "nats://u:%s@127.0.0.1:%d"}]`
+				n = 2
 			}
 			config := func(password string) string {
 				return fmt.Sprintf(open, "M", kind, own, ownPort, fmt.Sprintf(dial, password, port))

@@ -27,7 +27,10 @@ func TestExplainSeesBehindGateways(t *testing.T) {
 	connect := func(srv harness.Server, user string) *nats.Conn {
 		return harness.Connect(t, srv, nats.UserInfo(user, "x"))
 	}
-	app, svc, local, sys := connect(far, "app"), connect(far, "svc"), connect(near, "app"), connect(near, "sys")
+	app := connect(far, "app")
+	svc := connect(far, "svc")
+	local := connect(near, "app")
+	sys := connect(near, "sys")
 	harness.Subscribe(t, app, "orders.*")
 	harness.QueueSubscribe(t, app, "work.*", "q")
 	harness.QueueSubscribe(t, local, "work.near", "q")

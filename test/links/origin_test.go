@@ -23,7 +23,9 @@ func TestLeafnodeClusterAtTwoHubs(t *testing.T) {
 	two := harness.StartEmbedded(t, fmt.Sprintf(leaf, "TWO", harness.Cluster{Name: "EDGE"}.WithRoutesTo(one), west.LeafAddr()))
 	other := harness.StartEmbedded(t, fmt.Sprintf(leaf, "OTHER", harness.Cluster{Name: "OTHER"}, west.LeafAddr()))
 
-	sender, atWest, atTwo := harness.Connect(t, one), harness.Connect(t, west), harness.Connect(t, two)
+	sender := harness.Connect(t, one)
+	atWest := harness.Connect(t, west)
+	atTwo := harness.Connect(t, two)
 	var subs []*nats.Subscription
 	for i, nc := range []*nats.Conn{atTwo, atWest, harness.Connect(t, other)} {
 		subs = append(subs, harness.Subscribe(t, nc, "news"))

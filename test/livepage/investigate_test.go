@@ -326,7 +326,9 @@ func TestInvestigateInOperatorMode(t *testing.T) {
 	shop, shopID := newKey(nkeys.CreateAccount)
 	user, userID := newKey(nkeys.CreateUser)
 	account, claims := jwt.NewAccountClaims(shopID), jwt.NewUserClaims(userID)
-	account.Name, account.Limits.MemoryStorage, claims.Name = "SHOP", -1, "alice"
+	account.Name = "SHOP"
+	account.Limits.MemoryStorage = -1
+	claims.Name = "alice"
 	claims.Pub.Deny.Add("$JS.ACK.>")
 	srv := harness.StartBinary(t, fmt.Sprintf("ui: true\njetstream { store_dir: %q }\noperator: %q\nsystem_account: %s\nresolver: MEMORY\nresolver_preload { %[3]s: %q, %s: %q }",
 		t.TempDir(), sign(jwt.NewOperatorClaims(operatorID), operator), systemID, sign(jwt.NewAccountClaims(systemID), operator), shopID, sign(account, operator)))

@@ -86,7 +86,9 @@ func (r *trial) run() bool {
 		return false
 	}
 	r.explained = explain.New(opts, nil, nil)
-	opts.DontListen, opts.NoLog, opts.NoSigs = true, true, true
+	opts.DontListen = true
+	opts.NoLog = true
+	opts.NoSigs = true
 	srv, err := server.NewServer(opts)
 	if err != nil {
 		r.recordStep("server: %v", err)

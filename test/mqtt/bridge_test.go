@@ -43,7 +43,9 @@ func TestMosquittoBridge(t *testing.T) {
 	mosquitto := harness.RequireTool(t, "mosquitto")
 	for name, setting := range map[string]string{"default": "", "3.1": "bridge_protocol_version mqttv31", "5": "bridge_protocol_version mqttv50"} {
 		t.Run(name, func(t *testing.T) {
-			srv, addr, file := start(t, "", ""), harness.FreeAddr(t), filepath.Join(t.TempDir(), "mosquitto.conf")
+			srv := start(t, "", "")
+			addr := harness.FreeAddr(t)
+			file := filepath.Join(t.TempDir(), "mosquitto.conf")
 			here := connect(t, srv, clean3("here")).Subscribe("$SYS/broker/connection/+/state", 1).Subscribe("site/up", 1)
 			here.PublishRetained("site/old", "x", 1)
 			host, port, _ := net.SplitHostPort(addr)

@@ -47,7 +47,9 @@ func publishNumbers(c *harness.MQTTClient, p packet, stop *atomic.Bool, done *at
 	const window = 8
 	for sent := 0; !stop.Load() || int64(sent) > done.Load(); {
 		if int64(sent) < done.Load()+window && !stop.Load() {
-			p.Type, p.ID, p.Payload = harness.MQTTPublish, uint16(sent%60000+1), fmt.Sprint(sent)
+			p.Type = harness.MQTTPublish
+			p.ID = uint16(sent%60000 + 1)
+			p.Payload = fmt.Sprint(sent)
 			if err := c.Send(p); err != nil {
 				return err
 			}

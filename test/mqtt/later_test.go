@@ -148,7 +148,9 @@ func TestHeldMessageIsCheckedAtPubrel(t *testing.T) {
 		d.MustSend(packet{Type: harness.MQTTPubrel, ID: id})
 		d.Await(harness.MQTTPubcomp)
 	}
-	withdrawn, own, foreign := hold("door/open"), holdResponse("own"), holdResponse("foreign")
+	withdrawn := hold("door/open")
+	own := holdResponse("own")
+	foreign := holdResponse("foreign")
 	reload(users("status"))
 	release(withdrawn)
 	release(own)

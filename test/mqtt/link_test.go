@@ -64,7 +64,8 @@ func checkRoaming(t *testing.T, a, b harness.Server) {
 		check(t, "DISCONNECT", d.AwaitClose(), 0x8E)
 		check(t, "Session Present", next.Connack.Present, true)
 		next.ExpectMessages("r/open x q1 dup")
-		a, b, d = b, a, next
+		a, b = b, a
+		d = next
 	}
 	d.ExpectNothing()
 }
@@ -322,7 +323,9 @@ func TestOrderAfterALostDelivery(t *testing.T) {
 	hub := harness.StartEmbedded(t, hubListener+jetStream(t, "domain: hub")+listener(""))
 	cable := harness.NewFaultProxy(t, hub.LeafAddr())
 	leaf := startLeaf(t, cable.Addr(), listener(`js_domain: hub, ack_wait: "1h"`))
-	nc, pub, d := harness.Connect(t, hub), connect(t, hub, clean5("pub")), connect(t, leaf, persistent3("d")).Subscribe("a", 1)
+	nc := harness.Connect(t, hub)
+	pub := connect(t, hub, clean5("pub"))
+	d := connect(t, leaf, persistent3("d")).Subscribe("a", 1)
 	pub.Publish("a", "1", 1)
 	d.ExpectMessages("a 1 q1")
 	awaitStreamState(t, nc, "$MQTT_msgs", "messages", 0)

@@ -225,7 +225,9 @@ func TestUsersEvictNoDevice(t *testing.T) {
 	d := connect(t, servers[0], clean5("d"))
 	check(t, "first message", strings.Fields(witness.next())[0], "hello")
 	fields := strings.Fields(witness.next())
-	fields[0], fields[1], fields[2] = "evict", "ffffffffffffffff-x-1", fields[1]
+	fields[2] = fields[1]
+	fields[0] = "evict"
+	fields[1] = "ffffffffffffffff-x-1"
 	evict := strings.Join(fields, " ")
 
 	awaitInterest(t, servers[1], servers[0])

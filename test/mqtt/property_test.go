@@ -52,7 +52,9 @@ func TestPropertiesAreHeaders(t *testing.T) {
 	checkJSON(t, []byte(d.Next().Payload), "duplicate=true")
 
 	harness.PublishMsg(t, nc, natsMsg("down", "expired", "Nmqtt-Expires", "1000"))
-	m.Subject, m.Header["Binary"], m.Header["Nmqtt-Response"] = "down", []string{"\xff"}, []string{"r/%25"}
+	m.Subject = "down"
+	m.Header["Binary"] = []string{"\xff"}
+	m.Header["Nmqtt-Response"] = []string{"r/%25"}
 	harness.PublishMsg(t, nc, m)
 	p := d.ExpectMessages("down x q0")
 	check(t, "User Properties", slices.Sorted(slices.Values(p.PropertyValues(harness.UserProperty))), "[Nats-Msg-Id=1 a:=b]")

@@ -54,7 +54,9 @@ func TestRetainedMessagesComeFirst(t *testing.T) {
 // Subscribers that join while a topic is updated get each value once, and the first one as retained.
 func TestSubscribeWhileRetainedMessageChanges(t *testing.T) {
 	srv := start(t, "", "")
-	pub, stop, stopped := connect(t, srv, clean3("pub")), make(chan struct{}), make(chan error)
+	pub := connect(t, srv, clean3("pub"))
+	stop := make(chan struct{})
+	stopped := make(chan error)
 	pub.PublishRetained("meter", "0", 1)
 	go func() {
 		var err error
@@ -88,7 +90,9 @@ func TestLiveMessagesOvertakeALongReplay(t *testing.T) {
 	srv := start(t, "max_payload: 2KB, max_pending: 256KB", "max_ack_pending: 10")
 	const count, live = 1400, 110
 	retainInTurn(t, srv, count, "old")
-	pub, d, payload := connect(t, srv, clean3("pub")), connect(t, srv, clean3("d")).Subscribe("#", 1), strings.Repeat("n", 1000)
+	pub := connect(t, srv, clean3("pub"))
+	d := connect(t, srv, clean3("d")).Subscribe("#", 1)
+	payload := strings.Repeat("n", 1000)
 	for range live {
 		pub.Publish("odd/1399", payload, 1)
 	}

@@ -207,7 +207,9 @@ func TestRetainedWillsAfterAnOutage(t *testing.T) {
 	t.Parallel()
 	hub := harness.StartEmbedded(t, hubListener+jetStream(t, "domain: hub")+listener(""))
 	leaf, cable := startLeafBehindCable(t, hub.LeafAddr())
-	moved, left, lost := announcers("moved")[0], announcers("left")[0], announcers("lost")[0]
+	moved := announcers("moved")[0]
+	left := announcers("left")[0]
+	lost := announcers("lost")[0]
 	nc, local := harness.Connect(t, hub), newStatusLog(t, leaf, clean5("local"))
 	conns := []*harness.Device{moved.connect(t, leaf), left.connect(t, leaf), lost.connect(t, leaf)}
 	cable.DropTraffic()

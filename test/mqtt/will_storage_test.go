@@ -17,7 +17,9 @@ func TestRetainedWillWaitsForStorage(t *testing.T) {
 			t.Parallel()
 			srv := harness.StartEmbedded(t, links+"\n"+accountWithLimits("max_file: 16KB")+jetStream(t)+listener(""))
 			nc, pub := harness.Connect(t, srv), connect(t, srv, clean5("pub"))
-			log, lost, back := newStatusLog(t, srv, clean5("live")), announcers("lost")[0], announcers("back")[0]
+			log := newStatusLog(t, srv, clean5("live"))
+			lost := announcers("lost")[0]
+			back := announcers("back")[0]
 			conns := []*harness.Device{lost.connect(t, srv), back.connect(t, srv)}
 			connect(t, srv, persistent5("away")).Subscribe("a", 1).Disconnect()
 			for _, size := range []int{2000, 200, 1} {

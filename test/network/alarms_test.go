@@ -82,7 +82,9 @@ func TestReplacementRaisesNoAlarm(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		config := withJetStream + strings.Replace(withAccounts("enabled"), "SYS {}", "SYS {users: [{user: sys, password: x}]}", 1) + inCluster("A", 1)
 		c := newSystem(t, config, config, config, config)
-		first, old, spare := c.nodes[0], c.nodes[2], c.nodes[3]
+		first := c.nodes[0]
+		old := c.nodes[2]
+		spare := c.nodes[3]
 		spare.stop()
 		time.Sleep(5 * time.Second)
 		first.createStream("S", object{})

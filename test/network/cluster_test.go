@@ -118,8 +118,12 @@ func (n *node) options() (*server.Options, error) {
 
 // completeOptions adds the server's name and its place in the simulation.
 func (n *node) completeOptions(o *server.Options) {
-	o.ServerName, o.Tags, o.StoreDir = n.name, []string{n.name}, n.dir
-	o.Host, o.DontListen, o.Network = n.ip, true, observedHost{n.Host, n}
+	o.ServerName = n.name
+	o.Tags = []string{n.name}
+	o.StoreDir = n.dir
+	o.DontListen = true
+	o.Network = observedHost{n.Host, n}
+	o.Host = n.ip
 }
 
 func (n *node) start() {

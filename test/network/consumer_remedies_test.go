@@ -467,7 +467,9 @@ var remedyCases = map[string]struct {
 		s.request = `{"batch":50,"no_wait":true}`
 	}},
 	"slow reader": {object{"storage": "memory"}, object{"deliver_subject": "to", "ack_wait": time.Hour, "metadata": stuckAfter("5s"), "flow_control": true, "idle_heartbeat": time.Hour}, func(s *scene) {
-		s.jobsPerSecond, s.jobBytes, s.readsPerSecond = 3, 64<<10, 1
+		s.jobsPerSecond = 3
+		s.jobBytes = 64 << 10
+		s.readsPerSecond = 1
 		s.expectAfter(api.CauseFallingBehind, "Flow control holds deliveries back", "read faster")
 		s.readsPerSecond, s.jobBytes = 100, 1
 	}},

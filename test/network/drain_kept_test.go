@@ -54,7 +54,9 @@ func TestKeptResponseHasOneReceiver(t *testing.T) {
 func TestKeptResponseIsNotRepeatedByASlowRoute(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newTrio(t, "")
-		leaving, next, far := c.nodes[0], c.nodes[1], c.nodes[2]
+		leaving := c.nodes[0]
+		next := c.nodes[1]
+		far := c.nodes[2]
 		serve(far.connect(), "echo", "", 0)
 		testutil.Must(next.connect().SubscribeSync("_INBOX.>"))
 		c.net.Limit(far.ip, next.ip, simnet.Shape{Delay: 200 * time.Millisecond})

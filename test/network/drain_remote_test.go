@@ -125,7 +125,9 @@ func TestStopWaitsForClientsWithOneAddress(t *testing.T) {
 					_, err := ask(staying, "work", "")
 					return err
 				})
-				nc, stopped, done := leaving.connect(nats.ReconnectWait(wait)), make(chan struct{}), make(chan struct{})
+				nc := leaving.connect(nats.ReconnectWait(wait))
+				stopped := make(chan struct{})
+				done := make(chan struct{})
 				go func() {
 					defer close(done)
 					for !isClosed(stopped) {
@@ -159,7 +161,9 @@ func TestStopWithSlowService(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				c := newTrio(t, "")
 				serve(c.nodes[1].connect(), "slow", "q", delay)
-				nc, stopped, done := c.nodes[0].connect(nats.ReconnectWait(2*time.Second)), make(chan struct{}), make(chan struct{})
+				nc := c.nodes[0].connect(nats.ReconnectWait(2 * time.Second))
+				stopped := make(chan struct{})
+				done := make(chan struct{})
 				go func() {
 					defer close(done)
 					for !isClosed(stopped) {

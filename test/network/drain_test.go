@@ -490,7 +490,9 @@ func TestStopFinishesHeldGets(t *testing.T) {
 // newBucketWithLateReplica returns a bucket's two followers, of which one is 50 ms behind, and a client of the other.
 func newBucketWithLateReplica(t *testing.T) (behind, stopping *node, nc *nats.Conn, kv jetstream.KeyValue) {
 	c := newTrio(t, withJetStream)
-	behind, stopping, leader := c.nodes[0], c.nodes[1], c.nodes[2]
+	behind = c.nodes[0]
+	stopping = c.nodes[1]
+	leader := c.nodes[2]
 	leader.client = leader.connect()
 	leader.createStream("KV_b", object{"subjects": []string{"$KV.b.>"}, "max_msgs_per_subject": 1, "allow_direct": true})
 	time.Sleep(2 * time.Second)

@@ -148,7 +148,9 @@ func TestMessagesWaitForAnElection(t *testing.T) {
 		entry.newInbox().send("s.a", "0").expect(`"seq":1`, time.Second)
 		delivery := entry.newInbox().send(pullSubject, "1").expect("0", time.Second)
 		time.Sleep(time.Second)
-		acks, pull, confirmation := entry.newInbox(), entry.newInbox(), entry.newInbox()
+		acks := entry.newInbox()
+		pull := entry.newInbox()
+		confirmation := entry.newInbox()
 		leader.killAndDelayElection(func() {
 			acks.send("s.a", "1")
 			entry.client.Publish("s.b", []byte("2"))
@@ -243,7 +245,11 @@ func expectRequestsSettled(t *testing.T, client *nats.Conn, lose func(send func(
 	box().send("s.a", "first").expect(`"seq":1`, time.Second)
 	delivery := box().send(pullSubject, "1").expect("first", time.Second)
 	time.Sleep(5 * time.Second)
-	plain, identified, conditional, confirmation, pull := box(), box(), box(), box(), box()
+	plain := box()
+	identified := box()
+	conditional := box()
+	confirmation := box()
+	pull := box()
 	var gets []*inbox
 	for range 20 {
 		gets = append(gets, box())

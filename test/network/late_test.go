@@ -49,7 +49,9 @@ func TestLateCopyMissesTheNextLeader(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				c := newClusterWithFront(t)
-				first, next, front := c.nodes[0], c.nodes[2], c.nodes[3]
+				first := c.nodes[0]
+				next := c.nodes[2]
+				front := c.nodes[3]
 				nc, err := nats.Connect("", nats.InProcessServer(front.server), nats.UserInfo(tt.user, "x"), nats.NoReconnect())
 				if err != nil {
 					t.Fatal(err)
@@ -87,7 +89,9 @@ func TestLateCopyMissesTheNextOwnerOfItsSubject(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				c := newClusterWithFront(t)
-				first, next, front := c.nodes[0], c.nodes[2], c.nodes[3]
+				first := c.nodes[0]
+				next := c.nodes[2]
+				front := c.nodes[3]
 				first.callAPI("STREAM.CREATE.S", on(first, "S", "a"))
 				first.callAPI("STREAM.CREATE.T", on(next, "T", "b"))
 				sub := next.subscribe("a")
@@ -108,7 +112,9 @@ func TestLateCopyMissesTheNextOwnerOfItsSubject(t *testing.T) {
 func TestLatePullIsServedOnce(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newClusterWithFront(t)
-		first, next, front := c.nodes[0], c.nodes[2], c.nodes[3]
+		first := c.nodes[0]
+		next := c.nodes[2]
+		front := c.nodes[3]
 		next.createStream("S", object{})
 		next.callAPI("CONSUMER.CREATE.S.C", object{"stream_name": "S", "config": object{"durable_name": "C", "ack_policy": "explicit"}})
 		next.publish("S", 2, 1)
@@ -132,7 +138,9 @@ func TestLateCopyMissesTheNextLeaderBehindAHub(t *testing.T) {
 		hub := withAccounts("enabled") + inCluster("HUB", 4, 5) + asHub
 		leaf := withAccounts("enabled") + inCluster("LEAF", 1, 2, 3) + "jetstream {domain: leaf, max_mem: 1GB, max_file: 1GB}\n"
 		c := newSystem(t, leaf+asLeafOf(4), leaf+asLeafOf(4), leaf+asLeafOf(5), hub, hub)
-		first, next, entry := c.nodes[0], c.nodes[2], c.nodes[3]
+		first := c.nodes[0]
+		next := c.nodes[2]
+		entry := c.nodes[3]
 		first.createStream("S", object{})
 		time.Sleep(3 * time.Second)
 		sub := next.subscribe("S")
@@ -150,7 +158,9 @@ func TestLateCopyMissesTheNextLeaderBehindAHub(t *testing.T) {
 func TestLateCopyMissesAStreamThatHasMovedToItsCluster(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newSupercluster(t)
-		first, sender, far := c.nodes[0], c.nodes[1], c.nodes[3:]
+		first := c.nodes[0]
+		sender := c.nodes[1]
+		far := c.nodes[3:]
 		first.createStream("S", object{"placement": object{"cluster": "A"}})
 		sub := far[0].subscribe("S")
 		end := sender.stall(far...)

@@ -157,7 +157,9 @@ func TestRemediesForSettingsWork(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				templates := []string{hubTemplate, leafTemplate}
 				sys := newSystem(t, fillTemplate(hubTemplate, c.place, c.faulty), fillTemplate(leafTemplate, c.place, c.faulty))
-				hub, on, user := sys.nodes[0], sys.nodes[0], c.user
+				hub := sys.nodes[0]
+				on := sys.nodes[0]
+				user := c.user
 				if user == "" {
 					on, user = sys.nodes[1], "app"
 				}

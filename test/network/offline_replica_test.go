@@ -42,7 +42,9 @@ func TestScaleDownPassesOverAnOfflineReplica(t *testing.T) {
 		t.Run(fmt.Sprint("R", replicas), func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				c := newCluster(t)
-				first, second, broken := c.nodes[0], c.nodes[1], c.nodes[2]
+				first := c.nodes[0]
+				second := c.nodes[1]
+				broken := c.nodes[2]
 				first.createStream("S", object{})
 				first.publish("S", 5, 10)
 				broken.restartWithOfflineReplica()

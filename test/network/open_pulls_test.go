@@ -50,7 +50,9 @@ func (n *node) createPulled(isReplicated bool, consumer object) (publish func(co
 	} else {
 		n.callAPI("STREAM.CREATE.S", object{"name": "S"})
 	}
-	consumer["durable_name"], consumer["ack_policy"], consumer["ack_wait"] = "C", "explicit", time.Hour
+	consumer["durable_name"] = "C"
+	consumer["ack_policy"] = "explicit"
+	consumer["ack_wait"] = time.Hour
 	n.callAPI("CONSUMER.CREATE.S.C", object{"stream_name": "S", "config": consumer})
 	time.Sleep(time.Second)
 	last := 0

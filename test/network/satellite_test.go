@@ -65,7 +65,9 @@ func newTLSConfig(t *testing.T) *tls.Config {
 		t.Fatal(err)
 	}
 	c := ca.ClientTLSConfig()
-	c.Certificates, c.ClientCAs, c.MaxVersion = []tls.Certificate{cert}, ca.Pool, tls.VersionTLS12
+	c.Certificates = []tls.Certificate{cert}
+	c.ClientCAs = ca.Pool
+	c.MaxVersion = tls.VersionTLS12
 	return c
 }
 

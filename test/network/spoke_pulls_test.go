@@ -44,7 +44,9 @@ func TestPullsGoOnWhenTheHubStops(t *testing.T) {
 				open := func(name string) jetstream.Consumer {
 					return testutil.Must(js.CreateConsumer(context.Background(), "S", jetstream.ConsumerConfig{Durable: name}))
 				}
-				consumed, fetched, ordered := &sequence{t: t, name: "consume"}, &sequence{t: t, name: "fetch"}, &sequence{t: t, name: "ordered"}
+				consumed := &sequence{t: t, name: "consume"}
+				fetched := &sequence{t: t, name: "fetch"}
+				ordered := &sequence{t: t, name: "ordered"}
 				testutil.Must(open("consume").Consume(func(m jetstream.Msg) { consumed.add(m.Data()); m.Ack() }))
 				inOrder := testutil.Must(js.OrderedConsumer(context.Background(), "S", jetstream.OrderedConsumerConfig{}))
 				defer testutil.Must(inOrder.Consume(func(m jetstream.Msg) { ordered.add(m.Data()) })).Stop()

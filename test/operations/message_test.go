@@ -35,7 +35,9 @@ func newPayload(size int) string {
 }
 
 func (w *world) drawWrite() step {
-	s, n, size := w.pickStream(func(s *stream) bool { return s.kind != mirror }), 1+w.rng.IntN(12), pick(w.rng, 50, 1000, 40_000)
+	s := w.pickStream(func(s *stream) bool { return s.kind != mirror })
+	n := 1 + w.rng.IntN(12)
+	size := pick(w.rng, 50, 1000, 40_000)
 	if s == nil {
 		return step{}
 	}

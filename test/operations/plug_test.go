@@ -61,9 +61,14 @@ func (w *world) connectPlug(p *plug, servers []*server) {
 		c, srv, err := w.dialDevice(servers, p.options)
 		if err == nil {
 			p.lose()
-			p.conn, p.server, p.process = c, srv, srv.process
+			p.conn = c
+			p.server = srv
+			p.process = srv.process
 			online := *p.options.Will
-			online.Type, online.ID, online.Payload, online.Properties = harness.MQTTPublish, 1, "online", nil
+			online.Type = harness.MQTTPublish
+			online.ID = 1
+			online.Payload = "online"
+			online.Properties = nil
 			err = c.Exchange(online, harness.MQTTPuback)
 		}
 		w.note("    %s connects to %s: %v", p.options.ID, srv.slot, err)

@@ -47,7 +47,9 @@ func (w *world) startServer(srv *server) {
 func (w *world) admitClients(srv *server) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	srv.url, srv.clients, w.lastDisturbance = srv.process.URL(), map[*account]*client{}, time.Now()
+	srv.url = srv.process.URL()
+	srv.clients = map[*account]*client{}
+	w.lastDisturbance = time.Now()
 }
 
 // disconnect closes the clients of a server, and keeps new ones away.
@@ -57,7 +59,9 @@ func (w *world) disconnect(srv *server) {
 	for _, c := range srv.clients {
 		c.Conn().Close()
 	}
-	srv.url, srv.clients, w.lastDisturbance = "", nil, time.Now()
+	srv.url = ""
+	srv.clients = nil
+	w.lastDisturbance = time.Now()
 }
 
 // stopServer kills a server, or stops it gracefully.

@@ -101,7 +101,9 @@ func (w *world) start() {
 	}
 	for _, srv := range w.servers {
 		srv.dir, srv.mqttAddr = filepath.Join(w.dir, srv.slot), harness.FreeAddr(w.t)
-		srv.routeAddr, srv.gatewayPort, srv.leafPort = harness.FreeAddr(w.t), harness.FreePort(w.t), harness.FreePort(w.t)
+		srv.routeAddr = harness.FreeAddr(w.t)
+		srv.gatewayPort = harness.FreePort(w.t)
+		srv.leafPort = harness.FreePort(w.t)
 		if w.setup.tls {
 			cert, key := w.authority.Issue(w.t, srv.slot, "")
 			srv.tls = fmt.Sprintf("tls { cert_file: %q, key_file: %q, ca_file: %q, timeout: 10 }", cert, key, w.authority.File)

@@ -100,7 +100,9 @@ func (w *world) notePlacement(s *stream) {
 
 // create creates a stream with its consumers and first contents.
 func (w *world) create(s *stream) {
-	s.minReplicas, s.mayLoseQuorum, s.wiped = s.replicas, false, false
+	s.minReplicas = s.replicas
+	s.mayLoseQuorum = false
+	s.wiped = false
 	w.notePlacement(s)
 	w.mu.Lock()
 	s.ledger = newLedger()

@@ -34,7 +34,9 @@ func (w *world) drawVictim() *server {
 }
 
 func (w *world) drawTrouble() step {
-	srv, kill, flag := w.drawVictim(), w.rng.IntN(3) > 0, w.rng.IntN(2) == 0
+	srv := w.drawVictim()
+	kill := w.rng.IntN(3) > 0
+	flag := w.rng.IntN(2) == 0
 	kind := w.rng.IntN(10)
 	if kind >= 8 && slices.ContainsFunc(w.streams, func(s *stream) bool { return slices.Equal(s.account.domain.candidates(s.placement), []*server{srv}) }) {
 		kind = 3 // it has a stream that can go nowhere else, and so must not be lost

@@ -93,7 +93,9 @@ func TestExplainNamesJWTOfPermission(t *testing.T) {
 	}
 	srv := harness.StartEmbedded(t, r.config(t, "MEMORY", r.app.public, r.account(t, r.app, "APP", func(c *jwt.AccountClaims) {
 		scope := jwt.NewUserScope()
-		scope.Key, scope.Template.Permissions, c.DefaultPermissions = signer.public, deny("{{name()}}"), deny("defaults")
+		scope.Key = signer.public
+		scope.Template.Permissions = deny("{{name()}}")
+		c.DefaultPermissions = deny("defaults")
 		c.SigningKeys.AddScopedSigner(scope)
 	})))
 	sys := harness.Connect(t, srv, nats.UserCredentials(admin))

@@ -28,7 +28,9 @@ func activation(t testing.TB, by, importer key, with func(c *jwt.ActivationClaim
 // not expired.
 func TestActivationTokens(t *testing.T) {
 	r := newRealm(t)
-	signer, stranger, other := newKey(t, nkeys.CreateAccount), newKey(t, nkeys.CreateAccount), newKey(t, nkeys.CreateAccount)
+	signer := newKey(t, nkeys.CreateAccount)
+	stranger := newKey(t, nkeys.CreateAccount)
+	other := newKey(t, nkeys.CreateAccount)
 	importer := newKey(t, nkeys.CreateAccount)
 	exporter := r.account(t, r.app, "APP", func(c *jwt.AccountClaims) {
 		c.SigningKeys.Add(signer.public)

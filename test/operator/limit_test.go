@@ -70,7 +70,9 @@ func TestBearer(t *testing.T) {
 func TestLimitsOfClaims(t *testing.T) {
 	r := newRealm(t)
 	srv := harness.StartEmbedded(t, r.config(t, fullResolverConfig(t.TempDir()), r.app.public, r.account(t, r.app, "APP", func(c *jwt.AccountClaims) {
-		c.Limits.Conn, c.Limits.Subs, c.Limits.Payload = 2, 3, 100
+		c.Limits.Conn = 2
+		c.Limits.Subs = 3
+		c.Limits.Payload = 100
 	})))
 	wide, _ := user(t, r.app, func(c *jwt.UserClaims) { c.Subs, c.Limits.Payload = 50, 1000 })
 	narrow, _ := user(t, r.app, func(c *jwt.UserClaims) { c.Subs, c.Limits.Payload = 1, 10 })

@@ -16,7 +16,9 @@ import (
 // leaveDelayedWill connects and leaves a will on "will.ID", which waits until the session or the server ends.
 func leaveDelayedWill(t *testing.T, srv harness.Server, id string, o harness.MQTTOptions) {
 	t.Helper()
-	o.ID, o.Version, o.Properties = id, 5, harness.SessionExpiry.EncodeInt(600)
+	o.ID = id
+	o.Version = 5
+	o.Properties = harness.SessionExpiry.EncodeInt(600)
 	o.Will = &harness.MQTTPacket{Topic: "will/" + id, Payload: "gone", Properties: harness.WillDelay.EncodeInt(600)}
 	d := harness.ConnectDevice(t, srv, o)
 	d.MustSend(harness.MQTTPacket{Type: harness.MQTTDisconnect, Code: 0x04})

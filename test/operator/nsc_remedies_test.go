@@ -76,7 +76,9 @@ var nscCommand = regexp.MustCompile(`nsc edit (user|account|signing-key) (?:NAME
 // edit runs those commands in a remedy whose conditions hold for the permissions.
 func (s *nscStore) edit(remedy string) {
 	for _, command := range nscCommand.FindAllStringSubmatch(remedy, -1) {
-		p, flag, subject := s.findPermissions(command[1]), command[2], command[3]
+		p := s.findPermissions(command[1])
+		flag := command[2]
+		subject := command[3]
 		mayOnlyRespond := p.Resp != nil && strings.Contains(remedy, "or a response permission")
 		if strings.Contains(flag, "pub") && (len(p.Pub.Allow) > 0 || mayOnlyRespond) {
 			p.Pub.Allow.Add(subject)

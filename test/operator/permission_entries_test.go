@@ -47,7 +47,9 @@ func scopedUser(t *testing.T, with func(*jwt.UserPermissionLimits), name string,
 	account := r.account(t, r.app, "APP", func(c *jwt.AccountClaims) { c.SigningKeys.AddScopedSigner(scope) })
 	c := jwt.NewUserClaims(newKey(t, nkeys.CreateUser).public)
 	c.SetScoped(true)
-	c.Name, c.Tags, c.IssuerAccount = name, tags, r.app.public
+	c.Name = name
+	c.Tags = tags
+	c.IssuerAccount = r.app.public
 	return harness.StartEmbedded(t, r.config(t, "MEMORY", r.app.public, account)), encode(t, c, role)
 }
 
@@ -151,7 +153,11 @@ func TestZeroLimitsAllowNothing(t *testing.T) {
 		r := newRealm(t)
 		account := r.account(t, r.app, "APP", func(a *jwt.AccountClaims) { a.Limits.Subs, a.Limits.Payload = c.account, c.account })
 		srv := harness.StartEmbedded(t, r.config(t, "MEMORY", r.app.public, account)+`leafnodes { listen: "127.0.0.1:-1" }`)
-		limit := func(u *jwt.UserClaims) { u.BearerToken, u.Subs, u.Limits.Payload = true, c.user, c.user }
+		limit := func(u *jwt.UserClaims) {
+			u.BearerToken = true
+			u.Subs = c.user
+			u.Limits.Payload = c.user
+		}
 		u := jwt.NewUserClaims(newKey(t, nkeys.CreateUser).public)
 		limit(u)
 		client := loginWithBearer(t, srv, encode(t, u, r.app))

@@ -15,7 +15,9 @@ import (
 
 func TestCommandSaysWhyItsJWTIsRefused(t *testing.T) {
 	t.Parallel()
-	r, full, files := newRealm(t), newKey(t, nkeys.CreateAccount), make(map[string]string)
+	r := newRealm(t)
+	full := newKey(t, nkeys.CreateAccount)
+	files := make(map[string]string)
 	for want, with := range map[string]func(*jwt.UserClaims){
 		`the JWT of user "w" expired at 2001-09-09T01:46:40Z`: func(c *jwt.UserClaims) { c.Name, c.Expires = "w", 1e9 },
 		"is not valid before":                       func(c *jwt.UserClaims) { c.NotBefore = time.Now().Add(time.Hour).Unix() },

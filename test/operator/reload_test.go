@@ -19,7 +19,9 @@ import (
 
 // A reload applies resolver_tls to the next request. [C-18]
 func TestResolverTLSReload(t *testing.T) {
-	r, all, second := newRealm(t), new(tokens), newKey(t, nkeys.CreateAccount)
+	r := newRealm(t)
+	all := new(tokens)
+	second := newKey(t, nkeys.CreateAccount)
 	all.Store(r.system.public, r.account(t, r.system, "SYS", nil))
 	all.Store(second.public, r.account(t, second, "SECOND", nil))
 	web := httptest.NewUnstartedServer(all)

@@ -24,7 +24,9 @@ func TestTraceViewFromTags(t *testing.T) {
 	config := r.config(t, fullResolverConfig(t.TempDir()), r.app.public, tagged("trace-view:opaque")) +
 		fmt.Sprintf("\ntrace { insiders: [APP, \"%s/%s\"], view: ", r.app.public, insiderKey.public)
 	srv := harness.StartEmbedded(t, config+"full }")
-	sys, insider, outsider := harness.Connect(t, srv, asSystem), harness.Connect(t, srv, asInsider), harness.Connect(t, srv, asOutsider)
+	sys := harness.Connect(t, srv, asSystem)
+	insider := harness.Connect(t, srv, asInsider)
+	outsider := harness.Connect(t, srv, asOutsider)
 	expect := func(want trace.View) {
 		t.Helper()
 		if in, out := traceViewOf(t, insider), traceViewOf(t, outsider); in != trace.ViewFull || out != want {

@@ -45,7 +45,9 @@ func TestMQTTPublishExportsSpan(t *testing.T) {
 		}
 		want := map[string]string{"version": "5", "topic": "a/b.c", "qos": fmt.Sprint(p.qos)}
 		checkMQTTAttributes(t, texts(list[0].Events[0].Attributes), want)
-		want["retain"], want["retained"], want["stored"] = "true", "true", ""
+		want["retain"] = "true"
+		want["retained"] = "true"
+		want["stored"] = ""
 		if p.qos > 0 {
 			want["stored"] = "true"
 		}

@@ -100,7 +100,10 @@ func TestAnnouncementsDoNotPassTheLimit(t *testing.T) {
 	for _, link := range []string{"route", "gateway"} {
 		for _, from := range []string{"leafnode", "client", "websocket"} {
 			t.Run(from+" and "+link, func(t *testing.T) {
-				c, leafs, web, port := newCollector(t), harness.FreePort(t), harness.FreePort(t), harness.FreePort(t)
+				c := newCollector(t)
+				leafs := harness.FreePort(t)
+				web := harness.FreePort(t)
+				port := harness.FreePort(t)
 				addr := fmt.Sprint("127.0.0.1:", port)
 				near, far := harness.Cluster{Listen: addr}.String(), harness.Cluster{Routes: []string{addr}}.String()
 				if link == "gateway" {

@@ -89,7 +89,9 @@ func (s *system) config(name string) string {
 	}
 	text := fmt.Sprintf(accounts, traces) + fmt.Sprintf("server_name: %s\n", name)
 	if cluster, number, ok := strings.Cut(name, "-"); ok {
-		block, gateways, port := harness.Cluster{Name: cluster}, "", -1
+		block := harness.Cluster{Name: cluster}
+		gateways := ""
+		port := -1
 		if number != "1" {
 			block.Routes = []string{s.clusters[cluster]}
 		}
@@ -147,12 +149,16 @@ func (s *system) start(name string) {
 
 func (s *system) linked() bool {
 	for name, srv := range s.servers {
-		routes, gateways, leafs := 2, 1, 0
+		routes := 2
+		gateways := 1
+		leafs := 0
 		switch name {
 		case "EAST-2":
 			leafs = 1
 		case "EDGE":
-			routes, gateways, leafs = 0, 0, 1
+			routes = 0
+			gateways = 0
+			leafs = 1
 		}
 		if srv.NumRoutes() < routes || srv.NumOutboundGateways() < gateways || srv.NumLeafNodes() < leafs {
 			return false

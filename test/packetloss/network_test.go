@@ -89,7 +89,9 @@ func (n *network) addNamespace(name string) error {
 }
 
 func (n *network) addServerNamespace(server int) {
-	namespace, link, gateway := n.namespaceOf(server), fmt.Sprint("server", server), fmt.Sprintf("10.0.%d.1", server)
+	namespace := n.namespaceOf(server)
+	link := fmt.Sprint("server", server)
+	gateway := fmt.Sprintf("10.0.%d.1", server)
 	if err := n.addNamespace(namespace); err != nil {
 		n.t.Fatal(err)
 	}

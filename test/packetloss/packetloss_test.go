@@ -22,7 +22,9 @@ type fault struct {
 func listFaults() []fault {
 	faults := []fault{{"10 % of all packets are lost", []string{"numgen random mod 100 < 10"}}}
 	for i := range numServers {
-		from, to, next := "ip saddr "+addressOf(i), "ip daddr "+addressOf(i), addressOf((i+1)%numServers)
+		from := "ip saddr " + addressOf(i)
+		to := "ip daddr " + addressOf(i)
+		next := addressOf((i + 1) % numServers)
 		const third = " numgen random mod 3 == 0"
 		faults = append(faults,
 			fault{fmt.Sprintf("N%d is cut off", i), []string{from, to}},

@@ -90,7 +90,10 @@ func (a *authority) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // Changes to the template of a certificate.
 func isCA(c *x509.Certificate) {
-	c.IsCA, c.BasicConstraintsValid, c.KeyUsage, c.ExtKeyUsage = true, true, x509.KeyUsageCertSign|x509.KeyUsageDigitalSignature, nil
+	c.IsCA = true
+	c.BasicConstraintsValid = true
+	c.KeyUsage = x509.KeyUsageCertSign | x509.KeyUsageDigitalSignature
+	c.ExtKeyUsage = nil
 }
 func signsOCSP(c *x509.Certificate)   { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageOCSPSigning} }
 func noResponder(c *x509.Certificate) { c.OCSPServer = nil }
@@ -166,7 +169,9 @@ type draft struct {
 // response returns a good response for an hour, after changes.
 func (c *certificate) response(changes ...func(*draft)) []byte {
 	d := &draft{issuer: c.parent, signer: c.parent}
-	d.SerialNumber, d.ThisUpdate, d.NextUpdate = c.cert.SerialNumber, time.Now(), time.Now().Add(time.Hour)
+	d.SerialNumber = c.cert.SerialNumber
+	d.ThisUpdate = time.Now()
+	d.NextUpdate = time.Now().Add(time.Hour)
 	for _, change := range changes {
 		change(d)
 	}

@@ -29,7 +29,9 @@ import (
 func TestRevokedClientIsRefused(t *testing.T) {
 	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		a := newAuthority(t)
-		own, valid, lost := a.issue("server"), a.issue("valid"), a.issue("lost").setResponse(revoked)
+		own := a.issue("server")
+		valid := a.issue("valid")
+		lost := a.issue("lost").setResponse(revoked)
 		srv := start(t, cacheIn(t.TempDir())+own.block("verify: true, ocsp_peer: true")+
 			"websocket { listen: \"127.0.0.1:-1\"\n"+own.block(verifyPeers)+"}")
 		first := start(t, noCache+own.block(verifyPeers+`, handshake_first: "30s"`))

@@ -48,7 +48,9 @@ func (c *canaries) privateKey() (certFile, key string) {
 // checkFaultyConfigurations runs "midge check" on configurations that have a mistake in or next to a secret. That
 // command shows the same errors as a start, -t and a reload, and also quotes the faulty lines.
 func checkFaultyConfigurations(c *canaries) {
-	op, account, user := c.key(nkeys.CreateOperator), c.key(nkeys.CreateAccount), c.key(nkeys.CreateUser)
+	op := c.key(nkeys.CreateOperator)
+	account := c.key(nkeys.CreateAccount)
+	user := c.key(nkeys.CreateUser)
 	certFile, key := c.privateKey()
 	c.add("number", "73952846102837465019")
 	for _, tc := range [][2]string{

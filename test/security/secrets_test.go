@@ -66,7 +66,9 @@ func configuredMode(c *canaries) mode {
 
 func operatorMode(c *canaries) mode {
 	op, scope := c.key(nkeys.CreateOperator), c.key(nkeys.CreateAccount)
-	sys, app, svc := c.key(nkeys.CreateAccount), c.key(nkeys.CreateAccount), c.key(nkeys.CreateAccount)
+	sys := c.key(nkeys.CreateAccount)
+	app := c.key(nkeys.CreateAccount)
+	svc := c.key(nkeys.CreateAccount)
 	svcClaims, appClaims := jwt.NewAccountClaims(svc.public), jwt.NewAccountClaims(app.public)
 	svcClaims.Exports.Add(&jwt.Export{Subject: "work", Type: jwt.Service, Latency: &jwt.ServiceLatency{Sampling: 100, Results: "latency"}})
 	appClaims.Imports.Add(&jwt.Import{Subject: "work", Type: jwt.Service, Account: svc.public, Share: true})

@@ -220,7 +220,9 @@ func TestDialedHubHearsNoResponse(t *testing.T) {
 			}
 			hub := harness.StartEmbedded(t, systemConfig(config, ""))
 			edge := harness.StartEmbedded(t, systemConfig(withJetStream(t, c.domain), "", systemRemote(hub, c.user, c.options)))
-			userB, atEdge, atHub := createStream(t, edge), login(t, edge, "sys"), login(t, hub, "sys")
+			userB := createStream(t, edge)
+			atEdge := login(t, edge, "sys")
+			atHub := login(t, hub, "sys")
 			harness.AwaitDelivery(t, atHub, atEdge, "linked")
 
 			// The hub forwards the interest of a leafnode of its own.

@@ -58,12 +58,18 @@ func (m *machine) options(host conf.Network) *server.Options {
 		if err != nil {
 			panic(err) // a mistake in the test
 		}
-		o.ConfigFile, o.NoSigs, o.Network, o.StoreDir = "", true, host, filepath.Join(m.world.dir, m.name)
+		o.ConfigFile = ""
+		o.NoSigs = true
+		o.Network = host
+		o.StoreDir = filepath.Join(m.world.dir, m.name)
 		o.LameDuckGracePeriod, o.LameDuckDuration = lameDuckGracePeriod, m.world.plan.chooseLameDuckDuration()
 		return o
 	}
 	o := simserver.ClusterOptions(m.ip, len(m.world.machines))
-	o.ServerName, o.NoSigs, o.Network, o.StoreDir = m.name, true, host, filepath.Join(m.world.dir, m.name)
+	o.ServerName = m.name
+	o.NoSigs = true
+	o.Network = host
+	o.StoreDir = filepath.Join(m.world.dir, m.name)
 	return o
 }
 

@@ -76,7 +76,9 @@ func newLifeModel(initial life) porcupine.Model {
 	m := porcupine.NondeterministicModel{
 		Init: func() []any { return []any{lifeState{life: initial}} },
 		Step: func(state, input, output any) []any {
-			s, r, got := state.(lifeState), input.(request), output.(result)
+			s := state.(lifeState)
+			r := input.(request)
+			got := output.(result)
 			if s.isOver || r.action == endHistory {
 				return []any{lifeState{isOver: true}}
 			}
@@ -181,7 +183,9 @@ func (l life) apply(r request) (life, result) {
 var logModel = porcupine.Model{
 	Init: func() any { return "" },
 	Step: func(state, input, output any) (bool, any) {
-		messages, req, got := state.(string), input.(request), output.(result)
+		messages := state.(string)
+		req := input.(request)
+		got := output.(result)
 		tokens := strings.Fields(messages)
 		// The server repeats a publish with an id if its leader is lost, and the repetition may find the first copy. [JC-142]
 		mayBeRepeated := got.isDuringFault && req.action == publishWithID

@@ -99,7 +99,9 @@ func (d *device) publish() error {
 	if err != nil {
 		return err
 	}
-	n, isSent, isReceived := 1, false, false
+	n := 1
+	isSent := false
+	isReceived := false
 	d.keepConnected(c, func(c *harness.MQTTClient) error {
 		p := harness.MQTTPacket{Type: harness.MQTTPublish, ID: uint16(n), Topic: d.topic(d.First), Payload: strconv.Itoa(n), QoS: d.qos, Dup: isSent}
 		isSent = true
@@ -116,7 +118,9 @@ func (d *device) publish() error {
 		}
 		if err == nil {
 			d.Report(nil)
-			n, isSent, isReceived = n+1, false, false
+			n = n + 1
+			isSent = false
+			isReceived = false
 			time.Sleep(d.interval)
 		}
 		return err

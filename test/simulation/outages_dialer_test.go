@@ -57,7 +57,9 @@ var errWaiting = errors.New("the reconnect wait has not ended")
 func (d *dialer) install(o *nats.Options) error {
 	o.CustomDialer = d
 	if d.reconnectWait > 0 {
-		o.MaxReconnect, o.ReconnectWait, o.ReconnectJitter = -1, d.reconnectWait, 0
+		o.MaxReconnect = -1
+		o.ReconnectWait = d.reconnectWait
+		o.ReconnectJitter = 0
 	}
 	return nil
 }

@@ -163,7 +163,9 @@ func (p *plan) drawSteps(r *rand.Rand) (steps []step) {
 	var ids []string
 	for at := time.Duration(0); at < roundDuration; at += between(r, 200*time.Microsecond, 400*time.Millisecond) {
 		s := step{at: at, server: r.IntN(p.servers), stream: pick(r, shortLived, shortLived, withConsumer, messageLog, messageLog, bucket, bucket)}
-		s.action, s.token, s.padding = pick(r, actions[s.stream]...), fmt.Sprint("t", len(steps)), pick(r, 0, 0, 0, between(r, 100, 30_000))
+		s.action = pick(r, actions[s.stream]...)
+		s.token = fmt.Sprint("t", len(steps))
+		s.padding = pick(r, 0, 0, 0, between(r, 100, 30_000))
 		if s.stream == bucket {
 			s.key = pick(r, bucketKeys...)
 		}

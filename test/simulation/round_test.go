@@ -80,7 +80,9 @@ func (r *round) newRequest(s step) *nats.Msg {
 		// The token makes each configuration differ, so that creating an existing stream is refused.
 		config := object{"name": name, "description": s.token, "num_replicas": r.plan.replicas[s.stream], "duplicate_window": time.Hour}
 		if s.stream == bucket {
-			config["subjects"], config["max_msgs_per_subject"], config["allow_direct"] = []string{r.keySubject(">")}, 3, true
+			config["subjects"] = []string{r.keySubject(">")}
+			config["max_msgs_per_subject"] = 3
+			config["allow_direct"] = true
 		}
 		if s.stream == withConsumer && len(r.plan.locks) > 0 {
 			config["allow_msg_ttl"] = true

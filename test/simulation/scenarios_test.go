@@ -149,7 +149,9 @@ func TestServerThatIsBehindKeepsItsNewerReplica(t *testing.T) {
 func TestInterruptedDeleteKeepsTheJournal(t *testing.T) {
 	for diskOp := 1; diskOp < 100; diskOp += 16 {
 		runScenario(t, func(r *round) {
-			m, streamLeader, third := r.machines[0], r.machines[1], r.machines[2]
+			m := r.machines[0]
+			streamLeader := r.machines[1]
+			third := r.machines[2]
 			r.moveLeaders(move{metaLeader: true})
 			r.moveLeaders(move{to: 1, streams: []streamKind{shortLived}})
 			r.sleep(time.Second)

@@ -36,7 +36,9 @@ type world struct {
 
 // run starts the cluster, calls scenario, and stops the cluster. It must be called in a synctest bubble.
 func (w *world) run(scenario func(*world)) {
-	w.net, w.story, w.failed = simnet.New(), &story{began: time.Now()}, make(chan struct{})
+	w.net = simnet.New()
+	w.story = &story{began: time.Now()}
+	w.failed = make(chan struct{})
 	for i := range w.plan.servers {
 		w.machines = append(w.machines, &machine{world: w, name: simserver.Name(i), ip: simserver.IP(i)})
 	}

@@ -219,7 +219,9 @@ func must[T any](v T, err error) T {
 // [I-2]
 func TestInOperatorMode(t *testing.T) {
 	t.Parallel()
-	operator, system, shop := must(nkeys.CreateOperator()), must(nkeys.CreateAccount()), must(nkeys.CreateAccount())
+	operator := must(nkeys.CreateOperator())
+	system := must(nkeys.CreateAccount())
+	shop := must(nkeys.CreateAccount())
 	systemID, shopID := must(system.PublicKey()), must(shop.PublicKey())
 	shopClaims := jwt.NewAccountClaims(shopID)
 	shopClaims.Limits.DiskStorage = -1

@@ -126,8 +126,13 @@ func TestShutdownEndsLookups(t *testing.T) {
 func TestSilentServersAreSkipped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{net: simnet.New()}
-		first, second, far := w.add("C1", "C"), w.add("C2", "C"), w.add("D1", "D")
-		first.routed, second.routed, first.gateways, far.gateways = true, true, true, true
+		first := w.add("C1", "C")
+		second := w.add("C2", "C")
+		far := w.add("D1", "D")
+		first.routed = true
+		second.routed = true
+		first.gateways = true
+		far.gateways = true
 		ips := []string{first.ip}
 		for i := range 8 {
 			ip := fmt.Sprintf("10.0.0.%d", 90+i)

@@ -157,7 +157,9 @@ func (p *domainProbe) collect() string {
 		}
 		name := m.Server.Name
 		if m.IsOpaque() {
-			name, p.opaque, p.opaqueJSON = "["+m.Server.Cluster+"]", m, raw.Data
+			name = "[" + m.Server.Cluster + "]"
+			p.opaque = m
+			p.opaqueJSON = raw.Data
 		}
 		names, p.messages = append(names, name), append(p.messages, m)
 		p.tree.Add(m)

@@ -165,7 +165,9 @@ func TestResponseRefusedByLink(t *testing.T) {
 	leaf := startWatchServer(t, "L", responseAccounts+fmt.Sprintf(`leafnodes { remotes: [
 		{url: "nats://app:x@%[1]s", account: APP}, {url: "nats://admin:x@%[1]s", account: SYS} ] }`, a.LeafAddr()))
 	awaitWatchSystem(t, a, b, leaf)
-	large, small, asker := watchClient(t, leaf, "app", "svc"), watchClient(t, b, "app", "svc"), watchClient(t, a, "app", "")
+	large := watchClient(t, leaf, "app", "svc")
+	small := watchClient(t, b, "app", "svc")
+	asker := watchClient(t, a, "app", "")
 	large.Subscribe("orders.large", func(m *nats.Msg) { m.Respond(make([]byte, 100_000)) })
 	serve(t, small, "orders.small", "", 0)
 	harness.Subscribe(t, asker, "answers.*")

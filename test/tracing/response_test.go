@@ -306,7 +306,9 @@ func TestResponseOnOneServer(t *testing.T) {
 func TestResponseTraceRevealsNoOtherMessage(t *testing.T) {
 	t.Parallel()
 	srv := startWatchServer(t, "A", responseAccounts)
-	victim, stranger, spy := watchClient(t, srv, "app", "victim"), watchClient(t, srv, "app", "stranger"), watchClient(t, srv, "limited", "spy")
+	victim := watchClient(t, srv, "app", "victim")
+	stranger := watchClient(t, srv, "app", "stranger")
+	spy := watchClient(t, srv, "limited", "spy")
 	requests, traces := harness.Subscribe(t, victim, "orders.victim"), harness.Subscribe(t, spy, "traces")
 	harness.Subscribe(t, spy, "*.news")
 	for reply, publisher := range map[string]*nats.Conn{"secret.news": victim, "unsubscribed": victim, "public.news": stranger} {
@@ -436,7 +438,9 @@ func TestResponseInTracingDomain(t *testing.T) {
 			inside, denied := [2]string{"delivered hub", "L hub"}, [2]string{"dropped publish_denied hub", "hub"}
 			outside := [2]string{"delivered edge", "L hub"}
 			if view == "none" {
-				inside, denied, outside = [2]string{"delivered", "L"}, [2]string{"unanswered", ""}, [2]string{"delivered edge", "L"}
+				inside = [2]string{"delivered", "L"}
+				denied = [2]string{"unanswered", ""}
+				outside = [2]string{"delivered edge", "L"}
 			} else {
 				quick = nil
 			}

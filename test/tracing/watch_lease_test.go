@@ -153,7 +153,9 @@ func TestWatchLimit(t *testing.T) {
 func TestWatchRequestsAreChecked(t *testing.T) {
 	t.Parallel()
 	a, b := startWatchCluster(t)
-	admin, importer, adminB := watchClient(t, a, "admin", ""), watchClient(t, a, "importer", ""), watchClient(t, b, "admin", "")
+	admin := watchClient(t, a, "admin", "")
+	importer := watchClient(t, a, "importer", "")
+	adminB := watchClient(t, b, "admin", "")
 	const claim = `,"rate":1,"reply":"r","requester":{"user":"somebody else"}`
 	body, own := []byte(watchRequestJSON("refused", claim)), watch.RequestSubject(admin.ConnectedServerId())
 	relay, remote := "$SYS.SERVER."+admin.ConnectedServerId()+".WATCH", watch.RequestSubject(adminB.ConnectedServerId())

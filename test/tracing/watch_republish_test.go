@@ -21,7 +21,9 @@ func TestWatchShowsRepublishedMessages(t *testing.T) {
 	unwatched := harness.Next(t, near)
 	harness.Next(t, remote)
 
-	all, failed, ofClient := startWatch(t, hub, "--tree"), startWatch(t, hub, "--json", "--failed"), startWatch(t, hub, "--client", "shop")
+	all := startWatch(t, hub, "--tree")
+	failed := startWatch(t, hub, "--json", "--failed")
+	ofClient := startWatch(t, hub, "--client", "shop")
 	harness.Request(t, app, "in.new", "hat")
 	harness.Request(t, app, "in.old", "hat")
 	for _, sub := range []*nats.Subscription{near, remote} {

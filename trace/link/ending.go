@@ -26,7 +26,9 @@ func (n *Node) Ending() (ending Ending, name string) {
 	if in.Error != "" || len(in.MQTT.Stores()) > 0 || len(n.Responses) > 0 || n.IsOnWayBack() {
 		return NoEnding, ""
 	}
-	subject, account, api := in.Subject, "", ""
+	subject := in.Subject
+	account := ""
+	api := ""
 	staysInDomain := false
 	for i := range n.Message.Events {
 		switch e := &n.Message.Events[i]; e.Type {

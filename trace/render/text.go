@@ -113,7 +113,9 @@ func (p *textWriter) writeNode(n *link.Node, depth int) {
 }
 
 func (p *textWriter) writeIngress(n *link.Node, depth int) {
-	in, srv, l := n.Message.Ingress(), &n.Message.Server, styleOf(n.Message.Ingress().Kind)
+	in := n.Message.Ingress()
+	srv := &n.Message.Server
+	l := styleOf(n.Message.Ingress().Kind)
 	p.startLine(n, in, depth, "", l.label)
 	p.writeName(in.Name)
 	if !n.Missing && n.Domain() == "" && l.idLabel != "" {

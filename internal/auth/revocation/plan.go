@@ -56,7 +56,10 @@ func (e endpoint) isRouteOrGateway() bool { return e.kind == KindRouter || e.kin
 // configurations. o may share its remote gateways and leafnode remotes with other options, so endpoints clones those
 // first.
 func endpoints(o *conf.Options) []endpoint {
-	c, g, l, w := &o.Cluster, &o.Gateway, &o.LeafNode, &o.Websocket
+	c := &o.Cluster
+	g := &o.Gateway
+	l := &o.LeafNode
+	w := &o.Websocket
 	list := []endpoint{
 		{"tls", KindClient, &o.TLSConfig, o.TLSBlock, o.TLSTimeout, true}, // the HTTPS monitoring port uses this block too
 		{"websocket", KindClient, &w.TLSConfig, w.TLSBlock, w.TLSTimeout, w.Port != 0 && !w.NoTLS},
@@ -93,7 +96,9 @@ func (m *Manager) Prepare(o *conf.Options) (*OCSPPlan, error) {
 	old := m.plan.Load()
 	p := &OCSPPlan{staples: make(map[string]*staple), staplingKinds: make(map[string]bool), originalConfigs: make(map[*tls.Config]*tls.Config)}
 	if c := o.OCSPConfig; c != nil {
-		p.mode, p.stapleRequired, p.urls = c.Mode, true, httpResponderURLs(c.OverrideURLs)
+		p.mode = c.Mode
+		p.stapleRequired = true
+		p.urls = httpResponderURLs(c.OverrideURLs)
 	}
 	list := endpoints(o)
 	for _, e := range list {

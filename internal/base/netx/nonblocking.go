@@ -81,7 +81,9 @@ func (w *NonBlockingWriter) TryWrite(buf []byte) (n int, err error) {
 	if len(buf) == 0 {
 		return 0, nil
 	}
-	w.buf, w.n, w.err = buf, 0, nil
+	w.buf = buf
+	w.n = 0
+	w.err = nil
 	err = w.rc.Control(w.writeFunc)
 	w.buf = nil
 	if err != nil {

@@ -34,7 +34,9 @@ func TestNotifyWakesAllWaiters(t *testing.T) {
 func TestAwaitGivesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var s Signal
-		never, began, stop := func() bool { return false }, time.Now(), make(chan struct{})
+		never := func() bool { return false }
+		began := time.Now()
+		stop := make(chan struct{})
 		if s.Await(time.Second, stop, never) || time.Since(began) != time.Second {
 			t.Errorf("the timeout came after %v", time.Since(began))
 		}

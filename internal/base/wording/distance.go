@@ -38,7 +38,9 @@ func countEdits(a, b string, limit, swapCost int) int {
 	}
 	width := len(b) + 1
 	rows := make([]int, 3*width)
-	before, last, row := rows[:width], rows[width:2*width], rows[2*width:]
+	before := rows[:width]
+	last := rows[width : 2*width]
+	row := rows[2*width:]
 	for j := range last {
 		last[j] = j
 	}

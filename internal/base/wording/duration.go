@@ -89,12 +89,21 @@ func SpacedLatency(d time.Duration) string {
 
 // formatTwoUnits formats d in its two largest units, leaving out a second one that is 0.
 func formatTwoUnits(d time.Duration) string {
-	large, largeName, small, smallName := time.Minute, "min", time.Second, "s"
+	large := time.Minute
+	largeName := "min"
+	small := time.Second
+	smallName := "s"
 	switch {
 	case d >= 24*time.Hour:
-		large, largeName, small, smallName = 24*time.Hour, "d", time.Hour, "h"
+		large = 24 * time.Hour
+		largeName = "d"
+		small = time.Hour
+		smallName = "h"
 	case d >= time.Hour:
-		large, largeName, small, smallName = time.Hour, "h", time.Minute, "min"
+		large = time.Hour
+		largeName = "h"
+		small = time.Minute
+		smallName = "min"
 	}
 	if d%large < small {
 		return fmt.Sprintf("%d %s", d/large, largeName)

@@ -113,7 +113,9 @@ func (c *Conn) Sub(subj, sid string) {
 func (c *Conn) Receive(subj, reply, header, payload string, queues ...[]byte) {
 	p := c.Publisher()
 	m := p.PushFrame()
-	m.Account, m.Subject, m.Reply = c.Account(), []byte(subj), []byte(reply)
+	m.Account = c.Account()
+	m.Subject = []byte(subj)
+	m.Reply = []byte(reply)
 	m.SetContent([]byte(header), []byte(payload))
 	if c.Kind().IsLink() && p.DecodeQueueNames(m, queues) == core.MarkedArrival {
 		c.RecordIfWatchedUpstream(m)

@@ -43,7 +43,9 @@ func main() {
 // check runs go list with args in dir, type-checks the listed packages for arch, and returns their errors.
 func check(dir, arch string, args ...string) error {
 	list := exec.Command("go", append([]string{"list", "-deps", "-json=ImportPath,Dir,GoFiles,ImportMap,Standard"}, args...)...)
-	list.Dir, list.Stderr, list.Env = dir, os.Stderr, append(os.Environ(), "CGO_ENABLED=0", "GOARCH="+arch)
+	list.Dir = dir
+	list.Stderr = os.Stderr
+	list.Env = append(os.Environ(), "CGO_ENABLED=0", "GOARCH="+arch)
 	out, err := list.Output()
 	if err != nil {
 		return fmt.Errorf("go list: %w", err)

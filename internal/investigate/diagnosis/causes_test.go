@@ -32,7 +32,9 @@ func TestThresholds(t *testing.T) {
 			f.Config.AckPolicy, f.DeliveryDrop = api.AckNone, &Drop{At: ago(20 * time.Second)}
 		}, api.CauseDeliveryLost},
 		{"deliveries after it", func(f *Facts) {
-			f.Config.AckPolicy, f.DeliveryDrop, f.LastDelivery = api.AckNone, &Drop{At: ago(20 * time.Second)}, now
+			f.Config.AckPolicy = api.AckNone
+			f.DeliveryDrop = &Drop{At: ago(20 * time.Second)}
+			f.LastDelivery = now
 		}, api.CauseHealthy},
 		{"one of several clients is refused", func(f *Facts) { f.Refusal = Refusal{At: ago(time.Second), Accepted: now, IsRecurring: true} }, api.CausePullRefused},
 		{"it no longer is", func(f *Facts) { f.Refusal = Refusal{At: ago(3 * time.Second), Accepted: now, IsRecurring: true} }, api.CauseHealthy},
@@ -42,7 +44,12 @@ func TestThresholds(t *testing.T) {
 		}, api.CauseHealthy},
 		{"a pinned client is between two pulls", func(f *Facts) { f.ArePullsHeld, f.Silence.Progress = true, time.Minute }, api.CauseHealthy},
 		{"it has gone", func(f *Facts) { f.ArePullsHeld, f.Silence.Progress = true, long }, api.CausePullRefused},
-		{"a long job", func(f *Facts) { f.Pulls, f.Unacked, f.IsWorkedOn, f.Silence.Client = 0, 1, true, time.Hour }, api.CauseHealthy},
+		{"a long job", func(f *Facts) {
+			f.Pulls = 0
+			f.Unacked = 1
+			f.IsWorkedOn = true
+			f.Silence.Client = time.Hour
+		}, api.CauseHealthy},
 		{"an MQTT device is away", func(f *Facts) { f.Stream, f.Config.DeliverSubject = "$MQTT_msgs", "x" }, api.CauseHealthy},
 		{"a stall", func(f *Facts) { f.Lateness = Lateness{Count: 99, Harmful: 1, Rounds: 1, At: now} }, api.CauseHealthy},
 		{"two stalls", func(f *Facts) { f.Lateness = Lateness{Count: 99, Rounds: 2, At: now} }, api.CauseHealthy},
@@ -55,19 +62,41 @@ func TestThresholds(t *testing.T) {
 		}, api.CauseHealthy},
 		{"busy at the limit", func(f *Facts) { f.Unacked, f.Silence.Progress = 10, time.Minute }, api.CauseHealthy},
 		{"stalled at the limit", func(f *Facts) { f.Unacked, f.Silence.Progress = 10, long }, api.CauseMaxAckPending},
-		{"within a long ack wait", func(f *Facts) { f.Unacked, f.Silence.Progress, f.Config.AckWait = 10, long, time.Hour }, api.CauseHealthy},
+		{"within a long ack wait", func(f *Facts) {
+			f.Unacked = 10
+			f.Silence.Progress = long
+			f.Config.AckWait = time.Hour
+		}, api.CauseHealthy},
 		{"waiting for the next message", func(f *Facts) { f.StartSeq, f.StreamLastSeq = 8, 7 }, api.CauseHealthy},
 		{"between two pulls", func(f *Facts) { f.Pulls, f.Silence = 0, Silence{time.Minute, time.Minute} }, api.CauseHealthy},
 		{"no more pulls", func(f *Facts) { f.Pulls, f.Silence = 0, Silence{long, long} }, api.CauseNoClient},
-		{"a young message", func(f *Facts) { f.Pulls, f.Silence, f.Waited = 0, Silence{long, long}, time.Minute }, api.CauseHealthy},
+		{"a young message", func(f *Facts) {
+			f.Pulls = 0
+			f.Silence = Silence{long, long}
+			f.Waited = time.Minute
+		}, api.CauseHealthy},
 		{"a nightly job", func(f *Facts) {
-			f.Pulls, f.Silence, f.Config.Metadata = 0, Silence{long, long}, map[string]string{api.StuckAfterKey: "26h"}
+			f.Pulls = 0
+			f.Silence = Silence{long, long}
+			f.Config.Metadata = map[string]string{api.StuckAfterKey: "26h"}
 		}, api.CauseHealthy},
-		{"the client was closed", func(f *Facts) { f.Pulls, f.Silence.Client, f.WereClientsClosed = 0, 2*time.Second, true }, api.CauseNoClient},
+		{"the client was closed", func(f *Facts) {
+			f.Pulls = 0
+			f.Silence.Client = 2 * time.Second
+			f.WereClientsClosed = true
+		}, api.CauseNoClient},
 		{"a reader has finished", func(f *Facts) {
-			f.Pulls, f.Silence, f.Unacked, f.IsLooping, f.Config.InactiveThreshold = 0, Silence{long, long}, 10, true, time.Hour
+			f.Pulls = 0
+			f.Silence = Silence{long, long}
+			f.Unacked = 10
+			f.IsLooping = true
+			f.Config.InactiveThreshold = time.Hour
 		}, api.CauseHealthy},
-		{"delayed retries", func(f *Facts) { f.Repeated, f.Delayed, f.Unacked = 9, 9, 9 }, api.CauseHealthy},
+		{"delayed retries", func(f *Facts) {
+			f.Repeated = 9
+			f.Delayed = 9
+			f.Unacked = 9
+		}, api.CauseHealthy},
 		{"one message was given up", func(f *Facts) { f.GivenUpInARow = 1 }, api.CauseHealthy},
 		{"all are", func(f *Facts) { f.GivenUpInARow = 2 }, api.CauseRedelivering},
 	} {
@@ -148,7 +177,9 @@ func TestFailuresComeFirst(t *testing.T) {
 		"1 message has come more than once, up to 3 times. 1 ":            {Unacked: 1, Delayed: 1, Repeated: 1, MostDeliveries: 3, Deliveries: 4, UnackedDeliveries: 3},
 		"64 messages were terminated lately (deliveries in all: 64). No ": {Deliveries: 64, Terminated: Endings{Count: 64, At: now}},
 	} {
-		f.Config, f.Now, f.Pulls = new(api.ConsumerConfig), now, 1
+		f.Config = new(api.ConsumerConfig)
+		f.Now = now
+		f.Pulls = 1
 		s := Diagnose(f)
 		if !strings.HasPrefix(s.Text, want) || strings.Contains(s.Text, "progress") || Fails(&s.Diagnosis) || Verdict(&s) != "is not stuck" {
 			t.Errorf("%s: %s\nwant %s", Verdict(&s), s.Text, want)

@@ -42,7 +42,10 @@ func (l *Lateness) Record(now time.Time, took, ackWait time.Duration, isHarmful 
 		l.Harmful++
 	}
 	l.Count++
-	l.At, l.Took, l.AckWait, l.Longest = now, took, ackWait, max(l.Longest, took)
+	l.At = now
+	l.Took = took
+	l.AckWait = ackWait
+	l.Longest = max(l.Longest, took)
 }
 
 // isCurrent reports whether the late acknowledgements still describe the consumer.

@@ -102,14 +102,18 @@ func noteRefusal(f *StreamFacts, r *PublishRefusal, showsMessages bool) api.Note
 	verb, why := "refused", x.Detail
 	switch {
 	case r.Reason == drops.Duplicate:
-		n.Kind, verb, why = api.NoteDuplicates, "discarded", "the Nats-Msg-Id had occurred within the duplicate_window"
+		n.Kind = api.NoteDuplicates
+		verb = "discarded"
+		why = "the Nats-Msg-Id had occurred within the duplicate_window"
 		if x.IsOtherMessage() {
 			why += ". At least one was no retry: " + x.Detail
 		} else if x.Detail == drops.DuplicateSame {
 			n.Remedy = ""
 		}
 	case r.Reason == drops.StreamNoInterest:
-		n.Kind, verb, why = api.NoteNoInterest, "discarded", "it has interest retention, and no consumer's filter matched"
+		n.Kind = api.NoteNoInterest
+		verb = "discarded"
+		why = "it has interest retention, and no consumer's filter matched"
 	case r.Error != nil:
 		why = cmp.Or(why, r.Error.Description)
 		n.Remedy = drops.Remedy(r.Reason.String(), &drops.Record{Stream: f.Name, Detail: why})

@@ -112,7 +112,9 @@ func formatOriginCommand(f *SourceFacts) string {
 
 // describeMissingAPI returns a space and the sentences about why nobody listens on an external API, or "".
 func describeMissingAPI(f *SourceFacts) (text, remedy string) {
-	w, domain, requests := &f.Way, f.originDomain(), plain(f.APIPrefix())+".CONSUMER.>"
+	w := &f.Way
+	domain := f.originDomain()
+	requests := plain(f.APIPrefix()) + ".CONSUMER.>"
 	change := choose(f.IsMirror, "create the mirror again with another external.api", "update the source with another external.api")
 	switch {
 	case w.ImportsAPI:

@@ -59,7 +59,9 @@ func (f *Facts) isFallingBehind() bool {
 	if !p.IsKnown() || f.Waiting == 0 || f.Waited <= limit || f.Silence.Progress > limit {
 		return false
 	}
-	first, middle, last := p.samples[0].lag(), p.samples[1].lag(), p.samples[2].lag()
+	first := p.samples[0].lag()
+	middle := p.samples[1].lag()
+	last := p.samples[2].lag()
 	arrived, finished := p.rates()
 	return first < middle && middle < min(last, p.Latest.lag()) && finished < (1-minShortfall)*arrived
 }

@@ -87,9 +87,13 @@ func TestWorkersThatKeepUpAreHealthyAtEveryMoment(t *testing.T) {
 		case 1: // or needs a good part of the time for that
 			w.capacity, w.period = w.rate*between(2, 20), time.Duration(between(1, 55)*1e9)
 		case 2: // it works off an old backlog
-			w.capacity, w.batch, w.backlog = w.rate*between(1.5, 4), 100, r.IntN(2000)
+			w.capacity = w.rate * between(1.5, 4)
+			w.batch = 100
+			w.backlog = r.IntN(2000)
 		case 3: // the messages come in bursts
-			w.capacity, w.batch, w.burst = w.rate*between(1.5, 4), 100, 1+int(w.rate*between(1, 200))
+			w.capacity = w.rate * between(1.5, 4)
+			w.batch = 100
+			w.burst = 1 + int(w.rate*between(1, 200))
 		}
 		if causes, total := w.simulate(r, 0); causes[api.CauseHealthy] != total {
 			t.Errorf("%+v: %v", w, causes)

@@ -66,11 +66,17 @@ func diagnoseSource(stream string, f *SourceFacts, age time.Duration) api.Source
 	case f.Active > maxOriginSilence, f.Active < 0 && !isNew:
 		s.Cause, s.Text, s.Remedy = describeSilence(f)
 	case f.Active < 0:
-		s.Cause, s.Text, s.Remedy = api.CauseHealthy, "it is being set up.", ""
+		s.Cause = api.CauseHealthy
+		s.Text = "it is being set up."
+		s.Remedy = ""
 	case f.Lag > 0:
-		s.Cause, s.Text, s.Remedy = api.CauseHealthy, fmt.Sprintf("it is %s behind its origin.", countMessages(f.Lag)), ""
+		s.Cause = api.CauseHealthy
+		s.Text = fmt.Sprintf("it is %s behind its origin.", countMessages(f.Lag))
+		s.Remedy = ""
 	default:
-		s.Cause, s.Text, s.Remedy = api.CauseHealthy, describeSelection(f), ""
+		s.Cause = api.CauseHealthy
+		s.Text = describeSelection(f)
+		s.Remedy = ""
 		s.Redacted = f.HidesSubjects && (f.FilterSubject != "" || len(f.SubjectTransforms) > 0)
 	}
 	if f.Blockage != "" {

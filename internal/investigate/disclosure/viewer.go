@@ -184,7 +184,9 @@ func (v *Viewer) FilterOpaque(a *drops.Answer, domain string, client *drops.Part
 			e.Consumer, e.To = "", nil
 		}
 		removeDetail(e)
-		e.Server, e.From, e.To = domain, hideParty(e.From, client), hideParty(e.To, nil)
+		e.Server = domain
+		e.From = hideParty(e.From, client)
+		e.To = hideParty(e.To, nil)
 		e.Mapping, e.Imported = nil, false
 	}
 }

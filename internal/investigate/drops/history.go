@@ -176,7 +176,9 @@ func (h *History) insertLocked(x *Item, group string) {
 	} else {
 		s.newest.next = x
 	}
-	s.newest, s.count, s.weight = x, s.count+1, s.weight+1+size/weightBytes
+	s.newest = x
+	s.count = s.count + 1
+	s.weight = s.weight + 1 + size/weightBytes
 	a.bytes += added
 	h.bytes += added
 	heap.Fix(&a.fullest, s.index)

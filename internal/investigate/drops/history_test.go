@@ -131,7 +131,9 @@ func TestEvictionOrder(t *testing.T) {
 		NewLedger(fmt.Sprint(rng.IntN(1+rng.IntN(5))), h).Keep(NoInterest, x)
 	}
 	for before := h.Items(); len(before) > 0; before = h.Items() {
-		bytes, counts, most := map[string]int{}, map[[2]string]int{}, 0
+		bytes := map[string]int{}
+		counts := map[[2]string]int{}
+		most := 0
 		for name, a := range h.accounts {
 			bytes[name], most = a.bytes, max(most, a.bytes)
 		}

@@ -57,7 +57,9 @@ type Omissions struct {
 func (o Omissions) Total() int64 { return o.Skipped + o.Evicted + o.Unwritten }
 
 func (o *Omissions) add(p Omissions) {
-	o.Skipped, o.Evicted, o.Unwritten = o.Skipped+p.Skipped, o.Evicted+p.Evicted, o.Unwritten+p.Unwritten
+	o.Skipped = o.Skipped + p.Skipped
+	o.Evicted = o.Evicted + p.Evicted
+	o.Unwritten = o.Unwritten + p.Unwritten
 }
 
 // AddOmissionsTo adds the ledger's omissions to o. l may be nil.

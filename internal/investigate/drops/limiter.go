@@ -121,7 +121,9 @@ type Refusal struct {
 // caller passes the record to Keep.
 func (l *Ledger) Admit(c Candidate, nanos int64) (ok bool, _ Refusal) {
 	now := mono.Time(nanos)
-	t, lane, cost := l.history.ensureLimiter(), uint64(c.Reason)<<1, plainCost
+	t := l.history.ensureLimiter()
+	lane := uint64(c.Reason) << 1
+	cost := plainCost
 	if c.HasHeader {
 		lane, cost = lane|1, headerCost
 	}

@@ -107,7 +107,9 @@ type Party struct {
 
 // prepare shortens the texts of a record of the given account. It copies the parties, which the caller may share.
 func (x *Record) prepare(account string) {
-	x.Subject, x.Detail, x.ID = truncate(x.Subject, MaxSubjectBytes), truncate(x.Detail, maxDetailBytes), ShortID(x.ID)
+	x.Subject = truncate(x.Subject, MaxSubjectBytes)
+	x.Detail = truncate(x.Detail, maxDetailBytes)
+	x.ID = ShortID(x.ID)
 	x.StoredSubject = truncate(x.StoredSubject, MaxSubjectBytes)
 	x.Mapping = x.Mapping.truncate(MaxSubjectBytes)
 	x.From, x.To = x.From.copyFor(account), x.To.copyFor(account)

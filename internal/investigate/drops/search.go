@@ -111,7 +111,9 @@ func (h *History) Search(s Search) Found {
 		f.Since = h.EndOf(s.Accounts[0])
 	}
 	f.Items = sortAndCompact(f.Items)
-	f.More, f.Items, f.Since = len(f.Items) > s.Limit, f.Items[:min(len(f.Items), s.Limit)], f.Since.UTC()
+	f.More = len(f.Items) > s.Limit
+	f.Items = f.Items[:min(len(f.Items), s.Limit)]
+	f.Since = f.Since.UTC()
 	return f
 }
 

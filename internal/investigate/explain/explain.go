@@ -93,7 +93,9 @@ type Receiver struct {
 
 // Deny records that the permissions of the receiver's connection, whose user is u, forbid the delivery. Set r.User first.
 func (r *Receiver) Deny(u *ConnectedUser) {
-	r.Refused, r.Rule, r.deniedUser = MayNotReceive, ByPermission, u.toUser(r.User)
+	r.Refused = MayNotReceive
+	r.Rule = ByPermission
+	r.deniedUser = u.toUser(r.User)
 }
 
 // Answer reports whether and to whom the message is delivered, and why.

@@ -111,7 +111,9 @@ func (q *questioner) awaitAll() {
 		if !ok {
 			break
 		}
-		id, v, err := r.ID, r.Visit, r.Err
+		id := r.ID
+		v := r.Visit
+		err := r.Err
 		if id < 0 || id >= len(q.asked) || !errors.Is(q.asked[id].err, errSilent) {
 			continue
 		}
@@ -217,7 +219,9 @@ func (h *hop) findObstacle(earlier *Obstacle) *Obstacle {
 
 // addHop adds the receivers behind a link. earlier is what has stopped the message before the link, or nil.
 func (k *deliveryWalk) addHop(h *hop, earlier *Obstacle) {
-	a, v, obstacle := k.result, h.visit, h.findObstacle(earlier)
+	a := k.result
+	v := h.visit
+	obstacle := h.findObstacle(earlier)
 	if h.Hub != "" && !h.HasInterest && h.Obstacle == nil {
 		k.silentHubs = append(k.silentHubs, h)
 	}
@@ -255,7 +259,9 @@ func (r *Receiver) placeBehind(h *hop, o *Obstacle) {
 
 // addVisitSteps adds what a server that gets the message does with it, apart from its receivers.
 func (k *deliveryWalk) addVisitSteps(h *hop) {
-	a, v, server := k.result, h.visit, nameServer(h.Server)
+	a := k.result
+	v := h.visit
+	server := nameServer(h.Server)
 	onServer := func(s Step) Step { return Step{fmt.Sprintf("on %s, %s", server, s.Text), s.At} }
 	a.Steps = append(a.Steps, Step{Text: fmt.Sprintf("it goes from %s to %s over %s", nameServer(h.from), server, h.Receiver.Who)})
 	for _, s := range v.Steps {
@@ -354,7 +360,9 @@ func (r *Receiver) key() receiverKey {
 // removeServedReceivers lists each receiver once. It also removes the members of a queue group that were found only by
 // asking further, if the group gets the message elsewhere.
 func (k *deliveryWalk) removeServedReceivers() {
-	gets, served, listed := make(map[receiverKey]bool), k.findServedQueues(), make(map[receiverKey]bool)
+	gets := make(map[receiverKey]bool)
+	served := k.findServedQueues()
+	listed := make(map[receiverKey]bool)
 	for i := range k.result.Receivers {
 		if r := &k.result.Receivers[i]; r.Refused == "" {
 			gets[r.key()] = true

@@ -137,7 +137,9 @@ func findSendRule(rules []access.LinkRule, subj string) *access.LinkRule {
 // newObstacle describes how the rule r of a link stops subj, on its way from this server or, if isInbound is true, to it.
 func (w *Model) newObstacle(end *LinkEnd, r *access.LinkRule, subj string, isInbound bool) *Obstacle {
 	self, peer := nameServer(w.Server), nameServer(end.Peer)
-	from, to, owner := self, peer, self
+	from := self
+	to := peer
+	owner := self
 	if isInbound {
 		from, to = peer, self
 	}

@@ -17,9 +17,13 @@ var viewEffects = map[trace.View]string{
 // traceViewNotes returns notes on the settings that limit how much of a trace a user of acc sees. It returns nil if the
 // user sees full traces. userName may be empty. [D-2] [D-14]
 func (w *Model) traceViewNotes(acc *conf.Account, userName string) []Step {
-	view, owner, at := w.msgTrace.View, "the server", w.msgTrace.ViewPos
+	view := w.msgTrace.View
+	owner := "the server"
+	at := w.msgTrace.ViewPos
 	if acc.TraceView > view {
-		view, owner, at = acc.TraceView, "account "+acc.Name, acc.TraceViewPos
+		view = acc.TraceView
+		owner = "account " + acc.Name
+		at = acc.TraceViewPos
 	}
 	if view == trace.ViewFull {
 		return nil

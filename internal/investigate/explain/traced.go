@@ -56,7 +56,9 @@ func (a *Answer) agreeWithFailure(f *outcome.End) {
 	}
 	a.stop(o)
 	a.Receivers = slices.DeleteFunc(a.Receivers, func(r Receiver) bool { return r.Refused == "" && !a.fromConfig })
-	a.Unknown, a.Nearest, a.NeedsQoS = nil, nil, false
+	a.Unknown = nil
+	a.Nearest = nil
+	a.NeedsQoS = false
 	if rule := f.FindHidingRule(); rule != "" {
 		a.Unknown = []Step{{Text: rule}}
 	}

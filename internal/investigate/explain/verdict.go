@@ -35,17 +35,29 @@ func (r Receiver) getsMessage() bool { return r.Refused == "" && r.Unknown == ""
 
 // refuse records that the obstacle keeps the message from r.
 func (r *Receiver) refuse(o *Obstacle) {
-	r.Refused, r.Rule, r.At, r.Remedy, r.Unknown = o.Text, o.Rule, o.At, o.Remedy, ""
+	r.Refused = o.Text
+	r.Rule = o.Rule
+	r.At = o.At
+	r.Remedy = o.Remedy
+	r.Unknown = ""
 }
 
 // stop sets the verdict to NotDelivered because of the obstacle.
 func (a *Answer) stop(o Obstacle) {
-	a.Verdict, a.Rule, a.Because, a.Remedy = NotDelivered, o.Rule, &o.Step, o.chooseRemedy(a.Subject)
+	a.Verdict = NotDelivered
+	a.Rule = o.Rule
+	a.Because = &o.Step
+	a.Remedy = o.chooseRemedy(a.Subject)
 	a.LikelyCause = nil
 }
 
 func (a *Answer) setDelivered() {
-	a.Verdict, a.Rule, a.Because, a.LikelyCause, a.Remedy, a.Nearest = Delivered, "", nil, nil, "", nil
+	a.Verdict = Delivered
+	a.Rule = ""
+	a.Because = nil
+	a.LikelyCause = nil
+	a.Remedy = ""
+	a.Nearest = nil
 }
 
 // setVerdict derives the final verdict from the receivers and obstacles that the walk has found.

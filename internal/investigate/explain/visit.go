@@ -106,8 +106,15 @@ func (w *Model) Arrive(a Arrival, end *LinkEnd, account string) *Visit {
 		k.refuseUnannouncedLinks(a)
 	}
 	k.noteLoss()
-	v.WeightedMapping, v.LostPercent, v.OtherQueues = k.result.WeightedMapping, k.result.LostPercent, k.otherQueues
-	v.Steps, v.Notes, v.Stops, v.Streams, v.Receivers, v.Links = k.result.Steps, k.result.Notes, k.stops, k.streams, k.result.Receivers, k.links
+	v.WeightedMapping = k.result.WeightedMapping
+	v.LostPercent = k.result.LostPercent
+	v.OtherQueues = k.otherQueues
+	v.Steps = k.result.Steps
+	v.Notes = k.result.Notes
+	v.Stops = k.stops
+	v.Streams = k.streams
+	v.Receivers = k.result.Receivers
+	v.Links = k.links
 	return v
 }
 

@@ -167,8 +167,12 @@ func (s *Search) askForDrops(ctx context.Context, q drops.Query) {
 			r.Drops = append(r.Drops, d)
 		}
 	}
-	r.DropsSearched, r.MoreDrops, r.DropsRestricted = answer.Searched, r.MoreDrops || answer.More, r.DropsRestricted || answer.Restricted
-	r.Account, r.IsSystemAccount, r.hasSearchedDrops = answer.Account, answer.IsSystemAccount, true
+	r.DropsSearched = answer.Searched
+	r.MoreDrops = r.MoreDrops || answer.More
+	r.DropsRestricted = r.DropsRestricted || answer.Restricted
+	r.Account = answer.Account
+	r.IsSystemAccount = answer.IsSystemAccount
+	r.hasSearchedDrops = true
 }
 
 func isSameDrop(a, b *drops.Entry) bool {

@@ -225,7 +225,9 @@ func (s *Search) runSteps(ctx context.Context, stream string, q api.FindRequest,
 			return covered, errors.New("the stream was deleted and created again during the search")
 		}
 		covered.Messages, covered.Damaged = covered.Messages+resp.Searched, covered.Damaged+resp.Damaged
-		covered.Created, covered.InMemory, covered.ServerStarted = resp.Created, resp.InMemory, resp.ServerStarted
+		covered.Created = resp.Created
+		covered.InMemory = resp.InMemory
+		covered.ServerStarted = resp.ServerStarted
 		if !resp.BackTo.IsZero() {
 			covered.BackTo = resp.BackTo
 		}

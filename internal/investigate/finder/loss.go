@@ -89,7 +89,9 @@ func (m *Message) resolveReplacement() {
 		if c.Uncertain {
 			c.Detail += "; it may not have matched the filter"
 		}
-		c.Missed, c.Uncertain, c.Filters = false, false, nil
+		c.Missed = false
+		c.Uncertain = false
+		c.Filters = nil
 	}
 }
 

@@ -93,7 +93,9 @@ func OpenDisk(h *drops.History, opts DiskOptions, restores bool, log core.Logger
 	o := &opts.Store
 	o.SegmentBytes = min(max(opts.MaxBytes/8, maxBatchBytes), maxSegmentBytes)
 	o.Limits.MaxBytes = opts.MaxBytes - min(opts.MaxBytes/3, 4*maxSegmentBytes)
-	o.Sync, o.CheckpointBytes, o.TailBytes = file.SyncInterval, o.SegmentBytes, maxBatchBytes
+	o.Sync = file.SyncInterval
+	o.CheckpointBytes = o.SegmentBytes
+	o.TailBytes = maxBatchBytes
 	d := &Disk{
 		history: h, opts: opts, log: log, opened: time.Now(),
 		queued: make(chan struct{}, 1), scans: scanSlots{all: make(chan struct{}, maxScans), byAccount: make(map[string]chan struct{})},
@@ -269,7 +271,9 @@ func (d *Disk) writeBatch(subject string, batch []byte) bool {
 	if d.isFailing {
 		d.log.Noticef("The history of failures is written to disk again")
 	}
-	d.isUnsynced, d.isFailing, d.unmaintained = true, false, d.unmaintained+int64(len(batch))
+	d.isUnsynced = true
+	d.isFailing = false
+	d.unmaintained = d.unmaintained + int64(len(batch))
 	return true
 }
 

@@ -48,7 +48,9 @@ func (d *Disk) sampleIfDue(written int) {
 		room, sampled[x.Serial] = room-len(line), true
 	}
 	rescued := d.rescued
-	d.unsampled, d.sampled, d.rescued = 0, sampled, nil
+	d.unsampled = 0
+	d.sampled = sampled
+	d.rescued = nil
 	d.countEvicted(rescued)
 	for _, batch := range batches {
 		if !d.writeBatch(sampleSubject, batch) {

@@ -40,7 +40,9 @@ func (d *Disk) Scan(q *drops.Search, yield func(x *drops.Item, isCopy bool) bool
 		return drops.Reach{Since: time.Now(), Incomplete: whyDiskBusy}
 	}
 	// The disk is read on another goroutine, so that one that hangs does not keep the search beyond its deadline.
-	steps, stop, search := make(chan scanStep, 16), make(chan struct{}), *q
+	steps := make(chan scanStep, 16)
+	stop := make(chan struct{})
+	search := *q
 	defer close(stop)
 	d.goroutines.Go("scan history", func() {
 		defer release()

@@ -77,7 +77,9 @@ func TestDiskFaults(t *testing.T) {
 				b := newDiskBench(t, vfs.NewMem(), DiskOptions{MaxBytes: 1 << 30})
 				defer b.Close()
 				b.keep("before", 100)
-				resume, n, wantErrors := make(chan struct{}), 1000, int32(1)
+				resume := make(chan struct{})
+				n := 1000
+				wantErrors := int32(1)
 				if fault == nil {
 					n, wantErrors = 10_000, 0
 				}

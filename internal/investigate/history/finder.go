@@ -188,7 +188,9 @@ func (f *Finder) ServeLink(c *core.Conn, call core.LinkCall) {
 	q.Time = min(q.Time, searchTime)
 	if c.Kind().IsLeafnode() {
 		la, _ := c.LeafnodeAccess()
-		q.Account, q.ViaLeafnode, q.Isolated = c.Account().Name(), true, la.IsIsolated && !c.Kind().IsSpoke()
+		q.Account = c.Account().Name()
+		q.ViaLeafnode = true
+		q.Isolated = la.IsIsolated && !c.Kind().IsSpoke()
 	}
 	switch {
 	case !v.MayAsk(f.server.Settings().JetStreamDomain):

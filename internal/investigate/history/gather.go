@@ -143,7 +143,9 @@ func (f *Finder) send(links []*core.Conn, q *query, r *report) (id uint64, call 
 // sendQuery sends as much of q as the server behind c may know, and reports whether that fits the link's max_payload.
 func sendQuery(c *core.Conn, id uint64, q query) bool {
 	if c.Kind().IsLeafnode() {
-		q.Account, q.ViaLeafnode, q.Isolated = "", false, false
+		q.Account = ""
+		q.ViaLeafnode = false
+		q.Isolated = false
 		if !c.Kind().IsSpoke() {
 			q.Asker = nil
 		}

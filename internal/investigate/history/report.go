@@ -73,7 +73,9 @@ func (r *report) encodeWithin(maxPayload int64) []byte {
 
 // merge adds src to dst.
 func merge(dst, src *drops.Answer) {
-	dst.Drops, dst.Searched, dst.Missing = append(dst.Drops, src.Drops...), append(dst.Searched, src.Searched...), append(dst.Missing, src.Missing...)
+	dst.Drops = append(dst.Drops, src.Drops...)
+	dst.Searched = append(dst.Searched, src.Searched...)
+	dst.Missing = append(dst.Missing, src.Missing...)
 	dst.More, dst.Restricted = dst.More || src.More, dst.Restricted || src.Restricted
 	dst.Absence.Add(&src.Absence)
 	if len(src.Drops) > 0 {

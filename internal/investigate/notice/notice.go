@@ -76,7 +76,11 @@ func (n *Notice) Names() (stream, consumer string) {
 }
 
 // hideOrigin removes all that identifies a client or a server.
-func (n *Notice) hideOrigin() { n.Client, n.Server, n.Rule = nil, "", "" }
+func (n *Notice) hideOrigin() {
+	n.Client = nil
+	n.Server = ""
+	n.Rule = ""
+}
 
 // The flags of an encoded notice.
 const (

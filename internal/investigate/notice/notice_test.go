@@ -145,7 +145,9 @@ func TestOnlyDeliveriesInASlowClientsQueueCount(t *testing.T) {
 // One client must not keep a server busy with the accounts of all other tenants.
 func TestNoticesReachFewAccounts(t *testing.T) {
 	b := coretest.New(t)
-	own, hub, direct := b.Broker.Account("OWN"), b.Broker.Account("HUB"), b.Broker.Account("DIRECT")
+	own := b.Broker.Account("OWN")
+	hub := b.Broker.Account("HUB")
+	direct := b.Broker.Account("DIRECT")
 	var tenants []*core.Account
 	var counters []func() int
 	for i := range 300 {

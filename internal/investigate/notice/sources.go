@@ -90,14 +90,18 @@ func (w *linkWitness) NoteUnreported(m *core.Msg) {
 
 // NoteDrop implements core.Witness. It sends a notice if m is a delivery, an acknowledgement or a pull request.
 func (Witness) NoteDrop(p *core.Publisher, m *core.Msg, r drops.Reason, to *core.Conn) {
-	kind, subj, client := AckDropped, core.TrimGatewayPrefix(m.Subject), p.Conn()
+	kind := AckDropped
+	subj := core.TrimGatewayPrefix(m.Subject)
+	client := p.Conn()
 	isDenied := r == drops.PublishDenied || r == drops.SubscriptionDenied
 	switch {
 	case len(m.DeliverSubject) > 0:
 		if (!isDenied && r != drops.SlowConsumer && r != drops.LinkLimit && r != drops.InjectedFault) || isBystander(p, m, to) {
 			return
 		}
-		kind, subj, client = DeliveryDropped, core.TrimGatewayPrefix(m.Reply), to
+		kind = DeliveryDropped
+		subj = core.TrimGatewayPrefix(m.Reply)
+		client = to
 	case to != nil && !to.Kind().IsLink():
 		return // somebody who merely listens
 	case !isDenied && r != drops.NoInterest:

@@ -51,9 +51,13 @@ func clientInfo(c *core.Conn) *ClientInfo {
 		// token that is valid on another server or at a later time.
 		ci.User = c.ShownUser()
 	} else {
-		ci.Account, ci.User, ci.NameTag = g.Account.Name(), g.User, g.Account.DisplayName()
+		ci.Account = g.Account.Name()
+		ci.User = g.User
+		ci.NameTag = g.Account.DisplayName()
 		if t := g.Token; t != nil {
-			ci.JWT, ci.IssuerKey, ci.Tags = t.JWT, t.Issuer, t.Tags
+			ci.JWT = t.JWT
+			ci.IssuerKey = t.Issuer
+			ci.Tags = t.Tags
 		}
 	}
 	return ci
@@ -126,7 +130,9 @@ func (s *System) PublishCalloutRefusal(acc *core.Account, c *core.Conn, reason s
 // disconnectEvent returns a function that builds the event for the end of c. The function may wait in a queue, so it does not
 // refer to c.
 func (s *System) disconnectEvent(c *core.Conn, reason string) func() any {
-	ci, f, now := clientInfo(c), c.Stats(), time.Now().UTC()
+	ci := clientInfo(c)
+	f := c.Stats()
+	now := time.Now().UTC()
 	ci.Stop = &now
 	switch {
 	case ci.Account != "":
@@ -166,8 +172,13 @@ func (s *System) publishConnCounts(acc *core.Account) {
 // connsEvent returns the event that reports an account's connection count and traffic.
 func (s *System) connsEvent(st *monitor.AccountStat) any {
 	e := s.newEvent(typeAccountConns)
-	e["acc"], e["name"], e["conns"], e["leafnodes"] = st.Account, st.Name, st.Conns, st.Leafs
+	e["acc"] = st.Account
+	e["name"] = st.Name
+	e["conns"] = st.Conns
+	e["leafnodes"] = st.Leafs
 	e["total_conns"], e["num_subscriptions"] = st.TotalConns, st.NumSubs
-	e["sent"], e["received"], e["slow_consumers"] = st.Sent, st.Received, st.SlowConsumers
+	e["sent"] = st.Sent
+	e["received"] = st.Received
+	e["slow_consumers"] = st.SlowConsumers
 	return e
 }

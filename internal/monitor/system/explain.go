@@ -136,7 +136,9 @@ func (s *System) visit(a explain.Arrival, maxBytes int) *explain.Visit {
 	v := core.Preview{From: c.Kind(), Size: clampSize(a.Size), Origin: a.Origin, Queues: a.Queues, QueuesOnly: !a.Unsent}
 	account := a.FromAccount
 	if l, ok := c.Peer().(core.LeafnodeLink); ok {
-		v.Leafnode, v.Origin, account = c, l.PeerCluster(), c.Account().Name()
+		v.Leafnode = c
+		v.Origin = l.PeerCluster()
+		account = c.Account().Name()
 	}
 	interest := &brokerInterest{system: s, preview: v, isUnsent: a.Unsent}
 	visit := s.newModel(interest).Arrive(a, newLinkEnd(c), account)

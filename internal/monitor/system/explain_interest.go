@@ -40,7 +40,10 @@ func (b *brokerInterest) Deliver(m explain.Message) (d explain.Delivery) {
 	if m.Republished {
 		v = core.Preview{From: core.KindAccount, Size: v.Size}
 	}
-	v.Account, v.Subject, v.Imported, v.QueuesOnly = acc, m.Subject, m.Imported, v.QueuesOnly && !m.Mapped
+	v.Account = acc
+	v.Subject = m.Subject
+	v.Imported = m.Imported
+	v.QueuesOnly = v.QueuesOnly && !m.Mapped
 	targets, permitted := v.Targets()
 	d.IsReserved = !permitted
 	if d.IsReserved {
@@ -249,7 +252,9 @@ func newLinkEnd(c *core.Conn) *explain.LinkEnd {
 		end.Remote, _ = config.(*conf.RemoteLeafOpts)
 		end.Admits, end.User = l.WouldAdmit, c.Grant().User
 		access, _ := c.LeafnodeAccess()
-		end.IsSpoke, end.IsIsolated, end.IsOneOfMany = c.Kind().IsSpoke(), access.IsIsolated, c.Account().HasSeveralLeafnodes()
+		end.IsSpoke = c.Kind().IsSpoke()
+		end.IsIsolated = access.IsIsolated
+		end.IsOneOfMany = c.Account().HasSeveralLeafnodes()
 	}
 	return end
 }

@@ -28,7 +28,9 @@ func describeCert(c *x509.Certificate) certInfo {
 func (s *System) PublishPeerRejected(kind string, peer *x509.Certificate, reason string) {
 	s.publish("$SYS.SERVER."+s.id+".OCSP.PEER.CONN.REJECT", func() any {
 		e := s.newEvent(typePeerReject)
-		e["kind"], e["peer"], e["reason"] = kind, describeCert(peer), reason
+		e["kind"] = kind
+		e["peer"] = describeCert(peer)
+		e["reason"] = reason
 		return e
 	})
 }
@@ -38,7 +40,9 @@ func (s *System) PublishPeerRejected(kind string, peer *x509.Certificate, reason
 func (s *System) PublishPeerLinkInvalid(peer, link *x509.Certificate, reason string) {
 	s.publish("$SYS.SERVER."+s.id+".OCSP.PEER.LINK.INVALID", func() any {
 		e := s.newEvent(typeLinkInvalid)
-		e["link"], e["peer"], e["reason"] = describeCert(link), describeCert(peer), reason
+		e["link"] = describeCert(link)
+		e["peer"] = describeCert(peer)
+		e["reason"] = reason
 		return e
 	})
 }

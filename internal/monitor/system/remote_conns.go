@@ -151,7 +151,9 @@ func (s *System) forgetDepartedConnCounts() {
 //
 // The caller must hold s.remoteConns.mu.
 func (s *System) enforceConnLimitLocked(acc *core.Account, e *remoteConns) {
-	sum, before, leafnodes := 0, 0, 0
+	sum := 0
+	before := 0
+	leafnodes := 0
 	for id, n := range e.conns {
 		sum += n.clients
 		leafnodes += n.leafnodes

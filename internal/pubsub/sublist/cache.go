@@ -122,7 +122,9 @@ func (c *Cache[T]) IsLastSubjectMuted(length int, hasHeader bool, now int64) boo
 func (c *Cache[T]) lookup(s *Sublist[T], subj []byte) *Result[T] {
 	if c.sublist != s {
 		c.Reset()
-		c.sublist, c.slots, c.flushStatsAt = s, make([]slot[T], cacheWays), 1
+		c.sublist = s
+		c.slots = make([]slot[T], cacheWays)
+		c.flushStatsAt = 1
 	}
 	mayEvict := !c.sparseAdmission || rand.Uint32()%sparseAdmissionOneIn == 0
 	if len(subj) > maxCachedSubjectBytes || (!mayEvict && c.missesInARow == maxMissesInARow) {
@@ -195,7 +197,10 @@ func (c *Cache[T]) adaptToMissRate(r *Result[T]) {
 	} else {
 		c.sparseAdmission = c.hits*2 < c.lookups
 	}
-	c.lookups, c.hits, c.lateHits, c.evictions = 0, 0, 0, 0
+	c.lookups = 0
+	c.hits = 0
+	c.lateHits = 0
+	c.evictions = 0
 }
 
 // grow doubles the size of the table. Each set splits into two, so no entry has to be evicted.

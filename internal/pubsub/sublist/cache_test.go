@@ -187,7 +187,9 @@ func TestMatchAllocs(t *testing.T) {
 		subjects = append(subjects, fmt.Appendf(nil, "perf.%d.%06d.x", i%10, i))
 	}
 	mustInsert(t, s, v, "hot", "warm")
-	hot, warm, nobody := []byte("hot"), []byte("warm"), []byte("no.body")
+	hot := []byte("hot")
+	warm := []byte("warm")
+	nobody := []byte("no.body")
 	var c, small Cache[*int]
 	for _, subj := range subjects {
 		s.Match(subj) // each leaf makes its result once

@@ -119,7 +119,9 @@ type workload struct {
 }
 
 func (w workload) run(t *testing.T, r subjectGenerator) {
-	s, m, values := New[*int](), &model{}, pointers(w.values)
+	s := New[*int]()
+	m := &model{}
+	values := pointers(w.values)
 	var cache Cache[*int]
 	kept := make(map[*Result[*int]]string) // each result and its text when first seen
 	for range 2000 {

@@ -263,7 +263,9 @@ func FuzzIndex(f *testing.F) {
 	f.Add("+*.b.c\n+a.*.c q\n+a.b.> q\na.b.c\n-a.*.c q\na.b.c")
 	f.Add("+a..b\n..\n+1.2.3.4.5.6.7.8.9.*\n1.2.3.4.5.6.7.8.9.0")
 	f.Fuzz(func(t *testing.T, script string) {
-		s, m, v := New[*int](), &model{}, new(int)
+		s := New[*int]()
+		m := &model{}
+		v := new(int)
 		var c Cache[*int]
 		for l := range strings.SplitSeq(script, "\n") {
 			op, rest := "", l

@@ -94,7 +94,9 @@ func ReadFile(name string) ([]Request, error) {
 	}
 	for i := range requests {
 		r := &requests[i]
-		r.File, r.fileText, r.accountInFile = name, text, r.Account
+		r.File = name
+		r.fileText = text
+		r.accountInFile = r.Account
 	}
 	return requests, nil
 }

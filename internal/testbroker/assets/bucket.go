@@ -60,7 +60,9 @@ func (p *parser) addBucket(o object, in scope) error {
 		return fmt.Errorf(`bucket %s: "history" must be between 1 and %d`, b.Bucket, maxHistory)
 	default:
 		c.Name, c.Subjects = "KV_"+b.Bucket, []string{"$KV." + b.Bucket + ".>"}
-		c.MaxMsgsPerSubject, c.MaxMsgSize, c.DenyDelete = max(b.History, 1), b.MaxValueSize, true
+		c.MaxMsgsPerSubject = max(b.History, 1)
+		c.MaxMsgSize = b.MaxValueSize
+		c.DenyDelete = true
 		c.AllowMsgTTL, c.SubjectDeleteMarkerTTL = b.MarkerTTL != 0, b.MarkerTTL
 	}
 	body, err := json.Marshal(c)

@@ -61,7 +61,10 @@ func findLine(text string, firstKeys []string, hasFault func(text string) bool) 
 		}
 		return len(firstKeys)
 	}
-	found, before, after, separator := child{text: text}, "", "", "\n"
+	found := child{text: text}
+	before := ""
+	after := ""
+	separator := "\n"
 	for depth := range maxSearchDepth {
 		children := listChildren(found, depth == 0)
 		slices.SortStableFunc(children, func(a, b child) int { return rank(a) - rank(b) })

@@ -38,7 +38,9 @@ func (b border) Enter(c *core.Conn, m *core.Msg, h trace.Headers) (core.DomainTr
 	inside := c.IsInTraceDomain()
 	if k := mark.Decode(c.ReceivedMarks(m)).Domain; k != nil && inside {
 		d := &domainTrace{reports: b.reports, view: k.View, fromClient: k.FromClient}
-		d.ID, d.Hop, d.Inbox = k.ID, k.Hop, k.Inbox
+		d.ID = k.ID
+		d.Hop = k.Hop
+		d.Inbox = k.Inbox
 		if d.isOpaque() && k.Inbox == "" {
 			d.view = trace.ViewNone // with an empty inbox, IsEntryServer would wrongly report true
 		}

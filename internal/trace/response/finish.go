@@ -52,7 +52,9 @@ func (t *responseTrace) isLost() bool {
 // finishForWatch reports to the entry server of the request, which may be this server.
 func (t *responseTrace) finishForWatch(p *core.Publisher) {
 	summary := t.recorder.Summarize()
-	t.End, t.Redact, t.TraceMessage = summary.End, t.reports.Broker.TracePolicy().Redact, t.reports.EncodeTrace(t.recorder)
+	t.End = summary.End
+	t.Redact = t.reports.Broker.TracePolicy().Redact
+	t.TraceMessage = t.reports.EncodeTrace(t.recorder)
 	t.Elapsed = summary.End.Sub(summary.Start) + t.outcome.ServiceTime
 	t.recorder.Free()
 	if t.Inbox == t.reports.Inbox {

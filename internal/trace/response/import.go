@@ -62,7 +62,9 @@ func (tr *Tracer) ImportResponse(p *core.Publisher, n, m *core.Msg, request core
 			t.outcome.Ends = true
 			continue
 		default:
-			t.account, t.mark.Dest, t.mark.View = n.Account, e.mark.Dest, max(t.mark.View, e.mark.View)
+			t.account = n.Account
+			t.mark.Dest = e.mark.Dest
+			t.mark.View = max(t.mark.View, e.mark.View)
 			t.recorder.SetView(t.mark.View)
 			t.outcome.Singleton = t.outcome.Singleton || e.isSingleton
 		}

@@ -179,7 +179,9 @@ func (tr *Tracer) applyResponseMark(c *core.Conn, m *core.Msg, who mark.Follower
 	case !c.IsInTraceDomain(): // the response enters the domain, and has the view that its request had here [D-4]
 		k.Trace = mark.Trace{View: m.Account.DefaultTraceView(), Parent: k.Parent}
 		if e != nil {
-			k.View, k.Dest, k.Parent = e.mark.View, e.mark.Dest, cmp.Or(k.Parent, e.mark.Parent)
+			k.View = e.mark.View
+			k.Dest = e.mark.Dest
+			k.Parent = cmp.Or(k.Parent, e.mark.Parent)
 		}
 	case k.View == trace.ViewOpaque && k.Inbox == "":
 		k.View = trace.ViewNone

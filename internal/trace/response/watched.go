@@ -31,13 +31,17 @@ func (f *Request) Cancel() { f.recorder.SetRequestState(nil) }
 // Open is called on the watch's entry server when c publishes the request m. That server awaits the response too, so that it
 // notices one that no other server has traced. onArrival is called when a response reaches it.
 func (f *Request) Open(c *core.Conn, m *core.Msg, onArrival func(responseID string)) {
-	f.requester, f.mark.Receiver, f.onArrival = c.ID(), identifyReceiver(c, m), onArrival
+	f.requester = c.ID()
+	f.mark.Receiver = identifyReceiver(c, m)
+	f.onArrival = onArrival
 	f.awaitResponse(m, m.Account, m.Reply, nil)
 }
 
 // Describe fills in the part of this server's report about the request that concerns its response.
 func (f *Request) Describe(r *report.Report) {
-	r.FollowsResponse, r.Responder, r.IsPull = !f.isIncomplete, f.responder, f.isPull
+	r.FollowsResponse = !f.isIncomplete
+	r.Responder = f.responder
+	r.IsPull = f.isPull
 }
 
 // ReplySubject returns the request's reply subject, or "" if a limit has kept the server from remembering it.

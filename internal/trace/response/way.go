@@ -135,7 +135,9 @@ func (t *responseTrace) markForLink(x core.Crossing) *trace.Egress {
 	switch {
 	case t.follower == mark.ForWatch:
 		e.Hop, e.Error = t.recorder.NextHop(), t.reports.CheckLink(c)
-		k.Inbox, k.Hop, k.Position = t.Inbox, e.Hop, e.Hop
+		k.Inbox = t.Inbox
+		k.Position = e.Hop
+		k.Hop = e.Hop
 		if c.ID() == t.requester {
 			k.Receiver = anyReceiver
 		}

@@ -60,7 +60,9 @@ func Build(root *link.Node, events []trace.Life, age time.Duration) *Message {
 // addTrace adds the message's way into its streams.
 func (b *builder) addTrace(m *Message, root *link.Node) {
 	in := root.Message.Ingress()
-	m.Subject, m.Publisher, m.Published = in.Subject, in.Name, in.Time
+	m.Subject = in.Subject
+	m.Publisher = in.Name
+	m.Published = in.Time
 	m.Context, _ = root.Message.Request.Context()
 	clocks := NewClocks(root, nil)
 	root.Walk(func(n *link.Node) {
@@ -151,7 +153,9 @@ func (b *builder) addEvent(e *trace.Life) {
 	case trace.LifeCopy:
 		b.findCopy(s, e.To).addFeederEvent(e)
 	case trace.LifeMirror, trace.LifeSource:
-		s.CopiedBy, s.CopyState, s.Time = e.Type, Handled, e.Time
+		s.CopiedBy = e.Type
+		s.CopyState = Handled
+		s.Time = e.Time
 	case trace.LifeExpire, trace.LifeDelete, trace.LifeRemove:
 		if s.findRemoval() == nil { // a stream may report it in two ways
 			s.Marks = append(s.Marks, Mark{Type: e.Type, Time: e.Time, Detail: e.Reason})
@@ -250,7 +254,9 @@ func (c *Consumer) endAttempt(e *trace.Life, end End, next State) {
 	}
 	switch {
 	case own.End == NoAnswerYet:
-		own.End, own.Ended, own.Delay = end, e.Time, e.Delay
+		own.End = end
+		own.Ended = e.Time
+		own.Delay = e.Delay
 	case end == Acknowledged && c.State != Handled, end == Termination && c.isOpen():
 		own.LateEnd = end
 	case next == Waiting:

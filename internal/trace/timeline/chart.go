@@ -133,14 +133,19 @@ func (c *Chart) addStored(s *Stored, depth int, from time.Duration) {
 	at := c.placement.stored[s]
 	row := Row{Kind: StreamRow, Depth: depth, Before: "stream", Name: s.Stream, End: "stored", Took: formatKnown(at - from)}
 	if s.CopiedBy != "" {
-		row.Before, row.Name, row.End = "copy in", cmp.Or(s.Stream, unnamedCopy), "copied"
+		row.Before = "copy in"
+		row.Name = cmp.Or(s.Stream, unnamedCopy)
+		row.End = "copied"
 	}
 	if s.Seq != 0 {
 		row.After = "#" + strconv.FormatUint(s.Seq, 10)
 	}
 	switch known := c.placement.known[s]; {
 	case s.CopiedBy != "" && s.CopyState == Waiting:
-		row.End, row.Status, row.Waited, row.Bars = "still waiting", Open, formatKnown(known-from), []Bar{{StillWaitBar, from, known}}
+		row.End = "still waiting"
+		row.Status = Open
+		row.Waited = formatKnown(known - from)
+		row.Bars = []Bar{{StillWaitBar, from, known}}
 	case s.CopiedBy != "" && s.CopyState == Lost:
 		row.End, row.Status = "not copied", Failed
 	case s.CopiedBy != "" && s.CopyState == Untold:

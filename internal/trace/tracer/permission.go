@@ -45,11 +45,17 @@ func (t *Tracer) addAdvice(err error) error {
 		Dest: t.inbox + ".1", Pattern: t.inbox[:strings.LastIndexByte(t.inbox, '.')] + ".>",
 		Subscribe: strings.Contains(err.Error(), "for Subscription"), Err: err,
 	}
-	verbs, line, flag := "publish", fmt.Sprintf("publish: [ ..., %q ]", e.Pattern), "--allow-pub"
+	verbs := "publish"
+	line := fmt.Sprintf("publish: [ ..., %q ]", e.Pattern)
+	flag := "--allow-pub"
 	if e.Subscribe && !t.isPublishToInboxDenied() {
-		verbs, line, flag = "subscribe", fmt.Sprintf("subscribe: [ ..., %q ]", e.Pattern), "--allow-sub"
+		verbs = "subscribe"
+		line = fmt.Sprintf("subscribe: [ ..., %q ]", e.Pattern)
+		flag = "--allow-sub"
 	} else if e.Subscribe {
-		verbs, line, flag = "publish and subscribe", line+fmt.Sprintf(", subscribe: [ ..., %q ]", e.Pattern), "--allow-pubsub"
+		verbs = "publish and subscribe"
+		line = line + fmt.Sprintf(", subscribe: [ ..., %q ]", e.Pattern)
+		flag = "--allow-pubsub"
 	}
 	var about string
 	switch {

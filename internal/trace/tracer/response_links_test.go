@@ -47,7 +47,11 @@ func (c *slowConn) Write(b []byte) (int, error) {
 func startAndConnect(t *testing.T, name, ip string, network conf.Network, config string) *nats.Conn {
 	o, _, err := conf.Parse("server_name: "+name+"\n"+config, name+".conf")
 	testutil.Check(t, err)
-	o.Host, o.Network, o.DontListen, o.NoLog, o.NoSigs = ip, network, true, true, true
+	o.Host = ip
+	o.Network = network
+	o.DontListen = true
+	o.NoLog = true
+	o.NoSigs = true
 	srv := testutil.Must(server.NewServer(o))
 	srv.Start()
 	t.Cleanup(srv.Shutdown)

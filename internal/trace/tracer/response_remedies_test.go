@@ -21,7 +21,9 @@ import (
 func startServer(t *testing.T, config string) *server.Server {
 	o, _, err := conf.Parse(config, "server.conf")
 	testutil.Check(t, err)
-	o.DontListen, o.NoLog, o.NoSigs = true, true, true
+	o.DontListen = true
+	o.NoLog = true
+	o.NoSigs = true
 	srv := testutil.Must(server.NewServer(o))
 	srv.Start()
 	return srv

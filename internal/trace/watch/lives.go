@@ -65,7 +65,9 @@ func (ls *Lives) Add(e trace.Life, now time.Time) (changed []string) {
 	if e.FeedSeq != f.lastSeq+1 {
 		changed = ls.endFeed(e.Feed, trace.FollowLost, f.lastTime)
 	}
-	f.lastSeq, f.lastTime, f.heardAt = e.FeedSeq, e.Time, now
+	f.lastSeq = e.FeedSeq
+	f.lastTime = e.Time
+	f.heardAt = now
 	if e.Type == trace.LifeStored {
 		l := ls.ensureLife(e.FollowID)
 		if len(l.events) >= maxEventsOfMessage {
@@ -125,7 +127,10 @@ func (ls *Lives) end(l *life, feedID, reason string, at time.Time) {
 	}
 	delete(l.open, feedID)
 	delete(ls.feeds[feedID].open, l)
-	e.Type, e.Time, e.Reason, e.Matches = trace.LifeEnd, at, reason, nil
+	e.Type = trace.LifeEnd
+	e.Time = at
+	e.Reason = reason
+	e.Matches = nil
 	l.events = append(l.events, e)
 	ls.numEvents++
 }

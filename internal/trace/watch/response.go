@@ -152,9 +152,13 @@ func SummarizeResponse(parts []*trace.Response) *Response {
 	}
 	switch {
 	case received:
-		r.Outcome, r.Reason, r.Detail = Delivered, "", ""
+		r.Outcome = Delivered
+		r.Reason = ""
+		r.Detail = ""
 	case ends:
-		r.Outcome, r.Reason, r.Detail = Unknown, "", DetailLeftWatch
+		r.Outcome = Unknown
+		r.Reason = ""
+		r.Detail = DetailLeftWatch
 	default:
 		r.Reason = cmp.Or(r.Reason, drops.NoInterest.String())
 	}

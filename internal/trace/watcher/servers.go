@@ -124,7 +124,9 @@ func (l *Lease) updateServer(r *watchResponse, afterStop bool) {
 		l.reportOutages(s.name, r.Data.Outages)
 	}
 	hasLease := !r.Data.Started.IsZero()
-	s.refusal, s.lastSeen, s.watching = r.Error.Description, time.Now(), hasLease && r.Data.Ended == ""
+	s.refusal = r.Error.Description
+	s.lastSeen = time.Now()
+	s.watching = hasLease && r.Data.Ended == ""
 	if hasLease {
 		l.recordStatus(s, r.Data)
 		s.countsCurrent = afterStop || r.Data.Ended != ""

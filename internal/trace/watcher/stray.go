@@ -58,7 +58,9 @@ func (f *strayFinder) lookUp(ask func()) {
 	if f.ensureConnection() {
 		ask()
 	}
-	f.numLookups, f.timeSpent, f.lastLookup = f.numLookups+1, f.timeSpent+time.Since(start), time.Now()
+	f.numLookups = f.numLookups + 1
+	f.timeSpent = f.timeSpent + time.Since(start)
+	f.lastLookup = time.Now()
 }
 
 func (f *strayFinder) ensureConnection() bool {

@@ -23,7 +23,10 @@ func certificate(t *testing.T, seed byte, issuer *x509.Certificate, from, until 
 		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
 	}
 	if issuer == nil {
-		c.Subject, c.IsCA, c.BasicConstraintsValid, issuer = pkix.Name{CommonName: "authority"}, true, true, c
+		issuer = c
+		c.Subject = pkix.Name{CommonName: "authority"}
+		c.IsCA = true
+		c.BasicConstraintsValid = true
 	}
 	der, err := x509.CreateCertificate(rand.Reader, c, issuer, key.Public(), key)
 	if err != nil {

@@ -353,7 +353,9 @@ func FuzzAccept(f *testing.F) {
 		f.Add([]byte(request(headers)))
 	}
 	r := permissiveOptions()
-	r.SameOrigin, r.Compression, r.Cookies = true, true, []string{"jwt"}
+	r.SameOrigin = true
+	r.Compression = true
+	r.Cookies = []string{"jwt"}
 	f.Fuzz(func(t *testing.T, in []byte) {
 		s := &fakeConn{in: bytes.NewReader(in)}
 		c, err := r.Accept(s)

@@ -38,7 +38,9 @@ type inflater struct {
 
 func getInflater(src *payloadReader) *inflater {
 	f := inflaters.Get().(*inflater)
-	f.src, f.tail, f.srcDone = src, deflateTail, false
+	f.src = src
+	f.tail = deflateTail
+	f.srcDone = false
 	if z, ok := f.flate.(flate.Resetter); ok {
 		// Reset fails only for a bad dictionary, and none is passed.
 		_ = z.Reset((*compressedReader)(f), nil)

@@ -79,7 +79,9 @@ func (r *receiver) nextMessage() error {
 	if err := r.nextFrame(); err != nil {
 		return err
 	}
-	r.inMessage, r.skipPayload, r.size = true, false, 0
+	r.inMessage = true
+	r.skipPayload = false
+	r.size = 0
 	if r.compression.IsCompressed() {
 		r.inflater = getInflater((*payloadReader)(r))
 	}
@@ -128,7 +130,11 @@ func (r *receiver) nextFrame() error {
 			return err
 		}
 		if !h.OpCode.IsControl() {
-			r.unreadBytes, r.mask, r.masked, r.payloadOffset, r.isFinalFrame = h.Length, h.Mask, h.Masked, 0, h.Fin
+			r.unreadBytes = h.Length
+			r.mask = h.Mask
+			r.masked = h.Masked
+			r.payloadOffset = 0
+			r.isFinalFrame = h.Fin
 			return nil
 		}
 		body := r.header[:0]

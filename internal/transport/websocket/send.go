@@ -36,7 +36,9 @@ func (s *sender) buildFrame(op ws.OpCode, payload []byte, deflate, mask bool) ([
 		}
 		defer packed.release()
 		if b := packed.buf.Bytes(); len(b) < len(payload) {
-			payload, h.Length, h.Rsv = b, int64(len(b)), ws.Rsv(true, false, false)
+			payload = b
+			h.Length = int64(len(b))
+			h.Rsv = ws.Rsv(true, false, false)
 		}
 	}
 	if mask {

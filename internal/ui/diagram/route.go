@@ -124,9 +124,13 @@ func (r *router) incomingLinkPosition(box, nth, total int) int {
 func (r *router) route(l Link, port int, o trunkOffsets) []Point {
 	from, to := r.cells[l.From], r.cells[l.To]
 	out, in := r.drawing.Boxes[l.From], r.drawing.Boxes[l.To]
-	begin, leave, end := out.X+out.Width, out.Y+firstLinkOffset+o.exit, in.X
+	begin := out.X + out.Width
+	leave := out.Y + firstLinkOffset + o.exit
+	end := in.X
 	if r.drawing.TopToBottom {
-		begin, leave, end = out.Y+out.Height, out.X+out.Width/2+o.exit, in.Y
+		begin = out.Y + out.Height
+		leave = out.X + out.Width/2 + o.exit
+		end = in.Y
 	}
 	lane := r.along.lanePosition(from.along+1, o.lane)
 	way := []Point{{begin, leave}, {lane, leave}}

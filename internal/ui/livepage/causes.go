@@ -90,7 +90,9 @@ func findNoLeader(best streamReport, reports []streamReport) *api.ConsumerSummar
 }
 
 func (c *ConsumerView) setDiagnosis(s *api.ConsumerSummary) {
-	c.Cause, c.Text, c.remedy = sanitizeCause(s.Cause), tracepage.SanitizeText(s.Text), s.Remedy
+	c.Cause = sanitizeCause(s.Cause)
+	c.Text = tracepage.SanitizeText(s.Text)
+	c.remedy = s.Remedy
 }
 
 func sanitizeCause(c api.Cause) api.Cause { return api.Cause(tracepage.SanitizeText(string(c))) }

@@ -91,7 +91,9 @@ func (h *viewBroadcaster) explainConsumer(ctx context.Context, now *snapshot, n 
 		system := e.Server.clusterOrServerName()
 		responded[serverName(e.Server.Name)] = e.Error == nil
 		if json.Unmarshal(e.Data, &page) == nil && page.Explanation != nil && (n.system == "" || n.system == system) {
-			explanations, systems[system], d.Server = append(explanations, page.Explanation), true, serverName(e.Server.Name)
+			explanations = append(explanations, page.Explanation)
+			systems[system] = true
+			d.Server = serverName(e.Server.Name)
 		}
 	})
 	if err != nil {
@@ -115,7 +117,9 @@ func (h *viewBroadcaster) explainConsumer(ctx context.Context, now *snapshot, n 
 
 func (d *ConsumerDetail) setExplanation(x *api.ConsumerExplanation) {
 	d.setDiagnosis(&x.ConsumerSummary)
-	d.Waiting, d.Unacked, d.Time = int64(x.NumPending), x.NumAckPending, x.Time
+	d.Waiting = int64(x.NumPending)
+	d.Unacked = x.NumAckPending
+	d.Time = x.Time
 	for _, m := range x.Pending {
 		p := PendingView{
 			Seq: m.Seq, Subject: tracepage.SanitizeText(m.Subject), ID: searchLink(m.ID), Deliveries: m.Deliveries, First: m.FirstDelivered, Next: m.NextDelivery,
@@ -124,7 +128,9 @@ func (d *ConsumerDetail) setExplanation(x *api.ConsumerExplanation) {
 			p.ID.Address = ""
 		}
 		if c := m.Holder; c != nil {
-			p.Holder, p.User, p.Server = tracepage.SanitizeText(c.Name), tracepage.SanitizeText(c.User), serverName(c.Server)
+			p.Holder = tracepage.SanitizeText(c.Name)
+			p.User = tracepage.SanitizeText(c.User)
+			p.Server = serverName(c.Server)
 		}
 		d.Pending = append(d.Pending, p)
 	}

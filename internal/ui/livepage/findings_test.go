@@ -80,7 +80,9 @@ func TestUnansweredWatchRequestIsNoFinding(t *testing.T) {
 	toMirror.Reason, toMirror.Subject = "no_interest", "$JS.M.a"
 	examples = slices.Insert(examples, 1, DropExampleView{Time: now, Subject: toMirror.Subject, record: toMirror})
 	toReader := new(record)
-	toReader.Reason, toReader.Subject, toReader.StoredSubject = "no_interest", "_INBOX.a", "paid"
+	toReader.Reason = "no_interest"
+	toReader.Subject = "_INBOX.a"
+	toReader.StoredSubject = "paid"
 	examples = slices.Insert(examples, 1, DropExampleView{Time: now, Subject: toReader.Subject, record: toReader})
 	var f findings
 	f.addUnintendedDrops([]DropView{{Reason: "no_interest", Rate: 1, Last: examples[:3]}, {Reason: "no_interest", Rate: 1, Last: examples}}, now.Add(-time.Minute))
@@ -102,7 +104,11 @@ func TestExpectedRefusalIsNoFinding(t *testing.T) {
 		{"publish_denied", "$JS.API.STREAM.MSG.GET.S", "", "app", 1},
 	} {
 		x := new(record)
-		x.Time, x.Reason, x.Subject, x.Detail, x.From = now, c.reason, c.subject, c.detail, &drops.Party{Name: c.client}
+		x.Time = now
+		x.Reason = c.reason
+		x.Subject = c.subject
+		x.Detail = c.detail
+		x.From = &drops.Party{Name: c.client}
 		var f findings
 		f.addUnintendedDrops([]DropView{{Reason: c.reason, Rate: 1, Last: []DropExampleView{exampleView(x)}}}, now.Add(-time.Minute))
 		if len(f) != c.want {
@@ -127,7 +133,11 @@ func TestUnsentSystemMessageIsNoFinding(t *testing.T) {
 		{"", "", nil, 1},
 	} {
 		x := new(record)
-		x.Time, x.Reason, x.Subject, x.Detail, x.From = now, "link_down", c.subject, c.detail, c.from
+		x.Time = now
+		x.Reason = "link_down"
+		x.Subject = c.subject
+		x.Detail = c.detail
+		x.From = c.from
 		var f findings
 		f.addUnintendedDrops([]DropView{{Reason: x.Reason, Rate: 1, Last: []DropExampleView{exampleView(x)}}}, now.Add(-time.Minute))
 		if len(f) != c.want {

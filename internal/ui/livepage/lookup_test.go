@@ -71,7 +71,9 @@ func TestFindingsOfStreamsWithoutLeader(t *testing.T) {
 // A failed commit has no subject, like the messages of a closed connection, but another story.
 func TestFailedCommitIsNoClosedConnection(t *testing.T) {
 	x := new(record)
-	x.Reason, x.Stream, x.Messages = drops.StreamUnconfirmed.String(), "S", 3
+	x.Reason = drops.StreamUnconfirmed.String()
+	x.Stream = "S"
+	x.Messages = 3
 	if story := x.tellStory(); !slices.Equal(story, []string{"It is one of 3 messages that were dropped together."}) {
 		t.Errorf("the story is %q", story)
 	}

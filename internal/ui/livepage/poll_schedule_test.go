@@ -10,7 +10,9 @@ import (
 func TestLargePagesAreRequestedLessOften(t *testing.T) {
 	const rounds = int(time.Minute / defaultInterval)
 	sizes := map[string]int{"STATSZ": 1 << 20, "ROUTEZ": 1 << 20, "JSZ": 4 << 20, "CONNZ": 1 << 10, "LEAFZ": 1 << 10}
-	p, now, asked := newPollSchedule(), time.Now(), make(map[string]int)
+	p := newPollSchedule()
+	now := time.Now()
+	asked := make(map[string]int)
 	for range rounds {
 		var in responseInbox
 		for page := range p.takeDueRequests(now) {

@@ -90,7 +90,9 @@ func (k *systemState) view(now time.Time) *View {
 		return cmp.Or(compareNames(a.cluster(), b.cluster()), compareNames(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
 	})
 	v := &View{Time: now.UnixMilli(), Servers: []ServerView{}, Streams: streamsOf(all), Clients: clientsOf(all), Drops: dropsOf(all), NumStuck: countStuck(all), Notes: []string{}}
-	v.Slow, v.unlistedStreams, v.numProblems = slowClients(v.Clients), findUnlistedStreams(all, v.Streams), countProblems(all)
+	v.Slow = slowClients(v.Clients)
+	v.unlistedStreams = findUnlistedStreams(all, v.Streams)
+	v.numProblems = countProblems(all)
 	shown := all[:min(len(all), maxShownServers)]
 	for _, s := range shown {
 		v.Servers = append(v.Servers, s.view())

@@ -267,7 +267,9 @@ func roundedPath(way []diagram.Point, down bool) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "M%d %d", way[0].X, way[0].Y)
 	for i := 1; i+1 < len(way); i++ {
-		before, corner, behind := way[i-1], way[i], way[i+1]
+		before := way[i-1]
+		corner := way[i]
+		behind := way[i+1]
 		in, out := moveToward(corner, before, radius), moveToward(corner, behind, radius)
 		fmt.Fprintf(&b, "L%d %dQ%d %d %d %d", in.X, in.Y, corner.X, corner.Y, out.X, out.Y)
 	}

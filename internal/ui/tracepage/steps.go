@@ -126,7 +126,9 @@ func (w *waterfall) addEventRows(i int) {
 	for _, e := range own {
 		s := w.rowForEvent(e)
 		if v.isOpaqueDomain() && s.Icon == "client" && s.Fault == nil {
-			s.Icon, s.Label, s.Phrase = "inside", "receivers inside", makePhrase(w.deliveryVerb()+" clients or streams inside", v.server())
+			s.Icon = "inside"
+			s.Label = "receivers inside"
+			s.Phrase = makePhrase(w.deliveryVerb()+" clients or streams inside", v.server())
 		}
 		s.Visit, s.Depth = i, v.depth+1
 		at, from := w.EventTime(v.node, e), w.EventTime(v.node, e)
@@ -157,7 +159,9 @@ func (w *waterfall) addTraceEndRow(i int) {
 	case link.NoEnding:
 		return
 	case link.AtAPI:
-		s.Icon, s.Label, s.Phrase = "api", name, makePhrase("a request to the "+name+", where the trace ends")
+		s.Icon = "api"
+		s.Label = name
+		s.Phrase = makePhrase("a request to the " + name + ", where the trace ends")
 	case link.MaybeService:
 		s.Label, s.Phrase = "the server itself", makePhrase("addressed to the server itself, where the trace ends")
 	case link.InDomain:
@@ -174,7 +178,9 @@ func (w *waterfall) addTraceEndRow(i int) {
 		s.Fault = &deliveryFailure{why.Rule, string(why.Rule), SanitizeText(why.Because.Text)}
 	}
 	if s.Fault != nil {
-		s.Icon, s.Label, s.Phrase = "fault", "goes nowhere", makePhrase("went no further")
+		s.Icon = "fault"
+		s.Label = "goes nowhere"
+		s.Phrase = makePhrase("went no further")
 	}
 	w.steps = append(w.steps, s)
 }
@@ -266,11 +272,17 @@ func (w *waterfall) rowForEvent(e *trace.Event) waterfallRow {
 	s := waterfallRow{Fault: deliveryFailureOf(e), event: e}
 	switch e.Type {
 	case trace.MappingType:
-		s.Icon, s.Label, s.Phrase = "mapping", e.To, makePhrase("mapped to", e.To)
+		s.Icon = "mapping"
+		s.Label = e.To
+		s.Phrase = makePhrase("mapped to", e.To)
 	case trace.ServiceImportType, trace.StreamExportType:
-		s.Icon, s.Label, s.Phrase = "account", e.Account, makePhrase("crosses into account", e.Account, "as", e.To)
+		s.Icon = "account"
+		s.Label = e.Account
+		s.Phrase = makePhrase("crosses into account", e.Account, "as", e.To)
 	case trace.JetStreamType:
-		s.Icon, s.Label, s.Phrase = "stream", e.Stream, append(w.storedPhrase(e), storageDetailPhrase(e)...)
+		s.Icon = "stream"
+		s.Label = e.Stream
+		s.Phrase = append(w.storedPhrase(e), storageDetailPhrase(e)...)
 	default:
 		w.fillDeliveryRow(&s, e)
 	}

@@ -101,7 +101,9 @@ func readEntry(r *bufio.Reader, reserve func(bytes int) error) (*archiveEntry, e
 	if err != nil {
 		return nil, err
 	}
-	e.name, e.header, e.payload = string(b[:nameLen]), b[nameLen:nameLen+headerLen], b[nameLen+headerLen:]
+	e.name = string(b[:nameLen])
+	e.header = b[nameLen : nameLen+headerLen]
+	e.payload = b[nameLen+headerLen:]
 	return e, nil
 }
 

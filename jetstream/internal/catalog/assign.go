@@ -63,7 +63,9 @@ func (ch *Change) assignServers(s *stream.Stream, base *meta.Record, current *me
 	rec.Members, rec.PlacementBeforeMove = servers, from
 	if needsNewGroup(base, servers) {
 		// Give the group a new name, because some server may still have the stream's previous group.
-		rec.Group, rec.StoreIdentity, rec.BootstrapServer = fmt.Sprintf("S-%s-%d", rec.ID, rec.Revision+1), s.FileStore().Identity(), ch.srv.opt.Name
+		rec.Group = fmt.Sprintf("S-%s-%d", rec.ID, rec.Revision+1)
+		rec.StoreIdentity = s.FileStore().Identity()
+		rec.BootstrapServer = ch.srv.opt.Name
 	}
 	err := ch.cl.Registrar.Assign(ch.key.Account, &rec, cfg, false)
 	if err == nil {

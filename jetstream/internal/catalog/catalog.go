@@ -48,7 +48,9 @@ type Catalog struct {
 func (srv *Server) NewCatalog(env *stream.Env, onLead func(s *stream.Stream, rep *replica.Replica), onUse func()) *Catalog {
 	c := &Catalog{srv: srv, account: env.Account.Name(), env: env, onLead: onLead, entries: make(map[string]*entry), ignoredDirs: make(map[string]string)}
 	c.withOfflineDirs, c.markInUse = make(map[*entry]struct{}), sync.OnceFunc(onUse)
-	c.Dir, env.OnHalt, env.OnConfigChange = sync.OnceValue(c.chooseAccountDir), c.recordHalt, c.recordConfigChange
+	c.Dir = sync.OnceValue(c.chooseAccountDir)
+	env.OnHalt = c.recordHalt
+	env.OnConfigChange = c.recordConfigChange
 	return c
 }
 

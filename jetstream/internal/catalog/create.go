@@ -38,7 +38,9 @@ func (ch *Change) Create(cfg *api.StreamConfig, servers []string, pre meta.Assig
 	}
 	rec := ch.newRecord(s, pre)
 	if s.Replicated {
-		rec.Members, rec.BootstrapServer, rec.Forming = servers, ch.srv.opt.Name, true
+		rec.Members = servers
+		rec.BootstrapServer = ch.srv.opt.Name
+		rec.Forming = true
 		rec.Group, rec.StoreIdentity = "S-"+rec.ID, s.FileStore().Identity()
 	}
 	switch refused := ch.assignNewStream(s, rec, nil); {
@@ -249,7 +251,9 @@ const createTimeout = 15 * time.Second
 func (c *Catalog) AwaitFirstLeader(rep *replica.Replica) *api.Error {
 	cl, k := c.srv.cluster.Load(), meta.Key{Account: c.account, Stream: rep.Stream.Name}
 	for began := time.Now(); !rep.AwaitLeadership(raft.TickInterval); {
-		a, st, id := c.Assignment(k.Stream), cl.Node.State(), rep.Stream.ID
+		a := c.Assignment(k.Stream)
+		st := cl.Node.State()
+		id := rep.Stream.ID
 		hasFormed := a != nil && a.ID == id && !a.Forming
 		switch {
 		case a != nil && a.ShowsStreamDeleted(id):

@@ -177,13 +177,22 @@ func (ch *Change) setState(st state, dir string, s *stream.Stream, why error) {
 	if st != offline && st != closed {
 		ch.stopRefusingPublishes()
 	}
-	ch.isWithheld, ch.retryAt, ch.orphan = ch.isWithheld && st == open, time.Time{}, nil
-	ch.update(func() { ch.state, ch.dir, ch.stream, ch.why = st, dir, s, why })
+	ch.isWithheld = ch.isWithheld && st == open
+	ch.retryAt = time.Time{}
+	ch.orphan = nil
+	ch.update(func() {
+		ch.state = st
+		ch.dir = dir
+		ch.stream = s
+		ch.why = why
+	})
 }
 
 func (ch *Change) setAbsent() {
 	ch.setState(absent, "", nil, nil)
-	ch.stored, ch.wasOpen, ch.hasHalted = nil, false, false
+	ch.stored = nil
+	ch.wasOpen = false
+	ch.hasHalted = false
 }
 
 // Stream returns the open stream, or nil if there is none.
@@ -234,7 +243,9 @@ func (c *Catalog) AwaitRemoved(name, id string, timeout time.Duration, stop <-ch
 		var s *stream.Stream
 		dir, isChanging := "", false
 		if e := c.entries[name]; e != nil {
-			s, dir, isChanging = e.stream, e.dir, e.numChanges > 0
+			s = e.stream
+			dir = e.dir
+			isChanging = e.numChanges > 0
 		}
 		c.mu.RUnlock()
 		if s != nil || dir == "" {

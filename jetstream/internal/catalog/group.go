@@ -68,7 +68,9 @@ func (ch *Change) joinGroup(s *stream.Stream, rec *meta.Record, how joining) (re
 }
 
 func (ch *Change) replicaOptions(rec *meta.Record) replica.Options {
-	srv, cl, k := ch.srv, ch.cl, ch.key
+	srv := ch.srv
+	cl := ch.cl
+	k := ch.key
 	opt := replica.Options{
 		Server: srv.opt.Name, Group: rec.Group, Groups: cl.Node, HasSpace: srv.opt.HasSpace,
 		SendRequest:  replica.NewPeerRequester(cl.RPC, func(server string) bool { return cl.Node.State().IsPresent(server) }),
@@ -122,7 +124,10 @@ func (ch *Change) bootstrapAndSave(s *stream.Stream, rec *meta.Record) error {
 // never had a message has none on disk.
 func (ch *Change) openStoredReplica(cfg *api.StreamConfig, a *meta.Assignment) (*stream.Stream, error) {
 	sp := ch.storedSpec()
-	sp.config, sp.isReplica, sp.group, sp.identity = cfg, true, ch.stored.Group, a.StoreIdentity
+	sp.config = cfg
+	sp.isReplica = true
+	sp.group = ch.stored.Group
+	sp.identity = a.StoreIdentity
 	return ch.open(sp)
 }
 
@@ -186,7 +191,9 @@ func (ch *Change) dissolveGroup(rep *replica.Replica, a *meta.Assignment) error 
 	if rep.HasAllAckedMessages() && rec.Group != "" {
 		rec.MarkRaftGroupDissolved()
 	}
-	rec.Group, rec.StoreIdentity, rec.BootstrapServer = "", 0, ""
+	rec.Group = ""
+	rec.StoreIdentity = 0
+	rec.BootstrapServer = ""
 	if err := ch.cl.Registrar.Assign(ch.key.Account, &rec, a.StreamConfig, false); err != nil {
 		return err
 	}
@@ -228,7 +235,9 @@ func (ch *Change) createEmptyReplica(a *meta.Assignment, how joining) error {
 
 // requireSnapshotIfMember prepares this server's member of a group, if there is one, for an empty replica.
 func (ch *Change) requireSnapshotIfMember(group string) (err error) {
-	node, isMember, durable := ch.cl.Node, false, make(chan struct{})
+	node := ch.cl.Node
+	isMember := false
+	durable := make(chan struct{})
 	ended := node.Call(func() { isMember, err = node.Host().RequireSnapshot(group, func() { close(durable) }) })
 	if !isMember {
 		return errors.Join(ended, err)

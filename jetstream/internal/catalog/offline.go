@@ -118,7 +118,9 @@ func (ch *Change) refusePublishes() {
 	if ch.state != offline || len(ch.refusals) > 0 || ch.c.isStopped.Load() {
 		return
 	}
-	c, name, account := ch.c, ch.name, ch.c.env.Account
+	c := ch.c
+	name := ch.name
+	account := ch.c.env.Account
 	refusal := api.ErrStreamOfflineReason.With(ch.why.Error())
 	body := refusal.AppendJSON([]byte(`{"error":`))
 	body = fmt.Appendf(body, `,"stream":%s,"seq":0}`, api.QuoteJSON(name))

@@ -49,7 +49,9 @@ func (ch *Change) open(sp spec) (*stream.Stream, error) {
 		return nil, errStopped
 	}
 	s := stream.New(ch.c.env, sp.config, sp.created, sp.dir)
-	s.Replicated, s.Group, s.StoreIdentity = sp.isReplica, sp.group, sp.identity
+	s.Replicated = sp.isReplica
+	s.Group = sp.group
+	s.StoreIdentity = sp.identity
 	s.Succeed(ch.suspension)
 	var err error
 	switch {

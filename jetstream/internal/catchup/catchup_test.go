@@ -241,7 +241,9 @@ func (m *machine) Lead(uint64) {
 
 func (m *machine) Follow(string) {
 	m.world.turnsRolledBack += len(m.uncommitted)
-	m.runner, m.uncommitted, m.hasStagedChanges = nil, nil, false
+	m.runner = nil
+	m.uncommitted = nil
+	m.hasStagedChanges = false
 	m.recordError(m.store.Rollback())
 	m.compareWithModel()
 }
@@ -528,7 +530,9 @@ func simulate(seed uint64, steps int, busy, damaged bool) (*world, error) {
 	for n := 0; n < steps || !w.hasConverged() || !w.isIntact(); n++ {
 		switch {
 		case n == steps:
-			w.faultsPaused, w.leaderBusy, w.partitioned = true, false, [replicas][replicas]bool{}
+			w.faultsPaused = true
+			w.leaderBusy = false
+			w.partitioned = [replicas][replicas]bool{}
 		case n > steps+500_000:
 			return w, fmt.Errorf("it does not settle: %v%s", w.lastStoreFailure, w)
 		case w.faultsPaused && n < steps && w.hasConverged():

@@ -180,13 +180,19 @@ func appendMessage(to []byte, r *store.Record) []byte {
 // include the leading length field.
 func readMessage(b []byte, into *store.Record) bool {
 	v := store.Varints{Rest: b}
-	seq, at, ttl := v.Uint(), v.Int(), v.Int()
+	seq := v.Uint()
+	at := v.Int()
+	ttl := v.Int()
 	subject := v.Bytes(v.Count(1))
 	header := v.Bytes(v.Count(1))
 	if v.Bad || len(subject) > math.MaxUint16 || len(subject)+len(header)+len(v.Rest) > store.MaxRecordBytes {
 		return false
 	}
 	into.SetBody(subject, header, v.Rest)
-	into.Seq, into.Time, into.TTL, into.Rollup, into.Err = seq, at, time.Duration(ttl), store.RollupNone, nil
+	into.Seq = seq
+	into.Time = at
+	into.TTL = time.Duration(ttl)
+	into.Rollup = store.RollupNone
+	into.Err = nil
 	return true
 }

@@ -106,7 +106,9 @@ func (s *SnapshotSender) prepareResponse(from *file.Store, q snapshotRequest) er
 	if s.response != nil && s.request == q {
 		return nil
 	}
-	next, data, err := s.snapshot.Next(), []byte(nil), error(nil)
+	next := s.snapshot.Next()
+	data := []byte(nil)
+	err := error(nil)
 	switch q.phase {
 	case phaseRemoved:
 		data, next, err = s.snapshot.Removed(q.from, q.below)
@@ -115,7 +117,9 @@ func (s *SnapshotSender) prepareResponse(from *file.Store, q snapshotRequest) er
 	case phaseEnd:
 		// This is the last phase. Release the response buffer, which may be large, because the SnapshotSender may live
 		// long.
-		data, next, s.response = s.snapshot.End(), senderIndexFlag|from.State().Applied, nil
+		data = s.snapshot.End()
+		next = senderIndexFlag | from.State().Applied
+		s.response = nil
 	}
 	if err != nil {
 		return err

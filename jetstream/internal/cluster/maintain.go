@@ -97,7 +97,9 @@ func (node *Node) bootstrapMetaIfChosen(others []*Peer) {
 		node.opt.Log.Errorf("JetStream cluster: bootstrap the meta group: %v", err)
 		return
 	}
-	node.meta, node.self.MetaGroup, node.leaderlessSeconds = sm, name, 0
+	node.meta = sm
+	node.self.MetaGroup = name
+	node.leaderlessSeconds = 0
 	node.maintainMeta(others)
 }
 
@@ -240,7 +242,11 @@ func (node *Node) handleMetaEnded(sm *metaStateMachine, err error) {
 	}
 	node.completeMetaChangesThrough(^uint64(0), ErrNoLeader)
 	name := node.self.MetaGroup
-	node.meta, node.group, node.self.MetaGroup, node.self.MetaUsable, node.self.NumVoters = nil, nil, "", false, 0
+	node.meta = nil
+	node.group = nil
+	node.self.MetaGroup = ""
+	node.self.MetaUsable = false
+	node.self.NumVoters = 0
 	if node.opt.OnLeftMeta != nil {
 		node.opt.OnLeftMeta()
 	}
@@ -266,7 +272,9 @@ func (node *Node) ScheduleMetaStoreSync() error {
 
 // syncMetaStore syncs the meta store on a background goroutine, so that the Raft log can be compacted.
 func (node *Node) syncMetaStore() {
-	sm, g, at := node.meta, node.group, node.MetaAppliedIndex()
+	sm := node.meta
+	g := node.group
+	at := node.MetaAppliedIndex()
 	node.driver.workers.Go("sync meta store", func() {
 		if _, err := sm.Sync(); err != nil {
 			// The error can be ignored, because the next periodic sync tries again.

@@ -192,7 +192,9 @@ func (node *Node) restartMeta(name string) error {
 	if err != nil {
 		return err
 	}
-	node.meta, node.self.MetaGroup, node.self.MetaUsable = sm, name, node.wasMetaUsable(name)
+	node.self.MetaUsable = node.wasMetaUsable(name)
+	node.meta = sm
+	node.self.MetaGroup = name
 	node.startedWithMeta = node.self.MetaUsable
 	return nil
 }
@@ -460,7 +462,10 @@ func (node *Node) joinGroup(group string) raft.StateMachine {
 		node.opt.Log.Errorf("JetStream cluster: %v", err)
 		return nil
 	}
-	node.meta, node.self.MetaGroup, node.self.BootstrapServer, node.leaderlessSeconds = sm, group, "", 0
+	node.meta = sm
+	node.self.MetaGroup = group
+	node.self.BootstrapServer = ""
+	node.leaderlessSeconds = 0
 	return sm
 }
 

@@ -197,7 +197,9 @@ func (s *State) RespondsForLeaderlessStream(own string, members []string) bool {
 
 // StepDown transfers the leadership of the meta group to a server that the request allows. It prefers the one with the least lag.
 func (node *Node) StepDown(q *api.StepDownRequest) *api.Error {
-	st, own, preferred := node.State(), node.opt.Server, q.Placement.Preferred
+	st := node.State()
+	own := node.opt.Server
+	preferred := q.Placement.Preferred
 	if err := st.CheckPreferredLeader(own, preferred); err != nil {
 		return err
 	}

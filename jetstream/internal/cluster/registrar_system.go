@@ -71,7 +71,9 @@ func (r *Registrar) Maintain() {
 	if maps.Equal(st.Memberships, r.lastMemberships) && len(st.Present) == r.numPresent && time.Since(r.reassignedAt) < reassignInterval {
 		return
 	}
-	r.lastMemberships, r.reassignedAt, r.numPresent = st.Memberships, time.Now(), len(st.Present)
+	r.lastMemberships = st.Memberships
+	r.reassignedAt = time.Now()
+	r.numPresent = len(st.Present)
 	r.reassignAll()
 }
 

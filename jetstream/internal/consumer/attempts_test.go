@@ -11,7 +11,9 @@ import (
 // newConsumerWithAttempts returns a bare consumer that has delivered each of n messages count times.
 func newConsumerWithAttempts(n, count uint64) *Consumer {
 	c, to := newBareConsumer(), &core.ClientIdentity{Name: "anna", ConnID: 7}
-	c.name, c.startSeq, c.env.Messages = "c", 1, memory.Open(store.Limits{}, 1)
+	c.name = "c"
+	c.startSeq = 1
+	c.env.Messages = memory.Open(store.Limits{}, 1)
 	for seq := uint64(1); seq <= n; seq++ {
 		c.deliverBare(seq, to)
 		for d := uint64(2); d <= count; d++ {

@@ -108,7 +108,9 @@ func (c *Consumer) ResetToStoredState() {
 
 // resumeFromState sets the consumer's in-memory position from its stored state.
 func (c *Consumer) resumeFromState() {
-	c.nextSeq, c.pending, c.lastRemovedSeq = c.NextSeq(), pendingCount{}, 0
+	c.nextSeq = c.NextSeq()
+	c.pending = pendingCount{}
+	c.lastRemovedSeq = 0
 	c.loadLastPerSubjectSeqs()
 }
 
@@ -128,7 +130,9 @@ func (c *Consumer) configure(cfg *api.ConsumerConfig) error {
 	if err != nil {
 		return err
 	}
-	c.cfg, c.samplePercent, c.maxAckPending = cfg, sample, cfg.MaxAckPending
+	c.cfg = cfg
+	c.samplePercent = sample
+	c.maxAckPending = cfg.MaxAckPending
 	c.sampleInterval = diagnosis.SampleInterval(cfg)
 	if c.maxAckPending < 0 {
 		// A consumer with unlimited max_ack_pending is still subject to the server's or account's limit.

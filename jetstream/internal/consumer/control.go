@@ -168,7 +168,9 @@ func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 			return 0, api.ErrConsumerInvalidReset.With("not allowed")
 		}
 	}
-	start, resume, stranded := c.startSeq, c.lastPerSubjectEnd, c.strandedUpTo
+	start := c.startSeq
+	resume := c.lastPerSubjectEnd
+	stranded := c.strandedUpTo
 	exclusive, redirected := c.exclusiveSeq, c.redirectedAt
 	c.exclusiveSeq, c.redirectedAt = c.stream.LastSeq()+1, c.env.Clock.Now()
 	if c.cfg.AckPolicy != api.AckFlowControl { // a mirror or source skips only what it has stored
@@ -185,7 +187,9 @@ func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 		c.lastPerSubjectEnd = c.env.Messages.State().LastSeq
 	}
 	if err := c.saveMeta(); err != nil {
-		c.startSeq, c.lastPerSubjectEnd, c.strandedUpTo = start, resume, stranded
+		c.startSeq = start
+		c.lastPerSubjectEnd = resume
+		c.strandedUpTo = stranded
 		c.exclusiveSeq, c.redirectedAt = exclusive, redirected
 		return 0, api.ErrConsumerStoreFailed.With(err)
 	}
@@ -202,11 +206,15 @@ func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 func (c *Consumer) restartDeliveryAt(seq uint64) {
 	c.recordReset(seq)
 	c.holders, c.lost = holders{}, lostDeliveries{}
-	c.evidence.progress, c.evidence.troubles, c.evidence.resumedDeliveries = diagnosis.Progress{}, nil, 0
+	c.evidence.progress = diagnosis.Progress{}
+	c.evidence.troubles = nil
+	c.evidence.resumedDeliveries = 0
 	c.resetToStartAt(seq)
 	c.evidence.loopingSeq = 0
 	c.recordProgress(true)
-	c.push.unconfirmedBytes, c.push.flowReplySubject, c.push.flowRequestSeq = 0, "", 0
+	c.push.unconfirmedBytes = 0
+	c.push.flowReplySubject = ""
+	c.push.flowRequestSeq = 0
 	c.redelivery.stop(c)
 	c.redelivery = redeliveryState{}
 	c.redelivery.init(c)

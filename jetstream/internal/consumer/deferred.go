@@ -36,7 +36,9 @@ func (d *deferredChanges) deliveryTime(p store.Pending) int64 {
 // dropOutdated drops the changes that ch replaces.
 func (d *deferredChanges) dropOutdated(ch *StateChange) {
 	if ch.Kind == Reset {
-		d.times, d.giveUps, d.removals = nil, nil, nil
+		d.times = nil
+		d.giveUps = nil
+		d.removals = nil
 		d.removedBefore = 0
 	} else if ch.Kind == Deliver && d.times != nil {
 		delete(d.times, ch.Delivery.StreamSeq)

@@ -21,7 +21,9 @@ const maxInspectedPending = 1024
 // servers and rules. Call it on the stream's goroutine; the result may be used on any. [I-10]
 func (c *Consumer) Facts(showsClients bool) *diagnosis.Facts {
 	c.pulls.removeAbandoned(c)
-	e, st, msgs := &c.evidence, c.state.State(), c.env.Messages.State()
+	e := &c.evidence
+	st := c.state.State()
+	msgs := c.env.Messages.State()
 	f := &diagnosis.Facts{
 		Stream: c.env.Stream, Consumer: c.name, Config: c.cfg, Now: c.now(), ResumedAt: timeOrZero(e.resumedAt),
 		StreamConfig: c.stream.Config(), StreamFirstSeq: msgs.FirstSeq, StreamBytes: msgs.Bytes,
@@ -193,8 +195,12 @@ func (c *Consumer) addTroubles(f *diagnosis.Facts, showsClients bool) {
 	if t == nil {
 		return
 	}
-	f.Refusal, f.Lateness, f.LastUnreachablePull = t.refusal, t.lateness, timeOrZero(t.lastUnreachablePull)
-	f.AckDrop, f.DeliveryDrop, f.Refusal.Denial = c.describeDrop(t.ackDrop, showsClients), c.describeDrop(t.deliveryDrop, showsClients), c.describeDrop(t.pullDenial, showsClients)
+	f.Refusal = t.refusal
+	f.Lateness = t.lateness
+	f.LastUnreachablePull = timeOrZero(t.lastUnreachablePull)
+	f.AckDrop = c.describeDrop(t.ackDrop, showsClients)
+	f.DeliveryDrop = c.describeDrop(t.deliveryDrop, showsClients)
+	f.Refusal.Denial = c.describeDrop(t.pullDenial, showsClients)
 }
 
 // addReceivers adds the clients of the recent deliveries, unless there has only been one.

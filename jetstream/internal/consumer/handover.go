@@ -64,7 +64,9 @@ func (h *Handover) ListWaitingSubjects() (subjects [][]byte) {
 
 // HandOver removes the waiting pulls from a consumer that is about to be closed, and returns them with its other state in memory.
 func (c *Consumer) HandOver() (list []Handover) {
-	q, st, now := &c.pulls, c.state.State(), c.env.Clock.ReadRealTime()
+	q := &c.pulls
+	st := c.state.State()
+	now := c.env.Clock.ReadRealTime()
 	h := Handover{Name: c.name, PinID: q.pin.id, PinnedSince: q.pin.since, HeartbeatIn: timeLeft(c.push.heartbeatTimer.Deadline(), now)}
 	h.Redeliveries = slices.Clone(c.redelivery.queue[:min(len(c.redelivery.queue), maxHandoverRedeliveries)])
 	if c.cfg.Direct && st.NumPending() == 0 {
@@ -73,7 +75,9 @@ func (c *Consumer) HandOver() (list []Handover) {
 	size := 0
 	for _, p := range q.list {
 		if size >= maxHandoverPullBytes {
-			list, h, size = append(list, h), Handover{Name: c.name}, 0
+			list = append(list, h)
+			h = Handover{Name: c.name}
+			size = 0
 		}
 		size += len(p.reply) + len(p.Group) + len(p.PinID) + pullOverheadBytes
 		h.Pulls = append(h.Pulls, HandedPull{

@@ -47,7 +47,10 @@ func (c *Consumer) RecordLoss(cause api.RemovalCause, wasDelivered bool, seq, co
 	if l.Cause == "" || now.Unix()-l.At.Unix() > int64(diagnosis.RareMemory.Seconds()) {
 		*l = diagnosis.Loss{Cause: cause, WasDelivered: wasDelivered}
 	}
-	l.Count, l.Possible, l.At, l.Seq = l.Count+count, l.Possible+possible, now, seq
+	l.Count = l.Count + count
+	l.Possible = l.Possible + possible
+	l.At = now
+	l.Seq = seq
 }
 
 // addIncidents adds the facts that only notes need.
@@ -83,7 +86,10 @@ func (c *Consumer) describeEndings(kind endingKind, showsClients bool) (d diagno
 		}
 	}
 	if last != nil {
-		d.At, d.Seq, d.Deliveries, d.Client = clock.UnixTime(last.at), last.seq, last.deliveries, c.showClient(last.holder, showsClients)
+		d.At = clock.UnixTime(last.at)
+		d.Seq = last.seq
+		d.Deliveries = last.deliveries
+		d.Client = c.showClient(last.holder, showsClients)
 		d.IsByPlainNak = last.failure == failedByNak
 		d.IsPartial = o.forgottenUpTo > 0 && o.endings[o.nextEnding].at > since
 	}

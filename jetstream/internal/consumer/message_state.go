@@ -25,7 +25,11 @@ func (c *Consumer) StateOfMessage(seq uint64, subj []byte) api.ConsumerMessageSt
 	switch e := c.outcomes.findEnding(seq); {
 	case isPending:
 		m := c.describePending(p, true)
-		s.State, s.Deliveries, s.Time, s.NextDelivery, s.Holder = api.StateUnacknowledged, m.Deliveries, m.FirstDelivered, m.NextDelivery, m.Holder
+		s.State = api.StateUnacknowledged
+		s.Deliveries = m.Deliveries
+		s.Time = m.FirstDelivered
+		s.NextDelivery = m.NextDelivery
+		s.Holder = m.Holder
 	case e != nil && seq <= st.Delivered.Stream:
 		c.describeEnding(&s, e)
 	case st.Redelivered[seq] > 0: // only giving up leaves the count of a message that is not pending
@@ -76,9 +80,13 @@ func (c *Consumer) describeEnding(s *api.ConsumerMessageState, e *ending) {
 	case endedByClient:
 		s.State, s.Reason = api.StateTerminated, e.reason
 	case endedByRemoval:
-		s.State, s.Missed, s.Detail = api.StateTerminated, true, RemovedAfterDelivery
+		s.State = api.StateTerminated
+		s.Missed = true
+		s.Detail = RemovedAfterDelivery
 	}
-	s.Time, s.Deliveries, s.Holder = new(clock.UnixTime(e.at)), e.deliveries, c.showClient(e.holder, true)
+	s.Time = new(clock.UnixTime(e.at))
+	s.Deliveries = e.deliveries
+	s.Holder = c.showClient(e.holder, true)
 }
 
 // describeUndelivered describes a message that the consumer has not delivered, and that matches its filter unless it is gone.
@@ -133,7 +141,9 @@ func (c *Consumer) describeFinished(s *api.ConsumerMessageState, seq uint64, isG
 	s.State = api.StateSettled
 	switch {
 	case isGone && o.abandoned.has(seq):
-		s.State, s.Missed, s.Detail = api.StateUnacknowledged, true, RemovedAfterDelivery
+		s.State = api.StateUnacknowledged
+		s.Missed = true
+		s.Detail = RemovedAfterDelivery
 	case o.unknown.mayHave(seq) && !isInherited:
 		s.Detail = "that was before the last restart or change of leader"
 	case o.abandoned.mayHave(seq):
@@ -143,7 +153,9 @@ func (c *Consumer) describeFinished(s *api.ConsumerMessageState, seq uint64, isG
 	case mayBePassed:
 		s.Detail = "the consumer may have passed over it"
 	case c.cfg.AckPolicy == api.AckNone:
-		s.State, s.Implied, s.Detail = api.StateAcknowledged, true, "by its delivery, because ack_policy is none"
+		s.State = api.StateAcknowledged
+		s.Implied = true
+		s.Detail = "by its delivery, because ack_policy is none"
 	default:
 		s.State, s.Implied = api.StateAcknowledged, c.cfg.AckPolicy == api.AckAll
 		if c.holders.receivers[1].client != nil {

@@ -110,7 +110,10 @@ func (c *Consumer) saveMeta() error {
 // saveConfig saves a new configuration, and installs it only if saving succeeds. After a failure the old configuration
 // must stay installed. The client's retry would otherwise look like an update that changes nothing.
 func (c *Consumer) saveConfig(next *api.ConsumerConfig) error {
-	old, refiltered, stranded, passing := c.cfg, c.outcomes.refilteredUpTo, c.strandedUpTo, c.isShortLived()
+	old := c.cfg
+	refiltered := c.outcomes.refilteredUpTo
+	stranded := c.strandedUpTo
+	passing := c.isShortLived()
 	redirected := c.redirectedAt
 	if next.PauseUntil != old.PauseUntil && c.Paused() {
 		c.redirectedAt = c.env.Clock.Now()
@@ -124,7 +127,9 @@ func (c *Consumer) saveConfig(next *api.ConsumerConfig) error {
 	c.oldMetaMayExist = c.oldMetaMayExist || passing != c.isShortLived()
 	err := c.saveMeta()
 	if err != nil {
-		c.cfg, c.outcomes.refilteredUpTo, c.strandedUpTo = old, refiltered, stranded
+		c.cfg = old
+		c.outcomes.refilteredUpTo = refiltered
+		c.strandedUpTo = stranded
 		c.redirectedAt = redirected
 	}
 	return err

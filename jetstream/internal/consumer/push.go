@@ -48,7 +48,9 @@ type pushState struct {
 
 // init initializes p for the consumer c.
 func (p *pushState) init(c *Consumer) {
-	p.c, p.subject, p.windowBytes = c, []byte(c.cfg.DeliverSubject), initialWindowBytes
+	p.c = c
+	p.subject = []byte(c.cfg.DeliverSubject)
+	p.windowBytes = initialWindowBytes
 	if p.isPaced() {
 		p.windowBytes = minPacedWindowBytes
 	}
@@ -92,7 +94,9 @@ func (p *pushState) checkInterest() {
 	p.hasInterest = bound
 	c.recordSignOfLife()
 	if bound {
-		p.unconfirmedBytes, p.flowReplySubject, p.inbox = 0, "", nil
+		p.unconfirmedBytes = 0
+		p.flowReplySubject = ""
+		p.inbox = nil
 		c.recordProgress(false) // the new subscriber gets its time
 		p.armHeartbeat()
 		c.stream.WakeConsumer(c)

@@ -79,7 +79,10 @@ func (r *LifecyclePublisher) isHiddenFromTraces() bool {
 // PublishEvent exports the event l of the message m as a span, and sends it to the message's trace destination. It fills in
 // the fields of l that describe the stream and the message.
 func (r *LifecyclePublisher) PublishEvent(m *store.Record, l trace.Life, isOnlyForSpans bool) {
-	l.Account, l.Stream, l.Subject, l.Seq = r.Account.Name(), r.Stream, string(m.Subject), m.Seq
+	l.Account = r.Account.Name()
+	l.Stream = r.Stream
+	l.Subject = string(m.Subject)
+	l.Seq = m.Seq
 	r.exportSpan(m, l)
 	dest := protocol.HeaderValue(m.Header, TraceHeader)
 	if isOnlyForSpans || len(dest) == 0 || !r.Account.HasInterest(dest) {

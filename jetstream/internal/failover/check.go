@@ -142,7 +142,9 @@ func (s *streamState) beginAttempt() *attempt {
 	if len(s.held) > 0 || (!t.tracker.isStopping() && (a.MustSettle || a.isEarly || len(a.Acks) > 0 || awaitsLeader)) {
 		return a
 	}
-	s.isChecking, s.isSuspect, s.isLeaderless = false, false, false
+	s.isChecking = false
+	s.isSuspect = false
+	s.isLeaderless = false
 	s.unblockLocked()
 	return nil
 }

@@ -148,7 +148,9 @@ func (s *streamState) nextToRelease(previous *heldMsg, mustEmpty bool) (h *heldM
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if previous != nil {
-		s.held[0], s.held, s.isRepeating = nil, s.held[1:], false
+		s.held[0] = nil
+		s.held = s.held[1:]
+		s.isRepeating = false
 		s.countHeldLocked(previous, -1)
 		previous.Free()
 	}

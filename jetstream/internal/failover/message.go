@@ -119,7 +119,9 @@ func (to *receivers) add(info *core.StreamInfo, k kind, sender *core.Conn, sub *
 			to.link = nil
 		}
 		isDown := c.IsDown()
-		to.isRemote, to.isLive, to.hasDown = true, to.isLive || !isDown, to.hasDown || isDown
+		to.isRemote = true
+		to.isLive = to.isLive || !isDown
+		to.hasDown = to.hasDown || isDown
 	}
 }
 

@@ -120,9 +120,17 @@ func (s *streamState) ensureRequestLocked(k kind, reply []byte) *request {
 	}
 	t.free = q.next
 	t.lastID++
-	q.stream, q.prev, q.next, q.key, q.kind, q.id = s, s.last, nil, key, k, t.lastID
+	q.stream = s
+	q.prev = s.last
+	q.next = nil
+	q.key = key
+	q.kind = k
+	q.id = t.lastID
 	q.reply = append(q.reply[:0], reply...)
-	q.expected, q.received, q.inQuestion, q.isInDoubt = 0, 0, 0, false
+	q.expected = 0
+	q.received = 0
+	q.inQuestion = 0
+	q.isInDoubt = false
 	if s.last == nil {
 		s.first = q
 	} else {
@@ -160,7 +168,11 @@ func (t *table) removeLocked(q *request) {
 	delete(t.requests, q.key)
 	t.freeCopy(q)
 	q.handoff = core.Handoff{}
-	q.stream, q.link, q.prev, q.next, t.free = nil, nil, nil, t.free, q
+	q.stream = nil
+	q.link = nil
+	q.prev = nil
+	q.next = t.free
+	t.free = q
 }
 
 func (t *table) freeCopy(q *request) {

@@ -90,7 +90,10 @@ func (s *streamState) addGatewayLocked(to *receivers, k kind, subject []byte) {
 	case k == kindPublish && s.IsInCluster:
 		to.hasOthers = true
 	default:
-		to.link, to.isRemote, to.isLive, to.viaGateway = nil, true, true, true
+		to.link = nil
+		to.isRemote = true
+		to.isLive = true
+		to.viaGateway = true
 	}
 }
 

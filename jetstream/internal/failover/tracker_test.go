@@ -197,7 +197,9 @@ func TestRequestIsNotLostBeforeItIsQueued(t *testing.T) {
 		go func() {
 			p := x.client.Publisher()
 			m := p.PushFrame()
-			m.Account, m.Subject, m.Reply = x.account, []byte("S"), []byte("inbox")
+			m.Account = x.account
+			m.Subject = []byte("S")
+			m.Reply = []byte("inbox")
 			p.Publish(m)
 			p.PopFrame()
 		}()

@@ -24,7 +24,9 @@ func (x *ConfigIndex) Set(name string, c *api.StreamConfig) {
 		return
 	}
 	if x.byName == nil {
-		x.byName, x.byReplicas, x.mirrors = make(map[string]*api.StreamConfig), make(map[int]int), make(map[string][]string)
+		x.byName = make(map[string]*api.StreamConfig)
+		x.byReplicas = make(map[int]int)
+		x.mirrors = make(map[string][]string)
 	}
 	if old != nil {
 		x.byReplicas[max(old.Replicas, 1)]--

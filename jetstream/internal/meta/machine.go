@@ -76,7 +76,9 @@ func (sm *StateMachine) Follow(string) {
 		return
 	}
 	hadChanges := len(sm.staged) > 0 || len(sm.uncommitted) > 0
-	sm.leads, sm.staged, sm.uncommitted = false, nil, nil
+	sm.leads = false
+	sm.staged = nil
+	sm.uncommitted = nil
 	sm.fatalErr = errors.Join(sm.fatalErr, sm.store.SetLimits(store.Limits{}), sm.store.Rollback())
 	// Reloading holds up all Raft groups of this server, so skip it if the rollback has changed nothing. A deletion that failed
 	// may have removed old tombstones without staging a change.

@@ -278,7 +278,11 @@ func (sm *StateMachine) putTombstone(k Key, t *Record) error {
 	if err := sm.expireTombstones(now); err != nil {
 		return err
 	}
-	t.ID, t.Members, t.Created, t.FoundOnDiskAt, t.Deleted = rec.ID, rec.Members, rec.Created, rec.FoundOnDiskAt, now
+	t.ID = rec.ID
+	t.Members = rec.Members
+	t.Created = rec.Created
+	t.FoundOnDiskAt = rec.FoundOnDiskAt
+	t.Deleted = now
 	return sm.Put(k, t)
 }
 

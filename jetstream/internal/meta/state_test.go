@@ -144,7 +144,9 @@ func TestSnapshotForOfflineServer(t *testing.T) {
 	y := newTestGroup(t, 2)
 	leader, offline := y.servers[0], y.servers[1]
 	leader.Lead(1)
-	orders, jobs, kept := Key{"A", "ORDERS"}, Key{"A", "JOBS"}, Key{"A", "KEPT"}
+	orders := Key{"A", "ORDERS"}
+	jobs := Key{"A", "JOBS"}
+	kept := Key{"A", "KEPT"}
 	for _, k := range []Key{orders, jobs, kept} {
 		y.must(leader.Put(k, &Record{ID: "first"}))
 	}

@@ -54,7 +54,9 @@ func importFrom(t *testing.T, disk vfs.FS, root fs.FS, o Options) Result {
 	if err := disk.MkdirAll("/data"); err != nil {
 		return Result{Err: err}
 	}
-	o.FS, o.Dir, o.Originals = disk, "/data", root
+	o.FS = disk
+	o.Dir = "/data"
+	o.Originals = root
 	list, err := Import(o)
 	if err != nil {
 		return Result{Err: err}

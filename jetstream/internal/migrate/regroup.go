@@ -350,7 +350,9 @@ func (p *ClusterMigrator) serveRequest(q *clusterMigrationRequest) any {
 	}
 	o := replicaReport{Server: p.opt.Server, Replicas: p.unassignedReplicas(), Partial: !p.opt.Ready()}
 	if p.natsMeta != nil {
-		o.Term, o.Index, o.MetaGroupSize = p.natsMeta.Term, p.natsMeta.Index, p.natsMeta.GroupSize
+		o.Term = p.natsMeta.Term
+		o.Index = p.natsMeta.Index
+		o.MetaGroupSize = p.natsMeta.GroupSize
 	}
 	return o
 }

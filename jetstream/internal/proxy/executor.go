@@ -75,7 +75,9 @@ func (e *Executor) IsDue(a *Attempt) bool {
 
 // Finish records and sends the result of an accepted attempt.
 func (e *Executor) Finish(p *core.Publisher, a *Attempt, r *Result) {
-	r.Ticket, r.From, r.FromRun = a.Ticket, e.Server, e.Run
+	r.Ticket = a.Ticket
+	r.From = e.Server
+	r.FromRun = e.Run
 	kept := r
 	if a.Kind == Read {
 		// A response can be large, and slow to arrive. A refusal follows it on the same connection, so the proxy sends a new
@@ -94,7 +96,9 @@ func (e *Executor) Finish(p *core.Publisher, a *Attempt, r *Result) {
 
 // Reply sends a result without recording it, as for a query.
 func (e *Executor) Reply(p *core.Publisher, a *Attempt, r *Result) {
-	r.Ticket, r.From, r.FromRun = a.Ticket, e.Server, e.Run
+	r.Ticket = a.Ticket
+	r.From = e.Server
+	r.FromRun = e.Run
 	e.Send(p, a.From, r)
 }
 

@@ -202,7 +202,9 @@ func (l *lane) sendFollowers(now time.Time) {
 func (l *lane) send(c *call, server string, after uint64, now time.Time) {
 	c.abandon()
 	c.try++
-	c.server, c.run, c.sentFor = server, l.proxy.contacts[server].run, c.view
+	c.server = server
+	c.run = l.proxy.contacts[server].run
+	c.sentFor = c.view
 	l.resend(c, after, now)
 	c.wasResent = false
 }
@@ -210,7 +212,9 @@ func (l *lane) send(c *call, server string, after uint64, now time.Time) {
 // resend sends the pending attempt. The executor ignores it if it has it already.
 func (l *lane) resend(c *call, after uint64, now time.Time) {
 	x := l.proxy
-	c.sentAt, c.wasResent, c.mayBeLost = now, true, false
+	c.sentAt = now
+	c.wasResent = true
+	c.mayBeLost = false
 	x.outbox = append(x.outbox, outgoing{server: c.server, attempt: &Attempt{
 		Ticket: Ticket{c.id, c.try, x.floor}, Request: c.Request, View: c.view, From: x.opt.Server, ToRun: c.run, After: after,
 		Waited: l.waited(c, now), MayRepeat: c.mayRepeat(),
@@ -220,7 +224,9 @@ func (l *lane) resend(c *call, after uint64, now time.Time) {
 // query asks all servers for their rank and view.
 func (l *lane) query(c *call, now time.Time) {
 	x := l.proxy
-	l.isActive, l.volunteer, l.rank = true, "", Unfit
+	l.isActive = true
+	l.volunteer = ""
+	l.rank = Unfit
 	a := &Attempt{
 		Ticket: Ticket{ID: c.id}, Request: Request{Kind: c.Kind, Account: c.Account, Owner: c.Owner, Stream: c.Stream, Subject: c.Subject},
 		View: c.view, From: x.opt.Server, Waited: l.waited(c, now),
@@ -266,7 +272,9 @@ func (l *lane) noteVolunteer(c *call, r *Result, now time.Time) {
 		l.retryAt = now
 	}
 	if r.Rank > l.rank && (r.Rank >= Responsible || !c.isPending()) {
-		l.volunteer, l.rank, l.retryAt = r.From, r.Rank, now
+		l.volunteer = r.From
+		l.rank = r.Rank
+		l.retryAt = now
 	}
 }
 
@@ -278,7 +286,10 @@ func (l *lane) handleRefusal(c *call, r *Result, now time.Time) {
 		return
 	}
 	isPlacement := r.View.IsPlaced() && r.View.HasSameStream(&l.view)
-	l.isActive, l.volunteer, l.rank, l.placement = true, "", Unfit, nil
+	l.isActive = true
+	l.volunteer = ""
+	l.rank = Unfit
+	l.placement = nil
 	if isPlacement {
 		l.placement = r.View.Servers
 	}

@@ -68,8 +68,13 @@ func (d *decoder) readTicket() Ticket {
 }
 
 func (d *decoder) readView() (v View) {
-	v.MetaIndex, v.IsLive, v.IsWithdrawn = d.Uint(), d.readFlag(), d.readFlag()
-	v.StreamID, v.PreviousID, v.DeletedBy, v.Group = d.readText(), d.readText(), d.readText(), d.readText()
+	v.MetaIndex = d.Uint()
+	v.IsLive = d.readFlag()
+	v.IsWithdrawn = d.readFlag()
+	v.StreamID = d.readText()
+	v.PreviousID = d.readText()
+	v.DeletedBy = d.readText()
+	v.Group = d.readText()
 	for range d.Count(1) {
 		v.Servers = append(v.Servers, d.readText())
 	}
@@ -95,10 +100,19 @@ func (a *Attempt) Encode() []byte {
 func ParseAttempt(b []byte) (*Attempt, error) {
 	d := decoder{store.Varints{Rest: b}}
 	a := &Attempt{Ticket: d.readTicket(), View: d.readView()}
-	a.Kind, a.ToRun, a.After, a.Waited, a.MayRepeat = Kind(d.Byte()), d.Uint(), d.Uint(), time.Duration(d.Uint()), d.readFlag()
-	a.From, a.Account, a.Owner, a.Stream = d.readText(), d.readText(), d.readText(), d.readText()
+	a.Kind = Kind(d.Byte())
+	a.ToRun = d.Uint()
+	a.After = d.Uint()
+	a.Waited = time.Duration(d.Uint())
+	a.MayRepeat = d.readFlag()
+	a.From = d.readText()
+	a.Account = d.readText()
+	a.Owner = d.readText()
+	a.Stream = d.readText()
 	a.Subject, a.Reply = d.readText(), d.readText()
-	a.Header, a.Payload, a.ClientInfo = d.readBytes(), d.readBytes(), d.readBytes()
+	a.Header = d.readBytes()
+	a.Payload = d.readBytes()
+	a.ClientInfo = d.readBytes()
 	if d.Bad || a.Kind > Delete {
 		return nil, ErrMalformed
 	}
@@ -122,9 +136,15 @@ func (r *Result) Encode() []byte {
 func ParseResult(b []byte) (*Result, error) {
 	d := decoder{store.Varints{Rest: b}}
 	r := &Result{Ticket: d.readTicket(), View: d.readView()}
-	r.Outcome, r.FromRun, r.Rank = Outcome(d.Byte()), d.Uint(), Rank(d.Uint())
-	r.Position.Stream, r.Position.Created, r.Position.Index = d.Uint(), int64(d.Uint()), d.Uint()
-	r.From, r.Header, r.Body = d.readText(), d.readBytes(), d.readBytes()
+	r.Outcome = Outcome(d.Byte())
+	r.FromRun = d.Uint()
+	r.Rank = Rank(d.Uint())
+	r.Position.Stream = d.Uint()
+	r.Position.Created = int64(d.Uint())
+	r.Position.Index = d.Uint()
+	r.From = d.readText()
+	r.Header = d.readBytes()
+	r.Body = d.readBytes()
 	if d.Bad || r.Outcome > Interrupted {
 		return nil, ErrMalformed
 	}

@@ -185,7 +185,12 @@ func (g *Group) requestSnapshot(p *peer, from uint64) {
 	if c.attempts%2 == 0 && g.node.BasicStatus().Lead != etcdraft.None {
 		p, from = g.findOtherSnapshotSource(p, from)
 	}
-	c.fetching, c.installed, c.deferredLeader, c.sourceMemberID, c.nextRequest, c.position = true, false, 0, from, nil, journal.LogPosition{}
+	c.fetching = true
+	c.installed = false
+	c.deferredLeader = 0
+	c.sourceMemberID = from
+	c.nextRequest = nil
+	c.position = journal.LogPosition{}
 	g.requestNextPart(p)
 	c.transferID, c.partsAhead = c.lastRequestID, nil
 }
@@ -392,7 +397,9 @@ func (g *Group) installSnapshotPart(x *framePart, first bool) {
 		}
 		return
 	}
-	c.fetching, c.needed, c.installed = false, false, true
+	c.fetching = false
+	c.needed = false
+	c.installed = true
 	g.stateMachineIndex = c.position.Index
 	g.markUsableIfSnapshotComplete()
 	waiting := g.deferredApplies
@@ -436,7 +443,9 @@ func (g *Group) reportSnapshotInstalled() {
 // replaceLog resets the log so that it begins after a snapshot that etcd/raft has accepted.
 func (g *Group) replaceLog(s *pb.Snapshot) error {
 	at := journal.LogPosition{Index: s.GetMetadata().GetIndex(), Term: s.GetMetadata().GetTerm()}
-	g.members, g.saved.members, g.changes = g.catchUp.members, g.catchUp.members, nil
+	g.members = g.catchUp.members
+	g.saved.members = g.catchUp.members
+	g.changes = nil
 	g.applied, g.lastIndex = at.Index, at.Index
 	g.partial = partialProposal{}
 	g.catchUp.installed, g.saved.unusable = false, false

@@ -348,7 +348,9 @@ func (g *Group) TransferLeadership(server string) error {
 		return fmt.Errorf("group %s: no server to transfer leadership to", g.name)
 	}
 	g.unquiesce()
-	g.successor, g.transferTicksLeft, g.lastReadBeforeTransfer = best, 2*electionTicks, g.lastReadRequested
+	g.successor = best
+	g.transferTicksLeft = 2 * electionTicks
+	g.lastReadBeforeTransfer = g.lastReadRequested
 	g.queueForProcessing()
 	g.transferLeadershipIfIdle()
 	return nil

@@ -170,8 +170,17 @@ func (g *Group) reportLeaderChange() {
 		leader = m.Server
 	}
 	if g.leads || leader != g.leader {
-		g.leads, g.leader, g.leaderSince, g.uncommittedSizes, g.uncommittedBytes, g.successor, g.transferTicksLeft = false, leader, g.host.ticks, nil, 0, 0, 0
-		g.lastReadConfirmed, g.timed, g.needsSnapshot, g.seenAt = g.lastReadRequested, nil, nil, nil
+		g.leads = false
+		g.leader = leader
+		g.leaderSince = g.host.ticks
+		g.uncommittedSizes = nil
+		g.uncommittedBytes = 0
+		g.successor = 0
+		g.transferTicksLeft = 0
+		g.lastReadConfirmed = g.lastReadRequested
+		g.timed = nil
+		g.needsSnapshot = nil
+		g.seenAt = nil
 		g.failedFetches, g.reservedIndex = nil, 0
 		// Another leader may have overwritten the proposed membership change.
 		g.proposedChangeIndex = 0
@@ -188,7 +197,9 @@ func (g *Group) writeLog(m *pb.Message) {
 	if m.Term != nil {
 		voted := m.GetTerm() != g.saved.term || m.GetVote() != g.saved.vote
 		needed, unsynced = needed || voted, unsynced && !voted
-		g.saved.term, g.saved.vote, g.saved.commit = m.GetTerm(), m.GetVote(), m.GetCommit()
+		g.saved.term = m.GetTerm()
+		g.saved.vote = m.GetVote()
+		g.saved.commit = m.GetCommit()
 	}
 	var err error
 	if m.GetSnapshot() != nil {
@@ -288,7 +299,10 @@ func (g *Group) applyEntry(e *pb.Entry) error {
 		// This is the empty entry that a new leader appends, so all entries of earlier terms are now applied.
 		st := g.node.BasicStatus()
 		if !g.leads && st.RaftState == etcdraft.StateLeader && st.GetTerm() == e.GetTerm() {
-			g.leads, g.term, g.leader, g.leaderSince = true, e.GetTerm(), g.host.opt.Server, g.host.ticks
+			g.leads = true
+			g.term = e.GetTerm()
+			g.leader = g.host.opt.Server
+			g.leaderSince = g.host.ticks
 			g.stateMachine.Lead(g.term)
 		}
 		return nil

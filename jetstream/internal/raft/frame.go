@@ -312,7 +312,11 @@ func appendMessage(b []byte, m *pb.Message) []byte {
 // readMessage decodes a message. The data of its entries aliases the frame.
 func readMessage(v *store.Varints, to, from uint64) (*pb.Message, error) {
 	kind, flags := pb.MessageType(v.Byte()), v.Byte()
-	term, logTerm, index, commit, hint := v.Uint(), v.Uint(), v.Uint(), v.Uint(), v.Uint()
+	term := v.Uint()
+	logTerm := v.Uint()
+	index := v.Uint()
+	commit := v.Uint()
+	hint := v.Uint()
 	n := v.Count(3)
 	validHeader := peerMessageTypes[kind] && flags&^(flagReject|flagTransfer) == 0 && term != 0
 	validEntries := n == 0
@@ -329,8 +333,14 @@ func readMessage(v *store.Varints, to, from uint64) (*pb.Message, error) {
 		to, from, term, logTerm, index, commit, hint uint64
 	}{kind: kind, to: to, from: from, term: term, logTerm: logTerm, index: index, commit: commit, hint: hint}
 	m := &x.Message
-	m.Type, m.To, m.From, m.Term, m.LogTerm = &x.kind, &x.to, &x.from, &x.term, &x.logTerm
-	m.Index, m.Commit, m.RejectHint = &x.index, &x.commit, &x.hint
+	m.Type = &x.kind
+	m.To = &x.to
+	m.From = &x.from
+	m.Term = &x.term
+	m.LogTerm = &x.logTerm
+	m.Index = &x.index
+	m.Commit = &x.commit
+	m.RejectHint = &x.hint
 	if flags&flagReject != 0 {
 		m.Reject = new(true)
 	}

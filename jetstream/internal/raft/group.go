@@ -257,7 +257,9 @@ func (h *Host) joinGroup(p *peer, x *framePart) *Group {
 	s, base := persistentState{id: x.to}, journal.LogPosition{}
 	if i, ok := stateMachine.(InitialStateHolder); ok && l == nil && x.from == BootstrapID && i.HasInitialState() {
 		// Begin the log where the bootstrap member began its own. The leader can then send entries instead of a snapshot.
-		s.term, s.members, base = initialPosition.Term, initialMembers(p.name, p.disk), initialPosition
+		s.term = initialPosition.Term
+		s.members = initialMembers(p.name, p.disk)
+		base = initialPosition
 	}
 	g, err := h.newGroup(x.group, stateMachine, s)
 	if err == nil {
@@ -285,7 +287,9 @@ func (h *Host) newGroup(name string, stateMachine StateMachine, s persistentStat
 // already contains are skipped, except for membership changes.
 func (g *Group) start() error {
 	base := g.log.LastCompacted()
-	g.applied, g.lastIndex, g.members = base.Index, g.log.LastPosition().Index, g.saved.members
+	g.applied = base.Index
+	g.lastIndex = g.log.LastPosition().Index
+	g.members = g.saved.members
 	if g.saved.recovering {
 		g.recovery = &logRecovery{termAtFailure: g.saved.term, logEnds: make(map[uint64]logEnd)}
 	}

@@ -481,7 +481,9 @@ func TestDiskRestoredFromBackup(t *testing.T) {
 	for _, trusted := range []bool{false, true} {
 		w := newCluster(t)
 		w.tickUntil(t, "complete", w.healthy)
-		leader, late, old := w.servers[0], w.servers[1], w.servers[2]
+		leader := w.servers[0]
+		late := w.servers[1]
+		old := w.servers[2]
 		w.takeBackup(old)
 		w.stop(late, false)
 		for range 5 { // only the leader and the server with the backup have these entries
@@ -623,7 +625,9 @@ func TestRequiredSnapshotSurvivesAPowerFailure(t *testing.T) {
 	w := newCluster(t)
 	w.tickUntil(t, "quiesced", w.hasConverged)
 	w.deliverUntilIdle(t)
-	s, name, isDurable := w.leader(0), groupName(0), false
+	s := w.leader(0)
+	name := groupName(0)
+	isDurable := false
 	s.host.CloseGroup(name)
 	if isMember, err := s.host.RequireSnapshot(name, func() { isDurable = true }); !isMember || err != nil {
 		t.Fatal(isMember, err)

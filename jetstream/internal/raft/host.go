@@ -391,7 +391,10 @@ func (h *Host) markPeerAlive(p *peer, now journalPosition) {
 	p.silentTicks = 0
 	if p.run != now.run {
 		// The server has restarted. Drop the unsent messages, which were meant for its previous process.
-		p.run, p.outFrame, p.outFrameHasBulk, p.inFragments = now.run, nil, false, inFragments{}
+		p.run = now.run
+		p.outFrame = nil
+		p.outFrameHasBulk = false
+		p.inFragments = inFragments{}
 		p.dropBacklogs()
 	}
 	before := p.disk

@@ -141,7 +141,10 @@ func toRaftEntry(e *journal.Entry) *pb.Entry {
 		at   journal.LogPosition
 		kind pb.EntryType
 	}{at: e.LogPosition, kind: pb.EntryType(e.Kind)}
-	x.Index, x.Term, x.Type, x.Data = &x.at.Index, &x.at.Term, &x.kind, e.Data
+	x.Index = &x.at.Index
+	x.Term = &x.at.Term
+	x.Type = &x.kind
+	x.Data = e.Data
 	return &x.Entry
 }
 

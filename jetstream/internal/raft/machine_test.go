@@ -209,7 +209,10 @@ func (m *stateMachine) InstallSnapshot(index uint64, part []byte, first bool) ([
 	}
 	taking := machineState{index, entryChecksum{binary.LittleEndian.Uint64(part[1:]), binary.LittleEndian.Uint64(part[9:])}}
 	if first {
-		m.committedState, m.onDisk, m.partsInstalled, m.incomingSnapshot = machineState{}, machineState{}, 0, taking
+		m.committedState = machineState{}
+		m.onDisk = machineState{}
+		m.partsInstalled = 0
+		m.incomingSnapshot = taking
 	}
 	if part[0] != m.partsInstalled || taking != m.incomingSnapshot {
 		m.world.recordError(fmt.Errorf("%s: part %d of %v, want %d of %v", m.label, part[0], taking, m.partsInstalled, m.incomingSnapshot))

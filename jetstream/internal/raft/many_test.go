@@ -152,7 +152,10 @@ func (w *world) deliverOnce(t *testing.T) {
 func TestSnapshotPartsInFlightAreLimited(t *testing.T) {
 	c := newManyGroups(t, 20)
 	const back = 2
-	c.partitioned[0][back], c.partitioned[1][back], c.partitioned[back][0], c.partitioned[back][1] = true, true, true, true
+	c.partitioned[0][back] = true
+	c.partitioned[1][back] = true
+	c.partitioned[back][0] = true
+	c.partitioned[back][1] = true
 	ticks := 0
 	c.tickUntil(t, "five seconds later", func() bool { ticks++; return ticks > 50 })
 	for range 3 {

@@ -239,7 +239,9 @@ func (h *Host) sendFrame(p *peer) {
 	} else {
 		h.opt.Transport.Send(p.name, p.outFrame)
 	}
-	p.outFrame, p.sentThisTick, p.mustFlush = p.outFrame[:0], true, false
+	p.outFrame = p.outFrame[:0]
+	p.sentThisTick = true
+	p.mustFlush = false
 	if cap(p.outFrame) > maxReusedFrameBytes {
 		p.outFrame = nil
 	}

@@ -93,7 +93,9 @@ func (g *Group) mayQuiesce() bool {
 	if hasPendingWork || g.members.isJoint() || g.transferTicksLeft != 0 {
 		return false
 	}
-	equal, voters, living := true, 0, 0
+	equal := true
+	voters := 0
+	living := 0
 	g.node.WithProgress(func(id uint64, kind etcdraft.ProgressType, pr tracker.Progress) {
 		if kind == etcdraft.ProgressTypePeer {
 			voters++

@@ -69,7 +69,9 @@ func (g *Group) sendSnapshotPart(r *snapshotRequest, response *framePart) {
 		if !isCurrent {
 			return
 		}
-		response.kind, response.number, response.request = partSnapshotAhead, a.transferID, r.part.data
+		response.kind = partSnapshotAhead
+		response.number = a.transferID
+		response.request = r.part.data
 		if n := len(a.served); n > 0 {
 			a.served[n-1].bytes = len(response.data)
 		}

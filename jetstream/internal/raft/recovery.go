@@ -371,14 +371,19 @@ func (g *Group) receiveLogEnd(x *framePart) {
 		// force a snapshot: no leader's log reaches back to index 0.
 		g.resetLogAndReopen(journal.LogPosition{}, 0)
 	default:
-		d.leader, d.term, d.targetIndex = x.from, x.number, x.logPosition.Index
+		d.leader = x.from
+		d.term = x.number
+		d.targetIndex = x.logPosition.Index
 	}
 }
 
 // resetLogAndReopen empties the log, makes it continue after the given position, and reopens the group once the reset
 // is written. The stateMachineIndex argument is the index of the last entry that the state machine contains.
 func (g *Group) resetLogAndReopen(at journal.LogPosition, stateMachineIndex uint64) {
-	g.saved.members, g.saved.commit, g.stateMachineIndex, g.recovery.resetPending = g.members, at.Index, stateMachineIndex, true
+	g.saved.members = g.members
+	g.saved.commit = at.Index
+	g.stateMachineIndex = stateMachineIndex
+	g.recovery.resetPending = true
 	if err := g.log.Reset(at, appendPersistentState(nil, &g.saved)); err != nil {
 		g.stopLocally(fmt.Errorf("group %s: %w", g.name, err))
 		return

@@ -58,7 +58,11 @@ func (h *Host) Rescue(name string) error {
 		return fmt.Errorf("rescue group %s: %w", name, err)
 	}
 	s := g.saved
-	s.id, s.term, s.vote, s.commit, s.recovering = id, g.saved.term+1, 0, g.log.LastPosition().Index+1, false
+	s.id = id
+	s.term = g.saved.term + 1
+	s.vote = 0
+	s.commit = g.log.LastPosition().Index + 1
+	s.recovering = false
 	g.log.SetState(appendPersistentState(nil, &s))
 	e := journal.Entry{LogPosition: journal.LogPosition{Index: s.commit, Term: s.term}, Kind: byte(pb.EntryConfChangeV2), Data: data}
 	if err := g.log.Append([]journal.Entry{e}); err != nil {

@@ -277,7 +277,10 @@ func (w *world) loseDisk(s *server) {
 	w.logf("%s loses its disk", s.name)
 	w.stop(s, false)
 	was := s.disk
-	s.disk, s.machines, s.backup, s.diskReverted = vfs.NewMem(), [simGroups]*stateMachine{}, nil, false
+	s.disk = vfs.NewMem()
+	s.machines = [simGroups]*stateMachine{}
+	s.backup = nil
+	s.diskReverted = false
 	if w.plantedDefect == keepsMemberIDs {
 		w.copyDiskIdentity(s, was)
 	}
@@ -794,9 +797,18 @@ func runSeeds(t *testing.T, from, to uint64, forgets bool) {
 			t.Fatalf("seed %d: %v (MIDGE_SEED=%d tells how it came to this)%s", seed, err, seed, strings.Join(w.log, ""))
 		}
 		a, b := &total.stats, &w.stats
-		a.acked, a.leaders, a.rolledBack, a.installed = a.acked+b.acked, a.leaders+b.leaders, a.rolledBack+b.rolledBack, a.installed+b.installed
-		a.kills, a.powerCuts, a.blackouts, a.pauses = a.kills+b.kills, a.powerCuts+b.powerCuts, a.blackouts+b.blackouts, a.pauses+b.pauses
-		a.lostDisks, a.oldDisks, a.moves, a.reads = a.lostDisks+b.lostDisks, a.oldDisks+b.oldDisks, a.moves+b.moves, a.reads+b.reads
+		a.acked = a.acked + b.acked
+		a.leaders = a.leaders + b.leaders
+		a.rolledBack = a.rolledBack + b.rolledBack
+		a.installed = a.installed + b.installed
+		a.kills = a.kills + b.kills
+		a.powerCuts = a.powerCuts + b.powerCuts
+		a.blackouts = a.blackouts + b.blackouts
+		a.pauses = a.pauses + b.pauses
+		a.lostDisks = a.lostDisks + b.lostDisks
+		a.oldDisks = a.oldDisks + b.oldDisks
+		a.moves = a.moves + b.moves
+		a.reads = a.reads + b.reads
 	}
 	t.Logf("seeds %d to %d: %+v", from, to-1, total.stats)
 }

@@ -32,7 +32,9 @@ func (g *Group) recordAckTiming(m *pb.Message) {
 	if m.GetType() != pb.MsgAppResp || from == nil || g.err != nil {
 		return
 	}
-	now, match, commit := time.Now(), g.matchIndex(from.ID), g.node.BasicStatus().GetCommit()
+	now := time.Now()
+	match := g.matchIndex(from.ID)
+	commit := g.node.BasicStatus().GetCommit()
 	for i := 0; i < len(g.timed) && g.timed[i].index <= match; i++ {
 		t := &g.timed[i]
 		if from.ID == g.id && t.written.IsZero() {

@@ -139,7 +139,10 @@ func (l *Loop) reconcileQueued(name string, a *accountReconcileState) {
 	defer l.mu.Unlock()
 	for l.running && len(a.queue) > 0 {
 		streams := a.queue
-		a.queue, a.queued, a.reconcilingChange, a.changeQueued = nil, make(map[string]bool), a.changeQueued, false
+		a.queue = nil
+		a.queued = make(map[string]bool)
+		a.reconcilingChange = a.changeQueued
+		a.changeQueued = false
 		l.mu.Unlock()
 		results := l.Reconcile(name, streams)
 		l.mu.Lock()

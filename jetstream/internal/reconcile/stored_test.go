@@ -31,7 +31,9 @@ func allAssignments() []*meta.Assignment {
 		func(a *meta.Assignment) { a.ID, a.Created = "older", storedCreated.Add(-time.Second) },
 		func(a *meta.Assignment) { a.ID, a.Created = "newer", storedCreated.Add(time.Second) },
 		func(a *meta.Assignment) {
-			a.ID, a.Created, a.DeletedIDs = "successor", storedCreated.Add(time.Second), []string{"id"}
+			a.ID = "successor"
+			a.Created = storedCreated.Add(time.Second)
+			a.DeletedIDs = []string{"id"}
 		})
 	vary(same, func(a *meta.Assignment) { a.FoundOnDiskAt = storedCreated.Add(time.Hour) })
 	vary(func(a *meta.Assignment) { a.Members = []string{"N1"} }, func(a *meta.Assignment) { a.Members = []string{"N2"} })

@@ -16,7 +16,9 @@ func TestLargestBatchIsReplicated(t *testing.T) {
 		const messages = 24
 		b, payload := x.brokers[0], make([]byte, 1<<20-200)
 		env := b.stream.Env
-		env.MaxBufferedBytes, env.Limits.MaxBatchSize, env.Limits.MaxBatchTimeout = 32<<20, messages, time.Minute
+		env.MaxBufferedBytes = 32 << 20
+		env.Limits.MaxBatchSize = messages
+		env.Limits.MaxBatchTimeout = time.Minute
 		env.Limits.MaxBatchInflightPerStream, env.Limits.MaxBatchInflightTotal = 1, 1
 		for i := 1; i <= messages; i++ {
 			header := fmt.Sprintf("%s\r\nNats-Batch-Id: b\r\nNats-Batch-Sequence: %d\r\n", api.HeaderVersion, i)

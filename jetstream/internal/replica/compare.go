@@ -81,7 +81,10 @@ func (rep *Replica) resolveTotalsMismatch() {
 func (rep *Replica) compareTotalsWithVoters(d *totalsMismatch) {
 	// Count the voters whose totals equal the leader's (asLeader) or this replica's (asThis). The leader and this
 	// replica are counted from the start.
-	voters, asLeader, asThis, silent := 2, 1, 1, 0
+	voters := 2
+	asLeader := 1
+	asThis := 1
+	silent := 0
 	for _, c := range rep.Progress() {
 		if c.Role&raft.Voter == 0 || c.Server == d.leader {
 			continue

@@ -60,7 +60,11 @@ func (rep *Replica) endTransfer(r *leaderTransferState) (held []catchup.HeldMess
 // unsubscribe removes the subscriptions that were kept for a leadership transfer.
 func (rep *Replica) unsubscribe(r *leaderTransferState) {
 	var subs []*core.Subscription
-	rep.gate.withLock(func() { subs, r.subs, r.consumerSubs = append(r.subs, r.consumerSubs...), nil, nil })
+	rep.gate.withLock(func() {
+		subs = append(r.subs, r.consumerSubs...)
+		r.subs = nil
+		r.consumerSubs = nil
+	})
 	rep.removeHandlers(subs)
 }
 

@@ -64,13 +64,18 @@ func (p *messageBuffer) add(m catchup.HeldMessage) {
 		return
 	}
 	p.bytes += m.Size()
-	m.Subject, m.Reply, m.Header, m.Payload = bytes.Clone(m.Subject), bytes.Clone(m.Reply), bytes.Clone(m.Header), bytes.Clone(m.Payload)
+	m.Subject = bytes.Clone(m.Subject)
+	m.Reply = bytes.Clone(m.Reply)
+	m.Header = bytes.Clone(m.Header)
+	m.Payload = bytes.Clone(m.Payload)
 	p.list = append(p.list, m)
 }
 
 // takeAll empties the buffer and returns its messages.
 func (p *messageBuffer) takeAll() (list []catchup.HeldMessage) {
-	list, p.list, p.bytes = p.list, nil, 0
+	list = p.list
+	p.list = nil
+	p.bytes = 0
 	return list
 }
 

@@ -66,7 +66,9 @@ func (x *trio) addConsumer(name string, cfg api.ConsumerConfig) {
 	x.t.Helper()
 	s := x.brokers[0].stream
 	if !cfg.Direct {
-		cfg.Durable, cfg.AckPolicy, cfg.AckWait = name, api.AckExplicit, time.Hour
+		cfg.Durable = name
+		cfg.AckPolicy = api.AckExplicit
+		cfg.AckWait = time.Hour
 	}
 	if refused := cfg.Prepare(&api.ConsumerEnv{Stream: s.Config()}, false); refused != nil {
 		x.t.Fatal(refused)
@@ -162,7 +164,9 @@ func TestPullsDuringATransferAreServedOnce(t *testing.T) {
 func TestAcknowledgementDuringATransfer(t *testing.T) {
 	withTrio(t, func(t *testing.T, x *trio) {
 		x.addConsumer("PULL", api.ConsumerConfig{MaxAckPending: 1})
-		in, confirmed, stray := x.newInbox("waits"), x.newInbox("confirmed"), x.newInbox("stray")
+		in := x.newInbox("waits")
+		confirmed := x.newInbox("confirmed")
+		stray := x.newInbox("stray")
 		x.publish("one")
 		x.publish("two")
 		x.send(0, pullSubject, "waits", "2")

@@ -28,7 +28,9 @@ const (
 // RunSaveLoop saves all replicas periodically, and earlier if their logs have grown large or a disk is full. It runs
 // until stop is closed.
 func (r *Registry) RunSaveLoop(stop <-chan struct{}) {
-	regular, earliest, last := time.Now().Add(saveInterval), time.Time{}, time.Time{}
+	regular := time.Now().Add(saveInterval)
+	earliest := time.Time{}
+	last := time.Time{}
 	group.Every(saveCheckInterval, stop, func() {
 		r.saveMu.Lock()
 		defer r.saveMu.Unlock()

@@ -67,7 +67,9 @@ func (rep *Replica) runOnStreamAsync(operation string, index uint64, input []byt
 	rep.queueOnStreamGoroutine(false, func() error {
 		data, err := f()
 		rep.opt.Groups.Enqueue(func() {
-			a.data, a.err, a.done = data, err, true
+			a.data = data
+			a.err = err
+			a.done = true
 			if rep.group != nil {
 				rep.group.RetryStateMachineCalls()
 			}

@@ -10,7 +10,9 @@ import (
 func TestRequestQueueKeepsCallerOrder(t *testing.T) {
 	q := NewQueue[int](100)
 	slow, quick := Caller{inbox: "slow"}, Caller{inbox: "quick"}
-	begun, release, passed := make(chan struct{}), make(chan struct{}), make(chan struct{})
+	begun := make(chan struct{})
+	release := make(chan struct{})
+	passed := make(chan struct{})
 	for i := 1; i <= 3; i++ {
 		if !q.Push(slow, i) {
 			t.Fatalf("no space for request %d", i)

@@ -23,7 +23,9 @@ func deliver(t *testing.T, x *RemoteUsage, m *usageReport) {
 
 // Another server's report counts only while it is valid. [JC-60]
 func TestUsageOfAnotherServer(t *testing.T) {
-	withA, withB, some := []string{"A"}, []string{"B"}, StoredBytes{10, 20}
+	withA := []string{"A"}
+	withB := []string{"B"}
+	some := StoredBytes{10, 20}
 	for name, c := range map[string]struct {
 		then func(t *testing.T, a, b *RemoteUsage)
 		want StoredBytes

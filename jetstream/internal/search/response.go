@@ -88,7 +88,9 @@ func (x *Step) describeConsumer(leader Leader, c *consumer.Consumer, m *match) a
 			if state.Uncertain {
 				state.Detail += "; it may not have matched the filter"
 			}
-			state.Missed, state.Uncertain, state.Filters = false, false, nil
+			state.Missed = false
+			state.Uncertain = false
+			state.Filters = nil
 		}
 	}
 	c.AddAttempts(&state, m.Seq)
@@ -173,7 +175,9 @@ func (x *Step) fillResponse() {
 		size := JSONSize(&m) + 1
 		if i > 0 && size > room {
 			last := &x.matches[i-1]
-			resp.Next, resp.Searched, resp.BackTo = last.Seq, last.searched, last.Time
+			resp.Next = last.Seq
+			resp.Searched = last.searched
+			resp.BackTo = last.Time
 			break
 		}
 		resp.Messages, room = append(resp.Messages, m), room-size

@@ -255,7 +255,9 @@ func (m *match) setID(id []byte) {
 
 func (x *Step) addRecord(rec *store.Record) {
 	m := x.addSeq(rec.Seq)
-	m.State, m.Time, m.subject = api.MessageStored, clock.UnixTime(rec.Time), slices.Clone(rec.Subject)
+	m.State = api.MessageStored
+	m.Time = clock.UnixTime(rec.Time)
+	m.subject = slices.Clone(rec.Subject)
 	if !x.limits.Asker.SeesContent() {
 		return
 	}

@@ -66,7 +66,9 @@ func (src *Source) consumerConfig() api.ConsumerConfig {
 	if src.legacyOrigin {
 		c.MemoryStorage = true
 	} else {
-		c.Name, c.Sourcing, c.Metadata = src.consumerName, true, src.metadata()
+		c.Name = src.consumerName
+		c.Sourcing = true
+		c.Metadata = src.metadata()
 	}
 	if len(src.transforms) == 1 {
 		c.FilterSubject = src.transforms[0].source
@@ -116,8 +118,12 @@ func (src *Source) resetConsumer(seq uint64) {
 // messages.
 func (src *Source) sendConsumerRequest(endpoint string, body []byte) {
 	src.stopAwaitingResponse()
-	src.numPending, src.lastConsumerSeq, src.lastStored = src.lag(), 0, store.SeqPair{}
-	src.awaitingFirstMessage, src.requestedAt, src.activeAt = true, src.env.Clock.Real.Now(), src.env.Clock.Real.Now()
+	src.numPending = src.lag()
+	src.lastConsumerSeq = 0
+	src.lastStored = store.SeqPair{}
+	src.awaitingFirstMessage = true
+	src.requestedAt = src.env.Clock.Real.Now()
+	src.activeAt = src.env.Clock.Real.Now()
 	src.waiting.clear()
 	id := nuid.Next()
 	// The reply subject does not start with "$JS.", because servers accept only their own responses on such subjects.
@@ -194,7 +200,9 @@ func (src *Source) subscribeToDeliveries(subj string) {
 	if src.deliverSub != nil {
 		src.env.Account.RemoveHandler(src.deliverSub)
 	}
-	src.deliverSub, src.deliverSubID, src.deliverSubject = nil, "", subj
+	src.deliverSub = nil
+	src.deliverSubID = ""
+	src.deliverSubject = subj
 	src.waiting.clear()
 	if subj == "" {
 		return
@@ -265,7 +273,10 @@ func (src *Source) scheduleConsumerRetry() {
 // markOriginAlive records that a message has arrived from the origin. It clears the error and the backoff, and restarts
 // the timer that detects silence.
 func (src *Source) markOriginAlive() {
-	src.lastContact, src.originAlive, src.retryDelay, src.err = src.env.Clock.Real.Now(), true, minRetryDelay, nil
+	src.lastContact = src.env.Clock.Real.Now()
+	src.originAlive = true
+	src.retryDelay = minRetryDelay
+	src.err = nil
 	src.reach = diagnosis.ReachUnknown
 	src.link.EndSilence()
 	src.env.Clock.Real.SetTimer(&src.retryTimer, src.lastContact+int64(originSilenceTimeout))

@@ -231,7 +231,9 @@ func (src *Source) ResetToStoredPosition() {
 	}
 	src.stopAwaitingResponse()
 	src.subscribeToDeliveries("")
-	src.numPending, src.lastConsumerSeq, src.lastStored = src.lag()+had-min(src.seq, had), 0, store.SeqPair{}
+	src.numPending = src.lag() + had - min(src.seq, had)
+	src.lastConsumerSeq = 0
+	src.lastStored = store.SeqPair{}
 	src.awaitingFirstMessage, src.originAlive = true, false
 	src.env.Clock.Real.SetTimer(&src.retryTimer, src.env.Clock.Real.Now()+int64(minRetryDelay))
 }

@@ -31,7 +31,9 @@ func (q *unstoredMessageQueue) push(m *originMessage) {
 		return
 	}
 	kept := *m
-	kept.subject, kept.header, kept.payload = bytes.Clone(m.subject), bytes.Clone(m.header), bytes.Clone(m.payload)
+	kept.subject = bytes.Clone(m.subject)
+	kept.header = bytes.Clone(m.header)
+	kept.payload = bytes.Clone(m.payload)
 	q.messages = append(q.messages, kept)
 	q.bytes += size
 }

@@ -115,7 +115,9 @@ func (b *bench) handleOriginConsumerCreate(p *core.Publisher, _ *core.Subscripti
 	if err := json.Unmarshal(m.Payload(), &q); err != nil {
 		panic(err) // cannot happen: the server encoded this request itself
 	}
-	b.origin.deliver, b.origin.next, b.origin.sent = q.Config.DeliverSubject, max(q.Config.OptStartSeq, 1), 0
+	b.origin.deliver = q.Config.DeliverSubject
+	b.origin.next = max(q.Config.OptStartSeq, 1)
+	b.origin.sent = 0
 	response := fmt.Sprintf(`{"num_pending":%d,"config":{"ack_policy":"none","deliver_subject":%q}}`, b.origin.messages+1-b.origin.next, b.origin.deliver)
 	p.PublishToUserSubject(b.account, bytes.Clone(m.Reply), nil, nil, nil, []byte(response))
 	return true

@@ -73,7 +73,10 @@ func (s *Stream) commitChanges() error {
 	if index != s.index {
 		s.needsLeaderCheck, s.readIndex = false, 0
 	}
-	s.index, s.hasStagedChanges, s.numStateChanges, s.nextTiming = index, false, 0, nil
+	s.index = index
+	s.hasStagedChanges = false
+	s.numStateChanges = 0
+	s.nextTiming = nil
 	if committed {
 		s.committed = s.index
 	}

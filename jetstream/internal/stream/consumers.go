@@ -56,7 +56,9 @@ func (s *Stream) registerConsumer(c *consumer.Consumer) error {
 // updateConsumerCount passes the number of consumers to the parts whose work or memory it limits.
 func (s *Stream) updateConsumerCount() {
 	n := len(s.consumers)
-	s.remover.list.Enabled, s.remover.list.NumConsumers, s.consumerEnv.NumConsumers = n > 0, n, n
+	s.remover.list.Enabled = n > 0
+	s.remover.list.NumConsumers = n
+	s.consumerEnv.NumConsumers = n
 }
 
 // addFilters adds a consumer's filter subjects to the stream's indexes of consumers by subject.
@@ -218,7 +220,9 @@ func (s *Stream) UndoAddConsumer(c *consumer.Consumer) error {
 func (s *Stream) DeleteConsumers() {
 	s.deleting = true
 	// Removing the consumers from these one at a time would move the rest each time.
-	s.visibleConsumers, s.workQueueFilters, s.purgeFilters = nil, subject.Index{}, nil
+	s.visibleConsumers = nil
+	s.workQueueFilters = subject.Index{}
+	s.purgeFilters = nil
 	for _, c := range s.SortedConsumers() {
 		c.PublishActionAdvisory("DELETED", "delete")
 		// The consumer's files are removed later, atomically with the stream's directory. [J-73]

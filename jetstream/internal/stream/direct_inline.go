@@ -36,7 +36,9 @@ var inlineReadPool = sync.Pool{New: func() any { return new(inlineReadBuffers) }
 // It sends nothing and returns false if the get needs a worker: if it has options, or would have to wait for a replica, a
 // commit or the disk.
 func (s *Stream) TryServeLast(p *core.Publisher, m *core.Msg, subj []byte) bool {
-	start, installs, at := time.Since(s.constructedAt), s.SnapshotInstallCount(), m.MinReadPosition()
+	start := time.Since(s.constructedAt)
+	installs := s.SnapshotInstallCount()
+	at := m.MinReadPosition()
 	if m.Size() > 0 || m.Trace != nil || !subject.ValidLiteral(subj) || int64(start) < s.inlineReadsResumeAt.Load() {
 		return false
 	}

@@ -64,7 +64,9 @@ func (s *Stream) describeSender(c *core.Conn) *drops.Party {
 
 // countDroppedPublish counts p as dropped. m has what is known besides the message itself.
 func (s *Stream) countDroppedPublish(r drops.Reason, p *incomingMessage, m droppedMessage) {
-	m.subject, m.header, m.payload = p.subject, p.header, p.payload
+	m.subject = p.subject
+	m.header = p.header
+	m.payload = p.payload
 	if p.item != nil {
 		m.sender = p.item.sender
 	}

@@ -94,7 +94,9 @@ func (s *Stream) finishPostCommitEffects() {
 		if n := len(s.spareBuffers); n > 0 {
 			next, s.spareBuffers = s.spareBuffers[n-1], s.spareBuffers[:n-1]
 		}
-		s.metadataChanges, s.effects, s.ingester.recs = nil, next.effects, next.recs
+		s.metadataChanges = nil
+		s.effects = next.effects
+		s.ingester.recs = next.recs
 		return
 	}
 	s.lastCommittedSeq = s.lastSeq

@@ -142,7 +142,9 @@ func ParseEntry(b []byte) (metadata []metadataChange, changes []byte, err error)
 		n := metadataChange{Kind: metadataKind(v.Byte())}
 		switch n.Kind {
 		case metadataConsumer:
-			flags, name, text := v.Byte(), v.Bytes(v.Count(1)), v.Bytes(v.Count(1))
+			flags := v.Byte()
+			name := v.Bytes(v.Count(1))
+			text := v.Bytes(v.Count(1))
 			if flags&flagRequest != 0 && len(text) == requestIDBytes {
 				n = metadataChange{Kind: metadataRequest}
 				break

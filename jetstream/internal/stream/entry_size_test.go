@@ -236,7 +236,11 @@ func TestEntriesDoNotGrowWithCumulativeAck(t *testing.T) {
 			b := newRemovalBench(t, api.StreamConfig{Replicas: 3, Retention: retention})
 			b.addPushConsumer(t, api.ConsumerConfig{Durable: "OTHER", FilterSubject: "s.0"}, 1)
 			cfg := *b.stream.Consumer("OTHER").Config()
-			cfg.Durable, cfg.Name, cfg.FilterSubject, cfg.AckPolicy, cfg.MaxAckPending = "ALL", "ALL", "s.1", api.AckAll, n+1
+			cfg.Durable = "ALL"
+			cfg.Name = "ALL"
+			cfg.FilterSubject = "s.1"
+			cfg.AckPolicy = api.AckAll
+			cfg.MaxAckPending = n + 1
 			if _, err := b.stream.AddConsumer("ALL", &cfg); err != nil {
 				t.Fatal(err)
 			}

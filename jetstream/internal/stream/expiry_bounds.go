@@ -81,7 +81,9 @@ func (ex *expirer) shiftBounds(step time.Duration) {
 // boundTTLs adds the messages with a TTL whose timestamps are too late. step is by how much the clock was just set back, if it was.
 func (ex *expirer) boundTTLs(step time.Duration) {
 	s := ex.stream
-	b, c, now := &ex.bounds, s.Config(), s.clock.Now()
+	b := &ex.bounds
+	c := s.Config()
+	now := s.clock.Now()
 	if !c.AllowMsgTTL {
 		return
 	}
@@ -148,7 +150,9 @@ func (ex *expirer) readBoundedTTLs(reader *store.Filter) {
 // findOverdueByAge returns messages that the stream has had for max_age, and sets the expiry timer for the next.
 func (ex *expirer) findOverdueByAge(reader *store.Filter) (due []uint64) {
 	s := ex.stream
-	b, maxAge, now := &ex.bounds, s.Config().MaxAge, s.clock.Now()
+	b := &ex.bounds
+	maxAge := s.Config().MaxAge
+	now := s.clock.Now()
 	for budget := maxExpiredPerTurn; maxAge > 0 && len(b.arrivals) > 0; b.arrivals = b.arrivals[1:] {
 		a := b.arrivals[0]
 		if end := store.Later(a.at, maxAge); end > now {

@@ -262,7 +262,9 @@ func (b *inbox) take(t turnInput, maxBytes int) turnInput {
 	clear(t.items)
 	b.recycleLocked(t.chunks)
 	items := b.items[:n:n]
-	b.items, b.queuedBytes, b.woken = b.items[n:], b.queuedBytes-size, true
+	b.items = b.items[n:]
+	b.queuedBytes = b.queuedBytes - size
+	b.woken = true
 	b.chargeBudgetLocked()
 	b.progress.Notify()
 	b.signal()
@@ -316,7 +318,10 @@ func (b *inbox) takeLocked(t turnInput) turnInput {
 	clear(t.chunks) // let the GC have the chunks that were not kept
 	b.peakChunks = max(b.peakChunks, len(b.chunks))
 	items, chunks := b.items, b.chunks
-	b.items, b.chunks, b.queuedBytes, b.woken = t.items[:0], t.chunks[:0], 0, false
+	b.items = t.items[:0]
+	b.chunks = t.chunks[:0]
+	b.queuedBytes = 0
+	b.woken = false
 	b.takenChunkBytes = 0
 	b.chargeBudgetLocked()
 	b.progress.Notify()
@@ -351,7 +356,9 @@ func (b *inbox) shrink(t turnInput) (turnInput, bool) {
 	}
 	t = b.takeLocked(t)
 	if most <= 1 {
-		b.items, b.chunks, b.freeChunks = nil, nil, nil
+		b.items = nil
+		b.chunks = nil
+		b.freeChunks = nil
 		return turnInput{}, true
 	}
 	if len(b.freeChunks) > most {
@@ -370,7 +377,10 @@ func (b *inbox) closeInto(next *inbox, last ...inboxItem) (wasOpen bool) {
 	b.mu.Lock()
 	wasOpen = !b.closed
 	if wasOpen {
-		b.items, b.closed, b.next, b.woken = append(b.items, last...), true, next, true
+		b.items = append(b.items, last...)
+		b.closed = true
+		b.next = next
+		b.woken = true
 	}
 	b.chargeBudgetLocked()
 	b.mu.Unlock()

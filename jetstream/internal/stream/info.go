@@ -40,7 +40,10 @@ func (s *Stream) Describe(info *api.StreamInfo, q *api.StreamInfoRequest, page *
 			state.Subjects[sub.Subject] = sub.Messages
 		}
 	}
-	info.Config, info.Created, info.State, info.Time = s.Config().Shown(), &s.Created, &state, &now
+	info.Config = s.Config().Shown()
+	info.Created = &s.Created
+	info.State = &state
+	info.Time = &now
 	return nil
 }
 

@@ -178,7 +178,9 @@ func (s *Stream) stopLeading(rollback func() error) error {
 	s.batcher.closeAll()
 	s.remover.abandonRemovals(ErrNotLeader)
 	err := rollback()
-	s.hasStagedChanges, s.numStateChanges, s.index = false, 0, s.committed
+	s.hasStagedChanges = false
+	s.numStateChanges = 0
+	s.index = s.committed
 	s.rollBackMsgIDs(s.Messages.State().LastSeq)
 	s.scheduleIndex.rollBack(s.lastSeq)
 	if last := s.Messages.State().LastTime; !last.IsZero() {

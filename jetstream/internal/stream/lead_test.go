@@ -128,7 +128,10 @@ func (r *streamPair) streamConfig(t *testing.T) *api.StreamConfig {
 	from := &api.StreamSource{Name: "FROM"}
 	switch r.rng.IntN(8) { // a stream cannot have both schedules and a mirror or sources
 	case 0:
-		cfg.Mirror, cfg.Subjects, cfg.AllowAtomicPublish, cfg.AllowBatchPublish = from, nil, false, false
+		cfg.Mirror = from
+		cfg.Subjects = nil
+		cfg.AllowAtomicPublish = false
+		cfg.AllowBatchPublish = false
 	case 1, 2:
 		cfg.Sources = []*api.StreamSource{from}
 	default:
@@ -324,7 +327,9 @@ func (r *streamPair) compare() error {
 	if !slices.Equal(a.received, b.received) {
 		return fmt.Errorf("clients heard\n%s\nwhere it led all the time, and now\n%s", strings.Join(a.received, "\n"), strings.Join(b.received, "\n"))
 	}
-	a.received, b.received, b.numCommitted = nil, nil, 0
+	a.received = nil
+	b.received = nil
+	b.numCommitted = 0
 	if len(a.stream.consumers) != len(b.stream.consumers) || a.stream.Config().Description != b.stream.Config().Description {
 		return fmt.Errorf("there are %d consumers, and now %d, of a stream that is %q, and now %q",
 			len(a.stream.consumers), len(b.stream.consumers), a.stream.Config().Description, b.stream.Config().Description)
@@ -361,7 +366,9 @@ func (r *streamPair) randomAction() action {
 	inbox := fmt.Sprint("_INBOX.", r.steps)
 	switch k := r.rng.IntN(20); {
 	case k < 8:
-		subj, header, payload := fmt.Sprint("s.", r.rng.IntN(4)), r.randomHeader(), fmt.Sprint("text ", r.steps)
+		subj := fmt.Sprint("s.", r.rng.IntN(4))
+		header := r.randomHeader()
+		payload := fmt.Sprint("text ", r.steps)
 		return action{name: fmt.Sprintf("publish %s %q", subj, header), do: func(b *bench) { b.publish(subj, inbox, header, payload) }}
 	case k < 9:
 		return r.batchAction(inbox)
@@ -404,7 +411,9 @@ func (r *streamPair) randomHeader() string {
 
 // batchAction returns an action that publishes an atomic batch. Some batches are left without a commit.
 func (r *streamPair) batchAction(inbox string) action {
-	id, n, end := r.steps, 1+r.rng.IntN(4), r.rng.IntN(3) > 0
+	id := r.steps
+	n := 1 + r.rng.IntN(4)
+	end := r.rng.IntN(3) > 0
 	return action{name: fmt.Sprintf("batch of %d, committed %v", n, end), do: func(b *bench) {
 		for i := 1; i <= n; i++ {
 			h := fmt.Sprintf("%s\r\nNats-Batch-Id: %d\r\nNats-Batch-Sequence: %d\r\n", api.HeaderVersion, id, i)

@@ -98,7 +98,9 @@ func (rm *remover) countLoss(b *lossBatch, m *store.RemovedMessage, name string)
 		rm.flushLosses(b)
 		b.isDeclined = false
 	}
-	b.n, b.last, b.consumer = b.n+1, *m, name
+	b.n = b.n + 1
+	b.last = *m
+	b.consumer = name
 	if !b.isDeclined {
 		rm.flushLosses(b)
 	}

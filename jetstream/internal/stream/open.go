@@ -86,7 +86,9 @@ func (s *Stream) openStore(cfg *api.StreamConfig) (store.TimedStream, error) {
 	}
 	// A replica's store need not sync each commit, because the Raft log has the changes that are not synced yet.
 	if s.Replicated {
-		opt.Replicated, opt.Sync, opt.Identity = true, file.SyncInterval, s.StoreIdentity
+		opt.Replicated = true
+		opt.Sync = file.SyncInterval
+		opt.Identity = s.StoreIdentity
 		opt.Drain = func() func() { return s.pause.awaitForMaintenance(s.inbox.signal, s.done) }
 	}
 	st, err := file.Open(opt)

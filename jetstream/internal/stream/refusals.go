@@ -27,7 +27,10 @@ func (s *Stream) tallyRefusal(reason drops.Reason, err *api.Error, n int64) *dia
 	if r.Count == 0 || now.Unix()-r.Last.Unix() >= int64(diagnosis.RoutineMemory/time.Second) {
 		*r = diagnosis.PublishRefusal{Reason: reason, First: now}
 	}
-	r.Error, r.Count, r.Last, r.LastSeq = err, r.Count+uint64(n), now, s.lastSeq
+	r.Error = err
+	r.Count = r.Count + uint64(n)
+	r.Last = now
+	r.LastSeq = s.lastSeq
 	if reason == drops.StreamLimits { // lastSeq may include messages that the store refuses too
 		r.LastSeq = s.Messages.State().LastSeq
 	}

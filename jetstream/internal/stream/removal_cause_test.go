@@ -279,7 +279,9 @@ func TestEvictionAllocs(t *testing.T) {
 			for i := range numConsumers {
 				b.addPushConsumer(t, api.ConsumerConfig{Durable: fmt.Sprint("C", i)}, 1)
 			}
-			seq, subj, header := uint64(0), []byte("s.0"), []byte("NATS/1.0\r\nNats-Msg-Id: 1\r\n\r\n")
+			seq := uint64(0)
+			subj := []byte("s.0")
+			header := []byte("NATS/1.0\r\nNats-Msg-Id: 1\r\n\r\n")
 			evict := func() {
 				s.remover.list.SetCause(store.CauseMaxMsgs)
 				for range 1000 {

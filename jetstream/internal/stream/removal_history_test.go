@@ -28,7 +28,9 @@ func TestRemovalHistoryAgreesWithModel(t *testing.T) {
 		var h removalHistory
 		var set unhandledSet
 		model, byCause := map[uint64]fact{}, map[store.RemovalCause][]uint64{}
-		f, front, window := fact{cause: store.CauseAck, at: 1}, uint64(1), 1
+		f := fact{cause: store.CauseAck, at: 1}
+		front := uint64(1)
+		window := 1
 		for range 20_000 {
 			if rng.IntN(300) == 0 {
 				f = fact{cause: []store.RemovalCause{store.CauseAck, store.CauseMaxMsgsPerSubject, store.CauseDelete}[rng.IntN(3)], at: f.at}

@@ -261,7 +261,8 @@ func (rm *remover) removeMatching(r *longRemoval) (done bool) {
 
 // readNextStep calls visit with the messages of r's next step, in order. It reports whether that was the last step.
 func (rm *remover) readNextStep(r *longRemoval, visit func(m *store.Record)) (done bool) {
-	for n, size, m := 0, 0, &rm.stream.scratch; n < stepMessages && size < stepBytes; n++ {
+	m := &rm.stream.scratch
+	for n, size := 0, 0; n < stepMessages && size < stepBytes; n++ {
 		seq, err := rm.stream.Messages.Next(r.matcher, r.nextSeq, m)
 		r.skippedSome = r.skippedSome || (err != nil && !errors.Is(err, store.ErrNotFound))
 		if seq == 0 || seq >= r.endSeq {

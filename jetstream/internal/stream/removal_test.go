@@ -23,7 +23,11 @@ const rollupHeader = "NATS/1.0\r\nNats-Rollup: sub\r\n\r\n"
 // newRemovalBench returns a stream on the subjects s.> that allows rollups and TTLs.
 func newRemovalBench(t *testing.T, cfg api.StreamConfig) *bench {
 	t.Helper()
-	cfg.Name, cfg.Subjects, cfg.Storage, cfg.AllowRollup, cfg.AllowMsgTTL = "S", []string{"s.>"}, api.FileStorage, true, true
+	cfg.Name = "S"
+	cfg.Subjects = []string{"s.>"}
+	cfg.Storage = api.FileStorage
+	cfg.AllowRollup = true
+	cfg.AllowMsgTTL = true
 	if err := cfg.Prepare(&api.StreamEnv{Account: api.Unlimited, MaxPayload: 1 << 20}, false); err != nil {
 		t.Fatal(err)
 	}
@@ -50,7 +54,10 @@ func (b *bench) fill(n int, header string, subject func(i int) string) {
 // addPushConsumer adds a consumer that delivers up to maxPending messages, which nobody acknowledges.
 func (b *bench) addPushConsumer(t *testing.T, cfg api.ConsumerConfig, maxPending int) *consumer.Consumer {
 	t.Helper()
-	cfg.AckPolicy, cfg.DeliverSubject, cfg.MaxAckPending, cfg.AckWait = api.AckExplicit, "push", maxPending, 1000*time.Hour
+	cfg.AckPolicy = api.AckExplicit
+	cfg.DeliverSubject = "push"
+	cfg.MaxAckPending = maxPending
+	cfg.AckWait = 1000 * time.Hour
 	if err := cfg.Prepare(&api.ConsumerEnv{Stream: b.stream.Config()}, false); err != nil {
 		t.Fatal(err)
 	}

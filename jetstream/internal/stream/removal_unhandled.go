@@ -37,7 +37,11 @@ type unhandledSet struct {
 
 var unhandledSeed = maphash.MakeSeed()
 
-func (u *unhandledSet) reset() { u.entries, u.hash, u.isIncomplete = u.entries[:0], 0, false }
+func (u *unhandledSet) reset() {
+	u.entries = u.entries[:0]
+	u.hash = 0
+	u.isIncomplete = false
+}
 
 func (u *unhandledSet) add(name string, state api.UnhandledState, seqs store.SeqRange) {
 	if len(u.entries) == maxUnhandledPerSet {

@@ -79,7 +79,9 @@ func (rm *remover) notifyRemovedForOneCause(removed []store.RemovedMessage, loss
 		set.All[i] = removed[i].Seq
 		for _, g := range index.Match(removed[i].Subject).Plain {
 			if len(g.Seqs) == 0 {
-				g.firstWaiting, g.slowest, g.slowestFrom = math.MaxUint64, nil, math.MaxUint64
+				g.firstWaiting = math.MaxUint64
+				g.slowest = nil
+				g.slowestFrom = math.MaxUint64
 				affected = append(affected, g)
 			}
 			g.Seqs = append(g.Seqs, removed[i].Seq)

@@ -84,7 +84,9 @@ func (s *Stream) maintainScheduleIndex(maxReads int) {
 	}
 	slices.Sort(x.seqs)
 	kept := s.Messages.DropRemoved(slices.Clone(x.seqs))
-	x.pruned, x.prunedAt, x.hadLosses = nil, s.index, x.hadLosses || s.Messages.State().Lost.Count > 0
+	x.pruned = nil
+	x.prunedAt = s.index
+	x.hadLosses = x.hadLosses || s.Messages.State().Lost.Count > 0
 	if s.IsLeader() {
 		x.pruned = slices.DeleteFunc(x.seqs, func(seq uint64) bool {
 			_, isKept := slices.BinarySearch(kept, seq)

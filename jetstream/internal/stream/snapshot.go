@@ -108,8 +108,12 @@ func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (
 	s := sm.stream
 	if first {
 		s.unsubscribe()
-		sm.snapshotReceiver, sm.storePartBegun, sm.servesDirect = catchup.SnapshotReceiver{}, false, false
-		s.dedupe, s.committedFastBatches, s.scheduleIndex = msgIDs{window: s.dedupe.window}, nil, nil
+		sm.snapshotReceiver = catchup.SnapshotReceiver{}
+		sm.storePartBegun = false
+		sm.servesDirect = false
+		s.dedupe = msgIDs{window: s.dedupe.window}
+		s.committedFastBatches = nil
+		s.scheduleIndex = nil
 		err = s.FileStore().BeginSnapshotInstall()
 		if err == nil {
 			// Direct gets watch this counter to detect a snapshot installation during their read. Increment it here:

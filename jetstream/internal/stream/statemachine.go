@@ -42,7 +42,9 @@ type StateMachine struct {
 func (s *Stream) ConvertToReplica(group Proposer, onFailure func(error)) (*StateMachine, error) {
 	err := s.stopLeading(s.commitChanges)
 	s.awaitSavedMsgIDs() // from now on, StateMachine.Save writes that file
-	s.log, s.groupEvents, s.stepDown = groupLog{Messages: s.FileStore(), Proposer: group}, queue.New[func()](maxGroupEvents), onFailure
+	s.log = groupLog{Messages: s.FileStore(), Proposer: group}
+	s.groupEvents = queue.New[func()](maxGroupEvents)
+	s.stepDown = onFailure
 	return &StateMachine{stream: s}, err
 }
 

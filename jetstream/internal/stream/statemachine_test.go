@@ -205,7 +205,10 @@ func (m *member) stop(power bool) {
 	}
 	m.bench.watch = func(*core.Msg) {}
 	m.bench.stop()
-	m.host, m.batch, m.hadDiskError, m.broken = nil, nil, false, false
+	m.host = nil
+	m.batch = nil
+	m.hadDiskError = false
+	m.broken = false
 	for i := range m.cluster.servers {
 		m.cluster.links[m.n][i], m.cluster.links[i][m.n] = nil, nil
 	}
@@ -501,7 +504,9 @@ func TestReplicatedStream(t *testing.T) {
 			if err := all.run(20_000); err != nil {
 				t.Fatalf("seed %d: %v (MIDGE_SEED=%d runs it alone)", seed, err, seed)
 			}
-			stored, done, installed = stored+len(all.stored), done+len(all.confirmedAcks), installed+all.numSnapshotsInstalled
+			stored = stored + len(all.stored)
+			done = done + len(all.confirmedAcks)
+			installed = installed + all.numSnapshotsInstalled
 			leaders, stops = leaders+all.leaders, stops+all.stops
 		})
 	}

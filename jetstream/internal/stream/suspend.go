@@ -42,7 +42,9 @@ func (s *Stream) Suspend(last func()) *Suspension {
 		for _, src := range s.sources {
 			src.StopKeepingOriginConsumer()
 		}
-		s.sources, s.holdsDeliveries, s.mustCommit = nil, true, s.IsLeader()
+		s.mustCommit = s.IsLeader()
+		s.sources = nil
+		s.holdsDeliveries = true
 		s.sourceCount.Store(0)
 		u.consumers = s.handOverConsumers()
 		s.AfterTurn(func(error) { close(committed) })
@@ -152,7 +154,12 @@ func (u *Suspension) end() (s *Stream, consumers Handover, subs []*core.Subscrip
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	s, consumers, subs = u.stream, u.consumers, append(u.subjectSubs, u.otherSubs...)
-	u.stream, u.consumers, u.subjectSubs, u.otherSubs = nil, Handover{}, nil, nil
+	s = u.stream
+	consumers = u.consumers
+	subs = append(u.subjectSubs, u.otherSubs...)
+	u.stream = nil
+	u.consumers = Handover{}
+	u.subjectSubs = nil
+	u.otherSubs = nil
 	return s, consumers, subs
 }

@@ -52,7 +52,9 @@ func (why *publishRefusal) outcome(text string) trace.Outcome {
 // fail records in the trace that the message could not be committed. It does nothing if t is nil.
 func (t *tracedPublish) fail(text string, why drops.Reason) {
 	if t != nil {
-		t.outcome.Error, t.outcome.Drop, t.outcome.StreamDetail = text, why.String(), trace.StreamDetail{}
+		t.outcome.Error = text
+		t.outcome.Drop = why.String()
+		t.outcome.StreamDetail = trace.StreamDetail{}
 	}
 }
 

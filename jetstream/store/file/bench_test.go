@@ -45,7 +45,9 @@ func TestAppendAllocs(t *testing.T) {
 	for name, o := range map[string]Options{
 		"plain": {Sync: SyncInterval}, "always": {}, "limited": {Sync: SyncInterval, Limits: store.Limits{MaxMsgsPerSubject: 50}},
 	} {
-		o.FS, o.Dir, o.SegmentBytes = vfs.OS{}, t.TempDir()+"/s", 256<<20
+		o.FS = vfs.OS{}
+		o.Dir = t.TempDir() + "/s"
+		o.SegmentBytes = 256 << 20
 		s, err := Open(o)
 		if err != nil {
 			t.Fatal(err)

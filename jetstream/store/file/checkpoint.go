@@ -202,9 +202,14 @@ func (s *Store) readCheckpoint(r *recoverer) error {
 
 func (s *Store) decodeTotals(v *store.Varints) {
 	s.checkpoint = logPosition{v.Uint(), int64(v.Uint())}
-	s.nextSeq, s.firstLiveSeq, s.lastTime, s.applied = v.Uint(), v.Uint(), v.Int(), v.Uint()
+	s.nextSeq = v.Uint()
+	s.firstLiveSeq = v.Uint()
+	s.lastTime = v.Int()
+	s.applied = v.Uint()
 	s.totals = store.Totals{Messages: v.Uint(), Bytes: v.Uint()}
-	s.everUsed, s.ageScanFrom, s.consumerSnapshotSeg = v.Uint() == 1, v.Uint(), v.Uint()
+	s.everUsed = v.Uint() == 1
+	s.ageScanFrom = v.Uint()
+	s.consumerSnapshotSeg = v.Uint()
 	s.loggedSinceSnapshot, s.lostBytes = int64(v.Uint()), v.Uint()
 	for range v.Count(2) {
 		first := v.Uint()
@@ -215,10 +220,18 @@ func (s *Store) decodeTotals(v *store.Varints) {
 func decodeSegments(v *store.Varints) (table []*segment) {
 	for range v.Count(12) {
 		g := &segment{}
-		g.id, g.header.Last, g.header.Generation, g.base = v.Uint(), v.Uint(), uint32(v.Uint()), v.Uint()
+		g.id = v.Uint()
+		g.header.Last = v.Uint()
+		g.header.Generation = uint32(v.Uint())
+		g.base = v.Uint()
 		g.lastSeq = g.base + v.Uint() - 1
-		g.end, g.numLive, g.liveBytes, g.accountedBytes = int64(v.Uint()), v.Uint(), int64(v.Uint()), v.Uint()
-		g.firstTime, g.lastTime, g.damaged = v.Int(), v.Int(), v.Uint() == 1
+		g.end = int64(v.Uint())
+		g.numLive = v.Uint()
+		g.liveBytes = int64(v.Uint())
+		g.accountedBytes = v.Uint()
+		g.firstTime = v.Int()
+		g.lastTime = v.Int()
+		g.damaged = v.Uint() == 1
 		n := v.Count(8)
 		words := v.Bytes(8 * n)
 		if v.Bad {
@@ -305,8 +318,15 @@ func (r *recoverer) matchSegmentsToFiles(table []*segment) error {
 		if g.base != t.base {
 			return format.ErrCheckpoint
 		}
-		g.lastSeq, g.numLive, g.liveBytes, g.accountedBytes, g.numWithHeaders = t.lastSeq, t.numLive, t.liveBytes, t.accountedBytes, t.numWithHeaders
-		g.firstTime, g.lastTime, g.damaged, g.removedBits = t.firstTime, t.lastTime, t.damaged, t.removedBits
+		g.lastSeq = t.lastSeq
+		g.numLive = t.numLive
+		g.liveBytes = t.liveBytes
+		g.accountedBytes = t.accountedBytes
+		g.numWithHeaders = t.numWithHeaders
+		g.firstTime = t.firstTime
+		g.lastTime = t.lastTime
+		g.damaged = t.damaged
+		g.removedBits = t.removedBits
 		if g.header.Generation == t.header.Generation {
 			g.end = t.end
 		}

@@ -94,7 +94,9 @@ const sparsePayloadBytes = 1000
 
 func newSparseFixture(t *testing.T, opt Options) *sparseFixture {
 	f := &sparseFixture{t: t, fs: &readCountingFS{FS: vfs.NewMem()}}
-	opt.FS, opt.Dir, opt.SegmentBytes = f.fs, "x", 1<<20
+	opt.FS = f.fs
+	opt.Dir = "x"
+	opt.SegmentBytes = 1 << 20
 	f.Store, f.options = testutil.Must(Open(opt)), opt
 	t.Cleanup(func() { _ = f.Close() })
 	return f

@@ -26,7 +26,9 @@ func crashOptions(seed uint64, fs vfs.FS) Options {
 	case 2:
 		o.Cipher, o.Key = AESGCM, testKey
 	case 3:
-		o.Cipher, o.Key, o.Compress = ChaCha, testKey, true
+		o.Cipher = ChaCha
+		o.Key = testKey
+		o.Compress = true
 	}
 	return o
 }

@@ -51,7 +51,9 @@ func (r *recoverer) discardLog() error {
 	r.reportDamage(Damage{File: format.SegmentName(r.segments[0].header.Previous), What: "segment is missing"})
 	s.closeAllFilesWhenUnused()
 	s.resetState()
-	r.maybeLost, r.pendingDamage, r.commitFloor = seqSet{}, nil, 0
+	r.maybeLost = seqSet{}
+	r.pendingDamage = nil
+	r.commitFloor = 0
 	return r.quarantineFrom(0)
 }
 

@@ -20,7 +20,10 @@ import (
 func smallStore(t *testing.T, opt Options, clean bool) (*vfs.Mem, *storetest.Model) {
 	t.Helper()
 	disk := vfs.NewMem()
-	opt.FS, opt.Dir, opt.SegmentBytes, opt.CheckpointBytes = disk, "x", 4096, 1
+	opt.FS = disk
+	opt.Dir = "x"
+	opt.SegmentBytes = 4096
+	opt.CheckpointBytes = 1
 	s, err := Open(opt)
 	if err != nil {
 		t.Fatal(err)
@@ -79,7 +82,9 @@ func smallStore(t *testing.T, opt Options, clean bool) (*vfs.Mem, *storetest.Mod
 // covered by a report of damage. The result found reports whether the store detected the damage. [J-64] [J-66] [J-67]
 // [J-69]
 func checkDamagedStore(disk *vfs.Mem, opt Options, m *storetest.Model) (found bool, err error) {
-	opt.FS, opt.Dir, opt.SegmentBytes = disk, "x", 4096
+	opt.FS = disk
+	opt.Dir = "x"
+	opt.SegmentBytes = 4096
 	s, err := Open(opt)
 	if err != nil {
 		return true, nil // refusing to open counts as detecting the damage

@@ -59,7 +59,9 @@ func (s *Store) installIndexLocked(j *indexJob) {
 	s.indexJobs, s.spareBuilder = slices.Delete(s.indexJobs, i, i+1), j.builder
 	g := j.seg
 	if j.idx != nil {
-		g.idx, g.positions, g.subjectIDs = j.idx, nil, nil
+		g.idx = j.idx
+		g.positions = nil
+		g.subjectIDs = nil
 	}
 }
 

@@ -56,7 +56,9 @@ func TestSubjectQueriesDoNotScan(t *testing.T) {
 	}
 	const rare = messages / every
 	countReads("replay", segments+8*rare, func() error {
-		f, n, at := store.NewFilter("rare"), 0, uint64(0)
+		f := store.NewFilter("rare")
+		n := 0
+		at := uint64(0)
 		for {
 			seq, err := s.Next(f, at, &r)
 			if errors.Is(err, store.ErrNotFound) {
@@ -132,7 +134,9 @@ func TestCompactionBudget(t *testing.T) {
 		return n
 	}
 	const budget = 100 << 10
-	before, rounds, seen := size(), 0, map[*segment]bool{}
+	before := size()
+	rounds := 0
+	seen := map[*segment]bool{}
 	for _, g := range s.segs {
 		seen[g] = true
 	}

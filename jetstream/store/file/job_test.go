@@ -283,12 +283,16 @@ func crashBetweenJobs(t *testing.T, seed uint64) error {
 	off := 20 + rng.IntN(300)
 	o := crashOptions(seed, &vfs.Faults{FS: s.disk, Hook: func(n int, _ vfs.Op, _ string) error {
 		if n == off {
-			wreck, numSurviving, numAcked = s.disk.Crash(rng), numSynced, len(s.payloads)
+			wreck = s.disk.Crash(rng)
+			numSurviving = numSynced
+			numAcked = len(s.payloads)
 		}
 		return nil
 	}})
 	var jobs []func()
-	o.Sync, o.EndAtGap, o.Go = SyncInterval, true, func(_ string, fn func()) { jobs = append(jobs, fn) }
+	o.Sync = SyncInterval
+	o.EndAtGap = true
+	o.Go = func(_ string, fn func()) { jobs = append(jobs, fn) }
 	var err error
 	s.Store, err = Open(o)
 	for err == nil && wreck == nil {

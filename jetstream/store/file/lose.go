@@ -14,7 +14,9 @@ func (s *Store) markLostLocked(g *segment, seq uint64, off int64) {
 	if s.lost.Has(seq) {
 		return
 	}
-	g.damaged, g.needsRepair, s.lastRepairSegmentID = true, s.opt.Replicated, 0
+	g.damaged = true
+	g.needsRepair = s.opt.Replicated
+	s.lastRepairSegmentID = 0
 	f := s.estimateMessageInfoLocked(g, seq, off)
 	s.lost.Add(seq, seq)
 	s.batch.lost.Add(seq, seq) // the next batch logs the loss

@@ -251,7 +251,10 @@ func (s *Store) nextInSegmentLocked(c *filterCursor, g *segment, from, last uint
 func (s *Store) collectMatchesLocked(c *filterCursor, g *segment, from, last uint64) error {
 	from = max(from, g.base)
 	if c.seg != g || from < c.scannedFrom {
-		c.seg, c.scannedFrom, c.numScanned, c.matchPositions = g, 0, 0, c.matchPositions[:0]
+		c.seg = g
+		c.scannedFrom = 0
+		c.numScanned = 0
+		c.matchPositions = c.matchPositions[:0]
 		if g.idx == nil {
 			c.scannedFrom = min(from, g.lastSeq+1)
 			c.numScanned, _ = g.searchPosition(from) // cannot fail without an index

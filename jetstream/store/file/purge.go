@@ -221,7 +221,9 @@ func (s *Store) dropAllLocked() {
 	s.subjects.Reset()
 	s.ttls = nil
 	for _, g := range s.segs {
-		g.numLive, g.liveBytes, g.accountedBytes = 0, 0, 0
+		g.numLive = 0
+		g.liveBytes = 0
+		g.accountedBytes = 0
 		s.setHeaderCountLocked(g, 0)
 		for i := range g.subjectIDs {
 			g.subjectIDs[i] = subjects.None
@@ -274,7 +276,9 @@ func (s *Store) dropSegmentLocked(g *segment) bool {
 	s.totals.Messages -= g.numLive
 	s.totals.Bytes -= g.accountedBytes
 	s.setHeaderCountLocked(g, 0)
-	g.numLive, g.liveBytes, g.accountedBytes = 0, 0, 0
+	g.numLive = 0
+	g.liveBytes = 0
+	g.accountedBytes = 0
 	g.markAllRemoved()
 	return true
 }

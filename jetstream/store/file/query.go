@@ -282,7 +282,9 @@ func (s *Store) SubjectState(name string) store.SubjectState {
 
 func (s *Store) subjectStateLocked(id subjects.ID, st *store.SubjectState) error {
 	e := s.subjects.Entry(id)
-	st.Messages, st.First, st.Last = e.Messages, e.First, e.Last
+	st.Messages = e.Messages
+	st.First = e.First
+	st.Last = e.Last
 	if e.Messages > 0 && e.FirstStale {
 		first, err := s.nextOfSubjectLocked(id, e.First)
 		if err != nil {

@@ -234,5 +234,7 @@ func (r *readAhead) refill(s *Store, g *segment, off, end int64) {
 // resetTo records the position of a read and empties the read-ahead buffer. The buffer is filled only for a
 // sequential reader, that is, if the next read comes shortly after this position.
 func (r *readAhead) resetTo(g *segment, off int64) {
-	r.seg, r.off, r.buf = g, off, r.buf[:0]
+	r.seg = g
+	r.off = off
+	r.buf = r.buf[:0]
 }

@@ -102,7 +102,9 @@ func (s *Store) messageInfoLocked(g *segment, frame format.Frame, off int64) (me
 		if !ok {
 			return f, format.ErrFrame
 		}
-		f.seq, f.accountedBytes, f.subjectID = v.Seq, v.Account, s.subjectByHash(v.Hash)
+		f.seq = v.Seq
+		f.accountedBytes = v.Account
+		f.subjectID = s.subjectByHash(v.Hash)
 		return f, nil
 	}
 	m := &s.scratchRecord
@@ -112,7 +114,11 @@ func (s *Store) messageInfoLocked(g *segment, frame format.Frame, off int64) (me
 	// Add the subject to the table if necessary, so that a rebuilt index can list it even if all its messages have
 	// been removed.
 	f.subjectID = s.subjects.Intern(m.Subject)
-	f.seq, f.time, f.ttl, f.hasHeader, f.header = m.Seq, m.Time, m.TTL, len(m.Header) > 0, m.Header
+	f.seq = m.Seq
+	f.time = m.Time
+	f.ttl = m.TTL
+	f.hasHeader = len(m.Header) > 0
+	f.header = m.Header
 	f.accountedBytes = store.FileMsgBytes(len(m.Subject), len(m.Header), len(m.Payload))
 	return f, nil
 }

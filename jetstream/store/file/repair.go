@@ -162,7 +162,9 @@ func (s *Store) clearLostLocked(first, last uint64) {
 // recomputes the segment's byte count. The count may be inexact, because removing a damaged message subtracts only an
 // estimate of its size.
 func (c *compaction) finishRepairLocked() {
-	s, g, sum := c.s, c.newSeg, uint64(0)
+	s := c.s
+	g := c.newSeg
+	sum := uint64(0)
 	if s.fetch == nil || !c.repairing {
 		return
 	}
@@ -186,7 +188,9 @@ func (c *compaction) finishRepairLocked() {
 func (r *recoverer) createPlaceholderSegment(g *segment) {
 	s := r.s
 	r.reportDamage(Damage{File: format.SegmentName(g.id), Bytes: g.end, What: "segment is missing"})
-	g.file, g.damaged, g.header.Stream = &cachedFile{Name: format.SegmentName(g.id)}, true, s.streamID
+	g.file = &cachedFile{Name: format.SegmentName(g.id)}
+	g.damaged = true
+	g.header.Stream = s.streamID
 	if n := len(s.segs); n > 0 {
 		g.header.Previous, g.header.PreviousEnd = s.segs[n-1].header.Last, s.segs[n-1].end
 	}

@@ -123,7 +123,9 @@ func prepareRepair(opt *Options) (checkpointFindings, error) {
 		return checkpointFindings{}, err
 	}
 	if !c.foundEncryptedFile() {
-		opt.Cipher, opt.Key, opt.PreviousKey = NoCipher, nil, nil
+		opt.Cipher = NoCipher
+		opt.Key = nil
+		opt.PreviousKey = nil
 	}
 	lacksEnd := c.s.checkpoint.segment > 0
 	if last := len(c.r.segments) - 1; last >= 0 {

@@ -35,7 +35,9 @@ type logEntry struct {
 
 func (a *replicaPair) open(i int) error {
 	o := a.opts[i]
-	o.FS, o.Dir, o.Identity = a.disks[i], "x", 7
+	o.FS = a.disks[i]
+	o.Dir = "x"
+	o.Identity = 7
 	s, err := Open(o)
 	if err == nil && len(s.Recovery().Damage) > 0 {
 		err = fmt.Errorf("damage: %v", s.Recovery().Damage)
@@ -160,7 +162,10 @@ func TestReplicasStayEqual(t *testing.T) {
 		for i := range a.opts {
 			a.opts[i] = storeVariants[names[(int(seed)+i*int(seed/5))%len(names)]]
 			a.opts[i].Replicated = true
-			a.opts[i].SegmentBytes, a.opts[i].TailBytes, a.opts[i].CacheBytes, a.opts[i].CheckpointBytes = 4096+int64(i)*3000, 1024, 1, 20000
+			a.opts[i].SegmentBytes = 4096 + int64(i)*3000
+			a.opts[i].TailBytes = 1024
+			a.opts[i].CacheBytes = 1
+			a.opts[i].CheckpointBytes = 20000
 			if err := a.open(i); err != nil {
 				t.Fatal(err)
 			}

@@ -64,7 +64,9 @@ func (s *Store) startSegment() error {
 	s.active, g.isTracked = g, true
 	s.tail.buf, s.tail.off = s.tail.buf[:0], g.end
 	s.mu.Unlock()
-	s.writtenEnd, s.syncedEnd, s.allocatedEnd = g.end, g.end, g.end
+	s.writtenEnd = g.end
+	s.syncedEnd = g.end
+	s.allocatedEnd = g.end
 	return s.snapshotConsumers()
 }
 
@@ -75,7 +77,9 @@ func (s *Store) nextSegmentHeader() format.Header {
 	}
 	if n := len(s.segs); n > 0 {
 		last := s.segs[n-1]
-		h.ID, h.Previous, h.PreviousEnd = last.header.Last+1, last.header.Last, last.end
+		h.ID = last.header.Last + 1
+		h.Previous = last.header.Last
+		h.PreviousEnd = last.end
 	}
 	for _, g := range s.obsoleteSegs {
 		h.ID = max(h.ID, g.header.Last+1)

@@ -33,13 +33,19 @@ func TestSuite(t *testing.T) {
 			if opt.MemorySizes {
 				size = store.MemoryMsgBytes
 			}
-			opt.FS, opt.SegmentBytes, opt.TailBytes, opt.CacheBytes, opt.CheckpointBytes = disk, 4096, 1024, 1, 20000
+			opt.FS = disk
+			opt.SegmentBytes = 4096
+			opt.TailBytes = 1024
+			opt.CacheBytes = 1
+			opt.CheckpointBytes = 20000
 			storetest.Run(t, storetest.Options{
 				Size: size,
 				Open: func(t testing.TB, place string, limits store.Limits, first uint64) store.TimedStream {
 					t.Helper()
 					o := opt
-					o.Dir, o.Limits, o.FirstSeq = "streams/"+place, limits, first
+					o.Dir = "streams/" + place
+					o.Limits = limits
+					o.FirstSeq = first
 					s, err := Open(o)
 					if err != nil {
 						t.Fatalf("open: %v", err)

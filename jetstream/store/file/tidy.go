@@ -25,7 +25,10 @@ func (s *Store) releaseResourcesIfIdle() {
 		return
 	}
 	s.mu.Lock()
-	s.compressBuf, s.scratchRecord, s.spareBuilder, s.removalWindow = nil, store.Record{}, nil, readAhead{}
+	s.compressBuf = nil
+	s.scratchRecord = store.Record{}
+	s.spareBuilder = nil
+	s.removalWindow = readAhead{}
 	if cap(s.tail.buf) > idleBytes && (s.active == nil || s.writtenEnd == s.active.end) {
 		s.tail = tailBuffer{off: s.writtenEnd}
 	}

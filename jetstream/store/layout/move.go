@@ -121,7 +121,9 @@ func (m *Mover) mustStay(p Part, files *partFiles) bool {
 
 // copyAndMark does steps 1 to 3, except for the last sync. After an error the former files are still in use.
 func (m *Mover) copyAndMark(p Part, files *partFiles) (err error) {
-	former, copied, target := m.formerDir(p), m.copyDir(p), path.Join(m.stateDir(), string(p))
+	former := m.formerDir(p)
+	copied := m.copyDir(p)
+	target := path.Join(m.stateDir(), string(p))
 	if err := m.removeCopy(p); err != nil {
 		return err
 	}

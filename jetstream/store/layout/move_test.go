@@ -196,7 +196,9 @@ func TestMoveAfterAnEarlierVersionHasRunAgain(t *testing.T) {
 
 // A journal that the operator has linked to a disk of its own stays there. [J-79]
 func TestLinkedPartStays(t *testing.T) {
-	dir, fast, disk := t.TempDir(), t.TempDir(), vfs.NoSyncFS{}
+	dir := t.TempDir()
+	fast := t.TempDir()
+	disk := vfs.NoSyncFS{}
 	if err := os.Symlink(fast, path.Join(dir, "cluster")); err != nil {
 		t.Skip(err)
 	}

@@ -76,7 +76,9 @@ func ListQuarantined(fs vfs.FS, root, account string) (list []QuarantinedStream)
 			continue
 		}
 		if m, _, err := ReadStreamFile(fs, a.Dir); err == nil {
-			a.Name, a.ID, a.Created = m.Name, StreamID(account, m.Name, m.Created), m.Created
+			a.ID = StreamID(account, m.Name, m.Created)
+			a.Name = m.Name
+			a.Created = m.Created
 		}
 		list = append(list, a)
 	}

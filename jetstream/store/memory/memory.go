@@ -92,7 +92,11 @@ func (m *message) size() uint64 { return 16 + uint64(len(m.data)) }
 func (s *Store) fillRecord(m *message, seq uint64, into *store.Record) {
 	h := int(m.subjectLen) + int(m.headerLen)
 	into.SetBody(m.data[:m.subjectLen], m.data[m.subjectLen:h], m.data[h:])
-	into.Seq, into.Time, into.TTL, into.Rollup, into.Err = seq, m.time, m.ttl, store.RollupNone, nil
+	into.Seq = seq
+	into.Time = m.time
+	into.TTL = m.ttl
+	into.Rollup = store.RollupNone
+	into.Err = nil
 }
 
 // Append implements store.Stream.
@@ -190,7 +194,9 @@ func (s *Store) append(r *store.Record) error {
 	s.totals.Messages++
 	s.totals.Bytes += size
 	s.timeRuns.Add(r.Seq, s.lastTime, r.Time, s.firstLiveSeq)
-	s.next, s.lastTime, s.everUsed = r.Seq+1, r.Time, true
+	s.next = r.Seq + 1
+	s.lastTime = r.Time
+	s.everUsed = true
 	if e := r.Expires(); e != 0 {
 		s.ttls.Add(e, r.Seq)
 	}
@@ -428,7 +434,9 @@ func (s *Store) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closed = true
-	s.blocks, s.seqsBySubject, s.ttls = nil, nil, nil
+	s.blocks = nil
+	s.seqsBySubject = nil
+	s.ttls = nil
 	s.subjectTable.Reset()
 	return nil
 }

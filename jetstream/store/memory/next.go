@@ -93,7 +93,10 @@ func (s *Store) seqsFrom(id subjects.ID, from uint64) []uint64 {
 }
 
 func (s *Store) buildUpcoming(c *filterCursor, from uint64) {
-	c.upcoming, c.from, c.end, c.epoch = c.upcoming[:0], from, s.next, s.subjectTable.Epoch()
+	c.upcoming = c.upcoming[:0]
+	c.from = from
+	c.end = s.next
+	c.epoch = s.subjectTable.Epoch()
 	for id := range c.match.Each {
 		if seqs := s.seqsFrom(id, from); len(seqs) > 0 {
 			c.upcoming = append(c.upcoming, upcomingMessage{seqs[0], id})

@@ -41,7 +41,9 @@ func (s *Store) removeAll() {
 	s.listAll()
 	s.removals.AddUnlisted(s.next - 1)
 	s.subjectTable.Reset()
-	s.blocks, s.seqsBySubject, s.ttls = map[uint64]*block{}, nil, nil
+	s.blocks = map[uint64]*block{}
+	s.seqsBySubject = nil
+	s.ttls = nil
 	s.totals, s.firstLiveSeq = store.Totals{}, s.next
 }
 

@@ -177,7 +177,9 @@ func (s *Store) SubjectState(name string) store.SubjectState {
 	st := store.SubjectState{Subject: name}
 	if id, ok := s.subjectTable.GetString(name); ok {
 		e := s.subjectTable.Entry(id)
-		st.Messages, st.First, st.Last = e.Messages, e.First, e.Last
+		st.Messages = e.Messages
+		st.First = e.First
+		st.Last = e.Last
 	}
 	return st
 }

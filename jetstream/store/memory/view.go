@@ -73,7 +73,11 @@ func (v *view) Close() {
 }
 
 // fail ends the view, and frees its memory.
-func (v *view) fail(err error) { v.err, v.source, v.retained = err, nil, nil }
+func (v *view) fail(err error) {
+	v.err = err
+	v.source = nil
+	v.retained = nil
+}
 
 // mayNeed reports whether the view has yet to read a sequence from the store.
 func (v *view) mayNeed(seq uint64) bool {

@@ -125,7 +125,9 @@ func (l *Log) createFile() error {
 	if err != nil {
 		return err
 	}
-	l.file, l.fileExists, l.allocatedEnd = f, true, recordsStart
+	l.file = f
+	l.fileExists = true
+	l.allocatedEnd = recordsStart
 	l.syncedEnd.Store(recordsStart)
 	_, _ = rand.Read(l.marker[:]) // never fails; nobody reads the marker until the log accepts batches
 	if _, err := f.WriteAt(encodeHeader(l.marker), 0); err != nil {

@@ -71,7 +71,9 @@ func (l *Log) Recover(streams Streams) (Report, error) {
 		l.warn(errors.Join(err, l.syncStores(), f.Close()))
 		return r.Report, nil
 	}
-	l.file, l.fileExists, l.parsed = f, true, c
+	l.file = f
+	l.fileExists = true
+	l.parsed = c
 	l.syncedEnd.Store(c.size)
 	err = l.retireFile()
 	report := r.Report

@@ -110,7 +110,9 @@ func (m *Model) checkRandomReads(s store.TimedStream, f *store.Filter, r *rand.R
 	if len(f.Subjects()) > 1 {
 		return nil
 	}
-	page, want, got := subjects.NewPage(f.Subjects()[0], 0, math.MaxInt), map[string]uint64{}, map[string]uint64{}
+	page := subjects.NewPage(f.Subjects()[0], 0, math.MaxInt)
+	want := map[string]uint64{}
+	got := map[string]uint64{}
 	for done := false; !done; {
 		done = s.ReadSubjectPage(page)
 	}

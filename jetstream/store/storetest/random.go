@@ -75,7 +75,9 @@ func (r *Runner) randomRecord() store.Record {
 
 // Step performs one random operation, and returns an error if the results of the store and the model differ.
 func (r *Runner) Step() error {
-	before, nextSeq, removals := slices.Clone(r.Model.Msgs), r.Model.Next, &store.RemovalList{Enabled: r.Model.Next%4 != 0, KeepsDetails: true}
+	before := slices.Clone(r.Model.Msgs)
+	nextSeq := r.Model.Next
+	removals := &store.RemovalList{Enabled: r.Model.Next%4 != 0, KeepsDetails: true}
 	r.Stream.SetRemovalList(removals)
 	defer r.Stream.SetRemovalList(nil)
 	if err := r.runRandomOperation(); err != nil {

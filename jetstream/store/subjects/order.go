@@ -92,7 +92,9 @@ func (t *Table) insertInOrder(id ID) {
 
 // setHeads sets the heads of the keys in the ith leaf.
 func (t *Table) setHeads(i int) {
-	l, upper, depth := &t.order.leaves[i], "", 0
+	l := &t.order.leaves[i]
+	upper := ""
+	depth := 0
 	if i+1 < len(t.order.leaves) {
 		upper = t.order.leaves[i+1].fence
 	}

@@ -212,7 +212,9 @@ func (t *Table) SubtractMessages(id ID, n uint64) bool {
 	}
 	e.Messages -= min(n, e.Messages)
 	if e.Messages == 0 {
-		e.First, e.Last, e.FirstStale = 0, 0, false
+		e.First = 0
+		e.Last = 0
+		e.FirstStale = false
 		t.numLive--
 		return false
 	}
@@ -263,7 +265,10 @@ func (t *Table) RestoreEntry(name []byte, messages, first, last uint64, stale bo
 		t.numLive++
 	}
 	t.dropNote(id)
-	e.Messages, e.First, e.Last, e.FirstStale = messages, first, last, stale
+	e.Messages = messages
+	e.First = first
+	e.Last = last
+	e.FirstStale = stale
 }
 
 // Reset removes all subjects from the table.

@@ -53,7 +53,9 @@ func TestCompactForgetsOnlyEmptySubjects(t *testing.T) {
 
 func TestMatchFindsNewSubjects(t *testing.T) {
 	var table Table
-	literal, wild, all := NewMatcher([]string{"a.b", "c"}), NewMatcher([]string{"a.*", "d"}), NewMatcher(nil)
+	literal := NewMatcher([]string{"a.b", "c"})
+	wild := NewMatcher([]string{"a.*", "d"})
+	all := NewMatcher(nil)
 	for _, name := range []string{"x", "a.b", "a.c", "c", "d", "a.b.c"} {
 		id := table.Intern([]byte(name))
 		table.AddMessage(id, uint64(id)+1)

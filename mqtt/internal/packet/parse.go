@@ -81,7 +81,10 @@ type Publish struct {
 // Parse fills in p from a PUBLISH frame.
 func (p *Publish) Parse(v Version, f *Frame) *Error {
 	r := reader{rest: f.Body}
-	p.ID, p.QoS, p.Retain, p.Dup = 0, f.Flags>>1&3, f.Flags&FlagRetain != 0, f.Flags&FlagDup != 0
+	p.ID = 0
+	p.QoS = f.Flags >> 1 & 3
+	p.Retain = f.Flags&FlagRetain != 0
+	p.Dup = f.Flags&FlagDup != 0
 	p.Topic = r.readString()
 	if p.QoS > 0 {
 		p.ID = r.readPacketID()
@@ -146,7 +149,10 @@ func ParseSubscribe(v Version, f *Frame) (s Subscribe, err *Error) {
 		r.require(len(x.Text) > 0, ProtocolError, "a topic filter is empty")
 		if f.Type == SUBSCRIBE {
 			o := byte(r.readInt(1))
-			x.QoS, x.NoLocal, x.RetainAsPublished, x.RetainHandling = o&3, o&4 != 0, o&8 != 0, o>>4&3
+			x.QoS = o & 3
+			x.NoLocal = o&4 != 0
+			x.RetainAsPublished = o&8 != 0
+			x.RetainHandling = o >> 4 & 3
 			r.require(o <= 3 || (v == V5 && o < 0x40), MalformedPacket, "reserved subscription options are set")
 			r.require(x.QoS < 3 && x.RetainHandling < 3, ProtocolError, "invalid subscription options")
 		}

@@ -283,7 +283,9 @@ func (w *walker) walkCalls(node ast.Node, before *effect) *effect {
 	if node == nil {
 		return before
 	}
-	noted, after, end := before, before, node.End()
+	noted := before
+	after := before
+	end := node.End()
 	ast.Inspect(node, func(inner ast.Node) bool {
 		switch inner := inner.(type) {
 		case *ast.FuncLit:

@@ -131,7 +131,9 @@ func decodeCompareAndSwap(code []byte) (instruction lockInstruction, rest []byte
 	if !bytes.HasPrefix(code, []byte{0x0f, 0xb1}) {
 		return instruction, nil
 	}
-	mode, base, rest := code[2]>>6, code[2]&7, code[3:]
+	mode := code[2] >> 6
+	base := code[2] & 7
+	rest = code[3:]
 	instruction.register |= int(base)
 	if base == 4 {
 		if rest[0] != sibWithoutIndex {

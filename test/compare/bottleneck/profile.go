@@ -196,7 +196,9 @@ func areSuccessive(goroutines []*tally) bool {
 // weighBusiestInstance divides each sample among the instances that were seen where its lock was taken, in proportion to how
 // often. If none was seen there, the sample goes to the busiest instance.
 func (p *Profile) weighBusiestInstance(lock string) (samples float64, instances int) {
-	byAddress, busiest, unobserved := map[uint64]float64{}, 0.0, 0.0
+	byAddress := map[uint64]float64{}
+	busiest := 0.0
+	unobserved := 0.0
 	for _, candidates := range p.holders[lock] {
 		hits := 0
 		for _, a := range candidates {

@@ -73,7 +73,9 @@ func TestDemoReachesCollector(t *testing.T) {
 	if err := cmd.Process.Signal(os.Interrupt); err != nil {
 		t.Fatal(err)
 	}
-	parents, names, traces := map[string]string{}, map[string]int{}, map[string]bool{}
+	parents := map[string]string{}
+	names := map[string]int{}
+	traces := map[string]bool{}
 	parent, id := "", ""
 	for lines.Scan() {
 		m := field.FindStringSubmatch(lines.Text())

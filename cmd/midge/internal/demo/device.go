@@ -29,7 +29,10 @@ func (s *System) connectDevice() error {
 		body := slices.Concat(parts...)
 		return append(binary.AppendUvarint([]byte{first}, uint64(len(body))), body...)
 	}
-	noKeepAlive, packetID, qos0, accepted := []byte{0, 0}, []byte{0, 1}, []byte{0}, []byte{0, 0}
+	noKeepAlive := []byte{0, 0}
+	packetID := []byte{0, 1}
+	qos0 := []byte{0}
+	accepted := []byte{0, 0}
 	request := slices.Concat(
 		packet(connect, field("MQTT"), []byte{level, connectFlags}, noKeepAlive, field(device.Name), field(device.User), field("demo")),
 		packet(subscribe, packetID, field(device.Subject), qos0))

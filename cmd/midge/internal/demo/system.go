@@ -194,12 +194,16 @@ const pollInterval = 5 * time.Millisecond
 // server of EAST and WEST has a gateway to the other cluster.
 func (s *System) allLinksUp() bool {
 	for _, srv := range s.startOrder {
-		routes, gateways, leafs := 2, 1, 0
+		routes := 2
+		gateways := 1
+		leafs := 0
 		switch srv.Name() {
 		case "EAST-2":
 			leafs = 1
 		case "EDGE":
-			routes, gateways, leafs = 0, 0, 1
+			routes = 0
+			gateways = 0
+			leafs = 1
 		}
 		if srv.NumRoutes() < routes || srv.NumOutboundGateways() < gateways || srv.NumLeafNodes() < leafs {
 			return false

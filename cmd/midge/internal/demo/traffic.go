@@ -106,7 +106,9 @@ func (t *traffic) startPublisher(p publisher, period time.Duration) error {
 	if err != nil {
 		return err
 	}
-	m, began, due := &nats.Msg{Subject: p.subject, Data: make([]byte, p.payloadBytes)}, time.Now(), 1.0
+	m := &nats.Msg{Subject: p.subject, Data: make([]byte, p.payloadBytes)}
+	began := time.Now()
+	due := 1.0
 	t.runPeriodically(publishInterval, func() {
 		load := 1 + 0.4*math.Sin(2*math.Pi*time.Since(began).Seconds()/period.Seconds())
 		for due += p.perSecond * publishInterval.Seconds() * load * (0.5 + rand.Float64()); due >= 1; due-- {

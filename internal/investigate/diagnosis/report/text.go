@@ -93,7 +93,9 @@ func writePendingTable(b *strings.Builder, x *api.ConsumerExplanation) {
 	fmt.Fprintln(w, "SEQ\tSUBJECT\tID\tDELIVERIES\tFIRST\tNEXT\tHELD BY")
 	rows := x.Pending[:min(len(x.Pending), maxPendingRows)]
 	for _, m := range rows {
-		first, next, holder := "unknown", "never", "unknown"
+		first := "unknown"
+		next := "never"
+		holder := "unknown"
 		if m.FirstDelivered != nil {
 			first = wording.RoughDuration(x.Time.Sub(*m.FirstDelivered)) + " ago"
 		}

@@ -92,6 +92,8 @@ func (a *admissionControl) rotateGenerations(now time.Time) {
 		a.numRefused, a.lastRefused = 0, time.Time{}
 	}
 	if a.decisions == nil || len(a.decisions) >= maxDecisions || now.Sub(a.generationStart) >= decisionRetention {
-		a.olderDecisions, a.decisions, a.generationStart = a.decisions, make(map[tracedMessageKey]bool), now
+		a.olderDecisions = a.decisions
+		a.decisions = make(map[tracedMessageKey]bool)
+		a.generationStart = now
 	}
 }

@@ -109,7 +109,9 @@ func (q *queue) add(account string, rs *tracepb.ResourceSpans, now time.Time, ba
 		q.byAccount[account], q.accounts = l, append(q.accounts, l)
 	}
 	before := q.total
-	l.entries, l.bytes, q.total = append(l.entries, list...), l.bytes+more.Bytes, before.Plus(more)
+	l.entries = append(l.entries, list...)
+	l.bytes = l.bytes + more.Bytes
+	q.total = before.Plus(more)
 	return true, before.Count == 0 || before.Count/batch != q.total.Count/batch || before.Bytes/maxBatchBytes != q.total.Bytes/maxBatchBytes
 }
 
@@ -156,7 +158,9 @@ func (q *queue) takeBatch(maxSpans int, interval time.Duration, now time.Time) (
 // from that account for a batch, and moves the account to the end if it has more spans.
 func (q *queue) rotateAccountsLocked(taken QueueUsage) {
 	l := q.accounts[0]
-	l.entries, l.bytes, q.total = slices.Delete(l.entries, 0, taken.Count), l.bytes-taken.Bytes, q.total.Minus(taken)
+	l.entries = slices.Delete(l.entries, 0, taken.Count)
+	l.bytes = l.bytes - taken.Bytes
+	q.total = q.total.Minus(taken)
 	q.accounts[0], q.accounts = nil, q.accounts[1:]
 	if len(l.entries) > 0 {
 		q.accounts = append(q.accounts, l)

@@ -166,7 +166,9 @@ func (s *Sender) applyNewSettings() {
 		return
 	}
 	s.closeIdleConns()
-	s.currentTarget, s.retry, s.batchSize = t, retryState{}, batchSize{configured: t.settings.Batch}
+	s.currentTarget = t
+	s.retry = retryState{}
+	s.batchSize = batchSize{configured: t.settings.Batch}
 }
 
 func (s *Sender) closeIdleConns() {

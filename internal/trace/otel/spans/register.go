@@ -227,5 +227,7 @@ func (r *Registry) rotateGenerations(now time.Time) {
 	if r.current.assignedIDs != nil && !full && now.Sub(r.generationStart) < generationLifetime {
 		return
 	}
-	r.older, r.current, r.generationStart = r.current, newGeneration(), now
+	r.older = r.current
+	r.current = newGeneration()
+	r.generationStart = now
 }

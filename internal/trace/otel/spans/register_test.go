@@ -328,7 +328,9 @@ func TestOneTreeAcrossDomain(t *testing.T) {
 		}
 		name, value := trace.ViewHeader, "full"
 		if hop != "" {
-			name, value, m.Events[0].Kind = trace.HopHeader, hop, trace.Leaf
+			name = trace.HopHeader
+			value = hop
+			m.Events[0].Kind = trace.Leaf
 		}
 		m.Request.Header[name] = []string{value}
 		m.Request.Size += len(name + ": " + value + "\r\n")

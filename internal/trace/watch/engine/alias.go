@@ -63,7 +63,9 @@ func (w *Watch) appendWithAliases(list []*Watch, acc *core.Account, known export
 			config := w.config
 			config.Subject = s.pattern
 			alias := newWatch(w.engine, config)
-			alias.original, alias.accepts, alias.derivation = w, s.accepts, s.derivation
+			alias.original = w
+			alias.accepts = s.accepts
+			alias.derivation = s.derivation
 			list = append(list, alias)
 		}
 	}

@@ -158,7 +158,9 @@ func (q *openRequest) start(path *watchedPath, watches []*Watch) bool {
 		return false
 	}
 	path.hold()
-	q.bytes, q.path, q.watches = q.bytes+size, path, slices.DeleteFunc(watches, func(w *Watch) bool { return w.hasEnded })
+	q.bytes = q.bytes + size
+	q.path = path
+	q.watches = slices.DeleteFunc(watches, func(w *Watch) bool { return w.hasEnded })
 	return true
 }
 
@@ -186,7 +188,9 @@ func (q *openRequest) closeLocked() {
 	if q.path != nil {
 		q.path.release()
 	}
-	q.bytes, q.path, q.watches = 0, nil, nil
+	q.bytes = 0
+	q.path = nil
+	q.watches = nil
 	q.request.Forget()
 }
 
@@ -366,7 +370,9 @@ func (q *openRequest) setTimerLocked(wait time.Duration) {
 func (q *openRequest) judgeFirstResponseLocked() requestVerdict {
 	r := q.first.summarize()
 	if r.Outcome == watch.Dropped && q.first.Outstanding > 0 {
-		r.Outcome, r.Reason, r.Detail = watch.Unknown, "", watch.DetailNoReport
+		r.Outcome = watch.Unknown
+		r.Reason = ""
+		r.Detail = watch.DetailNoReport
 	}
 	if r.HasFoundNoInterest() {
 		r.Reply = q.reportReplyLocked()
@@ -412,7 +418,9 @@ func (q *openRequest) judgeTimeoutLocked(timeout time.Duration) (v requestVerdic
 	}
 	v.response = r
 	if unknown != "" {
-		r.Outcome, r.Detail, r.Timeout = watch.Unknown, unknown, 0
+		r.Outcome = watch.Unknown
+		r.Detail = unknown
+		r.Timeout = 0
 	} else {
 		r.Reply = q.reportReplyLocked()
 	}

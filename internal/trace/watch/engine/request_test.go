@@ -85,7 +85,9 @@ func TestEndedRequestFreesItsRecorder(t *testing.T) {
 
 			p := b.Client.Publisher()
 			m := p.PushFrame()
-			m.Account, m.Subject, m.Reply = b.Client.Account(), []byte("svc"), []byte("in.1")
+			m.Account = b.Client.Account()
+			m.Subject = []byte("svc")
+			m.Reply = []byte("in.1")
 			b.Client.RecordIfWatched(m)
 			b.Client.StartTrace(m, core.TraceOptions{})
 			recorder := m.Trace.Watch()

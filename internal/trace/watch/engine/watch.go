@@ -190,7 +190,9 @@ func (w *Watch) hasFilter() bool { return w.config.Failed || w.config.Slower > 0
 // isRateLimitedLocked reports whether the watch has used up its rate for the current second.
 func (w *Watch) isRateLimitedLocked(now time.Time) bool {
 	if !now.Before(w.windowEnd) {
-		w.windowEnd, w.used, w.unconfirmed = now.Add(time.Second), 0, 0
+		w.windowEnd = now.Add(time.Second)
+		w.used = 0
+		w.unconfirmed = 0
 	}
 	return w.used >= w.config.Rate
 }

@@ -138,7 +138,9 @@ func TestWatchSkipsStoredCopies(t *testing.T) {
 // A reload may set up the imports of a chain in any order. [D-20]
 func TestWatchFollowsChangesInAChainOfImports(t *testing.T) {
 	b := tracetest.NewEntry(t)
-	first, second, last := b.Broker.Account("FIRST"), b.Broker.Account("SECOND"), b.Broker.Account("LAST")
+	first := b.Broker.Account("FIRST")
+	second := b.Broker.Account("SECOND")
+	last := b.Broker.Account("LAST")
 	b.Watches.Start(engine.Config{Spec: watch.Spec{Account: "LAST", Subject: "help", Rate: 1}})
 	export := &core.Export{Subject: "help.LAST", IsService: true}
 	second.SetExports([]*core.Export{export})

@@ -77,7 +77,9 @@ func (e *Engine) ReadMarks(c *core.Conn, m *core.Msg, fields string) {
 	o := c.Publisher().Observe(m, c.NewIngress(), k.Hop)
 	o.IsRelayed = true
 	s := e.follow(o)
-	s.ID, s.Hop, s.Inbox = k.ID, k.Hop, k.Inbox
+	s.ID = k.ID
+	s.Hop = k.Hop
+	s.Inbox = k.Inbox
 	s.follow = readFollowRequest(k)
 	if received := marks.Request[mark.ForWatch]; received != nil {
 		request := received.ForRequest()
@@ -117,8 +119,13 @@ func (s *watchedMsg) Forward(x core.Crossing) (failed string) {
 // server sends its report.
 func (s *watchedMsg) Finish(p *core.Publisher) {
 	o, reports := s.observation, s.engine.reports
-	s.Receivers, s.Drops, s.Streams, s.WantStreams = o.Receivers, o.Drops, o.Summary.Streams, o.WantStreams
-	s.End, s.Elapsed, s.Redact = o.Summary.End, o.Summary.End.Sub(o.Summary.Start), s.engine.broker.TracePolicy().Redact
+	s.Receivers = o.Receivers
+	s.Drops = o.Drops
+	s.Streams = o.Summary.Streams
+	s.WantStreams = o.WantStreams
+	s.Elapsed = o.Summary.End.Sub(o.Summary.Start)
+	s.End = o.Summary.End
+	s.Redact = s.engine.broker.TracePolicy().Redact
 	if s.request != nil {
 		s.request.Describe(&s.Report)
 	}
@@ -141,7 +148,9 @@ func (s *watchedMsg) assemble(p *core.Publisher, reports []*report.Report, missi
 	if missing > 0 && s.HasOverflowed() {
 		// This server has discarded reports, which is no sign of a loss. The trace ends at their senders.
 		s.Receivers += missing
-		missing, s.partial, s.TraceEnds = 0, true, true
+		missing = 0
+		s.partial = true
+		s.TraceEnds = true
 	}
 	summarizeReports(&s.result, reports, missing)
 	path := &watchedPath{engine: s.engine, result: s.result, recorder: s.observation.Recorder, reports: reports, partial: s.partial}

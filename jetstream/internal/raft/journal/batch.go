@@ -179,7 +179,9 @@ func (b *Batch) purge() error {
 			if hasStepped {
 				continue
 			}
-			bound, p.steps, hasStepped = p.steps[0], p.steps[1:], true
+			bound = p.steps[0]
+			p.steps = p.steps[1:]
+			hasStepped = true
 		}
 		_, err := b.journal.store.Purge(store.Purge{Filter: p.log, Seq: bound})
 		if err != nil && !errors.Is(err, store.ErrFull) {

@@ -231,7 +231,9 @@ func (j *Journal) uncacheRecord(r *record) {
 	} else {
 		j.newestCached = r.older
 	}
-	r.isCached, r.older, r.newer = false, nil, nil
+	r.isCached = false
+	r.older = nil
+	r.newer = nil
 	j.recentBytes -= r.bytes
 }
 

@@ -180,7 +180,9 @@ func encryptAndChecksumPage(b []byte, n int, aead cipher.AEAD) {
 // EncodeIndex returns the contents of a segment's index file. It fills in the Entries, Rows and Posts counts of h;
 // the caller sets the other fields.
 func EncodeIndex(h IndexHeader, key []byte, ents []Position, rows []IndexRow, posts []Position) ([]byte, error) {
-	h.Entries, h.Rows, h.Posts = len(ents), len(rows), len(posts)
+	h.Entries = len(ents)
+	h.Rows = len(rows)
+	h.Posts = len(posts)
 	a, hint, err := newFileKey(h.Cipher, key, "index")
 	if err != nil {
 		return nil, err

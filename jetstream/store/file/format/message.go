@@ -130,7 +130,9 @@ func (c *Codec) DecodeMessage(f Frame, off int64, into *store.Record) error {
 	if err != nil {
 		return err
 	}
-	into.Seq, into.Time, into.TTL = h.seq, h.time, time.Duration(h.ttl)
+	into.Seq = h.seq
+	into.Time = h.time
+	into.TTL = time.Duration(h.ttl)
 	into.Rollup, into.Err = store.RollupNone, nil
 	if f[5]&flagS2 != 0 {
 		return decompressRecord(&h, area, into)
