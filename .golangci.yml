@@ -22,7 +22,7 @@ linters:
         text: SA1019
       - path: ^test/harness/
         linters: [usetesting] # the binary is built once for all tests
-      - path: ^internal/dev/(apiuse|testsum|tooltests|crosscheck)/
+      - path: ^internal/testkit/(apiuse|testsum|tooltests|crosscheck)/
         linters: [forbidigo, errcheck] # it is there to print
 formatters:
   enable: [gofmt, goimports]

@@ -31,10 +31,10 @@ cover: ## make test with statement coverage by package, profile in cover.out
 $(CHECKS):
 	@.ci/target $@
 
-check: ## the quick part of lint: format, vet, and the rules in internal/dev/lint
+check: ## the quick part of lint: format, vet, and the rules in internal/testkit/lint
 	@test -z "$$(gofmt -l .)" || { echo "not formatted:"; gofmt -l .; exit 1; }
 	$(GO) vet ./...
-	$(GO) test ./internal/dev/lint
+	$(GO) test ./internal/testkit/lint
 
 bench: ## benchmarks
 	$(GO) test -run '^$$' -bench . -benchmem ./...

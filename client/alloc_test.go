@@ -9,14 +9,14 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/access"
-	"github.com/midge-nats/midge/internal/trace/watch/engine"
+	"github.com/midge-nats/midge/internal/trace/watchserver"
 	"github.com/midge-nats/midge/protocol"
 )
 
 // roundtrip sends one batch of messages from a publisher's socket and reads it from the subscribers' sockets.
 type roundtrip struct {
 	broker  *core.Broker
-	watches *engine.Engine
+	watches *watchserver.Engine
 
 	batch []byte
 	pub   *rawClient

@@ -8,12 +8,12 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/trace/watch"
-	"github.com/midge-nats/midge/internal/trace/watch/engine"
+	"github.com/midge-nats/midge/internal/trace/watchserver"
 )
 
-func startWatch(e *engine.Engine, spec watch.Spec) *engine.Watch {
+func startWatch(e *watchserver.Engine, spec watch.Spec) *watchserver.Watch {
 	spec.Account, spec.Rate = core.GlobalAccount, 1
-	return e.Start(engine.Config{Spec: spec, Export: func(*watch.Result) {}})
+	return e.Start(watchserver.Config{Spec: spec, Export: func(*watch.Result) {}})
 }
 
 // Neither a tracing domain nor a watch makes other messages allocate. [D-25]

@@ -16,13 +16,13 @@ import (
 	"github.com/midge-nats/midge/client"
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/group"
-	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/internal/investigate/notice"
 	"github.com/midge-nats/midge/internal/logging"
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/internal/trace/domain"
 	"github.com/midge-nats/midge/internal/trace/report"
 	"github.com/midge-nats/midge/internal/trace/response"
-	"github.com/midge-nats/midge/internal/trace/watch/engine"
+	"github.com/midge-nats/midge/internal/trace/watchserver"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -32,7 +32,7 @@ type testServer struct {
 	t       testing.TB
 	group   *group.Group
 	broker  *core.Broker
-	watches *engine.Engine
+	watches *watchserver.Engine
 	clients *client.Server
 	addr    string // empty without listener
 	log     *testutil.Log
@@ -109,7 +109,7 @@ func newPipeServer(t testing.TB, s *client.Settings) *testServer {
 	b.broker.SetWitness(notice.Witness{})
 	reports := report.NewExchange(b.broker)
 	domain.Attach(reports)
-	b.watches = engine.New(reports, response.NewTracer(reports))
+	b.watches = watchserver.New(reports, response.NewTracer(reports))
 	info := func(i *protocol.Info) { *i = protocol.Info{ServerID: "ID", ServerName: "test", Version: "2.15.2"} }
 	b.clients = client.NewServer(b.broker, b, info, func() *core.Account { return b.system }, s)
 	t.Cleanup(func() {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 )
 
 // A server that has had its streams on a disk does not start without that disk, and writes nothing in its place. [J-80]

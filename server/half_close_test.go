@@ -15,7 +15,7 @@ import (
 
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 )
 
 // On each transport, the client gets all its output and then a clean end, and what it writes afterwards is published. [C-28]

@@ -25,7 +25,7 @@ import (
 	"github.com/midge-nats/midge/internal/logging"
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/internal/monitor/system"
-	"github.com/midge-nats/midge/internal/trace/watch/engine"
+	"github.com/midge-nats/midge/internal/trace/watchserver"
 	"github.com/midge-nats/midge/jetstream"
 	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/jetstream/vfs"
@@ -51,7 +51,7 @@ type Server struct {
 	log              *logging.Log
 	goroutines       *group.Group
 	broker           *core.Broker
-	watches          *engine.Engine
+	watches          *watchserver.Engine
 	auth             *auth.Authenticator
 	operators        *operatorMode      // nil unless in operator mode
 	calloutRequester *callout.Requester // sends requests to auth callout services
@@ -115,9 +115,9 @@ type Server struct {
 	historySettings   *historyDiskSettings // those of historyDisk, behind a pointer so that fmt cannot show the keys; guarded by reloadMu
 
 	standingMu      sync.Mutex // guards the fields below
-	standingWatches map[standingWatch]*engine.Watch
-	followedSub     *core.Subscription              // see subscribeToFollowedLocked
-	stoppedWatches  map[*engine.Watch]standingWatch // replaced by a reload, with results pending
+	standingWatches map[standingWatch]*watchserver.Watch
+	followedSub     *core.Subscription                   // see subscribeToFollowedLocked
+	stoppedWatches  map[*watchserver.Watch]standingWatch // replaced by a reload, with results pending
 }
 
 // lifecycleState is the stage of a server's lifecycle.

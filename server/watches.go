@@ -6,7 +6,7 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/trace/watch"
-	"github.com/midge-nats/midge/internal/trace/watch/engine"
+	"github.com/midge-nats/midge/internal/trace/watchserver"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -52,7 +52,7 @@ type standingWatch struct {
 
 // hasSuccessor reports whether one of next still wants the results of w's open requests. One with a shorter response timeout does
 // not, because that is how an operator frees their memory.
-func (w standingWatch) hasSuccessor(next map[standingWatch]*engine.Watch) bool {
+func (w standingWatch) hasSuccessor(next map[standingWatch]*watchserver.Watch) bool {
 	for n := range next {
 		waitsAsLong := cmp.Or(n.spec.ResponseTimeout, watch.DefaultResponseTimeout) >= cmp.Or(w.spec.ResponseTimeout, watch.DefaultResponseTimeout)
 		if n.spec.Account == w.spec.Account && n.spec.Subject == w.spec.Subject && n.exports == w.exports && waitsAsLong {
@@ -86,17 +86,17 @@ func (s *Server) applyStandingWatches(opts *Options, exporting bool) {
 	} else {
 		s.subscribeToFollowedLocked(nil)
 	}
-	next := make(map[standingWatch]*engine.Watch)
+	next := make(map[standingWatch]*watchserver.Watch)
 	for _, sample := range opts.MsgTrace.Sample {
 		key := standingWatch{watch.Spec(sample), exporting}
 		key.spec.Rate = cmp.Or(key.spec.Rate, watch.DefaultRate)
 		next[key] = cmp.Or(next[key], s.standingWatches[key])
 		if next[key] == nil {
-			next[key] = s.watches.Start(engine.Config{Spec: key.spec, Dest: watch.SampleSubject, LifeDest: s.watches.LifeSubject(), Export: export})
+			next[key] = s.watches.Start(watchserver.Config{Spec: key.spec, Dest: watch.SampleSubject, LifeDest: s.watches.LifeSubject(), Export: export})
 		}
 	}
-	stopped := make(map[*engine.Watch]standingWatch)
-	stop := func(w *engine.Watch, key standingWatch) {
+	stopped := make(map[*watchserver.Watch]standingWatch)
+	stop := func(w *watchserver.Watch, key standingWatch) {
 		if !key.hasSuccessor(next) {
 			w.End()
 			return

@@ -14,7 +14,7 @@ import (
 	"github.com/midge-nats/midge/internal/trace/domain"
 	"github.com/midge-nats/midge/internal/trace/report"
 	"github.com/midge-nats/midge/internal/trace/response"
-	"github.com/midge-nats/midge/internal/trace/watch/engine"
+	"github.com/midge-nats/midge/internal/trace/watchserver"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )
@@ -25,7 +25,7 @@ func (s *Server) buildComponents(opts *Options, trust *operator.Trust) error {
 	s.broker.SetWitness(notice.Witness{})
 	reports := report.NewExchange(s.broker)
 	domain.Attach(reports)
-	s.watches = engine.New(reports, response.NewTracer(reports))
+	s.watches = watchserver.New(reports, response.NewTracer(reports))
 	s.broker.SetNoStall(opts.NoFastProducerStall)
 	s.broker.SetSizeLimits(int64(opts.MaxPayload), int(opts.MaxControlLine))
 	var err error

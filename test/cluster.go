@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/midge-nats/midge/internal/testbroker"
+	"github.com/midge-nats/midge/internal/devcluster"
 	"github.com/midge-nats/midge/server"
 )
 
@@ -18,9 +18,9 @@ import (
 // A subtest therefore uses [Cluster.For].
 type Cluster struct {
 	t       testing.TB
-	system  *testbroker.System
+	system  *devcluster.System
 	logs    *logTails
-	servers sync.Map // *testbroker.Node -> *Server, so that a test can compare servers with ==
+	servers sync.Map // *devcluster.Node -> *Server, so that a test can compare servers with ==
 }
 
 // NewServer starts a single server, named s1, that ends with the test.
@@ -44,13 +44,13 @@ func NewSuperCluster(t testing.TB, clusters, serversEach int, options ...Option)
 		t.Fatalf("midge: cannot start %d clusters of %d servers; both numbers must be at least 1", clusters, serversEach)
 	}
 	c := &Cluster{t: t, logs: new(logTails)}
-	s := settings{t: t, Config: testbroker.Config{Clusters: clusters, Servers: serversEach, AcceptLeaves: true, Logger: c.logs.newLogger}}
+	s := settings{t: t, Config: devcluster.Config{Clusters: clusters, Servers: serversEach, AcceptLeaves: true, Logger: c.logs.newLogger}}
 	for _, apply := range options {
 		c.check("apply an option", apply(&s))
 	}
 	var err error
 	// The methods do not use t.Context, because it ends before the test's cleanup functions run.
-	c.system, err = testbroker.Start(context.Background(), s.Config)
+	c.system, err = devcluster.Start(context.Background(), s.Config)
 	if err != nil {
 		t.Fatalf("midge: start the servers: %v\n%s", err, c.logs.format())
 	}
@@ -115,7 +115,7 @@ func (c *Cluster) Server(name string) *Server {
 	return c.wrapNode(n)
 }
 
-func (c *Cluster) wrapNode(n *testbroker.Node) *Server {
+func (c *Cluster) wrapNode(n *devcluster.Node) *Server {
 	s, _ := c.servers.LoadOrStore(n, &Server{c, n})
 	return s.(*Server)
 }

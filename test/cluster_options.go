@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/midge-nats/midge/internal/testbroker"
-	"github.com/midge-nats/midge/internal/testbroker/assets"
+	"github.com/midge-nats/midge/internal/devcluster"
+	"github.com/midge-nats/midge/internal/devcluster/assets"
 	"github.com/midge-nats/midge/server"
 )
 
@@ -15,7 +15,7 @@ import (
 type Option func(*settings) error
 
 type settings struct {
-	testbroker.Config
+	devcluster.Config
 	t testing.TB
 }
 

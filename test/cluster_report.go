@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/internal/testbroker"
+	"github.com/midge-nats/midge/internal/devcluster"
 	"github.com/midge-nats/midge/server"
 )
 
@@ -30,7 +30,7 @@ func (c *Cluster) buildReport() string {
 		faults = append(faults, fmt.Sprintf("%d: %s on %q, hits: %d", f.ID, f.Action, f.Subject, f.Hits))
 	}
 	for _, n := range c.system.Nodes() {
-		if state := n.State(); state != testbroker.Running {
+		if state := n.State(); state != devcluster.Running {
 			states = append(states, fmt.Sprintf("%s: %s", n.Name, state))
 		}
 	}
@@ -79,7 +79,7 @@ func summarizeMessages(list []Message) (lines []string) {
 // listBacklogs returns a line for each consumer that has undelivered or unacknowledged messages.
 func (c *Cluster) listBacklogs() (lines []string) {
 	for _, n := range c.system.Nodes() {
-		if n.State() != testbroker.Stopped {
+		if n.State() != devcluster.Stopped {
 			lines = append(lines, listServerBacklogs(n.Server())...)
 		}
 	}

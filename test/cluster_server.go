@@ -3,14 +3,14 @@ package test
 import (
 	"context"
 
-	"github.com/midge-nats/midge/internal/testbroker"
+	"github.com/midge-nats/midge/internal/devcluster"
 	"github.com/midge-nats/midge/server"
 )
 
 // Server is one server of a [Cluster]. It keeps its name, ports and store across restarts.
 type Server struct {
 	cluster *Cluster
-	node    *testbroker.Node
+	node    *devcluster.Node
 }
 
 // Name returns the server's name, such as "s1" or "leaf1".

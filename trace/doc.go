@@ -30,7 +30,7 @@
 //  6. server/otel passes the Recorder to internal/trace/otel, which exports it as OpenTelemetry spans.
 //
 // A watch traces messages that have no such header. internal/trace/watch defines what it selects and its results, and
-// internal/trace/watch/engine runs it on the server, with the same reports, marks and responses.
+// internal/trace/watchserver runs it on the server, with the same reports, marks and responses.
 //
 // # From trace messages to an answer
 //
@@ -38,7 +38,7 @@
 //	internal/trace/outcome   judges who got the message, and who did not
 //	trace/render             prints the tree
 //	internal/trace/tracer    "midge trace": sends a message and collects its trace
-//	internal/trace/watcher   runs a watch on all servers, and collects its results
+//	internal/trace/watchclient   runs a watch on all servers, and collects its results
 //	internal/ui              shows traces as web pages
 //
 // # Messages that were not traced

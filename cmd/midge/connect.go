@@ -22,7 +22,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/base/remedy"
 	"github.com/midge-nats/midge/internal/base/textfile"
-	"github.com/midge-nats/midge/internal/broadcast"
+	"github.com/midge-nats/midge/internal/monitor/broadcast"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 

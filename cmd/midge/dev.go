@@ -24,8 +24,8 @@ import (
 	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/base/netx"
 	"github.com/midge-nats/midge/internal/base/remedy"
-	"github.com/midge-nats/midge/internal/testbroker"
-	"github.com/midge-nats/midge/internal/testbroker/assets"
+	"github.com/midge-nats/midge/internal/devcluster"
+	"github.com/midge-nats/midge/internal/devcluster/assets"
 )
 
 // devRunner holds the settings for one run of midge dev.
@@ -120,7 +120,7 @@ func (d *devRunner) run(p *program) (err error) {
 	if err != nil {
 		return err
 	}
-	sys, err := testbroker.Start(ctx, config)
+	sys, err := devcluster.Start(ctx, config)
 	if err != nil {
 		return err
 	}
@@ -151,8 +151,8 @@ func (d *devRunner) run(p *program) (err error) {
 }
 
 // buildConfig reads the files that the flags name, and returns the description of the servers.
-func (d *devRunner) buildConfig(p *program) (c testbroker.Config, err error) {
-	c = testbroker.Config{
+func (d *devRunner) buildConfig(p *program) (c devcluster.Config, err error) {
+	c = devcluster.Config{
 		Servers: d.servers, ConfigFile: d.configFile, Seed: d.seed,
 		Configure: d.configureServer, Prepare: addTelemetryAndLivePage, Logger: newDevLoggers(p.stderr, d.verbose),
 	}

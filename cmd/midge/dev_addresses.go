@@ -15,7 +15,7 @@ import (
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/base/netx"
-	"github.com/midge-nats/midge/internal/testbroker"
+	"github.com/midge-nats/midge/internal/devcluster"
 	"github.com/midge-nats/midge/server"
 )
 
@@ -61,8 +61,8 @@ func (a *devAddresses) fillAddressDefaults(f *pflag.FlagSet, inImage bool) error
 	}
 	lastPort := max(nthPort(a.port, a.servers-1), nthPort(a.httpPort, a.servers-1), a.controlPort)
 	switch {
-	case a.servers < 1 || a.servers > testbroker.MaxServers:
-		return fmt.Errorf("--servers must be from 1 to %d, not %d", testbroker.MaxServers, a.servers)
+	case a.servers < 1 || a.servers > devcluster.MaxServers:
+		return fmt.Errorf("--servers must be from 1 to %d, not %d", devcluster.MaxServers, a.servers)
 	case min(a.port, a.httpPort, a.controlPort) < server.RANDOM_PORT || lastPort > math.MaxUint16:
 		return fmt.Errorf("each server's ports must be from 1 to %d, or -1 for free ports", math.MaxUint16)
 	case strings.ContainsAny(a.advertise, ":/ ") && net.ParseIP(a.advertise) == nil:
@@ -133,7 +133,7 @@ func (a *devAddresses) publicAddress(l net.Listener) string {
 }
 
 // exposeOnPublicAddresses starts the forwarders if they are needed, and returns the servers' public addresses.
-func (a *devAddresses) exposeOnPublicAddresses(ctx context.Context, sys *testbroker.System, goroutines *group.Group) (list []devServer, err error) {
+func (a *devAddresses) exposeOnPublicAddresses(ctx context.Context, sys *devcluster.System, goroutines *group.Group) (list []devServer, err error) {
 	var clientURLs, monitorURLs []string
 	for _, n := range sys.Nodes() {
 		clientURLs = append(clientURLs, n.URL())

@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/midge-nats/midge/internal/trace/watch"
-	"github.com/midge-nats/midge/internal/trace/watcher"
+	"github.com/midge-nats/midge/internal/trace/watchclient"
 	"github.com/midge-nats/midge/internal/ui/tracepage"
 	"github.com/midge-nats/midge/test/harness"
 	"github.com/midge-nats/midge/trace/render"
@@ -188,7 +188,7 @@ func TestWatchOfDevices(t *testing.T) {
 		if err := errors.Join(render.Text(&out, root, render.Options{}), tracepage.HTML(&out, &tracepage.Report{Root: root, Delivered: true})); err != nil {
 			t.Fatal(err)
 		}
-		return watcher.DescribePath(&r, root) + "\n" + out.String()
+		return watchclient.DescribePath(&r, root) + "\n" + out.String()
 	}
 	device, nc := harness.ConnectMQTT(t, srv, harness.MQTTOptions{ID: "sensor"}), harness.Connect(t, srv)
 	publish := func(topic string, retain bool) {

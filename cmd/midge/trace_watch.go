@@ -23,7 +23,7 @@ import (
 	"github.com/midge-nats/midge/internal/trace/otel/otlp"
 	"github.com/midge-nats/midge/internal/trace/otel/spans"
 	"github.com/midge-nats/midge/internal/trace/watch"
-	"github.com/midge-nats/midge/internal/trace/watcher"
+	"github.com/midge-nats/midge/internal/trace/watchclient"
 	"github.com/midge-nats/midge/server"
 )
 
@@ -185,7 +185,7 @@ func (p *program) watch(f *watchFlags) error {
 		return err
 	}
 	defer out.Close()
-	lease, err := watcher.Connect(request, watcher.Options{
+	lease, err := watchclient.Connect(request, watchclient.Options{
 		Connect: func(options ...nats.Option) (*nats.Conn, error) {
 			return f.connect.connect(watch.ClientName, f.timeout, options...)
 		},
@@ -214,15 +214,15 @@ func (p *program) watch(f *watchFlags) error {
 }
 
 // newWatchOutput checks the destinations that the flags name. The caller must close the result.
-func (p *program) newWatchOutput(f *watchFlags) (*watcher.Output, error) {
-	o := watcher.OutputOptions{Stdout: p.stdout, Stderr: p.stderr, Spec: f.spec, Tree: f.tree, JSON: f.json, HTMLFile: f.html, BySubject: f.by == "subject"}
+func (p *program) newWatchOutput(f *watchFlags) (*watchclient.Output, error) {
+	o := watchclient.OutputOptions{Stdout: p.stdout, Stderr: p.stderr, Spec: f.spec, Tree: f.tree, JSON: f.json, HTMLFile: f.html, BySubject: f.by == "subject"}
 	if f.html != "" {
 		if err := checkOverwritable(f.html); err != nil {
 			return nil, err
 		}
 	}
 	if f.otlp == "" {
-		return watcher.NewOutput(o), nil
+		return watchclient.NewOutput(o), nil
 	}
 	log := &stderrLogger{p}
 	settings, warnings, err := otlp.Resolve(&conf.OTLP{URL: f.otlp}, p.getenv)
@@ -238,5 +238,5 @@ func (p *program) newWatchOutput(f *watchFlags) (*watcher.Output, error) {
 	o.Sender = otlp.NewSender(settings, otlp.Options{Version: server.Build(), Log: log})
 	o.CloseTimeout = exportCloseTimeout
 	o.Maker = &spans.Maker{Version: server.Build(), Service: settings.Service, Attributes: settings.Attributes}
-	return watcher.NewOutput(o), nil
+	return watchclient.NewOutput(o), nil
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/trace/watch"
-	"github.com/midge-nats/midge/internal/trace/watcher"
+	"github.com/midge-nats/midge/internal/trace/watchclient"
 )
 
 // maxListedAccounts limits the accounts that an error offers for a watch.
@@ -30,12 +30,12 @@ func (p *program) chooseWatchAccount(f *watchFlags) (string, error) {
 	case f.hasAccount || !subject.Valid(f.spec.Subject): // an empty value is probably a variable that was not set
 		return "", nil
 	}
-	nc, err := f.connect.connect(watch.ClientName, f.timeout, watcher.IgnoreErrors())
+	nc, err := f.connect.connect(watch.ClientName, f.timeout, watchclient.IgnoreErrors())
 	if err != nil {
 		return "", err
 	}
 	defer nc.Close()
-	accounts, has := watcher.FindAccounts(nc, f.spec.Subject, f.timeout)
+	accounts, has := watchclient.FindAccounts(nc, f.spec.Subject, f.timeout)
 	switch len(accounts) {
 	case 0:
 		return "", nil
@@ -59,7 +59,7 @@ func (p *program) chooseWatchAccount(f *watchFlags) (string, error) {
 }
 
 // accountFlagLike returns the form of --account on the servers that have a. In operator mode, it does not take a name.
-func accountFlagLike(a watcher.Account) string {
+func accountFlagLike(a watchclient.Account) string {
 	if nkeys.IsValidPublicAccountKey(a.ID) {
 		return "--account PUBLIC_KEY"
 	}

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/inbox"
+	"github.com/midge-nats/midge/internal/pubsub/inbox"
 	"github.com/midge-nats/midge/protocol"
 )
 

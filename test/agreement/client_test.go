@@ -3,7 +3,7 @@ package agreement
 import (
 	"testing"
 
-	"github.com/midge-nats/midge/internal/dev/rawclient"
+	"github.com/midge-nats/midge/internal/testkit/rawclient"
 	"github.com/midge-nats/midge/server"
 )
 

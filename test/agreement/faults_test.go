@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/midge-nats/midge/internal/dev/simnet"
 	"github.com/midge-nats/midge/internal/investigate/explain"
+	"github.com/midge-nats/midge/internal/testkit/simnet"
 )
 
 // startCluster starts servers C1, C2 and so on, whose users have no permissions. They have JetStream unless domain is

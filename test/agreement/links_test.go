@@ -9,8 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/midge-nats/midge/internal/dev/simnet"
 	"github.com/midge-nats/midge/internal/investigate/explain"
+	"github.com/midge-nats/midge/internal/testkit/simnet"
 )
 
 func newSystem(t *testing.T) *system { return &system{world: new(world), t: t, net: simnet.New()} }

@@ -12,9 +12,9 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/midge-nats/midge/internal/dev/rawclient"
-	"github.com/midge-nats/midge/internal/dev/simnet"
 	"github.com/midge-nats/midge/internal/monitor"
+	"github.com/midge-nats/midge/internal/testkit/rawclient"
+	"github.com/midge-nats/midge/internal/testkit/simnet"
 	"github.com/midge-nats/midge/server"
 )
 

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/internal/dev/simnet"
 	"github.com/midge-nats/midge/internal/investigate/explain"
+	"github.com/midge-nats/midge/internal/testkit/simnet"
 	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"

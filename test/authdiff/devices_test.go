@@ -1,7 +1,7 @@
 package authdiff
 
 import (
-	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/test/harness"
 )
 

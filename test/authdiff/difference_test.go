@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 )
 
 // difference is a line of the table of differences. midge never admits, permits or shows what nats-server refuses, and

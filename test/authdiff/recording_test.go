@@ -11,7 +11,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 )
 
 // The outcomes of nats-server are recorded in one file for each group of scenarios:

@@ -7,7 +7,7 @@ import (
 	"net"
 	"strings"
 
-	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 )
 
 // wire is the far end of a connection that speaks one of the NATS protocols. Unlike a server or a client library, it

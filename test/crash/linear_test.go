@@ -15,7 +15,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/midge-nats/midge/internal/dev/kvmodel"
+	"github.com/midge-nats/midge/internal/testkit/kvmodel"
 	"github.com/midge-nats/midge/test/harness"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 )
 
 // unmeasured has the API requests that the table lacks. They move whole replicas to a fourth server, or change the cluster.

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/netx"
-	"github.com/midge-nats/midge/internal/dev/simnet"
 	"github.com/midge-nats/midge/internal/sandbox"
+	"github.com/midge-nats/midge/internal/testkit/simnet"
 	"github.com/midge-nats/midge/jetstream/vfs"
 	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/test"

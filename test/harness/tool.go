@@ -31,7 +31,7 @@ func SkipOrFailMissing(t testing.TB, what string) {
 	t.Skipf("SKIPPED: %s is missing; docs/design/contributing.md says how to get it", what)
 }
 
-// skipIfToolsDisabled skips a test under make test, so that its result does not depend on installed programs. internal/dev/testsum
+// skipIfToolsDisabled skips a test under make test, so that its result does not depend on installed programs. internal/testkit/testsum
 // recognizes the skip message, and fails CI if no other target runs the test.
 func skipIfToolsDisabled(t testing.TB, what string) {
 	t.Helper()

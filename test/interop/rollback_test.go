@@ -6,7 +6,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/test/harness"
 )

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/midge-nats/midge/internal/dev/rawclient"
+	"github.com/midge-nats/midge/internal/testkit/rawclient"
 )
 
 // The oracle computes the expected deliveries by plain comparison of subject tokens. It shares none of the server's

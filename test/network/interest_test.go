@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/midge-nats/midge/internal/dev/simnet"
+	"github.com/midge-nats/midge/internal/testkit/simnet"
 )
 
 // The response to a create and the interest in the new subjects take different links to another cluster. Here the response

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/midge-nats/midge/internal/dev/simnet"
+	"github.com/midge-nats/midge/internal/testkit/simnet"
 )
 
 func TestGatewayDialsTheLostAddressLast(t *testing.T) {

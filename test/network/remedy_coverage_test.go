@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 )
 
 // remedyFiles has the texts that explain, find and trace --request give as remedies.

@@ -25,7 +25,7 @@ import (
 
 	"golang.org/x/crypto/ocsp"
 
-	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 )
 
 // authority is a root certificate, and one responder for all certificates below it.

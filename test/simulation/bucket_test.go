@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/midge-nats/midge/internal/dev/kvmodel"
+	"github.com/midge-nats/midge/internal/testkit/kvmodel"
 )
 
 var bucketKeys = []string{"a", "b", "c"}

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/midge-nats/midge/internal/dev/simnet"
+	"github.com/midge-nats/midge/internal/testkit/simnet"
 )
 
 // idleDiskLimit is how long a kill waits for the disk operation at which it is due.

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/midge-nats/midge/internal/dev/simnet"
+	"github.com/midge-nats/midge/internal/testkit/simnet"
 	"github.com/midge-nats/midge/test/harness"
 	"github.com/midge-nats/midge/test/harness/simserver"
 	"github.com/midge-nats/midge/test/outages"

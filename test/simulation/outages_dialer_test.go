@@ -13,7 +13,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/midge-nats/midge/internal/dev/simnet"
+	"github.com/midge-nats/midge/internal/testkit/simnet"
 )
 
 // The fake clock stands still while a goroutine waits for a sync.Mutex, and nats.go holds one in three places while it waits

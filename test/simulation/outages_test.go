@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/test/outages"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/midge-nats/midge/internal/dev/kvmodel"
+	"github.com/midge-nats/midge/internal/testkit/kvmodel"
 )
 
 // round is the clients' work on one set of streams. Each round has new names, which keeps the histories short.

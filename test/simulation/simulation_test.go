@@ -15,7 +15,7 @@ import (
 	"testing/cryptotest"
 	"time"
 
-	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/test"
 )
 

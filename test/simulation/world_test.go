@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/midge-nats/midge/internal/dev/simnet"
+	"github.com/midge-nats/midge/internal/testkit/simnet"
 	"github.com/midge-nats/midge/jetstream/vfs"
 	"github.com/midge-nats/midge/test/harness/simserver"
 )

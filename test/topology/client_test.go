@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strconv"
 
-	"github.com/midge-nats/midge/internal/dev/rawclient"
+	"github.com/midge-nats/midge/internal/testkit/rawclient"
 	"github.com/midge-nats/midge/trace"
 )
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/internal/dev/simnet"
+	"github.com/midge-nats/midge/internal/testkit/simnet"
 	"github.com/midge-nats/midge/server"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/inbox"
+	"github.com/midge-nats/midge/internal/pubsub/inbox"
 	"github.com/midge-nats/midge/internal/pubsub/reserved"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/auth/resolver"
 	"github.com/midge-nats/midge/internal/base/queue"
-	"github.com/midge-nats/midge/internal/inbox"
+	"github.com/midge-nats/midge/internal/pubsub/inbox"
 )
 
 // Service handles the requests in the system account that push account JWTs to this server and exchange them between

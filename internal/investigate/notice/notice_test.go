@@ -10,7 +10,7 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/mono"
-	"github.com/midge-nats/midge/internal/dev/coretest"
+	"github.com/midge-nats/midge/internal/testkit/coretest"
 	"github.com/midge-nats/midge/protocol"
 )
 

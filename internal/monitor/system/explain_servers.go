@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/inbox"
 	"github.com/midge-nats/midge/internal/investigate/explain"
+	"github.com/midge-nats/midge/internal/pubsub/inbox"
 )
 
 // explainInbox receives the responses that one explanation waits for, on subjects that end in a number.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/inbox"
+	"github.com/midge-nats/midge/internal/pubsub/inbox"
 )
 
 // Survey requests monitoring pages from all servers that the system account reaches, including this server.

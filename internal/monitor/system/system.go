@@ -9,10 +9,10 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/queue"
-	"github.com/midge-nats/midge/internal/inbox"
 	"github.com/midge-nats/midge/internal/investigate/explain"
 	"github.com/midge-nats/midge/internal/monitor"
-	"github.com/midge-nats/midge/internal/trace/watch/engine"
+	"github.com/midge-nats/midge/internal/pubsub/inbox"
+	"github.com/midge-nats/midge/internal/trace/watchserver"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/trace"
 )
@@ -43,7 +43,7 @@ type System struct {
 	broker  *core.Broker
 	account *core.Account
 	monitor *monitor.Monitor
-	watches *engine.Engine
+	watches *watchserver.Engine
 	server  Server
 	id      string // the server's public key
 
@@ -82,7 +82,7 @@ type accountSubscription struct {
 const maxJobs = 64 << 10
 
 // New returns a System that uses account as the system account. id is the server's public key.
-func New(b *core.Broker, account *core.Account, m *monitor.Monitor, watches *engine.Engine, server Server, id string) *System {
+func New(b *core.Broker, account *core.Account, m *monitor.Monitor, watches *watchserver.Engine, server Server, id string) *System {
 	account.MarkSystem()
 	return &System{
 		broker: b, account: account, monitor: m, watches: watches, server: server, id: id,

@@ -7,7 +7,7 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/trace/watch"
-	"github.com/midge-nats/midge/internal/trace/watch/engine"
+	"github.com/midge-nats/midge/internal/trace/watchserver"
 )
 
 // The types of the events on $SYS.SERVER.<id>.WATCH.START and $SYS.SERVER.<id>.WATCH.END. [D-24]
@@ -26,7 +26,7 @@ type watchLeases struct {
 type watchLease struct {
 	request          watch.Request // only ID and Spec are set
 	requester        watchRequester
-	watch            *engine.Watch
+	watch            *watchserver.Watch
 	started, expires time.Time
 	reply            string // reply subject of the latest request
 	stopping         bool   // the client has stopped the watch, but some results are still pending
@@ -88,7 +88,7 @@ func (s *System) listOutagesForWatch(account string) (texts []string) {
 }
 
 func (s *System) startLease(p *core.Publisher, r *watchRequest) *watchLease {
-	config := engine.Config{Spec: r.Spec, Dest: watch.ResultPrefix + r.ID}
+	config := watchserver.Config{Spec: r.Spec, Dest: watch.ResultPrefix + r.ID}
 	if r.Follow {
 		config.LifeDest = config.Dest
 	}

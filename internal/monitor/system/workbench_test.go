@@ -20,7 +20,7 @@ import (
 	"github.com/midge-nats/midge/internal/monitor/system"
 	"github.com/midge-nats/midge/internal/trace/report"
 	"github.com/midge-nats/midge/internal/trace/response"
-	"github.com/midge-nats/midge/internal/trace/watch/engine"
+	"github.com/midge-nats/midge/internal/trace/watchserver"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
@@ -114,7 +114,7 @@ func newBench(t *testing.T, start bool) *bench {
 		HTTPPort:      func() int { return 0 }, IsReady: func() bool { return true },
 	})
 	reports := report.NewExchange(b.broker)
-	b.system = system.New(b.broker, b.account, m, engine.New(reports, response.NewTracer(reports)), b, "NID")
+	b.system = system.New(b.broker, b.account, m, watchserver.New(reports, response.NewTracer(reports)), b, "NID")
 	b.broker.SetConnObserver(b.system)
 	b.requestPublisher = b.broker.NewPublisher(core.KindSystem)
 	if start {

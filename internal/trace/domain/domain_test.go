@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/dev/coretest"
-	"github.com/midge-nats/midge/internal/dev/tracetest"
+	"github.com/midge-nats/midge/internal/testkit/coretest"
+	"github.com/midge-nats/midge/internal/testkit/tracetest"
 	"github.com/midge-nats/midge/internal/trace/mark"
 	"github.com/midge-nats/midge/internal/trace/report"
 	"github.com/midge-nats/midge/trace"

@@ -12,7 +12,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/investigate/explain"
 	"github.com/midge-nats/midge/internal/trace/watch"
-	"github.com/midge-nats/midge/internal/trace/watcher"
+	"github.com/midge-nats/midge/internal/trace/watchclient"
 	"github.com/midge-nats/midge/internal/ui/tracepage"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/render"
@@ -120,6 +120,6 @@ func describeWithAllTools(t *testing.T, s *Message) string {
 
 	s.Response = s.judgeResponse(nil, time.Second)
 	add("request", s.Response.Text, "|", s.chooseRemedy(&Request{Subject: "orders.new"}))
-	add("watch", watcher.DescribePath(new(watch.Result), root))
+	add("watch", watchclient.DescribePath(new(watch.Result), root))
 	return b.String()
 }

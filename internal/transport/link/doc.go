@@ -5,5 +5,5 @@
 // group in core/kind.go, and add rows to core/audience.go, which define where messages from the link may be
 // delivered. The link's connection type implements [core.Peer] with [core.OpDispatcher], and [Receiver]. The link's
 // manager has an [Acceptor]; the server creates the manager in server/wire.go, starts it in server/server.go and
-// stops it in server/stop.go. List the package's imports in the table in internal/dev/lint.
+// stops it in server/stop.go. List the package's imports in the table in internal/testkit/lint.
 package link

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 )
 
 var desktopOptions = Options{BoxWidth: 180, Width: 1000, Height: 800}

@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/internal/investigate/explain"
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/internal/trace/timeline"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"testing/cryptotest"
 
-	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 )
 
 // pacedTransport is a simTransport with a window so small that most entries wait, and many are sent in fragments.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 

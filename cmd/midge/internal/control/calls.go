@@ -9,15 +9,15 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/midge-nats/midge/internal/devcluster"
 	"github.com/midge-nats/midge/internal/sandbox"
-	"github.com/midge-nats/midge/internal/testbroker"
 )
 
 //go:embed openapi.json
 var openAPI []byte
 
 // API implements the endpoints of the control API for a set of test servers.
-type API struct{ System *testbroker.System }
+type API struct{ System *devcluster.System }
 
 // Routes returns all endpoints of the control API.
 func Routes() []Route {
@@ -27,12 +27,12 @@ func Routes() []Route {
 		{Pattern: "DELETE /faults", handle: (*API).clearFaults},
 		{Pattern: "DELETE /faults/{id}", handle: (*API).removeFault},
 		{Pattern: "GET /servers", handle: (*API).listServers},
-		serverRoute("kill", (*testbroker.Node).Kill),
-		serverRoute("stop", (*testbroker.Node).Stop),
-		serverRoute("start", (*testbroker.Node).Start),
-		serverRoute("lame-duck", (*testbroker.Node).LameDuck),
-		serverRoute("isolate", (*testbroker.Node).Isolate),
-		serverRoute("heal", (*testbroker.Node).Heal),
+		serverRoute("kill", (*devcluster.Node).Kill),
+		serverRoute("stop", (*devcluster.Node).Stop),
+		serverRoute("start", (*devcluster.Node).Start),
+		serverRoute("lame-duck", (*devcluster.Node).LameDuck),
+		serverRoute("isolate", (*devcluster.Node).Isolate),
+		serverRoute("heal", (*devcluster.Node).Heal),
 		clientRoute("disconnect", "disconnected", (*sandbox.Sandbox).DisconnectClients),
 		clientRoute("stall", "stalled", (*sandbox.Sandbox).StallClients),
 		clientRoute("resume", "resumed", (*sandbox.Sandbox).ResumeClients),
@@ -72,7 +72,7 @@ func (a *API) removeFault(r *request) (any, error) {
 	return jsonObject{}, nil
 }
 
-func describeServer(n *testbroker.Node) jsonObject {
+func describeServer(n *devcluster.Node) jsonObject {
 	return jsonObject{"name": n.Name, "state": n.State()}
 }
 
@@ -85,7 +85,7 @@ func (a *API) listServers(*request) (any, error) {
 }
 
 // serverRoute returns the endpoint that applies an operation to one server.
-func serverRoute(action string, operation func(*testbroker.Node, context.Context) error) Route {
+func serverRoute(action string, operation func(*devcluster.Node, context.Context) error) Route {
 	return Route{Pattern: "POST /servers/{name}/" + action, handle: func(a *API, r *request) (any, error) {
 		n, err := a.System.Node(r.PathValue("name"))
 		if err != nil {

@@ -8,11 +8,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/midge-nats/midge/internal/testbroker"
+	"github.com/midge-nats/midge/internal/devcluster"
 )
 
 func newHandler(t testing.TB) http.Handler {
-	sys, err := testbroker.Start(t.Context(), testbroker.Config{})
+	sys, err := devcluster.Start(t.Context(), devcluster.Config{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/internal/trace/otel/otlp"
 
 	collectorpb "go.opentelemetry.io/proto/slim/otlp/collector/trace/v1"

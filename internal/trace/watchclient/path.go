@@ -1,0 +1,272 @@
+package watchclient
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/midge-nats/midge/internal/base/wording"
+	"github.com/midge-nats/midge/internal/investigate/drops"
+	"github.com/midge-nats/midge/internal/trace/outcome"
+	"github.com/midge-nats/midge/internal/trace/watch"
+	"github.com/midge-nats/midge/trace"
+	"github.com/midge-nats/midge/trace/link"
+)
+
+// Limits that keep the path of a message with many receivers readable. --tree shows the rest.
+const (
+	maxPathBranches = 8 // for each server
+	maxPathRunes    = 1000
+)
+
+// watchEndReasons shortens the warnings with which a watch stops following a message. [D-22]
+var watchEndReasons = map[string]string{
+	trace.DeliveredNoWatch:     "it cannot watch",
+	trace.DeliveredOtherSystem: "another system",
+	trace.DeliveredWatchLimit:  "limit of the watch",
+}
+
+// requesterLabels shortens the values of watch.Response.Requester.
+var requesterLabels = map[string]string{
+	watch.RequesterNotSubscribed: "the requester has no subscription",
+	watch.RequesterDenied:        "the requester may not subscribe",
+}
+
+// DescribePath returns the servers, receivers and outcome of a message in one line, such as
+// "A → (B → billing, stream ORDERS)". Messages that took the same path get the same text. root may be nil. [D-23]
+func DescribePath(r *watch.Result, root *link.Node) string {
+	text := formatName(r.Server)
+	incomplete := root == nil
+	if root != nil {
+		text = describeBranch(root)
+		root.Walk(func(n *link.Node) { incomplete = incomplete || n.Missing })
+	}
+	if !incomplete && r.Receivers == 1 && strings.HasPrefix(r.Subject, "$JS.") && !showsReceiver(root) {
+		text += " → JetStream" // it takes acknowledgements and requests without an event
+	}
+	if cut := fmt.Sprintf("%.*s", maxPathRunes, text); cut != text {
+		text = cut + "…"
+	}
+	if incomplete && r.Receivers > 0 { // the count is known even if max_payload forced traces to be omitted
+		text += ", " + wording.Count(r.Receivers, "receiver") + " in all"
+	}
+	return text + describeFailure(r, root) + describeResponse(r, root) + describeRivalStream(r, root) + describeSharedReply(root)
+}
+
+// showsReceiver reports whether the path has an end other than a server that has reported.
+func showsReceiver(root *link.Node) bool { return len(listShownEnds(outcome.Judge(root))) > 0 }
+
+// listShownEnds returns the ends that a line shows, whatever has become of the message there.
+func listShownEnds(o *outcome.Outcome) []outcome.End {
+	return outcome.Select(slices.Concat(o.Receivers, o.Failures, o.Unseen), outcome.Client, outcome.Stream, outcome.MQTTStore, outcome.Link)
+}
+
+// describeResponse returns the end of the line of a request whose response is not known to have been delivered. [I-41]
+func describeResponse(r *watch.Result, root *link.Node) string {
+	switch v := r.Response; {
+	case v == nil || v.Outcome == watch.Delivered || v.Outcome == watch.NoResponders || (v.Outcome == watch.Unknown && r.Missing > 0):
+		return ""
+	case v.Outcome == watch.Unanswered:
+		return fmt.Sprintf("  NO RESPONSE: unanswered after %v", v.Timeout) + describeStray(v.Stray)
+	case v.Outcome != watch.Dropped:
+		return "  response unknown: " + labelResponse(v)
+	}
+	where, rule := "", ""
+	if root != nil {
+		root.WalkWithResponses(func(n *link.Node) {
+			if part := n.Message.Response; part != nil && where == "" && slices.Contains(part.Drops, r.Response.Reason) {
+				where, rule = " at "+formatName(n.Message.Server.Name), describeLinkRule(r, n)
+			}
+		})
+	}
+	return "  NO RESPONSE: dropped" + where + ": " + labelResponse(r.Response) + rule
+}
+
+// describeRivalStream returns the end of the line of a request whose first response was a stream's acknowledgement, although a
+// client got the request too. root may be nil.
+func describeRivalStream(r *watch.Result, root *link.Node) string {
+	if root == nil || r.Response == nil || r.Response.Outcome != watch.Delivered {
+		return ""
+	}
+	o := outcome.Judge(root)
+	isResponder := func(end outcome.End) bool {
+		return end.Place == outcome.Stream && r.Response.Responder == "stream "+end.Name
+	}
+	if !slices.ContainsFunc(listShownEnds(o), isResponder) || len(outcome.Select(o.Receivers, outcome.Client)) == 0 {
+		return ""
+	}
+	return "  first response: the stream's acknowledgement"
+}
+
+// describeSharedReply returns the end of the line of a request whose response went to several clients, as it does if requesters
+// share a reply subject. root may be nil.
+func describeSharedReply(root *link.Node) string {
+	if root == nil {
+		return ""
+	}
+	type client struct {
+		server string
+		cid    uint64
+	}
+	clients := make(map[client]bool)
+	root.Walk(func(n *link.Node) {
+		for _, first := range n.Responses {
+			for _, end := range outcome.Select(outcome.Judge(first).Receivers, outcome.Client) {
+				clients[client{end.Node.Message.Server.Name, end.Event.CID}] = true
+			}
+		}
+	})
+	if len(clients) < 2 {
+		return ""
+	}
+	return fmt.Sprintf("  response to %d clients, which all subscribe to the reply subject", len(clients))
+}
+
+// labelResponse returns the reason and the detail of a verdict.
+func labelResponse(v *watch.Response) string {
+	if detail := cmp.Or(v.Detail, requesterLabels[v.Requester]); v.Reason != "" && detail != "" {
+		return wording.Text(v.Reason + " (" + detail + ")")
+	}
+	return wording.Text(v.Reason + v.Detail)
+}
+
+// describeReply returns the reply subject of a dropped response, as the end of a line. It is no part of the path, because it
+// differs for each request. v may be nil.
+func describeReply(v *watch.Response) string {
+	if v == nil || v.Outcome != watch.Dropped || v.Reply == "" {
+		return ""
+	}
+	return "; reply subject " + wording.Text(v.Reply)
+}
+
+// explainResponse returns the summary's line about the label of a response, or "" if it needs none.
+func explainResponse(r *watch.Result) string {
+	v := r.Response
+	if v == nil || (v.Outcome != watch.Dropped && (v.Outcome != watch.Unknown || r.Missing > 0)) || v.Explain() == "" {
+		return ""
+	}
+	return labelResponse(v) + ", of a response: " + v.Explain()
+}
+
+// describeFailure returns the end of the line of a message that has failed on its own way.
+func describeFailure(r *watch.Result, root *link.Node) string {
+	if !r.HasRequestFailed() {
+		return ""
+	}
+	reasons := failureReasons(r)
+	verdict := "NOT DELIVERED"
+	switch {
+	case r.IsOutcomeUnknown():
+		verdict = "UNCONFIRMED"
+	case r.Receivers > 0:
+		verdict = "PARTLY LOST"
+	}
+	if r.Missing > 0 {
+		reasons = append(reasons, "no report from "+wording.Count(r.Missing, "server"))
+	}
+	return "  " + verdict + ": " + wording.Text(cmp.Or(strings.Join(reasons, ", "), "no receiver")) + describeLinkRule(r, root)
+}
+
+// describeMapping returns the subject to which the first server has mapped a message that reached nobody, as the end of a
+// line. It is no part of the path, because it may differ for each message. root may be nil.
+func describeMapping(r *watch.Result, root *link.Node) string {
+	if root != nil && r.Receivers+r.Missing == 0 {
+		for i := range root.Message.Events {
+			if e := &root.Message.Events[i]; e.Type == trace.MappingType && e.To != r.Subject {
+				return "; mapped to " + wording.Text(e.To)
+			}
+		}
+	}
+	return ""
+}
+
+// describeLinkRule returns the first rule of a link that has stopped the message, as the end of a line. root may be nil.
+func describeLinkRule(r *watch.Result, root *link.Node) (text string) {
+	if root == nil {
+		return ""
+	}
+	root.Walk(func(n *link.Node) {
+		for i := range n.Message.Events {
+			e := &n.Message.Events[i]
+			if text == "" && e.Rule != "" && (!e.StaysInDomain || slices.Contains(r.Drops, drops.JetStreamDomain.String())) {
+				text = " (" + wording.Text(e.Rule) + ")"
+			}
+		}
+	})
+	return text
+}
+
+// failureReasons returns the drop reasons that explain why a message failed, sorted.
+func failureReasons(r *watch.Result) []string {
+	return slices.DeleteFunc(slices.Sorted(slices.Values(r.Drops)), func(name string) bool {
+		return r.Receivers+r.Missing > 0 && !drops.IsLoss(name)
+	})
+}
+
+// describeBranch describes the server n and everything that the message reached from there.
+func describeBranch(n *link.Node) string {
+	name := formatName(n.Message.Server.Name)
+	if n.Missing {
+		name += " [no trace]"
+	}
+	counts := make(map[string]int)
+	for _, end := range listShownEnds(outcome.JudgeServer(n)) {
+		counts[describeEnd(&end)]++
+	}
+	for _, child := range n.Children() {
+		counts[describeBranch(child)]++
+	}
+	var branches []string
+	more := n.Message.OmittedEvents
+	for _, text := range slices.Sorted(maps.Keys(counts)) {
+		switch count := counts[text]; {
+		case len(branches) == maxPathBranches:
+			more += count
+		case count > 1:
+			branches = append(branches, fmt.Sprintf("%s ×%d", text, count))
+		default:
+			branches = append(branches, text)
+		}
+	}
+	if more > 0 {
+		branches = append(branches, fmt.Sprintf("%d more", more))
+	}
+	switch len(branches) {
+	case 0:
+		return name
+	case 1:
+		return name + " → " + branches[0]
+	}
+	return name + " → (" + strings.Join(branches, ", ") + ")"
+}
+
+// describeEnd describes the stream, client or server at which a path ends, with the reason if it did not get the message.
+func describeEnd(end *outcome.End) string {
+	e := end.Event
+	if end.Place == outcome.MQTTStore {
+		return end.Name
+	}
+	text := formatName(cmp.Or(end.Name, e.Kind.String()))
+	if end.Place == outcome.Stream {
+		text = "stream " + formatName(end.Name)
+	}
+	if e.Queue != "" {
+		text += " in queue " + formatName(e.Queue)
+	}
+	var note string
+	switch {
+	case trace.IsWarning(e.Error):
+		note = "trace ends: " + cmp.Or(watchEndReasons[e.Error], e.Error)
+	case e.Error != "" && (end.Place == outcome.Stream || end.Cause.Reason == drops.Unclassified):
+		note = e.Error
+	case e.Error != "" || e.NoInterest:
+		note = end.Cause.Reason.String()
+	case end.Place == outcome.Stream && e.StoredSubject == "":
+		note = "undecided"
+	default:
+		return text
+	}
+	return text + " [" + wording.Text(note) + "]"
+}
