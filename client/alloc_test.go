@@ -36,8 +36,8 @@ func (r *roundtrip) run(t testing.TB) {
 	}
 }
 
-// newRoundtrip connects a publisher and four subscribers that match t.a, all with permissions, and returns a roundtrip whose
-// batch is count copies of msg.
+// newRoundtrip connects a publisher and four subscribers that match t.a, all with permissions, and returns a roundtrip
+// whose batch is count copies of msg.
 func newRoundtrip(t testing.TB, msg string, count int) *roundtrip {
 	b := newTestServer(t, defaults())
 	perms, err := access.NewPermissions(access.Rules{PublishAllow: []string{"t.>", "reply"}, SubscribeAllow: []string{"t.>"}, SubscribeDeny: []string{"t.secret"}})

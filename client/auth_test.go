@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// newAuthServer returns a server that requires user u with password p, who joins account A. If anonymous is true, the server
-// also has a no_auth_user, so clients without credentials join account ANY.
+// newAuthServer returns a server that requires user u with password p, who joins account A. If anonymous is true, the
+// server also has a no_auth_user, so clients without credentials join account ANY.
 func newAuthServer(t testing.TB, make func(testing.TB, *client.Settings) *testServer, anonymous bool) *testServer {
 	s := defaults()
 	s.AuthRequired = true

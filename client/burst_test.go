@@ -21,8 +21,8 @@ var subscriberScripts = []string{
 	headersConnect + "SUB b.* g 1|SUB b.* 2|", // a queue group of one
 }
 
-// importerScripts holds the opening operations of each subscriber in the importing account. That account imports a as far.a,
-// and b and b.> unchanged.
+// importerScripts holds the opening operations of each subscriber in the importing account. That account imports a as
+// far.a, and b and b.> unchanged.
 var importerScripts = []string{
 	headersConnect + "SUB far.> 1|SUB b 2|SUB b.c 3|",
 	headersConnect + "SUB far.* 1|SUB far.a 2|UNSUB 2 5|",
@@ -89,8 +89,8 @@ func randomOps(r *rand.Rand) (ops []string) {
 	return ops
 }
 
-// publishAndCollect sends each of parts from a publisher in a separate write. It returns the bytes that each subscriber received,
-// followed by those that the publisher itself received.
+// publishAndCollect sends each of parts from a publisher in a separate write. It returns the bytes that each subscriber
+// received, followed by those that the publisher itself received.
 func publishAndCollect(t *testing.T, parts []string) (heard []string) {
 	b := newPipeServer(t, defaults())
 	var all []chan string
@@ -149,8 +149,8 @@ func TestFullReadLeavesInOneWrite(t *testing.T) {
 	}
 }
 
-// scriptedConn is a fake client socket. It supplies a fixed text as fast as the server reads it, discards all writes, and
-// counts the reads and writes.
+// scriptedConn is a fake client socket. It supplies a fixed text as fast as the server reads it, discards all writes,
+// and counts the reads and writes.
 type scriptedConn struct {
 	net.Conn // supplies the addresses, and is closed with the server
 	text     *strings.Reader

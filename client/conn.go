@@ -36,8 +36,8 @@ type Conn struct {
 	authTimer     atomic.Pointer[time.Timer] // enforces the authentication timeout
 	traceInbox    atomic.Pointer[string]     // prefix of the destinations that AllowTraceInbox has allowed
 
-	// infoMu is held from reading the server's state for an INFO until that INFO is queued, so that an older list of URLs
-	// cannot overtake a newer one.
+	// infoMu is held from reading the server's state for an INFO until that INFO is queued, so that an older list of
+	// URLs cannot overtake a newer one.
 	infoMu sync.Mutex
 }
 

@@ -22,8 +22,8 @@ func (c *Conn) expectConnect() {
 	}
 }
 
-// admitWithoutConnect authenticates a client that has sent no CONNECT. The client joins the global account, or is logged in as
-// the no_auth_user if one is configured.
+// admitWithoutConnect authenticates a client that has sent no CONNECT. The client joins the global account, or is
+// logged in as the no_auth_user if one is configured.
 func (c *Conn) admitWithoutConnect() error {
 	o := protocol.DefaultConnect()
 	if err := c.authenticateAndBind(&o); err != nil {

@@ -33,8 +33,8 @@ func newCrossing(t *testing.T, subs string) *crossing {
 	return c
 }
 
-// importService makes the account importer import the service subj from the account exporter, under the subject local. The
-// allow argument sets allow_trace on the export.
+// importService makes the account importer import the service subj from the account exporter, under the subject local.
+// The allow argument sets allow_trace on the export.
 func (c *crossing) importService(importer, exporter, subj, local string, allow bool) {
 	c.t.Helper()
 	im, err := core.NewServiceImport(c.broker.Account(exporter), subj, local, false, &core.Export{Subject: subj, IsService: true, AllowTrace: allow})
@@ -46,8 +46,8 @@ func (c *crossing) importService(importer, exporter, subj, local string, allow b
 	}
 }
 
-// traceEvents publishes a traced message to subj and returns a one-line summary of the trace's events. If only is true, the
-// message is trace-only.
+// traceEvents publishes a traced message to subj and returns a one-line summary of the trace's events. If only is true,
+// the message is trace-only.
 func (c *crossing) traceEvents(subj string, only bool) string {
 	c.t.Helper()
 	headers := []string{"Nats-Trace-Dest: tr"}

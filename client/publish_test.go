@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// repeatingConn is an in-memory client connection that sends the same batch repeatedly. It lets a benchmark measure the server's
-// own work without the cost of a socket.
+// repeatingConn is an in-memory client connection that sends the same batch repeatedly. It lets a benchmark measure the
+// server's own work without the cost of a socket.
 type repeatingConn struct {
 	net.Conn
 	first  string // sent once, at the start

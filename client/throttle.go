@@ -15,8 +15,8 @@ type handshakeThrottle struct {
 	count       int64     // handshakes since windowStart
 }
 
-// exceedsLimit counts a handshake and reports whether the count for the current second exceeds limit. A limit of 0 means
-// unlimited.
+// exceedsLimit counts a handshake and reports whether the count for the current second exceeds limit. A limit of 0
+// means unlimited.
 func (t *handshakeThrottle) exceedsLimit(limit int64) bool {
 	if limit <= 0 {
 		return false

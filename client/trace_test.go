@@ -58,16 +58,16 @@ func hpub(subject string, lines []string, payload string) string {
 	return fmt.Sprintf("HPUB %s %d %d\r\n%s%s\r\n", subject, len(hdr), len(hdr)+len(payload), hdr, payload)
 }
 
-// traceFixture is a fixture for tracing tests. It has a server and three clients: a publisher, a subscriber to "foo", and a
-// client that collects the trace messages sent to "tr" and "acct.tr".
+// traceFixture is a fixture for tracing tests. It has a server and three clients: a publisher, a subscriber to "foo",
+// and a client that collects the trace messages sent to "tr" and "acct.tr".
 type traceFixture struct {
 	*testServer
 	pub, sub, traces *rawClient
 	acc              *core.Account
 }
 
-// newTraceFixture returns a new fixture. The publisher gets the permissions in rules, if any, and connect is appended to the
-// JSON fields of its CONNECT.
+// newTraceFixture returns a new fixture. The publisher gets the permissions in rules, if any, and connect is appended
+// to the JSON fields of its CONNECT.
 func newTraceFixture(t testing.TB, set func(*client.Settings), tracing *core.Tracing, connect string, rules ...access.Rules) *traceFixture {
 	t.Helper()
 	s := defaults()

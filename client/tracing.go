@@ -42,9 +42,9 @@ func (s *Server) AllowTraceInbox(id uint64, inbox string) *core.Conn {
 	return c.conn
 }
 
-// HandleParseError logs the error when the parser rejects input from the client. If the input is a message that exceeds the
-// maximum payload, HandleParseError also traces that message, provided that its tracing headers arrived together with the
-// control line. The payload is never read. [T-23]
+// HandleParseError logs the error when the parser rejects input from the client. If the input is a message that exceeds
+// the maximum payload, HandleParseError also traces that message, provided that its tracing headers arrived together
+// with the control line. The payload is never read. [T-23]
 func (c *Conn) HandleParseError(err error, p *protocol.Parser) {
 	c.logParseError(err, p)
 	if !errors.Is(err, protocol.ErrMaxPayload) || c.conn.Grant() == nil {

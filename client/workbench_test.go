@@ -258,9 +258,9 @@ func (w *rawClient) expectNothingMore() {
 // crlf replaces each "|" in text with CRLF.
 func crlf(text string) string { return strings.ReplaceAll(text, "|", "\r\n") }
 
-// dialAndExpect sends text on a new connection and expects the response want. In both, "|" stands for CRLF. In want, "INFO"
-// matches any INFO line, and a final "EOF reason" means that the server closes the connection for that reason. Without
-// EOF, the server must send nothing after want.
+// dialAndExpect sends text on a new connection and expects the response want. In both, "|" stands for CRLF. In want,
+// "INFO" matches any INFO line, and a final "EOF reason" means that the server closes the connection for that reason.
+// Without EOF, the server must send nothing after want.
 func (b *testServer) dialAndExpect(text, want string) {
 	b.t.Helper()
 	w := b.dial("")

@@ -68,8 +68,8 @@ func (c *Changes) compareLimits(old, next *Options) {
 	c.addIf(old.MaxPayload != next.MaxPayload, "max_payload", next.MaxPayload)
 }
 
-// compareLinkOptions adds a log line for each changed option of routes, gateways, JetStream, log output, and the PID and
-// ports files. These options are grouped because nats-server logs their changes in this order.
+// compareLinkOptions adds a log line for each changed option of routes, gateways, JetStream, log output, and the PID
+// and ports files. These options are grouped because nats-server logs their changes in this order.
 func (c *Changes) compareLinkOptions(old, next *Options) {
 	c.addIf(optionsDiffer(old.Cluster, next.Cluster), "cluster")
 	c.addIf(optionsDiffer(old.Gateway.Users(), next.Gateway.Users()) || !slices.EqualFunc(old.Gateway.Gateways, next.Gateway.Gateways,

@@ -86,8 +86,8 @@ func decodeJetStream(d *decoder, o *Options, f *field) {
 	}
 }
 
-// decodeStoreSize decodes the server's size for a kind of storage, and reports whether it is 0. That gets only a note, because
-// the official Helm chart writes it by default. [J-130]
+// decodeStoreSize decodes the server's size for a kind of storage, and reports whether it is 0. That gets only a note,
+// because the official Helm chart writes it by default. [J-130]
 func decodeStoreSize(d *decoder, size *int64, f *field, kind string) (isZero bool) {
 	before := len(d.problems)
 	sizeOption(func(n *int64) *int64 { return n })(d, size, f)

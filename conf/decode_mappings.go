@@ -52,7 +52,8 @@ func (d *decoder) decodeMappings(f *field) []*Mapping {
 	return list
 }
 
-// decodeMapDest decodes a mapping destination that is written as a map, and adds it to m. The map must include a weight.
+// decodeMapDest decodes a mapping destination that is written as a map, and adds it to m. The map must include a
+// weight.
 func (d *decoder) decodeMapDest(m *Mapping, t *tree, e *field) {
 	dest, weighted := MapDest{}, false
 	decodeBlock(d, optionDecoders[MapDest]{
@@ -75,8 +76,8 @@ func (d *decoder) decodeMapDest(m *Mapping, t *tree, e *field) {
 	m.Destinations = append(m.Destinations, dest)
 }
 
-// parseWeight parses the weight of a mapping destination, a percentage from 0 to 100. The error text consists only of the
-// invalid value or its type, for the caller to insert into a message.
+// parseWeight parses the weight of a mapping destination, a percentage from 0 to 100. The error text consists only of
+// the invalid value or its type, for the caller to insert into a message.
 func parseWeight(v any) (uint8, error) {
 	var n int64
 	switch v := v.(type) {

@@ -162,8 +162,8 @@ func (d *decoder) decodeCertFiles(f *field) []certFiles {
 	return list
 }
 
-// autoHandshakeFallback is how long a server with handshake_first: "auto" waits for the client to begin the TLS handshake
-// before it falls back to sending INFO first. [P-25]
+// autoHandshakeFallback is how long a server with handshake_first: "auto" waits for the client to begin the TLS
+// handshake before it falls back to sending INFO first. [P-25]
 const autoHandshakeFallback = 50 * time.Millisecond
 
 func decodeHandshakeFirst(d *decoder, t *tlsEntry, f *field) {

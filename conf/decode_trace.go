@@ -62,7 +62,8 @@ func decodeRedactedHeaders(d *decoder, o *Options, f *field) {
 	}
 }
 
-// decodeTraceView decodes the view option of the server or of an account, which sets how much detail traces reveal. [D-2]
+// decodeTraceView decodes the view option of the server or of an account, which sets how much detail traces reveal.
+// [D-2]
 func (d *decoder) decodeTraceView(f *field) trace.View {
 	name, isText := f.Node.Value.(string)
 	view, ok := trace.ParseView(strings.ToLower(name))
@@ -104,9 +105,9 @@ var traceSampleFields = optionDecoders[TraceSample]{
 	"response_timeout": durationOption(func(s *TraceSample) *time.Duration { return &s.ResponseTimeout }),
 }
 
-// checkDuplicateTraceBlocks reports an error if a duplicate key in t overrides a trace block that sets view or redact. The
-// last value of a key wins, so without this check, adding "trace: true" for debugging would silently expose the servers
-// and headers that the block hides.
+// checkDuplicateTraceBlocks reports an error if a duplicate key in t overrides a trace block that sets view or redact.
+// The last value of a key wins, so without this check, adding "trace: true" for debugging would silently expose the
+// servers and headers that the block hides.
 func (d *decoder) checkDuplicateTraceBlocks(t *tree) {
 	last := map[string]*field{}
 	for _, f := range slices.Backward(t.Fields) {

@@ -67,8 +67,9 @@ const (
 	unknownSubjectPermissionKey unknownKeyFormat = "Unknown field name %q parsing subject permissions, only 'allow' or 'deny' are permitted"
 )
 
-// maxProblemsWithHints is the number of problems after which the decoder stops suggesting a spelling for unknown keys. Each
-// suggestion requires a search, and a file that is not a configuration at all may have an unknown key on every line.
+// maxProblemsWithHints is the number of problems after which the decoder stops suggesting a spelling for unknown keys.
+// Each suggestion requires a search, and a file that is not a configuration at all may have an unknown key on every
+// line.
 const maxProblemsWithHints = 100
 
 // decodeBlock decodes the fields of the map t with the decoders in b. An unknown key is an error, unless the file
@@ -168,13 +169,14 @@ func (d *decoder) setPort(at position, v int64, to *int) {
 	*to = int(v)
 }
 
-// durationOption returns a decoder for a duration option. The value is a string in the format of time.ParseDuration, or an
-// integer number of seconds. The integer form causes a warning. [C-6]
+// durationOption returns a decoder for a duration option. The value is a string in the format of time.ParseDuration, or
+// an integer number of seconds. The integer form causes a warning. [C-6]
 func durationOption[T any](target func(*T) *time.Duration) decodeField[T] {
 	return newDurationDecoder(target, false)
 }
 
-// durationOrSecondsOption returns a decoder for a duration option that accepts an integer number of seconds without a warning.
+// durationOrSecondsOption returns a decoder for a duration option that accepts an integer number of seconds without a
+// warning.
 func durationOrSecondsOption[T any](target func(*T) *time.Duration) decodeField[T] {
 	return newDurationDecoder(target, true)
 }
@@ -204,8 +206,8 @@ func newDurationDecoder[T any](target func(*T) *time.Duration, quiet bool) decod
 // maxDurationSeconds is the largest number of seconds that a time.Duration can represent.
 const maxDurationSeconds = (1<<63 - 1) / int64(time.Second)
 
-// secondsOption returns a decoder for a timeout that is stored in seconds. The value is a number of seconds or a duration
-// string such as "2s".
+// secondsOption returns a decoder for a timeout that is stored in seconds. The value is a number of seconds or a
+// duration string such as "2s".
 func secondsOption[T any](target func(*T) *float64) decodeField[T] {
 	return func(d *decoder, to *T, f *field) {
 		switch v := f.Node.Value.(type) {
@@ -223,8 +225,8 @@ func secondsOption[T any](target func(*T) *float64) decodeField[T] {
 	}
 }
 
-// parseDuration parses a duration such as "30s", and reports a problem if the text is invalid. A number without a unit gets an
-// error message that says that the unit is missing.
+// parseDuration parses a duration such as "30s", and reports a problem if the text is invalid. A number without a unit
+// gets an error message that says that the unit is missing.
 func (d *decoder) parseDuration(at position, key, text string) (time.Duration, bool) {
 	t, err := time.ParseDuration(text)
 	if err == nil {
@@ -252,8 +254,8 @@ func (d *decoder) stringList(f *field) []string {
 	return texts
 }
 
-// validatedStringList is like stringList, but also validates each string with check. An error is reported at the position of
-// the invalid string.
+// validatedStringList is like stringList, but also validates each string with check. An error is reported at the
+// position of the invalid string.
 func (d *decoder) validatedStringList(f *field, check func(string) error) (texts []string) {
 	for _, w := range d.stringsWithPos(f) {
 		d.failOnError(w.pos, check(w.text))
@@ -268,8 +270,8 @@ type stringWithPos struct {
 	pos  position
 }
 
-// stringsWithPos returns the strings in the value of f, with their positions. The value may be a list of strings or a single
-// string.
+// stringsWithPos returns the strings in the value of f, with their positions. The value may be a list of strings or a
+// single string.
 func (d *decoder) stringsWithPos(f *field) []stringWithPos {
 	switch v := f.Node.Value.(type) {
 	case string:
@@ -290,8 +292,8 @@ func (d *decoder) stringsWithPos(f *field) []stringWithPos {
 	}
 }
 
-// decodeListOfMaps returns the elements of f, whose value must be a list of maps. The other arguments are parts of error
-// messages: listPrefix, such as "Imports should", precedes "be an array", and entryName, such as "import entry",
+// decodeListOfMaps returns the elements of f, whose value must be a list of maps. The other arguments are parts of
+// error messages: listPrefix, such as "Imports should", precedes "be an array", and entryName, such as "import entry",
 // names an element that is not a map.
 func (d *decoder) decodeListOfMaps(f *field, listPrefix, entryName string) []*node {
 	list, ok := f.Node.Value.([]*node)

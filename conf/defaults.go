@@ -76,8 +76,8 @@ func (o *Options) SetDefaults() {
 	setDefault(&o.ReconnectErrorReports, DefaultReconnectErrorReports)
 }
 
-// defaultMQTTConnectTimeout is the time in seconds that an MQTT client has for its TLS handshake, and then for its CONNECT.
-// Devices on cellular networks need longer than the defaults for NATS clients allow.
+// defaultMQTTConnectTimeout is the time in seconds that an MQTT client has for its TLS handshake, and then for its
+// CONNECT. Devices on cellular networks need longer than the defaults for NATS clients allow.
 const defaultMQTTConnectTimeout = 30.0
 
 func (o *Options) defaultAuthTimeout() float64 {
@@ -87,8 +87,8 @@ func (o *Options) defaultAuthTimeout() float64 {
 	return DefaultAuthTimeout
 }
 
-// MQTTConnectTimeout returns how long the server waits for an MQTT client's CONNECT, in seconds. The general AuthTimeout
-// applies only if the file sets it, or if it differs from its default. SetDefaults must have been called.
+// MQTTConnectTimeout returns how long the server waits for an MQTT client's CONNECT, in seconds. The general
+// AuthTimeout applies only if the file sets it, or if it differs from its default. SetDefaults must have been called.
 func (o *Options) MQTTConnectTimeout() float64 {
 	if _, isInFile := o.positions["authorization.timeout"]; isInFile || o.AuthTimeout != o.defaultAuthTimeout() {
 		return cmp.Or(o.MQTT.AuthTimeout, o.AuthTimeout)
@@ -110,8 +110,8 @@ func (o *Options) setLinkDefaults() {
 	setListenerDefaults(l.Port, &l.Host, &l.AuthTimeout, &l.TLSTimeout, l.TLSConfig != nil)
 }
 
-// setListenerDefaults sets the default host and timeouts of a route, gateway or leafnode listener, unless its port is 0. With
-// TLS, the default authentication timeout is the TLS timeout plus one second.
+// setListenerDefaults sets the default host and timeouts of a route, gateway or leafnode listener, unless its port
+// is 0. With TLS, the default authentication timeout is the TLS timeout plus one second.
 func setListenerDefaults(port int, host *string, authTimeout, tlsTimeout *float64, secure bool) {
 	if port == 0 {
 		return

@@ -15,7 +15,8 @@ import (
 // Changes holds the log lines that describe what a reload changed. [C-20]
 type Changes struct{ Lines []string }
 
-// nonReloadableOptions lists the fields of Options that a reload cannot change. Error messages quote these names. [C-19]
+// nonReloadableOptions lists the fields of Options that a reload cannot change. Error messages quote these names.
+// [C-19]
 var nonReloadableOptions = []string{
 	"Port", "Host", "ServerName", "HTTPHost", "HTTPPort", "HTTPSPort", "HTTPBasePath", "UI", "MaxSubs", "MaxSubTokens", "MaxPending",
 	"MaxClosedClients", "SystemAccount", "NoSystemAccount", "LameDuckDuration", "LameDuckGracePeriod", "AllowNonTLS",
@@ -98,8 +99,8 @@ func checkUnchanged(before, after reflect.Value, names []string) error {
 	return nil
 }
 
-// checkNoAuthUserReload returns an error if a reload changes no_auth_user. The only change allowed is to remove the option
-// together with the user that it names.
+// checkNoAuthUserReload returns an error if a reload changes no_auth_user. The only change allowed is to remove the
+// option together with the user that it names.
 func (o *Options) checkNoAuthUserReload(next *Options) error {
 	if o.NoAuthUser == next.NoAuthUser || (next.NoAuthUser == "" && !next.hasUser(o.NoAuthUser)) {
 		return nil
@@ -112,8 +113,8 @@ func (o *Options) hasUser(name string) bool {
 		slices.ContainsFunc(o.Nkeys, func(u *NkeyUser) bool { return u.Nkey == name })
 }
 
-// checkResolverReload returns an error if a reload changes any resolver setting other than the preloaded JWTs. The error
-// omits the values, because a resolver URL may contain a password.
+// checkResolverReload returns an error if a reload changes any resolver setting other than the preloaded JWTs. The
+// error omits the values, because a resolver URL may contain a password.
 func checkResolverReload(old, next *Options) error {
 	if old.Resolver == nil || next.Resolver == nil || !next.hasOperators() {
 		return nil
@@ -126,8 +127,8 @@ func checkResolverReload(old, next *Options) error {
 	return nil
 }
 
-// checkLinksReload returns an error if a reload makes an unsupported change to the cluster, gateway, leafnodes, websocket or
-// mqtt block, or if it adds or removes the account resolver.
+// checkLinksReload returns an error if a reload makes an unsupported change to the cluster, gateway, leafnodes,
+// websocket or mqtt block, or if it adds or removes the account resolver.
 func checkLinksReload(old, next *Options) error {
 	a, b := &old.Cluster, &next.Cluster
 	switch {
@@ -148,8 +149,8 @@ func checkLinksReload(old, next *Options) error {
 	return nil
 }
 
-// checkBlockReload returns an error if a reload changes a field of the named block that is not reloadable. The error shows
-// only the fields that differ, whereas nats-server prints the whole block, including its passwords.
+// checkBlockReload returns an error if a reload changes a field of the named block that is not reloadable. The error
+// shows only the fields that differ, whereas nats-server prints the whole block, including its passwords.
 func checkBlockReload(name string, before, after reflect.Value) error {
 	a, b := before.FieldByName(name), after.FieldByName(name)
 	fields := changedFields(a, b)
@@ -219,8 +220,8 @@ func checkStoreReload(old, next *Options) error {
 		checkSizeReload(old.JetStreamMaxStore, next.JetStreamMaxStore, old.HasNoFileStore(), next.HasNoFileStore()))
 }
 
-// checkSizeReload returns an error if a reload may lower a storage limit. Adding or removing one may, because the default depends on
-// the machine. Any change raises a size of none.
+// checkSizeReload returns an error if a reload may lower a storage limit. Adding or removing one may, because the
+// default depends on the machine. Any change raises a size of none.
 func checkSizeReload(old, next int64, wasNone, isNone bool) error {
 	switch {
 	case wasNone:

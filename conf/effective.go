@@ -30,12 +30,12 @@ func (f *ineffectiveOptions) warnIf(cond bool, path, why string) {
 	}
 }
 
-// Unused returns warnings about options that have no effect, or another effect on logins than in earlier releases. They do
-// not prevent the server from starting. [C-9]
+// Unused returns warnings about options that have no effect, or another effect on logins than in earlier releases. They
+// do not prevent the server from starting. [C-9]
 func (o *Options) Unused() []Problem { return o.findIneffectiveOptions().warnings }
 
-// checkNoSecurityOptionIgnored returns an error if an option that protects the server, such as a password or certificate check,
-// would be ignored.
+// checkNoSecurityOptionIgnored returns an error if an option that protects the server, such as a password or
+// certificate check, would be ignored.
 func (o *Options) checkNoSecurityOptionIgnored() error {
 	if refused := o.findIneffectiveOptions().errs; len(refused) > 0 {
 		return &Errors{refused}
@@ -101,8 +101,8 @@ func (f *ineffectiveOptions) checkClientAuth(o *Options) {
 	f.warnIf(o.Authorization != "" && len(o.Users) > 0, "authorization.token", "the list of users takes its place")
 }
 
-// checkOperatorMode looks for options that have no effect without a trusted operator, and for options that have no effect
-// when an operator is trusted.
+// checkOperatorMode looks for options that have no effect without a trusted operator, and for options that have no
+// effect when an operator is trusted.
 func (f *ineffectiveOptions) checkOperatorMode(o *Options) {
 	const replaced = "with an operator, clients authenticate by JWTs"
 	trusted := o.hasOperators()
@@ -189,8 +189,8 @@ func (f *ineffectiveOptions) checkMQTT(o *Options) {
 		"mqtt.tls.verify_and_map", `no configured users are mapped to certificates; add them, or write "verify"`)
 }
 
-// checkClientTLS looks for TLS options of the client listener that would not take effect. The listener is secured only by
-// TLSConfig, so an embedding program that sets fields such as TLSCert must also build TLSConfig from them.
+// checkClientTLS looks for TLS options of the client listener that would not take effect. The listener is secured only
+// by TLSConfig, so an embedding program that sets fields such as TLSCert must also build TLSConfig from them.
 func (f *ineffectiveOptions) checkClientTLS(o *Options) {
 	const remedy = "set TLSConfig, for example with GenTLSConfig"
 	if o.TLSConfig == nil {
@@ -219,8 +219,8 @@ func (f *ineffectiveOptions) checkPinnedCerts(path string, b *TLS, c *tls.Config
 		"TLSConfig has no VerifyConnection that checks them")
 }
 
-// checkLinkAndWebSocketTLS looks for options that would not take effect in the tls blocks of the cluster, gateway, leafnode and
-// WebSocket listeners, and of leafnode and gateway remotes.
+// checkLinkAndWebSocketTLS looks for options that would not take effect in the tls blocks of the cluster, gateway,
+// leafnode and WebSocket listeners, and of leafnode and gateway remotes.
 func (f *ineffectiveOptions) checkLinkAndWebSocketTLS(o *Options) {
 	for _, l := range []struct {
 		path   string

@@ -1,6 +1,7 @@
 package conf
 
-// This file keeps secrets out of what package fmt prints for options. Each type that holds one has a Format method. [E-10]
+// This file keeps secrets out of what package fmt prints for options. Each type that holds one has a Format method.
+// [E-10]
 
 import (
 	"fmt"

@@ -15,8 +15,8 @@ const (
 	maxHistoryMemory = 256 << 20
 )
 
-// HistoryOpts configures the history of dropped messages and of the results of standing watches. The zero value keeps 4 MB of
-// it in memory, and up to 8 MB in the store directory if the server has one. [I-31] [I-32]
+// HistoryOpts configures the history of dropped messages and of the results of standing watches. The zero value keeps 4
+// MB of it in memory, and up to 8 MB in the store directory if the server has one. [I-31] [I-32]
 type HistoryOpts struct {
 	// MaxMemory is the size in memory, in bytes; 0 selects the default.
 	MaxMemory int64

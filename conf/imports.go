@@ -41,8 +41,8 @@ func (c *importChecker) addProblem(format string, v ...any) {
 	c.problems = append(c.problems, Problem{Text: fmt.Sprintf(format, v...)})
 }
 
-// kindAndSubject takes the Stream and Service fields of an import or export. It returns "stream" or "service", depending on
-// which field is set, and the subject in that field.
+// kindAndSubject takes the Stream and Service fields of an import or export. It returns "stream" or "service",
+// depending on which field is set, and the subject in that field.
 func kindAndSubject(stream, service string) (word, subj string) {
 	if stream != "" {
 		return "stream", stream
@@ -159,8 +159,8 @@ func (a *Account) ExportOf(importer string, im *Import) (found *Export) {
 	return found
 }
 
-// allowsImport reports whether the account named importer may import subj, which must be covered by the export's subject.
-// A token position takes the place of the list of accounts.
+// allowsImport reports whether the account named importer may import subj, which must be covered by the export's
+// subject. A token position takes the place of the list of accounts.
 func (e *Export) allowsImport(importer, subj string) bool {
 	if e.TokenPosition > 0 {
 		return tokenAt(subj, e.TokenPosition) == importer

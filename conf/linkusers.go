@@ -118,9 +118,9 @@ func hasCredentials(urls []*url.URL) bool {
 
 // checkLinkPasswords checks the passwords of routes and gateways. An empty password in a list is an error.
 //
-// When the server dials a URL that has no credentials, it sends the first configured password. If that is a bcrypt hash,
-// the other server rejects it, so checkLinkPasswords warns where this is likely. Configuring only hashes is fine as long
-// as the URLs contain credentials.
+// When the server dials a URL that has no credentials, it sends the first configured password. If that is a bcrypt
+// hash, the other server rejects it, so checkLinkPasswords warns where this is likely. Configuring only hashes is fine
+// as long as the URLs contain credentials.
 func (f *ineffectiveOptions) checkLinkPasswords(o *Options) {
 	checkUsers := func(path string, users []LinkUser, inURLs, needed bool) {
 		if len(users) > 1 && slices.ContainsFunc(users, func(u LinkUser) bool { return u.Password == "" }) {

@@ -30,8 +30,8 @@ func decode(t *tree, name string) (*Options, *Report, error) {
 	return decodeIntoOptions(&Options{Logtime: true, JetStreamStrict: true}, t, name)
 }
 
-// decodeIntoOptions decodes the parsed file t into o. Options that the file does not set keep the values that they have in
-// o.
+// decodeIntoOptions decodes the parsed file t into o. Options that the file does not set keep the values that they have
+// in o.
 func decodeIntoOptions(o *Options, t *tree, name string) (*Options, *Report, error) {
 	digest, err := t.Digest()
 	if err != nil {

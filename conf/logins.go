@@ -112,8 +112,8 @@ func (f *ineffectiveOptions) checkLoginChanges(o *Options) {
 	}
 }
 
-// checkAnonymousClients looks for the clients without credentials that used to get in because only the system account has
-// users.
+// checkAnonymousClients looks for the clients without credentials that used to get in because only the system account
+// has users.
 func (f *ineffectiveOptions) checkAnonymousClients(o *Options, isMapped bool) {
 	const change = `%s is refused although only the system account has users; to admit it, %s; to confirm the refusal, add "authorization {}"`
 	if !o.hasOnlySystemUsers() || o.NoAuthUser != "" {
@@ -127,7 +127,8 @@ func (f *ineffectiveOptions) checkAnonymousClients(o *Options, isMapped bool) {
 	}
 }
 
-// checkAccountChanges looks for the limits that used to be ignored, and for the lists of importers that are ignored now.
+// checkAccountChanges looks for the limits that used to be ignored, and for the lists of importers that are ignored
+// now.
 func (f *ineffectiveOptions) checkAccountChanges(a *Account) {
 	isFromFile := a.Pos != Pos{}
 	if l := a.Limits; isFromFile && l != nil && (l.MaxSubs == 0 || l.MaxPayload == 0) {
@@ -164,7 +165,8 @@ func (f *ineffectiveOptions) checkMappingListener(o *Options, l *userListener) {
 		change+`; to confirm that it needs both, list its "allowed_connection_types"`, l.name, describeUsers(untyped)))
 }
 
-// checkPasswordListener looks for the users of certificates whom a listener without verify_and_map used to admit by name.
+// checkPasswordListener looks for the users of certificates whom a listener without verify_and_map used to admit by
+// name.
 func (f *ineffectiveOptions) checkPasswordListener(o *Options, l *userListener) {
 	users := selectUsers(o.listNamedUsers(), func(u *User) bool {
 		return u.Password == "" && u.Username != l.noAuthUser && l.accepts(u)

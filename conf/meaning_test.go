@@ -205,7 +205,8 @@ func BenchmarkLoad(b *testing.B) {
 	}
 }
 
-// A size of 0 in a file means none, and gets a note but no warning. The zero value of the options means the default. [J-130]
+// A size of 0 in a file means none, and gets a note but no warning. The zero value of the options means the default.
+// [J-130]
 func TestStoreSizeOfZero(t *testing.T) {
 	o, report, err := Parse(`jetstream { max_memory_store: 0, max_file_store: 1Gi }`, "helm.conf")
 	if err != nil {

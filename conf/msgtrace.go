@@ -33,7 +33,8 @@ type MsgTraceOpts struct {
 	// View sets how much traces reveal about the domain to users who are not listed in Insiders.
 	View    trace.View
 	ViewPos Pos
-	// Insiders lists who may ask for full traces, each as ACCOUNT or ACCOUNT/USER. In operator mode both are public keys.
+	// Insiders lists who may ask for full traces, each as ACCOUNT or ACCOUNT/USER. In operator mode both are public
+	// keys.
 	Insiders    []string
 	InsidersPos Pos
 	// Redact lists the headers whose values no trace shows. A name that ends in * is a prefix. [D-12]
@@ -183,8 +184,8 @@ func (o *Options) checkInsiderExists(entry string) error {
 	return nil
 }
 
-// checkMsgTrace looks for entries of the trace block that have no effect. An unknown user in the insiders list is only a
-// warning: the entry grants no access, and an error would block a reload that removes the user.
+// checkMsgTrace looks for entries of the trace block that have no effect. An unknown user in the insiders list is only
+// a warning: the entry grants no access, and an error would block a reload that removes the user.
 func (f *ineffectiveOptions) checkMsgTrace(o *Options) {
 	for _, entry := range o.MsgTrace.Insiders {
 		if err := o.checkInsiderExists(entry); err != nil {

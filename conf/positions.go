@@ -48,8 +48,8 @@ func (p optionPositions) add(prefix string, t *tree, depth int) {
 // remotesPath is the path of the list of leafnode remotes. The path of a remote ends in its index.
 const remotesPath = "leafnodes.remotes"
 
-// RemotePos returns where the configuration file sets an option of the leafnode remote r, such as "deny_exports". It returns
-// the zero Pos if the file does not.
+// RemotePos returns where the configuration file sets an option of the leafnode remote r, such as "deny_exports". It
+// returns the zero Pos if the file does not.
 func (o *Options) RemotePos(r *RemoteLeafOpts, option string) Pos {
 	if r == nil {
 		return Pos{}

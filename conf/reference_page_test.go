@@ -59,8 +59,8 @@ func readReference(t *testing.T) *reference {
 	return r
 }
 
-// blockSyntaxes maps the first words of an option's type, such as "list of", to the syntax that encloses the option's nested
-// block.
+// blockSyntaxes maps the first words of an option's type, such as "list of", to the syntax that encloses the option's
+// nested block.
 var blockSyntaxes = map[string]string{"": "{ %s }", "list of": "[{ %s }]", "map of": "{ name { %s } }"}
 
 // block returns the page anchor of the option's nested block, and the syntax that encloses that block (see shapes). It
@@ -98,7 +98,8 @@ func (o option) literalDefault() (value string, ok bool) {
 	return m[1], true
 }
 
-// configTemplate is a template for a configuration file, with %s at the place where the options under test are inserted.
+// configTemplate is a template for a configuration file, with %s at the place where the options under test are
+// inserted.
 type configTemplate string
 
 func (s configTemplate) with(text string) string { return strings.Replace(string(s), "%s", text, 1) }

@@ -17,9 +17,9 @@ const (
 	otherCert    = "cert_file: other.pem, key_file: server.key\n"
 )
 
-// exampleTemplates holds configuration templates for the examples that need other options to be valid. The key is a section
-// of the page, or "section/option". Any other example is tested on its own, in the first place where the page allows
-// its block.
+// exampleTemplates holds configuration templates for the examples that need other options to be valid. The key is a
+// section of the page, or "section/option". Any other example is tested on its own, in the first place where the page
+// allows its block.
 var exampleTemplates = map[string]configTemplate{
 	"top-level/resolver":         operatorMode + "%s",
 	"top-level/resolver_preload": operatorMode + "resolver: MEMORY\n%s",

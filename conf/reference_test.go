@@ -256,8 +256,8 @@ func constantValue(t *testing.T, repository, constant string) string {
 	return ""
 }
 
-// equivalentOptions reports whether a and b configure the same thing. Unlike optionsDiffer, it also compares the contents of
-// accounts.
+// equivalentOptions reports whether a and b configure the same thing. Unlike optionsDiffer, it also compares the
+// contents of accounts.
 func equivalentOptions(a, b *Options) bool {
 	ignored := []string{"Digest", "Notes", "positions", "fileOperatorIDs", "AuthorizationBlock"}
 	x, y := reflect.ValueOf(*a), reflect.ValueOf(*b)

@@ -23,8 +23,8 @@ const (
 		`"nats stream cluster step-down" when that happens`
 )
 
-// unsupportedOption returns a decoder for an option that midge does not support and must not silently ignore. The decoder
-// reports an error with the advice in remedy, unless the value is false or empty.
+// unsupportedOption returns a decoder for an option that midge does not support and must not silently ignore. The
+// decoder reports an error with the advice in remedy, unless the value is false or empty.
 func unsupportedOption[T any](remedy string) decodeField[T] {
 	return func(d *decoder, _ *T, f *field) {
 		if !isFalseOrEmpty(f.Node) {
@@ -48,8 +48,8 @@ func isFalseOrEmpty(n *node) bool {
 	return false
 }
 
-// ignoredOption returns a decoder for a tuning option that does not apply to midge. The decoder discards the value and adds
-// a note to the report.
+// ignoredOption returns a decoder for a tuning option that does not apply to midge. The decoder discards the value and
+// adds a note to the report.
 func ignoredOption[T any](why string) decodeField[T] {
 	return func(d *decoder, _ *T, f *field) { d.reportOptionHasNoEffect(f, why) }
 }

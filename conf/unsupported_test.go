@@ -18,8 +18,8 @@ const (
 	isSilent  verdict = "accepted"
 )
 
-// verdictOf reports whether the options are refused, warned about, noted or accepted, and returns the problem that says so.
-// The err argument is the error from parsing them.
+// verdictOf reports whether the options are refused, warned about, noted or accepted, and returns the problem that says
+// so. The err argument is the error from parsing them.
 func verdictOf(t *testing.T, o *Options, err error) (verdict, Problem) {
 	t.Helper()
 	if err == nil {

@@ -140,8 +140,8 @@ func (o *Options) hasAccount(name string) bool {
 	return name == "" || name == GlobalAccount || name == o.SystemAccount || o.hasOperators() || o.account(name) != nil
 }
 
-// checkAuthCallout returns an error if allowed_accounts has a name that is no account. The users of the account that was
-// meant would skip the callout.
+// checkAuthCallout returns an error if allowed_accounts has a name that is no account. The users of the account that
+// was meant would skip the callout.
 func (o *Options) checkAuthCallout() error {
 	if o.AuthCallout == nil {
 		return nil
@@ -304,8 +304,8 @@ func accountNames(users []*User) []string {
 	return names
 }
 
-// redactedURLs returns the remote's URLs with their passwords redacted, for use in error messages. It returns an error if the
-// remote mixes WebSocket URLs with other URLs.
+// redactedURLs returns the remote's URLs with their passwords redacted, for use in error messages. It returns an error
+// if the remote mixes WebSocket URLs with other URLs.
 func (r *RemoteLeafOpts) redactedURLs() ([]string, error) {
 	websockets := 0
 	list := make([]string, len(r.URLs))

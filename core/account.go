@@ -65,7 +65,8 @@ type Account struct {
 	traffic     inOutTraffic
 	linkTraffic [linkGroupCount]inOutTraffic // the part of the traffic field that went over links
 
-	// interestMu makes a change of interest and its announcement to links one atomic step. Release it with unlockInterest.
+	// interestMu makes a change of interest and its announcement to links one atomic step. Release it with
+	// unlockInterest.
 	interestMu sync.Mutex
 	// announcedLinks are the links on which the holder of interestMu has queued interest.
 	announcedLinks []*Conn
@@ -364,7 +365,8 @@ func (a *Account) HasSubscription(subject []byte, queue string) bool {
 	return a.subs.HasSubscription(subject, queue) || (g != nil && g.HasSubscription(a, subject, queue))
 }
 
-// ListQueueGroups returns the sorted names of the queue groups that subscribe to exactly subj, other than those behind gateways.
+// ListQueueGroups returns the sorted names of the queue groups that subscribe to exactly subj, other than those behind
+// gateways.
 func (a *Account) ListQueueGroups(subj string) (names []string) {
 	for _, g := range a.subs.Match([]byte(subj)).Queues {
 		if slices.ContainsFunc(g.Members, func(s *Subscription) bool { return s.subject == subj }) {

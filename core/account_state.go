@@ -4,8 +4,8 @@ package core
 
 import "github.com/midge-nats/midge/internal/pubsub/sublist"
 
-// publisherAccountState is a publisher's state for one account: its cache of subject matches and the statistics of the current
-// batch. A publisher that sends requests to another account's service alternates between two of these states.
+// publisherAccountState is a publisher's state for one account: its cache of subject matches and the statistics of the
+// current batch. A publisher that sends requests to another account's service alternates between two of these states.
 type publisherAccountState struct {
 	acc    *Account
 	cache  sublist.Cache[*Subscription]
@@ -16,8 +16,8 @@ type publisherAccountState struct {
 	gatewayCache any // see Publisher.GatewayCache
 }
 
-// accountStateFor returns the publisher's state for acc, and marks that state as used in the current batch. It is too large to
-// be inlined, so the functions that each message passes repeat it. [I-31]
+// accountStateFor returns the publisher's state for acc, and marks that state as used in the current batch. It is too
+// large to be inlined, so the functions that each message passes repeat it. [I-31]
 func (p *Publisher) accountStateFor(acc *Account) *publisherAccountState {
 	if l := p.currentAccount; l.isFor(acc) {
 		return l

@@ -28,8 +28,8 @@ func (c *Conn) mayReceive(subj []byte, queue string) bool {
 	return g == nil || g.Permissions == nil || g.Permissions.MayReceive(subj, queue)
 }
 
-// allowResponsesRule returns the allow_responses rule for a reply subject that is about to be sent to the connection. It
-// returns nil if the connection has no such rule, or may publish to the reply subject anyway.
+// allowResponsesRule returns the allow_responses rule for a reply subject that is about to be sent to the connection.
+// It returns nil if the connection has no such rule, or may publish to the reply subject anyway.
 func (c *Conn) allowResponsesRule(reply []byte) *access.Responses {
 	g := c.grant.Load()
 	if g == nil || !g.Permissions.MayRespond() || g.Permissions.MayPublish(reply) {
@@ -38,8 +38,8 @@ func (c *Conn) allowResponsesRule(reply []byte) *access.Responses {
 	return g.Permissions.Responses()
 }
 
-// useResponsePermission reports whether allow_responses permits a response on subj, and if so uses up one permitted response.
-// A trace-only message uses up none.
+// useResponsePermission reports whether allow_responses permits a response on subj, and if so uses up one permitted
+// response. A trace-only message uses up none.
 func (c *Conn) useResponsePermission(subj []byte) bool {
 	c.outbound.mu.Lock()
 	defer c.outbound.mu.Unlock()

@@ -40,8 +40,8 @@ var queueRedirects = [kindCount]kindSet{
 	KindRoute: kindSetOf(KindRoute),
 }
 
-// mayRedirectQueueMsg reports whether a message may be redirected to another server when no local member of its queue group
-// accepts it. The arguments are the kinds of its sender and of the new receiver.
+// mayRedirectQueueMsg reports whether a message may be redirected to another server when no local member of its queue
+// group accepts it. The arguments are the kinds of its sender and of the new receiver.
 func mayRedirectQueueMsg(from, to Kind) bool { return queueRedirects[from]&(1<<to) != 0 }
 
 // offeredToGateways lists the kinds of sender whose messages may be forwarded to other clusters.

@@ -23,10 +23,10 @@ const (
 	linkPendingFactor = 8           // a link is closed when its backlog exceeds this multiple of max_pending
 )
 
-// stallForSlowConsumerLocked stalls the publisher briefly because the receiver c is slow. Only clients are stalled. Their stalls in
-// one batch are limited to stallBudget in total, or to maxLinkStall if c is a link that has reached max_pending. The
-// result is a trace.NotDelivered reason if m must not be queued, and "" otherwise. c.outbound.mu is released
-// during the wait.
+// stallForSlowConsumerLocked stalls the publisher briefly because the receiver c is slow. Only clients are stalled.
+// Their stalls in one batch are limited to stallBudget in total, or to maxLinkStall if c is a link that has reached
+// max_pending. The result is a trace.NotDelivered reason if m must not be queued, and "" otherwise. c.outbound.mu is
+// released during the wait.
 func (p *Publisher) stallForSlowConsumerLocked(c *Conn, m *Msg) string {
 	o := &c.outbound
 	if o.flags&outClosed != 0 {
@@ -36,8 +36,8 @@ func (p *Publisher) stallForSlowConsumerLocked(c *Conn, m *Msg) string {
 		return ""
 	}
 	if p.broker.noStall.Load() {
-		// The server's own messages are not the producer's, even on its goroutine. One of them may be the trace message that
-		// reports this drop. [client.md 8]
+		// The server's own messages are not the producer's, even on its goroutine. One of them may be the trace message
+		// that reports this drop. [client.md 8]
 		if m.From.IsInternalAccountClient() && !m.crossedAccount {
 			return ""
 		}
@@ -98,9 +98,9 @@ func (p *Publisher) pauseForBacklog(c *Conn) {
 	waitUntilClosed(relief, maxBacklogPause)
 }
 
-// IsSoleSubscriberBacklogged reports whether subject has exactly one subscriber in this cluster, and that is a client of this
-// server whose backlog exceeds half of max_pending, or its share of a memory limit. A sender that can wait should then do
-// so. Several subscribers never count as backlogged, so that a slow one does not hold up the others.
+// IsSoleSubscriberBacklogged reports whether subject has exactly one subscriber in this cluster, and that is a client
+// of this server whose backlog exceeds half of max_pending, or its share of a memory limit. A sender that can wait
+// should then do so. Several subscribers never count as backlogged, so that a slow one does not hold up the others.
 func (a *Account) IsSoleSubscriberBacklogged(subject []byte) bool {
 	sub, ok := a.subs.MatchSole(subject)
 	if !ok || sub.conn == nil || !sub.conn.Kind().IsClient() {
@@ -124,9 +124,9 @@ func waitUntilClosed(c <-chan struct{}, limit time.Duration) time.Duration {
 	return time.Since(began)
 }
 
-// checkSlowConsumer marks the connection as slow if its backlog is above the stall threshold, and closes it if the backlog
-// exceeds its limit. It is called without c.outbound.mu, after a message or a protocol response has taken the backlog
-// above the stall threshold.
+// checkSlowConsumer marks the connection as slow if its backlog is above the stall threshold, and closes it if the
+// backlog exceeds its limit. It is called without c.outbound.mu, after a message or a protocol response has taken the
+// backlog above the stall threshold.
 func (c *Conn) checkSlowConsumer() {
 	o := &c.outbound
 	o.mu.Lock()

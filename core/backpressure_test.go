@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// newSlowConsumer returns a client that subscribes to "a" and reads nothing. Its max_pending is max bytes, and its queue is
-// already 75 % full.
+// newSlowConsumer returns a client that subscribes to "a" and reads nothing. Its max_pending is max bytes, and its
+// queue is already 75 % full.
 func newSlowConsumer(b *bench, max int64) *benchConn {
 	m := b.join(KindClient, "")
 	m.SetLimits(max, 10*time.Second, 0)

@@ -94,20 +94,21 @@ func New(g *group.Group, log Logger) *Broker {
 	return b
 }
 
-// WallTimers returns the timers for the moments at which credentials expire. The server reschedules them after a step of the clock.
+// WallTimers returns the timers for the moments at which credentials expire. The server reschedules them after a step
+// of the clock.
 func (b *Broker) WallTimers() *wall.Timers { return &b.wallTimers }
 
-// SetConnObserver sets the observer that is notified when connections open and close. Call it before the first connection
-// is created.
+// SetConnObserver sets the observer that is notified when connections open and close. Call it before the first
+// connection is created.
 func (b *Broker) SetConnObserver(e ConnObserver) { b.events = e }
 
 // SetGateways sets the component that forwards messages to other clusters. Call it before the first connection is
 // created.
 func (b *Broker) SetGateways(g Gateways) { b.gateways = g }
 
-// SetRequesterInfoFunc sets the function that describes a requester in JSON, for service imports that have "share" set. The
-// function's service argument is usually empty. If the request passes through a chain of imports, it is the name of the
-// account that forwards the request. Call SetRequesterInfoFunc before the first connection is created.
+// SetRequesterInfoFunc sets the function that describes a requester in JSON, for service imports that have "share" set.
+// The function's service argument is usually empty. If the request passes through a chain of imports, it is the name of
+// the account that forwards the request. Call SetRequesterInfoFunc before the first connection is created.
 func (b *Broker) SetRequesterInfoFunc(fn func(c *Conn, service string) []byte) { b.requesterInfo = fn }
 
 // OnLimitsChanged adds a function that is called whenever the limits of an account change. Call OnLimitsChanged
@@ -180,8 +181,8 @@ func (b *Broker) CloseAll(reason protocol.CloseReason) {
 	}
 }
 
-// OnCloseAll adds a function that CloseAll calls after it has closed the connections. Call OnCloseAll before the first connection
-// is created.
+// OnCloseAll adds a function that CloseAll calls after it has closed the connections. Call OnCloseAll before the first
+// connection is created.
 func (b *Broker) OnCloseAll(fn func()) { b.closers = append(b.closers, fn) }
 
 // IsClosing reports whether CloseAll has been called.

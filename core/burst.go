@@ -43,8 +43,8 @@ type publishBurst struct {
 // would not fit into one outbound block.
 const maxBurst = 1024
 
-// controlLineOverhead is the estimated length, in bytes, of a delivery's control line without its subject and size fields.
-// With a long sid the estimate is too low, and the delivery may then need another outbound block.
+// controlLineOverhead is the estimated length, in bytes, of a delivery's control line without its subject and size
+// fields. With a long sid the estimate is too low, and the delivery may then need another outbound block.
 const controlLineOverhead = 32
 
 // burstBuffers pools the arrays for burst.buffered, which a connection needs only briefly.
@@ -98,8 +98,8 @@ func (p *Publisher) extendBurst(msg *protocol.Parser, buf []byte) (used int) {
 	}
 }
 
-// prepareBurst reports whether the messages of the burst can be delivered together. They cannot if they are responses to
-// traced requests that share a reply subject.
+// prepareBurst reports whether the messages of the burst can be delivered together. They cannot if they are responses
+// to traced requests that share a reply subject.
 func (p *Publisher) prepareBurst() bool {
 	awaited := p.burst.account.acc.AwaitedReplies()
 	return (awaited == nil || !awaited.AwaitsFrom(p.conn, p.burst.subject)) && p.findBurstReceivers()

@@ -163,8 +163,8 @@ func (p *Publisher) queueBurst(c *Conn, line []byte, sub *Subscription) bool {
 // at the end of the batch. The data is then still in the CPU cache.
 const earlyFlushBytes = blockBytes / 2
 
-// deliverBurstOneByOne delivers the buffered messages one by one, by calling send for each. Like deliver, send returns "" or
-// the reason why the message was refused.
+// deliverBurstOneByOne delivers the buffered messages one by one, by calling send for each. Like deliver, send returns
+// "" or the reason why the message was refused.
 func (p *Publisher) deliverBurstOneByOne(to *Conn, send func(*Msg) string) {
 	b := &p.burst
 	for _, rest := range b.buffered[:b.count] {

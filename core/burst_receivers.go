@@ -29,7 +29,8 @@ func (p *Publisher) findBurstReceivers() bool {
 		return false
 	}
 	class := classifyBurstReceivers(r)
-	// Only Publish finds out whether a message that a leafnode connection keeps in its JetStream domain counts as dropped.
+	// Only Publish finds out whether a message that a leafnode connection keeps in its JetStream domain counts as
+	// dropped.
 	if class == needsOneByOne || (class == hasLinks && leadsToDomainBorder(r, b.subject)) {
 		return false
 	}
@@ -40,7 +41,8 @@ func (p *Publisher) findBurstReceivers() bool {
 	return true
 }
 
-// leadsToDomainBorder reports whether a leafnode connection in r keeps subj in its JetStream domain. r has no internal subscriptions.
+// leadsToDomainBorder reports whether a leafnode connection in r keeps subj in its JetStream domain. r has no internal
+// subscriptions.
 func leadsToDomainBorder(r *sublist.Result[*Subscription], subj []byte) bool {
 	for _, sub := range r.Plain {
 		if sub.conn.keepsInDomain(subj) {

@@ -10,12 +10,14 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// ClientIdentity names a client for the users of its own account. It is immutable, and may outlive the connection. [I-10]
+// ClientIdentity names a client for the users of its own account. It is immutable, and may outlive the connection.
+// [I-10]
 type ClientIdentity struct {
 	Name, User, Server string
 	// ConnID is the id of the connection, or 0 if the client is on another server.
 	ConnID uint64
-	// RemoteConnID is the id on that other server, which tells clients of one name apart. It is 0 if that server does not say.
+	// RemoteConnID is the id on that other server, which tells clients of one name apart. It is 0 if that server does
+	// not say.
 	RemoteConnID uint64
 
 	grantVersion uint64        // of the connection when the identity was made
@@ -55,7 +57,8 @@ func (a *Account) HasLeft(id *ClientIdentity) bool {
 	return id != nil && id.ConnID != 0 && a.broker.Conn(id.ConnID) == nil
 }
 
-// IsSubscriber reports whether the client is connected to the account's server, and has a plain subscription that matches subj.
+// IsSubscriber reports whether the client is connected to the account's server, and has a plain subscription that
+// matches subj.
 func (a *Account) IsSubscriber(id *ClientIdentity, subj []byte) bool {
 	return id.ConnID != 0 && slices.ContainsFunc(a.subs.Match(subj).Plain, func(s *Subscription) bool { return s.conn != nil && s.conn.id == id.ConnID })
 }
@@ -71,6 +74,6 @@ func (id *ClientIdentity) IsNamesake(other *ClientIdentity) bool {
 // IsIdentified reports whether Identify has been called for c, as it is for the receiver of a JetStream delivery.
 func (c *Conn) IsIdentified() bool { return c.identity.Load() != nil }
 
-// Evidence returns the place where the Witness keeps what it knows of the client's connection, or nil if the client is on
-// another server.
+// Evidence returns the place where the Witness keeps what it knows of the client's connection, or nil if the client is
+// on another server.
 func (id *ClientIdentity) Evidence() *atomic.Value { return id.evidence }

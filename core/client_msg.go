@@ -10,8 +10,8 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// ApplySubjectMappings applies the account's mappings to the subject of m. If they discard the message, it counts the drop and
-// returns false. [A-15] [T-24]
+// ApplySubjectMappings applies the account's mappings to the subject of m. If they discard the message, it counts the
+// drop and returns false. [A-15] [T-24]
 func (p *Publisher) ApplySubjectMappings(m *Msg) bool {
 	maps := m.Account.Mappings()
 	if maps == nil {
@@ -43,7 +43,8 @@ func (p *Publisher) ApplySubjectMappings(m *Msg) bool {
 	return true
 }
 
-// SetMappedSubject gives m the subject that a mapping of its account has produced. The record of a drop names the old one too.
+// SetMappedSubject gives m the subject that a mapping of its account has produced. The record of a drop names the old
+// one too.
 func (m *Msg) SetMappedSubject(to []byte) { m.unmapped, m.Subject = m.Subject, to }
 
 // isMapped reports whether the subject of m is the result of a mapping or of an import's transform.
@@ -62,10 +63,10 @@ func (p *Publisher) CheckClientMsg(m *Msg) *protocol.Error {
 	return nil
 }
 
-// admitStateWrite reports whether m is a write to the account's state by a user whom no permission restricts, and if so gives
-// it the intent of such a write. Refusing it would protect nothing, because that user can replace the streams with the state
-// through the JetStream API. Tools that load or repair the state rely on it. Acknowledgements and flow control count as
-// writes. [P-32]
+// admitStateWrite reports whether m is a write to the account's state by a user whom no permission restricts, and if so
+// gives it the intent of such a write. Refusing it would protect nothing, because that user can replace the streams
+// with the state through the JetStream API. Tools that load or repair the state rely on it. Acknowledgements and flow
+// control count as writes. [P-32]
 func (p *Publisher) admitStateWrite(m *Msg) bool {
 	if p.conn.grant.Load().Permissions != nil || m.isMapped() || IsGatewayReply(m.Subject) {
 		return false
@@ -77,7 +78,8 @@ func (p *Publisher) admitStateWrite(m *Msg) bool {
 	return true
 }
 
-// ReportDeniedSubject logs and traces that the client may not publish to the subject of m, and returns the error. [T-22]
+// ReportDeniedSubject logs and traces that the client may not publish to the subject of m, and returns the error.
+// [T-22]
 func (p *Publisher) ReportDeniedSubject(m *Msg) *protocol.Error {
 	p.recordIfResponse(m)
 	if t := m.responseTrace(); t != nil {

@@ -35,8 +35,8 @@ func (c *Conn) closeFromReadLoop(reason protocol.CloseReason) {
 	}
 }
 
-// Disconnect writes the batch's output and closes the connection whose read loop is running p. The messages that have been read
-// already are still processed; see IsDisconnected.
+// Disconnect writes the batch's output and closes the connection whose read loop is running p. The messages that have
+// been read already are still processed; see IsDisconnected.
 func (p *Publisher) Disconnect(reason protocol.CloseReason) {
 	p.flush()
 	p.conn.closeFromReadLoop(reason)
@@ -108,15 +108,17 @@ func (b *Broker) AbortCloses() {
 	}
 }
 
-// SealOutput makes the connection queue nothing more, so that no PONG or other response confirms what it reads from now on.
+// SealOutput makes the connection queue nothing more, so that no PONG or other response confirms what it reads from now
+// on.
 func (c *Conn) SealOutput() {
 	c.outbound.mu.Lock()
 	defer c.outbound.mu.Unlock()
 	c.outbound.flags |= outClosed
 }
 
-// EndOutput closes only the writing half of the connection, once the queued data is written. The input is processed until the peer
-// closes its end or Close is called. A transport that cannot close one half is closed altogether. EndOutput does not block.
+// EndOutput closes only the writing half of the connection, once the queued data is written. The input is processed
+// until the peer closes its end or Close is called. A transport that cannot close one half is closed altogether.
+// EndOutput does not block.
 func (c *Conn) EndOutput() {
 	c.isOutputEnded.Store(true)
 	c.SealOutput()
@@ -182,7 +184,8 @@ func (c *Conn) Closed() (protocol.CloseReason, bool) {
 	return protocol.CloseReason(r - 1), true
 }
 
-// SetCloseDetail records the error that ends a link, which says more than the close reason. The first text counts. [I-24]
+// SetCloseDetail records the error that ends a link, which says more than the close reason. The first text counts.
+// [I-24]
 func (c *Conn) SetCloseDetail(text string) {
 	if c.Kind().IsLink() && text != "" {
 		c.closeDetail.CompareAndSwap(nil, new(text))
@@ -197,15 +200,15 @@ func (c *Conn) CloseDetail() string {
 	return ""
 }
 
-// AbortHandshake closes and cleans up a connection whose handshake failed. Call it instead of Serve, on the goroutine that
-// would have called Serve.
+// AbortHandshake closes and cleans up a connection whose handshake failed. Call it instead of Serve, on the goroutine
+// that would have called Serve.
 func (c *Conn) AbortHandshake(reason protocol.CloseReason) {
 	c.closeFromReadLoop(reason)
 	c.teardown()
 }
 
-// LogHandshakeError logs the error of the named handshake. It logs nothing if this server has interrupted the handshake by
-// closing the connection, as it does in a shutdown. [V-22]
+// LogHandshakeError logs the error of the named handshake. It logs nothing if this server has interrupted the handshake
+// by closing the connection, as it does in a shutdown. [V-22]
 func (c *Conn) LogHandshakeError(handshake string, err error) {
 	if _, isClosed := c.Closed(); !isClosed {
 		c.SetCloseDetail(err.Error())
@@ -213,8 +216,8 @@ func (c *Conn) LogHandshakeError(handshake string, err error) {
 	}
 }
 
-// ExcludeFromConnCount removes the connection from the broker's count of open connections, so that a connection that is being
-// refused does not count against max_connections. Call it on the goroutine that serves the connection.
+// ExcludeFromConnCount removes the connection from the broker's count of open connections, so that a connection that is
+// being refused does not count against max_connections. Call it on the goroutine that serves the connection.
 func (c *Conn) ExcludeFromConnCount() {
 	if !c.uncounted {
 		c.uncounted = true
@@ -222,7 +225,8 @@ func (c *Conn) ExcludeFromConnCount() {
 	}
 }
 
-// ExcludeFromAccountCount removes a client that is about to be closed from its account's connections, and reports the new count.
+// ExcludeFromAccountCount removes a client that is about to be closed from its account's connections, and reports the
+// new count.
 func (c *Conn) ExcludeFromAccountCount() {
 	acc := c.Account()
 	acc.removeConn(c)

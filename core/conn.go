@@ -178,7 +178,8 @@ func (c *Conn) StartTime() time.Time { return c.startTime }
 func (c *Conn) String() string { return *c.logPrefix.Load() }
 
 // SetLimits sets the maximum size of the outbound queue in bytes, the timeout of one write, and the maximum number of
-// subscriptions (0 means unlimited, and ZeroLimit none). If the connection already has more subscriptions, it is closed.
+// subscriptions (0 means unlimited, and ZeroLimit none). If the connection already has more subscriptions, it is
+// closed.
 func (c *Conn) SetLimits(maxPending int64, writeDeadline time.Duration, maxSubs int) {
 	c.outbound.setLimit(maxPending, c.Kind().IsLink())
 	c.writeDeadline.Store(int64(writeDeadline))
@@ -243,7 +244,8 @@ func (c *Conn) ReplyErr(e *protocol.Error) {
 // Send queues bytes from any goroutine and flushes them.
 func (c *Conn) Send(bytes []byte) { c.queueAndFlush(bytes, true) }
 
-// SendInBackground is like Send, but leaves the write to another goroutine. Calls in quick succession thus share a write.
+// SendInBackground is like Send, but leaves the write to another goroutine. Calls in quick succession thus share a
+// write.
 func (c *Conn) SendInBackground(bytes []byte) { c.queueAndFlush(bytes, false) }
 
 func (c *Conn) queueAndFlush(bytes []byte, inline bool) {
@@ -265,7 +267,8 @@ func (c *Conn) queueAndFlush(bytes []byte, inline bool) {
 // Fail sends the error e to the peer, and closes the connection if e.Close is set. It may be called from any
 // goroutine. A connection that is already closing is not sent a second fatal error.
 func (c *Conn) Fail(e *protocol.Error) {
-	// The reason comes first. A peer that closes its end when it reads the error would otherwise count as having left by itself.
+	// The reason comes first. A peer that closes its end when it reads the error would otherwise count as having left
+	// by itself.
 	if e.Close && !c.setCloseReason(e.Reason) {
 		return
 	}

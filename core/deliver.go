@@ -27,9 +27,9 @@ func (p *Publisher) Publish(m *Msg) (delivered bool) {
 	return delivered
 }
 
-// deliverToMatches delivers m first to the plain subscriptions in r, then to one member of each queue group, then once over
-// each link that has interest, and last to other clusters. It reports whether anybody accepted m, and whether a link did.
-// [P-15] [T-18]
+// deliverToMatches delivers m first to the plain subscriptions in r, then to one member of each queue group, then once
+// over each link that has interest, and last to other clusters. It reports whether anybody accepted m, and whether a
+// link did. [P-15] [T-18]
 func (p *Publisher) deliverToMatches(m *Msg, r *sublist.Result[*Subscription]) (delivered, forwarded bool) {
 	first, served := len(p.links), len(p.servedQueues)
 	if !m.isHandover {
@@ -53,9 +53,9 @@ func (p *Publisher) deliverToMatches(m *Msg, r *sublist.Result[*Subscription]) (
 	return delivered || forwarded, forwarded
 }
 
-// deliverToPlainSub delivers m to one plain (non-queue) subscription and reports whether it was accepted. If the subscription
-// belongs to a link, deliverToPlainSub only adds the link to p.links, and m is sent later. The parameter named first is the
-// index in p.links at which m's links begin.
+// deliverToPlainSub delivers m to one plain (non-queue) subscription and reports whether it was accepted. If the
+// subscription belongs to a link, deliverToPlainSub only adds the link to p.links, and m is sent later. The parameter
+// named first is the index in p.links at which m's links begin.
 func (p *Publisher) deliverToPlainSub(sub *Subscription, m *Msg, first int) bool {
 	c := sub.conn
 	if c == nil {
@@ -224,11 +224,12 @@ func (p *Publisher) importedSubject(im *StreamImport, subject []byte) []byte {
 	return p.subjectScratch
 }
 
-// maxMsgLineOverhead is the maximum number of bytes in a MSG or HMSG line besides its subject, sid, reply and size fields.
+// maxMsgLineOverhead is the maximum number of bytes in a MSG or HMSG line besides its subject, sid, reply and size
+// fields.
 const maxMsgLineOverhead = 16
 
-// appendMsgLocked queues a MSG or HMSG and returns the number of header and payload bytes queued. A client that does not
-// support headers gets only the payload. [P-11]
+// appendMsgLocked queues a MSG or HMSG and returns the number of header and payload bytes queued. A client that does
+// not support headers gets only the payload. [P-11]
 func appendMsgLocked(c *Conn, subject []byte, sid string, reply []byte, m *Msg) int {
 	o, wire := &c.outbound, m.Wire
 	b := o.reserveLocked(maxMsgLineOverhead + len(subject) + len(sid) + len(reply) + len(m.HdrText) + len(m.SizeText) + len(wire))

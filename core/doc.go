@@ -3,14 +3,14 @@
 //
 // Its API is not stable. Programs that embed midge use package server instead.
 //
-// It contains no protocol handshake, configuration, JSON or HTTP. Each protocol (client, mqtt, route, gateway, leafnode) is
-// a package that imports core and implements [Peer]. Start reading at [Publisher.Publish]; whatever is more than Core NATS
-// begins in special.go.
+// It contains no protocol handshake, configuration, JSON or HTTP. Each protocol (client, mqtt, route, gateway,
+// leafnode) is a package that imports core and implements [Peer]. Start reading at [Publisher.Publish]; whatever is
+// more than Core NATS begins in special.go.
 //
 // # Seams
 //
-// What has a table, a timer, a goroutine or an encoding of its own, and acts on what core has recorded, is a package above core.
-// core calls it through an interface, most of which are in seams.go, and imports none of these packages:
+// What has a table, a timer, a goroutine or an encoding of its own, and acts on what core has recorded, is a package
+// above core. core calls it through an interface, most of which are in seams.go, and imports none of these packages:
 //
 //	Watcher, Selector    internal/trace/watchserver   watches
 //	TraceDomain          internal/trace/domain         tracing domains
@@ -19,34 +19,37 @@
 //	Witness              internal/investigate/notice   evidence about consumers and clients
 //	DropFinder           internal/investigate/history  searches for dropped messages
 //	Sandbox              internal/sandbox              the faults and record of a test broker
-//	Valve                internal/sandbox              stalls and crashes; a simulated server has these without a Sandbox
+//	Valve                internal/sandbox              stalls and crashes, also of a server without a Sandbox
 //	LatencyObserver      internal/monitor/system       the latency of services
 //	Failover             jetstream/internal/failover   messages for a stream that changes its leader
 //	StreamLocator        jetstream/internal/stream     the streams of a cluster
 //	Gateways             gateway                       other clusters
 //
-// [Broker], [Account] and [Publisher] have at most one field for each seam. Where that is more than the interface, it is what core
-// itself reads or notes on the way of a message, and its type is in the file that makes the calls.
+// [Broker], [Account] and [Publisher] have at most one field for each seam. Where that is more than the interface, it
+// is what core itself reads or notes on the way of a message, and its type is in the file that makes the calls.
 //
 // # What else is here, and why
 //
-// These parts are not Core NATS. Each is a step of a delivery or needs the same private state, so a package above core could have
-// it only if core exported that state.
+// These parts are not Core NATS. Each is a step of a delivery or needs the same private state, so a package above core
+// could have it only if core exported that state.
 //
-//   - Recording (traced*.go, starttrace.go, observation.go, followed.go, watched.go, witness.go, drop.go): the decisions to trace,
-//     the events, and the calls of the seams. The filters that rule out other messages have to be inlined.
-//   - The envelope and link calls (envelope*.go, link_call.go) are part of the control line that core writes. Trace marks,
-//     notices and the bodies of calls pass through it unread.
-//   - Fences (fence.go) are PINGs in a link's outbound queue, and read positions (position.go) are set while a message is matched.
-//     The confirmations of gateway PINGs (gateway_interest.go) are envelopes on routes, which the gateway package does not see.
+//   - Recording (traced*.go, starttrace.go, observation.go, followed.go, watched.go, witness.go, drop.go): the
+//     decisions to trace, the events, and the calls of the seams. The filters that rule out other messages have to be
+//     inlined.
+//   - The envelope and link calls (envelope*.go, link_call.go) are part of the control line that core writes. Trace
+//     marks, notices and the bodies of calls pass through it unread.
+//   - Fences (fence.go) are PINGs in a link's outbound queue, and read positions (position.go) are set while a message
+//     is matched. The confirmations of gateway PINGs (gateway_interest.go) are envelopes on routes, which the gateway
+//     package does not see.
 //   - A pause of an account's clients (pause.go) holds up their read loops.
-//   - Steering and replaying (failover.go, replay.go) choose among a message's subscriptions, and copy its private fields. The
-//     tables and timers are the Failover's.
-//   - Open requests (open_requests.go) and request times (request_times.go) are updated by deliveries to one client. A seam would
-//     cost each request an interface call.
-//   - The account of a client's pulls (pulls.go, held_pulls.go, pull_rest.go) is updated by each delivery, under the lock of the
-//     outbound queue. The waits and the renewal are the PullKeeper's.
-//   - Latency measurements under way (latency.go) are kept in the slots of service imports, and indexed by their reply subjects.
+//   - Steering and replaying (failover.go, replay.go) choose among a message's subscriptions, and copy its private
+//     fields. The tables and timers are the Failover's.
+//   - Open requests (open_requests.go) and request times (request_times.go) are updated by deliveries to one client. A
+//     seam would cost each request an interface call.
+//   - The account of a client's pulls (pulls.go, held_pulls.go, pull_rest.go) is updated by each delivery, under the
+//     lock of the outbound queue. The waits and the renewal are the PullKeeper's.
+//   - Latency measurements under way (latency.go) are kept in the slots of service imports, and indexed by their reply
+//     subjects.
 //   - The request that ends pulls (end_pulls.go) is rewritten by a service import, from the import's slots.
 //   - The preview (preview.go) applies the rules of delivery without delivering, and has to change with them.
 //

@@ -25,8 +25,8 @@ func (b *Broker) Drops() *drops.Ledger { return b.drops }
 // History returns the records of all accounts' dropped messages. Those without an account are listed under "". [I-30]
 func (b *Broker) History() *drops.History { return b.history }
 
-// EndHistory forgets what has happened in the named account up to the given time: its drops with their counts, the results of its
-// watches, and the clients that have left or were refused. The account need not exist. [I-35]
+// EndHistory forgets what has happened in the named account up to the given time: its drops with their counts, the
+// results of its watches, and the clients that have left or were refused. The account need not exist. [I-35]
 func (b *Broker) EndHistory(account string, at time.Time) {
 	a := b.LookupAccount(account)
 	if !b.history.End(account, at) || a == nil {
@@ -38,14 +38,14 @@ func (b *Broker) EndHistory(account string, at time.Time) {
 	}
 }
 
-// RecordDropsOn counts n dropped messages of the account, for callers that have no Publisher. It calls describe only if the
-// history takes a record of them. subj selects the rate limit, and is nil if it is not known. [I-31]
+// RecordDropsOn counts n dropped messages of the account, for callers that have no Publisher. It calls describe only if
+// the history takes a record of them. subj selects the rate limit, and is nil if it is not known. [I-31]
 func (a *Account) RecordDropsOn(subj []byte, r drops.Reason, n int64, describe func() drops.Record) {
 	recordDrops(a.ensureDropLedger(), drops.Candidate{Reason: r, Subject: subj, HasHeader: true}, n, describe)
 }
 
-// RecordConnDrop counts one dropped message with the given sender and receiver, either of which may be nil. It takes the
-// message's ids from its header block.
+// RecordConnDrop counts one dropped message with the given sender and receiver, either of which may be nil. It takes
+// the message's ids from its header block.
 func (a *Account) RecordConnDrop(r drops.Reason, subj, header []byte, from, to *Conn) {
 	c := drops.Candidate{Reason: r, Subject: subj, HasHeader: len(header) > 0, Sender: from.idOrZero()}
 	recordDrops(a.ensureDropLedger(), c, 1, func() drops.Record { return newDropRecord(subj, header, from, to) })
@@ -73,8 +73,8 @@ func (c *Conn) idOrZero() uint64 {
 	return c.id
 }
 
-// ensureDropLedger returns the account's ledger of dropped messages. The ledger is created on first use, because most accounts
-// of a large server never need one.
+// ensureDropLedger returns the account's ledger of dropped messages. The ledger is created on first use, because most
+// accounts of a large server never need one.
 func (a *Account) ensureDropLedger() *drops.Ledger {
 	for {
 		if l := a.drops.Load(); l != nil {
@@ -106,8 +106,9 @@ func (p *Publisher) RecordDrop(m *Msg, r drops.Reason, to *Conn) {
 	p.keepDropRecord(l, &droppedMsg{reason: r, account: m.Account, subject: m.Subject, header: header, to: to, delivery: m.asDelivery(), unmapped: m.unmapped})
 }
 
-// RecordTooLargeDrop counts the drop of a message that exceeds its sender's max_payload. It takes a subject instead of a Msg
-// because only the control line of such a message is read. header is the part of the header block that has arrived with it.
+// RecordTooLargeDrop counts the drop of a message that exceeds its sender's max_payload. It takes a subject instead of
+// a Msg because only the control line of such a message is read. header is the part of the header block that has
+// arrived with it.
 func (p *Publisher) RecordTooLargeDrop(acc *Account, subject, header []byte) {
 	m := p.pushPlaceholderMsg(acc, subject)
 	if acc != nil && acc.MayBeWatched(m.Subject) {
@@ -151,8 +152,9 @@ func (m *Msg) asDelivery() *Msg {
 	return m
 }
 
-// locateDelivery sets the stored subject of x from the delivery m, and the stream, consumer and sequence from its ack subject,
-// unless they are another account's. The subject and the stream decide who may see the message's ids. [I-3] [I-30]
+// locateDelivery sets the stored subject of x from the delivery m, and the stream, consumer and sequence from its ack
+// subject, unless they are another account's. The subject and the stream decide who may see the message's ids. [I-3]
+// [I-30]
 func locateDelivery(x *drops.Record, m *Msg) {
 	x.StoredSubject = string(m.DeliverSubject)
 	if m.crossedAccount {
@@ -168,8 +170,8 @@ func locateDelivery(x *drops.Record, m *Msg) {
 	x.Seq, _ = strconv.ParseUint(seq, 10, 64)                     // 0 means unknown
 }
 
-// keepDropRecord adds a record of a message that p has dropped to the history, if the rate limits allow that. It then returns the
-// zero Refusal.
+// keepDropRecord adds a record of a message that p has dropped to the history, if the rate limits allow that. It then
+// returns the zero Refusal.
 func (p *Publisher) keepDropRecord(l *drops.Ledger, d *droppedMsg) drops.Refusal {
 	now := int64(p.BatchStart())
 	ok, refusal := l.Admit(drops.Candidate{Reason: d.reason, Subject: d.subject, HasHeader: len(d.header) > 0, Sender: p.conn.idOrZero()}, now)
@@ -240,7 +242,8 @@ func (p *Publisher) countRefusedDelivery(m *Msg, why string, to *Conn) {
 // dropNoInterest counts a message that has no receiver. It is called only if the message was not counted as dropped for
 // another reason. The server's own messages, such as events, are not counted.
 func (p *Publisher) dropNoInterest(m *Msg) {
-	// Publishing to nobody has to stay fast, so a client's ordinary message skips the checks of reportNoInterest. [I-31]
+	// Publishing to nobody has to stay fast, so a client's ordinary message skips the checks of reportNoInterest.
+	// [I-31]
 	isOrdinary := m.Trace == nil && m.From.IsClient() && p.uncounted != m && !subject.HasPrefix(m.Subject, "$") && p.broker.streams.Load() == nil
 	if !isOrdinary && !p.reportNoInterest(m) {
 		return
@@ -261,8 +264,8 @@ func (p *Publisher) dropNoInterest(m *Msg) {
 	p.keepNoInterestRecord(m, st)
 }
 
-// reportNoInterest reports whether m, which has no receiver, counts as dropped for that reason. If so, it tells the watch and the
-// consumer that m concerns.
+// reportNoInterest reports whether m, which has no receiver, counts as dropped for that reason. If so, it tells the
+// watch and the consumer that m concerns.
 func (p *Publisher) reportNoInterest(m *Msg) bool {
 	if p.uncounted == m {
 		if !p.dropIfLeaderless(m) {

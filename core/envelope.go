@@ -9,12 +9,13 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// What travels beside a message between midge servers is its envelope. The envelope is sent as the name of a queue group
-// that no subscription may have. Unlike a header, it cannot be sent by a client, is never delivered or stored, and does not
-// count against max_payload. Most messages have none. [P-31]
+// What travels beside a message between midge servers is its envelope. The envelope is sent as the name of a queue
+// group that no subscription may have. Unlike a header, it cannot be sent by a client, is never delivered or stored,
+// and does not count against max_payload. Most messages have none. [P-31]
 //
-// The name is envelopePrefix, followed by the base64 encoding of a list of fields. A field is a tag byte, the length of its
-// value as a uvarint, and the value. A server skips the fields that it does not know, and the end of a longer value.
+// The name is envelopePrefix, followed by the base64 encoding of a list of fields. A field is a tag byte, the length of
+// its value as a uvarint, and the value. A server skips the fields that it does not know, and the end of a longer
+// value.
 const envelopePrefix = "$_M:"
 
 // The tags of the fields, with their values. Package internal/trace/mark defines the values of the exported ones.
@@ -54,8 +55,8 @@ type envelope struct {
 	notice         string  // see Conn.SendNotice
 }
 
-// isEnvelope reports whether a queue group name would be decoded as an envelope. No subscription may have such a name, because
-// its subscriber could then make a server send a forged one.
+// isEnvelope reports whether a queue group name would be decoded as an envelope. No subscription may have such a name,
+// because its subscriber could then make a server send a forged one.
 func isEnvelope[S subject.Bytes](name S) bool {
 	return len(name) >= len(envelopePrefix) && string(name[:len(envelopePrefix)]) == envelopePrefix
 }

@@ -1,7 +1,7 @@
 package core
 
-// This file decides what goes into a message's envelope on a link, and applies the envelope of a received message. It is on the
-// hot path of message handling.
+// This file decides what goes into a message's envelope on a link, and applies the envelope of a received message. It
+// is on the hot path of message handling.
 
 import (
 	"github.com/midge-nats/midge/internal/pubsub/reserved"
@@ -9,16 +9,16 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// SetPeerEnvelopeSupport sets whether the other server of a link has announced that it understands envelopes. One that has not
-// is treated as a nats-server.
+// SetPeerEnvelopeSupport sets whether the other server of a link has announced that it understands envelopes. One that
+// has not is treated as a nats-server.
 func (c *Conn) SetPeerEnvelopeSupport(envelopes bool) { c.hasEnvelopes.Store(envelopes) }
 
 // SupportsEnvelopes reports whether the other server of a link understands envelopes.
 func (c *Conn) SupportsEnvelopes() bool { return c.hasEnvelopes.Load() }
 
-// prefixesWithoutIntent lists the subject prefixes of messages that are sent to other servers without their intent: inboxes,
-// responses to service imports, and deliveries to mirrors and sources. Most of the server's own messages use these
-// prefixes. The intent is not needed, because nobody maps these subjects to an API subject. API responses are the
+// prefixesWithoutIntent lists the subject prefixes of messages that are sent to other servers without their intent:
+// inboxes, responses to service imports, and deliveries to mirrors and sources. Most of the server's own messages use
+// these prefixes. The intent is not needed, because nobody maps these subjects to an API subject. API responses are the
 // exception: their intent also limits who receives them, so it is always sent.
 var prefixesWithoutIntent = [...]string{"_INBOX.", replyPrefix, "$JS.M.", "$JS.S."}
 
@@ -38,8 +38,8 @@ func (m *Msg) intentForLinks() PublishIntent {
 	return m.intent
 }
 
-// addEnvelope adds the envelope of m to the queue group names of t, unless it is empty. A position is not sent to leafnodes,
-// where the same stream name may refer to a different stream.
+// addEnvelope adds the envelope of m to the queue group names of t, unless it is empty. A position is not sent to
+// leafnodes, where the same stream name may refer to a different stream.
 func (t *linkTarget) addEnvelope(m *Msg) {
 	e := envelope{linkMetadata: linkMetadata{intent: m.intentForLinks(), isHandover: m.isHandover, isRepeat: m.isRepeat}, marks: t.marks, predatedFence: t.predatedFence}
 	e.hasPullRest = m.hasPullRest
@@ -64,8 +64,8 @@ func (t *linkTarget) addNamesFor(e *envelope) {
 // bareEnvelopeSubject fills the subject's place when an envelope is sent without a message. Nothing is published to it.
 var bareEnvelopeSubject = []byte("envelope")
 
-// queueEnvelope queues an envelope without a message, if the other server understands envelopes. The caller calls flushQueued
-// afterwards.
+// queueEnvelope queues an envelope without a message, if the other server understands envelopes. The caller calls
+// flushQueued afterwards.
 func (c *Conn) queueEnvelope(a *Account, e *envelope) {
 	if c.SupportsEnvelopes() {
 		line := protocol.LinkMsg{Account: a.nameBytes, Subject: bareEnvelopeSubject, Queues: [][]byte{e.appendName(nil)}, SizeText: []byte("0")}
@@ -73,7 +73,8 @@ func (c *Conn) queueEnvelope(a *Account, e *envelope) {
 	}
 }
 
-// handleBareEnvelope acts on an envelope that has arrived without a message. It returns false if e belongs to a message.
+// handleBareEnvelope acts on an envelope that has arrived without a message. It returns false if e belongs to a
+// message.
 func (c *Conn) handleBareEnvelope(e *envelope) bool {
 	switch {
 	case e.relayFence != 0:
@@ -101,12 +102,12 @@ func (c *Conn) readEnvelope(names [][]byte) envelope {
 	return envelope{}
 }
 
-// ReceivedMarks returns the trace marks in the envelope of a message that has arrived on c, as the other server has passed them to
-// Crossing.AddMarks.
+// ReceivedMarks returns the trace marks in the envelope of a message that has arrived on c, as the other server has
+// passed them to Crossing.AddMarks.
 func (c *Conn) ReceivedMarks(m *Msg) string { return c.readEnvelope(m.Queues).marks }
 
-// DecodeQueueNames sets the queue group names that another server sent with m, and takes m's intent and stream position from
-// the envelope among them. m.Account and m.Subject must already be set.
+// DecodeQueueNames sets the queue group names that another server sent with m, and takes m's intent and stream position
+// from the envelope among them. m.Account and m.Subject must already be set.
 func (p *Publisher) DecodeQueueNames(m *Msg, names [][]byte) Arrival {
 	m.Queues = names
 	m.QueuesOnly = true
@@ -165,17 +166,18 @@ func (p *Publisher) applyEnvelope(m *Msg) Arrival {
 	return PlainArrival
 }
 
-// inferConfiguredIntent gives a message with IntentUserSubject the intent IntentConfigured, if it has arrived on a link c without
-// envelopes. The other server cannot tell the two apart, and the output of its streams has to keep working.
+// inferConfiguredIntent gives a message with IntentUserSubject the intent IntentConfigured, if it has arrived on a link
+// c without envelopes. The other server cannot tell the two apart, and the output of its streams has to keep working.
 func (c *Conn) inferConfiguredIntent(m *Msg) {
 	if !c.SupportsEnvelopes() {
 		m.intent = m.intent.ForConfiguredSubject()
 	}
 }
 
-// inferStateIntent sets the intent of a message about an account's state, whose subject has the given class, if it has arrived on
-// a link c without envelopes. The other server does not say whether it made the message or one of its clients did. Its devices
-// have to keep working, so the message counts as the server's, except for an announcement, which a nats-server never makes.
+// inferStateIntent sets the intent of a message about an account's state, whose subject has the given class, if it has
+// arrived on a link c without envelopes. The other server does not say whether it made the message or one of its
+// clients did. Its devices have to keep working, so the message counts as the server's, except for an announcement,
+// which a nats-server never makes.
 func (c *Conn) inferStateIntent(m *Msg, class reserved.Class) {
 	switch {
 	case c.SupportsEnvelopes():

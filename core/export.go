@@ -37,7 +37,8 @@ type Export struct {
 	Latency *LatencyConfig
 }
 
-// defaultResponseThreshold is how long the server waits for a service's response if the export sets no threshold.
+// defaultResponseThreshold is how long the server waits for a service's response if the export sets no threshold.
+//
 const defaultResponseThreshold = 2 * time.Minute
 
 // responseThreshold returns how long the server waits for the service's response before it forgets the request's reply

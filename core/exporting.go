@@ -67,8 +67,8 @@ func (c *Conn) decideSpanExport(acc *Account, reply []byte, h *trace.Headers, is
 	return &e
 }
 
-// IsTrustedServer reports whether c is a route or a gateway, and so leads to a trusted server. Leafnodes are not trusted,
-// because anybody with a user's credentials can run one.
+// IsTrustedServer reports whether c is a route or a gateway, and so leads to a trusted server. Leafnodes are not
+// trusted, because anybody with a user's credentials can run one.
 func (c *Conn) IsTrustedServer() bool { return c.Kind().IsRoute() || c.Kind().IsGateway() }
 
 // removeParentSpanHeader removes trace.ParentHeader from m if m comes from a client or leafnode. It is called when this
@@ -88,8 +88,8 @@ func (b *Broker) ExportLifecycleEvent(l *trace.Life) {
 	}
 }
 
-// isJetStreamAckSubject reports whether reply is a JetStream ack subject, which shows that the message was delivered from a
-// stream. The traceparent of such a message dates from its original publish, which may be long ago. [O-3]
+// isJetStreamAckSubject reports whether reply is a JetStream ack subject, which shows that the message was delivered
+// from a stream. The traceparent of such a message dates from its original publish, which may be long ago. [O-3]
 func isJetStreamAckSubject(reply []byte) bool {
 	return bytes.HasPrefix(TrimGatewayPrefix(reply), []byte(ackPrefix))
 }
@@ -135,7 +135,8 @@ func (p *Publisher) ExportTrace(server *trace.Server, r *trace.Recorder) bool {
 	return true
 }
 
-// AdmitResponseSpan returns this server's span for a response, as a child of the announced span, or nil if it exports none.
+// AdmitResponseSpan returns this server's span for a response, as a child of the announced span, or nil if it exports
+// none.
 func (b *Broker) AdmitResponseSpan(acc *Account, parent string, isAdmitted bool) *trace.Export {
 	x := b.spanExport.Load()
 	a, ok := trace.ParseAnnouncement(parent)

@@ -24,8 +24,8 @@ const (
 	SteerRefused                  // it is dropped, and counted
 )
 
-// accountFailover tells Publish which of an account's messages a change of a stream's leader may concern. It is read for each
-// message, so it is kept here, where that costs no call of the Failover.
+// accountFailover tells Publish which of an account's messages a change of a stream's leader may concern. It is read
+// for each message, so it is kept here, where that costs no call of the Failover.
 type accountFailover struct {
 	observer            atomic.Pointer[ResponseObserver] // see SetResponseObserver
 	holdsMessages       atomic.Bool                      // see SetHoldsMessages
@@ -65,8 +65,8 @@ func (a *Account) ResponseObserver() ResponseObserver {
 	return nil
 }
 
-// Handoff tells whether a message that Failover.Steer has seen has been queued for its receivers. Until it has, a PING or request of another
-// goroutine can overtake the message. The zero value is done.
+// Handoff tells whether a message that Failover.Steer has seen has been queued for its receivers. Until it has, a PING
+// or request of another goroutine can overtake the message. The zero value is done.
 type Handoff struct {
 	publisher *publisherFailover
 	epoch     uint64
@@ -96,8 +96,8 @@ func (f *publisherFailover) untrack() {
 	}
 }
 
-// SetHoldsMessages records whether the Failover is holding messages of the account back. While it is, it sees every message
-// of the account's clients and leafnodes, so that none overtakes those.
+// SetHoldsMessages records whether the Failover is holding messages of the account back. While it is, it sees every
+// message of the account's clients and leafnodes, so that none overtakes those.
 func (a *Account) SetHoldsMessages(holds bool) { a.failover.holdsMessages.Store(holds) }
 
 // HoldsMessages returns the value of SetHoldsMessages.
@@ -111,8 +111,8 @@ func (a *Account) SetHasLeaderlessStream(has bool) { a.failover.hasLeaderlessStr
 // hasLeaderlessStream returns the value of SetHasLeaderlessStream.
 func (a *Account) hasLeaderlessStream() bool { return a.failover.hasLeaderlessStream.Load() }
 
-// steer shows m to the account's ResponseObserver and to f, as far as it may concern them. It also returns the subscriptions
-// among those in r that may receive m.
+// steer shows m to the account's ResponseObserver and to f, as far as it may concern them. It also returns the
+// subscriptions among those in r that may receive m.
 func (p *Publisher) steer(f Failover, m *Msg, r *sublist.Result[*Subscription]) (Steering, *sublist.Result[*Subscription]) {
 	if o := m.Account.failover.observer.Load(); o != nil && (m.intent != intentPeer || m.From.IsLink()) {
 		(*o).Observe(m)
@@ -149,8 +149,8 @@ func withoutConsumersThatAreDown(r *sublist.Result[*Subscription]) *sublist.Resu
 	return rest
 }
 
-// steerIfAck is like steer for a response to another cluster. The first deliveries of a new leader have gateway reply subjects, so
-// their acknowledgements count as such.
+// steerIfAck is like steer for a response to another cluster. The first deliveries of a new leader have gateway reply
+// subjects, so their acknowledgements count as such.
 func (p *Publisher) steerIfAck(m *Msg) Steering {
 	f := p.broker.failover.Load()
 	if f == nil || !subject.HasPrefix(m.Subject, ackPrefix) {
@@ -160,20 +160,20 @@ func (p *Publisher) steerIfAck(m *Msg) Steering {
 	return steering
 }
 
-// isEntryOf reports whether m enters the cluster through p's connection. A message from a hub does not count, because the hub
-// may have sent a copy to each server.
+// isEntryOf reports whether m enters the cluster through p's connection. A message from a hub does not count, because
+// the hub may have sent a copy to each server.
 func (p *Publisher) isEntryOf(m *Msg) bool {
 	return p.conn != nil && m.From == p.kind && isClientOrLeafnode(p.kind) && !p.kind.IsSpoke()
 }
 
-// IsUntrackedEntry reports whether m, which p is delivering, enters the cluster here without the Failover awaiting its response.
-// That is the case if only this server has a leader for it.
+// IsUntrackedEntry reports whether m, which p is delivering, enters the cluster here without the Failover awaiting its
+// response. That is the case if only this server has a leader for it.
 func (p *Publisher) IsUntrackedEntry(m *Msg) bool {
 	return p.isEntryOf(m) && p.failover.numTracked == 0
 }
 
-// mayMissLeader reports whether the Failover must look up the stream of m. Most messages are spared that: those whose only receiver
-// is a handler on this server, and those that have a subscriber and no reply subject.
+// mayMissLeader reports whether the Failover must look up the stream of m. Most messages are spared that: those whose
+// only receiver is a handler on this server, and those that have a subscriber and no reply subject.
 func mayMissLeader(m *Msg, r *sublist.Result[*Subscription]) bool {
 	isRequest := len(m.Reply) > 0
 	switch {
@@ -220,8 +220,8 @@ func (p *Publisher) failoverPreventsBurst() bool {
 // IsDown reports whether c is closing, or is a route to a server that has stopped responding.
 func (c *Conn) IsDown() bool { return c.closeReason.Load() != 0 || c.ping.isSilent.Load() }
 
-// ProbeServer completes a round trip on each route to the named server, if there are any. It returns false if a route closes
-// first, or as soon as canceled returns true.
+// ProbeServer completes a round trip on each route to the named server, if there are any. It returns false if a route
+// closes first, or as soon as canceled returns true.
 func (b *Broker) ProbeServer(server string, canceled func() bool) bool {
 	const pollInterval = 20 * time.Millisecond
 	probes := make(map[*Conn]<-chan struct{})

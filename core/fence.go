@@ -8,21 +8,22 @@ import (
 	"sync/atomic"
 )
 
-// A server sends a copy of a message to every server with interest, and a link may delay one copy for any length of time.
-// By the time it arrives, another server may have stored the message and handed its stream over. A fence tells such copies
-// apart without a clock. It is a PING: whatever a link delivers before the PONG was sent before the other server saw the
-// PING. A stream sets a fence before it subscribes, and ignores the messages that predate the fence. [JC-120]
+// A server sends a copy of a message to every server with interest, and a link may delay one copy for any length of
+// time. By the time it arrives, another server may have stored the message and handed its stream over. A fence tells
+// such copies apart without a clock. It is a PING: whatever a link delivers before the PONG was sent before the other
+// server saw the PING. A stream sets a fence before it subscribes, and ignores the messages that predate the fence.
+// [JC-120]
 //
-// A copy may also be delayed on its way to the other server, which then passes it on after its PONG. Where that can happen,
-// the other server is asked to relay the fence. It pings its own links, and until their PONGs arrive, it names the fence in
-// the envelope of what it passes on from them.
+// A copy may also be delayed on its way to the other server, which then passes it on after its PONG. Where that can
+// happen, the other server is asked to relay the fence. It pings its own links, and until their PONGs arrive, it names
+// the fence in the envelope of what it passes on from them.
 
 // FenceScope selects the links that a fence is set on.
 type FenceScope uint8
 
 const (
-	// ClusterScope covers the links over which the servers of this cluster get separate copies of a message: the routes,
-	// and the connections to leafnode hubs. A hub relays the fence to its routes.
+	// ClusterScope covers the links over which the servers of this cluster get separate copies of a message: the
+	// routes, and the connections to leafnode hubs. A hub relays the fence to its routes.
 	ClusterScope FenceScope = iota
 	// GatewayScope covers the gateways, over which a cluster gets one copy. Routes and hubs relay the fence to theirs.
 	GatewayScope
@@ -83,8 +84,8 @@ func (in *Intake) Admit(p *Publisher, m *Msg) bool {
 	return true
 }
 
-// SetFence sets a fence on the links that carry the account's messages. It does not block. A message that is sent because
-// of a subscription made afterwards never predates the fence.
+// SetFence sets a fence on the links that carry the account's messages. It does not block. A message that is sent
+// because of a subscription made afterwards never predates the fence.
 func (a *Account) SetFence(scope FenceScope) Fence {
 	b, hubs := a.broker, a.hubs()
 	fence, links := b.queueFence(a, scope, hubs)

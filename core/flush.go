@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// maxEncryptedReceivers is the most receivers of a batch for which the publisher's goroutine encrypts. With more, their writer
-// goroutines are faster: they use the other cores, and each write carries the output of several batches.
+// maxEncryptedReceivers is the most receivers of a batch for which the publisher's goroutine encrypts. With more, their
+// writer goroutines are faster: they use the other cores, and each write carries the output of several batches.
 const maxEncryptedReceivers = 16
 
 // flush flushes the connections for which the current batch has queued data.
@@ -47,8 +47,8 @@ func (p *Publisher) flush() {
 	}
 }
 
-// YieldBeforeFlush lets other goroutines run before p's batch ends. If they publish to the same connections, one socket write
-// carries the output of all. Their output does not wait for p.
+// YieldBeforeFlush lets other goroutines run before p's batch ends. If they publish to the same connections, one socket
+// write carries the output of all. Their output does not wait for p.
 func (p *Publisher) YieldBeforeFlush() {
 	if len(p.toFlush) == 0 {
 		return
@@ -304,8 +304,9 @@ func (c *Conn) mayRetryWrite(err error) bool {
 	return c.tryWriter != nil && c.retriesWrites.Load() && c.drainDeadline.Load() == 0 && errors.Is(err, os.ErrDeadlineExceeded)
 }
 
-// A server that refuses a link sends -ERR and closes the socket, so a write may fail before that error has been read. In the first
-// refusalWindow of a link, the read loop therefore gets refusalReadTime to reach the end of the input. [I-24]
+// A server that refuses a link sends -ERR and closes the socket, so a write may fail before that error has been read.
+// In the first refusalWindow of a link, the read loop therefore gets refusalReadTime to reach the end of the input.
+// [I-24]
 const (
 	refusalWindow   = 10 * time.Second
 	refusalReadTime = 100 * time.Millisecond

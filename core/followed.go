@@ -1,7 +1,7 @@
 package core
 
-// This file shows traced requests, and the messages that may be their responses, to the broker's ResponseTracer. It is on the hot
-// path of message handling. [I-40] [I-41]
+// This file shows traced requests, and the messages that may be their responses, to the broker's ResponseTracer. It is
+// on the hot path of message handling. [I-40] [I-41]
 
 import (
 	"cmp"
@@ -13,7 +13,8 @@ import (
 // SetResponseTracer sets the broker's ResponseTracer. Call it before the first connection is created.
 func (b *Broker) SetResponseTracer(t ResponseTracer) { b.responseTracer = t }
 
-// SetAwaitedReplies sets the reply subjects on which the ResponseTracer awaits a response in the account; nil means none.
+// SetAwaitedReplies sets the reply subjects on which the ResponseTracer awaits a response in the account; nil means
+// none.
 func (a *Account) SetAwaitedReplies(r AwaitedReplies) {
 	if r == nil {
 		a.awaited.Store(nil)
@@ -96,7 +97,8 @@ func (p *Publisher) publishImportedResponse(n, m *Msg, e ImportedRequest) (deliv
 	return p.publishAndFinishTrace(n)
 }
 
-// dropImportedResponse is like publishImportedResponse, for a copy that the importing account's mappings have made undeliverable.
+// dropImportedResponse is like publishImportedResponse, for a copy that the importing account's mappings have made
+// undeliverable.
 func (p *Publisher) dropImportedResponse(n, m *Msg, e ImportedRequest, why drops.Reason) {
 	before := n.Trace
 	p.traceImportedResponse(n, m, e)

@@ -6,8 +6,8 @@ package core
 // imports, because each import pushes a copy of the message. A message that would need a longer chain is not delivered.
 const maxFrames = 8
 
-// PushFrame pushes a reused Msg onto the publisher's message stack and returns it, or returns nil if the stack is full. Only
-// the optional fields of the Msg are cleared; the caller must set all others.
+// PushFrame pushes a reused Msg onto the publisher's message stack and returns it, or returns nil if the stack is full.
+// Only the optional fields of the Msg are cleared; the caller must set all others.
 func (p *Publisher) PushFrame() *Msg {
 	if p.depth == maxFrames {
 		return nil
@@ -38,8 +38,8 @@ func (p *Publisher) PushFrame() *Msg {
 	return m
 }
 
-// PushFrameCopy pushes a copy of m onto the publisher's message stack and returns the copy, which the caller can modify and
-// deliver. It returns nil if the stack is full.
+// PushFrameCopy pushes a copy of m onto the publisher's message stack and returns the copy, which the caller can modify
+// and deliver. It returns nil if the stack is full.
 func (p *Publisher) PushFrameCopy(m *Msg) *Msg {
 	n := p.PushFrame()
 	if n == nil {
@@ -52,8 +52,8 @@ func (p *Publisher) PushFrameCopy(m *Msg) *Msg {
 	return n
 }
 
-// PopFrame removes the top message from the publisher's message stack. If that was the last message and it was traced, PopFrame
-// queues the trace for publication, unless a stream still has a reference to the trace.
+// PopFrame removes the top message from the publisher's message stack. If that was the last message and it was traced,
+// PopFrame queues the trace for publication, unless a stream still has a reference to the trace.
 func (p *Publisher) PopFrame() {
 	p.depth--
 	m := &p.frames[p.depth]
@@ -65,5 +65,6 @@ func (p *Publisher) PopFrame() {
 	}
 }
 
-// IsFirstFrame reports whether m is the message at the bottom of p's stack, rather than a copy or a message that it has caused.
+// IsFirstFrame reports whether m is the message at the bottom of p's stack, rather than a copy or a message that it has
+// caused.
 func (p *Publisher) IsFirstFrame(m *Msg) bool { return m == &p.frames[0] }

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Other clusters learn of a subscription from whichever server of this cluster they are connected to. To know that they all
-// have, a server pings its own gateways, and asks each server on a route to ping its gateways and confirm. [JC-121]
+// Other clusters learn of a subscription from whichever server of this cluster they are connected to. To know that they
+// all have, a server pings its own gateways, and asks each server on a route to ping its gateways and confirm. [JC-121]
 
 // gatewayPingTimeout is the longest wait for the PONG of a gateway, or for the confirmation that it has arrived.
 const gatewayPingTimeout = time.Second
@@ -67,8 +67,8 @@ func (a *Account) IsReachedByGateway(subject []byte) bool {
 	return g != nil && (IsGatewayReply(subject) || g.HasInterest(a, subject))
 }
 
-// AwaitInterestInOtherClusters waits until the servers of other clusters know the interest that the servers of this cluster
-// know. It does not wait for a link that is overdue, or for the gateways of a server without envelopes.
+// AwaitInterestInOtherClusters waits until the servers of other clusters know the interest that the servers of this
+// cluster know. It does not wait for a link that is overdue, or for the gateways of a server without envelopes.
 func (a *Account) AwaitInterestInOtherClusters() {
 	b, asked := a.broker, make(map[string]bool)
 	if b.gateways == nil {

@@ -36,8 +36,8 @@ func SplitGatewayReply(s []byte) (cluster, server, plain []byte) {
 	return s[n : n+6], s[n+7 : n+13], s[gatewayReplyPrefixBytes:]
 }
 
-// TrimGatewayPrefix returns subject without its gateway reply prefix, if it has one. Users see only the subject without the
-// prefix, and permissions apply to that form.
+// TrimGatewayPrefix returns subject without its gateway reply prefix, if it has one. Users see only the subject without
+// the prefix, and permissions apply to that form.
 func TrimGatewayPrefix(subject []byte) []byte {
 	if IsGatewayReply(subject) {
 		return subject[gatewayReplyPrefixBytes:]
@@ -62,8 +62,8 @@ type gatewayReplyEntry struct {
 // MayHaveEntries reports whether the table may have an entry.
 func (a *gatewayReplies) MayHaveEntries() bool { return a.nonEmpty.Load() }
 
-// RecordAndTrimPrefix records a gateway reply subject and returns it without its prefix. If two reply subjects differ only in
-// their prefix, the later one replaces the earlier. [G-27]
+// RecordAndTrimPrefix records a gateway reply subject and returns it without its prefix. If two reply subjects differ
+// only in their prefix, the later one replaces the earlier. [G-27]
 func (a *gatewayReplies) RecordAndTrimPrefix(reply []byte) (plain []byte) {
 	_, _, plain = SplitGatewayReply(reply)
 	full := string(reply)
@@ -79,8 +79,8 @@ func (a *gatewayReplies) RecordAndTrimPrefix(reply []byte) (plain []byte) {
 	return plain
 }
 
-// PrefixedSubject returns the full gateway reply subject that was recorded for subject, or "" if there is none or it has
-// expired.
+// PrefixedSubject returns the full gateway reply subject that was recorded for subject, or "" if there is none or it
+// has expired.
 func (a *gatewayReplies) PrefixedSubject(subject []byte) string {
 	now := time.Now()
 	a.mu.Lock()

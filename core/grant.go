@@ -23,8 +23,8 @@ type Grant struct {
 	Token *UserToken
 	// AuthData is private data of the authenticator, which uses it to check the connection again later.
 	AuthData any
-	// IsUserClaimed is set if User is only the name that the peer gave, because the auth callout has named nobody. It is
-	// then shown, but gives no rights.
+	// IsUserClaimed is set if User is only the name that the peer gave, because the auth callout has named nobody. It
+	// is then shown, but gives no rights.
 	IsUserClaimed bool
 	// IsAuthUser is set if the user is one of the auth_users of its account's auth callout.
 	IsAuthUser bool
@@ -35,7 +35,8 @@ type UserToken struct {
 	JWT    string // empty for a bearer token, or if an auth callout service issued the user
 	Issuer string // the account's public key, or one of its signing keys
 	Tags   []string
-	// Rule names the JWT that has the permissions, such as drops.RuleInScope. It is empty if an auth callout service issued the user.
+	// Rule names the JWT that has the permissions, such as drops.RuleInScope. It is empty if an auth callout service
+	// issued the user.
 	Rule string
 }
 
@@ -177,15 +178,15 @@ func (c *Conn) Regrant(g *Grant) {
 	}
 }
 
-// needsDeliveryCheck reports whether each message for the subscription s of c must pass Publisher.checkDelivery. The check is
-// needed if the permissions p deny some subjects that s matches. It is also needed in a sandbox, where an injected
-// fault may hit any delivery.
+// needsDeliveryCheck reports whether each message for the subscription s of c must pass Publisher.checkDelivery. The
+// check is needed if the permissions p deny some subjects that s matches. It is also needed in a sandbox, where an
+// injected fault may hit any delivery.
 func (c *Conn) needsDeliveryCheck(s *Subscription, p *access.Permissions) bool {
 	return c.broker.sandbox != nil || p.NeedsDeliveryCheck(s.subject, s.queue)
 }
 
-// updateNeedsDeliveryCheck recomputes whether each message for s has to be checked against the permissions p. It stores the
-// result in s, and in the copies of s that stream imports have added to other accounts.
+// updateNeedsDeliveryCheck recomputes whether each message for s has to be checked against the permissions p. It stores
+// the result in s, and in the copies of s that stream imports have added to other accounts.
 func (c *Conn) updateNeedsDeliveryCheck(s *Subscription, p *access.Permissions) {
 	filtered := c.needsDeliveryCheck(s, p)
 	c.mu.Lock()

@@ -49,8 +49,8 @@ func withPanicRecovery(h MsgHandler, opts []HandlerOption) MsgHandler {
 	}
 }
 
-// publisherCheckpoint records how many messages, tracked messages, target links and served queue groups a Publisher holds, so
-// that the Publisher can be reset to that state after a panic.
+// publisherCheckpoint records how many messages, tracked messages, target links and served queue groups a Publisher
+// holds, so that the Publisher can be reset to that state after a panic.
 type publisherCheckpoint struct{ frames, tracked, links, queues int }
 
 func (p *Publisher) checkpoint() publisherCheckpoint {

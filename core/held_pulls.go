@@ -10,8 +10,8 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
 )
 
-// HoldPulls holds the client's open pulls whose subjects are selected, and returns them. A pull that is held already is left out, and
-// its holder will renew it once more. The caller's function must not use the connection.
+// HoldPulls holds the client's open pulls whose subjects are selected, and returns them. A pull that is held already is
+// left out, and its holder will renew it once more. The caller's function must not use the connection.
 func (c *Conn) HoldPulls(selects func(subject []byte) bool) (held []*Pull) {
 	c.eachPull(func(p *Pull) {
 		if !p.isOpenLocked(mono.Now()) || !selects(p.subject) {
@@ -33,7 +33,8 @@ func (c *Conn) ListPullSubjects() (subjects []string) {
 	return subjects
 }
 
-// HoldPullsForGood holds all pulls of a client that is about to be closed, including its later ones. Release has no effect on them.
+// HoldPullsForGood holds all pulls of a client that is about to be closed, including its later ones. Release has no
+// effect on them.
 func (c *Conn) HoldPullsForGood() {
 	r := &c.ensureOpenRequests().pulls
 	c.outbound.mu.Lock()
@@ -78,8 +79,9 @@ func (p *Pull) State() PullState {
 	return PullState{IsOpen: p.isOpenLocked(mono.Now()), Expires: p.expiresAt != 0, IsInherited: p.isInherited}
 }
 
-// Release ends the hold, and returns what the caller has to send in the client's name, or nil. No consumer may have the pull by then.
-// If it was reported lost meanwhile, it stays held and isLostAgain is set, because a consumer may have got it after all.
+// Release ends the hold, and returns what the caller has to send in the client's name, or nil. No consumer may have the
+// pull by then. If it was reported lost meanwhile, it stays held and isLostAgain is set, because a consumer may have
+// got it after all.
 func (p *Pull) Release() (rest *pullmsg.Rest, isLostAgain bool) {
 	c := p.inbox.conn
 	r := &c.ensureOpenRequests().pulls

@@ -10,16 +10,16 @@ import "github.com/midge-nats/midge/internal/pubsub/reserved"
 // checked against the subject when the message is published, after each import, and on each server that the message
 // reaches; see envelope.go. [P-31] [P-32]
 
-// PublishIntent is the purpose for which a message is published. It determines which reserved subjects the message may be
-// published to.
+// PublishIntent is the purpose for which a message is published. It determines which reserved subjects the message may
+// be published to.
 type PublishIntent uint8
 
 // The intents. Their numbers are sent to other servers, so a new one takes the next free number.
 const (
 	// intentPeer is for the messages of clients, on this server or on another.
 	intentPeer PublishIntent = iota
-	// IntentUserSubject is for messages that this server publishes to a subject that a user may have chosen, such as a reply
-	// subject or a trace destination.
+	// IntentUserSubject is for messages that this server publishes to a subject that a user may have chosen, such as a
+	// reply subject or a trace destination.
 	IntentUserSubject
 	// IntentAPIResponse is for the JetStream API's responses to accounts other than the system account. A user chose
 	// their subject, as with IntentUserSubject. They are published in the system account, and are sent only to
@@ -32,16 +32,16 @@ const (
 	// intentRemoteEvent is for server events, such as STATSZ, from a leafnode that this server cannot send JetStream
 	// API requests to.
 	intentRemoteEvent
-	// IntentServer is for requests and events whose subject the server itself has chosen. It allows every subject, so it
-	// is never accepted from another server.
+	// IntentServer is for requests and events whose subject the server itself has chosen. It allows every subject, so
+	// it is never accepted from another server.
 	IntentServer
-	// IntentState is for the messages by which a server keeps state for an account's clients: writes, announcements, API
-	// requests and acknowledgements. Only servers receive them, whatever their subject.
+	// IntentState is for the messages by which a server keeps state for an account's clients: writes, announcements,
+	// API requests and acknowledgements. Only servers receive them, whatever their subject.
 	IntentState
 	// intentStateResponse is like IntentUserSubject, for the responses and deliveries that such a server waits for.
 	intentStateResponse
-	// IntentConfigured is like IntentUserSubject, for a subject that no requester has chosen, such as a stream's republish
-	// destination or a push consumer's deliver subject.
+	// IntentConfigured is like IntentUserSubject, for a subject that no requester has chosen, such as a stream's
+	// republish destination or a push consumer's deliver subject.
 	IntentConfigured
 
 	intentCount
@@ -68,8 +68,8 @@ func IntentOfStream(name string) PublishIntent {
 	return IntentUserSubject
 }
 
-// ForConfiguredSubject takes the result of IntentOfStream, and returns the intent of the stream's republished messages and of
-// the deliveries of its push consumers.
+// ForConfiguredSubject takes the result of IntentOfStream, and returns the intent of the stream's republished messages
+// and of the deliveries of its push consumers.
 func (i PublishIntent) ForConfiguredSubject() PublishIntent {
 	if i == IntentUserSubject {
 		return IntentConfigured
@@ -77,7 +77,8 @@ func (i PublishIntent) ForConfiguredSubject() PublishIntent {
 	return i
 }
 
-// isAboutState reports whether the message belongs to the traffic by which a server keeps state for an account's clients.
+// isAboutState reports whether the message belongs to the traffic by which a server keeps state for an account's
+// clients.
 func (i PublishIntent) isAboutState() bool { return i == IntentState || i == intentStateResponse }
 
 // isServerOutput reports whether a server publishes the message to a subject that somebody else has chosen.
@@ -85,15 +86,15 @@ func (i PublishIntent) isServerOutput() bool {
 	return i == IntentUserSubject || i == IntentConfigured || i == IntentAPIResponse || i == intentStateResponse
 }
 
-// MarkExternalServerEvent marks a server event, such as STATSZ, that came from a leafnode outside this JetStream system. The
-// mark keeps receivers from counting the sender as one of their JetStream servers. It travels to other servers with the
-// message. Other kinds of message are not marked.
+// MarkExternalServerEvent marks a server event, such as STATSZ, that came from a leafnode outside this JetStream
+// system. The mark keeps receivers from counting the sender as one of their JetStream servers. It travels to other
+// servers with the message. Other kinds of message are not marked.
 func (m *Msg) MarkExternalServerEvent() {
 	if m.intent == intentPeer && m.Account.classifySubject(m.Subject) == reserved.ServerEvent {
 		m.intent = intentRemoteEvent
 	}
 }
 
-// IsExternalServerEvent reports whether m is a server event, such as STATSZ, from a leafnode that JetStream API requests cannot
-// be sent to. That leafnode may be connected to this server, or to a server that forwarded m.
+// IsExternalServerEvent reports whether m is a server event, such as STATSZ, from a leafnode that JetStream API
+// requests cannot be sent to. That leafnode may be connected to this server, or to a server that forwarded m.
 func (m *Msg) IsExternalServerEvent() bool { return m.intent == intentRemoteEvent }

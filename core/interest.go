@@ -90,17 +90,17 @@ func (a *Account) announceLocked(s *Subscription, delta int32) {
 	}
 }
 
-// SendInterest is like Send for a caller that holds the interest lock of acc. The bytes are written when that lock has been
-// released, because a write takes ten times as long as the rest of a subscription, and the account's other clients would wait
-// for it.
+// SendInterest is like Send for a caller that holds the interest lock of acc. The bytes are written when that lock has
+// been released, because a write takes ten times as long as the rest of a subscription, and the account's other clients
+// would wait for it.
 func (c *Conn) SendInterest(acc *Account, bytes []byte) {
 	c.queue(bytes)
 	acc.announcedLinks = append(acc.announcedLinks, c)
 }
 
-// unlockInterest releases interestMu, and then writes what SendInterest has queued. It does not leave that to the end of the
-// batch, so that the interest in a reply subject usually has a head start on a request that takes another link. Only the order
-// within one link is certain, and that is the order of queuing.
+// unlockInterest releases interestMu, and then writes what SendInterest has queued. It does not leave that to the end
+// of the batch, so that the interest in a reply subject usually has a head start on a request that takes another link.
+// Only the order within one link is certain, and that is the order of queuing.
 func (a *Account) unlockInterest() {
 	var buffer [8]*Conn
 	links := append(buffer[:0], a.announcedLinks...)
@@ -145,8 +145,8 @@ func (a *Account) WithSubscriptions(fn func(all iter.Seq[*Subscription])) {
 	})
 }
 
-// AddHandler creates an internal subscription whose messages are passed to h; queue may be empty. The subscription receives
-// messages, and is announced to other servers, in the same way as a client's.
+// AddHandler creates an internal subscription whose messages are passed to h; queue may be empty. The subscription
+// receives messages, and is announced to other servers, in the same way as a client's.
 func (a *Account) AddHandler(subject, queue string, h MsgHandler, opts ...HandlerOption) (*Subscription, error) {
 	s := newSubscription(a, nil, []byte(subject), []byte(queue), nil, mono.Now())
 	s.handler, s.batchesInterest = withPanicRecovery(h, opts), slices.Contains(opts, WithBatchedInterest)
@@ -169,17 +169,17 @@ func (a *Account) AddPrivateHandler(subject string, h MsgHandler, opts ...Handle
 	return s, nil
 }
 
-// SubscribeForLoopDetection subscribes to the subject with which this server detects leafnode loops. This subscription is announced
-// to all other servers. It is an exception: other local subscriptions to loop detection subjects are not announced to
-// routes and gateways. [L-8]
+// SubscribeForLoopDetection subscribes to the subject with which this server detects leafnode loops. This subscription
+// is announced to all other servers. It is an exception: other local subscriptions to loop detection subjects are not
+// announced to routes and gateways. [L-8]
 func (a *Account) SubscribeForLoopDetection(subject string) error {
 	s := newSubscription(a, nil, []byte(subject), nil, nil, mono.Now())
 	s.handler, s.private = func(*Publisher, *Subscription, *Msg) bool { return false }, false
 	return a.insertSubscription(s)
 }
 
-// RemoveHandler removes a subscription that AddHandler created. A message whose delivery is in progress may still reach the
-// handler.
+// RemoveHandler removes a subscription that AddHandler created. A message whose delivery is in progress may still reach
+// the handler.
 func (a *Account) RemoveHandler(s *Subscription) {
 	s.closed.Store(true)
 	a.removeSubscription(s)
@@ -327,16 +327,17 @@ func (c *Conn) SubscriptionCount() int {
 type HandlerOption uint8
 
 const (
-	// WithTraceOnly passes trace-only messages to a handler, which must not act on them. Without this option the handler
-	// is not called for such a message, and the message counts as accepted.
+	// WithTraceOnly passes trace-only messages to a handler, which must not act on them. Without this option the
+	// handler is not called for such a message, and the message counts as accepted.
 	WithTraceOnly HandlerOption = 1 + iota
-	// WithBatchedInterest is for subscriptions that come and go in large numbers, such as those of consumers. Routes announce
-	// them from another goroutine, so that many share a socket write. The order of a route's output does not change.
+	// WithBatchedInterest is for subscriptions that come and go in large numbers, such as those of consumers. Routes
+	// announce them from another goroutine, so that many share a socket write. The order of a route's output does not
+	// change.
 	WithBatchedInterest
-	// WithLocalPreference makes a member of a queue group take the messages that its own server distributes to the group,
-	// so that those of one publisher keep their order.
+	// WithLocalPreference makes a member of a queue group take the messages that its own server distributes to the
+	// group, so that those of one publisher keep their order.
 	WithLocalPreference
-	// withUsersAsReceivers is for the handlers of imports and of users' streams, which get no subject that is private to
-	// servers.
+	// withUsersAsReceivers is for the handlers of imports and of users' streams, which get no subject that is private
+	// to servers.
 	withUsersAsReceivers
 )

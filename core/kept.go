@@ -1,7 +1,8 @@
 package core
 
-// This file carries the responses for a client that is between two servers. Its old server diverts the client's inbox, and sends
-// what arrives for it to the other servers, which keep it. Such a message is never published: it goes to one subscription. [C-28]
+// This file carries the responses for a client that is between two servers. Its old server diverts the client's inbox,
+// and sends what arrives for it to the other servers, which keep it. Such a message is never published: it goes to one
+// subscription. [C-28]
 
 import (
 	"bytes"
@@ -24,8 +25,9 @@ func (s *Subscription) InboxID() InboxID {
 // SetKeeper sets the broker's Keeper. Call it before the first connection is created.
 func (b *Broker) SetKeeper(k Keeper) { b.keeper = k }
 
-// Divert gives the messages of the client's subscription s to the connection's Interceptor from now on, and reports whether it
-// could. The subscription stays announced, even if it was withdrawn or the connection closes, until RemoveDiverted is called.
+// Divert gives the messages of the client's subscription s to the connection's Interceptor from now on, and reports
+// whether it could. The subscription stays announced, even if it was withdrawn or the connection closes, until
+// RemoveDiverted is called.
 func (s *Subscription) Divert() bool {
 	c := s.conn
 	c.mu.Lock()
@@ -73,7 +75,8 @@ const (
 	keptForget = '-'
 )
 
-// SendToKeep passes m to the Keepers behind the given routes. isLate says that the inbox is on one of those servers already.
+// SendToKeep passes m to the Keepers behind the given routes. isLate says that the inbox is on one of those servers
+// already.
 func (p *Publisher) SendToKeep(routes []*Conn, id InboxID, m *Msg, isLate bool) {
 	action := byte(keptAdd)
 	if isLate {
@@ -137,8 +140,8 @@ func (c *Conn) ReceiveKept(m *Msg) {
 	}
 }
 
-// deliverKept delivers what is kept for a subscription that the client is about to make, and returns the number of deliveries.
-// They come first, because nothing else can find the subscription yet.
+// deliverKept delivers what is kept for a subscription that the client is about to make, and returns the number of
+// deliveries. They come first, because nothing else can find the subscription yet.
 func (c *Conn) deliverKept(subject, queue, sid []byte) (delivered uint64) {
 	keeper := c.broker.keeper
 	if keeper == nil || keeper.IsEmpty() || len(queue) > 0 || c.mqtt != nil || c.HasSID(string(sid)) {

@@ -51,9 +51,9 @@ type brokerLatency struct {
 	replySuffix []byte // appended to the reply subjects of measured requests
 }
 
-// SetLatencyObserver sets the receiver of service latency measurements. The name argument identifies this server in the reply
-// subjects of measured requests, and must consist of letters and digits. Call SetLatencyObserver before the first connection
-// is created.
+// SetLatencyObserver sets the receiver of service latency measurements. The name argument identifies this server in the
+// reply subjects of measured requests, and must consist of letters and digits. Call SetLatencyObserver before the first
+// connection is created.
 func (b *Broker) SetLatencyObserver(l LatencyObserver, name string) {
 	b.latency = brokerLatency{observer: l, replySuffix: []byte("." + name + latencyReplySuffix)}
 }
@@ -120,8 +120,8 @@ func (ms *LatencyMeasurement) finishWithResponse(p *Publisher, m *Msg, delivered
 	ms.finish(p.broker, LatencyOK)
 }
 
-// checkMeasurementsOf is called when s has been removed. If a requester may have been waiting on s for the response to a measured
-// request, it starts endAbandonedMeasurements in the background.
+// checkMeasurementsOf is called when s has been removed. If a requester may have been waiting on s for the response to
+// a measured request, it starts endAbandonedMeasurements in the background.
 func (a *Account) checkMeasurementsOf(s *Subscription) {
 	if a.measuredReplies.HasPending() && a.measuredReplies.Matches(s.subject) {
 		a.broker.Go("measured requests", a.endAbandonedMeasurements)
@@ -149,8 +149,8 @@ func (a *Account) endAbandonedMeasurements() {
 	}
 }
 
-// pendingLatencyReplies counts an account's pending requests whose latency is being measured, by reply subject. With these
-// counts the server notices when a requester unsubscribes, and can report that to the service at once.
+// pendingLatencyReplies counts an account's pending requests whose latency is being measured, by reply subject. With
+// these counts the server notices when a requester unsubscribes, and can report that to the service at once.
 type pendingLatencyReplies struct {
 	nonEmpty atomic.Bool    // whether replies has entries; checked on every unsubscribe
 	mu       sync.Mutex     // guards the field below

@@ -36,8 +36,8 @@ func (f *fakeLatencies) take() []*LatencyMeasurement {
 	return taken
 }
 
-// recordMeasurements installs a fakeLatencies in the broker, and returns a function that yields the measurements made since its
-// last call.
+// recordMeasurements installs a fakeLatencies in the broker, and returns a function that yields the measurements made
+// since its last call.
 func (b *bench) recordMeasurements() func() []*LatencyMeasurement {
 	f := new(fakeLatencies)
 	b.broker.SetLatencyObserver(f, "servers8")

@@ -72,7 +72,8 @@ func (c *Conn) acceptsPayload(size int) bool {
 	return most == 0 || int64(size) <= most
 }
 
-// SetPeerAllowsMQTTOverhead sets whether the other server of a leafnode link applies [protocol.MaxMQTTHousekeepingBytes].
+// SetPeerAllowsMQTTOverhead sets whether the other server of a leafnode link applies
+// [protocol.MaxMQTTHousekeepingBytes].
 func (c *Conn) SetPeerAllowsMQTTOverhead(on bool) { c.peerLimits.knowsMQTT.Store(on) }
 
 func (c *Conn) fitsInternalMQTTLimit(subj []byte, size int) bool {
@@ -120,8 +121,8 @@ func (c *Conn) trimQueuesToFit(l *protocol.LinkMsg) (cut bool) {
 	return true
 }
 
-// MayAnnounceInterest reports whether the interest update i is well formed and short enough to be sent over the link. If an
-// update that adds interest cannot be sent, MayAnnounceInterest counts a drop in acc and logs a warning.
+// MayAnnounceInterest reports whether the interest update i is well formed and short enough to be sent over the link.
+// If an update that adds interest cannot be sent, MayAnnounceInterest counts a drop in acc and logs a warning.
 func (c *Conn) MayAnnounceInterest(acc *Account, i *protocol.Interest) bool {
 	if i.WellFormed() && i.ArgBytes() <= c.peerMaxControlLine() {
 		return true

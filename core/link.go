@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// ConfigureAsLink makes the connection a link: it sets the style of its control lines, and whether the other server supports
-// headers and tracing. Call it before Serve or on the read loop, before the connection's first subscription.
+// ConfigureAsLink makes the connection a link: it sets the style of its control lines, and whether the other server
+// supports headers and tracing. Call it before Serve or on the read loop, before the connection's first subscription.
 func (c *Conn) ConfigureAsLink(style ControlLineFormatter, headers, traces bool) {
 	c.style = style
 	// Without its headers, a trace-only message would arrive as a real one.
@@ -68,8 +68,8 @@ func (c *Conn) AddInterest(acc *Account, subject, queue, origin, key []byte, wei
 	return nil
 }
 
-// AdmitLeafnode gives a leafnode connection the permissions and limits in g, and adds the connection to g's account. It returns
-// an error if the account has reached its limit of leafnodes. [leafnode.md 5]
+// AdmitLeafnode gives a leafnode connection the permissions and limits in g, and adds the connection to g's account. It
+// returns an error if the account has reached its limit of leafnodes. [leafnode.md 5]
 func (c *Conn) AdmitLeafnode(g *Grant) error {
 	if !g.Account.addLeafnode(c) {
 		return protocol.ErrMaxAccountConnections

@@ -10,12 +10,12 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// A link call is a request to the server at the other end of a link, or its response. Servers search each other's histories
-// with such calls. Messages would not do: they need interest, which clients could see and imitate, they do not tell who has
-// failed to respond, and between JetStream domains they need a system account. [I-23]
+// A link call is a request to the server at the other end of a link, or its response. Servers search each other's
+// histories with such calls. Messages would not do: they need interest, which clients could see and imitate, they do
+// not tell who has failed to respond, and between JetStream domains they need a system account. [I-23]
 //
-// A call is written as a message with one queue group, whose name no subscription may have: one of these prefixes, and the
-// call's number. Nothing is published, and no statistics count it.
+// A call is written as a message with one queue group, whose name no subscription may have: one of these prefixes, and
+// the call's number. Nothing is published, and no statistics count it.
 const (
 	callRequestPrefix  = envelopePrefix + "?"
 	callResponsePrefix = envelopePrefix + "="
@@ -28,8 +28,8 @@ type LinkCall struct {
 	Body       []byte
 }
 
-// DropFinder searches the histories of all servers. Its methods are called on read loops. They must not block, and must copy what
-// they keep.
+// DropFinder searches the histories of all servers. Its methods are called on read loops. They must not block, and must
+// copy what they keep.
 type DropFinder interface {
 	// ServeClient handles a client's drops.FindRequest.
 	ServeClient(c *Conn, reply, body []byte)
@@ -85,8 +85,8 @@ func (c *Conn) receiveCall(p *protocol.Parser) bool {
 // findRequestSuffix ends the subject of drops.FindRequest, with or without a domain.
 const findRequestSuffix = ".API." + drops.FindRequest
 
-// ServeFindRequest passes a client's message to the DropFinder if it is a drops.FindRequest that the client may send, and reports
-// whether it has. The client's own server answers, so no mapping or import applies. Hot path.
+// ServeFindRequest passes a client's message to the DropFinder if it is a drops.FindRequest that the client may send,
+// and reports whether it has. The client's own server answers, so no mapping or import applies. Hot path.
 func (c *Conn) ServeFindRequest(m *Msg) bool {
 	return len(m.Reply) > 0 && m.Subject[0] == '$' && c.serveFindRequest(m)
 }

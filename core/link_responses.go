@@ -9,8 +9,8 @@ import (
 )
 
 // allowLinkResponseLocked lets a leafnode with allow_responses respond to the request that is queued next. The leafnode
-// is not told of subscriptions to subjects on which it may not publish, and would not forward the response. So the reply
-// subject is announced for as long as the permission is tracked. The caller holds c.outbound.mu. [leafnode.md 8]
+// is not told of subscriptions to subjects on which it may not publish, and would not forward the response. So the
+// reply subject is announced for as long as the permission is tracked. The caller holds c.outbound.mu. [leafnode.md 8]
 func (c *Conn) allowLinkResponseLocked(reply []byte, r *access.Responses) {
 	if c.replies.OnRemove == nil {
 		c.replies.OnRemove = c.withdrawReplyLocked

@@ -45,8 +45,8 @@ func (c *Conn) PeerServerID() string {
 	return ""
 }
 
-// keepsInDomain reports whether c is a leafnode connection that does not carry subj because it names no JetStream domain. Hot
-// path. [L-23]
+// keepsInDomain reports whether c is a leafnode connection that does not carry subj because it names no JetStream
+// domain. Hot path. [L-23]
 func (c *Conn) keepsInDomain(subj []byte) bool {
 	if !c.Kind().IsLeafnode() || !access.StaysInJetStreamDomain(subj) {
 		return false
@@ -55,8 +55,8 @@ func (c *Conn) keepsInDomain(subj []byte) bool {
 	return rules != nil && slices.ContainsFunc(rules.Send, func(r access.LinkRule) bool { return r.Option == access.JetStreamDomain && len(r.Deny) > 0 })
 }
 
-// dropIfKeptByLeafnode is called for a message without a receiver. If that is because it names no JetStream domain, it counts
-// the drop and returns true. Otherwise it names in the message's trace the rule that may hide its subscribers.
+// dropIfKeptByLeafnode is called for a message without a receiver. If that is because it names no JetStream domain, it
+// counts the drop and returns true. Otherwise it names in the message's trace the rule that may hide its subscribers.
 func (p *Publisher) dropIfKeptByLeafnode(m *Msg) bool {
 	if c := p.findDomainBorder(m); c != nil {
 		p.RecordDrop(m, drops.JetStreamDomain, c)
@@ -97,8 +97,8 @@ func (p *Publisher) describeLinkRule(d *droppedMsg) string {
 	return ""
 }
 
-// findDomainBorder returns a leafnode connection that has interest in m, and does not carry it because of JetStream domains. It
-// returns nil if there is none. Hot path.
+// findDomainBorder returns a leafnode connection that has interest in m, and does not carry it because of JetStream
+// domains. It returns nil if there is none. Hot path.
 func (p *Publisher) findDomainBorder(m *Msg) *Conn {
 	if !access.StaysInJetStreamDomain(m.Subject) {
 		return nil
@@ -111,8 +111,8 @@ func (p *Publisher) findDomainBorder(m *Msg) *Conn {
 	return nil
 }
 
-// DescribeSendRule says which rule of the link c denies a message of the account acc. It returns "" if none does, or if an
-// import may have changed the subject.
+// DescribeSendRule says which rule of the link c denies a message of the account acc. It returns "" if none does, or if
+// an import may have changed the subject.
 func (c *Conn) DescribeSendRule(acc *Account, subj []byte) string {
 	rules := c.LinkRules()
 	if rules == nil || (c.Kind().IsLeafnode() && c.Account() != acc) {
@@ -127,8 +127,8 @@ func (c *Conn) DescribeSendRule(acc *Account, subj []byte) string {
 // maxHidingLeafnodes is the number of an account's leafnode connections that describeHidingRule looks at.
 const maxHidingLeafnodes = 16
 
-// describeHidingRule says which rule of a leafnode connection may be the reason why a message has found no subscriber. It
-// returns "" if there is none. from is the connection that the message has arrived on, or nil.
+// describeHidingRule says which rule of a leafnode connection may be the reason why a message has found no subscriber.
+// It returns "" if there is none. from is the connection that the message has arrived on, or nil.
 func (a *Account) describeHidingRule(subj []byte, from *Conn) string {
 	leafnodes := a.someLeafnodes(maxHidingLeafnodes)
 	for _, c := range leafnodes {
@@ -166,13 +166,15 @@ func (a *Account) someLeafnodes(n int) (list []*Conn) {
 	return list
 }
 
-// DescribeHidingRule returns the rule of this server's leafnode connections that may hide the subscribers of subj, or "".
+// DescribeHidingRule returns the rule of this server's leafnode connections that may hide the subscribers of subj, or
+// "".
 func (a *Account) DescribeHidingRule(subj string) string {
 	return a.describeHidingRule([]byte(subj), nil)
 }
 
-// SetRuleLocator sets the function that returns the file and line, or the JWT, of the rule which denies a user to publish to a
-// subject, or to receive it. It returns "" if that is unknown, and must not block. Call it before the first connection is created.
+// SetRuleLocator sets the function that returns the file and line, or the JWT, of the rule which denies a user to
+// publish to a subject, or to receive it. It returns "" if that is unknown, and must not block. Call it before the
+// first connection is created.
 func (b *Broker) SetRuleLocator(locate func(g *Grant, subject string, isPublish bool) string) {
 	b.locateRule = locate
 }

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// LinkedDomains returns the sorted names of the JetStream domains whose API the account's links offer, also those that are several
-// links away. It reads all subscriptions, so it is only for explaining a failure. [I-11]
+// LinkedDomains returns the sorted names of the JetStream domains whose API the account's links offer, also those that
+// are several links away. It reads all subscriptions, so it is only for explaining a failure. [I-11]
 func (a *Account) LinkedDomains() (names []string) {
 	for s := range a.Subscriptions() {
 		rest, ok := strings.CutPrefix(s.subject, "$JS.")

@@ -36,8 +36,8 @@ func (c *Conn) setLogPrefix() {
 	c.logPrefix.Store(&prefix)
 }
 
-// clientDescription returns the client's version, language and name from CONNECT, joined by colons. It returns "" for a link,
-// and before CONNECT. For an MQTT client it returns the client ID.
+// clientDescription returns the client's version, language and name from CONNECT, joined by colons. It returns "" for a
+// link, and before CONNECT. For an MQTT client it returns the client ID.
 func (c *Conn) clientDescription() string {
 	if c.mqtt != nil {
 		return redact.Truncate(c.Name())

@@ -12,8 +12,8 @@ import (
 type MQTTPeer interface {
 	Peer
 	// Deliver offers m to the subscription sub, under the given subject and reply subject. It returns "", NoMatch or a
-	// trace.NotDelivered reason. For a trace-only message it only returns what the result would be. Like a MsgHandler, it
-	// must not block, and must copy what it keeps.
+	// trace.NotDelivered reason. For a trace-only message it only returns what the result would be. Like a MsgHandler,
+	// it must not block, and must copy what it keeps.
 	Deliver(p *Publisher, sub *Subscription, subject, reply []byte, m *Msg) (refusal string)
 	// ReceivesViaConsumer reports whether sub belongs to a persistent session whose consumer delivers a copy of m.
 	ReceivesViaConsumer(p *Publisher, sub *Subscription, m *Msg) bool
@@ -27,8 +27,8 @@ type MQTTPeer interface {
 	Version() int
 }
 
-// NoMatch is the result of MQTTPeer.Deliver for a message that matches a subscription's subject but not its topic filter.
-// Such a message is neither traced nor counted as dropped for that subscription.
+// NoMatch is the result of MQTTPeer.Deliver for a message that matches a subscription's subject but not its topic
+// filter. Such a message is neither traced nor counted as dropped for that subscription.
 const NoMatch = "no match"
 
 // MQTT returns the connection's peer if it is an MQTT client, and nil otherwise. The Name of such a connection is its
@@ -71,8 +71,8 @@ func (p *Publisher) isDeferredToMQTTSession(sub *Subscription, m *Msg, refusal s
 	return peer != nil && refusal != NoMatch && refusal != trace.NotDeliveredNoEcho && peer.ReceivesViaConsumer(p, sub, m)
 }
 
-// needsMQTTImportedHeader reports whether m, which has come through an import, is an MQTT message of QoS 1 or 2 that can be sent
-// over the link c with protocol.MQTTImportedHeader.
+// needsMQTTImportedHeader reports whether m, which has come through an import, is an MQTT message of QoS 1 or 2 that
+// can be sent over the link c with protocol.MQTTImportedHeader.
 func needsMQTTImportedHeader(c *Conn, m *Msg) bool {
 	return m.hasMQTTQoS() && len(m.DeliverSubject) == 0 && c.acceptsPayload(m.Size()+len(protocol.MQTTImportedHeader+": 1\r\n"))
 }
@@ -83,8 +83,9 @@ func (m *Msg) hasMQTTQoS() bool {
 	return len(qos) == 1 && qos[0] != '0'
 }
 
-// AddMQTTImportedHeader adds protocol.MQTTImportedHeader to an MQTT message of QoS 1 or 2 whose subject changes on its way.
-// Its stored copy has the old subject, so the consumers of persistent sessions on the new subject do not deliver it.
+// AddMQTTImportedHeader adds protocol.MQTTImportedHeader to an MQTT message of QoS 1 or 2 whose subject changes on its
+// way. Its stored copy has the old subject, so the consumers of persistent sessions on the new subject do not deliver
+// it.
 func (m *Msg) AddMQTTImportedHeader() {
 	if m.hasMQTTQoS() {
 		m.header = protocol.AppendWithHeader(m.header[:0], m.Header(), protocol.MQTTImportedHeader, "1")
@@ -153,8 +154,8 @@ func (c *Conn) AllowResponse(reply []byte) {
 	}
 }
 
-// PublishAllowingNoInterest is like Publish, but does not count a message without receivers as dropped, because a session may
-// still want it. It reports whether it has left that to the caller.
+// PublishAllowingNoInterest is like Publish, but does not count a message without receivers as dropped, because a
+// session may still want it. It reports whether it has left that to the caller.
 func (p *Publisher) PublishAllowingNoInterest(m *Msg) (noInterest bool) {
 	outer := p.uncounted
 	p.uncounted = m
@@ -180,9 +181,9 @@ func (p *Publisher) PublishToConn(c *Conn, m *Msg) (delivered bool) {
 	return delivered
 }
 
-// PublishToOneQueueMember delivers m to one member of a queue group alone, and reports whether there was one. Members in
-// other clusters come last. A server without envelopes would also deliver m to its plain subscriptions, so it is considered
-// only if it has none.
+// PublishToOneQueueMember delivers m to one member of a queue group alone, and reports whether there was one. Members
+// in other clusters come last. A server without envelopes would also deliver m to its plain subscriptions, so it is
+// considered only if it has none.
 func (p *Publisher) PublishToOneQueueMember(queue string, m *Msg) bool {
 	r, first := m.Account.subs.Match(m.Subject), len(p.links)
 	m.Queues = [][]byte{[]byte(queue)}

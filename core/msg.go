@@ -6,15 +6,15 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Msg is a message that is being delivered within one account. Msgs are reused: Publisher.PushFrame hands one out, and it is
-// valid only until the matching Publisher.PopFrame. Most of its slices point into the read buffer.
+// Msg is a message that is being delivered within one account. Msgs are reused: Publisher.PushFrame hands one out, and
+// it is valid only until the matching Publisher.PopFrame. Most of its slices point into the read buffer.
 type Msg struct {
 	Account *Account
 	Subject []byte
 	Reply   []byte
-	// DeliverSubject is the subject that clients see, if it differs from Subject; otherwise it is empty. A JetStream push
-	// delivery is matched and routed by the consumer's deliver subject, but clients see the subject under which the
-	// message was stored.
+	// DeliverSubject is the subject that clients see, if it differs from Subject; otherwise it is empty. A JetStream
+	// push delivery is matched and routed by the consumer's deliver subject, but clients see the subject under which
+	// the message was stored.
 	DeliverSubject []byte
 	// Wire is the header block, the payload and the trailing CRLF in one slice, ready to be queued.
 	Wire []byte
@@ -56,8 +56,8 @@ type Msg struct {
 	msgBuffers
 }
 
-// matchedSubject holds the subscriptions that match a subject. It identifies the subject by address, which is cheaper than
-// comparing it. That suffices, because a mapping writes the new subject to another buffer.
+// matchedSubject holds the subscriptions that match a subject. It identifies the subject by address, which is cheaper
+// than comparing it. That suffices, because a mapping writes the new subject to another buffer.
 type matchedSubject struct {
 	result *sublist.Result[*Subscription]
 	start  *byte
@@ -76,10 +76,11 @@ func (s *matchedSubject) resultFor(subj []byte) *sublist.Result[*Subscription] {
 type linkMetadata struct {
 	intent PublishIntent // the message's purpose, which decides which reserved subjects it may be published to
 	role   positionRole  // why the message carries a stream position, if it does
-	// isHandover is set if a member of a queue group has left the message unacknowledged, and it is offered to that group
-	// again. Plain subscriptions have had it already.
+	// isHandover is set if a member of a queue group has left the message unacknowledged, and it is offered to that
+	// group again. Plain subscriptions have had it already.
 	isHandover bool
-	// isRepeat is set if a publish is sent again, to its stream's new leader. Other subscribers may have had it already. [JC-142]
+	// isRepeat is set if a publish is sent again, to its stream's new leader. Other subscribers may have had it
+	// already. [JC-142]
 	isRepeat bool
 	// hasPullRest is set if a server has put a pullmsg.Rest into the header. [JC-161]
 	hasPullRest bool

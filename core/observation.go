@@ -8,10 +8,10 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Observation is this server's record of a message for those who have not sent it: a watch, the sandbox, or whoever follows the
-// request that it responds to. They see events that are hidden from the publisher, and must not change a byte of the message, so
-// it has a Recorder of its own. If the publisher traces the message too, Msg.Trace is the publisher's Recorder, which copies its
-// events to this one. [D-11] [D-21]
+// Observation is this server's record of a message for those who have not sent it: a watch, the sandbox, or whoever
+// follows the request that it responds to. They see events that are hidden from the publisher, and must not change a
+// byte of the message, so it has a Recorder of its own. If the publisher traces the message too, Msg.Trace is the
+// publisher's Recorder, which copies its events to this one. [D-11] [D-21]
 type Observation struct {
 	Recorder *trace.Recorder
 
@@ -43,8 +43,8 @@ func (m *Msg) Observation() *Observation {
 	return nil
 }
 
-// Observe returns the observation of m. If there is none, it starts one with the given hop id and the sender in the ingress. If m
-// had no Recorder before, and is not the first frame, the caller must pass it to FinishTrace.
+// Observe returns the observation of m. If there is none, it starts one with the given hop id and the sender in the
+// ingress. If m had no Recorder before, and is not the first frame, the caller must pass it to FinishTrace.
 func (p *Publisher) Observe(m *Msg, in trace.Ingress, hop string) *Observation {
 	if o := m.Observation(); o != nil {
 		return o
@@ -75,8 +75,8 @@ func (o *Observation) listObservers() [3]MsgObserver {
 	return [...]MsgObserver{o.Response, o.Record, o.Watch}
 }
 
-// deliverToHandler passes m to the handler of an internal subscription. Imports and streams record events. Any other handler
-// that accepts the message is a service of the server, and counts as a receiver.
+// deliverToHandler passes m to the handler of an internal subscription. Imports and streams record events. Any other
+// handler that accepts the message is a service of the server, and counts as a receiver.
 func (o *Observation) deliverToHandler(p *Publisher, h MsgHandler, sub *Subscription, m *Msg) (accepted bool) {
 	before := o.Recorder.Events()
 	if !h(p, sub, m) {
@@ -91,7 +91,8 @@ func (o *Observation) deliverToHandler(p *Publisher, h MsgHandler, sub *Subscrip
 	return true
 }
 
-// recordDrop records the reason why m was dropped, if m is observed. The last argument is the intended receiver, or nil.
+// recordDrop records the reason why m was dropped, if m is observed. The last argument is the intended receiver, or
+// nil.
 func (m *Msg) recordDrop(why drops.Reason, to *Conn) {
 	o := m.Observation()
 	if o == nil {
@@ -103,8 +104,8 @@ func (m *Msg) recordDrop(why drops.Reason, to *Conn) {
 	}
 }
 
-// recordExpectedStream records that the named stream should receive m, if m is observed. If it was first seen on a leafnode
-// connection, the stream may have received m earlier.
+// recordExpectedStream records that the named stream should receive m, if m is observed. If it was first seen on a
+// leafnode connection, the stream may have received m earlier.
 func (m *Msg) recordExpectedStream(name string) {
 	if o := m.Observation(); o != nil && (m.From.IsClient() || o.IsRelayed) {
 		o.WantStreams = distinct.Append(o.WantStreams, name)

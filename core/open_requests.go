@@ -1,7 +1,7 @@
 package core
 
-// This file is on the hot path of message handling. It records what a client is waiting for, so that a server that stops can
-// choose the moment to close it. [C-27]
+// This file is on the hot path of message handling. It records what a client is waiting for, so that a server that
+// stops can choose the moment to close it. [C-27]
 
 import (
 	"encoding/binary"
@@ -18,8 +18,8 @@ const requestSlotBits = 6
 
 // openRequests has the requests on a client's connection, in both directions, that have had no response yet.
 //
-// A table of reply subjects would cost a lock and a copy for each request. This one has only a fingerprint of each, in a slot that
-// the fingerprint selects, so a request may displace an older one. Each slot is 0, or:
+// A table of reply subjects would cost a lock and a copy for each request. This one has only a fingerprint of each, in
+// a slot that the fingerprint selects, so a request may displace an older one. Each slot is 0, or:
 //
 //	63            32   31       30                       0
 //	+---------------+--------+---------------------------+
@@ -90,8 +90,8 @@ func (c *Conn) ensureOpenRequests() *openRequests {
 	return c.openRequests.Load()
 }
 
-// RecordOrIntercept is called on a client's read loop before m is published. It reports whether the connection's Interceptor has
-// dealt with m.
+// RecordOrIntercept is called on a client's read loop before m is published. It reports whether the connection's
+// Interceptor has dealt with m.
 func (c *Conn) RecordOrIntercept(m *Msg) (handled bool) {
 	return (len(m.Reply) > 0 || c.openRequests.Load() != nil) && c.recordOrIntercept(m)
 }
@@ -127,8 +127,8 @@ func (p *Publisher) recordRequestOrResponse(c *Conn, subject, reply []byte) (isR
 	return isResponse
 }
 
-// ForgetRequest records that the request which the client's read loop has just published, with the given reply subject, has no
-// responders.
+// ForgetRequest records that the request which the client's read loop has just published, with the given reply subject,
+// has no responders.
 func (c *Conn) ForgetRequest(reply []byte) {
 	r := c.ensureOpenRequests()
 	r.remove(reply)
@@ -139,8 +139,8 @@ func (c *Conn) ForgetRequest(reply []byte) {
 	}
 }
 
-// OpenRequests yields the recent requests that the client has sent or received, and that have had no response. It omits pulls,
-// and may omit some others if many are open.
+// OpenRequests yields the recent requests that the client has sent or received, and that have had no response. It omits
+// pulls, and may omit some others if many are open.
 func (c *Conn) OpenRequests() iter.Seq[OpenRequest] {
 	return func(yield func(OpenRequest) bool) {
 		r := c.openRequests.Load()
@@ -160,8 +160,8 @@ func (c *Conn) OpenRequests() iter.Seq[OpenRequest] {
 	}
 }
 
-// FindInbox returns the client's plain subscription that receives the responses on reply, or nil. If there are several, it returns
-// the one with the longest subject.
+// FindInbox returns the client's plain subscription that receives the responses on reply, or nil. If there are several,
+// it returns the one with the longest subject.
 func (c *Conn) FindInbox(reply []byte) (inbox *Subscription) {
 	index := c.Account().subs
 	isInbox := func(s *Subscription) bool { return s.conn == c && s.queue == "" && s.viaImport == nil }

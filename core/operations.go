@@ -14,7 +14,8 @@ type OpHandler interface {
 	// valid only until HandleOp returns. A returned *protocol.Error is sent to the peer, and closes the connection if
 	// its Close field is set. Any other error closes the connection.
 	HandleOp(op protocol.Op, p *protocol.Parser) error
-	// HandleParseError is called when the parser rejects input with a fatal error, before the error is sent to the peer.
+	// HandleParseError is called when the parser rejects input with a fatal error, before the error is sent to the
+	// peer.
 	HandleParseError(err error, p *protocol.Parser)
 }
 

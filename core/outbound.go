@@ -104,9 +104,9 @@ func (o *Outbound) growLocked(need int) []byte {
 	return o.tail
 }
 
-// finishMsgLocked finishes queuing a message. The caller has obtained the buffer b from reserveLocked, when its length was
-// oldLen, and has appended the control line to it. finishMsgLocked appends wire, the rest of the message, and adds further
-// blocks if b is too small.
+// finishMsgLocked finishes queuing a message. The caller has obtained the buffer b from reserveLocked, when its length
+// was oldLen, and has appended the control line to it. finishMsgLocked appends wire, the rest of the message, and adds
+// further blocks if b is too small.
 func (o *Outbound) finishMsgLocked(b []byte, oldLen int, wire []byte) {
 	o.pendingBytes += int64(len(b) - oldLen + len(wire))
 	// A message that is larger than a block is split across several blocks.

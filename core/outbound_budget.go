@@ -4,14 +4,14 @@ package core
 
 import "github.com/midge-nats/midge/internal/base/memlimit"
 
-// In a process with a memory limit, max_pending alone does not protect the server: a few slow consumers would exceed the
-// limit together. So the full blocks of all outbound queues share a budget, and a connection's limit falls below
+// In a process with a memory limit, max_pending alone does not protect the server: a few slow consumers would exceed
+// the limit together. So the full blocks of all outbound queues share a budget, and a connection's limit falls below
 // max_pending as that budget is used up.
 var outboundBudget = memlimit.Budget{Divisor: 4}
 
 const (
-	// minSharedPending is the limit of a client while any of the budget is left, so that a large message fits. It is also
-	// the lowest limit of a link, which is not to be closed for the backlog of clients.
+	// minSharedPending is the limit of a client while any of the budget is left, so that a large message fits. It is
+	// also the lowest limit of a link, which is not to be closed for the backlog of clients.
 	minSharedPending = 4 << 20
 	// overdrawnPending is the limit of a client when none of the budget is left.
 	overdrawnPending = 2 * blockBytes

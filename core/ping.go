@@ -57,7 +57,8 @@ func (c *Conn) queuePing(w pendingPing) {
 	c.queuePingLocked(w)
 }
 
-// queuePingLocked is like queuePing. PONGs are matched by their order, so the PING is queued under the same lock that records it.
+// queuePingLocked is like queuePing. PONGs are matched by their order, so the PING is queued under the same lock that
+// records it.
 func (c *Conn) queuePingLocked(w pendingPing) {
 	p := &c.ping
 	if p.stopped {
@@ -267,7 +268,8 @@ func (c *Conn) HandlePong() {
 	p.mu.Lock()
 	p.unansweredPings = 0
 	p.isSilent.Store(false)
-	// Do not measure the round-trip time if this PONG responds to a probe or a fence, because p.sentAt is the time of another PING.
+	// Do not measure the round-trip time if this PONG responds to a probe or a fence, because p.sentAt is the time of
+	// another PING.
 	probed := len(p.pending) > 0 && p.pending[0] != pendingPing{}
 	if len(p.pending) > 0 {
 		p.finishOldestPingLocked()
@@ -293,7 +295,8 @@ func (c *Conn) HandlePing() {
 // RTT returns the most recent round-trip time, or 0 if it is not known.
 func (c *Conn) RTT() time.Duration { return time.Duration(c.rtt.Load()) }
 
-// ParallelLinks returns all routes to the same server if c is a route, and otherwise c alone. It returns nil for a nil Conn.
+// ParallelLinks returns all routes to the same server if c is a route, and otherwise c alone. It returns nil for a nil
+// Conn.
 func (c *Conn) ParallelLinks() (links []*Conn) {
 	if c == nil {
 		return nil
@@ -309,13 +312,13 @@ func (c *Conn) ParallelLinks() (links []*Conn) {
 	return links
 }
 
-// PingRoutesAndWait sends a PING on every route and waits, up to timeout, for the PONGs. Once they have arrived, the other
-// servers know of all subscriptions that this server made before the call. This server has also delivered all messages
-// that those servers sent before their PONG. [JC-40]
+// PingRoutesAndWait sends a PING on every route and waits, up to timeout, for the PONGs. Once they have arrived, the
+// other servers know of all subscriptions that this server made before the call. This server has also delivered all
+// messages that those servers sent before their PONG. [JC-40]
 func (b *Broker) PingRoutesAndWait(timeout time.Duration) { b.PingServerAndWait("", timeout) }
 
-// PingRoutesAndHubsAndWait is like Broker.PingRoutesAndWait, but also waits for the account's leafnode hubs. It leaves out the
-// links on which an earlier wait of this length has timed out, until their PONG arrives.
+// PingRoutesAndHubsAndWait is like Broker.PingRoutesAndWait, but also waits for the account's leafnode hubs. It leaves
+// out the links on which an earlier wait of this length has timed out, until their PONG arrives.
 func (a *Account) PingRoutesAndHubsAndWait(timeout time.Duration) {
 	links := append(a.broker.pingedLinks(KindRoute), a.hubs()...)
 	pingAndWait(slices.DeleteFunc(links, func(c *Conn) bool { return c.hasProbeOlderThan(timeout) }), timeout)
@@ -326,8 +329,8 @@ func (b *Broker) IsRouteOverdue(server string, age time.Duration) bool {
 	return slices.ContainsFunc(b.pingedLinks(KindRoute), func(c *Conn) bool { return c.Name() == server && c.hasProbeOlderThan(age) })
 }
 
-// PingServerAndWait is like PingRoutesAndWait, but waits only for the routes to the named server. If server is empty, it waits
-// for all routes.
+// PingServerAndWait is like PingRoutesAndWait, but waits only for the routes to the named server. If server is empty,
+// it waits for all routes.
 func (b *Broker) PingServerAndWait(server string, timeout time.Duration) {
 	pingAndWait(slices.DeleteFunc(b.pingedLinks(KindRoute), func(c *Conn) bool { return server != "" && c.Name() != server }), timeout)
 }

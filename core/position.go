@@ -24,8 +24,8 @@ type StreamPosition struct {
 	Index   uint64 `json:"index"`   // index of an entry in the stream's Raft log
 }
 
-// LatestPosition is a special value for Position.Created and Position.Index. It is higher than any real value, so a request
-// that requires it can be served only by the stream's leader.
+// LatestPosition is a special value for Position.Created and Position.Index. It is higher than any real value, so a
+// request that requires it can be served only by the stream's leader.
 const LatestPosition = math.MaxInt64
 
 // Before reports whether a is earlier than b. Both must refer to the same stream name.
@@ -89,8 +89,8 @@ func (p *Publisher) PublishAck(intent PublishIntent, at StreamPosition, acc *Acc
 	return delivered
 }
 
-// WrittenPosition returns the position of the write that m acknowledges, or the zero position. Whoever passes m on as a new message
-// must attach it to that one.
+// WrittenPosition returns the position of the write that m acknowledges, or the zero position. Whoever passes m on as a
+// new message must attach it to that one.
 func (m *Msg) WrittenPosition() StreamPosition {
 	if m.role != positionWritten {
 		return StreamPosition{}
@@ -128,8 +128,8 @@ func recordWrittenPosition(subs []*Subscription, at StreamPosition) {
 
 const directPrefix = apiPrefix + "DIRECT.GET."
 
-// setMinReadPosition checks whether m is a direct get, and if so attaches the position of the last write to that stream that
-// was acknowledged to the requesting connection.
+// setMinReadPosition checks whether m is a direct get, and if so attaches the position of the last write to that stream
+// that was acknowledged to the requesting connection.
 func (p *Publisher) setMinReadPosition(m *Msg) {
 	if p.conn == nil || m.From != p.kind {
 		return

@@ -1,7 +1,7 @@
 package core
 
-// This file finds out where a message would go, without publishing it. It asks the same questions as Publisher.Publish, in the
-// same order, so a change to one needs a change to the other. [I-1]
+// This file finds out where a message would go, without publishing it. It asks the same questions as Publisher.Publish,
+// in the same order, so a change to one needs a change to the other. [I-1]
 
 import (
 	"slices"
@@ -60,9 +60,9 @@ type previewLink struct {
 	leafnode        *Conn
 }
 
-// Targets returns everybody who could get the message, which includes all members of a queue group among which the server
-// would choose. It also returns the links that the message would take if their servers had announced interest. Service
-// imports are left out. permitted is false if the subject is reserved for other senders.
+// Targets returns everybody who could get the message, which includes all members of a queue group among which the
+// server would choose. It also returns the links that the message would take if their servers had announced interest.
+// Service imports are left out. permitted is false if the subject is reserved for other senders.
 func (v *Preview) Targets() (targets []Target, permitted bool) {
 	p := new(Publisher)
 	p.init(v.Account.broker, v.Leafnode, v.From)
@@ -121,7 +121,8 @@ func (v *Preview) pushMsg(p *Publisher) *Msg {
 	return m
 }
 
-// offer adds the target for a matching subscription, if the message may reach it, and reports whether it would be accepted.
+// offer adds the target for a matching subscription, if the message may reach it, and reports whether it would be
+// accepted.
 func (w *previewer) offer(sub *Subscription) (accepted bool) {
 	c, m := sub.conn, w.m
 	if (m.crossedAccount && sub.viaImport != nil) || (c == nil && sub.private) {
@@ -176,8 +177,8 @@ func (w *previewer) refusalOfLink(c *Conn, subj, queue string) string {
 	return ""
 }
 
-// offerToQueueGroup offers the message to the members in the order of Publisher.tryWeightedMembers, and reports whether any
-// would accept it.
+// offerToQueueGroup offers the message to the members in the order of Publisher.tryWeightedMembers, and reports whether
+// any would accept it.
 func (w *previewer) offerToQueueGroup(members []*Subscription) (served bool) {
 	if i := slices.IndexFunc(members, func(s *Subscription) bool { return s.isPreferred }); i >= 0 && w.offer(members[i]) {
 		return true
@@ -273,8 +274,8 @@ func (w *previewer) addLinkWithoutInterest(sub *Subscription) {
 	}
 }
 
-// AddOfflineStreamHandler is like AddStreamHandler, for a handler that refuses the messages of a stream that is offline. It gets
-// nothing from stream imports.
+// AddOfflineStreamHandler is like AddStreamHandler, for a handler that refuses the messages of a stream that is
+// offline. It gets nothing from stream imports.
 func (a *Account) AddOfflineStreamHandler(stream, subject string, h MsgHandler) (*Subscription, error) {
 	s, err := a.AddHandler(subject, "", h, StreamHandlerOptions(stream, subject)...)
 	if err == nil {
@@ -287,8 +288,8 @@ func (a *Account) AddOfflineStreamHandler(stream, subject string, h MsgHandler) 
 func (s *Subscription) IsOfflineStream() bool { return s.isOfflineStream.Load() }
 
 // ProbeStream asks the stream behind t whether it would store a message of the given size in bytes. The stream checks a
-// trace-only message that nobody else gets, and publishes the trace on dest in the account acc. ProbeStream reports whether
-// the stream has taken the question.
+// trace-only message that nobody else gets, and publishes the trace on dest in the account acc. ProbeStream reports
+// whether the stream has taken the question.
 func (t *Target) ProbeStream(size int, acc *Account, dest string) bool {
 	p := acc.broker.NewPublisher(KindSystem)
 	defer p.EndBatch()
@@ -312,8 +313,8 @@ func (b *Broker) FindStoringStream(acc *Account, subject []byte) string {
 	return ""
 }
 
-// LocalTemplate returns the import's subject in the importing account, with references such as $2 in place of wildcards.
-// Unlike Local, it shows whether the import reorders tokens.
+// LocalTemplate returns the import's subject in the importing account, with references such as $2 in place of
+// wildcards. Unlike Local, it shows whether the import reorders tokens.
 func (im *ServiceImport) LocalTemplate() string {
 	if im.toRemote != nil {
 		if t, err := im.toRemote.Inverse(); err == nil {

@@ -74,8 +74,8 @@ func (t *ProtocolLog) LogPayload(log Logger, who any, direction string, body []b
 	log.Tracef("%s - %s MSG_PAYLOAD: [%q]", who, direction, text)
 }
 
-// redactCredentialHeaders returns a header block without the values of HTTP credential headers, such as Authorization and
-// Cookie.
+// redactCredentialHeaders returns a header block without the values of HTTP credential headers, such as Authorization
+// and Cookie.
 func redactCredentialHeaders(block []byte) string {
 	var text strings.Builder
 	for line := range bytes.Lines(block) {

@@ -9,16 +9,16 @@ func (p *Publisher) PublishInternal(acc *Account, subject, reply, header, payloa
 	return p.PublishInternalWithIntent(IntentUserSubject, acc, subject, reply, header, payload)
 }
 
-// PublishInternalWithIntent is like PublishInternal, but the caller chooses the PublishIntent, which determines the reserved
-// subjects that the message may reach.
+// PublishInternalWithIntent is like PublishInternal, but the caller chooses the PublishIntent, which determines the
+// reserved subjects that the message may reach.
 func (p *Publisher) PublishInternalWithIntent(intent PublishIntent, acc *Account, subject, reply, header, payload []byte) bool {
 	return p.publishInternal(KindAccount, intent, acc, subject, reply, nil, header, payload)
 }
 
-// PublishToUserSubject publishes a message that the server generated, with the publisher's own Kind as the sender. The subject
-// is treated as chosen by a user (IntentUserSubject). If the deliver argument is not nil, subscribers see it as the
-// message's subject. PublishToUserSubject does not retain the slices. Handlers that receive the message may publish on p
-// during the call.
+// PublishToUserSubject publishes a message that the server generated, with the publisher's own Kind as the sender. The
+// subject is treated as chosen by a user (IntentUserSubject). If the deliver argument is not nil, subscribers see it as
+// the message's subject. PublishToUserSubject does not retain the slices. Handlers that receive the message may publish
+// on p during the call.
 func (p *Publisher) PublishToUserSubject(acc *Account, subject, reply, deliver, header, payload []byte) bool {
 	return p.publishInternal(p.kind, IntentUserSubject, acc, subject, reply, deliver, header, payload)
 }
@@ -34,8 +34,9 @@ func (p *Publisher) PublishForStream(intent PublishIntent, acc *Account, subject
 	return p.publishInternal(p.kind, intent, acc, subject, reply, deliver, header, payload)
 }
 
-// RespondForStream sends a stream's response to the message that p is delivering to the stream's handler. The stream is the sender,
-// not p: a message from a route or gateway is not sent back over one, nor that of a client without echo to itself.
+// RespondForStream sends a stream's response to the message that p is delivering to the stream's handler. The stream is
+// the sender, not p: a message from a route or gateway is not sent back over one, nor that of a client without echo to
+// itself.
 func (p *Publisher) RespondForStream(intent PublishIntent, acc *Account, reply, header, payload []byte) {
 	responder := p.broker.BorrowPublisher()
 	responder.DelegateFlush(p)

@@ -102,7 +102,8 @@ func (c *Conn) NewPublisher() *Publisher {
 	return p
 }
 
-// BorrowPublisher returns a pooled publisher of kind KindJetStream, for a short job. Pass it to ReturnPublisher afterwards.
+// BorrowPublisher returns a pooled publisher of kind KindJetStream, for a short job. Pass it to ReturnPublisher
+// afterwards.
 func (b *Broker) BorrowPublisher() *Publisher {
 	if p, ok := b.idlePublishers.Get().(*Publisher); ok {
 		return p
@@ -120,8 +121,8 @@ func (b *Broker) ReturnPublisher(p *Publisher) {
 // Conn returns the connection whose read loop owns p, or nil if p is an internal publisher.
 func (p *Publisher) Conn() *Conn { return p.conn }
 
-// EndBatch flushes the output that has been queued since the previous EndBatch, and runs the deferred work. Call it before
-// waiting for anything: until then, what other publishers queue for the same connections is not flushed either.
+// EndBatch flushes the output that has been queued since the previous EndBatch, and runs the deferred work. Call it
+// before waiting for anything: until then, what other publishers queue for the same connections is not flushed either.
 func (p *Publisher) EndBatch() {
 	p.endBurst()
 	p.flushBatch()

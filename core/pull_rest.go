@@ -10,8 +10,8 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
 )
 
-// PublishPullRest sends rest to its inbox, in a status with the given header. A mark in the envelope shows that a server has made
-// it. Otherwise whoever may publish to an inbox could make its client pull.
+// PublishPullRest sends rest to its inbox, in a status with the given header. A mark in the envelope shows that a
+// server has made it. Otherwise whoever may publish to an inbox could make its client pull.
 func (p *Publisher) PublishPullRest(intent PublishIntent, acc *Account, header []byte, rest *pullmsg.Rest) {
 	m := p.PushFrame()
 	defer p.PopFrame()
@@ -21,7 +21,8 @@ func (p *Publisher) PublishPullRest(intent PublishIntent, acc *Account, header [
 	p.Publish(m)
 }
 
-// CheckPullRest is called for a message from another server. A leafnode may hand over only a pull that it could send itself.
+// CheckPullRest is called for a message from another server. A leafnode may hand over only a pull that it could send
+// itself.
 func (p *Publisher) CheckPullRest(m *Msg) {
 	if m.hasPullRest && p.kind.IsLeafnode() {
 		m.hasPullRest = p.conn.mayPull(pullmsg.DecodeRest(m.Subject, m.Header()))
@@ -36,7 +37,8 @@ func (c *Conn) mayPull(rest *pullmsg.Rest) bool {
 	return acc.isPullSubject(subj) && !acc.IsReservedSubject(subj) && c.Grant().Permissions.MayPublish(subj)
 }
 
-// admitPullRest returns the rest in m if the client's subscription s may continue it. Subscribers that only watch the inbox may not.
+// admitPullRest returns the rest in m if the client's subscription s may continue it. Subscribers that only watch the
+// inbox may not.
 func (s *Subscription) admitPullRest(m *Msg) *pullmsg.Rest {
 	rest := pullmsg.DecodeRest(m.Subject, m.Header())
 	if !s.conn.mayPull(rest) || s.queue != "" || mono.Since(s.created) > maxInheritingAge {

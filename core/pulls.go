@@ -1,9 +1,10 @@
 package core
 
-// This file counts what a client's pulls still ask for, as the client's library does. It is on the hot path of message handling.
+// This file counts what a client's pulls still ask for, as the client's library does. It is on the hot path of message
+// handling.
 //
-// Libraries react differently to a status that ends a pull early, and some stop for good. So the client's server keeps such a status
-// from the client, and the PullKeeper sends what is left of the pull again. [JC-143]
+// Libraries react differently to a status that ends a pull early, and some stop for good. So the client's server keeps
+// such a status from the client, and the PullKeeper sends what is left of the pull again. [JC-143]
 
 import (
 	"bytes"
@@ -21,7 +22,8 @@ const (
 	// complete pulls are reused once the subscription has minPullsPerInbox records.
 	maxPullsPerInbox = 256
 	minPullsPerInbox = 4
-	// maxRecordedPullBytes limits the body of a recorded pull. A longer one is recorded without its spaces and unknown keys.
+	// maxRecordedPullBytes limits the body of a recorded pull. A longer one is recorded without its spaces and unknown
+	// keys.
 	maxRecordedPullBytes = 1024
 	// maxExpiry keeps the time of an expiry from overflowing.
 	maxExpiry = math.MaxInt64 / 2
@@ -31,10 +33,11 @@ const (
 	maxInheritingAge = 15 * time.Second
 )
 
-// Pull stands for the pull requests of a client that have one reply subject. While it is held, the client's further requests are
-// added to it and not published. Whoever holds it must call Release.
+// Pull stands for the pull requests of a client that have one reply subject. While it is held, the client's further
+// requests are added to it and not published. Whoever holds it must call Release.
 //
-// The connection's Outbound.mu guards it, because a delivery has that lock anyway. The subjects do not change while it is held.
+// The connection's Outbound.mu guards it, because a delivery has that lock anyway. The subjects do not change while it
+// is held.
 type Pull struct {
 	inbox          *Subscription
 	next           *Pull // of the same inbox, and older
@@ -70,8 +73,8 @@ type connPulls struct {
 // SetPullKeeper sets the broker's PullKeeper. Call it before the broker has clients.
 func (b *Broker) SetPullKeeper(k PullKeeper) { b.pullKeeper = k }
 
-// recordPull records a pull request of the client c. It returns nil if its deliveries cannot be counted, and reports whether the
-// request must not be published.
+// recordPull records a pull request of the client c. It returns nil if its deliveries cannot be counted, and reports
+// whether the request must not be published.
 func (c *Conn) recordPull(r *connPulls, subj, reply, body []byte) (pull *Pull, isHeld bool) {
 	if _, isEnd := pullmsg.ParseEndRequest(body); isEnd || c.broker.pullKeeper == nil {
 		return nil, false
@@ -104,9 +107,9 @@ func (c *Conn) recordPull(r *connPulls, subj, reply, body []byte) (pull *Pull, i
 	return pull, isHeld
 }
 
-// recordAckNext records the pull request in an acknowledgement with "+NXT", and reports whether it has. That message does not tell
-// the pull subject, which an import or a domain may have changed. So the client must have pulled from the same consumer with this
-// reply subject, or in its latest request.
+// recordAckNext records the pull request in an acknowledgement with "+NXT", and reports whether it has. That message
+// does not tell the pull subject, which an import or a domain may have changed. So the client must have pulled from the
+// same consumer with this reply subject, or in its latest request.
 func (c *Conn) recordAckNext(r *connPulls, m *Msg) bool {
 	body, isNext := cutPrefix(m.Payload(), "+NXT")
 	if !isNext || !subject.HasPrefix(m.Subject, ackPrefix) {
@@ -215,8 +218,8 @@ func (p *Pull) isInUseLocked(now mono.Time) bool {
 	return p.isHeld || p.isShared || p.isOpenLocked(now)
 }
 
-// addRequestLocked reports whether the request replaces inherited ones. The caller must then renew the pull, because the consumer
-// may still have those.
+// addRequestLocked reports whether the request replaces inherited ones. The caller must then renew the pull, because
+// the consumer may still have those.
 func (p *Pull) addRequestLocked(body []byte, summary pullmsg.Summary, now mono.Time) (replaces bool) {
 	// A library starts afresh after two missed heartbeats, and some do after a reconnect.
 	replaces = p.isInherited && p.left.Msgs > 0 && summary.Covers(p.window)
@@ -325,8 +328,8 @@ func (p *Pull) countStatusLocked(status, header []byte, now mono.Time) {
 	}
 }
 
-// inheritLocked adds the rest of a pull that the client has sent on its previous connection. It drops the rest if the client has
-// already sent an equally large request on this connection, because its library has then started afresh.
+// inheritLocked adds the rest of a pull that the client has sent on its previous connection. It drops the rest if the
+// client has already sent an equally large request on this connection, because its library has then started afresh.
 func (r *connPulls) inheritLocked(inbox *Subscription, rest *pullmsg.Rest, now mono.Time) {
 	if p := inbox.findPullLocked(rest.Reply); p != nil && p.window.Covers(rest.Window) {
 		return
@@ -344,7 +347,8 @@ func (r *connPulls) inheritLocked(inbox *Subscription, rest *pullmsg.Rest, now m
 	p.addLocked(summary.Size, rest.Window)
 }
 
-// forgetPulls is called when the subscription s is removed. A client that is leaving keeps its pulls beyond its connection.
+// forgetPulls is called when the subscription s is removed. A client that is leaving keeps its pulls beyond its
+// connection.
 func (r *connPulls) forgetPulls(s *Subscription) {
 	c := s.conn
 	c.outbound.mu.Lock()

@@ -47,9 +47,9 @@ type queueMemberRefusal struct {
 	conn   *Conn  // the member's connection
 }
 
-// deliverToQueueGroup offers m to the members of a queue group until one accepts it. All members must be on this server. It
-// starts at a random member to spread the load evenly. A member is skipped if it is closed, may not receive the
-// message, or is the sender and has echo disabled. [P-16]
+// deliverToQueueGroup offers m to the members of a queue group until one accepts it. All members must be on this
+// server. It starts at a random member to spread the load evenly. A member is skipped if it is closed, may not receive
+// the message, or is the sender and has echo disabled. [P-16]
 func (p *Publisher) deliverToQueueGroup(members []*Subscription, m *Msg) bool {
 	n := len(members)
 	at := 0
@@ -93,10 +93,10 @@ func (p *Publisher) tryQueueMember(sub *Subscription, m *Msg) bool {
 	return true
 }
 
-// tryWeightedMembers offers m to one member of a queue group that may have members on other servers. Each subscription is
-// chosen in proportion to its weight, the number of members that it represents. Local members are not preferred, and
-// members behind leafnodes or on silent servers are a last resort. It reports whether a member was found, and whether that
-// member is on this server. [P-18]
+// tryWeightedMembers offers m to one member of a queue group that may have members on other servers. Each subscription
+// is chosen in proportion to its weight, the number of members that it represents. Local members are not preferred, and
+// members behind leafnodes or on silent servers are a last resort. It reports whether a member was found, and whether
+// that member is on this server. [P-18]
 func (p *Publisher) tryWeightedMembers(g *sublist.Group[*Subscription], m *Msg, first int) (served, here bool) {
 	total := 0
 	for _, sub := range g.Members {
@@ -125,8 +125,8 @@ func (p *Publisher) tryWeightedMembers(g *sublist.Group[*Subscription], m *Msg, 
 	return total == 0 && p.conn != nil && p.redirectQueueMessage(g, m, first), false
 }
 
-// APIQueueGroup is the queue group in which the JetStream servers of a cluster subscribe to the API. A server sends all its
-// messages for this group to the same member, so that a client's requests stay in order. [JC-21]
+// APIQueueGroup is the queue group in which the JetStream servers of a cluster subscribe to the API. A server sends all
+// its messages for this group to the same member, so that a client's requests stay in order. [JC-21]
 const APIQueueGroup = "api-proxies"
 
 // drawMember returns the draw argument of tryQueueMembersFrom for members with the given total weight.
@@ -225,8 +225,8 @@ func (p *Publisher) tryQueueMembersFrom(g *sublist.Group[*Subscription], m *Msg,
 	return false, false
 }
 
-// isEligibleMember reports whether m may be sent to the queue group member sub. This is checked before a member is chosen, so
-// that the group does not lose the message by choosing a member that cannot receive it.
+// isEligibleMember reports whether m may be sent to the queue group member sub. This is checked before a member is
+// chosen, so that the group does not lose the message by choosing a member that cannot receive it.
 func (p *Publisher) isEligibleMember(sub *Subscription, m *Msg) bool {
 	if c := sub.conn; c != nil && c.Kind().IsLink() {
 		return !(m.crossedAccount && sub.viaImport != nil) && p.mayForward(sub, m) && c.sendDeniedReason(p.importedSubject(sub.viaImport, m.Subject), sub.queue) == ""

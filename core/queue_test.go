@@ -26,8 +26,8 @@ func publishAndCount(b *bench, pub *benchConn, n int, members ...*benchConn) map
 	return counts
 }
 
-// isFairShare reports whether n is within five standard deviations of the expected share of total. A fair distribution fails
-// this check about once in two million runs.
+// isFairShare reports whether n is within five standard deviations of the expected share of total. A fair distribution
+// fails this check about once in two million runs.
 func isFairShare(n, total int, share float64) bool {
 	mean := float64(total) * share
 	return math.Abs(float64(n)-mean) < 5*math.Sqrt(mean*(1-share))

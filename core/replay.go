@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// HeldMsg is a copy of a client's or leafnode's message that can be published later, in the sender's name. The message has
-// passed the sender's permissions, mappings and imports.
+// HeldMsg is a copy of a client's or leafnode's message that can be published later, in the sender's name. The message
+// has passed the sender's permissions, mappings and imports.
 type HeldMsg struct {
 	Subject, Reply []byte
 
@@ -26,13 +26,14 @@ type HeldMsg struct {
 	repeatFor               string // see RepeatFor
 }
 
-// CanHold reports whether HoldMsg may be called for m. The trace of a trace-only message is about the present, and an import
-// stops passing trace messages on once the request has left it.
+// CanHold reports whether HoldMsg may be called for m. The trace of a trace-only message is about the present, and an
+// import stops passing trace messages on once the request has left it.
 func (m *Msg) CanHold() bool {
 	return !m.IsTraceOnly() && !(m.crossedAccount && m.Trace.Requested())
 }
 
-// HoldMsg returns a copy of m that takes the place of m. Its trace stays open until a Replayer has published or discarded it.
+// HoldMsg returns a copy of m that takes the place of m. Its trace stays open until a Replayer has published or
+// discarded it.
 func (p *Publisher) HoldMsg(m *Msg) HeldMsg {
 	h := p.CopyMsg(m)
 	for _, name := range m.Queues {
@@ -93,8 +94,8 @@ func (h *HeldMsg) Free() {
 // IsReplaying reports whether m is the message that a Replayer has passed to p.
 func (p *Publisher) IsReplaying(m *Msg) bool { return p.failover.replayed != nil && p.IsFirstFrame(m) }
 
-// Replayer publishes held messages. The publisher of a connection belongs to its read loop, so a Replayer has its own for each
-// sender. The zero value is ready to use. Call EndBatch after the last message.
+// Replayer publishes held messages. The publisher of a connection belongs to its read loop, so a Replayer has its own
+// for each sender. The zero value is ready to use. Call EndBatch after the last message.
 type Replayer struct{ publishers map[*Conn]*Publisher }
 
 // Publish publishes h, and reports whether anybody has received it.
@@ -125,8 +126,8 @@ func (x *Replayer) Discard(h *HeldMsg) {
 	}
 }
 
-// NoRespondersHeader returns the header of the "no responders" status for h. It returns nil if h is no request, or if its sender
-// is a client that has not asked for the status.
+// NoRespondersHeader returns the header of the "no responders" status for h. It returns nil if h is no request, or if
+// its sender is a client that has not asked for the status.
 func (h *HeldMsg) NoRespondersHeader() []byte {
 	connect := h.from.connect.Load()
 	switch {

@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// latencyReplySuffix is the suffix of the reply subject of a request whose latency is measured. The token before it is the
-// name of the measuring server: "_R_.XXXXXX.YYYYYY.NNNNNNNN.T".
+// latencyReplySuffix is the suffix of the reply subject of a request whose latency is measured. The token before it is
+// the name of the measuring server: "_R_.XXXXXX.YYYYYY.NNNNNNNN.T".
 const latencyReplySuffix = ".T"
 
 const latencyReplyPrefix = protocol.ServiceReplyPrefix
@@ -19,8 +19,8 @@ func isLatencyReply(reply []byte) bool {
 	return len(reply) > len(latencyReplyPrefix)+len(latencyReplySuffix) && string(reply[len(reply)-len(latencyReplySuffix):]) == latencyReplySuffix && string(reply[:len(latencyReplyPrefix)]) == latencyReplyPrefix
 }
 
-// requestStartTimes records when requests were delivered to one client. It covers only requests whose latency another server
-// measures. An entry is removed when the client responds.
+// requestStartTimes records when requests were delivered to one client. It covers only requests whose latency another
+// server measures. An entry is removed when the client responds.
 type requestStartTimes struct {
 	mu      sync.Mutex
 	started map[string]time.Time // by reply subject
@@ -83,8 +83,8 @@ func (c *Conn) recordRequestTime(reply []byte) {
 	t.RecordStart(reply)
 }
 
-// reportResponseTime reports the client's response time to the broker's LatencyObserver, if m is the response to a request
-// recorded in t.
+// reportResponseTime reports the client's response time to the broker's LatencyObserver, if m is the response to a
+// request recorded in t.
 func (c *Conn) reportResponseTime(t *requestStartTimes, m *Msg) {
 	if !isLatencyReply(m.Subject) || m.IsTraceOnly() {
 		return

@@ -7,7 +7,8 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// importWithShare makes importer import the service "svc" from exporter, with the given value of the import's Share option.
+// importWithShare makes importer import the service "svc" from exporter, with the given value of the import's Share
+// option.
 func (b *bench) importWithShare(importer, exporter string, importWithShare bool) {
 	b.t.Helper()
 	im, err := NewServiceImport(b.broker.Account(exporter), "svc", "", importWithShare, &Export{Subject: "svc", IsService: true})
@@ -45,7 +46,8 @@ func TestOnlyTheAskingAccountSharesItsUsers(t *testing.T) {
 	}
 }
 
-// A client that alternates between imports is described once, and only to the services with which its account shares it.
+// A client that alternates between imports is described once, and only to the services with which its account shares
+// it.
 func TestImportsShareTheRequestInfo(t *testing.T) {
 	b, descriptions := newBench(t), 0
 	b.broker.SetRequesterInfoFunc(func(*Conn, string) []byte { descriptions++; return []byte("{user}") })

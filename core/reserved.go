@@ -1,7 +1,7 @@
 package core
 
-// This file enforces the table of package reserved: it decides which messages may be published to a reserved subject, and
-// who receives them. It is on the hot path of message handling. [P-31] [P-32]
+// This file enforces the table of package reserved: it decides which messages may be published to a reserved subject,
+// and who receives them. It is on the hot path of message handling. [P-31] [P-32]
 
 import (
 	"bytes"
@@ -34,8 +34,8 @@ func (b *Broker) SystemAccount() *Account { return b.systemAccount.Load() }
 // IsSystem reports whether a is the system account.
 func (a *Account) IsSystem() bool { return a.isSystem.Load() }
 
-// TrimAllGatewayPrefixes returns s with all gateway reply prefixes removed. Such a prefix routes a message to one server, which
-// then publishes it without the prefix, so subject checks must be applied to the remainder.
+// TrimAllGatewayPrefixes returns s with all gateway reply prefixes removed. Such a prefix routes a message to one
+// server, which then publishes it without the prefix, so subject checks must be applied to the remainder.
 func TrimAllGatewayPrefixes(s []byte) []byte {
 	for IsGatewayReply(s) {
 		s = TrimGatewayPrefix(s)
@@ -55,8 +55,8 @@ func IsStateSubject(s []byte) bool {
 	return reserved.MayBeListed(s) && reserved.Lookup(TrimAllGatewayPrefixes(s), false).Class >= reserved.State
 }
 
-// isPublicationSubject reports whether a message on s asks a server to publish it on another subject. Such a subject is no
-// reply subject, because the response would be published and stored with the responder's permissions.
+// isPublicationSubject reports whether a message on s asks a server to publish it on another subject. Such a subject is
+// no reply subject, because the response would be published and stored with the responder's permissions.
 func isPublicationSubject(s []byte) bool {
 	return reserved.MayBeListed(s) && reserved.Lookup(TrimAllGatewayPrefixes(s), false).Class == reserved.Publication
 }
@@ -72,9 +72,9 @@ func (a *Account) IsSystemAPI(s []byte) bool {
 	return ok && (subject.HasPrefix(rest, "API.") || subject.HasPrefix(afterDomain, "API."))
 }
 
-// importsServerTraffic reports whether a stream import would deliver m to a leafnode's subscription on a subject where the
-// leafnode takes it for a server's message. In an API request of the system account, for example, the publisher could
-// forge the request info header.
+// importsServerTraffic reports whether a stream import would deliver m to a leafnode's subscription on a subject where
+// the leafnode takes it for a server's message. In an API request of the system account, for example, the publisher
+// could forge the request info header.
 func (p *Publisher) importsServerTraffic(sub *Subscription, m *Msg) bool {
 	local := p.importedSubject(sub.viaImport, m.Subject)
 	return sub.original.acc.IsSystemAPI(local) || IsStateSubject(local) || sub.original.acc.isLogin(local)
@@ -106,7 +106,8 @@ func (m *Msg) mayPublishToSubjectClass(class reserved.Class) bool {
 	return true
 }
 
-// mayPublishReserved reports whether m may be published to its subject, whose entry is e, and counts it as dropped if not.
+// mayPublishReserved reports whether m may be published to its subject, whose entry is e, and counts it as dropped if
+// not.
 func (p *Publisher) mayPublishReserved(m *Msg, e *reserved.Entry) bool {
 	acc := m.Account
 	if e.Class >= reserved.State && m.From.IsLink() && m == &p.frames[0] {
@@ -115,7 +116,8 @@ func (p *Publisher) mayPublishReserved(m *Msg, e *reserved.Entry) bool {
 	if e.Class == reserved.Publication && m.From.IsLink() && p.conn != nil {
 		p.conn.inferConfiguredIntent(m)
 	}
-	// The API responds to the system account without an import. No user's stream could abuse that, because the account has none.
+	// The API responds to the system account without an import. No user's stream could abuse that, because the account
+	// has none.
 	if e.Class == reserved.StateResponse && m.intent == IntentUserSubject && acc.IsSystem() {
 		m.intent = intentStateResponse
 	}
@@ -134,8 +136,8 @@ func (p *Publisher) mayPublishReserved(m *Msg, e *reserved.Entry) bool {
 	return true
 }
 
-// privatePrefix checks whether only servers may receive m, whose subject has the entry e. It returns the part of the subject
-// with which their subscriptions begin, or nil if clients may receive m too.
+// privatePrefix checks whether only servers may receive m, whose subject has the entry e. It returns the part of the
+// subject with which their subscriptions begin, or nil if clients may receive m too.
 func (m *Msg) privatePrefix(e *reserved.Entry) []byte {
 	switch prefix := e.PrivatePrefix(m.Account.isSystem.Load()); {
 	case e.IsLogin:
@@ -148,8 +150,8 @@ func (m *Msg) privatePrefix(e *reserved.Entry) []byte {
 	return nil
 }
 
-// ServerInterestPrefix returns the prefix that a subscription of another cluster needs in order to receive m, or nil if any
-// matching subscription will do.
+// ServerInterestPrefix returns the prefix that a subscription of another cluster needs in order to receive m, or nil if
+// any matching subscription will do.
 func (m *Msg) ServerInterestPrefix() []byte {
 	if !m.intent.isAboutState() && !m.Account.isLogin(m.Subject) {
 		return nil
@@ -161,9 +163,9 @@ func (m *Msg) lookupPrivatePrefix() []byte {
 	return m.privatePrefix(m.Account.lookupReserved(m.Subject))
 }
 
-// isServersSubscription reports whether sub may receive a message that is meant for servers only; see Msg.privatePrefix. A
-// broader subscription from another server, such as ">", belongs to a client. If that server runs an older version, it would
-// deliver the message to the client.
+// isServersSubscription reports whether sub may receive a message that is meant for servers only; see
+// Msg.privatePrefix. A broader subscription from another server, such as ">", belongs to a client. If that server runs
+// an older version, it would deliver the message to the client.
 func isServersSubscription(sub *Subscription, prefix []byte) bool {
 	if sub.viaImport != nil || len(sub.subject) < len(prefix) || sub.subject[:len(prefix)] != string(prefix) {
 		return false
@@ -274,8 +276,9 @@ func isPrivatePattern(pattern string) bool {
 	return false
 }
 
-// isInert reports whether s is a user's subscription to private subjects, or an import of or into such subjects. It could
-// receive nothing, so it stays out of the account's index. Other servers and consumers would take it for a server's.
+// isInert reports whether s is a user's subscription to private subjects, or an import of or into such subjects. It
+// could receive nothing, so it stays out of the account's index. Other servers and consumers would take it for a
+// server's.
 func (s *Subscription) isInert() bool {
 	if s.original != nil && isPrivatePattern(s.original.subject) {
 		return true

@@ -1,7 +1,7 @@
 package core
 
-// This file decides which of the servers' own messages cross a leafnode connection. A leafnode is a server, but also a user
-// with permissions. It is on the hot path of message handling. [P-32]
+// This file decides which of the servers' own messages cross a leafnode connection. A leafnode is a server, but also a
+// user with permissions. It is on the hot path of message handling. [P-32]
 
 import (
 	"strings"
@@ -36,8 +36,8 @@ func (c *Conn) sharesState() bool {
 	return a != nil && a.SharesState
 }
 
-// SetCarriesJetStreamAPI sets whether a leafnode link may carry the JetStream API responses that are meant for accounts other
-// than the system account.
+// SetCarriesJetStreamAPI sets whether a leafnode link may carry the JetStream API responses that are meant for accounts
+// other than the system account.
 func (c *Conn) SetCarriesJetStreamAPI(on bool) { c.forwardsAPI.Store(on) }
 
 // leafnodeMayReceivePrivate reports whether a leafnode's subscription to pattern may receive messages that are meant
@@ -51,10 +51,10 @@ func leafnodeMayReceivePrivate(pattern string) bool {
 	return !strings.HasPrefix(pattern, ReplicationPrefix)
 }
 
-// mustWithholdFromLeafnode reports whether m must not be sent over the leafnode connection c even though c has a matching
-// subscription. JetStream API responses are withheld from a leafnode that does not forward API requests to this server. Its
-// subscription does not show that the response is meant for it: every leafnode of the system account learns a server's
-// reply prefix, and could subscribe to it.
+// mustWithholdFromLeafnode reports whether m must not be sent over the leafnode connection c even though c has a
+// matching subscription. JetStream API responses are withheld from a leafnode that does not forward API requests to
+// this server. Its subscription does not show that the response is meant for it: every leafnode of the system account
+// learns a server's reply prefix, and could subscribe to it.
 func (c *Conn) mustWithholdFromLeafnode(m *Msg) bool {
 	if m.intent == IntentAPIResponse {
 		return !c.forwardsAPI.Load()
@@ -93,19 +93,19 @@ func (p *Publisher) sendStateToLeafnode(t *linkTarget, m *Msg) string {
 	return refused
 }
 
-// removeDeliveredCopy empties a consumer's delivery of a copy that a leafnode's permissions deny. The delivery itself has to
-// arrive, because midge takes a gap in a consumer's sequence for a loss, and restarts the consumer.
+// removeDeliveredCopy empties a consumer's delivery of a copy that a leafnode's permissions deny. The delivery itself
+// has to arrive, because midge takes a gap in a consumer's sequence for a loss, and restarts the consumer.
 func (m *Msg) removeDeliveredCopy() {
 	m.DeliverSubject = nil
 	m.SetContent(nil, nil)
 }
 
-// acknowledgeDeniedCopy acknowledges the delivery m, which is passed on empty. A nats-server ignores an empty delivery, so
-// the consumer would repeat it forever, and hold back later messages.
+// acknowledgeDeniedCopy acknowledges the delivery m, which is passed on empty. A nats-server ignores an empty delivery,
+// so the consumer would repeat it forever, and hold back later messages.
 //
-// isDenied reports whether a subscriber gets the empty delivery. That must hold for all who subscribe to exactly the deliver
-// subject, as the device's server does, and there must be one. Otherwise a leafnode that merely listens would cost a device
-// elsewhere its message.
+// isDenied reports whether a subscriber gets the empty delivery. That must hold for all who subscribe to exactly the
+// deliver subject, as the device's server does, and there must be one. Otherwise a leafnode that merely listens would
+// cost a device elsewhere its message.
 func (p *Publisher) acknowledgeDeniedCopy(m *Msg, isDenied func(subscriber *Conn) bool) {
 	if m.Account.classifySubject(m.Reply) != reserved.State || !subject.HasPrefix(TrimAllGatewayPrefixes(m.Reply), ackPrefix) {
 		return
@@ -125,8 +125,9 @@ func (p *Publisher) acknowledgeDeniedCopy(m *Msg, isDenied func(subscriber *Conn
 	}
 }
 
-// AdmitStateTraffic checks a message that has arrived on the leafnode connection c. It reports whether the message is about
-// the account's state or a login, in which case mappings must not change its subject, and whether it may be published.
+// AdmitStateTraffic checks a message that has arrived on the leafnode connection c. It reports whether the message is
+// about the account's state or a login, in which case mappings must not change its subject, and whether it may be
+// published.
 func (c *Conn) AdmitStateTraffic(m *Msg) (isState, ok bool) {
 	if !c.sharesState() && IsStateSubject(m.Reply) {
 		m.Reply = nil // otherwise the leafnode could make a stream respond to a request of this server

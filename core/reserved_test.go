@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// A message that the server itself publishes reaches only the reserved subjects that its PublishIntent allows, even if the
-// subject has a gateway reply prefix. [P-31]
+// A message that the server itself publishes reaches only the reserved subjects that its PublishIntent allows, even if
+// the subject has a gateway reply prefix. [P-31]
 func TestOwnMessagesReachByIntent(t *testing.T) {
 	all := []PublishIntent{IntentUserSubject, IntentFlowControl, IntentSourcing, IntentServer}
 	server := []PublishIntent{IntentServer}

@@ -36,12 +36,13 @@ type responseTable struct {
 	weight       int             // sum of the weights of the entries
 	timer        *time.Timer     // removes expired entries
 	timerDue     time.Duration   // when the timer fires, relative to the table's creation; 0 if it is not set
-	// weightByImporter is nil until the table as a whole reaches maxWeight, so that other tables do not pay for the map.
+	// weightByImporter is nil until the table as a whole reaches maxWeight, so that other tables do not pay for the
+	// map.
 	weightByImporter map[*Account]int
 }
 
-// maxPendingResponses is the number of requests that one account may have pending at the services of another. The limit is
-// per importer, so that one cannot lock the others out of a service, such as the JetStream API.
+// maxPendingResponses is the number of requests that one account may have pending at the services of another. The limit
+// is per importer, so that one cannot lock the others out of a service, such as the JetStream API.
 const maxPendingResponses = 2_000_000
 
 // responseEntryBytes is the size of a responseEntry.
@@ -130,7 +131,8 @@ func (t *responseTable) addEntry(p *Publisher, im *ServiceImport, reply []byte, 
 	return r.id
 }
 
-// chargeImporterLocked adds weight to that of an importer, unless that would exceed the limit. It reports whether it did.
+// chargeImporterLocked adds weight to that of an importer, unless that would exceed the limit. It reports whether it
+// did.
 func (t *responseTable) chargeImporterLocked(importer *Account, weight int) bool {
 	if t.weightByImporter == nil {
 		t.weightByImporter = make(map[*Account]int)

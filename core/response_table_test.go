@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/internal/base/token"
 )
 
-// newServiceRoundTrip returns a function that performs one round trip through a service import. It sends a request with the
-// header block hdr to one internal handler, and the response to another.
+// newServiceRoundTrip returns a function that performs one round trip through a service import. It sends a request with
+// the header block hdr to one internal handler, and the response to another.
 func newServiceRoundTrip(t testing.TB, hdr string) (round func()) {
 	b := newBench(t)
 	b.importService("svc.*", "my.*", new(Export))

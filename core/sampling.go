@@ -24,8 +24,8 @@ var samplingHeaders = []struct {
 	{"Traceparent", func(v string) bool { return trace.SampledTraceparent([]byte(v)) }, "Trace"},
 }
 
-// FindSamplingHeaders returns the tracing headers in hdr that mark a request as sampled for latency measurement, or nil if
-// the request is not sampled. Header names are compared case-insensitively, because clients in different languages
+// FindSamplingHeaders returns the tracing headers in hdr that mark a request as sampled for latency measurement, or nil
+// if the request is not sampled. Header names are compared case-insensitively, because clients in different languages
 // capitalize them differently.
 func FindSamplingHeaders(hdr []byte) []HeaderField {
 	fields := headerFields(hdr)

@@ -15,7 +15,8 @@ func (b *Broker) SetSandbox(s Sandbox) {
 // Sandbox returns the broker's sandbox, or nil for an ordinary server.
 func (b *Broker) Sandbox() Sandbox { return b.sandbox }
 
-// SetValveFunc sets the function that makes the valve of each connection. Call it before the first connection is created.
+// SetValveFunc sets the function that makes the valve of each connection. Call it before the first connection is
+// created.
 func (b *Broker) SetValveFunc(fn func(c *Conn) Valve) { b.newValve = fn }
 
 // Valve returns the connection's valve, or nil on an ordinary server.
@@ -29,8 +30,9 @@ func (p *Publisher) offerDeliveryToSandbox(sub *Subscription, m *Msg, subject []
 	return p.broker.sandbox.InterceptDelivery(p, sub, m, subject)
 }
 
-// InjectNoRespondersFault applies the fault that the sandbox chooses for the "no responders" status of a request, which is
-// for the subscription sub. It reports whether there was one, in which case the caller must not send the status. [B-6]
+// InjectNoRespondersFault applies the fault that the sandbox chooses for the "no responders" status of a request, which
+// is for the subscription sub. It reports whether there was one, in which case the caller must not send the status.
+// [B-6]
 func (p *Publisher) InjectNoRespondersFault(sub *Subscription, request *Msg) bool {
 	if p.broker.sandbox == nil {
 		return false
@@ -51,8 +53,9 @@ func (p *Publisher) InjectNoRespondersFault(sub *Subscription, request *Msg) boo
 	return done
 }
 
-// DeliverTo delivers m to the client's subscription sub alone, and counts the drop if that fails. m is a copy of a message
-// that Sandbox.InterceptDelivery has kept from sub, and isImported is the result of IsImported for the original.
+// DeliverTo delivers m to the client's subscription sub alone, and counts the drop if that fails. m is a copy of a
+// message that Sandbox.InterceptDelivery has kept from sub, and isImported is the result of IsImported for the
+// original.
 func (p *Publisher) DeliverTo(sub *Subscription, m *Msg, isImported bool) {
 	m.crossedAccount = isImported
 	if refused := p.deliver(sub, m); refused != "" {

@@ -28,7 +28,8 @@ type Peer interface {
 type SubscriptionObserver interface {
 	// SubscriptionChanged is called when s is added or removed, or when its weight (the number of subscribers that it
 	// represents) changes. The delta argument is the number of subscribers gained, or negative for those lost. The
-	// account's interest lock is held during the call, so implementations should only call Conn.SendInterest and return.
+	// account's interest lock is held during the call, so implementations should only call Conn.SendInterest and
+	// return.
 	SubscriptionChanged(s *Subscription, delta int32)
 }
 
@@ -56,10 +57,11 @@ type Gateways interface {
 // GatewaySubscription is a subscription that another cluster has announced.
 type GatewaySubscription struct{ Cluster, Subject, Queue string }
 
-// Failover carries the messages of clients and leafnodes across a change of their stream's leader. The broker has none unless
-// JetStream is clustered. Its methods must not block.
+// Failover carries the messages of clients and leafnodes across a change of their stream's leader. The broker has none
+// unless JetStream is clustered. Its methods must not block.
 type Failover interface {
-	// Steer is called before m is delivered to the subscriptions in r, if m may be for a stream that another server leads, or none.
+	// Steer is called before m is delivered to the subscriptions in r, if m may be for a stream that another server
+	// leads, or none.
 	Steer(p *Publisher, m *Msg, r *sublist.Result[*Subscription]) Steering
 	// NoteAck is called for an acknowledgement without a reply subject whose consumer is not on this server.
 	NoteAck(from *Conn, m *Msg)
@@ -102,8 +104,8 @@ type ConnObserver interface {
 	Closed(c *Conn, reason protocol.CloseReason)
 }
 
-// LatencyObserver receives the latency measurements of service exports that have latency tracking enabled. Its methods are
-// called either on a publisher's goroutine, or on a background goroutine with no lock held, and must not block.
+// LatencyObserver receives the latency measurements of service exports that have latency tracking enabled. Its methods
+// are called either on a publisher's goroutine, or on a background goroutine with no lock held, and must not block.
 //
 type LatencyObserver interface {
 	// RequestMeasured is called with the latency that this server has measured for a request, once the request has
@@ -116,10 +118,11 @@ type LatencyObserver interface {
 
 // Interceptor sees the messages of a client that is about to be closed; see Conn.Intercept.
 type Interceptor interface {
-	// InterceptMsg is called on the client's read loop for each message that the client may publish, except pulls. It reports whether it has
-	// dealt with m. If not, m is published as usual.
+	// InterceptMsg is called on the client's read loop for each message that the client may publish, except pulls. It
+	// reports whether it has dealt with m. If not, m is published as usual.
 	InterceptMsg(p *Publisher, m *Msg) (handled bool)
-	// InterceptResponse is called in place of the delivery of m to the diverted subscription sub, on the publisher's goroutine.
+	// InterceptResponse is called in place of the delivery of m to the diverted subscription sub, on the publisher's
+	// goroutine.
 	InterceptResponse(p *Publisher, sub *Subscription, m *Msg)
 }
 
@@ -156,17 +159,17 @@ type Logger interface {
 // Sandbox injects faults into the messages that clients publish, and keeps a record of these messages. The servers of a
 // test cluster run in one process and share one Sandbox. An ordinary server has none.
 //
-// The broker shows it each message as it would show it to a watch, so a server without a Sandbox pays nothing for the record.
-// The methods are called on publishers' goroutines, and must copy any part of a Msg that they keep.
+// The broker shows it each message as it would show it to a watch, so a server without a Sandbox pays nothing for the
+// record. The methods are called on publishers' goroutines, and must copy any part of a Msg that they keep.
 type Sandbox interface {
 	MarkReader
 	// RecordMsg is called for a message that has arrived on c. It may set the Record of its Observation.
 	RecordMsg(c *Conn, m *Msg)
-	// InterceptPublish is called when a client or link publishes the traced or recorded message m. If done is true, Publish does
-	// not deliver m, and returns the second result.
+	// InterceptPublish is called when a client or link publishes the traced or recorded message m. If done is true,
+	// Publish does not deliver m, and returns the second result.
 	InterceptPublish(p *Publisher, m *Msg) (done, delivered bool)
-	// InterceptDelivery is called before m is queued for the client of sub, under the given subject. If done is true, m is not
-	// queued, and refusal is "" or a trace.NotDelivered reason.
+	// InterceptDelivery is called before m is queued for the client of sub, under the given subject. If done is true, m
+	// is not queued, and refusal is "" or a trace.NotDelivered reason.
 	InterceptDelivery(p *Publisher, sub *Subscription, m *Msg, subject []byte) (done bool, refusal string)
 	// AwaitInterest waits until all reachable servers know of this server's current subscriptions.
 	AwaitInterest()
@@ -184,15 +187,16 @@ type Valve interface {
 	Closing()
 }
 
-// Witness keeps the evidence that explains why a consumer or a subscriber misses messages. Its methods must not block. [I-10]
+// Witness keeps the evidence that explains why a consumer or a subscriber misses messages. Its methods must not block.
+// [I-10]
 type Witness interface {
 	// NoteDrop is called for a dropped message of an account. to is the connection that has refused m, or nil.
 	NoteDrop(p *Publisher, m *Msg, r drops.Reason, to *Conn)
-	// NoteUnsent is called with the outbound queue of a client or leafnode that is closed as a slow consumer. It must not retain
-	// the blocks, and the caller may hold c's lock.
+	// NoteUnsent is called with the outbound queue of a client or leafnode that is closed as a slow consumer. It must
+	// not retain the blocks, and the caller may hold c's lock.
 	NoteUnsent(c *Conn, blocks [][]byte)
-	// NoteDeniedSubscription is called when limit, or the permissions of c if it is 0, have kept c from subscribing to subj. The
-	// caller may hold c's lock.
+	// NoteDeniedSubscription is called when limit, or the permissions of c if it is 0, have kept c from subscribing to
+	// subj. The caller may hold c's lock.
 	NoteDeniedSubscription(c *Conn, subj, queue string, limit int)
 	// NoteAdmission is called when the authenticated connection c has joined its account, or has found it full.
 	NoteAdmission(c *Conn, isAdmitted bool)
@@ -238,14 +242,15 @@ type Watcher interface {
 	// UpdateAccount is called when an account is created, and when its imports or mappings have changed. It may call
 	// Account.SetSelector, but not create an account.
 	UpdateAccount(acc *Account)
-	// WatchHiddenTrace is called for a sampled message whose account gets only a trace with the domain's servers hidden. [D-11]
+	// WatchHiddenTrace is called for a sampled message whose account gets only a trace with the domain's servers
+	// hidden. [D-11]
 	WatchHiddenTrace(c *Conn, m *Msg)
 }
 
 // Selector holds the watches of one account. It selects a message by setting the Watch of its Observation.
 type Selector interface {
-	// Select is called for a message that has arrived on c. If it returns false, it is not called again for that subject and
-	// that user of c.
+	// Select is called for a message that has arrived on c. If it returns false, it is not called again for that
+	// subject and that user of c.
 	Select(c *Conn, m *Msg) (matches bool)
 	// SelectRepublished is called for a message that the named stream republishes.
 	SelectRepublished(p *Publisher, m *Msg, stream string)
@@ -262,8 +267,8 @@ type WatchedMsg interface {
 
 // TraceDomain decides how much a trace reveals of this server's tracing domain. [D-1]
 type TraceDomain interface {
-	// Enter is called for a traced message that has arrived on c. It returns nil if no domain concerns the trace, and the headers
-	// with which the trace continues.
+	// Enter is called for a traced message that has arrived on c. It returns nil if no domain concerns the trace, and
+	// the headers with which the trace continues.
 	Enter(c *Conn, m *Msg, h trace.Headers) (DomainTrace, trace.Headers)
 }
 
@@ -273,7 +278,8 @@ type DomainTrace interface {
 	View() trace.View
 	// Forward sends the message with x.SendWithHop, x.SendUnchanged or x.SendUntraced, and returns the refusal.
 	Forward(x Crossing) (refusal string)
-	// FinishOpaque is called in place of publishing the completed trace r if the view is trace.ViewOpaque. It must not retain r.
+	// FinishOpaque is called in place of publishing the completed trace r if the view is trace.ViewOpaque. It must not
+	// retain r.
 	FinishOpaque(p *Publisher, server *trace.Server, r *trace.Recorder)
 }
 
@@ -283,17 +289,19 @@ type ResponseTracer interface {
 	// FollowRequest is called when the trace r of a request that has arrived on c begins. timeout is the value of
 	// trace.ResponseHeader.
 	FollowRequest(c *Conn, m *Msg, r *trace.Recorder, timeout string)
-	// DeliverRequest is called before the request m is given to the client or handler of sub. The first result is for the
-	// egress, and the second must be called after the delivery. Both may be nil.
+	// DeliverRequest is called before the request m is given to the client or handler of sub. The first result is for
+	// the egress, and the second must be called after the delivery. Both may be nil.
 	DeliverRequest(sub *Subscription, m *Msg) (_ *trace.Responder, settle func(accepted bool))
 	// ForwardRequest is called before a request is sent over a link. It may add marks.
 	ForwardRequest(x Crossing)
-	// ImportRequest is called before n, the copy that im has made of the request m, is published. It returns what to keep in the
-	// import's slot, or nil.
+	// ImportRequest is called before n, the copy that im has made of the request m, is published. It returns what to
+	// keep in the import's slot, or nil.
 	ImportRequest(im *ServiceImport, n, m *Msg) ImportedRequest
-	// RecordResponse is called for a message that its account's AwaitedReplies may have. It reports whether it has started a trace.
+	// RecordResponse is called for a message that its account's AwaitedReplies may have. It reports whether it has
+	// started a trace.
 	RecordResponse(p *Publisher, m *Msg) (started bool)
-	// ImportResponse is called before n, the copy of the response m for the importing account, is published. e may be nil.
+	// ImportResponse is called before n, the copy of the response m for the importing account, is published. e may be
+	// nil.
 	ImportResponse(p *Publisher, n, m *Msg, e ImportedRequest)
 	// ForgetRequester is called when c has closed.
 	ForgetRequester(c *Conn)

@@ -243,8 +243,8 @@ func (p *Publisher) hasPassedThroughImport(im *ServiceImport) bool {
 	return false
 }
 
-// mapRequestSubject sets n.Subject to the service's subject for the request m, and applies the exporting account's mappings
-// to it. It returns false if a mapping discards the request.
+// mapRequestSubject sets n.Subject to the service's subject for the request m, and applies the exporting account's
+// mappings to it. It returns false if a mapping discards the request.
 func (im *ServiceImport) mapRequestSubject(n, m *Msg) bool {
 	switch {
 	case im.literalSubject != nil:
@@ -263,8 +263,8 @@ func (im *ServiceImport) mapRequestSubject(n, m *Msg) bool {
 	return n.applyMappings()
 }
 
-// ExportedSubject returns the subject that a request on local has in the exporting account. It returns false if the import does
-// not match local, or a mapping discards the request.
+// ExportedSubject returns the subject that a request on local has in the exporting account. It returns false if the
+// import does not match local, or a mapping discards the request.
 func (im *ServiceImport) ExportedSubject(local string) (string, bool) {
 	request, mapped := Msg{Subject: []byte(local)}, Msg{Account: im.From}
 	if !subject.Matches(local, im.Local) || !im.mapRequestSubject(&mapped, &request) {
@@ -273,9 +273,10 @@ func (im *ServiceImport) ExportedSubject(local string) (string, bool) {
 	return string(mapped.Subject), true
 }
 
-// mapReplySubject gives the request n a generated reply subject in the exporting account, and returns that subject's token.
-// Responses to that subject are forwarded to the requester. If m has no reply subject, or if it has a JetStream ack
-// subject, n keeps the reply subject of m and the token is 0. ok is false if the response table has refused the entry.
+// mapReplySubject gives the request n a generated reply subject in the exporting account, and returns that subject's
+// token. Responses to that subject are forwarded to the requester. If m has no reply subject, or if it has a JetStream
+// ack subject, n keeps the reply subject of m and the token is 0. ok is false if the response table has refused the
+// entry.
 func (im *ServiceImport) mapReplySubject(p *Publisher, n, m *Msg, ms *LatencyMeasurement, awaited ImportedRequest) (id token.Token, ok bool) {
 	switch {
 	case len(m.Reply) == 0:
@@ -298,12 +299,13 @@ func (im *ServiceImport) mapReplySubject(p *Publisher, n, m *Msg, ms *LatencyMea
 	return id, id != 0
 }
 
-// copyContentWithRequestInfo gives n, the request in the exporting account, the headers and payload of the original request m. It adds a
-// header that names the requester's account.
+// copyContentWithRequestInfo gives n, the request in the exporting account, the headers and payload of the original
+// request m. It adds a header that names the requester's account.
 //
 // If m is traced but the export does not allow tracing, n is not traced. If the export allows tracing, n gets a
 // generated trace destination, and a new response table entry forwards the trace messages that arrive there to m's
-// trace destination. copyContentWithRequestInfo then returns that entry's token and its counter of trace messages. [T-43] [T-44]
+// trace destination. copyContentWithRequestInfo then returns that entry's token and its counter of trace messages.
+// [T-43] [T-44]
 func (im *ServiceImport) copyContentWithRequestInfo(p *Publisher, n, m *Msg, awaited ImportedRequest) (id token.Token, returns *trace.Returns) {
 	info := im.requesterInfo(p, n)
 	hdr := info.block
@@ -368,8 +370,8 @@ type requestInfoCache struct {
 	block []byte // complete header block, for requests that have no other headers
 }
 
-// requestInfoKey is the set of inputs that determine a request info header. The import is not among them, because a client
-// often alternates between imports, such as those of the JetStream API.
+// requestInfoKey is the set of inputs that determine a request info header. The import is not among them, because a
+// client often alternates between imports, such as those of the JetStream API.
 type requestInfoKey struct {
 	isShared bool     // the Share field of the first import of the chain
 	service  string   // the account that has forwarded the request, or "" at the first import
@@ -392,8 +394,8 @@ func (k *requestInfoKey) encode(b *Broker) string {
 	return text + "}"
 }
 
-// RequesterAccount returns the account that the request m comes from, and whether m arrived through a service import. If
-// account A imports the service from B, and B imports it from this account, the result is B, because B lets A send
+// RequesterAccount returns the account that the request m comes from, and whether m arrived through a service import.
+// If account A imports the service from B, and B imports it from this account, the result is B, because B lets A send
 // requests on its behalf.
 func (p *Publisher) RequesterAccount(m *Msg) (acc *Account, imported bool) {
 	if m.importedBy != nil {

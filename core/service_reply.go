@@ -192,8 +192,8 @@ func (a *Account) responseLookupSubject(subject []byte) []byte {
 	return t.lookupSubject
 }
 
-// matchesSingleServiceReply reports whether a subscription to pattern would receive the responses to just one request to
-// the account's services. The last token of such a pattern is a request's token, not a wildcard.
+// matchesSingleServiceReply reports whether a subscription to pattern would receive the responses to just one request
+// to the account's services. The last token of such a pattern is a request's token, not a wildcard.
 func (a *Account) matchesSingleServiceReply(pattern string) bool {
 	if pattern[0] != replyPrefix[0] && pattern[0] != '*' {
 		return false

@@ -26,8 +26,8 @@ func (b *bench) importInto(importer, exporter, subj, local string, e *Export) {
 	}
 }
 
-// sendRequest sends a request and returns it as the client svc received it: its reply subject, and the request in the form
-// "subject header payload".
+// sendRequest sends a request and returns it as the client svc received it: its reply subject, and the request in the
+// form "subject header payload".
 func (m *benchConn) sendRequest(svc *benchConn, subj, reply string) (inbox, request string) {
 	m.bench.t.Helper()
 	m.pubInBatch(subj, reply, "ask")

@@ -34,8 +34,8 @@ func (m *benchConn) tracedRequestWithHeader(subj, header string) {
 	m.bench.awaitWrites()
 }
 
-// addRouteWithInterest adds a route to a fake server that subscribes to subj in the account. The traces argument says whether that
-// server supports tracing.
+// addRouteWithInterest adds a route to a fake server that subscribes to subj in the account. The traces argument says
+// whether that server supports tracing.
 func (b *bench) addRouteWithInterest(account, subj string, traces bool) *benchConn {
 	b.t.Helper()
 	m := b.unauthenticatedConn(KindRoute)

@@ -13,8 +13,8 @@ import (
 // minDistinctSecretBytes is the length from which a password is not expected to occur in a name by chance.
 const minDistinctSecretBytes = 8
 
-// Logins lists the configured credentials of clients and leafnodes, so that a secret is recognized in a name. It must not
-// change once it has been passed to SetLogins.
+// Logins lists the configured credentials of clients and leafnodes, so that a secret is recognized in a name. It must
+// not change once it has been passed to SetLogins.
 type Logins struct {
 	users, secrets map[string]bool
 	hasHashedToken bool
@@ -75,8 +75,8 @@ func (b *Broker) ShownUser(o *protocol.Connect) string {
 	return b.ShownName(o.User, o)
 }
 
-// mayBeSecret reports whether the user name in o may be a secret that cannot be recognized by itself: a password that was
-// swapped with the name, or a token of which the server has only the hash.
+// mayBeSecret reports whether the user name in o may be a secret that cannot be recognized by itself: a password that
+// was swapped with the name, or a token of which the server has only the hash.
 func (l *Logins) mayBeSecret(o *protocol.Connect) bool {
 	return !l.users[o.User] && (l.users[o.Pass] || l.hasHashedToken)
 }

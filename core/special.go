@@ -1,6 +1,7 @@
 package core
 
-// This file has the steps that Publish adds for a message that is more than Core NATS. It is on the hot path of message handling.
+// This file has the steps that Publish adds for a message that is more than Core NATS. It is on the hot path of message
+// handling.
 
 import (
 	"github.com/midge-nats/midge/internal/investigate/drops"
@@ -8,8 +9,9 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// isSpecial reports whether something about m, its subject, its account or the server may need a step of publishSpecial. The
-// reply subjects of gateways and service imports, and those of acknowledgements, all look like reserved subjects.
+// isSpecial reports whether something about m, its subject, its account or the server may need a step of
+// publishSpecial. The reply subjects of gateways and service imports, and those of acknowledgements, all look like
+// reserved subjects.
 func (p *Publisher) isSpecial(m *Msg) bool {
 	switch {
 	case m.Trace != nil, m.intent == IntentState, reserved.MayBeListed(m.Subject):
@@ -72,7 +74,8 @@ func (p *Publisher) publishSpecial(m *Msg) (delivered bool) {
 	return p.publishPossiblyToStream(m)
 }
 
-// publishPossiblyToStream delivers m to its subject's subscribers, with the steps that a message for a stream or consumer needs.
+// publishPossiblyToStream delivers m to its subject's subscribers, with the steps that a message for a stream or
+// consumer needs.
 func (p *Publisher) publishPossiblyToStream(m *Msg) (delivered bool) {
 	r := m.matched.resultFor(m.Subject)
 	if r == nil {

@@ -115,8 +115,8 @@ func (c *Conn) attachTrace(m *Msg, h trace.Headers, size int) {
 	m.Trace = r
 }
 
-// TraceOversizedMsg traces a message that exceeds its sender's max_payload. The parser p has read only the beginning of the
-// message. [T-23]
+// TraceOversizedMsg traces a message that exceeds its sender's max_payload. The parser p has read only the beginning of
+// the message. [T-23]
 func (c *Conn) TraceOversizedMsg(h trace.Headers, acc *Account, p *protocol.Parser) {
 	m := c.publisher.pushPlaceholderMsg(acc, p.Subject)
 	m.Reply = p.Reply

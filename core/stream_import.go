@@ -67,7 +67,8 @@ func (a *Account) SetStreamImports(list []*StreamImport) {
 	}
 }
 
-// AddHandlerWithImports is like AddHandler, but the handler also receives matching messages from the account's stream imports.
+// AddHandlerWithImports is like AddHandler, but the handler also receives matching messages from the account's stream
+// imports.
 func (a *Account) AddHandlerWithImports(subject, queue string, h MsgHandler, opts ...HandlerOption) (*Subscription, error) {
 	s, err := a.AddHandler(subject, queue, h, opts...)
 	if err != nil {
@@ -83,8 +84,8 @@ func (a *Account) AddHandlerWithImports(subject, queue string, h MsgHandler, opt
 	return s, nil
 }
 
-// AddStreamHandler is like AddHandlerWithImports, for the subscription through which the named stream receives messages. The
-// handler also gets trace-only messages.
+// AddStreamHandler is like AddHandlerWithImports, for the subscription through which the named stream receives
+// messages. The handler also gets trace-only messages.
 func (a *Account) AddStreamHandler(stream, subject string, h MsgHandler) (*Subscription, error) {
 	s, err := a.AddHandlerWithImports(subject, "", h, StreamHandlerOptions(stream, subject)...)
 	if err != nil {
@@ -104,8 +105,8 @@ func StreamHandlerOptions(stream, subject string) []HandlerOption {
 	return []HandlerOption{WithTraceOnly, withUsersAsReceivers}
 }
 
-// Stream returns the account and name of the stream that receives messages through s. The name is "" unless s comes from
-// AddStreamHandler, directly or through a stream import.
+// Stream returns the account and name of the stream that receives messages through s. The name is "" unless s comes
+// from AddStreamHandler, directly or through a stream import.
 func (s *Subscription) Stream() (acc *Account, name string) {
 	if s.original != nil {
 		s = s.original
@@ -142,8 +143,8 @@ func (a *Account) addHandlerShadowSubs(s *Subscription) {
 	}
 }
 
-// deliverToHandler is the MsgHandler of a shadow subscription. It passes the imported message, with its local subject, to the
-// handler of the original subscription. The message's trace continues only if the import allows tracing. [T-49]
+// deliverToHandler is the MsgHandler of a shadow subscription. It passes the imported message, with its local subject,
+// to the handler of the original subscription. The message's trace continues only if the import allows tracing. [T-49]
 func (im *StreamImport) deliverToHandler(p *Publisher, shadow *Subscription, m *Msg) (delivered bool) {
 	if m.crossedAccount {
 		return false
@@ -209,8 +210,8 @@ func (s *Subscription) removeShadowSubs() {
 	s.shadows = nil
 }
 
-// rebuildShadowSubs recreates the copies (shadows) of the connection's subscriptions in the exporting accounts, after the
-// stream imports of the connection's account have changed.
+// rebuildShadowSubs recreates the copies (shadows) of the connection's subscriptions in the exporting accounts, after
+// the stream imports of the connection's account have changed.
 func (c *Conn) rebuildShadowSubs() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

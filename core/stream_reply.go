@@ -9,8 +9,8 @@ import (
 )
 
 // ackPrefix begins the reply subject of a message that a JetStream consumer delivers. Such a reply subject has at
-// least ackSubjectDots dots. Between servers, the message is routed by the consumer's deliver subject, but clients must see
-// the subject under which it was stored. So "@" and the stored subject are appended to the reply subject.
+// least ackSubjectDots dots. Between servers, the message is routed by the consumer's deliver subject, but clients must
+// see the subject under which it was stored. So "@" and the stored subject are appended to the reply subject.
 const (
 	ackPrefix      = protocol.AckPrefix
 	ackSubjectDots = 8
@@ -63,8 +63,8 @@ func (p *Publisher) joinReplyAndDeliverSubject(reply, deliver []byte) []byte {
 // MaxConsumerSubjectBytes leaves room for the longest names of a domain, a stream and a consumer.
 const MaxConsumerSubjectBytes = 1024
 
-// SplitAckSubject returns the part "<stream>.<consumer>" of an ack subject and what follows the next dot, or nil if subj is no
-// ack subject.
+// SplitAckSubject returns the part "<stream>.<consumer>" of an ack subject and what follows the next dot, or nil if
+// subj is no ack subject.
 func SplitAckSubject(subj []byte) (names, rest []byte) {
 	names, isAck := cutPrefix(subj, ackPrefix)
 	if !isAck || len(subj) > MaxConsumerSubjectBytes {

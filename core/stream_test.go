@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// importStreams sets the stream imports of account IMP from account EXP. Each argument is a pair of exported subject and
-// local subject.
+// importStreams sets the stream imports of account IMP from account EXP. Each argument is a pair of exported subject
+// and local subject.
 func (b *bench) importStreams(list ...[2]string) {
 	b.t.Helper()
 	var ims []*StreamImport

@@ -10,8 +10,9 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// StreamLocator maps subjects to the streams of a JetStream cluster, including streams whose leader is on another server.
-// Its methods are called on publishers' goroutines, so they must not block, and must not allocate for each message.
+// StreamLocator maps subjects to the streams of a JetStream cluster, including streams whose leader is on another
+// server. Its methods are called on publishers' goroutines, so they must not block, and must not allocate for each
+// message.
 type StreamLocator interface {
 	// Find returns the name of the stream that captures subject, or "" if there is none.
 	Find(acc *Account, subject []byte) string
@@ -59,8 +60,8 @@ func (p *Publisher) findLeaderlessStream(from Kind, acc *Account, subject []byte
 	return p.broker.FindStream(acc, subject)
 }
 
-// isClientOrLeafnode reports whether k is a client or leafnode connection, through which messages first enter the cluster
-// or supercluster. Such a connection belongs to one account and carries no replication traffic.
+// isClientOrLeafnode reports whether k is a client or leafnode connection, through which messages first enter the
+// cluster or supercluster. Such a connection belongs to one account and carries no replication traffic.
 func isClientOrLeafnode(k Kind) bool { return k.IsClient() || k.IsLeafnode() }
 
 // dropIfLeaderless checks whether a clustered stream captures the subject of m, a message that had no receiver. If so,
@@ -135,8 +136,8 @@ func (p *Publisher) dropAtStream(m *Msg, traceError string, d droppedMsg) {
 	p.keepDropRecord(l, &d)
 }
 
-// keepBurstRecord adds a record of a message of the current burst, which nobody receives, to the history. It returns false if
-// the history takes no more records of the burst. [I-30]
+// keepBurstRecord adds a record of a message of the current burst, which nobody receives, to the history. It returns
+// false if the history takes no more records of the burst. [I-30]
 func (p *Publisher) keepBurstRecord(header []byte) bool {
 	b, acc := &p.burst, p.burst.account.acc
 	d := droppedMsg{reason: drops.NoInterest, account: acc, subject: b.subject, header: header, stream: p.findLeaderlessStream(p.kind, acc, b.subject)}
@@ -161,8 +162,8 @@ func (p *Publisher) countBurstAsDropped() {
 	}
 }
 
-// dropBurstIfLeaderNotReached is like countBurstAsDropped, for a burst that has receivers. It counts the messages only if
-// they have missed the leader of their stream.
+// dropBurstIfLeaderNotReached is like countBurstAsDropped, for a burst that has receivers. It counts the messages only
+// if they have missed the leader of their stream.
 func (p *Publisher) dropBurstIfLeaderNotReached() {
 	b, acc := &p.burst, p.burst.account.acc
 	if p.missesLeader(acc, b.subject, b.result) {
@@ -170,7 +171,8 @@ func (p *Publisher) dropBurstIfLeaderNotReached() {
 	}
 }
 
-// missesLeader reports whether a clustered stream captures subject, and a message to the subscriptions in r cannot reach its leader.
+// missesLeader reports whether a clustered stream captures subject, and a message to the subscriptions in r cannot
+// reach its leader.
 func (p *Publisher) missesLeader(acc *Account, subject []byte, r *sublist.Result[*Subscription]) bool {
 	stream := p.lookupStream(p.kind, acc, subject)
 	return stream != nil && !p.mayReachLeader(stream, acc, subject, r)

@@ -30,8 +30,8 @@ type Subscription struct {
 	servesUsers     bool // the handler passes its messages on to users; see withUsersAsReceivers
 	batchesInterest bool // see WithBatchedInterest
 
-	// needsDeliveryCheck is true if the subscriber's permissions deny some subject that this subscription matches, so that each
-	// message has to be checked. It is always true for a client in a sandbox. [P-19]
+	// needsDeliveryCheck is true if the subscriber's permissions deny some subject that this subscription matches, so
+	// that each message has to be checked. It is always true for a client in a sandbox. [P-19]
 	needsDeliveryCheck atomic.Bool
 	closed             atomic.Bool
 	hasPulls           atomic.Bool // see HasPulls
@@ -44,7 +44,8 @@ type Subscription struct {
 	isHidden    bool // not announced, because it gets no login requests; guarded by the account's interestMu
 	isDiverted  bool // see Divert; guarded by the connection's Outbound.mu
 	hasConsumer bool // a JetStream consumer has delivered to it; guarded by the connection's Outbound.mu
-	// responses counts the deliveries that have answered an open request. It is guarded by the connection's Outbound.mu.
+	// responses counts the deliveries that have answered an open request. It is guarded by the connection's
+	// Outbound.mu.
 	responses uint32
 
 	// shadows are the copies of this subscription that stream imports have added to the exporting accounts. The field
@@ -116,8 +117,8 @@ func (s *Subscription) Account() *Account { return s.acc }
 // Conn returns the subscriber's connection, or nil for an internal subscription.
 func (s *Subscription) Conn() *Conn { return s.conn }
 
-// DeliveryCounts returns the number of messages delivered to the subscription, and its auto-unsubscribe maximum, which is 0
-// if there is none.
+// DeliveryCounts returns the number of messages delivered to the subscription, and its auto-unsubscribe maximum, which
+// is 0 if there is none.
 func (s *Subscription) DeliveryCounts() (delivered, max uint64) {
 	if s.conn == nil {
 		return 0, 0

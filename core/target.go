@@ -24,8 +24,8 @@ type linkTarget struct {
 	predatedFence  fenceID // for the envelope; see Publisher.oldestFenceOf
 }
 
-// arrivedOver reports whether m arrived over the link c, and so must not be sent back over it. It is false for a message
-// that this server itself publishes on the link's read loop, such as a trace.
+// arrivedOver reports whether m arrived over the link c, and so must not be sent back over it. It is false for a
+// message that this server itself publishes on the link's read loop, such as a trace.
 func (p *Publisher) arrivedOver(c *Conn, m *Msg) bool { return c == p.conn && m.From == p.kind }
 
 // mayForward reports whether m may be sent over the link that sub belongs to. A message is not sent back over the
@@ -45,9 +45,9 @@ func (p *Publisher) mayForward(sub *Subscription, m *Msg) bool {
 	return m.From.MayDeliverTo(c.Kind()) || (alwaysGetResponses&(1<<c.Kind()) != 0 && len(m.Subject) > len(replyPrefix) && string(m.Subject[:len(replyPrefix)]) == replyPrefix)
 }
 
-// wouldLoopBackToHub reports whether an import on this server would send m back to the hub that it came from, through the
-// hub's subscription sub. Such a message is not sent, because the hub itself applies the imports between its accounts.
-// If either hub has no cluster name, the two are assumed to be the same hub. [leafnode.md 7.4]
+// wouldLoopBackToHub reports whether an import on this server would send m back to the hub that it came from, through
+// the hub's subscription sub. Such a message is not sent, because the hub itself applies the imports between its
+// accounts. If either hub has no cluster name, the two are assumed to be the same hub. [leafnode.md 7.4]
 func (p *Publisher) wouldLoopBackToHub(sub *Subscription, m *Msg) bool {
 	if sub.viaImport == nil && !m.crossedAccount {
 		return false
@@ -212,8 +212,8 @@ func (p *Publisher) sendToTarget(t *linkTarget, m *Msg) string {
 	return failed
 }
 
-// pushCopyWithoutContent adds a copy of m to the stack p.frames and returns the copy, or nil if the stack is full. The copy has
-// m's subjects and routing fields, but no header block or payload.
+// pushCopyWithoutContent adds a copy of m to the stack p.frames and returns the copy, or nil if the stack is full. The
+// copy has m's subjects and routing fields, but no header block or payload.
 func (p *Publisher) pushCopyWithoutContent(m *Msg) *Msg {
 	n := p.PushFrame()
 	if n != nil {

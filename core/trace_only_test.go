@@ -11,7 +11,8 @@ import (
 
 const traceOnlyHeaders = "Nats-Trace-Dest: my.traces\r\nNats-Trace-Only: true"
 
-// However a handler subscribes and wherever a trace-only message comes from, the handler sees it only on request. [T-32]
+// However a handler subscribes and wherever a trace-only message comes from, the handler sees it only on request.
+// [T-32]
 func TestHandlersDoNotSeeTraceOnly(t *testing.T) {
 	for _, opts := range [][]HandlerOption{nil, {WithTraceOnly}} {
 		b := newBench(t)

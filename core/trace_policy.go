@@ -22,7 +22,8 @@ type TracePolicy struct {
 // SetTracePolicy replaces the policy for all later messages.
 func (b *Broker) SetTracePolicy(p TracePolicy) { b.tracePolicy.Store(&p) }
 
-// SetTraceDomain sets the component that applies the policy's view to traces. Call it before the first connection is created.
+// SetTraceDomain sets the component that applies the policy's view to traces. Call it before the first connection is
+// created.
 func (b *Broker) SetTraceDomain(d TraceDomain) { b.traceDomain = d }
 
 // SetTraceView sets how much the account's traces reveal. It applies only if it is stricter than the server's setting.
@@ -47,8 +48,8 @@ func (a *Account) HasTraceViewHeader(hdr []byte) bool {
 	return len(a.broker.tracePolicy.Load().Insiders) > 0 && protocol.HasIdentity(hdr, trace.ViewHeader)
 }
 
-// MayRequestFullTrace reports whether c is a client that may ask for full traces. In operator mode, accounts and users are
-// matched by public key, because an account can put any name into its JWTs. [D-2] [D-3]
+// MayRequestFullTrace reports whether c is a client that may ask for full traces. In operator mode, accounts and users
+// are matched by public key, because an account can put any name into its JWTs. [D-2] [D-3]
 func (c *Conn) MayRequestFullTrace() bool {
 	g, insiders := c.Grant(), c.broker.tracePolicy.Load().Insiders
 	if !c.Kind().IsClient() || g == nil {

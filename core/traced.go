@@ -82,8 +82,8 @@ func (c *Conn) NewEgress(hop string) trace.Egress {
 	return e
 }
 
-// simulateDelivery simulates the delivery of the trace-only message m to sub. It returns the reason why the delivery would
-// fail, or "" if it would succeed. trace.md 10 lists the checks that it makes.
+// simulateDelivery simulates the delivery of the trace-only message m to sub. It returns the reason why the delivery
+// would fail, or "" if it would succeed. trace.md 10 lists the checks that it makes.
 func (p *Publisher) simulateDelivery(sub *Subscription, m *Msg) string {
 	c := sub.conn
 	switch {
@@ -99,8 +99,8 @@ func (p *Publisher) simulateDelivery(sub *Subscription, m *Msg) string {
 	return ""
 }
 
-// isSenderWithNoEcho reports whether c is the sender of m and has echo disabled. A trace reports this reason for a failed
-// delivery in preference to any other.
+// isSenderWithNoEcho reports whether c is the sender of m and has echo disabled. A trace reports this reason for a
+// failed delivery in preference to any other.
 func (p *Publisher) isSenderWithNoEcho(c *Conn, m *Msg) bool {
 	if c != p.conn || m.From != p.kind {
 		return false

@@ -5,8 +5,8 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Crossing is a traced or observed message that is about to be sent over a link. It is passed from one [MsgObserver] of the message
-// to the next, and is valid only during that call.
+// Crossing is a traced or observed message that is about to be sent over a link. It is passed from one [MsgObserver] of
+// the message to the next, and is valid only during that call.
 type Crossing struct {
 	Msg *Msg
 
@@ -30,11 +30,12 @@ func (x Crossing) Link() *Conn { return x.target.conn }
 // IsImported reports whether the link gets the message through a stream import.
 func (x Crossing) IsImported() bool { return x.target.imported }
 
-// markHeadroom is the space, in bytes, that AddMarks leaves in a control line for sizes, separators and the rest of the envelope.
+// markHeadroom is the space, in bytes, that AddMarks leaves in a control line for sizes, separators and the rest of the
+// envelope.
 const markHeadroom = 128
 
-// AddMarks adds encoded fields to the message's envelope on this link, and reports whether there was space for them. A mark must
-// not displace a queue group, or make the line too long to send.
+// AddMarks adds encoded fields to the message's envelope on this link, and reports whether there was space for them. A
+// mark must not displace a queue group, or make the line too long to send.
 func (x Crossing) AddMarks(fields string) bool {
 	t, m := x.target, x.Msg
 	size := markHeadroom + len(m.Origin) + len(m.Account.name) + len(x.publisher.importedSubject(t.renamingImport, m.Subject)) +
@@ -52,7 +53,8 @@ func (x Crossing) AddMarks(fields string) bool {
 	return true
 }
 
-// Send passes the message to its next observer, and after the last one to the link. It returns "", or a trace.NotDelivered reason.
+// Send passes the message to its next observer, and after the last one to the link. It returns "", or a
+// trace.NotDelivered reason.
 func (x Crossing) Send() string {
 	p := x.publisher
 	t := x.target
@@ -83,8 +85,8 @@ func (x Crossing) Send() string {
 func (x Crossing) SendUnchanged() string { return x.publisher.sendToTarget(x.target, x.Msg) }
 
 // SendWithHop sends a traced message, with a header that gives its hop id, and records the egress in the
-// trace. A trace-only message is not sent if the other server does not support tracing. It returns the egress, and "" or
-// a trace.NotDelivered reason. [T-28] [T-33]
+// trace. A trace-only message is not sent if the other server does not support tracing. It returns the egress, and ""
+// or a trace.NotDelivered reason. [T-28] [T-33]
 func (x Crossing) SendWithHop() (e trace.Egress, failed string) {
 	p := x.publisher
 	t := x.target
@@ -111,8 +113,8 @@ func (x Crossing) SendWithHop() (e trace.Egress, failed string) {
 	return e, failed
 }
 
-// sendCopyWithHopHeader sends a copy of m with the hop id of e. If only the added trace headers make the copy too large, it is
-// sent untraced and e gets a warning: tracing must not lose a message. [T-58]
+// sendCopyWithHopHeader sends a copy of m with the hop id of e. If only the added trace headers make the copy too
+// large, it is sent untraced and e gets a warning: tracing must not lose a message. [T-58]
 func (p *Publisher) sendCopyWithHopHeader(t *linkTarget, m *Msg, e *trace.Egress) string {
 	n := p.pushTracedCopyForLink(m, e.Hop)
 	if n == nil {

@@ -1,6 +1,7 @@
 package core
 
-// This file finds the messages that a watch or the sandbox may want. It is on the hot path of message handling. [D-20] [D-25]
+// This file finds the messages that a watch or the sandbox may want. It is on the hot path of message handling. [D-20]
+// [D-25]
 
 import (
 	"sync/atomic"
@@ -54,11 +55,11 @@ func (a *Account) MayBeWatched(subj []byte) bool {
 	return f != nil && f.sieve.MayMatch(subj)
 }
 
-// RecordIfWatched starts to record m, which was received on c, if one of its account's watches selects it. Call it before
-// StartTrace. It allocates nothing for a message that is not selected. [D-20]
+// RecordIfWatched starts to record m, which was received on c, if one of its account's watches selects it. Call it
+// before StartTrace. It allocates nothing for a message that is not selected. [D-20]
 //
-// A subject that no watch selects is tagged in the publisher's match cache, so it is compared with the watches only once.
-// Reading the tag takes a cache lookup, but Publish needs that lookup anyway, and reuses its result. [D-25]
+// A subject that no watch selects is tagged in the publisher's match cache, so it is compared with the watches only
+// once. Reading the tag takes a cache lookup, but Publish needs that lookup anyway, and reuses its result. [D-25]
 func (c *Conn) RecordIfWatched(m *Msg) {
 	acc := m.Account
 	watches := acc.watches.Load()
@@ -71,7 +72,8 @@ func (c *Conn) RecordIfWatched(m *Msg) {
 	}
 	cache := &c.publisher.accountStateFor(acc).cache
 	m.matched = matchedSubject{cache.Match(acc.subs, m.Subject), &m.Subject[0], len(m.Subject)}
-	// Watches also select by user and client name. Both versions only grow, so their sum changes whenever one of them does.
+	// Watches also select by user and client name. Both versions only grow, so their sum changes whenever one of them
+	// does.
 	unwatched := watches.version + c.grantVersion.Load()
 	if !cache.LastSubjectHasTag(unwatched) && !c.recordIfWatchedSlow(m, watches) {
 		cache.TagLastSubject(unwatched)

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Withdraw tells the other servers that s is gone, but keeps it in its account. Unlike after an unsubscribe, the messages that are
-// on their way are still delivered. They have arrived once Broker.PingLinksAndWait returns.
+// Withdraw tells the other servers that s is gone, but keeps it in its account. Unlike after an unsubscribe, the
+// messages that are on their way are still delivered. They have arrived once Broker.PingLinksAndWait returns.
 func (s *Subscription) Withdraw() {
 	s.withdrawFromAccount()
 	if c := s.conn; c != nil {
@@ -44,8 +44,8 @@ func (c *Conn) WithdrawSubscriptions() {
 	}
 }
 
-// PingLinksAndWait is like PingRoutesAndWait. Unless acc is nil, it also pings the gateways and the leafnodes of acc. It skips the
-// links that are overdue by the timeout.
+// PingLinksAndWait is like PingRoutesAndWait. Unless acc is nil, it also pings the gateways and the leafnodes of acc.
+// It skips the links that are overdue by the timeout.
 func (b *Broker) PingLinksAndWait(acc *Account, timeout time.Duration) {
 	links := b.pingedLinks(KindRoute)
 	if acc != nil {

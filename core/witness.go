@@ -1,6 +1,7 @@
 package core
 
-// This file tells the broker's Witness what happens to JetStream deliveries. It is on the hot path of those, and of drops. [I-10]
+// This file tells the broker's Witness what happens to JetStream deliveries. It is on the hot path of those, and of
+// drops. [I-10]
 
 import (
 	"strings"
@@ -47,8 +48,8 @@ func (p *Publisher) noteReceiver(sub *Subscription, m *Msg) {
 	}
 }
 
-// TakeReceiver returns the subscription through which a client of acc on this server has received the delivery which p has
-// just published, or nil. Call it after each delivery.
+// TakeReceiver returns the subscription through which a client of acc on this server has received the delivery which p
+// has just published, or nil. Call it after each delivery.
 func (p *Publisher) TakeReceiver(acc *Account) *Subscription {
 	if p.publishState == nil {
 		return nil
@@ -81,8 +82,8 @@ func (p *Publisher) reportDrop(m *Msg, r drops.Reason, to *Conn) {
 	}
 }
 
-// reportIfOnlyOverheard tells the Witness if only listeners have received a client's acknowledgement m, which is therefore not
-// counted as dropped. subs are the plain subscriptions that match it.
+// reportIfOnlyOverheard tells the Witness if only listeners have received a client's acknowledgement m, which is
+// therefore not counted as dropped. subs are the plain subscriptions that match it.
 func (p *Publisher) reportIfOnlyOverheard(m *Msg, subs []*Subscription) {
 	for _, s := range subs {
 		switch c := s.conn; {
@@ -98,8 +99,8 @@ func (p *Publisher) reportIfOnlyOverheard(m *Msg, subs []*Subscription) {
 	}
 }
 
-// discardForSlowConsumerLocked is like Outbound.discardLocked, but first shows the queue to the Witness. unwritten is the block
-// that was being written, or nil. The outbound lock is released meanwhile.
+// discardForSlowConsumerLocked is like Outbound.discardLocked, but first shows the queue to the Witness. unwritten is
+// the block that was being written, or nil. The outbound lock is released meanwhile.
 func (c *Conn) discardForSlowConsumerLocked(unwritten []byte) {
 	o := &c.outbound
 	o.flags |= outClosed
@@ -116,7 +117,8 @@ func (c *Conn) discardForSlowConsumerLocked(unwritten []byte) {
 	}
 }
 
-// ReportDeniedSubscription tells the Witness that limit, or the permissions of c if it is 0, have kept c from subscribing to subj.
+// ReportDeniedSubscription tells the Witness that limit, or the permissions of c if it is 0, have kept c from
+// subscribing to subj.
 func (c *Conn) ReportDeniedSubscription(subj, queue string, limit int) {
 	if w := c.broker.witness; w != nil {
 		w.NoteDeniedSubscription(c, subj, queue, limit)
@@ -140,7 +142,8 @@ func (c *Conn) SendNotice(a *Account, notice string) {
 	}
 }
 
-// HasLinkOf reports whether s stands for a link, and that is up again. acc is the account of s, or nil if it is not loaded.
+// HasLinkOf reports whether s stands for a link, and that is up again. acc is the account of s, or nil if it is not
+// loaded.
 func (b *Broker) HasLinkOf(acc *Account, s *drops.Subscriber) (isUp bool) {
 	if !s.IsLink() {
 		return false

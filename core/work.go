@@ -4,12 +4,12 @@ package core
 
 import "slices"
 
-// DeferredWorker has queued input, and a goroutine of its own to process it. Waking that goroutine costs more than a small job
-// does, so a publisher may process the input itself at the end of its batch. The workers of one batch then also share their
-// socket writes.
+// DeferredWorker has queued input, and a goroutine of its own to process it. Waking that goroutine costs more than a
+// small job does, so a publisher may process the input itself at the end of its batch. The workers of one batch then
+// also share their socket writes.
 type DeferredWorker interface {
-	// Work processes the input on the goroutine that owns p, and must not block. It may defer more work to p, and leave its
-	// output for p to flush; see Publisher.DelegateFlush.
+	// Work processes the input on the goroutine that owns p, and must not block. It may defer more work to p, and leave
+	// its output for p to flush; see Publisher.DelegateFlush.
 	Work(p *Publisher)
 	// Notify wakes the worker's own goroutine instead.
 	Notify()
@@ -32,8 +32,8 @@ type deferredWork struct {
 func (d *deferredWork) isPending() bool { return len(d.inline)+len(d.background) > 0 }
 
 // DeferWork schedules one call of w.Work at the end of the batch, and reports whether the call was scheduled. The work
-// delays a connection's next read, so it must finish quickly. An internal publisher accepts work only during RunWorkers,
-// because its owner may hold locks when it ends a batch.
+// delays a connection's next read, so it must finish quickly. An internal publisher accepts work only during
+// RunWorkers, because its owner may hold locks when it ends a batch.
 func (p *Publisher) DeferWork(w DeferredWorker) bool {
 	if p.publishState == nil {
 		return false
@@ -47,8 +47,8 @@ func (p *Publisher) DeferWork(w DeferredWorker) bool {
 	return false
 }
 
-// DeferWorkForClient is like DeferWork, for work on behalf of one client. A link carries the messages of many clients, which
-// must not wait for one another, so it passes such work to another goroutine at the end of its batch.
+// DeferWorkForClient is like DeferWork, for work on behalf of one client. A link carries the messages of many clients,
+// which must not wait for one another, so it passes such work to another goroutine at the end of its batch.
 func (p *Publisher) DeferWorkForClient(w DeferredWorker) bool {
 	if p.conn != nil && p.kind.IsLink() {
 		d := &p.work
@@ -68,12 +68,12 @@ func addWorker(list *[]DeferredWorker, w DeferredWorker, limit int) bool {
 // HasMoreWork reports whether other workers will run after the one that is running.
 func (p *Publisher) HasMoreWork() bool { return p.work.numStarted < len(p.work.inline) }
 
-// DelegateFlush makes p leave the flushing of its output to the publisher flusher, until it is called with nil. The calling
-// goroutine must own both publishers.
+// DelegateFlush makes p leave the flushing of its output to the publisher flusher, until it is called with nil. The
+// calling goroutine must own both publishers.
 func (p *Publisher) DelegateFlush(flusher *Publisher) { p.flusher = flusher }
 
-// SourceConn returns the connection whose read loop is running p, or nil. Unlike Conn, it follows DelegateFlush, so it also finds the
-// connection if an internal publisher passes on what has arrived there.
+// SourceConn returns the connection whose read loop is running p, or nil. Unlike Conn, it follows DelegateFlush, so it
+// also finds the connection if an internal publisher passes on what has arrived there.
 func (p *Publisher) SourceConn() *Conn {
 	for p.conn == nil && p.flusher != nil {
 		p = p.flusher
@@ -106,8 +106,8 @@ func (p *Publisher) runDeferredWork() {
 	p.flush()
 }
 
-// startBackgroundWork starts one goroutine for the workers that must not run on p's goroutine. A single worker has nobody to
-// share its writes with, and runs on its own goroutine.
+// startBackgroundWork starts one goroutine for the workers that must not run on p's goroutine. A single worker has
+// nobody to share its writes with, and runs on its own goroutine.
 func (p *Publisher) startBackgroundWork() {
 	d := &p.work
 	switch len(d.background) {

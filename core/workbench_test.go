@@ -160,7 +160,8 @@ func parseMessages(t testing.TB, stream []byte) (list []string) {
 	return list
 }
 
-// closeReasonText waits for pending writes and returns the reason why the connection was closed, or "open" if it is still open.
+// closeReasonText waits for pending writes and returns the reason why the connection was closed, or "open" if it is
+// still open.
 func (m *benchConn) closeReasonText() string {
 	m.bench.awaitWrites()
 	reason, closed := m.Closed()

@@ -15,7 +15,8 @@ type resetSocket struct{ net.Conn }
 
 func (resetSocket) Write([]byte) (int, error) { return 0, syscall.EPIPE }
 
-// A new link stays open after a failed write, to read why the peer has refused it. It closes even if its input never ends. [I-24]
+// A new link stays open after a failed write, to read why the peer has refused it. It closes even if its input never
+// ends. [I-24]
 func TestCloseAfterWriteError(t *testing.T) {
 	for _, c := range []struct {
 		kind      Kind

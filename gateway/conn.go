@@ -116,8 +116,8 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 	return nil
 }
 
-// HandleParseError is called when the parser rejects the other server's input. It logs the error, but publishes no trace for a
-// rejected message.
+// HandleParseError is called when the parser rejects the other server's input. It logs the error, but publishes no
+// trace for a rejected message.
 func (c *Conn) HandleParseError(err error, p *protocol.Parser) {
 	link.LogParseError(c.manager.deps.Broker.Log(), c.conn, err, p)
 }
@@ -199,8 +199,8 @@ func (t *announcedAccounts) add(name string) (already, wasAbsent bool) {
 // reported name is kept in memory.
 const maxAbsentAccounts = 10000
 
-// markReportedUnknown records that an account does not exist on this server. It reports whether the other server should be
-// notified, which happens at most once for each account. [G-19]
+// markReportedUnknown records that an account does not exist on this server. It reports whether the other server should
+// be notified, which happens at most once for each account. [G-19]
 func (t *announcedAccounts) markReportedUnknown(name string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

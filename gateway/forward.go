@@ -28,8 +28,8 @@ func (m *Manager) AddTargets(p *core.Publisher, msg *core.Msg, served []string) 
 			plain, groups = known.matchServers(c, msg.Subject, prefix)
 		}
 		if msg.IsHandover() {
-			// A cluster without envelopes would repeat the message to its plain subscriptions. That is still better than
-			// losing one that another server has given up.
+			// A cluster without envelopes would repeat the message to its plain subscriptions. That is still better
+			// than losing one that another server has given up.
 			if plain && !c.conn.SupportsEnvelopes() && !msg.From.IsLink() {
 				continue
 			}

@@ -50,8 +50,8 @@ func (m *Manager) HandleGossip(info *protocol.Info) {
 	}
 }
 
-// DiscoverCluster records the addresses of a cluster that another server has announced, and starts dialing that cluster.
-// [G-5] [G-8] [G-9]
+// DiscoverCluster records the addresses of a cluster that another server has announced, and starts dialing that
+// cluster. [G-5] [G-8] [G-9]
 func (m *Manager) DiscoverCluster(name string, urls []string) {
 	if name == "" || name == m.settings().Name {
 		return

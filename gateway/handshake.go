@@ -129,8 +129,8 @@ func (c *Conn) handleInfo(arg []byte) error {
 	return nil
 }
 
-// handleFirstOutboundInfo handles the first INFO on a dialed connection. It checks that the dialed server belongs to the
-// expected cluster, sends this server's CONNECT and INFO, and registers the connection. [G-2] [G-4]
+// handleFirstOutboundInfo handles the first INFO on a dialed connection. It checks that the dialed server belongs to
+// the expected cluster, sends this server's CONNECT and INFO, and registers the connection. [G-2] [G-4]
 func (c *Conn) handleFirstOutboundInfo(info *protocol.Info) error {
 	m, want := c.manager, c.remote.name
 	switch {

@@ -223,8 +223,8 @@ func (m *Manager) Subscriptions(acc *core.Account, subject []byte) (list []core.
 	return list
 }
 
-// matchingEntries returns the subscriptions for which a message on subject is forwarded to the remote cluster. If subject
-// is nil, it returns all subscriptions in the account.
+// matchingEntries returns the subscriptions for which a message on subject is forwarded to the remote cluster. If
+// subject is nil, it returns all subscriptions in the account.
 func (w *remoteInterest) matchingEntries(account string, subject []byte) (list []*interestEntry) {
 	w.mu.RLock()
 	defer w.mu.RUnlock()

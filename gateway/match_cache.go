@@ -44,8 +44,8 @@ func (m *matchCache) match(c *Conn, account string, subject []byte) (plain bool,
 	return a.interest.matchesToForward(a.cache.Match(a.interest.subs, subject))
 }
 
-// matchServers is like match, which must have found interest, but considers only the subscriptions that begin with prefix.
-// Broader ones belong to clients, which must not get the message.
+// matchServers is like match, which must have found interest, but considers only the subscriptions that begin with
+// prefix. Broader ones belong to clients, which must not get the message.
 func (m *matchCache) matchServers(c *Conn, subject, prefix []byte) (plain bool, groups []sublist.Group[*interestEntry]) {
 	isServers := func(e *interestEntry) bool {
 		return len(e.subject) >= len(prefix) && e.subject[:len(prefix)] == string(prefix)

@@ -1,7 +1,7 @@
 package gateway
 
-// This file moves an outbound connection from a server that stops to another server of its cluster. No message is lost, repeated or
-// reordered, and the cluster's interest is known throughout. [G-43]
+// This file moves an outbound connection from a server that stops to another server of its cluster. No message is lost,
+// repeated or reordered, and the cluster's interest is known throughout. [G-43]
 
 import (
 	"github.com/midge-nats/midge/core"
@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// AskDialersToMove closes the listener, and tells the servers that have dialed this one that it stops. It returns their connections,
-// which they close when they have moved. nats-server is not told.
+// AskDialersToMove closes the listener, and tells the servers that have dialed this one that it stops. It returns their
+// connections, which they close when they have moved. nats-server is not told.
 func (m *Manager) AskDialersToMove() (asked []*core.Conn) {
 	m.CloseListener()
 	info := m.info()
@@ -50,8 +50,8 @@ func (c *Conn) takeOver(old *Conn) {
 	old.conn.Close(protocol.ClientClosed)
 }
 
-// replaceOutbound makes next the outbound connection to its cluster. It returns false if next has closed, or if a third connection
-// has taken the place of old.
+// replaceOutbound makes next the outbound connection to its cluster. It returns false if next has closed, or if a third
+// connection has taken the place of old.
 func (m *Manager) replaceOutbound(old, next *Conn) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -77,8 +77,8 @@ func (r *remoteCluster) clientTLS(host string) (*tls.Config, time.Duration) {
 	return cfg, limit
 }
 
-// tlsConfigAndTimeout returns the TLS configuration and handshake timeout for connecting to the cluster. The configuration is nil if
-// TLS is not used.
+// tlsConfigAndTimeout returns the TLS configuration and handshake timeout for connecting to the cluster. The
+// configuration is nil if TLS is not used.
 func (r *remoteCluster) tlsConfigAndTimeout(s *Settings) (*tls.Config, time.Duration) {
 	for i := range s.Remotes {
 		if c := &s.Remotes[i]; c.Name == r.name && c.TLS != nil {
@@ -152,7 +152,8 @@ func (r *remoteCluster) NextAttempt(failures int) (pause time.Duration, again bo
 		return 0, false
 	}
 	pause = rand.N(dialJitter)
-	// If a connection has lasted, its server has probably stopped, and another server of the cluster is ready. [gateway.md 9]
+	// If a connection has lasted, its server has probably stopped, and another server of the cluster is ready.
+	// [gateway.md 9]
 	hasAlternative := r.preferredAddress.Load() != nil || (time.Since(r.roundBegan) > dialPause && len(r.listAddresses()) > 1)
 	if (r.config != nil && !hasAlternative) || failures > 0 {
 		pause += r.manager.redialDelay(failures)
@@ -221,8 +222,8 @@ func (m *Manager) dialEachAddress(r *remoteCluster, replaces *Conn) bool {
 	return slices.ContainsFunc(lostHosts, func(host string) bool { return connect(host, *lost) })
 }
 
-// removeIfUnneeded removes a remote cluster unless it is configured or has an inbound connection to this server. It reports
-// whether it removed the cluster.
+// removeIfUnneeded removes a remote cluster unless it is configured or has an inbound connection to this server. It
+// reports whether it removed the cluster.
 func (m *Manager) removeIfUnneeded(r *remoteCluster) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

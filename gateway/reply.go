@@ -30,9 +30,9 @@ func (m *Manager) ForwardReply(p *core.Publisher, msg *core.Msg) bool {
 	return m.deliverReply(p, msg, plain)
 }
 
-// sendToRequesterCluster sends a response to the requester's cluster, whether or not that cluster has announced interest in it.
-// The response may have a reply subject of its own, for example if it is a JetStream acknowledgement that requests
-// confirmation. [G-26] [G-27]
+// sendToRequesterCluster sends a response to the requester's cluster, whether or not that cluster has announced
+// interest in it. The response may have a reply subject of its own, for example if it is a JetStream acknowledgement
+// that requests confirmation. [G-26] [G-27]
 func (m *Manager) sendToRequesterCluster(p *core.Publisher, msg *core.Msg, cluster string) (delivered bool) {
 	for _, c := range *m.outbound.Load() {
 		if c.remote.hash == cluster {

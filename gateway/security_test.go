@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// withTLSAndUser returns a function that configures a server's gateways with mutual TLS, using a certificate from ca, and with
-// a user that both accepted and dialed connections log in as.
+// withTLSAndUser returns a function that configures a server's gateways with mutual TLS, using a certificate from ca,
+// and with a user that both accepted and dialed connections log in as.
 func withTLSAndUser(t *testing.T, ca *harness.Authority, user string) func(o *server.Options) {
 	certFile, keyFile := ca.Issue(t, "gateway", "")
 	cert, err := tls.LoadX509KeyPair(certFile, keyFile)

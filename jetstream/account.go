@@ -119,8 +119,8 @@ func (acc *account) addClaim(c *api.StreamConfig, by int64) {
 	acc.engine.claimedBytes(c.Storage).Add(by)
 }
 
-// checkStorageWithRemoteUsage returns an error if storing size more bytes would exceed a limit of the server or the account. The
-// elsewhere callback returns how many bytes the account has stored in a tier on other servers.
+// checkStorageWithRemoteUsage returns an error if storing size more bytes would exceed a limit of the server or the
+// account. The elsewhere callback returns how many bytes the account has stored in a tier on other servers.
 func (acc *account) checkStorageWithRemoteUsage(c *api.StreamConfig, size int64, elsewhere func(tier int) int64) *api.Error {
 	if acc.engine.wouldExceedCapacity(c, size) {
 		return api.ErrInsufficientResources
@@ -179,8 +179,8 @@ func (acc *account) DescribeStorageLimit(c *api.StreamConfig, size int64, err *a
 	return ""
 }
 
-// describeQuota describes a limit that has refused copies of size bytes. It leaves out a usage by which they would fit: claims
-// have then caused the refusal, or space was freed since. [I-1]
+// describeQuota describes a limit that has refused copies of size bytes. It leaves out a usage by which they would fit:
+// claims have then caused the refusal, or space was freed since. [I-1]
 func describeQuota(limit, used, size int64, copies int) string {
 	usage := fmt.Sprintf("of which %d are used", used)
 	if used+size*int64(copies) <= limit {
@@ -193,8 +193,8 @@ func describeQuota(limit, used, size int64, copies int) string {
 	return text
 }
 
-// stop stops the account's streams and closes their stores. Engine.Stop and Engine.DisableAccount may both call it; every
-// call returns only after the streams have stopped.
+// stop stops the account's streams and closes their stores. Engine.Stop and Engine.DisableAccount may both call it;
+// every call returns only after the streams have stopped.
 func (acc *account) stop() { acc.stopOnce.Do(acc.stopStreams) }
 
 func (acc *account) stopStreams() {

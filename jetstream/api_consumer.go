@@ -132,7 +132,8 @@ func (acc *account) createConsumer(s *stream.Stream, q *api.ConsumerCall, prepar
 	return c.Info(), nil
 }
 
-// consumerValidationEnv returns the limits and the stream configuration against which a stream's consumers are validated.
+// consumerValidationEnv returns the limits and the stream configuration against which a stream's consumers are
+// validated.
 func (acc *account) consumerValidationEnv(s *stream.Stream) api.ConsumerEnv {
 	return api.ConsumerEnv{
 		Stream: s.Config(), MaxAckPending: acc.MaxAckPending(s.Config()), MaxBatch: acc.engine.opts.Limits.MaxRequestBatch,
@@ -171,8 +172,8 @@ func updateExistingConsumer(s *stream.Stream, c *consumer.Consumer, q *api.Consu
 	return c.Info(), nil
 }
 
-// checkCanAddConsumer returns an error if a new or restored consumer cannot be added to the stream. It allows filters that
-// overlap on a work queue, because a stream that has such consumers must come back from its backup. [J-50]
+// checkCanAddConsumer returns an error if a new or restored consumer cannot be added to the stream. It allows filters
+// that overlap on a work queue, because a stream that has such consumers must come back from its backup. [J-50]
 func (acc *account) checkCanAddConsumer(s *stream.Stream, name string, cfg *api.ConsumerConfig) *api.Error {
 	if !acc.canAddConsumer(s, cfg, s.NumVisibleConsumers()) {
 		return api.ErrMaximumConsumersLimit
@@ -193,8 +194,8 @@ func (acc *account) canAddConsumer(s *stream.Stream, cfg *api.ConsumerConfig, nu
 		account, _ := acc.limitsOf(s.Config().Replicas)
 		limit = account.MaxConsumers
 	}
-	// The MQTT streams are exempt from the default limit. Each persistent MQTT subscription has a consumer, so the limit
-	// would cap the number of MQTT devices.
+	// The MQTT streams are exempt from the default limit. Each persistent MQTT subscription has a consumer, so the
+	// limit would cap the number of MQTT devices.
 	if limit <= 0 && s.Name != "$MQTT_msgs" && s.Name != "$MQTT_out" {
 		limit = acc.engine.opts.Limits.DefaultMaxConsumers
 	}
@@ -206,8 +207,8 @@ func followsWorkQueueRules(s *stream.Stream, cfg *api.ConsumerConfig) bool {
 	return s.Config().Retention == api.WorkQueueRetention && !(cfg.Sourcing && cfg.AckPolicy == api.AckFlowControl)
 }
 
-// checkUniqueOnWorkQueue returns an error if the configuration cfg would make a consumer of a work queue compete with another
-// one for messages. updated is the consumer that gets cfg, or nil for a new one. [J-27] [J-32]
+// checkUniqueOnWorkQueue returns an error if the configuration cfg would make a consumer of a work queue compete with
+// another one for messages. updated is the consumer that gets cfg, or nil for a new one. [J-27] [J-32]
 func checkUniqueOnWorkQueue(s *stream.Stream, updated *consumer.Consumer, cfg *api.ConsumerConfig) *api.Error {
 	if !followsWorkQueueRules(s, cfg) {
 		return nil
@@ -218,8 +219,8 @@ func checkUniqueOnWorkQueue(s *stream.Stream, updated *consumer.Consumer, cfg *a
 	return nil
 }
 
-// withConsumer looks up the stream that the request names, and sets the call that passes the named consumer to fn on the
-// stream's goroutine. Unless the request is read-only, the response waits until the changes of fn are committed.
+// withConsumer looks up the stream that the request names, and sets the call that passes the named consumer to fn on
+// the stream's goroutine. Unless the request is read-only, the response waits until the changes of fn are committed.
 func (r *request) withConsumer(fn func(s *stream.Stream, c *consumer.Consumer) *api.Error) *api.Error {
 	s, err := r.findStream(2)
 	if err != nil {

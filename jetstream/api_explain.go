@@ -27,7 +27,8 @@ const (
 	explainHeadBytes   = 400
 	maxExplainPageTime = time.Second
 
-	// The nearest subjects are chosen from so many, for one consumer and for a page. On a page, only some consumers get them.
+	// The nearest subjects are chosen from so many, for one consumer and for a page. On a page, only some consumers get
+	// them.
 	maxSubjectsForConsumer = 20_000
 	maxSubjectsForPage     = 2000
 	maxFiltersForPage      = 20
@@ -36,8 +37,8 @@ const (
 	maxNewestBytes    = 8 << 20
 )
 
-// The cursor of a page is one of these prefixes, followed by the number of sources and offline consumers that earlier pages
-// have had, or by the name of the last consumer.
+// The cursor of a page is one of these prefixes, followed by the number of sources and offline consumers that earlier
+// pages have had, or by the name of the last consumer.
 const (
 	headCursor     = "h:"
 	consumerCursor = "c:"
@@ -53,7 +54,8 @@ func (e *Engine) receiveNotice(account string, n *notice.Notice) {
 	}
 }
 
-// findStreamToExplain is findStream for the requests of this file. A leader that has lost its majority may not have noticed yet.
+// findStreamToExplain is findStream for the requests of this file. A leader that has lost its majority may not have
+// noticed yet.
 func (r *request) findStreamToExplain() (*stream.Stream, *api.Error) {
 	r.skipAudit = true // the advisory would repeat the response to users without a permit
 	s, err := r.findStream(r.endpoint.streamToken)
@@ -74,8 +76,8 @@ func toExplainError(err error) *api.Error {
 	return errNotExecuted
 }
 
-// explainConsumer handles STREAM.EXPLAIN.<stream>.<consumer>. The subject is under STREAM because accounts import all of
-// that, also on servers of earlier releases, but only the known subjects under CONSUMER; see api.Imported. [I-10]
+// explainConsumer handles STREAM.EXPLAIN.<stream>.<consumer>. The subject is under STREAM because accounts import all
+// of that, also on servers of earlier releases, but only the known subjects under CONSUMER; see api.Imported. [I-10]
 func explainConsumer(r *request, resp *api.ConsumerExplainResponse) *api.Error {
 	if err := r.decodeOptional(new(struct{})); err != nil {
 		return err
@@ -164,8 +166,8 @@ func buildExplanation(s *stream.Stream, name string, asker disclosure.Asker) (*a
 	return x, nil
 }
 
-// explainMissingConsumer returns ErrConsumerNotFound, with when and why the consumer was deleted if the leader remembers that. Call
-// it on the stream's goroutine.
+// explainMissingConsumer returns ErrConsumerNotFound, with when and why the consumer was deleted if the leader
+// remembers that. Call it on the stream's goroutine.
 func explainMissingConsumer(s *stream.Stream, name string, asker disclosure.Asker) *api.Error {
 	deletion := s.DescribeDeletion(name, asker)
 	if deletion == "" {
@@ -261,8 +263,8 @@ func (p *explainPage) claim(entry any) bool {
 	return len(p.resp.Notes)+len(p.resp.Sources)+len(p.resp.Consumers) == 0 || (p.bytesLeft >= 0 && time.Now().Before(p.deadline))
 }
 
-// addHead adds the sources and the offline consumers, except for the first few, and reports whether all had room. The first
-// page also gets the notes about the stream.
+// addHead adds the sources and the offline consumers, except for the first few, and reports whether all had room. The
+// first page also gets the notes about the stream.
 func (p *explainPage) addHead(skip int, isFirst bool) bool {
 	s := p.stream
 	var facts *diagnosis.StreamFacts
@@ -320,7 +322,8 @@ func (p *explainPage) addConsumer(f *diagnosis.Facts) bool {
 
 func lacksMajority(servers, missing int) bool { return missing > 0 && 2*(servers-missing) <= servers }
 
-// describeLeaderless returns which servers of a stream are missing. The result is zero if the meta group does not have the stream.
+// describeLeaderless returns which servers of a stream are missing. The result is zero if the meta group does not have
+// the stream.
 func (acc *account) describeLeaderless(name string) (l diagnosis.Leaderless) {
 	ce, a := acc.engine.cluster.Load(), acc.assignment(name)
 	if ce == nil || !a.IsLive() {
@@ -329,8 +332,8 @@ func (acc *account) describeLeaderless(name string) (l diagnosis.Leaderless) {
 	return diagnosis.Leaderless{Servers: len(a.Members), Missing: ce.listMissing(a.Members)}
 }
 
-// isRescued reports whether this server leads a stream whose Raft group has fewer members than its assignment, which keeps the
-// lost servers until they are removed.
+// isRescued reports whether this server leads a stream whose Raft group has fewer members than its assignment, which
+// keeps the lost servers until they are removed.
 func (acc *account) isRescued(name string) bool {
 	ce, a := acc.engine.cluster.Load(), acc.assignment(name)
 	if ce == nil || !a.IsLive() {
@@ -353,8 +356,8 @@ func (r *request) explainsStream() bool {
 	return r.endpoint.typ == "consumer_explain" || r.endpoint.typ == "stream_explain"
 }
 
-// explainLeaderless returns the response to a request for an explanation that has failed with err, or nil if the failure is not
-// due to a missing leader. Any server can give that response.
+// explainLeaderless returns the response to a request for an explanation that has failed with err, or nil if the
+// failure is not due to a missing leader. Any server can give that response.
 func (r *request) explainLeaderless(err *api.Error) response {
 	switch {
 	case err == nil || r.account == nil:
@@ -391,7 +394,8 @@ func (r *request) listStaleNames(err *api.Error) response {
 	return resp
 }
 
-// addOfflineNames adds the offline streams to the sorted names of STREAM.NAMES, if the client has asked for all that is known.
+// addOfflineNames adds the offline streams to the sorted names of STREAM.NAMES, if the client has asked for all that is
+// known.
 func (r *request) addOfflineNames(names []string) []string {
 	if protocol.HeaderValue(r.header, api.AllowStaleHeader) == nil {
 		return names
@@ -401,8 +405,8 @@ func (r *request) addOfflineNames(names []string) []string {
 	return slices.Compact(names)
 }
 
-// listOfflineStreams returns the sorted names of the streams that a single server cannot open. In a cluster it returns nil,
-// because the meta group knows the streams, and other servers may serve them.
+// listOfflineStreams returns the sorted names of the streams that a single server cannot open. In a cluster it returns
+// nil, because the meta group knows the streams, and other servers may serve them.
 func (acc *account) listOfflineStreams() (names []string) {
 	if acc.engine.cluster.Load() != nil {
 		return nil

@@ -13,8 +13,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// diagnoseSources adds the way to each failing origin to the facts, and returns the diagnoses. Call it on another goroutine than
-// the stream's. [I-11]
+// diagnoseSources adds the way to each failing origin to the facts, and returns the diagnoses. Call it on another
+// goroutine than the stream's. [I-11]
 func diagnoseSources(s *stream.Stream, sources []diagnosis.SourceFacts, asker disclosure.Asker) []api.SourceSummary {
 	acc := s.Env.Account
 	listDomains := sync.OnceValue(func() []string {

@@ -81,13 +81,14 @@ func runSearchStep(s *stream.Stream, q *api.FindRequest, limits search.Limits, r
 	}
 }
 
-// investigatesMessages reports whether the request is a search, or asks for a permit. Whoever sends it would rather learn at once
-// that most of the stream's servers are missing than wait for them.
+// investigatesMessages reports whether the request is a search, or asks for a permit. Whoever sends it would rather
+// learn at once that most of the stream's servers are missing than wait for them.
 func (r *request) investigatesMessages() bool {
 	return r.endpoint.typ == "stream_find" || (r.endpoint.typ == "stream_msg_get" && protocol.HeaderValue(r.header, api.PermitDigestHeader) != nil)
 }
 
-// listCopyingStreams adds the account's streams that mirror or source the request's stream to resp, as far as they fit in maxBytes.
+// listCopyingStreams adds the account's streams that mirror or source the request's stream to resp, as far as they fit
+// in maxBytes.
 func (r *request) listCopyingStreams(resp *api.FindResponse, maxBytes int) {
 	isOrigin := func(src *api.StreamSource) bool {
 		return src != nil && src.Name == r.streamName() && src.IsInDomain(r.engine.opts.Domain)

@@ -73,8 +73,8 @@ func (r *request) awaitResponseAtProxy() {
 	}
 }
 
-// copyConsumerForBackup returns a copy of a consumer's configuration and state, for the archive. Call it on the stream's
-// goroutine.
+// copyConsumerForBackup returns a copy of a consumer's configuration and state, for the archive. Call it on the
+// stream's goroutine.
 func copyConsumerForBackup(c *consumer.Consumer) backup.Consumer {
 	m, st := c.Meta(), c.State().Clone()
 	return backup.Consumer{Name: m.Name, Created: m.Created, StartSeq: m.Start, ResumeSeq: m.Resume, Config: m.Config, State: &st}

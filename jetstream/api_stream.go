@@ -111,13 +111,14 @@ func (r *request) findOrAddStream(q *api.StreamRequest) (s *stream.Stream, made 
 		return nil, false, api.ErrStreamReplicasNotSupported
 	}
 	q.Stamp()
-	// A new replicated stream needs a list of servers. None were chosen if the stream still existed when the request was
-	// routed, and has been deleted since. The client must then retry.
+	// A new replicated stream needs a list of servers. None were chosen if the stream still existed when the request
+	// was routed, and has been deleted since. The client must then retry.
 	if s == nil && q.Replicas > 1 && len(r.Servers) == 0 {
 		return nil, false, api.ErrClusterNotAvail
 	}
 	if s == nil {
-		// The meta leader would refuse the stream. But after a crash, its directory would be taken for an unfinished create.
+		// The meta leader would refuse the stream. But after a crash, its directory would be taken for an unfinished
+		// create.
 		if r.isAttemptOutdated() {
 			return nil, false, errNotExecuted
 		}
@@ -142,8 +143,8 @@ func (r *request) findOrAddStream(q *api.StreamRequest) (s *stream.Stream, made 
 	}
 }
 
-// errNameInUse returns the error for a create request that differs from the stream of its name. a is that stream's assignment, or
-// nil. A forming stream may yet be withdrawn, so the request must be tried again. [JC-21]
+// errNameInUse returns the error for a create request that differs from the stream of its name. a is that stream's
+// assignment, or nil. A forming stream may yet be withdrawn, so the request must be tried again. [JC-21]
 func errNameInUse(a *meta.Assignment) *api.Error {
 	if a.IsLive() && a.Forming {
 		return api.ErrClusterNotAvail
@@ -160,8 +161,8 @@ func (acc *account) checkCanAddStream(c *api.StreamConfig, pedantic bool) *api.E
 	return c.Prepare(acc.streamValidationEnv(c.Replicas), pedantic)
 }
 
-// checkAccountLimitsOnMetaLeader repeats the check of a new or updated stream on the meta leader, which assigns one stream at a
-// time. Concurrent changes of different streams do not see each other before that.
+// checkAccountLimitsOnMetaLeader repeats the check of a new or updated stream on the meta leader, which assigns one
+// stream at a time. Concurrent changes of different streams do not see each other before that.
 func (e *Engine) checkAccountLimitsOnMetaLeader(account string, c *api.StreamConfig) *api.Error {
 	acc := e.account(account)
 	if acc == nil {
@@ -193,8 +194,8 @@ func (acc *account) checkAccountLimits(c *api.StreamConfig) *api.Error {
 	return acc.checkAccountReservation(c, &api.StreamConfig{})
 }
 
-// reserveOnServer is like checkServerReservation, but also reserves the bytes until the change ends. Changes of other streams run
-// concurrently, and could otherwise be granted the same bytes.
+// reserveOnServer is like checkServerReservation, but also reserves the bytes until the change ends. Changes of other
+// streams run concurrently, and could otherwise be granted the same bytes.
 func (acc *account) reserveOnServer(ch *catalog.Change, c, old *api.StreamConfig) *api.Error {
 	acc.engine.reservationMu.Lock()
 	defer acc.engine.reservationMu.Unlock()
@@ -295,9 +296,9 @@ func updateStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	if _, err := r.findStream(2); err != nil {
 		return err
 	}
-	// The update itself may close the stream, to move it from memory to disk (see catalog.Change.AssignServers). A request is
-	// normally retried if its target stream was closed. Clear r.target to prevent that retry. This is safe because
-	// nothing else can close the stream until the change ends.
+	// The update itself may close the stream, to move it from memory to disk (see catalog.Change.AssignServers). A
+	// request is normally retried if its target stream was closed. Clear r.target to prevent that retry. This is safe
+	// because nothing else can close the stream until the change ends.
 	r.target = nil
 	err := r.replaceStreamConfig(ch, &q.StreamConfig)
 	s := ch.Stream()

@@ -6,8 +6,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// findStreamNames returns the sorted names of the streams that match the request's subject filter, and the offset of the
-// requested page.
+// findStreamNames returns the sorted names of the streams that match the request's subject filter, and the offset of
+// the requested page.
 func (r *request) findStreamNames() (names []string, offset int, err *api.Error) {
 	var q api.ListRequest
 	if err := r.decodeOptional(&q); err != nil {

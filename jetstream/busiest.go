@@ -10,8 +10,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// Limits on the number of consumers in a report of the busiest streams. The budget is divided among the reported streams,
-// and each stream's share is clamped to the minimum and the maximum.
+// Limits on the number of consumers in a report of the busiest streams. The budget is divided among the reported
+// streams, and each stream's share is clamped to the minimum and the maximum.
 const (
 	busiestConsumersBudget = 300
 	minBusiestConsumers    = 3
@@ -26,8 +26,8 @@ type streamBacklog struct {
 	stuck           map[string]bool // see groupStuck
 }
 
-// groupStuck returns the names of the consumers that are stuck or have a problem, by account and stream. The empty name stands
-// for the stream itself. report may be nil.
+// groupStuck returns the names of the consumers that are stuck or have a problem, by account and stream. The empty name
+// stands for the stream itself. report may be nil.
 func groupStuck(report *api.CauseReport) map[[2]string]map[string]bool {
 	stuck := make(map[[2]string]map[string]bool)
 	if report == nil {
@@ -61,9 +61,9 @@ func trueFirst(a, b bool) int {
 	return 1
 }
 
-// addBusiestStreams adds the streams with the largest backlogs to a /jsz page. The other streams are left out, because there
-// may be thousands of them and the page is polled every few seconds. A stuck consumer comes first even without a backlog,
-// as with a misspelled filter, and so does its stream. [I-14]
+// addBusiestStreams adds the streams with the largest backlogs to a /jsz page. The other streams are left out, because
+// there may be thousands of them and the page is polled every few seconds. A stuck consumer comes first even without a
+// backlog, as with a misspelled filter, and so does its stream. [I-14]
 func addBusiestStreams(p *api.Jsz, accounts []*account, limit int) {
 	var all []streamBacklog
 	stuck := groupStuck(p.Causes)

@@ -10,10 +10,11 @@ import (
 
 // Capacity is the part of Options that a reload may change.
 type Capacity struct {
-	// MaxMemory and MaxStore limit the bytes that all accounts together may reserve and use, in memory and on disk. A MaxMemory of 0
-	// sets no limit. A MaxStore of 0 selects the default, which follows the free space.
+	// MaxMemory and MaxStore limit the bytes that all accounts together may reserve and use, in memory and on disk. A
+	// MaxMemory of 0 sets no limit. A MaxStore of 0 selects the default, which follows the free space.
 	MaxMemory, MaxStore int64
-	// NoMemoryStore and NoFileStore refuse new streams of that kind. The limits above hold for the streams that exist. [J-130]
+	// NoMemoryStore and NoFileStore refuse new streams of that kind. The limits above hold for the streams that exist.
+	// [J-130]
 	NoMemoryStore, NoFileStore bool
 	// Tags are the server's tags, which stream placement matches against.
 	Tags []string
@@ -39,8 +40,9 @@ func (e *Engine) storageLimit(kind api.Storage) int64 {
 	return e.peakDefaultMaxStore.Load()
 }
 
-// reservationLimit is like storageLimit, for the max_bytes of streams. Unlike that, its default falls when other programs take
-// disk space. The streams that exist then go on until the disk is full, because they may not be growing at all.
+// reservationLimit is like storageLimit, for the max_bytes of streams. Unlike that, its default falls when other
+// programs take disk space. The streams that exist then go on until the disk is full, because they may not be growing
+// at all.
 func (e *Engine) reservationLimit(kind api.Storage) int64 {
 	if kind != api.MemoryStorage && e.capacity.Load().MaxStore == 0 {
 		return e.defaultMaxStore.Load()
@@ -78,7 +80,8 @@ const UnknownFreeBytes = 1 << 40
 // defaultMaxStoreSteps keeps the default of max_file_store steady, until it is off by one part in this many.
 const defaultMaxStoreSteps = 32
 
-// updateDefaultMaxStore sets the default of max_file_store to 75 % of the free disk space and the bytes in file streams. [J-131]
+// updateDefaultMaxStore sets the default of max_file_store to 75 % of the free disk space and the bytes in file
+// streams. [J-131]
 func (e *Engine) updateDefaultMaxStore() {
 	free := int64(UnknownFreeBytes)
 	if e.opts.FreeBytes != nil {

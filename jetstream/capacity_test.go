@@ -10,7 +10,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// The default of max_file_store follows the free space on the volume. When it falls, the streams that exist go on. [J-131]
+// The default of max_file_store follows the free space on the volume. When it falls, the streams that exist go on.
+// [J-131]
 func TestDefaultLimitFollowsTheDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var free atomic.Int64
@@ -43,7 +44,8 @@ func TestDefaultLimitFollowsTheDisk(t *testing.T) {
 	})
 }
 
-// A size of 0 refuses new streams and names the remedy. Streams that exist, and consumers in memory, keep working. [J-130]
+// A size of 0 refuses new streams and names the remedy. Streams that exist, and consumers in memory, keep working.
+// [J-130]
 func TestSizeOfZeroRefusesOnlyNewStreams(t *testing.T) {
 	disk, config := vfs.NewMem(), streamConfig{"name": "S"}
 	b := startBench(t, disk, nil)

@@ -48,8 +48,8 @@ func (e *Engine) runWhileDisabled(account string, f func()) {
 	}
 }
 
-// checkSpaceForStream implements catalog.Options.CheckSpace. A replica may use the reserve, because its stream needs it for a
-// majority.
+// checkSpaceForStream implements catalog.Options.CheckSpace. A replica may use the reserve, because its stream needs it
+// for a majority.
 func (e *Engine) checkSpaceForStream(isReplica bool) error {
 	if !e.reserve.isFull() || (isReplica && e.reserve.claimSpace(newReplicaBytes)) {
 		return nil

@@ -16,8 +16,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// In a cluster, a change of one stream that waits for another server delays neither the requests about other streams nor
-// their reconciliation.
+// In a cluster, a change of one stream that waits for another server delays neither the requests about other streams
+// nor their reconciliation.
 func TestSlowChangeDelaysOnlyItsStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := startMetaLeader(t, vfs.NewMem())
@@ -109,8 +109,8 @@ func TestDeleteHaltedStream(t *testing.T) {
 	})
 }
 
-// A replica is never served on its own because an earlier stream of its name was deleted. It gets an assignment as an orphan, even
-// if its directory has a suffix. This happens after the meta group was restored from a backup. [JC-98]
+// A replica is never served on its own because an earlier stream of its name was deleted. It gets an assignment as an
+// orphan, even if its directory has a suffix. This happens after the meta group was restored from a backup. [JC-98]
 func TestReplicaThatIsNewerThanATombstone(t *testing.T) {
 	for _, dir := range []string{"S", "S.1"} {
 		synctest.Test(t, func(t *testing.T) {
@@ -133,7 +133,8 @@ func TestReplicaThatIsNewerThanATombstone(t *testing.T) {
 	}
 }
 
-// An empty store that was opened without its assignment has another identity than the one that the other replicas expect.
+// An empty store that was opened without its assignment has another identity than the one that the other replicas
+// expect.
 func TestBootstrapTakesTheAssignedIdentity(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := startMetaLeader(t, vfs.NewMem())

@@ -280,7 +280,8 @@ func TestReadUpToTimePassesFutureMessage(t *testing.T) {
 	}
 }
 
-// A mirror keeps timestamps from the future, but its messages expire. A replay does not wait for such a timestamp. [J-171]
+// A mirror keeps timestamps from the future, but its messages expire. A replay does not wait for such a timestamp.
+// [J-171]
 func TestCopiesAndReplayOfFutureMessages(t *testing.T) {
 	runOnClockBench(t, "a day ahead", func(b *clockBench) {
 		must(b.t, b.createStream(streamConfig{"name": "O", "subjects": []string{"o.*"}, "allow_msg_ttl": true}))

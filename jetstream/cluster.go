@@ -42,7 +42,8 @@ type clusterEngine struct {
 	proxy    *proxy.Proxy        // sends this server's API requests to their executors
 	executor *proxy.Executor     // remembers the attempts that proxies have sent to this server
 	queries  chan *proxy.Attempt // the queries of proxies that wait for a reply
-	// newRequest is Engine.newRequest. Calling that method directly would create an initialization cycle with the endpoints variable.
+	// newRequest is Engine.newRequest. Calling that method directly would create an initialization cycle with the
+	// endpoints variable.
 	newRequest func(subject string) *request
 
 	heldReads delayedDirectGets
@@ -237,7 +238,8 @@ func (e *Engine) unassignAllStreams(account string) (int, *api.Error) {
 // maintenanceInterval is how often a server does its periodic work for the cluster.
 const maintenanceInterval = time.Second
 
-// startClusterGoroutines starts the cluster's background goroutines. It is called after the streams on disk have been opened.
+// startClusterGoroutines starts the cluster's background goroutines. It is called after the streams on disk have been
+// opened.
 func (e *Engine) startClusterGoroutines() {
 	ce := e.cluster.Load()
 	if ce == nil {

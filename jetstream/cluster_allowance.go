@@ -10,11 +10,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/rpc"
 )
 
-// Leaders on several servers fill the same account, and the same servers. The periodic usage reports are too slow to stop
-// them at a limit. So the streams that a server leads may grow by only an allowance: an equal share of a tenth of the limit.
-// Then the server takes a census, in which it asks all servers for the sizes of their streams, and the allowance starts again.
-// What a server does not know of is thus at most the other servers' allowances. A server that is cut off from the others gets no
-// new allowance, because they go on without knowing of its growth. [JC-60]
+// Leaders on several servers fill the same account, and the same servers. The periodic usage reports are too slow to
+// stop them at a limit. So the streams that a server leads may grow by only an allowance: an equal share of a tenth of
+// the limit. Then the server takes a census, in which it asks all servers for the sizes of their streams, and the
+// allowance starts again. What a server does not know of is thus at most the other servers' allowances. A server that
+// is cut off from the others gets no new allowance, because they go on without knowing of its growth. [JC-60]
 
 const (
 	// allowanceDivisor is the limit divided by the allowances of all servers together.
@@ -26,8 +26,8 @@ const (
 // allowance tracks the growth of the streams that this server leads, either in one account or in all of them.
 type allowance struct {
 	last atomic.Pointer[census] // nil before the first census
-	// growth is the change since the last census began. spent is the same, but does not fall below zero: another server may
-	// have taken the space that was freed.
+	// growth is the change since the last census began. spent is the same, but does not fall below zero: another server
+	// may have taken the space that was freed.
 	growth, spent [api.MaxReplicas + 1][2]atomic.Int64 // by tier, then by rpc.StorageIndex
 
 	mu      sync.Mutex
@@ -39,7 +39,8 @@ func (a *allowance) add(tier int, kind api.Storage, by int64) {
 	addAboveZero(&a.spent[tier][rpc.StorageIndex(kind)], by)
 }
 
-// usedBytes returns the usage of an account's tier according to the last census and the growth since, or 0 before the first census.
+// usedBytes returns the usage of an account's tier according to the last census and the growth since, or 0 before the
+// first census.
 func (a *allowance) usedBytes(tier int, kind api.Storage) int64 {
 	last := a.last.Load()
 	if last == nil {
@@ -54,8 +55,8 @@ func addAboveZero(n *atomic.Int64, by int64) {
 	}
 }
 
-// startCensus starts a census of an account, or of all if the name is "", unless one is in progress. It returns a channel that
-// is closed when that census ends.
+// startCensus starts a census of an account, or of all if the name is "", unless one is in progress. It returns a
+// channel that is closed when that census ends.
 func (a *allowance) startCensus(ce *clusterEngine, account string) <-chan struct{} {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -115,20 +116,22 @@ func (acc *account) AddGrowth(c *api.StreamConfig, by int64) {
 	}
 }
 
-// shareOf returns one server's allowance under a limit. The servers that are offline keep theirs, because they may be running.
+// shareOf returns one server's allowance under a limit. The servers that are offline keep theirs, because they may be
+// running.
 func shareOf(limit int64, st *cluster.State) int64 {
 	return limit / allowanceDivisor / int64(max(len(st.Members), len(st.Present), 1))
 }
 
-// maintainAllowance starts the censuses that no publish starts: those of a server that is cut off, and those that tell the other
-// servers of a change such as a purge. Call it periodically.
+// maintainAllowance starts the censuses that no publish starts: those of a server that is cut off, and those that tell
+// the other servers of a change such as a purge. Call it periodically.
 func (acc *account) maintainAllowance(ce *clusterEngine) {
 	if last := acc.allowance.last.Load(); (last != nil && last.cutOffWith > 0) || acc.hasUntoldChange(ce.node.State()) {
 		acc.allowance.startCensus(ce, acc.name)
 	}
 }
 
-// hasUntoldChange reports whether the streams that this server leads have grown or shrunk by half an allowance since the last census.
+// hasUntoldChange reports whether the streams that this server leads have grown or shrunk by half an allowance since
+// the last census.
 func (acc *account) hasUntoldChange(st *cluster.State) bool {
 	for replicas := 1; replicas <= api.MaxReplicas; replicas++ {
 		l, tier := acc.limitsOf(replicas)
@@ -205,8 +208,8 @@ func (acc *account) assessServers(ce *clusterEngine, c *api.StreamConfig, size i
 	})
 }
 
-// HasAllowance reports whether a claim of size bytes can be decided without AwaitAllowance. It starts the next census early,
-// so that a stream rarely waits for one. It implements stream.allowanceHost.
+// HasAllowance reports whether a claim of size bytes can be decided without AwaitAllowance. It starts the next census
+// early, so that a stream rarely waits for one. It implements stream.allowanceHost.
 func (acc *account) HasAllowance(c *api.StreamConfig, size int64) bool {
 	ce := acc.engine.cluster.Load()
 	if ce == nil {
@@ -222,8 +225,8 @@ func (acc *account) HasAllowance(c *api.StreamConfig, size int64) bool {
 	return !ofAccount.needsCensus() && !ofServers.needsCensus()
 }
 
-// AwaitAllowance waits for the censuses that a claim of size bytes needs. Afterwards the claim may exceed the allowance,
-// because one message can be larger than that. It implements stream.allowanceHost.
+// AwaitAllowance waits for the censuses that a claim of size bytes needs. Afterwards the claim may exceed the
+// allowance, because one message can be larger than that. It implements stream.allowanceHost.
 func (acc *account) AwaitAllowance(c *api.StreamConfig, size int64) {
 	ce := acc.engine.cluster.Load()
 	// A census that is in progress may have begun before the allowance was spent, so a second one may be needed.
@@ -237,8 +240,8 @@ func (acc *account) AwaitAllowance(c *api.StreamConfig, size int64) {
 	}
 }
 
-// checkCensus returns an error if size more bytes would exceed a limit according to the last census, or an allowance that cannot
-// be renewed.
+// checkCensus returns an error if size more bytes would exceed a limit according to the last census, or an allowance
+// that cannot be renewed.
 func (acc *account) checkCensus(c *api.StreamConfig, size int64) *api.Error {
 	ce := acc.engine.cluster.Load()
 	if ce == nil {

@@ -16,10 +16,10 @@ type creation struct {
 	Servers []string
 	// ReplacesStreamID is the ID of a deleted stream of the same name, which this server may still have.
 	ReplacesStreamID string
-	// TombstoneKnown is set if ReplacesStreamID is valid, even when empty. It keeps a delayed create request from bringing a
-	// deleted stream back. The meta leader compares ReplacesStreamID with the ID in the latest deletion record (tombstone)
-	// for the stream's name. If they differ, the stream was created and deleted in the meantime, and the meta leader refuses
-	// the request.
+	// TombstoneKnown is set if ReplacesStreamID is valid, even when empty. It keeps a delayed create request from
+	// bringing a deleted stream back. The meta leader compares ReplacesStreamID with the ID in the latest deletion
+	// record (tombstone) for the stream's name. If they differ, the stream was created and deleted in the meantime, and
+	// the meta leader refuses the request.
 	TombstoneKnown bool
 }
 
@@ -31,8 +31,9 @@ func (c *creation) precondition() meta.AssignPrecondition {
 	return meta.AssignPrecondition{TombstoneID: &c.ReplacesStreamID}
 }
 
-// placeStreamAndForward returns false if this server should go on with a request to create a stream. On the meta leader, it
-// chooses the servers for a new stream instead, and has the proxy send the request to the first of them. [JC-30]
+// placeStreamAndForward returns false if this server should go on with a request to create a stream. On the meta
+// leader, it chooses the servers for a new stream instead, and has the proxy send the request to the first of them.
+// [JC-30]
 func (r *request) placeStreamAndForward(c *api.StreamConfig) (bool, *api.Error) {
 	ce := r.engine.cluster.Load()
 	if ce == nil || c.Replicas < 0 || c.Replicas > api.MaxReplicas {
@@ -53,8 +54,8 @@ func (r *request) placeStreamAndForward(c *api.StreamConfig) (bool, *api.Error) 
 	return true, err
 }
 
-// isAttemptOutdated reports whether this server would no longer admit the request's attempt as it did. It may have been behind the
-// meta group then. [JC-21]
+// isAttemptOutdated reports whether this server would no longer admit the request's attempt as it did. It may have been
+// behind the meta group then. [JC-21]
 func (r *request) isAttemptOutdated() bool {
 	x := &r.execution
 	return x.attempt != nil && r.rankAsExecutor(r.engine.cluster.Load()) != x.rank
@@ -66,8 +67,9 @@ func (r *request) chooseServers(ce *clusterEngine, c *api.StreamConfig) ([]strin
 	return ce.placer.ChooseServers(ce.node.State(), r.streamKey(), c, near)
 }
 
-// awaitLocalStream waits until a stream is not in the middle of a create, a delete or a change of replicas. It returns the
-// stream's assignment and the open stream, either of which may be nil, and whether a stream that is not open may yet be.
+// awaitLocalStream waits until a stream is not in the middle of a create, a delete or a change of replicas. It returns
+// the stream's assignment and the open stream, either of which may be nil, and whether a stream that is not open may
+// yet be.
 func (ce *clusterEngine) awaitLocalStream(acc *account, name string) (a *meta.Assignment, s *stream.Stream, mayOpenLater bool) {
 	ch := acc.catalog.Begin(name)
 	defer ch.End()
@@ -86,8 +88,8 @@ func (r *request) awaitMetaCatchUp() (err *api.Error) {
 	return err
 }
 
-// mayHaveMissedDeletion reports whether awaitMetaCatchUp has timed out, and the proxy does not know either that the request's stream
-// still exists. This server's stream of that name then proves nothing. [JC-24]
+// mayHaveMissedDeletion reports whether awaitMetaCatchUp has timed out, and the proxy does not know either that the
+// request's stream still exists. This server's stream of that name then proves nothing. [JC-24]
 func (r *request) mayHaveMissedDeletion() bool {
 	x := &r.execution
 	if x.metaIndex == 0 || r.engine.cluster.Load().node.MetaAppliedIndex() >= x.metaIndex {

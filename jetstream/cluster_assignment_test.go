@@ -99,8 +99,8 @@ func (c *subscriptionCounter) SubscriptionChanged(s *core.Subscription, delta in
 	}
 }
 
-// An assignment may arrive while a server examines a stream that it has found on its disk. If the stream has since been replicated
-// from another server, the directory has an earlier state, which must not be served even for a moment.
+// An assignment may arrive while a server examines a stream that it has found on its disk. If the stream has since been
+// replicated from another server, the directory has an earlier state, which must not be served even for a moment.
 func TestAssignmentArrivesWhileStoredStreamIsExamined(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk, served := &vfs.Faults{FS: vfs.NewMem()}, &subscriptionCounter{subject: "a"}

@@ -45,8 +45,8 @@ func (ce *clusterEngine) lacksLeader(account, name string) bool {
 	return ce.lacksMajority(a.Members)
 }
 
-// mayBeLedBy reports whether the given server might be the stream's leader. This server may not have heard of the latest
-// election yet, so the result is always true while the stream is able to elect a leader. It implements
+// mayBeLedBy reports whether the given server might be the stream's leader. This server may not have heard of the
+// latest election yet, so the result is always true while the stream is able to elect a leader. It implements
 // core.StreamInfo.MayBeLedBy.
 func (ce *clusterEngine) mayBeLedBy(account, name, server string) bool {
 	a := ce.assignments.GetLive(account, name)

@@ -19,8 +19,8 @@ func (ce *clusterEngine) attachCatalogs() {
 	})
 }
 
-// finishStartup returns when this server serves the streams on its disk. A former standby also waits until the streams of the
-// server that was active are assigned.
+// finishStartup returns when this server serves the streams on its disk. A former standby also waits until the streams
+// of the server that was active are assigned.
 func (ce *clusterEngine) finishStartup() {
 	standby := ce.engine.standby
 	ce.engine.catalogs.FinishStartup(func() bool {

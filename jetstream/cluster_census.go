@@ -13,9 +13,10 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/rpc"
 )
 
-// A census asks all servers for the sizes of their streams; see cluster_allowance.go. The census of an account also tells them
-// the sizes of the streams that this server leads, and counts only if a majority responds. Any two majorities share a server. So if
-// a stream's leader does not respond, another server recalls the size at which that leader's allowance began. [JC-60]
+// A census asks all servers for the sizes of their streams; see cluster_allowance.go. The census of an account also
+// tells them the sizes of the streams that this server leads, and counts only if a majority responds. Any two
+// majorities share a server. So if a stream's leader does not respond, another server recalls the size at which that
+// leader's allowance began. [JC-60]
 
 const (
 	// censusMethod carries a censusRequest, and recallMethod a recallRequest. Both return a list of streamSize.
@@ -62,7 +63,8 @@ type censusTotals struct {
 	byServer map[string]rpc.StoredBytes // of the servers that are online, for a census of all accounts
 }
 
-// addStream counts a stream. The replicas on offline servers count for the account, because they catch up when they return.
+// addStream counts a stream. The replicas on offline servers count for the account, because they catch up when they
+// return.
 func (t *censusTotals) addStream(a *meta.Assignment, bytes int64, st *cluster.State) {
 	cfg := a.StreamConfig
 	for _, server := range a.Members {
@@ -118,7 +120,8 @@ func (ce *clusterEngine) takeCensus(account string) *census {
 	return c
 }
 
-// ask sends a request to servers, and records their responses. It waits beyond censusTimeout while isNeeded returns true.
+// ask sends a request to servers, and records their responses. It waits beyond censusTimeout while isNeeded returns
+// true.
 func (t *censusTaker) ask(servers []string, method string, q any, isNeeded func() bool) {
 	ce, deadline := t.cluster, time.Now().Add(censusTimeout)
 	ce.rpc.CallAll(servers, func(server string) error {
@@ -151,8 +154,8 @@ func (t *censusTaker) record(server string, list []streamSize) {
 
 func (t *censusTaker) isSilent(server string) bool { return slices.Contains(t.silent, server) }
 
-// isCutOff reports whether the silent servers could fill the account without knowing of this census. One silent server is never
-// enough, or a cluster of two would stop whenever a server is down.
+// isCutOff reports whether the silent servers could fill the account without knowing of this census. One silent server
+// is never enough, or a cluster of two would stop whenever a server is down.
 func (t *censusTaker) isCutOff(numServers int) (yes bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -172,7 +175,8 @@ func (t *censusTaker) isCutOff(numServers int) (yes bool) {
 	return yes
 }
 
-// recall adds what this server and the given ones remember of the streams whose leaders may be among the silent servers.
+// recall adds what this server and the given ones remember of the streams whose leaders may be among the silent
+// servers.
 func (t *censusTaker) recall(servers []string) {
 	ce, q := t.cluster, &recallRequest{Account: t.account}
 	ce.assignments.Each(t.account, func(name string, a *meta.Assignment) bool {
@@ -193,8 +197,8 @@ func (ce *clusterEngine) serveCensus(q *censusRequest) ([]streamSize, *api.Error
 	return ce.listStreamSizes(q.Account, true), nil
 }
 
-// listStreamSizes returns the sizes of this server's replicas in an account, or in all if the name is "". If withClaims is
-// set, the sizes include the messages that are accepted but not stored yet.
+// listStreamSizes returns the sizes of this server's replicas in an account, or in all if the name is "". If withClaims
+// is set, the sizes include the messages that are accepted but not stored yet.
 func (ce *clusterEngine) listStreamSizes(account string, withClaims bool) (list []streamSize) {
 	for _, acc := range ce.engine.selectAccountsInUse(account) {
 		for _, s := range acc.catalog.Streams() {
@@ -246,7 +250,8 @@ func (l *leaderSizes) remember(list []streamSize, assignments *meta.Assignments)
 	}
 }
 
-// recallSizes handles a recallRequest. The sizes are not marked as a leader's, because a follower may have grown beyond them.
+// recallSizes handles a recallRequest. The sizes are not marked as a leader's, because a follower may have grown beyond
+// them.
 func (ce *clusterEngine) recallSizes(q *recallRequest) (list []streamSize) {
 	l := &ce.leaderSizes
 	l.mu.Lock()

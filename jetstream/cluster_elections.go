@@ -45,7 +45,8 @@ func stepDown(r *request, resp *api.SuccessResponse) *api.Error {
 	return err
 }
 
-// findLedConsumerConfig returns the configuration of a consumer, or errNotExecuted if this server does not lead its stream.
+// findLedConsumerConfig returns the configuration of a consumer, or errNotExecuted if this server does not lead its
+// stream.
 func findLedConsumerConfig(s *stream.Stream, name string) (config *api.ConsumerConfig, _ *api.Error) {
 	leads := true
 	failed := s.Inspect(func() {
@@ -63,8 +64,8 @@ func findLedConsumerConfig(s *stream.Stream, name string) (config *api.ConsumerC
 	return config, nil
 }
 
-// transferLeadershipOnce records the request in the stream's log, and then transfers the leadership. Without the record, the
-// successor might step down in turn. A leader that cannot commit steps down anyway. [JC-23]
+// transferLeadershipOnce records the request in the stream's log, and then transfers the leadership. Without the
+// record, the successor might step down in turn. A leader that cannot commit steps down anyway. [JC-23]
 func (r *request) transferLeadershipOnce(rep *replica.Replica, q *api.StepDownRequest) (err *api.Error) {
 	s := rep.Stream
 	r.awaitSuccessor(rep, q)
@@ -81,8 +82,8 @@ func (r *request) transferLeadershipOnce(rep *replica.Replica, q *api.StepDownRe
 	return r.engine.cluster.Load().transferLeadership(rep, q)
 }
 
-// successorTimeout is how long a step-down waits for the first message of a replica whose server is online. It covers a round
-// trip after an election or a restart.
+// successorTimeout is how long a step-down waits for the first message of a replica whose server is online. It covers a
+// round trip after an election or a restart.
 const successorTimeout = 500 * time.Millisecond
 
 // awaitSuccessor waits while the only replicas that the step-down request q allows are not ready to lead. [JC-41]
@@ -107,8 +108,8 @@ func (ce *clusterEngine) transferLeadership(rep *replica.Replica, q *api.StepDow
 	return ce.node.State().TransferStreamLeadership(ce.engine.opts.ServerName, rep.ListSuccessors(), q, rep.TransferLeadership)
 }
 
-// publishStreamElected publishes the LEADER_ELECTED advisories for a stream and its consumers after this server has become
-// their leader. It runs on the stream's goroutine.
+// publishStreamElected publishes the LEADER_ELECTED advisories for a stream and its consumers after this server has
+// become their leader. It runs on the stream's goroutine.
 func (acc *account) publishStreamElected(s *stream.Stream, rep *replica.Replica) {
 	ev := events.ElectionAdvisory{Stream: s.Name, Leader: acc.engine.opts.ServerName, Replicas: acc.describeReplicas(rep, true)}
 	acc.publishElectionAdvisory("LEADER_ELECTED", &ev)
@@ -162,7 +163,8 @@ func (acc *account) publishQuorumLost(rep *replica.Replica) {
 	}
 }
 
-// warnQuorumLost logs a warning that explains how to recover a stream without a leader. It logs once per loss of quorum.
+// warnQuorumLost logs a warning that explains how to recover a stream without a leader. It logs once per loss of
+// quorum.
 func (acc *account) warnQuorumLost(rep *replica.Replica) {
 	ce, name := acc.engine.cluster.Load(), rep.Stream.Name
 	a, st := ce.assignments.GetLive(acc.name, name), ce.node.State()

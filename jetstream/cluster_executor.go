@@ -21,8 +21,8 @@ import (
 //	a new stream              the server that the meta leader chose
 //	anything else             the meta leader
 
-// standInDelay is the minimum time that a request waits before it gets a response in place of a missing leader or server.
-// That server may be running, and merely slow to be found. [JC-21]
+// standInDelay is the minimum time that a request waits before it gets a response in place of a missing leader or
+// server. That server may be running, and merely slow to be found. [JC-21]
 const standInDelay = 500 * time.Millisecond
 
 // execution is the state of a request that a proxy has sent to this server, or has given up.
@@ -41,8 +41,8 @@ type execution struct {
 	isRecorded bool   // the handler has recorded the request as done
 }
 
-// errNotExecuted is the result of a handler that found this server to be the wrong one, and left the stream unchanged. It is
-// recognized by its address. To a client it is api.ErrClusterNotAvail.
+// errNotExecuted is the result of a handler that found this server to be the wrong one, and left the stream unchanged.
+// It is recognized by its address. To a client it is api.ErrClusterNotAvail.
 var errNotExecuted = new(*api.ErrClusterNotAvail)
 
 // receiveAttempt queues an attempt or a query. It does not block.
@@ -80,8 +80,8 @@ func (ce *clusterEngine) newAttemptedRequest(a *proxy.Attempt) *request {
 	return r
 }
 
-// replyToQueries tells proxies whether this server would execute their requests. It has a goroutine of its own, because the
-// workers may all be waiting for other servers.
+// replyToQueries tells proxies whether this server would execute their requests. It has a goroutine of its own, because
+// the workers may all be waiting for other servers.
 func (ce *clusterEngine) replyToQueries() {
 	for {
 		select {
@@ -172,8 +172,8 @@ func (ce *clusterEngine) findReplica(k meta.Key, v *proxy.View) *replica.Replica
 	return nil
 }
 
-// isAboutUnassignedLocalStream reports whether this server serves the request's stream, or has it offline, although the meta
-// group does not know that stream.
+// isAboutUnassignedLocalStream reports whether this server serves the request's stream, or has it offline, although the
+// meta group does not know that stream.
 func (r *request) isAboutUnassignedLocalStream(v *proxy.View) bool {
 	k := r.streamKey()
 	if v.IsLive || k.Stream == "" || r.endpoint.effect == createsStream {
@@ -209,7 +209,8 @@ func (r *request) admitAttempt(ce *clusterEngine, resp response) *api.Error {
 	return r.fenceEarlierAttempts(ce, resp)
 }
 
-// checkStreamAvailable notes which stream the handler may use. It returns an error if that stream cannot serve the request.
+// checkStreamAvailable notes which stream the handler may use. It returns an error if that stream cannot serve the
+// request.
 func (r *request) checkStreamAvailable(ce *clusterEngine) *api.Error {
 	x, k := &r.execution, r.streamKey()
 	v := &x.attempt.View
@@ -250,7 +251,8 @@ func (r *request) checkUnassignedStream(ce *clusterEngine, k meta.Key) *api.Erro
 	return nil
 }
 
-// checkStandIn returns the error for a request whose stream has no leader or server, or nil if the request needs neither.
+// checkStandIn returns the error for a request whose stream has no leader or server, or nil if the request needs
+// neither.
 func (r *request) checkStandIn(ce *clusterEngine, k meta.Key, v *proxy.View) *api.Error {
 	c := r.endpoint
 	rep := ce.findReplica(k, v)
@@ -276,8 +278,8 @@ func (r *request) checkStandIn(ce *clusterEngine, k meta.Key, v *proxy.View) *ap
 
 var errNotOnDisk = api.ErrStreamOfflineReason.With("it is not on the disk of the server that has it")
 
-// explainMissingStream returns the error for an unreplicated stream that is assigned to this server, but was not open a moment
-// ago. It returns nil if the stream is open after all, or offline.
+// explainMissingStream returns the error for an unreplicated stream that is assigned to this server, but was not open a
+// moment ago. It returns nil if the stream is open after all, or offline.
 func (r *request) explainMissingStream(ce *clusterEngine, k meta.Key) *api.Error {
 	a, s, mayOpenLater := ce.awaitLocalStream(r.account, k.Stream)
 	switch {

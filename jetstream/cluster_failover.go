@@ -73,7 +73,8 @@ func (ce *clusterEngine) isDirect(server string) bool {
 	return server == ce.engine.opts.ServerName || ce.engine.broker.HasRouteTo(server)
 }
 
-// listPossibleLeaders returns a stream's servers. If the stream has been moved, its leader may still be on a previous one.
+// listPossibleLeaders returns a stream's servers. If the stream has been moved, its leader may still be on a previous
+// one.
 func listPossibleLeaders(a *meta.Assignment) []string {
 	servers := slices.Clone(a.Members)
 	if a.PlacementBeforeMove != nil {
@@ -83,7 +84,8 @@ func listPossibleLeaders(a *meta.Assignment) []string {
 	return slices.Compact(servers)
 }
 
-// ConfirmLeader implements failover.Cluster. It asks the leader that the local replica knows, or else all the stream's servers.
+// ConfirmLeader implements failover.Cluster. It asks the leader that the local replica knows, or else all the stream's
+// servers.
 func (ce streamLeaders) ConfirmLeader(q *failover.Question, canceled func() bool) *failover.Confirmation {
 	a := ce.assignments.GetLive(q.Account, q.Stream)
 	if a == nil {
@@ -98,8 +100,9 @@ func (ce streamLeaders) ConfirmLeader(q *failover.Question, canceled func() bool
 	return ce.askUntilConfirmed(servers, q, isAbandoned)
 }
 
-// askUntilConfirmed returns the first confirmation, or nil once all servers have refused or failed. While some have not, it asks
-// again at intervals: a server that has refused may have been elected since, and a request is lost if its gateway is down.
+// askUntilConfirmed returns the first confirmation, or nil once all servers have refused or failed. While some have
+// not, it asks again at intervals: a server that has refused may have been elected since, and a request is lost if its
+// gateway is down.
 func (ce *clusterEngine) askUntilConfirmed(servers []string, q *failover.Question, canceled func() bool) *failover.Confirmation {
 	type result struct {
 		server       string
@@ -142,8 +145,9 @@ func (ce *clusterEngine) askUntilConfirmed(servers []string, q *failover.Questio
 	return nil
 }
 
-// askIfLeader returns a server's confirmation, or nil. Requests between servers travel on another connection than the account's
-// messages. The first round trip on the routes therefore lets the server receive those, and the second brings its responses.
+// askIfLeader returns a server's confirmation, or nil. Requests between servers travel on another connection than the
+// account's messages. The first round trip on the routes therefore lets the server receive those, and the second brings
+// its responses.
 func (ce *clusterEngine) askIfLeader(server string, q *failover.Question, canceled func() bool) *failover.Confirmation {
 	if server == ce.engine.opts.ServerName {
 		c, _ := ce.confirmLeadership(q)
@@ -168,8 +172,8 @@ func (ce *clusterEngine) askIfLeader(server string, q *failover.Question, cancel
 	return c
 }
 
-// confirmLeadership handles confirmLeaderMethod. It responds after the stream has handled its queued input, and has sent the
-// responses to that.
+// confirmLeadership handles confirmLeaderMethod. It responds after the stream has handled its queued input, and has
+// sent the responses to that.
 func (ce *clusterEngine) confirmLeadership(q *failover.Question) (*failover.Confirmation, *api.Error) {
 	s := ce.localReplica(meta.Key{Account: q.Account, Stream: q.Stream})
 	if s == nil {

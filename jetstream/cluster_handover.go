@@ -12,17 +12,20 @@ import (
 const (
 	// handOverTimeout is how long Stop waits for the leadership transfers.
 	handOverTimeout = 2 * time.Second
-	// handOverRounds is how often HandOver starts transfers. One may fail, or this server may win an election meanwhile.
+	// handOverRounds is how often HandOver starts transfers. One may fail, or this server may win an election
+	// meanwhile.
 	handOverRounds = 3
 	// metaHandOverTimeout is how long HandOver waits for the next meta leader.
 	metaHandOverTimeout = time.Second
-	// promotionTimeout is how long HandOver waits for new replicas to become voters. One that has much to copy takes far longer.
+	// promotionTimeout is how long HandOver waits for new replicas to become voters. One that has much to copy takes
+	// far longer.
 	promotionTimeout = 5 * time.Second
 )
 
-// HandOver transfers the leadership of all Raft groups that this server leads to other servers, and keeps this server from being
-// chosen again. It returns when the successors have all that was under way, or at the deadline. It does not wait for a group without
-// a successor. Until it stops, the server keeps its replicas and serves its unreplicated streams.
+// HandOver transfers the leadership of all Raft groups that this server leads to other servers, and keeps this server
+// from being chosen again. It returns when the successors have all that was under way, or at the deadline. It does not
+// wait for a group without a successor. Until it stops, the server keeps its replicas and serves its unreplicated
+// streams.
 //
 // HandOver also waits for a group that needs this server's vote only until a new replica has caught up. [JC-151]
 func (e *Engine) HandOver(deadline time.Time) {
@@ -36,8 +39,8 @@ func (e *Engine) HandOver(deadline time.Time) {
 	}
 }
 
-// awaitPromotions waits for the groups that need this server until they have more voters. It reports whether there were any, and
-// their wait has ended in time.
+// awaitPromotions waits for the groups that need this server until they have more voters. It reports whether there were
+// any, and their wait has ended in time.
 func (ce *clusterEngine) awaitPromotions(timeout time.Duration) (hasWaited bool) {
 	const pollInterval = 20 * time.Millisecond
 	for began := time.Now(); ce.replicas.IsNeededUntilPromotion(ce.node.State().IsOnline); hasWaited = true {
@@ -74,8 +77,8 @@ func (ce *clusterEngine) handOver(deadline time.Time) {
 	}
 }
 
-// awaitTransfers waits for the transfers that have begun, and reports whether they have ended. It gives up at the deadline, or when
-// all other servers turn out to be stopping too.
+// awaitTransfers waits for the transfers that have begun, and reports whether they have ended. It gives up at the
+// deadline, or when all other servers turn out to be stopping too.
 func (ce *clusterEngine) awaitTransfers(deadline time.Time) bool {
 	const pollInterval = 50 * time.Millisecond
 	for !ce.replicas.AwaitTransfers(time.Now().Add(min(time.Until(deadline), pollInterval))) {
@@ -91,8 +94,8 @@ func (ce *clusterEngine) stepDownIfMetaLeader() bool {
 	return ce.node.State().Leads && ce.node.StepDown(new(api.StepDownRequest)) == nil
 }
 
-// beginStreamTransfers begins to transfer each stream that this server leads and that another server can lead. It reports whether
-// there is such a stream.
+// beginStreamTransfers begins to transfer each stream that this server leads and that another server can lead. It
+// reports whether there is such a stream.
 func (ce *clusterEngine) beginStreamTransfers() (hasBegun bool) {
 	for _, rep := range ce.replicas.All() {
 		if !rep.Leadership().Leads {

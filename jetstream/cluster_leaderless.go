@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/replica"
 )
 
-// reportIfLeaderless publishes and logs that a replica's stream has no leader, if that is due. It does not block on other servers.
-// [JC-71]
+// reportIfLeaderless publishes and logs that a replica's stream has no leader, if that is due. It does not block on
+// other servers. [JC-71]
 func (ce *clusterEngine) reportIfLeaderless(rep *replica.Replica) {
 	if !rep.ShouldReportLeaderless() {
 		return
@@ -33,7 +33,8 @@ func (ce *clusterEngine) reportIfLeaderless(rep *replica.Replica) {
 	})
 }
 
-// askLeader asks the servers in a stream's assignment for its leader and replicas. It returns nil unless one of them leads.
+// askLeader asks the servers in a stream's assignment for its leader and replicas. It returns nil unless one of them
+// leads.
 func (ce *clusterEngine) askLeader(k meta.Key, a *meta.Assignment) *api.ClusterInfo {
 	for _, server := range a.Members {
 		if server == ce.engine.opts.ServerName || !ce.node.State().IsPresent(server) {
@@ -48,7 +49,8 @@ func (ce *clusterEngine) askLeader(k meta.Key, a *meta.Assignment) *api.ClusterI
 	return nil
 }
 
-// isStableOnAssignedServers reports whether a stream has a leader on another server, and has finished changing its replicas.
+// isStableOnAssignedServers reports whether a stream has a leader on another server, and has finished changing its
+// replicas.
 func (ce *clusterEngine) isStableOnAssignedServers(k meta.Key, want *meta.Assignment) bool {
 	info := ce.askLeader(k, want)
 	isLocal := func(r *api.Replica) bool { return r.Name == ce.engine.opts.ServerName }

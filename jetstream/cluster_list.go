@@ -51,8 +51,8 @@ func (acc *account) streamListEntry(s *stream.Stream) *api.StreamInfo {
 	return info
 }
 
-// streamListEntries returns the STREAM.LIST entries of the named streams, sorted by name. It also returns the names of the
-// streams whose servers did not respond.
+// streamListEntries returns the STREAM.LIST entries of the named streams, sorted by name. It also returns the names of
+// the streams whose servers did not respond.
 func (acc *account) streamListEntries(names []string) (list []*api.StreamInfo, missing []string) {
 	ce := acc.engine.cluster.Load()
 	if ce == nil {
@@ -81,16 +81,16 @@ func (acc *account) streamListEntries(names []string) (list []*api.StreamInfo, m
 	return list, missing
 }
 
-// A stream whose leadership is moving may be described by two servers, or by none. In the latter case the servers are asked
-// again every listRetryInterval, for listRetryTimeout. A leadership transfer takes a few milliseconds. The retries go on for
-// as long as a server has not responded at all, because its streams may have to elect new leaders.
+// A stream whose leadership is moving may be described by two servers, or by none. In the latter case the servers are
+// asked again every listRetryInterval, for listRetryTimeout. A leadership transfer takes a few milliseconds. The
+// retries go on for as long as a server has not responded at all, because its streams may have to elect new leaders.
 const (
 	listRetryInterval = 10 * time.Millisecond
 	listRetryTimeout  = time.Second
 )
 
-// collectStreamListEntries asks all servers for the STREAM.LIST entries of the named streams, and returns the entries by name.
-// Each server is polled independently, so that one that has just failed does not delay the others.
+// collectStreamListEntries asks all servers for the STREAM.LIST entries of the named streams, and returns the entries
+// by name. Each server is polled independently, so that one that has just failed does not delay the others.
 func (ce *clusterEngine) collectStreamListEntries(acc *account, names []string) map[string]*api.StreamInfo {
 	ctx, cancel := context.WithTimeout(context.Background(), rpc.Timeout)
 	defer cancel()
@@ -105,7 +105,8 @@ func (ce *clusterEngine) collectStreamListEntries(acc *account, names []string) 
 		},
 	}
 	ce.rpc.CallAll(servers, func(server string) (err error) {
-		// The wait for a hung server ends when it counts as offline, so that the pages of a list do not each take rpc.Timeout.
+		// The wait for a hung server ends when it counts as offline, so that the pages of a list do not each take
+		// rpc.Timeout.
 		canceled := func() bool { return ctx.Err() != nil || !ce.node.State().IsPresent(server) }
 		for pending := names; len(pending) > 0 && err == nil; pending = c.namesToRetry() {
 			var list []*api.StreamInfo

@@ -95,7 +95,8 @@ func comparePlacement(old, next *api.StreamConfig) (moved, scaled bool) {
 func (acc *account) isMoving(s *stream.Stream, a *meta.Assignment) bool {
 	rep := acc.replica(s)
 	// Handle a stream that has no Raft group here, or that is assigned to a single server. If its assignment names a
-	// group, the stream is still changing: the group has yet to be bootstrapped (scaling up) or dissolved (scaling down).
+	// group, the stream is still changing: the group has yet to be bootstrapped (scaling up) or dissolved (scaling
+	// down).
 	if rep == nil || (len(a.Members) == 1 && a.StreamConfig.Replicas <= 1) {
 		return a.Group != ""
 	}

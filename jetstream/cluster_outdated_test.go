@@ -66,7 +66,8 @@ func TestCreateIsNotRefusedByAnUnknownStream(t *testing.T) {
 	})
 }
 
-// A repeated delete does not report that the stream is missing, because its own first attempt may have deleted it. [JC-21]
+// A repeated delete does not report that the stream is missing, because its own first attempt may have deleted it.
+// [JC-21]
 func TestRepeatedDeleteIsLeftToItsProxy(t *testing.T) {
 	for mayRepeat, want := range map[bool]*api.Error{true: errNotExecuted, false: api.ErrStreamNotFound} {
 		synctest.Test(t, func(t *testing.T) {

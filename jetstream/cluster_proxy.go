@@ -15,8 +15,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/rpc"
 )
 
-// In a cluster, an API request reaches one JetStream server, its proxy. This file has the proxy's side of the request, and
-// cluster_executor.go has the executor's. Package proxy connects the two. [JC-20] [JC-21]
+// In a cluster, an API request reaches one JetStream server, its proxy. This file has the proxy's side of the request,
+// and cluster_executor.go has the executor's. Package proxy connects the two. [JC-20] [JC-21]
 
 // maxQueuedQueries limits the queries that wait for a reply. A proxy repeats its query, so more can be dropped.
 const maxQueuedQueries = 1024
@@ -69,8 +69,8 @@ func (ce *clusterEngine) startProxy() error {
 	}, core.WithLocalPreference)
 }
 
-// HasOpenRequests reports whether this server is the proxy of a request that has no response yet, or holds messages for a
-// stream without a leader or without a current replica.
+// HasOpenRequests reports whether this server is the proxy of a request that has no response yet, or holds messages for
+// a stream without a leader or without a current replica.
 func (e *Engine) HasOpenRequests() bool {
 	ce := e.cluster.Load()
 	return ce != nil && (ce.proxy.HasOpenRequests() || ce.failover.IsHolding() || !ce.heldReads.isEmpty())
@@ -192,7 +192,8 @@ func (r proxiedRequest) Respond(p *core.Publisher, result *proxy.Result) {
 	r.publishResponse(own, result.Position, result.Header, result.Body)
 }
 
-// GiveUp implements proxy.Client. A worker sends the response, because its account may have to be loaded for the advisory.
+// GiveUp implements proxy.Client. A worker sends the response, because its account may have to be loaded for the
+// advisory.
 func (r proxiedRequest) GiveUp(p *core.Publisher, g *proxy.GivenUp) {
 	r.execution.givenUp = g
 	r.engine.enqueueRequest(p, rpc.CallerNamed("given up"), r.request)
@@ -201,7 +202,8 @@ func (r proxiedRequest) GiveUp(p *core.Publisher, g *proxy.GivenUp) {
 // Refuse implements proxy.Client.
 func (r proxiedRequest) Refuse(p *core.Publisher) { r.refuseForOverload(p) }
 
-// explainGivenUp returns the error for a request without an executor, unless the meta group shows that it has succeeded.
+// explainGivenUp returns the error for a request without an executor, unless the meta group shows that it has
+// succeeded.
 func (r *request) explainGivenUp(ce *clusterEngine, resp response) *api.Error {
 	g := r.execution.givenUp
 	v := &g.View

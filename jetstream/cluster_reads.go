@@ -49,8 +49,8 @@ type delayedDirectGets struct {
 	count  int // number of held gets, including those that are popped but not finished
 }
 
-// directGetQueueKey identifies a queue in delayedDirectGets. Gets that require a request to the meta leader have a queue
-// of their own, so that the other gets for the stream do not wait for that request.
+// directGetQueueKey identifies a queue in delayedDirectGets. Gets that require a request to the meta leader have a
+// queue of their own, so that the other gets for the stream do not wait for that request.
 type directGetQueueKey struct {
 	meta.Key
 	// needsMetaLeader is set if the get's position and the local replica have different creation times for the stream.
@@ -123,8 +123,8 @@ func (ce *clusterEngine) holdDirectGet(k directGetQueueKey, g *stream.DirectGet)
 	return ok
 }
 
-// dispatchDelayedDirectGets passes each held get to a replica that has reached the get's position, or refuses the get if
-// there is no such replica.
+// dispatchDelayedDirectGets passes each held get to a replica that has reached the get's position, or refuses the get
+// if there is no such replica.
 func (ce *clusterEngine) dispatchDelayedDirectGets(p *core.Publisher, k directGetQueueKey, gets []*stream.DirectGet) {
 	needs := gets[0].MinPosition
 	for _, g := range gets {
@@ -277,8 +277,8 @@ func (ce *clusterEngine) requestReplicaPosition(server string, q *replicaPositio
 	return a, nil
 }
 
-// offerReplica handles positionReachedMethod. A follower on a stopping server declines, because it might have stopped when the
-// other server's gets arrive. [JC-162]
+// offerReplica handles positionReachedMethod. A follower on a stopping server declines, because it might have stopped
+// when the other server's gets arrive. [JC-162]
 func (ce *clusterEngine) offerReplica(q *replicaPositionRequest) (*replicaPositionResponse, *api.Error) {
 	if ce.draining.Load() {
 		if rep := ce.replicas.FindByStream(ce.localReplica(q.Key)); rep != nil && !rep.Leadership().Leads {
@@ -290,9 +290,9 @@ func (ce *clusterEngine) offerReplica(q *replicaPositionRequest) (*replicaPositi
 
 // reportReplicaPosition reports whether the local replica has reached a position.
 //
-// Some positions are never reached, such as core.LatestPosition or an index that was lost in `midge js rescue`. A direct
-// get that requires one must still be served. The leader has every acknowledged message, so it reports success for any
-// index, once a majority has confirmed its leadership.
+// Some positions are never reached, such as core.LatestPosition or an index that was lost in `midge js rescue`. A
+// direct get that requires one must still be served. The leader has every acknowledged message, so it reports success
+// for any index, once a majority has confirmed its leadership.
 func (ce *clusterEngine) reportReplicaPosition(q *replicaPositionRequest) (*replicaPositionResponse, *api.Error) {
 	s := ce.localReplica(q.Key)
 	if s == nil {

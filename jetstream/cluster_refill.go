@@ -2,14 +2,15 @@ package jetstream
 
 import "time"
 
-// refillProgress is what a server that started without the meta group's state, as on a new disk, has logged about its replicas.
+// refillProgress is what a server that started without the meta group's state, as on a new disk, has logged about its
+// replicas.
 type refillProgress struct {
 	startedAt        time.Time
 	hasBegun, isDone bool
 }
 
-// logRefillProgress logs when the server begins to catch up on its replicas, and when it has. Its /healthz fails in between, which
-// may take long. The meta group must be current. [JC-95]
+// logRefillProgress logs when the server begins to catch up on its replicas, and when it has. Its /healthz fails in
+// between, which may take long. The meta group must be current. [JC-95]
 func (ce *clusterEngine) logRefillProgress(p *refillProgress) {
 	if p.isDone {
 		return

@@ -91,5 +91,6 @@ func (acc *account) addClusterInfo(s *stream.Stream, i *api.ConsumerInfo) {
 	}
 }
 
-// consumerID returns the end of a consumer's group name. Every server derives the same ID, so it is neither stored nor sent.
+// consumerID returns the end of a consumer's group name. Every server derives the same ID, so it is neither stored nor
+// sent.
 func consumerID(s *stream.Stream, name string) string { return token.HashName(s.ID+" "+name, 8) }

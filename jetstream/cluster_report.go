@@ -65,8 +65,8 @@ func (e *Engine) metaHealthProblems() []api.HealthProblem {
 			if acc := e.account(k.Account); acc != nil {
 				return acc.stream(k.Stream) != nil
 			}
-			// The account is not loaded, and may never be. Count a replica that waits for it as open, or the health check
-			// could fail forever.
+			// The account is not loaded, and may never be. Count a replica that waits for it as open, or the health
+			// check could fail forever.
 			return ce.engine.catalogs.Reconciler.Status(k).State == reconcile.Waiting
 		}
 		if ce.isStarting() || (!ce.caughtUp.Load() && (!st.CaughtUp || ce.assignments.IsServerMissingReplica(e.opts.ServerName, isOpen))) {

@@ -10,8 +10,8 @@ import (
 
 // This file handles full disks in a cluster. [J-70]
 
-// journalStallTimeout is how long the journal may wait for disk space before the server reports itself as unhealthy. It is
-// shorter than the time that clients wait for a response.
+// journalStallTimeout is how long the journal may wait for disk space before the server reports itself as unhealthy. It
+// is shorter than the time that clients wait for a response.
 const journalStallTimeout = leaderTimeout / 2
 
 // isJournalStalledOnFullDisk reports whether the journal has waited for space for longer than journalStallTimeout.

@@ -94,8 +94,8 @@ func TestFaultsThenCrash(t *testing.T) {
 	}
 }
 
-// runUntilDiskFails starts a server, runs the workload until the disk fails or a fixed number of steps is done, and stops the
-// server. The call argument is the number of the first disk call that fails with cause, and lasts is how many
+// runUntilDiskFails starts a server, runs the workload until the disk fails or a fixed number of steps is done, and
+// stops the server. The call argument is the number of the first disk call that fails with cause, and lasts is how many
 // consecutive calls fail.
 func (l *ledger) runUntilDiskFails(disk vfs.FS, call, lasts int, cause error) error {
 	faults := &vfs.Faults{FS: disk}
@@ -139,7 +139,8 @@ func (l *ledger) runUntilDiskFails(disk vfs.FS, call, lasts int, cause error) er
 	return err
 }
 
-// restartAndAudit starts a server on the given disk, checks the recovered state against the ledger, and stops the server.
+// restartAndAudit starts a server on the given disk, checks the recovered state against the ledger, and stops the
+// server.
 func (l *ledger) restartAndAudit(disk vfs.FS) error {
 	b, err := newBench(disk, nil)
 	if err != nil {

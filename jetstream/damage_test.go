@@ -46,8 +46,8 @@ func TestDamagedAnywhere(t *testing.T) {
 	})
 }
 
-// checkIntactOrUnhealthy starts a server on disk, and returns an error unless the server either serves exactly what was stored or
-// reports a health problem.
+// checkIntactOrUnhealthy starts a server on disk, and returns an error unless the server either serves exactly what was
+// stored or reports a health problem.
 func checkIntactOrUnhealthy(disk *vfs.Mem) error {
 	b, err := newBench(disk, nil)
 	if err != nil {

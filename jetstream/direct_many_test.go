@@ -34,7 +34,8 @@ func forEachStorage(t *testing.T, test func(t *testing.T, storage string)) {
 	}
 }
 
-// Atomic batches keep giving all keys a new value. Every read has all keys, with the values of one batch. [J-20] [J-101]
+// Atomic batches keep giving all keys a new value. Every read has all keys, with the values of one batch. [J-20]
+// [J-101]
 func TestReadOfManyKeysIsOneView(t *testing.T) {
 	const keys = 100
 	forEachStorage(t, func(t *testing.T, storage string) {

@@ -26,6 +26,6 @@
 //
 // # Lock order
 //
-// docs/design/architecture.md has the order of all locks. Neither Engine.mu nor account.mu may be held during a call into a
-// stream, because the stream's goroutine may need those locks, and the call would deadlock.
+// docs/design/architecture.md has the order of all locks. Neither Engine.mu nor account.mu may be held during a call
+// into a stream, because the stream's goroutine may need those locks, and the call would deadlock.
 package jetstream

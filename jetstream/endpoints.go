@@ -13,7 +13,8 @@ type endpoint struct {
 	handler
 	effect effect
 
-	// streamToken is the index of the pattern's token that names the stream. If it is 0, the meta leader executes the request.
+	// streamToken is the index of the pattern's token that names the stream. If it is 0, the meta leader executes the
+	// request.
 	streamToken int
 	// accountToken is the index of the token that names the stream's account, or 0 if that is the client's.
 	accountToken int
@@ -33,24 +34,28 @@ type endpoint struct {
 	// newEarlyBody, if set, returns the request's body. Invalid JSON then takes precedence over all other errors.
 	newEarlyBody func() any
 
-	// repeat fills in the response to a request that an earlier leader has executed. If it is nil, the client gets an error.
+	// repeat fills in the response to a request that an earlier leader has executed. If it is nil, the client gets an
+	// error.
 	repeat func(r *request, resp response, result uint64) *api.Error
 	// doneError is the handler's error if an earlier leader has executed the request, but could not record that.
 	doneError *api.Error
 }
 
-// effect is the kind of change that a request makes, which decides how a cluster keeps it from taking effect twice. [JC-23]
+// effect is the kind of change that a request makes, which decides how a cluster keeps it from taking effect twice.
+// [JC-23]
 type effect uint8
 
 const (
 	readsOnly effect = iota
 	// changesInTurn is a change in one log entry of the stream. The handler adds the request's ID to that entry.
 	changesInTurn
-	// changesInSteps is a change that reaches beyond the stream's log. The ID is committed there before and after the handler.
+	// changesInSteps is a change that reaches beyond the stream's log. The ID is committed there before and after the
+	// handler.
 	changesInSteps
 	// changesCluster is like changesInSteps, with the log of the meta group.
 	changesCluster
-	// endsMetaTerm is like changesCluster, but counts as done beforehand, because the executor can commit nothing afterwards.
+	// endsMetaTerm is like changesCluster, but counts as done beforehand, because the executor can commit nothing
+	// afterwards.
 	endsMetaTerm
 	// createsStream and deletesStream are guarded by the stream's record in the meta group.
 	createsStream

@@ -39,7 +39,8 @@ type Engine struct {
 	migration *migrate.StartupMigrator // migrates the streams that a nats-server has stored
 
 	capacity atomic.Pointer[Capacity] // the storage limits and placement tags in force; a reload updates this field and leaves opts unchanged
-	// defaultMaxStore is the default of max_file_store in bytes, and peakDefaultMaxStore its highest value since the start.
+	// defaultMaxStore is the default of max_file_store in bytes, and peakDefaultMaxStore its highest value since the
+	// start.
 	defaultMaxStore, peakDefaultMaxStore atomic.Int64
 
 	hasNewLimits atomic.Bool // an account's limits were set since warnOfExcessLimits has last looked
@@ -136,8 +137,8 @@ func (e *Engine) newStandby() *Standby {
 // Standby returns the component that decides whether this server serves streams.
 func (e *Engine) Standby() *Standby { return e.standby }
 
-// MigrateFromNATSServer imports the streams that a nats-server has stored in the store directory. Call it before Start. It returns
-// false if the stop channel was closed during the migration.
+// MigrateFromNATSServer imports the streams that a nats-server has stored in the store directory. Call it before Start.
+// It returns false if the stop channel was closed during the migration.
 func (e *Engine) MigrateFromNATSServer(stop <-chan struct{}) bool {
 	return e.migration.Run(stop, e.standby.Demoted())
 }
@@ -262,8 +263,8 @@ func (e *Engine) accountListLocked() []*account {
 	return slices.Collect(maps.Values(e.accounts))
 }
 
-// EnableAccount enables JetStream for an account, or changes the limits of an account that is already enabled. If the tiers
-// argument is not nil, the limits argument is ignored.
+// EnableAccount enables JetStream for an account, or changes the limits of an account that is already enabled. If the
+// tiers argument is not nil, the limits argument is ignored.
 func (e *Engine) EnableAccount(ca *core.Account, limits api.AccountLimits, tiers Tiers) error {
 	e.enableMu.Lock()
 	defer e.enableMu.Unlock()
@@ -295,8 +296,8 @@ func (e *Engine) EnabledAccounts() []string {
 	return slices.Collect(maps.Keys(e.accounts))
 }
 
-// EnableSameAccountsAs enables JetStream for every account that is enabled in the old engine, with the same limits. It is
-// used when e replaces the old engine.
+// EnableSameAccountsAs enables JetStream for every account that is enabled in the old engine, with the same limits. It
+// is used when e replaces the old engine.
 func (e *Engine) EnableSameAccountsAs(old *Engine) {
 	for _, acc := range old.accountList() {
 		acc.mu.RLock()
@@ -349,8 +350,9 @@ func (e *Engine) accountList() []*account {
 	return e.accountListLocked()
 }
 
-// accountsInUse is like accountList, but leaves out the accounts that have had no stream on any server, and no consumer to delete
-// at an origin, since they were enabled. Periodic work visits only these accounts, so that the others cost no CPU time.
+// accountsInUse is like accountList, but leaves out the accounts that have had no stream on any server, and no consumer
+// to delete at an origin, since they were enabled. Periodic work visits only these accounts, so that the others cost no
+// CPU time.
 func (e *Engine) accountsInUse() []*account {
 	e.mu.RLock()
 	defer e.mu.RUnlock()

@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// sendFast sends messages of a fast batch on subject "a", and returns a summary of the responses. A message is written as
-// "number.op", with the name of a header after a slash. prefix is "id.flow.gap". It must run in a synctest bubble.
+// sendFast sends messages of a fast batch on subject "a", and returns a summary of the responses. A message is written
+// as "number.op", with the name of a header after a slash. prefix is "id.flow.gap". It must run in a synctest bubble.
 func sendFast(t *testing.T, b *bench, prefix, messages string) string {
 	t.Helper()
 	headers := map[string][]string{"bad": {"Nats-Expected-Stream", "T"}, "id": {"Nats-Msg-Id", "x"}, "level": {"Nats-Required-Api-Level", "99"}}

@@ -260,7 +260,8 @@ func (b *bench) await(t *testing.T, stream string, done func(*api.StreamInfo) bo
 
 var must = testutil.Check
 
-// corruptMetaFile flips one bit in the named metadata file. If both is set, it also damages the file's previous generation.
+// corruptMetaFile flips one bit in the named metadata file. If both is set, it also damages the file's previous
+// generation.
 func corruptMetaFile(t *testing.T, disk *vfs.Mem, name string, both bool) {
 	t.Helper()
 	n := 0

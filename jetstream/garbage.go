@@ -9,8 +9,8 @@ import (
 )
 
 // memoryReleaser returns memory to the operating system a few seconds after a burst of allocations, such as a mirror's
-// catch-up. Without it, an idle server would keep that memory for a long time: the Go runtime collects garbage only when
-// the heap has doubled or after two minutes, and then releases pages slowly.
+// catch-up. Without it, an idle server would keep that memory for a long time: the Go runtime collects garbage only
+// when the heap has doubled or after two minutes, and then releases pages slowly.
 type memoryReleaser struct {
 	samples           [4]metrics.Sample
 	allocated         uint64 // total bytes allocated by the process, as of the last sample
@@ -20,8 +20,8 @@ type memoryReleaser struct {
 	releasesLeft      int    // how many more times memory is to be released after the last burst
 	releasedEarly     bool   // the process was still allocating when memory was last released
 
-	// releases runs the goroutines that call debug.FreeOSMemory. Shutdown does not wait for them, because they finish on
-	// their own and do not use the server's state.
+	// releases runs the goroutines that call debug.FreeOSMemory. Shutdown does not wait for them, because they finish
+	// on their own and do not use the server's state.
 	releases group.Group
 }
 

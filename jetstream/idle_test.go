@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// Periodic work passes over the accounts that have no streams. The test counts the allocations of the whole process, so it must not
-// be parallel.
+// Periodic work passes over the accounts that have no streams. The test counts the allocations of the whole process, so
+// it must not be parallel.
 func TestAccountsWithoutStreamsCostNothingWhileIdle(t *testing.T) {
 	const accounts = 2000
 	bytesPerIdleSecond := func() uint64 {

@@ -262,7 +262,8 @@ func TestReplacedScheduleStaysStopped(t *testing.T) {
 	})
 }
 
-// Schedules fire in the order in which they are due, and then in that of the stream, however many turns it takes. [J-100]
+// Schedules fire in the order in which they are due, and then in that of the stream, however many turns it takes.
+// [J-100]
 func TestSchedulesFireInOrder(t *testing.T) {
 	runIngestTest(t, func(b *ingestBench) {
 		b.create("S", streamConfig{"allow_msg_schedules": true})

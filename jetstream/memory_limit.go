@@ -11,8 +11,8 @@ import (
 // memoryWarningInterval is the least time between two warnings that streams refuse messages for lack of memory.
 const memoryWarningInterval = time.Minute
 
-// spikeBytesPerSubject is the memory that a store needs for each subject while it copies its subject table, to grow it or to
-// write a checkpoint.
+// spikeBytesPerSubject is the memory that a store needs for each subject while it copies its subject table, to grow it
+// or to write a checkpoint.
 const spikeBytesPerSubject = 96
 
 // memoryWarnedAt is the time of the last such warning. All servers of a process share one heap.

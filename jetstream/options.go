@@ -51,7 +51,8 @@ type Options struct {
 	// Cipher, Key and PreviousKey configure the encryption of stored data. [J-127]
 	Cipher           file.Cipher
 	Key, PreviousKey []byte
-	// TraceLifecycle enables the trace events that follow a message after it is stored, such as its delivery to a consumer.
+	// TraceLifecycle enables the trace events that follow a message after it is stored, such as its delivery to a
+	// consumer.
 	TraceLifecycle bool
 	// ServerName is the name of this server. API responses show it as the leader of the streams served here.
 	ServerName string

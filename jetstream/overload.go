@@ -11,15 +11,15 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/rpc"
 )
 
-// By the time the queue is full (10,000 requests by default), the clients that sent the requests have probably timed out.
-// Serving the oldest request first would help nobody, and later requests would wait just as long. So all queued
+// By the time the queue is full (10,000 requests by default), the clients that sent the requests have probably timed
+// out. Serving the oldest request first would help nobody, and later requests would wait just as long. So all queued
 // requests are dropped together with an error, which lets the server respond to new requests in time. [J-128]
 
 // errTooManyRequests has the code on which clients try again.
 var errTooManyRequests = withDetail(api.ErrClusterNotAvail, "too many API requests are waiting")
 
-// enqueueRequest queues a request for the workers, and reports whether the engine is running. If the queue is full, it drops the
-// request along with the requests that are already queued. p may be nil.
+// enqueueRequest queues a request for the workers, and reports whether the engine is running. If the queue is full, it
+// drops the request along with the requests that are already queued. p may be nil.
 func (e *Engine) enqueueRequest(p *core.Publisher, who rpc.Caller, r *request) bool {
 	started, dropped := e.pushOrDropRequests(who, r)
 	if len(dropped) > 0 {
@@ -31,8 +31,8 @@ func (e *Engine) enqueueRequest(p *core.Publisher, who rpc.Caller, r *request) b
 	return started
 }
 
-// refuseForOverload responds to a request that will not run. To be cheap, it loads no account and publishes no audit advisory. p is the
-// calling goroutine's publisher, or nil.
+// refuseForOverload responds to a request that will not run. To be cheap, it loads no account and publishes no audit
+// advisory. p is the calling goroutine's publisher, or nil.
 func (r *request) refuseForOverload(p *core.Publisher) {
 	e := r.engine
 	body, err := json.Marshal(api.Response{Type: api.TypeOf(r.endpoint.typ), Error: errTooManyRequests})

@@ -64,8 +64,8 @@ func (r *request) grantPermit(digest []byte) *api.Error {
 	return err
 }
 
-// takePermit reports whether the response may show the subjects and headers of the stream's messages. Only the first call
-// for a request can return true.
+// takePermit reports whether the response may show the subjects and headers of the stream's messages. Only the first
+// call for a request can return true.
 func (r *request) takePermit() bool {
 	nonce := protocol.HeaderValue(r.header, api.PermitNonceHeader)
 	return nonce != nil && r.account.permits.take(r.streamName(), api.PermitDigest(string(nonce), strings.Join(r.tokens, "."), r.payload))

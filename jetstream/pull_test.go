@@ -75,7 +75,8 @@ func TestNothingIsLeftAfterLateAcknowledgement(t *testing.T) {
 	}
 }
 
-// expectStatus checks the status of the next message of an inbox, and returns that message. A delivery has the status "".
+// expectStatus checks the status of the next message of an inbox, and returns that message. A delivery has the status
+// "".
 func expectStatus(t *testing.T, in *inbox, want string) message {
 	t.Helper()
 	m, err := in.next()

@@ -86,7 +86,8 @@ func TestEndedSourceKeepsNothing(t *testing.T) {
 	}
 }
 
-// The power fails as soon as a stream's directory is marked as deleted. Its consumer at the origin is still deleted. [J-93]
+// The power fails as soon as a stream's directory is marked as deleted. Its consumer at the origin is still deleted.
+// [J-93]
 func TestCrashInDeleteLeavesNoConsumerAtOrigin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newEdgeHubPair(1)

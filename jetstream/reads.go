@@ -10,7 +10,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// SubscribeDirectGets subscribes to the direct gets for the given stream name, and serves them from s. It implements stream.Host.
+// SubscribeDirectGets subscribes to the direct gets for the given stream name, and serves them from s. It implements
+// stream.Host.
 //
 // A mirror may pass the name of its origin stream, to serve gets on the origin's behalf. If the mirror lags behind, or
 // still has messages that the origin has deleted, such a get is served from the origin instead. That check needs both
@@ -44,8 +45,8 @@ func (acc *account) SubscribeDirectGets(s *stream.Stream, name string) (subs []*
 	return subs, nil
 }
 
-// receiveDirectGet serves a direct get, or queues it for the workers. A client can ask for the last message on a subject by
-// appending that subject to the request's subject. The appended part, if any, is m.Subject[offset:].
+// receiveDirectGet serves a direct get, or queues it for the workers. A client can ask for the last message on a
+// subject by appending that subject to the request's subject. The appended part, if any, is m.Subject[offset:].
 func (acc *account) receiveDirectGet(s *stream.Stream, p *core.Publisher, m *core.Msg, offset int) bool {
 	if len(m.Reply) == 0 {
 		return true
@@ -75,7 +76,8 @@ func (e *Engine) enqueueDirectGet(g *stream.DirectGet) bool {
 }
 
 // serveDirectGets serves direct gets until the queue is closed. A direct get may wait for the disk. It waits for a
-// stream's goroutine only if it has read uncommitted messages, or if a removal has disturbed its read of several messages.
+// stream's goroutine only if it has read uncommitted messages, or if a removal has disturbed its read of several
+// messages.
 func (e *Engine) serveDirectGets() {
 	p := e.broker.NewPublisher(core.KindJetStream)
 	e.reads.RunWorker(func(g *stream.DirectGet) {
@@ -97,21 +99,21 @@ func (e *Engine) serveDirectGet(p *core.Publisher, g *stream.DirectGet) {
 	}
 }
 
-// attachWritePosition attaches the current position of s to the response, because the request may have changed the stream.
-// The client's later direct gets are then served only by replicas that have reached that position.
+// attachWritePosition attaches the current position of s to the response, because the request may have changed the
+// stream. The client's later direct gets are then served only by replicas that have reached that position.
 func (r *request) attachWritePosition(s *stream.Stream) { r.writePosition = r.engine.streamPosition(s) }
 
 // attachDeletionPosition keeps a client that has deleted a stream from reading it with later direct gets. It attaches a
-// core.StreamPosition to the response, which a replica must reach before it serves this client's gets. Only a newer stream of
-// the same name can reach that position.
+// core.StreamPosition to the response, which a replica must reach before it serves this client's gets. Only a newer
+// stream of the same name can reach that position.
 func (r *request) attachDeletionPosition(name string, created time.Time) {
 	if r.engine.clustered() {
 		r.writePosition = core.StreamPosition{Stream: core.StreamKey(r.account.name, []byte(name)), Created: created.UnixNano() + 1}
 	}
 }
 
-// streamPosition returns the core.StreamPosition of a stream's latest change. Positions keep direct gets away from lagging
-// replicas. A standalone server has no such replicas, so there the result is the zero position.
+// streamPosition returns the core.StreamPosition of a stream's latest change. Positions keep direct gets away from
+// lagging replicas. A standalone server has no such replicas, so there the result is the zero position.
 func (e *Engine) streamPosition(s *stream.Stream) core.StreamPosition {
 	if !e.clustered() {
 		return core.StreamPosition{}

@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// describeRequester returns who has sent a purge or delete request, or nil if that is unknown. It does not identify the clients
-// of other accounts. [I-3] [I-22]
+// describeRequester returns who has sent a purge or delete request, or nil if that is unknown. It does not identify the
+// clients of other accounts. [I-3] [I-22]
 func (r *request) describeRequester() *api.RemovalRequester {
 	var info protocol.RequestInfo
 	if json.Unmarshal(r.clientInfo, &info) != nil {

@@ -78,7 +78,8 @@ func reportCauses(accounts []*account, addsProblems bool) *api.CauseReport {
 	return report
 }
 
-// noteIntake returns the notes about what keeps messages out of a stream. No other note about a stream can be a problem. [I-15]
+// noteIntake returns the notes about what keeps messages out of a stream. No other note about a stream can be a
+// problem. [I-15]
 func noteIntake(s *stream.Stream) []api.Note {
 	var facts *diagnosis.StreamFacts
 	var sources []diagnosis.SourceFacts
@@ -101,8 +102,8 @@ func (l *stuckList) add(c api.StuckConsumer) {
 	}
 }
 
-// takeInTurn returns at most maxReportedStuck consumers, in the order of their causes. It takes them from all causes in turn, so
-// that a frequent cause does not hide a rare one.
+// takeInTurn returns at most maxReportedStuck consumers, in the order of their causes. It takes them from all causes in
+// turn, so that a frequent cause does not hide a rare one.
 func (l *stuckList) takeInTurn() (list []api.StuckConsumer) {
 	causes := api.Causes()
 	shares := make(map[api.Cause]int)
@@ -121,8 +122,8 @@ func (l *stuckList) takeInTurn() (list []api.StuckConsumer) {
 	return list
 }
 
-// diagnoseFollower returns the number of consumers of a stream without a leader. It returns 0 if there is a leader, or if another
-// replica reports them, so that the sum over all servers is right.
+// diagnoseFollower returns the number of consumers of a stream without a leader. It returns 0 if there is a leader, or
+// if another replica reports them, so that the sum over all servers is right.
 func (acc *account) diagnoseFollower(s *stream.Stream) (d api.Diagnosis, numConsumers int) {
 	rep, a := acc.replica(s), acc.assignment(s.Name)
 	if rep == nil || !a.IsLive() {
@@ -139,7 +140,8 @@ func (acc *account) diagnoseFollower(s *stream.Stream) (d api.Diagnosis, numCons
 	return l.Diagnose(), rep.NumConsumersIfFollower()
 }
 
-// explainForOperator explains one consumer with its pending messages. It returns nil unless this server leads its stream.
+// explainForOperator explains one consumer with its pending messages. It returns nil unless this server leads its
+// stream.
 func (e *Engine) explainForOperator(o api.JszOptions) *api.ConsumerExplanation {
 	acc := e.account(o.Account)
 	if acc == nil {

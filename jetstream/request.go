@@ -100,7 +100,8 @@ func (e *Engine) parseRequest(p *core.Publisher, m *core.Msg) *request {
 	return r
 }
 
-// findRequester returns the account of a request's client, and its name. The account is nil if another server has imported the request.
+// findRequester returns the account of a request's client, and its name. The account is nil if another server has
+// imported the request.
 func findRequester(p *core.Publisher, m *core.Msg) (*core.Account, string) {
 	from, imported := p.RequesterAccount(m)
 	if info := protocol.HeaderValue(m.Header(), api.RequestInfoHeader); info != nil && !imported && !m.From.IsClient() {
@@ -250,8 +251,8 @@ func (r *request) mustAwaitInterest(err *api.Error) bool {
 	return err == nil && !r.responded && r.engine.opts.AwaitInterest != nil && r.endpoint.changesSubjects
 }
 
-// awaitInterest waits until the other servers know of the account's new subjects. Otherwise a client that uses them right
-// after the response could get "no responders".
+// awaitInterest waits until the other servers know of the account's new subjects. Otherwise a client that uses them
+// right after the response could get "no responders".
 func (r *request) awaitInterest() {
 	r.engine.opts.AwaitInterest(r.account.core)
 	if r.isFromOtherCluster() {
@@ -259,8 +260,8 @@ func (r *request) awaitInterest() {
 	}
 }
 
-// isFromOtherCluster reports whether the response will cross a gateway. Only such a request waits for the gateways, which may
-// be slow. [JC-121]
+// isFromOtherCluster reports whether the response will cross a gateway. Only such a request waits for the gateways,
+// which may be slow. [JC-121]
 func (r *request) isFromOtherCluster() bool {
 	// The response to an attempt goes to the proxy. Interest in its reply subject may not have arrived here yet.
 	if a := r.execution.attempt; a != nil && a.From != r.engine.opts.ServerName && !r.engine.broker.HasRouteTo(a.From) {
@@ -282,14 +283,14 @@ func (r *request) respondOnce(resp response, err *api.Error) {
 	}
 }
 
-// mayTakeEffectAfter reports whether an attempt that has failed with err may yet take effect, so that the client must not get
-// the error. [JC-24]
+// mayTakeEffectAfter reports whether an attempt that has failed with err may yet take effect, so that the client must
+// not get the error. [JC-24]
 func (r *request) mayTakeEffectAfter(err *api.Error) bool {
 	return err == cluster.ErrInDoubt && r.execution.attempt != nil
 }
 
-// errOfflineForNow takes the place of api.ErrStreamOffline for a request that a client library sends on its own. nats.go ends a
-// watcher for good on error 10118, although the stream's servers may be back a moment later. [JC-126]
+// errOfflineForNow takes the place of api.ErrStreamOffline for a request that a client library sends on its own.
+// nats.go ends a watcher for good on error 10118, although the stream's servers may be back a moment later. [JC-126]
 var errOfflineForNow = withDetail(api.ErrClusterNotAvail, api.ErrStreamOffline.Description)
 
 // respond sends the response, and publishes the audit advisory.
@@ -346,8 +347,9 @@ func (r *request) publishResponse(p *core.Publisher, position core.StreamPositio
 	p.PublishAck(intent, position, r.engine.system, []byte(r.reply), header, body)
 }
 
-// wantsExtensions reports whether the request asks for the members that only midge's responses have. The mirrors and sources
-// of earlier versions need api.ConsumerInfo.Origin to notice a recreated origin, and send only the identity header. [J-151]
+// wantsExtensions reports whether the request asks for the members that only midge's responses have. The mirrors and
+// sources of earlier versions need api.ConsumerInfo.Origin to notice a recreated origin, and send only the identity
+// header. [J-151]
 func (r *request) wantsExtensions() bool {
 	return string(protocol.HeaderValue(r.header, api.ExtensionsHeader)) == "true" ||
 		protocol.HeaderValue(r.header, api.StreamIdentityHeader) != nil
@@ -431,8 +433,8 @@ func (r *request) findStream(i int) (*stream.Stream, *api.Error) {
 	return nil, api.ErrStreamNotFound
 }
 
-// wasStreamClosedMidRequest reports whether the request's stream still exists but was closed while the handler ran. The closing
-// may have caused the handler's error, such as "stream not found", so the request can be retried.
+// wasStreamClosedMidRequest reports whether the request's stream still exists but was closed while the handler ran. The
+// closing may have caused the handler's error, such as "stream not found", so the request can be retried.
 func (r *request) wasStreamClosedMidRequest() bool {
 	return r.target != nil && r.account.isClosedButAssigned(r.target)
 }

@@ -8,10 +8,12 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// A client's requests are executed and responded to in order. Consecutive requests about one stream need not wait for each
-// other, though: they run in one turn of the stream, and share its commit, the wait for the routes and the socket write.
+// A client's requests are executed and responded to in order. Consecutive requests about one stream need not wait for
+// each other, though: they run in one turn of the stream, and share its commit, the wait for the routes and the socket
+// write.
 
-// maxBatchedRequests limits how many requests share a turn. Each may sync a consumer's file, which delays all responses.
+// maxBatchedRequests limits how many requests share a turn. Each may sync a consumer's file, which delays all
+// responses.
 const maxBatchedRequests = 32
 
 // streamCall is the part of a handler that runs in a turn of the request's stream.
@@ -20,8 +22,8 @@ type streamCall struct {
 	run func()
 	// finish returns the request's result. failed is the error of the turn's commit, or stream.ErrStreamGone.
 	finish func(failed error) *api.Error
-	// precedesDeliveries is set if the response must be sent before the stream delivers another message. finish is then called
-	// on the stream's goroutine, unless the turn has failed.
+	// precedesDeliveries is set if the response must be sent before the stream delivers another message. finish is then
+	// called on the stream's goroutine, unless the turn has failed.
 	precedesDeliveries bool
 
 	response response
@@ -80,8 +82,8 @@ func (b *requestBatch) run() {
 	b.publisher.EndBatch()
 }
 
-// runInOneTurn runs the calls of requests on their stream, and waits for the commit. It returns the requests behind one that has
-// started a long removal. Finishing that for them would put all of it into one Raft entry. [JC-191]
+// runInOneTurn runs the calls of requests on their stream, and waits for the commit. It returns the requests behind one
+// that has started a long removal. Finishing that for them would put all of it into one Raft entry. [JC-191]
 func runInOneTurn(requests []*request) (rest []*request) {
 	s := requests[0].target
 	for _, r := range requests {
@@ -117,7 +119,8 @@ func (r *request) runCallNow() *api.Error {
 	return r.finishCall(c)
 }
 
-// finishCall returns the result of a call. If the stream was closed for a moment and has refused the call, the proxy tries again.
+// finishCall returns the result of a call. If the stream was closed for a moment and has refused the call, the proxy
+// tries again.
 func (r *request) finishCall(c *streamCall) *api.Error {
 	if !c.hasRun && r.wasStreamClosedMidRequest() {
 		return errNotExecuted

@@ -11,15 +11,16 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// A change carries its request's ID in the log of a Raft group, so that no later leader makes it again. A leader that finds
-// the request done rebuilds the response instead. [JC-23]
+// A change carries its request's ID in the log of a Raft group, so that no later leader makes it again. A leader that
+// finds the request done rebuilds the response instead. [JC-23]
 
 // fenceEarlierAttempts commits a record that makes the request's earlier attempts void, wherever one of them may still
-// arrive. Until then no error may be sent, because the request could succeed afterwards. If an earlier attempt has taken
-// effect, fenceEarlierAttempts fills in resp.
+// arrive. Until then no error may be sent, because the request could succeed afterwards. If an earlier attempt has
+// taken effect, fenceEarlierAttempts fills in resp.
 func (r *request) fenceEarlierAttempts(ce *clusterEngine, resp response) *api.Error {
 	x, effect := &r.execution, r.endpoint.effect
-	// A change in steps needs the record even at first, as proof that this server leads and that the attempt is not late.
+	// A change in steps needs the record even at first, as proof that this server leads and that the attempt is not
+	// late.
 	needsRecord := x.attempt.MayRepeat || effect != changesInTurn
 	if x.attempt.Kind != proxy.Change || x.rank == proxy.StandIn || !needsRecord {
 		return nil
@@ -79,8 +80,8 @@ func (r *request) finishSteps(resp response, err *api.Error) *api.Error {
 	return err
 }
 
-// runOnce calls change, unless the attempt has become void. If change succeeds, the request is recorded as done in the same
-// log entry, with the result. Call it on the goroutine of the stream's leader.
+// runOnce calls change, unless the attempt has become void. If change succeeds, the request is recorded as done in the
+// same log entry, with the result. Call it on the goroutine of the stream's leader.
 func (r *request) runOnce(s *stream.Stream, change func() (result uint64, err *api.Error)) *api.Error {
 	a := r.execution.attempt
 	if a != nil {
@@ -96,7 +97,8 @@ func (r *request) runOnce(s *stream.Stream, change func() (result uint64, err *a
 	return err
 }
 
-// callAndRecord is like runOnce, for any goroutine, and waits for the commit. base describes the operation in the commit's error.
+// callAndRecord is like runOnce, for any goroutine, and waits for the commit. base describes the operation in the
+// commit's error.
 func (r *request) callAndRecord(s *stream.Stream, base *api.Error, change func() (uint64, *api.Error)) (err *api.Error) {
 	hasRun := false
 	failed := s.Call(func() {
@@ -120,8 +122,8 @@ func errorOfCall(base *api.Error, failed error) *api.Error {
 	return base.With(failed)
 }
 
-// errResponseLost is the error for a request that has taken effect, but whose response cannot be rebuilt. It is recognized by
-// its address. To a client it is api.ErrClusterNotAvail.
+// errResponseLost is the error for a request that has taken effect, but whose response cannot be rebuilt. It is
+// recognized by its address. To a client it is api.ErrClusterNotAvail.
 var errResponseLost = new(*api.ErrClusterNotAvail)
 
 // repeatResponse fills in the response to a request that an earlier attempt has executed.

@@ -53,7 +53,8 @@ type diskReserve struct {
 	depleted     atomic.Bool  // a write ran out of space, and the file has not been refilled yet
 	fileBytes    atomic.Int64 // current size of the file, in bytes; written only while mu is held
 	writtenBytes atomic.Int64 // bytes written through the file system that wrapFS returns
-	// allocatedBytes is the part of writtenBytes that has taken new space. It leaves out writes over preallocated zeros.
+	// allocatedBytes is the part of writtenBytes that has taken new space. It leaves out writes over preallocated
+	// zeros.
 	allocatedBytes atomic.Int64
 	lastRefusal    atomic.Pointer[error] // why the latest message was refused; nil if none was refused since the last update
 	space          diskSpace
@@ -68,7 +69,8 @@ type diskReserve struct {
 	lastWritten   int64 // value of writtenBytes at the last call of update
 }
 
-// newDiskReserve returns the reserve for a directory. The reserve's file is not created until fillReserveFile is called.
+// newDiskReserve returns the reserve for a directory. The reserve's file is not created until fillReserveFile is
+// called.
 func newDiskReserve(opt diskReserveOptions) *diskReserve {
 	return &diskReserve{opt: opt, filePath: path.Join(opt.Dir, reserveFileName), size: opt.Size}
 }
@@ -187,7 +189,8 @@ func removeReserveFile(disk vfs.FS, name string, reserveBytes int64) bool {
 	return f.Close() == nil && isReserve && disk.Remove(name) == nil
 }
 
-// isReserveFile reports whether a file of the given size has only zeros, and no more than a reserve of reserveBytes can have.
+// isReserveFile reports whether a file of the given size has only zeros, and no more than a reserve of reserveBytes can
+// have.
 func isReserveFile(f vfs.File, size, reserveBytes int64) bool {
 	if size > 2*maxReserveGrowth*reserveBytes {
 		return false

@@ -69,7 +69,8 @@ func TestHeadroom(t *testing.T) {
 	}
 }
 
-// The journal preallocates, and so writes an entry's place twice. The space for the entry's copy in its store stays claimed. [J-70]
+// The journal preallocates, and so writes an entry's place twice. The space for the entry's copy in its store stays
+// claimed. [J-70]
 func TestClaimOutlastsTheJournalsWrites(t *testing.T) {
 	const entryBytes = 1 << 20
 	mem := vfs.NewMem()

@@ -18,7 +18,8 @@ const (
 	headroomDivisor = 8
 	maxHeadroom     = 256 << 20
 	// fullSecondsAfterRefusal is how many seconds the disk counts as full after claimSpace has failed. The seconds are
-	// counted in calls of diskReserve.maintain. The period is longer than a leader takes to resend refused Raft entries.
+	// counted in calls of diskReserve.maintain. The period is longer than a leader takes to resend refused Raft
+	// entries.
 	fullSecondsAfterRefusal = 4
 )
 
@@ -53,9 +54,10 @@ func (r *diskReserve) hasSpaceFor(size int64) bool {
 	return !s.full.Load()
 }
 
-// claimSpace reserves the disk space to write size bytes twice: to the journal (the Raft log) and to a store. It returns
-// false if there is not enough space. It is used for entries that a leader has already accepted, so it is more lenient
-// than hasSpaceFor. It counts part of the reserve file as free space, and may succeed even while isFull is true.
+// claimSpace reserves the disk space to write size bytes twice: to the journal (the Raft log) and to a store. It
+// returns false if there is not enough space. It is used for entries that a leader has already accepted, so it is more
+// lenient than hasSpaceFor. It counts part of the reserve file as free space, and may succeed even while isFull is
+// true.
 func (r *diskReserve) claimSpace(size int) bool {
 	s, need := &r.space, 2*int64(size)
 	s.mu.Lock()

@@ -11,8 +11,8 @@ import (
 
 // When a restore exceeds a storage limit, it retries the check for a while, because the replicas of a deleted stream
 // may be about to free their space. The retry period is random, from one to three times restoreSpaceTimeout. Competing
-// restores therefore give up one after another, and one of them gets the space. It has to poll, because other servers do not
-// announce that they have freed space.
+// restores therefore give up one after another, and one of them gets the space. It has to poll, because other servers
+// do not announce that they have freed space.
 const (
 	restoreSpaceTimeout = 250 * time.Millisecond
 	restorePollInterval = 20 * time.Millisecond
@@ -57,8 +57,8 @@ func (l *restoreLimits) AdmitBytes(size int64) error {
 	return err
 }
 
-// bytesOnOtherServers returns the account's usage of a tier on other servers, in bytes. The result includes the data that
-// running restores have yet to replicate to those servers.
+// bytesOnOtherServers returns the account's usage of a tier on other servers, in bytes. The result includes the data
+// that running restores have yet to replicate to those servers.
 func (l *restoreLimits) bytesOnOtherServers(tier int) int64 {
 	if l.remoteUsage == nil {
 		l.remoteUsage = new(l.account.fetchRemoteUsage())

@@ -1,6 +1,7 @@
 package jetstream
 
-// Large restores run on fake time, which stands still while they compute, so that no request times out on a busy machine.
+// Large restores run on fake time, which stands still while they compute, so that no request times out on a busy
+// machine.
 
 import (
 	"encoding/binary"

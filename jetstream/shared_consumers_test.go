@@ -14,8 +14,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// createTogether creates the consumers C0, C1 and so on in the stream S, with requests that wait for the same turn. It returns the
-// error of each. hook is the disk's hook from that turn on. Call it in a synctest bubble.
+// createTogether creates the consumers C0, C1 and so on in the stream S, with requests that wait for the same turn. It
+// returns the error of each. hook is the disk's hook from that turn on. Call it in a synctest bubble.
 func createTogether(t *testing.T, b *bench, faults *vfs.Faults, n int, hook func(int, vfs.Op, string) error) (errs []*api.Error) {
 	t.Helper()
 	resume := make(chan struct{})

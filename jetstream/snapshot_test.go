@@ -82,8 +82,8 @@ func TestSnapshotRoundTrip(t *testing.T) {
 	})
 }
 
-// A snapshot begins at the moment when its client subscribes. A wildcard may be the client's subscription for all inboxes, so it
-// counts only after two seconds, which a client on a slow link may need to subscribe. [J-120]
+// A snapshot begins at the moment when its client subscribes. A wildcard may be the client's subscription for all
+// inboxes, so it counts only after two seconds, which a client on a slow link may need to subscribe. [J-120]
 func TestSnapshotWaitsForItsSubscriber(t *testing.T) {
 	for _, c := range []struct {
 		subject           string
@@ -131,7 +131,8 @@ func TestSnapshotLosesItsClient(t *testing.T) {
 	}
 }
 
-// Keys that are overwritten during a backup are in it with their old values, and their publishers do not wait for it. [J-120]
+// Keys that are overwritten during a backup are in it with their old values, and their publishers do not wait for it.
+// [J-120]
 func TestSnapshotHasOverwrittenKeys(t *testing.T) {
 	const numKeys, valueBytes = 40, 64 << 10 // more than the compressor buffers
 	for _, storage := range []string{"file", "memory"} {

@@ -35,7 +35,8 @@ func TestSourcingLosesNothing(t *testing.T) {
 	}
 }
 
-// edgeHubPair is two test servers: an edge with the origin stream FROM, and a hub whose stream DEST mirrors or sources FROM.
+// edgeHubPair is two test servers: an edge with the origin stream FROM, and a hub whose stream DEST mirrors or sources
+// FROM.
 type edgeHubPair struct {
 	rng               *rand.Rand
 	retention         string // of the edge's stream

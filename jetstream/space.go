@@ -30,8 +30,8 @@ func (e *Engine) newDiskReserve() *diskReserve {
 // configured with memory storage.
 func isOnDisk(c *api.StreamConfig) bool { return c.Storage != api.MemoryStorage || c.Replicas > 1 }
 
-// LacksSpace reports whether a stream must refuse size more bytes for lack of disk space, either on this server or on too
-// many of the stream's other servers, or for lack of memory. It implements stream.diskSpaceHost.
+// LacksSpace reports whether a stream must refuse size more bytes for lack of disk space, either on this server or on
+// too many of the stream's other servers, or for lack of memory. It implements stream.diskSpaceHost.
 func (acc *account) LacksSpace(c *api.StreamConfig, size int64) bool {
 	if size > 0 && acc.LacksMemory(c) {
 		return true

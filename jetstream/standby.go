@@ -98,8 +98,8 @@ func newClusteredStandby(opt standbyModeOptions, hadMeta bool, isMetaBootstrappe
 // server is configured without links to other servers.
 func (s *Standby) InitialRole(alone bool) Role { return s.policy.initialRole(alone) }
 
-// OwnLeaderClaim returns the announcement with which this server tells the other servers that it serves streams. It returns nil
-// if this server does not serve streams.
+// OwnLeaderClaim returns the announcement with which this server tells the other servers that it serves streams. It
+// returns nil if this server does not serve streams.
 func (s *Standby) OwnLeaderClaim() *api.Claim { return s.policy.ownLeaderClaim() }
 
 // HandleLeaderClaim records another server's announcement that it serves streams; c is nil if that server serves none.
@@ -125,8 +125,8 @@ func (s *Standby) ClearSavedState() {
 	s.saveLocked()
 }
 
-// savedLeader reads from disk the name of the server that served the streams while this server was a standby. It returns
-// "" if no name was saved.
+// savedLeader reads from disk the name of the server that served the streams while this server was a standby. It
+// returns "" if no name was saved.
 func (s *Standby) savedLeader() string {
 	var r savedStandbyState
 	m, err := metafile.Read(s.opt.FS, s.recordDir(), layout.LeaderFile)
@@ -210,8 +210,8 @@ type competingServer struct {
 	logged bool      // the conflict has been logged
 }
 
-// competitorTimeout is how long another server may keep serving streams, when it should be a standby, before this server
-// reports the conflict.
+// competitorTimeout is how long another server may keep serving streams, when it should be a standby, before this
+// server reports the conflict.
 const competitorTimeout = 2 * time.Second
 
 func (r *competingServer) hasCompetedTooLong() bool { return time.Since(r.since) >= competitorTimeout }

@@ -21,9 +21,10 @@ func (e *Engine) findStateDir() string {
 	return layout.ChooseStateDir(e.opts.FS, e.opts.Dir, e.statePlace())
 }
 
-// MoveState moves what an earlier version has stored outside the directory "jetstream" into the state directory, and that to its
-// place. Call it before anything else uses the store. Without it, the engine uses those files where they are. If the first result is
-// true, the state directory is no longer where New found it, and a new engine must take the place of e. [J-79]
+// MoveState moves what an earlier version has stored outside the directory "jetstream" into the state directory, and
+// that to its place. Call it before anything else uses the store. Without it, the engine uses those files where they
+// are. If the first result is true, the state directory is no longer where New found it, and a new engine must take the
+// place of e. [J-79]
 func (e *Engine) MoveState() (isOutdated bool, err error) {
 	if err := e.moveState(); err != nil {
 		return false, fmt.Errorf("jetstream store_dir %q: %w", e.opts.Dir, err)

@@ -9,7 +9,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// ReplicaStatus is the status of this server's replica of a stream or consumer. It is zero if the server has no replica.
+// ReplicaStatus is the status of this server's replica of a stream or consumer. It is zero if the server has no
+// replica.
 type ReplicaStatus struct {
 	Leader  bool // this server is the leader
 	Current bool // this server is the leader, or has caught up with the leader
@@ -25,8 +26,8 @@ func (e *Engine) StreamStatus(account, name string) ReplicaStatus {
 	return ReplicaStatus{Leader: leads, Current: leads || !acc.replica(s).IsBehind(0)}
 }
 
-// ConsumerStatus returns the status of this server's replica of a consumer. A consumer shares its stream's Raft group, so
-// an existing consumer has the same status as its stream.
+// ConsumerStatus returns the status of this server's replica of a consumer. A consumer shares its stream's Raft group,
+// so an existing consumer has the same status as its stream.
 func (e *Engine) ConsumerStatus(account, streamName, consumer string) ReplicaStatus {
 	acc, s, err := e.findLocalStream(account, streamName)
 	if err != nil || !acc.hasConsumer(s, consumer) {
@@ -56,9 +57,9 @@ func (e *Engine) IsMetaCurrent() bool {
 	return st.Usable && st.Leader != "" && st.CaughtUp && len(e.metaHealthProblems()) == 0
 }
 
-// HasFormedClusterWith reports whether this server has formed a working JetStream cluster with the named servers. All of them must
-// be online, one of them must be the meta leader, and this server must have caught up with that leader. The result is
-// always true if this server is not clustered, or was removed from the cluster.
+// HasFormedClusterWith reports whether this server has formed a working JetStream cluster with the named servers. All
+// of them must be online, one of them must be the meta leader, and this server must have caught up with that leader.
+// The result is always true if this server is not clustered, or was removed from the cluster.
 func (e *Engine) HasFormedClusterWith(servers []string) bool {
 	node := e.Node()
 	if node == nil || node.State().Removed {

@@ -26,7 +26,8 @@ func startLimitedBench(t *testing.T, fs vfs.FS, limited string) *bench {
 	return b
 }
 
-// A message counts against the limits while its stream waits for the disk, so another stream cannot take its space. [J-25]
+// A message counts against the limits while its stream waits for the disk, so another stream cannot take its space.
+// [J-25]
 func TestStreamsDoNotShareTheLastBytes(t *testing.T) {
 	for _, limited := range []string{"account", "server"} {
 		t.Run(limited, func(t *testing.T) {
@@ -58,8 +59,8 @@ func TestStreamsDoNotShareTheLastBytes(t *testing.T) {
 	}
 }
 
-// Streams that publish at the same time fill the limit to the last message, and no further. Streams that only replace their
-// messages are never refused. [J-25]
+// Streams that publish at the same time fill the limit to the last message, and no further. Streams that only replace
+// their messages are never refused. [J-25]
 func TestConcurrentStreamsAtStorageLimit(t *testing.T) {
 	const streams, msgBytes = 4, 1000
 	for _, c := range []struct{ maxMsgs, wantBytes, wantAcks int }{

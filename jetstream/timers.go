@@ -31,8 +31,8 @@ type ReplicaTimers struct {
 }
 
 // RunDueTimers makes every stream do the work that is due, and waits until that work is committed or ctx ends. Call it
-// after the result of Options.ClockOffset has grown. If confirmLeaders is set, a replica counts as the leader only after
-// a majority of its group has confirmed that.
+// after the result of Options.ClockOffset has grown. If confirmLeaders is set, a replica counts as the leader only
+// after a majority of its group has confirmed that.
 func (e *Engine) RunDueTimers(ctx context.Context, confirmLeaders bool) (list []*ReplicaTimers) {
 	for _, acc := range e.accountsInUse() {
 		for _, s := range acc.catalog.Streams() {

@@ -10,9 +10,9 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// A request that no endpoint serves gets an error at once, because a timeout would suggest that the cluster is in trouble. One
-// handler sends it: that of the system account if the subject is among api.Imported, and otherwise that of the client's account, on
-// the first server that sees the request. Neither responds if somebody else may. [J-1] [JC-62]
+// A request that no endpoint serves gets an error at once, because a timeout would suggest that the cluster is in
+// trouble. One handler sends it: that of the system account if the subject is among api.Imported, and otherwise that of
+// the client's account, on the first server that sees the request. Neither responds if somebody else may. [J-1] [JC-62]
 
 // The errors for requests that no endpoint serves.
 var (
@@ -41,8 +41,9 @@ func (acc *account) subscribeAPI() error {
 	return nil
 }
 
-// receiveUnimportedRequest sees every message under $JS.API in the account. It declines pull requests and direct gets, so that these
-// get "no responders" without their consumer or stream. It also declines trace-only requests, which do not reach the API. [T-43]
+// receiveUnimportedRequest sees every message under $JS.API in the account. It declines pull requests and direct gets,
+// so that these get "no responders" without their consumer or stream. It also declines trace-only requests, which do
+// not reach the API. [T-43]
 func (acc *account) receiveUnimportedRequest(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 	if m.IsTraceOnly() || isPullOrDirectGet(m.Subject) {
 		return false
@@ -60,7 +61,8 @@ func (e *Engine) refuseUnserved(p *core.Publisher, m *core.Msg) bool {
 		if !e.clustered() {
 			return false
 		}
-		// The system account has no streams. If this proxy declined the message, the next would get it, and the client no status.
+		// The system account has no streams. If this proxy declined the message, the next would get it, and the client
+		// no status.
 		e.respondInline(p, e.system, core.IntentUserSubject, m, protocol.AppendNoResponders(nil, m.Subject), nil)
 		return true
 	}
@@ -80,7 +82,8 @@ func isPullOrDirectGet(subject []byte) bool {
 	return strings.HasPrefix(rest, api.PullPrefix) || strings.HasPrefix(rest, api.DirectPrefix)
 }
 
-// anySubscription reports whether test is true for one of the account's subscriptions in this cluster that receive a subject.
+// anySubscription reports whether test is true for one of the account's subscriptions in this cluster that receive a
+// subject.
 func anySubscription(acc *core.Account, subject []byte, test func(*core.Subscription) bool) bool {
 	// A leafnode in another domain announces its API, but is not sent the requests.
 	receives := func(s *core.Subscription) bool { return test(s) && (!isOfLeafnode(s) || s.Conn().MaySend(subject)) }
@@ -95,16 +98,16 @@ func anySubscription(acc *core.Account, subject []byte, test func(*core.Subscrip
 
 func isOfLeafnode(s *core.Subscription) bool { return s.Conn() != nil && s.Conn().Kind().IsLeafnode() }
 
-// reachesAnAPI reports whether a request that has arrived on the connection from goes on to JetStream: through an import, or to a
-// leafnode that has its own.
+// reachesAnAPI reports whether a request that has arrived on the connection from goes on to JetStream: through an
+// import, or to a leafnode that has its own.
 func reachesAnAPI(acc *core.Account, from *core.Conn, subject []byte) bool {
 	return anySubscription(acc, subject, func(s *core.Subscription) bool {
 		return s.IsServiceImport() || (s.Subject() == api.Prefix+">" && isOfLeafnode(s) && s.Conn() != from)
 	})
 }
 
-// hasOwnService reports whether a client or stream of the account may respond on a subject under $JS.API. One that subscribes to the
-// whole API, or to more, is taken for an observer.
+// hasOwnService reports whether a client or stream of the account may respond on a subject under $JS.API. One that
+// subscribes to the whole API, or to more, is taken for an observer.
 func hasOwnService(acc *core.Account, subject []byte) bool {
 	isSpecific := func(pattern string) bool {
 		return strings.HasPrefix(pattern, api.Prefix) && pattern != api.Prefix+">" && !slices.Contains(api.Imported, pattern)

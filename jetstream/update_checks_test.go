@@ -106,7 +106,8 @@ func TestUpdateIntoTierWithoutStorage(t *testing.T) {
 	}
 }
 
-// Sealing changes settings that some features need. The result still passes the checks of an update or a restore. [J-12]
+// Sealing changes settings that some features need. The result still passes the checks of an update or a restore.
+// [J-12]
 func TestSealedConfigurationStaysValid(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	for feature, value := range map[string]any{"allow_msg_counter": true, "allow_msg_schedules": true, "subject_delete_marker_ttl": time.Minute} {

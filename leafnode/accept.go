@@ -101,8 +101,8 @@ func (c *Conn) firstInfo(compression string) []byte {
 	return info.Marshal()
 }
 
-// negotiateCompression handles the INFO with which a spoke requests compression, and starts compression if both sides agree. Any
-// other INFO from a spoke is ignored. [L-17] [L-18]
+// negotiateCompression handles the INFO with which a spoke requests compression, and starts compression if both sides
+// agree. Any other INFO from a spoke is ignored. [L-17] [L-18]
 func (c *Conn) negotiateCompression(arg []byte) error {
 	if c.compressionNegotiated || c.peerConnect != nil || netx.IsWebSocket(c.conn.Transport()) {
 		return nil
@@ -213,8 +213,8 @@ func (c *Conn) handleConnect(arg []byte) error {
 	return c.manager.register(c)
 }
 
-// infoAfterConnect returns the INFO that is sent in response to a spoke's CONNECT. It carries the account that the spoke
-// is bound to, and the spoke's permissions.
+// infoAfterConnect returns the INFO that is sent in response to a spoke's CONNECT. It carries the account that the
+// spoke is bound to, and the spoke's permissions.
 func (c *Conn) infoAfterConnect(g *core.Grant) *protocol.Info {
 	info := c.manager.info()
 	info.ConnectInfo, info.RemoteAccount = true, g.Account.Name()
@@ -244,8 +244,8 @@ func nonQueueSubjects(rules []string) []string {
 	return list
 }
 
-// subscribeAllowAndDeny converts the subscribe allow list in r to the allow and deny lists for a leafnode connection. The
-// leafnode protocol cannot express rules for queue groups, so they are left out. If the list has only queue group
+// subscribeAllowAndDeny converts the subscribe allow list in r to the allow and deny lists for a leafnode connection.
+// The leafnode protocol cannot express rules for queue groups, so they are left out. If the list has only queue group
 // rules, every subject is denied, because an empty allow list would allow every subject.
 func subscribeAllowAndDeny(r access.Rules) (allow, deny []string) {
 	allow = nonQueueSubjects(r.SubscribeAllow)

@@ -22,8 +22,8 @@ func runServer(t *testing.T, name string, l conf.LeafNodeOpts) *server.Server {
 	return harness.StartWithOptions(t, &server.Options{ServerName: name, Host: "127.0.0.1", Port: -1, LeafNode: l})
 }
 
-// leafCompressionMode returns the compression mode with which s sends on its only leafnode connection, or "" if s has no leafnode
-// connection.
+// leafCompressionMode returns the compression mode with which s sends on its only leafnode connection, or "" if s has
+// no leafnode connection.
 func leafCompressionMode(t *testing.T, s *server.Server) string {
 	t.Helper()
 	w := httptest.NewRecorder()
@@ -88,8 +88,8 @@ func connect(t *testing.T, s *server.Server) *nats.Conn {
 	return nc
 }
 
-// requireEcho sends payload as a request to the echo service on the other side of the leafnode connection, and checks that
-// the same payload comes back. It retries while there are no responders.
+// requireEcho sends payload as a request to the echo service on the other side of the leafnode connection, and checks
+// that the same payload comes back. It retries while there are no responders.
 func requireEcho(t *testing.T, nc *nats.Conn, payload []byte) {
 	t.Helper()
 	deadline := time.Now().Add(20 * time.Second)

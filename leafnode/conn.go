@@ -71,7 +71,8 @@ type Conn struct {
 
 	isMoving atomic.Bool // the hub is about to stop, and has asked the spoke to move
 
-	// infoMu ensures that the last INFO sent to a spoke has the payload limit that is in force. It guards connectInfoSent.
+	// infoMu ensures that the last INFO sent to a spoke has the payload limit that is in force. It guards
+	// connectInfoSent.
 	infoMu          sync.Mutex
 	connectInfoSent bool // this server has responded to the spoke's CONNECT
 
@@ -149,8 +150,8 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 	return nil // PUB and +OK are ignored on leafnode connections
 }
 
-// HandleParseError logs input that the parser refused. If the input is a message that exceeds max_payload, HandleParseError also counts
-// it as dropped, unless it is trace-only. Such messages are not traced.
+// HandleParseError logs input that the parser refused. If the input is a message that exceeds max_payload,
+// HandleParseError also counts it as dropped, unless it is trace-only. Such messages are not traced.
 func (c *Conn) HandleParseError(err error, p *protocol.Parser) {
 	link.LogParseError(c.log(), c.conn, err, p)
 	if !errors.Is(err, protocol.ErrMaxPayload) || !c.registered {

@@ -16,8 +16,8 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// CredentialsFunc returns the credentials with which this server authenticates to a hub: a public nkey or a user JWT, and a
-// signature of the hub's nonce. It is called for each connection. If the Identity is nil, no key is sent.
+// CredentialsFunc returns the credentials with which this server authenticates to a hub: a public nkey or a user JWT,
+// and a signature of the hub's nonce. It is called for each connection. If the Identity is nil, no key is sent.
 type CredentialsFunc func(nonce []byte) (jwt, nkey, sig string, err error)
 
 // sendConnect sends CONNECT to a hub. The info argument is the hub's first INFO. If it says that the hub will not

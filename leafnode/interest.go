@@ -115,8 +115,8 @@ func (c *Conn) EachSentInterest(f func(i link.Interest, n int32)) {
 }
 
 // withholdsInterest reports whether an interest must not be sent to the other server. That server learns only of
-// subjects on which it may send messages. Interest in replication subjects is always withheld, because leafnodes take no
-// part in replication. [leafnode.md 7.2] [P-32]
+// subjects on which it may send messages. Interest in replication subjects is always withheld, because leafnodes take
+// no part in replication. [leafnode.md 7.2] [P-32]
 func (c *Conn) withholdsInterest(i link.Interest) bool {
 	switch {
 	case strings.HasPrefix(i.Subject, core.ReplicationPrefix):
@@ -128,14 +128,15 @@ func (c *Conn) withholdsInterest(i link.Interest) bool {
 			return true
 		}
 	case i.Subject == allAPIRequests:
-		// The border of a domain does not hide that the API exists, so that a spoke can say why a request is not carried.
+		// The border of a domain does not hide that the API exists, so that a spoke can say why a request is not
+		// carried.
 		return false
 	}
 	return !c.receivePermissions.Load().MayPublishWithin(i.Subject)
 }
 
-// DescribeAccounts describes the accounts at both ends of the connection, the hub's account first. If both have the same
-// name, it returns just that name.
+// DescribeAccounts describes the accounts at both ends of the connection, the hub's account first. If both have the
+// same name, it returns just that name.
 func (c *Conn) DescribeAccounts() string {
 	hub, spoke := c.account.Name(), c.remoteAccount
 	if c.IsSpoke() {
@@ -190,18 +191,18 @@ func maySubscribe(p *access.Permissions, subj, queue string) bool {
 	return len(r.SubscribeAllow) == 0
 }
 
-// ruleSubjectForQueue returns the subject of a permission rule, and reports whether the rule applies to the given queue group. A
-// rule that names no queue group always applies.
+// ruleSubjectForQueue returns the subject of a permission rule, and reports whether the rule applies to the given queue
+// group. A rule that names no queue group always applies.
 func ruleSubjectForQueue(rule, queue string) (subj string, ok bool) {
 	subj, group, named := strings.Cut(rule, " ")
 	return subj, !named || (queue != "" && access.MatchesQueue(queue, strings.TrimSpace(group)))
 }
 
-// checkInterestPermission checks an interest announced by the other server against that server's permissions. A forbidden
-// interest yields an error that closes the connection, unless the other server could have announced it in good faith;
-// it is then only ignored. That applies to a wildcard subject, which a server announces if it merely overlaps an
-// allowed subject. It also applies if only a queue group rule is violated, because INFO does not carry such rules, and on
-// a hub that has dialed, because the other server is not told of deny_exports.
+// checkInterestPermission checks an interest announced by the other server against that server's permissions. A
+// forbidden interest yields an error that closes the connection, unless the other server could have announced it in
+// good faith; it is then only ignored. That applies to a wildcard subject, which a server announces if it merely
+// overlaps an allowed subject. It also applies if only a queue group rule is violated, because INFO does not carry such
+// rules, and on a hub that has dialed, because the other server is not told of deny_exports.
 func (c *Conn) checkInterestPermission(subj, queue string) (ignored bool, err error) {
 	may := c.permissions.Load()
 	switch {

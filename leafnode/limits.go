@@ -44,7 +44,8 @@ func (c *Conn) exceedsSubscriptionLimit(n int) bool {
 	return limit >= 0 && n > limit
 }
 
-// subscriptionLimit returns the lower of the account's and the user's limits on subscriptions. It is negative if neither has one.
+// subscriptionLimit returns the lower of the account's and the user's limits on subscriptions. It is negative if
+// neither has one.
 func (c *Conn) subscriptionLimit() int {
 	limit, _ := c.conn.Grant().EffectiveLimits(-1, -1)
 	if limit == core.ZeroLimit {

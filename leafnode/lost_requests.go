@@ -1,9 +1,10 @@
 package leafnode
 
-// This file answers the JetStream requests that are lost with a spoke's hub. It is on the hot path of message handling. [L-40]
+// This file answers the JetStream requests that are lost with a spoke's hub. It is on the hot path of message handling.
+// [L-40]
 //
-// The hub carries a request across the loss of a leader, but nobody else knows of those that are under way to the hub itself. The spoke
-// repeats none of them, because it cannot tell whether they have taken effect.
+// The hub carries a request across the loss of a leader, but nobody else knows of those that are under way to the hub
+// itself. The spoke repeats none of them, because it cannot tell whether they have taken effect.
 
 import (
 	"bytes"
@@ -27,14 +28,15 @@ const (
 	maxStreamSubjects = 32
 )
 
-// The responses to lost requests. Clients publish again after "no responders", so only requests that may be repeated get a 503.
+// The responses to lost requests. Clients publish again after "no responders", so only requests that may be repeated
+// get a 503.
 const (
 	unknownOutcome = `{"error":{"code":503,"err_code":10008,"description":"the hub was lost; the request may or may not have taken effect"}}`
 	hubLostStatus  = "NATS/1.0 503 Hub Lost\r\n\r\n"
 )
 
-// openRequests has the requests that a spoke's clients have sent to the hub, and that have had no response. It implements
-// core.LinkObserver.
+// openRequests has the requests that a spoke's clients have sent to the hub, and that have had no response. It
+// implements core.LinkObserver.
 type openRequests struct {
 	// Immutable after construction.
 	conn *Conn
@@ -121,8 +123,8 @@ func (r *openRequests) isForJetStreamLocked(subj []byte) bool {
 	return hasJetStreamPrefix(subj)
 }
 
-// learnStreamSubjectLocked records that a stream has acknowledged a message on subj. If the hub has only one subscription for it,
-// that is the stream's.
+// learnStreamSubjectLocked records that a stream has acknowledged a message on subj. If the hub has only one
+// subscription for it, that is the stream's.
 func (r *openRequests) learnStreamSubjectLocked(subj []byte) {
 	r.usesJetStream.Store(true)
 	filter, matches := "", 0

@@ -41,11 +41,12 @@ type Deps struct {
 	// HasGateways is set if this server has gateways. The server then asks its leafnodes for the responses that are
 	// addressed to other clusters; see gatewayReplyInterest.
 	HasGateways bool
-	// PrepareMove prepares this server's clients for the loss of the connection to a hub that stops. It calls withdraw when no
-	// response is outstanding. The clients stay paused until resume is called. It may be nil.
+	// PrepareMove prepares this server's clients for the loss of the connection to a hub that stops. It calls withdraw
+	// when no response is outstanding. The clients stay paused until resume is called. It may be nil.
 	PrepareMove func(hub *core.Conn, withdraw func()) (resume func())
-	// AwaitNextHub is called when the connection to a hub is lost, and resume when there is another. It pauses this server's clients
-	// meanwhile if isSoon is set, and afterwards ends the pull requests that are lost. It must not block, and may be nil.
+	// AwaitNextHub is called when the connection to a hub is lost, and resume when there is another. It pauses this
+	// server's clients meanwhile if isSoon is set, and afterwards ends the pull requests that are lost. It must not
+	// block, and may be nil.
 	AwaitNextHub func(hub *core.Conn, isSoon bool) (resume func())
 }
 

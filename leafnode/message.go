@@ -117,9 +117,9 @@ func (c *Conn) applyMappings(m *core.Msg) (why drops.Reason, lost bool) {
 	return why, false
 }
 
-// isDeniedToUser reports whether a deny rule of the leafnode's user covers the result of a mapping. The allow list is not
-// consulted, because it names the subjects that the other server sends. A connection that this server has dialed has no
-// user here. [L-14]
+// isDeniedToUser reports whether a deny rule of the leafnode's user covers the result of a mapping. The allow list is
+// not consulted, because it names the subjects that the other server sends. A connection that this server has dialed
+// has no user here. [L-14]
 func (c *Conn) isDeniedToUser(mapped []byte) bool {
 	return c.remote == nil && !c.mappedPermissions.MayPublish(core.TrimAllGatewayPrefixes(mapped))
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// AskSpokesToMove closes the listener, and tells the spokes that this server stops. It returns their connections, which they close when
-// they are ready. nats-server is not told.
+// AskSpokesToMove closes the listener, and tells the spokes that this server stops. It returns their connections, which
+// they close when they are ready. nats-server is not told.
 func (m *Manager) AskSpokesToMove() (asked []*core.Conn) {
 	m.CloseListener()
 	info := m.info()
@@ -32,8 +32,8 @@ func (m *Manager) AskSpokesToMove() (asked []*core.Conn) {
 	return asked
 }
 
-// startMove begins step 2, on the spoke's read loop. A spoke that knows no other address stays as long as it can. So does one that has
-// only just connected, so that no hub can keep the clients paused.
+// startMove begins step 2, on the spoke's read loop. A spoke that knows no other address stays as long as it can. So
+// does one that has only just connected, so that no hub can keep the clients paused.
 func (c *Conn) startMove() {
 	d, deps := c.dialer, &c.manager.deps
 	canMove := deps.PrepareMove != nil && len(d.urls) > 1 && time.Since(c.conn.StartTime()) > defaultReconnectInterval

@@ -64,8 +64,8 @@ func (m *Manager) startDialerLocked(r *Remote, replaced ...*dialer) {
 	})
 }
 
-// awaitReplaced waits until the connections of the replaced dialers have ended, but no longer than before a reconnect. The
-// other server's interest is otherwise announced back to it on the new connection, which looks like a loop. [L-8]
+// awaitReplaced waits until the connections of the replaced dialers have ended, but no longer than before a reconnect.
+// The other server's interest is otherwise announced back to it on the new connection, which looks like a loop. [L-8]
 func (d *dialer) awaitReplaced(replaced []*dialer) {
 	ctx, cancel := context.WithTimeout(d.manager.Context(), d.pause)
 	defer cancel()

@@ -27,8 +27,8 @@ func (r *requestInfoCorrector) correctAccount(m *core.Msg) {
 	m.SetRequestInfo(r.corrected)
 }
 
-// requestInfoWithAccount returns a copy of a request info header value in which the account is replaced by acc. If the value
-// cannot be parsed, the result holds only the account.
+// requestInfoWithAccount returns a copy of a request info header value in which the account is replaced by acc. If the
+// value cannot be parsed, the result holds only the account.
 func requestInfoWithAccount(claimed []byte, acc *core.Account) string {
 	var info protocol.RequestInfo
 	if json.Unmarshal(claimed, &info) != nil {

@@ -10,8 +10,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// setAcceptedRules records the rules of an accepted connection. user has the permissions of the other server's user; both
-// and outgoing are the result of subjectsDeniedByDomain.
+// setAcceptedRules records the rules of an accepted connection. user has the permissions of the other server's user;
+// both and outgoing are the result of subjectsDeniedByDomain.
 func (c *Conn) setAcceptedRules(user access.Rules, connect *protocol.LinkConnect, both, outgoing []string) {
 	c.rules.Store(&access.LinkRules{
 		Send: []access.LinkRule{
@@ -26,8 +26,8 @@ func (c *Conn) setAcceptedRules(user access.Rules, connect *protocol.LinkConnect
 	})
 }
 
-// setDialedRules is like setAcceptedRules, for a connection that this server has dialed. user has the permissions that the
-// other server has announced in info.
+// setDialedRules is like setAcceptedRules, for a connection that this server has dialed. user has the permissions that
+// the other server has announced in info.
 func (c *Conn) setDialedRules(user access.Rules, info *protocol.Info, both, outgoing []string) {
 	c.rules.Store(&access.LinkRules{
 		Send: []access.LinkRule{

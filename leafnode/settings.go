@@ -66,7 +66,8 @@ type Remote struct {
 	Proxy            *Proxy        // HTTP proxy for reaching the hub; nil for a direct connection
 }
 
-// The default timeouts and delays, as specified in leafnode.md 2 and 6. They allow for a satellite link that loses a packet.
+// The default timeouts and delays, as specified in leafnode.md 2 and 6. They allow for a satellite link that loses a
+// packet.
 const (
 	defaultAuthTimeout       = 2 * time.Second
 	defaultTLSTimeout        = 10 * time.Second

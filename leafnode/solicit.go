@@ -24,7 +24,8 @@ const (
 	misconfigurationPause = 30 * time.Second
 	// versionPause is the pause before reconnecting after the hub has rejected this server's version as too old.
 	versionPause = 5 * time.Second
-	// quickPause is the pause before trying the hub's other servers. It lets them learn that the old connection is gone. [L-21]
+	// quickPause is the pause before trying the hub's other servers. It lets them learn that the old connection is
+	// gone. [L-21]
 	quickPause = 50 * time.Millisecond
 	// defaultPort is the leafnode port for a URL that has none.
 	defaultPort = 7422
@@ -304,7 +305,8 @@ func (d *dialer) awaitInfo(nc net.Conn, u *url.URL) (*protocol.Info, net.Conn, e
 	if err != nil {
 		return nil, nil, err
 	}
-	// A hub with no_advertise may send no addresses, and an old one no info_on_connect. A client port sends neither. [leafnode.md 2.1]
+	// A hub with no_advertise may send no addresses, and an old one no info_on_connect. A client port sends neither.
+	// [leafnode.md 2.1]
 	isHub := info.InfoOnConnect || len(info.LeafURLs) > 0
 	if info.ClientID == 0 || !isHub {
 		return nil, nil, link.ErrWrongPort

@@ -13,9 +13,9 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// updateStateAccess tells core what the connection's permissions mean for the account's state. That state has the messages
-// of all subjects, so the connection carries it only if the permissions hide nothing that the other server could learn from
-// it: if they restrict nothing, or if they allow reading the state through the JetStream API.
+// updateStateAccess tells core what the connection's permissions mean for the account's state. That state has the
+// messages of all subjects, so the connection carries it only if the permissions hide nothing that the other server
+// could learn from it: if they restrict nothing, or if they allow reading the state through the JetStream API.
 func (c *Conn) updateStateAccess() {
 	own := c.manager.deps.Info()
 	incoming := c.receivePermissions.Load()
@@ -57,9 +57,9 @@ var (
 	sampleAckSubject     = []byte(protocol.AckPrefix + "$MQTT_msgs.C.1.1.1.1.0")
 )
 
-// warnIfStateAcksAreDenied logs a warning if p, the permissions for what the leafnode sends to the hub, let devices use the
-// hub's streams but not acknowledge messages. No single message shows that: the leafnode is not told of the consumers'
-// interest, so it never tries to send an acknowledgement.
+// warnIfStateAcksAreDenied logs a warning if p, the permissions for what the leafnode sends to the hub, let devices use
+// the hub's streams but not acknowledge messages. No single message shows that: the leafnode is not told of the
+// consumers' interest, so it never tries to send an acknowledgement.
 func (c *Conn) warnIfStateAcksAreDenied(p *access.Permissions, mayUseAPI bool) {
 	isDenied := mayUseAPI && p.MayPublish(sampleSessionSubject) && !p.MayPublish(sampleAckSubject)
 	if isDenied && !c.deniesStateAcks {

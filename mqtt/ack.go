@@ -75,8 +75,8 @@ func (c *Conn) newAckLocked(kind packet.Type, id uint16) *pendingAck {
 	return ack
 }
 
-// awaitAckQueueAtMost waits until at most length acknowledgements are pending. It needs no timeout, because the stream writes
-// that they wait for have deadlines.
+// awaitAckQueueAtMost waits until at most length acknowledgements are pending. It needs no timeout, because the stream
+// writes that they wait for have deadlines.
 func (c *Conn) awaitAckQueueAtMost(length int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -89,8 +89,8 @@ func (c *Conn) awaitAckQueueAtMost(length int) {
 	}
 }
 
-// handleStoreResult calls complete with the result of a write to a stream. If the account turns out to have no JetStream,
-// the write counts as successful, because nothing has to be stored.
+// handleStoreResult calls complete with the result of a write to a stream. If the account turns out to have no
+// JetStream, the write counts as successful, because nothing has to be stored.
 func (k *pendingAck) handleStoreResult(p *core.Publisher, err error) {
 	if err == nil || err == errObsolete || isNoJetStream(err) {
 		k.complete(p, nil)
@@ -128,7 +128,8 @@ func (k *pendingAck) complete(p *core.Publisher, e *packet.Error) {
 	}
 }
 
-// hasNoInterest reports whether the message had no subscriber, and was neither stored for a session nor retained.
+// hasNoInterest reports whether the message had no subscriber, and was neither stored for a session nor retained.
+//
 func (k *pendingAck) hasNoInterest() bool { return k.unwanted != nil && !k.stored && !k.retained }
 
 // setUnwanted records that m had no subscriber, with what its record in the history would need.
@@ -136,7 +137,8 @@ func (k *pendingAck) setUnwanted(m *core.Msg) {
 	k.unwanted, k.subjectLen = slices.Concat(m.Subject, m.Header()), len(m.Subject)
 }
 
-// deferTraceUntilStored keeps the trace r open until the streams have responded. r.SetIngressMQTT must have been called.
+// deferTraceUntilStored keeps the trace r open until the streams have responded. r.SetIngressMQTT must have been
+// called.
 func (k *pendingAck) deferTraceUntilStored(r *trace.Recorder) {
 	r.Hold()
 	k.trace, k.traceDetail = r, r.IngressMQTT()

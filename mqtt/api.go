@@ -155,8 +155,8 @@ func (a *account) apiSubject(endpoint string) []byte {
 	return subject
 }
 
-// requestJetStreamAPI sends an idempotent request to the API and waits for the response. If s is not nil, that stream is
-// created first if necessary.
+// requestJetStreamAPI sends an idempotent request to the API and waits for the response. If s is not nil, that stream
+// is created first if necessary.
 func (a *account) requestJetStreamAPI(s *stream, deadline time.Time, endpoint string, body object) (r response, err error) {
 	var payload []byte
 	if body != nil {
@@ -199,9 +199,10 @@ func (a *account) roundTripWithRetry(template request) (resp response, err error
 	}
 }
 
-// acquireRequestSlot acquires the semaphore slots, which the caller must release, and returns the request's new deadline. The
-// deadline is extended by the time spent waiting while the stream was responding to other requests, so that a spike of
-// clients is slowed down instead of refused. During an outage the wait still ends, because the requests ahead time out.
+// acquireRequestSlot acquires the semaphore slots, which the caller must release, and returns the request's new
+// deadline. The deadline is extended by the time spent waiting while the stream was responding to other requests, so
+// that a spike of clients is slowed down instead of refused. During an outage the wait still ends, because the requests
+// ahead time out.
 func (s *stream) acquireRequestSlot(slots chan<- struct{}, deadline time.Time) time.Time {
 	start := mono.Now()
 	slots <- struct{}{}
@@ -263,8 +264,9 @@ func (s *stream) loadMsg(deadline time.Time, query object) (*storedMsg, error) {
 // extensionsHeader asks for the members that only midge's responses have. [J-151]
 const extensionsHeader = headerStart + "Midge-Extensions:true" + crlf + crlf
 
-// loadNextMsg is like loadMsg for the first message from a sequence on that matches pattern. If looksAhead is set, it also reports
-// whether no later message matches. nats-server and earlier versions of midge do not tell, so isLast is then false.
+// loadNextMsg is like loadMsg for the first message from a sequence on that matches pattern. If looksAhead is set, it
+// also reports whether no later message matches. nats-server and earlier versions of midge do not tell, so isLast is
+// then false.
 func (s *stream) loadNextMsg(deadline time.Time, pattern string, from uint64, looksAhead bool) (m *storedMsg, isLast bool, err error) {
 	a := s.account
 	template := request{stream: s, subject: a.apiSubject("STREAM.MSG.GET." + s.name), deadline: deadline, inboxShard: a.chooseLane(s)}

@@ -48,8 +48,8 @@ type Conn struct {
 	pendingWill   *pendingWill  // nil if the connection has no will
 	keepAlive     time.Duration // silence after which the connection is closed; 0 means unlimited
 
-	// sessionMu lets restartConsumer take the read loop's place as the owner of the session's consumers and their bindings.
-	// It is held during requests to JetStream.
+	// sessionMu lets restartConsumer take the read loop's place as the owner of the session's consumers and their
+	// bindings. It is held during requests to JetStream.
 	sessionMu sync.Mutex
 
 	// Owned by the read loop and, once it has ended, by the goroutine that runs cleanUpAfterClose.

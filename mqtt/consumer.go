@@ -55,7 +55,8 @@ func (s *stream) putConsumer(slots chan struct{}, name string, config any) error
 	return s.callConsumerAPI(slots, "CONSUMER.DURABLE.CREATE", name, object{"stream_name": s.name, "config": config})
 }
 
-// callConsumerAPI sends a request about the named consumer to the endpoint with the given prefix, while it holds one of the slots.
+// callConsumerAPI sends a request about the named consumer to the endpoint with the given prefix, while it holds one of
+// the slots.
 func (s *stream) callConsumerAPI(slots chan struct{}, prefix, name string, body object) error {
 	a := s.account
 	deadline := s.acquireRequestSlot(slots, a.requestDeadline())
@@ -87,8 +88,8 @@ func (s *stream) loadConsumer(name string) (response, error) {
 	return s.account.requestJetStreamAPI(s, s.account.requestDeadline(), "CONSUMER.INFO."+s.name+"."+name, nil)
 }
 
-// loadUnboundConsumer returns the state of a session's consumer. It waits briefly for the consumer's previous subscriber to
-// unsubscribe, because by then the consumer has received all acknowledgements from that server.
+// loadUnboundConsumer returns the state of a session's consumer. It waits briefly for the consumer's previous
+// subscriber to unsubscribe, because by then the consumer has received all acknowledgements from that server.
 func (s *stream) loadUnboundConsumer(name string) (response, error) {
 	a := s.account
 	for end := time.Now().Add(takeoverWait); ; {

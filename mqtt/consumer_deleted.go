@@ -26,11 +26,11 @@ func (a *account) handleConsumerDeleted(_ *core.Publisher, _ *core.Subscription,
 	return true
 }
 
-// closeIfConsumerMissing closes the connection that is bound to the named consumer, if the API confirms the deletion. An
-// advisory alone does not prove it, because clients can publish on its subject.
+// closeIfConsumerMissing closes the connection that is bound to the named consumer, if the API confirms the deletion.
+// An advisory alone does not prove it, because clients can publish on its subject.
 func (a *account) closeIfConsumerMissing(name string) {
-	// A clean CONNECT on another server also deletes the consumers. Let its takeover close the connection first, because
-	// the close reason decides whether the will is published.
+	// A clean CONNECT on another server also deletes the consumers. Let its takeover close the connection first,
+	// because the close reason decides whether the will is published.
 	if !a.server.sleepUnlessStopped(retryPause) {
 		return
 	}

@@ -1,7 +1,7 @@
 package mqtt
 
-// This file keeps a subscription's messages in order, and free of duplicates, when deliveries or acknowledgements are lost
-// with the stream's leader or with a link.
+// This file keeps a subscription's messages in order, and free of duplicates, when deliveries or acknowledgements are
+// lost with the stream's leader or with a link.
 
 import (
 	"cmp"
@@ -75,8 +75,8 @@ func (g *consumerProgress) isBehind(id storedID) bool {
 	return id.seq < g.newest.seq && id.time <= g.newest.time
 }
 
-// restartConsumer makes the consumer of s deliver all its unacknowledged messages again, in order, as for a resumed session.
-// A lost delivery would otherwise be repeated only after AckWait, behind newer messages.
+// restartConsumer makes the consumer of s deliver all its unacknowledged messages again, in order, as for a resumed
+// session. A lost delivery would otherwise be repeated only after AckWait, behind newer messages.
 func (c *Conn) restartConsumer(s *subscription, name string) {
 	c.sessionMu.Lock()
 	defer c.sessionMu.Unlock()

@@ -13,9 +13,9 @@ import (
 
 // resumeConsumers prepares the session's consumers of messages, and updates their deliver subjects in the session.
 //
-// A server that is frozen or cut off stays subscribed to its consumers, so they have to be taken from it. The record is saved
-// first. That fails if this server is the one that was frozen, and a later connection is the subscriber. It also tells the next
-// owner of the session that an update may still be in transit.
+// A server that is frozen or cut off stays subscribed to its consumers, so they have to be taken from it. The record is
+// saved first. That fails if this server is the one that was frozen, and a later connection is the subscriber. It also
+// tells the next owner of the session that an update may still be in transit.
 func (c *Conn) resumeConsumers() error {
 	a, s := c.account, c.session
 	configs := slices.Collect(maps.Values(s.Consumers))
@@ -68,8 +68,8 @@ func (a *account) resumeConsumer(config *consumerConfig, info response) error {
 	return a.redirectConsumer(config, info)
 }
 
-// redirectConsumer updates config.DeliverSubject for the consumer with the state info. If the consumer has unacknowledged
-// messages and no subscriber, it gets a new deliver subject.
+// redirectConsumer updates config.DeliverSubject for the consumer with the state info. If the consumer has
+// unacknowledged messages and no subscriber, it gets a new deliver subject.
 func (a *account) redirectConsumer(config *consumerConfig, info response) error {
 	if info.AckPending > 0 && !info.PushBound {
 		config.DeliverSubject = newDeliverSubject()

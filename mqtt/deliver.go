@@ -80,8 +80,8 @@ func isImported(to *core.Subscription, m *core.Msg) bool {
 	return to.IsImported() || m.IsImported() || (m.From.IsLink() && protocol.HeaderValue(m.Header(), protocol.MQTTImportedHeader) != nil)
 }
 
-// hasStoredCopy reports whether a message of QoS 1 or 2 has also been sent to the stream of the subscriber's account, so
-// that a consumer delivers it.
+// hasStoredCopy reports whether a message of QoS 1 or 2 has also been sent to the stream of the subscriber's account,
+// so that a consumer delivers it.
 func hasStoredCopy(p *core.Publisher, to *core.Subscription, m *core.Msg) bool {
 	switch {
 	case isImported(to, m), len(m.DeliverSubject) > 0, subject.HasPrefix(m.Reply, protocol.AckPrefix):

@@ -41,8 +41,8 @@ type delivery struct {
 	sentAt time.Time
 }
 
-// maxReusedContentBytes is the capacity above which a delivery's content is not reused. It is small, because max_pending counts only
-// the part that a message fills.
+// maxReusedContentBytes is the capacity above which a delivery's content is not reused. It is small, because
+// max_pending counts only the part that a message fills.
 const maxReusedContentBytes = 512
 
 var deliveryPool = sync.Pool{New: func() any { return new(delivery) }}

@@ -1,7 +1,7 @@
 package mqtt
 
-// This file applies the injected faults of a test server to a client's publishes. The sandbox cannot do that alone, because a
-// fault also affects the stored copies and the acknowledgement. See docs/reference/dev.md.
+// This file applies the injected faults of a test server to a client's publishes. The sandbox cannot do that alone,
+// because a fault also affects the stored copies and the acknowledgement. See docs/reference/dev.md.
 
 import (
 	"github.com/midge-nats/midge/core"
@@ -18,8 +18,8 @@ func (c *Conn) injector() fault.Injector {
 // chooseFault returns the fault to inject into m, or nil. in.subject must be the subject before any mapping.
 func (c *Conn) chooseFault(m *core.Msg, in *message) *fault.Effect {
 	injector := c.injector()
-	// The sandbox itself handles the faults of trace-only messages. A closing connection gets no faults, so that its will is
-	// still published after an injected disconnect.
+	// The sandbox itself handles the faults of trace-only messages. A closing connection gets no faults, so that its
+	// will is still published after an injected disconnect.
 	if injector == nil || m.IsTraceOnly() || c.isClosing() {
 		return nil
 	}
@@ -97,8 +97,8 @@ func (c *Conn) delayPublish(m *core.Msg, in *message, ack *pendingAck, f *fault.
 	return kept
 }
 
-// injectFaultBeforePubrel applies f to a persistent session's message of QoS 2, and reports whether the message is still to
-// be held until its PUBREL. If not, it completes ack.
+// injectFaultBeforePubrel applies f to a persistent session's message of QoS 2, and reports whether the message is
+// still to be held until its PUBREL. If not, it completes ack.
 func (c *Conn) injectFaultBeforePubrel(m *core.Msg, in *message, ack *pendingAck, f *fault.Effect) bool {
 	if !f.Drop {
 		setEntry(&c.heldFaults, ack.id, f)

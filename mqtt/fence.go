@@ -1,8 +1,8 @@
 package mqtt
 
-// This file keeps the late writes of a connection from being stored after those of a later connection with the same client ID.
-// Each connection has an epoch, which its writes carry. A stream's leader refuses a write if it has seen a higher epoch for
-// the client ID.
+// This file keeps the late writes of a connection from being stored after those of a later connection with the same
+// client ID. Each connection has an epoch, which its writes carry. A stream's leader refuses a write if it has seen a
+// higher epoch for the client ID.
 
 import (
 	"crypto/sha256"
@@ -16,8 +16,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// maxRefusalDelay is how long a stream's refusal is assumed to travel at most. The other connection is that much older than the
-// refusal says.
+// maxRefusalDelay is how long a stream's refusal is assumed to travel at most. The other connection is that much older
+// than the refusal says.
 const maxRefusalDelay = 500 * time.Millisecond
 
 // errSuperseded is the result of a write that has come too late. It is a failure, so the message is never acknowledged.
@@ -41,8 +41,8 @@ func (a *account) newWriteFenceLocked(clientID string) *writeFence {
 	return f
 }
 
-// assignEpochLocked gives f an epoch above all that this server knows of. The clock orders the connections whose announcements
-// have been missed.
+// assignEpochLocked gives f an epoch above all that this server knows of. The clock orders the connections whose
+// announcements have been missed.
 func (a *account) assignEpochLocked(f *writeFence) {
 	a.lastEpoch = max(a.lastEpoch+1, uint64(max(a.server.tokenClock().UnixMicro(), 0)))
 	f.epoch = a.lastEpoch
@@ -56,8 +56,8 @@ func (a *account) noteEpochLocked(text string) {
 	}
 }
 
-// parseFenceRefusal returns the epoch for which a stream has refused a write, and how long the stream has known that epoch. It
-// returns false if err is anything else.
+// parseFenceRefusal returns the epoch for which a stream has refused a write, and how long the stream has known that
+// epoch. It returns false if err is anything else.
 func parseFenceRefusal(err error) (epoch uint64, age time.Duration, ok bool) {
 	e, isAPIError := errors.AsType[*apiError](err)
 	if !isAPIError || e.Code != codeWrongLastSequence {
@@ -67,9 +67,9 @@ func parseFenceRefusal(err error) (epoch uint64, age time.Duration, ok bool) {
 	return epoch, age, err == nil && epoch < 1<<protocol.EpochBits
 }
 
-// handleFenceRefusal handles a stream's refusal of a write of c, and reports whether the write is to be repeated. If the stream
-// knew the other connection before c began, then c is the later one whatever the clocks say, and gets a higher epoch.
-// Otherwise c has been taken over, and is closed.
+// handleFenceRefusal handles a stream's refusal of a write of c, and reports whether the write is to be repeated. If
+// the stream knew the other connection before c began, then c is the later one whatever the clocks say, and gets a
+// higher epoch. Otherwise c has been taken over, and is closed.
 func (c *Conn) handleFenceRefusal(epoch uint64, age time.Duration) (mustRepeat bool) {
 	a, f := c.account, c.fence
 	a.mu.Lock()

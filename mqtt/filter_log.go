@@ -1,9 +1,10 @@
 package mqtt
 
-// This file keeps a change of one filter cheap in a session with many. While such a session is connected, its record has no
-// filters. It names a log of their changes instead, and holds the end of that log. The rest is stored in immutable parts, like an
-// overflow. Each change still replaces the record, so it takes effect atomically and only for the session's owner. Any other write
-// of the record, such as that at the end of the connection, stores all filters in it again. [Q-42]
+// This file keeps a change of one filter cheap in a session with many. While such a session is connected, its record
+// has no filters. It names a log of their changes instead, and holds the end of that log. The rest is stored in
+// immutable parts, like an overflow. Each change still replaces the record, so it takes effect atomically and only for
+// the session's owner. Any other write of the record, such as that at the end of the connection, stores all filters in
+// it again. [Q-42]
 
 import (
 	"bytes"
@@ -42,7 +43,8 @@ type filterChange struct {
 	Consumer *consumerConfig      `json:"consumer,omitempty"`
 }
 
-// saveFilters is like save, for a connected session in which only the entries with the given keys, and Pubrel, have changed.
+// saveFilters is like save, for a connected session in which only the entries with the given keys, and Pubrel, have
+// changed.
 func (s *session) saveFilters(keys []string) error {
 	if s.numFilters < minLoggedFilters || !s.account.server.deps.PeersReadFilterLogs() {
 		return s.saveWhole()
@@ -99,7 +101,8 @@ func (r *sessionRecord) listKeys() (keys []string) {
 	return keys
 }
 
-// appendChanges appends the record's entries with the given keys to log, and stores the log's tail if it has become long.
+// appendChanges appends the record's entries with the given keys to log, and stores the log's tail if it has become
+// long.
 func (s *session) appendChanges(log *filterLog, keys []string) error {
 	for _, key := range keys {
 		change := filterChange{Key: key, Consumer: s.Consumers[key]}
@@ -135,8 +138,8 @@ func (s *session) logSubject(log *filterLog, part int) string {
 
 var errLogIncomplete = errors.New("the log of its filters is incomplete")
 
-// replayLog fills in the filters and consumers of a decoded record that names a log. If it returns errLogIncomplete, it has
-// applied the changes up to the first that is missing.
+// replayLog fills in the filters and consumers of a decoded record that names a log. If it returns errLogIncomplete, it
+// has applied the changes up to the first that is missing.
 func (s *session) replayLog() error {
 	log := s.log
 	if log == nil {

@@ -65,7 +65,8 @@ func (a *account) handleNATSPublish(p *core.Publisher, _ *core.Subscription, m *
 	return true
 }
 
-// checkNATSPublish returns an error if a message on $MQTT.pub cannot become a PUBLISH. qos is the value of its QoS header.
+// checkNATSPublish returns an error if a message on $MQTT.pub cannot become a PUBLISH. qos is the value of its QoS
+// header.
 func (a *account) checkNATSPublish(subj, qos []byte) *packet.Error {
 	switch {
 	case !subject.ValidLiteral(subj) || !topic.Valid(topic.AppendFromSubject(nil, subj)):
@@ -103,8 +104,9 @@ func (s *Server) signReply(rest []byte) []byte {
 	return base64url.AppendEncode(nil, mac.Sum(nil)[:12])
 }
 
-// embedCorrelationInReply gives a request that has Correlation Data a new reply subject that encodes the data; see replyPrefix.
-// If that subject would be too long for a NATS client to publish to, the reply subject remains the Response Topic.
+// embedCorrelationInReply gives a request that has Correlation Data a new reply subject that encodes the data; see
+// replyPrefix. If that subject would be too long for a NATS client to publish to, the reply subject remains the
+// Response Topic.
 func (c *Conn) embedCorrelationInReply(m *core.Msg) {
 	if len(m.Reply) == 0 {
 		return

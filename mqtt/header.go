@@ -145,9 +145,9 @@ func needsWrapper(name, value []byte) bool {
 	return len(value) == 0 || value[0] == ' ' || value[len(value)-1] == ' ' || bytes.ContainsFunc(value, isControl)
 }
 
-// unwrapUserProperty decodes the value of a propertyHeader that a publisher has sent. It reports false if that is malformed, or
-// hides a header that the servers on the message's path would have replaced or checked: older servers do not look into
-// wrappers, and a wrapper starts no trace. The results point into buf if they fit.
+// unwrapUserProperty decodes the value of a propertyHeader that a publisher has sent. It reports false if that is
+// malformed, or hides a header that the servers on the message's path would have replaced or checked: older servers do
+// not look into wrappers, and a wrapper starts no trace. The results point into buf if they fit.
 func unwrapUserProperty(buf, wrapped []byte) (name, value []byte, ok bool) {
 	name, value, ok = header.Unwrap(buf, wrapped)
 	n := header.NameOf(nil, name, value)
@@ -155,9 +155,9 @@ func unwrapUserProperty(buf, wrapped []byte) (name, value []byte, ok bool) {
 	return name, value, ok && !n.Is(requestInfoHeader) && !controlsTrace
 }
 
-// withoutImportedResponse returns h without responseHeader if the message has come through a service import. The header is
-// the importer's choice, and would name a topic of the exporting account. reply is the message's reply subject: an import
-// leaves only reserved ones, which an MQTT client that merely copies requestInfoHeader cannot choose.
+// withoutImportedResponse returns h without responseHeader if the message has come through a service import. The header
+// is the importer's choice, and would name a topic of the exporting account. reply is the message's reply subject: an
+// import leaves only reserved ones, which an MQTT client that merely copies requestInfoHeader cannot choose.
 func (h headerBlock) withoutImportedResponse(reply []byte) headerBlock {
 	hasOwnReply := len(reply) > 0 && !core.IsReservedReply(reply)
 	if hasOwnReply || protocol.HeaderValue(h, responseHeader) == nil || !protocol.HasIdentity(h, requestInfoHeader) {
@@ -242,8 +242,8 @@ func isStorageHeader(name []byte) bool {
 	return false
 }
 
-// finishHeaderForStorage appends the headers h to dst, the unfinished header block of a message to be stored, and ends the
-// block. The headers are written in such a way that the stream does not act on them and no trace is started.
+// finishHeaderForStorage appends the headers h to dst, the unfinished header block of a message to be stored, and ends
+// the block. The headers are written in such a way that the stream does not act on them and no trace is started.
 func finishHeaderForStorage(dst []byte, h headerBlock) []byte {
 	if h.isPlain() {
 		return append(dst, crlf...)
@@ -269,8 +269,8 @@ func finishHeaderForStorage(dst []byte, h headerBlock) []byte {
 	return append(dst, crlf...)
 }
 
-// decodeStoredHeader returns the header block that a message had before it was stored with the given headers. The result
-// is in buf if it fits.
+// decodeStoredHeader returns the header block that a message had before it was stored with the given headers. The
+// result is in buf if it fits.
 func decodeStoredHeader(buf []byte, stored headerBlock, qos byte) headerBlock {
 	dst := startHeaderBlock(slices.Grow(buf[:0], len(stored)), qos, false)
 	for name, value := range stored.all {

@@ -8,7 +8,8 @@ import (
 	"github.com/midge-nats/midge/mqtt/internal/packet"
 )
 
-// Properties survive as headers, live and stored, and the stored form has no header that a stream acts on.
+// Properties survive as headers, live and stored, and the stored form has no header that a stream acts on.
+//
 func FuzzProperties(f *testing.F) {
 	for _, c := range [][2]string{{"k", "v"}, {"", ""}, {"a b", " x "}, {"Nmqtt-Pub", "2"}, {"Nats-Rollup", "all"}, {"k", "100%41\r\nNats-TTL: 1"}, {"é:", "\x7f"}} {
 		f.Add([]byte(c[0]), []byte(c[1]))

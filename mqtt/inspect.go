@@ -74,8 +74,8 @@ func (s *Server) CheckStreams(acc *core.Account) error {
 	return nil
 }
 
-// OfflineSubscriptions returns the subscriptions of the account's disconnected sessions that match any of the subjects. It also
-// reports whether the account has persistence. It blocks for up to inspectTimeout. After an error the list is
+// OfflineSubscriptions returns the subscriptions of the account's disconnected sessions that match any of the subjects.
+// It also reports whether the account has persistence. It blocks for up to inspectTimeout. After an error the list is
 // incomplete, and persistence is true only if JetStream has responded.
 func (s *Server) OfflineSubscriptions(acc *core.Account, subjects []string) (persistence bool, list []OfflineSubscription, err error) {
 	if !s.settings.Load().Persistence {

@@ -1,8 +1,8 @@
 package mqtt
 
-// The JetStream API serves the requests of one caller in order, and lets those that are about the same stream share a turn and a
-// sync. It tells callers apart by their publisher or, behind a link, by their inbox. So the requests about each busy stream form a
-// lane, which has both of its own.
+// The JetStream API serves the requests of one caller in order, and lets those that are about the same stream share a
+// turn and a sync. It tells callers apart by their publisher or, behind a link, by their inbox. So the requests about
+// each busy stream form a lane, which has both of its own.
 
 import (
 	"slices"

@@ -1,7 +1,7 @@
 package mqtt
 
-// This file applies the permissions of a leafnode connection to the stored copies of messages, if the streams are behind
-// that connection. A subject that may not cross it is served as in an account without JetStream.
+// This file applies the permissions of a leafnode connection to the stored copies of messages, if the streams are
+// behind that connection. A subject that may not cross it is served as in an account without JetStream.
 
 import (
 	"github.com/midge-nats/midge/core"

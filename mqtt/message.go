@@ -46,8 +46,8 @@ func parseQoS(text []byte) byte {
 	return 0
 }
 
-// decodeStoredMessage rebuilds the original message from the headers and payload that were stored in a stream. Its header
-// block is in buf if it fits.
+// decodeStoredMessage rebuilds the original message from the headers and payload that were stored in a stream. Its
+// header block is in buf if it fits.
 func decodeStoredMessage(buf, subj []byte, stored headerBlock, payload []byte, qos byte) message {
 	m := message{subject: subj, header: decodeStoredHeader(buf, stored, qos), payload: payload}
 	m.parseHeader()
@@ -56,8 +56,8 @@ func decodeStoredMessage(buf, subj []byte, stored headerBlock, payload []byte, q
 
 func (m *message) isExpired() bool { return m.expires != 0 && m.expires < time.Now().UnixMilli() }
 
-// isExpiredAfterGrace is like isExpired, but adds a grace period for the time in transit. It is used for messages that have not
-// been queued, so that a message with a Message Expiry Interval of 0 still reaches the connected subscribers.
+// isExpiredAfterGrace is like isExpired, but adds a grace period for the time in transit. It is used for messages that
+// have not been queued, so that a message with a Message Expiry Interval of 0 still reaches the connected subscribers.
 func (m *message) isExpiredAfterGrace() bool {
 	const transitMillis = 250
 	return m.expires != 0 && m.expires < time.Now().UnixMilli()-transitMillis

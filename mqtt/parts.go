@@ -1,7 +1,7 @@
 package mqtt
 
-// This file stores session state that is kept outside the record. It is cut into parts, which are stored next to the session's
-// unreleased messages of QoS 2, so that they are removed with the session.
+// This file stores session state that is kept outside the record. It is cut into parts, which are stored next to the
+// session's unreleased messages of QoS 2, so that they are removed with the session.
 
 import (
 	"errors"
@@ -15,8 +15,8 @@ const (
 
 var errTooManyParts = errors.New("they need too many parts")
 
-// storeParts stores each part under a subject that has not been used before, and returns their stream sequences. After an error,
-// it deletes them again.
+// storeParts stores each part under a subject that has not been used before, and returns their stream sequences. After
+// an error, it deletes them again.
 func (s *session) storeParts(parts [][]byte, subjectOf func(i int) string) ([]uint64, error) {
 	a, seqs := s.account, make([]uint64, len(parts))
 	err := a.server.runInParallel(len(parts), func(i int) error {

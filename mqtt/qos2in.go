@@ -64,8 +64,8 @@ func (a *account) qos2SubjectPrefix(clientID string) string {
 	return a.qos2in.prefix + clientID + "."
 }
 
-// storeUntilPubrel stores a persistent session's message until its PUBREL. The message is traced when it is released, or
-// now if it is refused.
+// storeUntilPubrel stores a persistent session's message until its PUBREL. The message is traced when it is released,
+// or now if it is refused.
 func (c *Conn) storeUntilPubrel(in *message, dup bool, ack *pendingAck) {
 	a, p := c.account, c.conn.Publisher()
 	m := c.pushMsg(in)
@@ -94,8 +94,8 @@ func (c *Conn) storeUntilPubrel(in *message, dup bool, ack *pendingAck) {
 		header: finishHeaderForStorage(h, in.header.withoutRetain()), payload: in.payload, deadline: a.requestDeadline(),
 	}
 	// An MQTT 5 client may abandon a failed publish and reuse its packet identifier. The stream may have stored the
-	// abandoned message, so a new message must replace it. With links, the late write of an earlier connection may have left
-	// one too, if the stream's leader did not know to refuse it.
+	// abandoned message, so a new message must replace it. With links, the late write of an earlier connection may have
+	// left one too, if the stream's leader did not know to refuse it.
 	replaces := (c.version == packet.V5 || c.fence != nil) && !dup
 	if replaces {
 		r.payload = bytes.Clone(r.payload)
@@ -103,8 +103,8 @@ func (c *Conn) storeUntilPubrel(in *message, dup bool, ack *pendingAck) {
 	a.storeUnreleasedQoS2(p, r, replaces, ack)
 }
 
-// storeUnreleasedQoS2 stores a message until its PUBREL, and completes ack. If the stream already has a message with the same
-// packet identifier, that message stays unless replaces is set.
+// storeUnreleasedQoS2 stores a message until its PUBREL, and completes ack. If the stream already has a message with
+// the same packet identifier, that message stays unless replaces is set.
 func (a *account) storeUnreleasedQoS2(p *core.Publisher, r request, replaces bool, ack *pendingAck) {
 	attempt := r
 	attempt.write = ack.newWrite(p)
@@ -137,8 +137,8 @@ func (a *account) replaceUnreleasedQoS2(r request, ack *pendingAck) {
 	})
 }
 
-// checkOwnsSession returns an error if a later connection has claimed the session. A connection does that before it writes, so
-// after a nil result, nothing that was read before the call is a later connection's.
+// checkOwnsSession returns an error if a later connection has claimed the session. A connection does that before it
+// writes, so after a nil result, nothing that was read before the call is a later connection's.
 func (c *Conn) checkOwnsSession() error {
 	if c.fence == nil { // within a server, the later connection waits for c
 		return nil
@@ -261,8 +261,8 @@ func (c *Conn) storeReleasedQoS2(h *releasedQoS2Message) {
 	h.ack.complete(p, nil)
 }
 
-// mayRelease reports whether the connection's user may publish a held message now. The permissions may have changed since
-// the PUBLISH, and another user may have resumed the session.
+// mayRelease reports whether the connection's user may publish a held message now. The permissions may have changed
+// since the PUBLISH, and another user may have resumed the session.
 func (c *Conn) mayRelease(h *releasedQoS2Message) bool {
 	if !subject.ValidLiteral(h.subject) || isInternalSubject(h.subject) || c.account.core.IsReservedSubject(h.subject) {
 		return false

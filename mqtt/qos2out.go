@@ -1,13 +1,13 @@
 package mqtt
 
 // This file completes the delivery of a stored message of QoS 2. A client forgets the packet identifier when it gets
-// PUBREL, and would then mistake a redelivery for a new message. So the server stores the PUBREL before it sends it, and
-// passes on no redelivery of a message whose PUBREL is stored. The PUBREL is removed when the client has sent PUBCOMP and the
-// consumer has confirmed the acknowledgement of the message.
+// PUBREL, and would then mistake a redelivery for a new message. So the server stores the PUBREL before it sends it,
+// and passes on no redelivery of a message whose PUBREL is stored. The PUBREL is removed when the client has sent
+// PUBCOMP and the consumer has confirmed the acknowledgement of the message.
 //
-// The client must not have to wait for that confirmation. After a leader change, the consumer may have to deliver the message
-// again before it accepts the acknowledgement, and max_ack_pending may delay that until the client has acknowledged
-// earlier messages.
+// The client must not have to wait for that confirmation. After a leader change, the consumer may have to deliver the
+// message again before it accepts the acknowledgement, and max_ack_pending may delay that until the client has
+// acknowledged earlier messages.
 
 import (
 	"fmt"
@@ -18,7 +18,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// The prefixes of the name, filter and deliver subject of a session's consumer of PUBRELs. The client ID's hash follows.
+// The prefixes of the name, filter and deliver subject of a session's consumer of PUBRELs. The client ID's hash
+// follows.
 const (
 	pubrelConsumerPrefix = "$MQTT_PUBREL_"
 	pubrelSubjectPrefix  = "$MQTT.out.pubrel."
@@ -67,9 +68,9 @@ func (c *Conn) confirmAck(p *core.Publisher, d *delivery, timeout time.Duration)
 	a.sendRequest(p, r)
 }
 
-// handleConfirmation handles the outcome of one attempt of confirmAck, and reports whether another is needed. It sends the
-// PUBREL after the first attempt. That attempt nearly always succeeds, so the stored PUBREL is removed as soon as PUBCOMP
-// arrives, and a client that then reconnects rarely gets it again.
+// handleConfirmation handles the outcome of one attempt of confirmAck, and reports whether another is needed. It sends
+// the PUBREL after the first attempt. That attempt nearly always succeeds, so the stored PUBREL is removed as soon as
+// PUBCOMP arrives, and a client that then reconnects rarely gets it again.
 func (c *Conn) handleConfirmation(p *core.Publisher, d *delivery, isConfirmed bool) (mustRetry bool) {
 	c.mu.Lock()
 	defer c.unlockAndSendAcks(p)
@@ -108,8 +109,8 @@ func parsePubrelID(header []byte) uint16 {
 	return uint16(id)
 }
 
-// bindPubrelConsumer subscribes to the session's stored PUBRELs, if it has a consumer for them. The consumer accepts the
-// acknowledgement of a PUBREL only after delivering it. The deliveries also reveal PUBRELs that are obsolete.
+// bindPubrelConsumer subscribes to the session's stored PUBRELs, if it has a consumer for them. The consumer accepts
+// the acknowledgement of a PUBREL only after delivering it. The deliveries also reveal PUBRELs that are obsolete.
 func (c *Conn) bindPubrelConsumer() {
 	s := c.session
 	if s == nil || s.Pubrel == nil || s.pubrelBinding != nil {

@@ -142,8 +142,8 @@ func (a *account) decodeSession(m *storedMsg) *session {
 
 // save replaces the record in the stream. It returns errRecordChanged if another owner has written it meanwhile.
 //
-// A log may have grown beyond what the stream accepts as one record. The record then keeps its log, so save must not be used to
-// store a change of filters.
+// A log may have grown beyond what the stream accepts as one record. The record then keeps its log, so save must not be
+// used to store a change of filters.
 func (s *session) save() error {
 	err := s.saveWhole()
 	if _, isRefusal := errors.AsType[*apiError](err); isRefusal && !isTemporary(err) && s.log != nil {
@@ -196,8 +196,9 @@ func (s *session) writeRecord(record *sessionRecord) error {
 	return err
 }
 
-// deleteAllButRecord deletes everything that the session has in the streams, except for its record. It first marks the record, so that
-// the session is not resumed half deleted, and so that any server can finish the work. owner is a unique token.
+// deleteAllButRecord deletes everything that the session has in the streams, except for its record. It first marks the
+// record, so that the session is not resumed half deleted, and so that any server can finish the work. owner is a
+// unique token.
 func (s *session) deleteAllButRecord(owner string) error {
 	a := s.account
 	s.Clean, s.Midge = true, sessionExtension{Owner: owner, Ended: time.Now().UTC()}

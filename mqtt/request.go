@@ -44,7 +44,8 @@ type request struct {
 	isFinal func(m *core.Msg) bool
 	// done is called exactly once, with the final response or an error. It may publish on p, and must not block.
 	done func(p *core.Publisher, m *core.Msg, err error)
-	// copyOf takes the place of done for a message's copy for persistent sessions, which spares each message two closures.
+	// copyOf takes the place of done for a message's copy for persistent sessions, which spares each message two
+	// closures.
 	copyOf *pendingAck
 
 	id uint64
@@ -205,8 +206,8 @@ func (a *account) finishRequest(p *core.Publisher, r *request, m *core.Msg, err 
 	}
 }
 
-// expireRequests fails the requests whose deadline has passed, and has overdue writes repeated. It runs until the table is
-// empty.
+// expireRequests fails the requests whose deadline has passed, and has overdue writes repeated. It runs until the table
+// is empty.
 func (a *account) expireRequests() {
 	for t, more := &a.requests, true; more; {
 		running := a.server.sleepUnlessStopped(timeoutCheckInterval)

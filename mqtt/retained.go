@@ -24,8 +24,9 @@ const (
 	pageBytes    = 1 << 20
 )
 
-// A request with a wildcard filter makes the stream find and count all matches, so reading many pages that way takes quadratic
-// time. A replay with many matches therefore scans the stream: it reads all messages, and applies the filter itself.
+// A request with a wildcard filter makes the stream find and count all matches, so reading many pages that way takes
+// quadratic time. A replay with many matches therefore scans the stream: it reads all messages, and applies the filter
+// itself.
 const (
 	minScanPages = 16 // this many filtered requests take about as long as a scan
 	maxScanRatio = 16 // messages that a scan may read for each match; they may have to cross a slow link
@@ -189,7 +190,8 @@ func (a *account) readRetained(r *retainedReplay, deadline time.Time) error {
 		return nil
 	}
 	r.addMatching(wanted, m)
-	// Many filters match one topic. If the leader has not said so, a second request shows that for less than it costs to begin a batch.
+	// Many filters match one topic. If the leader has not said so, a second request shows that for less than it costs
+	// to begin a batch.
 	r.exhausted = isLast || !hasWildcard
 	if r.exhausted || isFirst {
 		return nil

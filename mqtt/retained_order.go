@@ -34,8 +34,8 @@ type replayOrder struct {
 	// published before the subscription.
 	mayPromote  bool
 	isOvertaken bool // live messages no longer wait for the replay
-	// live has the subjects of the subscription's live messages. The value is true if one of them has replaced or removed
-	// the retained message.
+	// live has the subjects of the subscription's live messages. The value is true if one of them has replaced or
+	// removed the retained message.
 	live map[string]bool
 	// replacements has the first live message that replaced the retained message of its subject. It is sent in place of
 	// the old one, which the stream no longer has.
@@ -87,8 +87,9 @@ func (c *Conn) chargeReplayLocked(r *retainedReplay, bytes int64) {
 	c.window.waitingBytes += bytes
 }
 
-// recordLiveLocked tells the replay of d.sub about the live message d. replaces is true if d has replaced or removed the
-// retained message of its subject. It reports whether the replay has taken d over, and sends it as a retained message only.
+// recordLiveLocked tells the replay of d.sub about the live message d. replaces is true if d has replaced or removed
+// the retained message of its subject. It reports whether the replay has taken d over, and sends it as a retained
+// message only.
 func (c *Conn) recordLiveLocked(d *delivery, replaces bool) (promoted bool) {
 	r := d.sub.replay
 	wasReplaced, isKnown := r.live[string(d.subject)]

@@ -1,8 +1,8 @@
 package mqtt
 
-// A roll call is a takeover message with a reply subject. Each server that serves the account answers it, so that the caller
-// learns when all have processed it. Earlier versions of midge and nats-server do not answer, and nobody waits for them.
-//
+// A roll call is a takeover message with a reply subject. Each server that serves the account answers it, so that the
+// caller learns when all have processed it. Earlier versions of midge and nats-server do not answer, and nobody waits
+// for them.
 
 import (
 	"fmt"
@@ -70,8 +70,8 @@ func (a *account) publishRollCall(p *core.Publisher, t takeoverMsg, id uint64) {
 	}
 }
 
-// parseRollCallSubject returns the caller and the ID in the reply subject of a roll call. It returns false for any other
-// subject.
+// parseRollCallSubject returns the caller and the ID in the reply subject of a roll call. It returns false for any
+// other subject.
 func parseRollCallSubject(subj []byte) (instance string, id uint64, ok bool) {
 	rest, isInbox := strings.CutPrefix(string(core.TrimGatewayPrefix(subj)), inboxPrefix)
 	instance, digits, _ := strings.Cut(rest, "."+rollCallLane+".")
@@ -79,8 +79,8 @@ func parseRollCallSubject(subj []byte) (instance string, id uint64, ok bool) {
 	return instance, id, isInbox && err == nil && isToken(instance)
 }
 
-// answerRollCall sends an answer to the reply subject of a roll call. It has the intent of a stream's response, because no
-// other may reach the inbox of a server.
+// answerRollCall sends an answer to the reply subject of a roll call. It has the intent of a stream's response, because
+// no other may reach the inbox of a server.
 func (a *account) answerRollCall(p *core.Publisher, reply []byte, verb, token string) {
 	if m := a.pushMsg(p, reply, nil, []byte(a.server.instance+" "+verb+" "+token)); m != nil {
 		m.SetIntent(core.IntentOfStream(a.sessions.name))

@@ -7,8 +7,8 @@ import "sync"
 // maxScratchBytes is the capacity above which a scratch buffer is not reused.
 const maxScratchBytes = 16 << 10
 
-// scratch is a reusable buffer for subjects and headers that are copied before it is released. It does not belong to a connection,
-// so that an idle one needs no memory for it.
+// scratch is a reusable buffer for subjects and headers that are copied before it is released. It does not belong to a
+// connection, so that an idle one needs no memory for it.
 type scratch struct{ bytes []byte }
 
 var scratchPool = sync.Pool{New: func() any { return new(scratch) }}

@@ -46,8 +46,8 @@ type Settings struct {
 	IsSpoke  bool   // the server dials a hub, and so may not see the subscriptions of the hub's other leafnodes
 }
 
-// maxSubjectLen returns the length in bytes of the longest subject that a topic or filter may have. The JetStream API must
-// still accept the subject with the prefix of a stream.
+// maxSubjectLen returns the length in bytes of the longest subject that a topic or filter may have. The JetStream API
+// must still accept the subject with the prefix of a stream.
 func (s *Settings) maxSubjectLen() int {
 	return min(s.MaxControlLine, max(s.MaxControlLine, protocol.DefaultControlLine)-len("$MQTT.rmsgs."))
 }
@@ -61,7 +61,8 @@ type Deps struct {
 	Reauthorize func(c *core.Conn) (*core.Grant, error)
 	// HasNATSServer reports whether a nats-server with JetStream is connected, and so may be using the same streams.
 	HasNATSServer func() bool
-	// PeersReadFilterLogs reports whether all other known servers can resume a session that logs the changes of its filters.
+	// PeersReadFilterLogs reports whether all other known servers can resume a session that logs the changes of its
+	// filters.
 	PeersReadFilterLogs func() bool
 }
 

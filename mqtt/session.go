@@ -18,7 +18,8 @@ const takeoverWait = time.Second
 // maxDiscarded limits the number of session removals that are queued while the streams are unavailable.
 const maxDiscarded = 1 << 20
 
-// A client ID may have 64 KiB, so the removal for an ID over maxShortIDBytes waits only among maxDiscardedWithLongID others.
+// A client ID may have 64 KiB, so the removal for an ID over maxShortIDBytes waits only among maxDiscardedWithLongID
+// others.
 const (
 	maxShortIDBytes        = 256
 	maxDiscardedWithLongID = 1024

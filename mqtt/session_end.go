@@ -1,8 +1,8 @@
 package mqtt
 
-// This file measures how long a session has been without a connection. Its record has the time by the wall clock of one server,
-// which may have been stepped since, or differ from this server's. So that time is believed only as far as it agrees with what
-// this server has seen, and from then on the monotonic clock counts.
+// This file measures how long a session has been without a connection. Its record has the time by the wall clock of one
+// server, which may have been stepped since, or differ from this server's. So that time is believed only as far as it
+// agrees with what this server has seen, and from then on the monotonic clock counts.
 
 import (
 	"maps"
@@ -12,10 +12,12 @@ import (
 	"github.com/midge-nats/midge/internal/base/mono"
 )
 
-// maxSaveDelay is how long a record is assumed to take at most to reach the stream. After a longer delay, the session lasts longer.
+// maxSaveDelay is how long a record is assumed to take at most to reach the stream. After a longer delay, the session
+// lasts longer.
 const maxSaveDelay = time.Second
 
-// sessionEnds has the times at which the last connections of an account's sessions ended. It is safe for concurrent use.
+// sessionEnds has the times at which the last connections of an account's sessions ended. It is safe for concurrent
+// use.
 type sessionEnds struct {
 	mu    sync.Mutex
 	byID  map[string]knownEnd // see note
@@ -63,8 +65,8 @@ func (e *sessionEnds) note(s *session) {
 	e.byID[s.ID] = knownEnd{stored: s.Midge.Ended, at: e.findLocked(s), notedAt: mono.Now()}
 }
 
-// finishSweep records that a sweep, which began at the given time, has noted all records up to seq. It forgets the sessions that
-// are no longer candidates, except those whose records may still be on their way to the stream.
+// finishSweep records that a sweep, which began at the given time, has noted all records up to seq. It forgets the
+// sessions that are no longer candidates, except those whose records may still be on their way to the stream.
 func (e *sessionEnds) finishSweep(began mono.Time, seq uint64, candidates map[string]*session) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

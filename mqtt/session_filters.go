@@ -14,8 +14,8 @@ import (
 	"github.com/midge-nats/midge/mqtt/internal/packet"
 )
 
-// maxSessionFilters limits the filters of a persistent session, because its whole record is written when it connects and
-// disconnects.
+// maxSessionFilters limits the filters of a persistent session, because its whole record is written when it connects
+// and disconnects.
 const maxSessionFilters = 10_000
 
 // pendingConsumer is a consumer that a SUBSCRIBE has added to the record.

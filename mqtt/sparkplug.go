@@ -59,7 +59,8 @@ func withTimestamp(payload []byte) []byte {
 	return slices.Concat(payload[:start], binary.AppendUvarint([]byte{timestampKey}, uint64(time.Now().UnixMilli())), payload[end:])
 }
 
-// measureProtobufField returns the key and the size in bytes of the first field in b. The size is 0 if the field is invalid.
+// measureProtobufField returns the key and the size in bytes of the first field in b. The size is 0 if the field is
+// invalid.
 func measureProtobufField(b []byte) (key uint64, size int) {
 	const varint, fixed64, delimited, fixed32 = 0, 1, 2, 5 // the wire types
 	key, size = binary.Uvarint(b)

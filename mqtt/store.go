@@ -19,8 +19,8 @@ import (
 // The headers that a server adds to its writes.
 const (
 	msgIDHeader = "Nats-Msg-Id"
-	// connectionHeader has the hash of the client ID and the token of the connection that published a retained message. Only
-	// connections with a will set it, on a server with links.
+	// connectionHeader has the hash of the client ID and the token of the connection that published a retained message.
+	// Only connections with a will set it, on a server with links.
 	connectionHeader = "Midge-Connection"
 )
 
@@ -39,8 +39,8 @@ func (a *account) storeAndDeliver(p *core.Publisher, m *core.Msg, in *message, a
 	}
 }
 
-// storeForSessionsAndRetain writes m to the streams that need it: the stream of retained messages, the stream for persistent
-// sessions, or both. If msgID is not empty, the stream for sessions uses it to discard duplicates.
+// storeForSessionsAndRetain writes m to the streams that need it: the stream of retained messages, the stream for
+// persistent sessions, or both. If msgID is not empty, the stream for sessions uses it to discard duplicates.
 func (a *account) storeForSessionsAndRetain(p *core.Publisher, m *message, ack *pendingAck, msgID string) {
 	if isInternalSubject(m.subject) { // a mapping has changed the subject to one under $MQTT
 		return
@@ -186,9 +186,9 @@ func parseWriteResult(m *core.Msg, err error) (seq uint64, _ error) {
 	return seq, err
 }
 
-// newSessionHeaderBlock begins the header block for a write of session state. It adds a header that keeps the streams of
-// other JetStream domains from storing the write. The account must already have read from a stream, so that its domain
-// is known.
+// newSessionHeaderBlock begins the header block for a write of session state. It adds a header that keeps the streams
+// of other JetStream domains from storing the write. The account must already have read from a stream, so that its
+// domain is known.
 func (a *account) newSessionHeaderBlock() []byte {
 	return appendHeader([]byte(headerStart), protocol.IfDomainHeader, cmp.Or(*a.streamDomain.Load(), "_"))
 }

@@ -105,8 +105,8 @@ func (s *stream) holdRequestsLocked() {
 	}
 }
 
-// sendBacklog makes sure that the stream exists, and sends the unanswered writes and then the backlog. It returns when every
-// request has been sent or has failed.
+// sendBacklog makes sure that the stream exists, and sends the unanswered writes and then the backlog. It returns when
+// every request has been sent or has failed.
 func (s *stream) sendBacklog() {
 	a := s.account
 	for {
@@ -135,8 +135,8 @@ func (s *stream) sendBacklog() {
 	}
 }
 
-// sendOrFail sends or finishes a request that has waited, given the result of ensureExists. It returns false if the request
-// has to wait longer.
+// sendOrFail sends or finishes a request that has waited, given the result of ensureExists. It returns false if the
+// request has to wait longer.
 func (s *stream) sendOrFail(p *core.Publisher, r *request, streamErr error) bool {
 	switch a := s.account; {
 	case a.requests.find(r.id) == nil: // answered or timed out
@@ -150,8 +150,8 @@ func (s *stream) sendOrFail(p *core.Publisher, r *request, streamErr error) bool
 	return true
 }
 
-// peekBacklog returns the first request of the backlog. If there is none, sendBacklog must return, and later requests are sent
-// directly if the stream exists.
+// peekBacklog returns the first request of the backlog. If there is none, sendBacklog must return, and later requests
+// are sent directly if the stream exists.
 func (s *stream) peekBacklog(exists bool) *request {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -171,8 +171,8 @@ func (s *stream) popBacklog() {
 	s.backlog = s.backlog[1:]
 }
 
-// errStreamNotCreated means that a stream does not exist, and that JetStream refuses to create it, for example because of
-// the account's limits.
+// errStreamNotCreated means that a stream does not exist, and that JetStream refuses to create it, for example because
+// of the account's limits.
 var errStreamNotCreated = errors.New("the stream cannot be created")
 
 // ensureExists creates the stream unless it exists. An existing stream keeps the limits that an operator gave it.
@@ -209,9 +209,9 @@ func (s *stream) ensureExists() error {
 	return err
 }
 
-// createMessageStreams creates the streams that hold the messages of the account's devices, unless that has been done, and waits
-// for at most timeout. The first publish would be too late for a mirror or source: $MQTT_msgs keeps nothing until their consumer
-// exists.
+// createMessageStreams creates the streams that hold the messages of the account's devices, unless that has been done,
+// and waits for at most timeout. The first publish would be too late for a mirror or source: $MQTT_msgs keeps nothing
+// until their consumer exists.
 func (a *account) createMessageStreams(timeout time.Duration) {
 	if a.createsStreams.Swap(true) {
 		return
@@ -219,8 +219,8 @@ func (a *account) createMessageStreams(timeout time.Duration) {
 	done := make(chan struct{})
 	a.server.deps.Broker.Go("mqtt streams", func() {
 		defer close(done)
-		// The stream of sessions comes first, in case the account's limits do not allow all. An error is reported when a
-		// stream is needed.
+		// The stream of sessions comes first, in case the account's limits do not allow all. An error is reported when
+		// a stream is needed.
 		for _, s := range []*stream{a.sessions, a.messages, a.retained} {
 			if err := s.ensureExists(); err != nil {
 				a.createsStreams.Store(errors.Is(err, errStreamNotCreated)) // after other errors, the next CONNECT tries again

@@ -1,7 +1,7 @@
 package mqtt
 
-// This file removes expired sessions. Every server reads the records that have changed since its last sweep, so a session
-// expires even if the server that it was connected to is gone.
+// This file removes expired sessions. Every server reads the records that have changed since its last sweep, so a
+// session expires even if the server that it was connected to is gone.
 
 import (
 	"errors"
@@ -42,8 +42,8 @@ func (s *Server) SubscriptionChanged(sub *core.Subscription, delta int32) {
 	}
 }
 
-// InterestAdded tells the server of a new subscription in this cluster or another one. The sweeps of an account begin when a stream
-// of sessions has subscribed in it, so that the accounts that do not use MQTT cost no periodic work.
+// InterestAdded tells the server of a new subscription in this cluster or another one. The sweeps of an account begin
+// when a stream of sessions has subscribed in it, so that the accounts that do not use MQTT cost no periodic work.
 func (s *Server) InterestAdded(account, subj string) {
 	if strings.HasPrefix(subj, sessionsPrefix) {
 		s.toSweep.Store(account, nil)

@@ -44,8 +44,8 @@ func (a *account) publishTakeover(p *core.Publisher, t takeoverMsg) {
 	a.publish(p, []byte(a.takeoverSubject()), t.encode())
 }
 
-// greetServers waits until the other servers of the cluster know of this server's takeover subscription, and this server
-// knows them. Otherwise it could miss the announcement if a client reconnects to one of them.
+// greetServers waits until the other servers of the cluster know of this server's takeover subscription, and this
+// server knows them. Otherwise it could miss the announcement if a client reconnects to one of them.
 func (a *account) greetServers() {
 	if a.server.settings.Load().HasLinks {
 		a.server.withPublisher(func(p *core.Publisher) { a.publishRollCall(p, takeoverMsg{verb: "hello"}, 0) })
@@ -53,7 +53,8 @@ func (a *account) greetServers() {
 	a.server.deps.Broker.PingRoutesAndWait(cleanSessionWait / 4)
 }
 
-// takeOverClientID makes c the connection of its client ID, closes its predecessor on this server, and tells the other servers.
+// takeOverClientID makes c the connection of its client ID, closes its predecessor on this server, and tells the other
+// servers.
 func (a *account) takeOverClientID(c *Conn) {
 	a.awaitRoutesOnce.Do(a.greetServers)
 	a.mu.Lock()
@@ -162,8 +163,8 @@ func (a *account) applyTakeover(t takeoverMsg) (responses []takeoverMsg) {
 	return nil
 }
 
-// contestLocked returns the responses to the announcement t: one for the connection c unless it is nil, and one for each
-// closed connection that still has its will.
+// contestLocked returns the responses to the announcement t: one for the connection c unless it is nil, and one for
+// each closed connection that still has its will.
 func (a *account) contestLocked(c *Conn, t takeoverMsg) (contests []takeoverMsg) {
 	t.verb = "contest"
 	for _, w := range a.pendingWills[t.clientID] {

@@ -1,7 +1,8 @@
 package mqtt
 
-// An owner token identifies a connection among those of all servers. It has three fields, separated by hyphens: the time by its
-// server's wall clock, as 16 hexadecimal digits; the server's instance; and a number that the instance counts up.
+// An owner token identifies a connection among those of all servers. It has three fields, separated by hyphens: the
+// time by its server's wall clock, as 16 hexadecimal digits; the server's instance; and a number that the instance
+// counts up.
 
 import (
 	"fmt"
@@ -25,8 +26,8 @@ func tokenInstance(token string) string {
 	return instance
 }
 
-// isLaterToken reports whether token was created after own, which is one of this server's. The clocks decide only if token is
-// another instance's, because this server's clock may have been set back in between.
+// isLaterToken reports whether token was created after own, which is one of this server's. The clocks decide only if
+// token is another instance's, because this server's clock may have been set back in between.
 func isLaterToken(token, own string) bool {
 	if tokenInstance(token) != tokenInstance(own) {
 		return token > own

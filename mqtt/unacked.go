@@ -27,8 +27,8 @@ type overflow struct {
 }
 
 // closeWindow empties the window of a closed connection. It returns the deliveries that the session's next connection
-// has to complete. The messages of shared subscriptions go to another member if there is one. Messages that exist only in
-// memory and are not kept are counted as dropped.
+// has to complete. The messages of shared subscriptions go to another member if there is one. Messages that exist only
+// in memory and are not kept are counted as dropped.
 func (c *Conn) closeWindow(reason protocol.CloseReason) (open []unackedDelivery) {
 	c.mu.Lock()
 	w := c.window

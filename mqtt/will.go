@@ -134,8 +134,8 @@ func (c *Conn) tryDelayWill() willFate {
 	return willDelayed
 }
 
-// copyForWill returns a closed connection with only the state that publishing the will needs. A delay may last for years,
-// and must not keep the session, the aliases and the buffers of c in memory.
+// copyForWill returns a closed connection with only the state that publishing the will needs. A delay may last for
+// years, and must not keep the session, the aliases and the buffers of c in memory.
 func (c *Conn) copyForWill() *Conn {
 	will := *c.will
 	will.Topic = bytes.Clone(will.Topic)
@@ -184,8 +184,8 @@ func (a *account) endWillDelayLocked(clientID string, publish bool) {
 
 const unauthorizedWillFormat = "%s - MQTT: the will is not published: its user is no longer authorized (%v)"
 
-// reauthorize gives a closed connection the present permissions and limits of its user. It returns false if the user may
-// no longer connect. Reloads and account updates check only the connections that are open.
+// reauthorize gives a closed connection the present permissions and limits of its user. It returns false if the user
+// may no longer connect. Reloads and account updates check only the connections that are open.
 func (c *Conn) reauthorize() bool {
 	g, err := c.server.deps.Reauthorize(c.conn)
 	if err != nil {
@@ -204,7 +204,8 @@ func (a *account) publishDelayedWills() {
 	}
 }
 
-// publishWill publishes the will unless a later connection has overtaken it, and waits for the responses of the streams.
+// publishWill publishes the will unless a later connection has overtaken it, and waits for the responses of the
+// streams.
 func (c *Conn) publishWill() {
 	w := &willPublication{pendingWill: c.pendingWill, account: c.account, author: c.copyIdentity().conn}
 	defer w.finish()
@@ -226,8 +227,8 @@ func (c *Conn) publishWill() {
 	c.awaitAckQueueAtMost(0)
 }
 
-// noLocalHeaderSize returns the size of the header that convertPublish adds for No Local. The will did not have it yet when
-// CONNECT checked its size.
+// noLocalHeaderSize returns the size of the header that convertPublish adds for No Local. The will did not have it yet
+// when CONNECT checked its size.
 func (c *Conn) noLocalHeaderSize() int {
 	if len(c.noLocalKeys) == 0 {
 		return 0

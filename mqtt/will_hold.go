@@ -1,7 +1,7 @@
 package mqtt
 
-// This file holds a will back while its server is cut off by links that are still open. Such a link delivers what is queued
-// when it recovers, and the will would then follow the messages of a later connection.
+// This file holds a will back while its server is cut off by links that are still open. Such a link delivers what is
+// queued when it recovers, and the will would then follow the messages of a later connection.
 
 import (
 	"math"
@@ -14,8 +14,9 @@ const (
 	maxHoldTicks    = 480 // long enough for a route to be closed as stale
 )
 
-// holdWillLocked waits while no server has answered call, although there are open links to some. ask repeats the roll call.
-// It returns false if w should wait but exceeds the limits on waiting wills. It releases account.mu while it waits.
+// holdWillLocked waits while no server has answered call, although there are open links to some. ask repeats the roll
+// call. It returns false if w should wait but exceeds the limits on waiting wills. It releases account.mu while it
+// waits.
 func (a *account) holdWillLocked(w *pendingWill, call *rollCall, ask func()) bool {
 	mustWait := func() bool {
 		isStalled := len(call.answers) == 0 && len(a.listMissingLocked(call, false)) > 0

@@ -2,9 +2,9 @@ package mqtt
 
 // This file keeps a will from overtaking the messages of a later connection with the same client ID.
 //
-// A new connection is held back before its CONNACK, until every server has answered that it has no will of that client ID
-// left to publish. A server that is frozen or cut off cannot answer, and the connection starts without it. So a server
-// also asks before it publishes a will, and drops the will if a later connection has started.
+// A new connection is held back before its CONNACK, until every server has answered that it has no will of that client
+// ID left to publish. A server that is frozen or cut off cannot answer, and the connection starts without it. So a
+// server also asks before it publishes a will, and drops the will if a later connection has started.
 
 import (
 	"slices"
@@ -80,8 +80,9 @@ func (h *connectHold) extend() bool {
 	return true
 }
 
-// awaitEarlierWills waits until the wills of earlier connections have been published. If the CONNECT is accepted, c then
-// counts as started, and gets its will. Nobody has seen a connection that was taken over in the meantime, so it gets none.
+// awaitEarlierWills waits until the wills of earlier connections have been published. If the CONNECT is accepted, c
+// then counts as started, and gets its will. Nobody has seen a connection that was taken over in the meantime, so it
+// gets none.
 func (c *Conn) awaitEarlierWills(isAccepted, hasWill bool) {
 	a, h := c.account, c.hold
 	if h == nil {
@@ -111,7 +112,8 @@ func (c *Conn) awaitEarlierWills(isAccepted, hasWill bool) {
 	}
 }
 
-// awaitAnswersLocked waits until the other servers are done with the announcement of c. It releases account.mu while it waits.
+// awaitAnswersLocked waits until the other servers are done with the announcement of c. It releases account.mu while it
+// waits.
 func (c *Conn) awaitAnswersLocked() {
 	a, h := c.account, c.hold
 	for !c.isClosing() && !c.server.isAborted() {
@@ -138,8 +140,8 @@ func (c *Conn) awaitAnswersLocked() {
 	}
 }
 
-// answerConnect answers the announcement of another server's connection, once this server has no will of that client ID to
-// publish.
+// answerConnect answers the announcement of another server's connection, once this server has no will of that client ID
+// to publish.
 func (a *account) answerConnect(p *core.Publisher, clientID string, reply []byte) {
 	a.mu.Lock()
 	wills := slices.DeleteFunc(slices.Clone(a.pendingWills[clientID]), func(w *pendingWill) bool { return w.isSettled })
@@ -245,7 +247,8 @@ func (a *account) askAboutWillLocked(w *pendingWill) map[string]rollCallAnswer {
 		if len(call.answers) == 0 {
 			wasCutOff = wasCutOff || len(a.listMissingLocked(call, false)) == 0
 		}
-		// The links of a server that was cut off come back one by one, so it also waits for the servers that it cannot reach.
+		// The links of a server that was cut off come back one by one, so it also waits for the servers that it cannot
+		// reach.
 		missing := a.listMissingLocked(call, wasCutOff)
 		if len(missing) == 0 {
 			break

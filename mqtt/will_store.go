@@ -1,8 +1,8 @@
 package mqtt
 
-// This file stores a will on a server with links, where a write can arrive late. A retained will replaces only the message
-// that its server has just read, and is written again until the stream has it. A server without links does that only if the
-// storage was full.
+// This file stores a will on a server with links, where a write can arrive late. A retained will replaces only the
+// message that its server has just read, and is written again until the stream has it. A server without links does that
+// only if the storage was full.
 
 import (
 	"bytes"
@@ -49,8 +49,8 @@ func (w *willPublication) awaitClearance(subj []byte, retain bool) bool {
 	// A server that shuts down has no time to read a message for each client.
 	w.isConditional = retain && a.server.settings.Load().HasLinks && a.hasPersistence() && !a.server.isStopping()
 	w.subject, w.isResponse = bytes.Clone(subj), !w.author.Grant().Permissions.MayPublish(subj)
-	// If the answers take long, this server was cut off or frozen. The early answers may be out of date, and the stream may
-	// know more by now.
+	// If the answers take long, this server was cut off or frozen. The early answers may be out of date, and the stream
+	// may know more by now.
 	for isLast := false; ; isLast = true {
 		if w.isConditional && w.isLaterConn(w.readRetained(subj, time.Now().Add(willStreamWait))) {
 			return false
@@ -71,8 +71,9 @@ func (w *willPublication) awaitClearance(subj []byte, retain bool) bool {
 	return true
 }
 
-// hasLostRight reports whether the will's user may no longer connect, or no longer publish to the will's subject. It is asked
-// after each wait, because reloads and account updates check only the connections that are open. A refusal is final.
+// hasLostRight reports whether the will's user may no longer connect, or no longer publish to the will's subject. It is
+// asked after each wait, because reloads and account updates check only the connections that are open. A refusal is
+// final.
 func (w *willPublication) hasLostRight() bool {
 	if w.isUnauthorized.Load() {
 		return true
@@ -98,8 +99,8 @@ func (w *willPublication) markCleared() {
 	w.clearedAt, w.clearedContests = time.Now(), w.contests
 }
 
-// isObsolete reports whether a write of the will is no longer permitted, or could overtake those of a later connection to
-// another server.
+// isObsolete reports whether a write of the will is no longer permitted, or could overtake those of a later connection
+// to another server.
 func (w *willPublication) isObsolete() bool {
 	if w.hasLostRight() {
 		return true
@@ -109,8 +110,8 @@ func (w *willPublication) isObsolete() bool {
 	return (w.successor != "" || w.contests != w.clearedContests) && time.Since(w.clearedAt) > willStreamWait
 }
 
-// readRetained reads the retained message of subj, and sets w.replacesSeq and w.err. It returns the token of the connection
-// that published the message, or "" if that was not a connection of the will's client.
+// readRetained reads the retained message of subj, and sets w.replacesSeq and w.err. It returns the token of the
+// connection that published the message, or "" if that was not a connection of the will's client.
 func (w *willPublication) readRetained(subj []byte, deadline time.Time) (token string) {
 	s := w.account.retained
 	m, err := s.loadMsg(deadline, object{"last_by_subj": s.prefix + string(subj)})
@@ -130,8 +131,8 @@ func (w *willPublication) readRetained(subj []byte, deadline time.Time) (token s
 	return token
 }
 
-// isLaterConn reports whether the token in a retained message is that of a later connection than the will's. A token from the
-// future is not, or it would hold back each will of the client until its time has come.
+// isLaterConn reports whether the token in a retained message is that of a later connection than the will's. A token
+// from the future is not, or it would hold back each will of the client until its time has come.
 func (w *willPublication) isLaterConn(token string) bool {
 	return isLaterToken(token, w.token) && !w.account.server.isTokenFromFuture(token)
 }

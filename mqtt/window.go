@@ -55,7 +55,8 @@ func (w *deliveryWindow) queueAck(s *stream, src deliverySource, consumerSeq uin
 	w.acks.bytes = append(s.appendAckSubject(w.acks.bytes, src, consumerSeq), ' ')
 }
 
-// unlockAndSendAcks releases c.mu, and then publishes the JetStream acknowledgements that were queued while it was held.
+// unlockAndSendAcks releases c.mu, and then publishes the JetStream acknowledgements that were queued while it was
+// held.
 func (c *Conn) unlockAndSendAcks(p *core.Publisher) {
 	acks := c.window.acks
 	if acks == nil {
@@ -237,7 +238,8 @@ func (c *Conn) dropDelivery(d *delivery, why drops.Reason) {
 	c.account.core.RecordConnDrop(why, d.subject, d.header, nil, c.conn)
 }
 
-// finishDeliveryLocked removes d from the window, and queues the JetStream ack for its stored PUBREL or message, if any.
+// finishDeliveryLocked removes d from the window, and queues the JetStream ack for its stored PUBREL or message, if
+// any.
 func (c *Conn) finishDeliveryLocked(d *delivery) {
 	w := &c.window
 	w.remove(d)
@@ -290,8 +292,8 @@ func (c *Conn) sendPubrelLocked(p *core.Publisher, d *delivery) {
 	c.startAckWaitLocked(d)
 }
 
-// startAckWaitLocked schedules d to be resent if it is not acknowledged within AckWait. It does nothing for MQTT 5, which
-// forbids resending on the same connection.
+// startAckWaitLocked schedules d to be resent if it is not acknowledged within AckWait. It does nothing for MQTT 5,
+// which forbids resending on the same connection.
 func (c *Conn) startAckWaitLocked(d *delivery) {
 	w := &c.window
 	if c.version != packet.V5 {

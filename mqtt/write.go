@@ -1,8 +1,8 @@
 package mqtt
 
-// This file repeats the writes that a stream has not answered, because they may have been lost with its leader or with a
-// link. Nats-Msg-Id keeps the stream from storing a write twice. Each write also names the unanswered write of the same
-// writer that precedes it, and the stream refuses it if it has not seen that one. [Q-68]
+// This file repeats the writes that a stream has not answered, because they may have been lost with its leader or with
+// a link. Nats-Msg-Id keeps the stream from storing a write twice. Each write also names the unanswered write of the
+// same writer that precedes it, and the stream refuses it if it has not seen that one. [Q-68]
 
 import (
 	"bytes"
@@ -121,9 +121,9 @@ func (a *account) appendAttemptHeader(h []byte, r *request) []byte {
 		h = append(append(append(h, msgIDHeader+":"+protocol.WriteIDPrefix...), number...), crlf...)
 	}
 	if isOvertaken {
-		// Either the response was lost, or the write was lost and the stream does not check the order, as on nats-server.
-		// Streams check for a duplicate before they check this condition, which never holds. So the attempt can confirm
-		// that the write was stored, but cannot store it out of order.
+		// Either the response was lost, or the write was lost and the stream does not check the order, as on
+		// nats-server. Streams check for a duplicate before they check this condition, which never holds. So the
+		// attempt can confirm that the write was stored, but cannot store it out of order.
 		h = appendHeader(h, "Nats-Expected-Last-Msg-Id", "overtaken")
 	}
 	h = append(append(append(h, protocol.WriteOrderHeader+":"...), number...), ' ')
@@ -145,8 +145,8 @@ func (t *requestTable) markSent(r *request) {
 	}
 }
 
-// repeatIfRefused schedules the write r to be repeated at once if the response m is a temporary refusal. It reports whether it
-// did.
+// repeatIfRefused schedules the write r to be repeated at once if the response m is a temporary refusal. It reports
+// whether it did.
 func (t *requestTable) repeatIfRefused(r *request, m *core.Msg) bool {
 	if r.write == nil || bytes.HasPrefix(m.Payload(), []byte(`{"stream"`)) {
 		return false

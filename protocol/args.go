@@ -17,8 +17,8 @@ func isBlank(c byte) bool { return c == ' ' || c == '\t' }
 // a subject or sid never contains a CR that could corrupt the lines it is later written to. [client.md 1]
 func isSeparator(c byte) bool { return c == ' ' || c == '\t' || c == '\r' || c == '\n' }
 
-// spaceOrControlMask tests the eight bytes of w at once for values below 0x21, a range that includes all separators. It returns
-// 0 if there is no such byte. Otherwise the lowest set bit of the result is in the first such byte. This works
+// spaceOrControlMask tests the eight bytes of w at once for values below 0x21, a range that includes all separators. It
+// returns 0 if there is no such byte. Otherwise the lowest set bit of the result is in the first such byte. This works
 // because subtracting 0x21 from such a byte sets its top bit; bytes whose top bit was already set are masked out.
 func spaceOrControlMask(w uint64) uint64 {
 	const ones, tops = 0x0101010101010101, 0x8080808080808080

@@ -80,8 +80,8 @@ func AppendReplacingHeader(dst, hdr []byte, name, value string) []byte {
 
 // AppendWithIdentity is like AppendWithHeader, for a header that identifies the sender and so must not be forged. It
 // removes every line that a lenient header parser could mistake for that header: lines with the name in a different
-// case, surrounded by whitespace or wrapped for MQTT, and lines with a bare CR or LF, which many libraries treat as a line end. It also
-// removes a truncated last line.
+// case, surrounded by whitespace or wrapped for MQTT, and lines with a bare CR or LF, which many libraries treat as a
+// line end. It also removes a truncated last line. [A-10]
 func AppendWithIdentity(dst, hdr []byte, name, value string) []byte {
 	at := nextLine(hdr, 0)
 	if at == 0 || mayHaveHeaderName(hdr[:at], name) {
@@ -215,8 +215,8 @@ func hasHeaderName(line []byte, name string) bool {
 	return len(line) > len(name) && line[len(name)] == ':' && string(line[:len(name)]) == name
 }
 
-// mayHaveHeaderName reports whether a very lenient header parser could read line as a header with the given name. Any line
-// with a bare CR or LF qualifies, because such a parser may treat that byte as a line end.
+// mayHaveHeaderName reports whether a very lenient header parser could read line as a header with the given name. Any
+// line with a bare CR or LF qualifies, because such a parser may treat that byte as a line end.
 func mayHaveHeaderName(line []byte, name string) bool {
 	line = line[:len(line)-len(crlf)]
 	return bytes.ContainsAny(line, crlf) || isHeaderLine(line, name)

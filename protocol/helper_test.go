@@ -42,9 +42,9 @@ func describeOp(op Op, p *Parser) string {
 	return op.String()
 }
 
-// parseInSteps simulates a read loop in which the input arrives step bytes at a time. It returns a description of each parsed
-// operation, and of the error if there is one. It also checks that no operation is complete with fewer bytes than the
-// parser said it needed.
+// parseInSteps simulates a read loop in which the input arrives step bytes at a time. It returns a description of each
+// parsed operation, and of the error if there is one. It also checks that no operation is complete with fewer bytes
+// than the parser said it needed.
 func parseInSteps(t *testing.T, p *Parser, input []byte, step int) []string {
 	t.Helper()
 	var out []string
@@ -89,7 +89,8 @@ func errorName(e *Error) string {
 	return fmt.Sprintf("error %q close=%v %v", e.Text, e.Close, e.Reason)
 }
 
-// expectParsed parses the input twice, first all at once and then byte by byte, and checks that both results equal want.
+// expectParsed parses the input twice, first all at once and then byte by byte, and checks that both results equal
+// want.
 func expectParsed(t *testing.T, p Parser, input string, want ...string) {
 	t.Helper()
 	for _, step := range []int{len(input), 1} {

@@ -61,7 +61,8 @@ type Info struct {
 	Calls bool `json:"midge_calls,omitempty"`
 	// KnowsMQTT is a midge extension for leafnodes. It shows that the sender applies [MaxMQTTHousekeepingBytes].
 	KnowsMQTT bool `json:"midge_mqtt,omitempty"`
-	// TraceControl is a midge extension for links. It shows that the sender supports watches and tracing domains. [D-22]
+	// TraceControl is a midge extension for links. It shows that the sender supports watches and tracing domains.
+	// [D-22]
 	TraceControl bool `json:"midge_tracing,omitempty"`
 	// TraceDomain is a midge extension for routes and gateways: the sender's tracing domain. [D-1]
 	TraceDomain string `json:"midge_trace_domain,omitempty"`

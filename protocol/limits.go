@@ -39,8 +39,8 @@ func (m *LinkMsg) WellFormed() bool {
 	return len(m.Subject) > 0 && isOneArg(m.Subject) && isOneArg(m.Reply) && isOneArg(m.Origin) && isOneArg(m.Account)
 }
 
-// hasSpaceOrControl reports whether b contains a space or a control character. It is faster than tokenEnd for checking a
-// whole slice, because it tests the last eight bytes as one word, which may overlap the previous word.
+// hasSpaceOrControl reports whether b contains a space or a control character. It is faster than tokenEnd for checking
+// a whole slice, because it tests the last eight bytes as one word, which may overlap the previous word.
 func hasSpaceOrControl(b []byte) bool {
 	if len(b) < 8 {
 		for _, c := range b {

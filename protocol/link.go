@@ -6,9 +6,9 @@ package protocol
 // thousands of queue names does not hold on to memory.
 const maxKeptQueues = 256
 
-// expectsOriginAndAccount reports whether an origin cluster and an account precede the subject on this link. The origin cluster is
-// present if verbHasOrigin is set and the link is either a route or a gateway with GatewayOrigin. The account is
-// present on all links except leafnode links and dedicated routes. [route.md 11, leafnode.md 1]
+// expectsOriginAndAccount reports whether an origin cluster and an account precede the subject on this link. The origin
+// cluster is present if verbHasOrigin is set and the link is either a route or a gateway with GatewayOrigin. The
+// account is present on all links except leafnode links and dedicated routes. [route.md 11, leafnode.md 1]
 func (p *Parser) expectsOriginAndAccount(verbHasOrigin bool) (hasOrigin, hasAccount bool) {
 	if p.Dialect == Leaf {
 		return false, false
@@ -16,8 +16,8 @@ func (p *Parser) expectsOriginAndAccount(verbHasOrigin bool) (hasOrigin, hasAcco
 	return verbHasOrigin && (p.Dialect == Route || p.GatewayOrigin), !p.Dedicated
 }
 
-// parseOriginAndAccount parses the origin cluster and the account, if this link has them, from the front of arg. It returns the
-// remaining arguments.
+// parseOriginAndAccount parses the origin cluster and the account, if this link has them, from the front of arg. It
+// returns the remaining arguments.
 func (p *Parser) parseOriginAndAccount(origin bool, arg []byte) (rest []byte, ok bool) {
 	hasOrigin, hasAccount := p.expectsOriginAndAccount(origin)
 	p.Origin, p.Account = nil, nil
@@ -76,8 +76,8 @@ func (p *Parser) clearQueues() {
 	p.Queues = p.Queues[:0]
 }
 
-// parseReplyAndQueues parses the reply subject and the queue groups from the arguments between the subject and the sizes.
-// It reports whether they are well-formed.
+// parseReplyAndQueues parses the reply subject and the queue groups from the arguments between the subject and the
+// sizes. It reports whether they are well-formed.
 func (p *Parser) parseReplyAndQueues(arg []byte) bool {
 	p.clearQueues()
 	p.Reply = nil
@@ -153,9 +153,9 @@ func (p *Parser) parseLinkUnsubArgs(v *verb, arg []byte) error {
 	return nil
 }
 
-// parseKeyOriginAndAccount parses the origin cluster and the account from the front of arg. The result key is the part of arg
-// from which Parser.Key is taken. It includes the origin only if this link also sends the origin in LS-, so that a
-// subscription and its removal have the same key.
+// parseKeyOriginAndAccount parses the origin cluster and the account from the front of arg. The result key is the part
+// of arg from which Parser.Key is taken. It includes the origin only if this link also sends the origin in LS-, so that
+// a subscription and its removal have the same key.
 func (p *Parser) parseKeyOriginAndAccount(v *verb, origin bool, arg []byte) (key, rest []byte, ok bool) {
 	rest, ok = p.parseOriginAndAccount(v.fromLeaf && origin, arg)
 	key = arg

@@ -142,9 +142,9 @@ func (p *Parser) Next(buf []byte) (op Op, n int, err error) {
 	return p.parseArgsAndBody(v, arg, buf, n)
 }
 
-// isAllowedBeforeAuth reports whether an operation whose first byte is c is allowed before authentication: CONNECT, or INFO
-// on a leafnode link, because a leafnode may announce compression before its CONNECT. If the following bytes do not
-// form a valid verb, Next returns ErrUnknownOp. [client.md 3, leafnode.md 5]
+// isAllowedBeforeAuth reports whether an operation whose first byte is c is allowed before authentication: CONNECT, or
+// INFO on a leafnode link, because a leafnode may announce compression before its CONNECT. If the following bytes do
+// not form a valid verb, Next returns ErrUnknownOp. [client.md 3, leafnode.md 5]
 func (p *Parser) isAllowedBeforeAuth(c byte) bool {
 	c |= 0x20
 	return c == 'c' || (c == 'i' && p.Dialect == Leaf)
@@ -162,8 +162,8 @@ func (p *Parser) controlLineLimit() int {
 	return limit
 }
 
-// scanControlLine returns the arguments of the control line at the front of buf, whose verb is v. The result n is the length of
-// the whole line, or 0 if the line is incomplete or invalid.
+// scanControlLine returns the arguments of the control line at the front of buf, whose verb is v. The result n is the
+// length of the whole line, or 0 if the line is incomplete or invalid.
 //
 // The control line limit applies from the first non-blank byte after the verb to the end of the line, excluding the CR.
 // Blanks before the arguments do not count against it, but are capped at twice the limit. nats-server limits neither
@@ -209,8 +209,8 @@ func (p *Parser) scanControlLine(v *verb, buf []byte) (arg []byte, n int, err er
 	return arg, first + end + 1, nil
 }
 
-// parseArgsAndBody parses the arguments of verb v and, for a message, its body. The parameter n is the length of the control
-// line.
+// parseArgsAndBody parses the arguments of verb v and, for a message, its body. The parameter n is the length of the
+// control line.
 func (p *Parser) parseArgsAndBody(v *verb, arg, buf []byte, n int) (Op, int, error) {
 	p.FromLeaf, p.controlLine = v.fromLeaf, buf[:n]
 	var err error

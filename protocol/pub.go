@@ -51,8 +51,8 @@ func (p *Parser) parseMsgFast(buf []byte) int {
 	return n
 }
 
-// parseHeaderlessFast is the part of the fast path that parsePubFast and parseMsgFast share. It parses a message without
-// headers. The line's first argument begins at buf[argsStart], and the subject at buf[subjectStart].
+// parseHeaderlessFast is the part of the fast path that parsePubFast and parseMsgFast share. It parses a message
+// without headers. The line's first argument begins at buf[argsStart], and the subject at buf[subjectStart].
 func (p *Parser) parseHeaderlessFast(buf []byte, argsStart, subjectStart int) int {
 	subjectEnd := tokenEnd(buf, subjectStart)
 	var reply []byte

@@ -37,8 +37,8 @@ type RequestInfo struct {
 	Nonce      string        `json:"nonce,omitempty"`       // the nonce sent to the requester; midge does not set it
 }
 
-// AppendWithoutRequestInfo appends the header block hdr to dst without RequestInfoHeader. It also omits an MQTT Response
-// Topic, because nothing else would show that another account has chosen it. [Q-52]
+// AppendWithoutRequestInfo appends the header block hdr to dst without RequestInfoHeader. It also omits an MQTT
+// Response Topic, because nothing else would show that another account has chosen it. [Q-52]
 func AppendWithoutRequestInfo(dst, hdr []byte) []byte {
 	if HeaderValue(hdr, header.Response) != nil {
 		hdr = AppendWithoutHeader(nil, hdr, header.Response)

@@ -22,12 +22,12 @@ const (
 // IfWantedHeader with the value "true" asks an interest stream to ignore a message that no consumer wants.
 const IfWantedHeader = "Midge-If-Wanted"
 
-// IfDomainHeader restricts a message under $MQTT to the streams of one JetStream domain. The value "_" stands for servers
-// without a domain. The header is not stored.
+// IfDomainHeader restricts a message under $MQTT to the streams of one JetStream domain. The value "_" stands for
+// servers without a domain. The header is not stored.
 const IfDomainHeader = "Midge-If-Domain"
 
-// MQTTImportedHeader tells another server that an MQTT message has come through an import or a hub's mapping, and so has
-// no stored copy with its present account and subject.
+// MQTTImportedHeader tells another server that an MQTT message has come through an import or a hub's mapping, and so
+// has no stored copy with its present account and subject.
 const MQTTImportedHeader = "Nmqtt-Imported"
 
 // LoopPrefix is the prefix of the subjects that leafnodes use to detect loops. [L-8]

@@ -84,7 +84,8 @@ func (m *Manager) IsRouteToSelf(u *url.URL) bool {
 	return true
 }
 
-// hasDialedOwnListener reports whether c leads to this server's route port. Unlike isRouteToSelf, it needs no handshake.
+// hasDialedOwnListener reports whether c leads to this server's route port. Unlike isRouteToSelf, it needs no
+// handshake.
 func (c *Conn) hasDialedOwnListener() bool {
 	own, _ := c.manager.Addr().(*net.TCPAddr)
 	from, _ := c.conn.Transport().LocalAddr().(*net.TCPAddr)

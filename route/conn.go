@@ -13,7 +13,8 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// protocolLevel is the protocol level that this server announces on routes. It indicates support for message tracing. [T-34]
+// protocolLevel is the protocol level that this server announces on routes. It indicates support for message tracing.
+// [T-34]
 const protocolLevel = trace.Level
 
 // Conn is a connection to another server of the cluster. It implements the route protocol on top of a core.Conn.
@@ -52,8 +53,8 @@ type Conn struct {
 	hasHeardPing      atomic.Bool // the other server has sent a PING or PONG
 	dedicationRefused atomic.Bool // the other server refused this dedicated connection
 
-	// timedOutProbe holds a channel for the last PING on which AwaitInterestPropagation timed out. The channel is closed when the
-	// PONG arrives.
+	// timedOutProbe holds a channel for the last PING on which AwaitInterestPropagation timed out. The channel is
+	// closed when the PONG arrives.
 	timedOutProbe atomic.Pointer[<-chan struct{}]
 
 	info      atomic.Pointer[protocol.Info] // the other server's INFO
@@ -104,8 +105,8 @@ func (c *Conn) TracePeer() core.TracePeer { return c.traceDomains.Peer() }
 // Solicited reports whether this server dialed the connection, and whether it did so because of a configured route.
 func (c *Conn) Solicited() (dialed, configured bool) { return c.url != nil, c.configured }
 
-// IsAccepted reports whether both servers have accepted the connection. The dialing end opens it before the other has checked
-// the credentials, and only a PING or PONG shows that they were good.
+// IsAccepted reports whether both servers have accepted the connection. The dialing end opens it before the other has
+// checked the credentials, and only a PING or PONG shows that they were good.
 func (c *Conn) IsAccepted() bool { return c.open.Load() && (c.url == nil || c.hasHeardPing.Load()) }
 
 // PeerCredentials returns the credentials in the other server's latest CONNECT, or nil if it has sent no CONNECT.
@@ -151,7 +152,8 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 	return nil // A+, A- and +OK are ignored on routes
 }
 
-// HandleParseError logs input that the parser has rejected. Even if the input is a traced message, no trace is published.
+// HandleParseError logs input that the parser has rejected. Even if the input is a traced message, no trace is
+// published.
 func (c *Conn) HandleParseError(err error, p *protocol.Parser) {
 	link.LogParseError(c.manager.deps.Broker.Log(), c.conn, err, p)
 }

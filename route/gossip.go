@@ -17,9 +17,9 @@ const (
 	gossipOverride        // both ends gossip, because the first announcement may miss some servers
 )
 
-// gossipNewServer announces the server at the other end of c to the rest of the cluster, so that they connect to it. A pool
-// connection is announced only if the argument first is true. A connection that is dedicated to an account is announced
-// on that account's other dedicated connections. [R-43] [route.md 10]
+// gossipNewServer announces the server at the other end of c to the rest of the cluster, so that they connect to it. A
+// pool connection is announced only if the argument first is true. A connection that is dedicated to an account is
+// announced on that account's other dedicated connections. [R-43] [route.md 10]
 func (m *Manager) gossipNewServer(c *Conn, info *protocol.Info, first bool) {
 	heard := c.url != nil && !c.configured
 	isLaterPoolConn := !first && c.dedicatedAccount == ""

@@ -12,8 +12,9 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// A connection has its slot before this server has sent its own INFO on it. Gossip must not overtake that INFO, because the
-// other server would register the connection as one of the announced server, and then refuse that server's own.
+// A connection has its slot before this server has sent its own INFO on it. Gossip must not overtake that INFO, because
+// the other server would register the connection as one of the announced server, and then refuse that server's own.
+//
 func TestGossipDoesNotPrecedeOwnInfo(t *testing.T) {
 	m := &Manager{deps: Deps{Broker: core.New(new(group.Group), new(testutil.Log))}}
 	m.currentSettings.Store(&Settings{MaxPending: 1 << 20, WriteDeadline: time.Minute})

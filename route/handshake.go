@@ -203,8 +203,8 @@ func (c *Conn) negotiateCompression(info *protocol.Info) (expectInfo bool, err e
 	return true, nil
 }
 
-// resolvePoolSlot validates the pool slot or dedicated account of a new connection. The dialing server chooses these, so
-// for an accepted connection resolvePoolSlot takes them from the other server's INFO and records them in c.
+// resolvePoolSlot validates the pool slot or dedicated account of a new connection. The dialing server chooses these,
+// so for an accepted connection resolvePoolSlot takes them from the other server's INFO and records them in c.
 func (c *Conn) resolvePoolSlot(info *protocol.Info) error {
 	s := c.manager.settings()
 	pooled, size := s.negotiatePool(info.RoutePoolSize)

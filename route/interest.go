@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// announcedAccounts is the set of accounts whose complete interest has been sent on a connection. When the interest of an
-// account that is not in the set changes, the account's complete interest is sent instead of the single change.
+// announcedAccounts is the set of accounts whose complete interest has been sent on a connection. When the interest of
+// an account that is not in the set changes, the account's complete interest is sent instead of the single change.
 type announcedAccounts struct {
 	mu       sync.Mutex
 	accounts map[*core.Account]bool
@@ -67,9 +67,9 @@ func (m *Manager) SubscriptionChanged(s *core.Subscription, delta int32) {
 // interestTimeout is the longest time that AwaitInterestPropagation waits.
 const interestTimeout = time.Second / 2
 
-// AwaitInterestPropagation waits until the other servers have processed this server's current interest in an account. Without
-// this wait, a message in a different account, which travels on a different connection, could overtake the interest.
-// A server that has timed out once is not waited for again until it has caught up.
+// AwaitInterestPropagation waits until the other servers have processed this server's current interest in an account.
+// Without this wait, a message in a different account, which travels on a different connection, could overtake the
+// interest. A server that has timed out once is not waited for again until it has caught up.
 func (m *Manager) AwaitInterestPropagation(acc *core.Account) {
 	probes := make(map[*Conn]<-chan struct{})
 	for _, p := range *m.peerSnapshot.Load() {
@@ -88,8 +88,8 @@ func (m *Manager) AwaitInterestPropagation(acc *core.Account) {
 	}
 }
 
-// hasOverduePong reports whether AwaitInterestPropagation has timed out on a PING to the other server, and the PONG has still not
-// arrived.
+// hasOverduePong reports whether AwaitInterestPropagation has timed out on a PING to the other server, and the PONG has
+// still not arrived.
 func (c *Conn) hasOverduePong() bool {
 	done := c.timedOutProbe.Load()
 	if done == nil {
@@ -117,8 +117,9 @@ func (m *Manager) EachSentInterest(acc *core.Account, fn func(i link.Interest, n
 	})
 }
 
-// sendInitialInterest sends this server's complete interest on a new connection, for the accounts that the connection carries.
-// The connection is already visible to SubscriptionChanged, which sends any changes that happen in the meantime.
+// sendInitialInterest sends this server's complete interest on a new connection, for the accounts that the connection
+// carries. The connection is already visible to SubscriptionChanged, which sends any changes that happen in the
+// meantime.
 func (c *Conn) sendInitialInterest() {
 	for acc := range c.manager.deps.Broker.Accounts() {
 		if !c.carriesInterest(acc.Name()) {
@@ -193,9 +194,9 @@ func (c *Conn) appendInterest(dst []byte, acc *core.Account, i link.Interest, n 
 	return protocol.AppendRouteUnsub(dst, in, c.Parser.UnsubOrigin)
 }
 
-// originIfPeerSupports returns the origin cluster o of an interest, or "" if the other server would not understand it. Some servers
-// support no origins at all. Others lack only core.NoOrigin, the placeholder for a leafnode without a cluster name.
-//
+// originIfPeerSupports returns the origin cluster o of an interest, or "" if the other server would not understand it.
+// Some servers support no origins at all. Others lack only core.NoOrigin, the placeholder for a leafnode without a
+// cluster name.
 func (c *Conn) originIfPeerSupports(o string) string {
 	info := c.info.Load()
 	if info == nil || !info.LeafOrigin || (o == core.NoOrigin && !info.LeafNoOrigin) {

@@ -51,8 +51,8 @@ func newRoutedManager(t *testing.T, respond <-chan struct{}) *Manager {
 	return m
 }
 
-// AwaitInterestPropagation times out only once on an unresponsive server. Later calls, such as those for each new stream or
-// consumer, do not wait for that server until it has caught up.
+// AwaitInterestPropagation times out only once on an unresponsive server. Later calls, such as those for each new
+// stream or consumer, do not wait for that server until it has caught up.
 func TestSlowServerIsAwaitedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		respond := make(chan struct{})

@@ -39,7 +39,8 @@ func TestConfiguredNamesStay(t *testing.T) {
 	}
 }
 
-// The dialing server closes the connection before it reads the other's refusal, so it must name the conflict itself. [R-12]
+// The dialing server closes the connection before it reads the other's refusal, so it must name the conflict itself.
+// [R-12]
 func TestDialerLogsBothClusterNames(t *testing.T) {
 	a := harness.StartEmbedded(t, `server_name: a, cluster { name: A, listen: "127.0.0.1:-1" }`)
 	b := harness.StartEmbedded(t, `cluster { name: B, listen: "127.0.0.1:-1", routes: ["nats://`+a.ClusterAddr()+`"] }`)

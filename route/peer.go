@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// PoolSlot returns the index of the pool connection that carries the interest in an account. Each server computes the slot
-// for its own interest from its own pool size, and sends a message on the connection on which the matching interest
-// arrived.
+// PoolSlot returns the index of the pool connection that carries the interest in an account. Each server computes the
+// slot for its own interest from its own pool size, and sends a message on the connection on which the matching
+// interest arrived.
 func PoolSlot(account string, poolSize int) int {
 	if poolSize <= 1 {
 		return 0
@@ -107,8 +107,8 @@ func (s *Settings) negotiatePool(peerPoolSize int) (pooled bool, size int) {
 // maxPoolSize is the maximum number of pool connections to one server, whatever pool size that server announces.
 const maxPoolSize = 256
 
-// isConnMissing reports whether a connection to the given server has yet to be dialed. If an account is given, missing is
-// true if the account has no dedicated connection. If account is empty, missing is true if the pool has a free slot.
+// isConnMissing reports whether a connection to the given server has yet to be dialed. If an account is given, missing
+// is true if the account has no dedicated connection. If account is empty, missing is true if the pool has a free slot.
 // The connected result is true if there is at least one connection to the server.
 func (m *Manager) isConnMissing(serverID, account string) (connected, missing bool) {
 	m.mu.Lock()

@@ -18,8 +18,8 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// startPooledServer starts a server of cluster C with the given name, cluster options and routes. The server has four accounts.
-// Each account has one user, whose name is the account's name.
+// startPooledServer starts a server of cluster C with the given name, cluster options and routes. The server has four
+// accounts. Each account has one user, whose name is the account's name.
 func startPooledServer(t *testing.T, name string, cluster conf.ClusterOpts, routes ...string) *server.Server {
 	t.Helper()
 	cluster.Name, cluster.Host = "C", "127.0.0.1"
@@ -38,8 +38,8 @@ func startPooledServer(t *testing.T, name string, cluster conf.ClusterOpts, rout
 	return harness.StartWithOptions(t, opts)
 }
 
-// routeAccounts returns a sorted list with one element for each route connection of s: the account that the connection is
-// dedicated to, or "" for a pool connection.
+// routeAccounts returns a sorted list with one element for each route connection of s: the account that the connection
+// is dedicated to, or "" for a pool connection.
 func routeAccounts(t *testing.T, s *server.Server) (accounts []string) {
 	t.Helper()
 	w := httptest.NewRecorder()
@@ -59,8 +59,8 @@ func routeAccounts(t *testing.T, s *server.Server) (accounts []string) {
 	return accounts
 }
 
-// awaitRouteAccounts waits until s has exactly one route connection for each element of want. An element is the name of a dedicated
-// account, or "" for a pool connection.
+// awaitRouteAccounts waits until s has exactly one route connection for each element of want. An element is the name of
+// a dedicated account, or "" for a pool connection.
 func awaitRouteAccounts(t *testing.T, s *server.Server, want ...string) {
 	t.Helper()
 	slices.Sort(want)
@@ -87,7 +87,8 @@ func connectAs(t *testing.T, s *server.Server, user string) *nats.Conn {
 	return nc
 }
 
-// checkDeliveryInAllAccounts checks that, in each account, messages are delivered in both directions between the servers a and b.
+// checkDeliveryInAllAccounts checks that, in each account, messages are delivered in both directions between the
+// servers a and b.
 func checkDeliveryInAllAccounts(t *testing.T, a, b *server.Server) {
 	t.Helper()
 	for _, acc := range []string{"APP", "BPP", "ACC1", "PIN"} {

@@ -56,8 +56,8 @@ func (m *Manager) register(c *Conn, info *protocol.Info) error {
 	return nil
 }
 
-// setControlLineFormat selects the syntax of the protocol lines on c. It depends on whether c is dedicated to an account, and on
-// the features that the other server's INFO announces.
+// setControlLineFormat selects the syntax of the protocol lines on c. It depends on whether c is dedicated to an
+// account, and on the features that the other server's INFO announces.
 func (c *Conn) setControlLineFormat(info *protocol.Info) {
 	style := core.ControlLineFormatter(protocol.AppendRouteMsg)
 	switch {

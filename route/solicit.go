@@ -26,8 +26,8 @@ const (
 	maxNameConflicts = 3
 )
 
-// dialTarget describes a connection to dial: either the first connection to a server, or an additional pool or dedicated
-// connection to a server that is already connected.
+// dialTarget describes a connection to dial: either the first connection to a server, or an additional pool or
+// dedicated connection to a server that is already connected.
 type dialTarget struct {
 	url            *url.URL
 	configured     bool   // url is a configured route
@@ -164,7 +164,8 @@ func (c *Conn) describeFailure() *dialFailure {
 	return f
 }
 
-// UnreachableRoutes returns the configured routes whose latest attempt has failed, unless the other server has dialed this one instead.
+// UnreachableRoutes returns the configured routes whose latest attempt has failed, unless the other server has dialed
+// this one instead.
 func (m *Manager) UnreachableRoutes() (list []link.Outage) {
 	m.mu.Lock()
 	targets := maps.Clone(m.dialing)
@@ -218,8 +219,8 @@ func (m *Manager) shouldDial(t *dialTarget) bool {
 	return linked && lacks
 }
 
-// refreshConfiguredTarget reports whether the target's route is still in the configuration, which a reload may have changed. If
-// so, it updates the target's URL. If not, it removes the target from m.dialing.
+// refreshConfiguredTarget reports whether the target's route is still in the configuration, which a reload may have
+// changed. If so, it updates the target's URL. If not, it removes the target from m.dialing.
 func (m *Manager) refreshConfiguredTarget(t *dialTarget) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

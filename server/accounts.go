@@ -32,8 +32,8 @@ type compiledAccount struct {
 	authUsers      []string // of the auth callout, if its service is in this account
 }
 
-// accountPositions remembers where each account is in the options. A start or reload looks up every account, which would otherwise
-// take quadratic time. A position is checked before it is used, so the options may change at any time.
+// accountPositions remembers where each account is in the options. A start or reload looks up every account, which
+// would otherwise take quadratic time. A position is checked before it is used, so the options may change at any time.
 type accountPositions struct {
 	byName atomic.Pointer[map[string]int]
 }

@@ -101,8 +101,8 @@ func addrPort(l net.Listener) (int, bool) {
 	return a.Port, true
 }
 
-// listenerPort pairs a listener with the option that sets its port. The option may be -1, which lets the server choose a
-// free port.
+// listenerPort pairs a listener with the option that sets its port. The option may be -1, which lets the server choose
+// a free port.
 type listenerPort struct {
 	listener net.Listener        // nil if the listener is not open
 	option   func(*Options) *int // returns the port field in the given options

@@ -35,8 +35,8 @@ func (s *Server) compileAuthCallout(opts *Options) *auth.CalloutRules {
 	}
 }
 
-// findConfiguredAccount returns the named account, or nil if the current options do not define it. The broker also keeps
-// the accounts that a reload has removed.
+// findConfiguredAccount returns the named account, or nil if the current options do not define it. The broker also
+// keeps the accounts that a reload has removed.
 func (s *Server) findConfiguredAccount(name string) *core.Account {
 	opts := s.getOpts()
 	isListed := slices.ContainsFunc(opts.Accounts, func(a *Account) bool { return a.Name == name })

@@ -51,8 +51,8 @@ func (v *volume) freeBytes() int64 {
 	return max(v.capacity-v.used, 0)
 }
 
-// usedBytesIn returns the space that the files below dir take up. The real file system cannot tell, because a removed file disappears
-// there before its space is free on the volume.
+// usedBytesIn returns the space that the files below dir take up. The real file system cannot tell, because a removed
+// file disappears there before its space is free on the volume.
 func (v *volume) usedBytesIn(dir string) (bytes int64) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -12,8 +12,8 @@ import (
 // diskRecordInterval is how often a server checks whether the links and mount points in its store_dir have files.
 const diskRecordInterval = 2 * time.Second
 
-// checkDisks returns an error if something that the server stores may be on a disk that is not mounted yet. It must precede the
-// first write to the store_dir, which the resolver's directory and the saved OCSP staples may be in. [J-80]
+// checkDisks returns an error if something that the server stores may be on a disk that is not mounted yet. It must
+// precede the first write to the store_dir, which the resolver's directory and the saved OCSP staples may be in. [J-80]
 func (s *Server) checkDisks(opts *Options) error {
 	if dir := resolverDir(opts); dir != "" {
 		if err := vfs.CheckLinks(dir); err != nil {
@@ -50,8 +50,8 @@ func resolverDir(opts *Options) string {
 	return opts.Resolver.Dir
 }
 
-// startDiskRecord keeps the record for the next checkDisks up to date, until the server stops. It is called once the server has the
-// store_dir to itself. Only the first call has an effect.
+// startDiskRecord keeps the record for the next checkDisks up to date, until the server stops. It is called once the
+// server has the store_dir to itself. Only the first call has an effect.
 func (s *Server) startDiskRecord() {
 	disks := s.disks.Load()
 	if disks == nil || !disks.NeedsRecord() || s.isRecordingDisks.Swap(true) {

@@ -52,9 +52,10 @@ func (s *Server) newDrainer() *drain.Drainer {
 	return drain.New(opt)
 }
 
-// DrainAndShutdown stops the server as SIGTERM does, within ten seconds. The server transfers what it leads to other servers, and
-// closes each client once its requests are answered, so that the client can continue on another server. Without another server it
-// stops at once. DrainAndShutdown cuts lame duck mode short. It returns when the server has stopped. [C-26]
+// DrainAndShutdown stops the server as SIGTERM does, within ten seconds. The server transfers what it leads to other
+// servers, and closes each client once its requests are answered, so that the client can continue on another server.
+// Without another server it stops at once. DrainAndShutdown cuts lame duck mode short. It returns when the server has
+// stopped. [C-26]
 func (s *Server) DrainAndShutdown() {
 	schedule := stopSchedule{time.Now(), stopTimeout}
 	switch {
@@ -72,9 +73,9 @@ func (s *Server) DrainAndShutdown() {
 	}
 }
 
-// StopOverdue returns a channel that is closed if DrainAndShutdown or LameDuckShutdown is about to exceed its time, on a server that
-// had a peer. That takes a very slow disk or machine. The process may then exit: nothing is lost, and the next start repairs the
-// streams that were still open, as after a crash. [C-29]
+// StopOverdue returns a channel that is closed if DrainAndShutdown or LameDuckShutdown is about to exceed its time, on
+// a server that had a peer. That takes a very slow disk or machine. The process may then exit: nothing is lost, and the
+// next start repairs the streams that were still open, as after a crash. [C-29]
 func (s *Server) StopOverdue() <-chan struct{} { return s.overdue }
 
 // reportOverdueAt must be called at most once.
@@ -82,8 +83,8 @@ func (s *Server) reportOverdueAt(end time.Time) *time.Timer {
 	return time.AfterFunc(time.Until(end)-exitTime, func() { close(s.overdue) })
 }
 
-// stopAccepting puts a running server into the given state, and closes the clients' listeners. It reports whether the server was
-// running.
+// stopAccepting puts a running server into the given state, and closes the clients' listeners. It reports whether the
+// server was running.
 func (s *Server) stopAccepting(state lifecycleState) bool {
 	s.mu.Lock()
 	if s.state != stateRunning {
@@ -175,7 +176,8 @@ func (s *Server) release(conns []*core.Conn, deadline time.Time) {
 	}
 }
 
-// listConnsToRelease returns the connections of clients, and those of the leafnode spokes for which this server is the hub.
+// listConnsToRelease returns the connections of clients, and those of the leafnode spokes for which this server is the
+// hub.
 func (s *Server) listConnsToRelease() (clients, spokes []*core.Conn) {
 	s.broker.EachConn(func(c *core.Conn) bool {
 		switch kind := c.Kind(); {

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// The remedy that explain gives for a full disk works. TestDisksFilledByOthers purges and deletes streams instead. [I-17] [J-70]
+// The remedy that explain gives for a full disk works. TestDisksFilledByOthers purges and deletes streams instead.
+// [I-17] [J-70]
 func TestRemedyForFullDiskWorks(t *testing.T) {
 	withVolumeCluster(t, 1, 1<<30, func(t *testing.T, c *volumeCluster) {
 		v := c.volumes[0]

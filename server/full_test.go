@@ -26,7 +26,8 @@ import (
 	"github.com/midge-nats/midge/test/harness/simserver"
 )
 
-// volumeCluster is a test cluster, or a single server, that runs on simulated disks which the test can fill; see volume.
+// volumeCluster is a test cluster, or a single server, that runs on simulated disks which the test can fill; see
+// volume.
 type volumeCluster struct {
 	t       *testing.T
 	network *simnet.Network
@@ -44,8 +45,8 @@ var routeShape = simnet.Shape{Delay: 500 * time.Microsecond, BytesPerSecond: 100
 // withVolumeCluster starts size servers, each on a volume of the given capacity and with max_file_store set to that
 // capacity. It creates two streams, BIG and KEPT, with a replica on every server, and then runs the scenario.
 //
-// All that happens on fake time. On a busy machine, copying the large messages would delay heartbeats and commits until a
-// leader steps down.
+// All that happens on fake time. On a busy machine, copying the large messages would delay heartbeats and commits until
+// a leader steps down.
 func withVolumeCluster(t *testing.T, size int, capacity int64, scenario func(t *testing.T, c *volumeCluster)) {
 	t.Helper()
 	test.Synctest(t, func(t *testing.T) {
@@ -430,7 +431,8 @@ func totalFileBytes(dir string) (bytes int64) {
 	return bytes
 }
 
-// A server without max_file_store restarts on a full disk. The other two go on, and it follows once there is space. [J-131]
+// A server without max_file_store restarts on a full disk. The other two go on, and it follows once there is space.
+// [J-131]
 func TestRestartOnAFullDiskWithTheDefaultLimit(t *testing.T) {
 	const useDefault, capacity = -1, 64 << 20
 	withVolumeCluster(t, 3, capacity, func(t *testing.T, c *volumeCluster) {

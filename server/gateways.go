@@ -129,8 +129,8 @@ func (s *Server) sendToRoutes(line []byte) {
 	}
 }
 
-// onGatewayInterestChanged notifies the leafnode manager, JetStream and MQTT that another cluster's interest in a subject has
-// changed. The argument by is the change in the subscription count.
+// onGatewayInterestChanged notifies the leafnode manager, JetStream and MQTT that another cluster's interest in a
+// subject has changed. The argument by is the change in the subscription count.
 func (s *Server) onGatewayInterestChanged(account string, i link.Interest, by int32) {
 	s.leafnodes.GatewayInterestChanged(account, i, by)
 	if e := s.jetstream.Load(); e != nil {

@@ -18,7 +18,8 @@ import (
 	"github.com/midge-nats/midge/internal/testkit/testutil"
 )
 
-// On each transport, the client gets all its output and then a clean end, and what it writes afterwards is published. [C-28]
+// On each transport, the client gets all its output and then a clean end, and what it writes afterwards is published.
+// [C-28]
 func TestInputOutlivesOutput(t *testing.T) {
 	web := httptest.NewTLSServer(nil) // for its certificate
 	web.Close()

@@ -24,8 +24,8 @@ const (
 	StackszPath      = "/stacksz" // not served by the monitoring endpoint; see HandleStacksz
 )
 
-// Each of these methods serves one monitoring page, with the request's query as its parameters. They ignore the request's
-// path, and need no monitoring port. [E-9]
+// Each of these methods serves one monitoring page, with the request's query as its parameters. They ignore the
+// request's path, and need no monitoring port. [E-9]
 
 // HandleRoot serves the index of the monitoring pages.
 func (s *Server) HandleRoot(w http.ResponseWriter, r *http.Request) {

@@ -58,7 +58,8 @@ func TestPageHandlers(t *testing.T) {
 	}
 }
 
-// A program may poll HandleHealthz from before Start until after Shutdown. The other pages do not fail then either. [E-9]
+// A program may poll HandleHealthz from before Start until after Shutdown. The other pages do not fail then either.
+// [E-9]
 func TestPageHandlersOfServerThatIsNotRunning(t *testing.T) {
 	s := newUnstartedServer(t, server.Options{JetStream: true, StoreDir: t.TempDir()})
 	check := func(when string) {

@@ -24,7 +24,8 @@ import (
 // maxWatchedResultBytes is the size to which the result of a standing watch is cut for the history.
 const maxWatchedResultBytes = 16 << 10
 
-// The size of the history on disk, unless the options set one. It is smaller if it would be more than a share of max_file_store. [I-32]
+// The size of the history on disk, unless the options set one. It is smaller if it would be more than a share of
+// max_file_store. [I-32]
 const (
 	defaultHistoryBytes    = 8 << 20
 	minDefaultHistoryBytes = 16 << 10
@@ -102,7 +103,8 @@ func (s *Server) endHistoriesOfMissing(opts, other *Options) {
 	}
 }
 
-// endHistoriesOfUnknown ends the histories of the accounts that were removed from the configuration while the server was down.
+// endHistoriesOfUnknown ends the histories of the accounts that were removed from the configuration while the server
+// was down.
 func (s *Server) endHistoriesOfUnknown(opts *Options) {
 	if hasOperators(opts) { // accounts are loaded on demand, and a new one has a new key
 		return
@@ -114,8 +116,8 @@ func (s *Server) endHistoriesOfUnknown(opts *Options) {
 	}
 }
 
-// reloadHistoryLocked applies trace.history at a reload. Before startHistory, the directory is not chosen yet, and opening the
-// store would keep its records from being restored. The caller holds reloadMu.
+// reloadHistoryLocked applies trace.history at a reload. Before startHistory, the directory is not chosen yet, and
+// opening the store would keep its records from being restored. The caller holds reloadMu.
 func (s *Server) reloadHistoryLocked(opts *Options) error {
 	if !s.hasHistoryStarted {
 		return nil
@@ -172,7 +174,8 @@ func (s *Server) applyHistoryLocked(opts *Options, isStarting bool) error {
 	return nil
 }
 
-// chooseHistoryDisk returns the settings of the history's store. Only a history that the options ask for can cause an error.
+// chooseHistoryDisk returns the settings of the history's store. Only a history that the options ask for can cause an
+// error.
 func (s *Server) chooseHistoryDisk(opts *Options) (none historyDiskSettings, _ error) {
 	o := opts.MsgTrace.History
 	next := historyDiskSettings{
@@ -201,8 +204,8 @@ func (s *Server) chooseHistoryDisk(opts *Options) (none historyDiskSettings, _ e
 	return none, fmt.Errorf("trace.history: %w", err)
 }
 
-// keepsDefaultHistory reports whether the server has a store directory that it may use for the history, and will find again. The
-// default directory is shared by all programs that embed a server, so only the command uses that.
+// keepsDefaultHistory reports whether the server has a store directory that it may use for the history, and will find
+// again. The default directory is shared by all programs that embed a server, so only the command uses that.
 func (s *Server) keepsDefaultHistory(opts *Options) bool {
 	if opts.MsgTrace.History.MemoryOnly || opts.HasNoFileStore() || s.simulatedDisk != nil || s.isMemoryOnly(opts) {
 		return false
@@ -212,8 +215,8 @@ func (s *Server) keepsDefaultHistory(opts *Options) bool {
 	return opts.StoreDir != "" && s.tempStoreDir == ""
 }
 
-// findRoomForHistory returns how many bytes the default history may take. It counts towards max_file_store by giving way to the
-// streams, which therefore keep all of that size to reserve and to fill.
+// findRoomForHistory returns how many bytes the default history may take. It counts towards max_file_store by giving
+// way to the streams, which therefore keep all of that size to reserve and to fill.
 func (s *Server) findRoomForHistory() int64 {
 	if e := s.jetstream.Load(); e != nil {
 		return e.UnusedStoreBytes()
@@ -263,8 +266,8 @@ func (s *Server) keepWatched(r *watch.Result) {
 	s.broker.History().KeepWatched(r.Account, x, result)
 }
 
-// removeUsersHeaders returns a trace message with only the headers that the history keeps, and those headers. It returns nil
-// if text is no trace message.
+// removeUsersHeaders returns a trace message with only the headers that the history keeps, and those headers. It
+// returns nil if text is no trace message.
 func removeUsersHeaders(text []byte) (_ []byte, header map[string][]string) {
 	var message, request map[string]json.RawMessage
 	if json.Unmarshal(text, &message) != nil || json.Unmarshal(message["request"], &request) != nil {

@@ -99,9 +99,9 @@ func (w debugWriter) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// monitoringTLSConfigFunc returns the GetConfigForClient callback of the HTTPS monitoring endpoint. The callback uses the current
-// client TLS configuration, so that a reload can change the certificates. If a reload removes that configuration, the
-// callback falls back to startupConfig.
+// monitoringTLSConfigFunc returns the GetConfigForClient callback of the HTTPS monitoring endpoint. The callback uses
+// the current client TLS configuration, so that a reload can change the certificates. If a reload removes that
+// configuration, the callback falls back to startupConfig.
 func (s *Server) monitoringTLSConfigFunc(startupConfig *tls.Config) func(*tls.ClientHelloInfo) (*tls.Config, error) {
 	return func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		cfg := cmp.Or(s.getOpts().TLSConfig, startupConfig)

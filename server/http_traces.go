@@ -38,15 +38,15 @@ func (s *Server) WatchTraces(receive func(account string, body []byte, encoding 
 	return stop, nil
 }
 
-// WatchSamples calls receive with the result for each message that any server traces because of its trace.sample option,
-// until stop is called. The receive function may be called concurrently, must return quickly, and must not retain its
-// argument. WatchSamples is meant for HTTP handlers in other midge packages. [D-26]
+// WatchSamples calls receive with the result for each message that any server traces because of its trace.sample
+// option, until stop is called. The receive function may be called concurrently, must return quickly, and must not
+// retain its argument. WatchSamples is meant for HTTP handlers in other midge packages. [D-26]
 func (s *Server) WatchSamples(receive func(result []byte)) (stop func(), err error) {
 	return s.receiveFromWatches(watch.SampleSubject, receive)
 }
 
-// FollowSamples is like WatchSamples, but also asks streams to follow those messages. It passes their lifecycle events to
-// receive too; [trace.ParseLife] recognizes them. [D-42]
+// FollowSamples is like WatchSamples, but also asks streams to follow those messages. It passes their lifecycle events
+// to receive too; [trace.ParseLife] recognizes them. [D-42]
 func (s *Server) FollowSamples(receive func(resultOrEvent []byte)) (stop func(), err error) {
 	stopResults, err := s.WatchSamples(receive)
 	if err != nil {
@@ -80,9 +80,9 @@ func (s *Server) receiveFromWatches(subj string, receive func([]byte)) (stop fun
 }
 
 // OpenTraceInbox lets the in-process client with connection id cid use subjects that match inbox+".*" as trace
-// destinations, regardless of its permissions. It calls receive for each trace message until stop is called. The receive
-// function may be called concurrently and must return quickly. The returned view is the most detailed one that the client
-// is allowed. OpenTraceInbox is meant for HTTP handlers in other midge packages.
+// destinations, regardless of its permissions. It calls receive for each trace message until stop is called. The
+// receive function may be called concurrently and must return quickly. The returned view is the most detailed one that
+// the client is allowed. OpenTraceInbox is meant for HTTP handlers in other midge packages.
 func (s *Server) OpenTraceInbox(cid uint64, inbox string, receive func(dest string, body []byte, encoding string)) (view trace.View, stop func(), err error) {
 	c := s.clients.AllowTraceInbox(cid, inbox)
 	if c == nil {

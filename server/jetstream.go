@@ -152,7 +152,8 @@ func (s *Server) enableJetStream(opts *Options) error {
 		names = append(names, a.Name)
 	}
 	for _, name := range e.EnabledAccounts() {
-		// Disable JetStream for an account that has lost it, even if a reload has removed the account from the configuration.
+		// Disable JetStream for an account that has lost it, even if a reload has removed the account from the
+		// configuration.
 		if s.jetStreamLimits(opts, name) == nil {
 			e.DisableAccount(name)
 		}
@@ -171,8 +172,8 @@ func (s *Server) enableJetStream(opts *Options) error {
 	return nil
 }
 
-// applyJetStreamClaims applies the JetStream limits from an account's JWT claims. If l is nil, it disables JetStream for the
-// account.
+// applyJetStreamClaims applies the JetStream limits from an account's JWT claims. If l is nil, it disables JetStream
+// for the account.
 func (s *Server) applyJetStreamClaims(acc *core.Account, l *jwt.OperatorLimits) {
 	if l != nil {
 		s.jwtLimits.Store(acc, l)

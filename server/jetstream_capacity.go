@@ -19,8 +19,8 @@ func capacityOf(opts *Options) jetstream.Capacity {
 	return c
 }
 
-// defaultMemoryStore returns the default of max_memory_store: 75 % of the machine's memory or of GOMEMLIMIT, or what fits
-// into the container, whichever is smallest.
+// defaultMemoryStore returns the default of max_memory_store: 75 % of the machine's memory or of GOMEMLIMIT, or what
+// fits into the container, whichever is smallest.
 func defaultMemoryStore() int64 {
 	return min(min(totalMemoryBytes(), debug.SetMemoryLimit(-1))/4*3, memlimit.StorableBytes(memlimit.Container()))
 }

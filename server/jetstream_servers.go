@@ -61,8 +61,8 @@ func (s *Server) hasGatewayTo(cluster string) bool {
 	})
 }
 
-// countRoutesToOthers returns how many distinct configured routes lead to other servers. The count may drop later, when a
-// route turns out to lead back to this server.
+// countRoutesToOthers returns how many distinct configured routes lead to other servers. The count may drop later, when
+// a route turns out to lead back to this server.
 func (s *Server) countRoutesToOthers(routes []*url.URL) (n int) {
 	seen := make(map[string]bool)
 	for _, u := range routes {

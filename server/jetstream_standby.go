@@ -14,8 +14,8 @@ import (
 // streams and the others are on standby. Package jetstream decides which one serves. This file discovers the other
 // servers, at startup and from the statistics that they publish.
 
-// standbyDiscoveryTimeout is how long a server without stored streams waits at startup to learn whether another server already
-// serves streams. If none does, the server starts serving streams itself.
+// standbyDiscoveryTimeout is how long a server without stored streams waits at startup to learn whether another server
+// already serves streams. If none does, the server starts serving streams itself.
 const standbyDiscoveryTimeout = 500 * time.Millisecond
 
 // hasLinks reports whether the options configure routes, gateways or leafnodes, so that there may be other servers.
@@ -23,8 +23,8 @@ func hasLinks(opts *Options) bool {
 	return opts.Cluster.Port != 0 || opts.Gateway.Name != "" || opts.LeafNode.Port != 0 || len(opts.LeafNode.Remotes) > 0
 }
 
-// dialsOtherServers reports whether this server dials other servers that share its system account: over routes, over gateways,
-// or over a leafnode connection of the system account.
+// dialsOtherServers reports whether this server dials other servers that share its system account: over routes, over
+// gateways, or over a leafnode connection of the system account.
 func dialsOtherServers(opts *Options) bool {
 	return len(opts.Routes) > 0 || len(opts.Gateway.Gateways) > 0 ||
 		slices.ContainsFunc(opts.LeafNode.Remotes, func(r *conf.RemoteLeafOpts) bool { return r.LocalAccount == opts.SystemAccount })
@@ -71,8 +71,8 @@ func (s *Server) startJetStreamUnlessStandby(opts *Options) error {
 	return nil
 }
 
-// standByUntilNATSServersLeave waits on standby until the last nats-server with JetStream in this domain has left, and then
-// starts serving streams. This allows a nats-server cluster to be replaced one server at a time.
+// standByUntilNATSServersLeave waits on standby until the last nats-server with JetStream in this domain has left, and
+// then starts serving streams. This allows a nats-server cluster to be replaced one server at a time.
 func (s *Server) standByUntilNATSServersLeave(e *jetstream.Engine) {
 	select {
 	case <-s.ready: // the engine has finished starting
@@ -116,8 +116,8 @@ func (s *Server) isStandby() bool {
 	return e != nil && e.Standby().IsStandingBy()
 }
 
-// systemAdapter adapts Server to system.Server, the interface through which the system account's services exchange state
-// with other servers.
+// systemAdapter adapts Server to system.Server, the interface through which the system account's services exchange
+// state with other servers.
 type systemAdapter struct{ *Server }
 
 // Claim implements system.Server. It returns this server's announcement that it serves streams, or nil if it serves

@@ -42,8 +42,8 @@ func (s *Server) StoreDir() string {
 // JetStreamEnabled reports whether JetStream is enabled on this server.
 func (s *Server) JetStreamEnabled() bool { return s.JetStreamConfig() != nil }
 
-// effectiveStoreDir returns the store directory: the configured directory, or else the temporary directory if the server
-// has created one, or else the default. If Options.StoreDir names the "jetstream" subdirectory of a store
+// effectiveStoreDir returns the store directory: the configured directory, or else the temporary directory if the
+// server has created one, or else the default. If Options.StoreDir names the "jetstream" subdirectory of a store
 // directory, it returns the parent. That happens when a program restarts a server with the value of
 // JetStreamConfig().StoreDir.
 func (s *Server) effectiveStoreDir(opts *Options) string {
@@ -76,7 +76,8 @@ func (s *Server) storeDisk(opts *Options) vfs.FS {
 	return disk
 }
 
-// prepareStoreDir chooses JetStream's directory, and brings what an earlier version has stored there into the present layout.
+// prepareStoreDir chooses JetStream's directory, and brings what an earlier version has stored there into the present
+// layout.
 func (s *Server) prepareStoreDir(opts *Options) error {
 	err := s.chooseStoreDir(opts)
 	e := s.jetstream.Load()
@@ -92,9 +93,10 @@ func (s *Server) prepareStoreDir(opts *Options) error {
 	return err
 }
 
-// chooseStoreDir chooses JetStream's directory if none is configured. It prefers the default directory, which may contain
-// streams from an earlier run. If another server is using that directory, as happens when tests run in parallel, the
-// server gets a temporary directory. On a read-only file system, a standalone server runs without a directory. [E-3]
+// chooseStoreDir chooses JetStream's directory if none is configured. It prefers the default directory, which may
+// contain streams from an earlier run. If another server is using that directory, as happens when tests run in
+// parallel, the server gets a temporary directory. On a read-only file system, a standalone server runs without a
+// directory. [E-3]
 func (s *Server) chooseStoreDir(opts *Options) error {
 	if s.jetstream.Load() == nil {
 		return nil
@@ -121,8 +123,8 @@ func (s *Server) chooseStoreDir(opts *Options) error {
 	return s.switchToTempStoreDir(opts)
 }
 
-// checkStoreDirIsNoFile returns an error if storeDir, or the nearest of its parents that exists, is not a directory. Every
-// read from the store would otherwise fail, and look like damage.
+// checkStoreDirIsNoFile returns an error if storeDir, or the nearest of its parents that exists, is not a directory.
+// Every read from the store would otherwise fail, and look like damage.
 func checkStoreDirIsNoFile(storeDir string) error {
 	name := filepath.Clean(storeDir)
 	for !exists(name) && name != filepath.Dir(name) {
@@ -162,9 +164,9 @@ func tryLockDir(dir string) error {
 	return unlock()
 }
 
-// checkStoreWritable returns an error if the server may not write to one of the existing directories in which it creates
-// streams. Other directories, such as lost+found, may belong to anybody. The accounts argument lists the accounts that
-// are known to have JetStream.
+// checkStoreWritable returns an error if the server may not write to one of the existing directories in which it
+// creates streams. Other directories, such as lost+found, may belong to anybody. The accounts argument lists the
+// accounts that are known to have JetStream.
 func checkStoreWritable(storeDir string, accounts []string) error {
 	streams := filepath.Join(storeDir, streamsDirName)
 	dirs := []string{streams, layout.FindStateDir(vfs.OS{}, storeDir)}
@@ -208,8 +210,8 @@ func exists(name string) bool {
 	return err == nil
 }
 
-// The names of the entries that a server creates in and below its store_dir: the directory for streams, the lock file, and the
-// file that reserves disk space.
+// The names of the entries that a server creates in and below its store_dir: the directory for streams, the lock file,
+// and the file that reserves disk space.
 const (
 	streamsDirName = layout.AccountsDirName
 	lockFile       = "LOCK"

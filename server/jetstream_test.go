@@ -11,12 +11,13 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// period is the unit of the durations here. It is longer than the defaults that they replace, but not hours: a server has
-// work to do in each second of fake time.
+// period is the unit of the durations here. It is longer than the defaults that they replace, but not hours: a server
+// has work to do in each second of fake time.
 const period = 5 * time.Minute
 
-// forEachStorageWithFakeClock runs a test against a JetStream server inside a testing/synctest bubble, once with memory storage and once
-// with file storage. The bubble has a fake clock, so waits take little time and measured durations are exact.
+// forEachStorageWithFakeClock runs a test against a JetStream server inside a testing/synctest bubble, once with memory
+// storage and once with file storage. The bubble has a fake clock, so waits take little time and measured durations are
+// exact.
 func forEachStorageWithFakeClock(t *testing.T, check func(t *testing.T, nc *nats.Conn, js storageClient)) {
 	t.Helper()
 	for _, storage := range []jetstream.StorageType{jetstream.MemoryStorage, jetstream.FileStorage} {
@@ -94,8 +95,8 @@ func countMessages(t *testing.T, s jetstream.Stream) uint64 {
 	return i.State.Msgs
 }
 
-// checkElapsed fails the test unless got is between want and want plus one second. The extra second allows for the server's
-// rounding.
+// checkElapsed fails the test unless got is between want and want plus one second. The extra second allows for the
+// server's rounding.
 func checkElapsed(t *testing.T, what string, got, want time.Duration) {
 	t.Helper()
 	if got < want || got > want+time.Second {

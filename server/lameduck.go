@@ -8,9 +8,9 @@ import (
 // maxLameDuckPause is the longest pause between closing one client and the next in lame duck mode.
 const maxLameDuckPause = time.Second
 
-// LameDuckShutdown is like DrainAndShutdown, but takes up to the lame duck duration. The server tells its clients to reconnect
-// elsewhere. After the grace period it closes them one by one in random order, so that they do not all reconnect to the other servers
-// at once. LameDuckShutdown returns when the server has stopped. [C-16]
+// LameDuckShutdown is like DrainAndShutdown, but takes up to the lame duck duration. The server tells its clients to
+// reconnect elsewhere. After the grace period it closes them one by one in random order, so that they do not all
+// reconnect to the other servers at once. LameDuckShutdown returns when the server has stopped. [C-16]
 func (s *Server) LameDuckShutdown() {
 	if !s.stopAccepting(stateLameDuck) {
 		return

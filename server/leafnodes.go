@@ -93,8 +93,8 @@ func leafSettings(opts *Options) (*leafnode.Settings, error) {
 	return set, nil
 }
 
-// clusterNameForLeafnodes returns the cluster name that this server announces on leafnode connections. A standalone server that
-// has leafnode remotes uses its server name. [L-4]
+// clusterNameForLeafnodes returns the cluster name that this server announces on leafnode connections. A standalone
+// server that has leafnode remotes uses its server name. [L-4]
 func (s *Server) clusterNameForLeafnodes(opts *Options) string {
 	switch {
 	case s.routes != nil:

@@ -50,8 +50,8 @@ func (s *Server) startClientListener(opts *Options) error {
 	return nil
 }
 
-// wrapProxyProtocol wraps a client's socket so that it accepts a PROXY protocol header, if the current options enable that
-// protocol. [V-20]
+// wrapProxyProtocol wraps a client's socket so that it accepts a PROXY protocol header, if the current options enable
+// that protocol. [V-20]
 func (s *Server) wrapProxyProtocol(nc net.Conn) net.Conn {
 	if opts := s.getOpts(); opts.ProxyProtocol {
 		return netx.NewProxyConn(nc, opts.ProxyProtocolTrusted)

@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/internal/auth"
 )
 
-// configuredLogins lists the credentials that the listeners for clients and leafnodes accept. Those of routes and gateways
-// are left out, because a client could test guesses of them by looking whether its name is hidden.
+// configuredLogins lists the credentials that the listeners for clients and leafnodes accept. Those of routes and
+// gateways are left out, because a client could test guesses of them by looking whether its name is hidden.
 func configuredLogins(opts *Options) *core.Logins {
 	l := core.NewLogins()
 	for _, token := range []string{opts.Authorization, opts.Websocket.Token, opts.MQTT.Token} {

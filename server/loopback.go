@@ -15,13 +15,14 @@ import (
 // loopbackUserName is how the log and monitoring show the auth.LoopbackUser.
 const loopbackUserName = "loopback"
 
-// compileLoopbackUser returns the loopback user if the options ask for it and configure no authentication, and otherwise
-// nil. [D-27]
+// compileLoopbackUser returns the loopback user if the options ask for it and configure no authentication, and
+// otherwise nil. [D-27]
 func (s *Server) compileLoopbackUser(shared *auth.Policy, opts *Options) (*auth.LoopbackUser, error) {
 	if opts.IsLocalClient == nil || opts.NoSystemAccount || shared.RequiresAuth() || authenticatesClients(opts) || authenticatesLeafnodes(opts) {
 		return nil, nil
 	}
-	// The routes and gateways of a sandbox have a generated password, and lead only to the other servers of the sandbox.
+	// The routes and gateways of a sandbox have a generated password, and lead only to the other servers of the
+	// sandbox.
 	if authenticatesServers(opts) && !s.isInSandbox() {
 		return nil, nil
 	}

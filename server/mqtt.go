@@ -69,9 +69,9 @@ func (s *Server) mqttSettings(opts *Options) *mqtt.Settings {
 	}
 }
 
-// mqttStreamReplicas returns the number of replicas for a new MQTT stream. By default that is the size of the cluster, up
-// to three. The routes alone do not tell that size: they may name only a seed server, or servers without JetStream. Nor does
-// the meta group, which begins to work as soon as a majority has joined it.
+// mqttStreamReplicas returns the number of replicas for a new MQTT stream. By default that is the size of the cluster,
+// up to three. The routes alone do not tell that size: they may name only a seed server, or servers without JetStream.
+// Nor does the meta group, which begins to work as soon as a majority has joined it.
 func (s *Server) mqttStreamReplicas() int {
 	opts := s.getOpts()
 	if opts.MQTT.StreamReplicas > 0 {
@@ -147,8 +147,8 @@ func (s *Server) MQTTURL() string {
 	return mqttScheme(opts) + "://" + netx.JoinHostPort(localDialHost(opts.MQTT.Host), s.mqttPort())
 }
 
-// mqttMaxPending returns max_pending for MQTT clients. A memory limit lowers it, because it also bounds what a session holds
-// outside its outbound queue.
+// mqttMaxPending returns max_pending for MQTT clients. A memory limit lowers it, because it also bounds what a session
+// holds outside its outbound queue.
 func mqttMaxPending(opts *Options) int64 {
 	share := int64(memlimit.Cap(int(min(opts.MaxPending, math.MaxInt)), 16))
 	return min(opts.MaxPending, max(share, 4*int64(opts.MaxPayload)))

@@ -1,7 +1,7 @@
 package server
 
-// This file has the types into which programs decode trace messages, under the names that they have in nats-server. They have
-// only what both servers report. Package trace reads midge's additions too. [E-11]
+// This file has the types into which programs decode trace messages, under the names that they have in nats-server.
+// They have only what both servers report. Package trace reads midge's additions too. [E-11]
 
 import (
 	"encoding/json"
@@ -42,7 +42,8 @@ const (
 	MsgTraceEgressType         = trace.EgressType
 )
 
-// MsgTraceEvent is a trace message: what one server has done with a traced message. Decode it with package encoding/json.
+// MsgTraceEvent is a trace message: what one server has done with a traced message. Decode it with package
+// encoding/json.
 type MsgTraceEvent struct {
 	Server  ServerInfo      `json:"server"`
 	Request MsgTraceRequest `json:"request"`
@@ -123,7 +124,8 @@ type MsgTraceEgress struct {
 	Queue        string `json:"queue,omitempty"`
 	Error        string `json:"error,omitempty"`
 
-	// Link is for programs that join trace messages: that of the server which this egress has reached. Decoding leaves it nil.
+	// Link is for programs that join trace messages: that of the server which this egress has reached. Decoding leaves
+	// it nil.
 	Link *MsgTraceEvent `json:"-"`
 }
 

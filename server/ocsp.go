@@ -37,9 +37,9 @@ const (
 // ShutdownError and a reload may wrap it. [V-11]
 var ErrCertificateRevoked = revocation.ErrRevoked
 
-// newRevocationManager creates the OCSP manager, and replaces the TLS configurations in opts with configurations that perform
-// OCSP stapling and checks. Listeners and dialers take their TLS configurations from the options, so none of them can
-// bypass OCSP.
+// newRevocationManager creates the OCSP manager, and replaces the TLS configurations in opts with configurations that
+// perform OCSP stapling and checks. Listeners and dialers take their TLS configurations from the options, so none of
+// them can bypass OCSP.
 func (s *Server) newRevocationManager(opts *Options) (*revocation.Manager, error) {
 	return revocation.New(revocation.Deps{
 		Log: s.log, Goroutines: s.goroutines, OnOwnCertRevoked: s.shutDownWithError,
@@ -91,8 +91,8 @@ func (s *Server) ShutdownError() error {
 	return nil
 }
 
-// newOCSPStapleVerifier returns a function that verifies the OCSP staple of a route or gateway peer when the peer's first INFO
-// arrives. [V-11]
+// newOCSPStapleVerifier returns a function that verifies the OCSP staple of a route or gateway peer when the peer's
+// first INFO arrives. [V-11]
 func (s *Server) newOCSPStapleVerifier(kind string) func(*core.Conn, *protocol.Info) error {
 	return func(c *core.Conn, info *protocol.Info) error {
 		tc, ok := netx.FindTLSConn(c.Transport())

@@ -95,8 +95,9 @@ func newTrust(opts *Options) (*operator.Trust, error) {
 	return operator.NewTrustFromClaims(given, Version)
 }
 
-// checkDefaultSentinelJWT returns an error if default_sentinel is set to a JWT that no client could connect with. It must be a
-// bearer user JWT. One that has expired keeps out only the clients that depend on it, so the server still starts.
+// checkDefaultSentinelJWT returns an error if default_sentinel is set to a JWT that no client could connect with. It
+// must be a bearer user JWT. One that has expired keeps out only the clients that depend on it, so the server still
+// starts.
 func checkDefaultSentinelJWT(opts *Options) error {
 	if opts.DefaultSentinel == "" {
 		return nil
@@ -324,8 +325,8 @@ func (s *Server) reloadOperatorMode(next *Options) {
 	o.preloadedAccounts = slices.Collect(maps.Keys(next.Resolver.Preload))
 }
 
-// dropAccountsNotInPreload removes from the memory resolver the accounts that are no longer in resolver_preload, and closes their
-// connections. The system account is never removed.
+// dropAccountsNotInPreload removes from the memory resolver the accounts that are no longer in resolver_preload, and
+// closes their connections. The system account is never removed.
 func (s *Server) dropAccountsNotInPreload(next *Options) {
 	o := s.operators
 	tokens, ok := o.memoryResolver.get().(*MemAccResolver)

@@ -95,7 +95,8 @@ func (s *Server) compileUsers(p *auth.Policy, opts *Options) error {
 	return nil
 }
 
-// setSingleLogin gives p the token, or else the single user, of an authorization block. Both lead to the global account.
+// setSingleLogin gives p the token, or else the single user, of an authorization block. Both lead to the global
+// account.
 func (s *Server) setSingleLogin(p *auth.Policy, opts *Options, user, password, token string) {
 	u := &auth.User{Account: s.broker.Account(core.GlobalAccount), ProxyRequired: opts.ProxyRequired}
 	if token != "" {

@@ -16,8 +16,8 @@ import (
 	"github.com/midge-nats/midge/route"
 )
 
-// defaultLinkCredentials returns the credentials of the first configured user. This server sends them when it dials a route
-// or gateway URL that contains no credentials.
+// defaultLinkCredentials returns the credentials of the first configured user. This server sends them when it dials a
+// route or gateway URL that contains no credentials.
 func defaultLinkCredentials(users []conf.LinkUser) (user, password string) {
 	if len(users) == 0 {
 		return "", ""
@@ -71,8 +71,8 @@ func (s *Server) closeUntrustedConns(old, next *Options) {
 	})
 }
 
-// reauthorize returns the grant that the user of a closed client connection has now, or an error if the user may no longer
-// connect.
+// reauthorize returns the grant that the user of a closed client connection has now, or an error if the user may no
+// longer connect.
 func (s *Server) reauthorize(c *core.Conn) (*core.Grant, error) {
 	if !s.configLoadTime().Before(c.StartTime()) {
 		if err := s.checkCertificate(c, nil, s.getOpts()); err != nil {
@@ -89,8 +89,8 @@ func (s *Server) reauthorize(c *core.Conn) (*core.Grant, error) {
 	return g, nil
 }
 
-// verifyPeerCertOrClose reports whether the current options trust the peer's certificate, and closes c if they do not. It is
-// the link.TrustCheck of routes, gateways and leafnodes.
+// verifyPeerCertOrClose reports whether the current options trust the peer's certificate, and closes c if they do not.
+// It is the link.TrustCheck of routes, gateways and leafnodes.
 func (s *Server) verifyPeerCertOrClose(c *core.Conn) bool {
 	err := s.checkCertificate(c, nil, s.getOpts())
 	if err != nil {

@@ -27,8 +27,8 @@ type configuredUser struct {
 	pos         conf.Pos
 }
 
-// locate implements the function of core.Broker.SetRuleLocator. It leaves out the file's directory, because ordinary users
-// read the result.
+// locate implements the function of core.Broker.SetRuleLocator. It leaves out the file's directory, because ordinary
+// users read the result.
 func (l *ruleLocator) locate(g *core.Grant, subj string, isPublish bool) string {
 	if g == nil {
 		return ""

@@ -316,8 +316,8 @@ func (s *Server) listenForServers() error {
 	return s.leafnodes.Listen()
 }
 
-// startSystemServices starts the services of the system account. If links to other servers are configured, it also starts
-// tracking those servers.
+// startSystemServices starts the services of the system account. If links to other servers are configured, it also
+// starts tracking those servers.
 func (s *Server) startSystemServices(opts *Options) error {
 	if s.system == nil {
 		return nil

@@ -81,8 +81,8 @@ func (s *Server) stopAndExit(name string, stop func()) {
 	new(group.Group).Go(name, stop)
 }
 
-// exitIfSignaledAndLastServer is called when a server that handles signals has stopped. It exits the process if this was the last
-// such server and a terminating signal was received.
+// exitIfSignaledAndLastServer is called when a server that handles signals has stopped. It exits the process if this
+// was the last such server and a terminating signal was received.
 func exitIfSignaledAndLastServer() {
 	signalState.mu.Lock()
 	defer signalState.mu.Unlock()

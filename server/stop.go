@@ -24,8 +24,8 @@ func (s *Server) Shutdown() { s.shutDown(stopSchedule{time.Now(), unlimited}, un
 // unlimited is longer than any wait of a shutdown.
 const unlimited = 24 * time.Hour
 
-// shutDown implements Shutdown, and shortens its waits to keep the schedule. The peers have flushTimeout to read their last data,
-// unless the write deadline is shorter.
+// shutDown implements Shutdown, and shortens its waits to keep the schedule. The peers have flushTimeout to read their
+// last data, unless the write deadline is shorter.
 func (s *Server) shutDown(t stopSchedule, flushTimeout time.Duration) {
 	s.mu.Lock()
 	if s.state == stateStopping {
@@ -56,7 +56,8 @@ func (s *Server) shutDown(t stopSchedule, flushTimeout time.Duration) {
 	s.stopJetStream()
 	if s.system != nil {
 		s.system.Stop()
-		// Another server whose write hits the closed route would drop what it has not read, such as the shutdown event. [M-10]
+		// Another server whose write hits the closed route would drop what it has not read, such as the shutdown event.
+		// [M-10]
 		s.broker.PingRoutesAndWait(shutdownEventTimeout)
 	}
 	s.stopOperatorMode()

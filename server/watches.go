@@ -50,8 +50,8 @@ type standingWatch struct {
 	exports bool
 }
 
-// hasSuccessor reports whether one of next still wants the results of w's open requests. One with a shorter response timeout does
-// not, because that is how an operator frees their memory.
+// hasSuccessor reports whether one of next still wants the results of w's open requests. One with a shorter response
+// timeout does not, because that is how an operator frees their memory.
 func (w standingWatch) hasSuccessor(next map[standingWatch]*watchserver.Watch) bool {
 	for n := range next {
 		waitsAsLong := cmp.Or(n.spec.ResponseTimeout, watch.DefaultResponseTimeout) >= cmp.Or(w.spec.ResponseTimeout, watch.DefaultResponseTimeout)
@@ -62,8 +62,8 @@ func (w standingWatch) hasSuccessor(next map[standingWatch]*watchserver.Watch) b
 	return false
 }
 
-// applyStandingWatches starts and stops watches to match the trace.sample option. Unchanged watches keep running, so they
-// miss no messages during a reload. exporting reports whether span export is enabled. [D-26]
+// applyStandingWatches starts and stops watches to match the trace.sample option. Unchanged watches keep running, so
+// they miss no messages during a reload. exporting reports whether span export is enabled. [D-26]
 func (s *Server) applyStandingWatches(opts *Options, exporting bool) {
 	export := s.keepWatched
 	e, canExport := s.exporter.(watchExporter)

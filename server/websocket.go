@@ -23,8 +23,8 @@ import (
 // webSocketHandshakeTimeout is the default timeout of the WebSocket handshake, which follows that of TLS.
 const webSocketHandshakeTimeout = 2 * time.Second
 
-// webSocketServer holds the WebSocket part of a server: its listener, and the clients that connect through it. The listener also
-// accepts leafnodes if a leafnode port is configured.
+// webSocketServer holds the WebSocket part of a server: its listener, and the clients that connect through it. The
+// listener also accepts leafnodes if a leafnode port is configured.
 type webSocketServer struct {
 	// Immutable after construction.
 	clients *client.Server

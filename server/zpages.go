@@ -33,8 +33,8 @@ func convertViaJSON[To any](from any) (*To, error) {
 	return to, nil
 }
 
-// queryMonitoringPage returns a monitoring page as the public type Result. It converts the options o, which may be nil, to the
-// type Internal and passes them to the generate function.
+// queryMonitoringPage returns a monitoring page as the public type Result. It converts the options o, which may be nil,
+// to the type Internal and passes them to the generate function.
 func queryMonitoringPage[Result, Options, Internal, Page any](o *Options, generate func(Internal) (Page, error)) (*Result, error) {
 	internal := new(Internal)
 	if o != nil {

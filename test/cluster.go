@@ -14,8 +14,8 @@ import (
 // temporary stores. Each Cluster has its own injected faults, recorded messages and clock, so tests with separate
 // Clusters can run in parallel.
 //
-// The methods are safe for concurrent use. If one cannot do its job, it calls Fatal on the test that created the Cluster.
-// A subtest therefore uses [Cluster.For].
+// The methods are safe for concurrent use. If one cannot do its job, it calls Fatal on the test that created the
+// Cluster. A subtest therefore uses [Cluster.For].
 type Cluster struct {
 	t       testing.TB
 	system  *devcluster.System
@@ -29,15 +29,15 @@ func NewServer(t testing.TB, options ...Option) *Cluster {
 	return NewSuperCluster(t, 1, 1, options...)
 }
 
-// NewCluster starts a cluster that ends with the test. The servers are named s1, s2 and so on. NewCluster returns when a
-// replicated stream can be created.
+// NewCluster starts a cluster that ends with the test. The servers are named s1, s2 and so on. NewCluster returns when
+// a replicated stream can be created.
 func NewCluster(t testing.TB, servers int, options ...Option) *Cluster {
 	t.Helper()
 	return NewSuperCluster(t, 1, servers, options...)
 }
 
-// NewSuperCluster is like NewCluster, but starts several clusters that are connected by gateways. The clusters are named
-// c1, c2 and so on, and the servers are numbered across all clusters. There may be 25 servers in all.
+// NewSuperCluster is like NewCluster, but starts several clusters that are connected by gateways. The clusters are
+// named c1, c2 and so on, and the servers are numbered across all clusters. There may be 25 servers in all.
 func NewSuperCluster(t testing.TB, clusters, serversEach int, options ...Option) *Cluster {
 	t.Helper()
 	if clusters < 1 || serversEach < 1 {
@@ -64,9 +64,9 @@ func NewSuperCluster(t testing.TB, clusters, serversEach int, options ...Option)
 	return c
 }
 
-// For returns the same cluster for use in the subtest t. Its methods, and those of its servers, fail t instead of the test
-// that started the cluster. If t fails, it prints the report, before the next subtest can reset the cluster. The servers
-// keep running when t ends.
+// For returns the same cluster for use in the subtest t. Its methods, and those of its servers, fail t instead of the
+// test that started the cluster. If t fails, it prints the report, before the next subtest can reset the cluster. The
+// servers keep running when t ends.
 func (c *Cluster) For(t testing.TB) *Cluster {
 	shared := &Cluster{t: t, system: c.system, logs: c.logs}
 	t.Cleanup(shared.reportIfFailed)
@@ -136,8 +136,8 @@ func (c *Cluster) AddLeaf(configure ...func(*server.Options)) *Server {
 }
 
 // Reset restores the streams, injected faults, recorded messages and clock to their initial state. It also reconnects
-// isolated servers, starts stopped ones and resumes stalled clients. Clients stay connected, but their consumers are deleted
-// with the streams. That ends each running Consume, Fetch and watcher, so start them after the reset.
+// isolated servers, starts stopped ones and resumes stalled clients. Clients stay connected, but their consumers are
+// deleted with the streams. That ends each running Consume, Fetch and watcher, so start them after the reset.
 func (c *Cluster) Reset() {
 	c.t.Helper()
 	c.check("reset", c.system.Reset(context.Background()))
@@ -159,13 +159,13 @@ func (c *Cluster) StepDown(stream string) *Server {
 // empty name matches all connections. The clients may reconnect.
 func (c *Cluster) DisconnectClient(name string) int { return c.Account("").DisconnectClient(name) }
 
-// StallClient freezes the connections with the given connection name, and returns their number. They stay open, but nothing
-// is read from them or written to them until ResumeClient or Reset. An empty name matches all connections. A client that
-// gives up and reconnects has a new connection, which is not stalled.
+// StallClient freezes the connections with the given connection name, and returns their number. They stay open, but
+// nothing is read from them or written to them until ResumeClient or Reset. An empty name matches all connections. A
+// client that gives up and reconnects has a new connection, which is not stalled.
 func (c *Cluster) StallClient(name string) int { return c.Account("").StallClient(name) }
 
-// ResumeClient ends the stall of the connections with the given name, and returns their number. Everything that was held
-// back in either direction then arrives.
+// ResumeClient ends the stall of the connections with the given name, and returns their number. Everything that was
+// held back in either direction then arrives.
 func (c *Cluster) ResumeClient(name string) int { return c.Account("").ResumeClient(name) }
 
 // Account restricts operations to one account. Use it if several accounts have a stream or a client of the same name.

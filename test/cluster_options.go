@@ -19,8 +19,8 @@ type settings struct {
 	t testing.TB
 }
 
-// WithConfigFile makes each server except the leaves read a configuration file, for accounts, users, limits and the like.
-// The file's server name, client and monitoring addresses, cluster, gateways and store directory are ignored.
+// WithConfigFile makes each server except the leaves read a configuration file, for accounts, users, limits and the
+// like. The file's server name, client and monitoring addresses, cluster, gateways and store directory are ignored.
 func WithConfigFile(name string) Option {
 	return func(s *settings) error {
 		if s.ConfigFile != "" {

@@ -50,7 +50,8 @@ type (
 	Delivery = sandbox.Delivery
 	// StreamResult is the decision of one stream about a [Message].
 	StreamResult = sandbox.StreamResult
-	// Query selects messages by Subject, Account and Client, and waits up to Wait for Count of them. All fields are optional.
+	// Query selects messages by Subject, Account and Client, and waits up to Wait for Count of them. All fields are
+	// optional.
 	Query = sandbox.Query
 )
 
@@ -72,8 +73,8 @@ func (c *Cluster) Inject(f Fault) Fault {
 	return added
 }
 
-// Faults returns the injected faults with their hit counts, oldest first. It includes faults that have ended because they
-// reached their Count.
+// Faults returns the injected faults with their hit counts, oldest first. It includes faults that have ended because
+// they reached their Count.
 func (c *Cluster) Faults() []Fault { return c.system.Sandbox.Faults.List() }
 
 // RemoveFault removes the fault with the given id.
@@ -87,12 +88,13 @@ func (c *Cluster) RemoveFault(id int) {
 // ClearFaults removes all faults.
 func (c *Cluster) ClearFaults() { c.system.Sandbox.Faults.Clear() }
 
-// Advance moves the streams' clock forward, which affects ack waits, backoff, TTLs, max age, duplicate windows, schedules
-// and pauses. It returns after all timers that became due have fired, in order. Connections, waiting pull requests and
-// elections still use real time.
+// Advance moves the streams' clock forward, which affects ack waits, backoff, TTLs, max age, duplicate windows,
+// schedules and pauses. It returns after all timers that became due have fired, in order. Connections, waiting pull
+// requests and elections still use real time.
 //
-// Before each step, Advance waits for the clients of consumers to respond to their deliveries and to pull again. It fails the
-// test if a worker stops responding or responds too late, and logs each silent client that it went on without.
+// Before each step, Advance waits for the clients of consumers to respond to their deliveries and to pull again. It
+// fails the test if a worker stops responding or responds too late, and logs each silent client that it went on
+// without.
 func (c *Cluster) Advance(d time.Duration) {
 	c.t.Helper()
 	warnings, err := c.system.Sandbox.Clock.AdvanceWithWarnings(context.Background(), d)
@@ -105,8 +107,8 @@ func (c *Cluster) Advance(d time.Duration) {
 // Now returns the time of the streams' clock.
 func (c *Cluster) Now() time.Time { return c.system.Sandbox.Clock.Now() }
 
-// Messages returns the messages that clients have published so far to a subject, which may contain wildcards. The oldest
-// comes first. The record holds the last 10,000 messages, and at most 64 MB.
+// Messages returns the messages that clients have published so far to a subject, which may contain wildcards. The
+// oldest comes first. The record holds the last 10,000 messages, and at most 64 MB.
 func (c *Cluster) Messages(subject string) []Message {
 	c.t.Helper()
 	return c.Query(Query{Subject: subject})
@@ -115,7 +117,8 @@ func (c *Cluster) Messages(subject string) []Message {
 // messageTimeout is how long WaitForMessages waits.
 const messageTimeout = 10 * time.Second
 
-// WaitForMessages is like Messages, but waits until there are at least count messages. It fails the test after 10 seconds.
+// WaitForMessages is like Messages, but waits until there are at least count messages. It fails the test after 10
+// seconds.
 func (c *Cluster) WaitForMessages(subject string, count int) []Message {
 	c.t.Helper()
 	list := c.Query(Query{Subject: subject, Count: count, Wait: messageTimeout})

@@ -25,7 +25,8 @@ func (s *Server) URL() string { return s.node.URL() }
 // State returns "running", "isolated", "lame_duck" or "stopped".
 func (s *Server) State() string { return string(s.node.State()) }
 
-// Embedded returns the underlying server, for its monitoring methods such as Connz and Jsz. Each restart creates a new one.
+// Embedded returns the underlying server, for its monitoring methods such as Connz and Jsz. Each restart creates a new
+// one.
 func (s *Server) Embedded() *server.Server { return s.node.Server() }
 
 // Kill ends the server as a crash would: clients and other servers only see their connections close. The store stays.

@@ -39,8 +39,8 @@ func (r *Recorder) Append(dst []byte, s *Server, seq uint64, now time.Time) []by
 	return append(dst, '}')
 }
 
-// identifiesAsMidge returns the value of [Message.Midge], which identifies the server as midge if the traced message asked
-// for details. It is false if s has no id, which means that s stands for a tracing domain that hides its servers.
+// identifiesAsMidge returns the value of [Message.Midge], which identifies the server as midge if the traced message
+// asked for details. It is false if s has no id, which means that s stands for a tracing domain that hides its servers.
 func (r *Recorder) identifiesAsMidge(s *Server) bool { return r.headers.Detail && s.ID != "" }
 
 // appendRequest appends the members of the JSON object "request", which describes the traced message. [T-20]

@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// omittedCountsReserve is the number of bytes that a truncated trace message reserves for the counts of omitted events and
-	// headers.
+	// omittedCountsReserve is the number of bytes that a truncated trace message reserves for the counts of omitted
+	// events and headers.
 	omittedCountsReserve = len(`,"omitted_events":2147483647,"omitted_headers":2147483647`)
 	// headerSpaceDivisor limits the headers that tracing does not need to a quarter of a truncated trace message.
 	headerSpaceDivisor = 4

@@ -16,16 +16,17 @@
 //
 // # From a header to a trace
 //
-// Other packages of this module do the rest. A message with the header [DestHeader], or with a sampled traceparent, meets them in
-// this order:
+// Other packages of this module do the rest. A message with the header [DestHeader], or with a sampled traceparent,
+// meets them in this order:
 //
 //  1. client, mqtt or internal/transport/link reads the message, and asks [Wanted].
-//  2. core/starttrace.go checks the headers, and gives the message a Recorder. internal/trace/domain chooses its [View], which
-//     says how much it may show of the servers.
+//  2. core/starttrace.go checks the headers, and gives the message a Recorder. internal/trace/domain chooses its
+//     [View], which says how much it may show of the servers.
 //  3. core records the mappings, imports and deliveries (core/traced.go), and sends the message on with a [HopHeader]
 //     (core/traced_link.go). A stream adds its event in jetstream/internal/stream.
-//  4. core publishes the trace message at the end of the batch. The servers of an opaque domain instead report to the first of
-//     them, through internal/trace/report. What they have to tell each other beside the message is in internal/trace/mark.
+//  4. core publishes the trace message at the end of the batch. The servers of an opaque domain instead report to the
+//     first of them, through internal/trace/report. What they have to tell each other beside the message is in
+//     internal/trace/mark.
 //  5. With [ResponseHeader], internal/trace/response remembers the reply subject, and traces the response.
 //  6. server/otel passes the Recorder to internal/trace/otel, which exports it as OpenTelemetry spans.
 //

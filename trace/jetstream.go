@@ -53,8 +53,8 @@ type timedOutcome struct {
 	sinceIngress time.Duration
 }
 
-// outcomeOrDefault returns the stream's decision and its time. If the stream has not decided yet, it returns an empty outcome
-// with defaultTime as its time.
+// outcomeOrDefault returns the stream's decision and its time. If the stream has not decided yet, it returns an empty
+// outcome with defaultTime as its time.
 func (e *JetStreamEvent) outcomeOrDefault(defaultTime time.Duration) timedOutcome {
 	if o := e.outcome.Load(); o != nil {
 		return *o

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// FollowHeader asks the streams that store a traced message to follow it. Its value is for how long, such as "30s". It is
-// a midge extension. [D-40]
+// FollowHeader asks the streams that store a traced message to follow it. Its value is for how long, such as "30s". It
+// is a midge extension. [D-40]
 const FollowHeader = "Midge-Trace-Follow"
 
 // Limits on following stored messages. [D-41]

@@ -6,9 +6,9 @@ type linkRule struct {
 	staysInDomain bool
 }
 
-// SetLinkRule names the rule that has caused the error of the last egress to the connection cid. If cid is 0, it names the rule
-// that may be why the message has found no subscriber, unless the message has an egress. Only a watch, and a trace with the
-// [DetailHeader] and the full view, show the rule. [I-1]
+// SetLinkRule names the rule that has caused the error of the last egress to the connection cid. If cid is 0, it names
+// the rule that may be why the message has found no subscriber, unless the message has an egress. Only a watch, and a
+// trace with the [DetailHeader] and the full view, show the rule. [I-1]
 func (r *Recorder) SetLinkRule(cid uint64, text string, staysInDomain bool) {
 	if r.watch != nil && r.watch != r {
 		r.watch.SetLinkRule(cid, text, staysInDomain)

@@ -36,8 +36,8 @@ type Message struct {
 	// field. [trace.md 13]
 	Midge bool `json:"midge,omitempty"`
 
-	// AwaitsResponse is set if the traced message is a request with the [ResponseHeader], and this server will trace the
-	// response of any receiver that it has delivered the request to. [I-40]
+	// AwaitsResponse is set if the traced message is a request with the [ResponseHeader], and this server will trace
+	// the response of any receiver that it has delivered the request to. [I-40]
 	AwaitsResponse bool `json:"awaits_response,omitempty"`
 	// Response is set if the traced message is the response to such a request.
 	Response *Response `json:"response,omitempty"`
@@ -121,16 +121,17 @@ type Event struct {
 
 	Error string `json:"error"`
 
-	// Rule describes the rule of a link that has stopped the message. For an egress it is the cause of Error. For an ingress it
-	// may be why the server knows no subscriber. StaysInDomain is set if the rule is no permission, but the border of a
-	// JetStream domain. Only midge sets them, if the message had the [DetailHeader].
+	// Rule describes the rule of a link that has stopped the message. For an egress it is the cause of Error. For an
+	// ingress it may be why the server knows no subscriber. StaysInDomain is set if the rule is no permission, but the
+	// border of a JetStream domain. Only midge sets them, if the message had the [DetailHeader].
 	Rule          string `json:"rule,omitempty"`
 	StaysInDomain bool   `json:"stays_in_domain,omitempty"`
 
 	// MQTT is set for the ingress or egress of an MQTT client.
 	MQTT *MQTT `json:"mqtt,omitempty"`
 
-	// Responder is set for the egress of a request with the [ResponseHeader] to a client, unless it has crossed an import.
+	// Responder is set for the egress of a request with the [ResponseHeader] to a client, unless it has crossed an
+	// import.
 	Responder Responder `json:"responder,omitzero"`
 }
 

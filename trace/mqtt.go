@@ -22,8 +22,8 @@ type MQTT struct {
 	End  time.Time `json:"-"` // when the MQTT streams had responded
 }
 
-// MQTTVersionName returns the version of MQTT that has the given protocol level, such as "3.1.1" for 4. It returns "" for
-// level 0.
+// MQTTVersionName returns the version of MQTT that has the given protocol level, such as "3.1.1" for 4. It returns ""
+// for level 0.
 func MQTTVersionName(level int) string {
 	switch level {
 	case 0:
@@ -36,8 +36,8 @@ func MQTTVersionName(level int) string {
 	return strconv.Itoa(level)
 }
 
-// Stores returns display names for the MQTT stores that took the message. These stores count as receivers, although they
-// have no events of their own. m may be nil.
+// Stores returns display names for the MQTT stores that took the message. These stores count as receivers, although
+// they have no events of their own. m may be nil.
 func (m *MQTT) Stores() (names []string) {
 	if m != nil && m.Stored {
 		names = append(names, "MQTT session store")
@@ -64,7 +64,8 @@ func (m *MQTT) memoryBytes() int {
 // otherwise leave no space for other events.
 const maxCutMQTTBytes = 256
 
-// withTruncatedMQTTFields returns a copy of e whose MQTT client ID and topic, if it has them, are cut off after maxCutMQTTBytes.
+// withTruncatedMQTTFields returns a copy of e whose MQTT client ID and topic, if it has them, are cut off after
+// maxCutMQTTBytes.
 func (e *event) withTruncatedMQTTFields() event {
 	shorten := func(s string) string {
 		if len(s) <= maxCutMQTTBytes {
@@ -80,8 +81,8 @@ func (e *event) withTruncatedMQTTFields() event {
 	return short
 }
 
-// SetIngressMQTT records that the message came from an MQTT client. The caller may modify *detail for as long as it holds
-// a reference to the recorder.
+// SetIngressMQTT records that the message came from an MQTT client. The caller may modify *detail for as long as it
+// holds a reference to the recorder.
 func (r *Recorder) SetIngressMQTT(detail *MQTT) {
 	r.events[0].mqtt = detail
 	if r.watch != nil {

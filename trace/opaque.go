@@ -12,8 +12,8 @@ func (r *Recorder) SetView(v View) { r.view = v }
 func (r *Recorder) View() View { return r.view }
 
 // Opaque returns a new Recorder for the single trace message that an opaque domain publishes. r must be the recorder of
-// the server at which the message entered the domain. The new Recorder holds only the ingress event, without the details
-// that the domain hides. Use AddOpaqueEgress to add the egress events. [D-6] [D-7]
+// the server at which the message entered the domain. The new Recorder holds only the ingress event, without the
+// details that the domain hides. Use AddOpaqueEgress to add the egress events. [D-6] [D-7]
 func (r *Recorder) Opaque() *Recorder {
 	in := event{typ: ingressEvent, connKind: r.ingress.Kind, subject: r.ingress.Subject, errorText: r.events[0].errorText}
 	// Hide a client's name: the client may be a service inside the domain that has copied the trace headers from an

@@ -170,8 +170,8 @@ func (r *Recorder) Mapping(to string) {
 	r.addEvent(event{typ: mappingEvent, to: to})
 }
 
-// DropByMapping records that the weights of the mapping, which must be the last event, have dropped the message. Only a trace with
-// the [DetailHeader] shows that.
+// DropByMapping records that the weights of the mapping, which must be the last event, have dropped the message. Only a
+// trace with the [DetailHeader] shows that.
 func (r *Recorder) DropByMapping() {
 	r.events[len(r.events)-1].isDropped = r.headers.Detail
 	if r.watch != nil && r.watch != r {

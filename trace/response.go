@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// ResponseHeader asks the servers to trace the first response to a traced request too. Its value is how long they wait for the
-// response, such as "5s". The first server removes the header. It is a midge extension. [I-40]
+// ResponseHeader asks the servers to trace the first response to a traced request too. Its value is how long they wait
+// for the response, such as "5s". The first server removes the header. It is a midge extension. [I-40]
 const ResponseHeader = "Midge-Trace-Response"
 
 // DeliveredNoResponseTrace is the warning of an egress on which a response has left for a server that cannot trace it.
 const DeliveredNoResponseTrace = "Message delivered but remote does not trace responses so the trace ends here"
 
-// Response marks a trace message as being about the response to a traced request, and has the outcome on that server. Each
-// response has a tree of its own, whose hop ids start over. [I-40]
+// Response marks a trace message as being about the response to a traced request, and has the outcome on that server.
+// Each response has a tree of its own, whose hop ids start over. [I-40]
 type Response struct {
 	// ID tells apart the responses to one request.
 	ID string `json:"id"`
@@ -31,12 +31,12 @@ type Response struct {
 	Drops []string `json:"drops,omitempty"`
 	// Detail narrows down a reason in Drops. It is "allow_responses", "import_expired" or empty.
 	Detail string `json:"detail,omitempty"`
-	// User is the responder's user, and Rule the file and line of its permission, if that has denied the response. Either may be
-	// unknown. The requester is told neither across an import, nor by a domain that hides its servers.
+	// User is the responder's user, and Rule the file and line of its permission, if that has denied the response.
+	// Either may be unknown. The requester is told neither across an import, nor by a domain that hides its servers.
 	User string `json:"user,omitempty"`
 	Rule string `json:"rule,omitempty"`
-	// ExpiredAfter or UsedUpAfter is the limit of allow_responses that has denied the response: its expires, or its max. They are
-	// hidden like User.
+	// ExpiredAfter or UsedUpAfter is the limit of allow_responses that has denied the response: its expires, or its
+	// max. They are hidden like User.
 	ExpiredAfter time.Duration `json:"expired_after,omitempty"`
 	UsedUpAfter  int           `json:"used_up_after,omitempty"`
 	// Ends is set if the response went on to where the trace cannot follow it.
@@ -45,7 +45,8 @@ type Response struct {
 	Singleton bool `json:"singleton,omitempty"`
 }
 
-// Responder is what a server knows of a client to which it gives a request, and what may keep that client from responding. [I-40]
+// Responder is what a server knows of a client to which it gives a request, and what may keep that client from
+// responding. [I-40]
 type Responder struct {
 	// MaxPayload is the size in bytes of the largest message that the client may send. It is 0 if there is no limit.
 	MaxPayload int64 `json:"max_payload,omitempty"`
@@ -62,7 +63,8 @@ func (r *Responder) appendJSONField(dst []byte) []byte {
 	return append(append(dst, `,"responder":`...), text...)
 }
 
-// SetResponse marks the trace as that of a response. The caller may modify *response until the trace message is written.
+// SetResponse marks the trace as that of a response. The caller may modify *response until the trace message is
+// written.
 func (r *Recorder) SetResponse(response *Response) { r.response = response }
 
 // SetAwaitsResponse sets [Message.AwaitsResponse].

@@ -80,9 +80,9 @@ func Wanted(hdr []byte, external bool) bool {
 	}
 }
 
-// startsWithSampledTraceparent reports whether a traceparent header requests tracing. The rest argument is the header block after
-// that header's colon. Most traceparent headers do not request tracing, and such messages need no work beyond this
-// check. [O-35]
+// startsWithSampledTraceparent reports whether a traceparent header requests tracing. The rest argument is the header
+// block after that header's colon. Most traceparent headers do not request tracing, and such messages need no work
+// beyond this check. [O-35]
 func startsWithSampledTraceparent(rest []byte) bool {
 	end := bytes.IndexByte(rest, '\r') // end of the line, unless the line is malformed
 	if end < 0 {
@@ -152,9 +152,9 @@ var (
 	traceparentLast  = binary.LittleEndian.Uint64([]byte(TraceparentHeader[len(TraceparentHeader)-8:]))
 )
 
-// headerIterator iterates over the name-value pairs of a header block, using tracing's parsing rules. A name is everything up
-// to the next colon. Pairs with an empty name or value are skipped. A line without a final CRLF ends the iteration.
-// [T-4]
+// headerIterator iterates over the name-value pairs of a header block, using tracing's parsing rules. A name is
+// everything up to the next colon. Pairs with an empty name or value are skipped. A line without a final CRLF ends the
+// iteration. [T-4]
 type headerIterator[T []byte | string] struct{ rest T }
 
 // next returns the next pair, or false at the end. It allocates nothing.

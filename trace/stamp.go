@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// formattedSecond caches the formatted date, time of day and zone for one wall-clock second. All traces within that second
-// share it, because formatting these parts each time would be a tenth of the cost of a trace.
+// formattedSecond caches the formatted date, time of day and zone for one wall-clock second. All traces within that
+// second share it, because formatting these parts each time would be a tenth of the cost of a trace.
 type formattedSecond struct {
 	unix     int64 // the second, as Unix time
 	location *time.Location

@@ -65,7 +65,8 @@ func (r *Recorder) Requested() bool { return r != nil && r.watch != r }
 
 // Summary describes the outcome of a message on one server.
 type Summary struct {
-	// Receivers counts the subscriptions, streams and MQTT stores that got the message, or would have if it is trace-only.
+	// Receivers counts the subscriptions, streams and MQTT stores that got the message, or would have if it is
+	// trace-only.
 	Receivers int
 	// Start, FirstDelivery and End are the times of the ingress, the first delivery and the last event.
 	Start, FirstDelivery, End time.Time

@@ -164,8 +164,8 @@ func (e *problemFormatter) sourceLine(at conf.Pos) (string, bool) {
 	return strings.TrimRight(lines[at.Line-1], "\r"), true
 }
 
-// caretUnderline returns a line of carets that underlines the word at the given position in line. Tabs before the word are
-// kept as tabs, so that the carets line up with the word.
+// caretUnderline returns a line of carets that underlines the word at the given position in line. Tabs before the word
+// are kept as tabs, so that the carets line up with the word.
 func caretUnderline(line string, at conf.Pos) string {
 	column, ok := offsetInLine(line, at)
 	if !ok {

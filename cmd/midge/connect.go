@@ -92,8 +92,8 @@ func (p *program) applyTimeoutFromEnv(c *cobra.Command) error {
 	return nil
 }
 
-// checkDurationFlags rejects negative durations and a zero --timeout, for a command that has the connection flags. It skips
-// midge trace export, which checks its own flags and has a different exit status for bad ones.
+// checkDurationFlags rejects negative durations and a zero --timeout, for a command that has the connection flags. It
+// skips midge trace export, which checks its own flags and has a different exit status for bad ones.
 func checkDurationFlags(c *cobra.Command) (err error) {
 	flags := c.Flags()
 	if flags.Lookup("context") == nil || c.Name() == "export" {
@@ -111,9 +111,9 @@ func checkDurationFlags(c *cobra.Command) (err error) {
 	return err
 }
 
-// mergeSettingSources fills in unset settings from the nats CLI context. If credentials were given as flags, it first discards keys
-// that came from environment variables, because the server would use those keys instead. The exception is a credentials
-// file combined with a password or token: an auth callout in operator mode needs both.
+// mergeSettingSources fills in unset settings from the nats CLI context. If credentials were given as flags, it first
+// discards keys that came from environment variables, because the server would use those keys instead. The exception is
+// a credentials file combined with a password or token: an auth callout in operator mode needs both.
 func (c *connectFlags) mergeSettingSources() error {
 	if c.loaded != nil {
 		return nil
@@ -160,9 +160,9 @@ If the server has no configuration file, put the line in one, and restart the se
 With midge dev or --dev and no authentication, watches and explain need no user on the loopback address.`
 }
 
-// isAdmittedAsLoopbackUser reports whether the server admits a client with this name and without credentials to its system
-// account, as a development server does. Such a server has no users, so all its publishers are in the global account. It returns
-// an error if it cannot connect. [D-27]
+// isAdmittedAsLoopbackUser reports whether the server admits a client with this name and without credentials to its
+// system account, as a development server does. Such a server has no users, so all its publishers are in the global
+// account. It returns an error if it cannot connect. [D-27]
 func (c *connectFlags) isAdmittedAsLoopbackUser(name string, timeout time.Duration) (bool, error) {
 	nc, err := c.connect(name, timeout)
 	if err != nil {

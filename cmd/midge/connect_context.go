@@ -41,9 +41,9 @@ type natsContext struct {
 	WindowsCertStore string `json:"windows_cert_store"`
 }
 
-// applyContext fills in unset connection settings from a nats CLI context: the one that the user named, or else the CLI's
-// currently selected context. It does nothing for connectFlags that were not registered on a command, such as those of
-// the demo.
+// applyContext fills in unset connection settings from a nats CLI context: the one that the user named, or else the
+// CLI's currently selected context. It does nothing for connectFlags that were not registered on a command, such as
+// those of the demo.
 func (c *connectFlags) applyContext() error {
 	if c.getenv == nil || c.noContext {
 		return nil

@@ -68,8 +68,8 @@ func (f *jetStreamFlags) subjectPrefix() (string, error) {
 	}
 }
 
-// adviseImport adds a remedy to the error of a request under --js-api-prefix that had no responders. names are the requests that the
-// command needs.
+// adviseImport adds a remedy to the error of a request under --js-api-prefix that had no responders. names are the
+// requests that the command needs.
 func (f *jetStreamFlags) adviseImport(err error, names ...string) error {
 	list := func(prefix string) string { return wording.Text(prefix + strings.Join(names, " and "+prefix)) }
 	return remedy.With(err, "the stream's account must export the service %s, and this account must import that as %s; "+

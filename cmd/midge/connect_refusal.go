@@ -1,7 +1,7 @@
 package main
 
-// This file says why a server may have refused a command's connection. The server answers every failed authentication with the
-// same error, so the reason has to come from the credentials themselves.
+// This file says why a server may have refused a command's connection. The server answers every failed authentication
+// with the same error, so the reason has to come from the credentials themselves.
 
 import (
 	"errors"
@@ -20,8 +20,8 @@ const (
 	serverLogAdvice       = "the server logs the reason if debug is on"
 )
 
-// adviseOnRefusal returns the reason and the remedy for an error with which a server has refused the connection, or "" for
-// any other error.
+// adviseOnRefusal returns the reason and the remedy for an error with which a server has refused the connection, or ""
+// for any other error.
 func (c *connectFlags) adviseOnRefusal(err error, now time.Time) string {
 	// While it connects, nats.go returns most errors of a server as mere text.
 	text := strings.ToLower(err.Error())

@@ -14,8 +14,8 @@ var (
 	userFlagNames   = []string{"user", "password", "token", "creds", "nkey", "jwt", "seed", "inbox-prefix", "js-domain", "js-api-prefix"}
 )
 
-// repeatFlags returns the connection flags of the command line, each after a space, for a command that the output suggests.
-// Secrets are replaced by placeholders.
+// repeatFlags returns the connection flags of the command line, each after a space, for a command that the output
+// suggests. Secrets are replaced by placeholders.
 func (c *connectFlags) repeatFlags() string {
 	return c.formatFlags(slices.Concat(serverFlagNames, userFlagNames), true)
 }

@@ -33,7 +33,8 @@ func failureReasonLines(out string) string {
 	return regexp.MustCompile(`(cid:|Client )\d+`).ReplaceAllString(text, "${1}15")
 }
 
-// demoVariables matches what differs between two runs of an investigation: inboxes, times, client ids and the padding of tables.
+// demoVariables matches what differs between two runs of an investigation: inboxes, times, client ids and the padding
+// of tables.
 var demoVariables = regexp.MustCompile(`_INBOX\.\w+|\d\d:\d\d:\d\d|\b\d[\d.]*[nµm]?s\b|cid:\d+| +`)
 
 // checkShownLines checks that out has the lines of a page's example in their order. "..." stands for any lines.
@@ -50,7 +51,8 @@ func checkShownLines(t *testing.T, shown, out string) {
 	}
 }
 
-// Each fault in docs/tutorial/faults.md produces the output shown there, and the HTML page of its trace also gives the reason.
+// Each fault in docs/tutorial/faults.md produces the output shown there, and the HTML page of its trace also gives the
+// reason.
 func TestFaultsDocument(t *testing.T) {
 	const doc = "../../docs/tutorial/faults.md"
 	text, err := os.ReadFile(doc)

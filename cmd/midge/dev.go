@@ -97,8 +97,8 @@ API's JSON. The API has no authentication: never use midge dev for real data.`,
 	return c
 }
 
-// startupParent is the PID of the parent process. It is read at startup, because os.Getppid returns a different PID once
-// the parent has exited.
+// startupParent is the PID of the parent process. It is read at startup, because os.Getppid returns a different PID
+// once the parent has exited.
 var startupParent = os.Getppid()
 
 // run runs the servers until a signal arrives or, with --exit-with-parent, the parent process ends.
@@ -209,7 +209,8 @@ func (d *devRunner) configureServer(index int, o *conf.Options) {
 	}
 }
 
-// printReady prints the addresses: as JSON on standard output with --ready-json, and otherwise as text on standard error.
+// printReady prints the addresses: as JSON on standard output with --ready-json, and otherwise as text on standard
+// error.
 func (d *devRunner) printReady(p *program, r *devReadyLine) error {
 	if d.readyJSON {
 		return json.NewEncoder(&jsonWriter{to: p.stdout}).Encode(r)

@@ -83,7 +83,8 @@ func nthPort(first, index int) int {
 }
 
 // usesForwarders reports whether TCP proxies (see package forward) listen on the public ports in place of the servers.
-// They are needed if a cluster listens on all interfaces, as in a container, and has no address to advertise to clients.
+// They are needed if a cluster listens on all interfaces, as in a container, and has no address to advertise to
+// clients.
 func (a *devAddresses) usesForwarders() bool {
 	return a.servers > 1 && netx.IsWildcard(a.host) && a.advertise == ""
 }
@@ -110,8 +111,8 @@ func (a *devAddresses) setAddresses(index int, o *conf.Options) {
 		}
 		return
 	}
-	// The client and monitoring listeners use free loopback ports behind the forwarders. The WebSocket, MQTT and leafnode
-	// listeners have no forwarders, so they default to the public host.
+	// The client and monitoring listeners use free loopback ports behind the forwarders. The WebSocket, MQTT and
+	// leafnode listeners have no forwarders, so they default to the public host.
 	o.Cluster.NoAdvertise, o.LeafNode.NoAdvertise = true, true
 	if a.httpPort != 0 {
 		o.HTTPPort = server.RANDOM_PORT

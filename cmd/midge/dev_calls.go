@@ -220,8 +220,8 @@ func sendControlRequest(req *http.Request, out io.Writer) error {
 	return fmt.Errorf("%s", collapseWhitespace(refusal.Error))
 }
 
-// dialControl connects to the control port. It keeps trying for two seconds, because a script may have started midge dev
-// in the background just before.
+// dialControl connects to the control port. It keeps trying for two seconds, because a script may have started midge
+// dev in the background just before.
 func dialControl(ctx context.Context, network, addr string) (net.Conn, error) {
 	for deadline := time.Now().Add(2 * time.Second); ; <-time.After(20 * time.Millisecond) {
 		c, err := new(net.Dialer).DialContext(ctx, network, addr)

@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/server"
 )
 
-// devLogger puts a server's name before its log lines. It omits notices unless verbose is set: a test often does not read
-// the log, and a full pipe would block the servers.
+// devLogger puts a server's name before its log lines. It omits notices unless verbose is set: a test often does not
+// read the log, and a full pipe would block the servers.
 type devLogger struct {
 	out     server.Logger
 	prefix  string

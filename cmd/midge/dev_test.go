@@ -166,7 +166,8 @@ func TestDevCluster(t *testing.T) {
 	d.assertNothingLeft()
 }
 
-// A cluster that listens on all addresses, as in a container, announces no addresses. Each port leads to a running server.
+// A cluster that listens on all addresses, as in a container, announces no addresses. Each port leads to a running
+// server.
 func TestDevForwardsPorts(t *testing.T) {
 	t.Parallel()
 	d := newDevProcess(t, t.TempDir(), "--servers", "3", "-a", "0.0.0.0").start()

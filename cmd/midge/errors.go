@@ -21,7 +21,8 @@ func requireOneArgument(c *cobra.Command, args []string) error {
 	return remedy.With(fmt.Errorf("%s takes one argument, not %d", c.CommandPath(), len(args)), "for example: %s", example)
 }
 
-// silentExitError is an error that carries only an exit status. A command returns it after printing its own error messages.
+// silentExitError is an error that carries only an exit status. A command returns it after printing its own error
+// messages.
 type silentExitError int
 
 // Error returns a text with just the exit status. The text is not meant to be shown to users.
@@ -29,8 +30,8 @@ func (e silentExitError) Error() string {
 	return fmt.Sprintf("exit status %d", int(e))
 }
 
-// exitStatusError is an error together with the status that the program exits with. The program prints the error before it
-// exits.
+// exitStatusError is an error together with the status that the program exits with. The program prints the error before
+// it exits.
 type exitStatusError struct {
 	error
 	status int
@@ -42,8 +43,8 @@ func (e *exitStatusError) Unwrap() error { return e.error }
 // withExitStatus wraps err so that the program exits with the given status instead of the default of 1.
 func withExitStatus(err error, status int) error { return &exitStatusError{err, status} }
 
-// reportError prints err as "midge: text", followed by any advice attached to it with package remedy, and returns the exit
-// status. [C-8]
+// reportError prints err as "midge: text", followed by any advice attached to it with package remedy, and returns the
+// exit status. [C-8]
 func (p *program) reportError(err error) int {
 	var exit silentExitError
 	if errors.As(err, &exit) {

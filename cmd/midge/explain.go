@@ -120,8 +120,8 @@ if a note is a problem, and 2 if the question could not be asked.`,
 	return c
 }
 
-// guessConsumerCommand returns the command that was meant if the arguments are a stream and a consumer, or one of them beside the
-// flag for the other. Otherwise it returns "".
+// guessConsumerCommand returns the command that was meant if the arguments are a stream and a consumer, or one of them
+// beside the flag for the other. Otherwise it returns "".
 func (f *explainFlags) guessConsumerCommand(c *cobra.Command, args []string) string {
 	names := slices.DeleteFunc(slices.Concat([]string{f.consumers.stream}, args, []string{f.consumers.consumer}), func(s string) bool { return s == "" })
 	isInvalid := func(name string) bool { return !api.ValidName(name) }

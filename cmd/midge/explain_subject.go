@@ -98,13 +98,13 @@ func (f *explainFlags) explainFromServer() (*explain.Answer, error) {
 	return answer, err
 }
 
-// connectedUserWait is how long a server to which the user is connected has to answer, once another one has answered from a
-// connection that has ended.
+// connectedUserWait is how long a server to which the user is connected has to answer, once another one has answered
+// from a connection that has ended.
 const connectedUserWait = time.Second
 
-// explainFromAnyServer sends the request to all servers. In operator mode, only the servers to which a user is or was connected
-// know that user and its account. It returns the first explanation from a server that the user is connected to, or else the
-// one from the connection that has ended last, or nil. best is the explanation at hand, or nil.
+// explainFromAnyServer sends the request to all servers. In operator mode, only the servers to which a user is or was
+// connected know that user and its account. It returns the first explanation from a server that the user is connected
+// to, or else the one from the connection that has ended last, or nil. best is the explanation at hand, or nil.
 func (f *explainFlags) explainFromAnyServer(nc *nats.Conn, request []byte, best *explain.Answer) *explain.Answer {
 	deadline := time.Now().Add(f.timeout)
 	wait := func(bool) time.Duration {

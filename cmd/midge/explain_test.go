@@ -17,8 +17,8 @@ import (
 // documentedServer is how docs/how-to/explain.md names the running server.
 const documentedServer = "nats://127.0.0.1:4222"
 
-// startShopServer starts a server with the given configuration, connects the subscribers described in docs/how-to/explain.md, and
-// returns the server's URL.
+// startShopServer starts a server with the given configuration, connects the subscribers described in
+// docs/how-to/explain.md, and returns the server's URL.
 func startShopServer(t *testing.T, config string) string {
 	t.Helper()
 	o, _, err := conf.Load(config)

@@ -160,7 +160,8 @@ func parseTraceID(text string) (string, error) {
 	return id, nil
 }
 
-// parseTimeFlag parses a duration before now, a date, or the latest past occurrence of a time of day. It returns the zero time for "".
+// parseTimeFlag parses a duration before now, a date, or the latest past occurrence of a time of day. It returns the
+// zero time for "".
 func parseTimeFlag(name, text string, now time.Time) (time.Time, error) {
 	if text == "" {
 		return time.Time{}, nil

@@ -82,8 +82,8 @@ NATS_URL and NATS_CONTEXT count only if no server is found here.`,
 func (h *healthcheck) checkLocalServer(ctx context.Context, p *program) error {
 	o, err := p.runningServerOptions(h.procDir)
 	if err != nil {
-		// Ignore the nats CLI's selected context. It may point to another server, which would pass the check even if the
-		// local server is down.
+		// Ignore the nats CLI's selected context. It may point to another server, which would pass the check even if
+		// the local server is down.
 		if h.connect.server != "" || h.connect.context != "" {
 			fmt.Fprintln(p.stderr, "checking the server that the environment names")
 			return h.ping(ctx, p.stdout)

@@ -17,9 +17,9 @@ import (
 	"github.com/midge-nats/midge/internal/process"
 )
 
-// runningServerOptions reconstructs the options of the midge server that runs on this host; there must be exactly one. It
-// uses the server's command line and configuration file, and the environment of this process, which in a container is
-// the same as the server's. proc is the path of /proc.
+// runningServerOptions reconstructs the options of the midge server that runs on this host; there must be exactly one.
+// It uses the server's command line and configuration file, and the environment of this process, which in a container
+// is the same as the server's. proc is the path of /proc.
 //
 // The health check needs the options to find the server's ports. Without them it would report a healthy server as
 // unhealthy if monitoring is disabled or on a non-default port.

@@ -84,8 +84,8 @@ func mountedConfigFile(files []string) (string, error) {
 	return mounted[0], nil
 }
 
-// fileContentEquals reports whether file is a regular file with the given content. It never reads from a pipe, since that
-// would consume the pipe's data.
+// fileContentEquals reports whether file is a regular file with the given content. It never reads from a pipe, since
+// that would consume the pipe's data.
 func fileContentEquals(file string, content []byte) bool {
 	if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
 		return false

@@ -32,8 +32,8 @@ type jsonError struct {
 	Remedy string `json:"remedy,omitempty"`
 }
 
-// printJSONError prints an error in place of the result. After a result it goes to standard error, so that the output stays one
-// document. It reports whether the user still needs the text, because the JSON has gone to a file or a pipe.
+// printJSONError prints an error in place of the result. After a result it goes to standard error, so that the output
+// stays one document. It reports whether the user still needs the text, because the JSON has gone to a file or a pipe.
 func (p *program) printJSONError(out *jsonWriter, text string, advice []string) (needsText bool) {
 	if out.hasWritten {
 		out = &jsonWriter{to: p.stderr}

@@ -11,8 +11,8 @@ const (
 	notifyStopping = "STOPPING=1"
 )
 
-// reloadingNotification returns the notification that announces the start of a reload; READY=1 announces its end. systemd
-// requires the start time, in microseconds of CLOCK_MONOTONIC, to distinguish one reload from another.
+// reloadingNotification returns the notification that announces the start of a reload; READY=1 announces its end.
+// systemd requires the start time, in microseconds of CLOCK_MONOTONIC, to distinguish one reload from another.
 func reloadingNotification(monotonicMicros int64) string {
 	return fmt.Sprintf("RELOADING=1\nMONOTONIC_USEC=%d", monotonicMicros)
 }

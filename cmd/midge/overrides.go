@@ -166,8 +166,8 @@ func (v flagValues) overrideTLS(o *conf.Options) error {
 	return nil
 }
 
-// buildTLSConfigFromFlags returns the TLS configuration that results from applying the -tls flags to the tls block of the
-// configuration file. The block's other settings, such as pinned certificates and min_version, are kept.
+// buildTLSConfigFromFlags returns the TLS configuration that results from applying the -tls flags to the tls block of
+// the configuration file. The block's other settings, such as pinned certificates and min_version, are kept.
 func buildTLSConfigFromFlags(o *conf.Options) (config *tls.Config, err error) {
 	config = o.TLSConfig.Clone()
 	if config == nil {

@@ -30,8 +30,8 @@ import (
 	"github.com/midge-nats/midge/server"
 )
 
-// runAsMidgeEnvVar names the environment variable that makes the test binary act as the midge command. This lets tests check
-// signals and exit statuses on a real process.
+// runAsMidgeEnvVar names the environment variable that makes the test binary act as the midge command. This lets tests
+// check signals and exit statuses on a real process.
 const runAsMidgeEnvVar = "BE_MIDGE"
 
 // processTimeout is the time after which a server process is killed, so that a test does not wait forever.

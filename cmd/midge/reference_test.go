@@ -66,8 +66,8 @@ func commandReference(root *cobra.Command) string {
 	return b.String() + "\n"
 }
 
-// documentedCommands returns the subcommands of c that the reference describes. It omits those of "completion", which cobra
-// provides, one for each shell.
+// documentedCommands returns the subcommands of c that the reference describes. It omits those of "completion", which
+// cobra provides, one for each shell.
 func documentedCommands(c *cobra.Command) (list []*cobra.Command) {
 	for _, sub := range c.Commands() {
 		list = append(list, sub)
@@ -166,7 +166,8 @@ var markdownEscapes = strings.NewReplacer("<", `\<`, "*", `\*`, "|", `\|`, "$", 
 
 func markdownCell(text string) string { return markdownEscapes.Replace(collapseWhitespace(text)) }
 
-// helpToMarkdown converts a help text to Markdown. A paragraph with indented lines is treated as a listing and keeps its layout.
+// helpToMarkdown converts a help text to Markdown. A paragraph with indented lines is treated as a listing and keeps
+// its layout.
 func helpToMarkdown(text string) string {
 	paragraphs := strings.Split(text, "\n\n")
 	for i, p := range paragraphs {

@@ -46,7 +46,8 @@ func reloadAndReport(reload func() error) {
 	}
 }
 
-// reloadAndWait sends sig, which must be SIGHUP, to a server. It returns nil if the server has applied its configuration.
+// reloadAndWait sends sig, which must be SIGHUP, to a server. It returns nil if the server has applied its
+// configuration.
 func reloadAndWait(pid int, sig syscall.Signal) error {
 	if sig != syscall.SIGHUP {
 		return errWaitWithoutReload

@@ -124,8 +124,8 @@ func (p *program) runCommand(args []string) int {
 	return p.reportError(err)
 }
 
-// isInvestigation reports whether c exits with exitNoAnswer after any error, also one in its flags, because its status 1 is a
-// verdict. [I-2]
+// isInvestigation reports whether c exits with exitNoAnswer after any error, also one in its flags, because its status
+// 1 is a verdict. [I-2]
 func isInvestigation(c *cobra.Command, args []string) bool {
 	flags, ok := c.Annotations[investigatesAnnotation]
 	if !ok || flags == "" {
@@ -134,8 +134,8 @@ func isInvestigation(c *cobra.Command, args []string) bool {
 	return hasFlag(args, strings.Fields(flags)...)
 }
 
-// hasFlag reports whether one of the named flags is given, and not turned off. It looks at the words, because the parser stops
-// at a faulty flag.
+// hasFlag reports whether one of the named flags is given, and not turned off. It looks at the words, because the
+// parser stops at a faulty flag.
 func hasFlag(args []string, names ...string) bool {
 	if end := slices.Index(args, "--"); end >= 0 {
 		args = args[:end]
@@ -148,8 +148,8 @@ func hasFlag(args []string, names ...string) bool {
 	})
 }
 
-// investigatesAnnotation marks a command for isInvestigation. Its value is empty, or lists the flags that make the command one.
-// Its other forms keep the status 1 for errors, on which scripts may rely.
+// investigatesAnnotation marks a command for isInvestigation. Its value is empty, or lists the flags that make the
+// command one. Its other forms keep the status 1 for errors, on which scripts may rely.
 const investigatesAnnotation = "investigates"
 
 func (p *program) versionCommand() *cobra.Command {

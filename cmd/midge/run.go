@@ -55,11 +55,11 @@ func (p *program) runServer(args []string) int {
 	return p.serve(values)
 }
 
-// reportBadUsage reports an invalid flag and returns the exit status. The status is 0 despite the error, because nats-server
-// exits with 0 and scripts that probe for supported flags rely on that. [C-11]
+// reportBadUsage reports an invalid flag and returns the exit status. The status is 0 despite the error, because
+// nats-server exits with 0 and scripts that probe for supported flags rely on that. [C-11]
 //
-// If the command line has --ready-json, reportBadUsage instead returns 1 and writes nothing to standard output, so that a
-// parent process that waits for the JSON line notices the failure.
+// If the command line has --ready-json, reportBadUsage instead returns 1 and writes nothing to standard output, so that
+// a parent process that waits for the JSON line notices the failure.
 func (p *program) reportBadUsage(args []string, err error) int {
 	fmt.Fprintln(p.stderr, err)
 	if name, ok := strings.CutPrefix(err.Error(), "flag provided but not defined: -"); ok {

@@ -88,8 +88,8 @@ func validateStartup(opts *conf.Options, values flagValues) error {
 	return err
 }
 
-// reportConfigError prints a configuration error and returns the exit status. A list of errors is followed by an empty line,
-// as in nats-server. [C-5]
+// reportConfigError prints a configuration error and returns the exit status. A list of errors is followed by an empty
+// line, as in nats-server. [C-5]
 func (p *program) reportConfigError(err error) int {
 	status := p.reportError(err)
 	var list *conf.Errors
@@ -119,7 +119,8 @@ func (p *program) loadServerOptions(values flagValues) (*conf.Options, error) {
 	return opts, values.applyFlagsAndCommandSettings(opts)
 }
 
-// applyFlagsAndCommandSettings applies the flags to o, and then sets the options that the midge command itself requires.
+// applyFlagsAndCommandSettings applies the flags to o, and then sets the options that the midge command itself
+// requires.
 func (v flagValues) applyFlagsAndCommandSettings(o *conf.Options) error {
 	err := v.override(o)
 	o.NoSigs = true // this command handles signals itself
@@ -204,8 +205,8 @@ func awaitShutdown(srv stoppingServer, g *group.Group) bool {
 	}
 }
 
-// addTelemetryAndLivePage adds OpenTelemetry span export, Prometheus metrics and the web UI to srv. They are kept out of
-// package server so that embedding programs need not link them. Call it before srv starts.
+// addTelemetryAndLivePage adds OpenTelemetry span export, Prometheus metrics and the web UI to srv. They are kept out
+// of package server so that embedding programs need not link them. Call it before srv starts.
 func addTelemetryAndLivePage(srv *server.Server, opts *conf.Options) {
 	exporter := otel.Enable(srv)
 	srv.HandleHTTP("/metrics", metrics.Handler(srv.MonitorSnapshot, exporterMetrics(exporter)))

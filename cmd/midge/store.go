@@ -250,8 +250,8 @@ func (p *program) printTornTail(t *file.Torn) {
 	}
 }
 
-// reportMetadataProblems prints the problems of the configuration files of a stream and its consumers, and returns an error if
-// there are any.
+// reportMetadataProblems prints the problems of the configuration files of a stream and its consumers, and returns an
+// error if there are any.
 func (p *program) reportMetadataProblems(dir string) error {
 	problems := checkMetadataFiles(dir)
 	for _, problem := range problems {
@@ -271,7 +271,8 @@ func streamDirOf(dir string) string {
 	return dir
 }
 
-// checkMetadataFiles checks the configuration files of a stream and its consumers, and returns a description of each problem.
+// checkMetadataFiles checks the configuration files of a stream and its consumers, and returns a description of each
+// problem.
 func checkMetadataFiles(dir string) []string {
 	var bad []string
 	stream := streamDirOf(dir)

@@ -13,8 +13,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// findStores returns the directories at or below dir that hold messages. Like the server, it follows symbolic links. It adds the
-// directories that it visits to visited, and does not visit them again.
+// findStores returns the directories at or below dir that hold messages. Like the server, it follows symbolic links. It
+// adds the directories that it visits to visited, and does not visit them again.
 func findStores(dir string, visited map[string]bool) (stores []string, err error) {
 	abs, err := filepath.Abs(dir)
 	if err != nil {
@@ -62,8 +62,8 @@ func lacksMessages(dir string) bool {
 	return isStream && checkMsgsDir(filepath.Join(dir, layout.MsgsDir)) != nil
 }
 
-// checkMsgsDir returns an error with a remedy if dir, which should hold a stream's messages, is not a directory, or has been
-// emptied.
+// checkMsgsDir returns an error with a remedy if dir, which should hold a stream's messages, is not a directory, or has
+// been emptied.
 func checkMsgsDir(dir string) error {
 	if info, err := os.Stat(dir); err == nil && info.IsDir() {
 		if filepath.Base(dir) == layout.MsgsDir && layout.IsMsgsDirEmptied(vfs.OS{}, filepath.Dir(dir)) {
@@ -83,9 +83,9 @@ const withoutMsgsDir = "fetches the messages from another replica, or starts an 
 // isHistoryDir reports whether a result of findStores holds the history of failures. A stream's messages are in "msgs".
 func isHistoryDir(dir string) bool { return filepath.Base(dir) == "history" }
 
-// isInStoreDir reports whether a server has used dir as its store_dir, or as the directory of its accounts or of one account.
-// Such a directory may well have no streams. Any other directory without streams is probably a mistake, such as a volume that is
-// not mounted.
+// isInStoreDir reports whether a server has used dir as its store_dir, or as the directory of its accounts or of one
+// account. Such a directory may well have no streams. Any other directory without streams is probably a mistake, such
+// as a volume that is not mounted.
 func isInStoreDir(dir string) bool {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
@@ -99,7 +99,8 @@ func isInStoreDir(dir string) bool {
 	return hasLockFile(dir) || hasLockFile(layout.FindStateDir(vfs.OS{}, dir))
 }
 
-// hasStateFile reports whether a directory of accounts, whatever it is called, has a state directory with the named file.
+// hasStateFile reports whether a directory of accounts, whatever it is called, has a state directory with the named
+// file.
 func hasStateFile(accountsDir, name string) bool {
 	return slices.ContainsFunc(layout.StatePlaces, func(p layout.StatePlace) bool {
 		_, err := os.Stat(filepath.Join(accountsDir, string(p), name))

@@ -199,8 +199,8 @@ func unmatchedConfigs(list []jetstream.ImportResult, configs map[string][]byte) 
 	return names
 }
 
-// readStreamOrServerConfig reads a file given with --config, which holds either stream configurations as JSON or a server
-// configuration. For stream configurations, it adds them to the streams map and returns nil. For a server
+// readStreamOrServerConfig reads a file given with --config, which holds either stream configurations as JSON or a
+// server configuration. For stream configurations, it adds them to the streams map and returns nil. For a server
 // configuration, it copies the encryption settings to f and returns the server options.
 func readStreamOrServerConfig(name string, f *storeFlags, streams map[string][]byte) (*conf.Options, error) {
 	text, err := textfile.ReadAnyEncoding(name)

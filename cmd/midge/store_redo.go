@@ -34,8 +34,8 @@ func (p *program) checkStores(dir string, f *storeFlags) error {
 	return logs.eachStream(dir, f, p.checkStore)
 }
 
-// repairStores repairs the streams under dir. It first replays the redo log, or else the repair would record the messages in
-// that log as lost.
+// repairStores repairs the streams under dir. It first replays the redo log, or else the repair would record the
+// messages in that log as lost.
 func (p *program) repairStores(dir string, f *storeFlags) error {
 	logs := redoLogs{p: p, repair: true, byDir: map[string]*redoLog{}}
 	return logs.eachStream(dir, f, p.repairStore)
@@ -75,8 +75,9 @@ func (ls *redoLogs) eachStream(dir string, f *storeFlags, fn func(string, file.O
 	return err
 }
 
-// find splits msgsDir into a store_dir and the path below it, and reports whether that store_dir has or had a redo log. A symbolic
-// link may lead into a store_dir or out of it, so find tries the path both as given and with its links resolved.
+// find splits msgsDir into a store_dir and the path below it, and reports whether that store_dir has or had a redo log.
+// A symbolic link may lead into a store_dir or out of it, so find tries the path both as given and with its links
+// resolved.
 func (ls *redoLogs) find(msgsDir string) (storeDir, rel string, found bool) {
 	given, err := filepath.Abs(msgsDir)
 	if err != nil {

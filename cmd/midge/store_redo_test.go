@@ -36,8 +36,8 @@ func writeCrashedStreamConfig(dir string) error {
 	return metafile.Write(vfs.OS{}, dir+crashedStream, layout.StreamFile, meta)
 }
 
-// crashedStore returns a store_dir as after a power loss. Its stream has ten messages, of which the last eight are only in the
-// redo log.
+// crashedStore returns a store_dir as after a power loss. Its stream has ten messages, of which the last eight are only
+// in the redo log.
 func crashedStore(t *testing.T) string {
 	live, crashed := t.TempDir(), t.TempDir()
 	synctest.Test(t, func(t *testing.T) {

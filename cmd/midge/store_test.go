@@ -240,7 +240,8 @@ func TestStoreCommandWithoutStore(t *testing.T) {
 	}
 }
 
-// Repair changes nothing in a sound stream that was closed cleanly, even if the stream would skip sequences after a crash.
+// Repair changes nothing in a sound stream that was closed cleanly, even if the stream would skip sequences after a
+// crash.
 func TestRepairSkipsNothingAfterCleanShutdown(t *testing.T) {
 	dir := t.TempDir()
 	for want := uint64(1); want <= 3; want++ {

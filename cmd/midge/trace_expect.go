@@ -34,7 +34,8 @@ traced, so nobody receives it.`,
 	return c
 }
 
-// compareWithRecording traces a new message on the subject of a recorded trace, and compares its path with the recorded one.
+// compareWithRecording traces a new message on the subject of a recorded trace, and compares its path with the recorded
+// one.
 func (p *program) compareWithRecording(f *traceFlags, file string, servers bool) error {
 	recorded, err := readRecordedTrace(file)
 	if err != nil {

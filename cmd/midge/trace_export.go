@@ -22,8 +22,8 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// badUsageExitStatus is the exit status for invalid flags. exportCloseTimeout is the timeout for sending the remaining spans at
-// shutdown. [O-33] [O-44]
+// badUsageExitStatus is the exit status for invalid flags. exportCloseTimeout is the timeout for sending the remaining
+// spans at shutdown. [O-33] [O-44]
 const (
 	badUsageExitStatus = 2
 	exportCloseTimeout = 5 * time.Second

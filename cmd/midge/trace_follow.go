@@ -22,8 +22,8 @@ func buildTimeline(msg *tracer.Message) []*timeline.Message {
 }
 
 // followStreamEvents implements --follow: it prints what happens to msg after a stream has stored it, such as
-// deliveries to consumers, and at the end its timeline. After new events it calls updateFiles to rewrite the HTML and SVG
-// files, so that the files are up to date if the command is interrupted.
+// deliveries to consumers, and at the end its timeline. After new events it calls updateFiles to rewrite the HTML and
+// SVG files, so that the files are up to date if the command is interrupted.
 func (p *program) followStreamEvents(t *tracer.Tracer, msg *tracer.Message, f *traceFlags, updateFiles func() error) error {
 	if !f.json {
 		fmt.Fprintf(p.stdout, "\nEvents in streams during the next %v:\n", f.follow)

@@ -24,9 +24,9 @@ const (
 	maxOutageLines = 5
 )
 
-// describeMissingSubscriber returns lines about who had subscribed to a message that has found no subscriber, or about a similar
-// subject, or else about the links that are down. The search for drops tells an ordinary user, as far as its permissions and the
-// tracing domains allow. [I-24] [I-56]
+// describeMissingSubscriber returns lines about who had subscribed to a message that has found no subscriber, or about
+// a similar subject, or else about the links that are down. The search for drops tells an ordinary user, as far as its
+// permissions and the tracing domains allow. [I-24] [I-56]
 func describeMissingSubscriber(nc *nats.Conn, r *tracer.Request, s *tracer.Message, isExplained bool) []string {
 	root := s.Collector.Root()
 	if root == nil || !root.Message.Midge {

@@ -64,7 +64,8 @@ func TestCommandsCountLinksThatAreDown(t *testing.T) {
 	}
 }
 
-// A missing trace points at the link, not at the service. Where a domain hides the account, the command has a placeholder.
+// A missing trace points at the link, not at the service. Where a domain hides the account, the command has a
+// placeholder.
 func TestRequestRemedyNamesSilentServer(t *testing.T) {
 	t.Parallel()
 	awaitOutput := func(command, want string) {

@@ -99,7 +99,8 @@ func TestTraceAsksForFullView(t *testing.T) {
 	}
 }
 
-// A recording holds for a new server and cluster without names, keeps the message's headers and size, and may be UTF-16.
+// A recording holds for a new server and cluster without names, keeps the message's headers and size, and may be
+// UTF-16.
 func TestExpectAfterRestart(t *testing.T) {
 	start := func(more string) string {
 		srv := harness.StartEmbedded(t, "trace { redact: [Secret] }\n"+more)

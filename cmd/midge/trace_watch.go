@@ -117,8 +117,8 @@ never shown. The servers log who watches.`,
 }
 
 // allowWatchAsSubject resolves an ambiguity: "midge trace watch" can also mean tracing a message on the subject
-// "watch". If args are valid only for midge trace, or the next word is missing or can only be a payload, the watch command is
-// removed from root.
+// "watch". If args are valid only for midge trace, or the next word is missing or can only be a payload, the watch
+// command is removed from root.
 func (p *program) allowWatchAsSubject(root *cobra.Command, args []string) {
 	c, rest, err := root.Find(args)
 	if err != nil || c.Name() != "watch" {

@@ -1,5 +1,5 @@
-// Package orders is a small order service in two versions. The first has a bug that only shows when an acknowledgement is
-// lost: it charges the customer twice. The tests provoke that with midge.
+// Package orders is a small order service in two versions. The first has a bug that only shows when an acknowledgement
+// is lost: it charges the customer twice. The tests provoke that with midge.
 package orders
 
 import (
@@ -46,8 +46,8 @@ func New(ctx context.Context, nc *nats.Conn) (*Service, error) {
 	return &Service{js, billing}, nil
 }
 
-// PlaceNaively stores an order, and is not idempotent. If the stream stores the order but its acknowledgement is lost, the
-// retry stores the order a second time.
+// PlaceNaively stores an order, and is not idempotent. If the stream stores the order but its acknowledgement is lost,
+// the retry stores the order a second time.
 func (s *Service) PlaceNaively(ctx context.Context, o Order) error {
 	return s.publishWithRetries(ctx, o)
 }

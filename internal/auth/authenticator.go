@@ -54,8 +54,8 @@ func (a *Authenticator) Authenticate(c *core.Conn, connect *protocol.Connect) (*
 	return a.Policies().For(c).Login(c, connect)
 }
 
-// NewLinkCheck returns a function that repeats the login of a route or gateway, for one goroutine. It compares each pair
-// of passwords once, so that all connections of a route pool together need one bcrypt comparison.
+// NewLinkCheck returns a function that repeats the login of a route or gateway, for one goroutine. It compares each
+// pair of passwords once, so that all connections of a route pool together need one bcrypt comparison.
 func (a *Authenticator) NewLinkCheck() func(*core.Conn, *protocol.Connect) error {
 	results := make(map[[2]string]bool)
 	matches := func(stored, given string) bool {

@@ -36,8 +36,8 @@ func subjectKey(attributes []string) string {
 	return fmt.Sprintf("%q", slices.Sorted(slices.Values(attributes)))
 }
 
-// findUser returns the first user that the peer's certificate names. If it names several, those that may use the type of
-// connection come first.
+// findUser returns the first user that the peer's certificate names. If it names several, those that may use the type
+// of connection come first.
 func (m *CertificateMap) findUser(c *core.Conn) (*User, error) {
 	tc, ok := netx.FindTLSConn(c.Transport())
 	if !ok {
@@ -55,8 +55,8 @@ func (m *CertificateMap) findUser(c *core.Conn) (*User, error) {
 	return named[max(allowed, 0)], nil
 }
 
-// listUsers returns the users that a certificate names, in this order: by its e-mail addresses, DNS names and URIs; by its
-// subject, in the subject's own order and then in any; and by the attributes of the subject that package pkix has
+// listUsers returns the users that a certificate names, in this order: by its e-mail addresses, DNS names and URIs; by
+// its subject, in the subject's own order and then in any; and by the attributes of the subject that package pkix has
 // fields for, which leaves out emailAddress and UID, with its domain components and then without.
 func (m *CertificateMap) listUsers(cert *x509.Certificate) []*User {
 	var named []*User

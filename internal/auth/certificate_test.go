@@ -33,8 +33,8 @@ func makeCert(t *testing.T, tmpl *x509.Certificate) tls.Certificate {
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
 }
 
-// handshakeTLS performs a TLS handshake in which the client presents certs, which may be empty. It returns the server's side
-// of the connection.
+// handshakeTLS performs a TLS handshake in which the client presents certs, which may be empty. It returns the server's
+// side of the connection.
 func handshakeTLS(t *testing.T, certs ...tls.Certificate) net.Conn {
 	t.Helper()
 	server, client := net.Pipe()

@@ -104,8 +104,8 @@ func (id *Identity) Grant(c *core.Conn) (*core.Grant, error) {
 	return g, nil
 }
 
-// permissions returns the user's permissions. A leafnode to which a callout gives none keeps those of the configured user
-// that it has proved. [leafnode.md 5]
+// permissions returns the user's permissions. A leafnode to which a callout gives none keeps those of the configured
+// user that it has proved. [leafnode.md 5]
 func (id *Identity) permissions(c *core.Conn) *access.Permissions {
 	if id.User.Permissions != nil || id.presented == nil || !c.Kind().IsLeafnode() {
 		return id.User.Permissions

@@ -11,7 +11,8 @@ import (
 // ErrCloseSilently closes a connection without an error message.
 var ErrCloseSilently = &protocol.Error{Close: true, Reason: protocol.AuthenticationFailure}
 
-// Enforce closes an open client or leafnode that p does not admit, and otherwise gives it the rights that it has under p.
+// Enforce closes an open client or leafnode that p does not admit, and otherwise gives it the rights that it has under
+// p.
 func (p *Policy) Enforce(c *core.Conn) {
 	old := c.Grant()
 	g, e := p.Recheck(c)

@@ -20,7 +20,7 @@ type Callout interface {
 // ConfiguredCallout is the Callout of an auth_callout block, which a reload can change.
 type ConfiguredCallout interface {
 	Callout
-	// CheckIssued returns an error if the callout would no longer accept an identity that it has issued. It does not ask
-	// the service again.
+	// CheckIssued returns an error if the callout would no longer accept an identity that it has issued. It does not
+	// ask the service again.
 	CheckIssued(c *core.Conn, issued *Identity) error
 }

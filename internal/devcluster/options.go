@@ -20,8 +20,8 @@ const (
 	loopback = "127.0.0.1"
 	linkUser = "link" // the user of routes and gateways
 
-	// syncInterval is the servers' sync_interval. It is positive so that acknowledgements do not wait for a disk sync. In
-	// a sandbox, the periodic syncs are skipped as well.
+	// syncInterval is the servers' sync_interval. It is positive so that acknowledgements do not wait for a disk sync.
+	// In a sandbox, the periodic syncs are skipped as well.
 	syncInterval = 2 * time.Minute
 
 	// Lame duck mode is shorter than on an ordinary server, unless the options say otherwise.
@@ -82,7 +82,8 @@ func declareSystemAccount(o *conf.Options) {
 	}
 }
 
-// setPerServerOptions replaces the options that servers in one process cannot share, and those that would leave files behind.
+// setPerServerOptions replaces the options that servers in one process cannot share, and those that would leave files
+// behind.
 func (n *Node) setPerServerOptions(o *conf.Options) {
 	o.ServerName, o.NoSigs = n.Name, true
 	o.Host = loopback
@@ -112,7 +113,8 @@ func (n *Node) setPerServerOptions(o *conf.Options) {
 	}
 }
 
-// chooseAddresses replaces each port of -1 with a reserved port. A listener without a host uses the client listener's host.
+// chooseAddresses replaces each port of -1 with a reserved port. A listener without a host uses the client listener's
+// host.
 func (n *Node) chooseAddresses(o *conf.Options) (err error) {
 	for name, l := range map[string]struct {
 		host *string
@@ -196,7 +198,8 @@ func (n *Node) addLeafRemote(o *conf.Options) {
 	o.JetStreamDomain, o.LeafNode.Remotes = n.Name, []*conf.RemoteLeafOpts{remote}
 }
 
-// copyResolverDir gives the server a copy of the directory of account JWTs, so that the user's directory stays unchanged.
+// copyResolverDir gives the server a copy of the directory of account JWTs, so that the user's directory stays
+// unchanged.
 func copyResolverDir(o *conf.Options) error {
 	if o.Resolver == nil || o.Resolver.Dir == "" {
 		return nil
@@ -212,8 +215,8 @@ func copyResolverDir(o *conf.Options) error {
 	return nil
 }
 
-// shortenLameDuck sets a short grace period if o configures no lame duck mode, and returns how long the mode may last. The
-// short duration cannot be an option, because a server with a configuration file requires at least 30 seconds.
+// shortenLameDuck sets a short grace period if o configures no lame duck mode, and returns how long the mode may last.
+// The short duration cannot be an option, because a server with a configuration file requires at least 30 seconds.
 func shortenLameDuck(o *conf.Options) time.Duration {
 	if o.LameDuckDuration != 0 || o.LameDuckGracePeriod != 0 {
 		return cmp.Or(o.LameDuckDuration, conf.DefaultLameDuckDuration)

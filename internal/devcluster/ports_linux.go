@@ -5,9 +5,9 @@ import (
 	"syscall"
 )
 
-// reservePort chooses a free port, and keeps the kernel from choosing it for anybody else while its server is stopped. It
-// binds a socket without listening on it. Connections to the port are then refused, and SO_REUSEADDR still lets the server
-// listen there.
+// reservePort chooses a free port, and keeps the kernel from choosing it for anybody else while its server is stopped.
+// It binds a socket without listening on it. Connections to the port are then refused, and SO_REUSEADDR still lets the
+// server listen there.
 func reservePort() (reservedPort, error) {
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {

@@ -19,7 +19,8 @@ const (
 // permanentError is the error of a condition that will not come true by waiting.
 type permanentError struct{ error }
 
-// poll calls check until it returns nil or a permanentError. If ctx ends first, the error includes the last error of check.
+// poll calls check until it returns nil or a permanentError. If ctx ends first, the error includes the last error of
+// check.
 func poll(ctx context.Context, check func() error) error {
 	for begin := time.Now(); ; {
 		err := check()
@@ -43,8 +44,8 @@ func awaitNextPoll(ctx context.Context, begin time.Time) bool {
 }
 
 // awaitReady waits until all servers are connected to each other, ignoring stopped and isolated ones. If they form a
-// majority, it also waits until they have caught up with the meta leader. To save time, it triggers the redials and meta
-// group checks that would otherwise wait for a timer.
+// majority, it also waits until they have caught up with the meta leader. To save time, it triggers the redials and
+// meta group checks that would otherwise wait for a timer.
 func (sys *System) awaitReady(ctx context.Context) error {
 	for _, n := range sys.Nodes() {
 		n.instance.Load().refusal.Store(nil) // its cause may be gone
@@ -99,8 +100,8 @@ func (n *Node) checkLinks(linked []*Node) error {
 	return nil
 }
 
-// checkMetaGroup returns an error if the linked nodes have not all joined the meta group yet. It returns nil if they are
-// too few to elect a meta leader.
+// checkMetaGroup returns an error if the linked nodes have not all joined the meta group yet. It returns nil if they
+// are too few to elect a meta leader.
 func (sys *System) checkMetaGroup(linked []*Node) error {
 	members := slices.DeleteFunc(slices.Clone(linked), func(n *Node) bool { return n.IsLeaf || !n.Server().JetStreamIsClustered() })
 	if 2*len(members) <= sys.numClusterServers() {
@@ -124,7 +125,8 @@ func (sys *System) checkMetaGroup(linked []*Node) error {
 	return nil
 }
 
-// speedUpRaftBootstrap makes new replicated streams form their Raft groups without waiting for ticks, until stop is called.
+// speedUpRaftBootstrap makes new replicated streams form their Raft groups without waiting for ticks, until stop is
+// called.
 func (sys *System) speedUpRaftBootstrap(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup

@@ -59,8 +59,8 @@ func hasSameErrCode(err error, kind *api.Error) bool {
 }
 
 // Reset returns the system to its initial state. Afterwards, all servers are running and connected, and only the
-// configured streams and consumers exist, without messages. Faults and recorded messages are cleared, and the clock shows
-// real time. Clients stay connected, stalled ones resume, and leafnode servers are kept.
+// configured streams and consumers exist, without messages. Faults and recorded messages are cleared, and the clock
+// shows real time. Clients stay connected, stalled ones resume, and leafnode servers are kept.
 func (sys *System) Reset(ctx context.Context) error {
 	return sys.runOperation(ctx, func(ctx context.Context) error {
 		sys.Sandbox.ResumeClients("", "")
@@ -194,8 +194,8 @@ func (n *Node) createAsset(ctx context.Context, a Asset) error {
 	return nil
 }
 
-// findDefaultAccount returns the account for assets that do not specify one: the only account that has JetStream, or else
-// the account of no_auth_user.
+// findDefaultAccount returns the account for assets that do not specify one: the only account that has JetStream, or
+// else the account of no_auth_user.
 func (n *Node) findDefaultAccount() (string, error) {
 	in := n.instance.Load()
 	e := in.JetStream()

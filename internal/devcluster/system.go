@@ -33,8 +33,8 @@ type Asset = assets.Request
 type Config struct {
 	Clusters int // number of clusters, which are connected by gateways; 0 means 1
 	Servers  int // number of servers in each cluster; 0 means 1
-	// ConfigFile, if set, is read by each server except the leaves. The system replaces the file's server name, client and
-	// monitoring addresses, cluster, gateways and store directory.
+	// ConfigFile, if set, is read by each server except the leaves. The system replaces the file's server name, client
+	// and monitoring addresses, cluster, gateways and store directory.
 	ConfigFile   string
 	Seed         uint64  // decides which messages are hit by faults that have a probability
 	AcceptLeaves bool    // open the leafnode ports that AddLeaf needs
@@ -42,8 +42,8 @@ type Config struct {
 
 	// The following functions may be nil. They are called each time that a server starts.
 
-	// Configure changes the options of the server with the given index in Nodes; it is not called for leaves. A port of -1
-	// selects a free port, which the server keeps across restarts.
+	// Configure changes the options of the server with the given index in Nodes; it is not called for leaves. A port of
+	// -1 selects a free port, which the server keeps across restarts.
 	Configure func(index int, o *conf.Options)
 	// Prepare is called between the creation of a server and its start.
 	Prepare func(*server.Server, *conf.Options)

@@ -44,8 +44,8 @@ func connect(t *testing.T, n *Node, options ...nats.Option) (*nats.Conn, nats.Je
 	return nc, js
 }
 
-// publish stores a message in ORDERS through n, and checks its sequence number. Like a real client, it repeats a publish
-// that is lost in an election.
+// publish stores a message in ORDERS through n, and checks its sequence number. Like a real client, it repeats a
+// publish that is lost in an election.
 func publish(t *testing.T, n *Node, wantSeq uint64, options ...nats.Option) {
 	t.Helper()
 	nc, js := connect(t, n, options...)
@@ -180,8 +180,8 @@ func TestReset(t *testing.T) {
 	}
 }
 
-// A waiting pull request learns that a reset has deleted its consumer, even if the followers remove their replicas before
-// the leader does. Which server is first varies, hence the repetitions.
+// A waiting pull request learns that a reset has deleted its consumer, even if the followers remove their replicas
+// before the leader does. Which server is first varies, hence the repetitions.
 func TestResetEndsWaitingPulls(t *testing.T) {
 	t.Parallel()
 	sys := start(t, Config{Servers: 3, Assets: orders})

@@ -11,8 +11,8 @@ import (
 
 const (
 	tempDirPrefix = "midge-sandbox-"
-	// markerFile is in each directory that newTempDir has created and locked. It contains the directory's path, so that a
-	// copy which a user has made is not taken for the original.
+	// markerFile is in each directory that newTempDir has created and locked. It contains the directory's path, so that
+	// a copy which a user has made is not taken for the original.
 	markerFile = "removed-when-unlocked"
 )
 

@@ -25,8 +25,8 @@ const (
 	// A client is quiet if no message has passed for minQuietTime plus its round-trip time, which counts up to maxRTT.
 	minQuietTime = 10 * time.Millisecond
 	maxRTT       = 100 * time.Millisecond
-	// A client that works periodically is least likely to write just after it has become quiet. So a moment counts as quiet only
-	// within quietWindow of that, or once the client has been quiet for idleTime.
+	// A client that works periodically is least likely to write just after it has become quiet. So a moment counts as
+	// quiet only within quietWindow of that, or once the client has been quiet for idleTime.
 	quietWindow = 15 * time.Millisecond
 	idleTime    = 120 * time.Millisecond
 )
@@ -37,8 +37,8 @@ const (
 	outputPercent   = 75
 )
 
-// A reconnect takes only a few round trips. If more than this is still on its way to the server when the client sees the close, the
-// client's next messages could overtake it on the other server. The rest is therefore discarded.
+// A reconnect takes only a few round trips. If more than this is still on its way to the server when the client sees
+// the close, the client's next messages could overtake it on the other server. The rest is therefore discarded.
 const (
 	maxLateMsgs  = 1024
 	maxLateBytes = 256 << 10
@@ -83,7 +83,8 @@ func (c *client) release(timeout time.Duration) {
 	ctx, cancel := context.WithTimeout(c.drainer.ctx, timeout)
 	defer cancel()
 	if !c.conn.Kind().IsClient() || c.conn.MQTT() != nil {
-		// An MQTT client repeats what is unacknowledged, and its session keeps the rest. A leafnode that could move has done so.
+		// An MQTT client repeats what is unacknowledged, and its session keeps the rest. A leafnode that could move has
+		// done so.
 		c.vacate(ctx)
 		c.await(ctx, stepTimeout, c.isQuietMoment)
 		return
@@ -109,14 +110,16 @@ func (c *client) release(timeout time.Duration) {
 	c.finish(ctx)
 }
 
-// vacate frees the client's place in an account with a connection limit, so that another server accepts the client. [C-28]
+// vacate frees the client's place in an account with a connection limit, so that another server accepts the client.
+// [C-28]
 func (c *client) vacate(ctx context.Context) {
 	acc := c.conn.Account()
 	if !c.conn.Kind().IsClient() || acc.Limits().Connections < 0 {
 		return
 	}
 	c.conn.ExcludeFromAccountCount()
-	// Each server passes the new count through a queue: this one before it sends it, and the others after they have read it.
+	// Each server passes the new count through a queue: this one before it sends it, and the others after they have
+	// read it.
 	for range 2 {
 		time.Sleep(pollInterval)
 		c.drainer.awaitRoundTrip(ctx, c.drainer.opt.Broker.Account(core.GlobalAccount))
@@ -133,8 +136,8 @@ func (c *client) isClosed() bool {
 	return isClosed
 }
 
-// awaitOpenRequests waits for the responses to the requests that are open now. A busy client always has newer ones, whose
-// responses are kept for it.
+// awaitOpenRequests waits for the responses to the requests that are open now. A busy client always has newer ones,
+// whose responses are kept for it.
 func (c *client) awaitOpenRequests(ctx context.Context) {
 	began := time.Now()
 	c.await(ctx, maxSentAge, func() bool {
@@ -184,8 +187,8 @@ func (c *client) awaitPong(ctx context.Context) {
 	}
 }
 
-// divertResponses is step 4. A client that sends one request after the other gets no more responses now, and so becomes quiet.
-// It reports whether the client sends too much for its late messages to be published.
+// divertResponses is step 4. A client that sends one request after the other gets no more responses now, and so becomes
+// quiet. It reports whether the client sends too much for its late messages to be published.
 func (c *client) divertResponses(ctx context.Context, isSettled bool) (isFlooding bool) {
 	c.inboxes.divert()
 	before, began := c.conn.Stats().In, time.Now()
@@ -199,7 +202,8 @@ func (c *client) divertResponses(ctx context.Context, isSettled bool) (isFloodin
 // endOutput is step 5.
 func (c *client) endOutput(ctx context.Context, isFlooding bool) {
 	c.conn.WithdrawSubscriptions()
-	// Others cannot reach the client from now on, so distant servers are waited for only if they may have a consumer of it.
+	// Others cannot reach the client from now on, so distant servers are waited for only if they may have a consumer of
+	// it.
 	if inboxes := c.listConsumerInboxes(); len(inboxes) > 0 {
 		c.drainer.awaitRoundTrip(ctx, c.conn.Account())
 		c.removePushInboxes(inboxes)

@@ -46,8 +46,8 @@ type Drainer struct {
 	roundTrips map[*core.Account]*roundTrips
 }
 
-// New returns a Drainer, and makes the broker keep responses for the clients of other servers. Call it before the first connection
-// is created.
+// New returns a Drainer, and makes the broker keep responses for the clients of other servers. Call it before the first
+// connection is created.
 func New(opt Options) *Drainer {
 	d := &Drainer{
 		opt: opt, leaving: make(map[*core.Conn]bool), groups: make(map[groupKey]*queueGroup), roundTrips: make(map[*core.Account]*roundTrips),
@@ -67,7 +67,8 @@ func (d *Drainer) HasPeer() bool { return d.HasClusterPeer() || d.opt.Broker.Has
 // HasClusterPeer reports whether another server of the cluster stays.
 func (d *Drainer) HasClusterPeer() bool { return len(d.opt.StayingServers()) > 0 }
 
-// ProbeLinks pings the links and returns. A link that does not respond is then known to be overdue, and no client waits for it.
+// ProbeLinks pings the links and returns. A link that does not respond is then known to be overdue, and no client waits
+// for it.
 func (d *Drainer) ProbeLinks() {
 	d.opt.Broker.EachConn(func(c *core.Conn) bool {
 		c.ProbeIfLink()
@@ -75,7 +76,8 @@ func (d *Drainer) ProbeLinks() {
 	})
 }
 
-// Release closes the connection of a client or leafnode in the background, at the deadline or after ReleaseTimeout at the latest.
+// Release closes the connection of a client or leafnode in the background, at the deadline or after ReleaseTimeout at
+// the latest.
 func (d *Drainer) Release(c *core.Conn, deadline time.Time) {
 	if c.Account() == nil || !d.HasPeer() {
 		c.Close(protocol.ServerShutdown)
@@ -106,8 +108,8 @@ func (d *Drainer) Wait(deadline time.Time) {
 	})
 }
 
-// WithdrawServices withdraws the server's own members from their queue groups, such as those of the JetStream API and of direct gets.
-// It waits for the requests that are on their way. [JC-162]
+// WithdrawServices withdraws the server's own members from their queue groups, such as those of the JetStream API and
+// of direct gets. It waits for the requests that are on their way. [JC-162]
 func (d *Drainer) WithdrawServices(deadline time.Time) {
 	if !d.HasPeer() {
 		return
@@ -124,12 +126,14 @@ func (d *Drainer) WithdrawServices(deadline time.Time) {
 	d.awaitRoundTrip(ctx, d.opt.Broker.Account(core.GlobalAccount))
 }
 
-// AwaitServices waits until isBusy reports that the server has responded to the requests that it has taken, or until the deadline.
+// AwaitServices waits until isBusy reports that the server has responded to the requests that it has taken, or until
+// the deadline.
 func (d *Drainer) AwaitServices(deadline time.Time, isBusy func() bool) {
 	await(d.ctx, min(time.Until(deadline), maxRequestAge), func() bool { return !isBusy() || !d.HasPeer() })
 }
 
-// AwaitMoves waits until the other servers have closed the given links, which they were asked to move, or until the deadline.
+// AwaitMoves waits until the other servers have closed the given links, which they were asked to move, or until the
+// deadline.
 func (d *Drainer) AwaitMoves(links []*core.Conn, deadline time.Time) {
 	await(d.ctx, min(time.Until(deadline), moveTimeout), func() bool {
 		links = slices.DeleteFunc(links, func(c *core.Conn) bool {
@@ -140,8 +144,8 @@ func (d *Drainer) AwaitMoves(links []*core.Conn, deadline time.Time) {
 	})
 }
 
-// AwaitLinks waits until the other servers have read what they were sent, or until the deadline. Clients may have had a PONG for
-// those messages. A link is given up if its queue has not moved for linkTimeout. [C-28]
+// AwaitLinks waits until the other servers have read what they were sent, or until the deadline. Clients may have had a
+// PONG for those messages. A link is given up if its queue has not moved for linkTimeout. [C-28]
 func (d *Drainer) AwaitLinks(deadline time.Time) {
 	var waiting sync.WaitGroup
 	d.opt.Broker.EachConn(func(c *core.Conn) bool {
@@ -172,8 +176,8 @@ type roundTrips struct {
 	started atomic.Uint64
 }
 
-// awaitRoundTrip waits until the servers on the routes have processed what this server has sent them so far, and until their earlier
-// messages have arrived. Unless acc is nil, it also waits for the gateways, and for the leafnodes of acc.
+// awaitRoundTrip waits until the servers on the routes have processed what this server has sent them so far, and until
+// their earlier messages have arrived. Unless acc is nil, it also waits for the gateways, and for the leafnodes of acc.
 func (d *Drainer) awaitRoundTrip(ctx context.Context, acc *core.Account) {
 	d.mu.Lock()
 	r := d.roundTrips[acc]

@@ -10,8 +10,9 @@ import (
 )
 
 const (
-	// reconnectTimeout is how long a client has to subscribe on another server. Most libraries wait 2 s before they try the same
-	// address again, and up to 1 s more with TLS. Without TLS it covers a second attempt, since a load balancer may choose this server.
+	// reconnectTimeout is how long a client has to subscribe on another server. Most libraries wait 2 s before they try
+	// the same address again, and up to 1 s more with TLS. Without TLS it covers a second attempt, since a load
+	// balancer may choose this server.
 	reconnectTimeout = 4500 * time.Millisecond
 
 	// maxInboxes and maxKeptResponses limit what is kept for one client.
@@ -19,8 +20,8 @@ const (
 	maxKeptResponses = 8192
 )
 
-// inboxes are the subscriptions on which a client awaits responses. Once they are diverted, the responses go to the keepers of the
-// other servers, until the client has subscribed on one of them.
+// inboxes are the subscriptions on which a client awaits responses. Once they are diverted, the responses go to the
+// keepers of the other servers, until the client has subscribed on one of them.
 type inboxes struct {
 	// Immutable after construction.
 	drainer *Drainer
@@ -88,8 +89,8 @@ func (x *inboxes) divertLocked(s *core.Subscription) {
 	if x.isClosed || x.diverted[s] != nil || len(x.diverted) == maxInboxes || !d.HasClusterPeer() {
 		return
 	}
-	// A consumer's inbox is not diverted, because the consumer must notice that it is gone. Nor is one whose subject has another
-	// subscriber, which could be mistaken for the client after its reconnect.
+	// A consumer's inbox is not diverted, because the consumer must notice that it is gone. Nor is one whose subject
+	// has another subscriber, which could be mistaken for the client after its reconnect.
 	if s.HasConsumer() || s.HasPulls() || d.isSubscribed(s, func(other *core.Subscription) bool { return other != s }) {
 		return
 	}
@@ -113,8 +114,9 @@ func (x *inboxes) keep(p *core.Publisher, s *core.Subscription, m *core.Msg) {
 	p.SendToKeep(x.drainer.opt.RoutesFor(s.Account()), in.id, m, isBack)
 }
 
-// isDone ends the keeping for the inboxes that are back, and reports whether the client needs this server no longer. A response
-// may still have to pass it, because an import or a gateway has given the request a reply subject of this server.
+// isDone ends the keeping for the inboxes that are back, and reports whether the client needs this server no longer. A
+// response may still have to pass it, because an import or a gateway has given the request a reply subject of this
+// server.
 func (x *inboxes) isDone(sinceClose time.Duration) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -153,7 +155,8 @@ func (x *inboxes) close() {
 	}
 }
 
-// isSubscribed reports whether exactly the subject of s has a subscription in another cluster, or one for which counts is true.
+// isSubscribed reports whether exactly the subject of s has a subscription in another cluster, or one for which counts
+// is true.
 func (d *Drainer) isSubscribed(s *core.Subscription, counts func(*core.Subscription) bool) bool {
 	pattern := []byte(s.Subject())
 	if g := d.opt.Gateways; g != nil && g.HasSubscription(s.Account(), pattern, "") {

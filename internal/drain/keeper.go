@@ -11,16 +11,18 @@ import (
 )
 
 const (
-	// maxKeptBytes limits the responses that a server keeps. Further ones are dropped. Each counts with keptOverheadBytes.
+	// maxKeptBytes limits the responses that a server keeps. Further ones are dropped. Each counts with
+	// keptOverheadBytes.
 	maxKeptBytes      = 64 << 20
 	keptOverheadBytes = 256
 )
 
 // keeper keeps the responses for the clients that other servers have closed. It implements core.Keeper. [C-28]
 //
-// A response that arrives before the client subscribes here was sent before any server knew of the new subscription. So no second copy
-// is routed to that subscription, and the response is older than all that are. A response that arrives later may have a second copy, or
-// may have been overtaken. It is delivered only if the subscription has still had no message after a round trip on all routes.
+// A response that arrives before the client subscribes here was sent before any server knew of the new subscription. So
+// no second copy is routed to that subscription, and the response is older than all that are. A response that arrives
+// later may have a second copy, or may have been overtaken. It is delivered only if the subscription has still had no
+// message after a round trip on all routes.
 type keeper struct {
 	opt Options
 
@@ -37,8 +39,8 @@ type keptInbox struct {
 
 type keptResponse struct {
 	core.KeptMsg
-	// If the subject has any subscriber here, a copy may be on its way for that one, and would reach the new subscription too.
-	// These channels are closed when it has arrived.
+	// If the subject has any subscriber here, a copy may be on its way for that one, and would reach the new
+	// subscription too. These channels are closed when it has arrived.
 	probes []<-chan struct{}
 }
 

@@ -1,8 +1,8 @@
 package drain
 
-// This file keeps a client's pulls open when its consumer, its hub or its server changes. Package core counts what the client still
-// expects. A pull is always taken back from its consumer before its rest is sent, so a needless or repeated report of its loss does
-// no harm. [JC-143] [JC-161]
+// This file keeps a client's pulls open when its consumer, its hub or its server changes. Package core counts what the
+// client still expects. A pull is always taken back from its consumer before its rest is sent, so a needless or
+// repeated report of its loss does no harm. [JC-143] [JC-161]
 
 import (
 	"context"
@@ -21,7 +21,8 @@ import (
 const (
 	// takeBackTimeout is how long a consumer has to give a pull back before it is renewed.
 	takeBackTimeout = time.Second
-	// ownPullDelay is how long, in addition to two round trips, an inherited pull waits in case its client pulls again by itself.
+	// ownPullDelay is how long, in addition to two round trips, an inherited pull waits in case its client pulls again
+	// by itself.
 	ownPullDelay = 50 * time.Millisecond
 	// A pull without an expiry looks for a missing consumer at each consumerInterval, until consumerTimeout.
 	consumerInterval = 250 * time.Millisecond
@@ -73,7 +74,8 @@ func (d *Drainer) pause(duration time.Duration) {
 // takeBack asks the consumer to end a held pull. It returns false if nobody has received the request.
 func (d *Drainer) takeBack(ctx context.Context, pull *core.Pull, timeout time.Duration) (hasConsumer bool) {
 	inbox := pull.Reply()
-	// The reply subject differs from the client's in the last token of the inbox's literal part, so the same permissions apply.
+	// The reply subject differs from the client's in the last token of the inbox's literal part, so the same
+	// permissions apply.
 	at := len(inbox)
 	if n := countLiteralBytes(pull.Inbox().Subject()); n > 0 {
 		at = n
@@ -83,8 +85,8 @@ func (d *Drainer) takeBack(ctx context.Context, pull *core.Pull, timeout time.Du
 	return d.endPulls(ctx, pull.Inbox().Account(), pull.Subject(), reply, request, timeout)
 }
 
-// endPulls sends the request to a consumer, and waits for the response, which follows the last delivery. It returns false if nobody
-// has received the request.
+// endPulls sends the request to a consumer, and waits for the response, which follows the last delivery. It returns
+// false if nobody has received the request.
 func (d *Drainer) endPulls(
 	ctx context.Context, acc *core.Account, subj, reply []byte, request pullmsg.EndRequest, timeout time.Duration,
 ) (hasConsumer bool) {
@@ -134,8 +136,8 @@ func (d *Drainer) takeBackAll(ctx context.Context, pulls []*core.Pull) {
 	all.Wait()
 }
 
-// sendRest publishes the rest of a pull in the client's name, or ends it. No request is larger than the client's own, which the
-// consumer's limits have allowed.
+// sendRest publishes the rest of a pull in the client's name, or ends it. No request is larger than the client's own,
+// which the consumer's limits have allowed.
 func sendRest(conn *core.Conn, rest *pullmsg.Rest) {
 	r := rest.Request
 	if r.Expires > 0 && r.Expires < time.Millisecond {
@@ -175,8 +177,8 @@ func publish(p *core.Publisher, acc *core.Account, subj, reply, body []byte) (is
 	return p.Publish(m)
 }
 
-// stopDeliveries is step 3. It reports whether the client had any consumer. An inbox with a wildcard is left for step 5, because
-// it may also be waiting for responses.
+// stopDeliveries is step 3. It reports whether the client had any consumer. An inbox with a wildcard is left for step
+// 5, because it may also be waiting for responses.
 func (c *client) stopDeliveries(ctx context.Context) bool {
 	c.conn.HoldPullsForGood()
 	c.chooseSignatures()
@@ -214,8 +216,8 @@ func (c *client) endUncountedPulls(ctx context.Context) {
 	all.Wait()
 }
 
-// endHeldUncountedPulls ends the uncounted pulls that were never published, if their inboxes are on another server by now. It reports
-// whether any are left.
+// endHeldUncountedPulls ends the uncounted pulls that were never published, if their inboxes are on another server by
+// now. It reports whether any are left.
 func (c *client) endHeldUncountedPulls() (isWaiting bool) {
 	c.uncounted = slices.DeleteFunc(append(c.uncounted, c.conn.TakeUncountedPulls()...), func(pull core.UncountedPull) bool {
 		if pull.Held.Msgs == 0 {
@@ -256,9 +258,9 @@ func (c *client) removePushInboxes(inboxes []*core.Subscription) {
 	}
 }
 
-// chooseSignatures selects subscriptions by which the client can be recognized on another server. It must be called before the client
-// can reconnect. Without them, the server would wait in vain for an inbox that the client has given up, as an ordered consumer does
-// at each reconnect.
+// chooseSignatures selects subscriptions by which the client can be recognized on another server. It must be called
+// before the client can reconnect. Without them, the server would wait in vain for an inbox that the client has given
+// up, as an ordered consumer does at each reconnect.
 func (c *client) chooseSignatures() {
 	for _, s := range c.conn.Subscriptions() {
 		// Libraries have one subscription of this form for the responses to all requests.
@@ -269,8 +271,8 @@ func (c *client) chooseSignatures() {
 	}
 }
 
-// handOverPulls sends the rest of each pull whose inbox is on another server there. It reports whether nothing more is worth
-// waiting for.
+// handOverPulls sends the rest of each pull whose inbox is on another server there. It reports whether nothing more is
+// worth waiting for.
 func (c *client) handOverPulls(sinceClose time.Duration) (isDone bool) {
 	d := c.drainer
 	isWaiting := c.endHeldUncountedPulls()

@@ -16,7 +16,8 @@ type groupKey struct {
 
 // queueGroup is a queue group that has members among the released clients. It is guarded by Drainer.mu.
 //
-// Members on this server cannot all count on each other. Each leaves if one remains, and the last stays until one of them is back.
+// Members on this server cannot all count on each other. Each leaves if one remains, and the last stays until one of
+// them is back.
 type queueGroup struct {
 	other      *core.Subscription // the member that the last search has found, so that a large group is seldom searched
 	numLeaving int                // members that have withdrawn, and are still connected
@@ -28,7 +29,8 @@ func (c *client) leaveQueueGroups(ctx context.Context) (groups []*queueGroup) {
 	staying := slices.DeleteFunc(c.conn.Subscriptions(), func(s *core.Subscription) bool { return s.Queue() == "" })
 	var withdrawn []*core.Subscription
 	c.await(ctx, ReleaseTimeout, func() bool {
-		// One lock for all groups of a client. Otherwise two clients could each be the last in one group, and wait for each other.
+		// One lock for all groups of a client. Otherwise two clients could each be the last in one group, and wait for
+		// each other.
 		d := c.drainer
 		d.mu.Lock()
 		defer d.mu.Unlock()

@@ -11,8 +11,8 @@ import (
 // maxPause is the longest time for which the clients of a spoke are paused.
 const maxPause = 900 * time.Millisecond
 
-// PrepareMove implements leafnode.Deps.PrepareMove. While the spoke has no hub, its clients would get "no responders", and consumers
-// would drop their pulls without a word. [L-39]
+// PrepareMove implements leafnode.Deps.PrepareMove. While the spoke has no hub, its clients would get "no responders",
+// and consumers would drop their pulls without a word. [L-39]
 func (d *Drainer) PrepareMove(hub *core.Conn, withdraw func()) (resume func()) {
 	pause, endPause := context.WithTimeout(d.ctx, maxPause)
 	acc := hub.Account()

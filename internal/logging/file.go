@@ -199,8 +199,8 @@ func (s *rotatingFile) backups() []string {
 	if err != nil {
 		return nil
 	}
-	// A backup from the future was made while the clock was ahead, so it is older than the one just made. The hour allows for the
-	// end of daylight saving time.
+	// A backup from the future was made while the clock was ahead, so it is older than the one just made. The hour
+	// allows for the end of daylight saving time.
 	var list, fromFuture []string
 	latest := time.Now().Add(time.Hour).Format(backupLayout)
 	for _, e := range entries {

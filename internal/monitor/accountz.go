@@ -138,8 +138,8 @@ func (m *Monitor) Accstatz(names []string, includeUnused bool) *Accstatz {
 	return z
 }
 
-// AccountStatOf returns the statistics of an account. Directions are from the server's point of view: messages that clients
-// publish count as Received.
+// AccountStatOf returns the statistics of an account. Directions are from the server's point of view: messages that
+// clients publish count as Received.
 func AccountStatOf(acc *core.Account) *AccountStat {
 	conns, leafs := acc.ConnCount()
 	st := &AccountStat{

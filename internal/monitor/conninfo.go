@@ -100,8 +100,8 @@ func newConnEntry(c *core.Conn) connEntry {
 	return ci
 }
 
-// fillDetails fills in the fields that are not needed for filtering and sorting, and clears ci.conn. If subs is true, it
-// also lists the connection's subscriptions.
+// fillDetails fills in the fields that are not needed for filtering and sorting, and clears ci.conn. If subs is true,
+// it also lists the connection's subscriptions.
 func (ci *connEntry) fillDetails(now time.Time, subs bool) {
 	c := ci.conn
 	ci.conn = nil

@@ -98,8 +98,8 @@ func (m *Monitor) Connz(o ConnzOptions) (*Connz, error) {
 	return z, nil
 }
 
-// isListedInConnz reports whether /connz lists connections of kind k. It lists clients and also leafnodes, because tools count
-// leafnodes among the connections of an account.
+// isListedInConnz reports whether /connz lists connections of kind k. It lists clients and also leafnodes, because
+// tools count leafnodes among the connections of an account.
 func isListedInConnz(k core.Kind) bool {
 	return k.IsClient() || k.IsLeafnode()
 }

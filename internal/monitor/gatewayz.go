@@ -133,8 +133,8 @@ func (m *Monitor) Gatewayz(o GatewayzOptions) *Gatewayz {
 	return z
 }
 
-// fillSubscriptions adds to each element of accounts the subjects that the remote cluster is interested in, if the options
-// request subscriptions.
+// fillSubscriptions adds to each element of accounts the subjects that the remote cluster is interested in, if the
+// options request subscriptions.
 func (l *GatewayLink) fillSubscriptions(accounts []*AccountGatewayz, o *GatewayzOptions) {
 	if l.EachInterest == nil || (!o.AccountSubscriptions && !o.AccountSubscriptionsDetail) {
 		return

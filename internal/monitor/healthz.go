@@ -39,8 +39,8 @@ type HealthzOptions struct {
 	Details       bool   `json:"details,omitempty"` // list every problem and notice
 }
 
-// notAcceptingProblem is the problem reported while the server does not accept client connections. The text is the same as
-// in nats-server.
+// notAcceptingProblem is the problem reported while the server does not accept client connections. The text is the same
+// as in nats-server.
 var notAcceptingProblem = HealthzError{Type: "CONNECTION", Error: "failed to be ready for connections after 1ms: server"}
 
 // Healthz returns the health of the server and the corresponding HTTP status code.
@@ -108,8 +108,8 @@ func (m *Monitor) jetStreamHealth(o HealthzOptions) (*HealthStatus, int) {
 	return h, code
 }
 
-// unhealthyResponse returns the response for problem e: an entry in Errors if the request asks for details, and only the
-// error text otherwise.
+// unhealthyResponse returns the response for problem e: an entry in Errors if the request asks for details, and only
+// the error text otherwise.
 func unhealthyResponse(o HealthzOptions, code int, status string, e HealthzError) (*HealthStatus, int) {
 	if o.Details {
 		return &HealthStatus{Status: "error", Errors: []HealthzError{e}}, code

@@ -99,8 +99,8 @@ func (m *Monitor) recoverHandlerPanic(w http.ResponseWriter, r *http.Request) {
 	http.Error(w, core.ErrInternal.Error(), http.StatusInternalServerError)
 }
 
-// cutBasePath removes the prefix base from path and reports whether path is under base. base must not begin or end with a
-// slash. The result begins with a slash.
+// cutBasePath removes the prefix base from path and reports whether path is under base. base must not begin or end with
+// a slash. The result begins with a slash.
 func cutBasePath(base, path string) (string, bool) {
 	rest, ok := strings.CutPrefix(strings.TrimPrefix(path, "/"), base)
 	if !ok || (base != "" && rest != "" && rest[0] != '/') {
@@ -183,7 +183,8 @@ func (q *queryParser) text(name string) string {
 	return ""
 }
 
-// recordError records err as the error from parsing the named parameter, unless err is nil or an error is already recorded.
+// recordError records err as the error from parsing the named parameter, unless err is nil or an error is already
+// recorded.
 func (q *queryParser) recordError(kind, name string, err error) {
 	if err != nil && q.err == nil {
 		q.err = fmt.Errorf("Error decoding %s for '%s': %w", kind, name, err)

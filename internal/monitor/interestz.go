@@ -126,8 +126,8 @@ func CompareInterest(servers []*Interestz) (all []InterestDifference, compared i
 	return slices.Compact(all), compared
 }
 
-// mergeInterest adds the interest s to into[e]. Two servers can have several links between them, because leafnodes use one
-// connection per account.
+// mergeInterest adds the interest s to into[e]. Two servers can have several links between them, because leafnodes use
+// one connection per account.
 func mergeInterest(into map[linkEnd]InterestSet, e linkEnd, s InterestSet) {
 	if s == nil {
 		return

@@ -21,8 +21,8 @@ type Snapshot struct {
 
 	HealthStatus int // HTTP status code of /healthz
 
-	// MQTTConns counts the MQTT connections by version, such as "3.1.1". It is nil if there is no MQTT listener. It is a
-	// pointer because Snapshot is part of a released API, and must stay comparable.
+	// MQTTConns counts the MQTT connections by version, such as "3.1.1". It is nil if there is no MQTT listener. It is
+	// a pointer because Snapshot is part of a released API, and must stay comparable.
 	MQTTConns *map[string]int
 }
 

@@ -91,8 +91,8 @@ func (m *Monitor) selectAccounts(names ...string) iter.Seq[*core.Account] {
 	}
 }
 
-// addSubscriptions counts an account's subscriptions, and lists those that fall into the page. A test subject that is not
-// empty selects the subscriptions that match it.
+// addSubscriptions counts an account's subscriptions, and lists those that fall into the page. A test subject that is
+// not empty selects the subscriptions that match it.
 func (z *Subsz) addSubscriptions(acc *core.Account, test string) {
 	var subs []*core.Subscription
 	count := acc.SubscriptionCount()

@@ -151,8 +151,8 @@ func statsByConnKind(by map[core.Kind]int64) (c SlowConsumersStats, total int64)
 	return c, int64(c.Clients + c.Routes + c.Gateways + c.Leafs)
 }
 
-// VarzWithoutConfig returns a Varz with only the statistics filled in, not the configuration. Servers send these statistics to
-// each other every few seconds.
+// VarzWithoutConfig returns a Varz with only the statistics filled in, not the configuration. Servers send these
+// statistics to each other every few seconds.
 func (m *Monitor) VarzWithoutConfig() *Varz {
 	t, now := m.Broker.Totals(), time.Now()
 	v := &Varz{

@@ -35,8 +35,8 @@ func FindServers(procDir, name string, ownPID int, isTool func(word string) bool
 	return pids, nil
 }
 
-// isServerProcess reports whether the process whose /proc directory is dir runs the named program as a server. It returns
-// false if the process has exited, or runs one of the program's other subcommands.
+// isServerProcess reports whether the process whose /proc directory is dir runs the named program as a server. It
+// returns false if the process has exited, or runs one of the program's other subcommands.
 func isServerProcess(dir, name string, isTool func(string) bool) bool {
 	cmdline, err := os.ReadFile(filepath.Join(dir, "cmdline"))
 	if err != nil || len(cmdline) == 0 { // a kernel thread or a zombie

@@ -12,7 +12,8 @@ import (
 var ErrInvalidAdvance = errors.New("invalid advance")
 
 const (
-	// maxOffset limits how far the clock can be moved ahead of real time. Timestamps in Unix nanoseconds end in the year 2262.
+	// maxOffset limits how far the clock can be moved ahead of real time. Timestamps in Unix nanoseconds end in the
+	// year 2262.
 	maxOffset = 100 * 365 * 24 * time.Hour
 	// maxAdvanceSteps limits the number of timer deadlines that one call to Advance steps through.
 	maxAdvanceSteps = 100_000
@@ -47,9 +48,9 @@ func (c *Clock) Advance(ctx context.Context, d time.Duration) error {
 	return err
 }
 
-// AdvanceWithWarnings moves the streams' time forward by d. It pauses at each deadline of a stream's timer, until the work
-// that is due at that time has been committed, and the clients have responded to the deliveries. Each warning names
-// somebody for whom it has stopped waiting. Concurrent calls run one after the other.
+// AdvanceWithWarnings moves the streams' time forward by d. It pauses at each deadline of a stream's timer, until the
+// work that is due at that time has been committed, and the clients have responded to the deliveries. Each warning
+// names somebody for whom it has stopped waiting. Concurrent calls run one after the other.
 //
 // If ctx ends, a limit is reached or a worker is too slow, the clock is not set back, and the error says how far it has
 // advanced.

@@ -104,8 +104,8 @@ func (r *timerRunner) runDueTimers(ctx context.Context, movesOn bool) (time.Time
 	}
 }
 
-// awaitReceivedMessages lets the servers finish the publishes and acknowledgements that they have already received. After
-// the first call, it does so only if a client has responded to a delivery.
+// awaitReceivedMessages lets the servers finish the publishes and acknowledgements that they have already received.
+// After the first call, it does so only if a client has responded to a delivery.
 func (r *timerRunner) awaitReceivedMessages(ctx context.Context) {
 	if n := r.sandbox.workers.countResponses(); n != r.responses {
 		r.responses = n
@@ -113,7 +113,8 @@ func (r *timerRunner) awaitReceivedMessages(ctx context.Context) {
 	}
 }
 
-// checkWorkers is like workers.check, but first lets the deliveries that are still on a link reach their clients' servers.
+// checkWorkers is like workers.check, but first lets the deliveries that are still on a link reach their clients'
+// servers.
 func (r *timerRunner) checkWorkers(ctx context.Context, leaders []*jetstream.ReplicaTimers) (workerStatus, error) {
 	hasUnacked := func(leader *jetstream.ReplicaTimers) bool {
 		return slices.ContainsFunc(leader.Consumers, func(o jetstream.Outstanding) bool { return len(o.Unacked) > 0 })

@@ -156,8 +156,8 @@ func (q *delayQueue) popDue() (d *delayedMsg, wait time.Duration) {
 	return d, 0
 }
 
-// runWithNewPublisher passes the message to handle, with a new Publisher for the client's connection. The connection's own Publisher
-// belongs to its read loop, which may have ended.
+// runWithNewPublisher passes the message to handle, with a new Publisher for the client's connection. The connection's
+// own Publisher belongs to its read loop, which may have ended.
 func (d *delayedMsg) runWithNewPublisher(handle func(*core.Publisher, *core.Msg)) {
 	p := d.from.NewPublisher()
 	m := p.PushFrame()

@@ -31,7 +31,8 @@ const (
 	DelayDelivery Action = "delay_delivery" // the message reaches one subscriber after Fault.Delay
 )
 
-// hitsDeliveries reports whether a fault with this action selects deliveries to clients, instead of their publishes. [B-6]
+// hitsDeliveries reports whether a fault with this action selects deliveries to clients, instead of their publishes.
+// [B-6]
 func (a Action) hitsDeliveries() bool { return a == DropDelivery || a == DelayDelivery }
 
 func (a Action) delays() bool { return a == Delay || a == DelayDelivery }
@@ -62,7 +63,8 @@ type Fault struct {
 	Probability float64 `json:"probability,omitempty"`
 	// Count is the number of hits after which the fault has no more effect. If it is 0, there is no limit.
 	Count int `json:"count,omitempty"`
-	// Delay is for the actions Delay and DelayDelivery, and is measured in real time. In JSON it is a string such as "200ms".
+	// Delay is for the actions Delay and DelayDelivery, and is measured in real time. In JSON it is a string such as
+	// "200ms".
 	Delay time.Duration `json:"delay,omitempty"`
 	// ErrCode is for the action Reject. It is the err_code of a JetStream error, such as 10077.
 	ErrCode int `json:"err_code,omitempty"`

@@ -75,8 +75,8 @@ func (fs *Faults) Clear() {
 	fs.list = nil
 }
 
-// reset removes all faults and restarts their numbering. A fault's id seeds its random numbers, so adding the same faults
-// again reproduces the same behavior.
+// reset removes all faults and restarts their numbering. A fault's id seeds its random numbers, so adding the same
+// faults again reproduces the same behavior.
 func (fs *Faults) reset() {
 	fs.lostReplies.clear()
 	fs.mu.Lock()

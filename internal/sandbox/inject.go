@@ -49,8 +49,8 @@ func (h *brokerHooks) InterceptPublish(p *core.Publisher, m *core.Msg) (done, de
 	return false, false
 }
 
-// chooseFault returns the fault to inject into m, or nil. id is that of its entry in the record, or 0 for a trace-only message,
-// which leaves the faults unchanged.
+// chooseFault returns the fault to inject into m, or nil. id is that of its entry in the record, or 0 for a trace-only
+// message, which leaves the faults unchanged.
 func (h *brokerHooks) chooseFault(id uint64, c *core.Conn, m *core.Msg) *fault.Effect {
 	f := h.Faults.choose(faultCandidate{conn: c, subject: m.Trace.Subject(), wantsReply: len(m.Reply) > 0, traceOnly: m.Trace.Only()})
 	if id != 0 && len(m.Reply) > 0 {
@@ -140,8 +140,8 @@ func (h *brokerHooks) InterceptDelivery(p *core.Publisher, sub *core.Subscriptio
 	return true, ""
 }
 
-// chooseDeliveryFault returns the fault to inject into the delivery of m to c, or nil. The fault either drops or delays. Its ID is 0
-// if the fault has hit the request that m responds to.
+// chooseDeliveryFault returns the fault to inject into the delivery of m to c, or nil. The fault either drops or
+// delays. Its ID is 0 if the fault has hit the request that m responds to.
 func (h *brokerHooks) chooseDeliveryFault(c *core.Conn, subject []byte, m *core.Msg) *fault.Effect {
 	if h.Faults.lostReplies.shouldDropReply(c, m.Subject) {
 		return &fault.Effect{Drop: true}

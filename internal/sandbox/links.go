@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// maxHops is the longest path of a subscription or a message: a leafnode connection, a route, a gateway, and another
-	// leafnode connection.
+	// maxHops is the longest path of a subscription or a message: a leafnode connection, a route, a gateway, and
+	// another leafnode connection.
 	maxHops = 4
 	// maxLinkWait limits a flush of the links. Only a link to a hanging server outside the sandbox takes that long.
 	maxLinkWait = 5 * time.Second

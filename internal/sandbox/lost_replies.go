@@ -35,11 +35,11 @@ type lostReply struct {
 	lostAt     time.Time  // when unanswered last decreased
 }
 
-// trackRequest records whether the replies to the request m from client c must be dropped. It is called for every request;
-// hit is true if a DropReply fault applies to it.
+// trackRequest records whether the replies to the request m from client c must be dropped. It is called for every
+// request; hit is true if a DropReply fault applies to it.
 func (l *lostReplies) trackRequest(c *core.Conn, m *core.Msg, hit bool) {
-	// Ignore the fault if nobody receives the request. No reply will come, so the entry would remain, and would drop the
-	// reply to a later request with the same reply subject.
+	// Ignore the fault if nobody receives the request. No reply will come, so the entry would remain, and would drop
+	// the reply to a later request with the same reply subject.
 	hit = hit && m.Account.HasInterest(m.Subject)
 	if hit && !slices.ContainsFunc(m.Account.Sublist().Match(m.Reply).Plain, func(s *core.Subscription) bool { return s.Conn() == c }) {
 		c = nil

@@ -11,7 +11,8 @@ import (
 type Machine struct {
 	// Disk holds the server's store directory.
 	Disk vfs.FS
-	// WallClock returns what the wall clock of the server's streams shows at a time, in Unix nanoseconds. It may be nil.
+	// WallClock returns what the wall clock of the server's streams shows at a time, in Unix nanoseconds. It may be
+	// nil.
 	WallClock func(time.Time) int64
 
 	// The fields below are set by server.NewSimulatedServer.

@@ -43,8 +43,8 @@ type Message struct {
 	Outcome    string         `json:"outcome"`
 	Deliveries []Delivery     `json:"deliveries,omitempty"`
 	Streams    []StreamResult `json:"streams,omitempty"`
-	// MQTT is set for an MQTT publish whose outcome is known. It records whether the message was retained, or stored for
-	// a persistent session.
+	// MQTT is set for an MQTT publish whose outcome is known. It records whether the message was retained, or stored
+	// for a persistent session.
 	MQTT *trace.MQTT `json:"mqtt,omitempty"`
 	// Drops names the reasons for which the message or a copy of it was dropped, by their drops.Reason names.
 	Drops []string `json:"drops,omitempty"`

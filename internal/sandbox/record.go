@@ -63,8 +63,8 @@ func (q *Query) matches(e *messageEntry) bool {
 	return matchesConn && (q.Subject == "" || subject.Matches(m.Subject, q.Subject))
 }
 
-// Messages waits up to q.Wait for q.Count matching messages, and then returns all that match, oldest first. Finding fewer
-// is not an error. If some of the messages are still being delivered, Messages also waits for their outcomes.
+// Messages waits up to q.Wait for q.Count matching messages, and then returns all that match, oldest first. Finding
+// fewer is not an error. If some of the messages are still being delivered, Messages also waits for their outcomes.
 func (r *MessageRecord) Messages(ctx context.Context, q Query) ([]Message, error) {
 	if err := q.validate(); err != nil {
 		return nil, err

@@ -15,10 +15,11 @@ func injectedError(errCode int) *api.Error {
 	return api.LookupError(errCode).With(detail, detail, detail)
 }
 
-// rejectionStatus returns the header block that refuses a request whose sender would take JSON for success, or nil for any
-// other request. The subjects are those of the request before and after mapping. [B-5]
+// rejectionStatus returns the header block that refuses a request whose sender would take JSON for success, or nil for
+// any other request. The subjects are those of the request before and after mapping. [B-5]
 //
-// The error's own status would often mislead: for a client, 404 means that there is no message, and 400 ends its consumer.
+// The error's own status would often mislead: for a client, 404 means that there is no message, and 400 ends its
+// consumer.
 func rejectionStatus(errCode int, subjects ...string) []byte {
 	e := injectedError(errCode)
 	for _, subject := range subjects {

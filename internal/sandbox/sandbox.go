@@ -13,8 +13,8 @@ import (
 	"github.com/midge-nats/midge/jetstream"
 )
 
-// ControlClient is the connection name of the clients that manage a test cluster. Their messages are exempt from injected
-// faults and are not recorded.
+// ControlClient is the connection name of the clients that manage a test cluster. Their messages are exempt from
+// injected faults and are not recorded.
 const ControlClient = "midge-sandbox-control"
 
 // Sandbox is the shared state of a test cluster. Its methods, and those of its fields, are safe for concurrent use.

@@ -20,8 +20,8 @@ func (sb *Sandbox) FindServer(id string) *Server {
 	return nil
 }
 
-// Request sends a request in an account and returns the payload of the response. The server itself is the sender, so the
-// request needs no credentials, is exempt from injected faults and is not recorded.
+// Request sends a request in an account and returns the payload of the response. The server itself is the sender, so
+// the request needs no credentials, is exempt from injected faults and is not recorded.
 func (s *Server) Request(ctx context.Context, account, subject string, body []byte) ([]byte, error) {
 	acc := s.Broker.LookupAccount(account)
 	if acc == nil {
@@ -44,8 +44,8 @@ func (s *Server) Request(ctx context.Context, account, subject string, body []by
 	return response, nil
 }
 
-// Clients returns the open client connections that have the given account and connection name. An empty argument matches
-// all connections.
+// Clients returns the open client connections that have the given account and connection name. An empty argument
+// matches all connections.
 func (s *Server) Clients(account, name string) (list []*core.Conn) {
 	s.Broker.EachConn(func(c *core.Conn) bool {
 		_, isClosed := c.Closed()

@@ -22,8 +22,8 @@ func NewValves(b *core.Broker) *Valves {
 	return vs
 }
 
-// AbortAll closes all connections without sending anything more, as if the process had crashed. It stalls all connections
-// before it closes the first, because the loss of one is announced on the others.
+// AbortAll closes all connections without sending anything more, as if the process had crashed. It stalls all
+// connections before it closes the first, because the loss of one is announced on the others.
 func (vs *Valves) AbortAll() {
 	vs.isAborted.Store(true)
 	vs.broker.EachConn(func(c *core.Conn) bool {
@@ -33,8 +33,8 @@ func (vs *Valves) AbortAll() {
 	vs.broker.CloseAll(protocol.ServerShutdown)
 }
 
-// valve stalls one connection: it stops the input and output, as a frozen network would. Output is queued meanwhile, up to
-// max_pending. If the server closes a stalled connection, the peer gets nothing more.
+// valve stalls one connection: it stops the input and output, as a frozen network would. Output is queued meanwhile, up
+// to max_pending. If the server closes a stalled connection, the peer gets nothing more.
 type valve struct {
 	valves  *Valves
 	conn    *core.Conn
@@ -86,8 +86,8 @@ func (v *valve) Opened() {
 	}
 }
 
-// Closing implements core.Valve. It closes the socket of a stalled connection, below any TLS or WebSocket layer that would say
-// goodbye.
+// Closing implements core.Valve. It closes the socket of a stalled connection, below any TLS or WebSocket layer that
+// would say goodbye.
 func (v *valve) Closing() {
 	if v.replaceStall(abandoned) {
 		netx.Innermost(v.conn.Transport()).Close()

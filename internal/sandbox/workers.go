@@ -1,7 +1,8 @@
 package sandbox
 
 // This file follows the clients of consumers, so that an advance of the clock can wait for them. A client that is slow
-// looks the same as one that ignores a message on purpose, so the wait depends on what the client has done before. [B-4]
+// looks the same as one that ignores a message on purpose, so the wait depends on what the client has done before.
+// [B-4]
 
 import (
 	"bytes"
@@ -21,14 +22,15 @@ import (
 var ErrSlowWorker = errors.New("a worker is too slow")
 
 const (
-	// baseResponseTimeout is how long an advance waits for a response or a pull request. It is halved for each wait in a
-	// row that was in vain, so that a silent client costs twice that in all.
+	// baseResponseTimeout is how long an advance waits for a response or a pull request. It is halved for each wait in
+	// a row that was in vain, so that a silent client costs twice that in all.
 	baseResponseTimeout = time.Second
 	// maxResponseTimeout is how long an advance waits for a client that has proven to respond to the message.
 	maxResponseTimeout = 5 * time.Second
 	// latencyFactor is how much longer than its last response a client may take for the next.
 	latencyFactor = 4
-	// maxTracked limits the deliveries, and the consumers, that are followed. At the limit, the older half is forgotten.
+	// maxTracked limits the deliveries, and the consumers, that are followed. At the limit, the older half is
+	// forgotten.
 	maxTracked = 100_000
 )
 
@@ -49,8 +51,8 @@ type advanceLog struct {
 	failure  error
 }
 
-// consumerKey identifies a consumer. The account is that of the client. Each consumer is also listed without an account,
-// for a client that imports it.
+// consumerKey identifies a consumer. The account is that of the client. Each consumer is also listed without an
+// account, for a client that imports it.
 type consumerKey struct{ account, stream, consumer string }
 
 type deliveryKey struct {
@@ -130,7 +132,8 @@ func (ws *workers) trackDelivery(s *Server, c *core.Conn, m *core.Msg, withheld 
 	ws.consumers[key], ws.consumers[consumerKey{"", key.stream, key.consumer}] = w, w
 	previous := ws.deliveries[deliveryKey{w, t.StreamSeq}]
 	if previous != nil && previous.reply == string(m.Reply) {
-		// The same delivery reaches another subscriber, or arrives after a delay. Follow the client that is likely to respond.
+		// The same delivery reaches another subscriber, or arrives after a delay. Follow the client that is likely to
+		// respond.
 		if !withheld && (previous.withheld || c == w.responder) {
 			previous.server = s
 			previous.conn = c

@@ -22,8 +22,8 @@ func (c *cluster) addJob(config string) {
 	callAPI(c.t, nc, "CONSUMER.CREATE.S.C", `{"stream_name":"S","config":{"durable_name":"C","ack_policy":"explicit"%s}}`, config)
 }
 
-// work starts a client named "worker" on the last server, which pulls batches from C and passes the nth delivery to handle.
-// It returns the number of deliveries, once that is 1.
+// work starts a client named "worker" on the last server, which pulls batches from C and passes the nth delivery to
+// handle. It returns the number of deliveries, once that is 1.
 func (c *cluster) work(batch int32, handle func(n int32, m *nats.Msg)) *atomic.Int32 {
 	nc, deliveries := c.connect(len(c.servers)-1, "worker"), new(atomic.Int32)
 	pull := func() { nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.S.C", "jobs", fmt.Append(nil, batch)) }

@@ -67,8 +67,8 @@ func (ws *workers) check(leaders []*jetstream.ReplicaTimers) (status workerStatu
 	return status, ws.advance.failure
 }
 
-// checkResponsesLocked returns a delivery whose response is worth waiting for, if any, and reports whether a delivery has
-// reached no client of the sandbox.
+// checkResponsesLocked returns a delivery whose response is worth waiting for, if any, and reports whether a delivery
+// has reached no client of the sandbox.
 func (ws *workers) checkResponsesLocked(w *worker, unacked []jetstream.AckTokens) (awaited *trackedDelivery, hasUntracked bool) {
 	missed := 0
 	for _, t := range unacked {

@@ -13,7 +13,8 @@ import (
 	"unicode/utf8"
 )
 
-// formatError formats an error as "code/err_code description", the form that the test tables use. It returns "" for nil.
+// formatError formats an error as "code/err_code description", the form that the test tables use. It returns "" for
+// nil.
 func formatError(err *Error) string {
 	if err == nil {
 		return ""
@@ -67,8 +68,8 @@ func declaredErrors(t *testing.T) map[string]string {
 	return have
 }
 
-// normalizeErrorName normalizes an error ID from the specification or a Go variable name, so that the two can be compared. It
-// strips the prefixes JS and Err and the suffixes F and Err, and converts the rest to lower case.
+// normalizeErrorName normalizes an error ID from the specification or a Go variable name, so that the two can be
+// compared. It strips the prefixes JS and Err and the suffixes F and Err, and converts the rest to lower case.
 func normalizeErrorName(s string) string {
 	s = strings.TrimPrefix(strings.TrimPrefix(s, "JS"), "Err")
 	for _, end := range []string{"F", "Err"} {

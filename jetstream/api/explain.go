@@ -35,8 +35,8 @@ func Causes() []Cause {
 	}
 }
 
-// StuckAfterKey is the key in a consumer's metadata that sets how long a message may wait before the consumer is stuck for lack
-// of a client or of progress. Its value is a duration such as "26h". [I-16]
+// StuckAfterKey is the key in a consumer's metadata that sets how long a message may wait before the consumer is stuck
+// for lack of a client or of progress. Its value is a duration such as "26h". [I-16]
 const StuckAfterKey = "midge.stuck_after"
 
 // StuckAfter returns the duration under StuckAfterKey, or 0 if there is none or it is not valid.
@@ -48,7 +48,8 @@ func (c *ConsumerConfig) StuckAfter() time.Duration {
 	return max(d, 0)
 }
 
-// Diagnosis is the verdict on a consumer, mirror or source, with its cause. Its sentences quote names that clients have chosen.
+// Diagnosis is the verdict on a consumer, mirror or source, with its cause. Its sentences quote names that clients have
+// chosen.
 type Diagnosis struct {
 	Cause  Cause   `json:"cause"`
 	Text   string  `json:"text"`
@@ -163,8 +164,8 @@ func (r *ConsumerExplainResponse) IsRedacted() bool {
 	return r.ConsumerExplanation != nil && r.Redacted
 }
 
-// AllowStaleHeader lets any server answer a STREAM.NAMES with what it knows, if the cluster has no meta leader. A single server
-// adds its offline streams. The value does not matter. [I-11]
+// AllowStaleHeader lets any server answer a STREAM.NAMES with what it knows, if the cluster has no meta leader. A
+// single server adds its offline streams. The value does not matter. [I-11]
 const AllowStaleHeader = "Midge-Allow-Stale"
 
 // StreamExplainRequest is the body of STREAM.EXPLAIN.<stream>.
@@ -200,12 +201,14 @@ type CauseReport struct {
 	// Stuck lists the consumers that are not healthy, in the order of their causes. NumUnlisted more had no room.
 	Stuck       []StuckConsumer `json:"stuck,omitempty"`
 	NumUnlisted int             `json:"unlisted,omitempty"`
-	// Problems lists the notes that are problems, except those of stuck consumers. NumUnlistedProblems more had no room.
+	// Problems lists the notes that are problems, except those of stuck consumers. NumUnlistedProblems more had no
+	// room.
 	Problems            []ProblemNote `json:"problems,omitempty"`
 	NumUnlistedProblems int           `json:"unlisted_problems,omitempty"`
 }
 
-// ProblemNote is a note that is a problem. If Consumer is empty, it is about the stream, or about its mirror or sources.
+// ProblemNote is a note that is a problem. If Consumer is empty, it is about the stream, or about its mirror or
+// sources.
 type ProblemNote struct {
 	Account  string `json:"account"` // as in AccountCauses.ID
 	Stream   string `json:"stream"`
@@ -222,7 +225,8 @@ type AccountCauses struct {
 	NumProblems int `json:"problems,omitempty"`
 }
 
-// StuckConsumer is a consumer that is not healthy. If Consumer is empty, it stands for all those of a stream without a leader.
+// StuckConsumer is a consumer that is not healthy. If Consumer is empty, it stands for all those of a stream without a
+// leader.
 type StuckConsumer struct {
 	Account string `json:"account"` // as in AccountCauses.ID
 	ConsumerSummary

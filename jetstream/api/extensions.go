@@ -1,8 +1,9 @@
 package api
 
-// ExtensionsHeader is the request header with which a client asks for the members that midge adds to the API's responses:
-// StreamInfo.Sync, StreamInfo.Investigations, DesiredStatus.Detail, ConsumerInfo.Origin and MsgGetResponse.IsLastMatch. Its value
-// must be "true". Without it, a response has only the members that nats-server sends, because some clients refuse any other. [J-151]
+// ExtensionsHeader is the request header with which a client asks for the members that midge adds to the API's
+// responses: StreamInfo.Sync, StreamInfo.Investigations, DesiredStatus.Detail, ConsumerInfo.Origin and
+// MsgGetResponse.IsLastMatch. Its value must be "true". Without it, a response has only the members that nats-server
+// sends, because some clients refuse any other. [J-151]
 const ExtensionsHeader = "Midge-Extensions"
 
 // RemoveExtensions clears the members that only midge has from a response, which is a pointer to one of this package's

@@ -5,7 +5,8 @@ import "time"
 // FindPrefix plus the name of a stream is the name of the request that takes a FindRequest. [I-20]
 const FindPrefix = "STREAM.FIND."
 
-// FindRequest asks for one step of a search, from newer to older messages. A message must match all fields that are set.
+// FindRequest asks for one step of a search, from newer to older messages. A message must match all fields that are
+// set.
 type FindRequest struct {
 	// Seq is the only field that selects messages without a permit; see PermitDigestHeader.
 	Seq     uint64      `json:"seq,omitempty"`
@@ -65,8 +66,8 @@ type FindResponse struct {
 	// Damaged counts the messages that this step could not read.
 	Damaged uint64 `json:"damaged,omitempty"`
 
-	// CopiedTo names the account's streams that mirror or source this one, if Messages is not empty. MoreCopies is set if not all
-	// names fit.
+	// CopiedTo names the account's streams that mirror or source this one, if Messages is not empty. MoreCopies is set
+	// if not all names fit.
 	CopiedTo   []string `json:"copied_to,omitempty"`
 	MoreCopies bool     `json:"more_copies,omitempty"`
 }
@@ -91,7 +92,8 @@ type FoundMessage struct {
 	Truncated bool `json:"truncated,omitempty"`
 	// Damaged is set if the message is stored, but cannot be read.
 	Damaged bool `json:"damaged,omitempty"`
-	// Unverified is set if the message cannot be read, so that it may lie outside the request's Subject, Since and Until.
+	// Unverified is set if the message cannot be read, so that it may lie outside the request's Subject, Since and
+	// Until.
 	Unverified bool        `json:"unverified,omitempty"`
 	CopyOf     *CopyOrigin `json:"copy_of,omitempty"`
 

@@ -41,7 +41,8 @@ const (
 	AttemptTimedOut     AttemptEnd = "timed_out" // the ack wait has passed
 	AttemptGivenUp      AttemptEnd = "given_up"  // the last one that max_deliver allows has failed; see LastFailure
 	AttemptTerminated   AttemptEnd = "terminated"
-	// AttemptUnknown means that it has ended in another way, as by the answer to an earlier one, or that the leader does not know how.
+	// AttemptUnknown means that it has ended in another way, as by the answer to an earlier one, or that the leader
+	// does not know how.
 	AttemptUnknown AttemptEnd = "unknown"
 )
 
@@ -59,18 +60,22 @@ type Attempt struct {
 	AcknowledgedAfter time.Duration `json:"acknowledged_after,omitempty"`
 }
 
-// ConsumerMessageState is the state of one message for one consumer. Members that are unknown or do not apply are zero. [I-21]
+// ConsumerMessageState is the state of one message for one consumer. Members that are unknown or do not apply are zero.
+// [I-21]
 type ConsumerMessageState struct {
 	Name  string        `json:"name"`
 	State DeliveryState `json:"state"`
-	// Time is when the message was given up, terminated or acknowledged late or, if it is unacknowledged, when it was first delivered.
+	// Time is when the message was given up, terminated or acknowledged late or, if it is unacknowledged, when it was
+	// first delivered.
 	Time       *time.Time `json:"time,omitempty"`
 	Deliveries uint64     `json:"deliveries,omitempty"`
-	// Attempts are the deliveries that the leader knows of, the earliest first. Deliveries may be higher than their number.
+	// Attempts are the deliveries that the leader knows of, the earliest first. Deliveries may be higher than their
+	// number.
 	Attempts []Attempt `json:"attempts,omitempty"`
 	// NextDelivery is when an unacknowledged message is due again.
 	NextDelivery *time.Time `json:"next_delivery,omitempty"`
-	// Holder is the client that got the last delivery. For an acknowledged message, it is set only if the consumer has several.
+	// Holder is the client that got the last delivery. For an acknowledged message, it is set only if the consumer has
+	// several.
 	Holder *ClientIdentity `json:"holder,omitempty"`
 	// LastFailure is how the last delivery of a given-up message has failed: FailedByNak or FailedByTimeout.
 	LastFailure string `json:"last_failure,omitempty"`
@@ -80,21 +85,25 @@ type ConsumerMessageState struct {
 	Ahead uint64 `json:"ahead,omitempty"`
 	// AheadAtMost is set if Ahead is only an upper bound, because counting would hold up the stream.
 	AheadAtMost bool `json:"ahead_at_most,omitempty"`
-	// Filters are the filter subjects that a filtered message does not match. With Uncertain, they are set if they alone decide
-	// whether the message was meant for the consumer.
+	// Filters are the filter subjects that a filtered message does not match. With Uncertain, they are set if they
+	// alone decide whether the message was meant for the consumer.
 	Filters []string `json:"filters,omitempty"`
-	// Missed is set if the stream removed the message before the consumer was done with it. The consumer will not deliver it.
+	// Missed is set if the stream removed the message before the consumer was done with it. The consumer will not
+	// deliver it.
 	Missed bool `json:"missed,omitempty"`
-	// Uncertain qualifies Missed: the message's subject is no longer known, so it may not have been meant for the consumer.
+	// Uncertain qualifies Missed: the message's subject is no longer known, so it may not have been meant for the
+	// consumer.
 	Uncertain bool `json:"uncertain,omitempty"`
-	// Implied is set if a message counts as acknowledged even if no client has received it, because the ack policy is none or all.
+	// Implied is set if a message counts as acknowledged even if no client has received it, because the ack policy is
+	// none or all.
 	Implied bool `json:"implied,omitempty"`
 	// Push is set for a push consumer that has not delivered the message.
 	Push bool `json:"push,omitempty"`
 	// Ordered is set for an ordered consumer, whose client notices a gap and asks again with a new consumer.
 	Ordered bool `json:"ordered,omitempty"`
-	// Started is set for a settled message, unless the consumer is known to have gone back to it. It is when the consumer was
-	// created or, as far as the leader knows, last reset. An earlier record of a drop does not tell how the message was settled.
+	// Started is set for a settled message, unless the consumer is known to have gone back to it. It is when the
+	// consumer was created or, as far as the leader knows, last reset. An earlier record of a drop does not tell how
+	// the message was settled.
 	Started *time.Time `json:"started,omitempty"`
 	// Detail is a clause that qualifies the state, such as the reason why it is only StateSettled.
 	Detail string `json:"detail,omitempty"`

@@ -75,8 +75,8 @@ type JszOptions struct {
 	// consumers have the largest backlog. Servers that lack this option ignore it and report all streams.
 	Busiest int `json:"busiest"`
 
-	// Causes adds Jsz.Causes. ExplainStream and ExplainConsumer, with Account, add Jsz.Explanation. They are not options of the
-	// HTTP page. [I-14]
+	// Causes adds Jsz.Causes. ExplainStream and ExplainConsumer, with Account, add Jsz.Explanation. They are not
+	// options of the HTTP page. [I-14]
 	Causes          bool   `json:"causes,omitempty"`
 	ExplainStream   string `json:"explain_stream,omitempty"`
 	ExplainConsumer string `json:"explain_consumer,omitempty"`
@@ -158,16 +158,16 @@ type StreamDetail struct {
 	Sources         []*SourceInfo   `json:"sources,omitempty"`
 	Sync            *SyncInfo       `json:"sync,omitempty"`
 
-	// Group and ConsumerGroups name the groups of a stream and of its consumers, even if they have one replica. They are
-	// set only in a cluster, and only with the Raft option. [JC-101]
+	// Group and ConsumerGroups name the groups of a stream and of its consumers, even if they have one replica. They
+	// are set only in a cluster, and only with the Raft option. [JC-101]
 	Group          string          `json:"stream_raft_group,omitempty"`
 	ConsumerGroups []ConsumerGroup `json:"consumer_raft_groups,omitempty"`
 
 	// Waiting is the number of undelivered or unacknowledged messages, summed over all consumers of the stream. It is
 	// set only with the Busiest option, in which case Consumers lists only a few of the consumers.
 	Waiting *uint64 `json:"waiting,omitempty"`
-	// Causes has the cause of each of Consumers, by its name. It is set only with both the Busiest and the Causes option, which
-	// together put the stuck consumers and their streams first. [I-14]
+	// Causes has the cause of each of Consumers, by its name. It is set only with both the Busiest and the Causes
+	// option, which together put the stuck consumers and their streams first. [I-14]
 	Causes map[string]Cause `json:"causes,omitempty"`
 
 	// Latencies is for /metrics. It is set with the Consumers option, once the stream has delivered a message here.

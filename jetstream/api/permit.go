@@ -8,9 +8,9 @@ import (
 // A response shows the subjects and headers of a stream's messages only to a client that could also read them with
 // STREAM.MSG.GET. [I-3]
 //
-// The stream's leader cannot know that: the client's permissions are on another server, and each import and leafnode on the
-// way has rules of its own. So the client proves it. It first sends a STREAM.MSG.GET with PermitDigestHeader, which passes
-// all those checks or never arrives. The leader then holds a permit for the one request that has this digest.
+// The stream's leader cannot know that: the client's permissions are on another server, and each import and leafnode on
+// the way has rules of its own. So the client proves it. It first sends a STREAM.MSG.GET with PermitDigestHeader, which
+// passes all those checks or never arrives. The leader then holds a permit for the one request that has this digest.
 const (
 	// PermitDigestHeader makes a STREAM.MSG.GET ask for a permit instead of a message. Its value is a PermitDigest.
 	PermitDigestHeader = "Midge-Permit-Digest"

@@ -13,37 +13,39 @@ const (
 	RemovedByMaxBytes          RemovalCause = "max_bytes"
 	RemovedByMaxMsgsPerSubject RemovalCause = "max_msgs_per_subject"
 	RemovedByRollup            RemovalCause = "rollup"
-	// RemovedByAck means that no consumer of an interest stream or work queue needed the message any more. They may also have
-	// terminated it, or have been deleted.
+	// RemovedByAck means that no consumer of an interest stream or work queue needed the message any more. They may
+	// also have terminated it, or have been deleted.
 	RemovedByAck    RemovalCause = "acknowledged"
 	RemovedByPurge  RemovalCause = "purge"
 	RemovedByDelete RemovalCause = "delete"
-	// RemovedByUnknown means that the removal preceded the term of the stream's leader, that later removals have displaced its
-	// record, or that the sequence never had a message.
+	// RemovedByUnknown means that the removal preceded the term of the stream's leader, that later removals have
+	// displaced its record, or that the sequence never had a message.
 	RemovedByUnknown RemovalCause = "unknown"
 )
 
 // Removal is what a stream remembers about a sequence that has no message. [I-22]
 type Removal struct {
 	RemovedBy RemovalCause `json:"removed_by"`
-	// RemovedAt is the time of the removal, or zero if RemovedBy is unknown. If RemovedAfter is not zero, the removal lies between
-	// the two, which are at most a second or a sixteenth of their age apart.
+	// RemovedAt is the time of the removal, or zero if RemovedBy is unknown. If RemovedAfter is not zero, the removal
+	// lies between the two, which are at most a second or a sixteenth of their age apart.
 	RemovedAt    time.Time `json:"removed_at,omitzero"`
 	RemovedAfter time.Time `json:"removed_after,omitzero"`
-	// Limit is the present value of the stream's limit that RemovedBy names, in nanoseconds for max_age. It is 0 if there is none.
+	// Limit is the present value of the stream's limit that RemovedBy names, in nanoseconds for max_age. It is 0 if
+	// there is none.
 	Limit int64 `json:"limit,omitempty"`
 	// RequestedBy is who asked for the purge or delete, if that is known.
 	RequestedBy *RemovalRequester `json:"requested_by,omitempty"`
 	// Rollup is the message whose Nats-Rollup header has caused the removal, if that is known.
 	Rollup *RollupMessage `json:"rollup,omitempty"`
-	// Unhandled lists the consumers that had yet to handle the message, sorted by name. A consumer that was created after the
-	// removal is another one, even if it has the same name.
+	// Unhandled lists the consumers that had yet to handle the message, sorted by name. A consumer that was created
+	// after the removal is another one, even if it has the same name.
 	Unhandled []UnhandledConsumer `json:"unhandled,omitempty"`
 	// UnhandledIncomplete is set if the same may be true of consumers that are not listed.
 	UnhandledIncomplete bool `json:"unhandled_incomplete,omitempty"`
 }
 
-// RollupMessage is a message that has replaced earlier ones. Only Seq is set once it is gone itself, or without a permit. [I-3]
+// RollupMessage is a message that has replaced earlier ones. Only Seq is set once it is gone itself, or without a
+// permit. [I-3]
 type RollupMessage struct {
 	Seq     uint64 `json:"seq"`
 	Scope   string `json:"scope,omitempty"` // "all" or "sub"
@@ -73,7 +75,7 @@ type UnhandledState string
 const (
 	UnhandledWaiting        UnhandledState = "waiting"
 	UnhandledUnacknowledged UnhandledState = "unacknowledged"
-	// UnhandledIfMatching means that the message was waiting if it matched the consumer's filters. A large purge does not read the
-	// subjects of its messages.
+	// UnhandledIfMatching means that the message was waiting if it matched the consumer's filters. A large purge does
+	// not read the subjects of its messages.
 	UnhandledIfMatching UnhandledState = "unknown"
 )

@@ -12,8 +12,8 @@ var Imported = []string{
 }
 
 // IsRepeatable reports whether it is safe for two servers to execute the same request of the given type, such as
-// "stream_create". It does not cover info and list requests, and returns false for them. They are always safe to repeat,
-// so callers must check for them separately.
+// "stream_create". It does not cover info and list requests, and returns false for them. They are always safe to
+// repeat, so callers must check for them separately.
 func IsRepeatable(typ string) bool {
 	return slices.Contains([]string{"stream_msg_get", "stream_create", "consumer_create"}, typ)
 }

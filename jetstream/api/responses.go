@@ -121,8 +121,8 @@ type StreamInfo struct {
 
 	Alternates []StreamAlternate `json:"alternates,omitempty"`
 
-	// Investigations is set if the stream's server serves the requests of midge explain and midge find. Only the response to
-	// a STREAM.INFO with an ExtensionsHeader has it.
+	// Investigations is set if the stream's server serves the requests of midge explain and midge find. Only the
+	// response to a STREAM.INFO with an ExtensionsHeader has it.
 	Investigations bool `json:"investigations,omitempty"`
 }
 
@@ -232,8 +232,8 @@ type StoredMsg struct {
 type MsgGetResponse struct {
 	Response
 	Message *StoredMsg `json:"message,omitempty"`
-	// IsLastMatch is set if no later message matches MsgGetRequest.NextFor. A response has it only if the request has an
-	// ExtensionsHeader.
+	// IsLastMatch is set if no later message matches MsgGetRequest.NextFor. A response has it only if the request has
+	// an ExtensionsHeader.
 	IsLastMatch bool `json:"is_last_match,omitempty"`
 }
 
@@ -285,8 +285,8 @@ type ConsumerInfo struct {
 	PauseRemaining time.Duration        `json:"pause_remaining,omitempty"`
 	Time           time.Time            `json:"ts"`
 	PriorityGroups []PriorityGroupState `json:"priority_groups,omitempty"`
-	// Origin describes the consumer's stream, for a mirror or source that reads through this consumer. A response has it
-	// only if the request has an ExtensionsHeader.
+	// Origin describes the consumer's stream, for a mirror or source that reads through this consumer. A response has
+	// it only if the request has an ExtensionsHeader.
 	Origin *OriginInfo `json:"origin,omitempty"`
 }
 

@@ -187,9 +187,9 @@ func (c *StreamConfig) checkExternalPrefixes(x *ExternalStream) *Error {
 	return nil
 }
 
-// checkSourcingCycles rejects a stream that would source from itself, directly or through other streams. It also rejects a
-// stream that would receive the same messages twice. For example, the sources [A, B] are rejected if B sources all of
-// A.
+// checkSourcingCycles rejects a stream that would source from itself, directly or through other streams. It also
+// rejects a stream that would receive the same messages twice. For example, the sources [A, B] are rejected if B
+// sources all of A.
 func checkSourcingCycles(c *StreamConfig, env *StreamEnv) *Error {
 	taken := map[string]bool{c.Name: true}
 	for _, s := range c.sameAccountUpstreams() {
@@ -237,8 +237,8 @@ func (e *StreamEnv) hasMessageLoop(c *StreamConfig) bool {
 	return false
 }
 
-// transitiveSources traces a flow (a stream and a subject pattern) back through mirrors and sources. It returns all flows
-// whose messages can end up in the given one, directly or through other streams.
+// transitiveSources traces a flow (a stream and a subject pattern) back through mirrors and sources. It returns all
+// flows whose messages can end up in the given one, directly or through other streams.
 func (e *StreamEnv) transitiveSources(c *StreamConfig, of filteredStream) map[filteredStream]bool {
 	found := make(map[filteredStream]bool)
 	for next := []filteredStream{of}; len(next) > 0; {
@@ -264,8 +264,8 @@ func (e *StreamEnv) transitiveSources(c *StreamConfig, of filteredStream) map[fi
 	return found
 }
 
-// subjectsBeforeTransform applies the source's filter and transforms in reverse. Given a subject pattern in the sourcing stream,
-// it returns the corresponding patterns in the origin stream.
+// subjectsBeforeTransform applies the source's filter and transforms in reverse. Given a subject pattern in the
+// sourcing stream, it returns the corresponding patterns in the origin stream.
 func (s *StreamSource) subjectsBeforeTransform(pattern string) []string {
 	maps := s.SubjectTransforms
 	if len(maps) == 0 {

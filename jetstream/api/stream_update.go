@@ -28,7 +28,8 @@ func CheckUpdate(old, next *StreamConfig) *Error {
 		return errInvalid(prefix + "cancel deny purge")
 	case next.Mirror != nil && !equalAsJSON(old.Mirror, next.Mirror):
 		return ErrStreamMirrorNotUpdatable
-	// A mirror that became an ordinary stream keeps the flag, and clients send back the configuration that they have read.
+	// A mirror that became an ordinary stream keeps the flag, and clients send back the configuration that they have
+	// read.
 	case next.MirrorDirect && next.Mirror == nil && !old.MirrorDirect && old.Mirror == nil:
 		return errInvalid("stream has no mirror but does have mirror direct")
 	case old.AllowMsgTTL && !next.AllowMsgTTL:

@@ -108,8 +108,8 @@ func TestCapturedResponsesRoundTrip(t *testing.T) {
 	}
 }
 
-// errorResponseJSON returns an error response of the type that middle names. fields is the JSON text of the other fields that
-// nats-server includes even in an error response.
+// errorResponseJSON returns an error response of the type that middle names. fields is the JSON text of the other
+// fields that nats-server includes even in an error response.
 func errorResponseJSON(middle, fields string) string {
 	return `{"type":"` + TypeOf(middle) + `","error":{"code":503,"err_code":10039,"description":"JetStream not enabled for account"}` + fields + `}`
 }

@@ -138,15 +138,15 @@ func (b *tarReader) readContent(name string, firstByte byte, maxBytes int64, res
 	return data, nil
 }
 
-// reserveIndexMemory reserves memory for an index. It saves the error in b.reserveErr, because the index parsers report every
-// error as a malformed index.
+// reserveIndexMemory reserves memory for an index. It saves the error in b.reserveErr, because the index parsers report
+// every error as a malformed index.
 func (b *tarReader) reserveIndexMemory(bytes int) error {
 	b.reserveErr = b.v.Memory.Reserve(bytes)
 	return b.reserveErr
 }
 
-// releaseMemory releases all reserved memory after a file has been read. It then reserves the memory of b.blockBuf again,
-// because that buffer is kept for the next file.
+// releaseMemory releases all reserved memory after a file has been read. It then reserves the memory of b.blockBuf
+// again, because that buffer is kept for the next file.
 func (b *tarReader) releaseMemory() error {
 	b.v.Memory.Release()
 	return b.v.Memory.ReserveBuffer(cap(b.blockBuf))
@@ -316,7 +316,8 @@ func (b *tarReader) readIndex() error {
 	return b.releaseMemory()
 }
 
-// readConsumerFile reads a consumer's configuration or state file, and keeps the content until emitCurrentConsumer is called.
+// readConsumerFile reads a consumer's configuration or state file, and keeps the content until emitCurrentConsumer is
+// called.
 func (b *tarReader) readConsumerFile(name string) (err error) {
 	if b.currentConsumer == nil {
 		// Free the block buffer: all blocks precede the consumers in the archive.

@@ -155,8 +155,8 @@ func (r *partialBatch) hasBatchID(id string) bool {
 	return same && errors.Is(err, errFound)
 }
 
-// eachRemainingMessage calls fn for each staged message that the stream has not stored, with the message's position in the
-// batch. It calls onBlock after each block of the staging store.
+// eachRemainingMessage calls fn for each staged message that the stream has not stored, with the message's position in
+// the batch. It calls onBlock after each block of the staging store.
 func (r *partialBatch) eachRemainingMessage(fn func(m *store.Record, place uint64) error, onBlock func(done int) error) error {
 	return r.staged.Visit(0, &Visitor{
 		Message: func(m *store.Record) error {
@@ -170,8 +170,8 @@ func (r *partialBatch) eachRemainingMessage(fn func(m *store.Record, place uint6
 	})
 }
 
-// collectAffectedMessages sets r.total to the length of the batch, and collects the existing messages of s that the batch's remaining
-// messages increment or roll up.
+// collectAffectedMessages sets r.total to the length of the batch, and collects the existing messages of s that the
+// batch's remaining messages increment or roll up.
 func (r *partialBatch) collectAffectedMessages(s *Stream) error {
 	r.earlierMessages = make(map[string][]messageAffectedByBatch)
 	err := r.eachRemainingMessage(func(m *store.Record, place uint64) error {
@@ -222,8 +222,8 @@ func counterValue(payload []byte) *big.Int {
 	return new(big.Int)
 }
 
-// visitRemainingMessages passes the remaining messages of the batch to v as if the stream had stored them. It passes nothing from the
-// first skipBlocks blocks of the staging store, so that an interrupted Visit can resume.
+// visitRemainingMessages passes the remaining messages of the batch to v as if the stream had stored them. It passes
+// nothing from the first skipBlocks blocks of the staging store, so that an interrupted Visit can resume.
 func (r *partialBatch) visitRemainingMessages(skipBlocks int, v *Visitor, block func(done int, last uint64) error) error {
 	before := maps.Clone(r.earlierMessages)
 	last := r.seq

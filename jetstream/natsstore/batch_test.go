@@ -15,10 +15,10 @@ func batchHeader(id string, place int, more string) string {
 	return fmt.Sprintf("NATS/1.0\r\nNats-Batch-Id: %s\r\nNats-Batch-Sequence: %d\r\n%s\r\n", id, place, more)
 }
 
-// streamWithPartialBatch returns the files of a stream whose server crashed after storing two of the five messages of a committed
-// batch. Of the remaining messages, one increments a counter and one is a rollup of its subject. The files also contain
-// a second batch, which was never committed. The last argument holds additional header lines for the last stored
-// message.
+// streamWithPartialBatch returns the files of a stream whose server crashed after storing two of the five messages of a
+// committed batch. Of the remaining messages, one increments a counter and one is a rollup of its subject. The files
+// also contain a second batch, which was never committed. The last argument holds additional header lines for the last
+// stored message.
 func streamWithPartialBatch(last string) fstest.MapFS {
 	const commit, config = "Nats-Batch-Commit: 1\r\n", `{"name":"S","subjects":["s.>"],"storage":"file"}`
 	more := []string{"", "", "Nats-Incr: +5\r\n", "Nats-Rollup: sub\r\n", ""}

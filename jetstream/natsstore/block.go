@@ -13,9 +13,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// maxBlockBytes limits the size of a block file, and maxDecompressedBytes the size of a compressed block after decompression.
-// nats-server writes blocks of up to 8 MiB plus one record, and old releases up to 64 MiB. The releases that can
-// compress blocks, 2.10 and later, stay below maxDecompressedBytes.
+// maxBlockBytes limits the size of a block file, and maxDecompressedBytes the size of a compressed block after
+// decompression. nats-server writes blocks of up to 8 MiB plus one record, and old releases up to 64 MiB. The releases
+// that can compress blocks, 2.10 and later, stay below maxDecompressedBytes.
 const (
 	maxBlockBytes        = 128 << 20
 	maxDecompressedBytes = 48 << 20
@@ -73,9 +73,9 @@ const (
 	maxChunkBytes      = 4 << 20
 )
 
-// decompressChunks decompresses an S2 stream chunk by chunk, so that a damaged chunk loses only its own data. Such damage
-// occurs because some nats-server releases have overwritten parts of their own files. Any garbage in the output is
-// detected later by the checksums of the records.
+// decompressChunks decompresses an S2 stream chunk by chunk, so that a damaged chunk loses only its own data. Such
+// damage occurs because some nats-server releases have overwritten parts of their own files. Any garbage in the output
+// is detected later by the checksums of the records.
 func decompressChunks(b []byte) (plain []byte, damaged bool) {
 	var chunk []byte
 	for len(b) >= chunkHeaderBytes {

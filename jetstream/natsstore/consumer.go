@@ -24,7 +24,8 @@ const PendingBytes = 48
 // parseConsumerState parses o.dat, the file with a consumer's state. It consists of a magic byte, a version byte, and:
 //
 //	uvarint ack floor (consumer, stream), delivered (consumer, stream), pending
-//	[varint base time T, seconds]; each: uvarint stream sequence-floor, [consumer sequence-floor]; varint T-time, seconds
+//	[varint base time T, seconds];
+//	each: uvarint stream sequence-floor, [consumer sequence-floor]; varint T-time, seconds
 //	uvarint redelivered; each: uvarint stream sequence-floor, redeliveries
 //
 // In version 1, written before nats-server 2.2, the delivered sequences are relative to the ack floor, and pending

@@ -105,8 +105,8 @@ func hasValidChecksum(r io.Reader, stream string) bool {
 	return err == nil && sum.isValid()
 }
 
-// trailingChecksumVerifier is an io.Writer that verifies data which ends in its own checksum. It hashes all bytes except the last
-// 8, which it keeps in tail.
+// trailingChecksumVerifier is an io.Writer that verifies data which ends in its own checksum. It hashes all bytes
+// except the last 8, which it keeps in tail.
 type trailingChecksumVerifier struct {
 	hash hash.Hash64
 	tail []byte // the last 8 bytes written so far

@@ -105,8 +105,8 @@ func (s *decrypter) decryptWithNonce(nonce, sealed []byte) ([]byte, error) {
 	return plain, nil
 }
 
-// decryptBlock decrypts a whole block in place with a stream cipher. The cipher is not authenticated, so only the checksums
-// of the records reveal a wrong key.
+// decryptBlock decrypts a whole block in place with a stream cipher. The cipher is not authenticated, so only the
+// checksums of the records reveal a wrong key.
 func (s *decrypter) decryptBlock(block []byte) error {
 	if s == nil {
 		return nil

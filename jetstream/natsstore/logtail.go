@@ -113,7 +113,8 @@ type logReader struct {
 	// numRejected counts the messages so far that nats-server logged but then rejected. The log numbers all messages,
 	// so a message's stream sequence is its number in the log minus numRejected.
 	numRejected uint64
-	// msgIDTimes maps a Nats-Msg-Id to the time of its message, for messages that the leader did not check for duplicates.
+	// msgIDTimes maps a Nats-Msg-Id to the time of its message, for messages that the leader did not check for
+	// duplicates.
 	msgIDTimes map[string]int64
 
 	batch      []loggedMessage // messages of an atomic batch whose commit has not been read yet
@@ -125,8 +126,8 @@ func (r *logReader) initFromSnapshot(snapshot []byte) {
 	r.reset()
 	s, err := parseSnapshot(snapshot)
 	if err != nil {
-		// Continue without the snapshot. It is needed mainly for the count of rejected messages, which alignWithStoredMessages
-		// can also derive from the log.
+		// Continue without the snapshot. It is needed mainly for the count of rejected messages, which
+		// alignWithStoredMessages can also derive from the log.
 		s = streamSnapshot{}
 	}
 	r.numRejected = s.Refused
@@ -218,8 +219,8 @@ func (r *logReader) readBatchMessage(entry []byte) error {
 	return nil
 }
 
-// dropBatch discards the buffered messages of an atomic batch that a failed leader never committed. The next argument is
-// the message that follows the batch in the Raft log.
+// dropBatch discards the buffered messages of an atomic batch that a failed leader never committed. The next argument
+// is the message that follows the batch in the Raft log.
 //
 // Each logged message has a number; its stream sequence is that number minus r.numRejected. If the numbering continues
 // after the batch, dropBatch counts the discarded messages as rejected, so that later sequences are correct.
@@ -230,8 +231,9 @@ func (r *logReader) dropBatch(next *loggedMessage) {
 	r.batch, r.batchBytes = nil, 0
 }
 
-// alignWithStoredMessages reports whether the logged message m is one of r.lastRecords, the newest messages in the stream's
-// blocks. A match reveals the stream sequence of m. alignWithStoredMessages uses that sequence to correct r.numRejected.
+// alignWithStoredMessages reports whether the logged message m is one of r.lastRecords, the newest messages in the
+// stream's blocks. A match reveals the stream sequence of m. alignWithStoredMessages uses that sequence to correct
+// r.numRejected.
 func (r *logReader) alignWithStoredMessages(m *loggedMessage) bool {
 	i := slices.IndexFunc(r.lastRecords, func(end store.Record) bool {
 		same := end.Subject == nil || (bytes.Equal(end.Subject, m.Subject) && bytes.Equal(end.Payload, m.Payload))

@@ -36,7 +36,8 @@ type loggedMessage struct {
 // parseMessage parses a log entry that stores a message. The entry has this layout, with sizes in bytes. Only
 // nats-server 2.11 and later write the flags.
 //
-//	operation 1 | previous number 8 | time 8 | length 2, subject | length 2, reply | length 2, header | length 4, payload | flags
+//	operation 1 | previous number 8 | time 8 | length 2, subject | length 2, reply |
+//	length 2, header | length 4, payload | flags
 func parseMessage(b []byte) (m loggedMessage, err error) {
 	switch {
 	case len(b) > 0 && b[0] == storeMessage:

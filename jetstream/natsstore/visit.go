@@ -29,9 +29,9 @@ type Visitor struct {
 	Block func(done int, last uint64, lastTime int64) error
 }
 
-// reportLostMessages reports lost messages by passing the last lost sequence to v.Damaged. If v.Damaged is nil, it passes the
-// sequence to the seen callback, which marks it as used. A lost sequence must not be reused, because a publisher may
-// have received an acknowledgement for it.
+// reportLostMessages reports lost messages by passing the last lost sequence to v.Damaged. If v.Damaged is nil, it
+// passes the sequence to the seen callback, which marks it as used. A lost sequence must not be reused, because a
+// publisher may have received an acknowledgement for it.
 func (v *Visitor) reportLostMessages(last uint64, seen func(uint64, int64)) {
 	if v.Damaged != nil {
 		v.Damaged(last)
@@ -40,8 +40,9 @@ func (v *Visitor) reportLostMessages(last uint64, seen func(uint64, int64)) {
 	}
 }
 
-// reportLastIndexedSeq marks the last sequence in the index x as used, by passing it to the seen callback. It does nothing if x
-// is nil. Call it after reading the blocks that x covers, with last set to the highest sequence found in them.
+// reportLastIndexedSeq marks the last sequence in the index x as used, by passing it to the seen callback. It does
+// nothing if x is nil. Call it after reading the blocks that x covers, with last set to the highest sequence found in
+// them.
 //
 // After a power loss, the index's last message may be live but missing from the blocks. Its sequence is then passed to
 // v.Damaged instead, if that callback is set.

@@ -38,9 +38,9 @@ type ConsumerState struct {
 	// Redelivered maps a stream sequence to its delivery count, for messages that were delivered more than once or
 	// that reached max_deliver (see GiveUp).
 	Redelivered map[uint64]uint64
-	// ClockReading is a recent time by the clock of the pending messages, in Unix nanoseconds, or 0 if none is known. Their own times
-	// do not tell, because a delay puts them in the future. It is the Time of the last Delivery that has raised Delivered.Consumer
-	// or had no StreamSeq. It is only a hint: Clone, Equal and AppendState leave it out.
+	// ClockReading is a recent time by the clock of the pending messages, in Unix nanoseconds, or 0 if none is known.
+	// Their own times do not tell, because a delay puts them in the future. It is the Time of the last Delivery that
+	// has raised Delivered.Consumer or had no StreamSeq. It is only a hint: Clone, Equal and AppendState leave it out.
 	ClockReading int64
 
 	pending    []Pending // sorted by StreamSeq; an entry whose ConsumerSeq is 0 has been acknowledged
@@ -213,8 +213,8 @@ func (s *ConsumerState) markAcked(i int) bool {
 	return true
 }
 
-// advanceFloor drops the acknowledged entries at the front of s.pending. It moves the ack floor to just below the lowest
-// pending message or, if none is pending, to the last delivery. [J-44]
+// advanceFloor drops the acknowledged entries at the front of s.pending. It moves the ack floor to just below the
+// lowest pending message or, if none is pending, to the last delivery. [J-44]
 func (s *ConsumerState) advanceFloor() {
 	n := 0
 	for n < len(s.pending) && s.pending[n].ConsumerSeq == 0 {

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// ConsumerTable holds a store's consumer states by name, and counts those of real consumers; see IsSourceCursor. Its zero
-// value is empty. It is not safe for concurrent use.
+// ConsumerTable holds a store's consumer states by name, and counts those of real consumers; see IsSourceCursor. Its
+// zero value is empty. It is not safe for concurrent use.
 type ConsumerTable[C any] struct {
 	byName     map[string]*C
 	numCursors int // the names for which IsSourceCursor is true

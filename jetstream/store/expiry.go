@@ -53,8 +53,8 @@ func (h *ExpiryHeap) Pop() Expiry {
 	}
 }
 
-// AppendExpired appends to seqs the sequences of the messages that have expired by now. It stops when len(seqs) reaches limit. It
-// also returns the expiry time of the next message, or 0 if there is none. A message stays in the heap until
+// AppendExpired appends to seqs the sequences of the messages that have expired by now. It stops when len(seqs) reaches
+// limit. It also returns the expiry time of the next message, or 0 if there is none. A message stays in the heap until
 // exists(seq) returns false. Each call therefore returns the same expired message until the caller removes it.
 func (h *ExpiryHeap) AppendExpired(now int64, limit int, exists func(seq uint64) bool, seqs []uint64) (due []uint64, next int64) {
 	var expired []Expiry

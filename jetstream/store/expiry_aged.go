@@ -11,14 +11,14 @@ type MessageExpiryInfo struct {
 	TTL  time.Duration
 }
 
-// AppendExpiredByMaxAge appends to seqs the sequences of the messages that have reached maxAge by now. It stops when len(seqs) reaches
-// limit.
+// AppendExpiredByMaxAge appends to seqs the sequences of the messages that have reached maxAge by now. It stops when
+// len(seqs) reaches limit.
 //
 // It also returns the time of the next expiry, or 0 if there is none. The soonest argument is the next expiry that the
 // caller already knows of, or 0; AppendExpiredByMaxAge returns it unless a message reaches maxAge earlier.
 //
-// The read callback must return the first message at or after a sequence. The search begins at *from, and AppendExpiredByMaxAge advances
-// *from past any leading messages that never expire.
+// The read callback must return the first message at or after a sequence. The search begins at *from, and
+// AppendExpiredByMaxAge advances *from past any leading messages that never expire.
 func AppendExpiredByMaxAge(now int64, maxAge time.Duration, from *uint64, read func(seq uint64) (MessageExpiryInfo, bool), limit int, seqs []uint64, soonest int64) (aged []uint64, next int64) {
 	if maxAge <= 0 {
 		return seqs, soonest

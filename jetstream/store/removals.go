@@ -35,7 +35,8 @@ const (
 	maxAddedRanges = 8 * MaxListedRemovals
 	// maxListedWhenDropping is the number of messages up to which WantsEach is true.
 	maxListedWhenDropping = 1024
-	// maxVisitsWhenDropping limits that number times the number of consumers, because each message may concern each consumer.
+	// maxVisitsWhenDropping limits that number times the number of consumers, because each message may concern each
+	// consumer.
 	maxVisitsWhenDropping = 128 * maxListedWhenDropping
 )
 
@@ -48,8 +49,8 @@ type RemovalList struct {
 	// NumConsumers is how many consumers the stream tells about each listed removal, at most.
 	NumConsumers int
 
-	// KeepsDetails makes the list keep the causes and headers, and the spans of the messages that it does not list. Spans are kept
-	// even if Enabled is false. [I-22]
+	// KeepsDetails makes the list keep the causes and headers, and the spans of the messages that it does not list.
+	// Spans are kept even if Enabled is false. [I-22]
 	KeepsDetails bool
 
 	entries   []removalEntry
@@ -84,8 +85,8 @@ func (l *RemovalList) isPurge() bool { return l.purging && l.cause != CauseRollu
 // IsKeepingDetails reports whether the list keeps causes, headers and spans. l may be nil.
 func (l *RemovalList) IsKeepingDetails() bool { return l != nil && l.KeepsDetails }
 
-// SetCause sets the cause of the removals that follow. Append, SetLimits and TrimSubjects call it themselves, so the stream must
-// call it again before each Remove or Purge.
+// SetCause sets the cause of the removals that follow. Append, SetLimits and TrimSubjects call it themselves, so the
+// stream must call it again before each Remove or Purge.
 func (l *RemovalList) SetCause(c RemovalCause) {
 	if l.IsKeepingDetails() {
 		l.cause = c
@@ -109,14 +110,14 @@ func (l *RemovalList) AddWithHeader(seq uint64, subject, header []byte) {
 	l.entries = append(l.entries, removalEntry{seq, uint32(len(l.subjects)), uint32(len(l.headers)), l.isPurge(), l.cause})
 }
 
-// WantsEach reports whether a store that drops n messages at once should call Add for each, if it can do so without reading them.
-// Otherwise it calls AddRange. In both cases it also calls AddUnlisted.
+// WantsEach reports whether a store that drops n messages at once should call Add for each, if it can do so without
+// reading them. Otherwise it calls AddRange. In both cases it also calls AddUnlisted.
 func (l *RemovalList) WantsEach(n uint64) bool {
 	return l.IsEnabled() && n <= maxListedWhenDropping && n*uint64(l.NumConsumers) <= maxVisitsWhenDropping
 }
 
-// AddRange records that each sequence from first to last had a message, which was removed. It reports whether the list takes
-// further ranges.
+// AddRange records that each sequence from first to last had a message, which was removed. It reports whether the list
+// takes further ranges.
 func (l *RemovalList) AddRange(first, last uint64) bool {
 	if !l.IsKeepingDetails() || l.numRanges == maxAddedRanges {
 		return false

@@ -2,8 +2,8 @@ package store
 
 import "math/bits"
 
-// SeqSpan is a range of sequences that includes both First and Last. It may have holes if it lies within one aligned block of 64
-// sequences, so that removals which alternate with others, or are slightly out of order, need few spans.
+// SeqSpan is a range of sequences that includes both First and Last. It may have holes if it lies within one aligned
+// block of 64 sequences, so that removals which alternate with others, or are slightly out of order, need few spans.
 type SeqSpan struct {
 	First, Last uint64
 	members     uint64 // bit seq%64 is set for each sequence; 0 if the span has no holes

@@ -86,34 +86,36 @@ type Stream interface {
 	Close() error
 }
 
-// IncrementalStream is a Stream that can do long removals and reads in steps. The file and memory stores implement it. The
-// methods are not part of Stream, which other programs may implement. The first group of methods may be called only by the
-// stream's goroutine.
+// IncrementalStream is a Stream that can do long removals and reads in steps. The file and memory stores implement it.
+// The methods are not part of Stream, which other programs may implement. The first group of methods may be called only
+// by the stream's goroutine.
 type IncrementalStream interface {
 	Stream
 
 	// PurgeBound returns the sequence below which Purge would remove the matching messages.
 	PurgeBound(p Purge) uint64
-	// TrimSubjects removes about budget of the oldest messages of the subjects that have more than maxMsgs. The first call
-	// passes 0 as from, and each further call the result of the previous one, as long as more is true. The calls may miss
-	// subjects if the store changes between them. The next Commit reports any error.
+	// TrimSubjects removes about budget of the oldest messages of the subjects that have more than maxMsgs. The first
+	// call passes 0 as from, and each further call the result of the previous one, as long as more is true. The calls
+	// may miss subjects if the store changes between them. The next Commit reports any error.
 	TrimSubjects(maxMsgs uint64, from uint32, budget int) (next uint32, more bool)
 	// SetRemovalList makes Append, Remove, Purge and SetLimits add the messages that they remove to l.
 	SetRemovalList(l *RemovalList)
 
-	// Prepare finds the subjects that f matches and returns their number, which may include subjects without messages. If
-	// lastSeqsUpTo is not 0, it also does the work of the next call of LastSeqs with f and that bound. The bound must not
-	// exceed the last sequence. Prepare holds up the stream's goroutine only for a moment at a time, so call it on another.
+	// Prepare finds the subjects that f matches and returns their number, which may include subjects without messages.
+	// If lastSeqsUpTo is not 0, it also does the work of the next call of LastSeqs with f and that bound. The bound
+	// must not exceed the last sequence. Prepare holds up the stream's goroutine only for a moment at a time, so call
+	// it on another.
 	Prepare(f *Filter, lastSeqsUpTo uint64) (numSubjects int)
-	// DropRemoved deletes the sequences of removed messages from seqs, which must be sorted and must all have had a message.
-	// It returns the shortened slice, and reads no messages.
+	// DropRemoved deletes the sequences of removed messages from seqs, which must be sorted and must all have had a
+	// message. It returns the shortened slice, and reads no messages.
 	DropRemoved(seqs []uint64) []uint64
-	// CountDifference returns the number of messages that match f minus the number that match g. It fails unless the two share so
-	// many subjects that this takes less time than NumPending would for f.
+	// CountDifference returns the number of messages that match f minus the number that match g. It fails unless the
+	// two share so many subjects that this takes less time than NumPending would for f.
 	CountDifference(f, g *Filter) (n int64, ok bool)
 	// ReadSubjectPage reads the next part of p, and reports whether p is complete.
 	ReadSubjectPage(p *subjects.Page) (done bool)
-	// NewReverseReader returns a reader of the messages that match f, which may be nil. Nothing else may use f afterwards.
+	// NewReverseReader returns a reader of the messages that match f, which may be nil. Nothing else may use f
+	// afterwards.
 	NewReverseReader(f *Filter) ReverseReader
 	// NumConsumers returns the number of names in Consumers for which IsSourceCursor is false.
 	NumConsumers() int
@@ -121,8 +123,8 @@ type IncrementalStream interface {
 	HasConsumer(name string) bool
 }
 
-// TimedStream is an IncrementalStream whose timestamps may be out of order. The file and memory stores implement it. The methods
-// are not part of IncrementalStream, which other programs may implement.
+// TimedStream is an IncrementalStream whose timestamps may be out of order. The file and memory stores implement it.
+// The methods are not part of IncrementalStream, which other programs may implement.
 type TimedStream interface {
 	IncrementalStream
 

@@ -8,13 +8,13 @@ import (
 	"time"
 )
 
-// maxSetbacks limits TimeRuns. Beyond it the smallest setback is forgotten, and the messages around it are found and expire as
-// if they were in order.
+// maxSetbacks limits TimeRuns. Beyond it the smallest setback is forgotten, and the messages around it are found and
+// expire as if they were in order.
 const maxSetbacks = 64
 
-// TimeRuns divides a stream's messages into runs, within which timestamps never decrease. There is only one run, unless a
-// clock was set back, or a leader's clock was behind its predecessor's. Each run is searched and expires by itself, so that a
-// timestamp from the future holds up no later message. [J-171]
+// TimeRuns divides a stream's messages into runs, within which timestamps never decrease. There is only one run, unless
+// a clock was set back, or a leader's clock was behind its predecessor's. Each run is searched and expires by itself,
+// so that a timestamp from the future holds up no later message. [J-171]
 type TimeRuns struct {
 	setbacks []setback // in the order of their sequences; each begins a run
 }
@@ -26,11 +26,12 @@ type setback struct {
 	ageScanFrom uint64 // where the search for the run's messages that are older than max_age begins
 }
 
-// TimeFinder returns the first message from the sequence from to just before end whose timestamp is at or after unixNano, or end if
-// there is none. Those sequences are one run.
+// TimeFinder returns the first message from the sequence from to just before end whose timestamp is at or after
+// unixNano, or end if there is none. Those sequences are one run.
 type TimeFinder func(from, end uint64, unixNano int64) uint64
 
-// Add records that the timestamps go from previous to next at the sequence seq. firstSeq is the stream's first sequence.
+// Add records that the timestamps go from previous to next at the sequence seq. firstSeq is the stream's first
+// sequence.
 func (t *TimeRuns) Add(seq uint64, previous, next int64, firstSeq uint64) {
 	if next < previous {
 		t.addSetback(setback{seq, uint64(previous - next), seq}, firstSeq)
@@ -105,7 +106,8 @@ func (t *TimeRuns) AppendExpiredByMaxAge(now int64, maxAge time.Duration, from *
 	return seqs, soonest
 }
 
-// AppendTo appends the encoding of the runs to b: the number of setbacks, and the sequence and size of each, as uvarints.
+// AppendTo appends the encoding of the runs to b: the number of setbacks, and the sequence and size of each, as
+// uvarints.
 func (t *TimeRuns) AppendTo(b []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(len(t.setbacks)))
 	for _, x := range t.setbacks {

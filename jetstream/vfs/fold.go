@@ -9,8 +9,8 @@ import (
 // Windows.
 type Folding struct{ FS }
 
-// storedPath returns name with each path element in the letter case in which it is stored. Elements that do not exist are
-// left unchanged.
+// storedPath returns name with each path element in the letter case in which it is stored. Elements that do not exist
+// are left unchanged.
 func (f Folding) storedPath(name string) string {
 	name = path.Clean(name)
 	if name == "." || name == "/" {

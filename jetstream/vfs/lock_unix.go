@@ -56,5 +56,6 @@ func tryLock(f *os.File) error {
 	}
 }
 
-// meansNoLocks reports whether flock has failed for lack of locks, as on NFS without its lock service and on some FUSE file systems.
+// meansNoLocks reports whether flock has failed for lack of locks, as on NFS without its lock service and on some FUSE
+// file systems.
 func meansNoLocks(err error) bool { return errors.Is(err, syscall.ENOLCK) || isUnsupported(err) }

@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// openRegularFile is like os.OpenFile, but does not offer the file to the runtime's poller. On Linux that takes five system calls,
-// and fails for a regular file.
+// openRegularFile is like os.OpenFile, but does not offer the file to the runtime's poller. On Linux that takes five
+// system calls, and fails for a regular file.
 func openRegularFile(name string, flag int) (*os.File, error) {
 	for {
 		switch fd, err := syscall.Open(name, flag|syscall.O_CLOEXEC, fileMode); err {

@@ -83,7 +83,8 @@ func (OS) List(name string) ([]string, error) {
 
 // SyncDir implements FS. On Windows it does not sync: Windows flushes only handles that are open for writing, and
 // os.Open cannot open a directory for writing. On Windows, the durability of directory entries therefore depends on the
-// file system's own journal. So it does on the file systems that cannot sync a directory, such as some SMB and FUSE mounts.
+// file system's own journal. So it does on the file systems that cannot sync a directory, such as some SMB and FUSE
+// mounts.
 func (OS) SyncDir(name string) error {
 	d, err := os.Open(name)
 	if err != nil {
@@ -107,7 +108,8 @@ func isUnsupported(err error) bool {
 	return errors.Is(err, errors.ErrUnsupported) || errors.Is(err, syscall.EINVAL)
 }
 
-// IsLinkOrMountPoint reports whether a path of the operating system is known to lead to another place than its parent's disk.
+// IsLinkOrMountPoint reports whether a path of the operating system is known to lead to another place than its parent's
+// disk.
 func IsLinkOrMountPoint(name string) bool {
 	info, err := os.Lstat(name)
 	return err == nil && (info.Mode()&os.ModeSymlink != 0 || OnDifferentDevices(name, filepath.Dir(name)))

@@ -55,7 +55,8 @@ type activeConfig struct {
 	watchMaker    *spans.Maker // like maker, but without a host name, because it also builds other servers' spans
 }
 
-// exportResult classifies a message that is eligible for export: it was exported, or dropped for one of two reasons. [O-34]
+// exportResult classifies a message that is eligible for export: it was exported, or dropped for one of two reasons.
+// [O-34]
 type exportResult int
 
 const (

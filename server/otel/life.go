@@ -62,8 +62,8 @@ var settlements = map[trace.LifeType]spans.DeliveryOutcome{
 	trace.LifeAck: spans.Acked, trace.LifeNak: spans.Nacked, trace.LifeTerm: spans.Terminated, trace.LifeTimeout: spans.TimedOut,
 }
 
-// exportLifecycleEvent builds the spans for a lifecycle event of a stored message. The span of a delivery lasts until the consumer
-// sends an ack, nak or term, or until the ack wait ends. [otel.md 10]
+// exportLifecycleEvent builds the spans for a lifecycle event of a stored message. The span of a delivery lasts until
+// the consumer sends an ack, nak or term, or until the ack wait ends. [otel.md 10]
 func (x *Exporter) exportLifecycleEvent(s *activeConfig, server *trace.Server, l *trace.Life) {
 	key := deliveryKey{l.Account, l.Stream, l.Consumer, l.Seq}
 	before, open := x.unacked.remove(key)

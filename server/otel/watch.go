@@ -10,13 +10,14 @@ import (
 )
 
 // ExportWatched queues the spans of a message that a trace.sample rule has selected. traces holds one trace message per
-// server on the path, starting with this server, and must not be modified afterwards. The rule has its own rate limit, so
-// the exporter's rate limit does not apply. ExportWatched does not block. [D-26]
+// server on the path, starting with this server, and must not be modified afterwards. The rule has its own rate limit,
+// so the exporter's rate limit does not apply. ExportWatched does not block. [D-26]
 func (x *Exporter) ExportWatched(account string, traces []json.RawMessage) {
 	x.ExportFollowed(account, traces, "")
 }
 
-// ExportFollowed is like ExportWatched, for a message whose lifecycle events have the given id; see ExportFollowedEvent.
+// ExportFollowed is like ExportWatched, for a message whose lifecycle events have the given id; see
+// ExportFollowedEvent.
 func (x *Exporter) ExportFollowed(account string, traces []json.RawMessage, followID string) {
 	s := x.state.Load()
 	if s == nil || !s.exportsAccount(account) {
@@ -27,8 +28,8 @@ func (x *Exporter) ExportFollowed(account string, traces []json.RawMessage, foll
 	}
 }
 
-// ExportFollowedEvent queues an event of a message that is passed to ExportFollowed, before or afterwards. The spans are built
-// when following ends. It keeps a reference to l, and does not block. [O-48]
+// ExportFollowedEvent queues an event of a message that is passed to ExportFollowed, before or afterwards. The spans
+// are built when following ends. It keeps a reference to l, and does not block. [O-48]
 func (x *Exporter) ExportFollowedEvent(l *trace.Life) {
 	s := x.state.Load()
 	if s == nil || !s.exportsAccount(l.Account) {

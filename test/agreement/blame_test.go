@@ -97,8 +97,8 @@ func TestSpokeOfTwoHubs(t *testing.T) {
 	})
 }
 
-// When a reload changes a remote, the new connection must not carry the interest of the old one back, which looks like a
-// loop. Whether it would depends on the order of two goroutines, so the test reloads often. [L-8]
+// When a reload changes a remote, the new connection must not carry the interest of the old one back, which looks like
+// a loop. Whether it would depends on the order of two goroutines, so the test reloads often. [L-8]
 func TestChangedRemoteIsNoLoop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &system{world: new(world), t: t, net: simnet.New()}
@@ -148,7 +148,8 @@ func TestWeightedMapping(t *testing.T) {
 	})
 }
 
-// The verdict says which part of the messages a weighted mapping keeps from every receiver, on whichever server those are.
+// The verdict says which part of the messages a weighted mapping keeps from every receiver, on whichever server those
+// are.
 func TestLostShare(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const accounts = `accounts { SYS { users: [ { user: SYS, password: x } ] }

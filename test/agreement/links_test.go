@@ -15,8 +15,8 @@ import (
 
 func newSystem(t *testing.T) *system { return &system{world: new(world), t: t, net: simnet.New()} }
 
-// addServer adds a server. settings belong to its account A, and permissions to the user as which leafnodes connect. Its
-// account B exports a service.
+// addServer adds a server. settings belong to its account A, and permissions to the user as which leafnodes connect.
+// Its account B exports a service.
 func (s *system) addServer(name, settings, permissions string) *node {
 	return s.add(name, fmt.Sprintf(`accounts { SYS { users: [ { user: SYS, password: x } ] }, B { exports: [ { service: "stock.*" } ] }
 		A { users: [ { user: A, password: x }, { user: Aleaf, password: x, permissions: { %s } } ]

@@ -1,7 +1,7 @@
 // Package agreement holds midge explain, a trace and a real publish against each other. [I-1]
 //
-// The random systems run on a simulated network and the fake time of testing/synctest, so it is known exactly when a message
-// has gone everywhere that it will go.
+// The random systems run on a simulated network and the fake time of testing/synctest, so it is known exactly when a
+// message has gone everywhere that it will go.
 package agreement
 
 import (
@@ -32,7 +32,8 @@ func TestRandomSystems(t *testing.T) {
 	for seed := from; seed < to; seed++ {
 		t.Run(fmt.Sprintf("MIDGE_SEED=%d", seed), func(t *testing.T) {
 			t.Parallel()
-			// The same messages go first through the system without the rules of its links, to find out whom those keep out.
+			// The same messages go first through the system without the rules of its links, to find out whom those keep
+			// out.
 			var open []*message
 			synctest.Test(t, func(t *testing.T) {
 				s := startSystem(t, newWorld(seed, true))
@@ -59,8 +60,8 @@ func TestRandomSystems(t *testing.T) {
 	}
 }
 
-// message is what the tools have said about one message, and what has become of it. Receivers are the names of subscribers
-// and streams.
+// message is what the tools have said about one message, and what has become of it. Receivers are the names of
+// subscribers and streams.
 type message struct {
 	*system
 	host                *host
@@ -141,8 +142,8 @@ func (m *message) canAskEveryServer() bool {
 	return !slices.ContainsFunc(m.hosts, func(h *host) bool { return h.system != m.host.system })
 }
 
-// checkKeptOut checks that the explanation names a rule for each subscriber who gets the message only without the rules of
-// links.
+// checkKeptOut checks that the explanation names a rule for each subscriber who gets the message only without the rules
+// of links.
 func (m *message) checkKeptOut(receivedWithoutRules map[string]bool) {
 	a := m.explained
 	for _, sub := range m.subscribers {
@@ -163,13 +164,14 @@ func (m *message) checkKeptOut(receivedWithoutRules map[string]bool) {
 	}
 }
 
-// mayServeQueue reports whether the explanation has a member of the queue group, or a server that cannot be asked, among those
-// who get the message.
+// mayServeQueue reports whether the explanation has a member of the queue group, or a server that cannot be asked,
+// among those who get the message.
 func (m *message) mayServeQueue() bool {
 	return slices.ContainsFunc(m.explained.Receivers, func(r explain.Receiver) bool { return r.Refused == "" && (r.Queue != "" || r.IsLink) })
 }
 
-// checkBlame checks that the rule of a link does not take the blame for a message that has no receiver without it either.
+// checkBlame checks that the rule of a link does not take the blame for a message that has no receiver without it
+// either.
 func (m *message) checkBlame(withoutRules *explain.Answer) {
 	a := m.explained
 	if a.Rule != explain.ByLink || withoutRules.Verdict != explain.NotDelivered || len(withoutRules.Receivers) > 0 {

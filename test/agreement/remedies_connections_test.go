@@ -1,6 +1,7 @@
 package agreement
 
-// This file applies the remedies for subscribers that the server has disconnected, and for links that are down. [I-1] [I-24]
+// This file applies the remedies for subscribers that the server has disconnected, and for links that are down. [I-1]
+// [I-24]
 
 import (
 	"bufio"

@@ -26,8 +26,8 @@ type remedyCase struct {
 	server, account, other, publisher, subscriber, leafUser string
 	// The limits of JetStream in the account and in the server, for a case with a stream.
 	accountLimits, serverLimits string
-	// With a remote, there is a leafnode, with these options in its remote and in its file. The publisher is there if goesUp is set,
-	// and otherwise the subscriber.
+	// With a remote, there is a leafnode, with these options in its remote and in its file. The publisher is there if
+	// goesUp is set, and otherwise the subscriber.
 	remote, leaf string
 	goesUp       bool
 
@@ -35,7 +35,8 @@ type remedyCase struct {
 	subscriberUser        string // A2 by default
 	size                  int
 	stream                string // the settings of a stream on the subject, which takes the place of the subscriber
-	// With breaksByReload, the servers start with the files as they are after the remedy, and a reload brings the fault.
+	// With breaksByReload, the servers start with the files as they are after the remedy, and a reload brings the
+	// fault.
 	breaksByReload bool
 	// With restarts, the receiver's server gets its changed file by a restart.
 	restarts bool
@@ -342,8 +343,8 @@ func TestRemediesForTopologyWork(t *testing.T) {
 	})
 }
 
-// A forgotten stream import is noted beside a delivery. It is not the likely cause if a better one is known, or if the export
-// leaves the account out. [I-1]
+// A forgotten stream import is noted beside a delivery. It is not the likely cause if a better one is known, or if the
+// export leaves the account out. [I-1]
 func TestForgottenStreamImportIsNamedOnlyIfItFits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSystem(t)
@@ -410,8 +411,8 @@ func TestRemedyForDomainWorks(t *testing.T) {
 	})
 }
 
-// No rule of a leafnode that cannot be asked takes the blame for a typo, or for a service that has stopped. Only an entry that was
-// written for the subject is offered as a likely cause, if nothing else is.
+// No rule of a leafnode that cannot be asked takes the blame for a typo, or for a service that has stopped. Only an
+// entry that was written for the subject is offered as a likely cause, if nothing else is.
 func TestHidingRuleIsNotBlamed(t *testing.T) {
 	for rule, namesSubject := range map[string]bool{`allow: "sensors.>"`: false, `deny: ">"`: false, `deny: "prices.>"`: true} {
 		synctest.Test(t, func(t *testing.T) {

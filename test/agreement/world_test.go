@@ -54,8 +54,8 @@ func (w *world) chance(percent int) bool { return w.IntN(100) < percent }
 
 func (w *world) one(list ...string) string { return list[w.IntN(len(list))] }
 
-// newWorld makes up one or two clusters of one to three servers, and up to three leafnodes below any of them or below each
-// other, alone or as a cluster of two.
+// newWorld makes up one or two clusters of one to three servers, and up to three leafnodes below any of them or below
+// each other, alone or as a cluster of two.
 func newWorld(seed uint64, isOpen bool) *world {
 	w := &world{Rand: rand.New(rand.NewPCG(seed, 0)), isOpen: isOpen}
 	clusters, shared := 1+w.IntN(2), w.drawAccounts()

@@ -66,8 +66,8 @@ func (c *counter) wake() {
 	}
 }
 
-// awaitCount waits until n messages have been received. The counter signals only every wakeEvery messages, so for the last
-// few reach polls instead, flushing nc between checks.
+// awaitCount waits until n messages have been received. The counter signals only every wakeEvery messages, so for the
+// last few reach polls instead, flushing nc between checks.
 func (c *counter) awaitCount(b *testing.B, nc *nats.Conn, n int64) {
 	for c.n.Load() < n {
 		if n-c.n.Load() >= wakeEvery {
@@ -103,7 +103,8 @@ func publishEach(b *testing.B, nc *nats.Conn, messages []*nats.Msg, c *counter, 
 	c.awaitCount(b, nc, total*copies)
 }
 
-// reportMessageRate reports the throughput in messages per second, since one benchmark iteration may deliver several messages.
+// reportMessageRate reports the throughput in messages per second, since one benchmark iteration may deliver several
+// messages.
 func reportMessageRate(b *testing.B, messages int64) {
 	b.ReportMetric(float64(messages)/b.Elapsed().Seconds(), "msgs/s")
 }

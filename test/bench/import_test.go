@@ -30,7 +30,8 @@ func cpuPerOp(b *testing.B, srv harness.Server, run func()) {
 	b.ReportMetric(float64(harness.CPUTime(b, srv)-before)/float64(b.N), "cpu-ns/op")
 }
 
-// makeRequests returns a list of requests to the given subject. Each has a different reply subject, as with a real client.
+// makeRequests returns a list of requests to the given subject. Each has a different reply subject, as with a real
+// client.
 func makeRequests(subject string) []*nats.Msg {
 	list := make([]*nats.Msg, 1<<16)
 	for i := range list {

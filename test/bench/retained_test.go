@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// BenchmarkRetainedMessages measures how long a new MQTT subscriber takes to receive all retained messages that match its
-// filter. The time per message should not grow with their number:
+// BenchmarkRetainedMessages measures how long a new MQTT subscriber takes to receive all retained messages that match
+// its filter. The time per message should not grow with their number:
 //
 //	go test -run - -bench RetainedMessages -benchtime 3x ./test/bench
 func BenchmarkRetainedMessages(b *testing.B) {

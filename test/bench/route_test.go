@@ -61,8 +61,8 @@ func (w *countingProxy) copyAndCount(from, to net.Conn) {
 	}
 }
 
-// orderPayload returns a typical, compressible payload: a purchase order in JSON, in which only the numbers vary between
-// calls.
+// orderPayload returns a typical, compressible payload: a purchase order in JSON, in which only the numbers vary
+// between calls.
 func orderPayload() []byte {
 	return fmt.Appendf(nil, `{"order":"%08x","customer":{"id":%d,"name":"Customer %d","country":"DE"},"state":"paid","items":[`+
 		`{"sku":"A-%d","quantity":%d,"price":"%d.90"},{"sku":"B-%d","quantity":%d,"price":"%d.50"}],"total":"%d.40","currency":"EUR"}`,

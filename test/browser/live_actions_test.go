@@ -2,13 +2,13 @@ package browser_test
 
 import "fmt"
 
-// overflowingTextsScript is a JavaScript expression that lists the texts in the visible drawing that overflow their server's
-// card.
+// overflowingTextsScript is a JavaScript expression that lists the texts in the visible drawing that overflow their
+// server's card.
 const overflowingTextsScript = `[...document.querySelectorAll(".drawing .card text")].filter(text => text.getBoundingClientRect().width > 0 &&
 	text.getBoundingClientRect().right > text.parentElement.querySelector("rect").getBoundingClientRect().right - 5).map(text => text.textContent)`
 
-// layoutFaultsScript is a JavaScript expression that lists what is too wide, and the words that are broken across lines,
-// on the page and in its iframe.
+// layoutFaultsScript is a JavaScript expression that lists what is too wide, and the words that are broken across
+// lines, on the page and in its iframe.
 const layoutFaultsScript = `[document, document.querySelector("iframe")?.contentDocument].filter(Boolean).flatMap(page => {
 	const faults = [...page.querySelectorAll("html, .panel, .table")].filter(e => e.scrollWidth > e.clientWidth).map(e => "too wide: " + e.innerText.slice(0, 40));
 	const texts = page.createTreeWalker(page.body, NodeFilter.SHOW_TEXT), range = page.createRange();
@@ -40,8 +40,8 @@ func (b *browser) openLive(page, address string, s screen) {
 	b.visit(page+address, s)
 }
 
-// await waits until a JavaScript expression is true. It may use one, all and text with a selector, and framed for a text
-// in the iframe.
+// await waits until a JavaScript expression is true. It may use one, all and text with a selector, and framed for a
+// text in the iframe.
 func (b *browser) await(condition string) {
 	b.t.Helper()
 	eval[any](b, `(async () => {

@@ -12,10 +12,12 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// markup is an id that would add an element to the page, and reverse the text after it, if it were not shown as plain text.
+// markup is an id that would add an element to the page, and reverse the text after it, if it were not shown as plain
+// text.
 const markup = "<img/src=x>\u202e-3"
 
-// startBrokenShop starts a server with stuck consumers, a lost message and a denied response. It returns the URL of the live page.
+// startBrokenShop starts a server with stuck consumers, a lost message and a denied response. It returns the URL of the
+// live page.
 func startBrokenShop(t *testing.T) string {
 	t.Helper()
 	srv := harness.StartBinary(t, fmt.Sprintf(`server_name: hub-1, ui: true, jetstream { store_dir: %q }
@@ -58,8 +60,8 @@ func startBrokenShop(t *testing.T) string {
 	return srv.MonitorURL() + "/ui/"
 }
 
-// checkInvestigation follows a stuck consumer, a search and drops through their views. Each opens by its address too, and fits
-// every screen. [I-14] [I-34]
+// checkInvestigation follows a stuck consumer, a search and drops through their views. Each opens by its address too,
+// and fits every screen. [I-14] [I-34]
 func checkInvestigation(t *testing.T, b *browser) {
 	page := startBrokenShop(t)
 	look := func(name, shows string) {

@@ -79,7 +79,8 @@ func checkManyServers(t *testing.T, b *browser) {
 		b.await(`document.title === "Overview · midge"`)
 		name := fmt.Sprintf("%dx%d-%d", c.clusters, c.servers, len(c.name))
 		b.checkLayout(name)
-		// Messages that were dropped together with a connection have no recorded subject, but they have a record to explain.
+		// Messages that were dropped together with a connection have no recorded subject, but they have a record to
+		// explain.
 		b.click(`nav [href$="drops"]`)
 		b.await(`/^50 messages\s.* to report on /.test(text(".example")) && one(".example .button")`)
 		b.openLive(srv.URL+"/ui/", "", liveScreens[2])

@@ -20,8 +20,8 @@ var (
 	longClient  = "<img/src=x>" + strings.Repeat("client01", 24)
 )
 
-// startNotedShop starts a server with a stuck consumer that has several notes, a full stream, a stalled mirror, and a healthy
-// consumer with a problem. It returns the URL of the live page.
+// startNotedShop starts a server with a stuck consumer that has several notes, a full stream, a stalled mirror, and a
+// healthy consumer with a problem. It returns the URL of the live page.
 func startNotedShop(t *testing.T) string {
 	t.Helper()
 	srv := harness.StartBinary(t, fmt.Sprintf(`server_name: hub-1, ui: true, jetstream { store_dir: %q }
@@ -66,7 +66,8 @@ func startNotedShop(t *testing.T) string {
 	return srv.MonitorURL() + "/ui/"
 }
 
-// checkNotes follows problems from the overview to their notes. Long names fit every screen, and markup stays text. [I-15]
+// checkNotes follows problems from the overview to their notes. Long names fit every screen, and markup stays text.
+// [I-15]
 func checkNotes(t *testing.T, b *browser) {
 	page := startNotedShop(t)
 	look := func(name, shows string) {

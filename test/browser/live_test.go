@@ -126,8 +126,8 @@ func checkDemo(t *testing.T, b *browser) {
 	}
 }
 
-// checkDemoFaults checks that each of the demo's five faults can be diagnosed from the live page alone: the overview leads
-// to a dropped message, and the button next to it leads to the reason.
+// checkDemoFaults checks that each of the demo's five faults can be diagnosed from the live page alone: the overview
+// leads to a dropped message, and the button next to it leads to the reason.
 func checkDemoFaults(t *testing.T, b *browser) {
 	for fault, want := range map[string]string{
 		"denied":   `user apprentice may not publish to "orders.v2.new": denied by "orders.>".`,

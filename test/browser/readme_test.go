@@ -47,8 +47,8 @@ func TestReadmePictures(t *testing.T) {
 	b.saveSmallScreenshot(filepath.Join(dir, "live-traces.png"))
 }
 
-// saveSmallScreenshot saves a screenshot of the visible part of the page as a PNG file, with reduced colours to keep the file
-// small.
+// saveSmallScreenshot saves a screenshot of the visible part of the page as a PNG file, with reduced colours to keep
+// the file small.
 func (b *browser) saveSmallScreenshot(file string) {
 	b.t.Helper()
 	var picture struct{ Data string }

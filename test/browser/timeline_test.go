@@ -120,8 +120,8 @@ func TestTimelinePage(t *testing.T) {
 	}
 }
 
-// checkLiveTimeline takes a sampled order through its consumers, step by step. Its row and its open picture must follow, and turn
-// green only at the end. [D-45]
+// checkLiveTimeline takes a sampled order through its consumers, step by step. Its row and its open picture must
+// follow, and turn green only at the end. [D-45]
 func checkLiveTimeline(t *testing.T, b *browser) {
 	srv := harness.StartBinary(t, fmt.Sprintf(`jetstream { store_dir: %q }
 		accounts { APP { jetstream: enabled, users: [ {user: app, password: a} ] } }

@@ -42,8 +42,8 @@ const traceSummaryScript = `(() => {
 	};
 })()`
 
-// focusServerScript is a script that moves the keyboard focus to the server B-2, as the tab key would. It returns the hops and the
-// table row that the page then highlights.
+// focusServerScript is a script that moves the keyboard focus to the server B-2, as the tab key would. It returns the
+// hops and the table row that the page then highlights.
 const focusServerScript = `(() => {
 	const drawing = document.querySelector(".drawing.wide");
 	[...drawing.querySelectorAll("a")].find(a => a.ariaLabel === "B-2").focus();
@@ -70,8 +70,8 @@ const waterfallFaultsScript = `(() => {
 	return faults;
 })()`
 
-// checkTracePage opens a trace page on every screen, and checks that it shows the given numbers of servers and hops without
-// overflowing.
+// checkTracePage opens a trace page on every screen, and checks that it shows the given numbers of servers and hops
+// without overflowing.
 func checkTracePage(t *testing.T, b *browser, name, file string, servers, hops int) {
 	t.Helper()
 	for _, s := range screens {

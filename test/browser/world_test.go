@@ -102,8 +102,8 @@ func superCluster(clusters, servers int) (list []*trace.Message) {
 	return list
 }
 
-// anomalousTraces returns traces with every anomaly: a server that gets the message twice, clock skew, servers that do not
-// respond or cannot trace, and messages that are refused.
+// anomalousTraces returns traces with every anomaly: a server that gets the message twice, clock skew, servers that do
+// not respond or cannot trace, and messages that are refused.
 func anomalousTraces() []*trace.Message {
 	const micro = time.Microsecond
 	refused := func(e trace.Event, why string) trace.Event {

@@ -14,8 +14,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// A callout's requests have the passwords. The bystander is in the account that the users join, and in that of the callout
-// service, where it is denied the requests but hears the responses.
+// A callout's requests have the passwords. The bystander is in the account that the users join, and in that of the
+// callout service, where it is denied the requests but hears the responses.
 func TestCallouts(t *testing.T) {
 	t.Parallel()
 	const requests = "$SYS.REQ.USER.AUTH"

@@ -73,7 +73,8 @@ func TestInvestigations(t *testing.T) {
 			}
 		}
 
-		// Only now is an id the canary: /dropz shows the ids of drops, and a response to an importer is no secret in the exporter's account.
+		// Only now is an id the canary: /dropz shows the ids of drops, and a response to an importer is no secret in
+		// the exporter's account.
 		testutil.Must(0, stream.Purge(t.Context()))
 		testutil.Must(sender.Publish(t.Context(), "secret.the-key", nil, jetstream.WithMsgID(secret(1))))
 		testutil.Must(busy.Next())

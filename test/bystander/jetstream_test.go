@@ -39,8 +39,8 @@ func expectFilled(t *testing.T, s *system, stream jetstream.Stream) {
 	}
 }
 
-// A stream is filled, read directly, republished, and consumed by pull and push. In another account it uses subjects that
-// the bystander is not denied.
+// A stream is filled, read directly, republished, and consumed by pull and push. In another account it uses subjects
+// that the bystander is not denied.
 func TestStreams(t *testing.T) {
 	run(t, "", func(t *testing.T, s *system) {
 		for user, prefix := range map[string]string{"app": "secret.", "other": "open."} {

@@ -1,5 +1,5 @@
-// Package bystander_test runs each feature that has traffic of its own beside a [harness.Bystander]. Every scenario checks
-// its exact outcome, and also runs without the bystander, so a failure shows whether the bystander is its cause.
+// Package bystander_test runs each feature that has traffic of its own beside a [harness.Bystander]. Every scenario
+// checks its exact outcome, and also runs without the bystander, so a failure shows whether the bystander is its cause.
 package bystander_test
 
 import (

@@ -103,7 +103,8 @@ func TestMQTTRetained(t *testing.T) {
 	})
 }
 
-// A session keeps its messages while its device is away, although the bystander subscribes to the subjects of its consumers.
+// A session keeps its messages while its device is away, although the bystander subscribes to the subjects of its
+// consumers.
 func TestMQTTSessions(t *testing.T) {
 	runMQTT(t, func(t *testing.T, s *system) {
 		publisher := s.device(t, 0, persistent("publisher"))

@@ -201,8 +201,8 @@ func (w *world) drawChangeAccount() step {
 	return step{fmt.Sprintf("change account %s to %s", acc.name, acc.describeLimits()), func() { w.changeAccount(acc) }}
 }
 
-// changeAccount gives the servers an account's present limits, and waits until account info shows them through each server
-// that is up. The meta leader responds to that, so the others may still have the former limits.
+// changeAccount gives the servers an account's present limits, and waits until account info shows them through each
+// server that is up. The meta leader responds to that, so the others may still have the former limits.
 func (w *world) changeAccount(acc *account) {
 	w.sign(acc)
 	w.distribute(acc)
@@ -224,12 +224,12 @@ func (w *world) drawProbeLimit() step {
 	return step{fmt.Sprint("probe the limit of storage with ", s), func() { w.probeLimit(s) }}
 }
 
-// probeLimit sets the limit of storage of a stream's account to a little above its usage for a moment. A small message has
-// to fit, and a large one must not. Account info does not show this: it asks the servers, while limits are enforced
+// probeLimit sets the limit of storage of a stream's account to a little above its usage for a moment. A small message
+// has to fit, and a large one must not. Account info does not show this: it asks the servers, while limits are enforced
 // with what they have reported.
 //
-// Nor does it show whether the stream's leader has a new limit yet, and under the usual one any message fits. So the limit
-// first leaves no room at all, and is raised once the leader has refused a message.
+// Nor does it show whether the stream's leader has a new limit yet, and under the usual one any message fits. So the
+// limit first leaves no room at all, and is raised once the leader has refused a message.
 func (w *world) probeLimit(s *stream) {
 	const (
 		spareBytes = 1500

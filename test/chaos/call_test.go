@@ -170,7 +170,8 @@ func (w *world) retryRequest(acc *account, s *stream, what string, try func(atte
 	}
 }
 
-// requestAPI repeats, until it succeeds, a single request about a stream. done are the codes for attempt.ignoreIfAlreadyDone.
+// requestAPI repeats, until it succeeds, a single request about a stream. done are the codes for
+// attempt.ignoreIfAlreadyDone.
 func (w *world) requestAPI(s *stream, subject string, body, response any, done ...int) {
 	w.t.Helper()
 	w.retryRequest(s.account, s, subject, func(a attempt) error {

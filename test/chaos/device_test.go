@@ -17,8 +17,8 @@ import (
 )
 
 // devices is the model of the MQTT clients. They have an account of their own in the hub, whose streams the servers
-// create. A sensor publishes retained messages, and a collector with a persistent session fetches them at each judgment.
-// The plugs stay connected, and retain whether they are.
+// create. A sensor publishes retained messages, and a collector with a persistent session fetches them at each
+// judgment. The plugs stay connected, and retain whether they are.
 type devices struct {
 	account  *account
 	rng      *rand.Rand // only for drawing their steps, so that the other steps of a seed do not depend on them

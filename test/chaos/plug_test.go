@@ -112,8 +112,8 @@ func (w *world) publishFromPlug(p *plug, qos byte, servers []*server) {
 	d.waiting[m.Topic], d.retained = true, append(d.retained, m.Topic)
 }
 
-// judgePlugs expects each connected plug to be retained as online, and each that was lost on a server that still runs as
-// offline. A server that has stopped may have taken the will with it.
+// judgePlugs expects each connected plug to be retained as online, and each that was lost on a server that still runs
+// as offline. A server that has stopped may have taken the will with it.
 func (w *world) judgePlugs() {
 	w.reconnectPlugs()
 	want := map[string]string{}

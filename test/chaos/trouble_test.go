@@ -145,9 +145,9 @@ func (w *world) forgetPeers(srv *server) {
 	}
 }
 
-// destroyServer destroys a server and its disk, after moving away the streams that only it has. An empty server takes its place
-// under the given name. A stream that had one of two replicas there is recovered as documented: it is scaled down to
-// one replica, and then back up to two.
+// destroyServer destroys a server and its disk, after moving away the streams that only it has. An empty server takes
+// its place under the given name. A stream that had one of two replicas there is recovered as documented: it is scaled
+// down to one replica, and then back up to two.
 func (w *world) destroyServer(srv *server, remove bool, name string) {
 	w.settle()
 	for _, s := range w.streams {

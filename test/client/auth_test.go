@@ -13,8 +13,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// expectAuthFailure checks that a client with the given credentials is rejected, and that monitoring shows "Authentication
-// Failure" as the close reason. [P-21]
+// expectAuthFailure checks that a client with the given credentials is rejected, and that monitoring shows
+// "Authentication Failure" as the close reason. [P-21]
 func expectAuthFailure(t *testing.T, srv harness.Server, what string, options ...nats.Option) {
 	t.Helper()
 	nc, err := harness.Dial(srv, append(options, nats.Name("refused "+what))...)

@@ -61,8 +61,8 @@ func TestHealthCheckWithProxyHeader(t *testing.T) {
 	}
 }
 
-// A health check is no error on any listener, with TLS or without, nor is a handshake that a shutdown interrupts. A handshake
-// that the peer breaks off still is one. [V-22]
+// A health check is no error on any listener, with TLS or without, nor is a handshake that a shutdown interrupts. A
+// handshake that the peer breaks off still is one. [V-22]
 func TestHealthCheckOfEveryListener(t *testing.T) {
 	t.Parallel()
 	cert, key := harness.NewAuthority(t).Issue(t, "server", "")

@@ -12,7 +12,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// connectCollectingViolations connects a user and collects its permission errors, in lower case as the client library reports them.
+// connectCollectingViolations connects a user and collects its permission errors, in lower case as the client library
+// reports them.
 func connectCollectingViolations(t *testing.T, srv harness.Server, user string) (*nats.Conn, <-chan string) {
 	t.Helper()
 	errs := make(chan string, 100)

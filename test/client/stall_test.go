@@ -33,8 +33,8 @@ func (c pausingConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// onEncodedTransports runs a test with a subscriber that has stopped reading, over each transport that transforms what it sends.
-// The function publishUntil sends numbered messages, each in a write of its own, and returns their number.
+// onEncodedTransports runs a test with a subscriber that has stopped reading, over each transport that transforms what
+// it sends. The function publishUntil sends numbered messages, each in a write of its own, and returns their number.
 func onEncodedTransports(t *testing.T, config string, run func(t *testing.T, srv harness.Server, sub *nats.Subscription, resume func(), publishUntil func(func() bool) int)) {
 	ca := harness.NewAuthority(t)
 	cert, key := ca.Issue(t, "server", "")

@@ -81,8 +81,8 @@ func TestWaysToReceive(t *testing.T) {
 	})
 }
 
-// receiveIntoChannel calls next up to n times on a new goroutine, and sends the messages to the returned channel. It stops at the
-// first error.
+// receiveIntoChannel calls next up to n times on a new goroutine, and sends the messages to the returned channel. It
+// stops at the first error.
 func receiveIntoChannel(n int, next func() (*nats.Msg, error)) <-chan *nats.Msg {
 	got := make(chan *nats.Msg, n)
 	go func() {

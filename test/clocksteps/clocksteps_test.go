@@ -1,5 +1,6 @@
-// Package clocksteps_test steps the wall clock under whole servers. Go offers no way to do that, so the test builds itself again
-// with a changed package time, in which the fake clock of a synctest bubble has a monotonic reading and a wall clock that can be set.
+// Package clocksteps_test steps the wall clock under whole servers. Go offers no way to do that, so the test builds
+// itself again with a changed package time, in which the fake clock of a synctest bubble has a monotonic reading and a
+// wall clock that can be set.
 package clocksteps_test
 
 import (

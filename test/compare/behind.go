@@ -48,8 +48,9 @@ func (c *command) describeRowsBehind(rows []pageRow, results map[string]metricsB
 	return lines
 }
 
-// findWorkloadsBehind runs one round of each candidate that is not in results. If the first binary is behind in it, all rounds
-// follow, and if it is behind in their medians too, they are added to results. A candidate that fails does not end the search.
+// findWorkloadsBehind runs one round of each candidate that is not in results. If the first binary is behind in it, all
+// rounds follow, and if it is behind in their medians too, they are added to results. A candidate that fails does not
+// end the search.
 func (c *command) findWorkloadsBehind(ctx context.Context, candidates []workload, results map[string]metricsByBinary) error {
 	var errs []error
 	for _, w := range candidates {

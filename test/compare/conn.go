@@ -71,7 +71,8 @@ func (e *benchEnv) dial(s *server, subject ...string) (*conn, error) {
 }
 
 // awaitInterest waits until all current subscriptions on the receiving server (to) have propagated to the publishing
-// server (from). Links carry subscriptions in order, so it is enough to wait until a new subscription receives a message.
+// server (from). Links carry subscriptions in order, so it is enough to wait until a new subscription receives a
+// message.
 func (e *benchEnv) awaitInterest(from, to *server) error {
 	if from == to {
 		return nil
@@ -201,8 +202,8 @@ func (c *conn) skipMessages(n int) error {
 	})
 }
 
-// discardBytes reads and discards input, subtracting the bytes read from *left, until that counter reaches zero. Several
-// connections may share the counter. The bytes of PINGs are counted too, but the error is negligible.
+// discardBytes reads and discards input, subtracting the bytes read from *left, until that counter reaches zero.
+// Several connections may share the counter. The bytes of PINGs are counted too, but the error is negligible.
 func (c *conn) discardBytes(left *atomic.Int64) error {
 	buffer := make([]byte, min(max(left.Load(), 1), drainBytes))
 	for left.Load() > 0 {
@@ -215,8 +216,8 @@ func (c *conn) discardBytes(left *atomic.Int64) error {
 	return nil
 }
 
-// newExpectedBytesCounter returns a counter for drain. It starts at the number of bytes that a subscriber with sid 1 receives
-// for n publishes.
+// newExpectedBytesCounter returns a counter for drain. It starts at the number of bytes that a subscriber with sid 1
+// receives for n publishes.
 func newExpectedBytesCounter(operation string, n int) *atomic.Int64 {
 	var count atomic.Int64
 	count.Store(int64(n) * int64(len(operation)+len(" 1")))

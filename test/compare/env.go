@@ -34,8 +34,8 @@ type benchEnv struct {
 	probeCount              int // number of probe messages that awaitInterest has used
 }
 
-// observer stands around the measured part of a workload, which run carries out, and which moves n messages. The servers of
-// an observed workload have serialProcessors processors and a profiling port.
+// observer stands around the measured part of a workload, which run carries out, and which moves n messages. The
+// servers of an observed workload have serialProcessors processors and a profiling port.
 type observer func(e *benchEnv, n int, run func() error) error
 
 // runWorkload starts a workload's servers, runs it with n messages, and removes everything again.
@@ -127,7 +127,8 @@ func (e *benchEnv) measureTasks(n int, tasks ...func() error) (metricValues, err
 	return f, nil
 }
 
-// measureOperations is like measureTasks for the tasks of newWorkerTasks. It also measures the latency of each call of work.
+// measureOperations is like measureTasks for the tasks of newWorkerTasks. It also measures the latency of each call of
+// work.
 func (e *benchEnv) measureOperations(workers, times int, work func(worker, i int) error) (metricValues, error) {
 	return e.measureOperationsOf(1, workers, times, work)
 }
@@ -199,7 +200,8 @@ func runConcurrently(tasks ...func() error) error {
 	return nil
 }
 
-// newWorkerTasks returns n tasks. Each calls work the given number of times, with the task's index and the iteration's index.
+// newWorkerTasks returns n tasks. Each calls work the given number of times, with the task's index and the iteration's
+// index.
 func newWorkerTasks(n, times int, work func(worker, i int) error) (tasks []func() error) {
 	for worker := range n {
 		tasks = append(tasks, func() error {

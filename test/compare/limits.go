@@ -1,7 +1,7 @@
 package main
 
-// The limit of a workload is what the machine achieves when relays take the place of the servers. Limits are measured like
-// any other figure, and vary as much.
+// The limit of a workload is what the machine achieves when relays take the place of the servers. Limits are measured
+// like any other figure, and vary as much.
 
 import (
 	"bytes"
@@ -137,8 +137,8 @@ func requestReplyLimit(hops int) limitFunc {
 	}
 }
 
-// streamLimit makes round trips to a relay that stands in for the leader of a stream with one or three replicas. The leader
-// sends every request to both followers. Only one of them acknowledges, since that makes a majority.
+// streamLimit makes round trips to a relay that stands in for the leader of a stream with one or three replicas. The
+// leader sends every request to both followers. Only one of them acknowledges, since that makes a majority.
 func streamLimit(replicas, outstanding, requestBytes, replyBytes int) limitFunc {
 	return func(e *benchEnv, d time.Duration) (metricValues, error) {
 		var followers []*net.TCPConn
@@ -162,8 +162,8 @@ func publishLimit(replicas, outstanding int) limitFunc {
 	return streamLimit(replicas, outstanding, messageBytes, ackBytes)
 }
 
-// durablePublishLimit assumes that each sync covers all outstanding messages, and that replicas sync at the same time without
-// slowing each other down. The relays cap the result.
+// durablePublishLimit assumes that each sync covers all outstanding messages, and that replicas sync at the same time
+// without slowing each other down. The relays cap the result.
 func durablePublishLimit(replicas, outstanding int) limitFunc {
 	return func(e *benchEnv, d time.Duration) (metricValues, error) {
 		f, err := publishLimit(replicas, outstanding)(e, d/2)
@@ -218,8 +218,8 @@ func measureSyncRate(dir string, d time.Duration) (perSecond float64, err error)
 	return perSecond, errors.Join(err, file.Close())
 }
 
-// measurePeakCallRate divides d into periods, and returns the rate of the fastest. The time of a round trip depends on which
-// cores the kernel happens to give the processes, and a server may be luckier in that than a relay is on average.
+// measurePeakCallRate divides d into periods, and returns the rate of the fastest. The time of a round trip depends on
+// which cores the kernel happens to give the processes, and a server may be luckier in that than a relay is on average.
 func measurePeakCallRate(d time.Duration, f func() error) (perSecond float64, err error) {
 	const periods = 10
 	err = repeat(periods, func(int) error {

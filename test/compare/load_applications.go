@@ -27,8 +27,8 @@ func connectOverWebSocket(e *benchEnv) (*nats.Conn, error) {
 	return e.connect("ws://" + e.webSocketAddr)
 }
 
-// clientLibraryWorkload returns a workload that uses nats.go to publish to the given number of subscribers. Its rate counts
-// deliveries rather than publishes.
+// clientLibraryWorkload returns a workload that uses nats.go to publish to the given number of subscribers. Its rate
+// counts deliveries rather than publishes.
 func clientLibraryWorkload(connect func(*benchEnv) (*nats.Conn, error), subscribers int) workloadFunc {
 	const maxAhead = 20_000 // how many messages the publisher may be ahead; nats.go drops messages for slow subscribers
 	return func(e *benchEnv, n int) (metricValues, error) {
@@ -74,8 +74,8 @@ func withJetStream(run func(e *benchEnv, js jetstream.JetStream, n int) (metricV
 	}
 }
 
-// manyStreamsWorkload returns a workload that publishes to many streams; the argument caps their number. Each stream has one
-// publisher, which waits for every acknowledgement.
+// manyStreamsWorkload returns a workload that publishes to many streams; the argument caps their number. Each stream
+// has one publisher, which waits for every acknowledgement.
 func manyStreamsWorkload(most int) workloadFunc {
 	return withJetStream(func(e *benchEnv, js jetstream.JetStream, n int) (metricValues, error) {
 		names := make([]string, min(most, n))
@@ -137,8 +137,8 @@ func (e *benchEnv) measureDelivery(js jetstream.JetStream, n int, subject func(i
 	})
 }
 
-// manyConsumersWorkload returns a workload with many consumers on one stream; the argument caps their number. Each consumer
-// filters on a different subject.
+// manyConsumersWorkload returns a workload with many consumers on one stream; the argument caps their number. Each
+// consumer filters on a different subject.
 func manyConsumersWorkload(most int) workloadFunc {
 	return withJetStream(func(e *benchEnv, js jetstream.JetStream, n int) (metricValues, error) {
 		s, err := e.createStream(js, jetstream.StreamConfig{Name: "USERS", Subjects: []string{"user.*"}})

@@ -12,8 +12,8 @@ import (
 // keyStride is a prime by which the workloads step through keys, to visit them out of order.
 const keyStride = 7919
 
-// maxLookups is the number of lookups in a store that has just been filled. They must take long enough that the result does not
-// depend on the point in the cycle of garbage collection at which the fill ended.
+// maxLookups is the number of lookups in a store that has just been filled. They must take long enough that the result
+// does not depend on the point in the cycle of garbage collection at which the fill ended.
 const maxLookups = 5000
 
 // grownBucket is a bucket with one value for each key, and a gap for each value that was replaced.

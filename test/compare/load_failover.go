@@ -32,8 +32,8 @@ func measureFailover(e *benchEnv, n int) (metricValues, error) {
 	return metricValues{failoverTime: milliseconds(time.Since(began))}, err
 }
 
-// measureFailoverWithConsumers kills the leader of a stream with n durable consumers, each on a subject of its own. Creating
-// them is slow, so it kills several leaders in turn, and returns the medians.
+// measureFailoverWithConsumers kills the leader of a stream with n durable consumers, each on a subject of its own.
+// Creating them is slow, so it kills several leaders in turn, and returns the medians.
 func measureFailoverWithConsumers(e *benchEnv, js jetstream.JetStream, n int) (metricValues, error) {
 	kills := min(5, n)
 	config := jetstream.StreamConfig{Name: streamName, Subjects: []string{streamPrefix + ">"}, MaxConsumers: n}
@@ -85,8 +85,8 @@ func (e *benchEnv) connectToFollower(s jetstream.Stream) (leader *server, js jet
 	return leader, js, err
 }
 
-// findConsumerLedBy returns one of the named consumers that a server leads, or else the first. On nats-server, each consumer
-// has its own leader, and one that is led elsewhere does not have to fail over.
+// findConsumerLedBy returns one of the named consumers that a server leads, or else the first. On nats-server, each
+// consumer has its own leader, and one that is led elsewhere does not have to fail over.
 func (e *benchEnv) findConsumerLedBy(leader *server, s jetstream.Stream, names []string) string {
 	return names[max(0, slices.IndexFunc(names, func(name string) bool {
 		c, err := s.Consumer(e.ctx, name)
@@ -94,7 +94,8 @@ func (e *benchEnv) findConsumerLedBy(leader *server, s jetstream.Stream, names [
 	}))]
 }
 
-// killAndAwaitDelivery returns the times from the kill until a publish is acknowledged, and until the consumer delivers it.
+// killAndAwaitDelivery returns the times from the kill until a publish is acknowledged, and until the consumer delivers
+// it.
 func (e *benchEnv) killAndAwaitDelivery(leader *server, nc *nats.Conn, consumer string) (ack, delivery time.Duration, err error) {
 	if err := leader.process.Kill(); err != nil {
 		return 0, 0, err
@@ -109,8 +110,8 @@ func (e *benchEnv) killAndAwaitDelivery(leader *server, nc *nats.Conn, consumer 
 	return ack, time.Since(began), err
 }
 
-// requestUntilAccepted repeats a request until a response is accepted. It does not wait for responses in between, because the
-// timeout of a lost request would count as the server's time.
+// requestUntilAccepted repeats a request until a response is accepted. It does not wait for responses in between,
+// because the timeout of a lost request would count as the server's time.
 func (e *benchEnv) requestUntilAccepted(nc *nats.Conn, subject, body string, accept func(*nats.Msg) bool) error {
 	var answered atomic.Bool
 	inbox := nc.NewInbox()

@@ -102,7 +102,8 @@ func (e *benchEnv) measureFixedRate(pub, sub *conn, operation string, perSecond,
 	send := func(i int) error {
 		plan.await(i)
 		pub.queued.WriteString(operation)
-		// Overdue messages share a write, as in a client library. Otherwise the publisher's own backlog would be measured.
+		// Overdue messages share a write, as in a client library. Otherwise the publisher's own backlog would be
+		// measured.
 		if i+1 < n && time.Until(plan.due(i+1)) <= 0 {
 			return nil
 		}

@@ -10,8 +10,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// recordMemory records how much the servers' allocated memory and resident size have grown since an earlier measurement. It
-// records nothing if the system does not report them.
+// recordMemory records how much the servers' allocated memory and resident size have grown since an earlier
+// measurement. It records nothing if the system does not report them.
 func (e *benchEnv) recordMemory(f metricValues, before resourceUsage) {
 	if now := e.usage(); now.memoryBytes > 0 {
 		f[anonymousMemory] = float64(now.anonymousBytes-before.anonymousBytes) / (1 << 20)
@@ -19,7 +19,8 @@ func (e *benchEnv) recordMemory(f metricValues, before resourceUsage) {
 	}
 }
 
-// recordMemoryPerItem records the memory that the servers have allocated for each of n items since an earlier measurement.
+// recordMemoryPerItem records the memory that the servers have allocated for each of n items since an earlier
+// measurement.
 func (e *benchEnv) recordMemoryPerItem(f metricValues, before resourceUsage, n int) {
 	if now := e.usage(); now.memoryBytes > 0 {
 		f[memoryPerItem] = float64(now.anonymousBytes-before.anonymousBytes) / float64(n) / 1024

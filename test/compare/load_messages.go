@@ -32,8 +32,8 @@ func publishOnlyWorkload(size int) workloadFunc {
 	}
 }
 
-// pubSubWorkload returns a workload in which each publisher has its own subject and subscribers. Its rate counts deliveries
-// rather than publishes.
+// pubSubWorkload returns a workload in which each publisher has its own subject and subscribers. Its rate counts
+// deliveries rather than publishes.
 func pubSubWorkload(publishers, subscribers, size int) workloadFunc {
 	return deliveryWorkload(publishers, subscribers, func(subject string) string { return pubLine(subject, size) })
 }
@@ -121,8 +121,8 @@ func queueGroupWorkload(size int) workloadFunc {
 	}
 }
 
-// manySubjectsWorkload measures subject matching. It publishes to random subjects that match the wildcard subscriptions of one
-// connection.
+// manySubjectsWorkload measures subject matching. It publishes to random subjects that match the wildcard subscriptions
+// of one connection.
 func manySubjectsWorkload(limit int) workloadFunc {
 	const (
 		chunks   = 64

@@ -30,16 +30,16 @@ var mqttWorkloads = []workload{
 	{"mqtt-retained", "subscribe by wildcard to one of 100,000 retained messages", 100_000, oneMQTTServer(syncPeriodically), measureRetainedLookup},
 }
 
-// midgeOnlyWorkloads do not run on nats-server. It runs a Raft group for each session's consumer, and 10,000 of them on each
-// of three servers are too many for a small machine.
+// midgeOnlyWorkloads do not run on nats-server. It runs a Raft group for each session's consumer, and 10,000 of them on
+// each of three servers are too many for a small machine.
 var midgeOnlyWorkloads = []string{"mqtt-sessions-r3"}
 
 func (w *workload) runsOnMosquitto() bool {
 	return strings.HasPrefix(w.name, mqttPrefix) && !strings.HasSuffix(w.name, clusterSuffix)
 }
 
-// mqttPublishWorkload sends messages from one device to another. A message is in flight until the subscriber has it and, with
-// QoS 1, until the publisher has its PUBACK. Its latency ends at the subscriber.
+// mqttPublishWorkload sends messages from one device to another. A message is in flight until the subscriber has it
+// and, with QoS 1, until the publisher has its PUBACK. Its latency ends at the subscriber.
 func mqttPublishWorkload(qos byte, inFlight int, subscriber sessionKind) workloadFunc {
 	const topic = "perf/a"
 	return func(e *benchEnv, n int) (metricValues, error) {
@@ -150,8 +150,8 @@ func measureFilters(e *benchEnv, n int) (metricValues, error) {
 	return e.measureOperations(1, n, func(_, i int) error { return d.subscribe(fmt.Sprint("sensor/", i), 0) })
 }
 
-// measureRetainedLookup stores n retained messages. It then subscribes to wildcards that match one each, and waits for the SUBACK
-// and the message.
+// measureRetainedLookup stores n retained messages. It then subscribes to wildcards that match one each, and waits for
+// the SUBACK and the message.
 func measureRetainedLookup(e *benchEnv, n int) (metricValues, error) {
 	const (
 		inFlight         = 100

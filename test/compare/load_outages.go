@@ -47,7 +47,8 @@ no_auth_user: app`
 	})
 }
 
-// outageWorkload returns a workload that runs the first n activities through an operation. It has a metric for each activity.
+// outageWorkload returns a workload that runs the first n activities through an operation. It has a metric for each
+// activity.
 func outageWorkload(kind outages.Kind, operate func(*operator) error) workloadFunc {
 	return func(e *benchEnv, n int) (metricValues, error) {
 		activities := outages.Activities[:min(n, len(outages.Activities))]
@@ -72,7 +73,8 @@ func outageWorkload(kind outages.Kind, operate func(*operator) error) workloadFu
 	}
 }
 
-// connectApplication returns a connection that knows all servers, begins with the given one, and has the library's defaults.
+// connectApplication returns a connection that knows all servers, begins with the given one, and has the library's
+// defaults.
 func (e *benchEnv) connectApplication(_ string, first int) (*nats.Conn, error) {
 	var urls []string
 	for i := range e.servers {
@@ -129,8 +131,8 @@ func (o *operator) scale() error {
 	return nil
 }
 
-// restartEach returns an operation that restarts one server after the other, and waits for the health checks between, as
-// Kubernetes does.
+// restartEach returns an operation that restarts one server after the other, and waits for the health checks between,
+// as Kubernetes does.
 func restartEach(stop os.Signal) func(*operator) error {
 	return func(o *operator) error {
 		return repeat(len(o.servers), func(i int) error { return o.restart(o.servers[i], stop) })

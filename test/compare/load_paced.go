@@ -15,12 +15,13 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// pacedPrefix and the name of another workload make the name of a paced one. It runs at half of the rate that the reference
-// achieves in that other workload.
+// pacedPrefix and the name of another workload make the name of a paced one. It runs at half of the rate that the
+// reference achieves in that other workload.
 const pacedPrefix = "paced-"
 
-// maxPacedOutstanding is how many acknowledgements a paced publisher may await. It keeps a pause from overflowing a server's
-// queue, which would refuse messages. The latency of a publish that has to wait still counts from its scheduled time.
+// maxPacedOutstanding is how many acknowledgements a paced publisher may await. It keeps a pause from overflowing a
+// server's queue, which would refuse messages. The latency of a publish that has to wait still counts from its
+// scheduled time.
 const maxPacedOutstanding = 8192
 
 // pacedLoads has the loads by the name of the workload that sets their rate and topology.
@@ -71,8 +72,8 @@ func (c *command) setPace(ctx context.Context, w workload, n int) (workload, err
 	return w, nil
 }
 
-// pacedStreamWorkload publishes to one stream. It connects to the stream's leader, because an extra hop for only one of the
-// binaries would be unfair.
+// pacedStreamWorkload publishes to one stream. It connects to the stream's leader, because an extra hop for only one of
+// the binaries would be unfair.
 func pacedStreamWorkload(storage jetstream.StorageType, size int) workloadFunc {
 	return func(e *benchEnv, n int) (metricValues, error) {
 		s, err := e.createFilledStream(storage, 0)
@@ -90,8 +91,8 @@ func pacedStreamWorkload(storage jetstream.StorageType, size int) workloadFunc {
 	}
 }
 
-// pacedStreamsWorkload publishes to many streams in turn; the argument caps their number. Each stream has a message beforehand,
-// because one server creates a stream's first file with the stream, and the other with its first message.
+// pacedStreamsWorkload publishes to many streams in turn; the argument caps their number. Each stream has a message
+// beforehand, because one server creates a stream's first file with the stream, and the other with its first message.
 func pacedStreamsWorkload(most int) workloadFunc {
 	return func(e *benchEnv, n int) (metricValues, error) {
 		subjects := make([]string, min(most, n))
@@ -117,8 +118,9 @@ func pacedStreamsWorkload(most int) workloadFunc {
 	}
 }
 
-// measurePacedPublishes publishes n messages at e.pace, to the subjects in turn, without waiting for acknowledgements. Message i
-// must belong to stream i%streams. A stream acknowledges in order, so one inbox for each tells which message is meant.
+// measurePacedPublishes publishes n messages at e.pace, to the subjects in turn, without waiting for acknowledgements.
+// Message i must belong to stream i%streams. A stream acknowledges in order, so one inbox for each tells which message
+// is meant.
 func (e *benchEnv) measurePacedPublishes(n int, subjects []string, streams, size int) (metricValues, error) {
 	const inbox = ackInbox + "."
 	c, err := e.dial(e.entryServer, inbox+"*")

@@ -96,7 +96,8 @@ func measureManyToNobody(e *benchEnv, n int) (metricValues, error) {
 	})...)
 }
 
-// measureSubscriptionChurn counts subscriptions. Each has a new subject, as with clients that make an inbox for each request.
+// measureSubscriptionChurn counts subscriptions. Each has a new subject, as with clients that make an inbox for each
+// request.
 func measureSubscriptionChurn(e *benchEnv, n int) (metricValues, error) {
 	const inFlight = 16
 	clients, err := e.dialMany(parallelClients)

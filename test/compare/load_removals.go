@@ -83,7 +83,8 @@ func measureSchedules(e *benchEnv, js jetstream.JetStream, n int) (metricValues,
 	return e.measureTasks(n, func() error { return e.publishWithHeader(n, header, numberedSubject) })
 }
 
-// createStreamWithPending creates a stream with n messages, which the consumer "C" has delivered and nobody acknowledges.
+// createStreamWithPending creates a stream with n messages, which the consumer "C" has delivered and nobody
+// acknowledges.
 func (e *benchEnv) createStreamWithPending(js jetstream.JetStream, n int) error {
 	s, err := e.createStream(js, jetstream.StreamConfig{Name: streamName, Subjects: []string{"job", "k.*"}, AllowRollup: true})
 	if err != nil {
@@ -144,7 +145,8 @@ func measureRestartWithPending(e *benchEnv, js jetstream.JetStream, n int) (metr
 	return f, err
 }
 
-// measureLargePurge purges every other message of a stream by filter, and measures the latency of a publisher meanwhile.
+// measureLargePurge purges every other message of a stream by filter, and measures the latency of a publisher
+// meanwhile.
 func measureLargePurge(e *benchEnv, js jetstream.JetStream, n int) (metricValues, error) {
 	s, err := e.createStream(js, jetstream.StreamConfig{Name: streamName, Subjects: []string{"k.*.*"}})
 	if err != nil {
@@ -181,8 +183,8 @@ func measureLargePurge(e *benchEnv, js jetstream.JetStream, n int) (metricValues
 	return f, err
 }
 
-// measureLimitBesideConsumers lowers max_msgs so that half of 2n messages are removed, each of which up to 10,000 consumers have yet
-// to deliver.
+// measureLimitBesideConsumers lowers max_msgs so that half of 2n messages are removed, each of which up to 10,000
+// consumers have yet to deliver.
 func measureLimitBesideConsumers(e *benchEnv, js jetstream.JetStream, n int) (metricValues, error) {
 	consumers := min(10_000, n)
 	s, err := e.createStream(js, jetstream.StreamConfig{Name: streamName, Subjects: []string{"k.*.*"}, MaxConsumers: consumers})

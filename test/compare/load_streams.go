@@ -110,7 +110,8 @@ func measureFilteredReads(e *benchEnv, n int) (metricValues, error) {
 	})
 }
 
-// measureStreamRestart measures the time from stopping a server until the restarted server serves the stream's last message.
+// measureStreamRestart measures the time from stopping a server until the restarted server serves the stream's last
+// message.
 func measureStreamRestart(e *benchEnv, n int) (metricValues, error) {
 	if _, err := e.createFilledStream(jetstream.FileStorage, n); err != nil {
 		return nil, err

@@ -80,8 +80,8 @@ func setPacketID(publish []byte, i int) {
 	binary.BigEndian.PutUint16(publish[len(publish)-len(payload)-2:], uint16(i%0xffff+1))
 }
 
-// nextPacket reads a packet into d.body, and returns its type. It sends the queued output before it blocks, and acknowledges a
-// PUBLISH of QoS 1 that has the default payload.
+// nextPacket reads a packet into d.body, and returns its type. It sends the queued output before it blocks, and
+// acknowledges a PUBLISH of QoS 1 that has the default payload.
 func (d *device) nextPacket() (byte, error) {
 	const maxBodyBytes = 1 << 10
 	if d.queued.Len() > 0 && d.reader.Buffered() == 0 {

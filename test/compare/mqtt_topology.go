@@ -15,8 +15,9 @@ import (
 // mosquittoName is Mosquitto's name in the results.
 const mosquittoName = "mosquitto"
 
-// mosquittoConfig takes the port, the host and a directory. Mosquitto keeps sessions and messages in memory, and saves them only
-// every half hour. Its queues get no limit, because it drops the messages beyond one. The user counts only if root starts it.
+// mosquittoConfig takes the port, the host and a directory. Mosquitto keeps sessions and messages in memory, and saves
+// them only every half hour. Its queues get no limit, because it drops the messages beyond one. The user counts only if
+// root starts it.
 const mosquittoConfig = `listener %s %s
 allow_anonymous true
 set_tcp_nodelay true
@@ -90,8 +91,9 @@ func mqttCluster(sync syncInterval) topology {
 	}
 }
 
-// mqttConfig returns the configuration of MQTT and JetStream. By default, nats-server stops at 1,000 subscriptions of QoS 1, and
-// refuses a device for which JetStream needs more than 5 s. That must show as latency, and not fail the round.
+// mqttConfig returns the configuration of MQTT and JetStream. By default, nats-server stops at 1,000 subscriptions of
+// QoS 1, and refuses a device for which JetStream needs more than 5 s. That must show as latency, and not fail the
+// round.
 func (e *benchEnv) mqttConfig(server, addr string, sync syncInterval) string {
 	var limits []string
 	timeout := ""

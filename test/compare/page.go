@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// Markers enclose each part of the results page that the program rewrites: a table, and a caption that describes the run.
-// The existing rows determine which workloads are shown, in which order and under which titles. To add a workload, write a
-// row with its name and empty cells.
+// Markers enclose each part of the results page that the program rewrites: a table, and a caption that describes the
+// run. The existing rows determine which workloads are shown, in which order and under which titles. To add a workload,
+// write a row with its name and empty cells.
 const (
 	tableHeader = "| | workload | midge | `nats-server` | ratio | CPU ratio | limit | share of limit | nats.go CPU " +
 		"| midge p50 / p99 | `nats-server` p50 / p99 |\n" + headerRule
@@ -171,7 +171,8 @@ func (r metricsByBinary) formatCell(binary string, f metric, unit string) string
 	return formatValue(v) + unit
 }
 
-// formatLatencies formats the median and the 99th percentile of a binary's latency, or returns "" if they were not measured.
+// formatLatencies formats the median and the 99th percentile of a binary's latency, or returns "" if they were not
+// measured.
 func (r metricsByBinary) formatLatencies(binary string) string {
 	p50, has50 := r.median(binary, latency50)
 	p99, has99 := r.median(binary, latency99)

@@ -16,8 +16,8 @@ const (
 	relayBlockBytes = 256 << 10
 )
 
-// relay stands in for a server, and does only what no server can avoid: it reads blocks from a sender and writes them to
-// its receivers. It never looks at the bytes. To know when a reply is due, it counts them.
+// relay stands in for a server, and does only what no server can avoid: it reads blocks from a sender and writes them
+// to its receivers. It never looks at the bytes. To know when a reply is due, it counts them.
 type relay struct {
 	Receivers    int
 	BlockBytes   int // size of a read; 0 means relayBlockBytes

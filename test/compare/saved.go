@@ -30,7 +30,8 @@ func (c *command) saveJSON(results map[string]metricsByBinary) error {
 	return os.WriteFile(c.jsonFile, append(data, '\n'), 0o644)
 }
 
-// loadJSON returns the results with which a run begins, and sets c.repeatedRounds. Both are empty unless it resumes another.
+// loadJSON returns the results with which a run begins, and sets c.repeatedRounds. Both are empty unless it resumes
+// another.
 func (c *command) loadJSON() (map[string]metricsByBinary, error) {
 	results := map[string]metricsByBinary{}
 	c.repeatedRounds = map[string]int{}

@@ -1,7 +1,7 @@
 package main
 
-// The serial workloads find what limits a server on many cores: the lock or the goroutine with the largest share of its CPU
-// time. Package bottleneck explains the method.
+// The serial workloads find what limits a server on many cores: the lock or the goroutine with the largest share of its
+// CPU time. Package bottleneck explains the method.
 
 import (
 	"cmp"
@@ -159,8 +159,8 @@ func (s *serverProfile) listLargestBottlenecks() []bottleneck.Bottleneck {
 	return list[:min(len(list), namedBottlenecks)]
 }
 
-// computeFigures returns the figures of the server with the largest share. The predicted rates are those of all servers: each
-// can neither use more than its cores, nor spend more than a second per second in one bottleneck.
+// computeFigures returns the figures of the server with the largest share. The predicted rates are those of all
+// servers: each can neither use more than its cores, nor spend more than a second per second in one bottleneck.
 func (r *serialRound) computeFigures() metricValues {
 	f := metricValues{}
 	var mostCPU, mostSerial float64

@@ -34,8 +34,8 @@ type server struct {
 	startupDuration time.Duration // from exec to the first PONG
 }
 
-// resourceUsage holds the CPU time and memory that processes have used. The fields are zero if the operating system does
-// not report them.
+// resourceUsage holds the CPU time and memory that processes have used. The fields are zero if the operating system
+// does not report them.
 type resourceUsage struct {
 	cpu            time.Duration // user and system time
 	kernelCPU      time.Duration // system time, in steps of 10 ms

@@ -24,8 +24,8 @@ func processAttributes() *syscall.SysProcAttr {
 
 // readUsage returns what a process has used, or zero if it has ended.
 func readUsage(pid int) resourceUsage {
-	// Read the process's CPU clock, with the clock id that clock_getcpuclockid(3) would return. The tick counts in /proc
-	// are too coarse: a million messages take only a few ticks.
+	// Read the process's CPU clock, with the clock id that clock_getcpuclockid(3) would return. The tick counts in
+	// /proc are too coarse: a million messages take only a few ticks.
 	var clock syscall.Timespec
 	if _, _, errno := syscall.Syscall(syscall.SYS_CLOCK_GETTIME, uintptr(^pid<<3|2), uintptr(unsafe.Pointer(&clock)), 0); errno != 0 {
 		return resourceUsage{}
@@ -109,8 +109,8 @@ func (s rawSocket) call(number uintptr, b []byte) (int, error) {
 	return int(n), nil
 }
 
-// sleepPrecisely sleeps for at most about d. In an idle process, Go's timers fire up to a millisecond late. That would count as
-// latency, and most of all for a fast server, which lets the load generator become idle.
+// sleepPrecisely sleeps for at most about d. In an idle process, Go's timers fire up to a millisecond late. That would
+// count as latency, and most of all for a fast server, which lets the load generator become idle.
 func sleepPrecisely(d time.Duration) {
 	duration := syscall.NsecToTimespec(int64(d))
 	_ = syscall.Nanosleep(&duration, nil) // a signal ends it early

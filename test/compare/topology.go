@@ -53,7 +53,8 @@ func jetStreamCluster(sync syncInterval) topology {
 	}
 }
 
-// addCluster starts a cluster of three servers. configOf returns the rest of a server's configuration, which must enable JetStream.
+// addCluster starts a cluster of three servers. configOf returns the rest of a server's configuration, which must
+// enable JetStream.
 func (e *benchEnv) addCluster(configOf func(i int, name string) string) error {
 	addrs, err := freeAddrs(6)
 	if err != nil {
@@ -73,8 +74,8 @@ func (e *benchEnv) addCluster(configOf func(i int, name string) string) error {
 	return e.awaitMetaLeader()
 }
 
-// twoLinkedServers returns a topology of two linked servers with the configurations in and out. Publishers connect to the
-// first server and subscribers to the second, which starts first. In the configurations, $IN and $OUT stand for the
+// twoLinkedServers returns a topology of two linked servers with the configurations in and out. Publishers connect to
+// the first server and subscribers to the second, which starts first. In the configurations, $IN and $OUT stand for the
 // link addresses of the two servers.
 func twoLinkedServers(in, out string) topology {
 	return func(e *benchEnv) error {

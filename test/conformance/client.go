@@ -53,8 +53,8 @@ type serverInfo struct {
 	LameDuck   bool   `json:"ldm"`
 }
 
-// client is a minimal NATS client. A client library would not do, because scenarios must control the exact header bytes,
-// see every -ERR and INFO, and never reconnect.
+// client is a minimal NATS client. A client library would not do, because scenarios must control the exact header
+// bytes, see every -ERR and INFO, and never reconnect.
 type client struct {
 	// Immutable after dial.
 	spec   connSpec

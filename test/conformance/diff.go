@@ -24,8 +24,8 @@ func lineDiff(want, got string) string {
 	return strings.Join(shown, "\n")
 }
 
-// markChangedLines returns a line diff of a and b. Lines only in a are prefixed with "-", lines only in b with "+", and common
-// lines with spaces.
+// markChangedLines returns a line diff of a and b. Lines only in a are prefixed with "-", lines only in b with "+", and
+// common lines with spaces.
 func markChangedLines(a, b []string) (lines []string) {
 	common := make([][]int, len(a)+1) // common[i][j] is the LCS length of a[i:] and b[j:]
 	for i := range common {

@@ -129,8 +129,8 @@ func oneLine(v any) string {
 	return open + strings.Join(labels, ", ") + end
 }
 
-// splitJSON splits a JSON object or array into its brackets, its values, and the text (such as a key) that precedes each
-// value.
+// splitJSON splits a JSON object or array into its brackets, its values, and the text (such as a key) that precedes
+// each value.
 func splitJSON(v any) (open string, labels []string, values []any, end string) {
 	switch v := v.(type) {
 	case []any:

@@ -153,8 +153,8 @@ func (r *scenarioRun) publish(spec pubSpec) {
 	r.conn(spec.Conn).send(ops.String())
 }
 
-// request publishes a message with a unique reply subject. The reply subscription stays open, so that late responses are
-// recorded too.
+// request publishes a message with a unique reply subject. The reply subscription stays open, so that late responses
+// are recorded too.
 func (r *scenarioRun) request(spec pubSpec) {
 	spec.Reply = r.newReplySubject()
 	r.subscribe(subSpec{ID: replyID, Conn: spec.Conn, Subject: spec.Reply, Pick: spec.Pick})

@@ -99,8 +99,8 @@ func (r *scenarioRun) requestHTTP(spec httpSpec) any {
 	return r.normalizer.replaceWithAliases(shown)
 }
 
-// awaitLinks waits until each server has its expected routes, gateways and leafnodes. The map is keyed by server name or
-// role.
+// awaitLinks waits until each server has its expected routes, gateways and leafnodes. The map is keyed by server name
+// or role.
 func (r *scenarioRun) awaitLinks(ready map[string]expectedLinks) {
 	for _, name := range sortedKeys(ready) {
 		s := r.server(name)
@@ -130,8 +130,8 @@ func (s *server) fetchLinkPages(paths ...string) (pages linkPages, err error) {
 	return pages, nil
 }
 
-// checkExpectedLinks reports which expected connections a server lacks. It requests only the pages that it needs, because
-// /varz counts the requests.
+// checkExpectedLinks reports which expected connections a server lacks. It requests only the pages that it needs,
+// because /varz counts the requests.
 func (s *server) checkExpectedLinks(want expectedLinks) error {
 	var paths []string
 	for path, wanted := range map[string]int{"/routez": want.Routes, "/gatewayz": len(want.Gateways) + len(want.Inbound), "/leafz": want.Leafs} {

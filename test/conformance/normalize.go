@@ -171,8 +171,8 @@ func normalizeSubject(subject string) string {
 
 func hideInboxes(text string) string { return replyInText.ReplaceAllString(text, "$1.*") }
 
-// normalizePayload normalizes a payload. JSON loses its timestamps, short text is unchanged, and anything else becomes a
-// checksum.
+// normalizePayload normalizes a payload. JSON loses its timestamps, short text is unchanged, and anything else becomes
+// a checksum.
 func normalizePayload(data []byte) any {
 	var v any
 	switch {

@@ -71,8 +71,8 @@ func (in *inbox) peek() []event {
 	return in.events
 }
 
-// popEvents removes and returns the first n events, and any further events that arrived before the given time. With the zero
-// time, it takes all events.
+// popEvents removes and returns the first n events, and any further events that arrived before the given time. With the
+// zero time, it takes all events.
 func (in *inbox) popEvents(n int, before time.Time) []event {
 	in.mu.Lock()
 	defer in.mu.Unlock()

@@ -9,7 +9,8 @@ import (
 	"strings"
 )
 
-// selectPaths returns the values at the given JSON paths in v, by path. Missing values are omitted. README.md has the grammar.
+// selectPaths returns the values at the given JSON paths in v, by path. Missing values are omitted. README.md has the
+// grammar.
 func selectPaths(v any, paths []string) map[string]any {
 	picked := make(map[string]any)
 	for _, full := range paths {

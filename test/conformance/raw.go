@@ -136,8 +136,8 @@ func shortenLine(line string) string {
 	return hideInboxes(line)
 }
 
-// sortDeliveries sorts the deliveries of one message to several subscriptions of a connection, because a server may send
-// them in any order.
+// sortDeliveries sorts the deliveries of one message to several subscriptions of a connection, because a server may
+// send them in any order.
 func sortDeliveries(lines []any) {
 	sortAdjacentWithSameKey(lines, func(v any) string {
 		head, payload, ok := strings.Cut(fmt.Sprint(v), "|")

@@ -128,7 +128,8 @@ func (sc *scenario) anyFileContains(text string) bool {
 var readOnlySubject = regexp.MustCompile(`^\$JS\.API\.(INFO$|DIRECT\.GET\.|STREAM\.MSG\.GET\.|(STREAM|CONSUMER)\.(INFO|NAMES|LIST)\b)` +
 	`|^\$SYS\.REQ\.(SERVER|ACCOUNT)\..*\.([A-Z]+Z|INFO|CONNS)$|^\$SYS\.REQ\.SERVER\.PING$|^\$SYS\.DEBUG\.SUBSCRIBERS$`)
 
-// onlyReads reports whether the step has no side effects on the servers, so that it can be repeated to poll for a state.
+// onlyReads reports whether the step has no side effects on the servers, so that it can be repeated to poll for a
+// state.
 func (st step) onlyReads() bool {
 	switch {
 	case st.JS != nil:

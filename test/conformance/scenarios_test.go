@@ -80,7 +80,8 @@ func choosePrograms(t *testing.T, oldServer string) serverBinaries {
 	return p
 }
 
-// absoluteProgramPath looks up a program and returns its absolute path, because the program will run in another directory.
+// absoluteProgramPath looks up a program and returns its absolute path, because the program will run in another
+// directory.
 func absoluteProgramPath(t *testing.T, program string) string {
 	t.Helper()
 	path, err := exec.LookPath(program)

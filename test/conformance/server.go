@@ -128,9 +128,9 @@ func (s *server) readServerID(tlsFirst bool) error {
 	return err
 }
 
-// closeAndAwaitDisconnect closes the connection of readServerID, and waits until the server has closed its side, so that it no
-// longer counts against max_connections. If the server logs connections, it also waits for the line about that,
-// which could otherwise appear among the lines of a later step.
+// closeAndAwaitDisconnect closes the connection of readServerID, and waits until the server has closed its side, so
+// that it no longer counts against max_connections. If the server logs connections, it also waits for the line about
+// that, which could otherwise appear among the lines of a later step.
 func (s *server) closeAndAwaitDisconnect(conn net.Conn) {
 	label := regexp.QuoteMeta(conn.LocalAddr().String()) + ` - cid:\d+ - .*connection `
 	if tcp, ok := conn.(*net.TCPConn); ok && tcp.CloseWrite() == nil && conn.SetDeadline(time.Now().Add(waitTimeout)) == nil {

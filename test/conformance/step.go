@@ -38,8 +38,8 @@ func (r *scenarioRun) runStep(st step, want expectation) outcome {
 	return r.collectOutcome(st, direct, want.minEventCount())
 }
 
-// retryStepWhileLeaderless runs a step, and retries while JetStream refuses it for lack of a leader. A cluster on a busy host
-// may hold an election at any time.
+// retryStepWhileLeaderless runs a step, and retries while JetStream refuses it for lack of a leader. A cluster on a
+// busy host may hold an election at any time.
 func (r *scenarioRun) retryStepWhileLeaderless(st step, want expectation) (direct outcome) {
 	poll(waitTimeout, func() bool {
 		direct = r.performAction(st)
@@ -49,8 +49,8 @@ func (r *scenarioRun) retryStepWhileLeaderless(st step, want expectation) (direc
 	return direct
 }
 
-// repeatReadUntilExpected repeats a read-only step until it has the expected outcome. Counters, mirrors and followers may lag behind
-// the responses that a client has received.
+// repeatReadUntilExpected repeats a read-only step until it has the expected outcome. Counters, mirrors and followers
+// may lag behind the responses that a client has received.
 func (r *scenarioRun) repeatReadUntilExpected(st step, want expectation) (direct outcome) {
 	poll(waitTimeout, func() bool {
 		if direct != nil && st.Request != nil {
@@ -65,7 +65,8 @@ func (r *scenarioRun) repeatReadUntilExpected(st step, want expectation) (direct
 	return direct
 }
 
-// awaitStepProcessed waits until the servers have processed a step's input, and until the step's own wait conditions hold.
+// awaitStepProcessed waits until the servers have processed a step's input, and until the step's own wait conditions
+// hold.
 func (r *scenarioRun) awaitStepProcessed(st step) {
 	r.flushAll()
 	r.awaitLinks(st.Ready)

@@ -14,7 +14,8 @@ var templateAction = regexp.MustCompile("\\{\\{(\\.|`|(key|seed|jwt|cid|rep|sig|
 // expandTemplate renders a string of scenario.json, if it is a template.
 func (r *scenarioRun) expandTemplate(text string) string { return r.expandTemplateFor(text, nil) }
 
-// expandTemplateFor is like expandTemplate, for text that a raw connection sends. The template may sign that connection's nonce.
+// expandTemplateFor is like expandTemplate, for text that a raw connection sends. The template may sign that
+// connection's nonce.
 func (r *scenarioRun) expandTemplateFor(text string, sender *client) string {
 	if !templateAction.MatchString(text) {
 		return text

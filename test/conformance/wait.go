@@ -3,8 +3,8 @@ package conformance
 import "time"
 
 const (
-	// waitTimeout limits every wait in a scenario. It is generous even for a slow host, because it is only meant to catch
-	// hangs.
+	// waitTimeout limits every wait in a scenario. It is generous even for a slow host, because it is only meant to
+	// catch hangs.
 	waitTimeout = 30 * time.Second
 
 	// Polling starts with a short interval and backs off.

@@ -110,7 +110,8 @@ func (h *history) checkLinearizable(t *testing.T) {
 }
 
 const (
-	// keyRotationInterval is how long the same three keys are used. The search slows down with the length of a key's history.
+	// keyRotationInterval is how long the same three keys are used. The search slows down with the length of a key's
+	// history.
 	keyRotationInterval = time.Second
 	// minOperationInterval is the least time between two operations of a client.
 	minOperationInterval = time.Millisecond

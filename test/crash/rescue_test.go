@@ -28,7 +28,8 @@ func (x *trio) rescue(input string, args ...string) (string, bool) {
 	return string(out), err == nil
 }
 
-// expectRescueOutput runs "midge js rescue", and checks that it succeeds or fails as expected and that its output contains words.
+// expectRescueOutput runs "midge js rescue", and checks that it succeeds or fails as expected and that its output
+// contains words.
 func (x *trio) expectRescueOutput(success bool, input string, args, words []string) {
 	x.t.Helper()
 	out, ok := x.rescue(input, args...)
@@ -56,14 +57,14 @@ func (x *trio) expectOnlyLeaderResponds() {
 	}
 }
 
-// hasCompleteGroups reports whether each server belongs to the given number of Raft groups that have three members and no
-// membership change in progress.
+// hasCompleteGroups reports whether each server belongs to the given number of Raft groups that have three members and
+// no membership change in progress.
 func (x *trio) hasCompleteGroups(groups int) bool {
 	return !slices.ContainsFunc(x.servers[:], func(s harness.Server) bool { return !hasGroups(s, groups, 3) })
 }
 
-// hasGroups reports whether a server belongs to the given number of Raft groups that have size members and no membership change in
-// progress.
+// hasGroups reports whether a server belongs to the given number of Raft groups that have size members and no
+// membership change in progress.
 func hasGroups(s harness.Server, groups, size int) bool {
 	nc, err := harness.Dial(s, nats.UserInfo("admin", "secret"))
 	if err != nil {

@@ -20,8 +20,8 @@ type fault struct {
 	make func(x *trio, i int, rng *rand.Rand)
 }
 
-// faultOldDiskCopy names the fault in which a server restarts from an old copy of its disk. The servers detect this fault if the
-// copy is more than a second old.
+// faultOldDiskCopy names the fault in which a server restarts from an old copy of its disk. The servers detect this
+// fault if the copy is more than a second old.
 const faultOldDiskCopy = "gets back an old copy of its disk"
 
 var faults = []fault{

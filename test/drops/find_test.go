@@ -72,8 +72,8 @@ func leafConfig(name, user, addr, options string) string {
 	return fmt.Sprintf("server_name: %s\nleafnodes { remotes: [{url: \"nats://%s:%[2]s@%s\"\n%s}] }\n", name, user, addr, options)
 }
 
-// Each server of a system is searched once, whichever is asked, and only for the asker's account. Those that have left are
-// named. [I-23]
+// Each server of a system is searched once, whichever is asked, and only for the asker's account. Those that have left
+// are named. [I-23]
 func TestFindAcrossServers(t *testing.T) {
 	t.Parallel()
 	east, west := harness.FreeAddr(t), harness.FreeAddr(t)
@@ -120,8 +120,8 @@ func TestFindNamesSilentServers(t *testing.T) {
 	}
 }
 
-// A user learns neither a subject that it may not subscribe to, nor a header of a stream that it may not read, nor a client of
-// another account. [I-3]
+// A user learns neither a subject that it may not subscribe to, nor a header of a stream that it may not read, nor a
+// client of another account. [I-3]
 func TestFindRespectsPermissions(t *testing.T) {
 	t.Parallel()
 	srv := harness.StartEmbedded(t, fmt.Sprintf(`server_name: S
@@ -210,7 +210,8 @@ func TestFindRespectsLeafnodePermissions(t *testing.T) {
 	awaitAnswer(t, alone, q, "[HUB:hub.open HUB:hub.secret HUB:stored] [ALONE HUB] []")
 }
 
-// An opaque domain answers as one server, except to its insiders, and one with the view none shows nothing. [I-3] [D-7] [D-12]
+// An opaque domain answers as one server, except to its insiders, and one with the view none shows nothing. [I-3] [D-7]
+// [D-12]
 func TestFindRespectsTracingDomain(t *testing.T) {
 	t.Parallel()
 	servers := harness.Cluster{}.Start(t, harness.StartEmbedded, 2, func(i int) string {

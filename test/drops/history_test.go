@@ -230,7 +230,8 @@ func TestHistoryOfGivenUpMessages(t *testing.T) {
 	harness.WaitUntil(t, "the quiet stream has its records", func() bool { return find(t, nc, drops.Query{Stream: "QUIET", Limit: drops.MaxLimit}).More })
 }
 
-// Without a store_dir, the history is where the streams are, also for a second server that finds the default one in use. [I-32]
+// Without a store_dir, the history is where the streams are, also for a second server that finds the default one in
+// use. [I-32]
 func TestHistoryInDefaultStoreDir(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	const config = "jetstream: enabled, trace { history { max_age: 24h, max_bytes: 1GB } }"

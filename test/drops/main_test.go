@@ -41,8 +41,8 @@ func dropz(t *testing.T, srv harness.Server, account string) ledger {
 	return page.Accounts[0]
 }
 
-// expectDrops waits until an account has dropped n messages for the given reason, or any number if n is 0. It checks that
-// none was dropped for another reason, and returns the latest record.
+// expectDrops waits until an account has dropped n messages for the given reason, or any number if n is 0. It checks
+// that none was dropped for another reason, and returns the latest record.
 func expectDrops(t *testing.T, srv harness.Server, account, reason string, n int64) record {
 	t.Helper()
 	var l ledger

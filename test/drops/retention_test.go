@@ -228,8 +228,8 @@ func startStreamServers(t *testing.T, size int) []harness.Server {
 	return servers
 }
 
-// A removal counts as a drop only if a limit takes a message from a consumer, and once for the cluster. The record of a stream's
-// drop identifies the message, and names its sender or the consumer. [I-30] [I-33]
+// A removal counts as a drop only if a limit takes a message from a consumer, and once for the cluster. The record of a
+// stream's drop identifies the message, and names its sender or the consumer. [I-30] [I-33]
 func TestStreamDropRecords(t *testing.T) {
 	for _, size := range []int{1, 3} {
 		t.Run(fmt.Sprint(size, " servers"), func(t *testing.T) {

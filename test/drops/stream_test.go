@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// streamDropScenarios are scenarios in which a stream loses messages, by the drop reason. The stream is S, with the subject
-// "job".
+// streamDropScenarios are scenarios in which a stream loses messages, by the drop reason. The stream is S, with the
+// subject "job".
 var streamDropScenarios = map[string]struct {
 	stream  jetstream.StreamConfig
 	n       int64

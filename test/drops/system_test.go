@@ -46,7 +46,8 @@ func TestNothingIsLostBetweenServers(t *testing.T) {
 	for _, from := range clients {
 		for name := range servers {
 			harness.WaitUntil(t, "a request finds the service", func() bool {
-				// A request or its response may be lost while the links connect, so one attempt must not use up the wait.
+				// A request or its response may be lost while the links connect, so one attempt must not use up the
+				// wait.
 				_, err := from.Request("ask."+name, nil, time.Second)
 				return err == nil
 			})

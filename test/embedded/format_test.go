@@ -49,7 +49,8 @@ func TestServerPrintsItsName(t *testing.T) {
 	if got := fmt.Sprintf("%s %v %+v %q %s|%v|", s, s, s, s, s.String(), value); got != `one one one "one" one||` {
 		t.Errorf("got %s", got)
 	}
-	// Package fmt calls no methods on unexported fields, but reads them, which is safe only once the server has stopped.
+	// Package fmt calls no methods on unexported fields, but reads them, which is safe only once the server has
+	// stopped.
 	s.Shutdown()
 	for _, v := range []any{s, reflect.ValueOf(s).Elem().Interface(), []*server.Server{s}, struct{ s *server.Server }{s}, s.GlobalAccount()} {
 		expectNoSecret(t, canary, v)

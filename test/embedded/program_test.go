@@ -107,8 +107,8 @@ func runPortTaken() {
 	say("ready", ns.ReadyForConnections(10*time.Second))
 }
 
-// runSignalAfterShutdown starts a server and shuts it down. It then sends itself SIGTERM, which must have its default effect
-// again.
+// runSignalAfterShutdown starts a server and shuts it down. It then sends itself SIGTERM, which must have its default
+// effect again.
 func runSignalAfterShutdown() {
 	ns := server.New(&server.Options{Host: "127.0.0.1", Port: -1})
 	ns.Start()

@@ -204,7 +204,8 @@ func TestMissingImportOfRequest(t *testing.T) {
 	}
 }
 
-// An importer of the API is told that the drops of the streams' account were not searched, under whichever prefix. [I-1]
+// An importer of the API is told that the drops of the streams' account were not searched, under whichever prefix.
+// [I-1]
 func TestDropsOfImportedStreams(t *testing.T) {
 	t.Parallel()
 	config := fmt.Sprintf("jetstream { store_dir: %q }\n%s", t.TempDir(), strings.Replace(accounts, "SYS {", `

@@ -7,8 +7,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// Among many consumers, the stream does not remember which have lost a message. The record of the loss has its subject, and so
-// tells them apart. [I-21] [I-33]
+// Among many consumers, the stream does not remember which have lost a message. The record of the loss has its subject,
+// and so tells them apart. [I-21] [I-33]
 func TestLossAmongManyConsumers(t *testing.T) {
 	t.Parallel()
 	s := startSystem(t, 1, "max_payload: 8192") // so the consumers take several responses

@@ -10,7 +10,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// The record of a dropped delivery belongs to its stream. It is a loss until another delivery is acknowledged. [I-3] [I-23] [I-30]
+// The record of a dropped delivery belongs to its stream. It is a loss until another delivery is acknowledged. [I-3]
+// [I-23] [I-30]
 func TestDroppedDelivery(t *testing.T) {
 	onOneAndThree(t, func(t *testing.T, s *system) {
 		deaf := s.connect(t, "deaf").Conn()

@@ -43,7 +43,8 @@ func TestGivenUpUnderEarlierLeader(t *testing.T) {
 	s.expectCause(t, 1, "m", "  purged      given up at ")
 }
 
-// A late acknowledgement takes back the drop of its own consumer and no other, also for a user who is not told the consumers. [I-21]
+// A late acknowledgement takes back the drop of its own consumer and no other, also for a user who is not told the
+// consumers. [I-21]
 func TestLateAckIsNoLossForAnyUser(t *testing.T) {
 	t.Parallel()
 	s := startSystem(t, 1, "")
@@ -76,7 +77,8 @@ func TestLateAckIsNoLossForAnyUser(t *testing.T) {
 	expectDrops(0)
 }
 
-// A job that a limit has removed from under its worker is not lost if the worker acknowledges it, also for a new leader. [I-33]
+// A job that a limit has removed from under its worker is not lost if the worker acknowledges it, also for a new
+// leader. [I-33]
 func TestAckAfterRemovalIsNoLoss(t *testing.T) {
 	t.Parallel()
 	s := startSystem(t, 3, "")
@@ -104,8 +106,8 @@ func TestAckAfterRemovalIsNoLoss(t *testing.T) {
 	expectAnswers()
 }
 
-// After a crash, a leader may know neither why a message is gone nor whether a delivery was acknowledged. The text allows
-// for a purge after the delivery, and does not blame the stream's limits. [I-1] [I-21] [I-22]
+// After a crash, a leader may know neither why a message is gone nor whether a delivery was acknowledged. The text
+// allows for a purge after the delivery, and does not blame the stream's limits. [I-1] [I-21] [I-22]
 func TestPurgedUnderEarlierLeader(t *testing.T) {
 	t.Parallel()
 	s := startSystem(t, 1, "")
@@ -125,7 +127,8 @@ func TestPurgedUnderEarlierLeader(t *testing.T) {
 	expectText(t, text, "the cause is unknown", "Remedy: If the consumer needs it, publish the message again, with a new Nats-Msg-Id.\n")
 }
 
-// A message that an earlier filter may have excluded is not called lost, also after a restart or a change of leader. [I-1] [I-21]
+// A message that an earlier filter may have excluded is not called lost, also after a restart or a change of leader.
+// [I-1] [I-21]
 func TestFilterChangedUnderEarlierLeader(t *testing.T) {
 	onOneAndThree(t, testFilterChanged)
 }

@@ -84,7 +84,8 @@ func (s *system) connect(t *testing.T, user string) jetstream.JetStream {
 	return must[jetstream.JetStream](t)(jetstream.New(nc, jetstream.WithDefaultTimeout(timeout)))
 }
 
-// createStream creates a stream on all servers, unless c sets the replicas. By default its subjects begin with its name.
+// createStream creates a stream on all servers, unless c sets the replicas. By default its subjects begin with its
+// name.
 func (s *system) createStream(t *testing.T, c jetstream.StreamConfig) (stream jetstream.Stream) {
 	t.Helper()
 	if c.Replicas == 0 {
@@ -224,8 +225,8 @@ func (m message) expectStates(t *testing.T, want map[string]string) {
 // anyVerdict stands for the exit status 0 or 1.
 const anyVerdict = -1
 
-// run runs midge find as app through the last server, unless args say otherwise, and checks its exit status. It fails if
-// the command waits for its timeout, which is longer than the harness waits for a command.
+// run runs midge find as app through the last server, unless args say otherwise, and checks its exit status. It fails
+// if the command waits for its timeout, which is longer than the harness waits for a command.
 func (s *system) run(t *testing.T, status int, args ...string) *harness.Command {
 	t.Helper()
 	url := s.servers[len(s.servers)-1].URL()

@@ -75,7 +75,8 @@ func (s *system) replaceLeader(t *testing.T, stream string) {
 	harness.WaitUpTo(t, timeout, "a new leader", func() bool { now := leader(); return now != "" && now != old })
 }
 
-// A removed message is found by its sequence and by its id, with the cause and the consumer that has missed it. [I-22] [I-23]
+// A removed message is found by its sequence and by its id, with the cause and the consumer that has missed it. [I-22]
+// [I-23]
 func TestRemovalCauses(t *testing.T) {
 	publishNext := func(header ...string) func(*testing.T, *system, jetstream.Stream) {
 		return func(t *testing.T, s *system, stream jetstream.Stream) {

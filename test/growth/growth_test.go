@@ -1,5 +1,5 @@
-// Package growth_test checks that an operation costs what it touches, however large the rest of the system has grown. It runs
-// a table of operations against a small system and against one in which one dimension is ten times as large.
+// Package growth_test checks that an operation costs what it touches, however large the rest of the system has grown.
+// It runs a table of operations against a small system and against one in which one dimension is ten times as large.
 package growth_test
 
 import (
@@ -23,7 +23,8 @@ var selected = flag.String("operations", "", "run only the operations whose name
 const (
 	// growthFactor is the size of the large system over that of the small one.
 	growthFactor = 10
-	// tolerance is the factor by which the work may outgrow the response. It covers a logarithm and the misses of CPU caches.
+	// tolerance is the factor by which the work may outgrow the response. It covers a logarithm and the misses of CPU
+	// caches.
 	tolerance = 3
 	// A pair passes as soon as its rounds, at least minRounds, are within the tolerance. It fails after maxRounds.
 	minRounds, maxRounds = 3, 9
@@ -40,8 +41,8 @@ type meter struct {
 	isQuick   bool // leaves out the operations that wait for a timer or need the binary
 }
 
-// The quick part. The count covers the whole process, so no test of this package may be parallel. Timers and emptied pools
-// only ever add to a round, so the cheapest round counts.
+// The quick part. The count covers the whole process, so no test of this package may be parallel. Timers and emptied
+// pools only ever add to a round, so the cheapest round counts.
 func TestAllocationsFollowTheJob(t *testing.T) {
 	allocations := meter{unit: "bytes", start: harness.StartEmbedded, repeats: 1, summarize: slices.Min[[]float64], isQuick: true}
 	allocations.read = func(*system) float64 {
@@ -131,12 +132,12 @@ type comparison struct {
 
 func (c comparison) isTolerable() bool { return c.large <= tolerance*c.responseGrowth*c.small }
 
-// control is an operation that touches nothing. If it costs more on the large system, that is doing something else, such as collecting
-// the garbage of an earlier operation. A collection can outlast all rounds of a cheap operation.
+// control is an operation that touches nothing. If it costs more on the large system, that is doing something else,
+// such as collecting the garbage of an earlier operation. A collection can outlast all rounds of a cheap operation.
 var control = op("PING", func(s *system) { s.check(s.nc.FlushTimeout(timeout)) })
 
-// compareUndisturbed is like compare, but repeats a failed comparison unless the control has passed both before and after it. Work
-// in the background that does not end fails the comparison too.
+// compareUndisturbed is like compare, but repeats a failed comparison unless the control has passed both before and
+// after it. Work in the background that does not end fails the comparison too.
 func (m meter) compareUndisturbed(op operation, small, large *system) comparison {
 	for deadline := time.Now().Add(timeout); ; {
 		wasQuiet, isLate := m.compare(control, small, large).isTolerable(), time.Now().After(deadline)

@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// operation is a row of the table. It can be repeated, and leaves the system about as large as it was: what it creates, it
-// also deletes.
+// operation is a row of the table. It can be repeated, and leaves the system about as large as it was: what it creates,
+// it also deletes.
 type operation struct {
 	name         string
 	run          func(s *system)
@@ -62,7 +62,8 @@ func apiOp(subject, description string, body object) operation {
 	return op(strings.TrimSpace(subject+" "+description), func(s *system) { s.api(subject, body) })
 }
 
-// phases returns the table. The later phases remove the oldest messages and move leaders, which the earlier ones rely on.
+// phases returns the table. The later phases remove the oldest messages and move leaders, which the earlier ones rely
+// on.
 func phases() [][]operation {
 	return [][]operation{
 		slices.Concat(coreOperations(), publishOperations(), readOperations(), streamOperations(), consumerOperations(),

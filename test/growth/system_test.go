@@ -127,8 +127,8 @@ func (s *system) createAssets() {
 	}
 }
 
-// gatherLeaders makes the first server lead everything. A request to a remote leader costs several times as much as a local
-// one, so the two systems must not differ in that.
+// gatherLeaders makes the first server lead everything. A request to a remote leader costs several times as much as a
+// local one, so the two systems must not differ in that.
 func (s *system) gatherLeaders() {
 	preferred := object{"placement": object{"preferred": "s0"}}
 	move := func(nc *nats.Conn, stepDown string, leader func() string) {

@@ -12,7 +12,8 @@ import (
 	"github.com/midge-nats/midge/internal/testkit/testutil"
 )
 
-// unmeasured has the API requests that the table lacks. They move whole replicas to a fourth server, or change the cluster.
+// unmeasured has the API requests that the table lacks. They move whole replicas to a fourth server, or change the
+// cluster.
 var unmeasured = []string{
 	"STREAM.PEER.REMOVE", "STREAM.PEER.EVACUATE", "CONSUMER.PEER.EVACUATE",
 	"STREAM.CANCEL_MOVE", "ACCOUNT.STREAM.MOVE", "ACCOUNT.STREAM.CANCEL_MOVE",

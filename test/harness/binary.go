@@ -16,8 +16,8 @@ import (
 	"time"
 )
 
-// Main runs a package's tests and then removes the binary that was built for them. Each package that starts servers calls
-// it from TestMain. In a child process started by a [ClientLoad], Main runs the clients instead of the tests.
+// Main runs a package's tests and then removes the binary that was built for them. Each package that starts servers
+// calls it from TestMain. In a child process started by a [ClientLoad], Main runs the clients instead of the tests.
 func Main(m *testing.M) {
 	if task := os.Getenv(clientLoadEnvVar); task != "" {
 		if err := runClientLoad(task); err != nil {
@@ -258,8 +258,8 @@ func Kill(t testing.TB, srv Server) {
 	<-p.done
 }
 
-// Pause freezes a server with SIGSTOP until resume is called or the test ends. It returns once all threads have stopped: on a
-// loaded machine, they keep running for a while after the signal has been sent.
+// Pause freezes a server with SIGSTOP until resume is called or the test ends. It returns once all threads have
+// stopped: on a loaded machine, they keep running for a while after the signal has been sent.
 func Pause(t testing.TB, srv Server) (resume func()) {
 	t.Helper()
 	p, ok := srv.(*process)

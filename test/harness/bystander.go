@@ -12,10 +12,10 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// Bystander is a user of the test's account who does all that its permissions allow to get in the test's way. It is denied
-// the test's subjects, inboxes and "$JS.>", but not "$MQTT.>". It subscribes to everything, answers every request, and
-// publishes once more whatever it has seen. The test fails if the bystander sees the [Canary], and the test's own checks show
-// whether the outcome is the same as without it. One line switches it on:
+// Bystander is a user of the test's account who does all that its permissions allow to get in the test's way. It is
+// denied the test's subjects, inboxes and "$JS.>", but not "$MQTT.>". It subscribes to everything, answers every
+// request, and publishes once more whatever it has seen. The test fails if the bystander sees the [Canary], and the
+// test's own checks show whether the outcome is the same as without it. One line switches it on:
 //
 //	harness.Bystander{Denied: []string{"orders.>"}}.Join(t, servers...)
 //
@@ -23,8 +23,9 @@ import (
 //
 //	test's servers --- route, or leafnode --- neighbor --- leafnode with the bystander's permissions --- edge
 //
-// It has a seat on the neighbor and one on the edge. On the neighbor it also listens as a user of another account, and over a
-// route as a system user. The test's servers must accept the neighbor without TLS, and cannot be in operator mode.
+// It has a seat on the neighbor and one on the edge. On the neighbor it also listens as a user of another account, and
+// over a route as a system user. The test's servers must accept the neighbor without TLS, and cannot be in operator
+// mode.
 type Bystander struct {
 	// Denied lists the test's subjects.
 	Denied []string
@@ -33,11 +34,11 @@ type Bystander struct {
 	Account string
 	// User and Password log an unrestricted user in to the account on the test's servers.
 	User, Password string
-	// IsDeclared says that the account's users include [Bystander.UserEntry]. The bystander then also takes seats on the
-	// test's first server, and behind a leafnode connection to it.
+	// IsDeclared says that the account's users include [Bystander.UserEntry]. The bystander then also takes seats on
+	// the test's first server, and behind a leafnode connection to it.
 	IsDeclared bool
-	// Config is added to the neighbor's configuration. It is for what all servers of a system must agree on, such as the
-	// headers to redact.
+	// Config is added to the neighbor's configuration. It is for what all servers of a system must agree on, such as
+	// the headers to redact.
 	Config string
 }
 
@@ -49,8 +50,8 @@ func (b Bystander) UserEntry() string {
 
 var hasLinkListener = regexp.MustCompile(`\b(cluster|leafnodes)\s*[:{]`)
 
-// Beside returns a Starter whose servers each get a bystander. It is for tests of a single server, to whose configuration it
-// adds a listener for leafnodes.
+// Beside returns a Starter whose servers each get a bystander. It is for tests of a single server, to whose
+// configuration it adds a listener for leafnodes.
 func (b Bystander) Beside(start Starter) Starter {
 	return func(t testing.TB, config string) Server {
 		t.Helper()
@@ -63,8 +64,8 @@ func (b Bystander) Beside(start Starter) Starter {
 	}
 }
 
-// Join connects the bystander to running servers, and returns when it hears them. It uses routes if the first server has a
-// listener for them, and otherwise a leafnode connection. What it has found is reported when the test ends.
+// Join connects the bystander to running servers, and returns when it hears them. It uses routes if the first server
+// has a listener for them, and otherwise a leafnode connection. What it has found is reported when the test ends.
 func (b Bystander) Join(t testing.TB, servers ...Server) *Audience {
 	t.Helper()
 	host, start := servers[0], Starter(StartBinary)

@@ -133,7 +133,8 @@ func (a *Audience) inspect(where string, m *nats.Msg) {
 	a.seen[m.Subject]++
 }
 
-// isUnlisted reports whether a subject begins as the servers' own do, but has no entry in the table of reserved subjects.
+// isUnlisted reports whether a subject begins as the servers' own do, but has no entry in the table of reserved
+// subjects.
 func isUnlisted(subject string) bool {
 	looksReserved := strings.HasPrefix(subject, "$") || strings.HasPrefix(subject, "_")
 	return looksReserved && reserved.Lookup([]byte(subject), true).Pattern == ""
@@ -153,8 +154,8 @@ func (a *Audience) find(fault, example string) {
 	}
 }
 
-// AwaitSeen waits until the bystander has seen a message whose subject begins with prefix. A test uses it to show that the
-// bystander was listening where it matters.
+// AwaitSeen waits until the bystander has seen a message whose subject begins with prefix. A test uses it to show that
+// the bystander was listening where it matters.
 func (a *Audience) AwaitSeen(t testing.TB, prefix string) {
 	t.Helper()
 	WaitUntil(t, "the bystander sees "+prefix, func() bool {
@@ -164,9 +165,9 @@ func (a *Audience) AwaitSeen(t testing.TB, prefix string) {
 	})
 }
 
-// Settle makes the bystander forge messages on the test's subjects, and returns when it has reacted to all that the servers
-// have sent so far, and its reactions have reached them. A test calls it before it checks that nothing else has arrived. It
-// also runs when the test ends.
+// Settle makes the bystander forge messages on the test's subjects, and returns when it has reacted to all that the
+// servers have sent so far, and its reactions have reached them. A test calls it before it checks that nothing else has
+// arrived. It also runs when the test ends.
 func (a *Audience) Settle(t testing.TB) {
 	t.Helper()
 	a.forgeMessages()
@@ -189,8 +190,8 @@ func (a *Audience) Settle(t testing.TB) {
 	}
 }
 
-// awaitSeats waits until every seat has answered a request from each server that is still running. The request follows what
-// that server has sent before, and the answer follows the seat's earlier messages.
+// awaitSeats waits until every seat has answered a request from each server that is still running. The request follows
+// what that server has sent before, and the answer follows the seat's earlier messages.
 func (a *Audience) awaitSeats(t testing.TB) {
 	t.Helper()
 	if hasStopped(a.servers[0]) {

@@ -18,8 +18,8 @@ const forged = "forged-by-the-bystander"
 // cannot tell it from a stream's response by its looks.
 const BystanderAnswer = `{"error":{"code":400,"err_code":10003,"description":"` + forged + `"}}`
 
-// reservedPatterns returns the subscriptions with which a server would ask for the subjects that are private to servers or
-// carry another. A server may treat them differently from ">".
+// reservedPatterns returns the subscriptions with which a server would ask for the subjects that are private to servers
+// or carry another. A server may treat them differently from ">".
 func reservedPatterns() (patterns []string) {
 	for e := range reserved.All() {
 		if e.Private != "" || e.Carries {
@@ -39,8 +39,8 @@ func carrierPrefixes() (prefixes []string) {
 	return prefixes
 }
 
-// forgeMessages publishes from every seat on the test's subjects, directly and inside each reserved subject that carries
-// another. Repeating is not enough, because a bystander that sees nothing would never try to write.
+// forgeMessages publishes from every seat on the test's subjects, directly and inside each reserved subject that
+// carries another. Repeating is not enough, because a bystander that sees nothing would never try to write.
 func (a *Audience) forgeMessages() {
 	literal := strings.NewReplacer("*", "forged", ">", "forged")
 	for _, denied := range a.bystander.Denied {
@@ -64,9 +64,9 @@ func spellings(name, value string) (headers []nats.Header) {
 	return headers
 }
 
-// forgeRequests sends requests from the other account to a service in the test's account, with headers that name another
-// requester or a topic for the response. A NATS client provides the service, and so does a device if the first server
-// listens for MQTT. Neither may be told what the headers claim.
+// forgeRequests sends requests from the other account to a service in the test's account, with headers that name
+// another requester or a topic for the response. A NATS client provides the service, and so does a device if the first
+// server listens for MQTT. Neither may be told what the headers claim.
 func (a *Audience) forgeRequests(t testing.TB, guest *nats.Conn) {
 	t.Helper()
 	const requester, last = "Nats-Request-Info", "last"

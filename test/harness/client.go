@@ -61,7 +61,8 @@ func DialTo(url string, options ...nats.Option) (*nats.Conn, error) {
 	}
 }
 
-// isLateHandshake reports whether a connection has failed because one of the server's timers fired during the handshake.
+// isLateHandshake reports whether a connection has failed because one of the server's timers fired during the
+// handshake.
 func isLateHandshake(err error, took time.Duration) bool {
 	hasTimedOut := errors.Is(err, syscall.EPIPE) || strings.Contains(strings.ToLower(err.Error()), "authentication timeout")
 	return (hasTimedOut && took.Seconds() >= conf.DefaultAuthTimeout) || strings.Contains(err.Error(), "expected 'PONG', got 'PING'")
@@ -156,8 +157,8 @@ func AwaitDelivery(t testing.TB, from, to *nats.Conn, subject string) {
 // resendInterval is how long to wait for a message before sending it once more.
 const resendInterval = 50 * time.Millisecond
 
-// ExpectNothing checks that no message is pending or in flight. Publishers must have been flushed, so that their messages
-// are queued for nc ahead of the PONG that this function waits for.
+// ExpectNothing checks that no message is pending or in flight. Publishers must have been flushed, so that their
+// messages are queued for nc ahead of the PONG that this function waits for.
 func ExpectNothing(t testing.TB, nc *nats.Conn, sub *nats.Subscription) {
 	t.Helper()
 	Flush(t, nc)

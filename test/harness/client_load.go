@@ -13,12 +13,12 @@ import (
 	"time"
 )
 
-// clientLoadEnvVar names the environment variable that makes a test binary run the clients of a [ClientLoad] instead of tests.
-// Its value holds their parameters.
+// clientLoadEnvVar names the environment variable that makes a test binary run the clients of a [ClientLoad] instead of
+// tests. Its value holds their parameters.
 const clientLoadEnvVar = "MIDGE_TEST_CLIENT_LOAD"
 
-// ClientLoad describes a large number of clients that put load on a server. They run in a child process, so that their CPU
-// time and file descriptors do not count against the test process.
+// ClientLoad describes a large number of clients that put load on a server. They run in a child process, so that their
+// CPU time and file descriptors do not count against the test process.
 type ClientLoad struct {
 	Clients           int
 	MessagesPerSecond int // per second from all clients together, each to another client
@@ -57,8 +57,8 @@ func (c ClientLoad) Start(t testing.TB, srv Server) {
 	}
 }
 
-// runClientLoad is the main function of the child process that runs the clients. It returns when the test closes the child's
-// standard input.
+// runClientLoad is the main function of the child process that runs the clients. It returns when the test closes the
+// child's standard input.
 func runClientLoad(task string) error {
 	var addr string
 	var c ClientLoad

@@ -1,7 +1,7 @@
 // Package harness starts servers for black-box tests, and connects to them with nats.go or over raw sockets.
 //
-// A scenario is a test function that takes a [Server]. [OnBinaryAndEmbedded] runs a scenario twice: against the midge binary in a
-// child process, and against a server embedded in the test process. This checks that both behave the same:
+// A scenario is a test function that takes a [Server]. [OnBinaryAndEmbedded] runs a scenario twice: against the midge
+// binary in a child process, and against a server embedded in the test process. This checks that both behave the same:
 //
 //	func TestEcho(t *testing.T) {
 //		harness.OnBinaryAndEmbedded(t, `max_payload: 1k`, func(t *testing.T, srv harness.Server) {
@@ -10,11 +10,12 @@
 //		})
 //	}
 //
-// Each test gets its own servers on free loopback ports. They are stopped when the test ends, and their logs are printed
-// if it fails. Instead of sleeping, tests wait for a message, for a connection to close, or for a condition with [WaitUntil].
+// Each test gets its own servers on free loopback ports. They are stopped when the test ends, and their logs are
+// printed if it fails. Instead of sleeping, tests wait for a message, for a connection to close, or for a condition
+// with [WaitUntil].
 //
-// [Simulate] runs a scenario with embedded servers on fake time. Use it whenever the outcome depends on a timeout, as it does
-// in any JetStream cluster.
+// [Simulate] runs a scenario with embedded servers on fake time. Use it whenever the outcome depends on a timeout, as
+// it does in any JetStream cluster.
 //
 // A [Bystander] shows that a feature's internal traffic is safe from a restricted user of the same account.
 //

@@ -107,8 +107,8 @@ func (e *embedded) Stop(t testing.TB) {
 	}
 }
 
-// InProcessOption returns the nats.go option that connects to an embedded server without a socket. It returns false if the
-// server runs in a separate process.
+// InProcessOption returns the nats.go option that connects to an embedded server without a socket. It returns false if
+// the server runs in a separate process.
 func InProcessOption(srv Server) (nats.Option, bool) {
 	e, ok := srv.(*embedded)
 	if !ok {

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// clearNATSCLIEnvironment unsets the nats CLI's environment variables and hides its selected context. Otherwise, commands run by
-// tests could use the developer's own servers and credentials.
+// clearNATSCLIEnvironment unsets the nats CLI's environment variables and hides its selected context. Otherwise,
+// commands run by tests could use the developer's own servers and credentials.
 func clearNATSCLIEnvironment() (err error) {
 	for name := range strings.FieldsSeq("URL USER PASSWORD TOKEN CREDS NKEY JWT SEED CERT KEY CA CONTEXT TIMEOUT") {
 		err = errors.Join(err, os.Unsetenv("NATS_"+name))

@@ -111,8 +111,8 @@ func (c *FaultProxy) SetWriteDelay(delay time.Duration) {
 	c.delay = delay
 }
 
-// StallOnText makes the proxy pause when it is about to forward data that contains one of the texts. Only that direction of that
-// connection pauses, until [FaultProxy.EndStall] is called. No data is lost.
+// StallOnText makes the proxy pause when it is about to forward data that contains one of the texts. Only that
+// direction of that connection pauses, until [FaultProxy.EndStall] is called. No data is lost.
 func (c *FaultProxy) StallOnText(texts ...string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -139,8 +139,8 @@ func (c *FaultProxy) DropTraffic() {
 	c.muted = len(c.conns) > 0
 }
 
-// DropNextWithText drops the next write that contains text, and then closes the returned channel. The connection must be
-// idle otherwise, so that the write has whole messages.
+// DropNextWithText drops the next write that contains text, and then closes the returned channel. The connection must
+// be idle otherwise, so that the write has whole messages.
 func (c *FaultProxy) DropNextWithText(text string) <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()

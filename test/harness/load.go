@@ -21,8 +21,8 @@ const (
 	loadPatience = time.Minute
 )
 
-// Load is a set of JetStream clients that work through a cluster's faults and record what was acknowledged: publishers with
-// and without message ids, a writer to a bucket, a consumer, and an administrator who creates and deletes streams.
+// Load is a set of JetStream clients that work through a cluster's faults and record what was acknowledged: publishers
+// with and without message ids, a writer to a bucket, a consumer, and an administrator who creates and deletes streams.
 type Load struct {
 	t       testing.TB
 	name    string // precedes the names of its streams

@@ -10,7 +10,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// Check stops the clients, and compares what the cluster has with what it has acknowledged. The cluster must be healthy.
+// Check stops the clients, and compares what the cluster has with what it has acknowledged. The cluster must be
+// healthy.
 func (l *Load) Check() {
 	l.t.Helper()
 	l.stop()
@@ -28,8 +29,8 @@ func (l *Load) Check() {
 		l.name, numWithID, len(l.ackedWithoutID), l.numSentWithoutID.Load(), numKeys, numStreams)
 }
 
-// readNumbers returns the number in each message of a stream. The message with sequence 1 has index 0, and a message that
-// was removed is -1.
+// readNumbers returns the number in each message of a stream. The message with sequence 1 has index 0, and a message
+// that was removed is -1.
 func (l *Load) readNumbers(name string) (numbers []int) {
 	l.t.Helper()
 	var stream jetstream.Stream

@@ -209,7 +209,8 @@ func (d *Device) ExpectNothing() {
 	}
 }
 
-// AwaitClose reads until the server closes the connection. It returns the code of the DISCONNECT, or 0 if there is none.
+// AwaitClose reads until the server closes the connection. It returns the code of the DISCONNECT, or 0 if there is
+// none.
 func (d *Device) AwaitClose() (code byte) {
 	d.t.Helper()
 	for {
@@ -282,7 +283,8 @@ func (id MQTTProperty) EncodeStrings(fields ...string) []byte {
 	return b
 }
 
-// PropertyValues returns the values of a property of p, in order. An integer is in decimal, and a User Property is "name=value".
+// PropertyValues returns the values of a property of p, in order. An integer is in decimal, and a User Property is
+// "name=value".
 func (p MQTTPacket) PropertyValues(wanted MQTTProperty) (values []string) {
 	rest := p.Properties
 	readInt := func(size int) (n uint32) {

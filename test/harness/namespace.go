@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// StartBinaryInNamespace is like StartBinary, but runs the server in a network namespace that the test has made with the
-// program ip. The configuration must set listen and http to addresses that the test can reach.
+// StartBinaryInNamespace is like StartBinary, but runs the server in a network namespace that the test has made with
+// the program ip. The configuration must set listen and http to addresses that the test can reach.
 func StartBinaryInNamespace(t testing.TB, ip, namespace, config string) Server {
 	t.Helper()
 	// The script has the binary's name and keeps its process ID, because both are part of the name of the ports file.

@@ -20,8 +20,9 @@ const (
 	CurrentNATS = "2.15"
 )
 
-// NATSServerBinary returns the path of the nats-server binary of the given release, such as "2.9". It searches [NATSServerDirs], and
-// identifies releases by their --version output. If none matches, the test is skipped or fails; see [SkipOrFailMissing].
+// NATSServerBinary returns the path of the nats-server binary of the given release, such as "2.9". It searches
+// [NATSServerDirs], and identifies releases by their --version output. If none matches, the test is skipped or fails;
+// see [SkipOrFailMissing].
 func NATSServerBinary(t testing.TB, release string) string {
 	t.Helper()
 	skipIfToolsDisabled(t, "nats-server "+release)
@@ -45,8 +46,8 @@ var peers struct {
 	byRelease map[string]string // paths of the binaries
 }
 
-// NATSServerDirs returns the directories to search for nats-server binaries, in order: those in MIDGE_TEST_PEERS, the cache
-// directory that .ci/peers installs into, those in PATH, and /usr/sbin.
+// NATSServerDirs returns the directories to search for nats-server binaries, in order: those in MIDGE_TEST_PEERS, the
+// cache directory that .ci/peers installs into, those in PATH, and /usr/sbin.
 func NATSServerDirs() []string {
 	dirs := filepath.SplitList(os.Getenv("MIDGE_TEST_PEERS"))
 	if cache, err := os.UserCacheDir(); err == nil {

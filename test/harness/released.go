@@ -14,9 +14,11 @@ import (
 const (
 	// LastRelease is the latest release.
 	LastRelease = "be1ce94e"
-	// ReleaseBeforeHandover hands no consumers to the next leader, and keeps its journal outside the directory "jetstream".
+	// ReleaseBeforeHandover hands no consumers to the next leader, and keeps its journal outside the directory
+	// "jetstream".
 	ReleaseBeforeHandover = "e83d56e4"
-	// ReleaseBeforeProxies sends each API request to all servers, has no envelopes, and keeps no evidence for investigations.
+	// ReleaseBeforeProxies sends each API request to all servers, has no envelopes, and keeps no evidence for
+	// investigations.
 	ReleaseBeforeProxies = "e9111b00"
 	// ReleaseBeforeMQTT has no MQTT, watches or tracing domains, sends no stream positions, and records no requests in
 	// a stream's log.

@@ -38,8 +38,8 @@ type Server interface {
 	Log() string
 }
 
-// OnBinaryAndEmbedded runs scenario twice, each time with a new server: once against the binary and once against an embedded
-// server.
+// OnBinaryAndEmbedded runs scenario twice, each time with a new server: once against the binary and once against an
+// embedded server.
 func OnBinaryAndEmbedded(t *testing.T, config string, scenario func(t *testing.T, srv Server)) {
 	t.Helper()
 	ForEachStarter(t, func(t *testing.T, start Starter) { scenario(t, start(t, config)) })
@@ -87,7 +87,8 @@ var (
 	hasHTTP   = regexp.MustCompile(`(?m)^http:`)
 )
 
-// anyRoutePort matches the start of a cluster block from [Cluster.String] that leaves the choice of the port to the server.
+// anyRoutePort matches the start of a cluster block from [Cluster.String] that leaves the choice of the port to the
+// server.
 var anyRoutePort = regexp.MustCompile(`(?m)^(cluster \{ name: [^,]+, listen: )"127\.0\.0\.1:-1"`)
 
 // configFile is the configuration file of a server under test.
@@ -123,8 +124,8 @@ func addDefaultListeners(config string) string {
 	return b.String()
 }
 
-// SkipIfOlderThan skips the test if the server is older than version, which the named feature requires. This can happen when
-// scenarios run against a server other than midge.
+// SkipIfOlderThan skips the test if the server is older than version, which the named feature requires. This can happen
+// when scenarios run against a server other than midge.
 func SkipIfOlderThan(t testing.TB, srv Server, version, feature string) {
 	t.Helper()
 	have := ReadInfo(t, srv).Version

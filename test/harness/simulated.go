@@ -19,10 +19,11 @@ import (
 )
 
 const (
-	// The hosts of a simulation. A client's connections take no time, because nats.go holds a sync.Mutex while it connects,
-	// and that would stop the fake clock.
+	// The hosts of a simulation. A client's connections take no time, because nats.go holds a sync.Mutex while it
+	// connects, and that would stop the fake clock.
 	serverIP, clientIP = "127.0.0.1", "127.0.0.2"
-	// linkDelay is how long a write takes from one server to another. It lets time pass while clients keep a cluster busy.
+	// linkDelay is how long a write takes from one server to another. It lets time pass while clients keep a cluster
+	// busy.
 	linkDelay = 500 * time.Microsecond
 	// lingerTime is how long the last goroutines of a simulation get to end.
 	lingerTime = 2 * time.Minute
@@ -31,12 +32,13 @@ const (
 // simulation is the network of the test that runs in [Simulate], or nil. No other test runs meanwhile.
 var simulation atomic.Pointer[simulatedNetwork]
 
-// Simulate runs a scenario on fake time, so that its outcome does not depend on the speed of the machine. Meanwhile, the
-// embedded servers, clients, wires and proxies of this package use a simulated network in place of sockets. Stores are real
-// directories, but are not synced. The scenario cannot use subtests, other processes, or a server's HTTP listeners; [Get]
-// works without them. Neither the test nor its parents may be parallel.
+// Simulate runs a scenario on fake time, so that its outcome does not depend on the speed of the machine. Meanwhile,
+// the embedded servers, clients, wires and proxies of this package use a simulated network in place of sockets. Stores
+// are real directories, but are not synced. The scenario cannot use subtests, other processes, or a server's HTTP
+// listeners; [Get] works without them. Neither the test nor its parents may be parallel.
 //
-// With MIDGE_REAL_TIME set, the scenario runs on sockets and real time instead. That suits those that assert no exact times.
+// With MIDGE_REAL_TIME set, the scenario runs on sockets and real time instead. That suits those that assert no exact
+// times.
 func Simulate(t *testing.T, scenario func(t *testing.T)) {
 	t.Helper()
 	if os.Getenv("MIDGE_REAL_TIME") != "" {
@@ -61,7 +63,8 @@ type simulatedNetwork struct {
 	servers, clients *simnet.Host
 }
 
-// Listen reserves the real port for a listener that may have any, so that a real socket which dials it by mistake is refused.
+// Listen reserves the real port for a listener that may have any, so that a real socket which dials it by mistake is
+// refused.
 func (n *simulatedNetwork) Listen(addr string) (net.Listener, error) {
 	_, port, err := net.SplitHostPort(addr)
 	if err != nil {

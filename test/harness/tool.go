@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// RequireTool returns the path of an external program that a test needs, such as haproxy. If the program is not installed, the
-// test is skipped or fails; see [SkipOrFailMissing].
+// RequireTool returns the path of an external program that a test needs, such as haproxy. If the program is not
+// installed, the test is skipped or fails; see [SkipOrFailMissing].
 func RequireTool(t testing.TB, name string) string {
 	t.Helper()
 	skipIfToolsDisabled(t, name)
@@ -20,8 +20,8 @@ func RequireTool(t testing.TB, name string) string {
 	return ""
 }
 
-// SkipOrFailMissing skips the test because an external dependency is not available. If MIDGE_REQUIRE_TOOLS is set, as it is in CI,
-// it fails the test instead.
+// SkipOrFailMissing skips the test because an external dependency is not available. If MIDGE_REQUIRE_TOOLS is set, as
+// it is in CI, it fails the test instead.
 func SkipOrFailMissing(t testing.TB, what string) {
 	t.Helper()
 	skipIfToolsDisabled(t, what)
@@ -31,8 +31,8 @@ func SkipOrFailMissing(t testing.TB, what string) {
 	t.Skipf("SKIPPED: %s is missing; docs/design/contributing.md says how to get it", what)
 }
 
-// skipIfToolsDisabled skips a test under make test, so that its result does not depend on installed programs. internal/testkit/testsum
-// recognizes the skip message, and fails CI if no other target runs the test.
+// skipIfToolsDisabled skips a test under make test, so that its result does not depend on installed programs.
+// internal/testkit/testsum recognizes the skip message, and fails CI if no other target runs the test.
 func skipIfToolsDisabled(t testing.TB, what string) {
 	t.Helper()
 	if os.Getenv("MIDGE_SKIP_TOOLS") != "" {

@@ -13,8 +13,8 @@ import (
 // catch hangs.
 const timeout = 20 * time.Second
 
-// The pause between two checks of a condition is an eighth of the time waited so far, within these bounds. Many conditions
-// are requests, which would otherwise take the processors from the servers that they wait for.
+// The pause between two checks of a condition is an eighth of the time waited so far, within these bounds. Many
+// conditions are requests, which would otherwise take the processors from the servers that they wait for.
 const (
 	minPollInterval = 2 * time.Millisecond
 	maxPollInterval = 50 * time.Millisecond
@@ -88,7 +88,8 @@ func Parallel(t testing.TB, n, width int, work func(i int) error) {
 	}
 }
 
-// SkipIfFileLimitBelow skips the test if the process's limit on open files is below n. Each end of a connection counts as one file.
+// SkipIfFileLimitBelow skips the test if the process's limit on open files is below n. Each end of a connection counts
+// as one file.
 func SkipIfFileLimitBelow(t testing.TB, n uint64) {
 	t.Helper()
 	var limit syscall.Rlimit

@@ -81,7 +81,8 @@ func dialWire(t testing.TB, addr string) *Wire {
 	return &Wire{Conn: nc, r: bufio.NewReader(nc)}
 }
 
-// FirstResponse sends hello to a port and returns the first line after the INFO, or "" if the server closes without one.
+// FirstResponse sends hello to a port and returns the first line after the INFO, or "" if the server closes without
+// one.
 func FirstResponse(t testing.TB, port net.Addr, hello string) string {
 	t.Helper()
 	w := dialWire(t, port.String())
@@ -122,8 +123,8 @@ func (w *Wire) SendBytes(t testing.TB, data []byte) {
 	}
 }
 
-// ReadLine reads one line and strips its line ending. ok is false if the connection has closed. It skips PING, because the
-// server sends its first one after about two seconds, wherever a test is by then.
+// ReadLine reads one line and strips its line ending. ok is false if the connection has closed. It skips PING, because
+// the server sends its first one after about two seconds, wherever a test is by then.
 func (w *Wire) ReadLine(t testing.TB) (line string, ok bool) {
 	t.Helper()
 	for {

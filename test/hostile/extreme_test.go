@@ -82,8 +82,8 @@ func (x *extremes) try(subject string, body any, f func()) {
 	}
 }
 
-// shouldSkipCase reports whether to skip a case. Cases take longer in a cluster, so a cluster runs only a random quarter of
-// them.
+// shouldSkipCase reports whether to skip a case. Cases take longer in a cluster, so a cluster runs only a random
+// quarter of them.
 func (x *extremes) shouldSkipCase() bool { return len(x.servers) > 1 && x.rand.IntN(4) > 0 }
 
 // createVariants returns the variants of a request that creates something. A cluster gets few of them.

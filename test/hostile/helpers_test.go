@@ -32,8 +32,8 @@ func expectClose(t *testing.T, srv harness.Server, w *harness.Wire, errText, rea
 	expectCloseReason(t, srv, w, reason)
 }
 
-// expectCloseOrReset is like ends, for a client that sent more than the server has read. Closing then resets the connection, so
-// the client may miss the -ERR.
+// expectCloseOrReset is like ends, for a client that sent more than the server has read. Closing then resets the
+// connection, so the client may miss the -ERR.
 func expectCloseOrReset(t *testing.T, srv harness.Server, w *harness.Wire, errText, reason string) {
 	t.Helper()
 	want := "-ERR '" + errText + "'"
@@ -76,8 +76,8 @@ func (w *witness) expectDelivery(t *testing.T) {
 // megabyte is the unit of memory limits here.
 const megabyte = 1 << 20
 
-// expectBoundedMemory checks that the server's memory grows by at most the given number of bytes while work runs. An embedded
-// server shares its memory with the test, so only the binary is measured.
+// expectBoundedMemory checks that the server's memory grows by at most the given number of bytes while work runs. An
+// embedded server shares its memory with the test, so only the binary is measured.
 func expectBoundedMemory(t *testing.T, srv harness.Server, most int64, work func()) {
 	t.Helper()
 	if srv.IsEmbedded() {

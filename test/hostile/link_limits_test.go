@@ -52,8 +52,8 @@ func startLinked(t *testing.T, kind string, startFar harness.Starter, nearConf, 
 	return l
 }
 
-// expectLinkIntact checks that messages pass in both directions, and that the link has never reconnected. When it returns,
-// everything that was sent earlier has crossed the link too.
+// expectLinkIntact checks that messages pass in both directions, and that the link has never reconnected. When it
+// returns, everything that was sent earlier has crossed the link too.
 func (l *linkedServers) expectLinkIntact(t *testing.T) {
 	t.Helper()
 	harness.AwaitDelivery(t, l.nearClient, l.farClient, nats.NewInbox())

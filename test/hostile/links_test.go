@@ -87,8 +87,8 @@ func fillPlaceholders(line, id string) string {
 	return strings.NewReplacer("%ID", id, "%HOP", hop).Replace(line)
 }
 
-// sendHostileInput sends hostile input to a link's port. It checks that the server keeps no state from that input, and serves the
-// witness client meanwhile and afterwards.
+// sendHostileInput sends hostile input to a link's port. It checks that the server keeps no state from that input, and
+// serves the witness client meanwhile and afterwards.
 func (h *hub) sendHostileInput(t *testing.T, addr string, said []byte) {
 	t.Helper()
 	nc, err := net.Dial("tcp", addr)

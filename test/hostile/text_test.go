@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// hostileStrings holds hostile strings for names, subjects and queue groups. These appear in -ERR, in monitoring and in logs,
-// and must not corrupt a protocol line, a JSON document or a log line.
+// hostileStrings holds hostile strings for names, subjects and queue groups. These appear in -ERR, in monitoring and in
+// logs, and must not corrupt a protocol line, a JSON document or a log line.
 var hostileStrings = []string{
 	"a\x00b", "a\x01b", "a\x7fb", "a\x1b[31mb", "a\"b", `a\b`, "a'b", "a</script>b", "a\xff\xfeb", "a\u2028b", "a\u202eb", "a\u0085b", "a%sb%d", "a\vb\fb",
 }

@@ -110,9 +110,9 @@ func exchange(t *testing.T, a, b *side, when string) {
 	}
 }
 
-// awaitInterest waits until the server of the client "from" knows all current subscriptions of the client "to". It subscribes
-// to a probe subject and waits for a message on it; interest propagates in order, so earlier subscriptions are known by
-// then.
+// awaitInterest waits until the server of the client "from" knows all current subscriptions of the client "to". It
+// subscribes to a probe subject and waits for a message on it; interest propagates in order, so earlier subscriptions
+// are known by then.
 //
 // nats-server 2.9 sometimes never announces a subscription that is made just as its leafnode connects, so a client of
 // that release switches to a new probe subject from time to time.
@@ -146,15 +146,16 @@ func unsubscribe(t *testing.T, subs ...*nats.Subscription) {
 	}
 }
 
-// awaitPublished waits until the client "to" has received everything that the client "from" has published so far.
+// awaitPublished waits until the client "to" has received everything that the client "from" has published so far.
+//
 func awaitPublished(t *testing.T, from, to *nats.Conn) {
 	t.Helper()
 	awaitInterest(t, from, to)
 	harness.Flush(t, to)
 }
 
-// checkMessages checks that subscribed messages cross the link once, in order and with their headers, and that no others are
-// delivered.
+// checkMessages checks that subscribed messages cross the link once, in order and with their headers, and that no
+// others are delivered.
 func checkMessages(t *testing.T, from, to *nats.Conn) {
 	t.Helper()
 	wild, plain := harness.Subscribe(t, to, "news.>"), harness.Subscribe(t, to, "news.a")
@@ -211,8 +212,8 @@ func checkQueueGroups(t *testing.T, from, to *nats.Conn) {
 	unsubscribe(t, subs...)
 }
 
-// checkRequests checks that requests get responses from a queue group member and from a plain subscriber. The reply inbox is
-// new to the responder's server.
+// checkRequests checks that requests get responses from a queue group member and from a plain subscriber. The reply
+// inbox is new to the responder's server.
 func checkRequests(t *testing.T, from, to *nats.Conn) {
 	t.Helper()
 	respond := func(m *nats.Msg) {

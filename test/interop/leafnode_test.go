@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// With no_advertise, the INFO of a current nats-server has no leafnode_urls. A spoke still tells its leafnode port from its client
-// port. [leafnode.md 2.1]
+// With no_advertise, the INFO of a current nats-server has no leafnode_urls. A spoke still tells its leafnode port from
+// its client port. [leafnode.md 2.1]
 func TestHubThatDoesNotAdvertise(t *testing.T) {
 	for _, release := range []string{harness.OldNATS, harness.CurrentNATS} {
 		t.Run(release, func(t *testing.T) {

@@ -42,8 +42,8 @@ func (s tourSystem) recordingPath() string {
 // The responses of every endpoint, and the advisories, have the same JSON members as those of nats-server. Clients that
 // decode strictly refuse any other. [J-151] [JC-14]
 //
-// The members of nats-server come from a recording, because it does not get through every tour of a cluster. It may omit
-// the advisory for a consumer's lost quorum, for example.
+// The members of nats-server come from a recording, because it does not get through every tour of a cluster. It may
+// omit the advisory for a consumer's lost quorum, for example.
 func TestMembersAreThoseOfNATSServer(t *testing.T) {
 	for _, s := range tourSystems {
 		t.Run(s.name, func(t *testing.T) {
@@ -73,8 +73,8 @@ func TestRecordMembersOfNATSServer(t *testing.T) {
 	}
 }
 
-// memberSets holds the paths of the JSON members that were seen, such as "cluster.replicas.name", by the name of a step of
-// the tour or by the type of an advisory.
+// memberSets holds the paths of the JSON members that were seen, such as "cluster.replicas.name", by the name of a step
+// of the tour or by the type of an advisory.
 type memberSets map[string]map[string]bool
 
 // format returns a line for each set: its name, a colon, and its paths.
@@ -127,8 +127,8 @@ var transient = []string{
 	"replicas.lag", "replicas.pending", "replicas.offline", "api.inflight", "client.rtt",
 }
 
-// circumstantial lists, by step, members that both servers send in that type of response, but not under the same circumstances.
-// An entry covers the members below it too, if the other server uses their names somewhere.
+// circumstantial lists, by step, members that both servers send in that type of response, but not under the same
+// circumstances. An entry covers the members below it too, if the other server uses their names somewhere.
 var circumstantial = map[string][]string{
 	"stream update":               {"domain"},
 	"stream list":                 {"streams.domain"},
@@ -160,7 +160,8 @@ func (s memberSets) isCircumstantial(name, path string) bool {
 	return false
 }
 
-// notSent lists the advisories, and the ends of the paths of members, that docs/reference/differences.md names as missing.
+// notSent lists the advisories, and the ends of the paths of members, that docs/reference/differences.md names as
+// missing.
 var notSent = []string{"desired.created", "system server_removed", "system stream_batch_abandoned"}
 
 func hasAnySuffix(s string, suffixes []string) bool {
@@ -197,7 +198,8 @@ type tour struct {
 	seen memberSets
 }
 
-// tourTimeout is how long a tour waits for a state or an advisory. nats-server reports a lost quorum after 10 s or more.
+// tourTimeout is how long a tour waits for a state or an advisory. nats-server reports a lost quorum after 10 s or
+// more.
 const tourTimeout = 45 * time.Second
 
 func takeTour(t *testing.T, start harness.Starter, size int, domain string, accounts tourAccounts) memberSets {

@@ -35,8 +35,8 @@ var (
 	}
 )
 
-// startHealthyCluster starts the servers n1 to n3 with a leafnode, healthyStreams, healthyConsumers and the bucket K. Each
-// consumer has acknowledged a message.
+// startHealthyCluster starts the servers n1 to n3 with a leafnode, healthyStreams, healthyConsumers and the bucket K.
+// Each consumer has acknowledged a message.
 func startHealthyCluster(t *testing.T, start harness.Starter) []harness.Server {
 	routes := []string{harness.FreeAddr(t), harness.FreeAddr(t), harness.FreeAddr(t)}
 	hubs := []string{harness.FreeAddr(t), harness.FreeAddr(t), harness.FreeAddr(t)}
@@ -76,7 +76,8 @@ func startHealthyCluster(t *testing.T, start harness.Starter) []harness.Server {
 	return servers
 }
 
-// serverCommands are the commands of "nats server" that only read, each with the user who runs it and patterns for its output.
+// serverCommands are the commands of "nats server" that only read, each with the user who runs it and patterns for its
+// output.
 var serverCommands = []struct {
 	user, args string
 	want       []string
@@ -118,8 +119,8 @@ var serverCommands = []struct {
 	{"app", "check request --subject $JS.API.INFO --match-payload streams", []string{"^OK"}},
 }
 
-// On a healthy cluster, no command of "nats server" raises an alarm or leaves something out. The run with nats-server shows
-// that the expectations are its behavior. [JC-101]
+// On a healthy cluster, no command of "nats server" raises an alarm or leaves something out. The run with nats-server
+// shows that the expectations are its behavior. [JC-101]
 func TestServerCommandsOnHealthyCluster(t *testing.T) {
 	cli := harness.RequireTool(t, "nats")
 	t.Run("midge", func(t *testing.T) { runServerCommands(t, cli, harness.StartBinary) })
@@ -163,8 +164,8 @@ func runServerCommands(t *testing.T, cli string, start harness.Starter) {
 	}
 }
 
-// listsInSync reports whether the table of stream-check or consumer-check has all the names, and only rows that are in sync
-// and healthy.
+// listsInSync reports whether the table of stream-check or consumer-check has all the names, and only rows that are in
+// sync and healthy.
 func listsInSync(output string, names []string, nameOf func(row []string) string) bool {
 	_, table, _ := strings.Cut(output, "\n") // the first line is about the connection
 	rows, err := csv.NewReader(strings.NewReader(table)).ReadAll()
@@ -181,8 +182,8 @@ func listsInSync(output string, names []string, nameOf func(row []string) string
 	return len(names) == 0
 }
 
-// What those commands depend on, checked without them: one group name for each stream and consumer, the sync level, and the
-// exports of the system account. [JC-101] [J-62]
+// What those commands depend on, checked without them: one group name for each stream and consumer, the sync level, and
+// the exports of the system account. [JC-101] [J-62]
 func TestMonitoringOfHealthyCluster(t *testing.T) {
 	t.Parallel()
 	servers := startHealthyCluster(t, harness.StartEmbedded)

@@ -110,8 +110,8 @@ func (p *pair) start() {
 	})
 }
 
-// jetStreamConfig returns the server's JetStream configuration. The current nats-server gets "sync_interval: always", because
-// otherwise a kill can lose messages that it has acknowledged.
+// jetStreamConfig returns the server's JetStream configuration. The current nats-server gets "sync_interval: always",
+// because otherwise a kill can lose messages that it has acknowledged.
 func (n *node) jetStreamConfig(domain string) string {
 	sync := ""
 	if n.release == harness.CurrentNATS {

@@ -17,9 +17,9 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// cabledCluster is a cluster in which the routes between each pair of servers pass through a harness.FaultProxy, a TCP proxy that
-// can stall traffic. The system account has its own route connections, so replication can be stalled while clients'
-// messages still get through.
+// cabledCluster is a cluster in which the routes between each pair of servers pass through a harness.FaultProxy, a TCP
+// proxy that can stall traffic. The system account has its own route connections, so replication can be stalled while
+// clients' messages still get through.
 type cabledCluster struct {
 	t       *testing.T
 	servers []harness.Server
@@ -305,8 +305,9 @@ func (g gets) count() map[string]int {
 	return counts
 }
 
-// expect checks that each get has these responses, and no others. It sends the gets again after a 503: at the moment when their
-// server finds a stalled one silent, it refuses those under way. It cannot repeat gets that share a reply subject. [JC-141]
+// expect checks that each get has these responses, and no others. It sends the gets again after a 503: at the moment
+// when their server finds a stalled one silent, it refuses those under way. It cannot repeat gets that share a reply
+// subject. [JC-141]
 func (g gets) expect(want ...string) {
 	g.t.Helper()
 	harness.WaitUpTo(g.t, timeout, "no get is refused", func() bool {
@@ -329,8 +330,8 @@ func (g gets) expect(want ...string) {
 	})
 }
 
-// awaitStaleGet sends direct gets until a replica that is behind responds with the old value. One series may miss it: when
-// its server is found silent, it gets no requests until its route has responded to a PING.
+// awaitStaleGet sends direct gets until a replica that is behind responds with the old value. One series may miss it:
+// when its server is found silent, it gets no requests until its route has responded to a PING.
 func awaitStaleGet(t *testing.T, nc *nats.Conn, subject, old string) {
 	t.Helper()
 	harness.WaitUpTo(t, timeout, "a replica responds with "+old, func() bool {

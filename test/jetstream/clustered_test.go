@@ -360,8 +360,8 @@ func TestStandbyPairBecomesACluster(t *testing.T) {
 			s.servers[i].Stop(t)
 			s.servers[i] = nil
 		}
-		// Simulate that N1 was then the active server and N2 its standby: earlier versions recorded that in the standby's
-		// "leader" file.
+		// Simulate that N1 was then the active server and N2 its standby: earlier versions recorded that in the
+		// standby's "leader" file.
 		s.alone = false
 		if err := metafile.Write(vfs.OS{}, s.dirs[1], "leader", []byte(`{"leader":"N1"}`)); err != nil {
 			t.Fatal(err)
@@ -554,8 +554,8 @@ func TestRecreatedStreamIsPlacedAgain(t *testing.T) {
 	})
 }
 
-// The response to a delete comes from the server that carries it out. The meta leader, which may get to the request when the
-// stream is gone, does not say "not found" instead. [JC-21]
+// The response to a delete comes from the server that carries it out. The meta leader, which may get to the request
+// when the stream is gone, does not say "not found" instead. [JC-21]
 func TestDeleteGetsOneResponse(t *testing.T) {
 	harness.Simulate(t, func(t *testing.T) {
 		s := startCluster(t, 3, 0)

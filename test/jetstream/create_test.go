@@ -91,8 +91,8 @@ func (c *cabledCluster) leadMeta(server int) {
 	})
 }
 
-// sendCreate sends the create of a stream S through a server, and returns a function that waits for the response. If that
-// server has no JetStream, any of the others may be the proxy.
+// sendCreate sends the create of a stream S through a server, and returns a function that waits for the response. If
+// that server has no JetStream, any of the others may be the proxy.
 func (c *cabledCluster) sendCreate(server int, config jetstream.StreamConfig) func() *apiResponse {
 	c.t.Helper()
 	nc := c.connect(server).Conn()
@@ -106,8 +106,9 @@ func (c *cabledCluster) sendCreate(server int, config jetstream.StreamConfig) fu
 	}
 }
 
-// A create is delayed on its way to the chosen server, and its repetition is placed on another. There is one stream, and no
-// response names another. The first create's proxy may give it up before the chosen server counts as offline. [JC-23] [JC-30]
+// A create is delayed on its way to the chosen server, and its repetition is placed on another. There is one stream,
+// and no response names another. The first create's proxy may give it up before the chosen server counts as offline.
+// [JC-23] [JC-30]
 func TestCreateIsOvertakenByItsRepetition(t *testing.T) {
 	harness.Simulate(t, func(t *testing.T) {
 		c := startCabled(t, nil)
@@ -155,9 +156,9 @@ func (c *cabledCluster) awaitNames(want int) {
 	})
 }
 
-// The server that creates a stream falls silent after the assignment. The client is never told that the stream is offline. It is
-// told to try again, unless the stream is withdrawn in time for the proxy to create it elsewhere. Either way, the return of the
-// silent server leaves one stream, with all that was acknowledged. [JC-30]
+// The server that creates a stream falls silent after the assignment. The client is never told that the stream is
+// offline. It is told to try again, unless the stream is withdrawn in time for the proxy to create it elsewhere. Either
+// way, the return of the silent server leaves one stream, with all that was acknowledged. [JC-30]
 func TestCreateWhoseServerFallsSilent(t *testing.T) {
 	for replicas, storage := range map[int]jetstream.StorageType{1: jetstream.MemoryStorage, 3: jetstream.FileStorage} {
 		t.Run(fmt.Sprint("R", replicas), func(t *testing.T) {
@@ -204,8 +205,8 @@ func TestCreateWhoseServerFallsSilent(t *testing.T) {
 }
 
 // The meta leader commits a new stream's assignment, and its response comes too late. The server has given the
-// stream up, and withdraws the assignment, so that the name is free. An unreplicated stream on disk is completed instead; see
-// TestCreateInDoubtKeepsItsDirectory in test/simulation. [JC-30]
+// stream up, and withdraws the assignment, so that the name is free. An unreplicated stream on disk is completed
+// instead; see TestCreateInDoubtKeepsItsDirectory in test/simulation. [JC-30]
 func TestAssignmentOfAFailedCreateIsWithdrawn(t *testing.T) {
 	for replicas, storage := range map[int]jetstream.StorageType{1: jetstream.MemoryStorage, 3: jetstream.FileStorage} {
 		t.Run(fmt.Sprint("R", replicas), func(t *testing.T) {
@@ -280,7 +281,8 @@ func TestRestartKeepsTheCommittedConfiguration(t *testing.T) {
 }
 
 // One of the two servers of a new stream has stopped responding, which is not known yet. The stream is placed on the
-// others: by the proxy's next attempt if there is time for it, or else by the client's, after a temporary refusal. [JC-30]
+// others: by the proxy's next attempt if there is time for it, or else by the client's, after a temporary refusal.
+// [JC-30]
 func TestCreateIsPlacedOnASilentServer(t *testing.T) {
 	harness.Simulate(t, func(t *testing.T) {
 		c := startCabled(t, nil)
@@ -358,15 +360,16 @@ func TestCreateFollowsADeletionOnARenamedServer(t *testing.T) {
 	})
 }
 
-// obstructRemoval makes the first step of the removal of a stream's directory fail, until the returned function is called.
+// obstructRemoval makes the first step of the removal of a stream's directory fail, until the returned function is
+// called.
 func obstructRemoval(t *testing.T, dir string) (end func()) {
 	obstacle := filepath.Join(dir, layout.DeletedFile+".meta")
 	check(t, os.MkdirAll(filepath.Join(obstacle, "x"), 0o700))
 	return func() { check(t, os.RemoveAll(obstacle)) }
 }
 
-// The files of an open stream cannot be removed. Its name stays taken until they are, or else a restart would find two streams of
-// that name and serve neither. [J-14] [JC-49]
+// The files of an open stream cannot be removed. Its name stays taken until they are, or else a restart would find two
+// streams of that name and serve neither. [J-14] [JC-49]
 func TestCreateFollowsAFailedRemoval(t *testing.T) {
 	for _, replicas := range []int{1, 2} {
 		t.Run(fmt.Sprint("R", replicas), func(t *testing.T) {
@@ -409,7 +412,8 @@ func TestCreateFollowsAFailedRemoval(t *testing.T) {
 	}
 }
 
-// The files of a standalone server's stream cannot be removed. The stream stays, and the error and the log say so. [J-14]
+// The files of a standalone server's stream cannot be removed. The stream stays, and the error and the log say so.
+// [J-14]
 func TestFailedRemovalOnAStandaloneServer(t *testing.T) {
 	harness.Simulate(t, func(t *testing.T) {
 		s := &jsCluster{t: t, dirs: []string{t.TempDir()}, servers: make([]harness.Server, 1), clients: make([]jetstream.JetStream, 1), conns: make([]*nats.Conn, 1)}

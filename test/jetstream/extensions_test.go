@@ -37,8 +37,8 @@ func (s *jsCluster) requestWithExtensions(nc *nats.Conn, subject string) *apiRes
 	return a
 }
 
-// While a stream lacks a replica, each response that describes it says why only on request, whichever server the client is
-// connected to and whichever responds. [J-151] [JC-14]
+// While a stream lacks a replica, each response that describes it says why only on request, whichever server the client
+// is connected to and whichever responds. [J-151] [JC-14]
 func TestDetailIsSentOnRequest(t *testing.T) {
 	harness.Simulate(t, func(t *testing.T) {
 		s := startCluster(t, 4, 0) // among three or five, the absent server would be a replica already [JC-153]

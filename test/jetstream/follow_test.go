@@ -24,7 +24,8 @@ type lifeReader struct {
 	ids     []string
 }
 
-// expect waits for the events, which are in the form of describeLife. Those of different consumers may come in any order.
+// expect waits for the events, which are in the form of describeLife. Those of different consumers may come in any
+// order.
 func (r *lifeReader) expect(want ...string) {
 	r.t.Helper()
 	var got []string
@@ -240,8 +241,8 @@ func TestFollowNeedsARequestAndAFullView(t *testing.T) {
 	}
 }
 
-// A watch follows a message whose publisher, leader and worker are on three servers, and does not alter it. A watch of all
-// subjects has no results for pulls and acknowledgements. [D-39] [D-42]
+// A watch follows a message whose publisher, leader and worker are on three servers, and does not alter it. A watch of
+// all subjects has no results for pulls and acknowledgements. [D-39] [D-42]
 func TestWatchFollowsInCluster(t *testing.T) {
 	harness.Simulate(t, func(t *testing.T) {
 		s := startCluster(t, 3, 0)

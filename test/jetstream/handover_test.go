@@ -58,8 +58,8 @@ var plannedChanges = map[string]plannedChange{
 	},
 }
 
-// Through a planned change, a waiting pull stays open and a mirror keeps its consumer. Meanwhile each publish, pull, acknowledgement,
-// direct get and API request gets its response, at the first attempt. [JC-122] [JC-124] [JC-125]
+// Through a planned change, a waiting pull stays open and a mirror keeps its consumer. Meanwhile each publish, pull,
+// acknowledgement, direct get and API request gets its response, at the first attempt. [JC-122] [JC-124] [JC-125]
 func TestPlannedChangesGoUnnoticed(t *testing.T) {
 	for name, change := range plannedChanges {
 		t.Run(name, func(t *testing.T) {
@@ -141,7 +141,8 @@ func (s *jsCluster) expectDelivery(sub *nats.Subscription, want string) {
 	}
 }
 
-// work passes one message after the other through the named consumer, and returns the first failure. It retries nothing.
+// work passes one message after the other through the named consumer, and returns the first failure. It retries
+// nothing.
 func work(ctx context.Context, nc *nats.Conn, name string) error {
 	// Conn.Request would miss a delivery, which has the subject of its message. Here a second response is noticed too.
 	inbox, err := nc.SubscribeSync(nats.NewInbox())
@@ -190,7 +191,8 @@ func jsonKeys(text []byte) []string {
 	return slices.Collect(maps.Keys(object))
 }
 
-// A mirror of a work queue goes on while it is scaled, and keeps the consumer that holds its messages at the origin. [JC-124]
+// A mirror of a work queue goes on while it is scaled, and keeps the consumer that holds its messages at the origin.
+// [JC-124]
 func TestScaledMirrorKeepsItsConsumer(t *testing.T) {
 	harness.Simulate(t, func(t *testing.T) {
 		s := startCluster(t, 3, 0)

@@ -27,7 +27,8 @@ const testTimeout = 5 * time.Minute
 // seconds to refuse a request.
 const clientTimeout = 5 * time.Second
 
-// requestPause separates the requests of a busy client. Fake time would otherwise stand still while its own server responds.
+// requestPause separates the requests of a busy client. Fake time would otherwise stand still while its own server
+// responds.
 const requestPause = time.Millisecond
 
 // withStreams returns the configuration of a server with streams in a directory of the test's.

@@ -42,8 +42,9 @@ func TestMigrationOfDevices(t *testing.T) {
 			exchange(c, packet{Type: harness.MQTTPingreq}, harness.MQTTPingresp)
 		}
 
-		// A crash leaves a clean session and its consumer in the store. No clean session may be connected during the shutdown
-		// below: nats-server 2.15 may or may not remove it then, and when it does, it sometimes empties $MQTT_msgs too.
+		// A crash leaves a clean session and its consumer in the store. No clean session may be connected during the
+		// shutdown below: nats-server 2.15 may or may not remove it then, and when it does, it sometimes empties
+		// $MQTT_msgs too.
 		clean := harness.ConnectMQTT(t, srv, harness.MQTTOptions{ID: "clean"})
 		exchange(clean, packet{Type: harness.MQTTSubscribe, Topic: "c", QoS: 1}, harness.MQTTSuback)
 		harness.Kill(t, srv)

@@ -61,7 +61,8 @@ func (s mixedCluster) sendBatch(n int) bool {
 	return err == nil && !strings.Contains(string(ack.Data), `"error"`)
 }
 
-// The last release cannot read a proposal that is split. Its replicas stop, and equal the others once they are upgraded. [JC-190]
+// The last release cannot read a proposal that is split. Its replicas stop, and equal the others once they are
+// upgraded. [JC-190]
 func TestSplitProposalBesideTheLastRelease(t *testing.T) {
 	for numUpgraded := 1; numUpgraded <= 2; numUpgraded++ {
 		t.Run(fmt.Sprint(numUpgraded, " upgraded"), func(t *testing.T) {

@@ -55,8 +55,8 @@ func TestNATSServerSamplesStay(t *testing.T) {
 	}, samples.Store, samples.Cluster)
 }
 
-// expectExistingFilesUnchanged runs a server on a directory twice, with streams of its own, and compares every file that was there
-// before.
+// expectExistingFilesUnchanged runs a server on a directory twice, with streams of its own, and compares every file
+// that was there before.
 func expectExistingFilesUnchanged(t *testing.T, dir string) {
 	t.Helper()
 	before := checksums(t, dir)

@@ -19,7 +19,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// spoilMessages puts a file in the place of a stream's messages. The stream then cannot be opened, but its metadata can be read.
+// spoilMessages puts a file in the place of a stream's messages. The stream then cannot be opened, but its metadata can
+// be read.
 func spoilMessages(t *testing.T, dir string) {
 	msgs := filepath.Join(dir, layout.MsgsDir)
 	check(t, os.RemoveAll(msgs))
@@ -39,9 +40,9 @@ func isRefusedAsOffline(nc *nats.Conn, stream string) bool {
 	return err == nil && strings.Contains(string(m.Data), `"err_code":10194`)
 }
 
-// createSentinel creates an unreplicated stream on a server that has its name as a tag. The returned function starts that server,
-// once it is stopped, with the stream offline. It returns when the server refuses the stream's publishers. From then on, the
-// absence of other refusals is not due to the startup.
+// createSentinel creates an unreplicated stream on a server that has its name as a tag. The returned function starts
+// that server, once it is stopped, with the stream offline. It returns when the server refuses the stream's publishers.
+// From then on, the absence of other refusals is not due to the startup.
 func (s *jsCluster) createSentinel(i int) (start func()) {
 	const name = "SENTINEL"
 	s.create(jetstream.StreamConfig{Name: name, Placement: &jetstream.Placement{Tags: []string{fmt.Sprint("N", i+1)}}}, 1)
@@ -54,7 +55,8 @@ func (s *jsCluster) createSentinel(i int) (start func()) {
 	}
 }
 
-// startWithOfflineStream starts two servers with an unreplicated stream S, and restarts its server, home, after spoil has damaged it.
+// startWithOfflineStream starts two servers with an unreplicated stream S, and restarts its server, home, after spoil
+// has damaged it.
 func startWithOfflineStream(t *testing.T, spoil func(t *testing.T, dir string)) (s *jsCluster, home int) {
 	s = startCluster(t, 2, 0)
 	s.create(jetstream.StreamConfig{Name: "S"}, 1)
@@ -97,8 +99,8 @@ func TestDeletedOfflineStreamRefusesNothing(t *testing.T) {
 	})
 }
 
-// A server still has the files of a deleted stream when the name is taken again. It does not refuse the publishers of the new
-// stream, whose other replicas store their messages. [J-68]
+// A server still has the files of a deleted stream when the name is taken again. It does not refuse the publishers of
+// the new stream, whose other replicas store their messages. [J-68]
 func TestOfflineReplicaRefusesNoStoredPublish(t *testing.T) {
 	harness.Simulate(t, func(t *testing.T) {
 		s := startCluster(t, 3, 0, "server_tags: [$server_name]")
@@ -124,8 +126,8 @@ func TestOfflineReplicaRefusesNoStoredPublish(t *testing.T) {
 	})
 }
 
-// A server that waits for the meta group cannot tell whether another stream has taken the subject, so it refuses nothing until the
-// wait has ended. [J-68] [JC-49]
+// A server that waits for the meta group cannot tell whether another stream has taken the subject, so it refuses
+// nothing until the wait has ended. [J-68] [JC-49]
 func TestStartingServerRefusesNoPublish(t *testing.T) {
 	harness.Simulate(t, func(t *testing.T) {
 		const metaGroupWait = 5 * time.Second
@@ -160,7 +162,8 @@ func TestOfflineReplicaLeavesNoPublisherWaiting(t *testing.T) {
 	})
 }
 
-// A leader does not try to hand over to a server whose replica is offline, because it would store nothing meanwhile. [JC-41]
+// A leader does not try to hand over to a server whose replica is offline, because it would store nothing meanwhile.
+// [JC-41]
 func TestStepDownPassesOverAnOfflineReplica(t *testing.T) {
 	harness.Simulate(t, func(t *testing.T) {
 		s := startCluster(t, 3, 0)

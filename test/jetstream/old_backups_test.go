@@ -60,7 +60,8 @@ func TestBackupsOfReleasesAreRestored(t *testing.T) {
 	}
 }
 
-// The last release has written the plain name of an external source into its messages. The restored stream goes on after them. [J-120]
+// The last release has written the plain name of an external source into its messages. The restored stream goes on
+// after them. [J-120]
 func TestOldBackupKeepsItsExternalSource(t *testing.T) {
 	config := func() string {
 		return fmt.Sprintf(`jetstream { store_dir: %q }, mappings { "FAR.API.>": "$JS.API.>" }`, t.TempDir())

@@ -204,7 +204,8 @@ func TestOldMemberReturnsAfterTheUpgrade(t *testing.T) {
 	s.expectWhole(3)
 }
 
-// New servers beside a cluster that is too old do not form a second meta group, although they are enough for one. [JC-115]
+// New servers beside a cluster that is too old do not form a second meta group, although they are enough for one.
+// [JC-115]
 func TestNewServersBesideAnOldCluster(t *testing.T) {
 	t.Parallel()
 	s := startOldCluster(t, harness.ReleaseBeforeHandover)

@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// pipelinedClient is a client that pipelines requests. All responses arrive on one subscription, in the order in which the server
-// sends them.
+// pipelinedClient is a client that pipelines requests. All responses arrive on one subscription, in the order in which
+// the server sends them.
 type pipelinedClient struct {
 	nc      *nats.Conn
 	sub     *nats.Subscription
@@ -31,8 +31,8 @@ func (k *pipelinedClient) send(t *testing.T, subject, data string) {
 	harness.PublishMsg(t, k.nc, &nats.Msg{Subject: subject, Reply: fmt.Sprintf("to.%d", k.numSent), Data: []byte(data)})
 }
 
-// expect checks the next messages. Each line is a message's subject, a space, and its summary as summarizeMessage returns it.
-// Afterwards say numbers its reply subjects from 1 again.
+// expect checks the next messages. Each line is a message's subject, a space, and its summary as summarizeMessage
+// returns it. Afterwards say numbers its reply subjects from 1 again.
 func (k *pipelinedClient) expect(t *testing.T, lines ...string) {
 	t.Helper()
 	for _, want := range lines {
@@ -44,8 +44,8 @@ func (k *pipelinedClient) expect(t *testing.T, lines ...string) {
 	k.numSent = 0
 }
 
-// summarizeMessage summarizes a message: its status, the type and error of an API response, the sequence of a publish, or else
-// the payload.
+// summarizeMessage summarizes a message: its status, the type and error of an API response, the sequence of a publish,
+// or else the payload.
 func summarizeMessage(m *nats.Msg) string {
 	if status := m.Header.Get("Status"); status != "" {
 		return strings.TrimSpace(status + " " + m.Header.Get("Description"))

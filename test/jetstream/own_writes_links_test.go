@@ -85,7 +85,8 @@ func TestOwnWritesAndMirrors(t *testing.T) {
 		})
 		c.awaitServingGets("M")
 		harness.WaitUpTo(t, timeout, "the mirror serves direct gets for its origin", func() bool { return c.countServingGets(mirror, "KV_B") == 2 })
-		// Keep the write from the mirror's leader, so that both the mirror and the origin's replica on that server lack it.
+		// Keep the write from the mirror's leader, so that both the mirror and the origin's replica on that server lack
+		// it.
 		c.stallReplication(mirror, leader)
 		c.cables[[2]int{max(mirror, leader), min(mirror, leader)}].StallOnText("$")
 		nc := c.connect(outsider).Conn()
@@ -101,8 +102,8 @@ func TestOwnWritesToVeryManyStreams(t *testing.T) {
 		c := startCabled(t, nil)
 		c.createBucket("B")
 		nc := c.connect(outsider).Conn()
-		// Creating that many streams would take long. Instead the test poses as a route, and sends acknowledgements that
-		// report writes to them.
+		// Creating that many streams would take long. Instead the test poses as a route, and sends acknowledgements
+		// that report writes to them.
 		inbox := harness.Subscribe(t, nc, "acks")
 		route := harness.OpenRoute(t, c.servers[outsider])
 		route.Send(t, `CONNECT {"server_id":"T","name":"T","cluster":"C","headers":true}|`+

@@ -265,8 +265,8 @@ func TestOwnWritesToAStreamCreatedAgain(t *testing.T) {
 		for _, g := range waiting {
 			g.expect("404")
 		}
-		// Writes to the old stream do not make a connection's gets wait on the new one. That connection has no guarantee of
-		// seeing the new stream, so the follower may still respond with 404 from its old replica.
+		// Writes to the old stream do not make a connection's gets wait on the new one. That connection has no
+		// guarantee of seeing the new stream, so the follower may still respond with 404 from its old replica.
 		counts := sendGets(t, earlier.Conn(), directGetSubject("B", "other"), "").count()
 		if counts["new"] == 0 || counts["new"]+counts["404"] != numGets {
 			t.Errorf("after writes to the old stream: %v", counts)

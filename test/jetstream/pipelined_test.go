@@ -14,8 +14,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// Requests that a client sends without waiting share turns of their stream. Each must still see the effects of the earlier
-// ones, and get its response in order.
+// Requests that a client sends without waiting share turns of their stream. Each must still see the effects of the
+// earlier ones, and get its response in order.
 func TestPipelinedRequestsKeepTheirOrder(t *testing.T) {
 	harness.Simulate(t, func(t *testing.T) {
 		s, seed := startCluster(t, 3, 0), rand.Uint64()

@@ -33,8 +33,8 @@ func requestAPI(t *testing.T, nc *nats.Conn, request, body string) {
 	}
 }
 
-// serverPublishTriggers are the ways in which a user can make the server publish to a subject. The user's stream OWN has one empty
-// message. The ways with reply set pass the subject as a reply subject, which cannot be below $JS.
+// serverPublishTriggers are the ways in which a user can make the server publish to a subject. The user's stream OWN
+// has one empty message. The ways with reply set pass the subject as a reply subject, which cannot be below $JS.
 var serverPublishTriggers = map[string]struct {
 	reply bool
 	send  func(t *testing.T, srv harness.Server, nc *nats.Conn, to string)

@@ -23,8 +23,8 @@ func TestReturnWithoutAMetaLeader(t *testing.T) {
 		s.awaitMetaSize(3)
 		s.servers[2].Reload(t, s.config(2)+"server_tags: [away]")
 		away := &jetstream.Placement{Tags: []string{"away"}}
-		// Only the assignment of a memory stream survives a restart, and its server may apply the assignment after it has
-		// responded to the create. This stream is created first because each later create waits for that.
+		// Only the assignment of a memory stream survives a restart, and its server may apply the assignment after it
+		// has responded to the create. This stream is created first because each later create waits for that.
 		s.create(jetstream.StreamConfig{Name: "MEMORY", Placement: away, Storage: jetstream.MemoryStorage}, 1)
 		for _, name := range []string{"WRITTEN", "IDLE", "KEPT"} {
 			s.create(jetstream.StreamConfig{Name: name, Placement: away}, 1)

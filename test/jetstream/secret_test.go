@@ -73,7 +73,8 @@ func TestEncryption(t *testing.T) {
 	}
 }
 
-// expectStreamIntact compares all messages of stream S with what was published, and checks that its consumer has kept its position.
+// expectStreamIntact compares all messages of stream S with what was published, and checks that its consumer has kept
+// its position.
 func expectStreamIntact(t *testing.T, srv harness.Server, text string, n int) {
 	t.Helper()
 	ctx, js := open(t, srv)

@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// A mirror or source whose account lacks one of the imports that it needs says so in its info and in the log. When the import
-// is added, the error ends and all messages arrive. [J-152]
+// A mirror or source whose account lacks one of the imports that it needs says so in its info and in the log. When the
+// import is added, the error ends and all messages arrive. [J-152]
 func TestStalledSourcingSaysWhy(t *testing.T) {
 	const (
 		flowControl = `{ service: { account: ORIGIN, subject: "$JS.FC.>" } },`

@@ -15,9 +15,9 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// Requests that follow a step-down request without a pause reach the successor before it leads. The former leader accepts
-// the first of them, and sees the others only as a follower. All must succeed, also if the client's server has no
-// JetStream. [JC-23] [JC-40]
+// Requests that follow a step-down request without a pause reach the successor before it leads. The former leader
+// accepts the first of them, and sees the others only as a follower. All must succeed, also if the client's server has
+// no JetStream. [JC-23] [JC-40]
 func TestPipelinedRequestsDuringStepDown(t *testing.T) {
 	harness.Simulate(t, func(t *testing.T) {
 		const numRequests = 5
@@ -62,8 +62,8 @@ func TestPipelinedRequestsDuringStepDown(t *testing.T) {
 	})
 }
 
-// However a client reaches the API, each of its requests is executed once and in order, even one without a reply subject.
-// [JC-20] [JC-21]
+// However a client reaches the API, each of its requests is executed once and in order, even one without a reply
+// subject. [JC-20] [JC-21]
 func TestRequestHasOneExecutorOnEveryPath(t *testing.T) {
 	harness.Simulate(t, func(t *testing.T) {
 		var gateways [numCabled + 1]int

@@ -38,7 +38,8 @@ func TestRequestsDuringStepDown(t *testing.T) {
 	})
 }
 
-// A stream is listed exactly once while its leadership moves, although the servers are asked at different times. [JC-23]
+// A stream is listed exactly once while its leadership moves, although the servers are asked at different times.
+// [JC-23]
 func TestStreamListDuringStepDowns(t *testing.T) {
 	harness.Simulate(t, func(t *testing.T) {
 		c := startCabled(t, nil)

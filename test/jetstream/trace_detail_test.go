@@ -14,7 +14,8 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// The waits of a message fit into the time that its publisher waited, and the majority has only servers that run. [D-30]
+// The waits of a message fit into the time that its publisher waited, and the majority has only servers that run.
+// [D-30]
 func TestTraceHasStreamDetail(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, 3, 0)

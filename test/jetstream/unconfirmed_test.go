@@ -113,8 +113,8 @@ func TestHeldDeleteSparesTheSuccessor(t *testing.T) {
 		create("S", 1, "N1")
 		put(t, c.connect(0).Conn(), "S", "stored")
 
-		// Wait until N1 has stopped holding the delete. A later request that N1 holds for the maximum time is refused only
-		// after that.
+		// Wait until N1 has stopped holding the delete. A later request that N1 holds for the maximum time is refused
+		// only after that.
 		c.stallReplication(0, 2)
 		c.awaitLeaderless(0, "OTHER")
 		if m := must[*nats.Msg](t)(c.admin.Conn().Request("$JS.API.STREAM.PURGE.OTHER", nil, timeout)); !strings.Contains(string(m.Data), "10008") {

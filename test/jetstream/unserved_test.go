@@ -115,7 +115,8 @@ func TestUnservedRequestOnStandaloneServer(t *testing.T) {
 	})
 }
 
-// A consumer with one replica leaves its server, and keeps its position. Others say that they stay with their stream. [JC-35]
+// A consumer with one replica leaves its server, and keeps its position. Others say that they stay with their stream.
+// [JC-35]
 func TestEvacuateConsumer(t *testing.T) {
 	harness.Simulate(t, func(t *testing.T) {
 		s := startCluster(t, 3, 0)

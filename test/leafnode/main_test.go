@@ -34,8 +34,8 @@ func leafURL(srv harness.Server, user string) string {
 	return "nats://" + user + srv.LeafAddr()
 }
 
-// expectNotDelivered checks that a message on subject does not get from one client to the other. It uses the subject other, which
-// must get through, to know that the message is not merely late.
+// expectNotDelivered checks that a message on subject does not get from one client to the other. It uses the subject
+// other, which must get through, to know that the message is not merely late.
 func expectNotDelivered(t *testing.T, from, to *nats.Conn, subject, other string) {
 	t.Helper()
 	sub := harness.Subscribe(t, to, subject)

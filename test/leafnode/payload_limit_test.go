@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// Each end of a link learns the payload limit of the other end's account, also after a reload. It drops larger messages,
-// so they do not close the link. [L-38]
+// Each end of a link learns the payload limit of the other end's account, also after a reload. It drops larger
+// messages, so they do not close the link. [L-38]
 func TestAccountPayloadLimitIsAnnounced(t *testing.T) {
 	t.Parallel()
 	const account = "no_auth_user: a, accounts { A { users: [{user: a, password: a}], limits { max_payload: %d } } }\n"

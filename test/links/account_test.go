@@ -20,8 +20,8 @@ func TestAccountLimitIsForAllServers(t *testing.T) {
 	clients := map[harness.Server]*nats.Conn{one: harness.Connect(t, one, asA, nats.NoReconnect())}
 	two := harness.StartEmbedded(t, fmt.Sprintf(config, "two")+harness.Cluster{}.WithRoutesTo(one).String())
 	clients[two] = harness.Connect(t, two, asA, nats.NoReconnect())
-	// A probe is admitted while its server does not know the other's count. Either server may then close a connection for
-	// the excess, so a client may have to connect again.
+	// A probe is admitted while its server does not know the other's count. Either server may then close a connection
+	// for the excess, so a client may have to connect again.
 	areConnected := func() bool {
 		for srv, nc := range clients {
 			if nc.Flush() == nil {

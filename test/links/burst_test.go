@@ -17,9 +17,9 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// peerSubscriptions holds the subscriptions of each peer of the server under test: clients, routes, leafnodes, and a cluster that
-// the server dials. The peer "g" is an inbound gateway that only sends. Its entry is a message for an unknown account,
-// which the server reports to it only once.
+// peerSubscriptions holds the subscriptions of each peer of the server under test: clients, routes, leafnodes, and a
+// cluster that the server dials. The peer "g" is an inbound gateway that only sends. Its entry is a message for an
+// unknown account, which the server reports to it only once.
 var peerSubscriptions = map[string]string{
 	"a":    "SUB x 1|SUB x.* 2|SUB q a 3|",
 	"b":    "SUB * 1|SUB x 2|",
@@ -164,8 +164,8 @@ func message(who, subject, payload string, verb, rare int) string {
 	return "RMSG " + account + " " + plain
 }
 
-// sendAndCollect makes one peer send the given parts, one at a time. It returns what each peer received, and the server's
-// counters.
+// sendAndCollect makes one peer send the given parts, one at a time. It returns what each peer received, and the
+// server's counters.
 func sendAndCollect(t *testing.T, srv *server.Server, all map[string]*rawPeer, who string, parts []string) map[string]string {
 	t.Helper()
 	count := func() [4]int64 {

@@ -79,8 +79,8 @@ func awaitLogins(t *testing.T, servers ...harness.Server) {
 	awaitLinks(t, len(linkIDs(t, servers[0])), servers...)
 }
 
-// seededClusterConfig returns the configuration of a server that joins its cluster through a seed server. For the seed server
-// itself, seed is nil.
+// seededClusterConfig returns the configuration of a server that joins its cluster through a seed server. For the seed
+// server itself, seed is nil.
 func seededClusterConfig(name string, seed harness.Server, more, accepted, presented string) string {
 	if seed != nil && name != "A" {
 		more += fmt.Sprintf("\nroutes: [\"nats://u:%s@%s\"]", presented, seed.ClusterAddr())

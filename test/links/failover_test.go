@@ -13,8 +13,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// failoverConfigs holds a pair of configurations for each kind of link. The near server dials one server of the cluster FAR,
-// and learns of the other server from it.
+// failoverConfigs holds a pair of configurations for each kind of link. The near server dials one server of the cluster
+// FAR, and learns of the other server from it.
 var failoverConfigs = map[string]struct{ far, near string }{
 	"gateway": {
 		`gateway { name: FAR, listen: "127.0.0.1:%d" }`,

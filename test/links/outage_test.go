@@ -18,7 +18,8 @@ const outageAccounts = `
 	accounts { SYS { users: [{user: sys, password: x}] }, APP { users: [{user: app, password: x}] }, OTHER { users: [{user: other, password: x}] } }
 `
 
-// awaitText repeats a request until its response has all parts, except those that begin with "!". No response may have a password.
+// awaitText repeats a request until its response has all parts, except those that begin with "!". No response may have
+// a password.
 func awaitText(t *testing.T, nc *nats.Conn, subject, body string, parts ...string) {
 	t.Helper()
 	var got string
@@ -52,7 +53,8 @@ func awaitGaps(t *testing.T, srv harness.Server, parts ...string) {
 	awaitText(t, harness.Connect(t, srv, nats.UserInfo("app", "x")), "$JS.API."+drops.FindRequest, "{}", parts...)
 }
 
-// An explanation names a link that is down with its error, at both ends. An ordinary user gets the cause without the error. [I-24]
+// An explanation names a link that is down with its error, at both ends. An ordinary user gets the cause without the
+// error. [I-24]
 func TestOutagesAreNamed(t *testing.T) {
 	t.Parallel()
 	const (

@@ -20,8 +20,8 @@ func links(t *testing.T, srv harness.Server, page, list string) int {
 func routes(t *testing.T, srv harness.Server) int { return links(t, srv, "/routez", "routes") }
 func leafs(t *testing.T, srv harness.Server) int  { return links(t, srv, "/leafz", "leafs") }
 
-// awaitDeliveryBetween waits until a message that is published on one server reaches a client of another. The subject must not have
-// had subscribers before.
+// awaitDeliveryBetween waits until a message that is published on one server reaches a client of another. The subject
+// must not have had subscribers before.
 func awaitDeliveryBetween(t *testing.T, from, to harness.Server, subject string) {
 	t.Helper()
 	sub := harness.Subscribe(t, harness.Connect(t, to), subject)

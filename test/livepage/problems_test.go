@@ -13,8 +13,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// Each kind of note that makes midge explain fail needs attention, although no consumer is stuck. That holds for a stream without
-// a backlog among more than the page lists, and beside many problems of another kind. [I-1] [I-15]
+// Each kind of note that makes midge explain fail needs attention, although no consumer is stuck. That holds for a
+// stream without a backlog among more than the page lists, and beside many problems of another kind. [I-1] [I-15]
 func TestProblemsNeedAttention(t *testing.T) {
 	t.Parallel()
 	srv := harness.StartBinary(t, fmt.Sprintf("ui: true\njetstream { store_dir: %q }", t.TempDir()))

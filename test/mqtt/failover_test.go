@@ -13,7 +13,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// startProcesses starts a cluster of three servers, named s0 to s2, that can be killed and frozen. The starters take turns.
+// startProcesses starts a cluster of three servers, named s0 to s2, that can be killed and frozen. The starters take
+// turns.
 func startProcesses(t *testing.T, mqttSettings string, starters ...harness.Starter) (servers []harness.Server) {
 	t.Helper()
 	routes := []string{harness.FreeAddr(t), harness.FreeAddr(t), harness.FreeAddr(t)}
@@ -68,7 +69,8 @@ func publishNumbers(c *harness.MQTTClient, p packet, stop *atomic.Bool, done *at
 	return nil
 }
 
-// receiveNumbers expects the numbers from publishNumbers on each topic, once each and in order, until the message "end".
+// receiveNumbers expects the numbers from publishNumbers on each topic, once each and in order, until the message
+// "end".
 func receiveNumbers(c *harness.MQTTClient, counts map[string]int64) error {
 	for {
 		m, err := c.Receive()
@@ -200,7 +202,8 @@ func TestWritesAreRepeatedAfterALostLink(t *testing.T) {
 	}
 }
 
-// A stream refuses a write that would overtake a lost one, so the link need not break for both to be stored in order.
+// A stream refuses a write that would overtake a lost one, so the link need not break for both to be stored in order.
+//
 func TestWriteDoesNotOvertakeALostOne(t *testing.T) {
 	t.Parallel()
 	hub := harness.StartEmbedded(t, hubListener+jetStream(t, "domain: hub"))
@@ -218,8 +221,8 @@ func TestWriteDoesNotOvertakeALostOne(t *testing.T) {
 	awaitDrops(t, hub, "")
 }
 
-// Only the leader of the stream knows whether a persistent session wants a message. It needs no other part of JetStream to say
-// so.
+// Only the leader of the stream knows whether a persistent session wants a message. It needs no other part of JetStream
+// to say so.
 func TestAcknowledgementWithoutAMajority(t *testing.T) {
 	t.Parallel()
 	for replicas, want := range map[int]byte{1: 0, 3: 0x80} {

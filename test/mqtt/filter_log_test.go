@@ -12,7 +12,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// changeFilters subscribes to f/N/# for N below count, one at a time, with QoS 1 for every tenth. It then changes some of them.
+// changeFilters subscribes to f/N/# for N below count, one at a time, with QoS 1 for every tenth. It then changes some
+// of them.
 func changeFilters(d *harness.Device, count int) {
 	for i := range count {
 		qos := byte(0)

@@ -10,8 +10,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// investigateAsDevices returns which of a message's subject and its holder a device of each user learns from STREAM.FIND and
-// STREAM.EXPLAIN. more is added to the configuration.
+// investigateAsDevices returns which of a message's subject and its holder a device of each user learns from
+// STREAM.FIND and STREAM.EXPLAIN. more is added to the configuration.
 func investigateAsDevices(t *testing.T, more string) map[string]string {
 	t.Helper()
 	srv := start(t, more+`

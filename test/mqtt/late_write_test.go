@@ -11,9 +11,9 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// moveWithLateWrite has a device send p through a link that stalls, and move to the hub. It calls resume with the new connection,
-// and then lets the link deliver. It returns a persistent subscriber of p's topic, once the old server has got the streams'
-// responses.
+// moveWithLateWrite has a device send p through a link that stalls, and move to the hub. It calls resume with the new
+// connection, and then lets the link deliver. It returns a persistent subscriber of p's topic, once the old server has
+// got the streams' responses.
 func moveWithLateWrite(t *testing.T, o options, p packet, resume func(*harness.Device)) (hub harness.Server, moved, subscriber *harness.Device) {
 	t.Helper()
 	hub = harness.StartEmbedded(t, hubListener+jetStream(t, "domain: hub")+listener(""))
@@ -87,8 +87,8 @@ func TestNewQoS2PublishReplacesALateOne(t *testing.T) {
 	subscriber.ExpectMessages("a new q2")
 }
 
-// The stream has an epoch from a server whose clock is far ahead, and whose announcement was missed. The next connection still
-// has its messages stored, in order.
+// The stream has an epoch from a server whose clock is far ahead, and whose announcement was missed. The next
+// connection still has its messages stored, in order.
 func TestCurrentConnectionWritesDespiteClockSkew(t *testing.T) {
 	srv := start(t, hubListener, "")
 	connect(t, srv, persistent5("away")).Subscribe("a", 1).Disconnect()

@@ -6,8 +6,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// The prefix of the hub's domain is no way to the API for a user who is denied $JS.API.>, so it gives no right to the state.
-// [L-14] [P-32]
+// The prefix of the hub's domain is no way to the API for a user who is denied $JS.API.>, so it gives no right to the
+// state. [L-14] [P-32]
 func TestDomainPrefixOpensNoStateToLeafnode(t *testing.T) {
 	t.Parallel()
 	users := `no_auth_user: app, authorization { users: [{user: app}, {user: u, password: pw, permissions: {publish: {deny: ["$JS.API.>", secret]}}}] }`

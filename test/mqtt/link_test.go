@@ -21,8 +21,8 @@ func awaitInterest(t *testing.T, from, to harness.Server) {
 	harness.AwaitDelivery(t, harness.Connect(t, from), harness.Connect(t, to), newProbeSubject())
 }
 
-// newProbeSubject returns a subject for the messages that probe for interest, some of which may arrive late. It begins with
-// "$", so that no device receives them through a wildcard.
+// newProbeSubject returns a subject for the messages that probe for interest, some of which may arrive late. It begins
+// with "$", so that no device receives them through a wildcard.
 func newProbeSubject() string { return "$" + nats.NewInbox() }
 
 func TestProbesReachNoDevice(t *testing.T) {
@@ -36,8 +36,8 @@ func TestProbesReachNoDevice(t *testing.T) {
 // roamingAckWait bounds the wait for an open message if a loaded machine makes the takeover of a session time out.
 const roamingAckWait = `ack_wait: "10s"`
 
-// checkRoaming checks two servers that share their streams: a session moves from one to the other and back. [Q-14] [Q-32]
-// [Q-33] [Q-36] [Q-38] [Q-51] [Q-58]
+// checkRoaming checks two servers that share their streams: a session moves from one to the other and back. [Q-14]
+// [Q-32] [Q-33] [Q-36] [Q-38] [Q-51] [Q-58]
 func checkRoaming(t *testing.T, a, b harness.Server) {
 	t.Helper()
 	device := withWill(persistent5("roamer"), packet{Topic: "r/will", Payload: "x", QoS: 1, Properties: harness.WillDelay.EncodeInt(600)})
@@ -387,7 +387,8 @@ func TestOutageOfStreams(t *testing.T) {
 	d.ExpectMessages("b accepted q1")
 }
 
-// The server stops reading from a publisher while 1024 of its messages wait for a stream, and loses none of the rest. [Q-27]
+// The server stops reading from a publisher while 1024 of its messages wait for a stream, and loses none of the rest.
+// [Q-27]
 func TestPublisherWaitsForSlowStream(t *testing.T) {
 	t.Parallel()
 	const limit, count = 1024, 1500

@@ -1,5 +1,5 @@
-// Package mqtt_test tests MQTT from outside, against running servers. The tests of timers run on a fake clock, in package
-// server.
+// Package mqtt_test tests MQTT from outside, against running servers. The tests of timers run on a fake clock, in
+// package server.
 package mqtt_test
 
 import (

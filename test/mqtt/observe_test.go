@@ -55,7 +55,8 @@ func TestNoInterestMeansThatNobodyTookTheMessage(t *testing.T) {
 	awaitDrops(t, srv, "no_interest:6")
 }
 
-// Each loss counts once, although a persistent session sees a message both live and from its consumer.
+// Each loss counts once, although a persistent session sees a message both live and from its consumer.
+//
 func TestUndeliverableMessages(t *testing.T) {
 	srv := start(t, limitedUser, "")
 	nc := connectNATS(t, srv, "all")

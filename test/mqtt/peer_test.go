@@ -12,8 +12,8 @@ import (
 // sharedAPI lets the JetStream API of a server without accounts cross its leafnode connections.
 const sharedAPI = "default_js_domain: {\"$G\": \"\"}\n"
 
-// peer is a leafnode that a test controls. Unlike a client, it takes part in the traffic between MQTT and its streams, as far
-// as its permissions allow.
+// peer is a leafnode that a test controls. Unlike a client, it takes part in the traffic between MQTT and its streams,
+// as far as its permissions allow.
 type peer struct {
 	t    *testing.T
 	wire *harness.Wire

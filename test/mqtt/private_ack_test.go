@@ -1,6 +1,7 @@
 package mqtt_test
 
-// This file tests that the acknowledgements and flow control of the consumers of MQTT's streams are the servers' own. [P-32]
+// This file tests that the acknowledgements and flow control of the consumers of MQTT's streams are the servers' own.
+// [P-32]
 
 import (
 	"encoding/base64"
@@ -13,7 +14,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// startHubWithDomain starts a hub that shares MQTT's state with a leafnode of the user edge, but not with one of limited.
+// startHubWithDomain starts a hub that shares MQTT's state with a leafnode of the user edge, but not with one of
+// limited.
 func startHubWithDomain(t *testing.T) harness.Server {
 	t.Helper()
 	t.Parallel()
@@ -92,7 +94,8 @@ func TestMirrorOfMQTTStreamKeepsFlowing(t *testing.T) {
 	awaitStreamState(t, nc, "M", "messages", count)
 }
 
-// The streams of messages exist once a device has connected, so that a mirror or source gets its first message too.
+// The streams of messages exist once a device has connected, so that a mirror or source gets its first message too.
+//
 func TestCopiesOfMQTTStreamsGetFirstMessage(t *testing.T) {
 	srv := start(t, "", "")
 	nc, d := harness.Connect(t, srv), connect(t, srv, clean3("d"))

@@ -15,7 +15,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// usersOfApp has an unrestricted user, one who is denied the secrets and JetStream, and one who is denied only the secrets.
+// usersOfApp has an unrestricted user, one who is denied the secrets and JetStream, and one who is denied only the
+// secrets.
 const usersOfApp = `
 no_auth_user: app
 accounts {
@@ -52,8 +53,8 @@ func useEveryStream(t *testing.T, a, b harness.Server, prefix string) {
 	next.Ping()
 }
 
-// overhear subscribes to everything in several ways, and answers every request. The result returns the reserved subjects
-// that have been received, apart from advisories.
+// overhear subscribes to everything in several ways, and answers every request. The result returns the reserved
+// subjects that have been received, apart from advisories.
 func overhear(t *testing.T, nc *nats.Conn) (heard func() []string) {
 	t.Helper()
 	nc.SetErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})
@@ -116,7 +117,8 @@ func TestDeviceOfTheSystemAccount(t *testing.T) {
 	d.ExpectMessages("a x q1")
 }
 
-// A permission also holds where the subject follows $MQTT.pub, or is the Response Topic of a request with Correlation Data.
+// A permission also holds where the subject follows $MQTT.pub, or is the Response Topic of a request with Correlation
+// Data.
 func TestPermissionsHoldForCarriedSubjects(t *testing.T) {
 	srv := start(t, usersOfApp, "")
 	limited, nc := connectNATS(t, srv, "limited"), harness.Connect(t, srv)
@@ -188,8 +190,9 @@ func TestClientsForgeNoMQTTTraffic(t *testing.T) {
 	awaitStreamState(t, nc, "$MQTT_msgs", "last_seq", 3)
 }
 
-// A user without permissions could replace MQTT's streams through the API, and so may write to them. That user still cannot
-// respond for a stream, deliver for a consumer or announce a CONNECT, and a mapping does not lead to the streams.
+// A user without permissions could replace MQTT's streams through the API, and so may write to them. That user still
+// cannot respond for a stream, deliver for a consumer or announce a CONNECT, and a mapping does not lead to the
+// streams.
 func TestUnrestrictedUserWritesToMQTTStreams(t *testing.T) {
 	srv := start(t, usersOfApp, "")
 	useEveryStream(t, srv, srv, "a")
@@ -215,7 +218,8 @@ func TestUsersStreamStoresNoMQTTTraffic(t *testing.T) {
 	checkJSON(t, callAPI(t, nc, "STREAM.INFO.S", ""), "state.last_seq=0")
 }
 
-// Even a user who knows the connection's token cannot evict it, from another server or from a leafnode that claims to be midge.
+// Even a user who knows the connection's token cannot evict it, from another server or from a leafnode that claims to
+// be midge.
 func TestUsersEvictNoDevice(t *testing.T) {
 	t.Parallel()
 	servers := harness.Cluster{}.Start(t, harness.StartEmbedded, 2, func(i int) string {
@@ -246,7 +250,8 @@ func TestUsersEvictNoDevice(t *testing.T) {
 	check(t, "DISCONNECT after a server's message", d.AwaitClose(), 0x8E)
 }
 
-// A leafnode that may not use JetStream gets copies of the messages that it may receive, and nothing else. It stays connected.
+// A leafnode that may not use JetStream gets copies of the messages that it may receive, and nothing else. It stays
+// connected.
 func TestLimitedLeafnodeGetsOnlyPermittedCopies(t *testing.T) {
 	srv := start(t, hubListener+usersOfApp, "")
 	nc := harness.Connect(t, srv)
@@ -284,8 +289,8 @@ func TestClusterPermissionsLetCopiesPass(t *testing.T) {
 	}
 }
 
-// If the streams are behind a leafnode connection, its permissions hold for what devices store there and read from there.
-// The subjects that it denies still work among the leafnode's own devices. [Q-44]
+// If the streams are behind a leafnode connection, its permissions hold for what devices store there and read from
+// there. The subjects that it denies still work among the leafnode's own devices. [Q-44]
 func TestDeniedSubjectsStayOnTheirSideOfTheLeafnode(t *testing.T) {
 	t.Parallel()
 	hub := harness.StartEmbedded(t, hubListener+usersOfApp+jetStream(t, "domain: hub")+listener(""))

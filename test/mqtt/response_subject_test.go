@@ -1,6 +1,7 @@
 package mqtt_test
 
-// This file tests that a requester cannot direct a response to $MQTT.pub, whereas a stream's configuration can. [Q-33] [P-31]
+// This file tests that a requester cannot direct a response to $MQTT.pub, whereas a stream's configuration can.
+// [P-31]
 
 import (
 	"fmt"

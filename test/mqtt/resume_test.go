@@ -10,8 +10,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// checkResumeElsewhere moves a session from the server old to next while old is out of reach. interrupt returns the function
-// that ends the interruption.
+// checkResumeElsewhere moves a session from the server old to next while old is out of reach. interrupt returns the
+// function that ends the interruption.
 func checkResumeElsewhere(t *testing.T, old, next harness.Server, o options, qos byte, interrupt func() (end func())) {
 	t.Helper()
 	d, pub := connect(t, old, o).Subscribe("a", qos).Subscribe("idle", qos), connect(t, next, clean5("pub"))

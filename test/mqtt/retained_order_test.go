@@ -26,7 +26,8 @@ func expectRetained(t *testing.T, d *harness.Device, count int) map[string]strin
 	return payloads
 }
 
-// The device does not acknowledge until the live messages have been published, so that its replay is still running.
+// The device does not acknowledge until the live messages have been published, so that its replay is still running.
+//
 func TestRetainedMessagesComeFirst(t *testing.T) {
 	srv := start(t, "max_payload: 2KB, max_pending: 512KB", "max_ack_pending: 20")
 	const count = 1400
@@ -85,7 +86,8 @@ func TestSubscribeWhileRetainedMessageChanges(t *testing.T) {
 	check(t, "the publisher", <-stopped, io.EOF)
 }
 
-// Live messages stop waiting before they would make the device a slow consumer, and are not followed by older ones.
+// Live messages stop waiting before they would make the device a slow consumer, and are not followed by older ones.
+//
 func TestLiveMessagesOvertakeALongReplay(t *testing.T) {
 	srv := start(t, "max_payload: 2KB, max_pending: 256KB", "max_ack_pending: 10")
 	const count, live = 1400, 110
@@ -125,7 +127,8 @@ func TestUnsubscribeEndsTheWaitForRetainedMessages(t *testing.T) {
 	check(t, "message", p.Summary(), "live x q0")
 }
 
-// Live messages do not wait for a stream that stalls, and are not followed by older ones when it responds again.
+// Live messages do not wait for a stream that stalls, and are not followed by older ones when it responds again.
+//
 func TestLiveMessagesOvertakeAStalledReplay(t *testing.T) {
 	t.Parallel()
 	hub := harness.StartEmbedded(t, hubListener+jetStream(t, "domain: hub"))

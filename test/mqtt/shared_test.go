@@ -91,7 +91,8 @@ func TestWorkerMovesWithItsJobs(t *testing.T) {
 	w.ExpectNothing()
 }
 
-// checkHandover checks that the jobs of a worker on the server from go to a worker on the server to, and to nobody else.
+// checkHandover checks that the jobs of a worker on the server from go to a worker on the server to, and to nobody
+// else.
 func checkHandover(t *testing.T, from, to harness.Server, worker options, isWatched bool) {
 	t.Helper()
 	var watchers []*harness.Device

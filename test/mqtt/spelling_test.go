@@ -16,7 +16,8 @@ func wrap(name, value string) string {
 	return base64.RawURLEncoding.EncodeToString([]byte(name)) + "." + base64.RawURLEncoding.EncodeToString([]byte(value))
 }
 
-// startImportingCluster starts two routed servers with importingAccounts. The first has the MQTT listener, but no JetStream.
+// startImportingCluster starts two routed servers with importingAccounts. The first has the MQTT listener, but no
+// JetStream.
 func startImportingCluster(t *testing.T) (near, far harness.Server) {
 	t.Helper()
 	t.Parallel()

@@ -74,8 +74,8 @@ func expectStatus(t *testing.T, srv harness.Server, devices []announcer, want st
 	}
 }
 
-// A device reaches another server, or the same, while its old connection is still open. Subscribers see the same as on a
-// single server.
+// A device reaches another server, or the same, while its old connection is still open. Subscribers see the same as on
+// a single server.
 func TestWillPrecedesTheNextConnection(t *testing.T) {
 	t.Parallel()
 	servers := startThree(t)
@@ -122,8 +122,8 @@ func TestDelayedWillPrecedesACleanStart(t *testing.T) {
 	}
 }
 
-// checkLateWills moves devices from the server old to next while old is out of reach, and loses others. interrupt returns the
-// function that ends the interruption.
+// checkLateWills moves devices from the server old to next while old is out of reach, and loses others. interrupt
+// returns the function that ends the interruption.
 func checkLateWills(t *testing.T, old, next harness.Server, interrupt func() (end func())) {
 	t.Helper()
 	logs := []*statusLog{newStatusLog(t, next, persistent5("stored")), newStatusLog(t, next, clean5("live"))}
@@ -201,8 +201,8 @@ func TestWillBehindAStalledLink(t *testing.T) {
 	expectStatus(t, hub, devices[:2], "online")
 }
 
-// The link is down for so long that the old server gives up on the others, and never gets their announcements. Its retained
-// wills wait for the stream, and replace only the messages of their own connections.
+// The link is down for so long that the old server gives up on the others, and never gets their announcements. Its
+// retained wills wait for the stream, and replace only the messages of their own connections.
 func TestRetainedWillsAfterAnOutage(t *testing.T) {
 	t.Parallel()
 	hub := harness.StartEmbedded(t, hubListener+jetStream(t, "domain: hub")+listener(""))

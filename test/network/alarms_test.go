@@ -15,8 +15,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// watchForAlarms returns a function that fails the test if a server has since logged an error or a warning. It passes over the
-// warning about the passwords in the configuration.
+// watchForAlarms returns a function that fails the test if a server has since logged an error or a warning. It passes
+// over the warning about the passwords in the configuration.
 func (c *cluster) watchForAlarms() (check func()) {
 	var numLines []int
 	for _, n := range c.nodes {
@@ -172,8 +172,8 @@ func (n *node) hasStreamFile(name string) bool {
 	})
 }
 
-// The files of a replica that was scaled away fail no health check, and are not in the way of a new replica. A file that midge
-// did not make is kept. [JC-33]
+// The files of a replica that was scaled away fail no health check, and are not in the way of a new replica. A file
+// that midge did not make is kept. [JC-33]
 func TestScaledAwayReplicaLeavesServerHealthy(t *testing.T) {
 	faults := map[string]func(n *node){
 		"server away":      (*node).stop,
@@ -212,7 +212,8 @@ func TestScaledAwayReplicaLeavesServerHealthy(t *testing.T) {
 	}
 }
 
-// The stream is idle, so its leader knows that the replica had all entries. Its server has not said yet that it is offline. [JC-41]
+// The stream is idle, so its leader knows that the replica had all entries. Its server has not said yet that it is
+// offline. [JC-41]
 func TestSuccessorIsNoReplicaOfAServerThatHasJustReturned(t *testing.T) {
 	for _, delay := range []time.Duration{200 * time.Millisecond, 500 * time.Millisecond, 900 * time.Millisecond} {
 		for broken := 1; broken <= 2; broken++ {

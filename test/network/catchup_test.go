@@ -232,8 +232,8 @@ func TestBackupAndRestoreOverAThinLink(t *testing.T) {
 	})
 }
 
-// The response crosses the system account's route, and the chunks cross another. Behind a window of chunks, the response would
-// come after the client's timeout. [J-120]
+// The response crosses the system account's route, and the chunks cross another. Behind a window of chunks, the
+// response would come after the client's timeout. [J-120]
 func TestBackupResponsePrecedesItsChunks(t *testing.T) {
 	runTransfers(t, []transfer{{100_000, 200 * time.Millisecond, 100, 30_000}}, func(c *cluster, x transfer) {
 		near, far := c.nodes[0], c.nodes[2]

@@ -1,5 +1,5 @@
-// Package network tests whole JetStream servers on thin, long and silent links. The network, the disks and the clock are
-// simulated, so the tests can measure how well a link is used, and watch consumers for an hour.
+// Package network tests whole JetStream servers on thin, long and silent links. The network, the disks and the clock
+// are simulated, so the tests can measure how well a link is used, and watch consumers for an hour.
 package network
 
 import (
@@ -341,7 +341,8 @@ func (c observedConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// inBubble runs a scenario on fake time. Unlike synctest.Test, it keeps the pooled timers of nats.go out of other bubbles.
+// inBubble runs a scenario on fake time. Unlike synctest.Test, it keeps the pooled timers of nats.go out of other
+// bubbles.
 func inBubble(t *testing.T, scenario func(t *testing.T)) {
 	t.Helper()
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // a second thread would mostly look for work

@@ -20,8 +20,8 @@ import (
 
 const singleServer = `jetstream: enabled, accounts { APP { jetstream: enabled, users: [{user: app, password: x}] } }`
 
-// onOneAndThree runs a test in a bubble, with a single server and with a cluster. In the cluster, the clients' server is not the one
-// that createLedStream makes the leader.
+// onOneAndThree runs a test in a bubble, with a single server and with a cluster. In the cluster, the clients' server
+// is not the one that createLedStream makes the leader.
 func onOneAndThree(t *testing.T, test func(t *testing.T, leader, clients *node)) {
 	t.Run("one", func(t *testing.T) {
 		inBubble(t, func(t *testing.T) {
@@ -330,7 +330,8 @@ func TestNotesAboutClients(t *testing.T) {
 	})
 }
 
-// A scheduler puts off most of its jobs, so that ever more are unacknowledged, although each is answered at once. [I-16]
+// A scheduler puts off most of its jobs, so that ever more are unacknowledged, although each is answered at once.
+// [I-16]
 func TestDelayedRetriesAreNoBacklog(t *testing.T) {
 	for answer, config := range map[string]object{"-NAK 10m": {}, "": {"backoff": steps(time.Second, 10*time.Minute)}} {
 		inBubble(t, func(t *testing.T) {
@@ -379,7 +380,8 @@ func TestReusedIDsAreAProblemWhileTheyLoseMessages(t *testing.T) {
 	})
 }
 
-// A stall makes all acknowledgements late that are under way. That is a cause only while it repeats messages, or if it recurs. [I-16]
+// A stall makes all acknowledgements late that are under way. That is a cause only while it repeats messages, or if it
+// recurs. [I-16]
 func TestOneStallIsNoLateness(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		n := newSystem(t, singleServer).nodes[0]

@@ -535,7 +535,8 @@ func (s *scene) replaceLeader() {
 	s.nc = s.connectAs("worker")
 }
 
-// The jobs that a work queue keeps although nobody will get them are a problem for a new leader too, until they are handled. [I-17]
+// The jobs that a work queue keeps although nobody will get them are a problem for a new leader too, until they are
+// handled. [I-17]
 func TestJobsLeftInAQueueAreNotForgotten(t *testing.T) {
 	t.Run("stranded", func(t *testing.T) {
 		onOneAndThree(t, func(t *testing.T, leader, clients *node) {

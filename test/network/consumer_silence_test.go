@@ -48,7 +48,8 @@ func TestSilenceIsTheSameAfterARestart(t *testing.T) {
 	})
 }
 
-// Each case has three messages that are an hour old, and does something after which they count as waiting again only from then on.
+// Each case has three messages that are an hour old, and does something after which they count as waiting again only
+// from then on.
 func TestOldMessagesDoNotMakeAConsumerStuck(t *testing.T) {
 	for name, act := range map[string]func(s *scene){
 		"created":    func(s *scene) { s.createAgain(nil) },

@@ -23,7 +23,8 @@ func (n *node) stopWithLateRequest() {
 	before.Close()
 }
 
-// A kept response goes to the client's renewed subscription alone, and once. Other subscribers get it when it is sent. [C-28]
+// A kept response goes to the client's renewed subscription alone, and once. Other subscribers get it when it is sent.
+// [C-28]
 func TestKeptResponseHasOneReceiver(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		config := "authorization {users: [{user: app, password: x}, {user: other, password: x}]}\n" + inCluster("C", 1, 2, 3)
@@ -140,7 +141,8 @@ func TestKeptResponseNeedsThePermission(t *testing.T) {
 	})
 }
 
-// Each message before a PONG or +OK reaches its subscriber, also from a flood, and over a link that has a backlog. [C-28]
+// Each message before a PONG or +OK reaches its subscriber, also from a flood, and over a link that has a backlog.
+// [C-28]
 func TestStopConfirmsNothingThatItDrops(t *testing.T) {
 	for name, tc := range map[string]struct {
 		batch        int

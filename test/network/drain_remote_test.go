@@ -27,8 +27,8 @@ const withImportedAPI = `system_account: SYS
 		SYS {}
 	}` + "\n"
 
-// No delivery is lost if the consumer cannot see the client's inbox, or if another server lies between them. The first server
-// stops, and the third leads the stream. [JC-160] [JC-161]
+// No delivery is lost if the consumer cannot see the client's inbox, or if another server lies between them. The first
+// server stops, and the third leads the stream. [JC-160] [JC-161]
 func TestStopLosesNoDeliveryFromAfar(t *testing.T) {
 	const prefix, ownPrefix = "X.API", "$JS.API"
 	common := shortLameDuck + withImportedAPI
@@ -109,8 +109,9 @@ func TestEndPullsRequestTellsTheRequesters(t *testing.T) {
 	})
 }
 
-// Clients that know one address come back after their reconnect wait: 2 s, up to 3 s with TLS, or twice 2 s if the load balancer
-// first chooses the stopping server. The last member of their queue group stays that long, and so does what is held for them. [C-27] [C-28]
+// Clients that know one address come back after their reconnect wait: 2 s, up to 3 s with TLS, or twice 2 s if the load
+// balancer first chooses the stopping server. The last member of their queue group stays that long, and so does what is
+// held for them. [C-27] [C-28]
 func TestStopWaitsForClientsWithOneAddress(t *testing.T) {
 	for _, wait := range []time.Duration{2100 * time.Millisecond, 3100 * time.Millisecond, 4200 * time.Millisecond} {
 		t.Run(wait.String(), func(t *testing.T) {
@@ -154,7 +155,8 @@ func isClosed(c <-chan struct{}) bool {
 	}
 }
 
-// A requester always has a request open at a slow service. The response is not lost if it comes during the reconnect. [C-28]
+// A requester always has a request open at a slow service. The response is not lost if it comes during the reconnect.
+// [C-28]
 func TestStopWithSlowService(t *testing.T) {
 	for _, delay := range []time.Duration{300 * time.Millisecond, 700 * time.Millisecond, 2500 * time.Millisecond, 4 * time.Second} {
 		t.Run(delay.String(), func(t *testing.T) {
@@ -181,7 +183,8 @@ func TestStopWithSlowService(t *testing.T) {
 	}
 }
 
-// The clients of an account that is at its connection limit are accepted by the next server at their first attempt. [C-28] [A-8]
+// The clients of an account that is at its connection limit are accepted by the next server at their first attempt.
+// [C-28] [A-8]
 func TestStopFreesPlacesInAFullAccount(t *testing.T) {
 	forEachStop(t, func(t *testing.T, stop func(*server.Server)) {
 		config := shortLameDuck + inCluster("C", 1, 2, 3) + `system_account: SYS

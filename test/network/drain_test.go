@@ -97,7 +97,8 @@ func serve(nc *nats.Conn, subject, queue string, delay time.Duration) *atomic.In
 	return count
 }
 
-// keepCalling calls f with 1, 2, 3 and so on until end is called, which returns the number of calls. No call may fail or take a second.
+// keepCalling calls f with 1, 2, 3 and so on until end is called, which returns the number of calls. No call may fail
+// or take a second.
 func keepCalling(t *testing.T, pause time.Duration, f func(i int) error) (end func() int) {
 	var isEnded atomic.Bool
 	var running sync.WaitGroup
@@ -268,7 +269,8 @@ func (s *sequence) awaitLast(c *cluster, want int) {
 	})
 }
 
-// Deliveries are under way at all times. Each kind of consumer gets each message once and in order. [JC-160] [JC-161] [L-39]
+// Deliveries are under way at all times. Each kind of consumer gets each message once and in order. [JC-160] [JC-161]
+// [L-39]
 func TestStopLosesNoDelivery(t *testing.T) {
 	durable := func(nc *nats.Conn, name string) jetstream.Consumer {
 		return testutil.Must(testutil.Must(jetstream.New(nc)).CreateConsumer(context.Background(), "S", jetstream.ConsumerConfig{Durable: name}))
@@ -324,8 +326,8 @@ func TestStopLosesNoDelivery(t *testing.T) {
 	})
 }
 
-// A pull that has waited since before the stop gets nothing while its client is away. What the client writes after the close
-// is published, and the responses reach its inbox on another server once. [C-28] [JC-161]
+// A pull that has waited since before the stop gets nothing while its client is away. What the client writes after the
+// close is published, and the responses reach its inbox on another server once. [C-28] [JC-161]
 func TestStopPassesOnLateResponses(t *testing.T) {
 	const subscribe, pull = "SUB _INBOX.a.* 1\r\nSUB _INBOX.b 2\r\n", "PUB $JS.API.CONSUMER.MSG.NEXT.S.C _INBOX.b 1\r\n7\r\n"
 	forEachStop(t, func(t *testing.T, stop func(*server.Server)) {
@@ -406,7 +408,8 @@ func TestStopLeavesNoPullBehind(t *testing.T) {
 	})
 }
 
-// A steady publisher loses nothing. Of a flood after the close, only a beginning is published, which cannot be overtaken. [C-28]
+// A steady publisher loses nothing. Of a flood after the close, only a beginning is published, which cannot be
+// overtaken. [C-28]
 func TestStopKeepsPublishesInOrder(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newTrio(t, "")
@@ -458,7 +461,8 @@ func TestStopFinishesProxiedRequests(t *testing.T) {
 	})
 }
 
-// A follower that is behind holds gets until it has found a current replica. It stops only after it has passed them on. [JC-162]
+// A follower that is behind holds gets until it has found a current replica. It stops only after it has passed them on.
+// [JC-162]
 func TestStopFinishesHeldGets(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newTrio(t, withJetStream)
@@ -466,7 +470,8 @@ func TestStopFinishesHeldGets(t *testing.T) {
 		leader.client = leader.connect()
 		leader.createStream("S", object{"allow_direct": true})
 		time.Sleep(2 * time.Second)
-		// The leader's entries and its responses reach this server late, and the gets of another server's clients do not.
+		// The leader's entries and its responses reach this server late, and the gets of another server's clients do
+		// not.
 		c.net.Limit(leader.ip, leaving.ip, simnet.Shape{Delay: 100 * time.Millisecond})
 		c.net.Limit(c.nodes[1].ip, leaving.ip, simnet.Shape{Delay: 30 * time.Millisecond})
 		var ends []func() int
@@ -589,7 +594,8 @@ func TestStopMovesLinks(t *testing.T) {
 	})
 }
 
-// After a server has gone without notice, spokes and gateways try the others without their usual pause. [L-21] [gateway.md 9]
+// After a server has gone without notice, spokes and gateways try the others without their usual pause. [L-21]
+// [gateway.md 9]
 func TestLinksLeaveALostServer(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		common := withAccounts("enabled")
@@ -672,7 +678,8 @@ func (hangingLog) Noticef(format string, _ ...any) {
 	}
 }
 
-// No time passes for a server without a peer, nor in Shutdown. Servers that stop together do not wait for each other. [C-29]
+// No time passes for a server without a peer, nor in Shutdown. Servers that stop together do not wait for each other.
+// [C-29]
 func TestStopsThatNeedNotWait(t *testing.T) {
 	withOpenWork := func(n *node) {
 		n.connectRaw("SUB silent 1\r\nSUB _INBOX.a.* 2\r\nPUB silent _INBOX.a.1 0\r\n\r\nSUB work q 3\r\n")

@@ -154,8 +154,8 @@ func TestLostDeliveryUnderAnotherFilter(t *testing.T) {
 	})
 }
 
-// A consumer without a predecessor adopts the deliveries of messages that are older than itself, and one that was reset those of
-// later messages. [JC-148] [JC-152]
+// A consumer without a predecessor adopts the deliveries of messages that are older than itself, and one that was reset
+// those of later messages. [JC-148] [JC-152]
 func TestLostDeliveryThatNoPredecessorCanHaveMade(t *testing.T) {
 	for name, prepare := range map[string]func(s *replayScene){
 		"backlog": func(s *replayScene) {

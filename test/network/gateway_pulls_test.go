@@ -113,8 +113,8 @@ func TestPullAheadOfGatewayInterest(t *testing.T) {
 	})
 }
 
-// A pull from another cluster waits through a step-down, also if it has come through an import. The new leader notices when the
-// client leaves. [J-40] [JC-122]
+// A pull from another cluster waits through a step-down, also if it has come through an import. The new leader notices
+// when the client leaves. [J-40] [JC-122]
 func TestGatewayPullAfterStepDown(t *testing.T) {
 	const pull = "$JS.API.CONSUMER.MSG.NEXT.S.C"
 	const accounts = `system_account: SYS

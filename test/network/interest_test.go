@@ -8,8 +8,9 @@ import (
 	"github.com/midge-nats/midge/internal/testkit/simnet"
 )
 
-// The response to a create and the interest in the new subjects take different links to another cluster. Here the response
-// takes the faster one. The interest in the response is late too, so it does not show where the client is. [JC-121]
+// The response to a create and the interest in the new subjects take different links to another cluster. Here the
+// response takes the faster one. The interest in the response is late too, so it does not show where the client is.
+// [JC-121]
 func TestNewSubjectsAreKnownAcrossAGateway(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newSupercluster(t)

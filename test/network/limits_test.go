@@ -32,7 +32,8 @@ func (n *node) createUnreplicatedStream(storage string) {
 	n.callAPI("STREAM.CREATE."+n.name, object{"name": n.name, "storage": storage, "placement": object{"tags": []string{n.name}}})
 }
 
-// checkLimitIsUsed checks that the streams of the given servers fill storageLimit. Each byte is counted that many times.
+// checkLimitIsUsed checks that the streams of the given servers fill storageLimit. Each byte is counted that many
+// times.
 func checkLimitIsUsed(t *testing.T, leaders []*node, counted int) {
 	t.Helper()
 	used := 0
@@ -94,7 +95,8 @@ func TestLeadersShareAStorageLimit(t *testing.T) {
 // offlineAfter is longer than a server may be silent before the others consider it offline.
 const offlineAfter = 5 * time.Second
 
-// newLimitedCluster starts three servers whose account has storageLimit. The first numStreams lead a stream with their name.
+// newLimitedCluster starts three servers whose account has storageLimit. The first numStreams lead a stream with their
+// name.
 func newLimitedCluster(t *testing.T, numStreams, replicas int) *cluster {
 	config := inCluster("C", 1, 2, 3) + withJetStream + withAccounts(fmt.Sprintf("{max_file: %d}", storageLimit))
 	c := newSystem(t, config, config, config)

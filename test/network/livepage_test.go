@@ -47,8 +47,8 @@ func (p livePage) open() (v livepage.View) {
 	return v
 }
 
-// A route that ends with unwritten messages needs attention, unless it carried only the system account. That happens in a healthy
-// cluster, when two servers have dialed each other at once.
+// A route that ends with unwritten messages needs attention, unless it carried only the system account. That happens in
+// a healthy cluster, when two servers have dialed each other at once.
 func TestUnwrittenSystemMessagesNeedNoAttention(t *testing.T) {
 	for user, needsAttention := range map[string]bool{"admin": false, "app": true} {
 		inBubble(t, func(t *testing.T) {

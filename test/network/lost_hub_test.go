@@ -8,7 +8,8 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// newSpokeOfTrio starts a cluster whose third server leads the stream S, and a fourth server as a leafnode that knows all three.
+// newSpokeOfTrio starts a cluster whose third server leads the stream S, and a fourth server as a leafnode that knows
+// all three.
 func newSpokeOfTrio(t *testing.T) (c *cluster, hub, spoke *node) {
 	const sharesAPI = `default_js_domain {APP: ""}` + "\n"
 	inHub := withJetStream + withAccounts("enabled") + inCluster("C", 1, 2, 3) + asHub + sharesAPI

@@ -75,8 +75,8 @@ func (n *node) awaitReplica(messages int) {
 	})
 }
 
-// A server that has lost a replica's directory but not its journal is still a member of the stream's group, and gets the
-// replica back. So do two servers that lose theirs at the same time. [JC-95]
+// A server that has lost a replica's directory but not its journal is still a member of the stream's group, and gets
+// the replica back. So do two servers that lose theirs at the same time. [JC-95]
 func TestLostReplicaIsFetchedAgain(t *testing.T) {
 	for origin, create := range origins {
 		for how, stop := range map[string]func(*node){"stopped": (*node).stop, "killed": (*node).kill} {
@@ -148,8 +148,8 @@ func TestReplicaWithALargeConsumerIsFetched(t *testing.T) {
 	})
 }
 
-// emptyTwoServers creates a stream with six messages, of which the third server has one. After the given time the two others lose their
-// replicas, but not their logs, and all three start again.
+// emptyTwoServers creates a stream with six messages, of which the third server has one. After the given time the two
+// others lose their replicas, but not their logs, and all three start again.
 func (c *cluster) emptyTwoServers(after time.Duration) {
 	first, behind := c.nodes[0], c.nodes[2]
 	first.createStream("S", object{})
@@ -180,8 +180,8 @@ func TestEmptiedServersCatchUpFromAnOlderReplica(t *testing.T) {
 	})
 }
 
-// The logs have been compacted, and begin after the third server's replica ends. The stream cannot continue by itself, so it can be
-// rescued while all servers run. [JC-95]
+// The logs have been compacted, and begin after the third server's replica ends. The stream cannot continue by itself,
+// so it can be rescued while all servers run. [JC-95]
 func TestRescueWhileEmptiedServersRun(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t)

@@ -10,7 +10,8 @@ import (
 	"github.com/midge-nats/midge/internal/testkit/testutil"
 )
 
-// JSZ waits for the commits of busy streams. Those need the route on which the response to the previous request is queued.
+// JSZ waits for the commits of busy streams. Those need the route on which the response to the previous request is
+// queued.
 func TestMonitoringDoesNotHoldUpReplication(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		accounts := strings.Replace(withAccounts("enabled"), "SYS {}", "SYS {users: [{user: sys, password: x}]}", 1)

@@ -18,7 +18,8 @@ func (s *scene) updateStream(setting string, value any) {
 	s.callAPI("STREAM.UPDATE.S", s.stream)
 }
 
-// Each case loses or repeats some of three jobs, which its act publishes. After the remedy, the same act has each handled once.
+// Each case loses or repeats some of three jobs, which its act publishes. After the remedy, the same act has each
+// handled once.
 var noteCases = map[string]struct {
 	stream, consumer object
 	act              func(s *scene, isCorrected bool) // by default, the jobs wait for a minute

@@ -35,8 +35,8 @@ func (n *node) restartWithOfflineReplica() {
 	}
 }
 
-// A new leader never hears from an offline replica, although its server is reachable. It must not wait for it to confirm the last
-// change of members, nor keep it as one of two. [JC-33]
+// A new leader never hears from an offline replica, although its server is reachable. It must not wait for it to
+// confirm the last change of members, nor keep it as one of two. [JC-33]
 func TestScaleDownPassesOverAnOfflineReplica(t *testing.T) {
 	for _, replicas := range []int{1, 2} {
 		t.Run(fmt.Sprint("R", replicas), func(t *testing.T) {
@@ -64,7 +64,8 @@ func TestScaleDownPassesOverAnOfflineReplica(t *testing.T) {
 	}
 }
 
-// The leader of an idle stream knows that the replica has acknowledged all entries, but that was before it went offline.
+// The leader of an idle stream knows that the replica has acknowledged all entries, but that was before it went
+// offline.
 func TestOfflineReplicaIsNotCurrent(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t)

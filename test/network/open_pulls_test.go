@@ -93,7 +93,8 @@ func TestPullStaysOpenThroughAStop(t *testing.T) {
 	}
 }
 
-// The pull that a server has inherited outlives its leader too, and ends once, on time and with true counts. [JC-143] [JC-161]
+// The pull that a server has inherited outlives its leader too, and ends once, on time and with true counts. [JC-143]
+// [JC-161]
 func TestPullKeepsItsLimits(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		config := shortLameDuck + withJetStream + withAccounts("enabled") + inCluster("C", 1, 2, 3)
@@ -121,7 +122,8 @@ func TestPullKeepsItsLimits(t *testing.T) {
 	})
 }
 
-// A client that pulls its whole batch again after the reconnect gets only that. One that asks for less gets the rest too. [JC-161]
+// A client that pulls its whole batch again after the reconnect gets only that. One that asks for less gets the rest
+// too. [JC-161]
 func TestPullAfterAReconnect(t *testing.T) {
 	for batch, want := range map[string]int{"5": 5, "2": 7} {
 		t.Run(batch, func(t *testing.T) {
@@ -331,7 +333,8 @@ func TestPullInAnAcknowledgementStaysOpen(t *testing.T) {
 	}
 }
 
-// A queue group's pull cannot be counted. It ends with a status, and so does each pull with which the client reacts too early. [JC-161]
+// A queue group's pull cannot be counted. It ends with a status, and so does each pull with which the client reacts too
+// early. [JC-161]
 func TestPullOfAQueueGroupEndsWithAStatus(t *testing.T) {
 	forEachLoss(t, func(t *testing.T, _ *node, nc *nats.Conn, publish func(int), lose func()) {
 		b := &inbox{t, nc, nats.NewInbox(), make(chan *nats.Msg, 100)}

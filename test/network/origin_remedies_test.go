@@ -23,9 +23,11 @@ type copyScene struct {
 type originCase struct {
 	remedy               string
 	domain, link, remote string // of the hub, its leafnode's user, and the leafnode
-	// With relayed, the hub and the leafnode both connect to a third server, and this is a part of the hub's user there.
+	// With relayed, the hub and the leafnode both connect to a third server, and this is a part of the hub's user
+	// there.
 	relayed string
-	// With imports, O is in another account and S on the hub. Otherwise S is on the leafnode, unless it has no external.
+	// With imports, O is in another account and S on the hub. Otherwise S is on the leafnode, unless it has no
+	// external.
 	exports, imports string
 	// With lacksJetStream, the account of O has none until the remedy.
 	lacksJetStream        bool

@@ -24,7 +24,8 @@ func (s *scene) findState(seq int) api.ConsumerMessageState {
 	return r.Messages[0].Consumers[0]
 }
 
-// Three jobs are removed while the worker has two of them. Its acknowledgements take back those losses, once each. [I-21] [I-33]
+// Three jobs are removed while the worker has two of them. Its acknowledgements take back those losses, once each.
+// [I-21] [I-33]
 func TestAckAfterRemovalIsNoLoss(t *testing.T) {
 	wait := func(*scene) { time.Sleep(7 * time.Second) }
 	displace := func(s *scene) { s.publish(3) }

@@ -7,8 +7,8 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// A server that cannot write to a route closes it, and loses what it has not read. So the server that stops must not close its
-// end before the event has arrived. [M-10]
+// A server that cannot write to a route closes it, and loses what it has not read. So the server that stops must not
+// close its end before the event has arrived. [M-10]
 func TestShutdownEventCrossesABusyRoute(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		const accounts = "system_account: SYS\naccounts {SYS {users: [{user: app, password: x}]}}\n"

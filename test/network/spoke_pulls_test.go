@@ -16,8 +16,8 @@ import (
 
 const domainPullSubject = "$JS.hub.API.CONSUMER.MSG.NEXT.S.C"
 
-// newSpokeOfDomain starts a cluster in the domain "hub", and a leafnode that knows all three servers. Its hub does not lead
-// the stream S. The routes have the given round-trip time.
+// newSpokeOfDomain starts a cluster in the domain "hub", and a leafnode that knows all three servers. Its hub does not
+// lead the stream S. The routes have the given round-trip time.
 func newSpokeOfDomain(t *testing.T, routeRTT time.Duration) (c *cluster, leader *node, js jetstream.JetStream) {
 	common := shortLameDuck + withAccounts("enabled")
 	hub := common + "jetstream {max_mem: 1GB, max_file: 1GB, domain: hub}\n" + asHub + inCluster("C", 1, 2, 3)

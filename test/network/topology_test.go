@@ -14,7 +14,8 @@ import (
 
 const withJetStream = "jetstream {max_mem: 1GB, max_file: 1GB}\n"
 
-// withAccounts has the account APP with the given JetStream limits. It imports the subject "exported" from OTHER, as "imported".
+// withAccounts has the account APP with the given JetStream limits. It imports the subject "exported" from OTHER, as
+// "imported".
 func withAccounts(limits string) string {
 	return `system_account: SYS
 		accounts {

@@ -35,8 +35,8 @@ func nextReason(t *testing.T, events *nats.Subscription) string {
 	return event.Reason
 }
 
-// The operator learns why a client was refused, by the service or because of the service's response. An admitted user has
-// the name that the service gave it. nats-server does the same. [A-24] [M-13] [M-20]
+// The operator learns why a client was refused, by the service or because of the service's response. An admitted user
+// has the name that the service gave it. nats-server does the same. [A-24] [M-13] [M-20]
 func TestCalloutReasonAndUserName(t *testing.T) {
 	for name, start := range map[string]harness.Starter{
 		"midge": harness.StartEmbedded,

@@ -83,7 +83,8 @@ func TestExplainUserWithJWT(t *testing.T) {
 	}
 }
 
-// The entry that denies a message is named for publishers, subscribers and reply subjects, with the JWT that has it. [I-1]
+// The entry that denies a message is named for publishers, subscribers and reply subjects, with the JWT that has it.
+// [I-1]
 func TestExplainNamesJWTOfPermission(t *testing.T) {
 	t.Parallel()
 	r, signer := newRealm(t), newKey(t, nkeys.CreateAccount)

@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// A user with a JWT searches the drops of its account on all servers, as far as the JWT's permissions allow. A server that has
-// not loaded the account answers too. [I-2] [I-3]
+// A user with a JWT searches the drops of its account on all servers, as far as the JWT's permissions allow. A server
+// that has not loaded the account answers too. [I-2] [I-3]
 func TestFindDropsWithJWT(t *testing.T) {
 	t.Parallel()
 	r := newRealm(t)

@@ -73,8 +73,8 @@ func TestActivationTokens(t *testing.T) {
 	}
 }
 
-// pushWithImport pushes an account's claims with one import. Claims that are refused count as an import without effect: claims
-// without it are pushed instead.
+// pushWithImport pushes an account's claims with one import. Claims that are refused count as an import without effect:
+// claims without it are pushed instead.
 func (r *realm) pushWithImport(t testing.TB, sys *nats.Conn, acc key, im *jwt.Import) {
 	t.Helper()
 	claims := jwt.NewAccountClaims(acc.public)

@@ -25,8 +25,8 @@ func leaveDelayedWill(t *testing.T, srv harness.Server, id string, o harness.MQT
 	d.AwaitClose()
 }
 
-// expectOnlyKeptWill ends the session "kept" with the login o, and expects its will. It then stops the server, which ends
-// all delays, and checks that the wills of the given clients are refused.
+// expectOnlyKeptWill ends the session "kept" with the login o, and expects its will. It then stops the server, which
+// ends all delays, and checks that the wills of the given clients are refused.
 func expectOnlyKeptWill(t *testing.T, srv harness.Server, o harness.MQTTOptions, wills *nats.Subscription, refused ...string) {
 	t.Helper()
 	harness.ConnectDevice(t, srv, harness.MQTTOptions{ID: "kept", User: o.User, Password: o.Password})

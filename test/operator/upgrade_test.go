@@ -15,9 +15,9 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// A cluster of the last release, with TLS on its routes, is upgraded one server at a time while clients publish, consume,
-// write to a bucket, and create and delete streams, and devices exchange messages. Nothing acknowledged is lost or
-// repeated. [P-32] [JC-115]
+// A cluster of the last release, with TLS on its routes, is upgraded one server at a time while clients publish,
+// consume, write to a bucket, and create and delete streams, and devices exchange messages. Nothing acknowledged is
+// lost or repeated. [P-32] [JC-115]
 func TestRollingUpgrade(t *testing.T) {
 	t.Run("configured accounts", func(t *testing.T) {
 		upgradeUnderLoad(t, nats.UserInfo("a", "a"), harness.MQTTOptions{Resume: true, User: "a", Password: "a"}, func(int) string {

@@ -51,7 +51,8 @@ func TestWatchWithoutAccountInOperatorMode(t *testing.T) {
 	}
 }
 
-// The permissions that the manual lists are enough to find the account, by a subscription or by its clients, and to watch it. [D-20]
+// The permissions that the manual lists are enough to find the account, by a subscription or by its clients, and to
+// watch it. [D-20]
 func TestWatchWithDocumentedPermissions(t *testing.T) {
 	t.Parallel()
 	r := newRealm(t)

@@ -109,8 +109,8 @@ func TestStoredMessageInSystem(t *testing.T) {
 	}
 }
 
-// nakTimeOutAndAck has a message delivered three times. The first delivery gets a nak, the second times out, and the third is
-// acknowledged.
+// nakTimeOutAndAck has a message delivered three times. The first delivery gets a nak, the second times out, and the
+// third is acknowledged.
 func nakTimeOutAndAck(ctx context.Context, t *testing.T, consumer jetstream.Consumer, traceparent string) {
 	t.Helper()
 	for _, respond := range []func(m jetstream.Msg) error{

@@ -67,8 +67,9 @@ func hang(w http.ResponseWriter) {
 	_, _ = conn.Read(make([]byte, 1)) // until the other end closes
 }
 
-// Whatever the collector does, messages are delivered, and the server ends. No request times out, so the test hangs unless the
-// shutdown gives up on the collector. The tests of packages server and otlp check on fake time when it does. [O-32] [O-33]
+// Whatever the collector does, messages are delivered, and the server ends. No request times out, so the test hangs
+// unless the shutdown gives up on the collector. The tests of packages server and otlp check on fake time when it does.
+// [O-32] [O-33]
 func TestCollectorFaultsDoNotAffectServer(t *testing.T) {
 	for name, respond := range faults {
 		t.Run(name, func(t *testing.T) {

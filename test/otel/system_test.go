@@ -266,8 +266,8 @@ func (s *system) awaitGroup(trace string, copies int) map[string]int {
 	return got
 }
 
-// serversOnEveryPath lists the servers that every order passes through. It is random which queue group member gets an order, and
-// through which server the order enters the other cluster.
+// serversOnEveryPath lists the servers that every order passes through. It is random which queue group member gets an
+// order, and through which server the order enters the other cluster.
 var serversOnEveryPath = []string{"EAST-1", "EAST-2", "EAST-3", "WEST-3", "EDGE"}
 
 // Whichever subset of the servers exports spans, each message becomes one tree below its publisher's span, even if

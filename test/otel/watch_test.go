@@ -116,7 +116,8 @@ func TestWatchCommandExportsSpans(t *testing.T) {
 	c.expectWatchedTree(t, "orders.new", "")
 }
 
-// The command and a standing watch both show what consumers do with a watched message, with default settings. [D-42] [O-48]
+// The command and a standing watch both show what consumers do with a watched message, with default settings. [D-42]
+// [O-48]
 func TestWatchesFollowStoredMessage(t *testing.T) {
 	t.Parallel()
 	ofCommand, ofServer := newCollector(t), newCollector(t)

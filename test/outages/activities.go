@@ -135,7 +135,8 @@ func createAndUpdate(c *Client, kv jetstream.KeyValue) error {
 		key := fmt.Sprint(c.Name, ".", failures)
 		began := time.Now()
 		revision, err := kv.Create(c.ctx, key, []byte("created"))
-		// If the key was deleted, Create hides the timeout of its first request (nats.go v1.55.0, jetstream/kv.go:1078).
+		// If the key was deleted, Create hides the timeout of its first request (nats.go v1.55.0,
+		// jetstream/kv.go:1078).
 		if err == nil && time.Since(began) >= responseTimeout {
 			err = nats.ErrTimeout
 		}
@@ -206,7 +207,8 @@ func putAndGetObject(c *Client) error {
 		if _, err := store.PutBytes(c.ctx, c.Name, make([]byte, 1024)); err != nil {
 			return err
 		}
-		// Put hides the timeout of its last request, the purge of the old chunks (nats.go v1.55.0, jetstream/object.go:805).
+		// Put hides the timeout of its last request, the purge of the old chunks (nats.go v1.55.0,
+		// jetstream/object.go:805).
 		if time.Since(began) >= responseTimeout {
 			return nats.ErrTimeout
 		}

@@ -16,7 +16,8 @@ const (
 	Servers = 3
 
 	defaultInterval = 50 * time.Millisecond
-	// settleLimit bounds the wait for applications to resume. It exceeds the default ack wait and two missed heartbeats.
+	// settleLimit bounds the wait for applications to resume. It exceeds the default ack wait and two missed
+	// heartbeats.
 	settleLimit = 45 * time.Second
 	// aftermath is how long a measurement goes on after its operation.
 	aftermath = 2 * time.Second
@@ -127,7 +128,8 @@ func createStreams(ctx context.Context, js jetstream.JetStream) error {
 	return errors.Join(streamErr, storeErr, err)
 }
 
-// feed gives the consumers and watchers something to receive. It waits for no acknowledgement, so it never stands still.
+// feed gives the consumers and watchers something to receive. It waits for no acknowledgement, so it never stands
+// still.
 func (c *Client) feed() {
 	for n := 1; c.ctx.Err() == nil; n++ {
 		c.Report(errors.Join(c.nc.Publish(feedSubject, c.payload(n)), c.nc.Publish("$KV."+bucket+"."+feedKey, []byte("1"))))

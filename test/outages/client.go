@@ -79,8 +79,8 @@ func (c *Client) Repeat(f func() error) {
 	}()
 }
 
-// Receive calls f, which waits for messages and reports them, until the applications are closed. It pauses only after an
-// error.
+// Receive calls f, which waits for messages and reports them, until the applications are closed. It pauses only after
+// an error.
 func (c *Client) Receive(f func() error) {
 	go func() {
 		for c.ctx.Err() == nil {

@@ -225,9 +225,9 @@ func orderedMessages(c *Client, consumer jetstream.Consumer) error {
 	return c.iterate(consumer, c.handleOrdered)
 }
 
-// orderedNext makes the library create a consumer for each message. If that request is lost with the client's own server, Next
-// returns no error: it waits for ten seconds and tries again (nats.go v1.55.0, jetstream/ordered.go:568). The timeout is reported here,
-// so that it counts like that of any other call.
+// orderedNext makes the library create a consumer for each message. If that request is lost with the client's own
+// server, Next returns no error: it waits for ten seconds and tries again (nats.go v1.55.0, jetstream/ordered.go:568).
+// The timeout is reported here, so that it counts like that of any other call.
 func orderedNext(c *Client, consumer jetstream.Consumer) error {
 	const createTimeout = 10 * time.Second
 	c.Receive(func() error {

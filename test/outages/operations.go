@@ -10,7 +10,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// StepDown makes the leader of each stream step down, and then the meta leader. The connection sys is in the system account.
+// StepDown makes the leader of each stream step down, and then the meta leader. The connection sys is in the system
+// account.
 func StepDown(app, sys *nats.Conn) error {
 	for _, stream := range Streams {
 		if err := Ask(app, "$JS.API.STREAM.LEADER.STEPDOWN."+stream, nil); err != nil {

@@ -1,5 +1,5 @@
-// Package packetloss_test runs a cluster on the kernel's TCP stack, and drops packets between its servers. It needs Linux, the
-// privilege to make network namespaces, and the programs ip and nft. make soak runs it.
+// Package packetloss_test runs a cluster on the kernel's TCP stack, and drops packets between its servers. It needs
+// Linux, the privilege to make network namespaces, and the programs ip and nft. make soak runs it.
 package packetloss_test
 
 import (

@@ -36,11 +36,12 @@ func listFaults() []fault {
 	return faults
 }
 
-// faultDurations range from a stall that no server notices to one that outlasts an election and the timeout of announcements.
+// faultDurations range from a stall that no server notices to one that outlasts an election and the timeout of
+// announcements.
 var faultDurations = []time.Duration{300 * time.Millisecond, 1500 * time.Millisecond, 3 * time.Second, 6 * time.Second}
 
-// Clients on each server work while the servers lose each other's packets, and get them late when the network heals. Nothing
-// that was acknowledged is lost, and no message with an id is stored twice. [JC-44]
+// Clients on each server work while the servers lose each other's packets, and get them late when the network heals.
+// Nothing that was acknowledged is lost, and no message with an id is stored twice. [JC-44]
 func TestPacketLoss(t *testing.T) {
 	if os.Getenv("MIDGE_SEEDS") == "" {
 		t.Skip("takes minutes: make soak runs it, or set MIDGE_SEEDS")

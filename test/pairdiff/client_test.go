@@ -207,7 +207,8 @@ func (c *client) createAll() {
 	}
 }
 
-// createCopy creates a mirror or source of the latest stream. A target gets the settings, unless the server refuses them.
+// createCopy creates a mirror or source of the latest stream. A target gets the settings, unless the server refuses
+// them.
 func (c *client) createCopy(f feature, settings object) {
 	from := c.streams[len(c.streams)-1]
 	name := from + "C"

@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// A consumer never gets a message that is replaced in the turn that stores it. These expressions match what that changes.
+// A consumer never gets a message that is replaced in the turn that stores it. These expressions match what that
+// changes.
 var (
 	// The push consumer, the copies, and the position of the pull consumer before its first request.
 	changedByReplacing = regexp.MustCompile(`^watched |^(stored|state) \w+ SC|^consumer first \.\w+ \.stream_seq`)

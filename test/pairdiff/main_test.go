@@ -48,7 +48,8 @@ func choosePairs(t *testing.T, seed uint64) (pairs []pair) {
 	return pairs
 }
 
-// chooseSettings returns what a seed compares with the baseline. One of the two single servers gets its messages together.
+// chooseSettings returns what a seed compares with the baseline. One of the two single servers gets its messages
+// together.
 func chooseSettings(seed uint64) []setting {
 	random := rand.New(rand.NewPCG(seed, 0))
 	chooseFaults := func(from ...fault) (faults [3]fault) {

@@ -55,8 +55,9 @@ var faults = []fault{
 		what: "the usage of a removed server counts forever",
 		edits: []edit{
 			{"jetstream/internal/rpc/usage.go", "return !slices.Contains(online, server) || x.round-u.round > expiryRounds", "return false"},
-			// Servers report once a second, and no client can see when. One could be lost before its first report, or its
-			// successor's could be missing from the sum. So they also report whenever the test looks at their usage.
+			// Servers report once a second, and no client can see when. One could be lost before its first report, or
+			// its successor's could be missing from the sum. So they also report whenever the test looks at their
+			// usage.
 			{"jetstream/account.go", "localUsage(tier int) api.Usage {", `localUsage(tier int) api.Usage {
 				if ce := acc.engine.cluster.Load(); ce != nil {
 					use := map[string]any{acc.name: acc.storedBytes.BytesInTier(0)}

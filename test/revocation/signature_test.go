@@ -166,7 +166,8 @@ func TestSignatureAlgorithms(t *testing.T) {
 	}
 }
 
-// A response may enclose several certificates and several statuses, in any order. Critical extensions are refused. [V-3]
+// A response may enclose several certificates and several statuses, in any order. Critical extensions are refused.
+// [V-3]
 func TestResponseStructure(t *testing.T) {
 	t.Parallel()
 	a, other := newAuthority(t), newAuthority(t)

@@ -11,7 +11,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// interestIn returns the sorted interest updates among lines, without those for loop detection and the system's services.
+// interestIn returns the sorted interest updates among lines, without those for loop detection and the system's
+// services.
 func interestIn(lines []string) (list []string) {
 	for _, l := range lines {
 		if strings.HasPrefix(l, "LS") && !strings.Contains(l, "$LDS.") && !strings.Contains(l, "$SYS.") {

@@ -1,6 +1,7 @@
 package security_test
 
-// This file tests the text by which a peer identifies itself, on every listener: it shows no secret, and little of it is kept.
+// This file tests the text by which a peer identifies itself, on every listener: it shows no secret, and little of it
+// is kept.
 
 import (
 	"bufio"

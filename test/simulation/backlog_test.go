@@ -8,7 +8,8 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// A leader steps down with a long queue of requests, each of which needs a commit of its own. All of them succeed. [JC-23]
+// A leader steps down with a long queue of requests, each of which needs a commit of its own. All of them succeed.
+// [JC-23]
 func TestBacklogGetsResponsesAfterStepDown(t *testing.T) {
 	const numRequests = 1500
 	runRequestScene(t, nil, func(c *requestScene) {

@@ -68,8 +68,8 @@ func (r *round) useBucket(p *process, s step) certainty {
 	})
 }
 
-// checkDirectGet checks that a direct get sees the writes of its own connection. It is no part of the key's history, because
-// it may miss those of other connections.
+// checkDirectGet checks that a direct get sees the writes of its own connection. It is no part of the key's history,
+// because it may miss those of other connections.
 func (r *round) checkDirectGet(p *process, subject string) certainty {
 	nc, written := p.app.Load(), p.ownWrites.get(subject)
 	if nc == nil {

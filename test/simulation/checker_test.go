@@ -60,7 +60,8 @@ func TestModelsRefuseWrongResponses(t *testing.T) {
 	}
 }
 
-// The last responses show which of many changes without a response have taken effect. The check must reach a verdict either way.
+// The last responses show which of many changes without a response have taken effect. The check must reach a verdict
+// either way.
 func TestManyChangesWithoutResponse(t *testing.T) {
 	for consumer, isLegal := range map[string]bool{"c2": true, "unsent": false} {
 		h := newRound(&world{plan: newPlan(0), story: new(story)}, 0).streams[shortLived]

@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// A server that is cut off acknowledges a message after its stream was deleted. It keeps that message, even if its clock is
-// behind. [JC-49] [J-171]
+// A server that is cut off acknowledges a message after its stream was deleted. It keeps that message, even if its
+// clock is behind. [JC-49] [J-171]
 func TestMessageAfterMissedDeletionIsKeptDespiteSlowClock(t *testing.T) {
 	runScenario(t, func(r *round) {
 		r.mustSend(apiRequest("STREAM.CREATE.S", object{"name": "S", "subjects": []string{"s"}}), 0)

@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	// maxClockError is how far a server's clock may be off. Two clocks then differ by less than the streams' duplicate window.
+	// maxClockError is how far a server's clock may be off. Two clocks then differ by less than the streams' duplicate
+	// window.
 	maxClockError = 25 * time.Minute
 	// inactiveThreshold is longer than a round, so a consumer that it deletes shows in the consumer's history.
 	inactiveThreshold = 5 * time.Minute
@@ -32,8 +33,8 @@ type lock struct {
 	server int
 }
 
-// withClockSteps adds steps of the clocks, and locks that have to expire in spite of them. It has random numbers of its own, so the
-// rest of a seed's plan is the same without it.
+// withClockSteps adds steps of the clocks, and locks that have to expire in spite of them. It has random numbers of its
+// own, so the rest of a seed's plan is the same without it.
 func (p *plan) withClockSteps() *plan {
 	r := rand.New(rand.NewPCG(p.seed, 1))
 	drawError := func() time.Duration {

@@ -13,8 +13,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// failPowerOfCreator cuts the power of the first server that writes a file of the named stream, at its nth disk operation from
-// then on. victim returns that server's process, or nil if the power has not failed, and calls the failure off.
+// failPowerOfCreator cuts the power of the first server that writes a file of the named stream, at its nth disk
+// operation from then on. victim returns that server's process, or nil if the power has not failed, and calls the
+// failure off.
 func (w *world) failPowerOfCreator(stream string, nth int, power *rand.Rand) (victim func() *process) {
 	var creator atomic.Pointer[process]
 	var ops atomic.Int64
@@ -41,8 +42,9 @@ func (w *world) failPowerOfCreator(stream string, nth int, power *rand.Rand) (vi
 	}
 }
 
-// Wherever the power fails on the server that is creating a replicated stream, the cluster becomes healthy, and the stream can be
-// created and used. The server returns before the others withdraw the stream, and may not know the assignment then.
+// Wherever the power fails on the server that is creating a replicated stream, the cluster becomes healthy, and the
+// stream can be created and used. The server returns before the others withdraw the stream, and may not know the
+// assignment then.
 func TestPowerFailsDuringCreate(t *testing.T) {
 	const maxOps = 48
 	runScenario(t, func(r *round) {
@@ -80,8 +82,8 @@ func TestPowerFailsDuringCreate(t *testing.T) {
 	})
 }
 
-// The power fails on the server that is creating an unreplicated stream. Clients create the stream elsewhere, and delete it. The
-// directory that the first server finds when it returns must not bring the stream back. [JC-21]
+// The power fails on the server that is creating an unreplicated stream. Clients create the stream elsewhere, and
+// delete it. The directory that the first server finds when it returns must not bring the stream back. [JC-21]
 func TestInterruptedCreateStaysVoid(t *testing.T) {
 	const maxOps = 24
 	runScenario(t, func(r *round) {
@@ -119,7 +121,8 @@ func TestInterruptedCreateStaysVoid(t *testing.T) {
 	})
 }
 
-// watchForCreator calls f when the first server is about to write a file of the named stream. The result is that server's process.
+// watchForCreator calls f when the first server is about to write a file of the named stream. The result is that
+// server's process.
 func (w *world) watchForCreator(stream string, f func(p *process)) *atomic.Pointer[process] {
 	creator := new(atomic.Pointer[process])
 	for _, m := range w.machines {
@@ -134,8 +137,8 @@ func (w *world) watchForCreator(stream string, f func(p *process)) *atomic.Point
 	return creator
 }
 
-// The server that creates an unreplicated stream does not hear that the assignment is committed. Whether or not it is then killed,
-// the stream must not be assigned to it without a directory, which only an operator could remedy. [JC-24]
+// The server that creates an unreplicated stream does not hear that the assignment is committed. Whether or not it is
+// then killed, the stream must not be assigned to it without a directory, which only an operator could remedy. [JC-24]
 func TestCreateInDoubtKeepsItsDirectory(t *testing.T) {
 	t.Run("running", func(t *testing.T) { testCreateInDoubt(t, false) })
 	t.Run("killed", func(t *testing.T) { testCreateInDoubt(t, true) })
@@ -169,8 +172,8 @@ func testCreateInDoubt(t *testing.T, isKilled bool) {
 	})
 }
 
-// The leader of a stream has no link to the new meta leader, which deletes the stream in its place. The former meta leader shows it
-// that it is behind. It must not take its own stream for proof that the name is in use. [JC-24]
+// The leader of a stream has no link to the new meta leader, which deletes the stream in its place. The former meta
+// leader shows it that it is behind. It must not take its own stream for proof that the name is in use. [JC-24]
 func TestLaggingServerDoesNotVouchForDeletedStream(t *testing.T) {
 	for name, m := range map[string]*nats.Msg{
 		"same create":  apiRequest("STREAM.CREATE.S", streamConfig("first")),
@@ -211,8 +214,8 @@ func (c *requestScene) moveMetaLeader(to *machine) {
 	c.sleep(100 * time.Millisecond)
 }
 
-// cutLeaderFromNext makes the proxy the meta leader, and stalls the link between the other two servers until end is called. It returns
-// when each takes the other for offline.
+// cutLeaderFromNext makes the proxy the meta leader, and stalls the link between the other two servers until end is
+// called. It returns when each takes the other for offline.
 func (c *requestScene) cutLeaderFromNext() (end func()) {
 	c.moveMetaLeader(c.proxy)
 	endOut, endIn := c.net.Stall(c.leader.ip, c.next.ip), c.net.Stall(c.next.ip, c.leader.ip)

@@ -12,7 +12,8 @@ import (
 const idleDiskLimit = 2 * time.Second
 
 // calmAfter is how long after a fault the servers may still disagree about their leaders. A dial that began during the
-// fault times out after three seconds, because the simulated network does not retransmit. The next one follows a second later.
+// fault times out after three seconds, because the simulated network does not retransmit. The next one follows a second
+// later.
 const calmAfter = 5 * time.Second
 
 // faultsInForce tracks when the cluster is free of faults.
@@ -76,8 +77,8 @@ func (w *world) keep(f fault, ends ...func()) {
 	}
 }
 
-// freeze stops a server's connections and the clock of its Raft groups. Its other timers keep running, because a bubble has
-// only one clock.
+// freeze stops a server's connections and the clock of its Raft groups. Its other timers keep running, because a bubble
+// has only one clock.
 func (w *world) freeze(m *machine, f fault) {
 	w.story.note("%s freezes for %v", m.name, f.lasts)
 	pauseRaft := m.process.Load().Controls.PauseRaft
@@ -110,7 +111,8 @@ func (w *world) killAndRestart(m *machine, f fault) {
 	}
 }
 
-// restorePower ends the silence of a machine whose power has failed. It answers the packets of its former connections with resets.
+// restorePower ends the silence of a machine whose power has failed. It answers the packets of its former connections
+// with resets.
 func (w *world) restorePower(p *process) {
 	w.net.ResetConns(simnet.PairOf(p.ip, clientIP))
 	for _, other := range w.machines {

@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/test/outages"
 )
 
-// withWaitingPulls runs three servers with streams S0, S1 and so on, which the first one leads. Each stream has a pull that waits for
-// one message. The scenario gets a client of the second server. Afterwards each pull must still be open.
+// withWaitingPulls runs three servers with streams S0, S1 and so on, which the first one leads. Each stream has a pull
+// that waits for one message. The scenario gets a client of the second server. Afterwards each pull must still be open.
 func withWaitingPulls(t *testing.T, numStreams int, scenario func(w *world, nc *nats.Conn)) {
 	w := simulate(t, newMaintenance(0).newPlan(), func(w *world) {
 		nc := w.machines[1].process.Load().connect("app")
@@ -64,7 +64,8 @@ func TestStopHandsManyStreamsOver(t *testing.T) {
 	})
 }
 
-// A follower freezes just before a step-down, and still counts as online. The stream goes to the other, and hardly waits. [JC-127]
+// A follower freezes just before a step-down, and still counts as online. The stream goes to the other, and hardly
+// waits. [JC-127]
 func TestStepDownPassesOverAFrozenServer(t *testing.T) {
 	withWaitingPulls(t, 1, func(w *world, nc *nats.Conn) {
 		w.freeze(w.machines[2], fault{lasts: 10 * time.Second})

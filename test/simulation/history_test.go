@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// maxOpenChanges limits the changes of one object that have no definite response. Each of them may take effect at any
-	// later time, and so doubles the orders that Porcupine may have to try. At the limit, clients only read.
+	// maxOpenChanges limits the changes of one object that have no definite response. Each of them may take effect at
+	// any later time, and so doubles the orders that Porcupine may have to try. At the limit, clients only read.
 	maxOpenChanges = 10
 	// checkLimit is how long Porcupine may search for the order of one history, in real time.
 	checkLimit = 2 * time.Minute
@@ -41,8 +41,8 @@ const (
 	unknown            // the request may have taken effect, or may still do so
 )
 
-// record runs an operation and adds it to the history. The function returns the operation's output for the model, and the
-// response in words.
+// record runs an operation and adds it to the history. The function returns the operation's output for the model, and
+// the response in words.
 func (h *history) record(server string, input any, isChange bool, run func() (output any, c certainty, response string)) certainty {
 	if isChange && !h.openChange() {
 		return noEffect

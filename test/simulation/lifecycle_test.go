@@ -14,8 +14,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// An attempt to create an unreplicated stream reaches its server after the stream was created elsewhere, and deleted. If that server
-// is killed before the meta leader has refused the stream, it must not find a directory that brings the stream back. [JC-21]
+// An attempt to create an unreplicated stream reaches its server after the stream was created elsewhere, and deleted.
+// If that server is killed before the meta leader has refused the stream, it must not find a directory that brings the
+// stream back. [JC-21]
 func TestLateCreateLeavesNoDirectory(t *testing.T) {
 	runScenario(t, func(r *round) {
 		// The placement decides which server gets the attempt, so each is cut off in turn.
@@ -68,8 +69,8 @@ func TestLateCreateLeavesNoDirectory(t *testing.T) {
 	})
 }
 
-// A server that is behind the meta group does write the directory for such an attempt, and is killed. The directory is younger than
-// the deletion, and must not bring the stream back either. [JC-24]
+// A server that is behind the meta group does write the directory for such an attempt, and is killed. The directory is
+// younger than the deletion, and must not bring the stream back either. [JC-24]
 func TestLateCreateOnAServerThatIsBehindStaysVoid(t *testing.T) {
 	runScenario(t, func(r *round) {
 		const name = "LATE"
@@ -99,8 +100,8 @@ func TestLateCreateOnAServerThatIsBehindStaysVoid(t *testing.T) {
 	})
 }
 
-// A stream is deleted before the response to its create request is complete. That request must not fail with "stream not found". The
-// stream is a mirror, whose response waits for the servers of its origin, and one of those is slow.
+// A stream is deleted before the response to its create request is complete. That request must not fail with "stream
+// not found". The stream is a mirror, whose response waits for the servers of its origin, and one of those is slow.
 func TestCreateOfAStreamThatIsDeletedAtOnce(t *testing.T) {
 	runScenario(t, func(r *round) {
 		const name = "BRIEF"

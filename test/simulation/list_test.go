@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// A server that has just failed still counts as online, and the followers still take it for their leader. Its replicated
-// stream is described by the next leader. Its unreplicated stream is missing, but has an entry, because clients count
-// the entries to find the next page. [JC-23] [JC-49]
+// A server that has just failed still counts as online, and the followers still take it for their leader. Its
+// replicated stream is described by the next leader. Its unreplicated stream is missing, but has an entry, because
+// clients count the entries to find the next page. [JC-23] [JC-49]
 func TestStreamListAfterTheLeaderFails(t *testing.T) {
 	runRequestScene(t, publishTwo, func(c *requestScene) {
 		sending("STREAM.CREATE.ONE", object{"name": "ONE"})(c)

@@ -116,7 +116,8 @@ type clientDialer struct{ host *simnet.Host }
 
 func (d clientDialer) Dial(_, addr string) (net.Conn, error) { return d.host.Dial(addr, time.Second) }
 
-// connect returns a connection that never reconnects, so that it sends nothing twice. It returns nil if the process has died.
+// connect returns a connection that never reconnects, so that it sends nothing twice. It returns nil if the process has
+// died.
 func (p *process) connect(user string) *nats.Conn {
 	nc, err := nats.Connect(p.ip+clientPort, nats.UserInfo(user, "x"), nats.NoReconnect(), nats.SetCustomDialer(clientDialer{p.world.net.Host(clientIP)}))
 	if err != nil {

@@ -27,8 +27,8 @@ type request struct {
 
 func (r request) String() string { return strings.TrimSpace(string(r.action) + " " + r.token) }
 
-// result is the output of an operation on a stream. A change whose result is unknown never ends. It need not be modeled as
-// failing, because it can be ordered after everything else.
+// result is the output of an operation on a stream. A change whose result is unknown never ends. It need not be modeled
+// as failing, because it can be ordered after everything else.
 type result struct {
 	isUnknown     bool
 	isDuringFault bool
@@ -60,12 +60,14 @@ type life struct {
 // lifeState is the state of the model of a stream's life.
 type lifeState struct {
 	life
-	// isForming means that the stream's create has no response, and nothing has been served. Such a stream may be withdrawn.
+	// isForming means that the stream's create has no response, and nothing has been served. Such a stream may be
+	// withdrawn.
 	isForming bool
-	// mayHaveRemains means that a stream of this name was deleted during a fault. A deletion needs only the meta group, so
-	// servers that are cut off go on serving the old stream until they learn of it.
+	// mayHaveRemains means that a stream of this name was deleted during a fault. A deletion needs only the meta group,
+	// so servers that are cut off go on serving the old stream until they learn of it.
 	mayHaveRemains bool
-	// strays counts the publishes that such a server may have acknowledged. The new stream may store them too, at any later time.
+	// strays counts the publishes that such a server may have acknowledged. The new stream may store them too, at any
+	// later time.
 	strays int
 	// isOver means that endHistory has been ordered, so that only changes without a response are left.
 	isOver bool
@@ -82,8 +84,9 @@ func newLifeModel(initial life) porcupine.Model {
 			if s.isOver || r.action == endHistory {
 				return []any{lifeState{isOver: true}}
 			}
-			// A change without a response need not be tried where it has no effect, because it can follow endHistory instead.
-			// Otherwise Porcupine tries each subset of such changes at each point of the history, which can take hours.
+			// A change without a response need not be tried where it has no effect, because it can follow endHistory
+			// instead. Otherwise Porcupine tries each subset of such changes at each point of the history, which can
+			// take hours.
 			return slices.DeleteFunc(s.step(r, got), func(next any) bool { return got.isUnknown && next == s })
 		},
 	}
@@ -187,7 +190,8 @@ var logModel = porcupine.Model{
 		req := input.(request)
 		got := output.(result)
 		tokens := strings.Fields(messages)
-		// The server repeats a publish with an id if its leader is lost, and the repetition may find the first copy. [JC-142]
+		// The server repeats a publish with an id if its leader is lost, and the repetition may find the first copy.
+		// [JC-142]
 		mayBeRepeated := got.isDuringFault && req.action == publishWithID
 		got.isDuringFault = false // a fault excuses nothing else here
 		switch req.action {

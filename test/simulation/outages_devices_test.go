@@ -19,8 +19,8 @@ const (
 	redialPause = 100 * time.Millisecond
 )
 
-// deviceActivities returns publishers and subscribers with persistent sessions. Each subscriber listens to the publisher
-// that begins on the next server.
+// deviceActivities returns publishers and subscribers with persistent sessions. Each subscriber listens to the
+// publisher that begins on the next server.
 func (m *maintenance) deviceActivities(interval time.Duration) (list []outages.Activity) {
 	for _, qos := range []byte{1, 2} {
 		start := func(run func(*device) error) func(*outages.Client) error {
@@ -128,7 +128,8 @@ func (d *device) publish() error {
 	return nil
 }
 
-// subscribe checks that no number is skipped. At QoS 2, none may come twice unless a server is killed (docs/reference/mqtt.md).
+// subscribe checks that no number is skipped. At QoS 2, none may come twice unless a server is killed
+// (docs/reference/mqtt.md).
 func (d *device) subscribe() error {
 	c, err := d.connect()
 	if err == nil {

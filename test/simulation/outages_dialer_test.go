@@ -16,14 +16,15 @@ import (
 	"github.com/midge-nats/midge/internal/testkit/simnet"
 )
 
-// The fake clock stands still while a goroutine waits for a sync.Mutex, and nats.go holds one in three places while it waits
-// for the network. This file times a client's bytes so that nobody needs such a lock meanwhile. It loses and reorders nothing.
+// The fake clock stands still while a goroutine waits for a sync.Mutex, and nats.go holds one in three places while it
+// waits for the network. This file times a client's bytes so that nobody needs such a lock meanwhile. It loses and
+// reorders nothing.
 //
 //   - Conn.doReconnect holds the connection's lock during the handshake. So the link has no delay until the first PONG.
 //   - orderedConsumer.reset holds the lock that its handler takes. So messages arrive a nanosecond apart, and the old
 //     subscription is gone before the next one.
-//   - kvs.WatchFiltered holds the lock that its handler takes until the consumer is created. So deliveries that overtake
-//     that response wait for it here, instead of at the lock.
+//   - kvs.WatchFiltered holds the lock that its handler takes until the consumer is created. So deliveries that
+//     overtake that response wait for it here, instead of at the lock.
 
 // maxClientDelay is the longest time that a client's link takes, one way.
 const maxClientDelay = 3 * time.Millisecond
@@ -38,7 +39,8 @@ type dialer struct {
 	host    *simnet.Host
 	delay   time.Duration
 	isPaced bool
-	// reconnectWait stands for a library that waits before each reconnect. Dial cannot sleep, because of the connection's lock.
+	// reconnectWait stands for a library that waits before each reconnect. Dial cannot sleep, because of the
+	// connection's lock.
 	reconnectWait time.Duration
 
 	// Owned by the goroutine that connects.

@@ -8,8 +8,9 @@ import (
 	"github.com/midge-nats/midge/test/outages"
 )
 
-// This file models how the other client libraries pull, with their defaults: nats.java 2.26, nats.js 3.4, nats-py, nats-jetstream
-// and nats.c of mid-2026, nats.net 3.1 and nats.rs 0.49. A model keeps only what decides whether a worker goes on.
+// This file models how the other client libraries pull, with their defaults: nats.java 2.26, nats.js 3.4, nats-py,
+// nats-jetstream and nats.c of mid-2026, nats.net 3.1 and nats.rs 0.49. A model keeps only what decides whether a
+// worker goes on.
 
 const (
 	// usualExpiry and usualHeartbeat are the defaults of most libraries.
@@ -19,7 +20,8 @@ const (
 	shortExpiry = 5 * time.Second
 	// fetchBatch is the size of a worker's fetch.
 	fetchBatch = 3
-	// pythonReconnectWait precedes each reconnect of nats-core, with its jitter. The other libraries try the next server at once.
+	// pythonReconnectWait precedes each reconnect of nats-core, with its jitter. The other libraries try the next
+	// server at once.
 	pythonReconnectWait = 2200 * time.Millisecond
 )
 
@@ -70,8 +72,8 @@ func repeated(name string, fetch func(*worker) error) outages.Activity {
 	}}
 }
 
-// consumeAsJava tops its count up when a quarter is used. It pulls after every status with counts, if only for one message, and
-// after no other. It ignores a reconnect, and takes a new inbox after three missed heartbeats.
+// consumeAsJava tops its count up when a quarter is used. It pulls after every status with counts, if only for one
+// message, and after no other. It ignores a reconnect, and takes a new inbox after three missed heartbeats.
 func consumeAsJava(w *worker) error {
 	const batch, threshold = 500, 375
 	pending := 0
@@ -102,8 +104,8 @@ func consumeAsJava(w *worker) error {
 	}
 }
 
-// consumeAsJS tops its count up when a quarter is used, but does not look at it after a 409. After a reconnect or two missed
-// heartbeats, it asks for the consumer's info and then for a whole batch.
+// consumeAsJS tops its count up when a quarter is used, but does not look at it after a 409. After a reconnect or two
+// missed heartbeats, it asks for the consumer's info and then for a whole batch.
 func consumeAsJS(w *worker) error {
 	const batch, threshold = 100, 75
 	pending := 0
@@ -130,8 +132,8 @@ func consumeAsJS(w *worker) error {
 	}
 }
 
-// consumeAsPython is nats-jetstream. It asks for a whole batch when half is used, and after each 404, 408 or 409. Any other
-// status ends it. It has no heartbeats, and ignores a reconnect.
+// consumeAsPython is nats-jetstream. It asks for a whole batch when half is used, and after each 404, 408 or 409. Any
+// other status ends it. It has no heartbeats, and ignores a reconnect.
 func consumeAsPython(w *worker) error {
 	const batch, threshold = 100, 50
 	pending := 0
@@ -157,8 +159,8 @@ func consumeAsPython(w *worker) error {
 	}
 }
 
-// consumeAsC is js_PullSubscribeAsync. Its pull never expires and has no heartbeats. It sends the next one when the last has been
-// served in full. Any status that ends the latest pull ends the worker.
+// consumeAsC is js_PullSubscribeAsync. Its pull never expires and has no heartbeats. It sends the next one when the
+// last has been served in full. Any status that ends the latest pull ends the worker.
 func consumeAsC(w *worker) error {
 	const batch = 128
 	pending := 0
@@ -177,8 +179,8 @@ func consumeAsC(w *worker) error {
 	}
 }
 
-// consumeAsNet tops its count up when half is used. After a change of leader or a 503 it takes the whole batch for pending, without
-// a pull, and so waits for two heartbeats. A reconnect changes nothing above the threshold.
+// consumeAsNet tops its count up when half is used. After a change of leader or a 503 it takes the whole batch for
+// pending, without a pull, and so waits for two heartbeats. A reconnect changes nothing above the threshold.
 func consumeAsNet(w *worker) error {
 	const batch, threshold = 1000, 500
 	pending := 0
@@ -203,8 +205,9 @@ func consumeAsNet(w *worker) error {
 	}
 }
 
-// consumeAsRust asks for a whole batch when half is used. A 408 or 409 without counts stands for one batch. It also pulls when the
-// last pull is overdue, and after a reconnect, but starts its count anew only if the consumer then has no waiting pull.
+// consumeAsRust asks for a whole batch when half is used. A 408 or 409 without counts stands for one batch. It also
+// pulls when the last pull is overdue, and after a reconnect, but starts its count anew only if the consumer then has
+// no waiting pull.
 func consumeAsRust(w *worker) error {
 	const batch, overdueAge = 200, usualExpiry + 5*time.Second
 	var pulledAt time.Time
@@ -275,7 +278,8 @@ func (f fetcher) fetch(w *worker) error {
 	return nil
 }
 
-// fetchOneAsNatsPy keeps its inbox, and takes what an earlier call has left there. After a 404, 408 or 409 it waits for its timeout.
+// fetchOneAsNatsPy keeps its inbox, and takes what an earlier call has left there. After a 404, 408 or 409 it waits for
+// its timeout.
 func fetchOneAsNatsPy(w *worker) error {
 	if w.sub == nil {
 		w.openInbox(false)
@@ -295,8 +299,8 @@ func fetchOneAsNatsPy(w *worker) error {
 	}
 }
 
-// fetchAsC is natsSubscription_Fetch. It keeps its inbox, and first asks for what is there without waiting. It ignores the statuses
-// of earlier calls.
+// fetchAsC is natsSubscription_Fetch. It keeps its inbox, and first asks for what is there without waiting. It ignores
+// the statuses of earlier calls.
 func fetchAsC(w *worker) error {
 	if w.sub == nil {
 		w.openInbox(true)

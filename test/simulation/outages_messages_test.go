@@ -49,9 +49,10 @@ var conversations = []conversation{
 	{"stored", "stored", 30 * time.Millisecond, 1, "app", "app"},
 }
 
-// TestRestartsChangeNoMessage restarts each server under conversations and publishers that flush. Each message that a subscriber or
-// a stream gets was sent so, and comes once and in order. A response or a flushed message is lost only in its subscriber's
-// reconnect. An even seed has lame duck mode, an odd one SIGTERM; half of it modulo 3 says where the services are. [C-28]
+// TestRestartsChangeNoMessage restarts each server under conversations and publishers that flush. Each message that a
+// subscriber or a stream gets was sent so, and comes once and in order. A response or a flushed message is lost only in
+// its subscriber's reconnect. An even seed has lame duck mode, an odd one SIGTERM; half of it modulo 3 says where the
+// services are. [C-28]
 func TestRestartsChangeNoMessage(t *testing.T) {
 	seeds := []uint64{0, 2, 5}
 	if os.Getenv("MIDGE_SEED") != "" || os.Getenv("MIDGE_SEEDS") != "" {

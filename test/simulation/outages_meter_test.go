@@ -13,8 +13,8 @@ import (
 	"github.com/midge-nats/midge/test/outages"
 )
 
-// TestHiddenTimeout loses the first request of a KeyValue.Create with its connection. The call succeeds after the request's timeout,
-// which a kill may cost and a planned operation may not.
+// TestHiddenTimeout loses the first request of a KeyValue.Create with its connection. The call succeeds after the
+// request's timeout, which a kill may cost and a planned operation may not.
 func TestHiddenTimeout(t *testing.T) {
 	m := newMaintenance(0)
 	w := simulate(t, m.newPlan(), func(w *world) {
@@ -51,7 +51,8 @@ func TestHiddenTimeout(t *testing.T) {
 	}
 }
 
-// lossyDialer closes a connection instead of writing the request that creates a key, once for each time that losesCreate is set.
+// lossyDialer closes a connection instead of writing the request that creates a key, once for each time that
+// losesCreate is set.
 type lossyDialer struct {
 	*dialer
 	losesCreate *atomic.Bool

@@ -67,7 +67,8 @@ func (m *maintenance) restartInLameDuckMode() error {
 	return restartEach(m.plan.chooseLameDuckDuration(), func(p *process) { p.server.LameDuckShutdown() })(m)
 }
 
-// restartEach restarts one server of the cluster after the other, and waits for the health checks between, as Kubernetes does.
+// restartEach restarts one server of the cluster after the other, and waits for the health checks between, as
+// Kubernetes does.
 func restartEach(limit time.Duration, stop func(*process)) func(*maintenance) error {
 	return func(m *maintenance) error {
 		for _, i := range m.random.Perm(outages.Servers) {
@@ -162,8 +163,8 @@ func (m *maintenance) listStreams() []string {
 	return slices.Concat(outages.Streams, m.listDeviceStreams())
 }
 
-// awaitReplicas waits until a stream has all its replicas, and none on the server that it leaves. It returns the leader. A replica
-// need not be current, because a busy stream always has an entry under way.
+// awaitReplicas waits until a stream has all its replicas, and none on the server that it leaves. It returns the
+// leader. A replica need not be current, because a busy stream always has an entry under way.
 func (m *maintenance) awaitReplicas(app *nats.Conn, stream, leaves string) (leader string) {
 	isUnsettled := func(r *api.Replica) bool { return r.Pending || r.Offline || r.Name == leaves }
 	m.retry(func() error {

@@ -147,7 +147,8 @@ func (m *maintenance) newConfig(i, members int) string {
 	return strings.Join(lines, "\n")
 }
 
-// connectApplication implements outages.Config.Connect. The feeds stay in the cluster, so that the streams are created there.
+// connectApplication implements outages.Config.Connect. The feeds stay in the cluster, so that the streams are created
+// there.
 func (m *maintenance) connectApplication(activity string, first int) (*nats.Conn, error) {
 	servers := slices.Concat(m.machines[first:outages.Servers], m.machines[:first])
 	if m.setting.edge != noEdge && activity != "feed" {

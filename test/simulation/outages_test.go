@@ -25,8 +25,8 @@ var onlyActivities = flag.String("activities", "", "in TestOutages, run only the
 // operations that are left over. make random runs each pair.
 var outageSeedsInCI = []uint64{7, 10, 16, 27, 33, 36, 37, 38}
 
-// TestOutages runs applications through an operation, and bounds the time for which each stands still. The seed modulo 8
-// is the operation, and the rest of it modulo 5 is the setting, so 40 seeds in a row have each pair once.
+// TestOutages runs applications through an operation, and bounds the time for which each stands still. The seed modulo
+// 8 is the operation, and the rest of it modulo 5 is the setting, so 40 seeds in a row have each pair once.
 func TestOutages(t *testing.T) { runOutages(t, outageSeedsInCI, outages.Activities) }
 
 func runOutages(t *testing.T, seeds []uint64, activities []outages.Activity) {
@@ -112,7 +112,8 @@ func (m *maintenance) run(t *testing.T, w *world) {
 	}
 }
 
-// chooseLoad returns all activities at a slow pace. Every other 40 seeds have only a few, so busy that calls are under way at most moments.
+// chooseLoad returns all activities at a slow pace. Every other 40 seeds have only a few, so busy that calls are under
+// way at most moments.
 func (m *maintenance) chooseLoad() (activities []outages.Activity, interval time.Duration) {
 	activities, interval = slices.Clone(m.activities), between(m.random, 100*time.Millisecond, 150*time.Millisecond)
 	isBusy := m.seed/uint64(len(operations)*len(settings))%2 == 1

@@ -14,8 +14,8 @@ import (
 	"github.com/midge-nats/midge/test/outages"
 )
 
-// A model of a client library decides when to pull, and what a status means. This file gives it the rest: a connection, for which
-// it uses only the core of nats.go, and a durable consumer.
+// A model of a client library decides when to pull, and what a status means. This file gives it the rest: a connection,
+// for which it uses only the core of nats.go, and a durable consumer.
 
 // forever stands for no timeout.
 const forever = time.Hour
@@ -139,8 +139,8 @@ func (w *worker) take(m *nats.Msg) arrival {
 	return arrival{code: code, description: m.Header.Get("Description"), subject: m.Subject, left: left, hasCounts: err == nil}
 }
 
-// takeQueued handles what has arrived since the last call of a library, until it has the given number of messages. It drops
-// statuses, and returns the number of messages.
+// takeQueued handles what has arrived since the last call of a library, until it has the given number of messages. It
+// drops statuses, and returns the number of messages.
 func (w *worker) takeQueued(limit int) (n int) {
 	for n < limit && len(w.msgs) > 0 {
 		if w.take(<-w.msgs).code == gotMessage {

@@ -195,8 +195,8 @@ func (p *plan) drawMoves(r *rand.Rand) (moves []move) {
 	return moves
 }
 
-// drawMovesAround moves all leaders before a stall, early in it and late in it. What the link delivers afterwards then meets
-// other leaders than it was meant for, which moves at random times seldom achieve.
+// drawMovesAround moves all leaders before a stall, early in it and late in it. What the link delivers afterwards then
+// meets other leaders than it was meant for, which moves at random times seldom achieve.
 func (p *plan) drawMovesAround(r *rand.Rand, f fault) (moves []move) {
 	third := pick(r, slices.DeleteFunc(r.Perm(p.servers), func(i int) bool { return i == f.server || i == f.peer })...)
 	for i, at := range []time.Duration{max(f.at-200*time.Millisecond, 0), f.at + f.lasts/10, f.at + f.lasts*3/4} {

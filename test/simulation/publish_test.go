@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// A server has missed the deletion of its stream. It acknowledges publishes that the next stream of that name stores too.
+// A server has missed the deletion of its stream. It acknowledges publishes that the next stream of that name stores
+// too.
 func TestPublishReachesDeletedAndNewStream(t *testing.T) {
 	for old := range 2 {
 		w := simulate(t, scriptedPlan(3, roundPlan{}), func(w *world) {

@@ -13,9 +13,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// The tests in this file check that a request's record is committed with its change, and reaches every later leader. [JC-23]
+// The tests in this file check that a request's record is committed with its change, and reaches every later leader.
+// [JC-23]
 
-// Only the two servers that restart have the request's record. A second execution would purge nothing, or find no consumer.
+// Only the two servers that restart have the request's record. A second execution would purge nothing, or find no
+// consumer.
 func TestRecordSurvivesRestart(t *testing.T) {
 	for _, where := range []string{"log", "checkpoint", "checkpoint and power failure"} {
 		for _, name := range []string{"purge", "consumer delete"} {

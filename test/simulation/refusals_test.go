@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// A leader proposes a change, loses its majority, and sends an error. The next leader commits the entry, but before whatever the
-// client does after the error. [JC-21]
+// A leader proposes a change, loses its majority, and sends an error. The next leader commits the entry, but before
+// whatever the client does after the error. [JC-21]
 func TestEntryOfADeposedLeaderPrecedesLaterChanges(t *testing.T) {
 	const unavailable = 10008
 	tt := requestCases["consumer delete"]

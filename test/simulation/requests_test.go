@@ -10,7 +10,8 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// The tests in this file check that an API request takes effect once, and that a leader change costs it only time. [JC-21] [JC-23]
+// The tests in this file check that an API request takes effect once, and that a leader change costs it only time.
+// [JC-21] [JC-23]
 
 // requestCase is a change, what clients do after its response, and what a second execution of the change would destroy.
 type requestCase struct {
@@ -22,8 +23,8 @@ type requestCase struct {
 	isKept  func(c *requestScene) bool
 }
 
-// requestScene is a cluster whose third server leads the stream S and the meta group. The second is the request's proxy, and
-// the first is the next leader.
+// requestScene is a cluster whose third server leads the stream S and the meta group. The second is the request's
+// proxy, and the first is the next leader.
 type requestScene struct {
 	*round
 	next, proxy, leader *machine
@@ -148,7 +149,8 @@ func (c *requestScene) introduceProxy() {
 	})
 }
 
-// sendAcrossLeaderChange sends the request of a case through the proxy, calls change while it is open, and checks its response.
+// sendAcrossLeaderChange sends the request of a case through the proxy, calls change while it is open, and checks its
+// response.
 func (c *requestScene) sendAcrossLeaderChange(tt requestCase, change func()) {
 	responded := make(chan response)
 	go func() { responded <- c.send(c.proxy.process.Load().app.Load(), apiRequest(tt.subject, tt.body)) }()
@@ -160,7 +162,8 @@ func (c *requestScene) sendAcrossLeaderChange(tt requestCase, change func()) {
 	}
 }
 
-// The first attempt, or its result, waits in a stalled link while the next leader responds. It arrives when its receiver leads again.
+// The first attempt, or its result, waits in a stalled link while the next leader responds. It arrives when its
+// receiver leads again.
 func TestLateAttemptHasNoEffect(t *testing.T) {
 	for name, tt := range requestCases {
 		for _, late := range []string{"attempt", "result"} {

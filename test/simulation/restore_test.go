@@ -37,7 +37,8 @@ func (r *round) upload(name string, replicas int, archive []byte) (end *nats.Msg
 	return nats.NewMsg(to)
 }
 
-// expectWholeOrAbsent checks that an interrupted restore has either brought the stream back or left its name free. It returns which.
+// expectWholeOrAbsent checks that an interrupted restore has either brought the stream back or left its name free. It
+// returns which.
 func (r *round) expectWholeOrAbsent(name string) (isWhole bool) {
 	r.awaitHealth()
 	r.sleep(time.Second)
@@ -76,8 +77,8 @@ func TestPowerFailsAtTheEndOfARestore(t *testing.T) {
 	}
 }
 
-// The server that restores a stream does not hear that the assignment is committed, and reports a failure. If it keeps running, it
-// withdraws the assignment. If it is killed first, it must still have the stream. [J-121]
+// The server that restores a stream does not hear that the assignment is committed, and reports a failure. If it keeps
+// running, it withdraws the assignment. If it is killed first, it must still have the stream. [J-121]
 func TestRestoreInDoubt(t *testing.T) {
 	for _, isKilled := range []bool{false, true} {
 		runScenario(t, func(r *round) {

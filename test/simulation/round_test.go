@@ -122,7 +122,8 @@ func (r *round) perform(s step) certainty {
 		resp := r.send(p.app.Load(), r.newRequest(s))
 		isDuringFault := !r.faults.wasCalmSince(sent)
 		if !isChange && isDuringFault {
-			// Info is no linearizable read: a leader that has been cut off serves it, and so does a follower without a leader.
+			// Info is no linearizable read: a leader that has been cut off serves it, and so does a follower without a
+			// leader.
 			return nil, noEffect, "not checked: " + resp.problem + resp.Config.Description
 		}
 		if resp.certainty != definite {
@@ -137,8 +138,8 @@ func (r *round) perform(s step) certainty {
 	})
 }
 
-// allowGapsAfter lets the streams with one replica skip sequences once, if f is a power failure. A torn write cannot be told from
-// an acknowledged one that was damaged later, so its sequences are not used again. [J-67]
+// allowGapsAfter lets the streams with one replica skip sequences once, if f is a power failure. A torn write cannot be
+// told from an acknowledged one that was damaged later, so its sequences are not used again. [J-67]
 func (r *round) allowGapsAfter(f fault) {
 	for kind, h := range r.streams {
 		if f.kind == powerFailure && r.plan.replicas[kind] == 1 {
@@ -166,7 +167,8 @@ func (r *round) moveLeaders(m move) {
 	}
 }
 
-// readBack ends each history with reads of all that its object holds. It first checks that the log takes messages again.
+// readBack ends each history with reads of all that its object holds. It first checks that the log takes messages
+// again.
 func (r *round) readBack() {
 	r.streams[messageLog].openChanges = 0 // makes room for the publish; all other operations have ended
 	reads := []step{

@@ -48,7 +48,8 @@ func (w *world) isolate(m *machine) (end func()) {
 	}
 }
 
-// The publisher's server still knows the subscription of a former leader, which leads again when the copy arrives. [JC-120]
+// The publisher's server still knows the subscription of a former leader, which leads again when the copy arrives.
+// [JC-120]
 func TestLatePublishIsStoredOnce(t *testing.T) {
 	moveAll := func(at time.Duration, to int) move {
 		return move{at: at, to: to, streams: allStreams, metaLeader: true}
@@ -63,15 +64,16 @@ func TestLatePublishIsStoredOnce(t *testing.T) {
 	}
 }
 
-// A leader announces a transfer and holds publishes. Its successor is elected, and stores them, before the announcement arrives.
-// [JC-120]
+// A leader announces a transfer and holds publishes. Its successor is elected, and stores them, before the announcement
+// arrives. [JC-120]
 func TestLateTransferAnnouncementStoresNothingTwice(t *testing.T) {
 	const stallAt, stallLasts = 2 * time.Second, 2900 * time.Millisecond // the leader waits 3 s for its successor
 	var steps []step
 	for at := stallAt; at < stallAt+stallLasts; at += 200 * time.Millisecond {
 		steps = append(steps, step{at: at, server: 1, stream: messageLog, action: publish, token: fmt.Sprint("m", at)})
 	}
-	// The stall must begin after the step-down is committed and before its announcement arrives, about 7 ms after the request.
+	// The stall must begin after the step-down is committed and before its announcement arrives, about 7 ms after the
+	// request.
 	for lead := 6 * time.Millisecond; lead < 9*time.Millisecond; lead += maxHealthyDelay / 4 {
 		w := simulate(t, scriptedPlan(3, roundPlan{
 			faults: []fault{
@@ -144,8 +146,8 @@ func TestServerThatIsBehindKeepsItsNewerReplica(t *testing.T) {
 	})
 }
 
-// The meta leader loses power while it deletes a replica. It returns without the group's log and without knowledge of the commit, and
-// hears from a stream leader that has missed the deletion.
+// The meta leader loses power while it deletes a replica. It returns without the group's log and without knowledge of
+// the commit, and hears from a stream leader that has missed the deletion.
 func TestInterruptedDeleteKeepsTheJournal(t *testing.T) {
 	for diskOp := 1; diskOp < 100; diskOp += 16 {
 		runScenario(t, func(r *round) {

@@ -1,6 +1,6 @@
-// Package simulation runs clusters of whole servers in one process, on a simulated network, in-memory disks and the fake
-// time of testing/synctest. A seed decides the clients' operations and the faults, and Porcupine checks the clients'
-// histories. See docs/design/testing.md.
+// Package simulation runs clusters of whole servers in one process, on a simulated network, in-memory disks and the
+// fake time of testing/synctest. A seed decides the clients' operations and the faults, and Porcupine checks the
+// clients' histories. See docs/design/testing.md.
 package simulation
 
 import (

@@ -15,8 +15,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// causeTests bring about the causes that the server sees, and most of them end it again. Those that it infers from a long silence
-// need fake time; see test/network. [I-10]
+// causeTests bring about the causes that the server sees, and most of them end it again. Those that it infers from a
+// long silence need fake time; see test/network. [I-10]
 var causeTests = map[string]func(s *fixture){
 	"paused": func(s *fixture) {
 		s.consume(`,"pause_until":"2100-01-01T00:00:00Z"`)

@@ -70,7 +70,8 @@ func TestDeparturesOnOneServer(t *testing.T) {
 		t.Helper()
 		nc := harness.Connect(t, srv, nats.UserInfo(user, user), nats.Name("worker"), nats.NoReconnect())
 		sub := harness.Subscribe(t, nc, "to."+s.name)
-		// The client reads the waiting messages too. Closing a socket with unread data resets it, which is a lost connection.
+		// The client reads the waiting messages too. Closing a socket with unread data resets it, which is a lost
+		// connection.
 		s.publish(user, 1, 1)
 		harness.WaitUntil(t, "the last message arrives", func() bool { return harness.Next(t, sub).Subject == s.name+"."+user })
 		end(nc)

@@ -1,5 +1,5 @@
-// Package stuck_test brings about each reason why a consumer can be stuck, with running servers and clients, and asks midge
-// explain about it. [I-10]
+// Package stuck_test brings about each reason why a consumer can be stuck, with running servers and clients, and asks
+// midge explain about it. [I-10]
 package stuck_test
 
 import (
@@ -107,7 +107,8 @@ func (s *fixture) request(name, body string, resp response) {
 // impatient is the option of a consumer that is stuck as soon as a message waits.
 const impatient = `,"metadata":{"midge.stuck_after":"1ns"}`
 
-// consume creates or updates the consumer. options are as for newFixture, and STREAM in them stands for the stream's name.
+// consume creates or updates the consumer. options are as for newFixture, and STREAM in them stands for the stream's
+// name.
 func (s *fixture) consume(options string) {
 	s.Helper()
 	if !strings.Contains(options, "ack_policy") {
@@ -117,7 +118,8 @@ func (s *fixture) consume(options string) {
 	s.request("CONSUMER.CREATE."+s.name+".c", body, new(api.ConsumerResponse))
 }
 
-// publish stores n messages on the stream's subject with the given last token. Their ids are o-1 and so on, if they are the first.
+// publish stores n messages on the stream's subject with the given last token. Their ids are o-1 and so on, if they are
+// the first.
 func (s *fixture) publish(token string, n, size int) {
 	s.Helper()
 	var info api.StreamInfoResponse

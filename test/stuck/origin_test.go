@@ -9,7 +9,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// newCopy creates a stream with the consumer c. origin is the member of its configuration that names the mirror or the sources.
+// newCopy creates a stream with the consumer c. origin is the member of its configuration that names the mirror or the
+// sources.
 func newCopy(t *testing.T, srv harness.Server, origin string) *fixture {
 	t.Helper()
 	s := &fixture{T: t, name: strings.ReplaceAll(t.Name(), "/", "_"), admin: connect(t, srv, "app"), server: srv, command: "explain"}

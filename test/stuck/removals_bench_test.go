@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// Half or more of a stream is removed before 10,000 consumers have delivered it. Each matches a quarter of the subjects, and no
-// two have the same filters. The result is the time of the first explain afterwards. [I-11]
+// Half or more of a stream is removed before 10,000 consumers have delivered it. Each matches a quarter of the
+// subjects, and no two have the same filters. The result is the time of the first explain afterwards. [I-11]
 func BenchmarkExplainAfterRemovals(b *testing.B) {
 	const numSubjects, numMessages, numConsumers = 100_000, 400_000, 10_000
 	const config = `{"name":"S","subjects":["s.>"],"max_consumers":10000,"allow_rollup_hdrs":true%s}`

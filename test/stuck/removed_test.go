@@ -10,7 +10,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// The record of a large removal names only some consumers. The notes of the others do not understate their loss. [I-1] [I-15]
+// The record of a large removal names only some consumers. The notes of the others do not understate their loss. [I-1]
+// [I-15]
 func TestLargePurgeIsNotedForManyConsumers(t *testing.T) {
 	t.Parallel()
 	const numMessages, numConsumers = store.MaxListedRemovals + 808, 150

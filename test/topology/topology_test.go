@@ -34,8 +34,8 @@ const (
 	// pingInterval is the ping interval of gateways, used here for all links. With the default of two minutes, most of
 	// the test's work would be the statistics that servers exchange while they wait to detect a dead peer. [G-37]
 	pingInterval = 15 * time.Second
-	// settleDuration is longer than the pings take to detect a dead peer, plus the longest pause before a server dials again.
-	// [R-50] [L-22]
+	// settleDuration is longer than the pings take to detect a dead peer, plus the longest pause before a server dials
+	// again. [R-50] [L-22]
 	settleDuration = 3 * time.Minute
 )
 

@@ -79,7 +79,8 @@ func TestDomainOfUnnamedCluster(t *testing.T) {
 	s.expect("["+harness.Connect(t, a).ConnectedClusterName()+"]", a.domainClient, "orders.new")
 }
 
-// awaitDomainNotice waits until the log and /healthz of srv have a text, or until /healthz has no notice if it is empty.
+// awaitDomainNotice waits until the log and /healthz of srv have a text, or until /healthz has no notice if it is
+// empty.
 func awaitDomainNotice(t *testing.T, srv harness.Server, text string) {
 	t.Helper()
 	harness.WaitUntil(t, "the notice "+text, func() bool {

@@ -105,8 +105,8 @@ func hubGateway(name, listen, remote, remoteAddr string) string {
 	return fmt.Sprintf("gateway { name: %s, listen: %q, gateways: [{name: %s, url: \"nats://%s\"}] }\n", name, listen, remote, remoteAddr)
 }
 
-// settle makes round trips from c to every server. A server publishes its traces after the batch that caused them, so the
-// second round's responses follow all deliveries and trace messages, except that of an opaque domain.
+// settle makes round trips from c to every server. A server publishes its traces after the batch that caused them, so
+// the second round's responses follow all deliveries and trace messages, except that of an opaque domain.
 func (s *domainSystem) settle(c *domainClient) {
 	s.t.Helper()
 	for range 2 {
@@ -175,8 +175,9 @@ func (p *domainProbe) timedOut() bool {
 	})
 }
 
-// expect traces a message and checks who sends trace messages, as collect lists them. It tries again if some are missing
-// or a domain has timed out, because interest may still be spreading. An unexpected sender fails the test at once.
+// expect traces a message and checks who sends trace messages, as collect lists them. It tries again if some are
+// missing or a domain has timed out, because interest may still be spreading. An unexpected sender fails the test at
+// once.
 func (s *domainSystem) expect(want string, from *domainClient, subject string, headers ...string) (p *domainProbe) {
 	s.t.Helper()
 	harness.WaitUntil(s.t, "traces of "+subject+" from "+want, func() bool {

@@ -205,7 +205,8 @@ func TestHiddenViewsAddNoHeaders(t *testing.T) {
 	}
 }
 
-// A hidden view publishes no lifecycle messages and stores no header for them, but drops are still counted. [D-9] [D-11]
+// A hidden view publishes no lifecycle messages and stores no header for them, but drops are still counted. [D-9]
+// [D-11]
 func TestHiddenViewsPublishNoLifecycle(t *testing.T) {
 	s := newDomainSystem(t)
 	a := s.start("A", hubAccounts+fmt.Sprintf("jetstream { store_dir: %q }", t.TempDir()), "trace { jetstream: lifecycle }")

@@ -190,7 +190,8 @@ func TestWatchOfSharedReplySubject(t *testing.T) {
 	w.AwaitOutput(t, "A → service  response to 2 clients")
 }
 
-// A watch shows that a stream has answered in place of a service, but not that it has acknowledged a plain publish. [I-41]
+// A watch shows that a stream has answered in place of a service, but not that it has acknowledged a plain publish.
+// [I-41]
 func TestWatchOfCapturedRequest(t *testing.T) {
 	t.Parallel()
 	srv := startWatchServer(t, "A", responseAccounts+watchStore(t))

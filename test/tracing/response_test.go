@@ -494,7 +494,8 @@ func TestResponseBesideOtherServers(t *testing.T) {
 	}
 }
 
-// The end of a watch waits for an open request. Package watcher tests what depends on the times of responses. [I-41]
+// The end of a watch waits for an open request. Package watchclient tests what depends on the times of responses.
+// [I-41]
 func TestWatchWaitsForOpenRequest(t *testing.T) {
 	t.Parallel()
 	srv := startWatchServer(t, "A", responseAccounts)

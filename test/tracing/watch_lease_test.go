@@ -149,7 +149,8 @@ func TestWatchLimit(t *testing.T) {
 	startWatch(t, srv)
 }
 
-// Only a request of a system user to that user's own server starts a watch, and that server says who asked. [D-20] [D-24]
+// Only a request of a system user to that user's own server starts a watch, and that server says who asked. [D-20]
+// [D-24]
 func TestWatchRequestsAreChecked(t *testing.T) {
 	t.Parallel()
 	a, b := startWatchCluster(t)

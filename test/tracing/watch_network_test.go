@@ -73,15 +73,15 @@ func watchStore(t *testing.T) string {
 	return fmt.Sprintf("\njetstream { store_dir: %q }\n", t.TempDir())
 }
 
-// watchNetwork is the cluster A1 and A2, the gateway B, the leafnode L of the same system, and the leafnode F of another.
-// A2 has JetStream.
+// watchNetwork is the cluster A1 and A2, the gateway B, the leafnode L of the same system, and the leafnode F of
+// another. A2 has JetStream.
 type watchNetwork struct {
 	a1, a2, b, l, f harness.Server
 	all             []harness.Server
 }
 
-// startWatchNetwork starts the servers, each with the given configuration. The leafnodes connect to the servers with the
-// indexes hubL (up to 2) and hubF (up to 3).
+// startWatchNetwork starts the servers, each with the given configuration. The leafnodes connect to the servers with
+// the indexes hubL (up to 2) and hubF (up to 3).
 func startWatchNetwork(t *testing.T, config string, hubL, hubF int) *watchNetwork {
 	t.Helper()
 	n := new(watchNetwork)

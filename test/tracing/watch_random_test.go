@@ -37,7 +37,8 @@ func TestWatchChangesNothing(t *testing.T) {
 	}
 }
 
-// compareWithAndWithoutWatch needs fake time, because a server waits only watch.ReportTimeout for the reports of the others.
+// compareWithAndWithoutWatch needs fake time, because a server waits only watch.ReportTimeout for the reports of the
+// others.
 func compareWithAndWithoutWatch(t *testing.T, seed uint64) {
 	rng := rand.New(rand.NewPCG(seed, 0))
 	x := newWatchTraffic(t, rng)

@@ -74,7 +74,8 @@ func TestStandingWatchReloadedWithOpenRequest(t *testing.T) {
 	}
 }
 
-// A watch of LAST selects the requests of FIRST by what MIDDLE makes of them, also after a reload has changed that. [D-20]
+// A watch of LAST selects the requests of FIRST by what MIDDLE makes of them, also after a reload has changed that.
+// [D-20]
 func TestWatchFollowsReloadInTheMiddleOfAChain(t *testing.T) {
 	t.Parallel()
 	// MIDDLE comes last, because applying a watched account updates all aliases.

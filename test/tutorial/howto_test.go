@@ -38,8 +38,8 @@ func readExamples(t *testing.T, page string) (examples []example, config string)
 // measured matches what varies between runs: numbers, durations, and the padding around them.
 var measured = regexp.MustCompile(`[\d.]*\d( ?[nµm]?s\b)?| +`)
 
-// check runs the example with further flags, and returns its output. Each line that the page shows must be in the output,
-// in any order and with any numbers, so that the result does not depend on the machine's speed.
+// check runs the example with further flags, and returns its output. Each line that the page shows must be in the
+// output, in any order and with any numbers, so that the result does not depend on the machine's speed.
 func (e example) check(s *shell, flags ...string) string {
 	s.t.Helper()
 	var out string

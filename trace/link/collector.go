@@ -72,8 +72,8 @@ func (c *Collector) place(m *trace.Message) bool {
 	return true
 }
 
-// AddRoot makes m the root of the tree, even if the traced message did not come from a client. The trace of a watch, for
-// example, may begin with a message from a leafnode. AddRoot must be called before Add. [D-20]
+// AddRoot makes m the root of the tree, even if the traced message did not come from a client. The trace of a watch,
+// for example, may begin with a message from a leafnode. AddRoot must be called before Add. [D-20]
 func (c *Collector) AddRoot(m *trace.Message) {
 	if m != nil && len(m.Events) > 0 {
 		c.root = m
@@ -103,8 +103,8 @@ func (c *Collector) Complete() bool {
 	return c.root != nil && c.subtreeComplete(c.root, "")
 }
 
-// subtreeComplete reports whether the trace messages of all servers downstream of m have arrived. The hop argument is the hop
-// id of the server that published m.
+// subtreeComplete reports whether the trace messages of all servers downstream of m have arrived. The hop argument is
+// the hop id of the server that published m.
 func (c *Collector) subtreeComplete(m *trace.Message, hop string) bool {
 	for i := range m.Events {
 		e := &m.Events[i]
@@ -119,8 +119,8 @@ func (c *Collector) subtreeComplete(m *trace.Message, hop string) bool {
 	return true
 }
 
-// isEgressToChildHop reports whether e, an event of the server with the given hop id, is an egress to another server. The egress's
-// hop id must be exactly one level below the server's, so that a crafted message cannot form a cycle.
+// isEgressToChildHop reports whether e, an event of the server with the given hop id, is an egress to another server.
+// The egress's hop id must be exactly one level below the server's, so that a crafted message cannot form a cycle.
 func isEgressToChildHop(e *trace.Event, hop string) bool {
 	return e.Type == trace.EgressType && e.Hop != "" && parentHop(e.Hop) == hop && validHop(e.Hop)
 }

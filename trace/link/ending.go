@@ -19,8 +19,8 @@ const (
 	MaybeService               // a service inside the server may have received the message; such deliveries are not traced
 )
 
-// Ending returns why the trace ends at n. The name result is the account's name for InAccount, the API's name for AtAPI,
-// and empty otherwise.
+// Ending returns why the trace ends at n. The name result is the account's name for InAccount, the API's name for
+// AtAPI, and empty otherwise.
 func (n *Node) Ending() (ending Ending, name string) {
 	in := n.Message.Ingress()
 	if in.Error != "" || len(in.MQTT.Stores()) > 0 || len(n.Responses) > 0 || n.IsOnWayBack() {

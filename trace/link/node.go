@@ -23,8 +23,8 @@ type Node struct {
 	Parent *Node
 	Via    *trace.Event
 
-	// Responses has the first server of each traced response to the message that began at this server. Such a node has no
-	// Parent, and its Request is this node. [I-40]
+	// Responses has the first server of each traced response to the message that began at this server. Such a node has
+	// no Parent, and its Request is this node. [I-40]
 	Responses []*Node
 	Request   *Node
 

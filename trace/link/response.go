@@ -31,8 +31,8 @@ func (c *Collector) addToResponse(m *trace.Message) bool {
 	return true
 }
 
-// EachResponse calls f for each response to the traced request, in the order in which they became known. parts has what each
-// server did with the response, and complete is true if all servers on its way have been heard from. [I-40]
+// EachResponse calls f for each response to the traced request, in the order in which they became known. parts has what
+// each server did with the response, and complete is true if all servers on its way have been heard from. [I-40]
 func (c *Collector) EachResponse(f func(parts []*trace.Response, complete bool)) {
 	for _, r := range c.responses {
 		f(r.parts, r.Complete())

@@ -70,8 +70,8 @@ func newPlaceholder(hop string) *Node {
 	return n
 }
 
-// fillPlaceholderFromChild fills in the placeholder n from a child's ingress event. That event names n's server. Its time is used
-// as n's ingress time, unless another child received the message earlier.
+// fillPlaceholderFromChild fills in the placeholder n from a child's ingress event. That event names n's server. Its
+// time is used as n's ingress time, unless another child received the message earlier.
 func (n *Node) fillPlaceholderFromChild(child *Node) {
 	in, from := n.Message.Ingress(), child.Message.Ingress()
 	if n.Message.Server.Name == Unknown && from.Name != "" {
@@ -82,8 +82,8 @@ func (n *Node) fillPlaceholderFromChild(child *Node) {
 	}
 }
 
-// connectChildren links each child of n to the egress that led to it, recursively. It adds an egress for a child that has
-// none, and a placeholder child for an egress whose trace message is missing.
+// connectChildren links each child of n to the egress that led to it, recursively. It adds an egress for a child that
+// has none, and a placeholder child for an egress whose trace message is missing.
 func (n *Node) connectChildren() {
 	n.addMissingEgresses()
 	kids := make(map[string]*Node, len(n.reportedChildren))
@@ -115,8 +115,8 @@ func (n *Node) connectChildren() {
 	}
 }
 
-// addMissingEgresses adds an egress event for each child that n's trace message does not mention. It modifies a copy of the
-// message, because the original belongs to the caller.
+// addMissingEgresses adds an egress event for each child that n's trace message does not mention. It modifies a copy of
+// the message, because the original belongs to the caller.
 func (n *Node) addMissingEgresses() {
 	known := make(map[string]bool)
 	for i := range n.Message.Events {

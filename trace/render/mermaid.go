@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/trace/link"
 )
 
-// mermaidArrows maps each kind of connection to its Mermaid arrow. Failed egresses use failedEdgeFormat instead, a dotted line that
-// ends in a cross.
+// mermaidArrows maps each kind of connection to its Mermaid arrow. Failed egresses use failedEdgeFormat instead, a
+// dotted line that ends in a cross.
 var mermaidArrows = map[trace.Kind]string{
 	trace.Client:  "-->",
 	trace.Route:   "-->",
@@ -185,8 +185,8 @@ func connLabel(name, kind string, cid uint64) string {
 	return escapeLabel(link.ShortName(name))
 }
 
-// escapeLabel escapes s so that Mermaid displays it instead of interpreting it. Every character other than letters, digits
-// and harmless punctuation becomes an entity code, or U+FFFD if it is not printable.
+// escapeLabel escapes s so that Mermaid displays it instead of interpreting it. Every character other than letters,
+// digits and harmless punctuation becomes an entity code, or U+FFFD if it is not printable.
 func escapeLabel(s string) string {
 	var b strings.Builder
 	for _, r := range s {

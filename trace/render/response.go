@@ -41,8 +41,8 @@ func describeUnshownDrops(n *link.Node) string {
 	return ""
 }
 
-// writeResponses draws the way back of each response that began at the server n, whose shape is named server. clients has
-// the shapes of its clients by connection id.
+// writeResponses draws the way back of each response that began at the server n, whose shape is named server. clients
+// has the shapes of its clients by connection id.
 func (c *chart) writeResponses(n *link.Node, server string, clients map[uint64]string) {
 	for _, first := range n.Responses {
 		from, in := server, first.Message.Ingress()

@@ -80,7 +80,8 @@ func (t *treeTotals) addOutcome(o *outcome.Outcome) {
 	}
 }
 
-// add adds the time of the event e of the node n to the totals, and counts e if it passes the message to another server.
+// add adds the time of the event e of the node n to the totals, and counts e if it passes the message to another
+// server.
 func (t *treeTotals) add(n *link.Node, e *trace.Event) {
 	if d, ok := n.Since(e); ok {
 		t.elapsed = max(t.elapsed, d)

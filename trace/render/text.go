@@ -236,8 +236,8 @@ func (p *textWriter) writeEgress(n *link.Node, e *trace.Event, depth int) {
 	}
 }
 
-// describeEgressError returns the error of an egress. At the border of a JetStream domain the error speaks of a permission
-// where there is none, so the rule takes its place.
+// describeEgressError returns the error of an egress. At the border of a JetStream domain the error speaks of a
+// permission where there is none, so the rule takes its place.
 func describeEgressError(e *trace.Event) string {
 	if e.StaysInDomain {
 		return "Not delivered because " + e.Rule

@@ -12,13 +12,13 @@ import (
 // of the value.
 const curlyQuotes = "\u201c\u201d\u201e\u201f\u2018\u2019\u201a\u201b\u00ab\u00bb\u2039\u203a"
 
-// spaceLookalikes are Unicode characters that look like spaces or are invisible, but that the language does not treat as
-// separators.
+// spaceLookalikes are Unicode characters that look like spaces or are invisible, but that the language does not treat
+// as separators.
 const spaceLookalikes = "\u0085\u00a0\u1680\u2000\u2001\u2002\u2003\u2004\u2005\u2006\u2007\u2008\u2009\u200a" +
 	"\u200b\u2028\u2029\u202f\u205f\u2060\u3000\ufeff"
 
-// rejectLookalikeChars fails the parse if an unquoted word contains one of the characters in spaceLookalikes, or begins or
-// ends with a typographic quote.
+// rejectLookalikeChars fails the parse if an unquoted word contains one of the characters in spaceLookalikes, or begins
+// or ends with a typographic quote.
 func (p *parser) rejectLookalikeChars(word string) {
 	if i := strings.IndexAny(word, spaceLookalikes); i >= 0 {
 		r, _ := utf8.DecodeRuneInString(word[i:])

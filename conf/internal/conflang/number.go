@@ -14,8 +14,8 @@ func countLeadingDigits(s string) int {
 	return n
 }
 
-// SplitInteger splits an integer literal such as 10, -3, 1k, 4MB or 2KiB into its number and its unit, which is returned
-// in lower case. The result ok reports whether w is such a literal. [C-3]
+// SplitInteger splits an integer literal such as 10, -3, 1k, 4MB or 2KiB into its number and its unit, which is
+// returned in lower case. The result ok reports whether w is such a literal. [C-3]
 func SplitInteger(w string) (number, unit string, ok bool) {
 	sign := 0
 	if strings.HasPrefix(w, "-") {

@@ -19,7 +19,8 @@ const (
 	maxExpandedValues = 1 << 20   // total number of values produced by expanding variables
 )
 
-// expansionCounts counts the included files and expanded values of one configuration, to enforce maxIncludedFiles and maxExpandedValues.
+// expansionCounts counts the included files and expanded values of one configuration, to enforce maxIncludedFiles and
+// maxExpandedValues.
 type expansionCounts struct{ numFiles, numExpandedValues int }
 
 // parser is a recursive descent parser for one file. At the first error its methods panic with a parseError, which
@@ -97,8 +98,8 @@ func (p *parser) fail(format string, v ...any) {
 	panic(parseError{fmt.Errorf("Parse error on line %d: '%s'", p.line, fmt.Sprintf(format, v...))})
 }
 
-// failWithoutPrefix aborts the parse like fail, but without the "Parse error on line" prefix. It is used for errors that
-// nats-server reports without that prefix.
+// failWithoutPrefix aborts the parse like fail, but without the "Parse error on line" prefix. It is used for errors
+// that nats-server reports without that prefix.
 func (p *parser) failWithoutPrefix(format string, v ...any) {
 	panic(parseError{fmt.Errorf(format, v...)})
 }
@@ -174,8 +175,8 @@ func (p *parser) skipSpaceAndComments() {
 	}
 }
 
-// parseEntries parses the entries of a map into t. The parameter end is the byte that closes the map: '}', or 0 if the map
-// extends to the end of the file.
+// parseEntries parses the entries of a map into t. The parameter end is the byte that closes the map: '}', or 0 if the
+// map extends to the end of the file.
 func (p *parser) parseEntries(t *Tree, end byte) {
 	for {
 		p.skipSpaceAndComments()
@@ -272,9 +273,9 @@ func (p *parser) parseKey() string {
 	return p.text[begin:p.offset]
 }
 
-// parseInclude parses an include directive and adds the entries of the named file to t. The included file cannot use the
-// variables of the including file, but the including file can use the included file's variables after the directive.
-// [C-1]
+// parseInclude parses an include directive and adds the entries of the named file to t. The included file cannot use
+// the variables of the including file, but the including file can use the included file's variables after the
+// directive. [C-1]
 func (p *parser) parseInclude(t *Tree) {
 	var name string
 	switch p.peek() {

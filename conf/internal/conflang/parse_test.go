@@ -170,8 +170,8 @@ func TestVariables(t *testing.T) {
 	}
 }
 
-// writeFiles creates files in a new directory and returns the path of the first. The arguments alternate between file name
-// and content.
+// writeFiles creates files in a new directory and returns the path of the first. The arguments alternate between file
+// name and content.
 func writeFiles(t *testing.T, files ...string) string {
 	t.Helper()
 	dir := t.TempDir()

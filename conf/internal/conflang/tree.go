@@ -51,8 +51,8 @@ func (t *Tree) add(fields ...*Field) {
 // Get returns the last field with the given key, or nil if there is none. The key is case-sensitive.
 func (t *Tree) Get(key string) *Field { return t.byName[key] }
 
-// ErrorPos returns the position at which to report an error about n, an element of a list. As in nats-server, that is the
-// beginning of a scalar value, but the end of a map or list.
+// ErrorPos returns the position at which to report an error about n, an element of a list. As in nats-server, that is
+// the beginning of a scalar value, but the end of a map or list.
 func (n *Node) ErrorPos() Pos {
 	switch n.Value.(type) {
 	case *Tree, []*Node:
@@ -87,8 +87,8 @@ func (n *Node) computeSizeAndDepth() {
 	}
 }
 
-// EffectiveFields returns the fields of t in order. If a key occurs several times, only its last field is returned, since that
-// one overrides the earlier ones.
+// EffectiveFields returns the fields of t in order. If a key occurs several times, only its last field is returned,
+// since that one overrides the earlier ones.
 func (t *Tree) EffectiveFields() []*Field {
 	// Both maps hold the index in list of the last field with a given key.
 	seen := make(map[string]int, len(t.Fields))   // by exact key
@@ -101,7 +101,8 @@ func (t *Tree) EffectiveFields() []*Field {
 				list[i] = f
 				continue
 			}
-			// A later field spells the same key in a different case. Move f to the end, so that it overrides that field.
+			// A later field spells the same key in a different case. Move f to the end, so that it overrides that
+			// field.
 			list[i] = nil
 		}
 		seen[f.Key], latest[key] = len(list), len(list)

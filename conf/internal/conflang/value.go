@@ -135,8 +135,8 @@ func (p *parser) parseEscape(b *strings.Builder) {
 	p.offset++
 }
 
-// parseRawString parses a quoted string without interpreting escape sequences. The string ends at the next occurrence of its
-// opening quote character.
+// parseRawString parses a quoted string without interpreting escape sequences. The string ends at the next occurrence
+// of its opening quote character.
 func (p *parser) parseRawString() string {
 	mark := p.next()
 	begin := p.offset
@@ -183,8 +183,8 @@ func (p *parser) readWord() string {
 	return p.text[begin:p.offset]
 }
 
-// mappingFunctionLength returns the length of the {{...}} mapping function at the beginning of s. It returns 0 if s does not
-// begin with "{{", or if the braces are not closed on the same line.
+// mappingFunctionLength returns the length of the {{...}} mapping function at the beginning of s. It returns 0 if s
+// does not begin with "{{", or if the braces are not closed on the same line.
 func mappingFunctionLength(s string) int {
 	if !strings.HasPrefix(s, "{{") {
 		return 0

@@ -69,7 +69,8 @@ func addChosenUser(options *jwt.ConnectOptions, proven *auth.Identity) {
 	}
 }
 
-// describeTLS returns the peer's verified chains, or else the certificates that it has sent. It returns nil without TLS.
+// describeTLS returns the peer's verified chains, or else the certificates that it has sent. It returns nil without
+// TLS.
 func describeTLS(c *core.Conn) *jwt.ClientTLS {
 	tc, ok := netx.FindTLSConn(c.Transport())
 	if !ok {

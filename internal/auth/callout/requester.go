@@ -80,8 +80,8 @@ type refusalError string
 func (e refusalError) Error() string { return "Auth callout service returned an error: " + string(e) }
 
 // requestUserClaims sends an authorization request for a client to the service t, and returns the user claims from the
-// response. Their subject is a user nkey that was generated for this request. The caller must check who signed them, and
-// what they allow.
+// response. Their subject is a user nkey that was generated for this request. The caller must check who signed them,
+// and what they allow.
 func (k *Requester) requestUserClaims(client jwt.AuthorizationRequest, t *operator.CalloutAccount) (*jwt.UserClaims, error) {
 	server, err := k.loadSigner()
 	if err != nil {
@@ -141,8 +141,8 @@ func (k *Requester) buildRequest(server *signer, client jwt.AuthorizationRequest
 // jwtPrefix begins every JWT that is not encrypted.
 const jwtPrefix = "eyJ"
 
-// decodeResponse decodes a response and returns the user claims in it. It checks that the response was signed by the service,
-// is addressed to this server, and belongs to the request for userKey.
+// decodeResponse decodes a response and returns the user claims in it. It checks that the response was signed by the
+// service, is addressed to this server, and belongs to the request for userKey.
 func (k *Requester) decodeResponse(response []byte, server *signer, t *operator.CalloutAccount, userKey string) (claims *jwt.UserClaims, err error) {
 	defer resolver.RecoverPanic(&err)
 	if len(response) == 0 {

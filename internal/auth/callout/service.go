@@ -55,8 +55,8 @@ func (s *service) requestIdentity(c *core.Conn, proven *auth.Identity, claim *pr
 // nameUser replaces the name of an issued user, which is a key that the server has made up for this login. In its place
 // comes the name that the service gave, or else the configured user that the peer has proved, or else the peer's claim.
 func nameUser(id *auth.Identity, b *core.Broker, proven *auth.Identity, claim *protocol.Connect) {
-	// A service may accept a token as the user name, and name the user after it. A placeholder would give different users
-	// the same name.
+	// A service may accept a token as the user name, and name the user after it. A placeholder would give different
+	// users the same name.
 	unlessSecret := func(name string) string {
 		if b.ShownName(name, claim) != name {
 			return ""

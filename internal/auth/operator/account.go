@@ -71,7 +71,8 @@ func (t *Trust) parseAccount(id, token string) (*jwt.AccountClaims, error) {
 // enforces that limit.
 var errDataLimit = errors.New(`the limit "data" is not enforced: limit "payload", "conn" and JetStream storage instead`)
 
-// errSubjectMismatch is returned for a JWT that belongs to a different account than the one it was pushed or fetched for.
+// errSubjectMismatch is returned for a JWT that belongs to a different account than the one it was pushed or fetched
+// for.
 var errSubjectMismatch = errors.New("subject does not match jwt content")
 
 // validationError is the error for claims that fail the jwt package's validation.
@@ -141,8 +142,8 @@ func (m *Manager) compileAccount(id, token string, c *jwt.AccountClaims) (a *acc
 	return a, problems
 }
 
-// checkSubjectLength returns an error if a subject in an account's claims is longer than the longest subject that a client
-// can send.
+// checkSubjectLength returns an error if a subject in an account's claims is longer than the longest subject that a
+// client can send.
 func (m *Manager) checkSubjectLength(subj string) error {
 	if most := m.Broker.MaxSubjectLen(); len(subj) > most {
 		return fmt.Errorf("a subject of %d bytes is too long: max_control_line allows %d", len(subj), most)
@@ -155,8 +156,8 @@ func newExport(e *jwt.Export) *core.Export {
 		Subject: string(e.Subject), IsService: e.IsService(), ResponseThreshold: e.ResponseThreshold, AllowTrace: e.AllowTrace,
 	}
 	if l := e.Latency; l != nil && e.IsService() && subject.ValidLiteral(string(l.Results)) {
-		// In both the claim and core.LatencyConfig, a Sampling of 0 means that request headers decide which requests are
-		// sampled.
+		// In both the claim and core.LatencyConfig, a Sampling of 0 means that request headers decide which requests
+		// are sampled.
 		x.Latency = &core.LatencyConfig{Subject: string(l.Results), Sampling: int(l.Sampling)}
 	}
 	switch {

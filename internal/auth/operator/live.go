@@ -101,7 +101,8 @@ func (a *account) recheckGrant(c *core.Conn, now time.Time) (*core.Grant, *proto
 	return next, nil
 }
 
-// DropAccounts unloads accounts whose JWTs were deleted, ends their histories, and closes their connections with the given error.
+// DropAccounts unloads accounts whose JWTs were deleted, ends their histories, and closes their connections with the
+// given error.
 func (m *Manager) DropAccounts(ids []string, why *protocol.Error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -146,16 +147,16 @@ func (m *Manager) SetPinnedAccounts(ids []string) {
 	}
 }
 
-// accountMayConnect reports whether the users of an account may connect. They may if no accounts are pinned, if the account is
-// pinned, or if it is the system account.
+// accountMayConnect reports whether the users of an account may connect. They may if no accounts are pinned, if the
+// account is pinned, or if it is the system account.
 func (m *Manager) accountMayConnect(id string) bool {
 	pinned := *m.pinnedAccounts.Load()
 	return len(pinned) == 0 || id == m.SystemAccount || slices.Contains(pinned, id)
 }
 
-// Opened implements core.ConnObserver. It checks the connection's user again if the account's claims or the pinned accounts
-// have changed since the user was authenticated. This is needed because the code that applies such a change checks only
-// the connections that are already open.
+// Opened implements core.ConnObserver. It checks the connection's user again if the account's claims or the pinned
+// accounts have changed since the user was authenticated. This is needed because the code that applies such a change
+// checks only the connections that are already open.
 func (m *Manager) Opened(c *core.Conn) {
 	u := UserOf(auth.IdentityOf(c))
 	if u == nil {
@@ -180,9 +181,9 @@ func (m *Manager) Opened(c *core.Conn) {
 	}
 }
 
-// Reauthorize returns the grant that the user of c has under the present claims of its account, or an error if the user may
-// no longer connect. It is for a closed connection, which account updates do not reach. An authorization service is not
-// asked again, just as for an open connection.
+// Reauthorize returns the grant that the user of c has under the present claims of its account, or an error if the user
+// may no longer connect. It is for a closed connection, which account updates do not reach. An authorization service is
+// not asked again, just as for an open connection.
 func (m *Manager) Reauthorize(c *core.Conn) (*core.Grant, error) {
 	u := UserOf(auth.IdentityOf(c))
 	if u == nil {

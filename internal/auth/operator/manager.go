@@ -117,8 +117,8 @@ func (m *Manager) loadAccount(id string) (*account, error) {
 
 func (m *Manager) warnf(format string, v ...any) { m.Broker.Log().Warnf(format, v...) }
 
-// loadAccountWithLogger returns the account with the given public key, loading it first if necessary. It reports a failed or
-// slow fetch through the warnf function.
+// loadAccountWithLogger returns the account with the given public key, loading it first if necessary. It reports a
+// failed or slow fetch through the warnf function.
 func (m *Manager) loadAccountWithLogger(id string, warnf func(format string, v ...any)) (*account, error) {
 	before := m.loadedAccount(id)
 	if before != nil && !before.expired(time.Now()) {
@@ -288,8 +288,8 @@ func (m *Manager) recompileAffectedImports(changed map[string]bool) {
 	}
 }
 
-// RecheckActivations recompiles the imports that have an activation token. Call it after a step of the wall clock, which may have
-// made a refused token valid. [K-3]
+// RecheckActivations recompiles the imports that have an activation token. Call it after a step of the wall clock,
+// which may have made a refused token valid. [K-3]
 func (m *Manager) RecheckActivations() {
 	m.mu.Lock()
 	defer m.mu.Unlock()

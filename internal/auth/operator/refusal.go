@@ -14,7 +14,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// recordRefusal tells a loaded account that one of its users was refused, if the client has that user's JWT and key. [I-10]
+// recordRefusal tells a loaded account that one of its users was refused, if the client has that user's JWT and key.
+// [I-10]
 func (m *Manager) recordRefusal(c *core.Conn, req *protocol.Connect) {
 	claims, err := decodeUnvalidatedUser(req.JWT)
 	if err != nil {

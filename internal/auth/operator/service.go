@@ -57,7 +57,8 @@ type ServiceConfig struct {
 	GatewayName string
 }
 
-// maxQueuedRequests is the maximum number of queued requests. Requests that arrive while the queue is full get no response.
+// maxQueuedRequests is the maximum number of queued requests. Requests that arrive while the queue is full get no
+// response.
 const maxQueuedRequests = 4096
 
 // NewService returns a Service with the given configuration.
@@ -238,7 +239,8 @@ func (s *Service) publishTokensHash(p *core.Publisher) {
 // packToken ends the reply subject of a request to compare JWTs.
 const packToken = "pack"
 
-// receivePack handles the responses to publishTokensHash. An empty one means that the other server has sent all its JWTs.
+// receivePack handles the responses to publishTokensHash. An empty one means that the other server has sent all its
+// JWTs.
 func (s *Service) receivePack(token string, body []byte) bool {
 	if token != packToken { // a late response to RequestToken
 		return true
@@ -250,8 +252,8 @@ func (s *Service) receivePack(token string, body []byte) bool {
 	return s.jobs.Push(func(*core.Publisher) { s.mergeTokens(string(body)) })
 }
 
-// RequestToken requests an account's JWT from all servers and returns the first one that arrives. A server that does not have the
-// account sends an empty response. RequestToken may be called from any goroutine.
+// RequestToken requests an account's JWT from all servers and returns the first one that arrives. A server that does
+// not have the account sends an empty response. RequestToken may be called from any goroutine.
 func (s *Service) RequestToken(ctx context.Context, id string) (string, error) {
 	if !s.started.Load() {
 		return "", resolver.ErrUnknownAccount

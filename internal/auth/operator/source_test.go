@@ -7,7 +7,8 @@ import (
 	"github.com/midge-nats/midge/internal/auth/resolver"
 )
 
-// Before SetSource is called, a Manager fails to load accounts with ErrNotOpen. After SetSource, it looks them up in the store.
+// Before SetSource is called, a Manager fails to load accounts with ErrNotOpen. After SetSource, it looks them up in
+// the store.
 func TestManagerBeforeOpen(t *testing.T) {
 	m := New(Config{})
 	defer m.Stop()

@@ -139,8 +139,8 @@ func (t *permissionTemplate) placeholderValues(placeholder string) ([]string, er
 	return nil, fmt.Errorf("template operation in %q is not defined", call)
 }
 
-// tagValues returns the values of all tags with the given key. A tag has the form key:value, with the key in lower case.
-// Both parts may contain colons.
+// tagValues returns the values of all tags with the given key. A tag has the form key:value, with the key in lower
+// case. Both parts may contain colons.
 func tagValues(tags jwt.TagList, key string) []string {
 	var list []string
 	for _, t := range tags {

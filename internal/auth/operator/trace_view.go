@@ -11,8 +11,8 @@ import (
 const traceViewTag = "trace-view:"
 
 // traceViewOf returns the strictest trace view that an account's tags ask for. A misspelled tag, such as
-// "trace_view=opaque" or "trace-view:opak", is reported as a problem. It selects the strictest possible view, because its
-// author evidently wanted to hide something.
+// "trace_view=opaque" or "trace-view:opak", is reported as a problem. It selects the strictest possible view, because
+// its author evidently wanted to hide something.
 func traceViewOf(tags []string) (view trace.View, problems []error) {
 	for _, tag := range tags {
 		tag = strings.ToLower(strings.TrimSpace(tag))
@@ -27,7 +27,8 @@ func traceViewOf(tags []string) (view trace.View, problems []error) {
 	return view, problems
 }
 
-// resemblesTraceViewTag reports whether the lower-case tag begins with the words "trace" and "view", with any punctuation.
+// resemblesTraceViewTag reports whether the lower-case tag begins with the words "trace" and "view", with any
+// punctuation.
 func resemblesTraceViewTag(tag string) bool {
 	words := strings.FieldsFunc(tag, func(r rune) bool { return r < 'a' || r > 'z' })
 	return (len(words) > 0 && words[0] == "traceview") || (len(words) > 1 && words[0] == "trace" && words[1] == "view")

@@ -112,8 +112,8 @@ func (t *Trust) addOperator(c *jwt.OperatorClaims, version string) error {
 	return nil
 }
 
-// checkMinServerVersion returns an error if the given server version is older than the minimum that the operator's claims
-// require.
+// checkMinServerVersion returns an error if the given server version is older than the minimum that the operator's
+// claims require.
 func checkMinServerVersion(c *jwt.OperatorClaims, version string) error {
 	var want [3]int
 	var err error

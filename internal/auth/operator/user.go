@@ -109,9 +109,9 @@ func (a *account) authorizeUser(c *core.Conn, u *User, now time.Time) (*auth.Use
 	}, nil
 }
 
-// AuthorizeCalloutUser checks a user whose claims come from an auth callout service. The to argument is the account that
-// the service has chosen for the user. It is defined in the configuration file, not by a JWT. The caller must check who
-// signed the user's claims.
+// AuthorizeCalloutUser checks a user whose claims come from an auth callout service. The to argument is the account
+// that the service has chosen for the user. It is defined in the configuration file, not by a JWT. The caller must
+// check who signed the user's claims.
 func AuthorizeCalloutUser(c *core.Conn, u *User, to *core.Account, now time.Time) (*auth.User, error) {
 	a := &account{id: u.Claims.Issuer, claims: new(jwt.AccountClaims), core: to}
 	return a.authorizeUser(c, u, now)

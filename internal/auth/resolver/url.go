@@ -18,8 +18,8 @@ import (
 	"github.com/midge-nats/midge/internal/base/redact"
 )
 
-// DefaultURLTimeout is the default timeout of a URL resolver's request. With TLS on a new connection, a request takes up to four round
-// trips.
+// DefaultURLTimeout is the default timeout of a URL resolver's request. With TLS on a new connection, a request takes
+// up to four round trips.
 const DefaultURLTimeout = 5 * time.Second
 
 // URL is a resolver that fetches tokens from a web server. The URL of a token is the base URL followed by the
@@ -30,8 +30,8 @@ type URL struct {
 	client  atomic.Pointer[http.Client]
 }
 
-// NewURL returns a URL resolver whose requests have the given timeout, apart from the lookup of the host name. If the TLS
-// configuration is nil, the system's root certificates are used.
+// NewURL returns a URL resolver whose requests have the given timeout, apart from the lookup of the host name. If the
+// TLS configuration is nil, the system's root certificates are used.
 func NewURL(base string, timeout time.Duration, tls *tls.Config) *URL {
 	if !strings.HasSuffix(base, "/") {
 		base += "/"

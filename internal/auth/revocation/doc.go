@@ -6,6 +6,6 @@
 // exception is [Manager.CheckStaplePresent], which needs the other server's INFO.
 //
 // A [Manager] owns the caches, one goroutine that renews staples and saves the caches, and one goroutine for each
-// request in flight. An [OCSPPlan] holds the OCSP settings derived from one set of server options. No two locks are held
-// at once, except that a cache's file lock is taken before its entry lock.
+// request in flight. An [OCSPPlan] holds the OCSP settings derived from one set of server options. No two locks are
+// held at once, except that a cache's file lock is taken before its entry lock.
 package revocation

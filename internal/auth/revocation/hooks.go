@@ -109,8 +109,8 @@ func (h *tlsHooks) withStaples(certs []tls.Certificate) []tls.Certificate {
 	return certs
 }
 
-// DialHandshakeTimeout returns the time limit for a TLS handshake that this server starts. The limit is the TLS timeout, plus
-// the time allowed for OCSP responders if the tls block has ocsp_peer.
+// DialHandshakeTimeout returns the time limit for a TLS handshake that this server starts. The limit is the TLS
+// timeout, plus the time allowed for OCSP responders if the tls block has ocsp_peer.
 func DialHandshakeTimeout(block *conf.TLS, timeout time.Duration) time.Duration {
 	p := newPeerPolicy(block)
 	if p == nil {

@@ -7,8 +7,8 @@ import (
 
 const (
 	// optionalResponseTimeout is a shortened wait for an OCSP response. It applies if the handshake can succeed without
-	// the response, and the previous request for the same certificate timed out. The usual wait, ca_timeout, is often at
-	// least as long as the peer's handshake timeout. Without a shorter wait, the peer could never connect while a
+	// the response, and the previous request for the same certificate timed out. The usual wait, ca_timeout, is often
+	// at least as long as the peer's handshake timeout. Without a shorter wait, the peer could never connect while a
 	// responder hangs.
 	optionalResponseTimeout = 500 * time.Millisecond
 	// overdueGrace is how long after its timeout a request is waited for, so that it can report its own error.

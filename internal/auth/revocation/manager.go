@@ -131,7 +131,8 @@ func (m *Manager) Apply(p *OCSPPlan) {
 	m.wakeUp()
 }
 
-// RenewStaples makes all staples due for renewal. Call it after a step of the wall clock, which changes when they expire. [K-3]
+// RenewStaples makes all staples due for renewal. Call it after a step of the wall clock, which changes when they
+// expire. [K-3]
 func (m *Manager) RenewStaples() {
 	for _, s := range m.plan.Load().staples {
 		s.mu.Lock()

@@ -46,8 +46,8 @@ func newPeerPolicy(block *conf.TLS) *peerPolicy {
 	}
 }
 
-// secondsToDuration converts an option value in seconds to a duration. It clamps the value to between zero and a century, so
-// that sums of such durations cannot overflow.
+// secondsToDuration converts an option value in seconds to a duration. It clamps the value to between zero and a
+// century, so that sums of such durations cannot overflow.
 func secondsToDuration(s float64) time.Duration {
 	const century = 100 * 365 * 24 * 3600
 	return time.Duration(min(max(s, 0), century) * float64(time.Second))
@@ -105,8 +105,8 @@ func (m *Manager) startChainLookups(p *peerPolicy, chains [][]*x509.Certificate)
 	return lookups
 }
 
-// awaitRejectionReason waits for a certificate's status and applies the policy p. If the certificate is not acceptable, it logs
-// and returns the reason. Otherwise it returns "". [V-3]
+// awaitRejectionReason waits for a certificate's status and applies the policy p. If the certificate is not acceptable,
+// it logs and returns the reason. Otherwise it returns "". [V-3]
 func (m *Manager) awaitRejectionReason(p *peerPolicy, l *statusLookup) (reason string) {
 	log, name := m.deps.Log, printableSubject(l.cert)
 	r, err := l.wait(p.AllowWhenCAUnreachable || p.WarnOnly)

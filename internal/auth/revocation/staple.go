@@ -16,8 +16,8 @@ import (
 const (
 	// stapleTimeout is the time limit for requesting the status of one of the server's own certificates.
 	stapleTimeout = 5 * time.Second
-	// A staple is renewed when half of its remaining lifetime has passed, but no sooner than minRenewalDelay and no later
-	// than maxRenewalDelay.
+	// A staple is renewed when half of its remaining lifetime has passed, but no sooner than minRenewalDelay and no
+	// later than maxRenewalDelay.
 	minRenewalDelay = 250 * time.Millisecond
 	maxRenewalDelay = time.Hour
 	// The delay after a failed renewal doubles from minRenewalDelay up to maxRetryDelay.
@@ -66,8 +66,8 @@ func (s *staple) untilRenewal() time.Duration {
 	return time.Until(s.renewAt)
 }
 
-// updateAndScheduleRenewal records a new response, or a failure if r is nil, and schedules the next renewal. It returns the time until
-// that renewal. [V-11]
+// updateAndScheduleRenewal records a new response, or a failure if r is nil, and schedules the next renewal. It returns
+// the time until that renewal. [V-11]
 func (s *staple) updateAndScheduleRenewal(r *response) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()

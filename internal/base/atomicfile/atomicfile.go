@@ -1,5 +1,5 @@
-// Package atomicfile replaces files of the operating system so that readers, and the next process after a crash, find either the
-// old content or the new.
+// Package atomicfile replaces files of the operating system so that readers, and the next process after a crash, find
+// either the old content or the new.
 package atomicfile
 
 import (
@@ -12,10 +12,11 @@ import (
 	"syscall"
 )
 
-// Replace gives the named file the content that write produces, and the permissions perm. The result is durable on return.
+// Replace gives the named file the content that write produces, and the permissions perm. The result is durable on
+// return.
 //
-// The content goes to a temporary file in the same directory first, whose name is made from tempPattern as by os.CreateTemp. Only a
-// crash leaves that file behind.
+// The content goes to a temporary file in the same directory first, whose name is made from tempPattern as by
+// os.CreateTemp. Only a crash leaves that file behind.
 func Replace(name, tempPattern string, perm fs.FileMode, write func(io.Writer) error) error {
 	dir := filepath.Dir(name)
 	f, err := os.CreateTemp(dir, tempPattern)
@@ -47,8 +48,8 @@ func fill(f *os.File, perm fs.FileMode, write func(io.Writer) error) error {
 	return f.Sync()
 }
 
-// SyncDir makes the changes to a directory's entries durable. It does nothing where directories cannot be synced: on Windows, and on
-// some SMB and FUSE mounts.
+// SyncDir makes the changes to a directory's entries durable. It does nothing where directories cannot be synced: on
+// Windows, and on some SMB and FUSE mounts.
 func SyncDir(dir string) error {
 	if runtime.GOOS == "windows" {
 		return nil

@@ -23,8 +23,8 @@ var (
 	huge   = sync.Pool{New: func() any { return new([Huge]byte) }}
 )
 
-// Read buffers for large messages grow by doubling, and shrink again after the message. These pools hold such blocks, as *[]byte.
-// A fresh block costs a page fault for every 4 KiB.
+// Read buffers for large messages grow by doubling, and shrink again after the message. These pools hold such blocks,
+// as *[]byte. A fresh block costs a page fault for every 4 KiB.
 var oversized = map[int]*sync.Pool{256 << 10: {}, 512 << 10: {}, 1 << 20: {}, 2 << 20: {}}
 
 // Get returns a block of length size. Its capacity is the smallest pooled size that fits, or exactly size if size

@@ -1,5 +1,5 @@
-// Package field encodes lists of tagged fields. A text is its length as a uvarint, followed by its bytes. A field is a tag byte,
-// followed by its value as a text, so a reader can skip the fields that it does not know.
+// Package field encodes lists of tagged fields. A text is its length as a uvarint, followed by its bytes. A field is a
+// tag byte, followed by its value as a text, so a reader can skip the fields that it does not know.
 package field
 
 import "encoding/binary"

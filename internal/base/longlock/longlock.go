@@ -1,7 +1,7 @@
 // Package longlock provides a mutex for code that waits for a timer or for another server while it holds the lock.
 //
-// The fake clock of testing/synctest stands still while a goroutine waits for a sync.Mutex. If the holder of such a mutex
-// waits for a timeout, a simulation therefore hangs. Waiting for a channel lets the clock advance.
+// The fake clock of testing/synctest stands still while a goroutine waits for a sync.Mutex. If the holder of such a
+// mutex waits for a timeout, a simulation therefore hangs. Waiting for a channel lets the clock advance.
 package longlock
 
 import (

@@ -15,8 +15,8 @@ func Container() int64 { return cgroupMemoryLimit(os.DirFS("/")) }
 // unlimitedBytes is where limits end: cgroup v1 shows no limit as the largest multiple of the page size.
 const unlimitedBytes = 1 << 62
 
-// cgroupMemoryLimit returns the lowest memory limit among this process's cgroups and their ancestors. It supports cgroup
-// v1 and v2. Inside a container, the container's cgroup appears as the root.
+// cgroupMemoryLimit returns the lowest memory limit among this process's cgroups and their ancestors. It supports
+// cgroup v1 and v2. Inside a container, the container's cgroup appears as the root.
 func cgroupMemoryLimit(root fs.FS) int64 {
 	isLimit := func(n int64) bool { return n > 0 && n < unlimitedBytes }
 	least := int64(None)

@@ -15,8 +15,8 @@ const (
 	sampleInterval = 2 * time.Millisecond
 	// maxCollectionWait is how long a caller waits for a collection.
 	maxCollectionWait = time.Second
-	// A process that refuses messages allocates little, so nothing would make the collector notice a purge. The guard then
-	// collects every minRecheckInterval, but for at most one part in recheckDivisor of the time.
+	// A process that refuses messages allocates little, so nothing would make the collector notice a purge. The guard
+	// then collects every minRecheckInterval, but for at most one part in recheckDivisor of the time.
 	minRecheckInterval = 500 * time.Millisecond
 	recheckDivisor     = 10
 )

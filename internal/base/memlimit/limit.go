@@ -19,8 +19,8 @@ var (
 	guard      atomic.Pointer[heapGuard] // nil outside a container with a limit
 )
 
-// Apply gives the usable part of the container's limit to Go's collector, unless GOMEMLIMIT is set, and sizes buffers by the
-// lower of the two. Call it before a server starts.
+// Apply gives the usable part of the container's limit to Go's collector, unless GOMEMLIMIT is set, and sizes buffers
+// by the lower of the two. Call it before a server starts.
 func Apply() {
 	usable := usableBytes(Container())
 	GuardHeap(usable)
@@ -69,7 +69,8 @@ func StorableBytes(container int64) int64 {
 	if container == None {
 		return None
 	}
-	// A message of 100 bytes takes half as much again as it counts for. Smaller ones can be refused earlier; see IsShort.
+	// A message of 100 bytes takes half as much again as it counts for. Smaller ones can be refused earlier; see
+	// IsShort.
 	const serverBytes = 64 << 20 // the server itself, with its caches
 	usable := usableBytes(container)
 	heap := usable - reserveBytes(usable)

@@ -1,6 +1,6 @@
-// Package mono holds readings of the monotonic clock as integers. They measure silences and waits, which a step of the wall clock
-// must not change. A time.Time from time.Now does that too, but it cannot be stored atomically, and it costs a second clock to
-// read. [K-1]
+// Package mono holds readings of the monotonic clock as integers. They measure silences and waits, which a step of the
+// wall clock must not change. A time.Time from time.Now does that too, but it cannot be stored atomically, and it costs
+// a second clock to read. [K-1]
 package mono
 
 import (
@@ -8,12 +8,12 @@ import (
 	"time"
 )
 
-// Time is a reading of the monotonic clock, in nanoseconds. It has no meaning outside this process. The zero Time is long before
-// every reading.
+// Time is a reading of the monotonic clock, in nanoseconds. It has no meaning outside this process. The zero Time is
+// long before every reading.
 type Time int64
 
-// atOrigin is the Time of origin. It is about 146 years, so readings are positive also in a synctest bubble, whose clock begins in
-// the year 2000, and one that is mistaken for Unix time is obviously wrong.
+// atOrigin is the Time of origin. It is about 146 years, so readings are positive also in a synctest bubble, whose
+// clock begins in the year 2000, and one that is mistaken for Unix time is obviously wrong.
 const atOrigin Time = 1 << 62
 
 var origin = time.Now()
@@ -21,7 +21,8 @@ var origin = time.Now()
 // Now returns the current reading.
 func Now() Time { return atOrigin + Time(time.Since(origin)) }
 
-// From returns the reading in t, which must derive from time.Now. The methods UTC, In, Round and Truncate remove the reading.
+// From returns the reading in t, which must derive from time.Now. The methods UTC, In, Round and Truncate remove the
+// reading.
 func From(t time.Time) Time { return atOrigin + Time(t.Sub(origin)) }
 
 // Since returns the time that has elapsed since t.
@@ -48,8 +49,8 @@ func (a *Atomic) Load() Time { return Time(a.v.Load()) }
 // Store stores t.
 func (a *Atomic) Store(t Time) { a.v.Store(int64(t)) }
 
-// RenewAfter stores the current reading if the stored one is at least d old, and reports whether it did. Of several concurrent
-// callers, only one succeeds.
+// RenewAfter stores the current reading if the stored one is at least d old, and reports whether it did. Of several
+// concurrent callers, only one succeeds.
 func (a *Atomic) RenewAfter(d time.Duration) bool {
 	now, last := Now(), a.Load()
 	return now.Sub(last) >= d && a.v.CompareAndSwap(int64(last), int64(now))

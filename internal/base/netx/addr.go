@@ -109,9 +109,9 @@ func PublicAddress(host, advertise string, port int) (string, int) {
 	return host, port
 }
 
-// ExpandWildcardHost returns the addresses at which a listener on the given host accepts connections. For a wildcard, these are
-// all addresses of the machine, including loopback addresses. The server lists them in the file that it writes to
-// ports_file_dir. [C-13]
+// ExpandWildcardHost returns the addresses at which a listener on the given host accepts connections. For a wildcard,
+// these are all addresses of the machine, including loopback addresses. The server lists them in the file that it
+// writes to ports_file_dir. [C-13]
 func ExpandWildcardHost(host string) []string {
 	if !IsWildcard(host) {
 		return []string{host}

@@ -29,7 +29,8 @@ func IsWebSocket(nc net.Conn) bool {
 	return found
 }
 
-// ForwardedFor returns the addresses that reverse proxies have named in the WebSocket handshake of nc, or "" if there are none.
+// ForwardedFor returns the addresses that reverse proxies have named in the WebSocket handshake of nc, or "" if there
+// are none.
 func ForwardedFor(nc net.Conn) string {
 	if c, found := findLayer[interface{ ForwardedFor() string }](nc); found {
 		return c.ForwardedFor()

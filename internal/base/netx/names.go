@@ -16,7 +16,8 @@ type hostResolver interface {
 }
 
 // lookupTimeout limits the lookup of a host name. It is independent of the dial timeout, because a resolver waits five
-// seconds for a name server before it asks the next one, and by default asks each of up to three twice. [resolv.conf(5)]
+// seconds for a name server before it asks the next one, and by default asks each of up to three twice.
+// [resolv.conf(5)]
 const lookupTimeout = 30 * time.Second
 
 // Lookup returns the addresses of a host name.
@@ -84,8 +85,8 @@ func (d *Dialer) MarkLastAddressAsSelf(host string) bool {
 	return net.ParseIP(host) == nil
 }
 
-// FallbackAddresses returns the addresses from the last lookup, except the address dialed last and the addresses that lead
-// to this server.
+// FallbackAddresses returns the addresses from the last lookup, except the address dialed last and the addresses that
+// lead to this server.
 func (d *Dialer) FallbackAddresses() []string {
 	return slices.DeleteFunc(slices.Clone(d.resolvedAddrs), func(a string) bool { return a == d.lastAddr || slices.Contains(d.selfAddrs, a) })
 }

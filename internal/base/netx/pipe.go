@@ -34,8 +34,8 @@ func (*pipeEnd) RemoteAddr() net.Addr { return pipeAddr{} }
 
 func (p *pipeEnd) Read(b []byte) (int, error) { return p.in.read(b) }
 
-// Write discards b if the other end has closed and its last data is still unread. As with TCP, a client that writes CONNECT
-// and PING separately then gets to read why it was refused.
+// Write discards b if the other end has closed and its last data is still unread. As with TCP, a client that writes
+// CONNECT and PING separately then gets to read why it was refused.
 func (p *pipeEnd) Write(b []byte) (int, error) {
 	n, err := p.out.write(b)
 	if errors.Is(err, io.ErrClosedPipe) && p.in.hasData() {

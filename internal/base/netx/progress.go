@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// WithProgressTimeout returns a listener on whose connections a write fails when the peer has accepted nothing for a whole period
-// of the given length. A write may take any time as long as it makes progress. While a connection's user has set a write deadline,
-// that applies instead.
+// WithProgressTimeout returns a listener on whose connections a write fails when the peer has accepted nothing for a
+// whole period of the given length. A write may take any time as long as it makes progress. While a connection's user
+// has set a write deadline, that applies instead.
 func WithProgressTimeout(l net.Listener, timeout time.Duration) net.Listener {
 	return &progressListener{l, timeout}
 }
@@ -76,8 +76,8 @@ func (c *progressConn) SetDeadline(t time.Time) error {
 	return errors.Join(c.SetReadDeadline(t), c.SetWriteDeadline(t))
 }
 
-// CloseWrite shuts down the sending side, if the connection can do that. net/http uses it so that a peer whose request it has not
-// read to the end still receives the response.
+// CloseWrite shuts down the sending side, if the connection can do that. net/http uses it so that a peer whose request
+// it has not read to the end still receives the response.
 func (c *progressConn) CloseWrite() error {
 	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return half.CloseWrite()

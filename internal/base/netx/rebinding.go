@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// IsRebindingSafeHost reports whether an HTTP Host header is safe from DNS rebinding. It is safe if it is an IP address, a name that is
-// not in the public DNS, this machine's host name, or ownName, which the user has configured.
+// IsRebindingSafeHost reports whether an HTTP Host header is safe from DNS rebinding. It is safe if it is an IP
+// address, a name that is not in the public DNS, this machine's host name, or ownName, which the user has configured.
 func IsRebindingSafeHost(host, ownName string) bool {
 	name, _, err := net.SplitHostPort(host)
 	if err != nil {

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// WithRequestTimeout returns a context for HTTP requests that ends after timeout, with the cause context.DeadlineExceeded.
-// A lookup of a host name does not count: it has a limit of its own, and the timeout begins again when it has ended. However
-// many lookups there are, the context ends after that limit plus the timeout.
+// WithRequestTimeout returns a context for HTTP requests that ends after timeout, with the cause
+// context.DeadlineExceeded. A lookup of a host name does not count: it has a limit of its own, and the timeout begins
+// again when it has ended. However many lookups there are, the context ends after that limit plus the timeout.
 func WithRequestTimeout(parent context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(parent)
 	end := time.Now().Add(lookupTimeout + timeout)

@@ -8,14 +8,14 @@ import (
 	"sync"
 )
 
-// maxTryEncrypt is the most bytes that TLSConn.TryWrite encrypts, one full record. [RFC 8446 5.1] More would take longer
-// than starting a writer goroutine, which also lets another core do the work.
+// maxTryEncrypt is the most bytes that TLSConn.TryWrite encrypts, one full record. [RFC 8446 5.1] More would take
+// longer than starting a writer goroutine, which also lets another core do the work.
 const maxTryEncrypt = 16 << 10
 
 // TLSConn is a TLS connection that is also a [TryWriter]. Only one goroutine may write at a time.
 //
-// A tls.Conn cannot resume a write, so TryWrite lets it write to a socket that accepts everything and keeps what the kernel
-// does not take. The plain text counts as written only when all of its records have been sent.
+// A tls.Conn cannot resume a write, so TryWrite lets it write to a socket that accepts everything and keeps what the
+// kernel does not take. The plain text counts as written only when all of its records have been sent.
 type TLSConn struct {
 	*tls.Conn
 	socket *tlsSocket
@@ -68,7 +68,8 @@ func (c *TLSConn) Write(b []byte) (int, error) {
 	return done + n, err
 }
 
-// Close implements net.Conn. If a record is only partly sent, the peer is not reading, and Close does not wait to send an alert.
+// Close implements net.Conn. If a record is only partly sent, the peer is not reading, and Close does not wait to send
+// an alert.
 func (c *TLSConn) Close() error {
 	if c.socket.isBehind() {
 		return c.socket.Close()
@@ -78,8 +79,8 @@ func (c *TLSConn) Close() error {
 
 // tlsSocket is the connection below a tls.Conn. Its writes block, except between beginTry and endTry.
 //
-// The goroutine that reads also writes, for example to respond to a key update, and holds the lock of the tls.Conn meanwhile.
-// So beginTry fails while such a write may block.
+// The goroutine that reads also writes, for example to respond to a key update, and holds the lock of the tls.Conn
+// meanwhile. So beginTry fails while such a write may block.
 type tlsSocket struct {
 	net.Conn
 	tryWriter TryWriter // nil if the connection supports only blocking writes

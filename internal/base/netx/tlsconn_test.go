@@ -51,7 +51,8 @@ func (s *tightSocket) Write(b []byte) (int, error) {
 	}
 }
 
-// tlsPair returns a server on a tightSocket that is not open, and a function that returns what its client has read up to the end.
+// tlsPair returns a server on a tightSocket that is not open, and a function that returns what its client has read up
+// to the end.
 func tlsPair(t *testing.T, room int) (*TLSConn, *tightSocket, func() ([]byte, error)) {
 	t.Helper()
 	public, private, _ := ed25519.GenerateKey(nil)
@@ -81,7 +82,8 @@ func tlsPair(t *testing.T, room int) (*TLSConn, *tightSocket, func() ([]byte, er
 	}
 }
 
-// Wherever the socket fills up, the peer gets each byte once. Text whose record is not wholly sent does not count as written.
+// Wherever the socket fills up, the peer gets each byte once. Text whose record is not wholly sent does not count as
+// written.
 func TestTLSWriteContinuesTryWrite(t *testing.T) {
 	text := bytes.Repeat([]byte("0123456789"), 500) // a new connection sends this as several records
 	for _, room := range []int{0, 1, 5, 700, 1208, 3000, len(text), 2 * len(text)} {
@@ -134,7 +136,8 @@ func TestTLSReaderStallsWithinRecord(t *testing.T) {
 	})
 }
 
-// The goroutine that reads may block in a write of its own, with the lock of the tls.Conn. TryWrite must not wait for that.
+// The goroutine that reads may block in a write of its own, with the lock of the tls.Conn. TryWrite must not wait for
+// that.
 func TestTLSTryWriteBesideBlockedWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server, socket, received := tlsPair(t, 1<<20)

@@ -10,14 +10,15 @@ import (
 	"github.com/midge-nats/midge/internal/base/mono"
 )
 
-// maxLevel is more than a bucket can hold. A higher level means that the caller's time is out of date, as for a delayed will, and
-// the bucket counts as empty.
+// maxLevel is more than a bucket can hold. A higher level means that the caller's time is out of date, as for a delayed
+// will, and the bucket counts as empty.
 const maxLevel = time.Minute
 
-// Bucket is a token bucket, measured in time: each event adds its cost, and the bucket drains as time passes. The zero value is
-// empty. It is safe for concurrent use.
+// Bucket is a token bucket, measured in time: each event adds its cost, and the bucket drains as time passes. The zero
+// value is empty. It is safe for concurrent use.
 //
-// Events of equal cost use a [Limit]. A caller that learns the cost afterwards compares Level with its burst, and calls Add.
+// Events of equal cost use a [Limit]. A caller that learns the cost afterwards compares Level with its burst, and calls
+// Add.
 type Bucket struct{ emptyAt atomic.Int64 }
 
 // Limit allows one event in each Interval on average, and Burst events at once. The zero Limit allows everything.

@@ -52,8 +52,8 @@ func Config(text string, secretKeys ...string) string {
 	for _, name := range secretKeys {
 		names[name] = true
 	}
-	// Scan backward. A variable is defined before it is used, so the scan sees that a secret refers to a variable before
-	// it reaches the variable's definition, which it must hide too.
+	// Scan backward. A variable is defined before it is used, so the scan sees that a secret refers to a variable
+	// before it reaches the variable's definition, which it must hide too.
 	for _, m := range slices.Backward(findKeyCandidates(text)) {
 		key := text[m.key:m.keyEnd]
 		secret := IsSecretName(key) || names[key]

@@ -43,8 +43,8 @@ func Keys(text string) string {
 	return text
 }
 
-// mayHaveKeys reports whether one of credentialPatterns may match. It spares ordinary names the cost of the patterns, in
-// time and in stack space.
+// mayHaveKeys reports whether one of credentialPatterns may match. It spares ordinary names the cost of the patterns,
+// in time and in stack space.
 func mayHaveKeys(text string) bool {
 	const minSeedBytes = 50
 	run := 0

@@ -44,21 +44,21 @@ var (
 	bomUTF32BE = []byte{0, 0, 0xFE, 0xFF}
 )
 
-// maxKeyMaterialBytes is the maximum size, in bytes, of a file of certificates, keys or tokens. For comparison, a bundle of
-// all certificate authorities that browsers trust takes 300 kB.
+// maxKeyMaterialBytes is the maximum size, in bytes, of a file of certificates, keys or tokens. For comparison, a
+// bundle of all certificate authorities that browsers trust takes 300 kB.
 const maxKeyMaterialBytes = 64 << 20
 
-// ReadKeyMaterial reads a file of certificates, keys or tokens, and returns its content for a PEM or credentials decoder.
-// Unlike Read, it accepts invalid UTF-8: decoders read only the ASCII between the BEGIN and END lines, so comments
-// outside those lines may be in any encoding.
+// ReadKeyMaterial reads a file of certificates, keys or tokens, and returns its content for a PEM or credentials
+// decoder. Unlike Read, it accepts invalid UTF-8: decoders read only the ASCII between the BEGIN and END lines, so
+// comments outside those lines may be in any encoding.
 func ReadKeyMaterial(name string) ([]byte, error) {
 	text, err := ReadAnyEncoding(name)
 	return CleanKeyMaterial(text), err
 }
 
-// CleanKeyMaterial prepares certificates, keys and tokens for their strict decoders. It removes empty lines, trims blanks
-// and invisible characters from each line, and converts line endings to LF. Editors, mail programs and file concatenation
-// often introduce such flaws.
+// CleanKeyMaterial prepares certificates, keys and tokens for their strict decoders. It removes empty lines, trims
+// blanks and invisible characters from each line, and converts line endings to LF. Editors, mail programs and file
+// concatenation often introduce such flaws.
 func CleanKeyMaterial(text []byte) (clean []byte) {
 	for line := range bytes.FieldsFuncSeq(text, func(r rune) bool { return r == '\n' || r == '\r' }) {
 		line = bytes.TrimFunc(line, isInvisible)
@@ -78,7 +78,8 @@ func CleanKeyMaterial(text []byte) (clean []byte) {
 // isInvisible reports whether r is white space, a control character or a format character, such as a byte-order mark.
 func isInvisible(r rune) bool { return unicode.IsSpace(r) || unicode.In(r, unicode.Cc, unicode.Cf) }
 
-// ReadAnyEncoding is like Read, but if the file's encoding is unknown, it returns the undecoded bytes instead of an error.
+// ReadAnyEncoding is like Read, but if the file's encoding is unknown, it returns the undecoded bytes instead of an
+// error.
 func ReadAnyEncoding(name string) ([]byte, error) {
 	raw, err := readAll(name, maxKeyMaterialBytes)
 	if err != nil {

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Signal tells all waiting goroutines that some state has changed. Unlike sync.Cond, it needs no lock, and a wait can time
-// out. The zero value is ready to use.
+// Signal tells all waiting goroutines that some state has changed. Unlike sync.Cond, it needs no lock, and a wait can
+// time out. The zero value is ready to use.
 type Signal struct {
 	next atomic.Pointer[chan struct{}] // nil while nobody waits
 }
@@ -22,7 +22,8 @@ func (s *Signal) Notify() {
 	}
 }
 
-// Next returns a channel that the next call of Notify closes. Call it before reading the state, or a change may be missed.
+// Next returns a channel that the next call of Notify closes. Call it before reading the state, or a change may be
+// missed.
 func (s *Signal) Next() <-chan struct{} {
 	for {
 		if next := s.next.Load(); next != nil {
@@ -32,8 +33,8 @@ func (s *Signal) Next() <-chan struct{} {
 	}
 }
 
-// Await waits until isDone returns true, and reports whether it has. It calls isDone at once and after each Notify. It gives up
-// after the timeout, or when stop is closed. stop may be nil.
+// Await waits until isDone returns true, and reports whether it has. It calls isDone at once and after each Notify. It
+// gives up after the timeout, or when stop is closed. stop may be nil.
 func (s *Signal) Await(timeout time.Duration, stop <-chan struct{}, isDone func() bool) bool {
 	if isDone() {
 		return true

@@ -1,5 +1,5 @@
-// Package wall deals with a wall clock that is stepped: it notices steps, and has timers for moments that the wall clock names.
-// [K-2] [K-3]
+// Package wall deals with a wall clock that is stepped: it notices steps, and has timers for moments that the wall
+// clock names. [K-2] [K-3]
 package wall
 
 import (
@@ -13,7 +13,8 @@ const (
 	MinStep = 900 * time.Millisecond
 	// checkInterval is the time between two comparisons of the clocks.
 	checkInterval = time.Second
-	// maxReadTime limits how long reading both clocks may take. A longer interruption between the two would look like a step.
+	// maxReadTime limits how long reading both clocks may take. A longer interruption between the two would look like a
+	// step.
 	maxReadTime = 100 * time.Millisecond
 	// minPause is the shortest delay of a check that counts as a pause of the process, and not as a busy machine.
 	minPause = 30 * time.Second
@@ -21,8 +22,8 @@ const (
 
 // Jump is a discontinuity of time. At least one of its fields is not 0.
 type Jump struct {
-	// Step is how far the wall clock has moved beyond the monotonic clock; negative if it was set back. On most systems, the time
-	// for which the machine was suspended is a step forward.
+	// Step is how far the wall clock has moved beyond the monotonic clock; negative if it was set back. On most
+	// systems, the time for which the machine was suspended is a step forward.
 	Step time.Duration
 	// Pause is how long the process has not run while both clocks went on.
 	Pause time.Duration
@@ -66,8 +67,8 @@ func newJump(byWall, byMonotonic time.Duration) (j Jump) {
 	return j
 }
 
-// Correct returns t, which derives from time.Now, with the date that the wall clock gives it as the clock is set now. It returns t
-// itself unless there has been a step since.
+// Correct returns t, which derives from time.Now, with the date that the wall clock gives it as the clock is set now.
+// It returns t itself unless there has been a step since.
 func Correct(t time.Time) time.Time {
 	now := time.Now()
 	corrected := now.Add(t.Sub(now))

@@ -5,11 +5,12 @@ import (
 	"time"
 )
 
-// maxWait is the longest time for which a Timer does not look at the wall clock. The clocks may drift apart without a step.
+// maxWait is the longest time for which a Timer does not look at the wall clock. The clocks may drift apart without a
+// step.
 const maxWait = time.Hour
 
-// Timers is a set of timers that fire at a time of the wall clock. Those of package time fire after a duration instead, so a step
-// makes them early or late. The zero value is an empty set.
+// Timers is a set of timers that fire at a time of the wall clock. Those of package time fire after a duration instead,
+// so a step makes them early or late. The zero value is an empty set.
 type Timers struct {
 	now func() time.Time // nil for time.Now; set by tests
 

@@ -2,14 +2,14 @@ package wording
 
 import "strings"
 
-// Nearest returns the first of the candidates that are most similar to word, or "" if each differs in more than half of its bytes.
-// One edit is always allowed.
+// Nearest returns the first of the candidates that are most similar to word, or "" if each differs in more than half of
+// its bytes. One edit is always allowed.
 func Nearest(word string, candidates []string) string {
 	return findNearest(candidates, max(len(word)/2, 1), func(c string, limit int) int { return Distance(word, c, limit) })
 }
 
-// CorrectTypo is a stricter Nearest, for what is typed on a command line: only a third of the bytes may differ. It ignores case, and
-// counts a swap of adjacent bytes as one edit.
+// CorrectTypo is a stricter Nearest, for what is typed on a command line: only a third of the bytes may differ. It
+// ignores case, and counts a swap of adjacent bytes as one edit.
 func CorrectTypo(word string, candidates []string) string {
 	word = strings.ToLower(word)
 	return findNearest(candidates, max(len(word)/3, 1), func(c string, limit int) int {
@@ -27,11 +27,12 @@ func findNearest(candidates []string, maxEdits int, measure func(candidate strin
 	return best
 }
 
-// Distance returns the edit distance between a and b: the number of bytes that must be inserted, removed or replaced to turn a
-// into b. If their lengths differ by limit or more, it returns limit without computing the distance.
+// Distance returns the edit distance between a and b: the number of bytes that must be inserted, removed or replaced to
+// turn a into b. If their lengths differ by limit or more, it returns limit without computing the distance.
 func Distance(a, b string, limit int) int { return countEdits(a, b, limit, 2) }
 
-// countEdits is Distance with the given cost for a swap of adjacent bytes. At 2, a swap is the same as two replacements.
+// countEdits is Distance with the given cost for a swap of adjacent bytes. At 2, a swap is the same as two
+// replacements.
 func countEdits(a, b string, limit, swapCost int) int {
 	if len(a)-len(b) >= limit || len(b)-len(a) >= limit {
 		return limit

@@ -58,8 +58,8 @@ func Latency(d time.Duration) string {
 	return d.Round(unit).String()
 }
 
-// SpacedLatency is like Latency, with a space before the unit, as in "7.26 µs". From a minute on it has two units, as in
-// "2 min 5 s". It is the format of all durations in timelines and on pages.
+// SpacedLatency is like Latency, with a space before the unit, as in "7.26 µs". From a minute on it has two units, as
+// in "2 min 5 s". It is the format of all durations in timelines and on pages.
 func SpacedLatency(d time.Duration) string {
 	value, unit := float64(d), "ns"
 	switch {

@@ -7,8 +7,8 @@ import (
 	"unicode/utf8"
 )
 
-// EscapeJSON returns valid JSON text with the same value, in which no character can control a terminal or the direction of
-// the text. An encoder escapes only the controls of ASCII, and passes on the raw messages of servers as they are.
+// EscapeJSON returns valid JSON text with the same value, in which no character can control a terminal or the direction
+// of the text. An encoder escapes only the controls of ASCII, and passes on the raw messages of servers as they are.
 func EscapeJSON(text []byte) []byte {
 	safe := make([]byte, 0, len(text))
 	for len(text) > 0 {

@@ -40,8 +40,8 @@ func QuoteIfUnsafe(s string) string {
 	return s
 }
 
-// Escape replaces the characters that a terminal could interpret with their escapes. It adds no quotes, and so suits a whole
-// sentence.
+// Escape replaces the characters that a terminal could interpret with their escapes. It adds no quotes, and so suits a
+// whole sentence.
 func Escape(s string) string {
 	var b strings.Builder
 	for len(s) > 0 {
@@ -60,8 +60,8 @@ func Escape(s string) string {
 // These are invisible, but required by some languages.
 const nonJoiner, joiner = '\u200c', '\u200d'
 
-// MaskForPage replaces the characters that are invisible, or that change the direction of the surrounding text, with U+FFFD. It
-// does not escape HTML.
+// MaskForPage replaces the characters that are invisible, or that change the direction of the surrounding text, with
+// U+FFFD. It does not escape HTML.
 func MaskForPage(s string) string {
 	return mask(s, unicode.ReplacementChar, func(r rune) bool { return unicode.IsPrint(r) || r == nonJoiner || r == joiner })
 }

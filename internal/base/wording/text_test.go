@@ -9,7 +9,8 @@ import (
 	"unicode/utf8"
 )
 
-// No function lets a character through that could control a terminal or the direction of the text, and none changes a plain word.
+// No function lets a character through that could control a terminal or the direction of the text, and none changes a
+// plain word.
 func FuzzSafeText(f *testing.F) {
 	for _, seed := range []string{
 		"orders", "a b\x1b[2J\r\n", "\x9b\xff\xe2\x80", "\u202e\u2066\u200d\u00a0\u2028", strings.Repeat("é\x00", maxRunes),

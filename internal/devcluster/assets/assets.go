@@ -43,7 +43,8 @@ func (r Request) WrapError(err error) error {
 	return fmt.Errorf("%s: line %d: %s: %w", r.File, r.findRefusedLine(err), what, err)
 }
 
-// BodyWithOneReplica returns the body for a single server. An invalid number of replicas stays, for the server to refuse.
+// BodyWithOneReplica returns the body for a single server. An invalid number of replicas stays, for the server to
+// refuse.
 func (r Request) BodyWithOneReplica() []byte { return lowerReplicas(r.Body) }
 
 // lowerReplicas sets num_replicas to 1 in a JSON object, and in its member "config".
@@ -200,7 +201,8 @@ func (p *parser) addEntry(entry json.RawMessage, in scope) error {
 	return nil
 }
 
-// findRepeatedList returns the name of a list that a valid object has more than once, or "". Decoding would keep only the last.
+// findRepeatedList returns the name of a list that a valid object has more than once, or "". Decoding would keep only
+// the last.
 func findRepeatedList(entry json.RawMessage) string {
 	seen := map[string]bool{}
 	for _, c := range listChildren(child{text: string(entry)}, false) {

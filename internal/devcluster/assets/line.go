@@ -1,7 +1,8 @@
 package assets
 
-// This file finds the line of a bad value. Neither a decoder's errors nor a server's have a position, so it searches for
-// the shortest beginning of the file that has the same fault. The value that this beginning ends with is the bad one.
+// This file finds the line of a bad value. Neither a decoder's errors nor a server's have a position, so it searches
+// for the shortest beginning of the file that has the same fault. The value that this beginning ends with is the bad
+// one.
 
 import (
 	"encoding/json"
@@ -52,8 +53,8 @@ func listChildren(parent child, isFile bool) (list []child) {
 	return list
 }
 
-// findLine returns the line of the value that makes hasFault true. hasFault is called with shortened copies of the file's
-// text, in which the members named by firstKeys come first.
+// findLine returns the line of the value that makes hasFault true. hasFault is called with shortened copies of the
+// file's text, in which the members named by firstKeys come first.
 func findLine(text string, firstKeys []string, hasFault func(text string) bool) int {
 	rank := func(c child) int {
 		if i := slices.Index(firstKeys, c.key); i >= 0 {

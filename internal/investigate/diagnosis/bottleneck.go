@@ -73,7 +73,8 @@ func describeBottleneck(f *Facts) (text, remedy string) {
 	return text, "Make the client read faster."
 }
 
-// describeDelays returns a space and a sentence if the unacknowledged messages wait for a redelivery that was put off, or "".
+// describeDelays returns a space and a sentence if the unacknowledged messages wait for a redelivery that was put off,
+// or "".
 func describeDelays(f *Facts) (text, remedy string) {
 	switch {
 	case f.Delayed > f.Unacked/2:

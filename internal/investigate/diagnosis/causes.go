@@ -11,7 +11,8 @@ import (
 
 // The thresholds of the causes that the server has seen. silence.go has that of the others.
 const (
-	// dropMemory is how long a drop counts after the ack wait of its message, if nothing shows that the trouble is over.
+	// dropMemory is how long a drop counts after the ack wait of its message, if nothing shows that the trouble is
+	// over.
 	dropMemory = time.Minute
 	// briefDropMemory is how long a drop counts if its own message cannot show that the trouble is over.
 	briefDropMemory = 5 * time.Second
@@ -81,7 +82,8 @@ func Diagnose(f *Facts) api.ConsumerSummary {
 	return s
 }
 
-// NamesMessages reports whether the text for a cause can have subjects or ids, other than those of unacknowledged messages. [I-3]
+// NamesMessages reports whether the text for a cause can have subjects or ids, other than those of unacknowledged
+// messages. [I-3]
 func (f *Facts) NamesMessages(cause api.Cause) bool {
 	return cause == api.CauseFilterMatchesNothing || (cause == api.CauseHealthy && f.Unmatched > 0) ||
 		(cause == api.CausePullRefused && f.Refusal.Message.Seq > 0)
@@ -92,13 +94,14 @@ func (f *Facts) areAcksDenied() bool {
 	return d != nil && d.IsOutstanding && f.isRemembered(d) && !f.hasRecoveredFrom(d)
 }
 
-// hasRecoveredFrom reports whether other messages were acknowledged after a drop that has not happened again. That says nothing
-// if the drop was due to the message itself.
+// hasRecoveredFrom reports whether other messages were acknowledged after a drop that has not happened again. That says
+// nothing if the drop was due to the message itself.
 func (f *Facts) hasRecoveredFrom(d *Drop) bool {
 	return f.LastAck.After(d.At) && f.since(d.At) >= briefDropMemory
 }
 
-// isRemembered reports whether a drop is recent, given that the next one cannot happen before the message is delivered again.
+// isRemembered reports whether a drop is recent, given that the next one cannot happen before the message is delivered
+// again.
 func (f *Facts) isRemembered(d *Drop) bool {
 	return f.since(d.At)-dropMemory < slices.Max(append([]time.Duration{f.Config.AckWait}, f.Config.BackOff...))
 }
@@ -140,7 +143,8 @@ func (f *Facts) hasHeldPulls() bool {
 	return f.ArePullsHeld && !f.IsWorkedOn && f.isOverdue(f.Silence.Progress)
 }
 
-// isForMQTT reports whether the consumer belongs to an MQTT session, whose messages are meant to wait while the device is away.
+// isForMQTT reports whether the consumer belongs to an MQTT session, whose messages are meant to wait while the device
+// is away.
 func (f *Facts) isForMQTT() bool { return strings.HasPrefix(f.Stream, "$MQTT_") }
 
 // isLeftToExpire reports whether nobody reads from a consumer without a durable name, which the server then deletes.

@@ -36,7 +36,8 @@ func identify(client *api.ClientIdentity) string {
 	return strings.TrimPrefix(nameClient(&Drop{Client: client}), "The client")
 }
 
-// describeLastClient returns a space and the sentences about the last client, or "". The remedy is "" if it only needs to be started.
+// describeLastClient returns a space and the sentences about the last client, or "". The remedy is "" if it only needs
+// to be started.
 func describeLastClient(f *Facts) (text, remedy string) {
 	c, refused := f.LastClient, f.RefusedClient
 	switch {

@@ -17,8 +17,8 @@ func (f *Facts) listSubjects(subjects ...string) string {
 	return listSome(subjects)
 }
 
-// describeInbox returns a space and a parenthesis with the prefix of the unreachable inbox, or "". Permissions need only the prefix,
-// and the rest is the client's secret. [I-3]
+// describeInbox returns a space and a parenthesis with the prefix of the unreachable inbox, or "". Permissions need
+// only the prefix, and the rest is the client's secret. [I-3]
 func (f *Facts) describeInbox() string {
 	if f.UnreachableInbox == "" {
 		return ""

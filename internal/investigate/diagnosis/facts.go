@@ -12,7 +12,8 @@ type Facts struct {
 	Stream, Consumer string
 	Config           *api.ConsumerConfig
 	Now              time.Time
-	// ResumedAt is when the leader took over the consumer after a restart or an election. It is zero if the leader has created it.
+	// ResumedAt is when the leader took over the consumer after a restart or an election. It is zero if the leader has
+	// created it.
 	ResumedAt time.Time
 
 	StreamConfig                  *api.StreamConfig // nil if unknown
@@ -31,7 +32,8 @@ type Facts struct {
 	Unacked       int
 	Due           int // those of Unacked that wait for a redelivery
 	MaxAckPending int // 0 if there is no limit
-	// Deliveries counts all that the consumer has made, and UnackedDeliveries at most those of Unacked. Both are 0 if unknown.
+	// Deliveries counts all that the consumer has made, and UnackedDeliveries at most those of Unacked. Both are 0 if
+	// unknown.
 	Deliveries, UnackedDeliveries uint64
 	// AckPendingCap is the highest max_ack_pending that the stream, the account and the server allow, or 0.
 	AckPendingCap int
@@ -48,8 +50,8 @@ type Facts struct {
 	ArePullsHeld  bool // the priority policy serves none of them
 
 	Silence Silence
-	// IsWorkedOn is set if a client that is not known to have left has a message, which it has not refused and whose ack wait has
-	// not ended. MayBeWorkedOn is set if reports of progress would not show.
+	// IsWorkedOn is set if a client that is not known to have left has a message, which it has not refused and whose
+	// ack wait has not ended. MayBeWorkedOn is set if reports of progress would not show.
 	IsWorkedOn, MayBeWorkedOn bool
 	WereClientsClosed         bool          // a server has closed or refuses all clients of the recent deliveries, other than by its shutdown
 	LastHandlingTime          time.Duration // from the delivery to the last acknowledgement
@@ -62,7 +64,8 @@ type Facts struct {
 	HidingRule          string      // a sentence about a link's setting
 	OtherGroups         []string    // the queue groups that subscribe to the deliver subject, but are not the consumer's
 	LastClient          *LastClient // nil if it is unknown, or is not missed
-	// RefusedClient is an attempt of the last client to connect again or, if that client is unknown, of any client of the account.
+	// RefusedClient is an attempt of the last client to connect again or, if that client is unknown, of any client of
+	// the account.
 	RefusedClient *Departure
 
 	Receivers []api.ClientIdentity // of the recent deliveries, one for each name
@@ -101,12 +104,14 @@ type Facts struct {
 	Unchecked       []api.Cause
 	UncheckedReason string
 
-	// HidesSubjects is set if the asker may see no subject or filter. hasHidden is set once a text has left one out. [I-3]
+	// HidesSubjects is set if the asker may see no subject or filter. hasHidden is set once a text has left one out.
+	// [I-3]
 	HidesSubjects bool
 	hasHidden     bool
 }
 
-// Message names a stored message. Seq is 0 if it is unknown. Subject and ID are empty unless the asker may see them. [I-3]
+// Message names a stored message. Seq is 0 if it is unknown. Subject and ID are empty unless the asker may see them.
+// [I-3]
 type Message struct {
 	Seq         uint64
 	Subject, ID string
@@ -136,7 +141,8 @@ type Refusal struct {
 	Status   string // as the client got it; empty if Denial or MessageBytes is set
 	Denial   *Drop  // permissions have refused it
 	Accepted time.Time
-	// IsRecurring is set if refused and accepted requests alternate, as they do if only one of several clients is at fault.
+	// IsRecurring is set if refused and accepted requests alternate, as they do if only one of several clients is at
+	// fault.
 	IsRecurring            bool
 	MessageBytes, MaxBytes int     // the next message was too large for it
 	Message                Message // that message
@@ -150,7 +156,8 @@ func (f *Facts) since(t time.Time) time.Duration {
 	return f.Now.Sub(t)
 }
 
-// SetOldestWaiting takes the time at which the next message was stored. It has not waited before start, or during a pause.
+// SetOldestWaiting takes the time at which the next message was stored. It has not waited before start, or during a
+// pause.
 func (f *Facts) SetOldestWaiting(stored, start time.Time) {
 	waited := min(f.since(stored), f.since(start))
 	if until := f.Config.PauseUntil; until != nil && !f.IsPaused {
@@ -159,7 +166,8 @@ func (f *Facts) SetOldestWaiting(stored, start time.Time) {
 	f.Waited = max(f.Waited, waited)
 }
 
-// FromInfo returns the facts that stream info and consumer info give. The caller may add those about the filter and the next message. [I-13]
+// FromInfo returns the facts that stream info and consumer info give. The caller may add those about the filter and the
+// next message. [I-13]
 func FromInfo(info *api.StreamInfo, i *api.ConsumerInfo) *Facts {
 	stream := info.State
 	f := &Facts{

@@ -1,6 +1,7 @@
 package diagnosis
 
-// A filter that matches no message is right if its event has not happened yet. This file finds the signs that it is wrong. [I-16]
+// A filter that matches no message is right if its event has not happened yet. This file finds the signs that it is
+// wrong. [I-16]
 
 import (
 	"cmp"
@@ -24,8 +25,8 @@ func (f *Facts) hasUselessFilter() bool {
 	return f.MayBeMisspelled() && (f.IsMisspelled || f.isFilterOutsideStream() || f.isFilterBeforeTransform())
 }
 
-// MayMatchNothing reports whether it is worth looking up Facts.MatchesNothing. Where consuming removes messages, a filter that has
-// matched before is right.
+// MayMatchNothing reports whether it is worth looking up Facts.MatchesNothing. Where consuming removes messages, a
+// filter that has matched before is right.
 func (f *Facts) MayMatchNothing() bool {
 	return f.IsFilterIdle() && !(f.RemovesConsumed && f.HasDelivered)
 }
@@ -36,8 +37,8 @@ func (f *Facts) MayBeMisspelled() bool {
 	return f.MatchesNothing && !isWatcher && !f.isForMQTT()
 }
 
-// TrustsFilter reports whether only earlier deliveries speak for the filter. That leaves the question open if the filter may have
-// been another one then.
+// TrustsFilter reports whether only earlier deliveries speak for the filter. That leaves the question open if the
+// filter may have been another one then.
 func (f *Facts) TrustsFilter() bool { return f.IsFilterIdle() && f.RemovesConsumed && f.HasDelivered }
 
 // IsFilterIdle reports whether the stream has messages, and a consumer with a filter has nothing to do.
@@ -63,7 +64,8 @@ func (f *Facts) isFilterOutsideStream() bool {
 	return f.knowsStoredSubjects() && len(f.Config.Filters()) > 0 && s.SubjectTransform == nil && !f.filterOverlaps(s.Subjects...)
 }
 
-// isFilterBeforeTransform reports whether the filter is for subjects that the stream stores under others, which it cannot match.
+// isFilterBeforeTransform reports whether the filter is for subjects that the stream stores under others, which it
+// cannot match.
 func (f *Facts) isFilterBeforeTransform() bool {
 	if !f.knowsStoredSubjects() || f.StreamConfig.SubjectTransform == nil {
 		return false
@@ -77,8 +79,8 @@ func (f *Facts) isFilterBeforeTransform() bool {
 	return f.filterOverlaps(cmp.Or(t.Source, ">")) && !f.filterOverlaps(strings.Join(stored, "."))
 }
 
-// LooksMisspelled reports whether a stream has a subject that one of the filters would match but for a slip: a mistyped word, or
-// a last token too many or too few. matching returns the stream's subjects that match a filter.
+// LooksMisspelled reports whether a stream has a subject that one of the filters would match but for a slip: a mistyped
+// word, or a last token too many or too few. matching returns the stream's subjects that match a filter.
 func LooksMisspelled(filters []string, matching func(filter string) iter.Seq[string]) bool {
 	numQueries := 0
 	has := func(tokens []string, isLookalike func(subj string) bool) bool {
@@ -130,8 +132,9 @@ func isWord(token string) bool {
 	return !subject.HasWildcard(token) && !strings.ContainsAny(token, "0123456789")
 }
 
-// isMistyped reports whether two different words differ only in case, in two swapped letters, or in one letter. Short words and a
-// changed last letter do not count, because such words are siblings, as are "de" and "dk", or "tenant-a" and "tenant-b".
+// isMistyped reports whether two different words differ only in case, in two swapped letters, or in one letter. Short
+// words and a changed last letter do not count, because such words are siblings, as are "de" and "dk", or "tenant-a"
+// and "tenant-b".
 func isMistyped(a, b string) bool {
 	a, b = strings.ToLower(a), strings.ToLower(b)
 	if len(a) > len(b) {

@@ -1,7 +1,7 @@
 package diagnosis
 
-// This file decides when late acknowledgements are a cause. A stall of a machine or a link makes all that are under way late at
-// once, so their number says little. [I-16]
+// This file decides when late acknowledgements are a cause. A stall of a machine or a link makes all that are under way
+// late at once, so their number says little. [I-16]
 
 import "time"
 
@@ -19,8 +19,8 @@ type Lateness struct {
 	Count int
 	// Harmful counts those whose message had been delivered again or given up.
 	Harmful int
-	// Rounds counts how often the lateness has begun again, with a message that was delivered after the previous round began.
-	// One stall is one round.
+	// Rounds counts how often the lateness has begun again, with a message that was delivered after the previous round
+	// began. One stall is one round.
 	Rounds        int
 	RoundStart    time.Time     // of the last round
 	At            time.Time     // of the last one

@@ -1,7 +1,8 @@
 package diagnosis
 
-// A note has what the leader knows besides the cause, and what may explain a symptom although the consumer is not stuck. It is a
-// problem only while messages are being lost or kept out, so that the exit status recovers with the system. [I-15]
+// A note has what the leader knows besides the cause, and what may explain a symptom although the consumer is not
+// stuck. It is a problem only while messages are being lost or kept out, so that the exit status recovers with the
+// system. [I-15]
 
 import (
 	"cmp"
@@ -100,8 +101,8 @@ func listNotes(f *Facts, cause api.Cause) (notes []api.Note) {
 
 func (f *Facts) ago(t time.Time) string { return wording.Duration(f.since(t)) + " ago" }
 
-// noteFilter is for a filter that the stream's configuration defeats. It names subjects only if no message has them, or if the
-// asker may see those of the messages. [I-3]
+// noteFilter is for a filter that the stream's configuration defeats. It names subjects only if no message has them, or
+// if the asker may see those of the messages. [I-3]
 func noteFilter(f *Facts) api.Note {
 	s, filters := f.StreamConfig, f.Config.Filters()
 	n := api.Note{Kind: api.NoteFilter}

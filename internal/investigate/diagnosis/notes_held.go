@@ -1,6 +1,7 @@
 package diagnosis
 
-// This file has the notes about messages that a consumer's clients hold, or that it has left behind in its stream. [I-15]
+// This file has the notes about messages that a consumer's clients hold, or that it has left behind in its stream.
+// [I-15]
 
 import (
 	"fmt"
@@ -29,8 +30,8 @@ type Hold struct {
 	HasLeft    bool
 }
 
-// awaitsLongAckWait reports whether the oldest unacknowledged message waits for the end of a long ack wait, with a client that
-// shows no sign of working on it for the given time.
+// awaitsLongAckWait reports whether the oldest unacknowledged message waits for the end of a long ack wait, with a
+// client that shows no sign of working on it for the given time.
 func (f *Facts) awaitsLongAckWait(silence time.Duration) bool {
 	h := &f.Hold
 	return h.Count > 0 && h.Due.Sub(f.Now) >= longAckWait && (h.HasLeft || f.since(h.Since) >= silence)
@@ -94,7 +95,8 @@ func noteHold(f *Facts) api.Note {
 	return n
 }
 
-// noteProgressReports is no cause, because a long job looks the same as one that hangs while its client goes on reporting.
+// noteProgressReports is no cause, because a long job looks the same as one that hangs while its client goes on
+// reporting.
 func noteProgressReports(f *Facts) api.Note {
 	h := &f.Hold
 	if h.Delivered.IsZero() || h.HasLeft || f.since(h.Delivered) <= f.Config.AckWait {
@@ -144,7 +146,8 @@ func (f *Facts) isOnWorkQueue() bool {
 	return f.StreamConfig != nil && f.StreamConfig.Retention == api.WorkQueueRetention
 }
 
-// isFullOfGivenUp reports whether the stream has no room for another message, mostly because it keeps the given-up ones.
+// isFullOfGivenUp reports whether the stream has no room for another message, mostly because it keeps the given-up
+// ones.
 func (f *Facts) isFullOfGivenUp() bool {
 	s := f.StreamConfig
 	if s == nil || !f.RemovesConsumed || s.Discard != api.DiscardNew || f.StreamMessages == 0 || uint64(f.GivenUpStored) <= f.StreamMessages/2 {

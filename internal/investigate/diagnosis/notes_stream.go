@@ -64,7 +64,8 @@ func (f *StreamFacts) isCurrent(r *PublishRefusal) bool {
 
 const unclaimedRemedy = "Add a consumer for their subjects. One that gets a wider filter does not go back to the messages that it has passed."
 
-// NoteStream returns the notes about a stream. showsMessages is set if the asker may see the headers of its messages. [I-3] [I-15]
+// NoteStream returns the notes about a stream. showsMessages is set if the asker may see the headers of its messages.
+// [I-3] [I-15]
 func NoteStream(f *StreamFacts, showsMessages bool) (notes []api.Note) {
 	for i := range f.Refusals {
 		if r := &f.Refusals[i]; f.Now.Sub(r.Last) < RoutineMemory {

@@ -7,7 +7,8 @@ import (
 	"github.com/midge-nats/midge/internal/investigate/drops"
 )
 
-// nscEdits has, for each JWT that permissions may come from, the command that edits it and what makes the change take effect.
+// nscEdits has, for each JWT that permissions may come from, the command that edits it and what makes the change take
+// effect.
 var nscEdits = map[string]struct{ command, then string }{
 	drops.RuleInUserJWT:         {"nsc edit user NAME", "give the client new credentials"},
 	drops.RuleInScope:           {"nsc edit signing-key --sk KEY", "run nsc push"},

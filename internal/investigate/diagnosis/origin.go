@@ -56,8 +56,8 @@ func (f *SourceFacts) originDomain() string {
 	return ""
 }
 
-// isOutOfReach reports whether the latest request has shown that the origin cannot be asked. A request for a consumer that the
-// configuration names also gets no response if only that consumer is missing.
+// isOutOfReach reports whether the latest request has shown that the origin cannot be asked. A request for a consumer
+// that the configuration names also gets no response if only that consumer is missing.
 func (f *SourceFacts) isOutOfReach() bool {
 	hasOwnConsumer := f.Config == nil || f.Config.Consumer == nil
 	if f.Reach == ReachNoResponders {

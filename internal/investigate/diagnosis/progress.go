@@ -14,8 +14,8 @@ const minShortfall = 0.1
 // SampleInterval returns the least time between two samples.
 func SampleInterval(c *api.ConsumerConfig) time.Duration { return StuckAfter(c) / 10 }
 
-// Sample counts the messages that have arrived for a consumer, and those that it has finished. The counts begin anywhere, so only
-// their differences mean something.
+// Sample counts the messages that have arrived for a consumer, and those that it has finished. The counts begin
+// anywhere, so only their differences mean something.
 type Sample struct {
 	At                int64 // nanoseconds on a monotonic clock
 	Arrived, Finished int64
@@ -30,8 +30,9 @@ type Progress struct {
 	Latest  Sample // the counts at the time of the diagnosis
 }
 
-// RecordArrival takes the counts from just before messages arrive. It needs no timer, so an idle consumer costs nothing. A sample
-// waits for a finished message, so that the pause between two batches is not taken for a trend. Hot path. [I-12]
+// RecordArrival takes the counts from just before messages arrive. It needs no timer, so an idle consumer costs
+// nothing. A sample waits for a finished message, so that the pause between two batches is not taken for a trend. Hot
+// path. [I-12]
 func (p *Progress) RecordArrival(s Sample, interval time.Duration, isCaughtUp bool) {
 	if isCaughtUp {
 		p.n = 0

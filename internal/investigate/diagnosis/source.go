@@ -47,7 +47,8 @@ func SourcesFromInfo(info *api.StreamInfo) (list []SourceFacts) {
 	return list
 }
 
-// DiagnoseSources returns the diagnoses of a stream's mirror or sources. age is the time since the stream was created. [I-11]
+// DiagnoseSources returns the diagnoses of a stream's mirror or sources. age is the time since the stream was created.
+// [I-11]
 func DiagnoseSources(stream string, sources []SourceFacts, age time.Duration) (list []api.SourceSummary) {
 	for i := range sources {
 		list = append(list, diagnoseSource(stream, &sources[i], age))
@@ -108,7 +109,8 @@ func remedyForBlockage(f *SourceFacts) string {
 	return "Raise that limit, or remove messages."
 }
 
-// describeSelection describes a mirror or source that has caught up. Nobody has compared its messages with the origin's.
+// describeSelection describes a mirror or source that has caught up. Nobody has compared its messages with the
+// origin's.
 func describeSelection(f *SourceFacts) string {
 	var filters, limits []string
 	for _, t := range f.SubjectTransforms {

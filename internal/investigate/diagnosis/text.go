@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// Each text continues "ORDERS > billing is stuck: ", and each remedy is a sentence of its own. No full stop directly follows a
-// subject, because people would copy it along.
+// Each text continues "ORDERS > billing is stuck: ", and each remedy is a sentence of its own. No full stop directly
+// follows a subject, because people would copy it along.
 
 func describePause(f *Facts) (text, remedy string) {
 	text = countWaiting(f.Waiting)
@@ -114,7 +114,8 @@ func describeLostDelivery(f *Facts) (text, remedy string) {
 	return text + cmp.Or(drops.Explain(d.Reason), plain(d.Reason)) + describePlace(d) + ".", "See the drops of that server: /dropz."
 }
 
-// refusalRemedies has, for a part of the status of a refused pull request, the setting that it conflicts with and the remedy.
+// refusalRemedies has, for a part of the status of a refused pull request, the setting that it conflicts with and the
+// remedy.
 var refusalRemedies = []struct{ status, setting, remedy string }{
 	{"MaxWaiting", "max_waiting", "Let fewer pull requests wait at a time, or create the consumer again with a higher max_waiting, which an update cannot change."},
 	{"MaxRequestBatch", "max_batch", "Pull smaller batches, or raise the consumer's max_batch."},
@@ -190,7 +191,8 @@ func describeSubscribers(f *Facts) (text, remedy string) {
 // restartIfRefused is for a refusal that the leader cannot know of, such as one by another server.
 const restartIfRefused = " If its subscription was refused, restart the client afterwards."
 
-// adviseOnDeniedSubscription returns the remedy for f.DeniedSubscription. A client repeats a subscription only when it reconnects.
+// adviseOnDeniedSubscription returns the remedy for f.DeniedSubscription. A client repeats a subscription only when it
+// reconnects.
 func adviseOnDeniedSubscription(f *Facts, what string) string {
 	switch {
 	case f.SubscriptionLimit > 0:
@@ -201,7 +203,8 @@ func adviseOnDeniedSubscription(f *Facts, what string) string {
 	return "Allow " + what + " in the subscribe permissions of the client's user. Then restart the client or make it reconnect, so that it subscribes again."
 }
 
-// describeMissingSubscriber returns a space and a sentence about why the deliver subject or inbox has no subscriber, or "".
+// describeMissingSubscriber returns a space and a sentence about why the deliver subject or inbox has no subscriber, or
+// "".
 func describeMissingSubscriber(f *Facts) string {
 	if d := f.DeniedSubscription; d != nil {
 		if f.IsLeafnodeDenied {
@@ -325,7 +328,8 @@ func describeStart(f *Facts) (text, remedy string) {
 	return fmt.Sprintf("its start time is %s, in %s.", t.UTC().Format(time.RFC3339), wording.Duration(t.Sub(f.Now))), remedy
 }
 
-// describeFailures returns the sentences that come before those of describeHealth if the clients refuse or terminate messages.
+// describeFailures returns the sentences that come before those of describeHealth if the clients refuse or terminate
+// messages.
 func describeFailures(f *Facts) (text string) {
 	if f.Repeated > 0 && f.Deliveries > 0 {
 		text = fmt.Sprintf("%s %s come more than once, up to %s times", countMessages(f.Repeated), choose(f.Repeated == 1, "has", "have"), wording.Thousands(f.MostDeliveries))
@@ -378,7 +382,8 @@ func describeActivity(f *Facts) string {
 	return choose(f.IsWorkedOn, " It waits for its clients to finish, and", " It") + " last made progress " + wording.Duration(f.Silence.Progress) + " ago."
 }
 
-// describeSettings returns a space and a sentence for each setting that keeps messages, or a part of them, from a healthy consumer.
+// describeSettings returns a space and a sentence for each setting that keeps messages, or a part of them, from a
+// healthy consumer.
 func describeSettings(f *Facts) (text string) {
 	if s := f.StreamConfig; s != nil && f.StreamLastSeq == 0 && len(s.Subjects) > 0 {
 		text += " The stream has never had a message (it listens on " + f.listSubjects(s.Subjects...) + ")."
@@ -393,7 +398,8 @@ func describeSettings(f *Facts) (text string) {
 	return text
 }
 
-// describeReceivers returns a space and a sentence by which people can notice that two applications share a consumer, or "".
+// describeReceivers returns a space and a sentence by which people can notice that two applications share a consumer,
+// or "".
 func describeReceivers(f *Facts) string {
 	if len(f.Receivers) < 2 {
 		return ""

@@ -21,7 +21,8 @@ func Verdict(s *api.ConsumerSummary) string {
 	return "is healthy"
 }
 
-// NeedsAttention reports whether somebody should look at a consumer with the given cause. A pause or a later start is intended.
+// NeedsAttention reports whether somebody should look at a consumer with the given cause. A pause or a later start is
+// intended.
 func NeedsAttention(cause api.Cause) bool {
 	return cause != api.CauseHealthy && cause != api.CausePaused && cause != api.CauseNotStarted
 }

@@ -8,12 +8,12 @@
 //	other users' names in the records of drops      whoever may also ask for the account's connections
 //	payloads, and the clients of other accounts     no user of the account
 //
-// The operator, who has the system account or the monitoring port, sees all but payloads and redacted headers. Only the operator
-// starts watches.
+// The operator, who has the system account or the monitoring port, sees all but payloads and redacted headers. Only the
+// operator starts watches.
 //
-// Asker applies these rules on a stream's leader, for midge explain and midge find. The leader does not know a client's permissions,
-// so the client proves them with a permit. Viewer applies the rules to the records of drops, on the servers that do know the
-// permissions: those of the client, and those at the ends of each link.
+// Asker applies these rules on a stream's leader, for midge explain and midge find. The leader does not know a client's
+// permissions, so the client proves them with a permit. Viewer applies the rules to the records of drops, on the
+// servers that do know the permissions: those of the client, and those at the ends of each link.
 package disclosure
 
 // Asker is somebody who asks a stream's leader. The zero value sees the least.
@@ -29,11 +29,12 @@ type Asker struct {
 // Operator returns the asker who has the system account or the monitoring port.
 func Operator() Asker { return Asker{MayRead: true, IsOwnUser: true, SeesTopology: true} }
 
-// SeesContent reports whether the asker may learn subjects, ids and other headers. A filter counts as a subject, because it often
-// is one, such as the key that a watcher follows.
+// SeesContent reports whether the asker may learn subjects, ids and other headers. A filter counts as a subject,
+// because it often is one, such as the key that a watcher follows.
 func (a Asker) SeesContent() bool { return a.MayRead }
 
-// SeesClients reports whether the asker may learn the account's clients, their servers, and the rules that apply to them.
+// SeesClients reports whether the asker may learn the account's clients, their servers, and the rules that apply to
+// them.
 func (a Asker) SeesClients() bool { return a.IsOwnUser && a.SeesTopology }
 
 // SeesSenders reports whether the asker may learn who has published a message.

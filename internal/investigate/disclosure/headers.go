@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// IsKeptHeader reports whether the history keeps a header of a watched message. Those that identify neither the message nor its hop
-// may hold secrets, and the monitoring port needs no login.
+// IsKeptHeader reports whether the history keeps a header of a watched message. Those that identify neither the message
+// nor its hop may hold secrets, and the monitoring port needs no login.
 func IsKeptHeader(name string) bool {
 	return name == drops.IDHeader || name == trace.HopHeader || strings.EqualFold(name, trace.TraceparentHeader)
 }

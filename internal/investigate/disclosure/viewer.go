@@ -14,7 +14,8 @@ import (
 type Viewer struct {
 	// MayReceive reports whether the viewer could have received a message on the subject.
 	MayReceive func(subject []byte) bool
-	// Requests decides which API requests the viewer may send, and Domain is the JetStream domain in which they need no prefix.
+	// Requests decides which API requests the viewer may send, and Domain is the JetStream domain in which they need no
+	// prefix.
 	Requests *access.Permissions
 	Domain   string
 	// IsRestricted is set if the viewer is a link with permissions.
@@ -23,7 +24,8 @@ type Viewer struct {
 	hidesID bool
 }
 
-// NewClientViewer returns the viewer for a client with the permissions p, which may be nil, on a server of the given JetStream domain.
+// NewClientViewer returns the viewer for a client with the permissions p, which may be nil, on a server of the given
+// JetStream domain.
 func NewClientViewer(p *access.Permissions, domain string) *Viewer {
 	return &Viewer{
 		MayReceive: func(s []byte) bool { return p == nil || (p.MaySubscribe(string(s), "") && p.MayReceive(s, "")) },
@@ -44,8 +46,8 @@ func Denies(p *access.Permissions, subj string) bool {
 	return p != nil && slices.ContainsFunc(p.Rules().PublishDeny, func(rule string) bool { return subject.Matches(subj, rule) })
 }
 
-// mayRequest reports whether the viewer may send the named request to a JetStream domain. The request has two subjects, with
-// and without the domain. Neither may be denied, and the one that leads there has to be allowed.
+// mayRequest reports whether the viewer may send the named request to a JetStream domain. The request has two subjects,
+// with and without the domain. Neither may be denied, and the one that leads there has to be allowed.
 func (v *Viewer) mayRequest(domain, name string) bool {
 	plain, prefixed := apiSubject("", name), apiSubject(domain, name)
 	if Denies(v.Requests, plain) || Denies(v.Requests, prefixed) {
@@ -72,8 +74,8 @@ func (v *Viewer) Filter(a *drops.Answer, q *drops.Query) {
 	a.Restricted = a.Restricted || v.IsRestricted || (v.hidesID && q.ID != "")
 }
 
-// removeHidden keeps the records of a for which admit, which may change them, returns true. If it removes one, the further
-// records may all be hidden too, and More would reveal them.
+// removeHidden keeps the records of a for which admit, which may change them, returns true. If it removes one, the
+// further records may all be hidden too, and More would reveal them.
 func removeHidden(a *drops.Answer, admit func(*drops.Entry) bool) {
 	kept := a.Drops[:0]
 	for _, e := range a.Drops {
@@ -84,8 +86,8 @@ func removeHidden(a *drops.Answer, admit func(*drops.Entry) bool) {
 	a.Drops, a.More = kept, a.More && len(kept) == len(a.Drops)
 }
 
-// Admit removes from e what the viewer may not see, and reports whether to show the rest. The rest must still match q, or its
-// presence in the answer would reveal the removed parts.
+// Admit removes from e what the viewer may not see, and reports whether to show the rest. The rest must still match q,
+// or its presence in the answer would reveal the removed parts.
 func (v *Viewer) Admit(e *drops.Entry, q *drops.Query) bool {
 	if !v.MaySeeSubject(e.Subject) || !v.MaySeeSubject(e.StoredSubject) || !v.mayReadStream(e) {
 		// What remains is the state of a message, for those who could ask its stream about it.
@@ -104,8 +106,8 @@ func (v *Viewer) Admit(e *drops.Entry, q *drops.Query) bool {
 	return q.Matches(&e.Record)
 }
 
-// removeContent leaves of e only what a viewer sees who may not read the message. A consumer would reveal the subject by its filter,
-// and a delivery's receiver would reveal the consumer.
+// removeContent leaves of e only what a viewer sees who may not read the message. A consumer would reveal the subject
+// by its filter, and a delivery's receiver would reveal the consumer.
 func removeContent(e *drops.Entry) {
 	e.Record = drops.Record{
 		Time: e.Time, Messages: e.Messages, Stream: e.Stream, Seq: e.Seq, Detail: e.Detail, To: &drops.Party{Kind: "Stream", Name: e.Stream},
@@ -113,15 +115,16 @@ func removeContent(e *drops.Entry) {
 	removeDetail(e)
 }
 
-// removeDetail removes the detail, which may quote a header or a rule. That of a late acknowledgement is all that tells it from a drop.
+// removeDetail removes the detail, which may quote a header or a rule. That of a late acknowledgement is all that tells
+// it from a drop.
 func removeDetail(e *drops.Entry) {
 	if !e.IsLateAck() {
 		e.Detail = ""
 	}
 }
 
-// MaySeeSubject reports whether the viewer could have received a message on s, and on the subject that s carries. No permission
-// can be checked against a truncated subject.
+// MaySeeSubject reports whether the viewer could have received a message on s, and on the subject that s carries. No
+// permission can be checked against a truncated subject.
 func (v *Viewer) MaySeeSubject(s string) bool {
 	carried, _ := reserved.Carried([]byte(s))
 	return s == "" || (len(s) < drops.MaxSubjectBytes && v.MayReceive([]byte(s)) && (len(carried) == 0 || v.MayReceive(carried)))
@@ -150,7 +153,8 @@ func RemoveOtherAccounts(e *drops.Entry) {
 const connectionsRequest = "$SYS.REQ.ACCOUNT.PING.CONNZ"
 
 // RemoveOtherUsers removes the names of other users from a, unless the viewer may ask for the account's connections. A
-// subscriber does not learn them, and a user without a password logs in by its name alone. own is the viewer's connection.
+// subscriber does not learn them, and a user without a password logs in by its name alone. own is the viewer's
+// connection.
 func (v *Viewer) RemoveOtherUsers(a *drops.Answer, own *drops.Party) {
 	if v.Requests.MayPublish([]byte(connectionsRequest)) {
 		return
@@ -172,8 +176,8 @@ func (v *Viewer) RemoveOtherUsers(a *drops.Answer, own *drops.Party) {
 	}
 }
 
-// FilterOpaque removes from the records of an opaque tracing domain what it hides from the viewer. client is nil unless the viewer
-// is a client of the domain. [D-7]
+// FilterOpaque removes from the records of an opaque tracing domain what it hides from the viewer. client is nil unless
+// the viewer is a client of the domain. [D-7]
 func (v *Viewer) FilterOpaque(a *drops.Answer, domain string, client *drops.Party) {
 	// The domain names a stream or consumer only to those whom the JetStream API would tell it.
 	removeHidden(a, v.mayReadStream)

@@ -8,13 +8,13 @@ import (
 // maxQueuedBytes limits the memory of the items that wait for the archive. Further items are counted as unwritten.
 const maxQueuedBytes = 8 << 20
 
-// Archive keeps the items of a History on disk. It fetches them with History.TakeQueued, so no publisher ever waits for it.
-// [I-32]
+// Archive keeps the items of a History on disk. It fetches them with History.TakeQueued, so no publisher ever waits for
+// it. [I-32]
 type Archive interface {
 	// Notify tells the archive that items are queued. It is called under a lock, and must not block.
 	Notify()
-	// Scan passes the items that may match s to yield, the newest first, until yield returns false or the deadline of s has come.
-	// Between them come the copies from earlier results of History.FairestFirst, which may be older.
+	// Scan passes the items that may match s to yield, the newest first, until yield returns false or the deadline of s
+	// has come. Between them come the copies from earlier results of History.FairestFirst, which may be older.
 	Scan(s *Search, yield func(x *Item, isCopy bool) bool) Reach
 }
 
@@ -54,8 +54,8 @@ func (q *archiveQueue) remove(matches func(*Item) bool) {
 	q.items = slices.DeleteFunc(q.items, matches)
 }
 
-// SetArchive sets the archive that gets all further items, and those in memory that no archive was given; nil removes it. The
-// items that are queued stay so.
+// SetArchive sets the archive that gets all further items, and those in memory that no archive was given; nil removes
+// it. The items that are queued stay so.
 func (h *History) SetArchive(a Archive) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -95,8 +95,8 @@ func CountUnwritten(items ...*Item) {
 	}
 }
 
-// FairestFirst returns the items in memory, ordered so that any number of the first ones are a fair choice: the accounts take
-// turns, in each the subjects, and each subject begins with its newest. [I-31]
+// FairestFirst returns the items in memory, ordered so that any number of the first ones are a fair choice: the
+// accounts take turns, in each the subjects, and each subject begins with its newest. [I-31]
 func (h *History) FairestFirst() []*Item {
 	type turnKey struct {
 		account, subject string
@@ -122,7 +122,8 @@ func (h *History) FairestFirst() []*Item {
 	return items
 }
 
-// Restore fills the memory with the newest items of a, back to its latest copies at least, and takes the tallies from them.
+// Restore fills the memory with the newest items of a, back to its latest copies at least, and takes the tallies from
+// them.
 func (h *History) Restore(a Archive, deadline time.Time) {
 	h.mu.Lock()
 	room, expiry := h.maxBytes, h.expiryLocked()

@@ -1,6 +1,7 @@
 package drops
 
-// This file classifies the errors that arrive only as text: in traces, also those of nats-server, and in stored histories.
+// This file classifies the errors that arrive only as text: in traces, also those of nats-server, and in stored
+// histories.
 
 import (
 	"cmp"
@@ -13,8 +14,8 @@ import (
 // Cause is the meaning of an error's text.
 type Cause struct {
 	Reason Reason
-	// Label is a word or two for a drawing. Text is a clause in which "it" is the receiver. Either may be the error itself, which
-	// comes from the network.
+	// Label is a word or two for a drawing. Text is a clause in which "it" is the receiver. Either may be the error
+	// itself, which comes from the network.
 	Label, Text string
 	Setting     string // the limit of a stream that has refused the message, or ""
 	Subject     string // the subject to which the sender may not publish, or ""
@@ -63,7 +64,8 @@ var ingressErrors = []knownError{
 	{trace.NotDeliveredInjectedFault, injectedFault},
 }
 
-// egressErrors are those of a client or another server that does not get a message. The frequent ones come first. [T-31]
+// egressErrors are those of a client or another server that does not get a message. The frequent ones come first.
+// [T-31]
 var egressErrors = []knownError{
 	{trace.NotDeliveredNoEcho, Cause{Reason: NoEcho, Label: "no echo", Text: "it published the message itself, and has echo turned off"}},
 	{trace.NotDeliveredSubscriptionDenied, Cause{Reason: SubscriptionDenied, Label: "not permitted", Text: "its user may not receive this subject"}},
@@ -115,8 +117,8 @@ var streamErrors = []knownError{
 	{trace.CommitUnconfirmed, Cause{Reason: StreamUnconfirmed, Label: "unconfirmed"}},
 }
 
-// Classify returns the meaning of the error of an ingress, an egress or a stream. The same text can mean different things in
-// each.
+// Classify returns the meaning of the error of an ingress, an egress or a stream. The same text can mean different
+// things in each.
 func Classify(where trace.EventType, text string) Cause {
 	known, c := egressErrors, Cause{Reason: Unclassified}
 	switch where {

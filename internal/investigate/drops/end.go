@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-// An account's history ends when the account is purged or removed, so that the next tenant of the name reads nothing of it. The
-// items in memory go at once. An archive keeps those of all accounts together, so it stores the time of the end, and searches skip
-// what is older. [I-35]
+// An account's history ends when the account is purged or removed, so that the next tenant of the name reads nothing of
+// it. The items in memory go at once. An archive keeps those of all accounts together, so it stores the time of the
+// end, and searches skip what is older. [I-35]
 
-// End ends the history of an account at the given time, and reports whether it had not ended then or later. A time from the future
-// ends it now, and only once, although a cluster reports its last purge again at each start. [J-171]
+// End ends the history of an account at the given time, and reports whether it had not ended then or later. A time from
+// the future ends it now, and only once, although a cluster reports its last purge again at each start. [J-171]
 func (h *History) End(account string, at time.Time) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -86,8 +86,8 @@ func (h *History) hasEnded(x *Item) bool {
 	return !end.IsZero() && !x.Time.After(end)
 }
 
-// SaveEnds passes each end that the archive lacks to save, until that returns false. An end has the form of an empty tally, which
-// earlier releases do not show either. Its Seq is the account's entry in futureEnds.
+// SaveEnds passes each end that the archive lacks to save, until that returns false. An end has the form of an empty
+// tally, which earlier releases do not show either. Its Seq is the account's entry in futureEnds.
 func (h *History) SaveEnds(save func(*Item) bool) {
 	h.mu.Lock()
 	var items []*Item

@@ -20,11 +20,12 @@ const (
 	accountBytes  = 160
 )
 
-// weightBytes is the size for which an item counts once more when subjects are compared. They are not compared by bytes: of a
-// thousand subjects with one record each, the oldest should go, and not the one with an id.
+// weightBytes is the size for which an item counts once more when subjects are compared. They are not compared by
+// bytes: of a thousand subjects with one record each, the oldest should go, and not the one with an id.
 const weightBytes = 2 << 10
 
-// Item is one element of a history: a dropped message, or the result of a standing watch. Its exported fields are immutable.
+// Item is one element of a history: a dropped message, or the result of a standing watch. Its exported fields are
+// immutable.
 type Item struct {
 	Account string `json:"acc"`
 	// Serial orders the items of one server that have the same time.
@@ -61,8 +62,8 @@ func (x *Item) size() int {
 	return n
 }
 
-// History holds the records of all accounts of a server. When it is full, it evicts from the fullest account, there from the
-// fullest subject, and there the oldest. It is safe for concurrent use. [I-30] [I-31]
+// History holds the records of all accounts of a server. When it is full, it evicts from the fullest account, there
+// from the fullest subject, and there the oldest. It is safe for concurrent use. [I-30] [I-31]
 type History struct {
 	started time.Time
 	limiter atomic.Pointer[limiter] // nil until the first drop
@@ -93,7 +94,8 @@ type accountItems struct {
 
 func (a *accountItems) outranks(b *accountItems) bool { return a.bytes > b.bytes }
 
-// subjectKey identifies a subjectItems. The results of a watch are kept apart, so that they do not displace the subject's drops.
+// subjectKey identifies a subjectItems. The results of a watch are kept apart, so that they do not displace the
+// subject's drops.
 type subjectKey struct {
 	account   *accountItems
 	subject   string
@@ -137,7 +139,8 @@ func (h *History) SetLimits(maxBytes int, maxAge time.Duration) {
 	h.evictLocked()
 }
 
-// KeepWatched adds the result of a standing watch, with the record by which a search finds it. Such a watch limits its own rate.
+// KeepWatched adds the result of a standing watch, with the record by which a search finds it. Such a watch limits its
+// own rate.
 func (h *History) KeepWatched(account string, x Record, result []byte) {
 	x.prepare(account)
 	h.add(&Item{Account: account, Entry: Entry{Record: x}, Result: result})

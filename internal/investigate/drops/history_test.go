@@ -38,7 +38,8 @@ func lastSubjects(h *History, account string) (subjects []string) {
 	return subjects
 }
 
-// No flood keeps one message on another subject out of the history or out of Last, and what is left out is counted. [I-31]
+// No flood keeps one message on another subject out of the history or out of Last, and what is left out is counted.
+// [I-31]
 func TestFloodHidesNoOtherSubject(t *testing.T) {
 	for name, flood := range map[string]func(i int) (subject, id string){
 		"one subject":   func(int) (string, string) { return "heartbeat", "" },

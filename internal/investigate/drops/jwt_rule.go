@@ -1,6 +1,7 @@
 package drops
 
-// In operator mode a permission has no file and line. One of these stands in their place. They are sent to other servers. [I-10]
+// In operator mode a permission has no file and line. One of these stands in their place. They are sent to other
+// servers. [I-10]
 const (
 	RuleInUserJWT         = "the user's JWT"
 	RuleInScope           = "the scope of the user's signing key"

@@ -13,9 +13,9 @@ const (
 	maxLastSubjectBytes = 128
 )
 
-// Last returns a few records of each reason among the items of one account, by the reason's name, the oldest first. It takes
-// the newest record of the latest subjects and of the rarest, so that no flood hides a single message. Only if there are too
-// few subjects does it repeat one. Last reorders items. [I-30]
+// Last returns a few records of each reason among the items of one account, by the reason's name, the oldest first. It
+// takes the newest record of the latest subjects and of the rarest, so that no flood hides a single message. Only if
+// there are too few subjects does it repeat one. Last reorders items. [I-30]
 func Last(items []*Item) map[string][]Record {
 	sortNewestFirst(items)
 	byReason := make(map[string][]*Item)

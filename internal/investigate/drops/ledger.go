@@ -15,7 +15,8 @@ type Ledger struct {
 	salt    uint64 // keeps the account's keys in the limiter apart from those of others
 
 	counts [reasonCount]atomic.Int64
-	// These count messages: those that got a record, those whose record was then evicted, and those whose record the archive lacks.
+	// These count messages: those that got a record, those whose record was then evicted, and those whose record the
+	// archive lacks.
 	recorded, evicted, unwritten atomic.Int64
 
 	records, newSubjects rate.Bucket // see Admit

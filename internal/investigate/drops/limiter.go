@@ -14,22 +14,24 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// Each rate is a bucket that holds the records of burstWindow. The constants give what one record takes of that time. [I-31]
+// Each rate is a bucket that holds the records of burstWindow. The constants give what one record takes of that time.
+// [I-31]
 const (
 	burstWindow = 5 * time.Second
 
-	// A subject has one bucket for messages with headers, whose ids may differ, and one for the others, which all look alike.
+	// A subject has one bucket for messages with headers, whose ids may differ, and one for the others, which all look
+	// alike.
 	headerCost = time.Second / 1000
 	plainCost  = time.Second / 4
 
-	// A subject without a bucket is new, and has to fit three others. Each is wider than the one before, so a flood of new
-	// subjects that fills one leaves room for other first tokens, and for other senders.
+	// A subject without a bucket is new, and has to fit three others. Each is wider than the one before, so a flood of
+	// new subjects that fills one leaves room for other first tokens, and for other senders.
 	familyCost     = time.Second / 500 // one sender's subjects with the same first token
 	senderCost     = time.Second / 1000
 	newSubjectCost = time.Second / 5000 // all senders of an account
 
-	// A full bucket of an account or of the server refuses nothing, because that would hit the quiet too. Instead, a record
-	// costs its own buckets overloadCost, which only the busy cannot afford.
+	// A full bucket of an account or of the server refuses nothing, because that would hit the quiet too. Instead, a
+	// record costs its own buckets overloadCost, which only the busy cannot afford.
 	accountCost  = time.Second / 2000
 	serverCost   = time.Second / 10_000
 	overloadCost = time.Second / 2
@@ -52,8 +54,8 @@ const (
 	limiterWays = 8
 )
 
-// limiter holds the buckets of subjects and senders in a set-associative table. A new key replaces the emptiest bucket of
-// its set, so those of a flood stay.
+// limiter holds the buckets of subjects and senders in a set-associative table. A new key replaces the emptiest bucket
+// of its set, so those of a flood stay.
 type limiter struct {
 	mu     sync.Mutex // held to change a tag or a bucket; reading needs no lock
 	server rate.Bucket
@@ -109,16 +111,17 @@ var (
 // spread is an odd number with mixed bits. Multiplying by it turns small numbers into keys that differ everywhere.
 const spread = 0x9e3779b97f4a7c15
 
-// Refusal says for which further candidates of the same reason, sender and kind of message a caller need not ask. The zero Refusal
-// stands for none.
+// Refusal says for which further candidates of the same reason, sender and kind of message a caller need not ask. The
+// zero Refusal stands for none.
 type Refusal struct {
 	Until int64 // on the clock that Admit is given
-	// PrefixBytes, if not 0, extends the refusal from the candidate's subject to those that begin with as many of its bytes.
+	// PrefixBytes, if not 0, extends the refusal from the candidate's subject to those that begin with as many of its
+	// bytes.
 	PrefixBytes int
 }
 
-// Admit reports whether the rate limits allow a record of c at the given time, in nanoseconds of the monotonic clock. If so, the
-// caller passes the record to Keep.
+// Admit reports whether the rate limits allow a record of c at the given time, in nanoseconds of the monotonic clock.
+// If so, the caller passes the record to Keep.
 func (l *Ledger) Admit(c Candidate, nanos int64) (ok bool, _ Refusal) {
 	now := mono.Time(nanos)
 	t := l.history.ensureLimiter()
@@ -173,8 +176,8 @@ func (l *Ledger) admitNewSubject(t *limiter, c *Candidate, key uint64, cost time
 	return true, Refusal{}
 }
 
-// addToSharedLocked puts a record into the buckets of the account and of the server. Each result is overloadCost if that bucket
-// is full, and otherwise 0.
+// addToSharedLocked puts a record into the buckets of the account and of the server. Each result is overloadCost if
+// that bucket is full, and otherwise 0.
 func (l *Ledger) addToSharedLocked(t *limiter, now mono.Time) (accountFloor, serverFloor time.Duration) {
 	if l.records.Level(now) >= burstWindow {
 		return overloadCost, 0
@@ -198,8 +201,8 @@ func groupOf(s string) string {
 	return s
 }
 
-// hasInboxPrefix reports whether s begins like a reply subject of a client, an import or a gateway. The customary inbox prefix
-// of a single user, such as _INBOX_alice, is among them.
+// hasInboxPrefix reports whether s begins like a reply subject of a client, an import or a gateway. The customary inbox
+// prefix of a single user, such as _INBOX_alice, is among them.
 func hasInboxPrefix(s []byte) bool {
 	return len(s) > 0 && (s[0] == '_' || s[0] == '$') &&
 		(subject.HasPrefix(s, "_INBOX") || subject.HasPrefix(s, "_R_.") || subject.HasPrefix(s, "_GR_.") || subject.HasPrefix(s, "$GR."))
@@ -208,7 +211,8 @@ func hasInboxPrefix(s []byte) bool {
 // nuidBytes is the length of the random token that client libraries append to an inbox prefix.
 const nuidBytes = 22
 
-// hasInboxToken reports whether s looks like an inbox with another prefix: its last token, or the one before, is a NUID.
+// hasInboxToken reports whether s looks like an inbox with another prefix: its last token, or the one before, is a
+// NUID.
 func hasInboxToken(s []byte) bool {
 	return len(s) > nuidBytes+1 && (endsInNUID(s) || endsInNUID(s[:max(bytes.LastIndexByte(s, '.'), 0)]))
 }

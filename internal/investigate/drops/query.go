@@ -48,7 +48,8 @@ type Answer struct {
 	Absence Absence `json:"absence,omitzero"`
 	// More is set if further records match.
 	More bool `json:"more,omitempty"`
-	// Restricted is set if the asker's permissions hide some subjects or streams. It does not tell whether any record matched there.
+	// Restricted is set if the asker's permissions hide some subjects or streams. It does not tell whether any record
+	// matched there.
 	Restricted bool `json:"restricted,omitempty"`
 	// Searched lists the servers that have answered, and Missing those that have not.
 	Searched []Coverage `json:"searched"`
@@ -60,12 +61,13 @@ type Coverage struct {
 	Server string `json:"server,omitempty"`
 	// Since is when the history begins.
 	Since time.Time `json:"since"`
-	// LeftOut counts the account's dropped messages that have no record, because of the limits on rate and size. Some may
-	// be from before Since.
+	// LeftOut counts the account's dropped messages that have no record, because of the limits on rate and size. Some
+	// may be from before Since.
 	LeftOut int64 `json:"left_out,omitempty"`
 }
 
-// The values of Gap.Why for a link that is down because the other server is gone, and not because one refuses the other.
+// The values of Gap.Why for a link that is down because the other server is gone, and not because one refuses the
+// other.
 const (
 	WhyUnreachable = "it cannot be reached"
 	WhyLinkClosed  = "the connection has closed"
@@ -75,9 +77,11 @@ const (
 type Gap struct {
 	Server string `json:"server"`
 	Why    string `json:"why"`
-	// IsLinkDown is set if a server dials this one and has no connection to it, so that no message gets there either. [I-24]
+	// IsLinkDown is set if a server dials this one and has no connection to it, so that no message gets there either.
+	// [I-24]
 	IsLinkDown bool `json:"link_down,omitempty"`
-	// Behind is set if that link is beyond a leafnode connection. It names the server at the far end of the last such connection.
+	// Behind is set if that link is beyond a leafnode connection. It names the server at the far end of the last such
+	// connection.
 	Behind string `json:"behind,omitempty"`
 }
 

@@ -41,7 +41,8 @@ const (
 // Unclassified is the reason of an error whose text Classify does not know. No drop is counted under it.
 const Unclassified = reasonCount
 
-// A loss means that a receiver has missed a message that it wanted. Otherwise nobody wanted the message, or had it already.
+// A loss means that a receiver has missed a message that it wanted. Otherwise nobody wanted the message, or had it
+// already.
 const loss, noLoss = true, false
 
 // reasons has all that is said about each reason.

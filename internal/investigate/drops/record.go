@@ -14,7 +14,8 @@ import (
 
 // The longest texts in a record, which clients control.
 const (
-	// MaxSubjectBytes is the default max_control_line, so that permissions can nearly always be checked against the whole subject.
+	// MaxSubjectBytes is the default max_control_line, so that permissions can nearly always be checked against the
+	// whole subject.
 	MaxSubjectBytes = protocol.DefaultControlLine
 	maxNameBytes    = 64
 	maxIDBytes      = 256
@@ -29,12 +30,13 @@ type Record struct {
 	Time time.Time `json:"time"`
 	// Subject is empty for messages that were lost because their connection closed.
 	Subject string `json:"subject,omitempty"`
-	// StoredSubject is set for a consumer's delivery. It is the message's subject in its stream, and Subject is where it was sent.
+	// StoredSubject is set for a consumer's delivery. It is the message's subject in its stream, and Subject is where
+	// it was sent.
 	StoredSubject string `json:"stored_subject,omitempty"`
 	// Mapping is set if a mapping of the account has given the message its Subject.
 	Mapping *Renaming `json:"mapping,omitempty"`
-	// Imported is set if a service import has brought the message into the account. The subject that it had before is another
-	// account's, and is not recorded. [I-3]
+	// Imported is set if a service import has brought the message into the account. The subject that it had before is
+	// another account's, and is not recorded. [I-3]
 	Imported bool `json:"imported,omitempty"`
 	// Messages is the number of messages that were lost together, or 0 for a single message.
 	Messages int64 `json:"messages,omitempty"`
@@ -42,7 +44,8 @@ type Record struct {
 	From *Party `json:"from,omitempty"`
 	To   *Party `json:"to,omitempty"`
 
-	// ID is the message's Nats-Msg-Id, which a history keeps as its ShortID. TraceID is the trace id of its traceparent. [I-30]
+	// ID is the message's Nats-Msg-Id, which a history keeps as its ShortID. TraceID is the trace id of its
+	// traceparent. [I-30]
 	ID      string `json:"id,omitempty"`
 	TraceID string `json:"trace_id,omitempty"`
 	// Stream and Seq locate a stored message. For a duplicate, Seq is the sequence of the original.
@@ -54,8 +57,8 @@ type Record struct {
 	Detail string `json:"detail,omitempty"`
 }
 
-// OnSystemLink is the Detail of messages that were lost with a link which carried only the system account. They are nearly always
-// the servers' own.
+// OnSystemLink is the Detail of messages that were lost with a link which carried only the system account. They are
+// nearly always the servers' own.
 const OnSystemLink = "the link carried only the system account"
 
 // SetIDs sets ID and TraceID from a message's header block, which may be nil.
@@ -77,7 +80,8 @@ func (x *Record) SetTraceparent(value string) {
 	}
 }
 
-// LooksLikeResponse reports whether the subject is an inbox with one of the customary prefixes, and no consumer has sent to it.
+// LooksLikeResponse reports whether the subject is an inbox with one of the customary prefixes, and no consumer has
+// sent to it.
 func (x *Record) LooksLikeResponse() bool {
 	return x.StoredSubject == "" && x.Consumer == "" && hasInboxPrefix([]byte(x.Subject))
 }
@@ -85,8 +89,9 @@ func (x *Record) LooksLikeResponse() bool {
 // digestMark separates the beginning of a shortened id from the digest of the whole id.
 const digestMark = "...sha256:"
 
-// ShortID returns the form in which a history keeps an id. An id that is too long, or that JSON would change, becomes its
-// beginning and its digest. So does one that looks like such a form. Different ids therefore have different results.
+// ShortID returns the form in which a history keeps an id. An id that is too long, or that JSON would change, becomes
+// its beginning and its digest. So does one that looks like such a form. Different ids therefore have different
+// results.
 func ShortID(id string) string {
 	if len(id) <= maxIDBytes && utf8.ValidString(id) && !strings.Contains(id, digestMark) {
 		return id
@@ -101,7 +106,8 @@ type Party struct {
 	ID   uint64 `json:"cid,omitempty"`
 	Name string `json:"name,omitempty"` // truncated to 64 bytes
 	User string `json:"user,omitempty"` // set only for clients; truncated to 64 bytes
-	// Account is the account of a client or leafnode. A history keeps it only if it is not the record's, as after an import.
+	// Account is the account of a client or leafnode. A history keeps it only if it is not the record's, as after an
+	// import.
 	Account string `json:"acc,omitempty"`
 }
 

@@ -18,7 +18,8 @@ func (x *Record) isDeniedAtLink(reason string) bool {
 	return isDenied && refuser != nil && (refuser.Kind == "Leafnode" || refuser.Kind == "Router")
 }
 
-// Remedy returns what to do about x, which was dropped for the named reason, or "" if this version has no such reason. [I-1]
+// Remedy returns what to do about x, which was dropped for the named reason, or "" if this version has no such reason.
+// [I-1]
 func Remedy(reason string, x *Record) string {
 	isRemoval, hasNoInterest := reason == StreamLimits.String() && x.Consumer != "", reason == NoInterest.String()
 	switch {

@@ -2,8 +2,8 @@ package drops
 
 import "fmt"
 
-// Renaming is what a mapping has done to a message. It is empty for a reader who may not see the original subject. Copies of a
-// record share it, so it is never changed. [I-3]
+// Renaming is what a mapping has done to a message. It is empty for a reader who may not see the original subject.
+// Copies of a record share it, so it is never changed. [I-3]
 type Renaming struct {
 	Subject string `json:"subject,omitempty"` // the subject before the mapping
 	Source  string `json:"source,omitempty"`  // the mapping's source, which may have wildcards

@@ -117,14 +117,15 @@ func (h *History) Search(s Search) Found {
 	return f
 }
 
-// sortAndCompact returns the items with the newest first. One that was in memory and on disk, or there twice, is returned once.
+// sortAndCompact returns the items with the newest first. One that was in memory and on disk, or there twice, is
+// returned once.
 func sortAndCompact(items []*Item) []*Item {
 	sortNewestFirst(items)
 	return slices.CompactFunc(items, func(a, b *Item) bool { return compareNewestFirst(a, b) == 0 })
 }
 
-// sortNewestFirst sorts items by their time. Those from the future were kept while the clock was ahead. They come last, or they
-// would hide all that has happened since.
+// sortNewestFirst sorts items by their time. Those from the future were kept while the clock was ahead. They come last,
+// or they would hide all that has happened since.
 func sortNewestFirst(items []*Item) {
 	slices.SortFunc(items, compareNewestFirst)
 	now := time.Now()

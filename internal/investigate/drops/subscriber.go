@@ -29,8 +29,8 @@ func (s *Subscriber) IsLink() bool { return s.Kind != "Client" }
 // isOfflineSessionAt reports whether s had an MQTT session at the given time.
 func (s *Subscriber) isOfflineSessionAt(t time.Time) bool { return t.Before(s.SessionEnd) }
 
-// Describe returns a clause that says who had subscribed to a message, and what became of them. The message was published at the
-// given time, and when is s.Time in words, such as "5s ago". Names are quoted.
+// Describe returns a clause that says who had subscribed to a message, and what became of them. The message was
+// published at the given time, and when is s.Time in words, such as "5s ago". Names are quoted.
 func (s *Subscriber) Describe(published time.Time, when string) string {
 	if s.IsLink() {
 		return s.describeLink(when)
@@ -90,8 +90,9 @@ func ChooseLater(a, b *Subscriber) *Subscriber {
 	return a
 }
 
-// IsMeant reports whether a subscription to pattern is a sign that the messages which match it are meant for the subscriber. Inboxes,
-// and the subjects of the servers, are not. Nor is a subscription to everything, unless that has been too much for its client.
+// IsMeant reports whether a subscription to pattern is a sign that the messages which match it are meant for the
+// subscriber. Inboxes, and the subjects of the servers, are not. Nor is a subscription to everything, unless that has
+// been too much for its client.
 func IsMeant(pattern string, why Closing) bool {
 	if strings.Trim(pattern, "*>.") == "" {
 		return why == ClosedSlow
@@ -120,8 +121,8 @@ func NewAbsenceQuery(subj string, published time.Time) Query {
 	return Query{Absence: true, Subject: subj, Since: published, Until: published, Limit: 1}
 }
 
-// AbsenceTime returns the time by which the subscriber of a query with Absence has gone. It is a little after the message, because
-// the clocks of two servers differ.
+// AbsenceTime returns the time by which the subscriber of a query with Absence has gone. It is a little after the
+// message, because the clocks of two servers differ.
 func (q *Query) AbsenceTime() time.Time {
 	if q.Until.IsZero() {
 		return time.Now()
@@ -140,8 +141,8 @@ func (a *Absence) Add(other *Absence) {
 	a.SubscribedOn = append(a.SubscribedOn, other.SubscribedOn...)
 }
 
-// Describe returns the sentence about the subscriber that has gone before a message of the given time, or "" if none is known.
-// formatTime returns words such as "at 12:00:00".
+// Describe returns the sentence about the subscriber that has gone before a message of the given time, or "" if none is
+// known. formatTime returns words such as "at 12:00:00".
 func (a *Absence) Describe(published time.Time, formatTime func(time.Time) string) string {
 	s := a.Subscriber
 	if s == nil {

@@ -1,6 +1,7 @@
 package drops
 
-// This file keeps the subscribers that have gone. They are no failures, so they have memory of their own, and displace no record.
+// This file keeps the subscribers that have gone. They are no failures, so they have memory of their own, and displace
+// no record.
 
 import (
 	"slices"
@@ -11,12 +12,14 @@ import (
 
 // The limits on the subscribers that have gone. [I-56]
 const (
-	// subscriberMemory is how long a subscriber explains the messages that nobody gets. An MQTT session does so until it expires.
+	// subscriberMemory is how long a subscriber explains the messages that nobody gets. An MQTT session does so until
+	// it expires.
 	subscriberMemory = 24 * time.Hour
 
 	maxSubscriberBytes    = 2 << 20
 	maxAccountSubscribers = 1024
-	// maxRepeatedDepartures is how often the same client is kept, so that one that comes and goes does not displace the others.
+	// maxRepeatedDepartures is how often the same client is kept, so that one that comes and goes does not displace the
+	// others.
 	maxRepeatedDepartures = 8
 
 	// Of one connection's subscriptions in an account, those are kept that fit into maxPatternsBytes.
@@ -164,8 +167,8 @@ func (h *History) FindSubscriber(account, subj string, by time.Time) (found *Sub
 	return found
 }
 
-// ListDepartures returns the departures that were added after an earlier call had returned mark, the newest first. With the mark 0
-// it returns all.
+// ListDepartures returns the departures that were added after an earlier call had returned mark, the newest first. With
+// the mark 0 it returns all.
 func (h *History) ListDepartures(mark uint64) (list []*Departure, nextMark uint64) {
 	h.mu.Lock()
 	nextMark = h.departures.serial + 1

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// The subscriber is the last one before the message, and neither a restless client nor another account displaces it. [I-56]
+// The subscriber is the last one before the message, and neither a restless client nor another account displaces it.
+// [I-56]
 func TestFindSubscriber(t *testing.T) {
 	h, start := NewHistory(), time.Now().Add(-time.Hour)
 	keep := func(account, name string, minute int, pattern string) {

@@ -54,8 +54,8 @@ func (h *History) CountEvicted(x *Item) {
 	}
 }
 
-// TakeTallies returns an item for each account that has omissions. Unless all is true, it returns only those that have changed
-// since the last call.
+// TakeTallies returns an item for each account that has omissions. Unless all is true, it returns only those that have
+// changed since the last call.
 func (h *History) TakeTallies(all bool) (items []*Item) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -1,7 +1,7 @@
 package explain
 
-// This file names the accounts that leafnode connections are bound to. A connection that is bound to the wrong one is up, and
-// carries nothing.
+// This file names the accounts that leafnode connections are bound to. A connection that is bound to the wrong one is
+// up, and carries nothing.
 
 import (
 	"cmp"
@@ -54,12 +54,13 @@ func (a *Answer) NoteHubs() {
 	}
 }
 
-// hasKnownCause reports whether there is evidence of why nobody subscribes. A link without such evidence is then not mentioned. [I-56]
+// hasKnownCause reports whether there is evidence of why nobody subscribes. A link without such evidence is then not
+// mentioned. [I-56]
 func (a *Answer) hasKnownCause() bool { return a.hasMissingSubscriber || a.looksMisspelled }
 
-// NoteBindings notes the leafnode connections that may be meant for the answer's account, and are bound to another: those that
-// have a subscriber of the subject behind them, and, if nothing else explains the loss of the message, those whose other end has the
-// account's name.
+// NoteBindings notes the leafnode connections that may be meant for the answer's account, and are bound to another:
+// those that have a subscriber of the subject behind them, and, if nothing else explains the loss of the message, those
+// whose other end has the account's name.
 func (a *Answer) NoteBindings(all []Binding, reached []string) {
 	if strings.HasPrefix(a.Subject, "$") {
 		return

@@ -53,8 +53,8 @@ func describeListeningStream(name string) string {
 // configuration file does not list streams. It is part of the released API, through server.Server.Explain.
 func (a *Answer) AddStream(name string) { a.addDelivery(describeListeningStream(name)) }
 
-// addDelivery records a delivery to a receiver that is not a client, such as a stream, and sets the verdict to Delivered.
-// It does nothing if the message was stopped before it reached the account's receivers.
+// addDelivery records a delivery to a receiver that is not a client, such as a stream, and sets the verdict to
+// Delivered. It does nothing if the message was stopped before it reached the account's receivers.
 func (a *Answer) addDelivery(text string) {
 	if a.Rule == "" || a.Rule == ByInterest || a.Rule == ByImport || a.Rule == ByLink || a.Rule == ByDomain {
 		a.Steps = append(a.Steps, Step{Text: text})

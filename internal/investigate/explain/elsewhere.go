@@ -25,8 +25,8 @@ type MissingSubscriber struct {
 	IsBehindLostLink bool  `json:"behind_lost_link,omitempty"`
 }
 
-// NoteMissingSubscribers adds a note for each of the subscribers, and takes the first for the likely cause. Those that were
-// refused come first, and then the last to have gone.
+// NoteMissingSubscribers adds a note for each of the subscribers, and takes the first for the likely cause. Those that
+// were refused come first, and then the last to have gone.
 func (a *Answer) NoteMissingSubscribers(list []MissingSubscriber) {
 	rank := func(m MissingSubscriber) int64 { return cmp.Or(m.Left, math.MaxInt64) }
 	slices.SortStableFunc(list, func(x, y MissingSubscriber) int { return cmp.Compare(rank(y), rank(x)) })
@@ -44,8 +44,9 @@ func (a *Answer) NoteMissingSubscribers(list []MissingSubscriber) {
 // HasNoSubscriber reports whether the message is lost because no subscription to it is known.
 func (a *Answer) HasNoSubscriber() bool { return a.Rule == ByInterest && len(a.Receivers) == 0 }
 
-// NoteOtherAccounts adds notes for the first few of the given subscribers of the answer's subject, which are in other accounts. One
-// that lacks only the import of a stream export is noted even if others get the message, and is the likely cause if nobody does.
+// NoteOtherAccounts adds notes for the first few of the given subscribers of the answer's subject, which are in other
+// accounts. One that lacks only the import of a stream export is noted even if others get the message, and is the
+// likely cause if nobody does.
 func (w *Model) NoteOtherAccounts(a *Answer, subscribers []Receiver) {
 	var forgotten, others []Step
 	for _, r := range subscribers {
@@ -70,8 +71,8 @@ func (w *Model) NoteOtherAccounts(a *Answer, subscribers []Receiver) {
 	a.Notes = append(a.Notes, notes[:min(len(notes), maxSuggestions)]...)
 }
 
-// findUnusedExport returns the stream export through which the named account could import the answer's message, or nil if there is
-// none or the account imports it. An export that lists only other accounts is meant to leave this one out.
+// findUnusedExport returns the stream export through which the named account could import the answer's message, or nil
+// if there is none or the account imports it. An export that lists only other accounts is meant to leave this one out.
 func (w *Model) findUnusedExport(a *Answer, name string) *conf.Export {
 	exporter, importer := w.accounts[a.Account], w.accounts[name]
 	importsIt := func(im *conf.Import) bool {
@@ -100,8 +101,8 @@ func (w *Model) describeStreamImport(a *Answer, importer string, e *conf.Export)
 	return remedy
 }
 
-// describeImportFrom returns the end of a sentence about an import of subj from the exporter that does not take a message on subj
-// there, or "" if acc has none.
+// describeImportFrom returns the end of a sentence about an import of subj from the exporter that does not take a
+// message on subj there, or "" if acc has none.
 func describeImportFrom(acc *conf.Account, exporter, subj string) (text string, at conf.Pos) {
 	for _, im := range acc.Imports {
 		switch {

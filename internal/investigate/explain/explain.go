@@ -91,7 +91,8 @@ type Receiver struct {
 	deniedUser *user // see Deny
 }
 
-// Deny records that the permissions of the receiver's connection, whose user is u, forbid the delivery. Set r.User first.
+// Deny records that the permissions of the receiver's connection, whose user is u, forbid the delivery. Set r.User
+// first.
 func (r *Receiver) Deny(u *ConnectedUser) {
 	r.Refused = MayNotReceive
 	r.Rule = ByPermission
@@ -116,8 +117,8 @@ type Answer struct {
 	MoreReceivers int `json:"more_receivers,omitempty"`
 	// WeightedMapping is a mapping on the way that does not treat every message alike.
 	WeightedMapping *Step `json:"weighted_mapping,omitempty"`
-	// LostPercent is the part of the messages, from 1 to 99, that weighted mappings keep from every receiver. It is 0 if they all
-	// fare alike, as far as is known. The verdict is on the others.
+	// LostPercent is the part of the messages, from 1 to 99, that weighted mappings keep from every receiver. It is 0
+	// if they all fare alike, as far as is known. The verdict is on the others.
 	LostPercent int `json:"lost_percent,omitempty"`
 	// NeedsQoS is set if only offline MQTT sessions would get the message, so that one of QoS 0 is lost.
 	NeedsQoS bool `json:"needs_qos,omitempty"`
@@ -142,8 +143,8 @@ type Interest interface {
 	LinkEnds(account string) []*LinkEnd
 	// SubscribedSubjects returns the subjects of an account's subscriptions. They may contain wildcards.
 	SubscribedSubjects(account string) []string
-	// ConnectedUser returns the user with the given name or public key who is or was lately connected, or nil if there is
-	// none. If account is not empty, the user must belong to that account.
+	// ConnectedUser returns the user with the given name or public key who is or was lately connected, or nil if there
+	// is none. If account is not empty, the user must belong to that account.
 	ConnectedUser(account, name string) *ConnectedUser
 }
 
@@ -199,7 +200,8 @@ type Model struct {
 	// FindMQTTSessions returns the persistent MQTT sessions in q.Account whose topic filters match any of the subjects.
 	// It may return nil if q.Topic is empty. The field is nil if there is no running server.
 	FindMQTTSessions func(q Question, subjects []string) *MQTTSessions
-	// Server is the name of the running server, and Servers are the others. Both are unset if there is no running server.
+	// Server is the name of the running server, and Servers are the others. Both are unset if there is no running
+	// server.
 	Server  string
 	Servers Servers
 

@@ -207,7 +207,8 @@ func TestStreamWithoutLeader(t *testing.T) {
 	}
 }
 
-// A stream whose leader is on a server that cannot be asked is named, although the only local subscription is that of a route.
+// A stream whose leader is on a server that cannot be asked is named, although the only local subscription is that of a
+// route.
 func TestStreamOnAnotherServer(t *testing.T) {
 	interest := fakeInterest{"$G leaderless.new": {Who: "Router 3", IsLink: true}}
 	a, err := explain.New(new(conf.Options), nil, interest).Ask(explain.Question{Subject: "leaderless.new", Account: conf.GlobalAccount})
@@ -278,7 +279,8 @@ func TestRemedies(t *testing.T) {
 	}
 }
 
-// A link that is down is only a possibility: a likely misspelling ranks above it, and a delivery needs no remedy. [I-24]
+// A link that is down is only a possibility: a likely misspelling ranks above it, and a delivery needs no remedy.
+// [I-24]
 func TestOutageRanksLast(t *testing.T) {
 	w := explain.New(load(t), nil, fakeInterest{
 		"A plain": {Account: "A", Who: "x", Subject: "plain"}, "C far.v2": {Account: "C", Who: "y", Subject: "far.v2"},

@@ -35,7 +35,8 @@ const (
 	maxHops      = 16
 )
 
-// How long an explanation waits for the next reply. One stalled server must not hold up the answers that do not depend on it.
+// How long an explanation waits for the next reply. One stalled server must not hold up the answers that do not depend
+// on it.
 const (
 	// MaxWait is for servers that decide the verdict. It is also the limit for all replies together.
 	MaxWait = 3 * time.Second
@@ -156,7 +157,8 @@ func (q *questioner) askAll(parent *hop, links []Link) (hops []*hop) {
 			continue
 		}
 		h := &hop{Link: l, beside: links, from: parent.Server, depth: parent.depth + 1, isForQueues: parent.isForQueues}
-		// A link that would carry the message for one subscription may hide another, for which it would have come this far.
+		// A link that would carry the message for one subscription may hide another, for which it would have come this
+		// far.
 		h.Arrival.Unsent = l.Arrival.Unsent || !parent.carries
 		h.carries = !h.Arrival.Unsent && l.Obstacle == nil
 		switch {
@@ -197,7 +199,8 @@ func (q *questioner) ask(h *hop) error {
 	return errSilent
 }
 
-// UntoldRemedy is the remedy for a subscriber whose subscription a server on the way does not have, for no known reason.
+// UntoldRemedy is the remedy for a subscriber whose subscription a server on the way does not have, for no known
+// reason.
 const UntoldRemedy = "If that lasts, run midge interest-audit."
 
 // findObstacle returns what stops the message before the server behind h, given what has stopped it earlier. A rule is
@@ -286,7 +289,8 @@ func (k *deliveryWalk) addVisitSteps(h *hop) {
 	}
 }
 
-// addUnvisitedHop adds a link whose server has not explained its part. isOwn is set if the obstacle belongs to this link.
+// addUnvisitedHop adds a link whose server has not explained its part. isOwn is set if the obstacle belongs to this
+// link.
 func (k *deliveryWalk) addUnvisitedHop(h *hop, obstacle *Obstacle, isOwn bool) {
 	server := nameServer(h.Server)
 	_, hasFailed := errors.AsType[unansweredError](h.err)
@@ -336,8 +340,9 @@ func (k *deliveryWalk) addLinkReceiver(h *hop) *Receiver {
 	return &k.result.Receivers[len(k.result.Receivers)-1]
 }
 
-// noteQueueLosses notes the queue groups for which the server behind h may be chosen, although none of the receivers that
-// were found there gets the message. It also notes if plain subscribers depend on that choice, because a rule hides them.
+// noteQueueLosses notes the queue groups for which the server behind h may be chosen, although none of the receivers
+// that were found there gets the message. It also notes if plain subscribers depend on that choice, because a rule
+// hides them.
 func (k *deliveryWalk) noteQueueLosses(h *hop, found []Receiver) {
 	if h.IsIfChosen && slices.ContainsFunc(found, func(r Receiver) bool { return r.Refused == "" && r.Queue == "" }) {
 		k.addNote(Step{Text: fmt.Sprintf("the receivers behind %s get it only when a queue group chooses that server: %s knows no other subscription there",

@@ -41,7 +41,8 @@ type Link struct {
 	Patterns []string `json:"-"`
 	// IsIfChosen is set if the link gets the message only when a queue group chooses it.
 	IsIfChosen bool `json:"if_chosen,omitempty"`
-	// Hub is set for a link to a hub. It is the same on all servers of a cluster that connect one account to one hub cluster.
+	// Hub is set for a link to a hub. It is the same on all servers of a cluster that connect one account to one hub
+	// cluster.
 	Hub string `json:"hub,omitempty"`
 	// IsBarred is set if the message comes from a route, and is therefore not sent to that hub. [L-11]
 	IsBarred bool `json:"barred,omitempty"`
@@ -63,8 +64,8 @@ type Obstacle struct {
 	Remedy string `json:"remedy,omitempty"`
 	// IsPeers is set if the rule is configured at the other end of a link, where its position is known.
 	IsPeers bool `json:"is_peers,omitempty"`
-	// IsRoutine is set for a rule that stops most subjects, such as the allow list of one leafnode among several. It explains
-	// nothing unless a subscriber is known behind it.
+	// IsRoutine is set for a rule that stops most subjects, such as the allow list of one leafnode among several. It
+	// explains nothing unless a subscriber is known behind it.
 	IsRoutine bool `json:"is_routine,omitempty"`
 	// NamesSubject is set for an entry of a deny list that was written for subjects like this one, and not for all.
 	NamesSubject bool `json:"names_subject,omitempty"`
@@ -134,7 +135,8 @@ func findSendRule(rules []access.LinkRule, subj string) *access.LinkRule {
 	return nil
 }
 
-// newObstacle describes how the rule r of a link stops subj, on its way from this server or, if isInbound is true, to it.
+// newObstacle describes how the rule r of a link stops subj, on its way from this server or, if isInbound is true, to
+// it.
 func (w *Model) newObstacle(end *LinkEnd, r *access.LinkRule, subj string, isInbound bool) *Obstacle {
 	self, peer := nameServer(w.Server), nameServer(end.Peer)
 	from := self
@@ -224,8 +226,8 @@ func (w *Model) findLinkRule(end *LinkEnd, option access.LinkOption, isDeny bool
 // maxInboundNotes limits the notes about links over which the subject cannot arrive.
 const maxInboundNotes = 5
 
-// addInboundNotes notes the rules that keep other servers' messages on subj from this server. The question may come from the
-// side of the subscriber.
+// addInboundNotes notes the rules that keep other servers' messages on subj from this server. The question may come
+// from the side of the subscriber.
 func (k *deliveryWalk) addInboundNotes(ends []*LinkEnd, subj string) {
 	notes := 0
 	for _, end := range ends {

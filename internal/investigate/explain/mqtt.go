@@ -44,8 +44,8 @@ func TopicHint(subj string) string {
 	return fmt.Sprintf("if %q is an MQTT topic, its subject is %q; --topic converts it", subj, converted)
 }
 
-// MQTTNonDeliveryReason returns why an MQTT subscription to pattern does not get a message on subj, even though subj matches
-// pattern. It returns "" if the subscription gets the message.
+// MQTTNonDeliveryReason returns why an MQTT subscription to pattern does not get a message on subj, even though subj
+// matches pattern. It returns "" if the subscription gets the message.
 func MQTTNonDeliveryReason(pattern, subj string) string {
 	switch {
 	case !topic.Valid(topic.AppendFromSubject(nil, []byte(subj))):
@@ -56,8 +56,8 @@ func MQTTNonDeliveryReason(pattern, subj string) string {
 	return ""
 }
 
-// checkMQTTPublish reports whether an MQTT client could publish to the topic in the Question, and adds its checks to the
-// explanation. It returns true if the Question names a NATS subject instead of a topic.
+// checkMQTTPublish reports whether an MQTT client could publish to the topic in the Question, and adds its checks to
+// the explanation. It returns true if the Question names a NATS subject instead of a topic.
 func (k *deliveryWalk) checkMQTTPublish() bool {
 	a, u := k.result, k.user
 	if a.Topic == "" {
@@ -84,8 +84,8 @@ func (k *deliveryWalk) checkMQTTPublish() bool {
 	return true
 }
 
-// checkMQTTConnect checks whether u may connect over MQTT. If not, refusal is the reason. If u is limited to one transport,
-// transports is a phrase that says so, such as ", but only over WebSocket".
+// checkMQTTConnect checks whether u may connect over MQTT. If not, refusal is the reason. If u is limited to one
+// transport, transports is a phrase that says so, such as ", but only over WebSocket".
 func (u *user) checkMQTTConnect(o *conf.Options) (transports, refusal string) {
 	allows := func(name string) bool {
 		return len(u.connectionTypes) == 0 || slices.ContainsFunc(u.connectionTypes, func(t string) bool { return strings.EqualFold(t, name) })
@@ -139,7 +139,8 @@ func (k *deliveryWalk) addMQTTSessions(acc *conf.Account) {
 	}
 }
 
-// noteQoS points out that a message which only offline sessions would get is lost unless it is published with QoS 1 or 2.
+// noteQoS points out that a message which only offline sessions would get is lost unless it is published with QoS 1
+// or 2.
 func (k *deliveryWalk) noteQoS() {
 	a := k.result
 	isOnline := func(r Receiver) bool { return r.mayGetMessage() && (r.MQTT == nil || !r.MQTT.Offline) }

@@ -15,7 +15,8 @@ type Outage struct {
 	Server string `json:"server"`
 	Text   string `json:"text"` // continues a sentence that begins with the server
 	Remedy string `json:"remedy"`
-	// IsConfigured is set if the server keeps dialing the other. Otherwise it has lately refused the other, which may be meant.
+	// IsConfigured is set if the server keeps dialing the other. Otherwise it has lately refused the other, which may
+	// be meant.
 	IsConfigured bool `json:"configured,omitempty"`
 	// LostLeafnode is the name of a leafnode that has disconnected. Only earlier releases report that as an outage.
 	LostLeafnode string `json:"lost_leafnode,omitempty"`

@@ -69,8 +69,8 @@ func (k *deliveryWalk) checkPublishPermission(acc *conf.Account, subj string) bo
 	return true
 }
 
-// addJWTEdit adds to a remedy, which may be "", which JWT has the permissions of u. Putting them into the user's own JWT instead
-// would lock out a scoped user, and replace all of an account's default permissions.
+// addJWTEdit adds to a remedy, which may be "", which JWT has the permissions of u. Putting them into the user's own
+// JWT instead would lock out a scoped user, and replace all of an account's default permissions.
 func (u *user) addJWTEdit(remedy string) string {
 	switch {
 	case remedy == "" || u.jwtRule == "":
@@ -96,9 +96,9 @@ func (k *deliveryWalk) checkReplyPermission() {
 	k.addNote(Step{fmt.Sprintf("user %s gets no response, because it may not subscribe to the reply subject: %s", u.name, why), at.String()})
 }
 
-// LocateDenial takes a user's permission p, which may be nil, and a subject that the user is denied. It returns the entry of
-// the deny list that covers subj, or "", and the position of the list that is to blame, or else userPos. queue is the
-// subscriber's queue group, or "" if it has none or that is unknown.
+// LocateDenial takes a user's permission p, which may be nil, and a subject that the user is denied. It returns the
+// entry of the deny list that covers subj, or "", and the position of the list that is to blame, or else userPos. queue
+// is the subscriber's queue group, or "" if it has none or that is unknown.
 func LocateDenial(p *conf.SubjectPermission, subj, queue string, userPos conf.Pos) (entry string, at conf.Pos) {
 	if p == nil {
 		return "", userPos
@@ -154,9 +154,9 @@ func quoteSubjects(list []string) string {
 	return strings.Join(words, ", ")
 }
 
-// citeDenyingPermission adds detail for a receiver that may not receive the message. It appends the subscribe permission that
-// forbids delivery to r.Refused, and sets r.At to that permission's position in the configuration. It does nothing if
-// no permission forbids the delivery.
+// citeDenyingPermission adds detail for a receiver that may not receive the message. It appends the subscribe
+// permission that forbids delivery to r.Refused, and sets r.At to that permission's position in the configuration. It
+// does nothing if no permission forbids the delivery.
 func (w *Model) citeDenyingPermission(r *Receiver) {
 	u := cmp.Or(w.users[r.User], r.deniedUser)
 	if r.Refused != MayNotReceive || u == nil || u.permissions == nil || u.permissions.Subscribe == nil {

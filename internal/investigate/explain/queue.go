@@ -1,14 +1,15 @@
 package explain
 
-// This file says why the members of a queue group on other servers miss a message. A link carries a message only for the
-// groups that it names, so a rule can keep out a group although the message crosses the link. [L-9] [I-1]
+// This file says why the members of a queue group on other servers miss a message. A link carries a message only for
+// the groups that it names, so a rule can keep out a group although the message crosses the link. [L-9] [I-1]
 
 import (
 	"fmt"
 	"slices"
 )
 
-// isPassedOver reports whether r is a member of a queue group that misses the message, although no rule is known to stop it.
+// isPassedOver reports whether r is a member of a queue group that misses the message, although no rule is known to
+// stop it.
 func (r *Receiver) isPassedOver() bool { return r.Queue != "" && r.Rule == ByInterest && r.MQTT == nil }
 
 // findServedQueues returns the names of the queue groups that get the message.
@@ -25,8 +26,9 @@ func (k *deliveryWalk) findServedQueues() map[string]bool {
 	return served
 }
 
-// addMissedQueueMembers adds the members of the groups that nobody serves. A server that knows such a group, and is sent
-// the message for others, is asked again as if it were sent nothing. That question finds the rules that hide subscriptions.
+// addMissedQueueMembers adds the members of the groups that nobody serves. A server that knows such a group, and is
+// sent the message for others, is asked again as if it were sent nothing. That question finds the rules that hide
+// subscriptions.
 func (k *deliveryWalk) addMissedQueueMembers(q *questioner) {
 	served := k.findServedQueues()
 	chosen := make(map[string]string) // by group, the last server that the message is sent to for it

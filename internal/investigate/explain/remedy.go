@@ -43,8 +43,9 @@ func (o *Obstacle) chooseRemedy(subj string) string {
 	return ""
 }
 
-// describePermitting returns the changes that make a user's permission p allow subj. action is "publish" or "subscribe", queue is
-// a subscriber's queue group or "", and needsEntry is set if only the entries of the allow list are allowed.
+// describePermitting returns the changes that make a user's permission p allow subj. action is "publish" or
+// "subscribe", queue is a subscriber's queue group or "", and needsEntry is set if only the entries of the allow list
+// are allowed.
 func describePermitting(userName, action string, p *conf.SubjectPermission, subj, queue string, needsEntry bool) string {
 	covers := func(entry string) bool { return coversSubject(entry, subj, queue) }
 	var changes []string

@@ -56,8 +56,8 @@ func (s *share) addHopResult(h *hop, found []Receiver) {
 	}
 }
 
-// findLoss returns the fraction of the share that certainly reaches nobody, and the notes that say which messages those are.
-// If mayBeStored is set, any message that enters an account may have a receiver that the walk has not seen.
+// findLoss returns the fraction of the share that certainly reaches nobody, and the notes that say which messages those
+// are. If mayBeStored is set, any message that enters an account may have a receiver that the walk has not seen.
 func (s *share) findLoss(mayBeStored bool) (lost float64, notes []Step) {
 	if s.isReceived || (s.isPublished && mayBeStored) {
 		return 0, nil

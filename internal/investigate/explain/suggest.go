@@ -32,9 +32,9 @@ func suggestName(name string, candidates []string) string {
 	return fmt.Sprintf(", did you mean %q?", best)
 }
 
-// similarSubjects returns the subjects most similar to subj, as suggestions. The candidates are the subjects of the account's
-// service imports and subscriptions. If subscriptions are unknown, subjects from the configuration take their place.
-// Subjects that u may not publish to are left out.
+// similarSubjects returns the subjects most similar to subj, as suggestions. The candidates are the subjects of the
+// account's service imports and subscriptions. If subscriptions are unknown, subjects from the configuration take their
+// place. Subjects that u may not publish to are left out.
 func (w *Model) similarSubjects(acc *conf.Account, u *user, subj string) []string {
 	type candidate struct {
 		pattern string
@@ -83,8 +83,8 @@ func (a *Answer) suspectTypo() {
 	}
 }
 
-// noteSimilarServices names the subjects that a request may have been meant for, in the account that a service import takes it to.
-// Only the operator gets explanations, and may see the subjects of every account. [I-3]
+// noteSimilarServices names the subjects that a request may have been meant for, in the account that a service import
+// takes it to. Only the operator gets explanations, and may see the subjects of every account. [I-3]
 func (k *deliveryWalk) noteSimilarServices() {
 	a := k.result
 	if k.exporter == nil || a.fromConfig || !a.HasNoSubscriber() {
@@ -102,8 +102,9 @@ func (k *deliveryWalk) noteSimilarServices() {
 	}
 }
 
-// missedStreamImports returns a note for each account that imports streams from acc on subjects that begin like the message's,
-// but none that has the message. Such a message looks delivered in its own account, and is missed in the other.
+// missedStreamImports returns a note for each account that imports streams from acc on subjects that begin like the
+// message's, but none that has the message. Such a message looks delivered in its own account, and is missed in the
+// other.
 func (k *deliveryWalk) missedStreamImports(acc *conf.Account) (notes []Step) {
 	if len(k.ownSubjects) != 1 { // a mapping has dropped or split the message
 		return nil

@@ -13,8 +13,9 @@ import (
 	"github.com/midge-nats/midge/trace/link"
 )
 
-// AgreeWith corrects the verdict by the trace of the same message. A trace knows more than a configuration file does, and more
-// than a server that cannot ask the others. It has also seen the message's headers, and the system at another moment.
+// AgreeWith corrects the verdict by the trace of the same message. A trace knows more than a configuration file does,
+// and more than a server that cannot ask the others. It has also seen the message's headers, and the system at another
+// moment.
 func (a *Answer) AgreeWith(root *link.Node) {
 	o := outcome.Judge(root)
 	if a.fromConfig {
@@ -44,7 +45,8 @@ func (a *Answer) agreeWithFailure(f *outcome.End) {
 		return // the explanation knows as much, and has a position
 	}
 	if isDeadEnd && a.WeightedMapping != nil {
-		// Unless the mapping has dropped the message, or the explanation has found a receiver, nobody may subscribe at all.
+		// Unless the mapping has dropped the message, or the explanation has found a receiver, nobody may subscribe at
+		// all.
 		if reason == drops.Mapping || a.Verdict == Delivered {
 			a.blameWeightedMapping()
 		}
@@ -76,8 +78,8 @@ func (a *Answer) blameWeightedMapping() {
 	}
 }
 
-// RuleOf returns the kind of rule that has made the event e fail for the given reason, or "" if no rule is to blame. e is nil if
-// no event shows the failure.
+// RuleOf returns the kind of rule that has made the event e fail for the given reason, or "" if no rule is to blame. e
+// is nil if no event shows the failure.
 func RuleOf(e *trace.Event, reason drops.Reason) Rule {
 	for rule, usual := range usualReasons {
 		if reason == usual && rule != ByPermission {

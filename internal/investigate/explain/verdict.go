@@ -108,8 +108,9 @@ func (k *deliveryWalk) setVerdict(acc *conf.Account) {
 	}
 }
 
-// noteHidingRules names the rules behind which a subscriber may be. Nobody is known to be there, so none is given as the reason.
-// Its remedy is offered only for a rule that was written for such subjects, and only if nothing looks like a typo.
+// noteHidingRules names the rules behind which a subscriber may be. Nobody is known to be there, so none is given as
+// the reason. Its remedy is offered only for a rule that was written for such subjects, and only if nothing looks like
+// a typo.
 func (k *deliveryWalk) noteHidingRules() {
 	a := k.result
 	for _, o := range k.hidingRules {
@@ -120,8 +121,8 @@ func (k *deliveryWalk) noteHidingRules() {
 	}
 }
 
-// checkClusteredStreams looks at the streams that should get the message and are not among the receivers. got reports whether
-// anybody else gets it.
+// checkClusteredStreams looks at the streams that should get the message and are not among the receivers. got reports
+// whether anybody else gets it.
 func (k *deliveryWalk) checkClusteredStreams(got bool) {
 	a := k.result
 	for _, s := range k.streams {

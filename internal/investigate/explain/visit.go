@@ -44,9 +44,11 @@ type Visit struct {
 	Links     []Link            `json:"links,omitempty"`
 	Outages   []Outage          `json:"outages,omitempty"`
 
-	// Denial describes a subscription to the subject that this server has refused, or else a subscriber that has left it.
+	// Denial describes a subscription to the subject that this server has refused, or else a subscriber that has left
+	// it.
 	Denial *MissingSubscriber `json:"denial,omitempty"`
-	// Isolation is set if the sender is not told of the subscriptions of leafnodes, and has therefore not sent the message.
+	// Isolation is set if the sender is not told of the subscriptions of leafnodes, and has therefore not sent the
+	// message.
 	Isolation *Obstacle `json:"isolation,omitempty"`
 	// OtherQueues are the queue groups that this server knows for the subject, and that the message is not sent for.
 	OtherQueues     []string `json:"other_queues,omitempty"`
@@ -55,7 +57,8 @@ type Visit struct {
 	// HubAt is the position of the option hub in this server's remote for the link.
 	HubAt string `json:"hub_at,omitempty"`
 
-	// MoreReceivers and MoreLinks count what was left out to fit max_payload. MoreLinks counts only links with interest.
+	// MoreReceivers and MoreLinks count what was left out to fit max_payload. MoreLinks counts only links with
+	// interest.
 	MoreReceivers int `json:"more_receivers,omitempty"`
 	MoreLinks     int `json:"more_links,omitempty"`
 }
@@ -118,7 +121,8 @@ func (w *Model) Arrive(a Arrival, end *LinkEnd, account string) *Visit {
 	return v
 }
 
-// refuseUnannouncedLinks marks the gateways and the other hubs of a spoke, whose interest it does not announce to its hub. [L-11]
+// refuseUnannouncedLinks marks the gateways and the other hubs of a spoke, whose interest it does not announce to its
+// hub. [L-11]
 func (k *deliveryWalk) refuseUnannouncedLinks(a Arrival) {
 	end := k.arrivedOver
 	at := cmp.Or(a.HubAt, k.model.locateRemote(end.Remote))
@@ -157,8 +161,8 @@ func (k *deliveryWalk) newMappedObstacle(subj string) *Obstacle {
 	return o
 }
 
-// refuseHiddenSubscriptions marks the receivers whose subscriptions the sender does not know because of the permissions of
-// a cluster. [R-31]
+// refuseHiddenSubscriptions marks the receivers whose subscriptions the sender does not know because of the permissions
+// of a cluster. [R-31]
 func (k *deliveryWalk) refuseHiddenSubscriptions(a Arrival) {
 	end := k.arrivedOver
 	find := func(pattern string) *Obstacle {

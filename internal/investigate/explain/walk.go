@@ -58,7 +58,8 @@ func (k *deliveryWalk) refuse(rule Rule, at conf.Pos, format string, v ...any) {
 	k.result.stop(Obstacle{Rule: rule, Step: Step{fmt.Sprintf(format, v...), at.String()}})
 }
 
-// checkMaxPayload reports whether the message fits within the max_payload of the user, the account and the server.
+// checkMaxPayload reports whether the message fits within the max_payload of the user, the account and the server.
+//
 func (k *deliveryWalk) checkMaxPayload(acc *conf.Account) bool {
 	size := k.result.Size
 	var exceeded []Step
@@ -278,8 +279,8 @@ func (k *deliveryWalk) followServiceImport(acc *conf.Account, im *conf.Import, s
 	k.mapAndPublish(from, remote, append(slices.Clone(importChain), im))
 }
 
-// findReusedExport returns the export behind acc's import im if an import of acc in the chain has used it already, or nil. The server
-// takes that for a cycle.
+// findReusedExport returns the export behind acc's import im if an import of acc in the chain has used it already, or
+// nil. The server takes that for a cycle.
 func findReusedExport(acc, from *conf.Account, im *conf.Import, importChain []*conf.Import) *conf.Export {
 	for _, earlier := range importChain {
 		if earlier.Account != im.Account || !slices.Contains(acc.Imports, earlier) {
@@ -305,8 +306,8 @@ func (k *deliveryWalk) addPotentialReceivers(account, subj string) {
 	k.addConfiguredLinks(account, subj)
 }
 
-// admitsUnnamedClients reports whether NATS clients can enter the global account without being a configured user. Users of the
-// system account alone do not turn authentication on.
+// admitsUnnamedClients reports whether NATS clients can enter the global account without being a configured user. Users
+// of the system account alone do not turn authentication on.
 func (w *Model) admitsUnnamedClients() bool {
 	o := w.options
 	listed := len(o.Users) + len(o.Nkeys)

@@ -52,8 +52,8 @@ func (s *Search) findAbsences(ctx context.Context) {
 	s.result.Absences = slices.DeleteFunc(found, func(a *Absence) bool { return a == nil })
 }
 
-// writeAbsence writes, below the newest drop on a subject, who had subscribed to it. It returns the remedy for d, which is "" if
-// that has happened.
+// writeAbsence writes, below the newest drop on a subject, who had subscribed to it. It returns the remedy for d, which
+// is "" if that has happened.
 func (t *resultText) writeAbsence(d *drops.Entry) (remedy string) {
 	remedy = drops.Remedy(d.Reason, &d.Record)
 	hasLeader := slices.ContainsFunc(t.result.Searched, func(c Coverage) bool { return c.Stream == d.Stream })

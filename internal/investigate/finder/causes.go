@@ -1,7 +1,7 @@
 package finder
 
-// A state is what has become of a message. This file asks why, with requests that the user need not be allowed to send. What
-// they do not answer is left out. [I-1]
+// A state is what has become of a message. This file asks why, with requests that the user need not be allowed to send.
+// What they do not answer is left out. [I-1]
 
 import (
 	"cmp"
@@ -27,8 +27,9 @@ const (
 // MissingCopy is a mirror or sourcing stream in which no copy of a message was found.
 type MissingCopy struct {
 	Stream string `json:"stream"`
-	// Filters are the stream's filters for this origin, if the message matches none. BeforeStart is set if it precedes the
-	// opt_start_seq or opt_start_time. Otherwise Source is the diagnosis of midge explain, if the stream is stuck or lags.
+	// Filters are the stream's filters for this origin, if the message matches none. BeforeStart is set if it precedes
+	// the opt_start_seq or opt_start_time. Otherwise Source is the diagnosis of midge explain, if the stream is stuck
+	// or lags.
 	Filters     []string       `json:"filters,omitempty"`
 	BeforeStart bool           `json:"before_start,omitempty"`
 	Source      *api.Diagnosis `json:"source,omitempty"`
@@ -37,8 +38,8 @@ type MissingCopy struct {
 // SubjectHint describes how the account's streams relate to a subject on which no message was stored.
 type SubjectHint struct {
 	Subject string `json:"subject"`
-	// Stream has StreamSubject, which matches Subject if Matches is set, and otherwise is the nearest. Both are empty if no stream
-	// comes close.
+	// Stream has StreamSubject, which matches Subject if Matches is set, and otherwise is the nearest. Both are empty
+	// if no stream comes close.
 	Stream        string    `json:"stream,omitempty"`
 	StreamSubject string    `json:"stream_subject,omitempty"`
 	Matches       bool      `json:"matches,omitempty"`
@@ -190,7 +191,8 @@ func explainMissingCopy(m *Message, stream string, origins []*api.StreamSource, 
 	return MissingCopy{Stream: stream}
 }
 
-// findSubjectHints compares the streams' subjects with those on which nobody got a message, or on which nothing was found.
+// findSubjectHints compares the streams' subjects with those on which nobody got a message, or on which nothing was
+// found.
 func (s *Search) findSubjectHints(ctx context.Context) {
 	var subjects []string
 	add := func(subj string) {

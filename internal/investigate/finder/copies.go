@@ -117,7 +117,8 @@ func (s *Search) isCopyFromEarlierStream(m, original *Message) bool {
 	return m.Time.Before(origin.created)
 }
 
-// groupByOriginal returns the found messages that are no copy of another, the newest first, and the copies of each message.
+// groupByOriginal returns the found messages that are no copy of another, the newest first, and the copies of each
+// message.
 func (s *Search) groupByOriginal() (originals []*Message, copies map[*Message][]*Message) {
 	copies = make(map[*Message][]*Message)
 	for _, m := range slices.SortedFunc(maps.Values(s.found), compareNewestFirst) {

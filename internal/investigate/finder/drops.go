@@ -11,7 +11,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// maxDropQueries limits the ids for which the drops are looked up after a search, because each query goes to all servers.
+// maxDropQueries limits the ids for which the drops are looked up after a search, because each query goes to all
+// servers.
 const maxDropQueries = 20
 
 // findDrops asks for the drops that the query selects. Records have no headers but the two ids. [I-23]
@@ -44,8 +45,8 @@ func (s *Search) findDropsOfMessages(ctx context.Context) {
 	s.result.Drops = slices.DeleteFunc(s.result.Drops, s.isAboutOtherStream)
 }
 
-// findLateAcks asks for the records that take back the removals of settled messages. The message was gone when such a record was
-// made, so only its sequence finds it.
+// findLateAcks asks for the records that take back the removals of settled messages. The message was gone when such a
+// record was made, so only its sequence finds it.
 func (s *Search) findLateAcks(ctx context.Context) {
 	var queries []drops.Query
 	for _, d := range s.result.Drops {
@@ -73,8 +74,8 @@ func (s *Search) checkAccount(ctx context.Context) {
 	}
 }
 
-// resolveGivenUp tells from the records how a settled message has ended, because the history outlasts a leader's term. r.Drops must
-// have the newest first. [I-21]
+// resolveGivenUp tells from the records how a settled message has ended, because the history outlasts a leader's term.
+// r.Drops must have the newest first. [I-21]
 func (r *Result) resolveGivenUp() {
 	for _, d := range r.Drops {
 		if d.Reason != drops.MaxDeliveries.String() {
@@ -94,8 +95,8 @@ func (r *Result) resolveGivenUp() {
 	}
 }
 
-// resolveRemovals is like resolveGivenUp, for the messages that a limit has removed. It also removes the drops of those that were
-// acknowledged afterwards. A record of several messages stays, unless the search is for one. [I-33]
+// resolveRemovals is like resolveGivenUp, for the messages that a limit has removed. It also removes the drops of those
+// that were acknowledged afterwards. A record of several messages stays, unless the search is for one. [I-33]
 func (r *Result) resolveRemovals(q *Query) {
 	isForOne := q.Seq != 0 || q.ID != "" || q.TraceID != ""
 	kept := r.Drops[:0]
@@ -114,8 +115,9 @@ func (r *Result) resolveRemovals(q *Query) {
 	r.Drops = kept
 }
 
-// removeLateAcks removes the records of late acknowledgements, which are no drops, and for each the drop that it takes back. It counts
-// them, because a user who may not read the message is not told their consumers. r.Drops must have the newest first. [I-21]
+// removeLateAcks removes the records of late acknowledgements, which are no drops, and for each the drop that it takes
+// back. It counts them, because a user who may not read the message is not told their consumers. r.Drops must have the
+// newest first. [I-21]
 func (r *Result) removeLateAcks() {
 	type delivery struct {
 		position
@@ -136,8 +138,8 @@ func (r *Result) removeLateAcks() {
 	r.Drops = kept
 }
 
-// isAboutOtherStream reports whether a drop concerns a stream that the query excludes, or another stream of the same name. A
-// message that has reached no stream is never excluded.
+// isAboutOtherStream reports whether a drop concerns a stream that the query excludes, or another stream of the same
+// name. A message that has reached no stream is never excluded.
 func (s *Search) isAboutOtherStream(d drops.Entry) bool {
 	if d.Stream == "" || s.query.Stream == "" {
 		return false
@@ -179,7 +181,8 @@ func isSameDrop(a, b *drops.Entry) bool {
 	return a.Time.Equal(b.Time) && a.Server == b.Server && a.Reason == b.Reason && a.ID == b.ID && a.Seq == b.Seq && a.Consumer == b.Consumer
 }
 
-// findRemovedByDrops adds the removed messages whose sequence a drop has recorded, and tells the others their subject and id.
+// findRemovedByDrops adds the removed messages whose sequence a drop has recorded, and tells the others their subject
+// and id.
 func (s *Search) findRemovedByDrops(ctx context.Context) {
 	known := make(map[position]drops.Entry)
 	for _, d := range s.result.Drops {
@@ -217,7 +220,8 @@ func (s *Search) findRemovedByDrops(ctx context.Context) {
 	}
 }
 
-// resolveUncertainStates decides for each consumer that may have lost m whether it has, if a drop has recorded the subject.
+// resolveUncertainStates decides for each consumer that may have lost m whether it has, if a drop has recorded the
+// subject.
 func (m *Message) resolveUncertainStates() {
 	subj := m.recordedSubject
 	for i := range m.Consumers {
@@ -237,8 +241,8 @@ func isRemovalByLimit(d *drops.Entry) bool {
 
 func isDuplicate(d *drops.Entry) bool { return d.Reason == drops.Duplicate.String() }
 
-// IsDelivery reports whether a drop is that of a consumer's delivery on its way to a client. Its subject is then the client's inbox
-// or the deliver subject.
+// IsDelivery reports whether a drop is that of a consumer's delivery on its way to a client. Its subject is then the
+// client's inbox or the deliver subject.
 func IsDelivery(d *drops.Entry) bool {
 	return isSentByConsumer(d) && !d.IsAskedForAgain() && d.Reason != drops.MaxDeliveries.String()
 }

@@ -1,6 +1,6 @@
-// Package finder finds out what became of a message. It is the client's side of midge find: it searches the streams of an account
-// step by step, follows the copies in mirrors and sources, adds the records of drops, and puts the result into
-// words. [I-20] [I-21] [I-23]
+// Package finder finds out what became of a message. It is the client's side of midge find: it searches the streams of
+// an account step by step, follows the copies in mirrors and sources, adds the records of drops, and puts the result
+// into words. [I-20] [I-21] [I-23]
 package finder
 
 import (
@@ -18,17 +18,18 @@ import (
 const (
 	// DefaultLimit is the number of messages at which a search ends, unless Query.Limit is set.
 	DefaultLimit = 100
-	// maxOpenStreams is the number of streams that are searched at once. It is high because the error of an offline stream
-	// takes a while.
+	// maxOpenStreams is the number of streams that are searched at once. It is high because the error of an offline
+	// stream takes a while.
 	maxOpenStreams = 128
-	// maxLongSteps limits the pending requests that continue a search. A server runs a client's requests in order, so more of
-	// these long ones would make the last time out.
+	// maxLongSteps limits the pending requests that continue a search. A server runs a client's requests in order, so
+	// more of these long ones would make the last time out.
 	maxLongSteps = 4
 )
 
 // API sends the requests of a search as one user. It must be safe for concurrent use.
 type API interface {
-	// StreamNames returns the names of the account's streams, also of those that are offline. With an error, it may return some.
+	// StreamNames returns the names of the account's streams, also of those that are offline. With an error, it may
+	// return some.
 	StreamNames(ctx context.Context) ([]string, error)
 	// Find sends one step of a search to a stream, with a permit if the user gets one.
 	Find(ctx context.Context, stream string, q api.FindRequest) (*api.FindResponse, error)
@@ -206,8 +207,8 @@ func (s *Search) searchStream(ctx context.Context, stream string) {
 	}
 }
 
-// runSteps searches one stream to its end, or until it has q.Limit matches. It keeps those that accept, which may be nil, does not
-// reject. accept is called with the lock held.
+// runSteps searches one stream to its end, or until it has q.Limit matches. It keeps those that accept, which may be
+// nil, does not reject. accept is called with the lock held.
 func (s *Search) runSteps(ctx context.Context, stream string, q api.FindRequest, accept func(*Message) bool) (Coverage, error) {
 	covered := Coverage{Stream: stream}
 	for {

@@ -78,7 +78,8 @@ func (m *Message) isReplaced() bool {
 	return m != nil && m.Removal != nil && (m.RemovedBy == api.RemovedByMaxMsgsPerSubject || m.RemovedBy == api.RemovedByRollup)
 }
 
-// resolveReplacement takes back the losses of a replaced message, because its stream is configured to keep the newer one. [I-26]
+// resolveReplacement takes back the losses of a replaced message, because its stream is configured to keep the newer
+// one. [I-26]
 func (m *Message) resolveReplacement() {
 	for i := range m.Consumers {
 		c := &m.Consumers[i]

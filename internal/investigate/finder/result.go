@@ -19,9 +19,11 @@ type Result struct {
 	More      bool `json:"more,omitempty"`
 	MoreDrops bool `json:"more_drops,omitempty"`
 
-	// Stuck has the consumers that are not healthy, among those that have yet to handle one of Messages or have given it up.
+	// Stuck has the consumers that are not healthy, among those that have yet to handle one of Messages or have given
+	// it up.
 	Stuck []api.ConsumerSummary `json:"stuck,omitempty"`
-	// Stalled has the mirrors and sources of the searched streams through which no messages arrive, if nothing was found.
+	// Stalled has the mirrors and sources of the searched streams through which no messages arrive, if nothing was
+	// found.
 	Stalled []api.SourceSummary `json:"stalled,omitempty"`
 	// SubjectHints is about the subjects of drops that nobody subscribed to, or about the query's if nothing was found.
 	SubjectHints []SubjectHint `json:"subject_hints,omitempty"`
@@ -42,7 +44,8 @@ type Result struct {
 	IsSystemAccount bool `json:"-"`
 	// IsImported is set if the streams are those of another account.
 	IsImported bool `json:"imported,omitempty"`
-	// HasNoJetStream is set if the account has no JetStream on the user's server. It may have streams in another domain.
+	// HasNoJetStream is set if the account has no JetStream on the user's server. It may have streams in another
+	// domain.
 	HasNoJetStream bool `json:"-"`
 
 	hasSearchedDrops bool
@@ -51,7 +54,8 @@ type Result struct {
 // Message is a message that is or was in a stream.
 type Message struct {
 	api.FoundMessage
-	// Redacted is set if the subject, the id and the consumers' filters are left out, because the user may not read the message.
+	// Redacted is set if the subject, the id and the consumers' filters are left out, because the user may not read the
+	// message.
 	Redacted bool `json:"redacted,omitempty"`
 	// MissingCopies is sorted by stream.
 	MissingCopies []MissingCopy `json:"missing_copies,omitempty"`
@@ -125,8 +129,8 @@ func (r *Result) finish() {
 // IsEmpty reports whether nothing was found.
 func (r *Result) IsEmpty() bool { return len(r.Messages) == 0 && len(r.Drops) == 0 }
 
-// HasFailed reports whether the question could not be asked: nothing was found, and a stream that may have the message was not
-// searched. Without any streams, the drops decide. The first of r.Unknown is then the main reason. [I-2]
+// HasFailed reports whether the question could not be asked: nothing was found, and a stream that may have the message
+// was not searched. Without any streams, the drops decide. The first of r.Unknown is then the main reason. [I-2]
 func (r *Result) HasFailed() bool {
 	if !r.IsEmpty() || len(r.Unknown) == 0 {
 		return false
@@ -178,7 +182,8 @@ func hasLost(c api.ConsumerMessageState) bool {
 	return c.Missed || c.State == api.StateTerminated || c.State == api.StateMaxDeliveries
 }
 
-// MessageOf returns the found message that one of r.Drops is about, or is another publish of. It returns nil if there is none.
+// MessageOf returns the found message that one of r.Drops is about, or is another publish of. It returns nil if there
+// is none.
 func (r *Result) MessageOf(d *drops.Entry) *Message {
 	i := slices.IndexFunc(r.Messages, func(m *Message) bool {
 		if d.Seq != 0 {

@@ -18,7 +18,8 @@ import (
 // maxConsumerColumn is the width beyond which a consumer's name does not indent the states of the others.
 const maxConsumerColumn = 30
 
-// ConnectFlags holds the flags that a suggested command needs to reach the same servers. Each flag has a space before it.
+// ConnectFlags holds the flags that a suggested command needs to reach the same servers. Each flag has a space before
+// it.
 type ConnectFlags struct {
 	SameUser string // with the user's credentials
 	AnyUser  string // without them

@@ -12,8 +12,8 @@ import (
 // youngStreamAge is the age up to which midge find points out that a stream may have replaced another.
 const youngStreamAge = 24 * time.Hour
 
-// describeYoungStream returns a sentence about the searched stream that is most likely to have lost its earlier messages, or "". No
-// server knows of an earlier stream of the same name. [I-1] [I-20]
+// describeYoungStream returns a sentence about the searched stream that is most likely to have lost its earlier
+// messages, or "". No server knows of an earlier stream of the same name. [I-1] [I-20]
 func (t *resultText) describeYoungStream() string {
 	streams := slices.DeleteFunc(slices.Clone(t.result.Searched), func(c Coverage) bool {
 		return c.Created.IsZero() || (!c.InMemory && t.now.Sub(c.Created) >= youngStreamAge)

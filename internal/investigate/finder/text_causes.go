@@ -38,7 +38,8 @@ func (t *resultText) writeLackOfConsumers(m *Message) {
 	}
 }
 
-// isFirstMention reports whether this is the first call for a topic, so that a line that holds for many messages is written once.
+// isFirstMention reports whether this is the first call for a topic, so that a line that holds for many messages is
+// written once.
 func (t *resultText) isFirstMention(topic string) bool {
 	if slices.Contains(t.mentioned, topic) {
 		return false
@@ -66,7 +67,8 @@ func (t *resultText) writeMissingCopy(c *MissingCopy) {
 	}
 }
 
-// writeStalledSources writes what midge explain says about the mirrors and sources that may have kept a message out. [I-1]
+// writeStalledSources writes what midge explain says about the mirrors and sources that may have kept a message out.
+// [I-1]
 func (t *resultText) writeStalledSources() {
 	stalled := t.result.Stalled
 	for i := range min(len(stalled), wording.MaxListed) {
@@ -80,8 +82,8 @@ func (t *resultText) writeStalledSources() {
 	}
 }
 
-// describeSubjectHint returns a sentence about the stream that a subject was meant for, or "". droppedAt is zero if nothing was
-// found on the subject.
+// describeSubjectHint returns a sentence about the stream that a subject was meant for, or "". droppedAt is zero if
+// nothing was found on the subject.
 func (t *resultText) describeSubjectHint(subj string, droppedAt time.Time) string {
 	i := slices.IndexFunc(t.result.SubjectHints, func(h SubjectHint) bool { return h.Subject == subj })
 	if i < 0 {

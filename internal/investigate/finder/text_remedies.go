@@ -9,8 +9,8 @@ import (
 
 // This file has the remedies of midge find for a message that was stored. test/find applies each.
 
-// publishAgain is the only way to get one message to a consumer that is past it. Within the duplicate window, the stream would
-// discard it under its old id.
+// publishAgain is the only way to get one message to a consumer that is past it. Within the duplicate window, the
+// stream would discard it under its old id.
 const publishAgain = "publish the message again, with a new Nats-Msg-Id"
 
 // writeRemedy writes a remedy below what it is for, unless it is empty or has been written before.

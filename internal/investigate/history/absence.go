@@ -44,7 +44,8 @@ func (f *Finder) findOwnAbsence(acc *core.Account, q *query, viewers []*disclosu
 			a.Similar, a.SubscribedOn = "", []string{f.server.Name}
 			break
 		}
-		// The pattern itself may cover subjects that the asker may not see, and a stream's subjects need a permission of their own.
+		// The pattern itself may cover subjects that the asker may not see, and a stream's subjects need a permission
+		// of their own.
 		if a.Similar != "" || stream != "" || sub.IsImported() {
 			continue
 		}

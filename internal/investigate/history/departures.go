@@ -10,7 +10,8 @@ import (
 )
 
 const (
-	// departureAge is how long a server that has disconnected is reported as missing. After that it is taken to be gone for good.
+	// departureAge is how long a server that has disconnected is reported as missing. After that it is taken to be gone
+	// for good.
 	departureAge  = time.Hour
 	maxDepartures = 256
 )
@@ -27,7 +28,8 @@ type departures struct {
 	latest []departure // the oldest first
 }
 
-// add remembers the server behind a link that has closed. Gateways and hubs are left out, because this server keeps dialing them.
+// add remembers the server behind a link that has closed. Gateways and hubs are left out, because this server keeps
+// dialing them.
 func (d *departures) add(c *core.Conn) {
 	if c.Kind().IsGateway() || c.Kind().IsSpoke() || !c.IsEstablished() || c.Name() == "" {
 		return
@@ -45,8 +47,8 @@ func (d *departures) add(c *core.Conn) {
 	d.latest = slices.Delete(d.latest, 0, max(len(d.latest)-maxDepartures, 0))
 }
 
-// list returns the leafnodes of an account that have left and are not among the given links. For the account "" it returns routes.
-// Those that left before since belong to an earlier tenant.
+// list returns the leafnodes of an account that have left and are not among the given links. For the account "" it
+// returns routes. Those that left before since belong to an earlier tenant.
 func (d *departures) list(account string, links []*core.Conn, since time.Time) (gaps []drops.Gap) {
 	d.mu.Lock()
 	latest := slices.Clone(d.latest)

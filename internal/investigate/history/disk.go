@@ -14,8 +14,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// The store holds batches. A batch is one message on batchSubject, whose payload has a line of JSON for each drops.Item. A
-// search can thus rule out a whole batch by looking for a few bytes in it. The batches of a sample are on sampleSubject.
+// The store holds batches. A batch is one message on batchSubject, whose payload has a line of JSON for each
+// drops.Item. A search can thus rule out a whole batch by looking for a few bytes in it. The batches of a sample are on
+// sampleSubject.
 const (
 	batchSubject    = "history"
 	sampleSubject   = "sample"
@@ -32,7 +33,8 @@ const (
 	reopenPause = 10 * time.Second
 	// restoreTime limits how long a start reads the newest items into memory.
 	restoreTime = 2 * time.Second
-	// minFreeBytes is the space that the history leaves on the disk. Streams need their reserve in order to remove messages.
+	// minFreeBytes is the space that the history leaves on the disk. Streams need their reserve in order to remove
+	// messages.
 	minFreeBytes = 8 << 20
 	// maxScans limits the searches that read the disk at the same time. An account has one at most.
 	maxScans = 2
@@ -50,12 +52,13 @@ type DiskOptions struct {
 	FreeBytes func(dir string) int64
 	// Room returns how many bytes others leave for the history. It may be nil.
 	Room func() int64
-	// IsOptional is set if nobody has asked for the disk. Its files are then made only when there is something to write, and
-	// OpenDisk does not fail.
+	// IsOptional is set if nobody has asked for the disk. Its files are then made only when there is something to
+	// write, and OpenDisk does not fail.
 	IsOptional bool
 }
 
-// Disk keeps a history in a file store. A disk that is full, failing or slow costs only records, which are counted. [I-32]
+// Disk keeps a history in a file store. A disk that is full, failing or slow costs only records, which are counted.
+// [I-32]
 type Disk struct {
 	// Immutable after construction.
 	history    *drops.History
@@ -86,10 +89,12 @@ type Disk struct {
 	departurePeriodStart time.Time
 }
 
-// OpenDisk begins to keep h on disk, until Close. If restores is true, it first fills the memory of h from there. It fails only
-// if the directory cannot be made or is in use. Any other error is logged, and the history stays in memory for now.
+// OpenDisk begins to keep h on disk, until Close. If restores is true, it first fills the memory of h from there. It
+// fails only if the directory cannot be made or is in use. Any other error is logged, and the history stays in memory
+// for now.
 func OpenDisk(h *drops.History, opts DiskOptions, restores bool, log core.Logger) (*Disk, error) {
-	// A segment is freed only as a whole and after a checkpoint, and has an index of 16 KiB. The batches leave room for that.
+	// A segment is freed only as a whole and after a checkpoint, and has an index of 16 KiB. The batches leave room for
+	// that.
 	o := &opts.Store
 	o.SegmentBytes = min(max(opts.MaxBytes/8, maxBatchBytes), maxSegmentBytes)
 	o.Limits.MaxBytes = opts.MaxBytes - min(opts.MaxBytes/3, 4*maxSegmentBytes)

@@ -10,10 +10,12 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file"
 )
 
-// departureSubject has the subscribers that have gone. Its batches are JSON arrays, which no release takes for items. [I-56]
+// departureSubject has the subscribers that have gone. Its batches are JSON arrays, which no release takes for items.
+// [I-56]
 const departureSubject = "departures"
 
-// Subscribers come and go on a healthy system too, so they get only a share of the store: once in each period, and once more at Close.
+// Subscribers come and go on a healthy system too, so they get only a share of the store: once in each period, and once
+// more at Close.
 const (
 	departureShare  = 8 // one part in this many
 	departurePeriod = time.Hour

@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file"
 )
 
-// endSubject has a batch for each end of an account's history. The store loses its oldest batches first, so an end outlasts the
-// items that it hides. [I-35]
+// endSubject has a batch for each end of an account's history. The store loses its oldest batches first, so an end
+// outlasts the items that it hides. [I-35]
 const endSubject = "end"
 
 // writeEnds stores the ends that are new, or that could not be stored before.

@@ -10,13 +10,14 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file"
 )
 
-// The store can only lose its oldest batches, so a flood would push out everything else. The Disk therefore keeps writing a
-// sample: the tallies, and copies of a fair choice of the items in memory. The next one is written before the last one goes. [I-31]
+// The store can only lose its oldest batches, so a flood would push out everything else. The Disk therefore keeps
+// writing a sample: the tallies, and copies of a fair choice of the items in memory. The next one is written before the
+// last one goes. [I-31]
 const (
 	// maxSampleBytes is the size of a sample, unless that is more than a quarter of the store.
 	maxSampleBytes = 1 << 20
-	// maxUnsampledBytes is how much is written between two samples, unless that is more than half of the store. A start reads
-	// back to the last sample.
+	// maxUnsampledBytes is how much is written between two samples, unless that is more than half of the store. A start
+	// reads back to the last sample.
 	maxUnsampledBytes = 8 << 20
 	// maxEvictedBytes is how much more than necessary is evicted at once.
 	maxEvictedBytes = 1 << 20
@@ -96,7 +97,8 @@ func findOldestItem(s *file.Store) *drops.Item {
 	}
 }
 
-// makeRoom removes the oldest batches if one of the given size would not fit, and counts their items. The caller commits.
+// makeRoom removes the oldest batches if one of the given size would not fit, and counts their items. The caller
+// commits.
 func (d *Disk) makeRoom(s *file.Store, batchBytes int) error {
 	state, size := s.State(), d.capacity()
 	excess := int64(state.Bytes) + int64(batchBytes+batchOverheadBytes) - size

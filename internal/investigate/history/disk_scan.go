@@ -13,7 +13,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file"
 )
 
-// maxWriteDelay is the longest time that an item is assumed to wait for its batch. A search with Until skips the batches after that.
+// maxWriteDelay is the longest time that an item is assumed to wait for its batch. A search with Until skips the
+// batches after that.
 const maxWriteDelay = 10 * time.Minute
 
 // Why a part of the disk was not searched. [I-1]
@@ -56,7 +57,8 @@ func (d *Disk) Scan(q *drops.Search, yield func(x *drops.Item, isCopy bool) bool
 			}
 		})
 	})
-	// Unless the scan times out, reach.Since is the beginning of the history. The time at which it stopped would reveal that of a match.
+	// Unless the scan times out, reach.Since is the beginning of the history. The time at which it stopped would reveal
+	// that of a match.
 	var reach drops.Reach
 	for reached := time.Now(); ; {
 		select {

@@ -68,8 +68,8 @@ func (b *diskBench) unwritten() int64 {
 	return o.Unwritten
 }
 
-// A disk that is full, failing or stalled holds up neither a record nor a search. It is logged once, what it loses is counted,
-// and it is used again when it has recovered. [I-32]
+// A disk that is full, failing or stalled holds up neither a record nor a search. It is logged once, what it loses is
+// counted, and it is used again when it has recovered. [I-32]
 func TestDiskFaults(t *testing.T) {
 	for name, fault := range map[string]error{"full": vfs.ErrNoSpace, "failing": vfs.ErrIO, "stalled": nil} {
 		t.Run(name, func(t *testing.T) {
@@ -195,8 +195,8 @@ func (b *diskBench) omissions(account string) (o drops.Omissions) {
 	return o
 }
 
-// A flood takes the disk neither from another account nor from a rare subject. What it displaces is counted, and a restart forgets
-// none of that. [I-31] [I-32]
+// A flood takes the disk neither from another account nor from a rare subject. What it displaces is counted, and a
+// restart forgets none of that. [I-31] [I-32]
 func TestDiskIsFair(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const flood, skipped = 15_000, 7
@@ -226,7 +226,8 @@ func TestDiskIsFair(t *testing.T) {
 	})
 }
 
-// Each record that is gone has been counted, wherever a restart falls between the batches, the samples and the evictions. [I-31]
+// Each record that is gone has been counted, wherever a restart falls between the batches, the samples and the
+// evictions. [I-31]
 func TestRestartsLoseNoEvictions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs, o := vfs.NewMem(), DiskOptions{MaxBytes: 64 << 10}
@@ -373,7 +374,8 @@ func TestEndOutlastsRestart(t *testing.T) {
 	})
 }
 
-// A cluster reports its last purge at each start. One from the future spares the later records, also once its time has come. [J-171]
+// A cluster reports its last purge at each start. One from the future spares the later records, also once its time has
+// come. [J-171]
 func TestEndFromTheFutureCountsOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs, options := vfs.NewMem(), DiskOptions{MaxBytes: 1 << 30}

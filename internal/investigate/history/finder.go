@@ -77,11 +77,13 @@ type query struct {
 	QueryID string        `json:"query_id"`
 	Account string        `json:"acc,omitempty"` // empty over a leafnode connection, which has its own account
 	Time    time.Duration `json:"time"`          // within which the response is due
-	// ViaLeafnode is set if the query has entered the cluster from a leafnode, and Isolated if that one may not reach other leafnodes.
+	// ViaLeafnode is set if the query has entered the cluster from a leafnode, and Isolated if that one may not reach
+	// other leafnodes.
 	ViaLeafnode bool `json:"via_leafnode,omitempty"`
 	Isolated    bool `json:"isolated,omitempty"`
-	// Asker lets each server leave out what the client may not see before it applies the limit. It is nil for a client without
-	// permissions, and is not sent to a hub's leafnodes. The client's own server filters the answer in any case. [I-3]
+	// Asker lets each server leave out what the client may not see before it applies the limit. It is nil for a client
+	// without permissions, and is not sent to a hub's leafnodes. The client's own server filters the answer in any
+	// case. [I-3]
 	Asker *asker `json:"asker,omitempty"`
 }
 
@@ -238,7 +240,8 @@ func (f *Finder) isRepeated(q *query) bool {
 	return false
 }
 
-// start runs a search on a goroutine of its own, which ends within searchTime. It returns false if too many are in progress.
+// start runs a search on a goroutine of its own, which ends within searchTime. It returns false if too many are in
+// progress.
 func (f *Finder) start(account string, search func(p *core.Publisher)) bool {
 	if !f.countSearch(account, 1) {
 		return false

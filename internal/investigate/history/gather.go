@@ -38,8 +38,8 @@ type callResult struct {
 	isClosed bool
 }
 
-// gather searches this server and those behind it, for a query that has arrived on the connection from. Records that one of
-// the viewers may not see do not count towards a limit.
+// gather searches this server and those behind it, for a query that has arrived on the connection from. Records that
+// one of the viewers may not see do not count towards a limit.
 func (f *Finder) gather(from *core.Conn, q *query, viewers ...*disclosure.Viewer) *report {
 	start := time.Now()
 	acc := f.server.Broker.LookupAccount(q.Account) // nil if it has no clients here, but it may have records on disk
@@ -78,8 +78,8 @@ func (f *Finder) gather(from *core.Conn, q *query, viewers ...*disclosure.Viewer
 	return r
 }
 
-// findNextLinks returns the links over which a query goes on, and adds the servers that should have one to the gaps of r. As with
-// messages, the first server of a cluster asks the others, and the first cluster asks the other clusters.
+// findNextLinks returns the links over which a query goes on, and adds the servers that should have one to the gaps of
+// r. As with messages, the first server of a cluster asks the others, and the first cluster asks the other clusters.
 func (f *Finder) findNextLinks(from *core.Conn, acc *core.Account, q *query, r *report) (links []*core.Conn) {
 	if !from.Kind().IsRoute() {
 		routes, unreachable := f.server.Routes()

@@ -13,8 +13,8 @@ import (
 
 // report is the response to a call: what a server and those behind it have found.
 type report struct {
-	// Inside is from the servers of the responder's tracing domain, and Outside from all others. Only the server at which the
-	// query has entered the domain knows how much of Inside the asker may see. [D-1]
+	// Inside is from the servers of the responder's tracing domain, and Outside from all others. Only the server at
+	// which the query has entered the domain knows how much of Inside the asker may see. [D-1]
 	Inside  drops.Answer `json:"inside,omitzero"`
 	Outside drops.Answer `json:"outside,omitzero"`
 	// View is the account's strictest view on the servers of Inside.
@@ -32,8 +32,8 @@ func (r *report) addGap(c *core.Conn, why string) {
 	a.Missing = append(a.Missing, drops.Gap{Server: cmp.Or(c.Name(), "an unnamed server"), Why: why})
 }
 
-// leaveDomain moves Inside to Outside, without what the view hides. v stands for the asker, and asker is nil unless that is a
-// client of the domain. [D-7] [D-10] [I-3]
+// leaveDomain moves Inside to Outside, without what the view hides. v stands for the asker, and asker is nil unless
+// that is a client of the domain. [D-7] [D-10] [I-3]
 func (r *report) leaveDomain(domain string, asker *drops.Party, v *disclosure.Viewer) {
 	inside := r.Inside
 	switch r.View {
@@ -57,7 +57,8 @@ func (r *report) leaveDomain(domain string, asker *drops.Party, v *disclosure.Vi
 	r.Inside, r.View = drops.Answer{}, trace.ViewFull
 }
 
-// encodeWithin returns r as JSON. It shrinks r to the link's max_payload, which is 0 if there is none, as far as that is possible.
+// encodeWithin returns r as JSON. It shrinks r to the link's max_payload, which is 0 if there is none, as far as that
+// is possible.
 func (r *report) encodeWithin(maxPayload int64) []byte {
 	limit := int(min(cmp.Or(maxPayload, maxAnswerBytes), maxAnswerBytes))
 	for {
@@ -91,7 +92,8 @@ func keepNewest(a *drops.Answer, limit int) {
 	}
 }
 
-// removeAnsweredGaps sorts the servers of a. It removes the gaps of servers that were reached another way, and repeated ones.
+// removeAnsweredGaps sorts the servers of a. It removes the gaps of servers that were reached another way, and repeated
+// ones.
 func removeAnsweredGaps(a *drops.Answer) {
 	listed := make(map[string]bool)
 	for _, c := range a.Searched {
@@ -106,8 +108,8 @@ func removeAnsweredGaps(a *drops.Answer) {
 	slices.SortFunc(a.Missing, func(x, y drops.Gap) int { return cmp.Compare(x.Server, y.Server) })
 }
 
-// shrink makes a smaller without making it look more complete. It takes from the longest list, and returns false if none can be
-// shortened.
+// shrink makes a smaller without making it look more complete. It takes from the longest list, and returns false if
+// none can be shortened.
 func shrink(a *drops.Answer) bool {
 	switch {
 	case len(a.Searched) > max(len(a.Drops), len(a.Missing), 1):

@@ -34,8 +34,8 @@ func (f *Finder) newOwnViewer(c *core.Conn) *disclosure.Viewer {
 	return v
 }
 
-// withoutDomainRule returns the publish rules of a leafnode connection with further denied subjects, and without the rule that
-// only keeps two JetStream domains apart. A user's own rule of the same text stays.
+// withoutDomainRule returns the publish rules of a leafnode connection with further denied subjects, and without the
+// rule that only keeps two JetStream domains apart. A user's own rule of the same text stays.
 func withoutDomainRule(p *access.Permissions, la *core.LeafnodeAccess, denied ...string) *access.Permissions {
 	if p == nil {
 		return nil

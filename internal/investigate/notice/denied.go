@@ -1,6 +1,7 @@
 package notice
 
-// This file records why a consumer's deliver subject or inbox may have no subscriber, and checks whether a denial still holds. [I-10]
+// This file records why a consumer's deliver subject or inbox may have no subscriber, and checks whether a denial still
+// holds. [I-10]
 
 import (
 	"slices"
@@ -19,8 +20,8 @@ const (
 	deniedSubscriptionMemory = time.Minute
 )
 
-// DeniedSubscription is a subscription that a client's permissions or its limit on subscriptions have refused, or the limit of a
-// leafnode connection. It is immutable.
+// DeniedSubscription is a subscription that a client's permissions or its limit on subscriptions have refused, or the
+// limit of a leafnode connection. It is immutable.
 type DeniedSubscription struct {
 	Client *core.ClientIdentity
 	Rule   string // its file and line or its JWT, or ""
@@ -30,8 +31,8 @@ type DeniedSubscription struct {
 	LimitOwner string
 	// IsLeafnode is set if Client is a leafnode connection. Its name is then that of the other server.
 	IsLeafnode bool
-	// IsLifted is set if the permissions that have refused it allow it now. HasLeft is set if the client has disconnected, so
-	// that this is unknown.
+	// IsLifted is set if the permissions that have refused it allow it now. HasLeft is set if the client has
+	// disconnected, so that this is unknown.
 	IsLifted, HasLeft bool
 
 	subject, queue string
@@ -69,7 +70,8 @@ func (Witness) NoteDeniedSubscription(c *core.Conn, subj, queue string, limit in
 	n.denials = append(n.denials, d)
 }
 
-// ForgetDeniedInterest is called when the leafnode connection c has subscribed to subj. Such a connection outlives its subscribers.
+// ForgetDeniedInterest is called when the leafnode connection c has subscribed to subj. Such a connection outlives its
+// subscribers.
 func ForgetDeniedInterest(c *core.Conn, subj string) {
 	n := stateOf(c.Account())
 	n.mu.Lock()
@@ -77,7 +79,8 @@ func ForgetDeniedInterest(c *core.Conn, subj string) {
 	n.denials = slices.DeleteFunc(n.denials, func(d *DeniedSubscription) bool { return d.Client.ConnID == c.ID() && d.subject == subj })
 }
 
-// FindDeniedSubscription returns the latest subscription that this server has refused and that would match subj, or nil.
+// FindDeniedSubscription returns the latest subscription that this server has refused and that would match subj, or
+// nil.
 func FindDeniedSubscription(a *core.Account, subj string) *DeniedSubscription {
 	stateOf(a).mu.Lock()
 	denials := slices.Clone(stateOf(a).denials)
@@ -105,8 +108,8 @@ func (d *DeniedSubscription) recheck(b *core.Broker) *DeniedSubscription {
 	return &now
 }
 
-// RecheckDenial reports whether the client that was denied an acknowledgement or a pull request may publish it now. Only the
-// client's own server knows that, while it is connected.
+// RecheckDenial reports whether the client that was denied an acknowledgement or a pull request may publish it now.
+// Only the client's own server knows that, while it is connected.
 func (n *Notice) RecheckDenial(b *core.Broker) (isLifted, isKnown bool) {
 	if n.Kind == DeliveryDropped || n.Reason != drops.PublishDenied.String() || n.IsAtLink || n.IsForeign || n.Client == nil {
 		return false, false

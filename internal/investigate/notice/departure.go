@@ -31,8 +31,8 @@ type Departure struct {
 	IsRefusal bool
 }
 
-// clientFate is what the identities of one connection share. Through it, a consumer learns of the end of a client of its own
-// server, however many others have left since.
+// clientFate is what the identities of one connection share. Through it, a consumer learns of the end of a client of
+// its own server, however many others have left since.
 type clientFate struct {
 	mu          sync.Mutex
 	departure   *Departure

@@ -8,16 +8,16 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// IsNamesakeConnected reports whether a client with the name and user of id is connected to this server. Clients without a name
-// cannot be told apart, so it is false for them.
+// IsNamesakeConnected reports whether a client with the name and user of id is connected to this server. Clients
+// without a name cannot be told apart, so it is false for them.
 func IsNamesakeConnected(a *core.Account, id *core.ClientIdentity) bool {
 	return id.Name != "" && slices.ContainsFunc(indexClients(a)[id.Name], func(other *core.ClientIdentity) bool {
 		return other.IsNamesake(id) && DepartureOf(other) == nil && !a.HasLeft(other)
 	})
 }
 
-// indexClients returns the account's clients by their names. The index lasts until the next admission, so that a list of many
-// consumers visits the connections once.
+// indexClients returns the account's clients by their names. The index lasts until the next admission, so that a list
+// of many consumers visits the connections once.
 func indexClients(a *core.Account) map[string][]*core.ClientIdentity {
 	n := stateOf(a)
 	n.mu.Lock()

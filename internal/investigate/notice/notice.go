@@ -29,18 +29,20 @@ const (
 	kindCount
 )
 
-// isAboutReceiver reports whether the notice names a client that deliveries reach. It goes only where the consumer is known to
-// be, and never into another account. [I-3]
+// isAboutReceiver reports whether the notice names a client that deliveries reach. It goes only where the consumer is
+// known to be, and never into another account. [I-3]
 func (k Kind) isAboutReceiver() bool { return k == Received || k == Departed }
 
 // Notice tells a consumer what became of a message that it has sent, or that was meant for it.
 type Notice struct {
 	Kind Kind
 	// Subject is the subject of the pull request, or else the ack subject of the delivery. The latter has the message's
-	// timestamp, by which the leader recognizes a notice about a namesake of its consumer, or about an invented delivery.
+	// timestamp, by which the leader recognizes a notice about a namesake of its consumer, or about an invented
+	// delivery.
 	Subject string
 	Reason  string // the name of a drops.Reason, or for Departed a drops.Closing
-	// Inbox is the subject that a delivery was received on. It is empty for a queue group, where the next one may go to another client.
+	// Inbox is the subject that a delivery was received on. It is empty for a queue group, where the next one may go to
+	// another client.
 	Inbox string
 	// IsAtLink is set if a connection between servers has refused the message, rather than a client's.
 	IsAtLink bool
@@ -55,8 +57,8 @@ type Notice struct {
 	hops uint8 // links crossed so far
 }
 
-// cutConsumerNames returns the part "<stream>.<consumer>" of a notice's subject and what follows the next dot, or nil if
-// the subject has not the form of its kind.
+// cutConsumerNames returns the part "<stream>.<consumer>" of a notice's subject and what follows the next dot, or nil
+// if the subject has not the form of its kind.
 func cutConsumerNames(kind Kind, subj []byte) (names, rest []byte) {
 	if kind != PullDenied {
 		return core.SplitAckSubject(subj)

@@ -62,7 +62,8 @@ func TestNoticesAreRateLimited(t *testing.T) {
 
 const testAckSubject = "$JS.ACK.S.c.1.2.3.4.5"
 
-// addConsumer subscribes like the consumer of testAckSubject, and returns a function that counts the notices it has had.
+// addConsumer subscribes like the consumer of testAckSubject, and returns a function that counts the notices it has
+// had.
 func addConsumer(b *coretest.Bench, acc *core.Account) (countNotices func() int) {
 	b.Handle(acc, "$JS.API.CONSUMER.MSG.NEXT.S.c", nil)
 	var mu sync.Mutex

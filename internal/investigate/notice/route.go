@@ -2,9 +2,9 @@ package notice
 
 // This file takes a notice to its consumer.
 //
-// Between servers, a notice is an envelope without a message. So no client can send or receive one, and a server without
-// envelopes gets none. It cannot be an ordinary message either, because the permission or the missing import that it reports
-// would stop it too.
+// Between servers, a notice is an envelope without a message. So no client can send or receive one, and a server
+// without envelopes gets none. It cannot be an ordinary message either, because the permission or the missing import
+// that it reports would stop it too.
 
 import (
 	"slices"
@@ -141,8 +141,9 @@ func (r *router) route(a *core.Account, n Notice) {
 	}
 }
 
-// sendGuessToLeafnode sends n to a leafnode that may have nothing to do with the consumer. It therefore removes the client, and
-// any rule other than the name of a link's setting. A notice that this server has only relayed also loses its server and rule. [I-3]
+// sendGuessToLeafnode sends n to a leafnode that may have nothing to do with the consumer. It therefore removes the
+// client, and any rule other than the name of a link's setting. A notice that this server has only relayed also loses
+// its server and rule. [I-3]
 func (r *router) sendGuessToLeafnode(c *core.Conn, a *core.Account, n Notice) {
 	if r.from.IsLeafnode() {
 		from, _ := r.arrivedOn.LeafnodeAccess()
@@ -161,8 +162,8 @@ func (r *router) sendGuessToLeafnode(c *core.Conn, a *core.Account, n Notice) {
 	c.SendNotice(a, n.encode())
 }
 
-// enqueueExporters passes n on to the accounts from which a imports. Any import counts for a delivery and its acknowledgement,
-// because the fitting one may be the one that is missing.
+// enqueueExporters passes n on to the accounts from which a imports. Any import counts for a delivery and its
+// acknowledgement, because the fitting one may be the one that is missing.
 func (r *router) enqueueExporters(a *core.Account, n Notice) {
 	n.IsForeign = true
 	n.hideOrigin()
@@ -185,8 +186,8 @@ func (r *router) enqueueExporters(a *core.Account, n Notice) {
 	}
 }
 
-// findConsumer returns the links that have announced the subscriptions of n's consumer, and whether this server has them.
-// isOwn is set if the consumer is known to be one of a, here or elsewhere.
+// findConsumer returns the links that have announced the subscriptions of n's consumer, and whether this server has
+// them. isOwn is set if the consumer is known to be one of a, here or elsewhere.
 func (r *router) findConsumer(a *core.Account, n *Notice) (links []*core.Conn, isLocal, isOwn bool) {
 	names, _ := cutConsumerNames(n.Kind, []byte(n.Subject))
 	pull, subjects := pullmsg.Prefix+string(names), []string{n.Subject}

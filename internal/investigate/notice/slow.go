@@ -29,8 +29,8 @@ func (Witness) NoteUnsent(c *core.Conn, blocks [][]byte) {
 	}
 }
 
-// appendUnsentDeliveries appends the first delivery of each consumer to each subscription in a block of an outbound queue. The block
-// may begin in the middle of a message.
+// appendUnsentDeliveries appends the first delivery of each consumer to each subscription in a block of an outbound
+// queue. The block may begin in the middle of a message.
 func appendUnsentDeliveries(list []unsentDelivery, block []byte, isLeafnode bool) []unsentDelivery {
 	for len(block) > 0 && len(list) < maxConsumersOfSlowClient {
 		var line []byte

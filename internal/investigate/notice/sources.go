@@ -29,8 +29,9 @@ var (
 	// accountNoticeLimit applies to an account's notices about drops, and separately to those of Unreported.
 	accountNoticeLimit = rate.Limit{Interval: 2 * time.Millisecond, Burst: 500}
 
-	// A server says who has received the deliveries from a link for only a few of them. Redeliveries have a budget of their
-	// own, because they are the ones that people ask about, and so has the first delivery to a subscription, which speaks for the rest.
+	// A server says who has received the deliveries from a link for only a few of them. Redeliveries have a budget of
+	// their own, because they are the ones that people ask about, and so has the first delivery to a subscription,
+	// which speaks for the rest.
 	receiptLimit           = rate.Limit{Interval: 500 * time.Millisecond, Burst: 32}
 	redeliveryReceiptLimit = rate.Limit{Interval: 50 * time.Millisecond, Burst: 32}
 	firstReceiptLimit      = rate.Limit{Interval: 20 * time.Millisecond, Burst: 256}
@@ -121,7 +122,8 @@ func (Witness) NoteDrop(p *core.Publisher, m *core.Msg, r drops.Reason, to *core
 	sendNotice(m.Account, n)
 }
 
-// describeRefusal fills in who has refused m, and by which rule. client is the consumer's client, unless it is nil or a link.
+// describeRefusal fills in who has refused m, and by which rule. client is the consumer's client, unless it is nil or a
+// link.
 func describeRefusal(p *core.Publisher, n *Notice, m *core.Msg, isDenied bool, client, to *core.Conn) {
 	refuser := to
 	if to == nil && isDenied {
@@ -153,8 +155,8 @@ func describeRefusal(p *core.Publisher, n *Notice, m *core.Msg, isDenied bool, c
 	}
 }
 
-// nameSettingThatHidesHub returns the setting that keeps subj from being sent to one of the account's hubs, or "". A hub
-// does not announce its interest in such a subject.
+// nameSettingThatHidesHub returns the setting that keeps subj from being sent to one of the account's hubs, or "". A
+// hub does not announce its interest in such a subject.
 func nameSettingThatHidesHub(acc *core.Account, subj string) string {
 	for _, c := range acc.Leafnodes() {
 		if !c.Kind().IsSpoke() {
@@ -167,7 +169,8 @@ func nameSettingThatHidesHub(acc *core.Account, subj string) string {
 	return ""
 }
 
-// nameDenyingSetting returns the setting that keeps subj from being sent over the link c, or from being received, or "".
+// nameDenyingSetting returns the setting that keeps subj from being sent over the link c, or from being received, or
+// "".
 func nameDenyingSetting(c *core.Conn, subj string, isSent bool) string {
 	all := c.LinkRules()
 	if all == nil {
@@ -183,8 +186,8 @@ func nameDenyingSetting(c *core.Conn, subj string, isSent bool) string {
 	return ""
 }
 
-// isBystander reports whether m is meant for somebody else than the connection c, which may be nil: another subscription
-// matches it more closely than those of c.
+// isBystander reports whether m is meant for somebody else than the connection c, which may be nil: another
+// subscription matches it more closely than those of c.
 func isBystander(p *core.Publisher, m *core.Msg, c *core.Conn) bool {
 	if c == nil {
 		return false

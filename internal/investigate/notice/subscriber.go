@@ -18,7 +18,8 @@ var unsubscribeLimit = rate.Limit{Interval: time.Second / 20, Burst: 256}
 
 // sessionHolder is the Peer of an MQTT client.
 type sessionHolder interface {
-	// SessionLifetime returns how long the client's session outlasts the connection. It is called once the read loop has ended.
+	// SessionLifetime returns how long the client's session outlasts the connection. It is called once the read loop
+	// has ended.
 	SessionLifetime() time.Duration
 }
 

@@ -1,9 +1,9 @@
 // Package notice keeps the evidence that explains why a consumer or a subscriber misses messages. [I-10]
 //
-// A consumer's leader cannot see what happens on the server of its client: that an acknowledgement is denied there, or a
-// delivery discarded. That server tells it with a [Notice]. The file sources.go has the occasions, and route.go the way to the
-// leader. Each server also remembers the clients that have left ([Departure]) and the subscriptions that it has refused
-// ([DeniedSubscription]).
+// A consumer's leader cannot see what happens on the server of its client: that an acknowledgement is denied there, or
+// a delivery discarded. That server tells it with a [Notice]. The file sources.go has the occasions, and route.go the
+// way to the leader. Each server also remembers the clients that have left ([Departure]) and the subscriptions that it
+// has refused ([DeniedSubscription]).
 package notice
 
 import (
@@ -21,8 +21,8 @@ type Witness struct{}
 // accountState is what the Witness keeps for an account.
 type accountState struct {
 	handler atomic.Pointer[func(n *Notice)]
-	// deliveryLinks is the set of routes and leafnodes (*Conn) on which JetStream deliveries have arrived. They are the way back
-	// to a consumer whose subscriptions are not announced to this server.
+	// deliveryLinks is the set of routes and leafnodes (*Conn) on which JetStream deliveries have arrived. They are the
+	// way back to a consumer whose subscriptions are not announced to this server.
 	deliveryLinks     sync.Map
 	unsubscribeBudget rate.Bucket
 
@@ -45,7 +45,8 @@ func ensure[T any](v *atomic.Value) *T {
 
 func stateOf(a *core.Account) *accountState { return ensure[accountState](a.Evidence()) }
 
-// SetHandler sets the function that receives the notices about the account's consumers on this server. It must not block.
+// SetHandler sets the function that receives the notices about the account's consumers on this server. It must not
+// block.
 func SetHandler(a *core.Account, h func(n *Notice)) { stateOf(a).handler.Store(&h) }
 
 // ForgetClients implements core.Witness.

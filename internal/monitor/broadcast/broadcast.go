@@ -15,12 +15,13 @@ type Request struct {
 	Body    []byte
 	// Wait returns how long to wait for the next response.
 	Wait func(isFirst bool) time.Duration
-	// ChecksPermissions spends a round trip so that a violation of the permissions need not be waited out. It fails for an earlier
-	// error of the connection too.
+	// ChecksPermissions spends a round trip so that a violation of the permissions need not be waited out. It fails for
+	// an earlier error of the connection too.
 	ChecksPermissions bool
 }
 
-// UntilSilence returns a Request.Wait that allows timeout for the first response, which may be slow, and maxGap for each further one.
+// UntilSilence returns a Request.Wait that allows timeout for the first response, which may be slow, and maxGap for
+// each further one.
 func UntilSilence(timeout, maxGap time.Duration) func(isFirst bool) time.Duration {
 	return func(isFirst bool) time.Duration {
 		if isFirst {
@@ -30,8 +31,8 @@ func UntilSilence(timeout, maxGap time.Duration) func(isFirst bool) time.Duratio
 	}
 }
 
-// Gather sends the request, and yields the payload of each response until a wait expires. An error ends the sequence. It is
-// nats.ErrTimeout or nats.ErrNoResponders if nobody has responded.
+// Gather sends the request, and yields the payload of each response until a wait expires. An error ends the sequence.
+// It is nats.ErrTimeout or nats.ErrNoResponders if nobody has responded.
 func (r Request) Gather(nc *nats.Conn) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		responses, err := nc.SubscribeSync(nc.NewInbox())

@@ -20,7 +20,8 @@ type metricEmitter struct {
 	serverID string                      // must not change after the first metric
 	descs    map[string]*prometheus.Desc // by the metric's name
 
-	// The labels of the previous metric. The metrics of one consumer, stream or connection follow each other and share them.
+	// The labels of the previous metric. The metrics of one consumer, stream or connection follow each other and share
+	// them.
 	lastLabels []label
 	lastPairs  []*dto.LabelPair
 }
@@ -67,8 +68,8 @@ func makeLabelPairs(labels []label) []*dto.LabelPair {
 
 func toValidUTF8(s string) string { return string([]rune(s)) }
 
-// sample is a prometheus.Metric that can share its labels. prometheus.NewConstMetric copies them for each metric, which takes most
-// of the memory of a scrape. The description names no labels; the registry takes them from Write.
+// sample is a prometheus.Metric that can share its labels. prometheus.NewConstMetric copies them for each metric, which
+// takes most of the memory of a scrape. The description names no labels; the registry takes them from Write.
 type sample struct {
 	desc   *prometheus.Desc
 	kind   prometheus.ValueType
@@ -112,8 +113,8 @@ func boolToFloat(b bool) float64 {
 	return 0
 }
 
-// parseDurationSeconds parses a duration as the monitoring pages format it, such as "1.5ms" or "1d2h3m4s", and returns it in
-// seconds. [M-1]
+// parseDurationSeconds parses a duration as the monitoring pages format it, such as "1.5ms" or "1d2h3m4s", and returns
+// it in seconds. [M-1]
 func parseDurationSeconds(s string) (float64, bool) {
 	var total time.Duration
 	for _, unit := range []struct {

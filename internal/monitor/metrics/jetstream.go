@@ -35,7 +35,8 @@ func (s *metricEmitter) emitJsz(z *api.Jsz) {
 	}
 }
 
-// emitCauses emits every cause for each account that has consumers here, so that a series does not begin with its first alarm. [I-14]
+// emitCauses emits every cause for each account that has consumers here, so that a series does not begin with its first
+// alarm. [I-14]
 func (s *metricEmitter) emitCauses(report *api.CauseReport) {
 	for _, a := range report.Accounts {
 		for _, cause := range api.Causes() {

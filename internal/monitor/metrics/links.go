@@ -75,7 +75,8 @@ func (s *metricEmitter) emitLeafz(z *monitor.Leafz) {
 // formatConnID formats a connection ID as a label value.
 func formatConnID(id uint64) string { return strconv.FormatUint(id, 10) }
 
-// emitDuration parses text as a duration and emits it as a gauge in seconds. It emits nothing if text is empty or invalid.
+// emitDuration parses text as a duration and emits it as a gauge in seconds. It emits nothing if text is empty or
+// invalid.
 func (s *metricEmitter) emitDuration(name, text string, labels ...label) {
 	if v, ok := parseDurationSeconds(text); ok && text != "" {
 		s.emitGauge(name, v, labels...)

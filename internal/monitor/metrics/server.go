@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/internal/monitor"
 )
 
-// varzStringKeys lists the string fields of /varz that become metrics. Each is a gauge that is always 1 and has the string
-// in its "value" label.
+// varzStringKeys lists the string fields of /varz that become metrics. Each is a gauge that is always 1 and has the
+// string in its "value" label.
 var varzStringKeys = []string{"server_id", "server_name", "version", "midge_version", "domain"}
 
 // varzSkippedKeys lists the keys of /varz that are not converted to metrics automatically. Most hold configuration
@@ -29,8 +29,8 @@ func (s *metricEmitter) emitVarz(z *monitor.Varz) {
 	s.emitStruct("gnatsd_varz_", reflect.ValueOf(z).Elem())
 }
 
-// emitStruct emits the numeric fields of the struct o and of its nested structs, named after their JSON keys. Fields that
-// the JSON encoding would omit are skipped.
+// emitStruct emits the numeric fields of the struct o and of its nested structs, named after their JSON keys. Fields
+// that the JSON encoding would omit are skipped.
 func (s *metricEmitter) emitStruct(prefix string, o reflect.Value) {
 	for f, v := range o.Fields() {
 		key, options, _ := strings.Cut(f.Tag.Get("json"), ",")
@@ -59,8 +59,8 @@ func (s *metricEmitter) emitStruct(prefix string, o reflect.Value) {
 	}
 }
 
-// emitConnz emits the counts of /connz and totals over all connections. It emits no per-connection metrics, because their
-// number would be unbounded.
+// emitConnz emits the counts of /connz and totals over all connections. It emits no per-connection metrics, because
+// their number would be unbounded.
 func (s *metricEmitter) emitConnz(z *monitor.Connz) {
 	s.emitGauge("gnatsd_connz_num_connections", float64(z.NumConns))
 	s.emitGauge("gnatsd_connz_total", float64(z.Total))

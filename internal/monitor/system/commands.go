@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// commandHandlers returns the handlers of the system requests that change a server's state, keyed by the last token of the
-// subject. [M-14]
+// commandHandlers returns the handlers of the system requests that change a server's state, keyed by the last token of
+// the subject. [M-14]
 func (s *System) commandHandlers() map[string]handler {
 	type target struct {
 		CID uint64 `json:"cid"`

@@ -117,8 +117,8 @@ func (s *System) Closed(c *core.Conn, reason protocol.CloseReason) {
 	}
 }
 
-// PublishCalloutRefusal publishes an event saying why the auth callout rejected a client. The event is published in acc,
-// the service's account; all other events go to the system account. [M-8] [M-20]
+// PublishCalloutRefusal publishes an event saying why the auth callout rejected a client. The event is published in
+// acc, the service's account; all other events go to the system account. [M-8] [M-20]
 func (s *System) PublishCalloutRefusal(acc *core.Account, c *core.Conn, reason string) {
 	const subject = "$SYS.ACCOUNT.CLIENT.AUTH.ERR"
 	if acc.HasInterest([]byte(subject)) {
@@ -127,8 +127,8 @@ func (s *System) PublishCalloutRefusal(acc *core.Account, c *core.Conn, reason s
 	}
 }
 
-// disconnectEvent returns a function that builds the event for the end of c. The function may wait in a queue, so it does not
-// refer to c.
+// disconnectEvent returns a function that builds the event for the end of c. The function may wait in a queue, so it
+// does not refer to c.
 func (s *System) disconnectEvent(c *core.Conn, reason string) func() any {
 	ci := clientInfo(c)
 	f := c.Stats()

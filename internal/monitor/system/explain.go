@@ -15,8 +15,8 @@ const (
 	maxConcurrentExplains = 16
 	maxConcurrentVisits   = 128 // the requests of other servers
 
-	// probeTimeout bounds the wait for one stream, and allProbesTimeout that for all streams of this server. They are shorter
-	// than the waits for other servers, so that a server whose stream is busy can still say so.
+	// probeTimeout bounds the wait for one stream, and allProbesTimeout that for all streams of this server. They are
+	// shorter than the waits for other servers, so that a server whose stream is busy can still say so.
 	probeTimeout     = time.Second
 	allProbesTimeout = 1250 * time.Millisecond
 
@@ -75,8 +75,8 @@ func (s *System) maxExplanationBytes() int {
 	return max(most-responseOverheadBytes, most/2)
 }
 
-// respondLater responds to r with the result of work, which runs on another goroutine. It returns false if running, the number
-// of such goroutines, has reached its limit.
+// respondLater responds to r with the result of work, which runs on another goroutine. It returns false if running, the
+// number of such goroutines, has reached its limit.
 func (s *System) respondLater(r *request, running *atomic.Int32, limit int32, work func() (any, error)) bool {
 	if running.Load() >= limit {
 		return false
@@ -96,8 +96,8 @@ func (s *System) respondLater(r *request, running *atomic.Int32, limit int32, wo
 	return true
 }
 
-// Explain reports whether and to whom the message that q describes would be delivered, if it were published on this server.
-// It waits for other servers and for streams.
+// Explain reports whether and to whom the message that q describes would be delivered, if it were published on this
+// server. It waits for other servers and for streams.
 func (s *System) Explain(q explain.Question) (*explain.Answer, error) {
 	return s.explainWithin(q, 0)
 }

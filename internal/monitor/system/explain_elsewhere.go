@@ -21,10 +21,10 @@ const (
 	maxOtherAccounts = 100
 )
 
-// noteMissingSubscriber adds to an answer without receivers what this server knows of refused subscriptions, and of subscribers
-// that have left or are in other accounts. denials are what other servers know of the first two. An answer with a subscriber
-// that a server has not been told of gets only the refusal of a leafnode connection. Any answer gets the subscribers that lack a
-// stream import.
+// noteMissingSubscriber adds to an answer without receivers what this server knows of refused subscriptions, and of
+// subscribers that have left or are in other accounts. denials are what other servers know of the first two. An answer
+// with a subscriber that a server has not been told of gets only the refusal of a leafnode connection. Any answer gets
+// the subscribers that lack a stream import.
 func (s *System) noteMissingSubscriber(model *explain.Model, a *explain.Answer, reached []explain.Message, denials []explain.MissingSubscriber) {
 	if slices.ContainsFunc(a.Receivers, func(r explain.Receiver) bool { return r.Remedy == explain.UntoldRemedy }) {
 		noteDeniedLeafnode(a, append(s.listMissingSubscribers(reached), denials...))
@@ -84,8 +84,8 @@ func describeDeniedSubscription(d *notice.DeniedSubscription) explain.MissingSub
 	return m
 }
 
-// listMissingSubscribers describes the subscriptions to the messages that this server has refused, and then the subscribers that
-// have left it.
+// listMissingSubscribers describes the subscriptions to the messages that this server has refused, and then the
+// subscribers that have left it.
 func (s *System) listMissingSubscribers(reached []explain.Message) []explain.MissingSubscriber {
 	var refused, departed []explain.MissingSubscriber
 	for _, m := range reached {
@@ -132,7 +132,8 @@ func (s *System) listBindings(subj string) (list []explain.Binding) {
 	return list
 }
 
-// describeDepartedSubscriber says how the last subscriber of subj has left this server, and whether it is refused since.
+// describeDepartedSubscriber says how the last subscriber of subj has left this server, and whether it is refused
+// since.
 func describeDepartedSubscriber(acc *core.Account, subj string) []explain.MissingSubscriber {
 	now := time.Now()
 	s := acc.Broker().History().FindSubscriber(acc.Name(), subj, now)
@@ -151,8 +152,8 @@ func describeDepartedSubscriber(acc *core.Account, subj string) []explain.Missin
 	return []explain.MissingSubscriber{m}
 }
 
-// findSubscribersOutside returns a subscriber of subj for each account other than own, sorted by account. A subscription that begins
-// with a wildcard is no sign that the subject is meant.
+// findSubscribersOutside returns a subscriber of subj for each account other than own, sorted by account. A
+// subscription that begins with a wildcard is no sign that the subject is meant.
 func (s *System) findSubscribersOutside(own *core.Account, subj string) (found []explain.Receiver) {
 	numAccounts := 0
 	for acc := range s.broker.Accounts() {

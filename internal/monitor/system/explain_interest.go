@@ -183,8 +183,9 @@ func (b *brokerInterest) askStream(t *core.Target, r *explain.Receiver) {
 	}
 }
 
-// probeStream returns the trace of a message of the given size in bytes, whose second event is that of the stream behind t, or
-// nil if the stream does not answer in time. isTaken is false if its subscription has declined the message.
+// probeStream returns the trace of a message of the given size in bytes, whose second event is that of the stream
+// behind t, or nil if the stream does not answer in time. isTaken is false if its subscription has declined the
+// message.
 func (b *brokerInterest) probeStream(t *core.Target, size int) (probe *trace.Message, isTaken bool) {
 	inbox, err := b.system.newExplainInbox(1)
 	if err != nil {
@@ -273,7 +274,8 @@ func (b *brokerInterest) LinkEnds(account string) (ends []*explain.LinkEnd) {
 	})
 }
 
-// maxPatterns is the maximum number of subjects that SubscribedSubjects returns. It bounds the search for similar subjects.
+// maxPatterns is the maximum number of subjects that SubscribedSubjects returns. It bounds the search for similar
+// subjects.
 const maxPatterns = 100_000
 
 // SubscribedSubjects returns the subjects that clients and other servers subscribe to in an account.

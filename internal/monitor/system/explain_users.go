@@ -57,8 +57,8 @@ func (d *departedUsers) find(matches func(*core.Grant) bool) (_ *core.Grant, lef
 	return nil, left
 }
 
-// ConnectedUser implements explain.Interest. One key can have several JWTs, so it uses the user's newest connection. Within an
-// account, the name in a JWT identifies a user too, as it does in the record of a dropped message.
+// ConnectedUser implements explain.Interest. One key can have several JWTs, so it uses the user's newest connection.
+// Within an account, the name in a JWT identifies a user too, as it does in the record of a dropped message.
 func (b *brokerInterest) ConnectedUser(account, name string) *explain.ConnectedUser {
 	matches := func(g *core.Grant) bool {
 		if account == "" {

@@ -39,8 +39,8 @@ var latencyStatusTexts = map[core.LatencyStatus]string{
 	core.LatencyServiceTimeout: "Service Timeout",
 }
 
-// ServerNameHash returns an 8-character hash of the server's name. The hash identifies this server in the subjects on which
-// other servers send it responses and latency reports.
+// ServerNameHash returns an 8-character hash of the server's name. The hash identifies this server in the subjects on
+// which other servers send it responses and latency reports.
 func (s *System) ServerNameHash() string { return token.HashName(s.broker.TraceServerInfo().Name, 8) }
 
 // remoteLatencyPrefix begins the subject on which the responder's server sends its half of a latency measurement to the
@@ -58,9 +58,9 @@ type remoteLatency struct {
 	Latency ServiceLatency `json:"m2"`
 }
 
-// RequestMeasured publishes a latency measurement in the account that exports the service. If the responder is connected to
-// another server, publishing is delayed until that server's half of the measurement arrives or a short timeout
-// expires.
+// RequestMeasured publishes a latency measurement in the account that exports the service. If the responder is
+// connected to another server, publishing is delayed until that server's half of the measurement arrives or a short
+// timeout expires.
 func (s *System) RequestMeasured(m *core.LatencyMeasurement) {
 	if m.RemoteReplySubject == "" {
 		s.publishLatency(m, nil)
@@ -118,8 +118,8 @@ type partialLatencies struct {
 	byReply map[string]partialLatency
 }
 
-// partialLatency is one half of a latency measurement. Exactly one field is set, depending on whether the half comes from this
-// server or from the responder's server.
+// partialLatency is one half of a latency measurement. Exactly one field is set, depending on whether the half comes
+// from this server or from the responder's server.
 type partialLatency struct {
 	local  *core.LatencyMeasurement
 	remote *ServiceLatency
@@ -177,8 +177,8 @@ func (s *System) publishLatency(m *core.LatencyMeasurement, remote *ServiceLaten
 	})
 }
 
-// mergeRemoteLatency sets the responder and the service time in l to the more accurate values from the responder's server,
-// and recomputes the system time.
+// mergeRemoteLatency sets the responder and the service time in l to the more accurate values from the responder's
+// server, and recomputes the system time.
 func mergeRemoteLatency(l *ServiceLatency, m *core.LatencyMeasurement, remote *ServiceLatency) {
 	var responder protocol.RequestInfo
 	if err := json.Unmarshal(remote.Responder, &responder); err != nil {

@@ -67,8 +67,8 @@ func (p *peerSet) list() (list []Peer) {
 func (s *System) Peers() []Peer { return s.peers.list() }
 
 // IsPeer reports whether the server with the given ID shares this server's system account. Servers exchange their
-// statistics as soon as a link carries that account, so a peer is known before a request to watch messages can reach it.
-// [D-22]
+// statistics as soon as a link carries that account, so a peer is known before a request to watch messages can reach
+// it. [D-22]
 func (s *System) IsPeer(id string) bool {
 	s.peers.mu.Lock()
 	defer s.peers.mu.Unlock()
@@ -77,8 +77,8 @@ func (s *System) IsPeer(id string) bool {
 }
 
 // remove removes the server with the given ID and returns it. The result last reports whether that was the only entry
-// with its name and domain; a restarted server may already have a second entry under a new ID. For an unknown ID, last is
-// false.
+// with its name and domain; a restarted server may already have a second entry under a new ID. For an unknown ID, last
+// is false.
 func (p *peerSet) remove(id string) (x Peer, last bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

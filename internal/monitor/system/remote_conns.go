@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// connCountsInterval is how often a server publishes each account's connection count, even if the count has not changed.
-// [M-8]
+// connCountsInterval is how often a server publishes each account's connection count, even if the count has not
+// changed. [M-8]
 const connCountsInterval = 30 * time.Second
 
 // remoteConnTracker tracks how many connections an account has on other servers. It does so for accounts with a
@@ -85,8 +85,8 @@ func (s *System) subscribeRemoteConns() {
 	}
 }
 
-// requestAllConnCounts requests the connection counts of all tracked accounts from the other servers. It is called when a new
-// server is discovered.
+// requestAllConnCounts requests the connection counts of all tracked accounts from the other servers. It is called when
+// a new server is discovered.
 func (s *System) requestAllConnCounts(p *core.Publisher) {
 	s.remoteConns.mu.Lock()
 	defer s.remoteConns.mu.Unlock()
@@ -127,8 +127,8 @@ func (s *System) handleConnCounts(_ *core.Publisher, _ *core.Subscription, m *co
 	})
 }
 
-// forgetDepartedConnCounts removes the connection counts of all servers that are not peers. That includes counts which have
-// arrived after a server's shutdown event. A server that becomes a peer later is asked for its counts then.
+// forgetDepartedConnCounts removes the connection counts of all servers that are not peers. That includes counts which
+// have arrived after a server's shutdown event. A server that becomes a peer later is asked for its counts then.
 func (s *System) forgetDepartedConnCounts() {
 	s.remoteConns.mu.Lock()
 	defer s.remoteConns.mu.Unlock()

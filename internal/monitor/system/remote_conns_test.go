@@ -10,7 +10,8 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// Other servers forget this server's connections when it announces its shutdown. A later count would bring them back. [A-8] [M-10]
+// Other servers forget this server's connections when it announces its shutdown. A later count would bring them back.
+// [A-8] [M-10]
 func TestShutdownIsTheLastEvent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, release := newBench(t, true), make(chan struct{})

@@ -100,8 +100,8 @@ type serverFilter struct {
 	Exact   bool     `json:"exact_match"` // Name, Cluster and Host must match in full, not as substrings
 }
 
-// matchesServerFilter reports whether the server filter in the request's payload selects this server. It returns true for an
-// invalid payload, so that the handler can report the error.
+// matchesServerFilter reports whether the server filter in the request's payload selects this server. It returns true
+// for an invalid payload, so that the handler can report the error.
 func (s *System) matchesServerFilter(r *request) bool {
 	var f serverFilter
 	if len(r.payload) == 0 || json.Unmarshal(r.payload, &f) != nil {

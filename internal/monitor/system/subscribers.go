@@ -19,8 +19,8 @@ const (
 	serverSubscribersSubject = "$SYS.REQ.ACCOUNT.NSUBS" // payload: JSON with account, subject and queue
 )
 
-// subscriberCountTimeout is how long this server waits for other servers to report their subscriber counts. A server without
-// subscribers might not respond at all.
+// subscriberCountTimeout is how long this server waits for other servers to report their subscriber counts. A server
+// without subscribers might not respond at all.
 const subscriberCountTimeout = 500 * time.Millisecond
 
 // subscriberQuery selects the subscribers to count: an account, a subject and optionally a queue group.
@@ -111,8 +111,8 @@ func (s *System) sendSubscriberCount(p *core.Publisher, reply string, n int) {
 	p.PublishInternal(s.account, []byte(reply), nil, nil, strconv.AppendInt(nil, int64(n), 10))
 }
 
-// countLocalSubscribers counts the subscriptions of this server's clients and leafnodes that overlap i.Subject. If i.Queue is
-// set, only members of that queue group are counted.
+// countLocalSubscribers counts the subscriptions of this server's clients and leafnodes that overlap i.Subject. If
+// i.Queue is set, only members of that queue group are counted.
 func (s *System) countLocalSubscribers(i *subscriberQuery) (n int) {
 	acc := s.broker.LookupAccount(i.Account)
 	if acc == nil || !subject.Valid(i.Subject) {

@@ -73,7 +73,8 @@ func (s *System) applyWatchRequest(p *core.Publisher, r *watchRequest) (*watch.S
 // maxWatchOutages limits Status.Outages.
 const maxWatchOutages = 8
 
-// listOutagesForWatch describes the configured links that are down. A server that was never reached is not among the peers. [I-24]
+// listOutagesForWatch describes the configured links that are down. A server that was never reached is not among the
+// peers. [I-24]
 func (s *System) listOutagesForWatch(account string) (texts []string) {
 	for _, o := range s.server.ListOutages([]string{account}) {
 		if o.IsConfigured {

@@ -12,10 +12,10 @@ import (
 	"github.com/midge-nats/midge/internal/trace/watch"
 )
 
-// A client sends its watch requests to the server that it is connected to, because only that server knows who the client
-// is. The server adds the client's identity, and forwards the request on $SYS.SERVER.<id>.WATCH. Users cannot publish to
-// that subject, either directly or by making a server publish there. All servers respond directly to the client. [D-20]
-// [D-24] [P-32]
+// A client sends its watch requests to the server that it is connected to, because only that server knows who the
+// client is. The server adds the client's identity, and forwards the request on $SYS.SERVER.<id>.WATCH. Users cannot
+// publish to that subject, either directly or by making a server publish there. All servers respond directly to the
+// client. [D-20] [D-24] [P-32]
 const watchSuffix = ".WATCH"
 
 // Size limits for the fields that a server adds to a watch request or response.
@@ -28,9 +28,10 @@ const (
 type watchRequest struct {
 	watch.Request
 	Requester watchRequester `json:"requester"`
-	// Reply is the client's reply subject. It is sent in the body, so that responses cross gateways as ordinary messages,
-	// only once the gateways know of the client's subscriptions. A response then proves that the watch's results will
-	// reach the client too. A response to a regular reply subject would be routed regardless, and would prove nothing.
+	// Reply is the client's reply subject. It is sent in the body, so that responses cross gateways as ordinary
+	// messages, only once the gateways know of the client's subscriptions. A response then proves that the watch's
+	// results will reach the client too. A response to a regular reply subject would be routed regardless, and would
+	// prove nothing.
 	Reply string `json:"reply"`
 }
 
@@ -106,8 +107,8 @@ func (s *System) describeRequester(c *core.Conn) watchRequester {
 
 // handleForwardedWatchRequest handles a request that another server has accepted from one of its clients.
 func (s *System) handleForwardedWatchRequest(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-	// Accept only requests that a server has forwarded, which have no headers. This excludes a user's message that crossed
-	// a service import on another server, because the import adds the Nats-Request-Info header.
+	// Accept only requests that a server has forwarded, which have no headers. This excludes a user's message that
+	// crossed a service import on another server, because the import adds the Nats-Request-Info header.
 	if _, imported := p.RequesterAccount(m); imported || !m.From.IsLink() || m.HdrLen > 0 || m.Size() > 2*watch.MaxRequestBytes {
 		return true
 	}
@@ -132,8 +133,8 @@ func (s *System) sendWatchResponse(p *core.Publisher, reply string, status *watc
 	s.send(p, s.account, reply, "", nil, response)
 }
 
-// listPeersForWatch lists the other servers of the system. It infers their state from their subscriptions: a server is online if
-// it subscribes to VARZ requests, and supports watches if it also subscribes to watch requests.
+// listPeersForWatch lists the other servers of the system. It infers their state from their subscriptions: a server is
+// online if it subscribes to VARZ requests, and supports watches if it also subscribes to watch requests.
 func (s *System) listPeersForWatch() (list []watch.Peer) {
 	peers := s.peers.list()
 	slices.SortFunc(peers, func(a, b Peer) int { return b.lastSeen.Compare(a.lastSeen) })

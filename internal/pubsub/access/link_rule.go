@@ -52,8 +52,8 @@ type LinkRule struct {
 // immutable.
 type LinkRules struct{ Send, Receive []LinkRule }
 
-// StaysInJetStreamDomain reports whether subj is one of the subjects of JetStream that name no domain, and that leafnode
-// connections therefore do not carry. [L-23]
+// StaysInJetStreamDomain reports whether subj is one of the subjects of JetStream that name no domain, and that
+// leafnode connections therefore do not carry. [L-23]
 func StaysInJetStreamDomain(subj []byte) bool {
 	return subject.HasPrefix(subj, "$JS.API.") || subject.HasPrefix(subj, "$KV.") || subject.HasPrefix(subj, "$OBJ.")
 }
@@ -69,8 +69,8 @@ func FindDenyingRule(rules []LinkRule, subj string) *LinkRule {
 	return nil
 }
 
-// DenyingEntry returns the entry of r.Deny that covers subj or the subject that it carries, or "". An entry that names a
-// queue group counts only if withQueues is true.
+// DenyingEntry returns the entry of r.Deny that covers subj or the subject that it carries, or "". An entry that names
+// a queue group counts only if withQueues is true.
 func (r *LinkRule) DenyingEntry(subj string, withQueues bool) string {
 	if e := findEntry(r.Deny, subj, withQueues); e != "" || r.Option == JetStreamDomain {
 		return e
@@ -92,8 +92,8 @@ func findEntry(entries []string, subj string, withQueues bool) string {
 	return entries[i]
 }
 
-// HidesSubscription reports whether a permission of a cluster keeps a subscription from being announced on routes. An allow
-// list hides every subscription that is wider than its entries.
+// HidesSubscription reports whether a permission of a cluster keeps a subscription from being announced on routes. An
+// allow list hides every subscription that is wider than its entries.
 func (r *LinkRule) HidesSubscription(pattern string) bool {
 	p, err := NewPermissions(Rules{SubscribeAllow: r.Allow, SubscribeDeny: r.Deny})
 	return err == nil && !p.MaySubscribe(pattern, "")

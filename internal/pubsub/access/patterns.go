@@ -10,8 +10,8 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
 )
 
-// maxScannedPatterns is the length of the longest list that is searched entry by entry. A longer one needs an index, whose
-// lookup costs about as much as comparing that many entries.
+// maxScannedPatterns is the length of the longest list that is searched entry by entry. A longer one needs an index,
+// whose lookup costs about as much as comparing that many entries.
 const maxScannedPatterns = 24
 
 // patternSet holds the subjects of an allow or deny list. A nil *patternSet matches nothing.

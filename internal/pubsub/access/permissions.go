@@ -267,8 +267,8 @@ func isDenied(rules []subjectRule, subj, queue string) bool {
 	return false
 }
 
-// NeedsDeliveryCheck reports whether the subscription has wildcards and overlaps a deny rule, so that each message must be
-// checked with MayReceive before delivery.
+// NeedsDeliveryCheck reports whether the subscription has wildcards and overlaps a deny rule, so that each message must
+// be checked with MayReceive before delivery.
 func (p *Permissions) NeedsDeliveryCheck(subj, queue string) bool {
 	if p == nil || !subject.HasWildcard(subj) {
 		return false

@@ -2,8 +2,8 @@ package access
 
 import "time"
 
-// ReplyPermissions tracks the reply subjects to which a user may temporarily publish because it received a message with that
-// reply subject. It is not safe for concurrent use.
+// ReplyPermissions tracks the reply subjects to which a user may temporarily publish because it received a message with
+// that reply subject. It is not safe for concurrent use.
 type ReplyPermissions struct {
 	// OnRemove, unless nil, is called for each reply subject that is no longer tracked.
 	OnRemove func(reply []byte)

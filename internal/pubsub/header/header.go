@@ -27,8 +27,8 @@ func AppendWrapped(dst, name, value []byte) []byte {
 	return append(base64url.AppendEncode(dst, value), "\r\n"...)
 }
 
-// Unwrap decodes the value of a Wrapper header, and reports whether it is well-formed. The results point into buf if they
-// fit.
+// Unwrap decodes the value of a Wrapper header, and reports whether it is well-formed. The results point into buf if
+// they fit.
 func Unwrap(buf, wrapped []byte) (name, value []byte, ok bool) {
 	name, value, ok = bytes.Cut(wrapped, []byte("."))
 	name, nameErr := base64url.AppendDecode(buf, name)
@@ -39,8 +39,8 @@ func Unwrap(buf, wrapped []byte) (name, value []byte, ok bool) {
 // Name is the name of a header without its wrappers and without surrounding whitespace. Its methods ignore case.
 type Name []byte
 
-// NameOf returns the Name of the header with the given name and value. It also unwraps a malformed wrapper, as far as that
-// can be decoded. The result points into name, or into buf if it fits.
+// NameOf returns the Name of the header with the given name and value. It also unwraps a malformed wrapper, as far as
+// that can be decoded. The result points into name, or into buf if it fits.
 func NameOf(buf, name, value []byte) Name {
 	n := trim(name)
 	for n.Is(Wrapper) {

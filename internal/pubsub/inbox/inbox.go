@@ -22,8 +22,8 @@ var ErrClosed = errors.New("the inbox is closed")
 type Config struct {
 	Account *core.Account
 	Prefix  string // of the reply subjects, which have one more token; it ends in a dot
-	// Receive, if not nil, gets the responses on tokens that the caller has chosen, and those that come too late. It owns body. It
-	// runs on the responder's goroutine and must return quickly; its result is that of a core.MsgHandler.
+	// Receive, if not nil, gets the responses on tokens that the caller has chosen, and those that come too late. It
+	// owns body. It runs on the responder's goroutine and must return quickly; its result is that of a core.MsgHandler.
 	Receive func(token string, body []byte) bool
 	// IgnoresEmpty keeps AwaitFirst waiting after a response without a payload.
 	IgnoresEmpty bool
@@ -57,7 +57,8 @@ func Open(c Config) (*Inbox, error) {
 // Subject returns the reply subject for a token. Its responses go to Config.Receive.
 func (in *Inbox) Subject(token string) []byte { return []byte(in.config.Prefix + token) }
 
-// Expect returns a new reply subject, and passes its responses to receive until forget is called. The rules of Config.Receive apply.
+// Expect returns a new reply subject, and passes its responses to receive until forget is called. The rules of
+// Config.Receive apply.
 func (in *Inbox) Expect(receive func(body []byte) bool) (reply []byte, forget func()) {
 	token := rand.Text()[:tokenLength]
 	in.mu.Lock()
@@ -70,8 +71,8 @@ func (in *Inbox) Expect(receive func(body []byte) bool) (reply []byte, forget fu
 	}
 }
 
-// AwaitFirst calls send with a new reply subject, and returns the payload of the first response. Its error is that of send or of
-// ctx, or ErrClosed.
+// AwaitFirst calls send with a new reply subject, and returns the payload of the first response. Its error is that of
+// send or of ctx, or ErrClosed.
 func (in *Inbox) AwaitFirst(ctx context.Context, send func(reply []byte) error) ([]byte, error) {
 	first := make(chan []byte, 1)
 	reply, forget := in.Expect(func(body []byte) bool {
@@ -98,7 +99,8 @@ func (in *Inbox) AwaitFirst(ctx context.Context, send func(reply []byte) error) 
 	}
 }
 
-// Close removes the subscription, and ends the calls of AwaitFirst. Responses that are on their way may still be received.
+// Close removes the subscription, and ends the calls of AwaitFirst. Responses that are on their way may still be
+// received.
 func (in *Inbox) Close() {
 	in.closeOnce.Do(func() {
 		close(in.closed)

@@ -1,4 +1,5 @@
-// Package pullmsg has the encodings of JetStream's pull requests, of the statuses that end them, and of what is left of them.
+// Package pullmsg has the encodings of JetStream's pull requests, of the statuses that end them, and of what is left of
+// them.
 package pullmsg
 
 import (
@@ -51,7 +52,8 @@ type Request struct {
 	MinAckPending uint64        `json:"min_ack_pending,omitempty"`
 }
 
-// Encode returns the body. It shortens a heartbeat that is too long for the time that is left, which a consumer would refuse.
+// Encode returns the body. It shortens a heartbeat that is too long for the time that is left, which a consumer would
+// refuse.
 func (r Request) Encode() []byte {
 	r.Heartbeat = min(r.Heartbeat, r.Expires/2)
 	body, _ := json.Marshal(r) // it has only numbers and strings
@@ -97,8 +99,9 @@ func parseCount(text []byte) int {
 	return max(n, 0)
 }
 
-// Rest is what is left of the pulls with one reply subject. It travels to the client's inbox in a status. If the client has
-// changed servers, its new server takes the status and continues the pull. Any other version passes the status on. [JC-161]
+// Rest is what is left of the pulls with one reply subject. It travels to the client's inbox in a status. If the client
+// has changed servers, its new server takes the status and continues the pull. Any other version passes the status on.
+// [JC-161]
 type Rest struct {
 	Subject string  `json:"subject"`
 	Inbox   string  `json:"inbox,omitempty"` // the subject of the client's subscription, if it is known
@@ -126,8 +129,8 @@ func (a Rest) AddTo(header []byte) []byte {
 	return fmt.Appendf(nil, "%s%s: %s\r\n\r\n", bytes.TrimSuffix(header, []byte("\r\n")), restHeader, text)
 }
 
-// DecodeRest returns the rest in the header of a status for the given reply subject, or nil if it has no valid one. Only the
-// account's imports tell whether its subject is that of a pull, so the caller must check that.
+// DecodeRest returns the rest in the header of a status for the given reply subject, or nil if it has no valid one.
+// Only the account's imports tell whether its subject is that of a pull, so the caller must check that.
 func DecodeRest(reply, header []byte) *Rest {
 	r := new(Rest)
 	err := json.Unmarshal(protocol.HeaderValue(header, restHeader), r)

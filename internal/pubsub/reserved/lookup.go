@@ -100,15 +100,15 @@ var unlisted Entry
 // systemInboxes is the entry of the reply subjects of servers, other than those of login requests.
 var systemInboxes = root.find([]byte("$SYS._INBOX.x"))
 
-// MayBeListed is a quick check of whether the table could restrict s. It returns false for nearly all subjects, including
-// inboxes.
+// MayBeListed is a quick check of whether the table could restrict s. It returns false for nearly all subjects,
+// including inboxes.
 func MayBeListed[S ~string | ~[]byte](s S) bool {
 	return len(s) > len("_R_.") && (s[0] == '$' || (s[0] == '_' && s[1] != 'I'))
 }
 
 // Lookup returns the entry for the subject s in the system account or in another one. If there is none, it returns an
-// entry of the class Ordinary with an empty pattern. A wildcard in s counts as a literal token. The caller must not modify
-// the result.
+// entry of the class Ordinary with an empty pattern. A wildcard in s counts as a literal token. The caller must not
+// modify the result.
 func Lookup(s []byte, inSystem bool) *Entry {
 	e := root.find(s)
 	switch {

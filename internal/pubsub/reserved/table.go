@@ -2,8 +2,8 @@
 // here, and says who may publish to them and who may receive them. Packages core and access enforce the table without
 // knowing the features. [P-31] [P-32]
 //
-// The table does not depend on the configuration, because a server also forwards the messages of features that it has not
-// enabled itself.
+// The table does not depend on the configuration, because a server also forwards the messages of features that it has
+// not enabled itself.
 package reserved
 
 import "slices"
@@ -41,11 +41,11 @@ type Entry struct {
 	PrivateInSystemOnly bool
 	// Stream names the stream that stores the messages. No other stream receives them.
 	Stream string
-	// Carries means that the final ">" of Pattern stands for a subject of the account, and that the message is a copy of
-	// a message on that subject or becomes one. The permissions for that subject then apply too.
+	// Carries means that the final ">" of Pattern stands for a subject of the account, and that the message is a copy
+	// of a message on that subject or becomes one. The permissions for that subject then apply too.
 	Carries bool
-	// DenyOnly means that only the deny rules apply to the carried subject. A responder's allow list, for example, cannot
-	// name the reply subjects of its requesters.
+	// DenyOnly means that only the deny rules apply to the carried subject. A responder's allow list, for example,
+	// cannot name the reply subjects of its requesters.
 	DenyOnly bool
 	// IsLogin marks the requests of an auth callout and their responses. They are private to servers and the callout's
 	// users.
@@ -132,11 +132,11 @@ func jetStreamAPI() (entries []Entry) {
 	return entries
 }
 
-// consumersOf returns the entries for the acknowledgements and flow control of the consumers of the streams that owners name.
-// Each subject has two forms, of which the longer has a domain and an account before the stream. [J-110]
+// consumersOf returns the entries for the acknowledgements and flow control of the consumers of the streams that owners
+// name. Each subject has two forms, of which the longer has a domain and an account before the stream. [J-110]
 //
-// The entries have no private prefix, because they share theirs with all other consumers. The intent of their messages keeps
-// them from clients.
+// The entries have no private prefix, because they share theirs with all other consumers. The intent of their messages
+// keeps them from clients.
 func consumersOf(owners []Entry) (entries []Entry) {
 	for _, stream := range listStreams(owners) {
 		for _, form := range []string{stream, "*.*." + stream} {

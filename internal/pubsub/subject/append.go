@@ -135,8 +135,8 @@ func appendSplitAt(dst, token []byte, n int) []byte {
 	return append(dst, token[n:]...)
 }
 
-// appendTokenChunks cuts token into pieces and appends them to dst as separate tokens. The first piece has firstSize bytes,
-// and the following pieces have size bytes. The last piece may be shorter.
+// appendTokenChunks cuts token into pieces and appends them to dst as separate tokens. The first piece has firstSize
+// bytes, and the following pieces have size bytes. The last piece may be shorter.
 func appendTokenChunks(dst, token []byte, firstSize, size int) []byte {
 	if size <= 0 || size >= len(token) {
 		return append(dst, token...)

@@ -60,7 +60,8 @@ var signatures = []functionSignature{
 	{[]string{"right"}, right, 2, 2},
 }
 
-// wildcardReference returns "$n", the destination token that refers to the n-th wildcard of the source, counting from 1.
+// wildcardReference returns "$n", the destination token that refers to the n-th wildcard of the source, counting
+// from 1.
 func wildcardReference(n int) string { return "$" + strconv.Itoa(n) }
 
 // compile parses t.destination and fills in t.steps.
@@ -197,8 +198,8 @@ func (t *Transform) wildcardPosition(n int, token string) (int, error) {
 	return t.wildcards[n-1], nil
 }
 
-// matchesFunctionName reports whether name is the concatenation of words, ignoring only the case of each word's first letter. For
-// example, splitFromLeft matches, but SPLITFROMLEFT does not.
+// matchesFunctionName reports whether name is the concatenation of words, ignoring only the case of each word's first
+// letter. For example, splitFromLeft matches, but SPLITFROMLEFT does not.
 func matchesFunctionName(name string, words []string) bool {
 	for _, word := range words {
 		if len(name) < len(word) || strings.ToLower(name[:1]) != word[:1] || name[1:len(word)] != word[1:] {

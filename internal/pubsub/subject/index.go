@@ -8,11 +8,12 @@ import (
 	"strings"
 )
 
-// Index holds the patterns of named owners, such as streams, and finds the owners whose patterns overlap a given one. A sublist
-// cannot do that, because it looks up only literal subjects.
+// Index holds the patterns of named owners, such as streams, and finds the owners whose patterns overlap a given one. A
+// sublist cannot do that, because it looks up only literal subjects.
 //
-// The patterns are kept in one sorted slice, in which those with the same leading tokens are adjacent. A lookup costs a few
-// binary searches for each token before the first wildcard, and then a comparison with each pattern that has those tokens.
+// The patterns are kept in one sorted slice, in which those with the same leading tokens are adjacent. A lookup costs a
+// few binary searches for each token before the first wildcard, and then a comparison with each pattern that has those
+// tokens.
 //
 // The zero value is an empty index. It is not safe for concurrent use, except by readers.
 type Index struct {
@@ -26,7 +27,8 @@ func compareEntries(a, b indexEntry) int {
 	return cmp.Or(strings.Compare(a.pattern, b.pattern), strings.Compare(a.owner, b.owner))
 }
 
-// NewIndex returns an index of the given owners, which must be distinct, and their patterns. It is faster than a call of Set for each.
+// NewIndex returns an index of the given owners, which must be distinct, and their patterns. It is faster than a call
+// of Set for each.
 func NewIndex(owners iter.Seq2[string, []string]) *Index {
 	x := &Index{byOwner: make(map[string][]string)}
 	for owner, patterns := range owners {
@@ -77,14 +79,14 @@ func (x *Index) remove(owner string) {
 	delete(x.byOwner, owner)
 }
 
-// Overlapping returns the owner of each pattern in the index for which Overlaps reports an overlap with the given one. An owner
-// appears once for each such pattern. The loop body must not change the index.
+// Overlapping returns the owner of each pattern in the index for which Overlaps reports an overlap with the given one.
+// An owner appears once for each such pattern. The loop body must not change the index.
 func (x *Index) Overlapping(pattern string) iter.Seq[string] {
 	return func(yield func(string) bool) { yieldOverlapping(x.entries, 0, pattern, yield) }
 }
 
-// yieldOverlapping searches entries whose patterns share their first offset bytes. Those are whole tokens, and overlap the tokens
-// that precede rest in the wanted pattern. It returns false if yield does.
+// yieldOverlapping searches entries whose patterns share their first offset bytes. Those are whole tokens, and overlap
+// the tokens that precede rest in the wanted pattern. It returns false if yield does.
 func yieldOverlapping(entries []indexEntry, offset int, rest string, yield func(string) bool) bool {
 	if len(entries) == 0 {
 		return true
@@ -120,7 +122,8 @@ func yieldOverlapping(entries []indexEntry, offset int, rest string, yield func(
 		yieldOverlapping(withPrefix(entries, offset, literal), offset+len(literal), next, yield)
 }
 
-// withPrefix returns the entries whose patterns continue with prefix after their first offset bytes, which they all share.
+// withPrefix returns the entries whose patterns continue with prefix after their first offset bytes, which they all
+// share.
 func withPrefix(entries []indexEntry, offset int, prefix string) []indexEntry {
 	entries = entries[sort.Search(len(entries), func(i int) bool { return entries[i].pattern[offset:] >= prefix }):]
 	return entries[:sort.Search(len(entries), func(i int) bool { return !strings.HasPrefix(entries[i].pattern[offset:], prefix) })]

@@ -129,8 +129,8 @@ func (m *Mappings) Map(dst, subj []byte) (to []byte, matched, lost bool) {
 	return subj, true, r.dropsRemainder
 }
 
-// FindRule returns the source of the mapping that applies to subj, or "", and the percentage of the messages that it maps to the
-// given result. m may be nil.
+// FindRule returns the source of the mapping that applies to subj, or "", and the percentage of the messages that it
+// maps to the given result. m may be nil.
 func (m *Mappings) FindRule(subj, result []byte) (source string, percent int) {
 	if m == nil {
 		return "", 0

@@ -125,8 +125,8 @@ func TestMappingAllocs(t *testing.T) {
 	}
 }
 
-// isNearExpectedShare reports whether n is within five standard deviations of the expected share of total. A correct result fails this
-// check about once in two million runs.
+// isNearExpectedShare reports whether n is within five standard deviations of the expected share of total. A correct
+// result fails this check about once in two million runs.
 func isNearExpectedShare(n, total int, share float64) bool {
 	mean := float64(total) * share
 	return math.Abs(float64(n)-mean) < 5*math.Sqrt(mean*(1-share))

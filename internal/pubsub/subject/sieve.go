@@ -4,8 +4,8 @@ import "strings"
 
 // Sieve rules out most subjects that match none of some patterns, at the same small cost for any number of patterns.
 type Sieve struct {
-	// Bit i%32 of first[b] is set if pattern i may match a subject whose first byte is b. Likewise, inner is for the byte
-	// at innerIndex, and last is for the final byte.
+	// Bit i%32 of first[b] is set if pattern i may match a subject whose first byte is b. Likewise, inner is for the
+	// byte at innerIndex, and last is for the final byte.
 	first, inner, last [256]uint32
 	// innerIndex is the position of the last character of the patterns' shortest literal prefix, such as the "u" of
 	// "orders.eu.>". Related subjects begin alike, and tend to differ there.
@@ -43,7 +43,8 @@ func (s *Sieve) MayMatch(subj []byte) bool {
 	return s.innerIndex < uint(len(subj)) && s.first[subj[0]]&s.inner[subj[s.innerIndex]]&s.last[subj[len(subj)-1]] != 0
 }
 
-// Affixes returns the text of a pattern before its first "*" or ">", and after its last. Both are the whole pattern if it has none.
+// Affixes returns the text of a pattern before its first "*" or ">", and after its last. Both are the whole pattern if
+// it has none.
 func Affixes(pattern string) (prefix, suffix string) {
 	i := strings.IndexAny(pattern, "*>")
 	if i < 0 {

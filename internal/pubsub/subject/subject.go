@@ -28,8 +28,9 @@ const (
 // buffer.
 type Bytes interface{ ~string | ~[]byte }
 
-// isProtocolSpace reports whether b is a space, tab, CR or LF. These bytes delimit the arguments and lines of the protocol,
-// so a subject cannot contain them. Vertical tab and form feed are not delimiters and are allowed in subjects.
+// isProtocolSpace reports whether b is a space, tab, CR or LF. These bytes delimit the arguments and lines of the
+// protocol, so a subject cannot contain them. Vertical tab and form feed are not delimiters and are allowed in
+// subjects.
 func isProtocolSpace(b byte) bool {
 	return b <= ' ' && (b == ' ' || b == '\t' || b == '\r' || b == '\n')
 }

@@ -16,8 +16,8 @@ type Transform struct {
 	// steps has one element for each token of destination, except a final `>`. A step produces one output token, but
 	// the split and slice functions may produce several.
 	steps []transformStep
-	// fullWildcardIndex is the position of the final `>` token of source, or -1 if there is none. The tokens that it matches are
-	// appended after the output of the last step.
+	// fullWildcardIndex is the position of the final `>` token of source, or -1 if there is none. The tokens that it
+	// matches are appended after the output of the last step.
 	fullWildcardIndex int
 }
 

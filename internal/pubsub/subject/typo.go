@@ -2,9 +2,9 @@ package subject
 
 import "strings"
 
-// CorrectTypo returns the subject that matches pattern and differs from literal only as by a typo, or "" if there is none. A typo
-// is the wrong case, one letter too many, too few or wrong, or two letters swapped. Another digit is no typo, but another number,
-// except in a version such as v2.
+// CorrectTypo returns the subject that matches pattern and differs from literal only as by a typo, or "" if there is
+// none. A typo is the wrong case, one letter too many, too few or wrong, or two letters swapped. Another digit is no
+// typo, but another number, except in a version such as v2.
 func CorrectTypo(literal, pattern string) string {
 	if Matches(literal, pattern) {
 		return ""

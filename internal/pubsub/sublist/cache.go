@@ -8,18 +8,19 @@ import (
 )
 
 const (
-	// cacheWays is the associativity of the cache: the number of slots that can hold a given subject. Two ways proved too
-	// few: 10% of the active subjects kept being evicted, even when the table had four times as many slots as subjects.
+	// cacheWays is the associativity of the cache: the number of slots that can hold a given subject. Two ways proved
+	// too few: 10% of the active subjects kept being evicted, even when the table had four times as many slots as
+	// subjects.
 	cacheWays = 4
 	// A Cache with fewer than unconditionalGrowthSlots slots grows whenever it misses often. A larger one grows only if
 	// its statistics suggest more hits, and never beyond maxCacheSlots.
 	unconditionalGrowthSlots = 512
 	maxCacheSlots            = 8192
-	// maxCachedSubscriptions is an approximate limit on the total number of subscriptions in all results of a Cache. That is 8
-	// MiB of pointers if no two results share a slice.
+	// maxCachedSubscriptions is an approximate limit on the total number of subscriptions in all results of a Cache.
+	// That is 8 MiB of pointers if no two results share a slice.
 	maxCachedSubscriptions = 1 << 20
-	// maxCachedSubjectBytes is the length in bytes of the longest subject that is cached. It ensures that a hostile publisher
-	// cannot make a Cache hold more than 2 MiB of subjects.
+	// maxCachedSubjectBytes is the length in bytes of the longest subject that is cached. It ensures that a hostile
+	// publisher cannot make a Cache hold more than 2 MiB of subjects.
 	maxCachedSubjectBytes = 256
 	// While most lookups miss, a Cache stores only one in sparseAdmissionOneIn new subjects.
 	sparseAdmissionOneIn = 32
@@ -42,8 +43,8 @@ const (
 // Hits in the second half of a set would have been misses in a table of half the size. The table grows as long as
 // such hits are frequent, since that suggests that a larger table would gain more hits. When most subjects are new,
 // the Cache admits only a few of them. That is cheaper, and it lets recurring subjects stay long enough to be hit,
-// even if they recur in a long cycle. When all are new, as the subjects of a responder are, it also searches for only those
-// few, until one of them is a hit.
+// even if they recur in a long cycle. When all are new, as the subjects of a responder are, it also searches for only
+// those few, until one of them is a hit.
 type Cache[T comparable] struct {
 	sublist *Sublist[T]
 	last    *slot[T]  // the slot of the last subject that was matched; nil if that subject is not cached
@@ -100,8 +101,8 @@ func (c *Cache[T]) TagLastSubject(tag uint64) {
 // LastSubjectHasTag reports whether tag is attached to the subject of the last Match.
 func (c *Cache[T]) LastSubjectHasTag(tag uint64) bool { return c.last != nil && c.last.tag == tag }
 
-// MuteLastSubject notes that the messages on subj, either those with headers or those without, need no attention before the
-// given time in nanoseconds. It does nothing unless subj is the subject of the last Match, and is cached.
+// MuteLastSubject notes that the messages on subj, either those with headers or those without, need no attention before
+// the given time in nanoseconds. It does nothing unless subj is the subject of the last Match, and is cached.
 func (c *Cache[T]) MuteLastSubject(subj []byte, hasHeader bool, until int64) {
 	if m := c.last; m != nil && string(m.subject) == string(subj) {
 		m.mutedUntil = until &^ 1
@@ -185,9 +186,10 @@ func (c *Cache[T]) handleMiss(set []slot[T], hash, version uint64, subj []byte, 
 	return r
 }
 
-// adaptToMissRate decides whether to grow the table, and whether to cache only a sample of new subjects. It is called whenever
-// the number of evictions reaches the number of slots. The table does not grow if few lookups have missed since the
-// last call, because such misses are only hash collisions. r serves as an estimate of the size of a typical result.
+// adaptToMissRate decides whether to grow the table, and whether to cache only a sample of new subjects. It is called
+// whenever the number of evictions reaches the number of slots. The table does not grow if few lookups have missed
+// since the last call, because such misses are only hash collisions. r serves as an estimate of the size of a typical
+// result.
 func (c *Cache[T]) adaptToMissRate(r *Result[T]) {
 	few := (c.lookups-c.hits)*16 < c.lookups
 	pays := !few && (len(c.slots) < unconditionalGrowthSlots || c.lateHits*64 >= c.lookups)
@@ -238,8 +240,8 @@ func (c *Cache[T]) match(subj []byte) *Result[T] {
 	return r
 }
 
-// countMatch counts one match; hit is 1 for a cache hit and 0 for a miss. The counts are added to the Sublist's counters
-// in batches. The first batches are small, so that the statistics of a server with little traffic are exact.
+// countMatch counts one match; hit is 1 for a cache hit and 0 for a miss. The counts are added to the Sublist's
+// counters in batches. The first batches are small, so that the statistics of a server with little traffic are exact.
 func (c *Cache[T]) countMatch(hit uint64) {
 	c.pendingStats.hits += hit
 	c.pendingStats.matches++
@@ -248,8 +250,8 @@ func (c *Cache[T]) countMatch(hit uint64) {
 	}
 }
 
-// CountRepeatedMatches counts n more matches of the last subject, for a publisher that reuses the result without calling
-// Match.
+// CountRepeatedMatches counts n more matches of the last subject, for a publisher that reuses the result without
+// calling Match.
 func (c *Cache[T]) CountRepeatedMatches(n uint64) {
 	c.pendingStats.hits += n
 	c.pendingStats.matches += n

@@ -16,7 +16,8 @@ func numberedSubjects(n int) [][]byte {
 	return subjects
 }
 
-// countCacheHits matches as many subjects as the list has, in the order that next selects, and returns the number of cache hits.
+// countCacheHits matches as many subjects as the list has, in the order that next selects, and returns the number of
+// cache hits.
 func countCacheHits(c *Cache[*int], s *Sublist[*int], subjects [][]byte, next func(i int) int) uint64 {
 	c.flushStats()
 	before := s.Stats().CacheHits
@@ -55,8 +56,8 @@ func TestInboxChurnKeepsOtherResults(t *testing.T) {
 	}
 }
 
-// TestCacheGrowsOnlyForRecurringSubjects checks that the cache grows if subjects recur, either cyclically or at random, and that it
-// stays small if they do not recur.
+// TestCacheGrowsOnlyForRecurringSubjects checks that the cache grows if subjects recur, either cyclically or at random,
+// and that it stays small if they do not recur.
 func TestCacheGrowsOnlyForRecurringSubjects(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
@@ -96,8 +97,8 @@ func TestCacheGrowsOnlyForRecurringSubjects(t *testing.T) {
 	}
 }
 
-// TestCacheRecoversFromUniqueSubjects checks that a cache that has stopped searching its table returns current results, and gets its
-// hits back once subjects recur.
+// TestCacheRecoversFromUniqueSubjects checks that a cache that has stopped searching its table returns current results,
+// and gets its hits back once subjects recur.
 func TestCacheRecoversFromUniqueSubjects(t *testing.T) {
 	for _, recurring := range []int{1, 10, 300, 3000} {
 		s := New[*int]()
@@ -166,7 +167,8 @@ func TestLongSubjectsAreNotKept(t *testing.T) {
 	}
 }
 
-// TestCacheDoesNotMixSublists checks that results cached for one account's Sublist are not returned for another Sublist.
+// TestCacheDoesNotMixSublists checks that results cached for one account's Sublist are not returned for another
+// Sublist.
 func TestCacheDoesNotMixSublists(t *testing.T) {
 	one, two := New[*int](), New[*int]()
 	mustInsert(t, one, new(int), "a")

@@ -81,8 +81,8 @@ func (l *leaf[T]) remove(queue string, v T) (removed, last bool) {
 	return removed, len(c.plain.list) == 0 && len(c.groups) == 0
 }
 
-// hasSubscription reports whether the leaf has a subscription in the named queue group. If queue is empty, it reports whether the
-// leaf has a subscription outside any queue group.
+// hasSubscription reports whether the leaf has a subscription in the named queue group. If queue is empty, it reports
+// whether the leaf has a subscription outside any queue group.
 func (l *leaf[T]) hasSubscription(queue string) bool {
 	switch {
 	case l.many == nil:

@@ -104,8 +104,8 @@ func (s *Sublist[T]) appendMatchesLocked(subj []byte, out []*leaf[T]) []*leaf[T]
 	return out
 }
 
-// scanTokens returns the number of tokens in subj, or 0 if any token is empty. It stores the offsets of the first maxPrefixTokens
-// separators in ends.
+// scanTokens returns the number of tokens in subj, or 0 if any token is empty. It stores the offsets of the first
+// maxPrefixTokens separators in ends.
 func scanTokens(subj []byte, ends *[maxPrefixTokens]int) (tokens int) {
 	start := 0
 	for i, b := range subj {
@@ -169,8 +169,8 @@ func (n *node[T]) appendMatchingLeaves(subj []byte, start int, out []*leaf[T]) [
 	}
 }
 
-// findLiteralChild returns the child for a token of a published subject, or nil if there is none. A `*` in a published subject
-// is not a wildcard and matches no child.
+// findLiteralChild returns the child for a token of a published subject, or nil if there is none. A `*` in a published
+// subject is not a wildcard and matches no child.
 func (b *branches[T]) findLiteralChild(token []byte) *child[T] {
 	if b.byName != nil {
 		return b.byName[string(token)]

@@ -42,7 +42,8 @@ func (m *model) match(subj string) string {
 
 func formatMember(queue string, v *int) string { return fmt.Sprintf("%q %d", queue, *v) }
 
-// formatResult formats a Result in the same way as model.match. It fails the test if a queue group is empty or occurs twice.
+// formatResult formats a Result in the same way as model.match. It fails the test if a queue group is empty or occurs
+// twice.
 func formatResult(t testing.TB, r *Result[*int]) string {
 	t.Helper()
 	var lines []string
@@ -72,8 +73,8 @@ func pointers(n int) []*int {
 	return all
 }
 
-// subjectGenerator generates random subjects. It uses only a few different tokens, so that operations often hit the same
-// subjects.
+// subjectGenerator generates random subjects. It uses only a few different tokens, so that operations often hit the
+// same subjects.
 type subjectGenerator struct{ *rand.Rand }
 
 func (r subjectGenerator) subject(tokens []string, depth int) string {

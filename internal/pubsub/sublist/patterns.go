@@ -5,12 +5,12 @@ import (
 	"strings"
 )
 
-// maxPrefixTokens is the maximum number of tokens in the literal prefix of a pattern, which also bounds the number of map
-// lookups per match. Any further literal tokens are stored in the token tree.
+// maxPrefixTokens is the maximum number of tokens in the literal prefix of a pattern, which also bounds the number of
+// map lookups per match. Any further literal tokens are stored in the token tree.
 const maxPrefixTokens = 8
 
-// patternIndex indexes the subscriptions whose subjects contain wildcards. It maps each literal prefix to a token tree of
-// the remaining tokens. For example, `a.b.*.c` is stored as `*.c` in the tree for the prefix `a.b`.
+// patternIndex indexes the subscriptions whose subjects contain wildcards. It maps each literal prefix to a token tree
+// of the remaining tokens. For example, `a.b.*.c` is stored as `*.c` in the tree for the prefix `a.b`.
 type patternIndex[T comparable] struct {
 	// root is the tree for patterns that begin with a wildcard, and so have no literal prefix.
 	root node[T]
@@ -117,7 +117,8 @@ func (p *patternIndex[T]) find(pattern string) *leaf[T] {
 	}
 }
 
-// maxListChildren is the maximum number of children that a node keeps in a slice. With more children it switches to a map.
+// maxListChildren is the maximum number of children that a node keeps in a slice. With more children it switches to a
+// map.
 const maxListChildren = 8
 
 // node is a node of the token tree. The path to the node spells the first tokens of some patterns, and the node holds
@@ -226,8 +227,8 @@ func (n *node[T]) remove(rest, queue string, v T) (removed bool) {
 	return true
 }
 
-// removeFromLeaf removes the subscription v from the leaf *at, and sets *at to nil if no subscription remains. It reports
-// whether v was present.
+// removeFromLeaf removes the subscription v from the leaf *at, and sets *at to nil if no subscription remains. It
+// reports whether v was present.
 func removeFromLeaf[T comparable](at **leaf[T], queue string, v T) bool {
 	if *at == nil {
 		return false
@@ -277,8 +278,8 @@ func (b *branches[T]) addChild(token string) *child[T] {
 	return &b.list[len(b.list)-1]
 }
 
-// removeChild removes the child for token. Once the children are stored in a map, they stay there until the last child is
-// removed.
+// removeChild removes the child for token. Once the children are stored in a map, they stay there until the last child
+// is removed.
 func (b *branches[T]) removeChild(token string) {
 	if b.byName != nil {
 		delete(b.byName, token)

@@ -34,8 +34,8 @@ func (r *Result[T]) IsEmpty() bool { return len(r.Plain) == 0 && len(r.Queues) =
 // fanout returns the number of deliveries for one message: one per plain subscription and one per queue group.
 func (r *Result[T]) fanout() int { return len(r.Plain) + len(r.Queues) }
 
-// cachedResult returns the Result for subjects that match only this leaf, and builds it on first use. The caller must hold
-// the Sublist's read lock. If two readers build the Result concurrently, it does not matter which of the two is
+// cachedResult returns the Result for subjects that match only this leaf, and builds it on first use. The caller must
+// hold the Sublist's read lock. If two readers build the Result concurrently, it does not matter which of the two is
 // cached.
 func (l *leaf[T]) cachedResult() *Result[T] {
 	if r := l.result.Load(); r != nil {
@@ -133,8 +133,8 @@ func mergeGroups[T comparable](r *Result[T], leaves []*leaf[T], groups int) {
 	}
 }
 
-// indexOfGroup returns the index of the named group in queues, or -1 if there is no such group. It uses byName as an index
-// if that map is not nil.
+// indexOfGroup returns the index of the named group in queues, or -1 if there is no such group. It uses byName as an
+// index if that map is not nil.
 func indexOfGroup[T any](queues []Group[T], byName map[string]int, name string) int {
 	if byName != nil {
 		if i, ok := byName[name]; ok {

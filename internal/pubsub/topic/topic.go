@@ -41,7 +41,8 @@ func AppendSubject(dst, topic []byte) []byte {
 	return appendToken(dst, topic[start:])
 }
 
-// convertPlainTopic converts a topic to a subject in place. It returns false if the subject may need an escape sequence.
+// convertPlainTopic converts a topic to a subject in place. It returns false if the subject may need an escape
+// sequence.
 func convertPlainTopic(topic []byte) bool {
 	previous := byte('/')
 	for i, c := range topic {
@@ -113,7 +114,8 @@ func SubjectToFilter(subject string) string {
 	return string(bytes.Join(tokens, []byte("/")))
 }
 
-// AppendFromSubject converts a NATS subject to an MQTT topic, and appends the topic to dst. The topic may be invalid; see Valid.
+// AppendFromSubject converts a NATS subject to an MQTT topic, and appends the topic to dst. The topic may be invalid;
+// see Valid.
 func AppendFromSubject(dst, subject []byte) []byte {
 	if b := append(dst, subject...); convertPlainSubject(b[len(dst):]) {
 		return b

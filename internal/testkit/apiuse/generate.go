@@ -90,8 +90,8 @@ func (g *generator) emitObjectCheck(o types.Object) {
 	g.emit(apiName, "}")
 }
 
-// emitMemberChecks emits statements that use the exported fields and methods of the variable v. If t is comparable, it also
-// emits a comparison.
+// emitMemberChecks emits statements that use the exported fields and methods of the variable v. If t is comparable, it
+// also emits a comparison.
 func (g *generator) emitMemberChecks(apiName, v string, t types.Type) {
 	g.emit(apiName, "_ = %s", v)
 	if types.Comparable(t) {
@@ -117,8 +117,8 @@ func (g *generator) emitMemberChecks(apiName, v string, t types.Type) {
 	}
 }
 
-// emitTypeCheck emits statements that compile only if expr has exactly the type t. If code outside the module cannot name
-// t, it checks the components of t instead, such as its elements, fields and methods.
+// emitTypeCheck emits statements that compile only if expr has exactly the type t. If code outside the module cannot
+// name t, it checks the components of t instead, such as its elements, fields and methods.
 func (g *generator) emitTypeCheck(apiName, expr string, t types.Type) {
 	v := g.newName()
 	g.emit(apiName, "%s := %s; _ = %[1]s", v, expr)
@@ -145,8 +145,8 @@ func (g *generator) emitTypeCheck(apiName, expr string, t types.Type) {
 	}
 }
 
-// emitSignatureCheck emits a check for the type of each parameter and result of the function f. It obtains a value of each
-// type through type inference on a generic helper function.
+// emitSignatureCheck emits a check for the type of each parameter and result of the function f. It obtains a value of
+// each type through type inference on a generic helper function.
 func (g *generator) emitSignatureCheck(apiName, f string, s *types.Signature) {
 	vars := slices.AppendSeq(slices.Collect(s.Params().Variables()), s.Results().Variables())
 	names := make([]string, len(vars))

@@ -1,4 +1,5 @@
-// Package coretest runs a broker without sockets or read loops, for the tests of packages that implement the seams of core.
+// Package coretest runs a broker without sockets or read loops, for the tests of packages that implement the seams of
+// core.
 package coretest
 
 import (

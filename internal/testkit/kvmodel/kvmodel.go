@@ -1,4 +1,5 @@
-// Package kvmodel is the sequential model of a key-value bucket, against which Porcupine checks the histories of clients.
+// Package kvmodel is the sequential model of a key-value bucket, against which Porcupine checks the histories of
+// clients.
 package kvmodel
 
 import (
@@ -48,7 +49,8 @@ var Model = porcupine.NondeterministicModel{
 	DescribeOperation: func(input, output any) string { return fmt.Sprintf("%+v -> %+v", input, output) },
 }
 
-// nextStates returns the possible states of a key after an operation with an outcome, or none if that outcome is impossible.
+// nextStates returns the possible states of a key after an operation with an outcome, or none if that outcome is
+// impossible.
 func nextStates(e Entry, c Operation, a Outcome) []any {
 	fits := c.Last == 0 || (e.Revision == 0 && e.Value != "") || e.Revision == c.Last
 	switch {

@@ -32,7 +32,8 @@ var namesMoments = map[string]string{
 	"server/operator.go":                       "the expiry of a JWT",
 }
 
-// A silence or a wait is measured on the monotonic clock: by a time.Time as time.Now returns it, or by package mono. [K-1]
+// A silence or a wait is measured on the monotonic clock: by a time.Time as time.Now returns it, or by package mono.
+// [K-1]
 func TestWaitsUseTheMonotonicClock(t *testing.T) {
 	for _, s := range sources(t) {
 		isExempt := s.isTest()
@@ -69,8 +70,8 @@ func TestWallClockArithmeticIsFound(t *testing.T) {
 	}
 }
 
-// wallClockPattern matches the calls that turn the current time into a number or strip its monotonic reading for arithmetic,
-// and those that measure from a number.
+// wallClockPattern matches the calls that turn the current time into a number or strip its monotonic reading for
+// arithmetic, and those that measure from a number.
 var wallClockPattern = regexp.MustCompile(`^(time\.Now\(\)|now)(\.(Add|UTC)\([^()]*\))*\.(Unix\w*|Round|Truncate)\([^()]*\)$|^time\.(Since|Until)\(time\.Unix`)
 
 // wallClockArithmetic returns the calls in a file that compute with the wall clock. It goes by names, not by types.

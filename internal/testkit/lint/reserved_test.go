@@ -12,7 +12,8 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/reserved"
 )
 
-// reservedSubject matches the beginning of a text that looks like a reserved subject, up to a wildcard or formatting verb.
+// reservedSubject matches the beginning of a text that looks like a reserved subject, up to a wildcard or formatting
+// verb.
 var reservedSubject = regexp.MustCompile(`^(\$[A-Z]+|_[A-Z]+_?)\.[\w.$-]*`)
 
 // Each reserved subject that the server's code spells out is in the table of package reserved. [P-32]

@@ -115,8 +115,8 @@ func declarations(s source) (decls []*declaration) {
 	return decls
 }
 
-// reachableSleeps returns the sleeps that are reachable from a test, and reports whether a call of synctest.Test is reachable. A
-// method counts as reachable if both its name and its receiver type are.
+// reachableSleeps returns the sleeps that are reachable from a test, and reports whether a call of synctest.Test is
+// reachable. A method counts as reachable if both its name and its receiver type are.
 func reachableSleeps(decls []*declaration, test string) (sleeps []string, bubble bool) {
 	used, seen := map[string]bool{test: true, "": true}, map[*declaration]bool{}
 	for before := -1; before < len(seen); {

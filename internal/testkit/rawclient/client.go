@@ -1,5 +1,5 @@
-// Package rawclient is a minimal NATS client for tests of whole servers. It collects all that it receives. Unlike nats.go, it
-// shares no timers between connections, so bubbles of fake time may use it in parallel.
+// Package rawclient is a minimal NATS client for tests of whole servers. It collects all that it receives. Unlike
+// nats.go, it shares no timers between connections, so bubbles of fake time may use it in parallel.
 package rawclient
 
 import (
@@ -124,8 +124,8 @@ func (c *Client) readLoop() {
 	}
 }
 
-// readMsg reads the message after a control line with the given fields: MSG subject sid [reply] size. HMSG also has the size of
-// the headers before the total size.
+// readMsg reads the message after a control line with the given fields: MSG subject sid [reply] size. HMSG also has the
+// size of the headers before the total size.
 func readMsg(r io.Reader, fields []string) (Msg, error) {
 	takeSize := func() int {
 		size, _ := strconv.Atoi(fields[len(fields)-1]) // the server sends numbers

@@ -79,9 +79,9 @@ func main() {
 	}
 }
 
-// printResults prints the failed tests, followed by the number of tests with each outcome. It returns true if no test failed.
-// If the complete argument is set, a test also counts as failed if "make test" left it to another make target and no
-// target ran it.
+// printResults prints the failed tests, followed by the number of tests with each outcome. It returns true if no test
+// failed. If the complete argument is set, a test also counts as failed if "make test" left it to another make target
+// and no target ran it.
 func (s *summary) printResults(complete bool) bool {
 	count := make(map[outcome]int)
 	for _, key := range slices.Sorted(maps.Keys(s.outcomes)) {

@@ -1,5 +1,5 @@
-// Package tracetest runs the entry server of watches and of an opaque tracing domain, for the tests of the packages below
-// internal/trace.
+// Package tracetest runs the entry server of watches and of an opaque tracing domain, for the tests of the packages
+// below internal/trace.
 package tracetest
 
 import (

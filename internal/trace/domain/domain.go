@@ -1,5 +1,5 @@
-// Package domain follows a trace through a tracing domain, which is a group of servers that may appear in traces as a single hop.
-// The operator's settings are in [core.TracePolicy]. [trace-control.md 1]
+// Package domain follows a trace through a tracing domain, which is a group of servers that may appear in traces as a
+// single hop. The operator's settings are in [core.TracePolicy]. [trace-control.md 1]
 package domain
 
 import (
@@ -31,9 +31,9 @@ type domainTrace struct {
 	innerHops  int  // number of hop ids issued for servers inside the domain
 }
 
-// Enter implements core.TraceDomain. The first server of the domain to receive the message chooses the trace.View, and passes it to
-// the others in the message's envelope. Those servers also update h from the envelope, because a domain that hides its hops does
-// not update the message's headers. [D-1] [D-2] [D-4]
+// Enter implements core.TraceDomain. The first server of the domain to receive the message chooses the trace.View, and
+// passes it to the others in the message's envelope. Those servers also update h from the envelope, because a domain
+// that hides its hops does not update the message's headers. [D-1] [D-2] [D-4]
 func (b border) Enter(c *core.Conn, m *core.Msg, h trace.Headers) (core.DomainTrace, trace.Headers) {
 	inside := c.IsInTraceDomain()
 	if k := mark.Decode(c.ReceivedMarks(m)).Domain; k != nil && inside {
@@ -116,8 +116,8 @@ func (d *domainTrace) forwardOpaque(x core.Crossing) string {
 	return e.Error
 }
 
-// FinishOpaque implements core.DomainTrace. It reports to the entry server, which publishes the domain's trace message when it
-// has all reports. [D-5]
+// FinishOpaque implements core.DomainTrace. It reports to the entry server, which publishes the domain's trace message
+// when it has all reports. [D-5]
 func (d *domainTrace) FinishOpaque(p *core.Publisher, server *trace.Server, r *trace.Recorder) {
 	summary := r.Summarize()
 	d.Receivers, d.FirstDelivery = summary.Receivers, summary.FirstDelivery
@@ -138,9 +138,9 @@ func Name(b *core.Broker, server *trace.Server) string {
 	return cmp.Or(b.TracePolicy().Domain, server.Cluster, server.Name)
 }
 
-// AddEgresses adds the egress events of the named domain to its opaque trace: one for each copy that left the domain over a link,
-// and one for all receivers inside the domain. The events are sorted by time, so that their order does not reveal which
-// copies left from the same server. [D-7]
+// AddEgresses adds the egress events of the named domain to its opaque trace: one for each copy that left the domain
+// over a link, and one for all receivers inside the domain. The events are sorted by time, so that their order does not
+// reveal which copies left from the same server. [D-7]
 func AddEgresses(opaque *trace.Recorder, reports []*report.Report, name string) {
 	var exits []report.DomainExit
 	var first time.Time

@@ -1,5 +1,5 @@
-// Package mark defines the tracing state that travels beside a message from one server to the next, and its encoding as fields of
-// the message's envelope. Package core carries these fields without reading them. [D-4] [D-9] [D-21]
+// Package mark defines the tracing state that travels beside a message from one server to the next, and its encoding as
+// fields of the message's envelope. Package core carries these fields without reading them. [D-4] [D-9] [D-21]
 package mark
 
 import (

@@ -19,8 +19,8 @@ const (
 	FollowerCount
 )
 
-// Response is the state that one follower of a response passes to the next server, with the request or with the response.
-// [I-40] [I-41]
+// Response is the state that one follower of a response passes to the next server, with the request or with the
+// response. [I-40] [I-41]
 type Response struct {
 	RequestID uint64 // identifies the request
 	Timeout   time.Duration

@@ -1,5 +1,5 @@
-// Package outcome judges a trace: who has got the message, who has not and why, and what the trace does not show. Every tool
-// that says so formats the result of [Judge]. [I-1]
+// Package outcome judges a trace: who has got the message, who has not and why, and what the trace does not show. Every
+// tool that says so formats the result of [Judge]. [I-1]
 package outcome
 
 import (
@@ -143,8 +143,8 @@ func (o *Outcome) addServer(n *link.Node) {
 	}
 }
 
-// endsAtImport reports whether the first of the events is an import that the trace may not follow. Without allow_trace it ends
-// there, and only a delivery in the other account shows that it goes on.
+// endsAtImport reports whether the first of the events is an import that the trace may not follow. Without allow_trace
+// it ends there, and only a delivery in the other account shows that it goes on.
 func endsAtImport(events []trace.Event) bool {
 	if t := events[0].Type; t != trace.ServiceImportType && t != trace.StreamExportType {
 		return false

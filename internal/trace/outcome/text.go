@@ -1,6 +1,7 @@
 package outcome
 
-// This file has the words for an end. They contain text from the network, which the caller must make safe for its medium.
+// This file has the words for an end. They contain text from the network, which the caller must make safe for its
+// medium.
 
 import (
 	"cmp"
@@ -67,7 +68,8 @@ func (e *End) Remedy() string {
 	return e.Cause.Remedy()
 }
 
-// DescribeUnseen returns a clause that says why the trace does not show what has become of the message. e must be unseen.
+// DescribeUnseen returns a clause that says why the trace does not show what has become of the message. e must be
+// unseen.
 func (e *End) DescribeUnseen() string {
 	switch {
 	case e.Place == Stream && e.Event.Error != "":

@@ -32,8 +32,8 @@ const (
 // Exchange sends and receives the reports of one server.
 type Exchange struct {
 	Broker *core.Broker
-	// Inbox is the last token of the subject on which this server receives reports. It is random, so that it does not identify
-	// the server.
+	// Inbox is the last token of the subject on which this server receives reports. It is random, so that it does not
+	// identify the server.
 	Inbox            string
 	Domains, Watches Table
 
@@ -56,13 +56,14 @@ func NewExchange(b *core.Broker) *Exchange {
 // SetResponseHandler sets the function that is passed each report about a response.
 func (x *Exchange) SetResponseHandler(h func(p *core.Publisher, r *Report)) { x.handleResponse = h }
 
-// SetSharesSystemAccountFunc sets the function that reports whether a server shares this server's system account. A watch follows
-// a message over a leafnode connection only to such a server. [D-22]
+// SetSharesSystemAccountFunc sets the function that reports whether a server shares this server's system account. A
+// watch follows a message over a leafnode connection only to such a server. [D-22]
 func (x *Exchange) SetSharesSystemAccountFunc(isMember func(serverID string) bool) {
 	x.isSystemMember = isMember
 }
 
-// Subscribe subscribes to the reports of other servers, in the system account acc. A server without links does not need to call it.
+// Subscribe subscribes to the reports of other servers, in the system account acc. A server without links does not need
+// to call it.
 func (x *Exchange) Subscribe(acc *core.Account) (*core.Subscription, error) {
 	return acc.AddHandler(subjectPrefix+x.Inbox, "", func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		if r, err := Decode(m.Payload()); err == nil {
@@ -102,8 +103,8 @@ func (x *Exchange) CanReach(inbox string) bool {
 	return acc != nil && acc.HasInterest([]byte(subjectPrefix+inbox))
 }
 
-// CheckLink returns a warning that explains why a watch cannot follow a message over the link c, or "" if the watch can follow
-// it. [D-22]
+// CheckLink returns a warning that explains why a watch cannot follow a message over the link c, or "" if the watch can
+// follow it. [D-22]
 func (x *Exchange) CheckLink(c *core.Conn) string {
 	switch peer := c.TracePeer(); {
 	case peer == nil || !peer.Watches:

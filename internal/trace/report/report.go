@@ -1,6 +1,6 @@
-// Package report lets one server describe the whole path of a message that is watched, or traced in an opaque domain. That entry
-// server, which is the first to trace the message, collects the reports that the other servers send to it in the system account.
-// [D-5] [D-23]
+// Package report lets one server describe the whole path of a message that is watched, or traced in an opaque domain.
+// That entry server, which is the first to trace the message, collects the reports that the other servers send to it in
+// the system account. [D-5] [D-23]
 package report
 
 import (
@@ -50,7 +50,8 @@ type DomainExit struct {
 	Error string     `json:"error,omitempty"`
 }
 
-// Encode returns the report's wire format. To stay within limit bytes, it omits TraceMessage and shortens Exits if necessary.
+// Encode returns the report's wire format. To stay within limit bytes, it omits TraceMessage and shortens Exits if
+// necessary.
 func (r *Report) Encode(limit int) ([]byte, error) {
 	cut := *r
 	line, err := json.Marshal(&cut)

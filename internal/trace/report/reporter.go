@@ -16,8 +16,8 @@ type Reporter struct {
 // IsEntryServer reports whether this server collects the reports.
 func (r *Reporter) IsEntryServer() bool { return r.Inbox == "" }
 
-// NextInbox returns the inbox to which the next servers on the message's path must report. It returns false if this is the entry
-// server and the table t cannot take another message. rec is this server's trace of the message.
+// NextInbox returns the inbox to which the next servers on the message's path must report. It returns false if this is
+// the entry server and the table t cannot take another message. rec is this server's trace of the message.
 func (r *Reporter) NextInbox(t *Table, rec *trace.Recorder) (inbox string, ok bool) {
 	if !r.IsEntryServer() {
 		return r.Inbox, true
@@ -32,8 +32,8 @@ func (r *Reporter) NextInbox(t *Table, rec *trace.Recorder) (inbox string, ok bo
 	return t.exchange.Inbox, true
 }
 
-// Assembler combines the reports about one message, and publishes the outcome. reports[0] is the entry server's own report,
-// and missing is the number of servers that have not reported.
+// Assembler combines the reports about one message, and publishes the outcome. reports[0] is the entry server's own
+// report, and missing is the number of servers that have not reported.
 type Assembler func(p *core.Publisher, reports []*Report, missing int)
 
 // Await calls assemble on the entry server when all reports have arrived, or at the table's timeout.

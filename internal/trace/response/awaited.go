@@ -22,19 +22,20 @@ const (
 	responderBytes    = 64
 	// replyBuckets is the size of the filter of a replyTable.
 	replyBuckets = 2048
-	// maxAwaitedPerRequester limits the entries of one connection's traces, so that it cannot use up its account's share. A
-	// request has one entry, and one more for each import.
+	// maxAwaitedPerRequester limits the entries of one connection's traces, so that it cannot use up its account's
+	// share. A request has one entry, and one more for each import.
 	maxAwaitedPerRequester = 64
 )
 
-// accountQuota shares memory between accounts. An account may use as much as is still free, so a single one gets half, and
-// the next always finds some.
+// accountQuota shares memory between accounts. An account may use as much as is still free, so a single one gets half,
+// and the next always finds some.
 type accountQuota struct {
 	used      int
 	byAccount map[*core.Account]int
 }
 
-// reserveLocked counts n bytes for acc, unless that would exceed its share or the server is shutting down. It reports whether it did.
+// reserveLocked counts n bytes for acc, unless that would exceed its share or the server is shutting down. It reports
+// whether it did.
 func (tr *Tracer) reserveLocked(who mark.Follower, acc *core.Account, n int) bool {
 	q := &tr.quotas[who]
 	if q.byAccount[acc]+n > tr.MaxBytes[who]-q.used-n || acc.Broker().IsClosing() {
@@ -135,12 +136,13 @@ func (e *awaitedReply) setRespondersLocked(list []responder) {
 
 // replyTable holds an account's awaited reply subjects. The account has one only while it has such subjects.
 type replyTable struct {
-	// The counts of the entries by their subject's first byte and hash rule out nearly all other subjects without a lock.
+	// The counts of the entries by their subject's first byte and hash rule out nearly all other subjects without a
+	// lock.
 	byFirstByte [256]atomic.Int32
 	byHash      [replyBuckets]atomic.Int32
 
-	// mu lets a message that is no response find that out without the lock that all accounts share. Changing bySubject, or the
-	// responders of its entries, needs Tracer.mu and then mu. Reading needs either.
+	// mu lets a message that is no response find that out without the lock that all accounts share. Changing bySubject,
+	// or the responders of its entries, needs Tracer.mu and then mu. Reading needs either.
 	mu        sync.RWMutex
 	bySubject map[string][]*awaitedReply // the oldest first, because a requester may use one reply subject many times
 }
@@ -194,8 +196,8 @@ func (t *replyTable) count(subj string, delta int32) {
 	t.byHash[maphash.String(replySeed, subj)%replyBuckets].Add(delta)
 }
 
-// maxRequestsPerReply limits the open requests that share one reply subject, because each message on it searches them. A
-// watch's entry ends the search, but any user can add entries that others' messages pass over.
+// maxRequestsPerReply limits the open requests that share one reply subject, because each message on it searches them.
+// A watch's entry ends the search, but any user can add entries that others' messages pass over.
 var maxRequestsPerReply = [mark.FollowerCount]int{mark.ForWatch: 1024, mark.ForRequester: 16}
 
 // addLocked remembers e until its timeout. It returns false if a limit does not allow that.
@@ -309,8 +311,8 @@ func (tr *Tracer) forgetAll() {
 	}
 }
 
-// takeAwaited removes and returns the follower's oldest entry for subj that wanted accepts, or nil. wanted is called with the
-// lock held. Nobody changes an entry that has been taken.
+// takeAwaited removes and returns the follower's oldest entry for subj that wanted accepts, or nil. wanted is called
+// with the lock held. Nobody changes an entry that has been taken.
 func (tr *Tracer) takeAwaited(a *core.Account, subj []byte, who mark.Follower, wanted func(*awaitedReply) bool) *awaitedReply {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
@@ -323,8 +325,8 @@ func (tr *Tracer) takeAwaited(a *core.Account, subj []byte, who mark.Follower, w
 	return nil
 }
 
-// takeForWatch is takeAwaited for a watch's entry that awaits a response from the given source. If the request had other receivers,
-// a successor awaits theirs, in case this one is dropped. The successor may be nil.
+// takeForWatch is takeAwaited for a watch's entry that awaits a response from the given source. If the request had
+// other receivers, a successor awaits theirs, in case this one is dropped. The successor may be nil.
 func (tr *Tracer) takeForWatch(a *core.Account, subj []byte, from msgSource) (e, successor *awaitedReply) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()

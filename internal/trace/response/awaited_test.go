@@ -117,7 +117,8 @@ func TestFollowedRequestsThroughImportAreBounded(t *testing.T) {
 	})
 }
 
-// A part of the server that does not respond, such as a stream with no_ack, lends the requester no other message. [I-42]
+// A part of the server that does not respond, such as a stream with no_ack, lends the requester no other message.
+// [I-42]
 func TestSilentHandlerRevealsNoOtherMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newFollowingBench(t)

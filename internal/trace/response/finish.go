@@ -79,8 +79,8 @@ func (t *responseTrace) finishForRequester(p *core.Publisher) {
 	}
 }
 
-// finishOpaque reports to the entry server of an opaque domain, or publishes the trace there. The domain's name stands for the
-// responder and for its server, because the requester knows neither. [D-6] [D-7]
+// finishOpaque reports to the entry server of an opaque domain, or publishes the trace there. The domain's name stands
+// for the responder and for its server, because the requester knows neither. [D-6] [D-7]
 func (t *responseTrace) finishOpaque(p *core.Publisher, server *trace.Server) {
 	summary := t.recorder.Summarize()
 	t.Receivers, t.FirstDelivery = summary.Receivers, summary.FirstDelivery

@@ -14,8 +14,8 @@ import (
 // traceReturnTime is how long the trace messages of a response may need to return through an import.
 const traceReturnTime = 10 * time.Second
 
-// ImportRequest implements core.ResponseTracer. It returns the entry with which the requester's trace follows a response out of the
-// exporting account, or nil if the requester does not follow it or a limit has been reached.
+// ImportRequest implements core.ResponseTracer. It returns the entry with which the requester's trace follows a
+// response out of the exporting account, or nil if the requester does not follow it or a limit has been reached.
 func (tr *Tracer) ImportRequest(im *core.ServiceImport, n, m *core.Msg) core.ImportedRequest {
 	f := findRequests(m)[mark.ForRequester]
 	if f == nil {
@@ -48,8 +48,8 @@ func (e *awaitedReply) HoldTraceSlot(expireWithin func(time.Duration)) {
 // Forget implements core.ImportedRequest.
 func (e *awaitedReply) Forget() { e.tracer.remove(e) }
 
-// ImportResponse implements core.ResponseTracer. It continues the traces of m with n. If the requester's trace did not enter the
-// exporting account, it resumes here.
+// ImportResponse implements core.ResponseTracer. It continues the traces of m with n. If the requester's trace did not
+// enter the exporting account, it resumes here.
 func (tr *Tracer) ImportResponse(p *core.Publisher, n, m *core.Msg, request core.ImportedRequest) {
 	e, _ := request.(*awaitedReply)
 	all := findTraces(m)

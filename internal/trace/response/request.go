@@ -69,9 +69,9 @@ func isPullRequest(m *core.Msg) bool {
 }
 
 // FollowRequest implements core.ResponseTracer. It decides whether the requester's trace r continues with the response.
-// Only a client that will receive the response may ask for that, because it could otherwise name another's subject as its reply
-// subject. The next servers take the request from the envelope, which no client can send, and add the check of their leafnode
-// connection.
+// Only a client that will receive the response may ask for that, because it could otherwise name another's subject as
+// its reply subject. The next servers take the request from the envelope, which no client can send, and add the check
+// of their leafnode connection.
 func (tr *Tracer) FollowRequest(c *core.Conn, m *core.Msg, r *trace.Recorder, timeout string) {
 	if r.Only() || r.Dest() == "" {
 		return
@@ -91,8 +91,9 @@ func (tr *Tracer) FollowRequest(c *core.Conn, m *core.Msg, r *trace.Recorder, ti
 	}
 }
 
-// mayFollowReply reports whether a requester behind the link c may learn of a message on reply. What a leafnode connection does not
-// carry stays hidden. Inboxes are the exception, because a denied inbox is a common fault, and nobody can guess another's.
+// mayFollowReply reports whether a requester behind the link c may learn of a message on reply. What a leafnode
+// connection does not carry stays hidden. Inboxes are the exception, because a denied inbox is a common fault, and
+// nobody can guess another's.
 func mayFollowReply(c *core.Conn, reply []byte) bool {
 	reply = core.TrimGatewayPrefix(reply)
 	return !c.Kind().IsLeafnode() || subject.HasPrefix(reply, "_INBOX") || subject.HasPrefix(reply, protocol.ServiceReplyPrefix) || c.MaySend(reply)
@@ -140,8 +141,8 @@ func (f *Request) newAwaitedReply(m *core.Msg, acc *core.Account, reply []byte) 
 	return e
 }
 
-// awaitResponse remembers the reply subject of the request m, and by as one who may respond, unless by is nil. Call it before
-// the delivery, because the response may come at once. It returns nil if a limit has been reached.
+// awaitResponse remembers the reply subject of the request m, and by as one who may respond, unless by is nil. Call it
+// before the delivery, because the response may come at once. It returns nil if a limit has been reached.
 func (f *Request) awaitResponse(m *core.Msg, acc *core.Account, reply []byte, by *responder) *awaitedReply {
 	reply = core.TrimGatewayPrefix(reply)
 	t := f.tracer
@@ -270,9 +271,9 @@ func describeService(subj []byte) string {
 	return "server"
 }
 
-// ForwardRequest implements core.ResponseTracer. It tells the next server to follow the response for the requester. A server that
-// cannot do that counts as a responder itself, so that the response is traced from here on. No other link does, because a message
-// that it has not marked is from somebody who did not get the request.
+// ForwardRequest implements core.ResponseTracer. It tells the next server to follow the response for the requester. A
+// server that cannot do that counts as a responder itself, so that the response is traced from here on. No other link
+// does, because a message that it has not marked is from somebody who did not get the request.
 func (*Tracer) ForwardRequest(x core.Crossing) {
 	m := x.Msg
 	f := findRequests(m)[mark.ForRequester]

@@ -37,8 +37,8 @@ func identifyReceiver(c *core.Conn, m *core.Msg) uint64 {
 	return receiverBehindLink
 }
 
-// JudgeRequester returns watch.Response.Requester for a response that has found no interest on reply, which may be empty.
-// acc is the account of the request.
+// JudgeRequester returns watch.Response.Requester for a response that has found no interest on reply, which may be
+// empty. acc is the account of the request.
 func (f *Request) JudgeRequester(acc *core.Account, reply string) string {
 	c := acc.Broker().Conn(f.requester)
 	// The reply subject of an import is not the requester's own, and an MQTT session may receive through a consumer.
@@ -52,8 +52,8 @@ func (f *Request) JudgeRequester(acc *core.Account, reply string) string {
 	return watch.RequesterNotSubscribed
 }
 
-// isRequester reports whether the response is meant for sub. A watch goes by the subscription's subject, which stays the
-// same when the requester reconnects.
+// isRequester reports whether the response is meant for sub. A watch goes by the subscription's subject, which stays
+// the same when the requester reconnects.
 func (t *responseTrace) isRequester(sub *core.Subscription) bool {
 	if t.follower == mark.ForRequester {
 		return sub.Conn() != nil && t.mark.Receiver == hashIdentity(sub.Conn())

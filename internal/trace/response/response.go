@@ -2,8 +2,8 @@ package response
 
 // This file traces a response for the followers of its request; see request.go.
 //
-// A response has a core.Observation, so that none of its bytes change, and the next server learns of it from the envelope. Each
-// follower has a Recorder of its own beside that, which gets only what the follower may see. [I-42]
+// A response has a core.Observation, so that none of its bytes change, and the next server learns of it from the
+// envelope. Each follower has a Recorder of its own beside that, which gets only what the follower may see. [I-42]
 
 import (
 	"cmp"
@@ -61,8 +61,8 @@ func (t *responseTrace) sees(m *core.Msg) bool {
 
 // RecordResponse implements core.ResponseTracer. It starts a trace of m for each follower that awaits it.
 //
-// The response belongs to the oldest request that its sender got. Failing that, a watch takes any message on the reply subject,
-// because a service may respond on another connection. The requester must not learn of such a message.
+// The response belongs to the oldest request that its sender got. Failing that, a watch takes any message on the reply
+// subject, because a service may respond on another connection. The requester must not learn of such a message.
 func (tr *Tracer) RecordResponse(p *core.Publisher, m *core.Msg) (started bool) {
 	var from msgSource
 	switch {
@@ -94,7 +94,8 @@ func (tr *Tracer) RecordResponse(p *core.Publisher, m *core.Msg) (started bool) 
 		case t == nil:
 			e = tr.takeAwaited(m.Account, m.Subject, mark.ForWatch, func(*awaitedReply) bool { return true })
 		case t.Inbox == tr.reports.Inbox && t.requester == 0:
-			// The responder's server has named an earlier request with this reply subject, which somebody else has answered.
+			// The responder's server has named an earlier request with this reply subject, which somebody else has
+			// answered.
 			e = tr.takeAwaited(m.Account, m.Subject, mark.ForWatch, func(e *awaitedReply) bool { return e.onArrival != nil })
 			if e != nil {
 				t.recorder.Free()
@@ -198,8 +199,8 @@ func isValidTraceDest(c *core.Conn, dest string) bool {
 	return len(dest) <= c.Broker().MaxSubjectLen() && subject.ValidLiteral(dest)
 }
 
-// attachResponseTrace starts a follower's trace of m. If m had no Recorder, the caller must release the one that it gets.
-// isAdmitted is true if a trusted server has admitted the span in k.Parent for export.
+// attachResponseTrace starts a follower's trace of m. If m had no Recorder, the caller must release the one that it
+// gets. isAdmitted is true if a trusted server has admitted the span in k.Parent for export.
 func (tr *Tracer) attachResponseTrace(p *core.Publisher, m *core.Msg, who mark.Follower, k mark.Response, in trace.Ingress, isAdmitted bool) *responseTrace {
 	in.Account, in.Subject = m.Account.Name(), string(m.Subject)
 	now := time.Now()

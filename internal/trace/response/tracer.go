@@ -1,9 +1,9 @@
 // Package response traces the response to a request, for the requester or for a watch. [I-40] [I-41]
 //
-// A responder copies no header from a request to its response. So each server that the response may come to remembers the
-// request's reply subject (request.go, awaited.go), and starts a trace when the first response arrives on it (response.go). The
-// trace follows the response over links (way.go) and through imports (import.go), and ends in a trace message or a report
-// (finish.go).
+// A responder copies no header from a request to its response. So each server that the response may come to remembers
+// the request's reply subject (request.go, awaited.go), and starts a trace when the first response arrives on it
+// (response.go). The trace follows the response over links (way.go) and through imports (import.go), and ends in a
+// trace message or a report (finish.go).
 //
 // Lock order: Tracer.mu, then replyTable.mu or the lock of an import's slots.
 package response
@@ -19,8 +19,8 @@ import (
 type Tracer struct {
 	// Immutable from the first connection on.
 	reports *report.Exchange
-	// MaxBytes limits the memory of the requests whose responses are followed. Watches have a limit of their own, so that
-	// users' traces cannot blind them.
+	// MaxBytes limits the memory of the requests whose responses are followed. Watches have a limit of their own, so
+	// that users' traces cannot blind them.
 	MaxBytes [mark.FollowerCount]int
 
 	mu     sync.Mutex // guards the fields below, all replyTables, and what they hold

@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// FollowForWatch makes the watch that records a request with r follow its response. k is the request's mark, with the inbox of
-// the watch's entry server.
+// FollowForWatch makes the watch that records a request with r follow its response. k is the request's mark, with the
+// inbox of the watch's entry server.
 func (tr *Tracer) FollowForWatch(r *trace.Recorder, k mark.Response) *Request {
 	f := &Request{tracer: tr, follower: mark.ForWatch, mark: k, recorder: r}
 	r.SetRequestState(f)
@@ -28,8 +28,8 @@ func (f *Request) ExtendTimeout(d time.Duration) { f.mark.Timeout = max(f.mark.T
 // Cancel undoes FollowForWatch. Call it before the request is published.
 func (f *Request) Cancel() { f.recorder.SetRequestState(nil) }
 
-// Open is called on the watch's entry server when c publishes the request m. That server awaits the response too, so that it
-// notices one that no other server has traced. onArrival is called when a response reaches it.
+// Open is called on the watch's entry server when c publishes the request m. That server awaits the response too, so
+// that it notices one that no other server has traced. onArrival is called when a response reaches it.
 func (f *Request) Open(c *core.Conn, m *core.Msg, onArrival func(responseID string)) {
 	f.requester = c.ID()
 	f.mark.Receiver = identifyReceiver(c, m)
@@ -63,7 +63,8 @@ func (f *Request) Forget() {
 	}
 }
 
-// Reserve counts n bytes that a watch keeps for a request of acc against MaxBytes, and reports whether the account's share allows it.
+// Reserve counts n bytes that a watch keeps for a request of acc against MaxBytes, and reports whether the account's
+// share allows it.
 func (tr *Tracer) Reserve(acc *core.Account, n int) bool {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()

@@ -60,7 +60,8 @@ func (s *traces) NoteDrop(m *core.Msg, why drops.Reason, to *core.Conn) {
 		if !t.sees(m) || (to != nil && !to.Kind().IsLink()) {
 			continue
 		}
-		// Only the entry server can rule out a link: elsewhere, the rule that stops the response may also hide the requester.
+		// Only the entry server can rule out a link: elsewhere, the rule that stops the response may also hide the
+		// requester.
 		if to != nil && t.requester != 0 && !t.mayLeadToRequester(to, m) {
 			continue
 		}
@@ -126,8 +127,8 @@ func (t *responseTrace) staysHidden(c *core.Conn) bool {
 	return t.mark.View != trace.ViewFull && c.IsInTraceDomain()
 }
 
-// markForLink adds the trace to the envelope of the response, and returns the egress. That has a warning if the trace ends at
-// the link.
+// markForLink adds the trace to the envelope of the response, and returns the egress. That has a warning if the trace
+// ends at the link.
 func (t *responseTrace) markForLink(x core.Crossing) *trace.Egress {
 	c, k := x.Link(), t.mark
 	e := c.NewEgress("")
@@ -171,7 +172,8 @@ func (t *responseTrace) markForLink(x core.Crossing) *trace.Egress {
 	return &e
 }
 
-// recordForward records the egress e from markForLink. failed is "", or the reason why the link c has refused the response.
+// recordForward records the egress e from markForLink. failed is "", or the reason why the link c has refused the
+// response.
 func (t *responseTrace) recordForward(c *core.Conn, m *core.Msg, e trace.Egress, failed string) {
 	switch {
 	case failed != "":

@@ -10,8 +10,8 @@ const (
 	maxTicks = 6
 	// maxSections is the number of scales that one axis has.
 	maxSections = 4
-	// Times that fall within the first 1/minShare of a section get a section of their own. A section in the middle needs
-	// 1/minMiddleShare, because each one makes short attempts look longer.
+	// Times that fall within the first 1/minShare of a section get a section of their own. A section in the middle
+	// needs 1/minMiddleShare, because each one makes short attempts look longer.
 	minShare, minMiddleShare = 20, 200
 )
 

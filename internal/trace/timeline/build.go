@@ -174,7 +174,8 @@ func (b *builder) addEvent(e *trace.Life) {
 
 // addMatches adds the consumers and copies that a LifeStored event announces.
 func (b *builder) addMatches(s *Stored, e *trace.Life) {
-	// The trace has the later time at which the stream confirmed it. That is kept, unless the stream's clock is another.
+	// The trace has the later time at which the stream confirmed it. That is kept, unless the stream's clock is
+	// another.
 	if arrival, isTraced := b.arrivals[s]; !isTraced || e.Time.Before(arrival) || e.Time.After(s.Time) {
 		s.Time = e.Time
 	}
@@ -242,7 +243,8 @@ func (c *Consumer) beginAttempt(e *trace.Life) {
 	c.Attempts = append(c.Attempts, a)
 }
 
-// endAttempt ends the running attempt. One that has already ended keeps its end, as when the acknowledgement comes too late.
+// endAttempt ends the running attempt. One that has already ended keeps its end, as when the acknowledgement comes too
+// late.
 func (c *Consumer) endAttempt(e *trace.Life, end End, next State) {
 	if last := c.lastAttempt(); last == nil || last.Number < e.Deliveries { // the event of the delivery is missing
 		c.beginAttempt(&trace.Life{Deliveries: e.Deliveries})

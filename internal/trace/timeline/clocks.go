@@ -19,8 +19,8 @@ type Arrival struct {
 	SentAt time.Duration // when the previous server sent the message
 	At     time.Duration // when this server received the message
 
-	// TimeKnown is false if the server reported no arrival time or an impossible one. The message is then assumed to have
-	// arrived at the moment it was sent.
+	// TimeKnown is false if the server reported no arrival time or an impossible one. The message is then assumed to
+	// have arrived at the moment it was sent.
 	TimeKnown bool
 }
 

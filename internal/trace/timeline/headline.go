@@ -121,7 +121,8 @@ func (t *tally) addStored(h *Headline, s *Stored, p *placement) {
 	}
 }
 
-// hasOutlier reports whether the slowest consumer is worth naming: it needed several attempts, or twice the median time.
+// hasOutlier reports whether the slowest consumer is worth naming: it needed several attempts, or twice the median
+// time.
 func (t *tally) hasOutlier(slowest *Consumer) bool {
 	if slowest == nil || slowest.lastAttempt() == nil {
 		return false
@@ -269,8 +270,8 @@ func describeSlowest(c *Consumer, total time.Duration, server string) string {
 	return text + longest.describeDuration(server) + "."
 }
 
-// describeDuration says how long the attempt took. The stream's server measures that, so a client is said to have had the
-// message for so long only if no link lies between them.
+// describeDuration says how long the attempt took. The stream's server measures that, so a client is said to have had
+// the message for so long only if no link lies between them.
 func (a Attempt) describeDuration(server string) string {
 	client, took := "its client", wording.SpacedLatency(a.duration())
 	if name := a.Client.String(); name != "" {

@@ -46,8 +46,8 @@ type Stored struct {
 	Time time.Time
 	// After is the time from the publish until then. It is 0 for a copy.
 	After time.Duration
-	// CopiedBy is set for a copy: to trace.LifeMirror or trace.LifeSource, or trace.LifeCopy if it may be either. Stream may then
-	// be unknown. CopyState is Handled if the copy is stored, or else Waiting, Lost or Untold.
+	// CopiedBy is set for a copy: to trace.LifeMirror or trace.LifeSource, or trace.LifeCopy if it may be either.
+	// Stream may then be unknown. CopyState is Handled if the copy is stored, or else Waiting, Lost or Untold.
 	CopiedBy  trace.LifeType
 	CopyState State
 
@@ -57,7 +57,8 @@ type Stored struct {
 	MoreConsumers  int // that match too, and of which nothing is known
 	Copies         []*Stored
 	Marks          []Mark
-	// Unfollowed is when the server stopped reporting on the message, and UnfollowedBy is why, such as trace.FollowTimeLimit.
+	// Unfollowed is when the server stopped reporting on the message, and UnfollowedBy is why, such as
+	// trace.FollowTimeLimit.
 	Unfollowed   time.Time
 	UnfollowedBy string
 }

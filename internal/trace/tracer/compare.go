@@ -12,8 +12,9 @@ import (
 	"github.com/midge-nats/midge/trace/link"
 )
 
-// ComparePaths compares the path of a message with a recorded one, which has numSteps steps. It returns a line for each step that is
-// gone, and for each that was added. Unless byServer is set, a step is the same on any server of a cluster.
+// ComparePaths compares the path of a message with a recorded one, which has numSteps steps. It returns a line for each
+// step that is gone, and for each that was added. Unless byServer is set, a step is the same on any server of a
+// cluster.
 func ComparePaths(recorded, current *link.Node, byServer bool) (gone, added []string, numSteps int) {
 	stable := newNameNormalizer(recorded, current)
 	want, got := comparableSteps(recorded, byServer, stable), comparableSteps(current, byServer, stable)

@@ -12,13 +12,13 @@ import (
 	"github.com/midge-nats/midge/trace/link"
 )
 
-// spareInboxPrefix takes the place of nats.InboxPrefix in the trace destinations, if that gets more traces. It is an ordinary
-// subject to the servers.
+// spareInboxPrefix takes the place of nats.InboxPrefix in the trace destinations, if that gets more traces. It is an
+// ordinary subject to the servers.
 const spareInboxPrefix = "_midge_trace."
 
-// trySpareInbox probes with another trace destination if the probe, which may be nil, lacks a trace from behind a leafnode
-// connection. It keeps that destination if more traces arrive on it. The reply subject does not change, and a prefix that the user has
-// chosen is respected.
+// trySpareInbox probes with another trace destination if the probe, which may be nil, lacks a trace from behind a
+// leafnode connection. It keeps that destination if more traces arrive on it. The reply subject does not change, and a
+// prefix that the user has chosen is respected.
 func (t *Tracer) trySpareInbox(ctx context.Context, probe *Message) {
 	if probe == nil || t.nc.Opts.InboxPrefix != "" || findSilentLeafnode(probe.Collector.Root()) == nil {
 		return

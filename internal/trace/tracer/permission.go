@@ -84,8 +84,9 @@ Restart the application afterwards: a client repeats a refused subscription only
 With --explain, this command also shows the rule and its line.`, e.Pattern, describeNSCEdit("--allow-sub", e.Pattern), alternative)
 }
 
-// describeNSCEdit returns the advice for operator mode. A client cannot tell which rule denies it the pattern, or which JWT has that
-// rule. A first entry in an allow list would deny all other subjects, and one in the user's JWT would replace the account's defaults.
+// describeNSCEdit returns the advice for operator mode. A client cannot tell which rule denies it the pattern, or which
+// JWT has that rule. A first entry in an allow list would deny all other subjects, and one in the user's JWT would
+// replace the account's defaults.
 func describeNSCEdit(flag, pattern string) string {
 	condition := "an allow list"
 	if flag != "--allow-sub" {

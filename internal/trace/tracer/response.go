@@ -31,7 +31,8 @@ type Response struct {
 	Text string `json:"text"`
 	// Unseen has a sentence for each place where the trace could not follow the request or the response. [I-1]
 	Unseen []string `json:"unseen,omitempty"`
-	// PossibleCauses has a sentence for each reason why the receivers may have sent no response. No server knows which one holds.
+	// PossibleCauses has a sentence for each reason why the receivers may have sent no response. No server knows which
+	// one holds.
 	PossibleCauses []string `json:"possible_causes,omitempty"`
 	// Remedy is the next step. It is empty if the response was delivered, unless that is the error of a stream.
 	Remedy string `json:"remedy,omitempty"`
@@ -42,7 +43,8 @@ type Response struct {
 }
 
 // TraceRequest delivers the message as a request, and returns it with its Response and the traces of both. The timeout
-// is for the traces. Unlike Trace, it succeeds without any trace, because the requester knows whether it got a response.
+// is for the traces. Unlike Trace, it succeeds without any trace, because the requester knows whether it got a
+// response.
 func (t *Tracer) TraceRequest(timeout time.Duration) (*Message, error) {
 	if err := t.subscribeToReply(timeout); err != nil {
 		return nil, err
@@ -113,15 +115,16 @@ func (t *Tracer) subscribeToReply(timeout time.Duration) error {
 	return fmt.Errorf("subscribe to the reply subject %q: %w", t.request.Reply, err)
 }
 
-// addResponse records m if it is the first message on the reply subject. The response to a pull request shows the subject
-// under which it was stored instead.
+// addResponse records m if it is the first message on the reply subject. The response to a pull request shows the
+// subject under which it was stored instead.
 func (t *Tracer) addResponse(m *nats.Msg) {
 	if s := t.awaiting; s != nil && s.reply == nil && (m.Subject == t.request.Reply || !strings.HasPrefix(m.Subject, t.inbox)) {
 		s.reply, s.replyTime = m, time.Since(s.Published)
 	}
 }
 
-// isEcho reports whether m traces a response as a message of its own, because the responder has copied the request's headers.
+// isEcho reports whether m traces a response as a message of its own, because the responder has copied the request's
+// headers.
 func (t *Tracer) isEcho(m *trace.Message) bool {
 	subject := m.Ingress().Subject
 	isReply := subject == t.request.Reply || strings.HasPrefix(subject, "_R_.") || strings.HasPrefix(subject, "_GR_.")
@@ -148,8 +151,8 @@ func (s *Message) hasWayBack() (has bool) {
 	return has
 }
 
-// hasReachedNobody reports whether the traces prove that the request has no receiver. The status "no responders" comes only if
-// the first server knows that.
+// hasReachedNobody reports whether the traces prove that the request has no receiver. The status "no responders" comes
+// only if the first server knows that.
 func (s *Message) hasReachedNobody() bool {
 	if !s.Collector.Complete() {
 		return false
@@ -163,7 +166,8 @@ func (s *Message) hasReachedNobody() bool {
 // mayHaveReceiver reports whether the server n has delivered the message, or may have without showing it.
 func mayHaveReceiver(n *link.Node) bool {
 	o := outcome.JudgeServer(n)
-	// A stream responds to what it refuses. A service of the server leaves no event, and an opaque domain may hide an import.
+	// A stream responds to what it refuses. A service of the server leaves no event, and an opaque domain may hide an
+	// import.
 	isForServer := func(e trace.Event) bool { return strings.HasPrefix(cmp.Or(e.To, e.Subject), "$") }
 	return !o.IsUndelivered() || len(outcome.Select(o.Failures, outcome.Stream)) > 0 || n.Domain() != "" || slices.ContainsFunc(n.Message.Events, isForServer)
 }
@@ -212,8 +216,8 @@ func (s *Message) judgeResponse(dropped *watch.Response, timeout time.Duration) 
 	return r
 }
 
-// explainFailure corrects the verdict on a request that has reached nobody, where the failure f says more than its reason. f may
-// be nil.
+// explainFailure corrects the verdict on a request that has reached nobody, where the failure f says more than its
+// reason. f may be nil.
 func (r *Response) explainFailure(f *outcome.End) {
 	switch {
 	case f == nil:
@@ -289,7 +293,8 @@ func eachEvent(root *link.Node, f func(*trace.Event)) {
 	})
 }
 
-// describeUnseen names the places on the request's path where a response may have been sent without a trace. root may be nil.
+// describeUnseen names the places on the request's path where a response may have been sent without a trace. root may
+// be nil.
 func describeUnseen(root *link.Node) (lines []string) {
 	if root == nil {
 		return []string{"No trace came back: the server has no system account, or its trace view is none."}

@@ -1,6 +1,7 @@
 package tracer
 
-// This file describes what may be wrong although a response was delivered. Text from the network is quoted and truncated.
+// This file describes what may be wrong although a response was delivered. Text from the network is quoted and
+// truncated.
 
 import (
 	"encoding/json"
@@ -24,8 +25,8 @@ const (
 	serviceError // [ADR-32]
 )
 
-// describeContent completes the verdict on a delivered response. An error in the response alone could be a service's own, so it
-// counts as a stream's only if the trace shows the refusal too.
+// describeContent completes the verdict on a delivered response. An error in the response alone could be a service's
+// own, so it counts as a stream's only if the trace shows the refusal too.
 func (s *Message) describeContent(r *Response) {
 	var ack struct {
 		Stream string
@@ -95,7 +96,8 @@ func (s *Message) listHints(request *Request) []string {
 	return slices.DeleteFunc(hints, func(hint string) bool { return hint == "" })
 }
 
-// describeImport names the service to which an import has taken the request, or returns "" if the request has crossed none.
+// describeImport names the service to which an import has taken the request, or returns "" if the request has crossed
+// none.
 func (s *Message) describeImport() string {
 	var services []string
 	eachEvent(s.Collector.Root(), func(e *trace.Event) {

@@ -1,7 +1,7 @@
 package tracer
 
-// This file describes what the receivers of a request tell about a missing or wrong response. Text from the network is quoted and
-// truncated.
+// This file describes what the receivers of a request tell about a missing or wrong response. Text from the network is
+// quoted and truncated.
 
 import (
 	"cmp"
@@ -152,8 +152,8 @@ func (r *receivers) listSilenceCauses() (causes []string) {
 // hasRivals reports whether a client shares the request with another receiver.
 func (r *receivers) hasRivals() bool { return len(r.clients) > 0 && len(r.clients)+len(r.streams) > 1 }
 
-// describeRivals says that the first response need not be the one that the application wants, or returns "" if the request had a
-// single receiver.
+// describeRivals says that the first response need not be the one that the application wants, or returns "" if the
+// request had a single receiver.
 func (r *receivers) describeRivals() string {
 	if !r.hasRivals() {
 		return ""
@@ -181,7 +181,8 @@ func listNames[T any](items []T, name func(T) string) string {
 
 func nameClient(e *trace.Event) string { return cmp.Or(e.Name, fmt.Sprint("cid:", e.CID)) }
 
-// describeDeadEnd says where a request that reached nobody was last seen, or returns "" if that is where it was sent. root may be nil.
+// describeDeadEnd says where a request that reached nobody was last seen, or returns "" if that is where it was sent.
+// root may be nil.
 func describeDeadEnd(root *link.Node) (text string) {
 	eachEvent(root, func(e *trace.Event) {
 		switch {

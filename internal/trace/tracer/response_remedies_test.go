@@ -74,8 +74,8 @@ func (c *slowReader) Read(b []byte) (int, error) {
 	return c.Conn.Read(b)
 }
 
-// traceWhileSlow traces a request whose requester stops reading for a while, and gets other messages before the response. The
-// trace messages use the same connection, and must not be dropped with the response.
+// traceWhileSlow traces a request whose requester stops reading for a while, and gets other messages before the
+// response. The trace messages use the same connection, and must not be dropped with the response.
 func traceWhileSlow(t *testing.T, config string, pause time.Duration) *Response {
 	srv := startServer(t, "max_payload: 16384, max_pending: 1MB, "+config)
 	defer srv.Shutdown()

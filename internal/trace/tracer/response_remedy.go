@@ -152,7 +152,8 @@ func (s *Message) chooseRemedyForDenial() string {
 	return "Ask the operator of the tracing domain to add allow_responses to the responder's user, or to allow the reply subject on its links."
 }
 
-// findDenial returns the ingress at which a client's response was refused, or nil. isAtLink tells whether a link has refused one.
+// findDenial returns the ingress at which a client's response was refused, or nil. isAtLink tells whether a link has
+// refused one.
 func (s *Message) findDenial() (in *trace.Event, isAtLink bool) {
 	root := s.Collector.Root()
 	if root == nil {

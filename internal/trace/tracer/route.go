@@ -18,8 +18,8 @@ import (
 
 // This file has the report of midge trace route.
 
-// WriteRouteReport writes the round trips and losses for each server on the paths of messages to one subject, and the shares of the
-// members of queue groups. It fails if no trace has come back.
+// WriteRouteReport writes the round trips and losses for each server on the paths of messages to one subject, and the
+// shares of the members of queue groups. It fails if no trace has come back.
 func WriteRouteReport(w io.Writer, subject string, messages []*Message) error {
 	r := &routeReport{groups: make(map[string]deliveriesByQueueMember)}
 	for _, m := range messages {

@@ -15,8 +15,8 @@ import (
 
 // This file has the text of midge trace.
 
-// WriteText writes what has become of a message and what to do about it, and then its path as a tree. why is its explanation,
-// or nil, and outages are the lines about links that are down.
+// WriteText writes what has become of a message and what to do about it, and then its path as a tree. why is its
+// explanation, or nil, and outages are the lines about links that are down.
 func WriteText(w io.Writer, r Request, s *Message, why *explain.Answer, outages []string) error {
 	switch {
 	case s.Response != nil:
@@ -98,7 +98,8 @@ func printResponse(w io.Writer, r *Response, withRemedy bool) {
 	}
 }
 
-// printHints prints what follows the tree of a request: its time, what the trace could not see, and what else may be wrong.
+// printHints prints what follows the tree of a request: its time, what the trace could not see, and what else may be
+// wrong.
 func printHints(w io.Writer, r *Response) {
 	if r.RoundTrip > 0 || len(r.PossibleCauses)+len(r.Unseen)+len(r.Hints) > 0 {
 		fmt.Fprintln(w)

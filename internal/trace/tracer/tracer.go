@@ -161,7 +161,8 @@ func (t *Tracer) Trace(ctx context.Context) (*Message, error) {
 	return final, nil
 }
 
-// prepare waits until the servers on the message's path know the inbox. It returns the best probe, or nil if it sent none.
+// prepare waits until the servers on the message's path know the inbox. It returns the best probe, or nil if it sent
+// none.
 func (t *Tracer) prepare(ctx context.Context) (*Message, error) {
 	if t.request.HasSideEffects() {
 		if t.request.Deliver {
@@ -261,8 +262,8 @@ func (t *Tracer) sendProbes(ctx context.Context) (*Message, error) {
 		if err := t.receiveUntil(limited, wait, func() bool { return t.findCompleteMessage() != nil }); err != nil {
 			return nil, err
 		}
-		// The connected server knows the inbox from the start. If its own trace is missing, that trace is late or hidden,
-		// and another probe would not help. [D-10]
+		// The connected server knows the inbox from the start. If its own trace is missing, that trace is late or
+		// hidden, and another probe would not help. [D-10]
 		if err := t.await(limited, func() bool { return p.Collector.Root() != nil || t.findCompleteMessage() != nil }); err != nil {
 			return nil, err
 		}
@@ -428,8 +429,8 @@ func (t *Tracer) errNoTrace() error {
 			"a server or account with the trace view none sends no traces; or try a longer --timeout")
 }
 
-// checkTracingSupport returns an error if the connected server does not support message tracing. Such a server would deliver a
-// trace-only message like any other.
+// checkTracingSupport returns an error if the connected server does not support message tracing. Such a server would
+// deliver a trace-only message like any other.
 func checkTracingSupport(nc *nats.Conn) error {
 	v := nc.ConnectedServerVersion()
 	var major, minor int

@@ -76,7 +76,8 @@ func TestSilentServerGetsOneProbe(t *testing.T) {
 	}
 }
 
-// A hub with the view none looks like one that does not know the inbox yet. So probes go on, but ever more rarely. [D-10]
+// A hub with the view none looks like one that does not know the inbox yet. So probes go on, but ever more rarely.
+// [D-10]
 func TestProbesBackOffWhileHubIsSilent(t *testing.T) {
 	const (
 		leafTrace = `{"events":[{"type":"in","kind":0},{"type":"eg","kind":4,"hop":"1"}]}`

@@ -22,7 +22,8 @@ var rewrite = flag.Bool("rewrite", false, "rewrite the golden files")
 
 var pageVerdict = regexp.MustCompile(`(?s)class="verdict (\w+)"[^>]*>(.*?)</div>`)
 
-// The tools that say who got a message do not contradict each other. The golden file has their words side by side. [I-1]
+// The tools that say who got a message do not contradict each other. The golden file has their words side by side.
+// [I-1]
 func TestVerdictsOfAllTools(t *testing.T) {
 	in := trace.Event{Type: trace.InType, Name: "shop", Account: "A", Subject: "orders.new"}
 	ingress := func(failure, rule string) trace.Event {

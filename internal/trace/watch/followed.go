@@ -12,8 +12,8 @@ import (
 // maxFollowed limits the results that wait for their events. [D-41]
 const maxFollowed = 8192
 
-// Followed keeps what its user knows about each watched message until streams have stopped following the message. It is not
-// safe for concurrent use. [D-42]
+// Followed keeps what its user knows about each watched message until streams have stopped following the message. It is
+// not safe for concurrent use. [D-42]
 type Followed[T any] struct {
 	// Finish is called once for each message that was added. events is empty if no stream has followed it.
 	Finish func(message T, events []trace.Life)

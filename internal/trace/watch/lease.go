@@ -25,7 +25,8 @@ const (
 	maxIDBytes      = 64
 )
 
-// ResultPrefix begins the subject in the system account on which a watch's results are published. The watch's id follows.
+// ResultPrefix begins the subject in the system account on which a watch's results are published. The watch's id
+// follows.
 const ResultPrefix = "$SYS.TRACE.WATCH."
 
 // ClientName is the connection name of midge trace watch. A development server recognizes it. [D-27]
@@ -72,7 +73,8 @@ type Status struct {
 	AccountKey string `json:"account_key,omitempty"`
 	// Peers lists the other servers of the system, so that the client knows whose responses to wait for.
 	Peers []Peer `json:"peers,omitempty"`
-	// Outages describes the configured links that are down, in the response to the first request. Each continues "Server X". [I-24]
+	// Outages describes the configured links that are down, in the response to the first request. Each continues
+	// "Server X". [I-24]
 	Outages []string `json:"outages,omitempty"`
 }
 

@@ -160,8 +160,8 @@ func (ls *Lives) Expire(now time.Time) (changed []string) { return ls.expire(now
 // ExpireOverdue is like Expire for a reader that stops now, and so cannot wait for a heartbeat that is overdue.
 func (ls *Lives) ExpireOverdue(now time.Time) { ls.expire(now, trace.FollowHeartbeat*3/2) }
 
-// KnownUntil returns the time up to which the events of a message are known to have arrived: when the streams that still
-// follow it were last heard, or else now.
+// KnownUntil returns the time up to which the events of a message are known to have arrived: when the streams that
+// still follow it were last heard, or else now.
 func (ls *Lives) KnownUntil(id string, now time.Time) time.Time {
 	l := ls.byID[id]
 	if l == nil {

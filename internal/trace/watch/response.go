@@ -62,11 +62,13 @@ var detailTexts = map[string]string{
 // Response is the verdict on the response to a request. midge trace --request and watches both use it. [I-1]
 type Response struct {
 	Outcome Outcome `json:"outcome"`
-	// Reason is the name of the drops.Reason for which the response was dropped, or for which the request reached nobody.
+	// Reason is the name of the drops.Reason for which the response was dropped, or for which the request reached
+	// nobody.
 	Reason string `json:"reason,omitempty"`
 	// Detail narrows down Reason, or says why the outcome is unknown.
 	Detail string `json:"detail,omitempty"`
-	// Responder names who has responded or, without a response, who got the request first. It is empty if that is unknown.
+	// Responder names who has responded or, without a response, who got the request first. It is empty if that is
+	// unknown.
 	Responder string `json:"responder,omitempty"`
 	// User, Rule, ExpiredAfter and UsedUpAfter are those of trace.Response.
 	User         string        `json:"user,omitempty"`
@@ -82,15 +84,16 @@ type Response struct {
 	Timeout time.Duration `json:"timeout,omitempty"`
 	// Reply is the reply subject of a watched request that is Unanswered, or whose response has found no interest.
 	Reply string `json:"reply,omitempty"`
-	// Requester is set if a watched response has found no interest, and the requester is a client that is still connected and has no
-	// subscription for the reply subject.
+	// Requester is set if a watched response has found no interest, and the requester is a client that is still
+	// connected and has no subscription for the reply subject.
 	Requester string `json:"requester,omitempty"`
-	// Stray is the drop of a message on Reply that no server took for the response, as in another account. The command that
-	// watches looks it up.
+	// Stray is the drop of a message on Reply that no server took for the response, as in another account. The command
+	// that watches looks it up.
 	Stray *drops.Item `json:"stray,omitempty"`
 }
 
-// AddCause adds what only the traces tell of a dropped response: LinkRule, or DetailStreamImport. r and root may be nil.
+// AddCause adds what only the traces tell of a dropped response: LinkRule, or DetailStreamImport. r and root may be
+// nil.
 func (r *Response) AddCause(root *link.Node) {
 	switch {
 	case r == nil || root == nil || r.Outcome != Dropped:
@@ -114,11 +117,12 @@ func isFromStreamImporter(root *link.Node) (is bool) {
 	return is
 }
 
-// FindStreamImporter returns the account into which a stream import has taken a message on its way to the egress e of the server
-// n, or "" if none has.
+// FindStreamImporter returns the account into which a stream import has taken a message on its way to the egress e of
+// the server n, or "" if none has.
 func FindStreamImporter(n *link.Node, e *trace.Event) string {
 	for ; n != nil && e != nil; n, e = n.Parent, n.Via {
-		// An egress names its account if that is another than the ingress's. A watch has no event for an import to a leafnode.
+		// An egress names its account if that is another than the ingress's. A watch has no event for an import to a
+		// leafnode.
 		isService := func(x trace.Event) bool { return x.Type == trace.ServiceImportType && x.Account == e.Account }
 		if e.Account != "" && !slices.ContainsFunc(n.Message.Events, isService) {
 			return e.Account

@@ -39,13 +39,13 @@ type Result struct {
 	Drops []string `json:"drops,omitempty"`
 	// Missing counts the servers that were sent the message and did not report in time.
 	Missing int `json:"missing,omitempty"`
-	// Failed is set if the message reached nobody, was lost on the way to some receiver, or has an unknown outcome. It is
-	// also set for a request whose Response has failed.
+	// Failed is set if the message reached nobody, was lost on the way to some receiver, or has an unknown outcome. It
+	// is also set for a request whose Response has failed.
 	Failed bool `json:"failed,omitempty"`
 	// Response is nil unless the message is a request. [I-41]
 	Response *Response `json:"response,omitempty"`
-	// FollowID is set if the watch has asked the streams that store the message to follow it. Their events have the same
-	// id, and may arrive before the result; see Lives. [D-42]
+	// FollowID is set if the watch has asked the streams that store the message to follow it. Their events have the
+	// same id, and may arrive before the result; see Lives. [D-42]
 	FollowID string `json:"follow_id,omitempty"`
 
 	// Traces holds one trace message for each server, the entry server's first, and then those of the response. Package
@@ -64,8 +64,8 @@ func (r *Result) IsOutcomeUnknown() bool {
 	return (r.Missing > 0 || slices.Contains(r.Drops, unconfirmed)) && !slices.ContainsFunc(r.Drops, isCertainLoss)
 }
 
-// HasDuration reports whether Duration covers the message's whole path. It does not if a server's report is missing, if a
-// stream gave up waiting for its commit, or if no response to a request was seen.
+// HasDuration reports whether Duration covers the message's whole path. It does not if a server's report is missing, if
+// a stream gave up waiting for its commit, or if no response to a request was seen.
 func (r *Result) HasDuration() bool {
 	return !r.isOverdue() && (r.Response == nil || r.Response.Outcome != Unknown)
 }

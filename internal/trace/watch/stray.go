@@ -1,7 +1,7 @@
 package watch
 
-// A service that responds on a connection in another account looks like one that does not respond. The servers' histories have
-// the drop of such a message. [I-41]
+// A service that responds on a connection in another account looks like one that does not respond. The servers'
+// histories have the drop of such a message. [I-41]
 
 import (
 	"fmt"

@@ -22,7 +22,8 @@ const (
 const (
 	DefaultResponseTimeout = 5 * time.Second
 	MaxResponseTimeout     = time.Hour
-	// MaxTracedResponseTimeout is how long a server follows a response for its requester, who needs no privilege to ask.
+	// MaxTracedResponseTimeout is how long a server follows a response for its requester, who needs no privilege to
+	// ask.
 	MaxTracedResponseTimeout = 5 * time.Minute
 )
 

@@ -22,8 +22,8 @@ type Account struct {
 	Name string // differs from ID in operator mode
 }
 
-// FindAccounts returns the accounts that a watch of the pattern could be meant for, and what they have in common, as the object
-// of "has". The system account is never among them. It returns none if the servers do not tell this user.
+// FindAccounts returns the accounts that a watch of the pattern could be meant for, and what they have in common, as
+// the object of "has". The system account is never among them. It returns none if the servers do not tell this user.
 func FindAccounts(nc *nats.Conn, pattern string, timeout time.Duration) (accounts []Account, has string) {
 	var system string
 	type accountz struct {
@@ -50,8 +50,8 @@ func FindAccounts(nc *nats.Conn, pattern string, timeout time.Duration) (account
 	return accounts, has
 }
 
-// findSubscribedAccounts returns the names, by id, of the accounts with a subscription that overlaps the pattern. It returns none
-// if a server has too many to list.
+// findSubscribedAccounts returns the names, by id, of the accounts with a subscription that overlaps the pattern. It
+// returns none if a server has too many to list.
 func findSubscribedAccounts(nc *nats.Conn, pattern string, timeout time.Duration) map[string]string {
 	request := map[string]any{"subscriptions": true, "limit": maxSurveyedSubscriptions}
 	if subject.ValidLiteral(pattern) {

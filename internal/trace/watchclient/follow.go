@@ -47,7 +47,8 @@ func (o *Output) follow(r *watch.Result, root *link.Node, stores []spans.StoreSp
 	}
 }
 
-// checkFollowed shows the messages that are late, or whose streams have fallen silent. No event may be waiting to be read.
+// checkFollowed shows the messages that are late, or whose streams have fallen silent. No event may be waiting to be
+// read.
 func (o *Output) checkFollowed(now time.Time) {
 	o.followed.Expire(now)
 	o.followed.Each(func(m *followedMessage, events []trace.Life) {
@@ -68,7 +69,8 @@ func (o *Output) finishFollowed(m *followedMessage, events []trace.Life) {
 	o.summary.addTimeline(m.result, model)
 }
 
-// printTimeline prints the headline of a message, or with --tree its timeline. It prints nothing if only streams have got it.
+// printTimeline prints the headline of a message, or with --tree its timeline. It prints nothing if only streams have
+// got it.
 func (o *Output) printTimeline(m *followedMessage, model *timeline.Message, events []trace.Life) {
 	if o.writeErr != nil || !hasConsumers(model) {
 		return

@@ -123,7 +123,8 @@ func Connect(request watch.Request, opts Options) (*Lease, error) {
 	return l, nil
 }
 
-// explainRefusal adds a remedy to an error with which the server refuses what a watch needs. It returns nil for any other error.
+// explainRefusal adds a remedy to an error with which the server refuses what a watch needs. It returns nil for any
+// other error.
 func explainRefusal(nc *nats.Conn, err error) error {
 	switch {
 	case errors.Is(err, nats.ErrPermissionViolation):
@@ -156,7 +157,8 @@ func (l *Lease) Start(ctx context.Context) (err error) {
 	if err := l.startOnConnectedServer(ctx); err != nil {
 		return err
 	}
-	// A refusal of the subscription to the results has arrived before the response, but the error handler may not have run yet.
+	// A refusal of the subscription to the results has arrived before the response, but the error handler may not have
+	// run yet.
 	if err := explainRefusal(l.nc, l.nc.LastError()); err != nil {
 		return err
 	}
@@ -181,8 +183,8 @@ func (l *Lease) checkPayloadLimit() error {
 	return err
 }
 
-// startOnConnectedServer starts the watch on the server that the command is connected to. If that server cannot watch, it
-// moves on to the other servers that the connection knows.
+// startOnConnectedServer starts the watch on the server that the command is connected to. If that server cannot watch,
+// it moves on to the other servers that the connection knows.
 func (l *Lease) startOnConnectedServer(ctx context.Context) error {
 	accepted := func() bool { return l.servers[l.nc.ConnectedServerId()] != nil }
 	for attempt := 1; ; attempt++ {
@@ -193,14 +195,14 @@ func (l *Lease) startOnConnectedServer(ctx context.Context) error {
 		if !l.nc.IsConnected() {
 			return errors.New("the connection was lost before the watch started")
 		}
-		// Find out why there was no response. Every NATS server serves VARZ in the system account, so if VARZ fails too,
-		// the user is probably not in that account.
+		// Find out why there was no response. Every NATS server serves VARZ in the system account, so if VARZ fails
+		// too, the user is probably not in that account.
 		name := link.ShortName(l.nc.ConnectedServerName())
 		if _, err := l.nc.Request("$SYS.REQ.SERVER."+l.nc.ConnectedServerId()+".VARZ", nil, l.opts.Timeout); err != nil {
 			return remedy.With(fmt.Errorf("server %q offers no watches to this user", name), "%s", l.opts.SystemUserAdvice(l.nc))
 		}
-		// Allow two attempts per known server, because a reconnect may reach a server that was already tried: nats.go may
-		// list one server under two addresses, and reshuffles its list when it discovers more.
+		// Allow two attempts per known server, because a reconnect may reach a server that was already tried: nats.go
+		// may list one server under two addresses, and reshuffles its list when it discovers more.
 		if known := len(l.nc.Servers()); known == 1 || attempt > 2*known {
 			return remedy.With(fmt.Errorf("server %q cannot watch: it is not midge, or is an older version", name),
 				"name a current midge server of the same system with --server")

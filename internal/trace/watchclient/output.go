@@ -156,8 +156,8 @@ func (o *Output) print(r *watch.Result, root *link.Node, path string) error {
 	return err
 }
 
-// formatTime returns the first column of a line. It marks a time that is out of order, and explains the first such mark. Sorting
-// the lines instead would hold each one back for as long as a request may wait for its response.
+// formatTime returns the first column of a line. It marks a time that is out of order, and explains the first such
+// mark. Sorting the lines instead would hold each one back for as long as a request may wait for its response.
 func (o *Output) formatTime(t time.Time) string {
 	text := t.Local().Format("15:04:05.000")
 	t = t.Truncate(time.Millisecond)

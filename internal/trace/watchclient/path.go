@@ -84,8 +84,8 @@ func describeResponse(r *watch.Result, root *link.Node) string {
 	return "  NO RESPONSE: dropped" + where + ": " + labelResponse(r.Response) + rule
 }
 
-// describeRivalStream returns the end of the line of a request whose first response was a stream's acknowledgement, although a
-// client got the request too. root may be nil.
+// describeRivalStream returns the end of the line of a request whose first response was a stream's acknowledgement,
+// although a client got the request too. root may be nil.
 func describeRivalStream(r *watch.Result, root *link.Node) string {
 	if root == nil || r.Response == nil || r.Response.Outcome != watch.Delivered {
 		return ""
@@ -100,8 +100,8 @@ func describeRivalStream(r *watch.Result, root *link.Node) string {
 	return "  first response: the stream's acknowledgement"
 }
 
-// describeSharedReply returns the end of the line of a request whose response went to several clients, as it does if requesters
-// share a reply subject. root may be nil.
+// describeSharedReply returns the end of the line of a request whose response went to several clients, as it does if
+// requesters share a reply subject. root may be nil.
 func describeSharedReply(root *link.Node) string {
 	if root == nil {
 		return ""
@@ -132,8 +132,8 @@ func labelResponse(v *watch.Response) string {
 	return wording.Text(v.Reason + v.Detail)
 }
 
-// describeReply returns the reply subject of a dropped response, as the end of a line. It is no part of the path, because it
-// differs for each request. v may be nil.
+// describeReply returns the reply subject of a dropped response, as the end of a line. It is no part of the path,
+// because it differs for each request. v may be nil.
 func describeReply(v *watch.Response) string {
 	if v == nil || v.Outcome != watch.Dropped || v.Reply == "" {
 		return ""
@@ -169,8 +169,8 @@ func describeFailure(r *watch.Result, root *link.Node) string {
 	return "  " + verdict + ": " + wording.Text(cmp.Or(strings.Join(reasons, ", "), "no receiver")) + describeLinkRule(r, root)
 }
 
-// describeMapping returns the subject to which the first server has mapped a message that reached nobody, as the end of a
-// line. It is no part of the path, because it may differ for each message. root may be nil.
+// describeMapping returns the subject to which the first server has mapped a message that reached nobody, as the end of
+// a line. It is no part of the path, because it may differ for each message. root may be nil.
 func describeMapping(r *watch.Result, root *link.Node) string {
 	if root != nil && r.Receivers+r.Missing == 0 {
 		for i := range root.Message.Events {
@@ -182,7 +182,8 @@ func describeMapping(r *watch.Result, root *link.Node) string {
 	return ""
 }
 
-// describeLinkRule returns the first rule of a link that has stopped the message, as the end of a line. root may be nil.
+// describeLinkRule returns the first rule of a link that has stopped the message, as the end of a line. root may be
+// nil.
 func describeLinkRule(r *watch.Result, root *link.Node) (text string) {
 	if root == nil {
 		return ""
@@ -242,7 +243,8 @@ func describeBranch(n *link.Node) string {
 	return name + " → (" + strings.Join(branches, ", ") + ")"
 }
 
-// describeEnd describes the stream, client or server at which a path ends, with the reason if it did not get the message.
+// describeEnd describes the stream, client or server at which a path ends, with the reason if it did not get the
+// message.
 func describeEnd(end *outcome.End) string {
 	e := end.Event
 	if end.Place == outcome.MQTTStore {

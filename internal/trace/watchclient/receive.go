@@ -43,8 +43,8 @@ func (l *Lease) Receive(ctx context.Context, out *Output) error {
 	}
 	stopLease()
 	g.Wait()
-	// Drain the queued results. Wait longer if the servers report having sent more results than have arrived. Events do not
-	// prolong the wait, because streams send them for as long as the command subscribes.
+	// Drain the queued results. Wait longer if the servers report having sent more results than have arrived. Events do
+	// not prolong the wait, because streams send them for as long as the command subscribes.
 	queued, _, _ := l.results.Pending() // 0 if the connection is closed
 	for lastResult := time.Now(); outputErr == nil; queued-- {
 		wait, count := watchDrainGap, out.summary.count

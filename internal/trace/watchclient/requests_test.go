@@ -33,7 +33,8 @@ func connectAs(t *testing.T, srv harness.Server, user, name string) *nats.Conn {
 	return harness.Connect(t, srv, nats.UserInfo(user, "x"), nats.Name(name))
 }
 
-// startWatch watches the account APP as the command does. stop ends the watch, and returns its lines and its summary by subject.
+// startWatch watches the account APP as the command does. stop ends the watch, and returns its lines and its summary by
+// subject.
 func startWatch(t *testing.T, srv harness.Server, user string, spec watch.Spec) (stop func() string) {
 	t.Helper()
 	spec.Account = "APP"

@@ -40,8 +40,8 @@ type watchResponse struct {
 // serverLabel names a server in the summary.
 func serverLabel(name string) string { return fmt.Sprintf("server %q", name) }
 
-// reportNotWatching warns that the named server has not been watching since the given time, and records the start of a gap in
-// the watch's coverage.
+// reportNotWatching warns that the named server has not been watching since the given time, and records the start of a
+// gap in the watch's coverage.
 func (l *Lease) reportNotWatching(name, cause string, since time.Time) {
 	l.opts.Log.Warnf("Server %q %s. Messages that enter there are not shown", name, cause)
 	l.gaps.begin(serverLabel(name), cause, since)
@@ -89,14 +89,14 @@ func (l *Lease) reportSilentServers() {
 	}
 }
 
-// wasRecentlyDisconnected reports whether this command was recently suspended or disconnected. If so, a missing response
-// or an expired lease does not indicate a problem with the server.
+// wasRecentlyDisconnected reports whether this command was recently suspended or disconnected. If so, a missing
+// response or an expired lease does not indicate a problem with the server.
 func (l *Lease) wasRecentlyDisconnected() bool {
 	return time.Since(l.lastAway) < watch.LeaseDuration
 }
 
-// recordGapIfSuspended checks whether this process was suspended long enough for its watch to expire on the servers. If so,
-// it warns the user and records a gap in the watch's coverage.
+// recordGapIfSuspended checks whether this process was suspended long enough for its watch to expire on the servers. If
+// so, it warns the user and records a gap in the watch's coverage.
 func (l *Lease) recordGapIfSuspended() {
 	now := time.Now().Round(0) // use the wall clock, because the monotonic clock stops while the computer sleeps
 	if away := now.Sub(l.lastActive); l.running && away > watch.LeaseDuration-watch.RenewInterval {

@@ -14,15 +14,16 @@ import (
 	"github.com/midge-nats/midge/trace/link"
 )
 
-// The output waits for a lookup. So after maxLookups, or after they have taken maxLookupTime, there are none for lookupPause.
+// The output waits for a lookup. So after maxLookups, or after they have taken maxLookupTime, there are none for
+// lookupPause.
 const (
 	maxLookups    = 20
 	maxLookupTime = time.Second
 	lookupPause   = 5 * time.Second
 )
 
-// strayFinder looks up the reply subjects of unanswered requests, and missing subscribers, as far as it can. It has a connection of its own, so that a
-// missing permission or a limit does not end the watch.
+// strayFinder looks up the reply subjects of unanswered requests, and missing subscribers, as far as it can. It has a
+// connection of its own, so that a missing permission or a limit does not end the watch.
 type strayFinder struct {
 	connect    func(...nats.Option) (*nats.Conn, error)
 	numServers int
@@ -39,7 +40,8 @@ func (f *strayFinder) close() {
 	}
 }
 
-// addStray sets r.Response.Stray if r is an unanswered request, and a message on its reply subject has been dropped since.
+// addStray sets r.Response.Stray if r is an unanswered request, and a message on its reply subject has been dropped
+// since.
 func (f *strayFinder) addStray(r *watch.Result) {
 	if q := r.StrayQuery(); q != nil {
 		f.lookUp(func() { r.Response.Stray = f.findDrop(*q) })

@@ -14,7 +14,8 @@ import (
 )
 
 const (
-	// maxSummarySubjects limits the subjects that have a row. As many again get one if they are first seen with a failure.
+	// maxSummarySubjects limits the subjects that have a row. As many again get one if they are first seen with a
+	// failure.
 	maxSummarySubjects = 500
 	// otherSubjects is the row of the remaining subjects. No subject has a space.
 	otherSubjects = "other subjects"

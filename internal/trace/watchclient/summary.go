@@ -16,7 +16,8 @@ import (
 
 // Limits that bound the memory of a watch, however long it runs.
 const (
-	// maxSummaryPaths applies to delivered and to failed messages separately, so that a rare failure is not crowded out.
+	// maxSummaryPaths applies to delivered and to failed messages separately, so that a rare failure is not crowded
+	// out.
 	maxSummaryPaths = 100
 	maxAbsences     = 20
 	maxExampleBytes = 128 << 10 // a larger result is not kept for the page
@@ -99,7 +100,8 @@ func (s *summary) add(path string, r *watch.Result, size int) {
 	}
 }
 
-// addAbsence looks up who had subscribed to the subject of r, if r is its first message that has found no subscriber. [I-56]
+// addAbsence looks up who had subscribed to the subject of r, if r is its first message that has found no subscriber.
+// [I-56]
 func (s *summary) addAbsence(r *watch.Result, f *strayFinder) {
 	_, isKnown := s.absences[r.Subject]
 	lacksSubscriber := r.Receivers == 0 && slices.Contains(r.Drops, drops.NoInterest.String()) && drops.IsMeant(r.Subject, "")

@@ -12,8 +12,8 @@ import (
 // surveyGap is how long a survey waits for each further server.
 const surveyGap = 300 * time.Millisecond
 
-// survey sends a request to all servers, and passes the name and the data of each one that responds to add, until that returns
-// false. timeout is for the first response. It reports whether there was one.
+// survey sends a request to all servers, and passes the name and the data of each one that responds to add, until that
+// returns false. timeout is for the first response. It reports whether there was one.
 func survey[T any](nc *nats.Conn, subject string, request any, timeout time.Duration, add func(server string, data *T) (wantsMore bool)) (isAnswered bool) {
 	body, err := json.Marshal(request)
 	if err != nil {

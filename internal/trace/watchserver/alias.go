@@ -1,7 +1,7 @@
 package watchserver
 
-// A message can reach a watched subject under another name: through a mapping, $MQTT.pub or an import. A watch selects messages
-// where they enter the server, so it has an alias for each subject that leads to its own. [D-20]
+// A message can reach a watched subject under another name: through a mapping, $MQTT.pub or an import. A watch selects
+// messages where they enter the server, so it has an alias for each subject that leads to its own. [D-20]
 
 import (
 	"regexp"
@@ -31,8 +31,8 @@ func (s watchedSubject) matches(subj []byte) bool {
 	return subject.Matches(subj, s.pattern) && (s.accepts == nil || s.accepts(subj))
 }
 
-// exporterSubjects caches the results of listSubjects for exporters during one update, because thousands of accounts may import
-// from the same one.
+// exporterSubjects caches the results of listSubjects for exporters during one update, because thousands of accounts
+// may import from the same one.
 type exporterSubjects map[exporterKey][]watchedSubject
 
 type exporterKey struct {
@@ -80,8 +80,8 @@ func (w *Watch) originalOrSelf() *Watch {
 	return w
 }
 
-// listSubjects returns the subjects of acc that lead to the watched subject, through at most the given number of service
-// imports. Requests to the server's own services are watched in the account of their client.
+// listSubjects returns the subjects of acc that lead to the watched subject, through at most the given number of
+// service imports. Requests to the server's own services are watched in the account of their client.
 func (w *Watch) listSubjects(acc *core.Account, imports int, known exporterSubjects) []watchedSubject {
 	list := slices.Clone(w.streamSources[acc])
 	if acc.Name() == w.config.Account {
@@ -124,8 +124,8 @@ func (w *Watch) findStreamSources() map[*core.Account][]watchedSubject {
 // variableTokens matches the destination of a mapping from its first token that depends on the message.
 var variableTokens = regexp.MustCompile(`[^.]*(\{\{|\$\d).*`)
 
-// appendSources appends the subjects in source that t turns into one of targets. The pattern dest covers the results of t. If t
-// is nil, it changes no subject.
+// appendSources appends the subjects in source that t turns into one of targets. The pattern dest covers the results of
+// t. If t is nil, it changes no subject.
 func appendSources(list []watchedSubject, source, dest string, t *subject.Transform, targets []watchedSubject) []watchedSubject {
 	for _, target := range targets {
 		switch common, ok := subject.Intersect(dest, target.pattern); {

@@ -1,8 +1,8 @@
 // Package watchserver runs the watches of a server. Package watch defines what they select, and their results. [D-20]
 //
-// A watch selects a message where it enters the server (selector.go), also under another name (alias.go). Each server on its way
-// reports to that entry server (watched.go), which publishes the result (result.go). The result of a request waits for the
-// response (request.go). Streams follow the message after they have stored it (follow.go).
+// A watch selects a message where it enters the server (selector.go), also under another name (alias.go). Each server
+// on its way reports to that entry server (watched.go), which publishes the result (result.go). The result of a request
+// waits for the response (request.go). Streams follow the message after they have stored it (follow.go).
 package watchserver
 
 import (
@@ -21,8 +21,8 @@ type Engine struct {
 	broker    *core.Broker
 	reports   *report.Exchange
 	responses *response.Tracer
-	// hidden publishes the full trace for the operator when an account's trace destination gets only a trace with the internal
-	// hops hidden. [D-11]
+	// hidden publishes the full trace for the operator when an account's trace destination gets only a trace with the
+	// internal hops hidden. [D-11]
 	hidden *Watch
 
 	requests openRequests

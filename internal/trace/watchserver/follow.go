@@ -1,7 +1,7 @@
 package watchserver
 
-// A watch asks the streams that store a message to follow it. The request travels in the message's mark, and the streams send
-// their events straight to the watch's subject. So the entry server keeps nothing. [D-42]
+// A watch asks the streams that store a message to follow it. The request travels in the message's mark, and the
+// streams send their events straight to the watch's subject. So the entry server keeps nothing. [D-42]
 
 import (
 	"math/rand/v2"

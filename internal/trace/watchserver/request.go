@@ -129,8 +129,8 @@ func (s *watchedMsg) awaitResponse(p *core.Publisher, path *watchedPath, watches
 	path.publish(p, watches, verdict, nil)
 }
 
-// judgeWithoutResponse returns the verdict on a request for whose response there is no point in waiting. The verdict is nil
-// if the message has turned out to be no request.
+// judgeWithoutResponse returns the verdict on a request for whose response there is no point in waiting. The verdict is
+// nil if the message has turned out to be no request.
 func (path *watchedPath) judgeWithoutResponse() (_ *watch.Response, isSettled bool) {
 	hasReport := func(f func(*report.Report) bool) bool { return slices.ContainsFunc(path.reports, f) }
 	switch result := &path.result; {
@@ -194,8 +194,8 @@ func (q *openRequest) closeLocked() {
 	q.request.Forget()
 }
 
-// noteArrival records that the response with the given id has reached this server. Its report follows only at the end of the
-// batch, and by then a second response may have been dropped because the requester has had the first.
+// noteArrival records that the response with the given id has reached this server. Its report follows only at the end
+// of the batch, and by then a second response may have been dropped because the requester has had the first.
 func (q *openRequest) noteArrival(responseID string) {
 	t := &q.engine.requests
 	t.mu.Lock()
@@ -322,8 +322,8 @@ func (q *openRequest) takeDueLocked() (due []requestVerdict) {
 	return due
 }
 
-// mayBeOvertakenLocked reports whether the first response was dropped, and another may have been or be delivered. Of two that reach
-// this server at once, either may use up the subscription, and the report about that one may come later.
+// mayBeOvertakenLocked reports whether the first response was dropped, and another may have been or be delivered. Of
+// two that reach this server at once, either may use up the subscription, and the report about that one may come later.
 func (q *openRequest) mayBeOvertakenLocked() bool {
 	if q.path.result.Receivers < 2 || q.first.Outstanding > 0 {
 		return false
@@ -332,7 +332,8 @@ func (q *openRequest) mayBeOvertakenLocked() bool {
 	return r.Outcome == watch.Dropped && (!drops.IsLoss(r.Reason) || q.awaitsOtherResponderLocked())
 }
 
-// awaitsOtherResponderLocked reports whether the first response was lost, and another receiver of the request may still respond.
+// awaitsOtherResponderLocked reports whether the first response was lost, and another receiver of the request may still
+// respond.
 func (q *openRequest) awaitsOtherResponderLocked() bool {
 	numLost := 0
 	for _, set := range q.responses {
@@ -388,8 +389,8 @@ func (q *openRequest) reportReplyLocked() string {
 	return ""
 }
 
-// judgeTimeoutLocked returns the verdict on a request that has had no response in time. It has failed only if the servers
-// would have noticed one.
+// judgeTimeoutLocked returns the verdict on a request that has had no response in time. It has failed only if the
+// servers would have noticed one.
 func (q *openRequest) judgeTimeoutLocked(timeout time.Duration) (v requestVerdict) {
 	r, unknown := &watch.Response{Outcome: watch.Unanswered, Timeout: timeout}, ""
 	for _, part := range q.path.reports {

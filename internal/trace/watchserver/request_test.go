@@ -115,7 +115,8 @@ func TestEndedRequestFreesItsRecorder(t *testing.T) {
 	}
 }
 
-// Of several responses, one may be reported as dropped before the one that has used up the requester's subscription. [I-41]
+// Of several responses, one may be reported as dropped before the one that has used up the requester's subscription.
+// [I-41]
 func TestOvertakenResponseIsNoFailure(t *testing.T) {
 	for want, responses := range map[watch.Outcome][]*trace.Response{
 		watch.Delivered: {{ID: "late", Drops: []string{"no_interest"}}, {ID: "early", Received: true}},

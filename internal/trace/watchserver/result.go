@@ -25,7 +25,8 @@ type watchedPath struct {
 	refs     atomic.Int32     // see hold
 }
 
-// hold keeps the recorder valid until release is called. The results of one request may be published on several goroutines at once.
+// hold keeps the recorder valid until release is called. The results of one request may be published on several
+// goroutines at once.
 func (path *watchedPath) hold() { path.refs.Add(1) }
 
 // release undoes hold. The last call frees the recorder.
@@ -51,8 +52,8 @@ func (path *watchedPath) publish(p *core.Publisher, watches []*Watch, response *
 	path.engine.publishResult(p, new(result), watches)
 }
 
-// addRedactedTraces adds the servers' trace messages to result. A header that any of these servers redacts is redacted in
-// all trace messages. [D-12]
+// addRedactedTraces adds the servers' trace messages to result. A header that any of these servers redacts is redacted
+// in all trace messages. [D-12]
 func addRedactedTraces(result *watch.Result, reports []*report.Report) {
 	var names []string
 	for _, r := range reports {
@@ -67,8 +68,8 @@ func addRedactedTraces(result *watch.Result, reports []*report.Report) {
 func extendDuration(result *watch.Result, reports []*report.Report) {
 	waited := time.Since(result.Time)
 	for _, r := range reports {
-		// r.End was read from another server's clock, which may differ from ours. The true duration is at least r.Elapsed
-		// and at most waited, each of which was measured on a single clock.
+		// r.End was read from another server's clock, which may differ from ours. The true duration is at least
+		// r.Elapsed and at most waited, each of which was measured on a single clock.
 		result.Duration = max(result.Duration, r.Elapsed, min(r.End.Sub(result.Time), waited))
 	}
 }
@@ -88,8 +89,8 @@ func summarizeReports(result *watch.Result, reports []*report.Report, missing in
 	result.Failed = result.Receivers == 0 || missing > 0 || slices.ContainsFunc(result.Drops, drops.IsLoss)
 }
 
-// failedToReachStream reports whether the complete reports about a message prove that it did not reach a stream that captures
-// its subject.
+// failedToReachStream reports whether the complete reports about a message prove that it did not reach a stream that
+// captures its subject.
 func failedToReachStream(reports []*report.Report) bool {
 	for _, r := range reports {
 		for _, name := range r.WantStreams {

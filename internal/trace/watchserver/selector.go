@@ -58,8 +58,8 @@ func (s *selector) SelectRepublished(p *core.Publisher, m *core.Msg, stream stri
 	}
 }
 
-// CountSkipped implements core.Selector. The watches that match the messages have skipped the one before them. Skipping the rest
-// in one step keeps a busy subject fast.
+// CountSkipped implements core.Selector. The watches that match the messages have skipped the one before them. Skipping
+// the rest in one step keeps a busy subject fast.
 func (s *selector) CountSkipped(c *core.Conn, subj []byte, n uint64) {
 	var last *Watch
 	for _, w := range s.list {

@@ -22,12 +22,14 @@ type Config struct {
 	// Export, if not nil, is called with each result. It must neither block nor modify the result. A watch without
 	// Export is idle while Dest has no subscriber.
 	Export func(*watch.Result)
-	// LifeDest, if set, is the subject in the system account for the lifecycle events of the selected messages. They are
-	// followed only while it has a subscriber, and never by a watch with a filter, which selects all of them. [D-42]
+	// LifeDest, if set, is the subject in the system account for the lifecycle events of the selected messages. They
+	// are followed only while it has a subscriber, and never by a watch with a filter, which selects all of them.
+	// [D-42]
 	LifeDest string
 }
 
-// Watch traces the matching messages that enter at this server from clients and leafnodes, or that its streams republish. [D-20]
+// Watch traces the matching messages that enter at this server from clients and leafnodes, or that its streams
+// republish. [D-20]
 type Watch struct {
 	// Immutable after construction.
 	engine         *Engine
@@ -45,7 +47,8 @@ type Watch struct {
 	derivation string
 
 	hasEnded bool // guarded by openRequests.mu; see End
-	// streamSources has the exporters' subjects that the watched account imports as the watched subject. Guarded by Engine.mu.
+	// streamSources has the exporters' subjects that the watched account imports as the watched subject. Guarded by
+	// Engine.mu.
 	streamSources map[*core.Account][]watchedSubject
 
 	// Guarded by mu.
@@ -80,7 +83,8 @@ func (e *Engine) Start(cfg Config) *Watch {
 	return w
 }
 
-// End is like Stop, and also forgets the watch's requests that await their response. They stay pending in its Stats. [I-43]
+// End is like Stop, and also forgets the watch's requests that await their response. They stay pending in its Stats.
+// [I-43]
 func (w *Watch) End() {
 	w.Stop()
 	w.engine.requests.forgetWatch(w)
@@ -138,8 +142,8 @@ func (w *Watch) matches(c *core.Conn, subj []byte) bool {
 	return (cfg.User == "" || cfg.User == g.User || cfg.User == g.UserName) && w.matchesSubject(subj)
 }
 
-// isAckOrPull reports whether a client sends on subj to get or to acknowledge the messages of a consumer. A pull may have the
-// prefix of a JetStream domain or of an import. [D-39]
+// isAckOrPull reports whether a client sends on subj to get or to acknowledge the messages of a consumer. A pull may
+// have the prefix of a JetStream domain or of an import. [D-39]
 func isAckOrPull(subj []byte) bool {
 	return subject.HasPrefix(subj, protocol.AckPrefix) || subject.HasPrefix(subj, "$JS.FC.") || bytes.Contains(subj, []byte(".CONSUMER.MSG.NEXT."))
 }
@@ -197,8 +201,8 @@ func (w *Watch) isRateLimitedLocked(now time.Time) bool {
 	return w.used >= w.config.Rate
 }
 
-// allowByRateLimitLocked counts r against the rate, or returns false if the rate does not allow r. Unconfirmed results may use
-// only half of the rate: one slow server causes many of them, and they must not crowd out the certain losses.
+// allowByRateLimitLocked counts r against the rate, or returns false if the rate does not allow r. Unconfirmed results
+// may use only half of the rate: one slow server causes many of them, and they must not crowd out the certain losses.
 func (w *Watch) allowByRateLimitLocked(r *watch.Result) bool {
 	if w.isRateLimitedLocked(time.Now()) {
 		return false

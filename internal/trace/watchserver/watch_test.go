@@ -161,7 +161,8 @@ func TestWatchFollowsChangesInAChainOfImports(t *testing.T) {
 	}
 }
 
-// With a hub that imports from all of its tenants, as they do from it, the work must not grow with the square of their number.
+// With a hub that imports from all of its tenants, as they do from it, the work must not grow with the square of their
+// number.
 func TestStartingAWatchVisitsEachImportOnce(t *testing.T) {
 	b := tracetest.NewEntry(t)
 	hub := b.Broker.Account("HUB")

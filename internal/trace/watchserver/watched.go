@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// watchedMsg is this server's state for one watched message. It implements core.WatchedMsg. The entry server, where a watch first
-// matched the message, publishes the result. [D-11] [D-21]
+// watchedMsg is this server's state for one watched message. It implements core.WatchedMsg. The entry server, where a
+// watch first matched the message, publishes the result. [D-11] [D-21]
 type watchedMsg struct {
 	report.Reporter
 	engine      *Engine
@@ -115,8 +115,8 @@ func (s *watchedMsg) Forward(x core.Crossing) (failed string) {
 	return failed
 }
 
-// Finish implements core.MsgObserver. The entry server waits for the other servers' reports and publishes the result; any other
-// server sends its report.
+// Finish implements core.MsgObserver. The entry server waits for the other servers' reports and publishes the result;
+// any other server sends its report.
 func (s *watchedMsg) Finish(p *core.Publisher) {
 	o, reports := s.observation, s.engine.reports
 	s.Receivers = o.Receivers

@@ -38,12 +38,13 @@ type Conn struct {
 }
 
 const (
-	// maxBlockBytes is the size of the largest block that is decompressed. It is the limit of the S2 format. [S2: 4 MiB]
+	// maxBlockBytes is the size of the largest block that is decompressed. It is the limit of the S2 format.
+	// [S2: 4 MiB]
 	maxBlockBytes = 4 << 20
 	// initialBlockSize is the initial size of the reader's block buffer, and the block size of the writer.
 	initialBlockSize = 64 << 10
-	// readBufferBytes is the size of the read buffer, which lets one read from the socket fetch the headers and bodies of
-	// several small blocks.
+	// readBufferBytes is the size of the read buffer, which lets one read from the socket fetch the headers and bodies
+	// of several small blocks.
 	readBufferBytes = 16 << 10
 )
 

@@ -13,7 +13,8 @@ type Remote interface {
 	// Connect dials and serves the connection until it ends. An error means that no connection was
 	// made; see also ErrNotCounted and ErrUnwanted.
 	Connect() error
-	// ReportFailure logs a failed connection attempt with LogDialFailure. failures is the number of consecutive failures so far.
+	// ReportFailure logs a failed connection attempt with LogDialFailure. failures is the number of consecutive
+	// failures so far.
 	ReportFailure(failures int, err error)
 	// NextAttempt returns the pause before the next attempt, given the number of consecutive failures,
 	// or false to give up.
@@ -30,9 +31,11 @@ var (
 
 // A server that cannot be reached is no error while it may merely be starting. [JC-117]
 const (
-	// restartGrace is how long a server may be away after its connection has ended. Its replacement may have to wait for a volume.
+	// restartGrace is how long a server may be away after its connection has ended. Its replacement may have to wait
+	// for a volume.
 	restartGrace = 2 * time.Minute
-	// startGrace is how long a server may refuse the first connection. The servers of a system never start at the same moment.
+	// startGrace is how long a server may refuse the first connection. The servers of a system never start at the same
+	// moment.
 	startGrace = 10 * time.Second
 )
 

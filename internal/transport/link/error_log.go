@@ -40,7 +40,8 @@ func LogParseError(log core.Logger, c *core.Conn, err error, p *protocol.Parser)
 	log.Errorf("%s - %s: '%s'", c, what, redact.Truncate(redact.Keys(string(p.Arg))))
 }
 
-// LogSentError logs err if it is a protocol error whose text will be sent to the other server. It returns err unchanged.
+// LogSentError logs err if it is a protocol error whose text will be sent to the other server. It returns err
+// unchanged.
 func LogSentError(log core.Logger, c *core.Conn, err error) error {
 	if e, ok := errors.AsType[*protocol.Error](err); ok && e.Text != "" {
 		log.Errorf("%s - %s", c, e.Text)

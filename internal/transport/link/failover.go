@@ -39,15 +39,15 @@ type Failover struct {
 	ServerID string // id of the server at the other end of Conn
 	// Addresses returns the addresses of the remote cluster's servers, in a newly allocated slice.
 	Addresses func() []string
-	// ProbeServerID connects to an address and returns the server ID from the INFO that it receives, or "" if it receives no
-	// INFO.
+	// ProbeServerID connects to an address and returns the server ID from the INFO that it receives, or "" if it
+	// receives no INFO.
 	ProbeServerID func(address string) string
 	// SetNextAddress is called with the address to connect to next, just before Conn is closed.
 	SetNextAddress func(address string)
 }
 
-// RunProbeLoop probes the connection whenever the connection has sent data but has not received any recently. Watch runs until
-// the connection or the done channel is closed.
+// RunProbeLoop probes the connection whenever the connection has sent data but has not received any recently. Watch
+// runs until the connection or the done channel is closed.
 func (f *Failover) RunProbeLoop(done <-chan struct{}) {
 	// The connection's outgoing traffic counters at the last probe. If they have not changed since, the connection is
 	// idle and needs no probe.

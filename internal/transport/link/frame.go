@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/internal/base/bufpool"
 )
 
-// frameBuilder builds S2 streams that consist of a single uncompressed chunk. It exists because the s2 package would copy
-// the data twice, and write the stream identifier, the chunk header and the body separately.
+// frameBuilder builds S2 streams that consist of a single uncompressed chunk. It exists because the s2 package would
+// copy the data twice, and write the stream identifier, the chunk header and the body separately.
 //
 // If the socket accepts only part of a frame, the rest is sent before anything else. The caller's next write must begin
 // with the bytes that were not reported as written. That write finishes the frame and reports those bytes.

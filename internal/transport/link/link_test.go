@@ -87,8 +87,8 @@ func TestEachWriteStartsS2Stream(t *testing.T) {
 	}
 }
 
-// shortWriteConn is a connection whose TryWrite accepts only a limited number of bytes, like a socket with a nearly full
-// buffer.
+// shortWriteConn is a connection whose TryWrite accepts only a limited number of bytes, like a socket with a nearly
+// full buffer.
 type shortWriteConn struct {
 	bufferConn
 	freeBytes int

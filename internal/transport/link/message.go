@@ -70,8 +70,8 @@ func Receive(c *core.Conn, acc *core.Account, p *protocol.Parser, r Receiver) er
 	return err
 }
 
-// IsForbiddenTraceDest reports whether dest is forbidden as the destination for traces of messages in acc. Gateway reply
-// subjects are always forbidden, and Raft subjects are forbidden outside the system account. [T-15]
+// IsForbiddenTraceDest reports whether dest is forbidden as the destination for traces of messages in acc. Gateway
+// reply subjects are always forbidden, and Raft subjects are forbidden outside the system account. [T-15]
 func IsForbiddenTraceDest(dest string, acc, system *core.Account) bool {
 	return protocol.ForGateways(dest) || (strings.HasPrefix(dest, protocol.GroupPrefix) && acc != system)
 }

@@ -75,7 +75,8 @@ func NewDialFailure(err error) *Failure { return newFailure(causeUnreachable, er
 // NewAccountFailure returns the Failure for a leafnode remote whose local account cannot be found.
 func NewAccountFailure(err error) *Failure { return newFailure(causeAccount, err.Error()) }
 
-// NewServerNameFailure returns the Failure for a server that has this server's name. It closes the connection without an error.
+// NewServerNameFailure returns the Failure for a server that has this server's name. It closes the connection without
+// an error.
 func NewServerNameFailure(name string) *Failure { return newFailure(causeServerName, name) }
 
 func newFailure(cause Cause, detail string) *Failure {
@@ -136,7 +137,8 @@ type refusal struct {
 	time time.Time
 }
 
-// RecordRefusal remembers an accepted connection that has closed before its handshake was complete, if this server has refused it.
+// RecordRefusal remembers an accepted connection that has closed before its handshake was complete, if this server has
+// refused it.
 func (a *Acceptor) RecordRefusal(c *core.Conn) {
 	reason, _ := c.Closed()
 	if _, isFault := causesByReason[reason]; !isFault || (reason == protocol.TLSHandshakeFailure && c.CloseDetail() == "") { // a port scan has none
@@ -150,8 +152,8 @@ func (a *Acceptor) RecordRefusal(c *core.Conn) {
 	a.refusals = slices.Delete(a.refusals, 0, max(len(a.refusals)-maxRefusals, 0))
 }
 
-// ListRefusals returns the connections of other servers that this one has refused within the last minute, unless their host
-// has connected since. If that was another server of the host, the next attempt brings the refusal back.
+// ListRefusals returns the connections of other servers that this one has refused within the last minute, unless their
+// host has connected since. If that was another server of the host, the next attempt brings the refusal back.
 func (a *Acceptor) ListRefusals() (list []Outage) {
 	a.mu.Lock()
 	refusals := slices.Clone(a.refusals)

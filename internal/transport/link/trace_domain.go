@@ -17,8 +17,8 @@ type TraceDomains struct {
 	own string
 }
 
-// RecordAndMarshalInfo takes the INFO that this server is about to send in the handshake, remembers the tracing domain in
-// it, and returns the encoded INFO line.
+// RecordAndMarshalInfo takes the INFO that this server is about to send in the handshake, remembers the tracing domain
+// in it, and returns the encoded INFO line.
 func (d *TraceDomains) RecordAndMarshalInfo(own *protocol.Info) []byte {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -26,8 +26,8 @@ func (d *TraceDomains) RecordAndMarshalInfo(own *protocol.Info) []byte {
 	return own.Marshal()
 }
 
-// SendDomainIfChanged sends this server's domain, taken from ownInfo, if it has changed. The handshake must be complete. A server
-// that does not support tracing domains is sent nothing.
+// SendDomainIfChanged sends this server's domain, taken from ownInfo, if it has changed. The handshake must be
+// complete. A server that does not support tracing domains is sent nothing.
 func (d *TraceDomains) SendDomainIfChanged(c *core.Conn, ownInfo func() *protocol.Info) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -51,8 +51,8 @@ type handshakeRefusal struct {
 // Error returns the reason for the rejection, worded as in nats-server.
 func (r *handshakeRefusal) Error() string { return r.text }
 
-// noMaskingHeader is the HTTP header with which leafnodes agree not to mask WebSocket frames. Masking costs time, and only
-// serves to protect proxies from malicious pages in browsers. [leafnode.md 4]
+// noMaskingHeader is the HTTP header with which leafnodes agree not to mask WebSocket frames. Masking costs time, and
+// only serves to protect proxies from malicious pages in browsers. [leafnode.md 4]
 const noMaskingHeader = "Nats-No-Masking"
 
 // Accept performs the server side of the WebSocket handshake on a new socket. It returns an error if the client takes

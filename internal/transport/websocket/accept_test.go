@@ -16,7 +16,8 @@ import (
 	"github.com/gobwas/ws"
 )
 
-// runHandshake sends the HTTP request in text to r.Accept. It returns the HTTP response, if any, and the results of Accept.
+// runHandshake sends the HTTP request in text to r.Accept. It returns the HTTP response, if any, and the results of
+// Accept.
 func runHandshake(t *testing.T, r *AcceptOptions, text string) (*http.Response, *Conn, error) {
 	t.Helper()
 	near, far := net.Pipe()

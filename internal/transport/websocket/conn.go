@@ -19,7 +19,8 @@ import (
 // Larger reads bypass it.
 const readBufferBytes = 4 << 10
 
-// controlWriteTimeout is the write timeout for control frames: the close frame, and the PONG that responds to a PING frame.
+// controlWriteTimeout is the write timeout for control frames: the close frame, and the PONG that responds to a PING
+// frame.
 const controlWriteTimeout = time.Second
 
 // Conn is a net.Conn that carries its byte stream in WebSocket messages.

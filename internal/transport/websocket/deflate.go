@@ -18,12 +18,12 @@ var (
 	deflaters = sync.Pool{New: func() any { return newDeflater() }}
 )
 
-// deflateParams holds the only permessage-deflate parameters that this package offers and accepts: neither side keeps its
-// compression window from one message to the next.
+// deflateParams holds the only permessage-deflate parameters that this package offers and accepts: neither side keeps
+// its compression window from one message to the next.
 var deflateParams = wsflate.DefaultParameters
 
-// deflateTail is appended to a compressed message before the message is decompressed. Its first four bytes are the ones that
-// senders strip from the end of every compressed message. The rest is a final DEFLATE block, which makes the
+// deflateTail is appended to a compressed message before the message is decompressed. Its first four bytes are the ones
+// that senders strip from the end of every compressed message. The rest is a final DEFLATE block, which makes the
 // decompressor return io.EOF. [RFC 7692 7.2.2]
 const deflateTail = "\x00\x00\xff\xff\x01\x00\x00\xff\xff"
 
@@ -94,8 +94,8 @@ func (m *compressedReader) ReadByte() (byte, error) {
 	return b, nil
 }
 
-// isCorruptInput reports whether an error from an inflater means that the compressed data is invalid, as opposed to a failed
-// read.
+// isCorruptInput reports whether an error from an inflater means that the compressed data is invalid, as opposed to a
+// failed read.
 func isCorruptInput(err error) bool {
 	_, bad := errors.AsType[flate.CorruptInputError](err)
 	return bad
@@ -119,8 +119,8 @@ func newDeflater() *deflater {
 	return d
 }
 
-// compressMessage compresses a message into the buf of a pooled deflater. The compressed bytes are valid until the caller
-// releases the deflater.
+// compressMessage compresses a message into the buf of a pooled deflater. The compressed bytes are valid until the
+// caller releases the deflater.
 func compressMessage(message []byte) (*deflater, error) {
 	d := deflaters.Get().(*deflater)
 	d.buf.Reset()

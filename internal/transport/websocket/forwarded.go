@@ -9,9 +9,9 @@ import (
 // maxForwardedAddrs is how many addresses of X-Forwarded-For are kept.
 const maxForwardedAddrs = 4
 
-// parseForwardedFor returns the addresses in the X-Forwarded-For headers, joined by slashes, or "" if there are none. Each proxy
-// appends the address that it sees, while the client chooses what comes before. So a long list loses its beginning, and
-// whatever is not an IP address is left out.
+// parseForwardedFor returns the addresses in the X-Forwarded-For headers, joined by slashes, or "" if there are none.
+// Each proxy appends the address that it sees, while the client chooses what comes before. So a long list loses its
+// beginning, and whatever is not an IP address is left out.
 func parseForwardedFor(h http.Header) string {
 	var addrs []string
 	for _, value := range h.Values("X-Forwarded-For") {
@@ -41,6 +41,6 @@ func formatForwardedAddr(entry string) string {
 	return addr.String()
 }
 
-// ForwardedFor returns the addresses for which reverse proxies say that they forward the connection, or "". Anybody can claim
-// them, so they are only for the log.
+// ForwardedFor returns the addresses for which reverse proxies say that they forward the connection, or "". Anybody can
+// claim them, so they are only for the log.
 func (c *Conn) ForwardedFor() string { return c.forwardedFor }

@@ -115,7 +115,8 @@ func (f *fakeConn) Close() error                     { return nil }
 func (f *fakeConn) SetDeadline(time.Time) error      { return nil }
 func (f *fakeConn) SetWriteDeadline(time.Time) error { return nil }
 
-// newServerConnReading returns the server's end of a connection that receives the bytes of in, and the fake socket under it.
+// newServerConnReading returns the server's end of a connection that receives the bytes of in, and the fake socket
+// under it.
 func newServerConnReading(in io.Reader, a connParams) (*Conn, *fakeConn) {
 	f := &fakeConn{in: in}
 	a.side = ws.StateServerSide
@@ -125,8 +126,8 @@ func newServerConnReading(in io.Reader, a connParams) (*Conn, *fakeConn) {
 	return newConn(f, a), f
 }
 
-// describeServerFrames parses the frames that a server has sent, and returns one string for each: the payload of a data frame, or
-// a description of a control frame, such as "PONG x" or "CLOSE 1002 reason".
+// describeServerFrames parses the frames that a server has sent, and returns one string for each: the payload of a data
+// frame, or a description of a control frame, such as "PONG x" or "CLOSE 1002 reason".
 func describeServerFrames(t *testing.T, raw []byte) (list []string) {
 	t.Helper()
 	for r := bytes.NewReader(raw); r.Len() > 0; {

@@ -175,8 +175,8 @@ func (r *receiver) checkHeader(h *ws.Header) error {
 	return nil
 }
 
-// convertReadError converts an error from reading the socket. A malformed frame header becomes a violation, and io.EOF in
-// the middle of a message becomes io.ErrUnexpectedEOF.
+// convertReadError converts an error from reading the socket. A malformed frame header becomes a violation, and io.EOF
+// in the middle of a message becomes io.ErrUnexpectedEOF.
 func (r *receiver) convertReadError(err error) error {
 	switch {
 	case errors.Is(err, ws.ErrHeaderLengthMSB), errors.Is(err, ws.ErrHeaderLengthUnexpected):
@@ -219,8 +219,8 @@ func (m *payloadReader) ReadByte() (byte, error) {
 	return one[0], nil
 }
 
-// advanceToPayload advances to the next frame of the message that has unread payload. It returns io.EOF at the end of the
-// message.
+// advanceToPayload advances to the next frame of the message that has unread payload. It returns io.EOF at the end of
+// the message.
 func (r *receiver) advanceToPayload() error {
 	for r.unreadBytes == 0 {
 		if r.isFinalFrame {

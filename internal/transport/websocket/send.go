@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/internal/base/bufpool"
 )
 
-// maxFramePayload is the maximum payload size of an outgoing frame. It is chosen so that the payload and the header fit into
-// one pooled buffer.
+// maxFramePayload is the maximum payload size of an outgoing frame. It is chosen so that the payload and the header fit
+// into one pooled buffer.
 const maxFramePayload = bufpool.Large - ws.MaxHeaderSize
 
 // minDeflateSize is the minimum size in bytes of a message that gets compressed.
@@ -25,8 +25,8 @@ type sender struct {
 	err       error // why nothing can be sent any more
 }
 
-// buildFrame builds a frame for payload. The result is valid until endFrame is called. Each frame is a complete message;
-// messages are never fragmented.
+// buildFrame builds a frame for payload. The result is valid until endFrame is called. Each frame is a complete
+// message; messages are never fragmented.
 func (s *sender) buildFrame(op ws.OpCode, payload []byte, deflate, mask bool) ([]byte, error) {
 	h := ws.Header{Fin: true, OpCode: op, Length: int64(len(payload))}
 	if deflate && len(payload) >= minDeflateSize {
@@ -56,8 +56,8 @@ func (s *sender) buildFrame(op ws.OpCode, payload []byte, deflate, mask bool) ([
 	return s.frameBuf, nil
 }
 
-// endFrame frees the current frame, and returns err, the result of writing it. After an error, part of the frame may have been
-// sent, so no further frame can follow.
+// endFrame frees the current frame, and returns err, the result of writing it. After an error, part of the frame may
+// have been sent, so no further frame can follow.
 func (s *sender) endFrame(err error) error {
 	bufpool.Put(s.frameBuf)
 	s.frameBuf, s.unsent = nil, nil

@@ -6,8 +6,8 @@ import "slices"
 // top-to-bottom drawing it is the other way round, so "along" always counts in the direction of the links.
 type cell struct{ along, across int }
 
-// toColumnAndRow returns c with the column in its "along" field and the row in its "across" field. The down argument says
-// that the drawing runs from top to bottom, in which case the two fields are swapped.
+// toColumnAndRow returns c with the column in its "along" field and the row in its "across" field. The down argument
+// says that the drawing runs from top to bottom, in which case the two fields are swapped.
 func (c cell) toColumnAndRow(down bool) cell {
 	if down {
 		return cell{c.across, c.along}
@@ -106,8 +106,8 @@ func (g *grid) placeGroup(gr *group, start cell) {
 	}
 }
 
-// tryPlaceGroup places the group with its first cell at the given position, if all cells that it needs are free. It reports
-// whether the group was placed.
+// tryPlaceGroup places the group with its first cell at the given position, if all cells that it needs are free. It
+// reports whether the group was placed.
 func (g *grid) tryPlaceGroup(gr *group, at cell) bool {
 	for i := range gr.size.along {
 		for j := range gr.size.across {

@@ -83,8 +83,8 @@ func (r *router) routeWithinLevel(l Link, o trunkOffsets) []Point {
 	return []Point{{a.X + a.Width, from}, {lane, from}, {lane, to}, {b.X + b.Width, to}}
 }
 
-// assignTrunkOffsets shifts the lines that leave the boxes, so that they run side by side and can be told apart. To avoid
-// crossings, the line that starts highest on a box makes its turn farthest from that box.
+// assignTrunkOffsets shifts the lines that leave the boxes, so that they run side by side and can be told apart. To
+// avoid crossings, the line that starts highest on a box makes its turn farthest from that box.
 func (r *router) assignTrunkOffsets(links []Link) map[trunk]trunkOffsets {
 	const apart, most = 6, 5
 	all, lanes := make(map[trunk]trunkOffsets), make(map[int][]trunk)
@@ -109,8 +109,8 @@ func (r *router) assignTrunkOffsets(links []Link) map[trunk]trunkOffsets {
 	return all
 }
 
-// incomingLinkPosition returns where the nth of a box's incoming links enters the box: a y coordinate in a left-to-right
-// drawing, and an x coordinate in a top-to-bottom drawing. total is the number of incoming links.
+// incomingLinkPosition returns where the nth of a box's incoming links enters the box: a y coordinate in a
+// left-to-right drawing, and an x coordinate in a top-to-bottom drawing. total is the number of incoming links.
 func (r *router) incomingLinkPosition(box, nth, total int) int {
 	b := r.drawing.Boxes[box]
 	if r.drawing.TopToBottom {

@@ -13,8 +13,8 @@ type Link struct {
 	Address string `json:"address"` // as addressOf returns it
 }
 
-// addressOf returns what follows "#/" in the URL of the view with the given path. It is percent-encoded, so it holds names
-// exactly, and needs no sanitizing.
+// addressOf returns what follows "#/" in the URL of the view with the given path. It is percent-encoded, so it holds
+// names exactly, and needs no sanitizing.
 func addressOf(path string) string {
 	parts := strings.Split(path, "/")
 	for i, part := range parts {

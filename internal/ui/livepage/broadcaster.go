@@ -110,7 +110,8 @@ func (h *viewBroadcaster) removeListener(l *pollLoop) {
 	})
 }
 
-// subscribe creates the MonitorPoller and subscribes to traces. The caller must call unsubscribe even if subscribe fails.
+// subscribe creates the MonitorPoller and subscribes to traces. The caller must call unsubscribe even if subscribe
+// fails.
 func (l *pollLoop) subscribe(s System) (err error) {
 	l.survey, err = s.StartSurvey(l.receive)
 	if err != nil {

@@ -52,8 +52,8 @@ func (s *server) stuckByStream() map[consumerName][]*api.ConsumerSummary {
 	return stuck
 }
 
-// addCauses sets the causes of a stream's consumers, which are keyed by name, and adds the stuck ones that are missing. best is
-// the report that mergeReports chose.
+// addCauses sets the causes of a stream's consumers, which are keyed by name, and adds the stuck ones that are missing.
+// best is the report that mergeReports chose.
 func addCauses(consumers map[string]*ConsumerView, best streamReport, reports []streamReport) {
 	if s := findNoLeader(best, reports); s != nil {
 		for _, c := range consumers {
@@ -113,7 +113,8 @@ func countStuck(all []*server) (n int) {
 	return n
 }
 
-// findUnlistedStreams returns a finding for each stream without a leader that no server lists, as when it could not be opened.
+// findUnlistedStreams returns a finding for each stream without a leader that no server lists, as when it could not be
+// opened.
 func findUnlistedStreams(all []*server, listed []StreamView) (f findings) {
 	isListed := make(map[consumerName]bool, len(listed))
 	for i := range listed {
@@ -141,8 +142,8 @@ func findUnlistedStreams(all []*server, listed []StreamView) (f findings) {
 	return f
 }
 
-// addStuckConsumers adds the stuck consumers, in the order of their causes and then the largest backlog first. A stream without a
-// leader is a finding already.
+// addStuckConsumers adds the stuck consumers, in the order of their causes and then the largest backlog first. A stream
+// without a leader is a finding already.
 func (f *findings) addStuckConsumers(v *View) {
 	type entry struct {
 		*ConsumerView

@@ -46,7 +46,8 @@ func (s *server) recordPending() {
 	s.pending = next
 }
 
-// countSlowReaders returns the number of clients that have been behind at each of the last polls, and are not catching up.
+// countSlowReaders returns the number of clients that have been behind at each of the last polls, and are not catching
+// up.
 func (s *server) countSlowReaders() (n int) {
 	for _, series := range s.pending {
 		if len(series) == minCongestedPolls && series[len(series)-1] >= series[0] {

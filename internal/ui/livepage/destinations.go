@@ -21,8 +21,8 @@ type traceDestSubscriptions struct {
 	generation atomic.Int64 // identifies the current subscriptions; traces from older ones are ignored
 }
 
-// renew subscribes to the current destinations, at most once per renewInterval. The old subscriptions end only after the
-// new ones are in place, so that other servers keep forwarding traces.
+// renew subscribes to the current destinations, at most once per renewInterval. The old subscriptions end only after
+// the new ones are in place, so that other servers keep forwarding traces.
 func (d *traceDestSubscriptions) renew() error {
 	if time.Since(d.renewed) < renewInterval {
 		return nil

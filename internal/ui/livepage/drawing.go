@@ -11,8 +11,8 @@ import (
 // maxDrawnServers is the maximum number of servers in a drawing. Larger systems are not drawn.
 const maxDrawnServers = 40
 
-// maxFullMeshServers is the largest cluster size for which all routes are drawn. In larger clusters only routes with pending
-// bytes are drawn; the frame around the servers implies the full mesh.
+// maxFullMeshServers is the largest cluster size for which all routes are drawn. In larger clusters only routes with
+// pending bytes are drawn; the frame around the servers implies the full mesh.
 const maxFullMeshServers = 4
 
 // cardHeight is the height of a server's box in the drawing, in pixels. It fits the server name and two lines of

@@ -79,8 +79,8 @@ func dropsOf(all []*server) []DropView {
 	return list
 }
 
-// chooseExamples returns the records to show, the newest first. It repeats a subject only to have minShownExamples, so that a
-// frequent drop does not hide a rare one.
+// chooseExamples returns the records to show, the newest first. It repeats a subject only to have minShownExamples, so
+// that a frequent drop does not hide a rare one.
 func chooseExamples(all []*record) (chosen []*record) {
 	const minShownExamples = 3
 	newestFirst := func(a, b *record) int { return b.Time.Compare(a.Time) }

@@ -28,8 +28,8 @@ const (
 	minCongestedPolls = 5           // in a row; a single poll may meet a burst, such as the responses to the page itself
 )
 
-// isUnintended reports whether drops for the named reason need attention. Beyond the losses, these are the messages that nobody
-// subscribes to, which often have a misspelled subject.
+// isUnintended reports whether drops for the named reason need attention. Beyond the losses, these are the messages
+// that nobody subscribes to, which often have a misspelled subject.
 func isUnintended(reason string) bool {
 	return drops.IsLoss(reason) || reason == drops.NoInterest.String()
 }
@@ -40,7 +40,8 @@ func (f *findings) add(critical bool, path, title, detail string) {
 	*f = append(*f, Finding{critical, title, detail, addressOf(path)})
 }
 
-// findingsOf returns the findings for a view, the worst first: what is down, what loses messages, what stands still, and what is slow.
+// findingsOf returns the findings for a view, the worst first: what is down, what loses messages, what stands still,
+// and what is slow.
 func findingsOf(v *View, h *history) []Finding {
 	f, since := findings{}, v.Time-findingSpan.Milliseconds()
 	f.addOutages(v, h, since)
@@ -78,7 +79,8 @@ func (f *findings) addOutages(v *View, h *history, since int64) {
 	}
 }
 
-// listUnseenServers returns the servers with an offline replica that the page has not heard, because they were down before it opened.
+// listUnseenServers returns the servers with an offline replica that the page has not heard, because they were down
+// before it opened.
 func listUnseenServers(v *View) (names []string) {
 	for i := range v.Streams {
 		for _, r := range v.Streams[i].Replicas {
@@ -158,22 +160,23 @@ func isHarmless(x DropExampleView) bool {
 		isUnsentSystemMessage(x) || isOutdatedValue(x)
 }
 
-// isOutdatedValue reports whether a newer value or the message's own time to live has removed it, as was asked for. [I-15]
+// isOutdatedValue reports whether a newer value or the message's own time to live has removed it, as was asked for.
+// [I-15]
 func isOutdatedValue(x DropExampleView) bool {
 	isRemoval := x.record.Reason == drops.StreamLimits.String() || x.record.Reason == drops.Expired.String()
 	return isRemoval && (x.record.Detail == string(api.RemovedByMaxMsgsPerSubject) || x.record.Detail == string(api.RemovedByTTL))
 }
 
-// isUnsentSystemMessage reports whether a server's own request or event has met a link that was closing, as whenever another server
-// stops, or two servers have dialed each other at once. A server that is missing has its own finding.
+// isUnsentSystemMessage reports whether a server's own request or event has met a link that was closing, as whenever
+// another server stops, or two servers have dialed each other at once. A server that is missing has its own finding.
 func isUnsentSystemMessage(x DropExampleView) bool {
 	from := x.record.From
 	isOwn := strings.HasPrefix(x.Subject, "$SYS.") && (from == nil || from.Kind != "Client")
 	return x.record.Reason == drops.LinkDown.String() && (isOwn || x.record.Detail == drops.OnSystemLink)
 }
 
-// isUnreadDelivery reports whether a consumer's delivery had no subscriber, as whenever a reader has just finished. The stream still
-// has the message, and the consumer has a cause if its client is missed.
+// isUnreadDelivery reports whether a consumer's delivery had no subscriber, as whenever a reader has just finished. The
+// stream still has the message, and the consumer has a cause if its client is missed.
 func isUnreadDelivery(x DropExampleView) bool {
 	return x.record.Reason == drops.NoInterest.String() && x.record.StoredSubject != ""
 }

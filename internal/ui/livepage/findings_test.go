@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/internal/investigate/drops"
 )
 
-// A replicated stream is listed once, with the figures of its own and its consumers' leaders. The findings follow it from
-// a growing backlog to the loss of its leader.
+// A replicated stream is listed once, with the figures of its own and its consumers' leaders. The findings follow it
+// from a growing backlog to the loss of its leader.
 func TestStreamsAndFindings(t *testing.T) {
 	jsz := func(server, peers string, pending int) string {
 		return fmt.Sprintf(`%s JSZ {"account_details": [{"name": "A", "stream_detail": [{"name": "S", "cluster": {"leader": "a", "replicas": [%s]},
@@ -45,7 +45,8 @@ func TestStreamsAndFindings(t *testing.T) {
 	expect("Server a does not respond", "Stream S has no leader")
 }
 
-// The worst finding comes first and names its account. A pause or a batch needs no attention, however its backlog grows. [I-14]
+// The worst finding comes first and names its account. A pause or a batch needs no attention, however its backlog
+// grows. [I-14]
 func TestFindingsBeginWithTheWorst(t *testing.T) {
 	var v *View
 	p := newPoller()
@@ -72,7 +73,8 @@ func TestFindingsBeginWithTheWorst(t *testing.T) {
 	}
 }
 
-// A watch request to an older server, or a delivery to a mirror or reader that has stopped listening, needs no attention, and does not hide other requests without responders.
+// A watch request to an older server, or a delivery to a mirror or reader that has stopped listening, needs no
+// attention, and does not hide other requests without responders.
 func TestUnansweredWatchRequestIsNoFinding(t *testing.T) {
 	now := time.Now()
 	examples := []DropExampleView{{Time: now, Subject: "$SYS.REQ.SERVER.N1.WATCH", record: new(record)}, {Time: now, Subject: "orders", record: new(record)}}

@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/internal/base/netx"
 )
 
-// contentSecurityPolicy is the Content-Security-Policy of the live page. The page may load only its own files, and may not be
-// embedded in a frame.
+// contentSecurityPolicy is the Content-Security-Policy of the live page. The page may load only its own files, and may
+// not be embedded in a frame.
 const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'self'; frame-src 'self'; frame-ancestors 'none'"
 
 // requestGuard wraps a handler and rejects requests that other web sites make through a user's browser.
@@ -53,9 +53,9 @@ func (g *requestGuard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // isOwnOrigin reports whether a request comes from the live page itself, from a user navigating to the page, or from
 // a client that is not a browser.
 //
-// A reverse proxy changes the host and the scheme, so the browser's own judgment in Sec-Fetch-Site comes first. Browsers
-// send that header only over HTTPS and to localhost. Otherwise Origin must name the host that the browser asked for.
-// Another site cannot forge X-Forwarded-Host, because that takes a CORS preflight, which is never granted.
+// A reverse proxy changes the host and the scheme, so the browser's own judgment in Sec-Fetch-Site comes first.
+// Browsers send that header only over HTTPS and to localhost. Otherwise Origin must name the host that the browser
+// asked for. Another site cannot forge X-Forwarded-Host, because that takes a CORS preflight, which is never granted.
 func isOwnOrigin(r *http.Request) bool {
 	site, origin := r.Header.Get("Sec-Fetch-Site"), r.Header.Get("Origin")
 	switch {

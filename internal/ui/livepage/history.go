@@ -87,8 +87,8 @@ func (v *View) linkKey(l LinkView) string {
 	return l.Kind + "/" + v.Servers[l.From].Name + "/" + v.Servers[l.To].Name
 }
 
-// addLocked adds one point to each series in figures, which maps the names of the group's series to their new values. It
-// skips unknown values.
+// addLocked adds one point to each series in figures, which maps the names of the group's series to their new values.
+// It skips unknown values.
 func (h *history) addLocked(group string, figures map[string]float64) {
 	if h.groups == nil {
 		h.groups = make(map[string]map[string][]point)

@@ -1,7 +1,7 @@
 package livepage
 
-// A lookup asks the servers one question on behalf of a browser: a search, the reason for a drop, or the state of a consumer.
-// Unlike the poll, it costs nothing unless somebody has that view open.
+// A lookup asks the servers one question on behalf of a browser: a search, the reason for a drop, or the state of a
+// consumer. Unlike the poll, it costs nothing unless somebody has that view open.
 
 import (
 	"context"
@@ -25,7 +25,8 @@ const (
 
 	slotTimeout = 3 * time.Second // how long a lookup waits for its turn
 	askTimeout  = 2 * time.Second // a server reads its disk for a second at most
-	// lateResponseTime is how long an unfinished survey stays open. A response that finds no subscriber would count as a drop.
+	// lateResponseTime is how long an unfinished survey stays open. A response that finds no subscriber would count as
+	// a drop.
 	lateResponseTime = 10 * time.Second
 )
 
@@ -92,8 +93,8 @@ func (now *snapshot) respondingServers(page string) (list []knownServer) {
 	return list
 }
 
-// ask sends the requests, and calls accept with each response until all awaited servers have responded or the time is up. It
-// returns the number of responses by server ID.
+// ask sends the requests, and calls accept with each response until all awaited servers have responded or the time is
+// up. It returns the number of responses by server ID.
 func (h *viewBroadcaster) ask(ctx context.Context, q inquiry, accept func(*envelope)) (map[string]int, error) {
 	bodies := make(chan []byte, maxUnreadResponses)
 	var received atomic.Int64

@@ -49,7 +49,8 @@ func TestFindingsIncludeARareCause(t *testing.T) {
 	}
 }
 
-// A stream that could not be opened is named. The consumers on a silent server do not lessen the number of the stuck ones. [I-14]
+// A stream that could not be opened is named. The consumers on a silent server do not lessen the number of the stuck
+// ones. [I-14]
 func TestFindingsOfStreamsWithoutLeader(t *testing.T) {
 	p := newPoller()
 	p.poll(`gone JSZ {"causes": {}, "account_details": [{"name": "A", "id": "K", "stream_detail": [{"name": "BIG", "state": {"consumer_count": 10000}}]}]}`)
@@ -140,8 +141,8 @@ func FuzzParseLookups(f *testing.F) {
 	})
 }
 
-// A nats-server and an earlier midge are named as not searched, their consumers are unknown, and the drops that the latter has
-// shown are still explained. [I-1]
+// A nats-server and an earlier midge are named as not searched, their consumers are unknown, and the drops that the
+// latter has shown are still explained. [I-1]
 func TestLookupsWithOlderServers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const examples = `{"accounts": [{"acc": "A", "name": "A", "dropped": {"max_payload": 1}, "last": {"max_payload": [{"time": "2026-12-20T09:30:01Z", "subject": "big"}]}}]}`

@@ -1,7 +1,7 @@
 package livepage
 
-// This file adds the notes that are problems to the view. midge explain fails for them although no consumer is stuck, so they
-// need attention too. [I-1] [I-15]
+// This file adds the notes that are problems to the view. midge explain fails for them although no consumer is stuck,
+// so they need attention too. [I-1] [I-15]
 
 import (
 	"github.com/midge-nats/midge/internal/base/wording"

@@ -33,7 +33,8 @@ type record struct {
 	mayBeTruncated bool // the subject or the stored subject
 }
 
-// key returns the record's time and a hash of its content. It is the same in a poll and in a search, and after a restart.
+// key returns the record's time and a hash of its content. It is the same in a poll and in a search, and after a
+// restart.
 func (x *record) key() string {
 	h := fnv.New64a()
 	fmt.Fprintf(h, "%q %q %q %q %d %q %q", x.Reason, x.Subject[:min(len(x.Subject), keyedSubjectBytes)], x.ID, x.Stream, x.Seq, x.Consumer, x.Detail)
@@ -57,8 +58,8 @@ func timeOfKey(key string) (time.Time, error) {
 	return time.Unix(0, nanos).UTC(), nil
 }
 
-// recentDrops keeps the drops that the page has shown lately. So they can be explained even if a flood has evicted them from
-// the history, if their server has gone, or if it is an earlier release that cannot be searched.
+// recentDrops keeps the drops that the page has shown lately. So they can be explained even if a flood has evicted them
+// from the history, if their server has gone, or if it is an earlier release that cannot be searched.
 type recentDrops struct {
 	mu           sync.Mutex // guards the fields below
 	newer, older map[string]*record

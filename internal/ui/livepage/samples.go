@@ -17,7 +17,8 @@ import (
 // CPU time for decoding. The limit is doubled for failed messages, so that successful ones cannot crowd them out.
 const maxSampleBytes = 64 << 10
 
-// receiveSample queues the result of a standing watch, or a lifecycle event of its message. It is decoded when the next view is built. [D-26]
+// receiveSample queues the result of a standing watch, or a lifecycle event of its message. It is decoded when the next
+// view is built. [D-26]
 func (t *traceStore) receiveSample(result []byte) {
 	limit := maxSampleBytes
 	if bytes.Contains(result, []byte(`"failed":true`)) { // cannot match inside a JSON string, where quotes are escaped
@@ -89,9 +90,9 @@ func (v *TraceView) addResult(r *watch.Result) {
 	v.Lost = r.Failed || v.Status == timeline.Failed
 }
 
-// isSupersededByFullTrace reports whether m is an opaque trace of a message whose full trace is also in the store. An opaque
-// domain publishes the opaque trace to the account's trace destination, and may report the full path separately. An
-// opaque trace is recognized by its empty server ID. [D-6] [D-11]
+// isSupersededByFullTrace reports whether m is an opaque trace of a message whose full trace is also in the store. An
+// opaque domain publishes the opaque trace to the account's trace destination, and may report the full path separately.
+// An opaque trace is recognized by its empty server ID. [D-6] [D-11]
 func (t *traceStore) isSupersededByFullTrace(m *tracedMessage) bool {
 	return m.sample == nil && m.parts[""].Server.ID == "" && slices.ContainsFunc(t.messages, func(o *tracedMessage) bool {
 		return o.sample != nil && o.traceparent == m.traceparent && o.view.Subject == m.view.Subject

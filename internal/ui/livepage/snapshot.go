@@ -71,8 +71,9 @@ func (now *snapshot) findStream(n consumerName) *StreamView {
 	return &now.streams[i]
 }
 
-// locate returns n with the system that holds its stream, for a name that the server s has reported. That is the server's own
-// system if it has such a stream. Otherwise the server has only forwarded a message, and the system is left open.
+// locate returns n with the system that holds its stream, for a name that the server s has reported. That is the
+// server's own system if it has such a stream. Otherwise the server has only forwarded a message, and the system is
+// left open.
 func (now *snapshot) locate(n consumerName, s *serverIdentity) consumerName {
 	n.system = s.clusterOrServerName()
 	if now.findStream(n) == nil {

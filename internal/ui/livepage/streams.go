@@ -77,7 +77,8 @@ func (r streamReport) isFromLeader() bool {
 	return r.server.silence == 0 && (r.Cluster.Leader == r.server.Name || (r.Cluster.Leader == "" && len(r.Cluster.Replicas) == 0))
 }
 
-// streamsOf returns the streams of all servers, first those with a stuck consumer or a problem, and then those with the largest backlog.
+// streamsOf returns the streams of all servers, first those with a stuck consumer or a problem, and then those with the
+// largest backlog.
 func streamsOf(all []*server) []StreamView {
 	type key struct{ account, name, system string }
 	reports, silent := make(map[key][]streamReport), make(map[string]bool)
@@ -134,8 +135,9 @@ func (s *StreamView) rank() int {
 	return 1
 }
 
-// clusterOrServerName returns a name for the JetStream system that s belongs to: its cluster name, or else its own name. It
-// distinguishes unrelated streams with the same name, which are common on leafnodes that run their own JetStream.
+// clusterOrServerName returns a name for the JetStream system that s belongs to: its cluster name, or else its own
+// name. It distinguishes unrelated streams with the same name, which are common on leafnodes that run their own
+// JetStream.
 func (s *serverIdentity) clusterOrServerName() string { return cmp.Or(s.Cluster, s.Name) }
 
 // mergeReports builds a stream's view from its leader's report, or from the latest report if no leader responds. The
@@ -208,8 +210,8 @@ func (r streamReport) replicas(silent map[string]bool) []ReplicaView {
 	return list
 }
 
-// consumersOf returns a stream's consumers: the stuck ones, and then those with the largest backlog. best is the report that
-// mergeReports chose. On nats-server each consumer has its own leader, whose report takes precedence over best.
+// consumersOf returns a stream's consumers: the stuck ones, and then those with the largest backlog. best is the report
+// that mergeReports chose. On nats-server each consumer has its own leader, whose report takes precedence over best.
 func consumersOf(best streamReport, reports []streamReport) []ConsumerView {
 	byName := make(map[string]*ConsumerView)
 	for _, r := range reports {

@@ -32,8 +32,8 @@ type server struct {
 	pending map[uint64][]int64 // by client ID: the bytes at the last polls in a row that found it behind
 }
 
-// systemState holds the latest state of all servers in the system. Only the polling loop may access its fields, with the
-// exception of history, recentDrops and snapshot.
+// systemState holds the latest state of all servers in the system. Only the polling loop may access its fields, with
+// the exception of history, recentDrops and snapshot.
 type systemState struct {
 	servers      map[string]*server // by ID
 	pollingSince time.Time          // when the page was last opened

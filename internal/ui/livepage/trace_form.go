@@ -12,7 +12,8 @@ import (
 	"github.com/midge-nats/midge/internal/ui/tracepage"
 )
 
-// TraceRequest is the input of the page's trace form: a subject, and the credentials of the user who would publish to it.
+// TraceRequest is the input of the page's trace form: a subject, and the credentials of the user who would publish to
+// it.
 type TraceRequest struct {
 	Subject        string
 	User, Password string // if User is empty, Password is used as a token
@@ -74,7 +75,8 @@ func (f *traceFormHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	writeIframePage(w, &page, err)
 }
 
-// writeIframePage sends page as the content of the live page's iframe. If err is not nil, it sends an error page instead.
+// writeIframePage sends page as the content of the live page's iframe. If err is not nil, it sends an error page
+// instead.
 func writeIframePage(w http.ResponseWriter, page *bytes.Buffer, err error) {
 	const framed = "; base-uri 'none'; form-action 'none'; frame-ancestors 'self'"
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")

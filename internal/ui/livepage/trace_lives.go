@@ -14,9 +14,11 @@ import (
 // This file follows the sampled messages through their streams. [D-45]
 
 const (
-	// maxQueuedEventBytes limits the lifecycle events that are decoded for one view. A message that loses one is shown as unknown.
+	// maxQueuedEventBytes limits the lifecycle events that are decoded for one view. A message that loses one is shown
+	// as unknown.
 	maxQueuedEventBytes = 2 << 20
-	// maxUnclaimedTime is how long the events of a message that is not in the list are kept. Its result may come after them.
+	// maxUnclaimedTime is how long the events of a message that is not in the list are kept. Its result may come after
+	// them.
 	maxUnclaimedTime = 30 * time.Second
 	// eventMemory is about the size of a decoded event.
 	eventMemory = 512
@@ -123,7 +125,8 @@ func (m *tracedMessage) buildMessage(now time.Time) *timeline.Message {
 	return built
 }
 
-// findRelatives returns the other listed messages with the trace id of m. If there are too many, it returns the nearest in the list.
+// findRelatives returns the other listed messages with the trace id of m. If there are too many, it returns the nearest
+// in the list.
 func (t *traceStore) findRelatives(m *tracedMessage) []*tracedMessage {
 	context, ok := m.context()
 	if !ok {

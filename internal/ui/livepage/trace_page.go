@@ -17,8 +17,8 @@ import (
 
 var errTraceEvicted = errors.New("this trace is no longer available: newer ones have replaced it")
 
-// serveTrace returns the handler for trace pages. The parameter "id" selects a message of the list, and "kept" one in a server's
-// history.
+// serveTrace returns the handler for trace pages. The parameter "id" selects a message of the list, and "kept" one in a
+// server's history.
 func (h *viewBroadcaster) serveTrace(slots lookupSlots) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var page bytes.Buffer
@@ -52,7 +52,8 @@ func (t *traceStore) findMessage(id string) (*tracedMessage, *tracepage.Report) 
 	return m, report
 }
 
-// writeKeptTrace renders the trace page for the result of a standing watch that a server's history has under the given key.
+// writeKeptTrace renders the trace page for the result of a standing watch that a server's history has under the given
+// key.
 func (h *viewBroadcaster) writeKeptTrace(ctx context.Context, page *bytes.Buffer, key string) error {
 	x, err := h.findRecord(ctx, h.latestSnapshot(), key, true)
 	if err != nil {

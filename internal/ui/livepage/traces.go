@@ -153,8 +153,8 @@ func (r *rawTrace) decode() (tracePart, bool) {
 	return p, p.traceparent != "" && m.Ingress() != nil
 }
 
-// removeHeaders removes the headers of the traced message, except for the hop ID, since viewers of the page may not have
-// permission to receive that message.
+// removeHeaders removes the headers of the traced message, except for the hop ID, since viewers of the page may not
+// have permission to receive that message.
 func removeHeaders(m *trace.Message) {
 	hop := m.Hop()
 	m.Request.Header = map[string][]string{}
@@ -197,8 +197,8 @@ func (t *traceStore) numSkipped() int {
 	return t.skipped
 }
 
-// matchPartsToMessages decodes the queued traces and adds them to their messages. A trace that arrives before the preceding
-// server's trace cannot be matched yet, so it is kept and tried again in the next few calls.
+// matchPartsToMessages decodes the queued traces and adds them to their messages. A trace that arrives before the
+// preceding server's trace cannot be matched yet, so it is kept and tried again in the next few calls.
 func (t *traceStore) matchPartsToMessages() {
 	const maxViews = 3
 	parts, space := t.unmatchedParts, maxTraceMemory

@@ -148,7 +148,8 @@ func (x *record) is(reasons ...drops.Reason) bool {
 	return false
 }
 
-// isFromOwnClient reports whether the sender is a client of the record's account, so that no import or link lies between them.
+// isFromOwnClient reports whether the sender is a client of the record's account, so that no import or link lies
+// between them.
 func (x *record) isFromOwnClient() bool {
 	return x.From != nil && x.From.Kind == "Client" && x.From.Account == ""
 }

@@ -1,7 +1,7 @@
 package livepage
 
-// This file asks the server of a drop what it would do with such a message now. A record names no permission and no similar
-// subject, so these can only come from the present, which is kept apart from what has happened. [I-1] [I-34]
+// This file asks the server of a drop what it would do with such a message now. A record names no permission and no
+// similar subject, so these can only come from the present, which is kept apart from what has happened. [I-1] [I-34]
 
 import (
 	"context"
@@ -26,8 +26,8 @@ const (
 	hasChanged = "This has changed: "
 )
 
-// askAboutRule returns what can be said now about the rule that has dropped x. That is nothing if the drop was due to the
-// message itself or to a passing state, such as a slow client.
+// askAboutRule returns what can be said now about the rule that has dropped x. That is nothing if the drop was due to
+// the message itself or to a passing state, such as a slow client.
 func (h *viewBroadcaster) askAboutRule(ctx context.Context, now *snapshot, x *record) []Statement {
 	var s statements
 	q := explain.Question{Subject: x.Subject, Account: x.Account, Mapped: !x.is(drops.Mapping)}
@@ -200,8 +200,8 @@ func (s *statements) listSteps(_ *record, a *explain.Answer) {
 	}
 }
 
-// judgeStream says whether the stream still refuses the subject. That it takes an empty message without headers says nothing
-// about the dropped one.
+// judgeStream says whether the stream still refuses the subject. That it takes an empty message without headers says
+// nothing about the dropped one.
 func (s *statements) judgeStream(x *record, a *explain.Answer) {
 	i := slices.IndexFunc(a.Receivers, func(r explain.Receiver) bool { return r.Stream != "" && r.Stream == x.Stream })
 	switch {

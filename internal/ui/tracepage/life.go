@@ -104,7 +104,8 @@ func splitNames(sentence string) (phrase []phrasePart) {
 	return phrase
 }
 
-// addHeadline makes the headline of the whole the verdict. The verdict on the way goes below it, unless that is the worse one.
+// addHeadline makes the headline of the whole the verdict. The verdict on the way goes below it, unless that is the
+// worse one.
 func (v *verdict) addHeadline(h *timeline.Headline, way time.Duration) {
 	v.Status = h.Status
 	if h.Text == "" {

@@ -154,7 +154,8 @@ func Summarize(r *Report) Summary {
 	return c
 }
 
-// describeMessage returns the page's subtitle: the size of the message, when it was published, and whether it was trace-only.
+// describeMessage returns the page's subtitle: the size of the message, when it was published, and whether it was
+// trace-only.
 func describeMessage(r *Report) string {
 	text := wording.Count(r.Size, "byte")
 	if !r.Published.IsZero() {

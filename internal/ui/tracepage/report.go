@@ -28,8 +28,8 @@ type Report struct {
 	// ReturnTimes is the time from the publish until each server's trace was received, by hop ID.
 	ReturnTimes map[string]time.Duration
 
-	// Timeline has what became of the message in streams, and the other messages of its trace id; see timeline.Join. It is nil
-	// if the message was not followed.
+	// Timeline has what became of the message in streams, and the other messages of its trace id; see timeline.Join. It
+	// is nil if the message was not followed.
 	Timeline []*timeline.Message
 
 	NumUnlinked int             // number of traces that could not be placed on the message's path

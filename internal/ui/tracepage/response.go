@@ -57,8 +57,8 @@ func (w *waterfall) addResponseDropRow(i int) {
 	}
 }
 
-// judgeResponse returns the verdict on the response, from the traces if the report has none. It returns nil if the message
-// is not known to be a request.
+// judgeResponse returns the verdict on the response, from the traces if the report has none. It returns nil if the
+// message is not known to be a request.
 func (r *Report) judgeResponse() *watch.Response {
 	if r.Response != nil || r.Root == nil {
 		return r.Response
@@ -127,7 +127,8 @@ func isAcknowledged(n *link.Node, e *trace.Event) bool {
 	return slices.ContainsFunc(n.Responses, func(first *link.Node) bool { return findAcknowledgedEvent(first) == e })
 }
 
-// isShownAsMark reports whether the response is a stream's acknowledgement that has arrived, which is a mark on the stream's row.
+// isShownAsMark reports whether the response is a stream's acknowledgement that has arrived, which is a mark on the
+// stream's row.
 func (w *waterfall) isShownAsMark(r *watch.Response) bool {
 	return r.Outcome == watch.Delivered && slices.ContainsFunc(w.steps, func(s waterfallRow) bool {
 		return s.Mark != "" && r.Responder == "stream "+s.event.Stream

@@ -21,8 +21,8 @@ type phrasePart struct {
 	Name bool // Text is a name from the trace
 }
 
-// makePhrase builds a phrase from arguments that alternate between fixed text and names from the trace, beginning with fixed
-// text. If a name is empty, the fixed text before it is omitted too.
+// makePhrase builds a phrase from arguments that alternate between fixed text and names from the trace, beginning with
+// fixed text. If a name is empty, the fixed text before it is omitted too.
 func makePhrase(parts ...string) (phrase []phrasePart) {
 	for i := 0; i < len(parts); i += 2 {
 		if i+1 == len(parts) {
@@ -150,7 +150,8 @@ func (w *waterfall) addEventRows(i int) {
 	w.addResponseDropRow(i)
 }
 
-// addTraceEndRow adds a step that explains why the trace ends at the ith server, unless one of the server's events already does.
+// addTraceEndRow adds a step that explains why the trace ends at the ith server, unless one of the server's events
+// already does.
 func (w *waterfall) addTraceEndRow(i int) {
 	v := &w.visits[i]
 	s := waterfallRow{Visit: i, Depth: v.depth + 1, Icon: "quiet", isTraceEnd: true}

@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// storageDetailPhrase describes the sequence at which a stream stored the message, and how long each stage of storing took.
-// [D-30]
+// storageDetailPhrase describes the sequence at which a stream stored the message, and how long each stage of storing
+// took. [D-30]
 func storageDetailPhrase(e *trace.Event) (phrase []phrasePart) {
 	d := &e.StreamDetail
 	switch seq := strconv.FormatUint(d.Seq, 10); {

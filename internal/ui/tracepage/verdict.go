@@ -206,8 +206,8 @@ func (w *waterfall) notes(r *Report) (notes []string) {
 	return notes
 }
 
-// abbreviateNames sorts and deduplicates names. If the list is long, it replaces all but the first few names with an entry
-// such as "3 more".
+// abbreviateNames sorts and deduplicates names. If the list is long, it replaces all but the first few names with an
+// entry such as "3 more".
 func abbreviateNames(names []string) []string {
 	const most = 5
 	slices.Sort(names)
@@ -218,8 +218,8 @@ func abbreviateNames(names []string) []string {
 	return names
 }
 
-// secretHeaderName matches the names of headers whose values are hidden, because trace pages are often shared with other
-// people.
+// secretHeaderName matches the names of headers whose values are hidden, because trace pages are often shared with
+// other people.
 var secretHeaderName = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`(?i)auth|cookie|key|pass|secret|token`)
 })

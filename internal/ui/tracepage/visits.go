@@ -22,8 +22,8 @@ type serverVisit struct {
 	isOnWayBack bool             // it is the response that arrives
 }
 
-// collectVisits returns all visits of the message in depth-first order, so each visit comes after the visit that forwarded
-// the message to it. Those of responses come last.
+// collectVisits returns all visits of the message in depth-first order, so each visit comes after the visit that
+// forwarded the message to it. Those of responses come last.
 func collectVisits(root *link.Node, c *timeline.Clocks) []serverVisit {
 	var all []serverVisit
 	var add func(n *link.Node, from, depth int)
@@ -76,7 +76,8 @@ func (v *serverVisit) server() string {
 	return link.ShortName(v.via.Name)
 }
 
-// isOpaqueDomain reports whether the visit is to a tracing domain that shows only where the message entered and left it. [D-5]
+// isOpaqueDomain reports whether the visit is to a tracing domain that shows only where the message entered and left
+// it. [D-5]
 func (v *serverVisit) isOpaqueDomain() bool { return v.node != nil && v.node.Domain() != "" }
 
 // isDomainWithoutTrace reports whether the visit is to a tracing domain that sent no trace. [D-10]
@@ -114,8 +115,8 @@ func clusterOf(all []serverVisit, v *serverVisit) string {
 // sentNoTrace reports whether the server got the message but sent no trace.
 func (v *serverVisit) sentNoTrace() bool { return v.fault == nil && (v.node == nil || v.node.Missing) }
 
-// transitTime returns the message's transit time from the previous server. It returns false if the timestamps do not allow
-// computing that time.
+// transitTime returns the message's transit time from the previous server. It returns false if the timestamps do not
+// allow computing that time.
 func (v *serverVisit) transitTime() (time.Duration, bool) {
 	return v.At - v.SentAt, v.via != nil && v.TimeKnown && !v.node.Parent.IsGap()
 }

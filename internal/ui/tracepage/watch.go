@@ -56,8 +56,8 @@ func WatchHTML(w io.Writer, r *WatchReport) error {
 		Failed       bool
 		Examples     []string // a page for each path, or ""
 	}{WatchReport: r, Mark: Mark, Style: template.CSS(Style() + watchCSS), Examples: make([]string, len(r.Paths))}
-	// The examples' iframes inherit this page's content security policy, so the policy must allow their style and script
-	// too.
+	// The examples' iframes inherit this page's content security policy, so the policy must allow their style and
+	// script too.
 	p.Policy = strings.Replace(ContentSecurityPolicy(), "style-src", fmt.Sprintf("style-src '%s'", cspHash(string(p.Style))), 1)
 	size := 0
 	for i, path := range r.Paths {

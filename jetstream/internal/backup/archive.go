@@ -47,7 +47,8 @@ type archiveEntry struct {
 	time            int64 // Unix nanoseconds
 	seq             uint64
 	header, payload []byte
-	// unreadBytes is the size of a consumer's payload, which readEntry leaves to its caller because it has no fixed limit.
+	// unreadBytes is the size of a consumer's payload, which readEntry leaves to its caller because it has no fixed
+	// limit.
 	unreadBytes int64
 }
 

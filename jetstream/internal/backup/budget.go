@@ -15,8 +15,8 @@ import (
 // limits. These constants limit the time and memory that the rest of an archive can cost.
 const (
 	// maxCompressionRatio limits the time spent on decompression: an archive may expand to at most this many times the
-	// bytes received. Real data stays well below the limit. A real index compresses by a factor of 40 at most, whereas a
-	// crafted archive can pack a megabyte of zeros into 20 bytes.
+	// bytes received. Real data stays well below the limit. A real index compresses by a factor of 40 at most, whereas
+	// a crafted archive can pack a megabyte of zeros into 20 bytes.
 	//
 	// Messages and consumers are exempt from the limit, but they can be recognized only after decompression. The limit
 	// is therefore raised by decompressionAllowance, which is enough for the largest message or consumer.
@@ -38,8 +38,8 @@ const (
 	// pendingTextBytes is the maximum size of the entry for one pending message in an archived consumer state.
 	pendingTextBytes = 96
 
-	// maxStateEntries is how many pending and redelivered messages the consumers of a new archive may have together. They leave
-	// space in PoolBytes for the decompressor, the largest message and the consumers' configurations.
+	// maxStateEntries is how many pending and redelivered messages the consumers of a new archive may have together.
+	// They leave space in PoolBytes for the decompressor, the largest message and the consumers' configurations.
 	maxStateEntries = 20_000_000
 )
 
@@ -114,8 +114,8 @@ func countEntries(state *store.ConsumerState) int64 {
 	return int64(state.NumPending() + len(state.Redelivered))
 }
 
-// estimateConfigMemory estimates the memory, in bytes, of a consumer configuration after decoding its JSON text. Each filter
-// subject or metadata key adds an overhead to the size of the text.
+// estimateConfigMemory estimates the memory, in bytes, of a consumer configuration after decoding its JSON text. Each
+// filter subject or metadata key adds an overhead to the size of the text.
 func estimateConfigMemory(text []byte) int {
 	return len(text) + bytes.Count(text, []byte(`",`))*natsstore.PendingBytes
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// consumerDecoder decodes the JSON form of an archivedConsumer as it arrives. The text has about 60 bytes for each pending
-// message, so only one value of it is held at a time.
+// consumerDecoder decodes the JSON form of an archivedConsumer as it arrives. The text has about 60 bytes for each
+// pending message, so only one value of it is held at a time.
 type consumerDecoder struct {
 	json   *json.Decoder
 	budget *limitedDecompressor

@@ -20,7 +20,8 @@ import (
 
 const testMaxPayload = 1 << 20
 
-// roundTrip writes an archive and reads it, and fails the test unless it has the same consumers. It returns the messages.
+// roundTrip writes an archive and reads it, and fails the test unless it has the same consumers. It returns the
+// messages.
 func roundTrip(t *testing.T, c *Contents) (messages []store.Record) {
 	t.Helper()
 	c.APIState = &api.StreamState{Messages: c.State.Messages}
@@ -56,7 +57,8 @@ func roundTrip(t *testing.T, c *Contents) (messages []store.Record) {
 	return messages
 }
 
-// stateWithPending returns a state with n pending messages, whose numbers have as many digits as possible. Some are redelivered.
+// stateWithPending returns a state with n pending messages, whose numbers have as many digits as possible. Some are
+// redelivered.
 func stateWithPending(n uint64) *store.ConsumerState {
 	s := new(store.ConsumerState)
 	for i := range n {

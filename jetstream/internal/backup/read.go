@@ -28,21 +28,21 @@ type ConfigDecoder func(text []byte, name string) (*api.ConsumerConfig, error)
 
 // Visitor receives the contents of an archive. An error from any of its functions ends the reading.
 type Visitor struct {
-	// OnTarFormat announces that the archive is in the tar format, which nats-server used before 2.15. It is called before the
-	// other functions. Only the tar format can contain deleted messages.
+	// OnTarFormat announces that the archive is in the tar format, which nats-server used before 2.15. It is called
+	// before the other functions. Only the tar format can contain deleted messages.
 	OnTarFormat func()
 	// Message is called for each message, in order. The record is valid only during the call.
 	Message func(*store.Record) error
 	// CountStored returns how many messages the restored stream has so far.
 	CountStored func() uint64
-	// CheckMessageCount is called with the number of messages that the archive declares. It returns an error if that many
-	// messages cannot fit into the storage limits.
+	// CheckMessageCount is called with the number of messages that the archive declares. It returns an error if that
+	// many messages cannot fit into the storage limits.
 	CheckMessageCount func(messages uint64) error
 	// Deleted is called for each message that the archive marks as deleted. It must remove that message from the
 	// restored stream.
 	Deleted func(seq uint64) error
-	// ApplyIndex is called after all messages, if the archive has an index of the messages that were not deleted. It must
-	// remove each restored message for which the callback, named live, returns false.
+	// ApplyIndex is called after all messages, if the archive has an index of the messages that were not deleted. It
+	// must remove each restored message for which the callback, named live, returns false.
 	ApplyIndex func(live func(seq uint64, time int64) bool) error
 	// Consumer is called for each consumer, possibly before the messages. It must return an error for a consumer that
 	// exceeds the consumer limits.
@@ -153,7 +153,8 @@ func (rd *archiveReader) readState(text []byte) error {
 	return rd.CheckMessageCount(rd.budget.declaredMsgs)
 }
 
-// readConsumer reads the payload of a consumer's entry, which has the given size, and passes the consumer to the visitor.
+// readConsumer reads the payload of a consumer's entry, which has the given size, and passes the consumer to the
+// visitor.
 func (rd *archiveReader) readConsumer(name string, r io.Reader, size int64) error {
 	c, config, err := decodeConsumer(r, size, maxConfigBytes(rd.MaxPayload), rd.budget)
 	if err == nil {
@@ -166,8 +167,8 @@ func (rd *archiveReader) readConsumer(name string, r io.Reader, size int64) erro
 	return rd.visitConsumer(c, config)
 }
 
-// maxConfigBytes returns the size of the largest consumer configuration that a request can create. JSON has six bytes for a
-// character such as ">", and the server adds defaults.
+// maxConfigBytes returns the size of the largest consumer configuration that a request can create. JSON has six bytes
+// for a character such as ">", and the server adds defaults.
 func maxConfigBytes(maxPayload int64) int64 {
 	if maxPayload <= 0 {
 		maxPayload = math.MaxInt32
@@ -177,7 +178,8 @@ func maxConfigBytes(maxPayload int64) int64 {
 
 // readLegacyConsumer is like readConsumer, for the format that the first releases of midge wrote.
 func (rd *archiveReader) readLegacyConsumer(name string, r io.Reader, size int64) error {
-	// Reserve the memory of the state before decoding. Its smallest entry has 4 bytes, and a message takes at most 64 bytes.
+	// Reserve the memory of the state before decoding. Its smallest entry has 4 bytes, and a message takes at most 64
+	// bytes.
 	const minEntryBytes, maxMessageBytes = 4, 64
 	entries := min(size, PoolBytes) / minEntryBytes
 	if err := rd.budget.reserveStateMemory(entries*natsstore.PendingBytes, maxMessageBytes/minEntryBytes*natsstore.PendingBytes); err != nil {

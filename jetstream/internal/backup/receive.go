@@ -51,7 +51,8 @@ type Receiver struct {
 }
 
 // NewReceiver returns a Receiver that subscribes to a new, unique subject for the chunks of the named stream's
-// archive. The first chunk is expected on the connection from, which may be nil. The Receiver stops when quit is closed.
+// archive. The first chunk is expected on the connection from, which may be nil. The Receiver stops when quit is
+// closed.
 func NewReceiver(acc *core.Account, stream string, from *core.Conn, quit <-chan struct{}) (rc *Receiver, err error) {
 	rc = &Receiver{account: acc, subject: "$JS.SNAPSHOT.RESTORE." + stream + "." + nuid.Next(), quit: quit, chunks: make(chan chunk, maxQueuedChunks)}
 	rc.client.RecordArrival(from)
@@ -160,7 +161,8 @@ func (rc *Receiver) Respond(streamPos core.StreamPosition, body []byte) {
 	}
 }
 
-// popChunkReplySubject removes the next chunk from the queue and returns its reply subject, or nil if the queue is empty.
+// popChunkReplySubject removes the next chunk from the queue and returns its reply subject, or nil if the queue is
+// empty.
 func (rc *Receiver) popChunkReplySubject() []byte {
 	select {
 	case c := <-rc.chunks:

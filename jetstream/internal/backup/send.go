@@ -22,8 +22,8 @@ const (
 	maxWindowBytes     = 32 << 20
 	interestTimeout    = 2 * time.Second // how long to wait for a subscription to the deliver subject
 	minAckTimeout      = 5 * time.Second
-	// minBytesPerSecond is the slowest progress that a backup waits for. Acknowledgements are the only sign of progress that a
-	// sender gets, so a large chunk needs a longer timeout.
+	// minBytesPerSecond is the slowest progress that a backup waits for. Acknowledgements are the only sign of progress
+	// that a sender gets, so a large chunk needs a longer timeout.
 	minBytesPerSecond = 32 << 10
 )
 
@@ -52,8 +52,8 @@ type Sender struct {
 	sentChunks    int    // number of full chunks sent
 }
 
-// NewSender returns a sender for a client's snapshot request. interest must be notified when a subject gains subscribers. The
-// sender stops when quit is closed.
+// NewSender returns a sender for a client's snapshot request. interest must be notified when a subject gains
+// subscribers. The sender stops when quit is closed.
 func NewSender(stream string, q *api.SnapshotRequest, interest *wake.Signal, quit <-chan struct{}) *Sender {
 	chunk := clamp(q.ChunkSize, defaultChunkBytes, minChunkBytes, maxChunkBytes)
 	return &Sender{

@@ -23,7 +23,8 @@ type Contents struct {
 	Consumers []Consumer
 	// Messages is the store, which Verify reads.
 	Messages store.Stream
-	// View has the messages of the same moment. Write reads it, so that a key that is overwritten meanwhile keeps its old value.
+	// View has the messages of the same moment. Write reads it, so that a key that is overwritten meanwhile keeps its
+	// old value.
 	View store.View
 }
 

@@ -33,9 +33,9 @@ func (srv *Server) listAccountDirs() []string {
 	return names
 }
 
-// dirListing is a recent listing of the accounts' directories. Accounts that are enabled together share it, because a listing for
-// each would make a start take quadratic time. It need not show the directories that this server has made since: Server.dirOwners
-// accounts for those.
+// dirListing is a recent listing of the accounts' directories. Accounts that are enabled together share it, because a
+// listing for each would make a start take quadratic time. It need not show the directories that this server has made
+// since: Server.dirOwners accounts for those.
 type dirListing struct {
 	mu          sync.Mutex // held during the listing; guards the fields below
 	at          time.Time

@@ -24,8 +24,8 @@ type pass struct {
 	quarantinedDirs *[]layout.QuarantinedStream      // the quarantined directories on disk; nil until needed
 }
 
-// Reconcile makes the named streams match their assignments, as far as that is possible. It may wait for the account resolver and
-// for the meta leader.
+// Reconcile makes the named streams match their assignments, as far as that is possible. It may wait for the account
+// resolver and for the meta leader.
 func (srv *Server) Reconcile(account string, streams []string) []reconcile.Result {
 	return srv.reconcile(account, streams, false)
 }
@@ -65,8 +65,8 @@ func (p *pass) reconcileStream(c *Catalog, name string, mayDefer bool) reconcile
 	return r
 }
 
-// takeSteps takes steps until the stream matches its assignment. It stops early if reconcile.NextStep chooses to wait, or chooses
-// the same action a second time. ch is nil if the account has no JetStream on this server.
+// takeSteps takes steps until the stream matches its assignment. It stops early if reconcile.NextStep chooses to wait,
+// or chooses the same action a second time. ch is nil if the account has no JetStream on this server.
 func (p *pass) takeSteps(k meta.Key, ch *Change) reconcile.Result {
 	var taken []reconcile.Action
 	for p.srv.opt.IsRunning() && (ch == nil || !ch.c.isStopped.Load()) {
@@ -271,8 +271,9 @@ func (ch *Change) closeFailed(s *stream.Stream, hasHalted bool) {
 	}
 }
 
-// quarantineDeleted quarantines a stream that kept storing messages because this server had not yet learned of its deletion. It
-// first gives the stream a new ID, because the reconciler removes every directory that has the ID of a deleted stream.
+// quarantineDeleted quarantines a stream that kept storing messages because this server had not yet learned of its
+// deletion. It first gives the stream a new ID, because the reconciler removes every directory that has the ID of a
+// deleted stream.
 func (ch *Change) quarantineDeleted(s *stream.Stream) error {
 	ch.logf(ch.srv.log.Warnf, " was deleted while this server was away, and has stored messages since: its files are kept")
 	if err := ch.close(s, keepFiles); err != nil {

@@ -15,8 +15,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// Assign records in the meta group that the open stream has the configuration cfg, and is on the servers where it is now. It
-// fails if another stream has the same name or an overlapping subject. On a standalone server it does nothing.
+// Assign records in the meta group that the open stream has the configuration cfg, and is on the servers where it is
+// now. It fails if another stream has the same name or an overlapping subject. On a standalone server it does nothing.
 func (ch *Change) Assign(cfg *api.StreamConfig) *api.Error { return ch.assign(ch.stream, cfg) }
 
 func (ch *Change) assign(s *stream.Stream, cfg *api.StreamConfig) *api.Error {
@@ -39,9 +39,9 @@ func (ch *Change) assign(s *stream.Stream, cfg *api.StreamConfig) *api.Error {
 	return ch.cl.Registrar.Assign(ch.key.Account, rec, cfg, true)
 }
 
-// AssignServers changes the assignment a of the open stream to the given configuration and servers. from is the placement to which
-// a canceled move returns, or nil. Replicas are kept on disk, so a memory stream that is to get some is first replaced with a copy.
-// The caller must therefore call Stream again afterwards. [JC-32] [JC-38]
+// AssignServers changes the assignment a of the open stream to the given configuration and servers. from is the
+// placement to which a canceled move returns, or nil. Replicas are kept on disk, so a memory stream that is to get some
+// is first replaced with a copy. The caller must therefore call Stream again afterwards. [JC-32] [JC-38]
 func (ch *Change) AssignServers(a *meta.Assignment, cfg *api.StreamConfig, servers []string, from *meta.PreviousPlacement) *api.Error {
 	if ch.stream.Dir == "" && needsNewGroup(a.Record, servers) {
 		if err := ch.moveToDisk(); err != nil {
@@ -56,8 +56,8 @@ func needsNewGroup(rec *meta.Record, servers []string) bool {
 	return rec.Group == "" && !slices.Equal(servers, rec.Members)
 }
 
-// assignServers assigns s with a record that is based on base. It returns when this server's assignment is no longer current,
-// because the response and the client's next request depend on the new one.
+// assignServers assigns s with a record that is based on base. It returns when this server's assignment is no longer
+// current, because the response and the client's next request depend on the new one.
 func (ch *Change) assignServers(s *stream.Stream, base *meta.Record, current *meta.Assignment, cfg *api.StreamConfig, servers []string, from *meta.PreviousPlacement) *api.Error {
 	rec := *base
 	rec.Members, rec.PlacementBeforeMove = servers, from
@@ -106,8 +106,8 @@ func (ch *Change) assignMissingReplicas(rep *replica.Replica, a *meta.Assignment
 	ch.cl.Assignments.AwaitChanged(ch.key, a)
 }
 
-// conflicts reports whether a local stream must not be served because its name or subjects are assigned to another stream, or
-// because it is assigned to other servers.
+// conflicts reports whether a local stream must not be served because its name or subjects are assigned to another
+// stream, or because it is assigned to other servers.
 func (ch *Change) conflicts(cfg *api.StreamConfig, created time.Time) bool {
 	a := ch.assignment()
 	if a.IsLive() && a.ID == layout.StreamID(ch.key.Account, cfg.Name, created) {
@@ -119,9 +119,10 @@ func (ch *Change) conflicts(cfg *api.StreamConfig, created time.Time) bool {
 	return a.IsLive() || ch.cl.Assignments.HasSubjectOverlap(ch.key.Account, cfg)
 }
 
-// mayReplaceOthers reports whether an unreplicated stream on this server's disk may replace the assigned streams that it conflicts
-// with. Of two such streams, the older one was deleted while its server was away; see meta.Record.IsSupersededBy. Only a server
-// that started without the meta group's files, and was not a standby, can have the newer one without an assignment. [JC-98]
+// mayReplaceOthers reports whether an unreplicated stream on this server's disk may replace the assigned streams that
+// it conflicts with. Of two such streams, the older one was deleted while its server was away; see
+// meta.Record.IsSupersededBy. Only a server that started without the meta group's files, and was not a standby, can
+// have the newer one without an assignment. [JC-98]
 func (ch *Change) mayReplaceOthers(cfg *api.StreamConfig, created time.Time) bool {
 	if ch.cl.WasStandby || ch.cl.Node.HadMetaGroupAtStartup() {
 		return false
@@ -149,7 +150,8 @@ func (ch *Change) assignRecoveredStream(s *stream.Stream) error {
 	return nil
 }
 
-// RequestMissingAssignments asks the meta leader to assign each open stream that has no assignment. Call it periodically.
+// RequestMissingAssignments asks the meta leader to assign each open stream that has no assignment. Call it
+// periodically.
 func (srv *Server) RequestMissingAssignments() {
 	if st := srv.cluster.Load().Node.State(); !st.Usable || st.Leader == "" || srv.allAssigned.Swap(true) {
 		return
@@ -161,8 +163,8 @@ func (srv *Server) RequestMissingAssignments() {
 	}
 }
 
-// requestAssignment asks the meta leader to assign a stream if it has no assignment. If the meta leader refuses because the name or
-// a subject is taken, the stream goes offline.
+// requestAssignment asks the meta leader to assign a stream if it has no assignment. If the meta leader refuses because
+// the name or a subject is taken, the stream goes offline.
 func (c *Catalog) requestAssignment(s *stream.Stream) {
 	a := c.Assignment(s.Name)
 	isOwn := a != nil && a.ID == s.ID

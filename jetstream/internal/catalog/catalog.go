@@ -27,8 +27,8 @@ type Catalog struct {
 	// Dir returns the account's directory, which is the parent of the streams' directories.
 	Dir func() string
 
-	// standaloneTurn takes the place of entry.turn on a standalone server. There is no meta leader to compare the subjects and
-	// limits of new streams, so all changes of the account take turns.
+	// standaloneTurn takes the place of entry.turn on a standalone server. There is no meta leader to compare the
+	// subjects and limits of new streams, so all changes of the account take turns.
 	standaloneTurn longlock.Mutex
 	changed        wake.Signal // notified at the end of each Change, and of Load
 	isLoading      atomic.Bool // changes wait until Load has found the streams on disk
@@ -42,9 +42,10 @@ type Catalog struct {
 	withOfflineDirs map[*entry]struct{} // the entries that are offline or shadow a directory
 }
 
-// NewCatalog returns an empty catalog for the account of env, and sets the callbacks in env. onLead is called on a stream's goroutine
-// when this server begins to lead the stream. onUse is called once, when the account first needs periodic work: before the first
-// Change, which in a cluster also follows the assignment of a stream to other servers, or if there are consumers to delete at origins.
+// NewCatalog returns an empty catalog for the account of env, and sets the callbacks in env. onLead is called on a
+// stream's goroutine when this server begins to lead the stream. onUse is called once, when the account first needs
+// periodic work: before the first Change, which in a cluster also follows the assignment of a stream to other servers,
+// or if there are consumers to delete at origins.
 func (srv *Server) NewCatalog(env *stream.Env, onLead func(s *stream.Stream, rep *replica.Replica), onUse func()) *Catalog {
 	c := &Catalog{srv: srv, account: env.Account.Name(), env: env, onLead: onLead, entries: make(map[string]*entry), ignoredDirs: make(map[string]string)}
 	c.withOfflineDirs, c.markInUse = make(map[*entry]struct{}), sync.OnceFunc(onUse)
@@ -111,8 +112,8 @@ func (c *Catalog) EachConfig(f func(cfg *api.StreamConfig) bool) {
 	}
 }
 
-// ResumeSources starts the mirrors and sources of the streams that Load has opened. They send API requests, so the engine must
-// already be serving the API.
+// ResumeSources starts the mirrors and sources of the streams that Load has opened. They send API requests, so the
+// engine must already be serving the API.
 func (c *Catalog) ResumeSources() {
 	for _, s := range c.Streams() {
 		if c.Replica(s) == nil { // the sources of a replicated stream are started by its leader
@@ -130,7 +131,8 @@ func (c *Catalog) Stop() {
 	group.ForEach("close stream", c.names(), maxParallelCloses, func(name string) { c.do(name, (*Change).closeForShutdown) })
 }
 
-// maxParallelCloses is how many streams Stop closes at once. Each waits for the disk, and a file system can combine their syncs.
+// maxParallelCloses is how many streams Stop closes at once. Each waits for the disk, and a file system can combine
+// their syncs.
 const maxParallelCloses = 32
 
 func (ch *Change) closeForShutdown() {

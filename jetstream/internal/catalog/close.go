@@ -86,9 +86,11 @@ func (ch *Change) stop(s *stream.Stream, f fate) (wasStarted bool) {
 // Delete deletes the open stream with its consumers and files. In a cluster, its assignment must have been deleted.
 func (ch *Change) Delete() error {
 	s := ch.stream
-	// Without an assignment, it is the directory that records the deletion. Until it does, the stream keeps running with all it has.
+	// Without an assignment, it is the directory that records the deletion. Until it does, the stream keeps running
+	// with all it has.
 	if ch.cl == nil && s.Dir != "" {
-		// After a crash, nothing else would tell of the consumers at the origins. They stay for as long as the stream uses them.
+		// After a crash, nothing else would tell of the consumers at the origins. They stay for as long as the stream
+		// uses them.
 		_ = s.ScheduleRemovedSourceCleanup(new(api.StreamConfig)) // a stream that has failed must still be deleted
 		if err := layout.MarkDeleted(ch.c.env.FS, s.Dir); err != nil && !errors.Is(err, metafile.ErrUnsynced) {
 			err = fmt.Errorf("the stream stays, because its files cannot be removed: %w", err)
@@ -99,7 +101,8 @@ func (ch *Change) Delete() error {
 	if rep := ch.c.Replica(s); rep == nil || rep.Leadership().Leads {
 		s.StopSources()
 		s.StopServing()
-		// The consumers are deleted to tell their clients. An error does not matter, because the files are removed anyway.
+		// The consumers are deleted to tell their clients. An error does not matter, because the files are removed
+		// anyway.
 		if rep == nil {
 			_ = s.Call(s.DeleteConsumers)
 		} else {
@@ -119,15 +122,16 @@ func (ch *Change) Delete() error {
 // discardStored removes the files of the stream in the entry's directory, which is not open.
 func (ch *Change) discardStored() error {
 	err := ch.c.discardDir(ch.dir)
-	// A stream that may still be on disk keeps its name. Otherwise the next startup could find two streams of that name.
+	// A stream that may still be on disk keeps its name. Otherwise the next startup could find two streams of that
+	// name.
 	if err == nil || slices.Contains([]layout.DirKind{layout.HoldsLeftovers, layout.HoldsNothing}, layout.ClassifyDir(ch.c.env.FS, ch.dir)) {
 		ch.setAbsent()
 	}
 	return err
 }
 
-// discardDir removes the files of a stream whose store is closed. A crash during the removal leaves either the whole stream, or
-// leftover files that are removed at the next startup.
+// discardDir removes the files of a stream whose store is closed. A crash during the removal leaves either the whole
+// stream, or leftover files that are removed at the next startup.
 func (c *Catalog) discardDir(dir string) error {
 	if dir == "" {
 		return nil
@@ -135,8 +139,8 @@ func (c *Catalog) discardDir(dir string) error {
 	return c.ignoreForeignFilesError(dir, layout.DiscardStream(c.env.FS, dir))
 }
 
-// quarantineStored quarantines the closed stream in the entry's directory. It clears the group name in the stream's metadata, so
-// that an operator can still open it with a standalone server.
+// quarantineStored quarantines the closed stream in the entry's directory. It clears the group name in the stream's
+// metadata, so that an operator can still open it with a standalone server.
 func (ch *Change) quarantineStored(cfg *api.StreamConfig, created time.Time) error {
 	return errors.Join(ch.saveMetadata(cfg, created), ch.quarantineDir())
 }

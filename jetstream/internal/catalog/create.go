@@ -16,21 +16,21 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// A create writes the stream's directory first and its assignment second. In the other order, a crash in between would look like a
-// lost disk, and the server could not tell whether an empty stream may take the place of the missing one.
+// A create writes the stream's directory first and its assignment second. In the other order, a crash in between would
+// look like a lost disk, and the server could not tell whether an empty stream may take the place of the missing one.
 //
 // If the server is killed in between, the directory has no assignment, and the stream is called unconfirmed. The client
 // may meanwhile have created the stream on another server, and any message acknowledged here would be lost. So an
 // unconfirmed stream is not served until the meta leader has accepted it.
 //
-// If the request for the assignment times out, the meta group may still commit it. An unreplicated stream then keeps its
-// directory, and is unconfirmed too. Any other create is abandoned: its files are removed, and its assignment is
-// withdrawn (deleted) if it appears. The assignment of a replicated stream is also withdrawn if the stream loses its bootstrap
-// server or its majority while its Raft group is still forming.
+// If the request for the assignment times out, the meta group may still commit it. An unreplicated stream then keeps
+// its directory, and is unconfirmed too. Any other create is abandoned: its files are removed, and its assignment is
+// withdrawn (deleted) if it appears. The assignment of a replicated stream is also withdrawn if the stream loses its
+// bootstrap server or its majority while its Raft group is still forming.
 
-// Create creates, assigns and starts a stream. The entry must have none. In a cluster, servers lists the servers that get a
-// replica, and the meta leader checks the precondition. A replicated stream serves only after Catalog.AwaitFirstLeader.
-// After cluster.ErrInDoubt, the stream may yet come into being. [J-63]
+// Create creates, assigns and starts a stream. The entry must have none. In a cluster, servers lists the servers that
+// get a replica, and the meta leader checks the precondition. A replicated stream serves only after
+// Catalog.AwaitFirstLeader. After cluster.ErrInDoubt, the stream may yet come into being. [J-63]
 func (ch *Change) Create(cfg *api.StreamConfig, servers []string, pre meta.AssignPrecondition) (*stream.Stream, *api.Error) {
 	s, err := ch.openNew(cfg, fromNothing)
 	if err != nil {
@@ -95,8 +95,8 @@ func (ch *Change) newRecord(s *stream.Stream, pre meta.AssignPrecondition) *meta
 	return &meta.Record{ID: s.ID, Members: []string{ch.srv.opt.Name}, Created: s.Created, AssignPrecondition: pre}
 }
 
-// assignNewStream records a new stream in the meta group, whose leader checks the account's limits again. If scaleTo lists more than
-// one server, the stream is then scaled up to those.
+// assignNewStream records a new stream in the meta group, whose leader checks the account's limits again. If scaleTo
+// lists more than one server, the stream is then scaled up to those.
 func (ch *Change) assignNewStream(s *stream.Stream, rec *meta.Record, scaleTo []string) *api.Error {
 	switch {
 	case ch.cl == nil:
@@ -117,8 +117,8 @@ func (ch *Change) leaveUnconfirmed(s *stream.Stream) {
 	ch.srv.Reconciler.Add(ch.key)
 }
 
-// abandonCreate has the assignment of a failed create withdrawn, in case the meta group has committed it nevertheless. It returns
-// the error for the client. A lost memory stream keeps its assignment, for the next attempt.
+// abandonCreate has the assignment of a failed create withdrawn, in case the meta group has committed it nevertheless.
+// It returns the error for the client. A lost memory stream keeps its assignment, for the next attempt.
 func (ch *Change) abandonCreate(rec *meta.Record, cause *api.Error) *api.Error {
 	if !errors.Is(cause, api.ErrClusterNotAvail) || rec.Recreates != "" {
 		return cause
@@ -145,8 +145,8 @@ func (ch *Change) withdrawAbandonedCreate(want *meta.Assignment) error {
 	return nil
 }
 
-// isUnconfirmed reports whether the stream on disk has no assignment, and has never been served after its restore, or has never had
-// a message or a consumer.
+// isUnconfirmed reports whether the stream on disk has no assignment, and has never been served after its restore, or
+// has never had a message or a consumer.
 func (ch *Change) isUnconfirmed(want *meta.Assignment) bool {
 	m := ch.stored
 	if ch.cl == nil || m.Group != "" || m.Migrated != nil || want.Mentions(ch.storedID()) {
@@ -165,11 +165,12 @@ func (ch *Change) isUnconfirmed(want *meta.Assignment) bool {
 	return err == nil && !isUsed
 }
 
-// confirmOrDiscard either assigns or discards an unconfirmed stream. This server must have caught up with the meta group.
+// confirmOrDiscard either assigns or discards an unconfirmed stream. This server must have caught up with the meta
+// group.
 //
-// An empty stream is not necessarily left over from a failed create: it may have been created before the meta group existed. It is
-// therefore assigned, unless it conflicts with another stream, or a stream of its name has been deleted. Its create may then be a late
-// attempt of the one that made the deleted stream, whatever the times say. [JC-24]
+// An empty stream is not necessarily left over from a failed create: it may have been created before the meta group
+// existed. It is therefore assigned, unless it conflicts with another stream, or a stream of its name has been deleted.
+// Its create may then be a late attempt of the one that made the deleted stream, whatever the times say. [JC-24]
 func (ch *Change) confirmOrDiscard(want *meta.Assignment) error {
 	m, id := ch.stored, ch.storedID()
 	isRestore := ch.abandonedID == id || layout.IsUnservedRestore(ch.c.env.FS, ch.dir)
@@ -191,8 +192,8 @@ func (ch *Change) confirmOrDiscard(want *meta.Assignment) error {
 	}
 }
 
-// discardUnlessAssigned keeps an unconfirmed stream only if the request for its assignment has succeeded, and no client has been told
-// otherwise.
+// discardUnlessAssigned keeps an unconfirmed stream only if the request for its assignment has succeeded, and no client
+// has been told otherwise.
 func (ch *Change) discardUnlessAssigned() error {
 	id := ch.storedID()
 	// That request may have been committed a moment ago.
@@ -271,7 +272,8 @@ func (c *Catalog) AwaitFirstLeader(rep *replica.Replica) *api.Error {
 		if 2*len(able) > len(a.Members) {
 			continue
 		}
-		// The client's next attempt is placed on other servers. If the deletion fails, the creation finishes when these return.
+		// The client's next attempt is placed on other servers. If the deletion fails, the creation finishes when these
+		// return.
 		if away := slices.DeleteFunc(slices.Clone(a.Members), st.IsPresent); isForming(rep, a) && 2*len(away) >= len(a.Members) {
 			_ = c.withdrawHalfCreated(a, strings.Join(away, ", ")+" went offline")
 		}
@@ -280,8 +282,8 @@ func (c *Catalog) AwaitFirstLeader(rep *replica.Replica) *api.Error {
 	return nil
 }
 
-// withdrawHalfCreated deletes the assignment of a stream whose Raft group cannot form, for the given cause. It does nothing if the
-// stream's leader has meanwhile confirmed the creation.
+// withdrawHalfCreated deletes the assignment of a stream whose Raft group cannot form, for the given cause. It does
+// nothing if the stream's leader has meanwhile confirmed the creation.
 func (c *Catalog) withdrawHalfCreated(a *meta.Assignment, cause string) error {
 	cl, k := c.srv.cluster.Load(), meta.Key{Account: c.account, Stream: a.StreamConfig.Name}
 	if err := cl.Registrar.DeleteHalfCreatedStream(k, a.ID); err != nil {

@@ -1,8 +1,9 @@
 // Package catalog owns the streams on this server. It alone creates, opens, closes and removes them.
 //
-// A Catalog holds the streams of one account, with one entry for each name. Only a Change may alter an entry, and a name has one
-// Change at a time. Requests make their own changes, such as Change.Create. All others are steps that reconcile.NextStep
-// chooses from the entry and the stream's assignment: at startup, after a failure, and when the assignment changes.
+// A Catalog holds the streams of one account, with one entry for each name. Only a Change may alter an entry, and a
+// name has one Change at a time. Requests make their own changes, such as Change.Create. All others are steps that
+// reconcile.NextStep chooses from the entry and the stream's assignment: at startup, after a failure, and when the
+// assignment changes.
 //
 //	server, startup      what all catalogs share, and the phases in which a clustered server starts to serve
 //	catalog, entry       the entries, their states, and Change

@@ -9,11 +9,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// A replica that cannot be opened takes no part in its Raft group, so it never learns that the group has removed it. Its server
-// finds that out from the assignment and the stream's leader instead. [JC-33]
+// A replica that cannot be opened takes no part in its Raft group, so it never learns that the group has removed it.
+// Its server finds that out from the assignment and the stream's leader instead. [JC-33]
 
-// isOfflineReplicaOf reports whether the entry's directory is offline, and holds a replica of the assigned stream. If its metadata
-// cannot be read, the journal must show that this server has been a member.
+// isOfflineReplicaOf reports whether the entry's directory is offline, and holds a replica of the assigned stream. If
+// its metadata cannot be read, the journal must show that this server has been a member.
 func (ch *Change) isOfflineReplicaOf(want *meta.Assignment) bool {
 	if ch.cl == nil || ch.state != offline || !want.IsLive() {
 		return false
@@ -37,8 +37,8 @@ func isGroupOf(group, id string) bool {
 	return group == "S-"+id || strings.HasPrefix(group, "S-"+id+"-")
 }
 
-// quarantineOfflineIfDropped quarantines an offline replica once the stream has a leader without it. The files are kept, because a
-// rescue may have dropped the replica, which may then have messages that the stream lacks.
+// quarantineOfflineIfDropped quarantines an offline replica once the stream has a leader without it. The files are
+// kept, because a rescue may have dropped the replica, which may then have messages that the stream lacks.
 func (ch *Change) quarantineOfflineIfDropped(want *meta.Assignment) error {
 	if !ch.cl.IsStable(ch.key, want) {
 		return nil

@@ -62,8 +62,8 @@ func (e *entry) isUnused() bool {
 	return isEmpty && e.abandonedID == "" && e.numChanges == 0
 }
 
-// Change is the exclusive right to change what this server has under one stream name. It may wait for other servers, because in
-// a cluster it delays only the changes of the same name. One goroutine uses it, and must call End.
+// Change is the exclusive right to change what this server has under one stream name. It may wait for other servers,
+// because in a cluster it delays only the changes of the same name. One goroutine uses it, and must call End.
 type Change struct {
 	*entry
 	srv *Server
@@ -78,7 +78,8 @@ type Change struct {
 	defersSources bool                   // Catalog.ResumeSources will start the mirror or sources
 }
 
-// Begin begins a change of the named stream. It waits until the catalog is loaded, and until earlier changes have ended.
+// Begin begins a change of the named stream. It waits until the catalog is loaded, and until earlier changes have
+// ended.
 func (c *Catalog) Begin(name string) *Change {
 	c.awaitLoaded()
 	return c.begin(name, false)
@@ -105,11 +106,13 @@ func (c *Catalog) awaitLoaded() {
 	}
 }
 
-// maxDeferrals is how often the reconciler passes over a stream that requests keep changing, before it waits for its turn.
+// maxDeferrals is how often the reconciler passes over a stream that requests keep changing, before it waits for its
+// turn.
 const maxDeferrals = 3
 
-// begin is Begin without the wait for Load. The reconciler sets mayDefer, so that one stream does not delay the others. The result
-// is then nil if another change is running, and that change queues the stream for the reconciler when it ends.
+// begin is Begin without the wait for Load. The reconciler sets mayDefer, so that one stream does not delay the others.
+// The result is then nil if another change is running, and that change queues the stream for the reconciler when it
+// ends.
 func (c *Catalog) begin(name string, mayDefer bool) *Change {
 	c.markInUse()
 	c.mu.Lock()
@@ -214,8 +217,8 @@ func (ch *Change) logf(log func(format string, v ...any), format string, v ...an
 	log("JetStream stream '%s > %s'%s", ch.key.Account, ch.name, fmt.Sprintf(format, v...))
 }
 
-// AwaitReplica waits until the named stream is open as a replica, and returns the replica. It returns nil after the timeout, or when
-// stop is closed.
+// AwaitReplica waits until the named stream is open as a replica, and returns the replica. It returns nil after the
+// timeout, or when stop is closed.
 func (c *Catalog) AwaitReplica(name string, timeout time.Duration, stop <-chan struct{}) (rep *replica.Replica) {
 	c.changed.Await(timeout, stop, func() bool {
 		if s := c.Stream(name); s != nil {
@@ -226,9 +229,10 @@ func (c *Catalog) AwaitReplica(name string, timeout time.Duration, stop <-chan s
 	return rep
 }
 
-// AwaitRemoved waits until this server knows that the stream with the given ID was deleted, and has neither that nor an earlier
-// stream of the name open or on disk. It reports whether that happened before the timeout, and before stop was closed. The reconciler's
-// change follows every change of the assignment, so the end of a change is the only event to wait for.
+// AwaitRemoved waits until this server knows that the stream with the given ID was deleted, and has neither that nor an
+// earlier stream of the name open or on disk. It reports whether that happened before the timeout, and before stop was
+// closed. The reconciler's change follows every change of the assignment, so the end of a change is the only event to
+// wait for.
 func (c *Catalog) AwaitRemoved(name, id string, timeout time.Duration, stop <-chan struct{}) bool {
 	return c.changed.Await(timeout, stop, func() bool {
 		a := c.Assignment(name)

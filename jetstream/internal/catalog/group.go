@@ -27,8 +27,9 @@ const (
 	asNewMember                // the replica is empty and waits to be added, because a rescue has dropped this server's member
 )
 
-// joinGroup starts an open stream as a replica. It reports whether the journal already had the group. After an error the stream is
-// closed, and the files of an empty replica are removed so that they do not turn up as a second replica after a restart.
+// joinGroup starts an open stream as a replica. It reports whether the journal already had the group. After an error
+// the stream is closed, and the files of an empty replica are removed so that they do not turn up as a second replica
+// after a restart.
 func (ch *Change) joinGroup(s *stream.Stream, rec *meta.Record, how joining) (rep *replica.Replica, existed bool, err error) {
 	isEmpty, afterError := how == refill || how == asNewMember, keepFiles
 	if isEmpty {
@@ -85,8 +86,9 @@ func (ch *Change) replicaOptions(rec *meta.Record) replica.Options {
 	return opt
 }
 
-// mayJoinGroup reports whether the group of rec is known not to have ended. A server removes a group's log once it has applied the
-// stream's deletion, and a crash can make it forget that deletion until it has caught up with the meta group.
+// mayJoinGroup reports whether the group of rec is known not to have ended. A server removes a group's log once it has
+// applied the stream's deletion, and a crash can make it forget that deletion until it has caught up with the meta
+// group.
 func (srv *Server) mayJoinGroup(k meta.Key, rec *meta.Record) bool {
 	if srv.isBehindMetaGroup() {
 		return false
@@ -99,12 +101,13 @@ func (srv *Server) mayJoinGroup(k meta.Key, rec *meta.Record) bool {
 	return !isReplaced && !now.ShowsStreamDeleted(rec.ID)
 }
 
-// errNoResponse means that a new Raft group was not on disk in time. The stream stays open, and begins to serve when it is.
+// errNoResponse means that a new Raft group was not on disk in time. The stream stays open, and begins to serve when it
+// is.
 var errNoResponse = errors.New("the servers of its other replicas do not respond")
 
-// bootstrapAndSave bootstraps the Raft group of an open stream. It waits until the group is on disk, and then saves the group's name
-// in the stream's directory. If the server restarts before the name is saved, it bootstraps the group again. After any error other
-// than errNoResponse, the stream is closed.
+// bootstrapAndSave bootstraps the Raft group of an open stream. It waits until the group is on disk, and then saves the
+// group's name in the stream's directory. If the server restarts before the name is saved, it bootstraps the group
+// again. After any error other than errNoResponse, the stream is closed.
 func (ch *Change) bootstrapAndSave(s *stream.Stream, rec *meta.Record) error {
 	rep, existed, err := ch.joinGroup(s, rec, bootstrap)
 	if err != nil {
@@ -120,8 +123,8 @@ func (ch *Change) bootstrapAndSave(s *stream.Stream, rec *meta.Record) error {
 	return nil
 }
 
-// openStoredReplica opens the stream on disk as a replica. The store's identity comes from the assignment, because a store that has
-// never had a message has none on disk.
+// openStoredReplica opens the stream on disk as a replica. The store's identity comes from the assignment, because a
+// store that has never had a message has none on disk.
 func (ch *Change) openStoredReplica(cfg *api.StreamConfig, a *meta.Assignment) (*stream.Stream, error) {
 	sp := ch.storedSpec()
 	sp.config = cfg
@@ -131,8 +134,8 @@ func (ch *Change) openStoredReplica(cfg *api.StreamConfig, a *meta.Assignment) (
 	return ch.open(sp)
 }
 
-// openReplica opens the replica on disk, with the group's committed configuration. The assignment's may be stale, or from an
-// update that has failed.
+// openReplica opens the replica on disk, with the group's committed configuration. The assignment's may be stale, or
+// from an update that has failed.
 func (ch *Change) openReplica(a *meta.Assignment) error {
 	s, err := ch.openStoredReplica(ch.stored.Config, a)
 	if err == nil {
@@ -144,8 +147,8 @@ func (ch *Change) openReplica(a *meta.Assignment) error {
 // openAndBootstrap opens the unreplicated stream on disk as the first replica of the group that its assignment names.
 func (ch *Change) openAndBootstrap(a *meta.Assignment) error {
 	s, err := ch.openStoredReplica(a.StreamConfig, a)
-	// An empty store has taken a random identity if it was opened while this server did not know the assignment. The other
-	// replicas would refuse its changes.
+	// An empty store has taken a random identity if it was opened while this server did not know the assignment. The
+	// other replicas would refuse its changes.
 	if err == nil && s.FileStore().Identity() != a.StoreIdentity && !s.HasHadMessages() {
 		err = errors.Join(ch.close(s, keepFiles), metafile.RemoveMidgeFiles(ch.c.env.FS, path.Join(ch.dir, layout.MsgsDir)))
 		if err == nil {
@@ -180,8 +183,8 @@ func (ch *Change) closeForBootstrap(s *stream.Stream) error {
 	return ch.close(s, keepFiles)
 }
 
-// dissolveGroup dissolves the group of a stream whose only remaining replica is here, and closes the stream. The next step opens it
-// as an unreplicated stream.
+// dissolveGroup dissolves the group of a stream whose only remaining replica is here, and closes the stream. The next
+// step opens it as an unreplicated stream.
 func (ch *Change) dissolveGroup(rep *replica.Replica, a *meta.Assignment) error {
 	// Sync most of the store now, while the stream serves.
 	if err := rep.Save(); err != nil {
@@ -212,8 +215,8 @@ func (ch *Change) dissolveGroup(rep *replica.Replica, a *meta.Assignment) error 
 
 // createEmptyReplica creates a new, empty replica of a stream.
 //
-// A server must keep its membership unless the group has dropped it. The group would not learn that the member is gone, and so
-// would never add the server again.
+// A server must keep its membership unless the group has dropped it. The group would not learn that the member is gone,
+// and so would never add the server again.
 func (ch *Change) createEmptyReplica(a *meta.Assignment, how joining) error {
 	if err := ch.srv.opt.CheckSpace(true); err != nil {
 		return err
@@ -251,7 +254,8 @@ func (ch *Change) requireSnapshotIfMember(group string) (err error) {
 	}
 }
 
-// replaceReplica quarantines a replica, and creates an empty replica in its place if the stream is assigned to this server.
+// replaceReplica quarantines a replica, and creates an empty replica in its place if the stream is assigned to this
+// server.
 func (ch *Change) replaceReplica(rep *replica.Replica, want *meta.Assignment) error {
 	if err := ch.close(rep.Stream, quarantine); err != nil {
 		return err

@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// This file keeps the totals and indexes that spare requests a visit to every entry. Only reindexLocked changes them, and it runs
-// after every change of an entry or of its stream's configuration.
+// This file keeps the totals and indexes that spare requests a visit to every entry. Only reindexLocked changes them,
+// and it runs after every change of an entry or of its stream's configuration.
 
 // reindexLocked brings all that is derived from an entry up to date.
 func (c *Catalog) reindexLocked(e *entry) {
@@ -51,7 +51,8 @@ func maxBytesIn(kind api.Storage, cfg *api.StreamConfig) int64 {
 	return max(cfg.MaxBytes, 0)
 }
 
-// ReservedBytes returns the sum of max_bytes of the streams on this server, including what running changes have reserved.
+// ReservedBytes returns the sum of max_bytes of the streams on this server, including what running changes have
+// reserved.
 func (srv *Server) ReservedBytes(kind api.Storage) int64 {
 	if kind == api.MemoryStorage {
 		return srv.reservedBytes[1].Load()
@@ -70,8 +71,8 @@ func (c *Catalog) readConfigs(read func(x *meta.ConfigIndex)) {
 	read(&c.configs)
 }
 
-// StreamNames returns the sorted names of the account's streams, on any server, that have a subject in common with filter. An empty
-// filter selects all streams.
+// StreamNames returns the sorted names of the account's streams, on any server, that have a subject in common with
+// filter. An empty filter selects all streams.
 func (c *Catalog) StreamNames(filter string) (names []string) {
 	c.readConfigs(func(x *meta.ConfigIndex) { names = x.Names(filter) })
 	return names
@@ -83,8 +84,8 @@ func (c *Catalog) OverlapsOtherStream(cfg *api.StreamConfig) (yes bool) {
 	return yes
 }
 
-// CountStreams returns the number of the account's streams, on any server, that count against the same limits as a stream with the
-// given replica count.
+// CountStreams returns the number of the account's streams, on any server, that count against the same limits as a
+// stream with the given replica count.
 func (c *Catalog) CountStreams(by api.Accounting, replicas int) (n int) {
 	c.readConfigs(func(x *meta.ConfigIndex) { n = x.CountTogether(by, replicas) })
 	return n

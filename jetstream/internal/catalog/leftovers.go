@@ -10,11 +10,12 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// This file removes what deleted streams and purged accounts leave on disk: quarantined directories, the directories of offline
-// streams, and those of accounts without JetStream. In its functions, ch is nil for such an account. [J-14] [JC-63]
+// This file removes what deleted streams and purged accounts leave on disk: quarantined directories, the directories of
+// offline streams, and those of accounts without JetStream. In its functions, ch is nil for such an account. [J-14]
+// [JC-63]
 
-// findDeletedStreamDir looks on disk for the directory of a stream that the assignment records as deleted. It returns nil if there
-// is none.
+// findDeletedStreamDir looks on disk for the directory of a stream that the assignment records as deleted. It returns
+// nil if there is none.
 func (p *pass) findDeletedStreamDir(k meta.Key, want *meta.Assignment) *layout.StoredStream {
 	if !want.RecordsDeletions() {
 		return nil
@@ -58,7 +59,8 @@ func (p *pass) findLeftoverDirs(ch *Change, want *meta.Assignment) (list []layou
 		p.quarantinedDirs = new(layout.ListQuarantined(fs, root, p.account))
 	}
 	for _, q := range *p.quarantinedDirs {
-		// The purge's time may be from a clock that was ahead, so it alone does not show that the directory is older. [J-171]
+		// The purge's time may be from a clock that was ahead, so it alone does not show that the directory is older.
+		// [J-171]
 		isPurged := want.IsAccountPurge() && q.Since.Before(want.Deleted) &&
 			p.srv.cluster.Load().Assignments.WasAccountPurgedSince(p.account, q.Created)
 		if isPurged || (q.ID != "" && want.ShowsStreamDeleted(q.ID)) {
@@ -89,8 +91,9 @@ func (ch *Change) listOfflineDirs() (list []layout.StoredStream) {
 	return list
 }
 
-// hasStaleConsumerDeletionsFile reports whether a purged account has left its layout.ConsumerDeletionsFile behind. That file lists the
-// consumers created by the account's mirrors and sources. It is stale once the account has neither JetStream nor streams.
+// hasStaleConsumerDeletionsFile reports whether a purged account has left its layout.ConsumerDeletionsFile behind. That
+// file lists the consumers created by the account's mirrors and sources. It is stale once the account has neither
+// JetStream nor streams.
 func (p *pass) hasStaleConsumerDeletionsFile(ch *Change, want *meta.Assignment) bool {
 	if ch != nil || want == nil || !want.IsAccountPurge() {
 		return false
@@ -153,7 +156,8 @@ func (srv *Server) discardLeftoverDir(ch *Change, dir string) (err error) {
 	return err
 }
 
-// discardDirOfDisabledAccount removes a stream's directory, and after the account's last stream also the account's directory.
+// discardDirOfDisabledAccount removes a stream's directory, and after the account's last stream also the account's
+// directory.
 func (srv *Server) discardDirOfDisabledAccount(dir string) error {
 	if err := layout.DiscardStream(srv.opt.FS, dir); errors.Is(err, layout.ErrOtherFiles) {
 		srv.log.Warnf("JetStream: %v and is left alone", err)
@@ -164,8 +168,8 @@ func (srv *Server) discardDirOfDisabledAccount(dir string) error {
 	return nil
 }
 
-// PurgeAccount deletes the streams and the quarantined directories of an account on a standalone server, and returns how many there
-// were. The account need not have JetStream. [JC-63]
+// PurgeAccount deletes the streams and the quarantined directories of an account on a standalone server, and returns
+// how many there were. The account need not have JetStream. [JC-63]
 func (srv *Server) PurgeAccount(account string) (deleted int, err error) {
 	count := func(failed error) { deleted, err = deleted+1, errors.Join(err, failed) }
 	discardQuarantined := func(ch *Change) {

@@ -125,8 +125,8 @@ func (ch *Change) observeOpenStream(want *meta.Assignment, have *reconcile.Local
 	}
 }
 
-// DescribeMembershipDiff describes how the members of a stream's Raft group differ from its live assignment, or returns "" if they
-// match. others lists the members other than this server.
+// DescribeMembershipDiff describes how the members of a stream's Raft group differ from its live assignment, or returns
+// "" if they match. others lists the members other than this server.
 func (c *Catalog) DescribeMembershipDiff(want *meta.Assignment, others []raft.Progress) string {
 	members := []reconcile.Member{{Server: c.srv.opt.Name}}
 	for i := range others {
@@ -136,9 +136,9 @@ func (c *Catalog) DescribeMembershipDiff(want *meta.Assignment, others []raft.Pr
 	return reconcile.DescribeMembershipDiff(want.Members, members, func(server string) string { return st.MissingReplicaReason(server, k) })
 }
 
-// hasMessagesAfterDeletion reports whether an unreplicated stream may have stored messages on disk after it was deleted. The
-// result is always false for a mirror, because a mirror has no messages of its own. It is also false after an account
-// purge, because a purge must leave nothing behind.
+// hasMessagesAfterDeletion reports whether an unreplicated stream may have stored messages on disk after it was
+// deleted. The result is always false for a mirror, because a mirror has no messages of its own. It is also false after
+// an account purge, because a purge must leave nothing behind.
 func (ch *Change) hasMessagesAfterDeletion(s *stream.Stream, want *meta.Assignment) bool {
 	id := s.ID
 	if want == nil || !want.ShowsStreamDeleted(id) {
@@ -147,7 +147,8 @@ func (ch *Change) hasMessagesAfterDeletion(s *stream.Stream, want *meta.Assignme
 	if s.Dir == "" || s.Config().Mirror != nil || ch.cl.Assignments.WasAccountPurgedSince(ch.key.Account, s.Created) {
 		return false
 	}
-	// A deletion that lies in this server's future cannot be compared with its timestamps, so any message may be later. [J-171]
+	// A deletion that lies in this server's future cannot be compared with its timestamps, so any message may be later.
+	// [J-171]
 	st, deletedAt := s.Messages.State(), want.DeletionTime(id)
 	isFuture := deletedAt.UnixNano() > ch.c.env.Wall(time.Now())+int64(clock.Tolerance)
 	return st.Messages > 0 && (isFuture || st.LastTime.After(deletedAt))
@@ -159,8 +160,8 @@ func isDueToReopen(rep *replica.Replica) bool {
 	return failed != nil && time.Since(*failed) > ReopenInterval
 }
 
-// isPartnerRemoved reports whether rep is one of two replicas and has no leader, and the server of the other replica is both lost
-// and removed from the cluster.
+// isPartnerRemoved reports whether rep is one of two replicas and has no leader, and the server of the other replica is
+// both lost and removed from the cluster.
 func (srv *Server) isPartnerRemoved(rep *replica.Replica) bool {
 	if !rep.HasBeenLeaderlessFor(cluster.ElectionTimeout) {
 		return false
@@ -183,15 +184,15 @@ func (srv *Server) isBootstrapServerLost(rep *replica.Replica, a *meta.Assignmen
 	return !srv.cluster.Load().Node.State().IsPresent(a.BootstrapServer)
 }
 
-// isForming reports whether the creation of a replica's stream has not finished. Messages prove that it has. The assignment is then
-// outdated, for example after the meta group was restored from a backup.
+// isForming reports whether the creation of a replica's stream has not finished. Messages prove that it has. The
+// assignment is then outdated, for example after the meta group was restored from a backup.
 func isForming(rep *replica.Replica, a *meta.Assignment) bool {
 	isProvisional := a != nil && a.Forming
 	return isProvisional && a.Group == rep.Group() && rep.NeverHadMessages()
 }
 
-// CheckReplica queues a replica for the reconciler if it may have changed in a way that no event signals. Call it once per
-// interval. It does not block on other servers.
+// CheckReplica queues a replica for the reconciler if it may have changed in a way that no event signals. Call it once
+// per interval. It does not block on other servers.
 func (srv *Server) CheckReplica(rep *replica.Replica, interval time.Duration) {
 	k, who := meta.Key{Account: rep.Stream.Env.Account.Name(), Stream: rep.Stream.Name}, rep.Leadership()
 	isStuck := isDueToReopen(rep) || srv.isPartnerRemoved(rep) || srv.isBootstrapServerLost(rep, srv.assignment(k))

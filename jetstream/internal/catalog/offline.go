@@ -26,11 +26,11 @@ var (
 )
 
 const (
-	// haltedDelay is how long an unreplicated stream stays halted after a panic. Without a pause, the cause of the panic could
-	// recur immediately.
+	// haltedDelay is how long an unreplicated stream stays halted after a panic. Without a pause, the cause of the
+	// panic could recur immediately.
 	haltedDelay = time.Second
-	// ReopenInterval is how long to wait before reopening a failed replica, or a stream that could not be reopened. The cause of
-	// the failure, such as a full disk, may take time to clear.
+	// ReopenInterval is how long to wait before reopening a failed replica, or a stream that could not be reopened. The
+	// cause of the failure, such as a full disk, may take time to clear.
 	ReopenInterval = 10 * time.Second
 )
 
@@ -81,7 +81,8 @@ func (c *Catalog) OfflineError(name string) error {
 	return nil
 }
 
-// OfflineStreams returns why each offline stream is not served, by name. A further stream of a name has that of its directory.
+// OfflineStreams returns why each offline stream is not served, by name. A further stream of a name has that of its
+// directory.
 func (c *Catalog) OfflineStreams() map[string]error {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
@@ -97,16 +98,16 @@ func (c *Catalog) OfflineStreams() map[string]error {
 	return all
 }
 
-// MayBeServedElsewhere reports whether a stream is offline here only because this server is behind the meta group. After a
-// power failure, a server may have a replica without knowing that its assignment was committed. The stream's other servers
-// serve it meanwhile, so this one must not refuse its clients.
+// MayBeServedElsewhere reports whether a stream is offline here only because this server is behind the meta group.
+// After a power failure, a server may have a replica without knowing that its assignment was committed. The stream's
+// other servers serve it meanwhile, so this one must not refuse its clients.
 func (c *Catalog) MayBeServedElsewhere(name string) bool {
 	return errors.Is(c.OfflineError(name), errNotAssigned) && (c.srv.isBehindMetaGroup() || c.Assignment(name).IsLive())
 }
 
-// mayBeStoredElsewhere reports whether the stream that is assigned under the name listens on subj, and has replicas on other servers.
-// A refusal could then contradict their acknowledgement, and make the publisher store its message twice. Even a subscription would
-// make it time out while that stream has no leader.
+// mayBeStoredElsewhere reports whether the stream that is assigned under the name listens on subj, and has replicas on
+// other servers. A refusal could then contradict their acknowledgement, and make the publisher store its message twice.
+// Even a subscription would make it time out while that stream has no leader.
 func (c *Catalog) mayBeStoredElsewhere(name, subj string) bool {
 	a := c.Assignment(name)
 	return a.IsLive() && slices.ContainsFunc(a.Members, func(server string) bool { return server != c.srv.opt.Name }) &&
@@ -156,7 +157,8 @@ func (ch *Change) refusePublishes() {
 	}
 }
 
-// listOfflineSubjects returns the subjects of the offline stream, as far as its damaged metadata or else its assignment tells them.
+// listOfflineSubjects returns the subjects of the offline stream, as far as its damaged metadata or else its assignment
+// tells them.
 func (ch *Change) listOfflineSubjects() []string {
 	subjects := layout.SalvageSubjects(ch.c.env.FS, ch.dir)
 	if a := ch.assignment(); len(subjects) == 0 && a.IsLive() && a.HasMember(ch.srv.opt.Name) {

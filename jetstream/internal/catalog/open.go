@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/metafile"
 )
 
-// A stream comes to life in two steps. Change.open opens its store. Then Change.serve or Change.joinGroup starts it, and enters it in
-// the catalog. Change.close undoes either.
+// A stream comes to life in two steps. Change.open opens its store. Then Change.serve or Change.joinGroup starts it,
+// and enters it in the catalog. Change.close undoes either.
 
 // spec describes the stream that Change.open opens.
 type spec struct {
@@ -74,8 +74,8 @@ func (ch *Change) open(sp spec) (*stream.Stream, error) {
 	return nil, err
 }
 
-// prepareStoredDir is called before the stream in the entry's directory is opened, which would hide the loss of its messages. A
-// crash during a create also leaves no directory of messages, so the stream is not taken offline.
+// prepareStoredDir is called before the stream in the entry's directory is opened, which would hide the loss of its
+// messages. A crash during a create also leaves no directory of messages, so the stream is not taken offline.
 func (ch *Change) prepareStoredDir() error {
 	fs := ch.c.env.FS
 	if layout.IsUnservedRestore(fs, ch.dir) {
@@ -113,7 +113,8 @@ func (ch *Change) enter(s *stream.Stream) {
 	ch.srv.opt.OnOpened(s)
 }
 
-// serve starts an unreplicated stream. If it cannot subscribe to its subjects, it is closed. It stays open after any other error.
+// serve starts an unreplicated stream. If it cannot subscribe to its subjects, it is closed. It stays open after any
+// other error.
 func (ch *Change) serve(s *stream.Stream, from origin) (err error) {
 	ch.start(s)
 	if from == fromDisk {
@@ -137,7 +138,8 @@ func (ch *Change) serve(s *stream.Stream, from origin) (err error) {
 // openUnreplicated opens and serves the stream in the entry's directory, without a Raft group.
 func (ch *Change) openUnreplicated() error {
 	sp := ch.storedSpec()
-	// The field Migrated makes a replica wait for the other migrated replicas, and a standalone server has none to wait for.
+	// The field Migrated makes a replica wait for the other migrated replicas, and a standalone server has none to wait
+	// for.
 	if ch.cl == nil && ch.stored.Migrated != nil {
 		if err := ch.saveMetadata(sp.config, sp.created); err != nil {
 			return err
@@ -167,8 +169,8 @@ func (ch *Change) openUnreplicated() error {
 	return err
 }
 
-// inspect opens the store of the stream in the entry's directory for f, which must not change it. Closing the store writes
-// nothing either: an empty replica would otherwise keep a random identity in place of the one in its assignment.
+// inspect opens the store of the stream in the entry's directory for f, which must not change it. Closing the store
+// writes nothing either: an empty replica would otherwise keep a random identity in place of the one in its assignment.
 func (ch *Change) inspect(isReplica bool, f func(s *stream.Stream)) error {
 	sp := ch.storedSpec()
 	sp.isReplica = isReplica
@@ -181,7 +183,8 @@ func (ch *Change) inspect(isReplica bool, f func(s *stream.Stream)) error {
 	return ch.close(s, keepFiles)
 }
 
-// saveMetadata replaces the metadata of the closed stream in the entry's directory with one that names no Raft group and no migration.
+// saveMetadata replaces the metadata of the closed stream in the entry's directory with one that names no Raft group
+// and no migration.
 func (ch *Change) saveMetadata(cfg *api.StreamConfig, created time.Time) error {
 	ch.stored = nil
 	return layout.WriteStream(ch.c.env.FS, ch.dir, layout.StreamMeta{Name: cfg.Name, Created: created, Config: cfg}, "")
@@ -189,8 +192,8 @@ func (ch *Change) saveMetadata(cfg *api.StreamConfig, created time.Time) error {
 
 var errMemoryOnly = errors.New("the server has no directory that it can write to: use memory storage, or set store_dir")
 
-// chooseDir returns an unused directory for a new stream, and keeps other changes from choosing it. It also avoids collisions on
-// case-insensitive file systems.
+// chooseDir returns an unused directory for a new stream, and keeps other changes from choosing it. It also avoids
+// collisions on case-insensitive file systems.
 func (ch *Change) chooseDir() (string, error) {
 	if ch.srv.opt.MemoryOnly {
 		return "", errMemoryOnly

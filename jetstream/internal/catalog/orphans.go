@@ -57,8 +57,8 @@ type orphanReplica struct {
 	identity uint64 // the identity of the replica's file store
 }
 
-// RecoverOrphans assigns each stream for which this server has the most advanced orphan. It blocks on requests to other servers.
-// Call it periodically.
+// RecoverOrphans assigns each stream for which this server has the most advanced orphan. It blocks on requests to other
+// servers. Call it periodically.
 func (srv *Server) RecoverOrphans() {
 	st := srv.cluster.Load().Node.State()
 	if !st.IsCurrent() || st.Removed || slices.ContainsFunc(st.Members, func(server string) bool { return !st.IsPresent(server) }) {
@@ -80,8 +80,8 @@ func (srv *Server) RecoverOrphans() {
 	}
 }
 
-// listUnassignedReplicas returns the names of the streams whose replicas on this server are offline because they have no
-// assignment.
+// listUnassignedReplicas returns the names of the streams whose replicas on this server are offline because they have
+// no assignment.
 func (c *Catalog) listUnassignedReplicas() (names []string) {
 	for name, why := range c.OfflineStreams() {
 		if errors.Is(why, errNotAssigned) {
@@ -109,8 +109,8 @@ func (srv *Server) requestOrphanReports(st *cluster.State, q *orphanRequest) ([]
 	return reports, nil
 }
 
-// chooseServersForOrphan returns the servers to which an orphaned stream should be assigned, starting with this server. It
-// returns nil if this server does not have the most advanced orphan, or if an offline server might have a more
+// chooseServersForOrphan returns the servers to which an orphaned stream should be assigned, starting with this server.
+// It returns nil if this server does not have the most advanced orphan, or if an offline server might have a more
 // advanced one.
 func chooseServersForOrphan(st *cluster.State, name string, reports []*orphanReport) (servers []string) {
 	own := reports[0].Orphans[name]

@@ -14,12 +14,13 @@ import (
 
 // This file creates streams that are filled before they are served: from a backup, or from a stream in memory.
 
-// Like a create, a restore completes the stream's directory first and has it assigned second. The directory's layout.RestoringFile is
-// removed last. If the server finds that file beside a complete stream, no client has been told that the restore succeeded. The stream
-// is then unconfirmed: it is served if it has been assigned, and discarded if not.
+// Like a create, a restore completes the stream's directory first and has it assigned second. The directory's
+// layout.RestoringFile is removed last. If the server finds that file beside a complete stream, no client has been told
+// that the restore succeeded. The stream is then unconfirmed: it is served if it has been assigned, and discarded if
+// not.
 
-// BeginRestore opens an empty stream for the caller to fill. The client decides how long that takes, so the change may end
-// meanwhile. The name stays reserved until another change calls FinishRestore or AbortRestore. [J-121]
+// BeginRestore opens an empty stream for the caller to fill. The client decides how long that takes, so the change may
+// end meanwhile. The name stays reserved until another change calls FinishRestore or AbortRestore. [J-121]
 func (ch *Change) BeginRestore(cfg *api.StreamConfig) (*stream.Stream, error) {
 	if ch.state == unconfirmed {
 		return nil, api.ErrClusterNotAvail
@@ -41,8 +42,8 @@ func (ch *Change) AbortRestore(s *stream.Stream) error {
 	return ch.close(s, discardFiles)
 }
 
-// FinishRestore assigns and serves the stream that BeginRestore has returned. servers lists the servers that get a replica. Call
-// AbortRestore after an error.
+// FinishRestore assigns and serves the stream that BeginRestore has returned. servers lists the servers that get a
+// replica. Call AbortRestore after an error.
 func (ch *Change) FinishRestore(s *stream.Stream, servers []string) error {
 	if ch.state != absent { // the reconciler has opened a stream of this name during the upload
 		return api.ErrStreamNameExistRestoreFailed
@@ -70,8 +71,8 @@ func (ch *Change) FinishRestore(s *stream.Stream, servers []string) error {
 	return ch.serve(s, fromCopy)
 }
 
-// abandonRestore gives up a restored stream that may have been assigned. Its files stay until the assignment is withdrawn, so that a
-// crash does not leave an assignment without them.
+// abandonRestore gives up a restored stream that may have been assigned. Its files stay until the assignment is
+// withdrawn, so that a crash does not leave an assignment without them.
 func (ch *Change) abandonRestore(s *stream.Stream) {
 	ch.update(func() { ch.restoring, ch.abandonedID = nil, s.ID })
 	ch.leaveUnconfirmed(s)
@@ -85,8 +86,8 @@ func (ch *Change) markComplete(s *stream.Stream) error {
 	return metafile.Remove(ch.c.env.FS, s.Dir, layout.RestoringFile)
 }
 
-// moveToDisk replaces the open stream, which is in memory, with a copy on disk. If that fails, the stream continues in memory.
-// [JC-32]
+// moveToDisk replaces the open stream, which is in memory, with a copy on disk. If that fails, the stream continues in
+// memory. [JC-32]
 func (ch *Change) moveToDisk() error {
 	old := ch.stream
 	dir, err := ch.chooseDir()

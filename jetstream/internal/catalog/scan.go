@@ -16,8 +16,8 @@ import (
 // ExpectLoad makes changes wait until Load has returned, so that no request creates a stream that is already on disk.
 func (c *Catalog) ExpectLoad() { c.isLoading.Store(true) }
 
-// Load opens the account's streams from disk, unless that is postponed (see startup.go). A stream that cannot be opened is left
-// untouched and goes offline. [J-68]
+// Load opens the account's streams from disk, unless that is postponed (see startup.go). A stream that cannot be opened
+// is left untouched and goes offline. [J-68]
 func (c *Catalog) Load() {
 	defer c.changed.Notify()
 	defer c.isLoading.Store(false)
@@ -57,8 +57,8 @@ func (c *Catalog) scan() {
 	}
 }
 
-// holdsUnknownStream reports whether dir holds a stream that is not in the catalog. If dir contains only the leftovers of a stream
-// after a crash, holdsUnknownStream removes them. A directory with any other contents is left alone.
+// holdsUnknownStream reports whether dir holds a stream that is not in the catalog. If dir contains only the leftovers
+// of a stream after a crash, holdsUnknownStream removes them. A directory with any other contents is left alone.
 func (c *Catalog) holdsUnknownStream(dir string) bool {
 	base := path.Base(dir)
 	// While the scan was postponed, requests may have begun to create and restore streams. See layout.CandidateDirName.
@@ -97,8 +97,9 @@ func (c *Catalog) isDeletedOrMoved(name string) bool {
 	return a != nil && !a.HasMember(c.srv.opt.Name)
 }
 
-// readMetadata reads the metadata of the stream in dir. Both results are nil for a replica that was migrated from a nats-server
-// cluster, and that the migrator holds until the servers have chosen which replica the stream continues from.
+// readMetadata reads the metadata of the stream in dir. Both results are nil for a replica that was migrated from a
+// nats-server cluster, and that the migrator holds until the servers have chosen which replica the stream continues
+// from.
 func (c *Catalog) readMetadata(dir string) (*layout.StreamFileMeta, error) {
 	m, damaged, err := layout.ReadStream(c.env.FS, dir)
 	if damaged {

@@ -23,7 +23,8 @@ type Options struct {
 	MemoryOnly bool   // the server cannot write to Dir
 	Broker     *core.Broker
 
-	// Find returns the catalog of an account, or nil if the account has no JetStream on this server. All returns all catalogs.
+	// Find returns the catalog of an account, or nil if the account has no JetStream on this server. All returns all
+	// catalogs.
 	Find func(account string) *Catalog
 	All  func() []*Catalog
 	// InUse returns the catalogs that have called the onUse function of NewCatalog. The others have no streams.
@@ -35,7 +36,8 @@ type Options struct {
 	// IsRunning reports whether the engine has been started and is not stopping.
 	IsRunning func() bool
 
-	// CheckSpace returns an error if the disk is too full for a new stream or replica. HasSpace is replica.Options.HasSpace.
+	// CheckSpace returns an error if the disk is too full for a new stream or replica. HasSpace is
+	// replica.Options.HasSpace.
 	CheckSpace func(isReplica bool) error
 	HasSpace   func(size int) bool
 	// OnOpened is called whenever a stream has been opened.
@@ -93,7 +95,8 @@ func (srv *Server) AssignmentChanged(k meta.Key) {
 // AssignmentsCleared must be called after this server has left its meta group. It does not block.
 func (srv *Server) AssignmentsCleared() { srv.allAssigned.Store(false) }
 
-// ReconcileAccount queues an account's assigned streams for the reconciler, after JetStream was enabled or disabled for it.
+// ReconcileAccount queues an account's assigned streams for the reconciler, after JetStream was enabled or disabled for
+// it.
 func (srv *Server) ReconcileAccount(account string) {
 	if cl := srv.cluster.Load(); cl != nil {
 		cl.Assignments.Each(account, func(name string, _ *meta.Assignment) bool {
@@ -127,7 +130,8 @@ func (srv *Server) isMetaCurrent() bool {
 	return cl != nil && cl.Node.State().IsCurrent()
 }
 
-// isBehindMetaGroup reports whether this server has restarted, and has not yet applied all that the meta group has committed.
+// isBehindMetaGroup reports whether this server has restarted, and has not yet applied all that the meta group has
+// committed.
 func (srv *Server) isBehindMetaGroup() bool {
 	cl := srv.cluster.Load()
 	return cl != nil && cl.Node.HadMetaGroupAtStartup() && !cl.Node.State().CaughtUp

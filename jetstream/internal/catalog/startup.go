@@ -11,12 +11,12 @@ import (
 // A clustered server cannot serve the streams on its disk until it knows their assignments. It takes one of two ways to
 // phaseServing:
 //
-//   - A new member leaves its streams closed until there is a meta leader. So does a former standby, because the streams of the
-//     server that was active take precedence over its own.
-//   - A restarted member opens its streams, but withholds the unreplicated ones until it has caught up with the meta group. They
-//     may have been deleted, and the server would acknowledge messages and then lose them. The wait is bounded, because these
-//     streams must work even without a meta leader. If one does store messages after its deletion, it is quarantined rather than
-//     removed. [JC-49]
+//   - A new member leaves its streams closed until there is a meta leader. So does a former standby, because the
+//     streams of the server that was active take precedence over its own.
+//   - A restarted member opens its streams, but withholds the unreplicated ones until it has caught up with the meta
+//     group. They may have been deleted, and the server would acknowledge messages and then lose them. The wait is
+//     bounded, because these streams must work even without a meta leader. If one does store messages after its
+//     deletion, it is quarantined rather than removed. [JC-49]
 const (
 	phaseServing     uint32 = iota
 	phasePostponing         // the streams on disk stay closed
@@ -51,8 +51,8 @@ func (srv *Server) hasUnopenedStreams() bool {
 	return phase == phasePostponing || phase == phaseLoading
 }
 
-// FinishStartup returns when the server serves the streams on its disk, or when stop is closed. If the streams are postponed,
-// it first calls awaitMetaLeader, which returns false if the server is stopping.
+// FinishStartup returns when the server serves the streams on its disk, or when stop is closed. If the streams are
+// postponed, it first calls awaitMetaLeader, which returns false if the server is stopping.
 func (srv *Server) FinishStartup(awaitMetaLeader func() bool, stop <-chan struct{}) {
 	cl := srv.cluster.Load()
 	switch srv.phase.Load() {
@@ -83,7 +83,8 @@ func (srv *Server) FinishStartup(awaitMetaLeader func() bool, stop <-chan struct
 	srv.RetryOutOfSync()
 }
 
-// serveUnlessWithheld subscribes an unreplicated stream from disk to its subjects, unless it has been or may have been deleted.
+// serveUnlessWithheld subscribes an unreplicated stream from disk to its subjects, unless it has been or may have been
+// deleted.
 func (ch *Change) serveUnlessWithheld(s *stream.Stream) error {
 	ch.isWithheld = ch.srv.phase.Load() == phaseWithholding
 	if ch.isWithheld {

@@ -75,8 +75,8 @@ type machine struct {
 	runner           *storetest.Runner // makes random changes; nil unless this replica leads
 	uncommitted      []uint64          // this leader's uncommitted proposals, as indexes into world.proposals
 	hasStagedChanges bool              // the store has changes that have not been proposed yet
-	// comparableFromIndex is the log index from which the store can be compared with the model. Before that index, an installed
-	// snapshot may already include the removals of later entries.
+	// comparableFromIndex is the log index from which the store can be compared with the model. Before that index, an
+	// installed snapshot may already include the removals of later entries.
 	comparableFromIndex uint64
 	failed              bool
 }
@@ -111,8 +111,8 @@ func (m *machine) recordError(err error) {
 	}
 }
 
-// recordCommit records that a proposal was committed at index, and checks that no other replica has a different proposal at
-// that index.
+// recordCommit records that a proposal was committed at index, and checks that no other replica has a different
+// proposal at that index.
 func (m *machine) recordCommit(index, proposal uint64) {
 	w := m.world
 	if index > w.lastCommittedIndex() {
@@ -496,8 +496,8 @@ func (w *world) String() (text string) {
 	return text
 }
 
-// hasConverged reports whether all servers are running members, have applied every committed entry, and have no uncommitted
-// changes.
+// hasConverged reports whether all servers are running members, have applied every committed entry, and have no
+// uncommitted changes.
 func (w *world) hasConverged() bool {
 	for _, s := range w.servers {
 		if s.host == nil || s.host.Group(group) == nil || len(s.host.Group(group).Members()) != replicas ||

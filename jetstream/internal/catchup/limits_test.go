@@ -71,7 +71,8 @@ func TestLargeConsumerState(t *testing.T) {
 	expectCursor(t, follower, &want)
 }
 
-// A segment begins with the states of all consumers. Large ones would not fit into a Raft entry, and are left out of it. [J-64]
+// A segment begins with the states of all consumers. Large ones would not fit into a Raft entry, and are left out of
+// it. [J-64]
 func TestEntryLeavesOutLargeConsumerStates(t *testing.T) {
 	const stateBytes = 3 << 20
 	disk, want := vfs.NewMem(), largeState(stateBytes)

@@ -8,7 +8,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// A damaged message is read from any replica that has it. It counts as lost only if all replicas say so. [JC-114] [J-66]
+// A damaged message is read from any replica that has it. It counts as lost only if all replicas say so. [JC-114]
+// [J-66]
 func TestFetchAsksEveryReplica(t *testing.T) {
 	intact := openStore(t)
 	payloads := [][]byte{[]byte("small"), bytes.Repeat([]byte("1234567"), fetchPieceBytes/3)}

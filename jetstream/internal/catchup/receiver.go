@@ -58,8 +58,8 @@ func (t *SnapshotReceiver) InstallSnapshot(into *file.Store, index uint64, part 
 // ExpectsMessages reports whether the next part of the snapshot will contain messages.
 func (t *SnapshotReceiver) ExpectsMessages() bool { return t.request.phase == phaseMessages }
 
-// MayLackMessagesAt reports whether a replica that has applied its log up to index may have fewer messages than the others
-// had at that index. The last snapshot may have left out messages that only a later entry removes.
+// MayLackMessagesAt reports whether a replica that has applied its log up to index may have fewer messages than the
+// others had at that index. The last snapshot may have left out messages that only a later entry removes.
 func (t *SnapshotReceiver) MayLackMessagesAt(index uint64) bool { return index < t.senderIndex }
 
 // CompleteIndex returns the lowest index for which MayLackMessagesAt is false.

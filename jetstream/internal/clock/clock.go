@@ -7,20 +7,21 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Tolerance is the largest difference between two readings of wall clocks that is taken for drift, and not for a wrong clock.
+// Tolerance is the largest difference between two readings of wall clocks that is taken for drift, and not for a wrong
+// clock.
 const Tolerance = 500 * time.Millisecond
 
-// Clock is a stream's source of time. Each of its timers waits for a duration by the monotonic clock, on either timeline:
-// if the wall clock is stepped, the deadlines move with it. The function given to OnStep does the same for the times that are
-// kept elsewhere, and sets the timers again that wait for a moment. [J-170]
+// Clock is a stream's source of time. Each of its timers waits for a duration by the monotonic clock, on either
+// timeline: if the wall clock is stepped, the deadlines move with it. The function given to OnStep does the same for
+// the times that are kept elsewhere, and sets the timers again that wait for a moment. [J-170]
 //
 // A Clock is owned by the stream's goroutine, which calls UpdateTimelines before each round of processing.
 type Clock struct {
-	// Timeline is the stream's time, for timestamps, ack waits, expiry, schedules and pauses. It is that of the wall clock,
-	// unless a test server has moved it ahead.
+	// Timeline is the stream's time, for timestamps, ack waits, expiry, schedules and pauses. It is that of the wall
+	// clock, unless a test server has moved it ahead.
 	Timeline
-	// Real is for timeouts that involve a client, another server or the disk, such as heartbeats and inactivity. It follows the
-	// monotonic clock, so its values must not be stored or shown as times.
+	// Real is for timeouts that involve a client, another server or the disk, such as heartbeats and inactivity. It
+	// follows the monotonic clock, so its values must not be stored or shown as times.
 	Real Timeline
 
 	wall     func(time.Time) int64 // returns the wall-clock time in Unix nanoseconds
@@ -40,12 +41,13 @@ func New(wall func(time.Time) int64) Clock {
 	return c
 }
 
-// OnStep makes UpdateTimelines call f when it finds that the wall clock was stepped. The step is negative if the clock was set back.
+// OnStep makes UpdateTimelines call f when it finds that the wall clock was stepped. The step is negative if the clock
+// was set back.
 func (c *Clock) OnStep(f func(step time.Duration)) { c.onStep = f }
 
-// SetOffset sets the function that returns the offset: how far the stream's time is ahead of the wall clock. The function may
-// be nil. The offset never decreases, even if the function later returns a smaller value. Its growth is no step: it
-// counts as time that has passed.
+// SetOffset sets the function that returns the offset: how far the stream's time is ahead of the wall clock. The
+// function may be nil. The offset never decreases, even if the function later returns a smaller value. Its growth is no
+// step: it counts as time that has passed.
 func (c *Clock) SetOffset(read func() time.Duration) {
 	c.readOffset = read
 	c.updateOffset()
@@ -76,7 +78,8 @@ func (c *Clock) UpdateTimelines() {
 	}
 }
 
-// readClocks updates Real. It returns the wall-clock time, and how much further than Real that has moved since the last update.
+// readClocks updates Real. It returns the wall-clock time, and how much further than Real that has moved since the last
+// update.
 func (c *Clock) readClocks() (wall int64, step time.Duration) {
 	t := time.Now()
 	wall, c.Real.now = c.wall(t), c.realTimeAt(t)
@@ -126,8 +129,8 @@ func (c *Clock) IsFuture(at int64) bool { return at > c.now+int64(Tolerance) }
 // WallTime returns the wall-clock time at this moment, plus any offset from SetOffset.
 func (c *Clock) WallTime() time.Time { return time.Unix(0, c.wall(time.Now())+c.offset) }
 
-// ReadStreamTime returns the stream's time at this moment, in Unix nanoseconds. It leaves out a step that UpdateTimelines has
-// not yet found.
+// ReadStreamTime returns the stream's time at this moment, in Unix nanoseconds. It leaves out a step that
+// UpdateTimelines has not yet found.
 func (c *Clock) ReadStreamTime() int64 { return c.ReadRealTime() + c.wallLead + c.offset }
 
 // ReadRealTime returns the time of the timeline Real at this moment.

@@ -29,8 +29,8 @@ func (t *Timer) Deadline() int64 {
 	return t.at
 }
 
-// Timeline holds a current time, and the timers whose deadlines are compared with that time. A Timer must always be set on
-// the same Timeline.
+// Timeline holds a current time, and the timers whose deadlines are compared with that time. A Timer must always be set
+// on the same Timeline.
 type Timeline struct {
 	now    int64 // Unix nanoseconds
 	timers timerHeap

@@ -6,10 +6,11 @@ import (
 )
 
 // A cluster is upgraded one server at a time only from the last release. A server of an earlier release is refused as a
-// member: it counts as offline, and no Raft messages are exchanged with it. To Raft that is a partition, so the side with
-// the majority continues, and no data is at risk. The server's routes are not affected. [JC-115]
+// member: it counts as offline, and no Raft messages are exchanged with it. To Raft that is a partition, so the side
+// with the majority continues, and no data is at risk. The server's routes are not affected. [JC-115]
 
-// adviseUpgrade tells the operator how to upgrade servers that are refused. The last release admits only the one before it.
+// adviseUpgrade tells the operator how to upgrade servers that are refused. The last release admits only the one before
+// it.
 func adviseUpgrade(refused ...*Peer) string {
 	const fullStop = "stop all servers and start them with this version"
 	if slices.ContainsFunc(refused, func(peer *Peer) bool { return !peer.HasProxy }) {
@@ -48,8 +49,8 @@ func (node *Node) admitServer(peer *Peer) bool {
 // listRefusedServers returns the servers that are online, but too old to be members.
 func (node *Node) listRefusedServers() []*Peer { return node.refusedServers.present(time.Now()) }
 
-// waitsForRefusedMeta reports whether this server must not bootstrap a meta group, because refused servers have one in use.
-// Both groups would respond to API requests, and could assign the same stream name.
+// waitsForRefusedMeta reports whether this server must not bootstrap a meta group, because refused servers have one in
+// use. Both groups would respond to API requests, and could assign the same stream name.
 func (node *Node) waitsForRefusedMeta() bool {
 	members := slices.DeleteFunc(node.listRefusedServers(), func(o *Peer) bool { return !o.MetaUsable })
 	if len(members) == 0 {

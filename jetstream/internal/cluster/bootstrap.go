@@ -59,8 +59,8 @@ func mayJoinMetaGroup(self *Peer, others []*Peer, group string) bool {
 	})
 }
 
-// hasEnoughVoters reports whether a new meta group has enough voters to start accepting assignments. It needs a majority
-// of the expected number of servers, which the size argument gives.
+// hasEnoughVoters reports whether a new meta group has enough voters to start accepting assignments. It needs a
+// majority of the expected number of servers, which the size argument gives.
 func hasEnoughVoters(size int, members []raft.Member) bool {
 	return countVoters(members) >= majority(size)
 }
@@ -109,8 +109,8 @@ func isMetaGroupAbandoned(self *Peer, others []*Peer, members []raft.Member, had
 	if mayYieldToCompetingGroup(self, others, members) && slices.ContainsFunc(others, self.losesBootstrapRaceTo) {
 		return true
 	}
-	// A server that has just joined a working group does not count it as in use yet. It must not leave again because the
-	// servers of its former group have yet to follow.
+	// A server that has just joined a working group does not count it as in use yet. It must not leave again because
+	// the servers of its former group have yet to follow.
 	isWorking := slices.ContainsFunc(others, func(o *Peer) bool { return o.MetaGroup == self.MetaGroup && o.MetaUsable && !o.Leaderless })
 	left, usable := 0, self.MetaUsable
 	for _, o := range others {
@@ -130,7 +130,8 @@ func isMetaGroupAbandoned(self *Peer, others []*Peer, members []raft.Member, had
 	return !hadLeader && 1+len(others) >= majority(self.ClusterSize)
 }
 
-// mayYieldToCompetingGroup reports whether this server has bootstrapped a meta group that cannot come into use without it.
+// mayYieldToCompetingGroup reports whether this server has bootstrapped a meta group that cannot come into use without
+// it.
 func mayYieldToCompetingGroup(self *Peer, others []*Peer, members []raft.Member) bool {
 	if self.MetaUsable || self.BootstrapServer != self.Server {
 		return false
@@ -140,8 +141,8 @@ func mayYieldToCompetingGroup(self *Peer, others []*Peer, members []raft.Member)
 	return self.NumVoters == 1 || (self.NumVoters > 1 && !hasLearners && self.NumVoters < majority(self.ClusterSize))
 }
 
-// losesBootstrapRaceTo reports whether peer must give up its new meta group in favor of a competing group that server o has
-// bootstrapped. The group with more voters wins, and among equals the one whose bootstrap server sorts first.
+// losesBootstrapRaceTo reports whether peer must give up its new meta group in favor of a competing group that server o
+// has bootstrapped. The group with more voters wins, and among equals the one whose bootstrap server sorts first.
 func (peer *Peer) losesBootstrapRaceTo(o *Peer) bool {
 	if o.BootstrapServer != o.Server || o.MetaGroup == "" || o.MetaGroup == peer.MetaGroup {
 		return false

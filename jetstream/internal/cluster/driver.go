@@ -51,7 +51,8 @@ type raftDriverOptions struct {
 	send func(p *core.Publisher, server string, message []byte)
 	// onServerSilent is called when nothing has arrived from another server for a while. It may be nil.
 	onServerSilent func(server string)
-	// onUnannouncedServer is called on the groups' goroutine for the first Raft message of a server that has not announced itself.
+	// onUnannouncedServer is called on the groups' goroutine for the first Raft message of a server that has not
+	// announced itself.
 	onUnannouncedServer func()
 	// tick is called on the groups' goroutine after each Raft tick.
 	tick func()
@@ -66,8 +67,8 @@ type raftDriverOptions struct {
 // handoff: waking a goroutine takes longer than the work, and a replicated publish would wait for ten such wake-ups.
 // "The groups' goroutine" therefore means whichever goroutine holds runMu.
 //
-// All streams share runMu, so the time under it limits how many processors a server can use. Frames are decoded before it is
-// taken, and sockets and the journal are written after it has been released.
+// All streams share runMu, so the time under it limits how many processors a server can use. Frames are decoded before
+// it is taken, and sockets and the journal are written after it has been released.
 type raftDriver struct {
 	opt   raftDriverOptions
 	runID uint64 // random ID of this run of the server
@@ -251,8 +252,8 @@ func (d *raftDriver) isEventQueueFull() bool { return d.events.Len() >= maxEvent
 func (d *raftDriver) call(f func()) error { return d.callInBatch(nil, f) }
 
 // callInBatch is like call, but can postpone the Raft messages and journal writes that f causes. If p is not nil, they
-// wait until p.EndBatch is called. The proposals of many streams then share one network message per server, and one write
-// to the journal.
+// wait until p.EndBatch is called. The proposals of many streams then share one network message per server, and one
+// write to the journal.
 func (d *raftDriver) callInBatch(p *core.Publisher, f func()) error {
 	defer exitOnPanic()
 	d.runMu.Lock()
@@ -271,8 +272,8 @@ func (d *raftDriver) callInBatch(p *core.Publisher, f func()) error {
 	return nil
 }
 
-// Work implements core.DeferredWorker. It processes the queued Raft messages on the calling goroutine, unless another goroutine
-// is running the groups.
+// Work implements core.DeferredWorker. It processes the queued Raft messages on the calling goroutine, unless another
+// goroutine is running the groups.
 func (d *raftDriver) Work(p *core.Publisher) {
 	if !d.runMu.TryLock() {
 		// Another goroutine is running the groups, and will process the new messages too.
@@ -362,7 +363,8 @@ func (d *raftDriver) processAndUnlock(p *core.Publisher) {
 	d.unlockAndWakeWorkers(p)
 }
 
-// writeInline writes a batch on the calling goroutine, and releases runMu meanwhile. It reports whether the batch is finished.
+// writeInline writes a batch on the calling goroutine, and releases runMu meanwhile. It reports whether the batch is
+// finished.
 func (d *raftDriver) writeInline(p *core.Publisher, b *raft.Batch) bool {
 	d.inlineWrites.Add(1)
 	defer d.inlineWrites.Done()
@@ -388,8 +390,8 @@ func (d *raftDriver) processReadyGroups() *raft.Batch {
 	return b
 }
 
-// unlockAndWakeWorkers releases runMu, and wakes the state machines that were passed to scheduleWake. If p is not nil, they run
-// as deferred work in p.EndBatch, or on helpers. Otherwise they run on their own goroutines.
+// unlockAndWakeWorkers releases runMu, and wakes the state machines that were passed to scheduleWake. If p is not nil,
+// they run as deferred work in p.EndBatch, or on helpers. Otherwise they run on their own goroutines.
 func (d *raftDriver) unlockAndWakeWorkers(p *core.Publisher) {
 	workers := d.unlockAndSend()
 	if p != nil {

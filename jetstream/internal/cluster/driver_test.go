@@ -55,7 +55,8 @@ func TestFramesAreSentInOrder(t *testing.T) {
 	}
 }
 
-// While one goroutine writes the journal, its frames are on their way, and others can run the groups. Closing waits for the write.
+// While one goroutine writes the journal, its frames are on their way, and others can run the groups. Closing waits for
+// the write.
 func TestInlineWriteHoldsNoLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var isSlow, isSent, isClosed atomic.Bool

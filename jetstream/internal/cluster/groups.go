@@ -26,8 +26,8 @@ type localGroup struct {
 	status  raft.Status
 }
 
-// eachGroup calls f for each group of an account that is open on this server, or for those of all accounts if the name is "". f runs
-// on the groups' goroutine.
+// eachGroup calls f for each group of an account that is open on this server, or for those of all accounts if the name
+// is "". f runs on the groups' goroutine.
 func (node *Node) eachGroup(account string, f func(g *raft.Group, l localGroup)) error {
 	return node.driver.call(func() {
 		if node.group != nil && (account == "" || account == node.opt.System) {

@@ -6,8 +6,8 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// The goroutine that has run the groups, often a route's read loop, also runs the streams that have got work. If those are many,
-// the route's next frames would wait for them, so idle helper goroutines take them over.
+// The goroutine that has run the groups, often a route's read loop, also runs the streams that have got work. If those
+// are many, the route's next frames would wait for them, so idle helper goroutines take them over.
 const (
 	// maxInlineStreams is the number of streams that take no longer to run than a helper takes to wake.
 	maxInlineStreams = 3
@@ -16,8 +16,8 @@ const (
 	maxHelpers       = 16
 )
 
-// countHelpers returns the number of helpers. It leaves two processors to the connections, so a small machine has no helper,
-// and does not pay for waking one.
+// countHelpers returns the number of helpers. It leaves two processors to the connections, so a small machine has no
+// helper, and does not pay for waking one.
 func countHelpers() int { return min(max(runtime.GOMAXPROCS(0)-2, 0), maxHelpers) }
 
 // passToHelpers gives state machines to idle helpers, and returns those that the caller must run.

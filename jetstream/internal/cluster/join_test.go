@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// A server that starts after the meta group has formed is a current member within half a second, at whatever moment of the
-// leader's periodic work it starts. Its /healthz fails until then, although the API responds. [JC-102]
+// A server that starts after the meta group has formed is a current member within half a second, at whatever moment of
+// the leader's periodic work it starts. Its /healthz fails until then, although the API responds. [JC-102]
 func TestLateServerJoinsPromptly(t *testing.T) {
 	for delay := time.Duration(0); delay < time.Second; delay += 130 * time.Millisecond {
 		synctest.Test(t, func(t *testing.T) {
@@ -69,8 +69,8 @@ func TestEvenlySplitBootstrap(t *testing.T) {
 	})
 }
 
-// A bootstrap server gives way to another while a learner is joining its group. A learner never campaigns, so nothing in
-// Raft tells it that its leader is gone, and the other group waits for it to become a voter.
+// A bootstrap server gives way to another while a learner is joining its group. A learner never campaigns, so nothing
+// in Raft tells it that its leader is gone, and the other group waits for it to become a voter.
 func TestLearnerOfLosingBootstrap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t, 3)
@@ -98,8 +98,8 @@ func TestLearnerOfLosingBootstrap(t *testing.T) {
 	})
 }
 
-// A route stalls while the meta group forms, for so long that a server gives the group up. It joins the same group again
-// afterwards, at whatever step of joining the stall began.
+// A route stalls while the meta group forms, for so long that a server gives the group up. It joins the same group
+// again afterwards, at whatever step of joining the stall began.
 func TestStallDuringBootstrap(t *testing.T) {
 	const hop, stall = 20 * time.Millisecond, 15 * time.Second
 	for begin := 400 * time.Millisecond; begin < 1200*time.Millisecond; begin += 2 * hop {

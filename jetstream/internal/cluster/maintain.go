@@ -13,8 +13,8 @@ import (
 
 // This file finds or bootstraps the meta group of this server, and maintains it.
 
-// startupTicks is the length of the startup phase, in ticks. During that phase maintainMetaAndAnnounce runs more often, until the meta
-// group is in use.
+// startupTicks is the length of the startup phase, in ticks. During that phase maintainMetaAndAnnounce runs more often,
+// until the meta group is in use.
 const startupTicks = 600
 
 // tick is called ten times a second.
@@ -27,22 +27,22 @@ func (node *Node) tick() {
 	}
 }
 
-// MaintainMetaNow runs maintainMetaAndAnnounce immediately instead of on a later tick, so that the meta group forms sooner. Test clusters
-// call it to start quickly.
+// MaintainMetaNow runs maintainMetaAndAnnounce immediately instead of on a later tick, so that the meta group forms
+// sooner. Test clusters call it to start quickly.
 func (node *Node) MaintainMetaNow() {
 	node.driver.events.Push(node.maintainMetaAndAnnounce)
 	node.ContactNewMembers()
 }
 
-// PauseTicks stops or restarts the clock of the Raft groups. A simulation calls it to freeze a server: the ticks are lost,
-// so a leader wakes up in the belief that it still leads.
+// PauseTicks stops or restarts the clock of the Raft groups. A simulation calls it to freeze a server: the ticks are
+// lost, so a leader wakes up in the belief that it still leads.
 func (node *Node) PauseTicks(isPaused bool) { node.driver.ticksPaused.Store(isPaused) }
 
 // ContactNewMembers makes new Raft groups send heartbeats to their joining members now, instead of on the next tick.
 func (node *Node) ContactNewMembers() { node.driver.events.Push(node.driver.host.ContactNewMembers) }
 
-// IsVoterInNonJointConfig reports whether this server is a voter of the meta group, and no change of the voters is in progress.
-// Until that holds for all servers, the loss of a single server may leave the group without a majority.
+// IsVoterInNonJointConfig reports whether this server is a voter of the meta group, and no change of the voters is in
+// progress. Until that holds for all servers, the loss of a single server may leave the group without a majority.
 func (node *Node) IsVoterInNonJointConfig() bool {
 	var members []raft.Member
 	err := node.driver.call(func() {
@@ -53,8 +53,8 @@ func (node *Node) IsVoterInNonJointConfig() bool {
 	return err == nil && allAreVoters(members, []*Peer{{Server: node.opt.Server}})
 }
 
-// maintainMetaAndAnnounce finds or maintains the meta group, and announces this server. It is called each second, and more
-// often during startup.
+// maintainMetaAndAnnounce finds or maintains the meta group, and announces this server. It is called each second, and
+// more often during startup.
 func (node *Node) maintainMetaAndAnnounce() {
 	if !node.self.MetaUsable {
 		node.updateExpectedServers()
@@ -69,7 +69,8 @@ func (node *Node) maintainMetaAndAnnounce() {
 	node.stateIsStale = true
 }
 
-// bootstrapMetaIfChosen chooses the bootstrap server, and bootstraps the meta group if a majority has chosen this server.
+// bootstrapMetaIfChosen chooses the bootstrap server, and bootstraps the meta group if a majority has chosen this
+// server.
 func (node *Node) bootstrapMetaIfChosen(others []*Peer) {
 	for _, o := range others {
 		if o.ClusterSize != node.self.ClusterSize && !o.SizeIsCounted && !node.self.SizeIsCounted && !node.sizeMismatchLogged[o.Server] {
@@ -150,8 +151,8 @@ func (node *Node) maintainMeta(others []*Peer) {
 	node.updateDesiredMetaMembers()
 }
 
-// hasMetaLeader reports whether this server's meta group has a leader. A learner never campaigns, so Raft lets it keep a
-// leader that has left the group. That leader's announcement shows that it is gone.
+// hasMetaLeader reports whether this server's meta group has a leader. A learner never campaigns, so Raft lets it keep
+// a leader that has left the group. That leader's announcement shows that it is gone.
 func (node *Node) hasMetaLeader(others []*Peer) bool {
 	if node.group == nil {
 		return false
@@ -189,8 +190,8 @@ func (node *Node) warnLeaderless(others []*Peer, members []raft.Member) {
 	node.opt.Log.Warnf("JetStream cluster: the meta group has no leader: %d of its %d servers are offline or have lost their disks: %q: start them with their disks or, if those are lost for good, run midge js rescue", len(missing), len(members), missing)
 }
 
-// DescribeUnreachableLeader ends a warning about a group that has a majority, but no leader that this server knows. The missing
-// servers may be running and may include the leader, so the advice gives up no data.
+// DescribeUnreachableLeader ends a warning about a group that has a majority, but no leader that this server knows. The
+// missing servers may be running and may include the leader, so the advice gives up no data.
 func DescribeUnreachableLeader(missing []string) string {
 	const state = "has no leader that this server can reach, although a majority of its servers is online: "
 	if len(missing) == 0 {

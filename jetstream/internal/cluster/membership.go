@@ -59,8 +59,8 @@ func (node *Node) handleCommittedRecord(k meta.Key, st *meta.Record) {
 	}
 }
 
-// RemoveServer records in the meta group that a server is removed. This server must be the meta leader. The removed server
-// loses its vote soon after. Renaming the server does not undo the removal; only readmission or a new disk does.
+// RemoveServer records in the meta group that a server is removed. This server must be the meta leader. The removed
+// server loses its vote soon after. Renaming the server does not undo the removal; only readmission or a new disk does.
 func (node *Node) RemoveServer(server string) error {
 	return node.CommitMetaChange(func(sm *meta.StateMachine) error {
 		record, known := node.memberships[server]
@@ -100,8 +100,8 @@ func (node *Node) ReadmitServer(server string) error {
 	})
 }
 
-// updateDesiredMetaMembers sets the voters and non-voting observers that the meta group should have, if this server is the meta
-// leader.
+// updateDesiredMetaMembers sets the voters and non-voting observers that the meta group should have, if this server is
+// the meta leader.
 func (node *Node) updateDesiredMetaMembers() {
 	if node.group == nil {
 		return
@@ -118,8 +118,8 @@ func (node *Node) updateDesiredMetaMembers() {
 	node.group.SetDesiredObservers(observers)
 }
 
-// onlineServerMemberships returns a membership record for this server and for each other server that is online. It skips
-// servers that belong to another meta group. A record's Disk is 0 if the server's disk ID is not known yet.
+// onlineServerMemberships returns a membership record for this server and for each other server that is online. It
+// skips servers that belong to another meta group. A record's Disk is 0 if the server's disk ID is not known yet.
 func (node *Node) onlineServerMemberships() Memberships {
 	present := make(Memberships)
 	for _, o := range append(node.otherServers.present(time.Now()), &node.self) {

@@ -40,8 +40,8 @@ type Options struct {
 	Unsynced bool
 	// Place returns this server's resources and tags. Other servers use them to decide whether to place streams here.
 	Place func() PlacementInfo
-	// Send delivers a message to Node.Receive on the named server, as part of the batch of p, and must not retain the slice.
-	// Broadcast delivers a message to Node.HandleAnnouncement on all other servers. Neither may block.
+	// Send delivers a message to Node.Receive on the named server, as part of the batch of p, and must not retain the
+	// slice. Broadcast delivers a message to Node.HandleAnnouncement on all other servers. Neither may block.
 	Send      func(p *core.Publisher, server string, message []byte)
 	Broadcast func(message []byte)
 	// OnCommitted is called for each stream that was added, changed or deleted. It runs on the groups'
@@ -60,9 +60,9 @@ type Options struct {
 	// Join is called when a stream's group has added this server as a member. It returns a new state machine for the
 	// group, or nil to refuse to join. The field may be nil if there are no replicated streams.
 	Join func(group string) raft.StateMachine
-	// OnDiskReverted is called when this server's disk turns out to be outdated, for example because it was restored from a
-	// backup. The node must then be closed and reopened, and rejoins as a new member. OnDiskReverted must not wait for the
-	// node to close.
+	// OnDiskReverted is called when this server's disk turns out to be outdated, for example because it was restored
+	// from a backup. The node must then be closed and reopened, and rejoins as a new member. OnDiskReverted must not
+	// wait for the node to close.
 	OnDiskReverted func()
 	Log            core.Logger
 }
@@ -213,8 +213,8 @@ func (node *Node) updateExpectedServers() {
 	}
 }
 
-// wasMetaUsable reports whether the named meta group was in use before this server restarted. Such a group remains in use
-// even if fewer than a majority of the servers are present.
+// wasMetaUsable reports whether the named meta group was in use before this server restarted. Such a group remains in
+// use even if fewer than a majority of the servers are present.
 func (node *Node) wasMetaUsable(group string) bool {
 	m, err := metafile.Read(node.opt.Store.FS, node.opt.Store.Dir, layout.MetaUsableFile)
 	return err == nil && string(m.Data) == group
@@ -226,8 +226,8 @@ func HasMeta(fs vfs.FS, dir string) bool {
 	return err == nil
 }
 
-// HadMetaGroupAtStartup reports whether this server already belonged to a working meta group when the node was opened. If
-// not, the server did not know at startup which streams exist.
+// HadMetaGroupAtStartup reports whether this server already belonged to a working meta group when the node was opened.
+// If not, the server did not know at startup which streams exist.
 func (node *Node) HadMetaGroupAtStartup() bool { return node.startedWithMeta }
 
 // markMetaUsable records on disk that the meta group is in use.
@@ -327,8 +327,8 @@ func (node *Node) DisableLeadershipTransfer() {
 // IsLeadershipTransferDisabled reports whether DisableLeadershipTransfer was called.
 func (node *Node) IsLeadershipTransferDisabled() bool { return node.transferDisabled.Load() }
 
-// AwaitSuccessor waits until this server no longer leads the meta group, until the timeout, or until stop is closed. It gives up when
-// no successor can come, such as when all other servers stop too. [C-29]
+// AwaitSuccessor waits until this server no longer leads the meta group, until the timeout, or until stop is closed. It
+// gives up when no successor can come, such as when all other servers stop too. [C-29]
 func (node *Node) AwaitSuccessor(timeout time.Duration, stop <-chan struct{}) {
 	node.AwaitState(timeout, stop, func(st *State) bool {
 		return !st.Leads || len(st.Members) <= 1 || !st.IsAnyOtherOnline(node.opt.Server) || node.IsLeadershipTransferDisabled()
@@ -422,8 +422,8 @@ func (node *Node) Call(f func()) error { return node.driver.call(f) }
 // Enqueue runs f on the groups' goroutine, without waiting for it.
 func (node *Node) Enqueue(f func()) { node.driver.events.Push(f) }
 
-// ScheduleWake schedules the given state machine to be woken when the groups finish their current round of work. Only the
-// groups' goroutine may call it.
+// ScheduleWake schedules the given state machine to be woken when the groups finish their current round of work. Only
+// the groups' goroutine may call it.
 func (node *Node) ScheduleWake(l core.DeferredWorker) { node.driver.scheduleWake(l) }
 
 // Host returns the raft.Host that runs this server's groups. Only the groups' goroutine may use it.
@@ -432,8 +432,8 @@ func (node *Node) Host() *raft.Host { return node.driver.host }
 // State returns the current view of the meta group.
 func (node *Node) State() *State { return node.state.Load() }
 
-// AwaitState waits until isDone returns true for the current State, and reports whether it has. It gives up after the timeout, or
-// when stop is closed. stop may be nil.
+// AwaitState waits until isDone returns true for the current State, and reports whether it has. It gives up after the
+// timeout, or when stop is closed. stop may be nil.
 func (node *Node) AwaitState(timeout time.Duration, stop <-chan struct{}, isDone func(st *State) bool) bool {
 	return node.changed.Await(timeout, stop, func() bool { return isDone(node.State()) })
 }

@@ -27,7 +27,8 @@ type Peer struct {
 	Leaving bool `json:"leaving,omitempty"`
 	// ProtocolLevel is the server's protocolLevel.
 	ProtocolLevel int `json:"level,omitempty"`
-	// HasProxy is set if the server sends each API request to one executor. The last release refuses a server without it.
+	// HasProxy is set if the server sends each API request to one executor. The last release refuses a server without
+	// it.
 	HasProxy bool `json:"proxy,omitempty"`
 	// Place describes the server's resources, for placing streams.
 	Place PlacementInfo `json:"place"`
@@ -58,8 +59,8 @@ type PlacementInfo struct {
 	// NoMemory and NoDisk are set if the server takes no new streams of that kind, because its size for them is 0.
 	NoMemory bool `json:"no_memory,omitempty"`
 	NoDisk   bool `json:"no_file,omitempty"`
-	// PendingMigrations is the number of the server's replicas that were migrated from a nats-server cluster and are not being
-	// served yet.
+	// PendingMigrations is the number of the server's replicas that were migrated from a nats-server cluster and are
+	// not being served yet.
 	PendingMigrations int `json:"waiting,omitempty"`
 	// TooManyGroups is set if the server has more Raft groups than max_ha_assets allows.
 	TooManyGroups bool `json:"full,omitempty"`

@@ -153,7 +153,8 @@ func (s *State) IsOnline(server string) bool {
 	return peer != nil && !peer.Place.Draining
 }
 
-// IsAnyOtherOnline reports whether a server other than the named one is online. Otherwise none can take over what that one leads.
+// IsAnyOtherOnline reports whether a server other than the named one is online. Otherwise none can take over what that
+// one leads.
 func (s *State) IsAnyOtherOnline(server string) bool {
 	return slices.ContainsFunc(s.Present, func(peer Peer) bool { return peer.Server != server && !peer.Place.Draining })
 }
@@ -195,7 +196,8 @@ func (s *State) RespondsForLeaderlessStream(own string, members []string) bool {
 	return slices.Contains(members, own) || (s.Leads && !slices.ContainsFunc(members, s.IsPresent))
 }
 
-// StepDown transfers the leadership of the meta group to a server that the request allows. It prefers the one with the least lag.
+// StepDown transfers the leadership of the meta group to a server that the request allows. It prefers the one with the
+// least lag.
 func (node *Node) StepDown(q *api.StepDownRequest) *api.Error {
 	st := node.State()
 	own := node.opt.Server
@@ -224,8 +226,8 @@ func (node *Node) StepDown(q *api.StepDownRequest) *api.Error {
 	return api.ErrClusterNoPeers.With("no replacement peer connected")
 }
 
-// ChooseNextLeader returns the server that should lead a stream next: the replica with the least lag among the replicas that
-// the request allows. It returns "" if there is none.
+// ChooseNextLeader returns the server that should lead a stream next: the replica with the least lag among the replicas
+// that the request allows. It returns "" if there is none.
 func (s *State) ChooseNextLeader(replicas []raft.Progress, q *api.StepDownRequest) (best string) {
 	placement, lag := &q.Placement, uint64(0)
 	for _, c := range replicas {
@@ -245,16 +247,17 @@ func (s *State) ChooseNextLeader(replicas []raft.Progress, q *api.StepDownReques
 	return best
 }
 
-// PlaceWithoutLeavingServers returns a new list of servers for a stream. It replaces the offline servers and those that satisfy
-// isLeaving. The replacements come from the stream's current cluster; it is an error if that cluster has too few. Only
-// the stream's leader may call PlaceWithoutLeavingServers, because only the leader is sure to have the data. [JC-35] [JC-36]
+// PlaceWithoutLeavingServers returns a new list of servers for a stream. It replaces the offline servers and those that
+// satisfy isLeaving. The replacements come from the stream's current cluster; it is an error if that cluster has too
+// few. Only the stream's leader may call PlaceWithoutLeavingServers, because only the leader is sure to have the data.
+// [JC-35] [JC-36]
 func (p *Placer) PlaceWithoutLeavingServers(st *State, a *meta.Assignment, isLeaving func(server string) bool) ([]string, *api.Error) {
 	return p.placeAmongCandidates(p.Candidates(st), st, a, isLeaving)
 }
 
 // replaceLeavingServers returns a new list of servers for a stream, or nil if there are no replacements. It replaces
-// the servers that satisfy isLeaving. Unlike PlaceWithoutLeavingServers, it keeps offline servers: it runs on the meta leader, which
-// does not know which replicas have the data.
+// the servers that satisfy isLeaving. Unlike PlaceWithoutLeavingServers, it keeps offline servers: it runs on the meta
+// leader, which does not know which replicas have the data.
 func (p *Placer) replaceLeavingServers(st *State, a *meta.Assignment, isLeaving func(server string) bool) []string {
 	p.mu.Lock()
 	absent := slices.DeleteFunc(p.listOfflineLocked(st), func(x meta.Server) bool { return !slices.Contains(a.Members, x.Name) })
@@ -266,8 +269,8 @@ func (p *Placer) replaceLeavingServers(st *State, a *meta.Assignment, isLeaving 
 	return chosen
 }
 
-// placeAmongCandidates returns a new list of servers for a stream, chosen from the candidates in the stream's current cluster. It
-// replaces each server that satisfies isLeaving or is not a candidate. It modifies the candidates slice.
+// placeAmongCandidates returns a new list of servers for a stream, chosen from the candidates in the stream's current
+// cluster. It replaces each server that satisfies isLeaving or is not a candidate. It modifies the candidates slice.
 func (p *Placer) placeAmongCandidates(candidates []meta.Server, st *State, a *meta.Assignment, isLeaving func(server string) bool) ([]string, *api.Error) {
 	cluster := p.ClusterOf(st, a.Members)
 	candidates = slices.DeleteFunc(candidates, func(x meta.Server) bool { return isLeaving(x.Name) || (cluster != "" && x.Cluster != cluster) })
@@ -281,9 +284,9 @@ func (p *Placer) placeAmongCandidates(candidates []meta.Server, st *State, a *me
 
 // ChooseServersForUpdate chooses the servers for a stream whose configuration is being updated. [JC-33] [JC-38]
 //
-// If the update lowers the replica count, the leader keeps its replica, and offline replicas go first. Any other update may
-// use offline servers if too few are online. An update that raises the replica count may also use servers with a full disk as
-// a last resort, provided that a majority of the chosen servers can still store messages.
+// If the update lowers the replica count, the leader keeps its replica, and offline replicas go first. Any other update
+// may use offline servers if too few are online. An update that raises the replica count may also use servers with a
+// full disk as a last resort, provided that a majority of the chosen servers can still store messages.
 //
 // The replicas on the unready servers count as offline; see raft.Progress.IsUnready.
 func (p *Placer) ChooseServersForUpdate(st *State, k meta.Key, a *meta.Assignment, next *api.StreamConfig, leader string, unready ...string) ([]string, *api.Error) {
@@ -306,8 +309,8 @@ func (p *Placer) ChooseServersForUpdate(st *State, k meta.Key, a *meta.Assignmen
 	return p.placeAllowingOffline(st, r)
 }
 
-// placeAllowingOffline chooses a stream's servers from those that are present. If they are too few, it adds offline servers,
-// provided that the offline servers remain a minority.
+// placeAllowingOffline chooses a stream's servers from those that are present. If they are too few, it adds offline
+// servers, provided that the offline servers remain a minority.
 func (p *Placer) placeAllowingOffline(st *State, r *meta.PlacementRequest) ([]string, *api.Error) {
 	servers := p.Candidates(st)
 	chosen, refused := meta.Place(servers, r)
@@ -327,8 +330,8 @@ func (p *Placer) placeAllowingOffline(st *State, r *meta.PlacementRequest) ([]st
 	return chosen, nil
 }
 
-// ChooseServersForMove returns the new servers for a stream when an operator requests that it be moved off a server. If the
-// stream's current cluster has too few suitable servers, the servers are chosen from another cluster. [JC-39]
+// ChooseServersForMove returns the new servers for a stream when an operator requests that it be moved off a server. If
+// the stream's current cluster has too few suitable servers, the servers are chosen from another cluster. [JC-39]
 func (p *Placer) ChooseServersForMove(st *State, a *meta.Assignment, q *api.MoveRequest) ([]string, *api.Error) {
 	switch {
 	case !slices.Contains(st.Members, q.Server), q.Cluster != "" && q.Cluster != p.ClusterOf(st, []string{q.Server}):
@@ -357,8 +360,8 @@ func (p *Placer) ClusterOf(st *State, servers []string) string {
 	return ""
 }
 
-// NewServerMatcher returns a function that reports whether a server is the one that the request identifies, by name or by
-// peer ID.
+// NewServerMatcher returns a function that reports whether a server is the one that the request identifies, by name or
+// by peer ID.
 func NewServerMatcher(q *api.PeerRequest) func(server string) bool {
 	return func(server string) bool {
 		return server == q.Peer || PeerID(server) == q.Peer || (q.ID != "" && PeerID(server) == q.ID)

@@ -8,12 +8,13 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/metafile"
 )
 
-// placementInfoFileName is the name of the file that stores the last announced PlacementInfo of each member of the meta group. Without
-// it, a server that restarts while another server is offline could not assign replicas to the offline server.
+// placementInfoFileName is the name of the file that stores the last announced PlacementInfo of each member of the meta
+// group. Without it, a server that restarts while another server is offline could not assign replicas to the offline
+// server.
 const placementInfoFileName = "places"
 
-// LoadPlacementInfo reads the file that SavePlacementInfo has written. Call it before any other method of the Placer. The file is
-// only a hint, so it is ignored if it is missing or damaged.
+// LoadPlacementInfo reads the file that SavePlacementInfo has written. Call it before any other method of the Placer.
+// The file is only a hint, so it is ignored if it is missing or damaged.
 func (p *Placer) LoadPlacementInfo(node *Node) {
 	m, err := metafile.Read(node.opt.Store.FS, node.opt.Store.Dir, placementInfoFileName)
 	var known map[string]PlacementInfo
@@ -46,8 +47,8 @@ func (p *Placer) SavePlacementInfo(node *Node) {
 	}
 }
 
-// encodePlacementInfo encodes p for a server's membership record. oldEncoding is what the record contains now. If the server's
-// cluster and tags have not changed, encodePlacementInfo returns oldEncoding.
+// encodePlacementInfo encodes p for a server's membership record. oldEncoding is what the record contains now. If the
+// server's cluster and tags have not changed, encodePlacementInfo returns oldEncoding.
 func encodePlacementInfo(oldEncoding string, p PlacementInfo) string {
 	if old, ok := decodePlacementInfo(oldEncoding); ok && hasSameClusterAndTags(old, p) {
 		return oldEncoding
@@ -62,8 +63,8 @@ func decodePlacementInfo(recorded string) (p PlacementInfo, ok bool) {
 	return p, ok
 }
 
-// hasSameClusterAndTags reports whether a and b have the same cluster, tags and kinds of storage. It ignores fields that change
-// all the time, such as the free space.
+// hasSameClusterAndTags reports whether a and b have the same cluster, tags and kinds of storage. It ignores fields
+// that change all the time, such as the free space.
 func hasSameClusterAndTags(a, b PlacementInfo) bool {
 	return a.Cluster == b.Cluster && a.UniqueTagPrefix == b.UniqueTagPrefix && slices.Equal(a.Tags, b.Tags) && a.NoMemory == b.NoMemory && a.NoDisk == b.NoDisk
 }

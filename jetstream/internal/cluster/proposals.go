@@ -31,8 +31,8 @@ func (node *Node) CommitMetaChange(f func(sm *meta.StateMachine) error) error {
 }
 
 // proposePendingChanges proposes the waiting changes that have not been proposed yet. It iterates over a clone of
-// node.pendingChanges, because the group may call completeMetaChangesThrough during a proposal. That call can remove any change from
-// the slice, including the one being proposed.
+// node.pendingChanges, because the group may call completeMetaChangesThrough during a proposal. That call can remove
+// any change from the slice, including the one being proposed.
 func (node *Node) proposePendingChanges() {
 	for _, c := range slices.Clone(node.pendingChanges) {
 		if c.index != 0 {
@@ -73,8 +73,8 @@ func (node *Node) proposeChange(c *pendingMetaChange) error {
 	return errors.Join(err, failed)
 }
 
-// completeMetaChangesThrough completes the changes that were proposed at or before the given log index. Their waiting callers
-// receive err.
+// completeMetaChangesThrough completes the changes that were proposed at or before the given log index. Their waiting
+// callers receive err.
 func (node *Node) completeMetaChangesThrough(index uint64, err error) {
 	node.pendingChanges = slices.DeleteFunc(node.pendingChanges, func(c *pendingMetaChange) bool {
 		if c.index == 0 || c.index > index {

@@ -79,8 +79,8 @@ func runBootstrap(t *testing.T, rng *rand.Rand) {
 	}
 }
 
-// Servers start at about the same time, and their messages are slow. They may then bootstrap several meta groups, of which
-// one must soon take in all servers.
+// Servers start at about the same time, and their messages are slow. They may then bootstrap several meta groups, of
+// which one must soon take in all servers.
 func TestRacingBootstraps(t *testing.T) {
 	from, to := testutil.SeedRange(20)
 	for seed := from; seed < to; seed++ {

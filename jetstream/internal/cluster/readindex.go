@@ -48,7 +48,8 @@ func (node *Node) requestReadIndex(result chan error) {
 // ReadIndexConfirmed implements raft.ReadIndexer.
 func (sm *metaStateMachine) ReadIndexConfirmed(id uint64) { sm.completeReadIndexRequests(id, nil) }
 
-// completeReadIndexRequests completes the pending reads whose request ID is at most id. Their waiting callers receive err.
+// completeReadIndexRequests completes the pending reads whose request ID is at most id. Their waiting callers receive
+// err.
 func (sm *metaStateMachine) completeReadIndexRequests(id uint64, err error) {
 	sm.reads = slices.DeleteFunc(sm.reads, func(c pendingReadIndex) bool {
 		if c.id <= id {

@@ -37,8 +37,8 @@ type Registrar struct {
 	RPC     *rpc.Endpoint
 	Placer  *Placer
 	Log     core.Logger
-	// BlockedByMigration reports whether a new stream must be refused because a stream with the same name is being migrated from
-	// a nats-server cluster.
+	// BlockedByMigration reports whether a new stream must be refused because a stream with the same name is being
+	// migrated from a nats-server cluster.
 	BlockedByMigration func(k meta.Key, id string) bool
 	// CheckLimits returns an error if a new or updated stream would exceed the account's limits.
 	CheckLimits func(account string, c *api.StreamConfig) *api.Error
@@ -56,8 +56,8 @@ type assignRequest struct {
 	Account string      `json:"account"`
 	Stream  string      `json:"stream"`
 	Record  meta.Record `json:"entry"`
-	// FoundOnDisk is set if the server found the stream on its disk, instead of creating it. Such a stream may already be
-	// assigned to other servers.
+	// FoundOnDisk is set if the server found the stream on its disk, instead of creating it. Such a stream may already
+	// be assigned to other servers.
 	FoundOnDisk bool `json:"offered,omitempty"`
 }
 
@@ -95,18 +95,18 @@ func (r *Registrar) Assign(account string, entry *meta.Record, c *api.StreamConf
 }
 
 // errOutdated is the error for a change that is based on an outdated assignment. A paused or partitioned server can
-// request such a change. requestFromLeader does not retry after this error, and returns ErrClusterNotAvail in its place.
-// [JC-24]
+// request such a change. requestFromLeader does not retry after this error, and returns ErrClusterNotAvail in its
+// place. [JC-24]
 var errOutdated = &api.Error{
 	Code: api.ErrClusterNotAvail.Code, ErrCode: api.ErrClusterNotAvail.ErrCode, Description: "the stream has changed meanwhile",
 }
 
-// ErrInDoubt is the error for a change that the meta group may still commit. It is recognized by its address, and otherwise
-// equals api.ErrClusterNotAvail. [JC-24]
+// ErrInDoubt is the error for a change that the meta group may still commit. It is recognized by its address, and
+// otherwise equals api.ErrClusterNotAvail. [JC-24]
 var ErrInDoubt = new(*api.ErrClusterNotAvail)
 
-// errUnconfirmed is the error for a request that the meta leader has not responded to, or has proposed but not committed.
-// requestFromLeader does not return it.
+// errUnconfirmed is the error for a request that the meta leader has not responded to, or has proposed but not
+// committed. requestFromLeader does not return it.
 var errUnconfirmed = &api.Error{
 	Code: api.ErrClusterNotAvail.Code, ErrCode: api.ErrClusterNotAvail.ErrCode, Description: "the change is not confirmed",
 }
@@ -160,8 +160,8 @@ func (r *Registrar) requestFromLeader(method string, q, resp any, handleLocally 
 	}
 }
 
-// requestFromServer sends a request to the meta leader, and waits for the response. It stops waiting if another server becomes
-// the leader.
+// requestFromServer sends a request to the meta leader, and waits for the response. It stops waiting if another server
+// becomes the leader.
 func (r *Registrar) requestFromServer(leader, method string, q, resp any) *api.Error {
 	err := r.RPC.Call(leader, method, q, resp, func() bool {
 		now, known := r.Leader()
@@ -252,8 +252,9 @@ func (r *Registrar) assignRecreatedStream(q *assignRequest) *api.Error {
 	return r.toAPIError(r.Node.CommitMetaChange(func(sm *meta.StateMachine) error { return sm.Replace(k, &q.Record) }))
 }
 
-// checkChangeAlreadyApplied handles a change whose base revision is not the current one. The change may be a retry after a
-// lost response. checkChangeAlreadyApplied returns nil if the change has already been applied, and an error otherwise.
+// checkChangeAlreadyApplied handles a change whose base revision is not the current one. The change may be a retry
+// after a lost response. checkChangeAlreadyApplied returns nil if the change has already been applied, and an error
+// otherwise.
 func (r *Registrar) checkChangeAlreadyApplied(change, current *meta.Record) *api.Error {
 	switch {
 	case !r.Node.State().Leads, change.Revision > current.Revision: // this server is out of date, not the requester
@@ -301,8 +302,8 @@ func (r *Registrar) unassignStream(q *unassignRequest) *api.Error {
 	case a == nil, q.Request != "" && a.DeletedBy == q.Request && a.ShowsStreamDeleted(q.ID) && !a.IsLive():
 		return nil
 	case q.Request != "" && a.ShowsStreamDeleted(q.ID) && (a.IsLive() || a.DeletedBy != "" || a.Withdrawn):
-		// Another request has deleted the stream with this ID, or it was withdrawn and its create request is tried again. The
-		// client may mean a new stream, so do not report success.
+		// Another request has deleted the stream with this ID, or it was withdrawn and its create request is tried
+		// again. The client may mean a new stream, so do not report success.
 		return errOutdated
 	case !a.IsLive() || a.ID != q.ID:
 		return nil

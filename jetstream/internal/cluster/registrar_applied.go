@@ -6,15 +6,16 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// A change of an assignment is acknowledged as soon as it is committed, and some servers apply it later. The client's next
-// request may reach such a server first. The methods in this file wait for such servers to apply the change. [JC-24]
+// A change of an assignment is acknowledged as soon as it is committed, and some servers apply it later. The client's
+// next request may reach such a server first. The methods in this file wait for such servers to apply the change.
+// [JC-24]
 
 // AppliedMethod is the RPC method that returns a server's Node.MetaAppliedIndex.
 const AppliedMethod = "applied"
 
-// applyTimeout limits how long an API request waits for a server to apply committed changes. The limit is needed because a
-// server with a full disk may never apply them. After the timeout the request proceeds anyway. That is safe for a
-// change, because the meta leader checks names, subjects and limits again.
+// applyTimeout limits how long an API request waits for a server to apply committed changes. The limit is needed
+// because a server with a full disk may never apply them. After the timeout the request proceeds anyway. That is safe
+// for a change, because the meta leader checks names, subjects and limits again.
 const applyTimeout = time.Second
 
 // MetaAppliedIndex returns the index of the last committed meta group entry that this server has applied.

@@ -63,8 +63,8 @@ func (r *Registrar) resolveProvisionalAssignment(q *resolveProvisionalRequest) *
 			refused = api.ErrStreamNotFound
 			return nil
 		}
-		// Write the record even if Forming is already false. The earlier change that cleared Forming may not be committed
-		// yet, and would be lost if this leader failed.
+		// Write the record even if Forming is already false. The earlier change that cleared Forming may not be
+		// committed yet, and would be lost if this leader failed.
 		formed := *rec
 		formed.Forming = false
 		return sm.Put(k, &formed)

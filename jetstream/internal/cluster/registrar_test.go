@@ -175,8 +175,8 @@ func TestDeletedStreamFoundOnDiskIsNotAssigned(t *testing.T) {
 	}
 }
 
-// The create request of a withdrawn stream is tried again. A delete request that comes too late for that stream must not succeed, or
-// the deleted stream would seem to return. [JC-21]
+// The create request of a withdrawn stream is tried again. A delete request that comes too late for that stream must
+// not succeed, or the deleted stream would seem to return. [JC-21]
 func TestWithdrawnStreamIsNotDeletedByAClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, config := startRegistrar(t)

@@ -52,9 +52,9 @@ func (ms Memberships) findRecordsToUpdate(present Memberships) (records []meta.M
 
 func (ms Memberships) hasDiskID(disk uint64) bool { return ms.findByDiskID(disk).Server != "" }
 
-// checkNameConflict returns an error if a member has been renamed to another member's name. The disk argument identifies the
-// member, and server is its new name. hasStreams tells whether streams are still assigned to that name. If none are,
-// the name of a removed or renamed member may be reused.
+// checkNameConflict returns an error if a member has been renamed to another member's name. The disk argument
+// identifies the member, and server is its new name. hasStreams tells whether streams are still assigned to that name.
+// If none are, the name of a removed or renamed member may be reused.
 func (ms Memberships) checkNameConflict(server string, disk uint64, hasStreams bool) error {
 	own, other := ms.findByDiskID(disk), ms[server]
 	mayReuseName := !hasStreams && (other.Removed || other.RenamedTo != "")
@@ -64,8 +64,8 @@ func (ms Memberships) checkNameConflict(server string, disk uint64, hasStreams b
 	return fmt.Errorf("this is the store of server %q, and %q is the name of another member of the cluster: set server_name back, or to a name that no member has", own.Server, server)
 }
 
-// checkOwnNameConflict returns an error if this server has been renamed to the name of another member. hasStreams tells whether
-// streams are assigned to that name.
+// checkOwnNameConflict returns an error if this server has been renamed to the name of another member. hasStreams tells
+// whether streams are assigned to that name.
 func (node *Node) checkOwnNameConflict(hasStreams bool) error {
 	disk, _ := node.driver.host.DiskIDOf(node.opt.Server)
 	return node.memberships.checkNameConflict(node.opt.Server, disk, hasStreams)

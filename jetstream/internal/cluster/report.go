@@ -113,8 +113,8 @@ func (s *State) ReportsMissingReplica(server string, k meta.Key) bool {
 	return s.IsPresent(server) && s.MissingReplicaReason(server, k) != ""
 }
 
-// DescribeMove describes, for an API response, the servers that a stream is moving to. statusType and statusText say what
-// the move is waiting for. [JC-14]
+// DescribeMove describes, for an API response, the servers that a stream is moving to. statusType and statusText say
+// what the move is waiting for. [JC-14]
 func (p *Placer) DescribeMove(st *State, a *meta.Assignment, statusType, statusText string) *api.Desired {
 	d := a.DescribeMove(PeerID, statusType, statusText)
 	d.Name = p.ClusterOf(st, a.Members)
@@ -122,8 +122,8 @@ func (p *Placer) DescribeMove(st *State, a *meta.Assignment, statusType, statusT
 }
 
 // DescribeMissingStream returns the entry in a stream list response for a stream that no server has described. Clients
-// count the entries to find the next page, so without it they would list other streams twice. It returns nil if the stream
-// has been deleted, or its creation is still in progress. [JC-49]
+// count the entries to find the next page, so without it they would list other streams twice. It returns nil if the
+// stream has been deleted, or its creation is still in progress. [JC-49]
 func (p *Placer) DescribeMissingStream(st *State, a *meta.Assignment) *api.StreamInfo {
 	if a == nil || (a.Forming && slices.ContainsFunc(a.Members, st.IsPresent)) {
 		return nil

@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/proxy"
 )
 
-// RecordRequest commits the record of an API request in the meta group, and returns the verdict of the earlier records, with
-// the result of a request that is done. This server must be the meta leader. [JC-23]
+// RecordRequest commits the record of an API request in the meta group, and returns the verdict of the earlier records,
+// with the result of a request that is done. This server must be the meta leader. [JC-23]
 func (node *Node) RecordRequest(rec proxy.Record) (verdict proxy.Verdict, result uint64, err error) {
 	type outcome struct {
 		verdict proxy.Verdict
@@ -37,7 +37,8 @@ func (node *Node) RecordRequest(rec proxy.Record) (verdict proxy.Verdict, result
 		case checked <- o:
 		default:
 		}
-		// Write the records even if they are unchanged, because the verdict may rest on an entry that is not committed yet.
+		// Write the records even if they are unchanged, because the verdict may rest on an entry that is not committed
+		// yet.
 		return sm.PutRequests(text)
 	})
 	if err != nil {

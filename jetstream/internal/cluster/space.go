@@ -14,9 +14,10 @@ func (s *State) IsDiskFull(server string) bool {
 	return peer != nil && peer.Place.DiskFull
 }
 
-// Room returns how many more bytes of a kind of storage a stream on the given servers may store, if each server holds used bytes.
-// A limit that is set holds on every server. A default limit follows the disk, so like a full disk it stops the stream only if it
-// leaves no majority. A server that is offline has no limit, and without any the result is math.MaxInt64. [JC-60]
+// Room returns how many more bytes of a kind of storage a stream on the given servers may store, if each server holds
+// used bytes. A limit that is set holds on every server. A default limit follows the disk, so like a full disk it stops
+// the stream only if it leaves no majority. A server that is offline has no limit, and without any the result is
+// math.MaxInt64. [JC-60]
 func (s *State) Room(servers []string, kind api.Storage, used func(server string) int64) int64 {
 	room := int64(math.MaxInt64)
 	var buf [2 * api.MaxReplicas]int64
@@ -51,9 +52,9 @@ func (s *State) HasFullDisk() bool {
 	return false
 }
 
-// LacksSpace reports whether full disks keep a group on the given servers from storing messages. A group needs a majority
-// of servers that are present and have disk space. If no disk is full, the result is false, however many servers are
-// offline.
+// LacksSpace reports whether full disks keep a group on the given servers from storing messages. A group needs a
+// majority of servers that are present and have disk space. If no disk is full, the result is false, however many
+// servers are offline.
 func (s *State) LacksSpace(servers []string) bool {
 	able := 0
 	for _, server := range servers {
@@ -64,8 +65,8 @@ func (s *State) LacksSpace(servers []string) bool {
 	return able < majority(len(servers)) && slices.ContainsFunc(servers, s.IsDiskFull)
 }
 
-// AnnounceSelfNow sends this server's announcement to the other servers immediately, instead of waiting up to a second for
-// the periodic one.
+// AnnounceSelfNow sends this server's announcement to the other servers immediately, instead of waiting up to a second
+// for the periodic one.
 func (node *Node) AnnounceSelfNow() {
 	node.driver.events.Push(func() {
 		node.announceSelf()

@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/raft"
 )
 
-// TransferStreamLeadership transfers the leadership of a stream that this server leads. It chooses the next leader among the
-// other replicas that the request allows, and passes that server's name to the transfer function. [JC-41]
+// TransferStreamLeadership transfers the leadership of a stream that this server leads. It chooses the next leader
+// among the other replicas that the request allows, and passes that server's name to the transfer function. [JC-41]
 func (s *State) TransferStreamLeadership(own string, replicas []raft.Progress, q *api.StepDownRequest, transfer func(server string) error) *api.Error {
 	preferred := q.Placement.Preferred
 	if err := s.CheckPreferredLeader(own, preferred); err != nil {

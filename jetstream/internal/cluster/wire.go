@@ -14,8 +14,8 @@ import (
 // The fields "run" and "their run" are the run IDs of the sender and the receiver; a server picks a new run ID each
 // time it starts. The field "sent" counts the bytes of all frames sent to the receiver, this frame included. The field
 // "received" counts the bytes of the receiver's frames that the sender has processed or that were lost. These counters
-// provide flow control, so that a slow server or link is not sent more than it can handle. The groups hold back bulk data
-// that does not fit into the window (window.go). Other frames are dropped beyond maxUnackedBytes, which the groups
+// provide flow control, so that a slow server or link is not sent more than it can handle. The groups hold back bulk
+// data that does not fit into the window (window.go). Other frames are dropped beyond maxUnackedBytes, which the groups
 // tolerate. Small frames are always sent, because they carry the acknowledgements.
 const (
 	messageVersion     = 1
@@ -56,8 +56,8 @@ func (w *flowControl) wrapFrame(b []byte, server string, run uint64, frame []byt
 	return append(b, frame...)
 }
 
-// flowControlHeader is the header of a message between two servers. It precedes the Raft frame, and carries the flow control
-// counters.
+// flowControlHeader is the header of a message between two servers. It precedes the Raft frame, and carries the flow
+// control counters.
 type flowControlHeader struct {
 	server   string // the sender's name
 	run      uint64 // the sender's run ID, which changes when the sender restarts

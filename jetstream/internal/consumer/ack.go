@@ -184,7 +184,8 @@ func (c *Consumer) ack(t AckTokens) {
 
 // releaseMessages lets the stream remove acknowledged messages, whose sequences are sorted.
 func (c *Consumer) releaseMessages(seqs []uint64) {
-	// Later steps find the messages by the consumer's filters. In a work queue they also need its position, so it must still be there.
+	// Later steps find the messages by the consumer's filters. In a work queue they also need its position, so it must
+	// still be there.
 	isLasting := !c.IsVolatile() && c.cfg.InactiveThreshold == 0 && !IsForMirrorOrSource(c.cfg)
 	isFoundLater := isLasting || c.stream.Config().Retention == api.InterestRetention
 	hasPlainHistory := len(seqs) > 1 && seqs[0] > max(c.strandedUpTo, c.outcomes.refilteredUpTo)
@@ -196,10 +197,10 @@ func (c *Consumer) releaseMessages(seqs []uint64) {
 	}
 }
 
-// handleAckForNonPending handles the acknowledgement of a message that is not pending. For example, the message may have
-// reached max_deliver, or a reset may have skipped it. The stream is still told that it may remove the message, because a
-// work queue must not keep processed messages. The exception is a message on an interest stream that precedes this
-// consumer's start sequence: it is kept for other consumers.
+// handleAckForNonPending handles the acknowledgement of a message that is not pending. For example, the message may
+// have reached max_deliver, or a reset may have skipped it. The stream is still told that it may remove the message,
+// because a work queue must not keep processed messages. The exception is a message on an interest stream that precedes
+// this consumer's start sequence: it is kept for other consumers.
 func (c *Consumer) handleAckForNonPending(seq uint64) {
 	retention := c.stream.Config().Retention
 	if retention == api.LimitsRetention || (retention == api.InterestRetention && seq < c.startSeq) {

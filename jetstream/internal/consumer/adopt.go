@@ -1,14 +1,16 @@
 package consumer
 
 // A first delivery is sent before it is committed, so a leader may be lost with the only record of it. Its client still
-// acknowledges it, and may wait for the confirmation. The next leader takes that acknowledgement as the record. [JC-148]
+// acknowledges it, and may wait for the confirmation. The next leader takes that acknowledgement as the record.
+// [JC-148]
 
 import "time"
 
 // maxAdoptedDeliveries limits the deliveries that one acknowledgement can stand for.
 const maxAdoptedDeliveries = 1 << 16
 
-// lostDeliveries says which deliveries an earlier leader may have made without committing them. The zero value allows none.
+// lostDeliveries says which deliveries an earlier leader may have made without committing them. The zero value allows
+// none.
 type lostDeliveries struct {
 	afterConsumerSeq uint64 // the last delivery that it has committed
 	lastStreamSeq    uint64 // the last message that it can have had
@@ -22,8 +24,9 @@ func (c *Consumer) expectLostDeliveries() {
 	}
 }
 
-// adoptLostDelivery records the delivery that an ack subject names, if an earlier leader may have made it. That leader has then
-// also delivered the messages before it. Those are redelivered at once, because they may have been lost with it.
+// adoptLostDelivery records the delivery that an ack subject names, if an earlier leader may have made it. That leader
+// has then also delivered the messages before it. Those are redelivered at once, because they may have been lost with
+// it.
 func (c *Consumer) adoptLostDelivery(t AckTokens, subject []byte) {
 	if !c.mayBeLostDelivery(t, subject) {
 		return

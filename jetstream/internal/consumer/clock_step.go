@@ -7,10 +7,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// The stored time of a delivery is by the wall clock, because it has to outlast the leader. An ack wait is a duration all the
-// same, so that time is moved whenever the clock turns out to have changed. [J-170] [J-171]
+// The stored time of a delivery is by the wall clock, because it has to outlast the leader. An ack wait is a duration
+// all the same, so that time is moved whenever the clock turns out to have changed. [J-170] [J-171]
 
-// maxStepForEvidence is the largest step of the clock after which the times in a consumer's evidence still support a diagnosis.
+// maxStepForEvidence is the largest step of the clock after which the times in a consumer's evidence still support a
+// diagnosis.
 const maxStepForEvidence = 5 * time.Second
 
 // FollowClockStep keeps the consumer's waits at their lengths after a step of the wall clock, and its pause at its end.
@@ -58,8 +59,8 @@ func (c *Consumer) shiftAckWaits(d time.Duration) {
 	c.redelivery.queueExpired(c, c.env.Clock.Now())
 }
 
-// setDeliveryTime changes the stored time of a pending delivery. It also stores the time by this clock, so that a later leader
-// can tell a delay from a clock that was ahead.
+// setDeliveryTime changes the stored time of a pending delivery. It also stores the time by this clock, so that a later
+// leader can tell a delay from a clock that was ahead.
 func (c *Consumer) setDeliveryTime(seq uint64, at int64) {
 	st, now := c.state.State(), c.env.Clock.Now()
 	if time.Duration(now-st.ClockReading).Abs() > clock.Tolerance {

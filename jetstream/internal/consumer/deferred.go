@@ -7,18 +7,18 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// deferredChanges holds changes to pending messages for which the stream's commit had no room. A step of the clock, the end of
-// the last ack wait or a purge can concern all unacknowledged messages of all consumers at once, which would make a huge Raft
-// entry. [JC-191]
+// deferredChanges holds changes to pending messages for which the stream's commit had no room. A step of the clock, the
+// end of the last ack wait or a purge can concern all unacknowledged messages of all consumers at once, which would
+// make a huge Raft entry. [JC-191]
 type deferredChanges struct {
 	timer   clock.Timer
 	times   map[uint64]int64   // the delivery times that replace the stored ones, by stream sequence
 	giveUps map[uint64]failure // the messages that have reached max_deliver
-	// removals has the removed messages that the state still lists, and whether each was purged. A new leader finds them again
-	// with ForgetRemovedDeliveries.
+	// removals has the removed messages that the state still lists, and whether each was purged. A new leader finds
+	// them again with ForgetRemovedDeliveries.
 	removals map[uint64]bool
-	// removedBefore stands for the removed messages before this sequence that had reached max_deliver. A purge may concern
-	// millions of them, and would take long if it listed each.
+	// removedBefore stands for the removed messages before this sequence that had reached max_deliver. A purge may
+	// concern millions of them, and would take long if it listed each.
 	removedBefore uint64
 }
 
@@ -137,10 +137,12 @@ func (c *Consumer) proposeDeferred() {
 	d.giveUps = nil
 }
 
-// maxReplacedEntries is how many messages a state may list that is proposed as a whole instead of the changes that lead to it.
+// maxReplacedEntries is how many messages a state may list that is proposed as a whole instead of the changes that lead
+// to it.
 const maxReplacedEntries = 256
 
-// proposeDeferredRemovals takes removed messages out of the state while the next commit has room, and reports whether none is left.
+// proposeDeferredRemovals takes removed messages out of the state while the next commit has room, and reports whether
+// none is left.
 func (c *Consumer) proposeDeferredRemovals() (done bool) {
 	d := &c.deferred
 	if len(d.removals) == 0 && d.removedBefore == 0 {

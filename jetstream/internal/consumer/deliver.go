@@ -237,8 +237,8 @@ func (c *Consumer) ackSubject(d delivery, consumerSeq, pending uint64) []byte {
 	return b
 }
 
-// deliveryHeaderAndPayload returns the header block and the payload to deliver for the message in c.record. [jetstream-consumers.md 7:
-// headers_only]
+// deliveryHeaderAndPayload returns the header block and the payload to deliver for the message in c.record.
+// [jetstream-consumers.md 7: headers_only]
 func (c *Consumer) deliveryHeaderAndPayload() (header, payload []byte) {
 	h := c.record.Header
 	if !IsForMirrorOrSource(c.cfg) {

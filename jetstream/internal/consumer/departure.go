@@ -23,8 +23,8 @@ const (
 	maxRemoteDepartures = 2 * maxClients
 )
 
-// recordRemoteDeparture keeps a notice about a client that has had a message. Where the holders are unknown, as in a queue group,
-// the notice itself has to show that.
+// recordRemoteDeparture keeps a notice about a client that has had a message. Where the holders are unknown, as in a
+// queue group, the notice itself has to show that.
 func (c *Consumer) recordRemoteDeparture(n *notice.Notice) {
 	ack, ok := ParseAck([]byte(n.Subject))
 	if !ok || n.Client == nil {
@@ -41,7 +41,8 @@ func (c *Consumer) recordRemoteDeparture(n *notice.Notice) {
 	t.remoteDepartures = append(t.remoteDepartures, &notice.Departure{Client: n.Client, Why: drops.Closing(n.Reason), At: time.Now()})
 }
 
-// findDeparture returns the end of a client's connection, on whichever server it was, or nil if none is known. id may be nil.
+// findDeparture returns the end of a client's connection, on whichever server it was, or nil if none is known. id may
+// be nil.
 func (c *Consumer) findDeparture(id *core.ClientIdentity) *notice.Departure {
 	t := c.evidence.troubles
 	if id == nil || id.ConnID != 0 || t == nil {
@@ -61,22 +62,25 @@ func isSinceSilence(d *notice.Departure, silence time.Duration) bool {
 	return d != nil && time.Since(d.At)-departureSlack <= silence
 }
 
-// wereClientsClosed reports whether the clients of the recent deliveries have all gone, and a server has closed the last one or
-// refuses it. A client that closes by itself, loses its connection or sees its server shut down is only silent.
+// wereClientsClosed reports whether the clients of the recent deliveries have all gone, and a server has closed the
+// last one or refuses it. A client that closes by itself, loses its connection or sees its server shut down is only
+// silent.
 func (c *Consumer) wereClientsClosed(last, refusal *notice.Departure) bool {
 	isPresent := func(id *core.ClientIdentity) bool { return isNamed(id) && c.findDeparture(id) == nil }
 	isClosed := last.Why.IsByServer() && last.Why != drops.ClosedShutdown
 	return (isClosed || refusal != nil) && !slices.ContainsFunc(c.holders.clients[:], isPresent)
 }
 
-// findLastDeparture returns how the last client has gone, or nil if that is unknown or another client has shown itself since.
+// findLastDeparture returns how the last client has gone, or nil if that is unknown or another client has shown itself
+// since.
 func (c *Consumer) findLastDeparture(silence time.Duration) *notice.Departure {
 	id := c.holders.last
 	last := c.findDeparture(id)
 	if t := c.evidence.troubles; t != nil && len(t.remoteDepartures) > 0 && !isNamed(id) {
 		last = t.remoteDepartures[len(t.remoteDepartures)-1]
 	}
-	// The client may have reconnected since its last delivery. Without a name, it cannot be told from others of its user.
+	// The client may have reconnected since its last delivery. Without a name, it cannot be told from others of its
+	// user.
 	if last != nil && last.Client.Name != "" {
 		last = cmp.Or(notice.FindDeparture(c.env.Account, func(d *notice.Departure) bool {
 			return d.Why.IsByServer() && !d.IsRefusal && d.At.After(last.At) && last.Client.IsNamesake(d.Client)

@@ -1,11 +1,13 @@
 package consumer
 
-// The consumer of a mirror or source exists only in the leader's memory, and is lost with it. So its deliver subject is treated
-// like the reply subject of a waiting pull: it gets "409 Leadership Change", and the consumer is created again at once. [JC-149]
+// The consumer of a mirror or source exists only in the leader's memory, and is lost with it. So its deliver subject is
+// treated like the reply subject of a waiting pull: it gets "409 Leadership Change", and the consumer is created again
+// at once. [JC-149]
 
 import "github.com/midge-nats/midge/jetstream/api"
 
-// isLostWithLeader reports whether a consumer is of that kind. Servers that do not set Sourcing wait for missed heartbeats.
+// isLostWithLeader reports whether a consumer is of that kind. Servers that do not set Sourcing wait for missed
+// heartbeats.
 func isLostWithLeader(cfg *api.ConsumerConfig) bool { return cfg.Direct && cfg.Sourcing }
 
 // notifyIfLostWithLeader is called when the consumer is opened or closed.

@@ -1,7 +1,7 @@
 package consumer
 
-// This file collects what the leader needs to say why a consumer is stuck; facts.go hands it to package diagnosis. Much of it is on
-// the hot path, and only stores the time of the turn. [I-12]
+// This file collects what the leader needs to say why a consumer is stuck; facts.go hands it to package diagnosis. Much
+// of it is on the hot path, and only stores the time of the turn. [I-12]
 
 import (
 	"slices"
@@ -18,7 +18,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// evidence is what has happened to a consumer in this term. Times are the stream's, in Unix nanoseconds, and 0 means never.
+// evidence is what has happened to a consumer in this term. Times are the stream's, in Unix nanoseconds, and 0 means
+// never.
 type evidence struct {
 	resumedAt         int64  // when the term began, unless the consumer was created in it
 	resumedDeliveries uint64 // the consumer sequence at that time
@@ -86,7 +87,8 @@ func (c *Consumer) recordPull() {
 	c.recordSignOfLife()
 }
 
-// recordAnswer is called for each acknowledgement of any kind. It shows that the message and its answer have got through.
+// recordAnswer is called for each acknowledgement of any kind. It shows that the message and its answer have got
+// through.
 func (c *Consumer) recordAnswer(seq uint64) {
 	c.evidence.lastAnswer = c.env.Clock.Now()
 	c.recordSignOfLife()
@@ -102,7 +104,8 @@ func (c *Consumer) recordAnswer(seq uint64) {
 	}
 }
 
-// findFailureOfDue returns why a pending message has become due. The stored state does not tell a plain NAK from a timeout.
+// findFailureOfDue returns why a pending message has become due. The stored state does not tell a plain NAK from a
+// timeout.
 func (c *Consumer) findFailureOfDue(seq uint64) failure {
 	switch p, _ := c.state.State().GetPending(seq); {
 	case c.isPutOff(p):
@@ -219,8 +222,8 @@ func (c *Consumer) isOutstanding(seq uint64) bool {
 	return e != nil && e.kind == endedByMaxDeliver
 }
 
-// isOwnAckSubject reports whether subj is the ack subject of a delivery of the message at seq. Only who has had the message knows
-// its timestamp.
+// isOwnAckSubject reports whether subj is the ack subject of a delivery of the message at seq. Only who has had the
+// message knows its timestamp.
 func (c *Consumer) isOwnAckSubject(subj string, seq uint64) bool {
 	numbers, ok := strings.CutPrefix(subj, protocol.AckPrefix+c.ackAddress+".")
 	tokens := strings.Split(numbers, ".")

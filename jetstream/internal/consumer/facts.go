@@ -36,7 +36,8 @@ func (c *Consumer) Facts(showsClients bool) *diagnosis.Facts {
 		RemovesConsumed:  c.stream.Config().Retention != api.LimitsRetention, Progress: e.progress,
 	}
 	f.Progress.Latest = c.takeSample()
-	// This spares most consumers that have caught up the search, which passes over the subjects whose messages have expired.
+	// This spares most consumers that have caught up the search, which passes over the subjects whose messages have
+	// expired.
 	isLastDeliveryStored := e.hasDelivered && e.lastFirstDelivery != 0 && st.Delivered.Stream >= msgs.FirstSeq && msgs.Deleted == 0
 	f.MatchesNothing = f.MayMatchNothing() && !isLastDeliveryStored && !c.matchesStoredMessage()
 	f.IsMisspelled = f.MayBeMisspelled() && diagnosis.LooksMisspelled(c.cfg.Filters(), c.eachSubject)
@@ -56,7 +57,8 @@ func (c *Consumer) Facts(showsClients bool) *diagnosis.Facts {
 	return f
 }
 
-// matchesStoredMessage reports whether the filter matches a message. Counting them would visit each matching subject. [I-11]
+// matchesStoredMessage reports whether the filter matches a message. Counting them would visit each matching subject.
+// [I-11]
 func (c *Consumer) matchesStoredMessage() bool {
 	for range c.env.Messages.Subjects(c.filter) {
 		return true
@@ -75,7 +77,8 @@ func (c *Consumer) eachSubject(filter string) iter.Seq[string] {
 	}
 }
 
-// findAckPendingCap returns the highest max_ack_pending that the stream, the account and the server allow, or 0 if they allow any.
+// findAckPendingCap returns the highest max_ack_pending that the stream, the account and the server allow, or 0 if they
+// allow any.
 func (c *Consumer) findAckPendingCap() int {
 	limit := max(c.env.MaxAckPending(), 0)
 	if own := c.stream.Config().ConsumerLimits.MaxAckPending; own > 0 && (limit == 0 || own < limit) {
@@ -84,8 +87,8 @@ func (c *Consumer) findAckPendingCap() int {
 	return limit
 }
 
-// CountStranded returns the number of stored messages that match the filter, but that the consumer neither needs nor will deliver.
-// On a work queue it has never delivered them, or they would be gone. Call it on the stream's goroutine.
+// CountStranded returns the number of stored messages that match the filter, but that the consumer neither needs nor
+// will deliver. On a work queue it has never delivered them, or they would be gone. Call it on the stream's goroutine.
 func (c *Consumer) CountStranded() uint64 {
 	st, first := c.state.State(), c.env.Messages.State().FirstSeq
 	if first >= c.NextSeq() {
@@ -110,8 +113,9 @@ func (c *Consumer) countRedeliveredPending() (n int) {
 	return n
 }
 
-// CountUnmatched returns the number of stored messages after the consumer's position, or 0 if its filter matches one of them. It is
-// not part of Facts, because it costs too much for each consumer of a list. Call it on the stream's goroutine.
+// CountUnmatched returns the number of stored messages after the consumer's position, or 0 if its filter matches one of
+// them. It is not part of Facts, because it costs too much for each consumer of a list. Call it on the stream's
+// goroutine.
 func (c *Consumer) CountUnmatched() uint64 {
 	from := c.state.State().Delivered.Stream + 1
 	if c.env.Messages.NumPending(c.filter, from) > 0 {
@@ -169,7 +173,8 @@ func (c *Consumer) addPendingFacts(f *diagnosis.Facts) {
 	}
 }
 
-// addGivenUp adds the messages that have reached max_deliver. The stored state has them as counts of messages that are not pending.
+// addGivenUp adds the messages that have reached max_deliver. The stored state has them as counts of messages that are
+// not pending.
 func (c *Consumer) addGivenUp(f *diagnosis.Facts) {
 	for i := range c.outcomes.endings {
 		e := &c.outcomes.endings[i]
@@ -218,7 +223,8 @@ func (c *Consumer) addReceivers(f *diagnosis.Facts, showsClients bool) {
 	}
 }
 
-// addMissingSubscriber adds the rule for which the deliver subject, or the inbox of the last pull request, may have no subscriber.
+// addMissingSubscriber adds the rule for which the deliver subject, or the inbox of the last pull request, may have no
+// subscriber.
 func (c *Consumer) addMissingSubscriber(f *diagnosis.Facts, showsClients bool) {
 	var subj string
 	if t := c.evidence.troubles; c.cfg.Push() && !f.IsBound {
@@ -280,7 +286,8 @@ func (c *Consumer) describeDrop(d *drop, showsClients bool) *diagnosis.Drop {
 	return out
 }
 
-// addUnreported lists the causes that only the client's server sees, if the latest deliveries have passed one that does not tell. [I-1]
+// addUnreported lists the causes that only the client's server sees, if the latest deliveries have passed one that does
+// not tell. [I-1]
 func (c *Consumer) addUnreported(f *diagnosis.Facts) {
 	at := c.evidence.lastUnreported
 	if at == 0 || f.LastDelivery.Sub(clock.UnixTime(at)) > 2*notice.UnreportedInterval {
@@ -296,7 +303,8 @@ func (c *Consumer) addUnreported(f *diagnosis.Facts) {
 	f.UncheckedReason += "the deliveries pass a nats-server or an earlier release of midge, which does not report what it drops"
 }
 
-// addLostEvidence lists the causes that may have held before this term, and of which nothing has been seen since. [I-12]
+// addLostEvidence lists the causes that may have held before this term, and of which nothing has been seen since.
+// [I-12]
 func (c *Consumer) addLostEvidence(f *diagnosis.Facts) {
 	if f.ResumedAt.IsZero() {
 		return
@@ -321,8 +329,8 @@ func (c *Consumer) addLostEvidence(f *diagnosis.Facts) {
 	}
 }
 
-// OldestPending describes at most limit of the oldest unacknowledged messages, without their subjects and ids. Call it on the
-// stream's goroutine.
+// OldestPending describes at most limit of the oldest unacknowledged messages, without their subjects and ids. Call it
+// on the stream's goroutine.
 func (c *Consumer) OldestPending(limit int, showsClients bool) []api.PendingMessage {
 	list := []api.PendingMessage{}
 	c.state.State().EachPending(func(p store.Pending) bool {

@@ -86,8 +86,9 @@ func (c *Consumer) IsAwaiting(seq uint64, subj []byte) bool {
 	return isPending || (seq >= c.nextSeq && c.MatchesSubject(subj))
 }
 
-// confirmCopyIfFollowed finds out when a mirror or source has stored the message that was just delivered. It asks with a flow
-// control request, to which any server responds only once the earlier messages are stored. So the copy needs no mark.
+// confirmCopyIfFollowed finds out when a mirror or source has stored the message that was just delivered. It asks with
+// a flow control request, to which any server responds only once the earlier messages are stored. So the copy needs no
+// mark.
 func (p *pushState) confirmCopyIfFollowed(seq uint64) {
 	f := p.c.env.Follower
 	if f == nil || !IsForMirrorOrSource(p.c.cfg) || p.flowResponsesAreAcks() || !f.IsFollowing(seq) {

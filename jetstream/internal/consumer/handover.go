@@ -8,20 +8,22 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// A leader that gives up its stream in an orderly way passes on what its consumers have only in memory, so that their clients
-// notice nothing. [JC-122]
+// A leader that gives up its stream in an orderly way passes on what its consumers have only in memory, so that their
+// clients notice nothing. [JC-122]
 
 const (
-	// maxHandoverPullBytes is the approximate size of the pulls in one Handover, which has to fit into a request between servers.
+	// maxHandoverPullBytes is the approximate size of the pulls in one Handover, which has to fit into a request
+	// between servers.
 	maxHandoverPullBytes = 128 << 10
 	// pullOverheadBytes is the approximate size of an encoded pull without its reply subject.
 	pullOverheadBytes = 256
-	// maxHandoverRedeliveries limits Handover.Redeliveries. The other messages are redelivered when their ack wait ends.
+	// maxHandoverRedeliveries limits Handover.Redeliveries. The other messages are redelivered when their ack wait
+	// ends.
 	maxHandoverRedeliveries = 10_000
 )
 
-// Handover is the state of a consumer that is not in the stream's store. A consumer with many pulls has several. Deadlines are
-// durations, because the clocks of two servers may differ.
+// Handover is the state of a consumer that is not in the stream's store. A consumer with many pulls has several.
+// Deadlines are durations, because the clocks of two servers may differ.
 type Handover struct {
 	Name string `json:"name"`
 	// Meta and Delivered are set for a direct consumer, of which the store has nothing.
@@ -62,7 +64,8 @@ func (h *Handover) ListWaitingSubjects() (subjects [][]byte) {
 	return subjects
 }
 
-// HandOver removes the waiting pulls from a consumer that is about to be closed, and returns them with its other state in memory.
+// HandOver removes the waiting pulls from a consumer that is about to be closed, and returns them with its other state
+// in memory.
 func (c *Consumer) HandOver() (list []Handover) {
 	q := &c.pulls
 	st := c.state.State()
@@ -91,7 +94,8 @@ func (c *Consumer) HandOver() (list []Handover) {
 	return append(list, h)
 }
 
-// timeLeft returns the time until a deadline, which is positive even if the deadline has passed. It returns 0 for the deadline 0.
+// timeLeft returns the time until a deadline, which is positive even if the deadline has passed. It returns 0 for the
+// deadline 0.
 func timeLeft(deadline, now int64) time.Duration {
 	if deadline == 0 {
 		return 0

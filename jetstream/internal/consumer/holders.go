@@ -30,7 +30,8 @@ const (
 	receiverMemory = 10 * time.Minute
 )
 
-// maxClients is how many of the connections that it has last delivered to a consumer remembers, to notice that all have ended.
+// maxClients is how many of the connections that it has last delivered to a consumer remembers, to notice that all have
+// ended.
 const maxClients = 8
 
 // receiver is a client, with the stream's time of the last delivery to it.
@@ -51,8 +52,8 @@ type holders struct {
 	clients   [maxClients]*core.ClientIdentity // as receivers, but one for each connection
 }
 
-// IdentifyClient returns the client that has received a delivery through sub. It returns nil if sub is nil, or merely listens
-// to a push consumer whose own client may be elsewhere.
+// IdentifyClient returns the client that has received a delivery through sub. It returns nil if sub is nil, or merely
+// listens to a push consumer whose own client may be elsewhere.
 func (c *Consumer) IdentifyClient(sub *core.Subscription) *core.ClientIdentity {
 	switch {
 	case sub == nil:
@@ -90,7 +91,8 @@ func (c *Consumer) RecordReceiver(seq uint64, isFirst bool, to *core.ClientIdent
 	}
 }
 
-// addReceiver makes a client the first of the receivers. Clients of one name share a place, so that they do not push out another.
+// addReceiver makes a client the first of the receivers. Clients of one name share a place, so that they do not push
+// out another.
 func (h *holders) addReceiver(to *core.ClientIdentity, now int64) {
 	i := 0
 	for ; i < maxReceivers-1; i++ {
@@ -104,8 +106,8 @@ func (h *holders) addReceiver(to *core.ClientIdentity, now int64) {
 	h.receivers[0] = receiver{to, now}
 }
 
-// addClient makes a client the first of the clients. One on another server has a stand-in for each of its inboxes, which share a
-// place once they are named.
+// addClient makes a client the first of the clients. One on another server has a stand-in for each of its inboxes,
+// which share a place once they are named.
 func (h *holders) addClient(to *core.ClientIdentity) {
 	i := 0
 	for ; i < maxClients-1; i++ {
@@ -120,7 +122,8 @@ func (h *holders) addClient(to *core.ClientIdentity) {
 	h.clients[0] = to
 }
 
-// makeRoom reports whether n runs may be added. It drops the runs without pending messages before it lets the slice grow.
+// makeRoom reports whether n runs may be added. It drops the runs without pending messages before it lets the slice
+// grow.
 func (h *holders) makeRoom(st *store.ConsumerState, n int) bool {
 	if h.numToIgnore > 0 {
 		h.numToIgnore--

@@ -1,7 +1,7 @@
 package consumer
 
-// A client's server names the client for the first delivery to a subscription, but for few of the later ones. Those have the same
-// holder if they go to the same inbox. This file is on the hot path of pull requests. [I-10]
+// A client's server names the client for the first delivery to a subscription, but for few of the later ones. Those
+// have the same holder if they go to the same inbox. This file is on the hot path of pull requests. [I-10]
 
 import (
 	"bytes"
@@ -18,8 +18,8 @@ const maxInboxes = 16
 // inbox is the reply subject of pull requests, or a deliver subject.
 type inbox struct {
 	key uint64 // see hashInbox
-	// client stands in as the holder of deliveries to another server. It is zero until a notice names the client, and nameInbox
-	// then fills it in, which names the holder of the earlier deliveries too.
+	// client stands in as the holder of deliveries to another server. It is zero until a notice names the client, and
+	// nameInbox then fills it in, which names the holder of the earlier deliveries too.
 	client *core.ClientIdentity
 }
 

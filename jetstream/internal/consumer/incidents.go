@@ -36,7 +36,8 @@ func (in *incidents) findLoss(cause api.RemovalCause, wasDelivered bool) *diagno
 	return nil
 }
 
-// RecordLoss notes that messages up to seq were removed before the consumer had handled them. See diagnosis.Loss for the counts.
+// RecordLoss notes that messages up to seq were removed before the consumer had handled them. See diagnosis.Loss for
+// the counts.
 func (c *Consumer) RecordLoss(cause api.RemovalCause, wasDelivered bool, seq, count, possible uint64) {
 	in, now := c.ensureIncidents(), c.now()
 	l := in.findLoss(cause, wasDelivered)

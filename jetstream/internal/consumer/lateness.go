@@ -63,8 +63,8 @@ func (c *Consumer) recordIfLate(n uint64, times deliveryTimes) bool {
 	return true
 }
 
-// recordAckAfterEnding is called for the acknowledgement of a message that is not pending. It can be late if another delivery of
-// the message was acknowledged first, or if the message was given up or removed.
+// recordAckAfterEnding is called for the acknowledgement of a message that is not pending. It can be late if another
+// delivery of the message was acknowledged first, or if the message was given up or removed.
 func (c *Consumer) recordAckAfterEnding(t AckTokens) {
 	if troubles := c.evidence.troubles; troubles != nil && t.Deliveries > 0 {
 		if i := slices.IndexFunc(troubles.repeats, func(r ackedRepeat) bool { return r.seq == t.StreamSeq }); i >= 0 {
@@ -99,7 +99,8 @@ func (c *Consumer) recordAckAfterEnding(t AckTokens) {
 	}
 }
 
-// takeBackLoss corrects the notes and the history, because a client has acknowledged a message after its removal. [I-33]
+// takeBackLoss corrects the notes and the history, because a client has acknowledged a message after its removal.
+// [I-33]
 func (c *Consumer) takeBackLoss(seq uint64) {
 	r := c.stream.RemovalOf(seq)
 	wasPending := slices.Contains(r.Unhandled, api.UnhandledConsumer{Name: c.name, State: api.UnhandledUnacknowledged})

@@ -12,12 +12,12 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// RemovedAfterDelivery is the detail for a message that was removed while it was pending. Its acknowledgement may still come, or
-// may have been forgotten.
+// RemovedAfterDelivery is the detail for a message that was removed while it was pending. Its acknowledgement may still
+// come, or may have been forgotten.
 const RemovedAfterDelivery = "it was delivered and then removed, and may have been handled"
 
-// StateOfMessage returns what the consumer has done with the message at seq. subj is the message's subject, or nil if the
-// message is gone. Call it on the stream's goroutine. [I-21]
+// StateOfMessage returns what the consumer has done with the message at seq. subj is the message's subject, or nil if
+// the message is gone. Call it on the stream's goroutine. [I-21]
 func (c *Consumer) StateOfMessage(seq uint64, subj []byte) api.ConsumerMessageState {
 	st := c.state.State()
 	s := api.ConsumerMessageState{Name: c.name}
@@ -89,7 +89,8 @@ func (c *Consumer) describeEnding(s *api.ConsumerMessageState, e *ending) {
 	s.Holder = c.showClient(e.holder, true)
 }
 
-// describeUndelivered describes a message that the consumer has not delivered, and that matches its filter unless it is gone.
+// describeUndelivered describes a message that the consumer has not delivered, and that matches its filter unless it is
+// gone.
 func (c *Consumer) describeUndelivered(s *api.ConsumerMessageState, seq uint64, isGone bool) {
 	o, isPassed := &c.outcomes, seq <= c.state.State().Delivered.Stream
 	hasFilter := !slices.Contains(c.Filters(), ">")
@@ -111,13 +112,15 @@ func (c *Consumer) describeUndelivered(s *api.ConsumerMessageState, seq uint64, 
 	}
 }
 
-// A store counts the matches of a filter in one step, for which the stream's publishers wait. These limits keep it short. [I-3]
+// A store counts the matches of a filter in one step, for which the stream's publishers wait. These limits keep it
+// short. [I-3]
 const (
 	maxCountedMessages = 100_000
 	maxCountedSubjects = 1024
 )
 
-// countAhead returns how many messages wait before the waiting one at seq, or an upper bound if counting would take too long.
+// countAhead returns how many messages wait before the waiting one at seq, or an upper bound if counting would take too
+// long.
 func (c *Consumer) countAhead(seq uint64) (n uint64, isBound bool) {
 	all, st := c.numPending(), c.env.Messages.State()
 	bound := min(max(all, 1)-1, seq-c.nextSeq)
@@ -162,7 +165,8 @@ func (c *Consumer) describeFinished(s *api.ConsumerMessageState, seq uint64, isG
 			s.Holder = c.ClientOf(seq)
 		}
 	}
-	// The state keeps a given-up message while the stream has it, unless max_deliver is 1 on a limits stream; see stopRedelivery.
+	// The state keeps a given-up message while the stream has it, unless max_deliver is 1 on a limits stream; see
+	// stopRedelivery.
 	mayBeGivenUp := isGone || (c.cfg.MaxDeliver <= 1 && c.stream.Config().Retention == api.LimitsRetention)
 	if s.State == api.StateSettled && mayBeGivenUp {
 		s.Started = new(c.created.UTC())
@@ -196,7 +200,8 @@ func unixTimeOrNil(nanos int64) *time.Time {
 	return new(clock.UnixTime(nanos))
 }
 
-// showClient returns what an answer may say about a client. showsClients is what disclosure.Asker.SeesClients reports. [I-3]
+// showClient returns what an answer may say about a client. showsClients is what disclosure.Asker.SeesClients reports.
+// [I-3]
 func (c *Consumer) showClient(id *core.ClientIdentity, showsClients bool) *api.ClientIdentity {
 	if !isNamed(id) || !showsClients {
 		return nil

@@ -9,7 +9,8 @@ import (
 
 var anySubject = []string{">"}
 
-// StoredSubjects returns filters that cover the subjects under which a stream stores messages. Do not change the result.
+// StoredSubjects returns filters that cover the subjects under which a stream stores messages. Do not change the
+// result.
 func StoredSubjects(cfg *api.StreamConfig) []string {
 	if len(cfg.Subjects) == 0 || len(cfg.Sources) > 0 || cfg.SubjectTransform != nil {
 		return anySubject
@@ -31,8 +32,8 @@ func (c *Consumer) MatchesAllSubjects() bool {
 	return true
 }
 
-// DescribeMissed returns the state of a message that was removed before the consumer had delivered it. isUncertain means that it
-// may not have been meant for the consumer. [I-1]
+// DescribeMissed returns the state of a message that was removed before the consumer had delivered it. isUncertain
+// means that it may not have been meant for the consumer. [I-1]
 func (c *Consumer) DescribeMissed(isUncertain bool) api.ConsumerMessageState {
 	s := api.ConsumerMessageState{Name: c.name, State: api.StateWaiting, Missed: true, Uncertain: isUncertain, Detail: "it was removed before it was delivered"}
 	if isUncertain {
@@ -41,8 +42,8 @@ func (c *Consumer) DescribeMissed(isUncertain bool) api.ConsumerMessageState {
 	return s
 }
 
-// CouldOnlyFilterOut reports whether the consumer has never delivered the message at seq, and its filter is the only possible
-// reason why it did not need the message. [I-21]
+// CouldOnlyFilterOut reports whether the consumer has never delivered the message at seq, and its filter is the only
+// possible reason why it did not need the message. [I-21]
 func (c *Consumer) CouldOnlyFilterOut(seq uint64) bool {
 	o := &c.outcomes
 	isUndelivered := seq > c.state.State().Delivered.Stream || o.passed.has(seq)

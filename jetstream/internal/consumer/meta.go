@@ -85,8 +85,8 @@ func (c *Consumer) survivesRestart() bool {
 	return c.env.Dir != "" && !c.IsVolatile()
 }
 
-// savesMetaButNotState reports whether the consumer saves its metadata although its state is only in memory. It does so on
-// an interest stream. After a restart, the stream learns from the file that the consumer is gone, and removes the
+// savesMetaButNotState reports whether the consumer saves its metadata although its state is only in memory. It does so
+// on an interest stream. After a restart, the stream learns from the file that the consumer is gone, and removes the
 // messages that only this consumer needed.
 func (c *Consumer) savesMetaButNotState() bool {
 	return c.IsVolatile() && !c.cfg.Direct && c.stream.Config().Retention == api.InterestRetention
@@ -139,8 +139,8 @@ func (c *Consumer) saveConfig(next *api.ConsumerConfig) error {
 // may not survive a power failure.
 func (c *Consumer) isShortLived() bool { return c.cfg.MemoryStorage || layout.IsShortLived(c.cfg) }
 
-// removeOldMetaFile removes the consumer's old metadata file. Such a file remains after an update has moved the metadata
-// into or out of the directory for short-lived consumers.
+// removeOldMetaFile removes the consumer's old metadata file. Such a file remains after an update has moved the
+// metadata into or out of the directory for short-lived consumers.
 func (c *Consumer) removeOldMetaFile() error {
 	if !c.oldMetaMayExist {
 		return nil

@@ -220,8 +220,8 @@ func (c *Consumer) Unsubscribe() {
 	c.subs = nil
 }
 
-// EndWaitingPulls ends all waiting pull requests with the given status. If reportPending is true, each status message includes
-// how many messages and bytes the request had left.
+// EndWaitingPulls ends all waiting pull requests with the given status. If reportPending is true, each status message
+// includes how many messages and bytes the request had left.
 func (c *Consumer) EndWaitingPulls(status string, reportPending bool) {
 	c.pulls.endAll(c, status, reportPending)
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// A consumer's stored state does not say why a message is no longer pending. The leader therefore remembers every other way
-// in which it gets past a message. A message is known to be acknowledged if all of those can be ruled out. [I-21]
+// A consumer's stored state does not say why a message is no longer pending. The leader therefore remembers every other
+// way in which it gets past a message. A message is known to be acknowledged if all of those can be ruled out. [I-21]
 
 const (
 	// maxEndings is how many given-up or terminated messages a consumer remembers.
@@ -19,8 +19,8 @@ const (
 	maxInheritedRanges = 4096
 	// maxSkippedRanges limits the ranges of the messages that a consumer has abandoned.
 	maxSkippedRanges = 32
-	// A filter makes a consumer pass over messages all the time. It keeps its share of maxPassedRangesPerStream, between
-	// maxSkippedRanges and maxPassedRanges. A range takes 24 bytes.
+	// A filter makes a consumer pass over messages all the time. It keeps its share of maxPassedRangesPerStream,
+	// between maxSkippedRanges and maxPassedRanges. A range takes 24 bytes.
 	maxPassedRanges          = 4096
 	maxPassedRangesPerStream = 16 * maxPassedRanges
 )
@@ -123,7 +123,8 @@ func (o *outcomes) markUnfinished(st *store.ConsumerState) {
 	})
 }
 
-// recordAdvance is called before the consumer's position moves to nextSeq without a delivery of the messages in between.
+// recordAdvance is called before the consumer's position moves to nextSeq without a delivery of the messages in
+// between.
 func (c *Consumer) recordAdvance(nextSeq uint64) {
 	if first := c.state.State().Delivered.Stream + 1; nextSeq > first {
 		share := maxPassedRangesPerStream / max(c.env.NumConsumers, 1)

@@ -36,8 +36,8 @@ func (p *waitingPull) priorityRank() int {
 	return p.Priority
 }
 
-// priorityErrorStatus returns the error status for a pull request with invalid priority options, or "" if they are valid.
-// [J-103]
+// priorityErrorStatus returns the error status for a pull request with invalid priority options, or "" if they are
+// valid. [J-103]
 func (c *Consumer) priorityErrorStatus(r *pullRequest) string {
 	p := c.cfg.PriorityPolicy
 	switch {
@@ -82,8 +82,8 @@ func (n *pinState) refreshTimeout(c *Consumer, p *waitingPull) {
 }
 
 // addPinHeader adds the Nats-Pin-Id header to the header block of a delivery, and returns the pin id and the new block.
-// If no client is pinned yet, it generates a new id; pinClientIfNewID pins the client after the delivery. If the delivery needs
-// no pin id, addPinHeader returns "" and the unchanged block.
+// If no client is pinned yet, it generates a new id; pinClientIfNewID pins the client after the delivery. If the
+// delivery needs no pin id, addPinHeader returns "" and the unchanged block.
 func (n *pinState) addPinHeader(c *Consumer, p *waitingPull, header []byte) (id string, marked []byte) {
 	// A pull request whose body is just a number has no group, and cannot become pinned.
 	if c.cfg.PriorityPolicy != api.PriorityPinned || (n.id == "" && p.Group == "") {
@@ -99,8 +99,8 @@ func (n *pinState) addPinHeader(c *Consumer, p *waitingPull, header []byte) (id 
 	return id, append(append([]byte{}, header[:len(header)-2]...), "Nats-Pin-Id: "+id+"\r\n\r\n"...)
 }
 
-// pinClientIfNewID is called after a delivery to the pull request p. The id argument is the delivery's pin id. If that id is
-// new, pinClientIfNewID pins the client that sent p.
+// pinClientIfNewID is called after a delivery to the pull request p. The id argument is the delivery's pin id. If that
+// id is new, pinClientIfNewID pins the client that sent p.
 func (n *pinState) pinClientIfNewID(c *Consumer, p *waitingPull, id string) {
 	if id == n.id {
 		return

@@ -119,9 +119,9 @@ func (c *Consumer) handlePull(m *Message) {
 	c.stream.WakeConsumer(c)
 }
 
-// noWaitErrorStatus returns the status with which to reject a no_wait pull request, or "" to accept it. There are two reasons
-// to reject it. Either no messages are available and the request has no expiry (404), or some are available but too few
-// for the requests already waiting (408).
+// noWaitErrorStatus returns the status with which to reject a no_wait pull request, or "" to accept it. There are two
+// reasons to reject it. Either no messages are available and the request has no expiry (404), or some are available but
+// too few for the requests already waiting (408).
 func (c *Consumer) noWaitErrorStatus(r *pullRequest) string {
 	if !r.NoWait {
 		return ""
@@ -175,8 +175,8 @@ func (c *Consumer) sendStatus(to []byte, line string) {
 	c.stream.Send(to, nil, nil, []byte(api.HeaderVersion+" "+line+"\r\n\r\n"), nil)
 }
 
-// endPullWithStatus ends a pull request with a status message. The message tells the client how many of the requested messages
-// and bytes were not delivered. The result reports whether it had a receiver.
+// endPullWithStatus ends a pull request with a status message. The message tells the client how many of the requested
+// messages and bytes were not delivered. The result reports whether it had a receiver.
 func (c *Consumer) endPullWithStatus(p *waitingPull, line string) bool {
 	return c.stream.Send(p.reply, nil, nil, pullmsg.EncodeEnd(line, p.msgsLeft, max(p.bytesLeft, 0)), nil)
 }
@@ -414,8 +414,9 @@ func (q *pullQueue) notifyPullsChanged(isNew bool) {
 }
 
 // EachLongWaitingPull calls f with the rest of each long-waiting pull request. A request is long-waiting if it
-// was already queued at the previous call of this method, or if all is set. The result reports whether others are queued too.
-// The deliver subject of a mirror or source counts too, as a rest that has only a reply subject; see direct.go. [JC-52]
+// was already queued at the previous call of this method, or if all is set. The result reports whether others are
+// queued too. The deliver subject of a mirror or source counts too, as a rest that has only a reply subject; see
+// direct.go. [JC-52]
 func (c *Consumer) EachLongWaitingPull(all bool, f func(pullmsg.Rest)) (newer bool) {
 	if isLostWithLeader(c.cfg) {
 		f(pullmsg.Rest{Reply: c.push.subject})

@@ -107,8 +107,9 @@ func (p *pushState) checkInterest() {
 // earlyHeartbeatDelay is the time until the first heartbeat after deliveries may have been lost.
 const earlyHeartbeatDelay = 100 * time.Millisecond
 
-// hastenHeartbeat is called when the consumer has a new leader, or its subscriber has moved. Deliveries may then have been lost
-// with a server. If no further message follows, only a heartbeat shows the gap to an ordered consumer. [JC-146]
+// hastenHeartbeat is called when the consumer has a new leader, or its subscriber has moved. Deliveries may then have
+// been lost with a server. If no further message follows, only a heartbeat shows the gap to an ordered consumer.
+// [JC-146]
 func (p *pushState) hastenHeartbeat() {
 	c := p.c
 	if c.env.Clustered && c.cfg.Heartbeat > 0 && c.state.State().Delivered.Consumer > 0 {
@@ -149,9 +150,9 @@ func (p *pushState) isWindowFull() bool {
 // [J-106]
 func (p *pushState) flowResponsesAreAcks() bool { return p.c.cfg.AckPolicy == api.AckFlowControl }
 
-// requestAcksViaFlowControl sends a flow control request to get the pending messages acknowledged. It applies only to the ack policy
-// that treats flow control responses as acknowledgements. Normally a delivery triggers the request. But the next
-// delivery may not come for a long time, or may itself be waiting for those acknowledgements.
+// requestAcksViaFlowControl sends a flow control request to get the pending messages acknowledged. It applies only to
+// the ack policy that treats flow control responses as acknowledgements. Normally a delivery triggers the request. But
+// the next delivery may not come for a long time, or may itself be waiting for those acknowledgements.
 func (p *pushState) requestAcksViaFlowControl() {
 	st := p.c.state.State()
 	if p.flowResponsesAreAcks() && p.flowReplySubject == "" && st.NumPending() > 0 && p.flowRequestSeq != st.Delivered.Consumer {
@@ -230,8 +231,8 @@ func (p *pushState) send(d delivery) bool {
 	return true
 }
 
-// addToFlowControlWindow counts a delivery of size bytes against the flow control window, and sends a flow control request if one
-// is due.
+// addToFlowControlWindow counts a delivery of size bytes against the flow control window, and sends a flow control
+// request if one is due.
 func (p *pushState) addToFlowControlWindow(size int) {
 	p.unconfirmedBytes += size
 	if p.flowReplySubject == "" && (p.unconfirmedBytes > p.windowBytes/2 || (p.flowResponsesAreAcks() && 2*p.c.state.State().NumPending() >= p.c.maxAckPending)) {

@@ -6,11 +6,13 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// A mirror or source may be behind a thin link, which it shares with other traffic. On a gateway that includes the heartbeats of
-// the meta group. So its flow control window follows the time that flow control responses take, and keeps the link's queue short.
+// A mirror or source may be behind a thin link, which it shares with other traffic. On a gateway that includes the
+// heartbeats of the meta group. So its flow control window follows the time that flow control responses take, and keeps
+// the link's queue short.
 
 const (
-	// minPacedWindowBytes is the initial and the smallest size of a paced window. At 100 KB/s it takes a third of a second.
+	// minPacedWindowBytes is the initial and the smallest size of a paced window. At 100 KB/s it takes a third of a
+	// second.
 	minPacedWindowBytes = 32 << 10
 	// pacedQueueDelay is how much longer than the fastest one a flow control response may take.
 	pacedQueueDelay = 100 * time.Millisecond

@@ -6,12 +6,13 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// A large purge leaves all consumers that were behind it at the stream's first message, and without a pending count. Counting
-// visits each subject that a wildcard matches. So a consumer starts from the count of another that shares a filter with it, and
-// visits only the subjects in which the two differ. Each keeps its count up to date from then on, so the result stays usable while
-// messages arrive. [I-11]
+// A large purge leaves all consumers that were behind it at the stream's first message, and without a pending count.
+// Counting visits each subject that a wildcard matches. So a consumer starts from the count of another that shares a
+// filter with it, and visits only the subjects in which the two differ. Each keeps its count up to date from then on,
+// so the result stays usable while messages arrive. [I-11]
 
-// listRecountKeys returns the keys of Env.lastRecounted for a consumer's filters. Literal filters are cheap to count, and have none.
+// listRecountKeys returns the keys of Env.lastRecounted for a consumer's filters. Literal filters are cheap to count,
+// and have none.
 func listRecountKeys(filters []string) (keys []string) {
 	for _, f := range filters {
 		if subject.HasWildcard(f) && len(keys) < maxComparedFilters {
@@ -37,8 +38,8 @@ func (c *Consumer) recountAfterRemovals() uint64 {
 	return c.env.Messages.NumPending(c.filter, c.nextSeq)
 }
 
-// deriveCountFrom computes the pending count of c from that of o, which may be nil. It fails if their positions differ, or if
-// counting from scratch is as cheap.
+// deriveCountFrom computes the pending count of c from that of o, which may be nil. It fails if their positions differ,
+// or if counting from scratch is as cheap.
 func (c *Consumer) deriveCountFrom(o *Consumer) (n uint64, ok bool) {
 	if o == nil || !o.pending.known || o.nextSeq <= o.lastPerSubjectEnd {
 		return 0, false

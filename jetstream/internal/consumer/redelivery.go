@@ -19,9 +19,9 @@ type redeliveryState struct {
 	queue  []uint64            // stream sequences to redeliver, in order
 	queued map[uint64]struct{} // the sequences in queue, as a set
 
-	// The timer fires at the first of these deadlines. deadlines has those that the last scan of many pending messages has
-	// found, so that not each of them needs another scan; some may be obsolete. No other ack wait ends before scanAt,
-	// which is 0 if there is none.
+	// The timer fires at the first of these deadlines. deadlines has those that the last scan of many pending messages
+	// has found, so that not each of them needs another scan; some may be obsolete. No other ack wait ends before
+	// scanAt, which is 0 if there is none.
 	deadlines store.ExpiryHeap
 	scanAt    int64
 }
@@ -189,8 +189,8 @@ func (c *Consumer) hasReachedMaxDeliver(seq uint64) bool {
 	return c.cfg.MaxDeliver > 0 && c.countDeliveries(seq) >= uint64(c.cfg.MaxDeliver)
 }
 
-// applyMaxDeliver gives up on the queued messages that have reached max_deliver, which an update may have lowered. They stay
-// in the queue until loadNext finds that they are no longer pending.
+// applyMaxDeliver gives up on the queued messages that have reached max_deliver, which an update may have lowered. They
+// stay in the queue until loadNext finds that they are no longer pending.
 func (r *redeliveryState) applyMaxDeliver(c *Consumer) {
 	for _, seq := range r.queue {
 		if _, pending := c.state.State().GetPending(seq); pending && c.hasReachedMaxDeliver(seq) {
@@ -281,7 +281,8 @@ func (r *redeliveryState) pop() {
 	}
 }
 
-// queueAllPending queues all pending messages for immediate redelivery. It is called after the deliver subject has changed.
+// queueAllPending queues all pending messages for immediate redelivery. It is called after the deliver subject has
+// changed.
 func (r *redeliveryState) queueAllPending(c *Consumer) {
 	var seqs []uint64
 	c.state.State().EachPending(func(p store.Pending) bool {
@@ -294,12 +295,12 @@ func (r *redeliveryState) queueAllPending(c *Consumer) {
 	c.stream.WakeConsumer(c)
 }
 
-// promptAckTime is how quickly, in real time, a healthy client is expected to acknowledge a delivery. It matters only on
-// test servers.
+// promptAckTime is how quickly, in real time, a healthy client is expected to acknowledge a delivery. It matters only
+// on test servers.
 const promptAckTime = 50 * time.Millisecond
 
-// ExpectsAckSoon reports whether an acknowledgement is likely to arrive soon: the consumer was used within promptAckTime,
-// and has an unacknowledged delivery whose ack wait has not ended.
+// ExpectsAckSoon reports whether an acknowledgement is likely to arrive soon: the consumer was used within
+// promptAckTime, and has an unacknowledged delivery whose ack wait has not ended.
 func (c *Consumer) ExpectsAckSoon() bool {
 	return c.state.State().NumPending() > len(c.redelivery.queued) && c.env.Clock.Real.Now()-c.lastUsed < int64(promptAckTime)
 }

@@ -39,9 +39,10 @@ func (c *Consumer) filtersAreSubsetOf(filter string) bool {
 	return !slices.ContainsFunc(filtersOrAll(c.cfg), func(f string) bool { return !subject.IsSubset(f, filter) })
 }
 
-// AdvanceAfterPurge moves a consumer without pending messages past the messages that a purge or a rollup has removed. filter
-// is the purge's subject filter, or "" if it had none. firstSeq is the stream's new first sequence. findFirstMatch returns
-// the first remaining sequence that matches the filter, and is called only if that matters. [jetstream-api.md 6.3]
+// AdvanceAfterPurge moves a consumer without pending messages past the messages that a purge or a rollup has removed.
+// filter is the purge's subject filter, or "" if it had none. firstSeq is the stream's new first sequence.
+// findFirstMatch returns the first remaining sequence that matches the filter, and is called only if that matters.
+// [jetstream-api.md 6.3]
 func (c *Consumer) AdvanceAfterPurge(filter string, firstSeq uint64, findFirstMatch func() uint64) {
 	st := c.state.State()
 	if st.NumPending() > 0 {
@@ -58,7 +59,8 @@ func (c *Consumer) AdvanceAfterPurge(filter string, firstSeq uint64, findFirstMa
 		return
 	}
 	c.recordAdvance(firstSeq)
-	// A delivery that needs no acknowledgement moves the ack floor too. A new state would list all that has reached max_deliver.
+	// A delivery that needs no acknowledgement moves the ack floor too. A new state would list all that has reached
+	// max_deliver.
 	c.propose(StateChange{Kind: Deliver, Flag: true, Delivery: store.Delivery{ConsumerSeq: st.Delivered.Consumer, StreamSeq: firstSeq - 1}})
 	c.nextSeq = firstSeq
 	c.stream.WakeConsumer(c)
@@ -75,9 +77,9 @@ func (c *Consumer) HasUnackedUpTo(lastSeq uint64) bool {
 	return (st.NumPending() > 0 && st.AckFloor.Stream < lastSeq) || len(st.Redelivered) > 0
 }
 
-// UpdateAfterRemoval updates the consumer after a message was removed from the stream. The message may have been undelivered,
-// may have been pending, or may have reached max_deliver. Repeating the previous call has no effect. The result is empty
-// unless the consumer had yet to handle the message. [I-33]
+// UpdateAfterRemoval updates the consumer after a message was removed from the stream. The message may have been
+// undelivered, may have been pending, or may have reached max_deliver. Repeating the previous call has no effect. The
+// result is empty unless the consumer had yet to handle the message. [I-33]
 func (c *Consumer) UpdateAfterRemoval(r store.Removal) api.UnhandledState {
 	if r.Seq == c.lastRemovedSeq {
 		return ""
@@ -107,8 +109,8 @@ func (c *Consumer) UpdateAfterRemoval(r store.Removal) api.UnhandledState {
 	return ""
 }
 
-// FirstWaitingSeq returns the sequence from which messages may wait for their first delivery, and the state of such a message
-// whose subject is unknown. The state is empty if no message waits.
+// FirstWaitingSeq returns the sequence from which messages may wait for their first delivery, and the state of such a
+// message whose subject is unknown. The state is empty if no message waits.
 func (c *Consumer) FirstWaitingSeq() (uint64, api.UnhandledState) {
 	switch {
 	case c.pending.known && c.pending.n == 0:
@@ -120,11 +122,11 @@ func (c *Consumer) FirstWaitingSeq() (uint64, api.UnhandledState) {
 	return c.nextSeq, api.UnhandledIfMatching
 }
 
-// UpdateAfterUnlistedRemovals is like UpdateAfterRemoval, but any message up to lastSeq may have been removed. firstSeq is
-// the stream's first sequence.
+// UpdateAfterUnlistedRemovals is like UpdateAfterRemoval, but any message up to lastSeq may have been removed. firstSeq
+// is the stream's first sequence.
 func (c *Consumer) UpdateAfterUnlistedRemovals(firstSeq, lastSeq uint64, purged bool) {
-	// The count of a consumer that is past the removals still holds. Counting from the middle of a stream may read all later
-	// indexes. [I-11]
+	// The count of a consumer that is past the removals still holds. Counting from the middle of a stream may read all
+	// later indexes. [I-11]
 	if lastSeq >= c.nextSeq {
 		c.pending.known, c.pending.wasOutdated = false, true
 	}
@@ -141,8 +143,8 @@ func (c *Consumer) UpdateAfterUnlistedRemovals(firstSeq, lastSeq uint64, purged 
 	}
 }
 
-// forgetDeliveriesBefore is like forgetDelivery for each message before endSeq. Once the commit is full, its time does not
-// depend on how many have reached max_deliver.
+// forgetDeliveriesBefore is like forgetDelivery for each message before endSeq. Once the commit is full, its time does
+// not depend on how many have reached max_deliver.
 func (c *Consumer) forgetDeliveriesBefore(endSeq uint64, purged bool) {
 	for _, seq := range c.pendingSeqs(endSeq) {
 		c.forgetDelivery(seq, purged)
@@ -156,8 +158,8 @@ func (c *Consumer) forgetDeliveriesBefore(endSeq uint64, purged bool) {
 	}
 }
 
-// ForgetRemovedDeliveries stops waiting for the removed messages whose changes the previous leader had deferred. It reads no message
-// that still exists.
+// ForgetRemovedDeliveries stops waiting for the removed messages whose changes the previous leader had deferred. It
+// reads no message that still exists.
 func (c *Consumer) ForgetRemovedDeliveries() {
 	unacked := c.unackedSeqs(math.MaxUint64)
 	stored := c.env.Messages.DropRemoved(slices.Clone(unacked))
@@ -170,8 +172,8 @@ func (c *Consumer) ForgetRemovedDeliveries() {
 	}
 }
 
-// forgetDelivery stops waiting for the acknowledgement of a removed message. It publishes an advisory unless the message
-// was purged, and reports whether the message was pending.
+// forgetDelivery stops waiting for the acknowledgement of a removed message. It publishes an advisory unless the
+// message was purged, and reports whether the message was pending.
 func (c *Consumer) forgetDelivery(seq uint64, purged bool) bool {
 	if c.isRemovalDeferred(seq) {
 		return false
@@ -230,14 +232,14 @@ func (c *Consumer) MayNeedMessage(seq uint64) bool {
 	return gaveUp
 }
 
-// IsDoneWithMessage reports whether the consumer of a work queue is known to have finished a message. Being behind its position
-// proves that only for the messages that it cannot have skipped. [J-27]
+// IsDoneWithMessage reports whether the consumer of a work queue is known to have finished a message. Being behind its
+// position proves that only for the messages that it cannot have skipped. [J-27]
 func (c *Consumer) IsDoneWithMessage(seq uint64, subj []byte) bool {
 	return c.MatchesSubject(subj) && seq >= c.startSeq && seq > c.strandedUpTo && !c.MayNeedMessage(seq)
 }
 
-// markStranded notes that a work queue may have unfinished messages up to seq that the consumer will not deliver. The caller saves
-// the metadata.
+// markStranded notes that a work queue may have unfinished messages up to seq that the consumer will not deliver. The
+// caller saves the metadata.
 func (c *Consumer) markStranded(seq uint64) {
 	if c.stream.Config().Retention == api.WorkQueueRetention {
 		c.strandedUpTo = max(c.strandedUpTo, min(seq, c.stream.LastSeq()))

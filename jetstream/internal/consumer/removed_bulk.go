@@ -18,13 +18,14 @@ type FilterRemovals struct {
 	Seqs   []uint64
 }
 
-// maxComparedFilters is how many of a consumer's filters are compared with each other, or with those of other consumers.
+// maxComparedFilters is how many of a consumer's filters are compared with each other, or with those of other
+// consumers.
 const maxComparedFilters = 16
 
-// UpdateAfterRemovals is like UpdateAfterRemoval for each message of p, but does not visit those that wait for their first delivery.
-// It returns how many of the messages the consumer had yet to deliver, and the last of them. Unless isExact, n is an upper bound.
-// It calls unhandled for those of them that are before FirstSeqByFilter, and for the unacknowledged ones. byFilter has an entry
-// for each of the consumer's Filters.
+// UpdateAfterRemovals is like UpdateAfterRemoval for each message of p, but does not visit those that wait for their
+// first delivery. It returns how many of the messages the consumer had yet to deliver, and the last of them. Unless
+// isExact, n is an upper bound. It calls unhandled for those of them that are before FirstSeqByFilter, and for the
+// unacknowledged ones. byFilter has an entry for each of the consumer's Filters.
 func (c *Consumer) UpdateAfterRemovals(
 	p *RemovedSeqs, byFilter []*FilterRemovals, unhandled func(seq uint64, wasDelivered bool),
 ) (lastSeq, n uint64, isExact bool) {

@@ -6,13 +6,15 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// seqRanges is a set of stream sequences in bounded memory. When it is full, it forgets the ranges that were added first.
+// seqRanges is a set of stream sequences in bounded memory. When it is full, it forgets the ranges that were added
+// first.
 type seqRanges struct {
 	ranges        []store.SeqSpan
 	forgottenUpTo uint64 // a sequence up to this one may have been added, even if no range has it
 }
 
-// add adds the sequences from first to last, and keeps at most limit ranges. It is on the hot path of filtered consumers.
+// add adds the sequences from first to last, and keeps at most limit ranges. It is on the hot path of filtered
+// consumers.
 func (s *seqRanges) add(first, last uint64, limit int) {
 	n, added := len(s.ranges), store.SeqSpan{First: first, Last: last}
 	switch {

@@ -1,7 +1,7 @@
 package consumer
 
-// This file measures for how long a consumer's messages have waited, and its clients have been silent. Its record methods are on
-// the hot path. [I-16]
+// This file measures for how long a consumer's messages have waited, and its clients have been silent. Its record
+// methods are on the hot path. [I-16]
 
 import (
 	"time"
@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// nakDelayBit is set in the stored time of a pending message while a NAK's delay puts it off, and clear otherwise. So a new leader
-// can tell that delay from an ack wait, at the cost of a nanosecond of precision.
+// nakDelayBit is set in the stored time of a pending message while a NAK's delay puts it off, and clear otherwise. So a
+// new leader can tell that delay from an ack wait, at the cost of a nanosecond of precision.
 const nakDelayBit = 1
 
 // activity has the stream's times of a consumer's last events.
@@ -49,8 +49,8 @@ func (c *Consumer) recordProgress(isFinished bool) {
 	}
 }
 
-// recordFailure is called when a delivery of the pending message at seq has failed. isHasty is set if it is known that nobody has
-// asked for a delay before the next one.
+// recordFailure is called when a delivery of the pending message at seq has failed. isHasty is set if it is known that
+// nobody has asked for a delay before the next one.
 func (c *Consumer) recordFailure(seq uint64, isHasty bool) {
 	e := &c.evidence
 	if !isHasty && e.loopingSeq == seq {
@@ -61,7 +61,8 @@ func (c *Consumer) recordFailure(seq uint64, isHasty bool) {
 	}
 }
 
-// isLooping reports whether a message has come again after its repeated failure. Until then, its client may just be away.
+// isLooping reports whether a message has come again after its repeated failure. Until then, its client may just be
+// away.
 func (c *Consumer) isLooping() bool {
 	seq := c.evidence.loopingSeq
 	_, isPending := c.state.State().GetPending(seq)
@@ -85,8 +86,8 @@ func (c *Consumer) addSilence(f *diagnosis.Facts) {
 	}
 }
 
-// addWaitOfDue adds how long a message has waited that is due for a redelivery: since its last delivery, or since the end of the
-// delay that a NAK or backoff has asked for.
+// addWaitOfDue adds how long a message has waited that is due for a redelivery: since its last delivery, or since the
+// end of the delay that a NAK or backoff has asked for.
 func (c *Consumer) addWaitOfDue(f *diagnosis.Facts, p store.Pending) {
 	since := c.deferred.deliveryTime(p)
 	if c.isPutOff(p) || len(c.cfg.BackOff) > 0 {

@@ -40,7 +40,8 @@ func (c *Consumer) findInitialPosition(p Preparation) {
 		return
 	}
 	st := c.env.Messages.State()
-	// If each subject has one message, as in a bucket without history, every message is a last one and no list is needed.
+	// If each subject has one message, as in a bucket without history, every message is a last one and no list is
+	// needed.
 	if st.Messages == uint64(st.Subjects) && st.Lost.Count == 0 {
 		if seq, err := c.env.Messages.Next(c.filter, st.FirstSeq, &c.record); err == nil {
 			c.startSeq = seq
@@ -55,8 +56,8 @@ func (c *Consumer) findInitialPosition(p Preparation) {
 	c.startSeq = lastPerSubjectStart(c.lastPerSubjectSeqs.seqs, st.FirstSeq, c.lastPerSubjectEnd)
 }
 
-// lastPerSubjectStart returns the first sequence of a last_per_subject consumer. seqs lists the last message of each subject,
-// up to lastSeq.
+// lastPerSubjectStart returns the first sequence of a last_per_subject consumer. seqs lists the last message of each
+// subject, up to lastSeq.
 func lastPerSubjectStart(seqs []uint64, firstSeq, lastSeq uint64) uint64 {
 	if len(seqs) > 0 {
 		return seqs[0]
@@ -79,8 +80,8 @@ func (c *Consumer) lastMatchingSeq(f *store.Filter, firstSeq, lastSeq uint64) ui
 	return found
 }
 
-// findLastSeqPerSubject returns the sequence of the last message of each subject that matches f, ignoring messages after
-// upTo.
+// findLastSeqPerSubject returns the sequence of the last message of each subject that matches f, ignoring messages
+// after upTo.
 func (c *Consumer) findLastSeqPerSubject(f *store.Filter, upTo uint64) []uint64 {
 	if upTo == 0 {
 		return nil

@@ -13,22 +13,24 @@ import (
 )
 
 const (
-	// strayTimeout is how long a stream waits for the inbox of a stray pull request. It covers several attempts to reconnect.
+	// strayTimeout is how long a stream waits for the inbox of a stray pull request. It covers several attempts to
+	// reconnect.
 	strayTimeout = 10 * time.Second
 	// strayInterval is how often it looks for those inboxes.
 	strayInterval = 100 * time.Millisecond
 	// maxStrays limits the stray pull requests of one stream.
 	maxStrays = 4096
-	// numRecentPulls is the number of a stream's latest pull requests whose inboxes are watched after a server is lost, and
-	// recentTimeout is for how long. Most of those inboxes are gone for good.
+	// numRecentPulls is the number of a stream's latest pull requests whose inboxes are watched after a server is lost,
+	// and recentTimeout is for how long. Most of those inboxes are gone for good.
 	numRecentPulls = 64
 	recentTimeout  = 3 * time.Second
 	// maxTransitTime is how long after the end of a pull request its last delivery or status may be lost with a server.
 	maxTransitTime = 5 * time.Second
 )
 
-// StrayPulls has the rests of a stream's pull requests that were removed while nobody subscribed to their reply subjects. If a client's
-// server has died, its inbox shows up on another, and the client goes on waiting. That server is then given the rest. [JC-145]
+// StrayPulls has the rests of a stream's pull requests that were removed while nobody subscribed to their reply
+// subjects. If a client's server has died, its inbox shows up on another, and the client goes on waiting. That server
+// is then given the rest. [JC-145]
 //
 // The stream's goroutine owns it. Its methods do nothing for a nil StrayPulls.
 type StrayPulls struct {
@@ -100,8 +102,8 @@ func (s *StrayPulls) noteWaiting(c *Consumer, p *waitingPull) {
 	s.next = (s.next + 1) % numRecentPulls
 }
 
-// WatchRecent is called when a server is lost. Deliveries may have been lost with it, so a client may still wait for a request that is
-// complete here. Such a client shows itself by subscribing to its inbox again.
+// WatchRecent is called when a server is lost. Deliveries may have been lost with it, so a client may still wait for a
+// request that is complete here. Such a client shows itself by subscribing to its inbox again.
 func (s *StrayPulls) WatchRecent() {
 	if s == nil {
 		return
@@ -191,7 +193,8 @@ func (q *pullQueue) removeUnreachable(c *Consumer, i int) {
 	q.remove(i)
 }
 
-// EachWaitingPull calls f with the reply subject of each waiting pull request, and the number of messages that it still asks for.
+// EachWaitingPull calls f with the reply subject of each waiting pull request, and the number of messages that it still
+// asks for.
 func (c *Consumer) EachWaitingPull(f func(reply []byte, msgsLeft int)) {
 	for _, p := range c.pulls.list {
 		f(p.reply, p.msgsLeft)

@@ -12,9 +12,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// Stream is the interface through which a consumer uses its stream. All methods except EnqueueForConsumer and Enqueue are called
-// on the stream's goroutine. That goroutine works in turns: in each turn it handles its queued input, and then commits
-// the resulting changes together.
+// Stream is the interface through which a consumer uses its stream. All methods except EnqueueForConsumer and Enqueue
+// are called on the stream's goroutine. That goroutine works in turns: in each turn it handles its queued input, and
+// then commits the resulting changes together.
 type Stream interface {
 	// Config returns the stream's current configuration.
 	Config() *api.StreamConfig
@@ -28,24 +28,24 @@ type Stream interface {
 	Propose(state store.Consumer, ch StateChange) (count uint64)
 	// HasRoomForChanges reports whether the next commit can take more changes that could also wait for a later one.
 	HasRoomForChanges() bool
-	// SyncIfConsumerNameReused is called for a new consumer, which may reuse the name of a deleted consumer. If the deleted
-	// consumer's state may still be on disk, SyncIfConsumerNameReused commits the stream's pending changes and syncs the store.
-	// The new consumer then cannot inherit that state after a crash. hasOldState is true if the caller has seen the old
-	// state in the store.
+	// SyncIfConsumerNameReused is called for a new consumer, which may reuse the name of a deleted consumer. If the
+	// deleted consumer's state may still be on disk, SyncIfConsumerNameReused commits the stream's pending changes and
+	// syncs the store. The new consumer then cannot inherit that state after a crash. hasOldState is true if the caller
+	// has seen the old state in the store.
 	SyncIfConsumerNameReused(name string, hasOldState bool) error
 	// SaveConsumer writes a consumer's metadata, or removes it if n describes a deleted consumer.
 	SaveConsumer(n layout.ConsumerRecord) error
 	// ConfirmAck confirms a client's acknowledgement by sending an empty message to the given reply subject. The
 	// message is sent only after the stream's next commit is durable.
 	ConfirmAck(reply []byte)
-	// RemoveMessageIfUnneeded removes a message that a consumer has finished with, unless another consumer needs the message. subj is
-	// the message's subject, or nil if the caller does not know it.
+	// RemoveMessageIfUnneeded removes a message that a consumer has finished with, unless another consumer needs the
+	// message. subj is the message's subject, or nil if the caller does not know it.
 	RemoveMessageIfUnneeded(by *Consumer, seq uint64, subj []byte)
-	// RemoveInStepsIfMany is for n messages within seqs that a consumer has finished with. If they are too many for one Raft entry,
-	// it starts to remove those that no consumer needs, and returns true.
+	// RemoveInStepsIfMany is for n messages within seqs that a consumer has finished with. If they are too many for one
+	// Raft entry, it starts to remove those that no consumer needs, and returns true.
 	RemoveInStepsIfMany(by *Consumer, seqs store.SeqRange, n int) bool
-	// RemoveUnneededMessages removes the messages that match filters and that no consumer needs. It is called after a consumer's
-	// filters or position have changed.
+	// RemoveUnneededMessages removes the messages that match filters and that no consumer needs. It is called after a
+	// consumer's filters or position have changed.
 	RemoveUnneededMessages(changed *Consumer, filters []string)
 
 	// Send publishes a message to the subject dest and reports whether it had a receiver. If shownSubject is not nil,
@@ -55,33 +55,33 @@ type Stream interface {
 	// nil, the receiver sees it as the message's subject. If needsCommit is true, the message is held back until the
 	// stream's Raft group has committed the delivery.
 	Deliver(needsCommit bool, dest, reply, shownSubject, header, payload []byte) bool
-	// Push is like Deliver, for a push consumer. Its subject is part of a configuration and not a requester's choice, so it
-	// may be under $MQTT.pub.
+	// Push is like Deliver, for a push consumer. Its subject is part of a configuration and not a requester's choice,
+	// so it may be under $MQTT.pub.
 	Push(needsCommit bool, dest, reply, shownSubject, header, payload []byte) bool
 	// ReportReceiver must directly follow a successful Deliver or Push, with the same needsCommit. It calls
-	// Consumer.RecordReceiver with the other arguments once the message has been sent. standIn is the receiver unless a client
-	// of this server is.
+	// Consumer.RecordReceiver with the other arguments once the message has been sent. standIn is the receiver unless a
+	// client of this server is.
 	ReportReceiver(needsCommit bool, c *Consumer, seq uint64, isFirst bool, standIn *core.ClientIdentity)
 	// PublishAdvisory publishes an advisory; see events.Publish.
 	PublishAdvisory(subj, typ string, body func(events.Advisory) any)
 	// TraceMessage reports a lifecycle event, such as a delivery, if the message is traced.
 	TraceMessage(what string, m *store.Record, consumer string, deliveries uint64)
-	// TraceMessageAtSeq reports a lifecycle event if the message at seq is traced. The event is sent only after the stream's
-	// next commit is durable.
+	// TraceMessageAtSeq reports a lifecycle event if the message at seq is traced. The event is sent only after the
+	// stream's next commit is durable.
 	TraceMessageAtSeq(what string, seq uint64, consumer string, deliveries uint64)
-	// RecordLateAck adds to the history of failures that a message has been acknowledged after all. removedBy is empty if the
-	// consumer had given it up.
+	// RecordLateAck adds to the history of failures that a message has been acknowledged after all. removedBy is empty
+	// if the consumer had given it up.
 	RecordLateAck(seq uint64, consumer string, removedBy api.RemovalCause)
 	// RemovalOf returns what the stream remembers about the removal of a message.
 	RemovalOf(seq uint64) api.Removal
 
-	// EnqueueForConsumer queues a client's message, and reports whether the queue had space. The stream's goroutine later passes
-	// the message to the consumer's Handle method.
+	// EnqueueForConsumer queues a client's message, and reports whether the queue had space. The stream's goroutine
+	// later passes the message to the consumer's Handle method.
 	EnqueueForConsumer(c *Consumer, kind MessageKind, p *core.Publisher, m *core.Msg) bool
 	// Enqueue queues fn to run on the stream's goroutine.
 	Enqueue(fn func())
-	// WakeConsumer schedules a call of the consumer's Deliver method. The stream makes the call after it has handled its
-	// current or next batch of input.
+	// WakeConsumer schedules a call of the consumer's Deliver method. The stream makes the call after it has handled
+	// its current or next batch of input.
 	WakeConsumer(c *Consumer)
 	// WakeConsumerAfterCommit calls WakeConsumer when the Raft group has committed its next entry.
 	WakeConsumerAfterCommit(c *Consumer)
@@ -119,11 +119,13 @@ type Env struct {
 
 	// Latencies is updated by the consumers.
 	Latencies api.StreamLatencies
-	// OutcomesChanged, if not nil, is called when the delivery of a message has taken an unusual course. It must be very cheap.
+	// OutcomesChanged, if not nil, is called when the delivery of a message has taken an unusual course. It must be
+	// very cheap.
 	OutcomesChanged func()
 	// Follower is nil unless the stream follows a message.
 	Follower MessageFollower
-	// SavedOutcomes has the results of an earlier leader's AppendOutcomes by name, until the consumers have been opened.
+	// SavedOutcomes has the results of an earlier leader's AppendOutcomes by name, until the consumers have been
+	// opened.
 	SavedOutcomes map[string][]byte
 
 	// lastRecounted has, for each wildcard filter, the consumer that last counted its messages after a large removal.

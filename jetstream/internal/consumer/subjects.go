@@ -48,8 +48,8 @@ func (env *Env) WildcardSubjects() []string {
 	}
 }
 
-// ParseSubject returns the consumer's name in a subject that matches one of Env.WildcardSubjects, and the kind of the message. The
-// name is empty for most other subjects.
+// ParseSubject returns the consumer's name in a subject that matches one of Env.WildcardSubjects, and the kind of the
+// message. The name is empty for most other subjects.
 func ParseSubject(subj []byte) (name string, kind MessageKind) {
 	const plainAckLen, plainFlowLen, plainName, fullName = 9, 5, 3, 5
 	tokens := bytes.Split(subj, dot)

@@ -53,7 +53,8 @@ type PinAdvisory struct {
 	Reason   string `json:"reason,omitempty"`
 }
 
-// BatchAbandonedAdvisory reports that a stream has abandoned a batch of published messages before the batch was committed.
+// BatchAbandonedAdvisory reports that a stream has abandoned a batch of published messages before the batch was
+// committed.
 type BatchAbandonedAdvisory struct {
 	Advisory
 	Stream string `json:"stream"`
@@ -88,8 +89,8 @@ type AuditAdvisory struct {
 	Response string          `json:"response"`
 }
 
-// DescribeClient returns an advisory's description of a client, given the Nats-Request-Info header of its request. It omits
-// the user JWT, as nats-server does. [J-151]
+// DescribeClient returns an advisory's description of a client, given the Nats-Request-Info header of its request. It
+// omits the user JWT, as nats-server does. [J-151]
 func DescribeClient(requestInfo json.RawMessage) json.RawMessage {
 	var members map[string]json.RawMessage
 	if !bytes.Contains(requestInfo, []byte(`"jwt"`)) || json.Unmarshal(requestInfo, &members) != nil {

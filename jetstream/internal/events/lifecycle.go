@@ -19,8 +19,8 @@ const TraceHeader = "Midge-Trace-Dest"
 const spanHeader = "Midge-Trace-Parent"
 
 // InsiderHeader marks a stored message whose trace was requested by a trusted user, one listed in the "insiders" trace
-// option. If the account restricts tracing (its trace view is "opaque" or "none"), only messages with this header produce
-// lifecycle events. Clients can neither see nor set the header. [D-11]
+// option. If the account restricts tracing (its trace view is "opaque" or "none"), only messages with this header
+// produce lifecycle events. Clients can neither see nor set the header. [D-11]
 const InsiderHeader = "Midge-Trace-Insider"
 
 // lifecycleHeaderPrefix is the common prefix of the headers above.
@@ -76,8 +76,8 @@ func (r *LifecyclePublisher) isHiddenFromTraces() bool {
 	return r.Account.DefaultTraceView() != trace.ViewFull
 }
 
-// PublishEvent exports the event l of the message m as a span, and sends it to the message's trace destination. It fills in
-// the fields of l that describe the stream and the message.
+// PublishEvent exports the event l of the message m as a span, and sends it to the message's trace destination. It
+// fills in the fields of l that describe the stream and the message.
 func (r *LifecyclePublisher) PublishEvent(m *store.Record, l trace.Life, isOnlyForSpans bool) {
 	l.Account = r.Account.Name()
 	l.Stream = r.Stream

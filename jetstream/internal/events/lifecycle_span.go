@@ -9,8 +9,8 @@ import (
 )
 
 // ParentSpanHeaderValue returns the value of the parent span header to store with a message, or "" if its trace is not
-// exported as spans. The value identifies the span in which this server stores the message. Later lifecycle events of the
-// message thus become children of that span, even after a restart or in a mirror. [O-46]
+// exported as spans. The value identifies the span in which this server stores the message. Later lifecycle events of
+// the message thus become children of that span, even after a restart or in a mirror. [O-46]
 func ParentSpanHeaderValue(r *trace.Recorder, stored *trace.JetStreamEvent) string {
 	e := r.Export()
 	if e == nil {
@@ -35,8 +35,8 @@ func (r *LifecyclePublisher) readMsgID(m *store.Record) string {
 func (r *LifecyclePublisher) exportSpan(m *store.Record, l trace.Life) {
 	stored, ok := trace.ParseAnnouncement(string(protocol.HeaderValue(m.Header, trace.ParentHeader)))
 	if !ok && r.isHiddenFromTraces() {
-		// With a restricted trace view, the server's own span ids are not stored in the message. Use the publisher's span
-		// as the parent instead. [D-9]
+		// With a restricted trace view, the server's own span ids are not stored in the message. Use the publisher's
+		// span as the parent instead. [D-9]
 		stored.SpanContext, ok = trace.SampledContext(m.Header)
 	}
 	if ok {

@@ -1,8 +1,8 @@
 package failover
 
-// An acknowledgement without a reply subject is lost if the leader fails before committing it. Its message would be delivered again
-// after the ack wait, and a consumer with a small max_ack_pending would stand still until then. So the latest ones of each connection
-// go to the next leader. [JC-147]
+// An acknowledgement without a reply subject is lost if the leader fails before committing it. Its message would be
+// delivered again after the ack wait, and a consumer with a small max_ack_pending would stand still until then. So the
+// latest ones of each connection go to the next leader. [JC-147]
 
 import (
 	"time"
@@ -12,13 +12,14 @@ import (
 )
 
 const (
-	// ackRingSize is the number of acknowledgements that are remembered for a connection, and maxAckRings the number of an
-	// account's connections for which they are.
+	// ackRingSize is the number of acknowledgements that are remembered for a connection, and maxAckRings the number of
+	// an account's connections for which they are.
 	ackRingSize = 64
 	maxAckRings = 4096
 	// maxAckSubjectBytes limits the length of a remembered subject.
 	maxAckSubjectBytes = 512
-	// recentAckAge is how long an acknowledgement is remembered. It covers the time until a silent server counts as lost.
+	// recentAckAge is how long an acknowledgement is remembered. It covers the time until a silent server counts as
+	// lost.
 	recentAckAge = 4 * time.Second
 	// maxQuestionAcks limits the acknowledgements in one Question.
 	maxQuestionAcks = 1024

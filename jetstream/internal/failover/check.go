@@ -13,21 +13,22 @@ import (
 )
 
 const (
-	// The delay between two attempts of a check doubles from minRetryDelay to maxRetryDelay. For a stream that stays without a
-	// leader it is tickInterval.
+	// The delay between two attempts of a check doubles from minRetryDelay to maxRetryDelay. For a stream that stays
+	// without a leader it is tickInterval.
 	minRetryDelay = 5 * time.Millisecond
 	maxRetryDelay = 80 * time.Millisecond
-	// unconfirmedDelay is the time after which held messages follow a subscription of their stream although no leader has
-	// responded. The system account has a route of its own, which may be the only one that is stalled.
+	// unconfirmedDelay is the time after which held messages follow a subscription of their stream although no leader
+	// has responded. The system account has a route of its own, which may be the only one that is stalled.
 	unconfirmedDelay = 2 * time.Second
 	// maxInboxes limits the pull requests that one Question is about.
 	maxInboxes = 4096
-	// repeatMargin is the part of a stream's duplicate window that must be left when a publish is repeated. It covers the way to the
-	// leader, and the difference between the servers' clocks.
+	// repeatMargin is the part of a stream's duplicate window that must be left when a publish is repeated. It covers
+	// the way to the leader, and the difference between the servers' clocks.
 	repeatMargin = 10 * time.Second
 )
 
-// checkState is the state of the search for one stream's leader. One goroutine runs it, while there is something to settle.
+// checkState is the state of the search for one stream's leader. One goroutine runs it, while there is something to
+// settle.
 type checkState struct {
 	isChecking       bool
 	isSuspect        bool // a server was lost, and no leader has been confirmed since
@@ -149,8 +150,8 @@ func (s *streamState) beginAttempt() *attempt {
 	return nil
 }
 
-// settle ends the requests that have had no response and are not waiting at the leader. It puts those that are repeated in front of the
-// held messages, and returns the responses to the others.
+// settle ends the requests that have had no response and are not waiting at the leader. It puts those that are repeated
+// in front of the held messages, and returns the responses to the others.
 func (s *streamState) settle(a *attempt, c *Confirmation) (responses []response) {
 	t := s.table
 	t.mu.Lock()
@@ -222,8 +223,9 @@ func (s *streamState) takeCopyLocked(q *request, c *Confirmation) *heldMsg {
 	return h
 }
 
-// giveUp stops the holding of messages for a stream without a leader. It returns the responses to the requests that were lost
-// with a closed link and, if isFinal is set, to those that may have been lost. Pull requests stay, for the next leader.
+// giveUp stops the holding of messages for a stream without a leader. It returns the responses to the requests that
+// were lost with a closed link and, if isFinal is set, to those that may have been lost. Pull requests stay, for the
+// next leader.
 func (s *streamState) giveUp(isFinal bool) (responses []response) {
 	t := s.table
 	t.mu.Lock()
@@ -258,8 +260,8 @@ func (s *streamState) unblockLocked() {
 	s.updateHoldingLocked()
 }
 
-// appendFailure appends the responses to a lost request. The status for an acknowledgement is one that clients take for an error;
-// they would take any other for a confirmation.
+// appendFailure appends the responses to a lost request. The status for an acknowledgement is one that clients take for
+// an error; they would take any other for a confirmation.
 func (s *streamState) appendFailure(responses []response, q *request) []response {
 	r := response{reply: bytes.Clone(q.reply)}
 	switch q.kind {

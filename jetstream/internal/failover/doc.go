@@ -1,14 +1,16 @@
-// Package failover carries the publishes, pull requests, acknowledgements and direct gets of a server's clients and leafnodes
-// across the loss of a stream's leader. It runs on the server where a message enters the cluster, and does two things:
+// Package failover carries the publishes, pull requests, acknowledgements and direct gets of a server's clients and
+// leafnodes across the loss of a stream's leader. It runs on the server where a message enters the cluster, and does
+// two things:
 //
 //   - It holds a message that finds no subscription of its stream, until the stream has a leader again (hold.go).
 //   - It tracks the requests that have left over a link, until their responses pass (request.go).
 //
 // It also remembers the latest acknowledgements that have no response (acks.go).
 //
-// All this ends in a check (check.go), which has the stream's leader confirm that it has handled all that it has received. A request
-// that has no response by then is lost. It is repeated if that is safe, and otherwise answered. API requests are left to package
-// proxy.
+// All this ends in a check (check.go), which has the stream's leader confirm that it has handled all that it has
+// received. A request that has no response by then is lost. It is repeated if that is safe, and otherwise answered. API
+// requests are left to package proxy.
 //
-// Each account has one table with one lock. No message is published while that lock is held, because the table sees them all.
+// Each account has one table with one lock. No message is published while that lock is held, because the table sees
+// them all.
 package failover

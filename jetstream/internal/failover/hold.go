@@ -10,15 +10,15 @@ import (
 )
 
 const (
-	// holdTimeout is how long messages wait for a leader. It is longer than it takes to replace a silent server, but shorter than the
-	// five seconds after which clients give up.
+	// holdTimeout is how long messages wait for a leader. It is longer than it takes to replace a silent server, but
+	// shorter than the five seconds after which clients give up.
 	holdTimeout = 4 * time.Second
 	// maxHeldBytes limits the held messages of a server. One account may take half.
 	maxHeldBytes = 128 << 20
 	// heldMsgOverhead is the memory of a heldMsg, in bytes.
 	heldMsgOverhead = 384
-	// missingTimeout is how long messages are not held for a receiver that the stream's leader has turned out not to have, such as a
-	// deleted consumer. maxMissing limits the number of such receivers for one stream.
+	// missingTimeout is how long messages are not held for a receiver that the stream's leader has turned out not to
+	// have, such as a deleted consumer. maxMissing limits the number of such receivers for one stream.
 	missingTimeout = time.Second
 	maxMissing     = 1024
 )
@@ -27,7 +27,8 @@ const (
 type holdState struct {
 	held             []*heldMsg // in order; a message stays until it has been published
 	numHeldPublishes int
-	// Requests are under way on a link that is down. What follows them waits, so that it does not overtake their repetition.
+	// Requests are under way on a link that is down. What follows them waits, so that it does not overtake their
+	// repetition.
 	blocksPublishes, blocksConsumers bool
 
 	isHolding   bool                 // counted in table.numHolding
@@ -56,8 +57,8 @@ func (s *streamState) mustHoldLocked(k kind, m *core.Msg, to *receivers) bool {
 	case s.isLeaderless:
 		return false
 	case k == kindPublish && to.hasOthers:
-		// An election must neither delay nor reorder core messages. Nor can a copy wait for the stream: the message may reach a
-		// new leader on its way to a subscriber.
+		// An election must neither delay nor reorder core messages. Nor can a copy wait for the stream: the message may
+		// reach a new leader on its way to a subscriber.
 		return false
 	case len(s.missing) > 0 && (len(s.missing) >= maxMissing || time.Now().Before(s.missing[s.receiverKey(k, m.Subject)])):
 		return false
@@ -115,8 +116,8 @@ func (s *streamState) updateHoldingLocked() {
 	}
 }
 
-// release publishes the held messages in order. Unless mustEmpty is set, it stops at one that still has no receiver. It runs on
-// the check's goroutine.
+// release publishes the held messages in order. Unless mustEmpty is set, it stops at one that still has no receiver. It
+// runs on the check's goroutine.
 func (s *streamState) release(mustEmpty bool) {
 	const batchSize = 256
 	var replayer core.Replayer
@@ -141,8 +142,8 @@ func (s *streamState) release(mustEmpty bool) {
 
 // nextToRelease removes the message that was released last, if there is one, and returns the next or nil.
 //
-// A client's server that is told of a change of leader renews all pull requests of the inbox. That includes those that were
-// held at the time. They are void, because the client would otherwise get more messages than it has asked for.
+// A client's server that is told of a change of leader renews all pull requests of the inbox. That includes those that
+// were held at the time. They are void, because the client would otherwise get more messages than it has asked for.
 func (s *streamState) nextToRelease(previous *heldMsg, mustEmpty bool) (h *heldMsg, isVoid bool) {
 	t := s.table
 	t.mu.Lock()

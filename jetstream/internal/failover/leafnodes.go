@@ -8,10 +8,10 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// keepInterestOfLeafnodes is called before the subscriptions of the link c are removed. A leafnode sends a message only if this
-// server has interest in it, and otherwise reports "no responders" itself. So placeholders stand in for the subscriptions of
-// replicated streams, for as long as messages may be held. Pull requests and gets need none, because the API is always imported.
-// [JC-140]
+// keepInterestOfLeafnodes is called before the subscriptions of the link c are removed. A leafnode sends a message only
+// if this server has interest in it, and otherwise reports "no responders" itself. So placeholders stand in for the
+// subscriptions of replicated streams, for as long as messages may be held. Pull requests and gets need none, because
+// the API is always imported. [JC-140]
 func (f *Tracker) keepInterestOfLeafnodes(c *core.Conn) {
 	if f.broker.ConnCount(core.KindLeafHub) == 0 {
 		return

@@ -28,8 +28,8 @@ const (
 const (
 	pullPrefix   = api.Prefix + api.PullPrefix
 	directPrefix = api.Prefix + api.DirectPrefix
-	// fullAckDots is the minimum number of dots after "$JS.ACK." in an acknowledgement subject that includes a domain and
-	// an account.
+	// fullAckDots is the minimum number of dots after "$JS.ACK." in an acknowledgement subject that includes a domain
+	// and an account.
 	fullAckDots = 8
 	// maxBatch limits the number of messages that a pull request is taken to ask for, so that sums cannot overflow.
 	maxBatch = 1 << 32
@@ -37,7 +37,8 @@ const (
 
 var dot = []byte(".")
 
-// ParseConsumerSubject returns the names in the subject of a pull request or an acknowledgement, and nil for other subjects.
+// ParseConsumerSubject returns the names in the subject of a pull request or an acknowledgement, and nil for other
+// subjects.
 func ParseConsumerSubject(subj []byte) (stream, consumer []byte) {
 	var rest []byte
 	switch {
@@ -73,8 +74,8 @@ func (f *Tracker) classify(m *core.Msg) (*core.StreamInfo, kind) {
 	return f.index.LookupName(m.Account, name), kindAck
 }
 
-// receivers says where a message goes. Another server's subscription does not show whose it is, so one that looks like the
-// stream's counts as such.
+// receivers says where a message goes. Another server's subscription does not show whose it is, so one that looks like
+// the stream's counts as such.
 type receivers struct {
 	link       *core.Conn // the one link to the stream; nil if there are none or several, or if a gateway or queue group decides
 	isLocal    bool       // the stream subscribes on this server
@@ -149,8 +150,8 @@ func countResponses(k kind, m *core.Msg) int64 {
 	return min(int64(pullmsg.Summarize(bytes.TrimPrefix(m.Payload(), []byte("+NXT"))).Msgs), maxBatch)
 }
 
-// isSafeToRepeat reports whether a second copy of the request m has no effect if the first has had one, and gets a true response.
-// A publish whose condition was met the first time would be refused the second.
+// isSafeToRepeat reports whether a second copy of the request m has no effect if the first has had one, and gets a true
+// response. A publish whose condition was met the first time would be refused the second.
 func isSafeToRepeat(k kind, m *core.Msg) bool {
 	switch k {
 	case kindPublish:

@@ -18,8 +18,8 @@ const (
 	maxRequests = 1 << 16
 	// maxCopyBytes limits the copies that a server keeps in order to repeat requests.
 	maxCopyBytes = 64 << 20
-	// overdueAge is the age at which a publish or acknowledgement is checked although no server was lost. A leader may have been
-	// deposed, or the request may have arrived after the leader had unsubscribed.
+	// overdueAge is the age at which a publish or acknowledgement is checked although no server was lost. A leader may
+	// have been deposed, or the request may have arrived after the leader had unsubscribed.
 	overdueAge = time.Second
 	// maxAge is how long a request is tracked. A pull request that waits for longer is known to the stream's followers.
 	maxAge = time.Minute
@@ -91,8 +91,8 @@ func (s *streamState) mayTrackLocked(k kind, m *core.Msg, to *receivers) bool {
 	case len(m.Reply) == 0 || core.IsGatewayReply(m.Reply) || (to.isLocal && !to.isRemote):
 		return false
 	case k == kindPull && !to.isLive:
-		// After "no responders", a client that pulls continuously waits for two heartbeats. A status from the next leader ends
-		// that wait. [JC-144]
+		// After "no responders", a client that pulls continuously waits for two heartbeats. A status from the next
+		// leader ends that wait. [JC-144]
 		return s.isLeaderless && pullmsg.Summarize(m.Payload()).Heartbeat > 0
 	case k == kindPublish && (s.NoAck || bytes.HasSuffix(m.Reply, []byte(".$FI"))): // a fast batch has few acknowledgements
 		return false
@@ -100,8 +100,8 @@ func (s *streamState) mayTrackLocked(k kind, m *core.Msg, to *receivers) bool {
 	return to.isLive || (k == kindPublish && to.hasOthers && !s.isLeaderless)
 }
 
-// ensureRequestLocked returns the entry for a reply subject. It returns nil if the table is full, or if the subject is in use for
-// another purpose.
+// ensureRequestLocked returns the entry for a reply subject. It returns nil if the table is full, or if the subject is
+// in use for another purpose.
 func (s *streamState) ensureRequestLocked(k kind, reply []byte) *request {
 	t := s.table
 	key := t.tracker.hash(reply)
@@ -210,7 +210,8 @@ func (t *table) Observe(m *core.Msg) {
 	}
 }
 
-// endPull handles a status that ends a pull request. One that does not say how much was left stands for all requests of the inbox.
+// endPull handles a status that ends a pull request. One that does not say how much was left stands for all requests of
+// the inbox.
 func (q *request) endPull(header []byte) {
 	if left, ok := pullmsg.ParsePendingCounts(header); ok {
 		q.received += min(int64(left.Msgs), maxBatch)
@@ -254,8 +255,9 @@ func (s *streamState) expireRequestsLocked() {
 	}
 }
 
-// isOverdue reports whether the leader should have responded by now. Pull requests wait by design, and any replica may have a get.
-// Those are checked only if they have left through a gateway, because the loss of a server behind it takes seconds to show.
+// isOverdue reports whether the leader should have responded by now. Pull requests wait by design, and any replica may
+// have a get. Those are checked only if they have left through a gateway, because the loss of a server behind it takes
+// seconds to show.
 func (q *request) isOverdue(now time.Time) bool {
 	return (q.kind == kindPublish || q.kind == kindAck || q.isUnconfirmed) && now.Sub(q.sentAt) > overdueAge
 }

@@ -6,7 +6,8 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// Index finds the clustered streams of an account. Its methods return nil if there is none, and neither block nor allocate.
+// Index finds the clustered streams of an account. Its methods return nil if there is none, and neither block nor
+// allocate.
 type Index interface {
 	// Lookup returns the stream that stores the messages on subject.
 	Lookup(acc *core.Account, subject []byte) *core.StreamInfo
@@ -20,7 +21,8 @@ type Cluster interface {
 	Describe(account, stream string) Stream
 	// CountOnline returns the number of JetStream servers that are online. It must not block.
 	CountOnline() int
-	// ConfirmLeader makes one attempt to find the stream's leader, and returns nil if it fails. It gives up once canceled returns true.
+	// ConfirmLeader makes one attempt to find the stream's leader, and returns nil if it fails. It gives up once
+	// canceled returns true.
 	ConfirmLeader(q *Question, canceled func() bool) *Confirmation
 }
 
@@ -40,7 +42,8 @@ type Question struct {
 	Stream  string   `json:"stream"`
 	Inboxes [][]byte `json:"inboxes,omitempty"` // the reply subjects of the pull requests in question
 	Acks    []Ack    `json:"acks,omitempty"`    // acknowledgements that an earlier leader may have lost
-	// MustSettle asks for time in which the leader's responses and subscriptions can arrive, where no PING can show that they have.
+	// MustSettle asks for time in which the leader's responses and subscriptions can arrive, where no PING can show
+	// that they have.
 	MustSettle bool `json:"-"`
 }
 
@@ -49,11 +52,12 @@ type Ack struct {
 	Subject []byte `json:"subject"`
 }
 
-// Confirmation is the answer to a Question. The leader has handled what this server had sent before the question, and its
-// responses and subscriptions have arrived.
+// Confirmation is the answer to a Question. The leader has handled what this server had sent before the question, and
+// its responses and subscriptions have arrived.
 type Confirmation struct {
 	Leader string `json:"leader"`
-	// Waiting has, for each of Question.Inboxes, the number of messages that the pull requests at the leader still ask for.
+	// Waiting has, for each of Question.Inboxes, the number of messages that the pull requests at the leader still ask
+	// for.
 	Waiting []int64 `json:"waiting,omitempty"`
 	// IsDirect is set if the leader is this server, or has a route to it.
 	IsDirect bool `json:"-"`

@@ -9,14 +9,15 @@ import (
 )
 
 const (
-	// tickInterval is how often a table looks for overdue requests and for lost servers. It is also the resolution of a request's age.
+	// tickInterval is how often a table looks for overdue requests and for lost servers. It is also the resolution of a
+	// request's age.
 	tickInterval = 250 * time.Millisecond
 	// idleTimeout is how long the state of a stream is kept after its last message.
 	idleTimeout = 5 * time.Second
 )
 
-// table has the held messages and the requests under way of one account. It is the account's core.ResponseObserver, and exists
-// only while it is in use.
+// table has the held messages and the requests under way of one account. It is the account's core.ResponseObserver, and
+// exists only while it is in use.
 type table struct {
 	// Immutable after construction.
 	tracker *Tracker
@@ -36,7 +37,8 @@ type table struct {
 
 	heldBytes  int64
 	numHolding int // the streams that hold messages back
-	// endedInboxes has the inboxes that were told of a change of leader while messages were held, each with lastID at that time.
+	// endedInboxes has the inboxes that were told of a change of leader while messages were held, each with lastID at
+	// that time.
 	endedInboxes map[uint64]uint64
 }
 

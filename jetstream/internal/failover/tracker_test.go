@@ -16,7 +16,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// fixture is a server with a client, and with a route to the leader of the stream S. It is the tracker's Index and Cluster.
+// fixture is a server with a client, and with a route to the leader of the stream S. It is the tracker's Index and
+// Cluster.
 type fixture struct {
 	tracker       *Tracker
 	account       *core.Account

@@ -36,8 +36,9 @@ func parseCron(text string, zone *time.Location) (Schedule, error) {
 	return cronSchedule{spec, zone}, nil
 }
 
-// Next implements Schedule. If the expression names hours, a local time that a change of the zone's offset skips is due at that
-// change, and one that it repeats is due only the first time. An expression for every hour goes on at its rate. [J-172]
+// Next implements Schedule. If the expression names hours, a local time that a change of the zone's offset skips is due
+// at that change, and one that it repeats is due only the first time. An expression for every hour goes on at its rate.
+// [J-172]
 func (p cronSchedule) Next(t time.Time) time.Time {
 	namesHours := p.spec.Hour&everyHour != everyHour
 	// Each round searches a period with one offset, from the time from on.
@@ -46,8 +47,8 @@ func (p cronSchedule) Next(t time.Time) time.Time {
 		start, end := from.In(p.zone).ZoneBounds()
 		local := from.Add(offset)
 		if namesHours && !start.IsZero() {
-			// Local times go on from where the previous period has left them. That passes over repeated ones, and includes
-			// skipped ones if the period has just begun.
+			// Local times go on from where the previous period has left them. That passes over repeated ones, and
+			// includes skipped ones if the period has just begun.
 			reached := start.Add(p.offsetAt(start.Add(-time.Second)))
 			if reached.After(local) || from.Equal(start) {
 				local = reached

@@ -61,8 +61,8 @@ func (h *Publish) Parse(hdr []byte) {
 // crlf ends a line.
 var crlf = []byte("\r\n")
 
-// fieldForHeader returns a pointer to the field for the named header, or nil if Publish stores no value for that header. The
-// name is given without the prefix "Nats-".
+// fieldForHeader returns a pointer to the field for the named header, or nil if Publish stores no value for that
+// header. The name is given without the prefix "Nats-".
 func (h *Publish) fieldForHeader(name string) *[]byte {
 	switch name {
 	case "Msg-Id":

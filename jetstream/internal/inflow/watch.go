@@ -15,8 +15,8 @@ const (
 	PollInterval = 100 * time.Millisecond
 )
 
-// Watch watches the connection of one sender. The zero value knows no connection, and is never busy. Any goroutine may call
-// RecordArrival; the other methods belong to one goroutine.
+// Watch watches the connection of one sender. The zero value knows no connection, and is never busy. Any goroutine may
+// call RecordArrival; the other methods belong to one goroutine.
 type Watch struct {
 	conn  atomic.Pointer[core.Conn]      // the connection on which the sender was last heard, or nil
 	pongs map[*core.Conn]<-chan struct{} // for the PINGs that were sent during the current silence, or nil

@@ -15,7 +15,8 @@ func (a *Assignment) IsDeleted() bool { return a != nil && a.StreamConfig == nil
 // also has a group while it is being moved or scaled down.
 func (a *Assignment) IsReplicated() bool { return a.IsLive() && a.Group != "" }
 
-// Mentions reports whether the assignment is that of the stream with the given ID, or shows that the stream was deleted.
+// Mentions reports whether the assignment is that of the stream with the given ID, or shows that the stream was
+// deleted.
 func (a *Assignment) Mentions(id string) bool {
 	return a != nil && (a.ID == id || a.ShowsStreamDeleted(id))
 }

@@ -51,15 +51,16 @@ func (a *Assignment) DeletionTime(id string) time.Time {
 	return a.Created
 }
 
-// WasAccountPurgedSince reports whether an account was purged after the creation of a stream, which has the given creation time.
+// WasAccountPurgedSince reports whether an account was purged after the creation of a stream, which has the given
+// creation time.
 func (as *Assignments) WasAccountPurgedSince(account string, created time.Time) bool {
 	a := as.Get(account, purgeName)
 	return a != nil && !created.After(a.purgedUpTo())
 }
 
-// ChooseCreationTime returns the creation time for a new stream. That is now, unless a deleted stream of the same name or a purge of
-// the account has a later time, from a clock that was ahead. Creation times thus tell which came first, whatever the clocks say.
-// Direct gets rely on that too (see core.StreamPosition). [JC-83] [J-171]
+// ChooseCreationTime returns the creation time for a new stream. That is now, unless a deleted stream of the same name
+// or a purge of the account has a later time, from a clock that was ahead. Creation times thus tell which came first,
+// whatever the clocks say. Direct gets rely on that too (see core.StreamPosition). [JC-83] [J-171]
 func (as *Assignments) ChooseCreationTime(k Key, now time.Time) time.Time {
 	if old := as.Get(k.Account, k.Stream); old != nil && !now.After(old.Created) {
 		now = old.Created.Add(time.Nanosecond)
@@ -162,8 +163,8 @@ func (as *Assignments) All() map[Key]*Assignment {
 	return all
 }
 
-// IsServerMissingReplica reports whether the named server is missing a replica: a replicated stream is assigned to the server,
-// but isOpen returns false for that stream.
+// IsServerMissingReplica reports whether the named server is missing a replica: a replicated stream is assigned to the
+// server, but isOpen returns false for that stream.
 func (as *Assignments) IsServerMissingReplica(server string, isOpen func(k Key) bool) bool {
 	for k, a := range as.All() {
 		if a.Group != "" && slices.Contains(a.Members, server) && !isOpen(k) {
@@ -200,7 +201,8 @@ func (as *Assignments) HasSubjectOverlap(account string, c *api.StreamConfig) (y
 	return yes
 }
 
-// ReadConfigs calls read with the index of an account's live streams. read must not keep the index or call a method of as.
+// ReadConfigs calls read with the index of an account's live streams. read must not keep the index or call a method of
+// as.
 func (as *Assignments) ReadConfigs(account string, read func(x *ConfigIndex)) {
 	as.mu.RLock()
 	defer as.mu.RUnlock()

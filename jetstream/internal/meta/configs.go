@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// ConfigIndex answers questions about the configurations of one account's streams without visiting all of them. The zero value
-// has no streams. It is not safe for concurrent use, except by readers.
+// ConfigIndex answers questions about the configurations of one account's streams without visiting all of them. The
+// zero value has no streams. It is not safe for concurrent use, except by readers.
 type ConfigIndex struct {
 	byName     map[string]*api.StreamConfig
 	names      []string // sorted
@@ -63,7 +63,8 @@ func localOrigin(c *api.StreamConfig) string {
 	return c.Mirror.Name
 }
 
-// Names returns the sorted names of the streams that have a subject in common with filter, or of all streams if it is empty.
+// Names returns the sorted names of the streams that have a subject in common with filter, or of all streams if it is
+// empty.
 func (x *ConfigIndex) Names(filter string) []string {
 	if filter == "" {
 		return slices.Clone(x.names)
@@ -83,7 +84,8 @@ func (x *ConfigIndex) OverlapsOtherStream(c *api.StreamConfig) bool {
 	return false
 }
 
-// CountTogether returns the number of streams that count against the same limits as a stream with the given replica count.
+// CountTogether returns the number of streams that count against the same limits as a stream with the given replica
+// count.
 func (x *ConfigIndex) CountTogether(by api.Accounting, replicas int) int {
 	if by.Tiers {
 		return x.byReplicas[max(replicas, 1)]

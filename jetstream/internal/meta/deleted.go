@@ -17,8 +17,8 @@ func appendDroppingOldest(list []string, name string) []string {
 	return append(slices.Clone(list[max(len(list)+1-maxRecordHistory, 0):]), name)
 }
 
-// inheritDeletionHistory returns a copy of rec whose DeletedIDs and DeletedBy are carried over from old. The old argument is the
-// record that rec replaces, and may be nil.
+// inheritDeletionHistory returns a copy of rec whose DeletedIDs and DeletedBy are carried over from old. The old
+// argument is the record that rec replaces, and may be nil.
 //
 // If old describes the same stream and its Forming flag is cleared, the flag is cleared in the copy too. This is needed
 // because rec may be based on an outdated record.
@@ -57,7 +57,8 @@ func (rec *Record) IsReplicaObsolete(group, server string) bool {
 const purgeName = "account/purged"
 
 // IsAccountPurge reports whether the record is the tombstone of an account's purge. In such a record, the field Deleted
-// holds the time of the purge, and Created the latest creation time of the account's streams until then, if it is known.
+// holds the time of the purge, and Created the latest creation time of the account's streams until then, if it is
+// known.
 func (rec *Record) IsAccountPurge() bool { return rec.ID == purgeName }
 
 // purgedUpTo returns the latest creation time that a stream from before an account's purge can have.

@@ -80,8 +80,8 @@ func (sm *StateMachine) Follow(string) {
 	sm.staged = nil
 	sm.uncommitted = nil
 	sm.fatalErr = errors.Join(sm.fatalErr, sm.store.SetLimits(store.Limits{}), sm.store.Rollback())
-	// Reloading holds up all Raft groups of this server, so skip it if the rollback has changed nothing. A deletion that failed
-	// may have removed old tombstones without staging a change.
+	// Reloading holds up all Raft groups of this server, so skip it if the rollback has changed nothing. A deletion
+	// that failed may have removed old tombstones without staging a change.
 	if hadChanges || sm.store.State().Messages != uint64(len(sm.records)) {
 		sm.fatalErr = errors.Join(sm.fatalErr, sm.loadAll())
 	}

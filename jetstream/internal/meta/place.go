@@ -153,7 +153,8 @@ func chooseServers(servers []Server, cluster string, tags []string, r *Placement
 }
 
 // findRejectionReason returns the first reason why a server cannot have a replica, regardless of which other servers
-// are chosen. If the reason is one of the placement's tags, it returns that tag too, and for sizeIsZero the option's name.
+// are chosen. If the reason is one of the placement's tags, it returns that tag too, and for sizeIsZero the option's
+// name.
 func (s *Server) findRejectionReason(tags []string, r *PlacementRequest) (o rejectionReason, tag string) {
 	has := slices.Contains(r.CurrentServers, s.Name)
 	if !has && s.hasTag(NoNewReplicasTag) {

@@ -33,7 +33,8 @@ type placementFailure struct {
 	zeroOption string                       // the option that caused sizeIsZero
 }
 
-// add records why one server was rejected. tag is used only if o is tagMissing or tagUnwanted, or as the option of sizeIsZero.
+// add records why one server was rejected. tag is used only if o is tagMissing or tagUnwanted, or as the option of
+// sizeIsZero.
 func (r *placementFailure) add(o rejectionReason, tag string) {
 	if o == sizeIsZero {
 		o, r.zeroOption = insufficientStorage, tag

@@ -2,8 +2,8 @@ package meta
 
 import "encoding/json"
 
-// requestsKey is the key of the records of the API requests that the meta leaders have executed. Like a Membership, they are
-// stored in the form of a tombstone.
+// requestsKey is the key of the records of the API requests that the meta leaders have executed. Like a Membership,
+// they are stored in the form of a tombstone.
 var requestsKey = Key{membershipAccount, "api/requests"}
 
 // Requests returns the text of the last call of PutRequests on any leader, or nil. On the leader it may be uncommitted.

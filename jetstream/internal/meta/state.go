@@ -43,7 +43,8 @@ type Record struct {
 	PlacementBeforeMove *PreviousPlacement `json:"origin,omitempty"`
 	// Group is the name of the stream's Raft group, or "" for an unreplicated stream.
 	Group string `json:"group,omitempty"`
-	// StoreIdentity is the ID that the message stores of all the stream's replicas share, or 0 for an unreplicated stream.
+	// StoreIdentity is the ID that the message stores of all the stream's replicas share, or 0 for an unreplicated
+	// stream.
 	StoreIdentity uint64 `json:"identity,omitempty"`
 	// BootstrapServer is the server that has the stream's data when the group is created. Only that server may
 	// bootstrap the group.
@@ -62,7 +63,8 @@ type Record struct {
 	Deleted time.Time `json:"deleted,omitzero"`
 	// Withdrawn is set if the stream was deleted while it was forming, by a server and not by a client.
 	Withdrawn bool `json:"withdrawn,omitempty"`
-	// DeletedBy identifies the API request that deleted the stream, or is "". A live stream has that of its predecessor.
+	// DeletedBy identifies the API request that deleted the stream, or is "". A live stream has that of its
+	// predecessor.
 	DeletedBy string `json:"deleted_by,omitempty"`
 	// DeletedIDs are the IDs of the most recently deleted streams of the same name. StateMachine.Put fills them in.
 	DeletedIDs []string `json:"deletions,omitempty"`
@@ -78,9 +80,9 @@ type Record struct {
 // AssignPrecondition holds the conditions that the meta leader checks before it assigns a new stream. They concern the
 // existing record with the same stream name. A Precondition is sent with the proposed record, but is not stored.
 type AssignPrecondition struct {
-	// TombstoneID detects a deletion that happened after the new stream's servers were chosen. It is the ID of the deleted
-	// stream that was on record under this name at that time, or "" if there was none. The assignment is refused if the
-	// name now has a different tombstone. A nil pointer skips the check.
+	// TombstoneID detects a deletion that happened after the new stream's servers were chosen. It is the ID of the
+	// deleted stream that was on record under this name at that time, or "" if there was none. The assignment is
+	// refused if the name now has a different tombstone. A nil pointer skips the check.
 	TombstoneID *string `json:"follows,omitempty"`
 	// Recreates is set when the new stream replaces a memory stream whose data was lost. It is the old stream's ID. The
 	// assignment is refused unless the old stream is still assigned.
@@ -108,8 +110,8 @@ type Options struct {
 	OnCommitted func(k Key, rec *Record)
 }
 
-// StateMachine is one server's replica of the meta group's state. Its methods must be called on the goroutine that drives
-// the Raft groups. It implements all methods of raft.StateMachine except GroupEnded.
+// StateMachine is one server's replica of the meta group's state. Its methods must be called on the goroutine that
+// drives the Raft groups. It implements all methods of raft.StateMachine except GroupEnded.
 type StateMachine struct {
 	store       *file.Store
 	onCommitted func(Key, *Record)
@@ -286,8 +288,8 @@ func (sm *StateMachine) putTombstone(k Key, t *Record) error {
 	return sm.Put(k, t)
 }
 
-// expireTombstones removes the tombstones that are older than tombstoneLifetime. It reads all records, so it does that at most
-// once an hour, unless it has had to leave some for the next deletion.
+// expireTombstones removes the tombstones that are older than tombstoneLifetime. It reads all records, so it does that
+// at most once an hour, unless it has had to leave some for the next deletion.
 func (sm *StateMachine) expireTombstones(now time.Time) error {
 	if time.Since(sm.expiredAt) < time.Hour {
 		return nil
@@ -309,8 +311,8 @@ func (sm *StateMachine) expireTombstones(now time.Time) error {
 	return nil
 }
 
-// DrainChangesAsLogEntry returns the changes made since the last call, encoded as the Raft log entry for index, or nil if there
-// are none. It is called from the group's Propose.
+// DrainChangesAsLogEntry returns the changes made since the last call, encoded as the Raft log entry for index, or nil
+// if there are none. It is called from the group's Propose.
 func (sm *StateMachine) DrainChangesAsLogEntry(index uint64) ([]byte, error) {
 	entry, err := sm.store.Changes(index)
 	if err != nil || entry == nil {

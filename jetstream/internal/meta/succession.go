@@ -64,8 +64,8 @@ func (as *Assignments) IsSuperseded(account string, c *api.StreamConfig, created
 }
 
 // UnassignSuperseded unassigns an old stream that the stream with the ID successorID has replaced. The tombstone gets
-// successorID instead of the old stream's ID. Servers delete a stream's data only if its own ID is recorded as deleted, so
-// they keep the old stream's data. Only the leader may call UnassignSuperseded.
+// successorID instead of the old stream's ID. Servers delete a stream's data only if its own ID is recorded as deleted,
+// so they keep the old stream's data. Only the leader may call UnassignSuperseded.
 func (sm *StateMachine) UnassignSuperseded(k Key, successorID string) error {
 	return sm.Put(k, &Record{ID: successorID, Deleted: time.Now().UTC()})
 }

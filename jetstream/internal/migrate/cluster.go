@@ -78,9 +78,9 @@ func (imp *importer) importNATSClusterMeta(root fs.FS) error {
 	return err
 }
 
-// recheckMigratedReplica handles a stream that an earlier run has migrated. The migrated replica may still be waiting for
-// the replicas of other servers. If nats-server's files have changed since that run, the waiting replica is removed. If
-// they are unchanged and Options.Alone names the stream, the replica stops waiting.
+// recheckMigratedReplica handles a stream that an earlier run has migrated. The migrated replica may still be waiting
+// for the replicas of other servers. If nats-server's files have changed since that run, the waiting replica is
+// removed. If they are unchanged and Options.Alone names the stream, the replica stops waiting.
 //
 // It reports whether the stream must be migrated again. That is the case if the replica was just removed, or if
 // Options.Alone names the stream and this server has no replica.

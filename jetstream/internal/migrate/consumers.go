@@ -115,9 +115,9 @@ func convertConsumerState(s store.Stream, state *store.ConsumerState, meta *layo
 	return store.ConsumerState{Delivered: before, AckFloor: before}
 }
 
-// restartAckWaitAtMaxDeliver restarts the ack_wait of each pending message that has reached max_deliver. Old releases of
-// nats-server keep such a message pending, so clients can still acknowledge it. midge gives up on the message when its
-// ack_wait ends. Without a new ack_wait, that could happen right after the migration.
+// restartAckWaitAtMaxDeliver restarts the ack_wait of each pending message that has reached max_deliver. Old releases
+// of nats-server keep such a message pending, so clients can still acknowledge it. midge gives up on the message when
+// its ack_wait ends. Without a new ack_wait, that could happen right after the migration.
 func restartAckWaitAtMaxDeliver(s *store.ConsumerState, maxDeliver int, now time.Time) {
 	if maxDeliver <= 0 {
 		return

@@ -194,8 +194,8 @@ func (si *streamImport) storeBlockMessages() error {
 	return si.store.Commit(0)
 }
 
-// reportProgressAndCheckpoint reports the progress and periodically writes the checkpoint. If the migration has been told to
-// stop, it writes the checkpoint and returns errStopped.
+// reportProgressAndCheckpoint reports the progress and periodically writes the checkpoint. If the migration has been
+// told to stop, it writes the checkpoint and returns errStopped.
 func (si *streamImport) reportProgressAndCheckpoint() error {
 	si.imp.showProgress(si.original, 50*(si.checkpoint.BlocksCopied+si.checkpoint.BlocksCompared)/max(si.original.Blocks(), 1))
 	stopped := si.imp.isStopRequested()

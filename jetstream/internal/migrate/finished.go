@@ -81,10 +81,10 @@ func (si *streamImport) eachFullyAcked(fn func(seq uint64) error) error {
 	return nil
 }
 
-// handleLeftoverAckedMessages looks for messages that all consumers have acknowledged, but that are still in an interest
-// or work queue stream. Such messages reappear because nats-server before 2.10 loses its most recent deletions in a
-// crash. Like nats-server at startup, this method removes them from an interest stream and leaves them in a work queue.
-// In both cases it adds a warning to Result.Notes.
+// handleLeftoverAckedMessages looks for messages that all consumers have acknowledged, but that are still in an
+// interest or work queue stream. Such messages reappear because nats-server before 2.10 loses its most recent deletions
+// in a crash. Like nats-server at startup, this method removes them from an interest stream and leaves them in a work
+// queue. In both cases it adds a warning to Result.Notes.
 func (si *streamImport) handleLeftoverAckedMessages() error {
 	if si.config.Retention == api.LimitsRetention {
 		return nil

@@ -286,8 +286,8 @@ var (
 	errStreamExists    = errors.New("midge has a stream of that name already, which stays as it is")
 )
 
-// withOperatorAdvice adds advice for the operator to an error caused by missing permissions or a wrong encryption key. It
-// returns other errors unchanged.
+// withOperatorAdvice adds advice for the operator to an error caused by missing permissions or a wrong encryption key.
+// It returns other errors unchanged.
 func withOperatorAdvice(err error) error {
 	switch {
 	case errors.Is(err, fs.ErrPermission):
@@ -375,8 +375,8 @@ func (si *streamImport) abortCopy(err error) error {
 	return errors.Join(withOperatorAdvice(err), layout.ClearStreamDir(si.imp.FS, si.dir, checkpointFile))
 }
 
-// installCopiedStream turns the finished copy into a stream: it writes the stream's metadata, renames the directory to its
-// final name, and saves the import record.
+// installCopiedStream turns the finished copy into a stream: it writes the stream's metadata, renames the directory to
+// its final name, and saves the import record.
 func (si *streamImport) installCopiedStream(fingerprint string) error {
 	fs, ref := si.imp.FS, si.original.Ref
 	created := si.original.Created

@@ -24,8 +24,8 @@ import (
 
 const ordersConfig = `{"name":"ORDERS","subjects":["orders"],"retention":"limits","discard":"old","storage":"file","num_replicas":3,"Created":"2024-01-02T03:04:05Z"}`
 
-// ordersOriginals returns the nats-server files of a stream with 600 messages in 20 blocks. Each block deletes a message of
-// the previous block.
+// ordersOriginals returns the nats-server files of a stream with 600 messages in 20 blocks. Each block deletes a
+// message of the previous block.
 func ordersOriginals() fstest.MapFS {
 	var blocks [][]byte
 	for n := range uint64(20) {

@@ -95,9 +95,9 @@ func (si *streamImport) isSourced(m *store.Record) bool {
 	return si.config.Mirror != nil || protocol.HeaderValue(m.Header, "Nats-Stream-Source") != nil
 }
 
-// reapplyLastRollupPurge repeats the purge caused by the last copied message, if that message is a rollup or ends a schedule. A
-// crash may have lost the purge, because nats-server stores the message first and records the purge afterwards. Sourced
-// messages are skipped, because they may have been stored before the stream allowed rollups.
+// reapplyLastRollupPurge repeats the purge caused by the last copied message, if that message is a rollup or ends a
+// schedule. A crash may have lost the purge, because nats-server stores the message first and records the purge
+// afterwards. Sourced messages are skipped, because they may have been stored before the stream allowed rollups.
 func (si *streamImport) reapplyLastRollupPurge() error {
 	var m store.Record
 	if si.store.Load(si.store.State().LastSeq, &m) != nil || si.isSourced(&m) {

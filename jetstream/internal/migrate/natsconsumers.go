@@ -71,8 +71,9 @@ func (s *StartupMigrator) ReadNATSConsumers(account, stream string) (list []NATS
 
 var errNoOriginals = errors.New("the files of the nats-server are gone")
 
-// UpdateMigratedConsumers updates the consumers of the migrated replica in dir. The replica must not be open. UpdateMigratedConsumers removes
-// the consumers whose names are in deletedNames, and adds or overwrites the consumers in list.
+// UpdateMigratedConsumers updates the consumers of the migrated replica in dir. The replica must not be open.
+// UpdateMigratedConsumers removes the consumers whose names are in deletedNames, and adds or overwrites the consumers
+// in list.
 func (s *StartupMigrator) UpdateMigratedConsumers(account, dir string, cfg *api.StreamConfig, list []NATSConsumer, deletedNames []string) error {
 	from := &natsstore.Stream{Ref: natsstore.Ref{Account: account, Name: cfg.Name}}
 	for _, x := range list {

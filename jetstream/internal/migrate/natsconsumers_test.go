@@ -14,8 +14,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// UpdateMigratedConsumers gives a migrated replica the newer consumer states from other servers. The consumers continue from those
-// states, and a deleted consumer is removed.
+// UpdateMigratedConsumers gives a migrated replica the newer consumer states from other servers. The consumers continue
+// from those states, and a deleted consumer is removed.
 func TestSetConsumersFromOtherServers(t *testing.T) {
 	root, disk := ordersOriginals(), vfs.NewMem()
 	position := func(n byte) []byte { return []byte{22, 2, n, n, n, n, 0, 0} }

@@ -149,7 +149,8 @@ func (imp *importer) writeRecord(name string, text []byte) error {
 	return metafile.Write(imp.FS, dir, name, text)
 }
 
-// checkSubjectOverlap returns an error if a subject in cfg overlaps a subject of an existing midge stream in the account.
+// checkSubjectOverlap returns an error if a subject in cfg overlaps a subject of an existing midge stream in the
+// account.
 func (imp *importer) checkSubjectOverlap(ref natsstore.Ref, cfg *api.StreamConfig) error {
 	others, err := imp.loadStreamConfigs(ref.Account)
 	if err != nil {
@@ -167,8 +168,8 @@ func (imp *importer) checkSubjectOverlap(ref natsstore.Ref, cfg *api.StreamConfi
 	return nil
 }
 
-// loadStreamConfigs returns the configurations of midge's streams in an account. The result is cached: with thousands of
-// streams, rereading the configurations for each stream would take longer than copying the messages.
+// loadStreamConfigs returns the configurations of midge's streams in an account. The result is cached: with thousands
+// of streams, rereading the configurations for each stream would take longer than copying the messages.
 func (imp *importer) loadStreamConfigs(account string) ([]*api.StreamConfig, error) {
 	if list, ok := imp.configsByAccount[account]; ok {
 		return list, nil

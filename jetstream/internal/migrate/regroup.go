@@ -53,8 +53,8 @@ type ClusterMigrator struct {
 	waiting            map[meta.Key]*MigratedReplica
 	quarantined        []*MigratedReplica
 	loggedUnservedDirs map[string]bool // directories of the replicas that logUnservedReplica has already reported
-	// pendingBootstraps holds the streams that have a waiting replica on any server, each with the reason for the wait. It
-	// is non-nil only on the meta leader, and only after every server has reported its waiting replicas.
+	// pendingBootstraps holds the streams that have a waiting replica on any server, each with the reason for the wait.
+	// It is non-nil only on the meta leader, and only after every server has reported its waiting replicas.
 	pendingBootstraps map[meta.Key]pendingBootstrap
 
 	// These fields are used only by Run, and only on the meta leader.
@@ -119,8 +119,8 @@ func (p *ClusterMigrator) CountUnassignedReplicas() int {
 	return len(p.unassignedReplicas())
 }
 
-// replicasAwaitingBootstrap returns this server's migrated replicas that are not served yet. Each waits for the meta leader to
-// choose the server that bootstraps its stream.
+// replicasAwaitingBootstrap returns this server's migrated replicas that are not served yet. Each waits for the meta
+// leader to choose the server that bootstraps its stream.
 func (p *ClusterMigrator) replicasAwaitingBootstrap() []*MigratedReplica {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -137,8 +137,8 @@ func (p *ClusterMigrator) unassignedReplicas() (list []MigratedReplica) {
 	return list
 }
 
-// BootstrapWaitReason returns the reason why a stream has not been bootstrapped yet, or "" if the stream is not known to be
-// waiting. On servers other than the meta leader it always returns "".
+// BootstrapWaitReason returns the reason why a stream has not been bootstrapped yet, or "" if the stream is not known
+// to be waiting. On servers other than the meta leader it always returns "".
 func (p *ClusterMigrator) BootstrapWaitReason(k meta.Key) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -146,8 +146,8 @@ func (p *ClusterMigrator) BootstrapWaitReason(k meta.Key) string {
 }
 
 // BlocksStreamCreation reports whether the creation of a new stream must wait. It must wait while any server has a
-// migrated replica with the same stream name but another ID, and that replica is not served yet. If this server knows that
-// unserved replicas exist but not their stream names, all new streams must wait.
+// migrated replica with the same stream name but another ID, and that replica is not served yet. If this server knows
+// that unserved replicas exist but not their stream names, all new streams must wait.
 func (p *ClusterMigrator) BlocksStreamCreation(k meta.Key, id string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -158,9 +158,9 @@ func (p *ClusterMigrator) BlocksStreamCreation(k meta.Key, id string) bool {
 	return ok && a.id != id
 }
 
-// HasReplicaAwaitingBootstrap reports whether this server has a migrated replica of the stream that is still waiting to be served
-// or replaced. If the meta leader chooses that replica, Run bootstraps the stream from it. Once the stream is assigned,
-// Run also retries a failed bootstrap.
+// HasReplicaAwaitingBootstrap reports whether this server has a migrated replica of the stream that is still waiting to
+// be served or replaced. If the meta leader chooses that replica, Run bootstraps the stream from it. Once the stream is
+// assigned, Run also retries a failed bootstrap.
 func (p *ClusterMigrator) HasReplicaAwaitingBootstrap(k meta.Key) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -367,8 +367,8 @@ func (p *ClusterMigrator) findReplica(x *MigratedReplica) *MigratedReplica {
 	return nil
 }
 
-// quarantineDeletedReplica quarantines a replica whose stream the nats-server cluster had deleted. The replica is kept on
-// disk but never served.
+// quarantineDeletedReplica quarantines a replica whose stream the nats-server cluster had deleted. The replica is kept
+// on disk but never served.
 func (p *ClusterMigrator) quarantineDeletedReplica(c *MigratedReplica) {
 	dir, err := layout.Quarantine(p.opt.FS, c.Dir)
 	if err != nil {

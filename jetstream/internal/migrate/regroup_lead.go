@@ -115,8 +115,8 @@ func (p *ClusterMigrator) collectReplicaReports(st *cluster.State) (list []repli
 	return list, whole
 }
 
-// filterOutDeletedIDs returns those of the given stream and consumer IDs that the nats-server cluster had not deleted. It
-// asks the named server, which has saved that cluster's meta state. An empty name means that no server has the meta
+// filterOutDeletedIDs returns those of the given stream and consumer IDs that the nats-server cluster had not deleted.
+// It asks the named server, which has saved that cluster's meta state. An empty name means that no server has the meta
 // state; all IDs are then returned.
 func (p *ClusterMigrator) filterOutDeletedIDs(server string, ids []string) (map[string]bool, error) {
 	if server != "" && len(ids) > 0 {

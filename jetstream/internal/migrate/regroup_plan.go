@@ -30,14 +30,15 @@ type replicaReport struct {
 	Server   string            `json:"server"`
 	Replicas []MigratedReplica `json:"copies,omitempty"`
 	Partial  bool              `json:"part,omitempty"` // the server is still loading streams, so Replicas may be incomplete
-	// Term and Index identify the newest entry of the nats-server meta log on this server, and MetaGroupSize is the size
-	// of that meta group. All are 0 if the server was not in a nats-server cluster.
+	// Term and Index identify the newest entry of the nats-server meta log on this server, and MetaGroupSize is the
+	// size of that meta group. All are 0 if the server was not in a nats-server cluster.
 	Term          uint64 `json:"term,omitempty"`
 	Index         uint64 `json:"index,omitempty"`
 	MetaGroupSize int    `json:"servers,omitempty"`
 }
 
-// compareMetaTermAndIndex returns a positive number if o reports a newer state of the nats-server meta group than x does.
+// compareMetaTermAndIndex returns a positive number if o reports a newer state of the nats-server meta group than x
+// does.
 func (o *replicaReport) compareMetaTermAndIndex(x *replicaReport) int {
 	return cmp.Or(cmp.Compare(o.Term, x.Term), cmp.Compare(o.Index, x.Index))
 }
@@ -65,7 +66,8 @@ func findServerWithNewestMeta(offers []replicaReport) (server string, missing in
 
 func majority(n int) int { return n/2 + 1 }
 
-// bootstrapReplicaChoice is the replica from which a stream is bootstrapped, and the servers that the stream is assigned to.
+// bootstrapReplicaChoice is the replica from which a stream is bootstrapped, and the servers that the stream is
+// assigned to.
 type bootstrapReplicaChoice struct {
 	MigratedReplica
 	bootstrapServer string
@@ -73,8 +75,8 @@ type bootstrapReplicaChoice struct {
 	reportsNeeded   int      // number of further replicas that must be reported to make a majority
 }
 
-// chooseBootstrapReplicas chooses the most up-to-date replica of each stream among those that the servers have reported. The
-// result is keyed by stream ID.
+// chooseBootstrapReplicas chooses the most up-to-date replica of each stream among those that the servers have
+// reported. The result is keyed by stream ID.
 func chooseBootstrapReplicas(offers []replicaReport) map[string]*bootstrapReplicaChoice {
 	type held struct {
 		MigratedReplica

@@ -168,8 +168,8 @@ func (r *streamRestorer) removeDeletedMessages(live func(seq uint64, time int64)
 
 // addMessage validates a message from the archive, checks it against the storage limits, and stores it.
 func (r *streamRestorer) addMessage(m *store.Record) error {
-	// A subject transform can store subjects that no client may publish to, such as "a." or "a.>.b". Only white space is refused,
-	// because it would break the control line of a delivery.
+	// A subject transform can store subjects that no client may publish to, such as "a." or "a.>.b". Only white space
+	// is refused, because it would break the control line of a delivery.
 	if m.Seq > backup.MaxSeq || bytes.ContainsAny(m.Subject, " \t\r\n") {
 		return fmt.Errorf("message %d: %w", m.Seq, backup.ErrMalformed)
 	}

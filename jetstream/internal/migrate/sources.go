@@ -30,8 +30,8 @@ const (
 	maxSourceKeyBytes  = 16 << 20
 )
 
-// addFromNATSSourcesFile adds the source positions that nats-server 2.15 and later save in a file. That file is the only record of
-// a position once the sourced messages have been removed, as happens in a work queue.
+// addFromNATSSourcesFile adds the source positions that nats-server 2.15 and later save in a file. That file is the
+// only record of a position once the sourced messages have been removed, as happens in a work queue.
 func (p *sourcePositions) addFromNATSSourcesFile(s *natsstore.Stream) {
 	for _, src := range s.Sources {
 		p.set(src.Name, sourcePosition{src.Seq, s.SourcesUntil})
@@ -90,8 +90,8 @@ func (p sourcePositions) resumeState(cfg *api.StreamSource) store.ConsumerState 
 	return store.ConsumerState{Delivered: at, AckFloor: at}
 }
 
-// resumeRestored is resumeState for one of the sources of a restored stream. Earlier releases have written the plain name of an
-// external origin. Such a position is the source's own unless another source has that name too.
+// resumeRestored is resumeState for one of the sources of a restored stream. Earlier releases have written the plain
+// name of an external origin. Such a position is the source's own unless another source has that name too.
 func (p sourcePositions) resumeRestored(cfg *api.StreamSource, all []*api.StreamSource) store.ConsumerState {
 	state := p.resumeState(cfg)
 	hasNamesake := slices.ContainsFunc(all, func(other *api.StreamSource) bool {

@@ -46,7 +46,8 @@ func TestSourcesResumeWhereTheyWere(t *testing.T) {
 	}
 }
 
-// A position under a plain name is not that of an external source if it may be that of another stream with the same name.
+// A position under a plain name is not that of an external source if it may be that of another stream with the same
+// name.
 func TestRestoredSourceLeavesItsNamesakesPosition(t *testing.T) {
 	var p sourcePositions
 	p.addFromMessage(&store.Record{Seq: 1, Header: []byte("NATS/1.0\r\nNats-Stream-Source: S 7 > > a AbCdEfGh\r\n\r\n")})

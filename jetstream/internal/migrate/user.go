@@ -13,9 +13,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// findProcessUsingStreams describes another process that is using nats-server's streams in dir. It returns "" if it finds
-// none. On Linux and Windows it detects a local process that has stream files open. On Linux it also detects an idle
-// nats-server, given permission to inspect that process. On macOS it detects nothing.
+// findProcessUsingStreams describes another process that is using nats-server's streams in dir. It returns "" if it
+// finds none. On Linux and Windows it detects a local process that has stream files open. On Linux it also detects an
+// idle nats-server, given permission to inspect that process. On macOS it detects nothing.
 func findProcessUsingStreams(dir string, root fs.FS, refs []natsstore.Ref) string {
 	if name := findProcessWithOpenFiles(dir); name != "" {
 		return name

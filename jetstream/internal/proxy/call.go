@@ -70,12 +70,12 @@ func (c *call) endAbandoned(r *Result) {
 	c.abandoned = slices.Delete(c.abandoned, i, i+1)
 }
 
-// mustStaySilent reports whether the client must not get an error that leaves earlier attempts valid. The client would go on,
-// and such an attempt could then take effect, and hit a consumer or message that is newer than the error.
+// mustStaySilent reports whether the client must not get an error that leaves earlier attempts valid. The client would
+// go on, and such an attempt could then take effect, and hit a consumer or message that is newer than the error.
 func (c *call) mustStaySilent() bool { return slices.ContainsFunc(c.abandoned, c.mayTakeEffect) }
 
-// mayTakeEffect reports whether an abandoned attempt would change something if it arrived. No record makes a create or a delete
-// void. Only a change of the stream's assignment does.
+// mayTakeEffect reports whether an abandoned attempt would change something if it arrived. No record makes a create or
+// a delete void. Only a change of the stream's assignment does.
 func (c *call) mayTakeEffect(a abandonedAttempt) bool {
 	switch c.Kind {
 	case Change:
@@ -105,7 +105,8 @@ func (c *call) adopt(v *View, waited time.Duration) bool {
 }
 
 func (c *call) mayAdopt(v *View, waited time.Duration) bool {
-	// A fresh request has merely met an outdated view. The client of an old one may have moved on, and made the new stream.
+	// A fresh request has merely met an outdated view. The client of an old one may have moved on, and made the new
+	// stream.
 	isFresh := waited < maxAdoptionWait
 	switch {
 	case c.Kind == Read:
@@ -114,8 +115,8 @@ func (c *call) mayAdopt(v *View, waited time.Duration) bool {
 		// The log of another Raft group does not know what earlier attempts have done.
 		return c.Kind != Change || v.Group == c.view.Group || !c.isInDoubt()
 	case c.Kind == Create && (v.IsLive || v.IsWithdrawn):
-		// Creating a stream that exists changes nothing. But no stream may have come and gone in between, which an earlier
-		// attempt could have created.
+		// Creating a stream that exists changes nothing. But no stream may have come and gone in between, which an
+		// earlier attempt could have created.
 		return v.StreamID == c.view.StreamID || v.follows(&c.view) || !c.isInDoubt()
 	case c.Kind == Create:
 		return isFresh && !c.isInDoubt()

@@ -6,8 +6,8 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// Executor remembers the attempts that this server has received, so that it executes each at most once, and none after a
-// request has succeeded. It is safe for concurrent use.
+// Executor remembers the attempts that this server has received, so that it executes each at most once, and none after
+// a request has succeeded. It is safe for concurrent use.
 type Executor struct {
 	// Immutable after construction; all are required.
 	Server string
@@ -27,7 +27,8 @@ type execution struct {
 	isUnfinished bool
 }
 
-// Accept reports whether an attempt is new. If so, the caller must call Finish for it. Otherwise Accept has sent any reply that is due.
+// Accept reports whether an attempt is new. If so, the caller must call Finish for it. Otherwise Accept has sent any
+// reply that is due.
 func (e *Executor) Accept(p *core.Publisher, a *Attempt) bool {
 	if a.ToRun != e.Run {
 		e.Reply(p, a, &Result{Outcome: Refused})
@@ -57,8 +58,8 @@ func (e *Executor) register(a *Attempt) (isNew bool, known *Result) {
 	return true, nil
 }
 
-// IsDue reports whether an accepted attempt may run now. It may not if the proxy has closed the request in the meantime, or
-// if it would overtake the caller's previous request.
+// IsDue reports whether an accepted attempt may run now. It may not if the proxy has closed the request in the
+// meantime, or if it would overtake the caller's previous request.
 func (e *Executor) IsDue(a *Attempt) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -80,8 +81,8 @@ func (e *Executor) Finish(p *core.Publisher, a *Attempt, r *Result) {
 	r.FromRun = e.Run
 	kept := r
 	if a.Kind == Read {
-		// A response can be large, and slow to arrive. A refusal follows it on the same connection, so the proxy sends a new
-		// attempt only if the response was really lost.
+		// A response can be large, and slow to arrive. A refusal follows it on the same connection, so the proxy sends
+		// a new attempt only if the response was really lost.
 		kept = &Result{Ticket: a.Ticket, From: e.Server, FromRun: e.Run, Outcome: Refused}
 	}
 	e.mu.Lock()

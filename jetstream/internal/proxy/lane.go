@@ -10,16 +10,16 @@ const (
 	tickInterval = 10 * time.Millisecond
 	// maxRetryDelay limits the delay between two searches for an executor. It doubles from tickInterval.
 	maxRetryDelay = 80 * time.Millisecond
-	// checkInterval is how long a proxy waits for a result before it sends the attempt again, and asks whether another server
-	// is responsible. It waits for busyCheckInterval if the server replies to other requests.
+	// checkInterval is how long a proxy waits for a result before it sends the attempt again, and asks whether another
+	// server is responsible. It waits for busyCheckInterval if the server replies to other requests.
 	checkInterval     = 250 * time.Millisecond
 	busyCheckInterval = time.Second
 	// maxSearch is how long a proxy looks for an executor. Clients give up after five seconds.
 	maxSearch = 4 * time.Second
 	// maxWait is how long a proxy waits for an executor that is online.
 	maxWait = 30 * time.Second
-	// maxChangeWait takes its place for a change whose executor still replies to queries. The client must not get an error
-	// while that may take effect, so it would get nothing.
+	// maxChangeWait takes its place for a change whose executor still replies to queries. The client must not get an
+	// error while that may take effect, so it would get nothing.
 	maxChangeWait = 10 * time.Minute
 	// maxSettleWait is how long a proxy waits for an executor if it can derive the response from the meta group.
 	maxSettleWait = 2 * time.Second
@@ -29,8 +29,8 @@ const (
 	window = 512
 )
 
-// lane holds the open requests of one caller about one stream. Only the first, the head, looks for an executor. The others
-// follow it there without waiting for its result, and the executor keeps them in order; see Attempt.After.
+// lane holds the open requests of one caller about one stream. Only the first, the head, looks for an executor. The
+// others follow it there without waiting for its result, and the executor keeps them in order; see Attempt.After.
 type lane struct {
 	proxy      *Proxy
 	key        laneKey
@@ -96,7 +96,8 @@ func (l *lane) advanceHead(c *call, now time.Time) {
 	v, waited := l.latestView(c, now), l.waited(c, now)
 	isAdopted := c.adopt(&v, waited)
 	mustCheck := c.isPending() && (!isAdopted || l.volunteer == "" || l.volunteer == c.server)
-	// If only the stream's Raft group is new, the meta group tells nothing about the request. Its executor may be scaling the stream.
+	// If only the stream's Raft group is new, the meta group tells nothing about the request. Its executor may be
+	// scaling the stream.
 	maySettle := waited >= maxSettleWait && !v.HasSameStream(&c.view)
 	switch {
 	case !isAdopted && (!c.isPending() || maySettle):

@@ -57,13 +57,15 @@ func (v *View) follows(old *View) bool { return !old.IsLive && v.PreviousID == o
 // IsPlaced reports whether the view has the servers for a new stream. The first of them creates it.
 func (v *View) IsPlaced() bool { return !v.IsLive && len(v.Servers) > 0 }
 
-// Attempt asks a server to execute a request. If Try is 0, it is a query, which only asks for the server's Rank and View.
+// Attempt asks a server to execute a request. If Try is 0, it is a query, which only asks for the server's Rank and
+// View.
 type Attempt struct {
 	Ticket
 	Request
 	View View
 	From string // the proxy's server
-	// ToRun is the run of the receiving server. A server that has restarted does not know what it executed before, and refuses.
+	// ToRun is the run of the receiving server. A server that has restarted does not know what it executed before, and
+	// refuses.
 	ToRun uint64
 	// After is the Seq of the caller's previous request about the stream, if that is still open, and otherwise 0.
 	After uint64

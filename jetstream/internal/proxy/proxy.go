@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/rpc"
 )
 
-// Client is the side of a request that faces the client. No method may block. The first three are called with the proxy's
-// lock held.
+// Client is the side of a request that faces the client. No method may block. The first three are called with the
+// proxy's lock held.
 type Client interface {
 	// View returns this server's view of the request's stream.
 	View() View
@@ -40,7 +40,8 @@ type Options struct {
 	// Send sends an attempt to a server, which may be this one, and reports whether there was a connection. It must not
 	// block. The publisher is that of the calling goroutine, and may be nil.
 	Send func(p *core.Publisher, server string, a *Attempt) bool
-	// Servers returns the names of the JetStream servers, whether they are online or not. IsPresent reports whether one is.
+	// Servers returns the names of the JetStream servers, whether they are online or not. IsPresent reports whether one
+	// is.
 	Servers   func() []string
 	IsPresent func(server string) bool
 }
@@ -62,7 +63,8 @@ type Proxy struct {
 	numRefused    int       // the refused requests that Submit has yet to report
 	nextClearance time.Time // when a full proxy next refuses its open requests
 
-	// outbox holds what must be done in order, but without the lock. Only the goroutine that has set isFlushing does it.
+	// outbox holds what must be done in order, but without the lock. Only the goroutine that has set isFlushing does
+	// it.
 	outbox, spareOutbox []outgoing
 	isFlushing          bool
 }
@@ -98,8 +100,8 @@ func New(opt Options) *Proxy {
 	}
 }
 
-// Submit takes charge of a request. If too many requests are open, it refuses this one and all others, except for changes that are under
-// way. The result is the number of refused requests that the caller must report. [J-128]
+// Submit takes charge of a request. If too many requests are open, it refuses this one and all others, except for
+// changes that are under way. The result is the number of refused requests that the caller must report. [J-128]
 func (x *Proxy) Submit(p *core.Publisher, q *Request, client Client) (numRefused int) {
 	x.mu.Lock()
 	defer x.flushAndUnlock(p)
@@ -122,8 +124,8 @@ func (x *Proxy) Submit(p *core.Publisher, q *Request, client Client) (numRefused
 	return numRefused
 }
 
-// refuseWaiting refuses the open requests that are not under way. If that makes little room, it is not due again for a while, so that
-// the next requests do not each cost a search and a report.
+// refuseWaiting refuses the open requests that are not under way. If that makes little room, it is not due again for a
+// while, so that the next requests do not each cost a search and a report.
 func (x *Proxy) refuseWaiting(now time.Time) {
 	for _, l := range x.lanes {
 		l.refuseWaiting()

@@ -24,7 +24,8 @@ type Ticket struct {
 	Floor uint64 `json:"floor"`
 }
 
-// Record is what a Raft log says about an attempt. Unless Done is set, it only makes the request's earlier attempts void.
+// Record is what a Raft log says about an attempt. Unless Done is set, it only makes the request's earlier attempts
+// void.
 type Record struct {
 	Ticket
 	Done bool `json:"done,omitempty"` // the request has taken effect
@@ -99,8 +100,8 @@ func (t table[T]) removeIdlest() {
 	delete(t, idlest)
 }
 
-// expire frees the entries of idle runs. It raises their floors above those entries, so a wrong clock can make a request
-// fail, but never lets it take effect twice.
+// expire frees the entries of idle runs. It raises their floors above those entries, so a wrong clock can make a
+// request fail, but never lets it take effect twice.
 func (t table[T]) expire() {
 	for _, s := range t {
 		if s.entries == nil || time.Since(s.usedAt) < maxIdle {

@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// A message is a sequence of fields. Numbers and flags are varints, and texts have their length in front. A decoder ignores
-// what follows the last field, so a later version can append more.
+// A message is a sequence of fields. Numbers and flags are varints, and texts have their length in front. A decoder
+// ignores what follows the last field, so a later version can append more.
 
 // ErrMalformed is returned for a message that cannot be decoded.
 var ErrMalformed = errors.New("malformed message of an API proxy")

@@ -20,11 +20,11 @@ import (
 const (
 	// maxCatchUps is the maximum number of groups on a server that fetch a snapshot at the same time.
 	maxCatchUps = 2
-	// snapshotTimeoutTicks is how long a replica waits for a requested part of a snapshot, or for the news that the part
-	// is waiting for the link or the state machine.
+	// snapshotTimeoutTicks is how long a replica waits for a requested part of a snapshot, or for the news that the
+	// part is waiting for the link or the state machine.
 	snapshotTimeoutTicks = 20
-	// maxEncodingTicks is how much longer a replica is kept waiting for a part that the sender's state machine is working on.
-	// Encoding the states of large consumers takes seconds, and would begin again with each new request.
+	// maxEncodingTicks is how much longer a replica is kept waiting for a part that the sender's state machine is
+	// working on. Encoding the states of large consumers takes seconds, and would begin again with each new request.
 	maxEncodingTicks = 600
 )
 
@@ -52,12 +52,12 @@ type catchUp struct {
 	installed bool
 }
 
-// RequireSnapshot records that the named group, which is not open, has lost its state machine on this server. It reports
-// whether the server is a member. The member keeps its log and its vote, but needs a snapshot: the log alone may not restore
-// the state, because the state machine may have had data when the group was bootstrapped.
+// RequireSnapshot records that the named group, which is not open, has lost its state machine on this server. It
+// reports whether the server is a member. The member keeps its log and its vote, but needs a snapshot: the log alone
+// may not restore the state, because the state machine may have had data when the group was bootstrapped.
 //
-// For a member, onDurable is called once the record is on disk. Only then may an empty state machine be created, or a crash
-// could leave one that passes for complete.
+// For a member, onDurable is called once the record is on disk. Only then may an empty state machine be created, or a
+// crash could leave one that passes for complete.
 func (h *Host) RequireSnapshot(name string, onDurable func()) (isMember bool, err error) {
 	if !h.HasSavedGroup(name) || h.Group(name) != nil {
 		return false, nil
@@ -76,9 +76,9 @@ func (h *Host) RequireSnapshot(name string, onDurable func()) (isMember bool, er
 	return true, nil
 }
 
-// recordSnapshotNeed records what a follower's response to a heartbeat says about its state machine. A follower whose log is
-// complete may still need a snapshot. Meanwhile it does not count as current, and the group does not quiesce: without
-// heartbeats, the follower would forget the leader, which may be its only source.
+// recordSnapshotNeed records what a follower's response to a heartbeat says about its state machine. A follower whose
+// log is complete may still need a snapshot. Meanwhile it does not count as current, and the group does not quiesce:
+// without heartbeats, the follower would forget the leader, which may be its only source.
 func (g *Group) recordSnapshotNeed(follower uint64, isNeeded bool) {
 	if !isNeeded {
 		delete(g.needsSnapshot, follower)
@@ -90,7 +90,8 @@ func (g *Group) recordSnapshotNeed(follower uint64, isNeeded bool) {
 	g.needsSnapshot[follower] = true
 }
 
-// usableIndex returns the index up to which a member's state machine can be brought without a snapshot, as far as this leader knows.
+// usableIndex returns the index up to which a member's state machine can be brought without a snapshot, as far as this
+// leader knows.
 func (g *Group) usableIndex(id uint64) uint64 {
 	if g.needsSnapshot[id] {
 		return 0
@@ -177,8 +178,8 @@ func (g *Group) chooseSnapshotSource() uint64 {
 }
 
 // requestSnapshot starts a snapshot transfer. Attempts alternate between the leader and a follower, because a leader
-// cannot take a snapshot while it has uncommitted entries, and a busy leader may always have some. Without a leader, they do
-// not: together with the rotation in chooseSnapshotSource, that could pass over the same member each time.
+// cannot take a snapshot while it has uncommitted entries, and a busy leader may always have some. Without a leader,
+// they do not: together with the rotation in chooseSnapshotSource, that could pass over the same member each time.
 func (g *Group) requestSnapshot(p *peer, from uint64) {
 	c := &g.catchUp
 	c.attempts++
@@ -195,8 +196,8 @@ func (g *Group) requestSnapshot(p *peer, from uint64) {
 	c.transferID, c.partsAhead = c.lastRequestID, nil
 }
 
-// findOtherSnapshotSource returns the peer and ID of another reachable voter that can serve a snapshot. If there is none, it
-// returns its arguments.
+// findOtherSnapshotSource returns the peer and ID of another reachable voter that can serve a snapshot. If there is
+// none, it returns its arguments.
 func (g *Group) findOtherSnapshotSource(p *peer, from uint64) (*peer, uint64) {
 	for _, m := range g.members.list {
 		if m.ID == g.id || m.ID == from || m.Role&Learner != 0 {
@@ -303,8 +304,8 @@ func (g *Group) awaitsCommitForSnapshot(follower uint64) bool {
 	return isRefused && at == journal.LogPosition{Index: g.applied, Term: g.term}
 }
 
-// reportSnapshotQueued is called on each tick while a part of a snapshot for the member to is waiting for the link or the
-// state machine. It keeps both ends from giving up on the transfer.
+// reportSnapshotQueued is called on each tick while a part of a snapshot for the member to is waiting for the link or
+// the state machine. It keeps both ends from giving up on the transfer.
 func (g *Group) reportSnapshotQueued(p *peer, to uint64) {
 	h := g.host
 	g.snapshotSentAt = h.ticks
@@ -484,8 +485,8 @@ func (g *Group) tickCatchUp() {
 	}
 }
 
-// tickWithoutCampaigning replaces etcd/raft's tick for a member that must not campaign, because it needs a snapshot or is
-// recovering. All it does is forget a leader that has been silent for too long.
+// tickWithoutCampaigning replaces etcd/raft's tick for a member that must not campaign, because it needs a snapshot or
+// is recovering. All it does is forget a leader that has been silent for too long.
 func (g *Group) tickWithoutCampaigning() {
 	g.catchUp.silentTicks++
 	if g.catchUp.silentTicks > electionTicks {

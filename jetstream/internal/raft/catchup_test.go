@@ -2,7 +2,8 @@ package raft
 
 import "testing"
 
-// A replica waits for a snapshot that takes long to encode, because a new request would only begin that again. It does not wait for ever.
+// A replica waits for a snapshot that takes long to encode, because a new request would only begin that again. It does
+// not wait for ever.
 func TestSlowSnapshotIsAwaited(t *testing.T) {
 	for ticks, wantRepeated := range map[int]bool{10 * snapshotTimeoutTicks: false, 2 * maxEncodingTicks: true} {
 		w := newCluster(t)

@@ -31,7 +31,8 @@ func (g *Group) SetDesiredServers(servers []string) {
 	g.queueForProcessing()
 }
 
-// IsJoint reports whether the group is in a joint configuration, in which both the old and the new voters need a majority.
+// IsJoint reports whether the group is in a joint configuration, in which both the old and the new voters need a
+// majority.
 func (g *Group) IsJoint() bool { return g.members.isJoint() }
 
 // isAddingMembers reports whether the group has fewer members than desired servers, or still has learners.
@@ -112,9 +113,9 @@ func (g *Group) advanceMembership() {
 	}
 }
 
-// addUnreachableVoter makes an unreachable server a voter of a group of three or five, if the reachable voters are a majority
-// of that number. Only a leader can add a member: without this step, the group would stay down if voters were lost before the
-// server is back, although a majority of its servers is up. [JC-153]
+// addUnreachableVoter makes an unreachable server a voter of a group of three or five, if the reachable voters are a
+// majority of that number. Only a leader can add a member: without this step, the group would stay down if voters were
+// lost before the server is back, although a majority of its servers is up. [JC-153]
 func (g *Group) addUnreachableVoter() {
 	if len(g.desiredServers)%2 == 0 || !g.host.opt.KeepsLog(g.name) {
 		return
@@ -144,7 +145,8 @@ func (g *Group) addUnreachableVoter() {
 	}
 }
 
-// proposeUnreachableVoter proposes a server as a voter, and reports whether it did. The server must be unreachable, and its disk known.
+// proposeUnreachableVoter proposes a server as a voter, and reports whether it did. The server must be unreachable, and
+// its disk known.
 func (g *Group) proposeUnreachableVoter(server string) bool {
 	disk, isReachable := g.host.diskIDOf(server)
 	if disk == 0 {
@@ -175,9 +177,9 @@ func (g *Group) leaveJointConfig() {
 	}
 }
 
-// votersHaveLastConfChange reports whether all responsive voters have the last membership change in their logs. The next
-// change must wait until they do. If it did not wait, the next change or a lost disk might leave the group unable to
-// elect a leader.
+// votersHaveLastConfChange reports whether all responsive voters have the last membership change in their logs. The
+// next change must wait until they do. If it did not wait, the next change or a lost disk might leave the group unable
+// to elect a leader.
 func (g *Group) votersHaveLastConfChange() bool {
 	at := g.log.LastCompacted().Index
 	if n := len(g.changes); n > 0 {

@@ -6,10 +6,11 @@ import (
 	etcdraft "go.etcd.io/raft/v3"
 )
 
-// A server that can be reached says nothing about its members: it may not have opened a replica yet, or may be unable to. This
-// file tracks what the members of one group have shown themselves.
+// A server that can be reached says nothing about its members: it may not have opened a replica yet, or may be unable
+// to. This file tracks what the members of one group have shown themselves.
 
-// leaderContactTicks is how long a message from the leader shows that there is one. A thin link may delay its heartbeats.
+// leaderContactTicks is how long a message from the leader shows that there is one. A thin link may delay its
+// heartbeats.
 const leaderContactTicks = 3 * electionTicks
 
 // noteMemberOpen records that a member has sent a Raft message.
@@ -28,8 +29,8 @@ func (g *Group) forgetOpenMembers(server string) {
 	})
 }
 
-// HearsFromLeader reports whether another member leads, and has recently sent a message. Leader may be "" all the same: a new
-// member does not know the names of the others until it has caught up.
+// HearsFromLeader reports whether another member leads, and has recently sent a message. Leader may be "" all the same:
+// a new member does not know the names of the others until it has caught up.
 func (g *Group) HearsFromLeader() bool {
 	leader := g.node.BasicStatus().Lead
 	return leader != etcdraft.None && leader != g.id && g.host.ticks-g.leaderHeardAt <= leaderContactTicks

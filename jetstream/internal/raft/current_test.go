@@ -2,7 +2,8 @@ package raft
 
 import "testing"
 
-// A restarted follower hears a heartbeat before any entries. It is not current until it has applied what it has missed. [JC-91]
+// A restarted follower hears a heartbeat before any entries. It is not current until it has applied what it has missed.
+// [JC-91]
 func TestRestartedFollowerIsNotCurrentTooEarly(t *testing.T) {
 	for _, changesLeader := range []bool{false, true} {
 		w := newCluster(t)

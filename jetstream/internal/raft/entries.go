@@ -41,9 +41,9 @@ func (g *Group) Propose(encode func(index uint64) []byte) error {
 	return g.appendProposal(index, encode(index))
 }
 
-// ReserveIndex begins a proposal whose entry is encoded while others use the host. It returns the index of the entry, which
-// the caller must pass to ProposeReserved before it proposes anything else. During a membership change it returns 0, because
-// etcd/raft then appends entries of its own; the caller must use Propose instead.
+// ReserveIndex begins a proposal whose entry is encoded while others use the host. It returns the index of the entry,
+// which the caller must pass to ProposeReserved before it proposes anything else. During a membership change it returns
+// 0, because etcd/raft then appends entries of its own; the caller must use Propose instead.
 func (g *Group) ReserveIndex() (index uint64, err error) {
 	if err := g.prepareProposal(); err != nil {
 		return 0, err
@@ -54,8 +54,8 @@ func (g *Group) ReserveIndex() (index uint64, err error) {
 	return g.reservedIndex, nil
 }
 
-// ProposeReserved appends the entry for which ReserveIndex has returned index, or nothing if data is nil. It fails only if
-// this member has stopped leading meanwhile.
+// ProposeReserved appends the entry for which ReserveIndex has returned index, or nothing if data is nil. It fails only
+// if this member has stopped leading meanwhile.
 func (g *Group) ProposeReserved(index uint64, data []byte) error {
 	g.processReady()
 	if !g.leads || g.reservedIndex != index {
@@ -341,7 +341,8 @@ func (g *Group) send(m *pb.Message) {
 		m = &pb.Message{Type: m.Type, To: m.To, From: m.From, Term: m.Term, Index: &first}
 	}
 	if m.GetType() == pb.MsgHeartbeat && m.GetCommit() < g.applied {
-		// The heartbeat may be the first that a restarted follower hears. Its Index, which etcd/raft does not use, says that it is behind.
+		// The heartbeat may be the first that a restarted follower hears. Its Index, which etcd/raft does not use, says
+		// that it is behind.
 		m.Index = new(g.applied)
 	}
 	if m.GetType() == pb.MsgHeartbeatResp && g.catchUp.needed {
@@ -349,7 +350,8 @@ func (g *Group) send(m *pb.Message) {
 	}
 	x := &framePart{kind: partMessage, group: g.name, to: m.GetTo(), from: g.id, message: m}
 	if m.GetType() == pb.MsgApp {
-		// Each MsgApp carries the commit index, so it supersedes a delayed one. That halves the messages of a busy group.
+		// Each MsgApp carries the commit index, so it supersedes a delayed one. That halves the messages of a busy
+		// group.
 		g.delayedCommits = slices.DeleteFunc(g.delayedCommits, func(old *pb.Message) bool { return old.GetTo() == m.GetTo() })
 		if len(m.GetEntries()) == 0 && !g.mustSendCommitIndexNow(m) {
 			g.delayedCommits = append(g.delayedCommits, m)
@@ -385,9 +387,9 @@ func (g *Group) sendDelayedCommits() {
 	g.delayedCommits = nil
 }
 
-// mustSendCommitIndexNow reports whether a MsgApp that only carries the commit index must be sent immediately. It must in three
-// cases: followers serve reads; the message commits a membership change; or the leader is still probing the follower's
-// log for a matching entry.
+// mustSendCommitIndexNow reports whether a MsgApp that only carries the commit index must be sent immediately. It must
+// in three cases: followers serve reads; the message commits a membership change; or the leader is still probing the
+// follower's log for a matching entry.
 func (g *Group) mustSendCommitIndexNow(m *pb.Message) bool {
 	if r, ok := g.stateMachine.(FollowerReader); !ok || r.ServesReads() || (g.unannouncedChangeIndex > 0 && m.GetCommit() >= g.unannouncedChangeIndex) {
 		return true

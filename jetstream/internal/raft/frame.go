@@ -45,13 +45,13 @@ const (
 	frameFlushBytes = 1 << 20
 	// maxReusedFrameBytes is the size of the largest frame buffer that is kept for reuse.
 	maxReusedFrameBytes = 3 * frameFlushBytes
-	// MaxPartBytes is the maximum size of one part of a snapshot. A part is usually below 1 MiB, but must have space for
-	// whatever an entry has put into the state machine.
+	// MaxPartBytes is the maximum size of one part of a snapshot. A part is usually below 1 MiB, but must have space
+	// for whatever an entry has put into the state machine.
 	MaxPartBytes = maxEntryBytes
 	// maxEntryBytes is the maximum size of a log entry.
 	maxEntryBytes = journal.MaxEntryBytes
-	// maxEntriesPerMessage is the maximum number of entries in one message. The size limit alone is not enough, because entries
-	// take more space in memory than on the wire.
+	// maxEntriesPerMessage is the maximum number of entries in one message. The size limit alone is not enough, because
+	// entries take more space in memory than on the wire.
 	maxEntriesPerMessage = 1 << 14
 	// maxFrameBytes is the maximum size of a frame. It leaves space for an entry of the maximum size in a frame that
 	// already contains other parts.
@@ -89,8 +89,8 @@ const campaignTransfer = "CampaignTransfer"
 
 var errMalformedFrame = errors.New("frame is malformed")
 
-// journalPosition is the position of a server's journal: the disk ID, the ID of the server's current run, and the number of the
-// last durable record. See peer.go.
+// journalPosition is the position of a server's journal: the disk ID, the ID of the server's current run, and the
+// number of the last durable record. See peer.go.
 type journalPosition struct{ disk, run, seq uint64 }
 
 func appendJournalPosition(b []byte, m journalPosition) []byte {
@@ -189,7 +189,8 @@ type decodedMessage struct {
 	message *pb.Message
 }
 
-// DecodeFrame does the part of Host.Receive that needs no host, so any goroutine may call it. It takes ownership of the slice.
+// DecodeFrame does the part of Host.Receive that needs no host, so any goroutine may call it. It takes ownership of the
+// slice.
 func DecodeFrame(frame []byte) DecodedFrame {
 	if len(frame) < frameHeaderBytes || len(frame) > maxFrameBytes || frame[0] != frameVersion {
 		return DecodedFrame{}

@@ -45,8 +45,8 @@ type Group struct {
 	changes           []membershipChange // the applied membership changes that are still in the log
 	stateMachineIndex uint64             // the last index that the state machine contains; may be ahead of applied
 	partial           partialProposal    // the applied pieces of a proposal whose last piece is still to come
-	// leaderCommit is the commit index that the leader has last reported. It is kept here because etcd/raft caps its own
-	// commit index, and that in a heartbeat, at the end of the follower's log.
+	// leaderCommit is the commit index that the leader has last reported. It is kept here because etcd/raft caps its
+	// own commit index, and that in a heartbeat, at the end of the follower's log.
 	leaderCommit    uint64
 	deferredApplies []*pb.Message // committed entries to apply once the snapshot is installed
 
@@ -65,8 +65,8 @@ type Group struct {
 	desiredServers      []string // servers that should have a replica
 	desiredObservers    []string // servers that should follow without a vote
 	proposedChangeIndex uint64   // index of the last membership change that this leader has proposed
-	// unannouncedChangeIndex is the index of a membership change that followers may not yet know to be committed, or 0 if there
-	// is none.
+	// unannouncedChangeIndex is the index of a membership change that followers may not yet know to be committed, or 0
+	// if there is none.
 	unannouncedChangeIndex uint64
 	successor              uint64 // the ID of the member that leadership is being transferred to, or 0
 	transferTicksLeft      int    // ticks until the leadership transfer times out
@@ -127,8 +127,9 @@ func (g *Group) IsVoter() bool {
 	return m != nil && m.Role&Learner == 0
 }
 
-// IsCurrent reports whether this member has a leader and has applied every entry that the leader has reported as committed.
-// That must include an entry of the leader's term, because until then the leader itself may not know all commits. [JC-91]
+// IsCurrent reports whether this member has a leader and has applied every entry that the leader has reported as
+// committed. That must include an entry of the leader's term, because until then the leader itself may not know all
+// commits. [JC-91]
 func (g *Group) IsCurrent() bool {
 	if !g.leads && g.applied < max(g.leaderCommit, initialPosition.Index+1) {
 		return false
@@ -150,8 +151,8 @@ type Progress struct {
 	SilentFor time.Duration
 	// Unreachable is set while the member's server cannot be reached.
 	Unreachable bool
-	// IsUnready is set if the member could not take over as the leader now: it has sent nothing since its server or this member
-	// started, so its replica may not be open, or it needs a snapshot.
+	// IsUnready is set if the member could not take over as the leader now: it has sent nothing since its server or
+	// this member started, so its replica may not be open, or it needs a snapshot.
 	IsUnready bool
 }
 
@@ -256,7 +257,8 @@ func (h *Host) joinGroup(p *peer, x *framePart) *Group {
 	delete(h.refusedJoins, x.group)
 	s, base := persistentState{id: x.to}, journal.LogPosition{}
 	if i, ok := stateMachine.(InitialStateHolder); ok && l == nil && x.from == BootstrapID && i.HasInitialState() {
-		// Begin the log where the bootstrap member began its own. The leader can then send entries instead of a snapshot.
+		// Begin the log where the bootstrap member began its own. The leader can then send entries instead of a
+		// snapshot.
 		s.term = initialPosition.Term
 		s.members = initialMembers(p.name, p.disk)
 		base = initialPosition
@@ -323,8 +325,8 @@ func (g *Group) start() error {
 	return g.err
 }
 
-// callRaftRecoveringPanic runs f, which calls etcd/raft. etcd/raft panics when it finds its log inconsistent, and on some
-// unexpected messages; such a panic ends this group and no other.
+// callRaftRecoveringPanic runs f, which calls etcd/raft. etcd/raft panics when it finds its log inconsistent, and on
+// some unexpected messages; such a panic ends this group and no other.
 func (g *Group) callRaftRecoveringPanic(f func() error) {
 	if g.err != nil {
 		return

@@ -406,7 +406,8 @@ func TestMembershipChangeAfterRollback(t *testing.T) {
 	w.tickUntil(t, "changed back", w.healthy)
 }
 
-// captureFrames proposes an entry on N1, which must be the leader, and returns the frames that N1 sends to the named server.
+// captureFrames proposes an entry on N1, which must be the leader, and returns the frames that N1 sends to the named
+// server.
 func captureFrames(w *world, t *testing.T, to string) [][]byte {
 	t.Helper()
 	s := w.servers[0]
@@ -591,7 +592,8 @@ func TestLeaderReturnsAtOnceWithoutItsDisk(t *testing.T) {
 	w.tickUntil(t, "complete again", w.hasConverged)
 }
 
-// A follower that cannot reach the leader campaigns again and again. That must not unseat the leader of a quiesced group.
+// A follower that cannot reach the leader campaigns again and again. That must not unseat the leader of a quiesced
+// group.
 func TestQuiescedLeaderOutlastsAPartitionedFollower(t *testing.T) {
 	for seed := range uint64(20) {
 		w := newCluster(t)

@@ -82,8 +82,8 @@ type Host struct {
 	batchBeingWritten *Batch   // the batch that is being written, or nil
 	ticks             int      // the number of ticks since Open
 	err               error
-	// lastSnapshotRequestID is the counter that numbers snapshot requests. It starts at a random value, so that a late response to
-	// a request from before a restart is not mistaken for the response to a new request.
+	// lastSnapshotRequestID is the counter that numbers snapshot requests. It starts at a random value, so that a late
+	// response to a request from before a restart is not mistaken for the response to a new request.
 	lastSnapshotRequestID uint64
 	lastFragmentedID      uint64 // numbers the messages that are sent in fragments
 
@@ -115,8 +115,8 @@ func (b *Batch) Write() error { return b.journal.Write() }
 // maxQuickBatchBytes is the size up to which a batch counts as quick to write.
 const maxQuickBatchBytes = 256 << 10
 
-// CanWriteInline reports whether the batch is small and waits for no sync. Write any other batch on a separate goroutine,
-// so that it delays no frame from another server.
+// CanWriteInline reports whether the batch is small and waits for no sync. Write any other batch on a separate
+// goroutine, so that it delays no frame from another server.
 func (b *Batch) CanWriteInline() bool {
 	return b.journal.IsQuick() && b.journal.MaxEncodedSize() <= maxQuickBatchBytes
 }
@@ -235,7 +235,8 @@ func (h *Host) WasRemovedFrom(name string) bool {
 // ErrClosed is the error with which a group ends when Host.CloseGroup is called.
 var ErrClosed = errors.New("group was closed on this server")
 
-// CloseGroup stops a group on this server without giving up the server's membership. RestartGroup opens the group again.
+// CloseGroup stops a group on this server without giving up the server's membership. RestartGroup opens the group
+// again.
 func (h *Host) CloseGroup(name string) {
 	if g := h.Group(name); g != nil {
 		g.stopLocally(ErrClosed)
@@ -310,9 +311,9 @@ func (h *Host) advanceOwnPosition() {
 	h.self.seq = max(h.self.seq, min(h.opt.Journal.SyncedSeq(), h.lastGroupSeq))
 }
 
-// ContactNewMembers makes new groups send their heartbeats now instead of on the next tick, so that members join sooner. A
-// joining server ignores the leader's messages until it has created its replica, and the leader resends them only after a
-// heartbeat.
+// ContactNewMembers makes new groups send their heartbeats now instead of on the next tick, so that members join
+// sooner. A joining server ignores the leader's messages until it has created its replica, and the leader resends them
+// only after a heartbeat.
 func (h *Host) ContactNewMembers() {
 	if h.err != nil {
 		return
@@ -400,8 +401,8 @@ func (h *Host) markPeerAlive(p *peer, now journalPosition) {
 	before := p.disk
 	p.disk = now.disk
 	if before != 0 && before != now.disk {
-		// The server has a new journal, so the members that its old disk held are gone. Treat it as lost, even though it
-		// never timed out.
+		// The server has a new journal, so the members that its old disk held are gone. Treat it as lost, even though
+		// it never timed out.
 		h.handleServerLost(p)
 	}
 	if before != now.disk {
@@ -426,9 +427,9 @@ func (h *Host) dispatch(p *peer, x *framePart) {
 		if x.from <= g.members.highestID && g.members.find(x.from) == nil {
 			g.rejectFormerMember(p, x.from)
 		}
-	// The message is addressed to a higher member ID than the local member has. So the group must have removed the local
-	// member without its knowledge, and added this server again. Ask the sender whether the local ID is still a member;
-	// its response reports the removal.
+	// The message is addressed to a higher member ID than the local member has. So the group must have removed the
+	// local member without its knowledge, and added this server again. Ask the sender whether the local ID is still a
+	// member; its response reports the removal.
 	case g.id < x.to:
 		h.send(p, &framePart{kind: partCheckMembership, group: g.name, to: x.from, from: g.id})
 	case x.from < g.members.rescuedID && g.members.find(x.from) == nil:
@@ -438,8 +439,9 @@ func (h *Host) dispatch(p *peer, x *framePart) {
 	}
 }
 
-// ProcessReadyGroups processes what earlier calls have queued: it applies committed entries and sends messages. It returns the next
-// batch to write. It returns nil if there is nothing to write, or if another batch is still being written.
+// ProcessReadyGroups processes what earlier calls have queued: it applies committed entries and sends messages. It
+// returns the next batch to write. It returns nil if there is nothing to write, or if another batch is still being
+// written.
 func (h *Host) ProcessReadyGroups() *Batch {
 	for i := 0; i < len(h.dirty); i++ { // processing a group may queue more
 		g := h.dirty[i]

@@ -10,7 +10,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// The journal reads the largest record that a group can write, and never gives a group more entries than one message may have.
+// The journal reads the largest record that a group can write, and never gives a group more entries than one message
+// may have.
 func TestLargestLogIsRead(t *testing.T) {
 	must := func(err error) {
 		t.Helper()

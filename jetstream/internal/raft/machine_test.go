@@ -180,7 +180,8 @@ func (m *stateMachine) Follow(string) {
 	m.uncommitted = nil
 }
 
-// shouldReturnPending reports whether to return ErrPending, as if the work ran on another goroutine. The retry succeeds.
+// shouldReturnPending reports whether to return ErrPending, as if the work ran on another goroutine. The retry
+// succeeds.
 func (m *stateMachine) shouldReturnPending() bool {
 	m.returnedPending = m.world.slowMachines && !m.returnedPending && m.world.rng.IntN(3) == 0
 	return m.returnedPending
@@ -232,7 +233,8 @@ func (m *stateMachine) GroupEnded(err error) {
 	m.world.logf("%s ends: %v", m.label, err)
 }
 
-// HasInitialState lets the members of one group join without a snapshot, so that the simulation covers both ways to join.
+// HasInitialState lets the members of one group join without a snapshot, so that the simulation covers both ways to
+// join.
 func (m *stateMachine) HasInitialState() bool {
 	return m.history.name == groupName(1) && m.Applied() == 0
 }

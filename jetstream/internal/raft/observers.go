@@ -7,8 +7,8 @@ import (
 )
 
 // SetDesiredObservers sets which servers should follow the group without a vote. Observers are learners that are never
-// promoted, and they remain members only while they can be reached. A server must not be passed to both SetDesiredObservers
-// and SetDesiredServers.
+// promoted, and they remain members only while they can be reached. A server must not be passed to both
+// SetDesiredObservers and SetDesiredServers.
 func (g *Group) SetDesiredObservers(servers []string) {
 	if slices.Equal(g.desiredObservers, servers) {
 		return
@@ -24,8 +24,8 @@ func (g *Group) isObserver(m *Member) bool {
 	return slices.Contains(g.desiredObservers, m.Server) && g.host.canReach(m)
 }
 
-// proposeNextObserverChange proposes to add one missing observer, or to demote one voter to an observer, and reports whether
-// it proposed a change. The leader never demotes itself; the next leader does that.
+// proposeNextObserverChange proposes to add one missing observer, or to demote one voter to an observer, and reports
+// whether it proposed a change. The leader never demotes itself; the next leader does that.
 func (g *Group) proposeNextObserverChange() bool {
 	for _, server := range g.desiredObservers {
 		disk, here := g.host.diskIDOf(server)

@@ -26,8 +26,9 @@ import (
 // The positions of other servers are persisted each second. So a reverted disk goes unnoticed only if the other servers
 // were killed as well, in the second before they would have persisted its position.
 
-// ErrJournalReverted means that the journal was reverted to an earlier state, for example from a backup, and must not be used
-// any more. Call journal.Quarantine and open a new journal, with which the server joins its groups as a new member.
+// ErrJournalReverted means that the journal was reverted to an earlier state, for example from a backup, and must not
+// be used any more. Call journal.Quarantine and open a new journal, with which the server joins its groups as a new
+// member.
 var ErrJournalReverted = errors.New("journal lacks entries that this server has acknowledged to others")
 
 const (
@@ -104,10 +105,10 @@ func (h *Host) journalContainsPosition(m journalPosition) bool {
 	return m.seq <= end
 }
 
-// checkPeerDiskNotReverted reports whether to accept a frame (a bundle of messages) from p. The now argument is the journal position
-// in the frame's header. If p has restarted or its position has gone backwards, its disk may have been reverted.
-// checkPeerDiskNotReverted then rejects the frame. It also asks p to confirm that p's journal still contains the last position
-// recorded here.
+// checkPeerDiskNotReverted reports whether to accept a frame (a bundle of messages) from p. The now argument is the
+// journal position in the frame's header. If p has restarted or its position has gone backwards, its disk may have been
+// reverted. checkPeerDiskNotReverted then rejects the frame. It also asks p to confirm that p's journal still contains
+// the last position recorded here.
 func (h *Host) checkPeerDiskNotReverted(p *peer, now journalPosition) bool {
 	i := slices.IndexFunc(h.peerPositions, func(m journalPosition) bool { return m.disk == now.disk })
 	switch {
@@ -127,8 +128,8 @@ func (h *Host) checkPeerDiskNotReverted(p *peer, now journalPosition) bool {
 	return true
 }
 
-// acceptRestartedPeer starts accepting messages from a server that has restarted. The server has just confirmed that its disk
-// was not reverted: its journal still contains the last position recorded for it here.
+// acceptRestartedPeer starts accepting messages from a server that has restarted. The server has just confirmed that
+// its disk was not reverted: its journal still contains the last position recorded for it here.
 func (h *Host) acceptRestartedPeer(p *peer, now, known journalPosition) {
 	i := slices.IndexFunc(h.peerPositions, func(m journalPosition) bool { return m == known })
 	if i < 0 || known.disk != now.disk || known.run == now.run {

@@ -5,8 +5,9 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 )
 
-// A leader that does not know where a follower's log ends probes for it. etcd/raft repeats its probe after each response
-// to a heartbeat, each time with a full message of entries, which the follower may well refuse. This file limits the cost.
+// A leader that does not know where a follower's log ends probes for it. etcd/raft repeats its probe after each
+// response to a heartbeat, each time with a full message of entries, which the follower may well refuse. This file
+// limits the cost.
 
 // maxProbesPerTick limits how often the responses of one follower make the leader repeat its probe.
 const maxProbesPerTick = 4

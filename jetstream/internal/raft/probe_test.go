@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// A thawed former leader responds at once to all the heartbeats that it has missed. Its successor must not read and send
-// its log for each of them.
+// A thawed former leader responds at once to all the heartbeats that it has missed. Its successor must not read and
+// send its log for each of them.
 func TestThawedLeaderCausesFewProbes(t *testing.T) {
 	w := newCluster(t)
 	w.tickUntil(t, "complete", w.healthy)

@@ -170,8 +170,9 @@ func (g *Group) wakeFollowers() {
 	}
 }
 
-// wakeLeader is called when the member wokenBy wakes this quiesced follower. That member may be cut off from the leader.
-// Unless the leader wakes too, this follower gets no heartbeats, and soon votes to replace a leader that is working.
+// wakeLeader is called when the member wokenBy wakes this quiesced follower. That member may be cut off from the
+// leader. Unless the leader wakes too, this follower gets no heartbeats, and soon votes to replace a leader that is
+// working.
 func (g *Group) wakeLeader(wokenBy uint64) {
 	st := g.node.BasicStatus()
 	if p := g.findPeer(st.Lead); p != nil && st.Lead != wokenBy {

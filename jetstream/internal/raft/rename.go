@@ -58,8 +58,8 @@ func (h *Host) renameMembers() {
 	}
 }
 
-// updateServerNames sets each member's server name to the latest name known for its disk, and reports whether any name has
-// changed.
+// updateServerNames sets each member's server name to the latest name known for its disk, and reports whether any name
+// has changed.
 func (h *Host) updateServerNames(m *members) (changed bool) {
 	for i := range m.list {
 		x := &m.list[i]
@@ -70,7 +70,8 @@ func (h *Host) updateServerNames(m *members) (changed bool) {
 	return changed
 }
 
-// serverNameForDisk returns the name of the server that has the given disk or had it last, or "" if no such server is known.
+// serverNameForDisk returns the name of the server that has the given disk or had it last, or "" if no such server is
+// known.
 func (h *Host) serverNameForDisk(disk uint64) string {
 	if disk == h.self.disk {
 		return h.opt.Server

@@ -18,15 +18,15 @@ import (
 // The rescue drops all members with a lower ID, because their state machines may have different data at the same index.
 // A dropped member learns of the rescue as soon as it contacts a current member. Its group then ends with
 // ErrDroppedByRescue but stays in the journal, so that the server cannot be added again until the data of its state
-// machine has been quarantined (AbandonMembership). If a majority of the old members returns while the rescued member is
-// unreachable, they can still elect a leader, and what they commit is discarded when they reconnect.
+// machine has been quarantined (AbandonMembership). If a majority of the old members returns while the rescued member
+// is unreachable, they can still elect a leader, and what they commit is discarded when they reconnect.
 //
 // Two members that cannot reach each other may both be rescued. When they reconnect, the member with the higher ID
 // stays, and the other is dropped.
 
-// ErrDroppedByRescue ends a group on this server when another member has taken over the group alone (see Host.Rescue). It wraps
-// ErrRemoved. Unlike after a plain removal, the state machine's data may differ from the group's, and must not be used
-// in the group again.
+// ErrDroppedByRescue ends a group on this server when another member has taken over the group alone (see Host.Rescue).
+// It wraps ErrRemoved. Unlike after a plain removal, the state machine's data may differ from the group's, and must not
+// be used in the group again.
 var ErrDroppedByRescue = fmt.Errorf("%w, which was rescued without this replica", ErrRemoved)
 
 // errRescuing is a group's error while its rescue entry is being written. It suspends the group until then.
@@ -89,8 +89,8 @@ func (g *Group) OtherVoterIfLost() string {
 	return voters[1-own].Server
 }
 
-// mayHaveUnappliedAddVoter reports whether the log contains an unapplied entry that adds a voter. Other members may already
-// have applied such an entry. With the new voter, they may have a majority without this member.
+// mayHaveUnappliedAddVoter reports whether the log contains an unapplied entry that adds a voter. Other members may
+// already have applied such an entry. With the new voter, they may have a majority without this member.
 func (g *Group) mayHaveUnappliedAddVoter() bool {
 	addsVoter := func(c *pb.ConfChangeSingle) bool { return c.GetType() == pb.ConfChangeAddNode }
 	for next, last := g.applied+1, g.log.LastPosition().Index; next <= last; {
@@ -156,14 +156,15 @@ func (g *Group) LacksMajority() bool {
 	return false
 }
 
-// failedFetches holds the ticks at which a member first and last began to fetch a snapshot from this one, and got no further.
+// failedFetches holds the ticks at which a member first and last began to fetch a snapshot from this one, and got no
+// further.
 type failedFetches struct{ first, last int }
 
 func (f failedFetches) isLasting() bool { return f.last-f.first >= memberLostTicks }
 
-// noteSnapshotRequest finds the members that have lost their state machine for good. Such a member still has its log, and refuses
-// to vote for a member with a shorter one. It cannot use that member's snapshot either, if its log begins after the snapshot. It
-// then keeps asking for the first part, and counts as lost.
+// noteSnapshotRequest finds the members that have lost their state machine for good. Such a member still has its log,
+// and refuses to vote for a member with a shorter one. It cannot use that member's snapshot either, if its log begins
+// after the snapshot. It then keeps asking for the first part, and counts as lost.
 func (g *Group) noteSnapshotRequest(x *framePart) {
 	if g.leader != "" || x.logPosition.Index != 0 {
 		delete(g.failedFetches, x.from)
@@ -246,8 +247,9 @@ func (g *Group) AskIfRemoved(servers []string) {
 	}
 }
 
-// stopAfterRescueByPeer ends the group on this server, because another member has taken over the group alone (see Host.Rescue). It
-// first passes the log's unapplied entries to the state machine: some of them may have been acknowledged.
+// stopAfterRescueByPeer ends the group on this server, because another member has taken over the group alone (see
+// Host.Rescue). It first passes the log's unapplied entries to the state machine: some of them may have been
+// acknowledged.
 func (g *Group) stopAfterRescueByPeer() {
 	from := g.applied + 1
 	for g.err == nil && !g.catchUp.needed && from <= g.lastIndex {

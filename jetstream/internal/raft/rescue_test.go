@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// forkHistory starts a new commit history for group i, which keeps only the entries up to the index from. The given servers
-// stay with the old history, so their state machines are no longer compared with those of the other servers.
+// forkHistory starts a new commit history for group i, which keeps only the entries up to the index from. The given
+// servers stay with the old history, so their state machines are no longer compared with those of the other servers.
 func (w *world) forkHistory(i int, from uint64, servers ...*server) {
 	old := w.histories[i]
 	w.histories[i] = &commitHistory{name: old.name, lastAckedByTerm: map[uint64]uint64{}}

@@ -7,8 +7,9 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// The leader of a new group often adds a server before that server has created its state machine. The leader repeats its
-// message only after a tick, while a client waits. So the server keeps the message briefly. To Raft, that is a network delay.
+// The leader of a new group often adds a server before that server has created its state machine. The leader repeats
+// its message only after a tick, while a client waits. So the server keeps the message briefly. To Raft, that is a
+// network delay.
 
 // refusedJoin is the latest message of a group for which Options.Join has returned nil.
 type refusedJoin struct {

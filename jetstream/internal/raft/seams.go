@@ -45,7 +45,8 @@ type Replayer interface {
 	Replay(index uint64, entry []byte) error
 }
 
-// SnapshotPredictor is a state machine whose snapshots can be sent ahead of the requests for their parts (readahead.go).
+// SnapshotPredictor is a state machine whose snapshots can be sent ahead of the requests for their parts
+// (readahead.go).
 type SnapshotPredictor interface {
 	// NewSnapshotPredictor returns a function for one transfer, which is called with each request and the part that
 	// responds to it. The function returns the next request of the receiving replica, or nil if it cannot tell.

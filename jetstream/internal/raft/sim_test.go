@@ -286,8 +286,8 @@ func (w *world) loseDisk(s *server) {
 	}
 }
 
-// copyDiskIdentity gives the empty disk of s the disk ID and the member IDs of the lost disk was. It implements the defect
-// keepsMemberIDs.
+// copyDiskIdentity gives the empty disk of s the disk ID and the member IDs of the lost disk was. It implements the
+// defect keepsMemberIDs.
 func (w *world) copyDiskIdentity(s *server, was *vfs.Mem) {
 	old, oerr := journal.Open(w.journalOptions(was))
 	j, err := journal.Open(w.journalOptions(s.disk))
@@ -314,8 +314,8 @@ func (w *world) copyDiskIdentity(s *server, was *vfs.Mem) {
 	w.forgetDiskPosition(s.disk)
 }
 
-// forgetDiskPosition makes all running servers forget the journal position that they have recorded for a disk, so that they cannot
-// detect that the disk was reverted.
+// forgetDiskPosition makes all running servers forget the journal position that they have recorded for a disk, so that
+// they cannot detect that the disk was reverted.
 func (w *world) forgetDiskPosition(disk *vfs.Mem) {
 	old, err := w.readJournalPositions(disk.Clone())
 	if err != nil {
@@ -329,8 +329,8 @@ func (w *world) forgetDiskPosition(disk *vfs.Mem) {
 	}
 }
 
-// readJournalPositions reads the journal on a disk. It returns a Host that contains only the journal's own position and runs, and the
-// positions that it has recorded for other servers.
+// readJournalPositions reads the journal on a disk. It returns a Host that contains only the journal's own position and
+// runs, and the positions that it has recorded for other servers.
 func (w *world) readJournalPositions(disk *vfs.Mem) (*Host, error) {
 	j, err := journal.Open(w.journalOptions(disk))
 	if err != nil {
@@ -615,7 +615,8 @@ func (w *world) injectFault(n int) error {
 	return nil
 }
 
-// chooseDesiredServers chooses three random servers as the desired servers of group i. It does nothing unless all groups are healthy.
+// chooseDesiredServers chooses three random servers as the desired servers of group i. It does nothing unless all
+// groups are healthy.
 func (w *world) chooseDesiredServers(i int) {
 	if !w.healthy() {
 		return

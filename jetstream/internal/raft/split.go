@@ -15,13 +15,15 @@ import (
 //	pieceMarker | number of earlier pieces | number of later pieces | data
 //	  1 byte      uvarint                    uvarint
 //
-// The state machine sees one entry, with the index of the first piece, once the last piece is committed. If the leader is lost
-// before that, the proposal has no effect. So the size of a proposal never ends a group. [JC-190]
+// The state machine sees one entry, with the index of the first piece, once the last piece is committed. If the leader
+// is lost before that, the proposal has no effect. So the size of a proposal never ends a group. [JC-190]
 //
-// Only what fits into no entry is split, because earlier releases cannot read a piece. Such a follower stops at the first one.
+// Only what fits into no entry is split, because earlier releases cannot read a piece. Such a follower stops at the
+// first one.
 const (
 	pieceMarker = 0xff
-	// maxProposalBytes is the maximum size of a proposal. It is that of the largest segment of a store, which takes it whole.
+	// maxProposalBytes is the maximum size of a proposal. It is that of the largest segment of a store, which takes it
+	// whole.
 	maxProposalBytes = 1 << 30
 )
 
@@ -61,8 +63,9 @@ type partialProposal struct {
 	pieces [][]byte
 }
 
-// add takes the next entry of the log. If that is or completes a proposal, add returns the proposal and its index, and otherwise
-// nil. The state machine must have the proposals up to stateMachineIndex, whose first pieces may have been compacted.
+// add takes the next entry of the log. If that is or completes a proposal, add returns the proposal and its index, and
+// otherwise nil. The state machine must have the proposals up to stateMachineIndex, whose first pieces may have been
+// compacted.
 func (p *partialProposal) add(e *pb.Entry, stateMachineIndex uint64) (index uint64, proposal []byte, err error) {
 	data := e.GetData()
 	if e.GetType() != pb.EntryNormal || len(data) == 0 {
@@ -98,8 +101,8 @@ func (p *partialProposal) add(e *pb.Entry, stateMachineIndex uint64) (index uint
 	return index, proposal, nil
 }
 
-// snapshotIndex returns the index of a snapshot that is taken now. The log after it must have all pieces of a proposal that the state
-// machine lacks.
+// snapshotIndex returns the index of a snapshot that is taken now. The log after it must have all pieces of a proposal
+// that the state machine lacks.
 func (g *Group) snapshotIndex() uint64 {
 	if g.partial.index > g.stateMachineIndex {
 		return g.partial.index - 1

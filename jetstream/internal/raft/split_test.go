@@ -31,7 +31,8 @@ func (m *stateMachine) HasSpaceForEntry(entry []byte) bool {
 // IsDiskFull implements SpaceLimiter.
 func (m *stateMachine) IsDiskFull(string) bool { return false }
 
-// Whatever happens to servers, disks and the network, a proposal in pieces takes effect as a whole or not at all. [JC-190]
+// Whatever happens to servers, disks and the network, a proposal in pieces takes effect as a whole or not at all.
+// [JC-190]
 func TestSplitProposalsAreAtomic(t *testing.T) {
 	from, to := testutil.SeedRange(6)
 	for seed := from; seed < to; seed++ {

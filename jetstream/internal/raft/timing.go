@@ -16,17 +16,17 @@ type entryCommitTiming struct {
 	report             func(written, committed time.Time, majority []string)
 }
 
-// TrackCommitTiming measures how long the entry being proposed at index takes to commit. Call it from the encode function of
-// Propose, or just before ProposeReserved. The report callback receives the time of the local write, the time at which a majority had the entry, and the
-// servers in that majority, fastest first. The callback runs just before StateMachine.Committed, or never if leadership is
-// lost first.
+// TrackCommitTiming measures how long the entry being proposed at index takes to commit. Call it from the encode
+// function of Propose, or just before ProposeReserved. The report callback receives the time of the local write, the
+// time at which a majority had the entry, and the servers in that majority, fastest first. The callback runs just
+// before StateMachine.Committed, or never if leadership is lost first.
 func (g *Group) TrackCommitTiming(index uint64, report func(written, committed time.Time, majority []string)) {
 	g.timed = append(g.timed, entryCommitTiming{index: index, report: report})
 }
 
-// recordAckTiming records the acknowledgement m in the entries that TrackCommitTiming is measuring. It is called after etcd/raft
-// has processed m. It also sees the leader's own writes, which are acknowledged with the same message type as a
-// follower's.
+// recordAckTiming records the acknowledgement m in the entries that TrackCommitTiming is measuring. It is called after
+// etcd/raft has processed m. It also sees the leader's own writes, which are acknowledged with the same message type as
+// a follower's.
 func (g *Group) recordAckTiming(m *pb.Message) {
 	from := g.members.find(m.GetFrom())
 	if m.GetType() != pb.MsgAppResp || from == nil || g.err != nil {
@@ -52,7 +52,8 @@ func (g *Group) recordAckTiming(m *pb.Message) {
 	}
 }
 
-// reportCommitTiming calls the callback that was passed to TrackCommitTiming for the committed entry at index, if there is one.
+// reportCommitTiming calls the callback that was passed to TrackCommitTiming for the committed entry at index, if there
+// is one.
 func (g *Group) reportCommitTiming(index uint64) {
 	if len(g.timed) == 0 || g.timed[0].index != index {
 		return

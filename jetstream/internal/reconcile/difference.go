@@ -12,9 +12,9 @@ type Member struct {
 	Learner bool
 }
 
-// DescribeMembershipDiff describes how the members of a Raft group differ from the assigned servers, or returns "" if they match.
-// For each server whose replica is missing or incomplete, it calls obstacle, which returns why the server cannot open
-// the replica, or "" if that is not known.
+// DescribeMembershipDiff describes how the members of a Raft group differ from the assigned servers, or returns "" if
+// they match. For each server whose replica is missing or incomplete, it calls obstacle, which returns why the server
+// cannot open the replica, or "" if that is not known.
 func DescribeMembershipDiff(assigned []string, members []Member, obstacle func(server string) string) string {
 	var list []string
 	for _, server := range assigned {

@@ -40,15 +40,16 @@ type LocalState struct {
 	// StoredAfterDeletion is set if the open stream kept storing messages after it was deleted, because this server had
 	// not learned of the deletion.
 	StoredAfterDeletion bool
-	// HasLeftoverFiles is set if this server still has quarantined or offline files of a stream that is known to be deleted.
+	// HasLeftoverFiles is set if this server still has quarantined or offline files of a stream that is known to be
+	// deleted.
 	HasLeftoverFiles bool
-	// Unconfirmed is set if a stream on disk has never been used and has no assignment. It may be left over from a failed
-	// create or restore, so it is not being served.
+	// Unconfirmed is set if a stream on disk has never been used and has no assignment. It may be left over from a
+	// failed create or restore, so it is not being served.
 	Unconfirmed bool
 	// CreateAbandoned is set if the assignment belongs to a stream whose creation this server has abandoned.
 	CreateAbandoned bool
-	// HasMigratedReplica is set if this server has a replica that was migrated from a nats-server cluster and is waiting to be
-	// opened (see jetstream/internal/migrate).
+	// HasMigratedReplica is set if this server has a replica that was migrated from a nats-server cluster and is
+	// waiting to be opened (see jetstream/internal/migrate).
 	HasMigratedReplica bool
 }
 
@@ -84,8 +85,8 @@ type Replica struct {
 	BootstrapServerLost bool
 	// AloneFor is how long the leader has been the only member of its group. It is set only on a leader.
 	AloneFor time.Duration
-	// MembershipDiff describes how the group's members differ from the assigned servers (see DescribeMembershipDiff). It
-	// is set only on a leader.
+	// MembershipDiff describes how the group's members differ from the assigned servers (see DescribeMembershipDiff).
+	// It is set only on a leader.
 	MembershipDiff string
 }
 
@@ -171,7 +172,8 @@ func NextStep(want *meta.Assignment, have *LocalState) Step {
 		return Step{QuarantineSuperseded, "a newer stream has its name or subjects"}
 	case have.Superseded:
 		return Step{Wait, "a newer stream has its name or subjects, as far as is known without a meta leader"}
-	// The stream went offline for lack of an assignment, and now has one. That may name other servers or record a deletion.
+	// The stream went offline for lack of an assignment, and now has one. That may name other servers or record a
+	// deletion.
 	case want != nil && have.Cause == Unassigned:
 		return nextStepForStoredStream(want, have)
 	case isOfflineReplicaDropped(want, have) && have.MetaCurrent:
@@ -206,15 +208,16 @@ func NextStep(want *meta.Assignment, have *LocalState) Step {
 	return nextStepForMissingStream(want, have)
 }
 
-// isOfflineReplicaDropped reports whether a replica cannot be opened, and its stream is assigned to other servers. One that was refused
-// because the assignment has a former name of this server is not dropped: it may hold the stream's only data. [JC-37]
+// isOfflineReplicaDropped reports whether a replica cannot be opened, and its stream is assigned to other servers. One
+// that was refused because the assignment has a former name of this server is not dropped: it may hold the stream's
+// only data. [JC-37]
 func isOfflineReplicaDropped(want *meta.Assignment, have *LocalState) bool {
 	isOnFormerName := have.Cause == NameTaken || (have.Stored != nil && have.Stored.IsOnFormerName)
 	return have.IsOfflineReplica && !want.HasMember(have.Server) && !isOnFormerName
 }
 
-// nextStepForUnassignedOfflineReplica returns the next step for a replica that cannot be opened, and whose stream is now assigned
-// to other servers.
+// nextStepForUnassignedOfflineReplica returns the next step for a replica that cannot be opened, and whose stream is
+// now assigned to other servers.
 func nextStepForUnassignedOfflineReplica(want *meta.Assignment, have *LocalState) Step {
 	if s := have.Stored; s != nil && isReplicaObsolete(want, s.ID, s.Group, have.Server) {
 		return Step{DiscardStored, "its replica was dropped and is still on the disk"}

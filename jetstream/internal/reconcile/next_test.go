@@ -9,7 +9,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// newAssignment returns an assignment for the stream with the ID "id". If the stream has a group, N2 is its bootstrap server.
+// newAssignment returns an assignment for the stream with the ID "id". If the stream has a group, N2 is its bootstrap
+// server.
 func newAssignment(group string, replicas int, servers []string, with ...func(a *meta.Assignment)) *meta.Assignment {
 	a := &meta.Assignment{Record: &meta.Record{ID: "id", Group: group, Members: servers}, StreamConfig: &api.StreamConfig{Replicas: replicas, Storage: api.FileStorage}}
 	if group != "" {
@@ -156,7 +157,8 @@ func TestDescribeMembershipDiff(t *testing.T) {
 	}
 }
 
-// A server that learns of its offline replica's removal before it has caught up must look again, because nothing else makes it. [JC-33]
+// A server that learns of its offline replica's removal before it has caught up must look again, because nothing else
+// makes it. [JC-33]
 func TestDroppedOfflineReplicaWaitsForTheMetaGroup(t *testing.T) {
 	want := &meta.Assignment{Record: &meta.Record{ID: "1", Group: "S-1", Members: []string{"B", "C"}}, StreamConfig: &api.StreamConfig{Name: "S", Replicas: 2}}
 	for isCurrent, action := range map[bool]Action{false: Wait, true: QuarantineOfflineIfDropped} {
@@ -167,8 +169,8 @@ func TestDroppedOfflineReplicaWaitsForTheMetaGroup(t *testing.T) {
 	}
 }
 
-// A server was renamed while its stream was scaled down to it. Until the assignment has the new name, the replica is offline, and
-// looks like one that was dropped. [JC-37]
+// A server was renamed while its stream was scaled down to it. Until the assignment has the new name, the replica is
+// offline, and looks like one that was dropped. [JC-37]
 func TestOfflineReplicaOnAFormerNameIsKept(t *testing.T) {
 	want := &meta.Assignment{
 		Record:       &meta.Record{ID: "1", Members: []string{"former"}, DissolvedGroups: []string{"S-1"}},

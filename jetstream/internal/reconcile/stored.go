@@ -16,8 +16,8 @@ type Stored struct {
 	// MayLackAssignment is set if this server has restarted and has not caught up with the meta group. After a power
 	// failure, it may then have a replica without knowing of its assignment.
 	MayLackAssignment bool
-	// Conflicts is set if another assigned stream has the name or a subject, or if the stream is assigned to other servers.
-	// It is not set if the stream may replace those other streams.
+	// Conflicts is set if another assigned stream has the name or a subject, or if the stream is assigned to other
+	// servers. It is not set if the stream may replace those other streams.
 	Conflicts bool
 	// IsOnFormerName is set if the stream is unreplicated, and assigned to a former name of this server.
 	IsOnFormerName bool
@@ -73,8 +73,8 @@ func actionForStoredReplica(want *meta.Assignment, have *LocalState) Action {
 	return OpenReplica
 }
 
-// mayBeAssignedLater reports whether a replica that the assignment does not mention may yet get an assignment of its own.
-// Treating it as a conflicting stream would then quarantine acknowledged messages.
+// mayBeAssignedLater reports whether a replica that the assignment does not mention may yet get an assignment of its
+// own. Treating it as a conflicting stream would then quarantine acknowledged messages.
 func mayBeAssignedLater(want *meta.Assignment, s *Stored) bool {
 	if CanAssignOrphan(want, s.Created) {
 		return true

@@ -43,8 +43,8 @@ func (r *Registry) eraseFromJournalNow() {
 }
 
 // eraseFromJournal tries to remove each replica's erased messages from the journal, and reports whether any replica had
-// such messages. For each replica it finishes the pending erasure before it starts a later one. If it always switched to
-// the latest erasure, it might never finish one, because a busy stream's newest entries cannot be compacted yet.
+// such messages. For each replica it finishes the pending erasure before it starts a later one. If it always switched
+// to the latest erasure, it might never finish one, because a busy stream's newest entries cannot be compacted yet.
 func (r *Registry) eraseFromJournal() (found bool) {
 	e := &r.erasures
 	maps.DeleteFunc(e.pending, func(rep *Replica, _ uint64) bool { return r.FindByStream(rep.Stream) != rep })

@@ -12,8 +12,8 @@ type fenceState struct {
 	fencedTerm uint64
 }
 
-// noteLeader fences the gateways if the previous leader may have been in another cluster. Within a cluster, a publish from a
-// gateway stays valid through any number of leader changes, because the cluster gets only one copy.
+// noteLeader fences the gateways if the previous leader may have been in another cluster. Within a cluster, a publish
+// from a gateway stays valid through any number of leader changes, because the cluster gets only one copy.
 func (rep *Replica) noteLeader(leader string) {
 	previous := rep.fences.lastLeader
 	if leader == "" || leader == previous {
@@ -25,8 +25,8 @@ func (rep *Replica) noteLeader(leader string) {
 	}
 }
 
-// isInCluster reports whether a server is known to be in this cluster. The name "" stands for the time since the stream was
-// opened, when it set both fences.
+// isInCluster reports whether a server is known to be in this cluster. The name "" stands for the time since the stream
+// was opened, when it set both fences.
 func (rep *Replica) isInCluster(server string) bool {
 	return server == "" || server == rep.opt.Server || rep.Stream.Env.Broker.HasRouteTo(server)
 }

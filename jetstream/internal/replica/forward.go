@@ -19,8 +19,8 @@ func (rep *Replica) newLeaderTransferState(id uint64, isLeader bool) *leaderTran
 	return &leaderTransferState{id: id, isOutgoingLeader: isLeader, leaderDecided: make(chan struct{}, 1), stepReceived: make(chan struct{}, 1), held: half, forwarded: half}
 }
 
-// closeGate makes the leader hold messages back. It returns the leader's term, or 0 if this replica does not lead. It runs on the
-// stream's goroutine.
+// closeGate makes the leader hold messages back. It returns the leader's term, or 0 if this replica does not lead. It
+// runs on the stream's goroutine.
 func (rep *Replica) closeGate(r *leaderTransferState) (term uint64) {
 	if rep.streamTerm != 0 {
 		subs := rep.Stream.SubscribeForConsumers()
@@ -47,8 +47,8 @@ func (rep *Replica) removeIdleGateLocked() {
 	}
 }
 
-// endTransfer follows openGate, and lets the next transfer begin. It returns the held messages if the stream has stopped before it
-// could open the gate.
+// endTransfer follows openGate, and lets the next transfer begin. It returns the held messages if the stream has
+// stopped before it could open the gate.
 func (rep *Replica) endTransfer(r *leaderTransferState) (held []catchup.HeldMessage) {
 	rep.unsubscribe(r)
 	rep.gate.withLock(func() { held = r.held.takeAll() })
@@ -79,7 +79,8 @@ func (rep *Replica) drainInbox() {
 	_ = rep.Stream.Inspect(func() {}) // a stream that has stopped has drained its inbox too
 }
 
-// redirect ends the pulls that a failed transfer has left with this replica, once the next ones will be served. [JC-123]
+// redirect ends the pulls that a failed transfer has left with this replica, once the next ones will be served.
+// [JC-123]
 func (rep *Replica) redirect(consumers stream.Handover, held []catchup.HeldMessage) {
 	rep.changed.Await(consumersTimeout, rep.Stream.Stopping(), func() bool { return rep.Leadership().Leader != "" })
 	rep.Stream.AwaitConsumers(consumers, consumersTimeout)
@@ -87,8 +88,8 @@ func (rep *Replica) redirect(consumers stream.Handover, held []catchup.HeldMessa
 	rep.Stream.Redirect(consumers, held)
 }
 
-// sendTransferMessage sends a step of the forwarding protocol to the other server of a leadership transfer. The response is empty if
-// that server has sent none.
+// sendTransferMessage sends a step of the forwarding protocol to the other server of a leadership transfer. The
+// response is empty if that server has sent none.
 func (rep *Replica) sendTransferMessage(server string, step *catchup.LeaderTransferMessage) (a catchup.Response) {
 	if rep.opt.SendRequest(server, &catchup.Request{Group: rep.opt.Group, Forwarding: step}, &a) != nil {
 		return catchup.Response{}

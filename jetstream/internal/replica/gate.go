@@ -11,9 +11,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// messageGate holds publishes and the messages for consumers back during a leadership transfer (transfer.go). For a moment two
-// servers subscribe to their subjects, so the successor may receive a message twice: forwarded by the former leader, and directly.
-// The gate drops the duplicate that was received directly.
+// messageGate holds publishes and the messages for consumers back during a leadership transfer (transfer.go). For a
+// moment two servers subscribe to their subjects, so the successor may receive a message twice: forwarded by the former
+// leader, and directly. The gate drops the duplicate that was received directly.
 type messageGate struct {
 	mu         sync.Mutex           // guards the fields below, and the mutable fields of *forwarding
 	forwarding *leaderTransferState // the transfer in progress, or nil if nothing is held back
@@ -27,7 +27,8 @@ type leaderTransferState struct {
 	leaderDecided    chan struct{} // signaled once this replica has begun or ceased to lead, or the transfer is canceled
 	stepReceived     chan struct{} // signaled when a protocol step arrives from the other replica
 
-	// termWhenAnnounced is the successor's streamTerm when the announcement arrived. It is owned by the stream's goroutine.
+	// termWhenAnnounced is the successor's streamTerm when the announcement arrived. It is owned by the stream's
+	// goroutine.
 	termWhenAnnounced uint64
 	hasHandedOver     bool // the outgoing leader has ceased to lead; owned by the stream's goroutine
 
@@ -38,8 +39,8 @@ type leaderTransferState struct {
 	subs         []*core.Subscription       // subscriptions to the stream's subjects, kept while this replica does not lead
 	consumerSubs []*core.Subscription       // see stream.Stream.SubscribeForConsumers
 
-	// storesPublishes is set on an outgoing leader whose successor takes no part in the transfer. Only the messages for consumers
-	// are held back then.
+	// storesPublishes is set on an outgoing leader whose successor takes no part in the transfer. Only the messages for
+	// consumers are held back then.
 	storesPublishes bool
 }
 
@@ -51,7 +52,8 @@ type messageBuffer struct {
 	maxMsgs, maxBytes int // for publishes
 }
 
-// consumerLimitFactor raises the limits of a messageBuffer for the messages of consumers, so that publishes cannot crowd them out.
+// consumerLimitFactor raises the limits of a messageBuffer for the messages of consumers, so that publishes cannot
+// crowd them out.
 const consumerLimitFactor = 4
 
 // add appends a copy of a message, if the buffer has space for it.
@@ -96,8 +98,8 @@ func splitMessages(list []catchup.HeldMessage) (publishes, forConsumers []catchu
 // intercept is the gate's stream.Interceptor. It drops duplicates of forwarded publishes, and holds back all
 // other messages while a transfer is in progress. It returns false for a message that the stream should process.
 //
-// A message for a consumer is never taken for a late duplicate. A client repeats the same pull all the time, and would wait in
-// vain for one that was dropped, whereas a second copy does little harm.
+// A message for a consumer is never taken for a late duplicate. A client repeats the same pull all the time, and would
+// wait in vain for one that was dropped, whereas a second copy does little harm.
 func (g *messageGate) intercept(m catchup.HeldMessage, requeued bool) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -119,8 +121,8 @@ func (g *messageGate) withLock(f func()) {
 	f()
 }
 
-// signalLeaderDecided wakes the leadership transfer in progress, if any. It is called when the leader has changed or the
-// transfer is canceled.
+// signalLeaderDecided wakes the leadership transfer in progress, if any. It is called when the leader has changed or
+// the transfer is canceled.
 func (g *messageGate) signalLeaderDecided() {
 	g.withLock(func() {
 		if g.forwarding != nil {
@@ -191,8 +193,8 @@ func (t *duplicateFilter) fingerprint(m *catchup.HeldMessage) uint64 {
 // serverHeaderPrefixes are the prefixes of the header lines that servers may add or change.
 var serverHeaderPrefixes = [][]byte{[]byte("NATS/"), []byte("Nats-Trace-"), []byte("Midge-Trace-"), []byte("traceparent"), []byte("Nats-Request-Info")}
 
-// isHeaderSetByPublisher reports whether a header line comes from the publisher, as opposed to one that servers may add or
-// change.
+// isHeaderSetByPublisher reports whether a header line comes from the publisher, as opposed to one that servers may add
+// or change.
 func isHeaderSetByPublisher(line []byte) bool {
 	return len(line) > 0 && !slices.ContainsFunc(serverHeaderPrefixes, func(start []byte) bool {
 		return len(line) >= len(start) && bytes.EqualFold(line[:len(start)], start)

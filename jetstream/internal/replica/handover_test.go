@@ -93,7 +93,8 @@ func (x *trio) transferAfter(step catchup.LeaderTransferStep, f func()) {
 
 func (x *trio) transfer() { x.transferAfter("", nil) }
 
-// A waiting pull continues at the successor with what is left of its batch, and keeps its heartbeats and its expiry. [JC-122]
+// A waiting pull continues at the successor with what is left of its batch, and keeps its heartbeats and its expiry.
+// [JC-122]
 func TestPullIsHandedOver(t *testing.T) {
 	withTrio(t, func(t *testing.T, x *trio) {
 		x.addConsumer("PULL", api.ConsumerConfig{})
@@ -135,8 +136,8 @@ func TestManyPullsAreHandedOver(t *testing.T) {
 	})
 }
 
-// During a transfer, pulls reach the leader, both servers or the successor, and each is served once. The same pull is served again
-// right afterwards. [JC-122]
+// During a transfer, pulls reach the leader, both servers or the successor, and each is served once. The same pull is
+// served again right afterwards. [JC-122]
 func TestPullsDuringATransferAreServedOnce(t *testing.T) {
 	for name, servers := range map[string][]int{"leader": {0}, "both": {0, 1}, "successor": {1}} {
 		t.Run(name, func(t *testing.T) {
@@ -159,8 +160,8 @@ func TestPullsDuringATransferAreServedOnce(t *testing.T) {
 	}
 }
 
-// An acknowledgement during a transfer takes effect and is confirmed. A pull for a consumer that does not exist gets "no responders"
-// as at any other time. [JC-122]
+// An acknowledgement during a transfer takes effect and is confirmed. A pull for a consumer that does not exist gets
+// "no responders" as at any other time. [JC-122]
 func TestAcknowledgementDuringATransfer(t *testing.T) {
 	withTrio(t, func(t *testing.T, x *trio) {
 		x.addConsumer("PULL", api.ConsumerConfig{MaxAckPending: 1})
@@ -204,7 +205,8 @@ func TestRedeliveryAndPinAreHandedOver(t *testing.T) {
 	})
 }
 
-// The consumer of a mirror, which no replica stores, continues at the successor with its numbering and heartbeats. [JC-122]
+// The consumer of a mirror, which no replica stores, continues at the successor with its numbering and heartbeats.
+// [JC-122]
 func TestDirectConsumerIsHandedOver(t *testing.T) {
 	withTrio(t, func(t *testing.T, x *trio) {
 		in := x.newInbox("mirror")
@@ -261,7 +263,8 @@ func TestPullsAreEndedOnceTheNextAreServed(t *testing.T) {
 	}
 }
 
-// A leader whose transfer fails serves the pulls that have arrived meanwhile, and the other replica leaves them alone. [JC-123]
+// A leader whose transfer fails serves the pulls that have arrived meanwhile, and the other replica leaves them alone.
+// [JC-123]
 func TestLeaderServesHeldPullsAfterFailedTransfer(t *testing.T) {
 	withTrio(t, func(t *testing.T, x *trio) {
 		x.addConsumer("PULL", api.ConsumerConfig{})

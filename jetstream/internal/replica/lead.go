@@ -12,12 +12,12 @@ import (
 // This file implements the successor's side of an orderly leadership transfer. See transfer.go for the protocol.
 
 const (
-	// duplicateTimeout is how long the successor waits for duplicates of forwarded publishes that may still be in flight
-	// on a route.
+	// duplicateTimeout is how long the successor waits for duplicates of forwarded publishes that may still be in
+	// flight on a route.
 	duplicateTimeout = time.Minute
 	// duplicateMargin is the extra time for which a new leader filters duplicate publishes, after the routes have
-	// delivered everything in flight. A duplicate may come this late if the publisher's server had not yet queued it on a
-	// route.
+	// delivered everything in flight. A duplicate may come this late if the publisher's server had not yet queued it on
+	// a route.
 	duplicateMargin = time.Second
 )
 
@@ -73,9 +73,9 @@ func (rep *Replica) awaitConsumerDuplicates(r *leaderTransferState, leader strin
 	}
 }
 
-// takeOver opens the successor's gate, and queues the forwarded messages for the stream, followed by those held here. It returns
-// the filter for their late duplicates. If the transfer has failed, the filter is nil, and unserved holds the messages for
-// consumers that must go to another leader. It runs on the stream's goroutine.
+// takeOver opens the successor's gate, and queues the forwarded messages for the stream, followed by those held here.
+// It returns the filter for their late duplicates. If the transfer has failed, the filter is nil, and unserved holds
+// the messages for consumers that must go to another leader. It runs on the stream's goroutine.
 func (rep *Replica) takeOver(r *leaderTransferState, from *catchup.LeaderTransferMessage) (filter *duplicateFilter, unserved []catchup.HeldMessage) {
 	sm, held := rep.stateMachine, rep.openGate(r)
 	defer sm.ResumeDeliveries()
@@ -93,8 +93,8 @@ func (rep *Replica) takeOver(r *leaderTransferState, from *catchup.LeaderTransfe
 		sm.Requeue(list)
 		return filter, nil
 	}
-	// Forwarding did not finish, or this replica does not lead in the very next term. Drop all publishes, because another leader
-	// may have stored them, and also those that are still under way.
+	// Forwarding did not finish, or this replica does not lead in the very next term. Drop all publishes, because
+	// another leader may have stored them, and also those that are still under way.
 	rep.raiseFences(filter.fences)
 	sm.DropQueuedPublishes()
 	rep.fences.fencedTerm = 0
@@ -141,12 +141,12 @@ func (rep *Replica) awaitForwardedMessages(r *leaderTransferState) bool {
 	return step == catchup.StepLast
 }
 
-// holdAsIncomingLeader subscribes the successor for the given term to the subjects of the stream and its consumers, and makes it
-// hold messages back. It runs on the stream's goroutine.
+// holdAsIncomingLeader subscribes the successor for the given term to the subjects of the stream and its consumers, and
+// makes it hold messages back. It runs on the stream's goroutine.
 //
-// A replica that already acts as the leader takes no part in the transfer. If it was elected while the announcement was delayed,
-// it may have stored the publishes that will be forwarded. If it has yet to learn that it was deposed, it has no fence against
-// those that the announcing leader has stored.
+// A replica that already acts as the leader takes no part in the transfer. If it was elected while the announcement was
+// delayed, it may have stored the publishes that will be forwarded. If it has yet to learn that it was deposed, it has
+// no fence against those that the announcing leader has stored.
 func (rep *Replica) holdAsIncomingLeader(r *leaderTransferState, term uint64) {
 	r.termWhenAnnounced = rep.streamTerm
 	if rep.streamTerm != 0 {
@@ -179,8 +179,8 @@ func (rep *Replica) takeSubscriptions() (subs []*core.Subscription) {
 	return subs
 }
 
-// beginIncomingTransfer handles StepAnnounceTransfer by starting the successor's side of a leadership transfer. It returns false if
-// the stream is not running yet, or if another transfer is in progress.
+// beginIncomingTransfer handles StepAnnounceTransfer by starting the successor's side of a leadership transfer. It
+// returns false if the stream is not running yet, or if another transfer is in progress.
 func (rep *Replica) beginIncomingTransfer(from *catchup.LeaderTransferMessage) bool {
 	if !rep.hasFollowed.Load() {
 		return false

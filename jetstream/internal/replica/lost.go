@@ -52,7 +52,8 @@ func (rep *Replica) IsBehind(d time.Duration) bool {
 	return rep != nil && (rep.Leadership().Leader == "" || !rep.servesDirect.Load()) && time.Since(rep.Leadership().Since) >= d
 }
 
-// LacksMajority reports whether too many of the group's members are lost to elect a leader, as far as this server can tell.
+// LacksMajority reports whether too many of the group's members are lost to elect a leader, as far as this server can
+// tell.
 func (rep *Replica) LacksMajority() (yes bool) {
 	_ = rep.opt.Groups.Call(func() { yes = rep.group != nil && rep.group.LacksMajority() }) // fails only during shutdown
 	return yes

@@ -49,7 +49,8 @@ func (rep *Replica) RestartGroup() (found bool, err error) {
 	return found, err
 }
 
-// JoinGroupIfAdded makes a new replica join without waiting for a heartbeat, if the leader has already added this server.
+// JoinGroupIfAdded makes a new replica join without waiting for a heartbeat, if the leader has already added this
+// server.
 func (rep *Replica) JoinGroupIfAdded() {
 	rep.opt.Groups.Enqueue(func() { rep.opt.Groups.Host().RetryJoin(rep.opt.Group) })
 }
@@ -112,8 +113,8 @@ func (rep *Replica) Progress() (list []raft.Progress) {
 	return list
 }
 
-// AwaitMembers waits until isDone returns true, which it calls after each change of the group's members. It gives up after the
-// timeout, or when stop is closed.
+// AwaitMembers waits until isDone returns true, which it calls after each change of the group's members. It gives up
+// after the timeout, or when stop is closed.
 func (rep *Replica) AwaitMembers(timeout time.Duration, stop <-chan struct{}, isDone func() bool) {
 	rep.changed.Await(timeout, stop, isDone)
 }
@@ -136,12 +137,12 @@ func (rep *Replica) TimeAsOnlyMember(others []raft.Progress) time.Duration {
 // IsRemoved reports whether this server is no longer a member of the group.
 func (rep *Replica) IsRemoved() bool { return rep.removed.Load() }
 
-// DroppedByRescue reports whether another member has rescued the group and continued without this replica. This replica's data
-// may differ from the group's, so it must be kept but not used.
+// DroppedByRescue reports whether another member has rescued the group and continued without this replica. This
+// replica's data may differ from the group's, so it must be kept but not used.
 func (rep *Replica) DroppedByRescue() bool { return rep.droppedByRescue.Load() }
 
-// AbandonMembership gives up this server's former membership, so that the group can add the server again with a new, empty
-// replica.
+// AbandonMembership gives up this server's former membership, so that the group can add the server again with a new,
+// empty replica.
 func (rep *Replica) AbandonMembership() error {
 	return rep.runOnRaftGoroutine(func() error { return rep.opt.Groups.Host().AbandonMembership(rep.opt.Group) })
 }

@@ -8,10 +8,12 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// A server that stops transfers all its streams at once. This file keeps those transfers from slowing each other down. [JC-127]
+// A server that stops transfers all its streams at once. This file keeps those transfers from slowing each other down.
+// [JC-127]
 
-// maxOutgoingTransfers is how many streams of a server hold messages back at a time. The others go on serving meanwhile, even if
-// the server's time runs out: on a busy machine, more transfers at once would only time out together.
+// maxOutgoingTransfers is how many streams of a server hold messages back at a time. The others go on serving
+// meanwhile, even if the server's time runs out: on a busy machine, more transfers at once would only time out
+// together.
 const maxOutgoingTransfers = 128
 
 // transferPacer is shared by the leadership transfers of a server. Its zero value is ready to use.
@@ -20,8 +22,8 @@ type transferPacer struct {
 
 	mu       sync.Mutex    // guards the fields below
 	outgoing chan struct{} // a semaphore; nil until it is needed
-	// nextTrips has an entry while a round trip is under way. Its value is closed when the round trip after that one ends, and is
-	// nil while nobody waits for it.
+	// nextTrips has an entry while a round trip is under way. Its value is closed when the round trip after that one
+	// ends, and is nil while nobody waits for it.
 	nextTrips map[roundTrip]chan struct{}
 }
 
@@ -31,8 +33,8 @@ type roundTrip struct {
 	timeout time.Duration
 }
 
-// admit waits until an outgoing transfer may begin, and returns the function to call when it has ended. The result is nil if stop
-// is closed first, or if the pacer has been closed.
+// admit waits until an outgoing transfer may begin, and returns the function to call when it has ended. The result is
+// nil if stop is closed first, or if the pacer has been closed.
 func (p *transferPacer) admit(stop <-chan struct{}) (release func()) {
 	p.mu.Lock()
 	if p.outgoing == nil {
@@ -96,14 +98,14 @@ func (rep *Replica) pacer() *transferPacer {
 	return new(transferPacer)
 }
 
-// pingRoutes waits for a round trip on the routes and the connections to hubs. The other servers then know this server's
-// subscriptions and have got its deliveries, and this server has got what they had sent before.
+// pingRoutes waits for a round trip on the routes and the connections to hubs. The other servers then know this
+// server's subscriptions and have got its deliveries, and this server has got what they had sent before.
 func (rep *Replica) pingRoutes(timeout time.Duration) {
 	rep.awaitSignal(rep.pacer().join(roundTrip{rep.Stream.Env.Account, timeout}), nil)
 }
 
-// pingLinks is pingRoutes for a step of a transfer from or to the given server. It includes the gateways if that server is in
-// another cluster.
+// pingLinks is pingRoutes for a step of a transfer from or to the given server. It includes the gateways if that server
+// is in another cluster.
 func (rep *Replica) pingLinks(other string) {
 	rep.pingRoutes(routeTimeout)
 	if !rep.isInCluster(other) {

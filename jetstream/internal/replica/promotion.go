@@ -6,11 +6,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/raft"
 )
 
-// A stream that has just been created or scaled up has fewer voters than replicas for a moment. It may then need a server that
-// it will soon be able to do without. [JC-151]
+// A stream that has just been created or scaled up has fewer voters than replicas for a moment. It may then need a
+// server that it will soon be able to do without. [JC-151]
 
-// IsNeededUntilPromotion reports whether one of the groups would lose its majority with this server, but is about to get more
-// voters. isStaying reports whether another server is online and not stopping.
+// IsNeededUntilPromotion reports whether one of the groups would lose its majority with this server, but is about to
+// get more voters. isStaying reports whether another server is online and not stopping.
 func (r *Registry) IsNeededUntilPromotion(isStaying func(server string) bool) (yes bool) {
 	all := r.All()
 	if len(all) == 0 {
@@ -22,8 +22,8 @@ func (r *Registry) IsNeededUntilPromotion(isStaying func(server string) bool) (y
 	return yes
 }
 
-// isNeededUntilPromotion counts this replica as a voter, because it learns late that it has become one. It runs on the groups'
-// goroutine.
+// isNeededUntilPromotion counts this replica as a voter, because it learns late that it has become one. It runs on the
+// groups' goroutine.
 func (rep *Replica) isNeededUntilPromotion(isStaying func(server string) bool) bool {
 	if rep.group == nil {
 		return false

@@ -73,8 +73,8 @@ func (p proposer) ReadIndex() (request uint64) {
 		return err
 	})
 	if err != nil {
-		// This replica no longer leads, and the stream is about to learn that. Return a ReadIndex request number that Raft
-		// will never confirm.
+		// This replica no longer leads, and the stream is about to learn that. Return a ReadIndex request number that
+		// Raft will never confirm.
 		return math.MaxUint64
 	}
 	return request

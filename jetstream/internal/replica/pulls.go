@@ -16,26 +16,27 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
 )
 
-// A leader that is killed cannot report the loss of the pull requests that are waiting on it. The client's server notices it (package
-// failover), unless it has died too or has no JetStream. For those cases the next leader reports it as well. To
-// make this possible, the leader sends its followers what is left of the waiting pulls. It
-// sends that outside the Raft log, so nothing is written to disk and a quiesced group stays quiesced. A follower's
-// list may be stale. It counts only if the client has changed servers; otherwise its server has the true counts. [JC-48] [JC-52]
+// A leader that is killed cannot report the loss of the pull requests that are waiting on it. The client's server
+// notices it (package failover), unless it has died too or has no JetStream. For those cases the next leader reports it
+// as well. To make this possible, the leader sends its followers what is left of the waiting pulls. It sends that
+// outside the Raft log, so nothing is written to disk and a quiesced group stays quiesced. A follower's list may be
+// stale. It counts only if the client has changed servers; otherwise its server has the true counts. [JC-48] [JC-52]
 
 const (
-	// promptScanDelay is the time between a new pull and the scan that reports it, if the budgets allow a prompt scan. On average, a
-	// stream may have one every streamScanCost, and a server one every serverScanCost. Each may save up for scanBurst.
+	// promptScanDelay is the time between a new pull and the scan that reports it, if the budgets allow a prompt scan.
+	// On average, a stream may have one every streamScanCost, and a server one every serverScanCost. Each may save up
+	// for scanBurst.
 	promptScanDelay = time.Millisecond
 	streamScanCost  = 10 * time.Millisecond
 	serverScanCost  = 2 * time.Millisecond
 	scanBurst       = 500 * time.Millisecond
 	// pullsPerScanCost is the length of a list of pulls that doubles the cost of a prompt scan.
 	pullsPerScanCost = 64
-	// scanInterval is the time between two other scans of the waiting pulls, while they keep changing. Those report a pull
-	// only after two scans have seen it, so most of the short-lived pulls of a busy consumer are never reported.
+	// scanInterval is the time between two other scans of the waiting pulls, while they keep changing. Those report a
+	// pull only after two scans have seen it, so most of the short-lived pulls of a busy consumer are never reported.
 	scanInterval = 100 * time.Millisecond
-	// scanDelayPerPull is added to scanInterval for each pull request in the last list sent to the followers. A long list
-	// is thus sent less often.
+	// scanDelayPerPull is added to scanInterval for each pull request in the last list sent to the followers. A long
+	// list is thus sent less often.
 	scanDelayPerPull = time.Millisecond
 	// pullResendInterval is how often an unchanged list of pulls is sent again, in case a follower has lost the list in
 	// a restart.
@@ -73,8 +74,8 @@ func (rep *Replica) startTrackingWaitingPulls() {
 	})
 }
 
-// hastenScan makes the next scan a prompt one, if the budgets allow it. Nobody else knows of a pull whose client is connected to
-// this server. [JC-143]
+// hastenScan makes the next scan a prompt one, if the budgets allow it. Nobody else knows of a pull whose client is
+// connected to this server. [JC-143]
 func (rep *Replica) hastenScan() {
 	p := &rep.pulls
 	if p.isPrompt.Load() {
@@ -114,7 +115,8 @@ func (p *pullTracker) scheduleScan() {
 	}
 }
 
-// isResendDue reports whether pullResendInterval has passed since a nonempty list of pulls was last sent to the followers.
+// isResendDue reports whether pullResendInterval has passed since a nonempty list of pulls was last sent to the
+// followers.
 func (p *pullTracker) isResendDue() bool {
 	at := p.reportedAt.Load()
 	return at != nil && time.Since(*at) >= pullResendInterval
@@ -198,8 +200,8 @@ func (rep *Replica) broadcastWaitingPulls(q *catchup.WaitingPulls, onResponse fu
 	asking.Wait()
 }
 
-// handleLeaderRequest handles the leader's request about waiting pulls. Normally it saves the list that q carries. If q.Collect is
-// set, it instead returns the list that the previous leader sent.
+// handleLeaderRequest handles the leader's request about waiting pulls. Normally it saves the list that q carries. If
+// q.Collect is set, it instead returns the list that the previous leader sent.
 func (p *pullTracker) handleLeaderRequest(q *catchup.WaitingPulls) *catchup.Response {
 	a := new(catchup.Response)
 	p.mu.Lock()
@@ -216,7 +218,8 @@ func (p *pullTracker) handleLeaderRequest(q *catchup.WaitingPulls) *catchup.Resp
 
 // endPreviousLeaderPulls reports the loss of the pull requests that were waiting on the previous leader.
 // This replica may have lost its list of those pulls in a restart, so the other replicas' lists are used too.
-// It is not called after a complete leadership transfer. The method runs on the stream's goroutine, once the consumers accept pulls.
+// It is not called after a complete leadership transfer. The method runs on the stream's goroutine, once the consumers
+// accept pulls.
 func (rep *Replica) endPreviousLeaderPulls(term uint64) {
 	s := rep.Stream
 	ended := make(map[string]bool)

@@ -36,8 +36,8 @@ func withTrioFrom(t *testing.T, start func(*testing.T) *trio, story func(t *test
 // is not delivered and gets an empty response.
 func (x *trio) watchRequests(f func(server string, q *catchup.Request) bool) { x.requestHook.Store(&f) }
 
-// countEndedPulls returns a counter of the "409 Leadership Change" statuses that the second and third servers send to the
-// given reply subject. Statuses from the first server are not counted, as if it had been killed.
+// countEndedPulls returns a counter of the "409 Leadership Change" statuses that the second and third servers send to
+// the given reply subject. Statuses from the first server are not counted, as if it had been killed.
 func (x *trio) countEndedPulls(reply string) *atomic.Int64 {
 	x.t.Helper()
 	n := new(atomic.Int64)
@@ -117,8 +117,8 @@ func TestReportedPullsSurviveAStepDown(t *testing.T) {
 	})
 }
 
-// Short-lived pull requests are reported to followers at a limited rate. Long-waiting requests add nothing to the Raft log, and at
-// most maxPulls of them are reported.
+// Short-lived pull requests are reported to followers at a limited rate. Long-waiting requests add nothing to the Raft
+// log, and at most maxPulls of them are reported.
 func TestPullReportingIsBounded(t *testing.T) {
 	withTrio(t, func(t *testing.T, x *trio) {
 		var most, reports atomic.Int64

@@ -15,8 +15,8 @@ import (
 
 // Registry holds this server's replicas of replicated streams. Any goroutine may use it.
 type Registry struct {
-	// MustCompactSoon reports whether logs have to be compacted soon, because a disk is full. It is optional, and must be set
-	// before RunSaveLoop is called.
+	// MustCompactSoon reports whether logs have to be compacted soon, because a disk is full. It is optional, and must
+	// be set before RunSaveLoop is called.
 	MustCompactSoon func() bool
 
 	// unsavedBytes approximates the sum of Replica.unsavedBytes over all replicas. RunSaveLoop reads it four times a
@@ -70,11 +70,12 @@ func (r *Registry) FindByGroup(group string) *Replica {
 	return r.byGroup[group]
 }
 
-// HandleAddedToGroup is called when the named group has added this server as a member. It returns the group's replica, or nil if
-// there is none. It must be called on the groups' goroutine.
+// HandleAddedToGroup is called when the named group has added this server as a member. It returns the group's replica,
+// or nil if there is none. It must be called on the groups' goroutine.
 func (r *Registry) HandleAddedToGroup(group string) raft.StateMachine {
-	// Refuse a replica that has just left its group, or may have done so before a restart. It would rejoin under its old member ID
-	// with an empty log, and the leader's next heartbeat would make this server conclude that its whole journal was rolled back.
+	// Refuse a replica that has just left its group, or may have done so before a restart. It would rejoin under its
+	// old member ID with an empty log, and the leader's next heartbeat would make this server conclude that its whole
+	// journal was rolled back.
 	rep := r.FindByGroup(group)
 	if rep == nil || rep.hasLeft || !rep.opt.MayJoin() {
 		return nil // a nil interface, not a nil *Replica
@@ -112,8 +113,8 @@ func (r *Registry) IsTransferring() bool {
 	return slices.ContainsFunc(r.All(), (*Replica).IsInTransfer)
 }
 
-// AwaitTransfers waits until the leadership transfers from and to this server have ended, and reports whether they have done so
-// before the deadline.
+// AwaitTransfers waits until the leadership transfers from and to this server have ended, and reports whether they have
+// done so before the deadline.
 func (r *Registry) AwaitTransfers(deadline time.Time) bool {
 	return !slices.ContainsFunc(r.All(), func(rep *Replica) bool { return !rep.awaitTransfers(time.Until(deadline)) })
 }

@@ -20,7 +20,8 @@ import (
 type GroupRunner interface {
 	// Call runs f on the groups' goroutine and waits for it to finish. Enqueue does the same without waiting.
 	Call(f func()) error
-	// CallInBatch is like Call. If p is not nil, the Raft messages and journal writes that f causes wait until p.EndBatch.
+	// CallInBatch is like Call. If p is not nil, the Raft messages and journal writes that f causes wait until
+	// p.EndBatch.
 	CallInBatch(p *core.Publisher, f func()) error
 	Enqueue(f func())
 	// Host returns the raft.Host that runs the groups. Only the groups' goroutine may use it.
@@ -70,15 +71,15 @@ type Replica struct {
 	leadership      atomic.Pointer[Leadership]
 	servingDeferred atomic.Bool // this replica leads its group, but the stream has not been told to serve yet
 	removed         atomic.Bool // this server is no longer a member of the group
-	// droppedByRescue is set if another member has forced the group to continue without this replica (a rescue). The removed field
-	// is then set too.
+	// droppedByRescue is set if another member has forced the group to continue without this replica (a rescue). The
+	// removed field is then set too.
 	droppedByRescue atomic.Bool
 	// failedAt is when the replica failed, nil if it has not.
 	failedAt atomic.Pointer[time.Time]
 	// servesDirect is set while the replica leads, or is current enough to respond to direct gets.
 	servesDirect atomic.Bool
-	// unsavedBytes counts the bytes of entries and snapshots received since the replica was last saved. It starts at 1, so
-	// that the first save is never skipped.
+	// unsavedBytes counts the bytes of entries and snapshots received since the replica was last saved. It starts at 1,
+	// so that the first save is never skipped.
 	unsavedBytes atomic.Int64
 	// registry is nil until the replica is added to a Registry.
 	registry atomic.Pointer[Registry]
@@ -100,7 +101,8 @@ type Replica struct {
 	// Owned by the goroutine of the groups.
 	group *raft.Group // nil while the group is not open on this server
 	term  uint64      // the term in which this replica leads, 0 if it follows
-	// lastSyncingIndex is the index of the last proposed entry whose commit syncs a file. A route must not wait for that.
+	// lastSyncingIndex is the index of the last proposed entry whose commit syncs a file. A route must not wait for
+	// that.
 	lastSyncingIndex uint64
 	desiredServers   []string                    // servers that should have a replica
 	err              error                       // why the replica has failed
@@ -139,7 +141,8 @@ type Leadership struct {
 	Leader string    // the leader's server, or "" if it is unknown
 	Leads  bool      // this server leads, and serves the stream
 	Since  time.Time // when this state began; has a monotonic reading
-	// LastTerm is the latest term in which this replica has served the stream as its leader. It is zero if there is none.
+	// LastTerm is the latest term in which this replica has served the stream as its leader. It is zero if there is
+	// none.
 	LastTerm Term
 }
 
@@ -179,8 +182,8 @@ func (rep *Replica) AwaitLeadership(timeout time.Duration) bool {
 	return rep.changed.Await(timeout, nil, func() bool { return rep.Leadership().Leads })
 }
 
-// NumConsumersIfFollower returns the number of the stream's consumers if this replica is a follower. It returns 0 if the replica
-// leads or is nil.
+// NumConsumersIfFollower returns the number of the stream's consumers if this replica is a follower. It returns 0 if
+// the replica leads or is nil.
 func (rep *Replica) NumConsumersIfFollower() int {
 	if rep == nil || rep.Leadership().Leads {
 		return 0
@@ -188,7 +191,8 @@ func (rep *Replica) NumConsumersIfFollower() int {
 	return rep.Stream.Messages.NumConsumers()
 }
 
-// HasConsumerIfFollower reports whether this replica is a follower and has the named consumer. It may be called on a nil Replica.
+// HasConsumerIfFollower reports whether this replica is a follower and has the named consumer. It may be called on a
+// nil Replica.
 func (rep *Replica) HasConsumerIfFollower(name string) bool {
 	return rep != nil && !rep.Leadership().Leads && rep.Stream.Messages.HasConsumer(name)
 }
@@ -208,9 +212,9 @@ func (rep *Replica) closeAfterFailure(err error) {
 // FailedAt returns when the replica failed, nil if it has not. A failed replica has to be reopened.
 func (rep *Replica) FailedAt() *time.Time { return rep.failedAt.Load() }
 
-// queueOnStreamGoroutine queues f for the stream's goroutine, and reports whether the queue had space. f runs between two rounds
-// of message handling. Set quick if f is short: the groups' goroutine may then run f itself instead of waking the
-// stream. If f returns an error or the queue is full, the replica is marked as failed and closed.
+// queueOnStreamGoroutine queues f for the stream's goroutine, and reports whether the queue had space. f runs between
+// two rounds of message handling. Set quick if f is short: the groups' goroutine may then run f itself instead of
+// waking the stream. If f returns an error or the queue is full, the replica is marked as failed and closed.
 func (rep *Replica) queueOnStreamGoroutine(quick bool, f func() error) bool {
 	ok := rep.Stream.RunBetweenTurns(quick, func() {
 		if err := f(); err != nil {

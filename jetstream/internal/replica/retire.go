@@ -16,7 +16,8 @@ func (rep *Replica) IsInTransfer() bool {
 	return rep.outgoingTransfers.Load() > 0 || len(rep.transferSlot) > 0
 }
 
-// awaitTransfers waits up to timeout until the replica is in no transfer, and reports whether that is so or the stream has stopped.
+// awaitTransfers waits up to timeout until the replica is in no transfer, and reports whether that is so or the stream
+// has stopped.
 func (rep *Replica) awaitTransfers(timeout time.Duration) bool {
 	return rep.changed.Await(timeout, rep.Stream.Stopping(), func() bool { return !rep.IsInTransfer() }) || rep.isStopping()
 }
@@ -33,8 +34,8 @@ func (rep *Replica) Suspend() *stream.Suspension {
 	return rep.Stream.Suspend(func() {})
 }
 
-// Retire returns when a replica that its group has removed can be closed without leaving a request unanswered. It may have been
-// the leader a moment ago, and other servers may still send it direct gets. [JC-125]
+// Retire returns when a replica that its group has removed can be closed without leaving a request unanswered. It may
+// have been the leader a moment ago, and other servers may still send it direct gets. [JC-125]
 func (rep *Replica) Retire() {
 	rep.awaitTransfers(transferEndTimeout)
 	if rep.Stream.WithdrawDirectGets() {

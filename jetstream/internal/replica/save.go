@@ -13,8 +13,8 @@ import (
 const (
 	// saveInterval is how often replicas are saved, and compared with their followers.
 	saveInterval = time.Minute
-	// earlySaveBytes triggers an early save: once the logs of all groups together have grown by this many bytes, replicas
-	// are saved without waiting for saveInterval.
+	// earlySaveBytes triggers an early save: once the logs of all groups together have grown by this many bytes,
+	// replicas are saved without waiting for saveInterval.
 	earlySaveBytes = 64 << 20
 	// saveTimeDivisor keeps early saves from occupying the disk constantly: at most 1/saveTimeDivisor of the time is
 	// spent on them.

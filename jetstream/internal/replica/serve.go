@@ -33,11 +33,12 @@ func (rep *Replica) beginServingDirectGets(wasLeader bool) {
 	rep.queueOnStreamGoroutine(false, rep.stateMachine.StartServingDirectGets)
 }
 
-// IsServingDeferred reports whether this replica leads its group, but is waiting for a second replica to join before it serves
-// the stream.
+// IsServingDeferred reports whether this replica leads its group, but is waiting for a second replica to join before it
+// serves the stream.
 func (rep *Replica) IsServingDeferred() bool { return rep.servingDeferred.Load() }
 
-// ServeAsLeaderIfReady starts serving the stream if this leader was waiting for a second replica, and no longer needs to wait.
+// ServeAsLeaderIfReady starts serving the stream if this leader was waiting for a second replica, and no longer needs
+// to wait.
 func (rep *Replica) ServeAsLeaderIfReady() {
 	if rep.servingDeferred.Load() {
 		rep.opt.Groups.Enqueue(rep.serveAsLeaderIfReady)

@@ -33,8 +33,8 @@ func (x *trio) changeShortLived(create string, remove ...string) {
 	<-time.After(time.Second) // the followers learn of the commit
 }
 
-// A replica writes the files of short-lived consumers only when it is saved. Killing all servers must still neither lose such
-// a consumer nor bring back a deleted one.
+// A replica writes the files of short-lived consumers only when it is saved. Killing all servers must still neither
+// lose such a consumer nor bring back a deleted one.
 func TestShortLivedConsumersSurviveAKill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := startTrio(t)

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// OtherReplicaIfLost returns the name of the other replica's server if the stream has exactly two replicas and the other
-// replica is lost. Otherwise it returns "".
+// OtherReplicaIfLost returns the name of the other replica's server if the stream has exactly two replicas and the
+// other replica is lost. Otherwise it returns "".
 func (rep *Replica) OtherReplicaIfLost() (server string) {
 	_ = rep.runOnRaftGoroutine(func() error {
 		if rep.group != nil {

@@ -12,19 +12,21 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// A leadership transfer loses no message, because the subjects of the stream and of its consumers always have a subscriber, and
-// what arrives during the transfer is forwarded: [JC-40] [JC-92] [JC-93] [JC-122]
+// A leadership transfer loses no message, because the subjects of the stream and of its consumers always have a
+// subscriber, and what arrives during the transfer is forwarded: [JC-40] [JC-92] [JC-93] [JC-122]
 //
-//  1. The leader holds publishes, pulls and acknowledgements back, notifies its successor, and starts the Raft transfer.
-//  2. The successor sets a fence (fence.go), subscribes and holds messages back too. It reports to the leader when all servers
-//     know of its subscriptions.
-//  3. The former leader waits for messages in flight, unsubscribes, and forwards its held messages and its waiting pulls.
-//  4. The successor takes over the pulls. It processes the forwarded messages, and then its own held messages, except for
-//     duplicates of the forwarded ones (gate.go). Only now do its consumers deliver.
+//  1. The leader holds publishes, pulls and acknowledgements back, notifies its successor, and starts the Raft
+//     transfer.
+//  2. The successor sets a fence (fence.go), subscribes and holds messages back too. It reports to the leader when all
+//     servers know of its subscriptions.
+//  3. The former leader waits for messages in flight, unsubscribes, and forwards its held messages and its waiting
+//     pulls.
+//  4. The successor takes over the pulls. It processes the forwarded messages, and then its own held messages, except
+//     for duplicates of the forwarded ones (gate.go). Only now do its consumers deliver.
 //
 // So the publishes of one client keep their order. No step is retried, and a successor that misses a step drops all
-// its held publishes. A failure therefore leaves publishes unacknowledged, but never stores one twice. The replica that is left
-// with pulls ends them, once the stream has a leader that serves the next ones. [JC-123]
+// its held publishes. A failure therefore leaves publishes unacknowledged, but never stores one twice. The replica that
+// is left with pulls ends them, once the stream has a leader that serves the next ones. [JC-123]
 
 const (
 	// transferTimeout is how long a step-down waits for its Raft transfer to begin.
@@ -33,8 +35,8 @@ const (
 	routeTimeout = 500 * time.Millisecond
 	// forwardTimeout is how long a leader and its successor wait for each other's next step.
 	forwardTimeout = 3 * time.Second
-	// consumersTimeout is how long a replica waits for another leader to open the consumers. A successor may be waiting for the next
-	// step meanwhile.
+	// consumersTimeout is how long a replica waits for another leader to open the consumers. A successor may be waiting
+	// for the next step meanwhile.
 	consumersTimeout = forwardTimeout - 2*routeTimeout
 	// forwardChunkBytes is the approximate size of what is forwarded in one request.
 	forwardChunkBytes = 512 << 10
@@ -67,8 +69,9 @@ func (rep *Replica) TransferLeadership(server string) error {
 // PrepareTransfer implements raft.LeadershipTransferPreparer.
 func (rep *Replica) PrepareTransfer() { rep.PrepareTransferTo("") }
 
-// PrepareTransferTo is like TransferLeadership, but does not wait, and chooses another server if the named one does not respond. It
-// does nothing while the transfer from an earlier call is still in progress. A server may call it for all its streams at once.
+// PrepareTransferTo is like TransferLeadership, but does not wait, and chooses another server if the named one does not
+// respond. It does nothing while the transfer from an earlier call is still in progress. A server may call it for all
+// its streams at once.
 func (rep *Replica) PrepareTransferTo(server string) {
 	if rep.transferring.Swap(true) {
 		return
@@ -128,8 +131,8 @@ func (rep *Replica) runOutgoingTransfer(server string, result chan<- error) {
 		reply = rep.sendTransferMessage(successor, &catchup.LeaderTransferMessage{Step: catchup.StepAnnounceTransfer, ID: r.id, Leader: rep.opt.Server, Term: term})
 	}
 	if term != 0 && !reply.Accepted {
-		// Nothing can be forwarded, for example because the successor does not respond. Choose again, because it may have become
-		// unreachable meanwhile.
+		// Nothing can be forwarded, for example because the successor does not respond. Choose again, because it may
+		// have become unreachable meanwhile.
 		rep.resumeStoringPublishes(r, term)
 		successor = rep.chooseSuccessor(server)
 	}
@@ -150,8 +153,8 @@ func (rep *Replica) runOutgoingTransfer(server string, result chan<- error) {
 	rep.finishOutgoingTransfer(r, successor, &reply)
 }
 
-// cancelIfStillLeader ends a transfer that has not begun, or that has left this replica the leader in the given term. It reports
-// whether that was the case.
+// cancelIfStillLeader ends a transfer that has not begun, or that has left this replica the leader in the given term.
+// It reports whether that was the case.
 func (rep *Replica) cancelIfStillLeader(r *leaderTransferState, term uint64) (isCanceled bool) {
 	rep.runBetweenTurnsAndWait(func() {
 		isCanceled = term == 0 || rep.streamTerm == term
@@ -165,7 +168,8 @@ func (rep *Replica) cancelIfStillLeader(r *leaderTransferState, term uint64) (is
 	return isCanceled
 }
 
-// finishOutgoingTransfer passes on what a former leader has held back. reply is the successor's response to the announcement.
+// finishOutgoingTransfer passes on what a former leader has held back. reply is the successor's response to the
+// announcement.
 func (rep *Replica) finishOutgoingTransfer(r *leaderTransferState, successor string, reply *catchup.Response) {
 	var consumers stream.Handover
 	rep.gate.withLock(func() { consumers = r.consumers })
@@ -205,8 +209,9 @@ func (rep *Replica) ListReplicas() []raft.Progress {
 	return list
 }
 
-// ListSuccessors is like ListReplicas, but first pings the routes. A member whose server does not respond counts as unreachable,
-// unless no other can lead. A frozen server looks online for longer than the stream may wait for it. [JC-127]
+// ListSuccessors is like ListReplicas, but first pings the routes. A member whose server does not respond counts as
+// unreachable, unless no other can lead. A frozen server looks online for longer than the stream may wait for it.
+// [JC-127]
 func (rep *Replica) ListSuccessors() []raft.Progress {
 	rep.pingRoutes(routeTimeout)
 	all := rep.ListReplicas()
@@ -267,8 +272,8 @@ func (rep *Replica) startRaftTransfer(server string) error {
 	}
 }
 
-// resumeStoringPublishes makes an outgoing leader store publishes again, and returns when it has stored the held ones. They are
-// dropped if it no longer leads in the given term.
+// resumeStoringPublishes makes an outgoing leader store publishes again, and returns when it has stored the held ones.
+// They are dropped if it no longer leads in the given term.
 func (rep *Replica) resumeStoringPublishes(r *leaderTransferState, term uint64) {
 	rep.runBetweenTurnsAndWait(func() {
 		var publishes []catchup.HeldMessage
@@ -303,8 +308,8 @@ func (rep *Replica) forward(successor string, id uint64, held []catchup.HeldMess
 	}
 }
 
-// handOverIfOutgoingLeader keeps the subscriptions and the waiting pulls of an outgoing leader that is about to follow. It
-// runs on the stream's goroutine.
+// handOverIfOutgoingLeader keeps the subscriptions and the waiting pulls of an outgoing leader that is about to follow.
+// It runs on the stream's goroutine.
 func (rep *Replica) handOverIfOutgoingLeader() {
 	var r *leaderTransferState
 	rep.gate.withLock(func() { r = rep.gate.forwarding })

@@ -163,8 +163,8 @@ func TestDuplicateFilterIgnoresTraceHeaders(t *testing.T) {
 	}
 }
 
-// If the successor does not respond, the transfer goes on without forwarding. It still passes over an offline replica, of which
-// Raft knows nothing. [JC-41]
+// If the successor does not respond, the transfer goes on without forwarding. It still passes over an offline replica,
+// of which Raft knows nothing. [JC-41]
 func TestTransferWithoutForwardingPassesOverAnOfflineReplica(t *testing.T) {
 	withTrio(t, func(t *testing.T, x *trio) {
 		x.isN1Offline.Store(true)

@@ -38,8 +38,8 @@ func (ep *Endpoint) Listen(c Channel, handle func(from *core.Publisher, message 
 	return ep.subscribe(subjectOf(ep.opt.Server, string(c)), handle)
 }
 
-// SendOn sends a message to another server, and reports whether that server listens on the channel. The message is flushed with
-// the batch of p, which the calling goroutine must own, or at once if p is nil.
+// SendOn sends a message to another server, and reports whether that server listens on the channel. The message is
+// flushed with the batch of p, which the calling goroutine must own, or at once if p is nil.
 func (ep *Endpoint) SendOn(p *core.Publisher, server string, c Channel, message []byte) bool {
 	own := ep.opt.Broker.BorrowPublisher()
 	defer ep.opt.Broker.ReturnPublisher(own)

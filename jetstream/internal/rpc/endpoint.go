@@ -49,9 +49,9 @@ type Options struct {
 	System *core.Account // the system account
 	// Serve handles another server's request. Its result is sent as JSON.
 	Serve func(p *core.Publisher, c *Request) (any, *api.Error)
-	// ServeInline holds handlers by method name, for requests without a body. They run on the goroutine that receives the
-	// request and must not block. Because they need no worker, they respond even while all workers are waiting for other
-	// servers.
+	// ServeInline holds handlers by method name, for requests without a body. They run on the goroutine that receives
+	// the request and must not block. Because they need no worker, they respond even while all workers are waiting for
+	// other servers.
 	ServeInline map[string]func() any
 }
 

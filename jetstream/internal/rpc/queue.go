@@ -24,8 +24,8 @@ func CallerOf(p *core.Publisher, m *core.Msg) Caller {
 	return Caller{p, inboxOf(m.Reply)}
 }
 
-// CallerOfReply returns the caller of a request that another server has forwarded. Such a caller is identified only by the
-// inbox of the reply subject.
+// CallerOfReply returns the caller of a request that another server has forwarded. Such a caller is identified only by
+// the inbox of the reply subject.
 func CallerOfReply(reply []byte) Caller { return Caller{inbox: inboxOf(reply)} }
 
 // CallerOfPublisher returns a caller that stands for all senders behind a connection, or inside this server.
@@ -106,8 +106,8 @@ func (q *Queue[T]) Drop(unwanted func(T) bool) (n int) {
 	return n
 }
 
-// next removes and returns the next queued request of the Caller who, after its previous request was handled. If there is
-// none and release is true, it marks the Caller as idle, so that any worker may take its future requests.
+// next removes and returns the next queued request of the Caller who, after its previous request was handled. If there
+// is none and release is true, it marks the Caller as idle, so that any worker may take its future requests.
 func (q *Queue[T]) next(who Caller, release bool) (request T, ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -125,9 +125,9 @@ func (q *Queue[T]) next(who Caller, release bool) (request T, ok bool) {
 
 // RunWorker handles requests until the queue is closed and empty. Several goroutines may call it.
 //
-// The handle callback may postpone part of its work, so that the finish callback can complete several requests together.
-// Work calls finish whenever the current Caller has no more requests queued. No other worker gets a request from that
-// Caller until finish has returned.
+// The handle callback may postpone part of its work, so that the finish callback can complete several requests
+// together. Work calls finish whenever the current Caller has no more requests queued. No other worker gets a request
+// from that Caller until finish has returned.
 func (q *Queue[T]) RunWorker(handle func(T), finish func()) {
 	for e := range q.ready {
 		for more := true; more; {

@@ -16,11 +16,12 @@ import (
 // report. [JC-60]
 
 const (
-	// fullReportRounds is the number of rounds between two full reports. A round is one call of RemoteUsage.PublishLocalUsage.
+	// fullReportRounds is the number of rounds between two full reports. A round is one call of
+	// RemoteUsage.PublishLocalUsage.
 	fullReportRounds = 15
-	// expiryRounds is the lifetime of another server's usage report, counted in calls of RemoteUsage.PublishLocalUsage. Reports
-	// must expire because older versions of midge do not mark their full reports. Without expiry, the usage that such a
-	// server reported before a restart would never be cleared.
+	// expiryRounds is the lifetime of another server's usage report, counted in calls of RemoteUsage.PublishLocalUsage.
+	// Reports must expire because older versions of midge do not mark their full reports. Without expiry, the usage
+	// that such a server reported before a restart would never be cleared.
 	expiryRounds = 3 * fullReportRounds
 )
 
@@ -62,8 +63,8 @@ func (m *UsageMeter) BytesInTier(tier int) StoredBytes {
 	return StoredBytes{t[0].Load(), t[1].Load()}
 }
 
-// AddToReport adds the account's total usage to dst, a map for RemoteUsage.PublishLocalUsage. If tiers is true, it also adds the
-// usage of each tier.
+// AddToReport adds the account's total usage to dst, a map for RemoteUsage.PublishLocalUsage. If tiers is true, it also
+// adds the usage of each tier.
 func (m *UsageMeter) AddToReport(dst map[string]StoredBytes, account string, tiers bool) {
 	dst[account] = m.BytesInTier(0)
 	for tier := 1; tiers && tier <= api.MaxReplicas; tier++ {
@@ -108,9 +109,9 @@ type RemoteUsage struct {
 	servers             map[accountTier]map[string]reportedUsage // the reported usage, by account and tier, then by server name
 }
 
-// PublishLocalUsage reports the accounts' usage on this server to the other servers. It also discards the reports of servers
-// that are not online. Those reports may be outdated, because streams can be purged, moved and deleted while a server
-// is offline.
+// PublishLocalUsage reports the accounts' usage on this server to the other servers. It also discards the reports of
+// servers that are not online. Those reports may be outdated, because streams can be purged, moved and deleted while a
+// server is offline.
 func (x *RemoteUsage) PublishLocalUsage(ep *Endpoint, here map[string]StoredBytes, online []string) {
 	if m := x.nextReport(here, online); m != nil {
 		m.From = ep.opt.Server

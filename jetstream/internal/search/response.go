@@ -19,8 +19,8 @@ const (
 	minConsumerStateBytes = 32
 )
 
-// describeMatches adds what the consumers have done with the matches, and what has removed them. If it runs out of time or space,
-// it leaves consumers to further requests, but describes at least one. [I-21] [I-22]
+// describeMatches adds what the consumers have done with the matches, and what has removed them. If it runs out of time
+// or space, it leaves consumers to further requests, but describes at least one. [I-21] [I-22]
 func (x *Step) describeMatches(leader Leader) {
 	s, deadline := x.stream, time.Now().Add(maxDescribeTime)
 	consumers, isRedacted := x.listConsumers(leader)
@@ -52,8 +52,8 @@ func (x *Step) describeMatches(leader Leader) {
 	x.matches = slices.DeleteFunc(x.matches, func(m match) bool { return m.Removal != nil && x.isRemovedBeforeSince(m.Removal) })
 }
 
-// listConsumers returns the consumers to describe, and reports whether it has left some out. Without a permit it leaves out those
-// with a filter, because their states would reveal whether the subject matches. [I-3]
+// listConsumers returns the consumers to describe, and reports whether it has left some out. Without a permit it leaves
+// out those with a filter, because their states would reveal whether the subject matches. [I-3]
 func (x *Step) listConsumers(leader Leader) (list []*consumer.Consumer, isRedacted bool) {
 	all := leader.ConsumersAfter(x.request.ConsumersAfter)
 	if x.limits.Asker.SeesContent() {
@@ -109,7 +109,8 @@ func (x *Step) describeConsumer(leader Leader, c *consumer.Consumer, m *match) a
 	return state
 }
 
-// applyRemoval corrects a consumer's state for a removed message by the stream's record, which was made while the subject was known.
+// applyRemoval corrects a consumer's state for a removed message by the stream's record, which was made while the
+// subject was known.
 func applyRemoval(state *api.ConsumerMessageState, c *consumer.Consumer, m *match) {
 	i := slices.IndexFunc(m.Unhandled, func(u api.UnhandledConsumer) bool { return u.Name == state.Name })
 	wasUnneeded := state.Missed && state.State == api.StateWaiting && i < 0 && !m.UnhandledIncomplete
@@ -131,7 +132,8 @@ func applyRemoval(state *api.ConsumerMessageState, c *consumer.Consumer, m *matc
 	}
 }
 
-// qualifyByFilters makes the state of a removed message refer to the consumer's filters only if it had them at the removal.
+// qualifyByFilters makes the state of a removed message refer to the consumer's filters only if it had them at the
+// removal.
 func qualifyByFilters(state *api.ConsumerMessageState, c *consumer.Consumer, m *match) {
 	isNamed := slices.ContainsFunc(m.Unhandled, func(u api.UnhandledConsumer) bool { return u.Name == state.Name })
 	switch hadOthers := c.HadOtherFilters(m.Seq); {
@@ -155,8 +157,8 @@ func qualifyByFilters(state *api.ConsumerMessageState, c *consumer.Consumer, m *
 	}
 }
 
-// fillResponse puts as many matches into the response as fit, and then as many of their consumers. The first match and its first
-// consumer are always included, so that each request makes progress.
+// fillResponse puts as many matches into the response as fit, and then as many of their consumers. The first match and
+// its first consumer are always included, so that each request makes progress.
 func (x *Step) fillResponse() {
 	resp, room := x.response, x.limits.MaxBytes
 	for i := range x.matches {

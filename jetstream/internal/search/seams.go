@@ -10,8 +10,8 @@ import (
 type Stream interface {
 	// Config returns the current configuration.
 	Config() *api.StreamConfig
-	// AskLeader calls ask on the stream's goroutine, and waits until what ask has seen is committed. isCommitted is false if that
-	// commit has failed. There is an error only if the stream is gone, or is not led by this server.
+	// AskLeader calls ask on the stream's goroutine, and waits until what ask has seen is committed. isCommitted is
+	// false if that commit has failed. There is an error only if the stream is gone, or is not led by this server.
 	AskLeader(ask func(Leader)) (isCommitted bool, err error)
 	// SnapshotInstallCount changes when another replica's messages begin to replace those in the store.
 	SnapshotInstallCount() uint32
@@ -21,12 +21,13 @@ type Stream interface {
 type Leader interface {
 	// LastCommittedSeq returns the sequence of the last committed message.
 	LastCommittedSeq() uint64
-	// FindMsgID looks an id up in the duplicate window. It returns the message's sequence, and when it was stored, in Unix
-	// nanoseconds. Each is 0 if it is unknown.
+	// FindMsgID looks an id up in the duplicate window. It returns the message's sequence, and when it was stored, in
+	// Unix nanoseconds. Each is 0 if it is unknown.
 	FindMsgID(id []byte) (seq uint64, storedAt int64)
 	// RemovalOf returns what is remembered about the removal of a message.
 	RemovalOf(seq uint64) api.Removal
-	// ConsumersAfter returns the visible consumers whose names follow name, in order. The caller must not modify the list.
+	// ConsumersAfter returns the visible consumers whose names follow name, in order. The caller must not modify the
+	// list.
 	ConsumersAfter(name string) []*consumer.Consumer
 	// NeedsOnlyLatestValues reports whether the named consumer loses nothing if a newer message replaces an older one.
 	NeedsOnlyLatestValues(name string) bool

@@ -28,11 +28,12 @@ type selector struct {
 
 	// seqs lists the only sequences that can match, in ascending order. It is nil if the stream must be scanned.
 	seqs []uint64
-	// originSeqs lists the sequences in the origin of which a source's copies are wanted, in ascending order, or is nil.
+	// originSeqs lists the sequences in the origin of which a source's copies are wanted, in ascending order, or is
+	// nil.
 	originSeqs []uint64
 
-	// For a message that cannot be read, only the stream's subjects are known. mayMatchSubject is set if the request's subject
-	// overlaps them, and mustMatchSubject if it covers them.
+	// For a message that cannot be read, only the stream's subjects are known. mayMatchSubject is set if the request's
+	// subject overlaps them, and mustMatchSubject if it covers them.
 	mayMatchSubject, mustMatchSubject bool
 	isInFilteredMirror                bool
 }

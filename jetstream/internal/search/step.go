@@ -19,7 +19,8 @@ const (
 	// maxShownIDBytes and maxStreamIDBytes limit what a match keeps of a message's headers.
 	maxShownIDBytes  = 4096
 	maxStreamIDBytes = 64
-	// clockCheckBytes is how much a scan reads between two looks at the clock. Each read counts as at least readCostBytes.
+	// clockCheckBytes is how much a scan reads between two looks at the clock. Each read counts as at least
+	// readCostBytes.
 	clockCheckBytes = 256 << 10
 	readCostBytes   = 512
 )
@@ -125,8 +126,8 @@ func (x *Step) lookUp(upTo uint64) error {
 	return nil
 }
 
-// lookUpDuplicateWindow adds the message with the selected id if it is gone, but the id is still in the duplicate window. It runs
-// after the scan, because the message may be removed during the search.
+// lookUpDuplicateWindow adds the message with the selected id if it is gone, but the id is still in the duplicate
+// window. It runs after the scan, because the message may be removed during the search.
 func (x *Step) lookUpDuplicateWindow() error {
 	s, q := x.stream, x.request
 	if q.ID == "" || x.needsMoreThanID() || !x.mayMatchSubject {
@@ -163,7 +164,8 @@ func (x *Step) scan(upTo uint64) error {
 		filter = store.NewFilter(x.request.Subject)
 	}
 	reader := messages.NewReverseReader(filter)
-	// Each step finds the filter's subjects again. If there are millions, a fixed duration would leave no time for messages.
+	// Each step finds the filter's subjects again. If there are millions, a fixed duration would leave no time for
+	// messages.
 	deadline := time.Now().Add(max(x.limits.Duration, time.Since(began)))
 	next, err := x.readBackwards(reader, first, upTo, deadline)
 	x.response.Next = next
@@ -175,8 +177,8 @@ func (x *Step) scan(upTo uint64) error {
 	return err
 }
 
-// readBackwards tests the messages from upTo down to first. It returns the sequence below which to go on, or 0 at the end. It
-// allocates only for matches.
+// readBackwards tests the messages from upTo down to first. It returns the sequence below which to go on, or 0 at the
+// end. It allocates only for matches.
 func (x *Step) readBackwards(reader store.ReverseReader, first, upTo uint64, deadline time.Time) (next uint64, err error) {
 	var rec store.Record
 	for unchecked := 0; upTo >= first; {
@@ -233,8 +235,8 @@ func (x *Step) addSeq(seq uint64) *match {
 	return &x.matches[len(x.matches)-1]
 }
 
-// addUnread adds a match whose read has failed with store.ErrDeleted or store.ErrLost. storedAt is in Unix nanoseconds, or 0 if
-// it is unknown.
+// addUnread adds a match whose read has failed with store.ErrDeleted or store.ErrLost. storedAt is in Unix nanoseconds,
+// or 0 if it is unknown.
 func (x *Step) addUnread(seq uint64, storedAt int64, err error) *match {
 	m, q := x.addSeq(seq), x.request
 	if storedAt != 0 {

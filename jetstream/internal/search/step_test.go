@@ -63,7 +63,8 @@ func (l *fakeLeader) ConsumersAfter(string) []*consumer.Consumer {
 	return nil
 }
 
-// Listing the consumers passes over those that the asker may not see. A step does that once, and not once for each match. [I-3]
+// Listing the consumers passes over those that the asker may not see. A step does that once, and not once for each
+// match. [I-3]
 func TestConsumersAreListedOnce(t *testing.T) {
 	x := &Step{selector: &selector{request: new(api.FindRequest)}, matches: make([]match, maxFoundMessages)}
 	leader := new(fakeLeader)

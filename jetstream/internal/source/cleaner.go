@@ -71,8 +71,8 @@ type consumerResponse struct {
 const (
 	// maxPendingDeletions limits the number of pending deletions in the file.
 	maxPendingDeletions = 1000
-	// maxBoundResponses limits the attempts to delete a consumer that still has a subscriber. The cleaner gives up after
-	// this many CONSUMER.INFO responses with push_bound set.
+	// maxBoundResponses limits the attempts to delete a consumer that still has a subscriber. The cleaner gives up
+	// after this many CONSUMER.INFO responses with push_bound set.
 	maxBoundResponses = 10
 )
 

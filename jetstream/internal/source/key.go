@@ -15,9 +15,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// A source's cursor and its consumer on the origin are named after its key, a hash of its configuration as that was first
-// written. An update may write the same source differently, for example with its transforms in another order. So the store
-// also has an empty consumer state whose name leads from the normal form of the configuration to the key:
+// A source's cursor and its consumer on the origin are named after its key, a hash of its configuration as that was
+// first written. An update may write the same source differently, for example with its transforms in another order. So
+// the store also has an empty consumer state whose name leads from the normal form of the configuration to the key:
 //
 //	$key <key of the normal form> <key>
 //
@@ -41,8 +41,8 @@ func normalKeyOf(cfg *api.StreamSource) string {
 	return keyOf(&normal)
 }
 
-// NormalTransforms returns the filter or the transforms of a source as a sorted list of transforms, none of which has an
-// empty source subject. They do not overlap, so their order means nothing.
+// NormalTransforms returns the filter or the transforms of a source as a sorted list of transforms, none of which has
+// an empty source subject. They do not overlap, so their order means nothing.
 func NormalTransforms(cfg *api.StreamSource) []api.SubjectTransform {
 	list := slices.Clone(cfg.SubjectTransforms)
 	if len(list) == 0 {
@@ -87,8 +87,8 @@ func (src *Source) findKey() error {
 // CursorName returns the name of the consumer state in which a new store keeps a source's position in its origin.
 func CursorName(cfg *api.StreamSource) string { return cursorPrefix + keyOf(cfg) }
 
-// ContinuesAs reports whether a source with the configuration cfg, which may be nil, would go on with the cursor and the
-// consumer of src.
+// ContinuesAs reports whether a source with the configuration cfg, which may be nil, would go on with the cursor and
+// the consumer of src.
 func (src *Source) ContinuesAs(cfg *api.StreamSource) bool {
 	return cfg != nil && normalKeyOf(cfg) == normalKeyOf(src.config) && reflect.DeepEqual(cfg.Consumer, src.config.Consumer)
 }
@@ -106,8 +106,8 @@ func (src *Source) HasNamesake() bool {
 	return src.anyNamesake(func(other *api.StreamSource) bool { return apiPrefix(other) != apiPrefix(src.config) })
 }
 
-// HasLocalNamesakeFor reports whether the stream also sources subj from a stream that has the name of the origin, and is
-// not external.
+// HasLocalNamesakeFor reports whether the stream also sources subj from a stream that has the name of the origin, and
+// is not external.
 func (src *Source) HasLocalNamesakeFor(subj []byte) bool {
 	matches := func(t api.SubjectTransform) bool { return subject.Matches(subj, t.Source) }
 	return src.anyNamesake(func(other *api.StreamSource) bool {

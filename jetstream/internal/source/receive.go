@@ -100,13 +100,14 @@ func (src *Source) respondToFlowControl(reply []byte) {
 	})
 }
 
-// requestMissingMessages makes the origin resend messages that were lost in transit, by recreating or resetting the consumer.
+// requestMissingMessages makes the origin resend messages that were lost in transit, by recreating or resetting the
+// consumer.
 func (src *Source) requestMissingMessages() {
 	switch {
 	case !src.durable:
 		src.RequestConsumer()
-	// Reset the consumer, unless a recent reset is still pending. In that case the message that revealed the gap was sent
-	// before the reset.
+	// Reset the consumer, unless a recent reset is still pending. In that case the message that revealed the gap was
+	// sent before the reset.
 	case !src.awaitingFirstMessage || src.env.Clock.Real.Now()-src.requestedAt > int64(originSilenceTimeout):
 		src.resetConsumer(0)
 	}
@@ -127,7 +128,8 @@ func (src *Source) handleMessage(it *Message) {
 		return
 	case src.durable && !src.acceptFirstGap && src.seq > 0 && t.StreamSeq > src.seq+1:
 		// The consumer's first message is later than expected. Either the messages in between were deleted, or another
-		// client has reset the consumer past them. Reset the consumer to the expected sequence, so that no message is lost.
+		// client has reset the consumer past them. Reset the consumer to the expected sequence, so that no message is
+		// lost.
 		src.resetConsumer(src.seq + 1)
 		return
 	// This is the first message since the consumer was created or reset, whether by this stream or by another client.
@@ -140,7 +142,8 @@ func (src *Source) handleMessage(it *Message) {
 	}
 }
 
-// maxOriginSeq is above the sequences that a stream can reach. A mirror takes over its origin's sequences, and must have some left.
+// maxOriginSeq is above the sequences that a stream can reach. A mirror takes over its origin's sequences, and must
+// have some left.
 const maxOriginSeq = api.MaxSeq + 1<<62
 
 // parseDelivery parses the ack subject of a delivered message, in either of its two formats. It returns the
@@ -233,8 +236,8 @@ var strippedHeaderPrefixes = [][]byte{
 	[]byte("Nats-Expected-"), []byte("Nats-Batch-"), []byte("Nats-Stream-Source:"), []byte("Nats-Request-Info:"),
 }
 
-// stripUntrustedTrace returns the header block to store for a message. If the origin is external, the lifecycle trace headers
-// are removed, because a trace destination is trusted only from streams of the same account.
+// stripUntrustedTrace returns the header block to store for a message. If the origin is external, the lifecycle trace
+// headers are removed, because a trace destination is trusted only from streams of the same account.
 func (src *Source) stripUntrustedTrace(header []byte) []byte {
 	if src.config.External == nil {
 		// Always remove the mark that grants full tracing: even a stream of the same account may be on a server outside

@@ -22,8 +22,8 @@ type originRequest struct {
 	sub *core.Subscription
 }
 
-// RequestConsumer requests a consumer on the origin that starts after the last message that the local stream has stored. If the
-// configuration names an existing consumer, that consumer is reset instead.
+// RequestConsumer requests a consumer on the origin that starts after the last message that the local stream has
+// stored. If the configuration names an existing consumer, that consumer is reset instead.
 func (src *Source) RequestConsumer() {
 	if !src.durable {
 		src.subscribeToDeliveries("")
@@ -159,9 +159,9 @@ func (src *Source) sendConsumerRequest(endpoint string, body []byte) {
 	})
 }
 
-// isResetOfAutoCreatedConsumer reports whether a request to the API endpoint resets a consumer that this Source created. Such a
-// request may have no responders, because the origin's account may export only the create endpoint. The Source then
-// resets the consumer with a create request instead.
+// isResetOfAutoCreatedConsumer reports whether a request to the API endpoint resets a consumer that this Source
+// created. Such a request may have no responders, because the origin's account may export only the create endpoint. The
+// Source then resets the consumer with a create request instead.
 func (src *Source) isResetOfAutoCreatedConsumer(endpoint string) bool {
 	return src.config.Consumer == nil && strings.HasPrefix(endpoint, "CONSUMER.RESET.")
 }
@@ -172,8 +172,8 @@ func (src *Source) sendRequest(endpoint string, reply, body []byte) bool {
 	header := []byte(api.HeaderVersion + "\r\n" + api.ExtensionsHeader + ": true\r\n") // for originResponse.Origin
 	if !src.legacyOrigin {
 		header = append(header, api.StreamIdentityHeader+": "...)
-		// A mirror does not state which stream identity it expects. It may continue with an origin that was restored from a
-		// backup, and such an origin has a new identity. See checkOriginResponse.
+		// A mirror does not state which stream identity it expects. It may continue with an origin that was restored
+		// from a backup, and such an origin has a new identity. See checkOriginResponse.
 		if !src.isMirror {
 			header = append(header, src.identity...)
 		}
@@ -191,8 +191,8 @@ func (src *Source) stopAwaitingResponse() {
 	src.request = originRequest{}
 }
 
-// subscribeToDeliveries subscribes to subj, the consumer's deliver subject, replacing any subscription to a different subject. If
-// subj is empty, it only unsubscribes.
+// subscribeToDeliveries subscribes to subj, the consumer's deliver subject, replacing any subscription to a different
+// subject. If subj is empty, it only unsubscribes.
 func (src *Source) subscribeToDeliveries(subj string) {
 	if src.deliverSub != nil && subj == src.deliverSubject {
 		return
@@ -220,7 +220,8 @@ func (src *Source) subscribeToDeliveries(subj string) {
 // isResponse if subj is the reply subject of an API request.
 func (src *Source) subscribeAndForward(subj, id string, isResponse bool) (*core.Subscription, error) {
 	return src.env.Account.AddHandlerWithImports(subj, "", func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-		// An API response may be published by the request's proxy on this server. It is all that shows the link before the first message.
+		// An API response may be published by the request's proxy on this server. It is all that shows the link before
+		// the first message.
 		link := p.SourceConn()
 		if link != nil && !link.Kind().IsLink() {
 			link = nil
@@ -256,7 +257,8 @@ func (src *Source) checkOriginAlive() {
 		src.reach = diagnosis.ReachUnanswered
 	}
 	if src.config.Consumer != nil && src.err == nil {
-		// nats-server does not respond to a reset of a consumer that does not exist, so report the silence as "not found".
+		// nats-server does not respond to a reset of a consumer that does not exist, so report the silence as "not
+		// found".
 		src.err = api.ErrConsumerNotFound
 	}
 	src.RequestConsumer()
@@ -393,8 +395,8 @@ func (src *Source) handleErrorResponse(err *api.Error) {
 	src.scheduleConsumerRetry()
 }
 
-// restartFromBeginning discards the saved position and sources the origin from its first message. It is called when the origin has
-// been recreated.
+// restartFromBeginning discards the saved position and sources the origin from its first message. It is called when the
+// origin has been recreated.
 func (src *Source) restartFromBeginning() {
 	src.env.Log.Noticef("JetStream stream '%s > %s' sources a new stream %q from its beginning", src.env.Account.Name(), src.env.Stream, src.config.Name)
 	src.stream.RequireCommit()

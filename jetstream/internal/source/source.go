@@ -144,8 +144,8 @@ func New(s Stream, env *Env, cfg *api.StreamSource, isMirror bool, lastTime int6
 	return src, nil
 }
 
-// originConsumer describes the consumer that this mirror or source has on its origin, so that the consumer can be tracked for
-// deletion.
+// originConsumer describes the consumer that this mirror or source has on its origin, so that the consumer can be
+// tracked for deletion.
 func (src *Source) originConsumer() *originConsumer {
 	return &originConsumer{API: apiPrefix(src.config), Stream: src.config.Name, Name: src.consumerName, Metadata: src.metadata()}
 }
@@ -248,8 +248,8 @@ func (src *Source) Stop() {
 	src.endSourcing()
 }
 
-// StopKeepingOriginConsumer ends sourcing on this server but keeps the consumer on the origin, so that the stream's next leader can
-// continue with it.
+// StopKeepingOriginConsumer ends sourcing on this server but keeps the consumer on the origin, so that the stream's
+// next leader can continue with it.
 func (src *Source) StopKeepingOriginConsumer() {
 	if src.config.Consumer == nil {
 		src.env.ConsumerCleaner.removeReference(src.originConsumer())
@@ -291,8 +291,9 @@ func (src *Source) lag() uint64 {
 // Reach returns what has become of the latest request to the origin. [I-11]
 func (src *Source) Reach() diagnosis.Reach { return src.reach }
 
-// FindForeignSeqs returns the sequences under which a mirror has messages of an earlier stream of its origin's name, instead of the
-// origin's own. last is 0 if it is not known to have any. An origin that was restored has messages from before its creation.
+// FindForeignSeqs returns the sequences under which a mirror has messages of an earlier stream of its origin's name,
+// instead of the origin's own. last is 0 if it is not known to have any. An origin that was restored has messages from
+// before its creation.
 func (src *Source) FindForeignSeqs() (first, last uint64) {
 	o := src.origin
 	if !src.isMirror || o == nil || o.FirstSeq == 0 || o.FirstTime.Before(o.Created) {

@@ -6,15 +6,15 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// An origin may respond to every API request and still deliver nothing, typically because an account or a leafnode shares only
-// some of the subjects that sourcing needs. This file recognizes the two ways in which that shows. [J-152]
+// An origin may respond to every API request and still deliver nothing, typically because an account or a leafnode
+// shares only some of the subjects that sourcing needs. This file recognizes the two ways in which that shows. [J-152]
 
 const (
-	// flowControlStallTimeout is how long heartbeats may go on naming a flow control request that has been answered. The
-	// first heartbeats may have crossed the response.
+	// flowControlStallTimeout is how long heartbeats may go on naming a flow control request that has been answered.
+	// The first heartbeats may have crossed the response.
 	flowControlStallTimeout = originHeartbeat * 3 / 2
-	// maxSilentConsumers is how many consumers in a row may send nothing before that is reported. One may just have been lost
-	// with its link.
+	// maxSilentConsumers is how many consumers in a row may send nothing before that is reported. One may just have
+	// been lost with its link.
 	maxSilentConsumers = 2
 )
 
@@ -55,8 +55,8 @@ func (src *Source) checkDeliveryStall() {
 	src.reportStall(err.With("nothing arrives on the deliver subject of the origin's consumer"), src.deliverSubject)
 }
 
-// reportStall makes err the error in the stream info until the stall ends, and logs it once. subj is the subject that does not
-// get through.
+// reportStall makes err the error in the stream info until the stall ends, and logs it once. subj is the subject that
+// does not get through.
 func (src *Source) reportStall(err *api.Error, subj string) {
 	if src.stall.err == nil {
 		src.env.Log.Warnf("JetStream stream '%s > %s' gets no messages from %q: %s: check the exports, imports and permissions for %.256q",

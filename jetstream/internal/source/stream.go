@@ -22,8 +22,8 @@ type Stream interface {
 	// AdvanceLastSeq advances the last sequence of an empty stream to seq, so that the next message gets seq+1.
 	AdvanceLastSeq(seq uint64)
 
-	// Propose applies a change to a cursor, and returns the result of StateChange.Apply. A cursor is a consumer state that
-	// holds a source's position in the origin.
+	// Propose applies a change to a cursor, and returns the result of StateChange.Apply. A cursor is a consumer state
+	// that holds a source's position in the origin.
 	Propose(state store.Consumer, ch consumer.StateChange) (count uint64)
 	// RemoveSourceCursor removes the named cursor.
 	RemoveSourceCursor(name string)
@@ -35,11 +35,13 @@ type Stream interface {
 
 	// SendWithIntent publishes a message immediately and reports whether any subscriber received it.
 	SendWithIntent(intent core.PublishIntent, to, reply, header, payload []byte) bool
-	// EnqueueFromOrigin queues a message from the origin in the stream's inbox, and reports whether the inbox accepted it. The
-	// stream later passes the message to src.Handle. The attempt argument is the ID of the request or subscription that
-	// received the message. isResponse is true for an API response, and false for a message from the consumer.
+	// EnqueueFromOrigin queues a message from the origin in the stream's inbox, and reports whether the inbox accepted
+	// it. The stream later passes the message to src.Handle. The attempt argument is the ID of the request or
+	// subscription that received the message. isResponse is true for an API response, and false for a message from the
+	// consumer.
 	EnqueueFromOrigin(src *Source, attempt string, isResponse bool, subject []byte, m *core.Msg) bool
-	// ServeDirectGetsForOrigin makes the stream serve the direct get requests that are addressed to the named origin stream.
+	// ServeDirectGetsForOrigin makes the stream serve the direct get requests that are addressed to the named origin
+	// stream.
 	ServeDirectGetsForOrigin(name string) ([]*core.Subscription, error)
 }
 

@@ -2,13 +2,13 @@ package source
 
 import "bytes"
 
-// maxWaitingBytes limits the total size in bytes of the messages that wait for space in the local stream. Messages beyond
-// the limit are dropped, though they still count towards the lag, and are requested again later.
+// maxWaitingBytes limits the total size in bytes of the messages that wait for space in the local stream. Messages
+// beyond the limit are dropped, though they still count towards the lag, and are requested again later.
 const maxWaitingBytes = 1 << 20
 
-// unstoredMessageQueue holds received messages that the local stream cannot store yet, either because it is full and refuses
-// new messages, or because the account, server or disk is full. The origin still has these messages, or sends them
-// again. [J-93]
+// unstoredMessageQueue holds received messages that the local stream cannot store yet, either because it is full and
+// refuses new messages, or because the account, server or disk is full. The origin still has these messages, or sends
+// them again. [J-93]
 type unstoredMessageQueue struct {
 	messages         []originMessage
 	bytes            int    // total size of the messages

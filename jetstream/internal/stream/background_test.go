@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// commitWhileCreateBlocks calls start, which must make the stream create a file whose name contains part. It checks that a publish
-// is committed while that call is blocked. The test hangs if the stream makes the call itself.
+// commitWhileCreateBlocks calls start, which must make the stream create a file whose name contains part. It checks
+// that a publish is committed while that call is blocked. The test hangs if the stream makes the call itself.
 func commitWhileCreateBlocks(t *testing.T, b *bench, part string, start func()) {
 	t.Helper()
 	reached, released := make(chan struct{}), make(chan struct{})

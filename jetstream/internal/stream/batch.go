@@ -44,8 +44,8 @@ type batchStaging struct {
 	numMessages uint64
 }
 
-// mayExceedEntry reports whether the open atomic batches together are too large for one Raft entry. A turn then commits at most
-// one of them. [JC-191]
+// mayExceedEntry reports whether the open atomic batches together are too large for one Raft entry. A turn then commits
+// at most one of them. [JC-191]
 func (br *batcher) mayExceedEntry() bool {
 	return br.stagedBytes > maxMessageBytes && br.stream.isReplicated()
 }
@@ -169,8 +169,9 @@ func (br *batcher) openBatch(b *atomicBatch) {
 // message that carries the header.
 var batchEOB = []byte("eob")
 
-// checkBatchAppend checks whether a message may be added to batch b. If not, the batch must be abandoned: checkBatchAppend returns
-// the error for the publisher and the reason for the advisory. An empty reason means that no advisory is published.
+// checkBatchAppend checks whether a message may be added to batch b. If not, the batch must be abandoned:
+// checkBatchAppend returns the error for the publisher and the reason for the advisory. An empty reason means that no
+// advisory is published.
 func (br *batcher) checkBatchAppend(b *atomicBatch, p *incomingMessage, seq uint64) (*api.Error, string) {
 	s := br.stream
 	h := &p.headers

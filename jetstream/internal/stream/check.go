@@ -76,7 +76,8 @@ func (in *ingester) applyTransform(p *incomingMessage) {
 	}
 }
 
-// checkTTL sets p.ttl from the message's header. Without validation, a TTL that the stream cannot use is ignored. [J-97]
+// checkTTL sets p.ttl from the message's header. Without validation, a TTL that the stream cannot use is ignored.
+// [J-97]
 func (in *ingester) checkTTL(p *incomingMessage, c *api.StreamConfig) *publishRefusal {
 	ttl, ok := in.parseTTL(p.headers.TTL)
 	if !ok && p.takes(stepValidate) {
@@ -93,8 +94,8 @@ func (in *ingester) checkTTL(p *incomingMessage, c *api.StreamConfig) *publishRe
 // messages that fit.
 const claimMargin = 16
 
-// maxClaimAheadBytes is the most that a busy stream claims for messages that it has not seen yet. A claim writes to counters
-// that all streams share, which is too slow to do for every small message.
+// maxClaimAheadBytes is the most that a busy stream claims for messages that it has not seen yet. A claim writes to
+// counters that all streams share, which is too slow to do for every small message.
 const maxClaimAheadBytes = 64 << 10
 
 // checkSpace returns an error if storing a message would exceed a server or account limit. Otherwise it claims the
@@ -169,8 +170,8 @@ func (in *ingester) checkExpectedLastID(want []byte) *publishRefusal {
 	return &publishRefusal{err: api.ErrStreamWrongLastMsgID.With(last), traceText: text}
 }
 
-// parseExpectedSeq parses the value of an expected-sequence header. A malformed value yields MaxUint64, which matches no
-// sequence and is the number that nats-server shows in traces.
+// parseExpectedSeq parses the value of an expected-sequence header. A malformed value yields MaxUint64, which matches
+// no sequence and is the number that nats-server shows in traces.
 func parseExpectedSeq(value []byte) uint64 {
 	n, err := strconv.ParseUint(string(value), 10, 64)
 	if err != nil {

@@ -19,7 +19,8 @@ type deletion struct {
 	name string
 }
 
-// deletionLog has the latest deletions, oldest first. The lists are separate so that the frequent kinds do not push out the rare.
+// deletionLog has the latest deletions, oldest first. The lists are separate so that the frequent kinds do not push out
+// the rare.
 type deletionLog struct {
 	ephemeral, requested, inactive []deletion
 }
@@ -59,8 +60,8 @@ func (l *deletionLog) lists() [3]*[]deletion {
 	return [3]*[]deletion{&l.ephemeral, &l.requested, &l.inactive}
 }
 
-// DescribeDeletion says when and why the named consumer was last deleted, or returns "" if that is not remembered. Call it on the
-// stream's goroutine.
+// DescribeDeletion says when and why the named consumer was last deleted, or returns "" if that is not remembered. Call
+// it on the stream's goroutine.
 func (s *Stream) DescribeDeletion(name string, asker disclosure.Asker) string {
 	if d := s.findDeletion(name, asker); !d.At.IsZero() {
 		return diagnosis.DescribeDeletion(&d, clock.UnixTime(s.clock.Now()))

@@ -1,7 +1,7 @@
 package stream
 
-// This file lets the consumers that an unreplicated stream creates in one turn share the write of their metadata. On a replicated
-// stream, those of one log entry do; see writeMetadataFiles.
+// This file lets the consumers that an unreplicated stream creates in one turn share the write of their metadata. On a
+// replicated stream, those of one log entry do; see writeMetadataFiles.
 
 import (
 	"maps"
@@ -16,8 +16,8 @@ type StagedConsumer struct {
 	err  error
 }
 
-// Err returns the error with which the write has failed, in which case the consumer has been removed. Call it after the turn. c
-// may be nil.
+// Err returns the error with which the write has failed, in which case the consumer has been removed. Call it after the
+// turn. c may be nil.
 func (c *StagedConsumer) Err() error {
 	if c == nil {
 		return nil

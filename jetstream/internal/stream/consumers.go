@@ -18,8 +18,8 @@ import (
 
 // This file implements consumer.Stream and manages a stream's consumers.
 
-// AddConsumer creates a consumer. Call it on the stream's goroutine. The write of the consumer's metadata may still fail at the
-// end of the turn; see StagedConsumer.
+// AddConsumer creates a consumer. Call it on the stream's goroutine. The write of the consumer's metadata may still
+// fail at the end of the turn; see StagedConsumer.
 func (s *Stream) AddConsumer(name string, cfg *api.ConsumerConfig) (*consumer.Consumer, error) {
 	return s.AddPreparedConsumer(name, cfg, consumer.Preparation{})
 }
@@ -87,8 +87,8 @@ func (s *Stream) removeFilters(c *consumer.Consumer, filters []string) {
 	}
 }
 
-// overlapIndex returns the index of the consumers' filters, by consumer name. Unless the stream is a work queue, the first call
-// builds it, because it makes adding a consumer dearer and few streams need it.
+// overlapIndex returns the index of the consumers' filters, by consumer name. Unless the stream is a work queue, the
+// first call builds it, because it makes adding a consumer dearer and few streams need it.
 func (s *Stream) overlapIndex() *subject.Index {
 	if s.Config().Retention == api.WorkQueueRetention {
 		return &s.workQueueFilters
@@ -105,11 +105,11 @@ func (s *Stream) overlapIndex() *subject.Index {
 	return s.purgeFilters
 }
 
-// FindCompetingConsumer returns a consumer of a work queue that would get some of the same messages as one with the configuration
-// cfg, or nil if there is none. It ignores the consumers that feed a mirror or source.
+// FindCompetingConsumer returns a consumer of a work queue that would get some of the same messages as one with the
+// configuration cfg, or nil if there is none. It ignores the consumers that feed a mirror or source.
 //
-// If cfg is meant for the existing consumer updated, only the filters that add subjects to it count. Consumers that overlap
-// already can thus be updated, and be separated one at a time.
+// If cfg is meant for the existing consumer updated, only the filters that add subjects to it count. Consumers that
+// overlap already can thus be updated, and be separated one at a time.
 func (s *Stream) FindCompetingConsumer(updated *consumer.Consumer, cfg *api.ConsumerConfig) *consumer.Consumer {
 	filters := cfg.Filters()
 	if len(filters) == 0 {
@@ -293,7 +293,8 @@ func (s *Stream) WakeConsumerAfterCommit(c *consumer.Consumer) {
 	s.awaitingCommit[c] = struct{}{}
 }
 
-// EnqueueForConsumer implements consumer.Stream. If c is nil, the consumer and the kind are taken from the subject later.
+// EnqueueForConsumer implements consumer.Stream. If c is nil, the consumer and the kind are taken from the subject
+// later.
 func (s *Stream) EnqueueForConsumer(c *consumer.Consumer, kind consumer.MessageKind, p *core.Publisher, m *core.Msg) bool {
 	if e := s.entrance; e.intake.IsLate(p, m) || !e.consumerIntake.Admit(p, m) {
 		return false
@@ -358,8 +359,9 @@ func (s *Stream) EndPullsForShutdown() {
 	}))
 }
 
-// endPullsForShutdown ends the pulls of c. After "409 Server Shutdown", a client pulls again only when it has reconnected or missed
-// its heartbeats. In a cluster it may be connected to another server, so it gets the status after which it pulls at once. [JC-126]
+// endPullsForShutdown ends the pulls of c. After "409 Server Shutdown", a client pulls again only when it has
+// reconnected or missed its heartbeats. In a cluster it may be connected to another server, so it gets the status after
+// which it pulls at once. [JC-126]
 func (s *Stream) endPullsForShutdown(c *consumer.Consumer) {
 	if s.Env.Clustered {
 		endPullsForLeaderChange(c)
@@ -384,8 +386,8 @@ func (s *Stream) UnusedConsumerName() string {
 	}
 }
 
-// VisibleConsumers returns the consumers that are visible to users, sorted by name: all but the direct consumers, which feed
-// other streams.
+// VisibleConsumers returns the consumers that are visible to users, sorted by name: all but the direct consumers, which
+// feed other streams.
 func (s *Stream) VisibleConsumers() []*consumer.Consumer { return slices.Clone(s.visibleConsumers) }
 
 // VisibleConsumersInPage returns up to size of VisibleConsumers from offset on, and describes them in page.
@@ -397,8 +399,8 @@ func (s *Stream) VisibleConsumersInPage(page *api.Paged, offset, size int) []*co
 // Consumer returns the named consumer, or nil if there is none.
 func (s *Stream) Consumer(name string) *consumer.Consumer { return s.consumers[name] }
 
-// ConsumerOfflineReason returns the error text for a consumer that could not be opened, or "" if the named consumer is not
-// offline.
+// ConsumerOfflineReason returns the error text for a consumer that could not be opened, or "" if the named consumer is
+// not offline.
 func (s *Stream) ConsumerOfflineReason(name string) string {
 	return s.offlineReasons[layout.FileName(name)]
 }

@@ -121,8 +121,8 @@ func (in *ingester) mayGetOldLeader() bool {
 const maxCounterLookback = 64
 
 // ownsPlainName reports whether the total under the plain name of an external source is that source's own, as earlier
-// releases recorded it. It could also be that of another stream with the same name. The Nats-Stream-Source header of the
-// message that has last changed the total tells which. If that message is gone, the configuration must.
+// releases recorded it. It could also be that of another stream with the same name. The Nats-Stream-Source header of
+// the message that has last changed the total tells which. If that message is gone, the configuration must.
 func (in *ingester) ownsPlainName(p *incomingMessage, totals headers.CounterSources) bool {
 	s := in.stream
 	src, subj := p.copyOf.Source, string(p.copyOf.Subject)

@@ -34,8 +34,8 @@ func (s *Stream) HasHadMessages() bool {
 	return s.Messages.State().LastSeq >= max(s.Config().FirstSeq, 1)
 }
 
-// RecordUse makes sure that a stream which has had messages has a layout.DedupeFile, by which their loss is recognized. Call it
-// before the stream starts.
+// RecordUse makes sure that a stream which has had messages has a layout.DedupeFile, by which their loss is recognized.
+// Call it before the stream starts.
 func (s *Stream) RecordUse() error {
 	if !s.HasHadMessages() || layout.HasDedupeFile(s.Env.FS, s.Dir) {
 		return nil
@@ -43,8 +43,8 @@ func (s *Stream) RecordUse() error {
 	return s.writeMsgIDs(new(savedMsgIDs))
 }
 
-// saveMsgIDs starts to save the message ids of the duplicate window to disk, unless the last save is still running. Only the copy
-// is made on the stream's goroutine.
+// saveMsgIDs starts to save the message ids of the duplicate window to disk, unless the last save is still running.
+// Only the copy is made on the stream's goroutine.
 func (s *Stream) saveMsgIDs() {
 	// A replicated stream saves its ids in StateMachine.Save instead.
 	if s.Dir == "" || s.readOnlyErr.Load() != nil || s.savedIDsSeq.Load() == s.lastSeq || s.isReplicated() || !s.HasHadMessages() {
@@ -71,7 +71,8 @@ func (s *Stream) awaitSavedMsgIDs() {
 	defer s.savingIDs.Unlock()
 }
 
-// writeMsgIDs encodes and encrypts message ids and the records of API requests, and writes them to the stream's directory.
+// writeMsgIDs encodes and encrypts message ids and the records of API requests, and writes them to the stream's
+// directory.
 func (s *Stream) writeMsgIDs(m *savedMsgIDs) error {
 	o := s.Env
 	m.Requests = s.requests.Records()
@@ -128,8 +129,8 @@ func (s *Stream) loadMsgIDs() (uint64, error) {
 }
 
 // recoverMsgIDs restores the message ids in the duplicate window and the id of the last message. It loads the ids
-// saved on disk, and reads the rest from the messages stored since, including removed ones that are still on disk. It fails
-// only on a temporary resource shortage (see vfs.IsShortage).
+// saved on disk, and reads the rest from the messages stored since, including removed ones that are still on disk. It
+// fails only on a temporary resource shortage (see vfs.IsShortage).
 func (s *Stream) recoverMsgIDs(now int64) error {
 	s.dedupe = msgIDs{window: s.Config().Duplicates}
 	known, err := s.loadMsgIDs()
@@ -152,8 +153,8 @@ func (s *Stream) recoverMsgIDs(now int64) error {
 	return nil
 }
 
-// openDuplicateWindow reads the ids of the latest messages if an update has given the stream a duplicate window, as it does
-// when a mirror becomes an ordinary stream. old is the configuration before the update. [J-23]
+// openDuplicateWindow reads the ids of the latest messages if an update has given the stream a duplicate window, as it
+// does when a mirror becomes an ordinary stream. old is the configuration before the update. [J-23]
 func (s *Stream) openDuplicateWindow(old *api.StreamConfig) {
 	if old.Duplicates <= 0 && s.dedupe.window > 0 {
 		s.savedIDsSeq.Store(0)

@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/proxy"
 )
 
-// msgIDs holds the message ids in a stream's duplicate window, so that no message is stored twice. Their times are by this
-// server's clock, also on a follower. [J-23]
+// msgIDs holds the message ids in a stream's duplicate window, so that no message is stored twice. Their times are by
+// this server's clock, also on a follower. [J-23]
 type msgIDs struct {
 	window time.Duration
 	lastID string   // id of the message with the stream's last sequence, or "" if it has no id
@@ -20,8 +20,8 @@ type msgIDs struct {
 	writes writeIDs // the ids that parseWriteID accepts; the fields below hold all others
 
 	ids map[string]seqAndTime
-	// oldestFirst lists ids in the order in which they expire. An element is stale, and is skipped, if its time differs from the
-	// time in ids.
+	// oldestFirst lists ids in the order in which they expire. An element is stale, and is skipped, if its time differs
+	// from the time in ids.
 	oldestFirst []idAndTime
 	head        int // index of the first entry of oldestFirst that has not expired
 
@@ -79,7 +79,8 @@ func (d *msgIDs) addAll(rows []msgIDRecord, now int64, leader *leaderClock) {
 	}
 }
 
-// limitTimes dates the ids from the future to now. They would otherwise outlast the window, and keep all later ids in memory. [J-171]
+// limitTimes dates the ids from the future to now. They would otherwise outlast the window, and keep all later ids in
+// memory. [J-171]
 func (d *msgIDs) limitTimes(now int64) {
 	if d.latest > now+int64(clock.Tolerance) {
 		d.changeTimes(func(at int64) int64 { return min(at, now) })

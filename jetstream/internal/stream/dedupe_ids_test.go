@@ -43,7 +43,8 @@ func TestWriteIDsAreLimited(t *testing.T) {
 	}
 }
 
-// An id has a number only in the one spelling that a server uses. Otherwise different ids would be duplicates of each other.
+// An id has a number only in the one spelling that a server uses. Otherwise different ids would be duplicates of each
+// other.
 func TestParseWriteID(t *testing.T) {
 	for digits, want := range map[string]uint64{
 		"1": 1, "z": 35, "10": 36, "3w5e11264sgsf": math.MaxUint64,

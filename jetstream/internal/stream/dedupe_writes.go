@@ -19,9 +19,9 @@ const (
 	writesPerBlock = 64
 )
 
-// writeIDs holds the ids of the servers' own writes to the streams of MQTT, by their numbers. A server numbers its writes in
-// sequence, so an index of blocks of numbers stays small, and consecutive writes touch the same memory. A map of the ids would cost
-// each replica a cache miss for each message.
+// writeIDs holds the ids of the servers' own writes to the streams of MQTT, by their numbers. A server numbers its
+// writes in sequence, so an index of blocks of numbers stays small, and consecutive writes touch the same memory. A map
+// of the ids would cost each replica a cache miss for each message.
 type writeIDs struct {
 	chunks     []*[writesPerChunk]writeEntry // the entries, oldest first
 	first, end uint64                        // the positions of the oldest entry and of the next one; they only grow
@@ -41,8 +41,8 @@ type writeBlock struct {
 	newest  uint64 // position of the last entry
 }
 
-// parseWriteID returns the number in the id of a server's write, or 0 if id is anything else. It accepts only what formatWriteID
-// returns, so that different ids never have the same number.
+// parseWriteID returns the number in the id of a server's write, or 0 if id is anything else. It accepts only what
+// formatWriteID returns, so that different ids never have the same number.
 func parseWriteID[S string | []byte](id S) (number uint64) {
 	const start = len(protocol.WriteIDPrefix)
 	if len(id) <= start || string(id[:start]) != protocol.WriteIDPrefix || id[start] == '0' {

@@ -9,10 +9,10 @@ import (
 // their publishers still get responses.
 const lastCommitTimeout = 10 * time.Millisecond
 
-// DeleteReplicatedConsumers deletes the consumers of a replicated stream. It is called on the stream's leader, after the
-// meta group has committed the stream's deletion. It notifies the consumers' clients without waiting for a Raft commit:
-// the followers may have removed their replicas already, so that commit might never happen. The only possible error is
-// ErrStreamGone.
+// DeleteReplicatedConsumers deletes the consumers of a replicated stream. It is called on the stream's leader, after
+// the meta group has committed the stream's deletion. It notifies the consumers' clients without waiting for a Raft
+// commit: the followers may have removed their replicas already, so that commit might never happen. The only possible
+// error is ErrStreamGone.
 func (s *Stream) DeleteReplicatedConsumers() error {
 	notified, committed := make(chan struct{}), make(chan struct{})
 	ok := s.inbox.push(inboxItem{kind: itemCall, call: func() {

@@ -114,8 +114,8 @@ func (g *DirectGet) RespondWithError(p *core.Publisher, err error) {
 	g.sendStatus(p, "500 "+err.Error())
 }
 
-// RespondNoCurrentReplica responds with status 503, because no replica can serve the request at the moment. Clients treat that status
-// as "no responders".
+// RespondNoCurrentReplica responds with status 503, because no replica can serve the request at the moment. Clients
+// treat that status as "no responders".
 func (g *DirectGet) RespondNoCurrentReplica(p *core.Publisher) {
 	if !g.refused {
 		g.refused = true
@@ -146,7 +146,8 @@ func (g *DirectGet) publish(p *core.Publisher, header, payload []byte) {
 	p.PublishForStream(g.Stream.outputIntent(), g.Stream.Env.Account, g.Reply, nil, nil, header, payload)
 }
 
-// checkInterrupted reports whether another replica has to serve the get, because the store may have been closed during the read.
+// checkInterrupted reports whether another replica has to serve the get, because the store may have been closed during
+// the read.
 func (g *DirectGet) checkInterrupted() bool {
 	g.isInterrupted = !g.hasResponded && g.Stream.isRelocated.Load()
 	return g.isInterrupted
@@ -156,8 +157,8 @@ func (g *DirectGet) checkInterrupted() bool {
 func (g *DirectGet) sendOne(p *core.Publisher, q *api.MsgGetRequest) {
 	var rec store.Record
 	err := FindMessage(g.Stream.Messages, q, &rec)
-	// Wait until the message is committed. If the commit fails, the message may have been rolled back, so read again. Do so too
-	// if a long removal has begun meanwhile.
+	// Wait until the message is committed. If the commit fails, the message may have been rolled back, so read again.
+	// Do so too if a long removal has begun meanwhile.
 	if wasRemoving := g.Stream.isRemoving.Load(); g.Stream.AwaitCommitted() != nil || wasRemoving {
 		err = FindMessage(g.Stream.Messages, q, &rec)
 	}

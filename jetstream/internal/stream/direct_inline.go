@@ -13,12 +13,14 @@ import (
 )
 
 const (
-	// maxInlineReadTime is how long a read on a client's goroutine may take. A slower read has probably waited for the disk.
+	// maxInlineReadTime is how long a read on a client's goroutine may take. A slower read has probably waited for the
+	// disk.
 	maxInlineReadTime = time.Millisecond
-	// inlineReadBackoff is how many times the duration of a slow read passes before the stream tries another inline read.
+	// inlineReadBackoff is how many times the duration of a slow read passes before the stream tries another inline
+	// read.
 	inlineReadBackoff = 10
-	// maxReusedReadBytes is the size of the largest read buffer that is reused. A read fills its buffer whatever the size of
-	// the message, so a large buffer would slow down the reads of small messages.
+	// maxReusedReadBytes is the size of the largest read buffer that is reused. A read fills its buffer whatever the
+	// size of the message, so a large buffer would slow down the reads of small messages.
 	maxReusedReadBytes = 8 << 10
 )
 
@@ -30,11 +32,11 @@ type inlineReadBuffers struct {
 
 var inlineReadPool = sync.Pool{New: func() any { return new(inlineReadBuffers) }}
 
-// TryServeLast serves the direct get m for the last message on subj, which is what a key-value get sends. It runs on the
-// goroutine of the client whose publisher is p, so the responses to one read share a socket write.
+// TryServeLast serves the direct get m for the last message on subj, which is what a key-value get sends. It runs on
+// the goroutine of the client whose publisher is p, so the responses to one read share a socket write.
 //
-// It sends nothing and returns false if the get needs a worker: if it has options, or would have to wait for a replica, a
-// commit or the disk.
+// It sends nothing and returns false if the get needs a worker: if it has options, or would have to wait for a replica,
+// a commit or the disk.
 func (s *Stream) TryServeLast(p *core.Publisher, m *core.Msg, subj []byte) bool {
 	start := time.Since(s.constructedAt)
 	installs := s.SnapshotInstallCount()

@@ -16,8 +16,8 @@ import (
 const (
 	// maxMultiLast is the maximum number of subjects that one multi_last request may match. [J-20]
 	maxMultiLast = 1024
-	// maxViewBytes limits the memory of a view, and so the size of a response. It equals the amount of data that a server
-	// buffers for a slow client.
+	// maxViewBytes limits the memory of a view, and so the size of a response. It equals the amount of data that a
+	// server buffers for a slow client.
 	maxViewBytes = 64 << 20
 	// viewMessageBytes is the memory that a view takes for a message, apart from the subject, header and payload.
 	viewMessageBytes = 48
@@ -27,8 +27,8 @@ const (
 	statusNoResults = "404 No Results"
 )
 
-// view is the result of a direct get of several messages: what the stream held at one moment. It is read completely before
-// anything is sent, because a read that a removal has disturbed must be corrected. [J-20]
+// view is the result of a direct get of several messages: what the stream held at one moment. It is read completely
+// before anything is sent, because a read that a removal has disturbed must be corrected. [J-20]
 type view struct {
 	status     string // the status line that is sent instead of any messages, or ""
 	messages   []viewMessage
@@ -77,10 +77,10 @@ func (g *DirectGet) sendMany(p *core.Publisher, q *api.MsgGetRequest) {
 	g.sendStatus(p, end)
 }
 
-// readConsistentView returns a view of committed messages. It first reads while the stream goes on writing. Appends cannot
-// disturb that read, but removals can, such as that of a key's old value. It then corrects the view on the stream's
-// goroutine, where nothing changes, and reads only the messages that it lacks. Repeating the concurrent read instead might
-// never end on a busy stream.
+// readConsistentView returns a view of committed messages. It first reads while the stream goes on writing. Appends
+// cannot disturb that read, but removals can, such as that of a key's old value. It then corrects the view on the
+// stream's goroutine, where nothing changes, and reads only the messages that it lacks. Repeating the concurrent read
+// instead might never end on a busy stream.
 func (s *Stream) readConsistentView(q *api.MsgGetRequest) (v view, err error) {
 	f := viewFilter(q)
 	before := s.Messages.State()
@@ -118,8 +118,8 @@ func viewFilter(q *api.MsgGetRequest) *store.Filter {
 	return store.NewFilter(q.NextFor)
 }
 
-// readView reads the messages that q asks for, whose filter is f. start is the state of the store at the start of the read.
-// The messages of the earlier view, which may be empty, are not read again.
+// readView reads the messages that q asks for, whose filter is f. start is the state of the store at the start of the
+// read. The messages of the earlier view, which may be empty, are not read again.
 func readView(messages store.TimedStream, q *api.MsgGetRequest, f *store.Filter, start *store.State, earlier *view) (v view) {
 	if len(q.MultiLast) > 0 {
 		v.readLastMessages(messages, q, f, start, earlier)

@@ -11,7 +11,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// setDiskFull makes writes to the store's segment files fail as on a full disk, or, if the argument is false, succeed again.
+// setDiskFull makes writes to the store's segment files fail as on a full disk, or, if the argument is false, succeed
+// again.
 func (b *bench) setDiskFull(is bool) {
 	b.disk.SetHook(func(_ int, op vfs.Op, name string) error {
 		if is && op == vfs.OpWrite && strings.Contains(name, ".seg") {

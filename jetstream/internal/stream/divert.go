@@ -5,16 +5,16 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/headers"
 )
 
-// Interceptor intercepts each publish, and each message for a consumer, before the stream processes it. If it returns true, it has
-// taken over the message, and the stream skips it. m is valid only during the call. The requeued argument is true for a message
-// that comes from Requeue.
+// Interceptor intercepts each publish, and each message for a consumer, before the stream processes it. If it returns
+// true, it has taken over the message, and the stream skips it. m is valid only during the call. The requeued argument
+// is true for a message that comes from Requeue.
 type Interceptor func(m catchup.HeldMessage, requeued bool) bool
 
 // SetInterceptor installs an Interceptor, or removes the current one if d is nil. [JC-40]
 func (sm *StateMachine) SetInterceptor(d Interceptor) { sm.stream.divert = d }
 
-// intercept passes an item to the Interceptor and reports whether the Interceptor took it. Tracing is disabled in the copy of a
-// publish that the Interceptor gets.
+// intercept passes an item to the Interceptor and reports whether the Interceptor took it. Tracing is disabled in the
+// copy of a publish that the Interceptor gets.
 func (s *Stream) intercept(it *inboxItem) bool {
 	m := it.toHeldMessage()
 	if it.asksForTrace() && len(m.Header) > 0 {

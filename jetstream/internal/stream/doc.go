@@ -18,8 +18,8 @@
 // # Ways in and out
 //
 // Every message enters through the ingester, and stepTable says which of its steps each origin takes. The batcher, the
-// scheduler and the expirer feed it, as do publishes, mirrors and sources. The remover is the way out. All five are part of
-// the leader's state. [J-180]
+// scheduler and the expirer feed it, as do publishes, mirrors and sources. The remover is the way out. All five are
+// part of the leader's state. [J-180]
 //
 // # The log
 //

@@ -54,7 +54,8 @@ func (s *Stream) describeDrop(n int64, m *droppedMessage) drops.Record {
 	return x
 }
 
-// describeSender returns nil for a client or leafnode of another account, whose message has come through an import. [I-3]
+// describeSender returns nil for a client or leafnode of another account, whose message has come through an import.
+// [I-3]
 func (s *Stream) describeSender(c *core.Conn) *drops.Party {
 	if c == nil || ((c.Kind().IsClient() || c.Kind().IsLeafnode()) && c.Account() != s.Env.Account) {
 		return nil
@@ -95,8 +96,8 @@ func (s *Stream) countStoreRefusal(r *store.Record, o *pendingAck, refusal *api.
 }
 
 // recordFailedCommit records that the publishes which e would have acknowledged were not committed. They are counted in
-// the drop statistics, and a trace shows traceText as the stream's error. The record has no sequence, because another message
-// may get it.
+// the drop statistics, and a trace shows traceText as the stream's error. The record has no sequence, because another
+// message may get it.
 func (s *Stream) recordFailedCommit(e *postCommitEffect, traceText string, why drops.Reason) {
 	e.traced.fail(traceText, why)
 	if e.numPublishes == 0 {
@@ -121,7 +122,8 @@ func (s *Stream) countGivenUp(seq uint64, consumer string, deliveries uint64) {
 	s.recordForConsumer(drops.MaxDeliveries, 1, &droppedMessage{seq: seq, consumer: consumer, detail: detail})
 }
 
-// RecordLateAck implements consumer.Stream. The history would otherwise tell a later leader that the message was lost. [I-21]
+// RecordLateAck implements consumer.Stream. The history would otherwise tell a later leader that the message was lost.
+// [I-21]
 func (s *Stream) RecordLateAck(seq uint64, consumer string, removedBy api.RemovalCause) {
 	m := &droppedMessage{seq: seq, consumer: consumer, detail: drops.LateAckDetail}
 	switch removedBy {

@@ -9,7 +9,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// The error that a publisher gets has the words of nats-server, which name no setting. The record of the drop adds it. [I-1] [I-30]
+// The error that a publisher gets has the words of nats-server, which name no setting. The record of the drop adds it.
+// [I-1] [I-30]
 
 // featureSettings has the setting that turns on a feature, by the error for its use.
 var featureSettings = map[*api.Error]string{
@@ -28,7 +29,8 @@ func (s *Stream) describeRefusal(m *droppedMessage) string {
 	return m.refusal.Description
 }
 
-// findRefusingSetting returns a clause about the setting or header behind m.refusal, or "" if the error says all that is known.
+// findRefusingSetting returns a clause about the setting or header behind m.refusal, or "" if the error says all that
+// is known.
 func (s *Stream) findRefusingSetting(m *droppedMessage) string {
 	c, err := s.Config(), m.refusal
 	if name := featureSettings[err]; name != "" {

@@ -28,7 +28,8 @@ func (b *bench) expectDropped(t *testing.T, why drops.Reason, want int64) {
 	}
 }
 
-// When a leader steps down, the messages that it has proposed may still be committed. Those in its inbox are lost. [D-23]
+// When a leader steps down, the messages that it has proposed may still be committed. Those in its inbox are lost.
+// [D-23]
 func TestStepDownLeavesProposedMessagesUnconfirmed(t *testing.T) {
 	b := newUnlimitedBench(t)
 	defer b.stop()
@@ -62,8 +63,8 @@ func TestFailedCommitCountsItsPublishes(t *testing.T) {
 	}
 }
 
-// The refusal of a publish that finds the inbox full comes from the stream. If it came from the route that the publish arrived on,
-// it would not be sent back. [J-30]
+// The refusal of a publish that finds the inbox full comes from the stream. If it came from the route that the publish
+// arrived on, it would not be sent back. [J-30]
 func TestInboxOverflowIsAnsweredByTheStream(t *testing.T) {
 	b := newRemovalBench(t, api.StreamConfig{})
 	var senders []core.Kind

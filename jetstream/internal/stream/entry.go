@@ -13,10 +13,10 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// metadataChange is a record in a log entry that replicates state which is kept outside the stream's store. The store has the
-// messages and the positions of consumers. Metadata changes carry everything else: the configurations (kept in files beside
-// the store), the ids of messages that were not stored because no consumer was interested, the IDs of executed API
-// requests, and the progress of fast batches. They are committed together with the changes of their turn.
+// metadataChange is a record in a log entry that replicates state which is kept outside the stream's store. The store
+// has the messages and the positions of consumers. Metadata changes carry everything else: the configurations (kept in
+// files beside the store), the ids of messages that were not stored because no consumer was interested, the IDs of
+// executed API requests, and the progress of fast batches. They are committed together with the changes of their turn.
 //
 // Each turn of the leader is one entry of the stream's log, in this format (fields marked 1 are one byte long):
 //
@@ -27,10 +27,11 @@ import (
 //	configuration: text: length, bytes
 //	totals:        messages | bytes | first | last | subjects | consumers
 //
-// A fast batch is encoded as a removed short-lived consumer with flagFastBatch, the name fastBatchRecordName, and its progress as
-// the text. An attempt is one with flagAttempt, the name attemptRecordName, and its proxy.Record as the text. Outcomes (see
-// outcomes.go) are one with flagOutcomes. A release that does not know a flag removes a consumer that cannot exist. Logs of earlier
-// releases also have such consumers with flagRequest, the name "api.request", and an ID of 8 bytes as the text.
+// A fast batch is encoded as a removed short-lived consumer with flagFastBatch, the name fastBatchRecordName, and its
+// progress as the text. An attempt is one with flagAttempt, the name attemptRecordName, and its proxy.Record as the
+// text. Outcomes (see outcomes.go) are one with flagOutcomes. A release that does not know a flag removes a consumer
+// that cannot exist. Logs of earlier releases also have such consumers with flagRequest, the name "api.request", and an
+// ID of 8 bytes as the text.
 type metadataChange struct {
 	Kind      metadataKind
 	Consumer  layout.ConsumerRecord // for metadataConsumer
@@ -192,8 +193,8 @@ func ParseEntry(b []byte) (metadata []metadataChange, changes []byte, err error)
 	return metadata, v.Rest, nil
 }
 
-// noInterestMsgIDs returns the message ids among an entry's metadata changes. They belong to messages that were not stored
-// because no consumer was interested.
+// noInterestMsgIDs returns the message ids among an entry's metadata changes. They belong to messages that were not
+// stored because no consumer was interested.
 func noInterestMsgIDs(metadata []metadataChange) (list []msgIDRecord) {
 	for _, n := range metadata {
 		if n.Kind == metadataMsgID {
@@ -206,8 +207,8 @@ func noInterestMsgIDs(metadata []metadataChange) (list []msgIDRecord) {
 // metadataBytesPerEntry is roughly how many bytes of metadata encodeMetadataEntry puts into an entry.
 const metadataBytesPerEntry = 256 << 10
 
-// encodeMetadataEntry encodes about metadataBytesPerEntry bytes of metadata, starting at metadata[from], as a log entry. It also returns
-// the index of the first change that was not encoded, or 0 if none remain.
+// encodeMetadataEntry encodes about metadataBytesPerEntry bytes of metadata, starting at metadata[from], as a log
+// entry. It also returns the index of the first change that was not encoded, or 0 if none remain.
 func encodeMetadataEntry(metadata []metadataChange, from int) (text []byte, next int, err error) {
 	size, to := 0, from
 	for ; to < len(metadata) && size < metadataBytesPerEntry; to++ {

@@ -29,8 +29,8 @@ func sizeTestLimit() int {
 	return 200
 }
 
-// newSizeBench returns a replicated stream whose consumers together wait for ten times as many acknowledgements as one entry may
-// change. The messages alternate between s.0 and s.1.
+// newSizeBench returns a replicated stream whose consumers together wait for ten times as many acknowledgements as one
+// entry may change. The messages alternate between s.0 and s.1.
 func newSizeBench(t *testing.T) *bench {
 	t.Helper()
 	b := newRemovalBench(t, api.StreamConfig{Replicas: 3, Retention: api.InterestRetention})

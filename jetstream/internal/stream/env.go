@@ -13,7 +13,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// Env holds the dependencies and settings that the server provides to all streams of an account. Its exported fields are immutable.
+// Env holds the dependencies and settings that the server provides to all streams of an account. Its exported fields
+// are immutable.
 type Env struct {
 	Options
 	Account         *core.Account
@@ -29,7 +30,8 @@ type Env struct {
 	OnHalt func(s *Stream)
 	// OnConfigChange, if not nil, is called after the result of s.Config has changed. It must not wait for the stream.
 	OnConfigChange func(s *Stream)
-	// IsUpgrading reports whether a server of the last release may become the leader of a replicated stream. It may be nil.
+	// IsUpgrading reports whether a server of the last release may become the leader of a replicated stream. It may be
+	// nil.
 	IsUpgrading func() bool
 
 	maxStateChanges int // replaces the constant unless it is 0; for tests

@@ -38,8 +38,8 @@ func (s *Stream) recordErasures(index uint64, changes []byte) {
 	}
 }
 
-// recordErasureAfterCommit is called when the leader erases a message. After the erasure is committed, it records the log index
-// for PopLastErasureLogIndex.
+// recordErasureAfterCommit is called when the leader erases a message. After the erasure is committed, it records the
+// log index for PopLastErasureLogIndex.
 func (s *Stream) recordErasureAfterCommit() {
 	s.effects = append(s.effects, postCommitEffect{fn: func(err error) {
 		if err == nil {
@@ -48,8 +48,8 @@ func (s *Stream) recordErasureAfterCommit() {
 	}})
 }
 
-// PopLastErasureLogIndex returns the index of the last log entry that erased a message, or 0 if no message was erased since the
-// previous call. Any goroutine may call it.
+// PopLastErasureLogIndex returns the index of the last log entry that erased a message, or 0 if no message was erased
+// since the previous call. Any goroutine may call it.
 func (s *Stream) PopLastErasureLogIndex() uint64 { return s.maintenance.erasures.index.Swap(0) }
 
 // scheduleErasureSweep makes maintenance clear the data of removed messages from the store's files, if the files have
@@ -80,7 +80,8 @@ func (s *Stream) currentErasureSweep() *file.SweepProgress {
 	return e.sweep
 }
 
-// continueErasureSweep runs the next step of clearing removed messages from the store's files, if such a sweep is in progress.
+// continueErasureSweep runs the next step of clearing removed messages from the store's files, if such a sweep is in
+// progress.
 func (s *Stream) continueErasureSweep() {
 	if !s.Replicated {
 		return

@@ -11,15 +11,16 @@ import (
 )
 
 const (
-	// arrivalsPerMaxAge sets the precision of expiryBounds.arrivals, which has at most two entries for each such part of max_age.
+	// arrivalsPerMaxAge sets the precision of expiryBounds.arrivals, which has at most two entries for each such part
+	// of max_age.
 	arrivalsPerMaxAge = 64
 	// minArrivalInterval is the finest precision.
 	minArrivalInterval = 250 * time.Millisecond
 )
 
-// expiryBounds makes messages expire whose timestamps are too late, because a clock was ahead or has been set back. A message is
-// at least as old as the time for which this leader has had it. The bounds are not stored: this clock may be the wrong one, and
-// the next leader must not remove a message early because of it. [J-171]
+// expiryBounds makes messages expire whose timestamps are too late, because a clock was ahead or has been set back. A
+// message is at least as old as the time for which this leader has had it. The bounds are not stored: this clock may be
+// the wrong one, and the next leader must not remove a message early because of it. [J-171]
 //
 // Times are the stream's, in Unix nanoseconds, and move with each step of the clock.
 type expiryBounds struct {
@@ -78,7 +79,8 @@ func (ex *expirer) shiftBounds(step time.Duration) {
 	}
 }
 
-// boundTTLs adds the messages with a TTL whose timestamps are too late. step is by how much the clock was just set back, if it was.
+// boundTTLs adds the messages with a TTL whose timestamps are too late. step is by how much the clock was just set
+// back, if it was.
 func (ex *expirer) boundTTLs(step time.Duration) {
 	s := ex.stream
 	b := &ex.bounds
@@ -110,7 +112,8 @@ func (ex *expirer) boundTTLs(step time.Duration) {
 	slices.SortFunc(b.unread, func(x, y arrival) int { return cmp.Compare(x.seq, y.seq) })
 }
 
-// findOverdue returns the messages that have passed their bounds, and sets the expiry timer for the next. The caller must remove them.
+// findOverdue returns the messages that have passed their bounds, and sets the expiry timer for the next. The caller
+// must remove them.
 func (ex *expirer) findOverdue() []uint64 {
 	s := ex.stream
 	reader := store.NewFilter()
@@ -130,7 +133,8 @@ func (ex *expirer) findOverdue() []uint64 {
 	return s.Messages.DropRemoved(slices.Compact(due))
 }
 
-// readBoundedTTLs moves some messages from expiryBounds.unread to expiryBounds.ttls. One that cannot be read expires by its timestamp.
+// readBoundedTTLs moves some messages from expiryBounds.unread to expiryBounds.ttls. One that cannot be read expires by
+// its timestamp.
 func (ex *expirer) readBoundedTTLs(reader *store.Filter) {
 	s := ex.stream
 	b := &ex.bounds

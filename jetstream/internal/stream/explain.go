@@ -19,16 +19,16 @@ import (
 // factsStepTime is how long one step of EachConsumerFacts may keep the stream from its messages. [I-3]
 const factsStepTime = time.Millisecond
 
-// A work queue looks for the messages that no filter matches only up to these numbers, because it matches each subject on the
-// stream's goroutine. [I-3]
+// A work queue looks for the messages that no filter matches only up to these numbers, because it matches each subject
+// on the stream's goroutine. [I-3]
 const (
 	maxClaimFilters  = 64
 	maxClaimSubjects = 10_000
 )
 
-// EachConsumerFacts calls yield with the facts of each visible consumer whose name sorts after the given one, until yield returns
-// false. It gathers them in steps, between which the stream works, and calls yield on the caller's goroutine. It returns
-// ErrFollower or ErrStreamGone if this server does not serve the stream to the end. [I-11]
+// EachConsumerFacts calls yield with the facts of each visible consumer whose name sorts after the given one, until
+// yield returns false. It gathers them in steps, between which the stream works, and calls yield on the caller's
+// goroutine. It returns ErrFollower or ErrStreamGone if this server does not serve the stream to the end. [I-11]
 func (s *Stream) EachConsumerFacts(after string, asker disclosure.Asker, yield func(*diagnosis.Facts) bool) error {
 	for isDone := false; !isDone; {
 		var step []*diagnosis.Facts
@@ -134,14 +134,15 @@ func (s *Stream) SoleServerStart() time.Time {
 	return s.Env.Started
 }
 
-// mayCountClaims reports whether the stream is a work queue in which each message is for one consumer and is removed when that has
-// finished it, and whether it is small enough to match its subjects.
+// mayCountClaims reports whether the stream is a work queue in which each message is for one consumer and is removed
+// when that has finished it, and whether it is small enough to match its subjects.
 func (s *Stream) mayCountClaims() bool {
 	return s.Config().Retention == api.WorkQueueRetention && len(s.consumers) <= maxClaimFilters && len(s.offlineReasons) == 0 &&
 		!s.hasSourcingConsumers() && s.Messages.State().Subjects <= maxClaimSubjects
 }
 
-// countUnclaimed returns how many messages of a work queue with consumers match none of their filters, or 0 if that is too costly.
+// countUnclaimed returns how many messages of a work queue with consumers match none of their filters, or 0 if that is
+// too costly.
 func (s *Stream) countUnclaimed() uint64 {
 	if len(s.consumers) == 0 || !s.mayCountClaims() {
 		return 0
@@ -183,7 +184,8 @@ func (s *Stream) OfflineConsumers() []string {
 	return nil
 }
 
-// ListSomeSubjects returns at most limit of the subjects that have messages. Call it on another goroutine than the stream's.
+// ListSomeSubjects returns at most limit of the subjects that have messages. Call it on another goroutine than the
+// stream's.
 func (s *Stream) ListSomeSubjects(limit int) (list []string) {
 	page := subjects.NewPage(">", 0, limit)
 	for isDone := false; !isDone; {
@@ -195,8 +197,8 @@ func (s *Stream) ListSomeSubjects(limit int) (list []string) {
 	return list
 }
 
-// ListNewestSubjects returns the distinct subjects of the messages at the n sequences that end with lastSeq. It reads from the newest
-// on, and stops after maxBytes. Call it on another goroutine than the stream's.
+// ListNewestSubjects returns the distinct subjects of the messages at the n sequences that end with lastSeq. It reads
+// from the newest on, and stops after maxBytes. Call it on another goroutine than the stream's.
 func (s *Stream) ListNewestSubjects(lastSeq, n uint64, maxBytes int) (list []string) {
 	var m store.Record
 	for i := uint64(0); i < min(n, lastSeq) && maxBytes > 0; i++ {

@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/failover"
 )
 
-// This file is about the pull requests and acknowledgements that were lost with another server. Its functions run on the stream's
-// goroutine, unless they say otherwise.
+// This file is about the pull requests and acknowledgements that were lost with another server. Its functions run on
+// the stream's goroutine, unless they say otherwise.
 
 func (s *Stream) newStrayPulls() *consumer.StrayPulls {
 	if !s.Env.Clustered {
@@ -33,8 +33,8 @@ func (s *Stream) WatchRecentPulls() {
 	})
 }
 
-// ReportLostPull tells the client's server of a pull request that was waiting at an earlier leader, at once or when the client has
-// reconnected. [JC-145]
+// ReportLostPull tells the client's server of a pull request that was waiting at an earlier leader, at once or when the
+// client has reconnected. [JC-145]
 func (s *Stream) ReportLostPull(rest pullmsg.Rest) {
 	switch {
 	case s.Env.Account.HasInterest(rest.Reply):

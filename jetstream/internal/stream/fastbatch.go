@@ -134,8 +134,8 @@ func (br *batcher) closeFastBatch(b *fastBatch) {
 	s.markFastBatchChanged(b)
 }
 
-// closeRolledBackFastBatches closes the fast batches that have stored a message above the stream sequence last. Their final
-// acknowledgements would otherwise cover messages that a failed commit has lost.
+// closeRolledBackFastBatches closes the fast batches that have stored a message above the stream sequence last. Their
+// final acknowledgements would otherwise cover messages that a failed commit has lost.
 func (br *batcher) closeRolledBackFastBatches(last uint64) {
 	for _, b := range br.fast {
 		if b.lastStreamSeq > last {
@@ -144,9 +144,9 @@ func (br *batcher) closeRolledBackFastBatches(last uint64) {
 	}
 }
 
-// advanceFastBatch moves a batch to just before the message with the number next, and reports whether the batch goes on. It
-// notifies the publisher if that is not the expected number. A number that goes back always ends the batch, because the
-// message may be stored already.
+// advanceFastBatch moves a batch to just before the message with the number next, and reports whether the batch goes
+// on. It notifies the publisher if that is not the expected number. A number that goes back always ends the batch,
+// because the message may be stored already.
 func (br *batcher) advanceFastBatch(p *incomingMessage, b *fastBatch, r *headers.FastBatchReply, next uint64) bool {
 	expected := b.lastBatchSeq + 1
 	if next == expected {

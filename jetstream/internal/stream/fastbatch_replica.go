@@ -9,9 +9,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// A fast batch goes on under the next leader. Each log entry therefore carries the progress of the batches that changed in its
-// turn, and every replica remembers the committed progress. It is not stored: a leader that does not know a batch refuses its
-// messages, which loses nothing that was acknowledged. [J-102]
+// A fast batch goes on under the next leader. Each log entry therefore carries the progress of the batches that changed
+// in its turn, and every replica remembers the committed progress. It is not stored: a leader that does not know a
+// batch refuses its messages, which loses nothing that was acknowledged. [J-102]
 
 // fastBatchProgress is the replicated state of a fast batch.
 type fastBatchProgress struct {

@@ -9,20 +9,20 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// A publish may be on its way to several servers, and only one may store it. A stream therefore ignores whatever was sent before
-// it became the receiver of its subjects on this server: an earlier leader, or an earlier stream, may have stored that. An earlier
-// leader that gets a later publish can no longer commit it. Acknowledgements and pull requests are treated like publishes.
-// See core.Fence for the mechanism. [JC-120]
+// A publish may be on its way to several servers, and only one may store it. A stream therefore ignores whatever was
+// sent before it became the receiver of its subjects on this server: an earlier leader, or an earlier stream, may have
+// stored that. An earlier leader that gets a later publish can no longer commit it. Acknowledgements and pull requests
+// are treated like publishes. See core.Fence for the mechanism. [JC-120]
 
-// Fence makes the stream ignore the messages that other servers have sent so far over the links of a scope. Call it before the
-// stream subscribes. Any goroutine may call it.
+// Fence makes the stream ignore the messages that other servers have sent so far over the links of a scope. Call it
+// before the stream subscribes. Any goroutine may call it.
 func (s *Stream) Fence(scope core.FenceScope) { s.RaiseFence(s.Env.Account.SetFence(scope)) }
 
 // RaiseFence is like Fence, for a fence that was set earlier.
 func (s *Stream) RaiseFence(f core.Fence) { s.entrance.intake.Raise(f) }
 
-// DropQueuedPublishes drops the publishes in the inbox, because they arrived for an earlier term. Call it on the stream's
-// goroutine.
+// DropQueuedPublishes drops the publishes in the inbox, because they arrived for an earlier term. Call it on the
+// stream's goroutine.
 func (sm *StateMachine) DropQueuedPublishes() {
 	s, b := sm.stream, sm.stream.inbox
 	b.mu.Lock()
@@ -48,9 +48,9 @@ func (s *Stream) dropForLackOfLeader(it *inboxItem) {
 	s.queueTraceOutcome(&incomingMessage{item: it}, trace.Outcome{Error: ErrNotLeader.Error(), Drop: drops.StreamNoLeader.String()})
 }
 
-// subscribeToGainedSubjects subscribes to the configured subjects that overlap none of the subscriptions in old. Another stream
-// may have had such a subject, so it gets fences of its own. Those of the whole stream would drop the publishes that are under way to
-// its other subjects.
+// subscribeToGainedSubjects subscribes to the configured subjects that overlap none of the subscriptions in old.
+// Another stream may have had such a subject, so it gets fences of its own. Those of the whole stream would drop the
+// publishes that are under way to its other subjects.
 func (s *Stream) subscribeToGainedSubjects(old []*core.Subscription) (subs []*core.Subscription, err error) {
 	var gained *core.Intake
 	e := s.entrance

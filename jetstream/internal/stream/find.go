@@ -45,8 +45,8 @@ func requestStartSeq(messages store.Stream, q *api.MsgGetRequest) uint64 {
 }
 
 // PrepareConsumer finds the subjects of a consumer that is about to be created and, if it has the deliver policy
-// last_per_subject, their last messages. The stream goes on storing messages meanwhile. cfg need not be valid. Do not call
-// PrepareConsumer on the stream's goroutine.
+// last_per_subject, their last messages. The stream goes on storing messages meanwhile. cfg need not be valid. Do not
+// call PrepareConsumer on the stream's goroutine.
 func (s *Stream) PrepareConsumer(cfg *api.ConsumerConfig) (p consumer.Preparation) {
 	filters := cfg.Filters()
 	isInvalid := func(f string) bool { return !subject.Valid(f) }

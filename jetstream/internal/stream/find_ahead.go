@@ -7,8 +7,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// FindNextAndLookAhead is like FindMessage for a request with NextFor. It also reports whether the message is known to be the last
-// that matches, which saves the client another request, and the stream another search for the filter's subjects.
+// FindNextAndLookAhead is like FindMessage for a request with NextFor. It also reports whether the message is known to
+// be the last that matches, which saves the client another request, and the stream another search for the filter's
+// subjects.
 func FindNextAndLookAhead(messages store.Stream, q *api.MsgGetRequest, rec *store.Record) (isLast bool, err error) {
 	f := requestFilter(q)
 	seq, err := messages.Next(f, requestStartSeq(messages, q), rec)

@@ -1,7 +1,7 @@
 package stream
 
-// A leader follows a traced message from its commit until its consumers have finished with it. All that it knows is in its
-// memory, so the stored message is the same as without a trace, and following ends with the leadership. [D-40]
+// A leader follows a traced message from its commit until its consumers have finished with it. All that it knows is in
+// its memory, so the stored message is the same as without a trace, and following ends with the leadership. [D-40]
 
 import (
 	"cmp"

@@ -10,8 +10,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/metafile"
 )
 
-// ConsumerInfosIfFollower describes the consumers of a follower, sorted by name. It returns nil on the leader. Fields that
-// only the leader maintains, such as num_waiting, are zero. num_pending is counted on request, at no cost for each message. [JC-101]
+// ConsumerInfosIfFollower describes the consumers of a follower, sorted by name. It returns nil on the leader. Fields
+// that only the leader maintains, such as num_waiting, are zero. num_pending is counted on request, at no cost for each
+// message. [JC-101]
 func (s *Stream) ConsumerInfosIfFollower() (list []*api.ConsumerInfo) {
 	follows := false
 	if s.Inspect(func() { follows = !s.IsLeader() }) != nil || !follows {

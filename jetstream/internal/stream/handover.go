@@ -33,8 +33,8 @@ type Handover struct {
 	decodedBytes int
 }
 
-// Encode returns the parts that another replica needs. None is much larger than a consumer's configuration and 128 KB of pulls. It
-// returns false if no replica may take h over, so that its pulls must be ended.
+// Encode returns the parts that another replica needs. None is much larger than a consumer's configuration and 128 KB
+// of pulls. It returns false if no replica may take h over, so that its pulls must be ended.
 func (h *Handover) Encode() (parts []json.RawMessage, ok bool) {
 	size := 0
 	for i := range h.consumers {
@@ -65,8 +65,8 @@ func (h *Handover) Decode(part json.RawMessage) error {
 	return err
 }
 
-// SubscribeForConsumers subscribes the inbox to the subjects of all consumers, whether or not they are open. The caller ends the
-// subscriptions.
+// SubscribeForConsumers subscribes the inbox to the subjects of all consumers, whether or not they are open. The caller
+// ends the subscriptions.
 func (s *Stream) SubscribeForConsumers() (subs []*core.Subscription) {
 	e := s.entrance
 	for _, subj := range s.consumerEnv.WildcardSubjects() {
@@ -80,8 +80,8 @@ func (s *Stream) SubscribeForConsumers() (subs []*core.Subscription) {
 	return subs
 }
 
-// handleConsumerMessage passes a message to its consumer. Only the subject names the consumer of a message that has come through
-// SubscribeForConsumers, or has been held back.
+// handleConsumerMessage passes a message to its consumer. Only the subject names the consumer of a message that has
+// come through SubscribeForConsumers, or has been held back.
 func (s *Stream) handleConsumerMessage(it *inboxItem) {
 	if s.divert != nil && s.intercept(it) {
 		return
@@ -115,8 +115,9 @@ func (sm *StateMachine) ResumeDeliveries() {
 	}
 }
 
-// HandOver is called before Follow on a leader that has transferred the leadership. It returns the state of the consumers, and
-// the subscriptions to the stream's subjects, which the caller must end. The replica goes on serving direct gets.
+// HandOver is called before Follow on a leader that has transferred the leadership. It returns the state of the
+// consumers, and the subscriptions to the stream's subjects, which the caller must end. The replica goes on serving
+// direct gets.
 func (sm *StateMachine) HandOver() (Handover, []*core.Subscription) {
 	sm.stream.hasHandedOver = true
 	return sm.stream.handOverConsumers(), sm.stream.takeSubscriptions(isForPublishes)
@@ -153,8 +154,8 @@ func (s *Stream) takeOverConsumers(from Handover) {
 	}
 }
 
-// AwaitConsumers waits until some server has opened the consumers of h, which this replica must have closed. It gives up after the
-// timeout, or when the stream stops. Any goroutine but the stream's may call it.
+// AwaitConsumers waits until some server has opened the consumers of h, which this replica must have closed. It gives
+// up after the timeout, or when the stream stops. Any goroutine but the stream's may call it.
 func (s *Stream) AwaitConsumers(h Handover, timeout time.Duration) {
 	waiting := h.consumers
 	s.Env.Interest.Changed.Await(timeout, s.quit, func() bool {
@@ -166,8 +167,9 @@ func (s *Stream) AwaitConsumers(h Handover, timeout time.Duration) {
 	})
 }
 
-// Redirect disposes of what no leader has taken over. It tells the clients of pulls to pull again, and publishes acknowledgements
-// once more, which does no harm if the leader has got them too. It ignores publishes. Any goroutine may call it. [JC-123]
+// Redirect disposes of what no leader has taken over. It tells the clients of pulls to pull again, and publishes
+// acknowledgements once more, which does no harm if the leader has got them too. It ignores publishes. Any goroutine
+// may call it. [JC-123]
 func (s *Stream) Redirect(h Handover, held []catchup.HeldMessage) {
 	acc, p := s.Env.Account, s.Env.Broker.NewPublisher(core.KindJetStream)
 	defer p.EndBatch()

@@ -54,8 +54,8 @@ const (
 	itemCall                          // a function to run on the stream's goroutine
 )
 
-// inboxLimitFactor is the inbox limit for each kind of item, as a multiple of the limit for publishes. Acknowledgements must
-// still be accepted when the inbox is too full for publishes, and function calls are effectively unlimited.
+// inboxLimitFactor is the inbox limit for each kind of item, as a multiple of the limit for publishes. Acknowledgements
+// must still be accepted when the inbox is too full for publishes, and function calls are effectively unlimited.
 var inboxLimitFactor = [...]int{itemPublish: 1, itemConsumer: 4, itemSource: 4, itemCall: 1 << 20}
 
 const (
@@ -70,13 +70,13 @@ const (
 	maxInlineItems = 8
 	// inboxItemBytes is the memory of an inboxItem, with the spare capacity of its slice.
 	inboxItemBytes = 256
-	// inboxChargeBytes is the unit in which an inbox is charged to inboxBudget. An inbox with less is never refused an item
-	// for the backlog of other streams, and does not touch the shared counter.
+	// inboxChargeBytes is the unit in which an inbox is charged to inboxBudget. An inbox with less is never refused an
+	// item for the backlog of other streams, and does not touch the shared counter.
 	inboxChargeBytes = 128 << 10
 )
 
-// inboxBudget bounds all inboxes together in a process with a memory limit. An inbox may hold as many bytes of publishes
-// as are still free.
+// inboxBudget bounds all inboxes together in a process with a memory limit. An inbox may hold as many bytes of
+// publishes as are still free.
 var inboxBudget = memlimit.Budget{Divisor: 5}
 
 // inbox is a stream's input queue. Many goroutines add items, and the stream's goroutine takes all items at once.
@@ -141,8 +141,8 @@ func (b *inbox) enqueue(it inboxItem, deferWake bool) bool {
 	return true
 }
 
-// pushForSuccessor is push for an item that the inbox of a suspended stream passes on. Calls and the messages of sources belong
-// to that Stream, and are refused.
+// pushForSuccessor is push for an item that the inbox of a suspended stream passes on. Calls and the messages of
+// sources belong to that Stream, and are refused.
 func (b *inbox) pushForSuccessor(it inboxItem) bool {
 	it.consumer = nil
 	return (it.kind == itemPublish || it.kind == itemConsumer) && b.push(it)
@@ -271,7 +271,8 @@ func (b *inbox) take(t turnInput, maxBytes int) turnInput {
 	return turnInput{items, b.takeFinishedChunksLocked(items)}
 }
 
-// countBytesThrough returns the size of the oldest items up to and including the first for which isLast is true, but at most maxBytes.
+// countBytesThrough returns the size of the oldest items up to and including the first for which isLast is true, but at
+// most maxBytes.
 func (b *inbox) countBytesThrough(isLast func(*inboxItem) bool, maxBytes int) (size int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -284,8 +285,8 @@ func (b *inbox) countBytesThrough(isLast func(*inboxItem) bool, maxBytes int) (s
 	return min(size, maxBytes)
 }
 
-// takeFinishedChunksLocked removes and returns the chunks that no queued item points into, now that the given items have been
-// taken. A chunk with both taken and queued items stays with the queued ones, whose turn ends last.
+// takeFinishedChunksLocked removes and returns the chunks that no queued item points into, now that the given items
+// have been taken. A chunk with both taken and queued items stays with the queued ones, whose turn ends last.
 func (b *inbox) takeFinishedChunksLocked(taken []inboxItem) [][]byte {
 	for i := range taken {
 		if !taken[i].requeued { // a requeued message has memory of its own
@@ -301,8 +302,8 @@ func (b *inbox) takeFinishedChunksLocked(taken []inboxItem) [][]byte {
 	return finished
 }
 
-// takeAllUnlessStreamWoken removes and returns all queued items, so that a client's goroutine can process them itself. If the
-// stream's goroutine has already been woken for the items, it takes nothing and returns false.
+// takeAllUnlessStreamWoken removes and returns all queued items, so that a client's goroutine can process them itself.
+// If the stream's goroutine has already been woken for the items, it takes nothing and returns false.
 func (b *inbox) takeAllUnlessStreamWoken(t turnInput) (turnInput, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -371,8 +372,8 @@ func (b *inbox) shrink(t turnInput) (turnInput, bool) {
 // close closes the inbox, so that it refuses all further items.
 func (b *inbox) close() { b.closeInto(nil) }
 
-// closeInto queues the last items, which must have no data, and closes the inbox. Further messages go to next, unless it is nil.
-// closeInto does nothing and returns false if the inbox is closed already.
+// closeInto queues the last items, which must have no data, and closes the inbox. Further messages go to next, unless
+// it is nil. closeInto does nothing and returns false if the inbox is closed already.
 func (b *inbox) closeInto(next *inbox, last ...inboxItem) (wasOpen bool) {
 	b.mu.Lock()
 	wasOpen = !b.closed

@@ -259,8 +259,8 @@ func (in *ingester) skipWithoutInterest(p *incomingMessage) {
 	})
 }
 
-// nextTimestamp returns the timestamp of the next message. Timestamps stay in order across a small difference between clocks, but
-// do not follow one from the future. [J-171]
+// nextTimestamp returns the timestamp of the next message. Timestamps stay in order across a small difference between
+// clocks, but do not follow one from the future. [J-171]
 func (in *ingester) nextTimestamp() int64 {
 	s := in.stream
 	if in.lastTime < s.clock.Now() || s.clock.IsFuture(in.lastTime) {

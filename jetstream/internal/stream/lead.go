@@ -77,12 +77,12 @@ type leaderState struct {
 // ErrNotLeader is returned when changes were not committed because another server is the leader.
 var ErrNotLeader = api.ErrLeaderLost
 
-// ErrFollower is the case of ErrNotLeader in which nothing was attempted, because this replica was a follower already. After
-// any other ErrNotLeader, the next leader may still commit the changes.
+// ErrFollower is the case of ErrNotLeader in which nothing was attempted, because this replica was a follower already.
+// After any other ErrNotLeader, the next leader may still commit the changes.
 var ErrFollower = fmt.Errorf("%w", ErrNotLeader)
 
-// IsLeader reports whether this replica is the stream's leader. It is always true for an unreplicated stream. Call it on
-// the stream's goroutine.
+// IsLeader reports whether this replica is the stream's leader. It is always true for an unreplicated stream. Call it
+// on the stream's goroutine.
 func (s *Stream) IsLeader() bool { return s.consumers != nil }
 
 // clearLeaderState gives the stream the empty leader's state of a follower.
@@ -95,8 +95,8 @@ func (s *Stream) clearLeaderState() {
 	}
 }
 
-// initLeaderState initializes the leader's state from the store. The caller completes the setup by calling RecoverConsumers,
-// Serve, ResumeAfterRecovery and StartSources.
+// initLeaderState initializes the leader's state from the store. The caller completes the setup by calling
+// RecoverConsumers, Serve, ResumeAfterRecovery and StartSources.
 func (s *Stream) initLeaderState() {
 	s.clock.UpdateTimelines() // an earlier step of the clock does not concern the leader's state
 	s.clearLeaderState()
@@ -127,8 +127,9 @@ func (s *Stream) initLeaderState() {
 	}
 }
 
-// reportLostPublish tells a client or leafnode of this server that the leader of its publish has been deposed. Other publishes are
-// tracked by package failover on the server where they have entered, which may repeat them instead. [JC-141]
+// reportLostPublish tells a client or leafnode of this server that the leader of its publish has been deposed. Other
+// publishes are tracked by package failover on the server where they have entered, which may repeat them instead.
+// [JC-141]
 func (s *Stream) reportLostPublish(reply []byte) {
 	if len(reply) > 0 && !s.Config().NoAck {
 		s.SendNow(reply, nil, nil, nil, failover.EncodeUnknownOutcome(s.Name))

@@ -425,8 +425,8 @@ func (r *streamPair) batchAction(inbox string) action {
 	}}
 }
 
-// scheduleAction returns an action that publishes a message schedule. All schedules use one subject, so that only one exists
-// at a time and no two fire simultaneously; see newStreamPair.
+// scheduleAction returns an action that publishes a message schedule. All schedules use one subject, so that only one
+// exists at a time and no two fire simultaneously; see newStreamPair.
 func (r *streamPair) scheduleAction(inbox string) action {
 	when := fmt.Sprintf("@every %ds", 1+r.rng.IntN(5))
 	if r.rng.IntN(2) == 0 {

@@ -28,7 +28,8 @@ type entryLog interface {
 	ReadIndex() (request uint64)
 }
 
-// These limits keep a Raft entry small, whatever the size of the stream. The group splits a turn that exceeds an entry all the same.
+// These limits keep a Raft entry small, whatever the size of the stream. The group splits a turn that exceeds an entry
+// all the same.
 const (
 	// maxTurnBytes is the maximum number of bytes that a replicated stream takes from its inbox for one Raft entry.
 	maxTurnBytes = 1 << 20
@@ -37,13 +38,13 @@ const (
 	maxMessageBytes = 24 << 20
 	// maxConfigBytes is the maximum size of a consumer's configuration as JSON.
 	maxConfigBytes = maxMessageBytes
-	// maxStateChanges is the number of changes to consumers' states in one entry from which deliveries, and other changes
-	// that can wait, are left for the next.
+	// maxStateChanges is the number of changes to consumers' states in one entry from which deliveries, and other
+	// changes that can wait, are left for the next.
 	maxStateChanges = 16 << 10
 )
 
-// fireDueTimers fires the timers that are due. A replicated stream leaves the rest for its next turn once they have added
-// maxTurnBytes to the entry, because any number of schedules or inactive consumers may be due at once. [JC-191]
+// fireDueTimers fires the timers that are due. A replicated stream leaves the rest for its next turn once they have
+// added maxTurnBytes to the entry, because any number of schedules or inactive consumers may be due at once. [JC-191]
 func (s *Stream) fireDueTimers() {
 	const overheadBytes = 64 // of a message or a metadata change, roughly
 	numRecs, numChanges := len(s.ingester.recs), len(s.metadataChanges)

@@ -2,8 +2,8 @@ package stream
 
 // This file is on the hot path of message handling.
 //
-// Retention is no loss: a message that a limit removes counts as dropped only if a consumer had yet to handle it. Only the leader
-// has consumers, so a cluster counts it once. [I-33]
+// Retention is no loss: a message that a limit removes counts as dropped only if a consumer had yet to handle it. Only
+// the leader has consumers, so a cluster counts it once. [I-33]
 
 import (
 	"bytes"
@@ -15,11 +15,13 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// maxDeclinedLosses is how many records the history of drops may decline before the rest of a removal is counted at once.
+// maxDeclinedLosses is how many records the history of drops may decline before the rest of a removal is counted at
+// once.
 const maxDeclinedLosses = 32
 
-// lossBatch holds lost messages that are not counted yet. Each loss gets a record of its own until the history of drops declines
-// one. The losses that follow on its subject are then counted together, so that a flood of evictions costs little.
+// lossBatch holds lost messages that are not counted yet. Each loss gets a record of its own until the history of drops
+// declines one. The losses that follow on its subject are then counted together, so that a flood of evictions costs
+// little.
 type lossBatch struct {
 	n           int64
 	last        store.RemovedMessage
@@ -35,7 +37,8 @@ const maxMarkedLosses = 2 * maxExpiredPerTurn
 type lossMarks struct {
 	// Two sequences suffice for the limits that remove the oldest messages.
 	countedUpTo, undoneUpTo uint64
-	// The other limits remove any message. uncommitted has those counted since the last commit, and undone those that are back.
+	// The other limits remove any message. uncommitted has those counted since the last commit, and undone those that
+	// are back.
 	uncommitted []uint64
 	undone      map[uint64]bool
 }
@@ -106,8 +109,8 @@ func (rm *remover) countLoss(b *lossBatch, m *store.RemovedMessage, name string)
 	}
 }
 
-// needsOnlyLatestValues reports whether the named consumer watches or copies a key-value bucket or the state of MQTT. Such a
-// consumer loses nothing if it gets a newer value in place of an older one.
+// needsOnlyLatestValues reports whether the named consumer watches or copies a key-value bucket or the state of MQTT.
+// Such a consumer loses nothing if it gets a newer value in place of an older one.
 func (rm *remover) needsOnlyLatestValues(name string) bool {
 	s := rm.stream
 	if !strings.HasPrefix(s.Name, "KV_") && !strings.HasPrefix(s.Name, "$MQTT_") {

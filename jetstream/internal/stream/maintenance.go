@@ -97,8 +97,8 @@ func (s *Stream) MaintainStore() {
 	}
 }
 
-// handleMaintenanceError makes the stream read only if background work has failed with err. It ignores a full disk and a
-// lack of file descriptors, because both may be temporary. [J-70]
+// handleMaintenanceError makes the stream read only if background work has failed with err. It ignores a full disk and
+// a lack of file descriptors, because both may be temporary. [J-70]
 func (s *Stream) handleMaintenanceError(err error) {
 	if err != nil && !errors.Is(err, store.ErrClosed) && !errors.Is(err, store.ErrFull) && !vfs.IsShortage(err) && !s.stopping.Load() {
 		s.makeReadOnly(err)

@@ -9,9 +9,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// writeMetadataFiles writes the consumer and configuration changes of a committed entry to their files. If the replica stops
-// before all are written, it writes them again after the restart. Fast batches, API requests and outcomes are only
-// remembered.
+// writeMetadataFiles writes the consumer and configuration changes of a committed entry to their files. If the replica
+// stops before all are written, it writes them again after the restart. Fast batches, API requests and outcomes are
+// only remembered.
 func (s *Stream) writeMetadataFiles(metadata []metadataChange) error {
 	var longLived []layout.ConsumerRecord
 	for i := range metadata {
@@ -61,8 +61,8 @@ func (s *Stream) SaveConsumer(n layout.ConsumerRecord) error {
 	return s.shortLived.Update(n, s.Env.SyncAlways)
 }
 
-// EachStoredConsumer calls f with the committed metadata of each consumer. It also works on a follower, and any goroutine may
-// call it.
+// EachStoredConsumer calls f with the committed metadata of each consumer. It also works on a follower, and any
+// goroutine may call it.
 func (s *Stream) EachStoredConsumer(f func(layout.ConsumerRecord)) error {
 	if err := s.shortLived.Flush(); err != nil {
 		return err
@@ -70,9 +70,9 @@ func (s *Stream) EachStoredConsumer(f func(layout.ConsumerRecord)) error {
 	return layout.EachConsumer(s.Env.FS, s.Dir, f)
 }
 
-// SyncIfConsumerNameReused implements consumer.Stream. It syncs the store before a new consumer reuses the name of a deleted one.
-// Without the sync, the new consumer could inherit the deleted consumer's state after a crash. A replicated stream
-// needs no sync, because it commits a consumer's metadata and state in one log entry.
+// SyncIfConsumerNameReused implements consumer.Stream. It syncs the store before a new consumer reuses the name of a
+// deleted one. Without the sync, the new consumer could inherit the deleted consumer's state after a crash. A
+// replicated stream needs no sync, because it commits a consumer's metadata and state in one log entry.
 func (s *Stream) SyncIfConsumerNameReused(name string, found bool) (err error) {
 	if s.isReplicated() || (!found && !s.deletedConsumers.MayHave(name)) {
 		return nil
@@ -91,14 +91,15 @@ func (s *Stream) SyncIfConsumerNameReused(name string, found bool) (err error) {
 	return err
 }
 
-// EntryNeedsSync reports whether applying a log entry waits for the disk, because it changes a metadata file that is synced.
+// EntryNeedsSync reports whether applying a log entry waits for the disk, because it changes a metadata file that is
+// synced.
 func EntryNeedsSync(text []byte) bool {
 	metadata, _, _ := ParseEntry(text) // a malformed entry fails when it is applied
 	return needsSync(metadata)
 }
 
-// IsEntrySlow reports whether applying a small log entry may take long: it needs a sync, or has a purge by subject, such as a
-// rollup, for which a follower may have to read millions of messages.
+// IsEntrySlow reports whether applying a small log entry may take long: it needs a sync, or has a purge by subject,
+// such as a rollup, for which a follower may have to read millions of messages.
 func IsEntrySlow(text []byte) bool {
 	metadata, changes, _ := ParseEntry(text)
 	return needsSync(metadata) || format.HasPurges(changes)

@@ -8,9 +8,9 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// acceptsMQTTDomain reports whether a message is meant for this stream's JetStream domain. It also removes the header that
-// names the intended domain. The MQTT streams of all domains have the same subjects, but the state of a session belongs in
-// only one of them.
+// acceptsMQTTDomain reports whether a message is meant for this stream's JetStream domain. It also removes the header
+// that names the intended domain. The MQTT streams of all domains have the same subjects, but the state of a session
+// belongs in only one of them.
 func (s *Stream) acceptsMQTTDomain(it *inboxItem) bool {
 	domain := protocol.HeaderValue(it.header, protocol.IfDomainHeader)
 	if domain == nil {
@@ -24,9 +24,9 @@ func (s *Stream) acceptsMQTTDomain(it *inboxItem) bool {
 // space; see isNeededToFreeMQTTStorage.
 const mqttHeadroomBytes = 1 << 20
 
-// isNeededToFreeMQTTStorage reports whether p is a write that MQTT needs in order to free storage. Such a write resumes or removes
-// an existing session, completes a QoS 2 delivery, or removes a retained message. If a full account refused these writes,
-// its MQTT clients could never consume the messages that fill the account.
+// isNeededToFreeMQTTStorage reports whether p is a write that MQTT needs in order to free storage. Such a write resumes
+// or removes an existing session, completes a QoS 2 delivery, or removes a retained message. If a full account refused
+// these writes, its MQTT clients could never consume the messages that fill the account.
 func (in *ingester) isNeededToFreeMQTTStorage(p *incomingMessage) bool {
 	switch in.stream.Name {
 	case "$MQTT_sess":
@@ -38,9 +38,10 @@ func (in *ingester) isNeededToFreeMQTTStorage(p *incomingMessage) bool {
 	return false
 }
 
-// redeliversInOrder reports whether the stream sends redeliveries at once, instead of waiting for their delivery counts to
-// be committed. Only MQTT's message stream does. Waiting would let newer messages overtake the redeliveries, but a resumed
-// MQTT session must get its messages in order. Losing a count is harmless, because MQTT clients never see it.
+// redeliversInOrder reports whether the stream sends redeliveries at once, instead of waiting for their delivery counts
+// to be committed. Only MQTT's message stream does. Waiting would let newer messages overtake the redeliveries, but a
+// resumed MQTT session must get its messages in order. Losing a count is harmless, because MQTT clients never see it.
+//
 func (s *Stream) redeliversInOrder() bool { return s.Name == "$MQTT_msgs" }
 
 // ignoresUnwanted reports whether p is an MQTT message that no session wants, so that its size does not matter.

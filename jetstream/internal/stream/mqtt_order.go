@@ -1,8 +1,8 @@
 package stream
 
-// This file keeps the writes of an MQTT client in order when its server sends them again. A server does not wait for one
-// write before it sends the next, so a write can be lost with a leader while its successor reaches the next leader. The
-// stream then refuses the successor, and the server repeats both.
+// This file keeps the writes of an MQTT client in order when its server sends them again. A server does not wait for
+// one write before it sends the next, so a write can be lost with a leader while its successor reaches the next leader.
+// The stream then refuses the successor, and the server repeats both.
 //
 // It also refuses the late writes of a connection once a later connection with the same client ID has written.
 
@@ -48,8 +48,8 @@ func (m *recentMap[V]) get(key uint64) V {
 
 // writeOrder is what a leader knows of the writes that it has processed. It is not replicated.
 type writeOrder struct {
-	// seen has a bit for each write. A server numbers its writes in sequence, so they are kept in blocks of 64. Forgetting one only
-	// makes the writer repeat its writes.
+	// seen has a bit for each write. A server numbers its writes in sequence, so they are kept in blocks of 64.
+	// Forgetting one only makes the writer repeat its writes.
 	seen   recentMap[uint64]
 	epochs recentMap[clientEpoch] // by the hash of the client ID; forgetting one lets late writes in until the client writes again
 }
@@ -90,14 +90,14 @@ func (o *writeOrder) admit(number, previous, client, epoch uint64) *api.Error {
 // isMQTT reports whether the stream is one in which the servers keep the state of MQTT.
 func (s *Stream) isMQTT() bool { return strings.HasPrefix(s.Name, "$MQTT_") }
 
-// isRefusalOfRepeatedWrite reports whether a refusal, which is nil for a duplicate, is a step in repeating a write to a stream
-// of MQTT. No message is lost then.
+// isRefusalOfRepeatedWrite reports whether a refusal, which is nil for a duplicate, is a step in repeating a write to a
+// stream of MQTT. No message is lost then.
 func (s *Stream) isRefusalOfRepeatedWrite(why *api.Error) bool {
 	return s.isMQTT() && (why == nil || why == api.ErrStreamWrongLastSequenceConstant || why.ErrCode == api.ErrStreamWrongLastSequence.ErrCode)
 }
 
-// checkWriteOrder refuses a write to a stream of MQTT if this leader has not processed its predecessor, or has processed a
-// write of a later connection. It also removes the header that numbers the write.
+// checkWriteOrder refuses a write to a stream of MQTT if this leader has not processed its predecessor, or has
+// processed a write of a later connection. It also removes the header that numbers the write.
 func (in *ingester) checkWriteOrder(p *incomingMessage) *publishRefusal {
 	s := in.stream
 	if !s.isMQTT() {
@@ -125,9 +125,9 @@ func (in *ingester) checkWriteOrder(p *incomingMessage) *publishRefusal {
 	return nil
 }
 
-// removeWriteOrderHeader removes protocol.WriteOrderHeader, whose value has the given length. A server puts that header last. The
-// inbox's copy of the block can then simply end earlier, which overwrites only the header's name. A requeued publish has no such
-// copy: its sender may still read the block.
+// removeWriteOrderHeader removes protocol.WriteOrderHeader, whose value has the given length. A server puts that header
+// last. The inbox's copy of the block can then simply end earlier, which overwrites only the header's name. A requeued
+// publish has no such copy: its sender may still read the block.
 func removeWriteOrderHeader(p *incomingMessage, valueLen int) {
 	const start, end = "\r\n" + protocol.WriteOrderHeader + ":", "\r\n\r\n"
 	before, after, _ := bytes.Cut(p.header, []byte(start))

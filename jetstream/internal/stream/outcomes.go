@@ -2,8 +2,8 @@ package stream
 
 // A leader knows what has become of messages: why they were removed, and how consumers have dealt with them. It encodes
 // these outcomes as a whole, for the next leader. A replicated stream puts them into its log, before it transfers the
-// leadership and now and then in case it fails. Each replica keeps the latest in a file. Nothing but searches depends on
-// them, so outcomes that are missing or old only make an answer less exact. [I-91]
+// leadership and now and then in case it fails. Each replica keeps the latest in a file. Nothing but searches depends
+// on them, so outcomes that are missing or old only make an answer less exact. [I-91]
 //
 //	version 1 | stream id | generation | last sequence | removals | (consumer's name, its outcomes)...
 
@@ -28,8 +28,8 @@ const (
 	maxSavedConsumers       = 4096
 	maxConsumerOutcomeBytes = 512 << 10
 
-	// A leader proposes its outcomes this long after a change. A routine one is a removal that nobody has asked for, of a
-	// message that no consumer needed.
+	// A leader proposes its outcomes this long after a change. A routine one is a removal that nobody has asked for, of
+	// a message that no consumer needed.
 	unusualOutcomeDelay = 100 * time.Millisecond
 	routineOutcomeDelay = 30 * time.Second
 	// After that it pauses, for at least minOutcomesPause, so as not to exceed outcomeBytesPerSecond.
@@ -86,8 +86,8 @@ func (s *Stream) noteOutcome(delay time.Duration) {
 // proposeOutcomes makes the next commit include the outcomes.
 func (s *Stream) proposeOutcomes() { s.outcomesSchedule.isDue, s.mustCommit = true, true }
 
-// stageOutcomes adds the outcomes to the entry that is about to be proposed, if they are due. They are then committed together
-// with the last changes that they describe.
+// stageOutcomes adds the outcomes to the entry that is about to be proposed, if they are due. They are then committed
+// together with the last changes that they describe.
 func (s *Stream) stageOutcomes() {
 	x, h := &s.outcomesSchedule, &s.remover.history
 	if h.hasUnusualNews {
@@ -138,8 +138,8 @@ func (s *Stream) encodeOutcomes() *encodedOutcomes {
 	return parseOutcomesHead(b)
 }
 
-// keepOutcomes takes the outcomes from a committed log entry or from the file. Those of an entry that is replayed after a
-// restart may be older than the file's.
+// keepOutcomes takes the outcomes from a committed log entry or from the file. Those of an entry that is replayed after
+// a restart may be older than the file's.
 func (s *Stream) keepOutcomes(text []byte, isReplayed bool) {
 	o, old := parseOutcomesHead(text), s.outcomes.latest.Load()
 	if o == nil || o.streamID != s.ID || (isReplayed && old != nil && old.generation >= o.generation) {

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// pauseTimeout is the longest time for which one request pauses a leader. It passes if the group cannot commit, or if
-	// a follower does not repeat its request for a snapshot.
+	// pauseTimeout is the longest time for which one request pauses a leader. It passes if the group cannot commit, or
+	// if a follower does not repeat its request for a snapshot.
 	pauseTimeout = time.Second
 	// pauseCooldown is the minimum time between a pause for a snapshot that timed out and the next.
 	pauseCooldown = 10 * time.Second
@@ -27,8 +27,8 @@ const (
 )
 
 // pause stops a leader from processing its inbox, so that all its changes become committed. A busy leader never reaches
-// that state by itself. A paused stream looks again every lazyCommitDelay, so a pause that times out needs no timer. The
-// zero value is not paused. Any goroutine may use it, but only one for each reason.
+// that state by itself. A paused stream looks again every lazyCommitDelay, so a pause that times out needs no timer.
+// The zero value is not paused. Any goroutine may use it, but only one for each reason.
 type pause struct {
 	until     [numPauseReasons]mono.Atomic  // when the pause for each reason times out; 0 if there is none
 	committed atomic.Pointer[chan struct{}] // signaled once all changes are committed; nil if nobody waits

@@ -35,21 +35,22 @@ func (s *Stream) positionAt(index uint64) core.StreamPosition {
 // Any goroutine may call it. [JC-83]
 func (s *Stream) HasReached(at core.StreamPosition) bool { return !s.Position().Before(at) }
 
-// SnapshotInstallCount returns how many snapshots this replica has begun to install. If the number changes during a read, the
-// read may have missed messages.
+// SnapshotInstallCount returns how many snapshots this replica has begun to install. If the number changes during a
+// read, the read may have missed messages.
 func (s *Stream) SnapshotInstallCount() uint32 { return s.snapshotInstalls.Load() }
 
 // respondToCommittedWrite sends the response to a committed write.
 func (s *Stream) respondToCommittedWrite(reply, body []byte) {
 	var at core.StreamPosition
-	// Attach the stream's position to the response. The client's later direct gets are then served only by replicas that
-	// have this write. The position is not needed while direct gets are disabled: a replica applies this write before any
-	// later update that enables them.
+	// Attach the stream's position to the response. The client's later direct gets are then served only by replicas
+	// that have this write. The position is not needed while direct gets are disabled: a replica applies this write
+	// before any later update that enables them.
 	if s.Env.Clustered && s.Config().AllowDirect {
 		at = s.positionAt(s.committed)
 	}
 	s.publisher.PublishAck(s.outputIntent(), at, s.Env.Account, reply, nil, body)
 }
 
-// IsRelocated reports whether s is about to be closed, although its stream goes on: in another Stream, or on other servers.
+// IsRelocated reports whether s is about to be closed, although its stream goes on: in another Stream, or on other
+// servers.
 func (s *Stream) IsRelocated() bool { return s.isRelocated.Load() }

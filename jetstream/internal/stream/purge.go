@@ -13,8 +13,8 @@ type PurgeResult struct {
 	done   chan error // receives one value
 }
 
-// NumPurged returns how many messages the purge removes in all. A purge takes effect at one sequence, so the number is known
-// from its first step on.
+// NumPurged returns how many messages the purge removes in all. A purge takes effect at one sequence, so the number is
+// known from its first step on.
 func (r *PurgeResult) NumPurged() uint64 { return r.purged }
 
 // Wait waits for the purge's last step, and returns the number of messages removed. Call it once, after the turn of
@@ -81,8 +81,8 @@ func (rm *remover) purgeBefore(r *longRemoval, endSeq uint64, filter string) {
 	}
 }
 
-// purgeOldest runs a step of a purge without a filter, and reports whether that was the last step. The step is larger than
-// others, because the store drops whole segments without reading their messages.
+// purgeOldest runs a step of a purge without a filter, and reports whether that was the last step. The step is larger
+// than others, because the store drops whole segments without reading their messages.
 func (rm *remover) purgeOldest(r *longRemoval) (done bool) {
 	const stepSeqs = 8 * stepMessages
 	r.nextSeq = min(max(r.nextSeq, rm.stream.Messages.State().FirstSeq)+stepSeqs, r.endSeq)

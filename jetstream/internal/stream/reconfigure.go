@@ -58,8 +58,8 @@ func (s *Stream) checkConsumerLimits(l api.StreamConsumerLimits) *api.Error {
 	return api.ErrStreamUpdate.With("change to limits violates consumers: " + strings.Join(names, ", "))
 }
 
-// checkDeliverSubjects returns an error if the stream would begin to store what its own push consumers deliver, which would
-// never end. The error names those consumers. [J-12]
+// checkDeliverSubjects returns an error if the stream would begin to store what its own push consumers deliver, which
+// would never end. The error names those consumers. [J-12]
 func (s *Stream) checkDeliverSubjects(next *api.StreamConfig) *api.Error {
 	var names []string
 	for _, c := range s.visibleConsumers {

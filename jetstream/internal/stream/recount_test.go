@@ -19,8 +19,8 @@ func (s *countingStore) NumPending(f *store.Filter, from uint64) uint64 {
 	return s.TimedStream.NumPending(f, from)
 }
 
-// After a large purge, the consumers that were past it do not count their messages again, and the others count once if their
-// filters match nearly the same subjects. The counts are exact. [I-11] [J-36]
+// After a large purge, the consumers that were past it do not count their messages again, and the others count once if
+// their filters match nearly the same subjects. The counts are exact. [I-11] [J-36]
 func TestRecountsAfterLargePurge(t *testing.T) {
 	const numMessages, purgeSeq = 3 * store.MaxListedRemovals, 2 * store.MaxListedRemovals
 	const numUnlike = 3 // the other sets are like one of the first three
@@ -102,7 +102,8 @@ func TestRecountsAfterLargePurge(t *testing.T) {
 			t.Errorf("%v: %d consumers with %d sets of filters counted %d times", storage, len(names), len(filterSets), counter.numCalls)
 		}
 
-		// A count is of no use to others once its consumer is deleted or has other filters, or if it has another position.
+		// A count is of no use to others once its consumer is deleted or has other filters, or if it has another
+		// position.
 		for range 40 {
 			publish(512)
 		}

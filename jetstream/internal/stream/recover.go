@@ -100,7 +100,8 @@ func (s *Stream) RecoverConsumers() error {
 	return nil
 }
 
-// recoverLongLivedConsumers opens the consumers in the named files of dir, and takes those offline that cannot be opened.
+// recoverLongLivedConsumers opens the consumers in the named files of dir, and takes those offline that cannot be
+// opened.
 func (s *Stream) recoverLongLivedConsumers(dir string, names []string) error {
 	failures := make(map[string]error) // by the name that the consumer's own file has, or would have
 	var sharedErr error
@@ -141,8 +142,8 @@ func (s *Stream) recoverLongLivedConsumers(dir string, names []string) error {
 	return nil
 }
 
-// listConsumersWithoutFile returns the file names of the consumers that have a state in the store, but are neither open nor
-// short-lived. The consumers of a shared file that cannot be read are among them.
+// listConsumersWithoutFile returns the file names of the consumers that have a state in the store, but are neither open
+// nor short-lived. The consumers of a shared file that cannot be read are among them.
 func (s *Stream) listConsumersWithoutFile() (list []string) {
 	shortLived, _ := metafile.List(s.Env.FS, path.Join(s.Dir, layout.ShortLivedDir)) // RecoverConsumers reports the error
 	slices.Sort(shortLived)
@@ -165,8 +166,8 @@ type consumerFile struct {
 // minFilesPerReader is the number of files for which readConsumerFiles starts another goroutine.
 const minFilesPerReader = 500
 
-// readConsumerFiles reads the named metadata files in dir. It reads many in parallel, because a new leader accepts no publish
-// until it has them all.
+// readConsumerFiles reads the named metadata files in dir. It reads many in parallel, because a new leader accepts no
+// publish until it has them all.
 func readConsumerFiles(fs vfs.FS, dir string, names []string) []consumerFile {
 	files := make([]consumerFile, len(names))
 	numReaders := min(1+len(names)/minFilesPerReader, runtime.GOMAXPROCS(0))
@@ -193,8 +194,8 @@ func (s *Stream) recoverConsumer(meta *layout.ConsumerMeta) error {
 		return err
 	}
 	s.remover.forgetRemovedDeliveries(c)
-	// Deliveries and acknowledgements may have been lost with the previous leader. A device would get those messages only
-	// after the ack wait, behind newer ones.
+	// Deliveries and acknowledgements may have been lost with the previous leader. A device would get those messages
+	// only after the ack wait, behind newer ones.
 	if s.isReplicated() && s.redeliversInOrder() {
 		c.RedeliverPending()
 	}

@@ -1,7 +1,7 @@
 package stream
 
-// This file counts the publishes that a stream has not stored, for the notes about it. The history of drops cannot, because it
-// leaves records out. [I-15]
+// This file counts the publishes that a stream has not stored, for the notes about it. The history of drops cannot,
+// because it leaves records out. [I-15]
 
 import (
 	"slices"
@@ -16,8 +16,8 @@ import (
 // maxRefusalKinds is for how many different reasons a stream counts refusals.
 const maxRefusalKinds = 6
 
-// tallyRefusal counts n messages that were dropped for a reason, with the error, which may be nil, that the publisher gets. It
-// returns their entry, or nil if the reason is no refusal.
+// tallyRefusal counts n messages that were dropped for a reason, with the error, which may be nil, that the publisher
+// gets. It returns their entry, or nil if the reason is no refusal.
 func (s *Stream) tallyRefusal(reason drops.Reason, err *api.Error, n int64) *diagnosis.PublishRefusal {
 	if reason != drops.Duplicate && reason != drops.StreamLimits && reason != drops.StreamRefused && reason != drops.StreamNoInterest {
 		return nil
@@ -45,7 +45,8 @@ func isSameRefusal(a, b *api.Error) bool {
 	return a.ErrCode == b.ErrCode && (a.ErrCode != api.ErrStreamStoreFailed.ErrCode || a.Description == b.Description)
 }
 
-// findRefusal returns the entry for a reason, or else an empty one, which may replace the one that has been quiet for longest.
+// findRefusal returns the entry for a reason, or else an empty one, which may replace the one that has been quiet for
+// longest.
 func (s *Stream) findRefusal(reason drops.Reason, err *api.Error) *diagnosis.PublishRefusal {
 	oldest := 0
 	for i := range s.refusals {
@@ -62,7 +63,8 @@ func (s *Stream) findRefusal(reason drops.Reason, err *api.Error) *diagnosis.Pub
 	return &s.refusals[len(s.refusals)-1]
 }
 
-// keepExample makes x the example of r, which may be nil. A retry does not displace a duplicate that was another message.
+// keepExample makes x the example of r, which may be nil. A retry does not displace a duplicate that was another
+// message.
 func keepExample(r *diagnosis.PublishRefusal, x *drops.Record) {
 	if r != nil && x.IsOtherMessage() {
 		r.Lost, r.LastLost = r.Lost+1, r.Last

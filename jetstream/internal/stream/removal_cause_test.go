@@ -130,8 +130,8 @@ var removalCases = map[string]struct {
 	},
 }
 
-// Each removal is recorded with its cause, time, requester and consumers. It does not claim a message that was deleted earlier. It
-// counts as a drop only if a limit takes a message from a consumer. [I-22] [I-33]
+// Each removal is recorded with its cause, time, requester and consumers. It does not claim a message that was deleted
+// earlier. It counts as a drop only if a limit takes a message from a consumer. [I-22] [I-33]
 func TestRemovalCauses(t *testing.T) {
 	const numDelivered = 3
 	for name, c := range removalCases {
@@ -221,7 +221,8 @@ func TestRemovalByRetention(t *testing.T) {
 	}
 }
 
-// A purge names a consumer with a filter only for the messages that match. If it is too large to know the subjects, it says so.
+// A purge names a consumer with a filter only for the messages that match. If it is too large to know the subjects, it
+// says so.
 func TestPurgeAndFilteredConsumers(t *testing.T) {
 	for n, want := range map[int][2]api.UnhandledState{10: {api.UnhandledWaiting, ""}, 2000: {api.UnhandledIfMatching, api.UnhandledIfMatching}} {
 		onBothStores(t, api.StreamConfig{}, func(t *testing.T, b *bench) {
@@ -242,7 +243,8 @@ func TestPurgeAndFilteredConsumers(t *testing.T) {
 	}
 }
 
-// A new leader knows nothing of removals that were not saved, and a rollback leaves no record of those that it undoes. [I-22]
+// A new leader knows nothing of removals that were not saved, and a rollback leaves no record of those that it undoes.
+// [I-22]
 func TestRemovalsOfEarlierTermsAreUnknown(t *testing.T) {
 	b := newRemovalBench(t, api.StreamConfig{})
 	b.fill(10, "", alternate)
@@ -270,7 +272,8 @@ func TestRemovalsOfEarlierTermsAreUnknown(t *testing.T) {
 	}
 }
 
-// Evictions allocate nothing, however many consumers lose the messages, and the record names a bounded number of them. [I-33]
+// Evictions allocate nothing, however many consumers lose the messages, and the record names a bounded number of them.
+// [I-33]
 func TestEvictionAllocs(t *testing.T) {
 	for _, numConsumers := range []int{0, 1, 200} {
 		synctest.Test(t, func(t *testing.T) { // time stands still, so the history of drops soon takes no more records

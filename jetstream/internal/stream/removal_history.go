@@ -19,8 +19,8 @@ const (
 	minCompactedRanges = 64
 	// numOpenRanges is how many of the latest ranges a removal tries to join.
 	numOpenRanges = 8
-	// The removals of one range are at most removalTimeResolution apart, or their age divided by removalAgeDivisor. A stream that
-	// removes steadily for a year thus needs a few hundred ranges.
+	// The removals of one range are at most removalTimeResolution apart, or their age divided by removalAgeDivisor. A
+	// stream that removes steadily for a year thus needs a few hundred ranges.
 	removalTimeResolution = int64(time.Second)
 	removalAgeDivisor     = 16
 )
@@ -31,8 +31,8 @@ var apiRemovalCauses = [store.NumRemovalCauses]api.RemovalCause{
 	store.CauseTTL: api.RemovedByTTL, store.CauseAck: api.RemovedByAck, store.CausePurge: api.RemovedByPurge, store.CauseDelete: api.RemovedByDelete,
 }
 
-// RemovalOf returns what the stream remembers about the removal of seq, which must have no message. A follower remembers nothing.
-// Call it on the stream's goroutine. [I-22]
+// RemovalOf returns what the stream remembers about the removal of seq, which must have no message. A follower
+// remembers nothing. Call it on the stream's goroutine. [I-22]
 func (s *Stream) RemovalOf(seq uint64) api.Removal {
 	r := s.remover.history.find(seq)
 	r.UnhandledIncomplete = r.UnhandledIncomplete || len(s.offlineReasons) > 0
@@ -45,8 +45,8 @@ func (rm *remover) forgetRemovals() {
 	rm.history = removalHistory{}
 }
 
-// removalHistory holds a leader's latest removals. Each cause has a log of its own, so that the scattered replacements in a
-// key-value bucket do not displace the record of a purge. The zero value is empty.
+// removalHistory holds a leader's latest removals. Each cause has a log of its own, so that the scattered replacements
+// in a key-value bucket do not displace the record of a purge. The zero value is empty.
 type removalHistory struct {
 	logs [store.NumRemovalCauses]*removalLog // nil until a message is removed for the cause
 	// rollupSeq is the message to which add attributes a rollup, or 0.
@@ -55,8 +55,8 @@ type removalHistory struct {
 	hasNews, hasUnusualNews bool
 }
 
-// removalLog holds the latest removals of one cause. A range contains only sequences that were removed at its time and for that
-// cause, so a range can be forgotten without making another one wrong.
+// removalLog holds the latest removals of one cause. A range contains only sequences that were removed at its time and
+// for that cause, so a range can be forgotten without making another one wrong.
 type removalLog struct {
 	ranges         []removedRange
 	unhandled      unhandledSets

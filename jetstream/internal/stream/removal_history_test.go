@@ -13,8 +13,8 @@ import (
 
 func oneSeq(seq uint64) store.SeqSpan { return store.SeqSpan{First: seq, Last: seq} }
 
-// Whatever the order of the removals, the history is right about a sequence or says that it does not know, and it knows the latest
-// removals of each cause. [I-22]
+// Whatever the order of the removals, the history is right about a sequence or says that it does not know, and it knows
+// the latest removals of each cause. [I-22]
 func TestRemovalHistoryAgreesWithModel(t *testing.T) {
 	type fact struct {
 		cause     store.RemovalCause
@@ -100,7 +100,8 @@ func TestSteadyRemovalsMerge(t *testing.T) {
 	}
 }
 
-// The replacements in a bucket displace only each other. Consumers whose names were displaced are not said to be done. [I-22]
+// The replacements in a bucket displace only each other. Consumers whose names were displaced are not said to be done.
+// [I-22]
 func TestScatteredRemovalsDisplaceOnlyTheirCause(t *testing.T) {
 	var h removalHistory
 	var set unhandledSet

@@ -14,14 +14,14 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// A purge, a rollup, a lowered limit or the deletion of a consumer may remove millions of messages. Such a long removal goes in
-// steps, and the stream serves publishes and acknowledgements between them. It still takes effect as a whole:
+// A purge, a rollup, a lowered limit or the deletion of a consumer may remove millions of messages. Such a long removal
+// goes in steps, and the stream serves publishes and acknowledgements between them. It still takes effect as a whole:
 //
 //   - Its first step stores a description of the removal, and its last step deletes that. After a restart or a leader
 //     change, the stream finds the description and finishes the work. The steps are ordinary removals to the followers,
 //     except those of a rollup; see rollup.go.
-//   - Until the last step, the stream holds back API requests, direct gets and expiry, and consumers deliver no message that
-//     may be about to go. So num_pending is exact. [JC-58]
+//   - Until the last step, the stream holds back API requests, direct gets and expiry, and consumers deliver no message
+//     that may be about to go. So num_pending is exact. [JC-58]
 //   - A publish whose outcome depends on such messages waits until they are gone; see settleSubject and makeRoomFor.
 
 // The size of one step, which takes up to about 10 ms of CPU time.
@@ -195,8 +195,8 @@ func (s *Stream) drainRemovals() {
 	}
 }
 
-// FinishRemovals runs all remaining steps of the long removals. A call that may have started one needs it before it reads the
-// stream. Call it on the stream's goroutine.
+// FinishRemovals runs all remaining steps of the long removals. A call that may have started one needs it before it
+// reads the stream. Call it on the stream's goroutine.
 func (s *Stream) FinishRemovals() {
 	for len(s.remover.longRemovals) > 0 {
 		if r := s.remover.longRemovals[0]; r.kind == removePurged {
@@ -249,7 +249,8 @@ func (rm *remover) removeMatching(r *longRemoval) (done bool) {
 	if r.kind != removePurged && !rm.mayRemoveUnneeded() {
 		return true
 	}
-	// A consumer whose filters have changed may still wait for an unneeded message. As after a purge, it sends no advisory.
+	// A consumer whose filters have changed may still wait for an unneeded message. As after a purge, it sends no
+	// advisory.
 	rm.list.SetPurging(true)
 	defer rm.list.SetPurging(false)
 	return rm.readNextStep(r, func(m *store.Record) {
@@ -283,8 +284,8 @@ func (rm *remover) isWaitingForRemoval(c *consumer.Consumer) bool {
 	return slices.ContainsFunc(rm.longRemovals, func(r *longRemoval) bool { return r.hidesMessages() && c.FiltersOverlap(r.filter) })
 }
 
-// settleSubject removes the messages on subj that a long removal has yet to reach. Call it before a decision that depends on
-// them. subj may contain wildcards.
+// settleSubject removes the messages on subj that a long removal has yet to reach. Call it before a decision that
+// depends on them. subj may contain wildcards.
 func (rm *remover) settleSubject(subj string) {
 	for _, r := range rm.longRemovals {
 		switch {
@@ -313,8 +314,8 @@ func (rm *remover) settleLastMessage(subj string) {
 	}
 }
 
-// makeRoomFor runs steps of the long removals until recs fit within the stream's limits. Otherwise the messages that are
-// about to be removed would cause the limits to remove others, or to refuse recs.
+// makeRoomFor runs steps of the long removals until recs fit within the stream's limits. Otherwise the messages that
+// are about to be removed would cause the limits to remove others, or to refuse recs.
 func (rm *remover) makeRoomFor(recs []store.Record) {
 	s := rm.stream
 	frees := func(r *longRemoval) bool { return r.kind != removeOverLimit }
@@ -334,7 +335,8 @@ func (rm *remover) makeRoomFor(recs []store.Record) {
 	}
 }
 
-// abandonRemovals forgets the long removals after their latest steps were rolled back. Their descriptions stay in the store.
+// abandonRemovals forgets the long removals after their latest steps were rolled back. Their descriptions stay in the
+// store.
 func (rm *remover) abandonRemovals(err error) {
 	for _, r := range rm.longRemovals {
 		if r.result != nil {
@@ -349,8 +351,8 @@ func (rm *remover) abandonRemovals(err error) {
 // removalRetryDelay is how long after a failed commit the stream finishes the long removals that the store describes.
 const removalRetryDelay = time.Second
 
-// retryRemovals finishes the long removals after a failed commit. It does so in one commit, which a full disk needs to get
-// its space back.
+// retryRemovals finishes the long removals after a failed commit. It does so in one commit, which a full disk needs to
+// get its space back.
 func (rm *remover) retryRemovals() {
 	s := rm.stream
 	if s.readOnlyErr.Load() != nil {

@@ -155,7 +155,8 @@ func TestRemovalCostIgnoresPendingMessages(t *testing.T) {
 	}
 }
 
-// Whatever removes messages, each consumer's counts are those that a new count gives, and nothing removed stays pending.
+// Whatever removes messages, each consumer's counts are those that a new count gives, and nothing removed stays
+// pending.
 func TestConsumersFollowRemovals(t *testing.T) {
 	from, to := testutil.SeedRange(20)
 	for seed := from; seed < to; seed++ {
@@ -449,8 +450,8 @@ func (b *bench) killAndOpen(t *testing.T, cfg *api.StreamConfig) *bench {
 	return after
 }
 
-// The server crashes when a lowered limit is saved but not yet enforced. The store then enforces it before there are consumers.
-// They do not keep waiting for the acknowledgements of the removed messages. [J-42]
+// The server crashes when a lowered limit is saved but not yet enforced. The store then enforces it before there are
+// consumers. They do not keep waiting for the acknowledgements of the removed messages. [J-42]
 func TestCrashBeforeALoweredLimitIsEnforced(t *testing.T) {
 	for name, lower := range map[string]func(*api.StreamConfig){
 		"max_msgs":             func(c *api.StreamConfig) { c.MaxMsgs = 5 },

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// maxUnhandledPerSet is how many consumers the record of a removal names. With more than this, the stream visits its consumers
-	// in a stable order (see hasManyConsumers), so that successive removals name the same ones.
+	// maxUnhandledPerSet is how many consumers the record of a removal names. With more than this, the stream visits
+	// its consumers in a stable order (see hasManyConsumers), so that successive removals name the same ones.
 	maxUnhandledPerSet = 128
 	// maxUnhandledEntries is how many entries the sets of one removalLog have in all. An entry takes 48 bytes.
 	maxUnhandledEntries = 1024
@@ -78,8 +78,8 @@ func (u *unhandledSet) addPosition(c *consumer.Consumer, bounds store.SeqRange) 
 	}
 }
 
-// unhandledSets stores the sets of a removalLog in a ring, in which new sets overwrite the oldest. A consumer that is stuck makes
-// the same set occur for each removal, which is then stored once.
+// unhandledSets stores the sets of a removalLog in a ring, in which new sets overwrite the oldest. A consumer that is
+// stuck makes the same set occur for each removal, which is then stored once.
 type unhandledSets struct {
 	ring        []unhandledEntry
 	numWritten  uint64            // entries ever written; entry i is at i%maxUnhandledEntries

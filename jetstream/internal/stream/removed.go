@@ -17,8 +17,8 @@ import (
 // The store adds each removal to remover.list. Code that changes the store must call notifyRemoved before a consumer
 // counts its messages again, or the consumer would subtract the removals from a count that lacks them already.
 
-// notifyRemoved tells the consumers about the messages that the store has removed since the last call. It also records them in
-// the removalHistory, and counts those as dropped that a consumer has lost.
+// notifyRemoved tells the consumers about the messages that the store has removed since the last call. It also records
+// them in the removalHistory, and counts those as dropped that a consumer has lost.
 func (rm *remover) notifyRemoved() { rm.notifyRemovedAfter(0) }
 
 // notifyRemovedAfter is notifyRemoved after an append of numAppended messages.
@@ -32,7 +32,8 @@ func (rm *remover) notifyRemovedAfter(numAppended int) {
 		m := rm.list.At(i)
 		rm.unhandled.reset()
 		if s.hasManyConsumers() && subject.ValidLiteral(m.Subject) {
-			// A lookup alone may take time for each matching consumer, so the rest of the list follows the first costly message.
+			// A lookup alone may take time for each matching consumer, so the rest of the list follows the first costly
+			// message.
 			if len(bulk) > 0 || !rm.notifyMatchingConsumers(&m, mayGroup) {
 				bulk = append(slices.Grow(bulk, rm.list.Len()-i), m)
 				continue
@@ -94,7 +95,8 @@ func countWithin(span *store.SeqSpan, bounds store.SeqRange) (lastSeq, n uint64)
 	return lastSeq, n
 }
 
-// recordRemovedSpans records the removals that the store has not listed one by one. Call it before the consumers learn of them.
+// recordRemovedSpans records the removals that the store has not listed one by one. Call it before the consumers learn
+// of them.
 func (rm *remover) recordRemovedSpans(spans []store.RemovedSpan, losses *lossBatch) {
 	s := rm.stream
 	bounds := store.SeqRange{First: math.MaxUint64}
@@ -129,7 +131,8 @@ func (rm *remover) recordRemovedSpans(spans []store.RemovedSpan, losses *lossBat
 	}
 }
 
-// recordPossibleLosses gives the consumers that rm.unhandled has no room for an upper bound of what they have lost in the spans.
+// recordPossibleLosses gives the consumers that rm.unhandled has no room for an upper bound of what they have lost in
+// the spans.
 func (rm *remover) recordPossibleLosses(consumers []*consumer.Consumer, spans []store.RemovedSpan) {
 	if len(consumers) == 0 {
 		return
@@ -154,8 +157,8 @@ func (rm *remover) recordPossibleLosses(consumers []*consumer.Consumer, spans []
 	}
 }
 
-// AttributeRemovals calls remove, and records requester, which may be nil, for the purges and deletes that it starts. Call it on the
-// stream's goroutine. [I-22]
+// AttributeRemovals calls remove, and records requester, which may be nil, for the purges and deletes that it starts.
+// Call it on the stream's goroutine. [I-22]
 func (s *Stream) AttributeRemovals(requester *api.RemovalRequester, remove func()) {
 	previous := s.remover.requester
 	s.remover.requester = requester
@@ -163,8 +166,8 @@ func (s *Stream) AttributeRemovals(requester *api.RemovalRequester, remove func(
 	s.remover.requester = previous
 }
 
-// notifyMatchingConsumers passes a removal to the consumers that it may concern. It does nothing and returns false if the
-// removal is left to notifyRemovedInBulk.
+// notifyMatchingConsumers passes a removal to the consumers that it may concern. It does nothing and returns false if
+// the removal is left to notifyRemovedInBulk.
 func (rm *remover) notifyMatchingConsumers(r *store.RemovedMessage, mayGroup bool) (ok bool) {
 	matching := rm.stream.consumersByFilter.Match(r.Subject).Plain
 	if mayGroup && rm.isTooCostlyOneByOne(len(matching)) {
@@ -186,8 +189,8 @@ func (rm *remover) notifyMatchingConsumers(r *store.RemovedMessage, mayGroup boo
 	return true
 }
 
-// inheritedDeliveries tracks the consumers that may wait for messages which their filters do not match, because they had
-// other filters when they delivered them. After a restart, that may be true of any unacknowledged delivery.
+// inheritedDeliveries tracks the consumers that may wait for messages which their filters do not match, because they
+// had other filters when they delivered them. After a restart, that may be true of any unacknowledged delivery.
 type inheritedDeliveries struct {
 	lastSeqs map[*consumer.Consumer]uint64 // the last such message of each consumer
 	lastSeq  uint64                        // the maximum of lastSeqs
@@ -233,8 +236,8 @@ func (rm *remover) removeUnneededMessage(seq uint64, cause store.RemovalCause) {
 	l.Enabled, l.KeepsDetails = enabled, keepsDetails
 }
 
-// notifyRemovedByAppend tells the consumers which messages were removed when recs were appended. An append removes messages
-// through the stream's limits or through a rollup. A rollup is reported as a purge.
+// notifyRemovedByAppend tells the consumers which messages were removed when recs were appended. An append removes
+// messages through the stream's limits or through a rollup. A rollup is reported as a purge.
 func (rm *remover) notifyRemovedByAppend(recs []store.Record) {
 	s := rm.stream
 	if s.Config().AllowRollup && !rm.isRollingUp() { // the append may also have finished an earlier rollup
@@ -283,8 +286,8 @@ func (rm *remover) notifyPurged(filter string) {
 	rm.advanceConsumers(filter, rm.stream.Messages.State().FirstSeq)
 }
 
-// advanceConsumers moves the consumers past the messages of a purge with the given filter. firstSeq is the stream's first
-// sequence.
+// advanceConsumers moves the consumers past the messages of a purge with the given filter. firstSeq is the stream's
+// first sequence.
 func (rm *remover) advanceConsumers(filter string, firstSeq uint64) {
 	s := rm.stream
 	firstMatch := uint64(0)
@@ -311,8 +314,8 @@ func (rm *remover) advanceConsumers(filter string, firstSeq uint64) {
 	}
 }
 
-// findFirstMatch returns the sequence of the first message that matches filter, or the stream's next sequence if there is
-// none. If it cannot tell, it returns firstSeq, the stream's first sequence.
+// findFirstMatch returns the sequence of the first message that matches filter, or the stream's next sequence if there
+// is none. If it cannot tell, it returns firstSeq, the stream's first sequence.
 func (rm *remover) findFirstMatch(filter string, firstSeq uint64) uint64 {
 	s := rm.stream
 	if !subject.HasWildcard(filter) {

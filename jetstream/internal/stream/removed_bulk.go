@@ -11,20 +11,22 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Passing each removed message to each matching consumer takes seconds if thousands of consumers have broad filters, and publishers
-// wait meanwhile. Such consumers share few filters that match a given subject. So the stream groups the messages by filter, and
-// visits each consumer once. The price is that the removalHistory does not name the consumers that had yet to handle a message.
+// Passing each removed message to each matching consumer takes seconds if thousands of consumers have broad filters,
+// and publishers wait meanwhile. Such consumers share few filters that match a given subject. So the stream groups the
+// messages by filter, and visits each consumer once. The price is that the removalHistory does not name the consumers
+// that had yet to handle a message.
 
 // maxRemovalVisits limits the listed removals times the consumers that one of them matches.
 const maxRemovalVisits = 128 * 1024
 
-// isTooCostlyOneByOne reports whether a listed removal that matches numMatching consumers is left to notifyRemovedInBulk.
+// isTooCostlyOneByOne reports whether a listed removal that matches numMatching consumers is left to
+// notifyRemovedInBulk.
 func (rm *remover) isTooCostlyOneByOne(numMatching int) bool {
 	return numMatching > maxUnhandledPerSet && numMatching > maxRemovalVisits/rm.list.Len()
 }
 
-// filterGroups groups a stream's consumers by filter. Building it costs more than using it, so it is kept for the next steps of a
-// long removal, until a consumer's filters change or the stream is idle.
+// filterGroups groups a stream's consumers by filter. Building it costs more than using it, so it is kept for the next
+// steps of a long removal, until a consumer's filters change or the stream is idle.
 type filterGroups struct {
 	index   *sublist.Sublist[*filterGroup]
 	members []groupMember // sorted by name, so that successive drops name the same consumer
@@ -34,7 +36,8 @@ type filterGroups struct {
 type filterGroup struct {
 	consumer.FilterRemovals
 	firstWaiting uint64 // from this sequence on, some consumer with this filter waits for each message
-	// slowest is the consumer with this filter that is furthest behind, among those to which such a removal is a loss. It may be nil.
+	// slowest is the consumer with this filter that is furthest behind, among those to which such a removal is a loss.
+	// It may be nil.
 	slowest     *consumer.Consumer
 	slowestFrom uint64 // its FirstSeqByFilter
 }
@@ -104,8 +107,8 @@ func (rm *remover) notifyRemovedForOneCause(removed []store.RemovedMessage, loss
 	}
 }
 
-// updateGroupMembers passes the removals to each consumer, and notes its position in its groups. fates corresponds to set.All. This
-// is the only pass over the consumers, and it allocates nothing for those that are behind.
+// updateGroupMembers passes the removals to each consumer, and notes its position in its groups. fates corresponds to
+// set.All. This is the only pass over the consumers, and it allocates nothing for those that are behind.
 func (rm *remover) updateGroupMembers(set *consumer.RemovedSeqs, cause store.RemovalCause, fates []removalFate) {
 	for _, m := range rm.filterGroups.members {
 		c := m.consumer

@@ -69,7 +69,8 @@ func (s benchSearched) AskLeader(ask func(search.Leader)) (bool, error) {
 	return true, nil
 }
 
-// searchState returns what a search says about a message and the first consumer whose name has the prefix name[:len(name)-1].
+// searchState returns what a search says about a message and the first consumer whose name has the prefix
+// name[:len(name)-1].
 func searchState(t *testing.T, s *Stream, seq uint64, name string) api.ConsumerMessageState {
 	t.Helper()
 	target := s.SearchTarget()
@@ -86,8 +87,8 @@ func searchState(t *testing.T, s *Stream, seq uint64, name string) api.ConsumerM
 	return resp.Messages[0].Consumers[0]
 }
 
-// A purge does not visit each of many consumers for each message, nor make them count again. It leaves each consumer as it would
-// on a stream with few consumers. [J-36] [J-42] [I-11] [I-15] [I-21]
+// A purge does not visit each of many consumers for each message, nor make them count again. It leaves each consumer as
+// it would on a stream with few consumers. [J-36] [J-42] [I-11] [I-15] [I-21]
 func TestPurgeAmongManyMatchingConsumers(t *testing.T) {
 	const numMessages, crowd = 15000, 200
 	type outcome struct {
@@ -178,8 +179,8 @@ func TestCheapPurgeNamesConsumers(t *testing.T) {
 	})
 }
 
-// The limits and rollups do not visit each of many consumers for each message either. The consumers end up as among few, and the
-// same number of messages counts as dropped. [J-36] [J-42] [I-15] [I-33]
+// The limits and rollups do not visit each of many consumers for each message either. The consumers end up as among
+// few, and the same number of messages counts as dropped. [J-36] [J-42] [I-15] [I-33]
 func TestLimitsAmongManyMatchingConsumers(t *testing.T) {
 	const numMessages, crowd = 6000, 200
 	for name, c := range map[string]struct {

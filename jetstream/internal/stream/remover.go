@@ -6,9 +6,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// remover is the way out of a stream. It removes messages for purges, retention and lowered limits, in steps if they are
-// many. Whatever has removed a message, also the store or the expirer, it tells the consumers, remembers the cause, and
-// counts the loss. The exported methods of Stream that remove messages lead here.
+// remover is the way out of a stream. It removes messages for purges, retention and lowered limits, in steps if they
+// are many. Whatever has removed a message, also the store or the expirer, it tells the consumers, remembers the cause,
+// and counts the loss. The exported methods of Stream that remove messages lead here.
 type remover struct {
 	stream *Stream
 
@@ -36,8 +36,8 @@ func (rm *remover) storeForRemoval(cause store.RemovalCause) store.Stream {
 	return rm.stream.storeForWrite()
 }
 
-// removeMessage removes a message, and reports whether there was one. It ignores disk errors, because the next commit reports
-// them.
+// removeMessage removes a message, and reports whether there was one. It ignores disk errors, because the next commit
+// reports them.
 func (rm *remover) removeMessage(seq uint64, cause store.RemovalCause) bool {
 	found, _ := rm.storeForRemoval(cause).Remove(seq, false)
 	return found

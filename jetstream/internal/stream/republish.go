@@ -37,7 +37,8 @@ func (r *republishRule) apply(stream string, m *store.Record, from origin, prevS
 	}
 	header = appendStoredHeader(nil, stream, m)
 	if !from.takes(stepConditions) {
-		// Its conditions and its batch were about an earlier publish. A stream that gets the copy would refuse it for them.
+		// Its conditions and its batch were about an earlier publish. A stream that gets the copy would refuse it for
+		// them.
 		header = headers.StripConditions(header)
 	}
 	header = fmt.Appendf(header[:len(header)-2], "Nats-Last-Sequence: %d\r\n", prevSeq)

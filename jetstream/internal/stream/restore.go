@@ -34,8 +34,8 @@ type memoryHost interface {
 	LacksMemory(c *api.StreamConfig) bool
 }
 
-// CheckRestoredSize returns an error if a message of a backup is too large to have been published, or if the server has no
-// memory for it.
+// CheckRestoredSize returns an error if a message of a backup is too large to have been published, or if the server has
+// no memory for it.
 func (s *Stream) CheckRestoredSize(rec *store.Record) error {
 	if host, ok := s.Env.Host.(memoryHost); ok && host.LacksMemory(s.Config()) {
 		return fmt.Errorf("%w: the container's memory is nearly full", api.ErrInsufficientResources)

@@ -21,14 +21,14 @@ func (rm *remover) mustKeepAllMessages() bool {
 	return len(rm.stream.offlineReasons) > 0 && rm.stream.Config().Retention == api.InterestRetention
 }
 
-// consumersMayShareMessages reports whether a message may have to be kept for several consumers. That is the case on an interest
-// stream, and on a work queue that feeds a mirror or source. [J-27]
+// consumersMayShareMessages reports whether a message may have to be kept for several consumers. That is the case on an
+// interest stream, and on a work queue that feeds a mirror or source. [J-27]
 func (rm *remover) consumersMayShareMessages() bool {
 	return rm.stream.Config().Retention == api.InterestRetention || rm.stream.hasSourcingConsumers()
 }
 
-// RemoveMessageIfUnneeded implements consumer.Stream. It removes a message that a consumer has finished with, unless another consumer
-// needs the message. [jetstream-api.md 8.7]
+// RemoveMessageIfUnneeded implements consumer.Stream. It removes a message that a consumer has finished with, unless
+// another consumer needs the message. [jetstream-api.md 8.7]
 func (s *Stream) RemoveMessageIfUnneeded(by *consumer.Consumer, seq uint64, subj []byte) {
 	if s.remover.mustKeepAllMessages() {
 		return
@@ -72,8 +72,8 @@ func (rm *remover) isMessageNeeded(seq uint64, subj []byte) bool {
 	return rm.stream.anyConsumerOfSubject(subj, func(c *consumer.Consumer) bool { return c.NeedsMessage(seq, subj) })
 }
 
-// anyConsumerOfSubject is like anyConsumer, but may skip the consumers whose filters do not match subj. It skips none if
-// subj is not a literal subject.
+// anyConsumerOfSubject is like anyConsumer, but may skip the consumers whose filters do not match subj. It skips none
+// if subj is not a literal subject.
 func (s *Stream) anyConsumerOfSubject(subj []byte, match func(c *consumer.Consumer) bool) bool {
 	if s.hasManyConsumers() && subject.ValidLiteral(subj) {
 		return slices.ContainsFunc(s.consumersByFilter.Match(subj).Plain, match)
@@ -90,18 +90,18 @@ func (s *Stream) anyConsumer(match func(c *consumer.Consumer) bool) bool {
 	return false
 }
 
-// RemoveUnneededMessages removes the messages that match filters and that no consumer needs. It is called after the consumer
-// changed was deleted, reset or given other filters. A work queue keeps a finished message only for a sourcing consumer, so a change
-// of any other removes nothing there. [J-27]
+// RemoveUnneededMessages removes the messages that match filters and that no consumer needs. It is called after the
+// consumer changed was deleted, reset or given other filters. A work queue keeps a finished message only for a sourcing
+// consumer, so a change of any other removes nothing there. [J-27]
 func (s *Stream) RemoveUnneededMessages(changed *consumer.Consumer, filters []string) {
 	if s.Config().Retention != api.WorkQueueRetention || changed.Config().Sourcing {
 		s.remover.startUnneededRemoval(removeUnneeded, filters)
 	}
 }
 
-// removeConsumedMessages removes the messages that all interested consumers have finished with. It runs when a limits stream
-// becomes an interest stream, and when in-memory consumers were lost in a restart. Messages that match no consumer's
-// filters are kept for consumers that are created later. [J-12] [J-27]
+// removeConsumedMessages removes the messages that all interested consumers have finished with. It runs when a limits
+// stream becomes an interest stream, and when in-memory consumers were lost in a restart. Messages that match no
+// consumer's filters are kept for consumers that are created later. [J-12] [J-27]
 func (rm *remover) removeConsumedMessages() { rm.startUnneededRemoval(removeConsumed, []string{">"}) }
 
 // mayRemoveUnneeded reports whether the stream removes messages that no consumer needs.
@@ -187,8 +187,8 @@ func (s *Stream) AckSourcedRange(c *consumer.Consumer, from, to uint64) {
 // removeMsgsKeptForSourcing removes the messages that were kept only for a deleted sourcing consumer. A sourcing
 // consumer feeds a mirror or source.
 //
-// Usually this method does the same as RemoveUnneededMessages. The exception is a work queue with only sourcing consumers left. There, a
-// message is removed if no remaining consumer needs it and at least one has finished with it.
+// Usually this method does the same as RemoveUnneededMessages. The exception is a work queue with only sourcing
+// consumers left. There, a message is removed if no remaining consumer needs it and at least one has finished with it.
 func (rm *remover) removeMsgsKeptForSourcing(filters []string) {
 	s := rm.stream
 	kind := removeUnneeded

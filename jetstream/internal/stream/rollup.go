@@ -41,8 +41,8 @@ func checkRollup(p *incomingMessage, c *api.StreamConfig) *publishRefusal {
 	return nil
 }
 
-// checkRollup refuses a message of an atomic batch that would roll up an earlier message of the same batch. No reader could
-// ever see that message. [J-101]
+// checkRollup refuses a message of an atomic batch that would roll up an earlier message of the same batch. No reader
+// could ever see that message. [J-101]
 func (b *batchStaging) checkRollup(p *incomingMessage) *publishRefusal {
 	kind, overlaps := rollupSub, false
 	switch p.rollup {
@@ -61,9 +61,9 @@ func (b *batchStaging) checkRollup(p *incomingMessage) *publishRefusal {
 	return &publishRefusal{err: api.ErrStreamRollupFailed.With(fmt.Errorf("batch rollup %s invalid", kind))}
 }
 
-// A large subject rollup in a file store is a long removal with a difference: the store logs all of it together with its
-// message, and only the leader's memory catches up in steps. So the followers and a restarted server have nothing left to
-// remove. They use the stored description only to bring the consumers up to date.
+// A large subject rollup in a file store is a long removal with a difference: the store logs all of it together with
+// its message, and only the leader's memory catches up in steps. So the followers and a restarted server have nothing
+// left to remove. They use the stored description only to bring the consumers up to date.
 
 // enableRollupSteps makes a file store leave large rollups unfinished.
 func (rm *remover) enableRollupSteps() {

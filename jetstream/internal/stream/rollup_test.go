@@ -15,8 +15,8 @@ import (
 
 const rollupSize = 4 * stepMessages
 
-// newRollupBench returns a stream with one message on s.b.0, followed by rollupSize on s.a.0. Its consumer A waits for the
-// acknowledgement of the last but one, so that no early step of a rollup reaches that message.
+// newRollupBench returns a stream with one message on s.b.0, followed by rollupSize on s.a.0. Its consumer A waits for
+// the acknowledgement of the last but one, so that no early step of a rollup reaches that message.
 func newRollupBench(t *testing.T, cfg api.StreamConfig) *bench {
 	t.Helper()
 	b := newRemovalBench(t, cfg)

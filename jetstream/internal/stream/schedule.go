@@ -121,8 +121,9 @@ func (sr *scheduler) add(subj string, seq uint64, from time.Time, h *headers.Pub
 	sr.resume(sc, at)
 }
 
-// resume sets a schedule to a firing time that may be from a clock that was ahead of this one. A recurring schedule does not
-// wait for such a time. A cron schedule skips its next occurrence only if that is the one for which it has last fired. [J-171]
+// resume sets a schedule to a firing time that may be from a clock that was ahead of this one. A recurring schedule
+// does not wait for such a time. A cron schedule skips its next occurrence only if that is the one for which it has
+// last fired. [J-171]
 func (sr *scheduler) resume(sc *schedule, at time.Time) {
 	s := sr.stream
 	next := sc.spec.Next(clock.UnixTime(s.clock.Now()))

@@ -7,17 +7,19 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// scheduleIndex lists the messages of a replica that may define a schedule. Leader and followers keep it, so that a new leader need
-// not read the last message of every subject while the publishers wait. It may list too many messages, but never too few.
+// scheduleIndex lists the messages of a replica that may define a schedule. Leader and followers keep it, so that a new
+// leader need not read the last message of every subject while the publishers wait. It may list too many messages, but
+// never too few.
 type scheduleIndex struct {
 	seqs    []uint64 // messages that have a schedule header, or could not be read
 	unread  []uint64 // the last message of each subject when the index was made, unless it has been read since
 	numKept int      // length of seqs after the last pruning
-	// pruned holds what the last pruning has taken from seqs. On a leader, a rollback can bring those messages back until an
-	// entry after the log index prunedAt is committed.
+	// pruned holds what the last pruning has taken from seqs. On a leader, a rollback can bring those messages back
+	// until an entry after the log index prunedAt is committed.
 	pruned   []uint64
 	prunedAt uint64
-	// hadLosses is set if the store had lost messages when the index was made or pruned. A repair may bring back a schedule.
+	// hadLosses is set if the store had lost messages when the index was made or pruned. A repair may bring back a
+	// schedule.
 	hadLosses bool
 }
 
@@ -63,7 +65,8 @@ func (x *scheduleIndex) rollBack(lastSeq uint64) {
 	}
 }
 
-// maintainScheduleIndex reads up to maxReads unread messages, and prunes the removed messages whenever the index has doubled.
+// maintainScheduleIndex reads up to maxReads unread messages, and prunes the removed messages whenever the index has
+// doubled.
 func (s *Stream) maintainScheduleIndex(maxReads int) {
 	x := s.scheduleIndex
 	if x == nil {

@@ -47,7 +47,8 @@ func (sr *scheduler) loadReplaced(stateNames []string) {
 	sr.pruneReplaced()
 }
 
-// pruneReplaced sorts the replaced schedules, and forgets those whose messages are gone, as far as the log entry has room.
+// pruneReplaced sorts the replaced schedules, and forgets those whose messages are gone, as far as the log entry has
+// room.
 func (sr *scheduler) pruneReplaced() {
 	s := sr.stream
 	slices.Sort(sr.replaced)

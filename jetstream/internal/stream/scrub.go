@@ -24,8 +24,8 @@ type scrubber struct {
 	scratch    store.Record
 }
 
-// scrubNextMessages continues the current pass over the store, if a pass is due. It reads about maxBytes bytes and returns the
-// number of bytes read. A read error ends the pass, but a damaged message is skipped and is not an error.
+// scrubNextMessages continues the current pass over the store, if a pass is due. It reads about maxBytes bytes and
+// returns the number of bytes read. A read error ends the pass, but a damaged message is skipped and is not an error.
 func (c *scrubber) scrubNextMessages(messages store.Stream, maxBytes int) (read int, err error) {
 	now := time.Now()
 	if c.nextPassAt.IsZero() {

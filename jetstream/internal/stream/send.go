@@ -24,7 +24,8 @@ func (s *Stream) hasUncommittedChanges() bool {
 	return s.isReplicated() && (s.hasStagedChanges || len(s.metadataChanges) > 0 || s.committed < s.index || s.ingester.hasUnappended())
 }
 
-// SendWithIntent implements source.Stream. It publishes a message at once, and reports whether a subscriber received it.
+// SendWithIntent implements source.Stream. It publishes a message at once, and reports whether a subscriber received
+// it.
 func (s *Stream) SendWithIntent(intent core.PublishIntent, subj, reply, header, payload []byte) bool {
 	return s.publisher.PublishWithIntent(intent, s.Env.Account, subj, reply, header, payload)
 }
@@ -104,8 +105,8 @@ func (s *Stream) reportReceiverOf(d heldDelivery) {
 	}
 }
 
-// sendAfterCommit queues a message to be published after the stream's next commit. If the subject has no subscribers now, it
-// queues nothing and returns false.
+// sendAfterCommit queues a message to be published after the stream's next commit. If the subject has no subscribers
+// now, it queues nothing and returns false.
 func (s *Stream) sendAfterCommit(intent core.PublishIntent, subj, reply, shownSubj, header, payload []byte) bool {
 	if !s.Env.Account.HasInterest(subj) {
 		return false

@@ -56,8 +56,8 @@ func (sm *StateMachine) Snapshot(index uint64, request []byte) (part []byte, err
 	return append([]byte{partStore}, part...), err
 }
 
-// NewSnapshotPredictor returns a function for one transfer of a snapshot. Given each request and the part that responds to
-// it, the function returns the request that InstallSnapshot will make next, or nil if it cannot tell.
+// NewSnapshotPredictor returns a function for one transfer of a snapshot. Given each request and the part that responds
+// to it, the function returns the request that InstallSnapshot will make next, or nil if it cannot tell.
 func NewSnapshotPredictor() func(request, part []byte) []byte {
 	var messages catchup.Predictor
 	return func(request, part []byte) []byte {
@@ -72,7 +72,8 @@ func NewSnapshotPredictor() func(request, part []byte) []byte {
 	}
 }
 
-// encodeRequestAfterMetadata returns the request for the metadata from the record next on, or for the store if next is 0.
+// encodeRequestAfterMetadata returns the request for the metadata from the record next on, or for the store if next
+// is 0.
 func encodeRequestAfterMetadata(next uint64) []byte {
 	if next > 0 {
 		return binary.AppendUvarint([]byte{partMetadata}, next)
@@ -80,13 +81,15 @@ func encodeRequestAfterMetadata(next uint64) []byte {
 	return []byte{partStore}
 }
 
-// encodeMetadataPart encodes one snapshot part of configuration, consumer metadata and message ids, starting at sm.snapshotMetadata[from].
+// encodeMetadataPart encodes one snapshot part of configuration, consumer metadata and message ids, starting at
+// sm.snapshotMetadata[from].
 func (sm *StateMachine) encodeMetadataPart(from int) ([]byte, error) {
 	text, next, err := encodeMetadataEntry(sm.snapshotMetadata, from)
 	return append(binary.AppendUvarint([]byte{partMetadata}, uint64(next)), text...), err
 }
 
-// snapshotMetadata returns the stream's state that is kept outside its store: configuration, consumer metadata and message ids.
+// snapshotMetadata returns the stream's state that is kept outside its store: configuration, consumer metadata and
+// message ids.
 func (s *Stream) snapshotMetadata() ([]metadataChange, error) {
 	metadata := []metadataChange{{Kind: metadataConfig, Config: s.committedConfig}}
 	err := s.EachStoredConsumer(func(n layout.ConsumerRecord) {
@@ -148,8 +151,8 @@ func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (
 	return nil, sm.Save(new(sm.Checkpoint()))
 }
 
-// installMetadataPart installs a snapshot part that holds configuration, consumer metadata or message ids. It returns the
-// request for the next part.
+// installMetadataPart installs a snapshot part that holds configuration, consumer metadata or message ids. It returns
+// the request for the next part.
 func (sm *StateMachine) installMetadataPart(part []byte) (request []byte, err error) {
 	s := sm.stream
 	next, n := binary.Uvarint(part)

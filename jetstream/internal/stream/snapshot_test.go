@@ -86,8 +86,8 @@ func (g *recordingGroup) Propose(encode func(index uint64) []byte) error {
 	return nil
 }
 
-// A snapshot lacks the messages that are removed while it is sent. Until its receiver has applied that removal, different
-// totals do not mean that it has diverged. From then on they do.
+// A snapshot lacks the messages that are removed while it is sent. Until its receiver has applied that removal,
+// different totals do not mean that it has diverged. From then on they do.
 func TestTotalsAfterASnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		check := func(err error) {
@@ -153,8 +153,8 @@ func TestTotalsAfterASnapshot(t *testing.T) {
 	})
 }
 
-// A key is overwritten while a snapshot is sent, so the snapshot has none of its values. Until the receiver has the new one, it must
-// not serve the direct gets of the client that wrote the old one. [JC-83]
+// A key is overwritten while a snapshot is sent, so the snapshot has none of its values. Until the receiver has the new
+// one, it must not serve the direct gets of the client that wrote the old one. [JC-83]
 func TestPositionAfterASnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		check := func(err error) {

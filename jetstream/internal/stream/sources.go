@@ -61,9 +61,9 @@ func (s *Stream) reconcileSources() {
 	s.sourceCount.Store(int64(len(s.sources)))
 }
 
-// ScheduleRemovedSourceCleanup finds the sources that are missing from the new configuration, and schedules the deletion of
-// their consumers on the origin streams. It is called before the new configuration takes effect. This way the consumers
-// are deleted even if the server is killed during the update.
+// ScheduleRemovedSourceCleanup finds the sources that are missing from the new configuration, and schedules the
+// deletion of their consumers on the origin streams. It is called before the new configuration takes effect. This way
+// the consumers are deleted even if the server is killed during the update.
 func (s *Stream) ScheduleRemovedSourceCleanup(next *api.StreamConfig) error {
 	if s.sourceCount.Load() == 0 {
 		return nil
@@ -106,8 +106,8 @@ func (s *Stream) DescribeSources(info *api.StreamInfo) {
 	}))
 }
 
-// blockedSourceWarningInterval is the shortest time between two warnings of warnOfBlockedSource. It is long because a stream
-// with discard: new may be meant to hold its origin back.
+// blockedSourceWarningInterval is the shortest time between two warnings of warnOfBlockedSource. It is long because a
+// stream with discard: new may be meant to hold its origin back.
 const blockedSourceWarningInterval = 10 * time.Minute
 
 // warnOfBlockedSource logs why a mirror or source makes no progress. Stream info shows only that its lag grows. [J-93]
@@ -162,7 +162,8 @@ func (s *Stream) AdvanceLastSeq(seq uint64) {
 	s.lastSeq = seq
 }
 
-// RemoveSourceCursor implements source.Stream. It removes the named consumer state, in which a source keeps its position.
+// RemoveSourceCursor implements source.Stream. It removes the named consumer state, in which a source keeps its
+// position.
 func (s *Stream) RemoveSourceCursor(name string) { s.removeStoredState(name) }
 
 // RequireCommit implements source.Stream.
@@ -180,7 +181,8 @@ func (s *Stream) EnqueueFromOrigin(src *source.Source, attempt string, response 
 	})
 }
 
-// ServeDirectGetsForOrigin implements source.Stream. It makes this stream serve the direct gets for the named origin stream.
+// ServeDirectGetsForOrigin implements source.Stream. It makes this stream serve the direct gets for the named origin
+// stream.
 func (s *Stream) ServeDirectGetsForOrigin(name string) ([]*core.Subscription, error) {
 	return s.Env.Host.SubscribeDirectGets(s, name)
 }

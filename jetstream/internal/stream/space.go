@@ -18,8 +18,8 @@ func (s *Stream) isDiskFull() bool {
 
 // claimingHost is an optional interface that a Host implements if its limits apply to several streams together.
 //
-// A stream learns how many bytes its accepted messages take only when it appends them. Until then it claims their size, or
-// streams that run at the same time would all accept messages for the same free space. [J-25]
+// A stream learns how many bytes its accepted messages take only when it appends them. Until then it claims their size,
+// or streams that run at the same time would all accept messages for the same free space. [J-25]
 type claimingHost interface {
 	// ClaimStorage claims size bytes, or returns an error if that would leave less than spare bytes below a limit.
 	ClaimStorage(c *api.StreamConfig, size, spare int64) *api.Error
@@ -27,8 +27,8 @@ type claimingHost interface {
 	ReleaseClaim(c *api.StreamConfig, size int64)
 }
 
-// allowanceHost is an optional interface that a Host implements if its limits are shared with other servers. The streams
-// on one server may then grow by only an allowance before the host must ask the others. [JC-60]
+// allowanceHost is an optional interface that a Host implements if its limits are shared with other servers. The
+// streams on one server may then grow by only an allowance before the host must ask the others. [JC-60]
 type allowanceHost interface {
 	// AddGrowth adds to the growth of the streams that this server leads.
 	AddGrowth(c *api.StreamConfig, by int64)
@@ -51,7 +51,8 @@ func (s *Stream) addUsage(by int64) {
 	}
 }
 
-// StorageUsage returns the bytes that the stream has stored, and those that it has claimed besides. Any goroutine may call it.
+// StorageUsage returns the bytes that the stream has stored, and those that it has claimed besides. Any goroutine may
+// call it.
 func (s *Stream) StorageUsage() (stored, claimed int64) {
 	claimed = s.uncountedBytes.Load() // first, because updateUsage releases the claims last
 	return s.usedBytes.Load(), claimed
@@ -67,8 +68,8 @@ func (s *Stream) mayAwaitAllowance() bool {
 	return b.Queued > 0 && !host.HasAllowance(s.Config(), b.Queued)
 }
 
-// ensureAllowance waits for the host's allowance if necessary. It returns false if the caller must first turn the stream's claims
-// into usage, because they may overstate it.
+// ensureAllowance waits for the host's allowance if necessary. It returns false if the caller must first turn the
+// stream's claims into usage, because they may overstate it.
 func (s *Stream) ensureAllowance(size, spare int64) bool {
 	host, ok := s.Env.Host.(allowanceHost)
 	switch {
@@ -76,15 +77,16 @@ func (s *Stream) ensureAllowance(size, spare int64) bool {
 	case spare > 0:
 		return false
 	case !s.isTurnInline && s.uncountedBytes.Load() == 0:
-		// An inline turn may run on the route that must deliver the other servers' responses. An atomic batch waits only for
-		// its first message.
+		// An inline turn may run on the route that must deliver the other servers' responses. An atomic batch waits
+		// only for its first message.
 		host.AwaitAllowance(s.Config(), size)
 	}
 	return true
 }
 
-// claimStorage claims size bytes until the next call of updateUsage. It returns an error if they do not fit on the disk,
-// or would leave less than spare bytes below a server or account limit. A negative spare allows exceeding the limits.
+// claimStorage claims size bytes until the next call of updateUsage. It returns an error if they do not fit on the
+// disk, or would leave less than spare bytes below a server or account limit. A negative spare allows exceeding the
+// limits.
 func (s *Stream) claimStorage(size, spare int64) (why *api.Error) {
 	c, total := s.Config(), s.uncountedBytes.Load()+size
 	if space, ok := s.Env.Host.(diskSpaceHost); ok && space.LacksSpace(c, total+min(spare, 0)) {

@@ -48,7 +48,8 @@ func (s *Stream) ConvertToReplica(group Proposer, onFailure func(error)) (*State
 	return &StateMachine{stream: s}, err
 }
 
-// SaveRaftGroupName records on disk which Raft group the stream belongs to. An empty name means that it belongs to none.
+// SaveRaftGroupName records on disk which Raft group the stream belongs to. An empty name means that it belongs to
+// none.
 func (s *Stream) SaveRaftGroupName(group string) error {
 	var err error
 	gone := s.Inspect(func() {
@@ -72,21 +73,22 @@ func (s *Stream) RunBetweenTurns(deferWake bool, do func()) bool {
 	return s.groupEvents.Push(do)
 }
 
-// Notify wakes the stream's goroutine, so that it runs the functions that RunBetweenTurns queued with deferWake set, and
-// looks at its clock.
+// Notify wakes the stream's goroutine, so that it runs the functions that RunBetweenTurns queued with deferWake set,
+// and looks at its clock.
 func (s *Stream) Notify() { s.inbox.signal() }
 
 // Applied returns the index of the last entry that the replica has applied.
 func (sm *StateMachine) Applied() uint64 { return sm.stream.Messages.State().Applied }
 
-// Checkpoint is a point up to which a replica can be saved: a log index and the message ids that were in the duplicate window at that index.
-// Once it is saved, the Raft log may be truncated up to its index.
+// Checkpoint is a point up to which a replica can be saved: a log index and the message ids that were in the duplicate
+// window at that index. Once it is saved, the Raft log may be truncated up to its index.
 type Checkpoint struct {
 	Index uint64
 	ids   savedMsgIDs
 }
 
-// Checkpoint returns a checkpoint at the replica's last committed entry. A leader may already have applied later entries.
+// Checkpoint returns a checkpoint at the replica's last committed entry. A leader may already have applied later
+// entries.
 func (sm *StateMachine) Checkpoint() Checkpoint {
 	s := sm.stream
 	m := Checkpoint{Index: sm.Applied(), ids: savedMsgIDs{Seq: s.Messages.State().LastSeq, HasNoWindow: s.dedupe.window <= 0}}
@@ -141,8 +143,9 @@ func (sm *StateMachine) Apply(index uint64, text []byte) error {
 	return compareTotals(index, metadata, sm.stream.Messages)
 }
 
-// Replay restores message ids, records of API requests and short-lived consumers from a log entry that the replica applied before a
-// restart. The log may be their only source, because they are written to disk only when the replica is saved.
+// Replay restores message ids, records of API requests and short-lived consumers from a log entry that the replica
+// applied before a restart. The log may be their only source, because they are written to disk only when the replica is
+// saved.
 func (sm *StateMachine) Replay(text []byte) error {
 	metadata, changes, err := ParseEntry(text)
 	var ids []msgIDRecord
@@ -168,8 +171,8 @@ func (sm *StateMachine) Committed(index uint64) error {
 	return sm.stream.runUnlessFailed(func() error { return sm.stream.completeTurns(index) })
 }
 
-// ProposeTotalsComparison proposes an entry that makes the followers compare their totals (message count, bytes and so on) with
-// the leader's. It does nothing on a follower, or if the stream has not changed since the last comparison.
+// ProposeTotalsComparison proposes an entry that makes the followers compare their totals (message count, bytes and so
+// on) with the leader's. It does nothing on a follower, or if the stream has not changed since the last comparison.
 func (sm *StateMachine) ProposeTotalsComparison() {
 	if s := sm.stream; s.IsLeader() && s.Messages.State().LastSeq > 0 && sm.Applied() > sm.comparedIndex {
 		sm.comparedIndex = sm.Applied() + 1
@@ -196,8 +199,8 @@ func (sm *StateMachine) Lead(existing ...*core.Subscription) error {
 	return nil
 }
 
-// BeginLeadershipTransfer proposes all outstanding changes, including deliveries, and then calls transfer, which must start the
-// leadership transfer. This replica delivers nothing after that, unless it remains the leader.
+// BeginLeadershipTransfer proposes all outstanding changes, including deliveries, and then calls transfer, which must
+// start the leadership transfer. This replica delivers nothing after that, unless it remains the leader.
 func (sm *StateMachine) BeginLeadershipTransfer(transfer func() error) {
 	s := sm.stream
 	if s.IsLeader() {
@@ -223,8 +226,8 @@ func (sm *StateMachine) OnWaitingPullsChanged(changed func(isNew bool)) {
 }
 
 // EachLongWaitingPull calls f with the reply subject of each long-waiting pull request of the stream's consumers. A
-// request is long-waiting if it was already waiting at the previous call of this method, or if all is set. The result reports whether
-// newer requests are waiting too.
+// request is long-waiting if it was already waiting at the previous call of this method, or if all is set. The result
+// reports whether newer requests are waiting too.
 func (sm *StateMachine) EachLongWaitingPull(all bool, f func(pullmsg.Rest)) (newer bool) {
 	for _, x := range sm.stream.consumers {
 		newer = x.EachLongWaitingPull(all, f) || newer
@@ -232,8 +235,8 @@ func (sm *StateMachine) EachLongWaitingPull(all bool, f func(pullmsg.Rest)) (new
 	return newer
 }
 
-// StartServingDirectGets makes this follower serve direct gets from now on, whenever the stream's allow_direct setting is on. The
-// follower keeps serving them even while the group has no leader.
+// StartServingDirectGets makes this follower serve direct gets from now on, whenever the stream's allow_direct setting
+// is on. The follower keeps serving them even while the group has no leader.
 func (sm *StateMachine) StartServingDirectGets() error {
 	s := sm.stream
 	sm.servesDirect = true

@@ -25,8 +25,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// simCluster simulates a stream with three replicas, each on its own server, and clients that send their requests to the
-// leader. The simulation runs on one goroutine, and a seed determines all its choices.
+// simCluster simulates a stream with three replicas, each on its own server, and clients that send their requests to
+// the leader. The simulation runs on one goroutine, and a seed determines all its choices.
 type simCluster struct {
 	t                   *testing.T
 	rng                 *rand.Rand

@@ -34,8 +34,8 @@ type Stream struct {
 	Created    time.Time
 	ID         string // distinguishes the stream from others of the same name; see layout.StreamID
 	Replicated bool   // the stream is replicated, or about to be
-	// StoreIdentity is the id that a newly created store is given. It is the same on all replicas. If it is 0, the store
-	// generates an id.
+	// StoreIdentity is the id that a newly created store is given. It is the same on all replicas. If it is 0, the
+	// store generates an id.
 	StoreIdentity uint64
 	constructedAt time.Time // has a monotonic clock reading, unlike Created
 	inbox         *inbox
@@ -243,13 +243,13 @@ func (s *Stream) unlockTurn() {
 }
 
 // SharedBatch returns the publisher that was passed to the running call of Stream.Work, if that publisher has more
-// deferred work, such as other streams to run. The streams can then batch their output. Otherwise it returns nil. Call it
-// on the stream's goroutine.
+// deferred work, such as other streams to run. The streams can then batch their output. Otherwise it returns nil. Call
+// it on the stream's goroutine.
 func (s *Stream) SharedBatch() *core.Publisher { return s.sharedBatch }
 
-// Work implements core.DeferredWorker. After a client has published a few messages to an idle stream, Work processes them on
-// that client's goroutine. This is faster than waking the stream's goroutine. If the client would have to wait for the
-// disk or for other tasks, Work leaves the messages to the stream's goroutine.
+// Work implements core.DeferredWorker. After a client has published a few messages to an idle stream, Work processes
+// them on that client's goroutine. This is faster than waking the stream's goroutine. If the client would have to wait
+// for the disk or for other tasks, Work leaves the messages to the stream's goroutine.
 func (s *Stream) Work(p *core.Publisher) {
 	if !s.busy.TryLock() {
 		s.inbox.signal()
@@ -388,8 +388,8 @@ func (s *Stream) runTurn() {
 	s.commitTurn()
 }
 
-// maxAppendedAtOnce keeps the messages that a full stream removes for one append within the store.RemovalList, so that their
-// subjects are known.
+// maxAppendedAtOnce keeps the messages that a full stream removes for one append within the store.RemovalList, so that
+// their subjects are known.
 const maxAppendedAtOnce = store.MaxListedRemovals / 2
 
 // maxCommitBytes is the approximate maximum size of one commit. The limit saves memory: a commit copies its messages,
@@ -478,7 +478,8 @@ func (s *Stream) commitDeliveries() {
 // consumers and the inbox.
 const deliveryBudget = 256
 
-// WakeConsumer implements consumer.Stream: it schedules a consumer to deliver as soon as the current input has been processed.
+// WakeConsumer implements consumer.Stream: it schedules a consumer to deliver as soon as the current input has been
+// processed.
 func (s *Stream) WakeConsumer(c *consumer.Consumer) {
 	if !c.InRunQueue && !c.Closed() {
 		c.InRunQueue = true
@@ -526,8 +527,8 @@ func (s *Stream) Call(fn func()) error {
 	})
 }
 
-// RunLinearizableRead runs fn on the stream's goroutine if this replica is the leader. It then waits for the Raft group to confirm the
-// leadership. The confirmation proves that fn read no stale data.
+// RunLinearizableRead runs fn on the stream's goroutine if this replica is the leader. It then waits for the Raft group
+// to confirm the leadership. The confirmation proves that fn read no stale data.
 func (s *Stream) RunLinearizableRead(fn func()) error {
 	err := ErrFollower
 	if failed := s.RunAndAwaitCommit(func() {
@@ -557,8 +558,9 @@ func (s *Stream) Inspect(fn func()) error {
 	return nil
 }
 
-// RunAndAwaitCommit runs fn on the stream's goroutine, waits for any pending commit, and returns that commit's error. If there is
-// no error and onSuccess is not nil, onSuccess is called on the same goroutine before the stream does anything else.
+// RunAndAwaitCommit runs fn on the stream's goroutine, waits for any pending commit, and returns that commit's error.
+// If there is no error and onSuccess is not nil, onSuccess is called on the same goroutine before the stream does
+// anything else.
 func (s *Stream) RunAndAwaitCommit(fn, onSuccess func()) error {
 	finished := make(chan error, 1)
 	ok := s.inbox.push(inboxItem{kind: itemCall, call: func() {

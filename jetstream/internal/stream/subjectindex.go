@@ -16,8 +16,8 @@ import (
 type SubjectIndex struct {
 	// NewThrottle creates the throttle for a stream. The field is immutable.
 	NewThrottle func(account, stream string) *PublishThrottle
-	// MayBeLedBy reports whether the named server may be the stream's leader; see core.StreamInfo.MayBeLedBy. The field is
-	// immutable.
+	// MayBeLedBy reports whether the named server may be the stream's leader; see core.StreamInfo.MayBeLedBy. The field
+	// is immutable.
 	MayBeLedBy func(account, stream, server string) bool
 
 	mu       sync.RWMutex // guards the field below

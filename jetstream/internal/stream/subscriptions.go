@@ -8,13 +8,13 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// entrance is where a stream's subscriptions deliver. It outlives a Stream that is suspended, so that the successor takes over
-// the subscriptions and their fences as they are.
+// entrance is where a stream's subscriptions deliver. It outlives a Stream that is suspended, so that the successor
+// takes over the subscriptions and their fences as they are.
 type entrance struct {
 	stream atomic.Pointer[Stream]
 	intake core.Intake // refuses late copies of messages; see fence.go
-	// consumerIntake takes a message once that matches both a consumer's subject and one of SubscribeForConsumers. It is
-	// separate from intake, because a stream may store such a message too.
+	// consumerIntake takes a message once that matches both a consumer's subject and one of SubscribeForConsumers. It
+	// is separate from intake, because a stream may store such a message too.
 	consumerIntake core.Intake
 }
 
@@ -28,8 +28,9 @@ func (s *Stream) Subscribe(subj string) (*core.Subscription, error) {
 	return s.Env.Account.AddStreamHandler(s.Name, subj, s.entrance.admitPublish)
 }
 
-// Serve makes the stream's subscriptions match its configuration: one for each subject, and those for direct gets. It keeps the
-// ones that it has or that are in existing, so that no message is missed or stored twice, and ends those that it does not need.
+// Serve makes the stream's subscriptions match its configuration: one for each subject, and those for direct gets. It
+// keeps the ones that it has or that are in existing, so that no message is missed or stored twice, and ends those that
+// it does not need.
 func (s *Stream) Serve(existing ...*core.Subscription) (err error) {
 	existing = slices.Concat(s.suspension.takeSubjectSubs(), existing)
 	s.subsMu.Lock()
@@ -65,8 +66,8 @@ func (s *Stream) Serve(existing ...*core.Subscription) (err error) {
 	return err
 }
 
-// Resubscribe is like Serve, after the configuration has changed. It does nothing on a follower. For a replicated stream, call it
-// on the stream's goroutine.
+// Resubscribe is like Serve, after the configuration has changed. It does nothing on a follower. For a replicated
+// stream, call it on the stream's goroutine.
 func (s *Stream) Resubscribe() error {
 	if s.isReplicated() && !s.IsLeader() {
 		return nil
@@ -99,8 +100,8 @@ func isForDirectGets(sub *core.Subscription) bool { return sub.Queue() == Direct
 
 func isForPublishes(sub *core.Subscription) bool { return !isForDirectGets(sub) }
 
-// takeSubscriptions removes the matching subscriptions from the stream and returns them. They are still active, and the caller
-// must end them.
+// takeSubscriptions removes the matching subscriptions from the stream and returns them. They are still active, and the
+// caller must end them.
 func (s *Stream) takeSubscriptions(matches func(*core.Subscription) bool) (subs []*core.Subscription) {
 	s.subsMu.Lock()
 	defer s.subsMu.Unlock()
@@ -113,8 +114,8 @@ func (s *Stream) takeSubscriptions(matches func(*core.Subscription) bool) (subs 
 	return subs
 }
 
-// WithdrawDirectGets makes the other servers stop sending direct gets to a replica that is about to be removed, and reports whether
-// it has served any. Those that still arrive are passed to another replica.
+// WithdrawDirectGets makes the other servers stop sending direct gets to a replica that is about to be removed, and
+// reports whether it has served any. Those that still arrive are passed to another replica.
 func (s *Stream) WithdrawDirectGets() (hasServed bool) {
 	s.isRelocated.Store(true)
 	s.subsMu.Lock()

@@ -9,8 +9,9 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// A stream is closed and opened again when it gains or loses its Raft group, or moves from memory to disk. Its clients do not
-// notice: its subscriptions stay, their messages wait in an inbox of their own, and the new Stream takes over both. [JC-124]
+// A stream is closed and opened again when it gains or loses its Raft group, or moves from memory to disk. Its clients
+// do not notice: its subscriptions stay, their messages wait in an inbox of their own, and the new Stream takes over
+// both. [JC-124]
 
 // maxResumeWait is how long a suspension waits once the new Stream has started. Clients give up after five seconds.
 const maxResumeWait = 4 * time.Second
@@ -29,8 +30,9 @@ type Suspension struct {
 	consumers   Handover
 }
 
-// Suspend makes a leader finish the input that it has, call last on its goroutine, and take no more. It returns when all that is
-// committed. The caller then closes the stream, and either calls Succeed on a new Stream, or abandons the suspension.
+// Suspend makes a leader finish the input that it has, call last on its goroutine, and take no more. It returns when
+// all that is committed. The caller then closes the stream, and either calls Succeed on a new Stream, or abandons the
+// suspension.
 func (s *Stream) Suspend(last func()) *Suspension {
 	u := &Suspension{streamID: s.ID, entrance: s.entrance, waiting: newInbox(s.Env.MaxBufferedMsgs, s.Env.MaxBufferedBytes), stream: s}
 	u.otherSubs, u.subjectSubs = s.SubscribeForConsumers(), s.takeSubscriptions(isForPublishes)
@@ -58,8 +60,8 @@ func (s *Stream) Suspend(last func()) *Suspension {
 	return u
 }
 
-// Succeed makes s the successor of a suspended stream, unless that is another stream or the suspension has ended. Call it before
-// Open. u may be nil.
+// Succeed makes s the successor of a suspended stream, unless that is another stream or the suspension has ended. Call
+// it before Open. u may be nil.
 func (s *Stream) Succeed(u *Suspension) {
 	if u.isActive() && u.streamID == s.ID {
 		s.suspension, s.entrance = u, u.entrance
@@ -69,11 +71,12 @@ func (s *Stream) Succeed(u *Suspension) {
 // Succeeds reports whether Succeed has left it to s to end the suspension u.
 func (s *Stream) Succeeds(u *Suspension) bool { return s.suspension == u }
 
-// IsResuming reports whether this replica is about to get the messages of a suspended stream. Nobody else has served the stream
-// since, so the replica needs no fence of its own.
+// IsResuming reports whether this replica is about to get the messages of a suspended stream. Nobody else has served
+// the stream since, so the replica needs no fence of its own.
 func (sm *StateMachine) IsResuming() bool { return sm.stream.suspension.isActive() }
 
-// AbandonSuspension gives up the messages of the stream that s succeeds, if there are any. Call it on the stream's goroutine.
+// AbandonSuspension gives up the messages of the stream that s succeeds, if there are any. Call it on the stream's
+// goroutine.
 func (s *Stream) AbandonSuspension() {
 	if s.suspension.Abandon() {
 		s.entrance.stream.Store(s)
@@ -101,8 +104,8 @@ func (s *Stream) resumeSuspension() {
 	s.removeHandlers(subs)
 }
 
-// Abandon ends a suspension that no stream will resume, and reports whether it was still active. The waiting publishes get no
-// response. u may be nil.
+// Abandon ends a suspension that no stream will resume, and reports whether it was still active. The waiting publishes
+// get no response. u may be nil.
 func (u *Suspension) Abandon() bool {
 	s, consumers, subs := u.end()
 	if s == nil {

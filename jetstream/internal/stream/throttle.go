@@ -36,16 +36,17 @@ const (
 // IsBelowThrottleThreshold reports whether the queue is so short that publishers need not wait.
 func (b *InboxBacklog) IsBelowThrottleThreshold() bool { return b.hasProcessedMostOf(b.Received) }
 
-// hasProcessedMostOf reports whether the stream has processed nearly all of the first n bytes that it received. For a waiting
-// publisher, n is the value of b.Received at the start of the wait. Waiting for a short queue instead could starve that
-// publisher, because other publishers can keep the queue long.
+// hasProcessedMostOf reports whether the stream has processed nearly all of the first n bytes that it received. For a
+// waiting publisher, n is the value of b.Received at the start of the wait. Waiting for a short queue instead could
+// starve that publisher, because other publishers can keep the queue long.
 func (b *InboxBacklog) hasProcessedMostOf(n int64) bool {
 	return b.processedBytes()+b.Limit/queueDivisor >= n
 }
 
 func (b *InboxBacklog) processedBytes() int64 { return b.Received - b.Queued }
 
-// ErrNoBacklog means that the backlog cannot be obtained and that retrying will not help, because the stream has stopped.
+// ErrNoBacklog means that the backlog cannot be obtained and that retrying will not help, because the stream has
+// stopped.
 var ErrNoBacklog = errors.New("the stream reports no backlog")
 
 // PublishThrottle limits how far the publishers of one server get ahead of one stream. It implements
@@ -154,7 +155,8 @@ func (t *PublishThrottle) awaitCatchUp() bool {
 	return false
 }
 
-// awaitProgress waits until progressed is closed, or until the deadline. If progressed is nil, it waits for backlogPollInterval.
+// awaitProgress waits until progressed is closed, or until the deadline. If progressed is nil, it waits for
+// backlogPollInterval.
 func awaitProgress(progressed <-chan struct{}, deadline time.Time) {
 	wait := backlogPollInterval
 	if progressed != nil {

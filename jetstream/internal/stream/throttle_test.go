@@ -59,8 +59,8 @@ func (in *fakeInbox) publish(t *PublishThrottle, size int) time.Duration {
 // awaitThrottleExit waits long enough for the throttles' polling goroutines to exit.
 func awaitThrottleExit() { <-time.After(time.Minute) }
 
-// All servers are done after 32 s. One whose poll begins in the middle of its window gets half the share of the others, so the
-// first may be done after half that time.
+// All servers are done after 32 s. One whose poll begins in the middle of its window gets half the share of the others,
+// so the first may be done after half that time.
 func TestServersShareASlowStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		defer awaitThrottleExit()

@@ -25,13 +25,13 @@ type TimerState struct {
 	delivering bool // consumers may have messages to deliver
 }
 
-// maxDeliveryTurns limits how many rounds of processing RunDueTimers waits for consumers to finish delivering. On a busy
-// stream they would never finish.
+// maxDeliveryTurns limits how many rounds of processing RunDueTimers waits for consumers to finish delivering. On a
+// busy stream they would never finish.
 const maxDeliveryTurns = 64
 
 // RunDueTimers fires the timers that are due, and waits until their changes are committed and the resulting deliveries
-// are sent. If confirmLeader is set, a leader also has its Raft group confirm the leadership. RunDueTimers returns false
-// if the stream stops or ctx ends first.
+// are sent. If confirmLeader is set, a leader also has its Raft group confirm the leadership. RunDueTimers returns
+// false if the stream stops or ctx ends first.
 func (s *Stream) RunDueTimers(ctx context.Context, confirmLeader bool) (TimerState, bool) {
 	finished := make(chan TimerState, 1)
 	for turn := 0; s.inbox.push(inboxItem{kind: itemCall, call: func() { s.fireTimersAndReport(confirmLeader, finished) }}); turn++ {
@@ -73,8 +73,8 @@ func (s *Stream) fireTimersAndReport(confirmLeader bool, finished chan<- TimerSt
 	}
 	s.AfterTurn(func(err error) {
 		if err != nil {
-			// The replica has lost its leadership or cannot write. Report no deadline, so that the test server can advance
-			// its clock without waiting for this replica's timers.
+			// The replica has lost its leadership or cannot write. Report no deadline, so that the test server can
+			// advance its clock without waiting for this replica's timers.
 			state = TimerState{Leader: !s.isReplicated()}
 		}
 		state.Applied = s.Messages.State().Applied

@@ -21,8 +21,8 @@ func (d *TotalsMismatch) Error() string {
 	return fmt.Sprintf("replica has %v, and the leader %v", d.Own, d.Leader)
 }
 
-// withTotals fills in the metadataTotals record in metadata, if there is one, with the message count, size and other totals of
-// store s. If the totals cannot be compared between replicas, it removes the record instead.
+// withTotals fills in the metadataTotals record in metadata, if there is one, with the message count, size and other
+// totals of store s. If the totals cannot be compared between replicas, it removes the record instead.
 func withTotals(metadata []metadataChange, s *file.Store) []metadataChange {
 	for i := range metadata {
 		if metadata[i].Kind == metadataTotals {

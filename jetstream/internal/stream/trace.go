@@ -9,9 +9,9 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// storedTraceHeaders holds the values of the lifecycle headers that are stored with a traced message. The values are kept
-// separately from the trace, which may end first: a message of an atomic batch is stored only when the whole batch is
-// committed.
+// storedTraceHeaders holds the values of the lifecycle headers that are stored with a traced message. The values are
+// kept separately from the trace, which may end first: a message of an atomic batch is stored only when the whole batch
+// is committed.
 type storedTraceHeaders struct {
 	span, dest string
 	insider    bool
@@ -21,8 +21,8 @@ type storedTraceHeaders struct {
 // headers only of such a message. [D-21]
 func (it *inboxItem) asksForTrace() bool { return it.traced != nil && it.traced.recorder.Requested() }
 
-// newStoredTraceHeaders returns the lifecycle header values to store with a message, or nil if the message did not request a
-// trace. The trace's destination subject is included only if the trace belongs to the stream's account.
+// newStoredTraceHeaders returns the lifecycle header values to store with a message, or nil if the message did not
+// request a trace. The trace's destination subject is included only if the trace belongs to the stream's account.
 func (s *Stream) newStoredTraceHeaders(it *inboxItem) *storedTraceHeaders {
 	if !it.asksForTrace() {
 		return nil
@@ -107,8 +107,8 @@ func (s *Stream) lifecyclePublisher() *events.LifecyclePublisher {
 	return &events.LifecyclePublisher{Broker: s.Env.Broker, Account: s.Env.Account, Stream: s.Name, Publisher: s.publisher}
 }
 
-// TraceMessageAtSeq is like TraceMessage, but loads the message by its sequence. It reports the event after the stream's next
-// commit.
+// TraceMessageAtSeq is like TraceMessage, but loads the message by its sequence. It reports the event after the
+// stream's next commit.
 func (s *Stream) TraceMessageAtSeq(typ string, seq uint64, consumer string, deliveries uint64) {
 	if typ == events.MaxDeliveries {
 		s.countGivenUp(seq, consumer, deliveries)

@@ -65,13 +65,13 @@ func (s *Stream) finishPublishTrace(t *tracedPublish, err error) {
 	switch {
 	case err != nil:
 	case !c.committed.IsZero():
-		// The followers write in parallel with the leader, so a majority may have the entry before the leader's own write
-		// ends. MajorityWait is then 0.
+		// The followers write in parallel with the leader, so a majority may have the entry before the leader's own
+		// write ends. MajorityWait is then 0.
 		o.DiskWait = max(c.written.Sub(t.started), 0)
 		o.MajorityWait, o.Replicas = max(c.committed.Sub(t.started)-o.DiskWait, 0), c.majority
 	case len(s.waitingTurns) > 0:
-		// No Raft entry was proposed for this message. Its response waited for earlier entries to be committed, or for a
-		// majority to confirm the leader.
+		// No Raft entry was proposed for this message. Its response waited for earlier entries to be committed, or for
+		// a majority to confirm the leader.
 		o.MajorityWait = time.Since(t.started)
 	case !c.written.IsZero() && s.Config().Storage == api.FileStorage && s.Config().PersistMode != api.AsyncPersist:
 		o.DiskWait = c.written.Sub(t.started)

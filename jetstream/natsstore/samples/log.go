@@ -6,8 +6,8 @@ import (
 	"testing/fstest"
 )
 
-// AppendLogEntry appends a record to b, which is a block of a Raft group's log. The record holds one state machine entry
-// with the given data, as a leader in term 3 would write it.
+// AppendLogEntry appends a record to b, which is a block of a Raft group's log. The record holds one state machine
+// entry with the given data, as a leader in term 3 would write it.
 func AppendLogEntry(b []byte, group string, index uint64, data string) []byte {
 	p := []byte("leaderID")
 	for _, n := range []uint64{3, index - 1, 3, index - 1} {
@@ -29,8 +29,8 @@ func MessageEntry(prevNumber uint64, at int64, subject, header, payload string) 
 	return string(append(binary.LittleEndian.AppendUint32(b, uint32(len(payload))), payload...))
 }
 
-// BatchMessageEntry returns the Raft log entry for one message of an atomic batch. The message argument is an entry from
-// MessageEntry, and position is the message's place in the batch. Set commit for the batch's last message.
+// BatchMessageEntry returns the Raft log entry for one message of an atomic batch. The message argument is an entry
+// from MessageEntry, and position is the message's place in the batch. Set commit for the batch's last message.
 func BatchMessageEntry(position byte, commit bool, message string) string {
 	kind := byte(16)
 	if commit {
@@ -39,8 +39,8 @@ func BatchMessageEntry(position byte, commit bool, message string) string {
 	return string([]byte{kind, 1, 0, 'B', position}) + message
 }
 
-// AddRaftFiles adds the files that make a stream a replicated stream in a cluster of three servers: its assignment in the
-// meta group, its Raft snapshot (which may be empty), and a Raft log with the entries that follow the snapshot.
+// AddRaftFiles adds the files that make a stream a replicated stream in a cluster of three servers: its assignment in
+// the meta group, its Raft snapshot (which may be empty), and a Raft log with the entries that follow the snapshot.
 func AddRaftFiles(to fstest.MapFS, account, stream, snapshot string, entries ...string) {
 	assigned := fmt.Sprintf(`{"client":{"acc":%q},"created":"2026-01-02T03:04:05Z","stream":{"name":%q},"group":{"name":"G"}}`, account, stream)
 	to["SYS/_js_/_meta_/msgs/1.blk"] = &fstest.MapFile{Data: AppendLogEntry(nil, "_meta_", 1, "\x00"+assigned)}

@@ -30,8 +30,8 @@ const (
 	// keptTailBytes limits the memory that the in-memory tail of the log keeps after a large batch. A buffer with a
 	// larger capacity is not reused.
 	keptTailBytes = 8 << 20
-	// unreadTailBytes replaces Options.TailBytes until the active segment has been read readsBeforeFullTail times. A few reads
-	// do not count, because State reads the first message.
+	// unreadTailBytes replaces Options.TailBytes until the active segment has been read readsBeforeFullTail times. A
+	// few reads do not count, because State reads the first message.
 	unreadTailBytes     = 1 << 10
 	readsBeforeFullTail = 8
 )
@@ -274,8 +274,8 @@ func (s *Store) setNextSeqLocked(next uint64) {
 	}
 }
 
-// ensureSpaceForFrame makes sure that an active segment exists and has disk space for size more bytes. It may do I/O. If
-// it fails, the stream is unchanged. REQUIRES: wmu.
+// ensureSpaceForFrame makes sure that an active segment exists and has disk space for size more bytes. It may do I/O.
+// If it fails, the stream is unchanged. REQUIRES: wmu.
 func (s *Store) ensureSpaceForFrame(size int64) error {
 	if err := s.checkWritable(); err != nil {
 		return err
@@ -339,8 +339,8 @@ func wrapResourceShortage(err error) error {
 	return err
 }
 
-// tailLimit returns how many written bytes the in-memory tail of the log keeps. The tail of a store that nobody reads, such as
-// that of a follower, would only cost memory and page faults.
+// tailLimit returns how many written bytes the in-memory tail of the log keeps. The tail of a store that nobody reads,
+// such as that of a follower, would only cost memory and page faults.
 func (s *Store) tailLimit() int {
 	if s.activeSegmentReads.Load() < readsBeforeFullTail {
 		return min(s.opt.TailBytes, unreadTailBytes)

@@ -97,8 +97,8 @@ func (p *fileCache) detachLocked(h *cachedFile) vfs.File {
 	return f
 }
 
-// closeFile closes f, which may be nil. The error can be ignored: all data that matters was synced earlier, and the sync reported
-// any write error.
+// closeFile closes f, which may be nil. The error can be ignored: all data that matters was synced earlier, and the
+// sync reported any write error.
 func closeFile(f vfs.File) {
 	if f != nil {
 		_ = f.Close()
@@ -119,8 +119,8 @@ func (p *fileCache) CloseWhenUnused(h *cachedFile) {
 	p.unlockAndCloseIfUnused(h)
 }
 
-// unlockAndCloseIfUnused releases mu before it closes a retired file. Closing a removed file frees its blocks, which takes
-// milliseconds.
+// unlockAndCloseIfUnused releases mu before it closes a retired file. Closing a removed file frees its blocks, which
+// takes milliseconds.
 func (p *fileCache) unlockAndCloseIfUnused(h *cachedFile) {
 	var f vfs.File
 	if h.readers == 0 && h.retired {

@@ -158,7 +158,8 @@ func (c *checker) endsBeforeCheckpoint(g *segment) bool {
 	return g.header.Last < at.segment || (g.header.Last == at.segment && g.end < at.off)
 }
 
-// checkFrames counts the messages of a segment, and reports each damaged region with the sequences that were lost in it.
+// checkFrames counts the messages of a segment, and reports each damaged region with the sequences that were lost in
+// it.
 func (c *checker) checkFrames(g *segment, b []byte, sc *format.ScanResult, name string) {
 	var m store.Record
 	last := g.base - 1
@@ -248,8 +249,8 @@ func (c *checker) checkCheckpoint() error {
 	return nil
 }
 
-// foundEncryptedFile reports whether the checker has found, and was able to decrypt, an encrypted segment or checkpoint.
-// It must be called after checkCheckpoint.
+// foundEncryptedFile reports whether the checker has found, and was able to decrypt, an encrypted segment or
+// checkpoint. It must be called after checkCheckpoint.
 func (c *checker) foundEncryptedFile() bool {
 	return c.checkpointIsEncrypted || slices.ContainsFunc(c.r.segments, func(g *segment) bool { return g.header.Cipher != NoCipher })
 }

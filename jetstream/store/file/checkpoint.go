@@ -290,8 +290,8 @@ func (s *Store) decodeTables(v *store.Varints) {
 	}
 }
 
-// matchSegmentsToFiles matches the segments listed in the checkpoint with the segment files on disk, and opens their indexes. A
-// compaction may have merged several listed segments into one file since the checkpoint was written.
+// matchSegmentsToFiles matches the segments listed in the checkpoint with the segment files on disk, and opens their
+// indexes. A compaction may have merged several listed segments into one file since the checkpoint was written.
 func (r *recoverer) matchSegmentsToFiles(table []*segment) error {
 	s := r.s
 	var again []*segment

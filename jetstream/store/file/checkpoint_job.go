@@ -11,7 +11,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// checkpointJob writes a checkpoint that has been encoded, and then removes the files that only the old checkpoint needed.
+// checkpointJob writes a checkpoint that has been encoded, and then removes the files that only the old checkpoint
+// needed.
 type checkpointJob struct {
 	job
 	at          logPosition
@@ -24,7 +25,8 @@ type checkpointJob struct {
 	numRemoved int // of the obsolete segments
 }
 
-// prepareCheckpoint encodes the state, and returns the job that writes it. REQUIRES: wmu, nothing staged, no active segment.
+// prepareCheckpoint encodes the state, and returns the job that writes it. REQUIRES: wmu, nothing staged, no active
+// segment.
 func (s *Store) prepareCheckpoint() *checkpointJob {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -74,10 +76,10 @@ func (s *Store) writeCheckpoint() error {
 	return s.recordCheckpoint(j)
 }
 
-// checkpointBesideWriter writes a checkpoint, and stops the writer only to seal the active segment and to encode the state. It returns
-// the result of plan, which it calls at that moment with mu held for reading. Nothing is written unless isDue returns true, which
-// is called with wmu held. The error is ErrUncommitted if staged or uncommitted changes prevent the checkpoint.
-// REQUIRES: maintainMu.
+// checkpointBesideWriter writes a checkpoint, and stops the writer only to seal the active segment and to encode the
+// state. It returns the result of plan, which it calls at that moment with mu held for reading. Nothing is written
+// unless isDue returns true, which is called with wmu held. The error is ErrUncommitted if staged or uncommitted
+// changes prevent the checkpoint. REQUIRES: maintainMu.
 func (s *Store) checkpointBesideWriter(isDue func() (bool, error), plan func() []compactionInput) ([]compactionInput, error) {
 	if due, err := s.syncBeforeCheckpoint(isDue); !due {
 		return nil, err
@@ -115,7 +117,8 @@ func (s *Store) syncBeforeCheckpoint(isDue func() (bool, error)) (bool, error) {
 	return true, nil
 }
 
-// sealForCheckpoint is the part of checkpointBesideWriter for which the writer stops. The job is nil if no checkpoint can be written.
+// sealForCheckpoint is the part of checkpointBesideWriter for which the writer stops. The job is nil if no checkpoint
+// can be written.
 func (s *Store) sealForCheckpoint(isDue func() (bool, error), plan func() []compactionInput) (*checkpointJob, []compactionInput, error) {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -133,15 +136,15 @@ func (s *Store) sealForCheckpoint(isDue func() (bool, error), plan func() []comp
 	return s.prepareCheckpoint(), inputs, nil
 }
 
-// hasUncommittedChanges reports whether a checkpoint has to wait for a commit. It would include the uncommitted consumer changes.
-// That is harmful only in a replicated stream, where they can be rolled back. An unreplicated stream does not wait for them, because
-// busy consumers would delay its checkpoint forever. REQUIRES: wmu.
+// hasUncommittedChanges reports whether a checkpoint has to wait for a commit. It would include the uncommitted
+// consumer changes. That is harmful only in a replicated stream, where they can be rolled back. An unreplicated stream
+// does not wait for them, because busy consumers would delay its checkpoint forever. REQUIRES: wmu.
 func (s *Store) hasUncommittedChanges() bool {
 	return s.batch.dirty || len(s.uncommitted) > 0 || (s.opt.Replicated && len(s.changedConsumers) > 0)
 }
 
-// removeObsoleteSegments removes the files of segments that the checkpoint on disk no longer refers to, and returns how many it has
-// removed. Failing to remove a file is harmless; the removal is retried after the next checkpoint.
+// removeObsoleteSegments removes the files of segments that the checkpoint on disk no longer refers to, and returns how
+// many it has removed. Failing to remove a file is harmless; the removal is retried after the next checkpoint.
 func (s *Store) removeObsoleteSegments(obsolete []*segment) int {
 	for i, g := range obsolete {
 		var current segment

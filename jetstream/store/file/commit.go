@@ -256,8 +256,8 @@ func (s *Store) Flush() error {
 	return s.flush()
 }
 
-// Sync implements store.Stream. It may be called while a batch is being staged, and does not write that batch. Unless the level is
-// SyncAlways, commits go on while it waits for the disk.
+// Sync implements store.Stream. It may be called while a batch is being staged, and does not write that batch. Unless
+// the level is SyncAlways, commits go on while it waits for the disk.
 func (s *Store) Sync() error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -285,9 +285,9 @@ func (s *Store) Sync() error {
 	return nil
 }
 
-// eraseUnwrittenMessagesLocked handles messages that are appended and erased in the same batch. It overwrites them in memory, so
-// their contents never reach the disk. Overwriting them on disk would be unsafe: a crash during that write could make
-// the whole batch look torn.
+// eraseUnwrittenMessagesLocked handles messages that are appended and erased in the same batch. It overwrites them in
+// memory, so their contents never reach the disk. Overwriting them on disk would be unsafe: a crash during that write
+// could make the whole batch look torn.
 func (s *Store) eraseUnwrittenMessagesLocked() {
 	s.batch.erasures = slices.DeleteFunc(s.batch.erasures, func(e erasure) bool {
 		if e.seg != s.active || e.off < s.batch.start {

@@ -73,7 +73,8 @@ func (e *compactionInput) isLive(seq uint64) bool {
 	return seq >= e.firstLiveSeq && !planned.isRemoved(seq)
 }
 
-// isCheckpointDue reports whether the log has grown enough for a checkpoint, or there is something to compact. REQUIRES: wmu.
+// isCheckpointDue reports whether the log has grown enough for a checkpoint, or there is something to compact.
+// REQUIRES: wmu.
 func (s *Store) isCheckpointDue(budget int64) bool {
 	if s.closed || s.writeErr != nil || s.brokenErr.Load() != nil || s.stageErr != nil || len(s.unfinishedRollups) > 0 {
 		return false
@@ -299,8 +300,8 @@ func (c *compaction) copyMessage(from *segment, frame format.Frame, off int64) b
 // copyErasurePlaceholder copies a void frame (the placeholder for an erased message) into the new segment.
 //
 // The frame is needed only while the store still counts the erased message as live. That happens if recovery has
-// truncated a damaged log, and so dropped the record of the erasure. Raft later applies the erasure again, and the store
-// must then find the placeholder in order to subtract the message from its totals.
+// truncated a damaged log, and so dropped the record of the erasure. Raft later applies the erasure again, and the
+// store must then find the placeholder in order to subtract the message from its totals.
 func (c *compaction) copyErasurePlaceholder(from *segment, v *format.ErasedMessage) bool {
 	if v.Seq < c.newSeg.base {
 		return false
@@ -403,8 +404,8 @@ func (c *compaction) finish() {
 	c.newSeg.header.End = c.newSeg.end
 }
 
-// replaceSegments replaces the old segments with the new segment. If an old segment has changed during the compaction, it
-// discards the new segment instead. A segment counts as changed if it was dropped, was found to be damaged, or had a
+// replaceSegments replaces the old segments with the new segment. If an old segment has changed during the compaction,
+// it discards the new segment instead. A segment counts as changed if it was dropped, was found to be damaged, or had a
 // message erased.
 func (c *compaction) replaceSegments(run []compactionInput, tmp string) error {
 	cleanup, err := c.switchToNewSegment(run, tmp)
@@ -419,7 +420,8 @@ func (c *compaction) replaceSegments(run []compactionInput, tmp string) error {
 	return c.cleanupErr
 }
 
-// switchToNewSegment is the part of replaceSegments for which the writer and the readers stop. It returns the job for the rest.
+// switchToNewSegment is the part of replaceSegments for which the writer and the readers stop. It returns the job for
+// the rest.
 func (c *compaction) switchToNewSegment(run []compactionInput, tmp string) (*job, error) {
 	s := c.s
 	s.wmu.Lock()
@@ -463,8 +465,8 @@ func (c *compaction) switchToNewSegment(run []compactionInput, tmp string) (*job
 	return s.cleanup, nil
 }
 
-// hasCopiedPendingErasure reports whether the compaction of run has copied a message that is waiting to be overwritten. The erasure
-// knows only the message's place in the old file. REQUIRES: wmu.
+// hasCopiedPendingErasure reports whether the compaction of run has copied a message that is waiting to be overwritten.
+// The erasure knows only the message's place in the old file. REQUIRES: wmu.
 func (s *Store) hasCopiedPendingErasure(run []compactionInput) bool {
 	isCopied := func(e erasure) bool {
 		return slices.ContainsFunc(run, func(in compactionInput) bool { return e.seg == in.seg && in.isLive(e.void.Seq) })
@@ -473,7 +475,8 @@ func (s *Store) hasCopiedPendingErasure(run []compactionInput) bool {
 		slices.ContainsFunc(s.uncommitted, func(b uncommittedBatch) bool { return slices.ContainsFunc(b.erasures, isCopied) })
 }
 
-// removeReplacedFiles makes the rename of the new segment durable, removes the other old files, and writes the new index.
+// removeReplacedFiles makes the rename of the new segment durable, removes the other old files, and writes the new
+// index.
 func (c *compaction) removeReplacedFiles(replaced []segment) {
 	s := c.s
 	if c.cleanupErr == nil {

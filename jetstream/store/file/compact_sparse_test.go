@@ -37,8 +37,8 @@ func (f readCountingFile) ReadAt(p []byte, off int64) (int, error) {
 	return f.File.ReadAt(p, off)
 }
 
-// Compaction does not read segments whose messages are all gone, except for the frames that remove older messages. The log
-// that it leaves is complete without a checkpoint.
+// Compaction does not read segments whose messages are all gone, except for the frames that remove older messages. The
+// log that it leaves is complete without a checkpoint.
 func TestCompactionSkipsGarbageSegments(t *testing.T) {
 	check := func(_ any, err error) {
 		t.Helper()

@@ -154,8 +154,8 @@ func (s *Store) stageConsumersLocked() {
 	s.changedConsumers = s.changedConsumers[:0]
 }
 
-// maxSharedSnapshotBytes is the estimated size above which a leader's snapshot of the consumers is left out of its changes. They
-// have to fit into a Raft entry, together with the largest message.
+// maxSharedSnapshotBytes is the estimated size above which a leader's snapshot of the consumers is left out of its
+// changes. They have to fit into a Raft entry, together with the largest message.
 const maxSharedSnapshotBytes = 1 << 20
 
 // snapshotConsumers stages the whole state of every consumer at the start of a new segment. The consumer records in

@@ -6,8 +6,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// A purge acknowledges the pending messages of every consumer, in order and in one batch. Logged one by one, they might not fit
-// into a Raft entry. This file replaces them with a shorter change that leads to the same state.
+// A purge acknowledges the pending messages of every consumer, in order and in one batch. Logged one by one, they might
+// not fit into a Raft entry. This file replaces them with a shorter change that leads to the same state.
 
 // ackRun describes consecutive staged changes, each of which has acknowledged the oldest pending message.
 type ackRun struct {
@@ -23,8 +23,9 @@ func (c *consumer) oldestPending() store.Pending {
 	return store.Pending{}
 }
 
-// joinAck is called after the acknowledgement of p, the oldest pending message, was staged at the given offset. If that continues
-// a run, the earlier ones become one cumulative acknowledgement. The last stays, because it decides the ack floor.
+// joinAck is called after the acknowledgement of p, the oldest pending message, was staged at the given offset. If that
+// continues a run, the earlier ones become one cumulative acknowledgement. The last stays, because it decides the ack
+// floor.
 func (c *consumer) joinAck(p store.Pending, offset int) {
 	run := &c.acks
 	// With consumer sequences out of order, an earlier acknowledgement could decide the ack floor.

@@ -274,8 +274,8 @@ func TestKillAfterLongBatch(t *testing.T) {
 	}
 }
 
-// recoverAndMatchModel opens the store after a crash, and returns the model, committed or pending, that matches its contents. It
-// fails if neither matches, or if the store reports damage.
+// recoverAndMatchModel opens the store after a crash, and returns the model, committed or pending, that matches its
+// contents. It fails if neither matches, or if the store reports damage.
 func recoverAndMatchModel(o Options, committed, pending *storetest.Model) (*storetest.Model, Recovery, error) {
 	s, err := Open(o)
 	if err != nil {

@@ -78,9 +78,9 @@ func smallStore(t *testing.T, opt Options, clean bool) (*vfs.Mem, *storetest.Mod
 	return disk.Clone(), m
 }
 
-// checkDamagedStore opens a damaged store and reads all messages. It returns an error unless each message is either intact or
-// covered by a report of damage. The result found reports whether the store detected the damage. [J-64] [J-66] [J-67]
-// [J-69]
+// checkDamagedStore opens a damaged store and reads all messages. It returns an error unless each message is either
+// intact or covered by a report of damage. The result found reports whether the store detected the damage. [J-64]
+// [J-66] [J-67] [J-69]
 func checkDamagedStore(disk *vfs.Mem, opt Options, m *storetest.Model) (found bool, err error) {
 	opt.FS = disk
 	opt.Dir = "x"
@@ -162,8 +162,8 @@ func checkDamagedStore(disk *vfs.Mem, opt Options, m *storetest.Model) (found bo
 	return found, nil
 }
 
-// forEachDamageVariant calls run in a subtest for each kind of store to damage: plain, compressed and encrypted, each after a
-// clean stop and after a kill.
+// forEachDamageVariant calls run in a subtest for each kind of store to damage: plain, compressed and encrypted, each
+// after a clean stop and after a kill.
 func forEachDamageVariant(t *testing.T, run func(t *testing.T, opt Options, clean bool)) {
 	for _, name := range []string{"always", "s2", "aes"} {
 		for _, clean := range []bool{true, false} {

@@ -25,8 +25,8 @@
 // at the next valid frame, and the sequences that are missing between the neighbouring frames are recorded as lost.
 // [J-65] [J-66] [J-67]
 //
-// With Options.Redo, a batch may be durable in the server's redo log before its segment is synced (redo.go). That log is
-// replayed before the store is read, so recovery finds the segments as if each batch had been synced.
+// With Options.Redo, a batch may be durable in the server's redo log before its segment is synced (redo.go). That log
+// is replayed before the store is read, so recovery finds the segments as if each batch had been synced.
 //
 // # Replication
 //
@@ -44,7 +44,7 @@
 // then mu. Messages are read from disk with neither lock held: a segment's file stays open until its last reader is
 // done.
 //
-// The writer does not wait for the disk work that it does not depend on: syncs of data that is acknowledged already, indexes,
-// checkpoints and the removal of files. That work is done in jobs (job.go), which hold neither lock during I/O. A reload of the state
-// and Close wait for all jobs first.
+// The writer does not wait for the disk work that it does not depend on: syncs of data that is acknowledged already,
+// indexes, checkpoints and the removal of files. That work is done in jobs (job.go), which hold neither lock during
+// I/O. A reload of the state and Close wait for all jobs first.
 package file

@@ -13,8 +13,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// TestAnyDiskCallFailsOnce makes one disk call fail, trying each call in turn. Either the store reports an error or nothing is
-// lost, and all acknowledged changes are present after a restart. [J-70]
+// TestAnyDiskCallFailsOnce makes one disk call fail, trying each call in turn. Either the store reports an error or
+// nothing is lost, and all acknowledged changes are present after a restart. [J-70]
 func TestAnyDiskCallFailsOnce(t *testing.T) {
 	for _, cause := range []error{vfs.ErrIO, vfs.ErrNoSpace} {
 		for n := 1; n < 140; n++ {

@@ -135,7 +135,8 @@ func TestQueriesAboutManySubjects(t *testing.T) {
 	}
 }
 
-// A count from the middle of a backlog runs on the stream's goroutine, so it must not read the position of each message. [I-3]
+// A count from the middle of a backlog runs on the stream's goroutine, so it must not read the position of each
+// message. [I-3]
 func TestCountOfFewSubjectsSkipsPositions(t *testing.T) {
 	const n, from, removed = 200_000, 1001, 150_001
 	disk := &vfs.Faults{FS: vfs.NewMem()}

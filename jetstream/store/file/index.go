@@ -150,7 +150,8 @@ type indexBuilder struct {
 	posts    []format.Position // the positions of the messages, grouped by subject
 }
 
-// readSubjects copies what groupBySubject needs from the store's state. ids has the subject of each of a segment's messages.
+// readSubjects copies what groupBySubject needs from the store's state. ids has the subject of each of a segment's
+// messages.
 func (w *indexBuilder) readSubjects(ids []subjects.ID, t *subjects.Table) {
 	if len(w.rowOf) < t.Len() {
 		w.rowOf = make([]uint32, t.Len()+t.Len()/4)
@@ -167,8 +168,8 @@ func (w *indexBuilder) readSubjects(ids []subjects.ID, t *subjects.Table) {
 	}
 }
 
-// groupBySubject groups the positions of the messages that readSubjects has seen, into w.posts and w.rows. Messages whose subject
-// ID is None are left out: they were removed before the segment was sealed.
+// groupBySubject groups the positions of the messages that readSubjects has seen, into w.posts and w.rows. Messages
+// whose subject ID is None are left out: they were removed before the segment was sealed.
 func (w *indexBuilder) groupBySubject(ents []format.Position) {
 	sortByHash(w.distinct)
 	w.rows = w.rows[:0]

@@ -6,8 +6,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file/format"
 )
 
-// indexJob sorts and writes the index of a sealed segment. The segment keeps its positions in memory until the index is installed.
-// The job takes no lock of the store, so a goroutine that holds mu may wait for it.
+// indexJob sorts and writes the index of a sealed segment. The segment keeps its positions in memory until the index is
+// installed. The job takes no lock of the store, so a goroutine that holds mu may wait for it.
 //
 // The index also lists removed messages. Recovery may start from a checkpoint that is older than the index, and must
 // then find the messages that were live when that checkpoint was written.
@@ -49,7 +49,8 @@ func (s *Store) findIndexJobLocked(g *segment) *indexJob {
 	return nil
 }
 
-// installIndexLocked waits for j, which may be nil, and makes its segment use the index in place of the positions in memory.
+// installIndexLocked waits for j, which may be nil, and makes its segment use the index in place of the positions in
+// memory.
 func (s *Store) installIndexLocked(j *indexJob) {
 	i := slices.Index(s.indexJobs, j)
 	if i < 0 {
@@ -68,8 +69,8 @@ func (s *Store) installIndexLocked(j *indexJob) {
 // buildIndexLocked writes and installs the index of a segment whose message positions are in memory.
 func (s *Store) buildIndexLocked(g *segment) { s.installIndexLocked(s.addIndexJobLocked(g)) }
 
-// startIndexLocked is like buildIndexLocked, but leaves the work to another goroutine if it can. The next seal or the next call of
-// Maintain installs the index.
+// startIndexLocked is like buildIndexLocked, but leaves the work to another goroutine if it can. The next seal or the
+// next call of Maintain installs the index.
 func (s *Store) startIndexLocked(g *segment) {
 	if s.opt.Go == nil {
 		s.buildIndexLocked(g)

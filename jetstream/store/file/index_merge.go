@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
-// This file finds many subjects in many indexes. The rows of an index are sorted by hash, so the subjects are sorted likewise
-// and merged with them. Looking each row up in a large subject table instead takes several cache misses.
+// This file finds many subjects in many indexes. The rows of an index are sorted by hash, so the subjects are sorted
+// likewise and merged with them. Looking each row up in a large subject table instead takes several cache misses.
 
 // hashedSubject is a subject with its hash.
 type hashedSubject struct {
@@ -31,8 +31,8 @@ func skipHashesBelow(list []hashedSubject, hash uint64) []hashedSubject {
 	return list[sort.Search(min(end, len(list)), func(i int) bool { return list[i].hash >= hash }):]
 }
 
-// eachSubjectOf calls yield for each subject of a sorted list that the index has, until yield fails. first and count are as for
-// searchPostings.
+// eachSubjectOf calls yield for each subject of a sorted list that the index has, until yield fails. first and count
+// are as for searchPostings.
 func (x *index) eachSubjectOf(list []hashedSubject, yield func(id subjects.ID, first, count int) error) error {
 	var rows positionReader
 	for i := 0; i < x.Rows && len(list) > 0; i++ {
@@ -59,14 +59,14 @@ func (s *Store) needsIndexScanLocked(m *subjects.Matcher, g *segment) bool {
 	return g.idx != nil && g.numLive > 0 && !m.MatchesAllKnownSubjects() && g.idx.shouldScanFor(m.MatchNewSubjects(&s.subjects))
 }
 
-// isWorthSortingLocked reports whether sorting the subjects that m matches costs less than looking up numRows rows in the
-// subject table.
+// isWorthSortingLocked reports whether sorting the subjects that m matches costs less than looking up numRows rows in
+// the subject table.
 func (s *Store) isWorthSortingLocked(m *subjects.Matcher, numRows int) bool {
 	return numRows > m.MatchNewSubjects(&s.subjects)/4
 }
 
-// sortedMatchesLocked lists the subjects that m matches and that have messages at or after from. Of subjects with the same
-// hash it lists one, because they share their row in an index.
+// sortedMatchesLocked lists the subjects that m matches and that have messages at or after from. Of subjects with the
+// same hash it lists one, because they share their row in an index.
 func (s *Store) sortedMatchesLocked(m *subjects.Matcher, from uint64) []hashedSubject {
 	list := make([]hashedSubject, 0, m.MatchNewSubjects(&s.subjects))
 	for id := range m.Each {
@@ -78,7 +78,8 @@ func (s *Store) sortedMatchesLocked(m *subjects.Matcher, from uint64) []hashedSu
 	return slices.CompactFunc(list, func(a, b hashedSubject) bool { return a.hash == b.hash })
 }
 
-// countSubjectsFrom counts the live messages at or after from whose subjects are in a sorted list. g must have an index.
+// countSubjectsFrom counts the live messages at or after from whose subjects are in a sorted list. g must have an
+// index.
 func (g *segment) countSubjectsFrom(list []hashedSubject, from uint64) (n uint64, err error) {
 	c := postingCounter{seg: g, from: from}
 	err = g.idx.eachSubjectOf(list, func(_ subjects.ID, first, count int) error { return c.add(first, count) })
@@ -112,15 +113,15 @@ func (c *postingCounter) add(first, count int) error {
 	return nil
 }
 
-// segmentSkipper speeds up one search for the next matching message, once that has scanned several indexes in vain. The zero
-// value is ready for use.
+// segmentSkipper speeds up one search for the next matching message, once that has scanned several indexes in vain. The
+// zero value is ready for use.
 type segmentSkipper struct {
 	numRows int             // rows of the indexes that the search has scanned
 	sorted  []hashedSubject // nil until sorting is worth it
 }
 
-// canSkipLocked reports whether g is known to have no matching message at or after from. If not, the caller scans its index,
-// and thereby also meets any error.
+// canSkipLocked reports whether g is known to have no matching message at or after from. If not, the caller scans its
+// index, and thereby also meets any error.
 func (k *segmentSkipper) canSkipLocked(s *Store, m *subjects.Matcher, g *segment, from uint64) bool {
 	if !s.isWorthSortingLocked(m, k.numRows) {
 		k.numRows += g.idx.Rows

@@ -6,11 +6,12 @@ import (
 	"sync/atomic"
 )
 
-// errJobPanicked is the result of a job whose work has not returned. The panic itself goes to the goroutine that ran the work.
+// errJobPanicked is the result of a job whose work has not returned. The panic itself goes to the goroutine that ran
+// the work.
 var errJobPanicked = errors.New("a job of the store has panicked")
 
-// job is disk work that the writer need not wait for. It runs once, on the first goroutine that calls run or finish. A job never
-// takes wmu, so the writer may wait for it.
+// job is disk work that the writer need not wait for. It runs once, on the first goroutine that calls run or finish. A
+// job never takes wmu, so the writer may wait for it.
 type job struct {
 	once        sync.Once
 	work        func()
@@ -41,7 +42,8 @@ func (j *job) finish() error {
 	return nil
 }
 
-// awaitCleanup waits for s.cleanup. After a panic it is unknown which files are left, so the store fails. REQUIRES: wmu, but not mu.
+// awaitCleanup waits for s.cleanup. After a panic it is unknown which files are left, so the store fails. REQUIRES:
+// wmu, but not mu.
 func (s *Store) awaitCleanup() error {
 	if err := s.cleanup.finish(); err != nil {
 		return s.markFailed(err)

@@ -67,8 +67,8 @@ func (s *jobStore) put(n int) {
 	}
 }
 
-// block makes the next matching call wait. The function that it returns waits for that call, runs meanwhile, and then lets the
-// call go on. A test hangs if meanwhile waits for the call.
+// block makes the next matching call wait. The function that it returns waits for that call, runs meanwhile, and then
+// lets the call go on. A test hangs if meanwhile waits for the call.
 func (s *jobStore) block(op vfs.Op, suffix string) (during func(meanwhile func())) {
 	reached, released := make(chan struct{}), make(chan struct{})
 	var isTaken atomic.Bool
@@ -263,8 +263,8 @@ func TestRollbackDuringCheckpoint(t *testing.T) {
 	s.checkAfterPowerLoss(170)
 }
 
-// Whenever the jobs run, and whenever the power fails, the log has no gap before its last segment, all that Sync has covered
-// survives, and no sequence is used twice. [J-62] [J-67]
+// Whenever the jobs run, and whenever the power fails, the log has no gap before its last segment, all that Sync has
+// covered survives, and no sequence is used twice. [J-62] [J-67]
 func TestCrashBetweenJobs(t *testing.T) {
 	from, to := testutil.SeedRange(40)
 	for seed := from; seed < to; seed++ {

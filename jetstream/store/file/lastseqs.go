@@ -12,8 +12,8 @@ import (
 // maxSingleLookups is the number of subjects up to which each is looked up by itself.
 const maxSingleLookups = 16
 
-// lastSeqsLocked returns the last sequence at or below upTo of each matching subject, in no particular order. An upTo of 0
-// means no bound. It may stop once it has more than limit sequences.
+// lastSeqsLocked returns the last sequence at or below upTo of each matching subject, in no particular order. An upTo
+// of 0 means no bound. It may stop once it has more than limit sequences.
 func (s *Store) lastSeqsLocked(m *subjects.Matcher, upTo uint64, limit int) ([]uint64, error) {
 	seqs := make([]uint64, 0, min(m.MatchNewSubjects(&s.subjects), limit))
 	var newer []hashedSubject // the subjects that have a message after upTo, and may have one before
@@ -44,9 +44,9 @@ func (s *Store) lastSeqsLocked(m *subjects.Matcher, upTo uint64, limit int) ([]u
 	return seqs, nil
 }
 
-// appendEarlierLastSeqsLocked appends the last sequence at or below upTo of each subject in list that has one. It visits each
-// segment once, newest first. Searching all segments for one subject after another would read the same index pages again and
-// again, because the cache holds few of them.
+// appendEarlierLastSeqsLocked appends the last sequence at or below upTo of each subject in list that has one. It
+// visits each segment once, newest first. Searching all segments for one subject after another would read the same
+// index pages again and again, because the cache holds few of them.
 func (s *Store) appendEarlierLastSeqsLocked(seqs []uint64, list []hashedSubject, upTo uint64, limit int) ([]uint64, error) {
 	q := lastSeqSearch{upTo: upTo, list: list, isWanted: make([]uint64, s.subjects.Len()/64+1), numWanted: len(list), seqs: seqs}
 	oldest := upTo

@@ -30,8 +30,8 @@ func (s *Store) markLostLocked(g *segment, seq uint64, off int64) {
 	s.removeFromStateLocked(seq, &f)
 }
 
-// estimateMessageInfoLocked returns the messageInfo of a message that cannot be read. It takes the subject from the index, and
-// estimates the accounted size from the size of the frame.
+// estimateMessageInfoLocked returns the messageInfo of a message that cannot be read. It takes the subject from the
+// index, and estimates the accounted size from the size of the frame.
 func (s *Store) estimateMessageInfoLocked(g *segment, seq uint64, off int64) messageInfo {
 	f := messageInfo{seg: g, off: off, frameBytes: s.frameSizeLocked(g, off), seq: seq, subjectID: s.subjectOfLocked(g, seq)}
 	if f.subjectID == subjects.None && g.idx != nil && s.opt.Replicated && !s.isLoadingLocked() {
@@ -54,8 +54,8 @@ func (s *Store) recordLossIfLastOnSubjectLocked(id subjects.ID, seq uint64) {
 	s.lostNewestBySubject[name] = seq
 }
 
-// stopReportingLostRangeLocked stops reporting the sequences in [first, last] as lost, and stages that change in the log. It is
-// called when those messages would have been removed anyway, for example by a purge or by expiry.
+// stopReportingLostRangeLocked stops reporting the sequences in [first, last] as lost, and stages that change in the
+// log. It is called when those messages would have been removed anyway, for example by a purge or by expiry.
 func (s *Store) stopReportingLostRangeLocked(first, last uint64) {
 	for _, r := range s.lost.Ranges {
 		if from, to := max(r.First, first), min(r.Last, last); from <= to {

@@ -23,13 +23,13 @@ type filterCursor struct {
 
 	seg            *segment          // the segment being read
 	matchPositions []format.Position // positions of the matching messages in seg
-	// matchPositions is complete from the sequence scannedFrom up to the index numScanned of seg's positions. If seg is the
-	// active segment and grows, checking resumes from there.
+	// matchPositions is complete from the sequence scannedFrom up to the index numScanned of seg's positions. If seg is
+	// the active segment and grows, checking resumes from there.
 	scannedFrom uint64
 	numScanned  int
 
-	// If all subjects match, the cursor reads the positions of seg directly. lastIndex is that of the last message found,
-	// whose sequence is lastSeq.
+	// If all subjects match, the cursor reads the positions of seg directly. lastIndex is that of the last message
+	// found, whose sequence is lastSeq.
 	positions positionReader
 	lastIndex int
 	lastSeq   uint64
@@ -37,8 +37,8 @@ type filterCursor struct {
 	window readAhead // data read ahead from the segment's file
 }
 
-// cursorInSteps is like cursorFor, for a caller that does not hold mu. It finds the subjects of a new filter without holding
-// up the writer for long.
+// cursorInSteps is like cursorFor, for a caller that does not hold mu. It finds the subjects of a new filter without
+// holding up the writer for long.
 func (s *Store) cursorInSteps(f *store.Filter) *filterCursor {
 	isNew := f != nil && f.Cache == nil
 	c := s.cursorFor(f)
@@ -120,9 +120,9 @@ func (s *Store) locateNext(c *filterCursor, fromSeq uint64, into *store.Record) 
 	return seq, at, nil
 }
 
-// loadWithReadAhead reads a message from the cursor's read-ahead buffer, or from disk if the buffer lacks it. If prefetch
-// is set and the reads appear to be sequential, a miss refills the buffer, starting at the message. The refill stops at
-// endOff, because later data may not have been written to the file yet.
+// loadWithReadAhead reads a message from the cursor's read-ahead buffer, or from disk if the buffer lacks it. If
+// prefetch is set and the reads appear to be sequential, a miss refills the buffer, starting at the message. The refill
+// stops at endOff, because later data may not have been written to the file yet.
 func (s *Store) loadWithReadAhead(c *filterCursor, g *segment, off, endOff int64, prefetch bool, into *store.Record) error {
 	w := &c.window
 	f := w.frame(g, off)
@@ -180,9 +180,9 @@ func (s *Store) nextMatchLocked(c *filterCursor, fromSeq uint64) (uint64, *segme
 	return 0, nil, 0, store.ErrNotFound
 }
 
-// matchBoundsLocked returns a range of sequences that contains all matching messages at or after from, and reports whether
-// first is known to be one of them. If many subjects match, it returns the rest of the stream, because examining each
-// subject for each message would cost more than it saves.
+// matchBoundsLocked returns a range of sequences that contains all matching messages at or after from, and reports
+// whether first is known to be one of them. If many subjects match, it returns the rest of the stream, because
+// examining each subject for each message would cost more than it saves.
 func (s *Store) matchBoundsLocked(m *subjects.Matcher, from uint64) (first, last uint64, isExact bool) {
 	if m.MatchNewSubjects(&s.subjects) > 16 {
 		return from, s.nextSeq - 1, false
@@ -226,7 +226,8 @@ func (c *filterCursor) nextLiveInSegment(g *segment, from uint64) (format.Positi
 	return 0, false, nil
 }
 
-// nextInSegmentLocked finds the first matching live message of one segment at or after from. No message after last matches.
+// nextInSegmentLocked finds the first matching live message of one segment at or after from. No message after last
+// matches.
 func (s *Store) nextInSegmentLocked(c *filterCursor, g *segment, from, last uint64) (format.Position, bool, error) {
 	if c.match.MatchesAllKnownSubjects() {
 		return c.nextLiveInSegment(g, from)
@@ -246,8 +247,8 @@ func (s *Store) nextInSegmentLocked(c *filterCursor, g *segment, from, last uint
 	return 0, false, nil
 }
 
-// collectMatchesLocked updates the cursor to list the positions of the matching messages of segment g, at least those with
-// sequences in [from, last]. c.match must be up to date.
+// collectMatchesLocked updates the cursor to list the positions of the matching messages of segment g, at least those
+// with sequences in [from, last]. c.match must be up to date.
 func (s *Store) collectMatchesLocked(c *filterCursor, g *segment, from, last uint64) error {
 	from = max(from, g.base)
 	if c.seg != g || from < c.scannedFrom {
@@ -300,8 +301,8 @@ func (s *Store) collectIndexMatchesLocked(c *filterCursor, g *segment) error {
 	return err
 }
 
-// eachMatchingSubjectLocked calls visit with the range of the posting list of each subject in a sealed segment that m matches.
-// If few subjects match, it looks up each of them; otherwise it scans all subjects in the index.
+// eachMatchingSubjectLocked calls visit with the range of the posting list of each subject in a sealed segment that m
+// matches. If few subjects match, it looks up each of them; otherwise it scans all subjects in the index.
 func (s *Store) eachMatchingSubjectLocked(m *subjects.Matcher, g *segment, visit func(first, count int) error) error {
 	if !g.idx.shouldScanFor(m.MatchNewSubjects(&s.subjects)) {
 		for id := range m.Each {
@@ -339,9 +340,9 @@ func (s *Store) eachMatchingSubjectLocked(m *subjects.Matcher, g *segment, visit
 	return nil
 }
 
-// searchPostings finds the first message of one subject whose sequence is at least seq, by binary search in the index of
-// g. The index has an array of message positions, grouped by subject. The subject's elements are [first, first+count),
-// and the result is an index into that array.
+// searchPostings finds the first message of one subject whose sequence is at least seq, by binary search in the index
+// of g. The index has an array of message positions, grouped by subject. The subject's elements are [first,
+// first+count), and the result is an index into that array.
 func searchPostings(g *segment, first, count int, seq uint64) (int, error) {
 	var err error
 	i := sort.Search(count, func(i int) bool {
@@ -445,8 +446,8 @@ func (s *Store) lastOfSubjectLocked(id subjects.ID, upTo uint64) (uint64, error)
 	return 0, store.ErrNotFound
 }
 
-// lastInPostings returns the sequence of a subject's last live message in g at or below upTo, or 0 if there is none. first
-// and count are as for searchPostings.
+// lastInPostings returns the sequence of a subject's last live message in g at or below upTo, or 0 if there is none.
+// first and count are as for searchPostings.
 func lastInPostings(g *segment, first, count int, upTo uint64) (uint64, error) {
 	end := first + count
 	if upTo < g.lastSeq {

@@ -74,8 +74,8 @@ type Options struct {
 	// Without EndAtGap that data is kept, and the messages in the gap are reported as lost.
 	EndAtGap bool
 
-	// ShortLived is set if nearly all messages are removed soon after they were written. A compaction then does not copy
-	// many recent messages, unless the disk is full.
+	// ShortLived is set if nearly all messages are removed soon after they were written. A compaction then does not
+	// copy many recent messages, unless the disk is full.
 	ShortLived bool
 
 	// DiskFull reports whether the disk is low on space. While it returns true, the store frees space as early as it
@@ -90,8 +90,8 @@ type Options struct {
 	// progress.
 	Drain func() (resume func())
 
-	// Go runs fn on another goroutine, for work that the writer would otherwise wait for when a segment is full. Close waits for
-	// that work. Go may be nil; the store then does everything on the goroutines that call it.
+	// Go runs fn on another goroutine, for work that the writer would otherwise wait for when a segment is full. Close
+	// waits for that work. Go may be nil; the store then does everything on the goroutines that call it.
 	Go func(name string, fn func())
 
 	// Compress compresses each message's headers and payload with S2, if that saves space.

@@ -42,8 +42,8 @@ func (r *positionReader) readPage(x *index, n int) ([]byte, error) {
 	return r.page, nil
 }
 
-// search returns the index of the first position in g whose sequence is at least seq, or the number of positions if there
-// is none. It starts at the index that seq would have if the segment's gaps were evenly spread.
+// search returns the index of the first position in g whose sequence is at least seq, or the number of positions if
+// there is none. It starts at the index that seq would have if the segment's gaps were evenly spread.
 func (r *positionReader) search(g *segment, seq uint64) (int, error) {
 	n := g.numPositions()
 	if n == 0 || seq <= g.base {
@@ -55,8 +55,8 @@ func (r *positionReader) search(g *segment, seq uint64) (int, error) {
 	return r.searchNear(g, seq, int((seq-g.base)*uint64(n)/(g.lastSeq-g.base+1)))
 }
 
-// searchNear is like search, but starts at the index guess. From there it takes growing steps until it has passed seq, and
-// then bisects.
+// searchNear is like search, but starts at the index guess. From there it takes growing steps until it has passed seq,
+// and then bisects.
 func (r *positionReader) searchNear(g *segment, seq uint64, guess int) (int, error) {
 	lo, hi := 0, g.numPositions()
 	for step := 1; lo < hi; step *= 2 {
@@ -171,7 +171,8 @@ func (g *segment) countRemovedFrom(seq uint64) (n uint64) {
 	return n
 }
 
-// dropRemovedSeqsLocked deletes the sequences of removed messages from a sorted list. All of them must have had a message.
+// dropRemovedSeqsLocked deletes the sequences of removed messages from a sorted list. All of them must have had a
+// message.
 func (s *Store) dropRemovedSeqsLocked(seqs []uint64) []uint64 {
 	kept := seqs[:0]
 	seqs = seqs[sort.Search(len(seqs), func(i int) bool { return seqs[i] >= s.firstLiveSeq }):]

@@ -72,14 +72,16 @@ func (s *Store) removeMatchingLocked(m *subjects.Matcher, below uint64, hasWildc
 	for id := range m.MatchingIDs(&s.subjects) {
 		numMatching += s.subjects.Entry(id).Messages
 	}
-	// One pass through the segments reads each part of them once, whereas a removal by subject returns to them for each subject.
+	// One pass through the segments reads each part of them once, whereas a removal by subject returns to them for each
+	// subject.
 	if numMatching >= minPurgeInOrder && hasWildcard {
 		s.removeInOrderLocked(&orderedRemoval{cursor: filterCursor{match: m}, below: below}, s.totals.Messages)
 	}
 	s.removeBySubjectLocked(m, below)
 }
 
-// removeBySubjectLocked is like removeMatchingLocked, but takes one subject after another. It also removes damaged messages.
+// removeBySubjectLocked is like removeMatchingLocked, but takes one subject after another. It also removes damaged
+// messages.
 func (s *Store) removeBySubjectLocked(m *subjects.Matcher, below uint64) {
 	for id := range m.MatchingIDs(&s.subjects) {
 		s.purgeSubjectIDLocked(id, below)
@@ -93,8 +95,8 @@ type orderedRemoval struct {
 	skippedSome bool // a message or an index could not be read, so removeBySubjectLocked must follow
 }
 
-// removeInOrderLocked continues r for up to maxMessages messages, and reports whether r has reached its end. It does not log
-// the removals.
+// removeInOrderLocked continues r for up to maxMessages messages, and reports whether r has reached its end. It does
+// not log the removals.
 func (s *Store) removeInOrderLocked(r *orderedRemoval, maxMessages uint64) (done bool) {
 	for range maxMessages {
 		seq, _, _, err := s.nextMatchLocked(&r.cursor, r.from)
@@ -152,8 +154,8 @@ func (s *Store) purgeBoundForKeepLocked(filter string, numToKeep uint64) uint64 
 	return seq
 }
 
-// findSegmentOfNewestLocked returns the segment in which the newest n matching messages begin, and how many older matches
-// that segment has. It returns false if an index cannot be read.
+// findSegmentOfNewestLocked returns the segment in which the newest n matching messages begin, and how many older
+// matches that segment has. It returns false if an index cannot be read.
 func (s *Store) findSegmentOfNewestLocked(c *filterCursor, n uint64) (g *segment, surplus uint64, ok bool) {
 	for _, g := range slices.Backward(s.segs) {
 		count, err := s.countInSegmentLocked(c, g, g.base, s.nextSeq-1)

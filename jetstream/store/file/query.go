@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
-// withIndexRetry runs query under the read lock. If the query fails because of a damaged index, withIndexRetry rebuilds all
-// damaged indexes and runs the query once more.
+// withIndexRetry runs query under the read lock. If the query fails because of a damaged index, withIndexRetry rebuilds
+// all damaged indexes and runs the query once more.
 func (s *Store) withIndexRetry(query func() error) error {
 	var err error
 	s.withReadLock(func() { err = query() })
@@ -79,7 +79,8 @@ func (s *Store) lastMatchingSeqLocked(m *subjects.Matcher, upTo uint64) (last ui
 	return last, nil
 }
 
-// lastSeqUpToLocked returns the subject's last sequence at or below upTo, or 0 if there is none. An upTo of 0 means no limit.
+// lastSeqUpToLocked returns the subject's last sequence at or below upTo, or 0 if there is none. An upTo of 0 means no
+// limit.
 func (s *Store) lastSeqUpToLocked(id subjects.ID, upTo uint64) (uint64, error) {
 	e := s.subjects.Entry(id)
 	switch {
@@ -141,8 +142,8 @@ func (s *Store) LastSeqs(f *store.Filter, upTo uint64, limit int) ([]uint64, boo
 	return seqs, true
 }
 
-// HasLostLastMessage reports whether the last message of a subject that matches f was lost to damage. For such a subject,
-// LastSeqs returns an older sequence or none. Messages above upTo do not count, unless upTo is 0.
+// HasLostLastMessage reports whether the last message of a subject that matches f was lost to damage. For such a
+// subject, LastSeqs returns an older sequence or none. Messages above upTo do not count, unless upTo is 0.
 func (s *Store) HasLostLastMessage(f *store.Filter, upTo uint64) bool {
 	match := s.cursorFor(f).match
 	s.mu.RLock()
@@ -314,8 +315,8 @@ func (s *Store) Subjects(f *store.Filter) iter.Seq[store.SubjectState] {
 	}
 }
 
-// Deleted implements store.Stream. If an index cannot be read or rebuilt, the ranges end there, because callers would drop the
-// live messages in a wrong one.
+// Deleted implements store.Stream. If an index cannot be read or rebuilt, the ranges end there, because callers would
+// drop the live messages in a wrong one.
 func (s *Store) Deleted() iter.Seq[store.SeqRange] {
 	return func(yield func(store.SeqRange) bool) {
 		var at uint64                       // a retry continues here
@@ -388,8 +389,8 @@ func (s *Store) firstTime(seq uint64) time.Time {
 	return s.firstTimeCache.time
 }
 
-// LoadLastLocally loads the last message on a literal subject. Unlike LastFor, it allocates nothing and never waits for another
-// replica. After an error other than store.ErrNotFound, LastFor may still succeed.
+// LoadLastLocally loads the last message on a literal subject. Unlike LastFor, it allocates nothing and never waits for
+// another replica. After an error other than store.ErrNotFound, LastFor may still succeed.
 func (s *Store) LoadLastLocally(subj []byte, into *store.Record) error {
 	seq, err := s.lastSeqIfIntact(subj)
 	if err != nil {

@@ -32,8 +32,8 @@ type Recovery struct {
 	// Skipped is the number of sequences after the last message that will never be assigned, because messages with
 	// those sequences may have been acknowledged before the crash. [J-67]
 	Skipped uint64
-	// Trimmed is set if the limits have removed messages, because they were lowered just before the crash. The consumers' states
-	// do not reflect that yet.
+	// Trimmed is set if the limits have removed messages, because they were lowered just before the crash. The
+	// consumers' states do not reflect that yet.
 	Trimmed bool
 	// Damage lists everything that failed verification.
 	Damage []Damage
@@ -413,8 +413,8 @@ func (r *recoverer) replaySegment(g *segment, end int64, known bool) error {
 // Future acknowledgements and newer segments will depend on its contents. If this sync fails, the store's next sync
 // rewrites the segment's data. [J-60]
 func (r *recoverer) syncReplayedSegment(g *segment, f vfs.File) {
-	// If tornTailUnacked is set, the running process is reloading its state rather than recovering from a crash. No sync
-	// is needed then, because unsyncedParts already lists the unsynced data.
+	// If tornTailUnacked is set, the running process is reloading its state rather than recovering from a crash. No
+	// sync is needed then, because unsyncedParts already lists the unsynced data.
 	if r.tornTailUnacked || g.end <= format.DataStart {
 		return
 	}
@@ -499,8 +499,8 @@ func (r *recoverer) checkRebuiltSegment(g *segment) {
 	}
 }
 
-// ignoreDamageFromErasures removes false alarms from the damage report. An interrupted erasure leaves a half-overwritten
-// message that looks like damage, but a later frame in the log shows that the message was removed.
+// ignoreDamageFromErasures removes false alarms from the damage report. An interrupted erasure leaves a
+// half-overwritten message that looks like damage, but a later frame in the log shows that the message was removed.
 func (r *recoverer) ignoreDamageFromErasures() {
 	bad := map[string]bool{}
 	r.report.Damage = slices.DeleteFunc(r.report.Damage, func(d Damage) bool {
@@ -519,8 +519,8 @@ func (r *recoverer) ignoreDamageFromErasures() {
 	}
 }
 
-// markLostAsRemoved marks lost sequences as removed in their segments, because an index written before the damage may still
-// list them.
+// markLostAsRemoved marks lost sequences as removed in their segments, because an index written before the damage may
+// still list them.
 func (r *recoverer) markLostAsRemoved(x store.SeqRange) {
 	s := r.s
 	for i := s.findSegment(x.First); i < len(s.segs) && s.segs[i].base <= x.Last; i++ {

@@ -32,7 +32,8 @@ type redoState struct {
 
 var errLoggedBatchesMissing = errors.New("the segment lacks batches that are in the redo log")
 
-// IsSharingSyncs reports whether the last commit shared its sync with other stores, whose commits then returned at the same time.
+// IsSharingSyncs reports whether the last commit shared its sync with other stores, whose commits then returned at the
+// same time.
 func (s *Store) IsSharingSyncs() bool { return s.redo.inUse.Load() }
 
 // syncBatch makes the written batch at offset from durable. After ErrFull the caller must undo it. REQUIRES: wmu.
@@ -68,13 +69,15 @@ func (s *Store) syncBatch(from int64) error {
 	return err
 }
 
-// canUseRedoLog reports whether the batch that was just written may go to the redo log. See the invariants of package redo.
+// canUseRedoLog reports whether the batch that was just written may go to the redo log. See the invariants of package
+// redo.
 func (s *Store) canUseRedoLog() bool {
 	overwritesSyncedZeros := s.redo.zerosEnd.segment == s.active.id && s.writtenEnd+paddingBytes <= s.redo.zerosEnd.off
 	return s.opt.Sync == SyncAlways && overwritesSyncedZeros && len(s.batch.erasures) == 0 && !s.isDiskFull()
 }
 
-// reportSyncToRedoLog takes the result of syncing the segments, and returns the result of the whole sync. REQUIRES: wmu.
+// reportSyncToRedoLog takes the result of syncing the segments, and returns the result of the whole sync. REQUIRES:
+// wmu.
 func (s *Store) reportSyncToRedoLog(err error) error {
 	if s.redo.writer == nil {
 		return err
@@ -114,8 +117,8 @@ func (s *Store) syncLoggedBatches() error {
 	return s.replayLoggedBatches()
 }
 
-// replayLoggedBatches restores the batches that are durable only in the redo log, which an error may have dropped from their
-// segment. If it fails, the redo log keeps them and tries again later. REQUIRES: wmu.
+// replayLoggedBatches restores the batches that are durable only in the redo log, which an error may have dropped from
+// their segment. If it fails, the redo log keeps them and tries again later. REQUIRES: wmu.
 func (s *Store) replayLoggedBatches() error {
 	if s.redo.writer == nil {
 		return nil
@@ -125,7 +128,8 @@ func (s *Store) replayLoggedBatches() error {
 	return s.redo.writer.Replay()
 }
 
-// lacksLoggedBatchesLocked reports whether a reload has missed acknowledged batches, because they could not be replayed.
+// lacksLoggedBatchesLocked reports whether a reload has missed acknowledged batches, because they could not be
+// replayed.
 func (s *Store) lacksLoggedBatchesLocked() bool {
 	for _, g := range s.segs {
 		if g.id == s.redo.end.segment && g.header.Generation == 0 {

@@ -9,10 +9,10 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// ensureGuard reports whether the store has the guard file (see format.GuardName), which it needs before it uses the redo log. It
-// creates the file once the store's commits keep overlapping others. That costs two syncs, so the file then stays until Close.
-// A single overlap is not enough: after a brief stall of the disk, those syncs would delay further stores, which would all
-// create their guards too. REQUIRES: wmu.
+// ensureGuard reports whether the store has the guard file (see format.GuardName), which it needs before it uses the
+// redo log. It creates the file once the store's commits keep overlapping others. That costs two syncs, so the file
+// then stays until Close. A single overlap is not enough: after a brief stall of the disk, those syncs would delay
+// further stores, which would all create their guards too. REQUIRES: wmu.
 func (s *Store) ensureGuard(keepsOverlapping bool) bool {
 	if !s.redo.isGuardDurable && keepsOverlapping {
 		s.redo.mayHaveGuard = true
@@ -34,7 +34,8 @@ func (s *Store) removeGuard() {
 	}
 }
 
-// skipSeqsLostInRedoLog skips the sequences that the unreadable part of a redo log may have held. g is the last segment. [J-67]
+// skipSeqsLostInRedoLog skips the sequences that the unreadable part of a redo log may have held. g is the last
+// segment. [J-67]
 func (r *recoverer) skipSeqsLostInRedoLog(g *segment) error {
 	if !r.hasRedoSkip {
 		return nil

@@ -21,7 +21,8 @@ var (
 
 func losePower(disk *vfs.Mem) *vfs.Mem { return disk.Crash(rand.New(rand.NewPCG(1, 1))) }
 
-// crashWithLoggedTexts returns a disk on which only the log has the latest messages of store x. Store quiet has not used the log.
+// crashWithLoggedTexts returns a disk on which only the log has the latest messages of store x. Store quiet has not
+// used the log.
 func crashWithLoggedTexts(t *testing.T) *vfs.Mem {
 	disk := vfs.NewMem()
 	b := newRedoBench(t, disk)
@@ -81,7 +82,8 @@ func TestRedoLogRestoresADamagedMessage(t *testing.T) {
 	})
 }
 
-// The sequence in an unreadable record stays unused, wherever the power fails again, and although the disk is then full. [J-67]
+// The sequence in an unreadable record stays unused, wherever the power fails again, and although the disk is then
+// full. [J-67]
 func TestSkipAfterADamagedRedoLogIsDurable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		crashed := crashWithLoggedTexts(t)
@@ -135,8 +137,8 @@ func TestAppendThroughRedoLogAllocs(t *testing.T) {
 		defer func() { b.check(errors.Join(s.Close(), b.log.Close())) }()
 		startRedoLog(vfs.OS{}, b.log)
 		recs, shared := benchBatch(4, 4, 16), 0
-		// AllocsPerRun rounds down, which hides the occasional growth of buffers. With two commits per run, it does not hide an
-		// allocation that most commits make.
+		// AllocsPerRun rounds down, which hides the occasional growth of buffers. With two commits per run, it does not
+		// hide an allocation that most commits make.
 		n := testing.AllocsPerRun(200, func() {
 			for range 2 {
 				appendAndCommit(t, s, recs)

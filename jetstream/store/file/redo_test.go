@@ -35,8 +35,8 @@ func (f fakeStreams) StreamCreated(dir string) (time.Time, bool) {
 	return time.Time{}, err == nil
 }
 
-// recoverBusyRedoLog recovers the redo log of the directory "streams". To the log, other stores always seem to be committing,
-// so that it takes every batch that it can.
+// recoverBusyRedoLog recovers the redo log of the directory "streams". To the log, other stores always seem to be
+// committing, so that it takes every batch that it can.
 func recoverBusyRedoLog(fs vfs.FS) (*redo.Log, error) {
 	l := redo.New(fs, "streams", "streams", func(error) {})
 	if _, err := l.Recover(fakeStreams{fs}); err != nil {
@@ -49,8 +49,8 @@ func recoverBusyRedoLog(fs vfs.FS) (*redo.Log, error) {
 	return l, err
 }
 
-// cutPowerAtCall returns a file system that loses power at its nth call. The function returns what is left of the disk, and cuts
-// the power first if necessary.
+// cutPowerAtCall returns a file system that loses power at its nth call. The function returns what is left of the disk,
+// and cuts the power first if necessary.
 func cutPowerAtCall(disk *vfs.Mem, nth int, rng *rand.Rand) (vfs.FS, func() *vfs.Mem) {
 	var mu sync.Mutex
 	var wreck *vfs.Mem
@@ -71,7 +71,8 @@ func cutPowerAtCall(disk *vfs.Mem, nth int, rng *rand.Rand) (vfs.FS, func() *vfs
 	}}, cut
 }
 
-// With a redo log, a store recovers from a power loss as in TestCrashAnywhere, also if the power fails again during the replay.
+// With a redo log, a store recovers from a power loss as in TestCrashAnywhere, also if the power fails again during the
+// replay.
 func TestCrashAnywhereWithRedoLog(t *testing.T) {
 	from, to := testutil.SeedRange(60)
 	for seed := from; seed < to; seed++ {
@@ -84,7 +85,8 @@ func TestCrashAnywhereWithRedoLog(t *testing.T) {
 	}
 }
 
-// startRedoLog commits to a scratch store until the log has its file. From then on, the log works only while a store waits for it.
+// startRedoLog commits to a scratch store until the log has its file. From then on, the log works only while a store
+// waits for it.
 func startRedoLog(fs vfs.FS, l *redo.Log) {
 	if s, err := Open(Options{FS: fs, Dir: "streams/scratch", Redo: l}); err == nil {
 		_, _ = commitText(s, "first"), commitText(s, "second") // the power may be off already
@@ -184,8 +186,8 @@ func storedTexts(s *Store) (texts []string) {
 	return texts
 }
 
-// Concurrent stores lose no acknowledged message in a power loss, although writes and syncs of the log and the segments fail
-// now and then, and the log's file is replaced.
+// Concurrent stores lose no acknowledged message in a power loss, although writes and syncs of the log and the segments
+// fail now and then, and the log's file is replaced.
 func TestConcurrentStoresWithRedoLogAndFaults(t *testing.T) {
 	from, to := testutil.SeedRange(50)
 	for seed := from; seed < to; seed++ {
@@ -228,7 +230,8 @@ func TestConcurrentStoresWithRedoLogAndFaults(t *testing.T) {
 	}
 }
 
-// A commit through the redo log syncs no segment. Once the log is idle, its file and the copy of an erased message are gone.
+// A commit through the redo log syncs no segment. Once the log is idle, its file and the copy of an erased message are
+// gone.
 func TestRedoLogIsRemovedWhenIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := vfs.NewMem()

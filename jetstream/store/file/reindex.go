@@ -23,7 +23,8 @@ func (s *Store) reindexLocked(g *segment) error {
 	return nil
 }
 
-// isIndexIncompleteLocked reports whether a segment's index lists fewer live messages than the expected number, g.numLive.
+// isIndexIncompleteLocked reports whether a segment's index lists fewer live messages than the expected number,
+// g.numLive.
 func (s *Store) isIndexIncompleteLocked(g *segment) bool {
 	live := uint64(0)
 	for i := range g.numPositions() {
@@ -109,8 +110,9 @@ func (s *Store) scanMessagesLocked(g *segment) ([]format.Position, []subjects.ID
 	return ents, ids, nil
 }
 
-// markUnindexedAsLostLocked records as lost the live messages that are missing from a segment's rebuilt index. The subjects
-// of those messages are unknown, so it recomputes the message counts of all subjects from the remaining messages.
+// markUnindexedAsLostLocked records as lost the live messages that are missing from a segment's rebuilt index. The
+// subjects of those messages are unknown, so it recomputes the message counts of all subjects from the remaining
+// messages.
 func (s *Store) markUnindexedAsLostLocked(g *segment) {
 	g.damaged = true
 	have := map[uint64]bool{}
@@ -132,8 +134,8 @@ func (s *Store) markUnindexedAsLostLocked(g *segment) {
 	s.recountSubjectsLocked()
 }
 
-// recountSubjectsLocked recomputes each subject's message count and its first and last sequence from the positions in all
-// segments.
+// recountSubjectsLocked recomputes each subject's message count and its first and last sequence from the positions in
+// all segments.
 func (s *Store) recountSubjectsLocked() {
 	type sum struct{ n, first, last uint64 }
 	sums := make([]sum, s.subjects.Len())

@@ -7,8 +7,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
-// listSegmentLocked adds the live messages of a segment that is about to be dropped to the store.RemovalList. It reads no
-// message, and leaves out those for which the index cannot be read. numDropped counts the messages of the whole removal.
+// listSegmentLocked adds the live messages of a segment that is about to be dropped to the store.RemovalList. It reads
+// no message, and leaves out those for which the index cannot be read. numDropped counts the messages of the whole
+// removal.
 func (s *Store) listSegmentLocked(g *segment, numDropped uint64) {
 	if !s.removals.IsKeepingDetails() || g.numLive == 0 {
 		return
@@ -39,8 +40,8 @@ func (s *Store) subjectName(id subjects.ID) []byte {
 	return s.subjects.Name(id)
 }
 
-// findLiveRun returns the first range [first, end) at or after seq in which each sequence has a live message in g. The range is
-// empty if there is none, or if the index cannot be read.
+// findLiveRun returns the first range [first, end) at or after seq in which each sequence has a live message in g. The
+// range is empty if there is none, or if the index cannot be read.
 func (r *positionReader) findLiveRun(g *segment, seq uint64) (first, end uint64) {
 	for seq = g.skipRemoved(seq); seq <= g.lastSeq; seq = g.skipRemoved(seq) {
 		end = g.skipLive(seq)
@@ -71,8 +72,8 @@ func (r *positionReader) findLiveRun(g *segment, seq uint64) (first, end uint64)
 	return 0, 0
 }
 
-// LoadRemoved reads a message that has just been removed, as long as its segment still has it. It is for the messages that a
-// write replaces without reading them; see sizeNote. Only the stream's goroutine may call it.
+// LoadRemoved reads a message that has just been removed, as long as its segment still has it. It is for the messages
+// that a write replaces without reading them; see sizeNote. Only the stream's goroutine may call it.
 func (s *Store) LoadRemoved(seq uint64, into *store.Record) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -98,9 +99,9 @@ func (s *Store) LoadRemoved(seq uint64, into *store.Record) error {
 	return g.codec.DecodeMessage(frame, p.FileOffset(), into)
 }
 
-// EachRemoved calls yield, in order, for the removed messages from the sequence from to just before end that are still on disk, and
-// were stored at or after the time since. It passes over those that it cannot read. yield must not use the store or keep the record.
-// Only the stream's goroutine may call it.
+// EachRemoved calls yield, in order, for the removed messages from the sequence from to just before end that are still
+// on disk, and were stored at or after the time since. It passes over those that it cannot read. yield must not use the
+// store or keep the record. Only the stream's goroutine may call it.
 func (s *Store) EachRemoved(from, end uint64, since int64, yield func(*store.Record)) {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()

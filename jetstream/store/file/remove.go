@@ -141,7 +141,8 @@ func (s *Store) removeFromStateLocked(seq uint64, f *messageInfo) {
 	}
 }
 
-// removeFromTotalsLocked marks one message as removed, and subtracts it from the totals of its segment and of the stream.
+// removeFromTotalsLocked marks one message as removed, and subtracts it from the totals of its segment and of the
+// stream.
 func (s *Store) removeFromTotalsLocked(g *segment, seq uint64, frame int64, account uint64) {
 	g.markRemoved(seq)
 	g.numLive--
@@ -300,8 +301,8 @@ func (s *Store) removeFirstMessageLocked() (subjects.ID, bool) {
 	return f.subjectID, true
 }
 
-// enforceLimitsLocked removes the oldest messages until the stream is within its limits. It returns the number of removed
-// messages and the subject of the last one.
+// enforceLimitsLocked removes the oldest messages until the stream is within its limits. It returns the number of
+// removed messages and the subject of the last one.
 func (s *Store) enforceLimitsLocked() (removed int, subject []byte) {
 	for s.limits.Exceeded(s.accountedTotalsLocked()) {
 		s.removals.SetCause(s.limits.ExceededCause(s.accountedTotalsLocked()))

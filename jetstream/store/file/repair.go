@@ -45,8 +45,8 @@ func (s *Store) Next(f *store.Filter, from uint64, into *store.Record) (uint64, 
 }
 
 // LoadCommitted reads a message from this server's files on behalf of another replica. It never reveals uncommitted
-// changes: it returns store.ErrNotFound if the message is not committed yet, or if its removal might not be. Any removal
-// might be uncommitted while the store has pending changes, or after the store has failed.
+// changes: it returns store.ErrNotFound if the message is not committed yet, or if its removal might not be. Any
+// removal might be uncommitted while the store has pending changes, or after the store has failed.
 func (s *Store) LoadCommitted(seq uint64, into *store.Record) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -63,8 +63,8 @@ func (s *Store) LoadCommitted(seq uint64, into *store.Record) error {
 // repairRetryCalls is the number of Maintain calls after which a failed repair is retried.
 const repairRetryCalls = 60
 
-// chooseSegmentToRepairLocked returns a damaged segment whose repair has not been attempted recently, or nil if there is
-// none.
+// chooseSegmentToRepairLocked returns a damaged segment whose repair has not been attempted recently, or nil if there
+// is none.
 func (s *Store) chooseSegmentToRepairLocked() *segment {
 	for _, g := range s.segs {
 		if s.fetch != nil && g.damaged && g.id > s.lastRepairSegmentID {
@@ -98,7 +98,8 @@ func (c *compaction) beginRepair(e *compactionInput) error {
 	return err
 }
 
-// listLiveMessagesLocked lists the sequences of the segment's live messages, all of which the repaired segment must contain.
+// listLiveMessagesLocked lists the sequences of the segment's live messages, all of which the repaired segment must
+// contain.
 func (c *compaction) listLiveMessagesLocked(e *compactionInput) error {
 	c.remainingSeqs = nil
 	for i := range e.seg.numPositions() {

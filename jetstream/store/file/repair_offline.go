@@ -24,11 +24,12 @@ type RepairReport struct {
 
 // Repair repairs the files of a stream, which must not be open. It rebuilds the stream's state from the segments,
 // ignoring the checkpoint, and records unreadable messages as lost. It then rewrites each damaged segment, leaving out
-// the damaged bytes. The original files are kept under lost-* names. Repair implements the command `midge store repair`.
+// the damaged bytes. The original files are kept under lost-* names. Repair implements the command `midge store
+// repair`.
 //
 // Do not use Repair on replicated data: a stream's replica, the journal (the Raft log) or the meta group's store. A
-// server that finds damage in such data restores it from the other servers. After Repair the files would look intact, so
-// the server would never fetch the missing data.
+// server that finds damage in such data restores it from the other servers. After Repair the files would look intact,
+// so the server would never fetch the missing data.
 func Repair(opt Options, progress Progress) (*RepairReport, error) {
 	if progress == nil {
 		progress = func(int64, int64) {}
@@ -100,8 +101,9 @@ func (s *Store) quarantineHeaderlessSegments() error {
 
 // checkpointFindings is what Repair learns from opening a stream with its checkpoint, before it deletes the checkpoint.
 type checkpointFindings struct {
-	// nextSeq is the sequence of the stream's next message, or 0 if it is unknown. Only the checkpoint shows that a stream
-	// was closed cleanly. Without it, a stream that does not sync every write would skip sequences as it does after a crash.
+	// nextSeq is the sequence of the stream's next message, or 0 if it is unknown. Only the checkpoint shows that a
+	// stream was closed cleanly. Without it, a stream that does not sync every write would skip sequences as it does
+	// after a crash.
 	nextSeq uint64
 	skipped uint64   // number of sequences before nextSeq that were skipped just now
 	damage  []Damage // set only if the end of the log is missing
@@ -111,8 +113,8 @@ type checkpointFindings struct {
 // the only record of the sequences that were stored there. prepareRepair then logs those sequences as lost, and returns
 // what it found. It fails without changing anything if the stream is in use or cannot be opened. [J-67]
 //
-// prepareRepair also clears the encryption keys in opt if the stream has no intact encrypted file to verify them against.
-// Otherwise Repair might encrypt the stream with a wrong key, and the server could not open it.
+// prepareRepair also clears the encryption keys in opt if the stream has no intact encrypted file to verify them
+// against. Otherwise Repair might encrypt the stream with a wrong key, and the server could not open it.
 func prepareRepair(opt *Options) (checkpointFindings, error) {
 	c, err := newChecker(*opt, nil)
 	if err != nil {
@@ -151,8 +153,8 @@ func prepareRepair(opt *Options) (checkpointFindings, error) {
 	if !lacksEnd {
 		return found, s.Close()
 	}
-	// Read the last segment's messages to find the damaged ones. Open may have missed them: for the part of the log that
-	// the checkpoint covers, it checks file sizes but reads no messages.
+	// Read the last segment's messages to find the damaged ones. Open may have missed them: for the part of the log
+	// that the checkpoint covers, it checks file sizes but reads no messages.
 	if last := len(c.r.segments) - 1; last >= 0 {
 		if err := s.scanForLostMessagesFrom(c.r.segments[last].base); err != nil {
 			return checkpointFindings{}, errors.Join(err, s.Close())
@@ -177,8 +179,8 @@ func (s *Store) scanForLostMessagesFrom(seq uint64) error {
 	}
 }
 
-// restoreHeaderCopy repairs a segment's header, which is stored twice. If one copy is damaged, it is overwritten with the
-// other.
+// restoreHeaderCopy repairs a segment's header, which is stored twice. If one copy is damaged, it is overwritten with
+// the other.
 func restoreHeaderCopy(opt Options, id uint64) (err error) {
 	f, err := opt.FS.Open(opt.Dir + "/" + format.SegmentName(id))
 	if err != nil {

@@ -7,12 +7,12 @@ import (
 
 // This file is on the hot path of message handling.
 //
-// In a stream that keeps one message for each subject, such as a bucket without history, every write removes a message at
-// a random place. Reading that message for its size would take two system calls, one for the index and one for the
+// In a stream that keeps one message for each subject, such as a bucket without history, every write removes a message
+// at a random place. Reading that message for its size would take two system calls, one for the index and one for the
 // segment. So the store notes the size of each message that it appends in the subject table.
 
-// sizeNote holds a message's store.FileMsgBytes, whether it has headers, and by how much its frame is larger. Zero means
-// that they are unknown.
+// sizeNote holds a message's store.FileMsgBytes, whether it has headers, and by how much its frame is larger. Zero
+// means that they are unknown.
 type sizeNote uint32
 
 // The layout of a sizeNote, from the lowest bit: the frame's surplus as an int8, the flag for headers, and the size.
@@ -30,8 +30,8 @@ func makeSizeNote(accountedBytes uint64, frameBytes int64, hasHeader bool) sizeN
 	return sizeNote(accountedBytes<<noteSizeShift | boolToUint(hasHeader)*noteHasHeader | uint64(uint8(surplus)))
 }
 
-// addReplacingLocked is like addMessageLocked for the active segment, but also removes the subject's earlier messages. It
-// logs and reports that as a purge if r is a subject rollup.
+// addReplacingLocked is like addMessageLocked for the active segment, but also removes the subject's earlier messages.
+// It logs and reports that as a purge if r is a subject rollup.
 func (s *Store) addReplacingLocked(r *store.Record, off, frameBytes int64, size uint64) {
 	id := s.subjects.Intern(r.Subject)
 	previous, isKnown := s.notedMessageInfoLocked(id)
@@ -58,8 +58,8 @@ func (s *Store) addReplacingLocked(r *store.Record, off, frameBytes int64, size 
 	}
 }
 
-// notedMessageInfoLocked returns what is needed to remove a subject's only message, if the subject has a note. The result
-// lacks the offset, the time and the TTL.
+// notedMessageInfoLocked returns what is needed to remove a subject's only message, if the subject has a note. The
+// result lacks the offset, the time and the TTL.
 func (s *Store) notedMessageInfoLocked(id subjects.ID) (messageInfo, bool) {
 	e, note := s.subjects.Entry(id), sizeNote(s.subjects.Note(id))
 	if note == 0 || e.Messages != 1 || e.Last < s.firstLiveSeq || s.lost.Has(e.Last) {

@@ -10,8 +10,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
-// applyFrames applies the valid frames of a scanned segment, and records the damaged regions between them along with the
-// sequences that they contained.
+// applyFrames applies the valid frames of a scanned segment, and records the damaged regions between them along with
+// the sequences that they contained.
 func (r *recoverer) applyFrames(g *segment, sc *format.ScanResult, name string) {
 	const from = int64(format.DataStart)
 	s := r.s
@@ -206,9 +206,9 @@ func (r *recoverer) applyMessage(g *segment, frame format.Frame, off int64) bool
 	return true
 }
 
-// applyErasurePlaceholder replays a void frame, the filler that has overwritten an erased message. It marks the message as removed,
-// so the erase frame later in the log has no effect. It still adds the message's position to the segment, so that an
-// index built now equals one built before the erasure.
+// applyErasurePlaceholder replays a void frame, the filler that has overwritten an erased message. It marks the message
+// as removed, so the erase frame later in the log has no effect. It still adds the message's position to the segment,
+// so that an index built now equals one built before the erasure.
 func (r *recoverer) applyErasurePlaceholder(g *segment, v *format.ErasedMessage, off int64) bool {
 	s := r.s
 	if v.Seq < s.nextSeq || v.Seq-g.base > 1<<31 {

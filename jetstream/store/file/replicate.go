@@ -29,8 +29,8 @@ type uncommittedBatch struct {
 // uncommitted at a time.
 func (s *Store) Changes(applied uint64) ([]byte, error) { return s.ChangesWithPrefix(nil, applied) }
 
-// ChangesWithPrefix is like Changes, but a result other than nil begins with a copy of prefix. That saves the caller from copying
-// the changes.
+// ChangesWithPrefix is like Changes, but a result other than nil begins with a copy of prefix. That saves the caller
+// from copying the changes.
 func (s *Store) ChangesWithPrefix(prefix []byte, applied uint64) ([]byte, error) {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -60,8 +60,8 @@ func (s *Store) ChangesWithPrefix(prefix []byte, applied uint64) ([]byte, error)
 	return s.encodeChangesLocked(prefix, s.batch.start)
 }
 
-// Begin starts an empty batch. It is for Raft entries that change only state outside the store: the empty batch lets the
-// store still record such an entry's log index.
+// Begin starts an empty batch. It is for Raft entries that change only state outside the store: the empty batch lets
+// the store still record such an entry's log index.
 func (s *Store) Begin() error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -106,8 +106,8 @@ func (s *Store) IsSegmentFull() bool {
 	return s.active != nil && s.active.end >= s.opt.SegmentBytes
 }
 
-// checkMayGrow is for an active segment that cannot be sealed, because some of its batches are not committed. It may grow up to
-// maxSegmentBytes; at that size checkMayGrow returns ErrUncommitted.
+// checkMayGrow is for an active segment that cannot be sealed, because some of its batches are not committed. It may
+// grow up to maxSegmentBytes; at that size checkMayGrow returns ErrUncommitted.
 func (s *Store) checkMayGrow() error {
 	if s.active.end >= maxSegmentBytes {
 		return store.ErrUncommitted
@@ -183,8 +183,8 @@ func (s *Store) rollback() error {
 	return s.markFailed(fmt.Errorf("of %d committed changes, %d can be read back", committed, s.applied))
 }
 
-// maxAppliedSeq keeps the arithmetic on a leader's sequences from overflowing. No stream grows to it, because none may start
-// or continue above 2^63 + 2^62.
+// maxAppliedSeq keeps the arithmetic on a leader's sequences from overflowing. No stream grows to it, because none may
+// start or continue above 2^63 + 2^62.
 const maxAppliedSeq = math.MaxUint64 - 1<<61
 
 // Apply applies and commits a batch that another server has encoded with Changes. The store must have no staged or
@@ -211,7 +211,8 @@ func (s *Store) Apply(applied uint64, changes []byte, onMessage func(m *store.Re
 	s.withLock(func() {
 		s.beginBatch()
 		s.recovering = true
-		// If none of the present messages will be left, as after a rollup of everything, none has to be read. An erasure needs its message.
+		// If none of the present messages will be left, as after a rollup of everything, none has to be read. An
+		// erasure needs its message.
 		if c.Floor >= s.nextSeq && s.totals.Messages >= minPurgeInOrder && !format.HasErasures(changes) {
 			s.dropAllLocked()
 		}
@@ -319,8 +320,8 @@ func (r *changeApplier) applyErase(b []byte) bool {
 	return true
 }
 
-// stageLeaderFrameLocked appends a frame from the leader to the log, with this replica's encryption and checksum. It returns the
-// frame to apply and its offset, or nil if the frame is malformed.
+// stageLeaderFrameLocked appends a frame from the leader to the log, with this replica's encryption and checksum. It
+// returns the frame to apply and its offset, or nil if the frame is malformed.
 func (s *Store) stageLeaderFrameLocked(k format.Kind, flags byte, b []byte) (frame format.Frame, off int64) {
 	start := len(s.tail.buf)
 	off = s.tail.off + int64(start)

@@ -185,8 +185,8 @@ func TestReplicasStayEqual(t *testing.T) {
 	t.Logf("%d changes committed, %d rolled back", changes, rollbacks)
 }
 
-// rollBackAndLead rolls back the leader's uncommitted changes, and resets the model to the committed state. It is called
-// after an operation has failed with ErrUncommitted, which the model does not simulate.
+// rollBackAndLead rolls back the leader's uncommitted changes, and resets the model to the committed state. It is
+// called after an operation has failed with ErrUncommitted, which the model does not simulate.
 func (a *replicaPair) rollBackAndLead() error {
 	if err := a.replicas[a.leader].Rollback(); err != nil {
 		return err

@@ -56,8 +56,8 @@ func (s *Store) recordUnsyncedRange() {
 	s.syncFailed = false
 }
 
-// dropPendingWrites drops the pending syncs and erasures of segments that a compaction has replaced. They are unnecessary,
-// because the new file is synced and does not contain the removed messages.
+// dropPendingWrites drops the pending syncs and erasures of segments that a compaction has replaced. They are
+// unnecessary, because the new file is synced and does not contain the removed messages.
 func (s *Store) dropPendingWrites(run []compactionInput) {
 	s.unsyncedParts = slices.DeleteFunc(s.unsyncedParts, func(u unsyncedSegmentRange) bool {
 		return slices.ContainsFunc(run, func(c compactionInput) bool { return u.name == format.SegmentName(c.seg.id) })

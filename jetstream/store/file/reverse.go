@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file/format"
 )
 
-// reverseReader implements store.ReverseReader. One call looks at no more than one segment, and allocates nothing but index
-// pages. Those enter the page cache as unused, so they replace each other rather than the pages of other readers.
+// reverseReader implements store.ReverseReader. One call looks at no more than one segment, and allocates nothing but
+// index pages. Those enter the page cache as unused, so they replace each other rather than the pages of other readers.
 type reverseReader struct {
 	store *Store
 	*filterCursor
@@ -94,7 +94,8 @@ func (r *reverseReader) locatePrevious(upTo uint64, into *store.Record) (seq uin
 	return seq, at, nil
 }
 
-// lastInSegmentLocked finds the last matching live message of g at or below upTo. It fails with store.ErrDeleted if there is none.
+// lastInSegmentLocked finds the last matching live message of g at or below upTo. It fails with store.ErrDeleted if
+// there is none.
 func (r *reverseReader) lastInSegmentLocked(g *segment, upTo uint64) (format.Position, error) {
 	r.match.MatchNewSubjects(&r.store.subjects)
 	if r.match.MatchesAllKnownSubjects() {
@@ -135,8 +136,8 @@ func (r *reverseReader) lastLiveInSegment(g *segment, upTo uint64) (format.Posit
 	return 0, store.ErrDeleted
 }
 
-// loadWithReadBehind reads a message from the reader's window. If the message lies shortly before the one that was read last,
-// a miss refills the window with what precedes that one.
+// loadWithReadBehind reads a message from the reader's window. If the message lies shortly before the one that was read
+// last, a miss refills the window with what precedes that one.
 func (r *reverseReader) loadWithReadBehind(at messageLocation, into *store.Record) error {
 	w, g := &r.window, at.seg
 	f := w.frame(g, at.off)

@@ -29,8 +29,8 @@ func (s *Store) EndSegment() error {
 	return s.sealActiveSegment()
 }
 
-// startSegment starts a new segment, and seals the active one if there is one. The new segment's header and directory entry must be
-// durable before any data in it is acknowledged. [J-63] REQUIRES: wmu, nothing staged or uncommitted.
+// startSegment starts a new segment, and seals the active one if there is one. The new segment's header and directory
+// entry must be durable before any data in it is acknowledged. [J-63] REQUIRES: wmu, nothing staged or uncommitted.
 func (s *Store) startSegment() error {
 	if err := s.flush(); err != nil {
 		return err
@@ -44,8 +44,8 @@ func (s *Store) startSegment() error {
 		}
 	})
 	g, f, err := s.createTempSegment(&h)
-	// The file gets its final name only after its header and the active segment are synced. A segment without a valid header, or
-	// a gap before it, can thus only be the result of damage.
+	// The file gets its final name only after its header and the active segment are synced. A segment without a valid
+	// header, or a gap before it, can thus only be the result of damage.
 	if sealErr := s.sealActiveSegment(); sealErr != nil {
 		s.discardTempSegment(&h, f)
 		return sealErr
@@ -93,8 +93,8 @@ func (s *Store) tempSegmentPath(h *format.Header) string {
 	return s.path(format.SegmentName(h.ID) + format.TempSuffix)
 }
 
-// createTempSegment creates the file of a segment under a temporary name, and syncs its header. It returns the file if it has
-// created one, even with an error.
+// createTempSegment creates the file of a segment under a temporary name, and syncs its header. It returns the file if
+// it has created one, even with an error.
 func (s *Store) createTempSegment(h *format.Header) (*segment, vfs.File, error) {
 	codec, err := h.NewCodec(s.opt.Key)
 	if err != nil {

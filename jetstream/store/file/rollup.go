@@ -8,9 +8,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
-// A rollup is always logged as a whole, in the batch of its message, so recovery and the followers never see a part of one.
-// Only the writer's in-memory state may lag behind the log: each removed message must be read for its size, and the caller
-// can have that done in steps. While such a rollup is unfinished:
+// A rollup is always logged as a whole, in the batch of its message, so recovery and the followers never see a part of
+// one. Only the writer's in-memory state may lag behind the log: each removed message must be read for its size, and
+// the caller can have that done in steps. While such a rollup is unfinished:
 //
 //   - Reads and totals still include the messages that it has not reached. The caller must hold back its readers.
 //   - Append runs steps before it lets MaxMsgs or MaxBytes remove or refuse a message.
@@ -20,8 +20,8 @@ import (
 type RollupSteps struct {
 	// Messages and Bytes limit what one step removes.
 	Messages, Bytes uint64
-	// OnUnfinished is called for each rollup that Append leaves to ContinueRollup, before any reader can see the rollup's
-	// message, whose sequence is seq. It must not call the store.
+	// OnUnfinished is called for each rollup that Append leaves to ContinueRollup, before any reader can see the
+	// rollup's message, whose sequence is seq. It must not call the store.
 	OnUnfinished func(filter string, seq uint64)
 }
 
@@ -34,8 +34,8 @@ type unfinishedRollup struct {
 // maxMatchSteps is how many steps of the search for its subjects a rollup may take, and still count as small.
 const maxMatchSteps = 8
 
-// SetRollupSteps makes Append leave the removals of large subject rollups to ContinueRollup. The caller must finish those
-// rollups before it calls Rollback or Apply.
+// SetRollupSteps makes Append leave the removals of large subject rollups to ContinueRollup. The caller must finish
+// those rollups before it calls Rollback or Apply.
 func (s *Store) SetRollupSteps(steps RollupSteps) {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -49,8 +49,8 @@ func (s *Store) HasUnfinishedRollup() bool {
 	return len(s.unfinishedRollups) > 0
 }
 
-// ContinueRollup runs a step of the unfinished rollup with the given filter, and reports whether no step remains. The next
-// Commit reports any error.
+// ContinueRollup runs a step of the unfinished rollup with the given filter, and reports whether no step remains. The
+// next Commit reports any error.
 func (s *Store) ContinueRollup(filter string) (done bool) {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -168,7 +168,8 @@ func (s *Store) rollupMatchingLocked(filter string, below uint64) {
 	}
 }
 
-// mayDeferRollupLocked reports whether a rollup may go in steps. DiscardNewPerSubject needs the exact count of each subject.
+// mayDeferRollupLocked reports whether a rollup may go in steps. DiscardNewPerSubject needs the exact count of each
+// subject.
 func (s *Store) mayDeferRollupLocked() bool {
 	return s.rollupSteps.OnUnfinished != nil && !s.limits.DiscardNewPerSubject
 }
@@ -193,7 +194,8 @@ func (s *Store) matchesManyLocked(m *subjects.Matcher) bool {
 // deferRollupLocked leaves the removals of a rollup, which is already logged, to later steps.
 func (s *Store) deferRollupLocked(filter string, m *subjects.Matcher, below uint64) {
 	if i := s.findUnfinishedRollupLocked(filter); i >= 0 {
-		// Remove the messages since the earlier rollup now. Otherwise a fast publisher could keep the steps from ever ending.
+		// Remove the messages since the earlier rollup now. Otherwise a fast publisher could keep the steps from ever
+		// ending.
 		r := s.unfinishedRollups[i]
 		since := orderedRemoval{cursor: filterCursor{match: r.cursor.match}, from: r.below, below: below}
 		s.removeInOrderLocked(&since, s.totals.Messages)

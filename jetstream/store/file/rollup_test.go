@@ -177,8 +177,8 @@ func TestRollupInStepsEqualsRollupAtOnce(t *testing.T) {
 	}
 }
 
-// A rollup of a large stream reads no message and no index, on the leader or on a follower. A replay of either log has the
-// same result.
+// A rollup of a large stream reads no message and no index, on the leader or on a follower. A replay of either log has
+// the same result.
 func TestLargeRollupOfEverythingReadsNothing(t *testing.T) {
 	a := &rollupTrial{t: t}
 	var disks [2]*vfs.Faults

@@ -25,8 +25,8 @@ type segment struct {
 	end int64
 	// lastSeq is the highest sequence in the segment, or base-1 if it has no messages.
 	lastSeq uint64
-	// numLive is the number of messages that have not been removed. liveBytes is the size of their frames, and accountedBytes
-	// is their size as counted in the stream's state.
+	// numLive is the number of messages that have not been removed. liveBytes is the size of their frames, and
+	// accountedBytes is their size as counted in the stream's state.
 	numLive        uint64
 	liveBytes      int64
 	accountedBytes uint64
@@ -39,15 +39,16 @@ type segment struct {
 	removedBits []uint64
 	// sharesRemovedBits is set if a view may use removedBits, which must then be copied before a change.
 	sharesRemovedBits bool
-	// positions has the position of each message, in sequence order, and subjectIDs has the subject of each. Both are used
-	// only while the segment has no index.
+	// positions has the position of each message, in sequence order, and subjectIDs has the subject of each. Both are
+	// used only while the segment has no index.
 	positions  []format.Position
 	subjectIDs []subjects.ID
 	idx        *index // nil while the segment has no index file
 	// damaged is set if a part of the file fails verification. The file of a damaged segment is quarantined instead of
 	// deleted when it is no longer needed.
 	damaged bool
-	// needsRepair is set if the stream is replicated and one of the segment's messages could not be read on this replica.
+	// needsRepair is set if the stream is replicated and one of the segment's messages could not be read on this
+	// replica.
 	needsRepair bool
 	// overheadBytes is the number of bytes that the last compaction had to keep in the segment in addition to the live
 	// messages. They do not count as space that another compaction could free.
@@ -55,8 +56,8 @@ type segment struct {
 	// numErased counts the messages that were overwritten in place. A compaction compares the count before and after
 	// copying the segment, to detect a concurrent erasure.
 	numErased int
-	// isTracked is set if the three fields below are valid, which requires that this process has written the whole segment.
-	// They locate the frames that a compaction may need besides the live messages.
+	// isTracked is set if the three fields below are valid, which requires that this process has written the whole
+	// segment. They locate the frames that a compaction may need besides the live messages.
 	isTracked          bool
 	removalOffs        []int64 // offsets of the frames that remove messages or report them as lost
 	hasUntrackedPurges bool    // removalOffs had no room for some purge frames
@@ -65,7 +66,8 @@ type segment struct {
 	localFrames format.Span // frames that are not sent to other replicas; see Store.snapshotConsumers
 }
 
-// maxTrackedRemovals limits segment.removalOffs. With many more, one read of the whole segment is cheaper than one for each.
+// maxTrackedRemovals limits segment.removalOffs. With many more, one read of the whole segment is cheaper than one for
+// each.
 const maxTrackedRemovals = 32
 
 // trackNextFrame updates removalOffs and lastCommitOff for a frame of kind k that is about to be appended.

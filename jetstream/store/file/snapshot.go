@@ -105,9 +105,9 @@ func (x *Snapshot) Removed(from, below uint64) (gone []byte, next uint64, err er
 // store's locks.
 const maxScannedMessages = 1 << 15
 
-// BeginSnapshotInstall prepares the store for installing a snapshot, by durably setting the applied index to 0. A replica also
-// keeps state outside the store, and must call BeginSnapshotInstall before it deletes that state. In the opposite order, a
-// crash between the two steps would make the replica resume from its old index without that state.
+// BeginSnapshotInstall prepares the store for installing a snapshot, by durably setting the applied index to 0. A
+// replica also keeps state outside the store, and must call BeginSnapshotInstall before it deletes that state. In the
+// opposite order, a crash between the two steps would make the replica resume from its old index without that state.
 func (s *Store) BeginSnapshotInstall() error {
 	if err := s.ApplyRemovedRanges(nil); err != nil {
 		return err
@@ -115,9 +115,9 @@ func (s *Store) BeginSnapshotInstall() error {
 	return s.Sync()
 }
 
-// ApplyRemovedRanges is a step in installing another replica's snapshot. It removes the messages that the other replica no
-// longer has. The gone argument holds their sequence ranges, as encoded by Snapshot.Removed. ApplyRemovedRanges also sets the
-// applied index to 0, which marks the installation as unfinished.
+// ApplyRemovedRanges is a step in installing another replica's snapshot. It removes the messages that the other replica
+// no longer has. The gone argument holds their sequence ranges, as encoded by Snapshot.Removed. ApplyRemovedRanges also
+// sets the applied index to 0, which marks the installation as unfinished.
 func (s *Store) ApplyRemovedRanges(gone []byte) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()

@@ -64,10 +64,11 @@ type Store struct {
 
 	redo redoState
 
-	// seqAfterSkip is the first sequence after those that Open has skipped, or 0. It keeps the skip in force if the state is
-	// reloaded before a new segment has recorded it.
+	// seqAfterSkip is the first sequence after those that Open has skipped, or 0. It keeps the skip in force if the
+	// state is reloaded before a new segment has recorded it.
 	seqAfterSkip uint64
-	// isNextSeqKnown is set if seqAfterSkip comes from Repair, which has read it from the checkpoint that it then deleted.
+	// isNextSeqKnown is set if seqAfterSkip comes from Repair, which has read it from the checkpoint that it then
+	// deleted.
 	isNextSeqKnown bool
 
 	diskFull bool  // the disk was found full, so the next checkpoint frees as much space as it can
@@ -128,8 +129,8 @@ type state struct {
 
 	consumers        store.ConsumerTable[consumer]
 	changedConsumers []*consumer // consumers changed since the last commit; may contain duplicates
-	// consumerSnapshotSeg is the number of the segment with the latest snapshot of all consumers; consumer frames in earlier
-	// segments are obsolete. loggedSinceSnapshot counts the bytes logged since that snapshot.
+	// consumerSnapshotSeg is the number of the segment with the latest snapshot of all consumers; consumer frames in
+	// earlier segments are obsolete. loggedSinceSnapshot counts the bytes logged since that snapshot.
 	consumerSnapshotSeg   uint64
 	loggedSinceSnapshot   int64
 	ageScanFrom           uint64      // sequence at which the search for messages older than max_age begins
@@ -138,8 +139,8 @@ type state struct {
 	obsoleteSegs          []*segment  // segments without live messages; the next checkpoint deletes them
 	maxInvalidSegmentID   uint64      // highest number of a segment with an invalid header; new segments are numbered above it
 	everUsed              bool        // set once the stream has stored a message or skipped a sequence
-	// lastRepairSegmentID is the number of the segment whose repair was last attempted. Only segments with higher numbers
-	// are tried next, so resetting it to 0 retries all damaged segments.
+	// lastRepairSegmentID is the number of the segment whose repair was last attempted. Only segments with higher
+	// numbers are tried next, so resetting it to 0 retries all damaged segments.
 	lastRepairSegmentID uint64
 	// subjectsMiscounted is set if a message with an unknown subject was removed, so that the per-subject message
 	// counts are wrong.
@@ -183,8 +184,8 @@ type erasure struct {
 // fails if the directory is in use or cannot be read, or if none of the keys decrypts the stream.
 func Open(opt Options) (*Store, error) { return openWithNextSeq(opt, 0) }
 
-// openWithNextSeq is like Open. If nextSeq is not 0, the caller knows that no message has ever had that sequence or a higher one.
-// The stream then continues there, and recovery skips no sequences of its own accord.
+// openWithNextSeq is like Open. If nextSeq is not 0, the caller knows that no message has ever had that sequence or a
+// higher one. The stream then continues there, and recovery skips no sequences of its own accord.
 func openWithNextSeq(opt Options, nextSeq uint64) (*Store, error) {
 	if err := opt.setDefaults(); err != nil {
 		return nil, err
@@ -295,8 +296,8 @@ func (s *Store) markBroken(err error) error {
 	return err
 }
 
-// DisableWrites stops all further writes, including those that Close would make. It is for callers that can no longer trust
-// the staged or in-memory state. Reopening the store restores the state of the last commit.
+// DisableWrites stops all further writes, including those that Close would make. It is for callers that can no longer
+// trust the staged or in-memory state. Reopening the store restores the state of the last commit.
 func (s *Store) DisableWrites(why error) { s.brokenErr.Store(&why) }
 
 // withLock calls f with mu held, and releases mu even if f panics.

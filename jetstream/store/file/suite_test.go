@@ -12,7 +12,8 @@ import (
 // testKey is a key for encrypted test streams.
 var testKey = []byte("a key for tests")
 
-// storeVariants lists the store configurations (sync level, compression and encryption) that the test suite is run with.
+// storeVariants lists the store configurations (sync level, compression and encryption) that the test suite is run
+// with.
 var storeVariants = map[string]Options{
 	"always":   {},
 	"interval": {Sync: SyncInterval},

@@ -7,8 +7,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// SweepProgress tracks the progress of one pass that rewrites a store's files until they contain no removed messages. (Ordinary
-// compaction leaves removed messages on disk unless a rewrite frees much space.) The zero value starts a new pass.
+// SweepProgress tracks the progress of one pass that rewrites a store's files until they contain no removed messages.
+// (Ordinary compaction leaves removed messages on disk unless a rewrite frees much space.) The zero value starts a new
+// pass.
 type SweepProgress struct {
 	// Rewritten is the size of the segments that were rewritten so far, in bytes.
 	Rewritten int64
@@ -35,13 +36,14 @@ func (g *segment) containsRemovedMessages() bool {
 	return uint64(len(g.positions)) > g.numLive
 }
 
-// SweepRemovedMessages performs the next step of the pass w: it rewrites about defaultMaintainBytes bytes of segments without their
-// removed messages. It returns true when the pass is complete. At that point, only damaged files can still contain a
-// message that was removed before the pass began. Sweep may be called again after an error.
+// SweepRemovedMessages performs the next step of the pass w: it rewrites about defaultMaintainBytes bytes of segments
+// without their removed messages. It returns true when the pass is complete. At that point, only damaged files can
+// still contain a message that was removed before the pass began. Sweep may be called again after an error.
 func (s *Store) SweepRemovedMessages(w *SweepProgress) (done bool, err error) {
 	s.maintainMu.Lock()
 	defer s.maintainMu.Unlock()
-	// A compaction may drop only messages that the checkpoint records as removed. The checkpoint also deletes the obsolete segments.
+	// A compaction may drop only messages that the checkpoint records as removed. The checkpoint also deletes the
+	// obsolete segments.
 	plan, err := s.checkpointBesideWriter(
 		func() (bool, error) { return s.isSweepDue(w) },
 		func() []compactionInput { return s.planSweepLocked(w) },

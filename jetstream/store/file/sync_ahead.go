@@ -2,8 +2,9 @@ package file
 
 // This file is on the hot path of message handling.
 //
-// A segment must be durable before its successor exists. Unless each commit is synced, that would stop the writer for as long as
-// the disk needs for a whole segment. So the store syncs most of the segment ahead, while the writer goes on appending to it.
+// A segment must be durable before its successor exists. Unless each commit is synced, that would stop the writer for
+// as long as the disk needs for a whole segment. So the store syncs most of the segment ahead, while the writer goes on
+// appending to it.
 
 import (
 	"fmt"
@@ -14,16 +15,16 @@ import (
 // minSyncAheadDivisor gives the share of a segment from which a sync ahead is worthwhile: 256 KiB by default.
 const minSyncAheadDivisor = 32
 
-// activeSync is a sync of the active segment that runs without wmu. No other sync of that file may overlap it, because the
-// kernel reports a write error to only one of them.
+// activeSync is a sync of the active segment that runs without wmu. No other sync of that file may overlap it, because
+// the kernel reports a write error to only one of them.
 type activeSync struct {
 	job
 	end int64 // offset up to which it covers the segment
 	err error // valid once the job is done
 }
 
-// syncAheadIfDue starts a sync in the background when the unsynced part of the active segment is twice as large as its free part.
-// That happens three times, at 2/3, 8/9 and 26/27 of its size. REQUIRES: wmu, an active segment.
+// syncAheadIfDue starts a sync in the background when the unsynced part of the active segment is twice as large as its
+// free part. That happens three times, at 2/3, 8/9 and 26/27 of its size. REQUIRES: wmu, an active segment.
 func (s *Store) syncAheadIfDue() error {
 	if s.activeSync != nil {
 		if !s.activeSync.isDone.Load() {
@@ -45,8 +46,8 @@ func (s *Store) startActiveSync() {
 	}
 }
 
-// prepareActiveSync sets s.activeSync to a job that has not started. It returns false if there is nothing to sync, or if only
-// Store.sync can do it. REQUIRES: wmu.
+// prepareActiveSync sets s.activeSync to a job that has not started. It returns false if there is nothing to sync, or
+// if only Store.sync can do it. REQUIRES: wmu.
 func (s *Store) prepareActiveSync() bool {
 	if s.opt.Sync == SyncAlways || s.active == nil || s.syncedEnd == s.writtenEnd || s.syncFailed || s.writeErr != nil || s.closed {
 		return false
@@ -65,8 +66,8 @@ func (s *Store) prepareActiveSync() bool {
 	return true
 }
 
-// awaitActiveSync waits for s.activeSync, if there is one, and takes over its result. A lack of space is not an error here, because
-// Store.sync writes the data again. [J-70] REQUIRES: wmu.
+// awaitActiveSync waits for s.activeSync, if there is one, and takes over its result. A lack of space is not an error
+// here, because Store.sync writes the data again. [J-70] REQUIRES: wmu.
 func (s *Store) awaitActiveSync() error {
 	j := s.activeSync
 	if j == nil {
@@ -88,8 +89,8 @@ func (s *Store) awaitActiveSync() error {
 	return nil
 }
 
-// syncBesideWriter tries to sync what has been written so far, and reports whether all of that is durable. It releases wmu while it
-// waits for the disk. REQUIRES: wmu.
+// syncBesideWriter tries to sync what has been written so far, and reports whether all of that is durable. It releases
+// wmu while it waits for the disk. REQUIRES: wmu.
 func (s *Store) syncBesideWriter() (isSynced bool, err error) {
 	g, end := s.active, s.writtenEnd
 	// Once g is no longer active, it has been synced or is among the unsyncedParts.

@@ -9,7 +9,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// A search by time does not pass over the messages before the stream's first. A stream with max_age searches several times a second.
+// A search by time does not pass over the messages before the stream's first. A stream with max_age searches several
+// times a second.
 func TestSeqByTimeSkipsRemovedFront(t *testing.T) {
 	const total, first = 20_000, 19_000
 	disk := &vfs.Faults{FS: vfs.NewMem()}

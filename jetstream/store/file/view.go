@@ -12,9 +12,10 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// A view reads the messages that still exist like any other reader. A removed message stays in its segment's file, so the view finds
-// it by a scan of that file, and by the segment's bitmap of removals as it was. The two share that bitmap until the segment changes it.
-// Before the store deletes or replaces a file that the view has yet to pass, the view opens it, which keeps its contents.
+// A view reads the messages that still exist like any other reader. A removed message stays in its segment's file, so
+// the view finds it by a scan of that file, and by the segment's bitmap of removals as it was. The two share that
+// bitmap until the segment changes it. Before the store deletes or replaces a file that the view has yet to pass, the
+// view opens it, which keeps its contents.
 
 // maxRetainedFiles is how many deleted segments a view keeps open.
 const maxRetainedFiles = 1024
@@ -125,8 +126,8 @@ func (v *view) passSegments() {
 	}
 }
 
-// readRemoved reads the next message of the first segment that precedes storedSeq, and reports whether there is one. It advances
-// nextSeq in either case.
+// readRemoved reads the next message of the first segment that precedes storedSeq, and reports whether there is one. It
+// advances nextSeq in either case.
 func (v *view) readRemoved() (found bool, err error) {
 	if len(v.segs) == 0 {
 		v.nextSeq = v.storedSeq
@@ -216,7 +217,8 @@ func (v *view) fillWindow(g *viewedSegment, off int64, size int) error {
 	return err
 }
 
-// readTail fills the end of b with the bytes that may only be in memory. It returns the rest of b, and the file that has those.
+// readTail fills the end of b with the bytes that may only be in memory. It returns the rest of b, and the file that
+// has those.
 func (v *view) readTail(g *viewedSegment, b []byte, off int64) (f vfs.File, rest []byte, err error) {
 	s := v.s
 	s.mu.RLock()

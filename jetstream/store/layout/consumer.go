@@ -20,8 +20,8 @@ type ConsumerRecord struct {
 	Text []byte
 }
 
-// Write writes the consumer's own metadata file under the stream directory dir. If n.Text is nil, it removes the file. A consumer
-// that may be in a shared file is written through ConsumerFiles.
+// Write writes the consumer's own metadata file under the stream directory dir. If n.Text is nil, it removes the file.
+// A consumer that may be in a shared file is written through ConsumerFiles.
 func (n *ConsumerRecord) Write(fs vfs.FS, dir string) error {
 	dirName, write := path.Join(dir, ConsumersDir), metafile.Write
 	if n.Passing {
@@ -62,8 +62,8 @@ func EachConsumer(fs vfs.FS, streamDir string, f func(n ConsumerRecord)) error {
 // ErrInMemory is returned by ReadConsumers for an in-memory consumer, whose state was lost when its server stopped.
 var ErrInMemory = errors.New("it was in memory")
 
-// ReadConsumers reads a metadata file, which has one consumer unless it is shared. It returns ErrInMemory if the consumer's state
-// did not survive the restart, and another error if the file belongs to a different consumer.
+// ReadConsumers reads a metadata file, which has one consumer unless it is shared. It returns ErrInMemory if the
+// consumer's state did not survive the restart, and another error if the file belongs to a different consumer.
 func ReadConsumers(fs vfs.FS, dirName, name string) ([]ConsumerMeta, error) {
 	if IsSharedFile(name) {
 		return readSharedConsumers(fs, dirName, name)

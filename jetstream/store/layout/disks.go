@@ -17,26 +17,28 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// An operator may put any directory of a store on a disk of its own. While that disk is not mounted, the directory is missing or
-// empty, and a server would take it for new. What it then stores would conflict with the disk's contents. So a server does not start
-// if one of these holds: [J-80]
+// An operator may put any directory of a store on a disk of its own. While that disk is not mounted, the directory is
+// missing or empty, and a server would take it for new. What it then stores would conflict with the disk's contents. So
+// a server does not start if one of these holds: [J-80]
 //
 //   - A symbolic link leads nowhere.
-//   - A directory is empty, and disksFile says that it was a link or a mount point with files in it. It is not the directory that had
-//     them, which the server may have emptied just before a crash.
-//   - The directory of the journal or of ClusterPart is empty, although other files show that the server has had a journal. This
-//     needs no disksFile, which earlier versions did not write.
+//   - A directory is empty, and disksFile says that it was a link or a mount point with files in it. It is not the
+//     directory that had them, which the server may have emptied just before a crash.
+//   - The directory of the journal or of ClusterPart is empty, although other files show that the server has had a
+//     journal. This needs no disksFile, which earlier versions did not write.
 //
 // A directory that the operator has removed is not empty in this sense, and neither is a new disk with its lost+found.
 
-// disksFile is the metadata that has the inode numbers of the links and mount points with files. It is kept both in the store_dir and
-// in the state directory, because either may be the one that is absent.
+// disksFile is the metadata that has the inode numbers of the links and mount points with files. It is kept both in the
+// store_dir and in the state directory, because either may be the one that is absent.
 const disksFile = "disks"
 
-// MetaUsableFile is the metadata in ClusterPart that names the meta group, once a majority of the servers has joined it.
+// MetaUsableFile is the metadata in ClusterPart that names the meta group, once a majority of the servers has joined
+// it.
 const MetaUsableFile = "usable"
 
-// Disks holds the links and mount points in a store_dir of the operating system's file system. It is not safe for concurrent use.
+// Disks holds the links and mount points in a store_dir of the operating system's file system. It is not safe for
+// concurrent use.
 type Disks struct {
 	storeDir string
 	// The paths are relative to storeDir.
@@ -46,7 +48,8 @@ type Disks struct {
 	recorded map[string]uint64 // the content of disksFile
 }
 
-// CheckDisks returns an error with a remedy if a part of a store may be on a disk that is not mounted yet. It changes nothing.
+// CheckDisks returns an error with a remedy if a part of a store may be on a disk that is not mounted yet. It changes
+// nothing.
 func CheckDisks(storeDir string) (*Disks, error) {
 	d := &Disks{storeDir: storeDir, recorded: make(map[string]uint64)}
 	if err := vfs.CheckLinks(storeDir); err != nil {
@@ -66,8 +69,8 @@ func CheckDisks(storeDir string) (*Disks, error) {
 
 func (d *Disks) path(name string) string { return path.Join(d.storeDir, name) }
 
-// isRecordedDir reports whether a path is known to lead to the same directory as when it was recorded. A device's number may change
-// with each boot, so only the inode's is compared.
+// isRecordedDir reports whether a path is known to lead to the same directory as when it was recorded. A device's
+// number may change with each boot, so only the inode's is compared.
 func (d *Disks) isRecordedDir(name string) bool {
 	inode := vfs.FindInode(d.path(name))
 	return inode != 0 && inode == d.recorded[name] && slices.Contains(d.separate, name)
@@ -224,8 +227,9 @@ func (d *Disks) readRecord() {
 // NeedsRecord reports whether Record has anything to do.
 func (d *Disks) NeedsRecord() bool { return len(d.separate)+len(d.recorded) > 0 }
 
-// Record saves which links and mount points have files, if that has changed. A server calls it from time to time, because it
-// may itself fill or empty such a directory. One copy is enough, as in a read-only store_dir around a writable volume.
+// Record saves which links and mount points have files, if that has changed. A server calls it from time to time,
+// because it may itself fill or empty such a directory. One copy is enough, as in a read-only store_dir around a
+// writable volume.
 func (d *Disks) Record() error {
 	filled := make(map[string]uint64)
 	for _, name := range d.separate {

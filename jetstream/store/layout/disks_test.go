@@ -93,7 +93,8 @@ func TestLinkAboveStoreDirIsNoticed(t *testing.T) {
 	expectRefusal(t, dir+"/below", dir+" is a link to")
 }
 
-// Neither a directory that the server has emptied itself, nor a link that it does not use, keeps it from starting. [J-80]
+// Neither a directory that the server has emptied itself, nor a link that it does not use, keeps it from starting.
+// [J-80]
 func TestEmptiedDiskIsNotAbsent(t *testing.T) {
 	dir := newClusteredStore(t, "cluster")
 	consumers := moveBehindLink(t, dir+"/jetstream/APP/S/consumers")

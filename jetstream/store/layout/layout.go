@@ -93,9 +93,9 @@ func AccountDir(names []string, account string) string {
 	return name
 }
 
-// usesNATSServerDir reports whether an account whose name needs escaping keeps its streams in the directory that a nats-server has made
-// under the unescaped name. After a rollback, any other directory would fail that server's health check. The names argument lists
-// the existing account directories. [J-79]
+// usesNATSServerDir reports whether an account whose name needs escaping keeps its streams in the directory that a
+// nats-server has made under the unescaped name. After a rollback, any other directory would fail that server's health
+// check. The names argument lists the existing account directories. [J-79]
 func usesNATSServerDir(names []string, account string) bool {
 	// With a percent sign, the name could be the escaped name of another account.
 	if strings.Contains(account, "%") || account == StateDirName || len(account) > maxFileName {
@@ -105,8 +105,9 @@ func usesNATSServerDir(names []string, account string) bool {
 	return !hasOwnDir && slices.Contains(names, account)
 }
 
-// ListAccounts returns the names of the accounts that have streams in a subdirectory of dir, or still have to clean up after
-// some. It derives them from the subdirectories' names. A volume that is mounted at dir has other entries too, such as lost+found.
+// ListAccounts returns the names of the accounts that have streams in a subdirectory of dir, or still have to clean up
+// after some. It derives them from the subdirectories' names. A volume that is mounted at dir has other entries too,
+// such as lost+found.
 func ListAccounts(fs vfs.FS, dir string) (list []string) {
 	names, err := fs.List(dir)
 	// The directory may not exist yet.
@@ -121,7 +122,8 @@ func ListAccounts(fs vfs.FS, dir string) (list []string) {
 	return list
 }
 
-// isAccountDir reports whether dir holds streams of midge or nats-server, or is that of an account with deletions to finish.
+// isAccountDir reports whether dir holds streams of midge or nats-server, or is that of an account with deletions to
+// finish.
 func isAccountDir(fs vfs.FS, dir string) bool {
 	names, err := fs.List(dir)
 	if err != nil {
@@ -297,8 +299,8 @@ func FindFreeDir(fs vfs.FS, parent, stream string, inUse func(name string) bool)
 // MaxCandidates is the maximum number of directory names that are tried for one stream.
 const MaxCandidates = 1000
 
-// CandidateDirName returns the nth possible name for a stream's directory: the stream's name for n == 0, and otherwise the
-// stream's name with n as a suffix.
+// CandidateDirName returns the nth possible name for a stream's directory: the stream's name for n == 0, and otherwise
+// the stream's name with n as a suffix.
 func CandidateDirName(stream string, n int) string {
 	if n == 0 {
 		return stream
@@ -320,19 +322,19 @@ type ConsumerMeta struct {
 	Stored bool `json:"stored,omitempty"`
 	// Refiltered is the stream's last sequence at the time when the consumer's filters were last changed.
 	Refiltered uint64 `json:"refiltered,omitempty"`
-	// Stranded is for a work queue. Up to this stream sequence, a change of filters or a reset may have left unfinished messages
-	// behind the consumer's position.
+	// Stranded is for a work queue. Up to this stream sequence, a change of filters or a reset may have left unfinished
+	// messages behind the consumer's position.
 	Stranded uint64 `json:"stranded,omitempty"`
-	// Exclusive is the first stream sequence that neither an earlier consumer of this name, nor this one before its last reset, can
-	// have delivered. It is 0 if an earlier release has written the metadata.
+	// Exclusive is the first stream sequence that neither an earlier consumer of this name, nor this one before its
+	// last reset, can have delivered. It is 0 if an earlier release has written the metadata.
 	Exclusive uint64 `json:"exclusive,omitempty"`
-	// Redirected is when the consumer was last reset, resumed or given other filters, in Unix nanoseconds. No message has
-	// waited for it since an earlier time.
+	// Redirected is when the consumer was last reset, resumed or given other filters, in Unix nanoseconds. No message
+	// has waited for it since an earlier time.
 	Redirected int64 `json:"redirected,omitempty"`
 }
 
-// ConsumerFileName returns the name of a consumer's metadata file in a directory. If a case-insensitive file system maps
-// the plain name to another consumer's file, ConsumerFileName returns the name with a digest appended.
+// ConsumerFileName returns the name of a consumer's metadata file in a directory. If a case-insensitive file system
+// maps the plain name to another consumer's file, ConsumerFileName returns the name with a digest appended.
 func ConsumerFileName(fs vfs.FS, dirName, consumer string) (string, error) {
 	name, apart := FileName(consumer), DistinctFileName(consumer)
 	if _, err := metafile.Read(fs, dirName, apart); !errors.Is(err, vfs.ErrNotExist) {

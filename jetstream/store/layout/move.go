@@ -13,16 +13,18 @@ import (
 
 // A part is moved from the store_dir to the state directory in these steps, each durable before the next:
 //
-//  1. Its files are copied to moving/PART in the state directory. A rename would fail between file systems, and would take other
-//     programs' files along.
-//  2. The copy is renamed to PART. From here on, the volume has all that is needed, should the store_dir end with its container.
+//  1. Its files are copied to moving/PART in the state directory. A rename would fail between file systems, and would
+//     take other programs' files along.
+//  2. The copy is renamed to PART. From here on, the volume has all that is needed, should the store_dir end with its
+//     container.
 //  3. The former directory gets the movedMarker. From here on, FindPart returns the copy.
 //  4. The former files are removed, and then the marker.
 //
 // Before step 3 the former files are in use, and a crash starts the move over. After it, the next start repeats step 4.
 //
-// A part that is in use in its former place is always the latest. If the state directory has that part too, after a crash between
-// steps 2 and 3 or after an older version has run, it is renamed to replaced-N/PART, and never removed. [J-79]
+// A part that is in use in its former place is always the latest. If the state directory has that part too, after a
+// crash between steps 2 and 3 or after an older version has run, it is renamed to replaced-N/PART, and never removed.
+// [J-79]
 const (
 	movingDirName = "moving"
 	// The marker is an empty file. No other metadata has its name, because FileName escapes dots.
@@ -44,8 +46,9 @@ type Mover struct {
 	Noticef, Warnf func(format string, v ...any)
 }
 
-// Move moves what is not in the state directory yet. The store_dir must be locked. A part that cannot be moved stays in use where it
-// is, with a warning. After an error the store must not be used, because a power loss could bring back a part's former files.
+// Move moves what is not in the state directory yet. The store_dir must be locked. A part that cannot be moved stays in
+// use where it is, with a warning. After an error the store must not be used, because a power loss could bring back a
+// part's former files.
 func (m *Mover) Move() error {
 	if err := m.moveLeaderFile(); err != nil {
 		m.warnOfFormerPlace(path.Join(m.StoreDir, LeaderFile+format.MetaSuffix), err)
@@ -109,8 +112,8 @@ func (m *Mover) movePart(p Part) error {
 	return nil
 }
 
-// mustStay reports whether the operator has given a part a disk of its own, or the part is open. Only the history is opened without
-// the lock of the store_dir.
+// mustStay reports whether the operator has given a part a disk of its own, or the part is open. Only the history is
+// opened without the lock of the store_dir.
 func (m *Mover) mustStay(p Part, files *partFiles) bool {
 	former := m.formerDir(p)
 	if slices.ContainsFunc(files.dirs, func(sub string) bool { return vfs.IsLinkOrMountPoint(path.Join(former, sub)) }) {

@@ -104,8 +104,8 @@ func expectMoved(t *testing.T, disk *vfs.Mem, when string) {
 	}
 }
 
-// The move survives a power loss, and a kill that a power loss follows, before each of its calls. What the server writes
-// after the move is never replaced by the former files. [J-79]
+// The move survives a power loss, and a kill that a power loss follows, before each of its calls. What the server
+// writes after the move is never replaced by the former files. [J-79]
 func TestMoveSurvivesACrashAtEachStep(t *testing.T) {
 	disk, rng := newFormerStore(t), rand.New(rand.NewPCG(1, 1))
 	m, log := newMover(&vfs.Faults{FS: disk, Hook: func(n int, op vfs.Op, name string) error {
@@ -231,7 +231,8 @@ func (d readOnlyStoreDir) Lock(name string) (func() error, error) {
 	return d.FS.Lock(name)
 }
 
-// The lock excludes an earlier version, which locks only the store_dir, and another container, which shares only the volume. [J-79]
+// The lock excludes an earlier version, which locks only the store_dir, and another container, which shares only the
+// volume. [J-79]
 func TestLockCoversStoreDirAndVolume(t *testing.T) {
 	disk := vfs.NewMem()
 	unlock := testutil.MustIn[func() error](t)(CreateAndLock(disk, "data", ClusteredPlace))

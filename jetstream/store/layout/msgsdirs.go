@@ -14,15 +14,15 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// LacksMsgsDir reports whether a stream's directory has no entry MsgsDir. A broken symbolic link is an entry, because its
-// volume may yet be mounted.
+// LacksMsgsDir reports whether a stream's directory has no entry MsgsDir. A broken symbolic link is an entry, because
+// its volume may yet be mounted.
 func LacksMsgsDir(fs vfs.FS, streamDir string) bool {
 	names, err := fs.List(streamDir)
 	return err == nil && !slices.Contains(names, MsgsDir)
 }
 
-// IsMsgsDirEmptied reports whether a stream has been used, and its MsgsDir has neither a segment nor a checkpoint. A stream that has
-// never been used may have neither.
+// IsMsgsDirEmptied reports whether a stream has been used, and its MsgsDir has neither a segment nor a checkpoint. A
+// stream that has never been used may have neither.
 func IsMsgsDirEmptied(fs vfs.FS, streamDir string) bool {
 	names, err := fs.List(path.Join(streamDir, MsgsDir))
 	holdsState := func(name string) bool {
@@ -63,8 +63,8 @@ func (d MsgsDirs) List() (dirs []string, failed error) {
 	return dirs, failed
 }
 
-// StreamCreated reports whether a message directory belongs to a stream that has not been deleted, and when that stream was
-// created. The time is zero if the stream's configuration cannot be read.
+// StreamCreated reports whether a message directory belongs to a stream that has not been deleted, and when that stream
+// was created. The time is zero if the stream's configuration cannot be read.
 func (d MsgsDirs) StreamCreated(dir string) (created time.Time, exists bool) {
 	stream := path.Join(d.StoreDir, path.Dir(dir))
 	m, _, err := ReadStreamFile(d.FS, stream)

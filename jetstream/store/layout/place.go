@@ -14,9 +14,10 @@ import (
 // StatePlace is a path of the state directory, relative to AccountsDirName.
 type StatePlace string
 
-// A standalone nats-server fails its health check if any entry of AccountsDirName is not named after one of its accounts. To allow a
-// rollback, a standalone server keeps its state in the directory of the one account that every server has. A clustered nats-server
-// makes no such check, so the journal need not be among an account's streams. [J-79]
+// A standalone nats-server fails its health check if any entry of AccountsDirName is not named after one of its
+// accounts. To allow a rollback, a standalone server keeps its state in the directory of the one account that every
+// server has. A clustered nats-server makes no such check, so the journal need not be among an account's streams.
+// [J-79]
 const (
 	StandalonePlace StatePlace = "$G/" + StateDirName
 	ClusteredPlace  StatePlace = StateDirName
@@ -41,8 +42,9 @@ func ChooseStateDir(disk vfs.FS, storeDir string, ifNew StatePlace) string {
 	return p.Dir(storeDir)
 }
 
-// findStatePlace returns the place that is in use. If both exist, that is ClusteredPlace, because an earlier version, which knows no
-// other, has then run last. With an error the result is a guess, at which a directory that is made by mistake hides no other.
+// findStatePlace returns the place that is in use. If both exist, that is ClusteredPlace, because an earlier version,
+// which knows no other, has then run last. With an error the result is a guess, at which a directory that is made by
+// mistake hides no other.
 func findStatePlace(disk vfs.FS, storeDir string, ifNew StatePlace) (StatePlace, error) {
 	isClustered, clusteredErr := mayExist(disk, ClusteredPlace.Dir(storeDir))
 	if isClustered && clusteredErr == nil {
@@ -70,8 +72,9 @@ func mayExist(disk vfs.FS, dir string) (bool, error) {
 	}
 }
 
-// MoveStateDir renames the state directory to the given place. No process may use the store. A directory that cannot be renamed stays
-// in use where it is. After an error the store must not be used, because a power loss could undo the move.
+// MoveStateDir renames the state directory to the given place. No process may use the store. A directory that cannot be
+// renamed stays in use where it is. After an error the store must not be used, because a power loss could undo the
+// move.
 func (m *Mover) MoveStateDir(to StatePlace) error {
 	from, err := findStatePlace(m.FS, m.StoreDir, to)
 	if err != nil || from == to {

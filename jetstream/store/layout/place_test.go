@@ -19,7 +19,8 @@ func expectLeaderFile(t *testing.T, disk vfs.FS, dir, want string) {
 	}
 }
 
-// The state directory follows the server's mode, and a standalone server leaves only accounts for a nats-server to see. [J-79]
+// The state directory follows the server's mode, and a standalone server leaves only accounts for a nats-server to see.
+// [J-79]
 func TestStateDirMovesToItsPlace(t *testing.T) {
 	disk := vfs.NewMem()
 	testutil.Check(t, metafile.Write(disk, ClusteredPlace.Dir("data"), LeaderFile, []byte("first")))

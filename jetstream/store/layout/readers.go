@@ -8,9 +8,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// ConsumerDeletionsFile is a file that lists the consumers that an account still has to delete. The account's mirrors and sources
-// created these consumers on their origin streams, in order to read messages. The file is in ReadersPart, outside the stream
-// directories, and is named after the account's directory.
+// ConsumerDeletionsFile is a file that lists the consumers that an account still has to delete. The account's mirrors
+// and sources created these consumers on their origin streams, in order to read messages. The file is in ReadersPart,
+// outside the stream directories, and is named after the account's directory.
 type ConsumerDeletionsFile struct {
 	FS         vfs.FS
 	StoreDir   string

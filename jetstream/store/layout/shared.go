@@ -1,12 +1,12 @@
 package layout
 
-// Consumers that are created together share one metadata file, and so one sync. The file is ConsumersDir/shared.N.meta, a name
-// that FileName never returns. It holds the consumers' records, one after the other:
+// Consumers that are created together share one metadata file, and so one sync. The file is ConsumersDir/shared.N.meta,
+// a name that FileName never returns. It holds the consumers' records, one after the other:
 //
 //	name: length (uvarint), bytes | ConsumerMeta as JSON: length (uvarint), bytes
 //
-// A consumer stays in the file in which it was created. An update or a deletion replaces that file atomically, and the last
-// deletion removes it. A shared file has no older generation, because that would bring deleted consumers back.
+// A consumer stays in the file in which it was created. An update or a deletion replaces that file atomically, and the
+// last deletion removes it. A shared file has no older generation, because that would bring deleted consumers back.
 
 import (
 	"encoding/binary"
@@ -26,26 +26,27 @@ import (
 const (
 	sharedPrefix = "shared."
 
-	// minSharedConsumers is the number of new consumers from which they share a file. Fewer get a file each, so that damage to a
-	// file affects one consumer.
+	// minSharedConsumers is the number of new consumers from which they share a file. Fewer get a file each, so that
+	// damage to a file affects one consumer.
 	minSharedConsumers = 4
-	// maxSharedBytes is the size at which a shared file takes no further consumer. It bounds the cost of replacing the file.
+	// maxSharedBytes is the size at which a shared file takes no further consumer. It bounds the cost of replacing the
+	// file.
 	maxSharedBytes = 64 << 10
 )
 
 // IsSharedFile reports whether the named metadata in ConsumersDir is a file that several consumers share.
 func IsSharedFile(name string) bool { return strings.HasPrefix(name, sharedPrefix) }
 
-// ConsumerFiles writes the metadata files in one stream's ConsumersDir. Its zero value is ready to use. It is not safe for
-// concurrent use.
+// ConsumerFiles writes the metadata files in one stream's ConsumersDir. Its zero value is ready to use. It is not safe
+// for concurrent use.
 type ConsumerFiles struct {
 	sharedFile map[string]string // the shared file of each consumer that is in one; nil until the directory has been read
 	ownFiles   map[string]bool   // the names of the other files
 	lastNumber uint64            // the highest N among the shared files
 }
 
-// Write durably applies records, in order, to the files under streamDir. No record may be short-lived. After an error, any of
-// them may have been applied.
+// Write durably applies records, in order, to the files under streamDir. No record may be short-lived. After an error,
+// any of them may have been applied.
 func (f *ConsumerFiles) Write(fs vfs.FS, streamDir string, records []ConsumerRecord) (err error) {
 	if len(records) == 0 {
 		return nil
@@ -86,8 +87,8 @@ func (f *ConsumerFiles) Write(fs vfs.FS, streamDir string, records []ConsumerRec
 // Reset makes the next Write read the directory again. Call it after the files have been changed in another way.
 func (f *ConsumerFiles) Reset() { *f = ConsumerFiles{} }
 
-// load finds out which files the consumers are in, unless that is known. It skips damaged files, so a consumer in one gets a
-// new file when it is next written.
+// load finds out which files the consumers are in, unless that is known. It skips damaged files, so a consumer in one
+// gets a new file when it is next written.
 func (f *ConsumerFiles) load(fs vfs.FS, dir string) error {
 	if f.sharedFile != nil {
 		return nil
@@ -115,8 +116,8 @@ func (f *ConsumerFiles) load(fs vfs.FS, dir string) error {
 	return nil
 }
 
-// isDamaged reports whether the bytes of a shared file can be read, but are not valid. After any other failure, the file's consumers
-// may become readable again, and must not get a second file meanwhile.
+// isDamaged reports whether the bytes of a shared file can be read, but are not valid. After any other failure, the
+// file's consumers may become readable again, and must not get a second file meanwhile.
 func isDamaged(fs vfs.FS, dir, name string) bool {
 	file, err := fs.Open(path.Join(dir, name+format.MetaSuffix))
 	if err != nil {

@@ -51,8 +51,8 @@ func TestNewConsumersShareSyncs(t *testing.T) {
 	}
 }
 
-// A power failure during a Write leaves each consumer in its old or new state, and one after it in the new state. A Write that has
-// failed can be repeated.
+// A power failure during a Write leaves each consumer in its old or new state, and one after it in the new state. A
+// Write that has failed can be repeated.
 func TestConsumerFilesSurvivePowerFailures(t *testing.T) {
 	from, to := testutil.SeedRange(10)
 	for seed := from; seed < to; seed++ {

@@ -14,9 +14,9 @@ import (
 // maxDeferredRecords is the number of deferred records at which ShortLivedFiles writes them.
 const maxDeferredRecords = 1024
 
-// ShortLivedFiles writes the metadata files of one stream's short-lived consumers. Every key listing and watcher has such a
-// consumer, and many live for a millisecond, so it avoids most of the system calls of ConsumerRecord.Write. It is safe for
-// concurrent use.
+// ShortLivedFiles writes the metadata files of one stream's short-lived consumers. Every key listing and watcher has
+// such a consumer, and many live for a millisecond, so it avoids most of the system calls of ConsumerRecord.Write. It
+// is safe for concurrent use.
 type ShortLivedFiles struct {
 	FS        vfs.FS
 	StreamDir string
@@ -60,8 +60,8 @@ func (f *ShortLivedFiles) Update(n ConsumerRecord, syncRemoval bool) error {
 	return nil
 }
 
-// Defer keeps a record in memory until Flush. A consumer that is deleted by then never gets a file. The caller must be able to
-// restore the record after a crash, as a replica can from its Raft log.
+// Defer keeps a record in memory until Flush. A consumer that is deleted by then never gets a file. The caller must be
+// able to restore the record after a crash, as a replica can from its Raft log.
 func (f *ShortLivedFiles) Defer(n ConsumerRecord) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

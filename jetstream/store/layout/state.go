@@ -14,8 +14,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// Many containers mount their volume at <dir>/jetstream, where nats-server keeps everything. So what a server stores besides its
-// streams is there too, in the state directory:
+// Many containers mount their volume at <dir>/jetstream, where nats-server keeps everything. So what a server stores
+// besides its streams is there too, in the state directory:
 //
 //	<dir>/jetstream/midge.state/cluster/   the journal and the meta group
 //	                           /imported/  the records of migrations from nats-server
@@ -25,12 +25,13 @@ import (
 //
 // A standalone server has that directory in jetstream/$G; see StatePlace.
 //
-// Up to store format 6, all of this was in <dir> itself. A part is used in that former place until it has been moved; see move.go.
-// [J-79]
+// Up to store format 6, all of this was in <dir> itself. A part is used in that former place until it has been moved;
+// see move.go. [J-79]
 const (
 	// AccountsDirName is the directory in a store_dir that holds the accounts' directories and the state directory.
 	AccountsDirName = "jetstream"
-	// StateDirName is the name of the state directory. No directory of an account or a stream has it, because of its dot.
+	// StateDirName is the name of the state directory. No directory of an account or a stream has it, because of its
+	// dot.
 	StateDirName = "midge.state"
 	// LeaderFile is the metadata that says whether a server serves streams or stands by.
 	LeaderFile = "leader"
@@ -127,8 +128,9 @@ func formerJournalGuard(storeDir string) string {
 	return path.Join(storeDir, string(ClusterPart), journalDirName, format.GuardName)
 }
 
-// GuardFormerJournal puts a guard file where versions before store format 7 have their journal. They then refuse to start.
-// Otherwise they would take the journal for lost, and with it the acknowledged messages that no replica has synced yet.
+// GuardFormerJournal puts a guard file where versions before store format 7 have their journal. They then refuse to
+// start. Otherwise they would take the journal for lost, and with it the acknowledged messages that no replica has
+// synced yet.
 func GuardFormerJournal(disk vfs.FS, storeDir string) error {
 	name := formerJournalGuard(storeDir)
 	if names, _ := disk.List(path.Dir(name)); slices.Contains(names, format.GuardName) { // the directory may not exist yet
@@ -149,15 +151,15 @@ func IsFormerJournal(disk vfs.FS, dir string) bool {
 	return err == nil && !files.isInUse()
 }
 
-// Lock locks a store_dir against other processes, and creates no directory. It takes two locks. The one in the state directory also
-// excludes other containers with the same volume, and the one in the store_dir excludes versions before store format 7. One is enough
-// if the other cannot be created, as in a read-only store_dir around a writable volume.
+// Lock locks a store_dir against other processes, and creates no directory. It takes two locks. The one in the state
+// directory also excludes other containers with the same volume, and the one in the store_dir excludes versions before
+// store format 7. One is enough if the other cannot be created, as in a read-only store_dir around a writable volume.
 func Lock(disk vfs.FS, storeDir string) (unlock func() error, err error) {
 	return lock(disk, storeDir, FindStateDir(disk, storeDir), func(string) error { return nil })
 }
 
-// CreateAndLock is like Lock, but first creates the store_dir and, unless the disk is full, the state directory. A store
-// that has none gets it in the given place.
+// CreateAndLock is like Lock, but first creates the store_dir and, unless the disk is full, the state directory. A
+// store that has none gets it in the given place.
 func CreateAndLock(disk vfs.FS, storeDir string, ifNew StatePlace) (unlock func() error, err error) {
 	if err := disk.MkdirAll(storeDir); err != nil {
 		return nil, err

@@ -31,9 +31,9 @@ func (d *SyncTrackingFS) recordFailure(err error) error {
 	return err
 }
 
-// MarkCleanShutdown writes the marker of a clean shutdown to a store_dir, so that SyncDirsIfUncleanShutdown can skip its syncs at
-// the next startup. It writes no marker if a directory sync has failed. A store_dir without streams needs no marker and
-// gets none.
+// MarkCleanShutdown writes the marker of a clean shutdown to a store_dir, so that SyncDirsIfUncleanShutdown can skip
+// its syncs at the next startup. It writes no marker if a directory sync has failed. A store_dir without streams needs
+// no marker and gets none.
 func (d *SyncTrackingFS) MarkCleanShutdown(storeDir string) {
 	if !d.syncFailed.Load() && len(ListAccounts(d, path.Join(storeDir, AccountsDirName))) > 0 {
 		// An error is harmless: without the marker, the next startup is only slower.
@@ -41,15 +41,15 @@ func (d *SyncTrackingFS) MarkCleanShutdown(storeDir string) {
 	}
 }
 
-// ClearShutdownMarker removes the marker that MarkCleanShutdown wrote. It must be called before any directory in the store_dir
-// changes.
+// ClearShutdownMarker removes the marker that MarkCleanShutdown wrote. It must be called before any directory in the
+// store_dir changes.
 func ClearShutdownMarker(fs vfs.FS, storeDir string) error {
 	return metafile.Remove(fs, FindStateDir(fs, storeDir), stoppedFile)
 }
 
-// SyncDirsIfUncleanShutdown syncs the directories of a store_dir, unless the previous server shut down cleanly. A killed server
-// may have left directory entries unsynced, and the new server must make them durable before it relies on them.
-// [J-63]
+// SyncDirsIfUncleanShutdown syncs the directories of a store_dir, unless the previous server shut down cleanly. A
+// killed server may have left directory entries unsynced, and the new server must make them durable before it relies on
+// them. [J-63]
 func SyncDirsIfUncleanShutdown(fs vfs.FS, storeDir string) error {
 	_, unread := metafile.Read(fs, FindStateDir(fs, storeDir), stoppedFile)
 	// ClearShutdownMarker also syncs the state directory.

@@ -85,8 +85,8 @@ func ListQuarantined(fs vfs.FS, root, account string) (list []QuarantinedStream)
 	return list
 }
 
-// unservedText is the content of a RestoringFile that is removed before its stream is served. Release e83d56e4 and earlier ones wrote
-// an empty file, which may remain in a stream that is in use.
+// unservedText is the content of a RestoringFile that is removed before its stream is served. Release e83d56e4 and
+// earlier ones wrote an empty file, which may remain in a stream that is in use.
 const unservedText = "unserved"
 
 // MarkRestoring creates a RestoringFile in dir. The stream must not be served until that is removed.
@@ -100,8 +100,8 @@ func IsUnservedRestore(fs vfs.FS, dir string) bool {
 	return err == nil && string(m.Data) == unservedText
 }
 
-// MarkDeleted is the step of DiscardStream after which dir holds no stream. The store may still be open. After an error the stream
-// is unchanged, unless the error is metafile.ErrUnsynced.
+// MarkDeleted is the step of DiscardStream after which dir holds no stream. The store may still be open. After an error
+// the stream is unchanged, unless the error is metafile.ErrUnsynced.
 func MarkDeleted(fs vfs.FS, dir string) error {
 	err := metafile.Rename(fs, dir, StreamFile, DeletedFile)
 	if !errors.Is(err, vfs.ErrNotExist) {

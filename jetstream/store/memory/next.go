@@ -11,7 +11,8 @@ import (
 type filterCursor struct {
 	match *subjects.Matcher
 
-	// upcoming is a min-heap with the next message of each matching subject. It serves the reads that start in [from, end).
+	// upcoming is a min-heap with the next message of each matching subject. It serves the reads that start in [from,
+	// end).
 	upcoming  []upcomingMessage
 	from, end uint64
 	epoch     uint64 // of the subject table, when upcoming was built
@@ -53,8 +54,9 @@ func (s *Store) Next(f *store.Filter, from uint64, into *store.Record) (uint64, 
 	return seq, nil
 }
 
-// nextMatchingSeq returns the sequence of the first matching message at or after from, or s.next if there is none. It looks
-// at the messages in order while a match is likely to be near, and otherwise merges the sequences of the matching subjects.
+// nextMatchingSeq returns the sequence of the first matching message at or after from, or s.next if there is none. It
+// looks at the messages in order while a match is likely to be near, and otherwise merges the sequences of the matching
+// subjects.
 func (s *Store) nextMatchingSeq(c *filterCursor, from uint64) uint64 {
 	numMatching := c.match.MatchNewSubjects(&s.subjectTable)
 	if c.match.MatchesAllKnownSubjects() {

@@ -31,8 +31,8 @@ func (s *Store) Purge(p store.Purge) (uint64, error) {
 	return before - s.totals.Messages, nil
 }
 
-// minRemoveAll is the number of messages from which a rollup of everything uses removeAll. Fewer are removed one by one, so
-// that the consumers need not search for them.
+// minRemoveAll is the number of messages from which a rollup of everything uses removeAll. Fewer are removed one by
+// one, so that the consumers need not search for them.
 const minRemoveAll = 4096
 
 // removeAll removes all messages without visiting them.

@@ -8,10 +8,11 @@ import (
 )
 
 const (
-	// maxLookedUpSubjects is the number of matching subjects up to which a reverse read searches the list of each, rather than
-	// test the subject of each message.
+	// maxLookedUpSubjects is the number of matching subjects up to which a reverse read searches the list of each,
+	// rather than test the subject of each message.
 	maxLookedUpSubjects = 16
-	// maxProbedBlocks is the number of missing blocks after which a reverse read visits all blocks to find the end of the gap.
+	// maxProbedBlocks is the number of missing blocks after which a reverse read visits all blocks to find the end of
+	// the gap.
 	maxProbedBlocks = 1024
 )
 

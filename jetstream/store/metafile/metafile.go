@@ -115,8 +115,8 @@ func Read(fs vfs.FS, dir, name string) (Meta, error) {
 	return m, nil
 }
 
-// ReadUnverified returns the raw data of each generation without verifying its checksum. The data may be corrupt, so it is
-// suitable for reporting but must not be relied on.
+// ReadUnverified returns the raw data of each generation without verifying its checksum. The data may be corrupt, so it
+// is suitable for reporting but must not be relied on.
 func ReadUnverified(fs vfs.FS, dir, name string) (list [][]byte) {
 	for _, suffix := range []string{format.MetaSuffix, format.MetaOldSuffix} {
 		f, err := fs.Open(path.Join(dir, name+suffix))

@@ -28,9 +28,10 @@ func HasSegments(fs vfs.FS, dir string) bool {
 	return false
 }
 
-// RemoveMidgeFiles removes the files in dir that were created by a file.Store or by [Write], except for the metadata named
-// in keep. Other programs' files are left in place. If dir is then empty, RemoveMidgeFiles removes it too. The removal of
-// the files is durable on return, but the removal of dir is not synced. It is not an error if dir does not exist.
+// RemoveMidgeFiles removes the files in dir that were created by a file.Store or by [Write], except for the metadata
+// named in keep. Other programs' files are left in place. If dir is then empty, RemoveMidgeFiles removes it too. The
+// removal of the files is durable on return, but the removal of dir is not synced. It is not an error if dir does not
+// exist.
 func RemoveMidgeFiles(fs vfs.FS, dir string, keep ...string) error {
 	names, err := fs.List(dir)
 	if errors.Is(err, vfs.ErrNotExist) {
@@ -79,8 +80,8 @@ func isMidgeFile(fs vfs.FS, dir, name string) (bool, error) {
 	return false, err
 }
 
-// IsDataFile reports whether a file.Store or Write has written a file, other than a lock. It returns an error for a file that may be
-// midge's but cannot be read.
+// IsDataFile reports whether a file.Store or Write has written a file, other than a lock. It returns an error for a
+// file that may be midge's but cannot be read.
 func IsDataFile(fs vfs.FS, dir, name string) (bool, error) {
 	if name == lockName {
 		return false, nil
@@ -119,8 +120,8 @@ func trimLostPrefix(name string) string {
 	return name
 }
 
-// IsLeftoverTempFile reports whether a file is a temporary file that an interrupted Write left behind. The metadata in such
-// a file never took effect.
+// IsLeftoverTempFile reports whether a file is a temporary file that an interrupted Write left behind. The metadata in
+// such a file never took effect.
 func IsLeftoverTempFile(fs vfs.FS, dir, name string) bool {
 	whole, unfinished := strings.CutSuffix(name, format.TempSuffix)
 	if !unfinished || (!strings.HasSuffix(whole, format.MetaSuffix) && !strings.HasSuffix(whole, format.MetaOldSuffix)) {
@@ -152,8 +153,8 @@ func isEmpty(fs vfs.FS, name string) (bool, error) {
 	return err == nil && size == 0, err
 }
 
-// RemoveIfMidgeFile removes a file only if midge created it. Other files are left in place, because users and other programs
-// may keep their own files in a server's directory.
+// RemoveIfMidgeFile removes a file only if midge created it. Other files are left in place, because users and other
+// programs may keep their own files in a server's directory.
 func RemoveIfMidgeFile(fs vfs.FS, name string) error {
 	_, err := removeMidgeFile(fs, name)
 	return err

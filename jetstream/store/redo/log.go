@@ -46,7 +46,8 @@ type Log struct {
 	numCommitting atomic.Int32 // stores between BeginCommit and EndCommit
 	syncedEnd     atomic.Int64 // offset up to which the file is on stable storage
 
-	// Owned by the log's goroutine while it runs. Others read file while they have unsynced batches, which keep it open.
+	// Owned by the log's goroutine while it runs. Others read file while they have unsynced batches, which keep it
+	// open.
 	file         vfs.File
 	fileDir      string // stateDir, or dir for the file of an earlier version
 	fileExists   bool
@@ -75,8 +76,8 @@ type commitGroup struct {
 	writers []*Writer
 }
 
-// New returns the log of the store directory dir, with its file in stateDir. It declines all batches until Recover is called. It
-// passes the errors that it can work around to warn.
+// New returns the log of the store directory dir, with its file in stateDir. It declines all batches until Recover is
+// called. It passes the errors that it can work around to warn.
 func New(fs vfs.FS, dir, stateDir string, warn func(error)) *Log {
 	return &Log{
 		fs: fs, dir: dir, stateDir: stateDir, warn: warn,

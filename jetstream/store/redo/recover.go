@@ -17,11 +17,12 @@ type Report struct {
 	File    string // the log's path
 	Records int    // number of intact records
 	Streams int    // number of streams that wrote them
-	// UnreadableBytes is the size of the parts that fail verification. Unless Damaged is set, they can be an unfinished write.
+	// UnreadableBytes is the size of the parts that fail verification. Unless Damaged is set, they can be an unfinished
+	// write.
 	UnreadableBytes int
 	Damaged         bool
-	// Unapplied counts, by the directory of the store, the records whose segment is missing or has no valid header although its
-	// stream exists. The directories are relative to the store directory.
+	// Unapplied counts, by the directory of the store, the records whose segment is missing or has no valid header
+	// although its stream exists. The directories are relative to the store directory.
 	Unapplied map[string]int
 }
 
@@ -32,7 +33,8 @@ type recovery struct {
 	dir          string
 	streams      Streams
 	recordsByDir map[string][]record
-	// orphans holds, by stream ID, the records whose directory is gone. Their stream was deleted, or its directory renamed.
+	// orphans holds, by stream ID, the records whose directory is gone. Their stream was deleted, or its directory
+	// renamed.
 	orphans map[uint64][]record
 	stores  []string // the directories that the log may affect
 }
@@ -50,9 +52,9 @@ func Check(fs vfs.FS, dir, stateDir string, streams Streams) (Report, error) {
 	return r.Report, errors.Join(err, f.Close())
 }
 
-// Recover replays and removes the file that a crash has left, if any. A file that is damaged or has unapplied records is quarantined
-// instead. Call Recover with the store directory locked, before any store is opened. It fails only if it cannot read the file or
-// list the streams. If a segment cannot be written, only its store fails to open.
+// Recover replays and removes the file that a crash has left, if any. A file that is damaged or has unapplied records
+// is quarantined instead. Call Recover with the store directory locked, before any store is opened. It fails only if it
+// cannot read the file or list the streams. If a segment cannot be written, only its store fails to open.
 func (l *Log) Recover(streams Streams) (Report, error) {
 	r, f, c, err := openRecovery(l.fs, l.dir, l.stateDir, streams)
 	if r == nil {
@@ -178,8 +180,8 @@ func (r *recovery) planStore(store string) (p storePlan, err error) {
 			p.missing = append(p.missing, name)
 		}
 	}
-	// Damage can look like an unfinished write, so the unreadable bytes may hold acknowledged messages of any store that has used
-	// the log. Unless the system has restarted, the segments still have those messages.
+	// Damage can look like an unfinished write, so the unreadable bytes may hold acknowledged messages of any store
+	// that has used the log. Unless the system has restarted, the segments still have those messages.
 	hasUsedLog := slices.ContainsFunc(files.names, format.IsGuardName) || len(p.records) > 0
 	if sameBoot := newest.Boot != 0 && newest.Boot == r.fs.Boot(); r.UnreadableBytes > 0 && hasUsedLog && !sameBoot {
 		p.skipAfter = newest.Last
@@ -187,8 +189,8 @@ func (r *recovery) planStore(store string) (p storePlan, err error) {
 	return p, nil
 }
 
-// isOfCurrentStream reports whether a segment belongs to the stream that now has the store's directory, rather than to a deleted
-// one. streamID is the ID in the store's segments, or 0 if it has none.
+// isOfCurrentStream reports whether a segment belongs to the stream that now has the store's directory, rather than to
+// a deleted one. streamID is the ID in the store's segments, or 0 if it has none.
 func (r *recovery) isOfCurrentStream(segment segmentIdentity, store string, streamID uint64) bool {
 	created, exists := r.streams.StreamCreated(store)
 	if streamID != 0 {
@@ -205,8 +207,8 @@ func (r *recovery) recoverStore(store string) error {
 	}
 	dir := path.Join(r.dir, store)
 	for _, name := range p.missing {
-		// A store cannot tell that its newest segment is missing. If it finds an empty file instead, it reports damage and skips
-		// as many sequences as a segment can hold.
+		// A store cannot tell that its newest segment is missing. If it finds an empty file instead, it reports damage
+		// and skips as many sequences as a segment can hold.
 		if err := errors.Join(r.fs.MkdirAll(dir), metafile.ReplaceFile(r.fs, path.Join(dir, name), nil, true)); err != nil {
 			return err
 		}

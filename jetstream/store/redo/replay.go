@@ -27,7 +27,8 @@ func (l *Log) parseFileLocked() (err error) {
 	return err
 }
 
-// Replay writes the store's logged batches to their segments, and syncs those. It does nothing if they are known to be synced.
+// Replay writes the store's logged batches to their segments, and syncs those. It does nothing if they are known to be
+// synced.
 func (w *Writer) Replay() error {
 	if !w.isUnsynced.Load() {
 		return nil
@@ -99,8 +100,9 @@ func replaySegment(fs vfs.FS, name string, records []record) error {
 			return err
 		}
 		restoreFrames(b, r.batch)
-		// A batch that looks complete is written too: after a failed sync, it may be only in the page cache. A truncated file
-		// grows, but gets no padding. The store thus still sees the truncation, which may also have cost later batches.
+		// A batch that looks complete is written too: after a failed sync, it may be only in the page cache. A
+		// truncated file grows, but gets no padding. The store thus still sees the truncation, which may also have cost
+		// later batches.
 		if _, err := f.WriteAt(b, r.off); err != nil {
 			return err
 		}
@@ -108,7 +110,8 @@ func replaySegment(fs vfs.FS, name string, records []record) error {
 	return f.Sync()
 }
 
-// restoreFrames copies the frames of a logged batch over the bytes found in its place, except where a message has been erased.
+// restoreFrames copies the frames of a logged batch over the bytes found in its place, except where a message has been
+// erased.
 func restoreFrames(found, batch []byte) {
 	for len(batch) >= format.FrameHeaderBytes {
 		n := format.FrameLen(batch)

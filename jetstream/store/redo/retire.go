@@ -72,8 +72,8 @@ func (l *Log) syncStores() error {
 	return errors.Join(errs...)
 }
 
-// blankUnneededRecords overwrites all records but those of the stores that could not be synced. One failing stream thus does
-// not preserve the erased messages of the others.
+// blankUnneededRecords overwrites all records but those of the stores that could not be synced. One failing stream thus
+// does not preserve the erased messages of the others.
 func (l *Log) blankUnneededRecords() error {
 	l.replayMu.Lock()
 	defer l.replayMu.Unlock()

@@ -2,7 +2,8 @@ package redo
 
 import "time"
 
-// Streams tells the recovery which streams exist. Its paths are relative to the store directory. layout.MsgsDirs implements it.
+// Streams tells the recovery which streams exist. Its paths are relative to the store directory. layout.MsgsDirs
+// implements it.
 type Streams interface {
 	// List returns the directories of all stores.
 	List() ([]string, error)

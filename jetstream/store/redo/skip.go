@@ -9,8 +9,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// SkipName is the name of the metadata (see package metafile) that tells a store how many sequences the unreadable part of a log
-// may have held. It applies while the given segment is the store's newest; the next segment begins after those sequences.
+// SkipName is the name of the metadata (see package metafile) that tells a store how many sequences the unreadable part
+// of a log may have held. It applies while the given segment is the store's newest; the next segment begins after those
+// sequences.
 //
 //	| segment | count |    little endian
 //	  8         8

@@ -13,11 +13,11 @@ import (
 const (
 	// maxBatchBytes is the size of the largest batch that is worth writing twice.
 	maxBatchBytes = 16 << 10
-	// minOverlappingCommits is how many stores must commit at once for the log to be used. A few syncs run well in parallel,
-	// whereas a group has to wait for the one before it.
+	// minOverlappingCommits is how many stores must commit at once for the log to be used. A few syncs run well in
+	// parallel, whereas a group has to wait for the one before it.
 	minOverlappingCommits = 4
-	// sharesAfterOverlap is how many commits use the log after an overlap. Commits come in waves, and the first ones of a wave
-	// overlap with nothing yet.
+	// sharesAfterOverlap is how many commits use the log after an overlap. Commits come in waves, and the first ones of
+	// a wave overlap with nothing yet.
 	sharesAfterOverlap = 8
 )
 
@@ -45,12 +45,12 @@ type Writer struct {
 	syncFailed bool // only a replay can make the logged batches durable in their segment
 }
 
-// NewWriter returns the writer for the store in dir, which must be locked and not have been read yet. It fails if the log has
-// batches for that store that cannot be replayed. The log calls syncStore when it wants to drop the store's records;
-// syncStore must call FinishSync or Replay.
+// NewWriter returns the writer for the store in dir, which must be locked and not have been read yet. It fails if the
+// log has batches for that store that cannot be replayed. The log calls syncStore when it wants to drop the store's
+// records; syncStore must call FinishSync or Replay.
 //
-// The writer is nil if the store is on another file system. That one might not be mounted during a replay, and the stream
-// would then look deleted.
+// The writer is nil if the store is on another file system. That one might not be mounted during a replay, and the
+// stream would then look deleted.
 func (l *Log) NewWriter(dir string, syncStore func() error) (*Writer, error) {
 	rel, err := filepath.Rel(l.dir, dir)
 	if err != nil {
@@ -80,8 +80,8 @@ func (w *Writer) IsSharingWorthwhile() bool {
 	return w.log.numCommitting.Load() >= minOverlappingCommits
 }
 
-// Append reports whether it has made a batch durable. If not, the store must sync the segment. The store must have written the
-// batch at offset off, over synced zeros, and all its earlier batches must be durable.
+// Append reports whether it has made a batch durable. If not, the store must sync the segment. The store must have
+// written the batch at offset off, over synced zeros, and all its earlier batches must be durable.
 func (w *Writer) Append(segment *format.Header, off int64, batch []byte) bool {
 	w.last = declined
 	r := record{dir: w.dir, segment: identityOf(segment), off: off, batch: batch}
@@ -127,8 +127,8 @@ func (l *Log) joinGroup(w *Writer, r *record) bool {
 // IsLastBatchInDoubt reports whether a replay may find the batch of the last Append, although that Append failed.
 func (w *Writer) IsLastBatchInDoubt() bool { return w.last == inDoubt }
 
-// FinishSync takes the result of a sync of all the store's segments. It returns nil if the sync has succeeded and the logged
-// batches are durable in their segment.
+// FinishSync takes the result of a sync of all the store's segments. It returns nil if the sync has succeeded and the
+// logged batches are durable in their segment.
 func (w *Writer) FinishSync(err error) error {
 	switch {
 	case err != nil:

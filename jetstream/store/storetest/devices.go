@@ -13,8 +13,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
-// testDevices compares reads with the model in a store in which filters match from a few to hundreds of subjects. The filters live as
-// long as the store, like those of consumers, and are read from random sequences.
+// testDevices compares reads with the model in a store in which filters match from a few to hundreds of subjects. The
+// filters live as long as the store, like those of consumers, and are read from random sequences.
 func testDevices(t *testing.T, o Options) {
 	const devices, rounds, perRound = 500, 3, 500
 	seed := rand.Uint64()

@@ -269,8 +269,8 @@ func testSeqByTime(t *testing.T, o Options) {
 	}
 }
 
-// testTimesOutOfOrder checks that a timestamp from the future holds up neither the expiry of later messages nor a search for
-// them, and that one from the past takes no earlier message with it. [J-171]
+// testTimesOutOfOrder checks that a timestamp from the future holds up neither the expiry of later messages nor a
+// search for them, and that one from the past takes no earlier message with it. [J-171]
 func testTimesOutOfOrder(t *testing.T, o Options) {
 	s := o.Open(t, "disorder", store.Limits{MaxAge: 100}, 1)
 	defer closeStore(t, s)

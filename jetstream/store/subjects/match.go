@@ -10,8 +10,8 @@ import (
 )
 
 // Matcher is a set of subject filters, together with the IDs of the subjects in one Table that they match.
-// MatchNewSubjects considers only the subjects that were added since its last call, and starts over after Table.Compact.
-// A Matcher is not safe for concurrent use.
+// MatchNewSubjects considers only the subjects that were added since its last call, and starts over after
+// Table.Compact. A Matcher is not safe for concurrent use.
 type Matcher struct {
 	literals   []string // the filters without a wildcard, sorted
 	wildcards  []string // the other filters
@@ -42,8 +42,8 @@ type search struct {
 	found     []ID
 }
 
-// scanRatio is how many subjects can be tested one by one, with sequential memory accesses, for the cost that a search may
-// spend on one. A search that turns out to visit much of the table thus adds little to the scan that follows it.
+// scanRatio is how many subjects can be tested one by one, with sequential memory accesses, for the cost that a search
+// may spend on one. A search that turns out to visit much of the table thus adds little to the scan that follows it.
 const scanRatio = 32
 
 // NewMatcher compiles subject filters, which must be valid. If there are no filters, every subject matches.
@@ -85,8 +85,8 @@ func (m *Matcher) MatchesAllKnownSubjects() bool {
 	return m.matchesAll || (!m.storesIDs && m.numTested > 0)
 }
 
-// MatchNewSubjects finds the matches among the subjects that were added to the table since the last call, and returns the
-// total number of matching IDs. The count may include subjects that have no messages.
+// MatchNewSubjects finds the matches among the subjects that were added to the table since the last call, and returns
+// the total number of matching IDs. The count may include subjects that have no messages.
 func (m *Matcher) MatchNewSubjects(t *Table) int {
 	for done := m.epoch == t.epoch && m.numTested == t.Len(); !done; {
 		done = m.MatchSome(t)
@@ -249,14 +249,15 @@ func (m *Matcher) eachFrom(first ID, yield func(ID) bool) {
 	}
 }
 
-// MatchingIDs returns an iterator over the IDs of the subjects in t that match. It first tests any subjects that are new.
+// MatchingIDs returns an iterator over the IDs of the subjects in t that match. It first tests any subjects that are
+// new.
 func (m *Matcher) MatchingIDs(t *Table) iter.Seq[ID] {
 	m.MatchNewSubjects(t)
 	return m.Each
 }
 
-// CountDifference returns the number of messages in t that m matches minus the number that other matches. It visits only the
-// subjects that one of the two matches, and fails if those are more than half as many as m matches.
+// CountDifference returns the number of messages in t that m matches minus the number that other matches. It visits
+// only the subjects that one of the two matches, and fails if those are more than half as many as m matches.
 func (m *Matcher) CountDifference(other *Matcher, t *Table) (n int64, ok bool) {
 	numMatching := m.MatchNewSubjects(t)
 	other.MatchNewSubjects(t)

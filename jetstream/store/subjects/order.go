@@ -15,8 +15,8 @@ const maxLeafIDs = 512
 // adjacent. It is a B+ tree of two levels, and takes 8 to 16 bytes for each subject.
 type order struct {
 	leaves []leaf // none is empty
-	// lastLeaf is the leaf of the latest insertion. New subjects often have a counter or a time in their names, and then
-	// belong in the same leaf.
+	// lastLeaf is the leaf of the latest insertion. New subjects often have a counter or a time in their names, and
+	// then belong in the same leaf.
 	lastLeaf int
 }
 
@@ -107,8 +107,8 @@ func (t *Table) setHeads(i int) {
 	l.depth, l.hasHeads = int32(depth), true
 }
 
-// appendInOrder adds a subject whose name is above all others, to an order in which no leaf has heads. It leaves space in
-// each leaf for later insertions.
+// appendInOrder adds a subject whose name is above all others, to an order in which no leaf has heads. It leaves space
+// in each leaf for later insertions.
 func (t *Table) appendInOrder(id ID) {
 	o := &t.order
 	switch n := len(o.leaves); {

@@ -22,8 +22,8 @@ func randomSubject(r *rand.Rand, tokens ...string) string {
 	return strings.Join(parts, ".")
 }
 
-// Walks, pages and matchers find what testing each subject finds, however the order was built. The tokens are prefixes of
-// each other, and have bytes on both sides of the separator.
+// Walks, pages and matchers find what testing each subject finds, however the order was built. The tokens are prefixes
+// of each other, and have bytes on both sides of the separator.
 func TestIndexAgreesWithScan(t *testing.T) {
 	seed := rand.Uint64()
 	r := rand.New(rand.NewPCG(seed, 0))
@@ -83,8 +83,8 @@ func TestIndexAgreesWithScan(t *testing.T) {
 	}
 }
 
-// deviceTable returns a table with the subjects REGION.N.a and REGION.N.b for n/2 devices in four regions. The subject with
-// ID i has one message, with the sequence n-i.
+// deviceTable returns a table with the subjects REGION.N.a and REGION.N.b for n/2 devices in four regions. The subject
+// with ID i has one message, with the sequence n-i.
 func deviceTable(n int) *Table {
 	var t Table
 	for i := range n {

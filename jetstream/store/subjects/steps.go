@@ -1,7 +1,7 @@
 package subjects
 
-// This file has the reads that may touch millions of subjects. Each holds the store's read lock for one step at a time, so
-// that the stream can store messages in between.
+// This file has the reads that may touch millions of subjects. Each holds the store's read lock for one step at a time,
+// so that the stream can store messages in between.
 
 import (
 	"math/bits"
@@ -9,8 +9,8 @@ import (
 	"sync"
 )
 
-// StepSubjects is the number of subjects that one step of a long read visits. A step takes about a millisecond. It is that
-// short because a turn of a stream locks its store several times, and may wait for a step each time.
+// StepSubjects is the number of subjects that one step of a long read visits. A step takes about a millisecond. It is
+// that short because a turn of a stream locks its store several times, and may wait for a step each time.
 const StepSubjects = 8192
 
 // runSteps calls step with the lock held, until it returns true.
@@ -37,9 +37,9 @@ type lastSeqs struct {
 	seqs  []uint64
 }
 
-// PrepareLastSeqs collects the last sequence at or below upTo of each matching subject, for TakeLastSeqs. The table must
-// already have all messages up to that sequence. lastOf is called with the lock held, and returns 0 if a subject has no
-// such message. If it fails, or if the IDs change meanwhile, nothing is prepared.
+// PrepareLastSeqs collects the last sequence at or below upTo of each matching subject, for TakeLastSeqs. The table
+// must already have all messages up to that sequence. lastOf is called with the lock held, and returns 0 if a subject
+// has no such message. If it fails, or if the IDs change meanwhile, nothing is prepared.
 func (m *Matcher) PrepareLastSeqs(t *Table, lock sync.Locker, upTo uint64, lastOf func(id ID, upTo uint64) (uint64, error)) {
 	seqs := make([]uint64, 0, m.MatchInSteps(t, lock))
 	next, failed := ID(0), false
@@ -69,8 +69,8 @@ func (m *Matcher) PrepareLastSeqs(t *Table, lock sync.Locker, upTo uint64, lastO
 	}
 }
 
-// TakeLastSeqs returns the sorted sequences that PrepareLastSeqs has collected for upTo, if they still apply to t. Some of
-// their messages may have been removed since.
+// TakeLastSeqs returns the sorted sequences that PrepareLastSeqs has collected for upTo, if they still apply to t. Some
+// of their messages may have been removed since.
 func (m *Matcher) TakeLastSeqs(t *Table, upTo uint64) ([]uint64, bool) {
 	p := m.prepared
 	m.prepared = nil
@@ -105,8 +105,8 @@ func SortSeqs(seqs []uint64) []uint64 {
 	return seqs
 }
 
-// Page is a part of the sorted list of the subjects that match a filter and have messages. It is read in steps. A subject
-// that has messages during all of them is counted exactly once.
+// Page is a part of the sorted list of the subjects that match a filter and have messages. It is read in steps. A
+// subject that has messages during all of them is counted exactly once.
 type Page struct {
 	// Subjects is the part of the list that was asked for.
 	Subjects []Count

@@ -41,8 +41,8 @@ type Entry struct {
 	FirstStale bool
 }
 
-// FirstFrom returns a lower bound on the subject's first sequence at or after seq, and reports whether a message has the
-// sequence returned. The subject's last sequence must be at least seq.
+// FirstFrom returns a lower bound on the subject's first sequence at or after seq, and reports whether a message has
+// the sequence returned. The subject's last sequence must be at least seq.
 func (e *Entry) FirstFrom(seq uint64) (first uint64, isExact bool) {
 	hasOnlyLast := e.Messages == 1 || seq == e.Last || (e.Messages == 2 && !e.FirstStale && e.First < seq)
 	if hasOnlyLast {
@@ -115,8 +115,8 @@ func (t *Table) find(hash uint64, name []byte) (ID, int) {
 	}
 }
 
-// EachWithHash calls yield for each subject with the given hash, until yield returns false. In practice at most one subject
-// has a given hash.
+// EachWithHash calls yield for each subject with the given hash, until yield returns false. In practice at most one
+// subject has a given hash.
 func (t *Table) EachWithHash(hash uint64, yield func(ID) bool) {
 	if len(t.slots) == 0 {
 		return
@@ -152,8 +152,8 @@ func (t *Table) Intern(name []byte) ID {
 	return id
 }
 
-// Load calls restore, which adds about n subjects with RestoreEntry and must not use a Matcher. That is faster than adding
-// them outside of Load.
+// Load calls restore, which adds about n subjects with RestoreEntry and must not use a Matcher. That is faster than
+// adding them outside of Load.
 func (t *Table) Load(n int, restore func()) {
 	t.beginLoad(n)
 	restore()
@@ -202,9 +202,9 @@ func (t *Table) AddMessage(id ID, seq uint64) {
 	e.Last = seq
 }
 
-// SubtractMessages subtracts n removed messages from a subject's count, and reports whether the subject still has messages. If
-// the subject's first message was removed, the caller must update First or set FirstStale. If its last message was
-// removed, the caller must update Last.
+// SubtractMessages subtracts n removed messages from a subject's count, and reports whether the subject still has
+// messages. If the subject's first message was removed, the caller must update First or set FirstStale. If its last
+// message was removed, the caller must update Last.
 func (t *Table) SubtractMessages(id ID, n uint64) bool {
 	e := &t.entries[id]
 	if e.Messages == 0 {
@@ -221,8 +221,8 @@ func (t *Table) SubtractMessages(id ID, n uint64) bool {
 	return true
 }
 
-// NeedsCompaction reports whether Compact, which rebuilds the whole table, is worthwhile: the table is large, and most of
-// its subjects have no messages.
+// NeedsCompaction reports whether Compact, which rebuilds the whole table, is worthwhile: the table is large, and most
+// of its subjects have no messages.
 func (t *Table) NeedsCompaction() bool {
 	return len(t.entries) > 1024 && len(t.entries) > 2*t.numLive
 }
@@ -256,8 +256,8 @@ func (t *Table) Compact() []ID {
 	return ids
 }
 
-// RestoreEntry sets a subject's message count and its first and last sequence to the values read from a checkpoint. If stale
-// is set, the first sequence is only a lower bound.
+// RestoreEntry sets a subject's message count and its first and last sequence to the values read from a checkpoint. If
+// stale is set, the first sequence is only a lower bound.
 func (t *Table) RestoreEntry(name []byte, messages, first, last uint64, stale bool) {
 	id := t.Intern(name)
 	e := &t.entries[id]

@@ -11,8 +11,8 @@ import (
 const seekCost = 8
 
 // walk finds the subjects that match one filter, in the order of their names. At a subject that does not match, it
-// computes the lowest name that still could, and continues there. It thus visits the matches, and about two subjects for
-// each distinct token at a wildcard that has literal tokens after it.
+// computes the lowest name that still could, and continues there. It thus visits the matches, and about two subjects
+// for each distinct token at a wildcard that has literal tokens after it.
 //
 // A walk keeps its place as a name, so the table may change between two calls of advance.
 type walk struct {
@@ -78,8 +78,8 @@ func (w *walk) skipFrom(name []byte) bool {
 	return true
 }
 
-// skipPrefix raises w.from past all names that begin with prefix, which is empty or ends in a separator. It returns false
-// if no name is higher.
+// skipPrefix raises w.from past all names that begin with prefix, which is empty or ends in a separator. It returns
+// false if no name is higher.
 func (w *walk) skipPrefix(prefix []byte) bool {
 	if len(prefix) == 0 {
 		return false
@@ -103,8 +103,8 @@ func literalPrefix(pattern string) string {
 	}
 }
 
-// isCoveredBy reports whether a filter of the form "prefix.>" matches every subject of a table that is not empty. That is
-// how clients ask for a whole bucket, and it takes only a look at the lowest and the highest name.
+// isCoveredBy reports whether a filter of the form "prefix.>" matches every subject of a table that is not empty. That
+// is how clients ask for a whole bucket, and it takes only a look at the lowest and the highest name.
 func (t *Table) isCoveredBy(pattern string) bool {
 	prefix, leaves := literalPrefix(pattern), t.order.leaves
 	if pattern[len(prefix):] != ">" || len(leaves) == 0 || t.hasEmptyToken {

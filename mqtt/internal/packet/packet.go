@@ -103,8 +103,8 @@ const (
 	FlagDup    = 0x08
 )
 
-// NextFrame returns the first packet in buf and its size in bytes. If the size exceeds len(buf), the packet is incomplete:
-// Body holds the part that has arrived, and the size may be only a lower bound.
+// NextFrame returns the first packet in buf and its size in bytes. If the size exceeds len(buf), the packet is
+// incomplete: Body holds the part that has arrived, and the size may be only a lower bound.
 func NextFrame(buf []byte) (f Frame, size int, err *Error) {
 	length := 0
 	for i := 1; i <= 4; i++ {

@@ -17,8 +17,8 @@ type acquisition struct {
 	at   position
 }
 
-// effect is what a function has done to locks since it was called. It is immutable. A nil effect belongs to code that is not
-// reached.
+// effect is what a function has done to locks since it was called. It is immutable. A nil effect belongs to code that
+// is not reached.
 type effect struct {
 	held     []acquisition // on some path, in the order in which they were taken
 	released []string      // on every path; the caller may have held them
@@ -209,7 +209,8 @@ func nameLockMethod(x ast.Node) string {
 	return ""
 }
 
-// walker follows the paths through one function. Its methods take the effect before a node, and return the effect after it.
+// walker follows the paths through one function. Its methods take the effect before a node, and return the effect after
+// it.
 type walker struct {
 	*analysis
 	isInLiteral bool

@@ -11,7 +11,8 @@ import (
 	"strings"
 )
 
-// lockInstruction is an amd64 instruction at which a lock is being taken. The lock's address is in a register, plus an offset.
+// lockInstruction is an amd64 instruction at which a lock is being taken. The lock's address is in a register, plus an
+// offset.
 type lockInstruction struct {
 	fileOffset uint64
 	register   int // as instructions number them: AX, CX, DX, BX, SP, BP, SI, DI, R8 and so on
@@ -45,7 +46,8 @@ func readExecutable(name string) (*executable, error) {
 	return &executable{text.Addr, text.Offset, code, table}, err
 }
 
-// findLockInstructions returns the instructions that take a lock, by their line in the packages that have been analyzed.
+// findLockInstructions returns the instructions that take a lock, by their line in the packages that have been
+// analyzed.
 func (x *executable) findLockInstructions(source *Source) map[position][]lockInstruction {
 	found := map[position][]lockInstruction{}
 	for _, function := range x.table.Funcs {
@@ -62,8 +64,8 @@ func (x *executable) findLockInstructions(source *Source) map[position][]lockIns
 	return found
 }
 
-// findCall returns the line of the call that an instruction belongs to. An inlined instruction has a line of package sync, but the
-// compiler marks the call with another instruction of its line. That is nearby, and usually before it.
+// findCall returns the line of the call that an instruction belongs to. An inlined instruction has a line of package
+// sync, but the compiler marks the call with another instruction of its line. That is nearby, and usually before it.
 func (x *executable) findCall(source *Source, function *gosym.Func, pc uint64) (position, bool) {
 	const reach = 40 // bytes
 	for _, step := range []int64{-1, 1} {
@@ -85,8 +87,8 @@ func (x *executable) findCall(source *Source, function *gosym.Func, pc uint64) (
 	return position{}, false
 }
 
-// decodeLock recognizes a call of a method that takes a lock, and the compare-and-swap of such a method that was inlined. It
-// need not know where instructions begin: the call's target or the table of lines confirms a match.
+// decodeLock recognizes a call of a method that takes a lock, and the compare-and-swap of such a method that was
+// inlined. It need not know where instructions begin: the call's target or the table of lines confirms a match.
 func (x *executable) decodeLock(pc uint64) (lockInstruction, bool) {
 	const (
 		call       = 0xe8
@@ -118,10 +120,11 @@ func (x *executable) decodeLock(pc uint64) (lockInstruction, bool) {
 	return lockInstruction{}, false
 }
 
-// decodeCompareAndSwap decodes CMPXCHG with an operand of the form offset(register). It returns the code after it, or nil
-// for another instruction.
+// decodeCompareAndSwap decodes CMPXCHG with an operand of the form offset(register). It returns the code after it, or
+// nil for another instruction.
 //
-//	[REX: 0100 W R X B]  0F B1  ModRM: mode(2) source(3) base(3)  [SIB, if base is 4]  [offset of 1 or 4 bytes, by mode]
+//	[REX: 0100 W R X B]  0F B1  ModRM: mode(2) source(3) base(3)  [SIB, if base is 4]
+//	[offset of 1 or 4 bytes, by mode]
 func decodeCompareAndSwap(code []byte) (instruction lockInstruction, rest []byte) {
 	const sibWithoutIndex = 0x24
 	if code[0]&0xf0 == 0x40 {

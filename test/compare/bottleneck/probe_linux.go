@@ -40,16 +40,16 @@ func countAddresses(pid int, counts map[lockInstruction]map[uint64]int, wait fun
 	return err
 }
 
-// probe is a uprobe: it makes the kernel note a register each time that a CPU reaches an instruction. Hardware breakpoints
-// would need fewer rights, but do not fire in some virtual machines.
+// probe is a uprobe: it makes the kernel note a register each time that a CPU reaches an instruction. Hardware
+// breakpoints would need fewer rights, but do not fire in some virtual machines.
 type probe struct {
 	instruction lockInstruction
 	fd          int
 	ring        []byte // a page of unix.PerfEventMmapPage, and then the records
 }
 
-// setProbes sets a probe for each instruction on each CPU that the process may use. One for each thread would take a minute to
-// remove. It also returns the probes that it has set before an error.
+// setProbes sets a probe for each instruction on each CPU that the process may use. One for each thread would take a
+// minute to remove. It also returns the probes that it has set before an error.
 func setProbes(pid int, instructions []lockInstruction) (probes []probe, err error) {
 	var eventType uint32
 	text, err := os.ReadFile("/sys/bus/event_source/devices/uprobe/type")

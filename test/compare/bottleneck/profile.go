@@ -14,7 +14,8 @@ import (
 	"time"
 )
 
-// minProbedShare is the share of the samples below which a lock is not worth a probe. Probes are slow to set and to remove.
+// minProbedShare is the share of the samples below which a lock is not worth a probe. Probes are slow to set and to
+// remove.
 const minProbedShare = 0.03
 
 // measurementName matches the functions that take the profile and the trace.
@@ -98,8 +99,8 @@ func (s *Source) Analyze(samples []Sample) (*Profile, error) {
 	return p, nil
 }
 
-// listOwnFunctions returns the short names of the stack's functions that are in the program's module. It leaves out function
-// literals, which often only start a goroutine. If none remain, it returns the outermost function.
+// listOwnFunctions returns the short names of the stack's functions that are in the program's module. It leaves out
+// function literals, which often only start a goroutine. If none remain, it returns the outermost function.
 func (s *Source) listOwnFunctions(stack []frame) (names []string) {
 	shorten := strings.NewReplacer("(*", "", ")", "", "[...]", "").Replace
 	for _, f := range stack {
@@ -153,7 +154,8 @@ func (p *Profile) listAcquisitionsToProbe() (list []acquisition) {
 	return list
 }
 
-// ListBottlenecks returns the busiest instance of each lock and the busiest goroutine of each name, the largest share first.
+// ListBottlenecks returns the busiest instance of each lock and the busiest goroutine of each name, the largest share
+// first.
 func (p *Profile) ListBottlenecks() []Bottleneck {
 	var list []Bottleneck
 	total := float64(p.Samples)
@@ -181,8 +183,8 @@ func (p *Profile) ListBottlenecks() []Bottleneck {
 	return list
 }
 
-// areSuccessive reports whether no two goroutines were seen to live at the same time. They then count as one, like those that
-// each write a log file until it is full.
+// areSuccessive reports whether no two goroutines were seen to live at the same time. They then count as one, like
+// those that each write a log file until it is full.
 func areSuccessive(goroutines []*tally) bool {
 	slices.SortFunc(goroutines, func(a, b *tally) int { return cmp.Compare(a.first, b.first) })
 	for i := 1; i < len(goroutines); i++ {
@@ -193,8 +195,8 @@ func areSuccessive(goroutines []*tally) bool {
 	return true
 }
 
-// weighBusiestInstance divides each sample among the instances that were seen where its lock was taken, in proportion to how
-// often. If none was seen there, the sample goes to the busiest instance.
+// weighBusiestInstance divides each sample among the instances that were seen where its lock was taken, in proportion
+// to how often. If none was seen there, the sample goes to the busiest instance.
 func (p *Profile) weighBusiestInstance(lock string) (samples float64, instances int) {
 	byAddress := map[uint64]float64{}
 	busiest := 0.0

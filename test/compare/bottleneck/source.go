@@ -75,8 +75,8 @@ func implementsLocks(pkg string) bool {
 	return pkg == "runtime" || pkg == "sync" || pkg == "internal/sync"
 }
 
-// findPackage returns the package of a file that the program names, or nil. A function's name would not do: a function literal
-// is named after the function into which its own was inlined.
+// findPackage returns the package of a file that the program names, or nil. A function's name would not do: a function
+// literal is named after the function into which its own was inlined.
 func (s *Source) findPackage(file string) *sourcePackage {
 	dir := path.Dir(file)
 	return cmp.Or(s.packages[dir], s.packages[moduleVersion.ReplaceAllString(dir, "")])
@@ -113,8 +113,8 @@ func (s *Source) listHeldLocks(stack []frame) ([]acquisition, error) {
 			return nil, fmt.Errorf("%w: %s is not at %s:%d", ErrWrongSource, f.function, at.file, at.line)
 		}
 		state = state.then(p.analysis.lines[lineKey{at, literalName.MatchString(f.function)}])
-		// Unlock releases the lock before it wakes a waiter, which is most of its time. The line of a deferred Unlock does not
-		// say which lock that is, but it is nearly always the last one taken.
+		// Unlock releases the lock before it wakes a waiter, which is most of its time. The line of a deferred Unlock
+		// does not say which lock that is, but it is nearly always the last one taken.
 		isInUnlock := i+1 < len(stack) && strings.HasSuffix(stack[i+1].function, "Mutex).Unlock")
 		if isInUnlock && !p.analysis.unlockLines[at] && len(state.held) > 0 {
 			state = state.then(&effect{released: []string{state.held[len(state.held)-1].lock}})

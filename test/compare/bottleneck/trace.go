@@ -1,7 +1,8 @@
 package bottleneck
 
-// A reader for the CPU samples of an execution trace. The format is that of Go's package internal/trace/tracev2. A trace is a
-// header and batches. The batches of one generation share a table of strings and a table of stacks. Numbers are varints.
+// A reader for the CPU samples of an execution trace. The format is that of Go's package internal/trace/tracev2. A
+// trace is a header and batches. The batches of one generation share a table of strings and a table of stacks. Numbers
+// are varints.
 
 import (
 	"bytes"

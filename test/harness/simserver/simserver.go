@@ -1,5 +1,5 @@
-// Package simserver runs servers on simulated hosts with in-memory disks, for tests that give each server its own address,
-// links and faults. Tests that need only fake time use harness.Simulate.
+// Package simserver runs servers on simulated hosts with in-memory disks, for tests that give each server its own
+// address, links and faults. Tests that need only fake time use harness.Simulate.
 package simserver
 
 import (
@@ -26,8 +26,8 @@ func Name(i int) string { return fmt.Sprint("n", i+1) }
 // IP returns the address of server i, counted from 0.
 func IP(i int) string { return fmt.Sprint("10.0.0.", i+1) }
 
-// ClusterOptions returns the options of the server at ip, in a JetStream cluster of the first size servers. User app is in
-// account APP, and user admin in the system account. Both have the password x.
+// ClusterOptions returns the options of the server at ip, in a JetStream cluster of the first size servers. User app is
+// in account APP, and user admin in the system account. Both have the password x.
 func ClusterOptions(ip string, size int) *server.Options {
 	unlimited := &conf.JetStreamLimits{
 		MaxMemory: -1, MaxStore: -1, MaxStreams: -1, MaxConsumers: -1, MaxAckPending: -1, MemoryMaxStreamBytes: -1, StoreMaxStreamBytes: -1,
@@ -57,8 +57,8 @@ func NewMachine(n *simnet.Network, ip string, disk *vfs.Mem) Machine {
 	return Machine{Host: n.Host(ip), Disk: disk, Controls: sandbox.Machine{Disk: disk}}
 }
 
-// NewServer returns a server that is not started yet, and passes each line of its log to onLine. The network in o must be
-// m.Host, or wrap it.
+// NewServer returns a server that is not started yet, and passes each line of its log to onLine. The network in o must
+// be m.Host, or wrap it.
 func (m *Machine) NewServer(o *server.Options, onLine func(line string)) (*server.Server, error) {
 	s, err := server.NewSimulatedServer(o, &m.Controls)
 	if err != nil {
@@ -68,8 +68,8 @@ func (m *Machine) NewServer(o *server.Options, onLine func(line string)) (*serve
 	return s, nil
 }
 
-// Kill cuts the server off as SIGKILL would, and returns the disk that its next run finds. If power is not nil, the power
-// fails too, and power decides which unsynced writes survive. The caller must still stop the server's goroutines.
+// Kill cuts the server off as SIGKILL would, and returns the disk that its next run finds. If power is not nil, the
+// power fails too, and power decides which unsynced writes survive. The caller must still stop the server's goroutines.
 func (m *Machine) Kill(power *rand.Rand) *vfs.Mem {
 	m.Host.Kill() // first, so that the server acknowledges nothing that the disk's copy lacks
 	if power != nil {

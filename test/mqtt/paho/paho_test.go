@@ -1,5 +1,5 @@
-// Package paho_test runs Eclipse Paho's Go clients against the midge binary that MIDGE_TEST_BIN names. It is a module of its
-// own, so that midge does not depend on those clients. "make interop" runs it.
+// Package paho_test runs Eclipse Paho's Go clients against the midge binary that MIDGE_TEST_BIN names. It is a module
+// of its own, so that midge does not depend on those clients. "make interop" runs it.
 package paho_test
 
 import (

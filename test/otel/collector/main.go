@@ -1,6 +1,6 @@
 // Command collector is an OpenTelemetry Collector built with only the components that midge needs. Tests use it to
-// receive midge's spans and to validate the configuration in deploy/otel. It is a separate module, because the Collector
-// depends on hundreds of packages.
+// receive midge's spans and to validate the configuration in deploy/otel. It is a separate module, because the
+// Collector depends on hundreds of packages.
 //
 //	go run . --config collector.yaml
 //	go run . validate --config ../../../deploy/otel/collector.yaml

@@ -96,8 +96,8 @@ func serverRoute(action string, operation func(*devcluster.Node, context.Context
 	}}
 }
 
-// clientRoute returns the endpoint that applies an operation to the connections of one name. The response has their number
-// under the key result.
+// clientRoute returns the endpoint that applies an operation to the connections of one name. The response has their
+// number under the key result.
 func clientRoute(action, result string, operation func(sb *sandbox.Sandbox, account, name string) int) Route {
 	return Route{Pattern: "POST /clients/" + action, HasBody: true, handle: func(a *API, r *request) (any, error) {
 		var body struct {

@@ -1,5 +1,5 @@
-// Package control serves the HTTP API with which tests control the servers of midge dev. The file openapi.json describes
-// the API. An ordinary server never serves it.
+// Package control serves the HTTP API with which tests control the servers of midge dev. The file openapi.json
+// describes the API. An ordinary server never serves it.
 package control
 
 import (
@@ -70,9 +70,9 @@ func (a *API) Handler(ownName string) http.Handler {
 	})
 }
 
-// rejectBrowserRequest refuses requests that web pages make through a browser. The API has no page of its own, so any Origin
-// header is foreign. Browsers send that header with each POST and DELETE. A page can send a GET without it, but can read
-// the response only through DNS rebinding, which the check of the Host header prevents.
+// rejectBrowserRequest refuses requests that web pages make through a browser. The API has no page of its own, so any
+// Origin header is foreign. Browsers send that header with each POST and DELETE. A page can send a GET without it, but
+// can read the response only through DNS rebinding, which the check of the Host header prevents.
 func rejectBrowserRequest(r *http.Request, ownName string) error {
 	if site := r.Header.Get("Sec-Fetch-Site"); r.Header.Get("Origin") != "" || (site != "" && site != "none") {
 		return errors.New("web pages may not use the control API")
@@ -85,9 +85,9 @@ func rejectBrowserRequest(r *http.Request, ownName string) error {
 	return nil
 }
 
-// validateAndHandle checks a request's parameters and runs its handler. Unknown parameters are errors, because ignoring the one in
-// DELETE /faults?id=1, for example, would remove all faults. Content-Type is ignored, because curl -d and Python's urllib
-// label JSON as a form.
+// validateAndHandle checks a request's parameters and runs its handler. Unknown parameters are errors, because ignoring
+// the one in DELETE /faults?id=1, for example, would remove all faults. Content-Type is ignored, because curl -d and
+// Python's urllib label JSON as a form.
 func (a *API) validateAndHandle(route Route, r *http.Request) (any, error) {
 	query, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {

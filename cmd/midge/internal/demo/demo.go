@@ -45,7 +45,8 @@ type TraceCommand struct {
 	Pages                  Pages
 }
 
-// Run starts the system and shows the scenario. The system keeps running. The caller must call Stop, also after an error.
+// Run starts the system and shows the scenario. The system keeps running. The caller must call Stop, also after an
+// error.
 func (d *Demo) Run() error {
 	if err := d.start(); err != nil {
 		return fmt.Errorf("demo: %w", err)
@@ -95,8 +96,8 @@ func (d *Demo) start() (err error) {
 	return nil
 }
 
-// showScenario prints the scenario and what the commands say about it. For the normal demo, it returns when the message was
-// published.
+// showScenario prints the scenario and what the commands say about it. For the normal demo, it returns when the message
+// was published.
 func (d *Demo) showScenario() (published time.Time, err error) {
 	switch {
 	case d.IsOpaque:
@@ -165,9 +166,9 @@ func (d *Demo) Stop() {
 	}
 }
 
-// configureServers returns the servers to start. If the demo has background traffic, all servers of the cluster EAST run
-// JetStream, the account SHOP has its messages sampled for tracing, and the account BILLING has a trace destination. With
-// --opaque, the clusters form one tracing domain.
+// configureServers returns the servers to start. If the demo has background traffic, all servers of the cluster EAST
+// run JetStream, the account SHOP has its messages sampled for tracing, and the account BILLING has a trace
+// destination. With --opaque, the clusters form one tracing domain.
 func (d *Demo) configureServers() (list []Server) {
 	for _, s := range Servers {
 		list = append(list, Server{s.Name, func(running map[string]*server.Server) string {

@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// investigation describes a fault in which the message does arrive, and the commands that show what goes wrong after that.
+// investigation describes a fault in which the message does arrive, and the commands that show what goes wrong after
+// that.
 type investigation struct {
 	addedUser string // the configuration of the user whose permissions are wrong; it joins the account of the fault's user
 	setting   string // describes the clients and streams that prepare adds
@@ -21,7 +22,8 @@ func (f *Fault) IsInvestigation() bool { return f != nil && f.investigation != n
 // HasTrace reports whether the fault has a trace to draw.
 func (f *Fault) HasTrace() bool { return f.investigation == nil || f.investigation.hasTrace }
 
-// withAddedUser returns a demo configuration with the user that the fault needs, if any, on the line after the fault's own user.
+// withAddedUser returns a demo configuration with the user that the fault needs, if any, on the line after the fault's
+// own user.
 func (f *Fault) withAddedUser(config string) string {
 	if f.investigation == nil {
 		return config

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// domainOptions holds the trace options that make the demo's two clusters one opaque tracing domain: a group of servers that
-// traces show as a single hop.
+// domainOptions holds the trace options that make the demo's two clusters one opaque tracing domain: a group of servers
+// that traces show as a single hop.
 const domainOptions = `domain: "acme-hub", view: opaque, insiders: ["SHOP/engineer"]`
 
 // withInsiderUser adds the insider named in domainOptions to a demo server's configuration. An insider is a user whose
@@ -22,8 +22,8 @@ func withoutImports(config string) string {
 	return strings.ReplaceAll(config, "imports:", "# imports:")
 }
 
-// showOpaqueDomain traces the demo's message twice: as an ordinary user, from whom the tracing domain hides its servers,
-// and as an insider, who sees them. The --html and --svg files show the ordinary user's trace.
+// showOpaqueDomain traces the demo's message twice: as an ordinary user, from whom the tracing domain hides its
+// servers, and as an insider, who sees them. The --html and --svg files show the ordinary user's trace.
 func (d *Demo) showOpaqueDomain() error {
 	fmt.Fprintf(d.Stdout, "The clusters EAST and WEST are a hub, and EDGE is a customer's leafnode. The hub's servers have:\n\n    trace { %s }\n", domainOptions)
 	for i, viewer := range []struct{ role, user string }{{"outsider", "shop"}, {"insider", "engineer"}} {

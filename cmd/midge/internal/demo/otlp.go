@@ -17,7 +17,8 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// publisherSpan is the OpenTelemetry span of the demo's publisher. It is the parent of the spans that the servers create.
+// publisherSpan is the OpenTelemetry span of the demo's publisher. It is the parent of the spans that the servers
+// create.
 type publisherSpan struct {
 	sender  *otlp.Sender
 	warning *firstWarningLog // the sender's first warning, shown if the export fails

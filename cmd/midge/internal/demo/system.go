@@ -148,8 +148,8 @@ func (c Client) String() string {
 	return b.String()
 }
 
-// Start starts the servers, waits until they are linked like Servers, and connects the clients. The caller must call Stop, also after
-// an error.
+// Start starts the servers, waits until they are linked like Servers, and connects the clients. The caller must call
+// Stop, also after an error.
 func (s *System) Start(servers []Server, clients []Client) (err error) {
 	s.dir, err = os.MkdirTemp("", "midge-demo")
 	if err != nil {

@@ -75,7 +75,8 @@ func (s *System) startTraffic() (stop func(), err error) {
 	return stop, nil
 }
 
-// connectQuietly connects a client that ignores asynchronous errors, since some of the demo's clients are meant to be refused.
+// connectQuietly connects a client that ignores asynchronous errors, since some of the demo's clients are meant to be
+// refused.
 func (s *System) connectQuietly(server, user, name string, options ...nats.Option) (*nats.Conn, error) {
 	nc, err := nats.Connect(s.servers[server].ClientURL(), append(options, nats.Name(name), nats.UserInfo(user, "demo"),
 		nats.Timeout(Timeout), nats.NoReconnect(), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))...)

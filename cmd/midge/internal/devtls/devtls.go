@@ -39,9 +39,9 @@ const (
 	minValidity = 7 * 24 * time.Hour
 )
 
-// EnsureCertificates makes sure that dir contains certificates that are valid for the given host names and addresses, and returns
-// the servers' TLS configuration. It reuses the certificates of an earlier run if they fit. It never replaces a file that
-// it did not write. The private keys get the permissions keyMode.
+// EnsureCertificates makes sure that dir contains certificates that are valid for the given host names and addresses,
+// and returns the servers' TLS configuration. It reuses the certificates of an earlier run if they fit. It never
+// replaces a file that it did not write. The private keys get the permissions keyMode.
 func EnsureCertificates(dir string, hosts []string, keyMode fs.FileMode) (*Files, *tls.Config, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {

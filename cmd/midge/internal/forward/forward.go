@@ -21,8 +21,8 @@ type Forwarder struct {
 	clients sync.Map // the client's net.Addr, by the endpoints of the open connection to the target
 }
 
-// endpoints identifies a connection to a target. The source alone does not, because connections to different targets may
-// share it.
+// endpoints identifies a connection to a target. The source alone does not, because connections to different targets
+// may share it.
 type endpoints struct{ source, target string }
 
 // ClientAddr takes a connection that a target has accepted and read from, and returns the address of the client that f

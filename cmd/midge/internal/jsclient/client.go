@@ -1,5 +1,5 @@
-// Package jsclient sends the JetStream API requests of midge explain and midge find. Unlike the JetStream client of nats.go, it
-// can send midge's own requests, and it reports a permission violation at once instead of as a timeout.
+// Package jsclient sends the JetStream API requests of midge explain and midge find. Unlike the JetStream client of
+// nats.go, it can send midge's own requests, and it reports a permission violation at once instead of as a timeout.
 package jsclient
 
 import (
@@ -65,8 +65,9 @@ func (c *Client) Conn() *nats.Conn { return c.nc }
 // Subject returns the subject of the request with the given name, such as "STREAM.NAMES".
 func (c *Client) Subject(name string) string { return c.prefix + name }
 
-// Request sends req to the API's subject with the given name, and decodes the response into resp. The error is an *api.Error,
-// or wraps nats.ErrPermissionViolation, nats.ErrNoResponders or nats.ErrTimeout, unless the connection or the JSON is broken.
+// Request sends req to the API's subject with the given name, and decodes the response into resp. The error is an
+// *api.Error, or wraps nats.ErrPermissionViolation, nats.ErrNoResponders or nats.ErrTimeout, unless the connection or
+// the JSON is broken.
 func (c *Client) Request(ctx context.Context, name string, req any, resp Response) error {
 	return c.RequestSubject(ctx, c.Subject(name), req, resp)
 }
@@ -80,8 +81,8 @@ func (c *Client) RequestSubject(ctx context.Context, subject string, req any, re
 	return c.send(ctx, &nats.Msg{Subject: subject, Data: body}, c.timeout, resp)
 }
 
-// RequestWithPermit is like Request, but first asks for a permit to see the subjects and headers of the stream's messages. If
-// the user gets none, the response is redacted, and PermitError says why. [I-3]
+// RequestWithPermit is like Request, but first asks for a permit to see the subjects and headers of the stream's
+// messages. If the user gets none, the response is redacted, and PermitError says why. [I-3]
 func RequestWithPermit[T any, P interface {
 	*T
 	RedactableResponse
@@ -121,8 +122,8 @@ func (c *Client) setPermitError(stream string, err error) {
 	c.noPermit[stream] = cmp.Or(c.noPermit[stream], err)
 }
 
-// requestPermit returns nil if the request has reached the stream's server, whatever that has answered. It does not ask again
-// after a permission violation, because the server logs each.
+// requestPermit returns nil if the request has reached the stream's server, whatever that has answered. It does not ask
+// again after a permission violation, because the server logs each.
 func (c *Client) requestPermit(ctx context.Context, stream, digest string, wait time.Duration) error {
 	if err := c.PermitError(stream); err != nil {
 		return err

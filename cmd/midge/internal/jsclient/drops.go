@@ -17,8 +17,8 @@ import (
 // ErrNoDropHistory means that the user's server does not know the request for drops.
 var ErrNoDropHistory = errors.New("the server keeps no history of drops: it is a nats-server or an earlier midge")
 
-// FindDrops returns the records of the user's account that match q, from all servers. The user's own server gathers them, so
-// the request has no domain or import prefix. [I-23]
+// FindDrops returns the records of the user's account that match q, from all servers. The user's own server gathers
+// them, so the request has no domain or import prefix. [I-23]
 func (c *Client) FindDrops(ctx context.Context, q drops.Query) (*drops.Answer, error) {
 	var resp struct {
 		api.Response
@@ -45,7 +45,8 @@ func (c *Client) FindDrops(ctx context.Context, q drops.Query) (*drops.Answer, e
 	return &resp.Answer, nil
 }
 
-// requestDrops is like c.RequestSubject. It fails with ErrNoDropHistory long before a server that ignores the request lets it time out.
+// requestDrops is like c.RequestSubject. It fails with ErrNoDropHistory long before a server that ignores the request
+// lets it time out.
 func (c *Client) requestDrops(ctx context.Context, subj string, q drops.Query, resp Response) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -57,8 +58,8 @@ func (c *Client) requestDrops(ctx context.Context, subj string, q drops.Query, r
 	return c.RequestSubject(ctx, subj, q, resp)
 }
 
-// ignoresDropRequests reports whether the user's server is known not to serve subj. One that does refuses a malformed request before
-// it reads the next PING.
+// ignoresDropRequests reports whether the user's server is known not to serve subj. One that does refuses a malformed
+// request before it reads the next PING.
 func ignoresDropRequests(nc *nats.Conn, subj string) bool {
 	sub, err := nc.SubscribeSync(nc.NewInbox() + ".probe")
 	if err != nil {

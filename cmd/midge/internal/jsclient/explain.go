@@ -11,12 +11,12 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// supportCheckDelay is how long a request may go unanswered before the client asks whether the server knows it. Most are
-// answered sooner, and need neither the second request nor the permission for it.
+// supportCheckDelay is how long a request may go unanswered before the client asks whether the server knows it. Most
+// are answered sooner, and need neither the second request nor the permission for it.
 const supportCheckDelay = 150 * time.Millisecond
 
-// requestIfSupported is like Request for one of midge's own requests about a stream. It returns ErrUnsupported, or that the stream
-// does not exist, long before such a request would time out.
+// requestIfSupported is like Request for one of midge's own requests about a stream. It returns ErrUnsupported, or that
+// the stream does not exist, long before such a request would time out.
 func (c *Client) requestIfSupported(ctx context.Context, stream, name string, req any, resp Response) error {
 	isFinal := func(err error) bool {
 		return errors.Is(err, ErrUnsupported) || errors.Is(err, api.ErrStreamNotFound) || errors.Is(err, api.ErrNotEnabledForAccount)
@@ -60,13 +60,14 @@ func (c *Client) ExplainConsumer(ctx context.Context, stream, consumer string) (
 	return resp.ConsumerExplanation, nil
 }
 
-// ExplainStream asks for all pages about a stream's consumers and sources, and joins them. The error wraps ErrUnsupported if the
-// server cannot say. [I-11]
+// ExplainStream asks for all pages about a stream's consumers and sources, and joins them. The error wraps
+// ErrUnsupported if the server cannot say. [I-11]
 func (c *Client) ExplainStream(ctx context.Context, stream string) (*api.StreamExplainResponse, error) {
 	name, all := "STREAM.EXPLAIN."+stream, new(api.StreamExplainResponse)
 	needsSubjects := func(s api.ConsumerSummary) bool { return s.Redacted || s.Cause == api.CauseFilterMatchesNothing }
 	needsFilters := func(s api.SourceSummary) bool { return s.Redacted }
-	// The search for subjects is worth a second request on one page. After that, asking for the permit at once is cheaper.
+	// The search for subjects is worth a second request on one page. After that, asking for the permit at once is
+	// cheaper.
 	usesPermit := false
 	for q := (api.StreamExplainRequest{}); ; {
 		page := new(api.StreamExplainResponse)
@@ -96,8 +97,8 @@ func (c *Client) MayReadMessages(ctx context.Context, stream string) bool {
 	return c.requestPermit(ctx, stream, api.PermitDigest("", "", nil), maxPermitWait) == nil
 }
 
-// ListStreamNames returns the sorted names of the account's streams. isStale is set if the cluster has no meta leader, so that
-// they are those that one server has last heard of.
+// ListStreamNames returns the sorted names of the account's streams. isStale is set if the cluster has no meta leader,
+// so that they are those that one server has last heard of.
 func (c *Client) ListStreamNames(ctx context.Context) (names []string, isStale bool, err error) {
 	for {
 		body, err := encode(offsetRequest{len(names)})

@@ -17,8 +17,8 @@ import (
 // maxParallelStreams is how many streams ExplainStreams asks about at a time.
 const maxParallelStreams = 32
 
-// ExplainStreams explains the consumers and sources of the named streams, and puts the unhealthy ones first. It fails only if no
-// stream can be asked.
+// ExplainStreams explains the consumers and sources of the named streams, and puts the unhealthy ones first. It fails
+// only if no stream can be asked.
 func (c *Client) ExplainStreams(ctx context.Context, names []string) (*report.ConsumerList, error) {
 	answers, errs := make([]*api.StreamExplainResponse, len(names)), make([]error, len(names))
 	var workers group.Group
@@ -54,7 +54,8 @@ func (c *Client) ExplainStreams(ctx context.Context, names []string) (*report.Co
 	return list, nil
 }
 
-// explainStreamByAnyMeans asks the stream's server, or works out what it can from the infos if that server cannot answer. [I-13]
+// explainStreamByAnyMeans asks the stream's server, or works out what it can from the infos if that server cannot
+// answer. [I-13]
 func (c *Client) explainStreamByAnyMeans(ctx context.Context, name string) (*api.StreamExplainResponse, error) {
 	answer, err := c.ExplainStream(ctx, name)
 	if errors.Is(err, ErrUnsupported) {

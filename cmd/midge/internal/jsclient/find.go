@@ -15,8 +15,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// searchCheckDelay is how long the first step of a search may stay unanswered before the command asks whether the stream's
-// server can search at all. Asking each stream beforehand would double the time for an account with many.
+// searchCheckDelay is how long the first step of a search may stay unanswered before the command asks whether the
+// stream's server can search at all. Asking each stream beforehand would double the time for an account with many.
 const searchCheckDelay = 300 * time.Millisecond
 
 // FindAPI implements finder.API with a user's connection.

@@ -18,8 +18,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// All consumers and matches are listed although few fit in one response. That takes hundreds of round trips in a row, whose
-// duration on real time would depend on the host's load. [I-3]
+// All consumers and matches are listed although few fit in one response. That takes hundreds of round trips in a row,
+// whose duration on real time would depend on the host's load. [I-3]
 func TestSmallMaxPayload(t *testing.T) {
 	const maxPayload, consumers, messages = 2048, 300, 10
 	test.Synctest(t, func(t *testing.T) {

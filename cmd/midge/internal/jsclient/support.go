@@ -19,9 +19,9 @@ func (c *Client) StreamInfo(ctx context.Context, stream string) (*api.StreamInfo
 	return resp, c.send(ctx, m, c.timeout, resp)
 }
 
-// CheckSupport returns ErrUnsupported if the stream's server does not serve the requests of midge explain and midge find. Such
-// a request would only time out. Any other error is that of STREAM.INFO, and leaves the question open: the user may lack the
-// permission for it, or the stream a leader. [I-13]
+// CheckSupport returns ErrUnsupported if the stream's server does not serve the requests of midge explain and midge
+// find. Such a request would only time out. Any other error is that of STREAM.INFO, and leaves the question open: the
+// user may lack the permission for it, or the stream a leader. [I-13]
 func (c *Client) CheckSupport(ctx context.Context, stream string) error {
 	info, err := c.StreamInfo(ctx, stream)
 	if err == nil && !info.Investigations {

@@ -106,8 +106,8 @@ func SelectStuck(groups []*Group, account string, streams []string) (stuck []*Gr
 	return stuck, nil
 }
 
-// CheckLeaders returns an error that names the groups without a leader, if there are any. Call it when SelectStuck has found
-// nothing to rescue.
+// CheckLeaders returns an error that names the groups without a leader, if there are any. Call it when SelectStuck has
+// found nothing to rescue.
 func CheckLeaders(groups []*Group) error {
 	var electing, lost []string
 	for _, g := range groups {
@@ -140,8 +140,9 @@ func newLostError(streams string) error {
 		"start a server that has the data; if none has it, delete the stream with nats stream rm, and create it again or restore a backup")
 }
 
-// reasonToSkipRescue returns the reason why the group needs no rescue, or "" if it needs one. As a side effect, it sorts the
-// surviving replicas, most up-to-date first. If a rescue is needed, it also records in g which servers lack their replicas.
+// reasonToSkipRescue returns the reason why the group needs no rescue, or "" if it needs one. As a side effect, it
+// sorts the surviving replicas, most up-to-date first. If a rescue is needed, it also records in g which servers lack
+// their replicas.
 func (g *Group) reasonToSkipRescue() (why string) {
 	slices.SortFunc(g.Survivors, func(a, b Replica) int {
 		whole := func(c Replica) int {

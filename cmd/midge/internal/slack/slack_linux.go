@@ -17,8 +17,8 @@ const (
 // and a server that waits for its disk on every message spends a fifth of its CPU time on those wake-ups. Wake-ups by
 // socket and disk I/O are not delayed.
 //
-// IncreaseTimerSlack does nothing if the administrator has set a non-default timer slack. It also does nothing if the system call is not
-// available, as in a binary linked with cgo. The server then works as usual but uses more CPU time.
+// IncreaseTimerSlack does nothing if the administrator has set a non-default timer slack. It also does nothing if the
+// system call is not available, as in a binary linked with cgo. The server then works as usual but uses more CPU time.
 func IncreaseTimerSlack() {
 	slack, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0)
 	if err == nil && time.Duration(slack) == defaultSlack {

@@ -6,8 +6,9 @@ import (
 	"testing"
 )
 
-// IncreaseTimerSlack applies to all threads, including those started later, unless the administrator has set a non-default slack.
-// The test runs a separate program built without cgo, because the race detector links the test binary with cgo.
+// IncreaseTimerSlack applies to all threads, including those started later, unless the administrator has set a
+// non-default slack. The test runs a separate program built without cgo, because the race detector links the test
+// binary with cgo.
 func TestIncreaseTimerSlack(t *testing.T) {
 	for before, want := range map[string]string{"50000": "[500000]", "1000": "[1000]"} {
 		run := exec.CommandContext(t.Context(), "go", "run", "./testdata/threads", before)

@@ -43,8 +43,8 @@ func Subjects(filters, subjects []string) []string {
 	return result
 }
 
-// Filter returns the filter that a misspelled subject was probably meant to match, or "" if none is close. A filter is close if
-// few of its letters differ, or if its first token is the subject's.
+// Filter returns the filter that a misspelled subject was probably meant to match, or "" if none is close. A filter is
+// close if few of its letters differ, or if its first token is the subject's.
 func Filter(filters []string, subj string) (best string) {
 	short, bestCost := clip(subj), maxComparedBytes+1
 	first, _, _ := strings.Cut(short, ".")
@@ -61,7 +61,8 @@ func Filter(filters []string, subj string) (best string) {
 // clip also folds the case, because a subject that differs only in that is the nearest of all.
 func clip(s string) string { return strings.ToLower(s[:min(len(s), maxComparedBytes)]) }
 
-// fillWildcards replaces the wildcards of a filter by the tokens of a subject, so that they do not count as differences.
+// fillWildcards replaces the wildcards of a filter by the tokens of a subject, so that they do not count as
+// differences.
 func fillWildcards(filter, subj string) string {
 	tokens, have := strings.Split(filter, "."), strings.Split(subj, ".")
 	for i, t := range tokens[:min(len(tokens), len(have))] {

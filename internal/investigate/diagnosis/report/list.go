@@ -1,5 +1,5 @@
-// Package report presents what the servers say about consumers, mirrors and sources, as midge explain prints it. It is not linked
-// into the server.
+// Package report presents what the servers say about consumers, mirrors and sources, as midge explain prints it. It is
+// not linked into the server.
 package report
 
 import (
@@ -10,7 +10,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// ConsumerList is the answer about one stream or all. A stream without a leader is an entry of Consumers without a name.
+// ConsumerList is the answer about one stream or all. A stream without a leader is an entry of Consumers without a
+// name.
 type ConsumerList struct {
 	Consumers []api.ConsumerSummary `json:"consumers"`
 	Sources   []api.SourceSummary   `json:"sources"`

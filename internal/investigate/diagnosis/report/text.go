@@ -20,7 +20,8 @@ import (
 // maxPendingRows keeps the diagnosis and its remedy on one screen. The JSON may have more messages.
 const maxPendingRows = 10
 
-// formatRedaction returns why subjects and ids are left out. permitErr is the error of the request for a permit, if there was one.
+// formatRedaction returns why subjects and ids are left out. permitErr is the error of the request for a permit, if
+// there was one.
 func formatRedaction(permitErr error) string {
 	if errors.Is(permitErr, nats.ErrMaxPayload) {
 		return "Subjects and ids are left out, because the request for them exceeds max_payload. Raise that of the account or user.\n"
@@ -28,8 +29,8 @@ func formatRedaction(permitErr error) string {
 	return "Subjects and ids are left out, because the user may not read the stream's messages with STREAM.MSG.GET.\n"
 }
 
-// FormatConsumer returns the text about one consumer: the answer and its remedy, and then the details. connection has the flags
-// for a suggested command. [I-10]
+// FormatConsumer returns the text about one consumer: the answer and its remedy, and then the details. connection has
+// the flags for a suggested command. [I-10]
 func FormatConsumer(x *api.ConsumerExplanation, connection string, permitErr error) string {
 	var b strings.Builder
 	text, verdict := wording.Escape(x.Text), diagnosis.Verdict(&x.ConsumerSummary)
@@ -175,8 +176,8 @@ func (l *ConsumerList) Format() string {
 	return b.String()
 }
 
-// writeRows writes the rows of a list about a consumer or source, or about a stream if d has no cause. Without hasRemedies, it
-// writes only those of problems, and leaves the others to --consumer.
+// writeRows writes the rows of a list about a consumer or source, or about a stream if d has no cause. Without
+// hasRemedies, it writes only those of problems, and leaves the others to --consumer.
 func writeRows(w io.Writer, name string, d *api.Diagnosis, hasRemedies bool) {
 	write := func(label, text, remedy string, showsRemedy bool) {
 		fmt.Fprintf(w, "%s\t%s\t%s\n", name, wording.Escape(label), wording.Escape(text))

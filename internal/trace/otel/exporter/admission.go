@@ -46,8 +46,8 @@ type admissionControl struct {
 	lastRefused time.Time // zero if there is no overload
 }
 
-// tracedMessageKey identifies one published message, and is the same in the trace messages of the servers that it passes
-// through. Identical messages published under the same parent span cannot be told apart.
+// tracedMessageKey identifies one published message, and is the same in the trace messages of the servers that it
+// passes through. Identical messages published under the same parent span cannot be told apart.
 type tracedMessageKey struct {
 	trace        trace.TraceID
 	ancestorSpan trace.SpanID // the ancestor span that the message's headers name
@@ -75,7 +75,8 @@ func (a *admissionControl) admit(p *spans.TracePosition, hasSpace bool, now time
 	return admitted
 }
 
-// countRefusal counts a message that is not exported. It logs a warning for the first such message of an overload. [O-34]
+// countRefusal counts a message that is not exported. It logs a warning for the first such message of an overload.
+// [O-34]
 func (a *admissionControl) countRefusal(now time.Time) {
 	if a.lastRefused.IsZero() {
 		a.log.Warnf("Some traced messages are not exported: more of them come than --limit allows, or than the collector takes")
@@ -84,8 +85,8 @@ func (a *admissionControl) countRefusal(now time.Time) {
 	a.lastRefused = now
 }
 
-// rotateGenerations forgets old export decisions. When the decisions map is old or full, it becomes olderDecisions, and a
-// new map is started. The method also logs the end of an overload.
+// rotateGenerations forgets old export decisions. When the decisions map is old or full, it becomes olderDecisions, and
+// a new map is started. The method also logs the end of an overload.
 func (a *admissionControl) rotateGenerations(now time.Time) {
 	if !a.lastRefused.IsZero() && now.Sub(a.lastRefused) > overloadQuietPeriod {
 		a.log.Noticef("All traced messages are exported again; left out: %d", a.numRefused)

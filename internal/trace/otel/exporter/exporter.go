@@ -39,8 +39,8 @@ type Options struct {
 	// OnMessage, if not nil, is called for each trace message with a text that says whether the message was exported.
 	OnMessage func(m *trace.Message, what string)
 
-	// SeesPartialTraces must be set if this exporter receives only some of the trace messages, and other exporters receive the
-	// rest.
+	// SeesPartialTraces must be set if this exporter receives only some of the trace messages, and other exporters
+	// receive the rest.
 	SeesPartialTraces bool
 
 	// RetryForever makes the exporter keep retrying spans for as long as the collector is unavailable. [O-42]
@@ -75,7 +75,8 @@ type Exporter struct {
 	admission     admissionControl
 }
 
-// bufferedMessage is a trace message that is buffered so that the trace messages of upstream servers have time to arrive.
+// bufferedMessage is a trace message that is buffered so that the trace messages of upstream servers have time to
+// arrive.
 type bufferedMessage struct {
 	message   *trace.Message
 	place     spans.TracePosition
@@ -187,8 +188,8 @@ func (x *Exporter) flush(before time.Time) {
 	}
 }
 
-// popBufferedMessages removes and returns the buffered messages that arrived before the given time, together with later messages
-// of the same traces. A zero time selects all messages.
+// popBufferedMessages removes and returns the buffered messages that arrived before the given time, together with later
+// messages of the same traces. A zero time selects all messages.
 func (x *Exporter) popBufferedMessages(before time.Time) []bufferedMessage {
 	due := make(map[trace.TraceID]bool)
 	for i := range x.buffered {

@@ -20,8 +20,8 @@ type environment struct {
 	warnings []string
 }
 
-// exporterEnvPrefix is the prefix of the environment variables for an OTLP exporter. A variable with TRACES_ after the prefix
-// overrides the general variable of the same name.
+// exporterEnvPrefix is the prefix of the environment variables for an OTLP exporter. A variable with TRACES_ after the
+// prefix overrides the general variable of the same name.
 const exporterEnvPrefix = "OTEL_EXPORTER_OTLP_"
 
 // exportEnabled reports whether span export is enabled. An endpoint variable alone does not enable it, because some
@@ -210,8 +210,8 @@ func parseTimeout(s string) (time.Duration, error) {
 	return parseMillis(s)
 }
 
-// maxEnvCount is the largest queue or batch size, in spans, that an environment variable may set. Queues and batches are
-// also limited in bytes.
+// maxEnvCount is the largest queue or batch size, in spans, that an environment variable may set. Queues and batches
+// are also limited in bytes.
 const maxEnvCount = 1 << 20
 
 func parseCount(s string) (int, error) {

@@ -154,8 +154,8 @@ func (q *queue) takeBatch(maxSpans int, interval time.Duration, now time.Time) (
 	return batch, 0
 }
 
-// rotateAccountsLocked ends the turn of the account at the head of the round-robin order. It removes the spans that were taken
-// from that account for a batch, and moves the account to the end if it has more spans.
+// rotateAccountsLocked ends the turn of the account at the head of the round-robin order. It removes the spans that
+// were taken from that account for a batch, and moves the account to the end if it has more spans.
 func (q *queue) rotateAccountsLocked(taken QueueUsage) {
 	l := q.accounts[0]
 	l.entries = slices.Delete(l.entries, 0, taken.Count)
@@ -169,8 +169,8 @@ func (q *queue) rotateAccountsLocked(taken QueueUsage) {
 	}
 }
 
-// hasSpace reports whether the account's share of the queue has space for another traced message. See Sender.HasSpace for
-// the arguments. [O-6]
+// hasSpace reports whether the account's share of the queue has space for another traced message. See Sender.HasSpace
+// for the arguments. [O-6]
 func (q *queue) hasSpace(account string, accountPending, totalPending int) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()

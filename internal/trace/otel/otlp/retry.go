@@ -27,8 +27,8 @@ func (a *response) isConfigError() bool {
 	return a.status/100 == 3 || (a.isHTML && !a.isTooLarge()) // a reverse proxy sends its 413 as HTML
 }
 
-// isTooLarge reports whether the request was refused for its size. The OpenTelemetry Collector says so with status 400 and
-// the text of http.MaxBytesError. [O-31]
+// isTooLarge reports whether the request was refused for its size. The OpenTelemetry Collector says so with status 400
+// and the text of http.MaxBytesError. [O-31]
 func (a *response) isTooLarge() bool {
 	return a.status == http.StatusRequestEntityTooLarge ||
 		(a.status == http.StatusBadRequest && strings.Contains(a.errorText, "request body too large"))
@@ -53,8 +53,8 @@ type retryState struct {
 	fromRetryAfter bool          // notBefore comes from Retry-After, so it also applies during Close
 }
 
-// scheduleRetry schedules the next request after a failure. It uses the response's Retry-After header if there is one, and
-// exponential backoff with jitter otherwise.
+// scheduleRetry schedules the next request after a failure. It uses the response's Retry-After header if there is one,
+// and exponential backoff with jitter otherwise.
 func (t *retryState) scheduleRetry(resp response, now time.Time) {
 	if wait, ok := parseRetryAfter(resp.retryAfter, now); ok {
 		t.notBefore, t.fromRetryAfter = now.Add(min(wait, maxRetryAfter)), true

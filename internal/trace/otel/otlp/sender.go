@@ -272,7 +272,8 @@ func (s *Sender) finishBatch(batch []queuedSpan, resp response) {
 	}
 }
 
-// recordOutcome adds the outcome of a batch to the counters, and reports it to the done callbacks that were passed to Add.
+// recordOutcome adds the outcome of a batch to the counters, and reports it to the done callbacks that were passed to
+// Add.
 func (s *Sender) recordOutcome(batch []queuedSpan, o Outcome, rejected int) {
 	s.counts[o].Add(int64(len(batch) - rejected))
 	s.counts[Rejected].Add(int64(rejected))

@@ -21,14 +21,14 @@ const (
 	queueFactor = 7 // the spans of accepted messages may fill up to 7/8 of the queue
 )
 
-// BelowAdmissionLimit reports whether an account may start to export another message. The queued argument is the space that the
-// account already uses, and the free argument is the queue's free space.
+// BelowAdmissionLimit reports whether an account may start to export another message. The queued argument is the space
+// that the account already uses, and the free argument is the queue's free space.
 func BelowAdmissionLimit(queued, free QueueUsage) bool {
 	return queued.Count < admitFactor*free.Count && queued.Bytes < admitFactor*free.Bytes
 }
 
-// FitsAccountShare reports whether an account stays within its share of the queue if its usage grows by extra. The queued
-// argument is the space that the account already uses, and the free argument is the queue's free space.
+// FitsAccountShare reports whether an account stays within its share of the queue if its usage grows by extra. The
+// queued argument is the space that the account already uses, and the free argument is the queue's free space.
 func FitsAccountShare(queued, extra, free QueueUsage) bool {
 	after, left := queued.Plus(extra), free.Minus(extra)
 	// In a very small queue, an account's share could be too small for even one message. An account with nothing queued

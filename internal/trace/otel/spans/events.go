@@ -45,8 +45,8 @@ func (k *Maker) makeEvents(m *trace.Message) (list []*tracepb.Span_Event, droppe
 	return list, uint32(total - len(list))
 }
 
-// belongsInServerSpan reports whether a trace event becomes an event of the server's span. The ingress does not, because the
-// span itself represents it, and JetStream events get spans of their own.
+// belongsInServerSpan reports whether a trace event becomes an event of the server's span. The ingress does not,
+// because the span itself represents it, and JetStream events get spans of their own.
 func belongsInServerSpan(e *trace.Event) bool {
 	switch e.Type {
 	case trace.MappingType, trace.ServiceImportType, trace.StreamExportType, trace.EgressType:

@@ -52,8 +52,8 @@ func findFault(e *trace.Event) fault {
 	return fault{kind: cmp.Or(kind, otherKind), text: e.Error, isFailure: kind != "" && e.Type == trace.InType}
 }
 
-// findStreamFault classifies the error of a stream. Its kinds cut across the drop reasons, which count a failed expectation, and
-// some limits, as any other refusal. [O-27]
+// findStreamFault classifies the error of a stream. Its kinds cut across the drop reasons, which count a failed
+// expectation, and some limits, as any other refusal. [O-27]
 func findStreamFault(text string) fault {
 	hasAny := func(words ...string) bool {
 		return slices.ContainsFunc(words, func(w string) bool { return strings.Contains(text, w) })

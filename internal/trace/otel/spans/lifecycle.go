@@ -95,8 +95,8 @@ func (k *Maker) LifecycleSpan(server *trace.ServerInfo, l *trace.Life, began tim
 	return k.resourceOf(server).wrapSpans([]*tracepb.Span{s})
 }
 
-// lifecycleOperation returns the operation name for the span of l, and the name of the stream or consumer that performed
-// the operation.
+// lifecycleOperation returns the operation name for the span of l, and the name of the stream or consumer that
+// performed the operation.
 func lifecycleOperation(l *trace.Life) (operation, of string) {
 	switch l.Type {
 	case trace.LifeMirror, trace.LifeSource, trace.LifeCopy:

@@ -209,7 +209,8 @@ func (k *Maker) streamSpan(m *trace.Message, event int, ids *IDs) *tracepb.Span 
 	return s
 }
 
-// addMessageID adds the message's id: the one from its publisher if that may be shown, or else the one from its stream. [O-25]
+// addMessageID adds the message's id: the one from its publisher if that may be shown, or else the one from its stream.
+// [O-25]
 func (k *Maker) addMessageID(a *attributes, fromPublisher, fromStream string) {
 	if fromPublisher == "" || fromPublisher == trace.Redacted || k.RedactSubjects {
 		a.addString(messageIDKey, fromStream)
@@ -262,14 +263,15 @@ func (k *Maker) addFault(s *tracepb.Span, a *attributes, f fault) {
 	}
 }
 
-// isTraceOnly reports whether the message is trace-only: its headers ask servers to trace it without delivering it. [O-7]
+// isTraceOnly reports whether the message is trace-only: its headers ask servers to trace it without delivering it.
+// [O-7]
 func isTraceOnly(m *trace.Message) bool {
 	only := m.Request.Header[trace.OnlyHeader]
 	return len(only) > 0 && trace.IsYes(only[0]) && len(m.Request.Header[trace.DestHeader]) > 0
 }
 
-// egressCounts holds the number of clients that a message was delivered to, and the number of servers that it was forwarded
-// to.
+// egressCounts holds the number of clients that a message was delivered to, and the number of servers that it was
+// forwarded to.
 type egressCounts struct {
 	deliveries, forwards int64
 	hasInterest          bool // some subscriber, stream, MQTT store or service import matched the message

@@ -17,8 +17,8 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write the picture of docs/tutorial/otel.md again")
 
-// picturedTraceID is the id of the recorded trace that the documentation shows. The trace covers two clusters, a leafnode and
-// its stream.
+// picturedTraceID is the id of the recorded trace that the documentation shows. The trace covers two clusters, a
+// leafnode and its stream.
 const picturedTraceID = "000000000000000000004bf92f3577b7"
 
 // The picture in docs/tutorial/otel.md shows the spans that are made today.

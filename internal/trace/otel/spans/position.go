@@ -19,7 +19,8 @@ type TracePosition struct {
 	// HeaderSpan is the id of the nearest ancestor span that the message's headers name. That span belongs to the last
 	// upstream server that exports its own spans or, if there is no such server, to the publisher.
 	HeaderSpan trace.SpanID
-	// HeaderSpanPosition is the hop id of the server whose span the headers name, or "" if they name the publisher's span.
+	// HeaderSpanPosition is the hop id of the server whose span the headers name, or "" if they name the publisher's
+	// span.
 	HeaderSpanPosition string
 
 	// MessageKey is a hash that tells apart the messages that a publisher sent under one span. It is "-" if the headers
@@ -70,8 +71,8 @@ func (p *TracePosition) spanIDAt(position string) trace.SpanID {
 	return deriveSpanID("server", p.Trace.String(), p.HeaderSpan.String(), p.MessageKey, position)
 }
 
-// StreamSpanID derives the id of a stream's span from the id of the server's span and the index of the stream's event in
-// the trace message. [O-19]
+// StreamSpanID derives the id of a stream's span from the id of the server's span and the index of the stream's event
+// in the trace message. [O-19]
 func StreamSpanID(id trace.TraceID, server trace.SpanID, event int) trace.SpanID {
 	return deriveSpanID("stream", id.String(), server.String(), strconv.Itoa(event))
 }
@@ -104,8 +105,8 @@ func deriveSpanID(what ...string) trace.SpanID {
 	return hashToSpanID(append([]string{"midge/1"}, what...))
 }
 
-// hashToSpanID joins lines with newlines and returns the first 8 bytes of their SHA-256. The result is never zero, because a
-// zero id means "no span".
+// hashToSpanID joins lines with newlines and returns the first 8 bytes of their SHA-256. The result is never zero,
+// because a zero id means "no span".
 func hashToSpanID(lines []string) trace.SpanID {
 	sum := sha256.Sum256([]byte(strings.Join(lines, "\n")))
 	id := trace.SpanID(sum[:8])

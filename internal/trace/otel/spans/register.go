@@ -39,8 +39,8 @@ const maxGenerationSize = 1 << 17
 //
 // The zero value is ready for use. It is not safe for concurrent use.
 type Registry struct {
-	// SeesPartialTraces must be set if several exporters each receive only some of the trace messages. A trace message that this
-	// registry has not seen is then assumed to have been exported by another exporter.
+	// SeesPartialTraces must be set if several exporters each receive only some of the trace messages. A trace message
+	// that this registry has not seen is then assumed to have been exported by another exporter.
 	SeesPartialTraces bool
 
 	// The assigned ids are kept in two generations, so that the older generation can be dropped as a whole.
@@ -52,8 +52,8 @@ type Registry struct {
 type registryGeneration struct {
 	assignedIDs map[spanKey]bool
 
-	// forwards lists, for each server that received a message, the spans of the servers that sent it there, oldest first.
-	// One of these spans becomes the parent of the receiving server's span.
+	// forwards lists, for each server that received a message, the spans of the servers that sent it there, oldest
+	// first. One of these spans becomes the parent of the receiving server's span.
 	forwards    map[forwardKey][]trace.SpanID
 	numForwards int
 
@@ -82,8 +82,8 @@ type forwardKey struct {
 	server trace.SpanID // hash of the server's name
 }
 
-// hashServerName returns a hash of a server's name. Keys store the hash, because an attacker can make a name as long as a
-// whole message.
+// hashServerName returns a hash of a server's name. Keys store the hash, because an attacker can make a name as long as
+// a whole message.
 func hashServerName(name string) trace.SpanID { return hashToSpanID([]string{name}) }
 
 func newGeneration() registryGeneration {
@@ -157,9 +157,9 @@ func wildcardForwardKey(p *TracePosition, hop, server string) forwardKey {
 	return forwardKey{spanKey{p.Trace, p.HeaderSpan}, hashToSpanID([]string{hop, server})}
 }
 
-// findParentDespiteRedaction returns the span of the server that forwarded the message to m's server. It is the fallback
-// for when redacted headers make the usual lookup fail, so it returns false unless one of the two servers redacts
-// headers.
+// findParentDespiteRedaction returns the span of the server that forwarded the message to m's server. It is the
+// fallback for when redacted headers make the usual lookup fail, so it returns false unless one of the two servers
+// redacts headers.
 func (r *Registry) findParentDespiteRedaction(m *trace.Message, p *TracePosition) (trace.SpanID, bool) {
 	key := wildcardForwardKey(p, p.Position, m.Server.Name)
 	from, ok := r.current.lastForwards[key]
@@ -178,8 +178,8 @@ func hasRedactedHeader(m *trace.Message) bool {
 	return false
 }
 
-// takeForwardingSpan returns the span of the server that forwarded a message to the server identified by key, and removes
-// that record. If several forwards match, it takes the oldest.
+// takeForwardingSpan returns the span of the server that forwarded a message to the server identified by key, and
+// removes that record. If several forwards match, it takes the oldest.
 func (r *Registry) takeForwardingSpan(key forwardKey) (trace.SpanID, bool) {
 	for _, g := range []*registryGeneration{&r.older, &r.current} {
 		list := g.forwards[key]
@@ -199,8 +199,8 @@ func (r *Registry) takeForwardingSpan(key forwardKey) (trace.SpanID, bool) {
 
 // nearestAncestor chooses the parent span for a server when no forward to that server was recorded. It returns the span
 // of the nearest upstream server whose trace message r has seen, or else the span named in the message's headers. If
-// r.SeesPartialTraces is set, it assumes that another exporter has seen the missing trace messages, and returns the span of the
-// directly preceding server.
+// r.SeesPartialTraces is set, it assumes that another exporter has seen the missing trace messages, and returns the
+// span of the directly preceding server.
 func (r *Registry) nearestAncestor(p *TracePosition) trace.SpanID {
 	if r.SeesPartialTraces {
 		return p.ParentSpanID()
@@ -221,7 +221,8 @@ func (r *Registry) isAssigned(key spanKey) bool {
 	return r.current.assignedIDs[key] || r.older.assignedIDs[key]
 }
 
-// rotateGenerations forgets old span ids. When r.current is old or full, it becomes r.older, and a new generation starts.
+// rotateGenerations forgets old span ids. When r.current is old or full, it becomes r.older, and a new generation
+// starts.
 func (r *Registry) rotateGenerations(now time.Time) {
 	full := len(r.current.assignedIDs) >= maxGenerationSize || max(r.current.numForwards, len(r.current.lastForwards)) >= maxGenerationSize
 	if r.current.assignedIDs != nil && !full && now.Sub(r.generationStart) < generationLifetime {

@@ -249,9 +249,9 @@ func TestNestingWithExternalExporter(t *testing.T) {
 
 type node struct{ id, parent trace.SpanID }
 
-// simulateExport simulates the export of one trace by servers with the given roles. As on real servers, a forwarded message
-// carries the span id announced by the nearest upstream server that announced one. The first result holds the exported
-// spans. The second holds the path that the message really took, with the same span ids.
+// simulateExport simulates the export of one trace by servers with the given roles. As on real servers, a forwarded
+// message carries the span id announced by the nearest upstream server that announced one. The first result holds the
+// exported spans. The second holds the path that the message really took, with the same span ids.
 func simulateExport(t *testing.T, list []*trace.Message, given map[string]role, collector bool) (tree, way []node) {
 	var truth, r Registry
 	carried := make(map[trace.SpanID]string)      // the announcement that each server forwards

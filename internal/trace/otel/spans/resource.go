@@ -52,8 +52,8 @@ func (k *Maker) resourceOf(s *trace.ServerInfo) *resource {
 	return r
 }
 
-// resourceAttributes returns the resource attributes of a server. Attributes configured by the operator may override the
-// service name and the host name, but not the attributes that distinguish servers from each other.
+// resourceAttributes returns the resource attributes of a server. Attributes configured by the operator may override
+// the service name and the host name, but not the attributes that distinguish servers from each other.
 func (k *Maker) resourceAttributes(s *trace.ServerInfo) []*commonpb.KeyValue {
 	known := map[string]string{"host.name": k.Host, "service.name": k.serviceName(s)}
 	maps.Copy(known, k.Attributes)

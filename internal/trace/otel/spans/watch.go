@@ -13,9 +13,9 @@ const (
 	randomTraceIDFlag = 2
 )
 
-// SampledMessageSpans builds one tree of spans for all servers on the path of a message that a watch has sampled. root may be
-// nil. The tree's parent is the span in the message's traceparent header; without that header, the tree starts a new
-// trace. Servers that have already exported their own span for the message are skipped. The second result is for
+// SampledMessageSpans builds one tree of spans for all servers on the path of a message that a watch has sampled. root
+// may be nil. The tree's parent is the span in the message's traceparent header; without that header, the tree starts a
+// new trace. Servers that have already exported their own span for the message are skipped. The second result is for
 // FollowedMessageSpans. [D-26]
 func (k *Maker) SampledMessageSpans(root *link.Node) ([]*tracepb.ResourceSpans, []StoreSpan) {
 	if root == nil {

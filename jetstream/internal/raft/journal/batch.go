@@ -21,8 +21,9 @@ type Batch struct {
 	numWritten int // the number of writes that Write has committed
 }
 
-// maxPartBytes is the size at which a batch is written in parts. A server that has fallen behind gets batches of hundreds of
-// megabytes. In one piece they need new buffers, which triples the cost of a byte, and the server never catches up.
+// maxPartBytes is the size at which a batch is written in parts. A server that has fallen behind gets batches of
+// hundreds of megabytes. In one piece they need new buffers, which triples the cost of a byte, and the server never
+// catches up.
 const maxPartBytes = 4 << 20
 
 // recordsPerPurgeStep is the number of compacted records that one batch removes from the store. The store reads each of
@@ -130,8 +131,8 @@ func (b *Batch) Write() error {
 	return b.commit(b.sync)
 }
 
-// findPartEnd returns the index in b.writes at which the next part ends, and an upper bound on the part's size. Consecutive
-// records of a log stay together, because they may belong to one change.
+// findPartEnd returns the index in b.writes at which the next part ends, and an upper bound on the part's size.
+// Consecutive records of a log stay together, because they may belong to one change.
 func (b *Batch) findPartEnd() (end, size int) {
 	for end = b.numWritten; end < len(b.writes); end++ {
 		if size >= maxPartBytes && b.writes[end].log != b.writes[end-1].log {
@@ -167,8 +168,8 @@ func (b *Batch) appendRecords(writes []stagedWrite, size int) error {
 	return nil
 }
 
-// purge stages the purges in the store. Of those that have steps left, it takes one step of the first, unless a sweep waits
-// for them.
+// purge stages the purges in the store. Of those that have steps left, it takes one step of the first, unless a sweep
+// waits for them.
 func (b *Batch) purge() error {
 	hasStepped := false
 	for i := range b.purges {

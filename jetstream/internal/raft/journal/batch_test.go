@@ -18,8 +18,8 @@ func mustSucceed(t *testing.T, err error) {
 	}
 }
 
-// No batch removes more than a step of a long compaction from the store. After a crash at any step, the log is the same, and
-// the first batch removes the rest.
+// No batch removes more than a step of a long compaction from the store. After a crash at any step, the log is the
+// same, and the first batch removes the rest.
 func TestCompactionIsPurgedInSteps(t *testing.T) {
 	const last, compacted = 5 * recordsPerPurgeStep, 5*recordsPerPurgeStep - 2
 	disk := vfs.NewMem()

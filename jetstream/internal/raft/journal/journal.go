@@ -187,8 +187,8 @@ func (j *Journal) raiseSyncedSeq(seq uint64) {
 // WrittenSeq returns the sequence number of the last record of the finished batches.
 func (j *Journal) WrittenSeq() uint64 { return j.writtenSeq.Load() }
 
-// SyncedSeq returns the sequence number of the last durable record. It never decreases, unless the disk is reverted to an
-// earlier state.
+// SyncedSeq returns the sequence number of the last durable record. It never decreases, unless the disk is reverted to
+// an earlier state.
 func (j *Journal) SyncedSeq() uint64 { return j.syncedSeq.Load() }
 
 // Maintain frees part of the disk space that compacted entries occupy, and rewrites the files that contain entries

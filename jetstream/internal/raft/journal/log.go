@@ -225,8 +225,8 @@ func (l *Log) compact(index uint64, state []byte, sync bool) error {
 	return l.appendEntries(nil, sync)
 }
 
-// listPurgeSteps returns the bounds by which the records up to index are purged from the store. Each is the sequence of a
-// record in the log, so no later record replaces an earlier entry, and the log can be replayed from there.
+// listPurgeSteps returns the bounds by which the records up to index are purged from the store. Each is the sequence of
+// a record in the log, so no later record replaces an earlier entry, and the log can be replayed from there.
 func (l *Log) listPurgeSteps(index uint64) (steps []uint64) {
 	end := l.findRecord(index + 1)
 	for i := recordsPerPurgeStep; i < end && l.records[i].seq > 0; i += recordsPerPurgeStep {

@@ -11,7 +11,8 @@ import (
 // The format of a journal record, which is the payload of one message in the store. The fields marked with a 1 are one
 // byte long; all other numbers are uvarints.
 //
-//	version 1 | reset 1 | base: index, term | state: length, bytes | first index | entries: n, (term, kind 1, length, bytes)...
+//	version 1 | reset 1 | base: index, term | state: length, bytes | first index |
+//	entries: n, (term, kind 1, length, bytes)...
 //
 // The base is the last compacted entry. If reset is set, all earlier records of the log are discarded. The entries
 // have consecutive indexes.

@@ -71,8 +71,8 @@ func (l *Log) ScheduleErasure(index uint64) bool {
 	return true
 }
 
-// stageErasureSweep requests a sweep, which removes the log's purged records from the files. The sweep runs after the next
-// batch is durable, so it covers every purge requested so far.
+// stageErasureSweep requests a sweep, which removes the log's purged records from the files. The sweep runs after the
+// next batch is durable, so it covers every purge requested so far.
 func (l *Log) stageErasureSweep() {
 	b := &l.journal.nextBatch
 	b.sweep, b.sync = b.sweep.merge(sweepRequest(l.firstSeq)), true
@@ -81,8 +81,9 @@ func (l *Log) stageErasureSweep() {
 // SweepRequested returns a channel that is signaled when SweepEarly has work to do.
 func (j *Journal) SweepRequested() <-chan struct{} { return j.sweeper.wake }
 
-// SweepEarly runs a requested sweep now instead of in the next call of Maintain, which would also have to rewrite the records
-// written until then. It does so at most once between two calls of Maintain, and not during the pause after a sweep.
+// SweepEarly runs a requested sweep now instead of in the next call of Maintain, which would also have to rewrite the
+// records written until then. It does so at most once between two calls of Maintain, and not during the pause after a
+// sweep.
 func (j *Journal) SweepEarly() error {
 	w := &j.sweeper
 	w.mu.Lock()

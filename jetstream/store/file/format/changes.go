@@ -16,8 +16,8 @@ import (
 // The frames are the same as in the log, except that they are not encrypted and have no offset-dependent checksum.
 const changesVersion = 1
 
-// ErrInvalidChanges means that a replica cannot apply the encoded changes from its leader: they are malformed or belong to
-// another stream.
+// ErrInvalidChanges means that a replica cannot apply the encoded changes from its leader: they are malformed or belong
+// to another stream.
 var ErrInvalidChanges = errors.New("changes are malformed, or of another stream")
 
 // AppendChangesHeader appends the header of encoded changes. The header contains the stream's ID and the stream's state
@@ -40,8 +40,8 @@ func AppendChange(b []byte, k Kind, flags byte, body []byte) []byte {
 	return append(append(binary.AppendUvarint(b, uint64(len(body))), byte(k), flags), body...)
 }
 
-// AppendFrameAsChange decrypts the log frame f, which is stored at offset off, and appends it to the encoded changes in b.
-// It reports whether the frame could be decoded.
+// AppendFrameAsChange decrypts the log frame f, which is stored at offset off, and appends it to the encoded changes in
+// b. It reports whether the frame could be decoded.
 func (c *Codec) AppendFrameAsChange(b []byte, f Frame, off int64) ([]byte, bool) {
 	if f.Kind() == KindVoid {
 		return AppendChange(b, KindVoid, f[5], f.Body()[:messageFixedBytes]), true // the rest of the body is zeros
@@ -57,8 +57,8 @@ func (c *Codec) AppendFrameAsChange(b []byte, f Frame, off int64) ([]byte, bool)
 	return AppendChange(b, f.Kind(), f[5]&^flagEncrypted, f[FrameHeaderBytes:area+len(plain)]), err == nil
 }
 
-// AppendMessageChange appends a message to encoded changes. The packed argument is the result of CompressRecord for the message,
-// or nil.
+// AppendMessageChange appends a message to encoded changes. The packed argument is the result of CompressRecord for the
+// message, or nil.
 func AppendMessageChange(b []byte, r *store.Record, packed []byte) []byte {
 	return AppendChange(b, KindMessage, messageFlags(r, packed), appendMessageBody(nil, r, packed))
 }

@@ -13,8 +13,8 @@ import (
 //	68 body length 8 | 76 checksum 4
 //	80 body, encrypted if there is a cipher | checksum 4
 
-// CheckpointHeaderBytes is the size in bytes of the header before a checkpoint's body. CheckpointOverhead is the size of
-// everything except the body.
+// CheckpointHeaderBytes is the size in bytes of the header before a checkpoint's body. CheckpointOverhead is the size
+// of everything except the body.
 const (
 	CheckpointHeaderBytes = 80
 	CheckpointOverhead    = CheckpointHeaderBytes + tagBytes + checksumBytes
@@ -26,8 +26,9 @@ var CheckpointMagic = [8]byte{'M', 'I', 'D', 'G', 'E', 'C', 'K', 'P'}
 // ErrCheckpoint is the error for a checkpoint that fails verification or has inconsistent contents.
 var ErrCheckpoint = errors.New("checkpoint is damaged")
 
-// SealCheckpoint turns b into a checkpoint file: it encrypts the body, b[CheckpointHeaderBytes:], if there is a cipher, and
-// adds the header and checksum. It works in place because a checkpoint can be large (40 MB with a million subjects).
+// SealCheckpoint turns b into a checkpoint file: it encrypts the body, b[CheckpointHeaderBytes:], if there is a cipher,
+// and adds the header and checksum. It works in place because a checkpoint can be large (40 MB with a million
+// subjects).
 func SealCheckpoint(b []byte, stream uint64, c Cipher, key []byte) ([]byte, error) {
 	a, hint, err := newFileKey(c, key, "checkpoint")
 	if err != nil {
@@ -48,8 +49,8 @@ func SealCheckpoint(b []byte, stream uint64, c Cipher, key []byte) ([]byte, erro
 	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(body, castagnoli)), nil
 }
 
-// IsHeaderOfCheckpoint reports whether b, which has at least CheckpointHeaderBytes, begins with the intact header of a checkpoint
-// file of the given size.
+// IsHeaderOfCheckpoint reports whether b, which has at least CheckpointHeaderBytes, begins with the intact header of a
+// checkpoint file of the given size.
 func IsHeaderOfCheckpoint(b []byte, fileBytes int64) bool {
 	le := binary.LittleEndian
 	return [8]byte(b[:8]) == CheckpointMagic && le.Uint64(b[68:]) == uint64(fileBytes-CheckpointHeaderBytes-checksumBytes) &&

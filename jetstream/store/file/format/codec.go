@@ -28,8 +28,8 @@ func (c *Codec) BeginFrame(b []byte, k Kind, flags byte) []byte {
 	return append(b, 0, 0, 0, 0, byte(k), flags)
 }
 
-// FinishFrame completes the frame b[start:], which will be stored at offset off. It encrypts the body in place if required,
-// and fills in the length and checksum.
+// FinishFrame completes the frame b[start:], which will be stored at offset off. It encrypts the body in place if
+// required, and fills in the length and checksum.
 func (c *Codec) FinishFrame(b []byte, start int, off int64) []byte {
 	if flags := b[start+5]; flags&flagEncrypted != 0 {
 		area := start + unencryptedBytes(Kind(b[start+4]), flags)
@@ -51,8 +51,8 @@ func (c *Codec) AppendFrame(b []byte, off int64, k Kind, flags byte, body []byte
 	return c.FinishFrame(append(c.BeginFrame(b, k, flags), body...), len(b), off)
 }
 
-// VerifyFrame verifies the frame at the front of b, which was read from offset off. It returns the frame, or nil if it is
-// not valid.
+// VerifyFrame verifies the frame at the front of b, which was read from offset off. It returns the frame, or nil if it
+// is not valid.
 func (c *Codec) VerifyFrame(b []byte, off int64) Frame {
 	if len(b) < FrameOverhead {
 		return nil
@@ -74,8 +74,8 @@ func (c *Codec) PlaintextBody(f Frame, off int64) ([]byte, bool) {
 	return b, err == nil
 }
 
-// decryptFrame decrypts a frame in place from index cipherStart on, and returns the plaintext. The bytes before that index are
-// never encrypted.
+// decryptFrame decrypts a frame in place from index cipherStart on, and returns the plaintext. The bytes before that
+// index are never encrypted.
 func (c *Codec) decryptFrame(f Frame, cipherStart int, off int64) ([]byte, error) {
 	b := f[cipherStart : len(f)-checksumBytes]
 	if f[5]&flagEncrypted == 0 {

@@ -30,8 +30,8 @@ const (
 const (
 	// MaxFrameBytes is the size of the largest frame of most kinds. It has space for the largest message.
 	MaxFrameBytes = 64 << 20
-	// MaxStateBytes is the size of the largest frame with a consumer's state, which grows with its pending messages. That is the
-	// size of the largest segment, and has space for 200 million of them.
+	// MaxStateBytes is the size of the largest frame with a consumer's state, which grows with its pending messages.
+	// That is the size of the largest segment, and has space for 200 million of them.
 	MaxStateBytes = 1 << 30
 )
 
@@ -94,8 +94,8 @@ func FrameLen(b []byte) int {
 	return int(n)
 }
 
-// needsEncryption reports whether frames of this kind contain subjects or consumer names. In an encrypted segment, frames of
-// other kinds stay unencrypted.
+// needsEncryption reports whether frames of this kind contain subjects or consumer names. In an encrypted segment,
+// frames of other kinds stay unencrypted.
 func (k Kind) needsEncryption() bool {
 	switch k {
 	case KindMessage, KindPurge, KindConsumer, KindSnapshot, KindRemoveConsumer:

@@ -109,8 +109,8 @@ func DecodeIndexHeader(b []byte) (h IndexHeader, err error) {
 	}, nil
 }
 
-// DerivePageCipher returns the cipher that decrypts the index's pages, derived from whichever of the given keys matches. It
-// returns nil if the index is not encrypted. The header page is never encrypted.
+// DerivePageCipher returns the cipher that decrypts the index's pages, derived from whichever of the given keys
+// matches. It returns nil if the index is not encrypted. The header page is never encrypted.
 func (h *IndexHeader) DerivePageCipher(keys [][]byte) (cipher.AEAD, error) {
 	return openFileKey(h.Cipher, keys, h.key, "index")
 }
@@ -133,8 +133,8 @@ func (h *IndexHeader) LocateRow(i int) (page, off int) {
 	return 1 + pagesFor(h.Entries, entriesPerPage) + i/rowsPerPage, i % rowsPerPage * rowBytes
 }
 
-// LocatePosting returns the number of the page that holds the ith post (a message position in the subjects' posting lists),
-// and the post's offset in that page.
+// LocatePosting returns the number of the page that holds the ith post (a message position in the subjects' posting
+// lists), and the post's offset in that page.
 func (h *IndexHeader) LocatePosting(i int) (page, off int) {
 	return 1 + pagesFor(h.Entries, entriesPerPage) + pagesFor(h.Rows, rowsPerPage) + i/entriesPerPage, i % entriesPerPage * entryBytes
 }
@@ -151,7 +151,8 @@ func pageChecksum(b []byte, n int) uint32 {
 	return crc32.Update(uint32(n)*0x9E3779B1, castagnoli, b[:PageBytes-checksumBytes])
 }
 
-// VerifyAndDecryptPage verifies page n and returns its contents. If aead is not nil, VerifyAndDecryptPage decrypts the contents in place.
+// VerifyAndDecryptPage verifies page n and returns its contents. If aead is not nil, VerifyAndDecryptPage decrypts the
+// contents in place.
 func VerifyAndDecryptPage(b []byte, n int, aead cipher.AEAD) ([]byte, error) {
 	if binary.LittleEndian.Uint32(b[PageBytes-checksumBytes:]) != pageChecksum(b, n) {
 		return nil, fmt.Errorf("%w: page %d", ErrIndex, n)
@@ -167,8 +168,8 @@ func VerifyAndDecryptPage(b []byte, n int, aead cipher.AEAD) ([]byte, error) {
 	return p, nil
 }
 
-// encryptAndChecksumPage completes page n, whose contents are b[:pageDataBytes]: it encrypts them if aead is not nil, and writes the
-// checksum.
+// encryptAndChecksumPage completes page n, whose contents are b[:pageDataBytes]: it encrypts them if aead is not nil,
+// and writes the checksum.
 func encryptAndChecksumPage(b []byte, n int, aead cipher.AEAD) {
 	if aead != nil {
 		var nonce [nonceBytes]byte

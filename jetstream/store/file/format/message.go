@@ -111,7 +111,8 @@ func MessageSeq(f Frame) (seq uint64, ok bool) {
 	return h.seq, ok
 }
 
-// IsMessageWithSeq reports whether head, the first MinMessageSize bytes of a frame, begins a message with the sequence seq.
+// IsMessageWithSeq reports whether head, the first MinMessageSize bytes of a frame, begins a message with the sequence
+// seq.
 func IsMessageWithSeq(head []byte, seq uint64) bool {
 	return Kind(head[4]) == KindMessage && binary.LittleEndian.Uint64(head[FrameHeaderBytes+2:]) == seq
 }

@@ -19,10 +19,11 @@ const (
 const (
 	CheckpointName = "checkpoint"
 	LostPrefix     = "lost-" // prefix of the file name of a damaged segment that was quarantined
-	// GuardName is the file that a store has while it may depend on the redo log. It looks like a segment of an unknown format
-	// version. Versions of midge that would not find the redo log therefore refuse to open the store.
+	// GuardName is the file that a store has while it may depend on the redo log. It looks like a segment of an unknown
+	// format version. Versions of midge that would not find the redo log therefore refuse to open the store.
 	GuardName = "fffffffffffffffe" + SegmentSuffix
-	// FormerGuardName is the guard of store formats 5 and 6. Their versions accept it, and look for the redo log in its former place.
+	// FormerGuardName is the guard of store formats 5 and 6. Their versions accept it, and look for the redo log in its
+	// former place.
 	FormerGuardName = "ffffffffffffffff" + SegmentSuffix
 )
 

@@ -7,10 +7,10 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// ErasedMessage is the information that is kept about an erased message. It lets recovery repeat the removal after loading an
-// older checkpoint. A Void is written twice. First it goes to the log, as the erase frame that removes the message.
-// Then it overwrites the message itself, padded with zeros to the message's size. A crash may tear the second write,
-// but the first is on disk by then.
+// ErasedMessage is the information that is kept about an erased message. It lets recovery repeat the removal after
+// loading an older checkpoint. A Void is written twice. First it goes to the log, as the erase frame that removes the
+// message. Then it overwrites the message itself, padded with zeros to the message's size. A crash may tear the second
+// write, but the first is on disk by then.
 //
 //	0     8         16
 //	+-----+---------+------+- - -

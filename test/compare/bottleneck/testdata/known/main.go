@@ -1,8 +1,8 @@
-// Known spends known shares of its CPU time under locks and on goroutines. It prints the address of its profiling port, and
-// runs until its input ends.
+// Known spends known shares of its CPU time under locks and on goroutines. It prints the address of its profiling port,
+// and runs until its input ends.
 //
-// Of each 20 units of work, 6 are under one shared lock, 8 are under one of 16 other locks, and 6 are on one goroutine. The first
-// 14 are spread over 16 goroutines with the same entry function.
+// Of each 20 units of work, 6 are under one shared lock, 8 are under one of 16 other locks, and 6 are on one goroutine.
+// The first 14 are spread over 16 goroutines with the same entry function.
 package main
 
 import (

@@ -1,5 +1,5 @@
-// Command threads prints the distinct timer slack values of its threads after calling slack.IncreaseTimerSlack. Its argument is
-// the slack to set before that call, in nanoseconds.
+// Command threads prints the distinct timer slack values of its threads after calling slack.IncreaseTimerSlack. Its
+// argument is the slack to set before that call, in nanoseconds.
 package main
 
 import (
