@@ -12,7 +12,7 @@
 // What has a table, a timer, a goroutine or an encoding of its own, and acts on what core has recorded, is a package
 // above core. core calls it through an interface, most of which are in seams.go, and imports none of these packages:
 //
-//	Watcher, Selector    internal/trace/watchserver   watches
+//	Watcher, Selector    internal/trace/watchserver    watches
 //	TraceDomain          internal/trace/domain         tracing domains
 //	ResponseTracer       internal/trace/response       the responses to traced requests
 //	SpanExporter         server/otel                   OpenTelemetry spans

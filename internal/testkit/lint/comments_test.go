@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"unicode/utf8"
 )
 
 // Every package has a package comment in one of its files.
@@ -108,5 +109,22 @@ func checkDocStartsWithName(t *testing.T, s source, n ast.Node, name string, doc
 	}
 	if rest, ok := strings.CutPrefix(text, name); !ok || regexp.MustCompile(`^\w`).MatchString(rest) {
 		t.Errorf("%s: the comment of %s does not start with it", s.position(n), name)
+	}
+}
+
+// A line that holds only a comment has at most 120 columns, of which a tab takes four.
+func TestCommentsAreWrapped(t *testing.T) {
+	const maxColumns = 120
+	for _, f := range textFiles(t) {
+		if !strings.HasSuffix(f.path, ".go") {
+			continue
+		}
+		for i, line := range strings.Split(string(f.data), "\n") {
+			line = strings.ReplaceAll(line, "\t", "    ")
+			isComment := strings.HasPrefix(strings.TrimSpace(line), "// ")
+			if isComment && utf8.RuneCountInString(line) > maxColumns {
+				t.Errorf("%s:%d: the comment is wider than %d columns", f.path, i+1, maxColumns)
+			}
+		}
 	}
 }
