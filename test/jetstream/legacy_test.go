@@ -46,7 +46,7 @@ func TestLegacyManager(t *testing.T) {
 		b := drainChannel(js.StreamsInfo())
 		c := drainChannel(js.StreamNames(nats.StreamListFilter("l.1")))
 		if len(a) != 1 || len(b) != 1 || !slices.Equal(c, []string{"L"}) {
-			t.Errorf("streams %v %v %q", listed, b, c)
+			t.Errorf("streams %v %v %q", a, b, c)
 		}
 		if name := must[string](t)(js.StreamNameBySubject("l.7")); name != "L" {
 			t.Errorf("l.7 belongs to %q", name)
