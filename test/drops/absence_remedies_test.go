@@ -44,7 +44,7 @@ func awaitCommand(t *testing.T, srv harness.Server, user, command string, texts 
 }
 
 func connectNamed(t *testing.T, srv harness.Server, name string) *nats.Conn {
-	return harness.Connect(t, srv, nats.UserInfo("a", "a"), nats.Name(name), nats.NoReconnect())
+	return harness.Connect(t, srv, nats.UserInfo("a", "a"), nats.Name(name), nats.NoReconnect(), harness.CloseWithoutReset(t))
 }
 
 func awaitNoInterest(t *testing.T, srv harness.Server, subject string) {

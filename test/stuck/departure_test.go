@@ -68,7 +68,7 @@ func TestDeparturesOnOneServer(t *testing.T) {
 	s.consume(`,"ack_policy":"none","deliver_subject":"to.STREAM"` + impatient)
 	leave := func(user string, end func(*nats.Conn), want string) {
 		t.Helper()
-		nc := harness.Connect(t, srv, nats.UserInfo(user, user), nats.Name("worker"), nats.NoReconnect())
+		nc := harness.Connect(t, srv, nats.UserInfo(user, user), nats.Name("worker"), nats.NoReconnect(), harness.CloseWithoutReset(t))
 		sub := harness.Subscribe(t, nc, "to."+s.name)
 		// The client reads the waiting messages too. Closing a socket with unread data resets it, which is a lost
 		// connection.
@@ -109,7 +109,7 @@ func TestDepartureAfterReconnect(t *testing.T) {
 		s := newFixture(t, connect(t, srv, "app"), srv, "")
 		s.consume(`,"ack_policy":"none"`)
 		join := func(user, name string) *nats.Conn {
-			nc := harness.Connect(t, srv, nats.UserInfo(user, user), nats.Name(name), nats.NoReconnect())
+			nc := harness.Connect(t, srv, nats.UserInfo(user, user), nats.Name(name), nats.NoReconnect(), harness.CloseWithoutReset(t))
 			harness.Subscribe(t, nc, "_INBOX.unused")
 			return nc
 		}
