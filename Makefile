@@ -39,15 +39,10 @@ check: ## the quick part of lint: format, vet, and the rules in internal/testkit
 bench: ## benchmarks
 	$(GO) test -run '^$$' -bench . -benchmem ./...
 
-# The release whose serial shares the performance page shows as "before".
-BEFORE ?= e83d56e4
-
 # $(value RUN) keeps the $ at the end of a regular expression.
 bench-compare: build ## measure beside nats-server and Mosquitto, and rewrite the published figures; RUN (a regexp) only prints; ROUNDS (5), SCALE (1), PACE (1m); RESUME=1 keeps what compare.json has
-	peer=$$(.ci/peers | grep /nats-server-v) && before=$$(mktemp -d) && trap 'rm -rf "$$before"' EXIT && \
-	git archive $(BEFORE) | tar -x -C "$$before" && \
-	CGO_ENABLED=0 $(GO) build -C "$$before" -trimpath -ldflags '$(LDFLAGS) -X github.com/midge-nats/midge/server.build=$(BEFORE)' -o midge ./cmd/midge && \
-	$(GO) run ./test/compare -bin midge=./midge -bin nats-server="$$peer" -before "$$before/midge" -source before="$$before" \
+	peer=$$(.ci/peers | grep /nats-server-v) && \
+	$(GO) run ./test/compare -bin midge=./midge -bin nats-server="$$peer" \
 		-page docs/reference/performance.md -readme README.md -mosquitto -behind -json compare.json $(if $(RESUME),-resume) \
 		-rounds $(or $(ROUNDS),5) -scale $(or $(SCALE),1) -pace $(or $(PACE),1m) $(if $(value RUN),-run '$(value RUN)')
 
