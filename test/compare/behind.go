@@ -14,14 +14,18 @@ import (
 const behindRatio = 0.95
 
 // behindHeading is the title of the row above those that findWorkloadsBehind adds.
-const behindHeading = "**other workloads in which midge is or was behind**"
+const behindHeading = "**other workloads in which midge can be behind**"
 
-// longWorkloads take too long for findWorkloadsBehind, as outageWorkloads do. The page has sections on them.
+// longWorkloads take too long for findWorkloadsBehind, as outageWorkloads do.
 var longWorkloads = []string{"js-r3-rest", "js-r3-failover", "js-r3-consumers-kill", "js-r3-catch-up", "limit-consumers"}
 
 // listFiguresBehind returns those of a row's figures in which a binary is behind the reference.
 func (r metricsByBinary) listFiguresBehind(own, reference string) (list []string) {
-	for _, f := range slices.Compact([]metric{r.findHeadline(own).metric, cpu, latency99}) {
+	shown := slices.Compact([]metric{r.findHeadline(own).metric, cpu, latency99})
+	if _, isPaced := r.median(own, pacedRate); isPaced {
+		shown = []metric{latency50, latency99, latency999}
+	}
+	for _, f := range shown {
 		if x := r.ratioToBaseline(own, reference, f); x > 0 && x < behindRatio {
 			list = append(list, string(f))
 		}

@@ -16,9 +16,6 @@ const midgePackage = "github.com/midge-nats/midge/cmd/midge"
 // midgePrefix begins the version of a midge binary.
 const midgePrefix = "midge "
 
-// beforeName is the name of the binary of -before.
-const beforeName = "before"
-
 // serverBinary is a server program to measure.
 type serverBinary struct {
 	name    string // chosen by the user
@@ -33,18 +30,11 @@ func (o *options) addBinary(arg string) error {
 		return errors.New("want NAME=PATH")
 	}
 	isTaken := slices.ContainsFunc(o.binaries, func(b serverBinary) bool { return b.name == name })
-	if isTaken || name == limitName || name == mosquittoName || name == beforeName {
+	if isTaken || name == limitName || name == mosquittoName {
 		return fmt.Errorf("the name %q is taken", name)
 	}
 	b, err := findBinary(name, path)
 	o.binaries = append(o.binaries, b)
-	return err
-}
-
-// setBefore registers the earlier midge that the -before flag names.
-func (o *options) setBefore(path string) error {
-	b, err := findBinary(beforeName, path)
-	o.before = &b
 	return err
 }
 

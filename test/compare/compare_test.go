@@ -169,34 +169,36 @@ func TestOnlyWholeRunRewritesPages(t *testing.T) {
 	}
 }
 
-func TestSerialAndPacedTablesAreWritten(t *testing.T) {
+func TestSerialWorkloadPrintsItsFigures(t *testing.T) {
 	t.Parallel()
 	if runtime.GOOS != "linux" {
 		t.Skip("CPU time is measured only on Linux")
 	}
-	var text string
-	for table, workloads := range map[*table][]string{serialTable: {"serial-to-nobody"}, pacedTable: {"paced-js-async-1k", "paced-streams-200"}} {
-		p := resultsPage{table: table, caption: captionPrefix + "no day.\n"}
-		for _, name := range workloads {
-			p.rows = append(p.rows, pageRow{workload: name})
-		}
-		text += p.String()
+	status, stdout, stderr := invoke(t, "-bin", "a="+harness.Binary(t), "-source", "a=../..",
+		"-run", "^serial-to-nobody$", "-rounds", "1", "-scale", "0.0001")
+	// So short a run may have no sample, but it has CPU time.
+	if status != 0 || !strings.Contains(stdout, string(rateOn32)) {
+		t.Errorf("status %d, stdout:\n%s\nstderr:\n%s", status, stdout, stderr)
+	}
+}
+
+func TestPacedTableIsWritten(t *testing.T) {
+	t.Parallel()
+	empty := resultsPage{
+		table: pacedTable, caption: captionPrefix + "no day.\n",
+		rows: []pageRow{{workload: "paced-js-async-1k"}, {workload: "paced-streams-200"}},
 	}
 	page := filepath.Join(t.TempDir(), "page.md")
-	os.WriteFile(page, []byte(text), 0o600)
+	os.WriteFile(page, []byte(empty.String()), 0o600)
 	midge := harness.Binary(t)
-	status, _, stderr := invoke(t, "-bin", "a="+midge, "-bin", "b="+midge, "-source", "a=../..", "-source", "b=../..",
+	status, _, stderr := invoke(t, "-bin", "a="+midge, "-bin", "b="+midge,
 		"-page", page, "-rounds", "1", "-scale", "0.0001", "-pace", "20ms")
-	parts, err := readTables(page)
-	if status != 0 || err != nil || len(parts) != 2 {
+	written, err := readPage(page, pacedTable)
+	if status != 0 || err != nil || len(written.rows) != len(empty.rows) {
 		t.Fatalf("status %d, %v, stderr:\n%s", status, err, stderr)
 	}
-	// So short a run may have no sample, but it has CPU time.
-	if serial := parts[0]; serial.rows[0].figures[figureColumns-1] == "" || !strings.Contains(serial.caption, "GOMAXPROCS=8") {
-		t.Errorf("the page has become:\n%s", serial)
-	}
-	for _, row := range parts[1].rows {
-		if slices.Contains(row.figures[:], "") {
+	for _, row := range written.rows {
+		if slices.Contains(row.figures[:pacedTable.numFigures()], "") {
 			t.Errorf("%s: %q", row.workload, row.figures)
 		}
 	}

@@ -19,7 +19,6 @@ const (
 		"| midge p50 / p99 | `nats-server` p50 / p99 | Mosquitto p50 / p99 |\n" + headerRule
 	headerRule = "|---|---|--:|--:|--:|--:|--:|--:|--:|--:|--:|\n"
 
-	pageColumns   = 2 + figureColumns
 	captionPrefix = "Measured on "
 )
 
@@ -110,13 +109,14 @@ func parsePage(text string, t *table) (*resultsPage, error) {
 	}
 	table, caption, _ := strings.Cut(generated, "\n"+captionPrefix)
 	caption, remainder, _ := strings.Cut(caption, "\n\n")
-	rows, err := splitRows(strings.NewReplacer(t.header, "", mqttTableHeader, "").Replace(table) + remainder)
+	rows, err := splitRows(strings.NewReplacer(t.header, "", mqttTableHeader, "").Replace(table)+remainder, 2+t.numFigures())
 	if err != nil {
 		return nil, err
 	}
 	p := &resultsPage{table: t, before: before, after: after, caption: captionPrefix + caption + "\n"}
 	for _, cells := range rows {
-		row := pageRow{cells[0], strings.Trim(cells[1], "`"), [figureColumns]string(cells[2:])}
+		row := pageRow{title: cells[0], workload: strings.Trim(cells[1], "`")}
+		copy(row.figures[:], cells[2:])
 		if _, ok := findWorkload(row.workload); row.workload != "" && !ok {
 			return nil, fmt.Errorf("there is no workload %q", row.workload)
 		}
@@ -126,20 +126,20 @@ func parsePage(text string, t *table) (*resultsPage, error) {
 }
 
 // splitRows returns the cells of each line that is not blank.
-func splitRows(table string) (rows [][]string, err error) {
+func splitRows(table string, numColumns int) (rows [][]string, err error) {
 	for line := range strings.Lines(table) {
 		line = strings.TrimSpace(line)
 		if line == "" {
 			continue
 		}
 		cells := strings.Split(line, "|")
-		if len(cells) != pageColumns+2 || cells[0] != "" || cells[pageColumns+1] != "" {
-			return nil, fmt.Errorf("not a row of %d cells: %s", pageColumns, line)
+		if len(cells) != numColumns+2 || cells[0] != "" || cells[numColumns+1] != "" {
+			return nil, fmt.Errorf("not a row of %d cells: %s", numColumns, line)
 		}
 		for i := range cells {
 			cells[i] = strings.TrimSpace(cells[i])
 		}
-		rows = append(rows, cells[1:pageColumns+1])
+		rows = append(rows, cells[1:numColumns+1])
 	}
 	return rows, nil
 }
@@ -255,7 +255,7 @@ func (p *resultsPage) String() string {
 		if r.workload != "" {
 			r.workload = "`" + r.workload + "`"
 		}
-		writeRow(to, append([]string{r.title, r.workload}, r.figures[:]...)...)
+		writeRow(to, append([]string{r.title, r.workload}, r.figures[:p.table.numFigures()]...)...)
 	}
 	return p.before + p.table.beginMarker() + "\n" + p.table.header + table.String() + mqttTable.String() + "\n" +
 		p.caption + "\n" + p.table.endMarker() + p.after

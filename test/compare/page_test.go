@@ -55,19 +55,13 @@ func TestMQTTRowShowsThreeServers(t *testing.T) {
 	}
 }
 
-func TestSerialRowShowsMedianBottlenecks(t *testing.T) {
+func TestPacedRowIsBehindOnlyInLatencies(t *testing.T) {
 	r := metricsByBinary{
-		beforeName: {{"lock a.mu-%": 45, serialShare: 45, serialTime: 9, serverCPU: 20}},
-		"a": {
-			{"lock a.mu-%": 15, "goroutine a.run-%": 9, "lock rare.mu-%": 30, serialTime: 3, serverCPU: 20, rateOn8: 5, rateOn32: 6},
-			{"lock a.mu-%": 16, "goroutine a.run-%": 10, serialTime: 3, serverCPU: 20, rateOn8: 5, rateOn32: 6},
-			{"lock a.mu-%": 17, "goroutine a.run-%": 11, serialTime: 3, serverCPU: 20, rateOn8: 5, rateOn32: 6},
-		},
-		"b": {{rateOn8: 1, rateOn32: 4}},
+		"a": {{pacedRate: 5, cpu: 9, latency50: 1, latency99: 2, latency999: 8}},
+		"b": {{pacedRate: 5, cpu: 1, latency50: 1, latency99: 3, latency999: 4}},
 	}
-	want := markdown("45% lock 'a.mu'|9 / 20|16% lock 'a.mu'|3 / 20|10% goroutine 'a.run'|5/s|6/s|1/s|4/s")
-	if got := formatSerialRow(r, pageRow{}, "a", "b"); strings.Join(got[:], "|") != want {
-		t.Errorf("got %q, want %s", got, want)
+	if got := r.listFiguresBehind("a", "b"); len(got) != 1 || got[0] != string(latency999) {
+		t.Errorf("behind in %q, want only %s", got, latency999)
 	}
 }
 

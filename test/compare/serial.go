@@ -8,9 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -199,27 +197,4 @@ func (r *serialRound) describeBottlenecks(binary string) string {
 		}
 	}
 	return text.String()
-}
-
-// formatBottlenecks returns cells for a binary's two largest bottlenecks, by their medians over the rounds.
-func (r metricsByBinary) formatBottlenecks(binary string) (cells [2]string) {
-	shares := map[metric]float64{}
-	for _, round := range r[binary] {
-		for name := range round {
-			if !strings.Contains(string(name), " ") { // only the name of a bottleneck has a space
-				continue
-			}
-			var values []float64
-			for _, other := range r[binary] {
-				values = append(values, other[name])
-			}
-			shares[name] = median(values)
-		}
-	}
-	names := slices.SortedFunc(maps.Keys(shares), func(a, b metric) int { return cmp.Or(cmp.Compare(shares[b], shares[a]), cmp.Compare(a, b)) })
-	for i, name := range names[:min(len(names), len(cells))] {
-		kind, what, _ := strings.Cut(strings.TrimSuffix(string(name), bottleneckSuffix), " ")
-		cells[i] = fmt.Sprintf("%.0f%% %s `%s`", shares[name], kind, what)
-	}
-	return cells
 }

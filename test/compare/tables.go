@@ -19,17 +19,16 @@ type table struct {
 }
 
 var (
-	mainTable   = &table{"make bench-compare", tableHeader, formatMainRow, (*command).describeMainRun}
-	serialTable = &table{"serial shares", serialTableHeader, formatSerialRow, (*command).describeSerialRun}
-	pacedTable  = &table{"paced publishes", pacedTableHeader, formatPacedRow, (*command).describePacedRun}
-	tables      = []*table{mainTable, serialTable, pacedTable}
+	mainTable  = &table{"make bench-compare", tableHeader, formatMainRow, (*command).describeMainRun}
+	pacedTable = &table{"paced publishes", pacedTableHeader, formatPacedRow, (*command).describePacedRun}
+	tables     = []*table{mainTable, pacedTable}
 )
 
-const (
-	serialTableHeader = "| | workload | before: largest share | serial / all µs | now: largest share | serial / all µs | second largest " +
-		"| computed for 8 cores | for 32 | `nats-server` at most, 8 cores | 32 |\n|---|---|---|--:|---|--:|---|--:|--:|--:|--:|\n"
-	pacedTableHeader = "| | workload | rate | midge p50 | p99 | p99.9 | `nats-server` p50 | p99 | p99.9 | p99 ratio | p99.9 ratio |\n" + headerRule
-)
+const pacedTableHeader = "| | workload | rate | midge p50 | p99 | p99.9 | `nats-server` p50 | p99 | p99.9 |\n" +
+	"|---|---|--:|--:|--:|--:|--:|--:|--:|\n"
+
+// numFigures returns the number of columns that follow a row's title and workload.
+func (t *table) numFigures() int { return strings.Count(t.header, "--:") }
 
 func (t *table) beginMarker() string { return "<!-- begin: " + t.name + " -->\n" }
 func (t *table) endMarker() string   { return "<!-- end: " + t.name + " -->\n" }
@@ -41,18 +40,7 @@ func formatMainRow(r metricsByBinary, row pageRow, own, reference string) [figur
 	return formatFigures(r, own, reference)
 }
 
-func formatSerialRow(r metricsByBinary, _ pageRow, own, reference string) [figureColumns]string {
-	formatTimes := func(binary string) string {
-		return strings.Trim(r.formatCell(binary, serialTime, "")+" / "+r.formatCell(binary, serverCPU, ""), " /")
-	}
-	now := r.formatBottlenecks(own)
-	return [...]string{
-		r.formatBottlenecks(beforeName)[0], formatTimes(beforeName), now[0], formatTimes(own), now[1],
-		r.formatCell(own, rateOn8, "/s"), r.formatCell(own, rateOn32, "/s"),
-		r.formatCell(reference, rateOn8, "/s"), r.formatCell(reference, rateOn32, "/s"),
-	}
-}
-
+// formatPacedRow gives no ratios, because those of a single run's slowest publishes cannot be reproduced.
 func formatPacedRow(r metricsByBinary, _ pageRow, own, reference string) [figureColumns]string {
 	cells := []string{r.formatCell(own, pacedRate, "/s")}
 	for _, binary := range []string{own, reference} {
@@ -64,8 +52,9 @@ func formatPacedRow(r metricsByBinary, _ pageRow, own, reference string) [figure
 			cells = append(cells, cell)
 		}
 	}
-	cells = append(cells, formatFactor(r.ratioToBaseline(own, reference, latency99)), formatFactor(r.ratioToBaseline(own, reference, latency999)))
-	return [figureColumns]string(cells)
+	var figures [figureColumns]string
+	copy(figures[:], cells)
+	return figures
 }
 
 func (c *command) describeMainRun(p *resultsPage, results map[string]metricsByBinary) string {
@@ -77,14 +66,6 @@ func (c *command) describeMainRun(p *resultsPage, results map[string]metricsByBi
 		c.describeRepeatedRounds(), c.describeRowsBehind(p.rows, results))
 }
 
-func (c *command) describeSerialRun(*resultsPage, map[string]metricsByBinary) string {
-	before := ""
-	if c.before != nil {
-		before = " and " + c.before.version + " (before)"
-	}
-	return fmt.Sprintf("%s, at scale %g,\nwith `GOMAXPROCS=%d` on %s.\n", before, c.scale, serialProcessors, describeMachine())
-}
-
 func (c *command) describePacedRun(p *resultsPage, results map[string]metricsByBinary) string {
 	shortest := math.Inf(1) // a resumed run may have had another -pace
 	for _, row := range p.rows {
@@ -92,5 +73,5 @@ func (c *command) describePacedRun(p *resultsPage, results map[string]metricsByB
 			shortest = min(shortest, seconds)
 		}
 	}
-	return fmt.Sprintf(", one run of %.0f s each,\non %s.\n", shortest, describeMachine())
+	return fmt.Sprintf(", one run of %.0f s each,\non %s.\n%s", shortest, describeMachine(), c.describeRowsBehind(p.rows, results))
 }
