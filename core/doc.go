@@ -1,6 +1,9 @@
 // Package core implements Core NATS: accounts, subscriptions, interest, message delivery and the outbound queue of
 // each connection. On the way of a message it also records what happens to it: the events of a trace, and each drop.
 //
+// It stores nothing and imports no JetStream package, but it does know about streams: it recognizes pull requests,
+// acknowledgements and direct gets, and steers publishes while a stream changes its leader. See "What else is here".
+//
 // Its API is not stable. Programs that embed midge use package server instead.
 //
 // It contains no protocol handshake, configuration, JSON or HTTP. Each protocol (client, mqtt, route, gateway,
@@ -23,6 +26,8 @@
 //	LatencyObserver      internal/monitor/system       the latency of services
 //	Failover             jetstream/internal/failover   messages for a stream that changes its leader
 //	StreamLocator        jetstream/internal/stream     the streams of a cluster
+//	Keeper, Interceptor  internal/drain                the last messages of a client whose server stops
+//	PullKeeper           internal/drain                pull requests that stay open
 //	Gateways             gateway                       other clusters
 //
 // [Broker], [Account] and [Publisher] have at most one field for each seam. Where that is more than the interface, it

@@ -8,21 +8,26 @@
 //
 // # Files
 //
-//	engine, options, reload        the Engine: start, stop and configuration
+//	engine, options, capacity      the Engine: start, stop, configuration and reloads
 //	account, tier                  an account's streams, usage and limits
-//	request, overload, advisory    the path of an API request: queue, endpoint, response, audit
+//	endpoints                      the table of the API's subjects and their handlers
+//	request*, overload, advisory   the path of an API request: queue, execution, response, audit
 //	unserved                       the errors for requests that no endpoint serves
 //	api_*, purge, reads, sourcing  the API's handlers, direct gets, and consumers of mirrors and sources
+//	asker, permit                  who asks for an explanation or a search, and what it may see
+//	removal_requester              who has purged or deleted messages
 //	restore_limits                 the limits that apply to a restore
 //	catalog                        the connection to package catalog, which alone opens and closes streams
-//	report, busiest                /varz, /jsz and /healthz
-//	reserve*, space                full disks
+//	state, redo                    the state directory, and the replay of the redo log after a crash
+//	import                         importing the streams of a nats-server
+//	report*, busiest               /varz, /jsz and /healthz
+//	status, timers                 what embedding programs and test clusters ask about streams
+//	reserve*, space, memory_limit  full disks, and too little memory
 //	maintenance, garbage           periodic work, and releasing memory after a burst
-//	standby*                       which server serves streams if several are not clustered
+//	standby*                       when a server leaves the streams to another
 //	cluster*                       clustering: assignments, replicas, and which server responds
 //
-// Only the cluster*.go files use the clusterEngine directly. The other files check Engine.clustered, and call methods
-// that the cluster*.go files declare.
+// The clusterEngine holds what only a clustered server has. Engine.cluster is nil on a standalone server.
 //
 // # Lock order
 //
