@@ -230,7 +230,11 @@ func (d *dialer) connect() (_ *Conn, err error) {
 	}
 	info, tc, err = c.negotiateWithHub(info, tc)
 	if err != nil {
-		c.conn.AbortHandshake(protocol.ProtocolViolation)
+		reason := protocol.ReadError
+		if violation, ok := errors.AsType[*protocol.Error](err); ok {
+			reason = violation.Reason
+		}
+		c.conn.AbortHandshake(reason)
 		return nil, err
 	}
 	if tc != nc {

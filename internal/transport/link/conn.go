@@ -2,6 +2,8 @@ package link
 
 import (
 	"bufio"
+	"bytes"
+	"fmt"
 	"net"
 	"sync/atomic"
 	"time"
@@ -26,7 +28,8 @@ type Conn struct {
 	tryWriter   netx.TryWriter // nil if the connection supports only blocking writes
 
 	// Used only by the goroutine that reads.
-	in     *s2.Reader
+	raw    *bufio.Reader
+	in     *s2.Reader    // decompresses raw
 	minRTT time.Duration // shortest round-trip time measured so far; 0 until the first measurement
 
 	// Used only by the goroutine that writes.
@@ -51,7 +54,8 @@ const (
 // NewConn returns a Conn that compresses the traffic on nc. The mode argument is the result of Compression.Negotiate.
 func NewConn(nc net.Conn, mode string, c Compression) *Conn {
 	l := &Conn{Conn: nc, compression: c, auto: mode == Auto, start: time.Now(), tryWriter: netx.NewTryWriter(nc)}
-	l.in = s2.NewReader(bufio.NewReaderSize(nc, readBufferBytes), s2.ReaderMaxBlockSize(maxBlockBytes), s2.ReaderAllocBlock(initialBlockSize))
+	l.raw = bufio.NewReaderSize(nc, readBufferBytes)
+	l.in = s2.NewReader(l.raw, s2.ReaderMaxBlockSize(maxBlockBytes), s2.ReaderAllocBlock(initialBlockSize))
 	if l.auto {
 		mode = c.levelForRTT(0)
 	}
@@ -65,11 +69,27 @@ func (l *Conn) NetConn() net.Conn { return l.Conn }
 // Read reads decompressed bytes. The time from NewConn until the first bytes arrive is an upper bound of the
 // round-trip time, so Read records it as the first measurement.
 func (l *Conn) Read(p []byte) (int, error) {
+	if l.minRTT == 0 {
+		if err := l.readRefusal(); err != nil {
+			return 0, err
+		}
+	}
 	n, err := l.in.Read(p)
 	if l.minRTT == 0 && n > 0 {
 		l.minRTT = max(time.Since(l.start), 1)
 	}
 	return n, err
+}
+
+// readRefusal returns the -ERR that the other server has sent in place of its first block. That happens on a stalled
+// link: the server's authentication timeout ends before it has learned that the link is compressed.
+func (l *Conn) readRefusal() error {
+	first, err := l.raw.Peek(1)
+	if err != nil || first[0] != '-' { // an S2 stream begins with 0xff
+		return err
+	}
+	line, _ := l.raw.ReadSlice('\n') // a part of the line is worth reporting too
+	return fmt.Errorf("the other server sent %.200q", bytes.TrimSpace(line))
 }
 
 // Write sends all of p. Each write starts a new S2 stream, as the other server expects. [route.md 8]

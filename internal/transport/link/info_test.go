@@ -3,6 +3,7 @@ package link
 import (
 	"io"
 	"net"
+	"strings"
 	"testing"
 	"time"
 )
@@ -30,4 +31,15 @@ func FuzzFirstInfo(f *testing.F) {
 		}
 		<-done
 	})
+}
+
+// A server that gives up before it begins to compress is quoted, and not taken for a corrupt stream.
+func TestUncompressedRefusalIsReported(t *testing.T) {
+	ours, theirs := net.Pipe()
+	defer ours.Close()
+	go io.WriteString(theirs, "-ERR 'Authentication Timeout'\r\n")
+	_, err := ReadInfo(NewConn(ours, Fast, Compression{}), time.Minute)
+	if err == nil || !strings.Contains(err.Error(), "Authentication Timeout") {
+		t.Errorf("got %v, want the server's error", err)
+	}
 }
