@@ -12,7 +12,7 @@ var (
 	olderVersion = regexp.MustCompile(`\b[0-9a-f]{7,8}\b|(?i)\b(?:old|older|earlier|early|previous)\s+midge\b|` +
 		`\b(?:older|earlier|early|previous)\s+(?:releases?|versions?)\b(?:\s+of\s+\S+)?|\bmidge\s+(?:from\s+before|up\s+to|(?:release|version)\s+(?:that|without))`)
 	// The list of store formats, and the commit at which the benchmarks were run.
-	mayNameVersions = regexp.MustCompile(`(?s)\n## Store formats\n.*?(\n## |$)|Measured on \S+ midge \w+|midge \w+ \(before\)`)
+	mayNameVersions = regexp.MustCompile(`(?s)\n## Store formats\n.*?(\n## |$)|Measured on \S+ midge \w+`)
 	requirementTag  = regexp.MustCompile(`\[[A-Z]{1,2}-\d+\]`)
 )
 
