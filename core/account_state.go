@@ -16,8 +16,8 @@ type publisherAccountState struct {
 	gatewayCache any // see Publisher.GatewayCache
 }
 
-// accountStateFor returns the publisher's state for acc, and marks that state as used in the current batch. It is too
-// large to be inlined, so the functions that each message passes repeat it. [I-31]
+// accountStateFor returns the publisher's state for acc, and marks that state as used in the current batch. It is
+// too large to be inlined, so the hottest functions have their own copy of its fast path. [I-31]
 func (p *Publisher) accountStateFor(acc *Account) *publisherAccountState {
 	if l := p.currentAccount; l.isFor(acc) {
 		return l

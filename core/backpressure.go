@@ -84,7 +84,8 @@ const (
 func (p *Publisher) pauseForBacklog(c *Conn) {
 	o := &c.outbound
 	o.mu.Lock()
-	if !p.kind.IsClient() || p.conn == c || o.pendingBytes <= maxBacklog || o.writtenMsgs == p.msgsWrittenAtLastPause || p.broker.noStall.Load() {
+	mayPause := p.kind.IsClient() && p.conn != c && !p.broker.noStall.Load()
+	if !mayPause || o.pendingBytes <= maxBacklog || o.writtenMsgs == p.msgsWrittenAtLastPause {
 		o.mu.Unlock()
 		return
 	}
@@ -98,9 +99,10 @@ func (p *Publisher) pauseForBacklog(c *Conn) {
 	waitUntilClosed(relief, maxBacklogPause)
 }
 
-// IsSoleSubscriberBacklogged reports whether subject has exactly one subscriber in this cluster, and that is a client
-// of this server whose backlog exceeds half of max_pending, or its share of a memory limit. A sender that can wait
-// should then do so. Several subscribers never count as backlogged, so that a slow one does not hold up the others.
+// IsSoleSubscriberBacklogged reports whether subject has exactly one subscriber in this cluster, and that is a
+// backlogged client of this server. A client is backlogged above half of max_pending, or above its share of a
+// memory limit. A sender that can wait should then do so. Several subscribers never count as backlogged, so that a
+// slow one does not hold up the others.
 func (a *Account) IsSoleSubscriberBacklogged(subject []byte) bool {
 	sub, ok := a.subs.MatchSole(subject)
 	if !ok || sub.conn == nil || !sub.conn.Kind().IsClient() {

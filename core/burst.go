@@ -57,7 +57,10 @@ var burstBuffers = sync.Pool{New: func() any { return new([maxBurst][]byte) }}
 // has mappings or m names queue groups, because each message may then go to different receivers. A traced message does
 // not begin a burst either, because a watch may need to trace the next message too.
 func (p *Publisher) StartBurst(m *Msg, linePrefix []byte) {
-	if linePrefix == nil || len(m.Queues) > 0 || m.Trace != nil || m.Account.Mappings() != nil {
+	if linePrefix == nil || m.Trace != nil {
+		return
+	}
+	if len(m.Queues) > 0 || m.Account.Mappings() != nil {
 		return
 	}
 	st := p.currentAccount
@@ -82,17 +85,21 @@ func (p *Publisher) extendBurst(msg *protocol.Parser, buf []byte) (used int) {
 	b := &p.burst
 	for {
 		n := msg.Repeat(buf[used:], b.prefix, b.hasHeaders)
-		if n == 0 || (b.hasHeaders && p.headerPreventsBurst(msg.Wire[:msg.HdrLen])) || (b.result == nil && !p.prepareBurst()) {
+		if n == 0 || (b.hasHeaders && p.headerPreventsBurst(msg.Wire[:msg.HdrLen])) {
+			return used
+		}
+		if b.result == nil && !p.prepareBurst() {
 			return used
 		}
 		used += n
 		b.repeatCount++
 		b.account.stats.in.add(msg.Size)
-		switch {
-		case b.isOnlyCounted:
-		case b.clientCount+len(p.links) > 0:
+		if b.isOnlyCounted {
+			continue
+		}
+		if b.clientCount+len(p.links) > 0 {
 			p.addToBurst(msg)
-		default:
+		} else {
 			b.isOnlyCounted = !p.keepBurstRecord(msg.Wire[:msg.HdrLen])
 		}
 	}

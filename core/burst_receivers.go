@@ -12,14 +12,19 @@ import (
 // messages can be delivered together.
 func (p *Publisher) findBurstReceivers() bool {
 	b := &p.burst
-	if p.broker.protocolLog.Load() != nil || p.conn.gatewayReplies.MayHaveEntries() || p.conn.hasAllowResponses.Load() || IsGatewayReply(b.subject) {
+	mayBeTrackedResponse := p.conn.gatewayReplies.MayHaveEntries() || p.conn.hasAllowResponses.Load() || IsGatewayReply(b.subject)
+	if mayBeTrackedResponse || p.broker.protocolLog.Load() != nil {
 		return false
 	}
-	if p.isRelayingFence() || p.conn.isIntercepted() || !b.account.acc.isUnrestrictedSubject(b.subject) || p.failoverPreventsBurst() {
+	if p.isRelayingFence() || p.conn.isIntercepted() {
+		return false
+	}
+	if !b.account.acc.isUnrestrictedSubject(b.subject) || p.failoverPreventsBurst() {
 		return false
 	}
 	r := p.Match(b.account.acc, b.subject)
-	if b.hasHeaders && len(r.Plain) > 0 && b.account.acc.hasLeaderlessStream() && p.missesLeader(b.account.acc, b.subject, r) {
+	mayMissLeader := b.hasHeaders && len(r.Plain) > 0 && b.account.acc.hasLeaderlessStream()
+	if mayMissLeader && p.missesLeader(b.account.acc, b.subject, r) {
 		return false // each message may have an id, which its record needs
 	}
 	if b.hasHeaders && slices.ContainsFunc(r.Plain, (*Subscription).HasPulls) {
@@ -29,8 +34,8 @@ func (p *Publisher) findBurstReceivers() bool {
 		return false
 	}
 	class := classifyBurstReceivers(r)
-	// Only Publish finds out whether a message that a leafnode connection keeps in its JetStream domain counts as
-	// dropped.
+	// A leafnode connection may refuse to carry a message out of its JetStream domain. Only Publish can tell
+	// whether that counts as a drop.
 	if class == needsOneByOne || (class == hasLinks && leadsToDomainBorder(r, b.subject)) {
 		return false
 	}
@@ -41,8 +46,8 @@ func (p *Publisher) findBurstReceivers() bool {
 	return true
 }
 
-// leadsToDomainBorder reports whether a leafnode connection in r keeps subj in its JetStream domain. r has no internal
-// subscriptions.
+// leadsToDomainBorder reports whether a leafnode connection in r refuses to carry subj out of the JetStream domain.
+// r must have no internal subscriptions.
 func leadsToDomainBorder(r *sublist.Result[*Subscription], subj []byte) bool {
 	for _, sub := range r.Plain {
 		if sub.conn.keepsInDomain(subj) {

@@ -52,13 +52,13 @@ func (b *Broker) ServerName() string {
 	return ""
 }
 
-// HasLeft reports whether the client was connected to the account's server, and is not any more.
+// HasLeft reports whether the client was connected to this server and has disconnected.
 func (a *Account) HasLeft(id *ClientIdentity) bool {
 	return id != nil && id.ConnID != 0 && a.broker.Conn(id.ConnID) == nil
 }
 
-// IsSubscriber reports whether the client is connected to the account's server, and has a plain subscription that
-// matches subj.
+// IsSubscriber reports whether the client is connected to this server and has a plain subscription that matches
+// subj.
 func (a *Account) IsSubscriber(id *ClientIdentity, subj []byte) bool {
 	return id.ConnID != 0 && slices.ContainsFunc(a.subs.Match(subj).Plain, func(s *Subscription) bool { return s.conn != nil && s.conn.id == id.ConnID })
 }

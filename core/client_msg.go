@@ -54,7 +54,8 @@ func (m *Msg) isMapped() bool {
 
 // CheckClientMsg returns an error if the client may not publish m, because of its subject or its reply subject.
 func (p *Publisher) CheckClientMsg(m *Msg) *protocol.Error {
-	if (m.Account.IsReservedSubject(m.Subject) && !p.admitStateWrite(m) && !p.admitsLoginResponse(m)) || !p.MayPublish(m.Subject) {
+	isForbidden := m.Account.IsReservedSubject(m.Subject) && !p.admitStateWrite(m) && !p.admitsLoginResponse(m)
+	if isForbidden || !p.MayPublish(m.Subject) {
 		return p.ReportDeniedSubject(m)
 	}
 	if IsReservedReply(m.Reply) {
@@ -63,10 +64,12 @@ func (p *Publisher) CheckClientMsg(m *Msg) *protocol.Error {
 	return nil
 }
 
-// admitStateWrite reports whether m is a write to the account's state by a user whom no permission restricts, and if so
-// gives it the intent of such a write. Refusing it would protect nothing, because that user can replace the streams
-// with the state through the JetStream API. Tools that load or repair the state rely on it. Acknowledgements and flow
-// control count as writes. [P-32]
+// admitStateWrite lets a user with unrestricted permissions write to the state that servers keep for the account.
+// If m is such a write, it sets the intent of m and returns true. Acknowledgements and flow control count as
+// writes.
+//
+// Refusing the write would protect nothing, because that user can replace the state's streams through the JetStream
+// API. Tools that load or repair the state rely on this exception. [P-32]
 func (p *Publisher) admitStateWrite(m *Msg) bool {
 	if p.conn.grant.Load().Permissions != nil || m.isMapped() || IsGatewayReply(m.Subject) {
 		return false

@@ -1,8 +1,8 @@
 package core
 
-// ClosedCopy returns a stand-in for the closed connection c, for a peer that has something left to publish in the name
-// of c's user. The copy has the identity, grant and limits of c. It has none of the subscriptions, buffers and caches,
-// whose size the client chose, and the broker does not list it.
+// ClosedCopy returns a stand-in for the closed connection c, with which a peer can still publish as c's user. The
+// copy has the identity, grant and limits of c. It leaves out the subscriptions, buffers and caches, because a
+// client can make those large. The broker does not list it.
 func (c *Conn) ClosedCopy(peer Peer) *Conn {
 	d := &Conn{id: c.id, peer: peer, broker: c.broker, startTime: c.startTime, nc: c.Transport()}
 	d.mqtt, _ = peer.(MQTTPeer)

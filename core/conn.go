@@ -267,8 +267,8 @@ func (c *Conn) queueAndFlush(bytes []byte, inline bool) {
 // Fail sends the error e to the peer, and closes the connection if e.Close is set. It may be called from any
 // goroutine. A connection that is already closing is not sent a second fatal error.
 func (c *Conn) Fail(e *protocol.Error) {
-	// The reason comes first. A peer that closes its end when it reads the error would otherwise count as having left
-	// by itself.
+	// Record the reason before sending the error. The peer may close its end as soon as it reads the error, and
+	// would then count as having left by itself.
 	if e.Close && !c.setCloseReason(e.Reason) {
 		return
 	}
@@ -334,7 +334,8 @@ type ConnStats struct {
 
 // Stats returns the connection's statistics.
 func (c *Conn) Stats() ConnStats {
-	// Counting from the start gives each call the same result, which two readings of the clocks would not.
+	// Compute the time from startTime, so that every call gets the same result. Reading the clocks again would add
+	// jitter.
 	lastActivity := c.startTime.Add(c.lastActivity.Load().Sub(mono.From(c.startTime)))
 	f := ConnStats{In: c.receivedTraffic.load(), LastActivity: wall.Correct(lastActivity)}
 	c.outbound.mu.Lock()

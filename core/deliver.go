@@ -122,7 +122,8 @@ func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 	if len(m.DeliverSubject) == 0 && (len(reply) > 0 || c.openRequests.Load() != nil) {
 		isResponse = p.recordRequestOrResponse(c, subject, reply)
 	}
-	if m.HdrLen > 0 && m.HdrLen == m.Size() && len(reply) == 0 && (m.hasPullRest || sub.HasPulls()) && sub.takePullStatus(m) {
+	mayBeStatus := m.HdrLen > 0 && m.HdrLen == m.Size() && len(reply) == 0
+	if mayBeStatus && (m.hasPullRest || sub.HasPulls()) && sub.takePullStatus(m) {
 		return ""
 	}
 	var permission *access.Responses

@@ -12,8 +12,9 @@
 //
 // # Seams
 //
-// What has a table, a timer, a goroutine or an encoding of its own, and acts on what core has recorded, is a package
-// above core. core calls it through an interface, most of which are in seams.go, and imports none of these packages:
+// Features that act on what core has recorded live in packages above core, with their own tables, timers,
+// goroutines and encodings. core imports none of them. It calls each through an interface, called a seam; most are
+// in seams.go:
 //
 //	Watcher, Selector    internal/trace/watchserver    watches
 //	TraceDomain          internal/trace/domain         tracing domains
@@ -30,8 +31,8 @@
 //	PullKeeper           internal/drain                pull requests that stay open
 //	Gateways             gateway                       other clusters
 //
-// [Broker], [Account] and [Publisher] have at most one field for each seam. Where that is more than the interface, it
-// is what core itself reads or notes on the way of a message, and its type is in the file that makes the calls.
+// [Broker], [Account] and [Publisher] have at most one field for each seam. Some of these fields also hold state
+// that core itself uses during delivery. Their types are in the files that call the seam.
 //
 // # What else is here, and why
 //

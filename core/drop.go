@@ -152,9 +152,9 @@ func (m *Msg) asDelivery() *Msg {
 	return m
 }
 
-// locateDelivery sets the stored subject of x from the delivery m, and the stream, consumer and sequence from its ack
-// subject, unless they are another account's. The subject and the stream decide who may see the message's ids. [I-3]
-// [I-30]
+// locateDelivery fills in the record x of the dropped JetStream delivery m. It sets the stored subject, and takes
+// the stream, consumer and sequence from the ack subject, unless they belong to another account. The subject and
+// the stream decide who may see the message's ids. [I-3] [I-30]
 func locateDelivery(x *drops.Record, m *Msg) {
 	x.StoredSubject = string(m.DeliverSubject)
 	if m.crossedAccount {
@@ -226,8 +226,10 @@ func (p *Publisher) countRefusedDelivery(m *Msg, why string, to *Conn) {
 	if isDenied && m.Trace != nil && to.Kind().IsLink() {
 		m.traceSendRule(to)
 	}
-	// A request that succeeds in its own domain is refused here too, so it is left to dropNoInterest.
-	if isDenied && to.Kind().IsLeafnode() && (isOwnRequest || m.intent == IntentState || to.keepsInDomain(m.Subject)) {
+	// A leafnode connection also refuses requests that succeed in their own domain. dropNoInterest counts those
+	// that fail.
+	isDeniedByLeafnode := isDenied && to.Kind().IsLeafnode()
+	if isDeniedByLeafnode && (isOwnRequest || m.intent == IntentState || to.keepsInDomain(m.Subject)) {
 		return
 	}
 	if r == drops.ClientClosed && to.Kind().IsLink() {
@@ -254,7 +256,7 @@ func (p *Publisher) dropNoInterest(m *Msg) {
 		st = p.switchAccount(m.Account)
 	}
 	st.stats.noInterest++
-	// Asking the history for each message would slow a flood, so the publisher remembers what it has refused.
+	// Asking the history about each message would slow a flood, so the publisher remembers the history's refusals.
 	if c := p.conn; c != nil {
 		hasHeader, now := m.HdrLen > 0, c.lastRead.Load()
 		if st.cache.IsLastSubjectMuted(len(m.Subject), hasHeader, int64(now)) || st.muted.covers(m.Subject, hasHeader, now) {
@@ -273,10 +275,12 @@ func (p *Publisher) reportNoInterest(m *Msg) bool {
 		}
 		return false
 	}
-	if (!m.From.IsClient() && !m.From.IsLink()) || isForwardedServerEvent(m.From, m.Account, m.Subject) || p.dropIfLeaderless(m) {
+	isOwnMsg := !m.From.IsClient() && !m.From.IsLink()
+	if isOwnMsg || isForwardedServerEvent(m.From, m.Account, m.Subject) || p.dropIfLeaderless(m) {
 		return false
 	}
-	if (m.Trace != nil || subject.HasPrefix(m.Subject, "$")) && (p.dropIfKeptByLeafnode(m) || m.IsTraceOnly()) {
+	isOrdinary := m.Trace == nil && !subject.HasPrefix(m.Subject, "$")
+	if !isOrdinary && (p.dropIfKeptByLeafnode(m) || m.IsTraceOnly()) {
 		return false
 	}
 	if subject.HasPrefix(m.Subject, ackPrefix) {
@@ -300,7 +304,8 @@ func (p *Publisher) keepNoInterestRecord(m *Msg, st *publisherAccountState) {
 	}
 }
 
-// mutedPrefix stands for the subjects of which the history takes no more records in one batch, such as all inboxes.
+// mutedPrefix is a subject prefix, such as that of all inboxes. The history takes no more records under it in this
+// batch.
 type mutedPrefix struct {
 	batch     mono.Time // the result of Publisher.BatchStart
 	hasHeader bool

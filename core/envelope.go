@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// What travels beside a message between midge servers is its envelope. The envelope is sent as the name of a queue
-// group that no subscription may have. Unlike a header, it cannot be sent by a client, is never delivered or stored,
+// An envelope is the metadata that midge servers send each other with a message. It is encoded as a queue group
+// name that no subscription may have. Unlike a header, it cannot be sent by a client, is never delivered or stored,
 // and does not count against max_payload. Most messages have none. [P-31]
 //
 // The name is envelopePrefix, followed by the base64 encoding of a list of fields. A field is a tag byte, the length of
@@ -39,7 +39,7 @@ const (
 	tagPullRest                  // the byte 1
 )
 
-// envelope is what travels beside a message.
+// envelope is the decoded metadata of a message between servers.
 type envelope struct {
 	linkMetadata
 	position      StreamPosition // valid unless role is noPosition
@@ -107,8 +107,10 @@ func decodeEnvelope(name []byte) (e envelope) {
 			return unreadable
 		}
 		b = rest
+		if len(value) == 0 {
+			continue
+		}
 		switch {
-		case len(value) == 0:
 		case tag == tagIntent:
 			e.intent = PublishIntent(value[0])
 			if e.intent >= intentCount || e.intent == IntentServer {

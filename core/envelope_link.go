@@ -174,10 +174,12 @@ func (c *Conn) inferConfiguredIntent(m *Msg) {
 	}
 }
 
-// inferStateIntent sets the intent of a message about an account's state, whose subject has the given class, if it has
-// arrived on a link c without envelopes. The other server does not say whether it made the message or one of its
-// clients did. Its devices have to keep working, so the message counts as the server's, except for an announcement,
-// which a nats-server never makes.
+// inferStateIntent sets the intent of a message about an account's state, if the link c has no envelopes. class is
+// the class of the message's subject.
+//
+// The other server does not say whether it made the message or one of its clients did. Its MQTT devices have to
+// keep working, so the message counts as the server's. Announcements are the exception, because a nats-server makes
+// none.
 func (c *Conn) inferStateIntent(m *Msg, class reserved.Class) {
 	switch {
 	case c.SupportsEnvelopes():

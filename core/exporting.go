@@ -75,7 +75,10 @@ func (c *Conn) IsTrustedServer() bool { return c.Kind().IsRoute() || c.Kind().Is
 // server exports no spans for m. If the header stayed, servers downstream would take it as proof that Exporter.Admit
 // had accepted the message, and would export spans for it. [O-6]
 func (c *Conn) removeParentSpanHeader(m *Msg) {
-	if c.broker.spanExport.Load() == nil || c.IsTrustedServer() || isJetStreamAckSubject(m.Reply) || !bytes.Contains(m.Header(), []byte(trace.ParentHeader)) {
+	if c.broker.spanExport.Load() == nil || c.IsTrustedServer() {
+		return
+	}
+	if isJetStreamAckSubject(m.Reply) || !bytes.Contains(m.Header(), []byte(trace.ParentHeader)) {
 		return
 	}
 	m.ReplaceHeader(protocol.AppendWithoutHeader(nil, m.Header(), trace.ParentHeader))

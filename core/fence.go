@@ -50,8 +50,8 @@ func (f *fenceCounter) nextLocked(scope FenceScope) fenceID {
 // Fence is a point in time on a server's links; see Account.SetFence.
 type Fence struct{ id fenceID }
 
-// Intake decides which messages a receiver with several subscriptions takes: each only once, and none that predates its
-// fences. It is safe for concurrent use.
+// Intake filters the messages of a receiver with several subscriptions. It admits each message only once, and
+// refuses those that predate its fences. It is safe for concurrent use.
 type Intake struct{ fences [fenceScopes]atomic.Uint64 }
 
 // Raise makes the intake refuse the messages that predate f.
@@ -143,7 +143,8 @@ func (c *Conn) relayFence(id fenceID) {
 // isRelayingFence reports whether the messages that p reads may predate the fence of another server.
 func (p *Publisher) isRelayingFence() bool { return p.conn != nil && p.conn.ping.isRelaying.Load() }
 
-// oldestFenceOf returns the oldest fence of the server behind the link to that m predates, or 0 if there is none.
+// oldestFenceOf returns the oldest fence that m predates, or 0 if there is none. It considers only the fences set
+// by the server at the other end of the given link.
 func (p *Publisher) oldestFenceOf(to *Conn, m *Msg) fenceID {
 	g := &p.conn.ping
 	g.mu.Lock()

@@ -50,7 +50,10 @@ func (p *Publisher) awaitResponseFrom(sub *Subscription, m *Msg) (_ *trace.Respo
 
 // recordIfResponse starts the traces of m if it is an awaited response, and reports whether it has started one.
 func (p *Publisher) recordIfResponse(m *Msg) (started bool) {
-	if m.Account == nil || !m.Account.mayAwaitResponse(m.Subject) || p.isCurrentMsgTraceOnly() || m.Account.isLogin(m.Subject) {
+	if m.Account == nil || !m.Account.mayAwaitResponse(m.Subject) {
+		return false
+	}
+	if p.isCurrentMsgTraceOnly() || m.Account.isLogin(m.Subject) {
 		return false
 	}
 	return p.broker.responseTracer.RecordResponse(p, m)
@@ -78,7 +81,7 @@ func (p *Publisher) publishPossibleResponse(m *Msg) (done, delivered bool) {
 	return true, p.publishAndFinishTrace(m)
 }
 
-// publishAndFinishTrace publishes m, whose Recorder belongs to no message below it on the stack.
+// publishAndFinishTrace publishes m and finishes its trace. No message lower on the stack may share that trace.
 func (p *Publisher) publishAndFinishTrace(m *Msg) (delivered bool) {
 	delivered = p.Publish(m)
 	p.FinishTrace(m.Trace)
@@ -109,7 +112,7 @@ func (p *Publisher) dropImportedResponse(n, m *Msg, e ImportedRequest, why drops
 	}
 }
 
-// NameExporter returns the account out of which the current message, an imported response, has come.
+// NameExporter returns the name of the exporting account. The current message must be an imported response.
 func (p *Publisher) NameExporter() string {
 	if p.depth < 2 || p.frames[p.depth-2].Account == nil {
 		return ""

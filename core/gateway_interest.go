@@ -67,8 +67,8 @@ func (a *Account) IsReachedByGateway(subject []byte) bool {
 	return g != nil && (IsGatewayReply(subject) || g.HasInterest(a, subject))
 }
 
-// AwaitInterestInOtherClusters waits until the servers of other clusters know the interest that the servers of this
-// cluster know. It does not wait for a link that is overdue, or for the gateways of a server without envelopes.
+// AwaitInterestInOtherClusters waits until the servers of other clusters have learned this cluster's current
+// interest. It does not wait for a link that is overdue, or for the gateways of a server without envelopes.
 func (a *Account) AwaitInterestInOtherClusters() {
 	b, asked := a.broker, make(map[string]bool)
 	if b.gateways == nil {

@@ -174,7 +174,8 @@ func (p *Publisher) HasRecentSubscription(acc *Account, subject []byte, within t
 	since := mono.Now().Add(-within)
 	fresh := func(list []*Subscription) bool {
 		for _, s := range list {
-			if (s.conn == nil || !s.conn.Kind().IsLink() || s.conn.Kind().IsLeafnode()) && s.created > since {
+			isLocalOrLeafnode := s.conn == nil || !s.conn.Kind().IsLink() || s.conn.Kind().IsLeafnode()
+			if isLocalOrLeafnode && s.created > since {
 				return true
 			}
 		}

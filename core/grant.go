@@ -132,8 +132,8 @@ func (c *Conn) Admit(g *Grant) error {
 	return nil
 }
 
-// NotifyOpened calls Events.Opened, to report that the connection is authenticated and in use. Client connections need
-// not call it, because Admit does.
+// NotifyOpened calls ConnObserver.Opened, to report that the connection is authenticated and in use. Client
+// connections need not call it, because Admit does.
 func (c *Conn) NotifyOpened() {
 	if e := c.broker.events; e != nil {
 		e.Opened(c)

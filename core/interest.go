@@ -98,9 +98,10 @@ func (c *Conn) SendInterest(acc *Account, bytes []byte) {
 	acc.announcedLinks = append(acc.announcedLinks, c)
 }
 
-// unlockInterest releases interestMu, and then writes what SendInterest has queued. It does not leave that to the end
-// of the batch, so that the interest in a reply subject usually has a head start on a request that takes another link.
-// Only the order within one link is certain, and that is the order of queuing.
+// unlockInterest releases interestMu, and then writes what SendInterest has queued.
+//
+// It does not wait for the end of the batch, because a request may take another link than the interest in its reply
+// subject. Writing at once usually gives the interest a head start. Order is guaranteed only within one link.
 func (a *Account) unlockInterest() {
 	var buffer [8]*Conn
 	links := append(buffer[:0], a.announcedLinks...)

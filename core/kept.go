@@ -1,8 +1,8 @@
 package core
 
-// This file carries the responses for a client that is between two servers. Its old server diverts the client's inbox,
-// and sends what arrives for it to the other servers, which keep it. Such a message is never published: it goes to one
-// subscription. [C-28]
+// This file saves the responses for a client that is reconnecting to another server. The old server diverts the
+// client's inbox and forwards its messages to the other servers. They keep the messages until the client subscribes
+// again. A kept message is never published: it goes to that one subscription. [C-28]
 
 import (
 	"bytes"
@@ -126,7 +126,8 @@ func (k *KeptMsg) Size() int {
 // ReceiveKept passes a message whose Arrival is KeptArrival to the Keeper.
 func (c *Conn) ReceiveKept(m *Msg) {
 	value, keeper := c.readEnvelope(m.Queues).kept, c.broker.keeper
-	if keeper == nil || m.Account == nil || !c.Kind().IsRoute() || len(value) <= len(InboxID{}) {
+	isValid := m.Account != nil && c.Kind().IsRoute() && len(value) > len(InboxID{})
+	if keeper == nil || !isValid {
 		return
 	}
 	switch id := InboxID([]byte(value[1:])); value[0] {
@@ -144,7 +145,11 @@ func (c *Conn) ReceiveKept(m *Msg) {
 // deliveries. They come first, because nothing else can find the subscription yet.
 func (c *Conn) deliverKept(subject, queue, sid []byte) (delivered uint64) {
 	keeper := c.broker.keeper
-	if keeper == nil || keeper.IsEmpty() || len(queue) > 0 || c.mqtt != nil || c.HasSID(string(sid)) {
+	if keeper == nil || keeper.IsEmpty() {
+		return 0
+	}
+	isNewInbox := len(queue) == 0 && c.mqtt == nil && !c.HasSID(string(sid))
+	if !isNewInbox {
 		return 0
 	}
 	g := c.grant.Load()

@@ -70,7 +70,7 @@ func (l *brokerLatency) unmarkReply(reply []byte) []byte {
 // argument m is the original request, and n is its copy in the exporting account.
 func (im *ServiceImport) startLatencyMeasurement(p *Publisher, n, m *Msg) *LatencyMeasurement {
 	l := im.Export.Latency
-	if l == nil || p.broker.latency.observer == nil || (m.Trace != nil && m.Trace.Only()) {
+	if l == nil || p.broker.latency.observer == nil || m.IsTraceOnly() {
 		return nil
 	}
 	var header []HeaderField
@@ -110,11 +110,9 @@ func (ms *LatencyMeasurement) finishWithResponse(p *Publisher, m *Msg, delivered
 	}
 	now := time.Now()
 	ms.ServiceTime, ms.Total = now.Sub(ms.sentAt), now.Sub(ms.Start)
-	switch {
-	case p.conn == nil:
-	case p.conn.Kind().IsClient():
+	if p.conn != nil && p.conn.Kind().IsClient() {
 		ms.Responder = p.conn
-	default:
+	} else if p.conn != nil {
 		ms.RemoteReplySubject = string(m.Subject)
 	}
 	ms.finish(p.broker, LatencyOK)

@@ -115,7 +115,7 @@ func (a *Account) EstablishedLeafnodes() []*Conn {
 // IsEstablished reports whether the handshake of a link has been completed.
 func (c *Conn) IsEstablished() bool { return c.ping.isStarted.Load() }
 
-// LeafnodeAccess returns what SetLeafnodeAccess has set, and the permissions that SetSendPermissions has.
+// LeafnodeAccess returns the values set by SetLeafnodeAccess and SetSendPermissions.
 func (c *Conn) LeafnodeAccess() (_ LeafnodeAccess, outgoing *access.Permissions) {
 	if a := c.leafnodeAccess.Load(); a != nil {
 		return *a, c.sendPermissions.Load()

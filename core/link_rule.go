@@ -55,8 +55,9 @@ func (c *Conn) keepsInDomain(subj []byte) bool {
 	return rules != nil && slices.ContainsFunc(rules.Send, func(r access.LinkRule) bool { return r.Option == access.JetStreamDomain && len(r.Deny) > 0 })
 }
 
-// dropIfKeptByLeafnode is called for a message without a receiver. If that is because it names no JetStream domain, it
-// counts the drop and returns true. Otherwise it names in the message's trace the rule that may hide its subscribers.
+// dropIfKeptByLeafnode is called for a message without a receiver. If a leafnode connection has refused to carry it
+// out of the JetStream domain, it counts the drop and returns true. Otherwise a leafnode's rule may be hiding
+// subscribers, and it adds that rule to the message's trace.
 func (p *Publisher) dropIfKeptByLeafnode(m *Msg) bool {
 	if c := p.findDomainBorder(m); c != nil {
 		p.RecordDrop(m, drops.JetStreamDomain, c)
@@ -75,14 +76,17 @@ func (m *Msg) traceSendRule(c *Conn) {
 
 // describeLinkRule returns the detail for the record of a drop: the rule of a link or user that has caused it, or "".
 func (p *Publisher) describeLinkRule(d *droppedMsg) string {
+	if d.account == nil {
+		return ""
+	}
 	isDenied := d.reason == drops.PublishDenied || d.reason == drops.SubscriptionDenied || d.reason == drops.JetStreamDomain
+	isFromLeafnode := p.conn != nil && p.kind.IsLeafnode() && p.conn.Account() == d.account
 	switch {
-	case d.account == nil:
 	case d.reason == drops.NoInterest:
 		return d.account.describeHidingRule(d.subject, p.conn)
 	case isDenied && d.to != nil:
 		return d.to.DescribeSendRule(d.account, d.subject)
-	case isDenied && p.conn != nil && p.kind.IsLeafnode() && p.conn.Account() == d.account && p.conn.LinkRules() != nil:
+	case isDenied && isFromLeafnode && p.conn.LinkRules() != nil:
 		if r := access.FindDenyingRule(p.conn.LinkRules().Receive, string(d.subject)); r != nil && r.Option != access.JetStreamDomain {
 			return r.Describe(string(d.subject))
 		}
@@ -136,8 +140,11 @@ func (a *Account) describeHidingRule(subj []byte, from *Conn) string {
 		if rules == nil || c == from {
 			continue
 		}
-		switch r := access.FindDenyingRule(rules.Send, string(subj)); {
-		case r == nil:
+		r := access.FindDenyingRule(rules.Send, string(subj))
+		if r == nil {
+			continue
+		}
+		switch {
 		case r.Option == access.JetStreamDomain:
 			if r.PeerHasJetStream && !r.HasJetStream {
 				return r.Describe(string(subj))
@@ -172,8 +179,8 @@ func (a *Account) DescribeHidingRule(subj string) string {
 	return a.describeHidingRule([]byte(subj), nil)
 }
 
-// SetRuleLocator sets the function that returns the file and line, or the JWT, of the rule which denies a user to
-// publish to a subject, or to receive it. It returns "" if that is unknown, and must not block. Call it before the
+// SetRuleLocator sets the function that finds the rule which denies a subject to a user. The function returns the
+// rule's file and line, or its JWT, or "" if it does not know. It must not block. Call SetRuleLocator before the
 // first connection is created.
 func (b *Broker) SetRuleLocator(locate func(g *Grant, subject string, isPublish bool) string) {
 	b.locateRule = locate

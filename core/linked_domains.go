@@ -10,10 +10,13 @@ import (
 func (a *Account) LinkedDomains() (names []string) {
 	for s := range a.Subscriptions() {
 		rest, ok := strings.CutPrefix(s.subject, "$JS.")
-		if !ok || s.conn == nil || !s.conn.Kind().IsLink() || s.viaImport != nil {
+		isFromLink := s.conn != nil && s.conn.Kind().IsLink() && s.viaImport == nil
+		if !ok || !isFromLink {
 			continue
 		}
-		if name, rest, _ := strings.Cut(rest, "."); name != "*" && name != "API" && (rest == "API.INFO" || rest == "API.CONSUMER.>") {
+		name, rest, _ := strings.Cut(rest, ".")
+		offersAPI := rest == "API.INFO" || rest == "API.CONSUMER.>"
+		if offersAPI && name != "*" && name != "API" {
 			names = append(names, name)
 		}
 	}

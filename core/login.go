@@ -1,7 +1,7 @@
 package core
 
-// This file keeps the login requests of an auth callout, and their responses, between the servers and the callout's
-// users. A request holds a password. Other messages pass only the checks of isLogin. [A-24] [P-32]
+// The login request of an auth callout holds a password. This file ensures that only servers and the callout's
+// users see such requests and their responses. Other messages pay only for isLogin. [A-24] [P-32]
 
 import (
 	"bytes"
@@ -108,8 +108,7 @@ func loginPrefix(s []byte) []byte {
 	return s[:bytes.LastIndexByte(s, '.')+1]
 }
 
-// isAuthUser reports whether c is a NATS client or a leafnode connection of one of the users, who belong to the account
-// acc.
+// isAuthUser reports whether c has logged in to acc as one of users. Only NATS clients and leafnodes count.
 func (c *Conn) isAuthUser(acc *Account, users authUsers) bool {
 	g := c.Grant()
 	switch {
@@ -137,7 +136,8 @@ func (a *Account) localAuthUsers() authUsers {
 // server of the same cluster or supercluster may have named them.
 func (p *Publisher) authUsersFor(m *Msg) authUsers {
 	users := m.Account.localAuthUsers()
-	if users == "" && p.conn != nil && (p.kind.IsRoute() || p.kind.IsGateway()) {
+	isFromTrustedServer := p.conn != nil && (p.kind.IsRoute() || p.kind.IsGateway())
+	if users == "" && isFromTrustedServer {
 		return p.conn.readEnvelope(m.Queues).authUsers
 	}
 	return users
@@ -209,8 +209,9 @@ func (c *Conn) admitLogin(m *Msg) bool {
 	return false
 }
 
-// isPrivateLogin reports whether m, which was received on c, is login traffic that no trace or watch may record. A
-// client's forgery is not, and nor is its own request in an account without a callout.
+// isPrivateLogin reports whether m, which was received on c, is login traffic that no trace or watch may record.
+// Login traffic that a client has forged may be recorded. So may a client's request in an account without a
+// callout.
 func (c *Conn) isPrivateLogin(m *Msg) bool {
 	if m.Account == nil || !m.Account.isLogin(m.Subject) {
 		return false
@@ -249,9 +250,10 @@ func warnOfExcludedLogin(sub *Subscription) {
 	if !acc.callout.lastWarning.RenewAfter(loginWarningInterval) {
 		return
 	}
-	who, remedy := "A stream or import", "import the service with exactly the subject "+reserved.LoginSubject
+	var who, remedy string
 	switch {
 	case c == nil || sub.viaImport != nil:
+		who, remedy = "A stream or import", "import the service with exactly the subject "+reserved.LoginSubject
 	case c.Kind().IsLink() && sub.subject != reserved.LoginSubject:
 		who, remedy = c.String(), "make it subscribe to exactly "+reserved.LoginSubject
 	case c.Kind().IsLeafnode():

@@ -10,7 +10,7 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// classifyLoginInterestLocked sets how s is announced. It must not be announced at present.
+// classifyLoginInterestLocked decides how s will be announced. Call it only while s is not announced.
 func (a *Account) classifyLoginInterestLocked(s *Subscription) {
 	isHidden, needsAlias := a.decideLoginInterest(s)
 	s.isHidden = isHidden

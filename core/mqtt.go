@@ -155,7 +155,7 @@ func (c *Conn) AllowResponse(reply []byte) {
 }
 
 // PublishAllowingNoInterest is like Publish, but does not count a message without receivers as dropped, because a
-// session may still want it. It reports whether it has left that to the caller.
+// session may still want it. It returns true for such a message, and the caller decides whether to count it.
 func (p *Publisher) PublishAllowingNoInterest(m *Msg) (noInterest bool) {
 	outer := p.uncounted
 	p.uncounted = m
@@ -200,7 +200,10 @@ func (p *Publisher) PublishToOneQueueMember(queue string, m *Msg) bool {
 		members := g.Members
 		g.Members = nil
 		for _, sub := range members {
-			if sub.viaImport == nil && sub.conn != nil && (sub.conn.Kind().IsClient() || sub.conn.SupportsEnvelopes() || !hasPlain[sub.conn]) {
+			if sub.viaImport != nil || sub.conn == nil {
+				continue
+			}
+			if sub.conn.Kind().IsClient() || sub.conn.SupportsEnvelopes() || !hasPlain[sub.conn] {
 				g.Members = append(g.Members, sub)
 			}
 		}

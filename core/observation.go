@@ -8,10 +8,12 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Observation is this server's record of a message for those who have not sent it: a watch, the sandbox, or whoever
-// follows the request that it responds to. They see events that are hidden from the publisher, and must not change a
-// byte of the message, so it has a Recorder of its own. If the publisher traces the message too, Msg.Trace is the
-// publisher's Recorder, which copies its events to this one. [D-11] [D-21]
+// Observation is this server's record of a message for observers other than its sender. An observer is a watch, the
+// sandbox, or a requester that traces the response.
+//
+// Observers see events that are hidden from the publisher, and must not change the message, so an Observation has
+// its own Recorder. If the publisher traces the message too, Msg.Trace is the publisher's Recorder, which copies
+// its events to this one. [D-11] [D-21]
 type Observation struct {
 	Recorder *trace.Recorder
 

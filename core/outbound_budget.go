@@ -15,7 +15,8 @@ const (
 	minSharedPending = 4 << 20
 	// overdrawnPending is the limit of a client when none of the budget is left.
 	overdrawnPending = 2 * blockBytes
-	// budgetBacklogDivisor is the part of the free budget that a sender that can wait queues for one client.
+	// budgetBacklogDivisor limits a sender that can wait: it queues at most the free budget divided by this for one
+	// client.
 	budgetBacklogDivisor = 32
 )
 

@@ -125,14 +125,22 @@ func (v *Preview) pushMsg(p *Publisher) *Msg {
 // accepted.
 func (w *previewer) offer(sub *Subscription) (accepted bool) {
 	c, m := sub.conn, w.m
-	if (m.crossedAccount && sub.viaImport != nil) || (c == nil && sub.private) {
+	isSecondImport := m.crossedAccount && sub.viaImport != nil
+	isPrivateHandler := c == nil && sub.private
+	if isSecondImport || isPrivateHandler {
 		return false
 	}
 	t := w.newTarget(sub)
+	if c == nil {
+		w.targets = append(w.targets, t)
+		return t.Refused == ""
+	}
 	switch {
-	case c == nil:
 	case c.Kind().IsLink():
-		if !w.checkForward(sub, &t) || (m.intent != intentPeer && c.Kind().IsLeafnode() && c.mustWithholdFromLeafnode(m)) {
+		if !w.checkForward(sub, &t) {
+			return false
+		}
+		if m.intent != intentPeer && c.Kind().IsLeafnode() && c.mustWithholdFromLeafnode(m) {
 			return false
 		}
 		t.HasInterest, t.Refused = true, w.refusalOfLink(c, t.Subject, sub.queue)
@@ -203,18 +211,22 @@ func (w *previewer) addLink(t Target) {
 		key.leafnode = t.Conn
 	}
 	i, known := w.links[key]
-	switch {
-	case !known:
+	if !known {
 		w.links[key] = len(w.targets)
 		w.targets = append(w.targets, t)
-	case !t.HasInterest || t.Refused != "":
-	case w.targets[i].Refused != "":
-		w.targets[i] = t
-	default:
-		w.targets[i].Patterns = distinct.Append(w.targets[i].Patterns, t.Patterns...)
-		w.targets[i].Queues = distinct.Append(w.targets[i].Queues, t.Queues...)
-		w.targets[i].IsIfChosen = w.targets[i].IsIfChosen && t.IsIfChosen
+		return
 	}
+	if !t.HasInterest || t.Refused != "" {
+		return
+	}
+	merged := &w.targets[i]
+	if merged.Refused != "" {
+		*merged = t
+		return
+	}
+	merged.Patterns = distinct.Append(merged.Patterns, t.Patterns...)
+	merged.Queues = distinct.Append(merged.Queues, t.Queues...)
+	merged.IsIfChosen = merged.IsIfChosen && t.IsIfChosen
 }
 
 func (w *previewer) addGateway(l *linkTarget) {
@@ -240,7 +252,10 @@ func (w *previewer) addLinksWithoutInterest() {
 		w.addLinkWithoutInterest(&Subscription{acc: acc, conn: c})
 	}
 	for _, c := range b.pingedLinks(KindGateway) {
-		if g, ok := c.peer.(OutboundLink); ok && g.IsOutbound() && w.m.From.IsOfferedToGateways() && c.PeerServerID() != "" {
+		if g, ok := c.peer.(OutboundLink); !ok || !g.IsOutbound() {
+			continue
+		}
+		if w.m.From.IsOfferedToGateways() && c.PeerServerID() != "" {
 			w.addLink(Target{Conn: c, Account: acc, Subject: string(w.m.Subject)})
 		}
 	}

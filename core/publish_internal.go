@@ -34,9 +34,9 @@ func (p *Publisher) PublishForStream(intent PublishIntent, acc *Account, subject
 	return p.publishInternal(p.kind, intent, acc, subject, reply, deliver, header, payload)
 }
 
-// RespondForStream sends a stream's response to the message that p is delivering to the stream's handler. The stream is
-// the sender, not p: a message from a route or gateway is not sent back over one, nor that of a client without echo to
-// itself.
+// RespondForStream sends a stream's response to the message that p is delivering to the stream's handler. The
+// stream counts as the sender. If p did, the response could not go back over p's route or gateway, or to a client
+// without echo.
 func (p *Publisher) RespondForStream(intent PublishIntent, acc *Account, reply, header, payload []byte) {
 	responder := p.broker.BorrowPublisher()
 	responder.DelegateFlush(p)

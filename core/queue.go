@@ -156,7 +156,10 @@ func (p *Publisher) redirectQueueMessage(g *sublist.Group[*Subscription], m *Msg
 	var chosen *Subscription
 	total := 0
 	for _, sub := range g.Members {
-		if !p.mayRedirectTo(sub, m) || (chosen != nil && sub.isLastResort() && !chosen.isLastResort()) {
+		if !p.mayRedirectTo(sub, m) {
+			continue
+		}
+		if chosen != nil && sub.isLastResort() && !chosen.isLastResort() {
 			continue
 		}
 		if chosen != nil && chosen.isLastResort() && !sub.isLastResort() {

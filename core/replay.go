@@ -26,8 +26,8 @@ type HeldMsg struct {
 	repeatFor               string // see RepeatFor
 }
 
-// CanHold reports whether HoldMsg may be called for m. The trace of a trace-only message is about the present, and an
-// import stops passing trace messages on once the request has left it.
+// CanHold reports whether HoldMsg may be called for m. A trace-only message cannot wait, because it asks what would
+// happen now. Nor can a request that is traced through an import, which would no longer pass its trace messages on.
 func (m *Msg) CanHold() bool {
 	return !m.IsTraceOnly() && !(m.crossedAccount && m.Trace.Requested())
 }
@@ -49,7 +49,7 @@ func (p *Publisher) HoldMsg(m *Msg) HeldMsg {
 // CopyMsg returns a copy of m with which it can be repeated. It allocates nothing if earlier copies have been freed.
 func (p *Publisher) CopyMsg(m *Msg) HeldMsg {
 	h := HeldMsg{from: p.conn, account: m.Account, crossedAccount: m.crossedAccount}
-	// The replicas that a direct get is for may be other ones by then.
+	// Other replicas may be serving direct gets by the time that the copy is published.
 	h.queuesOnly = m.QueuesOnly && !subject.HasPrefix(m.Subject, directPrefix)
 	var sent []byte
 	if m.originalRequest != nil {

@@ -72,9 +72,9 @@ func (a *Account) IsSystemAPI(s []byte) bool {
 	return ok && (subject.HasPrefix(rest, "API.") || subject.HasPrefix(afterDomain, "API."))
 }
 
-// importsServerTraffic reports whether a stream import would deliver m to a leafnode's subscription on a subject where
-// the leafnode takes it for a server's message. In an API request of the system account, for example, the publisher
-// could forge the request info header.
+// importsServerTraffic reports whether a stream import would deliver m to a leafnode on a subject that is reserved
+// for servers. The leafnode would take m for a server's message. In an API request of the system account, for
+// example, the publisher could forge the request info header.
 func (p *Publisher) importsServerTraffic(sub *Subscription, m *Msg) bool {
 	local := p.importedSubject(sub.viaImport, m.Subject)
 	return sub.original.acc.IsSystemAPI(local) || IsStateSubject(local) || sub.original.acc.isLogin(local)
@@ -130,7 +130,8 @@ func (p *Publisher) mayPublishReserved(m *Msg, e *reserved.Entry) bool {
 	}
 	// A system account user could forge a request info header that names another account, and other servers could not
 	// tell it from a header set by an import. So overwrite the header with the user's own account.
-	if m.From.IsClient() && m.importedBy == nil && acc.IsSystemAPI(m.Subject) && protocol.HasIdentity(m.Header(), requestInfoHeader) {
+	isDirectFromClient := m.From.IsClient() && m.importedBy == nil
+	if isDirectFromClient && acc.IsSystemAPI(m.Subject) && protocol.HasIdentity(m.Header(), requestInfoHeader) {
 		m.SetRequestInfo(`{"acc":` + strconv.Quote(acc.name) + "}")
 	}
 	return true

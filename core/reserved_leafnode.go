@@ -103,9 +103,9 @@ func (m *Msg) removeDeliveredCopy() {
 // acknowledgeDeniedCopy acknowledges the delivery m, which is passed on empty. A nats-server ignores an empty delivery,
 // so the consumer would repeat it forever, and hold back later messages.
 //
-// isDenied reports whether a subscriber gets the empty delivery. That must hold for all who subscribe to exactly the
-// deliver subject, as the device's server does, and there must be one. Otherwise a leafnode that merely listens would
-// cost a device elsewhere its message.
+// isDenied reports whether a subscriber gets the empty delivery. The device's server subscribes to exactly the
+// deliver subject. So m is acknowledged only if there are such subscribers, and all of them are denied. Otherwise a
+// leafnode that merely listens would cost a device elsewhere its message.
 func (p *Publisher) acknowledgeDeniedCopy(m *Msg, isDenied func(subscriber *Conn) bool) {
 	if m.Account.classifySubject(m.Reply) != reserved.State || !subject.HasPrefix(TrimAllGatewayPrefixes(m.Reply), ackPrefix) {
 		return

@@ -222,7 +222,8 @@ func (t *responseTable) measuredRequestsOf(requester *Account) map[token.Token][
 	found := make(map[token.Token][]byte)
 	for i := range t.slots {
 		r := &t.slots[i]
-		if r.id != 0 && r.viaImport.importer == requester && r.extras != nil && r.extras.measurement != nil && r.extras.measurement.hadReplyInterest {
+		isMeasured := r.id != 0 && r.extras != nil && r.extras.measurement != nil
+		if isMeasured && r.viaImport.importer == requester && r.extras.measurement.hadReplyInterest {
 			found[r.id] = bytes.Clone(r.replySubject())
 		}
 	}
@@ -243,11 +244,13 @@ func (t *responseTable) lookup(p *Publisher, id token.Token, m *Msg, dst []byte)
 	}
 	im, extras = r.viaImport, r.extras
 	reply = append(dst, r.replySubject()...)
-	switch {
-	case extras != nil && extras.traceReturns != nil, m.IsTraceOnly():
-	case im.Export.Response == ResponseSingle || m.Size() == 0:
+	isForTraces := extras != nil && extras.traceReturns != nil
+	if isForTraces || m.IsTraceOnly() {
+		return im, reply, extras
+	}
+	if im.Export.Response == ResponseSingle || m.Size() == 0 {
 		t.removeLocked(r)
-	default:
+	} else {
 		r.expires = now + im.Export.responseThreshold()
 	}
 	return im, reply, extras
@@ -294,8 +297,10 @@ func (t *responseTable) removeExpired() (measured []*LatencyMeasurement) {
 	next := time.Duration(0)
 	for i := range t.slots {
 		r := &t.slots[i]
+		if r.id == 0 {
+			continue
+		}
 		switch {
-		case r.id == 0:
 		case r.expires <= now:
 			if r.extras != nil && r.extras.measurement != nil {
 				measured = append(measured, r.extras.measurement)

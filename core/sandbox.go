@@ -30,9 +30,8 @@ func (p *Publisher) offerDeliveryToSandbox(sub *Subscription, m *Msg, subject []
 	return p.broker.sandbox.InterceptDelivery(p, sub, m, subject)
 }
 
-// InjectNoRespondersFault applies the fault that the sandbox chooses for the "no responders" status of a request, which
-// is for the subscription sub. It reports whether there was one, in which case the caller must not send the status.
-// [B-6]
+// InjectNoRespondersFault lets the sandbox inject a fault into the "no responders" status of a request. sub is the
+// subscription that would get the status. If the result is true, the caller must not send the status. [B-6]
 func (p *Publisher) InjectNoRespondersFault(sub *Subscription, request *Msg) bool {
 	if p.broker.sandbox == nil {
 		return false

@@ -195,8 +195,8 @@ type Witness interface {
 	// NoteUnsent is called with the outbound queue of a client or leafnode that is closed as a slow consumer. It must
 	// not retain the blocks, and the caller may hold c's lock.
 	NoteUnsent(c *Conn, blocks [][]byte)
-	// NoteDeniedSubscription is called when limit, or the permissions of c if it is 0, have kept c from subscribing to
-	// subj. The caller may hold c's lock.
+	// NoteDeniedSubscription is called when c was refused a subscription to subj. limit is the subscription limit
+	// that c has reached, or 0 if its permissions deny subj. The caller may hold c's lock.
 	NoteDeniedSubscription(c *Conn, subj, queue string, limit int)
 	// NoteAdmission is called when the authenticated connection c has joined its account, or has found it full.
 	NoteAdmission(c *Conn, isAdmitted bool)
@@ -334,8 +334,8 @@ type ResponseTrace interface {
 	NoteHandled(sub *Subscription, m *Msg)
 	// NoteDrop is called when m is dropped. to is the intended receiver, or nil.
 	NoteDrop(m *Msg, why drops.Reason, to *Conn)
-	// NoteDenied is called before that if the client c may not publish m.
+	// NoteDenied is called before NoteDrop if the client c may not publish m.
 	NoteDenied(c *Conn, m *Msg)
-	// NoteExpired is called before that if the import through which m has to return has forgotten the request.
+	// NoteExpired is called before NoteDrop if m has to return through an import that has forgotten the request.
 	NoteExpired(m *Msg)
 }

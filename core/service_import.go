@@ -195,15 +195,15 @@ func (im *ServiceImport) sendRequest(p *Publisher, n, m *Msg) (delivered bool) {
 	} else {
 		p.RecordDrop(m, drops.TooManyRequests, nil)
 	}
-	if response != 0 && (!delivered || (m.Trace != nil && m.Trace.Only())) {
+	if response != 0 && (!delivered || m.IsTraceOnly()) {
 		im.From.responseTable().remove(response)
 	}
-	switch {
-	case measurement == nil:
-	case len(m.Reply) == 0:
-		measurement.finish(p.broker, LatencyNoReply)
-	case !delivered:
-		measurement.finish(p.broker, LatencyNoResponders)
+	if measurement != nil {
+		if len(m.Reply) == 0 {
+			measurement.finish(p.broker, LatencyNoReply)
+		} else if !delivered {
+			measurement.finish(p.broker, LatencyNoResponders)
+		}
 	}
 	if awaited != nil && !delivered {
 		awaited.Forget()
@@ -236,7 +236,8 @@ func (p *Publisher) hasPassedThroughImport(im *ServiceImport) bool {
 		if via == nil {
 			continue
 		}
-		if via == im || (via.Export == im.Export && via.From == im.From && via.importer == im.importer) {
+		isEquivalent := via.Export == im.Export && via.From == im.From && via.importer == im.importer
+		if via == im || isEquivalent {
 			return true
 		}
 	}

@@ -114,21 +114,24 @@ func (t *responseTable) deliver(p *Publisher, _ *Subscription, m *Msg) (delivere
 		if extras != nil {
 			awaited = extras.awaited
 		}
-		switch {
-		case !copyResponse(n, m):
-		case !forward:
-			p.dropImportedResponse(n, m, awaited, why)
-		case awaited != nil || m.Trace != nil:
-			delivered = p.publishImportedResponse(n, m, awaited)
-		default:
-			delivered = p.Publish(n)
+		if copyResponse(n, m) {
+			switch {
+			case !forward:
+				p.dropImportedResponse(n, m, awaited, why)
+			case awaited != nil || m.Trace != nil:
+				delivered = p.publishImportedResponse(n, m, awaited)
+			default:
+				delivered = p.Publish(n)
+			}
 		}
 	} else if r := m.responseTrace(); r != nil {
 		r.NoteExpired(m)
 	}
 	p.popImportedMsg(n)
+	if im == nil || m.IsTraceOnly() {
+		return delivered
+	}
 	switch {
-	case im == nil || (m.Trace != nil && m.Trace.Only()):
 	case extras != nil && extras.measurement != nil:
 		extras.measurement.finishWithResponse(p, m, delivered)
 	case extras != nil && extras.traceReturns != nil:
@@ -186,7 +189,8 @@ func copyResponse(n, m *Msg) bool {
 // servers behind leafnodes do.
 func (a *Account) responseLookupSubject(subject []byte) []byte {
 	t := a.responses.Load()
-	if t == nil || len(subject) != len(t.prefix)+token.Len || !bytes.HasPrefix(subject, t.prefix) || a.singleResponseSubs.Load() > 0 {
+	isResponse := t != nil && len(subject) == len(t.prefix)+token.Len && bytes.HasPrefix(subject, t.prefix)
+	if !isResponse || a.singleResponseSubs.Load() > 0 {
 		return subject
 	}
 	return t.lookupSubject

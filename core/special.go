@@ -24,8 +24,8 @@ func (p *Publisher) isSpecial(m *Msg) bool {
 	return p.conn != nil && p.conn.gatewayReplies.MayHaveEntries() // m may be a response for another cluster
 }
 
-// publishSpecial is like Publish, for any message. Its steps are those that may take m away from the subscribers of its
-// subject.
+// publishSpecial is the slow path of Publish, and handles any message. It runs the steps that may refuse or
+// redirect m before it reaches the subscribers of its subject.
 func (p *Publisher) publishSpecial(m *Msg) (delivered bool) {
 	if m.Account.mayAwaitResponse(m.Subject) {
 		if done, delivered := p.publishPossibleResponse(m); done {
@@ -100,7 +100,8 @@ func (p *Publisher) publishPossiblyToStream(m *Msg) (delivered bool) {
 	} else if m.Trace != nil || m.Account.hasLeaderlessStream() {
 		p.dropIfLeaderNotReached(m, r)
 	}
-	if subject.HasPrefix(m.Subject, ackPrefix) && delivered && p.dropCount == dropped && m.From.IsClient() {
+	isClientAck := subject.HasPrefix(m.Subject, ackPrefix) && m.From.IsClient()
+	if isClientAck && delivered && p.dropCount == dropped {
 		p.reportIfOnlyOverheard(m, r.Plain)
 	}
 	return delivered

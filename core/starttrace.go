@@ -96,7 +96,8 @@ func (c *Conn) attachTrace(m *Msg, h trace.Headers, size int) {
 	if export == nil && h.Dest == "" {
 		return
 	}
-	if isOpaque && h.External && h.Dest != "" && !c.IsInTraceDomain() && c.broker.watcher != nil {
+	isHiddenSample := isOpaque && h.External && h.Dest != ""
+	if isHiddenSample && !c.IsInTraceDomain() && c.broker.watcher != nil {
 		c.broker.watcher.WatchHiddenTrace(c, m)
 	}
 	r := c.newRecorder(h, m.Account, m.Subject, size)

@@ -85,13 +85,15 @@ func (p *Publisher) lookupStream(from Kind, acc *Account, subject []byte) *Strea
 
 // dropIfLeaderNotReached is like dropIfLeaderless, for a message that was offered to the subscriptions in r.
 func (p *Publisher) dropIfLeaderNotReached(m *Msg, r *sublist.Result[*Subscription]) {
-	switch stream := p.lookupStream(m.From, m.Account, m.Subject); {
-	case stream == nil:
-	case !p.mayReachLeader(stream, m.Account, m.Subject, r):
-		p.DropNoStreamLeader(m, stream.Name)
-	default:
-		m.recordExpectedStream(stream.Name)
+	stream := p.lookupStream(m.From, m.Account, m.Subject)
+	if stream == nil {
+		return
 	}
+	if !p.mayReachLeader(stream, m.Account, m.Subject, r) {
+		p.DropNoStreamLeader(m, stream.Name)
+		return
+	}
+	m.recordExpectedStream(stream.Name)
 }
 
 // mayReachLeader reports whether a message that matches the subscriptions in r may reach the stream's leader. Another
@@ -102,7 +104,11 @@ func (p *Publisher) mayReachLeader(stream *StreamInfo, acc *Account, subject []b
 		if sub.viaImport != nil || !slices.Contains(stream.Subjects, sub.subject) {
 			continue
 		}
-		if c := sub.conn; c == nil || (c.Kind().IsRoute() && stream.MayBeLedBy(c.Name())) || (c.Kind().IsLeafnode() && stream.MayBeLedBy("")) {
+		c := sub.conn
+		if c == nil || (c.Kind().IsRoute() && stream.MayBeLedBy(c.Name())) {
+			return true
+		}
+		if c.Kind().IsLeafnode() && stream.MayBeLedBy("") {
 			return true
 		}
 	}

@@ -33,7 +33,8 @@ func (p *Publisher) arrivedOver(c *Conn, m *Msg) bool { return c == p.conn && m.
 // to its hub, except responses to the hub's service requests. [L-10] [L-11]
 func (p *Publisher) mayForward(sub *Subscription, m *Msg) bool {
 	c := sub.conn
-	if p.arrivedOver(c, m) || (len(m.Origin) > 0 && sub.viaImport == nil && sub.origin == string(m.Origin)) {
+	leadsToOrigin := len(m.Origin) > 0 && sub.viaImport == nil && sub.origin == string(m.Origin)
+	if leadsToOrigin || p.arrivedOver(c, m) {
 		return false
 	}
 	if sub.viaImport != nil && p.importsServerTraffic(sub, m) {
@@ -296,8 +297,11 @@ func (p *Publisher) sendToLink(t *linkTarget, m *Msg) string {
 		// Count a drop for the queue groups that did not fit into the control line.
 		p.countRefusedDelivery(m, trace.NotDeliveredControlLine, c)
 	}
-	if len(reply) > 0 && c.linkObserver != nil && m.From.IsClient() && p.conn != nil && p.conn.mqtt == nil {
-		c.linkObserver.NoteRequest(subject, reply)
+	if len(reply) > 0 && c.linkObserver != nil {
+		isFromNATSClient := m.From.IsClient() && p.conn != nil && p.conn.mqtt == nil
+		if isFromNATSClient {
+			c.linkObserver.NoteRequest(subject, reply)
+		}
 	}
 	return p.queueForLink(c, line, m)
 }

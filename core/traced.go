@@ -12,14 +12,14 @@ func (p *Publisher) deliverTraced(sub *Subscription, m *Msg) string {
 	c, r := sub.conn, m.Trace
 	if im := sub.viaImport; im != nil {
 		r.StreamExport(sub.original.acc.name, string(p.deliverySubject(sub, m)))
-		switch {
-		case m.mayTraceInto(sub.original.acc, im.AllowTrace):
-		case r.Only(): // [T-49]
-			return ""
-		case r.Watch() != nil:
+		if !m.mayTraceInto(sub.original.acc, im.AllowTrace) {
+			if r.Only() { // [T-49]
+				return ""
+			}
+			if r.Watch() == nil {
+				return p.deliver(sub, m)
+			}
 			r = r.Watch()
-		default:
-			return p.deliver(sub, m)
 		}
 	}
 	var failed string
@@ -142,12 +142,13 @@ func (p *Publisher) publishTraces() {
 // finishRequestedTrace completes a trace that the message's headers requested. The trace destination receives only the
 // events that the view allows, but the span exporter receives all events. [D-11]
 func (p *Publisher) finishRequestedTrace(server *trace.Server, r *trace.Recorder, now time.Time) {
-	switch {
-	case server == nil || r.Dest() == "":
-	case r.View() == trace.ViewFull:
-		p.publishTrace(server, r, now)
-	case r.View() == trace.ViewOpaque:
-		r.State().(DomainTrace).FinishOpaque(p, server, r)
+	if server != nil && r.Dest() != "" {
+		switch r.View() {
+		case trace.ViewFull:
+			p.publishTrace(server, r, now)
+		case trace.ViewOpaque:
+			r.State().(DomainTrace).FinishOpaque(p, server, r)
+		}
 	}
 	if !p.ExportTrace(server, r) {
 		r.Free()

@@ -121,7 +121,10 @@ func (p *Publisher) Republish(intent PublishIntent, acc *Account, stream string,
 	m.intent = intent
 	m.SetContent(header, payload)
 	// Only the first frame finishes a trace, and only the streams of users have this intent.
-	if w := acc.watches.Load(); w != nil && w.selector != nil && w.sieve.MayMatch(subject) && p.depth == 1 && intent == IntentConfigured {
+	isWatchable := p.depth == 1 && intent == IntentConfigured
+	w := acc.watches.Load()
+	mayMatch := w != nil && w.selector != nil && w.sieve.MayMatch(subject)
+	if isWatchable && mayMatch {
 		w.selector.SelectRepublished(p, m, stream)
 	}
 	p.logInternalMsg(m)

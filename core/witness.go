@@ -48,8 +48,8 @@ func (p *Publisher) noteReceiver(sub *Subscription, m *Msg) {
 	}
 }
 
-// TakeReceiver returns the subscription through which a client of acc on this server has received the delivery which p
-// has just published, or nil. Call it after each delivery.
+// TakeReceiver returns the subscription that has received p's last JetStream delivery. It returns nil unless that
+// belongs to a client of acc on this server. Call it after each delivery.
 func (p *Publisher) TakeReceiver(acc *Account) *Subscription {
 	if p.publishState == nil {
 		return nil
@@ -82,15 +82,19 @@ func (p *Publisher) reportDrop(m *Msg, r drops.Reason, to *Conn) {
 	}
 }
 
-// reportIfOnlyOverheard tells the Witness if only listeners have received a client's acknowledgement m, which is
-// therefore not counted as dropped. subs are the plain subscriptions that match it.
+// reportIfOnlyOverheard tells the Witness if a client's acknowledgement m has reached subscribers, but not its
+// consumer. Such an acknowledgement is lost without counting as dropped. subs are the plain subscriptions that
+// match it.
 func (p *Publisher) reportIfOnlyOverheard(m *Msg, subs []*Subscription) {
 	for _, s := range subs {
-		switch c := s.conn; {
-		case c == nil: // the consumer, or an import
+		c := s.conn
+		if c == nil { // the consumer, or an import
 			return
-		case s.viaImport != nil || !c.Kind().IsLink() || !strings.HasPrefix(s.subject, protocol.StreamPrefix):
-		case c.Kind().IsLeafnode() || strings.Count(s.subject, ".") >= ackSubjectDots: // routes announce no imports
+		}
+		if s.viaImport != nil || !c.Kind().IsLink() || !strings.HasPrefix(s.subject, protocol.StreamPrefix) {
+			continue
+		}
+		if c.Kind().IsLeafnode() || strings.Count(s.subject, ".") >= ackSubjectDots { // routes announce no imports
 			return
 		}
 	}
@@ -117,8 +121,8 @@ func (c *Conn) discardForSlowConsumerLocked(unwritten []byte) {
 	}
 }
 
-// ReportDeniedSubscription tells the Witness that limit, or the permissions of c if it is 0, have kept c from
-// subscribing to subj.
+// ReportDeniedSubscription tells the Witness that c was refused a subscription to subj. limit is the subscription
+// limit that c has reached, or 0 if its permissions deny subj.
 func (c *Conn) ReportDeniedSubscription(subj, queue string, limit int) {
 	if w := c.broker.witness; w != nil {
 		w.NoteDeniedSubscription(c, subj, queue, limit)
@@ -142,8 +146,8 @@ func (c *Conn) SendNotice(a *Account, notice string) {
 	}
 }
 
-// HasLinkOf reports whether s stands for a link, and that is up again. acc is the account of s, or nil if it is not
-// loaded.
+// HasLinkOf reports whether s describes a link that is connected again. acc is the account of s, or nil if it is
+// not loaded.
 func (b *Broker) HasLinkOf(acc *Account, s *drops.Subscriber) (isUp bool) {
 	if !s.IsLink() {
 		return false
