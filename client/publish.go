@@ -38,8 +38,9 @@ func (c *Conn) publish(op protocol.Op, p *protocol.Parser) error {
 	if acc.MayBeWatched(m.Subject) {
 		c.conn.RecordIfWatched(m)
 	}
-	// The condition is that of Msg.WantsTrace, which is too large to be inlined.
-	if m.HdrLen > 0 && (trace.Wanted(m.Header(), acc.Tracing() != nil) || acc.HasTraceViewHeader(m.Header())) && !c.startTrace(m) {
+	// This repeats Msg.WantsTrace, which is too large to be inlined.
+	wantsTrace := m.HdrLen > 0 && (trace.Wanted(m.Header(), acc.Tracing() != nil) || acc.HasTraceViewHeader(m.Header()))
+	if wantsTrace && !c.startTrace(m) {
 		pub.PopFrame()
 		return nil
 	}

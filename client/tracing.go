@@ -13,13 +13,13 @@ import (
 // startTrace decides whether a message with tracing headers is traced, and if so starts the trace. It returns false if
 // the message must be dropped.
 func (c *Conn) startTrace(m *core.Msg) (process bool) {
-	return c.conn.StartTrace(m, core.TraceOptions{ShouldSample: core.ShouldSample, MayTrace: c.mayTrace})
+	return c.conn.StartTrace(m, core.TraceOptions{ShouldSample: core.ShouldSample, MayTrace: c.admitTraceDest})
 }
 
-// mayTrace reports whether the client has permission to publish to the trace destination dest, and sends the client an
-// error if not. Without this check, a client could make the server publish trace messages to a subject that is denied
-// to the client. [T-14] [T-15]
-func (c *Conn) mayTrace(dest string) bool {
+// admitTraceDest reports whether the client has permission to publish to the trace destination dest, and sends the
+// client an error if not. Without this check, a client could make the server publish trace messages to a subject that
+// is denied to the client. [T-14] [T-15]
+func (c *Conn) admitTraceDest(dest string) bool {
 	if inbox := c.traceInbox.Load(); inbox != nil && strings.HasPrefix(dest, *inbox) {
 		return true
 	}
@@ -65,8 +65,11 @@ func (c *Conn) HandleParseError(err error, p *protocol.Parser) {
 		}
 		h.Dest = t.Dest
 	}
-	if h.Dest != "" && (len(h.Dest) > c.server.broker.MaxSubjectLen() || !subject.ValidLiteral(h.Dest) || !c.mayTrace(h.Dest)) {
-		return
+	if h.Dest != "" {
+		isValid := len(h.Dest) <= c.server.broker.MaxSubjectLen() && subject.ValidLiteral(h.Dest)
+		if !isValid || !c.admitTraceDest(h.Dest) {
+			return
+		}
 	}
 	c.conn.TraceOversizedMsg(h, acc, p)
 }

@@ -208,12 +208,13 @@ func (d *decoder) runFinalChecks() {
 			d.problems = append(d.problems, p)
 		}
 	}
-	switch {
-	case d.accountUsersPos.Line == 0:
-	case o.Username != "":
-		d.fail(d.accountUsersPos, "Can not have a single user/pass and accounts")
-	case o.Authorization != "":
-		d.fail(d.accountUsersPos, "Can not have a token and accounts")
+	if d.accountUsersPos.Line != 0 {
+		switch {
+		case o.Username != "":
+			d.fail(d.accountUsersPos, "Can not have a single user/pass and accounts")
+		case o.Authorization != "":
+			d.fail(d.accountUsersPos, "Can not have a token and accounts")
+		}
 	}
 	for _, u := range o.LeafNode.Users {
 		i := slices.IndexFunc(o.Accounts, func(a *Account) bool { return a.Name == u.AccountName })

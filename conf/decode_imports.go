@@ -68,8 +68,10 @@ func (d *decoder) decodeImportSource(f *field) (s importSource) {
 		"account": stringOption(func(s *importSource) *string { return &s.account }),
 		"subject": stringOption(func(s *importSource) *string { return &s.subject }),
 	}, &s, t, unknownField)
+	if len(d.problems) > before {
+		return s
+	}
 	switch {
-	case len(d.problems) > before:
 	case s.account == "" || s.subject == "":
 		d.fail(f.Pos, "Expect an account name and a subject")
 	case !subject.Valid(s.subject):

@@ -156,7 +156,8 @@ func sizeOption[T any](target func(*T) *int64) decodeField[T] {
 			*target(to) = v
 		case string:
 			number, unit, ok := conflang.SplitInteger(strings.TrimSpace(v))
-			if !ok || (unit != "" && !strings.Contains("kmgt", unit[:1])) || strings.HasPrefix(number, "-") {
+			isKnownUnit := unit == "" || strings.Contains("kmgt", unit[:1])
+			if !ok || !isKnownUnit || strings.HasPrefix(number, "-") {
 				d.fail(f.Pos, "%s sizes defined as strings must end in K, M, G, T", f.Key)
 				return
 			}

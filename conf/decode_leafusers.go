@@ -35,13 +35,14 @@ func (d *decoder) decodeLeafUsers(f *field) []*User {
 		}
 		u, before := &User{Pos: Pos(n.Pos)}, len(d.problems)
 		decodeBlock(d, leafUserFields, u, t, unknownField)
-		switch {
-		case len(d.problems) > before:
-		case u.Username == "":
-			d.fail(mapErrorPos(n, t), "User entry requires a user")
-		default:
-			users = append(users, u)
+		if len(d.problems) > before {
+			continue
 		}
+		if u.Username == "" {
+			d.fail(mapErrorPos(n, t), "User entry requires a user")
+			continue
+		}
+		users = append(users, u)
 	}
 	return users
 }

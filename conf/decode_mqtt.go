@@ -50,11 +50,12 @@ func init() {
 
 func decodeMaxInflight(d *decoder, m *MQTTOpts, f *field) {
 	v, ok := typedValue[int64](d, f)
-	switch {
-	case !ok:
-	case v < 0 || v > 65535:
-		d.fail(f.Pos, "invalid value %d, should in [0..65535] range", v)
-	default:
-		m.MaxAckPending = uint16(v)
+	if !ok {
+		return
 	}
+	if v < 0 || v > 65535 {
+		d.fail(f.Pos, "invalid value %d, should in [0..65535] range", v)
+		return
+	}
+	m.MaxAckPending = uint16(v)
 }

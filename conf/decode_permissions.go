@@ -62,14 +62,13 @@ func (d *decoder) subjectList(f *field, allowQueues bool) []string {
 	list := d.stringList(f)
 	for _, s := range list {
 		words := strings.Fields(s)
-		switch {
-		case len(words) == 1 && s == words[0] && subject.Valid(s):
-		case allowQueues && len(words) == 2 && subject.Valid(words[0]):
-			if !subject.Valid(words[1]) {
-				d.fail(f.Pos, "queue %q is not a valid queue", words[1])
-			}
-		default:
+		isSubject := len(words) == 1 && s == words[0] && subject.Valid(s)
+		hasQueue := allowQueues && len(words) == 2 && subject.Valid(words[0])
+		if !isSubject && !hasQueue {
 			d.fail(f.Pos, "subject %q is not a valid subject", s)
+		}
+		if hasQueue && !subject.Valid(words[1]) {
+			d.fail(f.Pos, "queue %q is not a valid queue", words[1])
 		}
 	}
 	return list

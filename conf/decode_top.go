@@ -147,13 +147,14 @@ func (d *decoder) decodeAddress(f *field, host *string, port *int) {
 // decodeName decodes a server, cluster or gateway name, which must not contain spaces. [C-22]
 func (d *decoder) decodeName(f *field, to *string, what string) {
 	v, ok := typedValue[string](d, f)
-	switch {
-	case !ok:
-	case strings.Contains(v, " "):
-		d.fail(f.Pos, "%s cannot contain spaces", what)
-	default:
-		*to = v
+	if !ok {
+		return
 	}
+	if strings.Contains(v, " ") {
+		d.fail(f.Pos, "%s cannot contain spaces", what)
+		return
+	}
+	*to = v
 }
 
 // decodeTags decodes a server's tags.

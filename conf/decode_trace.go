@@ -82,12 +82,12 @@ func decodeTraceSamples(d *decoder, o *Options, f *field) {
 	for _, n := range d.decodeListOfMaps(f, "sample should", "sample entry") {
 		s, before := TraceSample{Rate: watch.DefaultRate}, len(d.problems)
 		decodeBlock(d, traceSampleFields, &s, n.Value.(*tree), unknownField)
-		switch {
-		case len(d.problems) > before:
-		case s.Rate == 0:
-			d.failOnError(n.ErrorPos(), errSampleRate)
-		default:
-			d.failOnError(n.ErrorPos(), s.check())
+		if len(d.problems) == before {
+			if s.Rate == 0 {
+				d.failOnError(n.ErrorPos(), errSampleRate)
+			} else {
+				d.failOnError(n.ErrorPos(), s.check())
+			}
 		}
 		o.MsgTrace.Sample = append(o.MsgTrace.Sample, s)
 	}

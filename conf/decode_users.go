@@ -61,8 +61,10 @@ func (d *decoder) decodeUserList(f *field, acc *Account) (users []*User, nkeys [
 		}
 		e, before := new(userEntry), len(d.problems)
 		decodeBlock(d, userFields, e, t, unknownField)
+		if len(d.problems) > before {
+			continue
+		}
 		switch {
-		case len(d.problems) > before:
 		case e.nkey != "" && (e.user != "" || e.password != ""):
 			d.fail(mapErrorPos(n, t), "Nkey users do not take usernames or passwords")
 		case e.nkey != "" && !validUserKey(e.nkey):

@@ -85,8 +85,10 @@ func notReloadableError(name string, old, next any) error {
 func checkUnchanged(before, after reflect.Value, names []string) error {
 	for _, name := range names {
 		a, b := before.FieldByName(name), after.FieldByName(name)
+		if sameValue(a, b) {
+			continue
+		}
 		switch {
-		case sameValue(a, b):
 		case slices.Contains(secretFields, name):
 			return notReloadableError(name, "[REDACTED]", "[REDACTED]")
 		case a.Kind() == reflect.Struct:
@@ -223,8 +225,10 @@ func checkStoreReload(old, next *Options) error {
 // checkSizeReload returns an error if a reload may lower a storage limit. Adding or removing one may, because the
 // default depends on the machine. Any change raises a size of none.
 func checkSizeReload(old, next int64, wasNone, isNone bool) error {
+	if wasNone {
+		return nil
+	}
 	switch {
-	case wasNone:
 	case (old == 0) != (next == 0 && !isNone):
 		return errors.New("config reload not supported for jetstream dynamic max memory and store")
 	case next < old, isNone:

@@ -137,7 +137,10 @@ func (a *Account) ExportOf(importer string, im *Import) (found *Export) {
 	narrowest, private := "", false
 	for _, e := range a.Exports {
 		eWord, exported := kindAndSubject(e.Stream, e.Service)
-		if eWord != word || !subject.IsSubset(subj, exported) || (narrowest != "" && subject.IsMoreSpecific(narrowest, exported)) {
+		if eWord != word || !subject.IsSubset(subj, exported) {
+			continue
+		}
+		if narrowest != "" && subject.IsMoreSpecific(narrowest, exported) {
 			continue
 		}
 		if exported != narrowest {

@@ -75,14 +75,16 @@ func decodeLinkUsers(d *decoder, a *authBlock, f *field) {
 		var u LinkUser
 		before := len(d.problems)
 		decodeBlock(d, linkUserFields, &u, t, unknownField)
+		a.otherUsers = append(a.otherUsers, u)
+		if len(d.problems) > before {
+			continue
+		}
 		switch {
-		case len(d.problems) > before:
 		case u.Username == "":
 			d.fail(mapErrorPos(n, t), "User entry requires a user")
 		case u.Password == "":
 			d.fail(mapErrorPos(n, t), "User entry would admit a server without a password: give it one")
 		}
-		a.otherUsers = append(a.otherUsers, u)
 	}
 }
 
@@ -90,8 +92,9 @@ func decodeLinkUsers(d *decoder, a *authBlock, f *field) {
 // single password, a list of passwords or a list of users. It stores the first pair in a.user and a.password, and the
 // remaining pairs in a.otherUsers.
 func (d *decoder) collectLinkUsers(a *authBlock, at position, blockName string) {
+	hasSingleUser := a.user != "" || a.password != "" || a.passwords != nil
 	switch {
-	case a.hasUsers && (a.user != "" || a.password != "" || a.passwords != nil):
+	case a.hasUsers && hasSingleUser:
 		d.fail(at, "Can not have a single user/pass and a users array")
 	case a.passwords != nil && a.user == "":
 		d.fail(at, "%s authorization has passwords but no user: add one", blockName)

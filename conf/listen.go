@@ -32,7 +32,8 @@ func (c *ClusterOpts) Listen(s string) error {
 		return errors.New("missing port in address")
 	}
 	c.Port, err = strconv.Atoi(port)
-	if err != nil || c.Port == 0 || c.Port < -1 || c.Port > 65535 {
+	isValidPort := c.Port == -1 || (c.Port >= 1 && c.Port <= 65535)
+	if err != nil || !isValidPort {
 		return fmt.Errorf("could not parse port %q", port)
 	}
 	c.Host = host

@@ -131,7 +131,8 @@ func (f *ineffectiveOptions) checkAnonymousClients(o *Options, isMapped bool) {
 // now.
 func (f *ineffectiveOptions) checkAccountChanges(a *Account) {
 	isFromFile := a.Pos != Pos{}
-	if l := a.Limits; isFromFile && l != nil && (l.MaxSubs == 0 || l.MaxPayload == 0) {
+	hasZeroLimit := a.Limits != nil && (a.Limits.MaxSubs == 0 || a.Limits.MaxPayload == 0)
+	if isFromFile && hasZeroLimit {
 		f.notes = append(f.notes, Problem{Pos: a.Pos, Text: fmt.Sprintf(`a "max_subs" or "max_payload" of 0 allows account %q nothing; `+
 			"earlier releases took it for unlimited, which is -1", a.Name)})
 	}
@@ -184,7 +185,8 @@ func (f *ineffectiveOptions) checkPasswordListener(o *Options, l *userListener) 
 func (f *ineffectiveOptions) checkLeafnodeLoginChanges(o *Options) {
 	w := &o.Websocket
 	hasUsers := len(o.listNamedUsers()) > 0
-	if w.Port != 0 && o.MQTT.Port != 0 && hasUsers && w.TLSBlock.mapsCertificates() != o.MQTT.TLSBlock.mapsCertificates() {
+	hasMQTTOverWebSocket := w.Port != 0 && o.MQTT.Port != 0
+	if hasMQTTOverWebSocket && hasUsers && w.TLSBlock.mapsCertificates() != o.MQTT.TLSBlock.mapsCertificates() {
 		f.notes = append(f.notes, loginChange(o.positions["mqtt"], "MQTT over WebSocket follows the verify_and_map of the mqtt "+
 			"block, not that of the websocket block; if devices use that port, give both blocks the same setting"))
 	}
@@ -214,7 +216,9 @@ func (f *ineffectiveOptions) checkCalloutChanges(o *Options) {
 				"also of its own, log in by their credentials; the service can place users in any account, so check that it does not rely on the list"))
 	}
 	w, m := &o.Websocket, &o.MQTT
-	if (w.Port != 0 && w.Username+w.Token+w.NoAuthUser != "") || (m.Port != 0 && m.Username+m.Token+m.NoAuthUser != "") {
+	hasWebSocketLogin := w.Port != 0 && w.Username+w.Token+w.NoAuthUser != ""
+	hasMQTTLogin := m.Port != 0 && m.Username+m.Token+m.NoAuthUser != ""
+	if hasWebSocketLogin || hasMQTTLogin {
 		f.notes = append(f.notes, loginChange(at, "the callout also decides about the user, token and no_auth_user of the "+
 			"websocket and mqtt blocks; let the service admit those that are to get in"))
 	}

@@ -152,8 +152,10 @@ func checkList[T any](list []T, limit int, check func(T) error) error {
 
 // checkAccountReference returns an error if the server cannot have an account with the given name.
 func (o *Options) checkAccountReference(name string) error {
+	if name == GlobalAccount || name == cmp.Or(o.SystemAccount, DefaultSystemAccount) || o.account(name) != nil {
+		return nil
+	}
 	switch {
-	case name == GlobalAccount, name == cmp.Or(o.SystemAccount, DefaultSystemAccount), o.account(name) != nil:
 	case !o.hasOperators():
 		return fmt.Errorf("there is no account %q", name)
 	case !validAccountKey(name):
@@ -171,14 +173,16 @@ func (o *Options) checkInsiderExists(entry string) error {
 	isAccount := func(a *Account) bool {
 		return (a == nil && account == GlobalAccount) || (a != nil && a.Name == account)
 	}
-	switch {
-	case o.hasOperators() && !validUserKey(name):
+	if o.hasOperators() && !validUserKey(name) {
 		return fmt.Errorf("in operator mode a user is named by its public key, not by %q", name)
-	case o.hasOperators(), o.AuthCallout != nil: // the users are not known in advance
-	case name == o.Username && account == GlobalAccount:
-	case slices.ContainsFunc(o.Users, func(u *User) bool { return u.Username == name && isAccount(u.Account) }):
-	case slices.ContainsFunc(o.Nkeys, func(u *NkeyUser) bool { return u.Nkey == name && isAccount(u.Account) }):
-	default:
+	}
+	if o.hasOperators() || o.AuthCallout != nil {
+		return nil // the users are not known in advance
+	}
+	isSingleUser := name == o.Username && account == GlobalAccount
+	isUser := slices.ContainsFunc(o.Users, func(u *User) bool { return u.Username == name && isAccount(u.Account) })
+	isNkey := slices.ContainsFunc(o.Nkeys, func(u *NkeyUser) bool { return u.Nkey == name && isAccount(u.Account) })
+	if !isSingleUser && !isUser && !isNkey {
 		return fmt.Errorf("account %q has no user %q", account, name)
 	}
 	return nil

@@ -98,11 +98,13 @@ func (o *Options) checkOCSP() error {
 }
 
 func checkResponderURL(text string) error {
-	if u, err := url.Parse(text); err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") {
+	if u, err := url.Parse(text); err != nil || u.Host == "" || !hasHTTPScheme(u) {
 		return errors.New(`ocsp: a responder needs an http or https URL, such as "http://ocsp.example.com"`)
 	}
 	return nil
 }
+
+func hasHTTPScheme(u *url.URL) bool { return u.Scheme == "http" || u.Scheme == "https" }
 
 // checkOCSPListener returns an error if a listener enables ocsp_peer but does not verify client certificates.
 func checkOCSPListener(block *TLS, cfg *tls.Config) error {

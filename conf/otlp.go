@@ -78,7 +78,7 @@ func ParseOTLPURL(address string) (*url.URL, error) {
 // path.
 func ParseOTLPEndpoint(address string) (*url.URL, error) {
 	u, err := url.Parse(address)
-	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Hostname() == "" {
+	if err != nil || !hasHTTPScheme(u) || u.Hostname() == "" {
 		return nil, errOTLPURL
 	}
 	return u, nil
@@ -119,7 +119,8 @@ func isHeaderName(s string) bool {
 	for i := range len(s) {
 		c := s[i]
 		letter := 'a' <= c|0x20 && c|0x20 <= 'z'
-		if !letter && (c < '0' || c > '9') && strings.IndexByte("!#$%&'*+-.^_`|~", c) < 0 {
+		digit := '0' <= c && c <= '9'
+		if !letter && !digit && strings.IndexByte("!#$%&'*+-.^_`|~", c) < 0 {
 			return false
 		}
 	}

@@ -32,7 +32,8 @@ func (p optionPositions) add(prefix string, t *tree, depth int) {
 		key := strings.ToLower(f.Key)
 		path := prefix + cmp.Or(canonicalNames[key], key)
 		p[path] = Pos(f.Pos)
-		if below, ok := f.Node.Value.(*tree); ok && depth > 1 && path != "accounts" && path != "resolver_preload" {
+		listsAccounts := path == "accounts" || path == "resolver_preload"
+		if below, ok := f.Node.Value.(*tree); ok && depth > 1 && !listsAccounts {
 			p.add(path+".", below, depth-1)
 		}
 		if list, ok := f.Node.Value.([]*node); ok && path == remotesPath {

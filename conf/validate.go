@@ -54,8 +54,10 @@ func (o *Options) checkMonitoring() error {
 // CheckMonitoring returns an error if the HTTPS monitoring port is configured together with the HTTP port, or without
 // TLS.
 func (o *Options) CheckMonitoring() error {
+	if o.HTTPSPort == 0 {
+		return nil
+	}
 	switch {
-	case o.HTTPSPort == 0:
 	case o.HTTPPort != 0:
 		return fmt.Errorf("can't specify both HTTP (%v) and HTTPs (%v) ports", o.HTTPPort, o.HTTPSPort)
 	case o.TLSConfig == nil:
@@ -83,7 +85,9 @@ func (o *Options) checkAccounts() error {
 	if problems := CheckImports(o.Accounts); len(problems) > 0 {
 		return errors.New(problems[0].String())
 	}
-	if a := o.account(cmp.Or(o.SystemAccount, DefaultSystemAccount)); o.JetStream && !o.NoSystemAccount && a != nil && a.JetStream != nil {
+	system := o.account(cmp.Or(o.SystemAccount, DefaultSystemAccount))
+	systemHasJetStream := !o.NoSystemAccount && system != nil && system.JetStream != nil
+	if o.JetStream && systemHasJetStream {
 		return errors.New("Not allowed to enable JetStream on the system account")
 	}
 	switch name := o.SystemAccount; {
@@ -99,7 +103,8 @@ var ErrNoSystemAccount = errors.New("error resolving system account: account mis
 // checkOperators returns an error if a full or cache resolver is configured without an operator, or if the options
 // conflict with operator mode. [A-21]
 func (o *Options) checkOperators() error {
-	if !o.hasOperators() && o.Resolver != nil && (o.Resolver.Type == "full" || o.Resolver.Type == "cache") {
+	hasNATSResolver := o.Resolver != nil && (o.Resolver.Type == "full" || o.Resolver.Type == "cache")
+	if hasNATSResolver && !o.hasOperators() {
 		return errors.New("Could not start resolver: no operator key found")
 	}
 	if len(o.Operators)+len(o.TrustedOperators) == 0 {
@@ -284,7 +289,8 @@ func (o *Options) checkLeafnodes() error {
 		}
 		seen[key] = true
 	}
-	if (l.Port != 0 || len(l.Remotes) > 0) && o.Gateway.Name != "" && !o.hasSystemAccount() {
+	hasLeafnodes := l.Port != 0 || len(l.Remotes) > 0
+	if hasLeafnodes && o.Gateway.Name != "" && !o.hasSystemAccount() {
 		return errors.New("leaf nodes and gateways (both being defined) require a system account to also be configured")
 	}
 	return nil
@@ -334,8 +340,10 @@ func (o *Options) checkJetStream() error {
 			return fmt.Errorf("invalid domain name: derived %q is not a valid subject", api)
 		}
 	}
+	if o.Cluster.Port == 0 {
+		return nil
+	}
 	switch {
-	case o.Cluster.Port == 0:
 	case o.ServerName == "":
 		return errors.New("jetstream cluster requires `server_name` to be set")
 	case len(o.ServerName) > math.MaxUint8: // Raft messages store its length in a byte
@@ -367,8 +375,10 @@ func (o *Options) checkWebsocket() error {
 // checkMQTT validates the mqtt block. [Q-2]
 func (o *Options) checkMQTT() error {
 	m, hasUsers := &o.MQTT, len(o.Users)+len(o.Nkeys) > 0
+	if m.Port == 0 {
+		return nil
+	}
 	switch {
-	case m.Port == 0:
 	case o.ServerName == "" && (o.Cluster.Port != 0 || o.Gateway.Port != 0):
 		return errors.New("mqtt requires server name to be explicitly set")
 	case m.AckWait < 0:

@@ -8,14 +8,14 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/access"
 )
 
-// MayPublish reports whether the connection may publish to subj. If the message is permitted only by allow_responses,
-// MayPublish uses up one permitted response, so call it exactly once for each message. [P-19]
-func (p *Publisher) MayPublish(subj []byte) bool {
+// AdmitPublish reports whether the connection may publish to subj. If the message is permitted only by allow_responses,
+// AdmitPublish uses up one permitted response, so call it exactly once for each message. [P-19]
+func (p *Publisher) AdmitPublish(subj []byte) bool {
 	rules := p.conn.grant.Load().Permissions
 	return rules == nil || rules.MayPublish(subj) || (rules.MayRespond() && p.conn.useResponsePermission(subj))
 }
 
-// MayPublishTraces reports whether the connection may publish to the trace destination dest. Unlike MayPublish, it
+// MayPublishTraces reports whether the connection may publish to the trace destination dest. Unlike AdmitPublish, it
 // ignores allow_responses. [T-14]
 func (p *Publisher) MayPublishTraces(dest []byte) bool {
 	return p.conn.grant.Load().Permissions.MayPublish(dest)

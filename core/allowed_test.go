@@ -25,11 +25,11 @@ func TestRegrantForgetsWhatMayBePublished(t *testing.T) {
 	b := newBench(t)
 	m := b.join(KindClient, "", access.Rules{PublishAllow: []string{"a.>"}})
 	p := m.Publisher()
-	if !p.MayPublish([]byte("a.1")) || p.MayPublish([]byte("b")) {
+	if !p.AdmitPublish([]byte("a.1")) || p.AdmitPublish([]byte("b")) {
 		t.Error("the rules do not count")
 	}
 	m.Regrant(b.grant(GlobalAccount, access.Rules{PublishAllow: []string{"b"}}))
-	if p.MayPublish([]byte("a.1")) || !p.MayPublish([]byte("b")) {
+	if p.AdmitPublish([]byte("a.1")) || !p.AdmitPublish([]byte("b")) {
 		t.Error("the old grant still counts")
 	}
 }

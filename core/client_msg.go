@@ -55,7 +55,7 @@ func (m *Msg) isMapped() bool {
 // CheckClientMsg returns an error if the client may not publish m, because of its subject or its reply subject.
 func (p *Publisher) CheckClientMsg(m *Msg) *protocol.Error {
 	isForbidden := m.Account.IsReservedSubject(m.Subject) && !p.admitStateWrite(m) && !p.admitsLoginResponse(m)
-	if isForbidden || !p.MayPublish(m.Subject) {
+	if isForbidden || !p.AdmitPublish(m.Subject) {
 		return p.ReportDeniedSubject(m)
 	}
 	if IsReservedReply(m.Reply) {

@@ -121,9 +121,9 @@ func (c *Conn) trimQueuesToFit(l *protocol.LinkMsg) (cut bool) {
 	return true
 }
 
-// MayAnnounceInterest reports whether the interest update i is well formed and short enough to be sent over the link.
-// If an update that adds interest cannot be sent, MayAnnounceInterest counts a drop in acc and logs a warning.
-func (c *Conn) MayAnnounceInterest(acc *Account, i *protocol.Interest) bool {
+// AdmitAnnouncement reports whether the interest update i is well formed and short enough to be sent over the link.
+// If an update that adds interest cannot be sent, AdmitAnnouncement counts a drop in acc and logs a warning.
+func (c *Conn) AdmitAnnouncement(acc *Account, i *protocol.Interest) bool {
 	if i.WellFormed() && i.ArgBytes() <= c.peerMaxControlLine() {
 		return true
 	}

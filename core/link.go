@@ -107,9 +107,9 @@ func (c *Conn) sendDeniedReason(subject []byte, queue string) string {
 // MaySend reports whether the link's permissions allow this server to send a message on subject.
 func (c *Conn) MaySend(subject []byte) bool { return c.sendDeniedReason(subject, "") == "" }
 
-// MayRespond reports whether allow_responses lets the other server of a link publish to subject. It does if that server
-// was sent a request with this reply subject. In that case MayRespond uses up one permitted response.
-func (c *Conn) MayRespond(subject []byte) bool {
+// AdmitResponse reports whether allow_responses lets the other server of a link publish to subject. It does if that
+// server was sent a request with this reply subject. In that case AdmitResponse uses up one permitted response.
+func (c *Conn) AdmitResponse(subject []byte) bool {
 	if !c.hasAllowResponses.Load() || !c.useResponsePermission(TrimGatewayPrefix(subject)) {
 		return false
 	}

@@ -13,7 +13,7 @@ import (
 // permitted responses.
 func (m *benchConn) countResponses(subj string) int {
 	for n := range 10 {
-		if !m.Publisher().MayPublish([]byte(subj)) {
+		if !m.Publisher().AdmitPublish([]byte(subj)) {
 			return n
 		}
 	}

@@ -106,9 +106,9 @@ func (m *Msg) mayPublishToSubjectClass(class reserved.Class) bool {
 	return true
 }
 
-// mayPublishReserved reports whether m may be published to its subject, whose entry is e, and counts it as dropped if
+// admitReserved reports whether m may be published to its subject, whose entry is e, and counts it as dropped if
 // not.
-func (p *Publisher) mayPublishReserved(m *Msg, e *reserved.Entry) bool {
+func (p *Publisher) admitReserved(m *Msg, e *reserved.Entry) bool {
 	acc := m.Account
 	if e.Class >= reserved.State && m.From.IsLink() && m == &p.frames[0] {
 		p.conn.inferStateIntent(m, e.Class)

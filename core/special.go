@@ -51,7 +51,7 @@ func (p *Publisher) publishSpecial(m *Msg) (delivered bool) {
 	var entry *reserved.Entry
 	if reserved.MayBeListed(m.Subject) || m.intent == IntentState {
 		entry = m.Account.lookupReserved(m.Subject)
-		if !p.mayPublishReserved(m, entry) {
+		if !p.admitReserved(m, entry) {
 			// If a server created the message, report it as delivered anyway, because a JetStream consumer would
 			// otherwise retry forever.
 			return m.intent != intentPeer

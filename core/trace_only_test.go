@@ -74,7 +74,7 @@ func TestTraceOnlyGrantsNoResponse(t *testing.T) {
 			t.Error("not forwarded")
 		}
 	})
-	if leaf.MayRespond([]byte("rep")) {
+	if leaf.AdmitResponse([]byte("rep")) {
 		t.Error("the leafnode may respond")
 	}
 }

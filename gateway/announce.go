@@ -99,7 +99,7 @@ func (c *Conn) appendInterest(dst []byte, acc *core.Account, i link.Interest, be
 		in.Weight = 1
 	}
 	switch {
-	case !c.conn.MayAnnounceInterest(acc, in):
+	case !c.conn.AdmitAnnouncement(acc, in):
 		return dst
 	case begins:
 		return protocol.AppendRouteSub(dst, in)

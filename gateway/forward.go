@@ -38,7 +38,8 @@ func (m *Manager) AddTargets(p *core.Publisher, msg *core.Msg, served []string) 
 		already := len(assigned)
 		for i := range groups {
 			name := groups[i].Name
-			if slices.Contains(served, name) || slices.Contains(assigned, name) || (msg.QueuesOnly && !core.ContainsQueue(msg.Queues, name)) {
+			isTaken := slices.Contains(served, name) || slices.Contains(assigned, name)
+			if isTaken || (msg.QueuesOnly && !core.ContainsQueue(msg.Queues, name)) {
 				continue
 			}
 			assigned = append(assigned, name)

@@ -120,7 +120,11 @@ func (w *remoteInterest) add(account, key string, v *interestEntry) {
 		return
 	}
 	i := w.accountLocked(account)
-	if i.entries[key] != nil || (v.queue == "" && interestMode(i.mode.Load()) == modeNone) || i.subs.Insert(v.subject, v.queue, v) != nil {
+	isIgnored := v.queue == "" && interestMode(i.mode.Load()) == modeNone
+	if isIgnored || i.entries[key] != nil {
+		return
+	}
+	if err := i.subs.Insert(v.subject, v.queue, v); err != nil {
 		return
 	}
 	i.entries[key] = v

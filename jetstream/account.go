@@ -167,6 +167,7 @@ func (acc *account) DescribeStorageLimit(c *api.StreamConfig, size int64, err *a
 		}
 		return fmt.Sprintf("the account's %s is %s", ofAccount, describeQuota(l.Bytes(c.Storage), used, size, copies))
 	case err == api.ErrAccountResourcesExceeded:
+		return ""
 	case acc.LacksMemory(c):
 		return "the memory of the server's container is nearly full"
 	case isOnDisk(c) && acc.IsDiskFull():

@@ -25,7 +25,8 @@ func getMsg(r *request, resp *api.MsgGetResponse) *api.Error {
 	if err != nil {
 		return err
 	}
-	if !q.Selects() || q.Conflicts() || q.Batch > 0 || q.MaxBytes > 0 {
+	isBatch := q.Batch > 0 || q.MaxBytes > 0
+	if !q.Selects() || q.Conflicts() || isBatch {
 		return api.ErrBadRequest
 	}
 	var rec store.Record
@@ -34,11 +35,12 @@ func getMsg(r *request, resp *api.MsgGetResponse) *api.Error {
 	r.call = &streamCall{
 		run: func() {
 			leads = s.RequireLeadership()
-			switch {
-			case !leads:
-			case q.NextFor != "" && q.LastFor == "" && r.wantsExtensions():
+			if !leads {
+				return
+			}
+			if q.NextFor != "" && q.LastFor == "" && r.wantsExtensions() {
 				resp.IsLastMatch, readErr = stream.FindNextAndLookAhead(s.Messages, &q, &rec)
-			default:
+			} else {
 				readErr = stream.FindMessage(s.Messages, &q, &rec)
 			}
 		},

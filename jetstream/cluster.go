@@ -285,7 +285,8 @@ func (ce *clusterEngine) maintain() {
 			ce.engine.catalogs.RetryOutOfSync()
 		}
 		wasCurrent = current
-		if current && !ce.caughtUp.Load() && !ce.isStarting() && ce.engine.catalogs.Reconciler.IsCaughtUp() { // all replicas are open by now
+		isCatchingUp := current && !ce.caughtUp.Load() && !ce.isStarting()
+		if isCatchingUp && ce.engine.catalogs.Reconciler.IsCaughtUp() { // all replicas are open by now
 			ce.caughtUp.Store(!slices.ContainsFunc(ce.replicas.All(), func(rep *replica.Replica) bool { return rep.IsBehind(0) }))
 		}
 		if current {

@@ -161,12 +161,11 @@ func (a *allowance) assess(tier int, kind api.Storage, more, limit int64, st *cl
 	// The census is read last, because replaceCensus reduces the growth after it has installed the next one.
 	growth, spent := a.growth[tier][rpc.StorageIndex(kind)].Load()+more, a.spent[tier][rpc.StorageIndex(kind)].Load()+more
 	c, share := a.last.Load(), shareOf(limit, st)
-	switch {
-	case c == nil:
-	case c.cutOffWith > 0 && len(st.Present) <= c.cutOffWith:
+	if c != nil && c.cutOffWith > 0 && len(st.Present) <= c.cutOffWith {
 		// Waiting for a census is pointless until another server is online. maintainAllowance goes on trying.
 		return standing{exceedsLimit: growth > room(c), isCutOff: spent > share}
-	case growth > room(c):
+	}
+	if c != nil && growth > room(c) {
 		return standing{exceedsLimit: true, isOutdated: c.cutOffWith > 0 || time.Since(c.taken) > censusLifetime}
 	}
 	return standing{isHalfSpent: spent > share/2, isSpent: spent > share}
@@ -208,9 +207,9 @@ func (acc *account) assessServers(ce *clusterEngine, c *api.StreamConfig, size i
 	})
 }
 
-// HasAllowance reports whether a claim of size bytes can be decided without AwaitAllowance. It starts the next census
+// PollAllowance reports whether a claim of size bytes can be decided without AwaitAllowance. It starts the next census
 // early, so that a stream rarely waits for one. It implements stream.allowanceHost.
-func (acc *account) HasAllowance(c *api.StreamConfig, size int64) bool {
+func (acc *account) PollAllowance(c *api.StreamConfig, size int64) bool {
 	ce := acc.engine.cluster.Load()
 	if ce == nil {
 		return true

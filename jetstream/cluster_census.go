@@ -146,7 +146,9 @@ func (t *censusTaker) record(server string, list []streamSize) {
 	t.silent = slices.DeleteFunc(t.silent, func(name string) bool { return name == server })
 	for _, s := range list {
 		// A leader is ahead of its followers, whether the stream grows or shrinks.
-		if old := t.sizes[s.key()]; (s.Leads && !old.Leads) || (s.Leads == old.Leads && s.Bytes > old.Bytes) {
+		old := t.sizes[s.key()]
+		outranks := s.Leads && !old.Leads
+		if outranks || (s.Leads == old.Leads && s.Bytes > old.Bytes) {
 			t.sizes[s.key()] = s
 		}
 	}

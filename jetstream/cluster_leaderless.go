@@ -11,7 +11,7 @@ import (
 // reportIfLeaderless publishes and logs that a replica's stream has no leader, if that is due. It does not block on
 // other servers. [JC-71]
 func (ce *clusterEngine) reportIfLeaderless(rep *replica.Replica) {
-	if !rep.ShouldReportLeaderless() {
+	if !rep.ClaimLeaderlessReport() {
 		return
 	}
 	acc := ce.engine.account(rep.Stream.Env.Account.Name())
@@ -42,8 +42,11 @@ func (ce *clusterEngine) askLeader(k meta.Key, a *meta.Assignment) *api.ClusterI
 		}
 		var infos []*api.StreamInfo
 		err := ce.rpc.Call(server, describeMethod, &describeStreamsRequest{k.Account, []string{k.Stream}}, &infos, ce.hasLeftCluster)
-		if err == nil && len(infos) == 1 && infos[0].Cluster != nil && infos[0].Cluster.Leader == server {
-			return infos[0].Cluster
+		if err != nil || len(infos) != 1 {
+			continue
+		}
+		if c := infos[0].Cluster; c != nil && c.Leader == server {
+			return c
 		}
 	}
 	return nil

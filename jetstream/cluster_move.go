@@ -199,7 +199,8 @@ func cancelMove(r *request, resp *api.StreamCreateResponse) *api.Error {
 	a := acc.assignment(s.Name)
 	// Only a move can be canceled, not a change in the number of replicas. After such a change, the number of previous
 	// servers would not match the stream's configuration.
-	if a == nil || a.PlacementBeforeMove == nil || len(a.PlacementBeforeMove.Members) != len(a.Members) || !acc.isStillOnPreviousServer(s, a) {
+	isMove := a != nil && a.PlacementBeforeMove != nil && len(a.PlacementBeforeMove.Members) == len(a.Members)
+	if !isMove || !acc.isStillOnPreviousServer(s, a) {
 		return api.ErrStreamReconfigureNotInProgress
 	}
 	c := *s.Config()

@@ -46,9 +46,11 @@ func (acc *account) clusterInfo(s *stream.Stream) *api.ClusterInfo {
 		c.Since = new(wall.Correct(who.Since).UTC())
 	}
 	c.Replicas = ce.node.State().AppendLostReplicas(acc.describeReplicas(rep, who.Leader == ""), a)
-	switch learns := func(r *api.Replica) bool { return r.Pending }; {
-	case (!who.Leads && !rep.IsServingDeferred()) || a == nil || !acc.isMoving(s, a):
+	isElected := who.Leads || rep.IsServingDeferred()
+	if !isElected || a == nil || !acc.isMoving(s, a) {
 		return c
+	}
+	switch learns := func(r *api.Replica) bool { return r.Pending }; {
 	case slices.ContainsFunc(c.Replicas, learns):
 		c.Desired = ce.placer.DescribeMove(ce.node.State(), a, "catchup", "waiting for peer to catch up before adding it")
 	default:

@@ -69,7 +69,11 @@ func (e *Engine) metaHealthProblems() []api.HealthProblem {
 			// check could fail forever.
 			return ce.engine.catalogs.Reconciler.Status(k).State == reconcile.Waiting
 		}
-		if ce.isStarting() || (!ce.caughtUp.Load() && (!st.CaughtUp || ce.assignments.IsServerMissingReplica(e.opts.ServerName, isOpen))) {
+		isRecovering := ce.isStarting()
+		if !isRecovering && !ce.caughtUp.Load() {
+			isRecovering = !st.CaughtUp || ce.assignments.IsServerMissingReplica(e.opts.ServerName, isOpen)
+		}
+		if isRecovering {
 			return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream is still recovering meta layer"}}
 		}
 		return nil

@@ -45,8 +45,10 @@ func (acc *account) replicasLackSpace(c *api.StreamConfig) bool {
 // entries would block a purge.
 func (ce *clusterEngine) handleFullReplicaDisks(rep *replica.Replica) {
 	st := ce.node.State()
+	if !st.HasFullDisk() {
+		return
+	}
 	switch {
-	case !st.HasFullDisk():
 	case st.LacksSpace(rep.DesiredServers()):
 		rep.CloseIfStalled()
 	case rep.Leadership().Leads && ce.engine.reserve.isFull():

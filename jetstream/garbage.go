@@ -52,7 +52,7 @@ func (g *memoryReleaser) releaseIfDue() {
 	if g.baselineIsStale {
 		g.baselineHeapBytes = held
 	}
-	g.baselineIsStale = g.isDue(allocated, held)
+	g.baselineIsStale = g.sampleHeap(allocated, held)
 	if g.baselineIsStale && !releasingMemory.Swap(true) {
 		g.releases.Go("release memory", func() {
 			defer releasingMemory.Store(false)
@@ -70,8 +70,8 @@ func (g *memoryReleaser) readHeap() (allocated, held uint64) {
 	return s[0].Value.Uint64(), s[1].Value.Uint64() + s[2].Value.Uint64() + s[3].Value.Uint64()
 }
 
-// isDue records one sample of the heap, and reports whether to release memory now.
-func (g *memoryReleaser) isDue(allocated, held uint64) bool {
+// sampleHeap records one sample of the heap, and reports whether to release memory now.
+func (g *memoryReleaser) sampleHeap(allocated, held uint64) bool {
 	fresh := allocated - g.allocated
 	g.peakAllocBytes = max(g.peakAllocBytes, fresh)
 	g.allocated, g.baselineHeapBytes = allocated, min(g.baselineHeapBytes, held)

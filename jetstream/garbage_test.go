@@ -11,7 +11,7 @@ func TestReleasesOnlyAfterABurst(t *testing.T) {
 	releases := func(perLook, held, live uint64) (n int) {
 		for range 10 {
 			allocated += perLook
-			if g.isDue(allocated, held) {
+			if g.sampleHeap(allocated, held) {
 				n = n + 1
 				held = live
 				g.baselineHeapBytes = live

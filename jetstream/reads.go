@@ -52,7 +52,8 @@ func (acc *account) receiveDirectGet(s *stream.Stream, p *core.Publisher, m *cor
 		return true
 	}
 	// An inline response must not overtake those to the client's queued gets.
-	if m.From.IsClient() && len(m.Subject) > offset && acc.engine.reads.IsIdle(rpc.CallerOf(p, m)) && s.TryServeLast(p, m, m.Subject[offset:]) {
+	mayServeInline := m.From.IsClient() && len(m.Subject) > offset && acc.engine.reads.IsIdle(rpc.CallerOf(p, m))
+	if mayServeInline && s.TryServeLast(p, m, m.Subject[offset:]) {
 		return true
 	}
 	g := &stream.DirectGet{Stream: s, Caller: rpc.CallerOf(p, m)}

@@ -369,8 +369,10 @@ func (r *request) checkLevelAndAccount(c *endpoint) *api.Error {
 	if err := api.CheckLevel(protocol.HeaderValue(r.header, api.RequiredLevelHeader)); err != nil {
 		return err
 	}
+	if r.account != nil {
+		return nil
+	}
 	switch {
-	case r.account != nil:
 	case !c.systemOnly:
 		return api.ErrNotEnabledForAccount
 	case c.accountToken != 0 && r.engine.findAccount(r.tokens[c.accountToken]) == nil:

@@ -70,7 +70,8 @@ func (r *request) finishSteps(resp response, err *api.Error) *api.Error {
 	if r.responded || (c.effect != changesInSteps && c.effect != changesCluster) {
 		return err
 	}
-	if err != nil && x.isResumed && c.doneError != nil && errors.Is(err, c.doneError) {
+	isAlreadyDone := err != nil && c.doneError != nil && errors.Is(err, c.doneError)
+	if isAlreadyDone && x.isResumed {
 		err = r.repeatResponse(resp, 0)
 	}
 	if err == nil && !x.isRecorded {

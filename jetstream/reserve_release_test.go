@@ -56,12 +56,12 @@ func TestHeadroom(t *testing.T) {
 		FreeBytes: func() int64 { return free }, UsedBytes: func() int64 { return 80<<20 - free }, OnFullChange: func() { changes++ },
 	})
 	r.fillReserveFile()
-	if !r.hasSpaceFor(1 << 20) {
+	if !r.admitBytes(1 << 20) {
 		t.Error("a message is refused with a quarter of the disk free")
 	}
 	free = 9 << 20
 	r.maintain()
-	if r.hasSpaceFor(1) || changes != 1 {
+	if r.admitBytes(1) || changes != 1 {
 		t.Errorf("a message is admitted with less than an eighth free, after %d changes", changes)
 	}
 	if !r.claimSpace(5<<20) || r.claimSpace(1<<20) {

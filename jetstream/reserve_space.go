@@ -40,9 +40,9 @@ type diskSpace struct {
 // isFull reports whether the server has to refuse new messages.
 func (r *diskReserve) isFull() bool { return r.space.full.Load() }
 
-// hasSpaceFor reports whether a stream's leader may accept more messages. The size argument is the total bytes of the
+// admitBytes reports whether a stream's leader may accept more messages. The size argument is the total bytes of the
 // messages that have not been written yet.
-func (r *diskReserve) hasSpaceFor(size int64) bool {
+func (r *diskReserve) admitBytes(size int64) bool {
 	s := &r.space
 	if r.opt.FreeBytes == nil || s.full.Load() {
 		return !s.full.Load()
@@ -56,7 +56,7 @@ func (r *diskReserve) hasSpaceFor(size int64) bool {
 
 // claimSpace reserves the disk space to write size bytes twice: to the journal (the Raft log) and to a store. It
 // returns false if there is not enough space. It is used for entries that a leader has already accepted, so it is more
-// lenient than hasSpaceFor. It counts part of the reserve file as free space, and may succeed even while isFull is
+// lenient than admitBytes. It counts part of the reserve file as free space, and may succeed even while isFull is
 // true.
 func (r *diskReserve) claimSpace(size int) bool {
 	s, need := &r.space, 2*int64(size)

@@ -39,7 +39,7 @@ func (acc *account) LacksSpace(c *api.StreamConfig, size int64) bool {
 	if !isOnDisk(c) {
 		return false
 	}
-	return !acc.engine.reserve.hasSpaceFor(size) || acc.replicasLackSpace(c)
+	return !acc.engine.reserve.admitBytes(size) || acc.replicasLackSpace(c)
 }
 
 // IsDiskFull reports whether this server's disk is too full to accept new messages. It implements stream.diskSpaceHost.

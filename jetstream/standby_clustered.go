@@ -36,7 +36,8 @@ func (s *clusteredStandbyPolicy) ownLeaderClaim() *api.Claim {
 }
 
 func (s *clusteredStandbyPolicy) handleLeaderClaimLocked(server string, c *api.Claim) (standBy bool) {
-	if c != nil && c.Foreign && s.ownLeaderClaim() == nil && !s.isStandby() {
+	isForeignClaim := c != nil && c.Foreign
+	if isForeignClaim && s.ownLeaderClaim() == nil && !s.isStandby() {
 		s.setLeaderLocked(server, *c)
 		close(s.becameStandby)
 		s.opt.Log.Warnf("%s", s.standbyReason(server))

@@ -155,7 +155,7 @@ func (c *Conn) appendInterest(dst []byte, i link.Interest, n int32) []byte {
 		return dst
 	}
 	in := &protocol.Interest{Subject: i.Subject, Queue: i.Queue, Weight: int(n)}
-	if !c.conn.MayAnnounceInterest(c.account, in) {
+	if !c.conn.AdmitAnnouncement(c.account, in) {
 		return dst
 	}
 	if n > 0 {
@@ -229,7 +229,8 @@ func (c *Conn) addInterest(p *protocol.Parser) error {
 	if ignored, err := c.checkInterestPermission(subj, string(p.Queue)); ignored {
 		return err
 	}
-	if c.IsSpoke() && !isServerSubject(subj) && !subject.HasWildcard(subj) && !c.permissions.Load().MayPublish(p.Subject) {
+	isHubsLiteral := c.IsSpoke() && !isServerSubject(subj) && !subject.HasWildcard(subj)
+	if isHubsLiteral && !c.permissions.Load().MayPublish(p.Subject) {
 		// This server is not allowed to send messages on this subject to the hub, so the interest is of no use.
 		return nil
 	}

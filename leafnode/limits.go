@@ -66,13 +66,16 @@ func (m *Manager) LimitsChanged(acc *core.Account) {
 
 // updateLimits applies the current limits of the account and the user.
 func (c *Conn) updateLimits() {
-	switch {
-	case c.exceedsSubscriptionLimit(c.conn.SubscriptionCount()):
+	if c.exceedsSubscriptionLimit(c.conn.SubscriptionCount()) {
 		c.conn.Fail(protocol.ErrMaxSubscriptionsClose)
-	case c.payloadLimit() == c.conn.MaxPayload():
-	case c.remote != nil:
+		return
+	}
+	if c.payloadLimit() == c.conn.MaxPayload() {
+		return
+	}
+	if c.remote != nil {
 		c.conn.Close(protocol.ClientClosed) // reconnect, because the hub learns the limit only from CONNECT
-	default:
+	} else {
 		c.sendInfoUpdate(c.manager.info())
 	}
 }

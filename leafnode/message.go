@@ -31,7 +31,7 @@ func (c *Conn) handleMessage(p *protocol.Parser) error {
 // StartTrace decides whether this server traces a message received from the leafnode, and reports whether to go on
 // processing the message.
 func (c *Conn) StartTrace(m *core.Msg, _ *protocol.Parser) (process bool) {
-	return c.conn.StartTrace(m, core.TraceOptions{MayTrace: c.mayTrace})
+	return c.conn.StartTrace(m, core.TraceOptions{MayTrace: c.admitTraceDest})
 }
 
 // Admit reports whether a message from the other server may be published on this server, and applies subject mappings
@@ -49,7 +49,7 @@ func (c *Conn) Admit(m *core.Msg, _ *protocol.Parser) (publish bool, err error) 
 	if reserved.MayBeListed(m.Subject) || reserved.MayBeListed(m.Reply) {
 		isState, isAdmitted = c.conn.AdmitStateTraffic(m)
 	}
-	if isAdmitted && (c.mayReceive(m.Subject) || c.conn.MayRespond(m.Subject)) {
+	if isAdmitted && (c.mayReceive(m.Subject) || c.conn.AdmitResponse(m.Subject)) {
 		if isState {
 			return true, nil
 		}
@@ -66,7 +66,9 @@ func (c *Conn) Admit(m *core.Msg, _ *protocol.Parser) (publish bool, err error) 
 		return !lost, nil
 	}
 	c.conn.Publisher().RecordDrop(m, drops.PublishDenied, nil)
-	if carried, _ := reserved.Carried(m.Subject); isState || carried != nil || c.IsSpoke() || c.conn.Grant().Permissions.MayRespond() {
+	carried, _ := reserved.Carried(m.Subject)
+	isServerTraffic := isState || carried != nil
+	if isServerTraffic || c.IsSpoke() || c.conn.Grant().Permissions.MayRespond() {
 		// Keep the connection open, because the other server could not have known that the subject is denied.
 		return false, nil
 	}
@@ -124,9 +126,9 @@ func (c *Conn) isDeniedToUser(mapped []byte) bool {
 	return c.remote == nil && !c.mappedPermissions.MayPublish(core.TrimAllGatewayPrefixes(mapped))
 }
 
-// mayTrace reports whether the other server may use dest as a trace destination. That server needs permission to
-// publish to dest. If dest is not allowed, mayTrace sends the server a permissions error. [T-14]
-func (c *Conn) mayTrace(dest string) bool {
+// admitTraceDest reports whether the other server may use dest as a trace destination. That server needs permission to
+// publish to dest. If dest is not allowed, admitTraceDest sends the server a permissions error. [T-14]
+func (c *Conn) admitTraceDest(dest string) bool {
 	if !c.AllowsTraceDest(c.account, dest) {
 		c.conn.ReplyErr(protocol.PublishViolation(dest))
 		return false
@@ -134,7 +136,7 @@ func (c *Conn) mayTrace(dest string) bool {
 	return true
 }
 
-// AllowsTraceDest is like mayTrace, but sends no error.
+// AllowsTraceDest is like admitTraceDest, but sends no error.
 func (c *Conn) AllowsTraceDest(acc *core.Account, dest string) bool {
 	return !link.IsForbiddenTraceDest(dest, acc, c.manager.deps.SystemAccount()) && c.mayReceive([]byte(dest))
 }

@@ -315,7 +315,8 @@ func (d *dialer) awaitInfo(nc net.Conn, u *url.URL) (*protocol.Info, net.Conn, e
 	if info.ClientID == 0 || !isHub {
 		return nil, nil, link.ErrWrongPort
 	}
-	if !secured && !isWebSocketURL(u) && (info.TLSRequired || r.TLS != nil || u.Scheme == "tls") {
+	needsTLS := info.TLSRequired || r.TLS != nil || u.Scheme == "tls"
+	if needsTLS && !secured && !isWebSocketURL(u) {
 		nc, err = d.handshakeTLS(nc, u)
 		if err != nil {
 			return nil, nil, err

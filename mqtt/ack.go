@@ -169,17 +169,21 @@ func (c *Conn) sendFinishedAcks(p *core.Publisher, k *pendingAck) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	q := &c.acks
-	for k.finished = true; q.first != nil && q.first.finished; q.first, q.length = q.first.next, q.length-1 {
-		switch k, e := q.first, q.first.err.Load(); {
-		case k.kind == 0 || c.isClosing():
-		case e != nil && c.version != packet.V5 && e.Code != packet.NotAuthorized && e.Code != packet.PacketIDNotFound:
-			c.fail(packet.NewError(e.Code, "a message cannot be stored: "+e.Text)) // MQTT 3 cannot report an error in an ack
-		default:
-			if e != nil && k.kind == packet.PUBREC {
-				delete(q.unreleased, k.id)
-			}
-			c.sendAckLocked(p, k.kind, k.id, e)
+	k.finished = true
+	for ; q.first != nil && q.first.finished; q.first, q.length = q.first.next, q.length-1 {
+		k, e := q.first, q.first.err.Load()
+		if k.kind == 0 || c.isClosing() {
+			continue
 		}
+		isStoreError := e != nil && e.Code != packet.NotAuthorized && e.Code != packet.PacketIDNotFound
+		if isStoreError && c.version != packet.V5 {
+			c.fail(packet.NewError(e.Code, "a message cannot be stored: "+e.Text)) // MQTT 3 cannot report an error in an ack
+			continue
+		}
+		if e != nil && k.kind == packet.PUBREC {
+			delete(q.unreleased, k.id)
+		}
+		c.sendAckLocked(p, k.kind, k.id, e)
 	}
 	if q.shrunk != nil {
 		close(q.shrunk)

@@ -128,8 +128,10 @@ func (c *Conn) startSession(will *packet.Publish) (present bool, e *packet.Error
 	a := c.account
 	// Check this before the takeover, so that a refused CONNECT does not close an existing connection with the same
 	// client ID.
-	if e := c.refuseIfNeedsPersistence(will); e != nil && !a.hasPersistence() && (!a.mayHavePersistence() || a.sessions.ensureExists() != nil) {
-		return false, e
+	if e := c.refuseIfNeedsPersistence(will); e != nil && !a.hasPersistence() {
+		if !a.mayHavePersistence() || a.sessions.ensureExists() != nil {
+			return false, e
+		}
 	}
 	a.takeOverClientID(c)
 	start := time.Now()

@@ -94,7 +94,8 @@ func (s *stream) loadUnboundConsumer(name string) (response, error) {
 	a := s.account
 	for end := time.Now().Add(takeoverWait); ; {
 		info, err := s.loadConsumer(name)
-		if err != nil || !info.PushBound || time.Now().After(end) || !a.server.sleepUnlessStopped(retryPause) {
+		mustWait := err == nil && info.PushBound && !time.Now().After(end)
+		if !mustWait || !a.server.sleepUnlessStopped(retryPause) {
 			return info, err
 		}
 	}
@@ -197,7 +198,8 @@ func (c *Conn) handleConsumerMsg(p *core.Publisher, s *subscription, consumer st
 	progress := &s.progress
 	c.mu.Lock()
 	defer c.unlockAndSendAcks(p)
-	if c.closed || n.seq == 0 || s.consumer != consumer || progress.isRestarting {
+	isOutdated := s.consumer != consumer || progress.isRestarting
+	if c.closed || n.seq == 0 || isOutdated {
 		return
 	}
 	// The sequence may go back, when a new leader repeats deliveries.
@@ -211,23 +213,27 @@ func (c *Conn) handleConsumerMsg(p *core.Publisher, s *subscription, consumer st
 	if !isBehind {
 		progress.newest = n.storedID
 	}
-	switch d := w.bySource[src]; {
-	case d != nil && !d.isUnconfirmed:
-	case d != nil, progress.isFinished(n.storedID):
-		w.queueAck(c.account.messages, src, n.consumerSeq)
-	case isBehind && n.deliveries == 1: // from a former leader that was frozen; the present one repeats what is still due
-	default:
-		d = newDelivery(s)
-		d.source = src
-		d.storedAt = n.time
-		d.consumerSeq = n.consumerSeq
-		d.dup = n.deliveries > 1 && !w.knowsOpen
-		d.unloaded = w.prefetchedBytes > c.server.settings.Load().MaxPending
-		if !d.unloaded {
-			c.fillFromStoredMsgLocked(d, m.DeliverSubject, m.Header(), m.Payload())
-		}
-		c.enqueueLocked(p, d)
+	d := w.bySource[src]
+	if d != nil && !d.isUnconfirmed {
+		return
 	}
+	if d != nil || progress.isFinished(n.storedID) {
+		w.queueAck(c.account.messages, src, n.consumerSeq)
+		return
+	}
+	if isBehind && n.deliveries == 1 {
+		return // from a former leader that was frozen; the present one repeats what is still due
+	}
+	d = newDelivery(s)
+	d.source = src
+	d.storedAt = n.time
+	d.consumerSeq = n.consumerSeq
+	d.dup = n.deliveries > 1 && !w.knowsOpen
+	d.unloaded = w.prefetchedBytes > c.server.settings.Load().MaxPending
+	if !d.unloaded {
+		c.fillFromStoredMsgLocked(d, m.DeliverSubject, m.Header(), m.Payload())
+	}
+	c.enqueueLocked(p, d)
 }
 
 // fillFromStoredMsgLocked copies a stored message into d. It leaves d empty if the subscription does not get the

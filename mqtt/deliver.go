@@ -43,6 +43,7 @@ func (c *Conn) Deliver(p *core.Publisher, to *core.Subscription, subj, reply []b
 	promoted := isReplaying && c.recordLiveLocked(&d, hadRetain && c.getsStoredCopy(p, to, m))
 	switch {
 	case promoted, d.qos > 0 && d.sub.consumer != "" && c.getsStoredCopy(p, to, m):
+	// The replay or the session's consumer sends the message.
 	case d.qos == 0 && !c.window.holdsBackQoS0() && !d.isExpiredAfterGrace():
 		c.writePublishLocked(p, &d, payload)
 	default:

@@ -78,15 +78,15 @@ func (c *Conn) handleFenceRefusal(epoch uint64, age time.Duration) (mustRepeat b
 	if isUncontested := a.conns[c.clientID] == c && len(c.rivals) == 0; isUncontested {
 		age += maxRefusalDelay
 	}
-	switch {
-	case f.epoch > epoch: // an earlier refusal has raised it
-	case age > time.Since(f.startedAt):
-		a.assignEpochLocked(f)
-	default:
-		if !c.takenOver {
-			c.evictLocked(false)
-		}
-		return false
+	if f.epoch > epoch {
+		return true // an earlier refusal has raised it
 	}
-	return true
+	if age > time.Since(f.startedAt) {
+		a.assignEpochLocked(f)
+		return true
+	}
+	if !c.takenOver {
+		c.evictLocked(false)
+	}
+	return false
 }

@@ -35,8 +35,9 @@ func (c *Conn) getsStoredCopy(p *core.Publisher, to *core.Subscription, m *core.
 	return mayRead && (mayWrite || m.From.IsSpoke())
 }
 
-// mayWriteCopy reports whether this server may send a write with the given subject to the streams.
-func (a *account) mayWriteCopy(streamSubject []byte) bool {
+// admitCopy reports whether this server may send a write with the given subject to the streams, and logs a warning
+// if not.
+func (a *account) admitCopy(streamSubject []byte) bool {
 	if !a.server.settings.Load().IsSpoke {
 		return true
 	}

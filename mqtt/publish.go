@@ -48,8 +48,11 @@ func (c *Conn) handlePublish(f *packet.Frame) *packet.Error {
 
 // resolveAlias defines or applies the Topic Alias of pub, if it has one.
 func (c *Conn) resolveAlias(pub *packet.Publish) *packet.Error {
-	switch alias, ok := pub.Properties.Find(packet.TopicAlias); {
-	case !ok:
+	alias, ok := pub.Properties.Find(packet.TopicAlias)
+	if !ok {
+		return nil
+	}
+	switch {
 	case alias.Int == 0 || alias.Int > topicAliasMaximum:
 		return packet.NewError(packet.InvalidTopicAlias, "the topic alias is out of range")
 	case len(pub.Topic) == 0:

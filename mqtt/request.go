@@ -78,10 +78,15 @@ func (t *requestTable) find(id uint64) *request {
 
 // sendRequest sends a request. Requests for one stream are sent in order, even if they have to wait for the stream.
 func (a *account) sendRequest(p *core.Publisher, r *request) {
-	switch {
-	case !a.registerRequest(r):
+	if !a.registerRequest(r) {
 		r.finish(p, nil, errOverloaded)
-	case (r.stream == nil || r.stream.ready.Load()) && a.publishRequest(p, r):
+		return
+	}
+	isReady := r.stream == nil || r.stream.ready.Load()
+	if isReady && a.publishRequest(p, r) {
+		return
+	}
+	switch {
 	case r.stream == nil:
 		a.finishRequest(p, r, nil, errNoResponders)
 	case !r.stream.addToBacklog(r):
@@ -111,7 +116,7 @@ func (a *account) registerRequest(r *request) bool {
 
 // publishRequest publishes r and reports whether anybody received it.
 func (a *account) publishRequest(p *core.Publisher, r *request) bool {
-	if r.isWrite && !a.mayWriteCopy(r.subject) {
+	if r.isWrite && !a.admitCopy(r.subject) {
 		a.finishRequest(p, r, nil, errCopyDenied)
 		return true
 	}

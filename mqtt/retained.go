@@ -124,10 +124,14 @@ func (c *Conn) sendRetainedBatch(r *retainedReplay) (ended bool) {
 			}
 			m, ok := a.decodeRetained(r.page[0])
 			d := &delivery{message: m, sub: r.sub, isRetained: true}
-			switch {
-			case !ok:
+			if !ok {
 				a.warnf("skipped the retained message %q, which cannot be read", r.page[0].Subject)
-			case !a.mayReadCopy(m.subject):
+				continue
+			}
+			if !a.mayReadCopy(m.subject) {
+				continue
+			}
+			switch {
 			case m.isExpired():
 				c.dropDelivery(d, drops.Expired)
 				fallthrough

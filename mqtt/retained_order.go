@@ -99,7 +99,8 @@ func (c *Conn) recordLiveLocked(d *delivery, replaces bool) (promoted bool) {
 	if !isKnown || (replaces && !wasReplaced) {
 		setEntry(&r.live, string(d.subject), replaces)
 	}
-	if replaces && !wasReplaced && !r.isOvertaken && len(d.payload) > 0 {
+	isFirstReplacement := replaces && !wasReplaced
+	if isFirstReplacement && !r.isOvertaken && len(d.payload) > 0 {
 		replacement := &delivery{message: d.clone(), sub: d.sub, isRetained: true}
 		replacement.retain = true
 		r.replacements = append(r.replacements, replacement)

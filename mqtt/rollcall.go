@@ -104,7 +104,8 @@ func (a *account) notePeerLocked(instance string) *peerServer {
 func (a *account) handleRollCallAnswer(m *core.Msg) {
 	_, id, ok := parseRollCallSubject(m.Subject)
 	f := strings.Split(string(m.Payload()), " ")
-	if !ok || !m.From.IsLink() || len(f) < 3 || !isToken(f[0]) {
+	isWellFormed := ok && len(f) >= 3 && isToken(f[0])
+	if !isWellFormed || !m.From.IsLink() {
 		return
 	}
 	a.mu.Lock()

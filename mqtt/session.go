@@ -68,18 +68,18 @@ func (a *account) removeDiscardedSession(clientID string, by cleanConnect) error
 		if err == nil && (!isLaterToken(s.Midge.Owner, by.token) || mono.Since(by.at) < cleanSessionWait) {
 			err = s.remove(by.token)
 		}
-		switch {
-		case errors.Is(err, errRecordChanged):
-		case isTemporary(err) && mayWait:
-			return err
-		default:
-			a.mu.Lock()
-			if a.discarded[clientID] == by {
-				delete(a.discarded, clientID)
-			}
-			a.mu.Unlock()
-			return nil
+		if errors.Is(err, errRecordChanged) {
+			continue
 		}
+		if isTemporary(err) && mayWait {
+			return err
+		}
+		a.mu.Lock()
+		if a.discarded[clientID] == by {
+			delete(a.discarded, clientID)
+		}
+		a.mu.Unlock()
+		return nil
 	}
 }
 
@@ -239,25 +239,33 @@ func (c *Conn) restoreUnackedLocked(p *core.Publisher, o unackedDelivery) {
 	if d.sub == nil && o.Subject != nil { // an UNSUBSCRIBE does not end the deliveries that are in the window
 		d.sub = &subscription{filter: o.filter()}
 	}
-	switch {
-	case o.QoS != 1 && o.QoS != 2:
-	case o.ID == 0:
+	if o.QoS != 1 && o.QoS != 2 {
+		return
+	}
+	if o.ID == 0 {
 		if d.sub != nil {
 			w.add(d)
 		}
-	case w.byID[o.ID] != nil, len(w.byID) >= maxWindow:
-	case o.Released, d.sub == nil && o.QoS == 2 && c.session.Consumers[o.Filter] == nil:
+		return
+	}
+	if w.byID[o.ID] != nil || len(w.byID) >= maxWindow {
+		return
+	}
+	isUnsubscribedQoS2 := !o.Released && d.sub == nil && o.QoS == 2 && c.session.Consumers[o.Filter] == nil
+	if o.Released || isUnsubscribedQoS2 {
 		// After an UNSUBSCRIBE the message is gone, but the client may still hold its identifier.
 		d.state, d.sub = stateReleased, &subscription{}
 		w.add(d)
 		c.sendPubrelLocked(p, d)
-	case d.sub == nil, o.Seq != 0 && d.sub.consumer == "":
-	case o.Seq != 0:
-		d.source, d.unloaded = deliverySource{d.sub.consumer, o.Seq}, true
-		fallthrough
-	default:
-		w.add(d)
+		return
 	}
+	if d.sub == nil || (o.Seq != 0 && d.sub.consumer == "") {
+		return
+	}
+	if o.Seq != 0 {
+		d.source, d.unloaded = deliverySource{d.sub.consumer, o.Seq}, true
+	}
+	w.add(d)
 }
 
 // closeSession marks the stored session as disconnected, and saves its unacknowledged deliveries, which are listed in

@@ -104,7 +104,8 @@ func (c *Conn) addFiltersToRecord(requests []*filterRequest, before map[string]s
 		for _, f := range r.allowed {
 			// If the filter had QoS 0, a consumer in the record is left over from a failed SUBSCRIBE. It may not exist,
 			// so create it again.
-			if config := s.Consumers[f.key()]; r.QoS > 0 && f.group == "" && (config == nil || old.QoS == 0) {
+			needsConsumer := r.QoS > 0 && f.group == ""
+			if config := s.Consumers[f.key()]; needsConsumer && (config == nil || old.QoS == 0) {
 				config = cmp.Or(config, c.server.newConsumerConfig(c.hash+"_"+rand.Text()[:22], c.account.messages.prefix+f.subject, newDeliverSubject()))
 				setEntry(&s.Consumers, f.key(), config)
 				added, isChange = append(added, pendingConsumer{f.key(), new(*config)}), true

@@ -105,7 +105,9 @@ func (a *account) retain(p *core.Publisher, m *message, ack *pendingAck) {
 		return
 	}
 	extraHeaders := ""
-	if c := ack.conn; c != nil && c.pendingWill != nil && ack.will == nil && a.server.settings.Load().HasLinks {
+	c := ack.conn
+	precedesWill := c != nil && c.pendingWill != nil && ack.will == nil
+	if precedesWill && a.server.settings.Load().HasLinks {
 		extraHeaders = connectionHeader + ":" + c.hash + " " + c.token + crlf
 	}
 	r := a.newRetainRequest(m, extraHeaders)

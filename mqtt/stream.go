@@ -138,8 +138,11 @@ func (s *stream) sendBacklog() {
 // sendOrFail sends or finishes a request that has waited, given the result of ensureExists. It returns false if the
 // request has to wait longer.
 func (s *stream) sendOrFail(p *core.Publisher, r *request, streamErr error) bool {
-	switch a := s.account; {
-	case a.requests.find(r.id) == nil: // answered or timed out
+	a := s.account
+	if a.requests.find(r.id) == nil {
+		return true // answered or timed out
+	}
+	switch {
 	case r.write != nil && r.write.isObsolete != nil && r.write.isObsolete():
 		a.finishRequest(p, r, nil, errObsolete)
 	case streamErr != nil && !isTemporary(streamErr):

@@ -144,7 +144,10 @@ func (c *Conn) abandonUnacked(list []unackedDelivery, awaitsMember bool) {
 			continue
 		}
 		taken := group != "" && c.offerToSharedGroup(group, &m)
-		for ; group != "" && !taken && pauses > 0 && c.server.sleepUnlessStopped(retryPause); pauses-- {
+		for ; group != "" && !taken && pauses > 0; pauses-- {
+			if !c.server.sleepUnlessStopped(retryPause) {
+				break
+			}
 			taken = c.offerToSharedGroup(group, &m)
 		}
 		if !taken {

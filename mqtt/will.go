@@ -89,12 +89,12 @@ const (
 // scheduleWill publishes the will of a closed connection, drops it, or starts its delay.
 func (c *Conn) scheduleWill() {
 	fate := willDropped
-	switch {
-	case c.will == nil: // the client has sent DISCONNECT
-	case c.hasLostAuthorization():
-		c.server.log.Debugf("%s - MQTT: the will is not published: its user is no longer authorized", c.conn)
-	default:
-		fate = c.tryDelayWill()
+	if c.will != nil { // a DISCONNECT removes it
+		if c.hasLostAuthorization() {
+			c.server.log.Debugf("%s - MQTT: the will is not published: its user is no longer authorized", c.conn)
+		} else {
+			fate = c.tryDelayWill()
+		}
 	}
 	switch fate {
 	case willDropped:

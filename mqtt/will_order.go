@@ -119,8 +119,11 @@ func (c *Conn) awaitAnswersLocked() {
 	for !c.isClosing() && !c.server.isAborted() {
 		isOver, isComplete := time.Now().After(h.deadline), true
 		for instance, peer := range a.peers {
-			switch answer, hasAnswered := h.call.answers[instance]; {
-			case answer.verb == answerDone:
+			answer, hasAnswered := h.call.answers[instance]
+			if answer.verb == answerDone {
+				continue
+			}
+			switch {
 			case !a.isServerRunning(instance):
 				if len(h.call.answers) > 0 { // otherwise this server may be the one that is cut off
 					delete(a.peers, instance)
@@ -177,11 +180,11 @@ func (a *account) answerWill(caller string, t takeoverMsg) (verb, token string) 
 	case c.hasStarted:
 		return answerStarted, c.token
 	case c.hold == nil || c.hold.call == nil: // the CONNECT was refused
+		return answerHeld, c.token
 	case !c.hold.extend():
 		return answerStarted, c.token
-	default:
-		c.hold.call.record(rollCallAnswer{instance: caller, verb: answerWait})
 	}
+	c.hold.call.record(rollCallAnswer{instance: caller, verb: answerWait})
 	return answerHeld, c.token
 }
 
@@ -268,7 +271,9 @@ func (a *account) askAboutWillLocked(w *pendingWill) map[string]rollCallAnswer {
 		if len(call.answers) > 0 && !isAnswer {
 			ticksLeft--
 		}
-		if ticksLeft == 0 || (len(call.answers) == 0 && ticks >= cutOffTicks) || (isStopping && ticks >= stoppingTicks) {
+		isCutOff := len(call.answers) == 0 && ticks >= cutOffTicks
+		mustStop := isStopping && ticks >= stoppingTicks
+		if ticksLeft == 0 || isCutOff || mustStop {
 			for _, instance := range a.listMissingLocked(call, true) {
 				delete(a.peers, instance)
 			}

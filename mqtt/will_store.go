@@ -63,7 +63,7 @@ func (w *willPublication) awaitClearance(subj []byte, retain bool) bool {
 			break
 		}
 	}
-	if w.hasLostRight() {
+	if w.dropIfUnauthorized() {
 		return false
 	}
 	w.markCleared()
@@ -71,10 +71,10 @@ func (w *willPublication) awaitClearance(subj []byte, retain bool) bool {
 	return true
 }
 
-// hasLostRight reports whether the will's user may no longer connect, or no longer publish to the will's subject. It is
-// asked after each wait, because reloads and account updates check only the connections that are open. A refusal is
-// final.
-func (w *willPublication) hasLostRight() bool {
+// dropIfUnauthorized counts the will as dropped if its user may no longer connect, or no longer publish to its
+// subject. It reports whether the will is dropped, which is final. It is called after each wait, because reloads
+// and account updates check only the connections that are open.
+func (w *willPublication) dropIfUnauthorized() bool {
 	if w.isUnauthorized.Load() {
 		return true
 	}
@@ -102,7 +102,7 @@ func (w *willPublication) markCleared() {
 // isObsolete reports whether a write of the will is no longer permitted, or could overtake those of a later connection
 // to another server.
 func (w *willPublication) isObsolete() bool {
-	if w.hasLostRight() {
+	if w.dropIfUnauthorized() {
 		return true
 	}
 	w.account.mu.Lock()
@@ -145,7 +145,7 @@ func (w *willPublication) storeRetained(p *core.Publisher, done func(p *core.Pub
 	}
 	a := w.account
 	r := a.newRetainRequest(w.retained, fmt.Sprintf("%s:%d\r\n", expectedSeqHeader, w.replacesSeq))
-	r.write = &write{chain: writeChain{clientID: w.clientID}, isObsolete: w.hasLostRight}
+	r.write = &write{chain: writeChain{clientID: w.clientID}, isObsolete: w.dropIfUnauthorized}
 	a.storeRetained(p, r, func(p *core.Publisher, err error) {
 		w.err = err
 		done(p)
@@ -193,7 +193,8 @@ func (w *willPublication) finish() {
 }
 
 func (w *willPublication) end() {
-	if w.retained != nil && w.err != nil && !errors.Is(w.err, errObsolete) && !isNoJetStream(w.err) {
+	hasFailed := w.err != nil && !errors.Is(w.err, errObsolete) && !isNoJetStream(w.err)
+	if w.retained != nil && hasFailed {
 		w.account.warnf("the will of %.128q cannot be retained: %v", w.clientID, w.err)
 	}
 	w.account.forgetWill(w.pendingWill)
@@ -208,7 +209,7 @@ func (w *willPublication) retryRetained() {
 	isOvertaken := w.isOvertakenHere
 	w.isAwaitedHere = false // that connection no longer waits, so the other servers have a say again
 	a.mu.Unlock()
-	if isOvertaken || w.hasLostRight() {
+	if isOvertaken || w.dropIfUnauthorized() {
 		w.err = errObsolete
 		return
 	}
@@ -218,7 +219,8 @@ func (w *willPublication) retryRetained() {
 	}
 	// Another client's message that was stored since the previous read counts as the later one.
 	isReplaced := hadRead && w.replacesSeq != earlierSeq && w.replacesSeq != 0 && publisher == ""
-	if isReplaced || w.isLaterConn(publisher) || a.judgeWill(w.pendingWill) == willIsOvertaken || w.hasLostRight() {
+	isSuperseded := isReplaced || w.isLaterConn(publisher) || a.judgeWill(w.pendingWill) == willIsOvertaken
+	if isSuperseded || w.dropIfUnauthorized() {
 		w.err = errObsolete
 		return
 	}

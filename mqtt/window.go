@@ -86,8 +86,10 @@ func (c *Conn) withLockIfOpen(f func(p *core.Publisher)) {
 
 // adjustCounts adds d to the window's totals if sign is 1, and removes it if sign is -1.
 func (w *deliveryWindow) adjustCounts(d *delivery, sign int) {
+	if d.state == stateCompleted {
+		return
+	}
 	switch size := int64(sign) * d.size(); {
-	case d.state == stateCompleted:
 	case d.state != stateWaiting:
 		w.inFlight, w.inFlightBytes = w.inFlight+sign, w.inFlightBytes+size
 	case d.isRetained:
@@ -116,11 +118,12 @@ func (w *deliveryWindow) add(d *delivery) {
 		w.bySource[d.source] = d
 	}
 	w.adjustCounts(d, 1)
-	switch {
-	case d.state != stateWaiting:
-	case w.hold != nil && !d.isRetained:
+	if d.state != stateWaiting {
+		return
+	}
+	if w.hold != nil && !d.isRetained {
 		w.hold.held = append(w.hold.held, d)
-	default:
+	} else {
 		w.waiting = append(w.waiting, d)
 	}
 }
@@ -186,8 +189,11 @@ func (c *Conn) sendWaitingLocked(p *core.Publisher) {
 		if d.id == 0 && len(w.byID) >= maxWindow { // completed deliveries hold identifiers, but no space in the window
 			return
 		}
-		if (d.qos > 0 || d.unloaded) && (w.inFlight >= w.limit || (w.inFlight > 0 && w.inFlightBytes+d.size() > maxBytes)) {
-			return
+		if d.qos > 0 || d.unloaded {
+			isFull := w.inFlight >= w.limit || (w.inFlight > 0 && w.inFlightBytes+d.size() > maxBytes)
+			if isFull {
+				return
+			}
 		}
 		if d.unloaded {
 			w.loading = true
@@ -267,23 +273,36 @@ func (c *Conn) handleAck(kind packet.Type, id uint16, code packet.Code) {
 		w.adjustCounts(d, -1)
 		d.state, d.message = stateCompleted, message{qos: 2}
 		c.sendWaitingLocked(p)
-	case d.state == statePublished && ((kind == packet.PUBACK && d.qos == 1) || (kind == packet.PUBREC && refused)),
-		d.state == stateReleased && kind == packet.PUBCOMP:
+	case d.isFinishedBy(kind, refused):
 		c.finishDeliveryLocked(d)
 		if kind == packet.PUBACK { // with QoS 2, a request about the PUBREL may still refer to d
 			d.release()
 		}
 		c.sendWaitingLocked(p)
-	case kind != packet.PUBREC || d.qos != 2:
-	case d.state == statePublished && d.source.Seq != 0:
-		d.state, received = stateReceived, d
-	case d.state == statePublished, d.state == stateReleased:
-		c.sendPubrelLocked(p, d)
+	case kind == packet.PUBREC && d.qos == 2:
+		if d.state == statePublished && d.source.Seq != 0 {
+			d.state, received = stateReceived, d
+		} else if d.state == statePublished || d.state == stateReleased {
+			c.sendPubrelLocked(p, d)
+		}
 	}
 	c.unlockAndSendAcks(p)
 	if received != nil {
 		c.storePubrel(p, received)
 	}
+}
+
+// isFinishedBy reports whether an acknowledgement of the given kind is the last packet of the delivery.
+func (d *delivery) isFinishedBy(kind packet.Type, refused bool) bool {
+	switch kind {
+	case packet.PUBACK:
+		return d.state == statePublished && d.qos == 1
+	case packet.PUBREC:
+		return d.state == statePublished && refused
+	case packet.PUBCOMP:
+		return d.state == stateReleased
+	}
+	return false
 }
 
 func (c *Conn) sendPubrelLocked(p *core.Publisher, d *delivery) {
@@ -309,14 +328,18 @@ func (c *Conn) resendLocked(p *core.Publisher) {
 	w, wait := &c.window, c.server.settings.Load().AckWait
 	next, congested := wait, c.conn.Stats().Pending > 0 && c.conn.Stats().Pending >= w.inFlightBytes/2
 	for _, d := range w.listUnacked() {
-		switch left := wait - time.Since(d.sentAt); {
-		case left > 0:
+		if left := wait - time.Since(d.sentAt); left > 0 {
 			next = min(next, left)
-		case congested: // do not resend while much of the first attempt is still in the outbound queue
-		case d.state == statePublished:
+			continue
+		}
+		if congested {
+			continue // much of the first attempt is still in the outbound queue
+		}
+		switch d.state {
+		case statePublished:
 			d.dup = true
 			c.sendLocked(p, d)
-		case d.state == stateReleased:
+		case stateReleased:
 			c.sendPubrelLocked(p, d)
 		}
 	}

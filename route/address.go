@@ -90,7 +90,8 @@ func (c *Conn) hasDialedOwnListener() bool {
 	own, _ := c.manager.Addr().(*net.TCPAddr)
 	from, _ := c.conn.Transport().LocalAddr().(*net.TCPAddr)
 	to, _ := c.conn.Transport().RemoteAddr().(*net.TCPAddr)
-	if own == nil || from == nil || to == nil || to.Port != own.Port {
+	isTCP := own != nil && from != nil && to != nil
+	if !isTCP || to.Port != own.Port {
 		return false
 	}
 	if own.IP.IsUnspecified() {

@@ -23,7 +23,8 @@ const (
 func (m *Manager) gossipNewServer(c *Conn, info *protocol.Info, first bool) {
 	heard := c.url != nil && !c.configured
 	isLaterPoolConn := !first && c.dedicatedAccount == ""
-	if isLaterPoolConn || (heard && c.gossipMode != gossipOverride) || info.GossipMode == gossipDisabled {
+	isGossipOff := (heard && c.gossipMode != gossipOverride) || info.GossipMode == gossipDisabled
+	if isLaterPoolConn || isGossipOff {
 		return
 	}
 	news := *info

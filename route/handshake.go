@@ -152,7 +152,7 @@ func (c *Conn) handleInfo(arg []byte) error {
 	case c.expectedServerID != "" && info.ServerID != c.expectedServerID:
 		// The address now leads to a different server than the one this connection was dialed for.
 		return link.SilentCloseError(protocol.DuplicateRoute)
-	case c.hasOtherClusterName(info):
+	case c.handleOtherClusterName(info):
 		c.conn.SetCloseDetail(fmt.Sprintf("%.64q here, %.64q on server %.64q", c.settings.Name, info.Cluster, info.ServerName))
 		return link.SilentCloseError(protocol.ClusterNameConflict)
 	case c.url == nil && info.ServerName == own.ServerName:

@@ -166,11 +166,13 @@ func (c *Conn) sendAllInterest(acc *core.Account, all link.InterestCounts) {
 // sendInterest sends the change of interest that s has caused to the other server.
 func (c *Conn) sendInterest(s *core.Subscription, i link.Interest, n int32) {
 	var buffer [128]byte // saves allocations under the account's lock
-	switch line := c.appendInterest(buffer[:0], s.Account(), i, n); {
-	case len(line) == 0:
-	case s.BatchesInterest():
+	line := c.appendInterest(buffer[:0], s.Account(), i, n)
+	if len(line) == 0 {
+		return
+	}
+	if s.BatchesInterest() {
 		c.conn.SendInBackground(line)
-	default:
+	} else {
 		c.conn.SendInterest(s.Account(), line)
 	}
 }
@@ -185,7 +187,7 @@ func (c *Conn) appendInterest(dst []byte, acc *core.Account, i link.Interest, n 
 	if c.dedicatedAccount == "" {
 		in.Account = acc.Name()
 	}
-	if !c.conn.MayAnnounceInterest(acc, in) {
+	if !c.conn.AdmitAnnouncement(acc, in) {
 		return dst
 	}
 	if n > 0 {
@@ -199,7 +201,8 @@ func (c *Conn) appendInterest(dst []byte, acc *core.Account, i link.Interest, n 
 // cluster name.
 func (c *Conn) originIfPeerSupports(o string) string {
 	info := c.info.Load()
-	if info == nil || !info.LeafOrigin || (o == core.NoOrigin && !info.LeafNoOrigin) {
+	supportsOrigins := info != nil && info.LeafOrigin
+	if !supportsOrigins || (o == core.NoOrigin && !info.LeafNoOrigin) {
 		return ""
 	}
 	return o

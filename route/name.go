@@ -36,10 +36,10 @@ func (m *Manager) adoptClusterName(name string, dynamic bool) bool {
 	return true
 }
 
-// hasOtherClusterName reports whether an INFO carries a different cluster name than this server's. If so, it also tries
-// to adopt that name, so that the next connection attempt can succeed. It logs an error if neither server will adopt
-// the other's.
-func (c *Conn) hasOtherClusterName(info *protocol.Info) bool {
+// handleOtherClusterName reports whether an INFO carries a different cluster name than this server's. If so, it also
+// tries to adopt that name, so that the next connection attempt can succeed. It logs an error if neither server will
+// adopt the other's.
+func (c *Conn) handleOtherClusterName(info *protocol.Info) bool {
 	m := c.manager
 	other := info.Cluster != "" && info.Cluster != m.settings().Name
 	if other && !m.adoptClusterName(info.Cluster, info.Dynamic) && !info.Dynamic {

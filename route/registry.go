@@ -111,7 +111,7 @@ func (c *Conn) handleLaterInfo(info *protocol.Info) error {
 	switch known := c.info.Load(); {
 	case info.ServerID == own.ServerID:
 		return link.SilentCloseError(protocol.DuplicateRoute)
-	case c.hasOtherClusterName(info):
+	case c.handleOtherClusterName(info):
 		return link.SilentCloseError(protocol.ClusterNameConflict)
 	case info.TraceUpdate:
 		c.traceDomains.SetPeer(c.conn, info)

@@ -105,7 +105,8 @@ func (m *Manager) dialPool(c *Conn, info *protocol.Info) {
 // dialNextOfPool dials one more connection of c's pool, if the pool has a free slot. Each established connection
 // triggers at most one such dial, so the pool fills one connection at a time.
 func (m *Manager) dialNextOfPool(c *Conn) {
-	if c.url == nil || c.dedicatedAccount != "" || c.dialedNextOfPool || !c.registered {
+	isDialedPoolConn := c.url != nil && c.dedicatedAccount == ""
+	if !isDialedPoolConn || c.dialedNextOfPool || !c.registered {
 		return
 	}
 	c.dialedNextOfPool = true
@@ -197,7 +198,7 @@ func (t *dialTarget) NextAttempt(failures int) (pause time.Duration, again bool)
 		}
 		return t.manager.settings().retryDelay(t.configured, failures), true
 	}
-	if !t.manager.shouldRedial(t.lastConn, t) {
+	if !t.manager.awaitRedial(t.lastConn, t) {
 		return 0, false
 	}
 	reason, _ := t.lastConn.conn.Closed()
@@ -245,9 +246,9 @@ func (s *Settings) retryDelay(explicit bool, failures int) time.Duration {
 	return d
 }
 
-// shouldRedial reports whether to dial the target t again after its connection c has ended. If other connections
-// already fill the pool to that server, shouldRedial blocks until a slot is free.
-func (m *Manager) shouldRedial(c *Conn, t *dialTarget) bool {
+// awaitRedial reports whether to dial the target t again after its connection c has ended. If other connections
+// already fill the pool to that server, awaitRedial blocks until a slot is free.
+func (m *Manager) awaitRedial(c *Conn, t *dialTarget) bool {
 	reason, _ := c.conn.Closed()
 	info := c.info.Load()
 	switch {

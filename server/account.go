@@ -23,13 +23,12 @@ var (
 func (s *Server) LookupAccount(name string) (*Account, error) {
 	opts := s.getOpts()
 	found := &Account{Name: name}
-	switch {
-	case hasOperators(opts):
+	isBuiltIn := name == core.GlobalAccount || (!opts.NoSystemAccount && name == opts.SystemAccount)
+	if hasOperators(opts) {
 		if !s.operators.manager.HasSource() || s.operators.manager.LoadAccount(name) != nil {
 			return nil, errNoAccount
 		}
-	case name == core.GlobalAccount || (!opts.NoSystemAccount && name == opts.SystemAccount):
-	default:
+	} else if !isBuiltIn {
 		found = nil
 	}
 	for _, a := range opts.Accounts {

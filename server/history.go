@@ -136,8 +136,9 @@ func (s *Server) applyHistoryLocked(opts *Options, isStarting bool) error {
 	if s.historySettings != nil && next == *s.historySettings {
 		return nil
 	}
-	// With JetStream, its start has made this check. So has that of the server, if the options ask for the history.
-	if next.dir != "" && !opts.JetStream && (!isStarting || next.isDefault) {
+	// JetStream checks the disks when it starts. So does a starting server whose options ask for the history.
+	areDisksChecked := opts.JetStream || (isStarting && !next.isDefault)
+	if next.dir != "" && !areDisksChecked {
 		err := s.checkStoreDisks(opts)
 		if err != nil && !next.isDefault {
 			return fmt.Errorf("trace.history: %w", err)
@@ -249,8 +250,10 @@ func (s *Server) keepWatched(r *watch.Result) {
 			continue
 		}
 		for name, values := range header {
+			if len(values) == 0 {
+				continue
+			}
 			switch {
-			case len(values) == 0:
 			case name == drops.IDHeader:
 				x.ID = values[0]
 			case strings.EqualFold(name, trace.TraceparentHeader):

@@ -8,7 +8,9 @@ import "github.com/midge-nats/midge/internal/pubsub/subject"
 func apiMappings(opts *Options, account string, hasJetStream bool) []subject.Mapping {
 	list := domainMappings(opts, account)
 	domain := opts.JsAccDefaultDomain[account]
-	if domain == "" || domain == opts.JetStreamDomain || (opts.JetStream && hasJetStream) || account == opts.SystemAccount {
+	hasRemoteDefault := domain != "" && domain != opts.JetStreamDomain
+	isServedHere := opts.JetStream && hasJetStream
+	if !hasRemoteDefault || isServedHere || account == opts.SystemAccount {
 		return list
 	}
 	return append(list, subject.Mapping{Source: "$JS.API.>", Dests: []subject.MappingDest{{Subject: "$JS." + domain + ".API.>", Percent: 100}}})

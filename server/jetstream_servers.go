@@ -32,11 +32,17 @@ func (s *Server) countJetStreamServers(opts *Options) int {
 	}
 	with := make(map[string]int)
 	for _, p := range s.system.Peers() {
-		switch _, configured := expected[p.Cluster]; {
-		case p.Domain != opts.JetStreamDomain && !configured: // not counted: in another domain, reached through a system account leafnode
-		case p.IsNATSServer:
+		_, configured := expected[p.Cluster]
+		if !configured && p.Domain != opts.JetStreamDomain {
+			continue // in another domain, reached through a system account leafnode
+		}
+		if p.IsNATSServer {
 			return math.MaxInt32
-		case !configured && !s.hasGatewayTo(p.Cluster): // not counted: in the same domain, but reached through a leafnode
+		}
+		if !configured && !s.hasGatewayTo(p.Cluster) {
+			continue // in the same domain, but reached through a leafnode
+		}
+		switch {
 		case p.HasJetStream:
 			with[p.Cluster]++
 		case configured:

@@ -18,7 +18,10 @@ const loopbackUserName = "loopback"
 // compileLoopbackUser returns the loopback user if the options ask for it and configure no authentication, and
 // otherwise nil. [D-27]
 func (s *Server) compileLoopbackUser(shared *auth.Policy, opts *Options) (*auth.LoopbackUser, error) {
-	if opts.IsLocalClient == nil || opts.NoSystemAccount || shared.RequiresAuth() || authenticatesClients(opts) || authenticatesLeafnodes(opts) {
+	if opts.IsLocalClient == nil || opts.NoSystemAccount {
+		return nil, nil
+	}
+	if shared.RequiresAuth() || authenticatesClients(opts) || authenticatesLeafnodes(opts) {
 		return nil, nil
 	}
 	// The routes and gateways of a sandbox have a generated password, and lead only to the other servers of the

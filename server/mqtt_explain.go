@@ -9,9 +9,12 @@ import (
 // FindMQTTSessions implements system.Server.
 func (m systemAdapter) FindMQTTSessions(q explain.Question, subjects []string) *explain.MQTTSessions {
 	acc := m.broker.LookupAccount(q.Account)
+	if m.mqtt == nil || acc == nil {
+		return nil
+	}
 	// Looking up sessions may block on JetStream. Skip it if the query names no MQTT topic and the account has no
 	// session stream.
-	if m.mqtt == nil || acc == nil || (q.Topic == "" && !m.mqtt.HasSessionStream(acc)) {
+	if q.Topic == "" && !m.mqtt.HasSessionStream(acc) {
 		return nil
 	}
 	persistence, filters, err := m.mqtt.OfflineSubscriptions(acc, subjects)

@@ -77,7 +77,8 @@ func loadTrustedOperators(opts *Options) (*operator.Trust, error) {
 		}
 		opts.Resolver.Type, opts.Resolver.URL = "url", t.ServerURL+"/accounts/"
 	}
-	if r := opts.Resolver; named == "" && r != nil && (r.Type == "full" || r.Type == "cache") {
+	hasNATSResolver := opts.Resolver != nil && (opts.Resolver.Type == "full" || opts.Resolver.Type == "cache")
+	if hasNATSResolver && named == "" {
 		return nil, errors.New("using nats based account resolver - the system account needs to be specified in configuration or the operator jwt")
 	}
 	return t, nil

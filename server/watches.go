@@ -24,8 +24,10 @@ type followExporter interface {
 // subscribeToFollowedLocked passes the lifecycle events of the standing watches to e, or to nobody if e is nil. [O-48]
 func (s *Server) subscribeToFollowedLocked(e followExporter) {
 	acc := s.systemAccount()
+	if acc == nil {
+		return
+	}
 	switch {
-	case acc == nil:
 	case e == nil && s.followedSub != nil:
 		acc.RemoveHandler(s.followedSub)
 		s.followedSub = nil
@@ -55,7 +57,8 @@ type standingWatch struct {
 func (w standingWatch) hasSuccessor(next map[standingWatch]*watchserver.Watch) bool {
 	for n := range next {
 		waitsAsLong := cmp.Or(n.spec.ResponseTimeout, watch.DefaultResponseTimeout) >= cmp.Or(w.spec.ResponseTimeout, watch.DefaultResponseTimeout)
-		if n.spec.Account == w.spec.Account && n.spec.Subject == w.spec.Subject && n.exports == w.exports && waitsAsLong {
+		isSameWatch := n.spec.Account == w.spec.Account && n.spec.Subject == w.spec.Subject && n.exports == w.exports
+		if isSameWatch && waitsAsLong {
 			return true
 		}
 	}

@@ -69,9 +69,9 @@ func ParseAnnouncement(value string) (a Announcement, ok bool) {
 		return Announcement{}, false
 	}
 	var flags [1]byte
-	if !decodeHex(a.TraceID[:], value[:32]) || a.TraceID == (TraceID{}) ||
-		!decodeHex(a.SpanID[:], value[33:49]) || a.SpanID == (SpanID{}) ||
-		!decodeHex(flags[:], value[50:52]) {
+	hasTraceID := decodeHex(a.TraceID[:], value[:32]) && a.TraceID != (TraceID{})
+	hasSpanID := decodeHex(a.SpanID[:], value[33:49]) && a.SpanID != (SpanID{})
+	if !hasTraceID || !hasSpanID || !decodeHex(flags[:], value[50:52]) {
 		return Announcement{}, false
 	}
 	a.Flags, a.Position = flags[0], value[size:]

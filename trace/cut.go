@@ -72,8 +72,10 @@ const (
 // is followed by an egress to a client has the rank of that egress.
 func (r *Recorder) truncationRank(i int) int {
 	e := &r.events[i]
-	if e.typ == streamExportEvent && i+1 < len(r.events) && r.events[i+1].typ == egressEvent && !r.events[i+1].connKind.isLink() {
-		e = &r.events[i+1]
+	if e.typ == streamExportEvent && i+1 < len(r.events) {
+		if next := &r.events[i+1]; next.typ == egressEvent && !next.connKind.isLink() {
+			e = next
+		}
 	}
 	switch {
 	case e.typ == ingressEvent, e.typ == egressEvent && e.connKind.isLink():
@@ -102,12 +104,12 @@ func truncateHeader(block string, space int) (cut string, omitted int) {
 			needed = slices.Delete(needed, i, i+1)
 		} else {
 			scratch = appendString(appendString(scratch[:0], name), value)
-			if len(scratch)+len(":[],") <= space {
-				space -= len(scratch) + len(":[],")
-			} else {
+			size := len(scratch) + len(":[],")
+			if size > space {
 				omitted++
 				continue
 			}
+			space -= size
 		}
 		writeHeader(&b, name, value)
 	}

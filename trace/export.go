@@ -80,7 +80,8 @@ func (h *Headers) NewExport(fromLink, adhoc bool) (e Export, announced, ok bool)
 	e.Span, e.Parent = c.context, c.context.SpanID
 	if fromLink && announcement != "" {
 		a, valid := ParseAnnouncement(announcement)
-		if valid && a.Leads(e.Position) && (!c.found || a.TraceID == c.context.TraceID) {
+		isSameTrace := !c.found || a.TraceID == c.context.TraceID
+		if valid && a.Leads(e.Position) && isSameTrace {
 			e.Span = a.SpanContext
 			e.Parent = a.SpanID
 			announced = true

@@ -18,11 +18,14 @@ func (r *Recorder) SetLinkRule(cid uint64, text string, staysInDomain bool) {
 	}
 	rule := &linkRule{text, staysInDomain}
 	for i := len(r.events) - 1; i > 0; i-- {
-		switch e := &r.events[i]; {
-		case e.typ != egressEvent:
-		case cid == 0:
+		e := &r.events[i]
+		if e.typ != egressEvent {
+			continue
+		}
+		if cid == 0 {
 			return
-		case e.cid == cid && e.errorText != "":
+		}
+		if e.cid == cid && e.errorText != "" {
 			e.rule = rule
 			return
 		}

@@ -18,7 +18,9 @@ func (r *Recorder) Subject() string { return r.ingress.Subject }
 // ReceiverEvents returns the successful egresses to clients and all JetStream events.
 func (r *Recorder) ReceiverEvents() (list []Event) {
 	for i := range r.events {
-		if e := &r.events[i]; e.typ == jetStreamEvent || (e.typ == egressEvent && e.connKind == Client && e.errorText == "") {
+		e := &r.events[i]
+		reachedClient := e.typ == egressEvent && e.connKind == Client && e.errorText == ""
+		if reachedClient || e.typ == jetStreamEvent {
 			list = append(list, e.toEvent(r.start))
 		}
 	}

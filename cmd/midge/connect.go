@@ -83,7 +83,8 @@ func (c *connectFlags) register(flags *pflag.FlagSet, getenv func(string) string
 // applyTimeoutFromEnv makes NATS_TIMEOUT the default of --timeout, for a command that has the connection flags.
 func (p *program) applyTimeoutFromEnv(c *cobra.Command) error {
 	value, f := p.getenv("NATS_TIMEOUT"), c.Flags().Lookup("timeout")
-	if value == "" || f == nil || f.Changed || c.Flags().Lookup("context") == nil {
+	hasConnectionFlags := f != nil && c.Flags().Lookup("context") != nil
+	if value == "" || !hasConnectionFlags || f.Changed {
 		return nil
 	}
 	if err := f.Value.Set(value); err != nil {
@@ -100,8 +101,11 @@ func checkDurationFlags(c *cobra.Command) (err error) {
 		return nil
 	}
 	flags.VisitAll(func(f *pflag.Flag) {
-		switch d, typeErr := flags.GetDuration(f.Name); {
-		case typeErr != nil:
+		d, typeErr := flags.GetDuration(f.Name)
+		if typeErr != nil {
+			return
+		}
+		switch {
 		case d <= 0 && f.Name == "timeout":
 			err = remedy.With(fmt.Errorf("--timeout must be positive, got %v", d), "set --timeout or NATS_TIMEOUT to a time such as 5s")
 		case d < 0:
@@ -254,7 +258,8 @@ func (c *connectFlags) connect(name string, timeout time.Duration, more ...nats.
 	var certRequested atomic.Bool
 	o = append(o, c.detectCertificateRequest(&certRequested))
 	nc, err := nats.Connect(c.server, append(o, more...)...)
-	if errors.Is(err, nats.ErrAuthorization) && c.flags != nil && c.user != "" && c.password == "" && c.token == "" {
+	hasOnlyUser := c.user != "" && c.password == "" && c.token == ""
+	if errors.Is(err, nats.ErrAuthorization) && c.flags != nil && hasOnlyUser {
 		// Retry with the user name as a token, because the nats CLI accepts a token in --user.
 		c.user, c.token = "", c.user
 		nc, err = nats.Connect(c.server, slices.Concat(o, more, []nats.Option{nats.UserInfo("", ""), nats.Token(c.token)})...)

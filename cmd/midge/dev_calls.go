@@ -152,8 +152,11 @@ func (d controlCall) newRequest(base string, values map[string]string) (*http.Re
 	method, path, _ := strings.Cut(route, " ")
 	query, fields := url.Values{}, map[string]any{}
 	for _, param := range d.params {
-		switch value, given := values[param.name]; {
-		case !given:
+		value, given := values[param.name]
+		if !given {
+			continue
+		}
+		switch {
 		case d.isInPath(param) && strings.Trim(value, ".") == "":
 			return nil, fmt.Errorf("%q is not a valid %s", value, param.name)
 		case d.isInPath(param):

@@ -125,7 +125,8 @@ if a note is a problem, and 2 if the question could not be asked.`,
 func (f *explainFlags) guessConsumerCommand(c *cobra.Command, args []string) string {
 	names := slices.DeleteFunc(slices.Concat([]string{f.consumers.stream}, args, []string{f.consumers.consumer}), func(s string) bool { return s == "" })
 	isInvalid := func(name string) bool { return !api.ValidName(name) }
-	if len(args) == 0 || len(names) != 2 || slices.ContainsFunc(names, isInvalid) || slices.ContainsFunc(subjectFlagNames, c.Flags().Changed) {
+	namesConsumer := len(args) > 0 && len(names) == 2 && !slices.ContainsFunc(names, isInvalid)
+	if !namesConsumer || slices.ContainsFunc(subjectFlagNames, c.Flags().Changed) {
 		return ""
 	}
 	return "midge explain --stream " + shell.Quote(names[0]) + " --consumer " + shell.Quote(names[1]) + f.connect.repeatFlags()

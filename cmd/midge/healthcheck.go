@@ -152,7 +152,8 @@ func (h *healthcheck) healthzURL() (string, error) {
 		s = "http://" + s
 	}
 	u, err := url.Parse(s)
-	if err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") {
+	isHTTP := err == nil && (u.Scheme == "http" || u.Scheme == "https")
+	if !isHTTP || u.Host == "" {
 		return "", remedy.With(fmt.Errorf("invalid url %q", h.url), "it looks like http://127.0.0.1:8222/healthz")
 	}
 	if strings.Trim(u.Path, "/") == "" {

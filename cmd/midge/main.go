@@ -33,8 +33,11 @@ func main() {
 // run executes the command line args and returns the exit status.
 func (p *program) run(args []string) int {
 	args = p.trimImageProgramName(args)
-	if len(args) > 0 && isCommand(args[0]) && !(args[0] == "help" && !isHelpTopic(args[1:])) {
-		return p.runCommand(args)
+	if len(args) == 0 || !isCommand(args[0]) {
+		return p.runServer(args)
 	}
-	return p.runServer(args)
+	if args[0] == "help" && !isHelpTopic(args[1:]) {
+		return p.runServer(args)
+	}
+	return p.runCommand(args)
 }

@@ -173,7 +173,9 @@ func buildTLSConfigFromFlags(o *conf.Options) (config *tls.Config, err error) {
 	if config == nil {
 		config = &tls.Config{MinVersion: tls.VersionTLS12}
 	}
-	if b := o.TLSBlock; b == nil || len(config.Certificates) == 0 || b.CertFile != o.TLSCert || b.KeyFile != o.TLSKey {
+	b := o.TLSBlock
+	usesBlockFiles := b != nil && b.CertFile == o.TLSCert && b.KeyFile == o.TLSKey
+	if !usesBlockFiles || len(config.Certificates) == 0 {
 		config.Certificates, err = loadFlagCertificate(o)
 		if err != nil {
 			return nil, err

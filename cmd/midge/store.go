@@ -241,11 +241,12 @@ func (p *program) reportDamage(dir string, o file.Options) error {
 
 // printTornTail describes the incomplete data at the end of a stream's log, if there is any. [J-67]
 func (p *program) printTornTail(t *file.Torn) {
-	switch {
-	case t == nil:
-	case t.Cut:
+	if t == nil {
+		return
+	}
+	if t.Cut {
 		fmt.Fprintf(p.stdout, "  %s: is cut short after offset %d, by a crash or by damage; later messages may be lost\n", t.File, t.Offset)
-	default:
+	} else {
 		fmt.Fprintf(p.stdout, "  %s: %d bytes at %d are an unfinished write, normal after a crash\n", t.File, t.Bytes, t.Offset)
 	}
 }

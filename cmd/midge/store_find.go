@@ -29,7 +29,8 @@ func findStores(dir string, visited map[string]bool) (stores []string, err error
 		return nil, nil
 	}
 	isMsgs := filepath.Base(dir) == "msgs"
-	if metafile.HasSegments(vfs.OS{}, dir) || (isMsgs && (isStreamDir(filepath.Dir(dir)) || isNATSServerMsgsDir(dir))) {
+	isStreamMsgs := isMsgs && (isStreamDir(filepath.Dir(dir)) || isNATSServerMsgsDir(dir))
+	if isStreamMsgs || metafile.HasSegments(vfs.OS{}, dir) {
 		if !isMsgs && filepath.Base(filepath.Dir(abs)) != "cluster" {
 			dir = resolved // a link may hide the names by which isReplicated recognizes a store
 		}

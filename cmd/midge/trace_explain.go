@@ -45,8 +45,9 @@ func (f *traceFlags) fetchExplanation(r tracer.Request, s *tracer.Message) (*exp
 		ask.question.Account = cmp.Or(account, conf.GlobalAccount)
 	}
 	why, err := fetch()
+	asksAsSystemUser := f.explainCreds != "" && ask.config == ""
 	switch {
-	case err != nil && f.connect.jwtUser != "" && (f.explainCreds == "" || ask.config != ""):
+	case err != nil && f.connect.jwtUser != "" && !asksAsSystemUser:
 		return nil, replaceAdvice(err, "replace --explain with --explain-creds FILE, the credentials of a user of the system account")
 	case f.explainCreds != "" && (errors.Is(err, nats.ErrAuthorization) || errors.Is(err, errNotSystemUser)):
 		return nil, fmt.Errorf("--explain-creds: the server does not accept %q as a user of its system account", f.explainCreds)
@@ -90,7 +91,8 @@ func (p *program) explainWithoutTrace(f *traceFlags, r tracer.Request, failure e
 	fmt.Fprintln(out)
 	if isInboxDenied && !inbox.IsReply {
 		denial, err := f.fetchExplanation(tracer.Request{Subject: inbox.Dest}, nil)
-		if err == nil && denial.Rule == explain.ByPermission && denial.Because != nil && denial.Because.At != "" {
+		isByPermission := err == nil && denial.Rule == explain.ByPermission
+		if isByPermission && denial.Because != nil && denial.Because.At != "" {
 			return remedy.With(failure, "%s: %s", denial.Because.At, strings.ReplaceAll(denial.Because.Text, inbox.Dest, inbox.Pattern))
 		}
 	}

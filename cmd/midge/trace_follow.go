@@ -55,14 +55,15 @@ func (p *program) followStreamEvents(t *tracer.Tracer, msg *tracer.Message, f *t
 	}
 	messages := buildTimeline(msg)
 	isFollowed := messages[0].Headline().IsFollowed
-	switch got := outcome.Judge(msg.Collector.Root()); {
-	case shown > 0:
-	case isFollowed:
-		fmt.Fprintln(p.stdout, "none")
-	case len(outcome.Select(slices.Concat(got.Receivers, got.Unseen), outcome.Stream)) == 0:
-		fmt.Fprintln(p.stdout, "none; the trace shows no stream that stored the message")
-	default:
-		fmt.Fprintln(p.stdout, "none; a message is followed only in the streams of your own account, on a midge that no tracing domain hides")
+	if shown <= 0 {
+		switch got := outcome.Judge(msg.Collector.Root()); {
+		case isFollowed:
+			fmt.Fprintln(p.stdout, "none")
+		case len(outcome.Select(slices.Concat(got.Receivers, got.Unseen), outcome.Stream)) == 0:
+			fmt.Fprintln(p.stdout, "none; the trace shows no stream that stored the message")
+		default:
+			fmt.Fprintln(p.stdout, "none; a message is followed only in the streams of your own account, on a midge that no tracing domain hides")
+		}
 	}
 	if !isFollowed {
 		return nil

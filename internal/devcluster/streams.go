@@ -247,7 +247,11 @@ func (sys *System) listReplicas(id streamID) (total int, available []*Node) {
 	}
 	var members []string
 	for _, n := range sys.Nodes()[:sys.numClusterServers()] {
-		if e := n.instance.Load().JetStream(); e != nil && n.State() != Stopped && (members == nil || n.isReachable()) {
+		e := n.instance.Load().JetStream()
+		if e == nil || n.State() == Stopped {
+			continue
+		}
+		if members == nil || n.isReachable() {
 			if known := e.StreamMembers(id.account, id.name); known != nil {
 				members = known
 			}

@@ -141,12 +141,13 @@ func (l *GatewayLink) fillSubscriptions(accounts []*AccountGatewayz, o *Gatewayz
 	}
 	l.EachInterest(func(account, subject, queue string) {
 		i := slices.IndexFunc(accounts, func(a *AccountGatewayz) bool { return a.Name == account })
-		switch {
-		case i < 0:
-		case o.AccountSubscriptionsDetail:
+		if i < 0 {
+			return
+		}
+		if o.AccountSubscriptionsDetail {
 			accounts[i].SubsDetail = append(accounts[i].SubsDetail,
 				SubDetail{Account: account, Subject: subject, Queue: queue, Cid: l.Conn.ID()})
-		default:
+		} else {
 			accounts[i].Subs = append(accounts[i].Subs, subject)
 		}
 	})

@@ -103,7 +103,8 @@ func (m *Monitor) recoverHandlerPanic(w http.ResponseWriter, r *http.Request) {
 // a slash. The result begins with a slash.
 func cutBasePath(base, path string) (string, bool) {
 	rest, ok := strings.CutPrefix(strings.TrimPrefix(path, "/"), base)
-	if !ok || (base != "" && rest != "" && rest[0] != '/') {
+	splitsSegment := base != "" && rest != "" && rest[0] != '/'
+	if !ok || splitsSegment {
 		return "", false
 	}
 	return "/" + strings.TrimPrefix(rest, "/"), true

@@ -127,8 +127,10 @@ func (s *natsServer) resolvePath(name string) (string, error) {
 func (s *natsServer) flag(names ...string) string {
 	for i, arg := range s.args[1:] {
 		name, value, hasValue := strings.Cut(strings.TrimLeft(arg, "-"), "=")
+		if !strings.HasPrefix(arg, "-") || (name != names[0] && name != names[1]) {
+			continue
+		}
 		switch {
-		case !strings.HasPrefix(arg, "-") || (name != names[0] && name != names[1]):
 		case hasValue:
 			return value
 		case names[0] == "js" || i+2 == len(s.args):

@@ -174,7 +174,11 @@ func (d *delayedMsg) runWithNewPublisher(handle func(*core.Publisher, *core.Msg)
 // publishDelayed delivers m. If m is a request and has no receiver, the client is sent a "no responders" status,
 // provided that it enabled no_responders in CONNECT.
 func publishDelayed(p *core.Publisher, m *core.Msg) {
-	if connect := p.Conn().ConnectOptions(); !p.Publish(m) && len(m.Reply) > 0 && connect != nil && connect.NoResponders {
+	connect := p.Conn().ConnectOptions()
+	if p.Publish(m) {
+		return
+	}
+	if len(m.Reply) > 0 && connect != nil && connect.NoResponders {
 		p.PublishInternal(m.Account, m.Reply, nil, protocol.AppendNoResponders(nil, m.Subject), nil)
 	}
 }

@@ -99,8 +99,10 @@ func (fs *Faults) choose(m faultCandidate) *addedFault {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	for _, f := range fs.list {
+		if !f.matches(m) {
+			continue
+		}
 		switch {
-		case !f.matches(m):
 		case m.traceOnly:
 			return f
 		case f.Probability == 0 || f.random.Float64() < f.Probability:

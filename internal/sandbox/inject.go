@@ -143,7 +143,7 @@ func (h *brokerHooks) InterceptDelivery(p *core.Publisher, sub *core.Subscriptio
 // chooseDeliveryFault returns the fault to inject into the delivery of m to c, or nil. The fault either drops or
 // delays. Its ID is 0 if the fault has hit the request that m responds to.
 func (h *brokerHooks) chooseDeliveryFault(c *core.Conn, subject []byte, m *core.Msg) *fault.Effect {
-	if h.Faults.lostReplies.shouldDropReply(c, m.Subject) {
+	if h.Faults.lostReplies.claimReply(c, m.Subject) {
 		return &fault.Effect{Drop: true}
 	}
 	if c.Name() == ControlClient {

@@ -76,8 +76,9 @@ func (l *lostReplies) addLocked(key replyKey) *lostReply {
 	return r
 }
 
-// shouldDropReply reports whether a message with the given subject is a reply that must not reach the client c.
-func (l *lostReplies) shouldDropReply(c *core.Conn, subject []byte) bool {
+// claimReply reports whether a message with the given subject is a reply that must not reach the client c. If so,
+// it counts the reply as lost.
+func (l *lostReplies) claimReply(c *core.Conn, subject []byte) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.subjects) == 0 {

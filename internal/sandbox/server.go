@@ -53,7 +53,9 @@ func (s *Server) Clients(account, name string) (list []*core.Conn) {
 		if !c.Kind().IsClient() || isClosed || acc == nil {
 			return true
 		}
-		if (account == "" || acc.Name() == account) && (name == "" || c.Name() == name) {
+		matchesAccount := account == "" || acc.Name() == account
+		matchesName := name == "" || c.Name() == name
+		if matchesAccount && matchesName {
 			list = append(list, c)
 		}
 		return true

@@ -150,11 +150,10 @@ func setInheritedDefaults(c *ConsumerConfig, env *ConsumerEnv) *Error {
 			}
 		}
 	}
-	if c.InactiveThreshold == 0 {
+	// A direct consumer gets no default threshold, because it is removed together with the mirror or source that
+	// owns it.
+	if c.InactiveThreshold == 0 && !c.Direct {
 		switch {
-		// A direct consumer gets no default threshold, because it is removed together with the mirror or source that
-		// owns it.
-		case c.Direct:
 		case l.InactiveThreshold > 0:
 			if env.pedantic {
 				return ErrPedantic.With("inactive_threshold must be set if it's configured in stream limits")

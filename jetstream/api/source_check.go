@@ -131,7 +131,9 @@ func checkSources(c *StreamConfig, env *StreamEnv) *Error {
 			}
 			continue
 		}
-		if o := env.Origin(s.Name); o != nil && c.MaxMsgSize > 0 && o.MaxMsgSize > 0 && c.MaxMsgSize < o.MaxMsgSize {
+		o := env.Origin(s.Name)
+		areBothLimited := o != nil && c.MaxMsgSize > 0 && o.MaxMsgSize > 0
+		if areBothLimited && c.MaxMsgSize < o.MaxMsgSize {
 			return ErrSourceMaxMessageSizeTooBig
 		}
 	}

@@ -384,7 +384,8 @@ func checkSubjects(c *StreamConfig, _ *StreamEnv) *Error {
 			return errInvalid("capturing all subjects requires replicas of 1")
 		}
 		for _, r := range reservedSubjects {
-			if !c.NoAck && subject.Overlaps(s, r.pattern) && (r.free == "" || !subject.IsSubset(s, r.free)) {
+			isExempt := c.NoAck || (r.free != "" && subject.IsSubset(s, r.free))
+			if !isExempt && subject.Overlaps(s, r.pattern) {
 				return errInvalid("%s", r.why)
 			}
 		}

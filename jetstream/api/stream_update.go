@@ -142,7 +142,9 @@ func (c *StreamConfig) Shown() *StreamConfig {
 // Stamp records in the metadata the minimum API level that the consumer's features require.
 func (c *ConsumerConfig) Stamp() {
 	level := 0
-	if (c.PauseUntil != nil && !c.PauseUntil.IsZero()) || len(c.PriorityGroups) > 0 || c.PriorityPolicy != PriorityNone {
+	usesPause := c.PauseUntil != nil && !c.PauseUntil.IsZero()
+	usesPriorities := len(c.PriorityGroups) > 0 || c.PriorityPolicy != PriorityNone
+	if usesPause || usesPriorities {
 		level = 1
 	}
 	if c.AckPolicy == AckFlowControl {

@@ -30,8 +30,10 @@ func (k *subjectSizeChecker) checkSubjects(what string, subjects ...string) {
 // checkName checks the length of a name and that it has no whitespace. It is for names that are sent in control lines
 // and are not validated anywhere else.
 func (k *subjectSizeChecker) checkName(what, name string, maxBytes int) {
+	if k.err != nil {
+		return
+	}
 	switch {
-	case k.err != nil:
 	case len(name) > maxBytes:
 		k.err = errInvalid("%s is too long, maximum allowed is %d", what, maxBytes)
 	case strings.ContainsAny(name, " \t\r\n"):

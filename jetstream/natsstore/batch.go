@@ -57,7 +57,8 @@ var errFound = errors.New("found")
 // If so, it records the batch, so that Visit also yields the batch's remaining messages.
 func (s *Stream) findPartialBatch() error {
 	subdirs, err := fs.ReadDir(s.dir, batchesDir)
-	if errors.Is(err, fs.ErrNotExist) || (err == nil && len(subdirs) == 0) || s.indexUpToDate {
+	hasNoBatches := errors.Is(err, fs.ErrNotExist) || (err == nil && len(subdirs) == 0)
+	if hasNoBatches || s.indexUpToDate {
 		return nil
 	}
 	if err != nil {

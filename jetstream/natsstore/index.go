@@ -185,7 +185,8 @@ func parseIndex(r *bufio.Reader, reserve reserveMemoryFunc) (*index, error) {
 	var head [2]byte
 	n.readFull(head[:])
 	version := head[1]
-	if n.err != nil || head[0] != indexMagic || version < 1 || version > indexVersion {
+	isKnownVersion := version >= 1 && version <= indexVersion
+	if n.err != nil || head[0] != indexMagic || !isKnownVersion {
 		return nil, errMalformedIndex
 	}
 	x := new(index)
@@ -282,7 +283,8 @@ func parseBlockIndex(r io.Reader, reserve reserveMemoryFunc) (*index, error) {
 	n := &indexDecoder{Reader: bufio.NewReader(r), reserve: reserve}
 	var head [2]byte
 	n.readFull(head[:])
-	if n.err != nil || head[0] != commonMagic || head[1] < 1 || head[1] > 2 {
+	isKnownVersion := head[1] == 1 || head[1] == 2
+	if n.err != nil || head[0] != commonMagic || !isKnownVersion {
 		return nil, errMalformedIndex
 	}
 	x := new(index)

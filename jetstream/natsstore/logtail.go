@@ -132,13 +132,14 @@ func (r *logReader) initFromSnapshot(snapshot []byte) {
 	}
 	r.numRejected = s.Refused
 	r.lastRecords = slices.DeleteFunc(r.lastRecords, func(end store.Record) bool { return end.Seq <= s.LastSeq || end.Seq > r.Last })
-	switch {
-	case s.LastSeq <= r.lastSeq:
-	case s.Messages == 0:
+	if s.LastSeq <= r.lastSeq {
+		return
+	}
+	if s.Messages == 0 {
 		// The snapshot shows an empty stream, so the messages up to its last sequence were removed, not lost. Skip
 		// their sequences without counting them as missing.
 		r.addSkippedSeqs(s.LastSeq - r.lastSeq)
-	default:
+	} else {
 		r.addMissingSeqs(s.LastSeq - r.lastSeq)
 	}
 }
@@ -252,7 +253,7 @@ func (r *logReader) readMessage(m *loggedMessage) error {
 	if m.number <= r.numRejected {
 		return errLogOutOfOrder
 	}
-	seq, repeated := m.number-r.numRejected, r.isDuplicate(m)
+	seq, repeated := m.number-r.numRejected, r.deduplicate(m)
 	switch {
 	case r.alignWithStoredMessages(m), seq <= r.Last && r.lastSeq == r.Last:
 		r.reset()
@@ -275,9 +276,9 @@ func (r *logReader) readMessage(m *loggedMessage) error {
 	return nil
 }
 
-// isDuplicate reports whether nats-server rejected m as a duplicate when it applied the log. If not, it records the ID
+// deduplicate reports whether nats-server rejected m as a duplicate when it applied the log. If not, it records the ID
 // of m for later calls.
-func (r *logReader) isDuplicate(m *loggedMessage) bool {
+func (r *logReader) deduplicate(m *loggedMessage) bool {
 	id := protocol.HeaderValue(m.Header, "Nats-Msg-Id")
 	if m.checked || r.Mirror || len(id) == 0 {
 		return false

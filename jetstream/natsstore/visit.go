@@ -47,13 +47,14 @@ func (v *Visitor) reportLostMessages(last uint64, seen func(uint64, int64)) {
 // After a power loss, the index's last message may be live but missing from the blocks. Its sequence is then passed to
 // v.Damaged instead, if that callback is set.
 func (v *Visitor) reportLastIndexedSeq(x *index, last uint64, seen func(uint64, int64)) {
-	switch {
-	case x == nil:
-	case x.last > last && x.isLive(x.last) && v.Damaged != nil:
-		v.Damaged(x.last)
-	default:
-		seen(x.last, x.lastTime)
+	if x == nil {
+		return
 	}
+	if x.last > last && x.isLive(x.last) && v.Damaged != nil {
+		v.Damaged(x.last)
+		return
+	}
+	seen(x.last, x.lastTime)
 }
 
 // Blocks returns the number of blocks that Visit reads, including the staged blocks of an incompletely stored atomic

@@ -112,7 +112,8 @@ func (c *Collector) subtreeComplete(m *trace.Message, hop string) bool {
 			continue
 		}
 		child := c.byHop[e.Hop]
-		if (child == nil && e.Error == "") || (child != nil && !c.subtreeComplete(child, e.Hop)) {
+		isMissing := child == nil && e.Error == ""
+		if isMissing || (child != nil && !c.subtreeComplete(child, e.Hop)) {
 			return false
 		}
 	}

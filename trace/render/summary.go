@@ -87,7 +87,8 @@ func (t *treeTotals) add(n *link.Node, e *trace.Event) {
 		t.elapsed = max(t.elapsed, d)
 		t.skewed = t.skewed || d < 0
 	}
-	if e.Type != trace.EgressType || e.Kind == trace.Client || outcome.HasFailed(e) || n.IsOnWayBack() {
+	isToServer := e.Type == trace.EgressType && e.Kind != trace.Client
+	if !isToServer || outcome.HasFailed(e) || n.IsOnWayBack() {
 		return
 	}
 	if kindStyles[e.Kind].label == "" {

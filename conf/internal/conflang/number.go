@@ -73,7 +73,8 @@ func isDate(w string) bool {
 		return false
 	}
 	for i := range len(form) {
-		if (form[i] == '0' && (w[i] < '0' || w[i] > '9')) || (form[i] != '0' && w[i] != form[i]) {
+		isWantedDigit := form[i] == '0' && '0' <= w[i] && w[i] <= '9'
+		if !isWantedDigit && w[i] != form[i] {
 			return false
 		}
 	}

@@ -204,12 +204,18 @@ func (p *parser) parseEntries(t *Tree, end byte) {
 // comment or the end of the map.
 func (p *parser) checkTerminator(end byte) {
 	p.skipBlanks()
-	switch c := p.peek(); {
-	case p.offset == len(p.text), c == '\n', c == ',', c == ';', end != 0 && c == end, p.skipComment():
-	case end == 0 && p.skipSurplusBraces():
-	case end == 0:
+	c := p.peek()
+	isSeparator := c == '\n' || c == ',' || c == ';'
+	isEnd := p.offset == len(p.text) || (end != 0 && c == end)
+	if isSeparator || isEnd || p.skipComment() {
+		return
+	}
+	if end == 0 && p.skipSurplusBraces() {
+		return
+	}
+	if end == 0 {
 		p.fail("Expected a top-level value to end with a new line, comment or EOF, but got '%c' instead.", p.peekRune())
-	default:
+	} else {
 		p.fail("Expected a map value terminator \",\" or a map terminator \"}\", but got '%c' instead.", p.peekRune())
 	}
 }
@@ -224,7 +230,8 @@ func (p *parser) parseEntry(t *Tree) {
 	}
 	key := p.parseKey()
 	p.skipBlanks()
-	if !quoted && strings.EqualFold(key, "include") && p.peek() != ':' && p.peek() != '=' {
+	isAssignment := p.peek() == ':' || p.peek() == '='
+	if !quoted && strings.EqualFold(key, "include") && !isAssignment {
 		p.parseInclude(t)
 		return
 	}

@@ -76,11 +76,12 @@ func (p *parser) parseArray() []*Node {
 		}
 		list = append(list, p.parseValue())
 		p.skipSpaceAndComments()
-		switch c := p.peek(); {
-		case c == ',':
+		if p.peek() == ',' {
 			p.offset++
-		case p.offset == len(p.text), c == ']', p.line > list[len(list)-1].End.Line:
-		default:
+			continue
+		}
+		isTerminated := p.offset == len(p.text) || p.peek() == ']' || p.line > list[len(list)-1].End.Line
+		if !isTerminated {
 			p.fail("Expected an array value terminator \",\" or an array terminator \"]\", but got '%c' instead.", p.peekRune())
 		}
 	}

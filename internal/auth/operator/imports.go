@@ -63,14 +63,13 @@ func (m *Manager) compileImports(a *account, now time.Time) (streams []*core.Str
 func importSubjects(im *jwt.Import) (remote, local string) {
 	remote, local = string(im.Subject), string(im.LocalSubject)
 	to := im.GetTo()
-	switch {
-	case to == "" || local != "":
-	case im.IsStream():
-		local = to + "." + remote
-	default:
-		remote, local = to, remote
+	if to == "" || local != "" {
+		return remote, local
 	}
-	return remote, local
+	if im.IsStream() {
+		return remote, to + "." + remote
+	}
+	return to, remote
 }
 
 // authorizeImport finds the account's export that allows another account, identified by importer, to import a subject.

@@ -165,19 +165,22 @@ func (m *Manager) Opened(c *core.Conn) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	a := m.accounts[c.Account().Name()]
-	switch {
-	case a != nil && !m.accountMayConnect(a.id):
+	if a != nil && !m.accountMayConnect(a.id) {
 		c.Fail(protocol.ErrAuthorization)
-	case a == u.admittedBy:
-	case a == nil:
+		return
+	}
+	if a == u.admittedBy {
+		return // the claims have not changed
+	}
+	if a == nil {
 		c.Fail(protocol.ErrAuthorization)
-	default:
-		next, e := a.recheckGrant(c, time.Now())
-		if e != nil {
-			c.Fail(e)
-		} else if next != nil {
-			c.Peer().Regrant(next)
-		}
+		return
+	}
+	next, e := a.recheckGrant(c, time.Now())
+	if e != nil {
+		c.Fail(e)
+	} else if next != nil {
+		c.Peer().Regrant(next)
 	}
 }
 

@@ -127,14 +127,15 @@ func (t *permissionTemplate) placeholderValues(placeholder string) ([]string, er
 	}
 	function, rest, _ := strings.Cut(call, "(")
 	key, isClosed := strings.CutSuffix(rest, ")")
-	switch {
-	case !isClosed:
-	case function == "tag":
-		return tagValues(t.user.Tags, key), nil
-	case function == "account-tag":
-		return tagValues(t.account.Tags, key), nil
-	case strings.EqualFold(function, "tag"), strings.EqualFold(function, "account-tag"):
-		return nil, nil // nats-server admits the user, but finds no tag
+	if isClosed {
+		switch {
+		case function == "tag":
+			return tagValues(t.user.Tags, key), nil
+		case function == "account-tag":
+			return tagValues(t.account.Tags, key), nil
+		case strings.EqualFold(function, "tag"), strings.EqualFold(function, "account-tag"):
+			return nil, nil // nats-server admits the user, but finds no tag
+		}
 	}
 	return nil, fmt.Errorf("template operation in %q is not defined", call)
 }

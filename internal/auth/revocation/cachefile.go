@@ -135,16 +135,17 @@ func readEntries(r io.Reader, add func(fingerprint, entry)) error {
 	}
 	for {
 		line, err := lines.ReadSlice('\n')
-		switch {
-		case errors.Is(err, bufio.ErrBufferFull):
-		case errors.Is(err, io.EOF):
+		if errors.Is(err, bufio.ErrBufferFull) {
+			continue
+		}
+		if errors.Is(err, io.EOF) {
 			return nil
-		case err != nil:
+		}
+		if err != nil {
 			return err
-		default:
-			if key, e, ok := parseEntry(line); ok {
-				add(key, e)
-			}
+		}
+		if key, e, ok := parseEntry(line); ok {
+			add(key, e)
 		}
 	}
 }

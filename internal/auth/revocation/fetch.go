@@ -50,7 +50,9 @@ func newClient() *http.Client {
 // httpResponderURLs returns the http and https URLs in the given list, up to maxResponders of them. [V-2]
 func httpResponderURLs(list []string) (urls []string) {
 	for _, text := range list {
-		if u, err := url.Parse(text); err == nil && (u.Scheme == "http" || u.Scheme == "https") && len(urls) < maxResponders {
+		u, err := url.Parse(text)
+		isHTTP := err == nil && (u.Scheme == "http" || u.Scheme == "https")
+		if isHTTP && len(urls) < maxResponders {
 			urls = append(urls, text)
 		}
 	}

@@ -94,13 +94,13 @@ func (m *Manager) fetchStaples(p, old *OCSPPlan) error {
 		if s.latest().revoked() {
 			err = s.revokedError()
 		}
-		switch {
-		case err == nil:
-		case p.stopsOnRevocation(), p.stapleRequired && !errors.Is(err, ErrRevoked):
-			return err
-		default:
-			m.deps.Log.Errorf("%v", err)
+		if err == nil {
+			continue
 		}
+		if p.stopsOnRevocation() || (p.stapleRequired && !errors.Is(err, ErrRevoked)) {
+			return err
+		}
+		m.deps.Log.Errorf("%v", err)
 	}
 	return nil
 }
@@ -181,13 +181,15 @@ func (m *Manager) renewDueStaples(p *OCSPPlan) {
 			continue
 		}
 		err := m.renewStaple(s)
-		switch now := m.plan.Load(); {
+		now := m.plan.Load()
 		// There is nothing to report if the renewal succeeded, the Manager was stopped, or a reload has replaced the
 		// staple.
-		case err == nil, m.ctx.Err() != nil, now.staples[key] != s:
-		case errors.Is(err, ErrRevoked) && now.stopsOnRevocation():
+		if err == nil || m.ctx.Err() != nil || now.staples[key] != s {
+			continue
+		}
+		if errors.Is(err, ErrRevoked) && now.stopsOnRevocation() {
 			m.deps.OnOwnCertRevoked(err)
-		default:
+		} else {
 			m.deps.Log.Errorf("%v", err)
 		}
 	}

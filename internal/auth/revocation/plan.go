@@ -138,7 +138,8 @@ func (p *OCSPPlan) addStaples(e endpoint, old *OCSPPlan) error {
 	if !e.canStaple || p.mode == conf.OCSPModeNever {
 		return nil
 	}
-	if p.mode == conf.OCSPModeAlways && (cfg.GetCertificate != nil || (cfg.GetConfigForClient != nil && len(cfg.Certificates) == 0)) {
+	usesCallback := cfg.GetCertificate != nil || (cfg.GetConfigForClient != nil && len(cfg.Certificates) == 0)
+	if p.mode == conf.OCSPModeAlways && usesCallback {
 		return errors.New("certificates from a callback cannot be stapled: list them in Certificates")
 	}
 	for _, c := range cfg.Certificates {

@@ -41,8 +41,10 @@ func cgroupMemoryLimit(root fs.FS) int64 {
 	}
 	for line := range strings.Lines(string(text)) {
 		f := strings.SplitN(strings.TrimSpace(line), ":", 3) // fields: hierarchy id, controllers, cgroup path
+		if len(f) < 3 {
+			continue
+		}
 		switch {
-		case len(f) < 3:
 		case f[1] == "":
 			look("sys/fs/cgroup", f[2], "memory.max", "")
 			// Above memory.high, the kernel throttles a process without swap until it all but stands still.

@@ -138,8 +138,7 @@ func usableAddresses(host string, addrs []net.Addr, includeLoopback bool) []stri
 		switch {
 		case ip.IsLoopback():
 			local = append(local, ip)
-		case ip.IsLinkLocalUnicast(), ip.IsMulticast(), ip.IsUnspecified():
-		default:
+		case !ip.IsLinkLocalUnicast() && !ip.IsMulticast() && !ip.IsUnspecified():
 			reachable = append(reachable, ip)
 		}
 	}

@@ -115,10 +115,11 @@ func findKeyCandidates(text string) (list []keyCandidate) {
 func valueEnd(text string, at, limit int) int {
 	depth := 0
 	for i := at; i < limit; i++ {
+		mayOpen := i == at || depth > 0
 		switch c := text[i]; {
-		case (c == '"' || c == '\'') && (i == at || depth > 0):
+		case mayOpen && (c == '"' || c == '\''):
 			i = quoteEnd(text[:limit], i)
-		case (c == '{' || c == '[' || c == '(') && (i == at || depth > 0):
+		case mayOpen && (c == '{' || c == '[' || c == '('):
 			depth++
 		case depth > 0:
 			if c == '}' || c == ']' || c == ')' {

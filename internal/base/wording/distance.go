@@ -51,7 +51,8 @@ func countEdits(a, b string, limit, swapCost int) int {
 			change := last[j]
 			if a[i] != b[j] {
 				change++
-				if i > 0 && j > 0 && a[i] == b[j-1] && a[i-1] == b[j] {
+				isSwap := i > 0 && j > 0 && a[i] == b[j-1] && a[i-1] == b[j]
+				if isSwap {
 					change = min(change, before[j-1]+swapCost)
 				}
 			}

@@ -140,6 +140,7 @@ func convert(text string) ([]Request, error) {
 		case errors.Is(err, io.EOF):
 			return append(p.streams, p.consumers...), nil
 		case err != nil:
+			return nil, err
 		case value[0] == '[':
 			err = p.addList(value, scope{})
 		default:

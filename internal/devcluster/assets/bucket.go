@@ -51,8 +51,9 @@ func (p *parser) addBucket(o object, in scope) error {
 	if b.Compression {
 		c.Compression = api.S2Compression
 	}
+	hasKeyValueOptions := b.History != 0 || b.MaxValueSize != 0 || b.MarkerTTL != 0
 	switch {
-	case in.list == objectStoreList && (b.History != 0 || b.MaxValueSize != 0 || b.MarkerTTL != 0):
+	case in.list == objectStoreList && hasKeyValueOptions:
 		return errors.New(`an object store has no "history", "max_value_size" or "limit_marker_ttl"`)
 	case in.list == objectStoreList:
 		c.Name, c.Subjects = "OBJ_"+b.Bucket, []string{"$O." + b.Bucket + ".C.>", "$O." + b.Bucket + ".M.>"}

@@ -34,7 +34,10 @@ func (s *metricEmitter) emitVarz(z *monitor.Varz) {
 func (s *metricEmitter) emitStruct(prefix string, o reflect.Value) {
 	for f, v := range o.Fields() {
 		key, options, _ := strings.Cut(f.Tag.Get("json"), ",")
-		if !f.IsExported() || key == "-" || slices.Contains(varzSkippedKeys, key) || (strings.HasPrefix(options, "omit") && v.IsZero()) {
+		if !f.IsExported() || key == "-" || slices.Contains(varzSkippedKeys, key) {
+			continue
+		}
+		if strings.HasPrefix(options, "omit") && v.IsZero() {
 			continue
 		}
 		if v.Kind() == reflect.Pointer {

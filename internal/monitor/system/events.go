@@ -134,11 +134,9 @@ func (s *System) disconnectEvent(c *core.Conn, reason string) func() any {
 	f := c.Stats()
 	now := time.Now().UTC()
 	ci.Stop = &now
-	switch {
-	case ci.Account != "":
-	case c.Kind().IsClient():
+	if ci.Account == "" && c.Kind().IsClient() {
 		ci.Account = core.GlobalAccount // the client never authenticated, so it has no account
-	default:
+	} else if ci.Account == "" {
 		ci.Account = "N/A"
 	}
 	if rtt := c.RTT(); rtt > 0 {

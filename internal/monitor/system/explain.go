@@ -153,11 +153,14 @@ func (s *System) visit(a explain.Arrival, maxBytes int) *explain.Visit {
 // findArrivalLink returns a connection on which the message would arrive, or nil.
 func (s *System) findArrivalLink(a explain.Arrival) (found *core.Conn) {
 	s.broker.EachConn(func(c *core.Conn) bool {
-		if !c.Kind().IsLink() || c.Kind().TraceKind() != a.Kind || c.PeerServerID() != a.From || (!c.Kind().IsGateway() && c.LinkRules() == nil) {
+		leadsToSender := c.Kind().IsLink() && c.Kind().TraceKind() == a.Kind && c.PeerServerID() == a.From
+		if !leadsToSender || (!c.Kind().IsGateway() && c.LinkRules() == nil) {
 			return true
 		}
 		if l, ok := c.Peer().(core.LeafnodeLink); ok {
-			if (a.Account != "" && a.Account != c.Account().Name()) || (l.PeerAccount() != "" && l.PeerAccount() != a.FromAccount) {
+			hasOtherAccount := a.Account != "" && a.Account != c.Account().Name()
+			hasOtherPeerAccount := l.PeerAccount() != "" && l.PeerAccount() != a.FromAccount
+			if hasOtherAccount || hasOtherPeerAccount {
 				return true
 			}
 		}

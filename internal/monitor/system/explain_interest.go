@@ -263,7 +263,8 @@ func newLinkEnd(c *core.Conn) *explain.LinkEnd {
 // LinkEnds implements explain.Interest.
 func (b *brokerInterest) LinkEnds(account string) (ends []*explain.LinkEnd) {
 	b.system.broker.EachConn(func(c *core.Conn) bool {
-		if c.Kind().IsLink() && c.LinkRules() != nil && (c.Kind().IsRoute() || c.Account().Name() == account) {
+		hasRules := c.Kind().IsLink() && c.LinkRules() != nil
+		if hasRules && (c.Kind().IsRoute() || c.Account().Name() == account) {
 			ends = append(ends, newLinkEnd(c))
 		}
 		return true

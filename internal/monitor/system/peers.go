@@ -214,7 +214,11 @@ func (s *System) handleServerStatsz(p *core.Publisher, id, body string, apiUnrea
 // SubscriptionChanged implements core.SubscriptionObserver. It publishes this server's statistics immediately when
 // another server subscribes to STATSZ events.
 func (s *System) SubscriptionChanged(sub *core.Subscription, by int32) {
-	if sub.Account() != s.account || !s.watchingServers.Load() || by <= 0 || sub.Conn() == nil || !sub.Conn().Kind().IsLink() {
+	if sub.Account() != s.account || !s.watchingServers.Load() {
+		return
+	}
+	isNewRemoteInterest := by > 0 && sub.Conn() != nil && sub.Conn().Kind().IsLink()
+	if !isNewRemoteInterest {
 		return
 	}
 	if subj := sub.Subject(); strings.HasPrefix(subj, serverEventPrefix) && strings.HasSuffix(subj, statszSuffix) {

@@ -163,7 +163,10 @@ func (s *System) enforceConnLimitLocked(acc *core.Account, e *remoteConns) {
 	}
 	acc.SetRemoteConns(sum, leafnodes)
 	acc.CloseExcessConns(before)
-	if clients, _ := acc.ConnCount(); e.awaitingPeers || sum == before || acc.Limits().Connections < 0 || clients+sum <= acc.Limits().Connections {
+	clients, _ := acc.ConnCount()
+	limit := acc.Limits().Connections
+	hasExcess := limit >= 0 && clients+sum > limit
+	if e.awaitingPeers || sum == before || !hasExcess {
 		return
 	}
 	e.awaitingPeers = true

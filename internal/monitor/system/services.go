@@ -117,7 +117,9 @@ func (s *System) matchesServerFilter(r *request) bool {
 		}
 		return strings.Contains(have, want)
 	}
-	if !fits(block.Name, f.Name) || !fits(block.Cluster, f.Cluster) || !fits(block.Host, f.Host) || (f.Domain != "" && f.Domain != block.Domain) {
+	fitsNames := fits(block.Name, f.Name) && fits(block.Cluster, f.Cluster) && fits(block.Host, f.Host)
+	fitsDomain := f.Domain == "" || f.Domain == block.Domain
+	if !fitsNames || !fitsDomain {
 		return false
 	}
 	for _, t := range f.Tags {

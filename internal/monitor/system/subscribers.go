@@ -42,7 +42,8 @@ func (s *System) serveSubscriberCounts() error {
 	onRequest := func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		f := strings.Fields(string(m.Payload()))
 		c := p.Conn()
-		if len(m.Reply) == 0 || len(f) == 0 || (c != nil && (c.Kind().IsRoute() || c.Kind().IsGateway())) {
+		isForwarded := c != nil && (c.Kind().IsRoute() || c.Kind().IsGateway())
+		if len(m.Reply) == 0 || len(f) == 0 || isForwarded {
 			// Ignore invalid requests. Also ignore a request that arrived over a route or gateway, because the server
 			// where it was published handles it.
 			return true
@@ -120,7 +121,8 @@ func (s *System) countLocalSubscribers(i *subscriberQuery) (n int) {
 	}
 	for sub := range acc.Subscriptions() {
 		c := sub.Conn()
-		if c == nil || (!c.Kind().IsClient() && !c.Kind().IsLeafnode()) || (i.Queue != "" && sub.Queue() != i.Queue) {
+		isLocal := c != nil && (c.Kind().IsClient() || c.Kind().IsLeafnode())
+		if !isLocal || (i.Queue != "" && sub.Queue() != i.Queue) {
 			continue
 		}
 		if subject.Overlaps(sub.Subject(), i.Subject) {

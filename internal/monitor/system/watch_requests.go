@@ -76,7 +76,8 @@ func (s *System) handleWatchRequest(p *core.Publisher, _ *core.Subscription, m *
 		return s.jobs.Push(func(p *core.Publisher) { s.sendWatchResponse(p, reply, nil, &watchError{code, text}) })
 	}
 	c := p.Conn()
-	if _, imported := p.RequesterAccount(m); imported || !m.From.IsClient() || c == nil || c.Account() != s.account {
+	isFromSystemUser := m.From.IsClient() && c != nil && c.Account() == s.account
+	if _, imported := p.RequesterAccount(m); imported || !isFromSystemUser {
 		return refuse(http.StatusForbidden, "only a user of the system account that is connected to this server may ask it for a watch")
 	}
 	request, err := watch.ParseRequest(m.Payload())
@@ -109,7 +110,9 @@ func (s *System) describeRequester(c *core.Conn) watchRequester {
 func (s *System) handleForwardedWatchRequest(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 	// Accept only requests that a server has forwarded, which have no headers. This excludes a user's message that
 	// crossed a service import on another server, because the import adds the Nats-Request-Info header.
-	if _, imported := p.RequesterAccount(m); imported || !m.From.IsLink() || m.HdrLen > 0 || m.Size() > 2*watch.MaxRequestBytes {
+	_, imported := p.RequesterAccount(m)
+	isFromServer := !imported && m.From.IsLink() && m.HdrLen == 0
+	if !isFromServer || m.Size() > 2*watch.MaxRequestBytes {
 		return true
 	}
 	r := new(watchRequest)

@@ -157,7 +157,8 @@ func (p *Permissions) MayPublishWithin(pattern string) bool {
 func (p *Permissions) ListsAllow(subj []byte) bool { return p == nil || p.allowsPublish(subj, false) }
 
 func (p *Permissions) allowsPublish(subj []byte, checkCarried bool) bool {
-	if p.responsesOnly || (p.publishAllow != nil && !p.publishAllow.match(subj)) || p.publishDeny.match(subj) {
+	isListed := !p.responsesOnly && (p.publishAllow == nil || p.publishAllow.match(subj))
+	if !isListed || p.publishDeny.match(subj) {
 		return false
 	}
 	return len(subj) == 0 || subj[0] != '$' || !checkCarried || p.allowsCarried(subj)
@@ -240,8 +241,10 @@ func isAllowed(rules []subjectRule, subj, queue string) bool {
 	}
 	plain, named := false, false
 	for _, r := range rules {
+		if !subject.IsSubset(subj, r.subject) {
+			continue
+		}
 		switch {
-		case !subject.IsSubset(subj, r.subject):
 		case r.queue == "":
 			plain = true
 		case queue != "" && MatchesQueue(queue, r.queue):
@@ -274,7 +277,8 @@ func (p *Permissions) NeedsDeliveryCheck(subj, queue string) bool {
 		return false
 	}
 	for _, d := range p.subDeny {
-		if (d.queue == "" || (queue != "" && MatchesQueue(queue, d.queue))) && subject.Overlaps(subj, d.subject) {
+		coversQueue := d.queue == "" || (queue != "" && MatchesQueue(queue, d.queue))
+		if coversQueue && subject.Overlaps(subj, d.subject) {
 			return true
 		}
 	}

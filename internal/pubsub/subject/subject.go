@@ -89,7 +89,9 @@ func HasWildcard[S Bytes](s S) bool {
 		if b := s[i]; b != Wildcard && b != FullWildcard {
 			continue
 		}
-		if (i == 0 || s[i-1] == Separator) && (i+1 == len(s) || s[i+1] == Separator) {
+		beginsToken := i == 0 || s[i-1] == Separator
+		endsToken := i+1 == len(s) || s[i+1] == Separator
+		if beginsToken && endsToken {
 			return true
 		}
 	}

@@ -47,8 +47,11 @@ func (s *Sublist[T]) MatchSole(subj []byte) (sub T, ok bool) {
 	if len(leaves) != 1 {
 		return sub, false
 	}
-	switch r := leaves[0].cachedResult(); {
-	case r.fanout() != 1:
+	r := leaves[0].cachedResult()
+	if r.fanout() != 1 {
+		return sub, false
+	}
+	switch {
 	case len(r.Plain) == 1:
 		return r.Plain[0], true
 	case len(r.Queues[0].Members) == 1:

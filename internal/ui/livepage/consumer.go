@@ -90,7 +90,8 @@ func (h *viewBroadcaster) explainConsumer(ctx context.Context, now *snapshot, n 
 		var page struct{ Explanation *api.ConsumerExplanation }
 		system := e.Server.clusterOrServerName()
 		responded[serverName(e.Server.Name)] = e.Error == nil
-		if json.Unmarshal(e.Data, &page) == nil && page.Explanation != nil && (n.system == "" || n.system == system) {
+		isWantedSystem := n.system == "" || n.system == system
+		if isWantedSystem && json.Unmarshal(e.Data, &page) == nil && page.Explanation != nil {
 			explanations = append(explanations, page.Explanation)
 			systems[system] = true
 			d.Server = serverName(e.Server.Name)

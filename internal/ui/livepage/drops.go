@@ -89,11 +89,11 @@ func chooseExamples(all []*record) (chosen []*record) {
 	for _, x := range all {
 		if slices.ContainsFunc(chosen, func(o *record) bool { return o.Subject == x.Subject }) {
 			repeats = append(repeats, x)
-		} else {
-			chosen = append(chosen, x)
-			if len(chosen) == maxShownExamples {
-				break
-			}
+			continue
+		}
+		chosen = append(chosen, x)
+		if len(chosen) == maxShownExamples {
+			break
 		}
 	}
 	chosen = append(chosen, repeats[:min(len(repeats), max(0, minShownExamples-len(chosen)))]...)

@@ -216,7 +216,10 @@ func consumersOf(best streamReport, reports []streamReport) []ConsumerView {
 	byName := make(map[string]*ConsumerView)
 	for _, r := range reports {
 		for i := range r.Consumers {
-			if c := &r.Consumers[i]; (r.stream == best.stream && byName[c.Name] == nil) || (c.Cluster.Leader == r.server.Name && r.server.silence == 0) {
+			c := &r.Consumers[i]
+			isFallback := r.stream == best.stream && byName[c.Name] == nil
+			isFromLeader := c.Cluster.Leader == r.server.Name && r.server.silence == 0
+			if isFallback || isFromLeader {
 				byName[c.Name] = &ConsumerView{Name: tracepage.SanitizeText(c.Name), Pending: c.Pending, Unacked: c.AckPending, Redelivered: c.Redelivered, Cause: causeUnknown}
 			}
 		}

@@ -79,7 +79,9 @@ func (t *traceStore) updateLives(now time.Time) {
 	for _, m := range t.messages {
 		isListed[m.followID] = true
 		isChanged := m.view != nil && m.view.Revision == 0
-		if events := t.followed.lives.Events(m.followID); m.followID != "" && events != nil && (isChanged || changed[m.followID]) {
+		events := t.followed.lives.Events(m.followID)
+		hasEvents := m.followID != "" && events != nil
+		if hasEvents && (isChanged || changed[m.followID]) {
 			m.bytes += (len(events) - len(m.events)) * eventMemory
 			m.events, isChanged = events, true
 		}

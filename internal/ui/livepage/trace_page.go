@@ -26,11 +26,10 @@ func (h *viewBroadcaster) serveTrace(slots lookupSlots) http.HandlerFunc {
 		if query.Has("kept") {
 			err = slots.run(r, func() error { return h.writeKeptTrace(r.Context(), &page, query.Get("kept")) })
 		} else if kept := h.collected.Load(); kept != nil {
-			switch m, report := kept.traces.findMessage(query.Get("id")); {
-			case m == nil:
-			case m.strayQuery != nil:
+			m, report := kept.traces.findMessage(query.Get("id"))
+			if m != nil && m.strayQuery != nil {
 				err = slots.run(r, func() error { return h.writeSample(r.Context(), &page, m, report) })
-			default:
+			} else if m != nil {
 				err = tracepage.HTML(&page, report)
 			}
 		}

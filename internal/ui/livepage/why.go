@@ -73,7 +73,8 @@ func (h *viewBroadcaster) lookUpDrop(ctx context.Context, query url.Values) (*Dr
 
 // addAbsence adds who had subscribed to a message that nobody got. [I-56]
 func (h *viewBroadcaster) addAbsence(ctx context.Context, now *snapshot, x *record, d *DropDetail) error {
-	if !x.is(drops.NoInterest) || x.StoredSubject != "" || !subject.ValidLiteral(x.Subject) || !drops.IsMeant(x.Subject, "") {
+	isUnreceivedPublish := x.is(drops.NoInterest) && x.StoredSubject == ""
+	if !isUnreceivedPublish || !subject.ValidLiteral(x.Subject) || !drops.IsMeant(x.Subject, "") {
 		return nil
 	}
 	request := struct {
@@ -129,7 +130,9 @@ func explainRecord(now *snapshot, x *record) *DropDetail {
 	case x.TraceID != "":
 		d.Command = "midge find --trace-id " + shell.Quote(x.TraceID)
 	}
-	if x.isFromOwnClient() && subject.ValidLiteral(x.Subject) && !x.mayBeTruncated && !strings.HasPrefix(x.Subject, "$") && !x.LooksLikeResponse() {
+	hasExactSubject := subject.ValidLiteral(x.Subject) && !x.mayBeTruncated
+	isOrdinary := !strings.HasPrefix(x.Subject, "$") && !x.LooksLikeResponse()
+	if x.isFromOwnClient() && hasExactSubject && isOrdinary {
 		d.Explain = "explain?" + url.Values{"subject": {d.Subject}, "user": {d.User}}.Encode()
 	}
 	return d

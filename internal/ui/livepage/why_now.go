@@ -29,16 +29,21 @@ const (
 // askAboutRule returns what can be said now about the rule that has dropped x. That is nothing if the drop was due to
 // the message itself or to a passing state, such as a slow client.
 func (h *viewBroadcaster) askAboutRule(ctx context.Context, now *snapshot, x *record) []Statement {
+	hasExactSubject := subject.ValidLiteral(x.Subject) && !x.mayBeTruncated
+	concernsConsumer := x.Consumer != "" || x.StoredSubject != ""
+	if !hasExactSubject || x.Account == "" || concernsConsumer {
+		return nil
+	}
 	var s statements
 	q := explain.Question{Subject: x.Subject, Account: x.Account, Mapped: !x.is(drops.Mapping)}
 	var judge func(*record, *explain.Answer)
 	switch isAtSender := x.is(drops.PublishDenied) && x.To == nil; {
-	case !subject.ValidLiteral(x.Subject) || x.mayBeTruncated || x.Account == "" || x.Consumer != "" || x.StoredSubject != "":
 	case isAtSender && x.isFromOwnClient() && x.From.User != "":
 		q.User, judge = x.From.User, s.judgeSender
 	case isAtSender && x.Detail == "":
 		s.say("", "Which rule denies it is unknown: the record names no user of this account.")
-	case isAtSender: // the record has the rule of the link that it came from
+	case isAtSender:
+		return nil // the record has the rule of the link that it came from
 	case x.is(drops.PublishDenied, drops.SubscriptionDenied, drops.JetStreamDomain):
 		judge = s.judgeReceivers
 	case x.is(drops.NoInterest) && !x.LooksLikeResponse():
@@ -80,14 +85,15 @@ func (h *viewBroadcaster) askToExplain(ctx context.Context, now *snapshot, s *se
 		Exact   bool   `json:"exact_match"`
 	}{q, s.Name, s.Cluster, true}
 	_, err := h.ask(ctx, inquiry{"EXPLAIN", []any{request}, explainTimeout, awaited}, func(e *envelope) {
-		switch {
-		case !isMeant(&e.Server):
-		case e.Error != nil:
-			failure = errors.New(e.Error.Description)
-		default:
-			answer = new(explain.Answer)
-			failure = json.Unmarshal(e.Data, answer)
+		if !isMeant(&e.Server) {
+			return
 		}
+		if e.Error != nil {
+			failure = errors.New(e.Error.Description)
+			return
+		}
+		answer = new(explain.Answer)
+		failure = json.Unmarshal(e.Data, answer)
 	})
 	if err != nil {
 		return nil, err
@@ -131,19 +137,19 @@ func (s *statements) judgeReceivers(_ *record, a *explain.Answer) {
 			s.say(r.At, "%s does not get such a message: %s.", capitalize(r.Who), r.Refused)
 		}
 	}
-	switch {
-	case len(*s) > 0:
-	case a.Because != nil && (a.Rule == explain.ByLink || a.Rule == explain.ByDomain):
+	if len(*s) > 0 {
+		return
+	}
+	if a.Because != nil && (a.Rule == explain.ByLink || a.Rule == explain.ByDomain) {
 		s.sayStill(a.Because)
-	default:
+	} else {
 		s.say("", "No receiver is denied this subject now. Either the rules have changed, or the receiver no longer subscribes.")
 	}
 }
 
 // judgeInterest says whether the subject has subscribers by now, or which similar ones have.
 func (s *statements) judgeInterest(x *record, a *explain.Answer) {
-	switch {
-	case a.Verdict == explain.Delivered:
+	if a.Verdict == explain.Delivered {
 		var names []string
 		for _, r := range a.Receivers {
 			if r.Refused == "" && r.Unknown == "" {
@@ -160,13 +166,16 @@ func (s *statements) judgeInterest(x *record, a *explain.Answer) {
 			s.say("", "The subject has %s. The message came from elsewhere, and may have reached receivers on other servers.", who)
 		}
 		return
-	case a.Because == nil:
-	case a.Verdict == explain.Unknown:
-		s.say(a.Because.At, "Whether this still holds is unknown: %s.", a.Because.Text)
-	case a.Rule == explain.ByInterest:
-		s.sayStill(a.Because)
-	default:
-		s.say(a.Because.At, "Such a message is not delivered (%s): %s.", a.Rule, a.Because.Text)
+	}
+	if a.Because != nil {
+		switch {
+		case a.Verdict == explain.Unknown:
+			s.say(a.Because.At, "Whether this still holds is unknown: %s.", a.Because.Text)
+		case a.Rule == explain.ByInterest:
+			s.sayStill(a.Because)
+		default:
+			s.say(a.Because.At, "Such a message is not delivered (%s): %s.", a.Rule, a.Because.Text)
+		}
 	}
 	s.addHints(a)
 }

@@ -92,8 +92,11 @@ func (w *waterfall) buildVerdict(r *Report, h timeline.Headline) verdict {
 // buildWayVerdict returns the verdict on the message's way, and on its response if it is a request.
 func (w *waterfall) buildWayVerdict(r *Report) verdict {
 	v, response := w.buildDeliveryVerdict(r), w.response
+	if response == nil || w.isShownAsMark(response) {
+		return v
+	}
 	switch {
-	case response == nil || w.isShownAsMark(response) || (response.Outcome == watch.NoResponders && v.Class == "bad"):
+	case response.Outcome == watch.NoResponders && v.Class == "bad":
 		return v
 	case response.HasFailed():
 		v.Class = "bad"

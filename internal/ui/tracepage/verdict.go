@@ -117,7 +117,10 @@ func isStopped(why *explain.Answer) bool {
 func (w *waterfall) findRow(end *outcome.End) *waterfallRow {
 	for i := range w.steps {
 		s := &w.steps[i]
-		if s.event == end.Event && (s.event != nil || (s.isTraceEnd && w.visits[s.Visit].node == end.Node)) {
+		if s.event != end.Event {
+			continue
+		}
+		if s.event != nil || (s.isTraceEnd && w.visits[s.Visit].node == end.Node) {
 			return s
 		}
 	}

@@ -86,7 +86,8 @@ func readEntry(r *bufio.Reader, reserve func(bytes int) error) (*archiveEntry, e
 			}
 		}
 	}
-	if err != nil || nameLen > 1<<16 || headerLen > store.MaxRecordBytes || payloadLen > math.MaxInt64 {
+	isTooLong := nameLen > 1<<16 || headerLen > store.MaxRecordBytes || payloadLen > math.MaxInt64
+	if err != nil || isTooLong {
 		return nil, ErrMalformed
 	}
 	if e.seq == 0 && payloadLen > 0 && !hasJSONObjectAt(r, int(nameLen+headerLen)) {

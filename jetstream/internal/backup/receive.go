@@ -143,7 +143,7 @@ func (rc *Receiver) nextChunk() (chunk, error) {
 		case c := <-rc.chunks:
 			return c, nil
 		case <-timeout.C:
-			if !rc.client.IsBusy() && len(rc.chunks) == 0 {
+			if !rc.client.PollBusy() && len(rc.chunks) == 0 {
 				return chunk{}, errReceiveTimeout
 			}
 			timeout.Reset(inflow.PollInterval)

@@ -238,9 +238,7 @@ func (c *Catalog) AwaitRemoved(name, id string, timeout time.Duration, stop <-ch
 		a := c.Assignment(name)
 		showsDeleted := func(id string) bool { return a != nil && a.ShowsStreamDeleted(id) }
 		isObsolete := func(localID string) bool { return localID == id || showsDeleted(localID) }
-		switch {
-		case showsDeleted(id):
-		case a.Mentions(id), !c.srv.isMetaCurrent():
+		if !showsDeleted(id) && (a.Mentions(id) || !c.srv.isMetaCurrent()) {
 			return false
 		}
 		c.mu.RLock()

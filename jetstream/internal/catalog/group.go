@@ -52,12 +52,12 @@ func (ch *Change) joinGroup(s *stream.Stream, rec *meta.Record, how joining) (re
 	ch.start(s)
 	ch.enter(s)
 	existed, err = rep.RestartGroup()
-	switch {
-	case err != nil || existed:
-	case how == bootstrap:
-		err = rep.Bootstrap()
-	case isEmpty:
-		rep.JoinGroupIfAdded()
+	if err == nil && !existed {
+		if how == bootstrap {
+			err = rep.Bootstrap()
+		} else if isEmpty {
+			rep.JoinGroupIfAdded()
+		}
 	}
 	if err != nil {
 		return rep, false, errors.Join(err, ch.close(s, afterError))

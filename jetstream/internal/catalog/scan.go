@@ -73,6 +73,7 @@ func (c *Catalog) holdsUnknownStream(dir string) bool {
 	case what == layout.HoldsForeignFiles:
 		c.recordForeignDir(dir)
 	case what == layout.HoldsNothing && !c.isDeletedOrMoved(base):
+		return false
 	case what == layout.HoldsStream && !strings.HasPrefix(base, layout.DeletedPrefix):
 		return true
 	default:
@@ -149,11 +150,12 @@ func (c *Catalog) recordUnreadableDir(dir string, why error) {
 
 // recordForeignDir records a directory without files of midge.
 func (c *Catalog) recordForeignDir(dir string) {
-	switch _, err := c.env.FS.List(dir); {
-	case errors.Is(err, vfs.ErrNotExist): // a request has just deleted its stream
-	case slices.Contains(layout.NATSServerDirs, path.Base(dir)):
+	if _, err := c.env.FS.List(dir); errors.Is(err, vfs.ErrNotExist) {
+		return // a request has just deleted its stream
+	}
+	if slices.Contains(layout.NATSServerDirs, path.Base(dir)) {
 		c.recordIgnoredDir(dir, "has the files of a nats-server")
-	default:
+	} else {
 		c.recordIgnoredDir(dir, "is not a stream of midge's")
 	}
 }

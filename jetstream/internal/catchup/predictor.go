@@ -27,10 +27,13 @@ func (p *Predictor) PredictRequest(request, part []byte) []byte {
 	if q.offset == 0 {
 		p.nextSeq = (&store.Varints{Rest: piece}).Uint()
 	}
-	switch {
-	case q.phase == phaseBegin:
+	if q.phase == phaseBegin {
 		p.endSeq = p.nextSeq
-	case q.phase != phaseMessages:
+	}
+	if q.phase != phaseMessages {
+		return nil
+	}
+	switch {
 	case hasMorePieces:
 		q.offset += uint64(len(piece))
 		return q.encode()

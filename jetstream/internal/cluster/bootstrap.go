@@ -17,11 +17,14 @@ func majority(size int) int { return size/2 + 1 }
 func chooseBootstrapServer(self *Peer, others []*Peer) string {
 	free, bootstrapped := []string{self.Server}, []string(nil)
 	for _, o := range others {
-		switch {
-		case o.MetaUsable:
+		if o.MetaUsable {
 			// A meta group is in use already, and its leader will add this server.
 			return ""
-		case o.ClusterSize != self.ClusterSize:
+		}
+		if o.ClusterSize != self.ClusterSize {
+			continue
+		}
+		switch {
 		case o.MetaGroup == "":
 			free = append(free, o.Server)
 		case o.BootstrapServer == o.Server:
@@ -157,7 +160,8 @@ func (peer *Peer) losesBootstrapRaceTo(o *Peer) bool {
 // data and then formed this server's group.
 func mustJoinLargerMeta(self *Peer, others []*Peer) bool {
 	return self.MetaUsable && slices.ContainsFunc(others, func(o *Peer) bool {
-		if !o.MetaUsable || o.Leaderless || o.MetaGroup == "" || o.MetaGroup == self.MetaGroup {
+		hasWorkingGroup := o.MetaUsable && !o.Leaderless && o.MetaGroup != ""
+		if !hasWorkingGroup || o.MetaGroup == self.MetaGroup {
 			return false
 		}
 		return o.NumVoters > self.NumVoters || (o.NumVoters == self.NumVoters && o.MetaGroup < self.MetaGroup)

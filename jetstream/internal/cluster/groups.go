@@ -135,11 +135,11 @@ func (node *Node) Rescue(q api.RescueRequest) error {
 		}
 		if l.stream == nil && !node.self.MetaUsable {
 			err = errors.New("the meta group has never been in use")
-		} else {
-			err = node.driver.host.Rescue(l.name)
-			if err == nil {
-				node.opt.Log.Warnf("JetStream cluster: rescue: this server continues alone with group %s of account %q: the other replicas are removed from it", name, l.account)
-			}
+			return
+		}
+		err = node.driver.host.Rescue(l.name)
+		if err == nil {
+			node.opt.Log.Warnf("JetStream cluster: rescue: this server continues alone with group %s of account %q: the other replicas are removed from it", name, l.account)
 		}
 	})
 	return errors.Join(ended, err)

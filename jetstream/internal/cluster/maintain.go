@@ -20,7 +20,8 @@ const startupTicks = 600
 // tick is called ten times a second.
 func (node *Node) tick() {
 	node.ticks++
-	if node.ticks%10 == 0 || (node.ticks%2 == 0 && node.ticks < startupTicks && !node.self.MetaUsable) {
+	isStarting := node.ticks < startupTicks && !node.self.MetaUsable
+	if node.ticks%10 == 0 || (isStarting && node.ticks%2 == 0) {
 		node.isNewSecond = node.ticks%10 == 0
 		node.maintainMetaAndAnnounce()
 		node.isNewSecond = false
@@ -73,7 +74,8 @@ func (node *Node) maintainMetaAndAnnounce() {
 // server.
 func (node *Node) bootstrapMetaIfChosen(others []*Peer) {
 	for _, o := range others {
-		if o.ClusterSize != node.self.ClusterSize && !o.SizeIsCounted && !node.self.SizeIsCounted && !node.sizeMismatchLogged[o.Server] {
+		areBothConfigured := !o.SizeIsCounted && !node.self.SizeIsCounted
+		if areBothConfigured && o.ClusterSize != node.self.ClusterSize && !node.sizeMismatchLogged[o.Server] {
 			node.sizeMismatchLogged[o.Server] = true
 			node.opt.Log.Errorf("JetStream cluster: server %q has cluster_size %d, this one %d: they form no meta group until the values match", o.Server, o.ClusterSize, node.self.ClusterSize)
 		}
@@ -175,7 +177,9 @@ func (node *Node) warnLeaderless(others []*Peer, members []raft.Member) {
 	var missing []string
 	for _, m := range members {
 		present := slices.ContainsFunc(others, func(o *Peer) bool { return o.Server == m.Server })
-		if disk, known := node.driver.host.DiskIDOf(m.Server); m.Server != node.opt.Server && (!present || (known && disk != m.Disk)) {
+		disk, known := node.driver.host.DiskIDOf(m.Server)
+		hasOtherDisk := known && disk != m.Disk
+		if m.Server != node.opt.Server && (!present || hasOtherDisk) {
 			missing = append(missing, m.Server)
 		}
 	}

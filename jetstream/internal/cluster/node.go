@@ -454,7 +454,8 @@ func (node *Node) joinGroup(group string) raft.StateMachine {
 	if !isMetaGroup(group) && node.opt.Join != nil {
 		return node.opt.Join(group)
 	}
-	if !isMetaGroup(group) || node.meta != nil || node.closingOldMeta || !mayJoinMetaGroup(&node.self, node.otherServers.present(time.Now()), group) {
+	hasMeta := node.meta != nil || node.closingOldMeta
+	if !isMetaGroup(group) || hasMeta || !mayJoinMetaGroup(&node.self, node.otherServers.present(time.Now()), group) {
 		return nil
 	}
 	sm, err := node.openMeta(group)
@@ -532,7 +533,8 @@ func (node *Node) publishState() {
 	if next.Removed && !old.Removed {
 		node.opt.Log.Warnf("JetStream cluster: %s", AdviceForRemovedServer(node.opt.Server))
 	}
-	if next.Leads != old.Leads || (next.Leads && (!maps.Equal(next.Memberships, old.Memberships) || !slices.Equal(next.Members, old.Members))) {
+	leadsOtherMembers := next.Leads && (!maps.Equal(next.Memberships, old.Memberships) || !slices.Equal(next.Members, old.Members))
+	if next.Leads != old.Leads || leadsOtherMembers {
 		node.driver.events.Push(node.updateDesiredMetaMembers)
 	}
 	node.state.Store(next)

@@ -55,7 +55,9 @@ func (p *Placer) ChooseServers(st *State, k meta.Key, c *api.StreamConfig, clien
 	now := time.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if x, ok := p.pending[k]; ok && now.Before(x.expires) && x.needs == placementNeedsOf(c) && st.IsOnline(x.servers[0]) {
+	x, ok := p.pending[k]
+	isBeingCreated := ok && now.Before(x.expires)
+	if isBeingCreated && x.needs == placementNeedsOf(c) && st.IsOnline(x.servers[0]) {
 		return x.servers, nil
 	}
 	for old, x := range p.pending {
@@ -216,7 +218,8 @@ func (node *Node) StepDown(q *api.StepDownRequest) *api.Error {
 	}
 	// A server always has its replica of the meta group open, so one that has not responded yet is worth a try.
 	for _, peer := range st.Present {
-		if peer.Server == own || peer.Place.Draining || (preferred != "" && peer.Server != preferred) {
+		prefersOther := preferred != "" && peer.Server != preferred
+		if peer.Server == own || peer.Place.Draining || prefersOther {
 			continue
 		}
 		if meta.MatchesPlacement(peer.Place.Cluster, peer.Place.Tags, &q.Placement.Placement) && node.TransferLeadership(peer.Server) == nil {
@@ -232,7 +235,8 @@ func (s *State) ChooseNextLeader(replicas []raft.Progress, q *api.StepDownReques
 	placement, lag := &q.Placement, uint64(0)
 	for _, c := range replicas {
 		i := slices.IndexFunc(s.Present, func(x Peer) bool { return x.Server == c.Server })
-		if i < 0 || c.Unreachable || c.IsUnready || c.IsLearner() {
+		canLead := !c.Unreachable && !c.IsUnready && !c.IsLearner()
+		if i < 0 || !canLead {
 			continue
 		}
 		place := &s.Present[i].Place

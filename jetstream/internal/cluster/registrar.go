@@ -256,11 +256,12 @@ func (r *Registrar) assignRecreatedStream(q *assignRequest) *api.Error {
 // after a lost response. checkChangeAlreadyApplied returns nil if the change has already been applied, and an error
 // otherwise.
 func (r *Registrar) checkChangeAlreadyApplied(change, current *meta.Record) *api.Error {
-	switch {
-	case !r.Node.State().Leads, change.Revision > current.Revision: // this server is out of date, not the requester
-		return api.ErrClusterNotAvail
-	case change.Revision+1 == current.Revision && change.Group == current.Group &&
-		slices.Equal(change.Members, current.Members) && bytes.Equal(change.Config, current.Config):
+	if !r.Node.State().Leads || change.Revision > current.Revision {
+		return api.ErrClusterNotAvail // this server is out of date, not the requester
+	}
+	hasSameContent := change.Group == current.Group && slices.Equal(change.Members, current.Members) &&
+		bytes.Equal(change.Config, current.Config)
+	if change.Revision+1 == current.Revision && hasSameContent {
 		return nil
 	}
 	return errOutdated
@@ -296,12 +297,18 @@ func (r *Registrar) assignRecoveredStream(q *assignRequest, older []*meta.Assign
 func (r *Registrar) unassignStream(q *unassignRequest) *api.Error {
 	r.assignMu.Lock()
 	defer r.assignMu.Unlock()
-	switch a := r.Streams.Get(q.Account, q.Stream); {
-	case !r.Node.State().Leads:
+	a := r.Streams.Get(q.Account, q.Stream)
+	if !r.Node.State().Leads {
 		return api.ErrClusterNotAvail
-	case a == nil, q.Request != "" && a.DeletedBy == q.Request && a.ShowsStreamDeleted(q.ID) && !a.IsLive():
+	}
+	if a == nil {
 		return nil
-	case q.Request != "" && a.ShowsStreamDeleted(q.ID) && (a.IsLive() || a.DeletedBy != "" || a.Withdrawn):
+	}
+	requestsDeletedStream := q.Request != "" && a.ShowsStreamDeleted(q.ID)
+	switch {
+	case requestsDeletedStream && a.DeletedBy == q.Request && !a.IsLive():
+		return nil
+	case requestsDeletedStream && (a.IsLive() || a.DeletedBy != "" || a.Withdrawn):
 		// Another request has deleted the stream with this ID, or it was withdrawn and its create request is tried
 		// again. The client may mean a new stream, so do not report success.
 		return errOutdated

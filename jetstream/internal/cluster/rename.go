@@ -58,7 +58,8 @@ func (ms Memberships) hasDiskID(disk uint64) bool { return ms.findByDiskID(disk)
 func (ms Memberships) checkNameConflict(server string, disk uint64, hasStreams bool) error {
 	own, other := ms.findByDiskID(disk), ms[server]
 	mayReuseName := !hasStreams && (other.Removed || other.RenamedTo != "")
-	if own.Server == "" || other.Server == "" || other.Disk == disk || mayReuseName {
+	areTwoMembers := own.Server != "" && other.Server != "" && other.Disk != disk
+	if !areTwoMembers || mayReuseName {
 		return nil
 	}
 	return fmt.Errorf("this is the store of server %q, and %q is the name of another member of the cluster: set server_name back, or to a name that no member has", own.Server, server)

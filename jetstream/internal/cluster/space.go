@@ -23,8 +23,11 @@ func (s *State) Room(servers []string, kind api.Storage, used func(server string
 	var buf [2 * api.MaxReplicas]int64
 	byDefault := buf[:0]
 	for _, server := range servers {
-		switch peer := s.findPresentPeer(server); {
-		case peer == nil:
+		peer := s.findPresentPeer(server)
+		if peer == nil {
+			continue
+		}
+		switch {
 		case kind == api.MemoryStorage:
 			if peer.Place.MaxMemory > 0 {
 				room = min(room, peer.Place.MaxMemory-used(server))

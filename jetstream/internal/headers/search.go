@@ -51,7 +51,9 @@ func hasValue(hdr, name []byte, isWanted func(value []byte) bool) bool {
 	for len(rest) > 0 {
 		var line []byte
 		line, rest, _ = bytes.Cut(rest, crlf)
-		if n := len(name); len(line) > n && line[n] == ':' && bytes.EqualFold(line[:n], name) && isWanted(bytes.Trim(line[n+1:], " \t")) {
+		n := len(name)
+		hasName := len(line) > n && line[n] == ':' && bytes.EqualFold(line[:n], name)
+		if hasName && isWanted(bytes.Trim(line[n+1:], " \t")) {
 			return true
 		}
 	}

@@ -29,12 +29,13 @@ func (w *Watch) RecordArrival(c *core.Conn) {
 	}
 }
 
-// EndSilence makes the next call of IsBusy the first of a new silence.
+// EndSilence makes the next call of PollBusy the first of a new silence.
 func (w *Watch) EndSilence() { w.pongs = nil }
 
-// IsBusy reports whether the connection is still delivering bytes that were sent before the silence was noticed. A PONG
-// marks the end of those bytes. All routes to a server count, because API responses and messages use different ones.
-func (w *Watch) IsBusy() (isBusy bool) {
+// PollBusy reports whether the connection is still delivering bytes that were sent before the silence was noticed. A
+// PONG marks the end of those bytes. All routes to a server count, because API responses and messages use different
+// ones.
+func (w *Watch) PollBusy() (isBusy bool) {
 	if w.pongs == nil {
 		w.pongs = make(map[*core.Conn]<-chan struct{})
 		for _, c := range w.conn.Load().ParallelLinks() {

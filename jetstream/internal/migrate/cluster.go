@@ -61,7 +61,9 @@ func (imp *importer) importNATSClusterMeta(root fs.FS) error {
 	}
 	c := imp.cluster
 	l := &natsMeta{Term: c.Term, Index: c.Index, GroupSize: c.Servers}
-	if old, err := readNATSMeta(imp.FS, imp.Dir); err == nil && old != nil && old.Term == l.Term && old.Index == l.Index {
+	old, readErr := readNATSMeta(imp.FS, imp.Dir)
+	isSaved := readErr == nil && old != nil
+	if isSaved && old.Term == l.Term && old.Index == l.Index {
 		return nil
 	}
 	for ref, a := range c.Streams {
@@ -91,8 +93,12 @@ func (imp *importer) recheckMigratedReplica(ref natsstore.Ref, changed bool) (re
 		return alone, err
 	}
 	meta, _, err := layout.ReadStreamFile(imp.FS, dir)
-	if err != nil || meta.Migrated == nil || imp.DryRun || (!alone && !changed) {
+	if err != nil {
 		return false, err
+	}
+	keepsWaiting := !alone && !changed
+	if meta.Migrated == nil || imp.DryRun || keepsWaiting {
+		return false, nil
 	}
 	if changed {
 		// Drop the cached configurations, which include the replica that is removed here.

@@ -270,7 +270,9 @@ func (si *streamImport) compareWithOriginal() error {
 	if err != nil {
 		return err
 	}
-	if st := si.store.State(); len(m.Missing) > 0 || m.NumEqualMessages != st.Messages || st.LastSeq != m.Last || st.Lost.Count > 0 {
+	st := si.store.State()
+	hasGaps := len(m.Missing) > 0 || st.Lost.Count > 0
+	if hasGaps || m.NumEqualMessages != st.Messages || st.LastSeq != m.Last {
 		return fmt.Errorf("%w: %d messages up to %d, %d missing, the copy has %d up to %d", errCopyDiffers, m.NumEqualMessages, m.Last, len(m.Missing), st.Messages, st.LastSeq)
 	}
 	return si.verifyCopiedConsumers()

@@ -148,7 +148,9 @@ func Import(o Options) (list []Result, err error) {
 	}
 	for i := range list {
 		r := &list[i]
-		if now, err := natsstore.Fingerprint(root, natsstore.Ref{Account: r.Account, Name: r.Stream}); r.Done && !r.Before && err == nil && now != r.fingerprint {
+		now, err := natsstore.Fingerprint(root, natsstore.Ref{Account: r.Account, Name: r.Stream})
+		hasChanged := err == nil && now != r.fingerprint
+		if r.Done && !r.Before && hasChanged {
 			r.Notes = append(r.Notes, imp.changedOriginalWarning(r.Stream, time.Now()))
 		}
 	}
@@ -348,7 +350,8 @@ func (si *streamImport) prepareDir(fingerprint string) error {
 		}
 	}
 	names, listErr := si.imp.FS.List(si.dir)
-	if err != nil && !errors.Is(listErr, vfs.ErrNotExist) && (listErr != nil || !layout.IsEffectivelyEmpty(si.imp.FS, si.dir, names)) {
+	existsWithoutCheckpoint := err != nil && !errors.Is(listErr, vfs.ErrNotExist)
+	if existsWithoutCheckpoint && (listErr != nil || !layout.IsEffectivelyEmpty(si.imp.FS, si.dir, names)) {
 		return fmt.Errorf("there is something else in %s", si.dir)
 	}
 	if err := layout.ClearStreamDir(si.imp.FS, si.dir, checkpointFile); err != nil {

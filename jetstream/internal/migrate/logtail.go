@@ -112,12 +112,13 @@ func (si *streamImport) purgeRolledUp(m *store.Record) error {
 	var h headers.Publish
 	h.Parse(m.Header)
 	var filters []string
-	switch {
-	case !si.config.AllowRollup:
-	case bytes.EqualFold(h.Rollup, []byte("sub")):
-		filters = append(filters, string(m.Subject))
-	case bytes.EqualFold(h.Rollup, []byte("all")):
-		filters = append(filters, ">")
+	if si.config.AllowRollup {
+		switch {
+		case bytes.EqualFold(h.Rollup, []byte("sub")):
+			filters = append(filters, string(m.Subject))
+		case bytes.EqualFold(h.Rollup, []byte("all")):
+			filters = append(filters, ">")
+		}
 	}
 	if si.config.AllowMsgSchedules && string(h.ScheduleNext) == "purge" && !si.isSourced(m) {
 		filters = append(filters, string(h.Scheduler))

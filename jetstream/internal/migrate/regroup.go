@@ -86,7 +86,9 @@ func (p *ClusterMigrator) HoldReplicaUntilAssigned(account, dir string, m *layou
 	}
 	c := &MigratedReplica{Account: account, Stream: m.Name, ID: layout.StreamID(account, m.Name, m.Created), Migrated: *m.Migrated, Dir: dir}
 	quarantined := layout.IsQuarantined(dir)
-	if a := p.opt.Streams.GetLive(account, m.Name); !quarantined && a != nil && a.ID == c.ID && a.BootstrapServer == p.opt.Server {
+	a := p.opt.Streams.GetLive(account, m.Name)
+	isChosen := a != nil && a.ID == c.ID && a.BootstrapServer == p.opt.Server
+	if isChosen && !quarantined {
 		// This replica was chosen to bootstrap the stream, so it can be served.
 		return false
 	}

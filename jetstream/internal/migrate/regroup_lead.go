@@ -139,7 +139,8 @@ func (p *ClusterMigrator) bootstrapStreams(streams map[string]*bootstrapReplicaC
 	begun := 0
 	for _, c := range streams {
 		awaitsReplicas := len(c.servers) < c.Replicas && time.Since(p.waitingSince) < gracePeriod
-		if !assigned[c.ID] || c.reportsNeeded > 0 || begun == maxBootstraps || awaitsReplicas {
+		isReady := assigned[c.ID] && c.reportsNeeded <= 0 && !awaitsReplicas
+		if !isReady || begun == maxBootstraps {
 			continue
 		}
 		begun++

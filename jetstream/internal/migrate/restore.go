@@ -135,8 +135,11 @@ func (r *streamRestorer) finishRestore(lastSeq uint64) error {
 // the discard policy "new", which forbids removing old messages to meet the limits.
 func (r *streamRestorer) checkDiscardNew() error {
 	const remedy = "%w: raise %s to %d in the configuration that is restored"
-	switch c, have := r.config, r.stream.Messages.State(); {
-	case c.Discard != api.DiscardNew:
+	c, have := r.config, r.stream.Messages.State()
+	if c.Discard != api.DiscardNew {
+		return nil
+	}
+	switch {
 	case c.MaxMsgs > 0 && have.Messages > uint64(c.MaxMsgs):
 		return fmt.Errorf(remedy, store.ErrMaxMsgs, "max_msgs", have.Messages)
 	case c.MaxBytes > 0 && have.Bytes > uint64(c.MaxBytes):

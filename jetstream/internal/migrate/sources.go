@@ -43,7 +43,9 @@ func (p *sourcePositions) set(name string, at sourcePosition) {
 		*p = make(sourcePositions)
 	}
 	fits := len(*p) < maxSourcePositions && len(*p)*len(name) < maxSourceKeyBytes
-	if old, ok := (*p)[name]; (ok && at.RecordedAtSeq >= old.RecordedAtSeq) || (!ok && fits) {
+	old, isKnown := (*p)[name]
+	isUpdate := isKnown && at.RecordedAtSeq >= old.RecordedAtSeq
+	if isUpdate || (!isKnown && fits) {
 		// Clone the name, so that the key does not keep the whole header in memory.
 		(*p)[strings.Clone(name)] = at
 	}

@@ -65,15 +65,16 @@ func (rep *Replica) resolveTotalsMismatch() {
 	if d := rep.mismatch.Load(); d != nil && !d.resolved && time.Now().After(d.deadline) {
 		rep.compareTotalsWithVoters(d)
 	}
-	switch {
-	case !rep.diverged.Load() || rep.droppedByRescue.Load():
-	case rep.Leadership().Leads:
-		rep.PrepareTransfer()
-	default:
-		rep.droppedByRescue.Store(true)
-		rep.removed.Store(true)
-		rep.opt.OnRemoved()
+	if !rep.diverged.Load() || rep.droppedByRescue.Load() {
+		return
 	}
+	if rep.Leadership().Leads {
+		rep.PrepareTransfer()
+		return
+	}
+	rep.droppedByRescue.Store(true)
+	rep.removed.Store(true)
+	rep.opt.OnRemoved()
 }
 
 // compareTotalsWithVoters asks the other voters for their totals, to decide whether this replica or the leader differs

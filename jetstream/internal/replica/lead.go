@@ -99,16 +99,16 @@ func (rep *Replica) takeOver(r *leaderTransferState, from *catchup.LeaderTransfe
 	sm.DropQueuedPublishes()
 	rep.fences.fencedTerm = 0
 	_, forConsumers := splitMessages(list)
-	switch {
-	case rep.streamTerm != 0:
+	if rep.streamTerm != 0 {
 		sm.Requeue(forConsumers)
 		rep.endPreviousLeaderPulls(rep.streamTerm)
-	case r.step == catchup.StepCancel, r.step != catchup.StepLast && rep.Leadership().Leader == from.Leader:
-		// The leader has stayed, and has got its own copies.
-	default:
-		unserved = forConsumers
+		return nil, nil
 	}
-	return nil, unserved
+	leaderHasStayed := r.step == catchup.StepCancel || (r.step != catchup.StepLast && rep.Leadership().Leader == from.Leader)
+	if leaderHasStayed {
+		return nil, nil // it has its own copies
+	}
+	return nil, forConsumers
 }
 
 // retireFilter waits until the duplicates of forwarded publishes have arrived, and then removes their filter.

@@ -9,9 +9,9 @@ const (
 	leaderlessReportInterval = 15 * time.Second
 )
 
-// ShouldReportLeaderless reports whether it is time to publish an event that the stream has no leader. It must always
-// be called from the same goroutine.
-func (rep *Replica) ShouldReportLeaderless() bool {
+// ClaimLeaderlessReport reports whether it is time to publish an event that the stream has no leader. If so, the
+// event counts as published. It must always be called from the same goroutine.
+func (rep *Replica) ClaimLeaderlessReport() bool {
 	if rep.Leadership().Leader != "" || time.Since(rep.leaderlessSince()) < leaderlessTimeout {
 		return false
 	}
@@ -60,7 +60,7 @@ func (rep *Replica) LacksMajority() (yes bool) {
 }
 
 // IsNewlyLeaderless reports whether the latest event about a missing leader is the first since the leader was lost,
-// rather than a repetition. Call it after ShouldReportLeaderless has returned true.
+// rather than a repetition. Call it after ClaimLeaderlessReport has returned true.
 func (rep *Replica) IsNewlyLeaderless() bool {
 	return rep.leaderlessReportedAt.Load().Sub(rep.leaderlessSince()) < leaderlessTimeout+leaderlessReportInterval
 }

@@ -106,11 +106,12 @@ func (p *pullTracker) markChanged() {
 }
 
 func (p *pullTracker) scheduleScan() {
-	switch {
-	case p.scanning.Swap(true):
-	case p.isPrompt.Load():
+	if p.scanning.Swap(true) {
+		return
+	}
+	if p.isPrompt.Load() {
 		p.timer.Reset(promptScanDelay)
-	default:
+	} else {
 		p.timer.Reset(scanInterval + time.Duration(p.numReported.Load())*scanDelayPerPull)
 	}
 }
@@ -152,7 +153,11 @@ func (rep *Replica) sendWaitingPullsIfDue() {
 	for _, reply := range slices.Sorted(maps.Keys(rests)) {
 		now.ReplySubjects = append(now.ReplySubjects, rests[reply].Reply)
 	}
-	if !slices.EqualFunc(now.ReplySubjects, p.reported.ReplySubjects, bytes.Equal) || (len(now.ReplySubjects) > 0 && (now.Term != p.reported.Term || p.isResendDue())) {
+	mustSend := !slices.EqualFunc(now.ReplySubjects, p.reported.ReplySubjects, bytes.Equal)
+	if !mustSend && len(now.ReplySubjects) > 0 {
+		mustSend = now.Term != p.reported.Term || p.isResendDue()
+	}
+	if mustSend {
 		now.Rests = encodeRests(now.ReplySubjects, rests)
 		p.reported = now
 		p.numReported.Store(int64(len(now.ReplySubjects)))

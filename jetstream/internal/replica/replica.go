@@ -132,7 +132,7 @@ type Replica struct {
 	outgoingTransfers atomic.Int32 // the number of runOutgoingTransfer calls in progress
 	transferring      atomic.Bool  // set while a transfer started by PrepareTransferTo is in progress
 
-	leaderlessReportedAt atomic.Pointer[time.Time] // when ShouldReportLeaderless last returned true, or nil
+	leaderlessReportedAt atomic.Pointer[time.Time] // when ClaimLeaderlessReport last returned true, or nil
 	leaderNotedAt        atomic.Pointer[time.Time] // when NoteLeaderExists was last called, or nil
 }
 

@@ -38,7 +38,8 @@ func (r *Registry) RunSaveLoop(stop <-chan struct{}) {
 		began := time.Now()
 		due := began.After(regular)
 		urgent := r.MustCompactSoon != nil && began.Sub(last) > diskFullSaveInterval && r.MustCompactSoon()
-		if !due && (began.Before(earliest) || (r.unsavedBytes.Load() < earlySaveBytes && !urgent)) {
+		dueEarly := !began.Before(earliest) && (urgent || r.unsavedBytes.Load() >= earlySaveBytes)
+		if !due && !dueEarly {
 			return
 		}
 		last = began

@@ -26,7 +26,8 @@ func (rep *Replica) serveDirectGetsIfCurrent() {
 // has just stopped being the leader; it then does not have to be current. The method runs on the groups' goroutine.
 // [JC-46]
 func (rep *Replica) beginServingDirectGets(wasLeader bool) {
-	if rep.group == nil || rep.term != 0 || (!wasLeader && !rep.group.IsCurrent()) {
+	isFollower := rep.group != nil && rep.term == 0
+	if !isFollower || (!wasLeader && !rep.group.IsCurrent()) {
 		return
 	}
 	rep.servesDirect.Store(true)
@@ -52,7 +53,10 @@ func (rep *Replica) MembersChanged() {
 }
 
 func (rep *Replica) serveAsLeaderIfReady() {
-	if !rep.servingDeferred.Load() || rep.group == nil || rep.awaitsSecondReplica() || !rep.pollCreationConfirmed() {
+	if !rep.servingDeferred.Load() || rep.group == nil {
+		return
+	}
+	if rep.awaitsSecondReplica() || !rep.pollCreationConfirmed() {
 		return
 	}
 	rep.servingDeferred.Store(false)

@@ -136,20 +136,25 @@ func applyRemoval(state *api.ConsumerMessageState, c *consumer.Consumer, m *matc
 // removal.
 func qualifyByFilters(state *api.ConsumerMessageState, c *consumer.Consumer, m *match) {
 	isNamed := slices.ContainsFunc(m.Unhandled, func(u api.UnhandledConsumer) bool { return u.Name == state.Name })
-	switch hadOthers := c.HadOtherFilters(m.Seq); {
-	case hadOthers && state.State == api.StateFiltered:
-		state.Filters, state.Detail = nil, "the filter has been changed since the message arrived"
-	case hadOthers && state.State == api.StateWaiting && state.Missed && m.RemovedBy == api.RemovedByUnknown:
-		*state = api.ConsumerMessageState{
-			Name: state.Name, State: api.StateSettled,
-			Detail: "it was not delivered, but the consumer had another filter then, which may have excluded it",
+	wasNeverDelivered := state.State == api.StateWaiting && state.Missed
+	if c.HadOtherFilters(m.Seq) {
+		switch {
+		case state.State == api.StateFiltered:
+			state.Filters, state.Detail = nil, "the filter has been changed since the message arrived"
+		case wasNeverDelivered && m.RemovedBy == api.RemovedByUnknown:
+			*state = api.ConsumerMessageState{
+				Name: state.Name, State: api.StateSettled,
+				Detail: "it was not delivered, but the consumer had another filter then, which may have excluded it",
+			}
+		case wasNeverDelivered && !isNamed:
+			*state = c.DescribeMissed(true)
 		}
-	case hadOthers && state.State == api.StateWaiting && state.Missed && !isNamed:
-		*state = c.DescribeMissed(true)
-	case hadOthers:
+		return
+	}
+	switch {
 	// Without a record, the removal may be from an earlier term, whose changes of the stream's subjects are unknown.
 	case m.RemovedBy == api.RemovedByUnknown:
-		if state.State == api.StateWaiting && state.Missed && !state.Uncertain && !slices.Contains(c.Filters(), ">") {
+		if wasNeverDelivered && !state.Uncertain && !slices.Contains(c.Filters(), ">") {
 			state.Detail += ", unless a filter excluded it at the time"
 		}
 	case state.Uncertain && c.CouldOnlyFilterOut(m.Seq):

@@ -123,7 +123,10 @@ func (x *selector) hasVisibleHeader(hdr []byte) bool {
 func (x *selector) isWantedCopy(hdr []byte) bool {
 	o, ok := headers.ParseOrigin(hdr)
 	want := x.request.CopiesOf
-	if !ok || !o.IsStream(want.Stream) || (len(o.StreamID) > 0 && string(o.StreamID) != want.StreamID) {
+	if !ok || !o.IsStream(want.Stream) {
+		return false
+	}
+	if len(o.StreamID) > 0 && string(o.StreamID) != want.StreamID {
 		return false
 	}
 	_, isWanted := slices.BinarySearch(x.originSeqs, o.Seq)

@@ -170,7 +170,8 @@ func (x *Step) scan(upTo uint64) error {
 	next, err := x.readBackwards(reader, first, upTo, deadline)
 	x.response.Next = next
 	for _, seq := range state.Lost.Seqs {
-		if !x.stream.IsReplicated && seq <= upTo && seq >= next && (seq >= first || x.request.Since.IsZero()) {
+		isInRange := seq <= upTo && seq >= next && (seq >= first || x.request.Since.IsZero())
+		if isInRange && !x.stream.IsReplicated {
 			x.response.Damaged++ // the reader no longer sees these
 		}
 	}
@@ -268,7 +269,8 @@ func (x *Step) addRecord(rec *store.Record) {
 	m.Traceparent = headers.Traceparent(rec.Header)
 	o, ok := headers.ParseOrigin(rec.Header)
 	for _, src := range x.stream.Config().Sources {
-		if ok && namesSource(&o, src) && (m.CopyOf == nil || !m.CopyOf.External) {
+		hasExternalOrigin := m.CopyOf != nil && m.CopyOf.External
+		if ok && namesSource(&o, src) && !hasExternalOrigin {
 			isExternal := !src.IsInDomain(x.stream.Domain)
 			m.CopyOf = &api.CopyOrigin{Stream: src.Name, Seq: o.Seq, StreamID: string(o.StreamID[:min(len(o.StreamID), maxStreamIDBytes)]), External: isExternal}
 		}

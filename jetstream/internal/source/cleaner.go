@@ -217,13 +217,17 @@ func (r *ConsumerCleaner) handleResponseLocked(i int, a *consumerResponse) {
 	e := r.deletions[i]
 	r.stopAwaitingResponse(e)
 	missing := a.Error != nil && (errors.Is(a.Error, api.ErrConsumerNotFound) || errors.Is(a.Error, api.ErrStreamNotFound))
-	switch {
-	case a.Success, missing:
+	if a.Success || missing {
 		if e.deletionLogged {
 			r.log.Noticef("JetStream account %q: consumer %s of stream %q (%s) is deleted", r.account.Name(), e.Name, e.Stream, e.API)
 		}
 		r.removeDeletionLocked(i)
-	case a.Error != nil:
+		return
+	}
+	if a.Error != nil {
+		return
+	}
+	switch {
 	case !a.Config.Sourcing || !maps.Equal(e.Metadata, entriesWithKeysIn(a.Config.Metadata, e.Metadata)):
 		r.abandonDeletionLocked(i, "another client created it")
 	// The consumer has a subscriber. The subscriber may be just the removed source, whose unsubscribe has not reached

@@ -56,7 +56,10 @@ type streamInfoResponse struct {
 // checkForPurges starts the check for subjects that the origin purged while sourcing was interrupted.
 func (src *Source) checkForPurges(pending uint64) {
 	c := src.stream.Config()
-	if !c.AllowRollup || c.SubjectTransform != nil || src.seq == 0 || time.Duration(src.env.Clock.Now()-src.sourcedAt).Abs() < minMarkerTTL {
+	if !c.AllowRollup || c.SubjectTransform != nil || src.seq == 0 {
+		return
+	}
+	if interruption := time.Duration(src.env.Clock.Now() - src.sourcedAt).Abs(); interruption < minMarkerTTL {
 		return
 	}
 	for _, m := range src.transforms {
@@ -104,7 +107,8 @@ func (src *Source) compareSubjectsWithOrigin(body []byte) {
 	src.endPurgeCheck()
 	missed := is.State.LastSeq - min(src.purgeCheck.seq+src.purgeCheck.numPending, is.State.LastSeq)
 	c := &is.Config
-	if is.Error != nil || missed == 0 || c.Retention != api.LimitsRetention || !c.AllowRollup || !c.AllowMsgTTL {
+	mayExpirePurgeMarkers := c.Retention == api.LimitsRetention && c.AllowRollup && c.AllowMsgTTL
+	if is.Error != nil || missed == 0 || !mayExpirePurgeMarkers {
 		return
 	}
 	if is.State.NumSubjects > 0 && is.State.Subjects == nil {
@@ -150,15 +154,16 @@ func (src *Source) findLocalOnlySubjects(is *streamInfoResponse) (list []string,
 			continue
 		}
 		at := src.originSeq(&rec)
-		switch {
 		// Skip a message that is not from this origin, or that was stored after the check began.
-		case at == 0, at > src.purgeCheck.seq:
+		if at == 0 || at > src.purgeCheck.seq {
+			continue
+		}
 		// Skip a message that may have expired in the origin. A mirror can tell from the message's timestamp. A source
 		// does not keep the origin's timestamps, so it skips every message.
-		case c.MaxAge > 0 && (!src.isMirror || rec.Time+int64(c.MaxAge) <= src.env.Clock.Now()):
-		case (c.MaxMsgs > 0 || c.MaxBytes > 0) && at < is.State.FirstSeq:
-		case protocol.HeaderValue(rec.Header, "Nats-TTL") != nil:
-		default:
+		mayHaveExpired := c.MaxAge > 0 && (!src.isMirror || rec.Time+int64(c.MaxAge) <= src.env.Clock.Now())
+		mayBeOverLimit := (c.MaxMsgs > 0 || c.MaxBytes > 0) && at < is.State.FirstSeq
+		hasTTL := protocol.HeaderValue(rec.Header, "Nats-TTL") != nil
+		if !mayHaveExpired && !mayBeOverLimit && !hasTTL {
 			list = append(list, string(rec.Subject))
 		}
 	}

@@ -32,6 +32,7 @@ func (src *Source) Handle(it *Message) {
 	case it.IsResponse && it.Attempt == src.purgeCheck.request.id:
 		src.compareSubjectsWithOrigin(it.Payload)
 	case it.IsResponse || it.Attempt != src.deliverSubID:
+		return // from an earlier attempt
 	case len(it.Reply) == 0 && bytes.HasPrefix(it.Header, []byte(api.HeaderVersion+" "+api.LeadershipChange)):
 		src.requestMissingMessages() // the consumer was lost with the origin's leader [JC-149]
 	default:
@@ -121,19 +122,22 @@ func (src *Source) handleMessage(it *Message) {
 	}
 	src.activeAt, src.stall = src.env.Clock.Real.Now(), stall{}
 	m := originMessage{consumerSeq: t.ConsumerSeq, streamSeq: t.StreamSeq, time: at, subject: it.Subject, header: it.Header, payload: it.Payload}
-	switch {
-	case !src.awaitingFirstMessage && t.ConsumerSeq == src.lastConsumerSeq+1:
-	case t.ConsumerSeq != 1 || (!src.awaitingFirstMessage && !src.durable):
-		src.requestMissingMessages()
-		return
-	case src.durable && !src.acceptFirstGap && src.seq > 0 && t.StreamSeq > src.seq+1:
-		// The consumer's first message is later than expected. Either the messages in between were deleted, or another
-		// client has reset the consumer past them. Reset the consumer to the expected sequence, so that no message is
-		// lost.
-		src.resetConsumer(src.seq + 1)
-		return
-	// This is the first message since the consumer was created or reset, whether by this stream or by another client.
-	default:
+	isNext := !src.awaitingFirstMessage && t.ConsumerSeq == src.lastConsumerSeq+1
+	if !isNext {
+		if t.ConsumerSeq != 1 || (!src.awaitingFirstMessage && !src.durable) {
+			src.requestMissingMessages()
+			return
+		}
+		hasGap := src.seq > 0 && t.StreamSeq > src.seq+1
+		if hasGap && src.durable && !src.acceptFirstGap {
+			// The consumer's first message is later than expected. Either the messages in between were deleted, or
+			// another client has reset the consumer past them. Reset the consumer to the expected sequence, so that no
+			// message is lost.
+			src.resetConsumer(src.seq + 1)
+			return
+		}
+		// This is the first message since the consumer was created or reset, whether by this stream or by another
+		// client.
 		src.awaitingFirstMessage, src.acceptFirstGap = false, false
 	}
 	src.lastConsumerSeq, src.numPending = t.ConsumerSeq, pending

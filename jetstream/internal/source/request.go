@@ -249,7 +249,7 @@ func (src *Source) checkOriginAlive() {
 		src.env.Clock.Real.SetTimer(&src.retryTimer, src.lastContact+int64(originSilenceTimeout))
 		return
 	}
-	if awaitsOrigin := src.originAlive || src.request.sub != nil; awaitsOrigin && src.link.IsBusy() {
+	if awaitsOrigin := src.originAlive || src.request.sub != nil; awaitsOrigin && src.link.PollBusy() {
 		src.env.Clock.Real.SetTimer(&src.retryTimer, now+int64(inflow.PollInterval))
 		return
 	}
@@ -332,7 +332,8 @@ func (src *Source) handleResponse(header, body []byte) {
 	if src.durable {
 		from = r.AckFloor.Stream
 	}
-	if src.isMirror && src.stream.LastSeq() == 0 && from > 0 && from < api.MaxSeq {
+	isEmptyMirror := src.isMirror && src.stream.LastSeq() == 0
+	if isEmptyMirror && from > 0 && from < api.MaxSeq {
 		src.startMirrorAfter(from)
 	}
 	src.saveOriginIdentity(identity)

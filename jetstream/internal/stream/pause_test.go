@@ -42,14 +42,14 @@ func TestBusyLeaderSendsSnapshot(t *testing.T) {
 		if _, err := m.sm.Snapshot(m.sm.Applied(), nil); !errors.Is(err, store.ErrUncommitted) {
 			t.Fatalf("the snapshot includes uncommitted changes: %v", err)
 		}
-		if !s.mustDelayTurn() {
+		if !s.mustDelayTurn(s.commitBeforeTurn()) {
 			t.Error("the leader starts a turn before it has sent the snapshot")
 		}
 		write()
 		if part, err := m.sm.Snapshot(m.sm.Applied(), nil); err != nil || len(part) == 0 {
 			t.Errorf("the leader sends no snapshot: %v", err)
 		}
-		if s.mustDelayTurn() {
+		if s.mustDelayTurn(s.commitBeforeTurn()) {
 			t.Error("the leader stays paused")
 		}
 	})

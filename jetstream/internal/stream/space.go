@@ -32,8 +32,8 @@ type claimingHost interface {
 type allowanceHost interface {
 	// AddGrowth adds to the growth of the streams that this server leads.
 	AddGrowth(c *api.StreamConfig, by int64)
-	// HasAllowance reports whether a claim of size bytes can be decided without AwaitAllowance, which blocks.
-	HasAllowance(c *api.StreamConfig, size int64) bool
+	// PollAllowance reports whether a claim of size bytes can be decided without AwaitAllowance, which blocks.
+	PollAllowance(c *api.StreamConfig, size int64) bool
 	AwaitAllowance(c *api.StreamConfig, size int64)
 }
 
@@ -65,7 +65,7 @@ func (s *Stream) mayAwaitAllowance() bool {
 		return false
 	}
 	b, _ := s.inbox.backlog()
-	return b.Queued > 0 && !host.HasAllowance(s.Config(), b.Queued)
+	return b.Queued > 0 && !host.PollAllowance(s.Config(), b.Queued)
 }
 
 // ensureAllowance waits for the host's allowance if necessary. It returns false if the caller must first turn the
@@ -73,7 +73,7 @@ func (s *Stream) mayAwaitAllowance() bool {
 func (s *Stream) ensureAllowance(size, spare int64) bool {
 	host, ok := s.Env.Host.(allowanceHost)
 	switch {
-	case !ok || host.HasAllowance(s.Config(), size):
+	case !ok || host.PollAllowance(s.Config(), size):
 	case spare > 0:
 		return false
 	case !s.isTurnInline && s.uncountedBytes.Load() == 0:

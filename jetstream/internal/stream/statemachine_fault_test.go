@@ -140,7 +140,7 @@ func TestFailedTurnIsNotAcknowledged(t *testing.T) {
 		s := leader.bench.stream
 		leader.hadDiskError, s.log = true, &failingLog{entryLog: s.log}
 		leader.send(0)
-		stuck := s.mustDelayTurn() // the check that the stream's goroutine would make next
+		stuck := s.mustDelayTurn(s.commitBeforeTurn()) // the check that the stream's goroutine would make next
 		s.publisher.EndBatch()
 		if len(all.stored) > 0 || !stuck {
 			t.Errorf("acknowledged are %v, which no other replica has; the stream is stuck: %v", all.stored, stuck)

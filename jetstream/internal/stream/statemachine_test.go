@@ -330,7 +330,7 @@ func (all *simCluster) step() error {
 			m.host.FinishWrite(b, b.Write())
 		}
 	case k < 910:
-		if g != nil && g.IsLeader() && m.sm.stream.IsLeader() && (!m.broken || !m.sm.stream.mustDelayTurn()) {
+		if g != nil && g.IsLeader() && m.sm.stream.IsLeader() && (!m.broken || !m.sm.stream.mustDelayTurn(m.sm.stream.commitBeforeTurn())) {
 			err = m.addConsumer()
 			if err == nil {
 				m.runClientAction()

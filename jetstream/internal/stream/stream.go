@@ -152,7 +152,8 @@ func (s *Stream) runTurns() {
 	s.endTurn()
 	for s.awaitWork() && s.haltErr == nil {
 		s.runRaftEvents()
-		if s.mustDelayTurn() {
+		isPaused := s.commitBeforeTurn()
+		if s.mustDelayTurn(isPaused) {
 			s.yieldToRaftEvents()
 			continue
 		}
@@ -318,22 +319,31 @@ func (s *Stream) runRaftEventsInline() bool {
 	return ok && !s.mustCommit && !s.pause.isActive()
 }
 
-// mustDelayTurn reports whether a replicated stream must wait before it processes more input. It must if its last
-// changes could not be proposed yet. It must also wait while one of these needs all changes to be committed: a snapshot
-// for a follower, the store's maintenance, or the start of a new segment.
-//
-// While the stream waits, the inbox is not read, so it fills up and publishes are refused.
-func (s *Stream) mustDelayTurn() bool {
+// commitBeforeTurn commits the changes that a replicated stream must not carry into its next turn. If the stream is
+// paused and everything is committed, it tells those who wait for that. It reports whether the stream is paused.
+func (s *Stream) commitBeforeTurn() (isPaused bool) {
 	if s.groupEvents == nil {
 		return false
 	}
-	isPaused := s.pause.isActive()
+	isPaused = s.pause.isActive()
 	s.mustCommit = s.mustCommit || (isPaused && s.hasStagedChanges) // without waiting for lazyCommitDelay
 	if s.mustCommit || isPaused {
 		s.commitTurn()
 	}
 	if isPaused && !s.hasUncommittedChanges() {
 		s.pause.signalCommitted()
+	}
+	return isPaused
+}
+
+// mustDelayTurn reports whether a replicated stream must wait before it processes more input. It must if its last
+// changes could not be proposed yet. It must also wait while one of these needs all changes to be committed: a snapshot
+// for a follower, the store's maintenance, or the start of a new segment.
+//
+// While the stream waits, the inbox is not read, so it fills up and publishes are refused.
+func (s *Stream) mustDelayTurn(isPaused bool) bool {
+	if s.groupEvents == nil {
+		return false
 	}
 	return s.mustCommit || isPaused || (s.committed < s.index && s.FileStore().IsSegmentFull())
 }

@@ -127,7 +127,8 @@ func (x *infoExplainer) diagnose(ctx context.Context, i *api.ConsumerInfo) api.C
 		x.checkFilter(ctx, f)
 	}
 	isSilent := f.Silence.Progress > diagnosis.StuckAfter(f.Config)
-	if isSilent && f.Waiting > 0 && f.Waiting < f.StreamMessages && !x.findOldestWaiting(ctx, f, i) {
+	isPartlyWaiting := f.Waiting > 0 && f.Waiting < f.StreamMessages
+	if isSilent && isPartlyWaiting && !x.findOldestWaiting(ctx, f, i) {
 		f.Unchecked = append(f.Unchecked, api.CauseNoClient, api.CauseMaxAckPending)
 	}
 	return diagnosis.Diagnose(f)

@@ -36,8 +36,10 @@ func (c *Client) ExplainStreams(ctx context.Context, names []string) (*report.Co
 	}
 	list := &report.ConsumerList{Consumers: []api.ConsumerSummary{}, Sources: []api.SourceSummary{}}
 	for i, a := range answers {
+		if errors.Is(errs[i], api.ErrStreamNotFound) {
+			continue // it was deleted meanwhile
+		}
 		switch {
-		case errors.Is(errs[i], api.ErrStreamNotFound): // it was deleted meanwhile
 		case errs[i] != nil:
 			list.Errors = append(list.Errors, report.StreamError{Stream: names[i], Error: errs[i].Error()})
 		case a.NoLeader != nil:

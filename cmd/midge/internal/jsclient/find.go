@@ -56,12 +56,14 @@ func (a *FindAPI) Find(ctx context.Context, stream string, q api.FindRequest) (*
 	}
 	q.MaxBytes = int(a.Conn().MaxPayload())
 	resp, err := RequestWithPermit[api.FindResponse](ctx, a.Client, stream, api.FindPrefix+stream, q)
-	switch permitErr := a.PermitError(stream); {
+	permitErr := a.PermitError(stream)
+	isPermitUnreachable := permitErr != nil && !errors.Is(permitErr, nats.ErrPermissionViolation)
+	switch {
 	case errors.Is(err, ErrUnsupported):
 		return nil, ErrUnsupported
 	case errors.Is(err, api.ErrClusterNotAvail):
 		return nil, fmt.Errorf("it has no leader: %w", err)
-	case err == nil && resp.Refused && permitErr != nil && !errors.Is(permitErr, nats.ErrPermissionViolation):
+	case err == nil && resp.Refused && isPermitUnreachable:
 		return nil, fmt.Errorf("a search by subject or header needs STREAM.MSG.GET, which does not reach the stream: %w", permitErr)
 	}
 	return resp, err

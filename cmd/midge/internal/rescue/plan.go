@@ -111,11 +111,12 @@ func SelectStuck(groups []*Group, account string, streams []string) (stuck []*Gr
 func CheckLeaders(groups []*Group) error {
 	var electing, lost []string
 	for _, g := range groups {
-		switch {
-		case slices.ContainsFunc(g.Survivors, func(c Replica) bool { return c.Leader != "" }):
-		case g.isLostStream():
+		if slices.ContainsFunc(g.Survivors, func(c Replica) bool { return c.Leader != "" }) {
+			continue
+		}
+		if g.isLostStream() {
 			lost = append(lost, g.String())
-		default:
+		} else {
 			electing = append(electing, g.String())
 		}
 	}
