@@ -13,8 +13,9 @@ import (
 // maxSearchedSlots limits the search of a responseTable for pulls, which holds its lock.
 const maxSearchedSlots = 1 << 16
 
-// importedPayload returns the payload that the request m has in the exporting account. An EndRequest must name the
-// reply subjects that the pulls have there. Only a server can cause the search for them.
+// importedPayload returns the payload of the request m for the exporting account. Only an EndRequest changes: the
+// import has given the pulls new reply subjects, and the consumer knows only those. The search for them is expensive,
+// so a client's message never causes it.
 func (im *ServiceImport) importedPayload(m *Msg) []byte {
 	payload := m.Payload()
 	if m.From.IsClient() {
@@ -28,8 +29,8 @@ func (im *ServiceImport) importedPayload(m *Msg) []byte {
 	return r.Encode()
 }
 
-// listCoveredReplies returns the generated reply subjects of the pulls that have passed im and that r covers. The
-// entries of completed pulls stay until they expire, so it prefers those that were used last.
+// listCoveredReplies returns the reply subjects that the import has generated for the pulls in r. If there are too
+// many, it returns the most recently used. The older ones are likely to belong to completed pulls.
 func (t *responseTable) listCoveredReplies(im *ServiceImport, r pullmsg.EndRequest) (replies []string) {
 	type match struct {
 		reply   string

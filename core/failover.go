@@ -19,20 +19,20 @@ type Steering uint8
 const (
 	SteerOn       Steering = iota // deliver it
 	SteerTracked                  // deliver it; the account's ResponseObserver awaits the response
-	SteerPastDown                 // like SteerTracked, for a pull request that the consumers behind links that are down must not get
+	SteerPastDown                 // like SteerTracked, but skip the consumers behind links that are down
 	SteerHeld                     // the Failover has a copy, which it will publish with a Replayer
 	SteerRefused                  // it is dropped, and counted
 )
 
-// accountFailover tells Publish which of an account's messages a change of a stream's leader may concern. It is read
-// for each message, so it is kept here, where that costs no call of the Failover.
+// accountFailover tells Publish whether the Failover needs to see the account's messages. Publish reads it for each
+// message, which is cheaper than asking the Failover.
 type accountFailover struct {
 	observer            atomic.Pointer[ResponseObserver] // see SetResponseObserver
 	holdsMessages       atomic.Bool                      // see SetHoldsMessages
 	hasLeaderlessStream atomic.Bool                      // see SetHasLeaderlessStream
 }
 
-// publisherFailover is what a publisher knows of the messages that it is publishing for the Failover.
+// publisherFailover is the part of a Publisher that serves the Failover.
 type publisherFailover struct {
 	replayed   *HeldMsg      // what a Replayer is publishing, in frames[0]
 	numTracked int           // the messages on the stack that the Failover tracks
@@ -65,8 +65,8 @@ func (a *Account) ResponseObserver() ResponseObserver {
 	return nil
 }
 
-// Handoff tells whether a message that Failover.Steer has seen has been queued for its receivers. Until it has, a PING
-// or request of another goroutine can overtake the message. The zero value is done.
+// Handoff tells whether a tracked message has been queued for its receivers. Until then, a PING or request from another
+// goroutine can overtake the message. The zero value is done.
 type Handoff struct {
 	publisher *publisherFailover
 	epoch     uint64
@@ -111,8 +111,8 @@ func (a *Account) SetHasLeaderlessStream(has bool) { a.failover.hasLeaderlessStr
 // hasLeaderlessStream returns the value of SetHasLeaderlessStream.
 func (a *Account) hasLeaderlessStream() bool { return a.failover.hasLeaderlessStream.Load() }
 
-// steer shows m to the account's ResponseObserver and to f, as far as it may concern them. It also returns the
-// subscriptions among those in r that may receive m.
+// steer lets f decide whether to deliver, hold or track m, and shows responses to the account's ResponseObserver. It
+// also returns the subscriptions in r that may receive m.
 func (p *Publisher) steer(f Failover, m *Msg, r *sublist.Result[*Subscription]) (Steering, *sublist.Result[*Subscription]) {
 	if o := m.Account.failover.observer.Load(); o != nil && (m.intent != intentPeer || m.From.IsLink()) {
 		(*o).Observe(m)
@@ -123,7 +123,8 @@ func (p *Publisher) steer(f Failover, m *Msg, r *sublist.Result[*Subscription]) 
 	if m.intent != intentPeer || m.isHandover || !p.isEntryOf(m) {
 		return SteerOn, r
 	}
-	if len(m.Reply) == 0 && subject.HasPrefix(m.Subject, ackPrefix) && (len(r.Plain) == 0 || r.Plain[0].conn != nil) {
+	isAckWithoutReply := len(m.Reply) == 0 && subject.HasPrefix(m.Subject, ackPrefix)
+	if isAckWithoutReply && (len(r.Plain) == 0 || r.Plain[0].conn != nil) { // its consumer is not on this server
 		f.NoteAck(p.conn, m)
 	}
 	if !mayMissLeader(m, r) {
@@ -142,15 +143,17 @@ func (p *Publisher) steer(f Failover, m *Msg, r *sublist.Result[*Subscription]) 
 func withoutConsumersThatAreDown(r *sublist.Result[*Subscription]) *sublist.Result[*Subscription] {
 	rest := &sublist.Result[*Subscription]{Queues: r.Queues}
 	for _, sub := range r.Plain {
-		if c := sub.conn; c == nil || !c.Kind().IsLink() || !c.IsDown() || !strings.Contains(sub.Subject(), pullmsg.Infix) {
+		c := sub.conn
+		isLinkDown := c != nil && c.Kind().IsLink() && c.IsDown()
+		if !isLinkDown || !strings.Contains(sub.Subject(), pullmsg.Infix) {
 			rest.Plain = append(rest.Plain, sub)
 		}
 	}
 	return rest
 }
 
-// steerIfAck is like steer for a response to another cluster. The first deliveries of a new leader have gateway reply
-// subjects, so their acknowledgements count as such.
+// steerIfAck calls steer if m, a response to another cluster, is an acknowledgement. A new leader's first deliveries
+// have gateway reply subjects, so their acknowledgements take the path of responses.
 func (p *Publisher) steerIfAck(m *Msg) Steering {
 	f := p.broker.failover.Load()
 	if f == nil || !subject.HasPrefix(m.Subject, ackPrefix) {
@@ -166,14 +169,16 @@ func (p *Publisher) isEntryOf(m *Msg) bool {
 	return p.conn != nil && m.From == p.kind && isClientOrLeafnode(p.kind) && !p.kind.IsSpoke()
 }
 
-// IsUntrackedEntry reports whether m, which p is delivering, enters the cluster here without the Failover awaiting its
-// response. That is the case if only this server has a leader for it.
+// IsUntrackedEntry reports whether m enters the cluster here, and the Failover does not track it. The Failover tracks
+// no message for a leader on this server. Call it while p delivers m.
 func (p *Publisher) IsUntrackedEntry(m *Msg) bool {
 	return p.isEntryOf(m) && p.failover.numTracked == 0
 }
 
-// mayMissLeader reports whether the Failover must look up the stream of m. Most messages are spared that: those whose
-// only receiver is a handler on this server, and those that have a subscriber and no reply subject.
+// mayMissLeader reports whether a change of leader may affect m. If so, the Failover must look up its stream.
+//
+// Two common kinds of message need no lookup. One goes only to a handler on this server. The other has a subscriber and
+// expects no response.
 func mayMissLeader(m *Msg, r *sublist.Result[*Subscription]) bool {
 	isRequest := len(m.Reply) > 0
 	switch {
@@ -191,9 +196,11 @@ func mayMissLeader(m *Msg, r *sublist.Result[*Subscription]) bool {
 func (p *Publisher) selectForRepeat(m *Msg, r *sublist.Result[*Subscription]) *sublist.Result[*Subscription] {
 	selected := new(sublist.Result[*Subscription])
 	for _, sub := range r.Plain {
+		if sub.viaImport != nil {
+			continue
+		}
 		leadsToStream := false
 		switch c := sub.conn; {
-		case sub.viaImport != nil:
 		case c == nil:
 			_, stream := sub.Stream()
 			leadsToStream = stream != ""

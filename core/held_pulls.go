@@ -79,9 +79,11 @@ func (p *Pull) State() PullState {
 	return PullState{IsOpen: p.isOpenLocked(mono.Now()), Expires: p.expiresAt != 0, IsInherited: p.isInherited}
 }
 
-// Release ends the hold, and returns what the caller has to send in the client's name, or nil. No consumer may have the
-// pull by then. If it was reported lost meanwhile, it stays held and isLostAgain is set, because a consumer may have
-// got it after all.
+// Release ends the hold. It returns the rest of the pull, or nil, and the caller sends that in the client's name. The
+// caller must first have taken the pull back from the consumer.
+//
+// If another loss was reported meanwhile, the pull stays held and isLostAgain is true. The caller must then take it
+// back again.
 func (p *Pull) Release() (rest *pullmsg.Rest, isLostAgain bool) {
 	c := p.inbox.conn
 	r := &c.ensureOpenRequests().pulls
@@ -102,7 +104,7 @@ func (p *Pull) Release() (rest *pullmsg.Rest, isLostAgain bool) {
 	return p.restLocked(), false
 }
 
-// TakeRest returns what is left of a pull that is held for good, or nil, and leaves nothing.
+// TakeRest ends a pull that is held for good, and returns what was left of it, or nil.
 func (p *Pull) TakeRest() *pullmsg.Rest {
 	o := &p.inbox.conn.outbound
 	o.mu.Lock()

@@ -21,10 +21,10 @@ const requestSlotBits = 6
 // A table of reply subjects would cost a lock and a copy for each request. This one has only a fingerprint of each, in
 // a slot that the fingerprint selects, so a request may displace an older one. Each slot is 0, or:
 //
-//	63            32   31       30                       0
-//	+---------------+--------+---------------------------+
-//	| fingerprint   | isHeld | mono.Time, milliseconds   |
-//	+---------------+--------+---------------------------+
+//	63            32     31     30                         0
+//	+---------------+----------+---------------------------+
+//	| fingerprint   | received | mono.Time, milliseconds   |
+//	+---------------+----------+---------------------------+
 type openRequests struct {
 	slots       [1 << requestSlotBits]atomic.Uint64
 	interceptor atomic.Pointer[Interceptor]
@@ -33,14 +33,14 @@ type openRequests struct {
 }
 
 const (
-	slotIsHeld   = 1 << 31
-	slotTimeMask = slotIsHeld - 1
+	slotIsReceived = 1 << 31
+	slotTimeMask   = slotIsReceived - 1
 )
 
 // OpenRequest is a request without a response.
 type OpenRequest struct {
-	Age    time.Duration
-	IsHeld bool // the client has received the request, and not sent it
+	Age        time.Duration
+	IsReceived bool // the client has to respond; otherwise it awaits the response
 }
 
 // fingerprint hashes the end of a reply subject, which is where those of one client differ.
@@ -73,13 +73,13 @@ func (r *openRequests) remove(reply []byte) (wasSent bool) {
 		return false
 	}
 	slot.Store(0)
-	return value&slotIsHeld == 0
+	return value&slotIsReceived == 0
 }
 
 func (r *openRequests) isSent(reply []byte) bool {
 	f := fingerprint(reply)
 	value := r.slots[f>>(32-requestSlotBits)].Load()
-	return value>>32 == f && value&slotIsHeld == 0
+	return value>>32 == f && value&slotIsReceived == 0
 }
 
 func (c *Conn) ensureOpenRequests() *openRequests {
@@ -105,7 +105,8 @@ func (c *Conn) recordOrIntercept(m *Msg) (handled bool) {
 		return handled
 	}
 	if len(reply) > 0 && !c.recordAckNext(&r.pulls, m) {
-		// Record first. Whoever changes what the interceptor does then finds each request that it has let pass.
+		// Record the request before the interceptor sees it. A stopping server then finds every published request in
+		// the table.
 		r.add(reply, 0, c.lastRead.Load())
 	}
 	i := r.interceptor.Load()
@@ -122,13 +123,12 @@ func (p *Publisher) recordRequestOrResponse(c *Conn, subject, reply []byte) (isR
 	r := c.ensureOpenRequests()
 	isResponse = r.remove(subject)
 	if len(reply) > 0 {
-		r.add(reply, slotIsHeld, p.BatchStart())
+		r.add(reply, slotIsReceived, p.BatchStart())
 	}
 	return isResponse
 }
 
-// ForgetRequest records that the request which the client's read loop has just published, with the given reply subject,
-// has no responders.
+// ForgetRequest records that the client's latest request has no responders. Only the read loop may call it.
 func (c *Conn) ForgetRequest(reply []byte) {
 	r := c.ensureOpenRequests()
 	r.remove(reply)
@@ -153,7 +153,7 @@ func (c *Conn) OpenRequests() iter.Seq[OpenRequest] {
 				continue
 			}
 			age := time.Duration((toMillis(mono.Now())-slot)&slotTimeMask) * time.Millisecond
-			if !yield(OpenRequest{Age: age, IsHeld: slot&slotIsHeld != 0}) {
+			if !yield(OpenRequest{Age: age, IsReceived: slot&slotIsReceived != 0}) {
 				return
 			}
 		}
@@ -198,7 +198,7 @@ func (s *Subscription) ExpectsResponse() bool {
 		return hasResponse // the others may have been further parts
 	}
 	for request := range c.OpenRequests() {
-		if !request.IsHeld {
+		if !request.IsReceived {
 			return true
 		}
 	}

@@ -30,7 +30,7 @@ func (im *ServiceImport) leadsToPull(subj []byte) bool {
 	return strings.Contains(im.Subject, pullmsg.Infix) || bytes.Contains(im.toRemote.Append(nil, subj), []byte(pullmsg.Infix))
 }
 
-// setPullImports selects the imports whose local subjects may stand for pulls and do not show it.
+// setPullImports records the imports that may rename a pull subject. isPullSubject has to check only those.
 func (a *Account) setPullImports(all []*ServiceImport) {
 	var selected []*ServiceImport
 	for _, im := range all {

@@ -10,8 +10,8 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
 )
 
-// PublishPullRest sends rest to its inbox, in a status with the given header. A mark in the envelope shows that a
-// server has made it. Otherwise whoever may publish to an inbox could make its client pull.
+// PublishPullRest sends rest to its inbox, in a status with the given header. The envelope marks the status as a
+// server's. Without the mark, any publisher could forge a rest and make the client pull.
 func (p *Publisher) PublishPullRest(intent PublishIntent, acc *Account, header []byte, rest *pullmsg.Rest) {
 	m := p.PushFrame()
 	defer p.PopFrame()

@@ -29,12 +29,14 @@ const (
 	maxExpiry = math.MaxInt64 / 2
 	// expirySlack is how long after a pull's expiry its status may still arrive.
 	expirySlack = 5 * time.Second
-	// maxInheritingAge is the age up to which a subscription may be one that its client has renewed after a reconnect.
+	// maxInheritingAge is how long a new subscription may take over a pull from its client's previous connection.
 	maxInheritingAge = 15 * time.Second
 )
 
-// Pull stands for the pull requests of a client that have one reply subject. While it is held, the client's further
-// requests are added to it and not published. Whoever holds it must call Release.
+// Pull counts the pull requests of a client that share one reply subject.
+//
+// The server holds a pull while it moves it to another leader or server. The client's further requests are then added
+// to the counts, but not published. The holder must call Release.
 //
 // The connection's Outbound.mu guards it, because a delivery has that lock anyway. The subjects do not change while it
 // is held.
@@ -107,9 +109,11 @@ func (c *Conn) recordPull(r *connPulls, subj, reply, body []byte) (pull *Pull, i
 	return pull, isHeld
 }
 
-// recordAckNext records the pull request in an acknowledgement with "+NXT", and reports whether it has. That message
-// does not tell the pull subject, which an import or a domain may have changed. So the client must have pulled from the
-// same consumer with this reply subject, or in its latest request.
+// recordAckNext records the pull request in an acknowledgement with "+NXT", and reports whether it has.
+//
+// Renewing the pull needs the pull subject, which the acknowledgement lacks. It cannot be derived, because an import or
+// a domain may change it. So it is taken from an earlier pull for the same consumer: one with this reply subject, or
+// else the client's latest.
 func (c *Conn) recordAckNext(r *connPulls, m *Msg) bool {
 	body, isNext := cutPrefix(m.Payload(), "+NXT")
 	if !isNext || !subject.HasPrefix(m.Subject, ackPrefix) {
@@ -146,7 +150,8 @@ func namesSameConsumer(pullSubject, ackSubject []byte) bool {
 	return subject.HasPrefix(after, ".")
 }
 
-// ensurePullLocked returns nil if there is no space, or if the reply subject is in use for another consumer.
+// ensurePullLocked returns the record for the reply subject, and adds one if needed. It returns nil if there is no
+// space, or if the reply subject is in use for another consumer.
 func (r *connPulls) ensurePullLocked(inbox *Subscription, subj, reply []byte, now mono.Time) *Pull {
 	pull := inbox.findPullLocked(reply)
 	switch {
@@ -172,7 +177,7 @@ func (r *connPulls) ensurePullLocked(inbox *Subscription, subj, reply []byte, no
 	return pull
 }
 
-// addPullLocked puts an unused record in front of those of the inbox.
+// addPullLocked puts an unused record at the front of the inbox's list. It returns nil if the list is full.
 func (r *connPulls) addPullLocked(inbox *Subscription, now mono.Time) (pull *Pull) {
 	var unused **Pull
 	n := 0
@@ -218,14 +223,16 @@ func (p *Pull) isInUseLocked(now mono.Time) bool {
 	return p.isHeld || p.isShared || p.isOpenLocked(now)
 }
 
-// addRequestLocked reports whether the request replaces inherited ones. The caller must then renew the pull, because
-// the consumer may still have those.
+// addRequestLocked adds a request to the counts. It reports whether the request replaces a pull from the client's
+// previous connection. The caller must then renew the pull, because the consumer may still have the old one.
 func (p *Pull) addRequestLocked(body []byte, summary pullmsg.Summary, now mono.Time) (replaces bool) {
 	// A library starts afresh after two missed heartbeats, and some do after a reconnect.
 	replaces = p.isInherited && p.left.Msgs > 0 && summary.Covers(p.window)
 	isGivenUp := p.heartbeat > 0 && now.Sub(p.heardAt)/2 >= p.heartbeat
 	hasExpiredHere := p.isHeld && p.expiresAt != 0 && now > p.expiresAt
-	if replaces || isGivenUp || hasExpiredHere || p.isRefused || !p.isOpenLocked(now) {
+	startsAfresh := replaces || isGivenUp || p.isRefused
+	hasEnded := hasExpiredHere || !p.isOpenLocked(now)
+	if startsAfresh || hasEnded {
 		p.left, p.heardAt = pullmsg.Size{}, now
 	}
 	p.isInherited, p.isRefused = false, false
@@ -257,7 +264,7 @@ func (p *Pull) subtractLocked(size pullmsg.Size) {
 	}
 }
 
-// holdLocked reports whether the caller has become the holder.
+// holdLocked holds the pull. It returns false if somebody else holds it already.
 func (p *Pull) holdLocked() bool {
 	wasHeld := p.isHeld
 	p.isHeld = true
@@ -293,30 +300,36 @@ func (s *Subscription) takePullStatus(m *Msg) (isTaken bool) {
 	if rest != nil && (m.From.IsLink() || !r.isLeaving) { // a server does not inherit what it hands over
 		r.inheritLocked(s, rest, now)
 	}
-	p, mustRenew := s.findPullLocked(m.Subject), false
-	switch {
-	case p == nil || p.isShared:
-	case pullmsg.IsLoss(m.Header()):
-		isTaken = true
-		// A status with counts is the answer to the holder's EndRequest.
-		_, isAnswer := pullmsg.ParsePendingCounts(m.Header())
-		p.isLostAgain = p.isLostAgain || (p.isHeld && !isAnswer)
-		mustRenew = p.isOpenLocked(now) && p.holdLocked()
-	default:
-		p.countStatusLocked(status, m.Header(), now)
+	p := s.findPullLocked(m.Subject)
+	if p == nil || p.isShared {
+		c.outbound.mu.Unlock()
+		return false
 	}
+	if !pullmsg.IsLoss(m.Header()) {
+		p.countStatusLocked(status, m.Header(), now)
+		c.outbound.mu.Unlock()
+		return false
+	}
+	// A status with counts answers the holder's EndRequest. One without reports a new loss.
+	_, isAnswer := pullmsg.ParsePendingCounts(m.Header())
+	if p.isHeld && !isAnswer {
+		p.isLostAgain = true
+	}
+	mustRenew := p.isOpenLocked(now) && p.holdLocked()
 	c.outbound.mu.Unlock()
 	if mustRenew {
 		c.broker.pullKeeper.RenewPull(p)
 	}
-	return isTaken
+	return true
 }
 
 func (p *Pull) countStatusLocked(status, header []byte, now mono.Time) {
 	p.heardAt = now
+	if subject.HasPrefix(status, "100") { // a heartbeat
+		return
+	}
 	size, hasCounts := pullmsg.ParsePendingCounts(header)
 	switch {
-	case subject.HasPrefix(status, "100"):
 	case hasCounts:
 		p.subtractLocked(size)
 	case subject.HasPrefix(status, "503") && p.heartbeat > 0:

@@ -11,7 +11,8 @@ import (
 
 // The waits for a client. Those from step 3 on hold up its work, and add up to about half a second.
 const (
-	// maxSentAge is how long after a client's request the response is waited for. It is the usual timeout of libraries.
+	// maxSentAge is how long the server waits for the response to a client's request. It is the usual timeout of
+	// libraries.
 	maxSentAge = 5 * time.Second
 	// maxRequestAge is the same for a request that a client has received. It can still respond after its reconnect.
 	maxRequestAge = 3 * time.Second
@@ -19,7 +20,7 @@ const (
 	stepTimeout = 200 * time.Millisecond
 	// flushTimeout is how long the input is still processed while the client has not read all its output.
 	flushTimeout = time.Second
-	// lateTimeout is how long it is processed from then on, in addition to a round trip.
+	// lateTimeout is how long the input is processed after the output has been read, in addition to a round trip.
 	lateTimeout = 250 * time.Millisecond
 
 	// A client is quiet if no message has passed for minQuietTime plus its round-trip time, which counts up to maxRTT.
@@ -37,12 +38,12 @@ const (
 	outputPercent   = 75
 )
 
-// A reconnect takes only a few round trips. If more than this is still on its way to the server when the client sees
-// the close, the client's next messages could overtake it on the other server. The rest is therefore discarded.
+// Late messages are those that arrive after the server has ended its output. The server publishes only this many. A
+// reconnect is quick, so the client's messages on its next server could overtake a longer backlog.
 const (
 	maxLateMsgs  = 1024
 	maxLateBytes = 256 << 10
-	// floodWindow is the time in which a client must not send as much, or none of its late messages is published.
+	// A client that exceeds these limits within floodWindow is flooding. All its late messages are discarded.
 	floodWindow = 25 * time.Millisecond
 )
 
@@ -69,9 +70,9 @@ type client struct {
 	lateTraffic core.Traffic
 
 	// Owned by release.
-	signatures []*core.Subscription // that only this client had, by which it is recognized on another server
-	backAt     time.Time            // when it was recognized; zero before
-	uncounted  []core.UncountedPull // that have still to be ended
+	signatures []*core.Subscription // see chooseSignatures
+	backAt     time.Time            // when a signature appeared on another server; zero before
+	uncounted  []core.UncountedPull // not ended yet
 }
 
 func newClient(d *Drainer, conn *core.Conn) *client {
@@ -128,12 +129,12 @@ func (c *client) vacate(ctx context.Context) {
 
 // await is like the function await, but also ends if the client closes the connection.
 func (c *client) await(ctx context.Context, timeout time.Duration, isDone func() bool) bool {
-	return await(ctx, timeout, func() bool { return c.isClosed() || isDone() })
+	return await(ctx, timeout, func() bool { return isClosed(c.conn) || isDone() })
 }
 
-func (c *client) isClosed() bool {
-	_, isClosed := c.conn.Closed()
-	return isClosed
+func isClosed(c *core.Conn) bool {
+	_, closed := c.Closed()
+	return closed
 }
 
 // awaitOpenRequests waits for the responses to the requests that are open now. A busy client always has newer ones,
@@ -148,14 +149,18 @@ func (c *client) awaitOpenRequests(ctx context.Context) {
 
 func hasOpenRequest(c *core.Conn, counts func(core.OpenRequest) bool) bool {
 	for r := range c.OpenRequests() {
-		if r.Age < maxSentAge && (!r.IsHeld || r.Age < maxRequestAge) && counts(r) {
+		maxAge := maxSentAge
+		if r.IsReceived {
+			maxAge = maxRequestAge
+		}
+		if r.Age < maxAge && counts(r) {
 			return true
 		}
 	}
 	return false
 }
 
-func isSent(r core.OpenRequest) bool { return !r.IsHeld }
+func isSent(r core.OpenRequest) bool { return !r.IsReceived }
 
 // timeSinceActivity returns how long no message has passed in either direction.
 func (c *client) timeSinceActivity() time.Duration {
@@ -187,8 +192,8 @@ func (c *client) awaitPong(ctx context.Context) {
 	}
 }
 
-// divertResponses is step 4. A client that sends one request after the other gets no more responses now, and so becomes
-// quiet. It reports whether the client sends too much for its late messages to be published.
+// divertResponses sends the client's responses to the other servers from now on (step 4). A client that waits for each
+// response then becomes quiet. The result reports whether the client is flooding instead.
 func (c *client) divertResponses(ctx context.Context, isSettled bool) (isFlooding bool) {
 	c.inboxes.divert()
 	before, began := c.conn.Stats().In, time.Now()
@@ -199,11 +204,11 @@ func (c *client) divertResponses(ctx context.Context, isSettled bool) (isFloodin
 	return (in.Msgs-before.Msgs)/windows > maxLateMsgs || (in.Bytes-before.Bytes)/windows > maxLateBytes
 }
 
-// endOutput is step 5.
+// endOutput withdraws the client's remaining subscriptions, and closes the writing half (step 5).
 func (c *client) endOutput(ctx context.Context, isFlooding bool) {
 	c.conn.WithdrawSubscriptions()
-	// Others cannot reach the client from now on, so distant servers are waited for only if they may have a consumer of
-	// it.
+	// The client misses new messages until it reconnects, so this wait must be short. It includes gateways and
+	// leafnodes only if a consumer's deliveries may be on them.
 	if inboxes := c.listConsumerInboxes(); len(inboxes) > 0 {
 		c.drainer.awaitRoundTrip(ctx, c.conn.Account())
 		c.removePushInboxes(inboxes)
@@ -211,7 +216,7 @@ func (c *client) endOutput(ctx context.Context, isFlooding bool) {
 		c.drainer.awaitRoundTrip(ctx, nil)
 	}
 	c.await(ctx, c.quietTime, func() bool {
-		return !hasOpenRequest(c.conn, func(r core.OpenRequest) bool { return r.IsHeld && r.Age < stepTimeout })
+		return !hasOpenRequest(c.conn, func(r core.OpenRequest) bool { return r.IsReceived && r.Age < stepTimeout })
 	})
 	c.conn.SealOutput()
 	c.mode.Store(late)
@@ -223,7 +228,7 @@ func (c *client) endOutput(ctx context.Context, isFlooding bool) {
 	c.conn.EndOutput()
 }
 
-// finish is step 6.
+// finish waits for the client's last messages, and hands its pulls and responses to its next server (step 6).
 func (c *client) finish(ctx context.Context) {
 	began := time.Now()
 	flushedAt := began
@@ -231,10 +236,11 @@ func (c *client) finish(ctx context.Context) {
 		if time.Since(began) < flushTimeout && c.conn.Stats().Pending > 0 {
 			flushedAt = time.Now()
 		}
-		if time.Since(flushedAt) > lateTimeout+c.quietTime {
+		isTooLate := time.Since(flushedAt) > lateTimeout+c.quietTime
+		if isTooLate {
 			c.mode.Store(discarding)
 		}
-		isInputOver := c.isClosed() || time.Since(flushedAt) > lateTimeout+c.quietTime
+		isInputOver := isTooLate || isClosed(c.conn)
 		arePullsDone := c.handOverPulls(time.Since(began))
 		return c.inboxes.isDone(time.Since(began)) && arePullsDone && isInputOver
 	})

@@ -126,8 +126,8 @@ func (d *Drainer) WithdrawServices(deadline time.Time) {
 	d.awaitRoundTrip(ctx, d.opt.Broker.Account(core.GlobalAccount))
 }
 
-// AwaitServices waits until isBusy reports that the server has responded to the requests that it has taken, or until
-// the deadline.
+// AwaitServices gives the server time to respond to the requests that it has accepted. It waits until isBusy returns
+// false, or until the deadline.
 func (d *Drainer) AwaitServices(deadline time.Time, isBusy func() bool) {
 	await(d.ctx, min(time.Until(deadline), maxRequestAge), func() bool { return !isBusy() || !d.HasPeer() })
 }
@@ -136,10 +136,7 @@ func (d *Drainer) AwaitServices(deadline time.Time, isBusy func() bool) {
 // deadline.
 func (d *Drainer) AwaitMoves(links []*core.Conn, deadline time.Time) {
 	await(d.ctx, min(time.Until(deadline), moveTimeout), func() bool {
-		links = slices.DeleteFunc(links, func(c *core.Conn) bool {
-			_, isClosed := c.Closed()
-			return isClosed
-		})
+		links = slices.DeleteFunc(links, isClosed)
 		return len(links) == 0 || !d.HasClusterPeer()
 	})
 }
@@ -193,6 +190,7 @@ func (d *Drainer) awaitRoundTrip(ctx context.Context, acc *core.Account) {
 		return
 	}
 	defer func() { <-r.turn }()
+	// A round trip that another client has started during the wait serves this one too.
 	if ctx.Err() == nil && r.started.CompareAndSwap(before, before+1) {
 		d.opt.Broker.PingLinksAndWait(acc, linkTimeout)
 	}

@@ -86,12 +86,13 @@ func (x *inboxes) divert() {
 
 func (x *inboxes) divertLocked(s *core.Subscription) {
 	d := x.drainer
-	if x.isClosed || x.diverted[s] != nil || len(x.diverted) == maxInboxes || !d.HasClusterPeer() {
+	hasRoom := !x.isClosed && len(x.diverted) < maxInboxes
+	if !hasRoom || x.diverted[s] != nil || !d.HasClusterPeer() {
 		return
 	}
 	// A consumer's inbox is not diverted, because the consumer must notice that it is gone. Nor is one whose subject
 	// has another subscriber, which could be mistaken for the client after its reconnect.
-	if s.HasConsumer() || s.HasPulls() || d.isSubscribed(s, func(other *core.Subscription) bool { return other != s }) {
+	if s.HasConsumer() || s.HasPulls() || d.hasOtherSubscriber(s) {
 		return
 	}
 	if s.Divert() {
@@ -114,9 +115,11 @@ func (x *inboxes) keep(p *core.Publisher, s *core.Subscription, m *core.Msg) {
 	p.SendToKeep(x.drainer.opt.RoutesFor(s.Account()), in.id, m, isBack)
 }
 
-// isDone ends the keeping for the inboxes that are back, and reports whether the client needs this server no longer. A
-// response may still have to pass it, because an import or a gateway has given the request a reply subject of this
-// server.
+// isDone reports whether this server has no more responses to pass on for the client. It also clears the keepers of
+// each inbox that has appeared on another server.
+//
+// An open request counts even after the reconnect. If it went through an import or a gateway, its response still comes
+// here.
 func (x *inboxes) isDone(sinceClose time.Duration) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -125,7 +128,9 @@ func (x *inboxes) isDone(sinceClose time.Duration) bool {
 		if in.backAt.IsZero() && x.drainer.isOnOtherServer(s) {
 			x.forgetLocked(s, in)
 		}
-		isAwaited = isAwaited || in.isKept || (in.isExpecting && in.backAt.IsZero())
+		if in.isKept || (in.isExpecting && in.backAt.IsZero()) {
+			isAwaited = true
+		}
 	}
 	if len(x.diverted) == 0 || !x.drainer.HasClusterPeer() {
 		return true
@@ -155,8 +160,8 @@ func (x *inboxes) close() {
 	}
 }
 
-// isSubscribed reports whether exactly the subject of s has a subscription in another cluster, or one for which counts
-// is true.
+// isSubscribed looks for a subscription with exactly the subject of s. Any in another cluster will do. The others must
+// satisfy counts.
 func (d *Drainer) isSubscribed(s *core.Subscription, counts func(*core.Subscription) bool) bool {
 	pattern := []byte(s.Subject())
 	if g := d.opt.Gateways; g != nil && g.HasSubscription(s.Account(), pattern, "") {
@@ -165,6 +170,10 @@ func (d *Drainer) isSubscribed(s *core.Subscription, counts func(*core.Subscript
 	return slices.ContainsFunc(s.Account().Sublist().MatchUncounted(pattern).Plain, func(other *core.Subscription) bool {
 		return other.Subject() == s.Subject() && other.Conn() != nil && counts(other)
 	})
+}
+
+func (d *Drainer) hasOtherSubscriber(s *core.Subscription) bool {
+	return d.isSubscribed(s, func(other *core.Subscription) bool { return other != s })
 }
 
 func (d *Drainer) isOnOtherServer(s *core.Subscription) bool { return d.isSubscribed(s, isLink) }

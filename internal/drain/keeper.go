@@ -19,10 +19,11 @@ const (
 
 // keeper keeps the responses for the clients that other servers have closed. It implements core.Keeper. [C-28]
 //
-// A response that arrives before the client subscribes here was sent before any server knew of the new subscription. So
-// no second copy is routed to that subscription, and the response is older than all that are. A response that arrives
-// later may have a second copy, or may have been overtaken. It is delivered only if the subscription has still had no
-// message after a round trip on all routes.
+// A response is safe to deliver if it arrives before the client subscribes here. Its sender did not know of the new
+// subscription, so it has routed neither a copy nor an earlier response there.
+//
+// A later response may be a duplicate, or out of order. The keeper first completes a round trip on all routes, and
+// delivers it only if the subscription has still had no message.
 type keeper struct {
 	opt Options
 
@@ -39,8 +40,8 @@ type keptInbox struct {
 
 type keptResponse struct {
 	core.KeptMsg
-	// If the subject has any subscriber here, a copy may be on its way for that one, and would reach the new
-	// subscription too. These channels are closed when it has arrived.
+	// The routes may be carrying a copy for another subscriber on this server. That copy would reach the client's new
+	// subscription too. Once these channels are closed, no copy is under way.
 	probes []<-chan struct{}
 }
 

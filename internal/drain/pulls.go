@@ -21,8 +21,8 @@ import (
 const (
 	// takeBackTimeout is how long a consumer has to give a pull back before it is renewed.
 	takeBackTimeout = time.Second
-	// ownPullDelay is how long, in addition to two round trips, an inherited pull waits in case its client pulls again
-	// by itself.
+	// Some libraries pull again after a reconnect, which replaces the inherited pull. They get ownPullDelay and two
+	// round trips to do so.
 	ownPullDelay = 50 * time.Millisecond
 	// A pull without an expiry looks for a missing consumer at each consumerInterval, until consumerTimeout.
 	consumerInterval = 250 * time.Millisecond
@@ -49,8 +49,11 @@ func (d *Drainer) renew(pull *core.Pull) {
 	for d.ctx.Err() == nil {
 		d.pause(pollInterval) // the read loop may be publishing a pull
 		hasConsumer := d.takeBack(d.ctx, pull, takeBackTimeout)
-		// A library that sets no expiry has nothing that would make it pull again after "no responders".
-		if s := pull.State(); !hasConsumer && s.IsOpen && !s.Expires && time.Since(began) < consumerTimeout {
+		// A pull without an expiry waits for its consumer to return. After "no responders", its library would never
+		// pull again.
+		state := pull.State()
+		isEndless := state.IsOpen && !state.Expires
+		if isEndless && !hasConsumer && time.Since(began) < consumerTimeout {
 			d.pause(consumerInterval)
 			continue
 		}
@@ -73,15 +76,8 @@ func (d *Drainer) pause(duration time.Duration) {
 
 // takeBack asks the consumer to end a held pull. It returns false if nobody has received the request.
 func (d *Drainer) takeBack(ctx context.Context, pull *core.Pull, timeout time.Duration) (hasConsumer bool) {
-	inbox := pull.Reply()
-	// The reply subject differs from the client's in the last token of the inbox's literal part, so the same
-	// permissions apply.
-	at := len(inbox)
-	if n := countLiteralBytes(pull.Inbox().Subject()); n > 0 {
-		at = n
-	}
-	reply := slices.Concat(inbox[:at], []byte("-"+rand.Text()[:8]), inbox[at:])
-	request := pullmsg.EndRequest{Inboxes: []string{string(inbox)}, IsStaying: true}
+	reply := deriveReply(pull)
+	request := pullmsg.EndRequest{Inboxes: []string{string(pull.Reply())}, IsStaying: true}
 	return d.endPulls(ctx, pull.Inbox().Account(), pull.Subject(), reply, request, timeout)
 }
 
@@ -117,6 +113,17 @@ func (d *Drainer) endPulls(
 	return true
 }
 
+// deriveReply returns a new reply subject that the pull's inbox does not match. It stays close to the client's, so
+// that the permissions of links let it pass. For the inbox "_INBOX.a.*", "_INBOX.a.1" becomes "_INBOX.a-RANDOM.1".
+func deriveReply(pull *core.Pull) []byte {
+	reply := pull.Reply()
+	at := countLiteralBytes(pull.Inbox().Subject())
+	if at == 0 {
+		at = len(reply)
+	}
+	return slices.Concat(reply[:at], []byte("-"+rand.Text()[:8]), reply[at:])
+}
+
 // countLiteralBytes returns the length of the tokens of pattern that precede its first wildcard.
 func countLiteralBytes(pattern string) (n int) {
 	for token := range subject.Tokens(pattern) {
@@ -136,8 +143,8 @@ func (d *Drainer) takeBackAll(ctx context.Context, pulls []*core.Pull) {
 	all.Wait()
 }
 
-// sendRest publishes the rest of a pull in the client's name, or ends it. No request is larger than the client's own,
-// which the consumer's limits have allowed.
+// sendRest publishes the rest of a pull in the client's name, or ends the pull if it has expired. It divides the rest
+// into requests of the client's own size, because the consumer's max_batch may refuse larger ones.
 func sendRest(conn *core.Conn, rest *pullmsg.Rest) {
 	r := rest.Request
 	if r.Expires > 0 && r.Expires < time.Millisecond {
@@ -177,8 +184,8 @@ func publish(p *core.Publisher, acc *core.Account, subj, reply, body []byte) (is
 	return p.Publish(m)
 }
 
-// stopDeliveries is step 3. It reports whether the client had any consumer. An inbox with a wildcard is left for step
-// 5, because it may also be waiting for responses.
+// stopDeliveries makes the consumers stop delivering to the client (step 3). It reports whether there were any. An
+// inbox with a wildcard is left for step 5, because it may also be waiting for responses.
 func (c *client) stopDeliveries(ctx context.Context) bool {
 	c.conn.HoldPullsForGood()
 	c.chooseSignatures()
@@ -249,7 +256,8 @@ func (c *client) listConsumerInboxes() []*core.Subscription {
 	return slices.DeleteFunc(c.conn.Subscriptions(), func(s *core.Subscription) bool { return !s.HasConsumer() && !s.HasPulls() })
 }
 
-// removePushInboxes stops the push consumers of this server, for which a withdrawn subscription still counts.
+// removePushInboxes unsubscribes the inboxes of push consumers. Withdrawing them has stopped only the consumers on
+// other servers.
 func (c *client) removePushInboxes(inboxes []*core.Subscription) {
 	for _, s := range inboxes {
 		if !s.HasPulls() {
@@ -258,21 +266,23 @@ func (c *client) removePushInboxes(inboxes []*core.Subscription) {
 	}
 }
 
-// chooseSignatures selects subscriptions by which the client can be recognized on another server. It must be called
-// before the client can reconnect. Without them, the server would wait in vain for an inbox that the client has given
-// up, as an ordered consumer does at each reconnect.
+// chooseSignatures selects subjects to which only this client subscribes. When one appears on another server, the
+// client has reconnected. Call it before the client is closed.
+//
+// The inbox of a pull does not always show the reconnect. An ordered consumer takes a new one, and the server would
+// wait for the old one in vain.
 func (c *client) chooseSignatures() {
 	for _, s := range c.conn.Subscriptions() {
 		// Libraries have one subscription of this form for the responses to all requests.
 		isCandidate := len(c.signatures) < maxSignatures && s.Queue() == "" && strings.HasSuffix(s.Subject(), ".*")
-		if isCandidate && !c.drainer.isSubscribed(s, func(other *core.Subscription) bool { return other != s }) {
+		if isCandidate && !c.drainer.hasOtherSubscriber(s) {
 			c.signatures = append(c.signatures, s)
 		}
 	}
 }
 
-// handOverPulls sends the rest of each pull whose inbox is on another server there. It reports whether nothing more is
-// worth waiting for.
+// handOverPulls hands over each pull whose inbox has appeared on another server. It returns false while another inbox
+// may still appear.
 func (c *client) handOverPulls(sinceClose time.Duration) (isDone bool) {
 	d := c.drainer
 	isWaiting := c.endHeldUncountedPulls()
@@ -283,10 +293,13 @@ func (c *client) handOverPulls(sinceClose time.Duration) (isDone bool) {
 			isWaiting = true
 		}
 	}
-	if c.backAt.IsZero() && isWaiting && (slices.ContainsFunc(c.signatures, d.isOnOtherServer) || !d.HasPeer()) {
+	if !isWaiting || sinceClose > reconnectTimeout {
+		return true
+	}
+	if c.backAt.IsZero() && (slices.ContainsFunc(c.signatures, d.isOnOtherServer) || !d.HasPeer()) {
 		c.backAt = time.Now()
 	}
-	return !isWaiting || sinceClose > reconnectTimeout || (!c.backAt.IsZero() && time.Since(c.backAt) > resubscribeTimeout)
+	return !c.backAt.IsZero() && time.Since(c.backAt) > resubscribeTimeout
 }
 
 func (c *client) handOver(rest *pullmsg.Rest) {

@@ -16,15 +16,16 @@ type groupKey struct {
 
 // queueGroup is a queue group that has members among the released clients. It is guarded by Drainer.mu.
 //
-// Members on this server cannot all count on each other. Each leaves if one remains, and the last stays until one of
-// them is back.
+// A member leaves only while another remains. If all are on this server, the last one stays until another has
+// reconnected.
 type queueGroup struct {
 	other      *core.Subscription // the member that the last search has found, so that a large group is seldom searched
 	numLeaving int                // members that have withdrawn, and are still connected
 	lastLeftAt time.Time
 }
 
-// leaveQueueGroups is step 1. It returns the groups that the client has left.
+// leaveQueueGroups takes the client out of the queue groups that have another member (step 1), and returns those
+// groups.
 func (c *client) leaveQueueGroups(ctx context.Context) (groups []*queueGroup) {
 	staying := slices.DeleteFunc(c.conn.Subscriptions(), func(s *core.Subscription) bool { return s.Queue() == "" })
 	var withdrawn []*core.Subscription
@@ -69,7 +70,8 @@ func (d *Drainer) hasOtherMemberLocked(g *queueGroup, s *core.Subscription) bool
 	if g.other != nil && d.canReplace(g.other, s) {
 		return true
 	}
-	// As a subject, a pattern matches all patterns that include it, and some others.
+	// Matching the pattern as if it were a subject finds too many subscriptions. canReplace sorts out the narrower
+	// ones.
 	pattern := []byte(s.Subject())
 	for _, group := range s.Account().Sublist().MatchUncounted(pattern).Queues {
 		if group.Name != s.Queue() {
@@ -82,7 +84,11 @@ func (d *Drainer) hasOtherMemberLocked(g *queueGroup, s *core.Subscription) bool
 			}
 		}
 	}
-	return d.opt.Gateways != nil && slices.ContainsFunc(d.opt.Gateways.Subscriptions(s.Account(), pattern), func(other core.GatewaySubscription) bool {
+	if d.opt.Gateways == nil {
+		return false
+	}
+	remote := d.opt.Gateways.Subscriptions(s.Account(), pattern)
+	return slices.ContainsFunc(remote, func(other core.GatewaySubscription) bool {
 		return other.Queue == s.Queue() && subject.IsSubset(s.Subject(), other.Subject)
 	})
 }
@@ -90,16 +96,19 @@ func (d *Drainer) hasOtherMemberLocked(g *queueGroup, s *core.Subscription) bool
 // canReplace reports whether the queue group member other can do the work of the member s.
 func (d *Drainer) canReplace(other, s *core.Subscription) bool {
 	c := other.Conn()
-	if c == nil || c == s.Conn() || other.IsImported() || other.IsGone() || !subject.IsSubset(s.Subject(), other.Subject()) {
+	if c == nil || c == s.Conn() {
 		return false
 	}
-	if _, isClosed := c.Closed(); isClosed || (c.Kind().IsLink() && c.IsOverdue(linkTimeout)) {
+	if other.IsImported() || other.IsGone() || !subject.IsSubset(s.Subject(), other.Subject()) {
+		return false
+	}
+	if isClosed(c) || (c.Kind().IsLink() && c.IsOverdue(linkTimeout)) {
 		return false
 	}
 	return !c.Kind().IsRoute() || slices.Contains(d.opt.StayingServers(), c.Name())
 }
 
-// recordDeparture records that a client that has left the given groups can now subscribe on another server.
+// recordDeparture tells the groups that a former member has been closed. It may now rejoin them on another server.
 func (d *Drainer) recordDeparture(groups []*queueGroup) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -11,8 +11,8 @@ import (
 // maxPause is the longest time for which the clients of a spoke are paused.
 const maxPause = 900 * time.Millisecond
 
-// PrepareMove implements leafnode.Deps.PrepareMove. While the spoke has no hub, its clients would get "no responders",
-// and consumers would drop their pulls without a word. [L-39]
+// PrepareMove implements leafnode.Deps.PrepareMove. It pauses the clients and takes their pulls back. While the spoke
+// has no hub, they would otherwise get "no responders", and consumers would drop their pulls silently. [L-39]
 func (d *Drainer) PrepareMove(hub *core.Conn, withdraw func()) (resume func()) {
 	pause, endPause := context.WithTimeout(d.ctx, maxPause)
 	acc := hub.Account()
@@ -87,6 +87,7 @@ func listPullSubjects(hub *core.Conn) map[string]bool {
 // leadsTo reports whether the consumer that takes pulls on the given subject is behind the link hub.
 func leadsTo(hub *core.Conn, pullSubject []byte) bool {
 	subs := hub.Account().Sublist().MatchUncounted(pullSubject).Plain
-	isElsewhere := slices.ContainsFunc(subs, func(s *core.Subscription) bool { return s.Conn() != hub && s.Subject() == string(pullSubject) })
-	return !isElsewhere && hub.MaySend(pullSubject) && slices.ContainsFunc(subs, func(s *core.Subscription) bool { return s.Conn() == hub })
+	isElsewhere := func(s *core.Subscription) bool { return s.Conn() != hub && s.Subject() == string(pullSubject) }
+	isOnHub := func(s *core.Subscription) bool { return s.Conn() == hub }
+	return !slices.ContainsFunc(subs, isElsewhere) && hub.MaySend(pullSubject) && slices.ContainsFunc(subs, isOnHub)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/midge-nats/midge/internal/base/wake"
 	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/server"
 )
@@ -131,7 +132,7 @@ func TestStopWaitsForClientsWithOneAddress(t *testing.T) {
 				done := make(chan struct{})
 				go func() {
 					defer close(done)
-					for !isClosed(stopped) {
+					for !wake.IsClosed(stopped) {
 						if _, err := nc.Request("echo", nil, 5*time.Second); err != nil {
 							t.Errorf("the moving client: %v", err)
 						}
@@ -143,15 +144,6 @@ func TestStopWaitsForClientsWithOneAddress(t *testing.T) {
 				end()
 			})
 		})
-	}
-}
-
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
 	}
 }
 
@@ -168,7 +160,7 @@ func TestStopWithSlowService(t *testing.T) {
 				done := make(chan struct{})
 				go func() {
 					defer close(done)
-					for !isClosed(stopped) {
+					for !wake.IsClosed(stopped) {
 						if _, err := nc.Request("slow", nil, 10*time.Second); err != nil {
 							t.Error(err)
 						}

@@ -99,9 +99,9 @@ func parseCount(text []byte) int {
 	return max(n, 0)
 }
 
-// Rest is what is left of the pulls with one reply subject. It travels to the client's inbox in a status. If the client
-// has changed servers, its new server takes the status and continues the pull. Any other version passes the status on.
-// [JC-161]
+// Rest is what is left of the pulls with one reply subject. It travels to the client's inbox in a status. The client's
+// new server takes the status and continues the pull. A nats-server or an older midge passes the status on to the
+// client. [JC-161]
 type Rest struct {
 	Subject string  `json:"subject"`
 	Inbox   string  `json:"inbox,omitempty"` // the subject of the client's subscription, if it is known

@@ -312,7 +312,7 @@ func (q *pullQueue) endOnRequest(c *Consumer, r pullmsg.EndRequest) bool {
 		}
 		q.remove(i)
 		c.lastUsed = c.env.Clock.Real.Now()
-		// A client pulls a whole batch again for each 409.
+		// Send one status for each inbox, because nats.go pulls a whole batch again for each 409.
 		if other := byReply[string(p.reply)]; other != nil && r.IsStaying {
 			other.msgsLeft += min(p.msgsLeft, math.MaxInt-other.msgsLeft)
 			other.bytesLeft = max(other.bytesLeft, p.bytesLeft)
@@ -356,7 +356,8 @@ func (q *pullQueue) expire(c *Consumer, now int64) {
 			continue
 		}
 		isHeartbeatDue := p.nextHeartbeat > 0 && p.nextHeartbeat <= now
-		if p.hasGatewayReply && (isHeartbeatDue || p.interestDeadline > 0) && !p.checkInterest(c) {
+		mustCheckInterest := p.hasGatewayReply && (isHeartbeatDue || p.interestDeadline > 0)
+		if mustCheckInterest && !p.checkInterest(c) {
 			q.removeUnreachable(c, i)
 			continue
 		}

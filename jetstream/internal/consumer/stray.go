@@ -28,9 +28,9 @@ const (
 	maxTransitTime = 5 * time.Second
 )
 
-// StrayPulls has the rests of a stream's pull requests that were removed while nobody subscribed to their reply
-// subjects. If a client's server has died, its inbox shows up on another, and the client goes on waiting. That server
-// is then given the rest. [JC-145]
+// StrayPulls remembers the pull requests of a stream whose inboxes have vanished. The client's server may have died.
+// The client then subscribes on another server and goes on waiting, so that server is given the rest of the pull.
+// [JC-145]
 //
 // The stream's goroutine owns it. Its methods do nothing for a nil StrayPulls.
 type StrayPulls struct {
@@ -110,7 +110,11 @@ func (s *StrayPulls) WatchRecent() {
 	}
 	now := s.env.Clock.Real.Now()
 	for _, p := range s.recent {
-		if p.waitingPull == nil || (p.endedAt != 0 && time.Duration(now-p.endedAt) > maxTransitTime) || p.isAcknowledged() {
+		if p.waitingPull == nil {
+			continue
+		}
+		endedLongAgo := p.endedAt != 0 && time.Duration(now-p.endedAt) > maxTransitTime
+		if endedLongAgo || p.isAcknowledged() {
 			continue
 		}
 		known, ok := s.byReply[string(p.reply)]

@@ -17,8 +17,8 @@ const (
 	// without a leader it is tickInterval.
 	minRetryDelay = 5 * time.Millisecond
 	maxRetryDelay = 80 * time.Millisecond
-	// unconfirmedDelay is the time after which held messages follow a subscription of their stream although no leader
-	// has responded. The system account has a route of its own, which may be the only one that is stalled.
+	// unconfirmedDelay is how long held messages wait for a confirmation once their stream subscribes again.
+	// Confirmations use the system account's route, which may be the only one that is stalled.
 	unconfirmedDelay = 2 * time.Second
 	// maxInboxes limits the pull requests that one Question is about.
 	maxInboxes = 4096
@@ -38,7 +38,7 @@ type checkState struct {
 	acks             []Ack // for the next leader; see acks.go
 }
 
-// doubtLocked is called when a server was lost.
+// doubtLocked starts a check of the stream's requests under way, because a server was lost.
 func (s *streamState) doubtLocked() {
 	s.numLosses++
 	s.missing = nil
@@ -127,7 +127,9 @@ func (s *streamState) beginAttempt() *attempt {
 	now := time.Now()
 	for q := s.first; q != nil; q = q.next {
 		q.inQuestion = 0
-		if (!q.isInDoubt && !q.isOverdue(now)) || (q.kind == kindPull && len(a.Inboxes) == maxInboxes) {
+		needsCheck := q.isInDoubt || q.isOverdue(now)
+		fits := q.kind != kindPull || len(a.Inboxes) < maxInboxes
+		if !needsCheck || !fits {
 			continue
 		}
 		if !q.handoff.IsDone() {
@@ -140,7 +142,9 @@ func (s *streamState) beginAttempt() *attempt {
 		}
 	}
 	awaitsLeader := s.isLeaderless && s.ID != "" && now.Sub(s.usedAt) < maxAge
-	if len(s.held) > 0 || (!t.tracker.isStopping() && (a.MustSettle || a.isEarly || len(a.Acks) > 0 || awaitsLeader)) {
+	hasQuestion := a.MustSettle || a.isEarly || len(a.Acks) > 0
+	mustAsk := (hasQuestion || awaitsLeader) && !t.tracker.isStopping()
+	if mustAsk || len(s.held) > 0 {
 		return a
 	}
 	s.isChecking = false
@@ -150,8 +154,8 @@ func (s *streamState) beginAttempt() *attempt {
 	return nil
 }
 
-// settle ends the requests that have had no response and are not waiting at the leader. It puts those that are repeated
-// in front of the held messages, and returns the responses to the others.
+// settle deals with the requests that the confirmation c shows to be lost. Those that are safe to repeat go in front of
+// the held messages. For the others it returns error responses.
 func (s *streamState) settle(a *attempt, c *Confirmation) (responses []response) {
 	t := s.table
 	t.mu.Lock()
@@ -161,11 +165,15 @@ func (s *streamState) settle(a *attempt, c *Confirmation) (responses []response)
 	}
 	var repeats []*heldMsg
 	for q := range s.eachRequestLocked {
+		if q.inQuestion == 0 {
+			continue
+		}
 		switch {
-		case q.inQuestion == 0:
 		case !q.isLost(c):
-			q.isInDoubt = q.isInDoubt && s.isSuspect && q.expected > q.inQuestion
-			q.sentAt, q.isUnconfirmed = t.now, q.isUnconfirmed && q.expected > q.inQuestion
+			hasNewer := q.expected > q.inQuestion // the confirmation does not cover requests after the question
+			q.isInDoubt = q.isInDoubt && s.isSuspect && hasNewer
+			q.isUnconfirmed = q.isUnconfirmed && hasNewer
+			q.sentAt = t.now
 		case !t.hasLocalSubscriber(q.reply): // so a response would not have passed this server
 			t.removeLocked(q)
 		case s.mayRepeatLocked(q, c):
@@ -209,7 +217,8 @@ func (s *streamState) mayRepeatLocked(q *request, c *Confirmation) bool {
 	case q.kind != kindPublish:
 		return true
 	}
-	// On any other way, a server might deliver the repetition to core subscribers.
+	// A publish is repeated only straight to the leader. A server in between might deliver it to core subscribers
+	// again.
 	return c.IsDirect && q.id > s.overtaken && time.Since(q.copiedAt)+repeatMargin < s.DuplicateWindow
 }
 
@@ -223,9 +232,8 @@ func (s *streamState) takeCopyLocked(q *request, c *Confirmation) *heldMsg {
 	return h
 }
 
-// giveUp stops the holding of messages for a stream without a leader. It returns the responses to the requests that
-// were lost with a closed link and, if isFinal is set, to those that may have been lost. Pull requests stay, for the
-// next leader.
+// giveUp stops holding messages for a stream without a leader. It returns error responses for the requests whose link
+// has closed. If isFinal is set, the requests in doubt fail too. Pull requests stay, for the next leader.
 func (s *streamState) giveUp(isFinal bool) (responses []response) {
 	t := s.table
 	t.mu.Lock()
@@ -236,8 +244,9 @@ func (s *streamState) giveUp(isFinal bool) (responses []response) {
 			_, isClosed = q.link.Closed()
 			mayBeLost = mayBeLost && q.link.IsDown()
 		}
+		isLost := isClosed || (isFinal && mayBeLost)
 		switch {
-		case q.kind != kindPull && (isClosed || (isFinal && mayBeLost)):
+		case isLost && q.kind != kindPull:
 			responses = s.appendFailure(responses, q)
 			t.removeLocked(q)
 		case s.ID == "":
@@ -260,8 +269,8 @@ func (s *streamState) unblockLocked() {
 	s.updateHoldingLocked()
 }
 
-// appendFailure appends the responses to a lost request. The status for an acknowledgement is one that clients take for
-// an error; they would take any other for a confirmation.
+// appendFailure appends the responses to a lost request. An acknowledgement gets a 503, because clients take any other
+// response for a confirmation.
 func (s *streamState) appendFailure(responses []response, q *request) []response {
 	r := response{reply: bytes.Clone(q.reply)}
 	switch q.kind {

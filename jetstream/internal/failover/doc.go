@@ -7,9 +7,9 @@
 //
 // It also remembers the latest acknowledgements that have no response (acks.go).
 //
-// All this ends in a check (check.go), which has the stream's leader confirm that it has handled all that it has
-// received. A request that has no response by then is lost. It is repeated if that is safe, and otherwise answered. API
-// requests are left to package proxy.
+// A check (check.go) decides what becomes of these messages. It asks the stream's leader to confirm that it has handled
+// everything received so far. A request without a response by then is lost. It is repeated if that is safe, and
+// otherwise gets an error. API requests are left to package proxy.
 //
 // Each account has one table with one lock. No message is published while that lock is held, because the table sees
 // them all.

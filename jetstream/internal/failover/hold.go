@@ -17,8 +17,8 @@ const (
 	maxHeldBytes = 128 << 20
 	// heldMsgOverhead is the memory of a heldMsg, in bytes.
 	heldMsgOverhead = 384
-	// missingTimeout is how long messages are not held for a receiver that the stream's leader has turned out not to
-	// have, such as a deleted consumer. maxMissing limits the number of such receivers for one stream.
+	// A receiver is missing if the stream has a leader without it, as after a consumer is deleted. Its messages are not
+	// held for missingTimeout. maxMissing limits the missing receivers of one stream.
 	missingTimeout = time.Second
 	maxMissing     = 1024
 )
@@ -27,8 +27,8 @@ const (
 type holdState struct {
 	held             []*heldMsg // in order; a message stays until it has been published
 	numHeldPublishes int
-	// Requests are under way on a link that is down. What follows them waits, so that it does not overtake their
-	// repetition.
+	// These are set while requests are on a link that is down. Later messages wait, so that they do not overtake the
+	// repeated requests.
 	blocksPublishes, blocksConsumers bool
 
 	isHolding   bool                 // counted in table.numHolding
@@ -142,8 +142,8 @@ func (s *streamState) release(mustEmpty bool) {
 
 // nextToRelease removes the message that was released last, if there is one, and returns the next or nil.
 //
-// A client's server that is told of a change of leader renews all pull requests of the inbox. That includes those that
-// were held at the time. They are void, because the client would otherwise get more messages than it has asked for.
+// A held pull request is void if its inbox has since been told of a change of leader. The client's server then renews
+// all requests of that inbox, including this one. Publishing it too would give the client too many messages.
 func (s *streamState) nextToRelease(previous *heldMsg, mustEmpty bool) (h *heldMsg, isVoid bool) {
 	t := s.table
 	t.mu.Lock()

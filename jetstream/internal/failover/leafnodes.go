@@ -16,12 +16,13 @@ func (f *Tracker) keepInterestOfLeafnodes(c *core.Conn) {
 	if f.broker.ConnCount(core.KindLeafHub) == 0 {
 		return
 	}
+	ignore := func(*core.Publisher, *core.Subscription, *core.Msg) bool { return false }
 	var placeholders []*core.Subscription
 	for _, sub := range c.Subscriptions() {
 		if !f.needsPlaceholder(sub) {
 			continue
 		}
-		placeholder, err := sub.Account().AddPrivateHandler(sub.Subject(), func(*core.Publisher, *core.Subscription, *core.Msg) bool { return false }, core.WithTraceOnly)
+		placeholder, err := sub.Account().AddPrivateHandler(sub.Subject(), ignore, core.WithTraceOnly)
 		if err == nil { // the subject was valid for the link
 			placeholders = append(placeholders, placeholder)
 		}

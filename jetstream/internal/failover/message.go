@@ -74,14 +74,14 @@ func (f *Tracker) classify(m *core.Msg) (*core.StreamInfo, kind) {
 	return f.index.LookupName(m.Account, name), kindAck
 }
 
-// receivers says where a message goes. Another server's subscription does not show whose it is, so one that looks like
-// the stream's counts as such.
+// receivers says where a message goes. A subscription from another server does not name its owner, so looksLikeStream
+// has to guess.
 type receivers struct {
 	link       *core.Conn // the one link to the stream; nil if there are none or several, or if a gateway or queue group decides
 	isLocal    bool       // the stream subscribes on this server
 	isRemote   bool       // it subscribes on another
-	isLive     bool       // one of those subscriptions is not behind a link that is down
-	hasDown    bool       // one is
+	isLive     bool       // it subscribes here, or behind a link that is up
+	hasDown    bool       // it subscribes behind a link that is down
 	viaGateway bool       // the stream is reached through a gateway
 	hasOthers  bool       // there are subscribers besides the stream
 }
@@ -104,12 +104,16 @@ func findReceivers(info *core.StreamInfo, k kind, sender *core.Conn, r *sublist.
 
 func (to *receivers) add(info *core.StreamInfo, k kind, sender *core.Conn, sub *core.Subscription) {
 	c := sub.Conn()
+	isLink := c != nil && c.Kind().IsLink()
+	if isLink && c == sender { // no message returns over its own link
+		return
+	}
+	isClient := c != nil && !isLink
 	switch {
 	case c == nil && sub.Private():
 		// Every account imports the API, and a placeholder has the stream's own subject.
 		to.hasOthers = to.hasOthers || (k == kindPublish && !slices.Contains(info.Subjects, sub.Subject()))
-	case c == sender && c.Kind().IsLink():
-	case sub.IsImported() || (c != nil && !c.Kind().IsLink()) || !looksLikeStream(info, k, sub):
+	case isClient || sub.IsImported() || !looksLikeStream(info, k, sub):
 		to.hasOthers = to.hasOthers || c == nil || !c.IsDown()
 	case c == nil:
 		to.isLocal, to.isLive = true, true
@@ -150,14 +154,16 @@ func countResponses(k kind, m *core.Msg) int64 {
 	return min(int64(pullmsg.Summarize(bytes.TrimPrefix(m.Payload(), []byte("+NXT"))).Msgs), maxBatch)
 }
 
-// isSafeToRepeat reports whether a second copy of the request m has no effect if the first has had one, and gets a true
-// response. A publish whose condition was met the first time would be refused the second.
+// isSafeToRepeat reports whether m may be sent again although it may have arrived. The second copy must change nothing,
+// and must get a true response. A conditional publish fails that test: once it is stored, its copy is refused.
 func isSafeToRepeat(k kind, m *core.Msg) bool {
 	switch k {
 	case kindPublish:
 		header := m.Header()
-		return len(header) > 0 && len(protocol.HeaderValue(header, "Nats-Msg-Id")) > 0 &&
-			!bytes.Contains(header, []byte("Nats-Expected-Last-")) && !bytes.Contains(header, []byte("Nats-Batch-"))
+		if len(header) == 0 || len(protocol.HeaderValue(header, "Nats-Msg-Id")) == 0 {
+			return false
+		}
+		return !bytes.Contains(header, []byte("Nats-Expected-Last-")) && !bytes.Contains(header, []byte("Nats-Batch-"))
 	case kindGet: // two series of responses would mix
 		return !bytes.Contains(m.Payload(), []byte(`"batch"`)) && !bytes.Contains(m.Payload(), []byte(`"multi_last"`))
 	}

@@ -66,13 +66,16 @@ func (s *streamState) trackLocked(p *core.Publisher, k kind, m *core.Msg, to *re
 	q.sentAt, q.isUnconfirmed = t.now, to.viaGateway
 	q.expected += countResponses(k, m)
 	t.freeCopy(q)
-	if isFirst && !(s.isRepeating && p.IsReplaying(m)) && isSafeToRepeat(k, m) && t.tracker.copyBytes.Load() < int64(memlimit.Cap(maxCopyBytes, 32)) {
-		q.copy, q.copiedAt = p.CopyMsg(m), t.now
-		t.tracker.copyBytes.Add(int64(q.copy.Size()))
+	isRepetition := s.isRepeating && p.IsReplaying(m)
+	if isFirst && !isRepetition && isSafeToRepeat(k, m) {
+		t.keepCopy(q, p, m)
 	}
-	// A pull request would wait at a frozen leader, which would serve or end it when it wakes up. [JC-150]
-	skipsDown := k == kindPull && to.isLive && to.hasDown && subject.HasPrefix(m.Subject, pullPrefix)
-	if s.isSuspect || !to.isLive || (to.link != nil && to.link.IsDown()) || (skipsDown && !to.isLocal) {
+	// Keep a pull request from a frozen former leader. That server would serve or end it when it wakes up. [JC-150]
+	hasFrozenLeader := to.isLive && to.hasDown
+	skipsDown := hasFrozenLeader && k == kindPull && subject.HasPrefix(m.Subject, pullPrefix)
+	isUnreachable := !to.isLive || (to.link != nil && to.link.IsDown())
+	isLeaderUncertain := s.isSuspect || (skipsDown && !to.isLocal)
+	if isUnreachable || isLeaderUncertain {
 		q.isInDoubt = true
 		s.startCheckLocked()
 	}
@@ -87,8 +90,9 @@ func (s *streamState) trackLocked(p *core.Publisher, k kind, m *core.Msg, to *re
 }
 
 func (s *streamState) mayTrackLocked(k kind, m *core.Msg, to *receivers) bool {
+	staysHere := to.isLocal && !to.isRemote
 	switch {
-	case len(m.Reply) == 0 || core.IsGatewayReply(m.Reply) || (to.isLocal && !to.isRemote):
+	case staysHere || len(m.Reply) == 0 || core.IsGatewayReply(m.Reply):
 		return false
 	case k == kindPull && !to.isLive:
 		// After "no responders", a client that pulls continuously waits for two heartbeats. A status from the next
@@ -97,7 +101,9 @@ func (s *streamState) mayTrackLocked(k kind, m *core.Msg, to *receivers) bool {
 	case k == kindPublish && (s.NoAck || bytes.HasSuffix(m.Reply, []byte(".$FI"))): // a fast batch has few acknowledgements
 		return false
 	}
-	return to.isLive || (k == kindPublish && to.hasOthers && !s.isLeaderless)
+	// A publish with core subscribers is not held during an election; see mustHoldLocked.
+	skipsElection := k == kindPublish && to.hasOthers && !s.isLeaderless
+	return to.isLive || skipsElection
 }
 
 // ensureRequestLocked returns the entry for a reply subject. It returns nil if the table is full, or if the subject is
@@ -175,6 +181,14 @@ func (t *table) removeLocked(q *request) {
 	t.free = q
 }
 
+// keepCopy gives q a copy of m to repeat, if there is space.
+func (t *table) keepCopy(q *request, p *core.Publisher, m *core.Msg) {
+	if t.tracker.copyBytes.Load() < int64(memlimit.Cap(maxCopyBytes, 32)) {
+		q.copy, q.copiedAt = p.CopyMsg(m), t.now
+		t.tracker.copyBytes.Add(int64(q.copy.Size()))
+	}
+}
+
 func (t *table) freeCopy(q *request) {
 	if size := q.copy.Size(); size > 0 {
 		t.tracker.copyBytes.Add(-int64(size))
@@ -200,14 +214,18 @@ func (t *table) Observe(m *core.Msg) {
 		q.received++
 	case q.kind != kindPull || status == nil:
 		q.received++
-	case subject.HasPrefix(status, "100"): // a heartbeat
-	case subject.HasPrefix(status, "503"): // this server has refused it; see mayTrackLocked
-	default:
+	case isEndOfPull(status):
 		q.endPull(m.Header())
 	}
 	if q.received >= q.expected {
 		t.removeLocked(q)
 	}
+}
+
+// isEndOfPull reports whether a status ends the tracking of a pull request. A heartbeat does not. Nor does "no
+// responders", because a refused pull is renewed at the next leader; see mayTrackLocked.
+func isEndOfPull(status []byte) bool {
+	return !subject.HasPrefix(status, "100") && !subject.HasPrefix(status, "503")
 }
 
 // endPull handles a status that ends a pull request. One that does not say how much was left stands for all requests of
@@ -259,7 +277,8 @@ func (s *streamState) expireRequestsLocked() {
 // have a get. Those are checked only if they have left through a gateway, because the loss of a server behind it takes
 // seconds to show.
 func (q *request) isOverdue(now time.Time) bool {
-	return (q.kind == kindPublish || q.kind == kindAck || q.isUnconfirmed) && now.Sub(q.sentAt) > overdueAge
+	hasDeadline := q.kind == kindPublish || q.kind == kindAck || q.isUnconfirmed
+	return hasDeadline && now.Sub(q.sentAt) > overdueAge
 }
 
 // eachRequestLocked yields the stream's requests, oldest first. The caller may remove the one that it was given.

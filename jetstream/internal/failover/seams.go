@@ -42,8 +42,8 @@ type Question struct {
 	Stream  string   `json:"stream"`
 	Inboxes [][]byte `json:"inboxes,omitempty"` // the reply subjects of the pull requests in question
 	Acks    []Ack    `json:"acks,omitempty"`    // acknowledgements that an earlier leader may have lost
-	// MustSettle asks for time in which the leader's responses and subscriptions can arrive, where no PING can show
-	// that they have.
+	// MustSettle asks ConfirmLeader to wait for the leader's earlier responses and subscriptions. That takes a pause if
+	// no PING can show that they have arrived.
 	MustSettle bool `json:"-"`
 }
 

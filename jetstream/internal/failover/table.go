@@ -85,18 +85,19 @@ func (s *streamState) describeLocked() {
 	}
 }
 
-// addGatewayLocked completes the result of findReceivers.
+// addGatewayLocked adds the gateways to the result of findReceivers.
 func (s *streamState) addGatewayLocked(to *receivers, k kind, subject []byte) {
-	switch {
-	case to.isLive || !s.table.account.HasGatewayInterest(subject):
-	case k == kindPublish && s.IsInCluster:
-		to.hasOthers = true
-	default:
-		to.link = nil
-		to.isRemote = true
-		to.isLive = true
-		to.viaGateway = true
+	if to.isLive || !s.table.account.HasGatewayInterest(subject) {
+		return
 	}
+	if k == kindPublish && s.IsInCluster {
+		to.hasOthers = true
+		return
+	}
+	to.link = nil
+	to.isRemote = true
+	to.isLive = true
+	to.viaGateway = true
 }
 
 // run ticks until the table is unused or the tracker is closed.
@@ -114,7 +115,8 @@ func (t *table) run() {
 	}
 }
 
-// tick reports whether the table is still in use.
+// tick looks for lost servers and overdue requests, and removes idle state. It reports whether the table is still in
+// use.
 func (t *table) tick() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -158,7 +160,7 @@ func (t *table) doubtAllLocked() {
 	}
 }
 
-// doubtRequestsOver doubts the requests of the streams to which one has left over the link c.
+// doubtRequestsOver starts a check of each stream that has a request under way on the link c.
 func (t *table) doubtRequestsOver(c *core.Conn) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -76,8 +76,8 @@ func (f *Tracker) LinkClosing(c *core.Conn) {
 	}
 }
 
-// ServerLost puts all requests under way in doubt. A pull request may have been handed from one server to another, so
-// the link over which a request has left does not tell which server it depends on. ServerLost does not block.
+// ServerLost puts all requests under way in doubt, whichever link they took. A leadership transfer may have moved a
+// pull request to the lost server. ServerLost does not block.
 func (f *Tracker) ServerLost() {
 	for _, t := range f.listTables() {
 		t.doubtAll()

@@ -70,8 +70,8 @@ func (c *call) endAbandoned(r *Result) {
 	c.abandoned = slices.Delete(c.abandoned, i, i+1)
 }
 
-// mustStaySilent reports whether the client must not get an error that leaves earlier attempts valid. The client would
-// go on, and such an attempt could then take effect, and hit a consumer or message that is newer than the error.
+// mustStaySilent reports whether an abandoned attempt may still take effect. The client must then get no error. It
+// would go on, and the attempt could hit a consumer or message that it creates afterwards.
 func (c *call) mustStaySilent() bool { return slices.ContainsFunc(c.abandoned, c.mayTakeEffect) }
 
 // mayTakeEffect reports whether an abandoned attempt would change something if it arrived. No record makes a create or
@@ -138,8 +138,8 @@ func (c *call) isDeletedByOther(v *View) bool {
 	return c.Kind == Delete && deleted == c.view.StreamID && v.DeletedBy != c.id.String()
 }
 
-// mayGoTo reports whether an attempt may go to the given run of a server. Only the memory of its server knows what was
-// done to a stream without a Raft group.
+// mayGoTo reports whether an attempt may go to the given run of a server. A stream without a Raft group records its
+// requests only in memory. After a restart, its server could execute one twice.
 func (c *call) mayGoTo(run uint64) bool {
 	hasNoLog := c.Kind == Change && c.view.IsLive && c.view.Group == ""
 	return !hasNoLog || run == c.run || !c.isInDoubt()

@@ -18,8 +18,8 @@ const (
 	maxSearch = 4 * time.Second
 	// maxWait is how long a proxy waits for an executor that is online.
 	maxWait = 30 * time.Second
-	// maxChangeWait takes its place for a change whose executor still replies to queries. The client must not get an
-	// error while that may take effect, so it would get nothing.
+	// maxChangeWait replaces maxWait for a change whose executor still replies to queries. Giving up would leave the
+	// client without any response; see call.mustStaySilent.
 	maxChangeWait = 10 * time.Minute
 	// maxSettleWait is how long a proxy waits for an executor if it can derive the response from the meta group.
 	maxSettleWait = 2 * time.Second
@@ -95,7 +95,8 @@ func (l *lane) advanceHead(c *call, now time.Time) {
 	}
 	v, waited := l.latestView(c, now), l.waited(c, now)
 	isAdopted := c.adopt(&v, waited)
-	mustCheck := c.isPending() && (!isAdopted || l.volunteer == "" || l.volunteer == c.server)
+	hasOtherExecutor := isAdopted && l.volunteer != "" && l.volunteer != c.server
+	mustCheck := c.isPending() && !hasOtherExecutor
 	// If only the stream's Raft group is new, the meta group tells nothing about the request. Its executor may be
 	// scaling the stream.
 	maySettle := waited >= maxSettleWait && !v.HasSameStream(&c.view)
