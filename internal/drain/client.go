@@ -109,6 +109,7 @@ func (c *client) release(timeout time.Duration) {
 	c.endOutput(output, isFlooding)
 	c.drainer.recordDeparture(groups)
 	c.finish(ctx)
+	c.leavePullsWithConsumers()
 }
 
 // vacate frees the client's place in an account with a connection limit, so that another server accepts the client.

@@ -11,6 +11,7 @@
 //  4. Divert the inboxes of its requests: their messages go to the other servers from now on (inboxes.go).
 //  5. Withdraw its other subscriptions, wait for the messages under way, and close the writing half.
 //  6. Publish what still arrives. When the client has subscribed on another server, hand its pulls over to that one.
+//     If it does not return in time, leave them with their consumers.
 //
 // The server on which the client subscribes again delivers what it has kept, to that subscription alone (keeper.go). No
 // subject or reply subject is changed, and no message is published twice.

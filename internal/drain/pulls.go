@@ -302,6 +302,22 @@ func (c *client) handOverPulls(sinceClose time.Duration) (isDone bool) {
 	return !c.backAt.IsZero() && time.Since(c.backAt) > resubscribeTimeout
 }
 
+// leavePullsWithConsumers has the consumers wait for a client that has not reconnected yet, because this server cannot
+// wait any longer. Some libraries would never notice that their pulls are gone.
+func (c *client) leavePullsWithConsumers() {
+	if !c.backAt.IsZero() {
+		return // the client is back, and has given up the remaining inboxes
+	}
+	p := c.conn.Broker().NewPublisher(core.KindAccount)
+	defer p.EndBatch()
+	for _, pull := range c.conn.ListPullsHeldForGood() {
+		if rest := pull.TakeRest(); rest != nil {
+			reply, body := pullmsg.EncodeKeepRequest(rest)
+			publish(p, c.conn.Account(), pull.Subject(), reply, body)
+		}
+	}
+}
+
 func (c *client) handOver(rest *pullmsg.Rest) {
 	if rest == nil {
 		return

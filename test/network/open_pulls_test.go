@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
 	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/server"
 )
@@ -139,6 +140,117 @@ func TestPullAfterAReconnect(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The client returns long after its server has exited. Nothing is delivered meanwhile. [JC-161]
+func TestPullWaitsForASlowReconnect(t *testing.T) {
+	common := shortLameDuck + withAccounts("enabled")
+	trio := common + withJetStream + inCluster("C", 1, 2, 3)
+	near := common + inCluster("A", 1, 2) + withGateway("A", "B", 3)
+	far := common + withJetStream + inCluster("B", 3, 4, 5) + withGateway("B", "A", 2)
+	spoke := common + "leafnodes {remotes: [{account: APP, urls: " + urls("app:x@", 7422, []int{4}) + "}]}\n"
+	hub := common + "jetstream {max_mem: 1GB, max_file: 1GB, domain: hub}\n" + asHub + inCluster("H", 3, 4, 5)
+	for name, s := range map[string]pullSetting{
+		"route":    {configs: []string{trio, trio, trio}, prefix: "$JS.API"},
+		"gateway":  {configs: []string{near, near, far, far, far}, prefix: "$JS.API"},
+		"leafnode": {configs: []string{spoke, spoke, hub, hub, hub}, prefix: "$JS.hub.API"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			forEachStop(t, func(t *testing.T, stop func(*server.Server)) {
+				c := prepareForStops(newSystem(t, s.configs...))
+				publish := c.nodes[2].createPulled(true, object{})
+				b := newInbox(t, c.nodes[0].connect(nats.ReconnectWait(time.Minute)), nats.NewInbox())
+				publish(2)
+				b.send(s.prefix+".CONSUMER.MSG.NEXT.S.C", "5").expectOnly(1, 2)
+				stop(c.nodes[0].server)
+				publish(10)
+				b.expect("3", time.Minute)
+				b.expectOnly(4, 5)
+			})
+		})
+	}
+}
+
+// The consumer has kept the rest of a pull for 5 messages, and the client has a new connection. [JC-145] [JC-161]
+func TestPullAtTheConsumerKeepsItsLimits(t *testing.T) {
+	cases := map[string]struct {
+		expires, absence time.Duration
+		nextPull         string
+		want             int
+	}{
+		"whole batch again": {nextPull: "5", want: 5},
+		"smaller batch":     {nextPull: "2", want: 7},
+		"expired":           {expires: 8 * time.Second, absence: 8 * time.Second},
+		"gone for good":     {absence: 3 * time.Minute},
+	}
+	for how, leave := range map[string]func(*node){"stop": func(n *node) { n.server.DrainAndShutdown() }, "kill": (*node).kill} {
+		for name, tc := range cases {
+			t.Run(how+"/"+name, func(t *testing.T) {
+				inBubble(t, func(t *testing.T) {
+					c := newTrio(t, withJetStream)
+					publish := c.nodes[2].createPulled(true, object{})
+					b := newInbox(t, c.nodes[0].connect(nats.NoReconnect()), nats.NewInbox())
+					b.send(pullSubject, fmt.Sprintf(`{"batch":5,"expires":%d}`, tc.expires)).expectNothing()
+					leave(c.nodes[0])
+					time.Sleep(100 * time.Millisecond)
+					publish(1) // the consumer finds that the inbox is gone
+					time.Sleep(tc.absence)
+					b = newInbox(t, c.nodes[1].connect(), b.subject)
+					if tc.nextPull != "" {
+						b.send(pullSubject, tc.nextPull)
+					}
+					time.Sleep(time.Second)
+					publish(20)
+					if tc.expires > 0 {
+						if left := b.expect("408", time.Second).Header.Get("Nats-Pending-Messages"); left != "5" {
+							t.Errorf("the pull ends with %s messages left, want 5", left)
+						}
+					}
+					b.expectOnly(1, tc.want)
+				})
+			})
+		}
+	}
+}
+
+// A keep request gives a client nothing that a pull would not: neither another consumer nor another account. [JC-161]
+func TestKeepRequestStaysWithItsConsumerAndAccount(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c := prepareForStops(newSystem(t, listPullSettings()["import"].configs...))
+		c.nodes[2].createPulled(true, object{})(1)
+		b := newInbox(t, c.nodes[0].connect(), "in")
+		reply, body := pullmsg.EncodeKeepRequest(&pullmsg.Rest{
+			Subject: pullmsg.Prefix + "S.OTHER", Reply: []byte("in"), Request: pullmsg.Request{Batch: 1}, Window: pullmsg.Size{Msgs: 1},
+		})
+		importer := newInbox(t, c.nodes[1].connect(nats.UserInfo("other", "x")), string(reply))
+		importer.send(importedPullSubject, string(body)).expect("400", time.Second)
+		b.expectNothing()
+		newInbox(t, c.nodes[1].connect(), string(reply)).send(pullSubject, string(body))
+		b.expectOnly(1, 1)
+	})
+}
+
+// A client that pulls for the same bytes again after the reconnect gets them once. [JC-161]
+func TestByteLimitHoldsAfterAReconnect(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		const request = `{"batch":1000,"max_bytes":500}`
+		c := newTrio(t, withJetStream)
+		publish := c.nodes[2].createPulled(true, object{})
+		subject := nats.NewInbox()
+		pullAgain := func(nc *nats.Conn) { nc.PublishRequest(pullSubject, subject, []byte(request)) }
+		b := newInbox(t, c.nodes[0].connect(nats.ReconnectHandler(pullAgain)), subject).send(pullSubject, request)
+		c.nodes[0].server.DrainAndShutdown()
+		publish(50)
+		size := 0
+		for range len(b.msgs) {
+			if m := <-b.msgs; m.Reply != "" {
+				size += m.Size()
+			}
+		}
+		if size < 400 || size > 500 {
+			t.Errorf("the client gets %d bytes, want nearly 500", size)
+		}
+	})
 }
 
 // [JC-161]

@@ -132,8 +132,12 @@ func (a Rest) AddTo(header []byte) []byte {
 // DecodeRest returns the rest in the header of a status for the given reply subject, or nil if it has no valid one.
 // Only the account's imports tell whether its subject is that of a pull, so the caller must check that.
 func DecodeRest(reply, header []byte) *Rest {
+	return unmarshalRest(reply, protocol.HeaderValue(header, restHeader))
+}
+
+func unmarshalRest(reply, text []byte) *Rest {
 	r := new(Rest)
-	err := json.Unmarshal(protocol.HeaderValue(header, restHeader), r)
+	err := json.Unmarshal(text, r)
 	hasValidCounts := r.Window.Msgs > 0 && r.Window.Bytes >= 0 && r.Request.Batch > 0
 	if err != nil || !hasValidCounts || !bytes.Equal(r.Reply, reply) {
 		return nil

@@ -106,6 +106,27 @@ func TestDecodeRest(t *testing.T) {
 	}
 }
 
+// A keep request is never a valid pull, and names no inbox but that of its reply subject. [JC-161]
+func FuzzKeepRequest(f *testing.F) {
+	valid := &Rest{Subject: testSubject, Reply: []byte("in"), Request: Request{Batch: 2}, Window: Size{Msgs: 5}}
+	reply, body := EncodeKeepRequest(valid)
+	if got := ParseKeepRequest(reply, body); !reflect.DeepEqual(got, valid) {
+		f.Fatalf("%+v became %+v", valid, got)
+	}
+	f.Add(reply, body)
+	f.Add(valid.Reply, body)
+	f.Add([]byte("out"+keepReplySuffix), body)
+	f.Fuzz(func(t *testing.T, reply, body []byte) {
+		rest := ParseKeepRequest(reply, body)
+		if rest == nil {
+			return
+		}
+		if _, _, err := Decode(body); err == nil || string(rest.Reply)+keepReplySuffix != string(reply) {
+			t.Errorf("%q with the reply subject %q gives %+v", body, reply, rest)
+		}
+	})
+}
+
 // No header gives a negative count.
 func FuzzStatus(f *testing.F) {
 	f.Add(Rest{Subject: testSubject}.AddTo(EncodeEnd(ExpiredStatus, 1, 2)))

@@ -36,6 +36,7 @@ type waitingPull struct {
 	endedAt        int64  // when it was removed from its queue, or 0
 	seenByLastScan bool   // a call of EachLongWaitingPull has seen this request
 	isBacklogged   bool   // the requester must first read what is queued for it; see backlog.go
+	followsStray   bool   // it came while its inbox had a stray pull, so the client sent it after a reconnect
 
 	hasGatewayReply  bool  // reply has a gateway prefix; see pull_gateway.go
 	interestDeadline int64 // until when the inbox's interest is awaited, or 0 if it is not
@@ -68,6 +69,10 @@ func (c *Consumer) handlePull(m *Message) {
 		} else {
 			c.sendStatus(m.Reply, "404 No Pulls")
 		}
+		return
+	}
+	if rest := pullmsg.ParseKeepRequest(core.TrimGatewayPrefix(m.Reply), m.Payload); rest != nil {
+		c.env.Strays.keep(c, *rest)
 		return
 	}
 	r, plain, err := pullmsg.Decode(m.Payload)

@@ -3,6 +3,7 @@ package consumer
 import (
 	"bytes"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/midge-nats/midge/core"
@@ -16,6 +17,9 @@ const (
 	// strayTimeout is how long a stream waits for the inbox of a stray pull request. It covers several attempts to
 	// reconnect.
 	strayTimeout = 10 * time.Second
+	// keepTimeout is how long it waits at the request of a stopping server. Most libraries try to reconnect for as
+	// long.
+	keepTimeout = 2 * time.Minute
 	// strayInterval is how often it looks for those inboxes.
 	strayInterval = 100 * time.Millisecond
 	// maxStrays limits the stray pull requests of one stream.
@@ -83,6 +87,20 @@ func (s *StrayPulls) Add(rest pullmsg.Rest) {
 	s.watch(known.Join(rest), time.Time{}, strayTimeout)
 }
 
+// keep records the rest in a keep request to the consumer c. [JC-161]
+func (s *StrayPulls) keep(c *Consumer, rest pullmsg.Rest) {
+	if s == nil {
+		return
+	}
+	// Any client can send the request. It must not make another client pull from a different consumer.
+	own := c.env.PullSubject(c.name)
+	withDomain := strings.Replace(own, ".API.", "."+c.env.Domain+".API.", 1)
+	if rest.Subject != withDomain {
+		rest.Subject = own
+	}
+	s.watch(rest, time.Time{}, keepTimeout)
+}
+
 func (p *waitingPull) rest(c *Consumer) pullmsg.Rest {
 	r := p.pullRequest
 	r.Batch, r.MaxBytes = p.msgsLeft, max(p.bytesLeft, 0)
@@ -95,6 +113,7 @@ func (s *StrayPulls) noteWaiting(c *Consumer, p *waitingPull) {
 	if s == nil {
 		return
 	}
+	p.followsStray = s.byReply[string(p.reply)].rest.Subject != ""
 	if len(s.recent) < numRecentPulls {
 		s.recent = append(s.recent, recentPull{})
 	}
@@ -180,13 +199,18 @@ func (s *StrayPulls) isSubscribed(reply string, after time.Time) bool {
 	})
 }
 
-// TakePulls removes the waiting pull requests that have the reply subject of rest, and adds them to it.
+// TakePulls removes the waiting pull requests that have the reply subject of rest. It adds those from the client's
+// previous connection to rest. The client's new server has counted the others itself.
 func (c *Consumer) TakePulls(rest pullmsg.Rest) pullmsg.Rest {
 	for i := len(c.pulls.list) - 1; i >= 0; i-- {
-		if p := c.pulls.list[i]; bytes.Equal(p.reply, rest.Reply) {
-			rest = rest.Join(p.rest(c))
-			c.pulls.remove(i)
+		p := c.pulls.list[i]
+		if !bytes.Equal(p.reply, rest.Reply) {
+			continue
 		}
+		if !p.followsStray {
+			rest = rest.Join(p.rest(c))
+		}
+		c.pulls.remove(i)
 	}
 	return rest
 }
