@@ -126,7 +126,9 @@ func (s *ConsumerState) Decode(b []byte) ([]byte, error) {
 		last.StreamSeq += v.Uint()
 		last.ConsumerSeq += uint64(v.Int())
 		last.Time += v.Int()
-		if k := len(n.pending); v.Bad || last.ConsumerSeq == 0 || (k > 0 && n.pending[k-1].StreamSeq >= last.StreamSeq) {
+		k := len(n.pending)
+		isOutOfOrder := k > 0 && n.pending[k-1].StreamSeq >= last.StreamSeq
+		if v.Bad || last.ConsumerSeq == 0 || isOutOfOrder {
 			return b, errMalformedConsumerState
 		}
 		n.pending = append(n.pending, last)

@@ -17,15 +17,15 @@ func (s *SeqSpan) Contains(seq uint64) bool {
 // Join adds the sequences of o to s, if one span can hold both, and reports whether it did.
 func (s *SeqSpan) Join(o SeqSpan) bool {
 	first, last := min(s.First, o.First), max(s.Last, o.Last)
-	switch {
-	case s.members|o.members == 0 && (s.Last+1 == o.First || o.Last+1 == s.First):
-	case first/64 == last/64:
+	areAdjacentRuns := s.members|o.members == 0 && (s.Last+1 == o.First || o.Last+1 == s.First)
+	if !areAdjacentRuns {
+		if first/64 != last/64 {
+			return false
+		}
 		s.members = s.bitsInBlock() | o.bitsInBlock()
 		if uint64(bits.OnesCount64(s.members)) == last-first+1 {
 			s.members = 0
 		}
-	default:
-		return false
 	}
 	s.First, s.Last = first, last
 	return true

@@ -106,8 +106,10 @@ func (f *Facts) ago(t time.Time) string { return wording.Duration(f.since(t)) + 
 func noteFilter(f *Facts) api.Note {
 	s, filters := f.StreamConfig, f.Config.Filters()
 	n := api.Note{Kind: api.NoteFilter}
+	if f.StreamMessages > 0 && len(f.NearestSubjects) == 0 {
+		return n
+	}
 	switch {
-	case f.StreamMessages > 0 && len(f.NearestSubjects) == 0:
 	case f.MatchesNothing && f.isFilterBeforeTransform():
 		t := s.SubjectTransform
 		n.Text = fmt.Sprintf("the stream stores %s as %s (subject_transform), and a filter sees only the stored subject.", f.listSubjects(cmp.Or(t.Source, ">")), f.listSubjects(t.Destination))

@@ -150,7 +150,9 @@ func (f *Facts) isOnWorkQueue() bool {
 // ones.
 func (f *Facts) isFullOfGivenUp() bool {
 	s := f.StreamConfig
-	if s == nil || !f.RemovesConsumed || s.Discard != api.DiscardNew || f.StreamMessages == 0 || uint64(f.GivenUpStored) <= f.StreamMessages/2 {
+	refusesWhenFull := s != nil && f.RemovesConsumed && s.Discard == api.DiscardNew
+	isMostlyGivenUp := f.StreamMessages != 0 && uint64(f.GivenUpStored) > f.StreamMessages/2
+	if !refusesWhenFull || !isMostlyGivenUp {
 		return false
 	}
 	return (s.MaxMsgs > 0 && f.StreamMessages >= uint64(s.MaxMsgs)) || (s.MaxBytes > 0 && f.StreamBytes+f.StreamBytes/f.StreamMessages > uint64(s.MaxBytes))

@@ -57,7 +57,9 @@ func (p *Progress) rates() (arrived, finished float64) {
 // isFallingBehind is false for a backlog that shrinks, and for a consumer that has stopped.
 func (f *Facts) isFallingBehind() bool {
 	p, limit := &f.Progress, StuckAfter(f.Config)
-	if !p.IsKnown() || f.Waiting == 0 || f.Waited <= limit || f.Silence.Progress > limit {
+	hasOldBacklog := f.Waiting != 0 && f.Waited > limit
+	hasStopped := f.Silence.Progress > limit
+	if !p.IsKnown() || !hasOldBacklog || hasStopped {
 		return false
 	}
 	first := p.samples[0].lag()

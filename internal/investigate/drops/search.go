@@ -45,10 +45,15 @@ func (q *Query) Normalize() error {
 
 // Matches reports whether the normalized query q selects x.
 func (q *Query) Matches(x *Record) bool {
-	return (q.ID == "" || q.ID == x.ID) && (q.TraceID == "" || q.TraceID == x.TraceID) &&
-		(q.Stream == "" || q.Stream == x.Stream) && (q.Seq == 0 || q.Seq == x.Seq) &&
-		!x.Time.Before(q.Since) && (q.Until.IsZero() || !x.Time.After(q.Until)) &&
-		(q.Subject == "" || q.matchesSubject(x.Subject) || q.matchesSubject(x.StoredSubject) || q.matchesSubject(x.OriginalSubject()))
+	matchesIDs := (q.ID == "" || q.ID == x.ID) && (q.TraceID == "" || q.TraceID == x.TraceID)
+	matchesPosition := (q.Stream == "" || q.Stream == x.Stream) && (q.Seq == 0 || q.Seq == x.Seq)
+	if !matchesIDs || !matchesPosition {
+		return false
+	}
+	if x.Time.Before(q.Since) || (!q.Until.IsZero() && x.Time.After(q.Until)) {
+		return false
+	}
+	return q.Subject == "" || q.matchesSubject(x.Subject) || q.matchesSubject(x.StoredSubject) || q.matchesSubject(x.OriginalSubject())
 }
 
 func (q *Query) matchesSubject(s string) bool { return s != "" && subject.Matches(s, q.Subject) }
@@ -64,8 +69,11 @@ type Search struct {
 }
 
 func (s *Search) matches(x *Item) bool {
-	return x.LeftOut == nil && s.Watched == (x.Result != nil) && (len(s.Accounts) == 0 || slices.Contains(s.Accounts, x.Account)) &&
-		s.Matches(&x.Record) && (s.IsVisible == nil || s.IsVisible(x.Entry))
+	isWantedKind := x.LeftOut == nil && s.Watched == (x.Result != nil)
+	if !isWantedKind || (len(s.Accounts) > 0 && !slices.Contains(s.Accounts, x.Account)) {
+		return false
+	}
+	return s.Matches(&x.Record) && (s.IsVisible == nil || s.IsVisible(x.Entry))
 }
 
 // Found is the result of a Search.
@@ -94,8 +102,10 @@ func (h *History) Search(s Search) Found {
 	if archive != nil {
 		n, copied := 0, make(map[[2]int64]bool)
 		f.Reach = archive.Scan(&s, func(x *Item, isCopy bool) bool {
+			if !s.matches(x) || h.hasEnded(x) {
+				return n <= s.Limit
+			}
 			switch key := [2]int64{x.Time.UnixNano(), int64(x.Serial)}; {
-			case !s.matches(x) || h.hasEnded(x):
 			case !isCopy:
 				f.Items, n = append(f.Items, x), n+1
 			case !copied[key]: // newer items may follow, so it does not count

@@ -56,7 +56,8 @@ func (a *Answer) AddStream(name string) { a.addDelivery(describeListeningStream(
 // addDelivery records a delivery to a receiver that is not a client, such as a stream, and sets the verdict to
 // Delivered. It does nothing if the message was stopped before it reached the account's receivers.
 func (a *Answer) addDelivery(text string) {
-	if a.Rule == "" || a.Rule == ByInterest || a.Rule == ByImport || a.Rule == ByLink || a.Rule == ByDomain {
+	switch a.Rule {
+	case "", ByInterest, ByImport, ByLink, ByDomain:
 		a.Steps = append(a.Steps, Step{Text: text})
 		a.setDelivered()
 	}

@@ -105,8 +105,10 @@ func (w *Model) describeStreamImport(a *Answer, importer string, e *conf.Export)
 // message on subj there, or "" if acc has none.
 func describeImportFrom(acc *conf.Account, exporter, subj string) (text string, at conf.Pos) {
 	for _, im := range acc.Imports {
+		if im.Account != exporter {
+			continue
+		}
 		switch {
-		case im.Account != exporter:
 		case im.Service != "" && subject.Matches(subj, im.Service) && !subject.Matches(subj, im.LocalSubject()):
 			return fmt.Sprintf("; account %s imports that service as %q", acc.Name, im.LocalSubject()), im.Pos
 		case im.Stream != "" && subject.Matches(subj, im.Stream):

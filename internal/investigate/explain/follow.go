@@ -207,8 +207,10 @@ const UntoldRemedy = "If that lasts, run midge interest-audit."
 // preferred to mere lack of interest, of which a later rule may be the cause.
 func (h *hop) findObstacle(earlier *Obstacle) *Obstacle {
 	own := h.Obstacle
-	if v := h.visit; v != nil && v.Obstacle != nil && (own == nil || (own.IsPeers && !v.Obstacle.IsPeers)) {
-		own = v.Obstacle
+	if v := h.visit; v != nil && v.Obstacle != nil {
+		if own == nil || (own.IsPeers && !v.Obstacle.IsPeers) {
+			own = v.Obstacle
+		}
 	}
 	switch {
 	case earlier != nil && (earlier.Rule != ByInterest || own == nil):
@@ -375,7 +377,9 @@ func (k *deliveryWalk) removeServedReceivers() {
 	}
 	k.result.Receivers = slices.DeleteFunc(k.result.Receivers, func(r Receiver) bool {
 		id := r.key()
-		if listed[id] || (r.isPassedOver() && served[r.Queue]) || (r.Refused != "" && gets[id]) {
+		isGroupServed := r.isPassedOver() && served[r.Queue]
+		getsItOtherwise := r.Refused != "" && gets[id]
+		if listed[id] || isGroupServed || getsItOtherwise {
 			return true
 		}
 		listed[id] = true

@@ -232,7 +232,10 @@ func (k *deliveryWalk) addInboundNotes(ends []*LinkEnd, subj string) {
 	notes := 0
 	for _, end := range ends {
 		r := access.FindDenyingRule(end.Rules.Receive, subj)
-		if r == nil || r.Option == access.JetStreamDomain || (end.Admits != nil && end.Admits(subj, false)) {
+		if r == nil || r.Option == access.JetStreamDomain {
+			continue
+		}
+		if end.Admits != nil && end.Admits(subj, false) {
 			continue
 		}
 		s := k.model.newObstacle(end, r, subj, true).Step
@@ -298,7 +301,8 @@ func (k *deliveryWalk) addLeafnodeUserNotes(account, subj string) {
 	notes := 0
 	for _, u := range k.model.accountUsers(account) {
 		isLeafnodeType := func(t string) bool { return strings.HasPrefix(strings.ToUpper(t), "LEAFNODE") }
-		if u.permissions == nil || u.permissions.Subscribe == nil || (len(u.connectionTypes) > 0 && !slices.ContainsFunc(u.connectionTypes, isLeafnodeType)) {
+		mayBeLeafnode := len(u.connectionTypes) == 0 || slices.ContainsFunc(u.connectionTypes, isLeafnodeType)
+		if !mayBeLeafnode || u.permissions == nil || u.permissions.Subscribe == nil {
 			continue
 		}
 		if why, at := describeDenial(u.permissions.Subscribe, subj); why != "" && notes < maxInboundNotes {

@@ -90,10 +90,12 @@ func (u *user) checkMQTTConnect(o *conf.Options) (transports, refusal string) {
 	allows := func(name string) bool {
 		return len(u.connectionTypes) == 0 || slices.ContainsFunc(u.connectionTypes, func(t string) bool { return strings.EqualFold(t, name) })
 	}
-	switch m := &o.MQTT; {
+	m := &o.MQTT
+	isNoAuthUser := u.name == m.NoAuthUser || (m.NoAuthUser == "" && u.name == o.NoAuthUser)
+	switch {
 	case (m.Username != "" || m.Token != "") && u.name != m.Username:
 		return "", "the mqtt block has its own authorization"
-	case u.isNkey && u.name != m.NoAuthUser && (m.NoAuthUser != "" || u.name != o.NoAuthUser):
+	case u.isNkey && !isNoAuthUser:
 		return "", "MQTT clients cannot authenticate with an nkey"
 	case !allows("MQTT") && !allows("MQTT_WS"):
 		return "", "allowed_connection_types has neither MQTT nor MQTT_WS"
@@ -126,14 +128,15 @@ func (k *deliveryWalk) addMQTTSessions(acc *conf.Account) {
 		a.Notes = append(a.Notes, Step{Text: "the list of MQTT sessions without a connection is incomplete: " + sessions.Err.Error()})
 	}
 	for _, r := range sessions.Offline {
-		switch {
-		case r.Refused != "":
-		case r.Queue != "":
-			r.Refused = "a session stores nothing for a shared subscription"
-		case r.MQTT.QoS == 0:
-			r.Refused = "a session stores nothing for a subscription of QoS 0"
-		case a.Topic == "" && !k.isRepublished:
-			r.Refused = "a session stores a NATS client's message only if it is published under $MQTT.pub"
+		if r.Refused == "" {
+			switch {
+			case r.Queue != "":
+				r.Refused = "a session stores nothing for a shared subscription"
+			case r.MQTT.QoS == 0:
+				r.Refused = "a session stores nothing for a subscription of QoS 0"
+			case a.Topic == "" && !k.isRepublished:
+				r.Refused = "a session stores a NATS client's message only if it is published under $MQTT.pub"
+			}
 		}
 		a.Receivers, k.isStoredForSession = append(a.Receivers, r), k.isStoredForSession || r.mayGetMessage()
 	}

@@ -54,10 +54,11 @@ func (k *deliveryWalk) checkPublishPermission(acc *conf.Account, subj string) bo
 	}
 	entry, at := LocateDenial(p, subj, "", u.pos)
 	i := slices.IndexFunc(p.Allow, func(pattern string) bool { return subject.Matches(subj, pattern) })
+	isAllowed := i >= 0 || len(p.Allow) == 0
 	switch carried, _ := reserved.Carried([]byte(subj)); {
 	case entry != "":
 		return deny(at, "denied by %q", entry)
-	case carried != nil && (i >= 0 || len(p.Allow) == 0) && !u.mayPublish(subj):
+	case carried != nil && isAllowed && !u.mayPublish(subj):
 		return deny(at, "it stands for a message on %q, which is not permitted", carried)
 	case i >= 0:
 		k.addStep(firstValidPos(p.AllowPos, u.pos), "user %s may publish to %q: allowed by %q", u.name, subj, p.Allow[i])
@@ -159,7 +160,8 @@ func quoteSubjects(list []string) string {
 // does nothing if no permission forbids the delivery.
 func (w *Model) citeDenyingPermission(r *Receiver) {
 	u := cmp.Or(w.users[r.User], r.deniedUser)
-	if r.Refused != MayNotReceive || u == nil || u.permissions == nil || u.permissions.Subscribe == nil {
+	hasSubscribeRules := u != nil && u.permissions != nil && u.permissions.Subscribe != nil
+	if r.Refused != MayNotReceive || !hasSubscribeRules {
 		return
 	}
 	p := u.permissions.Subscribe

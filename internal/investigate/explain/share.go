@@ -47,11 +47,12 @@ func (r Receiver) mayGetMessage() bool { return r.Refused == "" }
 
 // addHopResult records what becomes of the share behind a link. found are the receivers there.
 func (s *share) addHopResult(h *hop, found []Receiver) {
-	switch {
-	case !slices.ContainsFunc(found, Receiver.mayGetMessage):
-	case h.visit != nil && h.visit.LostPercent > 0:
+	if !slices.ContainsFunc(found, Receiver.mayGetMessage) {
+		return
+	}
+	if h.visit != nil && h.visit.LostPercent > 0 {
 		s.lostBehind = append(s.lostBehind, float64(h.visit.LostPercent)/100)
-	default:
+	} else {
 		s.isReceived = true
 	}
 }

@@ -166,11 +166,13 @@ func (w *Model) candidateSubjects(acc *conf.Account) (list []string) {
 func fillWildcards(pattern, subj string) string {
 	tokens, have := strings.Split(pattern, "."), strings.Split(subj, ".")
 	for i, t := range tokens {
-		switch {
-		case i >= len(have):
-		case t == "*":
+		if i >= len(have) {
+			break
+		}
+		switch t {
+		case "*":
 			tokens[i] = have[i]
-		case t == ">":
+		case ">":
 			return strings.Join(append(tokens[:i:i], have[i:]...), ".")
 		}
 	}

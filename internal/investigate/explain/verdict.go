@@ -63,13 +63,12 @@ func (a *Answer) setDelivered() {
 // setVerdict derives the final verdict from the receivers and obstacles that the walk has found.
 func (k *deliveryWalk) setVerdict(acc *conf.Account) {
 	a := k.result
-	switch {
-	case k.publishDenial == nil:
-	case k.publishPermitted:
+	if k.publishDenial != nil {
+		if !k.publishPermitted {
+			a.stop(*k.publishDenial)
+			return
+		}
 		k.addNote(k.publishDenial.Step)
-	default:
-		a.stop(*k.publishDenial)
-		return
 	}
 	missing := k.missingImports(acc)
 	a.Notes = slices.Concat(a.Notes, missing, k.missedStreamImports(acc))
@@ -115,7 +114,8 @@ func (k *deliveryWalk) noteHidingRules() {
 	a := k.result
 	for _, o := range k.hidingRules {
 		k.addUnknownStep(o.Step)
-		if o.NamesSubject && a.Rule == ByInterest && len(a.Receivers)+len(a.Nearest) == 0 && a.LikelyCause == nil {
+		isUnexplained := a.Rule == ByInterest && len(a.Receivers)+len(a.Nearest) == 0 && a.LikelyCause == nil
+		if o.NamesSubject && isUnexplained {
 			a.suspect(o.Step, o.chooseRemedy(a.Subject))
 		}
 	}
@@ -126,8 +126,10 @@ func (k *deliveryWalk) noteHidingRules() {
 func (k *deliveryWalk) checkClusteredStreams(got bool) {
 	a := k.result
 	for _, s := range k.streams {
+		if slices.ContainsFunc(a.Receivers, func(r Receiver) bool { return r.Stream == s.Name }) {
+			continue
+		}
 		switch {
-		case slices.ContainsFunc(a.Receivers, func(r Receiver) bool { return r.Stream == s.Name }):
 		case k.leavesSight: // the leader may be on a server that has not answered
 			if step := (Step{Text: describeListeningStream(s.Name)}); !slices.Contains(a.Steps, step) {
 				a.Steps = append(a.Steps, step)
@@ -164,8 +166,11 @@ func summarizeRefusals(refused []Receiver) Obstacle {
 
 // addJetStreamSteps adds what a configuration file cannot list among the receivers: the JetStream API, and streams.
 func (k *deliveryWalk) addJetStreamSteps() {
-	switch a := k.result; {
-	case !a.fromConfig || !k.model.jetStream:
+	a := k.result
+	if !a.fromConfig || !k.model.jetStream {
+		return
+	}
+	switch {
 	case slices.ContainsFunc(a.Subjects, IsJetStreamRequest):
 		a.addDelivery("the request goes to " + JetStreamAPI)
 	case a.Rule == ByInterest:

@@ -131,7 +131,8 @@ func (k *deliveryWalk) refuseUnannouncedLinks(a Arrival) {
 		if l.End.IsSpoke {
 			behind = "another hub"
 		}
-		if (l.Arrival.Kind == trace.Gateway || l.End.IsSpoke) && l.HasInterest && l.Obstacle == nil {
+		isUnannounced := l.Arrival.Kind == trace.Gateway || l.End.IsSpoke
+		if isUnannounced && l.HasInterest && l.Obstacle == nil {
 			text := fmt.Sprintf("it cannot go from %s to %s: a leafnode does not tell its hub of the subscriptions behind %s",
 				nameServer(end.Peer), nameServer(k.model.Server), behind)
 			l.Obstacle = &Obstacle{Rule: ByLink, Step: Step{text, at}, Remedy: ownRemoteRemedy}

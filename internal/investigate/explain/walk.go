@@ -90,13 +90,16 @@ func (k *deliveryWalk) checkMaxPayload(acc *conf.Account) bool {
 // the account's mapping, so subj must already be mapped. Permissions are not checked for a message that arrived through
 // a service import.
 func (k *deliveryWalk) publish(acc *conf.Account, subj string, importChain []*conf.Import) {
+	var isPermitted bool
 	switch {
 	case len(importChain) > 0:
+		isPermitted = true
 	case k.arrivedOver != nil:
-		if !k.checkMappedArrival(subj) {
-			return
-		}
-	case !k.checkPublishPermission(acc, subj):
+		isPermitted = k.checkMappedArrival(subj)
+	default:
+		isPermitted = k.checkPublishPermission(acc, subj)
+	}
+	if !isPermitted {
 		return
 	}
 	k.publishPermitted = true
@@ -136,9 +139,7 @@ func (k *deliveryWalk) mapAndPublish(acc *conf.Account, subj string, importChain
 			shares = append(shares, k.publishShare(acc, m, int(d.Weight), to, importChain))
 		}
 	}
-	switch {
-	case rest <= 0:
-	case loses:
+	if rest > 0 && loses {
 		shares = append(shares, &share{percent: rest})
 		s := Step{fmt.Sprintf("account %s loses %d %% of the messages to %q: the weights of its mapping do not add up to 100", acc.Name, rest, subj), m.Pos.String()}
 		if rest == 100 {
@@ -146,7 +147,7 @@ func (k *deliveryWalk) mapAndPublish(acc *conf.Account, subj string, importChain
 		} else {
 			k.addNote(s)
 		}
-	default:
+	} else if rest > 0 {
 		k.addStep(m.Pos, "account %s leaves %d %% of the messages on %q", acc.Name, rest, subj)
 		shares = append(shares, k.publishShare(acc, m, rest, subj, importChain))
 	}
@@ -178,7 +179,8 @@ func (k *deliveryWalk) deliverInAccount(acc *conf.Account, subj string, importCh
 		k.exporter, k.exportedSubject = acc, subj
 	}
 	for _, im := range acc.Imports {
-		if im.Service != "" && (k.arrivedOver == nil || k.arrivedOver.Kind == trace.Leaf) && subject.Matches(subj, im.LocalSubject()) {
+		appliesImports := k.arrivedOver == nil || k.arrivedOver.Kind == trace.Leaf
+		if appliesImports && im.Service != "" && subject.Matches(subj, im.LocalSubject()) {
 			k.followServiceImport(acc, im, subj, importChain)
 		}
 	}

@@ -75,11 +75,12 @@ func (t *resultText) writeAbsence(d *drops.Entry) (remedy string) {
 	}
 	a := t.result.Absences[i]
 	t.writeSubscriber(a.Absence, d.Time)
+	mayBeTypo := a.Similar != "" && d.Mapping == nil && !d.Imported
 	switch {
 	case slices.Contains(a.SubscribedOn, d.Server):
 		t.writeIndented("The subject has a subscriber now. The dropped messages are not sent again.")
 		return ""
-	case a.Subscriber == nil && (a.Similar == "" || d.Mapping != nil || d.Imported):
+	case a.Subscriber == nil && !mayBeTypo:
 		return remedy
 	}
 	return wording.Escape(a.Remedy(d.Time))
@@ -89,7 +90,8 @@ func (t *resultText) writeAbsence(d *drops.Entry) (remedy string) {
 func (t *resultText) writeCutOffSubscriber() {
 	for _, a := range t.result.Absences {
 		s := a.Subscriber
-		if s == nil || s.Time.Before(t.query.Since) || (s.Why != drops.ClosedSlow && !s.SessionEnd.After(t.now)) {
+		isCutOff := s != nil && (s.Why == drops.ClosedSlow || s.SessionEnd.After(t.now))
+		if !isCutOff || s.Time.Before(t.query.Since) {
 			continue
 		}
 		t.writeSubscriber(a.Absence, t.now)

@@ -131,8 +131,11 @@ func (s *Search) findStalledSources(ctx context.Context) {
 	}
 	var names []string
 	add := func(info *api.StreamInfo) {
-		if info != nil && info.Config != nil && (info.Config.Mirror != nil || len(info.Config.Sources) > 0) && len(names) < maxCauseQuestions &&
-			slices.ContainsFunc(s.result.Searched, func(c Coverage) bool { return c.Stream == info.Config.Name }) {
+		if info == nil || info.Config == nil || len(names) >= maxCauseQuestions {
+			return
+		}
+		hasOrigin := info.Config.Mirror != nil || len(info.Config.Sources) > 0
+		if hasOrigin && slices.ContainsFunc(s.result.Searched, func(c Coverage) bool { return c.Stream == info.Config.Name }) {
 			names = append(names, info.Config.Name)
 		}
 	}
@@ -184,7 +187,8 @@ func explainMissingCopy(m *Message, stream string, origins []*api.StreamSource, 
 		return c
 	}
 	for i, src := range sources {
-		if src.Origin == m.Stream && (src.Cause != api.CauseHealthy || src.Lag > 0 || len(src.Notes) > 0) {
+		isSuspect := src.Cause != api.CauseHealthy || src.Lag > 0 || len(src.Notes) > 0
+		if src.Origin == m.Stream && isSuspect {
 			return MissingCopy{Stream: stream, Source: &sources[i].Diagnosis}
 		}
 	}
@@ -225,11 +229,10 @@ func (s *Search) findSubjectHints(ctx context.Context) {
 		if i := slices.IndexFunc(filters, func(f string) bool { return subject.Matches(subj, f) }); i >= 0 {
 			h.StreamSubject, h.Matches = filters[i], true
 			h.StoredAs = transformSubject(owners[filters[i]].Config.SubjectTransform, subj)
-		} else {
+		} else if isComplete {
 			h.StreamSubject = nearest.Filter(filters, subj)
-			if !isComplete {
-				continue // a stream that is not listed may match
-			}
+		} else {
+			continue // a stream that is not listed may match
 		}
 		if info := owners[h.StreamSubject]; info != nil {
 			h.Stream, h.Created = info.Config.Name, *cmp.Or(info.Created, new(time.Time))

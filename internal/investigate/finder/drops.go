@@ -31,7 +31,8 @@ func (s *Search) findDrops(ctx context.Context) {
 func (s *Search) findDropsOfMessages(ctx context.Context) {
 	var ids []string
 	for _, m := range s.result.Messages {
-		if m.ID != "" && m.ID != s.query.ID && !m.Truncated && len(ids) <= maxDropQueries && !slices.Contains(ids, m.ID) {
+		hasOtherID := m.ID != "" && m.ID != s.query.ID && !m.Truncated
+		if hasOtherID && len(ids) <= maxDropQueries && !slices.Contains(ids, m.ID) {
 			ids = append(ids, m.ID)
 		}
 	}
@@ -51,7 +52,8 @@ func (s *Search) findLateAcks(ctx context.Context) {
 	var queries []drops.Query
 	for _, d := range s.result.Drops {
 		c := s.result.MessageOf(&d).findConsumer(d.Consumer)
-		if s.query.Seq == 0 && isRemovalByLimit(&d) && c != nil && c.State == api.StateSettled && len(queries) < maxDropQueries {
+		isSettledRemoval := isRemovalByLimit(&d) && c != nil && c.State == api.StateSettled
+		if s.query.Seq == 0 && isSettledRemoval && len(queries) < maxDropQueries {
 			queries = append(queries, drops.Query{Stream: d.Stream, Seq: d.Seq, Since: d.Time, Limit: s.query.Limit})
 		}
 	}
@@ -82,8 +84,13 @@ func (r *Result) resolveGivenUp() {
 			continue
 		}
 		c := r.MessageOf(&d).findConsumer(d.Consumer)
+		if c == nil || c.State != api.StateSettled {
+			continue
+		}
+		if c.Started != nil && !d.Time.After(*c.Started) {
+			continue
+		}
 		switch {
-		case c == nil || c.State != api.StateSettled || (c.Started != nil && !d.Time.After(*c.Started)):
 		case d.IsLateAck():
 			*c = api.ConsumerMessageState{Name: c.Name, State: api.StateAcknowledged, Detail: "late, after the consumer had given it up", Attempts: c.Attempts}
 		case c.Started != nil:
@@ -101,13 +108,18 @@ func (r *Result) resolveRemovals(q *Query) {
 	isForOne := q.Seq != 0 || q.ID != "" || q.TraceID != ""
 	kept := r.Drops[:0]
 	for _, d := range r.Drops {
-		switch c := r.MessageOf(&d).findConsumer(d.Consumer); {
-		case c == nil || !isRemovalByLimit(&d):
+		c := r.MessageOf(&d).findConsumer(d.Consumer)
+		if c == nil || !isRemovalByLimit(&d) {
+			kept = append(kept, d)
+			continue
+		}
+		concernsOneMessage := isForOne || d.Messages <= 1
+		switch {
 		case c.State == api.StateSettled && d.IsLateAck():
 			*c = api.ConsumerMessageState{Name: c.Name, State: api.StateAcknowledged, Detail: "after the stream had removed it", Attempts: c.Attempts}
 		case c.State == api.StateSettled:
 			c.Detail = "it may have been delivered and handled, so check that before publishing it again"
-		case c.State == api.StateAcknowledged && !c.Implied && (isForOne || d.Messages <= 1):
+		case c.State == api.StateAcknowledged && !c.Implied && concernsOneMessage:
 			continue
 		}
 		kept = append(kept, d)
@@ -125,8 +137,10 @@ func (r *Result) removeLateAcks() {
 	}
 	lateAcks, kept := make(map[delivery]int), r.Drops[:0]
 	for _, d := range r.Drops {
+		if d.IsLateAck() && isRemovalByLimit(&d) {
+			continue // see resolveRemovals
+		}
 		switch key := (delivery{position{d.Stream, d.Seq}, d.Consumer}); {
-		case d.IsLateAck() && isRemovalByLimit(&d): // see resolveRemovals
 		case d.IsLateAck():
 			lateAcks[key]++
 		case d.Reason == drops.MaxDeliveries.String() && lateAcks[key] > 0:
@@ -189,7 +203,8 @@ func (s *Search) findRemovedByDrops(ctx context.Context) {
 		at, facts := position{d.Stream, d.Seq}, s.streams[d.Stream]
 		// A duplicate shares only its id with the original.
 		isOriginal := !isDuplicate(&d) || (s.query.ID != "" && known[at].Seq == 0)
-		if d.Seq != 0 && facts.isMeantBy(&d) && isOriginal && (!isSentByConsumer(&d) || known[at].Seq == 0) {
+		isBestRecord := isOriginal && (!isSentByConsumer(&d) || known[at].Seq == 0)
+		if d.Seq != 0 && facts.isMeantBy(&d) && isBestRecord {
 			known[at] = d
 		}
 	}
@@ -225,11 +240,13 @@ func (s *Search) findRemovedByDrops(ctx context.Context) {
 func (m *Message) resolveUncertainStates() {
 	subj := m.recordedSubject
 	for i := range m.Consumers {
-		switch c := &m.Consumers[i]; {
-		case subj == "" || !c.Uncertain || len(c.Filters) == 0:
-		case slices.ContainsFunc(c.Filters, func(f string) bool { return subject.Matches(subj, f) }):
+		c := &m.Consumers[i]
+		if subj == "" || !c.Uncertain || len(c.Filters) == 0 {
+			continue
+		}
+		if slices.ContainsFunc(c.Filters, func(f string) bool { return subject.Matches(subj, f) }) {
 			*c = api.ConsumerMessageState{Name: c.Name, State: c.State, Missed: true, Detail: "it was removed before it was delivered"}
-		default:
+		} else {
 			*c = api.ConsumerMessageState{Name: c.Name, State: api.StateFiltered, Filters: c.Filters}
 		}
 	}

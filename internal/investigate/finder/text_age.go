@@ -32,13 +32,13 @@ func (t *resultText) describeYoungStream() string {
 
 func (t *resultText) describeStreamAge(c *Coverage) string {
 	text := fmt.Sprintf("Stream %s was created at %s", wording.Text(c.Stream), t.clockAndAge(c.Created))
-	delay := c.Created.Sub(c.ServerStarted)
-	switch {
-	case c.ServerStarted.IsZero():
-	case delay >= 0 && delay < diagnosis.StartupWindow:
-		text += ", just after its server started"
-	case delay < 0 && c.InMemory: // a cluster remembers the stream, but not its messages
-		text += ", and its server started at " + t.clockAndAge(c.ServerStarted)
+	if !c.ServerStarted.IsZero() {
+		switch delay := c.Created.Sub(c.ServerStarted); {
+		case delay >= 0 && delay < diagnosis.StartupWindow:
+			text += ", just after its server started"
+		case delay < 0 && c.InMemory: // a cluster remembers the stream, but not its messages
+			text += ", and its server started at " + t.clockAndAge(c.ServerStarted)
+		}
 	}
 	switch {
 	case c.InMemory && c.ServerStarted.IsZero():

@@ -29,11 +29,14 @@ func (t *resultText) writeLackOfConsumers(m *Message) {
 	mayHaveHad := func(c api.ConsumerMessageState) bool {
 		return c.State != api.StateFiltered && c.State != api.StateBeforeStart
 	}
+	if m.MoreConsumers || m.ConsumersRedacted || slices.ContainsFunc(m.Consumers, mayHaveHad) {
+		return
+	}
+	needsConsumer := m.State == api.MessageStored && m.CopyOf == nil && !drops.IsBucket(m.Stream)
 	switch {
-	case m.MoreConsumers || m.ConsumersRedacted || slices.ContainsFunc(m.Consumers, mayHaveHad):
 	case m.Removal != nil && m.RemovedBy == api.RemovedByAck:
 		t.writeIndented("None of the present consumers has handled it. Deleting a consumer, or changing its filter, removes what only it needed. So does its inactive_threshold.")
-	case m.State == api.MessageStored && len(m.Consumers) == 0 && m.CopyOf == nil && !drops.IsBucket(m.Stream) && t.isFirstMention("consumers of "+m.Stream):
+	case needsConsumer && len(m.Consumers) == 0 && t.isFirstMention("consumers of "+m.Stream):
 		t.writeIndented("The stream has no consumer.")
 	}
 }

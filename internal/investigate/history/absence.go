@@ -37,7 +37,8 @@ func (f *Finder) findOwnAbsence(acc *core.Account, q *query, viewers []*disclosu
 		}
 		_, stream := sub.Stream()
 		isOtherLeafnodes := q.ViaLeafnode && sub.IsBehindLeafnode()
-		if (sub.Conn() == nil && stream == "") || isOtherLeafnodes || !drops.IsMeant(sub.Subject(), "") {
+		isInternal := sub.Conn() == nil && stream == ""
+		if isInternal || isOtherLeafnodes || !drops.IsMeant(sub.Subject(), "") {
 			continue
 		}
 		if subject.Matches(q.Subject, sub.Subject()) {

@@ -31,7 +31,8 @@ type departures struct {
 // add remembers the server behind a link that has closed. Gateways and hubs are left out, because this server keeps
 // dialing them.
 func (d *departures) add(c *core.Conn) {
-	if c.Kind().IsGateway() || c.Kind().IsSpoke() || !c.IsEstablished() || c.Name() == "" {
+	isRedialed := c.Kind().IsGateway() || c.Kind().IsSpoke()
+	if isRedialed || !c.IsEstablished() || c.Name() == "" {
 		return
 	}
 	if route, ok := c.Peer().(interface{ IsAccepted() bool }); ok && !route.IsAccepted() {
@@ -58,7 +59,8 @@ func (d *departures) list(account string, links []*core.Conn, since time.Time) (
 		isBack := func(c *core.Conn) bool {
 			return c.Name() == x.server || (c.StartTime().After(x.time) && isServerID(x.server) && isServerID(c.Name()))
 		}
-		if x.account == account && x.time.After(since) && time.Since(x.time) < departureAge && !slices.ContainsFunc(links, isBack) {
+		isRecent := x.time.After(since) && time.Since(x.time) < departureAge
+		if x.account == account && isRecent && !slices.ContainsFunc(links, isBack) {
 			gaps = append(gaps, drops.Gap{Server: x.server, Why: "it disconnected at " + x.time.UTC().Format(time.RFC3339)})
 		}
 	}

@@ -73,7 +73,8 @@ func (d *Disk) restoreSample(s *file.Store) {
 		for _, x := range decodeBatch(batch.Payload, nil) {
 			d.sampled[x.Serial] = true
 			isExpired := d.opts.MaxAge > 0 && time.Since(x.Time) > d.opts.MaxAge
-			if x.LeftOut == nil && !isExpired && (oldest == nil || x.Serial < oldest.Serial) {
+			isBatchGone := oldest == nil || x.Serial < oldest.Serial
+			if x.LeftOut == nil && !isExpired && isBatchGone {
 				d.rescued = append(d.rescued, x)
 			}
 		}
@@ -124,11 +125,12 @@ func (d *Disk) makeRoom(s *file.Store, batchBytes int) error {
 // countEvicted counts items whose own batch is gone, unless the last sample has them.
 func (d *Disk) countEvicted(items []*drops.Item) {
 	for _, x := range items {
-		switch {
-		case x.LeftOut != nil:
-		case d.sampled[x.Serial]:
+		if x.LeftOut != nil {
+			continue
+		}
+		if d.sampled[x.Serial] {
 			d.rescued = append(d.rescued, x)
-		default:
+		} else {
 			d.history.CountEvicted(x)
 			d.evicted++
 		}

@@ -122,7 +122,7 @@ func (f *Finder) ServeClient(c *core.Conn, reply, body []byte) {
 		refuse(http.StatusForbidden, "permissions deny "+api.Prefix+drops.FindRequest) // it was asked for under a domain's prefix
 		return
 	}
-	f.isRepeated(&q)
+	f.rememberQuery(&q)
 	ownReply := bytes.Clone(reply)
 	started := f.start(q.Account, func(p *core.Publisher) {
 		settings := f.server.Settings()
@@ -197,7 +197,7 @@ func (f *Finder) ServeLink(c *core.Conn, call core.LinkCall) {
 	switch {
 	case !v.MayAsk(f.server.Settings().JetStreamDomain):
 		respond(&report{Refusal: whyDenied})
-	case f.isRepeated(&q):
+	case f.rememberQuery(&q):
 		respond(new(report))
 	case !f.start(q.Account, func(*core.Publisher) { respond(f.answerLink(c, &q, v)) }):
 		respond(&report{Refusal: whyBusy})
@@ -225,8 +225,8 @@ func (f *Finder) answerLink(c *core.Conn, q *query, v *disclosure.Viewer) *repor
 	return r
 }
 
-// isRepeated remembers a query, and reports whether it has arrived before.
-func (f *Finder) isRepeated(q *query) bool {
+// rememberQuery remembers a query, and reports whether it has arrived before.
+func (f *Finder) rememberQuery(q *query) (wasKnown bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	key := queryKey{q.QueryID, q.Account}

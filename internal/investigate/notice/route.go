@@ -127,16 +127,18 @@ func (r *router) route(a *core.Account, n Notice) {
 		outgoing.hideOrigin()
 	}
 	for _, c := range links {
-		switch {
-		case c == r.arrivedOn || (!c.Kind().IsGateway() && !r.from.MayDeliverTo(c.Kind())):
-		case isGuess && c.Kind().IsLeafnode() && !c.Kind().IsSpoke():
+		if c == r.arrivedOn || (!c.Kind().IsGateway() && !r.from.MayDeliverTo(c.Kind())) {
+			continue
+		}
+		if isGuess && c.Kind().IsLeafnode() && !c.Kind().IsSpoke() {
 			r.sendGuessToLeafnode(c, a, outgoing)
-		default:
+		} else {
 			c.SendNotice(a, outgoing.encode())
 		}
 	}
 	// As with a request, only the first server of a cluster applies the imports.
-	if !isOwn && !n.Kind.isAboutReceiver() && r.from.IsOfferedToGateways() && len(r.queue) < maxNoticeAccounts {
+	mayFollowImports := r.from.IsOfferedToGateways() && len(r.queue) < maxNoticeAccounts
+	if !isOwn && !n.Kind.isAboutReceiver() && mayFollowImports {
 		r.enqueueExporters(a, n)
 	}
 }
@@ -196,12 +198,19 @@ func (r *router) findConsumer(a *core.Account, n *Notice) (links []*core.Conn, i
 	}
 	for _, subj := range subjects {
 		for _, s := range a.Sublist().MatchUncounted([]byte(subj)).Plain {
-			switch c := s.Conn(); {
-			case s.IsImported() || !strings.HasPrefix(s.Subject(), protocol.StreamPrefix) || (subj == pull && s.Subject() != pull):
-			case c == nil:
+			isWiderThanPull := subj == pull && s.Subject() != pull
+			if s.IsImported() || !strings.HasPrefix(s.Subject(), protocol.StreamPrefix) || isWiderThanPull {
+				continue
+			}
+			c := s.Conn()
+			if c == nil {
 				isLocal = isLocal || (s.Subject() == pull && !s.IsServiceImport())
-			case n.IsForeign && c.Kind().IsLeafnode() && !strings.Contains(s.Subject(), "."+string(names)): // it merely listens
-			case c.Kind().IsLink() && (subj != pull || c.MaySend([]byte(pull))):
+				continue
+			}
+			if n.IsForeign && c.Kind().IsLeafnode() && !strings.Contains(s.Subject(), "."+string(names)) {
+				continue // it merely listens
+			}
+			if c.Kind().IsLink() && (subj != pull || c.MaySend([]byte(pull))) {
 				// Leafnodes announce their imports like consumers.
 				isOwn = isOwn || (s.Subject() == pull && c.Kind().IsRoute())
 				if !slices.Contains(links, c) {

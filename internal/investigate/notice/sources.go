@@ -53,7 +53,10 @@ func (w *linkWitness) NoteReceiver(sub *core.Subscription, m *core.Msg) {
 	} else if subject.HasPrefix(numbers, "1.") {
 		budget, limit = &w.receipts, receiptLimit
 	}
-	if names == nil || !budget.HasRoom(now, limit) || sub.IsEavesdropper() || m.IsImported() || sub.Conn().Account() != m.Account {
+	if names == nil || !budget.HasRoom(now, limit) {
+		return
+	}
+	if sub.IsEavesdropper() || m.IsImported() || sub.Conn().Account() != m.Account {
 		return
 	}
 	if sub.Subject() != string(m.Subject) && isBystander(w.publisher, m, sub.Conn()) {
@@ -97,7 +100,8 @@ func (Witness) NoteDrop(p *core.Publisher, m *core.Msg, r drops.Reason, to *core
 	isDenied := r == drops.PublishDenied || r == drops.SubscriptionDenied
 	switch {
 	case len(m.DeliverSubject) > 0:
-		if (!isDenied && r != drops.SlowConsumer && r != drops.LinkLimit && r != drops.InjectedFault) || isBystander(p, m, to) {
+		isReported := isDenied || r == drops.SlowConsumer || r == drops.LinkLimit || r == drops.InjectedFault
+		if !isReported || isBystander(p, m, to) {
 			return
 		}
 		kind = DeliveryDropped
@@ -114,7 +118,10 @@ func (Witness) NoteDrop(p *core.Publisher, m *core.Msg, r drops.Reason, to *core
 		}
 	}
 	names, _ := cutConsumerNames(kind, subj)
-	if names == nil || (to != nil && kind == AckDropped && isBystander(p, m, to)) || !claimNotice(m.Account, kind, names, p.BatchStart()) {
+	if names == nil || (kind == AckDropped && isBystander(p, m, to)) {
+		return
+	}
+	if !claimNotice(m.Account, kind, names, p.BatchStart()) {
 		return
 	}
 	n := &Notice{Kind: kind, Subject: string(subj), Reason: r.String(), Server: m.Account.Broker().ServerName()}

@@ -157,8 +157,10 @@ func (o *Outcome) addEgress(n *link.Node, e *trace.Event) {
 	if e.Kind == trace.Client {
 		end.Place = Client
 	}
+	if n.Child(e) != nil {
+		return // the path goes on
+	}
 	switch {
-	case n.Child(e) != nil: // the path goes on
 	case HasFailed(e):
 		end.Cause = FindCause(e)
 		o.addFailure(end)

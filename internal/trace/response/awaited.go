@@ -204,8 +204,9 @@ var maxRequestsPerReply = [mark.FollowerCount]int{mark.ForWatch: 1024, mark.ForR
 func (tr *Tracer) addLocked(e *awaitedReply) bool {
 	e.bytes = awaitedReplyBytes + len(e.subject) + len(e.mark.Dest)
 	isForRequester := e.follower == mark.ForRequester
-	if len(listAwaitedLocked(e.account, []byte(e.subject))) >= maxRequestsPerReply[e.follower] ||
-		(isForRequester && len(tr.byRequester[e.mark.Receiver]) >= maxAwaitedPerRequester) || !tr.reserveLocked(e.follower, e.account, e.bytes) {
+	isSubjectFull := len(listAwaitedLocked(e.account, []byte(e.subject))) >= maxRequestsPerReply[e.follower]
+	isRequesterFull := isForRequester && len(tr.byRequester[e.mark.Receiver]) >= maxAwaitedPerRequester
+	if isSubjectFull || isRequesterFull || !tr.reserveLocked(e.follower, e.account, e.bytes) {
 		return false
 	}
 	if isForRequester {

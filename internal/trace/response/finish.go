@@ -28,7 +28,8 @@ func (s *traces) Finish(p *core.Publisher) {
 			t.recorder.Fail(s.observation.Recorder.Failure())
 		}
 		// The ledger does not count a server's own message that nobody wants.
-		if o := &t.outcome; s.observation.Receivers == 0 && !t.isForwarded && !o.Ends && len(o.Drops) == 0 {
+		reachedNobody := s.observation.Receivers == 0 && !t.isForwarded
+		if o := &t.outcome; reachedNobody && !o.Ends && len(o.Drops) == 0 {
 			o.Drops = []string{drops.NoInterest.String()}
 		}
 	}
@@ -67,12 +68,13 @@ func (t *responseTrace) finishForWatch(p *core.Publisher) {
 // finishForRequester publishes as much of the trace as its view allows, and exports its span. [D-11]
 func (t *responseTrace) finishForRequester(p *core.Publisher) {
 	server := t.reports.Broker.TraceServerInfo()
-	switch {
-	case server == nil:
-	case t.mark.View == trace.ViewFull:
-		p.PublishTrace(t.account, t.mark.Dest, server, t.recorder, time.Now())
-	case t.mark.View == trace.ViewOpaque:
-		t.finishOpaque(p, server)
+	if server != nil {
+		switch t.mark.View {
+		case trace.ViewFull:
+			p.PublishTrace(t.account, t.mark.Dest, server, t.recorder, time.Now())
+		case trace.ViewOpaque:
+			t.finishOpaque(p, server)
+		}
 	}
 	if !p.ExportTrace(server, t.recorder) {
 		t.recorder.Free()

@@ -54,14 +54,14 @@ func (tr *Tracer) ImportResponse(p *core.Publisher, n, m *core.Msg, request core
 	e, _ := request.(*awaitedReply)
 	all := findTraces(m)
 	for _, t := range all {
-		switch {
-		case !t.sees(m):
+		if !t.sees(m) {
 			continue
-		case t.follower == mark.ForWatch:
-		case e == nil || e.mark.RequestID != t.mark.RequestID:
-			t.outcome.Ends = true
-			continue
-		default:
+		}
+		if t.follower != mark.ForWatch {
+			if e == nil || e.mark.RequestID != t.mark.RequestID {
+				t.outcome.Ends = true
+				continue
+			}
 			t.account = n.Account
 			t.mark.Dest = e.mark.Dest
 			t.mark.View = max(t.mark.View, e.mark.View)

@@ -216,11 +216,13 @@ func (*Tracer) DeliverRequest(sub *core.Subscription, m *core.Msg) (_ *trace.Res
 		}
 		d.awaited[mark.ForWatch] = f.awaitResponse(m, acc, reply, &by)
 	}
-	switch f := d.requests[mark.ForRequester]; {
-	case f == nil:
-	case acc != m.Account: // a stream import has no way back for trace messages
+	f := d.requests[mark.ForRequester]
+	if f == nil {
+		return d.responder, d.settle
+	}
+	if acc != m.Account { // a stream import has no way back for trace messages
 		f.giveUp()
-	default:
+	} else {
 		d.awaited[mark.ForRequester] = f.awaitResponse(m, acc, m.Reply, &by)
 		// allow_trace shows an importer the exporter's connections, but not their limits and load.
 		if c := sub.Conn(); c != nil && !subject.HasPrefix(core.TrimGatewayPrefix(m.Reply), protocol.ServiceReplyPrefix) {
@@ -233,18 +235,20 @@ func (*Tracer) DeliverRequest(sub *core.Subscription, m *core.Msg) (_ *trace.Res
 // settle keeps the receiver as a responder only if it has accepted the request.
 func (d *pendingDelivery) settle(accepted bool) {
 	for who, e := range d.awaited {
-		switch f := d.requests[who]; {
-		case e == nil:
-		case accepted:
-			f.responder = cmp.Or(f.responder, d.name)
-		default:
-			t := e.tracer
-			t.mu.Lock()
-			if !e.isTaken {
-				e.setRespondersLocked(e.responders[:len(e.responders)-1])
-			}
-			t.mu.Unlock()
+		if e == nil {
+			continue
 		}
+		if accepted {
+			f := d.requests[who]
+			f.responder = cmp.Or(f.responder, d.name)
+			continue
+		}
+		t := e.tracer
+		t.mu.Lock()
+		if !e.isTaken {
+			e.setRespondersLocked(e.responders[:len(e.responders)-1])
+		}
+		t.mu.Unlock()
 	}
 }
 

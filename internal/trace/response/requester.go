@@ -42,8 +42,12 @@ func identifyReceiver(c *core.Conn, m *core.Msg) uint64 {
 func (f *Request) JudgeRequester(acc *core.Account, reply string) string {
 	c := acc.Broker().Conn(f.requester)
 	// The reply subject of an import is not the requester's own, and an MQTT session may receive through a consumer.
-	if c == nil || !c.Kind().IsClient() || c.MQTT() != nil || c.Account() != acc || reply == "" || strings.HasPrefix(reply, protocol.ServiceReplyPrefix) ||
-		findSubscription(c, acc, []byte(reply)) != nil {
+	isNATSClient := c != nil && c.Kind().IsClient() && c.MQTT() == nil
+	isOwnReply := reply != "" && !strings.HasPrefix(reply, protocol.ServiceReplyPrefix)
+	if !isNATSClient || c.Account() != acc || !isOwnReply {
+		return ""
+	}
+	if findSubscription(c, acc, []byte(reply)) != nil {
 		return ""
 	}
 	if g := c.Grant(); g != nil && !g.Permissions.MaySubscribe(reply, "") {

@@ -89,17 +89,18 @@ func (tr *Tracer) RecordResponse(p *core.Publisher, m *core.Msg) (started bool) 
 				return e.findResponderLocked(from) != nil
 			})
 		}
-		switch {
-		case e != nil || mark.Follower(who) != mark.ForWatch:
-		case t == nil:
-			e = tr.takeAwaited(m.Account, m.Subject, mark.ForWatch, func(*awaitedReply) bool { return true })
-		case t.Inbox == tr.reports.Inbox && t.requester == 0:
-			// The responder's server has named an earlier request with this reply subject, which somebody else has
-			// answered.
-			e = tr.takeAwaited(m.Account, m.Subject, mark.ForWatch, func(e *awaitedReply) bool { return e.onArrival != nil })
-			if e != nil {
-				t.recorder.Free()
-				t = nil
+		if e == nil && mark.Follower(who) == mark.ForWatch {
+			switch {
+			case t == nil:
+				e = tr.takeAwaited(m.Account, m.Subject, mark.ForWatch, func(*awaitedReply) bool { return true })
+			case t.Inbox == tr.reports.Inbox && t.requester == 0:
+				// The responder's server has named an earlier request with this reply subject. Somebody else has
+				// answered that one.
+				e = tr.takeAwaited(m.Account, m.Subject, mark.ForWatch, func(e *awaitedReply) bool { return e.onArrival != nil })
+				if e != nil {
+					t.recorder.Free()
+					t = nil
+				}
 			}
 		}
 		if e == nil {
@@ -171,23 +172,27 @@ func (tr *Tracer) applyResponseMark(c *core.Conn, m *core.Msg, who mark.Follower
 	if who == mark.ForWatch && (k.Inbox == "" || tr.reports.CheckLink(c) != "") {
 		return
 	}
-	if peer, ok := c.Peer().(traceReceiver); who == mark.ForRequester && (!ok || !isValidTraceDest(c, k.Dest) || !peer.AllowsTraceDest(m.Account, k.Dest)) {
-		return
+	if who == mark.ForRequester {
+		peer, ok := c.Peer().(traceReceiver)
+		if !ok || !isValidTraceDest(c, k.Dest) || !peer.AllowsTraceDest(m.Account, k.Dest) {
+			return
+		}
 	}
 	e := tr.takeAwaited(m.Account, m.Subject, who, func(e *awaitedReply) bool { return e.mark.RequestID == k.RequestID })
-	switch {
-	case who == mark.ForWatch:
-	case !c.IsInTraceDomain(): // the response enters the domain, and has the view that its request had here [D-4]
-		k.Trace = mark.Trace{View: m.Account.DefaultTraceView(), Parent: k.Parent}
-		if e != nil {
-			k.View = e.mark.View
-			k.Dest = e.mark.Dest
+	if who != mark.ForWatch {
+		switch {
+		case !c.IsInTraceDomain(): // the response enters the domain, and has the view that its request had here [D-4]
+			k.Trace = mark.Trace{View: m.Account.DefaultTraceView(), Parent: k.Parent}
+			if e != nil {
+				k.View = e.mark.View
+				k.Dest = e.mark.Dest
+				k.Parent = cmp.Or(k.Parent, e.mark.Parent)
+			}
+		case k.View == trace.ViewOpaque && k.Inbox == "":
+			k.View = trace.ViewNone
+		case e != nil:
 			k.Parent = cmp.Or(k.Parent, e.mark.Parent)
 		}
-	case k.View == trace.ViewOpaque && k.Inbox == "":
-		k.View = trace.ViewNone
-	case e != nil:
-		k.Parent = cmp.Or(k.Parent, e.mark.Parent)
 	}
 	t := tr.attachResponseTrace(c.Publisher(), m, who, k, c.NewIngress(), c.IsTrustedServer())
 	if e != nil {

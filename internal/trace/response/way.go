@@ -105,11 +105,12 @@ func (s *traces) Forward(x core.Crossing) (failed string) {
 	m := x.Msg
 	var egresses [mark.FollowerCount]*trace.Egress
 	for who, t := range s.byFollower {
-		switch {
-		case !t.sees(m):
-		case t.follower == mark.ForRequester && x.IsImported():
+		if !t.sees(m) {
+			continue
+		}
+		if t.follower == mark.ForRequester && x.IsImported() {
 			t.outcome.Ends = true
-		default:
+		} else {
 			egresses[who] = t.markForLink(x)
 		}
 	}
@@ -162,8 +163,10 @@ func (t *responseTrace) markForLink(x core.Crossing) *trace.Egress {
 	}
 	var marks mark.Set
 	marks.Response[t.follower] = &k
+	if e.Error != "" {
+		return &e
+	}
 	switch {
-	case e.Error != "":
 	case !c.SupportsEnvelopes():
 		e.Error = trace.DeliveredNoResponseTrace
 	case !x.AddMarks(marks.Encode()):

@@ -61,7 +61,9 @@ func (c *Clocks) recordArrival(n *link.Node) {
 	if in := n.Message.Ingress().Time; !n.Missing && !in.IsZero() && !c.start.IsZero() {
 		says := in.Sub(c.start)
 		back, came := c.ReturnTimes[n.Hop]
-		if says >= a.SentAt && says < maxTransit && (!came || says <= back || n.IsOnWayBack()) {
+		fitsDeparture := says >= a.SentAt && says < maxTransit
+		fitsReturn := !came || says <= back || n.IsOnWayBack()
+		if fitsDeparture && fitsReturn {
 			a.At, a.TimeKnown = says, true
 		} else {
 			c.Skewed = append(c.Skewed, n)

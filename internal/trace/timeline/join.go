@@ -40,8 +40,10 @@ func Join(messages []*Message) []*Message {
 func findCause(m *Message, sorted []*Message) *Message {
 	var copied *Message
 	for _, other := range sorted {
+		if other == m || m.Context.TraceID != other.Context.TraceID {
+			continue
+		}
 		switch {
-		case other == m || m.Context.TraceID != other.Context.TraceID:
 		case slices.Contains(other.Spans, m.Context.SpanID):
 			return other
 		case other.Context.SpanID == m.Context.SpanID && other.Published.Before(m.Published) && other.wasDeliveredTo(m.Publisher):

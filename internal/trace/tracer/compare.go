@@ -93,10 +93,11 @@ func newNameNormalizer(a, b *link.Node) func(string) string {
 	})
 	return func(name string) string {
 		capitals := len(slices.DeleteFunc([]rune(name), unicode.IsLower))
+		looksGenerated := capitals >= minGeneratedCapitals && generatedClusterName.MatchString(name)
 		switch {
 		case link.IsServerID(name):
 			return "(unnamed server)"
-		case isCluster[name] && !inBoth[name] && generatedClusterName.MatchString(name) && capitals >= minGeneratedCapitals:
+		case isCluster[name] && !inBoth[name] && looksGenerated:
 			return "(unnamed cluster)"
 		}
 		return name

@@ -58,12 +58,13 @@ func (t *Tracer) addAdvice(err error) error {
 		flag = "--allow-pubsub"
 	}
 	var about string
-	switch {
-	case t.request.ResponseTimeout == 0:
-	case e.Subscribe && strings.HasPrefix(t.request.Reply, t.inbox):
-		return adviseOnReply(e, "If the application has its own inbox prefix, give that in --inbox-prefix instead.")
-	case !e.Subscribe:
-		about = "only this command needs that permission, not the application's requests; midge trace watch works without it.\nHere, "
+	if t.request.ResponseTimeout != 0 {
+		switch {
+		case e.Subscribe && strings.HasPrefix(t.request.Reply, t.inbox):
+			return adviseOnReply(e, "If the application has its own inbox prefix, give that in --inbox-prefix instead.")
+		case !e.Subscribe:
+			about = "only this command needs that permission, not the application's requests; midge trace watch works without it.\nHere, "
+		}
 	}
 	return remedy.With(e, `%straces are sent to the user's inbox, so the user must be allowed to %s to %q.
 Add it to the subjects that are allowed (or remove the deny entry that covers it), and reload the server:

@@ -78,7 +78,8 @@ func (t *Tracer) TraceRequest(timeout time.Duration) (*Message, error) {
 	if err := t.receiveUntil(context.Background(), timeout-time.Since(s.Published), s.Collector.Complete); err != nil {
 		return nil, err
 	}
-	if root := s.Collector.Root(); root != nil && root.Message.AwaitsResponse && s.reply != nil && !isNoResponders(s.reply) {
+	isAnswered := s.reply != nil && !isNoResponders(s.reply)
+	if root := s.Collector.Root(); root != nil && root.Message.AwaitsResponse && isAnswered {
 		if err := t.receiveUntil(context.Background(), min(timeout, wayBackTimeout), s.hasWayBack); err != nil {
 			return nil, err
 		}
@@ -118,7 +119,11 @@ func (t *Tracer) subscribeToReply(timeout time.Duration) error {
 // addResponse records m if it is the first message on the reply subject. The response to a pull request shows the
 // subject under which it was stored instead.
 func (t *Tracer) addResponse(m *nats.Msg) {
-	if s := t.awaiting; s != nil && s.reply == nil && (m.Subject == t.request.Reply || !strings.HasPrefix(m.Subject, t.inbox)) {
+	s := t.awaiting
+	if s == nil || s.reply != nil {
+		return
+	}
+	if m.Subject == t.request.Reply || !strings.HasPrefix(m.Subject, t.inbox) {
 		s.reply, s.replyTime = m, time.Since(s.Published)
 	}
 }
@@ -219,8 +224,10 @@ func (s *Message) judgeResponse(dropped *watch.Response, timeout time.Duration) 
 // explainFailure corrects the verdict on a request that has reached nobody, where the failure f says more than its
 // reason. f may be nil.
 func (r *Response) explainFailure(f *outcome.End) {
+	if f == nil {
+		return
+	}
 	switch {
-	case f == nil:
 	case f.Place == outcome.Link && r.IsRequestDropped():
 		r.Text = fmt.Sprintf("The request was dropped (%s): %.500s. So it reached no responder.", r.Reason, wording.Escape(f.DescribeFailure()))
 	case f.FindHidingRule() != "":
@@ -252,7 +259,9 @@ func (r *Response) explainSilence(got receivers) {
 func (s *Message) findResponder() (name string, serviceTime time.Duration) {
 	s.Collector.EachResponse(func(parts []*trace.Response, complete bool) {
 		r := watch.SummarizeResponse(parts)
-		if r.ServiceTime > 0 && (r.Outcome == watch.Delivered || (serviceTime == 0 && (!complete || r.Outcome != watch.Dropped))) {
+		isDropped := complete && r.Outcome == watch.Dropped
+		isFallback := serviceTime == 0 && !isDropped
+		if r.ServiceTime > 0 && (r.Outcome == watch.Delivered || isFallback) {
 			name, serviceTime = r.Responder, r.ServiceTime
 		}
 	})

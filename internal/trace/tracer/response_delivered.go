@@ -33,8 +33,10 @@ func (s *Message) describeContent(r *Response) {
 		Error  struct{ Description string }
 	}
 	isJSON, root := json.Unmarshal(s.reply.Data, &ack) == nil, s.Collector.Root()
+	isErrorResponse := isJSON && ack.Error.Description != ""
 	for _, f := range outcome.Select(outcome.Judge(root).Failures, outcome.Stream) {
-		if isJSON && ack.Error.Description != "" && f.Event.Error != "" && (ack.Stream == "" || ack.Stream == f.Name) {
+		mayBeFromStream := ack.Stream == "" || ack.Stream == f.Name
+		if isErrorResponse && f.Event.Error != "" && mayBeFromStream {
 			r.content, r.Text = streamRefusal, fmt.Sprintf("Stream %.200q refused the request: %.300q. Its error response was delivered.", f.Name, ack.Error.Description)
 			r.Remedy = f.Remedy()
 			return

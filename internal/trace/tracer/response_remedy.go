@@ -161,11 +161,13 @@ func (s *Message) findDenial() (in *trace.Event, isAtLink bool) {
 	}
 	root.WalkWithResponses(func(n *link.Node) {
 		for i := range n.Message.Events {
-			switch e := &n.Message.Events[i]; {
-			case !n.IsOnWayBack() || e.Error == "" || trace.IsWarning(e.Error):
-			case e.Type == trace.InType && e.Kind == trace.Client:
+			e := &n.Message.Events[i]
+			if !n.IsOnWayBack() || e.Error == "" || trace.IsWarning(e.Error) {
+				continue
+			}
+			if e.Type == trace.InType && e.Kind == trace.Client {
 				in = e
-			default:
+			} else {
 				isAtLink = true
 			}
 		}

@@ -95,8 +95,10 @@ type Response struct {
 // AddCause adds what only the traces tell of a dropped response: LinkRule, or DetailStreamImport. r and root may be
 // nil.
 func (r *Response) AddCause(root *link.Node) {
+	if r == nil || root == nil || r.Outcome != Dropped {
+		return
+	}
 	switch {
-	case r == nil || root == nil || r.Outcome != Dropped:
 	case r.Reason == drops.PublishDenied.String(), r.Reason == drops.SubscriptionDenied.String():
 		r.setLinkRule(root)
 	case r.HasFoundNoInterest() && r.Requester == "" && isFromStreamImporter(root):

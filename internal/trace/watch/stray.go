@@ -15,7 +15,8 @@ import (
 // StrayQuery returns the search of the histories that finds Response.Stray, or nil unless r is an unanswered request.
 func (r *Result) StrayQuery() *drops.Query {
 	v := r.Response
-	if v == nil || v.Outcome != Unanswered || v.Detail != "" || !subject.ValidLiteral(v.Reply) {
+	isUnexplained := v != nil && v.Outcome == Unanswered && v.Detail == ""
+	if !isUnexplained || !subject.ValidLiteral(v.Reply) {
 		return nil
 	}
 	// A later drop may belong to another request with the same reply subject. The margin is for the servers' clocks.

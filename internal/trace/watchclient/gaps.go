@@ -27,11 +27,12 @@ type watchGap struct {
 func (g *watchGaps) begin(who, cause string, from time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	switch {
-	case g.findOpenLocked(who) >= 0:
-	case len(g.list) == maxWatchGaps:
+	if g.findOpenLocked(who) >= 0 {
+		return
+	}
+	if len(g.list) == maxWatchGaps {
 		g.omitted = true
-	default:
+	} else {
 		g.list = append(g.list, watchGap{who: who, cause: cause, from: from})
 	}
 }

@@ -43,7 +43,8 @@ func DescribePath(r *watch.Result, root *link.Node) string {
 		text = describeBranch(root)
 		root.Walk(func(n *link.Node) { incomplete = incomplete || n.Missing })
 	}
-	if !incomplete && r.Receivers == 1 && strings.HasPrefix(r.Subject, "$JS.") && !showsReceiver(root) {
+	hasOneReceiver := !incomplete && r.Receivers == 1
+	if hasOneReceiver && strings.HasPrefix(r.Subject, "$JS.") && !showsReceiver(root) {
 		text += " → JetStream" // it takes acknowledgements and requests without an event
 	}
 	if cut := fmt.Sprintf("%.*s", maxPathRunes, text); cut != text {
@@ -66,7 +67,9 @@ func listShownEnds(o *outcome.Outcome) []outcome.End {
 // describeResponse returns the end of the line of a request whose response is not known to have been delivered. [I-41]
 func describeResponse(r *watch.Result, root *link.Node) string {
 	switch v := r.Response; {
-	case v == nil || v.Outcome == watch.Delivered || v.Outcome == watch.NoResponders || (v.Outcome == watch.Unknown && r.Missing > 0):
+	case v == nil || v.Outcome == watch.Delivered || v.Outcome == watch.NoResponders:
+		return ""
+	case v.Outcome == watch.Unknown && r.Missing > 0:
 		return ""
 	case v.Outcome == watch.Unanswered:
 		return fmt.Sprintf("  NO RESPONSE: unanswered after %v", v.Timeout) + describeStray(v.Stray)
@@ -144,7 +147,11 @@ func describeReply(v *watch.Response) string {
 // explainResponse returns the summary's line about the label of a response, or "" if it needs none.
 func explainResponse(r *watch.Result) string {
 	v := r.Response
-	if v == nil || (v.Outcome != watch.Dropped && (v.Outcome != watch.Unknown || r.Missing > 0)) || v.Explain() == "" {
+	if v == nil {
+		return ""
+	}
+	hasLabel := v.Outcome == watch.Dropped || (v.Outcome == watch.Unknown && r.Missing <= 0)
+	if !hasLabel || v.Explain() == "" {
 		return ""
 	}
 	return labelResponse(v) + ", of a response: " + v.Explain()
@@ -191,7 +198,8 @@ func describeLinkRule(r *watch.Result, root *link.Node) (text string) {
 	root.Walk(func(n *link.Node) {
 		for i := range n.Message.Events {
 			e := &n.Message.Events[i]
-			if text == "" && e.Rule != "" && (!e.StaysInDomain || slices.Contains(r.Drops, drops.JetStreamDomain.String())) {
+			hasStopped := e.Rule != "" && (!e.StaysInDomain || slices.Contains(r.Drops, drops.JetStreamDomain.String()))
+			if text == "" && hasStopped {
 				text = " (" + wording.Text(e.Rule) + ")"
 			}
 		}

@@ -54,7 +54,10 @@ func (f *strayFinder) lookUp(ask func()) {
 	if start.Sub(f.lastLookup) >= lookupPause {
 		f.numLookups, f.timeSpent = 0, 0
 	}
-	if f.numLookups >= maxLookups || f.timeSpent >= maxLookupTime || (f.nc != nil && errors.Is(f.nc.LastError(), nats.ErrPermissionViolation)) {
+	if f.numLookups >= maxLookups || f.timeSpent >= maxLookupTime {
+		return
+	}
+	if f.nc != nil && errors.Is(f.nc.LastError(), nats.ErrPermissionViolation) {
 		return
 	}
 	if f.ensureConnection() {

@@ -128,11 +128,13 @@ var variableTokens = regexp.MustCompile(`[^.]*(\{\{|\$\d).*`)
 // t. If t is nil, it changes no subject.
 func appendSources(list []watchedSubject, source, dest string, t *subject.Transform, targets []watchedSubject) []watchedSubject {
 	for _, target := range targets {
-		switch common, ok := subject.Intersect(dest, target.pattern); {
-		case !ok || len(list) >= maxAliases:
-		case t == nil:
+		common, ok := subject.Intersect(dest, target.pattern)
+		if !ok || len(list) >= maxAliases {
+			continue
+		}
+		if t == nil {
 			list = append(list, watchedSubject{common, target.accepts, target.derivation})
-		default:
+		} else {
 			list = append(list, watchedSubject{source, func(subj []byte) bool {
 				var buf [128]byte
 				return target.matches(t.Append(buf[:0], subj))

@@ -33,7 +33,8 @@ func (e *Engine) LifeSubject() string { return watch.LifePrefix + e.reports.Inbo
 // askToFollow adds w to those who get the message's lifecycle events, if it wants them.
 func (s *watchedMsg) askToFollow(w *Watch) {
 	dest, acc := w.config.LifeDest, s.engine.broker.SystemAccount()
-	if dest == "" || w.hasFilter() || acc == nil || slices.Contains(s.follow.subjects, dest) || !acc.HasInterest([]byte(dest)) {
+	wantsEvents := dest != "" && !w.hasFilter() && acc != nil
+	if !wantsEvents || slices.Contains(s.follow.subjects, dest) || !acc.HasInterest([]byte(dest)) {
 		return
 	}
 	if s.follow.id == "" {

@@ -137,6 +137,7 @@ func (path *watchedPath) judgeWithoutResponse() (_ *watch.Response, isSettled bo
 	case hasReport(func(r *report.Report) bool { return r.IsPull }):
 		return nil, true
 	case result.Missing > 0, hasReport(func(r *report.Report) bool { return r.Responder != "" }):
+		return nil, false // a response may still come
 	case result.Receivers == 0:
 		return &watch.Response{Outcome: watch.NoResponders, Reason: cmp.Or(watch.ChooseReason("", result.Drops...), drops.NoInterest.String())}, true
 	case hasReport(func(r *report.Report) bool { return r.TraceEnds }):
@@ -239,7 +240,9 @@ func (t *openRequests) addReport(p *core.Publisher, r *report.Report) {
 			r.TraceMessage = nil
 		}
 		set.Add(r)
-		if outcome := set.summarize().Outcome; q.first == nil && (outcome == watch.Delivered || (outcome == watch.Dropped && set.Outstanding == 0)) {
+		outcome := set.summarize().Outcome
+		isFinal := outcome == watch.Delivered || (outcome == watch.Dropped && set.Outstanding == 0)
+		if q.first == nil && isFinal {
 			q.first, q.firstAt = set, time.Now()
 		}
 	})

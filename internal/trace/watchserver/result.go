@@ -42,7 +42,7 @@ func (path *watchedPath) publish(p *core.Publisher, watches []*Watch, response *
 	result := path.result
 	result.Response, result.Failed = response, result.Failed || response.HasFailed()
 	extendDuration(&result, wayBack)
-	watches = slices.DeleteFunc(watches, func(w *Watch) bool { return !w.shouldPublish(&result, path.partial) })
+	watches = slices.DeleteFunc(watches, func(w *Watch) bool { return !w.admitResult(&result, path.partial) })
 	if len(watches) == 0 {
 		return
 	}

@@ -27,7 +27,8 @@ func (s *selector) equal(other *selector) bool {
 func (s *selector) Select(c *core.Conn, m *core.Msg) (matches bool) {
 	var last *Watch
 	for _, w := range s.list {
-		if (w.infix == "" || w.mayHaveInfix(m.Subject)) && w.mayMatch(m.Subject) && w.originalOrSelf() != last && w.matches(c, m.Subject) {
+		isCandidate := (w.infix == "" || w.mayHaveInfix(m.Subject)) && w.mayMatch(m.Subject)
+		if isCandidate && w.originalOrSelf() != last && w.matches(c, m.Subject) {
 			last = w.originalOrSelf()
 			last.record(c, m)
 		}
@@ -40,9 +41,10 @@ func (s *selector) SelectRepublished(p *core.Publisher, m *core.Msg, stream stri
 	var watches []*Watch
 	var last *Watch
 	for _, w := range s.list {
-		if w.originalOrSelf() != last && w.config.Client == "" && w.config.User == "" && w.matchesSubject(m.Subject) {
+		takesAnySender := w.config.Client == "" && w.config.User == ""
+		if w.originalOrSelf() != last && takesAnySender && w.matchesSubject(m.Subject) {
 			last = w.originalOrSelf()
-			if last.shouldTrace(time.Now()) {
+			if last.admitMsg(time.Now()) {
 				watches = append(watches, last)
 			}
 		}

@@ -127,7 +127,10 @@ func (w *Watch) mayHaveInfix(subj []byte) bool {
 // matches reports whether the watch selects a message that c has sent to subj.
 func (w *Watch) matches(c *core.Conn, subj []byte) bool {
 	cfg := &w.config
-	if (!c.Kind().IsClient() && !c.Kind().IsLeafnode()) || (cfg.Client != "" && cfg.Client != c.Name()) {
+	if !c.Kind().IsClient() && !c.Kind().IsLeafnode() {
+		return false
+	}
+	if cfg.Client != "" && cfg.Client != c.Name() {
 		return false
 	}
 	if w.originalOrSelf().omitsAcks && isAckOrPull(subj) {
@@ -152,9 +155,9 @@ func (w *Watch) matchesSubject(subj []byte) bool {
 	return watchedSubject{pattern: w.config.Subject, accepts: w.accepts}.matches(subj)
 }
 
-// shouldTrace reports whether to trace a matching message. A watch with a filter (Spec.Failed or Spec.Slower) does
-// not count the message against its rate here, but in shouldPublish, when the outcome is known. [D-23]
-func (w *Watch) shouldTrace(now time.Time) bool {
+// admitMsg reports whether to trace a matching message. A watch with a filter (Spec.Failed or Spec.Slower) does
+// not count the message against its rate here, but in admitResult, when the outcome is known. [D-23]
+func (w *Watch) admitMsg(now time.Time) bool {
 	acc := w.engine.broker.SystemAccount()
 	hasReceiver := w.config.Export != nil || (acc != nil && acc.HasInterest(w.dest))
 	w.mu.Lock()
@@ -170,9 +173,9 @@ func (w *Watch) shouldTrace(now time.Time) bool {
 	return true
 }
 
-// shouldPublish reports whether to publish the result of a traced message, and counts the message in the watch's
+// admitResult reports whether to publish the result of a traced message, and counts the message in the watch's
 // Stats. partial is set if a limit ended the trace before the message reached all its receivers.
-func (w *Watch) shouldPublish(r *watch.Result, partial bool) bool {
+func (w *Watch) admitResult(r *watch.Result, partial bool) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.stats.Pending--

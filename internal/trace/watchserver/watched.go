@@ -43,7 +43,7 @@ func (w *Watch) record(c *core.Conn, m *core.Msg) {
 		return
 	}
 	p := c.Publisher()
-	if o := m.Observation(); (o != nil && o.IsRelayed) || !w.shouldTrace(p.Now()) {
+	if o := m.Observation(); (o != nil && o.IsRelayed) || !w.admitMsg(p.Now()) {
 		return
 	}
 	s := w.engine.follow(p.Observe(m, c.NewIngress(), ""))
@@ -71,7 +71,8 @@ func newResult(m *core.Msg) watch.Result {
 func (e *Engine) ReadMarks(c *core.Conn, m *core.Msg, fields string) {
 	marks := mark.Decode(fields)
 	k := marks.Watch
-	if k == nil || k.Inbox == "" || e.reports.CheckLink(c) != "" || !e.reports.CanReach(k.Inbox) {
+	isWatched := k != nil && k.Inbox != ""
+	if !isWatched || e.reports.CheckLink(c) != "" || !e.reports.CanReach(k.Inbox) {
 		return
 	}
 	o := c.Publisher().Observe(m, c.NewIngress(), k.Hop)

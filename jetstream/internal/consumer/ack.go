@@ -118,8 +118,10 @@ func (c *Consumer) AckIfPending(subject []byte) {
 // gets no confirmation for it. In a replicated stream it is told so: a lost leader may have made a delivery that
 // adoptLostDelivery cannot accept, and the client would wait for its timeout. [JC-141]
 func (c *Consumer) confirmAckIfMessageRemoved(seq uint64, reply []byte) {
+	if len(reply) == 0 || seq > c.env.Messages.State().LastSeq {
+		return
+	}
 	switch {
-	case len(reply) == 0 || seq > c.env.Messages.State().LastSeq:
 	case c.isRemoved(seq):
 		c.stream.ConfirmAck(reply)
 	case c.stream.Config().Replicas > 1:

@@ -268,12 +268,13 @@ func (c *Consumer) answerAttempt(t AckTokens, end attemptEnd) {
 func (c *Consumer) timeOutAttempt(seq uint64, how failure) {
 	wasKnown := c.attempts.bySeq[seq].find(c.countDeliveries(seq)) != nil
 	a := c.ensureAttempt(seq)
-	switch {
-	case a == nil || a.end != attemptOpen:
-	case how == failedByTimeout || wasKnown: // a NAK would have ended a known one
+	if a == nil || a.end != attemptOpen {
+		return
+	}
+	if how == failedByTimeout || wasKnown { // a NAK would have ended a known one
 		p, _ := c.state.State().GetPending(seq)
 		a.end, a.ended = attemptTimedOut, min(c.redelivery.dueAt(c, p), c.env.Clock.Now())
-	default:
+	} else {
 		a.end = attemptUnknown
 	}
 }
@@ -410,12 +411,14 @@ func (c *Consumer) unnameClient(standIn *core.ClientIdentity, since int64) {
 
 // AddAttempts adds what is known of the deliveries of the message at seq to its state.
 func (c *Consumer) AddAttempts(s *api.ConsumerMessageState, seq uint64) {
+	if s.State == api.StateFiltered || s.State == api.StateBeforeStart || s.State == api.StateWaiting {
+		return
+	}
 	g := &c.attempts
 	p, isPending := c.state.State().GetPending(seq)
 	l, t := g.bySeq[seq], g.findFirstTry(seq)
 	var list []attempt
 	switch {
-	case s.State == api.StateFiltered, s.State == api.StateBeforeStart, s.State == api.StateWaiting:
 	case l != nil:
 		list = l.attempts
 	case isPending:

@@ -266,7 +266,8 @@ func (c *Consumer) Update(next *api.ConsumerConfig) *api.Error {
 		c.redelivery.queueAllPending(c)
 	}
 	// The steps below visit every pending or stored message, so an update takes only those that its changes call for.
-	if filtered || moved || old.AckWait != next.AckWait || !slices.Equal(old.BackOff, next.BackOff) {
+	retimed := old.AckWait != next.AckWait || !slices.Equal(old.BackOff, next.BackOff)
+	if filtered || moved || retimed {
 		c.redelivery.queueExpired(c, c.env.Clock.Now())
 	}
 	if filtered {

@@ -121,7 +121,7 @@ func (c *Consumer) loadNext() (delivery, bool) {
 				c.stream.WakeConsumerAfterCommit(c)
 				return delivery{}, false
 			}
-			if !c.replay.isDue(c) {
+			if !c.replay.admitRecord(c) {
 				return delivery{}, false
 			}
 			return delivery{seq, 1}, true
@@ -191,13 +191,13 @@ func (c *Consumer) recordDelivery(d delivery, consumerSeq uint64) {
 	}})
 	c.lastDeliveryTime, c.lastUsed = time.Unix(0, c.env.Clock.Now()), c.env.Clock.Real.Now()
 	c.recordSignOfLife()
-	switch {
-	// Trace nothing here: the mirror or source that receives the message reports its own lifecycle event.
-	case IsForMirrorOrSource(c.cfg):
-	case d.count == 1:
-		c.stream.TraceMessage(events.Deliver, &c.record, c.name, 1)
-	default:
-		c.stream.TraceMessage(events.Redeliver, &c.record, c.name, d.count)
+	// A mirror or source that receives the message reports its own lifecycle event.
+	if !IsForMirrorOrSource(c.cfg) {
+		if d.count == 1 {
+			c.stream.TraceMessage(events.Deliver, &c.record, c.name, 1)
+		} else {
+			c.stream.TraceMessage(events.Redeliver, &c.record, c.name, d.count)
+		}
 	}
 	if !noAck {
 		c.redelivery.startAckWait(c, d, c.env.Clock.Now())
@@ -289,7 +289,9 @@ func (c *Consumer) UpdatePendingAfterAppend(recs []store.Record) {
 	}
 	n := uint64(0)
 	for i := range recs {
-		if r := &recs[i]; r.Err == nil && r.Seq >= c.nextSeq && r.Seq > c.lastPerSubjectEnd && c.MatchesSubject(r.Subject) {
+		r := &recs[i]
+		isAhead := r.Seq >= c.nextSeq && r.Seq > c.lastPerSubjectEnd
+		if r.Err == nil && isAhead && c.MatchesSubject(r.Subject) {
 			n++
 		}
 	}

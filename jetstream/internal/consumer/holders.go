@@ -55,12 +55,14 @@ type holders struct {
 // IdentifyClient returns the client that has received a delivery through sub. It returns nil if sub is nil, or merely
 // listens to a push consumer whose own client may be elsewhere.
 func (c *Consumer) IdentifyClient(sub *core.Subscription) *core.ClientIdentity {
-	switch {
-	case sub == nil:
+	if sub == nil {
 		return nil
-	case !c.cfg.Push():
-	case sub.Subject() != c.cfg.DeliverSubject, c.cfg.DeliverGroup != "" && sub.Queue() != c.cfg.DeliverGroup:
-		return nil
+	}
+	if c.cfg.Push() {
+		isInOtherGroup := c.cfg.DeliverGroup != "" && sub.Queue() != c.cfg.DeliverGroup
+		if sub.Subject() != c.cfg.DeliverSubject || isInOtherGroup {
+			return nil
+		}
 	}
 	return sub.Conn().Identify()
 }
@@ -77,11 +79,14 @@ func (c *Consumer) RecordReceiver(seq uint64, isFirst bool, to *core.ClientIdent
 	if !isFirst {
 		c.attempts.nameRepeat(seq, to)
 	}
+	if c.cfg.AckPolicy == api.AckNone {
+		return
+	}
+	matchesLastRun := n > 0 && h.runs[n-1].holder == to && h.runs[n-1].firstDelivered == now
 	switch {
-	case c.cfg.AckPolicy == api.AckNone:
 	case !isFirst || (n > 0 && seq <= h.runs[n-1].last):
 		h.setHolder(c.state.State(), seq, to)
-	case n > 0 && h.runs[n-1].holder == to && h.runs[n-1].firstDelivered == now && !h.hasGap:
+	case matchesLastRun && !h.hasGap:
 		h.runs[n-1].last = seq
 	case h.makeRoom(c.state.State(), 1):
 		h.runs = append(h.runs, deliveryRun{seq, seq, now, to})
@@ -112,7 +117,11 @@ func (h *holders) addClient(to *core.ClientIdentity) {
 	i := 0
 	for ; i < maxClients-1; i++ {
 		old := h.clients[i]
-		if old == to || old == nil || (i > 0 && old.RemoteConnID != 0 && *old == *h.clients[0]) {
+		if old == to || old == nil {
+			break
+		}
+		isStandInOfFirst := i > 0 && old.RemoteConnID != 0 && *old == *h.clients[0]
+		if isStandInOfFirst {
 			break
 		}
 	}

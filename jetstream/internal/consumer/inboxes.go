@@ -43,7 +43,7 @@ func (h *holders) ensureInbox(subj []byte) *inbox {
 		b = h.inboxes[i]
 		h.inboxes = slices.Delete(h.inboxes, i, i+1)
 	} else {
-		b = (&inbox{key, new(core.ClientIdentity)})
+		b = &inbox{key, new(core.ClientIdentity)}
 		if len(h.inboxes) == maxInboxes {
 			h.inboxes = slices.Delete(h.inboxes, 0, 1)
 		}
@@ -56,8 +56,10 @@ func (h *holders) ensureInbox(subj []byte) *inbox {
 func (c *Consumer) nameInbox(n *notice.Notice) {
 	key, client := hashInbox([]byte(n.Inbox)), n.Client
 	for _, b := range c.holders.inboxes {
+		if b.key != key {
+			continue
+		}
 		switch {
-		case b.key != key:
 		case !isNamed(b.client):
 			*b.client = *client
 		case *b.client != *client:

@@ -180,14 +180,16 @@ func (c *Consumer) subscribe() error {
 
 // Handle processes an acknowledgement, a pull request or a flow control response.
 func (c *Consumer) Handle(m Message) {
-	switch {
-	case c.closed:
-	case m.Kind == ackMessage:
+	if c.closed {
+		return
+	}
+	switch m.Kind {
+	case ackMessage:
 		c.handleAck(&m)
-	case m.Kind == pullMessage, m.Kind == unreachablePullMessage:
+	case pullMessage, unreachablePullMessage:
 		c.recordPullInbox(m.Reply, m.Kind == pullMessage)
 		c.handlePull(&m)
-	case m.Kind == flowMessage:
+	case flowMessage:
 		c.handleFlowResponse(&m)
 	}
 }

@@ -155,7 +155,8 @@ func (p *pushState) flowResponsesAreAcks() bool { return p.c.cfg.AckPolicy == ap
 // the next delivery may not come for a long time, or may itself be waiting for those acknowledgements.
 func (p *pushState) requestAcksViaFlowControl() {
 	st := p.c.state.State()
-	if p.flowResponsesAreAcks() && p.flowReplySubject == "" && st.NumPending() > 0 && p.flowRequestSeq != st.Delivered.Consumer {
+	mayRequest := p.flowResponsesAreAcks() && p.flowReplySubject == ""
+	if mayRequest && st.NumPending() > 0 && p.flowRequestSeq != st.Delivered.Consumer {
 		p.sendFlowRequest()
 	}
 }
@@ -163,9 +164,9 @@ func (p *pushState) requestAcksViaFlowControl() {
 // canSend reports whether a message may be sent now.
 func (p *pushState) canSend() bool { return p.hasInterest && !p.isBacklogged && !p.isWindowFull() }
 
-// isRateLimited reports whether the rate limit forbids sending a message of size bytes at this time. If so, it sets a
-// timer that wakes the consumer when the message may be sent. If not, it charges the message to the rate limit.
-func (p *pushState) isRateLimited(size int) bool {
+// deferForRateLimit reports whether the rate limit forbids sending a message of size bytes at this time. If so, it sets
+// a timer that wakes the consumer when the message may be sent. If not, it charges the message to the rate limit.
+func (p *pushState) deferForRateLimit(size int) bool {
 	now := p.c.env.Clock.Real.Now()
 	if p.c.cfg.RateLimit == 0 {
 		return false
@@ -205,7 +206,7 @@ func (p *pushState) send(d delivery) bool {
 	header, payload := c.deliveryHeaderAndPayload()
 	reply := c.ackSubject(d, seq, pending)
 	size := len(c.record.Subject) + len(reply) + len(header) + len(payload)
-	if p.isRateLimited(size) {
+	if p.deferForRateLimit(size) {
 		return false
 	}
 	if !c.stream.Push(c.needsCommit(d), p.subject, reply, c.record.Subject, header, payload) {
@@ -235,7 +236,11 @@ func (p *pushState) send(d delivery) bool {
 // request if one is due.
 func (p *pushState) addToFlowControlWindow(size int) {
 	p.unconfirmedBytes += size
-	if p.flowReplySubject == "" && (p.unconfirmedBytes > p.windowBytes/2 || (p.flowResponsesAreAcks() && 2*p.c.state.State().NumPending() >= p.c.maxAckPending)) {
+	if p.flowReplySubject != "" {
+		return // a request is still open
+	}
+	needsAcks := p.flowResponsesAreAcks() && 2*p.c.state.State().NumPending() >= p.c.maxAckPending
+	if p.unconfirmedBytes > p.windowBytes/2 || needsAcks {
 		p.sendFlowRequest()
 	}
 }

@@ -126,8 +126,11 @@ func (r *redeliveryState) queueExpired(c *Consumer, now int64) {
 		if _, ok := r.queued[p.StreamSeq]; ok {
 			return true
 		}
-		switch at := r.dueAt(c, p); {
-		case at == 0:
+		at := r.dueAt(c, p)
+		if at == 0 {
+			return true
+		}
+		switch {
 		case at <= now:
 			due = append(due, p.StreamSeq)
 		case r.deadlines != nil:

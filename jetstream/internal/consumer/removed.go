@@ -48,12 +48,12 @@ func (c *Consumer) AdvanceAfterPurge(filter string, firstSeq uint64, findFirstMa
 	if st.NumPending() > 0 {
 		return
 	}
-	switch {
-	case filter == "":
-	case c.filtersAreSubsetOf(filter):
-		firstSeq = findFirstMatch()
-	case !c.FiltersOverlap(filter):
-		return
+	if filter != "" {
+		if c.filtersAreSubsetOf(filter) {
+			firstSeq = findFirstMatch()
+		} else if !c.FiltersOverlap(filter) {
+			return
+		}
 	}
 	if firstSeq <= c.nextSeq || firstSeq <= st.Delivered.Stream+1 {
 		return
@@ -116,6 +116,7 @@ func (c *Consumer) FirstWaitingSeq() (uint64, api.UnhandledState) {
 	case c.pending.known && c.pending.n == 0:
 		return 0, ""
 	case c.nextSeq <= c.lastPerSubjectEnd:
+		return c.nextSeq, api.UnhandledIfMatching
 	case c.MatchesAllSubjects(), c.pending.known && c.nextSeq+c.pending.n == c.env.Messages.State().LastSeq+1: // each sequence waits
 		return c.nextSeq, api.UnhandledWaiting
 	}

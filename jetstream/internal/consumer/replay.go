@@ -25,9 +25,9 @@ func (r *replayState) init(c *Consumer) {
 
 func (r *replayState) stop(c *Consumer) { c.env.Clock.StopTimer(&r.timer) }
 
-// isDue reports whether the message in c.record may be delivered now. If not, it sets a timer that wakes the consumer
-// when the message is due.
-func (r *replayState) isDue(c *Consumer) bool {
+// admitRecord reports whether the message in c.record may be delivered now. If not, it sets a timer that wakes the
+// consumer when the message is due.
+func (r *replayState) admitRecord(c *Consumer) bool {
 	if c.record.Seq > r.lastSeq {
 		return true
 	}

@@ -45,14 +45,16 @@ func (e *Executor) register(a *Attempt) (isNew bool, known *Result) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	s := e.runs.open(a.Ticket)
-	switch last := s.entries[a.Seq]; {
-	case a.Seq < s.floor:
+	if a.Seq < s.floor {
 		return false, nil
-	case last == nil:
-	case last.result == nil, a.Try < last.try:
-		return false, nil
-	case last.result.Outcome == Succeeded, a.Try == last.try:
-		return false, last.result
+	}
+	if last := s.entries[a.Seq]; last != nil {
+		switch {
+		case last.result == nil, a.Try < last.try:
+			return false, nil
+		case last.result.Outcome == Succeeded, a.Try == last.try:
+			return false, last.result
+		}
 	}
 	s.entries[a.Seq] = &execution{try: a.Try}
 	return true, nil

@@ -161,11 +161,12 @@ func (h *Host) drainBacklogs(p *peer) {
 func (h *Host) sendFirstPart(p *peer, b *backlog, w Window) {
 	x := b.parts[0]
 	b.parts = slices.Delete(b.parts, 0, 1)
-	switch {
-	case !b.group.prepareWaitingPart(&x):
-	case x.bytes > w.pieceBytes():
+	if !b.group.prepareWaitingPart(&x) {
+		return
+	}
+	if x.bytes > w.pieceBytes() {
 		h.beginFragments(p, &x)
-	default:
+	} else {
 		h.appendBulkToFrame(p, &x.framePart, w)
 	}
 }

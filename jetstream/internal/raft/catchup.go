@@ -324,7 +324,8 @@ func (g *Group) extendSnapshotTimeout(from uint64) {
 // receiveSnapshot handles a part of a snapshot that this replica has requested.
 func (g *Group) receiveSnapshot(x *framePart) {
 	c := &g.catchUp
-	if !c.fetching || x.from != c.sourceMemberID || x.number != c.lastRequestID || x.number == c.lastResponseID {
+	isRequested := c.fetching && x.from == c.sourceMemberID && x.number == c.lastRequestID
+	if !isRequested || x.number == c.lastResponseID {
 		return
 	}
 	c.lastResponseID = x.number

@@ -47,7 +47,11 @@ func (g *Group) advanceMembership() {
 	if g.isMembershipDue {
 		return
 	}
-	if len(g.desiredServers) == 0 || g.members.isJoint() || g.applied < g.proposedChangeIndex || g.successor != 0 || !g.votersHaveLastConfChange() {
+	if len(g.desiredServers) == 0 {
+		return
+	}
+	isChanging := g.members.isJoint() || g.applied < g.proposedChangeIndex
+	if isChanging || g.successor != 0 || !g.votersHaveLastConfChange() {
 		return
 	}
 	if g.proposeNextObserverChange() {
@@ -59,13 +63,12 @@ func (g *Group) advanceMembership() {
 	for _, server := range g.desiredServers {
 		disk, here := g.host.diskIDOf(server)
 		m := g.members.findByServerAndDiskID(server, disk)
-		switch {
-		case m != nil:
-		case here:
+		if m == nil && here {
 			g.addMember(pb.ConfChangeAddLearnerNode, server, disk)
 			return
-		// The server is unreachable. Keep its existing member, if any, because it may return with the same disk.
-		default:
+		}
+		if m == nil {
+			// The server is unreachable. Keep its existing member, if any, because it may return with the same disk.
 			i := slices.IndexFunc(g.members.list, func(x Member) bool { return x.Server == server })
 			if i < 0 {
 				absent = true
@@ -74,8 +77,10 @@ func (g *Group) advanceMembership() {
 			m = &g.members.list[i]
 		}
 		wanted = append(wanted, m.ID)
+		if m.Role&Learner == 0 {
+			continue
+		}
 		switch {
-		case m.Role&Learner == 0:
 		case g.isUnresponsive(m):
 			absent = true
 		case !g.isCaughtUp(m.ID):
@@ -339,7 +344,8 @@ func (g *Group) TransferLeadership(server string) error {
 	best := uint64(0)
 	for i := range g.members.list {
 		m := &g.members.list[i]
-		if m.ID == g.id || m.Role&Voter == 0 || !g.host.canReach(m) || (server != "" && m.Server != server) {
+		isCandidate := m.ID != g.id && m.Role&Voter != 0 && g.host.canReach(m)
+		if !isCandidate || (server != "" && m.Server != server) {
 			continue
 		}
 		if best == 0 || g.usableIndex(m.ID) > g.usableIndex(best) {
@@ -361,7 +367,11 @@ func (g *Group) TransferLeadership(server string) error {
 // transferLeadershipIfIdle carries out a pending leadership transfer, provided that all proposals are committed and all
 // read index requests from before TransferLeadership are confirmed.
 func (g *Group) transferLeadershipIfIdle() {
-	if g.successor != 0 && g.leads && g.reservedIndex == 0 && len(g.uncommittedSizes) == 0 && g.lastReadConfirmed >= g.lastReadBeforeTransfer {
+	if g.successor == 0 || !g.leads {
+		return
+	}
+	isIdle := g.reservedIndex == 0 && len(g.uncommittedSizes) == 0 && g.lastReadConfirmed >= g.lastReadBeforeTransfer
+	if isIdle {
 		g.callRaftRecoveringPanic(func() error {
 			g.node.TransferLeader(g.successor)
 			return nil

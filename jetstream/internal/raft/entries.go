@@ -391,7 +391,8 @@ func (g *Group) sendDelayedCommits() {
 // in three cases: followers serve reads; the message commits a membership change; or the leader is still probing the
 // follower's log for a matching entry.
 func (g *Group) mustSendCommitIndexNow(m *pb.Message) bool {
-	if r, ok := g.stateMachine.(FollowerReader); !ok || r.ServesReads() || (g.unannouncedChangeIndex > 0 && m.GetCommit() >= g.unannouncedChangeIndex) {
+	commitsChange := g.unannouncedChangeIndex > 0 && m.GetCommit() >= g.unannouncedChangeIndex
+	if r, ok := g.stateMachine.(FollowerReader); !ok || r.ServesReads() || commitsChange {
 		return true
 	}
 	follows := false
@@ -406,7 +407,8 @@ func (g *Group) mustSendCommitIndexNow(m *pb.Message) bool {
 // instead.
 func (g *Group) CompactLog(index uint64) error {
 	index = min(index, g.applied, g.compactableIndex())
-	if g.err != nil || index <= g.log.LastCompacted().Index || (g.recovery != nil && g.recovery.resetPending) {
+	awaitsReset := g.recovery != nil && g.recovery.resetPending
+	if g.err != nil || index <= g.log.LastCompacted().Index || awaitsReset {
 		return g.err
 	}
 	g.saved.members = g.membersAt(index)
@@ -430,7 +432,9 @@ func (g *Group) compactableIndex() uint64 {
 		index = g.snapshotSentIndex
 	}
 	for i := range g.members.list {
-		if m := &g.members.list[i]; g.leads && m.ID != g.id && g.host.canReach(m) && !g.isMemberDiskFull(m) {
+		m := &g.members.list[i]
+		isFollower := g.leads && m.ID != g.id
+		if isFollower && g.host.canReach(m) && !g.isMemberDiskFull(m) {
 			index = min(index, g.matchIndex(m.ID))
 		}
 	}

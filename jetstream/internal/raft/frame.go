@@ -356,7 +356,8 @@ func readMessage(v *store.Varints, to, from uint64) (*pb.Message, error) {
 		e := journal.Entry{LogPosition: journal.LogPosition{Index: index + 1 + uint64(i), Term: v.Uint()}, Kind: v.Byte()}
 		e.Data = v.Bytes(v.Count(1))
 		knownKind := e.Kind == byte(pb.EntryNormal) || e.Kind == byte(pb.EntryConfChangeV2)
-		if e.Term < last || e.Term > term || !knownKind || len(e.Data) > maxEntryBytes {
+		validTerm := last <= e.Term && e.Term <= term
+		if !validTerm || !knownKind || len(e.Data) > maxEntryBytes {
 			return nil, errMalformedFrame
 		}
 		last = e.Term

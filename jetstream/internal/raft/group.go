@@ -135,7 +135,8 @@ func (g *Group) IsCurrent() bool {
 		return false
 	}
 	st := g.node.BasicStatus()
-	if g.err != nil || st.Lead == etcdraft.None || g.catchUp.needed || g.recovery != nil {
+	lacksEntries := g.catchUp.needed || g.recovery != nil
+	if g.err != nil || st.Lead == etcdraft.None || lacksEntries {
 		return false
 	}
 	appliedTerm, _ := g.log.Term(g.applied)
@@ -256,7 +257,8 @@ func (h *Host) joinGroup(p *peer, x *framePart) *Group {
 	}
 	delete(h.refusedJoins, x.group)
 	s, base := persistentState{id: x.to}, journal.LogPosition{}
-	if i, ok := stateMachine.(InitialStateHolder); ok && l == nil && x.from == BootstrapID && i.HasInitialState() {
+	joinsAtBootstrap := l == nil && x.from == BootstrapID
+	if i, ok := stateMachine.(InitialStateHolder); ok && joinsAtBootstrap && i.HasInitialState() {
 		// Begin the log where the bootstrap member began its own. The leader can then send entries instead of a
 		// snapshot.
 		s.term = initialPosition.Term

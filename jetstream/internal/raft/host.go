@@ -296,11 +296,12 @@ func (h *Host) Tick() {
 // syncJournal begins to sync the records that have been written without a sync.
 func (h *Host) syncJournal() {
 	j := h.opt.Journal
-	switch {
-	case j.SyncedSeq() >= j.WrittenSeq():
-	case h.opt.StartSync != nil:
+	if j.SyncedSeq() >= j.WrittenSeq() {
+		return
+	}
+	if h.opt.StartSync != nil {
 		h.opt.StartSync()
-	default:
+	} else {
 		_ = j.Sync() // a lasting error also fails the next write
 	}
 }
@@ -322,8 +323,11 @@ func (h *Host) ContactNewMembers() {
 		h.sendFrameSoon(p)
 	}
 	for _, g := range h.awake {
+		if g.err != nil || !g.leads || !g.isAddingMembers() {
+			continue
+		}
 		// An extra tick cannot cause an election, or the loss of a quorum, while the leader is the only voter.
-		if g.err == nil && g.leads && g.isAddingMembers() && g.members.countVoters() == 1 && !g.members.isJoint() {
+		if g.members.countVoters() == 1 && !g.members.isJoint() {
 			g.node.Tick()
 			g.queueForProcessing()
 		}
@@ -419,8 +423,10 @@ func (h *Host) dispatch(p *peer, x *framePart) {
 	if g == nil {
 		g = h.joinGroup(p, x)
 	}
+	if g == nil || g.err != nil {
+		return
+	}
 	switch {
-	case g == nil || g.err != nil:
 	case g.id == x.to:
 		g.receiveFramePart(p, x)
 	case x.kind == partCheckMembership && x.to == x.from: // a request sent by AskIfRemoved

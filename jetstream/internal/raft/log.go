@@ -71,7 +71,9 @@ func parsePersistentState(b []byte) (s persistentState, err error) {
 	flags := v.Byte()
 	s = persistentState{removed: flags&stateFlagRemoved != 0, recovering: flags&stateFlagRecovering != 0, unusable: flags&stateFlagUnusable != 0, id: v.Uint(), term: v.Uint(), vote: v.Uint(), commit: v.Uint()}
 	s.members, err = readMembers(&v)
-	if err != nil || v.Bad || len(v.Rest) > 0 || s.id == 0 || flags >= stateFlagUnusable<<1 {
+	isParsed := err == nil && !v.Bad && len(v.Rest) == 0
+	hasUnknownFlags := flags >= stateFlagUnusable<<1
+	if !isParsed || s.id == 0 || hasUnknownFlags {
 		return s, errors.Join(errMalformedState, err)
 	}
 	return s, nil

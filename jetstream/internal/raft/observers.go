@@ -29,12 +29,16 @@ func (g *Group) isObserver(m *Member) bool {
 func (g *Group) proposeNextObserverChange() bool {
 	for _, server := range g.desiredObservers {
 		disk, here := g.host.diskIDOf(server)
-		switch m := g.members.findByServerAndDiskID(server, disk); {
-		case !here:
+		if !here {
+			continue
+		}
+		m := g.members.findByServerAndDiskID(server, disk)
+		isOtherVoter := m != nil && m.Role&Voter != 0 && m.ID != g.id
+		switch {
 		case m == nil && len(g.members.list) < maxMembers:
 			g.addMember(pb.ConfChangeAddLearnerNode, server, disk)
 			return true
-		case m != nil && m.Role&Voter != 0 && m.ID != g.id && g.hasMajorityWithout(m.ID):
+		case isOtherVoter && g.hasMajorityWithout(m.ID):
 			g.proposeConfChange(&pb.ConfChangeV2{Changes: []*pb.ConfChangeSingle{{Type: pb.ConfChangeAddLearnerNode.Enum(), NodeId: new(m.ID)}}})
 			return true
 		}

@@ -105,7 +105,8 @@ func (g *Group) readAheadIfRoom(a *readAhead) {
 // receiveSnapshotAhead keeps a part of a snapshot until this replica requests it.
 func (g *Group) receiveSnapshotAhead(x *framePart) {
 	c := &g.catchUp
-	if c.fetching && x.from == c.sourceMemberID && x.number == c.transferID && len(c.partsAhead) <= maxPartsAhead {
+	isOfThisTransfer := c.fetching && x.from == c.sourceMemberID && x.number == c.transferID
+	if isOfThisTransfer && len(c.partsAhead) <= maxPartsAhead {
 		c.partsAhead = append(c.partsAhead, x)
 		g.usePartAhead()
 	}

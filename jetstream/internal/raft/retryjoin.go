@@ -44,7 +44,8 @@ func (h *Host) expireRefusedJoins() {
 func (h *Host) RetryJoin(group string) {
 	r, ok := h.refusedJoins[group]
 	delete(h.refusedJoins, group)
-	if ok && h.err == nil && h.Group(group) == nil && r.sender.run == r.senderRun && !r.sender.unreachable {
+	isSenderPresent := ok && r.sender.run == r.senderRun && !r.sender.unreachable
+	if isSenderPresent && h.err == nil && h.Group(group) == nil {
 		h.dispatch(r.sender, &r.part)
 	}
 }

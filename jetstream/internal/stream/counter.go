@@ -104,7 +104,8 @@ func (in *ingester) findSourcedIncrement(p *incomingMessage, header string) (inc
 		}
 	}
 	before.Add(before, totals.Remove(name, subj))
-	if name != plainName && !totals.Has(plainName, subj) && in.mayGetOldLeader() && !src.HasNamesake() {
+	isPlainNameFree := name != plainName && !totals.Has(plainName, subj)
+	if isPlainNameFree && in.mayGetOldLeader() && !src.HasNamesake() {
 		name = plainName // that leader would otherwise count the source a second time
 	}
 	totals.Set(name, subj, value)
@@ -134,8 +135,10 @@ func (in *ingester) ownsPlainName(p *incomingMessage, totals headers.CounterSour
 		}
 		upTo = s.scratch.Seq - 1
 		o, ok := headers.ParseOrigin(s.scratch.Header)
+		if !ok || !o.IsStream(src.Config().Name) || string(o.Subject) != subj {
+			continue
+		}
 		switch {
-		case !ok || !o.IsStream(src.Config().Name) || string(o.Subject) != subj:
 		case string(o.Stream) == src.Config().Name:
 			return string(o.StreamID) == src.OriginID()
 		case string(o.Stream) == src.QualifiedName():

@@ -46,8 +46,11 @@ func (s *Stream) RecordUse() error {
 // saveMsgIDs starts to save the message ids of the duplicate window to disk, unless the last save is still running.
 // Only the copy is made on the stream's goroutine.
 func (s *Stream) saveMsgIDs() {
+	if s.Dir == "" || s.readOnlyErr.Load() != nil {
+		return
+	}
 	// A replicated stream saves its ids in StateMachine.Save instead.
-	if s.Dir == "" || s.readOnlyErr.Load() != nil || s.savedIDsSeq.Load() == s.lastSeq || s.isReplicated() || !s.HasHadMessages() {
+	if s.savedIDsSeq.Load() == s.lastSeq || s.isReplicated() || !s.HasHadMessages() {
 		return
 	}
 	if !s.savingIDs.TryLock() {

@@ -94,7 +94,8 @@ func (g *DirectGet) parse(q *api.MsgGetRequest) string {
 		}
 	}
 	if len(g.LastForSubject) > 0 {
-		if q.Selects() || q.Batch > 0 || q.UpToSeq > 0 || q.UpToTime != nil {
+		hasBatchOptions := q.Batch > 0 || q.UpToSeq > 0 || q.UpToTime != nil
+		if q.Selects() || hasBatchOptions {
 			return "408 Bad Request"
 		}
 		q.LastFor = string(g.LastForSubject)

@@ -41,7 +41,8 @@ func (s *Stream) TryServeLast(p *core.Publisher, m *core.Msg, subj []byte) bool 
 	start := time.Since(s.constructedAt)
 	installs := s.SnapshotInstallCount()
 	at := m.MinReadPosition()
-	if m.Size() > 0 || m.Trace != nil || !subject.ValidLiteral(subj) || int64(start) < s.inlineReadsResumeAt.Load() {
+	isPlainGet := m.Size() <= 0 && m.Trace == nil && subject.ValidLiteral(subj)
+	if !isPlainGet || int64(start) < s.inlineReadsResumeAt.Load() {
 		return false
 	}
 	if at != (core.StreamPosition{}) && !s.HasReached(at) {

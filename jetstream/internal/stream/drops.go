@@ -57,7 +57,10 @@ func (s *Stream) describeDrop(n int64, m *droppedMessage) drops.Record {
 // describeSender returns nil for a client or leafnode of another account, whose message has come through an import.
 // [I-3]
 func (s *Stream) describeSender(c *core.Conn) *drops.Party {
-	if c == nil || ((c.Kind().IsClient() || c.Kind().IsLeafnode()) && c.Account() != s.Env.Account) {
+	if c == nil {
+		return nil
+	}
+	if (c.Kind().IsClient() || c.Kind().IsLeafnode()) && c.Account() != s.Env.Account {
 		return nil
 	}
 	return c.DescribeForDrop()
@@ -76,11 +79,12 @@ func (s *Stream) countDroppedPublish(r drops.Reason, p *incomingMessage, m dropp
 
 // countRefused records a refused publish, or a duplicate, in the drop statistics.
 func (s *Stream) countRefused(p *incomingMessage, why *publishRefusal) {
-	switch {
-	case p.traceOnly || s.isRefusalOfRepeatedWrite(why.err):
-	case why.err == nil:
+	if p.traceOnly || s.isRefusalOfRepeatedWrite(why.err) {
+		return
+	}
+	if why.err == nil {
 		s.countDroppedPublish(drops.Duplicate, p, droppedMessage{seq: why.seq})
-	default:
+	} else {
 		s.countDroppedPublish(events.DropReason(why.err), p, droppedMessage{refusal: why.err})
 	}
 }

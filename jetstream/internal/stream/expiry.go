@@ -112,7 +112,9 @@ func (ex *expirer) findExpiryCause(seq uint64, reader *store.Filter) store.Remov
 		return store.CauseTTL
 	}
 	if c.AllowMsgTTL {
-		if at, err := s.Messages.Next(reader, seq, &s.scratch); err == nil && at == seq && s.scratch.TTL > 0 && s.scratch.TTL <= c.MaxAge {
+		at, err := s.Messages.Next(reader, seq, &s.scratch)
+		isLoaded := err == nil && at == seq
+		if isLoaded && s.scratch.TTL > 0 && s.scratch.TTL <= c.MaxAge {
 			return store.CauseTTL
 		}
 	}

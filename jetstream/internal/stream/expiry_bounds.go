@@ -43,11 +43,12 @@ func (ex *expirer) recordArrival(maxAge time.Duration) {
 	s := ex.stream
 	b, now := &ex.bounds, s.clock.Now()
 	n, interval := len(b.arrivals), int64(max(maxAge/arrivalsPerMaxAge, minArrivalInterval))
-	switch {
-	case s.lastSeq < b.ageFrom, n > 0 && b.arrivals[n-1].seq == s.lastSeq:
-	case n > 1 && now-b.arrivals[n-2].at <= interval:
+	if s.lastSeq < b.ageFrom || (n > 0 && b.arrivals[n-1].seq == s.lastSeq) {
+		return
+	}
+	if n > 1 && now-b.arrivals[n-2].at <= interval {
 		b.arrivals[n-1] = arrival{s.lastSeq, now}
-	default:
+	} else {
 		b.arrivals = append(b.arrivals, arrival{s.lastSeq, now})
 	}
 }
@@ -101,8 +102,10 @@ func (ex *expirer) boundTTLs(step time.Duration) {
 		isBounded[a.seq] = true
 	}
 	for _, e := range s.Messages.ListTTLs() {
+		if isBounded[e.Seq] {
+			continue
+		}
 		switch {
-		case isBounded[e.Seq]:
 		case e.Seq >= b.ownFrom && c.Mirror == nil: // a mirror's timestamps are by another clock
 			b.ttls.Add(store.Later(e.Expires, step), e.Seq)
 		case e.Seq >= firstFuture:

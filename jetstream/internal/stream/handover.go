@@ -92,10 +92,14 @@ func (s *Stream) handleConsumerMessage(it *inboxItem) {
 		name, m.Kind = consumer.ParseSubject(it.subject)
 		c = s.consumers[name]
 	}
-	switch {
-	case c != nil && !c.Closed():
+	if c != nil && !c.Closed() {
 		c.Handle(m)
-	case !m.IsPull():
+		return
+	}
+	if !m.IsPull() {
+		return
+	}
+	switch {
 	case s.IsLeader() && c == nil:
 		s.Send(m.Reply, nil, nil, noRespondersHeader, nil) // as if there had been no wildcard subscription
 	case !s.IsLeader() && c != nil:
@@ -140,7 +144,9 @@ func (s *Stream) takeOverConsumers(from Handover) {
 	s.clock.UpdateTimelines()
 	for i := range from.consumers {
 		h := &from.consumers[i]
-		if m := h.Meta; s.consumers[h.Name] == nil && m != nil && m.Config != nil && m.Config.Direct {
+		m := h.Meta
+		isDirect := m != nil && m.Config != nil && m.Config.Direct
+		if isDirect && s.consumers[h.Name] == nil {
 			// After an error, the mirror or source misses its heartbeats and creates the consumer again.
 			s.logFailure(s.RestoreConsumer(m, store.ConsumerState{Delivered: h.Delivered, AckFloor: h.Delivered}))
 		}

@@ -80,7 +80,8 @@ func (rm *remover) countIfLost(b *lossBatch, m *store.RemovedMessage) {
 	}
 	for i := range rm.unhandled.entries {
 		e := &rm.unhandled.entries[i]
-		if m.Seq >= e.First && m.Seq <= e.Last && e.State != api.UnhandledIfMatching && rm.countsAsLoss(m.Cause, e.Name) {
+		isUnhandled := m.Seq >= e.First && m.Seq <= e.Last && e.State != api.UnhandledIfMatching
+		if isUnhandled && rm.countsAsLoss(m.Cause, e.Name) {
 			rm.countLoss(b, m, e.Name)
 			return
 		}
@@ -146,7 +147,8 @@ func (rm *remover) flushLosses(b *lossBatch) {
 func (rm *remover) loadRemovedHeader(m *store.RemovedMessage) []byte {
 	s := rm.stream
 	var rec store.Record
-	if f := s.FileStore(); f != nil && len(m.Header) == 0 && m.Cause == store.CauseMaxMsgsPerSubject && f.LoadRemoved(m.Seq, &rec) == nil {
+	mayBeUnread := len(m.Header) == 0 && m.Cause == store.CauseMaxMsgsPerSubject
+	if f := s.FileStore(); f != nil && mayBeUnread && f.LoadRemoved(m.Seq, &rec) == nil {
 		return rec.Header
 	}
 	return m.Header

@@ -25,7 +25,7 @@ type maintenanceState struct {
 // scrubBytes bytes of messages to check for damage, and returns the number of bytes read.
 func (s *Stream) RunMaintenance(tick, scrubBytes int) (read int) {
 	c := &s.maintenance
-	if !c.pace.isDue(tick) {
+	if !c.pace.advance(tick) {
 		return 0
 	}
 	s.MaintainStore()
@@ -100,7 +100,11 @@ func (s *Stream) MaintainStore() {
 // handleMaintenanceError makes the stream read only if background work has failed with err. It ignores a full disk and
 // a lack of file descriptors, because both may be temporary. [J-70]
 func (s *Stream) handleMaintenanceError(err error) {
-	if err != nil && !errors.Is(err, store.ErrClosed) && !errors.Is(err, store.ErrFull) && !vfs.IsShortage(err) && !s.stopping.Load() {
+	if err == nil || errors.Is(err, store.ErrClosed) {
+		return
+	}
+	mayBeTemporary := errors.Is(err, store.ErrFull) || vfs.IsShortage(err)
+	if !mayBeTemporary && !s.stopping.Load() {
 		s.makeReadOnly(err)
 	}
 }

@@ -27,9 +27,9 @@ func (p *maintenanceSchedule) markActive() {
 	}
 }
 
-// isDue reports whether the stream's maintenance runs on the given tick. It is called once per tick. The tick number
+// advance reports whether the stream's maintenance runs on the given tick. It is called once per tick. The tick number
 // is server-wide, so all idle streams are due on the same ticks and the other ticks are cheap.
-func (p *maintenanceSchedule) isDue(tick int) bool {
+func (p *maintenanceSchedule) advance(tick int) bool {
 	if p.idleTicks.Load() < activeTicks {
 		p.idleTicks.Add(1)
 		return true

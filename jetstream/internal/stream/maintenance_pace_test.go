@@ -14,7 +14,7 @@ func TestMaintenanceSlowsDownWhenIdle(t *testing.T) {
 		if tick == 17 {
 			p.markActive()
 		}
-		if p.isDue(tick) {
+		if p.advance(tick) {
 			due = append(due, tick)
 		}
 	}

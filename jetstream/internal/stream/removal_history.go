@@ -112,8 +112,11 @@ func (l *removalLog) internRequester(r *api.RemovalRequester) *api.RemovalReques
 // join adds o to r if one range can describe both, and reports whether it did.
 func (r *removedRange) join(o *removedRange, now int64) bool {
 	earliest, latest := min(r.earliest, o.earliest), max(r.latest, o.latest)
-	if r.requester != o.requester || r.unhandled != o.unhandled ||
-		latest-earliest > max(removalTimeResolution, (now-latest)/removalAgeDivisor) || !r.Join(o.SeqSpan) {
+	if r.requester != o.requester || r.unhandled != o.unhandled {
+		return false
+	}
+	maxSpread := max(removalTimeResolution, (now-latest)/removalAgeDivisor)
+	if latest-earliest > maxSpread || !r.Join(o.SeqSpan) {
 		return false
 	}
 	r.earliest, r.latest = earliest, latest

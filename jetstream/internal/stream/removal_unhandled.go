@@ -62,8 +62,10 @@ func (u *unhandledSet) addPosition(c *consumer.Consumer, bounds store.SeqRange) 
 		if p.StreamSeq > bounds.Last || u.isIncomplete {
 			break
 		}
+		if p.StreamSeq < bounds.First {
+			continue
+		}
 		switch {
-		case p.StreamSeq < bounds.First:
 		case run.First == 0:
 			run = store.SeqRange{First: p.StreamSeq, Last: p.StreamSeq}
 		case p.StreamSeq == run.Last+1:

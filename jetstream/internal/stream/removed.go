@@ -72,11 +72,12 @@ func (rm *remover) notifyConsumer(c *consumer.Consumer, r *store.RemovedMessage)
 
 // recordLoss tells c, for its notes, that n messages up to lastSeq, which it had yet to handle, were removed. [I-15]
 func (rm *remover) recordLoss(c *consumer.Consumer, cause store.RemovalCause, lastSeq, n uint64, state api.UnhandledState) {
-	switch {
-	case cause == store.CauseUnknown, cause == store.CauseAck, n == 0:
-	case state == api.UnhandledIfMatching, lastSeq <= rm.losses.undoneUpTo: // a failed commit may have brought back a counted one
+	if cause == store.CauseUnknown || cause == store.CauseAck || n == 0 {
+		return
+	}
+	if state == api.UnhandledIfMatching || lastSeq <= rm.losses.undoneUpTo { // a failed commit may have brought back a counted one
 		c.RecordLoss(apiRemovalCauses[cause], false, lastSeq, 0, n)
-	default:
+	} else {
 		c.RecordLoss(apiRemovalCauses[cause], state == api.UnhandledUnacknowledged, lastSeq, n, 0)
 	}
 }

@@ -56,10 +56,13 @@ func (in *ingester) checkScheduleSubjects(schedSubj string, h *headers.Publish) 
 	s := in.stream
 	target, source := string(h.ScheduleTarget), string(h.ScheduleSource)
 	hasSource := h.ScheduleSource != nil
+	isValid := func(subj string) bool {
+		return subject.ValidLiteral(subj) && subj != schedSubj && len(subj) <= s.Env.Broker.MaxSubjectLen()
+	}
 	switch {
-	case !subject.ValidLiteral(target) || target == schedSubj || len(target) > s.Env.Broker.MaxSubjectLen():
+	case !isValid(target):
 		return api.ErrMessageSchedulesTargetInvalid
-	case hasSource && (!subject.ValidLiteral(source) || source == target || source == schedSubj || len(source) > s.Env.Broker.MaxSubjectLen()):
+	case hasSource && (!isValid(source) || source == target):
 		return api.ErrMessageSchedulesSourceInvalid
 	case !in.hasSubject(target) || string(in.transformSubject(h.ScheduleTarget)) == schedSubj:
 		return api.ErrMessageSchedulesTargetInvalid

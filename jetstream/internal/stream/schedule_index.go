@@ -37,7 +37,8 @@ func definesSchedule(m *store.Record) bool {
 
 // ensureScheduleIndex makes the index if the stream needs one and has none. The store must have no uncommitted changes.
 func (s *Stream) ensureScheduleIndex() {
-	if x := s.scheduleIndex; (x == nil || (x.hadLosses && s.IsLeader())) && s.Config().AllowMsgSchedules && s.isReplicated() {
+	lacksIndex := s.scheduleIndex == nil || (s.scheduleIndex.hadLosses && s.IsLeader())
+	if lacksIndex && s.Config().AllowMsgSchedules && s.isReplicated() {
 		s.scheduleIndex = &scheduleIndex{unread: s.listLastSeqs(), hadLosses: s.Messages.State().Lost.Count > 0}
 	}
 }
@@ -82,7 +83,8 @@ func (s *Stream) maintainScheduleIndex(maxReads int) {
 	if len(x.unread) == 0 {
 		x.unread = nil // frees the array
 	}
-	if len(x.seqs) <= 2*x.numKept || (s.IsLeader() && len(x.pruned) > 0 && s.committed <= x.prunedAt) {
+	isPruningUncommitted := s.IsLeader() && len(x.pruned) > 0 && s.committed <= x.prunedAt
+	if len(x.seqs) <= 2*x.numKept || isPruningUncommitted {
 		return
 	}
 	slices.Sort(x.seqs)

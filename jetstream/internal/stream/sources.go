@@ -48,11 +48,12 @@ func (s *Stream) reconcileSources() {
 		keep(cfg, false)
 	}
 	for _, src := range old {
-		switch {
-		case src == nil:
-		case slices.ContainsFunc(s.sources, src.SharesConsumerWith):
+		if src == nil {
+			continue
+		}
+		if slices.ContainsFunc(s.sources, src.SharesConsumerWith) {
 			src.StopKeepingOriginConsumer()
-		default:
+		} else {
 			// Stop the old sources only after the new ones have started. Otherwise an origin with interest retention
 			// could briefly have no consumer and drop messages.
 			src.Stop()

@@ -346,7 +346,8 @@ func (s *Store) overwriteMessage(e *erasure) error {
 		return err
 	}
 	n := format.FrameLen(head[:])
-	if n < format.MinMessageSize || n > format.MaxFrameBytes || (!e.isRetry && !format.IsMessageWithSeq(head[:], e.void.Seq)) {
+	validLength := n >= format.MinMessageSize && n <= format.MaxFrameBytes
+	if !validLength || (!e.isRetry && !format.IsMessageWithSeq(head[:], e.void.Seq)) {
 		return nil // the frame is damaged or has already been erased
 	}
 	blank := e.seg.codec.ErasurePlaceholderFrame(n, e.off, &e.void)

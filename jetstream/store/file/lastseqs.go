@@ -18,8 +18,11 @@ func (s *Store) lastSeqsLocked(m *subjects.Matcher, upTo uint64, limit int) ([]u
 	seqs := make([]uint64, 0, min(m.MatchNewSubjects(&s.subjects), limit))
 	var newer []hashedSubject // the subjects that have a message after upTo, and may have one before
 	for id := range m.Each {
-		switch e := s.subjects.Entry(id); {
-		case e.Messages == 0:
+		e := s.subjects.Entry(id)
+		if e.Messages == 0 {
+			continue
+		}
+		switch {
 		case upTo == 0 || e.Last <= upTo:
 			seqs = append(seqs, e.Last)
 			if len(seqs) > limit {
@@ -55,10 +58,16 @@ func (s *Store) appendEarlierLastSeqsLocked(seqs []uint64, list []hashedSubject,
 		oldest = min(oldest, s.subjects.Entry(sub.id).First)
 	}
 	sortByHash(list)
-	for i := min(s.findSegment(upTo), len(s.segs)-1); i >= 0 && s.segs[i].lastSeq >= oldest && q.numWanted > 0 && len(q.seqs) <= limit; i-- {
+	for i := min(s.findSegment(upTo), len(s.segs)-1); i >= 0 && q.numWanted > 0 && len(q.seqs) <= limit; i-- {
+		g := s.segs[i]
+		if g.lastSeq < oldest {
+			break
+		}
+		if g.numLive == 0 || g.base > upTo {
+			continue
+		}
 		var err error
-		switch g := s.segs[i]; {
-		case g.numLive == 0 || g.base > upTo:
+		switch {
 		case g.idx == nil:
 			q.scanMessages(g)
 		case g.idx.shouldScanFor(q.numWanted):

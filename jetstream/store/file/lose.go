@@ -34,7 +34,8 @@ func (s *Store) markLostLocked(g *segment, seq uint64, off int64) {
 // index, and estimates the accounted size from the size of the frame.
 func (s *Store) estimateMessageInfoLocked(g *segment, seq uint64, off int64) messageInfo {
 	f := messageInfo{seg: g, off: off, frameBytes: s.frameSizeLocked(g, off), seq: seq, subjectID: s.subjectOfLocked(g, seq)}
-	if f.subjectID == subjects.None && g.idx != nil && s.opt.Replicated && !s.isLoadingLocked() {
+	isMissingFromIndex := f.subjectID == subjects.None && g.idx != nil
+	if isMissingFromIndex && s.opt.Replicated && !s.isLoadingLocked() {
 		_ = s.reindexLocked(g) // if both the message and the index are damaged, this marks the store as broken
 	}
 	f.accountedBytes = uint64(max(f.frameBytes-format.MinMessageSize+30, 30))

@@ -198,7 +198,10 @@ func (s *Store) dropBelowLocked(below uint64) {
 	}
 	top := s.firstLiveSeq
 	for _, g := range s.segs {
-		if g == s.active || g.lastSeq >= below || (g.numLive > 0 && !s.dropSegmentLocked(g)) {
+		if g == s.active || g.lastSeq >= below {
+			break
+		}
+		if g.numLive > 0 && !s.dropSegmentLocked(g) {
 			break
 		}
 		top = max(top, g.lastSeq+1)

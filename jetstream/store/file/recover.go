@@ -308,7 +308,8 @@ func (r *recoverer) replayAll() error {
 		if g.header.Last <= s.checkpoint.segment {
 			continue // readCheckpoint has already handled this segment
 		}
-		if s.opt.Replicated && (r.logShortened || (g.header.Previous > last.segment && last.segment > 0)) {
+		followsGap := g.header.Previous > last.segment && last.segment > 0
+		if s.opt.Replicated && (r.logShortened || followsGap) {
 			return r.quarantineFrom(i)
 		}
 		s.segs = append(s.segs, g)
@@ -513,7 +514,11 @@ func (r *recoverer) ignoreDamageFromErasures() {
 		return gone
 	})
 	for _, g := range r.s.segs {
-		if g.file != nil && g.damaged && !g.needsRepair && !bad[g.file.Name] && g.id > r.s.checkpoint.segment {
+		if !g.damaged || g.needsRepair {
+			continue
+		}
+		wasReplayed := g.file != nil && g.id > r.s.checkpoint.segment
+		if wasReplayed && !bad[g.file.Name] {
 			g.damaged = false
 		}
 	}

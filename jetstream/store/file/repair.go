@@ -54,7 +54,10 @@ func (s *Store) LoadCommitted(seq uint64, into *store.Record) error {
 	g, off, err := s.findLocked(seq)
 	uncommitted := err == nil && g == s.active && off >= s.writtenEnd
 	s.mu.RUnlock()
-	if uncommitted || (errors.Is(err, store.ErrDeleted) && (len(s.uncommitted) > 0 || s.batch.dirty || s.checkWritable() != nil)) {
+	if errors.Is(err, store.ErrDeleted) {
+		uncommitted = len(s.uncommitted) > 0 || s.batch.dirty || s.checkWritable() != nil
+	}
+	if uncommitted {
 		return store.ErrNotFound
 	}
 	return s.loadLocal(seq, into)

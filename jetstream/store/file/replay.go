@@ -249,7 +249,8 @@ func (r *recoverer) replayErase(v *format.ErasedMessage) {
 		return
 	}
 	g := s.segs[i]
-	if v.Seq < g.base || g.isRemoved(v.Seq) || g.numLive == 0 || (s.lost.Has(v.Seq) && !s.opt.Replicated) {
+	isGone := v.Seq < g.base || g.isRemoved(v.Seq) || g.numLive == 0
+	if isGone || (s.lost.Has(v.Seq) && !s.opt.Replicated) {
 		return
 	}
 	off, err := g.messageOffset(v.Seq)

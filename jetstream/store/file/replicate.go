@@ -153,7 +153,8 @@ func (s *Store) Rollback() error {
 	}
 	spoiled := s.stageErr != nil
 	s.stageErr = nil
-	if !spoiled && len(s.uncommitted) == 0 && !s.batch.dirty && len(s.changedConsumers) == 0 && s.resourceShortageError() == nil {
+	hasChanges := len(s.uncommitted) > 0 || s.batch.dirty || len(s.changedConsumers) > 0
+	if !spoiled && !hasChanges && s.resourceShortageError() == nil {
 		return nil
 	}
 	return s.rollback()
@@ -201,7 +202,8 @@ func (s *Store) Apply(applied uint64, changes []byte, onMessage func(m *store.Re
 	v := store.Varints{Rest: changes}
 	stream, c, ok := format.ReadChangesHeader(&v)
 	c.Applied = applied
-	if !ok || stream != s.streamID || c.Next < s.nextSeq || c.Next > maxAppliedSeq || c.Floor > c.Next {
+	validSeqs := c.Next >= s.nextSeq && c.Next <= maxAppliedSeq && c.Floor <= c.Next
+	if !ok || stream != s.streamID || !validSeqs {
 		return format.ErrInvalidChanges
 	}
 	if err := s.prepareForChanges(c.Next, int64(len(changes))); err != nil {

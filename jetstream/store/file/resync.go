@@ -79,7 +79,9 @@ func (s *Store) rewriteUnsyncedRange(u *unsyncedSegmentRange) error {
 	if errors.Is(err, io.EOF) {
 		err = nil
 	}
-	if got := u.codec.Scan(b, u.from); err == nil && (len(got.Damage) > 0 || got.Rest.Size > 0 || len(got.Frames) == 0) {
+	got := u.codec.Scan(b, u.from)
+	isDamaged := len(got.Damage) > 0 || got.Rest.Size > 0 || len(got.Frames) == 0
+	if err == nil && isDamaged {
 		err = fmt.Errorf("%s: what was not synced cannot be read any more", u.name)
 	}
 	if err == nil {

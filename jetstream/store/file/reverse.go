@@ -141,7 +141,9 @@ func (r *reverseReader) lastLiveInSegment(g *segment, upTo uint64) (format.Posit
 func (r *reverseReader) loadWithReadBehind(at messageLocation, into *store.Record) error {
 	w, g := &r.window, at.seg
 	f := w.frame(g, at.off)
-	if end := min(r.lastRead.off, at.end); f == nil && r.lastRead.seg == g && at.off < end && end-at.off <= readAheadBytes/4 {
+	end := min(r.lastRead.off, at.end)
+	isShortlyBefore := r.lastRead.seg == g && at.off < end && end-at.off <= readAheadBytes/4
+	if f == nil && isShortlyBefore {
 		if cap(w.buf) < readAheadBytes {
 			w.buf = make([]byte, readAheadBytes)
 		}

@@ -45,7 +45,7 @@ func (s *Store) SweepRemovedMessages(w *SweepProgress) (done bool, err error) {
 	// A compaction may drop only messages that the checkpoint records as removed. The checkpoint also deletes the
 	// obsolete segments.
 	plan, err := s.checkpointBesideWriter(
-		func() (bool, error) { return s.isSweepDue(w) },
+		func() (bool, error) { return s.prepareSweep(w) },
 		func() []compactionInput { return s.planSweepLocked(w) },
 	)
 	if err != nil {
@@ -70,8 +70,8 @@ func (s *Store) SweepRemovedMessages(w *SweepProgress) (done bool, err error) {
 	return len(plan) == 0, nil
 }
 
-// isSweepDue reports whether the pass w has work left. It begins the pass if necessary. REQUIRES: wmu.
-func (s *Store) isSweepDue(w *SweepProgress) (bool, error) {
+// prepareSweep reports whether the pass w has work left. It begins the pass if necessary. REQUIRES: wmu.
+func (s *Store) prepareSweep(w *SweepProgress) (bool, error) {
 	if err := s.checkWritable(); err != nil {
 		return false, err
 	}

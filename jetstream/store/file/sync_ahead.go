@@ -49,7 +49,10 @@ func (s *Store) startActiveSync() {
 // prepareActiveSync sets s.activeSync to a job that has not started. It returns false if there is nothing to sync, or
 // if only Store.sync can do it. REQUIRES: wmu.
 func (s *Store) prepareActiveSync() bool {
-	if s.opt.Sync == SyncAlways || s.active == nil || s.syncedEnd == s.writtenEnd || s.syncFailed || s.writeErr != nil || s.closed {
+	if s.opt.Sync == SyncAlways || s.active == nil || s.syncedEnd == s.writtenEnd {
+		return false
+	}
+	if s.syncFailed || s.writeErr != nil || s.closed {
 		return false
 	}
 	h := s.active.file

@@ -38,7 +38,9 @@ func (s *Store) findByTimeLocked(from, end uint64, unixNano int64) uint64 {
 	from = max(from, s.firstLiveSeq) // each probe among removed messages would pass over all that follow
 	var r store.Record
 	for _, g := range s.segs {
-		if g.numLive == 0 || g.lastSeq < from || g.base >= end || (g.lastSeq < end && g.lastTime < unixNano) {
+		isOutsideRun := g.lastSeq < from || g.base >= end
+		isTooOld := g.lastSeq < end && g.lastTime < unixNano
+		if g.numLive == 0 || isOutsideRun || isTooOld {
 			continue
 		}
 		// If the index cannot be read, timeAtLocked fails as well, and decides what becomes of the segment's messages.

@@ -171,15 +171,16 @@ func (s *Store) NumPending(f *store.Filter, from uint64) (n uint64) {
 		b, start := s.blocks[from/messagesPerBlock], from%messagesPerBlock
 		count := min(messagesPerBlock-start, s.next-from)
 		from += count
-		switch {
-		case b == nil:
-		case matchesAll && start == 0:
+		if b == nil {
+			continue
+		}
+		if matchesAll && start == 0 {
 			n += uint64(b.numLive)
-		default:
-			for i := range count {
-				if msg := &b.msgs[start+i]; msg.data != nil && m.HasID(msg.subjectID) {
-					n++
-				}
+			continue
+		}
+		for i := range count {
+			if msg := &b.msgs[start+i]; msg.data != nil && m.HasID(msg.subjectID) {
+				n++
 			}
 		}
 	}

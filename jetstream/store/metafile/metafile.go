@@ -189,7 +189,8 @@ func Rename(fs vfs.FS, dir, from, to string) error {
 	newest, newestErr := readGeneration(fs, path.Join(dir, from+format.MetaSuffix))
 	old, oldErr := readGeneration(fs, path.Join(dir, from+format.MetaOldSuffix))
 	suffix := format.MetaSuffix
-	if (newestErr != nil && !errors.Is(oldErr, vfs.ErrNotExist)) || (oldErr == nil && old.Generation > newest.Generation) {
+	onlyOldIsLeft := newestErr != nil && !errors.Is(oldErr, vfs.ErrNotExist)
+	if onlyOldIsLeft || (oldErr == nil && old.Generation > newest.Generation) {
 		suffix = format.MetaOldSuffix
 	}
 	err := fs.Rename(path.Join(dir, from+suffix), path.Join(dir, to+format.MetaSuffix))

@@ -91,8 +91,10 @@ func (l *Log) Recover(streams Streams) (Report, error) {
 func openFile(fs vfs.FS, dir, stateDir string) (f vfs.File, name string, err error) {
 	for _, candidate := range slices.Compact([]string{path.Join(stateDir, FileName), path.Join(dir, FileName)}) {
 		found, err := fs.Open(candidate)
+		if errors.Is(err, vfs.ErrNotExist) {
+			continue
+		}
 		switch {
-		case errors.Is(err, vfs.ErrNotExist):
 		case f == nil && err == nil:
 			f, name = found, candidate
 		case f == nil:

@@ -286,11 +286,12 @@ func countEgresses(m *trace.Message) (c egressCounts) {
 			c.hasInterest = true
 		case trace.EgressType:
 			c.hasInterest = true
-			switch {
-			case findFault(e).kind != "":
-			case e.Kind == trace.Client:
+			if findFault(e).kind != "" {
+				continue
+			}
+			if e.Kind == trace.Client {
 				c.deliveries++
-			default:
+			} else {
 				c.forwards++
 			}
 		}

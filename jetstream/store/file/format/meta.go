@@ -33,9 +33,13 @@ func EncodeMeta(generation uint64, data []byte) []byte {
 // DecodeMeta decodes a file written by EncodeMeta. The result ok is false if the file fails verification.
 func DecodeMeta(b []byte) (generation uint64, data []byte, ok bool) {
 	end := len(b) - checksumBytes
-	if end < MetaHeaderBytes || [8]byte(b[:8]) != MetaMagic || binary.LittleEndian.Uint16(b[8:]) != version1 ||
-		int(binary.LittleEndian.Uint32(b[10:])) != end-MetaHeaderBytes ||
-		binary.LittleEndian.Uint32(b[end:]) != crc32.Checksum(b[:end], castagnoli) {
+	if end < MetaHeaderBytes || [8]byte(b[:8]) != MetaMagic {
+		return 0, nil, false
+	}
+	version := binary.LittleEndian.Uint16(b[8:])
+	length := int(binary.LittleEndian.Uint32(b[10:]))
+	checksum := binary.LittleEndian.Uint32(b[end:])
+	if version != version1 || length != end-MetaHeaderBytes || checksum != crc32.Checksum(b[:end], castagnoli) {
 		return 0, nil, false
 	}
 	return binary.LittleEndian.Uint64(b[14:]), b[MetaHeaderBytes:end], true
