@@ -1,4 +1,4 @@
-# What the .deb and the .rpm hold. packaging/build fills in the variables.
+# What the .deb and the .rpm hold. deploy/packages/build fills in the variables.
 name: midge
 arch: ${ARCH}
 platform: linux
@@ -15,7 +15,7 @@ license: Apache-2.0
 contents:
   - {src: "${STAGE}/midge", dst: /usr/bin/midge, expand: true}
   - {src: deploy/systemd/midge.service, dst: /usr/lib/systemd/system/midge.service}
-  - {src: packaging/midge.conf, dst: /etc/midge/midge.conf, type: config|noreplace}
+  - {src: deploy/packages/midge.conf, dst: /etc/midge/midge.conf, type: config|noreplace}
   # For keys that only root may read: the unit passes them to the service.
   - {dst: /etc/midge/keys, type: dir, file_info: {mode: 0700}}
   - {src: "${STAGE}/man/*.1.gz", dst: /usr/share/man/man1/, expand: true}
@@ -24,5 +24,5 @@ contents:
   - {src: "${STAGE}/completion.fish", dst: /usr/share/fish/vendor_completions.d/midge.fish, expand: true}
   - {src: LICENSE, dst: /usr/share/doc/midge/copyright}
 scripts:
-  postinstall: packaging/postinstall
-  preremove: packaging/preremove
+  postinstall: deploy/packages/postinstall
+  preremove: deploy/packages/preremove
