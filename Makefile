@@ -1,13 +1,13 @@
 # make demo shows midge at work, and make test tests it.
 
 GO      ?= go
-VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
+VERSION ?= $(shell awk -F'"' '/^var build =/ {print $$2}' server/version.go)
 LDFLAGS  = -s -w -X github.com/midge-nats/midge/server.build=$(VERSION)
 
 # What these do is in .ci/target.
 CHECKS = test lint race random interop browser docker package platforms fuzz soak growth cover
 
-.PHONY: $(CHECKS) help demo check bench bench-compare build pictures image planted clock-steps man clean
+.PHONY: $(CHECKS) help demo check bench bench-compare build pictures image planted clock-steps man version clean
 
 help: ## what there is
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F':.*## ' '{printf "  make %-20s %s\n", $$1, $$2}'
@@ -63,6 +63,9 @@ image: build ## a container image around the binary, from scratch
 
 man: build ## man pages in ./man
 	mkdir -p man && ./midge man man
+
+version: ## print midge's version, which names the packages and the image
+	@echo $(VERSION)
 
 clean: ## what was built
 	rm -rf midge man dist trace.html cover.out

@@ -1,46 +1,34 @@
 package server
 
 import (
+	"os"
 	"runtime/debug"
+	"strings"
 	"testing"
+
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 )
 
-// midge's own version is the value set by the linker or, failing that, comes from the Go build information. This works
-// both when midge is the main module and when another program embeds it.
-func TestBuild(t *testing.T) {
-	program := func(version, revision string) *debug.BuildInfo {
-		return &debug.BuildInfo{
-			Main:     debug.Module{Path: modulePath, Version: version},
-			Settings: []debug.BuildSetting{{Key: "vcs.revision", Value: revision}},
-		}
+// A test binary has neither linker flags nor git's information, and still knows its version.
+func TestBuildIsTheDocumentedRelease(t *testing.T) {
+	page := testutil.MustIn[[]byte](t)(os.ReadFile("../docs/how-to/upgrade.md"))
+	if row := "| " + Build() + ", this release |"; !strings.Contains(string(page), row) {
+		t.Errorf("the table of releases in upgrade.md lacks %q", row)
 	}
-	embedding := &debug.BuildInfo{
-		Main:     debug.Module{Path: "example.org/app", Version: "v9.9.9"},
-		Deps:     []*debug.Module{{Path: "example.org/other", Version: "v3.0.0"}, {Path: modulePath, Version: "v1.2.3"}},
-		Settings: []debug.BuildSetting{{Key: "vcs.revision", Value: "fedcba9876543210"}}, // the embedding program's commit
-	}
-	for _, c := range []struct {
-		name            string
-		info            *debug.BuildInfo
-		version, commit string
-	}{
-		{"a tag", program("v1.0.0", "0123456789abcdef"), "v1.0.0", "0123456"},
-		{"no tag", program("(devel)", "0123456789abcdef"), "", "0123456"},
-		{"no version control", program("(devel)", ""), "", ""},
-		{"embedded", embedding, "v1.2.3", ""},
-	} {
-		if v, r := moduleVersion(c.info), shortCommit(c.info); v != c.version || r != c.commit {
-			t.Errorf("%s: version %q, commit %q, want %q, %q", c.name, v, r, c.version, c.commit)
-		}
-	}
+}
 
-	defer func(was string) { build = was }(build)
-	build = ""
-	if Build() == "" {
-		t.Error("no build at all")
-	}
-	build = "v7"
-	if Build() != "v7" {
-		t.Errorf("Build() = %q, want what the linker was told", Build())
+func TestShortCommit(t *testing.T) {
+	for _, c := range []struct{ name, module, revision, want string }{
+		{"midge", modulePath, "0123456789abcdef", "0123456"},
+		{"no version control", modulePath, "", ""},
+		{"a program that embeds midge", "example.org/app", "fedcba9876543210", ""},
+	} {
+		info := &debug.BuildInfo{
+			Main:     debug.Module{Path: c.module},
+			Settings: []debug.BuildSetting{{Key: "vcs.revision", Value: c.revision}},
+		}
+		if got := shortCommit(info); got != c.want {
+			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
+		}
 	}
 }

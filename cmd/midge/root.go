@@ -169,7 +169,7 @@ func (p *program) versionCommand() *cobra.Command {
 			return nil
 		},
 	}
-	c.Flags().BoolVar(&build, "build", false, "show midge's own version: a tag or a commit")
+	c.Flags().BoolVar(&build, "build", false, "show midge's own version")
 	return c
 }
 

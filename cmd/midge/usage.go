@@ -40,7 +40,7 @@ Signals:
     mode, TERM and INT stop the server. The same with -signal reload and so on.
 
 Reporting a bug:
-    Include the output of "midge version --build": the release or commit, which is
+    Include the output of "midge version --build": midge's own version, which is
     also in /varz, /metrics and the log. --version shows that of the NATS protocol.
 `
 

@@ -12,18 +12,18 @@ import (
 
 // The commits of midge's releases.
 const (
-	// LastRelease is the latest release.
+	// LastRelease is 0.5.0, the release before this one.
 	LastRelease = "be1ce94e"
-	// ReleaseBeforeHandover hands no consumers to the next leader, and keeps its journal outside the directory
+	// ReleaseBeforeHandover, 0.4.0, hands no consumers to the next leader, and keeps its journal outside the directory
 	// "jetstream".
 	ReleaseBeforeHandover = "e83d56e4"
-	// ReleaseBeforeProxies sends each API request to all servers, has no envelopes, and keeps no evidence for
+	// ReleaseBeforeProxies, 0.3.0, sends each API request to all servers, has no envelopes, and keeps no evidence for
 	// investigations.
 	ReleaseBeforeProxies = "e9111b00"
-	// ReleaseBeforeMQTT has no MQTT, watches or tracing domains, sends no stream positions, and records no requests in
-	// a stream's log.
+	// ReleaseBeforeMQTT, 0.2.0, has no MQTT, watches or tracing domains, sends no stream positions, and records no
+	// requests in a stream's log.
 	ReleaseBeforeMQTT = "43d0fa8"
-	// FirstRelease has no replication: one server of a cluster serves all streams.
+	// FirstRelease, 0.1.0, has no replication: one server of a cluster serves all streams.
 	FirstRelease = "a1282a5"
 )
 

@@ -159,8 +159,8 @@ func TestUpgradedServerAmongOldOnes(t *testing.T) {
 	s := startOldCluster(t, harness.ReleaseBeforeHandover)
 	s.stop(2)
 	s.start(2)
-	s.expectRefusal(2, 0, "upgrade through release be1ce94e, or stop all servers")
-	s.expectRefusal(2, 1, "upgrade through release be1ce94e, or stop all servers")
+	s.expectRefusal(2, 0, "upgrade through release 0.5.0, or stop all servers")
+	s.expectRefusal(2, 1, "upgrade through release 0.5.0, or stop all servers")
 	for server := range s.servers {
 		s.publish(server, 2)
 	}

@@ -111,7 +111,7 @@ func HTML(w io.Writer, r *Report) error {
 
 // programVersion returns "midge", followed by the build version if it is known.
 func (r *Report) programVersion() string {
-	if r.Build == "" || r.Build == "unknown" {
+	if r.Build == "" {
 		return "midge"
 	}
 	return "midge " + r.Build

@@ -16,7 +16,7 @@ func adviseUpgrade(refused ...*Peer) string {
 	if slices.ContainsFunc(refused, func(peer *Peer) bool { return !peer.HasProxy }) {
 		return fullStop
 	}
-	return "upgrade through release be1ce94e, or " + fullStop
+	return "upgrade through release 0.5.0, or " + fullStop
 }
 
 // admission is what this server has decided about another server's version.

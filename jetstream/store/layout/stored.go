@@ -85,7 +85,7 @@ func ListQuarantined(fs vfs.FS, root, account string) (list []QuarantinedStream)
 	return list
 }
 
-// unservedText is the content of a RestoringFile that is removed before its stream is served. Release e83d56e4 and
+// unservedText is the content of a RestoringFile that is removed before its stream is served. Release 0.4.0 and
 // earlier ones wrote an empty file, which may remain in a stream that is in use.
 const unservedText = "unserved"
 
