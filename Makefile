@@ -5,7 +5,7 @@ VERSION ?= $(shell awk -F'"' '/^var build =/ {print $$2}' server/version.go)
 LDFLAGS  = -s -w -X github.com/midge-nats/midge/server.build=$(VERSION)
 
 # What these do is in .ci/target.
-CHECKS = test lint race random interop browser docker package platforms fuzz soak growth cover
+CHECKS = test lint vuln race random interop browser docker package platforms fuzz soak growth cover
 
 .PHONY: $(CHECKS) help demo check bench bench-compare build pictures image planted clock-steps man version clean
 
@@ -17,6 +17,7 @@ demo: build ## start a small system, send a traced message through it, show its 
 
 test: ## every test that needs only Go and git
 lint: ## format, vet, tsc, golangci-lint (built at its first use), exported names
+vuln: ## govulncheck, if Go's vulnerability database or VULNDB can be reached
 race: ## unit tests with the race detector
 random: ## longer runs of the random tests, with new seeds
 interop: ## tests with nats-server, released versions of midge, MQTT clients, haproxy and a Collector

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -195,6 +196,9 @@ func TestInvalidAdvertiseAndUnwritablePortsFile(t *testing.T) {
 // After the log file has been moved, ReopenLogFile creates a new file and writes exactly one "re-opened" notice to it.
 // [C-15]
 func TestLogFileReopens(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("Windows cannot rename an open file")
+	}
 	name := filepath.Join(t.TempDir(), "log")
 	s, err := server.NewServer(&server.Options{DontListen: true, LogFile: name, Logtime: true})
 	if err != nil {

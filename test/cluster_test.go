@@ -123,6 +123,7 @@ func TestSeed(t *testing.T) {
 func TestSuperClusterLeavesNothingBehind(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("TMPDIR", dir)
+	t.Setenv("TMP", dir) // for Windows
 	before := runtime.NumGoroutine()
 	t.Run("use", func(t *testing.T) {
 		c := test.NewSuperCluster(t, 2, 2)

@@ -153,12 +153,6 @@ func (p *process) Reload(t testing.TB, config string) {
 	p.signal(t, syscall.SIGHUP)
 }
 
-// LameDuck sends the signal for lame duck mode. [C-15]
-func (p *process) LameDuck(t testing.TB) {
-	t.Helper()
-	p.signal(t, syscall.SIGUSR2)
-}
-
 // Stop shuts the server down with SIGINT, because SIGTERM is ignored in lame duck mode.
 func (p *process) Stop(t testing.TB) {
 	t.Helper()
@@ -256,33 +250,4 @@ func Kill(t testing.TB, srv Server) {
 	}
 	p.signal(t, syscall.SIGKILL)
 	<-p.done
-}
-
-// Pause freezes a server with SIGSTOP until resume is called or the test ends. It returns once all threads have
-// stopped: on a loaded machine, they keep running for a while after the signal has been sent.
-func Pause(t testing.TB, srv Server) (resume func()) {
-	t.Helper()
-	p, ok := srv.(*process)
-	if !ok {
-		t.Fatal("only the binary can be paused")
-	}
-	p.signal(t, syscall.SIGSTOP)
-	if !p.isPaused.Swap(true) { // the kernel reports a stop only once
-		p.awaitStop()
-	}
-	resume = sync.OnceFunc(func() {
-		p.isPaused.Store(false)
-		_ = p.cmd.Process.Signal(syscall.SIGCONT) // it may have been killed
-	})
-	t.Cleanup(resume)
-	return resume
-}
-
-// awaitStop waits until the process has stopped or ended.
-func (p *process) awaitStop() {
-	for {
-		if _, err := syscall.Wait4(p.cmd.Process.Pid, nil, syscall.WUNTRACED, nil); !errors.Is(err, syscall.EINTR) {
-			return
-		}
-	}
 }

@@ -4,7 +4,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 )
@@ -85,15 +84,5 @@ func Parallel(t testing.TB, n, width int, work func(i int) error) {
 	wg.Wait()
 	if t.Failed() {
 		t.FailNow()
-	}
-}
-
-// SkipIfFileLimitBelow skips the test if the process's limit on open files is below n. Each end of a connection counts
-// as one file.
-func SkipIfFileLimitBelow(t testing.TB, n uint64) {
-	t.Helper()
-	var limit syscall.Rlimit
-	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err == nil && limit.Max < n {
-		t.Skipf("SKIPPED: needs %d open files, the limit is %d", n, limit.Max)
 	}
 }
