@@ -12,6 +12,7 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/mono"
+	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/mqtt/internal/packet"
 )
 
@@ -80,6 +81,13 @@ func hasCode(err error, codes ...int) bool {
 }
 
 func isNoJetStream(err error) bool { return hasCode(err, codeNotForAccount, codeNotEnabled) }
+
+// isSubjectFull reports whether a stream has refused a message because of its max_msgs_per_subject. The API has one
+// code for all refusals of a store, so only the description tells them apart.
+func isSubjectFull(err error) bool {
+	e, ok := errors.AsType[*apiError](err)
+	return ok && e.Code == codeStoreFailed && drops.IsSubjectFull(e.Description)
+}
 
 // isTemporary reports whether a request that failed with err may succeed if it is repeated.
 func isTemporary(err error) bool {

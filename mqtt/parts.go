@@ -3,10 +3,7 @@ package mqtt
 // This file stores session state that is kept outside the record. It is cut into parts, which are stored next to the
 // session's unreleased messages of QoS 2, so that they are removed with the session.
 
-import (
-	"errors"
-	"strings"
-)
+import "errors"
 
 const (
 	maxPartBytes = 256 << 10
@@ -25,7 +22,7 @@ func (s *session) storeParts(parts [][]byte, subjectOf func(i int) string) ([]ui
 			payload: parts[i], deadline: a.requestDeadline(), isWrite: true,
 		})
 		seqs[i] = r.Seq
-		if hasCode(err, codeStoreFailed) && strings.Contains(err.Error(), "per subject") {
+		if isSubjectFull(err) {
 			return nil // an earlier attempt has stored it
 		}
 		return err

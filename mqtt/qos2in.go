@@ -109,7 +109,7 @@ func (a *account) storeUnreleasedQoS2(p *core.Publisher, r request, replaces boo
 	attempt := r
 	attempt.write = ack.newWrite(p)
 	a.storeInStream(p, &attempt, func(p *core.Publisher, _ uint64, err error) {
-		switch exists := hasCode(err, codeStoreFailed) && strings.Contains(err.Error(), "per subject"); {
+		switch exists := isSubjectFull(err); {
 		case exists && replaces:
 			a.server.deps.Broker.Go("mqtt replace", func() { a.replaceUnreleasedQoS2(r, ack) })
 		case exists, err == nil:

@@ -163,8 +163,12 @@ func describeOriginError(f *SourceFacts) (cause api.Cause, text, remedy string) 
 		return api.CauseFlowControl, text, "Let $JS.FC.> reach the origin: import it as a service from the origin's account, and allow it on the links."
 	case is(api.ErrConsumerNotFound):
 		remedy = "Create the consumer that the configuration names on the origin, and check that imports, permissions and links carry CONSUMER.RESET of its API."
-	case !strings.Contains(f.Error.Description, "deliver subject"):
+	case !is(api.ErrMirrorConsumerSetupFailed) && !is(api.ErrSourceConsumerSetupFailed):
 		remedy = "Remove the reason for that error at the origin. The request is repeated by itself."
+	case f.Config == nil:
+		// midge uses these two codes only if no delivery arrives. These facts are from stream info, so the server may
+		// be a nats-server, which need not mean that.
+		remedy = "Remove the reason for that error, and check that imports, permissions and links let " + deliveries + " come from the origin."
 	case f.Way.ImportsAPI && !f.Way.ImportsDeliveries:
 		text += " The account imports the origin's API, but has no stream import for " + deliveries + " (the deliveries)."
 		remedy = "Export " + deliveries + " as a stream in the origin's account and import it here, or set external.deliver to a prefix that is imported."

@@ -19,6 +19,8 @@ type Cause struct {
 	Label, Text string
 	Setting     string // the limit of a stream that has refused the message, or ""
 	Subject     string // the subject to which the sender may not publish, or ""
+	// IsExpectation is set if a stream has refused the message because of one of its Nats-Expected headers.
+	IsExpectation bool
 
 	remedy string // set if that of Reason does not fit
 }
@@ -35,9 +37,11 @@ type knownError struct {
 const maxMsgSize = "max_msg_size"
 
 var (
-	injectedFault = Cause{Reason: InjectedFault, Label: "injected fault", Text: "a test has injected a fault that discards the message"}
-	noLeader      = Cause{Reason: StreamNoLeader, Label: "no leader", Text: "it has no leader, or its only server is offline"}
-	tooLarge      = Cause{
+	injectedFault  = Cause{Reason: InjectedFault, Label: "injected fault", Text: "a test has injected a fault that discards the message"}
+	noLeader       = Cause{Reason: StreamNoLeader, Label: "no leader", Text: "it has no leader, or its only server is offline"}
+	expectation    = Cause{Reason: StreamRefused, IsExpectation: true}
+	headerTooLarge = Cause{Reason: StreamLimits, Label: "too large", remedy: "Make the headers smaller. No setting raises that limit."}
+	tooLarge       = Cause{
 		Reason: StreamLimits, Label: "too large", Text: "the message is larger than its max_msg_size", Setting: maxMsgSize,
 		remedy: "Raise the stream's max_msg_size or make the message smaller, and publish it again. A publisher that waits for its acknowledgement gets the error.",
 	}
@@ -92,7 +96,9 @@ var streamErrors = []knownError{
 	}},
 	{trace.MaxPayload, tooLarge},
 	{"message size exceeds maximum allowed", tooLarge},
-	{"header size exceeds maximum allowed", Cause{Reason: StreamLimits, Label: "too large", remedy: "Make the headers smaller. No setting raises that limit."}},
+	{"header size exceeds maximum allowed", headerTooLarge},
+	{"JetStream message size exceeds limits", tooLarge}, // from a replicated stream of nats-server
+	{"JetStream header size exceeds limits", headerTooLarge},
 	{"message too large", Cause{Reason: StreamLimits, Label: "too large", remedy: "Make the message smaller. No setting raises that limit."}},
 	{"resource limits exceeded for account", sharedLimit},
 	{"insufficient resources: the server's max_", sharedLimit},
@@ -110,6 +116,13 @@ var streamErrors = []knownError{
 	{"stream is offline: ", Cause{
 		Reason: StreamRefused, remedy: "Correct what the stream's error names, and restart its server. midge store check lists the damaged files.",
 	}},
+	{"expected stream", expectation},
+	{"expected last sequence", expectation},
+	{"missing sequence for expected", expectation},
+	{"last sequence mismatch", expectation},
+	{"last sequence by subject mismatch", expectation},
+	{"last msgid mismatch", expectation},
+	{"wrong last", expectation},
 	{"msgid is duplicate", Cause{Reason: Duplicate, Label: "duplicate"}},
 	{"too many requests", Cause{Reason: TooManyRequests, Label: "too busy"}},
 	{trace.NoLeader, noLeader},
@@ -145,6 +158,11 @@ func Classify(where trace.EventType, text string) Cause {
 func IsStreamFull(text string) bool {
 	setting := Classify(trace.JetStreamType, text).Setting
 	return setting == "max_msgs" || setting == "max_bytes"
+}
+
+// IsSubjectFull reports whether the error of a stream says that a subject has reached max_msgs_per_subject.
+func IsSubjectFull(text string) bool {
+	return Classify(trace.JetStreamType, text).Setting == "max_msgs_per_subject"
 }
 
 // ReasonFromTrace returns the reason under which a server counts a delivery that has failed with one of its own

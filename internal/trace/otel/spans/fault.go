@@ -2,8 +2,6 @@ package spans
 
 import (
 	"cmp"
-	"slices"
-	"strings"
 
 	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/trace"
@@ -52,19 +50,15 @@ func findFault(e *trace.Event) fault {
 	return fault{kind: cmp.Or(kind, otherKind), text: e.Error, isFailure: kind != "" && e.Type == trace.InType}
 }
 
-// findStreamFault classifies the error of a stream. Its kinds cut across the drop reasons, which count a failed
-// expectation, and some limits, as any other refusal. [O-27]
+// findStreamFault classifies the error of a stream. [O-27]
 func findStreamFault(text string) fault {
-	hasAny := func(words ...string) bool {
-		return slices.ContainsFunc(words, func(w string) bool { return strings.Contains(text, w) })
-	}
 	kind := otherKind
-	switch {
-	case hasAny("duplicate"):
+	switch cause := drops.Classify(trace.JetStreamType, text); {
+	case cause.Reason == drops.Duplicate:
 		return fault{text: text, isDuplicate: true}
-	case hasAny("mismatch", "expected"):
+	case cause.IsExpectation:
 		kind = "expectation_failed"
-	case hasAny("exceed", "maximum", "insufficient"):
+	case cause.Reason == drops.StreamLimits:
 		kind = "limit_exceeded"
 	}
 	return fault{kind: kind, text: text, isFailure: true}

@@ -25,6 +25,22 @@ func TestErrorTypes(t *testing.T) {
 		trace.JetStreamType: {
 			"msgid is duplicate": "", "last sequence mismatch: 1 vs 2": "expectation_failed", "maximum bytes exceeded": "limit_exceeded",
 			"insufficient resources": "limit_exceeded", "invalid operation on sealed stream": "_OTHER",
+
+			// As nats-server 2.15 sends them, with one replica or three.
+			`expected stream does not match`:                                  "expectation_failed",
+			`last sequence by subject mismatch`:                               "expectation_failed",
+			`last msgid mismatch: "99" vs "1"`:                                "expectation_failed",
+			`missing sequence for expected last sequence per subject (10193)`: "expectation_failed",
+			`JetStream header size exceeds limits for 'A > a'`:                "limit_exceeded",
+			`JetStream message size exceeds limits for 'A > b'`:               "limit_exceeded",
+			`resource limits exceeded for account (10002)`:                    "limit_exceeded",
+			`maximum payload exceeded`:                                        "limit_exceeded",
+
+			// A word within the text decides nothing. The publisher may have chosen it.
+			`last msgid mismatch: "duplicate" vs "1"`:                    "expectation_failed",
+			`rollup value invalid: "maximum"`:                            "_OTHER",
+			`unexpected EOF`:                                             "_OTHER",
+			`atomic publish batch contains duplicate message id (10201)`: "_OTHER",
 		},
 	} {
 		for text, kind := range kinds {
