@@ -8,7 +8,7 @@ import (
 
 var (
 	manualPage = regexp.MustCompile(`^(README|docs/README|docs/(tutorial|how-to|reference)/[^/]+)\.md$`)
-	// olderVersion matches a commit, which is what midge's first releases print, and the usual words for an older release.
+	// olderVersion matches a commit, as midge's first releases print it, and the usual words for an older release.
 	olderVersion = regexp.MustCompile(`\b[0-9a-f]{7,8}\b|(?i)\b(?:old|older|earlier|early|previous)\s+midge\b|` +
 		`\b(?:older|earlier|early|previous)\s+(?:releases?|versions?)\b(?:\s+of\s+\S+)?|\bmidge\s+(?:from\s+before|up\s+to|(?:release|version)\s+(?:that|without))`)
 	// The list of store formats, and the commit at which the benchmarks were run.
