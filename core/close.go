@@ -63,8 +63,8 @@ func (c *Conn) flushForClose(reason protocol.CloseReason) {
 		c.broker.gatewayPings.finishAllOf(c)
 	}
 	c.reportLinkClosing()
-	if c.linkObserver != nil {
-		c.linkObserver.LinkClosing()
+	if o := c.linkObserver.Load(); o != nil {
+		(*o).LinkClosing()
 	}
 	nc := c.Transport()
 	if err := nc.SetReadDeadline(time.Unix(1, 0)); err != nil {

@@ -27,7 +27,6 @@ type Conn struct {
 	tlsFirst      bool                 // TLS began before INFO
 	remoteAccount string               // the other server's name for the account, if it differs from ours; see SetRemoteAccount
 	dialedUser    string               // see SetDialedUser
-	linkObserver  LinkObserver         // nil unless SetLinkObserver was called
 	valve         Valve                // nil on an ordinary server
 	inputEnded    chan struct{}        // closed when the read loop reads no more; nil if it is not an MQTT client
 	startWriter   func()               // writeLoop as a bound method, so that starting it allocates no closure
@@ -66,6 +65,7 @@ type Conn struct {
 	hasEnvelopes        atomic.Bool                        // the remote server understands envelopes
 	leafnodeAccess      atomic.Pointer[LeafnodeAccess]     // nil for other kinds of connection
 	tracePeer           atomic.Pointer[TracePeer]          // nil until the other server has announced itself
+	linkObserver        atomic.Pointer[LinkObserver]       // nil unless SetLinkObserver was called
 	forwardsAPI         atomic.Bool                        // whether a leafnode link may carry JetStream API responses; see SetCarriesJetStreamAPI
 	receivedTraffic     atomicTraffic
 	name                atomic.Pointer[string]

@@ -36,8 +36,9 @@ func (c *Conn) SetRemoteAccount(account string) {
 	}
 }
 
-// SetLinkObserver sets the link's observer. It must be called before Serve.
-func (c *Conn) SetLinkObserver(o LinkObserver) { c.linkObserver = o }
+// SetLinkObserver sets the link's observer. It must be called before Serve. A shutdown may be closing the link
+// already, in which case the observer may not be told.
+func (c *Conn) SetLinkObserver(o LinkObserver) { c.linkObserver.Store(&o) }
 
 // AddInterest adds a subscription that the other server of a link has announced. For a queue group, weight is the
 // number of members. The key identifies the subscription for RemoveInterest; if the key is already in use, only the

@@ -297,10 +297,10 @@ func (p *Publisher) sendToLink(t *linkTarget, m *Msg) string {
 		// Count a drop for the queue groups that did not fit into the control line.
 		p.countRefusedDelivery(m, trace.NotDeliveredControlLine, c)
 	}
-	if len(reply) > 0 && c.linkObserver != nil {
+	if o := c.linkObserver.Load(); o != nil && len(reply) > 0 {
 		isFromNATSClient := m.From.IsClient() && p.conn != nil && p.conn.mqtt == nil
 		if isFromNATSClient {
-			c.linkObserver.NoteRequest(subject, reply)
+			(*o).NoteRequest(subject, reply)
 		}
 	}
 	return p.queueForLink(c, line, m)
