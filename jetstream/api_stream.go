@@ -442,10 +442,11 @@ func purgeStream(r *request, resp *api.PurgeResponse) *api.Error {
 	case q.Seq > max(api.MaxSeq, s.Messages.State().LastSeq+1), q.Filter != "" && !subject.Valid(q.Filter):
 		return api.ErrBadRequest
 	}
+	start := s.PreparePurge(store.Purge{Filter: q.Filter, Seq: q.Seq, Keep: q.Keep})
 	var result *stream.PurgeResult
 	requester := r.describeRequester()
 	purge := func() (uint64, *api.Error) {
-		s.AttributeRemovals(requester, func() { result = s.StartPurge(store.Purge{Filter: q.Filter, Seq: q.Seq, Keep: q.Keep}) })
+		s.AttributeRemovals(requester, func() { result = start() })
 		return result.NumPurged(), nil
 	}
 	if err := r.callAndRecord(s, api.ErrStreamPurgeFailed, purge); err != nil {

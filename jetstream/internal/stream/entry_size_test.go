@@ -79,7 +79,7 @@ func (b *bench) checkUnacked(t *testing.T, numPending, numGivenUp int) {
 }
 
 func purgeEvent(p store.Purge) func(*bench) {
-	return func(b *bench) { b.run(func() { b.call(func() { b.stream.StartPurge(p) }) }) }
+	return func(b *bench) { b.run(func() { b.call(func() { b.stream.PreparePurge(p)() }) }) }
 }
 
 func eachConsumerEvent(do func(*Stream, *consumer.Consumer)) func(*bench) {

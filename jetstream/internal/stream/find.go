@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 
@@ -44,17 +45,19 @@ func requestStartSeq(messages store.Stream, q *api.MsgGetRequest) uint64 {
 	return max(q.Seq, 1)
 }
 
-// PrepareConsumer finds the subjects of a consumer that is about to be created and, if it has the deliver policy
-// last_per_subject, their last messages. The stream goes on storing messages meanwhile. cfg need not be valid. Do not
-// call PrepareConsumer on the stream's goroutine.
+// PrepareConsumer finds the subjects of a consumer that is about to be created. Depending on its deliver policy, it
+// also finds their last messages or counts the pending ones. The stream goes on storing messages meanwhile. cfg need
+// not be valid. Do not call PrepareConsumer on the stream's goroutine.
 func (s *Stream) PrepareConsumer(cfg *api.ConsumerConfig) (p consumer.Preparation) {
 	filters := cfg.Filters()
 	isInvalid := func(f string) bool { return !subject.Valid(f) }
 	st := s.Messages.State()
-	if st.Subjects <= subjects.StepSubjects || len(filters) > maxPreparedFilters || slices.ContainsFunc(filters, isInvalid) {
+	isSmall := st.Subjects <= subjects.StepSubjects && st.Messages <= maxUnpreparedMessages
+	if isSmall || len(filters) > maxPreparedFilters || slices.ContainsFunc(filters, isInvalid) {
 		return p
 	}
 	p.Filter = store.NewFilter(filters...)
+	s.preparePendingCount(cfg, p.Filter)
 	needsList := cfg.DeliverPolicy == api.DeliverLastPerSubject && st.Messages > uint64(st.Subjects)
 	if s.Messages.Prepare(p.Filter, 0) <= subjects.StepSubjects || !needsList {
 		return p
@@ -67,6 +70,20 @@ func (s *Stream) PrepareConsumer(cfg *api.ConsumerConfig) (p consumer.Preparatio
 	}
 	return p
 }
+
+// preparePendingCount counts the messages of a new consumer that starts in the middle of the stream.
+func (s *Stream) preparePendingCount(cfg *api.ConsumerConfig, filter *store.Filter) {
+	switch f := s.FileStore(); {
+	case f == nil || len(filter.Subjects()) == 0 || f.HasConsumer(cmp.Or(cfg.Durable, cfg.Name)):
+	case cfg.DeliverPolicy == api.DeliverByStartSequence:
+		f.PrepareCount(filter, cfg.OptStartSeq)
+	case cfg.DeliverPolicy == api.DeliverByStartTime && cfg.OptStartTime != nil:
+		f.PrepareCount(filter, f.SeqByTime(store.Nanos(*cfg.OptStartTime)))
+	}
+}
+
+// maxUnpreparedMessages is the size up to which a stream with few subjects counts them in a few milliseconds.
+const maxUnpreparedMessages = 1 << 20
 
 // maxPreparedFilters keeps PrepareConsumer from working for a list that validation then refuses as too long.
 const maxPreparedFilters = 10_000

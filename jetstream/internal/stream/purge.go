@@ -3,10 +3,11 @@ package stream
 import (
 	"cmp"
 
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// PurgeResult is the outcome of StartPurge.
+// PurgeResult is the outcome of a purge request.
 type PurgeResult struct {
 	stream *Stream
 	purged uint64
@@ -18,7 +19,7 @@ type PurgeResult struct {
 func (r *PurgeResult) NumPurged() uint64 { return r.purged }
 
 // Wait waits for the purge's last step, and returns the number of messages removed. Call it once, after the turn of
-// StartPurge was committed, and not on the stream's goroutine.
+// its start was committed, and not on the stream's goroutine.
 func (r *PurgeResult) Wait() (purged uint64, err error) {
 	select {
 	case err = <-r.done:
@@ -31,12 +32,24 @@ func (r *PurgeResult) Wait() (purged uint64, err error) {
 	return r.purged, err
 }
 
-// StartPurge runs a purge request, in steps if it is large. Call it on the stream's goroutine.
-func (s *Stream) StartPurge(p store.Purge) *PurgeResult {
+// PreparePurge finds the subjects of a purge request while the stream goes on storing messages. The result, which must
+// be called on the stream's goroutine, runs the purge, in steps if it is large.
+func (s *Stream) PreparePurge(p store.Purge) (start func() *PurgeResult) {
+	matcher := store.NewFilter(cmp.Or(p.Filter, ">"))
+	if subject.Valid(p.Filter) && subject.HasWildcard(p.Filter) {
+		s.Messages.Prepare(matcher, 0)
+		if f := s.FileStore(); f != nil && p.Seq > 0 {
+			f.PrepareCount(matcher, p.Seq)
+		}
+	}
+	return func() *PurgeResult { return s.startPurge(p, matcher) }
+}
+
+func (s *Stream) startPurge(p store.Purge, matcher *store.Filter) *PurgeResult {
 	result := &PurgeResult{stream: s, done: make(chan error, 1)}
 	st := s.Messages.State()
 	filter := cmp.Or(p.Filter, ">")
-	matcher, numMatching := store.NewFilter(filter), st.Messages
+	numMatching := st.Messages
 	if !fitsInOneStep(numMatching, &st) {
 		numMatching = s.Messages.NumPending(matcher, 0)
 	}
@@ -45,7 +58,7 @@ func (s *Stream) StartPurge(p store.Purge) *PurgeResult {
 		empties := filter == ">" && endSeq > st.LastSeq // which the store does without reading anything
 		if !empties && !fitsInOneStep(endSeq-min(endSeq, st.FirstSeq), &st) {
 			result.purged = numMatching - s.Messages.NumPending(matcher, endSeq)
-			s.remover.startRemoval(&longRemoval{kind: removePurged, filter: filter, endSeq: endSeq, result: result, requester: s.remover.requester})
+			s.remover.startRemoval(&longRemoval{kind: removePurged, filter: filter, matcher: matcher, endSeq: endSeq, result: result, requester: s.remover.requester})
 			return result
 		}
 	}

@@ -74,7 +74,7 @@ var alice = &api.RemovalRequester{Kind: "Client", User: "alice"}
 
 func purgeAsAlice(p store.Purge) func(*testing.T, *bench) {
 	return func(_ *testing.T, b *bench) {
-		b.callAndFinish(func() { b.stream.AttributeRemovals(alice, func() { b.stream.StartPurge(p) }) })
+		b.callAndFinish(func() { b.stream.AttributeRemovals(alice, func() { b.stream.PreparePurge(p)() }) })
 	}
 }
 

@@ -116,7 +116,9 @@ func (rm *remover) startRemoval(r *longRemoval) {
 }
 
 func (rm *remover) queueRemoval(r *longRemoval) {
-	r.matcher = store.NewFilter(r.filter)
+	if r.matcher == nil {
+		r.matcher = store.NewFilter(r.filter)
+	}
 	rm.longRemovals = append(rm.longRemovals, r)
 	rm.stream.isRemoving.Store(true)
 }
@@ -253,6 +255,14 @@ func (rm *remover) removeMatching(r *longRemoval) (done bool) {
 	// advisory.
 	rm.list.SetPurging(true)
 	defer rm.list.SetPurging(false)
+	if f := rm.stream.FileStore(); f != nil && r.kind == removePurged {
+		rm.storeForRemoval(r.cause())
+		var err error
+		r.nextSeq, err = f.RemoveMatching(r.matcher, r.nextSeq, r.endSeq, store.Totals{Messages: stepMessages, Bytes: stepBytes})
+		if err == nil {
+			return r.nextSeq >= r.endSeq
+		}
+	}
 	return rm.readNextStep(r, func(m *store.Record) {
 		if r.kind == removePurged || rm.isUnneeded(r.kind, m.Seq, m.Subject) {
 			rm.removeMessage(m.Seq, r.cause())

@@ -112,7 +112,7 @@ func TestRemovalCostIgnoresPendingMessages(t *testing.T) {
 		}},
 		"purge": {remove: func(b *bench) {
 			b.fill(removals, "", key)
-			b.stream.StartPurge(store.Purge{Filter: key(1)})
+			b.stream.PreparePurge(store.Purge{Filter: key(1)})()
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -185,7 +185,7 @@ func TestConsumersFollowRemovals(t *testing.T) {
 				case 2:
 					_ = s.DeleteMsg(s.lastSeq-uint64(rng.IntN(20)), false) // the message may be gone already
 				case 3:
-					s.StartPurge(store.Purge{Filter: []string{"", "s.0.*", subj(0)}[rng.IntN(3)], Keep: uint64(rng.IntN(3) * 5)})
+					s.PreparePurge(store.Purge{Filter: []string{"", "s.0.*", subj(0)}[rng.IntN(3)], Keep: uint64(rng.IntN(3) * 5)})()
 				case 4:
 					c := s.Consumer(fmt.Sprint("C", rng.IntN(2)))
 					next := *c.Config()
@@ -237,7 +237,7 @@ type longRemovalCase struct {
 const longRemovalSize = 6 * stepMessages
 
 func purgeCase(p store.Purge, want uint64, size int) longRemovalCase {
-	return longRemovalCase{start: func(_ *testing.T, s *Stream) *PurgeResult { return s.StartPurge(p) }, want: want, size: size}
+	return longRemovalCase{start: func(_ *testing.T, s *Stream) *PurgeResult { return s.PreparePurge(p)() }, want: want, size: size}
 }
 
 func limitCase(change func(c *api.StreamConfig), want uint64) longRemovalCase {
@@ -402,7 +402,7 @@ func TestLongRemovalIsResumed(t *testing.T) {
 func TestPublishDuringPurge(t *testing.T) {
 	b := newFilledBench(t, longRemovalCase{cfg: api.StreamConfig{MaxMsgs: longRemovalSize}})
 	s := b.stream
-	b.run(func() { b.call(func() { s.StartPurge(store.Purge{Filter: "s.a.*"}) }) })
+	b.run(func() { b.call(func() { s.PreparePurge(store.Purge{Filter: "s.a.*"})() }) })
 	b.fill(1, "", alternatingSubject) // the full stream must not make room by removing the first message on s.b.0
 	b.fill(1, "NATS/1.0\r\nNats-Expected-Last-Subject-Sequence: 0\r\n\r\n", func(int) string { return "s.a.9" })
 	delivered := s.Consumer("A").State().Delivered
@@ -423,7 +423,7 @@ func TestFullDiskDuringPurge(t *testing.T) {
 		b := newFilledBench(t, longRemovalCase{})
 		s := b.stream
 		var result *PurgeResult
-		b.run(func() { b.call(func() { result = s.StartPurge(store.Purge{Filter: "s.a.*"}) }) })
+		b.run(func() { b.call(func() { result = s.PreparePurge(store.Purge{Filter: "s.a.*"})() }) })
 		s.continueRemovals()
 		b.setDiskFull(true)
 		b.send("s.b.0", "", "refused")

@@ -7,9 +7,11 @@ import (
 	"io"
 	"math"
 	"slices"
+	"sync"
 
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
+	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
 // The checkpoint contains the state as of a position in the log, so that Open has to replay only the frames after
@@ -31,11 +33,37 @@ import (
 //	optional, and only after those: setbacks of the timestamps: n, (sequence, nanoseconds)...
 //	              | clock readings of the consumers with pending messages: n, (length, name, time±)...
 
-// encodeCheckpointLocked encodes the whole state, leaving space for the header in front. REQUIRES: wmu and
-// mu, nothing staged, no active segment.
-func (s *Store) encodeCheckpointLocked() []byte {
+// checkpointDraft is the state at one moment. All but the subjects, which may be millions, is encoded already.
+type checkpointDraft struct {
+	head, tail  []byte // the sections before and after the subjects
+	subjects    *subjects.Snapshot
+	numSubjects int
+}
+
+// draftCheckpointLocked captures the whole state. REQUIRES: wmu, mu for writing, nothing staged, no active segment.
+func (s *Store) draftCheckpointLocked() checkpointDraft {
+	return checkpointDraft{s.encodeCheckpointHeadLocked(), s.encodeCheckpointTailLocked(), s.subjects.Snapshot(), s.subjects.NumLive()}
+}
+
+// encode returns the checkpoint, with space for the header in front. lock guards the store's subjects.
+func (d *checkpointDraft) encode(lock sync.Locker) []byte {
+	u := binary.AppendUvarint
+	b := make([]byte, format.CheckpointHeaderBytes, format.CheckpointOverhead+len(d.head)+(d.numSubjects+1)*40+len(d.tail))
+	b = u(append(b, d.head...), uint64(d.numSubjects))
+	d.subjects.Read(lock, func(name []byte, e *subjects.Entry) {
+		b = append(u(b, uint64(len(name))), name...)
+		b = u(u(u(u(b, e.Messages), e.First), e.Last-min(e.First, e.Last)), boolToUint(e.FirstStale))
+	})
+	return append(b, d.tail...)
+}
+
+func (s *Store) encodeCheckpointHeadLocked() []byte {
 	u, v := binary.AppendUvarint, binary.AppendVarint
-	b := make([]byte, format.CheckpointHeaderBytes, format.CheckpointOverhead+256+len(s.segs)*96+s.subjects.Len()*40)
+	size := 256
+	for _, g := range s.segs {
+		size += 96 + 8*len(g.removedBits)
+	}
+	b := make([]byte, 0, size)
 	at := s.logEndLocked()
 	for _, x := range [...]uint64{at.segment, uint64(at.off), s.nextSeq, s.firstLiveSeq} {
 		b = u(b, x)
@@ -60,8 +88,12 @@ func (s *Store) encodeCheckpointLocked() []byte {
 			b = binary.LittleEndian.AppendUint64(b, w)
 		}
 	}
-	b = s.appendSubjectsLocked(b)
-	b = u(b, uint64(len(s.ttls)))
+	return b
+}
+
+func (s *Store) encodeCheckpointTailLocked() []byte {
+	u, v := binary.AppendUvarint, binary.AppendVarint
+	b := u(make([]byte, 0, 256+14*len(s.ttls)), uint64(len(s.ttls)))
 	for _, e := range s.ttls {
 		b = u(v(b, e.Expires), e.Seq)
 	}
@@ -112,21 +144,6 @@ func (s *Store) decodeClocks(v *store.Varints) {
 		v.Rest = rest
 		c.state.ClockReading = v.Int()
 	}
-}
-
-func (s *Store) appendSubjectsLocked(b []byte) []byte {
-	u := binary.AppendUvarint
-	b = u(b, uint64(s.subjects.NumLive()))
-	for id := range s.subjects.Len() {
-		e := s.subjects.Entry(toSubjectID(id))
-		if e.Messages == 0 {
-			continue
-		}
-		name := s.subjects.Name(toSubjectID(id))
-		b = append(u(b, uint64(len(name))), name...)
-		b = u(u(u(u(b, e.Messages), e.First), e.Last-min(e.First, e.Last)), boolToUint(e.FirstStale))
-	}
-	return b
 }
 
 func boolToUint(v bool) uint64 {

@@ -11,7 +11,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// checkpointJob writes a checkpoint that has been encoded, and then removes the files that only the old checkpoint
+// checkpointJob encodes and writes a checkpoint, and then removes the files that only the old checkpoint
 // needed.
 type checkpointJob struct {
 	job
@@ -25,14 +25,15 @@ type checkpointJob struct {
 	numRemoved int // of the obsolete segments
 }
 
-// prepareCheckpoint encodes the state, and returns the job that writes it. REQUIRES: wmu, nothing staged, no active
+// prepareCheckpoint drafts the state, and returns the job that writes it. REQUIRES: wmu, nothing staged, no active
 // segment.
 func (s *Store) prepareCheckpoint() *checkpointJob {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	j := &checkpointJob{at: s.logEndLocked(), loggedBytes: s.loggedSinceCheckpoint, obsolete: slices.Clone(s.obsoleteSegs), undoCount: s.undoCount.Load()}
-	state, streamID := s.encodeCheckpointLocked(), s.streamID
+	draft, streamID := s.draftCheckpointLocked(), s.streamID
 	j.work = func() {
+		state := draft.encode(s.mu.RLocker())
 		s.awaitIndexes() // recovery would have to rebuild them
 		var b []byte
 		b, j.err = format.SealCheckpoint(state, streamID, s.opt.Cipher, s.opt.Key)
@@ -76,7 +77,7 @@ func (s *Store) writeCheckpoint() error {
 	return s.recordCheckpoint(j)
 }
 
-// checkpointBesideWriter writes a checkpoint, and stops the writer only to seal the active segment and to encode the
+// checkpointBesideWriter writes a checkpoint, and stops the writer only to seal the active segment and to draft the
 // state. It returns the result of plan, which it calls at that moment with mu held for reading. Nothing is written
 // unless isDue returns true, which is called with wmu held. The error is ErrUncommitted if staged or uncommitted
 // changes prevent the checkpoint. REQUIRES: maintainMu.

@@ -14,8 +14,6 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
-func toSubjectID(id int) subjects.ID { return subjects.ID(id) }
-
 // defaultMaintainBytes is the default limit on the bytes that one call of Maintain copies.
 const defaultMaintainBytes = 16 << 20
 

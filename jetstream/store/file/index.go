@@ -3,6 +3,7 @@ package file
 import (
 	"crypto/cipher"
 	"fmt"
+	"slices"
 	"sync/atomic"
 
 	"github.com/midge-nats/midge/jetstream/store/file/format"
@@ -145,6 +146,8 @@ func (s *Store) openIndex(g *segment) (*index, error) {
 type indexBuilder struct {
 	rowOf    []uint32      // for each subject ID, 1 + the index of its element in rows; all zero between two segments
 	ids      []subjects.ID // the subject of each message
+	hashes   []uint64      // the hash of each of those
+	numIDs   int           // length of the subject table
 	distinct []hashedSubject
 	rows     []format.IndexRow // for each subject hash, the range of its posting list
 	posts    []format.Position // the positions of the messages, grouped by subject
@@ -153,24 +156,36 @@ type indexBuilder struct {
 // readSubjects copies what groupBySubject needs from the store's state. ids has the subject of each of a segment's
 // messages.
 func (w *indexBuilder) readSubjects(ids []subjects.ID, t *subjects.Table) {
-	if len(w.rowOf) < t.Len() {
-		w.rowOf = make([]uint32, t.Len()+t.Len()/4)
+	w.ids, w.numIDs = append(w.ids[:0], ids...), t.Len()
+	w.hashes = slices.Grow(w.hashes[:0], len(ids))[:len(ids)]
+	for i, id := range ids {
+		if id != subjects.None {
+			w.hashes[i] = t.Entry(id).Hash
+		}
 	}
-	w.ids, w.distinct = append(w.ids[:0], ids...), w.distinct[:0]
-	for _, id := range ids {
+}
+
+// findDistinct lists the subjects that readSubjects has seen. Until the rows are built, rowOf counts their messages.
+func (w *indexBuilder) findDistinct() {
+	if len(w.rowOf) < w.numIDs {
+		w.rowOf = make([]uint32, w.numIDs+w.numIDs/4)
+	}
+	w.distinct = w.distinct[:0]
+	for i, id := range w.ids {
 		if id == subjects.None {
 			continue
 		}
 		if w.rowOf[id] == 0 {
-			w.distinct = append(w.distinct, hashedSubject{t.Entry(id).Hash, id})
+			w.distinct = append(w.distinct, hashedSubject{w.hashes[i], id})
 		}
-		w.rowOf[id]++ // until the rows are built, rowOf counts each subject's messages
+		w.rowOf[id]++
 	}
 }
 
 // groupBySubject groups the positions of the messages that readSubjects has seen, into w.posts and w.rows. Messages
 // whose subject ID is None are left out: they were removed before the segment was sealed.
 func (w *indexBuilder) groupBySubject(ents []format.Position) {
+	w.findDistinct()
 	sortByHash(w.distinct)
 	w.rows = w.rows[:0]
 	start := uint32(0)

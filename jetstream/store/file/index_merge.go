@@ -5,7 +5,6 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/midge-nats/midge/jetstream/store/file/format"
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
@@ -24,7 +23,12 @@ func sortByHash(list []hashedSubject) {
 
 // skipHashesBelow returns the part of a sorted list that begins at hash. It is fast if that skips little.
 func skipHashesBelow(list []hashedSubject, hash uint64) []hashedSubject {
-	end := 1
+	for i := range min(len(list), 16) {
+		if list[i].hash >= hash {
+			return list[i:]
+		}
+	}
+	end := 16
 	for end < len(list) && list[end-1].hash < hash {
 		end *= 2
 	}
@@ -34,24 +38,21 @@ func skipHashesBelow(list []hashedSubject, hash uint64) []hashedSubject {
 // eachSubjectOf calls yield for each subject of a sorted list that the index has, until yield fails. first and count
 // are as for searchPostings.
 func (x *index) eachSubjectOf(list []hashedSubject, yield func(id subjects.ID, first, count int) error) error {
-	var rows positionReader
-	for i := 0; i < x.Rows && len(list) > 0; i++ {
-		n, off := x.LocateRow(i)
-		page, err := rows.readPage(x, n)
-		if err != nil {
-			return err
-		}
-		hash, first, count, err := x.parseRow(page[off:])
-		if err != nil {
-			return err
-		}
-		for list = skipHashesBelow(list, hash); len(list) > 0 && list[0].hash == hash; list = list[1:] {
+	if len(list) == 0 {
+		return nil
+	}
+	isListed := func(hash uint64) bool {
+		list = skipHashesBelow(list, hash)
+		return len(list) > 0 && list[0].hash == hash
+	}
+	return x.eachRow(isListed, func(first, count int) error {
+		for hash := list[0].hash; len(list) > 0 && list[0].hash == hash; list = list[1:] {
 			if err := yield(list[0].id, first, count); err != nil {
 				return err
 			}
 		}
-	}
-	return nil
+		return nil
+	})
 }
 
 // needsIndexScanLocked reports whether finding the messages of g that m matches takes a scan of its index.
@@ -70,10 +71,20 @@ func (s *Store) isWorthSortingLocked(m *subjects.Matcher, numRows int) bool {
 func (s *Store) sortedMatchesLocked(m *subjects.Matcher, from uint64) []hashedSubject {
 	list := make([]hashedSubject, 0, m.MatchNewSubjects(&s.subjects))
 	for id := range m.Each {
-		if e := s.subjects.Entry(id); e.Messages > 0 && e.Last >= from {
-			list = append(list, hashedSubject{e.Hash, id})
-		}
+		list = s.appendIfLiveFromLocked(list, id, from)
 	}
+	return sortDistinctHashes(list)
+}
+
+// appendIfLiveFromLocked appends a subject to list if it has messages at or after from.
+func (s *Store) appendIfLiveFromLocked(list []hashedSubject, id subjects.ID, from uint64) []hashedSubject {
+	if e := s.subjects.Entry(id); e.Messages > 0 && e.Last >= from {
+		return append(list, hashedSubject{e.Hash, id})
+	}
+	return list
+}
+
+func sortDistinctHashes(list []hashedSubject) []hashedSubject {
 	sortByHash(list)
 	return slices.CompactFunc(list, func(a, b hashedSubject) bool { return a.hash == b.hash })
 }
@@ -82,15 +93,31 @@ func (s *Store) sortedMatchesLocked(m *subjects.Matcher, from uint64) []hashedSu
 // index.
 func (g *segment) countSubjectsFrom(list []hashedSubject, from uint64) (n uint64, err error) {
 	c := postingCounter{seg: g, from: from}
-	err = g.idx.eachSubjectOf(list, func(_ subjects.ID, first, count int) error { return c.add(first, count) })
+	err = c.addSorted(list)
 	return c.n, err
 }
 
 // postingCounter counts the live messages at or after from in parts of a sealed segment's posting list.
 type postingCounter struct {
-	seg      *segment
-	from, n  uint64
-	postings positionReader
+	segmentCount
+	seg       *segment
+	from      uint64
+	listsSeqs bool // fill in segmentCount.seqs
+	postings  positionReader
+}
+
+// addSorted counts the postings of the subjects in a sorted list.
+func (c *postingCounter) addSorted(list []hashedSubject) error {
+	c.postings.readsAhead = true
+	defer c.postings.release()
+	return c.seg.idx.eachSubjectOf(list, func(_ subjects.ID, first, count int) error { return c.add(first, count) })
+}
+
+// addMatchingLocked counts the postings of the subjects that m matches.
+func (c *postingCounter) addMatchingLocked(s *Store, m *subjects.Matcher) error {
+	c.postings.readsAhead = true
+	defer c.postings.release()
+	return s.eachMatchingSubjectLocked(m, c.seg, c.add)
 }
 
 // add counts the postings of one subject. It reads them only if some may not count.
@@ -100,14 +127,20 @@ func (c *postingCounter) add(first, count int) error {
 		c.n += uint64(count)
 		return nil
 	}
+	if c.listsSeqs && c.seqs == nil {
+		c.seqs = make([]uint64, (g.lastSeq-g.base)/64+1)
+	}
 	for k := first; k < first+count; k++ {
-		number, off := g.idx.LocatePosting(k)
-		page, err := c.postings.readPage(g.idx, number)
+		p, err := c.postings.posting(g.idx, k)
 		if err != nil {
 			return err
 		}
-		if seq := g.seqOf(format.ParsePosition(page[off:])); seq >= c.from && !g.isRemoved(seq) {
-			c.n++
+		if seq := g.seqOf(p); seq < c.from || g.isRemoved(seq) {
+			continue
+		}
+		c.n++
+		if d := p.SeqDelta(); int(d/64) < len(c.seqs) {
+			c.seqs[d/64] |= 1 << (d % 64)
 		}
 	}
 	return nil

@@ -35,6 +35,9 @@ type filterCursor struct {
 	lastSeq   uint64
 
 	window readAhead // data read ahead from the segment's file
+
+	counts     *segmentCounts // what a count need not read again, or nil
+	takesSteps bool           // a count that would take long fails with errNeedsSteps
 }
 
 // cursorInSteps is like cursorFor, for a caller that does not hold mu. It finds the subjects of a new filter without
@@ -283,10 +286,11 @@ func (s *Store) collectMatchesLocked(c *filterCursor, g *segment, from, last uin
 
 // collectIndexMatchesLocked collects the positions of the matching messages from a sealed segment's index.
 func (s *Store) collectIndexMatchesLocked(c *filterCursor, g *segment) error {
-	runs := 0
+	runs, postings := 0, positionReader{readsAhead: true}
+	defer postings.release()
 	err := s.eachMatchingSubjectLocked(c.match, g, func(first, count int) error {
 		for k := first; k < first+count; k++ {
-			p, err := g.idx.posting(k)
+			p, err := postings.posting(g.idx, k)
 			if err != nil {
 				return err
 			}
@@ -320,24 +324,8 @@ func (s *Store) eachMatchingSubjectLocked(m *subjects.Matcher, g *segment, visit
 		}
 		return nil
 	}
-	for i := range g.idx.Rows {
-		hash, first, count, err := g.idx.subjectRow(i)
-		if err != nil {
-			return err
-		}
-		hit := false
-		s.subjects.EachWithHash(hash, func(id subjects.ID) bool {
-			hit = m.HasID(id)
-			return !hit
-		})
-		if !hit {
-			continue
-		}
-		if err := visit(first, count); err != nil {
-			return err
-		}
-	}
-	return nil
+	m.ExpectHashes(&s.subjects, g.idx.Rows)
+	return g.idx.eachRow(func(hash uint64) bool { return m.HasHash(&s.subjects, hash) }, visit)
 }
 
 // searchPostings finds the first message of one subject whose sequence is at least seq, by binary search in the index
@@ -373,8 +361,7 @@ func (s *Store) firstOfSubjectLocked(id subjects.ID) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	e = s.subjects.Entry(id) // rebuilding an index may have reallocated the subject table
-	e.First, e.FirstStale = seq, false
+	s.subjects.SetFirst(id, seq)
 	return seq, nil
 }
 

@@ -15,6 +15,11 @@ type positionReader struct {
 	idx        *index
 	pageNumber int
 	page       []byte
+
+	// If readsAhead is set, the reader takes a window when it finds that it reads in order; see release.
+	readsAhead bool
+	numInOrder int // how many times in a row it has turned to the next page
+	window     *pageWindow
 }
 
 // at returns the position of the ith message of g, counting removed messages too.
@@ -30,14 +35,12 @@ func (r *positionReader) at(g *segment, i int) (format.Position, error) {
 	return format.ParsePosition(page[off:]), nil
 }
 
-// readPage returns the nth page of an index.
+// readPage returns the nth page of an index. The page is valid until the next use of r.
 func (r *positionReader) readPage(x *index, n int) ([]byte, error) {
 	if r.idx != x || r.pageNumber != n {
-		page, err := x.page(n)
-		if err != nil {
+		if err := r.turnToPage(x, n); err != nil {
 			return nil, err
 		}
-		*r = positionReader{x, n, page}
 	}
 	return r.page, nil
 }
@@ -87,10 +90,19 @@ func (g *segment) searchPosition(seq uint64) (int, error) { return new(positionR
 
 // messageOffset returns the offset of a live message, or 0 if the segment has no live message with this sequence.
 func (g *segment) messageOffset(seq uint64) (off int64, err error) {
+	return new(positionReader).messageOffset(g, seq)
+}
+
+func (r *positionReader) messageOffset(g *segment, seq uint64) (off int64, err error) {
 	if seq < g.base || seq > g.lastSeq || g.isRemoved(seq) {
 		return 0, nil
 	}
-	var r positionReader
+	if g.isGapless() {
+		p, err := r.at(g, int(seq-g.base))
+		if err != nil || g.seqOf(p) == seq {
+			return p.FileOffset(), err
+		}
+	}
 	i, err := r.search(g, seq)
 	if err != nil || i >= g.numPositions() {
 		return 0, err

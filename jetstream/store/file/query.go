@@ -156,18 +156,6 @@ func (s *Store) HasLostLastMessage(f *store.Filter, upTo uint64) bool {
 	return false
 }
 
-// NumPending implements store.Stream.
-func (s *Store) NumPending(f *store.Filter, from uint64) (n uint64) {
-	match := s.cursorInSteps(f).match
-	if err := s.withIndexRetry(func() (err error) {
-		n, err = s.numPendingLocked(&filterCursor{match: match}, from)
-		return err
-	}); err != nil {
-		return 0
-	}
-	return n
-}
-
 // CountDifference implements store.IncrementalStream.
 func (s *Store) CountDifference(f, g *store.Filter) (n int64, ok bool) {
 	m, other := s.cursorInSteps(f).match, s.cursorInSteps(g).match
@@ -198,11 +186,13 @@ func (s *Store) numPendingLocked(c *filterCursor, fromSeq uint64) (n uint64, err
 // countInSegmentsLocked counts the matching messages at or after from. No message after last matches.
 func (s *Store) countInSegmentsLocked(c *filterCursor, from, last uint64) (n uint64, err error) {
 	first := s.findSegment(from)
-	end, numRows := first, 0
-	for ; end < len(s.segs) && s.segs[end].base <= last; end++ {
-		if g := s.segs[end]; s.needsIndexScanLocked(c.match, g) {
-			numRows += g.idx.Rows
-		}
+	end := first
+	for end < len(s.segs) && s.segs[end].base <= last {
+		end++
+	}
+	numRows, cost := s.measureCountLocked(c, s.segs[first:end], from)
+	if c.takesSteps && cost > stepRows {
+		return 0, errNeedsSteps
 	}
 	var sorted []hashedSubject
 	merges := s.isWorthSortingLocked(c.match, numRows)
@@ -210,10 +200,12 @@ func (s *Store) countInSegmentsLocked(c *filterCursor, from, last uint64) (n uin
 		sorted = s.sortedMatchesLocked(c.match, from)
 	}
 	for _, g := range s.segs[first:end] {
-		var k uint64
-		if merges && s.needsIndexScanLocked(c.match, g) {
+		k, isKnown := c.counts.get(g, from)
+		switch {
+		case isKnown:
+		case merges && s.needsIndexScanLocked(c.match, g):
 			k, err = g.countSubjectsFrom(sorted, from)
-		} else {
+		default:
 			k, err = s.countInSegmentLocked(c, g, from, last)
 		}
 		if err != nil {
@@ -251,7 +243,7 @@ func (s *Store) countInSegmentLocked(c *filterCursor, g *segment, from, last uin
 	}
 	if g.idx != nil {
 		counter := postingCounter{seg: g, from: from}
-		err = s.eachMatchingSubjectLocked(c.match, g, counter.add)
+		err = counter.addMatchingLocked(s, c.match)
 		return counter.n, err
 	}
 	if err := s.collectMatchesLocked(c, g, from, last); err != nil {

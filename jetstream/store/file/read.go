@@ -66,6 +66,11 @@ func (s *Store) locateMessage(seq uint64, into *store.Record) (at messageLocatio
 
 // findLocked returns the segment and offset of a live message, or the reason why there is none.
 func (s *Store) findLocked(seq uint64) (*segment, int64, error) {
+	return s.findWithLocked(new(positionReader), seq)
+}
+
+// findWithLocked is like findLocked, for a caller that keeps its place in the index.
+func (s *Store) findWithLocked(r *positionReader, seq uint64) (*segment, int64, error) {
 	switch {
 	case s.closed:
 		return nil, 0, store.ErrClosed
@@ -79,7 +84,7 @@ func (s *Store) findLocked(seq uint64) (*segment, int64, error) {
 		return nil, 0, s.missingErrorLocked(seq)
 	}
 	g := s.segs[i]
-	off, err := g.messageOffset(seq)
+	off, err := r.messageOffset(g, seq)
 	if err == nil && off == 0 {
 		err = s.missingErrorLocked(seq)
 	}

@@ -30,7 +30,7 @@ type messageInfo struct {
 // while mu is held. It reads 64 KiB ahead, because most removals are caused by limits and take the oldest messages in
 // order. REQUIRES: wmu.
 func (s *Store) readMessageInfoLocked(seq uint64) (messageInfo, error) {
-	g, off, err := s.findLocked(seq)
+	g, off, err := s.findWithLocked(&s.removalIndex, seq)
 	if g != nil && errors.Is(err, format.ErrIndex) {
 		err = s.reindexLocked(g)
 		if err == nil {
@@ -43,7 +43,16 @@ func (s *Store) readMessageInfoLocked(seq uint64) (messageInfo, error) {
 		}
 		return messageInfo{}, err
 	}
+	return s.readMessageInfoAtLocked(g, seq, off)
+}
+
+// readMessageInfoAtLocked is like readMessageInfoLocked, for a message that is known to be at offset off of g.
+func (s *Store) readMessageInfoAtLocked(g *segment, seq uint64, off int64) (messageInfo, error) {
+	windowOff := s.removalWindow.off
 	b, err := s.peekFrameLocked(g, off, &s.scratchRecord)
+	if s.removalWindow.off != windowOff && seq == s.firstLiveSeq && s.subjects.IsLarge() {
+		s.prefetchSubjectsLocked(s.removalWindow.buf)
+	}
 	if err == nil {
 		var f messageInfo
 		f, err = s.messageInfoLocked(g, b, off)
@@ -61,6 +70,23 @@ func (s *Store) readMessageInfoLocked(seq uint64) (messageInfo, error) {
 	// The read failed. The message that was to be removed is still there, so the batch must not be
 	// committed.
 	return messageInfo{}, s.markBroken(fmt.Errorf("read message %d: %w", seq, err))
+}
+
+// prefetchSubjectsLocked prepares the removal of the messages in frames. Among millions of subjects, the cache misses
+// of one lookup after another would take half of its time.
+func (s *Store) prefetchSubjectsLocked(frames []byte) {
+	hashes := make([]uint64, 0, 128)
+	for len(frames) > 0 {
+		var name []byte
+		name, frames = format.PeekSubject(frames)
+		if name != nil {
+			hashes = append(hashes, subjects.Hash(s.subjects.Seed, name))
+		}
+		if len(hashes) == cap(hashes) || len(frames) == 0 {
+			s.subjects.Prefetch(hashes)
+			hashes = hashes[:0]
+		}
+	}
 }
 
 // peekFrameLocked reads and verifies the frame at offset off of segment g, from memory or through the read-ahead

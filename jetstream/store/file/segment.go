@@ -145,5 +145,8 @@ func (g *segment) seqOf(p format.Position) uint64 { return g.base + uint64(p.Seq
 // findSegment returns the index in s.segs of the segment that covers seq or, failing that, of the first later
 // segment. It returns len(s.segs) if there is neither.
 func (s *Store) findSegment(seq uint64) int {
+	if len(s.segs) > 0 && s.segs[0].lastSeq >= seq { // as for each message that a limit removes
+		return 0
+	}
 	return sort.Search(len(s.segs), func(i int) bool { return s.segs[i].lastSeq >= seq })
 }

@@ -54,6 +54,7 @@ type Store struct {
 	compressBuf   []byte             // buffer for compression
 	scratchRecord store.Record       // buffer for decoding a message; requires mu locked exclusively, but not wmu
 	removalWindow readAhead          // read-ahead window for removing the oldest messages in order
+	removalIndex  positionReader     // finds those messages
 
 	activeSync *activeSync // nil unless a sync runs without wmu, or its result has yet to be taken
 	// cleanup is the last job with which maintenance has replaced or removed files, or nil. It may take mu.
@@ -202,6 +203,7 @@ func openWithNextSeq(opt Options, nextSeq uint64) (*Store, error) {
 		files: newFileCache(opt.FS, opt.Dir),
 	}
 	s.seqAfterSkip, s.isNextSeqKnown = nextSeq, nextSeq > 0
+	s.removalIndex.readsAhead = true
 	s.compress.Store(opt.Compress)
 	s.lastSync.Store(time.Now().UnixNano())
 	if opt.Redo != nil {

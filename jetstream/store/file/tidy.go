@@ -29,6 +29,7 @@ func (s *Store) releaseResourcesIfIdle() {
 	s.scratchRecord = store.Record{}
 	s.spareBuilder = nil
 	s.removalWindow = readAhead{}
+	s.removalIndex.release()
 	if cap(s.tail.buf) > idleBytes && (s.active == nil || s.writtenEnd == s.active.end) {
 		s.tail = tailBuffer{off: s.writtenEnd}
 	}

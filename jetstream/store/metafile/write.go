@@ -37,9 +37,10 @@ func CreateFile(fs vfs.FS, name string, data []byte, sync bool) error {
 	if err != nil {
 		return err
 	}
-	_, err = f.WriteAt(data, 0)
-	if err == nil && sync {
-		err = f.Sync()
+	if sync {
+		err = writeAndSync(f, data)
+	} else {
+		_, err = f.WriteAt(data, 0)
 	}
 	cerr := f.Close()
 	if err == nil {
@@ -49,4 +50,21 @@ func CreateFile(fs vfs.FS, name string, data []byte, sync bool) error {
 		_ = fs.Remove(name) // best effort; the earlier error is the one to report
 	}
 	return err
+}
+
+// maxUnsyncedBytes limits what one sync gives the disk to do, because the syncs that publishers wait for queue behind
+// it.
+const maxUnsyncedBytes = 8 << 20
+
+// writeAndSync writes data to an empty file, and makes it durable.
+func writeAndSync(f vfs.File, data []byte) error {
+	for off := 0; ; off += maxUnsyncedBytes {
+		end := off + min(maxUnsyncedBytes, len(data)-off)
+		if _, err := f.WriteAt(data[off:end], int64(off)); err != nil {
+			return err
+		}
+		if err := f.Sync(); err != nil || end == len(data) {
+			return err
+		}
+	}
 }

@@ -31,6 +31,7 @@ type Matcher struct {
 	search   *search // the search in progress, or nil
 	scanEnd  int     // the IDs below this value are tested one by one, because a search for them was given up
 	prepared *lastSeqs
+	hashes   *hashFilter // nil unless ExpectHashes has found it worthwhile
 }
 
 // search is a lookup of a Matcher's filters in the table's hash table and order.
@@ -278,7 +279,7 @@ func (m *Matcher) CountDifference(other *Matcher, t *Table) (n int64, ok bool) {
 		own := m.word(i)
 		for differing := own ^ other.word(i); differing != 0; differing &= differing - 1 {
 			bit := bits.TrailingZeros64(differing)
-			count := int64(t.entries[i<<6+bit].Messages)
+			count := int64(t.Entry(ID(i<<6 + bit)).Messages)
 			if own&(1<<bit) != 0 {
 				n += count
 			} else {

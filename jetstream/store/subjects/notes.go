@@ -3,7 +3,7 @@ package subjects
 // SetNote attaches a value to the only message of a subject. It takes 4 bytes for each subject, but only in a table
 // that has notes.
 func (t *Table) SetNote(id ID, note uint32) {
-	if missing := len(t.entries) - len(t.notes); missing > 0 {
+	if missing := t.Len() - len(t.notes); missing > 0 {
 		t.notes = append(t.notes, make([]uint32, missing)...)
 	}
 	t.notes[id] = note

@@ -205,7 +205,10 @@ func TestPageInSteps(t *testing.T) {
 // The order and the notes add at most a third to the table.
 func TestOrderAddsLittleMemory(t *testing.T) {
 	table := deviceTable(100_000)
-	rest, added := len(table.names)+len(table.entries)*int(unsafe.Sizeof(Entry{}))+4*len(table.slots), 0
+	rest, added := table.Len()*int(unsafe.Sizeof(Entry{}))+4*len(table.slots), 0
+	for _, p := range table.pages {
+		rest += len(p.names)
+	}
 	for _, leaf := range table.order.leaves {
 		added += int(unsafe.Sizeof(leaf)) + len(leaf.fence) + 8*cap(leaf.keys)
 	}

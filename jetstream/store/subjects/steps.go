@@ -30,6 +30,30 @@ func (m *Matcher) MatchInSteps(t *Table, lock sync.Locker) int {
 	return m.numMatching
 }
 
+// EachInSteps is like Each, for a caller that does not hold the lock that guards t. It calls yield with the lock held.
+// It returns false if yield has, or if the IDs have changed since MatchInSteps.
+func (m *Matcher) EachInSteps(t *Table, lock sync.Locker, yield func(ID) bool) (isComplete bool) {
+	next := ID(0)
+	runSteps(lock, func() bool {
+		isComplete = m.epoch == t.epoch
+		if !isComplete {
+			return true
+		}
+		visited := 0
+		m.eachFrom(next, func(id ID) bool {
+			visited++
+			if visited > StepSubjects {
+				next = id
+				return false
+			}
+			isComplete = yield(id)
+			return isComplete
+		})
+		return visited <= StepSubjects
+	})
+	return isComplete
+}
+
 // lastSeqs is the result of Matcher.PrepareLastSeqs.
 type lastSeqs struct {
 	epoch uint64
@@ -42,29 +66,14 @@ type lastSeqs struct {
 // has no such message. If it fails, or if the IDs change meanwhile, nothing is prepared.
 func (m *Matcher) PrepareLastSeqs(t *Table, lock sync.Locker, upTo uint64, lastOf func(id ID, upTo uint64) (uint64, error)) {
 	seqs := make([]uint64, 0, m.MatchInSteps(t, lock))
-	next, failed := ID(0), false
-	runSteps(lock, func() bool {
-		failed = m.epoch != t.epoch
-		if failed {
-			return true
+	isComplete := m.EachInSteps(t, lock, func(id ID) bool {
+		seq, err := lastOf(id, upTo)
+		if seq != 0 {
+			seqs = append(seqs, seq)
 		}
-		visited := 0
-		m.eachFrom(next, func(id ID) bool {
-			visited++
-			if visited > StepSubjects {
-				next = id
-				return false
-			}
-			seq, err := lastOf(id, upTo)
-			if seq != 0 {
-				seqs = append(seqs, seq)
-			}
-			failed = err != nil
-			return !failed
-		})
-		return visited <= StepSubjects
+		return err == nil
 	})
-	if !failed {
+	if isComplete {
 		m.prepared = &lastSeqs{epoch: m.epoch, upTo: upTo, seqs: SortSeqs(seqs)}
 	}
 }
@@ -131,7 +140,7 @@ func NewPage(filter string, offset, limit int) *Page {
 // ReadStep reads the next part of the page from t, and reports whether the page is complete.
 func (p *Page) ReadStep(t *Table) (done bool) {
 	_, done = p.walk.advance(t, StepSubjects, func(id ID) {
-		messages := t.entries[id].Messages
+		messages := t.Entry(id).Messages
 		if messages == 0 {
 			return
 		}

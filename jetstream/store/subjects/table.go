@@ -2,15 +2,13 @@
 // and sequences, their order by name, and compiled filters over both.
 // The memory store and the file store both use it.
 //
-// Memory is proportional to the number of subjects, not of messages [J-75]. The names are in one byte slice and the
-// entries in one slice without pointers, so the garbage collector has little to scan, even with a million subjects.
-// The package has no locks; a store guards its table with its own mutex.
+// Memory is proportional to the number of subjects, not of messages [J-75]. The names and the entries are in large
+// slices without pointers, so the garbage collector has little to scan, even with a million subjects. The package has
+// no locks; a store guards its table with its own mutex.
 package subjects
 
 import (
-	"bytes"
 	"math/bits"
-	"slices"
 	"sync/atomic"
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
@@ -36,7 +34,7 @@ type Entry struct {
 	First uint64
 	Last  uint64
 
-	nameOffset uint32 // position of the subject in Table.names
+	nameOffset uint32 // position of the subject in page.names
 	nameBytes  uint16
 	FirstStale bool
 }
@@ -57,11 +55,10 @@ type Table struct {
 	// set before the first Intern.
 	Seed uint64
 
-	names   []byte  // all subjects, concatenated
-	entries []Entry // indexed by ID
-	// slots is an open-addressing hash table. Each slot holds an ID plus 1, or 0 if it is free. The length is a power
-	// of two, and at most 3/4 of the slots are in use.
-	slots   []uint32
+	pages   []page
+	numIDs  int
+	slots   slots
+	growth  growth
 	numLive int // number of subjects with at least one message
 	// epoch identifies the numbering of the subjects. It is 0 in an empty table, and otherwise unique in the process,
 	// because a store that reloads its state replaces its table under the Matchers of its consumers.
@@ -71,80 +68,59 @@ type Table struct {
 	order         order
 	isLoading     bool // new subjects are not added to order; see Load
 	hasEmptyToken bool // some subject has an empty token, and so matches no filter
+
+	snapshot   *Snapshot // the latest one, or nil
+	prefetched uint32    // keeps the compiler from dropping the reads of Prefetch
 }
+
+// pageSubjects is the number of subjects in a full page.
+const pageSubjects = 4096
+
+// page has the subjects with consecutive IDs. A table grows by pages, because copying one slice with millions of
+// entries would stop the stream.
+type page struct {
+	entries []Entry
+	names   []byte // the subjects, concatenated
+}
+
+func (p *page) name(e *Entry) []byte { return p.names[e.nameOffset : e.nameOffset+uint32(e.nameBytes)] }
 
 // NumLive returns the number of subjects with at least one message.
 func (t *Table) NumLive() int { return t.numLive }
 
 // Len returns the number of assigned IDs. Every valid ID is less than Len.
-func (t *Table) Len() int { return len(t.entries) }
+func (t *Table) Len() int { return t.numIDs }
 
 // Epoch returns a number that changes whenever the IDs become invalid.
 func (t *Table) Epoch() uint64 { return t.epoch }
 
-// Entry returns the entry of an ID. The pointer is valid until the next Intern.
-func (t *Table) Entry(id ID) *Entry { return &t.entries[id] }
+// Entry returns the entry of an ID. The pointer is valid until the next Intern. While a Snapshot is read, the caller
+// may change the entry only after SubtractMessages.
+func (t *Table) Entry(id ID) *Entry { return &t.pages[id/pageSubjects].entries[id%pageSubjects] }
 
 // Name returns the subject of an ID. The caller must not modify the returned slice.
 func (t *Table) Name(id ID) []byte {
-	e := &t.entries[id]
-	return t.names[e.nameOffset : e.nameOffset+uint32(e.nameBytes)]
+	p := &t.pages[id/pageSubjects]
+	return p.name(&p.entries[id%pageSubjects])
 }
 
 // Get returns the ID of a subject, and reports whether the subject is in the table.
 func (t *Table) Get(name []byte) (ID, bool) {
-	id, _ := t.find(Hash(t.Seed, name), name)
+	id := t.find(Hash(t.Seed, name), name)
 	return id, id != None
-}
-
-// find returns the ID of a subject and its slot. If the subject is not in the table, find returns None and the free
-// slot in which to insert it.
-func (t *Table) find(hash uint64, name []byte) (ID, int) {
-	if len(t.slots) == 0 {
-		return None, 0
-	}
-	mask := len(t.slots) - 1
-	for i := int(hash) & mask; ; i = (i + 1) & mask {
-		slot := t.slots[i]
-		if slot == 0 {
-			return None, i
-		}
-		if id := ID(slot - 1); t.entries[id].Hash == hash && bytes.Equal(t.Name(id), name) {
-			return id, i
-		}
-	}
-}
-
-// EachWithHash calls yield for each subject with the given hash, until yield returns false. In practice at most one
-// subject has a given hash.
-func (t *Table) EachWithHash(hash uint64, yield func(ID) bool) {
-	if len(t.slots) == 0 {
-		return
-	}
-	mask := len(t.slots) - 1
-	for i := int(hash) & mask; t.slots[i] != 0; i = (i + 1) & mask {
-		if id := ID(t.slots[i] - 1); t.entries[id].Hash == hash && !yield(id) {
-			return
-		}
-	}
 }
 
 // Intern returns the ID of a subject, and assigns the next ID if the subject is new. A new subject takes about 60
 // bytes of memory plus the length of its name.
 func (t *Table) Intern(name []byte) ID {
-	t.reserveSlots(len(t.entries) + 1)
 	hash := Hash(t.Seed, name)
-	id, slot := t.find(hash, name)
+	id := t.find(hash, name)
 	if id != None {
 		return id
 	}
-	id = ID(len(t.entries))
-	t.entries = append(t.entries, Entry{Hash: hash, nameOffset: uint32(len(t.names)), nameBytes: uint16(len(name))})
-	t.names = append(t.names, name...)
-	t.slots[slot] = uint32(id) + 1
-	if id == 0 {
-		t.epoch = lastEpoch.Add(1)
-	}
+	t.growSlots()
+	id = t.appendEntry(hash, name)
+	t.slots.insert(hash, id)
 	t.hasEmptyToken = t.hasEmptyToken || !subject.Matches(name, ">")
 	if !t.isLoading {
 		t.insertInOrder(id)
@@ -155,44 +131,34 @@ func (t *Table) Intern(name []byte) ID {
 // Load calls restore, which adds about n subjects with RestoreEntry and must not use a Matcher. That is faster than
 // adding them outside of Load.
 func (t *Table) Load(n int, restore func()) {
-	t.beginLoad(n)
+	t.isLoading = true
+	t.reserveSlots(t.Len() + n)
 	restore()
 	t.isLoading = false
 	t.rebuildOrder()
 }
 
-// beginLoad makes space for n more subjects, and stops maintaining t.order.
-func (t *Table) beginLoad(n int) {
-	t.isLoading = true
-	if n > 0 {
-		t.entries = slices.Grow(t.entries, n+n/16) // with some to spare, or the next new subject would copy them all
-		t.reserveSlots(len(t.entries) + n)
+// appendEntry assigns the next ID to a subject.
+func (t *Table) appendEntry(hash uint64, name []byte) ID {
+	switch {
+	case t.numIDs == 0:
+		t.epoch = lastEpoch.Add(1)
+		t.pages = []page{{}} // most streams have few subjects, so the first page grows as needed
+	case t.numIDs%pageSubjects == 0:
+		nameBytes := len(t.pages[len(t.pages)-1].names)
+		t.pages = append(t.pages, page{make([]Entry, 0, pageSubjects), make([]byte, 0, nameBytes+nameBytes/32)})
 	}
-}
-
-// reserveSlots makes the hash table large enough for n subjects.
-func (t *Table) reserveSlots(n int) {
-	if 4*n <= 3*len(t.slots) {
-		return
-	}
-	size := 64
-	for 4*n > 3*size {
-		size *= 2
-	}
-	t.slots = make([]uint32, size)
-	mask := len(t.slots) - 1
-	for id := range t.entries {
-		i := int(t.entries[id].Hash) & mask
-		for t.slots[i] != 0 {
-			i = (i + 1) & mask
-		}
-		t.slots[i] = uint32(id) + 1
-	}
+	p := &t.pages[len(t.pages)-1]
+	p.entries = append(p.entries, Entry{Hash: hash, nameOffset: uint32(len(p.names)), nameBytes: uint16(len(name))})
+	p.names = append(p.names, name...)
+	t.numIDs++
+	return ID(t.numIDs - 1)
 }
 
 // AddMessage records a new message on a subject. Its sequence must be higher than the subject's earlier sequences.
 func (t *Table) AddMessage(id ID, seq uint64) {
-	e := &t.entries[id]
+	t.saveForSnapshot(id)
+	e := t.Entry(id)
 	if e.Messages == 0 {
 		e.First, e.FirstStale = seq, false
 		t.numLive++
@@ -206,7 +172,8 @@ func (t *Table) AddMessage(id ID, seq uint64) {
 // messages. If the subject's first message was removed, the caller must update First or set FirstStale. If its last
 // message was removed, the caller must update Last.
 func (t *Table) SubtractMessages(id ID, n uint64) bool {
-	e := &t.entries[id]
+	t.saveForSnapshot(id)
+	e := t.Entry(id)
 	if e.Messages == 0 {
 		return false
 	}
@@ -221,26 +188,33 @@ func (t *Table) SubtractMessages(id ID, n uint64) bool {
 	return true
 }
 
+// SetFirst records the exact first sequence of a subject.
+func (t *Table) SetFirst(id ID, seq uint64) {
+	t.saveForSnapshot(id)
+	e := t.Entry(id)
+	e.First, e.FirstStale = seq, false
+}
+
 // NeedsCompaction reports whether Compact, which rebuilds the whole table, is worthwhile: the table is large, and most
 // of its subjects have no messages.
 func (t *Table) NeedsCompaction() bool {
-	return len(t.entries) > 1024 && len(t.entries) > 2*t.numLive
+	return t.Len() > 1024 && t.Len() > 2*t.numLive
 }
 
 // Compact removes the subjects that have no messages, and renumbers the rest. It returns a slice that maps each old
 // ID to its new ID, or to None if the subject was removed.
 func (t *Table) Compact() []ID {
 	next := Table{Seed: t.Seed}
-	next.beginLoad(t.numLive)
-	ids := make([]ID, len(t.entries))
-	for id := range t.entries {
-		e := t.entries[id]
+	ids := make([]ID, t.Len())
+	for id := range ID(t.Len()) {
+		e := *t.Entry(id)
 		if e.Messages == 0 {
 			ids[id] = None
 			continue
 		}
-		ids[id] = next.Intern(t.Name(ID(id)))
-		n := &next.entries[ids[id]]
+		ids[id] = next.appendEntry(e.Hash, t.Name(id))
+		next.hasEmptyToken = next.hasEmptyToken || (t.hasEmptyToken && !subject.Matches(t.Name(id), ">"))
+		n := next.Entry(ids[id])
 		e.nameOffset, e.nameBytes = n.nameOffset, n.nameBytes
 		*n = e
 	}
@@ -251,7 +225,8 @@ func (t *Table) Compact() []ID {
 			}
 		}
 	}
-	next.numLive, next.isLoading = t.numLive, false
+	next.reserveSlots(next.Len())
+	next.numLive = t.numLive
 	*t = next
 	return ids
 }
@@ -260,7 +235,8 @@ func (t *Table) Compact() []ID {
 // stale is set, the first sequence is only a lower bound.
 func (t *Table) RestoreEntry(name []byte, messages, first, last uint64, stale bool) {
 	id := t.Intern(name)
-	e := &t.entries[id]
+	t.saveForSnapshot(id)
+	e := t.Entry(id)
 	if e.Messages == 0 && messages > 0 {
 		t.numLive++
 	}

@@ -28,10 +28,12 @@ const (
 	PageBytes      = 4096
 	pageDataBytes  = PageBytes - tagBytes - checksumBytes
 	entryBytes     = 8
-	rowBytes       = 16
 	entriesPerPage = pageDataBytes / entryBytes
-	rowsPerPage    = pageDataBytes / rowBytes
+	rowsPerPage    = pageDataBytes / RowBytes
 )
+
+// RowBytes is the size of an IndexRow in a page.
+const RowBytes = 16
 
 var indexMagic = [8]byte{'M', 'I', 'D', 'G', 'E', 'I', 'D', 'X'}
 
@@ -130,7 +132,7 @@ func (h *IndexHeader) LocateEntry(i int) (page, off int) {
 
 // LocateRow returns the number of the page that holds the ith IndexRow, and the row's offset in that page.
 func (h *IndexHeader) LocateRow(i int) (page, off int) {
-	return 1 + pagesFor(h.Entries, entriesPerPage) + i/rowsPerPage, i % rowsPerPage * rowBytes
+	return 1 + pagesFor(h.Entries, entriesPerPage) + i/rowsPerPage, i % rowsPerPage * RowBytes
 }
 
 // LocatePosting returns the number of the page that holds the ith post (a message position in the subjects' posting

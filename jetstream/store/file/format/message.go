@@ -111,6 +111,25 @@ func MessageSeq(f Frame) (seq uint64, ok bool) {
 	return h.seq, ok
 }
 
+// PeekSubject returns the subject of the frame with which b begins, and the bytes after that frame. It verifies
+// nothing, so the result is only a hint. The subject is nil unless the frame is an unencrypted message, and rest is nil
+// if b has no whole frame.
+func PeekSubject(b []byte) (subject, rest []byte) {
+	if len(b) < FrameOverhead {
+		return nil, nil
+	}
+	n := FrameLen(b)
+	if n == 0 || n > len(b) {
+		return nil, nil
+	}
+	f := Frame(b[:n])
+	start := unencryptedBytes(KindMessage, f.Flags())
+	if f.Kind() != KindMessage || f.Encrypted() || start > n {
+		return nil, b[n:]
+	}
+	return f[start:min(n, start+int(binary.LittleEndian.Uint16(f.Body())))], b[n:]
+}
+
 // IsMessageWithSeq reports whether head, the first MinMessageSize bytes of a frame, begins a message with the sequence
 // seq.
 func IsMessageWithSeq(head []byte, seq uint64) bool {

@@ -1,0 +1,68 @@
+package file
+
+import (
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/subjects"
+)
+
+// RemoveMatching is one step of a purge with a filter. It removes the matching messages in [from, end) in order, and
+// logs them as Remove does. It stops when it has removed as much as limit or has searched for as long, and returns the
+// sequence at which to continue; that is end after the last step.
+//
+// It does not deal with damage. After an error, the caller continues from next with Next and Remove, which do.
+func (s *Store) RemoveMatching(f *store.Filter, from, end uint64, limit store.Totals) (next uint64, err error) {
+	c := s.cursorInSteps(f)
+	s.wmu.Lock()
+	defer s.wmu.Unlock()
+	if err := s.ensureSpaceForNonMessageFrame(); err != nil {
+		return from, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	before, cost := s.totals, 0
+	next, last, _ := s.matchBoundsLocked(c.match, max(from, s.firstLiveSeq))
+	for cost < stepRows && before.Messages-s.totals.Messages < limit.Messages && before.Bytes-s.totals.Bytes < limit.Bytes {
+		i := s.findSegment(next)
+		if i == len(s.segs) || next >= end || next > last {
+			return end, nil
+		}
+		g := s.segs[i]
+		if c.seg != g {
+			cost += s.searchCostLocked(c.match, g)
+		}
+		next, err = s.removeNextMatchLocked(c, g, next, end)
+		if err != nil {
+			return next, err
+		}
+	}
+	return min(next, end), nil
+}
+
+// removeNextMatchLocked removes the first matching message of g in [from, end), if there is one, and returns the
+// sequence at which to continue.
+func (s *Store) removeNextMatchLocked(c *filterCursor, g *segment, from, end uint64) (next uint64, err error) {
+	if g.numLive == 0 {
+		return g.lastSeq + 1, nil
+	}
+	c.match.MatchNewSubjects(&s.subjects)
+	p, found, err := s.nextInSegmentLocked(c, g, from, s.nextSeq-1)
+	seq := g.seqOf(p)
+	switch {
+	case err != nil:
+		return from, err
+	case !found || seq >= end:
+		return g.lastSeq + 1, nil
+	}
+	f, err := s.readMessageInfoAtLocked(g, seq, p.FileOffset())
+	switch {
+	case err != nil:
+		return seq, err
+	case f.subjectID == subjects.None:
+		return seq, store.ErrLost
+	case c.match.MatchesSubject(s.subjects.Name(f.subjectID)): // another subject may have the same hash
+		s.listAndRemoveLocked(seq, &f)
+		s.beginBatch()
+		s.batch.removedSeqs = append(s.batch.removedSeqs, seq)
+	}
+	return seq + 1, nil
+}
