@@ -17,7 +17,7 @@ const behindRatio = 0.95
 const behindHeading = "**other workloads in which midge can be behind**"
 
 // longWorkloads take too long for findWorkloadsBehind, as outageWorkloads do.
-var longWorkloads = []string{"js-r3-rest", "js-r3-failover", "js-r3-consumers-kill", "js-r3-catch-up", "limit-consumers"}
+var longWorkloads = []string{"js-r3-rest", "js-r3-failover", "js-r3-consumers-kill", "js-r3-catch-up", "limit-consumers", "grown", "grown-r3"}
 
 // listFiguresBehind returns those of a row's figures in which a binary is behind the reference.
 func (r metricsByBinary) listFiguresBehind(own, reference string) (list []string) {
