@@ -141,7 +141,11 @@ func (c *Conn) NotifyOpened() {
 }
 
 // setGrant replaces the connection's user, permissions and limits with those in g.
+// If the permissions change, the requests that were received under the old ones may no longer be answered.
 func (c *Conn) setGrant(g *Grant) {
+	if old := c.grant.Load(); old != nil && old.Permissions.MayRespond() && !old.Permissions.Equal(g.Permissions) {
+		defer c.forgetResponsePermissions() // once the new permissions apply to deliveries
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	before := c.grant.Swap(g)

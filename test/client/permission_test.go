@@ -191,3 +191,29 @@ func TestAllowResponsesExpire(t *testing.T) {
 		t.Error("the right to respond did not end")
 	})
 }
+
+// A service may answer its open requests after a reload, unless that has changed its permissions. [P-19] [A-3]
+func TestChangedPermissionsEndAllowedResponses(t *testing.T) {
+	t.Parallel()
+	const config = `authorization { users: [
+		{user: all, password: pw}
+		{user: svc, password: pw, permissions: {subscribe: "svc", allow_responses: {max: %d}}}
+	]}`
+	srv := harness.StartEmbedded(t, fmt.Sprintf(config, 5))
+	all := harness.Connect(t, srv, nats.UserInfo("all", "pw"))
+	svc, errs := connectCollectingViolations(t, srv, "svc")
+	requests, responses := harness.Subscribe(t, svc, "svc"), harness.Subscribe(t, all, "reply")
+	if err := all.PublishRequest("svc", "reply", nil); err != nil {
+		t.Fatal(err)
+	}
+	harness.Next(t, requests)
+
+	srv.Reload(t, fmt.Sprintf(config, 5))
+	harness.Publish(t, svc, "reply", "allowed")
+	harness.Expect(t, responses, "reply", "allowed")
+
+	srv.Reload(t, fmt.Sprintf(config, 1))
+	harness.Publish(t, svc, "reply", "denied")
+	expectViolation(t, errs, `permissions violation for publish to "reply"`)
+	harness.ExpectNothing(t, all, responses)
+}

@@ -4,6 +4,7 @@ package access
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -113,6 +114,14 @@ func denyCarriers(denied []subjectRule) (rules []subjectRule) {
 
 // Rules returns the rules from which p was compiled.
 func (p *Permissions) Rules() Rules { return p.rules }
+
+// Equal reports whether p and o were compiled from the same rules. Either may be nil.
+func (p *Permissions) Equal(o *Permissions) bool {
+	if p == nil || o == nil {
+		return p == o
+	}
+	return reflect.DeepEqual(p.rules, o.rules)
+}
 
 func parseSubjectRules(entries []string) ([]subjectRule, error) {
 	rules := make([]subjectRule, 0, len(entries))
