@@ -56,6 +56,7 @@ type clusterEngine struct {
 
 	remoteUsage      rpc.RemoteUsage
 	leaderSizes      leaderSizes
+	isLoaded         atomic.Bool // the streams on disk have been opened
 	caughtUp         atomic.Bool // the meta group and all replicas have caught up since startup; see healthTimeout
 	draining         atomic.Bool // the server is about to stop; see HandOver
 	metaLeaderSeenAt mono.Atomic // when the meta group last had a leader
@@ -97,6 +98,7 @@ func (e *Engine) startCluster() error {
 		Broker: e.broker,
 		Server: e.opts.ServerName, System: e.system.Name(), ClusterSize: e.opts.ClusterSize, CountServers: e.opts.CountServers, Log: e.log, Place: ce.localPlacementInfo,
 		Store:       file.Options{FS: e.opts.FS, Dir: dir, Cipher: e.opts.Cipher, Key: e.opts.Key, PreviousKey: e.opts.PreviousKey, DiskFull: e.reserve.isFull, Go: e.broker.Go},
+		IsLoading:   func() bool { return !ce.isLoaded.Load() },
 		Unsynced:    !e.opts.SyncAlways,
 		Send:        ce.rpc.SendRaftMessage,
 		Broadcast:   func(m []byte) { ce.rpc.Send(rpc.AnnounceSubject, m) },
@@ -245,6 +247,7 @@ func (e *Engine) startClusterGoroutines() {
 	if ce == nil {
 		return
 	}
+	ce.isLoaded.Store(true)
 	ce.workers.Go("jetstream startup", ce.finishStartup)
 	ce.workers.Go("jetstream cluster maintenance", ce.maintain)
 	e.broker.Go("jetstream offers", func() { group.Every(maintenanceInterval, ce.stop, e.catalogs.RequestMissingAssignments) })

@@ -113,7 +113,8 @@ func (node *Node) maintainMeta(others []*Peer) {
 		node.leaderlessSeconds++
 		node.secondsSinceSync++
 	}
-	if node.hasMetaLeader(others) {
+	isLoading := node.opt.IsLoading != nil && node.opt.IsLoading()
+	if isLoading || node.hasMetaLeader(others) {
 		node.leaderlessSeconds = 0
 	}
 	var members []raft.Member

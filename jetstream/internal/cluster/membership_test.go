@@ -250,3 +250,19 @@ func TestPlacementOnMemberOfflineSinceStartup(t *testing.T) {
 		}
 	})
 }
+
+// A server that takes long to open its streams has not looked for the others yet, and does not call them lost.
+func TestLoadingServerAdvisesNoRescue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, _ := startCluster(t, 3, "N1", "N2", "N3")
+		n.stopAll()
+		n.start("N1")
+		for _, isLoading := range []bool{true, false} {
+			n.isLoading.Store(isLoading)
+			n.wait(2 * leaderlessTimeoutSeconds * time.Second)
+			if log := strings.Join(n.logs["N1"].Lines(), "\n"); strings.Contains(log, "js rescue") == isLoading {
+				t.Fatalf("loading: %t, log:\n%s", isLoading, log)
+			}
+		}
+	})
+}

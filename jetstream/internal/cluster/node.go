@@ -38,6 +38,9 @@ type Options struct {
 	Store file.Options
 	// Unsynced is set if replicated streams may acknowledge messages before they are synced.
 	Unsynced bool
+	// IsLoading reports whether the server is still opening its streams. It may have no routes yet, so that time does
+	// not count as time without a meta leader. It may be nil.
+	IsLoading func() bool
 	// Place returns this server's resources and tags. Other servers use them to decide whether to place streams here.
 	Place func() PlacementInfo
 	// Send delivers a message to Node.Receive on the named server, as part of the batch of p, and must not retain the

@@ -30,6 +30,7 @@ type network struct {
 	logs        map[string]*testutil.Log
 	committed   map[string]map[meta.Key]string // the committed stream IDs that each server has seen
 
+	isLoading       atomic.Bool  // the servers are still opening their streams
 	framesSent      atomic.Int64 // frames sent
 	revertedServers chan string  // servers that have found out that their disk is an old copy
 
@@ -106,7 +107,8 @@ func (n *network) start(names ...string) {
 		node, err := Open(Options{
 			Broker: core.New(new(group.Group), n.logs[name]),
 			Server: name, ClusterSize: n.clusterSize, Store: file.Options{FS: n.disks[name], Dir: "cluster"}, Log: n.logs[name],
-			Place: func() PlacementInfo { return PlacementInfo{Cluster: "C"} },
+			IsLoading: n.isLoading.Load,
+			Place:     func() PlacementInfo { return PlacementInfo{Cluster: "C"} },
 			Send: func(_ *core.Publisher, server string, m []byte) {
 				n.framesSent.Add(1)
 				m = slices.Clone(m)
