@@ -103,6 +103,9 @@ func (rs *streamRestore) run() {
 	resp := &api.StreamCreateResponse{Response: api.Response{Type: api.TypeOf("stream_create")}}
 	err := rs.runWithPanicRecovery(func() error { return rs.createStreamFromArchive(&resp.StreamInfo) })
 	rs.account.numRestores.Add(-1)
+	if err != nil { // the client may have given up, and not get the response
+		rs.engine.log.Warnf("JetStream stream '%s > %s' is not restored, after %d bytes: %q", rs.account.name, rs.config.Name, rs.receiver.Bytes(), err)
+	}
 	rs.receiver.Close(err != nil)
 	if errors.Is(err, api.ErrClusterNotAvail) {
 		resp.Error = api.ErrClusterNotAvail // this error code tells clients that they may retry

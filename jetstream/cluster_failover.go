@@ -59,8 +59,9 @@ func (ce streamLeaders) Describe(account, name string) failover.Stream {
 	if a == nil {
 		return failover.Stream{}
 	}
+	hasMajority := !ce.lacksMajority(a.Members) || !ce.lacksMajority(listPossibleLeaders(a))
 	return failover.Stream{
-		ID: a.ID, CanElect: !ce.lacksMajority(a.Members) || !ce.lacksMajority(listPossibleLeaders(a)), IsReplicated: a.Group != "",
+		ID: a.ID, CanElect: hasMajority && ce.engine.HasAccount(account), IsReplicated: a.Group != "",
 		IsInCluster: slices.ContainsFunc(a.Members, ce.isDirect), NoAck: a.StreamConfig.NoAck, DuplicateWindow: a.StreamConfig.Duplicates,
 	}
 }

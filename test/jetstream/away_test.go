@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/midge-nats/midge/test/harness"
@@ -126,5 +127,38 @@ func TestRefusalsLeaveTimeForTheLeader(t *testing.T) {
 				return err
 			})
 		}
+	})
+}
+
+// Once an account has lost JetStream, its publishers do not wait for a leader. [JC-140]
+func TestAccountWithoutJetStreamAwaitsNoLeader(t *testing.T) {
+	harness.Simulate(t, func(t *testing.T) {
+		s := startCluster(t, 3, 0)
+		s.fill(s.clients[0], "S", 3)
+		for i, srv := range s.servers {
+			srv.Reload(t, strings.Replace(s.config(i), "jetstream { max_file: 2MB, max_mem: 1MB },", "", 1))
+		}
+		for i, nc := range s.conns {
+			for j, other := range s.conns { // the leader's unsubscription arrives before these
+				harness.AwaitDelivery(t, nc, other, fmt.Sprintf("probe.%d.%d", i, j))
+			}
+			if _, err := nc.Request("S", nil, time.Second); !errors.Is(err, nats.ErrNoResponders) {
+				t.Errorf("a publish gets %v, want no responders", err)
+			}
+		}
+	})
+}
+
+// The log says why a restore has failed whose client has stopped sending.
+func TestAbandonedRestoreIsLogged(t *testing.T) {
+	harness.Simulate(t, func(t *testing.T) {
+		s := startCluster(t, 3, 0)
+		_, err := s.conns[0].Request("$JS.API.STREAM.RESTORE.S", []byte(`{"config":{"name":"S","storage":"file"}}`), time.Minute)
+		check(t, err)
+		harness.WaitUntil(t, "a server logs the failure", func() bool {
+			return slices.ContainsFunc(s.servers, func(srv harness.Server) bool {
+				return strings.Contains(srv.Log(), "'A > S' is not restored, after 0 bytes")
+			})
+		})
 	})
 }

@@ -29,7 +29,7 @@ type Cluster interface {
 // Stream is the state of a stream. The zero value stands for a deleted one.
 type Stream struct {
 	ID              string // differs from that of an earlier stream with the same name
-	CanElect        bool   // a majority of its servers is online
+	CanElect        bool   // a majority of its servers is online, and its account has JetStream
 	IsReplicated    bool
 	IsInCluster     bool // it has a replica on this server, or behind a route
 	NoAck           bool
