@@ -213,6 +213,29 @@ func TestPullAtTheConsumerKeepsItsLimits(t *testing.T) {
 	}
 }
 
+// The followers learn of a further pull on a known inbox. With too small a rest, a library that counts its pending
+// messages would never pull again. [JC-52]
+func TestSecondPullOutlivesTheClientsLeader(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c := newTrio(t, withJetStream)
+		leader := c.nodes[2]
+		leader.createPulled(true, object{})
+		b := newInbox(t, leader.connect(nats.NoReconnect()), nats.NewInbox())
+		for _, batch := range []string{"2", "5"} {
+			b.send(pullSubject, batch)
+			time.Sleep(time.Second)
+		}
+		leader.client.Close()
+		leader.kill()
+		b = newInbox(t, c.nodes[0].connect(), b.subject)
+		b.expectNothing()
+		for i := range 10 {
+			b.client.Publish("S", []byte(strconv.Itoa(i+1)))
+		}
+		b.expectOnly(1, 7)
+	})
+}
+
 // A keep request gives a client nothing that a pull would not: neither another consumer nor another account. [JC-161]
 func TestKeepRequestStaysWithItsConsumerAndAccount(t *testing.T) {
 	inBubble(t, func(t *testing.T) {

@@ -57,6 +57,7 @@ type pullTracker struct {
 	scanning    atomic.Bool               // a scan is scheduled or running
 	reportedAt  atomic.Pointer[time.Time] // when the pulls were last reported; nil if that list was empty
 	reported    catchup.WaitingPulls      // the last list sent to the followers; only the running scan may use it
+	rests       map[string]pullmsg.Rest   // of reported, by reply subject
 
 	mu       sync.Mutex           // guards the field below
 	received catchup.WaitingPulls // the last list received from the leader
@@ -123,6 +124,17 @@ func (p *pullTracker) isResendDue() bool {
 	return at != nil && time.Since(*at) >= pullResendInterval
 }
 
+// hasGrown reports whether an inbox asks for more than the followers know. They must learn that at once. A library that
+// counts its pending messages would wait for the difference forever.
+func (p *pullTracker) hasGrown(rests map[string]pullmsg.Rest) bool {
+	for reply, rest := range rests {
+		if !p.rests[reply].Request.Size().Covers(rest.Request.Size()) {
+			return true
+		}
+	}
+	return false
+}
+
 // schedulePullListResendIfDue schedules a scan if it is time to send the list of pulls to the followers again.
 func (rep *Replica) schedulePullListResendIfDue() {
 	if rep.pulls.isResendDue() {
@@ -155,11 +167,11 @@ func (rep *Replica) sendWaitingPullsIfDue() {
 	}
 	mustSend := !slices.EqualFunc(now.ReplySubjects, p.reported.ReplySubjects, bytes.Equal)
 	if !mustSend && len(now.ReplySubjects) > 0 {
-		mustSend = now.Term != p.reported.Term || p.isResendDue()
+		mustSend = now.Term != p.reported.Term || p.isResendDue() || p.hasGrown(rests)
 	}
 	if mustSend {
 		now.Rests = encodeRests(now.ReplySubjects, rests)
-		p.reported = now
+		p.reported, p.rests = now, rests
 		p.numReported.Store(int64(len(now.ReplySubjects)))
 		p.reportedAt.Store(nil)
 		if len(now.ReplySubjects) > 0 {
