@@ -267,6 +267,18 @@ func TestOrdinaryServerHasNoControlAPI(t *testing.T) {
 	d.call("messages", "status 1")
 }
 
+// A question about streams is asked in the account of the applications, unlike one about a subject.
+func TestDevServerExplainsStreams(t *testing.T) {
+	t.Parallel()
+	streams := writeTempFile(t, "streams.json", `{"name":"JOBS","consumers":[{"durable_name":"w","ack_policy":"explicit"}]}`)
+	url := newDevProcess(t, t.TempDir(), "--streams", streams).start().connect().ConnectedUrl()
+	for _, args := range []string{"--all-streams", "--stream JOBS --consumer w"} {
+		if out := runCommand("explain " + args + " -s " + url); !strings.HasPrefix(out, "JOBS > w") {
+			t.Errorf("midge explain %s:\n%s", args, out)
+		}
+	}
+}
+
 // The response to an advance names a client that has not acknowledged its delivery. [B-4]
 func TestDevClockWarnsOfSilentClient(t *testing.T) {
 	t.Parallel()

@@ -18,9 +18,12 @@ import (
 	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/investigate/diagnosis"
 	"github.com/midge-nats/midge/internal/investigate/diagnosis/report"
-	"github.com/midge-nats/midge/internal/investigate/explain"
 	"github.com/midge-nats/midge/jetstream/api"
 )
+
+// consumersClientName differs from explain.ClientName, with which a development server would admit the command to the
+// system account, where there are no streams.
+const consumersClientName = "midge explain --stream"
 
 // consumerFlags select the consumers that midge explain looks at. [I-10] [I-11]
 type consumerFlags struct {
@@ -83,7 +86,7 @@ func (p *program) explainConsumers(f *explainFlags) error {
 
 func (p *program) askAboutConsumers(f *explainFlags) (isHealthy bool, err error) {
 	ctx, q := context.Background(), &f.consumers
-	client, err := q.jetStream.connect(&f.connect, explain.ClientName, f.timeout)
+	client, err := q.jetStream.connect(&f.connect, consumersClientName, f.timeout)
 	if err != nil {
 		return false, err
 	}
