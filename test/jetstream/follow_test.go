@@ -150,6 +150,21 @@ func TestFollowReportsLateAnswers(t *testing.T) {
 	}
 }
 
+// [D-40]
+func TestFollowReportsAnAckAfterTheLastAckWait(t *testing.T) {
+	for _, retention := range []jetstream.RetentionPolicy{jetstream.LimitsPolicy, jetstream.WorkQueuePolicy} {
+		runFollowScene(t, "", jetstream.StreamConfig{Retention: retention}, func(t *testing.T, s *followScene) {
+			c := s.addConsumer(jetstream.ConsumerConfig{Durable: "c", AckWait: time.Second, MaxDeliver: 1})
+			s.publish("1m")
+			m := fetch(t, c, 1)[0]
+			s.expect("stored c", "deliver c#1", "timeout c#1 worker", "max_deliveries c#1 worker")
+			time.Sleep(10 * time.Second) // simulated
+			check(t, m.Ack())
+			s.expect("ack c#1 worker", "end done")
+		})
+	}
+}
+
 func TestFollowReportsEachMessageOfACumulativeAck(t *testing.T) {
 	runFollowScene(t, "", jetstream.StreamConfig{Retention: jetstream.InterestPolicy}, func(t *testing.T, s *followScene) {
 		c := s.addConsumer(jetstream.ConsumerConfig{Durable: "c", AckPolicy: jetstream.AckAllPolicy})

@@ -260,7 +260,7 @@ func (c *Consumer) endAttempt(e *trace.Life, end End, next State) {
 		own.Ended = e.Time
 		own.Delay = e.Delay
 	case end == Acknowledged && c.State != Handled, end == Termination && c.isOpen():
-		own.LateEnd = end
+		own.LateEnd, own.LateEnded = end, e.Time
 	case next == Waiting:
 		return // about an attempt that is over
 	}

@@ -18,6 +18,8 @@ const (
 	MaxRows      = 1000
 )
 
+const mirrorNote = "A mirror keeps the time of the original, so whether the message waited for the mirror or for its consumer is unknown."
+
 // RowKind says what a row of a chart is about.
 type RowKind string
 
@@ -155,6 +157,9 @@ func (c *Chart) addStored(s *Stored, depth int, from time.Duration) {
 	}
 	c.Rows = append(c.Rows, row)
 	consumers := sortConsumers(s)
+	if s.HasTimeOfOrigin && len(consumers) > 0 && !slices.Contains(c.Notes, mirrorNote) {
+		c.Notes = append(c.Notes, mirrorNote)
+	}
 	for _, consumer := range consumers[:min(len(consumers), MaxConsumers)] {
 		c.addConsumer(s, consumer, depth+1)
 	}
@@ -197,6 +202,9 @@ func (c *Chart) addConsumer(s *Stored, consumer *Consumer, depth int) {
 	}
 	var rows []Row
 	idleSince, number := s.Time, uint64(0)
+	if s.HasTimeOfOrigin {
+		idleSince = time.Time{}
+	}
 	for _, a := range attempts {
 		if a.Number > number+1 {
 			rows = append(rows, Row{End: wording.CountThousands(a.Number-number-1, "attempt") + " not shown", Status: Unknown})
@@ -278,7 +286,7 @@ func (c *Chart) makeStateRow(s *Stored, consumer *Consumer, idleSince time.Time)
 	case state == Untold && end != EndUnknown:
 		row = Row{End: string(EndUnknown), Status: Unknown}
 	case state == Handled && late != nil:
-		row = Row{Client: late.Client.String(), End: "acknowledged late", Status: Done}
+		row = Row{Client: late.Client.String(), End: "acknowledged late", Status: Done, Took: formatKnown(late.duration())}
 	case state == Handled && end != Acknowledged && end != Sent:
 		row = Row{End: string(Acknowledged), Status: Done}
 	default:

@@ -112,7 +112,10 @@ func (t *tally) addStored(h *Headline, s *Stored, p *placement) {
 		h.Handled++
 		t.isUntimed = t.isUntimed || c.settledAt().IsZero() || s.Time.IsZero()
 		at := p.at(s, c.settledAt())
-		own := at - p.stored[s] // the consumer of an effect is not slow because its message came late
+		own := at - p.stored[s]                       // the consumer of an effect is not slow because its message came late
+		if s.HasTimeOfOrigin && len(c.Attempts) > 0 { // nor is that of a mirror
+			own = between(c.Attempts[0].Start, c.settledAt())
+		}
 		if len(t.finishes) == 0 || own > slices.Max(t.finishes) {
 			h.slowest, t.slowestServer = c, s.Server
 		}
@@ -276,6 +279,9 @@ func (a Attempt) describeDuration(server string) string {
 	client, took := "its client", wording.SpacedLatency(a.duration())
 	if name := a.Client.String(); name != "" {
 		client = "client " + quote(name)
+	}
+	if a.End == TimedOut && a.LateEnd == "" { // how long the client had it is unknown
+		return "an attempt with " + client + " timed out after " + took
 	}
 	if server != "" && a.Client.Server == server {
 		return client + " had it for " + took

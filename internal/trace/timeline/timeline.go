@@ -44,6 +44,8 @@ type Stored struct {
 	Server          string // that has stored it, and measures the attempts
 	// Time is when it was stored. It is by the clock of the stream's server, as are all times below it.
 	Time time.Time
+	// HasTimeOfOrigin is set if Time is that of the original, which a mirror keeps. When the copy arrived is unknown.
+	HasTimeOfOrigin bool
 	// After is the time from the publish until then. It is 0 for a copy.
 	After time.Duration
 	// CopiedBy is set for a copy: to trace.LifeMirror or trace.LifeSource, or trace.LifeCopy if it may be either.
@@ -118,11 +120,12 @@ type Attempt struct {
 	End          End
 	Delay        time.Duration // that a refusal has asked for
 	// LateEnd is Acknowledged or Termination if its client has settled the message so after the attempt had ended.
-	LateEnd End
+	LateEnd   End
+	LateEnded time.Time
 }
 
-// duration returns how long the attempt took, or 0 if that is unknown.
-func (a Attempt) duration() time.Duration { return between(a.Start, a.Ended) }
+// duration returns how long the attempt took, up to a late answer if there was one, or 0 if that is unknown.
+func (a Attempt) duration() time.Duration { return between(a.Start, cmp.Or(a.LateEnded, a.Ended)) }
 
 // findLongest returns the attempt that took longest, and of equal ones the last. The list must not be empty.
 func findLongest(attempts []Attempt) Attempt {

@@ -271,3 +271,13 @@ func FuzzBuild(f *testing.F) {
 		}
 	})
 }
+
+func TestAckWaitIsNotTheTimeOfTheClient(t *testing.T) {
+	for acked, want := range map[uint64]string{1: "client `anna` had it for 2 s.", 2: "client `anna` timed out after 1.5 s."} {
+		m := buildOrder(storedEvent("a"), event(trace.LifeDeliver, ms, "a", 1, "anna"), event(trace.LifeTimeout, 1501*ms, "a", 1, ""),
+			event(trace.LifeRedeliver, 1501*ms, "a", 2, "bert"), event(trace.LifeAck, 2001*ms, "a", acked, ""))
+		if got := m.Headline().Slowest; !strings.HasSuffix(got, want) {
+			t.Errorf("got %q, want the end %q", got, want)
+		}
+	}
+}

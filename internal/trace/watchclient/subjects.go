@@ -40,13 +40,25 @@ type durationBucket struct {
 	longest time.Duration
 }
 
-func (all subjectSummaries) add(r *watch.Result) {
-	subject, most := r.Subject, maxSummarySubjects
+// nameRow returns the row of a subject, if there is room for it.
+func nameRow(subject string) string {
 	for _, prefix := range [...]string{"_INBOX.", "_R_."} { // each of these subjects occurs once
 		if strings.HasPrefix(subject, prefix) {
-			subject = prefix + ">"
+			return prefix + ">"
 		}
 	}
+	return subject
+}
+
+// addFailure counts the later failure of a result that has been added. all may be nil.
+func (all subjectSummaries) addFailure(r *watch.Result) {
+	if s := cmp.Or(all[nameRow(r.Subject)], all[otherSubjects]); s != nil {
+		s.failed++
+	}
+}
+
+func (all subjectSummaries) add(r *watch.Result) {
+	subject, most := nameRow(r.Subject), maxSummarySubjects
 	if r.Failed {
 		most *= 2
 	}

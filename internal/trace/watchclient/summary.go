@@ -48,8 +48,12 @@ type pathSummary struct {
 
 func (s *pathSummary) mean() time.Duration { return s.total / time.Duration(max(s.numTimed, 1)) }
 
-// addTimeline keeps the timeline of a result that is an example.
+// addTimeline counts a message that a consumer has failed to handle, and keeps the timeline of an example.
 func (s *summary) addTimeline(r *watch.Result, m *timeline.Message) {
+	if !r.Failed && m.Headline().Status == timeline.Failed {
+		s.numFailed++
+		s.subjects.addFailure(r)
+	}
 	for _, paths := range []map[string]*pathSummary{s.delivered, s.failed} {
 		for _, p := range paths {
 			if p.example == r {

@@ -21,7 +21,7 @@ type MessageFollower interface {
 	ReportCopies(c *Consumer, lastSeq uint64)
 }
 
-// reportEvent passes an event of a pending message to the stream, if that follows any message.
+// reportEvent passes an event of a message to the stream, if that follows any message.
 func (c *Consumer) reportEvent(l trace.Life) {
 	if f := c.env.Follower; f != nil {
 		f.ReportEvent(c, l)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/trace"
 )
 
 // maxAckedRepeats limits the messages with several deliveries that a consumer remembers after their acknowledgement.
@@ -83,6 +84,7 @@ func (c *Consumer) recordAckAfterEnding(t AckTokens) {
 			c.recordLateAck(wait+time.Duration(c.env.Clock.Now()-e.at), wait, true)
 		}
 		e.kind, e.at = endedThenAcked, c.env.Clock.Now()
+		c.reportEvent(trace.Life{Type: trace.LifeAck, Seq: t.StreamSeq, Deliveries: t.Deliveries})
 		c.stream.RecordLateAck(t.StreamSeq, c.name, "")
 	case e == nil && count > 0:
 		c.recordEnding(ending{seq: t.StreamSeq, deliveries: count, kind: endedThenAcked})

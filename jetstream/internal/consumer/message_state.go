@@ -74,6 +74,8 @@ func (c *Consumer) describeEnding(s *api.ConsumerMessageState, e *ending) {
 		s.State, s.Detail = api.StateAcknowledged, "late, after the consumer had given it up"
 		if e.kind == endedByRemovalThenAcked {
 			s.Detail = "after the stream had removed it"
+		} else if e.failure == failedByTimeout {
+			s.LastFailure = api.FailedByTimeout
 		}
 		s.Time, s.Deliveries = new(clock.UnixTime(e.at)), e.deliveries
 		return

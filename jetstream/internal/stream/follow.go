@@ -57,6 +57,8 @@ type followedConsumer struct {
 	deliveries uint64
 	unnamed    []uint64 // the latest deliveries whose client has not been reported
 	isFinished bool
+	// mayAckLate is set from a timeout until a client settles the message, which it can do after max_deliver too.
+	mayAckLate bool
 }
 
 // start begins to follow the message at seq, which has just been committed.
@@ -191,10 +193,15 @@ func (m *followedMessage) awaitsClient() bool {
 	return !m.isOverdue && slices.ContainsFunc(m.consumers, func(c followedConsumer) bool { return len(c.unnamed) > 0 })
 }
 
+// isSettled reports whether all consumers have finished with the message, and no late acknowledgement can change how.
+func (m *followedMessage) isSettled() bool {
+	return m.isFinished() && !slices.ContainsFunc(m.consumers, func(c followedConsumer) bool { return c.mayAckLate })
+}
+
 // endFinished ends the messages that have been finished in this turn. Until its end, they may have further events.
 func (f *messageFollower) endFinished() {
 	for _, m := range f.changed {
-		if m.isFinished() && !m.awaitsClient() {
+		if m.isSettled() && !m.awaitsClient() {
 			f.end(m, trace.FollowDone)
 		}
 	}
@@ -252,8 +259,12 @@ func (f *messageFollower) check(now int64) {
 	for _, m := range slices.Clone(f.messages) {
 		f.checkConsumers(m)
 		switch {
-		case !m.isFinished():
-			f.endReaders(m, trace.FollowTimeLimit, func(r followReader) bool { return r.deadline <= now })
+		case !m.isSettled():
+			reason := trace.FollowTimeLimit
+			if m.isFinished() {
+				reason = trace.FollowDone
+			}
+			f.endReaders(m, reason, func(r followReader) bool { return r.deadline <= now })
 			f.endReaders(m, trace.FollowLost, func(r followReader) bool { return unread[r.feed] })
 		case m.awaitsClient():
 			m.isOverdue = true

@@ -58,11 +58,14 @@ func (f *messageFollower) ReportEvent(c *consumer.Consumer, l trace.Life) {
 	switch fc := m.findConsumer(c); {
 	case l.Type == trace.LifeRemove:
 		f.endRemoved(m, store.CauseUnknown)
-	case fc == nil || fc.isFinished:
+	case fc == nil:
+	case fc.isFinished && !(fc.mayAckLate && l.Type == trace.LifeAck):
 	case fc.IsCopy && l.Type == trace.LifeAck:
 		f.publishCopy(m, fc)
 	case !fc.IsCopy:
-		fc.isFinished = l.Type == trace.LifeAck || l.Type == trace.LifeTerm || l.Type == trace.LifeMaxDeliveries
+		isSettled := l.Type == trace.LifeAck || l.Type == trace.LifeTerm
+		fc.isFinished = isSettled || l.Type == trace.LifeMaxDeliveries
+		fc.mayAckLate = !isSettled && (fc.mayAckLate || l.Type == trace.LifeTimeout)
 		f.publishAttempt(m, fc, c, l)
 	}
 }
@@ -183,7 +186,7 @@ func (f *messageFollower) checkConsumers(m *followedMessage) {
 }
 
 func (f *messageFollower) publishSkip(m *followedMessage, fc *followedConsumer, reason string) {
-	fc.isFinished = true
+	fc.isFinished, fc.mayAckLate = true, false
 	f.publish(m, trace.Life{Type: trace.LifeSkip, Consumer: fc.Name, Deliveries: fc.deliveries, Reason: reason})
 	f.changed = append(f.changed, m)
 }
