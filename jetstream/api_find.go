@@ -23,7 +23,7 @@ const (
 	// maxFindResponseBytes limits a response if max_payload is larger.
 	maxFindResponseBytes = 256 << 10
 	// findEnvelopeBytes is the space for the members of a response other than its two lists.
-	findEnvelopeBytes = 406
+	findEnvelopeBytes = 445
 )
 
 // findMessages handles STREAM.FIND.

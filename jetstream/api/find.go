@@ -56,6 +56,8 @@ type FindResponse struct {
 	// InMemory is set for memory storage. ServerStarted is when the stream's server started, if it has only one.
 	InMemory      bool      `json:"in_memory,omitempty"`
 	ServerStarted time.Time `json:"server_started,omitzero"`
+	// Now is the time by the stream's clock, which the times of its messages are by.
+	Now time.Time `json:"now,omitzero"`
 
 	Messages []FoundMessage `json:"messages,omitempty"`
 	// Next is the FindRequest.Before of the next step, or 0 if the search is complete.

@@ -71,6 +71,8 @@ type Progress struct {
 	Messages             uint64 // how many the servers have read
 	Matches              int
 	BackTo               time.Time // of the oldest message read
+
+	now time.Time // by the clock of that message's stream
 }
 
 // Search is one search.
@@ -230,7 +232,7 @@ func (s *Search) runSteps(ctx context.Context, stream string, q api.FindRequest,
 		covered.InMemory = resp.InMemory
 		covered.ServerStarted = resp.ServerStarted
 		if !resp.BackTo.IsZero() {
-			covered.BackTo = resp.BackTo
+			covered.BackTo, covered.now = resp.BackTo, resp.Now
 		}
 		covered.Complete = resp.Next == 0
 		if covered.Complete || (q.Limit > 0 && len(resp.Messages) >= q.Limit) {
@@ -268,7 +270,7 @@ func (s *Search) addResponse(stream string, resp *api.FindResponse, accept func(
 		facts.copiedTo, facts.moreCopies = resp.CopiedTo, resp.MoreCopies
 	}
 	for _, found := range resp.Messages {
-		m, at := &Message{FoundMessage: found, Redacted: resp.Redacted, facts: facts}, position{stream, found.Seq}
+		m, at := &Message{FoundMessage: found, Redacted: resp.Redacted, facts: facts, now: resp.Now}, position{stream, found.Seq}
 		if s.found[at] == nil && (accept == nil || accept(m)) {
 			s.found[at] = m
 		}
@@ -276,7 +278,7 @@ func (s *Search) addResponse(stream string, resp *api.FindResponse, accept func(
 	p := &s.progress
 	p.Messages, p.Matches = p.Messages+resp.Searched, len(s.found)
 	if p.BackTo.IsZero() || (!resp.BackTo.IsZero() && resp.BackTo.Before(p.BackTo)) {
-		p.BackTo = resp.BackTo
+		p.BackTo, p.now = resp.BackTo, resp.Now
 	}
 	return true
 }

@@ -61,7 +61,8 @@ type Message struct {
 	MissingCopies []MissingCopy `json:"missing_copies,omitempty"`
 
 	facts           *streamFacts
-	recordedSubject string // the whole stored subject of a removed message according to a drop, or ""
+	now             time.Time // by the stream's clock; zero if its server does not say
+	recordedSubject string    // the whole stored subject of a removed message according to a drop, or ""
 }
 
 // MarshalJSON implements json.Marshaler. A message that is known to have no id has an empty one.
@@ -97,6 +98,8 @@ type Coverage struct {
 	Created       time.Time `json:"created,omitzero"`
 	InMemory      bool      `json:"in_memory,omitempty"`
 	ServerStarted time.Time `json:"server_started,omitzero"`
+
+	now time.Time // as in Message
 }
 
 // The values of Unknown.What.

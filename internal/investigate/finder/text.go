@@ -81,7 +81,7 @@ func (t *resultText) writeMessage(m *Message, duplicates []*drops.Entry) {
 	}
 	var facts []string
 	if !m.Time.IsZero() && !t.wasNeverStored(m) {
-		facts = append(facts, "stored "+t.clockAndAge(m.Time))
+		facts = append(facts, "stored "+t.clockAndAgeAt(m.Time, m.now))
 	}
 	if m.Damaged {
 		facts = append(facts, "damaged on disk")
@@ -186,9 +186,9 @@ func (t *resultText) describeRemoval(m *Message) string {
 		text = strings.TrimSuffix(text, ",") + " (acknowledged),"
 	}
 	if !r.RemovedAfter.IsZero() && t.clock(r.RemovedAfter) != t.clock(r.RemovedAt) {
-		text += " between " + t.clock(r.RemovedAfter) + " and " + t.clockAndAge(r.RemovedAt)
+		text += " between " + t.clock(r.RemovedAfter) + " and " + t.clockAndAgeAt(r.RemovedAt, m.now)
 	} else {
-		text += " at " + t.clockAndAge(r.RemovedAt)
+		text += " at " + t.clockAndAgeAt(r.RemovedAt, m.now)
 	}
 	switch {
 	case r.Limit > 0 && r.RemovedBy == api.RemovedByMaxAge:
@@ -373,7 +373,7 @@ func describeParty(p *drops.Party) string {
 func FormatProgress(p Progress, now time.Time) string {
 	t := resultText{now: now}
 	streams := fmt.Sprintf("%s (%d done)", wording.Count(p.Streams, "stream"), p.StreamsDone)
-	return fmt.Sprintf("Searching: %s; %d found", t.describeExtent(p.Messages, streams, p.BackTo), p.Matches)
+	return fmt.Sprintf("Searching: %s; %d found", t.describeExtent(p.Messages, streams, p.BackTo, p.now), p.Matches)
 }
 
 // clock returns the local time of day, with the date unless that is today's.
@@ -385,8 +385,11 @@ func (t *resultText) clock(at time.Time) string {
 	return at.Format(time.DateTime)
 }
 
-func (t *resultText) clockAndAge(at time.Time) string {
-	return fmt.Sprintf("%s (%s ago)", t.clock(at), wording.Age(t.now.Sub(at)))
+func (t *resultText) clockAndAge(at time.Time) string { return t.clockAndAgeAt(at, t.now) }
+
+// clockAndAgeAt is for a time by a stream's clock, which reads now. That is zero if it is unknown.
+func (t *resultText) clockAndAgeAt(at, now time.Time) string {
+	return fmt.Sprintf("%s (%s ago)", t.clock(at), wording.Age(cmp.Or(now, t.now).Sub(at)))
 }
 
 // formatName makes the name of a server or client safe to print, and shortens it if it is a server id.

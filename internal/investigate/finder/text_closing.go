@@ -40,11 +40,11 @@ func (t *resultText) writeNothingFound() {
 func (t *resultText) writeCoverage() {
 	r := t.result
 	var messages, damaged uint64
-	var oldest time.Time
+	var oldest, now time.Time
 	for _, c := range r.Searched {
 		messages, damaged = messages+c.Messages, damaged+c.Damaged
 		if oldest.IsZero() || (!c.BackTo.IsZero() && c.BackTo.Before(oldest)) {
-			oldest = c.BackTo
+			oldest, now = c.BackTo, c.now
 		}
 	}
 	switch streams := wording.Count(len(r.Searched), "stream"); {
@@ -53,7 +53,7 @@ func (t *resultText) writeCoverage() {
 	case messages == 0 && len(r.Searched) > 0 && !r.IsEmpty() && !slices.ContainsFunc(r.Messages, isStored): // what was found is from the records of removals and drops
 		fmt.Fprintf(t, "Searched %s, and found no stored message.", streams)
 	default:
-		fmt.Fprintf(t, "Searched %s.", t.describeExtent(messages, streams, oldest))
+		fmt.Fprintf(t, "Searched %s.", t.describeExtent(messages, streams, oldest, now))
 	}
 	t.WriteString(t.describeDropCoverage() + "\n")
 	if damaged > 0 {
@@ -100,10 +100,10 @@ func (t *resultText) describeDropCoverage() string {
 
 func isStored(m *Message) bool { return m.Removal == nil }
 
-func (t *resultText) describeExtent(messages uint64, streams string, oldest time.Time) string {
+func (t *resultText) describeExtent(messages uint64, streams string, oldest, now time.Time) string {
 	text := wording.CountThousands(messages, "message") + " in " + streams
 	if !oldest.IsZero() {
-		text += ", back to " + t.clockAndAge(oldest)
+		text += ", back to " + t.clockAndAgeAt(oldest, now)
 	}
 	return text
 }

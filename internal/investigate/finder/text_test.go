@@ -150,3 +150,27 @@ func TestFindNamesOnlyYoungAndMemoryStreams(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestAgesAreByTheClockOfTheStream(t *testing.T) {
+	m := &Message{now: testNow.Add(time.Hour + 20*time.Second), FoundMessage: api.FoundMessage{
+		Stream: "S", Seq: 1, Time: testNow.Add(time.Hour), Consumers: []api.ConsumerMessageState{{Name: "c", State: api.StateWaiting}},
+	}}
+	got := FormatResult(&Result{Messages: []*Message{m}}, &Query{}, ConnectFlags{}, testNow)
+	if !strings.Contains(got, "stored 15:40:30 (20s ago)") || !strings.Contains(strings.Join(strings.Fields(got), " "), "waiting 20 s") {
+		t.Error(got)
+	}
+}
+
+func TestWayToAMirrorIsNoWaitForItsConsumer(t *testing.T) {
+	attempt := api.Attempt{Delivery: 1, Start: testNow, Duration: time.Second, End: api.AttemptAcknowledged}
+	for _, isMirror := range []bool{false, true} {
+		m := &Message{FoundMessage: api.FoundMessage{
+			Stream: "COPY", Seq: 1, Time: testNow.Add(-17 * time.Second), CopyOf: &api.CopyOrigin{Mirror: isMirror, External: true},
+			Consumers: []api.ConsumerMessageState{{Name: "c", State: api.StateAcknowledged, Attempts: []api.Attempt{attempt}}},
+		}}
+		got := FormatResult(&Result{Messages: []*Message{m}}, &Query{}, ConnectFlags{}, testNow)
+		if strings.Contains(got, "17 s") == isMirror || strings.Contains(got, "A mirror keeps") != isMirror {
+			t.Error(got)
+		}
+	}
+}

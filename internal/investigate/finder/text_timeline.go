@@ -60,21 +60,17 @@ func buildTimelines(found []*Message, now time.Time) (messages []*timeline.Messa
 	return messages
 }
 
-// measureAge returns the time since m was stored, by the stream's clock if a running attempt tells that.
+// measureAge returns the time since m was stored, by the stream's clock if its server tells that.
 func (m *Message) measureAge(now time.Time) time.Duration {
 	if m.Time.IsZero() {
 		return 0
 	}
-	for _, c := range m.Consumers {
-		if n := len(c.Attempts); n > 0 && c.Attempts[n-1].End == api.AttemptOpen && c.Attempts[n-1].Duration > 0 && !c.Attempts[n-1].Start.IsZero() {
-			now = c.Attempts[n-1].Start.Add(c.Attempts[n-1].Duration)
-		}
-	}
-	return now.Sub(m.Time)
+	return cmp.Or(m.now, now).Sub(m.Time)
 }
 
 func (m *Message) buildStored() *timeline.Stored {
 	s := &timeline.Stored{Stream: m.Stream, Seq: m.Seq, Time: m.Time, ListsConsumers: m.listsAllConsumers()}
+	s.HasTimeOfOrigin = m.CopyOf != nil && m.CopyOf.Mirror
 	for i := range m.Consumers {
 		c := &m.Consumers[i]
 		if state, matches := m.judgeConsumer(c); matches {
@@ -146,8 +142,8 @@ func buildConsumer(c *api.ConsumerMessageState, state timeline.State) *timeline.
 			attempt.Ended = a.Start.Add(a.Duration)
 		}
 		if a.AcknowledgedAfter > 0 && !a.Start.IsZero() {
-			attempt.LateEnd = timeline.Acknowledged
-			built.Settled = cmp.Or(built.Settled, a.Start.Add(a.AcknowledgedAfter))
+			attempt.LateEnd, attempt.LateEnded = timeline.Acknowledged, a.Start.Add(a.AcknowledgedAfter)
+			built.Settled = cmp.Or(built.Settled, attempt.LateEnded)
 		}
 		built.Attempts = append(built.Attempts, attempt)
 	}

@@ -19,6 +19,8 @@ type Stream interface {
 
 // Leader is what only the stream's goroutine knows.
 type Leader interface {
+	// Now returns the stream's time, in Unix nanoseconds.
+	Now() int64
 	// LastCommittedSeq returns the sequence of the last committed message.
 	LastCommittedSeq() uint64
 	// FindMsgID looks an id up in the duplicate window. It returns the message's sequence, and when it was stored, in

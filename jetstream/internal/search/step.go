@@ -66,7 +66,10 @@ func (x *Step) Run() error {
 	}
 	s := x.stream
 	var upTo, committed uint64
-	isCommitted, err := s.AskLeader(func(l Leader) { upTo, committed = s.Messages.State().LastSeq, l.LastCommittedSeq() })
+	isCommitted, err := s.AskLeader(func(l Leader) {
+		upTo, committed = s.Messages.State().LastSeq, l.LastCommittedSeq()
+		x.response.Now = clock.UnixTime(l.Now())
+	})
 	if err != nil {
 		return err
 	}
