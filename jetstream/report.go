@@ -65,7 +65,7 @@ func (e *Engine) Jsz(o api.JszOptions) *api.Jsz {
 		p.StreamsLed, p.ConsumersLed = e.countLedStreams(), led
 	}
 	if o.Causes {
-		p.Causes = reportCauses(accounts, o.Problems)
+		p.Causes = e.reportCauses(accounts, o.Problems)
 	}
 	if o.ExplainConsumer != "" {
 		p.Explanation = e.explainForOperator(o)

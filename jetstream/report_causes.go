@@ -1,11 +1,14 @@
 package jetstream
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/midge-nats/midge/internal/investigate/diagnosis"
 	"github.com/midge-nats/midge/internal/investigate/disclosure"
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
@@ -16,7 +19,7 @@ const (
 )
 
 // reportCauses diagnoses the consumers of the streams that this server leads. [I-14]
-func reportCauses(accounts []*account, addsProblems bool) *api.CauseReport {
+func (e *Engine) reportCauses(accounts []*account, addsProblems bool) *api.CauseReport {
 	report, stuck := new(api.CauseReport), stuckList{byCause: make(map[api.Cause][]api.StuckConsumer)}
 	numByKind := make(map[api.NoteKind]int)
 	for _, acc := range accounts {
@@ -73,9 +76,56 @@ func reportCauses(accounts []*account, addsProblems bool) *api.CauseReport {
 			report.Accounts = append(report.Accounts, api.AccountCauses{Name: acc.core.DisplayName(), ID: acc.name, Counts: counts, NumProblems: numProblems})
 		}
 	}
+	e.addStreamsOfMissingServers(report, &stuck)
 	report.Stuck = stuck.takeInTurn()
 	report.NumUnlisted = stuck.total - len(report.Stuck)
 	return report
+}
+
+// addStreamsOfMissingServers adds the streams that have no server left to report them. Each counts once, because its
+// consumers are unknown.
+func (e *Engine) addStreamsOfMissingServers(report *api.CauseReport, stuck *stuckList) {
+	ce := e.cluster.Load()
+	if ce == nil || !ce.reportsForMissingServers() {
+		return
+	}
+	all := ce.assignments.All()
+	maps.DeleteFunc(all, func(_ meta.Key, a *meta.Assignment) bool {
+		return !a.IsLive() || len(ce.listMissing(a.Members)) < len(a.Members)
+	})
+	byName := func(a, b meta.Key) int {
+		return cmp.Or(cmp.Compare(a.Account, b.Account), cmp.Compare(a.Stream, b.Stream))
+	}
+	for _, k := range slices.SortedFunc(maps.Keys(all), byName) {
+		i := slices.IndexFunc(report.Accounts, func(a api.AccountCauses) bool { return a.ID == k.Account })
+		if i < 0 {
+			entry := api.AccountCauses{Name: k.Account, ID: k.Account, Counts: make(map[api.Cause]int)}
+			if acc := e.broker.LookupAccount(k.Account); acc != nil {
+				entry.Name = acc.DisplayName()
+			}
+			i = len(report.Accounts)
+			report.Accounts = append(report.Accounts, entry)
+		}
+		report.Accounts[i].Counts[api.CauseNoLeader]++
+		members := slices.Sorted(slices.Values(all[k].Members))
+		d := diagnosis.Leaderless{Servers: len(members), Missing: members}.Diagnose()
+		stuck.add(api.StuckConsumer{Account: k.Account, ConsumerSummary: api.ConsumerSummary{Stream: k.Stream, Diagnosis: d}})
+	}
+}
+
+// reportsForMissingServers is true on one server, so that the sum over all is right: the meta leader or, if there is
+// none, the first by name.
+func (ce *clusterEngine) reportsForMissingServers() bool {
+	st := ce.node.State()
+	if st.Leader != "" {
+		return st.Leads
+	}
+	for _, peer := range st.Present {
+		if peer.Server < ce.engine.opts.ServerName {
+			return false
+		}
+	}
+	return true
 }
 
 // noteIntake returns the notes about what keeps messages out of a stream. No other note about a stream can be a

@@ -114,11 +114,12 @@ func countStuck(all []*server) (n int) {
 }
 
 // findUnlistedStreams returns a finding for each stream without a leader that no server lists, as when it could not be
-// opened.
-func findUnlistedStreams(all []*server, listed []StreamView) (f findings) {
-	isListed := make(map[consumerName]bool, len(listed))
+// opened or all its servers are missing. It also counts the streams that are reported by others than their replicas.
+func findUnlistedStreams(all []*server, listed []StreamView) (f findings, numOffline int) {
+	isListed, isDiagnosed := make(map[consumerName]bool, len(listed)), make(map[consumerName]bool)
 	for i := range listed {
 		isListed[listed[i].id] = true
+		isDiagnosed[listed[i].id] = listed[i].noLeader != nil
 	}
 	for _, s := range all {
 		report := s.jsz.latest.Causes
@@ -128,7 +129,11 @@ func findUnlistedStreams(all []*server, listed []StreamView) (f findings) {
 		for i := range report.Stuck {
 			c := &report.Stuck[i]
 			id := consumerName{account: c.Account, stream: c.Stream, system: s.clusterOrServerName()}
-			if c.Consumer != "" || isListed[id] {
+			if c.Consumer != "" || isDiagnosed[id] {
+				continue
+			}
+			numOffline++
+			if isListed[id] {
 				continue
 			}
 			isListed[id] = true
@@ -139,7 +144,7 @@ func findUnlistedStreams(all []*server, listed []StreamView) (f findings) {
 			f.add(true, "servers/"+serverName(s.Name), "Stream "+tracepage.SanitizeText(c.Stream)+" has no leader", tracepage.SanitizeText(account+": "+c.Text))
 		}
 	}
-	return f
+	return f, numOffline
 }
 
 // addStuckConsumers adds the stuck consumers, in the order of their causes and then the largest backlog first. A stream
@@ -152,7 +157,7 @@ func (f *findings) addStuckConsumers(v *View) {
 	}
 	var stuck []entry
 	numByCause := make(map[api.Cause]int)
-	numOthers := v.NumStuck - len(v.unlistedStreams)
+	numOthers := v.NumStuck - v.numOfflineStreams
 	for i := range v.Streams {
 		s := &v.Streams[i]
 		if s.Server == "" {

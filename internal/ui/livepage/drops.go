@@ -3,6 +3,7 @@ package livepage
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -49,7 +50,12 @@ func dropsOf(all []*server) []DropView {
 			}
 		}
 		for _, l := range s.dropz.latest.Accounts {
-			for reason, n := range l.Dropped {
+			counts := make(map[string]int64)
+			for reason := range l.Last { // records outlast a restart, and counts do not
+				counts[reason] = 0
+			}
+			maps.Copy(counts, l.Dropped)
+			for reason, n := range counts {
 				v := sums[key{l.Account, reason}]
 				if v == nil {
 					v = &DropView{Account: tracepage.SanitizeText(l.Account), Reason: tracepage.SanitizeText(reason), Text: drops.Explain(reason), Rate: unknown, Last: []DropExampleView{}}

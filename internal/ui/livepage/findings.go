@@ -67,7 +67,7 @@ func (f *findings) addOutages(v *View, h *history, since int64) {
 			f.add(true, "streams/"+s.Key, "Stream "+s.Name+" has no leader", "It cannot store messages for account "+s.Account)
 		}
 	}
-	*f = append(*f, v.unlistedStreams...)
+	*f = append(*f, v.UnlistedStreams...)
 	for _, s := range v.Servers {
 		slow := 0
 		for _, p := range h.pointsAfter("server/"+s.Name, since)["slow"] {

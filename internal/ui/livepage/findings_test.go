@@ -199,3 +199,22 @@ func TestFindingsNameServerThatWasDownBeforePageOpened(t *testing.T) {
 		t.Errorf("findings %+v", f)
 	}
 }
+
+// A stream whose only server is away is one finding, although the page has never seen that server. [I-14]
+func TestStreamOfAMissingServerIsAFinding(t *testing.T) {
+	v := newPoller().poll(`b JSZ {"causes": {"accounts": [{"counts": {"no_leader": 1}}],
+		"stuck": [{"account": "A", "stream": "S", "cause": "no_leader"}]}}`)
+	if len(v.Findings) != 1 || v.Findings[0].Title != "Stream S has no leader" || len(v.UnlistedStreams) != 1 {
+		t.Errorf("findings %+v", v.Findings)
+	}
+}
+
+// After a restart, a server has the records of its drops, but no counts.
+func TestDropBeforeARestartIsAFinding(t *testing.T) {
+	p := newPoller()
+	at := time.UnixMilli(p.poll(`a STATSZ {}`).Time).Format(time.RFC3339)
+	v := p.poll(fmt.Sprintf(`a DROPZ {"accounts": [{"name": "A", "last": {"stream_limits": [{"time": %q, "subject": "x"}]}}]}`, at))
+	if len(v.Findings) != 1 || v.Findings[0].Title != "Drops on x" {
+		t.Errorf("findings %+v", v.Findings)
+	}
+}

@@ -40,8 +40,11 @@ type View struct {
 	Notes         []string         `json:"notes"` // remarks, such as that a list is not complete
 	Drawings      []*Drawing       `json:"drawings"`
 
-	unlistedStreams []Finding // see findUnlistedStreams
-	numProblems     int       // including those that Streams leaves out
+	// UnlistedStreams are missing from Streams; see findUnlistedStreams.
+	UnlistedStreams []Finding `json:"unlistedStreams,omitempty"`
+
+	numOfflineStreams int // each counts in NumStuck, in the place of its consumers
+	numProblems       int // including those that Streams leaves out
 }
 
 // ServerView is one server.
@@ -91,7 +94,7 @@ func (k *systemState) view(now time.Time) *View {
 	})
 	v := &View{Time: now.UnixMilli(), Servers: []ServerView{}, Streams: streamsOf(all), Clients: clientsOf(all), Drops: dropsOf(all), NumStuck: countStuck(all), Notes: []string{}}
 	v.Slow = slowClients(v.Clients)
-	v.unlistedStreams = findUnlistedStreams(all, v.Streams)
+	v.UnlistedStreams, v.numOfflineStreams = findUnlistedStreams(all, v.Streams)
 	v.numProblems = countProblems(all)
 	shown := all[:min(len(all), maxShownServers)]
 	for _, s := range shown {

@@ -9,7 +9,7 @@ import { badge, empty, panel, sentence, small } from "./widgets.js";
 /** @param {import("./types.js").Finding[]} findings */
 function attention(findings) {
   if (findings.length === 0) {
-    return panel("Needs attention", badge("good", "nothing"), empty("All servers respond, nobody is stuck or falling behind, and no message was lost in the last minute."));
+    return panel("Needs attention", badge("good", "nothing"), empty("The servers shown respond, nobody is stuck or falling behind, and no loss is on record for the last minute."));
   }
   return panel("Needs attention", badge(findings[0].critical ? "bad" : "warning", String(findings.length)),
     html("ol", { id: "findings" }, findings.map(f => html("li", {}, html("a", { href: served(f.address) },

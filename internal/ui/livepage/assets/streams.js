@@ -55,12 +55,16 @@ export const streamTable = (streams, ifEmpty, ...more) => table("streams", strea
 function list(context) {
   const { system, query } = context;
   const shown = system.streams.filter(s => contains(query.get("q"), s.name, ...s.consumers.map(c => c.name)) && allows(query.get("account"), s.account));
+  const offline = system.unlistedStreams ?? [];
+  const none = offline.length ? "No stream is online." : "There are no streams.";
   return [
     heading("Streams", "The backlog is what consumers have yet to receive or acknowledge.",
       filters(search("q", "Stream or consumer"), choice("account", { "": "All accounts" }, system.streams.map(s => s.account)))),
-    stuckConsumers(shown, system.stuck),
+    offline.length > 0 && panel("Offline", badge("bad", String(offline.length)),
+      table("offline", offline, "", [{ title: "Stream", kind: "full", cell: f => [sentence(f.title), small(sentence(f.detail))] }])),
+    stuckConsumers(shown, system.stuck - offline.length),
     shown.length > 0 && chart(context, "Largest backlogs", "messages", firstLines([...shown].sort((a, b) => b.waiting - a.waiting).map(s => ({ series: s.key, label: s.name })))),
-    panel(plural(shown.length, "stream"), "", streamTable(shown, system.streams.length ? "No stream matches the filter." : "There are no streams.",
+    panel(plural(shown.length, "stream"), "", streamTable(shown, system.streams.length ? "No stream matches the filter." : none,
       { title: "Over time", kind: "extra trend", cell: s => sparkline(context, s.key) })),
   ];
 }

@@ -23,6 +23,7 @@ export {};
  * @typedef {{X: number, Y: number, Width: number, Height: number}} Rect
  * @typedef {{width: number, height: number, boxes: Rect[], frames: (Rect & {Group: string})[], lines: {link: number, path: string}[]}} Drawing
  * @typedef {{time: number, findings: Finding[], servers: Server[], links: Link[], streams: Stream[], clients: Client[], drops: Drop[],
+ *   unlistedStreams?: Finding[],
  *   traces: Trace[], skippedTraces: number, stuck: number, notes: string[], drawings: Drawing[]}} System
  * @typedef {[time: number, value: number]} Point
  */
