@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"fmt"
 	"net"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -450,7 +449,7 @@ func TestMissingServersAreNamed(t *testing.T) {
 		if out, status := s.run("--all-streams"); status != 1 || strings.Count(out, " no_leader ") != 3 || !strings.Contains(out, "no meta leader") {
 			t.Errorf("status %d: %s", status, out)
 		}
-		harness.WaitUntil(t, "the metrics count it", func() bool { return metric(t, s.server, api.CauseNoLeader) == "1" })
+		harness.WaitUntil(t, "the metrics count both", func() bool { return metric(t, s.server, api.CauseNoLeader) == "2" })
 	})
 }
 
@@ -499,30 +498,6 @@ func TestSubscriptionLimitOfLeafnodeIsNamed(t *testing.T) {
 	harness.Subscribe(t, nc, "to."+s.name)
 	s.await("the limit is named", func(x *api.ConsumerExplanation) bool {
 		return strings.Contains(x.Text, "A leafnode connection has tried, but had reached its limit on subscriptions, 50.")
-	})
-}
-
-// [I-12]
-func TestEvidenceIsUnknownAfterAnElection(t *testing.T) {
-	t.Parallel()
-	servers := startThree(t, accounts)
-	s := newFixture(t, connect(t, servers[0], "app"), servers[0], `,"num_replicas":3`)
-	s.consume(`,"max_deliver":5,"ack_wait":600000000000`)
-	s.publish("new", 1, 1)
-	nc := connect(t, s.server, "noack")
-	msgs := s.fetch(nc, 1)
-	s.answer(nc, "+ACK", msgs...)
-	s.awaitCause(api.CauseAckDenied)
-
-	s.request("STREAM.LEADER.STEPDOWN."+s.name, "", new(api.SuccessResponse))
-	if x := s.expect(api.CauseHealthy); !slices.Contains(x.Unknown, api.CauseAckDenied) || len(x.Pending) != 1 {
-		t.Errorf("%+v", x)
-	} else if holder := x.Pending[0].Holder; holder != nil && holder.Name != "noack-client" {
-		t.Errorf("the message is put down to %+v", holder)
-	}
-	s.await("it occurs again", func(x *api.ConsumerExplanation) bool {
-		s.answer(nc, "+ACK", msgs...)
-		return x.Cause == api.CauseAckDenied && !slices.Contains(x.Unknown, api.CauseAckDenied)
 	})
 }
 

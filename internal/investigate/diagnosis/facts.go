@@ -70,9 +70,9 @@ type Facts struct {
 
 	Receivers []api.ClientIdentity // of the recent deliveries, one for each name
 
-	LastPull, LastDelivery, LastAck time.Time
-	LastAnswer                      time.Time // of any kind: ack, NAK, in progress or term
-	LastNak, LastTimeout            time.Time
+	LastDelivery, LastAck time.Time
+	LastAnswer            time.Time // of any kind: ack, NAK, in progress or term
+	LastNak, LastTimeout  time.Time
 
 	Repeated       int     // unacknowledged messages that have failed at least MinFailures times
 	IsLooping      bool    // one of them has last failed in a way that had it delivered again without a delay

@@ -131,8 +131,8 @@ func noteRefusal(f *StreamFacts, r *PublishRefusal, showsMessages bool) api.Note
 		n.Text += " " + nameClient(&Drop{Client: &api.ClientIdentity{Name: from.Name, User: from.User}}) + choose(r.Count == 1, " sent it.", " sent one of them.")
 	}
 	// Other refusals are due to the message, and a publisher may well expect them.
-	isDueToStream := isForLackOfRoom || r.Error == api.ErrStreamSealed
-	n.Problem = isDueToStream && f.isCurrent(r)
+	isSealed := r.Error != nil && *r.Error == *api.ErrStreamSealed
+	n.Problem = (isForLackOfRoom || isSealed) && f.isCurrent(r)
 	if n.Problem {
 		n.Text += " The stream has stored nothing since."
 		if r.isAtStreamLimit() && f.Unclaimed > f.Messages/2 { // a higher limit would fill up too

@@ -417,9 +417,9 @@ func describeIdleness(f *Facts) string {
 	var text string
 	switch {
 	case !f.LastDelivery.IsZero():
-		text = "it last delivered " + wording.Duration(f.since(f.LastDelivery)) + " ago."
+		text = "it last delivered " + f.ago(f.LastDelivery) + "."
 	case !f.ResumedAt.IsZero():
-		text = "it has not delivered since the last restart or change of leader, " + wording.Duration(f.since(f.ResumedAt)) + " ago."
+		text = "it has not delivered since the last restart or change of leader, " + f.ago(f.ResumedAt) + "."
 	case f.HasDelivered:
 		text = "the time of its last delivery is unknown."
 	default:
@@ -488,10 +488,8 @@ func describePlace(d *Drop) string {
 
 // endAfterSubject returns the end of a sentence whose last word is the subject of a drop.
 func endAfterSubject(d *Drop) string {
-	if place := describePlace(d); place != "" {
-		return place + "."
-	}
-	return ""
+	place := describePlace(d)
+	return place + choose(place == "", "", ".")
 }
 
 // Leaderless is what is known about a stream without a leader.

@@ -4,6 +4,7 @@ package notice
 // holds. [I-10]
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -110,11 +111,15 @@ func (d *DeniedSubscription) recheck(b *core.Broker) *DeniedSubscription {
 
 // RecheckDenial reports whether the client that was denied an acknowledgement or a pull request may publish it now.
 // Only the client's own server knows that, while it is connected.
-func (n *Notice) RecheckDenial(b *core.Broker) (isLifted, isKnown bool) {
+func (n *Notice) RecheckDenial(a *core.Account) (isLifted, isKnown bool) {
 	if n.Kind == DeliveryDropped || n.Reason != drops.PublishDenied.String() || n.IsAtLink || n.IsForeign || n.Client == nil {
 		return false, false
 	}
-	c := b.Conn(n.Client.ConnID)
+	b, id := a.Broker(), n.Client
+	if id.ConnID == 0 && id.Server == b.ServerName() { // the notice is from an earlier term
+		id = cmp.Or(findConnectedNamesake(a, id), id)
+	}
+	c := b.Conn(id.ConnID)
 	if c == nil {
 		return false, false
 	}

@@ -3,17 +3,25 @@ package notice
 // This file finds out whether a client that has left is connected again. [I-18]
 
 import (
-	"slices"
-
 	"github.com/midge-nats/midge/core"
 )
 
 // IsNamesakeConnected reports whether a client with the name and user of id is connected to this server. Clients
 // without a name cannot be told apart, so it is false for them.
 func IsNamesakeConnected(a *core.Account, id *core.ClientIdentity) bool {
-	return id.Name != "" && slices.ContainsFunc(indexClients(a)[id.Name], func(other *core.ClientIdentity) bool {
-		return other.IsNamesake(id) && DepartureOf(other) == nil && !a.HasLeft(other)
-	})
+	return findConnectedNamesake(a, id) != nil
+}
+
+func findConnectedNamesake(a *core.Account, id *core.ClientIdentity) *core.ClientIdentity {
+	if id.Name == "" {
+		return nil
+	}
+	for _, other := range indexClients(a)[id.Name] {
+		if other.IsNamesake(id) && DepartureOf(other) == nil && !a.HasLeft(other) {
+			return other
+		}
+	}
+	return nil
 }
 
 // indexClients returns the account's clients by their names. The index lasts until the next admission, so that a list

@@ -11,6 +11,7 @@ import (
 // newConsumerWithAttempts returns a bare consumer that has delivered each of n messages count times.
 func newConsumerWithAttempts(n, count uint64) *Consumer {
 	c, to := newBareConsumer(), &core.ClientIdentity{Name: "anna", ConnID: 7}
+	c.env.Account = new(core.Account)
 	c.name = "c"
 	c.startSeq = 1
 	c.env.Messages = memory.Open(store.Limits{}, 1)
@@ -95,7 +96,31 @@ func TestRecallOldOutcomes(t *testing.T) {
 	}
 }
 
+// After a crash, a trouble may have ended since it was saved. A loss stays one. [I-12]
+func TestRecallOldEvidence(t *testing.T) {
+	for _, hasMoved := range []bool{false, true} {
+		c := newConsumerWithEvidence()
+		c.env.SavedOutcomes = map[string][]byte{"c": c.AppendOutcomes(nil, 1<<10)}
+		if hasMoved {
+			c.state.Ack(1, false)
+		}
+		c.evidence, c.incidents = evidence{}, nil
+		c.recallOutcomes()
+		if c.incidents == nil || (c.evidence.troubles == nil) != hasMoved {
+			t.Errorf("moved: %v, incidents %+v, troubles %+v", hasMoved, c.incidents, c.evidence.troubles)
+		}
+	}
+}
+
+func newConsumerWithEvidence() *Consumer {
+	c := newConsumerWithAttempts(3, 2)
+	c.RecordLoss("max_msgs", false, 4, 1, 0)
+	c.recordLateAck(2, 1, true)
+	return c
+}
+
 func FuzzOutcomes(f *testing.F) {
+	f.Add(newConsumerWithEvidence().AppendOutcomes(nil, 1<<10))
 	f.Add(newConsumerWithAttempts(3, 2).AppendOutcomes(nil, 1<<10))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		c := newConsumerWithAttempts(3, 2)

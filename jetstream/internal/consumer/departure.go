@@ -92,6 +92,15 @@ func (c *Consumer) findLastDeparture(silence time.Duration) *notice.Departure {
 	return last
 }
 
+// findClosedClient returns the departure of the last client if wereClientsClosed holds, or else nil.
+func (c *Consumer) findClosedClient() *notice.Departure {
+	last := c.findLastDeparture(time.Duration(c.env.Clock.Now() - c.activity.client))
+	if last == nil || !c.wereClientsClosed(last, notice.FindRefusalAfter(c.env.Account, last)) {
+		return nil
+	}
+	return last
+}
+
 // addLastClient adds what has become of the last client, if messages wait and nobody asks for them.
 func (c *Consumer) addLastClient(f *diagnosis.Facts, showsClients bool) {
 	if f.IsBound || f.Pulls > 0 || (f.Waiting == 0 && f.Due == 0) {

@@ -18,11 +18,13 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// evidence is what has happened to a consumer in this term. Times are the stream's, in Unix nanoseconds, and 0 means
-// never.
+// evidence is what has happened to a consumer in this term, and what recallEvidence adds. Times are the stream's, in
+// Unix nanoseconds, and 0 means never.
 type evidence struct {
 	resumedAt         int64  // when the term began, unless the consumer was created in it
 	resumedDeliveries uint64 // the consumer sequence at that time
+	// The last delivery and acknowledgement of earlier terms show whether a trouble of those was over.
+	earlierDelivery, earlierAck time.Time
 
 	lastPull, lastAnswer, lastFirstDelivery int64
 	lastNak, lastTimeout                    int64
@@ -41,7 +43,7 @@ type evidence struct {
 // troubles has the latest failure of each kind.
 type troubles struct {
 	ackDrop, deliveryDrop, pullDenial *drop
-	remoteDepartures                  []*notice.Departure // of clients of other servers, oldest first
+	remoteDepartures                  []*notice.Departure // of clients of other servers or earlier terms, oldest first
 	lastUnreachablePull               int64
 	unreachableInbox                  string
 	refusal                           diagnosis.Refusal
@@ -199,7 +201,8 @@ func (c *Consumer) HandleNotice(n *notice.Notice) {
 		c.evidence.ensureTroubles().deliveryDrop = d
 	case notice.AckDropped:
 		// While there is no leader, no acknowledgement has a way back.
-		isDueToElection := n.Reason == drops.NoInterest.String() && t.ConsumerSeq <= c.evidence.resumedDeliveries
+		isBetweenTerms := t.ConsumerSeq <= c.evidence.resumedDeliveries || c.subs == nil
+		isDueToElection := n.Reason == drops.NoInterest.String() && isBetweenTerms
 		if isDueToElection || c.cfg.AckPolicy == api.AckNone || d.seq > c.state.State().Delivered.Stream {
 			return
 		}

@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"cmp"
 	"iter"
 	"slices"
 	"strings"
@@ -30,7 +31,8 @@ func (c *Consumer) Facts(showsClients bool) *diagnosis.Facts {
 		StreamMessages: msgs.Messages, StreamLastSeq: msgs.LastSeq, StartSeq: c.startSeq, HasDelivered: e.hasDelivered,
 		Waiting: c.numPending(), Unacked: st.NumPending(), MaxAckPending: max(c.maxAckPending, 0), AckPendingCap: c.findAckPendingCap(),
 		IsPaused: c.Paused(), IsBound: c.push.hasInterest, Pulls: c.pulls.len(), ArePullsHeld: c.pulls.areHeldByPriority(c),
-		LastPull: timeOrZero(e.lastPull), LastDelivery: c.lastDeliveryTime, LastAck: c.lastAckTime, LastAnswer: timeOrZero(e.lastAnswer),
+		LastAnswer:   timeOrZero(e.lastAnswer),
+		LastDelivery: cmp.Or(c.lastDeliveryTime, e.earlierDelivery), LastAck: cmp.Or(c.lastAckTime, e.earlierAck),
 		IsLooping: c.isLooping(), IsLastNakPlain: e.isLastNakPlain, LastNak: timeOrZero(e.lastNak), LastTimeout: timeOrZero(e.lastTimeout),
 		LastHandlingTime: e.lastHandlingTime,
 		RemovesConsumed:  c.stream.Config().Retention != api.LimitsRetention, Progress: e.progress,
@@ -268,7 +270,7 @@ func (c *Consumer) describeDrop(d *drop, showsClients bool) *diagnosis.Drop {
 	out := &diagnosis.Drop{
 		At: clock.UnixTime(d.at), Seq: d.seq, Reason: d.Reason, IsAtLink: d.IsAtLink, IsForeign: d.IsForeign, Client: c.showClient(d.Client, showsClients),
 	}
-	out.IsLifted, out.IsRechecked = d.RecheckDenial(c.env.Account.Broker())
+	out.IsLifted, out.IsRechecked = d.RecheckDenial(c.env.Account)
 	if showsClients {
 		out.Server, out.Rule = d.Server, d.Rule
 	}
@@ -310,12 +312,12 @@ func (c *Consumer) addLostEvidence(f *diagnosis.Facts) {
 		return
 	}
 	switch {
-	case c.cfg.AckPolicy != api.AckNone && f.LastAck.IsZero():
+	case c.cfg.AckPolicy != api.AckNone && c.lastAckTime.IsZero():
 		f.Unchecked = append(f.Unchecked, api.CauseAckDenied, api.CauseDeliveryLost, api.CauseAckLate)
-	case f.LastDelivery.IsZero():
+	case c.lastDeliveryTime.IsZero():
 		f.Unchecked = append(f.Unchecked, api.CauseDeliveryLost)
 	}
-	if !c.cfg.Push() && f.LastPull.IsZero() {
+	if !c.cfg.Push() && c.evidence.lastPull == 0 {
 		f.Unchecked = append(f.Unchecked, api.CausePullRefused)
 	}
 	if f.Waited > diagnosis.StuckAfter(c.cfg) && !f.Progress.IsKnown() {
@@ -325,7 +327,7 @@ func (c *Consumer) addLostEvidence(f *diagnosis.Facts) {
 		f.Unchecked = append(f.Unchecked, api.CauseFilterMatchesNothing)
 	}
 	if len(f.Unchecked) > 0 {
-		f.UncheckedReason = "their evidence was lost in a restart, a change of leader or a step of the clock, " + f.Now.Sub(f.ResumedAt).Round(time.Second).String() + " ago"
+		f.UncheckedReason = "their evidence may be out of date after a restart, a change of leader or a step of the clock, " + f.Now.Sub(f.ResumedAt).Round(time.Second).String() + " ago"
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// incidents is what has moved a consumer past messages, or back to them, in this term.
+// incidents is what has moved a consumer past messages, or back to them.
 type incidents struct {
 	losses []diagnosis.Loss // two at most for each cause; see findLoss
 	reset  diagnosis.Reset

@@ -24,17 +24,26 @@ type savedOutcomes struct {
 
 	outcomes outcomes
 	attempts attemptLog
+	evidence []byte // see encodeEvidence
 }
 
 // AppendOutcomes appends at most maxBytes that describe what has become of the consumer's messages. It leaves out the
 // oldest as needed, and appends nothing if there is nothing to say.
 func (c *Consumer) AppendOutcomes(b []byte, maxBytes int) []byte {
-	if c.state.State().Delivered.Stream < c.startSeq || IsForMirrorOrSource(c.cfg) {
+	if IsForMirrorOrSource(c.cfg) {
+		return b
+	}
+	seen := c.encodeEvidence()
+	if len(seen) > maxBytes/2 {
+		seen = nil
+	}
+	if c.state.State().Delivered.Stream < c.startSeq && seen == nil {
 		return b
 	}
 	for limit := min(maxBytes/typicalItemBytes, maxPassedRanges); limit > 0; limit /= 2 {
 		w := outcomeWriter{text: b, epoch: c.created.UnixNano(), limit: limit}
 		w.writeConsumer(c)
+		w.text = store.AppendText(w.text, seen)
 		if len(w.text)-len(b) <= maxBytes {
 			return w.text
 		}
@@ -60,6 +69,7 @@ func (c *Consumer) recallOutcomes() {
 	o.markUnfinished(st)
 	c.outcomes, c.attempts = *o, saved.attempts
 	c.matchAttemptsToState()
+	c.recallEvidence(&saved)
 }
 
 // countRemoved returns a number that grows with each message that the stream removes.
@@ -105,8 +115,12 @@ func (w *outcomeWriter) writeClient(id *core.ClientIdentity) {
 	n := uint64(len(w.clients) + 1)
 	w.clients[id] = n
 	w.writeUints(n)
-	for _, name := range [...]string{id.Name, id.User, id.Server} {
-		w.text = store.AppendText(w.text, name)
+	w.writeTexts(id.Name, id.User, id.Server)
+}
+
+func (w *outcomeWriter) writeTexts(texts ...string) {
+	for _, text := range texts {
+		w.text = store.AppendText(w.text, text)
 	}
 }
 
@@ -220,6 +234,7 @@ func (w *outcomeWriter) writeAttemptLists(c *Consumer) {
 type outcomeReader struct {
 	store.Varints
 	epoch   int64
+	latest  int64 // of the times that have been read
 	clients []*core.ClientIdentity
 }
 
@@ -250,6 +265,7 @@ func parseOutcomes(text []byte) (s savedOutcomes, ok bool) {
 	}
 	o.forgottenUpTo = r.Uint()
 	r.readAttempts(&s.attempts)
+	s.evidence = r.Bytes(r.Count(1))
 	return s, !r.Bad && len(r.Rest) == 0
 }
 
@@ -289,7 +305,9 @@ func (r *outcomeReader) readTime() int64 {
 	if n == 0 {
 		return 0
 	}
-	return r.epoch + int64(n)>>1
+	t := r.epoch + int64(n)>>1
+	r.latest = max(r.latest, t)
+	return t
 }
 
 func (r *outcomeReader) readClient() *core.ClientIdentity {

@@ -2,10 +2,10 @@ package stream
 
 // A leader knows what has become of messages: why they were removed, and how consumers have dealt with them. It encodes
 // these outcomes as a whole, for the next leader. A replicated stream puts them into its log, before it transfers the
-// leadership and now and then in case it fails. Each replica keeps the latest in a file. Nothing but searches depends
+// leadership and now and then in case it fails. Each replica keeps the latest in a file. Only find and explain depend
 // on them, so outcomes that are missing or old only make an answer less exact. [I-91]
 //
-//	version 1 | stream id | generation | last sequence | removals | (consumer's name, its outcomes)...
+//	version 1 | stream id | generation | last sequence | removals | refusals | (consumer's name, its outcomes)...
 
 import (
 	"encoding/binary"
@@ -120,7 +120,9 @@ func (s *Stream) encodeOutcomes() *encodedOutcomes {
 	b := store.AppendText([]byte{outcomesVersion}, s.ID)
 	b = binary.AppendUvarint(binary.AppendUvarint(b, generation), s.Messages.State().LastSeq)
 	b = s.remover.history.appendTo(b)
-	isEmpty := s.remover.history.isEmpty()
+	refusals := s.selectNotedRefusals(s.refusals)
+	b = appendRefusals(b, refusals)
+	isEmpty := s.remover.history.isEmpty() && len(refusals) == 0
 
 	consumers, room := s.visibleConsumers[:min(len(s.visibleConsumers), maxSavedConsumers)], maxConsumerOutcomeBytes
 	var part []byte
@@ -157,6 +159,7 @@ func (s *Stream) recallOutcomes() {
 	}
 	v := store.Varints{Rest: o.body}
 	history := parseRemovalHistory(&v)
+	refusals := parseRefusals(&v)
 	byConsumer := make(map[string][]byte)
 	for len(v.Rest) > 0 && !v.Bad {
 		name := v.Text()
@@ -164,6 +167,7 @@ func (s *Stream) recallOutcomes() {
 	}
 	if !v.Bad {
 		s.remover.history, s.consumerEnv.SavedOutcomes = history, byConsumer
+		s.refusals = s.selectNotedRefusals(refusals)
 	}
 }
 
