@@ -61,7 +61,7 @@ function list(context) {
     heading("Streams", "The backlog is what consumers have yet to receive or acknowledge.",
       filters(search("q", "Stream or consumer"), choice("account", { "": "All accounts" }, system.streams.map(s => s.account)))),
     offline.length > 0 && panel("Offline", badge("bad", String(offline.length)),
-      table("offline", offline, "", [{ title: "Stream", kind: "full", cell: f => [sentence(f.title), small(sentence(f.detail))] }])),
+      table("offline", offline, "", [{ title: "Stream", kind: "full", cell: f => html("span", {}, sentence(f.title), small(sentence(f.detail))) }])),
     stuckConsumers(shown, system.stuck - offline.length),
     shown.length > 0 && chart(context, "Largest backlogs", "messages", firstLines([...shown].sort((a, b) => b.waiting - a.waiting).map(s => ({ series: s.key, label: s.name })))),
     panel(plural(shown.length, "stream"), "", streamTable(shown, system.streams.length ? "No stream matches the filter." : none,
