@@ -18,7 +18,7 @@ demo: build ## start a small system, send a traced message through it, show its 
 test: ## every test that needs only Go and git
 lint: ## format, vet, tsc, golangci-lint (built at its first use), exported names
 vuln: ## govulncheck, if Go's vulnerability database or VULNDB can be reached
-race: ## unit tests with the race detector
+race: ## unit tests and the quicker tests of embedded servers, with the race detector
 random: ## longer runs of the random tests, with new seeds
 interop: ## tests with nats-server, released versions of midge, MQTT clients, haproxy and a Collector
 browser: ## the pages, in chromium
@@ -26,7 +26,7 @@ docker: ## the container image and deploy/compose
 package: ## .deb, .rpm, archives and checksums in ./dist, for all systems or PLATFORMS; tries the .deb
 platforms: ## check the code for 386, arm, macOS and Windows
 fuzz: ## each fuzz target for FUZZTIME (2s)
-soak: ## random tests and fuzzing for FACTOR (10) times as long as in CI, planted and growth
+soak: ## random tests and fuzzing for FACTOR (10) times as long as in CI, more of race, planted and growth
 growth: ## see that the CPU time of each operation follows its job, in systems of two sizes
 cover: ## make test with statement coverage by package, profile in cover.out
 $(CHECKS):

@@ -20,7 +20,7 @@ jobs:
         with:
           fetch-depth: 0 # some tests build released versions
       - run: git config --global --add safe.directory "$PWD" # a container runs as another user
-      - run: .ci/install soak race interop
+      - run: .ci/install soak interop
       # A hosted job ends after six hours, which leaves no room for the default factor.
       - run: mkdir /tmp/soak && TMPDIR=/tmp/soak make soak FACTOR=3
       - if: failure()
