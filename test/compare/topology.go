@@ -55,15 +55,15 @@ func jetStreamCluster(sync syncInterval) topology {
 
 // addCluster starts a cluster of three servers. configOf returns the rest of a server's configuration, which must
 // enable JetStream.
-func (e *benchEnv) addCluster(configOf func(i int, name string) string) error {
+func (e *benchEnv) addCluster(configOf func(i int, name string) string, clusterSettings ...string) error {
 	addrs, err := freeAddrs(6)
 	if err != nil {
 		return err
 	}
 	routes, monitors := addrs[:3], addrs[3:]
 	for i, name := range []string{"A", "B", "C"} {
-		config := fmt.Sprintf("http: %s\ncluster { name: C, listen: %s, routes: [nats://%s] }\n%s",
-			monitors[i], routes[i], strings.Join(routes, ", nats://"), configOf(i, name))
+		config := fmt.Sprintf("http: %s\ncluster { name: C, listen: %s, routes: [nats://%s]\n%s }\n%s",
+			monitors[i], routes[i], strings.Join(routes, ", nats://"), strings.Join(clusterSettings, "\n"), configOf(i, name))
 		e.exitServer, err = e.addServer(name, config)
 		if err != nil {
 			return err
@@ -93,10 +93,17 @@ func twoLinkedServers(in, out string) topology {
 	}
 }
 
+// twoRoutedServers returns a cluster of two servers, which both have the given configuration.
+func twoRoutedServers(config string) topology {
+	return twoLinkedServers(
+		"cluster { name: C, listen: $IN, routes: [nats://$OUT] }\n"+config,
+		"cluster { name: C, listen: $OUT }\n"+config)
+}
+
 const bothGateways = "gateways: [{name: GA, url: nats://$IN}, {name: GB, url: nats://$OUT}]"
 
 var (
-	route    = twoLinkedServers("cluster { name: C, listen: $IN, routes: [nats://$OUT] }", "cluster { name: C, listen: $OUT }")
+	route    = twoRoutedServers("")
 	gateway  = twoLinkedServers("gateway { name: GA, listen: $IN, "+bothGateways+" }", "gateway { name: GB, listen: $OUT, "+bothGateways+" }")
 	leafnode = twoLinkedServers("leafnodes { remotes: [{url: nats://$OUT}] }", "leafnodes { listen: $OUT }")
 )

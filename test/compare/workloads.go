@@ -126,4 +126,4 @@ var plainWorkloads = append([]workload{
 	{"kv-overwrite", "overwrite random keys of a bucket with a million keys", 1_000_000, oneJetStreamServer(syncPeriodically), withGrownBucket(measureKeyOverwrites)},
 	{"object-mb", "put and get objects of 8 MB; the count is megabytes", 800, oneJetStreamServer(syncPeriodically), withJetStream(measureObjectPutGet)},
 	{"object-mb-r3", "as object-mb with three replicas", 64, jetStreamCluster(syncPeriodically), withJetStream(measureObjectPutGet)},
-}, slices.Concat(grownWorkloads, dropWorkloads, responseWorkloads, outageWorkloads, mqttWorkloads, parallelWorkloads)...)
+}, slices.Concat(deployedWorkloads, grownWorkloads, dropWorkloads, responseWorkloads, outageWorkloads, mqttWorkloads, parallelWorkloads)...)
