@@ -19,6 +19,9 @@ func (p *Publisher) Publish(m *Msg) (delivered bool) {
 	if r == nil {
 		r = p.Match(m.Account, m.Subject)
 	}
+	if p.broker.hasClusteredStreams() && mayConcernStream(m, r) {
+		return p.publishPossiblyToStream(m, r)
+	}
 	dropped := p.dropCount
 	delivered, _ = p.deliverToMatches(m, r)
 	if !delivered && p.dropCount == dropped {

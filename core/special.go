@@ -7,9 +7,10 @@ import (
 	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/internal/pubsub/reserved"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/pubsub/sublist"
 )
 
-// isSpecial reports whether something about m, its subject, its account or the server may need a step of
+// isSpecial reports whether something about m, its subject, its account or its sender may need a step of
 // publishSpecial. The reply subjects of gateways and service imports, and those of acknowledgements, all look like
 // reserved subjects.
 func (p *Publisher) isSpecial(m *Msg) bool {
@@ -18,10 +19,23 @@ func (p *Publisher) isSpecial(m *Msg) bool {
 		return true
 	case m.Account.awaited.Load() != nil: // m may be the response to a traced request
 		return true
-	case p.broker.failover.Load() != nil, p.broker.streams.Load() != nil: // m may be for a stream of a cluster
-		return true
 	}
 	return p.conn != nil && p.conn.gatewayReplies.MayHaveEntries() // m may be a response for another cluster
+}
+
+// hasClusteredStreams reports whether the server belongs to a JetStream cluster.
+func (b *Broker) hasClusteredStreams() bool { return b.failover.Load() != nil || b.streams.Load() != nil }
+
+// mayConcernStream reports whether m, which is not special and matches the subscriptions in r, may need a step of
+// publishPossiblyToStream. Most messages that have a subscriber and no reply subject need none.
+func mayConcernStream(m *Msg, r *sublist.Result[*Subscription]) bool {
+	switch {
+	case len(m.Reply) > 0, m.isRepeat, m.intent != intentPeer, m.Account.hasLeaderlessStream():
+		return true
+	case m.From.IsLink() && m.Account.ResponseObserver() != nil: // m may be the response of a stream
+		return true
+	}
+	return mayMissLeader(m, r)
 }
 
 // publishSpecial is the slow path of Publish, and handles any message. It runs the steps that may refuse or
@@ -71,16 +85,16 @@ func (p *Publisher) publishSpecial(m *Msg) (delivered bool) {
 		}
 		p.setMinReadPosition(m)
 	}
-	return p.publishPossiblyToStream(m)
-}
-
-// publishPossiblyToStream delivers m to its subject's subscribers, with the steps that a message for a stream or
-// consumer needs.
-func (p *Publisher) publishPossiblyToStream(m *Msg) (delivered bool) {
 	r := m.matched.resultFor(m.Subject)
 	if r == nil {
 		r = p.Match(m.Account, m.Subject)
 	}
+	return p.publishPossiblyToStream(m, r)
+}
+
+// publishPossiblyToStream delivers m to the subscriptions in r, with the steps that a message for a stream or
+// consumer needs.
+func (p *Publisher) publishPossiblyToStream(m *Msg, r *sublist.Result[*Subscription]) (delivered bool) {
 	dropped, steering := p.dropCount, SteerOn
 	if f := p.broker.failover.Load(); f != nil {
 		steering, r = p.steer(*f, m, r)
