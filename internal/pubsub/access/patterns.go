@@ -25,7 +25,12 @@ type patternSet struct {
 }
 
 // pattern is a subject that is split before its first wildcard.
-type pattern struct{ prefix, rest string }
+type pattern struct {
+	prefix, rest string
+	// suffix is the end of rest, after its last wildcard. Comparing it first spares most subjects the walk over their
+	// tokens for an entry such as "orders.*.*.audit".
+	suffix string
+}
 
 // newPatternSet compiles the subjects in list. It returns nil if list is empty.
 func newPatternSet(list []string) (*patternSet, error) {
@@ -59,7 +64,7 @@ func splitPattern(s string) pattern {
 	start := 0
 	for token := range strings.SplitSeq(s, ".") {
 		if token == "*" || token == ">" {
-			return pattern{s[:start], s[start:]}
+			return pattern{prefix: s[:start], rest: s[start:], suffix: s[strings.LastIndexAny(s, "*>")+1:]}
 		}
 		start += len(token) + 1
 	}
@@ -76,20 +81,20 @@ func (p *patternSet) search(subj []byte) bool {
 		return p.index.HasInterest(subj)
 	}
 	for i := range p.scanned {
-		if p.scanned[i].match(subj) {
+		entry := &p.scanned[i]
+		if (entry.prefix == "" || entry.prefix[0] == subj[0]) && entry.match(subj) {
 			return true
 		}
 	}
 	return false
 }
 
-// match reports whether p matches subj, which is not empty.
 func (p *pattern) match(subj []byte) bool {
-	if p.prefix != "" && p.prefix[0] != subj[0] {
-		return false
-	}
 	if p.rest == "" {
 		return string(subj) == p.prefix
+	}
+	if start := len(subj) - len(p.suffix); start < 0 || string(subj[start:]) != p.suffix {
+		return false
 	}
 	return subject.HasPrefix(subj, p.prefix) && subject.Matches(subj[len(p.prefix):], p.rest)
 }

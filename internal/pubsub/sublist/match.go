@@ -92,11 +92,12 @@ func (s *Sublist[T]) appendMatchesLocked(subj []byte, out []*leaf[T]) []*leaf[T]
 		out = append(out, l)
 	}
 	p := &s.patterns
-	if p.prefixCounts[0] > 0 {
+	if !p.root.isEmpty() {
 		out = p.root.appendMatchingLeaves(subj, 0, out)
 	}
+	prefixCounts := &p.prefixCounts[classify(subj[0])]
 	for n := 1; n < tokens && n <= maxPrefixTokens; n++ {
-		if p.prefixCounts[n] == 0 {
+		if prefixCounts[n] == 0 {
 			continue
 		}
 		end := ends[n-1]

@@ -88,7 +88,7 @@ func (r subjectGenerator) subject(tokens []string, depth int) string {
 // pattern returns a valid subject to subscribe to.
 func (r subjectGenerator) pattern(depth int) string {
 	for {
-		if p := r.subject([]string{"a", "b", "c", "dd", "*", ">"}, depth); subject.Valid(p) {
+		if p := r.subject([]string{"a", "b", "$c", "_d", "*", ">"}, depth); subject.Valid(p) {
 			return p
 		}
 	}
@@ -146,7 +146,7 @@ func (w workload) run(t *testing.T, r subjectGenerator) {
 			}
 		}
 		for _, subj := range []string{
-			r.subject([]string{"a", "b", "c", "dd", "*", ">", ""}, w.depth),
+			r.subject([]string{"a", "b", "$c", "_d", "*", ">", ""}, w.depth),
 			r.subject([]string{"a", "b"}, w.depth),
 		} {
 			result := checkMatchAgainstModel(t, s, &cache, m, subj)
@@ -217,7 +217,7 @@ func checkIndexEmpty(t *testing.T, s *Sublist[*int]) {
 	if s.Len() != 0 || len(s.literals) != 0 {
 		t.Errorf("%d subscriptions and %d literals are left", s.Len(), len(s.literals))
 	}
-	if p := &s.patterns; !p.root.isEmpty() || p.byPrefix != nil || p.prefixCounts != [maxPrefixTokens + 1]int{} {
+	if p := &s.patterns; !p.root.isEmpty() || p.byPrefix != nil || p.prefixCounts != [classCount][maxPrefixTokens + 1]int32{} {
 		t.Errorf("nodes are left: root %v, prefixes %v, lengths %v", p.root, p.byPrefix, p.prefixCounts)
 	}
 }

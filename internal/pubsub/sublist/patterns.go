@@ -17,9 +17,28 @@ type patternIndex[T comparable] struct {
 	// byPrefix maps each literal prefix to its tree, which is never empty. The keys are substrings of subscription
 	// subjects. The nodes are stored by value to save a memory access.
 	byPrefix map[string]node[T]
-	// prefixCounts counts the prefixes by their number of tokens, so that a match looks
-	// only for lengths that are in use.
-	prefixCounts [maxPrefixTokens + 1]int
+	// prefixCounts counts the prefixes by their class and number of tokens, so that a match looks only for lengths
+	// that are in use.
+	prefixCounts [classCount][maxPrefixTokens + 1]int32
+}
+
+// Subjects fall into classes by their first byte. JetStream and inboxes have prefixes of many lengths, each of which
+// would otherwise cost a lookup for the subjects of applications too.
+const (
+	applicationClass = iota
+	systemClass
+	inboxClass
+	classCount
+)
+
+func classify(firstByte byte) int {
+	switch firstByte {
+	case '$':
+		return systemClass
+	case '_':
+		return inboxClass
+	}
+	return applicationClass
 }
 
 // splitPrefix splits a pattern after its literal prefix. It returns the length of the prefix in bytes and in tokens,
@@ -43,13 +62,12 @@ func splitPrefix(pattern string) (size, tokens int, rest string) {
 func (p *patternIndex[T]) insert(pattern, queue string, v T) bool {
 	size, tokens, rest := splitPrefix(pattern)
 	if tokens == 0 {
-		p.prefixCounts[0] = 1
 		return p.root.insert(rest, queue, v)
 	}
 	n, found := p.byPrefix[pattern[:size]]
 	added := n.insert(rest, queue, v)
 	if !found {
-		p.prefixCounts[tokens]++
+		p.prefixCounts[classify(pattern[0])][tokens]++
 		if p.byPrefix == nil {
 			p.byPrefix = make(map[string]node[T])
 		}
@@ -63,11 +81,7 @@ func (p *patternIndex[T]) insert(pattern, queue string, v T) bool {
 func (p *patternIndex[T]) remove(pattern, queue string, v T) bool {
 	size, tokens, rest := splitPrefix(pattern)
 	if tokens == 0 {
-		removed := p.root.remove(rest, queue, v)
-		if p.root.isEmpty() {
-			p.prefixCounts[0] = 0
-		}
-		return removed
+		return p.root.remove(rest, queue, v)
 	}
 	n, found := p.byPrefix[pattern[:size]]
 	if !found || !n.remove(rest, queue, v) {
@@ -77,7 +91,7 @@ func (p *patternIndex[T]) remove(pattern, queue string, v T) bool {
 		p.byPrefix[pattern[:size]] = n
 		return true
 	}
-	p.prefixCounts[tokens]--
+	p.prefixCounts[classify(pattern[0])][tokens]--
 	delete(p.byPrefix, pattern[:size])
 	if len(p.byPrefix) == 0 {
 		p.byPrefix = nil
