@@ -44,6 +44,11 @@ type watchFlags struct {
 // maxStopWait limits how long the end of a watch waits for the responses to open requests, unless --timeout is given.
 const maxStopWait = 10 * time.Second
 
+// filterCostNotice states what the workloads req-64-watched and route-req-64-watched of test/compare measure. A watch
+// without a filter traces no more messages than its rate.
+const filterCostNotice = `This traces every matching message: a request takes up to about 20 times its usual server CPU time.
+On a busy subject, narrow the watch with --client or a more specific subject.`
+
 func (p *program) traceWatchCommand() *cobra.Command {
 	f := &watchFlags{}
 	c := &cobra.Command{
@@ -209,6 +214,9 @@ func (p *program) watch(f *watchFlags) error {
 		defer cancel()
 	}
 	fmt.Fprintf(p.stderr, "Watching %s, on %s, %s\n", f.spec.Describe(), wording.Count(lease.NumWatching(), "server"), until)
+	if f.spec.Failed || f.spec.Slower > 0 {
+		fmt.Fprintln(p.stderr, filterCostNotice)
+	}
 	err = lease.Receive(ctx, out)
 	return cmp.Or(err, out.Finish(lease))
 }
