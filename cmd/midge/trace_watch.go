@@ -46,7 +46,7 @@ const maxStopWait = 10 * time.Second
 
 // filterCostNotice states what the workloads req-64-watched and route-req-64-watched of test/compare measure. A watch
 // without a filter traces no more messages than its rate.
-const filterCostNotice = `This traces every matching message: a request takes up to about 20 times its usual server CPU time.
+const filterCostNotice = `This traces every matching message: a request can take 20 times its usual server CPU time.
 On a busy subject, narrow the watch with --client or a more specific subject.`
 
 func (p *program) traceWatchCommand() *cobra.Command {
