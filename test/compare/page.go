@@ -212,12 +212,18 @@ func formatMQTTFigures(r metricsByBinary, own, reference string) (cells [figureC
 	return cells
 }
 
-// updateQuotedRatios replaces each quotedRatio in a text with the table's.
-func (p *resultsPage) updateQuotedRatios(text string) (updated string, err error) {
+// updateQuotedRatios replaces each quotedRatio in a text with that of the first table that has it.
+func updateQuotedRatios(parts []*resultsPage, text string) (updated string, err error) {
+	var rows []pageRow
+	for _, p := range parts {
+		if p.table != pacedTable { // which has no ratios
+			rows = append(rows, p.rows...)
+		}
+	}
 	updated = quotedRatio.ReplaceAllStringFunc(text, func(quote string) string {
 		match := quotedRatio.FindStringSubmatch(quote)
 		marker, workload := match[1], match[2]
-		for _, row := range p.rows {
+		for _, row := range rows {
 			if row.workload == workload && !row.isMQTT() && row.figures[ratioColumn] != "" {
 				return marker + row.figures[ratioColumn]
 			}

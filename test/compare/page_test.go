@@ -3,9 +3,11 @@ package main
 import (
 	"io"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 )
 
 const performancePage = "../../docs/reference/performance.md"
@@ -93,7 +95,7 @@ func TestWorkloadsBehindGetRows(t *testing.T) {
 }
 
 func TestReadmeQuotesTheTable(t *testing.T) {
-	p, err := readPage(performancePage, mainTable)
+	parts, err := readTables(performancePage)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -102,12 +104,33 @@ func TestReadmeQuotesTheTable(t *testing.T) {
 		t.Fatalf("the README quotes no ratio: %v", err)
 	}
 	for _, quote := range quotedRatio.FindAllString(string(text), -1) {
-		if want, err := p.updateQuotedRatios(quote); err != nil || quote != want {
+		if want, err := updateQuotedRatios(parts, quote); err != nil || quote != want {
 			t.Errorf("the README has %s, want %s: %v", quote, want, err)
 		}
 	}
-	if _, err := p.updateQuotedRatios("<!-- ratio unknown -->2"); err == nil {
+	if _, err := updateQuotedRatios(parts, "<!-- ratio unknown -->2"); err == nil {
 		t.Error("a ratio that is not in the table was accepted")
+	}
+}
+
+func TestRowOfAnotherTableIsQuotedAndNotRepeated(t *testing.T) {
+	var c command
+	c.binaries = []serverBinary{{name: "a"}, {name: "b"}}
+	c.pageFile = filepath.Join(t.TempDir(), "page.md")
+	c.readmeFile = filepath.Join(t.TempDir(), "readme.md")
+	empty := resultsPage{table: deployedTable, before: samplePage, rows: []pageRow{{workload: "deployed-shop"}}}
+	os.WriteFile(c.pageFile, []byte(empty.String()), 0o600)
+	os.WriteFile(c.readmeFile, []byte("<!-- ratio deployed-shop -->9"), 0o600)
+	results := map[string]metricsByBinary{"deployed-shop": {"a": {{rate: 6, cpu: 1}}, "b": {{rate: 2, cpu: 4}}}}
+	if err := c.savePage(results, time.Now()); err != nil {
+		t.Fatal(err)
+	}
+	page, _ := os.ReadFile(c.pageFile)
+	if strings.Count(string(page), "deployed-shop") != 1 || !strings.Contains(string(page), "| 3.0 | 4.0 | 1 µs |") {
+		t.Errorf("the page is:\n%s", page)
+	}
+	if readme, _ := os.ReadFile(c.readmeFile); string(readme) != "<!-- ratio deployed-shop -->3.0" {
+		t.Errorf("the README is %q", readme)
 	}
 }
 

@@ -19,10 +19,14 @@ type table struct {
 }
 
 var (
-	mainTable  = &table{"make bench-compare", tableHeader, formatMainRow, (*command).describeMainRun}
-	pacedTable = &table{"paced publishes", pacedTableHeader, formatPacedRow, (*command).describePacedRun}
-	tables     = []*table{mainTable, pacedTable}
+	mainTable     = &table{"make bench-compare", tableHeader, formatMainRow, (*command).describeMainRun}
+	pacedTable    = &table{"paced publishes", pacedTableHeader, formatPacedRow, (*command).describePacedRun}
+	deployedTable = &table{"deployed servers", deployedTableHeader, formatDeployedRow, (*command).describeDeployedRun}
+	tables        = []*table{deployedTable, mainTable, pacedTable}
 )
+
+const deployedTableHeader = "| | workload | midge | `nats-server` | ratio | CPU ratio | midge CPU | nats.go CPU " +
+	"| midge p50 / p99 | `nats-server` p50 / p99 |\n|---|---|--:|--:|--:|--:|--:|--:|--:|--:|\n"
 
 const pacedTableHeader = "| | workload | rate | midge p50 | p99 | p99.9 | `nats-server` p50 | p99 | p99.9 |\n" +
 	"|---|---|--:|--:|--:|--:|--:|--:|--:|\n"
@@ -38,6 +42,15 @@ func formatMainRow(r metricsByBinary, row pageRow, own, reference string) [figur
 		return formatMQTTFigures(r, own, reference)
 	}
 	return formatFigures(r, own, reference)
+}
+
+// formatDeployedRow begins as a row of the main table does, so that its ratio can be quoted too.
+func formatDeployedRow(r metricsByBinary, _ pageRow, own, reference string) [figureColumns]string {
+	all := formatFigures(r, own, reference)
+	return [figureColumns]string{
+		all[ownColumn], all[referenceColumn], all[ratioColumn], all[cpuRatioColumn],
+		r.formatCell(own, cpu, " µs"), all[clientCPUColumn], all[ownLatencyColumn], all[referenceLatencyColumn],
+	}
 }
 
 // formatPacedRow gives no ratios, because those of a single run's slowest publishes cannot be reproduced.
@@ -64,6 +77,11 @@ func (c *command) describeMainRun(p *resultsPage, results map[string]metricsByBi
 	}
 	return fmt.Sprintf("%s, medians of %d rounds at scale %g,\non %s.\n%s%s", mosquitto, c.rounds, c.scale, describeMachine(),
 		c.describeRepeatedRounds(), c.describeRowsBehind(p.rows, results))
+}
+
+func (c *command) describeDeployedRun(p *resultsPage, results map[string]metricsByBinary) string {
+	return fmt.Sprintf(", medians of %d rounds at scale %g,\non %s.\n%s",
+		c.rounds, c.scale, describeMachine(), c.describeRowsBehind(p.rows, results))
 }
 
 func (c *command) describePacedRun(p *resultsPage, results map[string]metricsByBinary) string {
