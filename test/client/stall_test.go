@@ -108,3 +108,12 @@ func TestWriteDeadlineWithinRecord(t *testing.T) {
 		}
 	})
 }
+
+func TestMaxPendingWithinRecord(t *testing.T) {
+	onEncodedTransports(t, `write_deadline: "1m", max_pending: 1MB`, func(t *testing.T, srv harness.Server, _ *nats.Subscription, _ func(), publishUntil func(func() bool) int) {
+		publishUntil(func() bool { return len(harness.Connz(t, srv, "state=open")) == 1 })
+		if reason := harness.AwaitCloseReason(t, srv, "slow", 0); reason != "Slow Consumer (Pending Bytes)" {
+			t.Errorf("reason %q", reason)
+		}
+	})
+}
