@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/trace/watch"
 	"github.com/midge-nats/midge/protocol"
@@ -148,7 +149,7 @@ func (w *Watch) matches(c *core.Conn, subj []byte) bool {
 // isAckOrPull reports whether a client sends on subj to get or to acknowledge the messages of a consumer. A pull may
 // have the prefix of a JetStream domain or of an import. [D-39]
 func isAckOrPull(subj []byte) bool {
-	return subject.HasPrefix(subj, protocol.AckPrefix) || subject.HasPrefix(subj, "$JS.FC.") || bytes.Contains(subj, []byte(".CONSUMER.MSG.NEXT."))
+	return subject.HasPrefix(subj, protocol.AckPrefix) || subject.HasPrefix(subj, "$JS.FC.") || bytes.Contains(subj, []byte("."+pullmsg.Operation))
 }
 
 func (w *Watch) matchesSubject(subj []byte) bool {
