@@ -165,7 +165,11 @@ func TestRemediesForAbsentServersWork(t *testing.T) {
 			}
 			s.startAll()
 			s.subscribe(away, "news")
+			// If the client were closed before the link, its subscription would be withdrawn first.
+			link := simnet.PairOf(away.ip, other.ip)
+			s.net.Cut(link, simnet.Reset)
 			s.hostOf(away).srv.Shutdown()
+			s.net.Heal(link)
 			settle()
 			s.checkRemedy(other, remedy, func() {
 				s.startServer(s.hostOf(away))

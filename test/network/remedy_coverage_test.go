@@ -54,6 +54,7 @@ var unapplied = map[string]string{
 	"Check the connections":  "the report of the drop needs the link that is down, so only a race shows it; a silence behind a link has its own remedy",
 	"check the connections":  "the report takes the same links as the response, so it comes first only by a race",
 	"Raise max in":           "the command takes the first response, which max denies only if a race with another request has used it up",
+	"error and check":        "it joins two remedies, each of which a test applies",
 	"Make the message":       "it takes a message of more than 32 MiB",
 }
 
