@@ -24,7 +24,9 @@ func (p *Publisher) isSpecial(m *Msg) bool {
 }
 
 // hasClusteredStreams reports whether the server belongs to a JetStream cluster.
-func (b *Broker) hasClusteredStreams() bool { return b.failover.Load() != nil || b.streams.Load() != nil }
+func (b *Broker) hasClusteredStreams() bool {
+	return b.failover.Load() != nil || b.streams.Load() != nil
+}
 
 // mayConcernStream reports whether m, which is not special and matches the subscriptions in r, may need a step of
 // publishPossiblyToStream. Most messages that have a subscriber and no reply subject need none.

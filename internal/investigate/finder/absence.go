@@ -70,7 +70,7 @@ func (t *resultText) writeAbsence(d *drops.Entry) (remedy string) {
 	if i < 0 {
 		return remedy
 	}
-	if !t.isFirstMention("absence " + d.Subject) {
+	if !t.claimFirstMention("absence " + d.Subject) {
 		return ""
 	}
 	a := t.result.Absences[i]

@@ -32,7 +32,7 @@ type resultText struct {
 	query     *Query
 	now       time.Time
 	connect   ConnectFlags // for a suggested command
-	mentioned []string     // see isFirstMention
+	mentioned []string     // see claimFirstMention
 }
 
 // FormatResult returns the text of midge find for the result of q. Times are shown in the location of now.
@@ -121,7 +121,7 @@ func (t *resultText) writeMessage(m *Message, duplicates []*drops.Entry) {
 		}
 		t.writeRemedy(width+5, remedy)
 	}
-	if advice := adviseOnReplacement(m); advice != "" && t.isFirstMention(advice) {
+	if advice := adviseOnReplacement(m); advice != "" && t.claimFirstMention(advice) {
 		t.writeIndented(advice)
 	}
 	t.writeLackOfConsumers(m)
@@ -327,7 +327,7 @@ func (t *resultText) writeDrop(d *drops.Entry) {
 	}
 	t.writeIndented(strings.Join(facts, "; "))
 	remedy := t.writeAbsence(d)
-	if d.Reason == drops.NoInterest.String() && t.isFirstMention("subject "+d.Subject) {
+	if d.Reason == drops.NoInterest.String() && t.claimFirstMention("subject "+d.Subject) {
 		t.writeIndented(t.describeSubjectHint(d.Subject, d.Time))
 	}
 	if outcome == Lost {

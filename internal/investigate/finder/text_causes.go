@@ -17,7 +17,7 @@ import (
 // returns the remedy for what it has written. [I-1]
 func (t *resultText) writeConsumerCause(m *Message, c *api.ConsumerMessageState, indent int) (remedy string) {
 	s := t.result.StuckConsumer(m.Stream, c.Name)
-	if s == nil || !NeedsCause(c) || !t.isFirstMention("consumer "+m.Stream+" "+c.Name) {
+	if s == nil || !NeedsCause(c) || !t.claimFirstMention("consumer "+m.Stream+" "+c.Name) {
 		return ""
 	}
 	fmt.Fprintf(t, "%*sThe consumer %s (%s): %s\n", indent, "", diagnosis.Verdict(s), wording.Text(string(s.Cause)), wording.Escape(s.Text))
@@ -36,14 +36,14 @@ func (t *resultText) writeLackOfConsumers(m *Message) {
 	switch {
 	case m.Removal != nil && m.RemovedBy == api.RemovedByAck:
 		t.writeIndented("None of the present consumers has handled it. Deleting a consumer, or changing its filter, removes what only it needed. So does its inactive_threshold.")
-	case needsConsumer && len(m.Consumers) == 0 && t.isFirstMention("consumers of "+m.Stream):
+	case needsConsumer && len(m.Consumers) == 0 && t.claimFirstMention("consumers of "+m.Stream):
 		t.writeIndented("The stream has no consumer.")
 	}
 }
 
-// isFirstMention reports whether this is the first call for a topic, so that a line that holds for many messages is
+// claimFirstMention reports whether this is the first call for a topic, so that a line that holds for many messages is
 // written once.
-func (t *resultText) isFirstMention(topic string) bool {
+func (t *resultText) claimFirstMention(topic string) bool {
 	if slices.Contains(t.mentioned, topic) {
 		return false
 	}

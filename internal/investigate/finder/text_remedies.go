@@ -15,7 +15,7 @@ const publishAgain = "publish the message again, with a new Nats-Msg-Id"
 
 // writeRemedy writes a remedy below what it is for, unless it is empty or has been written before.
 func (t *resultText) writeRemedy(indent int, text string) {
-	if text != "" && t.isFirstMention("remedy "+text) {
+	if text != "" && t.claimFirstMention("remedy "+text) {
 		fmt.Fprintf(t, "%*sRemedy: %s\n", indent, "", text)
 	}
 }

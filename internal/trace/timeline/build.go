@@ -149,7 +149,7 @@ func (b *builder) addEvent(e *trace.Life) {
 	}
 	switch e.Type {
 	case trace.LifeStored:
-		b.addMatches(s, e)
+		b.applyStoredEvent(s, e)
 	case trace.LifeCopy:
 		b.findCopy(s, e.To).addFeederEvent(e)
 	case trace.LifeMirror, trace.LifeSource:
@@ -172,16 +172,18 @@ func (b *builder) addEvent(e *trace.Life) {
 	}
 }
 
-// addMatches adds the consumers and copies that a LifeStored event announces.
-func (b *builder) addMatches(s *Stored, e *trace.Life) {
-	// The trace has the later time at which the stream confirmed it. That is kept, unless the stream's clock is
-	// another.
+// applyStoredEvent takes the time of storing, the consumers and the copies from a LifeStored event.
+func (b *builder) applyStoredEvent(s *Stored, e *trace.Life) {
+	// A trace has the times at which the message arrived and was confirmed. If the event lies between them, the clocks
+	// agree, and the time of the confirmation is kept.
 	if arrival, isTraced := b.arrivals[s]; !isTraced || e.Time.Before(arrival) || e.Time.After(s.Time) {
 		s.Time = e.Time
 	}
 	matches := cmp.Or(e.Matches, &trace.LifeMatches{})
 	listed := matches.Consumers[:min(len(matches.Consumers), trace.MaxFollowedConsumers)]
-	s.ListsConsumers, s.MoreConsumers = true, min(max(matches.Omitted, 0), math.MaxInt32/MaxEvents)+len(matches.Consumers)-len(listed)
+	omitted := min(max(matches.Omitted, 0), math.MaxInt32/MaxEvents) // a sum over all events must not overflow
+	s.ListsConsumers = true
+	s.MoreConsumers = omitted + len(matches.Consumers) - len(listed)
 	for _, match := range listed {
 		if match.IsCopy {
 			b.feeders[consumerKey{s, match.Name}] = b.findCopy(s, match.To)

@@ -143,7 +143,8 @@ func (ls *Lives) endFeed(feedID, reason string, at time.Time) (changed []string)
 	return changed
 }
 
-// End ends a message that its reader no longer follows.
+// End stops following a message. It adds a last event with the reason for each stream that still follows it, and keeps
+// the events collected so far.
 func (ls *Lives) End(id, reason string) {
 	l := ls.byID[id]
 	if l == nil {

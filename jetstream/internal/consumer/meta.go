@@ -77,6 +77,7 @@ func (c *Consumer) RemoveMeta() error {
 	if err := c.removeOldMetaFile(); err != nil {
 		return err
 	}
+	// Saving a record without text removes the file.
 	return c.stream.SaveConsumer(layout.ConsumerRecord{Name: c.name, Passing: c.isShortLived()})
 }
 

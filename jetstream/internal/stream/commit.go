@@ -61,7 +61,8 @@ func (s *Stream) commit() (done bool) {
 	return true
 }
 
-// commitChanges commits the pending changes, either to the local store or through Raft.
+// commitChanges commits the pending changes to the local store, or proposes them to Raft, which reports their commit
+// later. After errNotProposed they stay pending.
 func (s *Stream) commitChanges() error {
 	s.writeStagedConsumers()
 	s.stageFastBatchProgress()
@@ -71,6 +72,7 @@ func (s *Stream) commitChanges() error {
 		return err
 	}
 	if index != s.index {
+		// The commit of the new entry proves the leadership, so no read index is needed.
 		s.needsLeaderCheck, s.readIndex = false, 0
 	}
 	s.index = index

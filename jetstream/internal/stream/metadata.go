@@ -73,8 +73,8 @@ func (s *Stream) EachStoredConsumer(f func(layout.ConsumerRecord)) error {
 // SyncIfConsumerNameReused implements consumer.Stream. It syncs the store before a new consumer reuses the name of a
 // deleted one. Without the sync, the new consumer could inherit the deleted consumer's state after a crash. A
 // replicated stream needs no sync, because it commits a consumer's metadata and state in one log entry.
-func (s *Stream) SyncIfConsumerNameReused(name string, found bool) (err error) {
-	if s.isReplicated() || (!found && !s.deletedConsumers.MayHave(name)) {
+func (s *Stream) SyncIfConsumerNameReused(name string, hasOldState bool) (err error) {
+	if s.isReplicated() || (!hasOldState && !s.deletedConsumers.MayHave(name)) {
 		return nil
 	}
 	s.mustCommit = true

@@ -193,6 +193,8 @@ func (l *Log) commit(g commitGroup) error {
 	return err
 }
 
+// appendAndSync writes records after the synced ones, and syncs them. If they extend the file, it adds zeros for later
+// records, because a sync is faster if the file has not grown.
 func (l *Log) appendAndSync(records []byte) error {
 	start := l.syncedEnd.Load()
 	end := start + int64(len(records))
