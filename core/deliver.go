@@ -162,7 +162,7 @@ func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 	if len(m.DeliverSubject) > 0 {
 		counted.hasConsumer = true
 		if sub.pulls != nil {
-			sub.countDeliveryLocked(m, reply, p.BatchStart())
+			sub.countDeliveryLocked(m, reply, p.cachedBatchStart())
 		}
 	}
 	if counted.delivered == counted.max {

@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )
@@ -49,6 +50,7 @@ type publishState struct {
 	burst          publishBurst       // consecutive messages to one subject, to be delivered together
 	random         rand.PCG           // chooses queue group members and the requests whose latency is measured
 	batchTime      time.Time          // cached result of Publisher.Now; zero until its first call in a batch
+	batchStart     mono.Time          // likewise, of Publisher.cachedBatchStart
 	requestInfo    requestInfoCache
 	subjectScratch []byte // reusable buffer for the subject of an imported message
 	traceScratch   []byte // reusable buffer for a trace message
@@ -85,6 +87,14 @@ func (p *Publisher) Now() time.Time {
 		p.batchTime = time.Now()
 	}
 	return p.batchTime
+}
+
+// cachedBatchStart is BatchStart for a step of each delivery, which must not read the clock.
+func (p *Publisher) cachedBatchStart() mono.Time {
+	if p.batchStart == 0 {
+		p.batchStart = p.BatchStart()
+	}
+	return p.batchStart
 }
 
 // NewPublisher returns a publisher for the server's own messages. Only one goroutine may use it, and that goroutine
@@ -129,6 +139,7 @@ func (p *Publisher) EndBatch() {
 	p.stallTime = 0
 	if p.publishState != nil {
 		p.batchTime = time.Time{}
+		p.batchStart = 0
 		if p.work.isPending() {
 			p.runDeferredWork()
 		}

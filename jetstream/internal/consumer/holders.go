@@ -72,7 +72,8 @@ func (c *Consumer) RecordReceiver(seq uint64, isFirst bool, to *core.ClientIdent
 	h, now := &c.holders, c.env.Clock.Now()
 	n := len(h.runs)
 	h.last = to
-	if to != nil {
+	isNoted := h.receivers[0] == receiver{to, now} && h.clients[0] == to // as for most messages of a turn
+	if to != nil && !isNoted {
 		h.addReceiver(to, now)
 		h.addClient(to)
 	}
