@@ -131,3 +131,15 @@ func FuzzOutcomes(f *testing.F) {
 		}
 	})
 }
+
+// A delivery that waits for its commit can time out before it is sent. It still gets its client. [I-90]
+func TestFirstAttemptThatEndsUnsentIsNamed(t *testing.T) {
+	c, to := newConsumerWithAttempts(0, 0), &core.ClientIdentity{Name: "anna"}
+	c.recordAdvance(1)
+	c.state.Deliver(store.Delivery{ConsumerSeq: 1, StreamSeq: 1, Count: 1}, false)
+	c.endAttempt(1, attemptTimedOut)
+	c.RecordReceiver(1, true, to)
+	if got := c.findHolder(1); got != to {
+		t.Errorf("the client is %+v, want %+v", got, to)
+	}
+}

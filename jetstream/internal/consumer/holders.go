@@ -79,6 +79,8 @@ func (c *Consumer) RecordReceiver(seq uint64, isFirst bool, to *core.ClientIdent
 	}
 	if !isFirst {
 		c.attempts.nameRepeat(seq, to)
+	} else if a := c.attempts.bySeq[seq].find(1); a != nil {
+		a.client = to // its ack wait has ended while it waited for the commit
 	}
 	if c.cfg.AckPolicy == api.AckNone {
 		return
