@@ -71,10 +71,14 @@ func publish(c *Client) error {
 }
 
 func publishAsync(c *Client) error {
+	var options []jetstream.PublishOpt
+	if c.apps.config.NoAsyncRetries {
+		options = append(options, jetstream.WithRetryAttempts(0))
+	}
 	go func() {
 		for n := 1; c.ctx.Err() == nil; n++ {
 			began := time.Now()
-			future, err := c.js.PublishAsync(publishSubject, c.payload(n))
+			future, err := c.js.PublishAsync(publishSubject, c.payload(n), options...)
 			go func() {
 				if err == nil {
 					err = c.awaitAck(future)

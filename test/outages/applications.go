@@ -48,6 +48,9 @@ type Config struct {
 	Interval time.Duration
 	// Logf, if not nil, is told of each error, disconnect and standstill over half a second.
 	Logf func(format string, v ...any)
+	// NoAsyncRetries makes an asynchronous publish fail at "no responders", which a kill may cause. nats.go would send
+	// it again after 250 ms, behind later ones, and CheckStream would blame the servers for that order.
+	NoAsyncRetries bool
 }
 
 // Applications are the running activities.

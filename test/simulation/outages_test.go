@@ -77,7 +77,10 @@ func (m *maintenance) run(t *testing.T, w *world) {
 	}()
 	m.sleep(calmAfter) // the edge server may have dialed too early
 	activities, interval := m.chooseLoad()
-	apps, err := outages.Start(outages.Config{Connect: m.connectApplication, Activities: activities, Interval: interval, Logf: w.story.note})
+	apps, err := outages.Start(outages.Config{
+		Connect: m.connectApplication, Activities: activities, Interval: interval, Logf: w.story.note,
+		NoAsyncRetries: m.operation.kind != outages.Planned,
+	})
 	if err != nil {
 		t.Errorf("%v\n\n%s", err, w.story.tellAll())
 		return
