@@ -14,8 +14,14 @@ import (
 // moveLeaderTo makes another replica the leader of a stream with three replicas.
 func (s *jsCluster) moveLeaderTo(stream string, to int) {
 	s.t.Helper()
+	s.moveLeaderAmong(stream, 3, to)
+}
+
+// moveLeaderAmong is like moveLeaderTo for a stream of which numCurrent replicas are running.
+func (s *jsCluster) moveLeaderAmong(stream string, numCurrent, to int) {
+	s.t.Helper()
 	s.await(fmt.Sprintf("N%d leads", to+1), func() error {
-		if s.leaderOf(stream, 3) == to {
+		if s.leaderOf(stream, numCurrent) == to {
 			return nil
 		}
 		_, err := s.conns[to].Request("$JS.API.STREAM.LEADER.STEPDOWN."+stream, fmt.Appendf(nil, `{"placement":{"preferred":"N%d"}}`, to+1), clientTimeout)

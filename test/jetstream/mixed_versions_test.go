@@ -28,11 +28,16 @@ func startMixedCluster(t *testing.T, numUpgraded int) mixedCluster {
 		if i < numUpgraded {
 			s.startUpgraded(i)
 		} else {
-			s.attach(i, harness.StartMidgeRelease(t, harness.LastRelease, mixedSettings.Replace(s.config(i))))
+			s.startOld(i)
 		}
 	}
 	s.awaitAllHealthy()
 	return s
+}
+
+func (s mixedCluster) startOld(i int) {
+	s.servers[i] = nil
+	s.attach(i, harness.StartMidgeRelease(s.t, harness.LastRelease, mixedSettings.Replace(s.config(i))))
 }
 
 func (s mixedCluster) startUpgraded(i int) {
@@ -46,8 +51,8 @@ func (s mixedCluster) createOnFirst(config jetstream.StreamConfig) {
 	s.moveLeaderTo(config.Name, 0)
 }
 
-// sendBatch sends an atomic batch of n messages to the subject "long", and reports whether it is acknowledged.
-func (s mixedCluster) sendBatch(n int) bool {
+// sendBatch sends an atomic batch of n messages to the subject "long", and waits for the response, whatever it says.
+func (s mixedCluster) sendBatch(n int) {
 	id := nats.NewInbox()
 	newMessage := func(seq int) *nats.Msg {
 		return &nats.Msg{Subject: "long", Header: nats.Header{"Nats-Batch-Id": {id}, "Nats-Batch-Sequence": {fmt.Sprint(seq)}}}
@@ -57,8 +62,28 @@ func (s mixedCluster) sendBatch(n int) bool {
 	}
 	last := newMessage(n)
 	last.Header.Set("Nats-Batch-Commit", "1")
-	ack, err := s.conns[0].RequestMsg(last, timeout)
-	return err == nil && !strings.Contains(string(ack.Data), `"error"`)
+	must[*nats.Msg](s.t)(s.conns[0].RequestMsg(last, timeout))
+}
+
+// sendBatchUntilLogged sends a batch to N1 as the leader of S, which has one message, until N3 logs the failure. N2
+// must be stopped. A batch that N1 has proposed then always reaches N3, because N1 has the longer log and wins every
+// election. So the batch is sent again only if N1 has lost the lead before it proposed it.
+func (s mixedCluster) sendBatchUntilLogged(n int, failure string) {
+	for isLogged := false; !isLogged; {
+		s.moveLeaderAmong("S", 2, 0)
+		s.sendBatch(n)
+		s.await("N3 fails, or the batch has had no effect", func() error {
+			isLogged = strings.Contains(s.servers[2].Log(), failure)
+			if isLogged {
+				return nil
+			}
+			info, err := s.describe(s.clients[0], "S")
+			if err == nil && (info.Cluster.Leader == "" || info.State.Msgs != 1) {
+				return fmt.Errorf("S has %d messages and the leader %q", info.State.Msgs, info.Cluster.Leader)
+			}
+			return err
+		})
+	}
 }
 
 // The last release cannot read a proposal that is split. Its replicas stop, and equal the others once they are
@@ -74,13 +99,14 @@ func TestSplitProposalBesideTheLastRelease(t *testing.T) {
 				SubjectTransform: &jetstream.SubjectTransformConfig{Source: "long", Destination: strings.Repeat("x", 40_000)},
 			})
 			s.publish(0, 1)
-			const failure = "entry of the stream's log is malformed"
-			// On a busy machine, the leader may be replaced before it has sent the batch.
-			for attempt := 1; !s.sendBatch(n) && !strings.Contains(s.servers[2].Log(), failure) && attempt < 5; attempt++ {
-				s.moveLeaderTo("S", 0)
-			}
-			s.awaitLog(2, failure)
-			if numUpgraded == 2 {
+			// With all three running, the two followers could replace a leader that is busy writing the proposal.
+			s.stop(1)
+			s.sendBatchUntilLogged(n, "entry of the stream's log is malformed")
+			if numUpgraded == 1 {
+				s.startOld(1)
+			} else {
+				s.startUpgraded(1)
+				s.leaderOf("S", 2)
 				s.expectMessages("S", n+1)
 			}
 			for i := numUpgraded; i < 3; i++ {
