@@ -97,6 +97,8 @@ func (c *Conn) evictLocked(cleanStart bool) {
 	c.conn.Close(protocol.DuplicateClientID)
 }
 
+// handleTakeover applies a takeover message from another server, and answers it if it is a roll call (see rollcall.go).
+// It ignores what has not come over a link, such as this server's own messages.
 func (a *account) handleTakeover(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 	if !m.From.IsLink() {
 		return true
@@ -113,7 +115,9 @@ func (a *account) handleTakeover(p *core.Publisher, _ *core.Subscription, m *cor
 	if !isRollCall {
 		return true
 	}
-	if a.isServerRunning(caller) { // otherwise the permissions of a leafnode connection may stop the answers
+	// This server's own roll calls will wait for the caller too. That needs the caller's subscription to be known here.
+	// If it is not, a leafnode's permissions may block the answers, and each roll call would wait in vain.
+	if a.isServerRunning(caller) {
 		a.mu.Lock()
 		a.notePeerLocked(caller)
 		a.mu.Unlock()

@@ -156,8 +156,9 @@ func (s *Message) hasWayBack() (has bool) {
 	return has
 }
 
-// hasReachedNobody reports whether the traces prove that the request has no receiver. The status "no responders" comes
-// only if the first server knows that.
+// hasReachedNobody reports whether the traces prove that the request has no receiver, or that the first server
+// has refused it. The tracer cannot just wait for the status "no responders": none comes if the first server has passed
+// the request on to another one.
 func (s *Message) hasReachedNobody() bool {
 	if !s.Collector.Complete() {
 		return false

@@ -157,7 +157,8 @@ func explainResponse(r *watch.Result) string {
 	return labelResponse(v) + ", of a response: " + v.Explain()
 }
 
-// describeFailure returns the end of the line of a message that has failed on its own way.
+// describeFailure returns the verdict and the reasons that end the output line of a failed message. It returns "" if
+// the message was delivered, even if its response then failed.
 func describeFailure(r *watch.Result, root *link.Node) string {
 	if !r.HasRequestFailed() {
 		return ""

@@ -23,10 +23,12 @@ type knownServer struct {
 	lacksDropz bool // it has had time to respond to DROPZ, and has not: it is a nats-server
 }
 
-// takeSnapshot returns the snapshot that belongs to the view v.
+// takeSnapshot copies the servers, accounts and streams of the poll that has produced v. The handlers of lookups read
+// the copy, so they need no lock on k.
 func (k *systemState) takeSnapshot(v *View) *snapshot {
 	now := &snapshot{accountNames: make(map[string]string), streams: v.Streams}
 	for _, s := range k.servers {
+		// A response to DROPZ may arrive just after the others, so its absence counts only from the second poll.
 		lacksDropz := s.dropz.at.IsZero() && s.lastHeard.Sub(s.firstHeard) > defaultInterval/2
 		now.servers = append(now.servers, knownServer{s.serverIdentity, s.silence > 0, lacksDropz})
 		for _, a := range s.jsz.latest.Accounts {

@@ -46,16 +46,21 @@ func (c *Consumer) adoptLostDelivery(t AckTokens, subject []byte) {
 	c.stream.WakeConsumer(c)
 }
 
+// mayBeLostDelivery reports whether an ack subject can name a delivery that an earlier leader sent but did not commit.
 func (c *Consumer) mayBeLostDelivery(t AckTokens, subject []byte) bool {
 	l := &c.lost
 	switch {
-	case t.Deliveries != 1 || t.StreamSeq > l.lastStreamSeq:
+	case t.Deliveries != 1: // the message of a redelivery is pending already
+		return false
+	case t.StreamSeq > l.lastStreamSeq: // it was stored under this leader
 		return false
 	case t.StreamSeq <= c.outcomes.refilteredUpTo: // other filters have chosen the deliveries before it
 		return false
-	case t.ConsumerSeq <= l.afterConsumerSeq || t.ConsumerSeq-l.afterConsumerSeq > maxAdoptedDeliveries:
+	case t.ConsumerSeq <= l.afterConsumerSeq: // it was committed
 		return false
-	case time.Duration(c.env.Clock.Real.Now()-l.openedAt) > c.ackWait(1):
+	case t.ConsumerSeq-l.afterConsumerSeq > maxAdoptedDeliveries:
+		return false
+	case time.Duration(c.env.Clock.Real.Now()-l.openedAt) > c.ackWait(1): // it would have timed out by now
 		return false
 	}
 	return c.isOwnAck(t, subject)

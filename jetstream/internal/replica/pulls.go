@@ -51,7 +51,7 @@ const (
 type pullTracker struct {
 	timer       *time.Timer // starts a scan
 	changed     atomic.Bool // the pulls have changed since the last scan
-	isPrompt    atomic.Bool // the next scan is a prompt one
+	isPrompt    atomic.Bool // the next scan starts after promptScanDelay, to report a new pull
 	budget      rate.Bucket
 	numReported atomic.Int64              // the length of reported.ReplySubjects
 	scanning    atomic.Bool               // a scan is scheduled or running
@@ -106,6 +106,8 @@ func (p *pullTracker) markChanged() {
 	}
 }
 
+// scheduleScan starts the timer for the next scan, unless one is scheduled or running. Without a new pull to report,
+// a longer list waits longer, because it costs more to send.
 func (p *pullTracker) scheduleScan() {
 	if p.scanning.Swap(true) {
 		return

@@ -23,7 +23,8 @@ const (
 
 func (h *removalHistory) isEmpty() bool { return h.logs == [store.NumRemovalCauses]*removalLog{} }
 
-// appendTo appends each log after the name of its cause, and then an empty name.
+// appendTo appends each log after the name of its cause, and then an empty name. A log that would exceed
+// maxRemovalLogBytes is written without the names of its consumers and requesters.
 func (h *removalHistory) appendTo(b []byte) []byte {
 	for cause, l := range h.logs {
 		if l == nil {
@@ -39,6 +40,7 @@ func (h *removalHistory) appendTo(b []byte) []byte {
 	return store.AppendText(b, "")
 }
 
+// appendTo appends the log. Unless hasNames is set, it leaves out the consumers and requesters.
 func (l *removalLog) appendTo(b []byte, hasNames bool) []byte {
 	u, sets := binary.AppendUvarint, l.unhandled
 	if !hasNames {
