@@ -169,8 +169,11 @@ func (f *ineffectiveOptions) checkMappingListener(o *Options, l *userListener) {
 // checkPasswordListener looks for the users of certificates whom a listener without verify_and_map used to admit by
 // name.
 func (f *ineffectiveOptions) checkPasswordListener(o *Options, l *userListener) {
+	listeners := o.listUserListeners()
 	users := selectUsers(o.listNamedUsers(), func(u *User) bool {
-		return u.Password == "" && u.Username != l.noAuthUser && l.accepts(u)
+		isMapped := slices.ContainsFunc(listeners, func(other userListener) bool { return other.maps && other.accepts(u) })
+		needsCertificate := isMapped && u.Password == ""
+		return needsCertificate && u.Username != l.noAuthUser && l.accepts(u)
 	})
 	if len(users) > 0 {
 		f.warnings = append(f.warnings, loginChange(users[0].Pos, "%s has only a certificate, so the %s listener, which has no "+

@@ -22,6 +22,7 @@ func TestLoginChanges(t *testing.T) {
 		{web + leaf + users("{user: u}"), "", ""},
 		{mapped + web + users("{user: u}, {user: v}"), `user "u" (and 1 more) has only a certificate, so the websocket listener`, ""},
 		{mapped + web + users("{user: u, allowed_connection_types: [standard]}"), "", ""},
+		{mapped + web + users("{user: u, allowed_connection_types: [websocket]}"), "", ""},
 		{mapped + leaf + users("{user: u}"), "leave LEAFNODE and LEAFNODE_WS out", "leafnodes log in by password"},
 		{`leafnodes { port: -1, ` + mapped + "}\n" + users("{user: u}"), "so the client listener", ""},
 		{mapped + users("{user: u, password: p}"), "needs its password as well as its certificate", ""},

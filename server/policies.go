@@ -36,9 +36,10 @@ func (s *Server) compilePolicies(opts *Options) (*auth.Policies, error) {
 		p.LeafnodeWebSocket = deriveListenerPolicy(leafnodes, mapsCertificates(opts.LeafNode.TLSBlock), w.NoAuthUser)
 	}
 
-	for _, listener := range []*auth.Policy{p.Client, p.WebSocket, p.MQTT, p.Leafnode} {
-		markCertificateUsers(listener)
-	}
+	markCertificateUsers(p.Client, "STANDARD")
+	markCertificateUsers(p.WebSocket, "WEBSOCKET")
+	markCertificateUsers(p.MQTT, "MQTT", "MQTT_WS")
+	markCertificateUsers(p.Leafnode, "LEAFNODE", "LEAFNODE_WS")
 	p.Client.LoopbackUser, err = s.compileLoopbackUser(shared, opts)
 	return p, err
 }
@@ -191,14 +192,16 @@ func deriveListenerPolicy(base *auth.Policy, verifyAndMap bool, noAuthUser strin
 
 func mapsCertificates(b *conf.TLS) bool { return b != nil && b.Map }
 
-// markCertificateUsers marks the users without a password to whom p maps certificates. Other listeners share these
-// users, and must not take the name alone for a proof.
-func markCertificateUsers(p *auth.Policy) {
+// markCertificateUsers marks the users without a password to whom p maps certificates, on connections of the given
+// types. Other listeners share these users, and must not take the name alone for a proof.
+func markCertificateUsers(p *auth.Policy, connectionTypes ...string) {
 	if p.Certificates == nil {
 		return
 	}
 	for _, u := range p.Users {
-		u.NeedsCertificate = slices.Contains(u.Passwords, "")
+		if slices.ContainsFunc(connectionTypes, u.AllowsType) {
+			u.NeedsCertificate = slices.Contains(u.Passwords, "")
+		}
 	}
 }
 

@@ -51,7 +51,7 @@ func (m *CertificateMap) findUser(c *core.Conn) (*User, error) {
 	if len(named) == 0 {
 		return nil, fmt.Errorf("no user matches the certificate of %q", certs[0].Subject)
 	}
-	allowed := slices.IndexFunc(named, func(u *User) bool { return u.allowsType(c) })
+	allowed := slices.IndexFunc(named, func(u *User) bool { return u.allowsTypeOf(c) })
 	return named[max(allowed, 0)], nil
 }
 

@@ -74,7 +74,7 @@ var errConnectionType = errors.New("user may not use this type of connection")
 
 // checkConnection returns an error if the user may not come the way that c has come.
 func (id *Identity) checkConnection(c *core.Conn) error {
-	if !id.User.allowsType(c) {
+	if !id.User.allowsTypeOf(c) {
 		return errConnectionType
 	}
 	if (id.User.ProxyRequired || id.needsProxy) && !id.isProxied {

@@ -137,7 +137,7 @@ func (p *Policy) applyCalloutRules(c *core.Conn, claim *protocol.Connect, id *Id
 	if r.Service == nil {
 		return id, failure
 	}
-	isExempt := failure == nil && !r.delegates(id.User.Account) && id.User.allowsType(c)
+	isExempt := failure == nil && !r.delegates(id.User.Account) && id.User.allowsTypeOf(c)
 	if id.IsAuthUser || isExempt {
 		id.IsInCalloutAccount = id.User.Account == r.Account
 		return id, failure

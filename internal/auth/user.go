@@ -43,12 +43,14 @@ type UserJWT struct {
 	Claims any
 }
 
-// allowsType reports whether the user may use the type of connection that c has.
-func (u *User) allowsType(c *core.Conn) bool {
+// allowsTypeOf reports whether the user may use the type of connection that c has.
+func (u *User) allowsTypeOf(c *core.Conn) bool { return u.AllowsType(connectionType(c)) }
+
+// AllowsType reports whether the user may use a type of connection, such as STANDARD.
+func (u *User) AllowsType(typ string) bool {
 	if len(u.ConnectionTypes) == 0 {
 		return true
 	}
-	typ := connectionType(c)
 	return slices.ContainsFunc(u.ConnectionTypes, func(t string) bool { return strings.EqualFold(t, typ) })
 }
 

@@ -32,7 +32,7 @@ type setup struct {
 func loginScenarios() (scenarios []scenario) {
 	groups := map[string][]setup{
 		"login":   slices.Concat(userSetups(), listenerSetups(), leafSetups(), proxySetups(), operatorSetups()),
-		"tls":     slices.Concat(tlsSetups(), tlsStartSetups(), nameSetups()),
+		"tls":     slices.Concat(tlsSetups(), tlsStartSetups(), nameSetups(), typedNameSetups()),
 		"servers": serverSetups(),
 		"callout": slices.Concat(calloutSetups(), calloutTLSSetups(), operatorCalloutSetups()),
 	}

@@ -57,6 +57,42 @@ func tlsSetups() []setup {
 	}
 }
 
+// typedNameSetups map certificates on one listener, and have a user without a password for each pair of connection
+// types. Peers give only these users' names.
+func typedNameSetups() []setup {
+	var entries []string
+	var byName []login
+	for i, first := range connectionTypes {
+		for _, second := range connectionTypes[i:] {
+			name := first + "." + second
+			entries = append(entries, fmt.Sprintf("{user: %q, allowed_connection_types: [%s, %s]}", name, first, second))
+			byName = append(byName, withPassword(name, name, ""))
+		}
+	}
+	logins := func(s setup, l listener) []login {
+		if l.isInProcess {
+			return nil // it has another type than the TCP client that it is held against
+		}
+		if !s.hasTLS(l) {
+			return byName
+		}
+		secured := slices.Clone(byName)
+		for i := range secured {
+			secured[i].transport = usualTLS
+			secured[i].cert = "stranger"
+		}
+		return secured
+	}
+	const on = "client ws mqtt mqtt-ws leaf leaf-ws"
+	users := accountsWith(strings.Join(entries, ","), bobEntry)
+	return []setup{
+		{name: "typed-map-top", on: on, top: users + tlsMap, logins: logins},
+		{name: "typed-map-ws", on: on, top: users, ws: tlsMap, logins: logins},
+		{name: "typed-map-mqtt", on: on, top: users, mqtt: tlsMap, logins: logins},
+		{name: "typed-map-leaf", on: on, top: users, leaf: tlsMap, logins: logins},
+	}
+}
+
 // tlsStartSetups make TLS optional, or start it before INFO.
 func tlsStartSetups() []setup {
 	first := tlsBlock("server", "handshake_first: true")

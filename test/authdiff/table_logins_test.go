@@ -100,6 +100,14 @@ func certificateDifferences() []difference {
 			{scenario: "dial/leaf-not-pinned", natsServer: "up", midge: "down"},
 		},
 	}, {
+		"A user without a password can reach a listener with `verify_and_map` only as `MQTT_WS` or `LEAFNODE_WS`",
+		"Admits it by name on other listeners", "Refuses it there",
+		"Stricter. It is a certificate's user, whose name is no secret.",
+		[]*pattern{
+			{scenario: "tls/typed-map-mqtt", column: ".*MQTT_WS.*", natsServer: admitted, midge: refused},
+			{scenario: "tls/typed-map-leaf", column: ".*LEAFNODE_WS.*", natsServer: admitted, midge: refused},
+		},
+	}, {
 		"`verify_and_map` with a single `user` instead of a list",
 		"Ignores the mapping", "Needs that user's certificate, and its password",
 		"Stricter. The configuration asks for the mapping.",

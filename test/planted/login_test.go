@@ -44,7 +44,7 @@ var loginDefects = []loginDefect{
 	inComparison("callout", "anybody may sign a response", "internal/auth/callout/requester.go",
 		"case !t.MaySign(r.Issuer, r.IssuerAccount):", "case false:", `nats-server: asked, refused.* midge: asked, in `),
 	inComparison("grant", "the type of connection is not checked", "internal/auth/identity.go",
-		"if !id.User.allowsType(c) {", "if false {", admitted),
+		"if !id.User.allowsTypeOf(c) {", "if false {", admitted),
 	inComparison("grant", "a required proxy is not checked", "internal/auth/identity.go",
 		"&& !id.isProxied {", "&& false {", admitted),
 	{"grant", defect{
