@@ -120,6 +120,20 @@ func (ce *clusterEngine) takeCensus(account string) *census {
 	return c
 }
 
+// countWithOfflineServers returns the usage that the account's limits apply to while a server is offline, and otherwise
+// an empty meter. Without it, a full account would seem to have room. [JC-60]
+func (acc *account) countWithOfflineServers() *rpc.UsageMeter {
+	ce := acc.engine.cluster.Load()
+	if ce == nil {
+		return new(rpc.UsageMeter)
+	}
+	st := ce.node.State()
+	if !slices.ContainsFunc(st.Members, func(server string) bool { return !st.IsPresent(server) }) {
+		return new(rpc.UsageMeter)
+	}
+	return &ce.takeCensus(acc.name).byTier
+}
+
 // ask sends a request to servers, and records their responses. It waits beyond censusTimeout while isNeeded returns
 // true.
 func (t *censusTaker) ask(servers []string, method string, q any, isNeeded func() bool) {

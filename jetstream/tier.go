@@ -59,9 +59,14 @@ func (acc *account) accountingRules() api.Accounting {
 // [jetstream-api.md 4] [JC-60] [JC-65]
 func (acc *account) usageByTier() (all api.Usage, tiers map[string]api.Usage) {
 	others := acc.fetchRemoteUsage()
+	withOffline := acc.countWithOfflineServers()
 	sum := func(tier int) api.Usage {
 		here, there := acc.localUsage(tier), others[tier]
 		u := api.Usage{Memory: here.Memory + there.Memory, Storage: here.Storage + there.Storage, Consumers: here.Consumers + there.Consumers}
+		// A census counts a stream once in its tier, and account info counts each replica.
+		counted, copies := withOffline.BytesInTier(tier), int64(max(tier, 1))
+		u.Memory = max(u.Memory, uint64(copies*counted.ForStorage(api.MemoryStorage)))
+		u.Storage = max(u.Storage, uint64(copies*counted.ForStorage(api.FileStorage)))
 		acc.catalog.EachConfig(func(c *api.StreamConfig) bool { u.AddStream(c, tier); return true })
 		return u
 	}

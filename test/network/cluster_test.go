@@ -204,6 +204,7 @@ func (n *node) countMessages() int {
 
 // response has the fields of JetStream's responses that the tests look at.
 type response struct {
+	Storage int // in account info
 	Error   *struct{ Description string }
 	Cluster struct {
 		Leader   string

@@ -166,6 +166,11 @@ func TestAccountFillsWithoutOneServer(t *testing.T) {
 				c.nodes[0].start()
 				time.Sleep(2 * offlineAfter)
 				flood(c.nodes[0])
+				for _, n := range c.nodes[:2] {
+					if used := n.callAPI("INFO", nil).Storage; used < storageLimit*95/100 || used > storageLimit*110/100 {
+						t.Errorf("account info of %s has %d bytes for the full account, whose limit is %d", n.name, used, storageLimit)
+					}
+				}
 				gone.start()
 				time.Sleep(offlineAfter)
 				checkLimitIsUsed(t, c.nodes, replicas)
