@@ -414,3 +414,54 @@ func TestOneStallIsNoLateness(t *testing.T) {
 		s.expect(api.CauseHealthy)
 	})
 }
+
+// A report of progress, a NAK and a redelivery all move the stored time of a delivery, but not that of the first.
+// [I-15] [I-91]
+func TestFirstDeliveryOutlastsTheLeader(t *testing.T) {
+	onOneAndThree(t, func(t *testing.T, leader, clients *node) {
+		s := newScene(leader, clients, object{}, object{"ack_wait": 30 * time.Second})
+		s.publish(3)
+		jobs := s.hold()
+		first := *s.ask().Pending[0].FirstDelivered
+		s.reply(jobs[1], "-NAK 1h")
+		s.reply(jobs[2], "-NAK")
+		s.hold()
+		work := func() {
+			for range 4 {
+				time.Sleep(5 * time.Second)
+				s.reply(jobs[0], "+WPI")
+			}
+			time.Sleep(time.Second)
+		}
+		work()
+		s.replaceLeader()
+		work()
+		pending := s.ask().Pending
+		if len(pending) != len(jobs) {
+			t.Fatalf("pending: %+v", pending)
+		}
+		for _, m := range pending {
+			if m.FirstDelivered == nil || !m.FirstDelivered.Equal(first) {
+				t.Errorf("message %d was first delivered at %v, want %v", m.Seq, m.FirstDelivered, first)
+			}
+		}
+		s.expectNote(api.NoteInProgress, `"worker"`, "has had message 1 for 4")
+	})
+}
+
+// A crash leaves only the stored time, which is that of the last report of progress. [I-91]
+func TestFirstDeliveryIsUnknownAfterACrash(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		n := newSystem(t, singleServer).nodes[0]
+		s := newScene(n, n, object{}, object{})
+		s.publish(1)
+		job := s.hold()[0]
+		s.reply(job, "+WPI")
+		time.Sleep(time.Second)
+		s.kill()
+		s.start()
+		if first := s.ask().Pending[0].FirstDelivered; first != nil {
+			t.Errorf("it was first delivered at %v", first)
+		}
+	})
+}

@@ -246,7 +246,7 @@ func (t *resultText) describeState(m *Message, c *api.ConsumerMessageState) stri
 				text += "at most "
 			}
 			text += wording.CountThousands(c.Ahead, "other")
-		case c.Detail == "":
+		default:
 			text += ", next in line"
 		}
 	case api.StateUnacknowledged:

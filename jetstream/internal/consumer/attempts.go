@@ -239,6 +239,15 @@ func (c *Consumer) findHolder(seq uint64) *core.ClientIdentity {
 	return c.holders.find(seq).holder
 }
 
+// findFirstDelivery returns when a pending message was first delivered, or 0 if that is unknown. The stored time does
+// not tell, because the client's answers move it. Only the attempts outlast a restart. [I-91]
+func (c *Consumer) findFirstDelivery(seq uint64) int64 {
+	if a := c.attempts.bySeq[seq].find(1); a != nil && a.start != 0 {
+		return a.start
+	}
+	return c.holders.find(seq).firstDelivered
+}
+
 // ClientOf returns the client that has got the last delivery of a message, or nil if that is not known. With
 // ack_policy none, call it only for the message of the latest RecordReceiver.
 func (c *Consumer) ClientOf(seq uint64) *api.ClientIdentity {

@@ -113,8 +113,11 @@ func (c *Consumer) addHold(f *diagnosis.Facts, showsClients bool) {
 				Count: 1, Seq: p.StreamSeq, Since: clock.UnixTime(p.Time), Due: timeOrZero(c.redelivery.dueAt(c, p)),
 				Client: c.showClient(holder, showsClients), IsKnown: isNamed(holder), HasLeft: c.findDeparture(holder) != nil,
 			}
-			if first := c.holders.find(p.StreamSeq).firstDelivered; first != 0 && first < p.Time && c.countDeliveries(p.StreamSeq) == 1 {
-				h.Delivered = clock.UnixTime(first)
+			a := c.currentAttempt(p) // unlike the holders, it outlasts a restart
+			isFirstAndOpen := a.delivery == 1 && a.end == attemptOpen
+			if isFirstAndOpen && a.start != 0 && a.start < p.Time {
+				h.Delivered = clock.UnixTime(a.start)
+				h.Client = c.showClient(a.client, showsClients)
 			}
 		case h.IsKnown && other != nil && *other == *holder:
 			h.Count++

@@ -112,6 +112,9 @@ func (c *Consumer) describeUndelivered(s *api.ConsumerMessageState, seq uint64, 
 		s.State = api.StateWaiting
 		s.Ahead, s.AheadAtMost = c.countAhead(seq)
 	}
+	if s.State == api.StateWaiting && !isGone && c.isAtMaxAckPending() {
+		s.Detail = fmt.Sprintf("the consumer has reached its max_ack_pending of %d", c.maxAckPending)
+	}
 }
 
 // A store counts the matches of a filter in one step, for which the stream's publishers wait. These limits keep it
@@ -180,13 +183,9 @@ func (c *Consumer) describeFinished(s *api.ConsumerMessageState, seq uint64, isG
 
 // describePending describes an unacknowledged message, without its subject and id. See showClient for showsClients.
 func (c *Consumer) describePending(p store.Pending, showsClients bool) api.PendingMessage {
-	run, now := c.holders.find(p.StreamSeq), c.env.Clock.Now()
+	now := c.env.Clock.Now()
 	m := api.PendingMessage{Seq: p.StreamSeq, Deliveries: c.countDeliveries(p.StreamSeq), Holder: c.showClient(c.findHolder(p.StreamSeq), showsClients)}
-	first := run.firstDelivered
-	if first == 0 && m.Deliveries == 1 && p.Time <= now {
-		first = p.Time
-	}
-	m.FirstDelivered = unixTimeOrNil(first)
+	m.FirstDelivered = unixTimeOrNil(c.findFirstDelivery(p.StreamSeq))
 	if _, isQueued := c.redelivery.queued[p.StreamSeq]; isQueued {
 		m.NextDelivery = unixTimeOrNil(min(now, c.redelivery.dueAt(c, p)))
 	} else if !c.hasReachedMaxDeliver(p.StreamSeq) {
