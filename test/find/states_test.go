@@ -220,3 +220,21 @@ func TestDropsWithoutJetStream(t *testing.T) {
 	expectText(t, s.run(t, 1, "--id", "other").Stdout(), "Nothing found")
 	s.run(t, 2, "--id", "other", "--stream", "ORDERS")
 }
+
+// No pull request would get these messages, so the lack of one is not given as the reason. [I-21]
+func TestWaitAtMaxAckPending(t *testing.T) {
+	t.Parallel()
+	s := startSystem(t, 1, "")
+	stream := s.createStream(t, jetstream.StreamConfig{Name: "S"})
+	c := createConsumer(t, stream, jetstream.ConsumerConfig{Durable: "C", MaxAckPending: 1, AckWait: time.Hour})
+	for _, id := range []string{"held", "next", "last"} {
+		s.publish(t, "S.a", id)
+	}
+	held := next(t, c)
+	const reason = ": the consumer has reached its max_ack_pending of 1\n"
+	expectText(t, s.run(t, 0, "--id", "next").Stdout(), "waiting, next in line"+reason, "`C` has not delivered it.")
+	expectText(t, s.run(t, 0, "--id", "last").Stdout(), "waiting, behind 1 other"+reason)
+
+	check(t, held.DoubleAck(t.Context()))
+	expectText(t, s.run(t, 0, "--id", "next").Stdout(), "waiting, next in line\n")
+}

@@ -124,7 +124,7 @@ func (m *Message) judgeConsumer(c *api.ConsumerMessageState) (state timeline.Sta
 }
 
 func buildConsumer(c *api.ConsumerMessageState, state timeline.State) *timeline.Consumer {
-	built := &timeline.Consumer{Name: c.Name, IsPush: c.Push, State: state}
+	built := &timeline.Consumer{Name: c.Name, State: state}
 	if c.Time != nil && c.State != api.StateUnacknowledged {
 		built.Settled = *c.Time
 	}

@@ -188,7 +188,7 @@ func (b *builder) applyStoredEvent(s *Stored, e *trace.Life) {
 		if match.IsCopy {
 			b.feeders[consumerKey{s, match.Name}] = b.findCopy(s, match.To)
 		} else {
-			b.findConsumer(s, match.Name).IsPush = match.IsPush
+			b.findConsumer(s, match.Name)
 		}
 	}
 }

@@ -240,7 +240,7 @@ func (c *Chart) makeAttemptRow(s *Stored, a *Attempt, idleSince time.Time) Row {
 		row.Status, kind = Unknown, UnknownBar
 	}
 	if a.Delay > 0 {
-		row.End += " for " + wording.SpacedLatency(a.Delay)
+		row.End += ", asking to wait " + wording.SpacedLatency(a.Delay)
 	}
 	if s.Time.IsZero() || cmp.Or(a.Start, a.Ended).IsZero() {
 		row.Took = formatKnown(between(a.Start, a.Ended))

@@ -89,9 +89,8 @@ const (
 
 // Consumer is what one consumer has done with a stored message.
 type Consumer struct {
-	Name   string
-	IsPush bool
-	State  State
+	Name  string
+	State State
 	// Settled is when it reached a final state, if that is known.
 	Settled time.Time
 	// Attempts has the earliest first, and may have gaps.

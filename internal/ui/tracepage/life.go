@@ -24,6 +24,8 @@ type lifeRow struct {
 	timeline.Row
 	Indent int
 	Spans  []lifeBar
+	// IsUnanswered is set if the time that still grows is Took, and not Waited.
+	IsUnanswered bool
 }
 
 // lifeBar is a timeline.Bar. Its places are percentages of the chart's width.
@@ -65,7 +67,7 @@ func newLifeChart(c *timeline.Chart) *lifeChart {
 	isShown := make(map[timeline.BarKind]bool)
 	for _, r := range c.Rows {
 		r.Name, r.Client = SanitizeText(r.Name), SanitizeText(r.Client)
-		row := lifeRow{Row: r, Indent: min(r.Depth, maxIndent)}
+		row := lifeRow{Row: r, Indent: min(r.Depth, maxIndent), IsUnanswered: r.End == string(timeline.NoAnswerYet)}
 		for _, b := range r.Bars {
 			row.Spans = append(row.Spans, newLifeBar(b.Kind, c.Axis.Position(b.From), c.Axis.Position(b.To)))
 			isShown[b.Kind] = true
