@@ -24,8 +24,10 @@ type followedMessage struct {
 	result  *watch.Result
 	root    *link.Node
 	stores  []spans.StoreSpan
+	path    *pathSummary
 	arrived time.Time // when its result did
 	isShown bool      // it has had its line for openLineDelay
+	printed string    // the text that it has had last
 }
 
 // followedJSON is the line of --json for a followed message.
@@ -40,11 +42,14 @@ func (m *followedMessage) buildTimeline(events []trace.Life) *timeline.Message {
 }
 
 // follow waits for the events of a result's message.
-func (o *Output) follow(r *watch.Result, root *link.Node, stores []spans.StoreSpan) {
-	if r.FollowID != "" {
-		now := time.Now()
-		o.followed.Add(r.FollowID, &followedMessage{result: r, root: root, stores: stores, arrived: now}, len(timeline.Build(root, nil, 0).Stored), now)
+func (o *Output) follow(r *watch.Result, root *link.Node, stores []spans.StoreSpan, path *pathSummary) {
+	model := timeline.Build(root, nil, 0)
+	if r.FollowID == "" { // if a stream has stored it, what consumers do with it stays unknown
+		o.summary.addTimeline(path, r, model)
+		return
 	}
+	now := time.Now()
+	o.followed.Add(r.FollowID, &followedMessage{result: r, root: root, stores: stores, path: path, arrived: now}, len(model.Stored), now)
 }
 
 // checkFollowed shows the messages that are late, or whose streams have fallen silent. No event may be waiting to be
@@ -66,11 +71,11 @@ func (o *Output) finishFollowed(m *followedMessage, events []trace.Life) {
 	}
 	model := m.buildTimeline(events)
 	o.printTimeline(m, model, events)
-	o.summary.addTimeline(m.result, model)
+	o.summary.addTimeline(m.path, m.result, model)
 }
 
 // printTimeline prints the headline of a message, or with --tree its timeline. It prints nothing if only streams have
-// got it.
+// got it, or if it would repeat itself.
 func (o *Output) printTimeline(m *followedMessage, model *timeline.Message, events []trace.Life) {
 	if o.writeErr != nil || !hasConsumers(model) {
 		return
@@ -89,7 +94,11 @@ func (o *Output) printTimeline(m *followedMessage, model *timeline.Message, even
 	} else {
 		b.WriteString(" " + wording.QuoteIfUnsafe(strings.TrimSpace(headline.Text+" "+headline.Slowest)))
 	}
-	_, o.writeErr = fmt.Fprintln(o.opts.Stdout, b.String())
+	if b.String() == m.printed {
+		return
+	}
+	m.printed = b.String()
+	_, o.writeErr = fmt.Fprintln(o.opts.Stdout, m.printed)
 }
 
 func hasConsumers(m *timeline.Message) bool {

@@ -108,7 +108,7 @@ func (o *Output) add(data []byte) error {
 		o.summary.addAbsence(r, o.strays)
 	}
 	path := DescribePath(r, root)
-	o.summary.add(path, r, len(data))
+	counted := o.summary.add(path, r, len(data))
 	var stores []spans.StoreSpan
 	if o.opts.Sender != nil {
 		var list []*tracepb.ResourceSpans
@@ -116,7 +116,7 @@ func (o *Output) add(data []byte) error {
 		o.export(list)
 	}
 	o.writeErr = cmp.Or(o.writeErr, o.print(r, root, path))
-	o.follow(r, root, stores)
+	o.follow(r, root, stores, counted)
 	return o.wrapWriteErr()
 }
 
@@ -191,7 +191,7 @@ func (o *Output) Finish(l *Lease) error {
 		return fmt.Errorf("write the summary: %w", err)
 	}
 	if o.opts.HTMLFile != "" {
-		if err := o.writePage(counts, caveats); err != nil {
+		if err := o.writePage(totals, counts, caveats); err != nil {
 			return err
 		}
 		fmt.Fprintf(w, "\nPage: %s\n", o.opts.HTMLFile)
@@ -208,12 +208,14 @@ func (o *Output) Finish(l *Lease) error {
 }
 
 // writePage writes the file that --html names.
-func (o *Output) writePage(counts string, caveats []string) error {
+func (o *Output) writePage(totals watch.Stats, counts string, caveats []string) error {
 	report := &tracepage.WatchReport{
 		Subject: o.opts.Spec.Subject, About: o.opts.Spec.Describe(), Counts: counts, Notes: slices.Concat(caveats, o.summary.explainDrops()),
 	}
+	hasMissed := totals.Reported > o.summary.count
+	report.IsPartial = totals.Skipped > 0 || totals.Pending > 0 || hasMissed || len(caveats) > 0
 	for _, s := range o.summary.sortedPaths() {
-		path := tracepage.WatchPath{Text: s.text, Count: s.count, Mean: s.mean(), Max: s.longest, Failed: s.failed}
+		path := tracepage.WatchPath{Text: s.text, Count: s.count, Mean: s.mean(), Max: s.longest, Failed: s.failed, Unhandled: s.unhandled}
 		if r := s.example; r != nil {
 			if root, _ := r.Tree(); root != nil {
 				path.Example = &tracepage.Report{

@@ -105,8 +105,8 @@ func TestWatchCountsWhatConsumersFailOn(t *testing.T) {
 	s := summary{subjects: make(subjectSummaries)}
 	for _, state := range []timeline.State{timeline.Handled, timeline.Waiting, timeline.Terminated, timeline.GivenUp} {
 		r := &watch.Result{Subject: "a", Failed: state == timeline.GivenUp}
-		s.add("path", r, 0)
-		s.addTimeline(r, &timeline.Message{Stored: []*timeline.Stored{{Consumers: []*timeline.Consumer{{State: state}}}}})
+		path := s.add("path", r, 0)
+		s.addTimeline(path, r, &timeline.Message{Stored: []*timeline.Stored{{Consumers: []*timeline.Consumer{{State: state}}}}})
 	}
 	if got := s.describeCounts(watch.Stats{}, new(watch.Spec)); !strings.Contains(got, " 2 failed") || s.subjects["a"].failed != 2 {
 		t.Errorf("%s\n%s", got, s.formatTable())

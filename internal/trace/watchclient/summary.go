@@ -12,6 +12,7 @@ import (
 	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/internal/trace/timeline"
 	"github.com/midge-nats/midge/internal/trace/watch"
+	"github.com/midge-nats/midge/internal/ui/tracepage"
 )
 
 // Limits that bound the memory of a watch, however long it runs.
@@ -44,27 +45,29 @@ type pathSummary struct {
 	total, longest time.Duration
 	example        *watch.Result     // the slowest, or nil
 	timeline       *timeline.Message // of example, or nil
+	unhandled      map[timeline.Status]tracepage.Unhandled
 }
 
 func (s *pathSummary) mean() time.Duration { return s.total / time.Duration(max(s.numTimed, 1)) }
 
-// addTimeline counts a message that a consumer has failed to handle, and keeps the timeline of an example.
-func (s *summary) addTimeline(r *watch.Result, m *timeline.Message) {
-	if !r.Failed && m.Headline().Status == timeline.Failed {
+// addTimeline counts a message of the path p that its consumers have not handled, and keeps the timeline of an example.
+func (s *summary) addTimeline(p *pathSummary, r *watch.Result, m *timeline.Message) {
+	h := m.Headline()
+	if !r.Failed && h.Status == timeline.Failed {
 		s.numFailed++
 		s.subjects.addFailure(r)
 	}
-	for _, paths := range []map[string]*pathSummary{s.delivered, s.failed} {
-		for _, p := range paths {
-			if p.example == r {
-				p.timeline = m
-			}
-		}
+	if h.Status != timeline.Done {
+		old := p.unhandled[h.Status]
+		p.unhandled[h.Status] = tracepage.Unhandled{Count: old.Count + 1, Headline: cmp.Or(old.Headline, h.Text)}
+	}
+	if p.example == r {
+		p.timeline = m
 	}
 }
 
-// add counts a result whose JSON has the given size.
-func (s *summary) add(path string, r *watch.Result, size int) {
+// add counts a result whose JSON has the given size, and returns the summary of its path.
+func (s *summary) add(path string, r *watch.Result, size int) *pathSummary {
 	s.count++
 	if s.count == 1 {
 		s.delivered, s.failed = make(map[string]*pathSummary), make(map[string]*pathSummary)
@@ -90,7 +93,7 @@ func (s *summary) add(path string, r *watch.Result, size int) {
 	}
 	p := paths[path]
 	if p == nil {
-		p = &pathSummary{text: path, failed: r.Failed}
+		p = &pathSummary{text: path, failed: r.Failed, unhandled: make(map[timeline.Status]tracepage.Unhandled)}
 		paths[path] = p
 	}
 	if s.keepExamples && r.Duration >= p.longest && size <= maxExampleBytes {
@@ -102,6 +105,7 @@ func (s *summary) add(path string, r *watch.Result, size int) {
 		p.total += r.Duration
 		p.longest = max(p.longest, r.Duration)
 	}
+	return p
 }
 
 // addAbsence looks up who had subscribed to the subject of r, if r is its first message that has found no subscriber.

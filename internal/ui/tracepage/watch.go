@@ -1,15 +1,18 @@
 package tracepage
 
 import (
+	"cmp"
 	_ "embed"
 	"fmt"
 	"html/template"
 	"io"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/wording"
+	"github.com/midge-nats/midge/internal/trace/timeline"
 )
 
 // maxWatchExampleBytes limits the total size of the example traces in a watch's page. Once the limit is reached, the
@@ -35,6 +38,8 @@ type WatchReport struct {
 	Counts  string // how many messages were shown, and how many were omitted
 	Notes   []string
 	Paths   []WatchPath
+	// IsPartial is set if the watch has not seen all messages to their end.
+	IsPartial bool
 }
 
 // WatchPath describes the watched messages that took the same path.
@@ -44,6 +49,58 @@ type WatchPath struct {
 	Mean, Max time.Duration // 0 if unknown
 	Failed    bool
 	Example   *Report // one of the messages, or nil
+	// Unhandled has the stored messages that not all consumers are known to have handled.
+	Unhandled map[timeline.Status]Unhandled
+}
+
+// Unhandled describes the messages of a path whose headlines have the same status.
+type Unhandled struct {
+	Count    uint64
+	Headline string // of the first
+}
+
+// unhandledKinds has the words and the class for each status but timeline.Done, the worst first.
+var unhandledKinds = []struct {
+	Status       timeline.Status
+	Words, Class string
+}{
+	{timeline.Failed, "failed at a consumer", "partly"},
+	{timeline.Open, "not yet handled by all consumers", "partly"},
+	{timeline.Unknown, "not known to be handled", "unknown"},
+}
+
+// judge returns the class of the banner, which is green only if all is done, and what it says of consumers. [D-44]
+func (r *WatchReport) judge() (class string, clauses []string) {
+	if slices.ContainsFunc(r.Paths, func(p WatchPath) bool { return p.Failed }) {
+		class = "partly"
+	}
+	for _, kind := range unhandledKinds {
+		var count uint64
+		for _, p := range r.Paths {
+			count += p.Unhandled[kind.Status].Count
+		}
+		if count > 0 {
+			class = cmp.Or(class, kind.Class)
+			clauses = append(clauses, wording.CountThousands(count, "message")+" "+kind.Words)
+		}
+	}
+	if r.IsPartial {
+		class = cmp.Or(class, "unknown")
+	}
+	return cmp.Or(class, "good"), clauses
+}
+
+// DescribeUnhandled returns a line for each kind of Unhandled.
+func (p WatchPath) DescribeUnhandled() (lines [][]phrasePart) {
+	for _, kind := range unhandledKinds {
+		u := p.Unhandled[kind.Status]
+		if u.Count == 1 {
+			lines = append(lines, splitNames("1 "+kind.Words+": "+u.Headline))
+		} else if u.Count > 1 {
+			lines = append(lines, splitNames(wording.Thousands(u.Count)+" "+kind.Words+". The first: "+u.Headline))
+		}
+	}
+	return lines
 }
 
 // WatchHTML writes the summary of a watch to w as a self-contained HTML page. Each path in the summary can be expanded
@@ -53,15 +110,16 @@ func WatchHTML(w io.Writer, r *WatchReport) error {
 		*WatchReport
 		Mark, Policy string
 		Style        template.CSS
-		Failed       bool
+		Class        string
+		Clauses      []string
 		Examples     []string // a page for each path, or ""
 	}{WatchReport: r, Mark: Mark, Style: template.CSS(Style() + watchCSS), Examples: make([]string, len(r.Paths))}
 	// The examples' iframes inherit this page's content security policy, so the policy must allow their style and
 	// script too.
 	p.Policy = strings.Replace(ContentSecurityPolicy(), "style-src", fmt.Sprintf("style-src '%s'", cspHash(string(p.Style))), 1)
+	p.Class, p.Clauses = r.judge()
 	size := 0
 	for i, path := range r.Paths {
-		p.Failed = p.Failed || path.Failed
 		var b strings.Builder
 		if path.Example != nil && size < maxWatchExampleBytes && HTML(&b, path.Example) == nil {
 			// Without a <base> element, a link from the example to one of its own rows would load the outer page into
