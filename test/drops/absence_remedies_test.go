@@ -145,6 +145,17 @@ func TestOfflineSessionIsNamed(t *testing.T) {
 	}
 }
 
+// Both sides use QoS 1 already, so the message is stored, under another subject. [I-56]
+func TestMessageOfOfflineSessionIsPointedTo(t *testing.T) {
+	t.Parallel()
+	srv := harness.StartEmbedded(t, fmt.Sprintf("server_name: hub\njetstream { store_dir: %q }\nmqtt { listen: \"127.0.0.1:-1\" }%s", t.TempDir(), absenceAccounts))
+	harness.ConnectDevice(t, srv, harness.MQTTOptions{ID: "pump", Resume: true, User: "a", Password: "a"}).Subscribe("plant/cmd", 1).Disconnect()
+	awaitCommand(t, srv, "sys", "explain --topic plant/cmd --as a", "offline MQTT session")
+	harness.ConnectDevice(t, srv, harness.MQTTOptions{ID: "control", User: "a", Password: "a"}).Publish("plant/cmd", "start", 1)
+	awaitCommand(t, srv, "a", "find --subject plant.cmd", "Nothing found", "midge find --subject '$MQTT.msgs.plant.cmd'", "!Remedy")
+	awaitCommand(t, srv, "a", "find --subject $MQTT.msgs.plant.cmd", "$MQTT_msgs 1", "waiting")
+}
+
 func TestReplacedDeviceIsNamed(t *testing.T) {
 	t.Parallel()
 	srv := harness.StartEmbedded(t, fmt.Sprintf("server_name: hub\njetstream { store_dir: %q }\nmqtt { listen: \"127.0.0.1:-1\" }%s", t.TempDir(), absenceAccounts))

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/shell"
 	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
@@ -16,6 +17,9 @@ import (
 
 // maxAbsenceQueries limits the subjects that a search asks about, because each query goes to all servers.
 const maxAbsenceQueries = 8
+
+// mqttStoredPrefix comes before the subject of a message that is stored for MQTT sessions.
+const mqttStoredPrefix = "$MQTT.msgs."
 
 // Absence is what the servers know about the subject of the newest drop on it that nobody subscribed to, or about the
 // query's if nothing was found.
@@ -95,7 +99,10 @@ func (t *resultText) writeCutOffSubscriber() {
 			continue
 		}
 		t.writeSubscriber(a.Absence, t.now)
-		if len(a.SubscribedOn) == 0 {
+		if s.SessionEnd.After(t.now) { // no drop was found, so nothing shows that a QoS was too low
+			t.writeIndented("Those are stored under another subject. To find them, run:")
+			t.writeIndented("  midge find --subject " + shell.Quote(mqttStoredPrefix+a.Subject) + t.connect.SameUser)
+		} else if len(a.SubscribedOn) == 0 {
 			t.writeRemedy(2, wording.Escape(a.Remedy(t.now)))
 		}
 	}
