@@ -283,7 +283,8 @@ var remedyCases = map[string]struct {
 		time.Sleep(time.Minute - time.Second)
 		s.expect(api.CauseHealthy, "It is stuck once a message has waited 1m0s")
 		time.Sleep(2 * time.Second)
-		s.expect(api.CauseNoClient, "Start the client. If it runs, check that it pulls", "For a job that runs less often, set "+api.StuckAfterKey)
+		s.expect(api.CauseNoClient, "Start the client. If it runs, check that it pulls", "see the server's log",
+			"For a job that runs less often, set "+api.StuckAfterKey)
 	}},
 	"handler hangs": {nil, nil, func(s *scene) {
 		s.answer = func(*nats.Msg) {}

@@ -256,7 +256,7 @@ var causeTests = map[string]func(s *fixture){
 		first := s.fetch(nc, 3)
 		s.fetch(nc, 3) // the redeliveries
 		s.answer(nc, "+ACK", first...)
-		s.expect(api.CauseAckLate, "acknowledgements arrive ", "ack_wait is 200ms")
+		s.expect(api.CauseAckLate, "acknowledgements arrive up to ", "ack_wait is 200ms")
 		s.expectOutput("--stream "+s.name+" --consumer c", 1, "c acknowledges too late: ")
 		s.consume(`,"ack_wait":60000000000`)
 		s.explain(api.CauseHealthy)

@@ -64,7 +64,7 @@ const restartSilentClient = "Look for a handler that hangs in that client, or fo
 
 func describeNoClient(f *Facts) (text, remedy string) {
 	text = describeWaiting(f)
-	remedy = "Start the client. If it runs, check that it pulls from this consumer, in this account and domain, and that links allow that."
+	remedy = "Start the client. If it runs, check that it pulls from this consumer, in this account and domain, and that links allow that. If it cannot connect, see the server's log."
 	if f.Config.Push() {
 		var subscribers string
 		subscribers, remedy = describeSubscribers(f)

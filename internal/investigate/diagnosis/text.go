@@ -229,7 +229,7 @@ func describeMissingSubscriber(f *Facts) string {
 
 func describeLateAcks(f *Facts) (text, remedy string) {
 	l := &f.Lateness
-	return fmt.Sprintf("acknowledgements arrive %s after the delivery, but %s is %s, so messages %s (%d were late).",
+	return fmt.Sprintf("acknowledgements arrive up to %s after the delivery, but %s is %s, so messages %s (%d were late).",
 			wording.Duration(l.Longest), choose(len(f.Config.BackOff) > 0, "its time in backoff", "ack_wait"), wording.Duration(l.AckWait),
 			choose(f.Config.MaxDeliver == 1, "are given up before they are done", "may be handled twice"), l.Count),
 		fmt.Sprintf("Raise %s above %s, fetch fewer messages at a time, or report progress (+WPI) while working on one.", nameAckWait(f), wording.Duration(l.Longest))
