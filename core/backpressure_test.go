@@ -351,6 +351,45 @@ func TestRetriedWrites(t *testing.T) {
 	})
 }
 
+// drainingSocket is a fake socket whose peer reads too slowly for the kernel to wake a blocked write.
+type drainingSocket struct {
+	*fakeSocket
+	freed []int // the bytes for which each TryWrite finds room
+	taken []byte
+}
+
+func (s *drainingSocket) TryWrite(b []byte) (int, error) {
+	n := min(len(b), s.freed[0])
+	s.freed = s.freed[1:]
+	s.taken = append(s.taken, b[:n]...)
+	return n, nil
+}
+
+// A peer that has made room by the deadline is not closed, even if the blocked write has not noticed. [client.md 8]
+func TestWriteIsTriedAtTheDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBench(t)
+		m := b.join(KindClient, "")
+		m.SetLimits(1<<20, 3*time.Second, 0)
+		socket := &drainingSocket{fakeSocket: m.sock, freed: []int{0, 4, 100, 0, 0}}
+		m.SetTransport(socket)
+		m.SetRetryWrites(true)
+		m.sub("a 1")
+		m.sock.blockWritesAfter(0)
+		publisher := b.join(KindClient, "")
+		publisher.pub("a", "slowly")
+		advanceClock(7 * time.Second)
+		began := time.Now()
+		publisher.pub("a", "never")
+		if got := m.closeReasonText(); got != "Slow Consumer (Write Deadline)" || time.Since(began) != 3*time.Second {
+			t.Errorf("%v after it has stopped reading, it is %s", time.Since(began), got)
+		}
+		if got := string(socket.taken); got != "MSG a 1 6\r\nslowly\r\n" {
+			t.Errorf("it got %q", got)
+		}
+	})
+}
+
 // A socket that breaks is closed as a write error.
 func TestWriteError(t *testing.T) {
 	b := newBench(t)

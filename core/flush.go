@@ -295,7 +295,17 @@ func (c *Conn) writeBlock(b []byte) (int, error) {
 			return 0, err
 		}
 	}
-	return c.nc.Write(b)
+	n, err := c.nc.Write(b)
+	if n > 0 || !c.mayRetryWrite(err) {
+		return n, err
+	}
+	// The kernel wakes a blocked writer only when much of the socket's buffer is free, which may be megabytes. Only
+	// another write tells a slow peer from one that has stopped. If that fails, the timeout stands.
+	n, _ = c.tryWriter.TryWrite(b)
+	if n == len(b) {
+		return n, nil
+	}
+	return n, err
 }
 
 // mayRetryWrite reports whether a write that ended with err may be continued. Writes are never continued on a closing

@@ -33,7 +33,7 @@ type Conn struct {
 	minRTT time.Duration // shortest round-trip time measured so far; 0 until the first measurement
 
 	// Used only by the goroutine that writes.
-	frames   frameBuilder // used at level Uncompressed
+	frames   frameBuilder
 	out      *s2.Writer
 	outLevel string // compression level that the out field was created for
 
@@ -92,18 +92,14 @@ func (l *Conn) readRefusal() error {
 	return fmt.Errorf("the other server sent %.200q", bytes.TrimSpace(line))
 }
 
-// Write sends all of p. Each write starts a new S2 stream, as the other server expects. [route.md 8]
+// Write sends all of p. Each write starts a new S2 stream, as the other server expects. After a timeout, the next write
+// must begin with the bytes of p that were not sent. [route.md 8]
 func (l *Conn) Write(p []byte) (done int, err error) {
 	for done < len(p) {
 		if len(l.frames.unwritten) == 0 {
-			if level := l.Level(); level != Uncompressed {
-				if err := l.writeCompressed(p[done:], level); err != nil {
-					// A partly written S2 stream cannot be resumed, so report no progress.
-					return 0, err
-				}
-				return len(p), nil
+			if err := l.buildFrame(p[done:]); err != nil {
+				return done, err
 			}
-			l.frames.build(p[done:])
 		}
 		n, err := l.Conn.Write(l.frames.unwritten)
 		done += l.frames.advanceWritten(n)
@@ -137,16 +133,17 @@ func (l *Conn) TryWrite(p []byte) (done int, err error) {
 	return done, nil
 }
 
-// writeCompressed sends p as one compressed stream.
-func (l *Conn) writeCompressed(p []byte, level string) error {
+// buildFrame builds the next frame from the start of p, at the current level.
+func (l *Conn) buildFrame(p []byte) error {
+	level := l.Level()
+	if level == Uncompressed {
+		l.frames.build(p)
+		return nil
+	}
 	if level != l.outLevel {
 		l.out, l.outLevel = newWriter(level), level
 	}
-	l.out.Reset(l.Conn)
-	if _, err := l.out.Write(p); err != nil {
-		return err
-	}
-	return l.out.Flush()
+	return l.frames.buildCompressed(p, l.out)
 }
 
 // RecordRTT records a measured round-trip time and, in mode Auto, adjusts the compression level. The level depends on

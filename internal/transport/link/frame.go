@@ -6,17 +6,20 @@ import (
 	"encoding/binary"
 	"hash/crc32"
 
+	"github.com/klauspost/compress/s2"
+
 	"github.com/midge-nats/midge/internal/base/bufpool"
 )
 
-// frameBuilder builds S2 streams that consist of a single uncompressed chunk. It exists because the s2 package would
-// copy the data twice, and write the stream identifier, the chunk header and the body separately.
+// frameBuilder holds the S2 stream that is being sent, which is called a frame. It builds uncompressed frames itself,
+// because the s2 package would copy the data twice.
 //
 // If the socket accepts only part of a frame, the rest is sent before anything else. The caller's next write must begin
 // with the bytes that were not reported as written. That write finishes the frame and reports those bytes.
 type frameBuilder struct {
-	frame     []byte // the most recent frame; its memory is reused
-	unwritten []byte // the part of frame that is not yet written to the socket
+	frame         []byte // the most recent frame; its memory is reused
+	unwritten     []byte // the part of frame that is not yet written to the socket
+	numUnreported int    // the caller's bytes in frame that have not been reported as written
 }
 
 const (
@@ -42,13 +45,39 @@ func (f *frameBuilder) build(p []byte) {
 	b = binary.LittleEndian.AppendUint32(b, sum>>15|sum<<17+0xa282ead8)
 	f.frame = append(b, p...)
 	f.unwritten = f.frame
+	f.numUnreported = len(p)
 }
 
-// advanceWritten records that n more bytes of the frame were written to the socket, and returns how many of them belong
-// to the body rather than the header.
+// buildCompressed is like build, but compresses the bytes with w.
+func (f *frameBuilder) buildCompressed(p []byte, w *s2.Writer) error {
+	p = p[:min(len(p), maxBodyBytes)]
+	f.frame = f.frame[:0]
+	w.Reset(f)
+	if _, err := w.Write(p); err != nil {
+		return err
+	}
+	if err := w.Flush(); err != nil {
+		return err
+	}
+	f.unwritten = f.frame
+	f.numUnreported = len(p)
+	return nil
+}
+
+// Write implements io.Writer for buildCompressed.
+func (f *frameBuilder) Write(b []byte) (int, error) {
+	f.frame = append(f.frame, b...)
+	return len(b), nil
+}
+
+// advanceWritten records that n more bytes of the frame were written to the socket, and returns how many of the
+// caller's bytes count as written for them. The last of those counts only when the whole frame is written.
 func (f *frameBuilder) advanceWritten(n int) int {
-	body := len(f.frame) - frameHeaderBytes
-	before := min(len(f.unwritten), body)
+	if n == 0 {
+		return 0
+	}
+	before := f.numUnreported
 	f.unwritten = f.unwritten[n:]
-	return before - min(len(f.unwritten), body)
+	f.numUnreported = min(before, len(f.unwritten))
+	return before - f.numUnreported
 }

@@ -2,10 +2,12 @@ package link
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
 	"net"
+	"os"
 	"testing"
 	"time"
 
@@ -128,6 +130,42 @@ func TestPartlyWrittenFrameIsCompleted(t *testing.T) {
 		got, err := io.ReadAll(NewConn(&w.bufferConn, Fast, Compression{}))
 		if err != nil || !bytes.Equal(got, append(block[:len(block):len(block)], block...)) {
 			t.Fatalf("with space for %d: read %q, %v", space, got, err)
+		}
+	}
+}
+
+// timingOutConn is a shortWriteConn whose Write times out when there is no more room.
+type timingOutConn struct{ shortWriteConn }
+
+func (c *timingOutConn) Write(p []byte) (int, error) {
+	n, _ := c.TryWrite(p)
+	if n < len(p) {
+		return n, os.ErrDeadlineExceeded
+	}
+	return n, nil
+}
+
+// A write that has timed out can be continued at each level. It reports nothing as written while the socket is full.
+func TestWriteContinuesAfterTimeout(t *testing.T) {
+	block := bytes.Repeat([]byte("0123456789"), 20_000)
+	for _, level := range []string{Uncompressed, Fast, Better, Best} {
+		w := new(timingOutConn)
+		out := NewConn(w, level, Compression{})
+		for rest := block; len(rest) > 0; {
+			w.freeBytes = 0
+			if n, err := out.Write(rest); n != 0 || !errors.Is(err, os.ErrDeadlineExceeded) {
+				t.Fatalf("%s: a full socket takes %d bytes: %v", level, n, err)
+			}
+			w.freeBytes = 50
+			n, err := out.TryWrite(rest)
+			if n == 0 || err != nil {
+				t.Fatalf("%s: a socket with room takes %d bytes: %v", level, n, err)
+			}
+			rest = rest[n:]
+		}
+		got, err := io.ReadAll(NewConn(&w.bufferConn, Fast, Compression{}))
+		if err != nil || !bytes.Equal(got, block) {
+			t.Errorf("%s: %d of %d bytes are read: %v", level, len(got), len(block), err)
 		}
 	}
 }
