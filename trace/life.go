@@ -138,6 +138,8 @@ type LifeMatches struct {
 type LifeConsumer struct {
 	Name   string `json:"name"`
 	IsPush bool   `json:"push,omitempty"`
+	// IsHeldBack is set if the consumer was paused, or had reached its max_ack_pending.
+	IsHeldBack bool `json:"held_back,omitempty"`
 	// IsCopy is set if the consumer feeds a mirror or source. To is then the name of that stream, if known.
 	IsCopy bool   `json:"copy,omitempty"`
 	To     string `json:"to,omitempty"`

@@ -42,7 +42,7 @@ func TestReadmePictures(t *testing.T) {
 	b.await(`/Drops on/.test(text("#findings"))`)
 	b.saveSmallScreenshot(filepath.Join(dir, "live-page.png"))
 	b.click(`nav [href$="traces"]`)
-	b.await(`all("#traces tr").find(row => /archive has not delivered/.test(row.innerText))?.querySelector("a").dispatchEvent(new MouseEvent("click"))`)
+	b.await(`all("#traces tr").find(row => /archive has not pulled/.test(row.innerText))?.querySelector("a").dispatchEvent(new MouseEvent("click"))`)
 	b.await(`framed(".life") && one("iframe").offsetHeight > 500`)
 	b.saveSmallScreenshot(filepath.Join(dir, "live-traces.png"))
 }

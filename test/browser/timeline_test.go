@@ -100,7 +100,7 @@ func TestTimelinePage(t *testing.T) {
 		slowest        string
 	}{
 		{"1", &one, 4 * time.Minute, 1, "good", "Handled by 1 of 1 consumer in 3 min.\nThe slowest was billing", "worker-2"},
-		{"3", &three, 1500 * ms, 3, "partly", "Handled by 2 of 3 consumers in 1.1 s; audit has not delivered it.\nThe slowest was billing", "worker-2"},
+		{"3", &three, 1500 * ms, 3, "partly", "Handled by 2 of 3 consumers in 1.1 s; audit has not pulled it.\nThe slowest was billing", "worker-2"},
 		{"50", &fifty, 5 * time.Second, 50, "good", "Handled by 50 of 50 consumers in 4.2 s.\nThe slowest was fraud-check", "scorer-7"},
 	} {
 		file := c.order.writePage(t, c.age)
@@ -186,7 +186,7 @@ func checkLiveTimeline(t *testing.T, b *browser) {
 	must(pull(connect("packer"), "shipping").Ack())
 	must(pull(connect("worker-1"), "billing").Nak())
 	const row = `#traces tr:has([title="orders.new"])`
-	b.await(`/Handled by 1 of 3 consumers.*audit has not delivered it/.test(text('` + row + `')) && /billing has refused it/.test(text('` + row + `')) && one(".trace .warning")`)
+	b.await(`/Handled by 1 of 3 consumers.*audit has not pulled it/.test(text('` + row + `')) && /billing has refused it/.test(text('` + row + `')) && one(".trace .warning")`)
 
 	b.click(".trace")
 	b.await(`/worker-1\s+refused/.test(framed(".life")) && /✓ acknowledged/.test(framed(".timeline")) && !/responded/.test(framed("body"))`)
@@ -195,7 +195,7 @@ func checkLiveTimeline(t *testing.T, b *browser) {
 	_, err = worker.PublishMsg(ctx, &nats.Msg{Subject: "orders.billed", Header: header})
 	must(err)
 	must(job.Ack())
-	b.await(`/^Handled by 2 of 3 consumers in .*; audit has not delivered it/.test(framed(".verdict.partly")) && /orders.billed/.test(framed(".message .d1"))`)
+	b.await(`/^Handled by 2 of 3 consumers in .*; audit has not pulled it/.test(framed(".verdict.partly")) && /orders.billed/.test(framed(".message .d1"))`)
 	b.await(`/Handled by 2 of 3/.test(text('` + row + `'))`)
 	b.checkLayout("timeline")
 

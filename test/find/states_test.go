@@ -236,5 +236,10 @@ func TestWaitAtMaxAckPending(t *testing.T) {
 	expectText(t, s.run(t, 0, "--id", "last").Stdout(), "waiting, behind 1 other"+reason)
 
 	check(t, held.DoubleAck(t.Context()))
-	expectText(t, s.run(t, 0, "--id", "next").Stdout(), "waiting, next in line\n")
+	expectText(t, s.run(t, 0, "--id", "next").Stdout(), "waiting, next in line\n", "`C` has not pulled it.")
+
+	if _, err := stream.PauseConsumer(t.Context(), "C", time.Now().Add(time.Hour)); err != nil {
+		t.Fatal(err)
+	}
+	expectText(t, s.run(t, 0, "--id", "next").Stdout(), "waiting, next in line: the consumer is paused\n", "`C` has not delivered it.")
 }

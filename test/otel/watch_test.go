@@ -134,7 +134,7 @@ func TestWatchesFollowStoredMessage(t *testing.T) {
 	for _, answer := range []string{"-NAK", "+ACK"} {
 		harness.Request(t, worker, harness.Request(t, worker, "$JS.API.CONSUMER.MSG.NEXT.ORDERS.billing", "1").Reply, answer)
 	}
-	w.AwaitOutput(t, "orders.new, message 1 of ORDERS: Handled by 1 of 2 consumers", "has not delivered it")
+	w.AwaitOutput(t, "orders.new, message 1 of ORDERS: Handled by 1 of 2 consumers", "has not pulled it")
 	w.Interrupt(t)
 	w.AwaitOutput(t, "The collector accepted 6 spans")
 	w.Wait(t)

@@ -36,7 +36,7 @@ func TestFindText(t *testing.T) {
   archive   waiting, behind 1,204 others
   returns   does not match its filter orders.returned
 
-Handled by 1 of 3 consumers; ` + "`billing` has given it up; `archive`" + ` has not delivered it.
+Handled by 1 of 3 consumers; ` + "`billing` has given it up; `archive`" + ` has not pulled it.
                    client                      waited  took  0    10 min     20 min    30 min    40 min
 stream ORDERS #17          stored                            ━
   billing                  given up                                  ◆

@@ -124,7 +124,8 @@ func (m *Message) judgeConsumer(c *api.ConsumerMessageState) (state timeline.Sta
 }
 
 func buildConsumer(c *api.ConsumerMessageState, state timeline.State) *timeline.Consumer {
-	built := &timeline.Consumer{Name: c.Name, State: state}
+	built := &timeline.Consumer{Name: c.Name, IsPush: c.Push, State: state}
+	built.IsHeldBack = c.State == api.StateWaiting && c.Detail != ""
 	if c.Time != nil && c.State != api.StateUnacknowledged {
 		built.Settled = *c.Time
 	}

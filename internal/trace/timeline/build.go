@@ -188,7 +188,9 @@ func (b *builder) applyStoredEvent(s *Stored, e *trace.Life) {
 		if match.IsCopy {
 			b.feeders[consumerKey{s, match.Name}] = b.findCopy(s, match.To)
 		} else {
-			b.findConsumer(s, match.Name)
+			c := b.findConsumer(s, match.Name)
+			c.IsPush = match.IsPush
+			c.IsHeldBack = match.IsHeldBack
 		}
 	}
 }

@@ -242,9 +242,10 @@ func (c *Consumer) predicate() predicate {
 		return predicate{"has let it time out", "have let it time out"}
 	case last != nil || c.State == Working:
 		return predicate{"has not acknowledged it yet", "have not acknowledged it yet"}
+	case c.IsPush || c.IsHeldBack:
+		return predicate{"has not delivered it", "have not delivered it"}
 	}
-	// Why is not known here: a client may well be pulling, while a pause, a limit or a backlog holds the message back.
-	return predicate{"has not delivered it", "have not delivered it"}
+	return predicate{"has not pulled it", "have not pulled it"}
 }
 
 // describeSlowest names the slowest consumer, and says where most of its time went: to waiting, or to which client. The

@@ -89,8 +89,11 @@ const (
 
 // Consumer is what one consumer has done with a stored message.
 type Consumer struct {
-	Name  string
-	State State
+	Name   string
+	IsPush bool
+	// IsHeldBack is set if no pull would get the message, because of a pause or max_ack_pending.
+	IsHeldBack bool
+	State      State
 	// Settled is when it reached a final state, if that is known.
 	Settled time.Time
 	// Attempts has the earliest first, and may have gaps.

@@ -71,7 +71,7 @@ func TestLateOrder(t *testing.T) {
 	}
 	lines := strings.Split(b.String(), "\n")
 	for i, want := range []string{
-		"Handled by 2 of 3 consumers in 1.1 s; `audit` has not delivered it.",
+		"Handled by 2 of 3 consumers in 1.1 s; `audit` has not pulled it.",
 		"The slowest was `billing`, with 2 attempts: client `worker-2` had it for 1 s.",
 		"client waited took",
 		"stream ORDERS #7 stored 400 µs ━",
@@ -107,7 +107,9 @@ func TestHeadlines(t *testing.T) {
 		{Unknown, "Handled by 1 of 1 consumer in 2 ms; whether other consumers of `ORDERS` match is unknown.", []trace.Life{deliver, ack}},
 		{Unknown, "Handled by 1 of 3 consumers in 2 ms; what 2 others did is unknown.",
 			[]trace.Life{with(storedEvent("a"), func(e *trace.Life) { e.Matches.Omitted = 2 }), deliver, ack}},
-		{Open, "Handled by 0 of 5 consumers; `a`, `b`, `c` and 2 more have not delivered it.", []trace.Life{storedEvent("a", "b", "c", "d", "e")}},
+		{Open, "Handled by 0 of 5 consumers; `a`, `b`, `c` and 2 more have not pulled it.", []trace.Life{storedEvent("a", "b", "c", "d", "e")}},
+		{Open, "Handled by 0 of 1 consumer; `a` has not delivered it.",
+			[]trace.Life{with(storedEvent("a"), func(e *trace.Life) { e.Matches.Consumers[0].IsHeldBack = true })}},
 		{Open, "Handled by 0 of 1 consumer; `a` has not acknowledged it yet (client `w`).", []trace.Life{storedEvent("a"), deliver}},
 		{Open, "Handled by 0 of 1 consumer; `a` has let it time out (client `w`).", []trace.Life{storedEvent("a"), deliver, timeout}},
 		{Failed, "Handled by 0 of 1 consumer; `a` has given it up (client `w`).",
@@ -115,7 +117,7 @@ func TestHeadlines(t *testing.T) {
 		{Failed, "Handled by 0 of 1 consumer; `a` has terminated it (client `w`).", []trace.Life{storedEvent("a"), deliver, event(trace.LifeTerm, 2*ms, "a", 1, "")}},
 		{Failed, "Handled by 0 of 1 consumer; `a` had not handled it when it was removed.", []trace.Life{storedEvent("a"), event(trace.LifeRemove, ms, "", 0, "")}},
 		{Unknown, "Handled by 0 of 1 consumer; `a` was deleted or moved past it.", []trace.Life{storedEvent("a"), event(trace.LifeSkip, ms, "a", 0, "")}},
-		{Unknown, "Handled by 0 of 1 consumer; `a` has not delivered it; what happened after 1 s is unknown, because the stream's leader changed.",
+		{Unknown, "Handled by 0 of 1 consumer; `a` has not pulled it; what happened after 1 s is unknown, because the stream's leader changed.",
 			[]trace.Life{storedEvent("a"), with(event(trace.LifeEnd, time.Second, "", 0, ""), func(e *trace.Life) { e.Reason = trace.FollowLeaderChange })}},
 		{Open, "Stored in `ORDERS`; no consumer matches it; it is not yet copied to `BACKUP`.", []trace.Life{withCopy, event(trace.LifeDeliver, ms, "m", 1, "")}},
 		{Done, "Stored in `ORDERS`; no consumer matches it.", []trace.Life{withCopy, event(trace.LifeCopy, ms, "m", 1, "")}},

@@ -45,7 +45,7 @@ func TestWatchPageShowsWhatIsNotDone(t *testing.T) {
 		"left out":     {"m", acked, watch.Stats{Skipped: 1}, "unknown", ""},
 		"on their way": {"m", acked, watch.Stats{Pending: 1}, "unknown", ""},
 		"not followed": {"", nil, watch.Stats{}, "unknown", "what consumers did with it is unknown"},
-		"waiting":      {"m", []string{storedEvent}, watch.Stats{}, "partly", "<bdi>c</bdi></b> has not delivered it"},
+		"waiting":      {"m", []string{storedEvent}, watch.Stats{}, "partly", "<bdi>c</bdi></b> has not pulled it"},
 		"terminated":   {"m", []string{storedEvent, `"type":"term","consumer":"c"`}, watch.Stats{}, "partly", "<bdi>c</bdi></b> has terminated it"},
 	} {
 		file := filepath.Join(t.TempDir(), "watch.html")

@@ -40,7 +40,7 @@ func (c *Consumer) findAnsweredDelivery(t AckTokens, seq uint64) uint64 {
 
 // Describe returns the consumer as the first event of a followed message lists it.
 func (c *Consumer) Describe() trace.LifeConsumer {
-	d := trace.LifeConsumer{Name: c.name, IsPush: c.cfg.Push()}
+	d := trace.LifeConsumer{Name: c.name, IsPush: c.cfg.Push(), IsHeldBack: c.Paused() || c.isAtMaxAckPending()}
 	if c.cfg.FlowControl && (IsForMirrorOrSource(c.cfg) || c.push.flowResponsesAreAcks()) {
 		d.IsCopy = true
 		d.To = cmp.Or(c.cfg.Metadata["_nats.mirror.stream"], c.cfg.Metadata["_nats.src.stream"])

@@ -112,7 +112,12 @@ func (c *Consumer) describeUndelivered(s *api.ConsumerMessageState, seq uint64, 
 		s.State = api.StateWaiting
 		s.Ahead, s.AheadAtMost = c.countAhead(seq)
 	}
-	if s.State == api.StateWaiting && !isGone && c.isAtMaxAckPending() {
+	if s.State != api.StateWaiting || isGone {
+		return
+	}
+	if c.Paused() {
+		s.Detail = "the consumer is paused"
+	} else if c.isAtMaxAckPending() {
 		s.Detail = fmt.Sprintf("the consumer has reached its max_ack_pending of %d", c.maxAckPending)
 	}
 }

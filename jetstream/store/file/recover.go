@@ -457,8 +457,8 @@ func (r *recoverer) finish() {
 		r.report.Skipped += uint64(s.opt.SegmentBytes)/format.MinMessageSize + 1
 	}
 	// Sequences are skipped so that one that may have been acknowledged is never given to a second message. That is not
-	// needed if nothing was acknowledged, or if the next sequence is known. A mirror or a replica must not skip, because
-	// its origin or its group decides the sequences.
+	// needed if nothing was acknowledged, or if the next sequence is known. A mirror or a replica must not skip,
+	// because its origin or its group decides the sequences.
 	assignsSequences := !s.opt.Mirror && !s.opt.Replicated
 	if r.tornTailUnacked || s.isNextSeqKnown || !assignsSequences {
 		r.report.Skipped = 0
