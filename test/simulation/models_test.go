@@ -199,6 +199,8 @@ var logModel = porcupine.Model{
 			return got.code == 0 && got.seq == uint64(len(tokens)), messages
 		case readAll:
 			return got == result{messages: messages}, messages
+		case skipSequences:
+			return got.seq == uint64(len(tokens)+1), messages + got.messages
 		}
 		if i := slices.Index(tokens, req.token); i >= 0 && req.action == publishWithID {
 			return got.isUnknown || got == result{seq: uint64(i + 1), isDuplicate: true}, messages
@@ -212,7 +214,8 @@ var logModel = porcupine.Model{
 const gapToken = "(none)"
 
 // resolvePublishes looks up the publishes without a response in what was read back at the end. It gives those that were
-// stored their sequence, and removes the others. Where sequences may be skipped, each gap becomes such a publish.
+// stored their sequence, and removes the others. Where sequences may be skipped, each gap becomes one operation, because
+// it can have hundreds of thousands of sequences.
 func resolvePublishes(operations []porcupine.Operation) (resolved []porcupine.Operation) {
 	var stored []string
 	for _, o := range operations {
@@ -220,16 +223,14 @@ func resolvePublishes(operations []porcupine.Operation) (resolved []porcupine.Op
 			stored = strings.Fields(o.Output.(result).messages)
 		}
 	}
-	maySkip := true
+	gaps := findGaps(stored)
 	for _, o := range operations {
 		if o.Input.(request).action == skipSequences {
-			for i, token := range stored {
-				if token == gapToken && maySkip {
-					o.Input, o.Output = request{publish, gapToken}, result{isUnknown: true, seq: uint64(i + 1)}
-					resolved = append(resolved, o)
-				}
+			for _, gap := range gaps {
+				o.Output = gap
+				resolved = append(resolved, o)
 			}
-			maySkip = false // the first such operation covers the later ones
+			gaps = nil // the first such operation covers the later ones
 			continue
 		}
 		if o.Output.(result).isUnknown {
@@ -242,4 +243,19 @@ func resolvePublishes(operations []porcupine.Operation) (resolved []porcupine.Op
 		resolved = append(resolved, o)
 	}
 	return resolved
+}
+
+// findGaps returns the first sequence and the tokens of each run of sequences without a message.
+func findGaps(stored []string) (gaps []result) {
+	for first := 0; first < len(stored); first++ {
+		end := first
+		for end < len(stored) && stored[end] == gapToken {
+			end++
+		}
+		if end > first {
+			gaps = append(gaps, result{isUnknown: true, seq: uint64(first + 1), messages: strings.Repeat(gapToken+" ", end-first)})
+		}
+		first = end
+	}
+	return gaps
 }
