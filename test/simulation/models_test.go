@@ -214,8 +214,8 @@ var logModel = porcupine.Model{
 const gapToken = "(none)"
 
 // resolvePublishes looks up the publishes without a response in what was read back at the end. It gives those that were
-// stored their sequence, and removes the others. Where sequences may be skipped, each gap becomes one operation, because
-// it can have hundreds of thousands of sequences.
+// stored their sequence, and removes the others. Where sequences may be skipped, each gap becomes one operation,
+// because it can have hundreds of thousands of sequences.
 func resolvePublishes(operations []porcupine.Operation) (resolved []porcupine.Operation) {
 	var stored []string
 	for _, o := range operations {
