@@ -127,8 +127,8 @@ func certificateDifferences() []difference {
 		[]*pattern{onlyNATSServerStarts("servers/tls-map-alone")},
 	}, {
 		"`verify_and_map` with `verify: false`",
-		"Starts, and admits nobody", "Does not start",
-		"Stricter. The mapping could never apply.",
+		"Starts, and admits either nobody or the certificates' users; that varies between starts", "Does not start",
+		"Stricter. The two options contradict each other.",
 		[]*pattern{onlyNATSServerStarts("tls/map-without-verify")},
 	}, {
 		"A user's name is another spelling of the certificate's distinguished name",
