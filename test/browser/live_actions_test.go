@@ -9,7 +9,7 @@ const overflowingTextsScript = `[...document.querySelectorAll(".drawing .card te
 
 // layoutFaultsScript is a JavaScript expression that lists what is too wide, and the words that are broken across
 // lines, on the page and in its iframe.
-const layoutFaultsScript = `[document, document.querySelector("iframe")?.contentDocument].filter(Boolean).flatMap(page => {
+const layoutFaultsScript = `[document, document.querySelector("iframe.panel")?.contentDocument].filter(Boolean).flatMap(page => {
 	const faults = [...page.querySelectorAll("html, .panel, .table")].filter(e => e.scrollWidth > e.clientWidth).map(e => "too wide: " + e.innerText.slice(0, 40));
 	const texts = page.createTreeWalker(page.body, NodeFilter.SHOW_TEXT), range = page.createRange();
 	while (texts.nextNode()) {
@@ -46,12 +46,19 @@ func (b *browser) await(condition string) {
 	b.t.Helper()
 	eval[any](b, `(async () => {
 		const one = s => document.querySelector(s), all = s => [...document.querySelectorAll(s)], text = s => one(s)?.innerText ?? "";
-		const framed = s => one("iframe")?.contentDocument?.querySelector(s)?.innerText ?? "";
+		const framed = s => one("iframe.panel")?.contentDocument?.querySelector(s)?.innerText ?? "";
 		for (const end = Date.now() + 60e3; !(`+condition+`);) {
 			if (Date.now() > end) throw Error("timeout; the page says:\n" + text("body").slice(0, 3000) + framed("body"));
 			await new Promise(done => setTimeout(done, 30));
 		}
 	})()`)
+}
+
+// awaitFrameHeight waits until the iframe, if the view has one, is as high as its content. Only "iframe.panel" is
+// shown. The page loads updates in another iframe, which is hidden, and has no document for a moment.
+func (b *browser) awaitFrameHeight() {
+	b.t.Helper()
+	b.await(`all("iframe.panel").every(f => Math.abs(f.clientHeight - f.contentDocument?.documentElement?.offsetHeight) < 5)`)
 }
 
 // awaitChartPoints waits until the first chart has n points.
@@ -80,6 +87,6 @@ func (b *browser) fill(form string, fields ...string) {
 func (b *browser) explain() string {
 	b.t.Helper()
 	b.click("#where button")
-	b.await(`framed(".verdict") && one("iframe").offsetHeight >= one("iframe").contentDocument.body.scrollHeight && !one("iframe").hidden`)
-	return eval[string](b, `document.querySelector("iframe").contentDocument.querySelector(".verdict").innerText`)
+	b.await(`framed(".verdict") && one("iframe.panel").offsetHeight >= one("iframe.panel").contentDocument.body.scrollHeight && !one("iframe.panel").hidden`)
+	return eval[string](b, `document.querySelector("iframe.panel").contentDocument.querySelector(".verdict").innerText`)
 }

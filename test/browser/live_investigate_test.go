@@ -71,7 +71,7 @@ func checkInvestigation(t *testing.T, b *browser) {
 		b.await(shows + ` && !one("main img") && !/\u202e/.test(text("main"))`)
 		for _, s := range slices.Backward(liveScreens) {
 			b.setScreen(s)
-			b.await(`all("iframe").every(f => Math.abs(f.clientHeight - f.contentDocument.documentElement.offsetHeight) < 5)`)
+			b.awaitFrameHeight()
 			b.checkLayout(name + "-" + s.String())
 		}
 	}

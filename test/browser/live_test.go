@@ -87,7 +87,7 @@ func checkDemo(t *testing.T, b *browser) {
 			/gateway/.test(text(".legend")) && /order.new/.test(text("#findings")) && all(".plot").length === 4 && parseInt(text(".values b")) > 0 && ` + charted},
 		{name: "link", click: `.wide .hop.leafnode`, shows: `text("h1") === "EAST-2 ↔ EDGE" && parseInt(text(".values b")) > 0`},
 		{name: "traces", click: `nav [href$="traces"]`, shows: `["orders.new", "paid.transfer", "Not delivered"].every(s => text("#traces").includes(s))`},
-		{name: "waterfall", click: `#traces [title="orders.new"]`, shows: `/Delivered to[^]*Timeline[^]*warehouse/.test(framed("body")) && one("iframe").offsetHeight > 500`},
+		{name: "waterfall", click: `#traces [title="orders.new"]`, shows: `/Delivered to[^]*Timeline[^]*warehouse/.test(framed("body")) && one("iframe.panel").offsetHeight > 500`},
 		{name: "streams", click: `nav [href$="streams"]`, shows: `/PAYMENTS[^]*leader/.test(text("#streams")) && /lag \d/.test(text("#streams")) && ` + charted},
 		{name: "stream", click: `#streams [href$="PAYMENTS"]`, shows: `all("#replicas tr").length === 3 && /leader/.test(text("#replicas")) &&
 			/reports/.test(text("#consumers")) && /L/.test(one("#consumers .curve").getAttribute("d"))`},
@@ -108,7 +108,7 @@ func checkDemo(t *testing.T, b *browser) {
 		}
 		for _, s := range slices.Backward(liveScreens) { // ends on a wide screen, for the next click
 			b.setScreen(s)
-			b.await(`all("iframe").every(f => Math.abs(f.clientHeight - f.contentDocument.documentElement.offsetHeight) < 5)`)
+			b.awaitFrameHeight()
 			b.checkLayout(v.name + "-" + s.String())
 		}
 	}

@@ -43,7 +43,7 @@ func TestReadmePictures(t *testing.T) {
 	b.saveSmallScreenshot(filepath.Join(dir, "live-page.png"))
 	b.click(`nav [href$="traces"]`)
 	b.await(`all("#traces tr").find(row => /archive has not pulled/.test(row.innerText))?.querySelector("a").dispatchEvent(new MouseEvent("click"))`)
-	b.await(`framed(".life") && one("iframe").offsetHeight > 500`)
+	b.await(`framed(".life") && one("iframe.panel").offsetHeight > 500`)
 	b.saveSmallScreenshot(filepath.Join(dir, "live-traces.png"))
 }
 
