@@ -27,6 +27,7 @@
 //	split.go      spreads a proposal that is too large for one entry over several
 //	readindex.go  confirms that the leader is still the leader, for reads
 //	quiesce.go    quiesces an idle group; elects a new leader when the leader's server is unreachable
+//	extension.go  waits longer for a silent leader, if the state machine asks for that
 //	change.go     adds and removes servers, one step at a time (SetDesiredServers)
 //	rename.go     keeps the memberships of a server that has changed its name
 //	catchup.go    sends snapshots to replicas that need entries which were compacted

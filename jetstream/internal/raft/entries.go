@@ -181,6 +181,7 @@ func (g *Group) reportLeaderChange() {
 		g.timed = nil
 		g.needsSnapshot = nil
 		g.seenAt = nil
+		g.extension = timeoutExtension{}
 		g.failedFetches, g.reservedIndex = nil, 0
 		// Another leader may have overwritten the proposed membership change.
 		g.proposedChangeIndex = 0
@@ -344,6 +345,9 @@ func (g *Group) send(m *pb.Message) {
 		// The heartbeat may be the first that a restarted follower hears. Its Index, which etcd/raft does not use, says
 		// that it is behind.
 		m.Index = new(g.applied)
+	}
+	if m.GetType() == pb.MsgHeartbeat && g.extension.requestTicksLeft > 0 {
+		m.LogTerm = new(g.countExtensionTicks())
 	}
 	if m.GetType() == pb.MsgHeartbeatResp && g.catchUp.needed {
 		m.Reject = new(true) // unused by etcd/raft; see recordSnapshotNeed

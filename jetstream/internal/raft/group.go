@@ -93,6 +93,8 @@ type Group struct {
 	snapshotSentAt    int    // the tick when a replica was last sent a part of a snapshot
 	snapshotSentIndex uint64 // the index of the snapshot that was last sent
 
+	extension timeoutExtension
+
 	campaignTicksLeft int    // remaining ticks during which campaignSoon tries to start an election
 	unknownSender     Member // the last sender that is not in this replica's membership yet
 

@@ -274,11 +274,7 @@ func (h *Host) Tick() {
 	for _, p := range h.peers {
 		p.silentTicks++
 		if p.silentTicks == unreachableTicks && !p.unreachable {
-			p.unreachable = true
-			h.handleServerLost(p)
-			if h.opt.OnServerSilent != nil {
-				h.opt.OnServerSilent(p.name)
-			}
+			h.handleServerSilent(p)
 		}
 		h.tickBacklogs(p)
 		if !p.sentThisTick && len(p.outFrame) == 0 {

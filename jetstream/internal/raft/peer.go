@@ -58,6 +58,7 @@ type peer struct {
 	sentThisTick bool   // a frame was sent since the last tick
 	silentTicks  int    // ticks since the last frame from the server
 	unreachable  bool
+	isClosed     bool // it is unreachable because its connections are closed, and not only silent
 
 	outFrameHasBulk bool       // outFrame counts against the window
 	backlogs        []*backlog // in the order of their turns
@@ -252,7 +253,18 @@ func (h *Host) sendFrame(p *peer) {
 // member on p. The groups that p led elect a new leader.
 func (h *Host) handleServerLost(p *peer) {
 	for _, g := range slices.Clone(h.groups) {
-		g.handleServerLost(p.name)
+		g.handleServerLost(p.name, false)
+	}
+}
+
+// handleServerSilent is like handleServerLost for a server from which nothing has arrived for unreachableTicks.
+func (h *Host) handleServerSilent(p *peer) {
+	p.unreachable = true
+	for _, g := range slices.Clone(h.groups) {
+		g.handleServerLost(p.name, true)
+	}
+	if h.opt.OnServerSilent != nil {
+		h.opt.OnServerSilent(p.name)
 	}
 }
 
@@ -260,6 +272,7 @@ func (h *Host) handleServerLost(p *peer) {
 // has a member on p, because that member may have missed entries.
 func (h *Host) handleServerReachable(p *peer) {
 	p.unreachable, p.silentTicks = false, 0
+	p.isClosed = false
 	for _, g := range h.groups {
 		if g.leads && g.hasServer(p.name) {
 			g.unquiesce()
@@ -273,8 +286,8 @@ func (h *Host) MarkUnreachable(server string) {
 	if server == h.opt.Server {
 		return
 	}
-	if p := h.peer(server); !p.unreachable && h.err == nil {
-		p.unreachable = true
+	if p := h.peer(server); !p.isClosed && h.err == nil {
+		p.unreachable, p.isClosed = true, true
 		h.handleServerLost(p)
 	}
 }

@@ -17,12 +17,13 @@ import (
 func (g *Group) tick() {
 	g.idleTicks++
 	g.probesThisTick = nil
+	isExtended := g.tickExtension()
 	switch {
 	case g.recovery != nil:
 		g.tickRecovery()
 	case g.catchUp.needed:
 		g.tickWithoutCampaigning()
-	default:
+	case !isExtended:
 		g.callRaftRecoveringPanic(func() error {
 			g.node.Tick()
 			return nil
@@ -160,12 +161,15 @@ func (g *Group) unquiesce() {
 
 // wakeFollowers sends a last heartbeat when the group stops on the leader. The heartbeat wakes quiesced followers, so
 // that their election timers run again. Otherwise they would never notice that the leader is gone.
-func (g *Group) wakeFollowers() {
-	term := g.term
+func (g *Group) wakeFollowers() { g.sendHeartbeats(0) }
+
+// sendHeartbeats sends heartbeats without involving etcd/raft. See extension.go for extensionTicks.
+func (g *Group) sendHeartbeats(extensionTicks uint64) {
+	heartbeat := &pb.Message{Type: pb.MsgHeartbeat.Enum(), Term: new(g.term), LogTerm: &extensionTicks, Index: new(g.applied)}
 	for i := range g.members.list {
 		m := &g.members.list[i]
 		if p := g.findPeer(m.ID); p != nil {
-			g.host.send(p, &framePart{kind: partMessage, group: g.name, to: m.ID, from: g.id, message: &pb.Message{Type: pb.MsgHeartbeat.Enum(), Term: &term}})
+			g.host.send(p, &framePart{kind: partMessage, group: g.name, to: m.ID, from: g.id, message: heartbeat})
 		}
 	}
 }
@@ -188,8 +192,8 @@ func (g *Group) hasServer(server string) bool {
 }
 
 // handleServerLost wakes the group when one of its servers becomes unreachable or restarts, and starts an election if
-// that server was the leader.
-func (g *Group) handleServerLost(server string) {
+// that server was the leader. A server that is only silent may have an extension.
+func (g *Group) handleServerLost(server string, isSilent bool) {
 	if !g.hasServer(server) || g.err != nil {
 		return
 	}
@@ -199,6 +203,18 @@ func (g *Group) handleServerLost(server string) {
 	if leader == nil || leader.Server != server || leader.ID == g.id {
 		return
 	}
+	if x := &g.extension; isSilent && x.ticksLeft > 0 {
+		// A quiesced group has not counted down. If both servers were idle, each may have postponed its ticks, so the
+		// stall may be younger than the silence.
+		x.ticksLeft = min(x.ticksLeft, extendedTicks-unreachableTicks+2*QuiescedTicks)
+		return
+	}
+	g.replaceLeader()
+}
+
+// replaceLeader makes this follower forget its leader, and starts an election.
+func (g *Group) replaceLeader() {
+	g.extension = timeoutExtension{}
 	g.callRaftRecoveringPanic(g.node.ForgetLeader)
 	g.campaignTicksLeft = electionTicks
 	g.campaignSoon()
@@ -324,6 +340,9 @@ func (g *Group) receiveMessage(p *peer, m *pb.Message) {
 	}
 	if m.GetFrom() == g.readyState.Lead {
 		g.catchUp.silentTicks, g.leaderHeardAt = 0, g.host.ticks
+		if m.GetType() == pb.MsgHeartbeat {
+			g.noteExtension(m)
+		}
 	}
 	g.stepRaft(m)
 }

@@ -98,6 +98,13 @@ type UnsyncedAcker interface {
 	AcksBeforeSync() bool
 }
 
+// TimeoutExtender is a state machine that may ask for an extended election timeout (extension.go).
+type TimeoutExtender interface {
+	// TakeExtensionRequest reports whether, since the previous call, the leader has had input whose sender would not
+	// learn of its loss.
+	TakeExtensionRequest() bool
+}
+
 // ErrPending is returned by a state machine whose result is not ready yet.
 var ErrPending = errors.New("the state machine returns the result later")
 

@@ -74,6 +74,9 @@ func (rep *Replica) ReadIndexConfirmed(request uint64) {
 // AcksBeforeSync implements raft.UnsyncedAcker. If sync_interval is set, acknowledgements do not wait for a sync.
 func (rep *Replica) AcksBeforeSync() bool { return rep.Stream.SyncLevel() != file.SyncAlways }
 
+// TakeExtensionRequest implements raft.TimeoutExtender.
+func (rep *Replica) TakeExtensionRequest() bool { return rep.Stream.TakeUnacknowledgedPublish() }
+
 // ServesReads implements raft.FollowerReader. Followers serve direct gets if the stream's configuration allows them.
 func (rep *Replica) ServesReads() bool { return rep.Stream.Config().AllowDirect }
 

@@ -42,7 +42,8 @@
 //
 // # Files
 //
-//   - The stream and its turns: stream.go, env.go, subscriptions.go, inbox.go, commit.go, effect.go and send.go.
+//   - The stream and its turns: stream.go, env.go, subscriptions.go, inbox.go, call.go, commit.go, effect.go and
+//     send.go.
 //   - Opening, updating and stopping a stream: open.go, recover.go, restore.go, reconfigure.go,
 //     info.go and halt.go (after a panic).
 //   - The one way into the stream: ingest*.go, with the steps in check.go, space.go, dedupe*.go, counter.go,

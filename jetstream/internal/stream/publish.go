@@ -75,8 +75,16 @@ func (in *ingester) processPublish(it *inboxItem) {
 			return
 		}
 	}
+	isUnacknowledged := len(p.reply) == 0 || s.Config().NoAck
+	if isUnacknowledged && !p.traceOnly && !s.hasUnacknowledged.Load() {
+		s.hasUnacknowledged.Store(true)
+	}
 	in.acceptOrRefuse(&p)
 }
+
+// TakeUnacknowledgedPublish reports whether, since the previous call, the stream has had a publish that gets no
+// acknowledgement. Any goroutine may call it. [JC-154]
+func (s *Stream) TakeUnacknowledgedPublish() bool { return s.hasUnacknowledged.Swap(false) }
 
 // acceptOrRefuse checks a published message, and either accepts it or responds with the reason why it is not stored.
 func (in *ingester) acceptOrRefuse(p *incomingMessage) {
