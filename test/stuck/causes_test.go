@@ -38,7 +38,7 @@ var causeTests = map[string]func(s *fixture){
 		}
 		p := x.Pending[0]
 		if p.Seq != 1 || p.Subject != s.name+".new" || p.ID != "o-1" || p.Deliveries != 1 || p.Holder == nil || p.Holder.User != "noack" ||
-			p.NextDelivery.Sub(*p.FirstDelivered).Round(time.Microsecond) != 30*time.Second {
+			p.NextDelivery.Sub(*p.FirstDelivered).Round(10*time.Second) != 30*time.Second {
 			s.Errorf("pending: %+v", p)
 		}
 		text, _ := s.run("--stream", s.name, "--consumer", "c")

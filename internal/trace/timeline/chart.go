@@ -252,7 +252,7 @@ func (c *Chart) makeAttemptRow(s *Stored, a *Attempt, idleSince time.Time) Row {
 		to = p.known[s]
 	}
 	if !idleSince.IsZero() && !a.Start.IsZero() {
-		// A stream reads its clock once for each turn, so it cannot measure a wait within one.
+		// A wait can be too short for the clock, and earlier releases measure none within a turn.
 		row.Waited = cmp.Or(formatKnown(between(idleSince, a.Start)), "at once")
 		row.Bars = append(row.Bars, Bar{WaitBar, p.at(s, idleSince), from})
 	}

@@ -4,6 +4,7 @@ package clock
 import (
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
@@ -29,6 +30,8 @@ type Clock struct {
 	wallLead int64                 // how far the wall clock was ahead of Real at the last update, in nanoseconds
 	onStep   func(time.Duration)
 
+	monoOrigin mono.Time // the monotonic reading of origin
+
 	readOffset func() time.Duration // see SetOffset; nil on an ordinary server
 	offset     int64                // how far the stream's time is ahead of the wall clock, in nanoseconds
 }
@@ -36,6 +39,7 @@ type Clock struct {
 // New returns a clock that follows the wall clock. The given function returns the wall-clock time in Unix nanoseconds.
 func New(wall func(time.Time) int64) Clock {
 	c := Clock{wall: wall, origin: time.Now()}
+	c.monoOrigin = mono.From(c.origin)
 	c.Real.now, c.now = c.origin.UnixNano(), wall(c.origin)
 	c.wallLead = c.now - c.Real.now
 	return c
@@ -132,6 +136,11 @@ func (c *Clock) WallTime() time.Time { return time.Unix(0, c.wall(time.Now())+c.
 // ReadStreamTime returns the stream's time at this moment, in Unix nanoseconds. It leaves out a step that
 // UpdateTimelines has not yet found.
 func (c *Clock) ReadStreamTime() int64 { return c.ReadRealTime() + c.wallLead + c.offset }
+
+// StreamTimeAt is like ReadStreamTime for a recent reading of the monotonic clock.
+func (c *Clock) StreamTimeAt(t mono.Time) int64 {
+	return c.origin.UnixNano() + int64(t.Sub(c.monoOrigin)) + c.wallLead + c.offset
+}
 
 // ReadRealTime returns the time of the timeline Real at this moment.
 func (c *Clock) ReadRealTime() int64 { return c.realTimeAt(time.Now()) }

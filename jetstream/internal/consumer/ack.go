@@ -2,6 +2,7 @@ package consumer
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"math"
 	"math/rand/v2"
@@ -66,6 +67,7 @@ func (c *Consumer) handleAck(m *Message) {
 		c.adoptLostDelivery(t, m.Subject)
 	}
 	c.recordAnswer(t.StreamSeq)
+	arrived := cmp.Or(m.Arrived, c.env.Clock.Now())
 	// The message counts as undelivered if the consumer has not delivered it since its creation or its last reset.
 	undelivered := t.StreamSeq > c.state.State().Delivered.Stream
 	switch p := m.Payload; {
@@ -75,9 +77,9 @@ func (c *Consumer) handleAck(m *Message) {
 			return
 		}
 		c.recordProgress(true)
-		c.ack(t)
+		c.ack(t, arrived)
 	case bytes.HasPrefix(p, ackNak):
-		c.nak(t, bytes.TrimSpace(p[len(ackNak):]))
+		c.nak(t, bytes.TrimSpace(p[len(ackNak):]), arrived)
 	case bytes.HasPrefix(p, ackInProgress):
 		c.extendAckWait(t)
 	case bytes.HasPrefix(p, ackTerm):
@@ -86,11 +88,11 @@ func (c *Consumer) handleAck(m *Message) {
 			return
 		}
 		c.recordProgress(true)
-		c.handleTermAck(t, string(bytes.TrimSpace(p[len(ackTerm):])))
+		c.handleTermAck(t, string(bytes.TrimSpace(p[len(ackTerm):])), arrived)
 	case bytes.HasPrefix(p, ackNext):
 		if !undelivered {
 			c.recordProgress(true)
-			c.ack(t)
+			c.ack(t, arrived)
 		}
 		pull := *m
 		pull.Payload = bytes.TrimSpace(p[len(ackNext):])
@@ -135,7 +137,7 @@ func (c *Consumer) acksAreCumulative() bool {
 }
 
 // ack acknowledges a message. With AckAll it also acknowledges all earlier messages.
-func (c *Consumer) ack(t AckTokens) {
+func (c *Consumer) ack(t AckTokens, arrived int64) {
 	all := c.acksAreCumulative()
 	p, pending := c.state.State().GetPending(t.StreamSeq)
 	count := c.countDeliveries(t.StreamSeq)
@@ -144,7 +146,7 @@ func (c *Consumer) ack(t AckTokens) {
 	} else {
 		c.recordAckAfterEnding(t)
 	}
-	c.acknowledgeAttempts(t, p, pending)
+	c.acknowledgeAttempts(t, p, pending, arrived)
 	var released []uint64
 	isTraced := c.env.TracesLifecycle || c.env.Follower != nil
 	if all && (isTraced || c.stream.Config().Retention != api.LimitsRetention) {
@@ -225,7 +227,7 @@ func (c *Consumer) publishAckMetric(t AckTokens, count uint64, took time.Duratio
 
 // nak schedules a redelivery, at once or after a delay. It ignores a NAK for a delivery from before the consumer's last
 // reset, because the message has been delivered again since then.
-func (c *Consumer) nak(t AckTokens, arg []byte) {
+func (c *Consumer) nak(t AckTokens, arg []byte, arrived int64) {
 	st := c.state.State()
 	if _, ok := st.GetPending(t.StreamSeq); !ok || t.ConsumerSeq > st.Delivered.Consumer {
 		return
@@ -236,7 +238,7 @@ func (c *Consumer) nak(t AckTokens, arg []byte) {
 			Advisory: ev, Stream: c.env.Stream, Consumer: c.name, ConsumerSeq: t.ConsumerSeq, StreamSeq: t.StreamSeq, Deliveries: count,
 		}
 	})
-	c.answerAttempt(t, attemptRefused)
+	c.answerAttempt(t, attemptRefused, arrived)
 	delay := nakDelay(arg)
 	c.evidence.lastNak, c.evidence.isLastNakPlain = c.env.Clock.Now(), delay <= 0
 	c.recordFailure(t.StreamSeq, delay <= 0)
@@ -284,7 +286,7 @@ func (c *Consumer) extendAckWait(t AckTokens) {
 
 // handleTermAck handles +TERM. With AckAll it also acknowledges the earlier messages.
 // [jetstream-consumers.md 11]
-func (c *Consumer) handleTermAck(t AckTokens, reason string) {
+func (c *Consumer) handleTermAck(t AckTokens, reason string, arrived int64) {
 	if _, pending := c.state.State().GetPending(t.StreamSeq); !pending {
 		if e := c.outcomes.findEnding(t.StreamSeq); e == nil || e.kind == endedThenRepeated {
 			c.recordEnding(ending{seq: t.StreamSeq, deliveries: t.Deliveries, kind: endedByClient, reason: clipReason(reason)})
@@ -295,11 +297,11 @@ func (c *Consumer) handleTermAck(t AckTokens, reason string) {
 		c.handleAckForNonPending(t.StreamSeq)
 		return
 	}
-	c.answerAttempt(t, attemptTerminated)
+	c.answerAttempt(t, attemptTerminated, arrived)
 	c.terminate(t, endedByClient, reason)
 	if c.acksAreCumulative() {
 		t.Deliveries = 0 // it acknowledges no delivery of this message
-		c.ack(t)
+		c.ack(t, arrived)
 	}
 }
 

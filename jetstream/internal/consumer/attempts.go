@@ -45,14 +45,15 @@ var apiAttemptEnds = [numAttemptEnds]api.AttemptEnd{
 	api.AttemptTerminated, api.AttemptUnknown,
 }
 
-// attempt is one delivery. Its times are in the stream's time, and 0 if unknown.
+// attempt is one delivery. It lasts from when it was sent until its answer has reached this server, so that no commit
+// counts against the client. Its times are in the stream's time, and 0 if unknown.
 type attempt struct {
 	delivery     uint64
 	start, ended int64
 	lateAck      int64                // when it was acknowledged, if that was after it had failed
 	client       *core.ClientIdentity // see isNamed
 	end          attemptEnd
-	isUnsent     bool // RecordReceiver has yet to be called for it
+	isUnsent     bool // RecordSent has yet to be called for it
 }
 
 // duration returns how long the attempt took, or 0 if that is unknown.
@@ -198,12 +199,14 @@ func (c *Consumer) beginAttempt(d delivery) {
 	}
 }
 
-// nameRepeat records who has got the earliest redelivery of a message that was still to be sent.
-func (g *attemptLog) nameRepeat(seq uint64, to *core.ClientIdentity) {
+// markRepeatSent records who has got the earliest redelivery of a message that was still to be sent, and when.
+func (g *attemptLog) markRepeatSent(seq uint64, to *core.ClientIdentity, now int64) {
 	l := g.bySeq[seq]
 	for i := 0; l != nil && i < len(l.attempts); i++ {
 		if a := &l.attempts[i]; a.isUnsent {
-			a.client, a.isUnsent = to, false
+			a.client = to
+			a.start = now
+			a.isUnsent = false
 			return
 		}
 	}
@@ -249,7 +252,7 @@ func (c *Consumer) findFirstDelivery(seq uint64) int64 {
 }
 
 // ClientOf returns the client that has got the last delivery of a message, or nil if that is not known. With
-// ack_policy none, call it only for the message of the latest RecordReceiver.
+// ack_policy none, call it only for the message of the latest RecordSent.
 func (c *Consumer) ClientOf(seq uint64) *api.ClientIdentity {
 	if c.cfg.AckPolicy == api.AckNone {
 		return c.showClient(c.holders.last, true)
@@ -258,19 +261,19 @@ func (c *Consumer) ClientOf(seq uint64) *api.ClientIdentity {
 }
 
 // endAttempt ends the last delivery of a pending message, unless it has ended before.
-func (c *Consumer) endAttempt(seq uint64, end attemptEnd) {
+func (c *Consumer) endAttempt(seq uint64, end attemptEnd, at int64) {
 	if a := c.ensureAttempt(seq); a != nil && a.end == attemptOpen {
-		a.end, a.ended = end, c.env.Clock.Now()
+		a.end, a.ended = end, at
 	}
 }
 
 // answerAttempt is like endAttempt, for the answer t of a client. The answer to an earlier delivery ends the last one
 // too, but says nothing about the client that has it.
-func (c *Consumer) answerAttempt(t AckTokens, end attemptEnd) {
+func (c *Consumer) answerAttempt(t AckTokens, end attemptEnd, arrived int64) {
 	if t.Deliveries != c.countDeliveries(t.StreamSeq) {
 		end = attemptUnknown
 	}
-	c.endAttempt(t.StreamSeq, end)
+	c.endAttempt(t.StreamSeq, end, arrived)
 }
 
 // timeOutAttempt ends the last delivery of a message that has become due, perhaps while the stream had no leader.
@@ -296,7 +299,7 @@ func (c *Consumer) giveUpAttempt(seq uint64) {
 }
 
 // acknowledgeAttempts is called before the acknowledgement t changes the state.
-func (c *Consumer) acknowledgeAttempts(t AckTokens, p store.Pending, isPending bool) {
+func (c *Consumer) acknowledgeAttempts(t AckTokens, p store.Pending, isPending bool, arrived int64) {
 	switch {
 	case IsForMirrorOrSource(c.cfg):
 		return
@@ -305,42 +308,42 @@ func (c *Consumer) acknowledgeAttempts(t AckTokens, p store.Pending, isPending b
 			if earlier.StreamSeq >= t.StreamSeq {
 				break
 			}
-			c.acknowledgePending(earlier, 0)
+			c.acknowledgePending(earlier, 0, arrived)
 		}
 	}
 	if isPending {
-		c.acknowledgePending(p, t.Deliveries)
+		c.acknowledgePending(p, t.Deliveries, arrived)
 	} else {
-		c.acknowledgeListed(t.StreamSeq, t.Deliveries)
+		c.acknowledgeListed(t.StreamSeq, t.Deliveries, arrived)
 	}
 }
 
 // acknowledgePending takes the acknowledgement of a delivery of p. The number of the delivery is 0 if it is not known.
-func (c *Consumer) acknowledgePending(p store.Pending, delivery uint64) {
-	a, now := c.currentAttempt(p), c.env.Clock.Now()
+func (c *Consumer) acknowledgePending(p store.Pending, delivery uint64, arrived int64) {
+	a := c.currentAttempt(p)
 	start := cmp.Or(a.start, p.Time)
 	if a.delivery == 1 && c.attempts.bySeq[p.StreamSeq] == nil {
-		c.attempts.addFirstTry(firstTry{p.StreamSeq, a.start, now, a.client})
+		c.attempts.addFirstTry(firstTry{p.StreamSeq, a.start, arrived, a.client})
 	} else {
 		c.ensureAttempt(p.StreamSeq)
-		if acked := c.acknowledgeListed(p.StreamSeq, cmp.Or(delivery, a.delivery)); acked != nil {
+		if acked := c.acknowledgeListed(p.StreamSeq, cmp.Or(delivery, a.delivery), arrived); acked != nil {
 			start = cmp.Or(acked.start, start)
 		}
-		c.endAttempt(p.StreamSeq, attemptUnknown)
+		c.endAttempt(p.StreamSeq, attemptUnknown, arrived)
 	}
-	c.env.Latencies.Acknowledgement.Observe(time.Duration(now - start))
+	c.env.Latencies.Acknowledgement.Observe(time.Duration(arrived - start))
 }
 
 // acknowledgeListed records the acknowledgement of one delivery, and returns its attempt or nil.
-func (c *Consumer) acknowledgeListed(seq, delivery uint64) *attempt {
+func (c *Consumer) acknowledgeListed(seq, delivery uint64, arrived int64) *attempt {
 	a := c.attempts.bySeq[seq].find(delivery)
 	switch {
 	case a == nil:
 		return nil
 	case a.end == attemptOpen || a.end == attemptUnknown:
-		a.end, a.ended = attemptAcknowledged, c.env.Clock.Now()
+		a.end, a.ended = attemptAcknowledged, arrived
 	case a.end != attemptAcknowledged && a.lateAck == 0:
-		a.lateAck = c.env.Clock.Now()
+		a.lateAck = arrived
 	}
 	c.env.noteOutcome()
 	return a

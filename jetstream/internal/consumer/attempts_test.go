@@ -18,9 +18,9 @@ func newConsumerWithAttempts(n, count uint64) *Consumer {
 	for seq := uint64(1); seq <= n; seq++ {
 		c.deliverBare(seq, to)
 		for d := uint64(2); d <= count; d++ {
-			c.endAttempt(seq, attemptRefused)
+			c.endAttempt(seq, attemptRefused, 0)
 			c.beginAttempt(delivery{seq, d})
-			c.RecordReceiver(seq, false, to)
+			c.recordReceiver(seq, false, to, 0)
 			c.state.Deliver(store.Delivery{ConsumerSeq: seq, StreamSeq: seq, Count: d}, false)
 		}
 	}
@@ -137,8 +137,8 @@ func TestFirstAttemptThatEndsUnsentIsNamed(t *testing.T) {
 	c, to := newConsumerWithAttempts(0, 0), &core.ClientIdentity{Name: "anna"}
 	c.recordAdvance(1)
 	c.state.Deliver(store.Delivery{ConsumerSeq: 1, StreamSeq: 1, Count: 1}, false)
-	c.endAttempt(1, attemptTimedOut)
-	c.RecordReceiver(1, true, to)
+	c.endAttempt(1, attemptTimedOut, 0)
+	c.recordReceiver(1, true, to, 0)
 	if got := c.findHolder(1); got != to {
 		t.Errorf("the client is %+v, want %+v", got, to)
 	}

@@ -144,7 +144,7 @@ func (c *Consumer) ackFromFlowResponse(header []byte) {
 	}
 	// After a server restart, the consumer may have forgotten deliveries that the client received. So acknowledge no
 	// further than the last delivery that the consumer knows of.
-	c.ack(AckTokens{StreamSeq: min(seq, c.state.State().Delivered.Stream)})
+	c.ack(AckTokens{StreamSeq: min(seq, c.state.State().Delivered.Stream)}, c.env.Clock.Now())
 }
 
 // Reset restarts delivery at seq or, if seq is 0, after the ack floor. It returns the sequence at which delivery

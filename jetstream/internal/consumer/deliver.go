@@ -211,9 +211,6 @@ func (c *Consumer) advancePastDelivery(d delivery) {
 	if d.count != 1 {
 		return
 	}
-	if !IsForMirrorOrSource(c.cfg) {
-		c.env.Latencies.FirstDelivery.Observe(time.Duration(c.env.Clock.Now() - c.record.Time))
-	}
 	c.recordAdvance(d.seq)
 	c.evidence.numDelivered++
 	c.evidence.lastFirstDelivery, c.evidence.hasDelivered = c.env.Clock.Now(), true

@@ -3,6 +3,7 @@ package consumer
 // The code in this file is on the hot path: it runs for every delivery.
 
 import (
+	"cmp"
 	"slices"
 	"sort"
 	"time"
@@ -67,9 +68,31 @@ func (c *Consumer) IdentifyClient(sub *core.Subscription) *core.ClientIdentity {
 	return sub.Conn().Identify()
 }
 
-// RecordReceiver notes that the message at seq was sent to a client, which is nil if it is not known.
-func (c *Consumer) RecordReceiver(seq uint64, isFirst bool, to *core.ClientIdentity) {
-	h, now := &c.holders, c.env.Clock.Now()
+// Sending describes a delivery that the stream may hold back until a commit.
+type Sending struct {
+	Seq     uint64
+	IsFirst bool
+	stored  int64                // the time of the message
+	standIn *core.ClientIdentity // the receiver, unless a client of this server is
+}
+
+// describeSending is for the delivery of the message in c.record.
+func (c *Consumer) describeSending(d delivery, to *inbox) Sending {
+	return Sending{Seq: d.seq, IsFirst: d.count == 1, stored: c.record.Time, standIn: to.client}
+}
+
+// RecordSent notes that a delivery has been sent, at a time of the stream. to is nil unless a client of this server has
+// received it.
+func (c *Consumer) RecordSent(s Sending, to *core.ClientIdentity, now int64) {
+	if s.IsFirst && !IsForMirrorOrSource(c.cfg) {
+		c.env.Latencies.FirstDelivery.Observe(time.Duration(now - s.stored))
+	}
+	c.recordReceiver(s.Seq, s.IsFirst, cmp.Or(to, s.standIn), now)
+}
+
+// recordReceiver notes that the message at seq was sent to a client, which is nil if it is not known.
+func (c *Consumer) recordReceiver(seq uint64, isFirst bool, to *core.ClientIdentity, now int64) {
+	h := &c.holders
 	n := len(h.runs)
 	h.last = to
 	isNoted := h.receivers[0] == receiver{to, now} && h.clients[0] == to // as for most messages of a turn
@@ -78,7 +101,7 @@ func (c *Consumer) RecordReceiver(seq uint64, isFirst bool, to *core.ClientIdent
 		h.addClient(to)
 	}
 	if !isFirst {
-		c.attempts.nameRepeat(seq, to)
+		c.attempts.markRepeatSent(seq, to, now)
 	} else if a := c.attempts.bySeq[seq].find(1); a != nil {
 		a.client = to // its ack wait has ended while it waited for the commit
 	}

@@ -17,7 +17,7 @@ func newBareConsumer() *Consumer {
 }
 
 func (c *Consumer) deliverBare(seq uint64, to *core.ClientIdentity) {
-	c.RecordReceiver(seq, true, to)
+	c.recordReceiver(seq, true, to, c.env.Clock.Now())
 	c.recordAdvance(seq)
 	c.state.Deliver(store.Delivery{ConsumerSeq: seq, StreamSeq: seq, Count: 1}, false)
 }
@@ -38,7 +38,7 @@ func TestHoldersAreRightAndBounded(t *testing.T) {
 			want[last] = to
 		case want[old] == nil:
 		case n < 7:
-			c.RecordReceiver(old, false, to)
+			c.recordReceiver(old, false, to, c.env.Clock.Now())
 			want[old] = to
 		default:
 			c.state.Ack(old, false)

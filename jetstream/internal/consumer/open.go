@@ -146,6 +146,9 @@ const (
 type Message struct {
 	Kind                            MessageKind
 	Subject, Reply, Header, Payload []byte
+	// Arrived is when it reached this server, in the stream's time, or 0 if that is unknown. It may then have waited
+	// for the commit of other messages.
+	Arrived int64
 }
 
 // subscribe subscribes to the consumer's subjects for acknowledgements, pull requests and flow control responses.

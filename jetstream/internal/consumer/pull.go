@@ -253,7 +253,7 @@ func (q *pullQueue) send(c *Consumer, d delivery) {
 		p.inbox = c.holders.ensureInbox(p.reply)
 	}
 	c.beginAttempt(d)
-	c.stream.ReportReceiver(c.needsCommit(d), c, d.seq, d.count == 1, p.inbox.client)
+	c.stream.ReportReceiver(c.needsCommit(d), c, c.describeSending(d, p.inbox))
 	q.pin.pinClientIfNewID(c, p, id)
 	c.redelivery.dequeueDelivered(d.seq)
 	c.advancePastDelivery(d)

@@ -219,7 +219,7 @@ func (p *pushState) send(d delivery) bool {
 		p.inbox.client = new(core.ClientIdentity)
 	}
 	c.beginAttempt(d)
-	c.stream.ReportReceiver(c.needsCommit(d), c, d.seq, d.count == 1, p.inbox.client)
+	c.stream.ReportReceiver(c.needsCommit(d), c, c.describeSending(d, p.inbox))
 	c.redelivery.dequeueDelivered(d.seq)
 	c.advancePastDelivery(d)
 	c.recordDelivery(d, seq)

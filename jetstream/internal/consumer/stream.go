@@ -59,9 +59,8 @@ type Stream interface {
 	// so it may be under $MQTT.pub.
 	Push(needsCommit bool, dest, reply, shownSubject, header, payload []byte) bool
 	// ReportReceiver must directly follow a successful Deliver or Push, with the same needsCommit. It calls
-	// Consumer.RecordReceiver with the other arguments once the message has been sent. standIn is the receiver unless a
-	// client of this server is.
-	ReportReceiver(needsCommit bool, c *Consumer, seq uint64, isFirst bool, standIn *core.ClientIdentity)
+	// Consumer.RecordSent once the message has been sent.
+	ReportReceiver(needsCommit bool, c *Consumer, s Sending)
 	// PublishAdvisory publishes an advisory; see events.Publish.
 	PublishAdvisory(subj, typ string, body func(events.Advisory) any)
 	// TraceMessage reports a lifecycle event, such as a delivery, if the message is traced.

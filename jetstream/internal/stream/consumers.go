@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nuid"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
@@ -300,6 +301,7 @@ func (s *Stream) EnqueueForConsumer(c *consumer.Consumer, kind consumer.MessageK
 		return false
 	}
 	it := inboxItem{kind: itemConsumer, consumer: c, messageKind: kind, subject: m.Subject, reply: m.Reply, header: m.Header(), payload: m.Payload()}
+	it.arrived = mono.From(p.Now())
 	return s.inbox.enqueue(it, p.DeferWorkForClient(s))
 }
 

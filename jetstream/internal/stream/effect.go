@@ -100,6 +100,7 @@ func (s *Stream) finishPostCommitEffects() {
 		return
 	}
 	s.lastCommittedSeq = s.lastSeq
+	s.sendTime = 0
 	for i := range s.effects {
 		s.runPostCommitEffect(&s.effects[i], nil)
 	}
@@ -144,6 +145,7 @@ func (s *Stream) advanceCommitted(index uint64) {
 // finishWaitingTurns sends the responses that were held back for Raft, oldest first. It stops at the first batch that
 // still waits for its commit or its read index.
 func (s *Stream) finishWaitingTurns() {
+	s.sendTime = 0
 	for len(s.waitingTurns) > 0 {
 		o := &s.waitingTurns[0]
 		if o.index > s.committed || (o.index == s.committed && o.readIndex > s.confirmedReadIndex) {

@@ -87,6 +87,9 @@ func (s *Stream) handleConsumerMessage(it *inboxItem) {
 		return
 	}
 	c, m := it.consumer, consumer.Message{Kind: it.messageKind, Subject: it.subject, Reply: it.reply, Header: it.header, Payload: it.payload}
+	if it.arrived != 0 {
+		m.Arrived = s.clock.StreamTimeAt(it.arrived)
+	}
 	if c == nil {
 		var name string
 		name, m.Kind = consumer.ParseSubject(it.subject)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/memlimit"
+	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/internal/base/wake"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/internal/source"
@@ -26,6 +27,7 @@ type inboxItem struct {
 	payload     []byte
 	consumer    *consumer.Consumer   // for an itemConsumer; nil if only the subject names it
 	messageKind consumer.MessageKind // the kind of message, for an itemConsumer
+	arrived     mono.Time            // when an itemConsumer reached this server; 0 if unknown
 	call        func()
 
 	// These fields are set for a message from the origin of a mirror or source. A source may need several attempts to

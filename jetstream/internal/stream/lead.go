@@ -33,6 +33,7 @@ type leaderState struct {
 	unusedClaimBytes int64                      // the part of Stream.uncountedBytes that was claimed for messages still to come
 	restoredBytes    uint64                     // bytes that a restore has stored since its last commit
 	lastSeq          uint64                     // the stream's last sequence, including the accepted messages
+	sendTime         int64                      // see readSendTime; 0 until that is called
 	mustCommit       bool                       // the current batch of input needs a commit
 	hasHandedOver    bool                       // see StateMachine.HandOver
 	lazyCommitTimer  clock.Timer                // triggers a delayed commit of changes that no response waits for

@@ -2,9 +2,9 @@ package stream
 
 import (
 	"bytes"
-	"cmp"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/internal/events"
 )
@@ -81,14 +81,12 @@ func (s *Stream) holdsDelivery(needsCommit bool) bool {
 // heldDelivery identifies the delivery that an outgoingMessage is. It is zero for other messages.
 type heldDelivery struct {
 	consumer *consumer.Consumer
-	seq      uint64
-	isFirst  bool
-	standIn  *core.ClientIdentity
+	consumer.Sending
 }
 
 // ReportReceiver implements consumer.Stream.
-func (s *Stream) ReportReceiver(needsCommit bool, c *consumer.Consumer, seq uint64, isFirst bool, standIn *core.ClientIdentity) {
-	d := (heldDelivery{c, seq, isFirst, standIn})
+func (s *Stream) ReportReceiver(needsCommit bool, c *consumer.Consumer, sending consumer.Sending) {
+	d := heldDelivery{c, sending}
 	if s.holdsDelivery(needsCommit) {
 		s.effects[len(s.effects)-1].message.delivery = d
 	} else {
@@ -100,9 +98,18 @@ func (s *Stream) ReportReceiver(needsCommit bool, c *consumer.Consumer, seq uint
 func (s *Stream) reportReceiverOf(d heldDelivery) {
 	sub := s.publisher.TakeReceiver(s.Env.Account)
 	if d.consumer != nil {
-		d.consumer.RecordReceiver(d.seq, d.isFirst, cmp.Or(d.consumer.IdentifyClient(sub), d.standIn))
-		s.followed.reportDelivery(d.consumer, d.seq, d.isFirst)
+		d.consumer.RecordSent(d.Sending, d.consumer.IdentifyClient(sub), s.readSendTime())
+		s.followed.reportDelivery(d.consumer, d.Seq, d.IsFirst)
 	}
+}
+
+// readSendTime returns the stream's time for the deliveries that are sent together. The time of the turn is from before
+// the commit, whose sync or replication would then count against the client. [I-90]
+func (s *Stream) readSendTime() int64 {
+	if s.sendTime == 0 {
+		s.sendTime = s.clock.StreamTimeAt(mono.Now())
+	}
+	return s.sendTime
 }
 
 // sendAfterCommit queues a message to be published after the stream's next commit. If the subject has no subscribers

@@ -459,6 +459,7 @@ func (s *Stream) handleInboxItem(it *inboxItem) {
 
 // runConsumerDeliveries lets each runnable consumer deliver at most the given number of messages.
 func (s *Stream) runConsumerDeliveries(budget int) {
+	s.sendTime = 0
 	list := s.runnable
 	s.runnable = s.spareRunnable[:0]
 	for i, c := range list {
