@@ -152,7 +152,7 @@ func (s *Server) applyHistoryLocked(opts *Options, isStarting bool) error {
 	if next.dir == "" {
 		return nil
 	}
-	disk := history.DiskOptions{Store: file.Options{Dir: next.dir}, MaxBytes: next.maxBytes, MaxAge: next.maxAge}
+	disk := history.DiskOptions{Store: file.Options{Dir: next.dir}, MaxBytes: next.maxBytes, MaxAge: next.maxAge, Started: s.ready}
 	if next.isDefault {
 		disk.IsOptional, disk.Room = true, s.findRoomForHistory
 	}

@@ -55,6 +55,8 @@ type DiskOptions struct {
 	// IsOptional is set if nobody has asked for the disk. Its files are then made only when there is something to
 	// write, and OpenDisk does not fail.
 	IsOptional bool
+	// Started is closed once the server has started. From then on, there is at least the beginning to write.
+	Started <-chan struct{}
 }
 
 // Disk keeps a history in a file store. A disk that is full, failing or slow costs only records, which are counted.
@@ -172,12 +174,14 @@ func (d *Disk) run() {
 			d.writeEnds()
 			d.writeTallies()
 			d.writeNewDepartures()
+			d.writeBeginning()
 			d.keepUp()
 		case <-d.stop:
 			d.write(d.history.TakeQueued())
 			d.writeEnds()
 			d.writeAllDepartures()
 			d.writeTallies()
+			d.writeBeginning()
 			if s := d.store.Swap(nil); s != nil {
 				d.fail(s.Close())
 			}
@@ -251,6 +255,10 @@ func (d *Disk) batchBytes() int { return int(min(d.opts.MaxBytes/32, d.capacity(
 
 // writeBatch reports whether it has stored the batch.
 func (d *Disk) writeBatch(subject string, batch []byte) bool {
+	return d.writeBatchAt(time.Now(), subject, batch)
+}
+
+func (d *Disk) writeBatchAt(at time.Time, subject string, batch []byte) bool {
 	if d.isUnmade.Load() && time.Now().After(d.reopenAt) {
 		d.fail(d.open())
 	}
@@ -258,11 +266,11 @@ func (d *Disk) writeBatch(subject string, batch []byte) bool {
 	if s == nil {
 		return false
 	}
-	if d.opts.FreeBytes != nil && d.opts.FreeBytes(d.opts.Store.Dir) < minFreeBytes {
+	if d.isDiskNearlyFull() {
 		d.fail(fmt.Errorf("%w: the disk is nearly full", store.ErrFull))
 		return false
 	}
-	records := []store.Record{{Time: time.Now().UnixNano(), Subject: []byte(subject), Payload: batch}}
+	records := []store.Record{{Time: at.UnixNano(), Subject: []byte(subject), Payload: batch}}
 	err := d.makeRoom(s, len(batch))
 	if err == nil {
 		_, err = s.Append(records, false)
@@ -280,6 +288,10 @@ func (d *Disk) writeBatch(subject string, batch []byte) bool {
 	d.isFailing = false
 	d.unmaintained = d.unmaintained + int64(len(batch))
 	return true
+}
+
+func (d *Disk) isDiskNearlyFull() bool {
+	return d.opts.FreeBytes != nil && d.opts.FreeBytes(d.opts.Store.Dir) < minFreeBytes
 }
 
 // keepUp removes what is too old, syncs the store and frees its space. It tries to reopen a store that has failed.
@@ -319,10 +331,12 @@ func (d *Disk) findExpiredEnd(s *file.Store) uint64 {
 	if state.FirstTime.After(now) { // it was written while the clock was ahead, and goes with the first later batch [K-4]
 		find = s.SeqAfterTime
 	}
-	if end := find(now.Add(-d.opts.MaxAge).UnixNano()); end > state.FirstSeq {
-		return end
+	end := find(now.Add(-d.opts.MaxAge).UnixNano())
+	isOnlyBeginning := end == state.FirstSeq+1 && isBeginning(s, state.FirstSeq) // it still tells of the quiet time after it
+	if end <= state.FirstSeq || isOnlyBeginning {
+		return 0
 	}
-	return 0
+	return end
 }
 
 // fail handles an error of the store, if there is one. It logs only the first of a series.

@@ -402,7 +402,7 @@ func TestEndFromTheFutureCountsOnce(t *testing.T) {
 	})
 }
 
-// The default history makes no file until it has something to keep, and gives way to those who need its room. [I-32]
+// The default history makes no file until it has something to write, and gives way to those who need its room. [I-32]
 func TestOptionalDiskGivesWay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var room atomic.Int64
