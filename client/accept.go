@@ -143,6 +143,9 @@ func (c *Conn) waitForTLS(nc net.Conn, fallback time.Duration) (net.Conn, error)
 func (c *Conn) handshakeTLS(nc net.Conn, s *Settings) (net.Conn, error) {
 	tc := netx.TLSServer(nc, s.TLS)
 	if err := netx.Handshake(tc, s.TLSTimeout); err != nil {
+		if s.HandshakeFailed != nil {
+			s.HandshakeFailed(c.conn, err)
+		}
 		return nil, handshakeError{err}
 	}
 	c.conn.SetTransport(tc)

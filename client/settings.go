@@ -35,4 +35,6 @@ type Settings struct {
 	TLSFallback         time.Duration     // how long HandshakeFirst waits before sending INFO unencrypted
 	MaxTLSHandshakeRate int64             // maximum TLS handshakes per second; 0 means unlimited
 	ProtocolLog         *core.ProtocolLog // how operations are logged; nil disables the protocol log
+	// HandshakeFailed, if not nil, is called with the error of a TLS handshake.
+	HandshakeFailed func(c *core.Conn, err error)
 }

@@ -41,6 +41,8 @@ type Broker struct {
 	failover   atomic.Pointer[Failover]        // nil unless JetStream is clustered
 	spanExport atomic.Pointer[spanExportState] // nil unless spans are exported
 
+	evidence atomic.Value // see Evidence
+
 	goroutines     *group.Group
 	processorCount int // GOMAXPROCS when the broker was created
 	wallTimers     wall.Timers

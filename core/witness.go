@@ -24,6 +24,9 @@ func (b *Broker) SetWitness(w Witness) { b.witness = w }
 // Evidence returns the place where the Witness keeps what it knows of the account.
 func (a *Account) Evidence() *atomic.Value { return &a.evidence }
 
+// Evidence returns the place where the Witness keeps what belongs to no account.
+func (b *Broker) Evidence() *atomic.Value { return &b.evidence }
+
 // ensureLinkWitness returns the publisher's LinkWitness, or nil if the broker has no Witness.
 func (p *Publisher) ensureLinkWitness() LinkWitness {
 	if p.witness.link == nil && p.broker.witness != nil {

@@ -171,6 +171,7 @@ func clientSettings(opts *Options, p *auth.Policy) *client.Settings {
 		TLS: opts.TLSConfig, TLSTimeout: seconds(opts.TLSTimeout), AllowNonTLS: opts.AllowNonTLS,
 		HandshakeFirst: opts.TLSHandshakeFirst, TLSFallback: opts.TLSHandshakeFirstFallback,
 		ProtocolLog: protocolLogSettings(opts), MaxTLSHandshakeRate: opts.TLSRateLimit,
+		HandshakeFailed: func(c *core.Conn, err error) { recordExpiredCertificate(c, err, opts.TLSConfig, p) },
 	}
 }
 

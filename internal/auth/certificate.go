@@ -36,8 +36,7 @@ func subjectKey(attributes []string) string {
 	return fmt.Sprintf("%q", slices.Sorted(slices.Values(attributes)))
 }
 
-// findUser returns the first user that the peer's certificate names. If it names several, those that may use the type
-// of connection come first.
+// findUser returns the user that the peer's certificate names.
 func (m *CertificateMap) findUser(c *core.Conn) (*User, error) {
 	tc, ok := netx.FindTLSConn(c.Transport())
 	if !ok {
@@ -47,12 +46,30 @@ func (m *CertificateMap) findUser(c *core.Conn) (*User, error) {
 	if len(certs) == 0 {
 		return nil, errors.New("no client certificate")
 	}
-	named := m.listUsers(certs[0])
-	if len(named) == 0 {
+	u := m.chooseUser(c, certs[0])
+	if u == nil {
 		return nil, fmt.Errorf("no user matches the certificate of %q", certs[0].Subject)
 	}
+	return u, nil
+}
+
+// FindUserOfCertificate returns the user as whom c would log in with cert, or nil if the policy maps it to none.
+func (p *Policy) FindUserOfCertificate(c *core.Conn, cert *x509.Certificate) *User {
+	if p.Certificates == nil {
+		return nil
+	}
+	return p.Certificates.chooseUser(c, cert)
+}
+
+// chooseUser returns the first user that cert names, or nil. If it names several, those that may use the type of
+// connection come first.
+func (m *CertificateMap) chooseUser(c *core.Conn, cert *x509.Certificate) *User {
+	named := m.listUsers(cert)
+	if len(named) == 0 {
+		return nil
+	}
 	allowed := slices.IndexFunc(named, func(u *User) bool { return u.allowsTypeOf(c) })
-	return named[max(allowed, 0)], nil
+	return named[max(allowed, 0)]
 }
 
 // listUsers returns the users that a certificate names, in this order: by its e-mail addresses, DNS names and URIs; by

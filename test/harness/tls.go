@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"cmp"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -64,12 +65,14 @@ func (a *Authority) Issue(t testing.TB, name, email string) (certFile, keyFile s
 }
 
 // IssueFor is like Issue, but the certificate has the subject and the alternative names of template, and no others.
+// It is valid for an hour, unless template has a NotAfter.
 func (a *Authority) IssueFor(t testing.TB, template x509.Certificate) (certFile, keyFile string) {
 	t.Helper()
 	serial := a.serial.Add(1) + 1 // the authority's certificate has serial number 1
 	key := newKey(t)
 	template.SerialNumber = big.NewInt(serial)
-	template.NotBefore, template.NotAfter = time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
+	template.NotBefore = time.Now().Add(-time.Hour)
+	template.NotAfter = cmp.Or(template.NotAfter, time.Now().Add(time.Hour))
 	template.KeyUsage = x509.KeyUsageDigitalSignature
 	template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
 	der, err := x509.MarshalECPrivateKey(key)

@@ -22,6 +22,8 @@ const (
 	ClosedReplaced         Closing = "replaced"
 	Unsubscribed           Closing = "unsubscribed" // only the subscription has ended
 	ClosedOther            Closing = "other"
+	// CertificateExpired is the end of a TLS handshake. Another process with the same certificate may have made it.
+	CertificateExpired Closing = "certificate_expired"
 )
 
 var closingTexts = map[Closing]struct{ why, remedy string }{
@@ -47,6 +49,7 @@ var closingTexts = map[Closing]struct{ why, remedy string }{
 	ClosedReplaced:         {"another connection has taken its client ID", "Give each client an ID of its own, and let it subscribe when it connects."},
 	ClosedKicked:           {"an operator kicked it", "Find out why it was kicked, and restart the client."},
 	ClosedShutdown:         {"its server shut down", "If the client has not reconnected, let it try all servers without a limit. If it has, restart it."},
+	CertificateExpired:     {"", "Renew the certificate, and restart the client with it."},
 }
 
 // IsByServer reports whether the server has ended the connection, rather than the client or the network.
@@ -62,6 +65,8 @@ func (c Closing) Describe(isRefusal bool, when string) string {
 		return "unsubscribed " + when
 	case c == ClosedBroken:
 		return "lost its connection " + when
+	case c == CertificateExpired:
+		return "has used a TLS certificate that has expired; a handshake with that certificate failed " + when
 	case why == "":
 		why = "/connz?state=closed has the reason"
 	}

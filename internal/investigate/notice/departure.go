@@ -29,6 +29,8 @@ type Departure struct {
 	Why       drops.Closing
 	At        time.Time
 	IsRefusal bool
+
+	certificate fingerprint // known only on the client's server
 }
 
 // clientFate is what the identities of one connection share. Through it, a consumer learns of the end of a client of
@@ -76,7 +78,7 @@ func (Witness) NoteDeparture(c *core.Conn) {
 	if len(subs) == 0 && !c.IsIdentified() {
 		return
 	}
-	d := &Departure{Client: c.Identify(), Why: classifyClosing(c), At: time.Now()}
+	d := &Departure{Client: c.Identify(), Why: classifyClosing(c), At: time.Now(), certificate: fingerprintOf(c)}
 	if d.Why.IsByServer() {
 		addDeparture(acc, d)
 	}

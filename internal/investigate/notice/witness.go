@@ -15,7 +15,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/rate"
 )
 
-// Witness implements [core.Witness]. Its state is in the accounts.
+// Witness implements [core.Witness]. Its state is in the accounts and the broker.
 type Witness struct{}
 
 // accountState is what the Witness keeps for an account.

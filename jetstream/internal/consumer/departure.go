@@ -119,12 +119,13 @@ func (c *Consumer) addLastClient(f *diagnosis.Facts, showsClients bool) {
 		f.WereClientsClosed = !isBack && c.wereClientsClosed(last, refusal)
 		if showsClients {
 			f.LastClient = &diagnosis.LastClient{Client: c.showClient(last.Client, true), IsConnected: isBack, Departure: describe(last)}
-			f.RefusedClient = describe(refusal)
+			f.RefusedClient = describe(cmp.Or(refusal, notice.FindFailedHandshakeAfter(acc, last)))
 		}
 	case !isNamed(id):
-		f.RefusedClient = describe(notice.FindDeparture(acc, func(d *notice.Departure) bool {
+		refusal := notice.FindDeparture(acc, func(d *notice.Departure) bool {
 			return d.IsRefusal && time.Since(d.At) < refusalMemory && !strings.HasPrefix(d.Client.Name, "midge ")
-		}))
+		})
+		f.RefusedClient = describe(cmp.Or(refusal, notice.FindFailedHandshakeOfUser(acc, refusalMemory)))
 	case showsClients && c.findDeparture(id) == nil && !acc.HasLeft(id):
 		f.LastClient = &diagnosis.LastClient{Client: c.showClient(id, true), IsConnected: id.ConnID != 0}
 	}
