@@ -58,6 +58,8 @@ type Attempt struct {
 	End      AttemptEnd    `json:"end"`
 	// AcknowledgedAfter is the time from Start to an acknowledgement that came after the attempt had failed.
 	AcknowledgedAfter time.Duration `json:"acknowledged_after,omitempty"`
+	// AckDenied is set if permissions are known to have refused the client's answer.
+	AckDenied bool `json:"ack_denied,omitempty"`
 }
 
 // ConsumerMessageState is the state of one message for one consumer. Members that are unknown or do not apply are zero.

@@ -132,3 +132,23 @@ func TestStatesAfterARestart(t *testing.T) {
 	s.answer(s.admin, "+ACK", m[:3]...)
 	s.expectStates(1, api.StateAcknowledged, api.StateTerminated, api.StateAcknowledged, api.StateUnacknowledged)
 }
+
+// The timeline does not leave it at a timeout if the client has acknowledged, and was denied that. [I-90]
+func TestTimelineShowsDeniedAck(t *testing.T) {
+	t.Parallel()
+	srv := harness.StartBinary(t, serverConfig(t, "n0", accounts))
+	s := newFixture(t, connect(t, srv, "app"), srv, "")
+	s.command = "find"
+	s.consume(`,"ack_wait":100000000`)
+	s.publish("new", 1, 1)
+	nc := connect(t, srv, "noack")
+	s.answer(nc, "+ACK", s.fetch(nc, 1)...)
+	s.awaitCause(api.CauseAckDenied)
+	s.answer(s.admin, "+ACK", s.fetch(s.admin, 1)...)
+	s.awaitCause(api.CauseHealthy)
+	out, _ := s.run("--stream", s.name, "--seq", "1")
+	t.Log(out)
+	if !strings.Contains(out, "timed out, acknowledgement denied") || strings.Count(out, "acknowledgement denied") != 1 {
+		t.Error("want the denial beside the first attempt only")
+	}
+}

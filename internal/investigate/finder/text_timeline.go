@@ -130,7 +130,7 @@ func buildConsumer(c *api.ConsumerMessageState, state timeline.State) *timeline.
 		built.Settled = *c.Time
 	}
 	for _, a := range c.Attempts {
-		attempt := timeline.Attempt{Number: a.Delivery, Start: a.Start, End: timeline.EndUnknown}
+		attempt := timeline.Attempt{Number: a.Delivery, Start: a.Start, End: timeline.EndUnknown, IsAckDenied: a.AckDenied}
 		if end, ok := attemptEnds[a.End]; ok {
 			attempt.End = end
 		} else if end, ok := failureEnds[c.LastFailure]; ok && a.End == api.AttemptGivenUp {

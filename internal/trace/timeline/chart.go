@@ -242,6 +242,9 @@ func (c *Chart) makeAttemptRow(s *Stored, a *Attempt, idleSince time.Time) Row {
 	if a.Delay > 0 {
 		row.End += ", asking to wait " + wording.SpacedLatency(a.Delay)
 	}
+	if a.IsAckDenied && row.Status != Done {
+		row.End += ", acknowledgement denied"
+	}
 	if s.Time.IsZero() || cmp.Or(a.Start, a.Ended).IsZero() {
 		row.Took = formatKnown(between(a.Start, a.Ended))
 		return row

@@ -121,6 +121,7 @@ type Attempt struct {
 	Start, Ended time.Time
 	End          End
 	Delay        time.Duration // that a refusal has asked for
+	IsAckDenied  bool          // permissions have refused the client's answer
 	// LateEnd is Acknowledged or Termination if its client has settled the message so after the attempt had ended.
 	LateEnd   End
 	LateEnded time.Time

@@ -54,6 +54,7 @@ type attempt struct {
 	client       *core.ClientIdentity // see isNamed
 	end          attemptEnd
 	isUnsent     bool // RecordSent has yet to be called for it
+	isAckDenied  bool // it is not saved
 }
 
 // duration returns how long the attempt took, or 0 if that is unknown.
@@ -231,6 +232,14 @@ func (c *Consumer) nameEndedAttempt(t AckTokens, n *notice.Notice) {
 	}
 	if client != nil && !isNamed(*client) && c.isOwnAckSubject(n.Subject, t.StreamSeq) {
 		*client = n.Client
+	}
+}
+
+// recordDeniedAck takes a notice that permissions have refused the answer t.
+func (c *Consumer) recordDeniedAck(t AckTokens) {
+	c.ensureAttempt(t.StreamSeq)
+	if a := c.attempts.bySeq[t.StreamSeq].find(t.Deliveries); a != nil {
+		a.isAckDenied = true
 	}
 }
 
@@ -457,6 +466,7 @@ func (c *Consumer) describeAttempt(a attempt, isPending bool) api.Attempt {
 		a.end = attemptUnknown
 	}
 	shown := api.Attempt{Delivery: a.delivery, Client: c.showClient(a.client, true), End: apiAttemptEnds[a.end]}
+	shown.AckDenied = a.isAckDenied
 	if a.start != 0 {
 		shown.Start = clock.UnixTime(a.start)
 		shown.Duration = time.Duration(a.duration())

@@ -207,6 +207,9 @@ func (c *Consumer) HandleNotice(n *notice.Notice) {
 			return
 		}
 		c.evidence.ensureTroubles().ackDrop = d
+		if n.Reason != drops.NoInterest.String() {
+			c.recordDeniedAck(t)
+		}
 		// The receiver may have passed the message on to the client that acknowledges it.
 		isReceiverUnknown := isPending && !isNamed(c.findHolder(d.seq))
 		if isReceiverUnknown && n.Client != nil && t.Deliveries == c.countDeliveries(d.seq) {
