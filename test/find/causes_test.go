@@ -75,7 +75,7 @@ func TestRefusalNamesQuota(t *testing.T) {
 	s.publishRefused(t, "MEMORY.a", "server", 30000)
 	used := must[*jetstream.StreamInfo](t)(stream.Info(t.Context())).State.Bytes
 	s.expectCause(t, 1, "account", fmt.Sprintf("the account's max_store is 10000 bytes, of which %d are used; the message takes 10", used),
-		"Remedy: Raise the limit of the account or the server")
+		"Remedy: Raise the limit of the account or the server", "max_store may be written as max_file")
 	s.expectCause(t, 1, "server", "the server's max_memory_store of 20000 bytes is used up", "Remedy: Raise the limit of the account or the server")
 }
 

@@ -56,6 +56,10 @@ var (
 		Reason: StreamLimits, Label: "no space",
 		remedy: "Raise the limit of the account or the server, or purge or delete streams. Give each stream a max_bytes that keeps the total one message below the shared limit, so that it makes room in time.",
 	}
+	accountStoreLimit = Cause{
+		Reason: StreamLimits, Label: "no space",
+		remedy: sharedLimit.remedy + " The account's max_store may be written as max_file, and is disk_storage in a JWT.",
+	}
 )
 
 const publishDeniedPrefix = "Permissions Violation for Publish to "
@@ -100,6 +104,7 @@ var streamErrors = []knownError{
 	{"JetStream message size exceeds limits", tooLarge}, // from a replicated stream of nats-server
 	{"JetStream header size exceeds limits", headerTooLarge},
 	{"message too large", Cause{Reason: StreamLimits, Label: "too large", remedy: "Make the message smaller. No setting raises that limit."}},
+	{"resource limits exceeded for account: the account's max_store", accountStoreLimit},
 	{"resource limits exceeded for account", sharedLimit},
 	{"insufficient resources: the server's max_", sharedLimit},
 	{"insufficient resources: the server's disk", diskFull},
