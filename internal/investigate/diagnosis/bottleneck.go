@@ -7,12 +7,6 @@ import (
 	"slices"
 
 	"github.com/midge-nats/midge/internal/base/wording"
-	"github.com/midge-nats/midge/jetstream/api"
-)
-
-const (
-	rateLimitRemedy = "Raise or remove the consumer's rate_limit_bps, which counts bits, not bytes. More clients do not help."
-	replayRemedy    = "Create the consumer again with replay_policy instant, unless it is meant to keep the original pace. More clients do not help."
 )
 
 func describeFallingBehind(f *Facts) (text, remedy string) {
@@ -22,35 +16,27 @@ func describeFallingBehind(f *Facts) (text, remedy string) {
 		formatRate(finished), formatRate(arrived), countWaiting(f.Waiting), describeAge(f), why), remedy
 }
 
-// describeFullWindow is describeMaxAckPending, unless the unacknowledged messages only wait for a later redelivery.
-func describeFullWindow(f *Facts) (text, remedy string) {
-	if delays, remedy := describeDelays(f); delays != "" && !f.IsLooping {
-		return describeBacklog(f) + delays, remedy
+// describePace returns a clause about the setting that holds deliveries back on purpose, or "".
+func describePace(f *Facts) (clause, remedy string) {
+	switch bits := f.Config.RateLimit; {
+	case f.hasWork() && f.IsRateLimited:
+		return fmt.Sprintf("its rate_limit_bps holds deliveries to %s bits (%s bytes) a second", wording.Thousands(bits), wording.Thousands(bits/8)),
+			"Raise or remove the consumer's rate_limit_bps, which counts bits, not bytes. More clients do not help."
+	case f.Waiting > 0 && f.ReplayDue.After(f.Now):
+		return "replay_policy original holds the next message back for another " + wording.Duration(f.ReplayDue.Sub(f.Now)),
+			"Create the consumer again with replay_policy instant, unless it is meant to keep the original pace. More clients do not help."
 	}
-	return describeMaxAckPending(f)
-}
-
-func (f *Facts) isHeldByRateLimit() bool { return f.hasWork() && f.IsRateLimited }
-
-func (f *Facts) isHeldByReplay() bool { return f.Waiting > 0 && f.ReplayDue.After(f.Now) }
-
-func describeRateLimit(c *api.ConsumerConfig) string {
-	return fmt.Sprintf("its rate_limit_bps holds deliveries to %s bits (%s bytes) a second", wording.Thousands(c.RateLimit), wording.Thousands(c.RateLimit/8))
+	return "", ""
 }
 
 // describeBottleneck returns a space and a sentence about what holds a working consumer back, or "" if that is unknown.
 func describeBottleneck(f *Facts) (text, remedy string) {
-	switch {
-	case f.isHeldByRateLimit():
-		return " The reason is that " + describeRateLimit(f.Config) + ".", rateLimitRemedy
-	case f.isHeldByReplay():
-		return " The reason is its replay_policy original, which keeps the intervals at which the messages were stored.", replayRemedy
+	if clause, remedy := describePace(f); clause != "" {
+		return " The reason is that " + clause + ".", remedy
 	}
-	text, remedy = describeDelays(f)
-	if text != "" && f.isAtMaxAckPending() {
-		return text, remedy
+	if delays, remedy := describeDelays(f); delays != "" && f.isAtMaxAckPending() {
+		return delays, remedy
 	}
-	text = ""
 	if f.LastHandlingTime > 0 {
 		text = " The last acknowledgement came " + wording.Duration(f.LastHandlingTime) + " after its delivery."
 	}
@@ -76,19 +62,13 @@ func describeBottleneck(f *Facts) (text, remedy string) {
 // describeDelays returns a space and a sentence if the unacknowledged messages wait for a redelivery that was put off,
 // or "".
 func describeDelays(f *Facts) (text, remedy string) {
-	switch {
+	switch backoff := f.Config.BackOff; {
 	case f.Delayed > f.Unacked/2:
 		return " Of the unacknowledged ones, " + countWaiting(uint64(f.Delayed)) + " for the delay that a client has asked for with NAK.",
 			"Find out why the client refuses them, or shorten its delay. They count against max_ack_pending meanwhile, so more clients do not help."
-	case f.isBackingOff():
-		return " Messages have timed out, and its backoff puts off their redelivery by up to " + wording.Duration(slices.Max(f.Config.BackOff)) + ".",
+	case len(backoff) > 0 && f.Unacked > 0 && f.since(f.LastTimeout) < slices.Max(backoff):
+		return " Messages have timed out, and its backoff puts off their redelivery by up to " + wording.Duration(slices.Max(backoff)) + ".",
 			"Find out why the client does not acknowledge them, or shorten backoff. They count against max_ack_pending meanwhile."
 	}
 	return "", ""
-}
-
-// isBackingOff reports whether messages have timed out, and may still wait for the time that backoff gives them.
-func (f *Facts) isBackingOff() bool {
-	backoff := f.Config.BackOff
-	return len(backoff) > 0 && f.Unacked > 0 && f.since(f.LastTimeout) < slices.Max(backoff)
 }

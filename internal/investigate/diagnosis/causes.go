@@ -48,7 +48,7 @@ var rules = []rule{
 	{api.CausePullRefused, stuckVerdict, func(f *Facts) bool { return f.hasRefusedPull() || f.hasHeldPulls() }, describeRefusedPull},
 	{api.CauseNoClient, stuckVerdict, (*Facts).hasNoClient, describeNoClient},
 	{api.CauseAckLate, "acknowledges too late", (*Facts).hasLateAcks, describeLateAcks},
-	{api.CauseMaxAckPending, stuckVerdict, (*Facts).isHeldByMaxAckPending, describeFullWindow},
+	{api.CauseMaxAckPending, stuckVerdict, (*Facts).isHeldByMaxAckPending, describeMaxAckPending},
 	{api.CauseFlowControl, stuckVerdict, (*Facts).isHeldByFlowControl, describeFlowControl},
 	{api.CauseRedelivering, "is repeating messages", (*Facts).isRedelivering, describeRedeliveries},
 	{api.CauseFilterMatchesNothing, stuckVerdict, (*Facts).hasUselessFilter, describeFilter},

@@ -4,7 +4,6 @@ package diagnosis
 
 import (
 	"cmp"
-	"strings"
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/wording"
@@ -29,11 +28,6 @@ type LastClient struct {
 
 func (d *Departure) describe() string {
 	return d.Why.Describe(d.IsRefusal, wording.Duration(d.Age)+" ago") + "."
-}
-
-// identify returns such as ` "mailer" (user app, on hub-2)`.
-func identify(client *api.ClientIdentity) string {
-	return strings.TrimPrefix(nameClient(&Drop{Client: client}), "The client")
 }
 
 // describeLastClient returns a space and the sentences about the last client, or "". The remedy is "" if it only needs

@@ -185,7 +185,7 @@ func FromInfo(info *api.StreamInfo, i *api.ConsumerInfo) *Facts {
 		f.LastDelivery = *t
 	}
 	if t := i.AckFloor.Last; t != nil {
-		f.LastAck, f.LastAnswer = *t, *t
+		f.LastAck = *t
 	}
 	if f.TrustsFilter() {
 		f.Unchecked = append(f.Unchecked, api.CauseFilterMatchesNothing)
@@ -199,10 +199,8 @@ func FromInfo(info *api.StreamInfo, i *api.ConsumerInfo) *Facts {
 		f.SetOldestWaiting(stream.FirstTime, i.Created)
 	}
 	f.MayBeWorkedOn = f.Unacked > 0
-	if f.Pulls == 0 && silence >= i.Config.AckWait {
+	if f.Unacked > 0 && f.Pulls == 0 && silence >= i.Config.AckWait {
 		f.Due = f.Unacked
-	}
-	if f.Due > 0 {
 		f.Waited = max(f.Waited, silence)
 	}
 	if n := min(i.NumRedelivered, i.NumAckPending); n > 0 {

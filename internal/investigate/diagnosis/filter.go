@@ -111,20 +111,13 @@ func LooksMisspelled(filters []string, matching func(filter string) iter.Seq[str
 			return true
 		}
 		for i, word := range tokens {
-			isSlip := func(subj string) bool { return isMistyped(word, tokenAt(subj, i)) }
+			isSlip := func(subj string) bool { return isMistyped(word, strings.Split(subj, ".")[i]) }
 			if isWord(word) && has(slices.Concat(tokens[:i], []string{"*"}, tokens[i+1:]), isSlip) {
 				return true
 			}
 		}
 	}
 	return false
-}
-
-func tokenAt(subj string, i int) (token string) {
-	for range i + 1 {
-		token, subj, _ = strings.Cut(subj, ".")
-	}
-	return token
 }
 
 // isWord is false for wildcards, and for ids and versions, which are meant to differ from their like in one character.
@@ -137,26 +130,17 @@ func isWord(token string) bool {
 // and "tenant-b".
 func isMistyped(a, b string) bool {
 	a, b = strings.ToLower(a), strings.ToLower(b)
-	if len(a) > len(b) {
-		a, b = b, a
-	}
-	if len(b)-len(a) > 1 || !isWord(a) || !isWord(b) {
+	if !isWord(a) || !isWord(b) {
 		return false
 	}
-	i := 0
-	for i < len(a) && a[i] == b[i] {
-		i++
+	n := min(len(a), len(b))
+	numDifferent := 0
+	for i := range n {
+		if a[i] != b[i] {
+			numDifferent++
+		}
 	}
-	switch {
-	case a == b:
-		return true
-	case len(a) < 3:
-		return false
-	case len(a) < len(b):
-		return a[i:] == b[i+1:]
-	case i == len(a)-1:
-		return false
-	}
-	isSwapped := a[i] == b[i+1] && a[i+1] == b[i] && a[i+2:] == b[i+2:]
-	return isSwapped || (len(a) >= 5 && a[i+1:] == b[i+1:])
+	hasOtherLetter := len(a) == len(b) && numDifferent == 1
+	areSiblings := n < 3 || (hasOtherLetter && (n < 5 || a[n-1] != b[n-1]))
+	return a == b || (!areSiblings && subject.CorrectTypo(a, b) != "")
 }

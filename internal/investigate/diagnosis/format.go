@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 
@@ -19,6 +20,15 @@ func plainSentence(s string) string {
 }
 
 func listSome(names []string) string { return wording.ListFunc(names, plain) }
+
+// label returns a stranger's text after a prefix, or "" if there is no text.
+func label(prefix, s string) string { return choose(s == "", "", prefix+plain(s)) }
+
+// parenthesize returns a space and a parenthesis with those details that are not empty, or "".
+func parenthesize(details ...string) string {
+	details = slices.DeleteFunc(details, func(s string) bool { return s == "" })
+	return choose(len(details) == 0, "", " ("+strings.Join(details, ", ")+")")
+}
 
 func choose(condition bool, yes, no string) string {
 	if condition {

@@ -156,10 +156,7 @@ func (e *Endings) describe(f *Facts) string {
 		text = fmt.Sprintf("message %d, %s", e.Seq, f.ago(e.At))
 	}
 	text += fmt.Sprintf(", after %s %s", wording.Thousands(e.Deliveries), choose(e.Deliveries == 1, "delivery", "deliveries"))
-	if e.Client != nil {
-		text += " to " + lowerFirst(nameClient(&Drop{Client: e.Client}))
-	}
-	return text
+	return text + choose(e.Client == nil, "", " to the client"+identify(e.Client))
 }
 
 func noteTerminated(f *Facts) api.Note {
@@ -212,7 +209,7 @@ func describeDeleter(d *Deletion) string {
 	case by != nil && by.Kind == "Leafnode":
 		return fmt.Sprintf("at the request of a client behind the leafnode %.64q", by.Name)
 	case by != nil && by.Name+by.User != "":
-		return "at the request of " + lowerFirst(nameClient(&Drop{Client: &api.ClientIdentity{Name: by.Name, User: by.User}}))
+		return "at the request of the client" + identify(&api.ClientIdentity{Name: by.Name, User: by.User})
 	}
 	return "by a client's request"
 }
@@ -252,11 +249,8 @@ func noteRedelivery(f *Facts) api.Note {
 func notePace(f *Facts, cause api.Cause) api.Note {
 	var clauses []string
 	var remedy string
-	if cause != api.CauseFallingBehind && f.isHeldByReplay() {
-		clauses, remedy = append(clauses, "replay_policy original holds the next message back for another "+wording.Duration(f.ReplayDue.Sub(f.Now))), replayRemedy
-	}
-	if cause != api.CauseFallingBehind && f.isHeldByRateLimit() {
-		clauses, remedy = append(clauses, describeRateLimit(f.Config)), rateLimitRemedy
+	if clause, specific := describePace(f); clause != "" && cause != api.CauseFallingBehind {
+		clauses, remedy = append(clauses, clause), specific
 	}
 	if f.Delayed > 0 {
 		clauses = append(clauses, countWaiting(uint64(f.Delayed))+" for the delay that a client has asked for with NAK")

@@ -57,7 +57,7 @@ func describeHold(f *Facts) (text, remedy string) {
 // describeHolder returns a sentence about the client of f.Hold.
 func describeHolder(f *Facts) string {
 	h := &f.Hold
-	text := lowerFirst(nameClient(&Drop{Client: h.Client})) + choose(h.HasLeft, " has disconnected with ", " holds ")
+	text := "the client" + identify(h.Client) + choose(h.HasLeft, " has disconnected with ", " holds ")
 	if h.Count < f.Unacked || h.Count == 1 {
 		return text + countMessages(h.Count) + "."
 	}
@@ -104,8 +104,8 @@ func noteProgressReports(f *Facts) api.Note {
 	}
 	return api.Note{
 		Kind: api.NoteInProgress,
-		Text: fmt.Sprintf("%s has had message %d for %s, and has only reported it in progress, last %s. A long job looks the same as one that hangs.",
-			lowerFirst(nameClient(&Drop{Client: h.Client})), h.Seq, wording.Duration(f.since(h.Delivered)), f.ago(h.Since)),
+		Text: fmt.Sprintf("the client%s has had message %d for %s, and has only reported it in progress, last %s. A long job looks the same as one that hangs.",
+			identify(h.Client), h.Seq, wording.Duration(f.since(h.Delivered)), f.ago(h.Since)),
 		Remedy: "If no job takes that long, restart that client, and let it stop reporting progress after a time limit.",
 	}
 }

@@ -128,7 +128,7 @@ func noteRefusal(f *StreamFacts, r *PublishRefusal, showsMessages bool) api.Note
 	}
 	n.Text = fmt.Sprintf("the stream %s %s %s: %s.", verb, countMessages(r.Count), when, plainSentence(why))
 	if from := x.From; from != nil && from.Kind == "Client" && from.Name+from.User != "" {
-		n.Text += " " + nameClient(&Drop{Client: &api.ClientIdentity{Name: from.Name, User: from.User}}) + choose(r.Count == 1, " sent it.", " sent one of them.")
+		n.Text += " The client" + identify(&api.ClientIdentity{Name: from.Name, User: from.User}) + choose(r.Count == 1, " sent it.", " sent one of them.")
 	}
 	// Other refusals are due to the message, and a publisher may well expect them.
 	isSealed := r.Error != nil && *r.Error == *api.ErrStreamSealed

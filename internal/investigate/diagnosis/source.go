@@ -58,7 +58,7 @@ func DiagnoseSources(stream string, sources []SourceFacts, age time.Duration) (l
 
 func diagnoseSource(stream string, f *SourceFacts, age time.Duration) api.SourceSummary {
 	s := api.SourceSummary{Stream: stream, Origin: f.Name, Kind: choose(f.IsMirror, "mirror", "source"), Lag: f.Lag}
-	s.Also = []api.Cause{}
+	s.Diagnosis = api.Diagnosis{Cause: api.CauseHealthy, Also: []api.Cause{}}
 	switch isNew := f.Active < 0 && age <= setupTime; {
 	case f.isOutOfReach() && !isNew: // an error would be from before
 		s.Cause, s.Text, s.Remedy = describeSilence(f)
@@ -67,17 +67,11 @@ func diagnoseSource(stream string, f *SourceFacts, age time.Duration) api.Source
 	case f.Active > maxOriginSilence, f.Active < 0 && !isNew:
 		s.Cause, s.Text, s.Remedy = describeSilence(f)
 	case f.Active < 0:
-		s.Cause = api.CauseHealthy
 		s.Text = "it is being set up."
-		s.Remedy = ""
 	case f.Lag > 0:
-		s.Cause = api.CauseHealthy
 		s.Text = fmt.Sprintf("it is %s behind its origin.", countMessages(f.Lag))
-		s.Remedy = ""
 	default:
-		s.Cause = api.CauseHealthy
 		s.Text = describeSelection(f)
-		s.Remedy = ""
 		s.Redacted = f.HidesSubjects && (f.FilterSubject != "" || len(f.SubjectTransforms) > 0)
 	}
 	if f.Blockage != "" {

@@ -33,13 +33,12 @@ func describeBacklog(f *Facts) string {
 	if f.Waiting > 0 {
 		behind, waiting = behind+describeAge(f), waiting+describeAge(f)
 	}
-	switch {
+	switch n := f.countGivenUp(); {
 	case f.isAtMaxAckPending():
 		return fmt.Sprintf("%s of %s messages are unacknowledged (max_ack_pending), and %s.", wording.Thousands(f.Unacked), wording.Thousands(f.MaxAckPending), behind)
 	case f.Unacked > 0:
 		return fmt.Sprintf("%s %s unacknowledged, and %s.", countMessages(f.Unacked), choose(f.Unacked == 1, "is", "are"), waiting)
-	case f.countGivenUp() > 0:
-		n := f.countGivenUp()
+	case n > 0:
 		return fmt.Sprintf("%s %s given up (max_deliver), and %s.", countMessages(n), choose(n == 1, "was", "were"), waiting)
 	}
 	return waiting + "."
@@ -91,14 +90,12 @@ func describeLostDelivery(f *Facts) (text, remedy string) {
 	text = describeBacklog(f) + " "
 	if !f.hasDroppedDelivery() {
 		text += "The deliveries cannot reach the client: its pull requests arrive, but no subscription to their reply subject" + f.describeInbox() + " does."
-		text += describeMissingSubscriber(f)
-		if f.DeniedSubscription != nil {
-			return text, adviseOnDeniedSubscription(f, "its inbox")
-		}
-		return text, "Allow the client to subscribe to its inbox, and let the inbox cross each leafnode connection (deny_imports, the permissions of its user)." + restartIfRefused
+		why, specific := describeMissingSubscriber(f, "its inbox")
+		remedy = "Allow the client to subscribe to its inbox, and let the inbox cross each leafnode connection (deny_imports, the permissions of its user)." + restartIfRefused
+		return text + why, cmp.Or(specific, remedy)
 	}
 	d := f.DeliveryDrop
-	text += fmt.Sprintf("The delivery of message %d was dropped %s ago: ", d.Seq, wording.Duration(f.since(d.At)))
+	text += fmt.Sprintf("The delivery of message %d was dropped %s: ", d.Seq, f.ago(d.At))
 	who := choose(d.IsAtLink, "a link between servers", lowerFirst(nameClient(d)))
 	switch d.Reason {
 	case drops.SlowConsumer.String():
@@ -144,7 +141,7 @@ func describeRefusedPull(f *Facts) (text, remedy string) {
 		return fmt.Sprintf("its pull requests are denied: %s may not publish to %s%s", lowerFirst(nameClient(r.Denial)), plain(r.Denial.Subject), endAfterSubject(r.Denial)),
 			allowPublishing(r.Denial) + describeDenialAge(f, r.Denial)
 	}
-	text = fmt.Sprintf("its pull requests are refused, last %s ago, with %.120q", wording.Duration(f.since(r.At)), r.Status)
+	text = fmt.Sprintf("its pull requests are refused, last %s, with %.120q", f.ago(r.At), r.Status)
 	for _, known := range refusalRemedies {
 		if strings.Contains(r.Status, known.status) {
 			return text + " (" + known.setting + ").", known.remedy
@@ -175,56 +172,38 @@ func describeSubscribers(f *Facts) (text, remedy string) {
 		text += fmt.Sprintf(" in the queue group %.160q", cfg.DeliverGroup)
 	}
 	text += "."
+	remedy = "Start the client. If it runs, check that it subscribes to exactly that subject and queue group, and that permissions, imports and links allow that." + restartIfRefused
 	if n := len(f.OtherGroups); n > 0 {
 		text += fmt.Sprintf(" The queue %s %s %s to it.", choose(n == 1, "group", "groups"), listSome(f.OtherGroups), choose(n == 1, "subscribes", "subscribe"))
+		remedy = "If those are its clients, make their queue group and the consumer's deliver_group the same. Otherwise start its client."
 	}
-	text += describeMissingSubscriber(f)
-	if f.DeniedSubscription != nil {
-		return text, adviseOnDeniedSubscription(f, "the deliver subject")
-	}
-	if len(f.OtherGroups) > 0 {
-		return text, "If those are its clients, make their queue group and the consumer's deliver_group the same. Otherwise start its client."
-	}
-	return text, "Start the client. If it runs, check that it subscribes to exactly that subject and queue group, and that permissions, imports and links allow that." + restartIfRefused
+	why, specific := describeMissingSubscriber(f, "the deliver subject")
+	return text + why, cmp.Or(specific, remedy)
 }
 
 // restartIfRefused is for a refusal that the leader cannot know of, such as one by another server.
 const restartIfRefused = " If its subscription was refused, restart the client afterwards."
 
-// adviseOnDeniedSubscription returns the remedy for f.DeniedSubscription. A client repeats a subscription only when it
+// describeMissingSubscriber returns a space and a sentence about why the deliver subject or inbox, which what names,
+// has no subscriber, or "". There is a remedy only for a refused subscription, which a client repeats only when it
 // reconnects.
-func adviseOnDeniedSubscription(f *Facts, what string) string {
+func describeMissingSubscriber(f *Facts, what string) (text, remedy string) {
+	d := f.DeniedSubscription
+	remedy = "Allow " + what + " in the subscribe permissions of the client's user. Then restart the client or make it reconnect, so that it subscribes again."
 	switch {
+	case d == nil:
+		return choose(f.HidingRule == "", "", " But "+f.HidingRule+"."), ""
 	case f.SubscriptionLimit > 0:
-		return "Raise the limit on subscriptions or use fewer, and restart the client."
-	case f.DeniedSubscription.IsLifted:
-		return "Restart the client, or make it reconnect: it does not repeat a refused subscription by itself."
+		who := choose(f.IsLeafnodeDenied, "A leafnode connection", nameClient(d))
+		return fmt.Sprintf(" %s has tried, but had reached its limit on subscriptions, %d.", who, f.SubscriptionLimit),
+			"Raise the limit on subscriptions or use fewer, and restart the client."
+	case d.IsLifted:
+		return fmt.Sprintf(" %s was refused that subscription earlier. Its permissions allow it now, but it is not subscribed.", nameClient(d)),
+			"Restart the client, or make it reconnect: it does not repeat a refused subscription by itself."
+	case !d.IsRechecked:
+		return fmt.Sprintf(" %s was refused that subscription by its permissions%s, and has disconnected since.", nameClient(d), describePlace(d)), remedy
 	}
-	return "Allow " + what + " in the subscribe permissions of the client's user. Then restart the client or make it reconnect, so that it subscribes again."
-}
-
-// describeMissingSubscriber returns a space and a sentence about why the deliver subject or inbox has no subscriber, or
-// "".
-func describeMissingSubscriber(f *Facts) string {
-	if d := f.DeniedSubscription; d != nil {
-		if f.IsLeafnodeDenied {
-			return fmt.Sprintf(" A leafnode connection has tried, but had reached its limit on subscriptions, %d.", f.SubscriptionLimit)
-		}
-		if f.SubscriptionLimit > 0 {
-			return fmt.Sprintf(" %s has tried, but had reached its limit on subscriptions, %d.", nameClient(d), f.SubscriptionLimit)
-		}
-		if d.IsLifted {
-			return fmt.Sprintf(" %s was refused that subscription earlier. Its permissions allow it now, but it is not subscribed.", nameClient(d))
-		}
-		if !d.IsRechecked {
-			return fmt.Sprintf(" %s was refused that subscription by its permissions%s, and has disconnected since.", nameClient(d), describePlace(d))
-		}
-		return fmt.Sprintf(" %s has tried, but may not subscribe to it%s.", nameClient(d), describePlace(d))
-	}
-	if f.HidingRule != "" {
-		return " But " + f.HidingRule + "."
-	}
-	return ""
+	return fmt.Sprintf(" %s has tried, but may not subscribe to it%s.", nameClient(d), describePlace(d)), remedy
 }
 
 func describeLateAcks(f *Facts) (text, remedy string) {
@@ -237,8 +216,11 @@ func describeLateAcks(f *Facts) (text, remedy string) {
 
 func describeMaxAckPending(f *Facts) (text, remedy string) {
 	text = describeBacklog(f)
+	if delays, remedy := describeDelays(f); delays != "" && !f.IsLooping { // they only wait for a later redelivery
+		return text + delays, remedy
+	}
 	if !f.LastAck.IsZero() {
-		text += fmt.Sprintf(" The last acknowledgement came %s ago.", wording.Duration(f.since(f.LastAck)))
+		text += fmt.Sprintf(" The last acknowledgement came %s.", f.ago(f.LastAck))
 	}
 	if f.isRedelivering() { // a higher limit would only put off the stall
 		failure, remedy := describeRedeliveries(f)
@@ -362,16 +344,11 @@ func describeHealth(f *Facts) string {
 
 // describeEarlySilence is for a consumer whose client has not been missing for long enough to be a cause.
 func describeEarlySilence(f *Facts) string {
-	text := describeWaiting(f)
+	text, _ := describeNoClient(f)
 	if n := f.Unacked - f.Due; n > 0 {
 		text += " " + countMessages(n) + choose(n == 1, " is", " are") + " unacknowledged, and not yet due again."
 	}
-	if f.Config.Push() {
-		subscribers, _ := describeSubscribers(f)
-		text += subscribers
-	}
-	client, _ := describeLastClient(f)
-	return text + client + " It is stuck once a message has waited " + wording.Duration(StuckAfter(f.Config)) + " without progress."
+	return text + " It is stuck once a message has waited " + wording.Duration(StuckAfter(f.Config)) + " without progress."
 }
 
 // describeActivity returns a space and a sentence about the progress of a healthy consumer with a backlog, or "".
@@ -406,7 +383,7 @@ func describeReceivers(f *Facts) string {
 	}
 	var names []string
 	for _, c := range f.Receivers {
-		names = append(names, fmt.Sprintf("%.64q", c.Name)+choose(c.User == "", "", " (user "+plain(c.User)+")"))
+		names = append(names, fmt.Sprintf("%.64q", c.Name)+parenthesize(label("user ", c.User)))
 	}
 	slices.Sort(names)
 	return " Its recent deliveries were divided among clients with different names: " + strings.Join(names, ", ") + "."
@@ -436,54 +413,25 @@ func describeIdleness(f *Facts) string {
 
 // nameMessage returns the sequence of a message, followed by a parenthesis with what else may be shown.
 func nameMessage(m Message) string {
-	switch {
-	case m.Subject == "":
-		return fmt.Sprint(m.Seq)
-	case m.ID == "":
-		return fmt.Sprintf("%d (%s)", m.Seq, plain(m.Subject))
-	}
-	return fmt.Sprintf("%d (%s, id %s)", m.Seq, plain(m.Subject), plain(m.ID))
+	return fmt.Sprint(m.Seq) + parenthesize(plain(m.Subject), label("id ", m.ID))
 }
 
 // nameClient returns the subject of a sentence about the client of a drop.
 func nameClient(d *Drop) string {
-	c := d.Client
-	switch {
-	case d.IsForeign:
-		return "The client, in another account,"
-	case c == nil:
-		return "The client"
+	return "The client" + choose(d.IsForeign, ", in another account,", identify(d.Client))
+}
+
+// identify returns such as ` "mailer" (user app, on hub-2)`, or "" if c is nil.
+func identify(c *api.ClientIdentity) string {
+	if c == nil {
+		return ""
 	}
-	text := "The client"
-	if c.Name != "" {
-		text += fmt.Sprintf(" %.64q", c.Name)
-	}
-	var details []string
-	if c.User != "" {
-		details = append(details, "user "+plain(c.User))
-	}
-	if c.Server != "" {
-		details = append(details, "on "+plain(c.Server))
-	}
-	if len(details) > 0 {
-		text += " (" + strings.Join(details, ", ") + ")"
-	}
-	return text
+	return choose(c.Name == "", "", fmt.Sprintf(" %.64q", c.Name)) + parenthesize(label("user ", c.User), label("on ", c.Server))
 }
 
 // describePlace returns a parenthesis with the rule of a drop, and with its server unless nameClient has that.
 func describePlace(d *Drop) string {
-	var details []string
-	if d.Rule != "" {
-		details = append(details, plain(d.Rule))
-	}
-	if d.Server != "" && (d.Client == nil || d.IsAtLink) {
-		details = append(details, "on "+plain(d.Server))
-	}
-	if len(details) == 0 {
-		return ""
-	}
-	return " (" + strings.Join(details, ", ") + ")"
+	return parenthesize(plain(d.Rule), choose(d.Client == nil || d.IsAtLink, label("on ", d.Server), ""))
 }
 
 // endAfterSubject returns the end of a sentence whose last word is the subject of a drop.

@@ -9,6 +9,15 @@ func CorrectTypo(literal, pattern string) string {
 	if Matches(literal, pattern) {
 		return ""
 	}
+	meant := FillWildcards(pattern, literal)
+	if HasWildcard(meant) || !differsByTypo(strings.ToLower(literal), strings.ToLower(meant)) {
+		return ""
+	}
+	return meant
+}
+
+// FillWildcards replaces the wildcards of pattern by the tokens of literal, so that they do not count as differences.
+func FillWildcards(pattern, literal string) string {
 	tokens, have := strings.Split(pattern, "."), strings.Split(literal, ".")
 	for i, t := range tokens[:min(len(tokens), len(have))] {
 		switch t {
@@ -18,11 +27,7 @@ func CorrectTypo(literal, pattern string) string {
 			tokens[i] = strings.Join(have[i:], ".")
 		}
 	}
-	meant := strings.Join(tokens, ".")
-	if HasWildcard(meant) || !differsByTypo(strings.ToLower(literal), strings.ToLower(meant)) {
-		return ""
-	}
-	return meant
+	return strings.Join(tokens, ".")
 }
 
 func differsByTypo(a, b string) bool {

@@ -99,7 +99,7 @@ var graph = []layer{
 	{packages: []string{"jetstream/api"}, mayImport: []string{"internal/pubsub/pullmsg", "internal/pubsub/subject"}},
 	{packages: []string{"internal/investigate/diagnosis"}, mayImport: []string{"internal/base/shell", "internal/base/wording", "internal/investigate/drops", "internal/pubsub/subject", "jetstream/api"}},
 	{packages: []string{"internal/investigate/disclosure"}, mayImport: []string{"trace", "internal/investigate/drops", "internal/pubsub/...", "jetstream/api"}},
-	{packages: []string{"internal/investigate/diagnosis/nearest"}, mayImport: []string{"internal/base/wording"}},
+	{packages: []string{"internal/investigate/diagnosis/nearest"}, mayImport: []string{"internal/base/wording", "internal/pubsub/subject"}},
 	{packages: []string{"jetstream/vfs"}},
 	{packages: []string{"jetstream/store/file/format"}, mayImport: []string{"jetstream/store", compress, xcrypto}},
 	{packages: []string{"jetstream/store/layout"}, mayImport: join(helpers, "jetstream/api", "jetstream/store/...", "jetstream/vfs")},
@@ -108,7 +108,8 @@ var graph = []layer{
 
 	// Raft and the meta group know neither connections nor streams.
 	{packages: js("raft/..."), mayImport: join(js("raft/journal"), "jetstream/store/...", "jetstream/vfs", raft, protobuf)},
-	{packages: js("catchup", "clock"), mayImport: []string{"jetstream/store/..."}},
+	{packages: js("catchup"), mayImport: []string{"jetstream/store/..."}},
+	{packages: js("clock"), mayImport: []string{"internal/base/mono", "jetstream/store/..."}},
 	{packages: js("meta"), mayImport: join(js("catchup"), "internal/base/wake", "internal/pubsub/subject", "jetstream/api", "jetstream/store/...")},
 	{packages: js("reconcile"), mayImport: join(js("meta"), "jetstream/api")},
 	{packages: js("rpc"), mayImport: join(helpers, "core", "jetstream/api")},

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/midge-nats/midge/internal/base/wording"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
 const (
@@ -29,7 +30,7 @@ func Subjects(filters, subjects []string) []string {
 	for _, subj := range subjects {
 		c, short := candidate{subj, maxComparedBytes + 1}, clip(subj)
 		for _, f := range filters[:min(len(filters), maxFilters)] {
-			c.cost = min(c.cost, wording.Distance(clip(fillWildcards(clip(f), short)), short, c.cost))
+			c.cost = min(c.cost, wording.Distance(clip(subject.FillWildcards(clip(f), short)), short, c.cost))
 		}
 		if at, _ := slices.BinarySearchFunc(best, c, compare); at < maxResults {
 			best = slices.Insert(best, at, c)
@@ -49,7 +50,7 @@ func Filter(filters []string, subj string) (best string) {
 	short, bestCost := clip(subj), maxComparedBytes+1
 	first, _, _ := strings.Cut(short, ".")
 	for _, f := range filters {
-		cost := wording.Distance(clip(fillWildcards(clip(f), short)), short, bestCost)
+		cost := wording.Distance(clip(subject.FillWildcards(clip(f), short)), short, bestCost)
 		sharesToken := strings.HasPrefix(clip(f)+".", first+".") && !strings.HasPrefix(first, "$") // all buckets share $KV
 		if cost < bestCost && (sharesToken || cost <= len(strings.TrimRight(clip(f), ".*>"))/3) {
 			best, bestCost = f, cost
@@ -60,18 +61,3 @@ func Filter(filters []string, subj string) (best string) {
 
 // clip also folds the case, because a subject that differs only in that is the nearest of all.
 func clip(s string) string { return strings.ToLower(s[:min(len(s), maxComparedBytes)]) }
-
-// fillWildcards replaces the wildcards of a filter by the tokens of a subject, so that they do not count as
-// differences.
-func fillWildcards(filter, subj string) string {
-	tokens, have := strings.Split(filter, "."), strings.Split(subj, ".")
-	for i, t := range tokens[:min(len(tokens), len(have))] {
-		switch t {
-		case "*":
-			tokens[i] = have[i]
-		case ">":
-			tokens[i] = strings.Join(have[i:], ".")
-		}
-	}
-	return strings.Join(tokens, ".")
-}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -64,28 +63,24 @@ func FormatConsumer(x *api.ConsumerExplanation, connection string, permitErr err
 	return b.String()
 }
 
-// writeNotes writes either the problems or the other notes.
+// writeNotes writes either the problems or the other notes, and below each what to do. [I-15]
 func writeNotes(b *strings.Builder, x *api.ConsumerExplanation, areProblems bool, connection string) {
-	for _, n := range x.Notes {
-		if n.Problem == areProblems {
-			writeNote(b, &n, x.Stream, connection)
-		}
-	}
-}
-
-// writeNote writes a note, and below it what to do. [I-15]
-func writeNote(b *strings.Builder, n *api.Note, stream, connection string) {
 	label := "Note:   "
-	if n.Problem {
+	if areProblems {
 		label = "Problem: "
 	}
 	indent := strings.Repeat(" ", len(label))
-	b.WriteString(label + wording.Escape(n.Text) + "\n")
-	if n.Remedy != "" {
-		b.WriteString(indent + wording.Escape(n.Remedy) + "\n")
-	}
-	if n.Seq > 0 {
-		fmt.Fprintf(b, "%sFor the last one: midge find --stream %s --seq %d%s\n", indent, shell.Quote(stream), n.Seq, connection)
+	for _, n := range x.Notes {
+		if n.Problem != areProblems {
+			continue
+		}
+		b.WriteString(label + wording.Escape(n.Text) + "\n")
+		if n.Remedy != "" {
+			b.WriteString(indent + wording.Escape(n.Remedy) + "\n")
+		}
+		if n.Seq > 0 {
+			fmt.Fprintf(b, "%sFor the last one: midge find --stream %s --seq %d%s\n", indent, shell.Quote(x.Stream), n.Seq, connection)
+		}
 	}
 }
 
@@ -119,18 +114,12 @@ func writePendingTable(b *strings.Builder, x *api.ConsumerExplanation) {
 
 // Format returns one line for each consumer and source, the unhealthy ones first, and one for each note. [I-11]
 func (l *ConsumerList) Format() string {
-	type line struct {
-		name string
-		api.Diagnosis
-		hasRemedies bool
-	}
-	var lines []line
+	var t table
 	for _, s := range l.Sources {
-		lines = append(lines, line{fmt.Sprintf("%s < %s (%s)", wording.Text(s.Stream), wording.Text(s.Origin), wording.Text(s.Kind)), s.Diagnosis, true})
+		t.add(fmt.Sprintf("%s < %s (%s)", wording.Text(s.Stream), wording.Text(s.Origin), wording.Text(s.Kind)), &s.Diagnosis, true)
 	}
 	var unknown []api.Cause
-	var firstUnknown *api.ConsumerSummary
-	numUnknown := 0
+	var unknownReasons []string // one for each consumer with unknown causes
 	for i, c := range l.Consumers {
 		name := wording.Text(c.Stream)
 		if c.Consumer != "" {
@@ -139,24 +128,18 @@ func (l *ConsumerList) Format() string {
 		if c.Remedy != "" && (i == 0 || l.Consumers[i-1].Cause != c.Cause) { // the others of that cause would mostly repeat it
 			c.Text += " Remedy: " + c.Remedy
 		}
-		lines = append(lines, line{name, c.Diagnosis, false})
+		t.add(name, &c.Diagnosis, false)
 		if len(c.Unknown) > 0 {
-			firstUnknown, numUnknown = cmp.Or(firstUnknown, &l.Consumers[i]), numUnknown+1
+			unknownReasons = append(unknownReasons, c.UnknownReason)
 			unknown = append(unknown, slices.DeleteFunc(slices.Clone(c.Unknown), func(c api.Cause) bool { return slices.Contains(unknown, c) })...)
 		}
 	}
 	for _, s := range l.Streams {
-		lines = append(lines, line{wording.Text(s.Stream), api.Diagnosis{Notes: s.Notes}, true})
+		t.add(wording.Text(s.Stream), &api.Diagnosis{Notes: s.Notes}, true)
 	}
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-	for _, isHealthy := range []bool{false, true} {
-		for _, x := range lines {
-			if ((x.Cause == "" || x.Cause == api.CauseHealthy) && !api.HasProblem(x.Notes)) == isHealthy {
-				writeRows(w, x.name, &x.Diagnosis, x.hasRemedies)
-			}
-		}
-	}
+	fmt.Fprint(w, t.unhealthy.String(), t.healthy.String())
 	_ = w.Flush() // a strings.Builder does not fail
 	for _, e := range l.Errors {
 		fmt.Fprintf(&b, "%s could not be asked: %s\n", wording.Text(e.Stream), wording.Escape(e.Error))
@@ -164,8 +147,8 @@ func (l *ConsumerList) Format() string {
 	if len(l.Consumers)+len(l.Sources)+len(l.Errors) == 0 {
 		b.WriteString("There are no consumers, mirrors or sources.\n")
 	}
-	if numUnknown > 0 {
-		fmt.Fprintf(&b, "\nFor %s, could not check %s: %s.\n", wording.Count(numUnknown, "consumer"), joinCauses(unknown), wording.Escape(firstUnknown.UnknownReason))
+	if n := len(unknownReasons); n > 0 {
+		fmt.Fprintf(&b, "\nFor %s, could not check %s: %s.\n", wording.Count(n, "consumer"), joinCauses(unknown), wording.Escape(unknownReasons[0]))
 	}
 	if l.Stale {
 		b.WriteString("\nThe cluster has no meta leader, so the newest streams may be missing.\n")
@@ -176,9 +159,16 @@ func (l *ConsumerList) Format() string {
 	return b.String()
 }
 
-// writeRows writes the rows of a list about a consumer or source, or about a stream if d has no cause. Without
-// hasRemedies, it writes only those of problems, and leaves the others to --consumer.
-func writeRows(w io.Writer, name string, d *api.Diagnosis, hasRemedies bool) {
+// table has the rows of a list, with tabs between the cells.
+type table struct{ unhealthy, healthy strings.Builder }
+
+// add adds the rows about a consumer or source, or about a stream if d has no cause. Without hasRemedies, it adds only
+// those of problems, and leaves the others to --consumer.
+func (t *table) add(name string, d *api.Diagnosis, hasRemedies bool) {
+	w := &t.unhealthy
+	if (d.Cause == "" || d.Cause == api.CauseHealthy) && !api.HasProblem(d.Notes) {
+		w = &t.healthy
+	}
 	write := func(label, text, remedy string, showsRemedy bool) {
 		fmt.Fprintf(w, "%s\t%s\t%s\n", name, wording.Escape(label), wording.Escape(text))
 		if showsRemedy && remedy != "" {
