@@ -3,6 +3,7 @@ package system
 import (
 	"encoding/json"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -89,8 +90,9 @@ func (s *System) subscribeRemoteConns() {
 // a new server is discovered.
 func (s *System) requestAllConnCounts(p *core.Publisher) {
 	s.remoteConns.mu.Lock()
-	defer s.remoteConns.mu.Unlock()
-	for acc := range s.remoteConns.accounts {
+	accounts := slices.Collect(maps.Keys(s.remoteConns.accounts))
+	s.remoteConns.mu.Unlock() // a publish may stall, and the read loops of the links need the lock
+	for _, acc := range accounts {
 		s.requestConnCounts(p, acc)
 	}
 }
@@ -103,7 +105,8 @@ func (s *System) requestConnCounts(p *core.Publisher, acc *core.Account) {
 // connsInbox returns the reply subject for this server's requests for connection counts.
 func (s *System) connsInbox() string { return "$SYS._INBOX." + s.ServerNameHash() + ".CONNS" }
 
-// handleConnCounts handles a message in which another server reports its connection counts for an account.
+// handleConnCounts handles a message in which another server reports its connection counts for an account. It
+// applies them at once, because a stopping server takes the next PONG as proof that its clients may come here. [C-28]
 func (s *System) handleConnCounts(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 	var said struct {
 		Server struct {
@@ -116,15 +119,14 @@ func (s *System) handleConnCounts(_ *core.Publisher, _ *core.Subscription, m *co
 	if json.Unmarshal(m.Payload(), &said) != nil || said.Server.ID == s.id {
 		return true
 	}
-	return s.jobs.Push(func(*core.Publisher) {
-		acc := s.broker.LookupAccount(said.Account)
-		s.remoteConns.mu.Lock()
-		defer s.remoteConns.mu.Unlock()
-		if e := s.remoteConns.accounts[acc]; e != nil {
-			e.conns[said.Server.ID] = connCounts{max(0, said.Conns), max(0, said.Leafnodes)}
-			s.enforceConnLimitLocked(acc, e)
-		}
-	})
+	acc := s.broker.LookupAccount(said.Account)
+	s.remoteConns.mu.Lock()
+	defer s.remoteConns.mu.Unlock()
+	if e := s.remoteConns.accounts[acc]; e != nil {
+		e.conns[said.Server.ID] = connCounts{max(0, said.Conns), max(0, said.Leafnodes)}
+		s.enforceConnLimitLocked(acc, e)
+	}
+	return true
 }
 
 // forgetDepartedConnCounts removes the connection counts of all servers that are not peers. That includes counts which

@@ -122,6 +122,10 @@ func (s *System) Stop() {
 // PublishLameDuck publishes the event that announces that the server is entering lame duck mode.
 func (s *System) PublishLameDuck() { s.publish("$SYS.SERVER."+s.id+".LAMEDUCK", s.serverInfoEvent) }
 
+// AfterQueuedEvents calls f when the events that are queued now have been sent. It returns false instead if the queue
+// is full.
+func (s *System) AfterQueuedEvents(f func()) bool { return s.jobs.Push(func(*core.Publisher) { f() }) }
+
 // loop does the queued work, and publishes statistics regularly. [M-9]
 func (s *System) loop() {
 	defer close(s.done)
