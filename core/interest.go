@@ -219,7 +219,8 @@ func (c *Conn) Subscribe(subject, queue, sid []byte) error {
 	c.recordActivity()
 	s := newSubscription(g.Account, c, subject, queue, sid, c.lastRead.Load())
 	s.needsDeliveryCheck.Store(c.needsDeliveryCheck(s, g.Permissions))
-	s.isWithdrawn, s.delivered = c.isWithdrawn, numKept
+	s.isWithdrawn = c.isWithdrawn
+	s.countKept(numKept)
 	if err := g.Account.insertSubscription(s); err != nil {
 		return protocol.ErrInvalidSubject
 	}

@@ -137,7 +137,7 @@ func (c *Conn) ReceiveKept(m *Msg) {
 			header: bytes.Clone(m.Header()), payload: bytes.Clone(m.Payload()), written: m.WrittenPosition(),
 		}, value[0] == keptLate)
 	case keptForget:
-		keeper.Take(id)
+		keeper.Forget(m.Account, id)
 	}
 }
 
@@ -167,38 +167,65 @@ func (c *Conn) deliverKept(subject, queue, sid []byte) (delivered uint64) {
 	return s.delivered
 }
 
-// DeliverAsFirst delivers k to the inbox with the given id, if that is on this server and has had no message.
-func (a *Account) DeliverAsFirst(id InboxID, k KeptMsg) {
+// OfferKept delivers k to the inbox with the given id, unless that has had a message that was not kept. It reports
+// whether the inbox is on this server.
+func (a *Account) OfferKept(id InboxID, k KeptMsg) (hasInbox bool) {
 	subs := a.subs.MatchUncounted(k.Subject).Plain
 	i := slices.IndexFunc(subs, func(s *Subscription) bool {
 		return s.conn != nil && s.conn.Kind().IsClient() && s.conn.mqtt == nil && s.viaImport == nil && s.InboxID() == id
 	})
-	if i < 0 || len(k.reply) > 0 || !subs[i].conn.mayReceive(k.Subject, "") {
-		return
+	if i < 0 {
+		return false
 	}
 	s, c := subs[i], subs[i].conn
+	if len(k.reply) > 0 || !c.mayReceive(k.Subject, "") {
+		return true
+	}
 	p := a.broker.BorrowPublisher()
 	defer a.broker.ReturnPublisher(p)
 	m := p.pushKept(s, k)
 	defer p.PopFrame()
 	// Publisher.deliver would let another message come between the check and the delivery.
-	o := &c.outbound
+	r, o := c.ensureOpenRequests(), &c.outbound
 	o.mu.Lock()
-	isFirst := s.delivered == 0 && !s.isDiverted && o.flags&outClosed == 0
-	if isFirst {
+	isOpen := !s.isDiverted && !s.reachedMaxMsgsLocked() && o.flags&outClosed == 0
+	isSafe := isOpen && s.delivered == r.numKept[s]
+	if isSafe {
 		s.delivered++
+		r.setNumKeptLocked(s)
 		o.sent.add(appendMsgLocked(c, m.Subject, s.sid, nil, m))
 	}
 	isExhausted := s.reachedMaxMsgsLocked()
 	o.mu.Unlock()
-	if !isFirst {
-		return
+	if !isSafe {
+		return true
 	}
 	p.recordRequestOrResponse(c, m.Subject, nil)
 	c.flushQueued(true)
 	if isExhausted {
 		c.Unsubscribe(s)
 	}
+	return true
+}
+
+// countKept records that the new subscription s begins with n kept messages.
+func (s *Subscription) countKept(n uint64) {
+	if n == 0 {
+		return
+	}
+	r, o := s.conn.ensureOpenRequests(), &s.conn.outbound
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	s.delivered = n
+	r.setNumKeptLocked(s)
+}
+
+// setNumKeptLocked records that all deliveries to s so far were kept messages.
+func (r *openRequests) setNumKeptLocked(s *Subscription) {
+	if r.numKept == nil {
+		r.numKept = make(map[*Subscription]uint64)
+	}
+	r.numKept[s] = s.delivered
 }
 
 // pushKept pushes a frame with k, which is about to be delivered to s.

@@ -30,6 +30,9 @@ type openRequests struct {
 	interceptor atomic.Pointer[Interceptor]
 	pulls       connPulls
 	lastPull    *Pull // of the message that the read loop is publishing, or nil
+	// numKept counts the kept messages that each inbox has got. It is not in Subscription, because few have any.
+	// Outbound.mu guards it.
+	numKept map[*Subscription]uint64
 }
 
 const (

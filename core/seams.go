@@ -132,8 +132,10 @@ type Keeper interface {
 	Keep(acc *Account, id InboxID, m KeptMsg, isLate bool)
 	// IsEmpty reports whether nothing is kept. It is called for each new subscription.
 	IsEmpty() bool
-	// Take removes the messages for an inbox, and returns those that may be delivered.
+	// Take removes and returns the messages that an inbox may get before it is subscribed.
 	Take(id InboxID) []KeptMsg
+	// Forget is called when no later subscription may get what is kept for an inbox of acc.
+	Forget(acc *Account, id InboxID)
 }
 
 // PullKeeper keeps the pulls of clients open.

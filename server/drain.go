@@ -42,7 +42,7 @@ func (t stopSchedule) limit(timeout time.Duration) time.Duration {
 }
 
 func (s *Server) newDrainer() *drain.Drainer {
-	opt := drain.Options{Broker: s.broker, StayingServers: func() []string { return nil }}
+	opt := drain.Options{Broker: s.broker, StayingServers: func() []string { return nil }, FlushEvents: s.flushEvents}
 	if s.routes != nil {
 		opt.StayingServers, opt.RoutesFor = s.routes.StayingServers, s.routes.RoutesFor
 	}
@@ -50,6 +50,14 @@ func (s *Server) newDrainer() *drain.Drainer {
 		opt.Gateways = s.gateways
 	}
 	return drain.New(opt)
+}
+
+func (s *Server) flushEvents() <-chan struct{} {
+	sent := make(chan struct{})
+	if s.system == nil || !s.system.AfterQueuedEvents(func() { close(sent) }) {
+		close(sent)
+	}
+	return sent
 }
 
 // DrainAndShutdown stops the server as SIGTERM does, within ten seconds. The server transfers what it leads to other

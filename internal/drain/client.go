@@ -2,10 +2,14 @@ package drain
 
 import (
 	"context"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/netx"
+	"github.com/midge-nats/midge/internal/base/wake"
 	"github.com/midge-nats/midge/internal/investigate/drops"
 )
 
@@ -18,6 +22,8 @@ const (
 	maxRequestAge = 3 * time.Second
 	// stepTimeout is the longest wait for a quiet moment, a PONG or the responses to the last requests.
 	stepTimeout = 200 * time.Millisecond
+	// eventTimeout is the longest wait for a system event to be sent.
+	eventTimeout = 2 * time.Second
 	// flushTimeout is how long the input is still processed while the client has not read all its output.
 	flushTimeout = time.Second
 	// lateTimeout is how long the input is processed after the output has been read, in addition to a round trip.
@@ -30,6 +36,18 @@ const (
 	// quiet only within quietWindow of that, or once the client has been quiet for idleTime.
 	quietWindow = 15 * time.Millisecond
 	idleTime    = 120 * time.Millisecond
+)
+
+// The waits for a client's reconnect, in step 6.
+const (
+	// reconnectTimeout is how long a client has to subscribe on another server. Most libraries wait 2 s before they try
+	// the same address again, and up to 1 s more with TLS. Without TLS it covers a second attempt, since a load
+	// balancer may choose this server.
+	reconnectTimeout = 4500 * time.Millisecond
+	// resubscribeTimeout is how long a client that is back has to renew its other subscriptions.
+	resubscribeTimeout = 250 * time.Millisecond
+	// maxSignatures limits client.signatures.
+	maxSignatures = 8
 )
 
 // Steps 2 and 5 end when these percentages of a client's time have passed. The rest is for its reconnect.
@@ -71,7 +89,7 @@ type client struct {
 
 	// Owned by release.
 	signatures []*core.Subscription // see chooseSignatures
-	backAt     time.Time            // when a signature appeared on another server; zero before
+	backAt     time.Time            // when the client was seen on another server; zero before
 	uncounted  []core.UncountedPull // not ended yet
 }
 
@@ -101,6 +119,7 @@ func (c *client) release(timeout time.Duration) {
 	c.awaitOpenRequests(requests)
 	c.vacate(output)
 	isSettled := c.await(requests, stepTimeout, c.isSettled)
+	c.chooseSignatures()
 	if c.stopDeliveries(output) {
 		c.awaitPong(output)
 		isSettled = c.await(output, stepTimeout, c.isSettled)
@@ -120,12 +139,10 @@ func (c *client) vacate(ctx context.Context) {
 		return
 	}
 	c.conn.ExcludeFromAccountCount()
-	// Each server passes the new count through a queue: this one before it sends it, and the others after they have
-	// read it.
-	for range 2 {
-		time.Sleep(pollInterval)
-		c.drainer.awaitRoundTrip(ctx, c.drainer.opt.Broker.Account(core.GlobalAccount))
-	}
+	sent := c.drainer.opt.FlushEvents()
+	c.await(ctx, eventTimeout, func() bool { return wake.IsClosed(sent) })
+	// The other servers apply the new count as they read it.
+	c.drainer.awaitRoundTrip(ctx, c.drainer.opt.Broker.Account(core.GlobalAccount))
 }
 
 // await is like the function await, but also ends if the client closes the connection.
@@ -219,6 +236,9 @@ func (c *client) endOutput(ctx context.Context, isFlooding bool) {
 	c.await(ctx, c.quietTime, func() bool {
 		return !hasOpenRequest(c.conn, func(r core.OpenRequest) bool { return r.IsReceived && r.Age < stepTimeout })
 	})
+	if hasClosingMessage(c.conn) {
+		c.awaitPong(ctx)
+	}
 	c.conn.SealOutput()
 	c.mode.Store(late)
 	if isFlooding {
@@ -227,6 +247,13 @@ func (c *client) endOutput(ctx context.Context, isFlooding bool) {
 		c.drainer.awaitRoundTrip(ctx, c.conn.Account())
 	}
 	c.conn.EndOutput()
+}
+
+// hasClosingMessage reports whether the transport announces its end within the stream, as TLS and WebSocket do. A
+// library may discard the data that it reads together with that announcement. nats.go does so with TLS 1.2.
+func hasClosingMessage(c *core.Conn) bool {
+	_, hasTLS := netx.FindTLSConn(c.Transport())
+	return hasTLS || netx.IsWebSocket(c.Transport())
 }
 
 // finish waits for the client's last messages, and hands its pulls and responses to its next server (step 6).
@@ -242,9 +269,48 @@ func (c *client) finish(ctx context.Context) {
 			c.mode.Store(discarding)
 		}
 		isInputOver := isTooLate || isClosed(c.conn)
-		arePullsDone := c.handOverPulls(time.Since(began))
-		return c.inboxes.isDone(time.Since(began)) && arePullsDone && isInputOver
+		isHandedOver := c.followClient(time.Since(began))
+		return isHandedOver && isInputOver
 	})
+	// Until the other servers have learned of the new subscriptions, they have sent their responses here alone.
+	if c.inboxes.canKeep() {
+		c.drainer.awaitRoundTrip(ctx, c.conn.Account())
+	}
+}
+
+// chooseSignatures selects subjects to which only this client subscribes. When one appears on another server, the
+// client has reconnected.
+//
+// The inboxes of pulls and responses do not always show the reconnect. An ordered consumer takes a new one, and a
+// client that has had its response gives its inbox up. The server would wait for those in vain.
+func (c *client) chooseSignatures() {
+	for _, s := range c.conn.Subscriptions() {
+		// Libraries have one subscription of this form for the responses to all requests.
+		isCandidate := len(c.signatures) < maxSignatures && s.Queue() == "" && strings.HasSuffix(s.Subject(), ".*")
+		if isCandidate && !c.drainer.hasOtherSubscriber(s) {
+			c.signatures = append(c.signatures, s)
+		}
+	}
+}
+
+// followClient acts on the inboxes that have appeared on another server, and reports whether nothing more is worth
+// waiting for.
+func (c *client) followClient(sinceClose time.Duration) (isDone bool) {
+	d := c.drainer
+	awaitsPullInbox := c.handOverPulls()
+	hasInboxBack, awaitsInbox := c.inboxes.update()
+	if c.backAt.IsZero() && (hasInboxBack || slices.ContainsFunc(c.signatures, d.isOnOtherServer) || !d.HasPeer()) {
+		c.backAt = time.Now()
+	}
+	canKeep := c.inboxes.canKeep()
+	// An open request counts even after the reconnect. If it went through an import or a gateway, its response still
+	// comes here.
+	if canKeep && hasOpenRequest(c.conn, isSent) {
+		return false
+	}
+	isWaiting := awaitsPullInbox || (awaitsInbox && canKeep)
+	hasResubscribed := !c.backAt.IsZero() && time.Since(c.backAt) > resubscribeTimeout
+	return !isWaiting || hasResubscribed || sinceClose > reconnectTimeout
 }
 
 // InterceptMsg implements core.Interceptor.

@@ -19,6 +19,7 @@
 // On a spoke whose hub stops or is lost, the clients stay, and are paused until it has the next hub (spoke.go).
 //
 // The package also renews the pulls that a consumer has lost while their client stays (pulls.go).
+// docs/reference/client-statuses.md has the table of who answers a lost request.
 //
 // Lock order: the locks of this package come before those of core. None is taken while another is held.
 package drain

@@ -31,6 +31,8 @@ type Options struct {
 	StayingServers func() []string
 	// RoutesFor returns the route of an account to each other server. It is nil if the server is in no cluster.
 	RoutesFor func(*core.Account) []*core.Conn
+	// FlushEvents returns a channel that is closed when the system events so far have been sent.
+	FlushEvents func() <-chan struct{}
 }
 
 // Drainer closes the connections of one server. It is safe for concurrent use.

@@ -4,17 +4,11 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/midge-nats/midge/core"
 )
 
 const (
-	// reconnectTimeout is how long a client has to subscribe on another server. Most libraries wait 2 s before they try
-	// the same address again, and up to 1 s more with TLS. Without TLS it covers a second attempt, since a load
-	// balancer may choose this server.
-	reconnectTimeout = 4500 * time.Millisecond
-
 	// maxInboxes and maxKeptResponses limit what is kept for one client.
 	maxInboxes       = 1024
 	maxKeptResponses = 8192
@@ -36,9 +30,9 @@ type inboxes struct {
 
 type divertedInbox struct {
 	id          core.InboxID
-	isExpecting bool      // a response may come at any time
-	isKept      bool      // the keepers have a response
-	backAt      time.Time // when the client was seen to subscribe on another server; zero before
+	isExpecting bool // a response may come at any time
+	isKept      bool // the keepers have a response
+	isBack      bool // the client was seen to subscribe on another server
 }
 
 func newInboxes(d *Drainer, c *core.Conn) *inboxes {
@@ -104,38 +98,38 @@ func (x *inboxes) divertLocked(s *core.Subscription) {
 func (x *inboxes) keep(p *core.Publisher, s *core.Subscription, m *core.Msg) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	in := x.diverted[s]
-	isBack := !in.backAt.IsZero()
-	// The sender's server learns of the new subscription at about the same time as this one.
-	if x.numKept == maxKeptResponses || (isBack && time.Since(in.backAt) > maxRTT) {
+	if x.numKept == maxKeptResponses {
 		return
 	}
-	in.isKept = !isBack
+	in := x.diverted[s]
+	in.isKept = !in.isBack
 	x.numKept++
-	p.SendToKeep(x.drainer.opt.RoutesFor(s.Account()), in.id, m, isBack)
+	p.SendToKeep(x.drainer.opt.RoutesFor(s.Account()), in.id, m, in.isBack)
 }
 
-// isDone reports whether this server has no more responses to pass on for the client. It also clears the keepers of
-// each inbox that has appeared on another server.
-//
-// An open request counts even after the reconnect. If it went through an import or a gateway, its response still comes
-// here.
-func (x *inboxes) isDone(sinceClose time.Duration) bool {
+// update clears the keepers of each inbox that has appeared on another server. It reports whether any has, and whether
+// one that has not is worth waiting for.
+func (x *inboxes) update() (isAnyBack, isAnyAwaited bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	isAwaited := false
 	for s, in := range x.diverted {
-		if in.backAt.IsZero() && x.drainer.isOnOtherServer(s) {
+		if !in.isBack && x.drainer.isOnOtherServer(s) {
 			x.forgetLocked(s, in)
 		}
-		if in.isKept || (in.isExpecting && in.backAt.IsZero()) {
-			isAwaited = true
+		if in.isBack {
+			isAnyBack = true
+		} else if in.isKept || in.isExpecting {
+			isAnyAwaited = true
 		}
 	}
-	if len(x.diverted) == 0 || !x.drainer.HasClusterPeer() {
-		return true
-	}
-	return (!isAwaited || sinceClose > reconnectTimeout) && !hasOpenRequest(x.conn, isSent)
+	return isAnyBack, isAnyAwaited
+}
+
+// canKeep reports whether a response that arrives now may still reach the client.
+func (x *inboxes) canKeep() bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return len(x.diverted) > 0 && x.drainer.HasClusterPeer()
 }
 
 // forgetLocked clears the keepers. The client could otherwise get its responses again at its next reconnect.
@@ -146,7 +140,8 @@ func (x *inboxes) forgetLocked(s *core.Subscription, in *divertedInbox) {
 		defer b.ReturnPublisher(p)
 		p.SendToForget(x.drainer.opt.RoutesFor(s.Account()), in.id, s.Account())
 	}
-	in.isKept, in.backAt = false, time.Now()
+	in.isKept = false
+	in.isBack = true
 }
 
 // close removes the diverted inboxes, and drops what is still kept.

@@ -8,7 +8,6 @@ import (
 	"context"
 	"crypto/rand"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -29,11 +28,6 @@ const (
 	consumerTimeout  = time.Minute
 	// maxRenewedRequests limits the requests into which the rest of a pull is divided. The last has all that remains.
 	maxRenewedRequests = 64
-
-	// resubscribeTimeout is how long a client that is back has to renew its other subscriptions.
-	resubscribeTimeout = 250 * time.Millisecond
-	// maxSignatures limits client.signatures.
-	maxSignatures = 8
 )
 
 // RenewPull implements core.PullKeeper.
@@ -188,7 +182,6 @@ func publish(p *core.Publisher, acc *core.Account, subj, reply, body []byte) (is
 // inbox with a wildcard is left for step 5, because it may also be waiting for responses.
 func (c *client) stopDeliveries(ctx context.Context) bool {
 	c.conn.HoldPullsForGood()
-	c.chooseSignatures()
 	inboxes := c.listConsumerInboxes()
 	c.uncounted = c.conn.TakeUncountedPulls()
 	if len(inboxes)+len(c.uncounted) == 0 {
@@ -266,40 +259,17 @@ func (c *client) removePushInboxes(inboxes []*core.Subscription) {
 	}
 }
 
-// chooseSignatures selects subjects to which only this client subscribes. When one appears on another server, the
-// client has reconnected. Call it before the client is closed.
-//
-// The inbox of a pull does not always show the reconnect. An ordered consumer takes a new one, and the server would
-// wait for the old one in vain.
-func (c *client) chooseSignatures() {
-	for _, s := range c.conn.Subscriptions() {
-		// Libraries have one subscription of this form for the responses to all requests.
-		isCandidate := len(c.signatures) < maxSignatures && s.Queue() == "" && strings.HasSuffix(s.Subject(), ".*")
-		if isCandidate && !c.drainer.hasOtherSubscriber(s) {
-			c.signatures = append(c.signatures, s)
-		}
-	}
-}
-
-// handOverPulls hands over each pull whose inbox has appeared on another server. It returns false while another inbox
-// may still appear.
-func (c *client) handOverPulls(sinceClose time.Duration) (isDone bool) {
-	d := c.drainer
-	isWaiting := c.endHeldUncountedPulls()
+// handOverPulls hands over each pull whose inbox has appeared on another server. It reports whether any are left.
+func (c *client) handOverPulls() (isWaiting bool) {
+	isWaiting = c.endHeldUncountedPulls()
 	for _, pull := range c.conn.ListPullsHeldForGood() {
-		if d.isOnOtherServer(pull.Inbox()) {
+		if c.drainer.isOnOtherServer(pull.Inbox()) {
 			c.handOver(pull.TakeRest())
 		} else {
 			isWaiting = true
 		}
 	}
-	if !isWaiting || sinceClose > reconnectTimeout {
-		return true
-	}
-	if c.backAt.IsZero() && (slices.ContainsFunc(c.signatures, d.isOnOtherServer) || !d.HasPeer()) {
-		c.backAt = time.Now()
-	}
-	return !c.backAt.IsZero() && time.Since(c.backAt) > resubscribeTimeout
+	return isWaiting
 }
 
 // leavePullsWithConsumers has the consumers wait for a client that has not reconnected yet, because this server cannot

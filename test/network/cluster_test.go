@@ -57,6 +57,7 @@ type node struct {
 	received      atomic.Int64           // the bytes that the server has read from its routes
 	metaLeaders   atomic.Int64           // how often the server has logged that it found the meta leader
 	slowWrite     atomic.Pointer[string] // the server is late with each write that contains this text
+	slowLog       atomic.Pointer[string] // the goroutine that logs a line with this text takes a second for it
 	log           testutil.Log           // of all runs of the server, with the time of each line
 
 	server *server.Server // nil while it is stopped
@@ -141,6 +142,9 @@ func (n *node) start() {
 		n.log.Noticef("%s %s", time.Now().Format("04:05.000"), line)
 		if strings.Contains(line, "is the meta leader") {
 			n.metaLeaders.Add(1)
+		}
+		if text := n.slowLog.Load(); text != nil && strings.Contains(line, *text) {
+			time.Sleep(time.Second)
 		}
 	})
 	if err != nil {

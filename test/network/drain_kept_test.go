@@ -1,14 +1,21 @@
 package network
 
 import (
+	"crypto/tls"
 	"fmt"
+	"net"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
+
 	"github.com/midge-nats/midge/internal/testkit/simnet"
 	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/server"
+	"github.com/midge-nats/midge/test/harness"
 )
 
 const subscribeToInbox = "SUB _INBOX.a.* 1\r\n"
@@ -179,4 +186,129 @@ func TestStopConfirmsNothingThatItDrops(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The parts around the new subscription arrive, if none that takes the direct way overtakes them. [C-28]
+func TestPartsCrossTheNewSubscription(t *testing.T) {
+	for name, tc := range map[string]struct {
+		pause, delay time.Duration // between the parts, and of the link from the service to the stopping server
+		count        int
+	}{
+		"steady":    {pause: 20 * time.Millisecond, count: 3},
+		"burst":     {count: 5},
+		"slow link": {delay: 150 * time.Millisecond, count: 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for wait := time.Duration(0); wait <= 7500*time.Microsecond; wait += 1500 * time.Microsecond {
+				inBubble(t, func(t *testing.T) {
+					c := newTrio(t, "")
+					service := c.nodes[2].connectRaw("SUB echo 1\r\n")
+					c.nodes[0].stopWithLateRequest()
+					time.Sleep(100 * time.Millisecond)
+					fmt.Fprint(service, "PUB _INBOX.a.1 1\r\n0\r\n")
+					time.Sleep(100 * time.Millisecond)
+					if tc.delay > 0 {
+						c.net.Limit(c.nodes[2].ip, c.nodes[0].ip, simnet.Shape{Delay: tc.delay})
+					}
+					want := "MSG _INBOX.a.1 1 1\r\n0\r\n"
+					for i := 1; i <= tc.count; i++ {
+						want += fmt.Sprintf("MSG _INBOX.a.1 1 1\r\n%d\r\n", i)
+					}
+					go func() {
+						time.Sleep(5 * time.Millisecond)
+						for i := 1; i <= tc.count; i++ {
+							fmt.Fprintf(service, "PUB _INBOX.a.1 1\r\n%d\r\n", i)
+							time.Sleep(tc.pause)
+						}
+					}()
+					time.Sleep(wait)
+					_, text, _ := strings.Cut(c.nodes[1].connectRaw(subscribeToInbox).read(time.Second), "\n") // after INFO
+					if text != want {
+						t.Errorf("after %v, the client reads %q", wait, text)
+					}
+				})
+			}
+		})
+	}
+}
+
+// Parts that come faster than a round trip may overtake those that go through the stopping server. The client then
+// misses the overtaken ones alone, and gets none twice or out of order. [C-28]
+func TestOvertakenPartsAreDropped(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		const count, maxMissed = 100, 12 // 1 ms apart, and three links of 4 ms
+		c := newTrio(t, "")
+		service := c.nodes[2].connectRaw("SUB echo 1\r\n")
+		c.nodes[0].stopWithLateRequest()
+		time.Sleep(100 * time.Millisecond)
+		go func() {
+			for i := range count {
+				fmt.Fprintf(service, "PUB _INBOX.a.1 3\r\n#%02d\r\n", i)
+				time.Sleep(time.Millisecond)
+			}
+		}()
+		time.Sleep(count/2*time.Millisecond + 500*time.Microsecond)
+		parts := regexp.MustCompile(`#\d\d`).FindAllString(c.nodes[1].connectRaw(subscribeToInbox).read(time.Second), -1)
+		isInOrder := slices.IsSorted(parts) && len(slices.Compact(slices.Clone(parts))) == len(parts)
+		if !isInOrder || len(parts) < count-maxMissed {
+			t.Errorf("the client gets %v", parts)
+		}
+	})
+}
+
+// The client has had its response, and gives the inbox up as it leaves. The stop does not wait for that inbox once the
+// client is back. [C-28]
+func TestStopDoesNotWaitForAnAbandonedInbox(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c := newTrio(t, "")
+		serve(c.nodes[2].connect(), "echo", "", 0)
+		before := c.nodes[0].connectRaw(subscribeToInbox + "SUB _INBOX.b 2\r\nPUB echo _INBOX.b 0\r\n\r\n")
+		time.Sleep(time.Second)
+		go func() {
+			before.read(time.Minute)
+			before.Close()
+			c.nodes[1].connectRaw(subscribeToInbox)
+		}()
+		if took := c.nodes[0].timeStop((*server.Server).DrainAndShutdown); took > time.Second {
+			t.Errorf("the stop takes %v", took)
+		}
+	})
+}
+
+// slowReader is the connection of a client that seldom gets the processor.
+type slowReader struct {
+	net.Conn
+	server *server.Server
+}
+
+func (c *slowReader) InProcessConn() (_ net.Conn, err error) {
+	c.Conn, err = c.server.InProcessConn()
+	return c, err
+}
+
+func (c *slowReader) Read(b []byte) (int, error) {
+	time.Sleep(150 * time.Millisecond)
+	return c.Conn.Read(b)
+}
+
+// With TLS 1.2, nats.go discards the data that it reads together with the end of the stream. [C-28]
+func TestSlowReaderGetsItsLastMessageOverTLS(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		ca := harness.NewAuthority(t)
+		cert, key := ca.Issue(t, "server", "")
+		c := newTrio(t, fmt.Sprintf("tls {cert_file: %q, key_file: %q}\n", cert, key))
+		leaving := c.nodes[0]
+		config := ca.ClientTLSConfig()
+		config.MaxVersion = tls.VersionTLS12
+		nc := leaving.connect(nats.InProcessServer(&slowReader{server: leaving.server}), nats.Secure(config), nats.NoReconnect())
+		news := make(chan *nats.Msg, 1)
+		testutil.Must(nc.ChanSubscribe("news", news))
+		testutil.Check(t, nc.Flush())
+		leaving.connectRaw("PUB news 0\r\n\r\n")
+		time.Sleep(time.Millisecond)
+		leaving.server.DrainAndShutdown()
+		if len(news) == 0 {
+			t.Error("the message is lost")
+		}
+	})
 }

@@ -175,29 +175,39 @@ func TestStopWithSlowService(t *testing.T) {
 	}
 }
 
-// The clients of an account that is at its connection limit are accepted by the next server at their first attempt.
-// [C-28] [A-8]
+// The clients of an account that is at its connection limit are accepted by the next server at their first attempt,
+// also if either server is busy with a request of the system account. [C-28] [A-8]
 func TestStopFreesPlacesInAFullAccount(t *testing.T) {
-	forEachStop(t, func(t *testing.T, stop func(*server.Server)) {
-		config := shortLameDuck + inCluster("C", 1, 2, 3) + `system_account: SYS
-			accounts {APP {limits {max_connections: 4}, users: [{user: app, password: x}]}, SYS {}}` + "\n"
-		c := prepareForStops(newSystem(t, config, config, config))
-		var clients []*nats.Conn
-		for range 4 {
-			clients = append(clients, c.nodes[0].connect(nats.ReconnectWait(time.Microsecond)))
-		}
-		time.Sleep(time.Second)
-		stop(c.nodes[0].server)
-		time.Sleep(time.Second)
-		for _, nc := range clients {
-			if !nc.IsConnected() {
-				t.Errorf("a client is %v after %v", nc.Status(), nc.LastError())
-			}
-		}
-		for _, n := range c.nodes {
-			if log := n.log.String(); strings.Contains(log, "maximum account active connections") {
-				t.Errorf("%s refuses a client", n.name)
-			}
-		}
-	})
+	for name, busy := range map[string][]int{"idle": nil, "busy stopping server": {0}, "busy next servers": {1, 2}} {
+		t.Run(name, func(t *testing.T) {
+			forEachStop(t, func(t *testing.T, stop func(*server.Server)) {
+				config := shortLameDuck + inCluster("C", 1, 2, 3) + `system_account: SYS
+					accounts {APP {limits {max_connections: 4}, users: [{user: app, password: x}]}, SYS {users: [{user: sys, password: x}]}}` + "\n"
+				c := prepareForStops(newSystem(t, config, config, config))
+				var clients []*nats.Conn
+				for range 4 {
+					clients = append(clients, c.nodes[0].connect(nats.ReconnectWait(time.Microsecond)))
+				}
+				time.Sleep(time.Second)
+				for _, i := range busy {
+					n := c.nodes[i]
+					n.slowLog.Store(new("Failed to reload"))
+					n.connect(nats.UserInfo("sys", "x")).PublishRequest("$SYS.REQ.SERVER."+n.server.ID()+".RELOAD", "done", nil)
+				}
+				time.Sleep(time.Millisecond)
+				stop(c.nodes[0].server)
+				time.Sleep(time.Second)
+				for _, nc := range clients {
+					if !nc.IsConnected() {
+						t.Errorf("a client is %v after %v", nc.Status(), nc.LastError())
+					}
+				}
+				for _, n := range c.nodes {
+					if log := n.log.String(); strings.Contains(log, "maximum account active connections") {
+						t.Errorf("%s refuses a client", n.name)
+					}
+				}
+			})
+		})
+	}
 }
