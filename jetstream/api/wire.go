@@ -23,7 +23,7 @@ const StreamIdentityHeader = "Nats-Stream-Identity"
 
 // LeadershipChange is the status that is sent to a waiting pull request when the leader changes, so that the client
 // sends the request again. [JC-52]
-const LeadershipChange = "409 Leadership Change"
+const LeadershipChange = pullmsg.LostStatus
 
 // ConsumerDeleted is the status that ends a waiting pull request when its consumer is deleted.
 const ConsumerDeleted = "409 Consumer Deleted"

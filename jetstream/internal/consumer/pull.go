@@ -305,7 +305,7 @@ func (q *pullQueue) endNoWaitPulls(c *Consumer) {
 func (q *pullQueue) endOnRequest(c *Consumer, r pullmsg.EndRequest) bool {
 	status := pullmsg.ExpiredStatus
 	if r.IsStaying {
-		status = api.LeadershipChange
+		status = pullmsg.LostStatus
 	}
 	q.env.Strays.forget(r)
 	var ended []*waitingPull
