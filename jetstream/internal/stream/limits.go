@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"math"
 	"slices"
 
 	"github.com/midge-nats/midge/jetstream/api"
@@ -48,9 +49,32 @@ func (rm *remover) lowerLimits(r *longRemoval) (done bool) {
 		}
 		return false
 	}
+	if f := s.FileStore(); f != nil {
+		s.storeForWrite()
+		f.DropSegmentOverLimits(l, rm.findFirstUnhandledSeq())
+	}
 	st := s.Messages.State()
 	next := limitsOfNextStep(l, &st)
 	return s.storeForWrite().SetLimits(next) != nil || next == l
+}
+
+// findFirstUnhandledSeq returns a sequence before which the consumers have handled all messages. Later messages must be
+// read when they are removed, so that their loss can be reported.
+func (rm *remover) findFirstUnhandledSeq() uint64 {
+	first := uint64(math.MaxUint64)
+	for _, c := range rm.stream.consumers {
+		if seq, state := c.FirstWaitingSeq(); state != "" {
+			first = min(first, seq)
+		}
+		st := c.State()
+		if st.NumPending() > 0 {
+			first = min(first, st.AckFloor.Stream+1)
+		}
+		for seq := range st.Redelivered {
+			first = min(first, seq)
+		}
+	}
+	return first
 }
 
 // limitsOfNextStep returns l, with MaxMsgs and MaxBytes raised so far that the store can enforce them in one step.
