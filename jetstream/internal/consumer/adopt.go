@@ -4,7 +4,12 @@ package consumer
 // acknowledges it, and may wait for the confirmation. The next leader takes that acknowledgement as the record.
 // [JC-148]
 
-import "time"
+import (
+	"errors"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/store"
+)
 
 // maxAdoptedDeliveries limits the deliveries that one acknowledgement can stand for.
 const maxAdoptedDeliveries = 1 << 16
@@ -33,6 +38,10 @@ func (c *Consumer) adoptLostDelivery(t AckTokens, subject []byte) {
 	}
 	for range t.ConsumerSeq - c.lost.afterConsumerSeq {
 		seq, err := c.peekNextMessage()
+		for errors.Is(err, store.ErrStepEnded) {
+			c.filter.BeginStep()
+			seq, err = c.peekNextMessage()
+		}
 		if err != nil || seq > t.StreamSeq {
 			break
 		}

@@ -36,6 +36,7 @@ type Consumer struct {
 	maxAckPending  int           // maximum number of unacknowledged deliveries, or 0 for no limit
 
 	nextSeq            uint64 // the stream sequence at which the search for the next message starts
+	isSearching        bool   // that search has used up its step
 	lastPerSubjectSeqs lastSeqsPerSubject
 	pending            pendingCount // cached number of undelivered messages
 	lastRemovedSeq     uint64       // the message of the last UpdateAfterRemoval

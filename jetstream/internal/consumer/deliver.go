@@ -65,6 +65,7 @@ func (c *Consumer) Deliver(budget int) (more bool) {
 	if c.closed || c.Paused() {
 		return false
 	}
+	c.filter.BeginStep()
 	for range budget {
 		if !c.canDeliver() {
 			return false
@@ -74,6 +75,9 @@ func (c *Consumer) Deliver(budget int) (more bool) {
 		}
 		d, ok := c.loadNext()
 		if !ok {
+			if c.isSearching {
+				return true
+			}
 			if !c.replay.isRecordHeld {
 				c.handleNoMoreMessages()
 			}
@@ -106,7 +110,7 @@ func (c *Consumer) isAtMaxAckPending() bool {
 // loadNext loads the next message into c.record: a redelivery if one is due, otherwise the stream's
 // next message. [jetstream-consumers.md 7]
 func (c *Consumer) loadNext() (delivery, bool) {
-	c.replay.isRecordHeld = false
+	c.replay.isRecordHeld, c.isSearching = false, false
 	if d, ok := c.redelivery.loadNext(c); ok {
 		return d, true
 	}
@@ -125,6 +129,9 @@ func (c *Consumer) loadNext() (delivery, bool) {
 				return delivery{}, false
 			}
 			return delivery{seq, 1}, true
+		case errors.Is(err, store.ErrStepEnded):
+			c.isSearching = true
+			return delivery{}, false
 		case errors.Is(err, store.ErrLost) && !errors.Is(err, store.ErrReplicasUnavailable):
 			c.env.Log.Errorf("JetStream consumer '%s > %s > %s' skips message %d, which is damaged on disk",
 				c.env.Account.Name(), c.env.Stream, c.name, seq)
@@ -147,9 +154,9 @@ func (c *Consumer) scheduleReadRetry() {
 	c.env.Clock.Real.SetTimerIfEarlier(&c.readRetryTimer, c.env.Clock.Real.Now()+int64(readRetryDelay))
 }
 
-// peekNextMessage loads the stream's next message without advancing the consumer.
+// peekNextMessage loads the stream's next message without advancing the consumer past it. After
+// store.ErrStepEnded, the search goes on once the filter has begun another step.
 func (c *Consumer) peekNextMessage() (uint64, error) {
-	st := c.env.Messages
 	for c.lastPerSubjectEnd > 0 && c.nextSeq <= c.lastPerSubjectEnd {
 		seq := c.lastPerSubjectSeqs.first()
 		if seq == 0 {
@@ -168,9 +175,12 @@ func (c *Consumer) peekNextMessage() (uint64, error) {
 	if c.nextSeq > c.stream.LastSeq() {
 		return 0, store.ErrNotFound
 	}
-	seq, err := st.Next(c.filter, c.nextSeq, &c.record)
-	if errors.Is(err, store.ErrNotFound) {
+	seq, err := c.filter.NextInStep(c.env.Messages, c.nextSeq, &c.record)
+	switch {
+	case errors.Is(err, store.ErrNotFound):
 		c.nextSeq = c.stream.LastSeq() + 1
+	case errors.Is(err, store.ErrStepEnded):
+		c.nextSeq = seq
 	}
 	return seq, err
 }

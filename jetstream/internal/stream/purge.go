@@ -53,7 +53,7 @@ func (s *Stream) startPurge(p store.Purge, matcher *store.Filter) *PurgeResult {
 	if !fitsInOneStep(numMatching, &st) {
 		numMatching = s.Messages.NumPending(matcher, 0)
 	}
-	if !fitsInOneStep(numMatching, &st) {
+	if !fitsInOneStep(numMatching, &st) || s.isSearchLong(matcher) {
 		endSeq := s.Messages.PurgeBound(p)
 		empties := filter == ">" && endSeq > st.LastSeq // which the store does without reading anything
 		if !empties && !fitsInOneStep(endSeq-min(endSeq, st.FirstSeq), &st) {
@@ -66,6 +66,12 @@ func (s *Stream) startPurge(p store.Purge, matcher *store.Filter) *PurgeResult {
 	result.purged, err = s.Purge(p)
 	result.done <- err
 	return result
+}
+
+// isSearchLong reports whether finding the few messages that match f would hold up the stream.
+func (s *Stream) isSearchLong(f *store.Filter) bool {
+	disk := s.FileStore()
+	return disk != nil && disk.IsSearchLong(f)
 }
 
 // Purge runs a purge in one step and returns the number of messages removed. Call it on the stream's goroutine.

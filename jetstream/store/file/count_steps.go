@@ -11,15 +11,18 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
-// stepRows is about how many rows of indexes one step of a count or a purge reads.
-const stepRows = 1 << 16
+const (
+	stepRows = store.MaxStepRows
+	// The work of turning to another index, which may have to be read from disk, and of a lookup in it, in rows.
+	rowsPerIndex, rowsPerLookup = 1024, 8
+	maxLookupsPerStep           = stepRows / rowsPerIndex
+)
 
 // errNeedsSteps means that a count would hold mu for too long.
 var errNeedsSteps = errors.New("count needs several steps")
 
 // searchCostLocked estimates the work of finding the messages of g that m matches, in rows of an index.
 func (s *Store) searchCostLocked(m *subjects.Matcher, g *segment) int {
-	const rowsPerLookup, rowsPerIndex = 8, 256
 	if g.idx == nil || g.numLive == 0 || m.MatchesAllKnownSubjects() {
 		return 0
 	}

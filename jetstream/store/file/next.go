@@ -19,7 +19,8 @@ import (
 // one index lookup for each matching subject that the segment may contain. Neither cost depends on the length of the
 // stream or on the number of messages that do not match.
 type filterCursor struct {
-	match *subjects.Matcher
+	match  *subjects.Matcher
+	filter *store.Filter // that caches the cursor, or nil
 
 	seg            *segment          // the segment being read
 	matchPositions []format.Position // positions of the matching messages in seg
@@ -57,7 +58,7 @@ func (s *Store) cursorFor(f *store.Filter) *filterCursor {
 	}
 	c, ok := f.Cache.(*filterCursor)
 	if !ok {
-		c = &filterCursor{match: subjects.NewMatcher(f.Subjects())}
+		c = &filterCursor{match: subjects.NewMatcher(f.Subjects()), filter: f}
 		f.Cache = c
 	}
 	return c
@@ -99,7 +100,7 @@ func (s *Store) loadNextLocal(f *store.Filter, from uint64, into *store.Record) 
 
 // locateNext finds the cursor's next matching message whose sequence is at least fromSeq. If the message is still in
 // the in-memory tail, locateNext also reads it. On an error seq is 0, except that with ErrLost it is the sequence of
-// the lost message.
+// the lost message, and with ErrStepEnded the one at which to continue.
 func (s *Store) locateNext(c *filterCursor, fromSeq uint64, into *store.Record) (seq uint64, at messageLocation, err error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -108,12 +109,12 @@ func (s *Store) locateNext(c *filterCursor, fromSeq uint64, into *store.Record) 
 	}
 	seq, at.seg, at.off, err = s.nextMatchLocked(c, fromSeq)
 	if i := s.lost.Search(fromSeq); i < len(s.lost.Ranges) && !s.opt.Replicated {
-		if l := max(s.lost.Ranges[i].First, fromSeq); (err == nil && l < seq) || errors.Is(err, store.ErrNotFound) {
+		if l := max(s.lost.Ranges[i].First, fromSeq); l < seq || errors.Is(err, store.ErrNotFound) {
 			return l, at, store.ErrLost
 		}
 	}
 	if err != nil {
-		return 0, at, err
+		return seq, at, err
 	}
 	at.end = at.seg.end
 	if at.seg == s.active {
@@ -168,6 +169,10 @@ func (s *Store) nextMatchLocked(c *filterCursor, fromSeq uint64) (uint64, *segme
 		}
 		if g.base > last {
 			break
+		}
+		turnsToIndex := c.seg != g && g.idx != nil && !c.match.MatchesAllKnownSubjects()
+		if turnsToIndex && !c.filter.ChargeStep(s.searchCostLocked(c.match, g)) {
+			return max(fromSeq, g.base), nil, 0, store.ErrStepEnded
 		}
 		if c.seg != g && s.needsIndexScanLocked(c.match, g) && skipper.canSkipLocked(s, c.match, g, fromSeq) {
 			continue

@@ -5,6 +5,25 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
+// IsSearchLong reports whether finding all messages that match f takes more than one step. A few messages may be spread
+// over thousands of segments, and only the first and the last of each subject are known without a search.
+func (s *Store) IsSearchLong(f *store.Filter) bool {
+	c := s.cursorInSteps(f)
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if c.match.MatchesAll() {
+		return false
+	}
+	c.match.MatchNewSubjects(&s.subjects)
+	numLookups := 0
+	for id := range c.match.Each {
+		if e := s.subjects.Entry(id); e.Messages > 2 || (e.Messages > 0 && e.FirstStale) {
+			numLookups += s.findSegment(e.Last) - s.findSegment(e.First)
+		}
+	}
+	return numLookups > maxLookupsPerStep
+}
+
 // RemoveMatching is one step of a purge with a filter. It removes the matching messages in [from, end) in order, and
 // logs them as Remove does. It stops when it has removed as much as limit or has searched for as long, and returns the
 // sequence at which to continue; that is end after the last step.
