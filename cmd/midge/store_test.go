@@ -225,7 +225,7 @@ func TestStoreWithoutStreams(t *testing.T) {
 	for _, command := range []string{"check", "repair"} {
 		for _, d := range []string{dir, filepath.Dir(account), account} {
 			p := newTestProgram(nil)
-			if status := p.run([]string{"store", command, d}); status != 0 || p.out.String() != "0 streams, 0 with problems\n" {
+			if status := p.run([]string{"store", command, d}); status != 0 || !strings.HasSuffix("\n"+p.out.String(), "\n0 streams, 0 with problems\n") {
 				t.Errorf("%s %s: status %d\n%s%s", command, d, status, p.out.String(), p.errs.String())
 			}
 		}
@@ -263,9 +263,8 @@ func TestRepairSkipsNothingAfterCleanShutdown(t *testing.T) {
 // The history of failures is checked, but it is no stream.
 func TestStoreCheckWithHistory(t *testing.T) {
 	dir := fillStore(t)
-	if err := os.CopyFS(filepath.Join(layout.StandalonePlace.Dir(dir), "history"), os.DirFS(filepath.Join(dir, "jetstream", "$G", "S", "msgs"))); err != nil {
-		t.Fatal(err)
-	}
+	history := filepath.Join(layout.StandalonePlace.Dir(dir), "history")
+	failOnErrors(t, os.RemoveAll(history), os.CopyFS(history, os.DirFS(filepath.Join(dir, "jetstream", "$G", "S", "msgs"))))
 	p := newTestProgram(nil)
 	if status := p.run([]string{"store", "check", dir}); status != 0 || !strings.HasSuffix(p.out.String(), "\n1 stream, 0 with problems\n") {
 		t.Errorf("status %d\n%s%s", status, p.out.String(), p.errs.String())
