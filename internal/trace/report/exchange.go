@@ -38,7 +38,7 @@ type Exchange struct {
 	Domains, Watches Table
 
 	// Set before the first connection.
-	handleResponse func(p *core.Publisher, r *Report)
+	handleResponse ResponseHandler
 	isSystemMember func(serverID string) bool
 }
 
@@ -53,8 +53,12 @@ func NewExchange(b *core.Broker) *Exchange {
 	return x
 }
 
-// SetResponseHandler sets the function that is passed each report about a response.
-func (x *Exchange) SetResponseHandler(h func(p *core.Publisher, r *Report)) { x.handleResponse = h }
+// ResponseHandler is passed each report about a response. This server's own report comes with a recorder in place of
+// its TraceMessage, because most are never needed. The recorder is valid only during the call.
+type ResponseHandler func(p *core.Publisher, r *Report, own *trace.Recorder)
+
+// SetResponseHandler sets the ResponseHandler.
+func (x *Exchange) SetResponseHandler(h ResponseHandler) { x.handleResponse = h }
 
 // SetSharesSystemAccountFunc sets the function that reports whether a server shares this server's system account. A
 // watch follows a message over a leafnode connection only to such a server. [D-22]
@@ -69,16 +73,16 @@ func (x *Exchange) Subscribe(acc *core.Account) (*core.Subscription, error) {
 		if r, err := Decode(m.Payload()); err == nil {
 			x.Domains.add(p, r, m.Size())
 			x.Watches.add(p, r, m.Size())
-			x.AddResponseReport(p, r)
+			x.AddResponseReport(p, r, nil)
 		}
 		return true
 	})
 }
 
-// AddResponseReport passes r to the function of SetResponseHandler if it is about a response.
-func (x *Exchange) AddResponseReport(p *core.Publisher, r *Report) {
+// AddResponseReport passes r to the ResponseHandler if it is about a response.
+func (x *Exchange) AddResponseReport(p *core.Publisher, r *Report, own *trace.Recorder) {
 	if r.Response != nil && x.handleResponse != nil {
-		x.handleResponse(p, r)
+		x.handleResponse(p, r, own)
 	}
 }
 

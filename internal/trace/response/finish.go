@@ -55,14 +55,14 @@ func (t *responseTrace) finishForWatch(p *core.Publisher) {
 	summary := t.recorder.Summarize()
 	t.End = summary.End
 	t.Redact = t.reports.Broker.TracePolicy().Redact
-	t.TraceMessage = t.reports.EncodeTrace(t.recorder)
 	t.Elapsed = summary.End.Sub(summary.Start) + t.outcome.ServiceTime
-	t.recorder.Free()
 	if t.Inbox == t.reports.Inbox {
-		t.reports.AddResponseReport(p, &t.Report)
+		t.reports.AddResponseReport(p, &t.Report, t.recorder)
 	} else {
+		t.TraceMessage = t.reports.EncodeTrace(t.recorder)
 		t.reports.Send(p, &t.Reporter)
 	}
+	t.recorder.Free()
 }
 
 // finishForRequester publishes as much of the trace as its view allows, and exports its span. [D-11]

@@ -56,6 +56,7 @@ type openRequest struct {
 type responseReports struct {
 	report.Set
 	responseID string
+	summary    *watch.Response // caches the result of summarize
 }
 
 // followResponse makes the watch w, which has selected m, wait for the response if m is a request.
@@ -220,13 +221,17 @@ func (q *openRequest) findOrAddResponseLocked(id string) *responseReports {
 	return r
 }
 
-// addReport adds a server's report about a response, if its request is open.
-func (t *openRequests) addReport(p *core.Publisher, r *report.Report) {
+// addReport is the report.ResponseHandler. It adds a server's report about a response, if its request is open.
+func (t *openRequests) addReport(p *core.Publisher, r *report.Report, own *trace.Recorder) {
 	t.mu.Lock()
 	q := t.open[r.ID]
+	isWanted := q != nil && q.mayReportLocked(r)
 	t.mu.Unlock()
 	if q == nil {
 		return
+	}
+	if own != nil && isWanted {
+		r.TraceMessage = q.engine.reports.EncodeTrace(own)
 	}
 	q.update(p, func() {
 		set := q.findOrAddResponseLocked(r.Response.ID)
@@ -240,6 +245,7 @@ func (t *openRequests) addReport(p *core.Publisher, r *report.Report) {
 			r.TraceMessage = nil
 		}
 		set.Add(r)
+		set.summary = nil
 		outcome := set.summarize().Outcome
 		isFinal := outcome == watch.Delivered || (outcome == watch.Dropped && set.Outstanding == 0)
 		if q.first == nil && isFinal {
@@ -248,12 +254,22 @@ func (t *openRequests) addReport(p *core.Publisher, r *report.Report) {
 	})
 }
 
+// mayReportLocked returns false if the response in r has made the request succeed, and its watches want only failures.
+func (q *openRequest) mayReportLocked(r *report.Report) bool {
+	hasSucceeded := r.Response.Received && q.path != nil && !q.path.result.Failed
+	return !hasSucceeded || slices.ContainsFunc(q.watches, func(w *Watch) bool { return !w.config.Failed })
+}
+
+// summarize returns the verdict of the reports so far, which the caller must not change.
 func (s *responseReports) summarize() *watch.Response {
-	parts := make([]*trace.Response, len(s.Reports))
-	for i, r := range s.Reports {
-		parts[i] = r.Response
+	if s.summary == nil {
+		parts := make([]*trace.Response, len(s.Reports))
+		for i, r := range s.Reports {
+			parts[i] = r.Response
+		}
+		s.summary = watch.SummarizeResponse(parts)
 	}
-	return watch.SummarizeResponse(parts)
+	return s.summary
 }
 
 // requestVerdict is the result of a request for some of its watches.
@@ -373,6 +389,7 @@ func (q *openRequest) setTimerLocked(wait time.Duration) {
 
 func (q *openRequest) judgeFirstResponseLocked() requestVerdict {
 	r := q.first.summarize()
+	q.first.summary = nil // r now belongs to the verdict
 	if r.Outcome == watch.Dropped && q.first.Outstanding > 0 {
 		r.Outcome = watch.Unknown
 		r.Reason = ""
