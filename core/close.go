@@ -131,6 +131,12 @@ func (c *Conn) EndOutput() {
 	})
 }
 
+// HasClosingMessage reports whether the transport announces its end within the stream, as TLS and WebSocket do.
+func (c *Conn) HasClosingMessage() bool {
+	_, hasTLS := netx.FindTLSConn(c.Transport())
+	return hasTLS || netx.IsWebSocket(c.Transport())
+}
+
 // closeWrite tells the peer, in each layer of the transport nc, that nothing more follows.
 func closeWrite(nc net.Conn, reason protocol.CloseReason) error {
 	if s, ok := nc.(reasonSender); ok {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/base/netx"
 	"github.com/midge-nats/midge/internal/base/wake"
 	"github.com/midge-nats/midge/internal/investigate/drops"
 )
@@ -236,7 +235,8 @@ func (c *client) endOutput(ctx context.Context, isFlooding bool) {
 	c.await(ctx, c.quietTime, func() bool {
 		return !hasOpenRequest(c.conn, func(r core.OpenRequest) bool { return r.IsReceived && r.Age < stepTimeout })
 	})
-	if hasClosingMessage(c.conn) {
+	// A library may discard the data that it reads together with the closing message. nats.go does so with TLS 1.2.
+	if c.conn.HasClosingMessage() {
 		c.awaitPong(ctx)
 	}
 	c.conn.SealOutput()
@@ -247,13 +247,6 @@ func (c *client) endOutput(ctx context.Context, isFlooding bool) {
 		c.drainer.awaitRoundTrip(ctx, c.conn.Account())
 	}
 	c.conn.EndOutput()
-}
-
-// hasClosingMessage reports whether the transport announces its end within the stream, as TLS and WebSocket do. A
-// library may discard the data that it reads together with that announcement. nats.go does so with TLS 1.2.
-func hasClosingMessage(c *core.Conn) bool {
-	_, hasTLS := netx.FindTLSConn(c.Transport())
-	return hasTLS || netx.IsWebSocket(c.Transport())
 }
 
 // finish waits for the client's last messages, and hands its pulls and responses to its next server (step 6).
