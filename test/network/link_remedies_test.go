@@ -54,7 +54,7 @@ var settingCases = map[string]struct {
 }{
 	"ack, user": {
 		place: "@WORKER", faulty: denying("publish", "$JS.ACK.>"), corrected: denying("publish", "other"), user: "worker",
-		cause: api.CauseAckDenied, remedy: "Allow $JS.ACK.S.c.> in the publish permissions of the client's user",
+		cause: api.CauseAckDenied, remedy: "Allow $JS.ACK.S.c.> in the publish permissions of the client's user. If a deny entry covers it, narrow that entry.",
 		drop: drops.PublishDenied, dropRemedy: "to publish to the $JS.ACK subjects of the consumer",
 	},
 	"pull, user": {
@@ -63,11 +63,11 @@ var settingCases = map[string]struct {
 	},
 	"inbox, user": {
 		place: "@WORKER", faulty: denying("subscribe", "inbox.>"), corrected: denying("subscribe", "other"), user: "worker",
-		cause: api.CauseDeliveryLost, remedy: "Allow its inbox in the subscribe permissions of the client's user. Then restart the client",
+		cause: api.CauseDeliveryLost, remedy: "Allow its inbox in the subscribe permissions of the client's user. If a deny entry covers it, narrow that entry. Then restart the client",
 	},
 	"deliver subject, user": {
 		place: "@WORKER", faulty: denying("subscribe", "to"), corrected: denying("subscribe", "other"), user: "worker", consumer: pushing,
-		cause: api.CauseNoClient, remedy: "Allow the deliver subject in the subscribe permissions of the client's user. Then restart the client",
+		cause: api.CauseNoClient, remedy: "Allow the deliver subject in the subscribe permissions of the client's user. If a deny entry covers it, narrow that entry. Then restart the client",
 	},
 	"ack, deny_exports": {
 		place: "@REMOTE", faulty: `deny_exports: "$JS.ACK.>"`, corrected: `deny_exports: "other"`, cause: api.CauseAckDenied,

@@ -65,9 +65,9 @@ func SpacedLatency(d time.Duration) string {
 	switch {
 	case d >= time.Minute:
 		return formatTwoUnits(d)
-	case d >= time.Second:
+	case d >= time.Second-time.Millisecond/2: // what would be rounded to 1000 has the next unit
 		value, unit = d.Seconds(), "s"
-	case d >= time.Millisecond:
+	case d >= time.Millisecond-time.Microsecond/2:
 		value, unit = value/1e6, "ms"
 	case d >= time.Microsecond:
 		value, unit = value/1e3, "µs"

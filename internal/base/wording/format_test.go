@@ -46,7 +46,8 @@ func TestDurations(t *testing.T) {
 		"Duration": {Duration, examples{0: "1ms", 2549 * time.Millisecond: "2.5s", 90400 * time.Millisecond: "1m30s"}},
 		"Latency":  {Latency, examples{7: "7ns", 7264: "7.26µs", 15437000: "15.4ms"}},
 		"SpacedLatency": {SpacedLatency, examples{
-			0: "0", 7: "7 ns", 7260: "7.26 µs", 123456: "123 µs", 1060000: "1.06 ms", 15400000: "15.4 ms", 999960000: "1000 ms", 2 * time.Second: "2 s",
+			999_600: "1 ms",
+			0:       "0", 7: "7 ns", 7260: "7.26 µs", 123456: "123 µs", 1060000: "1.06 ms", 15400000: "15.4 ms", 999960000: "1 s", 2 * time.Second: "2 s",
 			time.Minute: "1 min", 125 * time.Second: "2 min 5 s", 61 * time.Minute: "1 h 1 min", 50 * time.Hour: "2 d 2 h",
 		}},
 		"PreciseLatency": {PreciseLatency, examples{7264: "7.264µs", 15437400: "15.437ms", 2000600000: "2.001s"}},

@@ -186,3 +186,11 @@ func TestFailuresComeFirst(t *testing.T) {
 		}
 	}
 }
+
+// An MQTT client cannot terminate a message, and its consumer's settings are not the user's.
+func TestRemedyForMQTTNamesItsPackets(t *testing.T) {
+	_, remedy := describeRedeliveries(&Facts{Stream: "$MQTT_msgs", Config: &api.ConsumerConfig{}, IsLooping: true})
+	if !strings.Contains(remedy, "PUBACK") || strings.Contains(remedy, "+TERM") {
+		t.Errorf("the remedy is %q", remedy)
+	}
+}

@@ -74,5 +74,8 @@ func describeNoClient(f *Facts) (text, remedy string) {
 	if specific == "" && !f.Config.Push() {
 		remedy += " For a job that runs less often, set " + api.StuckAfterKey + " in the consumer's metadata."
 	}
+	if r := f.RefusedClient; r != nil && f.LastClient == nil && r.Why.Remedy() != "" {
+		remedy = "If it is the missing client: " + r.Why.Remedy() + " Otherwise: " + remedy
+	}
 	return text + client, cmp.Or(specific, remedy)
 }

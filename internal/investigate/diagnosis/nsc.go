@@ -15,12 +15,15 @@ var nscEdits = map[string]struct{ command, then string }{
 	drops.RuleInAccountDefaults: {"nsc edit account NAME", "run nsc push"},
 }
 
+// narrowDenyEntry follows a remedy that allows a subject, because a deny entry overrides the allow list.
+const narrowDenyEntry = " If a deny entry covers it, narrow that entry."
+
 // allowPublishing returns the remedy for a subject to which the client of d may not publish.
 func allowPublishing(d *Drop) string {
 	subj := plain(d.Subject)
 	edit, isInJWT := nscEdits[d.Rule]
 	if !isInJWT {
-		return fmt.Sprintf("Allow %s in the publish permissions of the client's user.", subj)
+		return fmt.Sprintf("Allow %s in the publish permissions of the client's user.", subj) + narrowDenyEntry
 	}
 	// A first entry in an allow list would deny all other subjects, unless a response permission has done so already.
 	return fmt.Sprintf("Allow %s in %s. If there is an allow list or a response permission: %s --allow-pub '%s'; "+

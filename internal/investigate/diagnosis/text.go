@@ -189,7 +189,8 @@ const restartIfRefused = " If its subscription was refused, restart the client a
 // reconnects.
 func describeMissingSubscriber(f *Facts, what string) (text, remedy string) {
 	d := f.DeniedSubscription
-	remedy = "Allow " + what + " in the subscribe permissions of the client's user. Then restart the client or make it reconnect, so that it subscribes again."
+	remedy = "Allow " + what + " in the subscribe permissions of the client's user." + narrowDenyEntry +
+		" Then restart the client or make it reconnect, so that it subscribes again."
 	switch {
 	case d == nil:
 		return choose(f.HidingRule == "", "", " But "+f.HidingRule+"."), ""
@@ -267,7 +268,9 @@ func describeRedeliveries(f *Facts) (text, remedy string) {
 		text = fmt.Sprintf("%s come again and again, such as message %s with %s deliveries", countMessages(f.Repeated), nameMessage(m), wording.Thousands(f.MostDeliveries))
 	}
 	remedy = "Find out why the client fails on " + which + "."
-	if f.IsLooping {
+	if f.isForMQTT() {
+		remedy += " An MQTT client must acknowledge each message (PUBACK or PUBREC) within ack_wait of the mqtt block."
+	} else if f.IsLooping {
 		remedy += " Let it terminate what it cannot handle (+TERM), or " + choose(f.Config.MaxDeliver > 0, "lower", "set") + " max_deliver" +
 			choose(len(f.Config.BackOff) > 1, ", and give backoff no more steps than that.", ".")
 	}

@@ -137,5 +137,8 @@ func (s *Spec) Describe() string {
 	if s.Slower > 0 {
 		text += fmt.Sprintf(", if slower than %v", s.Slower)
 	}
+	if s.Failed && s.Slower > 0 {
+		text += " (both must hold)"
+	}
 	return text
 }

@@ -327,7 +327,7 @@ func (c *Consumer) addLostEvidence(f *diagnosis.Facts) {
 		f.Unchecked = append(f.Unchecked, api.CauseFilterMatchesNothing)
 	}
 	if len(f.Unchecked) > 0 {
-		f.UncheckedReason = "their evidence may be out of date after a restart, a change of leader or a step of the clock, " + f.Now.Sub(f.ResumedAt).Round(time.Second).String() + " ago"
+		f.UncheckedReason = "the evidence may be out of date after a restart, a change of leader or a step of the clock, " + f.Now.Sub(f.ResumedAt).Round(time.Second).String() + " ago"
 	}
 }
 

@@ -94,12 +94,16 @@ func TestExpiredCertificateOfUser(t *testing.T) {
 	t.Parallel()
 	s := newTLSFixture(t, `verify_and_map: true }
 		accounts { SHOP { jetstream: enabled, users: [{user: "CN=admin"}, {user: "CN=worker"}] }, OTHER { users: [{user: "CN=other"}] } }`)
-	s.consume(impatient)
+	s.consume(`,"ack_policy":"none"` + impatient)
 	s.publish("new", 1, 1)
 	s.failHandshake(s.issue(s.authority, "other", -time.Minute))
 	s.failHandshake(s.issue(harness.NewAuthority(t), "worker", -time.Minute))
 	s.expectNoCertificate()
 
 	s.failHandshake(s.issue(s.authority, "worker", -time.Minute))
-	s.expect(api.CauseNoClient, "The account's client (user CN=worker, on n0) "+failedHandshake, "Whether it uses this consumer is unknown.")
+	x := s.expect(api.CauseNoClient, "The account's client (user CN=worker, on n0) "+failedHandshake, "Whether it uses this consumer is unknown.")
+	expectPhrases(t, x.Remedy, "If it is the missing client: Renew the certificate")
+
+	s.fetch(harness.Connect(t, s.server, s.issue(s.authority, "worker", time.Hour)...), 1)
+	s.expect(api.CauseHealthy)
 }
