@@ -32,9 +32,11 @@ const (
 	// a message that no consumer needed.
 	unusualOutcomeDelay = 100 * time.Millisecond
 	routineOutcomeDelay = 30 * time.Second
-	// After that it pauses, for at least minOutcomesPause, so as not to exceed outcomeBytesPerSecond.
+	// After that it pauses, for at least minOutcomesPause, so as not to exceed outcomeBytesPerSecond on average.
+	// It may be ahead of that rate by outcomesBurst.
 	minOutcomesPause      = time.Second
 	outcomeBytesPerSecond = 1 << 10
+	outcomesBurst         = 4 * time.Minute
 )
 
 // encodedOutcomes is immutable.
@@ -70,6 +72,7 @@ type outcomesSchedule struct {
 	timer       clock.Timer
 	delay       time.Duration // the shortest that a change since the last proposal has asked for; 0 if there was none
 	pausedUntil int64         // on the timeline Real
+	paidAt      int64         // when the rate will have caught up with the proposals so far; on the timeline Real
 	isDue       bool
 }
 
@@ -105,8 +108,9 @@ func (s *Stream) stageOutcomes() {
 	if o == nil {
 		return
 	}
-	pause := max(minOutcomesPause, time.Duration(len(o.text))*time.Second/outcomeBytesPerSecond)
-	x.pausedUntil = s.clock.Real.Now() + int64(pause)
+	now := s.clock.Real.Now()
+	x.paidAt = max(x.paidAt, now) + int64(time.Duration(len(o.text))*time.Second/outcomeBytesPerSecond)
+	x.pausedUntil = max(now+int64(minOutcomesPause), x.paidAt-int64(outcomesBurst))
 	isOutcomes := func(n metadataChange) bool { return n.Kind == metadataOutcomes } // from a proposal that was refused
 	s.metadataChanges = append(slices.DeleteFunc(s.metadataChanges, isOutcomes), metadataChange{Kind: metadataOutcomes, Outcomes: o.text})
 }

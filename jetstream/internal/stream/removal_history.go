@@ -126,12 +126,27 @@ func (r *removedRange) join(o *removedRange, now int64) bool {
 	return true
 }
 
-// makeRoom frees a part of a full list: it merges ranges, or else enlarges the list, or else forgets the oldest ranges.
+// joinAnyConsumers is like join, but gives up the names of the consumers if they differ.
+func (r *removedRange) joinAnyConsumers(o *removedRange, now int64) bool {
+	joined, other := *r, *o
+	if r.unhandled != o.unhandled {
+		joined.unhandled = unhandledRef{isIncomplete: true}
+		other.unhandled = joined.unhandled
+	}
+	if !joined.join(&other, now) {
+		return false
+	}
+	*r = joined
+	return true
+}
+
+// makeRoom frees a part of a full list. It takes the first of these steps that helps: it merges ranges, enlarges the
+// list, forgets which consumers had yet to handle the older ranges, or forgets the oldest ranges.
 func (l *removalLog) makeRoom(now int64) {
 	size := cap(l.ranges)
 	mayMerge := size >= minCompactedRanges && now >= l.nextCompaction
 	if mayMerge {
-		l.mergeRanges(now)
+		l.mergeRanges(now, 0)
 		if len(l.ranges) <= size*3/4 {
 			return
 		}
@@ -141,6 +156,10 @@ func (l *removalLog) makeRoom(now int64) {
 		return
 	}
 	if mayMerge { // sorting each time would make every write to a busy bucket much dearer
+		l.mergeRanges(now, size/2)
+		if len(l.ranges) <= size*3/4 {
+			return
+		}
 		slices.SortFunc(l.ranges, func(a, b removedRange) int {
 			return cmp.Or(cmp.Compare(a.latest, b.latest), cmp.Compare(a.First, b.First))
 		})
@@ -149,13 +168,18 @@ func (l *removalLog) makeRoom(now int64) {
 	l.ranges = slices.Delete(l.ranges, 0, len(l.ranges)-size*3/4)
 }
 
-// mergeRanges sorts the ranges by sequence, and joins neighbors.
-func (l *removalLog) mergeRanges(now int64) {
+// mergeRanges sorts the ranges by sequence, and joins neighbors. The first numCoarse ranges are joined even if they
+// name different consumers. Those alternate when a filtered consumer is behind.
+func (l *removalLog) mergeRanges(now int64, numCoarse int) {
 	slices.SortFunc(l.ranges, func(a, b removedRange) int { return cmp.Compare(a.First, b.First) })
 	n := 0
 	for i := range l.ranges {
+		join := (*removedRange).join
+		if i < numCoarse {
+			join = (*removedRange).joinAnyConsumers
+		}
 		l.ranges[n] = l.ranges[i]
-		for n++; n > 1 && l.ranges[n-2].join(&l.ranges[n-1], now); {
+		for n++; n > 1 && join(&l.ranges[n-2], &l.ranges[n-1], now); {
 			n--
 		}
 	}

@@ -64,6 +64,9 @@ func TestRemovalHistoryAgreesWithModel(t *testing.T) {
 			if !got.RemovedAfter.IsZero() {
 				earliest = got.RemovedAfter.UnixNano()
 			}
+			if got.UnhandledIncomplete && len(got.Unhandled) == 0 {
+				want.unhandled = nil
+			}
 			if got.RemovedBy != apiRemovalCauses[want.cause] || want.at < earliest || want.at > latest ||
 				latest-earliest > max(removalTimeResolution, (f.at-latest)/removalAgeDivisor) ||
 				!reflect.DeepEqual(got.RequestedBy, want.requester) || !reflect.DeepEqual(got.Unhandled, want.unhandled) {
@@ -141,5 +144,53 @@ func BenchmarkRemovalHistory(b *testing.B) {
 				h.add(store.CauseAck, oneSeq(seqAt(i)), int64(i)*int64(time.Microsecond), nil, nil)
 			}
 		})
+	}
+}
+
+// A filtered consumer that is behind loses only some messages of a large removal. That must not cost the cause.
+func TestHistoryKeepsTheCauseWhenConsumersAlternate(t *testing.T) {
+	const last = 1_000_000
+	var h removalHistory
+	var lost unhandledSet
+	lost.add("C", api.UnhandledWaiting, store.SeqRange{Last: last})
+	for seq := uint64(1); seq <= last; seq++ {
+		var unhandled *unhandledSet
+		if seq%16 == 0 {
+			unhandled = &lost
+		}
+		h.add(store.CauseMaxBytes, store.SeqSpan{First: seq, Last: seq}, 1, nil, unhandled)
+	}
+	for seq := uint64(16); seq <= last; seq += 16 * 97 {
+		r := h.find(seq)
+		if r.RemovedBy != api.RemovedByMaxBytes || (len(r.Unhandled) == 0 && !r.UnhandledIncomplete) {
+			t.Fatalf("message %d: %+v", seq, r)
+		}
+	}
+	if r := h.find(last); len(r.Unhandled) != 1 {
+		t.Errorf("the last message: %+v", r)
+	}
+}
+
+// A full history does not delay the news of the next purge, and constant news cannot flood the log. [I-91]
+func TestOutcomesMayComeInBursts(t *testing.T) {
+	b := newRemovalBench(t, api.StreamConfig{})
+	b.replicate(t)
+	s := b.stream
+	for i := range uint64(maxRemovedRanges) {
+		s.remover.history.add(store.CauseMaxBytes, oneSeq(100*i+1), 1, nil, nil)
+	}
+	propose := func() (pause time.Duration) {
+		s.proposeOutcomes()
+		s.stageOutcomes()
+		return time.Duration(s.outcomesSchedule.pausedUntil - s.clock.Real.Now())
+	}
+	if pause := propose(); pause != minOutcomesPause {
+		t.Errorf("the first pause is %v", pause)
+	}
+	for range 100 {
+		propose()
+	}
+	if pause := propose(); pause < time.Minute {
+		t.Errorf("the pause after a hundred proposals is %v", pause)
 	}
 }
