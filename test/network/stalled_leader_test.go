@@ -101,7 +101,7 @@ func TestOnlyUnacknowledgedPublishesDelayAnElection(t *testing.T) {
 		{name: "killed", fail: (*node).kill, limit: time.Second},
 		{name: "frozen", fail: freeze, limit: 4500 * time.Millisecond},
 		{name: "frozen while idle", idle: time.Minute, fail: freeze, limit: requestTimeout},
-		{name: "frozen a minute later", acknowledged: 65 * time.Second, fail: freeze, limit: 2 * time.Second},
+		{name: "frozen an hour later", acknowledged: 61 * time.Minute, fail: freeze, limit: 2 * time.Second},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
@@ -122,6 +122,52 @@ func TestOnlyUnacknowledgedPublishesDelayAnElection(t *testing.T) {
 				if took := time.Since(began); took > c.limit {
 					t.Errorf("the stream had no leader for %v, want at most %v", took, c.limit)
 				}
+			})
+		})
+	}
+}
+
+// startWithOneAway returns the two servers that are left of three, of which the first leads the stream S.
+func startWithOneAway(t *testing.T) *cluster {
+	c := newCluster(t)
+	c.nodes[0].createStream("S", object{"subjects": []string{"s.*"}})
+	time.Sleep(time.Second)
+	c.nodes[2].stop()
+	time.Sleep(noticeTime)
+	return &cluster{t: t, net: c.net, nodes: c.nodes[:2]}
+}
+
+// While one server is away, no other leader can be elected, so the leader outlasts a longer stall.
+func TestUnrivaledLeaderLosesNoPublish(t *testing.T) {
+	for _, stall := range []time.Duration{4500 * time.Millisecond, 6 * time.Second, 9 * time.Second} {
+		t.Run(stall.String(), func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				p := &numberedPublishers{cluster: startWithOneAway(t)}
+				p.publishFor(time.Second)
+				end := p.net.Freeze(p.nodes[0].ip)
+				p.publishFor(stall)
+				end()
+				p.publishFor(time.Second)
+				time.Sleep(noticeTime)
+				p.checkStored(p.nodes[0])
+			})
+		})
+	}
+}
+
+func TestElectionFollowsTheEndOfAStall(t *testing.T) {
+	for _, stall := range []time.Duration{2 * time.Second, 3 * time.Second, 6 * time.Second} {
+		t.Run(stall.String(), func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				c := startWithOneAway(t)
+				c.nodes[1].publish("s.a", 1, 1)
+				end := c.net.Freeze(c.nodes[0].ip)
+				time.Sleep(stall)
+				end()
+				c.await("a stored message", 500*time.Millisecond, func() bool {
+					_, err := c.nodes[1].request("s.a", nil, 100*time.Millisecond)
+					return err == nil
+				})
 			})
 		})
 	}

@@ -18,9 +18,12 @@ const (
 	// extendedTicks is the extended election timeout. It leaves a second for the election before clients' requests time
 	// out.
 	extendedTicks = 40
+	// unrivaledTicks takes its place for a leader without whom the connected voters have no majority. Its step-down
+	// would lose input, and let nobody else lead.
+	unrivaledTicks = 100
 	// extensionRequestTicks is how long a state machine's request holds. Time in which the group is quiesced does not
 	// count.
-	extensionRequestTicks = 600
+	extensionRequestTicks = 36_000
 )
 
 // timeoutExtension is the state of a group's extended election timeout. It is cleared when the leader changes.
@@ -52,21 +55,26 @@ func (g *Group) tickLeaderExtension() (isExtended bool) {
 	if e, ok := g.stateMachine.(TimeoutExtender); ok && e.TakeExtensionRequest() {
 		x.requestTicksLeft = extensionRequestTicks
 	}
-	if x.requestTicksLeft == 0 || !g.awaitsQuorum() {
+	timeout := 0
+	if x.requestTicksLeft > 0 {
+		timeout = g.chooseQuorumTimeout()
+	}
+	if timeout == 0 {
 		x.ticksWithoutQuorum = 0
 		return false
 	}
 	x.ticksWithoutQuorum++
 	// Once its clock runs again, etcd/raft takes an election timeout to step down.
-	if x.ticksWithoutQuorum > extendedTicks-electionTicks {
+	if x.ticksWithoutQuorum > timeout-electionTicks {
 		return false
 	}
 	g.sendHeartbeats(g.countExtensionTicks())
 	return true
 }
 
-// awaitsQuorum reports whether no majority has responded to this leader lately, although one is still connected.
-func (g *Group) awaitsQuorum() bool {
+// chooseQuorumTimeout returns how many ticks this leader waits in all for a majority to respond. It returns 0 if one
+// has responded lately, or if none is connected.
+func (g *Group) chooseQuorumTimeout() int {
 	var voters, active, connected int
 	g.node.WithProgress(func(id uint64, kind etcdraft.ProgressType, pr tracker.Progress) {
 		if kind != etcdraft.ProgressTypePeer {
@@ -80,7 +88,13 @@ func (g *Group) awaitsQuorum() bool {
 			connected++
 		}
 	})
-	return 2*active <= voters && 2*connected > voters
+	switch majority := voters/2 + 1; {
+	case active >= majority || connected < majority:
+		return 0
+	case connected == majority:
+		return unrivaledTicks
+	}
+	return extendedTicks
 }
 
 // countExtensionTicks returns how long the followers are to wait for this leader.

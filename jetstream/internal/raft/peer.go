@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 
+	etcdraft "go.etcd.io/raft/v3"
+
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
@@ -269,13 +271,18 @@ func (h *Host) handleServerSilent(p *peer) {
 }
 
 // handleServerReachable marks the server p as reachable again. It wakes each group that the local server leads and that
-// has a member on p, because that member may have missed entries.
+// has a member on p, because that member may have missed entries. A group without a leader starts an election.
 func (h *Host) handleServerReachable(p *peer) {
+	wasSilent := p.unreachable && !p.isClosed
 	p.unreachable, p.silentTicks = false, 0
 	p.isClosed = false
 	for _, g := range h.groups {
-		if g.leads && g.hasServer(p.name) {
+		switch {
+		case g.leads && g.hasServer(p.name):
 			g.unquiesce()
+		case wasSilent && g.readyState.Lead == etcdraft.None && g.hasServer(p.name):
+			// The requests for votes that have waited in a stalled link arrive at once, and split the vote.
+			g.campaignTicksLeft = electionTicks
 		}
 	}
 }

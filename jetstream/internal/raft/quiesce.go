@@ -323,6 +323,12 @@ func (g *Group) receiveMessage(p *peer, m *pb.Message) {
 		if g.awaitsCommitForSnapshot(m.GetFrom()) || !g.admitHeartbeatResponse(m.GetFrom()) {
 			return
 		}
+	case pb.MsgPreVote:
+		// etcd/raft ignores candidates while it hears from a leader, even if that leader has stepped down since, and is
+		// the candidate.
+		if st := g.node.BasicStatus(); m.GetFrom() == st.Lead && m.GetTerm() > st.GetTerm() {
+			g.callRaftRecoveringPanic(g.node.ForgetLeader)
+		}
 	case pb.MsgTimeoutNow:
 		if g.catchUp.needed {
 			return
