@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 )
@@ -14,7 +15,8 @@ import (
 // longestStall is the longest stall that a leader with an extended election timeout must outlast.
 const longestStall = 3700 * time.Millisecond
 
-// numberedPublishers publish 1, 2, 3... from each server, each on a subject of its own, without a reply subject.
+// numberedPublishers publish 1, 2, 3... from each server, without a reply subject. Each alternates between two
+// subjects of its own, such as s.n1-0 and s.n1-1.
 type numberedPublishers struct {
 	*cluster
 	last int
@@ -24,7 +26,7 @@ func (p *numberedPublishers) publishFor(d time.Duration) {
 	for began := time.Now(); time.Since(began) < d; time.Sleep(50 * time.Millisecond) {
 		p.last++
 		for _, n := range p.nodes {
-			if err := n.client.Publish("s."+n.name, []byte(strconv.Itoa(p.last))); err != nil {
+			if err := n.client.Publish(fmt.Sprintf("s.%s-%d", n.name, p.last%2), []byte(strconv.Itoa(p.last))); err != nil {
 				p.t.Fatal(err)
 			}
 		}
@@ -46,7 +48,8 @@ func (p *numberedPublishers) checkStored(reader *node) {
 		if err != nil || json.Unmarshal(m.Data, &got) != nil {
 			p.t.Fatalf("message %d: %v", seq+1, err)
 		}
-		stored[got.Message.Subject] = append(stored[got.Message.Subject], string(got.Message.Data))
+		publisher, _, _ := strings.Cut(got.Message.Subject, "-")
+		stored[publisher] = append(stored[publisher], string(got.Message.Data))
 	}
 	var want []string
 	for i := range p.last {
@@ -171,4 +174,22 @@ func TestElectionFollowsTheEndOfAStall(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A publish with a core subscriber is never held. It must not overtake the others of its publisher in the stream.
+func TestStallKeepsTheOrderBesideACoreSubscriber(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		p := &numberedPublishers{cluster: newCluster(t)}
+		leader, follower := p.nodes[0], p.nodes[1]
+		leader.createStream("S", object{"subjects": []string{"s.*"}})
+		if _, err := follower.client.SubscribeSync("s." + follower.name + "-1"); err != nil {
+			t.Fatal(err)
+		}
+		p.publishFor(time.Second)
+		end := p.net.Freeze(leader.ip)
+		p.publishFor(longestStall)
+		end()
+		p.publishFor(time.Second)
+		p.checkStored(leader)
+	})
 }

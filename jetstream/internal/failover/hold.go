@@ -27,6 +27,7 @@ const (
 type holdState struct {
 	held             []*heldMsg // in order; a message stays until it has been published
 	numHeldPublishes int
+	numBySender      map[*core.Conn]int // of the held publishes
 	// These are set while requests are on a link that is down. Later messages wait, so that they do not overtake the
 	// repeated requests.
 	blocksPublishes, blocksConsumers bool
@@ -48,17 +49,22 @@ type heldMsg struct {
 func (h *heldMsg) cost() int64 { return int64(h.Size() + heldMsgOverhead) }
 
 // mustHoldLocked reports whether m must wait for the stream's leader, or for earlier messages that do.
-func (s *streamState) mustHoldLocked(k kind, m *core.Msg, to *receivers) bool {
+func (s *streamState) mustHoldLocked(sender *core.Conn, k kind, m *core.Msg, to *receivers) bool {
 	switch {
 	case to.isLive && k == kindPublish:
 		return s.numHeldPublishes > 0 || s.blocksPublishes
 	case to.isLive:
 		return k != kindGet && (len(s.held) > 0 || s.blocksConsumers)
-	case s.isLeaderless:
-		return false
 	case k == kindPublish && to.hasOthers:
 		// An election must neither delay nor reorder core messages. Nor can a copy wait for the stream: the message may
 		// reach a new leader on its way to a subscriber.
+		return false
+	case k == kindPublish && s.numBySender[sender] > 0:
+		return true
+	case s.isLeaderless:
+		return false
+	case k == kindPublish && len(m.Reply) == 0 && to.isSilent:
+		// The leader may outlast the stall, and would then store the publishes with core subscribers first. [JC-154]
 		return false
 	case len(s.missing) > 0 && (len(s.missing) >= maxMissing || time.Now().Before(s.missing[s.receiverKey(k, m.Subject)])):
 		return false
@@ -95,6 +101,13 @@ func (s *streamState) countHeldLocked(h *heldMsg, by int) {
 	s.table.tracker.heldBytes.Add(int64(by) * h.cost())
 	if h.kind == kindPublish {
 		s.numHeldPublishes += by
+		if s.numBySender == nil {
+			s.numBySender = make(map[*core.Conn]int)
+		}
+		s.numBySender[h.Sender()] += by
+		if s.numBySender[h.Sender()] == 0 {
+			delete(s.numBySender, h.Sender())
+		}
 	}
 	s.updateHoldingLocked()
 }

@@ -82,6 +82,7 @@ type receivers struct {
 	isRemote   bool       // it subscribes on another
 	isLive     bool       // it subscribes here, or behind a link that is up
 	hasDown    bool       // it subscribes behind a link that is down
+	isSilent   bool       // such a link is still open
 	viaGateway bool       // the stream is reached through a gateway
 	hasOthers  bool       // there are subscribers besides the stream
 }
@@ -127,6 +128,10 @@ func (to *receivers) add(info *core.StreamInfo, k kind, sender *core.Conn, sub *
 		to.isRemote = true
 		to.isLive = to.isLive || !isDown
 		to.hasDown = to.hasDown || isDown
+		if isDown {
+			_, isClosed := c.Closed()
+			to.isSilent = to.isSilent || !isClosed
+		}
 	}
 }
 

@@ -55,7 +55,7 @@ func (f *Tracker) Steer(p *core.Publisher, m *core.Msg, r *sublist.Result[*core.
 	defer t.mu.Unlock()
 	s := t.ensureStreamLocked(info)
 	s.addGatewayLocked(&to, k, m.Subject)
-	if !p.IsReplaying(m) && s.mustHoldLocked(k, m, &to) {
+	if !p.IsReplaying(m) && s.mustHoldLocked(p.Conn(), k, m, &to) {
 		return s.holdLocked(p, k, m)
 	}
 	return s.trackLocked(p, k, m, &to)
