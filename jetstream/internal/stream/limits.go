@@ -58,11 +58,14 @@ func (rm *remover) lowerLimits(r *longRemoval) (done bool) {
 	return s.storeForWrite().SetLimits(next) != nil || next == l
 }
 
-// findFirstUnhandledSeq returns a sequence before which the consumers have handled all messages. Later messages must be
-// read when they are removed, so that their loss can be reported.
+// findFirstUnhandledSeq returns a sequence before which the consumers have handled all remaining messages. Later
+// messages must be read when they are removed, so that their loss can be reported.
 func (rm *remover) findFirstUnhandledSeq() uint64 {
-	first := uint64(math.MaxUint64)
+	first, oldest := uint64(math.MaxUint64), rm.stream.Messages.State().FirstSeq
 	for _, c := range rm.stream.consumers {
+		if first <= oldest { // there may be thousands of consumers
+			break
+		}
 		if seq, state := c.FirstWaitingSeq(); state != "" {
 			first = min(first, seq)
 		}
