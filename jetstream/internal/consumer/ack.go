@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"math"
 	"math/rand/v2"
-	"strconv"
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
@@ -33,29 +32,42 @@ type AckTokens struct{ Deliveries, StreamSeq, ConsumerSeq uint64 }
 // ParseAck parses the numbers in an ack subject, with or without the domain and account tokens. [J-36]
 func ParseAck(subj []byte) (t AckTokens, ok bool) {
 	const names, plainTokens, fullNames, fullTokens = 4, 9, 6, 11
-	skip, least := names, plainTokens
+	skip := names
 	if n := bytes.Count(subj, dot) + 1; n >= fullTokens {
-		skip, least = fullNames, fullTokens
+		skip = fullNames
 	} else if n != plainTokens {
 		return t, false
 	}
+	for range skip {
+		subj = subj[bytes.IndexByte(subj, '.')+1:]
+	}
 	var numbers [5]uint64
-	for i := range least {
-		token, rest, _ := bytes.Cut(subj, dot)
-		subj = rest
-		if i < skip {
-			continue
-		}
-		v, err := strconv.ParseUint(string(token), 10, 64)
-		if err != nil {
+	for i := range numbers {
+		numbers[i], subj, ok = cutNumber(subj)
+		if !ok {
 			return t, false
 		}
-		numbers[i-skip] = v
 	}
 	return AckTokens{numbers[0], numbers[1], numbers[2]}, true
 }
 
 var dot = []byte(".")
+
+// cutNumber parses the first token of subj as a decimal number, and returns the tokens after it. It is faster than
+// bytes.Cut and strconv.ParseUint, and each acknowledgement needs it five times.
+func cutNumber(subj []byte) (n uint64, rest []byte, ok bool) {
+	for i, c := range subj {
+		if c == '.' {
+			return n, subj[i+1:], i > 0
+		}
+		digit := uint64(c - '0')
+		if digit > 9 || n > math.MaxUint64/10 || n*10 > math.MaxUint64-digit {
+			return 0, nil, false
+		}
+		n = n*10 + digit
+	}
+	return n, nil, len(subj) > 0
+}
 
 // handleAck handles an acknowledgement. [J-43]
 func (c *Consumer) handleAck(m *Message) {
