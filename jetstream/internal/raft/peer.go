@@ -253,18 +253,18 @@ func (h *Host) sendFrame(p *peer) {
 
 // handleServerLost is called when the server p has become unreachable or has restarted. It wakes the groups with a
 // member on p. The groups that p led elect a new leader.
-func (h *Host) handleServerLost(p *peer) {
+func (h *Host) handleServerLost(p *peer) { h.reportLossToGroups(p, false) }
+
+func (h *Host) reportLossToGroups(p *peer, isSilent bool) {
 	for _, g := range slices.Clone(h.groups) {
-		g.handleServerLost(p.name, false)
+		g.handleServerLost(p.name, isSilent)
 	}
 }
 
 // handleServerSilent is like handleServerLost for a server from which nothing has arrived for unreachableTicks.
 func (h *Host) handleServerSilent(p *peer) {
 	p.unreachable = true
-	for _, g := range slices.Clone(h.groups) {
-		g.handleServerLost(p.name, true)
-	}
+	h.reportLossToGroups(p, true)
 	if h.opt.OnServerSilent != nil {
 		h.opt.OnServerSilent(p.name)
 	}
