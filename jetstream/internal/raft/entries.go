@@ -127,6 +127,7 @@ func (g *Group) processReady() {
 			return nil
 		})
 		if ready.SoftState != nil {
+			g.campaignAgainIfDefeated(&ready)
 			g.readyState = *ready.SoftState
 		}
 		if ready.HardState != nil {

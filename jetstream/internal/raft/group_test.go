@@ -76,6 +76,25 @@ func (w *world) deliverUntilIdle(t *testing.T) {
 	}
 }
 
+// deliverAtOnce delivers only the frames that are under way, as links with equal delays do.
+func (w *world) deliverAtOnce(t *testing.T) {
+	t.Helper()
+	links := w.links
+	clear(w.links[:])
+	for n, s := range w.servers {
+		for from := range links {
+			for _, frame := range links[from][n] {
+				if err := s.host.Receive(w.servers[from].name, frame); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		for b := s.host.ProcessReadyGroups(); b != nil; b = s.host.ProcessReadyGroups() {
+			s.host.FinishWrite(b, b.Write())
+		}
+	}
+}
+
 // leader returns the server that leads a group, nil if none does.
 func (w *world) leader(i int) *server {
 	for _, s := range w.servers {
@@ -111,6 +130,38 @@ func TestKilledLeaderIsReplaced(t *testing.T) {
 	}
 	if s := w.leader(0).machines[0]; s.committedState.sum.count != uint64(acked) || acked != 10 {
 		t.Errorf("new leader has %d entries, %d were acknowledged", s.committedState.sum.count, acked)
+	}
+}
+
+// Three members that campaign at the same moment all lose. The next election does not wait for a timeout. [JC-43]
+func TestSplitVoteIsRepeatedAtOnce(t *testing.T) {
+	w := newCluster(t)
+	w.tickUntil(t, "complete", w.healthy)
+	for n, s := range w.servers {
+		w.stop(s, false)
+		if err := w.start(n); err != nil {
+			t.Fatal(err)
+		}
+	}
+	ticks := 0
+	w.tickUntil(t, "connected", func() bool {
+		ticks++
+		return ticks > electionTicks/2
+	})
+	for _, s := range w.servers {
+		if g := s.host.Group(groupName(0)); g != nil {
+			g.callRaftRecoveringPanic(g.node.Campaign)
+			g.queueForProcessing()
+		}
+	}
+	for range 5 { // the requests and responses of the pre-vote and the vote
+		w.deliverAtOnce(t)
+	}
+	if s := w.leader(0); s != nil {
+		t.Fatalf("%s has won, so the vote was not split", s.name)
+	}
+	if ticks := w.tickUntil(t, "led again", func() bool { return w.leader(0) != nil }); ticks > 1 {
+		t.Errorf("it took %d tenths of a second", ticks)
 	}
 }
 

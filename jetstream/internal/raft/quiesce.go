@@ -221,6 +221,16 @@ func (g *Group) replaceLeader() {
 	g.queueForProcessing()
 }
 
+// campaignAgainIfDefeated starts the next election if ready shows that a majority has rejected this candidate, and no
+// leader is known. After a split vote, etcd/raft would wait for another election timeout.
+func (g *Group) campaignAgainIfDefeated(ready *etcdraft.Ready) {
+	hasGivenUp := g.readyState.RaftState == etcdraft.StateCandidate && ready.RaftState == etcdraft.StateFollower
+	isSameTerm := ready.HardState == nil || ready.GetTerm() == g.readyTerm
+	if hasGivenUp && isSameTerm && ready.Lead == etcdraft.None {
+		g.campaignTicksLeft = electionTicks
+	}
+}
+
 // campaignSoon starts an election after the leader was lost, without waiting for the election timeout. To avoid split
 // votes, the remaining voters campaign in rotation, one per tick.
 func (g *Group) campaignSoon() {
