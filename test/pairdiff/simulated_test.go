@@ -160,6 +160,7 @@ func (sys *simulatedSystem) interrupt(f fault, clients []*client) {
 	case kill:
 		sys.startAll(killServers(sys.servers...))
 	case stepDown:
+		sys.awaitHealth() // after a restart, the elections may still be running
 		inParallel(clients, func(c *client) { c.moveLeaders(nil) })
 	case killLeader:
 		victim := (sys.home + 1) % len(sys.servers)
