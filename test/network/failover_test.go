@@ -441,6 +441,22 @@ func TestPullGoesOnWhenItsInboxReturns(t *testing.T) {
 	}
 }
 
+// The followers' list of pulls is some seconds old when the leader dies with its client's pull. [JC-145]
+func TestPullOnAKilledLeaderEndsOnTime(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c := newCluster(t)
+		c.nodes[0].createQueue(object{})
+		pull, began := c.nodes[0].newInbox().send(pullSubject, `{"batch":5,"expires":20000000000}`), time.Now()
+		time.Sleep(4 * time.Second)
+		c.nodes[0].kill()
+		time.Sleep(2 * time.Second)
+		newInbox(t, c.nodes[2].client, pull.subject).expect("408", time.Minute)
+		if took := time.Since(began); took.Round(time.Second) != 20*time.Second {
+			t.Errorf("the pull ends after %v", took)
+		}
+	})
+}
+
 // [JC-145]
 func TestPullIsEndedIfItsDeliveryWasLostWithTheClientsServer(t *testing.T) {
 	inBubble(t, func(t *testing.T) {

@@ -60,6 +60,13 @@ func (r Request) Encode() []byte {
 	return body
 }
 
+// Shorten subtracts time that has passed from the time that the request has left, if that is limited.
+func (r *Request) Shorten(passed time.Duration) {
+	if r.Expires > 0 {
+		r.Expires = max(r.Expires-passed, 1)
+	}
+}
+
 // Size returns what the request asks for.
 func (r Request) Size() Size { return Size{max(r.Batch, 1), max(r.MaxBytes, 0)} }
 

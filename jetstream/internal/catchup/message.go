@@ -46,6 +46,7 @@ type Response struct {
 	TakesConsumers    bool              `json:"consumers,omitempty"` // only sent: without it, the last release hands no consumers over
 	PullReplySubjects [][]byte          `json:"replies,omitempty"`   // reply subjects of waiting pull requests, if Pulls.Collect was set
 	PullRests         []json.RawMessage `json:"rests,omitempty"`     // what is left of those
+	PullsAge          time.Duration     `json:"age,omitempty"`       // how long ago the responder got them
 }
 
 const (

@@ -177,9 +177,7 @@ func (s *StrayPulls) endReturned(now int64) {
 			delete(s.byReply, reply)
 		case s.isSubscribed(reply, p.after):
 			delete(s.byReply, reply)
-			if r := &p.rest.Request; r.Expires > 0 {
-				r.Expires = max(r.Expires-waited, 1)
-			}
+			p.rest.Request.Shorten(waited)
 			s.end(p.rest)
 		}
 	}

@@ -59,8 +59,9 @@ type pullTracker struct {
 	reported    catchup.WaitingPulls      // the last list sent to the followers; only the running scan may use it
 	rests       map[string]pullmsg.Rest   // of reported, by reply subject
 
-	mu       sync.Mutex           // guards the field below
-	received catchup.WaitingPulls // the last list received from the leader
+	mu         sync.Mutex           // guards the fields below
+	received   catchup.WaitingPulls // the last list received from the leader
+	receivedAt mono.Time
 }
 
 // startTrackingWaitingPulls makes the stream's consumers report changes to their pulls.
@@ -228,9 +229,10 @@ func (p *pullTracker) handleLeaderRequest(q *catchup.WaitingPulls) *catchup.Resp
 	switch {
 	case q.Collect && q.Term > p.received.Term:
 		a.PullReplySubjects, a.PullRests = p.received.ReplySubjects, p.received.Rests
+		a.PullsAge = mono.Since(p.receivedAt)
 		p.received = catchup.WaitingPulls{Term: q.Term}
 	case !q.Collect && q.Term >= p.received.Term:
-		p.received = *q
+		p.received, p.receivedAt = *q, mono.Now()
 	}
 	return a
 }
@@ -248,6 +250,7 @@ func (rep *Replica) endPreviousLeaderPulls(term uint64) {
 			if i >= len(a.PullRests) || json.Unmarshal(a.PullRests[i], &rest) != nil {
 				rest = pullmsg.Rest{Reply: reply}
 			}
+			rest.Request.Shorten(a.PullsAge)
 			if !ended[string(reply)] {
 				ended[string(reply)] = true
 				s.ReportLostPull(rest)
