@@ -300,3 +300,70 @@ func TestCopiesAndReplayOfFutureMessages(t *testing.T) {
 		b.expect("after max_age", map[string]bool{"o.old": false})
 	})
 }
+
+// explain returns what the server says about the stream S and its only consumer.
+func (b *clockBench) explain() (api.ConsumerSummary, []api.Note) {
+	b.t.Helper()
+	var r api.StreamExplainResponse
+	must(b.t, b.requestAPI("STREAM.EXPLAIN.S", nil, &r))
+	return r.Consumers[0], r.Notes
+}
+
+// A time from the future does not hide a consumer without a client, and the alarm stays when the clock gets there.
+// [K-4] [I-16]
+func TestStuckConsumerIsReportedAfterStepBack(t *testing.T) {
+	const step = 20 * time.Minute
+	publish := func(b *clockBench) { b.publish("s") }
+	create := func(b *clockBench) { must(b.t, b.createConsumer("S", map[string]any{"durable_name": "C"})) }
+	stepBack := func(b *clockBench) { b.setClock(-step) }
+	restart := func(b *clockBench) { b.restart(-step, false) }
+	idle := func(b *clockBench) { b.wait(time.Hour) }
+	for name, steps := range map[string][]func(*clockBench){
+		"both from the future":       {create, publish, stepBack},
+		"consumer from the future":   {create, stepBack, publish},
+		"message from the future":    {publish, stepBack, create},
+		"restart":                    {create, publish, restart},
+		"restart of a long-idle one": {create, idle, publish, restart},
+	} {
+		runOnClockBench(t, name, func(b *clockBench) {
+			must(b.t, b.createStream(streamConfig{"name": "S", "subjects": []string{"s"}}))
+			for _, step := range steps {
+				step(b)
+			}
+			b.wait(time.Second)
+			for waited := time.Duration(0); waited < 2*step; waited += time.Minute {
+				want := api.CauseNoClient
+				if waited < 5*time.Minute {
+					want = api.CauseHealthy
+				}
+				if c, _ := b.explain(); c.Cause != want {
+					b.t.Fatalf("after %v: %s, want %s: %s", waited, c.Cause, want, c.Text)
+				}
+				b.wait(time.Minute)
+			}
+		})
+	}
+}
+
+// A removal and a refusal are problems for as long as without a step. [J-170] [I-15]
+func TestProblemsAgeThroughClockSteps(t *testing.T) {
+	for _, step := range []time.Duration{time.Hour, -time.Hour} {
+		for discard, lasts := range map[string]time.Duration{"old": time.Minute, "new": 5 * time.Minute} {
+			runOnClockBench(t, fmt.Sprint(step, ",discard ", discard), func(b *clockBench) {
+				must(b.t, b.createStream(streamConfig{"name": "S", "subjects": []string{"s"}, "max_msgs": 1, "discard": discard}))
+				must(b.t, b.createConsumer("S", map[string]any{"durable_name": "C"}))
+				b.publish("s")
+				if _, err := b.put("s", "x"); (err != nil) != (discard == "new") {
+					b.t.Fatalf("the second publish: %v", err)
+				}
+				b.setClock(step)
+				for _, want := range []bool{true, false} {
+					b.wait(lasts * 2 / 3)
+					if c, notes := b.explain(); api.HasProblem(append(notes, c.Notes...)) != want {
+						b.t.Fatalf("want a problem: %v, got %+v and %+v", want, notes, c.Notes)
+					}
+				}
+			})
+		}
+	}
+}

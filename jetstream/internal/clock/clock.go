@@ -149,3 +149,10 @@ func (c *Clock) realTimeAt(t time.Time) int64 { return c.origin.UnixNano() + int
 
 // UnixTime converts Unix nanoseconds to a time in UTC.
 func UnixTime(n int64) time.Time { return time.Unix(0, n).UTC() }
+
+// Shift adds a step of the clock to *t, unless that is the zero time.
+func Shift(t *time.Time, step time.Duration) {
+	if !t.IsZero() {
+		*t = t.Add(step)
+	}
+}

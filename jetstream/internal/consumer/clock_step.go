@@ -18,6 +18,8 @@ const maxStepForEvidence = 5 * time.Second
 func (c *Consumer) FollowClockStep(step time.Duration) {
 	c.shiftAckWaits(step)
 	c.attempts.shiftOpenAttempts(step)
+	c.shiftIncidents(step)
+	c.activity.began += int64(step)
 	c.activity.client += int64(step)
 	c.activity.progress += int64(step)
 	c.replay.prevSentAt += int64(step)

@@ -54,6 +54,21 @@ func (c *Consumer) RecordLoss(cause api.RemovalCause, wasDelivered bool, seq, co
 	l.Seq = seq
 }
 
+// shiftIncidents keeps the ages of the incidents right after a step of the clock.
+func (c *Consumer) shiftIncidents(step time.Duration) {
+	for i := range c.outcomes.endings {
+		c.outcomes.endings[i].at += int64(step)
+	}
+	in := c.incidents
+	if in == nil {
+		return
+	}
+	for i := range in.losses {
+		clock.Shift(&in.losses[i].At, step)
+	}
+	clock.Shift(&in.reset.At, step)
+}
+
 // addIncidents adds the facts that only notes need.
 func (c *Consumer) addIncidents(f *diagnosis.Facts, showsClients bool) {
 	if in := c.incidents; in != nil {

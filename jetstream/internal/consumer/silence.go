@@ -17,16 +17,20 @@ const nakDelayBit = 1
 
 // activity has the stream's times of a consumer's last events.
 type activity struct {
+	began            int64 // when this leader created the consumer or took it over
 	client, progress int64 // see diagnosis.Silence
 	// deliveredAtAck is the last sequence that had been delivered when a message was last acknowledged.
 	deliveredAtAck uint64
+	// The next message's timestamp and the result of findWaitingStart, when each was last seen in the future.
+	futureTimestamp, futureStart int64
 }
 
 // beginActivity takes the last events from the stored state, so that a restart neither ends a silence nor begins one.
 func (c *Consumer) beginActivity() {
-	st, start := c.state.State(), c.findWaitingStart()
-	last := min(max(st.ClockReading, start), c.env.Clock.Now())
-	c.activity = activity{client: last, progress: last, deliveredAtAck: st.Delivered.Stream}
+	st, now := c.state.State(), c.env.Clock.Now()
+	start := min(c.findWaitingStart(), now)
+	last := min(max(st.ClockReading, start), now)
+	c.activity = activity{began: now, client: last, progress: last, deliveredAtAck: st.Delivered.Stream}
 	if c.isAtMaxAckPending() && c.countRedeliveredPending() == min(st.NumPending(), maxInspectedPending) {
 		c.activity.progress = start // the last delivery was a repetition
 	}
@@ -81,9 +85,29 @@ func (c *Consumer) addSilence(f *diagnosis.Facts) {
 	}
 	from := max(c.nextSeq, c.lastPerSubjectSeqs.first())
 	var next store.Record
-	if _, err := c.env.Messages.Next(c.filter, from, &next); err == nil {
-		f.SetOldestWaiting(clock.UnixTime(next.Time), clock.UnixTime(c.findWaitingStart()))
+	if _, err := c.env.Messages.Next(c.filter, from, &next); err != nil {
+		return
 	}
+	a := &c.activity
+	c.addWait(f, c.replaceFutureTime(next.Time, max(a.began, a.progress), &a.futureTimestamp))
+}
+
+// addWait adds that a message has been waiting since the given time.
+func (c *Consumer) addWait(f *diagnosis.Facts, since int64) {
+	start := c.replaceFutureTime(c.findWaitingStart(), c.activity.began, &c.activity.futureStart)
+	f.SetOldestWaiting(clock.UnixTime(since), clock.UnixTime(start))
+}
+
+// replaceFutureTime returns the stored time at, or the substitute if at is from a clock that was ahead. It keeps such
+// a time in seen, so that the wait does not begin again when this clock reaches it. [K-4]
+func (c *Consumer) replaceFutureTime(at, substitute int64, seen *int64) int64 {
+	if c.env.Clock.IsFuture(at) {
+		*seen = at
+	}
+	if at == *seen {
+		return substitute
+	}
+	return at
 }
 
 // addWaitOfDue adds how long a message has waited that is due for a redelivery: since its last delivery, or since the
@@ -93,5 +117,5 @@ func (c *Consumer) addWaitOfDue(f *diagnosis.Facts, p store.Pending) {
 	if c.isPutOff(p) || len(c.cfg.BackOff) > 0 {
 		since = c.redelivery.dueAt(c, p)
 	}
-	f.SetOldestWaiting(clock.UnixTime(since), clock.UnixTime(c.findWaitingStart()))
+	c.addWait(f, since)
 }

@@ -35,6 +35,8 @@ func (s *Stream) followClockStep(step time.Duration) {
 		return
 	}
 	s.expirer.shiftBounds(step)
+	s.shiftRefusals(step)
+	s.deletionLog.shiftTimes(step)
 	for _, c := range s.consumers {
 		c.FollowClockStep(step)
 	}

@@ -4,6 +4,7 @@ package stream
 
 import (
 	"slices"
+	"time"
 
 	"github.com/midge-nats/midge/internal/investigate/diagnosis"
 	"github.com/midge-nats/midge/internal/investigate/disclosure"
@@ -58,6 +59,20 @@ func (s *Stream) recordDeletion(c *consumer.Consumer) {
 
 func (l *deletionLog) lists() [3]*[]deletion {
 	return [3]*[]deletion{&l.ephemeral, &l.requested, &l.inactive}
+}
+
+// shiftTimes keeps the ages of the deletions right after a step of the clock. l may be nil.
+func (l *deletionLog) shiftTimes(step time.Duration) {
+	if l == nil {
+		return
+	}
+	for _, list := range l.lists() {
+		for i := range *list {
+			d := &(*list)[i]
+			clock.Shift(&d.At, step)
+			clock.Shift(&d.First, step)
+		}
+	}
 }
 
 // DescribeDeletion says when and why the named consumer was last deleted, or returns "" if that is not remembered. Call

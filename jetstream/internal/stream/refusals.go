@@ -63,6 +63,16 @@ func (s *Stream) findRefusal(reason drops.Reason, err *api.Error) *diagnosis.Pub
 	return &s.refusals[len(s.refusals)-1]
 }
 
+// shiftRefusals keeps the ages of the refusals right after a step of the clock.
+func (s *Stream) shiftRefusals(step time.Duration) {
+	for i := range s.refusals {
+		r := &s.refusals[i]
+		clock.Shift(&r.First, step)
+		clock.Shift(&r.Last, step)
+		clock.Shift(&r.LastLost, step)
+	}
+}
+
 // keepExample makes x the example of r, which may be nil. A retry does not displace a duplicate that was another
 // message.
 func keepExample(r *diagnosis.PublishRefusal, x *drops.Record) {
