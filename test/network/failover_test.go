@@ -473,6 +473,39 @@ func TestPullIsEndedIfItsDeliveryWasLostWithTheClientsServer(t *testing.T) {
 	})
 }
 
+// A worker of nats.c pulls again only when it has got its whole batch, and its pulls do not expire. [JC-145]
+func TestPullWithoutExpiryMakesUpForLostDeliveries(t *testing.T) {
+	for name, isFoundGone := range map[string]bool{"its inbox is found gone": true, "it is still waiting": false} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				c := newCluster(t)
+				c.nodes[0].createQueue(object{"ack_wait": time.Hour})
+				publisher := c.nodes[2].newInbox()
+				pull := c.nodes[1].newInbox().send(pullSubject, "4")
+				publisher.send("s.a", "1")
+				if err := pull.expect("1", time.Second).AckSync(); err != nil {
+					t.Fatal(err)
+				}
+				c.nodes[1].killDuring(func() {
+					publisher.send("s.a", "2")
+					time.Sleep(100 * time.Millisecond)
+				})
+				time.Sleep(100 * time.Millisecond)
+				if isFoundGone {
+					publisher.send("s.a", "3")
+				}
+				pull = newInbox(t, c.nodes[2].client, pull.subject)
+				time.Sleep(time.Second)
+				if !isFoundGone {
+					publisher.send("s.a", "3")
+				}
+				publisher.send("s.a", "4").send("s.a", "5").send("s.a", "6")
+				pull.expectOnly(3, 5)
+			})
+		})
+	}
+}
+
 // [JC-146]
 func TestHeartbeatShowsADeliveryThatWasLostWithTheLeader(t *testing.T) {
 	inBubble(t, func(t *testing.T) {

@@ -108,6 +108,16 @@ func (p *waitingPull) rest(c *Consumer) pullmsg.Rest {
 	return pullmsg.Rest{Subject: c.env.PullSubject(c.name), Reply: core.TrimGatewayPrefix(p.reply), Request: r, Window: p.Size()}
 }
 
+// restAfterDisconnect is like rest for a client that may have missed the last deliveries. If the pull has no expiry,
+// the client would wait for those for ever. So the rest includes as many as may be unacknowledged. [JC-145]
+func (p *waitingPull) restAfterDisconnect(c *Consumer) pullmsg.Rest {
+	rest := p.rest(c)
+	if p.expires == 0 {
+		rest.Request.Batch += min(p.delivered, c.state.State().NumPending())
+	}
+	return rest
+}
+
 // noteWaiting records an accepted pull request.
 func (s *StrayPulls) noteWaiting(c *Consumer, p *waitingPull) {
 	if s == nil {
@@ -206,7 +216,7 @@ func (c *Consumer) TakePulls(rest pullmsg.Rest) pullmsg.Rest {
 			continue
 		}
 		if !p.followsStray {
-			rest = rest.Join(p.rest(c))
+			rest = rest.Join(p.restAfterDisconnect(c))
 		}
 		c.pulls.remove(i)
 	}
@@ -215,7 +225,7 @@ func (c *Consumer) TakePulls(rest pullmsg.Rest) pullmsg.Rest {
 
 // removeUnreachable removes the pull at index i, whose reply subject has no subscriber.
 func (q *pullQueue) removeUnreachable(c *Consumer, i int) {
-	q.env.Strays.Add(q.list[i].rest(c))
+	q.env.Strays.Add(q.list[i].restAfterDisconnect(c))
 	q.remove(i)
 }
 
