@@ -3,9 +3,6 @@ package core
 // This file carries what is left of a pull to its client's next server. [JC-161]
 
 import (
-	"bytes"
-	"strings"
-
 	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
 )
@@ -44,8 +41,7 @@ func (s *Subscription) admitPullRest(m *Msg) *pullmsg.Rest {
 	if !s.conn.mayPull(rest) || s.queue != "" || mono.Since(s.created) > maxInheritingAge {
 		return nil
 	}
-	prefix := string(rest.Reply[:bytes.LastIndexByte(rest.Reply, '.')+1])
-	isUsualInbox := s.subject == string(rest.Reply) || (s.subject == prefix+"*" && strings.Count(prefix, ".") > 1)
+	isUsualInbox := s.subject == string(rest.Reply) || s.subject == pullmsg.WildcardInbox(rest.Reply)
 	if s.subject == rest.Inbox || (rest.Inbox == "" && isUsualInbox) {
 		return rest
 	}

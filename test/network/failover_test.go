@@ -473,7 +473,8 @@ func TestPullIsEndedIfItsDeliveryWasLostWithTheClientsServer(t *testing.T) {
 	})
 }
 
-// A worker of nats.c pulls again only when it has got its whole batch, and its pulls do not expire. [JC-145]
+// A worker of nats.c pulls again only when it has got its whole batch. Its pulls do not expire, and its subscription
+// has a wildcard. [JC-145]
 func TestPullWithoutExpiryMakesUpForLostDeliveries(t *testing.T) {
 	for name, isFoundGone := range map[string]bool{"its inbox is found gone": true, "it is still waiting": false} {
 		t.Run(name, func(t *testing.T) {
@@ -481,7 +482,9 @@ func TestPullWithoutExpiryMakesUpForLostDeliveries(t *testing.T) {
 				c := newCluster(t)
 				c.nodes[0].createQueue(object{"ack_wait": time.Hour})
 				publisher := c.nodes[2].newInbox()
-				pull := c.nodes[1].newInbox().send(pullSubject, "4")
+				pull := newInbox(t, c.nodes[1].client, "_INBOX.worker.*")
+				pull.subject = "_INBOX.worker.1"
+				pull.send(pullSubject, "4")
 				publisher.send("s.a", "1")
 				if err := pull.expect("1", time.Second).AckSync(); err != nil {
 					t.Fatal(err)
@@ -494,13 +497,51 @@ func TestPullWithoutExpiryMakesUpForLostDeliveries(t *testing.T) {
 				if isFoundGone {
 					publisher.send("s.a", "3")
 				}
-				pull = newInbox(t, c.nodes[2].client, pull.subject)
+				pull = newInbox(t, c.nodes[2].client, "_INBOX.worker.*")
 				time.Sleep(time.Second)
 				if !isFoundGone {
 					publisher.send("s.a", "3")
 				}
 				publisher.send("s.a", "4").send("s.a", "5").send("s.a", "6")
 				pull.expectOnly(3, 5)
+			})
+		})
+	}
+}
+
+// The last deliveries of such a batch are made up for too. A worker that has got them all is left alone. [JC-145]
+func TestCompletePullWithoutExpiryMakesUpForLostDeliveries(t *testing.T) {
+	for name, isLost := range map[string]bool{"lost": true, "acknowledged": false} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				c := newCluster(t)
+				c.nodes[0].createQueue(object{"ack_wait": time.Hour})
+				publisher := c.nodes[2].newInbox()
+				pull := newInbox(t, c.nodes[1].client, "_INBOX.worker.*")
+				pull.subject = "_INBOX.worker.1"
+				pull.send(pullSubject, "2")
+				work := func(body string) {
+					publisher.send("s.a", body)
+					if err := pull.expect(body, time.Second).AckSync(); err != nil {
+						t.Fatal(err)
+					}
+				}
+				work("1")
+				if !isLost {
+					work("2")
+				}
+				c.nodes[1].killDuring(func() {
+					if isLost {
+						publisher.send("s.a", "2")
+						time.Sleep(100 * time.Millisecond)
+					}
+				})
+				pull = newInbox(t, c.nodes[2].client, "_INBOX.worker.*")
+				publisher.send("s.a", "3").send("s.a", "4")
+				if isLost {
+					pull.expect("3", time.Second)
+				}
+				pull.expectNothing()
 			})
 		})
 	}

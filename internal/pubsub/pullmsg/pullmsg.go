@@ -117,6 +117,15 @@ type Rest struct {
 	Window  Size    `json:"window,omitzero"` // the most that one request has asked for
 }
 
+// WildcardInbox returns the subscription of a library that gives each pull a last token of its own, or "" if the reply
+// subject is too short for one.
+func WildcardInbox(reply []byte) string {
+	if bytes.Count(reply, []byte(".")) < 2 {
+		return ""
+	}
+	return string(reply[:bytes.LastIndexByte(reply, '.')+1]) + "*"
+}
+
 // Join returns the sum of two rests with one reply subject.
 func (a Rest) Join(b Rest) Rest {
 	if b.Subject == "" {

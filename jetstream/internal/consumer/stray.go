@@ -64,11 +64,29 @@ func (p recentPull) isAcknowledged() bool {
 	return !isPending
 }
 
+// isEndless reports whether the pull's client may wait for the rest of a batch without a time limit.
+func (p recentPull) isEndless() bool {
+	return p.waitingPull != nil && p.expires == 0 && !p.NoWait && p.Batch > 1
+}
+
+// mayBeIncomplete reports whether an endless pull is complete here, but its client may have missed deliveries.
+func (p recentPull) mayBeIncomplete() bool {
+	isComplete := p.isEndless() && p.msgsLeft == 0 && p.MaxBytes == 0
+	return isComplete && !p.consumer.closed && !p.isAcknowledged() && p.consumer.state.State().NumPending() > 0
+}
+
+// isInbox reports whether a new subscription to subj shows that the pull's client has reconnected. A wildcard counts
+// only for an endless pull with a rest. Without a rest, the client would get a status on which nats.c ends its worker.
+func (p recentPull) isInbox(subj string) bool {
+	hasRest := (p.isEndless() && p.endedAt == 0) || p.mayBeIncomplete()
+	return subj == string(p.reply) || (hasRest && subj == pullmsg.WildcardInbox(p.reply))
+}
+
 type strayPull struct {
 	rest    pullmsg.Rest // has only a reply subject if the pull was complete
 	since   int64        // on the timeline Real
 	timeout time.Duration
-	after   time.Time // if not zero, only a subscription that was made after this time counts
+	recent  recentPull // if set, only a subscription that was made after its arrival counts
 }
 
 // NewStrayPulls returns an empty set that calls end for each inbox that returns.
@@ -84,7 +102,7 @@ func (s *StrayPulls) Add(rest pullmsg.Rest) {
 		return
 	}
 	known := s.byReply[string(rest.Reply)].rest
-	s.watch(known.Join(rest), time.Time{}, strayTimeout)
+	s.watch(known.Join(rest), recentPull{}, strayTimeout)
 }
 
 // keep records the rest in a keep request to the consumer c. [JC-161]
@@ -98,7 +116,7 @@ func (s *StrayPulls) keep(c *Consumer, rest pullmsg.Rest) {
 	if rest.Subject != withDomain {
 		rest.Subject = own
 	}
-	s.watch(rest, time.Time{}, keepTimeout)
+	s.watch(rest, recentPull{}, keepTimeout)
 }
 
 func (p *waitingPull) rest(c *Consumer) pullmsg.Rest {
@@ -147,19 +165,19 @@ func (s *StrayPulls) WatchRecent() {
 			continue
 		}
 		known, ok := s.byReply[string(p.reply)]
-		if !ok || (!known.after.IsZero() && known.after.Before(p.arrivedAt)) {
-			s.watch(pullmsg.Rest{Reply: p.reply}, p.arrivedAt, recentTimeout)
+		if !ok || (known.recent.waitingPull != nil && known.recent.arrivedAt.Before(p.arrivedAt)) {
+			s.watch(pullmsg.Rest{Reply: p.reply}, p, recentTimeout)
 		}
 	}
 }
 
-func (s *StrayPulls) watch(rest pullmsg.Rest, after time.Time, timeout time.Duration) {
+func (s *StrayPulls) watch(rest pullmsg.Rest, recent recentPull, timeout time.Duration) {
 	if s.byReply == nil {
 		s.byReply = make(map[string]strayPull)
 	}
 	now := s.env.Clock.Real.Now()
 	if len(s.byReply) < maxStrays {
-		s.byReply[string(rest.Reply)] = strayPull{rest, now, timeout, after}
+		s.byReply[string(rest.Reply)] = strayPull{rest, now, timeout, recent}
 	}
 	s.env.Clock.Real.SetTimerIfEarlier(&s.timer, store.Later(now, strayInterval))
 }
@@ -185,8 +203,11 @@ func (s *StrayPulls) endReturned(now int64) {
 		switch {
 		case waited > p.timeout:
 			delete(s.byReply, reply)
-		case s.isSubscribed(reply, p.after):
+		case s.isSubscribed(reply, p.recent):
 			delete(s.byReply, reply)
+			if r := p.recent; r.mayBeIncomplete() {
+				p.rest = r.restAfterDisconnect(r.consumer)
+			}
 			p.rest.Request.Shorten(waited)
 			s.end(p.rest)
 		}
@@ -198,12 +219,12 @@ func (s *StrayPulls) endReturned(now int64) {
 	s.env.Clock.Real.SetTimer(&s.timer, store.Later(now, strayInterval))
 }
 
-func (s *StrayPulls) isSubscribed(reply string, after time.Time) bool {
-	if after.IsZero() {
+func (s *StrayPulls) isSubscribed(reply string, recent recentPull) bool {
+	if recent.waitingPull == nil {
 		return s.env.Account.HasInterest([]byte(reply))
 	}
 	return slices.ContainsFunc(s.env.Account.Sublist().MatchUncounted([]byte(reply)).Plain, func(sub *core.Subscription) bool {
-		return sub.Subject() == reply && sub.CreatedAt().After(after)
+		return recent.isInbox(sub.Subject()) && sub.CreatedAt().After(recent.arrivedAt)
 	})
 }
 
