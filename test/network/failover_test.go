@@ -547,6 +547,29 @@ func TestCompletePullWithoutExpiryMakesUpForLostDeliveries(t *testing.T) {
 	}
 }
 
+// The last message may reach the worker right after its reconnect, although the one before was lost. [JC-145]
+func TestPullCompletedAfterAReconnectMakesUpForLostDeliveries(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c := newCluster(t)
+		c.nodes[0].createQueue(object{"ack_wait": time.Hour})
+		publisher := c.nodes[2].newInbox()
+		pull := newInbox(t, c.nodes[1].client, "_INBOX.worker.*")
+		pull.subject = "_INBOX.worker.1"
+		pull.send(pullSubject, "2")
+		c.nodes[1].killDuring(func() {
+			publisher.send("s.a", "1")
+			time.Sleep(100 * time.Millisecond)
+		})
+		pull = newInbox(t, c.nodes[2].client, "_INBOX.worker.*")
+		publisher.send("s.a", "2")
+		if err := pull.expect("2", time.Second).AckSync(); err != nil {
+			t.Fatal(err)
+		}
+		publisher.send("s.a", "3").send("s.a", "4")
+		pull.expectOnly(3, 3)
+	})
+}
+
 // [JC-146]
 func TestHeartbeatShowsADeliveryThatWasLostWithTheLeader(t *testing.T) {
 	inBubble(t, func(t *testing.T) {

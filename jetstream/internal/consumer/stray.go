@@ -72,7 +72,7 @@ func (p recentPull) isEndless() bool {
 // mayBeIncomplete reports whether an endless pull is complete here, but its client may have missed deliveries.
 func (p recentPull) mayBeIncomplete() bool {
 	isComplete := p.isEndless() && p.msgsLeft == 0 && p.MaxBytes == 0
-	return isComplete && !p.consumer.closed && !p.isAcknowledged() && p.consumer.state.State().NumPending() > 0
+	return isComplete && !p.consumer.closed && p.consumer.state.State().NumPending() > 0
 }
 
 // isInbox reports whether a new subscription to subj shows that the pull's client has reconnected. A wildcard counts
