@@ -457,6 +457,55 @@ func TestPullOnAKilledLeaderEndsOnTime(t *testing.T) {
 	})
 }
 
+// The next leader is elected while the frozen server's route still shows interest in the inbox. [JC-145]
+func TestPullGoesOnWhenItsFrozenLeaderIsKilled(t *testing.T) {
+	for name, subscription := range map[string]string{"plain inbox": "_INBOX.worker.1", "wildcard": "_INBOX.worker.*"} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				c := newCluster(t)
+				c.nodes[0].createQueue(object{})
+				pull := newInbox(t, c.nodes[0].client, subscription)
+				pull.subject = "_INBOX.worker.1"
+				pull.send(pullSubject, "2")
+				time.Sleep(time.Second)
+				thaw := c.nodes[0].freeze()
+				time.Sleep(4 * time.Second)
+				c.nodes[0].kill()
+				thaw()
+				pull = newInbox(t, c.nodes[2].client, subscription)
+				time.Sleep(time.Second)
+				for _, body := range []string{"1", "2", "3"} {
+					c.nodes[2].newInbox().send("s.a", body).expect(`"seq":`+body, killLimit)
+				}
+				pull.expect("1", time.Second)
+				pull.expect("2", time.Second)
+				pull.expectNothing()
+			})
+		})
+	}
+}
+
+// The client's server renews the pull, so the followers' copy must not be added when the client moves. [JC-145]
+func TestRenewedPullDoesNotGrowWhenItsClientMoves(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c := newCluster(t)
+		c.nodes[0].createQueue(object{})
+		pull := c.nodes[1].newInbox().send(pullSubject, "2")
+		time.Sleep(time.Second)
+		c.nodes[0].kill()
+		c.nodes[2].newInbox().send("s.a", "1").expect(`"seq":1`, killLimit)
+		pull.expect("1", time.Second)
+		c.nodes[1].client.Close()
+		pull = newInbox(t, c.nodes[2].client, pull.subject)
+		time.Sleep(time.Second)
+		for _, body := range []string{"2", "3"} {
+			c.nodes[2].newInbox().send("s.a", body).expect(`"seq":`+body, killLimit)
+		}
+		pull.expect("2", time.Second)
+		pull.expectNothing()
+	})
+}
+
 // [JC-145]
 func TestPullIsEndedIfItsDeliveryWasLostWithTheClientsServer(t *testing.T) {
 	inBubble(t, func(t *testing.T) {

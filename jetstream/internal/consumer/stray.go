@@ -87,6 +87,16 @@ type strayPull struct {
 	since   int64        // on the timeline Real
 	timeout time.Duration
 	recent  recentPull // if set, only a subscription that was made after its arrival counts
+	sentAt  time.Time  // if set, the rest was sent then, and only a later subscription counts
+}
+
+// isNewInbox reports whether sub shows that the client has reconnected. Either recent or sentAt must be set.
+func (p strayPull) isNewInbox(sub *core.Subscription) bool {
+	if p.recent.waitingPull != nil {
+		return p.recent.isInbox(sub.Subject()) && sub.CreatedAt().After(p.recent.arrivedAt)
+	}
+	isInbox := sub.Subject() == string(p.rest.Reply) || sub.Subject() == pullmsg.WildcardInbox(p.rest.Reply)
+	return isInbox && sub.CreatedAt().After(p.sentAt)
 }
 
 // NewStrayPulls returns an empty set that calls end for each inbox that returns.
@@ -102,7 +112,16 @@ func (s *StrayPulls) Add(rest pullmsg.Rest) {
 		return
 	}
 	known := s.byReply[string(rest.Reply)].rest
-	s.watch(known.Join(rest), recentPull{}, strayTimeout)
+	s.watch(strayPull{rest: known.Join(rest), timeout: strayTimeout})
+}
+
+// AddSent records a rest that was sent to its inbox. The subscription may be that of a frozen server, so the rest is
+// sent again if the client subscribes elsewhere. A live server prevents that by taking the pull back to renew it.
+func (s *StrayPulls) AddSent(rest pullmsg.Rest) {
+	if s == nil {
+		return
+	}
+	s.watch(strayPull{rest: rest, timeout: strayTimeout, sentAt: time.Now()})
 }
 
 // keep records the rest in a keep request to the consumer c. [JC-161]
@@ -116,7 +135,7 @@ func (s *StrayPulls) keep(c *Consumer, rest pullmsg.Rest) {
 	if rest.Subject != withDomain {
 		rest.Subject = own
 	}
-	s.watch(rest, recentPull{}, keepTimeout)
+	s.watch(strayPull{rest: rest, timeout: keepTimeout})
 }
 
 func (p *waitingPull) rest(c *Consumer) pullmsg.Rest {
@@ -166,20 +185,20 @@ func (s *StrayPulls) WatchRecent() {
 		}
 		known, ok := s.byReply[string(p.reply)]
 		if !ok || (known.recent.waitingPull != nil && known.recent.arrivedAt.Before(p.arrivedAt)) {
-			s.watch(pullmsg.Rest{Reply: p.reply}, p, recentTimeout)
+			s.watch(strayPull{rest: pullmsg.Rest{Reply: p.reply}, timeout: recentTimeout, recent: p})
 		}
 	}
 }
 
-func (s *StrayPulls) watch(rest pullmsg.Rest, recent recentPull, timeout time.Duration) {
+func (s *StrayPulls) watch(p strayPull) {
 	if s.byReply == nil {
 		s.byReply = make(map[string]strayPull)
 	}
-	now := s.env.Clock.Real.Now()
+	p.since = s.env.Clock.Real.Now()
 	if len(s.byReply) < maxStrays {
-		s.byReply[string(rest.Reply)] = strayPull{rest, now, timeout, recent}
+		s.byReply[string(p.rest.Reply)] = p
 	}
-	s.env.Clock.Real.SetTimerIfEarlier(&s.timer, store.Later(now, strayInterval))
+	s.env.Clock.Real.SetTimerIfEarlier(&s.timer, store.Later(p.since, strayInterval))
 }
 
 // forget is called when the client's server has taken its pulls back.
@@ -203,7 +222,7 @@ func (s *StrayPulls) endReturned(now int64) {
 		switch {
 		case waited > p.timeout:
 			delete(s.byReply, reply)
-		case s.isSubscribed(reply, p.recent):
+		case s.hasReturned(p):
 			delete(s.byReply, reply)
 			if r := p.recent; r.mayBeIncomplete() {
 				p.rest = r.restAfterDisconnect(r.consumer)
@@ -219,13 +238,12 @@ func (s *StrayPulls) endReturned(now int64) {
 	s.env.Clock.Real.SetTimer(&s.timer, store.Later(now, strayInterval))
 }
 
-func (s *StrayPulls) isSubscribed(reply string, recent recentPull) bool {
-	if recent.waitingPull == nil {
-		return s.env.Account.HasInterest([]byte(reply))
+// hasReturned reports whether the client of p has subscribed to its inbox again.
+func (s *StrayPulls) hasReturned(p strayPull) bool {
+	if p.recent.waitingPull == nil && p.sentAt.IsZero() {
+		return s.env.Account.HasInterest(p.rest.Reply)
 	}
-	return slices.ContainsFunc(s.env.Account.Sublist().MatchUncounted([]byte(reply)).Plain, func(sub *core.Subscription) bool {
-		return recent.isInbox(sub.Subject()) && sub.CreatedAt().After(recent.arrivedAt)
-	})
+	return slices.ContainsFunc(s.env.Account.Sublist().MatchUncounted(p.rest.Reply).Plain, p.isNewInbox)
 }
 
 // TakePulls removes the waiting pull requests that have the reply subject of rest. It adds those from the client's

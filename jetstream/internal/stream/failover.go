@@ -36,10 +36,16 @@ func (s *Stream) WatchRecentPulls() {
 // ReportLostPull tells the client's server of a pull request that was waiting at an earlier leader, at once or when the
 // client has reconnected. [JC-145]
 func (s *Stream) ReportLostPull(rest pullmsg.Rest) {
-	switch {
-	case s.Env.Account.HasInterest(rest.Reply):
+	hasInterest := s.Env.Account.HasInterest(rest.Reply)
+	if hasInterest {
 		s.reportLostPull(rest)
-	case s.IsLeader():
+	}
+	if !s.IsLeader() {
+		return
+	}
+	if hasInterest {
+		s.consumerEnv.Strays.AddSent(rest)
+	} else {
 		s.consumerEnv.Strays.Add(rest)
 	}
 }
