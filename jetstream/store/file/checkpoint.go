@@ -205,6 +205,7 @@ func (s *Store) readCheckpoint(r *recoverer) error {
 		return fmt.Errorf("%w: it belongs to another stream", format.ErrCheckpoint)
 	}
 	s.streamID, s.subjects.Seed = stream, stream
+	s.checkpointBytes = size
 	v := &store.Varints{Rest: body}
 	s.decodeTotals(v)
 	table := decodeSegments(v)

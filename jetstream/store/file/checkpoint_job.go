@@ -22,7 +22,8 @@ type checkpointJob struct {
 
 	// Valid once the job is done.
 	err        error
-	numRemoved int // of the obsolete segments
+	size       int64 // of the file
+	numRemoved int   // of the obsolete segments
 }
 
 // prepareCheckpoint drafts the state, and returns the job that writes it. REQUIRES: wmu, nothing staged, no active
@@ -37,6 +38,7 @@ func (s *Store) prepareCheckpoint() *checkpointJob {
 		s.awaitIndexes() // recovery would have to rebuild them
 		var b []byte
 		b, j.err = format.SealCheckpoint(state, streamID, s.opt.Cipher, s.opt.Key)
+		j.size = int64(len(b))
 		if j.err == nil {
 			j.err = metafile.ReplaceFile(s.opt.FS, s.path(format.CheckpointName), b, true)
 		}
@@ -65,6 +67,7 @@ func (s *Store) recordCheckpoint(j *checkpointJob) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.checkpoint = j.at
+	s.checkpointBytes = j.size
 	s.loggedSinceCheckpoint -= j.loggedBytes
 	s.obsoleteSegs = slices.Delete(s.obsoleteSegs, 0, j.numRemoved)
 	return nil
@@ -78,29 +81,26 @@ func (s *Store) writeCheckpoint() error {
 }
 
 // checkpointBesideWriter writes a checkpoint, and stops the writer only to seal the active segment and to draft the
-// state. It returns the result of plan, which it calls at that moment with mu held for reading. Nothing is written
-// unless isDue returns true, which is called with wmu held. The error is ErrUncommitted if staged or uncommitted
-// changes prevent the checkpoint. REQUIRES: maintainMu.
-func (s *Store) checkpointBesideWriter(isDue func() (bool, error), plan func() []compactionInput) ([]compactionInput, error) {
+// state. At that moment it calls plan, with mu held for reading. Nothing is written unless isDue returns true, which is
+// called with wmu held. The error is ErrUncommitted if staged or uncommitted changes prevent the checkpoint. REQUIRES:
+// maintainMu.
+func (s *Store) checkpointBesideWriter(isDue func() (bool, error), plan func()) error {
 	if due, err := s.syncBeforeCheckpoint(isDue); !due {
-		return nil, err
+		return err
 	}
-	j, inputs, err := s.sealForCheckpoint(isDue, plan)
+	j, err := s.sealForCheckpoint(isDue, plan)
 	if errors.Is(err, store.ErrUncommitted) && s.opt.Drain != nil {
 		resume := s.opt.Drain()
-		j, inputs, err = s.sealForCheckpoint(isDue, plan)
+		j, err = s.sealForCheckpoint(isDue, plan)
 		resume()
 	}
 	if j == nil {
-		return nil, err
+		return err
 	}
 	j.run()
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if err := s.recordCheckpoint(j); err != nil {
-		return nil, err
-	}
-	return inputs, nil
+	return s.recordCheckpoint(j)
 }
 
 // syncBeforeCheckpoint reports whether a checkpoint is due, and if so leaves little for the seal to sync.
@@ -120,21 +120,20 @@ func (s *Store) syncBeforeCheckpoint(isDue func() (bool, error)) (bool, error) {
 
 // sealForCheckpoint is the part of checkpointBesideWriter for which the writer stops. The job is nil if no checkpoint
 // can be written.
-func (s *Store) sealForCheckpoint(isDue func() (bool, error), plan func() []compactionInput) (*checkpointJob, []compactionInput, error) {
+func (s *Store) sealForCheckpoint(isDue func() (bool, error), plan func()) (*checkpointJob, error) {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
 	if due, err := isDue(); !due {
-		return nil, nil, err
+		return nil, err
 	}
 	if s.hasUncommittedChanges() {
-		return nil, nil, store.ErrUncommitted
+		return nil, store.ErrUncommitted
 	}
 	if err := s.sealActiveSegment(); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	var inputs []compactionInput
-	s.withReadLock(func() { inputs = plan() })
-	return s.prepareCheckpoint(), inputs, nil
+	s.withReadLock(plan)
+	return s.prepareCheckpoint(), nil
 }
 
 // hasUncommittedChanges reports whether a checkpoint has to wait for a commit. It would include the uncommitted

@@ -2,7 +2,6 @@ package file
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"math"
 	"slices"
@@ -13,45 +12,6 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/metafile"
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
-
-// defaultMaintainBytes is the default limit on the bytes that one call of Maintain copies.
-const defaultMaintainBytes = 16 << 20
-
-// Maintain implements store.Stream.
-//
-// Recovery replays the removals that were logged after the checkpoint, and has to read each removed message to do so. A
-// compaction may therefore drop only messages that the checkpoint on disk already records as removed. For that reason
-// Maintain writes a checkpoint whenever it plans a compaction.
-func (s *Store) Maintain(budget int64) (bool, error) {
-	s.maintainMu.Lock()
-	defer s.maintainMu.Unlock()
-	if budget <= 0 {
-		budget = defaultMaintainBytes
-	}
-	s.releaseResourcesIfIdle()
-	s.releaseRetainedIfDiskFull()
-	s.maintainCalls++
-	if s.maintainCalls%repairRetryCalls == 0 {
-		s.mu.Lock()
-		s.lastRepairSegmentID = 0
-		s.mu.Unlock()
-	}
-	s.awaitIndexes()
-	run, err := s.checkpointBesideWriter(
-		func() (bool, error) { return s.isCheckpointDue(budget), nil },
-		func() []compactionInput { return s.planCompactionLocked(budget) },
-	)
-	if errors.Is(err, store.ErrUncommitted) {
-		return false, nil // the next call tries again
-	}
-	if err != nil || len(run) == 0 {
-		return false, err
-	}
-	if err := s.compact(run); err != nil {
-		return false, fmt.Errorf("compact segments %d to %d: %w", run[0].seg.id, run[len(run)-1].seg.header.Last, err)
-	}
-	return true, nil
-}
 
 // compactionInput is one segment to compact. It records which of the segment's messages had been removed at the latest
 // checkpoint.
@@ -71,50 +31,18 @@ func (e *compactionInput) isLive(seq uint64) bool {
 	return seq >= e.firstLiveSeq && !planned.isRemoved(seq)
 }
 
-// isCheckpointDue reports whether the log has grown enough for a checkpoint, or there is something to compact.
-// REQUIRES: wmu.
-func (s *Store) isCheckpointDue(budget int64) bool {
-	if s.closed || s.writeErr != nil || s.brokenErr.Load() != nil || s.stageErr != nil || len(s.unfinishedRollups) > 0 {
-		return false
-	}
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	waste := int64(0)
-	for _, g := range s.obsoleteSegs {
-		waste += g.end
-	}
-	hasGrown := s.loggedSinceCheckpoint >= s.opt.CheckpointBytes || waste >= s.opt.CheckpointBytes/8
-	return hasGrown || s.diskFull || len(s.chooseSegmentsToCompactLocked(budget)) > 0 || (s.isDiskFull() && s.hasGarbageLocked())
-}
-
-// planCompactionLocked returns the segments to compact once a checkpoint of the current state is on disk.
-func (s *Store) planCompactionLocked(budget int64) []compactionInput {
-	var plan []compactionInput
-	for _, g := range s.chooseSegmentsToCompactLocked(budget) {
-		plan = append(plan, compactionInput{
-			seg: g, removedBits: slices.Clone(g.removedBits), numErased: g.numErased, firstLiveSeq: s.firstLiveSeq, repair: g.damaged,
-			numLive: g.numLive, isSparse: g.isTracked && s.hasFewMessages(g) && !g.damaged && g.header.Last < s.consumerSnapshotSeg,
-		})
-	}
-	return plan
-}
-
 // maxMergedSeqSpan limits the range of sequences that a merged segment may cover, because a format.Position stores a
 // sequence as a 32-bit offset from the segment's base.
 const maxMergedSeqSpan = 1 << 30
 
-// chooseSegmentsToCompactLocked returns adjacent segments that are worth rewriting as one segment. Each of them is
-// small or at least half garbage. A damaged segment is chosen only if other replicas can repair it, and is then
-// returned alone. REQUIRES: wmu.
-func (s *Store) chooseSegmentsToCompactLocked(budget int64) []*segment {
-	if g := s.chooseSegmentToRepairLocked(); g != nil {
-		return []*segment{g}
-	}
+// chooseSegmentsToCompactLocked returns adjacent segments that are worth rewriting as one segment, from the index from
+// on. Each of them is small or at least half garbage. REQUIRES: wmu.
+func (s *Store) chooseSegmentsToCompactLocked(from int, budget int64) []*segment {
 	worth := func(g *segment) (garbage, size int64) {
 		size = g.end - format.DataStart
 		return size - g.liveBytes - g.overheadBytes, size
 	}
-	for i := 0; i < len(s.segs); i++ {
+	for i := from; i < len(s.segs); i++ {
 		var live, size int64
 		j := i
 		best := 0

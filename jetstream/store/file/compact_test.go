@@ -23,7 +23,7 @@ func TestCompactionLimitsMergedSeqSpan(t *testing.T) {
 	} {
 		s := &Store{opt: Options{SegmentBytes: 1 << 20}}
 		s.segs = x.segs
-		if run := s.chooseSegmentsToCompactLocked(math.MaxInt64); len(run) != x.want {
+		if run := s.chooseSegmentsToCompactLocked(0, math.MaxInt64); len(run) != x.want {
 			t.Errorf("%s: a run of %d segments, want %d", name, len(run), x.want)
 		}
 	}

@@ -369,7 +369,7 @@ func TestCheckpointThatHasPanickedIsNotTakenForDone(t *testing.T) {
 			s := openJobStore(t)
 			s.put(10)
 			before := s.checkpoint
-			j, _, err := s.sealForCheckpoint(func() (bool, error) { return true, nil }, func() []compactionInput { return nil })
+			j, err := s.sealForCheckpoint(func() (bool, error) { return true, nil }, func() {})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -148,7 +148,7 @@ func TestPurgeStepsAreBounded(t *testing.T) {
 // A checkpoint has the state of its position, although the stream changes before the subjects are encoded.
 func TestCheckpointEncodesSubjectsBesideWriter(t *testing.T) {
 	s := openGrownStore(t, Options{})
-	j, _, err := s.sealForCheckpoint(func() (bool, error) { return true, nil }, func() []compactionInput { return nil })
+	j, err := s.sealForCheckpoint(func() (bool, error) { return true, nil }, func() {})
 	s.must(err)
 	s.put(1600)
 	_, calls := s.countIndexReads(func() { s.must(s.SetLimits(store.Limits{MaxMsgs: grownMessages - 15_000})) })

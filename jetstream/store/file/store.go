@@ -81,8 +81,9 @@ type Store struct {
 
 	// fetch reads a message from another replica. It is nil if the stream is not replicated, and does not change once
 	// the store is in use.
-	fetch         func(seq uint64, into *store.Record) error
-	maintainCalls int // number of Maintain calls so far; guarded by maintainMu
+	fetch          func(seq uint64, into *store.Record) error
+	maintainCalls  int // number of Maintain calls so far; guarded by maintainMu
+	checkpointCall int // the last of them that has begun a checkpoint; guarded by maintainMu
 
 	loggedTotal       int64 // bytes logged since Open
 	loggedAtIdleCheck int64 // total bytes written to the log as of the last check for idleness
@@ -137,6 +138,7 @@ type state struct {
 	ageScanFrom           uint64      // sequence at which the search for messages older than max_age begins
 	checkpoint            logPosition // end of the log that the last checkpoint covers
 	loggedSinceCheckpoint int64       // bytes of log after the checkpoint
+	checkpointBytes       int64       // size of the last checkpoint that was written or read
 	obsoleteSegs          []*segment  // segments without live messages; the next checkpoint deletes them
 	maxInvalidSegmentID   uint64      // highest number of a segment with an invalid header; new segments are numbered above it
 	everUsed              bool        // set once the stream has stored a message or skipped a sequence

@@ -44,9 +44,10 @@ func (s *Store) SweepRemovedMessages(w *SweepProgress) (done bool, err error) {
 	defer s.maintainMu.Unlock()
 	// A compaction may drop only messages that the checkpoint records as removed. The checkpoint also deletes the
 	// obsolete segments.
-	plan, err := s.checkpointBesideWriter(
+	var plan []compactionInput
+	err = s.checkpointBesideWriter(
 		func() (bool, error) { return s.prepareSweep(w) },
-		func() []compactionInput { return s.planSweepLocked(w) },
+		func() { plan = s.planSweepLocked(w) },
 	)
 	if err != nil {
 		return false, err
