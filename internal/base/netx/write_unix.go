@@ -11,7 +11,7 @@ const canWrite = true
 // non-blocking mode.
 func write(fd uintptr, buf []byte) (int, error) {
 	for {
-		n, err := syscall.Write(int(fd), buf)
+		n, err := send(fd, buf)
 		switch err {
 		case nil:
 			return n, nil

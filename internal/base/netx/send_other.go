@@ -1,0 +1,9 @@
+//go:build unix && !(linux && (amd64 || arm64) && !race)
+
+package netx
+
+import "syscall"
+
+// send writes to a non-blocking socket. The race detector needs syscall.Write, from which it learns that a read from
+// the socket follows the write.
+func send(fd uintptr, buf []byte) (int, error) { return syscall.Write(int(fd), buf) }
