@@ -20,7 +20,7 @@ const defaultMaintainBytes = 16 << 20
 //
 // Recovery replays the removals that were logged after the checkpoint, and has to read each removed message to do so. A
 // compaction may therefore drop only messages that the checkpoint on disk already records as removed. For that reason
-// Maintain writes a checkpoint whenever it plans compactions.
+// Maintain writes a checkpoint whenever it plans compactions. Each call then runs one of them.
 func (s *Store) Maintain(budget int64) (bool, error) {
 	s.maintainMu.Lock()
 	defer s.maintainMu.Unlock()
@@ -36,39 +36,46 @@ func (s *Store) Maintain(budget int64) (bool, error) {
 		s.mu.Unlock()
 	}
 	s.awaitIndexes()
-	var isPostponed bool
-	var runs [][]compactionInput
-	err := s.checkpointBesideWriter(
-		func() (isDue bool, _ error) {
-			isDue, isPostponed = s.isCheckpointDue(budget)
-			return isDue, nil
-		},
-		func() {
-			runs = s.planCompactionsLocked(budget)
-			s.checkpointCall = s.maintainCalls
-		},
-	)
+	isPostponed, err := s.checkpointIfDue(budget)
 	if errors.Is(err, store.ErrUncommitted) {
 		return false, nil // the next call tries again
 	}
 	if err != nil {
 		return false, err
 	}
-	for _, run := range runs {
-		if !s.hasSegmentsOf(run) {
-			continue
-		}
-		if err := s.compact(run); err != nil {
-			return false, fmt.Errorf("compact segments %d to %d: %w", run[0].seg.id, run[len(run)-1].seg.header.Last, err)
-		}
+	run := s.takePlannedRun()
+	if run == nil {
+		return isPostponed, nil
 	}
-	return isPostponed || len(runs) > 0, nil
+	if err := s.compact(run); err != nil {
+		return false, fmt.Errorf("compact segments %d to %d: %w", run[0].seg.id, run[len(run)-1].seg.header.Last, err)
+	}
+	return true, nil
+}
+
+// checkpointIfDue writes a checkpoint if one is due. Once that is on disk, its plan replaces s.plannedRuns. REQUIRES:
+// maintainMu.
+func (s *Store) checkpointIfDue(budget int64) (isPostponed bool, err error) {
+	var isDue bool
+	var runs [][]compactionInput
+	err = s.checkpointBesideWriter(
+		func() (bool, error) {
+			isDue, isPostponed = s.isCheckpointDue(budget)
+			return isDue, nil
+		},
+		func() { runs = s.planCompactionsLocked(budget) },
+	)
+	if isDue && err == nil {
+		s.plannedRuns = runs
+		s.checkpointCall = s.maintainCalls
+	}
+	return isPostponed, err
 }
 
 // isCheckpointDue reports whether the log has grown enough for a checkpoint, or there is something to repair or to
 // free. A checkpoint that would only free space may be postponed, unless the disk is full. REQUIRES: maintainMu, wmu.
 func (s *Store) isCheckpointDue(budget int64) (isDue, isPostponed bool) {
-	if s.closed || s.writeErr != nil || s.brokenErr.Load() != nil || s.stageErr != nil || len(s.unfinishedRollups) > 0 {
+	if !s.isMaintainable() {
 		return false, false
 	}
 	s.mu.RLock()
@@ -126,10 +133,29 @@ func (s *Store) describeRunLocked(segs []*segment) (run []compactionInput) {
 	return run
 }
 
-// hasSegmentsOf reports whether a run is still part of the log. A limit or a reload may have dropped its segments since
-// it was planned. Segments are dropped from the front, so the first one tells.
-func (s *Store) hasSegmentsOf(run []compactionInput) bool {
+// takePlannedRun returns the next run to compact, or nil. It skips those whose segments have left the log or were found
+// damaged since the plan was made. REQUIRES: maintainMu.
+func (s *Store) takePlannedRun() []compactionInput {
+	if len(s.plannedRuns) == 0 {
+		return nil
+	}
+	s.wmu.Lock()
+	defer s.wmu.Unlock()
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return slices.Contains(s.segs, run[0].seg)
+	isStale := func(e compactionInput) bool { return e.seg.damaged != e.repair || !slices.Contains(s.segs, e.seg) }
+	for len(s.plannedRuns) > 0 && s.isMaintainable() {
+		run := s.plannedRuns[0]
+		s.plannedRuns = slices.Delete(s.plannedRuns, 0, 1)
+		if !slices.ContainsFunc(run, isStale) {
+			return run
+		}
+	}
+	return nil
+}
+
+// isMaintainable reports whether the files may be rewritten now. REQUIRES: wmu.
+func (s *Store) isMaintainable() bool {
+	hasFailed := s.writeErr != nil || s.brokenErr.Load() != nil || s.stageErr != nil
+	return !s.closed && !hasFailed && len(s.unfinishedRollups) == 0
 }

@@ -98,6 +98,9 @@ func TestCheckpointsOfManySubjectsAreRare(t *testing.T) {
 			for range calls {
 				x.put(s)
 				s.maintain()
+				if rng.IntN(40) == 0 {
+					s.checkAfterPowerLoss(rng)
+				}
 			}
 			if added := int64(before) * calls * keysPerCall / largeCheckpointKeys; s.checkpointed > added {
 				t.Errorf("%d bytes of messages have caused %d bytes of checkpoints", added, s.checkpointed)

@@ -81,9 +81,12 @@ type Store struct {
 
 	// fetch reads a message from another replica. It is nil if the stream is not replicated, and does not change once
 	// the store is in use.
-	fetch          func(seq uint64, into *store.Record) error
-	maintainCalls  int // number of Maintain calls so far; guarded by maintainMu
-	checkpointCall int // the last of them that has begun a checkpoint; guarded by maintainMu
+	fetch func(seq uint64, into *store.Record) error
+
+	// Guarded by maintainMu.
+	maintainCalls  int                 // number of Maintain calls so far
+	checkpointCall int                 // the last of them that has written a checkpoint
+	plannedRuns    [][]compactionInput // the compactions that this checkpoint allows, and that are yet to run
 
 	loggedTotal       int64 // bytes logged since Open
 	loggedAtIdleCheck int64 // total bytes written to the log as of the last check for idleness
