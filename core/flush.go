@@ -309,7 +309,7 @@ func (c *Conn) writeBlock(b []byte) (int, error) {
 }
 
 // mayRetryWrite reports whether a write that ended with err may be continued. Writes are never continued on a closing
-// connection. TLS and WebSocket transports cannot resume a write, so their next one fails with the same error.
+// connection. TLS cannot resume a write, so its next one fails with the same error.
 func (c *Conn) mayRetryWrite(err error) bool {
 	return c.tryWriter != nil && c.retriesWrites.Load() && c.drainDeadline.Load() == 0 && errors.Is(err, os.ErrDeadlineExceeded)
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"os"
 	"sync"
 	"time"
 
@@ -93,52 +94,58 @@ func (c *Conn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Write sends p in one or more messages. Only one goroutine may call it at a time. Responses to the peer's
-// control frames may be sent between the messages.
+// Write sends p in one or more messages. Only one goroutine may call it at a time. Responses to the peer's control
+// frames may be sent between the messages. After a timeout, the next write must begin with the unwritten bytes.
 func (c *Conn) Write(p []byte) (n int, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if err := c.finishFrameLocked(); err != nil {
-		return 0, err
-	}
-	n = min(c.out.numFramed, len(p))
-	c.out.numFramed -= n
-	p = p[n:]
-	for len(p) > 0 && err == nil {
-		part := p[:min(len(p), maxFramePayload)]
-		err = c.writeLocked(ws.OpBinary, part)
-		if err == nil {
-			n += len(part)
-			p = p[len(part):]
+	for n < len(p) && c.out.err == nil {
+		if c.out.numFramed == 0 {
+			if err := c.out.beginData(p[n:min(len(p), n+maxFramePayload)], c.deflate, c.mask); err != nil {
+				return n, err
+			}
+		}
+		sent := 0
+		if len(c.out.unsent) > 0 {
+			sent, err = c.Conn.Write(c.out.unsent)
+		}
+		n += c.out.advanceData(sent, len(p)-n)
+		if errors.Is(err, os.ErrDeadlineExceeded) {
+			return n, err
+		}
+		if err != nil {
+			return n, c.out.endFrame(err)
 		}
 	}
-	return n, err
+	return n, c.out.err
 }
 
-// TryWrite implements netx.TryWriter. It reports either all of p as written, or nothing. It sends nothing that needs
-// compression or several frames, because that would delay the caller.
+// TryWrite implements netx.TryWriter. It begins nothing that needs compression or several frames, because that would
+// delay the caller. The payload of a new frame counts as written only if the whole frame is sent.
 func (c *Conn) TryWrite(p []byte) (int, error) {
-	needsDeflate := c.deflate && len(p) >= minDeflateSize
-	if needsDeflate || len(p) > maxFramePayload || c.tryWriter == nil {
+	if c.tryWriter == nil || len(p) == 0 || !c.mu.TryLock() { // the response to a control frame may be blocked
 		return 0, nil
 	}
-	if !c.mu.TryLock() {
-		return 0, nil // the response to a control frame may be blocked
-	}
 	defer c.mu.Unlock()
-	if c.out.err != nil || c.out.numFramed > 0 {
+	if c.out.err != nil {
 		return 0, c.out.err
 	}
-	frame, err := c.out.buildFrame(ws.OpBinary, p, false, c.mask)
-	if err != nil {
-		return 0, c.out.endFrame(err)
+	isNew := c.out.numFramed == 0
+	if isNew {
+		needsDeflate := c.deflate && len(p) >= minDeflateSize
+		if needsDeflate || len(p) > maxFramePayload {
+			return 0, nil
+		}
+		if err := c.out.beginData(p, false, c.mask); err != nil {
+			return 0, err
+		}
 	}
-	n, err := c.tryWriter.TryWrite(frame)
-	if n < len(frame) {
-		c.out.unsent, c.out.numFramed = frame[n:], len(p)
+	sent, err := c.tryWriter.TryWrite(c.out.unsent)
+	if isNew && sent < len(c.out.unsent) {
+		c.out.unsent = c.out.unsent[sent:]
 		return 0, err
 	}
-	return len(p), c.out.endFrame(err)
+	return c.out.advanceData(sent, len(p)), err
 }
 
 // SetWriteDeadline sets the deadline for Write, including a call that is in progress. Responses to control frames
@@ -150,19 +157,19 @@ func (c *Conn) SetWriteDeadline(t time.Time) error {
 	return c.Conn.SetWriteDeadline(t)
 }
 
-// writeLocked sends one frame.
-func (c *Conn) writeLocked(op ws.OpCode, payload []byte) error {
+// writeControlLocked sends a control frame.
+func (c *Conn) writeControlLocked(op ws.OpCode, payload []byte) error {
 	if err := c.finishFrameLocked(); err != nil {
 		return err
 	}
-	frame, err := c.out.buildFrame(op, payload, c.deflate && op.IsData(), c.mask)
+	frame, err := c.out.buildFrame(op, payload, false, c.mask)
 	if err == nil {
 		_, err = c.Conn.Write(frame)
 	}
 	return c.out.endFrame(err)
 }
 
-// finishFrameLocked sends what TryWrite has left of a frame. It returns an error if no further frame can be sent.
+// finishFrameLocked sends the rest of a data frame. It returns an error if no further frame can be sent.
 func (c *Conn) finishFrameLocked() error {
 	if c.out.err != nil || len(c.out.unsent) == 0 {
 		return c.out.err
@@ -182,7 +189,7 @@ func (c *Conn) handleControl(op ws.OpCode, payload []byte) error {
 		if err := c.Conn.SetWriteDeadline(time.Now().Add(controlWriteTimeout)); err != nil {
 			return err
 		}
-		if err := c.writeLocked(ws.OpPong, payload); err != nil {
+		if err := c.writeControlLocked(ws.OpPong, payload); err != nil {
 			return err
 		}
 		c.deadlineMu.Lock()
@@ -245,7 +252,7 @@ func (c *Conn) sendClose(code ws.StatusCode, reason string) {
 	}
 	// Errors are ignored, because the connection is being closed anyway.
 	if c.Conn.SetWriteDeadline(time.Now().Add(controlWriteTimeout)) == nil {
-		_ = c.writeLocked(ws.OpClose, body[:min(len(body), ws.MaxControlFramePayloadSize)])
+		_ = c.writeControlLocked(ws.OpClose, body[:min(len(body), ws.MaxControlFramePayloadSize)])
 	}
 }
 

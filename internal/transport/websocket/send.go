@@ -19,8 +19,8 @@ const minDeflateSize = 64
 type sender struct {
 	frameBuf []byte // pooled buffer with the current frame
 	header   [ws.MaxHeaderSize]byte
-	unsent   []byte // the end of the current frame, if TryWrite could not send all of it
-	// numFramed is the number of bytes at the start of the next write that TryWrite has already put into a frame.
+	unsent   []byte // what the socket has yet to take of the current data frame
+	// numFramed is the number of bytes at the start of the next write that are in a frame already.
 	numFramed int
 	err       error // why nothing can be sent any more
 }
@@ -54,6 +54,31 @@ func (s *sender) buildFrame(op ws.OpCode, payload []byte, deflate, mask bool) ([
 		ws.Cipher(s.frameBuf[begin:], h.Mask, 0)
 	}
 	return s.frameBuf, nil
+}
+
+// beginData builds the data frame for payload, and leaves it in s.unsent.
+func (s *sender) beginData(payload []byte, deflate, mask bool) error {
+	frame, err := s.buildFrame(ws.OpBinary, payload, deflate, mask)
+	if err != nil {
+		return s.endFrame(err)
+	}
+	s.unsent, s.numFramed = frame, len(payload)
+	return nil
+}
+
+// advanceData records that the socket has taken n more bytes of the data frame. It returns how many bytes of the
+// payload thereby count as written, at most limit. A part of a frame counts too, because a peer that reads slowly has
+// not stopped. The payload's last byte is held back, so that the caller goes on until the frame is complete.
+func (s *sender) advanceData(n, limit int) (written int) {
+	s.unsent = s.unsent[n:]
+	if len(s.unsent) == 0 {
+		written = min(s.numFramed, limit)
+		_ = s.endFrame(nil) // it returns its argument
+	} else {
+		written = min(n, s.numFramed-1, limit)
+	}
+	s.numFramed -= written
+	return written
 }
 
 // endFrame frees the current frame, and returns err, the result of writing it. After an error, part of the frame may

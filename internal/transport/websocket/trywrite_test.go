@@ -2,6 +2,9 @@ package websocket
 
 import (
 	"bytes"
+	"errors"
+	"math/rand/v2"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -62,5 +65,42 @@ func TestTryWriteDoesNotCompress(t *testing.T) {
 	c, socket := newTightServerConn(1<<20, true, nil)
 	if n, err := c.TryWrite([]byte(strings.Repeat("x", minDeflateSize))); n != 0 || err != nil || socket.out.Len() > 0 {
 		t.Errorf("wrote %d, %v; sent %d bytes", n, err, socket.out.Len())
+	}
+}
+
+// slowConn is a tightConn whose blocking writes time out when it has no more room.
+type slowConn struct{ tightConn }
+
+func (f *slowConn) Write(p []byte) (int, error) {
+	n, _ := f.TryWrite(p)
+	if n < len(p) {
+		return n, os.ErrDeadlineExceeded
+	}
+	return n, nil
+}
+
+// A write that has timed out shows how far it has come, and either kind of write continues it.
+func TestWriteResumesAfterTimeout(t *testing.T) {
+	const step = 1000
+	text := make([]byte, 2*maxFramePayload+step/2)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(text) // it never fails
+	for _, deflate := range []bool{false, true} {
+		socket := &slowConn{tightConn{fakeConn: fakeConn{in: bytes.NewReader(nil)}}}
+		c := newConn(socket, connParams{side: ws.StateServerSide, masked: true, deflate: deflate, maxMessage: 1 << 20})
+		for rest, i := text, 0; len(rest) > 0; i++ {
+			socket.room = 0
+			if n, err := c.Write(rest); n != 0 || !errors.Is(err, os.ErrDeadlineExceeded) {
+				t.Fatalf("deflate %v: a full socket took %d bytes, %v", deflate, n, err)
+			}
+			socket.room = step
+			n, err := []func([]byte) (int, error){c.Write, c.TryWrite}[i%2](rest)
+			if n == 0 || (err != nil && !errors.Is(err, os.ErrDeadlineExceeded)) {
+				t.Fatalf("deflate %v: write %d took %d bytes, %v", deflate, i, n, err)
+			}
+			rest = rest[n:]
+		}
+		if got := strings.Join(describeServerFrames(t, socket.out.Bytes()), ""); got != string(text) {
+			t.Errorf("deflate %v: the frames have %d bytes, which differ from the %d that were written", deflate, len(got), len(text))
+		}
 	}
 }
