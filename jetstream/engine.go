@@ -395,7 +395,12 @@ func (e *Engine) maintainStreams(tick int) {
 	e.reserve.maintain()
 	e.updateDefaultMaxStore()
 	budget := stream.ScrubBytes
-	e.eachStream(func(s *stream.Stream) { budget -= s.RunMaintenance(tick, budget) })
+	var scratchBytes int64
+	e.eachStream(func(s *stream.Stream) {
+		budget -= s.RunMaintenance(tick, budget)
+		scratchBytes = max(scratchBytes, s.ScratchBytes()) // the streams are maintained one at a time
+	})
+	e.reserve.setScratchBytes(scratchBytes)
 	for _, acc := range e.accountsInUse() {
 		acc.streamEnv.ConsumerCleaner.DeleteUnused()
 	}

@@ -60,7 +60,7 @@ type diskReserve struct {
 	space          diskSpace
 
 	mu         sync.Mutex // held while the file is changed; guards the fields below
-	size       int64      // diskReserveOptions.Size, or 0 if the file at filePath was not created by midge
+	size       int64      // diskReserveOptions.Size and the scratch space, or 0 if the file is not midge's
 	extraBytes int64      // bytes reserved in addition to size, for the writes in flight on a busy server
 	isOwnFile  bool       // the file has been verified to be midge's reserve file
 
@@ -116,8 +116,38 @@ func (r *diskReserve) raiseTargetSize(written int64) bool {
 	extra := min(written, r.opt.FreeBytes()/maxReserveGrowth)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.extraBytes = min(max(r.extraBytes, extra), (maxReserveGrowth-1)*r.size)
+	r.extraBytes = min(max(r.extraBytes, extra), r.maxExtraBytes())
 	return r.size+r.extraBytes > r.fileBytes.Load()
+}
+
+func (r *diskReserve) maxExtraBytes() int64 { return (maxReserveGrowth - 1) * r.opt.Size }
+
+// setScratchBytes adds n bytes to the configured size of the reserve, in place of what the last call has added. A
+// large stream needs them in order to free space.
+func (r *diskReserve) setScratchBytes(n int64) {
+	if r.resize(n) {
+		r.fillReserveFile()
+	}
+}
+
+// resize sets r.size, and reports whether it has changed. It cuts off what the file no longer needs, including the
+// scratch space from before a restart.
+func (r *diskReserve) resize(scratchBytes int64) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.size == 0 {
+		return false
+	}
+	step := r.opt.Size // so that the file seldom changes
+	size := r.opt.Size + (scratchBytes+step-1)/step*step
+	if size == r.size && r.fileBytes.Load() <= size+r.maxExtraBytes() {
+		return false
+	}
+	r.size = size
+	if keep := size + r.extraBytes; r.fileBytes.Load() > keep {
+		r.truncateLocked(keep)
+	}
+	return true
 }
 
 // isReserveFileMissing reports whether the reserve's file does not exist yet.
@@ -161,7 +191,7 @@ func (r *diskReserve) fillReserveFileLocked() (err error) {
 	if err != nil {
 		return err
 	}
-	r.isOwnFile = r.isOwnFile || isReserveFile(f, size, r.size)
+	r.isOwnFile = r.isOwnFile || hasOnlyZeros(f, size)
 	if !r.isOwnFile {
 		r.opt.Log.Warnf("JetStream: %s is not midge's and is left alone, so no space is reserved for a full disk", r.filePath)
 		r.size = 0
@@ -178,23 +208,19 @@ func (r *diskReserve) fillReserveFileLocked() (err error) {
 	return err
 }
 
-// removeReserveFile removes a file if it is a reserve of reserveBytes, and reports whether it has done so.
+// removeReserveFile removes a file if it is an earlier version's reserve of reserveBytes, and reports whether it has
+// done so.
 func removeReserveFile(disk vfs.FS, name string, reserveBytes int64) bool {
 	f, err := disk.Open(name)
 	if err != nil {
 		return false
 	}
 	size, err := f.Size()
-	isReserve := err == nil && isReserveFile(f, size, reserveBytes)
+	isReserve := err == nil && size <= 2*maxReserveGrowth*reserveBytes && hasOnlyZeros(f, size)
 	return f.Close() == nil && isReserve && disk.Remove(name) == nil
 }
 
-// isReserveFile reports whether a file of the given size has only zeros, and no more than a reserve of reserveBytes can
-// have.
-func isReserveFile(f vfs.File, size, reserveBytes int64) bool {
-	if size > 2*maxReserveGrowth*reserveBytes {
-		return false
-	}
+func hasOnlyZeros(f vfs.File, size int64) bool {
 	b := make([]byte, min(size, reserveChunkBytes))
 	for off := int64(0); off < size; off += reserveChunkBytes {
 		n, err := f.ReadAt(b, off)
@@ -209,8 +235,8 @@ const (
 	// slackBytes is released in addition to the bytes that a write needs, to leave space for the file system's
 	// metadata.
 	slackBytes = 32 << 10
-	// maxSmallWriteBytes is the size of the largest write that may use the last quarter of the reserve. That quarter is
-	// kept for the small writes of purges, deletes, elections and restarts.
+	// maxSmallWriteBytes is the size of the largest write that may use the last quarter of the configured
+	// reserve. That quarter is kept for the small writes of purges, deletes, elections and restarts.
 	maxSmallWriteBytes = 64 << 10
 )
 
@@ -227,9 +253,14 @@ func (r *diskReserve) release(need int) bool {
 	r.extraBytes = 0
 	left := r.fileBytes.Load()
 	rest := max(left-int64(need)-slackBytes, 0)
-	if left == 0 || (need > maxSmallWriteBytes && rest < r.size/4) {
+	if left == 0 || (need > maxSmallWriteBytes && rest < r.opt.Size/4) {
 		return false
 	}
+	return r.truncateLocked(rest)
+}
+
+// truncateLocked shortens the reserve's file to at most rest bytes, and reports whether it succeeded.
+func (r *diskReserve) truncateLocked(rest int64) bool {
 	f, err := r.opt.FS.Open(r.filePath)
 	if err == nil {
 		err = errors.Join(f.Truncate(rest), f.Close())

@@ -3,6 +3,7 @@ package jetstream
 import (
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -152,4 +153,84 @@ func TestLastPerSubjectSkipsNoUnreadableMessage(t *testing.T) {
 	if got, err := b.fetch("S", "C", 2); err != nil || len(got) != 2 || got[0].payload != "a.2" || got[1].payload != "a.1" {
 		t.Errorf("with descriptors again: %+v, %v", got, err)
 	}
+}
+
+// A stream whose checkpoint is larger than the configured reserve frees space too, after another program has filled the
+// disk. The reserve shrinks again with the stream. [J-70]
+func TestFilteredPurgeOfManySubjectsClearsFullDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const reserveBytes, subjects, reserveFile = 1 << 20, 8000, "data/jetstream/$G/midge.state/reserve"
+		disk := vfs.NewMem()
+		used := func() (n int64) {
+			for _, name := range disk.Files() {
+				if f, err := disk.Open(name); err == nil {
+					size, _ := f.Size() // it cannot fail in memory
+					n += size
+				}
+			}
+			return n
+		}
+		limited := &limitedFS{FS: disk, used: used}
+		limited.capacity.Store(1 << 40)
+		b := startBench(t, limited, func(o *Options) { o.SyncAlways, o.ReserveBytes = false, reserveBytes })
+		must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a.>"}}))
+		put := func(i int) error {
+			_, err := b.put(fmt.Sprintf("a.%d.%0400d", min(i%4, 1), i), strings.Repeat("x", 2500))
+			return err
+		}
+		maintain := func(ticks time.Duration) {
+			time.Sleep(ticks * maintenanceTick) // fake time
+			synctest.Wait()
+		}
+		for i := range subjects {
+			must(t, put(i))
+		}
+		maintain(2)
+		limited.capacity.Store(used())
+		for i := subjects; apiErrorCode(put(i)) != 10023; i++ {
+			if i > 2*subjects {
+				t.Fatal("the full disk refuses nothing")
+			}
+		}
+		must(t, b.requestAPI("STREAM.PURGE.S", map[string]any{"filter": "a.1.>"}, nil))
+		maintain(10)
+		if err := put(0); err != nil {
+			t.Fatalf("after the purge: %v\n%s", err, b.logged)
+		}
+		must(t, b.requestAPI("STREAM.DELETE.S", nil, nil))
+		maintain(2)
+		if size := len(disk.Bytes(reserveFile)); size != reserveBytes {
+			t.Errorf("the reserve has %d bytes without a stream", size)
+		}
+	})
+}
+
+// limitedFS refuses a write that would take more than its capacity.
+type limitedFS struct {
+	vfs.FS
+	used     func() int64
+	capacity atomic.Int64
+}
+
+type limitedFile struct {
+	vfs.File
+	fs *limitedFS
+}
+
+func (d *limitedFS) Create(name string) (vfs.File, error) { return d.wrap(d.FS.Create(name)) }
+func (d *limitedFS) Open(name string) (vfs.File, error)   { return d.wrap(d.FS.Open(name)) }
+
+func (d *limitedFS) wrap(f vfs.File, err error) (vfs.File, error) {
+	if err != nil {
+		return nil, err
+	}
+	return limitedFile{f, d}, nil
+}
+
+func (f limitedFile) WriteAt(p []byte, off int64) (int, error) {
+	size, _ := f.Size() // it cannot fail in memory
+	if growth := off + int64(len(p)) - size; growth > 0 && f.fs.used()+growth > f.fs.capacity.Load() {
+		return 0, vfs.ErrNoSpace
+	}
+	return f.File.WriteAt(p, off)
 }

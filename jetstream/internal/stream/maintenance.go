@@ -18,7 +18,8 @@ type maintenanceState struct {
 	numLostReported int       // number of lost messages already reported
 	lossSeenAt      time.Time // when unreported lost messages were first noticed; repairTimeout counts from then
 	erasures        erasureState
-	hasSavedIDs     bool // a save of the message ids has been requested
+	hasSavedIDs     bool  // a save of the message ids has been requested
+	scratchBytes    int64 // see ScratchBytes
 }
 
 // RunMaintenance does the stream's background work for one maintenance tick, if any is due. It reads up to about
@@ -30,6 +31,9 @@ func (s *Stream) RunMaintenance(tick, scrubBytes int) (read int) {
 	}
 	s.MaintainStore()
 	s.continueErasureSweep()
+	if f := s.FileStore(); f != nil {
+		c.scratchBytes = f.ScratchBytes()
+	}
 	if s.Dir != "" && s.readOnlyErr.Load() == nil {
 		var err error
 		read, err = c.scrub.scrubNextMessages(s.Messages, scrubBytes)
@@ -41,6 +45,10 @@ func (s *Stream) RunMaintenance(tick, scrubBytes int) (read int) {
 	s.logLostMessages()
 	return read
 }
+
+// ScratchBytes returns what file.Store.ScratchBytes has returned in the last maintenance. Only the goroutine that calls
+// RunMaintenance may call it.
+func (s *Stream) ScratchBytes() int64 { return s.maintenance.scratchBytes }
 
 // repairTimeout is how long a replica waits for its damaged messages to be repaired from other replicas before it
 // reports them as lost.

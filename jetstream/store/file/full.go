@@ -11,6 +11,26 @@ import (
 // checkpoint to reclaim it.
 const minGarbageBytes = 32 << 10
 
+const (
+	// maxSubjectOverhead is about the most that a checkpoint takes for a subject besides its name, in bytes.
+	maxSubjectOverhead = 14
+	// A store is small while it has fewer than minLargeSegments, and its checkpoint is below that share of a segment.
+	minLargeSegments = 8
+)
+
+// ScratchBytes estimates the disk space that the store needs before it can free any: it has to write another checkpoint
+// and compact a segment. The result is 0 for a small store, which should not make a small disk smaller. [J-70]
+func (s *Store) ScratchBytes() int64 {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	subjectBytes := int64(s.subjects.NumLive()) * int64(s.subjects.MeanNameBytes()+maxSubjectOverhead)
+	size := max(subjectBytes, s.checkpointBytes)
+	if len(s.segs) < minLargeSegments && size < s.opt.SegmentBytes/minLargeSegments {
+		return 0
+	}
+	return size + s.opt.SegmentBytes
+}
+
 // isDiskFull reports whether the disk is short of space. REQUIRES: wmu.
 func (s *Store) isDiskFull() bool { return s.diskFull || (s.opt.DiskFull != nil && s.opt.DiskFull()) }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// largeCheckpointKeys keys make a checkpoint of about 500 KB, which is large beside the options of a largeCheckpointStore.
+// largeCheckpointKeys keys make a checkpoint of about 500 KB, or 15 segments of a largeCheckpointStore.
 const largeCheckpointKeys = 20_000
 
 // largeCheckpointStore counts the bytes of the checkpoints that it writes.

@@ -111,8 +111,8 @@ type Options struct {
 	// stream are served from there. The default is 1 MiB.
 	TailBytes int
 	// CheckpointBytes is how far the log may grow past the checkpoint before Maintain writes a new checkpoint. It
-	// limits how much a restart after a crash has to read. The default is 64 MiB. It is multiplied for a checkpoint that is
-	// as large as several segments. [J-74]
+	// limits how much a restart after a crash has to read. The default is 64 MiB. It is multiplied for a checkpoint
+	// that is as large as several segments. [J-74]
 	CheckpointBytes int64
 }
 

@@ -88,6 +88,15 @@ func (p *page) name(e *Entry) []byte { return p.names[e.nameOffset : e.nameOffse
 // NumLive returns the number of subjects with at least one message.
 func (t *Table) NumLive() int { return t.numLive }
 
+// MeanNameBytes returns the mean length of the subjects, rounded up.
+func (t *Table) MeanNameBytes() int {
+	var total int64
+	for i := range t.pages {
+		total += int64(len(t.pages[i].names))
+	}
+	return int(total/int64(max(t.numIDs, 1))) + 1
+}
+
 // Len returns the number of assigned IDs. Every valid ID is less than Len.
 func (t *Table) Len() int { return t.numIDs }
 
