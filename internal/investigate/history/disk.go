@@ -1,6 +1,8 @@
 package history
 
 import (
+	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"sync/atomic"
@@ -214,18 +216,19 @@ func (d *Disk) open() error {
 
 // write stores items in batches.
 func (d *Disk) write(items []*drops.Item) {
-	var batch []byte
+	var batch bytes.Buffer
+	lines := json.NewEncoder(&batch)
 	for len(items) > 0 {
-		n := 0
-		for batch = batch[:0]; n < len(items) && len(batch) < d.batchBytes(); n++ {
-			batch = append(append(batch, encode(items[n])...), '\n')
+		n, size := 0, d.batchBytes()
+		for batch.Reset(); n < len(items) && batch.Len() < size; n++ {
+			_ = lines.Encode(items[n]) // an item always encodes, and a Buffer takes everything
 		}
-		if !d.writeBatch(batchSubject, batch) {
+		if !d.writeBatch(batchSubject, batch.Bytes()) {
 			drops.CountUnwritten(items...)
 			return
 		}
 		items = items[n:]
-		d.sampleIfDue(len(batch))
+		d.sampleIfDue(batch.Len())
 		if d.unmaintained >= d.opts.Store.SegmentBytes {
 			d.keepUp()
 		}
