@@ -94,6 +94,9 @@ func ChooseLater(a, b *Subscriber) *Subscriber {
 // subscriber. Inboxes, and the subjects of the servers, are not. Nor is a subscription to everything, unless that has
 // been too much for its client.
 func IsMeant(pattern string, why Closing) bool {
+	if hasInboxPrefix([]byte(pattern)) { // the most common case by far
+		return false
+	}
 	if strings.Trim(pattern, "*>.") == "" {
 		return why == ClosedSlow
 	}

@@ -58,12 +58,15 @@ func classifySubscriberClosing(c *core.Conn) drops.Closing {
 
 // NoteUnsubscribe implements core.Witness.
 func (Witness) NoteUnsubscribe(sub *core.Subscription) {
-	acc := sub.Account()
-	budget := &stateOf(acc).unsubscribeBudget
-	if !budget.HasRoom(mono.Now(), unsubscribeLimit) || !drops.IsMeant(sub.Subject(), drops.Unsubscribed) {
+	if !drops.IsMeant(sub.Subject(), drops.Unsubscribed) {
 		return
 	}
-	budget.Add(mono.Now(), unsubscribeLimit.Interval)
+	acc, now := sub.Account(), mono.Now()
+	budget := &stateOf(acc).unsubscribeBudget
+	if !budget.HasRoom(now, unsubscribeLimit) {
+		return
+	}
+	budget.Add(now, unsubscribeLimit.Interval)
 	s := drops.Subscriber{Party: *sub.Conn().DescribeForDrop(), Time: time.Now().UTC(), Why: drops.Unsubscribed}
 	acc.Broker().History().KeepSubscriber(acc.Name(), s, []string{sub.Subject()})
 }
