@@ -19,7 +19,9 @@ const (
 )
 
 // ScratchBytes estimates the disk space that the store needs before it can free any: it has to write another checkpoint
-// and compact a segment. The result is 0 for a small store, which should not make a small disk smaller. [J-70]
+// and compact a segment. That includes the growth of the checkpoint, which the next one takes for good, because it may
+// be written before anything is removed. The result is 0 for a small store, which should not make a small disk
+// smaller. [J-70]
 func (s *Store) ScratchBytes() int64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -28,7 +30,8 @@ func (s *Store) ScratchBytes() int64 {
 	if len(s.segs) < minLargeSegments && size < s.opt.SegmentBytes/minLargeSegments {
 		return 0
 	}
-	return size + s.opt.SegmentBytes
+	growth := size - s.checkpointBytes
+	return growth + size + s.opt.SegmentBytes
 }
 
 // isDiskFull reports whether the disk is short of space. REQUIRES: wmu.

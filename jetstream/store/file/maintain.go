@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
 // defaultMaintainBytes is the default limit on the bytes that one compaction copies.
@@ -67,9 +68,22 @@ func (s *Store) checkpointIfDue(budget int64) (isPostponed bool, err error) {
 	)
 	if isDue && err == nil {
 		s.plannedRuns = runs
+		s.retry = checkpointRetry{}
 		s.checkpointCall = s.maintainCalls
 	}
+	if vfs.IsNoSpace(err) {
+		s.withReadLock(func() {
+			s.retry = checkpointRetry{s.maintainCalls + s.countCallsPerCheckpointLocked(), s.totals.Messages}
+		})
+	}
 	return isPostponed, err
+}
+
+// checkpointRetry says when a checkpoint that has not fit on the disk is tried again. Each attempt uses up the free
+// space for a moment.
+type checkpointRetry struct {
+	call        int    // at this call of Maintain
+	numMessages uint64 // or once the store has fewer messages than this
 }
 
 // isCheckpointDue reports whether the log has grown enough for a checkpoint, or there is something to repair or to
@@ -80,6 +94,9 @@ func (s *Store) isCheckpointDue(budget int64) (isDue, isPostponed bool) {
 	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
+	if s.maintainCalls < s.retry.call && s.totals.Messages >= s.retry.numMessages {
+		return false, true
+	}
 	numCalls := s.countCallsPerCheckpointLocked()
 	// With the default options, the log may grow by about four times the size of a large checkpoint.
 	hasGrown := s.loggedSinceCheckpoint/int64(max(numCalls/2, 1)) >= s.opt.CheckpointBytes

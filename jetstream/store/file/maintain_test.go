@@ -1,6 +1,7 @@
 package file
 
 import (
+	"errors"
 	"math/rand/v2"
 	"strings"
 	"testing"
@@ -22,11 +23,17 @@ type largeCheckpointStore struct {
 	isFull       bool
 	checkpointed int64
 	numKeysPut   int
+	hasNoSpace   bool // for a checkpoint
+	numRefused   int  // checkpoints
 }
 
 func openLargeCheckpointStore(t *testing.T, limits store.Limits) *largeCheckpointStore {
 	s := &largeCheckpointStore{t: t, disk: vfs.NewMem()}
 	faults := &vfs.Faults{FS: s.disk, Hook: func(_ int, op vfs.Op, name string) error {
+		if op == vfs.OpCreate && s.hasNoSpace && strings.Contains(name, format.CheckpointName) {
+			s.numRefused++
+			return vfs.ErrNoSpace
+		}
 		if op == vfs.OpRename && strings.Contains(name, format.CheckpointName) {
 			s.checkpointed += int64(len(s.disk.Bytes("x/" + format.CheckpointName + format.TempSuffix)))
 		}
@@ -151,5 +158,40 @@ func TestPostponedCheckpointFreesSpace(t *testing.T) {
 		if after := s.sumSegmentBytes(); after > before+before/20 {
 			t.Errorf("disk full: %v; the segments have grown from %d to %d bytes", isFull, before, after)
 		}
+	}
+}
+
+// A large checkpoint that does not fit is not written again in each call, but at once after a purge. [J-70]
+func TestCheckpointThatDoesNotFitIsRetriedRarely(t *testing.T) {
+	s := openLargeCheckpointStore(t, store.Limits{MaxMsgs: largeCheckpointKeys})
+	s.putInTurn(largeCheckpointKeys / 4)
+	s.isFull, s.hasNoSpace = true, true
+	for range 20 {
+		if more, err := s.Maintain(0); !more && !errors.Is(err, store.ErrFull) {
+			t.Fatalf("Maintain asks for no further call: %v", err)
+		}
+	}
+	if s.numRefused != 2 {
+		t.Errorf("20 calls have made %d attempts, want 2", s.numRefused)
+	}
+	s.hasNoSpace = false
+	_, err := s.Purge(store.Purge{Keep: largeCheckpointKeys / 2})
+	if err = errors.Join(err, s.Commit(0)); err != nil {
+		t.Fatal(err)
+	}
+	if s.maintain(); s.checkpointed == 0 {
+		t.Error("no checkpoint follows the purge")
+	}
+}
+
+// The scratch space covers both the checkpoint that lists new subjects and its successor. [J-70]
+func TestScratchSpaceCoversGrowthOfCheckpoint(t *testing.T) {
+	s := openLargeCheckpointStore(t, store.Limits{})
+	old := s.checkpointBytes
+	putKeys(t, s.Store, 3*largeCheckpointKeys, func(i int) int { return largeCheckpointKeys + i })
+	scratch := s.ScratchBytes()
+	s.maintain()
+	if need := 2*s.checkpointBytes - old; s.checkpointBytes < 3*old || scratch < need {
+		t.Errorf("%d bytes are reserved for a checkpoint that grows from %d to %d bytes", scratch, old, s.checkpointBytes)
 	}
 }

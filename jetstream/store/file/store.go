@@ -84,8 +84,9 @@ type Store struct {
 	fetch func(seq uint64, into *store.Record) error
 
 	// Guarded by maintainMu.
-	maintainCalls  int                 // number of Maintain calls so far
-	checkpointCall int                 // the last of them that has written a checkpoint
+	maintainCalls  int // number of Maintain calls so far
+	checkpointCall int // the last of them that has written a checkpoint
+	retry          checkpointRetry
 	plannedRuns    [][]compactionInput // the compactions that this checkpoint allows, and that are yet to run
 
 	loggedTotal       int64 // bytes logged since Open
