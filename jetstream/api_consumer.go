@@ -111,7 +111,7 @@ func (acc *account) createConsumer(s *stream.Stream, q *api.ConsumerCall, prepar
 	if q.Action == api.UpdateOnly {
 		return nil, api.ErrConsumerDoesNotExist
 	}
-	if r := acc.engine.reserve; s.Dir != "" && r.isFull() && !r.claimSpace(newConsumerBytes) {
+	if r := acc.engine.reserve; s.Dir != "" && r.isFull() && !r.claimSpace(newConsumerBytes, 0) {
 		return nil, api.ErrInsufficientResources
 	}
 	if err := cmp.Or(acc.checkCanAddConsumer(s, q.Name, cfg), checkUniqueOnWorkQueue(s, nil, cfg)); err != nil {

@@ -21,7 +21,7 @@ func (e *Engine) newCatalogServer() *catalog.Server {
 		All:   func() []*catalog.Catalog { return catalogsOf(e.accountList()) },
 		InUse: func() []*catalog.Catalog { return catalogsOf(e.accountsInUse()) },
 		Find:  e.findCatalog, LoadAccount: o.LoadAccount, WhileDisabled: e.runWhileDisabled, IsRunning: e.isStarted,
-		CheckSpace: e.checkSpaceForStream, HasSpace: e.reserve.claimSpace, OnOpened: e.handleStreamOpened,
+		CheckSpace: e.checkSpaceForStream, HasSpace: e.reserve.claimSpaceForMessages, OnOpened: e.handleStreamOpened,
 	})
 }
 
@@ -51,7 +51,7 @@ func (e *Engine) runWhileDisabled(account string, f func()) {
 // checkSpaceForStream implements catalog.Options.CheckSpace. A replica may use the reserve, because its stream needs it
 // for a majority.
 func (e *Engine) checkSpaceForStream(isReplica bool) error {
-	if !e.reserve.isFull() || (isReplica && e.reserve.claimSpace(newReplicaBytes)) {
+	if !e.reserve.isFull() || (isReplica && e.reserve.claimSpace(newReplicaBytes, 0)) {
 		return nil
 	}
 	return errDiskFull

@@ -125,6 +125,7 @@ func (r *diskReserve) maxExtraBytes() int64 { return (maxReserveGrowth - 1) * r.
 // setScratchBytes adds n bytes to the configured size of the reserve, in place of what the last call has added. A
 // large stream needs them in order to free space.
 func (r *diskReserve) setScratchBytes(n int64) {
+	r.space.scratchBytes.Store(n)
 	if r.resize(n) {
 		r.fillReserveFile()
 	}

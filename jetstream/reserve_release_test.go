@@ -64,8 +64,26 @@ func TestHeadroom(t *testing.T) {
 	if r.admitBytes(1) || changes != 1 {
 		t.Errorf("a message is admitted with less than an eighth free, after %d changes", changes)
 	}
-	if !r.claimSpace(5<<20) || r.claimSpace(1<<20) {
+	if !r.claimSpaceForMessages(5<<20) || r.claimSpaceForMessages(1<<20) {
 		t.Error("want space for 5 MB twice, and no more")
+	}
+}
+
+// A follower on a full disk takes no messages into the space that it needs to apply a purge. A consumer, which can
+// empty a work queue, is still created. [J-70]
+func TestMessagesLeaveScratchSpace(t *testing.T) {
+	mem := vfs.NewMem()
+	must(t, mem.MkdirAll("data"))
+	r := newDiskReserve(diskReserveOptions{
+		FS: mem, Dir: "data", Size: 4 << 20, Log: new(testutil.Log),
+		FreeBytes: func() int64 { return 0 }, UsedBytes: func() int64 { return 80 << 20 },
+	})
+	r.setScratchBytes(8 << 20)
+	if !r.claimSpaceForMessages(1<<20) || r.claimSpaceForMessages(1) {
+		t.Error("want space for 1 MB of messages twice, and no more")
+	}
+	if !r.claimSpace(newConsumerBytes, 0) {
+		t.Error("a consumer is refused")
 	}
 }
 
@@ -82,7 +100,7 @@ func TestClaimOutlastsTheJournalsWrites(t *testing.T) {
 	journal, err := r.wrapFS().Create("data/journal")
 	must(t, err)
 	var numAccepted int64
-	for ; r.claimSpace(entryBytes); numAccepted++ {
+	for ; r.claimSpaceForMessages(entryBytes); numAccepted++ {
 		for range 2 {
 			_, err := journal.WriteAt(make([]byte, entryBytes), numAccepted*entryBytes)
 			must(t, err)

@@ -26,10 +26,12 @@ const (
 // diskSpace is the result of the last check of the free space.
 type diskSpace struct {
 	full atomic.Bool
-	// spareBytes is the space available for messages. It is the free disk space plus part of the reserve file, which
-	// may shrink to half of its configured Size for this purpose.
+	// spareBytes is the space that can be claimed. It is the free disk space plus part of the reserve file, which may
+	// shrink to half of its configured Size for this purpose.
 	spareBytes atomic.Int64
-	nextCheck  atomic.Int64 // value of diskReserve.writtenBytes at which the next check is due
+	// scratchBytes is the space that a stream needs in order to free any. Messages may not take it.
+	scratchBytes atomic.Int64
+	nextCheck    atomic.Int64 // value of diskReserve.writtenBytes at which the next check is due
 
 	mu              sync.Mutex // held during a check; guards the fields below
 	claimedBytes    int64      // bytes that claimSpace has set aside for writes that have not happened yet
@@ -48,17 +50,30 @@ func (r *diskReserve) admitBytes(size int64) bool {
 		return !s.full.Load()
 	}
 	r.checkSpaceIfDue(size)
-	if 2*size > s.spareBytes.Load() {
+	if 2*size > s.spareBytes.Load()-s.scratchBytes.Load() {
 		r.markFullFor(1)
 	}
 	return !s.full.Load()
 }
 
+// claimSpaceForMessages is claimSpace for the entries that a leader has already accepted, so it is more lenient than
+// admitBytes. It leaves the scratch space, without which a purge could not help this replica to catch up.
+func (r *diskReserve) claimSpaceForMessages(size int) bool {
+	return r.claimSpace(size, r.space.scratchBytes.Load())
+}
+
+// protectScratchBytes keeps messages out of at least n bytes, until the next call of setScratchBytes. A replica that
+// catches up after a restart would otherwise take them before its first maintenance.
+func (r *diskReserve) protectScratchBytes(n int64) {
+	r.space.mu.Lock()
+	defer r.space.mu.Unlock()
+	r.space.scratchBytes.Store(max(r.space.scratchBytes.Load(), n))
+}
+
 // claimSpace reserves the disk space to write size bytes twice: to the journal (the Raft log) and to a store. It
-// returns false if there is not enough space. It is used for entries that a leader has already accepted, so it is more
-// lenient than admitBytes. It counts part of the reserve file as free space, and may succeed even while isFull is
-// true.
-func (r *diskReserve) claimSpace(size int) bool {
+// returns false if fewer than keepBytes would be left. It counts part of the reserve file as free space, and may
+// succeed even while isFull is true.
+func (r *diskReserve) claimSpace(size int, keepBytes int64) bool {
 	s, need := &r.space, 2*int64(size)
 	s.mu.Lock()
 	allocated := r.allocatedBytes.Load()
@@ -66,7 +81,7 @@ func (r *diskReserve) claimSpace(size int) bool {
 	promised := s.claimedBytes + need
 	s.mu.Unlock()
 	r.checkSpaceIfDue(promised)
-	if promised > s.spareBytes.Load() {
+	if promised > s.spareBytes.Load()-keepBytes {
 		r.markFullFor(fullSecondsAfterRefusal)
 		return false
 	}

@@ -172,7 +172,8 @@ func TestFilteredPurgeOfManySubjectsClearsFullDisk(t *testing.T) {
 		}
 		limited := &limitedFS{FS: disk, used: used}
 		limited.capacity.Store(1 << 40)
-		b := startBench(t, limited, func(o *Options) { o.SyncAlways, o.ReserveBytes = false, reserveBytes })
+		options := func(o *Options) { o.SyncAlways, o.ReserveBytes = false, reserveBytes }
+		b := startBench(t, limited, options)
 		must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a.>"}}))
 		put := func(i int) error {
 			_, err := b.put(fmt.Sprintf("a.%d.%0400d", min(i%4, 1), i), strings.Repeat("x", 2500))
@@ -184,6 +185,12 @@ func TestFilteredPurgeOfManySubjectsClearsFullDisk(t *testing.T) {
 		}
 		for i := range subjects {
 			must(t, put(i))
+		}
+		b.stop()
+		b = startBench(t, limited, options)
+		synctest.Wait()
+		if n := b.engine.reserve.space.scratchBytes.Load(); n < subjects*400 {
+			t.Errorf("after a restart, messages leave %d bytes for a checkpoint", n)
 		}
 		maintain(2)
 		limited.capacity.Store(used())
