@@ -164,11 +164,11 @@ func (acc *account) publishQuorumLost(rep *replica.Replica) {
 }
 
 // warnQuorumLost logs a warning that explains how to recover a stream without a leader. It logs once per loss of
-// quorum.
+// quorum. A replica that has failed knows nothing of its group, so it leaves that to its successor.
 func (acc *account) warnQuorumLost(rep *replica.Replica) {
 	ce, name := acc.engine.cluster.Load(), rep.Stream.Name
 	a, st := ce.assignments.GetLive(acc.name, name), ce.node.State()
-	if a == nil || !rep.IsNewlyLeaderless() {
+	if a == nil || rep.FailedAt() != nil || !rep.IsNewlyLeaderless() {
 		return
 	}
 	missing := slices.DeleteFunc(slices.Clone(a.Members), st.IsPresent)

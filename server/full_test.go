@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -320,6 +321,31 @@ func TestOneDiskOfThreeIsFull(t *testing.T) {
 		c.volumes[full].fill()
 		c.publishWithRetry("BIG", 800) // about 400 may still fit in preallocated space and in space that the journal releases
 		c.awaitHealth(full, http.StatusServiceUnavailable, jetstream.DiskFullRemedy)
+		c.await("purge", c.purge)
+		c.awaitRecovery()
+	})
+}
+
+// A leader whose only follower is full and behind cannot commit a purge, and reopens its replica. Its log does not then
+// claim that it lacks the data. The stream recovers with the third server. [J-70]
+func TestFullFollowerBesideStoppedServer(t *testing.T) {
+	withVolumeCluster(t, 3, 1<<30, func(t *testing.T, c *volumeCluster) {
+		c.publishWithRetry("BIG", 200)
+		leader := c.findLeader()
+		followers := slices.Delete([]int{0, 1, 2}, leader, leader+1)
+		full, stopped := followers[0], followers[1] // the client's server, N0, stays
+		c.volumes[full].fill()
+		c.publishWithRetry("BIG", 800)
+		c.awaitHealth(full, http.StatusServiceUnavailable, jetstream.DiskFullRemedy)
+		c.servers[stopped].Shutdown()
+		if err := c.purge(t.Context()); err == nil {
+			t.Fatal("a purge is confirmed that only the leader has")
+		}
+		<-time.After(time.Minute) // fake time
+		if log := c.logs[leader].String(); !strings.Contains(log, "reopening it") || strings.Contains(log, "no replica of it yet") {
+			t.Error("the leader's log does not say what has happened")
+		}
+		c.start(stopped, 1<<30)
 		c.await("purge", c.purge)
 		c.awaitRecovery()
 	})
