@@ -176,10 +176,11 @@ func TestCheckpointThatDoesNotFitIsRetriedRarely(t *testing.T) {
 	}
 	s.hasNoSpace = false
 	_, err := s.Purge(store.Purge{Keep: largeCheckpointKeys / 2})
-	if err = errors.Join(err, s.Commit(0)); err != nil {
+	if err := errors.Join(err, s.Commit(0)); err != nil {
 		t.Fatal(err)
 	}
-	if s.maintain(); s.checkpointed == 0 {
+	s.maintain()
+	if s.checkpointed == 0 {
 		t.Error("no checkpoint follows the purge")
 	}
 }
