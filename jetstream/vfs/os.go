@@ -137,11 +137,22 @@ var bootHash atomic.Uint64
 // osFile is an *os.File with the methods of File.
 type osFile struct{ f *os.File }
 
-func (o osFile) ReadAt(p []byte, off int64) (int, error)  { return o.f.ReadAt(p, off) }
-func (o osFile) WriteAt(p []byte, off int64) (int, error) { return o.f.WriteAt(p, off) }
-func (o osFile) Truncate(size int64) error                { return o.f.Truncate(size) }
-func (o osFile) Sync() error                              { return syncData(o.f) }
-func (o osFile) Close() error                             { return o.f.Close() }
+func (o osFile) ReadAt(p []byte, off int64) (int, error) { return o.f.ReadAt(p, off) }
+func (o osFile) Truncate(size int64) error               { return o.f.Truncate(size) }
+func (o osFile) Sync() error                             { return syncData(o.f) }
+func (o osFile) Close() error                            { return o.f.Close() }
+
+// minWritebackBytes is the size from which a file that is written in one piece goes to the disk at once. The kernel
+// would collect such files for many seconds, and a sync would then queue behind hundreds of megabytes of them.
+const minWritebackBytes = 64 << 10
+
+func (o osFile) WriteAt(p []byte, off int64) (int, error) {
+	n, err := o.f.WriteAt(p, off)
+	if off == 0 && n >= minWritebackBytes {
+		startWriteback(o.f, int64(n))
+	}
+	return n, err
+}
 
 func (o osFile) Size() (int64, error) {
 	info, err := o.f.Stat()

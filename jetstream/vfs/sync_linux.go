@@ -4,6 +4,8 @@ import (
 	"os"
 	"syscall"
 	_ "unsafe" // for go:linkname
+
+	"golang.org/x/sys/unix"
 )
 
 // syncData syncs a file with fdatasync, which flushes the data and any change of size, but not the timestamps. On a
@@ -26,6 +28,16 @@ func syncData(f *os.File) error {
 		return &os.PathError{Op: "fdatasync", Path: f.Name(), Err: errno}
 	}
 	return nil
+}
+
+// startWriteback makes the kernel begin to write the first n bytes of a file, and does not wait for the disk.
+func startWriteback(f *os.File, n int64) {
+	conn, err := f.SyscallConn()
+	if err != nil {
+		return
+	}
+	// Without a flag to wait, the call leaves a write error for the next sync to report. [sync_file_range(2)]
+	_ = conn.Control(func(fd uintptr) { _ = unix.SyncFileRange(int(fd), 0, n, unix.SYNC_FILE_RANGE_WRITE) })
 }
 
 // fdatasync is like syscall.Fdatasync, but hands the goroutine's processor (the runtime's P) to other goroutines

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+
+	"golang.org/x/sys/unix"
 )
 
 // A sync that the kernel refuses is an error that names the file.
@@ -46,4 +48,29 @@ func TestConcurrentSyncsDuringGC(t *testing.T) {
 		})
 	}
 	writers.Wait()
+}
+
+// An index is written in one piece and never synced. Its pages must not stay dirty, or they would pile up.
+func TestLargeFileIsWrittenBackAtOnce(t *testing.T) {
+	countDirtyPages := func(size int) uint64 {
+		f, err := OS{}.Create(filepath.Join(t.TempDir(), "index"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer f.Close()
+		if _, err := f.WriteAt(make([]byte, size), 0); err != nil {
+			t.Fatal(err)
+		}
+		var pages unix.Cachestat_t
+		if err := unix.Cachestat(uint(f.(osFile).f.Fd()), new(unix.CachestatRange), &pages, 0); err != nil {
+			t.Skipf("cachestat needs Linux 6.5: %v", err)
+		}
+		return pages.Dirty
+	}
+	if countDirtyPages(minWritebackBytes-1) == 0 {
+		t.Skip("the file system of the temporary directory reports no dirty pages")
+	}
+	if n := countDirtyPages(1 << 20); n != 0 {
+		t.Errorf("%d pages of a large file are dirty, want none", n)
+	}
 }
