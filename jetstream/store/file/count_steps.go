@@ -1,11 +1,13 @@
 package file
 
 // This file counts matching messages from the middle of a long stream, which reads the indexes of all later segments.
-// It holds mu for one segment at a time. A last step makes the sum exact, and reads only what has changed meanwhile.
+// It holds mu for at most one segment at a time. A last step makes the sum exact, and reads only what has changed
+// meanwhile.
 
 import (
 	"errors"
 	"math/bits"
+	"slices"
 
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/subjects"
@@ -105,6 +107,7 @@ func (s *Store) countInSteps(m *subjects.Matcher, from uint64) *segmentCounts {
 	}
 	counts := &segmentCounts{from: from, byIndex: map[uint64]segmentCount{}}
 	for next, done := from, false; !done; {
+		var toMerge *segment
 		s.withReadLock(func() {
 			i := s.findSegment(next)
 			done = i == len(s.segs) || s.segs[i] == s.active || s.closed || s.undoCount.Load() != undoCount
@@ -116,19 +119,26 @@ func (s *Store) countInSteps(m *subjects.Matcher, from uint64) *segmentCounts {
 			if g.idx == nil || g.numLive == 0 {
 				return
 			}
-			counter := postingCounter{seg: g, from: from, listsSeqs: true}
-			var err error
 			if merges && g.lastSeq <= last && s.needsIndexScanLocked(m, g) { // a later segment may have other subjects
-				err = counter.addSorted(sorted)
-			} else {
-				err = counter.addMatchingLocked(s, m)
+				toMerge = &segment{base: g.base, lastSeq: g.lastSeq, idx: g.idx, removedBits: slices.Clone(g.removedBits)}
+				return
 			}
-			if err == nil {
-				counts.byIndex[g.idx.cacheID] = counter.segmentCount
-			}
+			counts.add(g, func(c *postingCounter) error { return c.addMatchingLocked(s, m) })
 		})
+		// A merge reads the whole index, perhaps from a busy disk. It needs no lock, because an index is immutable.
+		if toMerge != nil {
+			counts.add(toMerge, func(c *postingCounter) error { return c.addSorted(sorted) })
+		}
 	}
 	return counts
+}
+
+// add records the messages of g that count finds, unless it fails.
+func (c *segmentCounts) add(g *segment, count func(*postingCounter) error) {
+	counter := postingCounter{seg: g, from: c.from, listsSeqs: true}
+	if count(&counter) == nil {
+		c.byIndex[g.idx.cacheID] = counter.segmentCount
+	}
 }
 
 // sortMatchesInSteps is like sortedMatchesLocked, for a caller that does not hold mu. It fails if the subjects are

@@ -118,6 +118,28 @@ func TestPreparedCountReadsOnlyWhatHasChanged(t *testing.T) {
 	}
 }
 
+// A count that waits for the disk does not hold up the writer, and is exact after the changes made meanwhile.
+func TestCommitsGoOnWhileCountReadsIndex(t *testing.T) {
+	const from = 1601
+	s, f := openGrownStore(t, Options{}), store.NewFilter(grownFilter)
+	third := format.IndexName(s.segs[2].id)
+	victim := s.segs[2].base/16*16 + 16 + 3
+	s.indexCache.Clear()
+	hasRead := false
+	s.disk.SetHook(func(_ int, op vfs.Op, name string) error {
+		if op == vfs.OpRead && strings.HasSuffix(name, third) && !hasRead {
+			hasRead = true
+			s.put(160) // would deadlock if the count held a lock
+			s.remove(victim)
+		}
+		return nil
+	})
+	got := s.NumPending(f, from)
+	if want := uint64(grownMessages+160-from+1)/16 - 1; got != want || !hasRead {
+		t.Errorf("%d messages, want %d; has read the index: %t", got, want, hasRead)
+	}
+}
+
 // A step of a purge ends after a few indexes even if it has removed little, and reads many pages with each call.
 func TestPurgeStepsAreBounded(t *testing.T) {
 	for name, o := range map[string]Options{"plain": {}, "encrypted": {Cipher: AESGCM, Key: []byte("key")}} {
