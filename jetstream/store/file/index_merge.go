@@ -117,7 +117,7 @@ func (c *postingCounter) addSorted(list []hashedSubject) error {
 func (c *postingCounter) addMatchingLocked(s *Store, m *subjects.Matcher) error {
 	c.postings.readsAhead = true
 	defer c.postings.release()
-	return s.eachMatchingSubjectLocked(m, c.seg, c.add)
+	return s.eachMatchingSubjectLocked(m, c.seg, false, c.add)
 }
 
 // add counts the postings of one subject. It reads them only if some may not count.

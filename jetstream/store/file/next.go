@@ -39,6 +39,10 @@ type filterCursor struct {
 
 	counts     *segmentCounts // what a count need not read again, or nil
 	takesSteps bool           // a count that would take long fails with errNeedsSteps
+
+	// checksSubjects is set if the cursor's user checks the subject of each message, so a few need not match.
+	checksSubjects bool
+	removal        *filterCursor // see ensureRemovalCursor
 }
 
 // cursorInSteps is like cursorFor, for a caller that does not hold mu. It finds the subjects of a new filter without
@@ -293,7 +297,7 @@ func (s *Store) collectMatchesLocked(c *filterCursor, g *segment, from, last uin
 func (s *Store) collectIndexMatchesLocked(c *filterCursor, g *segment) error {
 	runs, postings := 0, positionReader{readsAhead: true}
 	defer postings.release()
-	err := s.eachMatchingSubjectLocked(c.match, g, func(first, count int) error {
+	err := s.eachMatchingSubjectLocked(c.match, g, c.checksSubjects, func(first, count int) error {
 		for k := first; k < first+count; k++ {
 			p, err := postings.posting(g.idx, k)
 			if err != nil {
@@ -311,8 +315,9 @@ func (s *Store) collectIndexMatchesLocked(c *filterCursor, g *segment) error {
 }
 
 // eachMatchingSubjectLocked calls visit with the range of the posting list of each subject in a sealed segment that m
-// matches. If few subjects match, it looks up each of them; otherwise it scans all subjects in the index.
-func (s *Store) eachMatchingSubjectLocked(m *subjects.Matcher, g *segment, visit func(first, count int) error) error {
+// matches. If few subjects match, it looks up each of them; otherwise it scans all subjects in the index. If
+// allowsOthers is set, it may also visit a few subjects that do not match.
+func (s *Store) eachMatchingSubjectLocked(m *subjects.Matcher, g *segment, allowsOthers bool, visit func(first, count int) error) error {
 	if !g.idx.shouldScanFor(m.MatchNewSubjects(&s.subjects)) {
 		for id := range m.Each {
 			e := s.subjects.Entry(id)
@@ -330,6 +335,9 @@ func (s *Store) eachMatchingSubjectLocked(m *subjects.Matcher, g *segment, visit
 		return nil
 	}
 	m.ExpectHashes(&s.subjects, g.idx.Rows)
+	if allowsOthers {
+		return g.idx.eachRow(func(hash uint64) bool { return m.MayHaveHash(&s.subjects, hash) }, visit)
+	}
 	return g.idx.eachRow(func(hash uint64) bool { return m.HasHash(&s.subjects, hash) }, visit)
 }
 

@@ -30,7 +30,7 @@ func (s *Store) IsSearchLong(f *store.Filter) bool {
 //
 // It does not deal with damage. After an error, the caller continues from next with Next and Remove, which do.
 func (s *Store) RemoveMatching(f *store.Filter, from, end uint64, limit store.Totals) (next uint64, err error) {
-	c := s.cursorInSteps(f)
+	c := s.cursorInSteps(f).ensureRemovalCursor()
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
 	if err := s.ensureSpaceForNonMessageFrame(); err != nil {
@@ -57,6 +57,15 @@ func (s *Store) RemoveMatching(f *store.Filter, from, end uint64, limit store.To
 	return min(next, end), nil
 }
 
+// ensureRemovalCursor returns the cursor of RemoveMatching for the same filter. Its positions are not exact enough for
+// the filter's other uses.
+func (c *filterCursor) ensureRemovalCursor() *filterCursor {
+	if c.removal == nil {
+		c.removal = &filterCursor{match: c.match, checksSubjects: true}
+	}
+	return c.removal
+}
+
 // removeNextMatchLocked removes the first matching message of g in [from, end), if there is one, and returns the
 // sequence at which to continue.
 func (s *Store) removeNextMatchLocked(c *filterCursor, g *segment, from, end uint64) (next uint64, err error) {
@@ -78,7 +87,7 @@ func (s *Store) removeNextMatchLocked(c *filterCursor, g *segment, from, end uin
 		return seq, err
 	case f.subjectID == subjects.None:
 		return seq, store.ErrLost
-	case c.match.MatchesSubject(s.subjects.Name(f.subjectID)): // another subject may have the same hash
+	case c.match.MatchesSubject(s.subjects.Name(f.subjectID)): // the index finds a few other subjects too
 		s.listAndRemoveLocked(seq, &f)
 		s.beginBatch()
 		s.batch.removedSeqs = append(s.batch.removedSeqs, seq)

@@ -110,12 +110,15 @@ func TestHasHashLooksUpFewSubjects(t *testing.T) {
 			if got := m.HasHash(table, hash); got != (id%16 == 3) {
 				t.Fatalf("%s matches: %t", table.Name(id), got)
 			}
+			if id%16 == 3 && !m.MayHaveHash(table, hash) {
+				t.Fatalf("%s is ruled out", table.Name(id))
+			}
 			if !m.rulesOut(hash) {
 				lookups++
 			}
 		}
 	}
-	if lookups > table.Len()/8 {
+	if lookups > table.Len()/16+table.Len()/100 {
 		t.Errorf("%d lookups for %d subjects, of which a sixteenth match", lookups, table.Len())
 	}
 }

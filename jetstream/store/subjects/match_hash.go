@@ -3,19 +3,20 @@ package subjects
 import "math/bits"
 
 // hashFilter rules out most hashes of the subjects that a Matcher does not match, without a lookup in the table. It is
-// a bitmap of the hashes' highest bits, so a scan of an index, which is sorted by hash, reads it in order.
+// a Bloom filter with three bits of one word for each hash. The hash's highest bits select the word, so a scan of an
+// index, which is sorted by hash, reads the filter in order.
 type hashFilter struct {
 	words []uint64
 	shift int
 	next  ID // the matching IDs below this value have been added
 }
 
-// filterBitsPerSubject is the least size of a hashFilter. It lets one in so many other hashes pass.
+// filterBitsPerSubject is the least size of a hashFilter. It lets about one in a hundred other hashes pass.
 const filterBitsPerSubject = 16
 
-func (f *hashFilter) locate(hash uint64) (word *uint64, bit uint64) {
+func (f *hashFilter) locate(hash uint64) (word *uint64, mask uint64) {
 	i := hash >> f.shift
-	return &f.words[i/64], 1 << (i % 64)
+	return &f.words[i/64], 1<<(i%64) | 1<<(hash%64) | 1<<(hash/64%64)
 }
 
 // ExpectHashes announces n calls of HasHash. If few subjects of a large table match, it spends a part of the time that
@@ -38,8 +39,8 @@ func (m *Matcher) ExpectHashes(t *Table, n int) {
 			return false
 		}
 		n--
-		word, bit := f.locate(t.Entry(id).Hash)
-		*word |= bit
+		word, mask := f.locate(t.Entry(id).Hash)
+		*word |= mask
 		return true
 	})
 }
@@ -56,10 +57,20 @@ func (m *Matcher) HasHash(t *Table, hash uint64) (found bool) {
 	return found
 }
 
+// MayHaveHash is like HasHash, but may return true for a few other hashes. That saves the lookup in a large table.
+func (m *Matcher) MayHaveHash(t *Table, hash uint64) bool {
+	if m.isFilterComplete() {
+		return !m.rulesOut(hash)
+	}
+	return m.HasHash(t, hash)
+}
+
+func (m *Matcher) isFilterComplete() bool { return m.hashes != nil && int(m.hashes.next) >= m.numTested }
+
 func (m *Matcher) rulesOut(hash uint64) bool {
-	if m.hashes == nil || int(m.hashes.next) < m.numTested {
+	if !m.isFilterComplete() {
 		return false
 	}
-	word, bit := m.hashes.locate(hash)
-	return *word&bit == 0
+	word, mask := m.hashes.locate(hash)
+	return *word&mask != mask
 }
