@@ -60,7 +60,8 @@ type Broker struct {
 	fences       fenceCounter
 	gatewayPings gatewayPings
 
-	idlePublishers sync.Pool // see BorrowPublisher
+	idlePublishers      sync.Pool     // see BorrowPublisher
+	numShareableBatches atomic.Uint32 // tells a read loop whether others have run; see yield.go
 
 	traffic, clientTraffic    inOutTraffic                // traffic of all connections, and of clients only
 	subscriptions             atomic.Int64                // number of subscriptions in all accounts

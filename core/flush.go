@@ -4,7 +4,6 @@ import (
 	"errors"
 	"net"
 	"os"
-	"runtime"
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/mono"
@@ -45,21 +44,6 @@ func (p *Publisher) flush() {
 	if p.parallelFlush != nil {
 		p.parallelFlush.Finish()
 	}
-}
-
-// YieldBeforeFlush lets other goroutines run before p's batch ends. If they publish to the same connections, one socket
-// write carries the output of all. Their output does not wait for p.
-func (p *Publisher) YieldBeforeFlush() {
-	if len(p.toFlush) == 0 {
-		return
-	}
-	p.commitStats()
-	for _, c := range p.toFlush {
-		c.outbound.mu.Lock()
-		c.outbound.flags &^= outDirty
-		c.outbound.mu.Unlock()
-	}
-	runtime.Gosched()
 }
 
 // flushFanOutReceiver flushes c, which is one of several receivers of the batch. The publisher's own goroutine does the

@@ -64,6 +64,7 @@ type publishState struct {
 	throttles []Throttle // that the read loop waits for before its next read
 
 	work      deferredWork // work to run at the end of the batch
+	yields    yieldBackoff // see yield.go
 	uncounted *Msg         // the message of PublishAllowingNoInterest, until it turns out to have no receiver
 }
 

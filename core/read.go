@@ -44,6 +44,7 @@ func (c *Conn) readLoop() {
 			c.awaitClientsResume()
 			c.lastRead.Store(mono.Now())
 			used, need, opErr := c.peer.Process(buf[:buffered])
+			c.publisher.yieldToReadLoops(n)
 			c.publisher.EndBatch()
 			if opErr != nil {
 				c.closeWithError(opErr)
