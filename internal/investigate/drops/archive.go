@@ -42,10 +42,8 @@ func (q *archiveQueue) push(x *Item) {
 		CountUnwritten(x)
 		return
 	}
-	// Queue a copy without the link, through which a stalled disk would keep all later items in memory.
-	unlinked := *x
-	unlinked.next = nil
-	q.items, q.bytes = append(q.items, &unlinked), q.bytes+x.size()
+	q.items = append(q.items, x)
+	q.bytes += x.size()
 	q.archive.Notify()
 }
 
@@ -67,7 +65,7 @@ func (h *History) SetArchive(a Archive) {
 	for _, s := range h.subjects {
 		for x := s.oldest; x != nil; x = x.next {
 			if !x.isQueued {
-				items = append(items, x)
+				items = append(items, x.Item)
 			}
 		}
 	}

@@ -61,9 +61,7 @@ func (h *History) endLocked(account string, at time.Time) bool {
 		delete(h.subjects, s.key)
 		for x := s.oldest; x != nil; x = x.next {
 			if x.Time.After(at) {
-				unlinked := *x // a search may still follow the old links
-				unlinked.next = nil
-				later = append(later, &unlinked)
+				later = append(later, x.Item)
 			}
 		}
 	}

@@ -37,7 +37,6 @@ type Item struct {
 	LeftOut *Omissions `json:"left_out,omitempty"`
 
 	ledger   *Ledger // nil for a watch's result, and for an item from before a restart
-	next     *Item   // the subject's next item; set once, under History.mu
 	isQueued bool    // it was meant for the archive; guarded by History.mu
 }
 
@@ -102,11 +101,18 @@ type subjectKey struct {
 	isWatched bool
 }
 
+// listedItem is an element of a subject's list. The link is not part of the Item, because an item that waits for a
+// stalled disk would then keep all later ones in memory.
+type listedItem struct {
+	*Item
+	next *listedItem // set once, under History.mu
+}
+
 // subjectItems is the list of one subject's items.
 type subjectItems struct {
 	place
 	key            subjectKey
-	oldest, newest *Item
+	oldest, newest *listedItem
 	count, weight  int
 }
 
@@ -170,16 +176,17 @@ func (h *History) insertLocked(x *Item, group string) {
 		added += accountBytes
 	}
 	key := subjectKey{a, group, x.Result != nil}
+	listed := &listedItem{Item: x}
 	s := h.subjects[key]
 	if s == nil {
-		s = &subjectItems{key: key, oldest: x}
+		s = &subjectItems{key: key, oldest: listed}
 		h.subjects[key] = s
 		heap.Push(&a.fullest, s)
 		added += subjectBytes + len(group)
 	} else {
-		s.newest.next = x
+		s.newest.next = listed
 	}
-	s.newest = x
+	s.newest = listed
 	s.count = s.count + 1
 	s.weight = s.weight + 1 + size/weightBytes
 	a.bytes += added
@@ -227,7 +234,7 @@ func (h *History) Items(accounts ...string) (items []*Item) {
 	for _, s := range lists {
 		for x := s.oldest; ; x = x.next {
 			if !x.Time.Before(since) {
-				items = append(items, x)
+				items = append(items, x.Item)
 			}
 			if x == s.newest {
 				break
@@ -238,7 +245,7 @@ func (h *History) Items(accounts ...string) (items []*Item) {
 }
 
 // itemList is the part of a subject's list that existed at some time.
-type itemList struct{ oldest, newest *Item }
+type itemList struct{ oldest, newest *listedItem }
 
 // copyLists returns the accounts' lists, and the time before which items are too old.
 func (h *History) copyLists(accounts []string) (lists []itemList, since time.Time) {

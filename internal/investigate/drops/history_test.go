@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"weak"
 )
 
 var testStart = time.Now()
@@ -225,15 +226,20 @@ type idleArchive struct{ Archive }
 func (idleArchive) Notify() {}
 
 // The queue's size counts only its own items, so they must not keep others in memory. [I-32]
-func TestQueuedItemsHaveNoLinks(t *testing.T) {
+func TestQueuedItemKeepsNoLaterOneInMemory(t *testing.T) {
 	h := NewHistory()
+	h.SetArchive(idleArchive{})
 	l := NewLedger("A", h)
 	drop(l, 1, "a", "1", 0)
+	stalled := h.TakeQueued()
 	drop(l, 1, "a", "2", time.Second)
-	h.SetArchive(idleArchive{})
-	if items := h.TakeQueued(); len(items) != 2 || items[0].next != nil {
-		t.Errorf("got %+v, want two items without links", items)
+	later := weak.Make(h.TakeQueued()[0])
+	h.SetLimits(0, 0)
+	runtime.GC()
+	if later.Value() != nil || stalled[0].ID != "1" {
+		t.Errorf("%+v is still in memory beside %+v", later.Value(), stalled[0])
 	}
+	runtime.KeepAlive(h)
 }
 
 // [K-4]

@@ -19,6 +19,9 @@ const (
 	// maxUnsampledBytes is how much is written between two samples, unless that is more than half of the store. A start
 	// reads back to the last sample.
 	maxUnsampledBytes = 8 << 20
+	// minSampleRoom is the space below which a sample ends at the first item that does not fit. Looking further for a
+	// small one would encode all items.
+	minSampleRoom = 1 << 10
 	// maxEvictedBytes is how much more than necessary is evicted at once.
 	maxEvictedBytes = 1 << 20
 	// batchOverheadBytes is more than the store adds to the payload of a batch.
@@ -35,10 +38,10 @@ func (d *Disk) sampleIfDue(written int) {
 	room, sampled := int(min(size/4, maxSampleBytes)), make(map[uint64]bool)
 	batches := [][]byte{nil}
 	for _, x := range slices.Concat(d.history.TakeTallies(true), d.history.FairestFirst()) {
-		if room < batchOverheadBytes {
+		line := append(encode(x), '\n')
+		if len(line) > room && room < minSampleRoom {
 			break
 		}
-		line := append(encode(x), '\n')
 		if len(line) > room {
 			continue
 		}
