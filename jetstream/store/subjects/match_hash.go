@@ -65,7 +65,9 @@ func (m *Matcher) MayHaveHash(t *Table, hash uint64) bool {
 	return m.HasHash(t, hash)
 }
 
-func (m *Matcher) isFilterComplete() bool { return m.hashes != nil && int(m.hashes.next) >= m.numTested }
+func (m *Matcher) isFilterComplete() bool {
+	return m.hashes != nil && int(m.hashes.next) >= m.numTested
+}
 
 func (m *Matcher) rulesOut(hash uint64) bool {
 	if !m.isFilterComplete() {
