@@ -97,7 +97,10 @@ func (e *Engine) startCluster() error {
 	ce.node, err = cluster.Open(cluster.Options{
 		Broker: e.broker,
 		Server: e.opts.ServerName, System: e.system.Name(), ClusterSize: e.opts.ClusterSize, CountServers: e.opts.CountServers, Log: e.log, Place: ce.localPlacementInfo,
-		Store:       file.Options{FS: e.opts.FS, Dir: dir, Cipher: e.opts.Cipher, Key: e.opts.Key, PreviousKey: e.opts.PreviousKey, DiskFull: e.reserve.isFull, Go: e.broker.Go},
+		Store: file.Options{
+			FS: e.opts.FS, Dir: dir, Cipher: e.opts.Cipher, Key: e.opts.Key, PreviousKey: e.opts.PreviousKey,
+			DiskFull: e.reserve.isFull, Go: e.broker.Go, MaxRollWait: file.DefaultMaxRollWait,
+		},
 		IsLoading:   func() bool { return !ce.isLoaded.Load() },
 		Unsynced:    !e.opts.SyncAlways,
 		Send:        ce.rpc.SendRaftMessage,

@@ -81,7 +81,7 @@ func (s *Stream) openStore(cfg *api.StreamConfig) (store.TimedStream, error) {
 	o := s.Env
 	opt := file.Options{
 		FS: o.FS, Dir: path.Join(s.Dir, layout.MsgsDir), Limits: layout.LimitsOf(cfg), FirstSeq: cfg.FirstSeq, Sync: o.syncLevel(cfg), Mirror: cfg.Mirror != nil,
-		Go: o.Broker.Go, DiskFull: s.isDiskFull, Redo: o.Redo, MemorySizes: cfg.Storage == api.MemoryStorage,
+		Go: o.Broker.Go, MaxRollWait: file.DefaultMaxRollWait, DiskFull: s.isDiskFull, Redo: o.Redo, MemorySizes: cfg.Storage == api.MemoryStorage,
 		Compress: cfg.Compression == api.S2Compression, Cipher: o.Cipher, Key: o.Key, PreviousKey: o.PreviousKey,
 	}
 	// A replica's store need not sync each commit, because the Raft log has the changes that are not synced yet.

@@ -284,12 +284,12 @@ func (s *Store) ensureSpaceForFrame(size int64) error {
 	switch {
 	case s.active == nil:
 		err = s.startSegment()
-	case s.batch.dirty || (s.active.end < s.opt.SegmentBytes && s.nextSeq-s.active.base <= math.MaxInt32/2):
+	case s.batch.dirty || (s.active.end < s.roll.at && s.hasSeqsForActiveSegment()):
 		err = s.syncAheadIfDue()
 	case len(s.uncommitted) > 0:
 		err = s.checkMayGrow()
 	default:
-		err = s.startSegment()
+		err = s.startSegmentOrPostpone()
 	}
 	if err != nil {
 		return err
@@ -298,6 +298,9 @@ func (s *Store) ensureSpaceForFrame(size int64) error {
 	s.growTailBuffer(int(size))
 	return s.preallocate(size)
 }
+
+// hasSeqsForActiveSegment reports whether the sequences of further batches fit into the active segment's positions.
+func (s *Store) hasSeqsForActiveSegment() bool { return s.nextSeq-s.active.base <= math.MaxInt32/2 }
 
 // preallocate makes sure that at least size zero bytes follow the log in the active segment's file. It does nothing
 // unless the sync level is SyncAlways. At that level every segment file ends in zeros, so recovery can treat a file

@@ -50,7 +50,7 @@ func (s *Store) Quick() bool {
 		return false
 	}
 	defer s.wmu.Unlock()
-	return s.active != nil && s.active.end < s.opt.SegmentBytes
+	return s.active != nil && s.active.end < s.roll.at
 }
 
 // commit ends the batch, and writes and syncs it as the sync level requires.
@@ -227,7 +227,16 @@ func (s *Store) sync() error {
 	if err := s.awaitActiveSync(); err != nil {
 		return err
 	}
-	err := s.syncEarlierSegments()
+	if err := s.awaitDirSync(); err != nil {
+		return err
+	}
+	var err error
+	if s.roll.isDirUnsynced {
+		err = s.syncDir()
+	}
+	if err == nil {
+		err = s.syncEarlierSegments()
+	}
 	if err == nil && s.active != nil && s.syncedEnd < s.writtenEnd {
 		err = s.syncActiveSegment()
 		s.syncFailed = err != nil

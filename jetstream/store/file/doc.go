@@ -46,5 +46,6 @@
 //
 // The writer does not wait for the disk work that it does not depend on: syncs of data that is acknowledged already,
 // indexes, checkpoints and the removal of files. That work is done in jobs (job.go), which hold neither lock during
-// I/O. A reload of the state and Close wait for all jobs first.
+// I/O. A reload of the state and Close wait for all jobs first. If the disk stalls at the end of a segment, the writer
+// goes on in that segment (roll_postpone.go).
 package file

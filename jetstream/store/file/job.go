@@ -4,6 +4,7 @@ import (
 	"errors"
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 // errJobPanicked is the result of a job whose work has not returned. The panic itself goes to the goroutine that ran
@@ -17,17 +18,38 @@ type job struct {
 	work        func()
 	hasReturned bool // valid once the job is done
 	isDone      atomic.Bool
+	done        chan struct{} // closed once the job is done; needed only for isDoneBefore
+}
+
+// isDoneBefore waits for the job until the timeout, and reports whether it is done.
+func (j *job) isDoneBefore(timeout <-chan time.Time) bool {
+	if j.isDone.Load() {
+		return true
+	}
+	select {
+	case <-j.done:
+		return true
+	case <-timeout:
+		return false
+	}
 }
 
 // run runs the job, or waits for the goroutine that runs it. It is for callers that do not depend on the work.
 func (j *job) run() {
 	j.once.Do(func() {
-		defer j.isDone.Store(true)
+		defer j.markDone()
 		work := j.work
 		j.work = nil // frees what only the work refers to
 		work()
 		j.hasReturned = true
 	})
+}
+
+func (j *job) markDone() {
+	j.isDone.Store(true)
+	if j.done != nil {
+		close(j.done)
+	}
 }
 
 // finish is like run, and returns errJobPanicked if the work has panicked on another goroutine. j may be nil.
@@ -55,5 +77,5 @@ func (s *Store) awaitCleanup() error {
 func (s *Store) awaitJobs() error {
 	err := s.awaitCleanup()
 	s.awaitIndexes()
-	return errors.Join(err, s.awaitActiveSync())
+	return errors.Join(err, s.discardNextSegment(), s.awaitDirSync(), s.awaitActiveSync())
 }

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/cryptotest"
+	"time"
 
 	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -27,13 +28,15 @@ type jobStore struct {
 	payloads   []string // of the acknowledged messages
 }
 
-func openJobStore(t *testing.T) *jobStore {
+func openJobStore(t *testing.T) *jobStore { return openJobStoreWithRollWait(t, 0) }
+
+func openJobStoreWithRollWait(t *testing.T, wait time.Duration) *jobStore {
 	s := &jobStore{t: t, disk: vfs.NewMem()}
 	s.faults = &vfs.Faults{FS: s.disk}
 	var err error
 	s.Store, err = Open(Options{
 		FS: s.faults, Dir: "x", Sync: SyncInterval, SegmentBytes: 32 << 10, CheckpointBytes: 64 << 10,
-		Go: func(_ string, fn func()) { s.goroutines.Go(fn) },
+		Go: func(_ string, fn func()) { s.goroutines.Go(fn) }, MaxRollWait: wait,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -266,7 +269,7 @@ func TestRollbackDuringCheckpoint(t *testing.T) {
 // Whenever the jobs run, and whenever the power fails, the log has no gap before its last segment, all that Sync has
 // covered survives, and no sequence is used twice. [J-62] [J-67]
 func TestCrashBetweenJobs(t *testing.T) {
-	from, to := testutil.SeedRange(40)
+	from, to := testutil.SeedRange(120)
 	for seed := from; seed < to; seed++ {
 		cryptotest.SetGlobalRandom(t, seed)
 		if err := crashBetweenJobs(t, seed); err != nil {
@@ -292,7 +295,13 @@ func crashBetweenJobs(t *testing.T, seed uint64) error {
 	var jobs []func()
 	o.Sync = SyncInterval
 	o.EndAtGap = true
-	o.Go = func(_ string, fn func()) { jobs = append(jobs, fn) }
+	o.MaxRollWait = time.Duration(seed % 2) // a job that has not run yet is too late
+	o.Go = func(_ string, fn func()) {
+		if rng.IntN(3) < int(o.MaxRollWait)*2 {
+			fn()
+		}
+		jobs = append(jobs, fn)
+	}
 	var err error
 	s.Store, err = Open(o)
 	for err == nil && wreck == nil {

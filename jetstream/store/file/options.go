@@ -2,6 +2,7 @@ package file
 
 import (
 	"errors"
+	"time"
 
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
@@ -94,6 +95,10 @@ type Options struct {
 	// waits for that work. Go may be nil; the store then does everything on the goroutines that call it.
 	Go func(name string, fn func())
 
+	// MaxRollWait is how long the writer waits for the disk when a segment is full, before it goes on in that segment;
+	// see roll_postpone.go. It needs Go, and has no effect with SyncAlways. If it is 0, the writer waits.
+	MaxRollWait time.Duration
+
 	// Compress compresses each message's headers and payload with S2, if that saves space.
 	Compress bool
 	// Cipher is used with Key to encrypt newly written data. Data that was written with PreviousKey or without
@@ -136,6 +141,9 @@ func (o *Options) setDefaults() error {
 	setDefault(&o.CheckpointBytes, 64<<20)
 	setDefault(&o.CacheBytes, 2<<20)
 	setDefault(&o.TailBytes, 1<<20)
+	if o.Go == nil || o.Sync == SyncAlways {
+		o.MaxRollWait = 0
+	}
 	o.FirstSeq = max(o.FirstSeq, 1)
 	return nil
 }

@@ -419,6 +419,7 @@ func (r *recoverer) syncReplayedSegment(g *segment, f vfs.File) {
 	if r.tornTailUnacked || g.end <= format.DataStart {
 		return
 	}
+	r.s.roll.isDirUnsynced = r.s.roll.isDirUnsynced || g.syncLevel() != SyncAlways // see syncDirBefore
 	if f.Sync() != nil {
 		r.s.unsyncedParts = append(r.s.unsyncedParts, unsyncedSegmentRange{g.file.Name, g.codec, format.DataStart, g.end})
 	}
@@ -454,7 +455,7 @@ func (r *recoverer) finish() {
 	if n := len(r.segments); s.maxInvalidSegmentID > 0 && (n == 0 || s.maxInvalidSegmentID > r.segments[n-1].header.Last) {
 		// The newest segment has an invalid header and its contents are unknown, so skip as many sequences as a
 		// segment can hold.
-		r.report.Skipped += uint64(s.opt.SegmentBytes)/format.MinMessageSize + 1
+		r.report.Skipped += uint64(s.maxSegmentEnd())/format.MinMessageSize + 1
 	}
 	// Sequences are skipped so that one that may have been acknowledged is never given to a second message. That is not
 	// needed if nothing was acknowledged, or if the next sequence is known. A mirror or a replica must not skip,

@@ -103,7 +103,7 @@ func (s *Store) encodeChangesLocked(prefix []byte, from int64) ([]byte, error) {
 func (s *Store) IsSegmentFull() bool {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	return s.active != nil && s.active.end >= s.opt.SegmentBytes
+	return s.active != nil && s.active.end >= s.roll.at
 }
 
 // checkMayGrow is for an active segment that cannot be sealed, because some of its batches are not committed. It may

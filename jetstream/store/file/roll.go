@@ -29,35 +29,74 @@ func (s *Store) EndSegment() error {
 	return s.sealActiveSegment()
 }
 
-// startSegment starts a new segment, and seals the active one if there is one. The new segment's header and directory
-// entry must be durable before any data in it is acknowledged. [J-63] REQUIRES: wmu, nothing staged or uncommitted.
+// nextSegment is the job that creates the file of a new segment under a temporary name.
+type nextSegment struct {
+	job
+	header format.Header
+
+	// Valid once the job is done; see createTempSegment.
+	seg  *segment
+	file vfs.File
+	err  error
+}
+
+// prepareNextSegment returns a job that has not started. Its result is of use only until the log changes. The job first
+// undoes outdated, which is nil or done.
+func (s *Store) prepareNextSegment(outdated *nextSegment) *nextSegment {
+	n := &nextSegment{header: s.nextSegmentHeader()}
+	n.done = make(chan struct{})
+	n.work = func() {
+		if outdated != nil {
+			s.discardTempSegment(outdated)
+		}
+		n.seg, n.file, n.err = s.createTempSegment(&n.header)
+	}
+	return n
+}
+
+// startSegment starts a new segment, and seals the active one if there is one. On return, the new segment's header and
+// directory entry are durable. [J-63] REQUIRES: wmu, nothing staged or uncommitted.
 func (s *Store) startSegment() error {
 	if err := s.flush(); err != nil {
 		return err
 	}
 	s.startActiveSync() // so that the disk works on both files at once
-	h := s.nextSegmentHeader()
+	if err := s.discardNextSegment(); err != nil {
+		return err
+	}
+	n := s.prepareNextSegment(nil)
+	n.run()
+	return s.switchToSegment(n, s.syncDir)
+}
+
+// switchToSegment seals the active segment, if there is one, and makes n active, whose job is done. It calls syncDir
+// after it has given the file its final name.
+func (s *Store) switchToSegment(n *nextSegment, syncDir func() error) error {
 	numExpected := 0 // growing the lists of a busy stream would allocate five times their size
 	s.withReadLock(func() {
 		if s.active != nil {
 			numExpected = len(s.active.positions) + len(s.active.positions)/16
 		}
 	})
-	g, f, err := s.createTempSegment(&h)
 	// The file gets its final name only after its header and the active segment are synced. A segment without a valid
 	// header, or a gap before it, can thus only be the result of damage.
-	if sealErr := s.sealActiveSegment(); sealErr != nil {
-		s.discardTempSegment(&h, f)
-		return sealErr
+	if err := s.sealActiveSegment(); err != nil {
+		s.discardTempSegment(n)
+		return err
+	}
+	err := n.err
+	if err == nil {
+		err = s.opt.FS.Rename(s.tempSegmentPath(&n.header), s.path(format.SegmentName(n.header.ID)))
 	}
 	if err == nil {
-		err = s.renameTempSegment(&h)
+		err = syncDir()
 	}
 	if err != nil {
-		s.discardTempSegment(&h, f)
-		return fmt.Errorf("start segment %d: %w", h.ID, wrapResourceShortage(err))
+		s.discardTempSegment(n)
+		return fmt.Errorf("start segment %d: %w", n.header.ID, wrapResourceShortage(err))
 	}
-	s.files.AddOpenFile(g.file, f)
+	g := n.seg
+	s.files.AddOpenFile(g.file, n.file)
 	g.positions, g.subjectIDs = slices.Grow(g.positions, numExpected), slices.Grow(g.subjectIDs, numExpected)
 	s.mu.Lock()
 	s.segs = append(s.segs, g)
@@ -67,13 +106,14 @@ func (s *Store) startSegment() error {
 	s.writtenEnd = g.end
 	s.syncedEnd = g.end
 	s.allocatedEnd = g.end
+	s.roll.at = s.opt.SegmentBytes
 	return s.snapshotConsumers()
 }
 
 func (s *Store) nextSegmentHeader() format.Header {
 	h := format.Header{
 		Cipher: s.opt.Cipher, Level: uint8(s.opt.Sync), Stream: s.streamID, ID: 1, Base: s.nextSeq,
-		Created: time.Now().UnixNano(), Boot: s.opt.FS.Boot(), SegmentBytes: s.opt.SegmentBytes,
+		Created: time.Now().UnixNano(), Boot: s.opt.FS.Boot(), SegmentBytes: s.maxSegmentEnd(),
 	}
 	if n := len(s.segs); n > 0 {
 		last := s.segs[n-1]
@@ -115,19 +155,11 @@ func (s *Store) createTempSegment(h *format.Header) (*segment, vfs.File, error) 
 	return &segment{header: *h, id: h.ID, base: h.Base, lastSeq: h.Base - 1, file: file, codec: codec, end: format.DataStart}, f, err
 }
 
-// renameTempSegment durably gives a segment's file its final name.
-func (s *Store) renameTempSegment(h *format.Header) error {
-	if err := s.opt.FS.Rename(s.tempSegmentPath(h), s.path(format.SegmentName(h.ID))); err != nil {
-		return err
-	}
-	return s.opt.FS.SyncDir(s.opt.Dir)
-}
-
-// discardTempSegment undoes createTempSegment, whose result f may be nil.
-func (s *Store) discardTempSegment(h *format.Header, f vfs.File) {
-	if f != nil {
-		_ = f.Close()
-		_ = s.opt.FS.Remove(s.tempSegmentPath(h)) // the caller reports the first error instead
+// discardTempSegment undoes the job n, which is done.
+func (s *Store) discardTempSegment(n *nextSegment) {
+	if n.file != nil {
+		_ = n.file.Close()
+		_ = s.opt.FS.Remove(s.tempSegmentPath(&n.header)) // the next attempt or recovery removes what is left
 	}
 }
 

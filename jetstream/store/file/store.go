@@ -57,6 +57,7 @@ type Store struct {
 	removalIndex  positionReader     // finds those messages
 
 	activeSync *activeSync // nil unless a sync runs without wmu, or its result has yet to be taken
+	roll       rollState
 	// cleanup is the last job with which maintenance has replaced or removed files, or nil. It may take mu.
 	cleanup *job
 

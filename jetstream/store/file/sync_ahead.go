@@ -61,6 +61,7 @@ func (s *Store) prepareActiveSync() bool {
 		return false
 	}
 	j := &activeSync{end: s.writtenEnd}
+	j.done = make(chan struct{})
 	j.work = func() {
 		defer s.files.Release(h)
 		j.err = f.Sync()
@@ -96,6 +97,14 @@ func (s *Store) awaitActiveSync() error {
 // wmu while it waits for the disk. REQUIRES: wmu.
 func (s *Store) syncBesideWriter() (isSynced bool, err error) {
 	g, end := s.active, s.writtenEnd
+	if j := s.roll.dirSync; j != nil {
+		s.withoutWriteLock(j.run)
+		if s.roll.dirSync == j { // no other goroutine has taken the result
+			if err := s.awaitDirSync(); err != nil {
+				return false, err
+			}
+		}
+	}
 	// Once g is no longer active, it has been synced or is among the unsyncedParts.
 	for g != nil && s.active == g && s.syncedEnd < end {
 		if s.activeSync == nil && !s.prepareActiveSync() {
@@ -110,7 +119,7 @@ func (s *Store) syncBesideWriter() (isSynced bool, err error) {
 			return false, err
 		}
 	}
-	return len(s.unsyncedParts) == 0, nil
+	return len(s.unsyncedParts) == 0 && !s.roll.isDirUnsynced, nil
 }
 
 // withoutWriteLock releases wmu while it calls f. REQUIRES: wmu.

@@ -26,7 +26,7 @@ import (
 //	 80  salt        16
 //	 96  check       32   encrypted zeros, to detect a wrong key
 //	128  boot         8   boot ID of the system when the segment was created
-//	136  segmentBytes 8   configured segment size when the segment was created
+//	136  segmentBytes 8   size from which the segment takes no further batch
 //	144  reserved    12   zero
 //	156  checksum     4   CRC-32C of everything before it
 const (
@@ -58,7 +58,7 @@ type Header struct {
 	Created      int64  // Unix nanoseconds
 	End          int64  // offset at which the log ends in this segment; if 0, see the next segment's PreviousEnd
 	Boot         uint64 // boot ID of the system when the segment was created
-	SegmentBytes int64  // configured segment size when the segment was created
+	SegmentBytes int64  // size from which the segment takes no further batch
 	key          keyHint
 }
 

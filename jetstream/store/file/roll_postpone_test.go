@@ -1,0 +1,179 @@
+package file
+
+import (
+	"errors"
+	"math/rand/v2"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/file/format"
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// stall makes all calls of the given kind on the store's log wait until resume is called, and then return err.
+func (s *jobStore) stall(op vfs.Op, err error) (resume func()) {
+	released := make(chan struct{})
+	s.faults.SetHook(func(_ int, o vfs.Op, _ string) error {
+		if o != op {
+			return nil
+		}
+		<-released
+		return err
+	})
+	return func() {
+		s.faults.SetHook(nil)
+		close(released)
+		s.goroutines.Wait()
+	}
+}
+
+// putTimed commits n messages, and returns the longest time that one has taken.
+func (s *jobStore) putTimed(n int) (longest time.Duration) {
+	for range n {
+		began := time.Now()
+		s.put(1)
+		longest = max(longest, time.Since(began))
+	}
+	return longest
+}
+
+func (s *jobStore) expectNoTempFile() {
+	names, _ := s.disk.List("x")
+	if list := strings.Join(names, " "); strings.Contains(list, format.TempSuffix) {
+		s.t.Errorf("the directory has %s", list)
+	}
+}
+
+// [J-63]
+func TestCommitsGoOnWhileDiskStallsAtEndOfSegment(t *testing.T) {
+	for op, wantSegments := range map[vfs.Op]int{vfs.OpSync: 1, vfs.OpCreate: 1, vfs.OpSyncDir: 2} {
+		synctest.Test(t, func(t *testing.T) {
+			s := openJobStoreWithRollWait(t, DefaultMaxRollWait)
+			s.put(1)
+			resume := s.stall(op, nil)
+			if longest := s.putTimed(150); longest != DefaultMaxRollWait || len(s.segs) != wantSegments {
+				t.Errorf("%s: a commit has taken %v, and there are %d segments", op, longest, len(s.segs))
+			}
+			resume()
+			if longest := s.putTimed(200); longest != 0 || s.active.end > s.opt.SegmentBytes+400 {
+				t.Errorf("%s: after the stall a commit has taken %v, and the segment has %d bytes", op, longest, s.active.end)
+			}
+			s.checkAfterPowerLoss(1)
+			s.expectNoTempFile()
+		})
+	}
+}
+
+func TestCloseRemovesFileOfPostponedSegment(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := openJobStoreWithRollWait(t, DefaultMaxRollWait)
+		s.put(1)
+		resume := s.stall(vfs.OpSync, nil)
+		s.put(100)
+		resume()
+		if err := s.Close(); err != nil {
+			t.Fatal(err)
+		}
+		s.expectNoTempFile()
+	})
+}
+
+// A disk that is always slow gets larger segments and further syncs only once.
+func TestSlowDiskIsWaitedFor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := openJobStoreWithRollWait(t, DefaultMaxRollWait)
+		var isSlow atomic.Bool
+		isSlow.Store(true)
+		s.faults.SetHook(func(_ int, op vfs.Op, name string) error {
+			if op == vfs.OpCreate && strings.Contains(name, format.SegmentSuffix) && isSlow.Load() {
+				<-time.After(DefaultMaxRollWait + time.Millisecond)
+			}
+			return nil
+		})
+		// The store waits for a job through a mutex, which synctest does not count as blocked, so none may be left.
+		for len(s.segs) < 4 {
+			s.put(1)
+			s.goroutines.Wait()
+		}
+		for i, want := range []int64{2 * s.opt.SegmentBytes, s.opt.SegmentBytes, s.opt.SegmentBytes} {
+			if end := s.segs[i].end; end < want || end > want+400 {
+				t.Errorf("segment %d has %d bytes, want %d and one batch", i+1, end, want)
+			}
+		}
+		isSlow.Store(false)
+		s.put(100)
+		if !s.mayPostponeRoll() {
+			t.Error("the disk still counts as slow")
+		}
+	})
+}
+
+// A power loss may drop a segment whose name is not synced yet. Its sequences are not used again. [J-67]
+func TestPowerLossDropsSegmentWithUnsyncedName(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := openJobStoreWithRollWait(t, DefaultMaxRollWait)
+		s.put(1)
+		defer s.stall(vfs.OpSyncDir, nil)()
+		s.put(200)
+		numDropped := 0
+		for seed := range uint64(30) {
+			after, err := Open(Options{FS: s.disk.Crash(rand.New(rand.NewPCG(seed, 1))), Dir: "x", EndAtGap: true})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if r := after.Recovery(); len(after.segs) == 1 {
+				numDropped++
+				if want := uint64(s.maxSegmentEnd())/format.MinMessageSize + maxBatchMessages; r.Skipped < want || len(r.Damage) > 0 {
+					t.Errorf("seed %d: %+v, want %d skipped sequences and no damage", seed, r, want)
+				}
+			}
+			_ = after.Close()
+		}
+		if numDropped == 0 {
+			t.Error("no power loss has dropped the segment")
+		}
+	})
+}
+
+// Sync covers the name of the last segment, whatever has happened to the job that was to sync it. [J-62]
+func TestSyncCoversNameOfLastSegment(t *testing.T) {
+	for name, jobErr := range map[string]error{"late": nil, "full disk": vfs.ErrNoSpace, "killed": vfs.ErrNoSpace, "failing disk": vfs.ErrIO} {
+		synctest.Test(t, func(t *testing.T) {
+			s := openJobStoreWithRollWait(t, DefaultMaxRollWait)
+			s.put(1)
+			resume := s.stall(vfs.OpSyncDir, jobErr)
+			s.put(100)
+			resume()
+			if name == "killed" {
+				s.DisableWrites(errors.New(name))
+				_ = s.Close()
+				reopened, err := Open(s.opt)
+				if err != nil {
+					t.Fatal(err)
+				}
+				s.Store = reopened
+			}
+			err := s.Sync()
+			if name == "failing disk" {
+				if !errors.Is(err, store.ErrFailed) {
+					t.Errorf("Sync returns %v on a failing disk", err)
+				}
+				return
+			}
+			for seed := range uint64(20) {
+				after, openErr := Open(Options{FS: s.disk.Crash(rand.New(rand.NewPCG(seed, 1))), Dir: "x"})
+				if err := errors.Join(err, openErr); err != nil {
+					t.Fatal(name, err)
+				}
+				if n := after.State().Messages; n != 101 {
+					t.Errorf("%s, seed %d: %d messages of 101 are left", name, seed, n)
+				}
+				_ = after.Close()
+			}
+		})
+	}
+}
