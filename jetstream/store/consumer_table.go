@@ -4,13 +4,15 @@ import (
 	"iter"
 	"maps"
 	"slices"
+	"strings"
 )
 
 // ConsumerTable holds a store's consumer states by name, and counts those of real consumers; see IsSourceCursor. Its
 // zero value is empty. It is not safe for concurrent use.
 type ConsumerTable[C any] struct {
-	byName     map[string]*C
-	numCursors int // the names for which IsSourceCursor is true
+	byName      map[string]*C
+	numCursors  int // the names for which IsSourceCursor is true
+	numRemovals int // the names with RemovalStatePrefix
 }
 
 // Get returns the named state, or nil if there is none.
@@ -21,19 +23,31 @@ func (t *ConsumerTable[C]) Put(name string, c *C) {
 	if t.byName == nil {
 		t.byName = make(map[string]*C)
 	}
-	if IsSourceCursor(name) && t.byName[name] == nil {
-		t.numCursors++
+	if t.byName[name] == nil {
+		t.count(name, 1)
 	}
 	t.byName[name] = c
 }
 
 // Delete removes the named state, if there is one.
 func (t *ConsumerTable[C]) Delete(name string) {
-	if IsSourceCursor(name) && t.byName[name] != nil {
-		t.numCursors--
+	if t.byName[name] != nil {
+		t.count(name, -1)
 	}
 	delete(t.byName, name)
 }
+
+func (t *ConsumerTable[C]) count(name string, delta int) {
+	if IsSourceCursor(name) {
+		t.numCursors += delta
+	}
+	if strings.HasPrefix(name, RemovalStatePrefix) {
+		t.numRemovals += delta
+	}
+}
+
+// HasRemoval reports whether a state describes a long removal.
+func (t *ConsumerTable[C]) HasRemoval() bool { return t.numRemovals > 0 }
 
 // Len returns the number of states, including cursors.
 func (t *ConsumerTable[C]) Len() int { return len(t.byName) }

@@ -45,12 +45,15 @@ func (s *Store) CommitAt(applied uint64, level SyncLevel) error {
 
 // Quick implements store.Stream. It reports whether a small commit would return without blocking. That requires a sync
 // level other than SyncAlways, space in the active segment, and that no other goroutine holds wmu.
+//
+// During a long removal the result is false too. A follower's small entries then take milliseconds each to apply, and
+// would hold up the route that has brought them.
 func (s *Store) Quick() bool {
 	if s.opt.Sync == SyncAlways || !s.wmu.TryLock() {
 		return false
 	}
 	defer s.wmu.Unlock()
-	return s.active != nil && s.active.end < s.roll.at
+	return s.active != nil && s.active.end < s.roll.at && !s.consumers.HasRemoval()
 }
 
 // commit ends the batch, and writes and syncs it as the sync level requires.

@@ -140,6 +140,19 @@ func TestCommitsGoOnWhileCountReadsIndex(t *testing.T) {
 	}
 }
 
+// A follower must not apply the steps of a long removal on the goroutine of a route.
+func TestStoreIsNotQuickDuringLongRemoval(t *testing.T) {
+	s := openJobStore(t)
+	s.put(1)
+	_, err := s.Consumer(store.LimitsRemovalState)
+	if err != nil || s.Quick() {
+		t.Errorf("the store is quick during a removal: %v", err)
+	}
+	if err := s.RemoveConsumer(store.LimitsRemovalState); err != nil || !s.Quick() {
+		t.Errorf("the store is not quick after a removal: %v", err)
+	}
+}
+
 // A step of a purge ends after a few indexes even if it has removed little, and reads many pages with each call.
 func TestPurgeStepsAreBounded(t *testing.T) {
 	for name, o := range map[string]Options{"plain": {}, "encrypted": {Cipher: AESGCM, Key: []byte("key")}} {
