@@ -94,7 +94,8 @@ func TestReadLoopsShareWork(t *testing.T) {
 // While a read loop yields, the next one to end its batch writes the output of both.
 func TestYieldingReadLoopSharesWriteToLink(t *testing.T) {
 	b := newBench(t)
-	link, first, second := b.addRouteWithInterest("A", "remote", false), b.join(KindClient, "A"), b.join(KindClient, "A")
+	link := b.addRouteWithInterest("A", "remote", false)
+	first, second := b.join(KindClient, "A"), b.join(KindClient, "A")
 	second.sub("local 1")
 	first.pubInBatch("local", "", "")
 	if first.Publisher().isBatchShareable() {

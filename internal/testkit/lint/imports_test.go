@@ -100,7 +100,7 @@ var graph = []layer{
 	{packages: []string{"internal/investigate/diagnosis"}, mayImport: []string{"internal/base/shell", "internal/base/wording", "internal/investigate/drops", "internal/pubsub/subject", "jetstream/api"}},
 	{packages: []string{"internal/investigate/disclosure"}, mayImport: []string{"trace", "internal/investigate/drops", "internal/pubsub/...", "jetstream/api"}},
 	{packages: []string{"internal/investigate/diagnosis/nearest"}, mayImport: []string{"internal/base/wording", "internal/pubsub/subject"}},
-	{packages: []string{"jetstream/vfs"}},
+	{packages: []string{"jetstream/vfs"}, mayImport: []string{xsys}},
 	{packages: []string{"jetstream/store/file/format"}, mayImport: []string{"jetstream/store", compress, xcrypto}},
 	{packages: []string{"jetstream/store/layout"}, mayImport: join(helpers, "jetstream/api", "jetstream/store/...", "jetstream/vfs")},
 	{packages: []string{"jetstream/store/..."}, mayImport: []string{"internal/pubsub/subject", "jetstream/store/...", "jetstream/vfs"}},

@@ -125,7 +125,8 @@ func TestPowerLossDropsSegmentWithUnsyncedName(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if r := after.Recovery(); len(after.segs) == 1 {
+			r := after.Recovery()
+			if len(after.segs) == 1 {
 				numDropped++
 				if want := uint64(s.maxSegmentEnd())/format.MinMessageSize + maxBatchMessages; r.Skipped < want || len(r.Damage) > 0 {
 					t.Errorf("seed %d: %+v, want %d skipped sequences and no damage", seed, r, want)
