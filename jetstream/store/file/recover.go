@@ -454,8 +454,12 @@ func (r *recoverer) finish() {
 	}
 	if n := len(r.segments); s.maxInvalidSegmentID > 0 && (n == 0 || s.maxInvalidSegmentID > r.segments[n-1].header.Last) {
 		// The newest segment has an invalid header and its contents are unknown, so skip as many sequences as a
-		// segment can hold.
-		r.report.Skipped += uint64(s.maxSegmentEnd())/format.MinMessageSize + 1
+		// segment can hold. A repair does not know the server's options, but the previous header shows them.
+		size := s.maxSegmentEnd()
+		if n > 0 {
+			size = max(size, r.segments[n-1].header.SegmentBytes)
+		}
+		r.report.Skipped += uint64(size)/format.MinMessageSize + 1
 	}
 	// Sequences are skipped so that one that may have been acknowledged is never given to a second message. That is not
 	// needed if nothing was acknowledged, or if the next sequence is known. A mirror or a replica must not skip,

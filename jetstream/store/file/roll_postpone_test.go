@@ -140,6 +140,29 @@ func TestPowerLossDropsSegmentWithUnsyncedName(t *testing.T) {
 	})
 }
 
+// A segment that cannot be read may have grown during a stall. [J-67]
+func TestSkipCoversGrownSegmentWithoutHeader(t *testing.T) {
+	s := openJobStoreWithRollWait(t, time.Hour)
+	s.put(100)
+	s.DisableWrites(errors.New("killed"))
+	_ = s.Close()
+	f, err := s.disk.Open(s.path(format.SegmentName(2)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := f.WriteAt(make([]byte, format.DataStart), 0); err != nil {
+		t.Fatal(err)
+	}
+	after, err := Open(Options{FS: s.disk, Dir: "x", SegmentBytes: s.opt.SegmentBytes})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer after.Close()
+	if got, want := after.Recovery().Skipped, uint64(s.maxSegmentEnd())/format.MinMessageSize; got < want {
+		t.Errorf("%d sequences are skipped, want at least %d", got, want)
+	}
+}
+
 // Sync covers the name of the last segment, whatever has happened to the job that was to sync it. [J-62]
 func TestSyncCoversNameOfLastSegment(t *testing.T) {
 	for name, jobErr := range map[string]error{"late": nil, "full disk": vfs.ErrNoSpace, "killed": vfs.ErrNoSpace, "failing disk": vfs.ErrIO} {
