@@ -291,6 +291,10 @@ func (s *Store) ensureSpaceForFrame(size int64) error {
 	default:
 		err = s.startSegmentOrPostpone()
 	}
+	if err == nil && s.roll.isSnapshotDue {
+		s.roll.isSnapshotDue = false
+		err = s.snapshotConsumers()
+	}
 	if err != nil {
 		return err
 	}

@@ -19,6 +19,9 @@ type checkpointJob struct {
 	loggedBytes int64 // Store.loggedSinceCheckpoint at that position
 	obsolete    []*segment
 	undoCount   uint64
+	// isDirUnsynced is set if a power loss could still drop the next segment. Recovery skips that segment's sequences
+	// only if it has something to replay, so the checkpoint must not be durable first. [J-67]
+	isDirUnsynced bool
 
 	// Valid once the job is done.
 	err        error
@@ -39,6 +42,9 @@ func (s *Store) prepareCheckpoint() *checkpointJob {
 		var b []byte
 		b, j.err = format.SealCheckpoint(state, streamID, s.opt.Cipher, s.opt.Key)
 		j.size = int64(len(b))
+		if j.err == nil && j.isDirUnsynced {
+			j.err = s.opt.FS.SyncDir(s.opt.Dir)
+		}
 		if j.err == nil {
 			j.err = metafile.ReplaceFile(s.opt.FS, s.path(format.CheckpointName), b, true)
 		}
@@ -82,8 +88,8 @@ func (s *Store) writeCheckpoint() error {
 
 // checkpointBesideWriter writes a checkpoint, and stops the writer only to seal the active segment and to draft the
 // state. At that moment it calls plan, with mu held for reading. Nothing is written unless isDue returns true, which is
-// called with wmu held. The error is ErrUncommitted if staged or uncommitted changes prevent the checkpoint. REQUIRES:
-// maintainMu.
+// called with wmu held. The error is ErrUncommitted if staged or uncommitted changes prevent the checkpoint, and
+// errDiskStalled if it should be tried again later. REQUIRES: maintainMu.
 func (s *Store) checkpointBesideWriter(isDue func() (bool, error), plan func()) error {
 	if due, err := s.syncBeforeCheckpoint(isDue); !due {
 		return err
@@ -129,11 +135,21 @@ func (s *Store) sealForCheckpoint(isDue func() (bool, error), plan func()) (*che
 	if s.hasUncommittedChanges() {
 		return nil, store.ErrUncommitted
 	}
-	if err := s.sealActiveSegment(); err != nil {
+	var j *checkpointJob
+	err := s.rollForCheckpoint(func() error {
+		if err := s.sealActiveSegment(); err != nil {
+			return err
+		}
+		s.withReadLock(plan)
+		j = s.prepareCheckpoint()
+		return nil
+	})
+	if j == nil {
 		return nil, err
 	}
-	s.withReadLock(plan)
-	return s.prepareCheckpoint(), nil
+	// If only the next segment could not be started, the writer tries that again, and reports the error.
+	j.isDirUnsynced = s.roll.isDirUnsynced
+	return j, nil
 }
 
 // hasUncommittedChanges reports whether a checkpoint has to wait for a commit. It would include the uncommitted

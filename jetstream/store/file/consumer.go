@@ -161,7 +161,7 @@ const maxSharedSnapshotBytes = 1 << 20
 // snapshotConsumers stages the whole state of every consumer at the start of a new segment. The consumer records in
 // older segments are then obsolete, and no longer prevent the deletion of those segments. With many consumers a
 // snapshot is expensive. It is therefore skipped until the log has grown, since the previous snapshot, by four times
-// the estimated size of a snapshot. REQUIRES: wmu, a segment just started.
+// the estimated size of a snapshot. REQUIRES: wmu, an empty active segment.
 func (s *Store) snapshotConsumers() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

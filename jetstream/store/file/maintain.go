@@ -41,6 +41,9 @@ func (s *Store) Maintain(budget int64) (bool, error) {
 	if errors.Is(err, store.ErrUncommitted) {
 		return false, nil // the next call tries again
 	}
+	if errors.Is(err, errDiskStalled) {
+		return true, nil
+	}
 	if err != nil {
 		return false, err
 	}

@@ -107,7 +107,8 @@ func (s *Store) switchToSegment(n *nextSegment, syncDir func() error) error {
 	s.syncedEnd = g.end
 	s.allocatedEnd = g.end
 	s.roll.at = s.opt.SegmentBytes
-	return s.snapshotConsumers()
+	s.roll.isSnapshotDue = true
+	return nil
 }
 
 func (s *Store) nextSegmentHeader() format.Header {

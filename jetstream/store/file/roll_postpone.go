@@ -7,9 +7,11 @@ package file
 // the writer waits only for Options.MaxRollWait, goes on in the full segment, and tries again a little later.
 
 import (
+	"errors"
 	"fmt"
 	"time"
 
+	"github.com/midge-nats/midge/jetstream/store/file/format"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -30,6 +32,10 @@ type rollState struct {
 	// isDiskSlow is set if the writer has had to wait for longer than MaxRollWait in the end. It then waits at once
 	// the next time, because on a disk that is always slow, attempts would only add syncs.
 	isDiskSlow bool
+
+	// numLateCheckpoints counts the checkpoints in a row that were postponed.
+	numLateCheckpoints int
+	isSnapshotDue      bool // nothing has been staged in the active segment yet; see snapshotConsumers
 
 	next *nextSegment // the job of an attempt that was given up, or nil
 
@@ -59,6 +65,20 @@ func (s *Store) startSegmentOrPostpone() error {
 		s.roll.isDiskSlow = time.Since(began) > s.opt.MaxRollWait
 		return err
 	}
+	err := s.tryRoll(func() error { return nil })
+	if errors.Is(err, errDiskStalled) {
+		s.roll.at = min(s.active.end+s.opt.SegmentBytes/attemptsPerSegment, s.maxSegmentEnd())
+		return nil
+	}
+	return err
+}
+
+// errDiskStalled means that the active segment was not sealed, because the disk has taken too long.
+var errDiskStalled = errors.New("the disk has stalled")
+
+// tryRoll replaces the active segment, unless that takes longer than MaxRollWait. It calls beforeSwitch when nothing
+// is left to wait for.
+func (s *Store) tryRoll(beforeSwitch func() error) error {
 	if err := s.flush(); err != nil {
 		return err
 	}
@@ -69,8 +89,10 @@ func (s *Store) startSegmentOrPostpone() error {
 		return err
 	}
 	if !isReady {
-		s.roll.at = min(s.active.end+s.opt.SegmentBytes/attemptsPerSegment, s.maxSegmentEnd())
-		return nil
+		return errDiskStalled
+	}
+	if err := beforeSwitch(); err != nil {
+		return err
 	}
 	n := s.roll.next
 	s.roll.next = nil
@@ -78,6 +100,24 @@ func (s *Store) startSegmentOrPostpone() error {
 		return s.markFailed(err)
 	}
 	return s.switchToSegment(n, func() error { return s.syncDirBefore(timer.C) })
+}
+
+// rollForCheckpoint calls seal, which ends the active segment for a checkpoint. If it can, it also starts the next
+// segment, which the writer would otherwise have to wait for. It may return errDiskStalled instead, but not for ever.
+func (s *Store) rollForCheckpoint(seal func() error) error {
+	// An empty segment gets no successor, or each checkpoint would leave work for another.
+	isInUse := s.active != nil && s.active.end > format.DataStart
+	if !isInUse || !s.mayPostponeRoll() || s.roll.numLateCheckpoints == attemptsPerSegment {
+		s.roll.numLateCheckpoints = 0
+		return seal()
+	}
+	err := s.tryRoll(seal)
+	if errors.Is(err, errDiskStalled) {
+		s.roll.numLateCheckpoints++
+	} else {
+		s.roll.numLateCheckpoints = 0
+	}
+	return err
 }
 
 func (s *Store) mayPostponeRoll() bool {

@@ -82,6 +82,71 @@ func TestCloseRemovesFileOfPostponedSegment(t *testing.T) {
 	})
 }
 
+// A stream with limits writes many checkpoints, each of which ends a segment.
+func TestCommitsGoOnWhileDiskStallsAtCheckpoint(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := openJobStoreWithRollWait(t, DefaultMaxRollWait)
+		s.put(210)
+		s.goroutines.Wait() // for the indexes
+		resume := s.stall(vfs.OpCreate, nil)
+		if more, err := s.Maintain(0); !more || err != nil || s.checkpoint.segment != 0 {
+			t.Errorf("Maintain returns %t, %v on a stalled disk; the checkpoint is at %v", more, err, s.checkpoint)
+		}
+		resume()
+		if _, err := s.Maintain(0); err != nil || s.checkpoint.segment == 0 {
+			t.Errorf("no checkpoint after the stall: %v", err)
+		}
+		resume = s.stall(vfs.OpSync, nil)
+		if longest := s.putTimed(10); longest != 0 {
+			t.Errorf("a commit after the checkpoint has taken %v", longest)
+		}
+		resume()
+		s.checkAfterPowerLoss(1)
+		s.expectNoTempFile()
+	})
+}
+
+// Recovery skips no sequence if the checkpoint covers the whole log, so the next segment must be durable first. [J-67]
+func TestCheckpointWaitsForNameOfNextSegment(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := openJobStoreWithRollWait(t, DefaultMaxRollWait)
+		s.put(210)
+		released := make(chan struct{})
+		defer close(released)
+		var numDirSyncs atomic.Int32
+		s.faults.SetHook(func(_ int, op vfs.Op, name string) error {
+			if op == vfs.OpSyncDir && numDirSyncs.Add(1) == 1 {
+				<-released
+			}
+			if op == vfs.OpCreate && strings.Contains(name, format.CheckpointName) && numDirSyncs.Load() < 2 {
+				t.Error("the checkpoint is written before the directory is synced")
+			}
+			return nil
+		})
+		if _, err := s.Maintain(0); err != nil || s.checkpoint.segment == 0 {
+			t.Errorf("no checkpoint: %v", err)
+		}
+	})
+}
+
+// The segment that a checkpoint starts must not make another checkpoint due for ever.
+func TestMaintenanceOfIdleStoreEnds(t *testing.T) {
+	s := openJobStoreWithRollWait(t, time.Hour)
+	s.put(210)
+	if _, err := s.Purge(store.Purge{Keep: 5}); errors.Join(err, s.Commit(1)) != nil {
+		t.Fatal("the purge has failed")
+	}
+	for range 20 {
+		if more, err := s.Maintain(0); err != nil {
+			t.Fatal(err)
+		} else if !more && len(s.obsoleteSegs) == 0 {
+			s.checkAfterPowerLoss(206)
+			return
+		}
+	}
+	t.Error("there is still work after 20 calls")
+}
+
 // A disk that is always slow gets larger segments and further syncs only once.
 func TestSlowDiskIsWaitedFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

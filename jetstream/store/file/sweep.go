@@ -1,6 +1,7 @@
 package file
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
@@ -49,6 +50,9 @@ func (s *Store) SweepRemovedMessages(w *SweepProgress) (done bool, err error) {
 		func() (bool, error) { return s.prepareSweep(w) },
 		func() { plan = s.planSweepLocked(w) },
 	)
+	if errors.Is(err, errDiskStalled) {
+		return false, nil
+	}
 	if err != nil {
 		return false, err
 	}

@@ -69,8 +69,9 @@ func (r *recoverer) findLogEnd(g *segment, sc *format.ScanResult, size int64, na
 		skip += capacity
 	case g.syncLevel() != SyncAlways && !sameBoot:
 		// The system may have lost power. Messages that were acknowledged before they were synced may be missing, and
-		// their sequences must not be reused. [J-67]
-		skip += max(capacity, capacityOfSuccessor(g)) + maxBatchMessages
+		// their sequences must not be reused. They were in the rest of g, or in a successor whose name was not synced
+		// yet; see syncDirBefore. [J-67]
+		skip += uint64(g.header.SegmentBytes)/format.MinMessageSize + maxBatchMessages
 	case g.syncLevel() == SyncAsync:
 		// The process may have been killed while acknowledged messages were only in memory, and their sequences must
 		// not be reused. [J-67]
@@ -82,15 +83,6 @@ func (r *recoverer) findLogEnd(g *segment, sc *format.ScanResult, size int64, na
 		r.report.Torn = &Torn{File: name, Offset: g.end, Bytes: tornEnd - g.end, Cut: cut}
 	}
 	r.report.Skipped = skip
-}
-
-// capacityOfSuccessor returns how many messages a later segment may have had whose name a power loss has dropped; see
-// syncDirBefore. There can be one only if g is full, which it is from half of the size in its header.
-func capacityOfSuccessor(g *segment) uint64 {
-	if g.end < g.header.SegmentBytes/maxSegmentGrowth {
-		return 0
-	}
-	return uint64(g.header.SegmentBytes) / format.MinMessageSize
 }
 
 // isSameBoot reports whether the segment was created during the current boot of the operating system. If so, no data
