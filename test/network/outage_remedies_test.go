@@ -209,6 +209,46 @@ func (s *scene) failWrites(err error) (repair func()) {
 	return func() { isBroken.Store(false) }
 }
 
+// Servers whose journals have failed still have their data. They ask for a restart, and neither for a rescue nor do they
+// start another meta group.
+func TestRemedyForFailedJournalWorks(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		nodes := newCluster(t).nodes
+		var isBroken atomic.Bool
+		killAll(nodes)
+		for _, n := range nodes {
+			n.diskFault = func(op vfs.Op) error {
+				if op == vfs.OpSync && isBroken.Load() {
+					return vfs.ErrIO
+				}
+				return nil
+			}
+		}
+		startAll(nodes)
+		time.Sleep(noticeTime)
+		s := newScene(nodes[0], nodes[0], nil, nil)
+		s.publish(3)
+		isBroken.Store(true)
+		s.expectRefusal()
+		time.Sleep(noticeTime)
+		isBroken.Store(false)
+		time.Sleep(2 * noticeTime)
+		log := nodes[0].log.String() + nodes[1].log.String() + nodes[2].log.String()
+		if !strings.Contains(log, "repair the disk, and restart this server") {
+			t.Errorf("no server has asked for a restart:\n%s", log)
+		}
+		for _, wrong := range []string{"has lost its disk", "bootstrap the meta group"} {
+			if strings.Contains(log, wrong) {
+				t.Errorf("the log has %q:\n%s", wrong, log)
+			}
+		}
+		killAll(nodes)
+		startAll(nodes)
+		time.Sleep(noticeTime)
+		s.publish(1)
+	})
+}
+
 // explain and find give the same remedy for what the server lacks, and it is not that for a limit.
 func TestRemediesForDiskAndMemoryWork(t *testing.T) {
 	for name, c := range map[string]struct {

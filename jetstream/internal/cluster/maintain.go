@@ -80,7 +80,8 @@ func (node *Node) bootstrapMetaIfChosen(others []*Peer) {
 			node.opt.Log.Errorf("JetStream cluster: server %q has cluster_size %d, this one %d: they form no meta group until the values match", o.Server, o.ClusterSize, node.self.ClusterSize)
 		}
 	}
-	if node.waitsForRefusedMeta() {
+	// After a failure of the journal, the disk still has the server's groups. Only a restart opens them again.
+	if node.driver.host.Err() != nil || node.waitsForRefusedMeta() {
 		return
 	}
 	node.warnNotAddedToMeta(others)

@@ -484,7 +484,7 @@ func (h *Host) FinishWrite(b *Batch, err error) {
 		}
 	}
 	if err != nil {
-		h.failAllGroups(fmt.Errorf("write the groups' journal: %w", err))
+		h.failAllGroups(fmt.Errorf("write the groups' journal: %w: repair the disk, and restart this server", err))
 		return
 	}
 	h.opt.Journal.FinishBatch(b.journal)
