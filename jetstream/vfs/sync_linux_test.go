@@ -52,8 +52,13 @@ func TestConcurrentSyncsDuringGC(t *testing.T) {
 
 // An index is written in one piece and never synced. Its pages must not stay dirty, or they would pile up.
 func TestLargeFileIsWrittenBackAtOnce(t *testing.T) {
+	dir, err := os.MkdirTemp("/var/tmp", "midge-test") // the temporary directory is often in memory
+	if err != nil {
+		t.Skip(err)
+	}
+	defer os.RemoveAll(dir)
 	countDirtyPages := func(size int) uint64 {
-		f, err := OS{}.Create(filepath.Join(t.TempDir(), "index"))
+		f, err := OS{}.Create(filepath.Join(dir, fmt.Sprint(size)))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -68,7 +73,7 @@ func TestLargeFileIsWrittenBackAtOnce(t *testing.T) {
 		return pages.Dirty
 	}
 	if countDirtyPages(minWritebackBytes-1) == 0 {
-		t.Skip("the file system of the temporary directory reports no dirty pages")
+		t.Skip("the file system of /var/tmp reports no dirty pages")
 	}
 	if n := countDirtyPages(1 << 20); n != 0 {
 		t.Errorf("%d pages of a large file are dirty, want none", n)

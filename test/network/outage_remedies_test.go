@@ -209,8 +209,8 @@ func (s *scene) failWrites(err error) (repair func()) {
 	return func() { isBroken.Store(false) }
 }
 
-// Servers whose journals have failed still have their data. They ask for a restart, and neither for a rescue nor do they
-// start another meta group.
+// Servers whose journals have failed still have their data. They ask for a restart and not for a rescue, and they start
+// no other meta group.
 func TestRemedyForFailedJournalWorks(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		nodes := newCluster(t).nodes
