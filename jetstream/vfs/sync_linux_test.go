@@ -52,11 +52,11 @@ func TestConcurrentSyncsDuringGC(t *testing.T) {
 
 // An index is written in one piece and never synced. Its pages must not stay dirty, or they would pile up.
 func TestLargeFileIsWrittenBackAtOnce(t *testing.T) {
-	dir, err := os.MkdirTemp("/var/tmp", "midge-test") // the temporary directory is often in memory
-	if err != nil {
+	if _, err := os.Stat("/var/tmp"); err != nil {
 		t.Skip(err)
 	}
-	defer os.RemoveAll(dir)
+	t.Setenv("GOTMPDIR", "/var/tmp") // the usual temporary directory is often in memory
+	dir := t.TempDir()
 	countDirtyPages := func(size int) uint64 {
 		f, err := OS{}.Create(filepath.Join(dir, fmt.Sprint(size)))
 		if err != nil {
