@@ -109,7 +109,7 @@ func (p *Publisher) ReportDeniedReply(m *Msg) *protocol.Error {
 // permissions. The check is cheap, because the first bytes of nearly any subject show that it is not reserved. [P-20]
 // [P-32]
 func (a *Account) IsReservedSubject(s []byte) bool {
-	if len(s) < 5 || (s[0] != '_' && s[0] != '$') || s[1] == 'I' {
+	if len(s) < 5 || (s[0] != '_' && s[0] != '$') || s[1] == 'I' || subject.HasPrefix(s, replyPrefix) {
 		return false
 	}
 	return protocol.ForGateways(s) || (subject.HasPrefix(s, protocol.GroupPrefix) && !a.IsSystem()) || a.IsServerOnlySubject(s)

@@ -11,16 +11,21 @@ import (
 )
 
 // isSpecial reports whether something about m, its subject, its account or its sender may need a step of
-// publishSpecial. The reply subjects of gateways and service imports, and those of acknowledgements, all look like
-// reserved subjects.
+// publishSpecial. The reply subjects of gateways and those of acknowledgements look like reserved subjects.
 func (p *Publisher) isSpecial(m *Msg) bool {
 	switch {
-	case m.Trace != nil, m.intent == IntentState, reserved.MayBeListed(m.Subject):
+	case m.Trace != nil, m.intent == IntentState, reserved.MayBeListed(m.Subject) && !m.isOrdinaryServiceResponse():
 		return true
 	case m.Account.awaited.Load() != nil: // m may be the response to a traced request
 		return true
 	}
 	return p.conn != nil && p.conn.gatewayReplies.MayHaveEntries() // m may be a response for another cluster
+}
+
+// isOrdinaryServiceResponse reports whether m has the reply subject of a service import, and needs no more steps than a
+// response to an inbox. In the system account such subjects are private, and a measured request needs a report.
+func (m *Msg) isOrdinaryServiceResponse() bool {
+	return subject.HasPrefix(m.Subject, replyPrefix) && !m.Account.IsSystem() && !isLatencyReply(m.Subject)
 }
 
 // hasClusteredStreams reports whether the server belongs to a JetStream cluster.

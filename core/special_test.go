@@ -43,3 +43,27 @@ func TestFailoverSeesOnlyWhatMayConcernAStream(t *testing.T) {
 		t.Errorf("the Failover has seen %q, want %q", f.seen, want)
 	}
 }
+
+// A response through a service import takes the path of one to an inbox, except in the system account, whose clients
+// must not see the API's responses to all accounts.
+func TestServiceResponseIsSpecialOnlyInSystemAccount(t *testing.T) {
+	const reply = replyPrefix + "abcdef.ghijkl"
+	b := newBench(t)
+	b.broker.Account("SYS").MarkSystem()
+	for account, isSystem := range map[string]bool{"A": false, "SYS": true} {
+		responder, listener := b.join(KindClient, account), b.join(KindClient, account)
+		acc := responder.Account()
+		listener.sub("> 1")
+		responder.pub(reply, "answer")
+		if got := listener.takeReceived(); (len(got) == 0) != isSystem {
+			t.Errorf("%s: a wildcard has got %q", account, got)
+		}
+		if responder.Publisher().isSpecial(&Msg{Account: acc, Subject: []byte(reply)}) != isSystem {
+			t.Errorf("%s: the response takes the wrong path", account)
+		}
+		// These paths skip the table of reserved subjects, so they must agree with it.
+		if acc.isUnrestrictedSubject([]byte(reply)) == isSystem || acc.IsServerOnlySubject([]byte(reply)) {
+			t.Errorf("%s: the table restricts the response in another way", account)
+		}
+	}
+}
