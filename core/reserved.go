@@ -152,9 +152,9 @@ func (m *Msg) privatePrefix(e *reserved.Entry) []byte {
 }
 
 // ServerInterestPrefix returns the prefix that a subscription of another cluster needs in order to receive m, or nil if
-// any matching subscription will do.
+// any matching subscription will do. [P-32]
 func (m *Msg) ServerInterestPrefix() []byte {
-	if !m.intent.isAboutState() && !m.Account.isLogin(m.Subject) {
+	if !m.intent.isAboutState() && !m.Account.IsSystem() && !m.Account.isLogin(m.Subject) {
 		return nil
 	}
 	return m.lookupPrivatePrefix()

@@ -243,3 +243,28 @@ func TestSystemLeafnodeOfAnotherDomain(t *testing.T) {
 		}
 	})
 }
+
+// A system user's wildcard in another cluster draws no Raft or API traffic across the gateway. It would load the link,
+// and a nats-server would deliver it. [P-32]
+func TestSystemUsersWildcardDrawsNoServerTrafficAcrossGateway(t *testing.T) {
+	harness.Simulate(t, func(t *testing.T) {
+		s := startWithSystemLeafnodes(t)
+		near, far := s.servers[0], s.servers[len(s.servers)-1]
+		listener := harness.Connect(t, far, nats.UserInfo("sys", "sys"))
+		must[*nats.Subscription](t)(listener.SubscribeSync(">"))
+		sender := harness.Connect(t, near, nats.UserInfo("sys", "sys"))
+		harness.AwaitDelivery(t, sender, listener, "before")
+		for _, nc := range s.conns {
+			harness.Request(t, nc, "PAY", accountSecret)
+			readSecret(t, nc)
+		}
+		harness.AwaitDelivery(t, sender, listener, "after")
+		var page json.RawMessage
+		harness.GetJSON(t, far, "/dropz?acc=SYS", &page)
+		for _, prefix := range []string{core.ReplicationPrefix, "$JS.API.", "_R_."} {
+			if strings.Contains(string(page), prefix) {
+				t.Errorf("the other cluster has dropped messages on %s>: %s", prefix, page)
+			}
+		}
+	})
+}
