@@ -1,6 +1,7 @@
 package core
 
 import (
+	"net"
 	"runtime"
 	"sync"
 	"testing"
@@ -110,4 +111,33 @@ func TestYieldingReadLoopSharesWriteToLink(t *testing.T) {
 	}
 	first.Publisher().EndBatch()
 	second.expectReceived("1 local ")
+}
+
+// forwardingPeer publishes whatever it reads to the subject "remote".
+type forwardingPeer struct {
+	fakePeer
+	client benchConn
+}
+
+func (p *forwardingPeer) Process(buf []byte) (used, need int, err error) {
+	p.client.pubInBatch("remote", "", string(buf))
+	return len(buf), 0, nil
+}
+
+func TestReadLoopOffersToShareBatchForLink(t *testing.T) {
+	b, peer := newBench(t), new(forwardingPeer)
+	b.addRouteWithInterest("A", "remote", false)
+	server, client := net.Pipe()
+	peer.client = benchConn{bench: b, Conn: b.broker.NewConn(server, KindClient, peer)}
+	if err := peer.client.Admit(b.grant("A")); err != nil {
+		t.Fatal(err)
+	}
+	b.group.Go("client", func() {
+		_, _ = client.Write([]byte("one")) // a failure shows in the count
+		_ = client.Close()
+	})
+	peer.client.Serve()
+	if n := b.broker.numShareableBatches.Load(); n != 1 {
+		t.Errorf("%d batches were offered, want 1", n)
+	}
 }
