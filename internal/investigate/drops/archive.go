@@ -96,28 +96,37 @@ func CountUnwritten(items ...*Item) {
 // FairestFirst returns the items in memory, ordered so that any number of the first ones are a fair choice: the
 // accounts take turns, in each the subjects, and each subject begins with its newest. [I-31]
 func (h *History) FairestFirst() []*Item {
-	type turnKey struct {
-		account, subject string
-		isWatched        bool
-	}
 	items := h.Items()
 	slices.SortFunc(items, compareNewestFirst)
-	takeTurns := func(keyOf func(*Item) turnKey) {
-		counts, turns := make(map[turnKey]int), [][]*Item{}
-		for _, x := range items {
-			key := keyOf(x)
-			turn := counts[key]
-			counts[key]++
-			if turn == len(turns) {
-				turns = append(turns, nil)
-			}
-			turns[turn] = append(turns[turn], x)
-		}
-		items = slices.Concat(turns...)
+	items = interleave(items, func(x *Item) turnKey { return turnKey{x.Account, groupOf(x.Subject), x.Result != nil} })
+	return interleave(items, func(x *Item) turnKey { return turnKey{account: x.Account} })
+}
+
+// turnKey identifies the items that share their turns in interleave.
+type turnKey struct {
+	account, subject string
+	isWatched        bool
+}
+
+// interleave returns the first item of each key, then the second of each, and so on. It is a counting sort by turn.
+func interleave(items []*Item, keyOf func(*Item) turnKey) []*Item {
+	counts, turns := make(map[turnKey]int), make([]int, len(items))
+	starts := make([]int, len(items)+1) // by turn, the position of its next item
+	for i, x := range items {
+		key := keyOf(x)
+		turns[i] = counts[key]
+		counts[key]++
+		starts[turns[i]+1]++
 	}
-	takeTurns(func(x *Item) turnKey { return turnKey{x.Account, groupOf(x.Subject), x.Result != nil} })
-	takeTurns(func(x *Item) turnKey { return turnKey{account: x.Account} })
-	return items
+	for turn := range items {
+		starts[turn+1] += starts[turn]
+	}
+	sorted := make([]*Item, len(items))
+	for i, x := range items {
+		sorted[starts[turns[i]]] = x
+		starts[turns[i]]++
+	}
+	return sorted
 }
 
 // Restore fills the memory with the newest items of a, back to its latest copies at least, and takes the tallies from

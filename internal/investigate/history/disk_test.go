@@ -226,6 +226,21 @@ func TestDiskIsFair(t *testing.T) {
 	})
 }
 
+// A sample encodes about as many items as it has room for, and not all that are in memory.
+func TestSampleEndsWhenItIsFull(t *testing.T) {
+	const numItems = 20_000
+	b := newDiskBench(t, vfs.NewMem(), DiskOptions{MaxBytes: 256 << 10})
+	b.Close() // so that only the test takes samples
+	b.history.SetLimits(64<<20, 0)
+	for i := range numItems {
+		b.ledger.Keep(drops.NoInterest, drops.Record{Time: time.Now(), Subject: fmt.Sprint("a.", i)})
+	}
+	allocs := testing.AllocsPerRun(1, func() { b.sampleIfDue(maxUnsampledBytes) })
+	if len(b.history.Items()) != numItems || len(b.sampled) == 0 || allocs > numItems/2 {
+		t.Errorf("a sample of %d items has made %.0f allocations", len(b.sampled), allocs)
+	}
+}
+
 // Each record that is gone has been counted, wherever a restart falls between the batches, the samples and the
 // evictions. [I-31]
 func TestRestartsLoseNoEvictions(t *testing.T) {
