@@ -355,3 +355,25 @@ func TestRemediesForDevicesWork(t *testing.T) {
 		})
 	}
 }
+
+// The requester still waits, so its timeout alone is not the remedy.
+func TestRemedyForLateResponseThroughImportWorks(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		const config = `accounts {
+			APP {jetstream: enabled, users: [{user: app, password: x}], imports: [{service: {account: SVC, subject: late}}]}
+			SVC {users: [{user: service, password: x}], exports: [{service: late, response_threshold: "«1s→3s»"}]}
+		}`
+		n := newSystem(t, beforeRemedy(config)).nodes[0]
+		testutil.Must(n.asUser("service").client.Subscribe("late", func(m *nats.Msg) {
+			time.Sleep(2 * time.Second)
+			testutil.Check(t, m.Respond(nil))
+		}))
+		synctest.Wait()
+		if _, err := n.client.Request("late", nil, time.Minute); err == nil {
+			t.Fatal("the late response has arrived")
+		}
+		n.expectDrop(drops.NoInterest, "raise the export's response_threshold and the requester's timeout")
+		n.reload(afterRemedy(config))
+		testutil.Must(n.client.Request("late", nil, time.Minute))
+	})
+}

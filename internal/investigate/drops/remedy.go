@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
+	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -35,6 +36,8 @@ func Remedy(reason string, x *Record) string {
 		return "Check that the consumer's client runs, and that permissions, imports and links let it receive on the subject of the delivery."
 	case hasNoInterest && (strings.HasPrefix(x.Subject, "$JS.ACK.") || strings.Contains(x.Subject, ".API"+pullmsg.Infix)):
 		return "Check that the consumer exists, and that imports and links carry the subject to its stream."
+	case hasNoInterest && x.LooksLikeResponse() && strings.HasPrefix(x.Subject, protocol.ServiceReplyPrefix):
+		return "Respond sooner, or raise the export's response_threshold and the requester's timeout. midge trace --request shows the time that the responder takes, and the way back."
 	case hasNoInterest && x.LooksLikeResponse():
 		return "Raise the requester's timeout, or respond sooner. midge trace --request shows the time that the responder takes, and the way back."
 	case hasNoInterest && x.Mapping != nil:
