@@ -53,6 +53,9 @@ func (e *Engine) metaHealthProblems() []api.HealthProblem {
 		return nil
 	}
 	st := ce.node.State()
+	if st.JournalFailure != nil {
+		return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream: " + st.JournalFailure.Error()}}
+	}
 	if st.Usable && st.Leader != "" {
 		ce.metaLeaderSeenAt.Store(mono.Now())
 		if st.Removed {

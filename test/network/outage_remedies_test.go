@@ -4,6 +4,7 @@ package network
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -237,7 +238,12 @@ func TestRemedyForFailedJournalWorks(t *testing.T) {
 		if !strings.Contains(log, "repair the disk, and restart this server") {
 			t.Errorf("no server has asked for a restart:\n%s", log)
 		}
-		for _, wrong := range []string{"has lost its disk", "bootstrap the meta group"} {
+		if !slices.ContainsFunc(nodes, func(n *node) bool {
+			return strings.Contains(n.getPage("/healthz").Body.String(), "repair the disk")
+		}) {
+			t.Error("no health check names the disk")
+		}
+		for _, wrong := range []string{"has lost its disk", "bootstrap the meta group", "when all servers are up"} {
 			if strings.Contains(log, wrong) {
 				t.Errorf("the log has %q:\n%s", wrong, log)
 			}

@@ -189,7 +189,7 @@ func (ch *Change) actOnStoredStream(action reconcile.Action, want *meta.Assignme
 	case reconcile.QuarantineStored:
 		return true, ch.quarantineStored(ch.stored.Config, ch.stored.Created)
 	case reconcile.RefuseUnassigned:
-		return true, errNotAssigned
+		return true, ch.explainMissingAssignment()
 	case reconcile.RefuseNameTaken:
 		return true, errStreamConflict
 	case reconcile.RefuseUnclustered:

@@ -34,6 +34,22 @@ const (
 	ReopenInterval = 10 * time.Second
 )
 
+// journalFailedError is errNotAssigned on a server that has lost all assignments with its journal. Its text is that of
+// the failure, because the other servers are not the cause.
+type journalFailedError struct{ error }
+
+func (journalFailedError) Is(target error) bool { return errors.Is(errNotAssigned, target) }
+
+// explainMissingAssignment returns why a replica on disk has no assignment.
+func (ch *Change) explainMissingAssignment() error {
+	if ch.cl != nil {
+		if failure := ch.cl.Node.State().JournalFailure; failure != nil {
+			return journalFailedError{failure}
+		}
+	}
+	return errNotAssigned
+}
+
 // recordHalt is stream.Env.OnHalt. The reconciler reopens the stream from disk, as a restart would.
 func (c *Catalog) recordHalt(s *stream.Stream) {
 	c.mu.Lock()

@@ -123,6 +123,8 @@ type State struct {
 	// NameConflict is an error if this server has been renamed to the name of another member, which joined while this
 	// server was offline. Otherwise it is nil.
 	NameConflict error
+	// JournalFailure is the error that has stopped all groups of this server until it restarts, or nil.
+	JournalFailure error
 }
 
 // IsCurrent reports whether the meta group has a leader, and this server has caught up with it.
@@ -491,6 +493,15 @@ func (node *Node) announceSelf() {
 	node.opt.Broadcast(text)
 }
 
+// journalFailure returns State.JournalFailure. A reverted journal is none, because the server replaces it by itself.
+func (node *Node) journalFailure() error {
+	err := node.driver.host.Err()
+	if errors.Is(err, raft.ErrJournalReverted) {
+		return nil
+	}
+	return err
+}
+
 // publishState rebuilds the State that other goroutines read, if something has changed.
 func (node *Node) publishState() {
 	if node.meta != nil && node.group == nil {
@@ -499,11 +510,14 @@ func (node *Node) publishState() {
 	old := node.State()
 	caughtUp := node.group != nil && (old.CaughtUp || node.group.IsCurrent())
 	sameLeader := node.group == nil || (node.group.Leader() == old.Leader && (node.group.IsLeader() && old.Usable) == old.Leads)
-	if !node.stateIsStale && caughtUp == old.CaughtUp && sameLeader {
+	failure := node.journalFailure()
+	sameFailure := (failure == nil) == (old.JournalFailure == nil)
+	if !node.stateIsStale && caughtUp == old.CaughtUp && sameLeader && sameFailure {
 		return
 	}
 	node.stateIsStale = false
 	next := &State{CaughtUp: caughtUp, Memberships: node.memberships, Removed: node.isRemoved() && (caughtUp || old.Removed)}
+	next.JournalFailure = failure
 	next.NameConflict = node.checkOwnNameConflict(false)
 	if next.NameConflict != nil && old.NameConflict == nil {
 		node.opt.Log.Errorf("JetStream cluster: %v", next.NameConflict)
