@@ -43,3 +43,21 @@ func TestGroupCommit(t *testing.T) {
 		t.Errorf("%d syncs for one message and %d that came meanwhile", n, len(waiting))
 	}
 }
+
+// Without sync_interval: always, publishers get their acknowledgements while the disk stalls at the end of a segment.
+// [J-63]
+func TestPublishGoesOnWhileDiskStalls(t *testing.T) {
+	faults := &vfs.Faults{FS: vfs.NewMem()}
+	b := startBench(t, faults, func(o *Options) { o.SyncAlways = false })
+	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
+	_, err := b.put("a", "there is a segment")
+	must(t, err)
+	stalled, resume := stallDisk(faults, vfs.OpCreate, ".seg")
+	defer close(resume)
+	payload := strings.Repeat("x", 512<<10)
+	for range 20 { // a segment has 8 MiB
+		_, err := b.put("a", payload)
+		must(t, err)
+	}
+	<-stalled
+}

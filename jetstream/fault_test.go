@@ -403,17 +403,7 @@ func TestStalledDisk(t *testing.T) {
 	faults := &vfs.Faults{FS: vfs.NewMem()}
 	b := startBench(t, faults, nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
-	resume, stalled := make(chan struct{}), make(chan struct{}, 1)
-	faults.SetHook(func(_ int, op vfs.Op, name string) error {
-		if op == vfs.OpSync && strings.Contains(name, ".seg") {
-			select {
-			case stalled <- struct{}{}:
-			default:
-			}
-			<-resume
-		}
-		return nil
-	})
+	stalled, resume := stallDisk(faults, vfs.OpSync, ".seg")
 	waiting := []*inbox{b.request("a", "", []byte("first"))}
 	<-stalled
 	var before, after runtime.MemStats
@@ -480,4 +470,21 @@ func TestIdleStreamsUseLittleMemory(t *testing.T) {
 			t.Errorf("stream %d: %+v, %v", i, a, err)
 		}
 	}
+}
+
+// stallDisk makes each call of the given kind on a file whose name contains part wait until resume is closed. stalled
+// has an element once a call waits.
+func stallDisk(faults *vfs.Faults, kind vfs.Op, part string) (stalled, resume chan struct{}) {
+	stalled, resume = make(chan struct{}, 1), make(chan struct{})
+	faults.SetHook(func(_ int, op vfs.Op, name string) error {
+		if op == kind && strings.Contains(name, part) {
+			select {
+			case stalled <- struct{}{}:
+			default:
+			}
+			<-resume
+		}
+		return nil
+	})
+	return stalled, resume
 }

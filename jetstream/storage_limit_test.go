@@ -34,17 +34,7 @@ func TestStreamsDoNotShareTheLastBytes(t *testing.T) {
 			disk := &vfs.Faults{FS: vfs.NewMem()}
 			b := startLimitedBench(t, disk, limited)
 			must(t, errors.Join(b.createStream(streamConfig{"name": "A"}), b.createStream(streamConfig{"name": "B"})))
-			stalled, resume := make(chan struct{}, 1), make(chan struct{})
-			disk.SetHook(func(_ int, op vfs.Op, name string) error {
-				if op == vfs.OpSync && strings.Contains(name, "/A/") {
-					select {
-					case stalled <- struct{}{}:
-					default:
-					}
-					<-resume
-				}
-				return nil
-			})
+			stalled, resume := stallDisk(disk, vfs.OpSync, "/A/")
 			payload := make([]byte, testStorageLimit*6/10)
 			first := b.request("A", "", payload)
 			<-stalled

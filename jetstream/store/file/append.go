@@ -283,7 +283,7 @@ func (s *Store) ensureSpaceForFrame(size int64) error {
 	var err error
 	switch {
 	case s.active == nil:
-		err = s.startSegment()
+		err = s.startSegmentAfterSeal()
 	case s.batch.dirty || (s.active.end < s.roll.at && s.hasSeqsForActiveSegment()):
 		err = s.syncAheadIfDue()
 	case len(s.uncommitted) > 0:

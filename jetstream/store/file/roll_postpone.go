@@ -73,6 +73,17 @@ func (s *Store) startSegmentOrPostpone() error {
 	return err
 }
 
+// startSegmentAfterSeal is startSegment for a store without an active segment. The segments of a stream with limits may
+// all end at checkpoints, so this too has to notice that a slow disk has recovered.
+func (s *Store) startSegmentAfterSeal() error {
+	began := time.Now()
+	err := s.startSegment()
+	if time.Since(began) <= s.opt.MaxRollWait {
+		s.roll.isDiskSlow = false
+	}
+	return err
+}
+
 // errDiskStalled means that the active segment was not sealed, because the disk has taken too long.
 var errDiskStalled = errors.New("the disk has stalled")
 

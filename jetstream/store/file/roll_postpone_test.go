@@ -177,6 +177,31 @@ func TestSlowDiskIsWaitedFor(t *testing.T) {
 	})
 }
 
+// A stream whose segments all end at checkpoints stops waiting out stalls once its disk has recovered.
+func TestSegmentAfterCheckpointNoticesThatDiskIsFastAgain(t *testing.T) {
+	for name, syncTime := range map[string]time.Duration{"fast": 0, "slow": DefaultMaxRollWait + time.Millisecond} {
+		synctest.Test(t, func(t *testing.T) {
+			s := openJobStoreWithRollWait(t, DefaultMaxRollWait)
+			s.put(210)
+			s.goroutines.Wait() // for the indexes
+			s.roll.isDiskSlow = true
+			s.faults.SetHook(func(_ int, op vfs.Op, _ string) error {
+				if op == vfs.OpSync {
+					<-time.After(syncTime)
+				}
+				return nil
+			})
+			if _, err := s.Maintain(0); err != nil || s.checkpoint.segment == 0 {
+				t.Fatalf("%s: no checkpoint: %v", name, err)
+			}
+			s.put(1)
+			if s.mayPostponeRoll() != (name == "fast") {
+				t.Errorf("%s: the disk counts as slow: %t", name, s.roll.isDiskSlow)
+			}
+		})
+	}
+}
+
 // A power loss may drop a segment whose name is not synced yet. Its sequences are not used again. [J-67]
 func TestPowerLossDropsSegmentWithUnsyncedName(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
