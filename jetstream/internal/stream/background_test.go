@@ -49,7 +49,7 @@ func TestPublishesGoOnWhileMsgIDsAreSaved(t *testing.T) {
 func TestPublishesGoOnWhileIndexIsWritten(t *testing.T) {
 	b := newRemovalBench(t, api.StreamConfig{})
 	commitWhileCreateBlocks(t, b, format.IndexSuffix, func() {
-		for range 18 { // more than a segment
+		for range 34 { // more than a segment can grow to, because a busy machine may postpone the next one
 			publishOne("s.1", "", strings.Repeat("x", 512<<10))(t, b)
 		}
 	})
