@@ -249,6 +249,7 @@ func (e *Engine) Stop() {
 	}
 	// Take the lock to wait for a call of runWhileDisabled that may still be removing files.
 	e.enableMu.Lock()
+	e.catalogs.InterruptClearing()
 	e.files.MarkCleanShutdown(e.opts.Dir)
 	e.enableMu.Unlock()
 	if err := unlock(); err != nil {

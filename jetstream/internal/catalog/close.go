@@ -26,6 +26,9 @@ const (
 // close closes a stream that Change.open has opened, whether or not it was started.
 func (ch *Change) close(s *stream.Stream, f fate) error {
 	wasStarted := ch.stop(s, f)
+	if s.Dir != "" && (f == discardFiles || f == discardAll) {
+		s.FileStore().SkipCheckpointOnClose()
+	}
 	err := s.Messages.Close()
 	if s.Dir == "" || f == keepFiles || f == shutDown {
 		return err
@@ -128,15 +131,6 @@ func (ch *Change) discardStored() error {
 		ch.setAbsent()
 	}
 	return err
-}
-
-// discardDir removes the files of a stream whose store is closed. A crash during the removal leaves either the whole
-// stream, or leftover files that are removed at the next startup.
-func (c *Catalog) discardDir(dir string) error {
-	if dir == "" {
-		return nil
-	}
-	return c.ignoreForeignFilesError(dir, layout.DiscardStream(c.env.FS, dir))
 }
 
 // quarantineStored quarantines the closed stream in the entry's directory. It clears the group name in the stream's

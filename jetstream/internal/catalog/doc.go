@@ -10,6 +10,7 @@
 //	index                totals and indexes over the entries
 //	accountdir           the choice of an account's directory
 //	open, close          the only code that opens and closes a stream
+//	discard              the removal of a stream's files
 //	scan                 directories become entries
 //	observe, act         the input of reconcile.NextStep, and its steps
 //	create, restore      the changes that requests make

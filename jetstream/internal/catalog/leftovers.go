@@ -8,6 +8,7 @@ import (
 
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/store/layout"
+	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
 // This file removes what deleted streams and purged accounts leave on disk: quarantined directories, the directories of
@@ -72,9 +73,15 @@ func (p *pass) findLeftoverDirs(ch *Change, want *meta.Assignment) (list []layou
 	}
 	// An account clears half-deleted directories when it is loaded, but a purged account may never be loaded again.
 	if want.IsAccountPurge() {
-		list = append(list, layout.ListLeftoverDirs(fs, root, p.account)...)
+		list = append(list, p.srv.listHalfDeletedDirs(p.account)...)
 	}
 	return list
+}
+
+// listHalfDeletedDirs returns the directories of an account whose removal has been interrupted, and is not running.
+func (srv *Server) listHalfDeletedDirs(account string) []layout.StoredStream {
+	list := layout.ListLeftoverDirs(srv.opt.FS, srv.AccountsDir(), account)
+	return slices.DeleteFunc(list, func(s layout.StoredStream) bool { return srv.clearing.contains(s.Dir) })
 }
 
 // listOfflineDirs returns the entry's directories that are not served and have readable metadata.
@@ -150,7 +157,7 @@ func (srv *Server) discardLeftoverDir(ch *Change, dir string) (err error) {
 			ch.update(func() { delete(ch.shadowed, dir) })
 		}
 	}
-	if err == nil {
+	if err == nil && !srv.clearing.contains(dir) {
 		srv.log.Noticef("JetStream: %s is removed, since its stream was deleted", dir)
 	}
 	return err
@@ -159,13 +166,15 @@ func (srv *Server) discardLeftoverDir(ch *Change, dir string) (err error) {
 // discardDirOfDisabledAccount removes a stream's directory, and after the account's last stream also the account's
 // directory.
 func (srv *Server) discardDirOfDisabledAccount(dir string) error {
-	if err := layout.DiscardStream(srv.opt.FS, dir); errors.Is(err, layout.ErrOtherFiles) {
-		srv.log.Warnf("JetStream: %v and is left alone", err)
-	} else if err != nil {
-		return err
-	}
-	_ = srv.opt.FS.Remove(path.Dir(dir)) // fails if the account's directory is not empty
-	return nil
+	return srv.clearDir(dir, func(fs vfs.FS) error {
+		if err := layout.DiscardStream(fs, dir); errors.Is(err, layout.ErrOtherFiles) {
+			srv.log.Warnf("JetStream: %v and is left alone", err)
+		} else if err != nil {
+			return err
+		}
+		_ = srv.opt.FS.Remove(path.Dir(dir)) // fails if the account's directory is not empty
+		return nil
+	})
 }
 
 // PurgeAccount deletes the streams and the quarantined directories of an account on a standalone server, and returns
@@ -179,7 +188,8 @@ func (srv *Server) PurgeAccount(account string) (deleted int, err error) {
 	}
 	srv.opt.WhileDisabled(account, func() {
 		err = srv.consumerDeletionsFile(account).Save(nil)
-		for _, s := range layout.ListStoredStreams(srv.opt.FS, srv.AccountsDir(), account) {
+		stored := layout.ListStoredStreams(srv.opt.FS, srv.AccountsDir(), account)
+		for _, s := range slices.Concat(stored, srv.listHalfDeletedDirs(account)) {
 			count(srv.discardDirOfDisabledAccount(s.Dir))
 		}
 		discardQuarantined(nil)

@@ -65,7 +65,7 @@ func (c *Catalog) holdsUnknownStream(dir string) bool {
 	name, _, _ := strings.Cut(base, ".")
 	ch := c.begin(name, false)
 	defer ch.End()
-	if ch.hasDir(dir) {
+	if ch.hasDir(dir) || c.srv.clearing.contains(dir) {
 		return false
 	}
 	what := layout.ClassifyDir(c.env.FS, dir)
@@ -77,8 +77,9 @@ func (c *Catalog) holdsUnknownStream(dir string) bool {
 	case what == layout.HoldsStream && !strings.HasPrefix(base, layout.DeletedPrefix):
 		return true
 	default:
-		err := layout.ClearStreamDir(c.env.FS, dir, layout.RestoringFile, layout.DeletedFile)
-		err = c.ignoreForeignFilesError(dir, err)
+		err := c.srv.clearDir(dir, func(fs vfs.FS) error {
+			return c.ignoreForeignFilesError(dir, layout.ClearStreamDir(fs, dir, layout.RestoringFile, layout.DeletedFile))
+		})
 		if err != nil {
 			c.srv.log.Warnf("JetStream clear %s: %v", dir, err)
 		}

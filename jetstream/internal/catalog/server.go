@@ -73,6 +73,9 @@ type Server struct {
 	dirOwners   sync.Map                // maps a lower-cased directory name to the name of the first account that used it
 	dirListing  dirListing
 
+	clearing               dirSet // the directories that goroutines of clearDir are removing
+	isInterruptingClearing atomic.Bool
+
 	reservedBytes reservedTotals // see index.go
 }
 

@@ -46,6 +46,8 @@ type Store struct {
 	writtenEnd int64 // offset up to which the active segment has been written
 	syncedEnd  int64 // offset up to which the active segment is on stable storage
 	syncFailed bool  // a sync has failed, so the unsynced part must be written again
+	// skipsCheckpointOnClose is set by SkipCheckpointOnClose.
+	skipsCheckpointOnClose bool
 	// unsyncedParts are the parts of earlier segments that are not synced.
 	unsyncedParts []unsyncedSegmentRange
 	allocatedEnd  int64 // offset up to which the active segment is preallocated with zeros
@@ -364,6 +366,14 @@ func (s *Store) Close() error {
 	return nil
 }
 
+// SkipCheckpointOnClose is for a store whose files are about to be removed. A checkpoint of millions of subjects takes
+// a second. If the store is opened again after all, it recovers as after a crash.
+func (s *Store) SkipCheckpointOnClose() {
+	s.wmu.Lock()
+	defer s.wmu.Unlock()
+	s.skipsCheckpointOnClose = true
+}
+
 // closeCleanly commits, seals the active segment and writes the checkpoint.
 func (s *Store) closeCleanly() error {
 	s.withLock(s.finishRollupsLocked)
@@ -380,7 +390,7 @@ func (s *Store) closeCleanly() error {
 		return err
 	}
 	s.awaitIndexes()
-	if s.isCheckpointCurrent() {
+	if s.skipsCheckpointOnClose || s.isCheckpointCurrent() {
 		return nil
 	}
 	return s.writeCheckpoint()
