@@ -28,6 +28,9 @@ func findStores(dir string, visited map[string]bool) (stores []string, err error
 	if layout.IsFormerJournal(vfs.OS{}, filepath.ToSlash(abs)) {
 		return nil, nil
 	}
+	if layout.ClassifyDir(vfs.OS{}, dir) == layout.HoldsLeftovers { // the server removes them
+		return nil, nil
+	}
 	isMsgs := filepath.Base(dir) == "msgs"
 	isStreamMsgs := isMsgs && (isStreamDir(filepath.Dir(dir)) || isNATSServerMsgsDir(dir))
 	if isStreamMsgs || metafile.HasSegments(vfs.OS{}, dir) {

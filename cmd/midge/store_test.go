@@ -232,6 +232,20 @@ func TestStoreWithoutStreams(t *testing.T) {
 	}
 }
 
+// What an interrupted removal has left of a deleted stream is no damage.
+func TestLeftoversOfDeletedStreamAreNoDamage(t *testing.T) {
+	dir := fillStore(t)
+	if err := layout.MarkDeleted(vfs.OS{}, filepath.Join(dir, "jetstream", "$G", "S")); err != nil {
+		t.Fatal(err)
+	}
+	for _, command := range []string{"check", "repair"} {
+		p := newTestProgram(nil)
+		if status := p.run([]string{"store", command, dir}); status != 0 || !strings.Contains(p.out.String(), "0 streams, 0 with problems") {
+			t.Errorf("%s: status %d\n%s%s", command, status, p.out.String(), p.errs.String())
+		}
+	}
+}
+
 // A directory without a store is an error.
 func TestStoreCommandWithoutStore(t *testing.T) {
 	p := newTestProgram(nil)
