@@ -83,11 +83,17 @@ const defaultMaxStoreSteps = 32
 // updateDefaultMaxStore sets the default of max_file_store to 75 % of the free disk space and the bytes in file
 // streams. [J-131]
 func (e *Engine) updateDefaultMaxStore() {
+	// The bytes of a deleted stream pass through these three states, so reading them in this order misses none.
+	used := e.diskBytes.Load()
+	isFreeing := e.catalogs.IsFreeingSpace()
 	free := int64(UnknownFreeBytes)
 	if e.opts.FreeBytes != nil {
 		free = e.opts.FreeBytes(e.stateDir)
 	}
-	limit, old := max((free+e.diskBytes.Load())/4*3, 1), e.defaultMaxStore.Load()
+	limit, old := max((free+used)/4*3, 1), e.defaultMaxStore.Load()
+	if isFreeing {
+		limit = max(limit, old)
+	}
 	if max(limit-old, old-limit) > old/defaultMaxStoreSteps {
 		e.defaultMaxStore.Store(limit)
 	}

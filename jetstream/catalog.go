@@ -51,6 +51,9 @@ func (e *Engine) runWhileDisabled(account string, f func()) {
 // checkSpaceForStream implements catalog.Options.CheckSpace. A replica may use the reserve, because its stream needs it
 // for a majority.
 func (e *Engine) checkSpaceForStream(isReplica bool) error {
+	if e.reserve.isFull() {
+		e.reserve.fillReserveFile() // the client may just have deleted a stream, as errDiskFull advises
+	}
 	if !e.reserve.isFull() || (isReplica && e.reserve.claimSpace(newReplicaBytes, 0)) {
 		return nil
 	}

@@ -182,7 +182,7 @@ func TestStopInterruptsRemoval(t *testing.T) {
 		if n := countLargeStreamFiles(disk.mem); n != before-1 {
 			t.Errorf("%d of %d files are left", n, before)
 		}
-		if log := b.logged.String(); !strings.Contains(log, "keeps files of a deleted stream until the next start") {
+		if log := b.logged.String(); !strings.Contains(log, "keeps files of a deleted stream until its account is loaded again or purged") {
 			t.Errorf("the log says\n%s", log)
 		}
 	})
@@ -197,7 +197,7 @@ func TestFailedBackgroundRemovalIsLoggedAndFinishedByNextStart(t *testing.T) {
 		must(t, b.requestAPI("STREAM.DELETE.S", nil, nil))
 		synctest.Wait()
 		b.stop()
-		if log := b.logged.String(); !strings.Contains(log, "keeps files of a deleted stream until the next start: ") {
+		if log := b.logged.String(); !strings.Contains(log, "keeps files of a deleted stream until its account is loaded again or purged: ") {
 			t.Errorf("the log says\n%s", log)
 		}
 		startBench(t, disk.mem, nil)
@@ -232,6 +232,85 @@ func TestPurgeFinishesRemovalForDeletedAccount(t *testing.T) {
 		if names, err := disk.List(path.Dir(largeStreamDir)); !errors.Is(err, vfs.ErrNotExist) {
 			t.Errorf("the account's directory still has %q: %v", names, err)
 		}
+	})
+}
+
+// An operator may copy a stream back without seeing that its directory is still there. The mixture is neither served
+// nor removed. Leftovers alone are removed, whichever generation of the configuration they include.
+func TestCopyOverLeftoversIsLeftAlone(t *testing.T) {
+	for numUpdates := range 4 {
+		synctest.Test(t, func(t *testing.T) {
+			disk := newSlowRemovalDisk(vfs.NewMem(), syscall.EIO)
+			disk.resume()
+			b := startBench(t, disk, nil)
+			b.createLargeStream(t, disk.mem)
+			backup := disk.mem.Clone()
+			for i := range numUpdates {
+				must(t, b.requestAPI("STREAM.UPDATE.S", streamConfig{"name": "S", "subjects": []string{"a"}, "max_msgs": 5 + i}, nil))
+			}
+			must(t, b.requestAPI("STREAM.DELETE.S", nil, nil))
+			b.stop()
+			withoutCopy := disk.mem.Clone()
+			startBench(t, withoutCopy, nil)
+			synctest.Wait()
+			if n := countLargeStreamFiles(withoutCopy); n > 0 {
+				t.Errorf("%d updates: %d files are left", numUpdates, n)
+			}
+
+			for _, name := range backup.Files() {
+				if strings.HasPrefix(name, largeStreamDir+"/") {
+					_ = disk.mem.Remove(name) // it may be gone
+					writeFile(t, disk.mem, name, string(backup.Bytes(name)))
+				}
+			}
+			before := countLargeStreamFiles(disk.mem)
+			b = startBench(t, disk.mem, nil)
+			synctest.Wait()
+			problems := b.engine.Health("", "", "")
+			if len(problems) != 1 || !strings.Contains(problems[0].Text, "copy the stream again") {
+				t.Errorf("%d updates: health says %+v", numUpdates, problems)
+			}
+			if _, err := b.streamInfo("S"); !errors.Is(err, api.ErrStreamNotFound) {
+				t.Errorf("%d updates: the stream's info gets %v", numUpdates, err)
+			}
+			if n := countLargeStreamFiles(disk.mem); n != before {
+				t.Errorf("%d updates: %d of %d files are left", numUpdates, n, before)
+			}
+		})
+	}
+}
+
+// On a file system that tells case apart, the removal of S has nothing to do with the stream s.
+func TestRemovalHidesNoStreamWithSimilarName(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		failing := newSlowRemovalDisk(vfs.NewMem(), syscall.EIO)
+		failing.resume()
+		b := startBench(t, failing, nil)
+		b.createLargeStream(t, failing.mem)
+		must(t, b.requestAPI("STREAM.DELETE.S", nil, nil))
+		synctest.Wait()
+		must(t, b.createStream(streamConfig{"name": "s"}))
+		b.stop()
+		disk := newSlowRemovalDisk(failing.mem, nil)
+		defer disk.resume()
+		_, err := startBench(t, disk, nil).streamInfo("s")
+		must(t, err)
+	})
+}
+
+// The default of max_file_store counts the bytes of a deleted stream as free, even before they are. [J-131]
+func TestDeletedStreamCanBeReservedAgainAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := newSlowRemovalDisk(vfs.NewMem(), nil)
+		defer disk.resume()
+		var free atomic.Int64
+		free.Store(8 << 30)
+		b := startBench(t, disk, func(o *Options) { o.FreeBytes = func(string) int64 { return free.Load() } })
+		b.createLargeStream(t, disk.mem)
+		must(t, b.requestAPI("STREAM.DELETE.S", nil, nil))
+		free.Store(4 << 30)
+		time.Sleep(2 * maintenanceTick)
+		must(t, b.createStream(streamConfig{"name": "S", "max_bytes": 5 << 30}))
 	})
 }
 

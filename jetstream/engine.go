@@ -115,12 +115,12 @@ func New(b *core.Broker, system *core.Account, opts Options) *Engine {
 	}
 	e.stateDir = e.findStateDir()
 	e.SetCapacity(opts.Capacity)
-	e.updateDefaultMaxStore()
 	e.reserve = e.newDiskReserve()
 	e.opts.FS, e.files.FS = &e.files, e.reserve.wrapFS()
 	e.redo = redo.New(e.opts.FS, opts.Dir, e.stateDir, e.logRedoProblem)
 	e.standby = e.newStandby()
 	e.catalogs = e.newCatalogServer()
+	e.updateDefaultMaxStore()
 	return e
 }
 

@@ -24,8 +24,9 @@ func TestFullDiskCanBeCleared(t *testing.T) {
 	}
 }
 
-func fillAndClearDisk(t *testing.T, syncAlways bool) {
-	const capacity, size = 4 << 20, 100_000
+// fillDisk starts an engine on a small disk, and fills that with messages of the given size in stream S.
+func fillDisk(t *testing.T, syncAlways bool, size int) (b *bench, stored int) {
+	const capacity = 4 << 20
 	disk := vfs.NewMem()
 	used := func() (n int) {
 		for _, name := range disk.Files() {
@@ -33,7 +34,7 @@ func fillAndClearDisk(t *testing.T, syncAlways bool) {
 		}
 		return n
 	}
-	b := startBench(t, &vfs.Faults{FS: disk, Hook: func(_ int, op vfs.Op, _ string) error {
+	b = startBench(t, &vfs.Faults{FS: disk, Hook: func(_ int, op vfs.Op, _ string) error {
 		if (op == vfs.OpWrite || op == vfs.OpCreate) && used() > capacity {
 			return vfs.ErrNoSpace
 		}
@@ -42,14 +43,30 @@ func fillAndClearDisk(t *testing.T, syncAlways bool) {
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
 	must(t, b.createConsumer("S", map[string]any{"durable_name": "C", "ack_policy": "explicit"}))
 	synctest.Wait() // the reserve file is written in the background after startup
-	stored := 0
 	for ; ; stored++ {
 		if _, err := b.put("a", strings.Repeat("x", size)); apiErrorCode(err) == 10023 {
-			break
+			return b, stored
 		} else if err != nil {
 			t.Fatal(err)
 		}
 	}
+}
+
+// A client that follows the advice to delete a stream can create one at once. [J-70]
+func TestCreateAfterDeleteOnFullDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, _ := fillDisk(t, true, 100_000)
+		if err := b.createStream(streamConfig{"name": "T"}); err == nil {
+			t.Fatal("a stream is created on the full disk")
+		}
+		must(t, b.requestAPI("STREAM.DELETE.S", nil, nil))
+		must(t, b.createStream(streamConfig{"name": "T"}))
+	})
+}
+
+func fillAndClearDisk(t *testing.T, syncAlways bool) {
+	const size = 100_000
+	b, stored := fillDisk(t, syncAlways, size)
 	got, err := b.fetch("S", "C", 1)
 	must(t, err)
 	if m, err := b.request(got[0].reply, "", nil).next(); err != nil || m.payload != "" {
@@ -66,7 +83,7 @@ func fillAndClearDisk(t *testing.T, syncAlways bool) {
 	time.Sleep(3 * maintenanceTick) // fake time: maintenance frees the space, and then refills the reserve
 	synctest.Wait()
 	if _, err := b.put("a", strings.Repeat("y", size)); err != nil {
-		t.Fatalf("after the purge: %v, %d bytes used\n%s", err, used(), b.logged)
+		t.Fatalf("after the purge: %v\n%s", err, b.logged)
 	}
 	b.stop()
 	if log := b.logged.String(); strings.Count(log, "the disk is full") != 1 {

@@ -25,10 +25,12 @@ const (
 
 // close closes a stream that Change.open has opened, whether or not it was started.
 func (ch *Change) close(s *stream.Stream, f fate) error {
-	wasStarted := ch.stop(s, f)
 	if s.Dir != "" && (f == discardFiles || f == discardAll) {
+		ch.srv.numDiscards.Add(1)
+		defer ch.srv.numDiscards.Add(-1)
 		s.FileStore().SkipCheckpointOnClose()
 	}
+	wasStarted := ch.stop(s, f)
 	err := s.Messages.Close()
 	if s.Dir == "" || f == keepFiles || f == shutDown {
 		return err

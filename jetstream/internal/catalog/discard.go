@@ -14,8 +14,8 @@ import (
 // This file removes the directories of deleted streams. That takes seconds for each 10 GB, and clients wait only 5 s
 // for a response, so most files of a large stream are removed in the background. [J-14]
 
-// maxForegroundRemovals is how many files clearDir removes before it returns. That frees about 500 MB, so a client that
-// has deleted a stream to make room on a full disk can go on at once.
+// maxForegroundRemovals is how many files clearDir removes before it returns. That frees 500 MB or more, so a client
+// that has deleted a stream to make room on a full disk can go on at once.
 const maxForegroundRemovals = 128
 
 // discardDir removes the files of a stream whose store is closed. A crash during the removal leaves either the whole
@@ -32,6 +32,9 @@ func (c *Catalog) discardDir(dir string) error {
 // clearDir calls removeFiles, which removes midge's files from dir. If there are more than maxForegroundRemovals, it
 // interrupts that call, and repeats it in a goroutine.
 func (srv *Server) clearDir(dir string, removeFiles func(vfs.FS) error) error {
+	if srv.clearing.contains(dir) {
+		return nil
+	}
 	numRemovals := 0
 	err := removeFiles(interruptibleFS{FS: srv.opt.FS, isInterrupted: func() bool {
 		numRemovals++
@@ -40,20 +43,27 @@ func (srv *Server) clearDir(dir string, removeFiles func(vfs.FS) error) error {
 	if !errors.Is(err, errInterrupted) {
 		return err
 	}
+	// Without the mark, the removal is as correct, so a full disk must not keep it from going on.
+	_ = layout.MarkClearing(srv.opt.FS, dir)
 	srv.clearing.add(dir)
 	srv.log.Noticef("JetStream: removing the files of the deleted stream in %s in the background", dir)
 	srv.opt.Broker.Go("clear directory", func() {
 		defer srv.clearing.remove(dir)
 		switch err := removeFiles(interruptibleFS{FS: srv.opt.FS, isInterrupted: srv.isInterruptingClearing.Load}); {
 		case errors.Is(err, errInterrupted):
-			srv.log.Noticef("JetStream: %s keeps files of a deleted stream until the next start", dir)
+			srv.log.Noticef("JetStream: %s keeps files of a deleted stream until its account is loaded again or purged", dir)
 		case err != nil:
-			srv.log.Errorf("JetStream: %s keeps files of a deleted stream until the next start: %v", dir, err)
+			srv.log.Errorf("JetStream: %s keeps files of a deleted stream until its account is loaded again or purged: %v", dir, err)
 		default:
 			srv.log.Noticef("JetStream: the files of the deleted stream in %s are removed", dir)
 		}
 	})
 	return nil
+}
+
+// IsFreeingSpace reports whether there are deleted streams whose bytes count as neither used nor free yet.
+func (srv *Server) IsFreeingSpace() bool {
+	return srv.numDiscards.Load() > 0 || len(srv.clearing.list()) > 0
 }
 
 // InterruptClearing ends the background removal of deleted streams' files, and waits for that. The catalogs must have
@@ -106,8 +116,10 @@ func (s *dirSet) list() []string {
 	return slices.Clone(s.dirs)
 }
 
-// contains ignores case, as the file system may.
-func (s *dirSet) contains(dir string) bool {
+func (s *dirSet) contains(dir string) bool { return slices.Contains(s.list(), dir) }
+
+// containsFold is like contains, but ignores case, as the file system may.
+func (s *dirSet) containsFold(dir string) bool {
 	return slices.ContainsFunc(s.list(), func(other string) bool { return strings.EqualFold(dir, other) })
 }
 

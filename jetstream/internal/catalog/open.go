@@ -200,7 +200,7 @@ func (ch *Change) chooseDir() (string, error) {
 	}
 	parent := ch.c.Dir()
 	return layout.FindFreeDir(ch.c.env.FS, parent, ch.name, func(name string) (inUse bool) {
-		if ch.srv.clearing.contains(path.Join(parent, name)) { // it may look empty, and is about to be removed
+		if ch.srv.clearing.containsFold(path.Join(parent, name)) { // it may look empty, and is about to be removed
 			return true
 		}
 		isName := func(dir string) bool { return strings.EqualFold(name, path.Base(dir)) }

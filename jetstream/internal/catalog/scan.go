@@ -72,6 +72,8 @@ func (c *Catalog) holdsUnknownStream(dir string) bool {
 	switch {
 	case what == layout.HoldsForeignFiles:
 		c.recordForeignDir(dir)
+	case what == layout.HoldsCopyAndLeftovers:
+		c.recordIgnoredDir(dir, "has a copy of a stream among the files of a deleted one (move it away, copy the stream again, and restart)")
 	case what == layout.HoldsNothing && !c.isDeletedOrMoved(base):
 		return false
 	case what == layout.HoldsStream && !strings.HasPrefix(base, layout.DeletedPrefix):

@@ -73,7 +73,8 @@ type Server struct {
 	dirOwners   sync.Map                // maps a lower-cased directory name to the name of the first account that used it
 	dirListing  dirListing
 
-	clearing               dirSet // the directories that goroutines of clearDir are removing
+	numDiscards            atomic.Int64 // the streams that are being closed in order to remove their files
+	clearing               dirSet       // the directories that goroutines of clearDir are removing
 	isInterruptingClearing atomic.Bool
 
 	reservedBytes reservedTotals // see index.go

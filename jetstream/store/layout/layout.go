@@ -195,10 +195,11 @@ type DirKind int
 
 // The kinds of DirKind.
 const (
-	HoldsStream       DirKind = iota // a midge stream, possibly damaged
-	HoldsLeftovers                   // leftovers of a deletion or restore that a crash interrupted [J-73]
-	HoldsNothing                     // an empty directory, as left by a crash during stream creation
-	HoldsForeignFiles                // anything else, such as another program's files
+	HoldsStream           DirKind = iota // a midge stream, possibly damaged
+	HoldsLeftovers                       // leftovers of a deletion or restore that a crash interrupted [J-73]
+	HoldsNothing                         // an empty directory, as left by a crash during stream creation
+	HoldsForeignFiles                    // anything else, such as another program's files
+	HoldsCopyAndLeftovers                // a stream that somebody has copied over the leftovers of a deletion
 )
 
 // ClassifyDir classifies the content of a directory. A directory counts as midge's only if it contains files that midge
@@ -222,10 +223,13 @@ func ClassifyDir(fs vfs.FS, dir string) DirKind {
 		_, err := metafile.Read(fs, dir, name)
 		return err == nil
 	}
+	hasStreamFile := slices.Contains(names, StreamFile+".meta") || slices.Contains(names, StreamFile+".meta.old")
 	switch {
-	case has(DeletedFile):
+	case has(clearingFile) && hasStreamFile:
+		return HoldsCopyAndLeftovers
+	case has(DeletedFile), has(clearingFile):
 		return HoldsLeftovers
-	case slices.Contains(names, StreamFile+".meta"), slices.Contains(names, StreamFile+".meta.old"):
+	case hasStreamFile:
 		return HoldsStream
 	case has(RestoringFile):
 		return HoldsLeftovers

@@ -114,6 +114,19 @@ func MarkDeleted(fs vfs.FS, dir string) error {
 	return nil
 }
 
+// clearingFile is the metadata that MarkClearing creates.
+const clearingFile = "clearing"
+
+// MarkClearing is for a directory of leftovers that may stay for a while. An operator who takes it for gone may copy
+// the stream back into it. MarkClearing lets ClassifyDir recognize that, which DeletedFile does not, because a deletion
+// leaves the previous generation of StreamFile in place.
+func MarkClearing(fs vfs.FS, dir string) error {
+	if err := metafile.Remove(fs, dir, StreamFile); err != nil {
+		return err
+	}
+	return metafile.Write(fs, dir, clearingFile, nil)
+}
+
 // DiscardStream removes the files of a stream whose store is closed. A crash during the removal leaves either the whole
 // stream, or a directory that ClassifyDir reports as HoldsLeftovers. If the directory contains other programs' files,
 // they stay in place and the result is ErrOtherFiles.
