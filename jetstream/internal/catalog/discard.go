@@ -43,7 +43,7 @@ func (srv *Server) clearDir(dir string, removeFiles func(vfs.FS) error) error {
 	if !errors.Is(err, errInterrupted) {
 		return err
 	}
-	// Without the mark, the removal is as correct, so a full disk must not keep it from going on.
+	// The removal does not depend on the mark, so it goes on even if the disk is too full for that.
 	_ = layout.MarkClearing(srv.opt.FS, dir)
 	srv.clearing.add(dir)
 	srv.log.Noticef("JetStream: removing the files of the deleted stream in %s in the background", dir)

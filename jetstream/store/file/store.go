@@ -39,6 +39,8 @@ type Store struct {
 	}
 	undoCount atomic.Uint64 // number of rollbacks so far; each one invalidates firstTimeCache
 
+	skipsCheckpointOnClose atomic.Bool
+
 	// The writer's state, guarded by wmu.
 	wmu        sync.Mutex
 	writeErr   error // the failure that has made the store read-only, or nil
@@ -46,8 +48,6 @@ type Store struct {
 	writtenEnd int64 // offset up to which the active segment has been written
 	syncedEnd  int64 // offset up to which the active segment is on stable storage
 	syncFailed bool  // a sync has failed, so the unsynced part must be written again
-	// skipsCheckpointOnClose is set by SkipCheckpointOnClose.
-	skipsCheckpointOnClose bool
 	// unsyncedParts are the parts of earlier segments that are not synced.
 	unsyncedParts []unsyncedSegmentRange
 	allocatedEnd  int64 // offset up to which the active segment is preallocated with zeros
@@ -368,11 +368,7 @@ func (s *Store) Close() error {
 
 // SkipCheckpointOnClose is for a store whose files are about to be removed. A checkpoint of millions of subjects takes
 // a second. If the store is opened again after all, it recovers as after a crash.
-func (s *Store) SkipCheckpointOnClose() {
-	s.wmu.Lock()
-	defer s.wmu.Unlock()
-	s.skipsCheckpointOnClose = true
-}
+func (s *Store) SkipCheckpointOnClose() { s.skipsCheckpointOnClose.Store(true) }
 
 // closeCleanly commits, seals the active segment and writes the checkpoint.
 func (s *Store) closeCleanly() error {
@@ -390,7 +386,7 @@ func (s *Store) closeCleanly() error {
 		return err
 	}
 	s.awaitIndexes()
-	if s.skipsCheckpointOnClose || s.isCheckpointCurrent() {
+	if s.skipsCheckpointOnClose.Load() || s.isCheckpointCurrent() {
 		return nil
 	}
 	return s.writeCheckpoint()
