@@ -310,7 +310,7 @@ func TestDeletedStreamCanBeReservedAgainAtOnce(t *testing.T) {
 		must(t, b.requestAPI("STREAM.DELETE.S", nil, nil))
 		free.Store(4 << 30)
 		time.Sleep(2 * maintenanceTick)
-		must(t, b.createStream(streamConfig{"name": "S", "max_bytes": 5 << 30}))
+		must(t, b.createStream(streamConfig{"name": "S", "max_bytes": int64(5 << 30)}))
 	})
 }
 
