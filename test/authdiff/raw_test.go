@@ -33,7 +33,11 @@ func (r *run) openLeaf(in login) *wire {
 
 // state returns a text that says whether the server still serves the connection.
 func (w *wire) state() string {
-	_, err := w.exchange("")
+	lines, err := w.exchange("")
+	text := strings.Join(lines, "\n")
+	if strings.Contains(text, "-ERR 'Authorization") || strings.Contains(text, "Authentication") { // see stateOf
+		return awaitClose(func() error { _, err := w.exchange(""); return err })
+	}
 	return choose(err == nil, stays, closed)
 }
 
