@@ -188,14 +188,21 @@ func TestStopInterruptsRemoval(t *testing.T) {
 	})
 }
 
+// startWithFailedRemoval starts an engine, and deletes a large stream whose background removal then fails.
+func startWithFailedRemoval(t *testing.T) (*bench, *slowRemovalDisk) {
+	t.Helper()
+	disk := newSlowRemovalDisk(vfs.NewMem(), syscall.EIO)
+	disk.resume()
+	b := startBench(t, disk, nil)
+	b.createLargeStream(t, disk.mem)
+	must(t, b.requestAPI("STREAM.DELETE.S", nil, nil))
+	synctest.Wait()
+	return b, disk
+}
+
 func TestFailedBackgroundRemovalIsLoggedAndFinishedByNextStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		disk := newSlowRemovalDisk(vfs.NewMem(), syscall.EIO)
-		disk.resume()
-		b := startBench(t, disk, nil)
-		b.createLargeStream(t, disk.mem)
-		must(t, b.requestAPI("STREAM.DELETE.S", nil, nil))
-		synctest.Wait()
+		b, disk := startWithFailedRemoval(t)
 		b.stop()
 		if log := b.logged.String(); !strings.Contains(log, "keeps files of a deleted stream until its account is loaded again or purged: ") {
 			t.Errorf("the log says\n%s", log)
@@ -283,12 +290,7 @@ func TestCopyOverLeftoversIsLeftAlone(t *testing.T) {
 // On a file system that tells case apart, the removal of S has nothing to do with the stream s.
 func TestRemovalHidesNoStreamWithSimilarName(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		failing := newSlowRemovalDisk(vfs.NewMem(), syscall.EIO)
-		failing.resume()
-		b := startBench(t, failing, nil)
-		b.createLargeStream(t, failing.mem)
-		must(t, b.requestAPI("STREAM.DELETE.S", nil, nil))
-		synctest.Wait()
+		b, failing := startWithFailedRemoval(t)
 		must(t, b.createStream(streamConfig{"name": "s"}))
 		b.stop()
 		disk := newSlowRemovalDisk(failing.mem, nil)
