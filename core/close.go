@@ -5,6 +5,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/internal/base/netx"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -16,6 +17,44 @@ func (c *Conn) Close(reason protocol.CloseReason) {
 	if c.setCloseReason(reason) {
 		c.broker.Go("close", func() { c.flushAndClose(reason) })
 	}
+}
+
+// Fail sends the error e to the peer, and closes the connection if e.Close is set. Such a fatal error is the last thing
+// that the peer is sent, and no further operation of the peer is processed. Fail may be called from any goroutine. A
+// connection that is already closing is not sent a second fatal error.
+func (c *Conn) Fail(e *protocol.Error) {
+	var line []byte
+	if e.Text != "" && c.mqtt == nil {
+		line = protocol.AppendErr(nil, e.Text)
+	}
+	if !e.Close {
+		if line != nil {
+			c.Send(line)
+		}
+		return
+	}
+	// Record the reason before sending the error. The peer may close its end as soon as it reads the error, and
+	// would then count as having left by itself.
+	if !c.setCloseReason(e.Reason) {
+		return
+	}
+	c.hasFailed.Store(true)
+	if line != nil {
+		c.sendLast(line)
+	}
+	c.broker.Go("close", func() { c.flushAndClose(e.Reason) })
+}
+
+// sendLast is like Send followed by SealOutput, but nothing can be queued between the two.
+func (c *Conn) sendLast(bytes []byte) {
+	o := &c.outbound
+	o.mu.Lock()
+	if o.flags&outClosed == 0 {
+		o.appendLocked(bytes)
+		o.flags |= outClosed
+	}
+	o.mu.Unlock()
+	c.flush(true, mono.Now())
 }
 
 // setCloseReason records why the connection is closing, unless a reason is recorded already. It returns true for the

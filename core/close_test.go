@@ -33,26 +33,50 @@ func TestDrainOnClose(t *testing.T) {
 	}
 }
 
-// leavingPeer closes its end as soon as it is sent something.
-type leavingPeer struct {
-	conn    *Conn
+// reactingPeer calls react when it is first sent something, which is before the connection can have been closed.
+type reactingPeer struct {
+	react   func()
 	written []byte
 }
 
-func (p *leavingPeer) TryWrite(b []byte) (int, error) {
+func (p *reactingPeer) TryWrite(b []byte) (int, error) {
+	isFirst := len(p.written) == 0
 	p.written = append(p.written, b...)
-	p.conn.Close(protocol.ClientClosed)
+	if isFirst {
+		p.react()
+	}
 	return len(b), nil
 }
 
 // The reason for a close is the server's error, however quickly the peer reacts to it.
 func TestFailKeepsItsReason(t *testing.T) {
 	m := newBench(t).join(KindClient, "")
-	peer := &leavingPeer{conn: m.Conn}
+	peer := &reactingPeer{react: func() { m.Close(protocol.ClientClosed) }}
 	m.tryWriter = peer
 	m.Fail(protocol.ErrMaxAccountConnections)
 	if got := m.closeReasonText(); got != protocol.ErrMaxAccountConnections.Reason.String() || len(peer.written) == 0 {
 		t.Errorf("the reason is %s after %q", got, peer.written)
+	}
+}
+
+// A user who has been told that its login has ended can neither send nor receive, however late the socket is closed.
+func TestNothingPassesAfterFatalError(t *testing.T) {
+	b := newBench(t)
+	m, pub := b.join(KindClient, ""), b.join(KindClient, "")
+	m.sub("a 1")
+	peer := &reactingPeer{react: func() {
+		if _, _, err := m.peer.Process([]byte("PUB b 0\r\n\r\nPING\r\n")); err != nil {
+			t.Error(err)
+		}
+		m.Publisher().EndBatch()
+		pub.pub("a", "x")
+	}}
+	m.tryWriter = peer
+	m.Fail(protocol.ErrAuthorization)
+	b.awaitWrites()
+	written := string(peer.written) + string(m.sock.take())
+	if written != "-ERR 'Authorization Violation'\r\n" || m.peer.ops != 0 {
+		t.Errorf("the peer was sent %q, and %d of its messages were processed", written, m.peer.ops)
 	}
 }
 

@@ -46,6 +46,7 @@ type Conn struct {
 	// Safe to read from any goroutine.
 	kind                atomic.Uint32          // holds a Kind; atomic because BecomeSpoke changes it
 	closeReason         atomic.Uint32          // close reason + 1; 0 while open
+	hasFailed           atomic.Bool            // Fail was called with a fatal error
 	isOutputEnded       atomic.Bool            // EndOutput was called
 	closeDetail         atomic.Pointer[string] // see SetCloseDetail
 	grant               atomic.Pointer[Grant]
@@ -261,22 +262,6 @@ func (c *Conn) queueAndFlush(bytes []byte, inline bool) {
 	c.flush(inline, mono.Now())
 	if behind {
 		c.checkSlowConsumer()
-	}
-}
-
-// Fail sends the error e to the peer, and closes the connection if e.Close is set. It may be called from any
-// goroutine. A connection that is already closing is not sent a second fatal error.
-func (c *Conn) Fail(e *protocol.Error) {
-	// Record the reason before sending the error. The peer may close its end as soon as it reads the error, and
-	// would then count as having left by itself.
-	if e.Close && !c.setCloseReason(e.Reason) {
-		return
-	}
-	if e.Text != "" && c.mqtt == nil {
-		c.Send(protocol.AppendErr(nil, e.Text))
-	}
-	if e.Close {
-		c.broker.Go("close", func() { c.flushAndClose(e.Reason) })
 	}
 }
 

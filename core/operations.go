@@ -33,11 +33,11 @@ func NewOpDispatcher(c *Conn, d protocol.Dialect, h OpHandler) OpDispatcher {
 }
 
 // Process handles every complete operation in buf. It returns the number of bytes consumed and, if buf ends in an
-// incomplete operation, how many more bytes that operation needs.
+// incomplete operation, how many more bytes that operation needs. It stops after a fatal error; see Conn.Fail.
 func (o *OpDispatcher) Process(buf []byte) (used, need int, err error) {
 	c, p := o.conn, &o.Parser
 	p.MaxPayload, p.MaxControlLine = c.maxPayload.Load(), int(c.maxControlLine.Load())
-	for used < len(buf) {
+	for used < len(buf) && !c.hasFailed.Load() {
 		if n := c.publisher.extendBurst(p, buf[used:]); n > 0 {
 			used += n
 			continue

@@ -1,9 +1,6 @@
 package authdiff
 
 import (
-	"errors"
-	"time"
-
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nats.go"
 
@@ -63,26 +60,4 @@ const (
 )
 
 // stateOf returns a text that says whether the server still serves a client.
-func stateOf(c *nats.Conn) string {
-	if c.FlushTimeout(waitTimeout) != nil {
-		return closed
-	}
-	// midge may answer a PING between the error that ends a login and the close. A server that only sends the error
-	// must still count as serving the client, so this waits for the close.
-	for _, fatal := range []error{nats.ErrAuthorization, nats.ErrAuthRevoked, nats.ErrAuthExpired, nats.ErrAccountAuthExpired} {
-		if errors.Is(c.LastError(), fatal) {
-			return awaitClose(func() error { return c.FlushTimeout(waitTimeout) })
-		}
-	}
-	return choose(c.IsConnected(), stays, closed) // the close replaces the last error
-}
-
-// awaitClose returns the state of a peer that is about to be closed. ping makes one round trip.
-func awaitClose(ping func() error) string {
-	for deadline := time.Now().Add(waitTimeout); time.Now().Before(deadline); {
-		if ping() != nil {
-			return closed
-		}
-	}
-	return stays
-}
+func stateOf(c *nats.Conn) string { return choose(c.FlushTimeout(waitTimeout) == nil, stays, closed) }

@@ -33,11 +33,7 @@ func (r *run) openLeaf(in login) *wire {
 
 // state returns a text that says whether the server still serves the connection.
 func (w *wire) state() string {
-	lines, err := w.exchange("")
-	text := strings.Join(lines, "\n")
-	if strings.Contains(text, "-ERR 'Authorization") || strings.Contains(text, "Authentication") { // see stateOf
-		return awaitClose(func() error { _, err := w.exchange(""); return err })
-	}
+	_, err := w.exchange("")
 	return choose(err == nil, stays, closed)
 }
 
