@@ -71,12 +71,12 @@ func (p *program) auditInterest(f *auditFlags) error {
 			return err
 		}
 		if i > 0 {
-			next.Differences = slices.DeleteFunc(next.Differences, func(d monitor.InterestDifference) bool {
-				return !slices.Contains(r.Differences, d)
-			})
+			next.Differences = intersect(next.Differences, r.Differences)
+			// A server that joins or leaves during a round may respond to only one of its requests.
+			next.Unsupported = intersect(next.Unsupported, r.Unsupported)
 		}
 		r = next
-		if len(r.Differences) == 0 {
+		if len(r.Differences) == 0 && len(r.Unsupported) == 0 {
 			break
 		}
 	}
@@ -87,6 +87,11 @@ func (p *program) auditInterest(f *auditFlags) error {
 		return silentExitError(1)
 	}
 	return nil
+}
+
+// intersect removes from list what other does not contain.
+func intersect[T comparable](list, other []T) []T {
+	return slices.DeleteFunc(list, func(v T) bool { return !slices.Contains(other, v) })
 }
 
 // queryInterest runs one round of the audit: it requests the subscription interest of all servers and compares the

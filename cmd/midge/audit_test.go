@@ -2,12 +2,17 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
+
 	"github.com/midge-nats/midge/cmd/midge/internal/demo"
+	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/server"
 )
 
@@ -18,15 +23,60 @@ func TestAuditOfTheDemo(t *testing.T) {
 	if err := s.Start(demo.Servers, demo.Clients); err != nil {
 		t.Fatal(err)
 	}
-	p := newTestProgram(nil)
 	args := []string{"interest-audit", "--server", s.Server("EAST-1").ClientURL(), "--user", "admin", "--password", "demo", "--again", "20"}
-	if status := p.run(args); status != 0 || !strings.Contains(p.out.String(), "6 servers") || !strings.HasSuffix(p.out.String(), ": 0 differences\n") {
-		t.Errorf("status %d\n%s%s", status, p.out.String(), p.errs.String())
+	// The system account has routes of its own, which may come up after the others.
+	for deadline := time.Now().Add(20 * time.Second); ; {
+		p := newTestProgram(nil)
+		status := p.run(args)
+		if status != 0 || !strings.HasSuffix(p.out.String(), ": 0 differences\n") || time.Now().After(deadline) {
+			t.Fatalf("status %d\n%s%s", status, p.out.String(), p.errs.String())
+		}
+		if strings.HasPrefix(p.out.String(), "6 servers") {
+			break
+		}
 	}
-	p = newTestProgram(nil)
+	p := newTestProgram(nil)
 	args[4], args[8] = "shop", "1"
 	if status := p.run(args); status != 1 || !strings.Contains(p.errs.String(), "user of the system account") {
 		t.Errorf("a user of another account: status %d, %s", status, p.errs.String())
+	}
+}
+
+// A server that joins during an audit is not taken for one that does not support it.
+func TestAuditListsOnlyServersThatStaySilent(t *testing.T) {
+	var s demo.System
+	defer s.Stop()
+	if err := s.StartServer(demo.Server{Name: "ONE", Config: func(map[string]*server.Server) string {
+		return `listen: "127.0.0.1:-1", server_name: ONE, system_account: SYS
+			accounts { SYS { users: [ { user: admin, password: demo } ] } }`
+	}}); err != nil {
+		t.Fatal(err)
+	}
+	url := s.Server("ONE").ClientURL()
+	nc, err := nats.Connect(url, nats.UserInfo("admin", "demo"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer nc.Close()
+	var hasJoined atomic.Bool
+	_, pingErr := nc.Subscribe("$SYS.REQ.SERVER.PING", func(m *nats.Msg) {
+		hasJoined.Store(true)
+		_ = m.Respond([]byte(`{"server":{"name":"OTHER"}}`))
+		_ = m.Respond([]byte(`{"server":{"name":"LATE"}}`))
+	})
+	_, interestErr := nc.Subscribe("$SYS.REQ.SERVER.PING.INTERESTZ", func(m *nats.Msg) {
+		if hasJoined.Load() {
+			response, _ := json.Marshal(map[string]any{"data": monitor.Interestz{Name: "LATE"}})
+			_ = m.Respond(response)
+		}
+	})
+	if err := errors.Join(pingErr, interestErr, nc.Flush()); err != nil {
+		t.Fatal(err)
+	}
+	p := newTestProgram(nil)
+	status := p.run([]string{"interest-audit", "--server", url, "--user", "admin", "--password", "demo", "--again", "2"})
+	if out := p.out.String(); status != 0 || !strings.Contains(out, "OTHER cannot be compared") || strings.Contains(out, "LATE") {
+		t.Errorf("status %d\n%s%s", status, out, p.errs.String())
 	}
 }
 
