@@ -104,13 +104,12 @@ func (c *Conn) hasOverduePong() bool {
 }
 
 // EachSentInterest calls fn for each interest that this server has announced to the cluster for the account. For a
-// queue group, n is the number of members. EachSentInterest assumes that all servers of the cluster have the same route
-// permissions.
+// queue group, n is the number of members.
 func (m *Manager) EachSentInterest(acc *core.Account, fn func(i link.Interest, n int32)) {
 	s := m.settings()
 	acc.WithInterestLock(func() {
 		for i, n := range m.tallies.ForAccount(acc) {
-			if s.Import.MaySubscribe(i.Subject, "") && s.Export.MaySubscribe(i.Subject, "") {
+			if s.Import.MaySubscribe(i.Subject, "") {
 				fn(i, n)
 			}
 		}

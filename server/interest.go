@@ -2,7 +2,9 @@ package server
 
 import (
 	"github.com/midge-nats/midge/internal/monitor"
+	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/internal/transport/link"
+	"github.com/midge-nats/midge/protocol"
 )
 
 // linkInterest lists the interest sent and received over each link, for monitoring.
@@ -11,14 +13,16 @@ func (s *Server) linkInterest() []monitor.LinkInterest {
 }
 
 // routeInterest returns the interest exchanged with each other server of the cluster. There is one entry per server,
-// however many route connections lead to it. The sent interest is the same in every entry.
+// however many route connections lead to it.
 func (s *Server) routeInterest() (list []monitor.LinkInterest) {
 	if s.routes == nil {
 		return nil
 	}
 	byPeer := make(map[string]monitor.InterestSet)
+	exports := make(map[string]*protocol.SubjectPermission)
 	for _, c := range s.routes.Conns() {
 		name := c.Info().ServerName
+		exports[name] = c.Info().Export
 		if byPeer[name] == nil {
 			byPeer[name] = make(monitor.InterestSet)
 		}
@@ -26,20 +30,37 @@ func (s *Server) routeInterest() (list []monitor.LinkInterest) {
 			byPeer[name].Add(sub.Account().Name(), sub.Subject(), sub.Queue(), sub.Weight())
 		}
 	}
-	if len(byPeer) == 0 {
-		return nil
-	}
-	told := func() monitor.InterestSet {
-		set := make(monitor.InterestSet)
-		for acc := range s.broker.Accounts() {
-			s.routes.EachSentInterest(acc, func(i link.Interest, n int32) { set.Add(acc.Name(), i.Subject, i.Queue, n) })
-		}
-		return set
-	}
 	for name, held := range byPeer {
-		list = append(list, monitor.LinkInterest{Type: "route", Peer: name, Told: told(), Held: held})
+		list = append(list, monitor.LinkInterest{Type: "route", Peer: name, Told: s.sentRouteInterest(exports[name]), Held: held})
 	}
 	return list
+}
+
+// sentRouteInterest returns the interest sent to a server with the given export permission. That server discards
+// interest in what it may not export. If this server may not export the subject either, that is a rule of the cluster
+// rather than a disagreement, so the subject is left out.
+func (s *Server) sentRouteInterest(peerExport *protocol.SubjectPermission) monitor.InterestSet {
+	_, ownExport := s.routes.Permissions()
+	own, peer := compileAnnouncedPermission(ownExport), compileAnnouncedPermission(peerExport)
+	set := make(monitor.InterestSet)
+	for acc := range s.broker.Accounts() {
+		s.routes.EachSentInterest(acc, func(i link.Interest, n int32) {
+			if own.MaySubscribe(i.Subject, "") || peer.MaySubscribe(i.Subject, "") {
+				set.Add(acc.Name(), i.Subject, i.Queue, n)
+			}
+		})
+	}
+	return set
+}
+
+// compileAnnouncedPermission compiles a permission from a route's INFO. The result is nil, which allows everything, if
+// p is nil or invalid.
+func compileAnnouncedPermission(p *protocol.SubjectPermission) *access.Permissions {
+	if p == nil {
+		return nil
+	}
+	compiled, _ := access.NewPermissions(access.Rules{SubscribeAllow: p.Allow, SubscribeDeny: p.Deny})
+	return compiled
 }
 
 // gatewayInterest returns one entry for each gateway connection. The entry of an outbound connection holds the interest

@@ -26,7 +26,7 @@ type auditFlags struct {
 // auditResult is the output of midge interest-audit.
 type auditResult struct {
 	Servers     []string                     `json:"servers"`  // servers that reported their interest
-	Unsupported []string                     `json:"silent"`   // servers that respond to PING but not to INTERESTZ
+	Unsupported []string                     `json:"silent"`   // servers of the system that do not respond to INTERESTZ
 	Compared    int                          `json:"compared"` // number of server-to-server links compared, once per direction
 	Differences []monitor.InterestDifference `json:"differences"`
 }
@@ -42,8 +42,8 @@ recorded. A subscription that the other server does not know means lost messages
 that has ended means needless traffic. Exit status 1 if there are differences.
 
 This needs a user of the system account. Announcements may be under way, so only
-differences found --again times in a row are reported. Servers that are not midge
-cannot be compared, and are listed.`,
+differences found --again times in a row are reported. Servers that do not respond
+or are not midge cannot be compared, and are listed.`,
 		Example: `  midge interest-audit --user admin --password secret
   midge interest-audit --creds sys.creds --json | jq '.differences'`,
 		Args: cobra.NoArgs,
@@ -98,6 +98,7 @@ func intersect[T comparable](list, other []T) []T {
 // responses.
 func (f *auditFlags) queryInterest(nc *nats.Conn) (*auditResult, error) {
 	var all []*monitor.Interestz
+	var known []string // the servers that the system is known to have
 	r := &auditResult{Servers: []string{}, Unsupported: []string{}, Differences: []monitor.InterestDifference{}}
 	err := gatherResponses(nc, "$SYS.REQ.SERVER.PING.INTERESTZ", nil, f.timeout, f.maxResponseGap, func(data []byte) error {
 		var response struct {
@@ -112,6 +113,11 @@ func (f *auditFlags) queryInterest(nc *nats.Conn) (*auditResult, error) {
 		}
 		all = append(all, response.Data)
 		r.Servers = append(r.Servers, response.Data.Name)
+		for _, l := range response.Data.Links {
+			if l.Type != "leafnode" && l.Peer != "" { // a leafnode may have another system account
+				known = append(known, l.Peer)
+			}
+		}
 		return nil
 	})
 	if err != nil {
@@ -126,16 +132,19 @@ func (f *auditFlags) queryInterest(nc *nats.Conn) (*auditResult, error) {
 		if err := json.Unmarshal(data, &response); err != nil {
 			return fmt.Errorf("response from a server: %w", err)
 		}
-		if !slices.Contains(r.Servers, response.Server.Name) {
-			r.Unsupported = append(r.Unsupported, response.Server.Name)
-		}
+		known = append(known, response.Server.Name)
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
 	slices.Sort(r.Servers)
-	slices.Sort(r.Unsupported)
+	slices.Sort(known)
+	for _, name := range slices.Compact(known) {
+		if !slices.Contains(r.Servers, name) {
+			r.Unsupported = append(r.Unsupported, name)
+		}
+	}
 	found, compared := monitor.CompareInterest(all)
 	r.Compared = compared
 	r.Differences = append(r.Differences, found...)
@@ -155,7 +164,7 @@ func (p *program) printAudit(f *auditFlags, r *auditResult) error {
 	fmt.Fprintf(p.stdout, "%s, %s in one direction compared: %s\n", wording.Count(len(r.Servers), "server"), wording.Count(r.Compared, "link"),
 		wording.Count(len(r.Differences), "difference"))
 	for _, name := range r.Unsupported {
-		fmt.Fprintf(p.stdout, "  %s cannot be compared: it is not midge, or an older version\n", name)
+		fmt.Fprintf(p.stdout, "  %s cannot be compared: it does not respond, is not midge, or is an older version\n", name)
 	}
 	for _, d := range r.Differences {
 		fmt.Fprintf(p.stdout, "  %v\n", d)

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -42,7 +43,7 @@ func TestAuditOfTheDemo(t *testing.T) {
 	}
 }
 
-// A server that joins during an audit is not taken for one that does not support it.
+// The audit lists a server that hangs or does not support it, but not one that joins meanwhile.
 func TestAuditListsOnlyServersThatStaySilent(t *testing.T) {
 	var s demo.System
 	defer s.Stop()
@@ -65,49 +66,55 @@ func TestAuditListsOnlyServersThatStaySilent(t *testing.T) {
 		_ = m.Respond([]byte(`{"server":{"name":"LATE"}}`))
 	})
 	_, interestErr := nc.Subscribe("$SYS.REQ.SERVER.PING.INTERESTZ", func(m *nats.Msg) {
+		_ = m.Respond([]byte(`{"data":{"server_name":"TWO","links":[{"type":"route","peer":"FROZEN"},{"type":"leafnode","peer":"EDGE"}]}}`))
 		if hasJoined.Load() {
-			response, _ := json.Marshal(map[string]any{"data": monitor.Interestz{Name: "LATE"}})
-			_ = m.Respond(response)
+			_ = m.Respond([]byte(`{"data":{"server_name":"LATE"}}`))
 		}
 	})
 	if err := errors.Join(pingErr, interestErr, nc.Flush()); err != nil {
 		t.Fatal(err)
 	}
 	p := newTestProgram(nil)
-	status := p.run([]string{"interest-audit", "--server", url, "--user", "admin", "--password", "demo", "--again", "2"})
-	if out := p.out.String(); status != 0 || !strings.Contains(out, "OTHER cannot be compared") || strings.Contains(out, "LATE") {
-		t.Errorf("status %d\n%s%s", status, out, p.errs.String())
+	status := p.run([]string{"interest-audit", "--server", url, "--user", "admin", "--password", "demo", "--again", "2", "--json"})
+	var r auditResult
+	if err := json.Unmarshal(p.out.Bytes(), &r); err != nil || status != 0 || !slices.Equal(r.Unsupported, []string{"FROZEN", "OTHER"}) {
+		t.Errorf("status %d\n%s%s", status, p.out.String(), p.errs.String())
 	}
 }
 
 // If a server's route permissions deny exporting a subject, the server does not learn of remote interest in that
-// subject. Only the audit reveals this.
+// subject. Only the audit reveals this. It reports neither that server's own subscriptions, which do get messages, nor
+// a subject that both servers deny.
 func TestAuditFindsMissingInterest(t *testing.T) {
-	config := func(permissions string) func(map[string]*server.Server) string {
+	config := func(denied string) func(map[string]*server.Server) string {
 		return func(running map[string]*server.Server) string {
 			routes := ""
 			if one := running["ONE"]; one != nil {
 				routes = fmt.Sprintf(`, routes: ["nats-route://%s"]`, one.ClusterAddr())
 			}
 			return `listen: "127.0.0.1:-1", system_account: SYS, server_name: ` + map[bool]string{true: "ONE", false: "TWO"}[routes == ""] + `
-				cluster { name: C, listen: "127.0.0.1:-1"` + routes + permissions + ` }
+				cluster { name: C, listen: "127.0.0.1:-1"` + routes + `, permissions { export { deny: [` + denied + `] } } }
 				accounts { SYS { users: [ { user: admin, password: demo } ] }, SHOP { users: [ { user: shop, password: demo } ] } }`
 		}
 	}
 	var s demo.System
 	defer s.Stop()
 	for _, d := range []demo.Server{
-		{Name: "ONE", Config: config("")},
-		{Name: "TWO", Config: config(`, permissions { export { deny: "orders" } }`)},
+		{Name: "ONE", Config: config("local")},
+		{Name: "TWO", Config: config("local, orders")},
 	} {
 		if err := s.StartServer(d); err != nil {
 			t.Fatal(err)
 		}
-	}
-	if err := s.Connect(demo.Client{Server: "ONE", User: "shop", Subject: "orders", Queue: "q"}); err != nil {
-		t.Fatal(err)
+		for _, c := range []demo.Client{{Subject: "orders", Queue: "q"}, {Subject: "local"}} {
+			c.Server, c.User = d.Name, "shop"
+			if err := s.Connect(c); err != nil {
+				t.Fatal(err)
+			}
+		}
 	}
 	args := []string{"interest-audit", "--json", "--server", s.Server("TWO").ClientURL(), "--user", "admin", "--password", "demo"}
+	want := []monitor.InterestDifference{{Type: "route", Wants: "ONE", Knows: "TWO", Account: "SHOP", Subject: "orders q", Told: 1}}
 	// An audit sees only one server until the routes are up.
 	for deadline := time.Now().Add(20 * time.Second); ; {
 		p := newTestProgram(nil)
@@ -116,10 +123,8 @@ func TestAuditFindsMissingInterest(t *testing.T) {
 		if err := json.Unmarshal(p.out.Bytes(), &r); err != nil {
 			t.Fatalf("%v in %s%s", err, p.out.String(), p.errs.String())
 		}
-		for _, d := range r.Differences {
-			if status == 1 && d.Account == "SHOP" && d.Subject == "orders q" && d.Wants == "ONE" && d.Knows == "TWO" && d.Told == 1 && d.Held == 0 {
-				return
-			}
+		if status == 1 && slices.Equal(r.Differences, want) {
+			return
 		}
 		if time.Now().After(deadline) {
 			t.Fatalf("status %d, %v", status, r)
