@@ -66,9 +66,12 @@ func lacksMessages(dir string) bool {
 	return isStream && checkMsgsDir(filepath.Join(dir, layout.MsgsDir)) != nil
 }
 
-// checkMsgsDir returns an error with a remedy if dir, which should hold a stream's messages, is not a directory, or has
-// been emptied.
+// checkMsgsDir returns an error with a remedy if dir, which should hold a stream's messages, is not a directory, has
+// been emptied, or would be ignored by the server.
 func checkMsgsDir(dir string) error {
+	if layout.ClassifyDir(vfs.OS{}, filepath.Dir(dir)) == layout.HoldsCopyAndLeftovers {
+		return errors.New("the server ignores this copy, which is among the files of a deleted stream; move the directory away, and copy the stream again")
+	}
 	if info, err := os.Stat(dir); err == nil && info.IsDir() {
 		if filepath.Base(dir) == layout.MsgsDir && layout.IsMsgsDirEmptied(vfs.OS{}, filepath.Dir(dir)) {
 			return fmt.Errorf("damaged: %s has lost its files; restore them, or the server %s", dir, withoutMsgsDir)

@@ -246,6 +246,24 @@ func TestLeftoversOfDeletedStreamAreNoDamage(t *testing.T) {
 	}
 }
 
+// A copy among such leftovers is not served, so it must not pass for sound.
+func TestCopyAmongLeftoversIsAProblem(t *testing.T) {
+	dir := fillStore(t)
+	stream := filepath.Join(dir, "jetstream", "$G", "S")
+	configFile := filepath.Join(stream, layout.StreamFile+".meta")
+	config, err := os.ReadFile(configFile)
+	err = errors.Join(err, layout.MarkDeleted(vfs.OS{}, stream), layout.MarkClearing(vfs.OS{}, stream), os.WriteFile(configFile, config, 0o600))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, command := range []string{"check", "repair"} {
+		p := newTestProgram(nil)
+		if status := p.run([]string{"store", command, dir}); status != 1 || !strings.Contains(p.out.String(), "copy the stream again") {
+			t.Errorf("%s: status %d\n%s%s", command, status, p.out.String(), p.errs.String())
+		}
+	}
+}
+
 // A directory without a store is an error.
 func TestStoreCommandWithoutStore(t *testing.T) {
 	p := newTestProgram(nil)
