@@ -169,9 +169,26 @@ func TestResolversShareTokens(t *testing.T) {
 	harness.Connect(t, b, asApp)
 	sys := harness.Connect(t, c, asSystem)
 	harness.WaitUntil(t, "a route", func() bool {
-		return len(harness.Request(t, sys, "$SYS.REQ.ACCOUNT."+r.app.public+".CLAIMS.LOOKUP", "").Data) > 0
+		m, err := sys.Request("$SYS.REQ.ACCOUNT."+r.app.public+".CLAIMS.LOOKUP", nil, time.Second)
+		if err == nil && len(m.Data) == 0 {
+			t.Fatal("the account is said to be unknown")
+		}
+		return err == nil
 	})
 	harness.Connect(t, c, asApp)
+}
+
+// A cache leaves lookups to the servers that have every JWT, also for an account that it knows. [A-23]
+func TestCacheDoesNotRespondToLookups(t *testing.T) {
+	r := newRealm(t)
+	srv := harness.StartEmbedded(t, r.config(t, fmt.Sprintf(`{ type: cache, dir: %q }`, t.TempDir())))
+	asSystem, _ := user(t, r.system, nil)
+	sys := harness.Connect(t, srv, asSystem)
+	for _, id := range []string{r.system.public, r.app.public} {
+		if _, err := sys.Request("$SYS.REQ.ACCOUNT."+id+".CLAIMS.LOOKUP", nil, time.Minute); !errors.Is(err, nats.ErrNoResponders) {
+			t.Errorf("%s: %v", id, err)
+		}
+	}
 }
 
 // A server that has missed a push fetches the JWT when it starts, and does not wait for the interval. [A-23]

@@ -89,8 +89,11 @@ func (s *Service) Start() error {
 			return err
 		}
 	}
-	if err := s.subscribe(accountSubjectPrefix+"*.CLAIMS.LOOKUP", "", s.handleLookup); err != nil {
-		return err
+	// Requesters take the first response, and a cache may lack a JWT or have an outdated one.
+	if isCache := s.dir != nil && !s.dir.IsFullResolver(); !isCache {
+		if err := s.subscribe(accountSubjectPrefix+"*.CLAIMS.LOOKUP", "", s.handleLookup); err != nil {
+			return err
+		}
 	}
 	if s.dir != nil {
 		if err := s.serveDirResolverRequests(); err != nil {
