@@ -176,7 +176,7 @@ func (s *Service) mergeTokens(text string) {
 			continue
 		}
 		if newer {
-			s.manager.applyToken(id, parsedJWT{token, c})
+			s.manager.applyToken(id, token, c)
 		}
 	}
 }

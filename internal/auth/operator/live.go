@@ -9,6 +9,7 @@ import (
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/auth"
 	"github.com/midge-nats/midge/protocol"
+	"github.com/nats-io/jwt/v2"
 )
 
 // applyClaims applies an account's claims, except for the imports, to the corresponding core.Account. It also starts
@@ -109,6 +110,7 @@ func (m *Manager) DropAccounts(ids []string, why *protocol.Error) {
 	changed := make(map[string]bool)
 	for _, id := range ids {
 		m.Broker.EndHistory(id, time.Now())
+		m.versions[id]++
 		a := m.accounts[id]
 		if a == nil {
 			continue
@@ -224,7 +226,7 @@ func (m *Manager) UpdateAccount(id, token string) error {
 	if err := m.saveToken(id, token); err != nil {
 		return err
 	}
-	m.applyToken(id, parsedJWT{token, claims})
+	m.applyToken(id, token, claims)
 	return nil
 }
 
@@ -237,7 +239,8 @@ func (m *Manager) CheckToken(id, token string) error {
 // applyToken applies a stored account JWT if the account is loaded, or if a loaded account imports from it. The
 // accounts named in the JWT's imports are loaded in the background, because their JWTs may have to be fetched from
 // other servers.
-func (m *Manager) applyToken(id string, p parsedJWT) {
+func (m *Manager) applyToken(id, token string, claims *jwt.AccountClaims) {
+	p := parsedJWT{token, claims, m.advanceVersion(id)}
 	if !m.isUsedOrImported(id) {
 		return
 	}
@@ -248,10 +251,10 @@ func (m *Manager) applyToken(id string, p parsedJWT) {
 	m.Broker.Go("account imports", func() {
 		ctx, cancel := context.WithTimeout(m.context, m.FetchTimeout)
 		defer cancel()
-		found := m.fetchExporterTokens(ctx, map[string]parsedJWT{id: p})
-		delete(found, id)
-		if len(found) > 0 {
-			m.installAccounts(found, id)
+		for isCurrent := false; !isCurrent; {
+			found := m.fetchExporterTokens(ctx, map[string]parsedJWT{id: p})
+			delete(found, id)
+			_, isCurrent = m.installAccounts(found, id)
 		}
 	})
 }

@@ -59,6 +59,8 @@ type Manager struct {
 
 	mu       sync.Mutex          // guards the fields below; also held while claims are applied to a core.Account
 	accounts map[string]*account // the loaded accounts, by public key
+	// versions counts the updates and deletions of each account, so that a load notices one that has overtaken it.
+	versions map[string]uint64
 	stopped  bool
 }
 
@@ -70,7 +72,7 @@ func New(c Config) *Manager {
 	if c.FetchTimeout <= 0 {
 		c.FetchTimeout = DefaultFetchTimeout
 	}
-	m := &Manager{Config: c, accounts: make(map[string]*account)}
+	m := &Manager{Config: c, accounts: make(map[string]*account), versions: make(map[string]uint64)}
 	m.pinnedAccounts.Store(&c.PinnedAccounts)
 	m.sentinel.Store(&c.Sentinel)
 	m.context, m.cancel = context.WithCancel(context.Background())
@@ -129,15 +131,19 @@ func (m *Manager) loadAccountWithLogger(id string, warnf func(format string, v .
 	}
 	ctx, cancel := context.WithTimeout(m.context, m.FetchTimeout)
 	defer cancel()
-	token, claims, err := m.fetchToken(ctx, id, warnf)
-	switch {
-	case err != nil && before == nil:
-		return nil, err
-	case err != nil || (before != nil && before.token == token):
-		return before, nil
+	for {
+		p, err := m.fetchToken(ctx, id, warnf)
+		switch {
+		case err != nil && before == nil:
+			return nil, err
+		case err != nil || (before != nil && before.token == p.token):
+			return before, nil
+		}
+		found := m.fetchExporterTokens(ctx, map[string]parsedJWT{id: p})
+		if a, isCurrent := m.installAccounts(found, id); isCurrent {
+			return a, nil
+		}
 	}
-	found := m.fetchExporterTokens(ctx, map[string]parsedJWT{id: {token, claims}})
-	return m.installAccounts(found, id), nil
 }
 
 // Token returns the JWT of an account, or "" if the account is not loaded.
@@ -156,8 +162,23 @@ func (m *Manager) loadedAccount(id string) *account {
 
 // parsedJWT is a validated account JWT together with its decoded claims.
 type parsedJWT struct {
-	token  string
-	claims *jwt.AccountClaims
+	token   string
+	claims  *jwt.AccountClaims
+	version uint64 // the account's entry in Manager.versions before the JWT was read
+}
+
+func (m *Manager) accountVersion(id string) uint64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.versions[id]
+}
+
+// advanceVersion outdates the JWTs of an account that have been read so far, and returns the new version.
+func (m *Manager) advanceVersion(id string) uint64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.versions[id]++
+	return m.versions[id]
 }
 
 // fetchExporterTokens takes a map of account JWTs, adds the JWTs of all accounts that those accounts import from,
@@ -177,11 +198,11 @@ func (m *Manager) fetchExporterTokens(ctx context.Context, found map[string]pars
 				continue
 			}
 			asked[im.Account] = true
-			token, claims, err := m.fetchToken(ctx, im.Account, m.warnf)
+			exporter, err := m.fetchToken(ctx, im.Account, m.warnf)
 			if err != nil {
 				continue // logged when the import is compiled
 			}
-			found[im.Account] = parsedJWT{token, claims}
+			found[im.Account] = exporter
 			queue = append(queue, im.Account)
 		}
 	}
@@ -189,11 +210,12 @@ func (m *Manager) fetchExporterTokens(ctx context.Context, found map[string]pars
 }
 
 // fetchToken fetches and validates the JWT of an account. Concurrent calls for the same account share one fetch.
-func (m *Manager) fetchToken(ctx context.Context, id string, warnf func(format string, v ...any)) (string, *jwt.AccountClaims, error) {
+func (m *Manager) fetchToken(ctx context.Context, id string, warnf func(format string, v ...any)) (parsedJWT, error) {
 	if !nkeys.IsValidPublicAccountKey(id) {
-		return "", nil, fmt.Errorf("%q is not an account public key", id)
+		return parsedJWT{}, fmt.Errorf("%q is not an account public key", id)
 	}
 	v, err, _ := m.fetches.Do(id, func() (any, error) {
+		version := m.accountVersion(id)
 		start := time.Now()
 		token, err := m.findToken(ctx, id)
 		if took := time.Since(start); took > slowFetchThreshold {
@@ -208,13 +230,12 @@ func (m *Manager) fetchToken(ctx context.Context, id string, warnf func(format s
 			warnf("Account [%s] refused: %v", id, err)
 			return nil, err
 		}
-		return parsedJWT{token, c}, nil
+		return parsedJWT{token, c, version}, nil
 	})
 	if err != nil {
-		return "", nil, err
+		return parsedJWT{}, err
 	}
-	p := v.(parsedJWT)
-	return p.token, p.claims, nil
+	return v.(parsedJWT), nil
 }
 
 // slowFetchThreshold is the duration above which a fetch is logged as slow.
@@ -248,10 +269,16 @@ func (m *Manager) findToken(ctx context.Context, id string) (string, error) {
 }
 
 // installAccounts compiles the given JWTs into loaded accounts, replacing earlier versions of those accounts. It then
-// recompiles all imports that depend on them. It returns the account whose public key is id.
-func (m *Manager) installAccounts(jwts map[string]parsedJWT, id string) *account {
+// recompiles all imports that depend on them. It returns the account whose public key is id. If one of the accounts was
+// updated or deleted after its JWT was read, installAccounts changes nothing, and isCurrent is false.
+func (m *Manager) installAccounts(jwts map[string]parsedJWT, id string) (_ *account, isCurrent bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	for id, p := range jwts {
+		if p.version != m.versions[id] {
+			return nil, false
+		}
+	}
 	changed := make(map[string]bool)
 	for id, p := range jwts {
 		old := m.accounts[id]
@@ -275,7 +302,7 @@ func (m *Manager) installAccounts(jwts map[string]parsedJWT, id string) *account
 	for id := range changed {
 		m.recheckConns(m.accounts[id])
 	}
-	return m.accounts[id]
+	return m.accounts[id], true
 }
 
 // recompileAffectedImports recompiles the imports of the changed accounts, and of every account that imports from a
