@@ -172,7 +172,7 @@ func (s *Server) startOperatorMode() error {
 	source := operator.Source{Store: store}
 	if s.system != nil {
 		o.service = operator.NewService(operator.ServiceConfig{
-			Broker: s.broker, Account: s.system.Account(), Manager: o.manager, Dir: dir, SyncInterval: opts.Resolver.Interval,
+			Broker: s.broker, Account: s.system.Account(), Manager: o.manager, Dir: dir, SyncInterval: resolverSyncInterval(opts.Resolver),
 			RefusePushes: opts.Resolver.Type == "memory", GatewayName: opts.Gateway.Name,
 		})
 		if dir != nil {
@@ -193,6 +193,14 @@ func (s *Server) startOperatorMode() error {
 		s.log.Warnf("System account [%s] is not known yet: %v", opts.SystemAccount, err)
 	}
 	return o.service.Start()
+}
+
+// resolverSyncInterval returns how often a resolver compares its JWTs with those of other servers.
+func resolverSyncInterval(r *conf.Resolver) time.Duration {
+	if r.Type == "cache" {
+		return cmp.Or(r.TTL, defaultResolverCacheTTL)
+	}
+	return r.Interval
 }
 
 // loadStoredAccounts loads, in the background, the accounts that have streams on this server's disk.
@@ -252,6 +260,8 @@ func (s *Server) openResolver(r *conf.Resolver, tlsConfig *tls.Config) (store op
 		}
 		if set.Cache {
 			set.Limit, set.TTL = cmp.Or(r.Limit, defaultResolverCacheLimit), cmp.Or(r.TTL, defaultResolverCacheTTL)
+			// A cache has no option for this, and must not go on serving an account that the operator has deleted.
+			set.AllowDelete, set.HardDelete = true, true
 		}
 		if own, ok := s.getOpts().AccountResolver.(*DirAccResolver); ok && own.dir.Path() == r.Dir {
 			return own.dir, own.dir, nil

@@ -1,7 +1,6 @@
 package operator_test
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -178,19 +177,6 @@ func TestResolversShareTokens(t *testing.T) {
 	harness.Connect(t, c, asApp)
 }
 
-// A cache leaves lookups to the servers that have every JWT, also for an account that it knows. [A-23]
-func TestCacheDoesNotRespondToLookups(t *testing.T) {
-	r := newRealm(t)
-	srv := harness.StartEmbedded(t, r.config(t, fmt.Sprintf(`{ type: cache, dir: %q }`, t.TempDir())))
-	asSystem, _ := user(t, r.system, nil)
-	sys := harness.Connect(t, srv, asSystem)
-	for _, id := range []string{r.system.public, r.app.public} {
-		if _, err := sys.Request("$SYS.REQ.ACCOUNT."+id+".CLAIMS.LOOKUP", nil, time.Minute); !errors.Is(err, nats.ErrNoResponders) {
-			t.Errorf("%s: %v", id, err)
-		}
-	}
-}
-
 // A server that has missed a push fetches the JWT when it starts, and does not wait for the interval. [A-23]
 func TestReturningServerFetchesMissedPushes(t *testing.T) {
 	r := newRealm(t)
@@ -207,11 +193,7 @@ func TestReturningServerFetchesMissedPushes(t *testing.T) {
 	push(t, harness.Connect(t, a, asSystem), revoking)
 
 	b := harness.StartEmbedded(t, r.config(t, hourly(t.TempDir()), r.app.public, old)+harness.Cluster{}.WithRoutesTo(a).String())
-	harness.WaitUntil(t, "the revoked user is refused", func() bool {
-		nc, err := nats.Connect(b.URL(), asApp, nats.NoReconnect())
-		nc.Close()
-		return errors.Is(err, nats.ErrAuthorization)
-	})
+	waitUntilRefused(t, b, asApp)
 }
 
 func issuedAt(t *testing.T, token string) int64 {

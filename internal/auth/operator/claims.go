@@ -17,6 +17,8 @@ import (
 // The response texts of the claims API. [accounts.md 10]
 const (
 	textUpdated      = "jwt updated"
+	textCacheUpdated = "jwt updated cache"
+	textCacheSkipped = "jwt update cache skipped"
 	textUpdateFailed = "jwt update resulted in error"
 	textInvalid      = "jwt validation failed"
 	textNoAccount    = "n/a" // stands in for the account when it is not known
@@ -56,7 +58,7 @@ func (s *Service) handleUpdate(p *core.Publisher, r *claimsRequest) {
 		s.replyError(p, r, id, textUpdateFailed, errPushNotPersisted)
 		return
 	}
-	err = s.manager.UpdateAccount(id, token)
+	outcome, err := s.updateAccount(id, token)
 	if _, invalid := errors.AsType[*validationError](err); invalid {
 		s.replyError(p, r, id, textInvalid, err)
 		return
@@ -65,8 +67,20 @@ func (s *Service) handleUpdate(p *core.Publisher, r *claimsRequest) {
 		s.replyError(p, r, id, textUpdateFailed, err)
 		return
 	}
-	s.broker.Log().Debugf("%s - %s", textUpdated, id)
-	s.replyJSON(p, r, "data", updateResponse{Account: id, Code: 200, Message: textUpdated})
+	s.broker.Log().Debugf("%s - %s", outcome, id)
+	s.replyJSON(p, r, "data", updateResponse{Account: id, Code: 200, Message: outcome})
+}
+
+// updateAccount stores and applies a pushed JWT, and returns the text of the response. A cache does not evict a JWT for
+// that of an account which nobody has used on this server.
+func (s *Service) updateAccount(id, token string) (outcome string, err error) {
+	switch {
+	case !s.isCache():
+		return textUpdated, s.manager.UpdateAccount(id, token)
+	case s.dir.HasSpaceFor(id) || s.manager.isUsedOrImported(id):
+		return textCacheUpdated, s.manager.UpdateAccount(id, token)
+	}
+	return textCacheSkipped, s.manager.CheckToken(id, token)
 }
 
 // handleList responds with the public keys of all accounts in the resolver's directory.

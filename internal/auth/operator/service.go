@@ -90,7 +90,7 @@ func (s *Service) Start() error {
 		}
 	}
 	// Requesters take the first response, and a cache may lack a JWT or have an outdated one.
-	if isCache := s.dir != nil && !s.dir.IsFullResolver(); !isCache {
+	if !s.isCache() {
 		if err := s.subscribe(accountSubjectPrefix+"*.CLAIMS.LOOKUP", "", s.handleLookup); err != nil {
 			return err
 		}
@@ -107,6 +107,9 @@ func (s *Service) Start() error {
 	s.inbox = in
 	s.started.Store(true)
 	s.broker.Go("claims", s.loop)
+	if s.isCache() {
+		s.broker.Go("cached claims", s.refreshCache)
+	}
 	return nil
 }
 

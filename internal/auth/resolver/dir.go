@@ -261,9 +261,20 @@ func (d *Dir) save(id, token string, shouldReplace func(iat int64, e *entry) boo
 	return true, nil
 }
 
+// HasSpaceFor reports whether an account's token fits within the limit without evicting another.
+func (d *Dir) HasSpaceFor(id string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.entries[id] != nil || d.isBelowLimit()
+}
+
+func (d *Dir) isBelowLimit() bool {
+	return d.settings.Limit <= 0 || int64(len(d.entries)) < d.settings.Limit
+}
+
 // makeSpaceForToken makes sure that one more token fits within the limit.
 func (d *Dir) makeSpaceForToken() error {
-	if d.settings.Limit <= 0 || int64(len(d.entries)) < d.settings.Limit {
+	if d.isBelowLimit() {
 		return nil
 	}
 	if !d.settings.Cache {
