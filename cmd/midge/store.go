@@ -110,6 +110,10 @@ func (p *program) eachStream(dir string, f *storeFlags, fn func(dir string, o fi
 	locked := false
 	isHistoryBad := false
 	for _, d := range dirs {
+		if layout.ClassifyDir(vfs.OS{}, d) == layout.HoldsLeftovers {
+			fmt.Fprintf(p.stdout, "%s: left by the interrupted removal or creation of a stream; the server removes it\n", d)
+			continue
+		}
 		if !isHistoryDir(d) {
 			streams++
 		}

@@ -13,8 +13,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// findStores returns the directories at or below dir that hold messages. Like the server, it follows symbolic links. It
-// adds the directories that it visits to visited, and does not visit them again.
+// findStores returns the directories at or below dir that hold messages, or the leftovers of a deleted stream. Like the
+// server, it follows symbolic links. It adds the directories that it visits to visited, and does not visit them again.
 func findStores(dir string, visited map[string]bool) (stores []string, err error) {
 	abs, err := filepath.Abs(dir)
 	if err != nil {
@@ -28,8 +28,8 @@ func findStores(dir string, visited map[string]bool) (stores []string, err error
 	if layout.IsFormerJournal(vfs.OS{}, filepath.ToSlash(abs)) {
 		return nil, nil
 	}
-	if layout.ClassifyDir(vfs.OS{}, dir) == layout.HoldsLeftovers { // the server removes them
-		return nil, nil
+	if layout.ClassifyDir(vfs.OS{}, dir) == layout.HoldsLeftovers {
+		return []string{dir}, nil
 	}
 	isMsgs := filepath.Base(dir) == "msgs"
 	isStreamMsgs := isMsgs && (isStreamDir(filepath.Dir(dir)) || isNATSServerMsgsDir(dir))

@@ -232,7 +232,7 @@ func TestStoreWithoutStreams(t *testing.T) {
 	}
 }
 
-// What an interrupted removal has left of a deleted stream is no damage.
+// What an interrupted removal has left of a deleted stream is mentioned, but is no damage.
 func TestLeftoversOfDeletedStreamAreNoDamage(t *testing.T) {
 	dir := fillStore(t)
 	if err := layout.MarkDeleted(vfs.OS{}, filepath.Join(dir, "jetstream", "$G", "S")); err != nil {
@@ -240,7 +240,9 @@ func TestLeftoversOfDeletedStreamAreNoDamage(t *testing.T) {
 	}
 	for _, command := range []string{"check", "repair"} {
 		p := newTestProgram(nil)
-		if status := p.run([]string{"store", command, dir}); status != 0 || !strings.Contains(p.out.String(), "0 streams, 0 with problems") {
+		status := p.run([]string{"store", command, dir})
+		isMentioned := strings.Contains(p.out.String(), "S: left by the interrupted removal")
+		if status != 0 || !isMentioned || !strings.Contains(p.out.String(), "0 streams, 0 with problems") {
 			t.Errorf("%s: status %d\n%s%s", command, status, p.out.String(), p.errs.String())
 		}
 	}
