@@ -103,15 +103,12 @@ func (c *Conn) hasOverduePong() bool {
 	}
 }
 
-// EachSentInterest calls fn for each interest that this server has announced to the cluster for the account. For a
-// queue group, n is the number of members.
+// EachSentInterest calls fn for each interest that this server announces to the cluster for the account, before the
+// import permission is applied. For a queue group, n is the number of members.
 func (m *Manager) EachSentInterest(acc *core.Account, fn func(i link.Interest, n int32)) {
-	s := m.settings()
 	acc.WithInterestLock(func() {
 		for i, n := range m.tallies.ForAccount(acc) {
-			if s.Import.MaySubscribe(i.Subject, "") {
-				fn(i, n)
-			}
+			fn(i, n)
 		}
 	})
 }

@@ -19,10 +19,10 @@ func (s *Server) routeInterest() (list []monitor.LinkInterest) {
 		return nil
 	}
 	byPeer := make(map[string]monitor.InterestSet)
-	exports := make(map[string]*protocol.SubjectPermission)
+	infos := make(map[string]*protocol.Info)
 	for _, c := range s.routes.Conns() {
 		name := c.Info().ServerName
-		exports[name] = c.Info().Export
+		infos[name] = c.Info()
 		if byPeer[name] == nil {
 			byPeer[name] = make(monitor.InterestSet)
 		}
@@ -31,21 +31,29 @@ func (s *Server) routeInterest() (list []monitor.LinkInterest) {
 		}
 	}
 	for name, held := range byPeer {
-		list = append(list, monitor.LinkInterest{Type: "route", Peer: name, Told: s.sentRouteInterest(exports[name]), Held: held})
+		list = append(list, monitor.LinkInterest{Type: "route", Peer: name, Told: s.sentRouteInterest(infos[name]), Held: held})
 	}
 	return list
 }
 
-// sentRouteInterest returns the interest sent to a server with the given export permission. That server discards
-// interest in what it may not export. If this server may not export the subject either, that is a rule of the cluster
-// rather than a disagreement, so the subject is left out.
-func (s *Server) sentRouteInterest(peerExport *protocol.SubjectPermission) monitor.InterestSet {
-	_, ownExport := s.routes.Permissions()
-	own, peer := compileAnnouncedPermission(ownExport), compileAnnouncedPermission(peerExport)
+// sentRouteInterest returns the interest that the server with the given INFO should know of. This server withholds
+// interest in what it may not import, and the peer discards interest in what it may not export. If both servers
+// restrict such a subject, that is a rule of the cluster rather than a disagreement, so the subject is left out.
+func (s *Server) sentRouteInterest(peer *protocol.Info) monitor.InterestSet {
+	in, out := s.routes.Permissions()
+	ownImport, ownExport := compileAnnouncedPermission(in), compileAnnouncedPermission(out)
+	peerImport, peerExport := compileAnnouncedPermission(peer.Import), compileAnnouncedPermission(peer.Export)
+	isClusterRule := func(subject string) bool {
+		isWithheld, isDiscarded := !ownImport.MaySubscribe(subject, ""), !peerExport.MaySubscribe(subject, "")
+		if isWithheld {
+			return isDiscarded || !peerImport.MaySubscribe(subject, "")
+		}
+		return isDiscarded && !ownExport.MaySubscribe(subject, "")
+	}
 	set := make(monitor.InterestSet)
 	for acc := range s.broker.Accounts() {
 		s.routes.EachSentInterest(acc, func(i link.Interest, n int32) {
-			if own.MaySubscribe(i.Subject, "") || peer.MaySubscribe(i.Subject, "") {
+			if !isClusterRule(i.Subject) {
 				set.Add(acc.Name(), i.Subject, i.Queue, n)
 			}
 		})

@@ -83,30 +83,31 @@ func TestAuditListsOnlyServersThatStaySilent(t *testing.T) {
 }
 
 // If a server's route permissions deny exporting a subject, the server does not learn of remote interest in that
-// subject. Only the audit reveals this. It reports neither that server's own subscriptions, which do get messages, nor
-// a subject that both servers deny.
+// subject. If they deny importing it, the other server does not. Only the audit reveals this. It reports neither the
+// subscriptions that do get messages, nor a subject that both servers deny.
 func TestAuditFindsMissingInterest(t *testing.T) {
-	config := func(denied string) func(map[string]*server.Server) string {
+	config := func(notExported, notImported string) func(map[string]*server.Server) string {
 		return func(running map[string]*server.Server) string {
 			routes := ""
 			if one := running["ONE"]; one != nil {
 				routes = fmt.Sprintf(`, routes: ["nats-route://%s"]`, one.ClusterAddr())
 			}
 			return `listen: "127.0.0.1:-1", system_account: SYS, server_name: ` + map[bool]string{true: "ONE", false: "TWO"}[routes == ""] + `
-				cluster { name: C, listen: "127.0.0.1:-1"` + routes + `, permissions { export { deny: [` + denied + `] } } }
+				cluster { name: C, listen: "127.0.0.1:-1"` + routes + `
+					permissions { export { deny: [` + notExported + `] }, import { deny: [` + notImported + `] } } }
 				accounts { SYS { users: [ { user: admin, password: demo } ] }, SHOP { users: [ { user: shop, password: demo } ] } }`
 		}
 	}
 	var s demo.System
 	defer s.Stop()
 	for _, d := range []demo.Server{
-		{Name: "ONE", Config: config("local")},
-		{Name: "TWO", Config: config("local, orders")},
+		{Name: "ONE", Config: config("local, agreed", "private")},
+		{Name: "TWO", Config: config("local, orders", "private, agreed, secret")},
 	} {
 		if err := s.StartServer(d); err != nil {
 			t.Fatal(err)
 		}
-		for _, c := range []demo.Client{{Subject: "orders", Queue: "q"}, {Subject: "local"}} {
+		for _, c := range []demo.Client{{Subject: "orders", Queue: "q"}, {Subject: "local"}, {Subject: "private"}, {Subject: "agreed"}, {Subject: "secret"}} {
 			c.Server, c.User = d.Name, "shop"
 			if err := s.Connect(c); err != nil {
 				t.Fatal(err)
@@ -114,7 +115,10 @@ func TestAuditFindsMissingInterest(t *testing.T) {
 		}
 	}
 	args := []string{"interest-audit", "--json", "--server", s.Server("TWO").ClientURL(), "--user", "admin", "--password", "demo"}
-	want := []monitor.InterestDifference{{Type: "route", Wants: "ONE", Knows: "TWO", Account: "SHOP", Subject: "orders q", Told: 1}}
+	want := []monitor.InterestDifference{
+		{Type: "route", Wants: "ONE", Knows: "TWO", Account: "SHOP", Subject: "orders q", Told: 1},
+		{Type: "route", Wants: "TWO", Knows: "ONE", Account: "SHOP", Subject: "secret", Told: 1},
+	}
 	// An audit sees only one server until the routes are up.
 	for deadline := time.Now().Add(20 * time.Second); ; {
 		p := newTestProgram(nil)

@@ -71,11 +71,15 @@ type InterestDifference struct {
 	Held    int32  `json:"held"`              // recorded interest: 0 for none, 1 for plain, or the number of queue members
 	// Missing is set if the announcing server reports the link, but its peer does not.
 	Missing bool `json:"missing,omitempty"`
+	// NoRoute is set if both servers have a route to a third, but none to each other.
+	NoRoute bool `json:"no_route,omitempty"`
 }
 
 // String returns the difference as a sentence.
 func (d InterestDifference) String() string {
 	switch {
+	case d.NoRoute:
+		return fmt.Sprintf("%s: %s and %s are in one cluster, but have no route to each other", d.Type, d.Wants, d.Knows)
 	case d.Missing:
 		return fmt.Sprintf("%s: %s has a link to %s, which knows of none", d.Type, d.Wants, d.Knows)
 	case d.Held == 0:
@@ -119,11 +123,37 @@ func CompareInterest(servers []*Interestz) (all []InterestDifference, compared i
 			all = append(all, InterestDifference{Type: e.kind, Wants: e.server, Knows: e.peer, Missing: true})
 		}
 	}
+	all = append(all, findMissingRoutes(servers)...)
 	slices.SortFunc(all, func(a, b InterestDifference) int {
 		return cmp.Or(cmp.Compare(a.Type, b.Type), cmp.Compare(a.Wants, b.Wants), cmp.Compare(a.Knows, b.Knows),
 			cmp.Compare(a.Account, b.Account), cmp.Compare(a.Subject, b.Subject))
 	})
 	return slices.Compact(all), compared
+}
+
+// findMissingRoutes returns the pairs of servers that have a route to a common server, but none to each other. No
+// messages pass between them, because servers do not relay from route to route. One of the two must have responded.
+func findMissingRoutes(servers []*Interestz) []InterestDifference {
+	routes := make(map[string]map[string]bool) // the peers of each server that has responded
+	for _, z := range servers {
+		routes[z.Name] = make(map[string]bool)
+		for _, l := range z.Links {
+			if l.Type == "route" && l.Peer != "" {
+				routes[z.Name][l.Peer] = true
+			}
+		}
+	}
+	missing := make(map[InterestDifference]bool)
+	for a, peers := range routes {
+		for common := range peers {
+			for b := range routes[common] {
+				if a != b && !peers[b] && !routes[b][a] {
+					missing[InterestDifference{Type: "route", Wants: min(a, b), Knows: max(a, b), NoRoute: true}] = true
+				}
+			}
+		}
+	}
+	return slices.Collect(maps.Keys(missing))
 }
 
 // mergeInterest adds the interest s to into[e]. Two servers can have several links between them, because leafnodes use

@@ -39,6 +39,7 @@ func TestCompareInterest(t *testing.T) {
 		`route: S1 wants "lost" in account A, S2 does not know`,
 		`route: S1 does not want "stale" in account A any more, S2 does not know`,
 		`route: S1 wants "w q" in account A 2 times, S2 knows of 1`,
+		`route: S1 and S3 are in one cluster, but have no route to each other`,
 		`route: S2 has a link to S3, which knows of none`,
 	}
 	var got []string
@@ -47,5 +48,30 @@ func TestCompareInterest(t *testing.T) {
 	}
 	if fmt.Sprint(got) != fmt.Sprint(want) || compared != 5 {
 		t.Errorf("%d links compared\n%s\nwant 5\n%s", compared, strings.Join(got, "\n"), strings.Join(want, "\n"))
+	}
+}
+
+// A missing route is reported once, whether one of its ends has responded or both.
+func TestCompareInterestFindsMissingRoutes(t *testing.T) {
+	server := func(name string, peers ...string) *Interestz {
+		z := &Interestz{Name: name}
+		for _, peer := range peers {
+			z.Links = append(z.Links, LinkInterest{Type: "route", Peer: peer, Told: InterestSet{}, Held: InterestSet{}})
+		}
+		return z
+	}
+	const missing = "[route: B and C are in one cluster, but have no route to each other]"
+	for _, c := range []struct {
+		servers []*Interestz
+		want    string
+	}{
+		{[]*Interestz{server("A", "B", "C"), server("B", "A"), server("C", "A")}, missing},
+		{[]*Interestz{server("A", "B", "C"), server("C", "A")}, missing},
+		{[]*Interestz{server("A", "B", "C")}, "[]"},
+		{[]*Interestz{server("A", "B", "C"), server("B", "A", "C"), server("C", "A", "B"), server("LEAF")}, "[]"},
+	} {
+		if all, _ := CompareInterest(c.servers); fmt.Sprint(all) != c.want {
+			t.Errorf("%d servers: %v, want %s", len(c.servers), all, c.want)
+		}
 	}
 }
