@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/layout"
@@ -38,10 +39,8 @@ func (rm *remover) lowerLimits(r *longRemoval) (done bool) {
 		if !l.DiscardNew {
 			meanwhile.MaxMsgs, meanwhile.MaxBytes = 0, 0
 		}
-		st := s.Messages.State()
 		_ = s.storeForWrite().SetLimits(meanwhile)
-		budget := max(int(countMessagesPerStep(&st))/2, 1) // the messages are not read in order
-		r.nextSubject, r.trimsSubjects = s.Messages.TrimSubjects(uint64(l.MaxMsgsPerSubject), r.nextSubject, budget)
+		rm.trimNextSubjects(r, uint64(l.MaxMsgsPerSubject))
 		if !r.trimsSubjects {
 			// Enforce the limit on the messages that were published meanwhile.
 			meanwhile.MaxMsgsPerSubject = l.MaxMsgsPerSubject
@@ -56,6 +55,17 @@ func (rm *remover) lowerLimits(r *longRemoval) (done bool) {
 	st := s.Messages.State()
 	next := limitsOfNextStep(l, &st)
 	return s.storeForWrite().SetLimits(next) != nil || next == l
+}
+
+// trimNextSubjects runs a step that enforces a per-subject limit.
+func (rm *remover) trimNextSubjects(r *longRemoval, maxMsgs uint64) {
+	const msgsPerCall = 32
+	st := rm.stream.Messages.State()
+	budget := max(int(countMessagesPerStep(&st))/2, 1) // the messages are not read in order
+	deadline := mono.Now().Add(stepTime)
+	for n := 0; n < budget && r.trimsSubjects && !store.IsStepOverdue(n, deadline); n += msgsPerCall {
+		r.nextSubject, r.trimsSubjects = rm.stream.Messages.TrimSubjects(maxMsgs, r.nextSubject, min(msgsPerCall, budget-n))
+	}
 }
 
 // findFirstUnhandledSeq returns a sequence before which the consumers have handled all remaining messages. Later

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
@@ -24,10 +25,12 @@ import (
 //     that may be about to go. So num_pending is exact. [JC-58]
 //   - A publish whose outcome depends on such messages waits until they are gone; see settleSubject and makeRoomFor.
 
-// The size of one step, which takes up to about 10 ms of CPU time.
+// The size of one step, which takes up to about 10 ms of CPU time. Scattered messages may each need a read from the
+// disk, so a step that removes those also ends after stepTime.
 const (
 	stepMessages = 4096
 	stepBytes    = 8 << 20
+	stepTime     = 10 * time.Millisecond
 )
 
 // removalKind says which messages a long removal removes. The values are stored.
@@ -258,7 +261,8 @@ func (rm *remover) removeMatching(r *longRemoval) (done bool) {
 	if f := rm.stream.FileStore(); f != nil && r.kind == removePurged {
 		rm.storeForRemoval(r.cause())
 		var err error
-		r.nextSeq, err = f.RemoveMatching(r.matcher, r.nextSeq, r.endSeq, store.Totals{Messages: stepMessages, Bytes: stepBytes})
+		limit := store.Totals{Messages: stepMessages, Bytes: stepBytes}
+		r.nextSeq, err = f.RemoveMatching(r.matcher, r.nextSeq, r.endSeq, limit, mono.Now().Add(stepTime))
 		if err == nil {
 			return r.nextSeq >= r.endSeq
 		}
@@ -273,7 +277,8 @@ func (rm *remover) removeMatching(r *longRemoval) (done bool) {
 // readNextStep calls visit with the messages of r's next step, in order. It reports whether that was the last step.
 func (rm *remover) readNextStep(r *longRemoval, visit func(m *store.Record)) (done bool) {
 	m := &rm.stream.scratch
-	for n, size := 0, 0; n < stepMessages && size < stepBytes; n++ {
+	deadline := mono.Now().Add(stepTime)
+	for n, size := 0, 0; n < stepMessages && size < stepBytes && !store.IsStepOverdue(n, deadline); n++ {
 		seq, err := rm.stream.Messages.Next(r.matcher, r.nextSeq, m)
 		r.skippedSome = r.skippedSome || (err != nil && !errors.Is(err, store.ErrNotFound))
 		if seq == 0 || seq >= r.endSeq {

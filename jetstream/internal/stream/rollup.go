@@ -71,7 +71,7 @@ func (rm *remover) enableRollupSteps() {
 	if f == nil {
 		return
 	}
-	f.SetRollupSteps(file.RollupSteps{Messages: stepMessages, Bytes: stepBytes, OnUnfinished: func(filter string, seq uint64) {
+	f.SetRollupSteps(file.RollupSteps{Messages: stepMessages, Bytes: stepBytes, Time: stepTime, OnUnfinished: func(filter string, seq uint64) {
 		rm.stream.isRemoving.Store(true)
 		rm.newRollups = append(rm.newRollups, &longRemoval{kind: removeRolledUp, filter: filter, endSeq: seq})
 	}})

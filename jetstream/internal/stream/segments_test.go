@@ -3,11 +3,14 @@ package stream
 // In these tests a stream has many segments.
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/api"
@@ -144,5 +147,51 @@ func TestPurgeSearchesInSteps(t *testing.T) {
 	b.finishSteps(t, rareSegmentMsgs*rareSegments-4)
 	if n, err := result.Wait(); n != 4 || err != nil {
 		t.Errorf("purged %d messages, %v", n, err)
+	}
+}
+
+// When the messages have to come from a slow disk, the steps of a removal get smaller instead of longer.
+func TestRemovalStepsEndInTime(t *testing.T) {
+	const segmentMsgs, readTime = 128, time.Millisecond
+	cases := map[string]longRemovalCase{"few messages": purgeCase(store.Purge{Filter: "s.a.0"}, 5120-256, 5120)}
+	for _, name := range []string{"filter", "wildcard rollup", "per-subject limit", "interest"} {
+		cases[name] = longRemovalCases[name]
+	}
+	for name, c := range cases {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b := newRemovalBench(t, c.cfg)
+				b.addPushConsumer(t, api.ConsumerConfig{Durable: "A", FilterSubject: "s.a.*"}, 1)
+				b.addPushConsumer(t, api.ConsumerConfig{Durable: "B", FilterSubject: "s.b.*"}, 1)
+				for from := 0; from < cmp.Or(c.size, longRemovalSize); from += segmentMsgs {
+					b.fill(segmentMsgs, "", func(i int) string { return alternatingSubject(from + i) })
+					if err := errors.Join(b.commit(), b.stream.FileStore().EndSegment()); err != nil {
+						t.Fatal(err)
+					}
+					synctest.Wait()
+				}
+				b.disk.SetHook(func(_ int, op vfs.Op, name string) error {
+					if op == vfs.OpRead && !strings.HasSuffix(name, format.IndexSuffix) {
+						<-time.After(readTime)
+					}
+					return nil
+				})
+				s := b.stream
+				step := func() { b.run(func() { b.call(func() { c.start(t, s) }) }) }
+				var longest, total time.Duration
+				for isFirst := true; isFirst || s.hasRemovalWork(); isFirst = false {
+					start := time.Now()
+					step()
+					longest = max(longest, time.Since(start))
+					total += time.Since(start)
+					step = s.continueRemovals
+				}
+				if longest > 5*stepTime || total < 6*stepTime {
+					t.Errorf("the longest step took %v of %v", longest, total)
+				}
+				b.disk.SetHook(nil)
+				b.finishSteps(t, c.want)
+			})
+		})
 	}
 }

@@ -1,12 +1,18 @@
 package file
 
 import (
+	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
-// IsSearchLong reports whether finding all messages that match f takes more than one step. A few messages may be spread
-// over thousands of segments, and only the first and the last of each subject are known without a search.
+// maxScatteredReads is how many messages of sealed segments may be read without a deadline. Each may be a read from the
+// disk.
+const maxScatteredReads = 128
+
+// IsSearchLong reports whether finding and reading all messages that match f may take more than one step. A few
+// messages may be spread over thousands of segments, and only the first and the last of each subject are known without
+// a search.
 func (s *Store) IsSearchLong(f *store.Filter) bool {
 	c := s.cursorInSteps(f)
 	s.mu.RLock()
@@ -15,21 +21,25 @@ func (s *Store) IsSearchLong(f *store.Filter) bool {
 		return false
 	}
 	c.match.MatchNewSubjects(&s.subjects)
-	numLookups := 0
+	numLookups, numReads := 0, uint64(0)
 	for id := range c.match.Each {
-		if e := s.subjects.Entry(id); e.Messages > 2 || (e.Messages > 0 && e.FirstStale) {
+		e := s.subjects.Entry(id)
+		if e.Messages > 2 || (e.Messages > 0 && e.FirstStale) {
 			numLookups += s.findSegment(e.Last) - s.findSegment(e.First)
 		}
+		if s.active == nil || e.First < s.active.base {
+			numReads += e.Messages
+		}
 	}
-	return numLookups > maxLookupsPerStep
+	return numLookups > maxLookupsPerStep || numReads > maxScatteredReads
 }
 
 // RemoveMatching is one step of a purge with a filter. It removes the matching messages in [from, end) in order, and
-// logs them as Remove does. It stops when it has removed as much as limit or has searched for as long, and returns the
-// sequence at which to continue; that is end after the last step.
+// logs them as Remove does. It stops at the deadline, or when it has removed as much as limit or has searched for as
+// long. It returns the sequence at which to continue; that is end after the last step.
 //
 // It does not deal with damage. After an error, the caller continues from next with Next and Remove, which do.
-func (s *Store) RemoveMatching(f *store.Filter, from, end uint64, limit store.Totals) (next uint64, err error) {
+func (s *Store) RemoveMatching(f *store.Filter, from, end uint64, limit store.Totals, deadline mono.Time) (next uint64, err error) {
 	c := s.cursorInSteps(f).ensureRemovalCursor()
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -40,7 +50,10 @@ func (s *Store) RemoveMatching(f *store.Filter, from, end uint64, limit store.To
 	defer s.mu.Unlock()
 	before, cost := s.totals, 0
 	next, last, _ := s.matchBoundsLocked(c.match, max(from, s.firstLiveSeq))
-	for cost < stepRows && before.Messages-s.totals.Messages < limit.Messages && before.Bytes-s.totals.Bytes < limit.Bytes {
+	for n := 0; cost < stepRows && !store.IsStepOverdue(n, deadline); n++ {
+		if before.Messages-s.totals.Messages >= limit.Messages || before.Bytes-s.totals.Bytes >= limit.Bytes {
+			break
+		}
 		i := s.findSegment(next)
 		if i == len(s.segs) || next >= end || next > last {
 			return end, nil

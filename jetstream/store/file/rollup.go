@@ -2,7 +2,9 @@ package file
 
 import (
 	"slices"
+	"time"
 
+	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/subjects"
@@ -20,6 +22,8 @@ import (
 type RollupSteps struct {
 	// Messages and Bytes limit what one step removes.
 	Messages, Bytes uint64
+	// Time, if not 0, limits how long one step takes.
+	Time time.Duration
 	// OnUnfinished is called for each rollup that Append leaves to ContinueRollup, before any reader can see the
 	// rollup's message, whose sequence is seq. It must not call the store.
 	OnUnfinished func(filter string, seq uint64)
@@ -81,7 +85,11 @@ func (s *Store) findUnfinishedRollupLocked(filter string) int {
 func (s *Store) runRollupStepLocked(i int) (done bool) {
 	r := s.unfinishedRollups[i]
 	s.removals.SetCause(store.CauseRollup)
-	if !r.cursor.match.MatchSome(&s.subjects) || !s.removeInOrderLocked(&r.orderedRemoval, s.countMessagesPerRollupStepLocked()) {
+	var deadline mono.Time
+	if s.rollupSteps.Time > 0 {
+		deadline = mono.Now().Add(s.rollupSteps.Time)
+	}
+	if !r.cursor.match.MatchSome(&s.subjects) || !s.removeInOrderLocked(&r.orderedRemoval, s.countMessagesPerRollupStepLocked(), deadline) {
 		return false
 	}
 	if r.skippedSome {
@@ -198,7 +206,7 @@ func (s *Store) deferRollupLocked(filter string, m *subjects.Matcher, below uint
 		// ending.
 		r := s.unfinishedRollups[i]
 		since := orderedRemoval{cursor: filterCursor{match: r.cursor.match}, from: r.below, below: below}
-		s.removeInOrderLocked(&since, s.totals.Messages)
+		s.removeInOrderLocked(&since, s.totals.Messages, 0)
 		r.below, r.skippedSome = below, r.skippedSome || since.skippedSome
 		return
 	}
