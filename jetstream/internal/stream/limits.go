@@ -61,8 +61,18 @@ func (rm *remover) lowerLimits(r *longRemoval) (done bool) {
 func (rm *remover) trimNextSubjects(r *longRemoval, maxMsgs uint64) {
 	const msgsPerCall = 32
 	st := rm.stream.Messages.State()
-	budget := max(int(countMessagesPerStep(&st))/2, 1) // the messages are not read in order
 	deadline := mono.Now().Add(stepTime)
+	disk := rm.stream.FileStore()
+	if disk != nil && !r.isScanPlanned {
+		r.trimScan, r.isScanPlanned = disk.PlanTrimScan(maxMsgs), true
+	}
+	if r.trimScan != nil {
+		if disk.ContinueTrimScan(r.trimScan, countMessagesPerStep(&st), deadline) {
+			r.trimScan = nil
+		}
+		return
+	}
+	budget := max(int(countMessagesPerStep(&st))/2, 1) // the messages are not read in order
 	for n := 0; n < budget && r.trimsSubjects && !store.IsStepOverdue(n, deadline); n += msgsPerCall {
 		r.nextSubject, r.trimsSubjects = rm.stream.Messages.TrimSubjects(maxMsgs, r.nextSubject, min(msgsPerCall, budget-n))
 	}

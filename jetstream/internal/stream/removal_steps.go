@@ -12,6 +12,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/file"
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
@@ -57,6 +58,8 @@ type longRemoval struct {
 	skippedSome   bool   // a message could not be read
 	trimsSubjects bool   // the per-subject limit has yet to be enforced, from nextSubject on
 	nextSubject   uint32
+	trimScan      *file.TrimScan // comes before that, unless it is nil
+	isScanPlanned bool
 	isResumed     bool         // the removal was found in the store
 	result        *PurgeResult // nil unless a request waits for the purge
 

@@ -117,7 +117,7 @@ func (rm *remover) startUnneededRemoval(kind removalKind, filters []string) {
 	}
 	st := s.Messages.State()
 	all := &longRemoval{kind: kind, endSeq: st.LastSeq + 1, matcher: store.NewFilter(filters...)}
-	isSmall := fitsInOneStep(st.Messages, &st) || fitsInOneStep(s.Messages.NumPending(all.matcher, 0), &st)
+	isSmall := fitsInOneStep(st.Messages, &st) || (fitsInOneStep(s.Messages.NumPending(all.matcher, 0), &st) && !s.isSearchLong(all.matcher))
 	if !isSmall {
 		// A consumer without filters needs every message that it has yet to deliver.
 		for _, c := range s.consumers {

@@ -153,7 +153,13 @@ func TestPurgeSearchesInSteps(t *testing.T) {
 // When the messages have to come from a slow disk, the steps of a removal get smaller instead of longer.
 func TestRemovalStepsEndInTime(t *testing.T) {
 	const segmentMsgs, readTime = 128, time.Millisecond
-	cases := map[string]longRemovalCase{"few messages": purgeCase(store.Purge{Filter: "s.a.0"}, 5120-256, 5120)}
+	fewOfInterest := longRemovalCases["interest"]
+	fewOfInterest.size, fewOfInterest.want = 5120, 2560
+	cases := map[string]longRemovalCase{
+		"few messages":        purgeCase(store.Purge{Filter: "s.a.0"}, 5120-256, 5120),
+		"few of interest":     fewOfInterest,
+		"few of each subject": limitCase(func(c *api.StreamConfig) { c.MaxMsgsPerSubject = 1200 }, 20*1200),
+	}
 	for _, name := range []string{"filter", "wildcard rollup", "per-subject limit", "interest"} {
 		cases[name] = longRemovalCases[name]
 	}

@@ -449,6 +449,9 @@ func (s *Store) SetLimits(l store.Limits) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if l.MaxMsgsPerSubject > 0 {
+		if scan := s.planTrimScanLocked(uint64(l.MaxMsgsPerSubject)); scan != nil {
+			s.continueTrimScanLocked(scan, s.totals.Messages, 0)
+		}
 		s.removals.SetCause(store.CauseMaxMsgsPerSubject)
 		for id := range subjects.ID(s.subjects.Len()) {
 			s.trimSubjectLocked(id, uint64(l.MaxMsgsPerSubject))
