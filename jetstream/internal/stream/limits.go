@@ -3,8 +3,8 @@ package stream
 import (
 	"math"
 	"slices"
+	"time"
 
-	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/layout"
@@ -61,7 +61,7 @@ func (rm *remover) lowerLimits(r *longRemoval) (done bool) {
 func (rm *remover) trimNextSubjects(r *longRemoval, maxMsgs uint64) {
 	const msgsPerCall = 32
 	st := rm.stream.Messages.State()
-	deadline := mono.Now().Add(stepTime)
+	deadline := time.Now().Add(stepTime)
 	disk := rm.stream.FileStore()
 	if disk != nil && !r.isScanPlanned {
 		r.trimScan, r.isScanPlanned = disk.PlanTrimScan(maxMsgs), true

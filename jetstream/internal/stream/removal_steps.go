@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
@@ -265,7 +264,7 @@ func (rm *remover) removeMatching(r *longRemoval) (done bool) {
 		rm.storeForRemoval(r.cause())
 		var err error
 		limit := store.Totals{Messages: stepMessages, Bytes: stepBytes}
-		r.nextSeq, err = f.RemoveMatching(r.matcher, r.nextSeq, r.endSeq, limit, mono.Now().Add(stepTime))
+		r.nextSeq, err = f.RemoveMatching(r.matcher, r.nextSeq, r.endSeq, limit, time.Now().Add(stepTime))
 		if err == nil {
 			return r.nextSeq >= r.endSeq
 		}
@@ -280,7 +279,7 @@ func (rm *remover) removeMatching(r *longRemoval) (done bool) {
 // readNextStep calls visit with the messages of r's next step, in order. It reports whether that was the last step.
 func (rm *remover) readNextStep(r *longRemoval, visit func(m *store.Record)) (done bool) {
 	m := &rm.stream.scratch
-	deadline := mono.Now().Add(stepTime)
+	deadline := time.Now().Add(stepTime)
 	for n, size := 0, 0; n < stepMessages && size < stepBytes && !store.IsStepOverdue(n, deadline); n++ {
 		seq, err := rm.stream.Messages.Next(r.matcher, r.nextSeq, m)
 		r.skippedSome = r.skippedSome || (err != nil && !errors.Is(err, store.ErrNotFound))

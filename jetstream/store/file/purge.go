@@ -3,8 +3,8 @@ package file
 import (
 	"errors"
 	"slices"
+	"time"
 
-	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
@@ -76,7 +76,7 @@ func (s *Store) removeMatchingLocked(m *subjects.Matcher, below uint64, hasWildc
 	// One pass through the segments reads each part of them once, whereas a removal by subject returns to them for each
 	// subject.
 	if numMatching >= minPurgeInOrder && hasWildcard {
-		s.removeInOrderLocked(&orderedRemoval{cursor: filterCursor{match: m}, below: below}, s.totals.Messages, 0)
+		s.removeInOrderLocked(&orderedRemoval{cursor: filterCursor{match: m}, below: below}, s.totals.Messages, time.Time{})
 	}
 	s.removeBySubjectLocked(m, below)
 }
@@ -96,9 +96,9 @@ type orderedRemoval struct {
 	skippedSome bool // a message or an index could not be read, so removeBySubjectLocked must follow
 }
 
-// removeInOrderLocked continues r for up to maxMessages messages or until the deadline, if that is not 0. It reports
+// removeInOrderLocked continues r for up to maxMessages messages or until the deadline, if there is one. It reports
 // whether r has reached its end. It does not log the removals.
-func (s *Store) removeInOrderLocked(r *orderedRemoval, maxMessages uint64, deadline mono.Time) (done bool) {
+func (s *Store) removeInOrderLocked(r *orderedRemoval, maxMessages uint64, deadline time.Time) (done bool) {
 	for n := 0; uint64(n) < maxMessages && !store.IsStepOverdue(n, deadline); n++ {
 		seq, _, _, err := s.nextMatchLocked(&r.cursor, r.from)
 		if err != nil || seq >= r.below {

@@ -1,7 +1,8 @@
 package file
 
 import (
-	"github.com/midge-nats/midge/internal/base/mono"
+	"time"
+
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
@@ -39,7 +40,7 @@ func (s *Store) IsSearchLong(f *store.Filter) bool {
 // long. It returns the sequence at which to continue; that is end after the last step.
 //
 // It does not deal with damage. After an error, the caller continues from next with Next and Remove, which do.
-func (s *Store) RemoveMatching(f *store.Filter, from, end uint64, limit store.Totals, deadline mono.Time) (next uint64, err error) {
+func (s *Store) RemoveMatching(f *store.Filter, from, end uint64, limit store.Totals, deadline time.Time) (next uint64, err error) {
 	c := s.cursorInSteps(f).ensureRemovalCursor()
 	s.wmu.Lock()
 	defer s.wmu.Unlock()

@@ -450,7 +450,7 @@ func (s *Store) SetLimits(l store.Limits) error {
 	defer s.mu.Unlock()
 	if l.MaxMsgsPerSubject > 0 {
 		if scan := s.planTrimScanLocked(uint64(l.MaxMsgsPerSubject)); scan != nil {
-			s.continueTrimScanLocked(scan, s.totals.Messages, 0)
+			s.continueTrimScanLocked(scan, s.totals.Messages, time.Time{})
 		}
 		s.removals.SetCause(store.CauseMaxMsgsPerSubject)
 		for id := range subjects.ID(s.subjects.Len()) {

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/subjects"
@@ -85,9 +84,9 @@ func (s *Store) findUnfinishedRollupLocked(filter string) int {
 func (s *Store) runRollupStepLocked(i int) (done bool) {
 	r := s.unfinishedRollups[i]
 	s.removals.SetCause(store.CauseRollup)
-	var deadline mono.Time
+	var deadline time.Time
 	if s.rollupSteps.Time > 0 {
-		deadline = mono.Now().Add(s.rollupSteps.Time)
+		deadline = time.Now().Add(s.rollupSteps.Time)
 	}
 	if !r.cursor.match.MatchSome(&s.subjects) || !s.removeInOrderLocked(&r.orderedRemoval, s.countMessagesPerRollupStepLocked(), deadline) {
 		return false
@@ -206,7 +205,7 @@ func (s *Store) deferRollupLocked(filter string, m *subjects.Matcher, below uint
 		// ending.
 		r := s.unfinishedRollups[i]
 		since := orderedRemoval{cursor: filterCursor{match: r.cursor.match}, from: r.below, below: below}
-		s.removeInOrderLocked(&since, s.totals.Messages, 0)
+		s.removeInOrderLocked(&since, s.totals.Messages, time.Time{})
 		r.below, r.skippedSome = below, r.skippedSome || since.skippedSome
 		return
 	}

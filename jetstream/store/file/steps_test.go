@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
@@ -159,13 +160,13 @@ func TestPurgeStepsAreBounded(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			const end = grownMessages - 160
 			s, f := openGrownStore(t, o), store.NewFilter(grownFilter)
-			next, err := s.RemoveMatching(f, 0, end, store.Totals{Messages: 10, Bytes: 1 << 30}, 0)
+			next, err := s.RemoveMatching(f, 0, end, store.Totals{Messages: 10, Bytes: 1 << 30}, time.Time{})
 			if left := s.State().Messages; err != nil || left != grownMessages-10 {
 				t.Fatalf("a step of 10 has left %d messages: %v", left, err)
 			}
 			for x := s.segs[0].idx; next < end; s.must(errors.Join(err, s.Commit(1))) {
 				indexes, calls := s.countIndexReads(func() {
-					next, err = s.RemoveMatching(f, next, end, store.Totals{Messages: grownMessages, Bytes: 1 << 30}, 0)
+					next, err = s.RemoveMatching(f, next, end, store.Totals{Messages: grownMessages, Bytes: 1 << 30}, time.Time{})
 				})
 				if indexes > stepRows/x.Rows+2 || calls > indexes*x.NumPages()/5 {
 					t.Errorf("a step has read %d indexes of %d pages with %d calls", indexes, x.NumPages(), calls)

@@ -1,7 +1,8 @@
 package file
 
 import (
-	"github.com/midge-nats/midge/internal/base/mono"
+	"time"
+
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
@@ -53,7 +54,7 @@ func (s *Store) planTrimScanLocked(maxMsgs uint64) *TrimScan {
 
 // ContinueTrimScan runs a step of a scan, which ends at the deadline or after maxRemovals removals. It reports whether
 // that was the last step. The next Commit reports any error.
-func (s *Store) ContinueTrimScan(scan *TrimScan, maxRemovals uint64, deadline mono.Time) (done bool) {
+func (s *Store) ContinueTrimScan(scan *TrimScan, maxRemovals uint64, deadline time.Time) (done bool) {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
 	if err := s.ensureSpaceForNonMessageFrame(); err != nil {
@@ -66,7 +67,7 @@ func (s *Store) ContinueTrimScan(scan *TrimScan, maxRemovals uint64, deadline mo
 }
 
 // continueTrimScanLocked implements ContinueTrimScan. It gives up at damage, which TrimSubjects deals with.
-func (s *Store) continueTrimScanLocked(scan *TrimScan, maxRemovals uint64, deadline mono.Time) (done bool) {
+func (s *Store) continueTrimScanLocked(scan *TrimScan, maxRemovals uint64, deadline time.Time) (done bool) {
 	s.removals.SetCause(store.CauseMaxMsgsPerSubject)
 	for n := 0; maxRemovals > 0 && !store.IsStepOverdue(n, deadline); n++ {
 		seq, ok := s.firstLiveLocked(max(scan.next, s.firstLiveSeq))

@@ -3,6 +3,7 @@ package file
 import (
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/midge-nats/midge/jetstream/store"
 )
@@ -15,12 +16,12 @@ func TestTrimScanKeepsNewestMessages(t *testing.T) {
 	s.remove(late + 2*grownSubjects)
 	s.remove(late + 3*grownSubjects)
 	scan := s.PlanTrimScan(maxMsgs)
-	if scan == nil || s.ContinueTrimScan(scan, 100, 0) || s.State().Messages != grownMessages-102 {
+	if scan == nil || s.ContinueTrimScan(scan, 100, time.Time{}) || s.State().Messages != grownMessages-102 {
 		t.Fatalf("the first step of %+v has left %d messages", scan, s.State().Messages)
 	}
 	s.must(s.Commit(1))
 	s.put(added)
-	for !s.ContinueTrimScan(scan, 4096, 0) {
+	for !s.ContinueTrimScan(scan, 4096, time.Time{}) {
 		s.must(s.Commit(1))
 	}
 	if left := s.State().Messages; left > maxMsgs*grownSubjects+added {
