@@ -63,8 +63,8 @@ func (rm *remover) trimNextSubjects(r *longRemoval, maxMsgs uint64) {
 	st := rm.stream.Messages.State()
 	deadline := time.Now().Add(stepTime)
 	disk := rm.stream.FileStore()
-	if disk != nil && !r.isScanPlanned {
-		r.trimScan, r.isScanPlanned = disk.PlanTrimScan(maxMsgs), true
+	if disk != nil && r.scanLimit != maxMsgs {
+		r.trimScan, r.scanLimit = disk.PlanTrimScan(maxMsgs), maxMsgs
 	}
 	if r.trimScan != nil {
 		if disk.ContinueTrimScan(r.trimScan, countMessagesPerStep(&st), deadline) {

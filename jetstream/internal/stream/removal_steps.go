@@ -58,9 +58,9 @@ type longRemoval struct {
 	trimsSubjects bool   // the per-subject limit has yet to be enforced, from nextSubject on
 	nextSubject   uint32
 	trimScan      *file.TrimScan // comes before that, unless it is nil
-	isScanPlanned bool
-	isResumed     bool         // the removal was found in the store
-	result        *PurgeResult // nil unless a request waits for the purge
+	scanLimit     uint64         // the limit for which a scan was considered; 0 before that
+	isResumed     bool           // the removal was found in the store
+	result        *PurgeResult   // nil unless a request waits for the purge
 
 	requester *api.RemovalRequester // who has asked for the purge; nil if it is resumed
 }

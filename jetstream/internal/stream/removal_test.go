@@ -514,3 +514,15 @@ func TestIDsOfRemovedMessagesSurviveACrash(t *testing.T) {
 		})
 	}
 }
+
+// A removal follows the present limit, not the one with which it began.
+func TestPerSubjectLimitIsRaisedDuringItsRemoval(t *testing.T) {
+	lower, raise := longRemovalCases["per-subject limit"], limitCase(func(c *api.StreamConfig) { c.MaxMsgsPerSubject = 50 }, 20*50)
+	b := newFilledBench(t, lower)
+	b.run(func() { b.call(func() { lower.start(t, b.stream) }) })
+	if !b.stream.hasRemovalWork() {
+		t.Fatal("the removal took one step")
+	}
+	raise.start(t, b.stream)
+	b.finishSteps(t, raise.want)
+}
