@@ -178,6 +178,22 @@ func TestExpiryAfterClockSetBack(t *testing.T) {
 	}
 }
 
+// The TTLs of many removed messages do not delay the expiry of one that comes after them. [J-97]
+func TestExpiryAfterManyRemovedTTLs(t *testing.T) {
+	runOnClockBench(t, "memory", func(b *clockBench) {
+		must(b.t, b.createStream(streamConfig{"name": "S", "subjects": []string{"s.*"}, "storage": "memory", "allow_msg_ttl": true, "allow_rollup_hdrs": true}))
+		for range 20_000 {
+			b.publish("s.old", "Nats-TTL", "1m")
+		}
+		b.publish("s.lock", "Nats-TTL", "1m")
+		b.publish("s.old", "Nats-Rollup", "sub")
+		b.wait(time.Minute - time.Second)
+		b.expect("within the TTL", map[string]bool{"s.lock": true})
+		b.wait(time.Second + 20*time.Millisecond)
+		b.expect("after the TTL", map[string]bool{"s.lock": false})
+	})
+}
+
 // What was stored with a clock that was ahead holds up nothing after a restart with the right time. [J-171]
 func TestRestartAfterClockWasAhead(t *testing.T) {
 	for _, isKilled := range []bool{false, true} {

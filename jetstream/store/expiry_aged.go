@@ -15,12 +15,13 @@ type MessageExpiryInfo struct {
 // len(seqs) reaches limit.
 //
 // It also returns the time of the next expiry, or 0 if there is none. The soonest argument is the next expiry that the
-// caller already knows of, or 0; AppendExpiredByMaxAge returns it unless a message reaches maxAge earlier.
+// caller already knows of, or 0; AppendExpiredByMaxAge returns it unless a message reaches maxAge earlier. If soonest
+// is not after now, nothing is appended: the search would have to pass over any number of messages with an expired TTL.
 //
 // The read callback must return the first message at or after a sequence. The search begins at *from, and
 // AppendExpiredByMaxAge advances *from past any leading messages that never expire.
 func AppendExpiredByMaxAge(now int64, maxAge time.Duration, from *uint64, read func(seq uint64) (MessageExpiryInfo, bool), limit int, seqs []uint64, soonest int64) (aged []uint64, next int64) {
-	if maxAge <= 0 {
+	if maxAge <= 0 || (soonest != 0 && soonest <= now) {
 		return seqs, soonest
 	}
 	front := true

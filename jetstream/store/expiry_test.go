@@ -52,3 +52,46 @@ func TestDue(t *testing.T) {
 		}
 	}
 }
+
+// Dropping the entries of removed messages keeps all others, in order.
+func TestDropSomeRemoved(t *testing.T) {
+	seed := rand.Uint64()
+	t.Logf("seed %d", seed)
+	rng := rand.New(rand.NewPCG(seed, 1))
+	const n, step = 50_000, 100
+	exists := func(seq uint64) bool { return seq%step == 0 }
+	var h ExpiryHeap
+	for seq := range uint64(n) {
+		h.Add(1+rng.Int64N(1000), seq)
+		h.DropSomeRemoved(1, seq/step+1, exists)
+	}
+	if len(h) > 2*n/step+1100 {
+		t.Errorf("%d messages have %d entries", n/step, len(h))
+	}
+	numFound := 0
+	for last := int64(0); len(h) > 0; {
+		e := h.Pop()
+		if e.Expires < last {
+			t.Fatalf("%+v comes after %d", e, last)
+		}
+		last = e.Expires
+		if exists(e.Seq) {
+			numFound++
+		}
+	}
+	if numFound != n/step {
+		t.Errorf("%d of %d messages are left", numFound, n/step)
+	}
+}
+
+// While TTLs are overdue, the search by max_age does not read through their messages at each call.
+func TestMaxAgeWaitsForOverdueTTLs(t *testing.T) {
+	numReads, from := 0, uint64(1)
+	read := func(seq uint64) (MessageExpiryInfo, bool) {
+		numReads++
+		return MessageExpiryInfo{Seq: seq, Time: 1, TTL: 5}, seq < 100_000
+	}
+	if _, next := AppendExpiredByMaxAge(10, 100, &from, read, 2, []uint64{1, 2}, 6); next != 6 || numReads > 0 {
+		t.Errorf("next %d, after %d reads", next, numReads)
+	}
+}

@@ -66,8 +66,8 @@ type Stream interface {
 	Deleted() iter.Seq[SeqRange]
 	// Expired returns the sequences of the messages whose TTL or max_age has passed by now (in Unix nanoseconds). The
 	// limit argument caps their number, and those with an expired TTL come first. The second result is the time at
-	// which to call Expired again, or 0 if no message is waiting to expire. Expired does not remove the messages; the
-	// caller must. [J-26] [J-97]
+	// which to call Expired again, or 0 if no message is waiting to expire. If it is not after now, the result may be
+	// incomplete. Expired does not remove the messages; the caller must. [J-26] [J-97]
 	Expired(now int64, limit int, into []uint64) (due []uint64, next int64)
 	// Consumers returns the sorted names of the consumers whose state is in the store.
 	Consumers() []string

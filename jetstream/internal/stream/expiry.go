@@ -43,9 +43,11 @@ func (ex *expirer) expireMessages() {
 	if c.MaxAge > 0 {
 		ex.recordArrival(c.MaxAge)
 	}
-	due, next := s.Messages.Expired(s.clock.Now(), maxExpiredPerTurn, nil)
+	now := s.clock.Now()
+	due, next := s.Messages.Expired(now, maxExpiredPerTurn, nil)
+	hasMore := len(due) == maxExpiredPerTurn || (next > 0 && next <= now)
 	switch {
-	case len(due) == maxExpiredPerTurn:
+	case hasMore:
 		s.clock.SetTimer(&ex.timer, s.clock.Now()+1)
 	case next > 0:
 		s.clock.SetTimer(&ex.timer, max(next, s.clock.Now()+int64(minExpiryInterval)))
@@ -55,7 +57,7 @@ func (ex *expirer) expireMessages() {
 	// Expire messages only after the timer has been set above. Storing a delete marker may move the timer to an earlier
 	// time, which must not be overwritten.
 	ex.removeExpired(due)
-	if len(due) < maxExpiredPerTurn && len(s.remover.longRemovals) == 0 {
+	if !hasMore && len(s.remover.longRemovals) == 0 {
 		ex.removeExpired(ex.findOverdue())
 	} else {
 		s.clock.SetTimerIfEarlier(&ex.timer, s.clock.Now()+int64(minExpiryInterval))

@@ -59,7 +59,7 @@ func (s *Store) Append(recs []store.Record, atomic bool) (int, error) {
 			return 0, err
 		}
 	}
-	stored := 0
+	stored, numTTLs := 0, len(s.ttls)
 	for i := range recs {
 		s.makeRoomLocked(recs[i : i+1])
 		recs[i].Err = s.appendLocked(&recs[i])
@@ -69,6 +69,7 @@ func (s *Store) Append(recs []store.Record, atomic bool) (int, error) {
 		}
 		stored++
 	}
+	s.dropRemovedTTLsLocked(numTTLs)
 	return stored, s.checkWritable()
 }
 

@@ -218,9 +218,11 @@ func (s *Store) Apply(applied uint64, changes []byte, onMessage func(m *store.Re
 		if c.Floor >= s.nextSeq && s.totals.Messages >= minPurgeInOrder && !format.HasErasures(changes) {
 			s.dropAllLocked()
 		}
+		numTTLs := len(s.ttls)
 		ok = r.applyChanges(&v)
 		if ok {
 			r.replayCommit(&c)
+			s.dropRemovedTTLsLocked(numTTLs)
 			s.finishBatchLocked(applied)
 		}
 		s.recovering = false

@@ -298,3 +298,30 @@ func TestFirstTimeAfterRollback(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// A follower never looks for expired messages, and must forget the TTLs of removed ones all the same. [J-97]
+func TestFollowerForgetsTTLsOfRemovedMessages(t *testing.T) {
+	var replicas [2]*Store
+	for i := range replicas {
+		s, err := Open(Options{FS: vfs.NewMem(), Dir: "x", Identity: 7, Replicated: true, Limits: store.Limits{MaxMsgs: 10}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.Close()
+		replicas[i] = s
+	}
+	leader, follower := replicas[0], replicas[1]
+	for index := uint64(1); index <= 100; index++ {
+		_, appendErr := leader.Append(slices.Repeat([]store.Record{{Subject: []byte("a"), Time: 1, TTL: 100}}, 100), false)
+		changes, err := leader.Changes(index)
+		if err := errors.Join(appendErr, err, leader.WriteCommitted(index), follower.Apply(index, changes, func(*store.Record) {})); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if n := len(follower.ListTTLs()); n > 2000 {
+		t.Errorf("10 messages have %d TTLs", n)
+	}
+	if due, _ := follower.Expired(200, 100, nil); len(due) != 10 {
+		t.Errorf("due %v, want 10 messages", due)
+	}
+}

@@ -112,6 +112,15 @@ func (s *Store) Expired(now int64, limit int, into []uint64) ([]uint64, int64) {
 	return s.timeRuns.AppendExpiredByMaxAge(now, s.limits.MaxAge, &s.ageScanFrom, s.nextReadableLocked, limit, into, next)
 }
 
+// dropRemovedTTLsLocked forgets the TTLs of some removed messages after a batch. numBefore is the number of TTLs before
+// that batch.
+func (s *Store) dropRemovedTTLsLocked(numBefore int) {
+	s.ttls.DropSomeRemoved(len(s.ttls)-numBefore, s.totals.Messages, func(seq uint64) bool {
+		_, _, err := s.findLocked(seq)
+		return !errors.Is(err, store.ErrDeleted) // a damaged message may be repaired
+	})
+}
+
 // nextReadableLocked returns the first live message at or after seq, skipping lost messages.
 func (s *Store) nextReadableLocked(seq uint64) (store.MessageExpiryInfo, bool) {
 	for seq, ok := s.firstLiveLocked(max(seq, s.firstLiveSeq)); ok; seq, ok = s.firstLiveLocked(seq + 1) {

@@ -86,6 +86,8 @@ func (s *Store) messageAt(seq uint64) *message {
 	return nil
 }
 
+func (s *Store) exists(seq uint64) bool { return s.messageAt(seq) != nil }
+
 func (m *message) size() uint64 { return 16 + uint64(len(m.data)) }
 
 // fillRecord copies a message into a record.
@@ -199,6 +201,7 @@ func (s *Store) append(r *store.Record) error {
 	s.everUsed = true
 	if e := r.Expires(); e != 0 {
 		s.ttls.Add(e, r.Seq)
+		s.ttls.DropSomeRemoved(1, s.totals.Messages, s.exists)
 	}
 	s.removals.SetCause(store.CauseRollup)
 	switch r.Rollup {

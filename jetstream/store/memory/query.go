@@ -221,7 +221,7 @@ func (s *Store) Deleted() iter.Seq[store.SeqRange] {
 func (s *Store) Expired(now int64, limit int, into []uint64) (due []uint64, next int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	due, next = s.ttls.AppendExpired(now, limit, func(seq uint64) bool { return s.messageAt(seq) != nil }, into[:0])
+	due, next = s.ttls.AppendExpired(now, limit, s.exists, into[:0])
 	s.timeRuns.DropBelow(s.firstLiveSeq)
 	return s.timeRuns.AppendExpiredByMaxAge(now, s.limits.MaxAge, &s.ageScanFrom, func(seq uint64) (store.MessageExpiryInfo, bool) {
 		seq = s.firstLive(max(seq, s.firstLiveSeq))

@@ -30,6 +30,8 @@ func Run(t *testing.T, o Options) {
 	t.Run("DiscardNew", func(t *testing.T) { testDiscardNew(t, o) })
 	t.Run("LargeRollup", func(t *testing.T) { testLargeRollup(t, o) })
 	t.Run("Expired", func(t *testing.T) { testExpired(t, o) })
+	t.Run("ExpiredInSteps", func(t *testing.T) { testExpiredInSteps(t, o) })
+	t.Run("ReplacedTTLs", func(t *testing.T) { testReplacedTTLs(t, o) })
 	t.Run("TimesOutOfOrder", func(t *testing.T) { testTimesOutOfOrder(t, o) })
 	t.Run("ByTime", func(t *testing.T) { testSeqByTime(t, o) })
 	t.Run("Errors", func(t *testing.T) { testReadErrors(t, o) })
