@@ -16,6 +16,9 @@ type Limits struct {
 	// DiscardNewPerSubject refuses a new message when its subject has reached MaxMsgsPerSubject, instead of removing
 	// the subject's oldest message.
 	DiscardNewPerSubject bool
+	// DeferSubjectTrim makes SetLimits remove nothing for MaxMsgsPerSubject. It is for a caller that does so in steps,
+	// while DiscardNewPerSubject already refuses new messages.
+	DeferSubjectTrim bool
 }
 
 // Totals are a stream's message and byte counts, which are compared with its Limits.

@@ -32,10 +32,13 @@ func (rm *remover) updateLimits(old *api.StreamConfig) error {
 func (rm *remover) lowerLimits(r *longRemoval) (done bool) {
 	s := rm.stream
 	l := layout.LimitsOf(s.Config())
-	// With discard_new_per_subject, the store needs the limit at once to refuse publishes.
-	if r.trimsSubjects && l.MaxMsgsPerSubject > 0 && !l.DiscardNewPerSubject {
+	if r.trimsSubjects && l.MaxMsgsPerSubject > 0 {
 		meanwhile := l
-		meanwhile.MaxMsgsPerSubject = 0
+		if l.DiscardNewPerSubject {
+			meanwhile.DeferSubjectTrim = true // the store needs the limit at once to refuse publishes
+		} else {
+			meanwhile.MaxMsgsPerSubject = 0
+		}
 		if !l.DiscardNew {
 			meanwhile.MaxMsgs, meanwhile.MaxBytes = 0, 0
 		}
@@ -43,7 +46,7 @@ func (rm *remover) lowerLimits(r *longRemoval) (done bool) {
 		rm.trimNextSubjects(r, uint64(l.MaxMsgsPerSubject))
 		if !r.trimsSubjects {
 			// Enforce the limit on the messages that were published meanwhile.
-			meanwhile.MaxMsgsPerSubject = l.MaxMsgsPerSubject
+			meanwhile.MaxMsgsPerSubject, meanwhile.DeferSubjectTrim = l.MaxMsgsPerSubject, false
 			_ = s.Messages.SetLimits(meanwhile)
 		}
 		return false

@@ -526,3 +526,29 @@ func TestPerSubjectLimitIsRaisedDuringItsRemoval(t *testing.T) {
 	raise.start(t, b.stream)
 	b.finishSteps(t, raise.want)
 }
+
+// With discard_new_per_subject, a lowered limit goes in steps too, and refuses publishes from the first step on.
+func TestLoweredLimitWithDiscardNewPerSubject(t *testing.T) {
+	c := limitCase(func(c *api.StreamConfig) { c.MaxMsgsPerSubject = 3 }, 20*3+3)
+	c.cfg = api.StreamConfig{MaxMsgsPerSubject: longRemovalSize, Discard: api.DiscardNew, DiscardNewPerSubject: true}
+	b := newFilledBench(t, c)
+	b.run(func() { b.call(func() { c.start(t, b.stream) }) })
+	numRefused := 0
+	b.watch = func(m *core.Msg) {
+		if strings.Contains(string(m.Payload()), store.ErrMaxMsgsPerSubject.Error()) {
+			numRefused++
+		}
+	}
+	b.run(func() {
+		for _, subj := range []string{"s.b.9", "s.c", "s.c", "s.c", "s.c"} {
+			b.publish(subj, "_INBOX.1", "", "x")
+		}
+	})
+	if numRefused != 2 || !b.stream.IsRemoving() {
+		t.Fatalf("%d publishes were refused; the removal goes on: %t", numRefused, b.stream.IsRemoving())
+	}
+	b.finishSteps(t, c.want)
+	if st := b.stream.Messages.SubjectState("s.b.9"); st.Messages != 3 || st.Last > longRemovalSize {
+		t.Errorf("the full subject has %+v", st)
+	}
+}

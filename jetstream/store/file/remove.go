@@ -432,13 +432,14 @@ func (s *Store) anySubjectOverLimitLocked(maxMsgs uint64) bool {
 func (s *Store) SetLimits(l store.Limits) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
+	trimsSubjects := l.MaxMsgsPerSubject > 0 && !l.DeferSubjectTrim
 	var lower bool
 	s.withLock(func() {
 		old := s.limits
 		s.limits = l
-		lowersSubjectLimit := l.MaxMsgsPerSubject > 0 && (old.MaxMsgsPerSubject <= 0 || l.MaxMsgsPerSubject < old.MaxMsgsPerSubject)
+		wasEnforced := old.MaxMsgsPerSubject > 0 && old.MaxMsgsPerSubject <= l.MaxMsgsPerSubject && !old.DeferSubjectTrim
 		lower = s.limits.Exceeded(s.accountedTotalsLocked()) ||
-			(lowersSubjectLimit && s.anySubjectOverLimitLocked(uint64(l.MaxMsgsPerSubject)))
+			(trimsSubjects && !wasEnforced && s.anySubjectOverLimitLocked(uint64(l.MaxMsgsPerSubject)))
 	})
 	if !lower || s.totals.Messages == 0 {
 		return nil
@@ -448,7 +449,7 @@ func (s *Store) SetLimits(l store.Limits) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if l.MaxMsgsPerSubject > 0 {
+	if trimsSubjects {
 		if scan := s.planTrimScanLocked(uint64(l.MaxMsgsPerSubject)); scan != nil {
 			s.continueTrimScanLocked(scan, s.totals.Messages, time.Time{})
 		}

@@ -380,8 +380,10 @@ func (s *Store) SetLimits(l store.Limits) error {
 		return store.ErrClosed
 	}
 	s.limits = l
-	for id := range s.seqsBySubject {
-		s.enforceSubjectLimit(subjects.ID(id))
+	if l.MaxMsgsPerSubject > 0 && !l.DeferSubjectTrim {
+		for id := range s.seqsBySubject {
+			s.enforceSubjectLimit(subjects.ID(id))
+		}
 	}
 	s.enforceLimits()
 	return nil

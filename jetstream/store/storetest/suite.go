@@ -28,6 +28,7 @@ func Run(t *testing.T, o Options) {
 	t.Run("Empty", func(t *testing.T) { testEmpty(t, o) })
 	t.Run("Atomic", func(t *testing.T) { testAtomic(t, o) })
 	t.Run("DiscardNew", func(t *testing.T) { testDiscardNew(t, o) })
+	t.Run("DeferSubjectTrim", func(t *testing.T) { testDeferSubjectTrim(t, o) })
 	t.Run("LargeRollup", func(t *testing.T) { testLargeRollup(t, o) })
 	t.Run("Expired", func(t *testing.T) { testExpired(t, o) })
 	t.Run("ExpiredInSteps", func(t *testing.T) { testExpiredInSteps(t, o) })
@@ -214,6 +215,24 @@ func testLargeRollup(t *testing.T, o Options) {
 	st, want := s.State(), store.SubjectState{Subject: "b", Messages: 1, First: n + 1, Last: n + 1}
 	if st.Messages != 2 || st.Bytes != 2*o.Size(1, 0, 1) || st.FirstSeq != n+1 || st.Subjects != 2 || s.SubjectState("b") != want {
 		t.Errorf("the rollup leaves %+v and %+v", st, s.SubjectState("b"))
+	}
+}
+
+// testDeferSubjectTrim checks that a per-subject limit refuses messages while its removals are deferred, and that those
+// are made up for.
+func testDeferSubjectTrim(t *testing.T, o Options) {
+	s := o.Open(t, "defer", store.Limits{}, 1)
+	defer closeStore(t, s)
+	mustAppend(t, s, slices.Repeat([]store.Record{msg("a", "x", 1)}, 5)...)
+	for _, c := range []struct {
+		isDeferred bool
+		want       uint64
+	}{{true, 5}, {false, 2}} {
+		err := s.SetLimits(store.Limits{MaxMsgsPerSubject: 2, DiscardNew: true, DiscardNewPerSubject: true, DeferSubjectTrim: c.isDeferred})
+		n, _ := s.Append([]store.Record{msg("a", "x", 2)}, false)
+		if got := s.State().Messages; err != nil || n != 0 || got != c.want {
+			t.Errorf("deferred %t: %d messages, %d of them new, %v; want %d old ones", c.isDeferred, got, n, err, c.want)
+		}
 	}
 }
 
