@@ -16,13 +16,13 @@ linters:
     rules:
       # What a test closes at its end has nothing to report any more,
       # and frames that a test itself made may be read whole.
-      - path: (_test\.go|^test/harness/|/storetest/)
+      - path: (_test\.go|^internal/testkit/harness/|/storetest/)
         linters: [errcheck, errorlint]
       - path: _test\.go
         text: SA1019
-      - path: ^test/harness/
+      - path: ^internal/testkit/harness/
         linters: [usetesting] # the binary is built once for all tests
-      - path: ^internal/testkit/(apiuse|testsum|tooltests|crosscheck)/
+      - path: ^internal/testkit/(testsum|tooltests|crosscheck)/
         linters: [forbidigo, errcheck] # it is there to print
 formatters:
   enable: [gofmt, goimports]

@@ -65,6 +65,7 @@ func (c *Changes) compareLimits(old, next *Options) {
 	c.addIf(old.MaxPingsOut != next.MaxPingsOut, "ping_max", next.MaxPingsOut)
 	c.addIf(old.AuthTimeout != next.AuthTimeout, "authorization timeout", next.AuthTimeout)
 	c.addIf(old.MaxControlLine != next.MaxControlLine, "max_control_line", next.MaxControlLine)
+	c.addIf(old.ConnectLineLimit() != next.ConnectLineLimit(), "max_connect_line", next.ConnectLineLimit())
 	c.addIf(old.MaxPayload != next.MaxPayload, "max_payload", next.MaxPayload)
 }
 
@@ -105,6 +106,7 @@ func (c *Changes) compareTLSAndMiscOptions(old, next *Options) {
 	c.addIf(optionsDiffer(old.OTLP, next.OTLP), "otlp")
 	c.addIf(optionsDiffer(old.MsgTrace, next.MsgTrace), "message tracing")
 	c.addIf(old.ProxyProtocol != next.ProxyProtocol || !slices.Equal(old.ProxyProtocolTrusted, next.ProxyProtocolTrusted), "proxy_protocol", next.ProxyProtocol)
+	c.addIf(!slices.Equal(old.AllowedAlgorithms, next.AllowedAlgorithms), "allowed_algorithms", next.AllowedAlgorithms)
 	c.addIf(old.DefaultSentinel != next.DefaultSentinel, "default_sentinel")
 	c.addIf(optionsDiffer(old.Tags, next.Tags), "tags")
 	c.addIf(optionsDiffer(old.Metadata, next.Metadata), "metadata")

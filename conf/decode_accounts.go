@@ -236,7 +236,8 @@ func init() {
 		"memory_max_stream_bytes": sizeOption(func(l *L) *int64 { return &l.MemoryMaxStreamBytes }),
 		"store_max_stream_bytes":  sizeOption(func(l *L) *int64 { return &l.StoreMaxStreamBytes }),
 		"max_ack_pending":         intOption(func(l *L) *int { return &l.MaxAckPending }),
-		"cluster_traffic":         withNoEffectNote(stringOption(func(l *L) *string { return &l.ClusterTraffic }), "replication always uses the system account"),
+		"cluster_traffic": withNoEffectNote(stringOption(func(l *L) *string { return &l.ClusterTraffic }),
+			"replication always uses the system account"),
 	}
 	accountJSLimitFields.addAliases("max_memory", "max_mem", "mem", "memory")
 	accountJSLimitFields.addAliases("max_store", "max_file", "max_disk", "store", "disk")

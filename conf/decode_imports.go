@@ -3,6 +3,7 @@ package conf
 import (
 	"strings"
 
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
@@ -52,15 +53,12 @@ func init() {
 	}
 }
 
-// capitalize returns a word with its first letter in upper case.
-func capitalize(word string) string { return strings.ToUpper(word[:1]) + strings.ToLower(word[1:]) }
-
 // decodeImportSource decodes the stream or service key of an import, whose value is a map with an account and a
 // subject.
 func (d *decoder) decodeImportSource(f *field) (s importSource) {
 	t, ok := f.Node.Value.(*tree)
 	if !ok {
-		d.fail(f.Pos, "%s entry should be an account map, got %s", capitalize(f.Key), typeName(f.Node.Value))
+		d.fail(f.Pos, "%s entry should be an account map, got %s", wording.Capitalize(strings.ToLower(f.Key)), typeName(f.Node.Value))
 		return s
 	}
 	before := len(d.problems)

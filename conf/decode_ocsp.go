@@ -1,6 +1,9 @@
 package conf
 
-import "strings"
+import (
+	"strings"
+	"time"
+)
 
 // Error formats for unknown keys in the OCSP blocks. They begin with the same text as nats-server's errors.
 const (
@@ -86,8 +89,19 @@ func decodeOCSP(d *decoder, o *Options, f *field) {
 			c.Mode = OCSPModeNever
 		}
 	}
-	decodeBoolOrMap(d, f, c, set, optionDecoders[OCSPConfig]{"mode": decodeOCSPMode, "url": decodeOCSPResponders, "urls": decodeOCSPResponders}, unknownOCSPKey)
+	decodeBoolOrMap(d, f, c, set, optionDecoders[OCSPConfig]{
+		"mode": decodeOCSPMode, "url": decodeOCSPResponders, "urls": decodeOCSPResponders, "allowed_clockskew": decodeStapleClockSkew,
+	}, unknownOCSPKey)
 	o.OCSPConfig = c
+}
+
+func decodeStapleClockSkew(d *decoder, c *OCSPConfig, f *field) {
+	var seconds float64
+	secondsOption(func(s *float64) *float64 { return s })(d, &seconds, f)
+	c.ClockSkew = new(time.Duration(seconds * float64(time.Second)))
+	if err := checkStapleClockSkew(c.ClockSkew); err != nil {
+		d.fail(f.Pos, "%v", err)
+	}
 }
 
 func decodeOCSPMode(d *decoder, c *OCSPConfig, f *field) {

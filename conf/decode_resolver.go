@@ -65,6 +65,10 @@ func decodeResolver(d *decoder, o *Options, f *field) {
 const unknownResolverMessage = `error parsing account resolver, should be MEM or  URL("url") or a map containing dir and type state=[FULL|CACHE])`
 
 func (d *decoder) checkResolver(r *Resolver, at position) {
+	if r.Type == "memory" { // it keeps no files, whatever the block says
+		*r = Resolver{Type: r.Type, Preload: r.Preload}
+		return
+	}
 	if r.Dir == "" {
 		d.fail(at, "dir has no value and needs to point to a directory")
 		return

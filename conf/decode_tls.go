@@ -208,7 +208,8 @@ func decodeCipherSuites(d *decoder, t *tlsEntry, f *field) {
 	}
 	for _, s := range tls.InsecureCipherSuites() {
 		if list, _ := f.Node.Value.([]*node); slices.ContainsFunc(list, func(n *node) bool { return n.Value == s.Name }) {
-			d.fail(f.Pos, `unrecognized cipher %s: remove it from "cipher_suites"; midge refuses insecure suites, also with allow_insecure_cipher_suites`, s.Name)
+			d.fail(f.Pos,
+				`unrecognized cipher %s: remove it from "cipher_suites"; midge refuses insecure suites, also with allow_insecure_cipher_suites`, s.Name)
 			return
 		}
 	}

@@ -72,6 +72,7 @@ func init() {
 			}
 		},
 
+		"allowed_algorithms":       decodeAllowedAlgorithms,
 		"resolver_pinned_accounts": stringListOption(func(o *O) *[]string { return &o.PinnedAccounts }),
 
 		"tls":                     decodeClientTLS,
@@ -82,6 +83,7 @@ func init() {
 		"max_subscriptions":       intOption(func(o *O) *int { return &o.MaxSubs }),
 		"max_sub_tokens":          decodeMaxSubTokens,
 		"max_control_line":        intOption(func(o *O) *int32 { return &o.MaxControlLine }),
+		"max_connect_line":        decodeMaxConnectLine,
 		"max_payload":             warnIfNegative(negativeMaxPayload, intOption(func(o *O) *int32 { return &o.MaxPayload })),
 		"max_pending":             warnIfNegative(negativeMaxPending, intOption(func(o *O) *int64 { return &o.MaxPending })),
 		"max_closed_clients":      intOption(func(o *O) *int { return &o.MaxClosedClients }),
@@ -245,5 +247,12 @@ func decodeMaxSubTokens(d *decoder, o *Options, f *field) {
 	intOption(func(o *Options) *uint8 { return &o.MaxSubTokens })(d, o, f)
 	if v, ok := f.Node.Value.(int64); ok && v == 0 {
 		d.fail(f.Pos, "%s value can not be negative", f.Key)
+	}
+}
+
+func decodeMaxConnectLine(d *decoder, o *Options, f *field) {
+	intOption(func(o *Options) *int32 { return &o.MaxConnectLine })(d, o, f)
+	if o.MaxConnectLine < 0 {
+		d.fail(f.Pos, "max_connect_line value cannot be negative")
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/internal/trace/watch"
+	"github.com/midge-nats/midge/internal/trace/record/watch"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -32,6 +32,11 @@ var traceFields = optionDecoders[Options]{
 	},
 	"insiders": func(d *decoder, o *Options, f *field) {
 		o.MsgTrace.Insiders, o.MsgTrace.InsidersPos = d.validatedStringList(f, checkInsider), Pos(f.Pos)
+	},
+	"flows": func(d *decoder, o *Options, f *field) {
+		isOn := true
+		boolOption(func(*Options) *bool { return &isOn })(d, o, f)
+		o.MsgTrace.NoFlows = !isOn
 	},
 	"redact":  decodeRedactedHeaders,
 	"sample":  decodeTraceSamples,

@@ -70,7 +70,10 @@ func (d *decoder) decodeUserList(f *field, acc *Account) (users []*User, nkeys [
 		case e.nkey != "" && !validUserKey(e.nkey):
 			d.fail(e.nkeyPos, "Not a valid public nkey for a user")
 		case e.nkey != "":
-			nkeys = append(nkeys, &NkeyUser{Nkey: e.nkey, Account: acc, Permissions: e.permissions, AllowedConnectionTypes: e.connectionTypes, ProxyRequired: e.proxyRequired, Pos: Pos(n.Pos)})
+			nkeys = append(nkeys, &NkeyUser{
+				Nkey: e.nkey, Account: acc, Permissions: e.permissions, AllowedConnectionTypes: e.connectionTypes,
+				ProxyRequired: e.proxyRequired, Pos: Pos(n.Pos),
+			})
 		case e.user == "":
 			d.fail(mapErrorPos(n, t), "User entry requires a user")
 		default:

@@ -195,7 +195,10 @@ func newDurationDecoder[T any](target func(*T) *time.Duration, quiet bool) decod
 			}
 			*target(to) = time.Duration(v) * time.Second
 			if !quiet {
-				d.warn(f.Pos, "invalid use of field %q: %s should be converted to a duration", f.Key, f.Key)
+				d.report.Warnings = append(d.report.Warnings, Problem{
+					Pos: Pos(f.Pos), Text: fmt.Sprintf("invalid use of field %q: %s should be converted to a duration", f.Key, f.Key),
+					Remedy: `write the unit too, in quotes, such as "5s" or "2m"`,
+				})
 			}
 		default:
 			d.failWrongType(f.Pos, f.Key, f.Node, kindText)

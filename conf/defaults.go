@@ -87,6 +87,26 @@ func (o *Options) defaultAuthTimeout() float64 {
 	return DefaultAuthTimeout
 }
 
+// jwtConnectLine is the default of max_connect_line, in bytes, where clients present JWTs or an auth callout's tokens.
+const jwtConnectLine = 64 << 10
+
+// ConnectLineLimit returns how many bytes of arguments a client's CONNECT may have. Without max_connect_line, a
+// max_control_line below its default holds for CONNECT too. SetDefaults must have been called. [P-2]
+func (o *Options) ConnectLineLimit() int {
+	limit := int(o.MaxControlLine)
+	if limit <= 0 {
+		limit = DefaultMaxControlLine
+	}
+	hasLongLogins := o.hasOperators() || o.AuthCallout != nil
+	switch {
+	case o.MaxConnectLine > 0:
+		return int(o.MaxConnectLine)
+	case hasLongLogins && limit >= DefaultMaxControlLine:
+		return max(limit, jwtConnectLine)
+	}
+	return limit
+}
+
 // MQTTConnectTimeout returns how long the server waits for an MQTT client's CONNECT, in seconds. The general
 // AuthTimeout applies only if the file sets it, or if it differs from its default. SetDefaults must have been called.
 func (o *Options) MQTTConnectTimeout() float64 {

@@ -20,13 +20,14 @@ type Changes struct{ Lines []string }
 var nonReloadableOptions = []string{
 	"Port", "Host", "ServerName", "HTTPHost", "HTTPPort", "HTTPSPort", "HTTPBasePath", "UI", "MaxSubs", "MaxSubTokens", "MaxPending",
 	"MaxClosedClients", "SystemAccount", "NoSystemAccount", "LameDuckDuration", "LameDuckGracePeriod", "AllowNonTLS",
-	"NoHeaderSupport", "WriteTimeout", "LogSizeLimit", "LogMaxFiles", "Operators", "TrustedOperators", "TrustedKeys", "FeatureFlags", "ProfPort",
+	"NoHeaderSupport", "WriteTimeout", "LogSizeLimit", "LogMaxFiles", "TrustedKeys", "FeatureFlags", "ProfPort",
 	"NoSublistCache", "AlwaysEnableNonce", "DontListen", "JsAccDefaultDomain",
 }
 
 // nonReloadableJetStreamOptions lists the fields of Options that a reload cannot change while JetStream is enabled.
 var nonReloadableJetStreamOptions = []string{
-	"JetStreamDomain", "JetStreamStrict", "JetStreamLimits", "JetStreamClusterSize", "JetStreamUniqueTag", "JetStreamKey", "JetStreamOldKey", "JetStreamCipher", "JetStreamLifecycle",
+	"JetStreamDomain", "JetStreamStrict", "JetStreamLimits", "JetStreamClusterSize", "JetStreamUniqueTag",
+	"JetStreamKey", "JetStreamOldKey", "JetStreamCipher", "JetStreamLifecycle",
 	"SyncInterval", "SyncAlways", "JetStreamRequestQueueLimit", "JetStreamInfoQueueLimit", "StreamMaxBufferedMsgs", "StreamMaxBufferedSize",
 }
 
@@ -51,6 +52,9 @@ func Diff(old, next *Options) (*Changes, error) {
 	before, after := reflect.ValueOf(old).Elem(), reflect.ValueOf(next).Elem()
 	if err := checkUnchanged(before, after, nonReloadableOptions); err != nil {
 		return nil, err
+	}
+	if a, b := old.operatorIDs(), next.operatorIDs(); len(old.Operators) != len(next.Operators) || !slices.Equal(a, b) {
+		return nil, notReloadableError("TrustedOperators", a, b)
 	}
 	if err := old.checkNoAuthUserReload(next); err != nil {
 		return nil, err
@@ -113,6 +117,15 @@ func (o *Options) checkNoAuthUserReload(next *Options) error {
 func (o *Options) hasUser(name string) bool {
 	return slices.ContainsFunc(o.Users, func(u *User) bool { return u.Username == name }) ||
 		slices.ContainsFunc(o.Nkeys, func(u *NkeyUser) bool { return u.Nkey == name })
+}
+
+// operatorIDs returns the public keys of the decoded operators, sorted.
+func (o *Options) operatorIDs() (ids []string) {
+	for _, c := range o.TrustedOperators {
+		ids = append(ids, c.Subject)
+	}
+	slices.Sort(ids)
+	return ids
 }
 
 // checkResolverReload returns an error if a reload changes any resolver setting other than the preloaded JWTs. The

@@ -19,14 +19,21 @@ func TestReloadLines(t *testing.T) {
 			authorization {users: [{user: a, password: b}], timeout: 3}, max_control_line: 500, max_payload: 100, pid_file: p, write_deadline: "3s"
 			max_traced_msg_len: 7, connect_error_reports: 5, reconnect_error_reports: 6, server_tags: [a], server_metadata {a: b}`, []string{
 			"client_advertise = x:1", "trace = true", "debug = false", "trace_verbose = true", "logtime = false", "max_connections = 5",
-			"authorization users", "accounts", "ping_interval = 5s", "ping_max = 3", "authorization timeout = 3", "max_control_line = 500",
+			"authorization users", "accounts", "ping_interval = 5s", "ping_max = 3", "authorization timeout = 3",
+			"max_control_line = 500", "max_connect_line = 500",
 			"max_payload = 100", "pid_file = p", "write_deadline = 3s", "max_traced_msg_len = 7", "connect_error_reports = 5",
 			"reconnect_error_reports = 6", "tags", "metadata",
 		}},
 		{"authorization {user: a, password: b}", "authorization {token: c}",
 			slices.Concat(always, []string{"authorization username", "authorization password", "authorization token"})},
-		{"authorization {users: [{nkey: UC6NLCN7AS34YOJVCYD4PJ3QB7QGLYG5B5IMBT25VW5K4TNUJODM7BOX}]}", "port: 4222", slices.Concat([]string{"authorization nkey users"}, always)},
-		{"cluster {name: c, port: 1}", `cluster {name: c, port: 1, no_advertise: true, routes: ["nats://a:1"]}`, slices.Concat(always, []string{"cluster", "cluster routes"})},
+		{
+			"authorization {users: [{nkey: UC6NLCN7AS34YOJVCYD4PJ3QB7QGLYG5B5IMBT25VW5K4TNUJODM7BOX}]}",
+			"port: 4222", slices.Concat([]string{"authorization nkey users"}, always),
+		},
+		{
+			"cluster {name: c, port: 1}", `cluster {name: c, port: 1, no_advertise: true, routes: ["nats://a:1"]}`,
+			slices.Concat(always, []string{"cluster", "cluster routes"}),
+		},
 		{"jetstream {store_dir: a, max_mem: 1k}", "jetstream {store_dir: a, max_mem: 2k}", slices.Concat(always, []string{"JetStream"})},
 		{"jetstream {store_dir: a, max_mem: 0}", "jetstream {store_dir: a, max_mem: 2k}", slices.Concat(always, []string{"JetStream"})},
 		{"jetstream {store_dir: a, max_file: 0}", "jetstream {store_dir: a}", slices.Concat(always, []string{"JetStream"})},
@@ -87,11 +94,17 @@ func TestReloadRefusals(t *testing.T) {
 		{"cluster {name: c, port: 1}", "cluster {name: c, port: 2}", not + "cluster port: old=1, new=2"},
 		{"gateway {name: a, port: 1, authorization {user: u, password: one}}", "gateway {name: b, port: 1, authorization {user: u, password: two}}",
 			not + "Gateway: old={Name:a}, new={Name:b}"},
-		{"gateway {name: a, port: 1}", `gateway {name: a, port: 1, gateways: [{name: b, url: "nats://u:secret@b:1"}]}`, not + "Gateway: old={Gateways:[]}, new={Gateways:[b:[nats://u:xxxxx@b:1]]}"},
+		{
+			"gateway {name: a, port: 1}", `gateway {name: a, port: 1, gateways: [{name: b, url: "nats://u:secret@b:1"}]}`,
+			not + "Gateway: old={Gateways:[]}, new={Gateways:[b:[nats://u:xxxxx@b:1]]}",
+		},
 		{`gateway {name: a, port: 1, gateways: [{name: b, url: "nats://b:1"}]}`, `gateway {name: a, port: 1, gateways: [{name: b, url: "nats://b:2"}]}`,
 			not + "Gateway: old={Gateways:[b:[nats://b:1]]}, new={Gateways:[b:[nats://b:2]]}"},
 		{"leafnodes {port: 1}", "leafnodes {port: 2, authorization {users: [{user: a, password: secret}]}}", not + "LeafNode: old={Port:1}, new={Port:2}"},
-		{"websocket {port: 1, no_tls: true}", "websocket {port: 1, no_tls: true, compression: true}", not + "Websocket: old={Compression:false}, new={Compression:true}"},
+		{
+			"websocket {port: 1, no_tls: true}", "websocket {port: 1, no_tls: true, compression: true}", not +
+				"Websocket: old={Compression:false}, new={Compression:true}",
+		},
 		{"jetstream {store_dir: a}", "jetstream {store_dir: b}", not + "jetstream storage directory"},
 		{"jetstream {max_mem: 2k}", "jetstream {max_mem: 1k}", not + "decreasing jetstream max memory and store"},
 		{"jetstream {max_mem: 2k}", "jetstream {max_mem: 0}", not + "decreasing jetstream max memory and store"},
@@ -103,7 +116,10 @@ func TestReloadRefusals(t *testing.T) {
 		{"jetstream {}", "jetstream {limits {max_ack_pending: 5}}", not + "JetStreamLimits: old={MaxAckPending:0}, new={MaxAckPending:5}"},
 		{"jetstream {domain: a}", "jetstream {domain: b}", not + "JetStreamDomain: old=a, new=b"},
 		{"jetstream {key: one}", "jetstream {key: two}", not + "JetStreamKey: old=[REDACTED], new=[REDACTED]"},
-		{"authorization {users: [{user: a, password: b}]}", "no_auth_user: a, authorization {users: [{user: a, password: b}]}", not + "NoAuthUser: old=, new=a"},
+		{
+			"authorization {users: [{user: a, password: b}]}", "no_auth_user: a, authorization {users: [{user: a, password: b}]}",
+			not + "NoAuthUser: old=, new=a",
+		},
 		{"port: 4222", "resolver: MEMORY", "config reload does not support moving to or from an account resolver"},
 	} {
 		if _, err := Diff(options(t, c.old), options(t, c.next)); fmt.Sprint(err) != c.want {

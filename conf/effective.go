@@ -30,8 +30,8 @@ func (f *ineffectiveOptions) warnIf(cond bool, path, why string) {
 	}
 }
 
-// Unused returns warnings about options that have no effect, or another effect on logins than in earlier releases. They
-// do not prevent the server from starting. [C-9]
+// Unused returns warnings about options that have no effect, or that lock clients out. They do not prevent the server
+// from starting. [C-9]
 func (o *Options) Unused() []Problem { return o.findIneffectiveOptions().warnings }
 
 // checkNoSecurityOptionIgnored returns an error if an option that protects the server, such as a password or
@@ -51,7 +51,7 @@ func (o *Options) findIneffectiveOptions() *ineffectiveOptions {
 	f.checkLinkPasswords(o)
 	f.checkClientTLS(o)
 	f.checkLinkAndWebSocketTLS(o)
-	f.checkLoginChanges(o)
+	f.checkLockouts(o)
 	f.checkMsgTrace(o)
 	f.checkMQTT(o)
 	f.checkStorageLimits(o)
@@ -126,7 +126,7 @@ func (f *ineffectiveOptions) checkListenerAuth(o *Options) {
 		f.refuseIf(w.Username != "" && len(o.Users) > 0, "websocket.authorization.user", shared)
 		f.refuseIf(w.Token != "" && len(o.Users) > 0, "websocket.authorization.token", shared)
 		f.warnIf(w.Token != "" && w.Username != "", "websocket.authorization.token", "the user takes its place")
-		const replaced = "with an operator, only JWTs admit WebSocket clients, although earlier releases accepted it; give the clients JWTs, and remove it"
+		const replaced = "with an operator, only JWTs admit WebSocket clients; give the clients JWTs, and remove it"
 		f.warnIf(o.hasOperators() && w.Username != "", "websocket.authorization.user", replaced)
 		f.warnIf(o.hasOperators() && w.Token != "", "websocket.authorization.token", replaced)
 	}
@@ -243,7 +243,7 @@ func (f *ineffectiveOptions) checkLinkAndWebSocketTLS(o *Options) {
 	f.refuseIf(o.Cluster.TLSBlock.mapsCertificates() && len(o.Cluster.Users()) == 0, "cluster.tls.verify_and_map", needsUser)
 	f.refuseIf(o.Gateway.TLSBlock.mapsCertificates() && len(o.Gateway.Users()) == 0, "gateway.tls.verify_and_map", needsUser)
 	l := &o.LeafNode
-	hasNamedUsers := len(l.Users) > 0 || l.Username != "" || (l.Nkey == "" && len(o.listNamedUsers()) > 0 && !o.hasOperators())
+	hasNamedUsers := len(l.Users) > 0 || l.Username != "" || (l.Nkey == "" && (len(o.Users) > 0 || o.Username != "") && !o.hasOperators())
 	f.warnIf(l.TLSBlock.mapsCertificates() && !hasNamedUsers, "leafnodes.tls.verify_and_map",
 		`there are no users to map certificates to; add them, or write "verify"`)
 	for _, r := range l.Remotes {

@@ -25,7 +25,8 @@ func TestNarrowestExportDecides(t *testing.T) {
 		for _, word := range []string{"stream", "service"} {
 			exports := strings.ReplaceAll(c.exports, "X", word)
 			for importer, other := range map[string]string{"B": "C", "C": "B"} {
-				got := problemsOf(t, `accounts {A {exports: [`+exports+`]}, `+other+` {}, `+importer+` {imports: [{`+word+`: {account: A, subject: "`+c.subj+`"}}]}}`)
+				got := problemsOf(t, `accounts {A {exports: [`+exports+`]}, `+other+` {}, `+importer+` {imports: [{`+
+					word+`: {account: A, subject: "`+c.subj+`"}}]}}`)
 				if refused := strings.HasSuffix(got, word+" import not authorized"); refused != (importer == c.refused) || (!refused && got != "") {
 					t.Errorf("%s: import of %q by %s: %s", exports, c.subj, importer, got)
 				}
@@ -38,7 +39,8 @@ func TestNarrowestExportDecides(t *testing.T) {
 // from itself to give a subject an alias. [A-11]
 func TestImportCycles(t *testing.T) {
 	two := func(a, b string) string {
-		return `A {exports: [{X: a}], imports: [{X: {account: B, subject: b}, to: ` + a + `}]}, B {exports: [{X: b}], imports: [{X: {account: A, subject: a}, to: ` + b + `}]}`
+		return `A {exports: [{X: a}], imports: [{X: {account: B, subject: b}, to: ` + a +
+			`}]}, B {exports: [{X: b}], imports: [{X: {account: A, subject: a}, to: ` + b + `}]}`
 	}
 	own := func(imports string) string { return `A {exports: [{X: ">"}], imports: [` + imports + `]}` }
 	for _, c := range []struct{ accounts, closes string }{

@@ -40,6 +40,8 @@ func valueKindName(v any) string {
 func (d *decoder) failWrongType(at position, key string, n *node, want string) {
 	text, isText := n.Value.(string)
 	switch have := valueKindName(n.Value); {
+	case n.EmptyVariable != "":
+		d.fail(at, "%s has to be %s, but the environment variable %s is empty", key, want, n.EmptyVariable)
 	case isText && n.Quoted && valueKindIfUnquoted(text) == want:
 		d.fail(at, "%s has to be %s, and quotes make it text: write %s: %s", key, want, key, text)
 	case want == kindText && (have == kindNumber || have == kindBool || have == kindTime):

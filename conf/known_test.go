@@ -17,8 +17,8 @@ func knownKeys() map[string]knownBlock {
 		max_traced_msg_len syslog remote_syslog pid_file pidfile ports_file_dir prof_port prof_block_rate http https http_port monitor_port
 		https_port http_base_path authorization accounts mappings maps no_auth_user system_account system no_system_account no_system
 		no_sys_acc default_sentinel operator operators root roots root_operator root_operators trusted_keys trusted resolver account_resolver
-		accounts_resolver resolver_tls resolver_preload resolver_pinned_accounts tls allow_non_tls ocsp ocsp_cache max_connections max_conn
-		max_subscriptions max_subs max_sub_tokens max_subscription_tokens max_control_line max_payload max_pending max_closed_clients
+		accounts_resolver resolver_tls resolver_preload resolver_pinned_accounts allowed_algorithms tls allow_non_tls ocsp ocsp_cache max_connections max_conn
+		max_subscriptions max_subs max_sub_tokens max_subscription_tokens max_control_line max_connect_line max_payload max_pending max_closed_clients
 		ping_interval ping_max write_deadline write_timeout lame_duck_duration lame_duck_grace_period connect_error_reports
 		reconnect_error_reports no_header_support disable_sublist_cache no_sublist_cache no_fast_producer_stall proxy_protocol proxies
 		store_dir storedir default_js_domain cluster gateway leafnodes leaf jetstream websocket ws mqtt`},
@@ -52,8 +52,11 @@ func knownKeys() map[string]knownBlock {
 		"mqtt": {keys(mqttFields), `listen port host tls authorization no_auth_user ack_wait js_api_timeout api_timeout max_ack_pending max_pending
 		max_inflight js_domain stream_replicas consumer_memory_storage consumer_inactive_threshold consumer_auto_cleanup
 		reject_qos2_publish downgrade_qos2_subscribe consumer_replicas`},
-		"account":     {keys(accountFields), "nkey users default_permissions imports exports jetstream mappings maps limits msg_trace trace_dest"},
-		"user":        {keys(userFields), "user username password pass nkey permissions permission authorization allowed_connection_types connection_types clients proxy_required"},
+		"account": {keys(accountFields), "nkey users default_permissions imports exports jetstream mappings maps limits msg_trace trace_dest"},
+		"user": {
+			keys(userFields),
+			"user username password pass nkey permissions permission authorization allowed_connection_types connection_types clients proxy_required",
+		},
 		"permissions": {keys(permissionFields), "publish pub import subscribe sub export allow_responses publish_allow_responses"},
 		"responses":   {keys(responsePermissionFields), "max max_msgs max_messages max_responses expires expiration ttl"},
 		"limits":      {keys(accountLimitFields), "max_connections max_conn max_leafnodes max_leafs max_subscriptions max_subs max_payload max_pay"},

@@ -145,7 +145,8 @@ type ProxyOpts struct {
 }
 
 // Same reports whether r and o configure the same leafnode connection. If both use TLS, differences in their TLS
-// settings are ignored: new certificates simply take effect on the next connect.
+// settings are ignored: new certificates simply take effect on the next connect. So are the denied subjects, which
+// apply to the open connection.
 func (r *RemoteLeafOpts) Same(o *RemoteLeafOpts) bool {
 	a, b := *r, *o
 	if (a.TLSConfig == nil) != (b.TLSConfig == nil) {
@@ -157,6 +158,7 @@ func (r *RemoteLeafOpts) Same(o *RemoteLeafOpts) bool {
 	b.TLSConfig = nil
 	b.TLSTimeout = 0
 	b.TLSBlock = nil
+	a.DenyImports, a.DenyExports = b.DenyImports, b.DenyExports
 	return !optionsDiffer(a, b)
 }
 

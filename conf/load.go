@@ -45,8 +45,11 @@ func decodeIntoOptions(o *Options, t *tree, name string) (*Options, *Report, err
 	for _, at := range t.SurplusBraces {
 		d.report.Notes = append(d.report.Notes, Problem{Pos: Pos(at), Text: "'}' closes nothing, and is ignored"})
 	}
-	decodeBlock(d, topLevelFields, d.o, t, unknownField)
-	d.runFinalChecks()
+	d.refusePostQuantumKeys(&node{Value: t})
+	if len(d.problems) == 0 { // the options would only call such keys invalid
+		decodeBlock(d, topLevelFields, d.o, t, unknownField)
+		d.runFinalChecks()
+	}
 	redactProblems(d.problems, d.report.Warnings, d.report.Notes)
 	if len(d.problems) > 0 {
 		return nil, d.report, &Errors{d.problems}

@@ -101,8 +101,10 @@ func FuzzParse(f *testing.F) {
 // An option that has no effect is reported. [C-9]
 func TestUnusedOptionsAreNoted(t *testing.T) {
 	for text, want := range map[string]int{
-		"disable_sublist_cache: true": 1, "write_timeout: retry": 0, "cluster { port: -1, write_timeout: retry }": 0, "cluster { port: -1, write_timeout: close }": 1,
-		`jetstream { unique_tag: "az:" }`: 0, "jetstream { meta_compact: 5 }": 1, "jetstream { key: k }": 0, "max_payload: 5": 0, "resolver: MEMORY": 1,
+		"disable_sublist_cache: true": 1, "write_timeout: retry": 0, "cluster { port: -1, write_timeout: retry }": 0,
+		"cluster { port: -1, write_timeout: close }": 1,
+		`jetstream { unique_tag: "az:" }`:            0, "jetstream { meta_compact: 5 }": 1, "jetstream { key: k }": 0,
+		"max_payload: 5": 0, "resolver: MEMORY": 1,
 	} {
 		_, r, err := Parse(text, "t.conf")
 		if err != nil {
@@ -133,7 +135,8 @@ func TestSurplusBracket(t *testing.T) {
 
 // Mapping functions such as {{wildcard(1)}} need no quotes.
 func TestUnquotedFunctions(t *testing.T) {
-	o, _, err := Parse("mappings {\n a.* b.{{wildcard(1)}}\n c.*.* c.{{ partition(3, 1, 2) }}.{{wildcard(1)}}\n d.* {destination: e.{{wildcard(1)}}, weight: 50%} }", "t.conf")
+	o, _, err := Parse(
+		"mappings {\n a.* b.{{wildcard(1)}}\n c.*.* c.{{ partition(3, 1, 2) }}.{{wildcard(1)}}\n d.* {destination: e.{{wildcard(1)}}, weight: 50%} }", "t.conf")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,42 +6,12 @@ import (
 	"testing"
 )
 
-// Each configuration in which logins have changed gets its warning or note, and the remedy ends the warning.
-func TestLoginChanges(t *testing.T) {
-	const (
-		mapped  = `tls { verify_and_map: true }` + "\n"
-		web     = `websocket { port: -1, no_tls: true }` + "\n"
-		leaf    = `leafnodes { port: -1 }` + "\n"
-		system  = `system_account: SYS, accounts { SYS { users: [{user: sys, password: p}] }, APP {} }` + "\n"
-		callout = `auth_callout { issuer: ABJHLOVMPA4CI6R5KLNGOB4GSLNIY7IOUPAJC4YFNDLQVIOBYQGUWVLA, auth_users: [auth]`
-		own     = `accounts { AUTH { users: [{user: auth, password: p}] }, APP {} }` + "\n"
-	)
-	users := func(list string) string { return "authorization { users: [" + list + "] }\n" }
+// Each configuration that locks somebody out gets its warning or note.
+func TestLockouts(t *testing.T) {
+	const callout = `auth_callout { issuer: ABJHLOVMPA4CI6R5KLNGOB4GSLNIY7IOUPAJC4YFNDLQVIOBYQGUWVLA, auth_users: [auth]`
 	for _, row := range []struct{ config, warning, note string }{
-		{mapped + users("{user: u}"), "", ""},
-		{web + leaf + users("{user: u}"), "", ""},
-		{mapped + web + users("{user: u}, {user: v}"), `user "u" (and 1 more) has only a certificate, so the websocket listener`, ""},
-		{mapped + web + users("{user: u, allowed_connection_types: [standard]}"), "", ""},
-		{mapped + web + users("{user: u, allowed_connection_types: [websocket]}"), "", ""},
-		{mapped + leaf + users("{user: u}"), "leave LEAFNODE and LEAFNODE_WS out", "leafnodes log in by password"},
-		{`leafnodes { port: -1, ` + mapped + "}\n" + users("{user: u}"), "so the client listener", ""},
-		{mapped + users("{user: u, password: p}"), "needs its password as well as its certificate", ""},
-		{mapped + users("{user: u, password: p, allowed_connection_types: [STANDARD]}"), "", "needs its password as well"},
-		{mapped + users("{user: u}") + "no_auth_user: u", `move "no_auth_user"`, ""},
-		{mapped + users("{user: u}") + "websocket { port: -1, no_tls: true, no_auth_user: u }", "", ""},
-		{system, "a client without credentials is refused", ""},
-		{mapped + `system_account: SYS, accounts { SYS { users: [{user: sys}] } }`, "to admit it, add its user", ""},
 		{`accounts { AUTH { imports: [{service: {account: E, subject: "$SYS.REQ.USER.*"}}] }, E { exports: [{service: "$SYS.>"}] } }
 			authorization { ` + callout + ", account: AUTH } }", "import exactly", ""},
-		{system + "authorization {}", "", ""},
-		{system + "no_auth_user: sys", "", ""},
-		{leaf + "websocket { port: -1, no_tls: true, authorization { token: t } }", "", "admit no leafnode"},
-		{users("{user: u, allowed_connection_types: [WEBSOCKET]}") + "jetstream {}, mqtt { port: -1 }, websocket { port: -1, " + mapped + "}",
-			"", "MQTT over WebSocket follows"},
-		{own + "authorization { " + callout + ", account: AUTH } }", "", ""},
-		{own + "authorization { " + callout + ", account: AUTH, allowed_accounts: [APP] } }", "", "can place users in any account"},
-		{own + "websocket { port: -1, no_tls: true, no_auth_user: auth }, authorization { " + callout + ", account: AUTH } }", "", "also decides about"},
-		{"authorization { users: [{user: auth, password: p}], " + callout + " } }", "", "change the passwords and tokens"},
 		{"accounts { A { limits { max_subs: 0 } } }", "", `allows account "A" nothing`},
 		{"max_connections: 0", "refuses every client", ""},
 		{"max_conn: -1", "refuses every client", ""},

@@ -59,7 +59,8 @@ accounts: [A]
 		t.Errorf("gateway: %+v", g)
 	}
 	l := o.LeafNode
-	if l.Port != 3 || l.ReconnectInterval != 5*time.Second || l.MinVersion != "2.9.0" || !l.Isolate || l.Compression != "off" || len(l.Users) != 1 || l.Users[0].Account != o.Accounts[0] {
+	if l.Port != 3 || l.ReconnectInterval != 5*time.Second || l.MinVersion != "2.9.0" || !l.Isolate ||
+		l.Compression != "off" || len(l.Users) != 1 || l.Users[0].Account != o.Accounts[0] {
 		t.Errorf("leafnodes: %+v", l)
 	}
 	r := *l.Remotes[0]
@@ -133,14 +134,18 @@ accounts { A { default_permissions {sub: e}, users: [ {user: c} ] }, B { users: 
 func TestTLSBlock(t *testing.T) {
 	dir := t.TempDir()
 	writeCertificates(t, dir, "key.pem", "cert.pem")
-	files := fmt.Sprintf("cert_file: %q, key_file: %q, ca_file: %q", filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem"), filepath.Join(dir, "cert.pem"))
-	o := options(t, "tls { "+files+`, verify_and_map: true, timeout: "3s", min_version: "1.3", first: auto, cipher_suites: [TLS_AES_128_GCM_SHA256], curve_preferences: [X25519] }`)
+	files := fmt.Sprintf("cert_file: %q, key_file: %q, ca_file: %q",
+		filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem"), filepath.Join(dir, "cert.pem"))
+	o := options(t, "tls { "+files+
+		`, verify_and_map: true, timeout: "3s", min_version: "1.3", first: auto, cipher_suites: [TLS_AES_128_GCM_SHA256], curve_preferences: [X25519] }`)
 	c := o.TLSConfig
-	if len(c.Certificates) != 1 || c.ClientAuth != tls.RequireAndVerifyClientCert || c.MinVersion != tls.VersionTLS13 || c.ClientCAs == nil || c.RootCAs == nil ||
+	if len(c.Certificates) != 1 || c.ClientAuth != tls.RequireAndVerifyClientCert || c.MinVersion != tls.VersionTLS13 ||
+		c.ClientCAs == nil || c.RootCAs == nil ||
 		!slices.Equal(c.CurvePreferences, []tls.CurveID{tls.X25519}) || len(c.CipherSuites) != 1 {
 		t.Errorf("configuration: %+v", c)
 	}
-	if !o.TLS || !o.TLSMap || !o.TLSVerify || o.TLSTimeout != 3 || o.AuthTimeout != 4 || !o.TLSHandshakeFirst || o.TLSHandshakeFirstFallback != 50*time.Millisecond {
+	if !o.TLS || !o.TLSMap || !o.TLSVerify || o.TLSTimeout != 3 || o.AuthTimeout != 4 || !o.TLSHandshakeFirst ||
+		o.TLSHandshakeFirstFallback != 50*time.Millisecond {
 		t.Errorf("options: %+v", o)
 	}
 	for value, want := range map[string]time.Duration{"true": 0, "immediate": -1, "100ms": 100 * time.Millisecond, "auto_fallback": 50 * time.Millisecond} {

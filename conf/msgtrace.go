@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
-	"github.com/midge-nats/midge/internal/trace/watch"
+	"github.com/midge-nats/midge/internal/trace/record/watch"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -37,12 +37,15 @@ type MsgTraceOpts struct {
 	// keys.
 	Insiders    []string
 	InsidersPos Pos
-	// Redact lists the headers whose values no trace shows. A name that ends in * is a prefix. [D-12]
+	// Redact lists the headers whose values no trace shows. A name that ends in * is a prefix. One that begins
+	// with ! is instead shown by watches, which otherwise show only the values that identify a message. [D-12]
 	Redact []string
 	// Sample lists the standing watches: rules that select messages for continuous tracing. [D-26]
 	Sample []TraceSample
 	// History configures the history of failures.
 	History HistoryOpts
+	// NoFlows turns off the counting of flows.
+	NoFlows bool
 }
 
 // TraceSample selects messages that are traced for the OTLP export and the live page. [D-26]
@@ -86,7 +89,7 @@ func checkInsider(entry string) error {
 // header unredacted.
 func checkRedactedHeader(pattern string) error {
 	name := strings.TrimSuffix(pattern, "*")
-	if pattern == "" || strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r > '~' || strings.ContainsRune(":*,", r) }) {
+	if pattern == "" || pattern == "!" || strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r > '~' || strings.ContainsRune(":*,", r) }) {
 		return fmt.Errorf(`redact should list header names, or prefixes such as "X-Api-*", got %q`, pattern)
 	}
 	return nil

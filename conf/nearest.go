@@ -10,8 +10,3 @@ import (
 func nearestWord(word string, known []string) string {
 	return wording.Nearest(strings.ToLower(word), known)
 }
-
-// Distance returns the edit distance between a and b: the number of bytes that must be inserted, removed or replaced
-// to turn a into b. If the lengths of a and b differ by limit or more, it returns limit without computing the
-// distance.
-func Distance(a, b string, limit int) int { return wording.Distance(a, b, limit) }

@@ -3,6 +3,8 @@ package conf
 import (
 	"encoding/base32"
 	"encoding/binary"
+
+	"github.com/midge-nats/midge/internal/base/pqkey"
 )
 
 // The prefix bytes that identify the type of a public nkey, and the length of a decoded nkey, which consists of a
@@ -31,6 +33,27 @@ func validKey(key string, prefix byte) bool {
 	}
 	body, sum := raw[:decodedKeyLen-2], raw[decodedKeyLen-2:]
 	return crc16(body) == binary.LittleEndian.Uint16(sum)
+}
+
+// refusePostQuantumKeys reports each post-quantum key or seed in n, whichever option has it.
+func (d *decoder) refusePostQuantumKeys(n *node) {
+	switch v := n.Value.(type) {
+	case string:
+		if pqkey.Is(v) {
+			d.failOnError(n.Pos, pqkey.ErrUnsupported)
+		}
+	case []*node:
+		for _, element := range v {
+			d.refusePostQuantumKeys(element)
+		}
+	case *tree:
+		for _, f := range v.Fields {
+			if pqkey.Is(f.Key) {
+				d.failOnError(f.Pos, pqkey.ErrUnsupported)
+			}
+			d.refusePostQuantumKeys(f.Node)
+		}
+	}
 }
 
 // crc16 returns the checksum that nkeys use: CRC-16 with polynomial 0x1021 and initial value 0.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"time"
 )
 
 // The defaults of ocsp_peer and ocsp_cache; times are in seconds. [V-1] [V-5]
@@ -45,6 +46,22 @@ const (
 type OCSPConfig struct {
 	Mode         OCSPMode
 	OverrideURLs []string // OCSP responders to use instead of those named in the certificates
+	// ClockSkew is by how much the time at which a staple was issued may lie ahead, up to 5 minutes. nil selects 30
+	// seconds.
+	ClockSkew *time.Duration
+}
+
+// maxStapleClockSkew is the limit of ocsp.allowed_clockskew.
+const maxStapleClockSkew = 5 * time.Minute
+
+func checkStapleClockSkew(skew *time.Duration) error {
+	if skew == nil {
+		return nil
+	}
+	if *skew < 0 || *skew > maxStapleClockSkew {
+		return fmt.Errorf("error parsing ocsp allowed_clockskew: %v is not between 0 and %v", *skew, maxStapleClockSkew)
+	}
+	return nil
 }
 
 // The types of OCSP response cache, for OCSPResponseCacheConfig.Type.
@@ -67,6 +84,9 @@ func (o *Options) checkOCSP() error {
 	if c := o.OCSPConfig; c != nil {
 		if c.Mode > OCSPModeMust {
 			return fmt.Errorf("ocsp: unsupported mode %d", c.Mode)
+		}
+		if err := checkStapleClockSkew(c.ClockSkew); err != nil {
+			return err
 		}
 		for _, u := range c.OverrideURLs {
 			if err := checkResponderURL(u); err != nil {
@@ -114,7 +134,8 @@ func checkOCSPListener(block *TLS, cfg *tls.Config) error {
 	case cfg == nil:
 		return block.errorWithBlockPos("ocsp_peer needs TLS, which is switched off: switch it on, or remove ocsp_peer")
 	case cfg.ClientAuth < tls.VerifyClientCertIfGiven:
-		return block.errorWithBlockPos("OCSP peer verification for client connections requires TLS verify (mTLS) to be enabled: add verify: true, or remove ocsp_peer")
+		return block.errorWithBlockPos(
+			"OCSP peer verification for client connections requires TLS verify (mTLS) to be enabled: add verify: true, or remove ocsp_peer")
 	}
 	return nil
 }

@@ -40,6 +40,7 @@ type Options struct {
 	MaxSubs               int   // maximum number of subscriptions per connection; 0 means unlimited
 	MaxSubTokens          uint8 // maximum number of tokens in the subject of a subscription
 	MaxControlLine        int32 // bytes
+	MaxConnectLine        int32 // bytes; see ConnectLineLimit
 	MaxPayload            int32 // bytes
 	MaxPending            int64 // bytes that may be buffered for one connection
 	MaxClosedClients      int   // number of closed connections that /connz remembers
@@ -80,9 +81,11 @@ type Options struct {
 	SystemAccount      string
 	NoSystemAccount    bool
 	AuthCallout        *AuthCallout
-	TrustedKeys        []string // public keys of trusted operators
-	Operators          []string // operator JWTs
-	Resolver           *Resolver
+	// AllowedAlgorithms, if set, lists the only algorithms with which JWTs may be signed.
+	AllowedAlgorithms []string
+	TrustedKeys       []string // public keys of trusted operators
+	Operators         []string // operator JWTs
+	Resolver          *Resolver
 	// Programs that embed the server can set TrustedOperators and AccountResolver instead of Operators and Resolver.
 	// Reading a configuration file also adds the file's operators to TrustedOperators.
 	TrustedOperators []*jwt.OperatorClaims

@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // pinnedTo loads a cluster tls block whose pinned_certs are the given key hashes, and returns its TLS configuration.

@@ -27,6 +27,8 @@ type Problem struct {
 	Text string
 	Hint string // for a misspelled key, the key that was probably meant; otherwise empty
 	More string // further details, printed on a separate line
+	// Remedy is what to do, if Text does not say. String leaves it out.
+	Remedy string
 }
 
 // String returns the problem's position, if it has one, followed by its text and details.

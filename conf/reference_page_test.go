@@ -3,6 +3,7 @@ package conf
 import (
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -16,7 +17,7 @@ type reference struct {
 	examples []string            // the fenced configuration files
 }
 
-// option is one row of a table.
+// option is one row of a table, with its entry of exampleValues.
 type option struct {
 	names                              []string // the usual one, then its aliases
 	typ, def, reload, meaning, example string
@@ -43,13 +44,20 @@ func readReference(t *testing.T) *reference {
 			continue
 		}
 		cells := strings.Split(line, "|")
-		if len(cells) != 8 {
-			t.Fatalf("not a row of six cells: %s", line)
+		if len(cells) == 6 { // a table without the reload column
+			cells = slices.Insert(cells, 4, "yes")
+		}
+		if len(cells) != 7 {
+			t.Fatalf("not a row of four or five cells: %s", line)
 		}
 		cell := func(i int) string { return strings.TrimSpace(cells[i]) }
-		o := option{typ: cell(2), def: cell(3), reload: cell(4), meaning: cell(5), example: strings.Trim(cell(6), "`")}
+		o := option{typ: cell(2), def: cell(3), reload: cell(4), meaning: cell(5)}
 		for _, m := range codeSpan.FindAllStringSubmatch(cell(1), -1) {
 			o.names = append(o.names, m[1])
+		}
+		o.example = exampleValues[anchor][o.names[0]]
+		if o.example == "" {
+			t.Fatalf("exampleValues lacks %s in %s", o.names[0], anchor)
 		}
 		r.blocks[anchor] = append(r.blocks[anchor], o)
 	}

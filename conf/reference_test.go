@@ -117,7 +117,59 @@ func TestReferenceFiles(t *testing.T) {
 	}
 }
 
-// Each row of the reference page is true: its example, aliases, verdict, default and reload column. [C-9] [C-18] [C-19]
+// The example of a cluster is valid, and has all that a server needs to listen for routes and join the meta group.
+func TestClusteringExample(t *testing.T) {
+	page, err := os.ReadFile("../docs/reference/clustering.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	example := confFence.FindSubmatch(page)
+	if example == nil {
+		t.Fatal("the page has no configuration file")
+	}
+	o := options(t, string(example[1]))
+	if err := o.Validate(); err != nil {
+		t.Fatal(err)
+	}
+	if !o.JetStream || o.ServerName == "" || o.Cluster.Port == 0 || len(o.Routes) != 3 {
+		t.Errorf("not a JetStream server of a cluster of three: %v", o)
+	}
+}
+
+// The files of the how-tos on a secure cluster and on leafnodes are valid, and protect each port that they open.
+func TestSecureExamples(t *testing.T) {
+	var files []string
+	for _, name := range []string{"secure-cluster.md", "leafnodes.md"} {
+		page, err := os.ReadFile("../docs/how-to/" + name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, example := range confFence.FindAllSubmatch(page, -1) {
+			files = append(files, string(example[1]))
+		}
+	}
+	if len(files) != 3 {
+		t.Fatalf("%d files found, want those of the cluster, the hub and the edge", len(files))
+	}
+	provideExampleFiles(t)
+	hub, edge := options(t, files[0]+files[1]), options(t, files[2])
+	if err := errors.Join(hub.Validate(), edge.Validate()); err != nil {
+		t.Fatal(err)
+	}
+	if hub.TLSConfig == nil || hub.Cluster.TLSConfig == nil || hub.LeafNode.TLSConfig == nil {
+		t.Error("a port of the hub lacks TLS")
+	}
+	if len(hub.Users) == 0 || hub.Cluster.Password == "" || len(hub.LeafNode.Users) == 0 {
+		t.Error("a port of the hub lacks passwords")
+	}
+	for _, route := range hub.Routes {
+		if password, _ := route.User.Password(); password != hub.Cluster.Password {
+			t.Errorf("the route to %s lacks the cluster's password", route.Host)
+		}
+	}
+}
+
+// Each row of the reference page is true: its aliases, verdict, default and reload column. [C-9] [C-18] [C-19]
 func TestReferenceRows(t *testing.T) {
 	r := readReference(t)
 	repository, err := filepath.Abs("..")
@@ -175,7 +227,7 @@ func checkVerdict(t *testing.T, o option, at configTemplate) {
 	}
 }
 
-// checkApplied checks that the row's example changes the options, that each alias has the same effect, and that a
+// checkApplied checks that the option's example changes the options, that each alias has the same effect, and that a
 // reload accepts or refuses the change as the reload column says.
 func checkApplied(t *testing.T, o option, at configTemplate) {
 	text := at.with(o.names[0] + ": " + o.example)
@@ -199,7 +251,7 @@ func checkApplied(t *testing.T, o option, at configTemplate) {
 	}
 }
 
-// reloadAccepted says, for each entry of the reload column, whether a reload may add the row's example.
+// reloadAccepted says, for each entry of the reload column, whether a reload may add the option's example.
 var reloadAccepted = map[string]bool{
 	"yes": true, "increase only": true, "`MEMORY` only": true, "while JetStream is off": true,
 	"no": false, "in part": false, "removal only": false, "credentials only": false,

@@ -34,7 +34,10 @@ func TestTraceDestProblems(t *testing.T) {
 		{`accounts {A {msg_trace {dest: a, sampling: -5}}}`, "1:33: Ttrace destination sampling value -5 is invalid, needs to be [1..100]"},
 		{`accounts {A {msg_trace {dest: a, sampling: "101%"}}}`, "1:33: Ttrace destination sampling value 101 is invalid, needs to be [1..100]"},
 		{`accounts {A {msg_trace {dest: a, sampling: abc}}}`, `1:33: Invalid trace destination sampling value "abc"`},
-		{`accounts {A {msg_trace {dest: a, sampling: 1.5}}}`, `1:33: Trace destination sampling field "sampling" should be an integer or a percentage, got float64`},
+		{
+			`accounts {A {msg_trace {dest: a, sampling: 1.5}}}`,
+			`1:33: Trace destination sampling field "sampling" should be an integer or a percentage, got float64`,
+		},
 		{`accounts {A {msg_trace {bogus: 1}}}`, `1:24: Unknown field "bogus" parsing account message trace map/struct "msg_trace"`},
 		{`accounts {A {msg_trace: 5}}`, `1:13: Expected account message trace "msg_trace" to be a string or a map/struct, got int64`},
 		{`accounts {A {msg_trace {sampling: 20}}}`, "1:13: Trace destination sampling ignored since no destination was set"},

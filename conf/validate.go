@@ -19,7 +19,7 @@ func (o *Options) Validate() error {
 	for _, check := range []func() error{
 		o.checkLimits, o.checkMonitoring, o.checkAccounts, o.checkOperators, o.checkNoAuthUsers, o.checkAuthCallout,
 		o.checkCluster, o.checkGateway, o.checkLeafnodes, o.checkMQTT, o.checkJetStream, o.checkWebsocket, o.checkOTLP, o.checkOCSP,
-		o.checkMsgTrace, o.checkNoSecurityOptionIgnored,
+		o.checkMsgTrace, o.checkAlgorithms, o.checkNoSecurityOptionIgnored,
 	} {
 		if err := check(); err != nil {
 			return err

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/transport/link"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
@@ -44,6 +44,7 @@ func (m *Manager) newConn(nc net.Conn, r *remoteCluster) *Conn {
 	c.interest.onChange = m.deps.InterestChanged
 	c.conn = m.deps.Broker.NewConn(nc, core.KindGateway, c)
 	c.OpDispatcher = core.NewOpDispatcher(c.conn, protocol.Gateway, c)
+	c.Parser.MaxConnectLine = s.MaxConnectLine
 	c.conn.SetLimits(s.MaxPending, s.WriteDeadline, 0)
 	c.conn.SetInputLimits(-1, s.MaxControlLine)
 	return c
@@ -149,6 +150,9 @@ func (c *Conn) Closed(reason protocol.CloseReason) {
 		c.manager.RecordRefusal(c.conn)
 	}
 	c.manager.unregister(c)
+	if notify := c.manager.deps.Disconnected; notify != nil && c.registered.Load() {
+		notify(c.conn.Name())
+	}
 }
 
 // setInfo stores the other server's first INFO, and configures the connection for the features and limits that it
@@ -162,8 +166,7 @@ func (c *Conn) setInfo(info *protocol.Info) {
 	}
 	c.conn.ConfigureAsLink(style, info.Headers, info.Proto >= trace.Level) // [G-34] [G-40]
 	c.conn.SetPeerLimits(0, info.MaxControlLine)
-	c.conn.SetPeerEnvelopeSupport(info.Envelopes)
-	c.conn.SetPeerTakesCalls(info.Calls)
+	c.conn.SetPeerIsMidge(info.Envelopes)
 	c.traceDomains.SetPeer(c.conn, info)
 }
 

@@ -5,8 +5,8 @@ package gateway
 import (
 	"slices"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/token"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 // AddTargets adds each remote cluster that has interest in a message to the message's delivery targets, nearest
@@ -30,7 +30,7 @@ func (m *Manager) AddTargets(p *core.Publisher, msg *core.Msg, served []string) 
 		if msg.IsHandover() {
 			// A cluster without envelopes would repeat the message to its plain subscriptions. That is still better
 			// than losing one that another server has given up.
-			if plain && !c.conn.SupportsEnvelopes() && !msg.From.IsLink() {
+			if plain && !c.conn.PeerIsMidge() && !msg.From.IsLink() {
 				continue
 			}
 			plain = false

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/server"
-	"github.com/midge-nats/midge/test/harness"
 	"github.com/nats-io/nats.go"
 )
 

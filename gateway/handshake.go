@@ -96,7 +96,7 @@ func (c *Conn) handleInfo(arg []byte) error {
 		return c.handleLaterInfo(info)
 	}
 	if check := c.manager.deps.CheckStaple; check != nil {
-		if err := check(c.conn, info); err != nil {
+		if err := check(c.conn); err != nil {
 			return err
 		}
 	}
@@ -138,7 +138,8 @@ func (c *Conn) handleFirstOutboundInfo(info *protocol.Info) error {
 		return link.RefusalError(protocol.WrongGateway, "Attempt to connect to gateway %q using wrong port", want)
 	case info.Gateway != want:
 		m.deps.Broker.Log().Errorf("%s - Failing connection to gateway %q, remote gateway name is %.64q", c.conn, want, info.Gateway)
-		return link.RefusalError(protocol.WrongGateway, "Connection from %q rejected, wanted to connect to %q, this is %q", m.settings().Name, want, info.Gateway)
+		return link.RefusalError(protocol.WrongGateway, "Connection from %q rejected, wanted to connect to %q, this is %q",
+			m.settings().Name, want, info.Gateway)
 	case m.deps.InCluster(info.ServerName):
 		return link.SilentCloseError(protocol.DuplicateServerName)
 	}

@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/netx"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/transport/link"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
@@ -27,9 +27,8 @@ type Deps struct {
 	Auth core.Authenticator
 	// Trust checks another server's certificate against the current options. It may be nil.
 	Trust link.TrustCheck
-	// CheckStaple returns an error if another server presented no OCSP staple, although its first INFO shows that a
-	// staple is required. The field may be nil.
-	CheckStaple func(*core.Conn, *protocol.Info) error
+	// CheckStaple returns an error if another server has sent no OCSP staple although it must. It may be nil.
+	CheckStaple func(*core.Conn) error
 	// ClusterURLs returns the gateway addresses of the other servers in this cluster.
 	ClusterURLs func() []string
 	// InCluster reports whether this cluster has a server with the given name.
@@ -44,6 +43,8 @@ type Deps struct {
 	// AccountChanged is called when a remote cluster's interest in a whole account changes: the cluster declares or
 	// withdraws that interest (A+, A-), or begins or finishes sending its subscriptions.
 	AccountChanged func(account string)
+	// Disconnected is called with the name of the other server when a connection has closed. It may be nil.
+	Disconnected func(serverName string)
 }
 
 // Manager manages all gateway connections of a server.
@@ -254,7 +255,7 @@ func (m *Manager) info() *protocol.Info {
 		GitCommit: base.GitCommit, Headers: true, MaxPayload: base.MaxPayload, AuthRequired: m.settings().Username != "",
 		TLSRequired: m.settings().TLS != nil, TLSVerify: m.settings().TLS != nil, Gateway: m.settings().Name,
 		GatewayURLs: m.clusterURLs(), GatewayURL: m.URL(), GatewayNewReply: true, GatewayIOM: true, GatewayOrigin: true,
-		CanStaple: m.settings().TLS != nil, Envelopes: true, Calls: true, TraceControl: true, TraceDomain: base.TraceDomain,
+		Envelopes: true, Calls: true, TraceControl: true, TraceDomain: base.TraceDomain,
 	}
 	i.Host, i.Port = m.address()
 	i.MaxControlLine = protocol.AnnouncedControlLine(m.settings().MaxControlLine)

@@ -5,7 +5,7 @@ package gateway
 import (
 	"slices"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
 )
 

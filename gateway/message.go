@@ -3,7 +3,7 @@ package gateway
 // This file is on the hot path of message handling.
 
 import (
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/transport/link"
 	"github.com/midge-nats/midge/protocol"
 )

@@ -4,7 +4,7 @@ package gateway
 // repeated or reordered, and the cluster's interest is known throughout. [G-43]
 
 import (
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/transport/link"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -16,7 +16,7 @@ func (m *Manager) AskDialersToMove() (asked []*core.Conn) {
 	info := m.info()
 	info.LameDuck = true
 	for _, c := range m.Inbound() {
-		if c.conn.SupportsEnvelopes() {
+		if c.conn.PeerIsMidge() {
 			c.isMoving.Store(true)
 			c.conn.Send(info.Marshal())
 			asked = append(asked, c.conn)

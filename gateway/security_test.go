@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/server"
-	"github.com/midge-nats/midge/test/harness"
 )
 
 // withTLSAndUser returns a function that configures a server's gateways with mutual TLS, using a certificate from ca,
@@ -79,7 +79,8 @@ func TestGatewayzOptions(t *testing.T) {
 	defer func() { _ = sub.Unsubscribe() }()
 	harness.AwaitDelivery(t, harness.ConnectTo(t, b.ClientURL()), harness.ConnectTo(t, a.ClientURL()), "z")
 	for query, want := range map[string]struct{ clusters, accounts int }{
-		"": {2, 0}, "?gw_name=GA": {1, 0}, "?gw_name=NONE": {0, 0}, "?gw_name=GA&accs=1": {1, 1}, "?gw_name=GA&acc_name=$G": {1, 1}, "?gw_name=GA&acc_name=NONE": {1, 0},
+		"": {2, 0}, "?gw_name=GA": {1, 0}, "?gw_name=NONE": {0, 0}, "?gw_name=GA&accs=1": {1, 1},
+		"?gw_name=GA&acc_name=$G": {1, 1}, "?gw_name=GA&acc_name=NONE": {1, 0},
 	} {
 		var z struct {
 			Outbound map[string]struct {

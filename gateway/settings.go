@@ -30,6 +30,7 @@ type Settings struct {
 	PingInterval   time.Duration
 	MaxPingsOut    int
 	MaxControlLine int
+	MaxConnectLine int
 	MaxPending     int64
 	WriteDeadline  time.Duration
 }

@@ -5,15 +5,15 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/group"
-	"github.com/midge-nats/midge/internal/investigate/notice"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/store/layout"
+	"github.com/midge-nats/midge/internal/trace/record/notice"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/catalog"
 	"github.com/midge-nats/midge/jetstream/internal/rpc"
 	"github.com/midge-nats/midge/jetstream/internal/source"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
 // account is an account with JetStream enabled.
@@ -51,26 +51,25 @@ func newAccount(e *Engine, ca *core.Account) *account {
 	o := &e.opts
 	acc.streamEnv = &stream.Env{
 		Options: stream.Options{
-			FS: o.FS, Wall: o.WallClock, ClockOffset: o.ClockOffset, SyncAlways: o.SyncAlways, Cipher: o.Cipher, Key: o.Key, PreviousKey: o.PreviousKey, Domain: o.Domain,
+			FS: o.FS, Wall: o.WallClock, ClockOffset: o.ClockOffset, SyncAlways: o.SyncAlways, Cipher: o.Cipher,
+			Key: o.Key, PreviousKey: o.PreviousKey, Domain: o.Domain,
 			Started:   e.startedAt,
-			Clustered: e.isClusterConfigured(), FullAckSubjects: o.FullAckSubjects, TraceLifecycle: o.TraceLifecycle, MaxPayload: o.MaxPayload, MaxBufferedMsgs: o.MaxBufferedMsgs, MaxBufferedBytes: o.MaxBufferedBytes,
-			Limits: stream.BatchLimits{MaxBatchInflightPerStream: o.Limits.MaxBatchInflightPerStream, MaxBatchInflightTotal: o.Limits.MaxBatchInflightTotal, MaxBatchSize: o.Limits.MaxBatchSize, MaxBatchTimeout: o.Limits.MaxBatchTimeout},
+			Clustered: e.isClusterConfigured(), FullAckSubjects: o.FullAckSubjects, TraceLifecycle: o.TraceLifecycle,
+			MaxPayload: o.MaxPayload, MaxBufferedMsgs: o.MaxBufferedMsgs, MaxBufferedBytes: o.MaxBufferedBytes,
+			Limits: stream.BatchLimits{
+				MaxBatchInflightPerStream: o.Limits.MaxBatchInflightPerStream, MaxBatchInflightTotal: o.Limits.MaxBatchInflightTotal,
+				MaxBatchSize: o.Limits.MaxBatchSize, MaxBatchTimeout: o.Limits.MaxBatchTimeout,
+			},
 		},
 		Account: ca, Broker: e.broker, Log: e.log, Interest: &e.interest, Batches: &e.batches, Host: acc,
-		Redo:            e.redo,
-		IsUpgrading:     e.isUpgrading,
-		NumFollowed:     new(atomic.Int64),
-		ConsumerCleaner: source.NewConsumerCleaner(ca, e.broker, layout.ConsumerDeletionsFile{FS: o.FS, StoreDir: o.Dir, AccountDir: func() string { return acc.catalog.Dir() }}),
+		Redo:        e.redo,
+		NumFollowed: new(atomic.Int64),
+		ConsumerCleaner: source.NewConsumerCleaner(ca, e.broker,
+			layout.ConsumerDeletionsFile{FS: o.FS, StoreDir: o.Dir, AccountDir: func() string { return acc.catalog.Dir() }}),
 	}
 	notice.SetHandler(ca, func(n *notice.Notice) { e.receiveNotice(ca.Name(), n) })
 	acc.catalog = e.catalogs.NewCatalog(acc.streamEnv, acc.publishStreamElected, acc.markInUse)
 	return acc
-}
-
-// isUpgrading is stream.Env.IsUpgrading.
-func (e *Engine) isUpgrading() bool {
-	ce := e.cluster.Load()
-	return ce != nil && ce.node.State().IsUpgrading()
 }
 
 // AddUsage adds to the bytes that the account and the server have stored. It implements stream.Host.
@@ -218,7 +217,7 @@ func (acc *account) localUsage(tier int) api.Usage {
 		stored[i] += coming[i]
 	}
 	u := api.Usage{Memory: uint64(max(stored.ForStorage(api.MemoryStorage), 0)), Storage: uint64(max(stored.ForStorage(api.FileStorage), 0))}
-	for _, s := range acc.sortedStreams() {
+	for _, s := range acc.catalog.Streams() {
 		if u.AddStream(s.Config(), tier) {
 			u.Consumers += s.NumVisibleConsumers()
 		}

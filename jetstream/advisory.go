@@ -2,8 +2,11 @@ package jetstream
 
 import (
 	"encoding/json"
+	"slices"
+	"strings"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/pubsub/reserved"
 	"github.com/midge-nats/midge/jetstream/internal/events"
 )
 
@@ -21,14 +24,22 @@ func (r *request) publishAuditAdvisory(response []byte) {
 		if len(client) == 0 {
 			client = json.RawMessage(`{}`)
 		}
-		return &events.AuditAdvisory{Advisory: ev, Server: r.engine.opts.ServerName, Client: events.DescribeClient(client), Subject: r.subject, Request: string(r.payload), Response: string(response)}
+		audit := &events.AuditAdvisory{Advisory: ev, Server: r.engine.opts.ServerName, Client: events.DescribeClient(client), Subject: r.subject}
+		if i := slices.IndexFunc(r.tokens, reserved.IsStream); i >= 0 {
+			// The rest would show the topic filters and client IDs of MQTT sessions.
+			audit.Subject = "$JS.API." + strings.Join(r.tokens[:i+1], ".")
+			return audit
+		}
+		audit.Request, audit.Response = string(r.payload), string(response)
+		return audit
 	})
 }
 
 // publishStreamAdvisory publishes an advisory that a stream was created, deleted or modified. subjectToken names the
 // event in the subject, such as "CREATED", and action names it in the body, such as "create".
 func (r *request) publishStreamAdvisory(name, subjectToken, action string) {
-	r.engine.publishAdvisory(r.publisher, r.account.core, events.AdvisoryPrefix+"STREAM."+subjectToken+"."+name, "advisory.v1.stream_action", func(ev events.Advisory) any {
-		return &events.StreamAdvisory{Advisory: ev, Stream: name, Action: action}
-	})
+	r.engine.publishAdvisory(r.publisher, r.account.core, events.AdvisoryPrefix+"STREAM."+subjectToken+"."+name,
+		"advisory.v1.stream_action", func(ev events.Advisory) any {
+			return &events.StreamAdvisory{Advisory: ev, Stream: name, Action: action}
+		})
 }

@@ -1,10 +1,14 @@
 package jetstream
 
 import (
+	"bytes"
 	"fmt"
 	"testing"
+	"testing/synctest"
+	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/flows"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
@@ -85,5 +89,56 @@ func testPullAllocs(t *testing.T, headersOnly bool) {
 		t.Errorf("a delivery allocates %.2f times, want none", n)
 	} else {
 		t.Logf("%.2f allocations per delivery", n)
+	}
+}
+
+func TestAckAllocatesNothingWithFlowsOn(t *testing.T) { synctest.Test(t, testAckAllocs) }
+
+func testAckAllocs(t *testing.T) {
+	b := startBench(t, vfs.NewMem(), nil)
+	collector := b.account.Broker().FlowCollector()
+	collector.Switch(func() {})
+	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}, "storage": "memory"}))
+	const bursts = 32
+	for range bursts*allocBurst - 1 {
+		b.send("a", "", "", nil)
+	}
+	_, err := b.put("a", "last")
+	must(t, err)
+	delivered := make(chan []byte, bursts*allocBurst)
+	_, err = b.account.AddHandler("got", "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+		delivered <- bytes.Clone(m.Reply)
+		return true
+	})
+	must(t, err)
+	must(t, b.createConsumer("S", map[string]any{"durable_name": "C", "ack_policy": "explicit", "max_ack_pending": -1, "ack_wait": time.Hour}))
+	b.send(api.Prefix+api.PullPrefix+"S.C", "got", "", fmt.Append(nil, bursts*allocBurst))
+	var subjects [][]byte
+	for range bursts * allocBurst {
+		subjects = append(subjects, <-delivered)
+	}
+	time.Sleep(time.Minute) // the worker takes time, and its counts stop waiting for its name
+	confirmed, reply := b.signalEachBurst(t, "confirmed"), []byte("confirmed")
+	acknowledge := func() {
+		for _, subj := range subjects[:allocBurst] {
+			b.publish.PublishWithIntent(core.IntentServer, b.account, subj, reply, nil, nil)
+		}
+		subjects = subjects[allocBurst:]
+		b.publish.EndBatch()
+		<-confirmed
+	}
+	for range 5 {
+		acknowledge()
+	}
+	if n := testing.AllocsPerRun(20, acknowledge) / allocBurst; n > 0.1 {
+		t.Errorf("an acknowledgement allocates %.2f times, want none", n)
+	}
+	var counts flows.Counts
+	samples, _ := collector.Take()
+	for _, s := range samples {
+		counts.Add(s.Counts)
+	}
+	if counts.Took.Count() != bursts*allocBurst-uint64(len(subjects)) {
+		t.Errorf("not all acknowledgements were counted in %+v", samples)
 	}
 }

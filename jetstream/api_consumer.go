@@ -5,11 +5,11 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
 // createConsumer handles CONSUMER.CREATE and its older form, CONSUMER.DURABLE.CREATE. [J-31]
@@ -111,7 +111,7 @@ func (acc *account) createConsumer(s *stream.Stream, q *api.ConsumerCall, prepar
 	if q.Action == api.UpdateOnly {
 		return nil, api.ErrConsumerDoesNotExist
 	}
-	if r := acc.engine.reserve; s.Dir != "" && r.isFull() && !r.claimSpace(newConsumerBytes, 0) {
+	if r := acc.engine.reserve; isOnDisk(s.Config()) && r.isFull() && !r.claimSpace(newConsumerBytes, 0) {
 		return nil, api.ErrInsufficientResources
 	}
 	if err := cmp.Or(acc.checkCanAddConsumer(s, q.Name, cfg), checkUniqueOnWorkQueue(s, nil, cfg)); err != nil {
@@ -177,6 +177,9 @@ func updateExistingConsumer(s *stream.Stream, c *consumer.Consumer, q *api.Consu
 func (acc *account) checkCanAddConsumer(s *stream.Stream, name string, cfg *api.ConsumerConfig) *api.Error {
 	if !acc.canAddConsumer(s, cfg, s.NumVisibleConsumers()) {
 		return api.ErrMaximumConsumersLimit
+	}
+	if acc.engine.broker.LacksMemoryFor("consumers", s.NumVisibleConsumers() >= manyConsumers) {
+		return api.ErrInsufficientResources
 	}
 	if followsWorkQueueRules(s, cfg) {
 		if err := cfg.CheckWorkQueue(nil); err != nil {

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/internal/investigate/diagnosis"
-	"github.com/midge-nats/midge/internal/investigate/diagnosis/nearest"
-	"github.com/midge-nats/midge/internal/investigate/disclosure"
-	"github.com/midge-nats/midge/internal/investigate/notice"
+	"github.com/midge-nats/midge/internal/trace/judge/diagnosis"
+	"github.com/midge-nats/midge/internal/trace/judge/diagnosis/nearest"
+	"github.com/midge-nats/midge/internal/trace/record/disclosure"
+	"github.com/midge-nats/midge/internal/trace/record/notice"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/search"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
@@ -136,7 +136,7 @@ func buildExplanation(s *stream.Stream, name string, asker disclosure.Asker) (*a
 		case !s.IsLeader():
 			err = errNotExecuted
 		case c != nil:
-			facts, x.Pending = s.ConsumerFacts(c, asker), c.OldestPending(maxExplainedPending, asker.SeesClients())
+			facts, x.Pending = s.ConsumerFacts(c, asker), c.OldestPending(maxExplainedPending, asker)
 			streamFacts, sourceFacts = s.Facts(asker), s.SourceFacts()
 			if facts.IsFilterIdle() {
 				facts.Unmatched = c.CountUnmatched()
@@ -240,7 +240,10 @@ func explainStream(r *request, resp *api.StreamExplainResponse) *api.Error {
 	}
 	asker := r.identifyAsker()
 	resp.Redacted = !asker.SeesContent()
-	p := &explainPage{stream: s, asker: asker, resp: resp, budget: r.engine.explainBudget(), bytesLeft: r.engine.explainBudget(), deadline: time.Now().Add(maxExplainPageTime)}
+	p := &explainPage{
+		stream: s, asker: asker, resp: resp, budget: r.engine.explainBudget(), bytesLeft: r.engine.explainBudget(),
+		deadline: time.Now().Add(maxExplainPageTime),
+	}
 	if !isPastHead && !p.addHead(skip, q.After == "") {
 		return nil
 	}

@@ -5,10 +5,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/investigate/diagnosis"
-	"github.com/midge-nats/midge/internal/investigate/disclosure"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/trace/judge/diagnosis"
+	"github.com/midge-nats/midge/internal/trace/record/disclosure"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
@@ -28,7 +28,9 @@ func diagnoseSources(s *stream.Stream, sources []diagnosis.SourceFacts, asker di
 		}
 		w, request := &f.Way, f.APIPrefix()+".CONSUMER.CREATE."+f.Name
 		w.ImportsAPI = slices.ContainsFunc(acc.ServiceImports(), func(im *core.ServiceImport) bool { return subject.Matches(request, im.Local) })
-		w.ImportsDeliveries = slices.ContainsFunc(acc.StreamImports(), func(im *core.StreamImport) bool { return subject.Overlaps(f.DeliverPrefix()+".>", im.Local) })
+		w.ImportsDeliveries = slices.ContainsFunc(acc.StreamImports(), func(im *core.StreamImport) bool {
+			return subject.Overlaps(f.DeliverPrefix()+".>", im.Local)
+		})
 		w.ShowsLinks = asker.SeesClients()
 		if w.ShowsLinks && f.Reach == diagnosis.ReachNoResponders {
 			w.HasLeafnodes = len(acc.EstablishedLeafnodes()) > 0

@@ -23,7 +23,7 @@ const (
 	// maxFindResponseBytes limits a response if max_payload is larger.
 	maxFindResponseBytes = 256 << 10
 	// findEnvelopeBytes is the space for the members of a response other than its two lists.
-	findEnvelopeBytes = 445
+	findEnvelopeBytes = 463
 )
 
 // findMessages handles STREAM.FIND.
@@ -59,6 +59,7 @@ func findMessages(r *request, resp *api.FindResponse) *api.Error {
 	resp.StreamID = s.ID
 	resp.Created = s.Created
 	resp.Domain = r.engine.opts.Domain
+	resp.WorkQueue = s.Config().Retention == api.WorkQueueRetention
 	resp.InMemory, resp.ServerStarted = s.Config().Storage == api.MemoryStorage, s.SoleServerStart()
 	if len(resp.Messages) > 0 && q.ConsumersAfter == "" {
 		r.listCopyingStreams(resp, listBytes-search.JSONSize(resp.Messages))

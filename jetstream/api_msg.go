@@ -2,6 +2,7 @@ package jetstream
 
 import (
 	"errors"
+	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
@@ -93,7 +94,13 @@ func deleteMsg(r *request, resp *api.SuccessResponse) *api.Error {
 		s.AttributeRemovals(requester, func() { failed = s.DeleteMsg(q.Seq, !q.NoErase) })
 		return 0, failed
 	})
+	if err == nil && !q.NoErase {
+		r.engine.broker.History().AwaitWrites(maxErasureWait)
+	}
 	r.attachWritePosition(s)
 	resp.Success = err == nil
 	return err
 }
+
+// maxErasureWait is how long a request to erase a message waits for the history's disk.
+const maxErasureWait = time.Second

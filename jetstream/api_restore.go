@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/backup"
 	"github.com/midge-nats/midge/jetstream/internal/catalog"
@@ -77,9 +77,10 @@ func restoreStream(r *request, resp *api.RestoreResponse) *api.Error {
 	}
 	rs.receiver = receiver
 	resp.DeliverSubject = receiver.Subject()
-	r.engine.publishAdvisory(r.publisher, acc.core, events.AdvisoryPrefix+"STREAM.RESTORE_CREATE."+name, "advisory.v1.restore_create", func(ev events.Advisory) any {
-		return &events.SnapshotAdvisory{Advisory: ev, Stream: name, Client: events.DescribeClient(r.clientInfo)}
-	})
+	r.engine.publishAdvisory(r.publisher, acc.core, events.AdvisoryPrefix+"STREAM.RESTORE_CREATE."+name,
+		"advisory.v1.restore_create", func(ev events.Advisory) any {
+			return &events.SnapshotAdvisory{Advisory: ev, Stream: name, Client: events.DescribeClient(r.clientInfo)}
+		})
 	r.afterResponse = func() { acc.restoreWorkers.Go("jetstream restore", rs.run) }
 	return nil
 }
@@ -121,9 +122,13 @@ func (rs *streamRestore) run() {
 	if jsonErr == nil {
 		rs.receiver.Respond(rs.position, body)
 	}
-	rs.engine.publishAdvisory(p, rs.account.core, events.AdvisoryPrefix+"STREAM.RESTORE_COMPLETE."+rs.config.Name, "advisory.v1.restore_complete", func(ev events.Advisory) any {
-		return &events.SnapshotAdvisory{Advisory: ev, Stream: rs.config.Name, Start: &rs.start, End: new(time.Now().UTC()), Bytes: rs.receiver.Bytes(), Client: events.DescribeClient(rs.client)}
-	})
+	rs.engine.publishAdvisory(p, rs.account.core, events.AdvisoryPrefix+"STREAM.RESTORE_COMPLETE."+rs.config.Name,
+		"advisory.v1.restore_complete", func(ev events.Advisory) any {
+			return &events.SnapshotAdvisory{
+				Advisory: ev, Stream: rs.config.Name, Start: &rs.start, End: new(time.Now().UTC()),
+				Bytes: rs.receiver.Bytes(), Client: events.DescribeClient(rs.client),
+			}
+		})
 	p.EndBatch()
 	rs.receiver.RejectRemainingChunks(body)
 }

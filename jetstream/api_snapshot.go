@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/backup"
@@ -52,9 +52,10 @@ func snapshotStream(r *request, resp *api.SnapshotResponse) *api.Error {
 		}
 		return api.ErrStreamSnapshot.With(failed)
 	}
-	r.engine.publishAdvisory(r.publisher, r.account.core, events.AdvisoryPrefix+"STREAM.SNAPSHOT_CREATE."+s.Name, "advisory.v1.snapshot_create", func(ev events.Advisory) any {
-		return &events.SnapshotAdvisory{Advisory: ev, Stream: s.Name, State: resp.State, Client: events.DescribeClient(r.clientInfo)}
-	})
+	r.engine.publishAdvisory(r.publisher, r.account.core, events.AdvisoryPrefix+"STREAM.SNAPSHOT_CREATE."+s.Name,
+		"advisory.v1.snapshot_create", func(ev events.Advisory) any {
+			return &events.SnapshotAdvisory{Advisory: ev, Stream: s.Name, State: resp.State, Client: events.DescribeClient(r.clientInfo)}
+		})
 	r.afterResponse = func() {
 		r.engine.broker.Go("jetstream snapshot", func() {
 			r.awaitResponseAtProxy()

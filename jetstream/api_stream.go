@@ -158,6 +158,9 @@ func (acc *account) checkCanAddStream(c *api.StreamConfig, pedantic bool) *api.E
 	if err := cmp.Or(acc.checkAccountLimits(c), acc.checkServerReservation(c, &api.StreamConfig{})); err != nil {
 		return err
 	}
+	if !acc.assignment(c.Name).IsLive() && acc.engine.broker.LacksMemoryFor("streams", true) {
+		return api.ErrInsufficientResources
+	}
 	return c.Prepare(acc.streamValidationEnv(c.Replicas), pedantic)
 }
 
@@ -293,24 +296,16 @@ func updateStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	if q.Name != r.tokens[2] {
 		return api.ErrStreamMismatch
 	}
-	if _, err := r.findStream(2); err != nil {
+	s, err := r.findStream(2)
+	if err != nil {
 		return err
 	}
-	// The update itself may close the stream, to move it from memory to disk (see catalog.Change.AssignServers). A
-	// request is normally retried if its target stream was closed. Clear r.target to prevent that retry. This is safe
-	// because nothing else can close the stream until the change ends.
-	r.target = nil
-	err := r.replaceStreamConfig(ch, &q.StreamConfig)
-	s := ch.Stream()
-	if err != nil || r.responded {
-		if err == errNotExecuted {
-			r.target = s // the proxy tries again
-		}
+	if err := r.replaceStreamConfig(ch, &q.StreamConfig); err != nil || r.responded {
 		return err
 	}
-	// Lowering a limit removes messages, so the client's later direct gets must see the effect of this update.
-	r.attachWritePosition(s)
+	// Describe waits for the removals that a lowered limit has begun. The client's later direct gets must see them too.
 	err = s.Describe(&resp.StreamInfo, nil, nil)
+	r.attachWritePosition(s)
 	r.publishStreamAdvisory(s.Name, "UPDATED", "modify")
 	s.DescribeSources(&resp.StreamInfo)
 	resp.Domain = r.engine.opts.Domain
@@ -408,7 +403,7 @@ func deleteStream(r *request, resp *api.SuccessResponse) *api.Error {
 	if err != nil {
 		return err
 	}
-	if err := acc.unassignStream(s, r.identify()); err != nil {
+	if err := r.unassignStream(s); err != nil {
 		return err
 	}
 	if err := ch.Delete(); err != nil {
@@ -447,6 +442,7 @@ func purgeStream(r *request, resp *api.PurgeResponse) *api.Error {
 	requester := r.describeRequester()
 	purge := func() (uint64, *api.Error) {
 		s.AttributeRemovals(requester, func() { result = start() })
+		r.releasePublishes() // the purge has its sequence
 		return result.NumPurged(), nil
 	}
 	if err := r.callAndRecord(s, api.ErrStreamPurgeFailed, purge); err != nil {

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/memlimit"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -42,6 +43,27 @@ func TestOpenBatchesAreBounded(t *testing.T) {
 	if n := b.engine.batches.Atomic.Load(); n != 0 {
 		t.Errorf("%d batches of no stream are open", n)
 	}
+}
+
+// The open batches of all streams share the memory budget, and give it back when they end.
+func TestOpenBatchesShareBudget(t *testing.T) {
+	b := startBench(t, vfs.NewMem(), nil)
+	memlimit.SizeBuffers(4 << 20)
+	defer memlimit.SizeBuffers(memlimit.None)
+	stage := func(stream string) error {
+		_, err := b.put(stream, string(make([]byte, 400_000)), "Nats-Batch-Id", "id", "Nats-Batch-Sequence", "1")
+		return err
+	}
+	for _, name := range []string{"A", "B", "C"} {
+		must(t, b.createStream(streamConfig{"name": name, "allow_atomic": true}))
+	}
+	must(t, stage("A"))
+	must(t, stage("B"))
+	if err := stage("C"); err == nil || err.Error() != "atomic publish too many inflight (10210)" {
+		t.Fatalf("a third batch: %v", err)
+	}
+	must(t, b.requestAPI("STREAM.DELETE.A", nil, nil))
+	must(t, stage("C"))
 }
 
 // A consumer's pending count excludes messages that were replaced within their own batch. [J-33]

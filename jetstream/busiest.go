@@ -4,7 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/midge-nats/midge/internal/investigate/diagnosis"
+	"github.com/midge-nats/midge/internal/trace/judge/diagnosis"
+	"github.com/midge-nats/midge/internal/trace/record/disclosure"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
@@ -107,7 +108,7 @@ func (b *streamBacklog) describe(maxConsumers int, addsCauses bool) *api.StreamD
 			i.Config = nil
 			d.Consumers = append(d.Consumers, i)
 			if addsCauses {
-				facts = append(facts, c.Facts(true))
+				facts = append(facts, c.Facts(disclosure.Operator()))
 			}
 		}
 	}) != nil {

@@ -29,7 +29,8 @@ func TestBusiestStreamsBeginWithStuckOnes(t *testing.T) {
 	}
 	must(t, b.createConsumer("B", map[string]any{"durable_name": "typo", "ack_policy": "explicit", "filter_subject": "B.nwe"}))
 	s := b.engine.Jsz(api.JszOptions{Busiest: 1, Causes: true}).Details[0].Streams[0]
-	if s.Name != "B" || s.Consumers[0].Name != "typo" || s.Causes["typo"] != api.CauseFilterMatchesNothing || s.Causes[s.Consumers[1].Name] != api.CauseHealthy {
+	if s.Name != "B" || s.Consumers[0].Name != "typo" || s.Causes["typo"] != api.CauseFilterMatchesNothing ||
+		s.Causes[s.Consumers[1].Name] != api.CauseHealthy {
 		t.Errorf("stream %s begins with consumer %s, and has the causes %v", s.Name, s.Consumers[0].Name, s.Causes)
 	}
 }

@@ -16,7 +16,8 @@ func TestBusiestStreams(t *testing.T) {
 		name := fmt.Sprintf("S%02d", i)
 		must(t, b.createStream(streamConfig{"name": name, "subjects": []string{name + ".*"}, "storage": "memory"}))
 		for j := range consumers {
-			must(t, b.createConsumer(name, map[string]any{"durable_name": fmt.Sprintf("C%d", j), "ack_policy": "explicit", "filter_subject": fmt.Sprintf("%s.%d", name, j)}))
+			must(t, b.createConsumer(name,
+				map[string]any{"durable_name": fmt.Sprintf("C%d", j), "ack_policy": "explicit", "filter_subject": fmt.Sprintf("%s.%d", name, j)}))
 		}
 	}
 	put := func(subject string, n int) {
@@ -40,7 +41,8 @@ func TestBusiestStreams(t *testing.T) {
 		waiting        uint64
 	}{{"S13", "C2", 9}, {"S07", "C4", 4}} {
 		s := p.Details[0].Streams[i]
-		if s.Name != want.name || s.Waiting == nil || *s.Waiting != want.waiting || len(s.Consumers) != maxBusiestConsumers || s.Consumers[0].Name != want.consumer || s.State.Consumers != consumers {
+		if s.Name != want.name || s.Waiting == nil || *s.Waiting != want.waiting || len(s.Consumers) != maxBusiestConsumers ||
+			s.Consumers[0].Name != want.consumer || s.State.Consumers != consumers {
 			t.Errorf("stream %d is %+v, want %+v", i, s, want)
 		}
 	}

@@ -136,11 +136,11 @@ func (e *Engine) handleStreamOpened(s *stream.Stream) {
 	e.standby.policy.onStreamOpened()
 	// The stream's bytes count against the default limit from now on, so they must also count for it.
 	e.updateDefaultMaxStore()
-	if f := s.FileStore(); f != nil {
+	if f := s.FileStore(); f != nil && isOnDisk(s.Config()) {
 		e.reserve.protectScratchBytes(f.ScratchBytes())
 	}
 	if kind := s.Config().Storage; e.refusesStorage(kind) {
-		e.log.Warnf("JetStream stream '%s > %s' keeps working although %s is 0, but cannot be created again: raise that size, or delete the stream",
+		e.log.Warnf("JetStream stream '%s > %s' keeps working although %s is 0, but cannot be created again: raise that size",
 			s.Env.Account.Name(), s.Name, meta.SizeOption(kind))
 	}
 }

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/internal/catalog"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/replica"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
 // This file connects the engine and its accounts to the catalogs, which own the streams.
@@ -22,6 +22,7 @@ func (e *Engine) newCatalogServer() *catalog.Server {
 		InUse: func() []*catalog.Catalog { return catalogsOf(e.accountsInUse()) },
 		Find:  e.findCatalog, LoadAccount: o.LoadAccount, WhileDisabled: e.runWhileDisabled, IsRunning: e.isStarted,
 		CheckSpace: e.checkSpaceForStream, HasSpace: e.reserve.claimSpaceForMessages, OnOpened: e.handleStreamOpened,
+		CheckCopy: e.migration.CheckCopy,
 	})
 }
 

@@ -157,7 +157,8 @@ func TestMomentsFollowClockStep(t *testing.T) {
 func TestExpiryAfterClockSetBack(t *testing.T) {
 	for _, storage := range []string{"file", "memory"} {
 		runOnClockBench(t, storage, func(b *clockBench) {
-			must(b.t, b.createStream(streamConfig{"name": "S", "subjects": []string{"s.*"}, "storage": storage, "max_age": 2 * time.Minute, "allow_msg_ttl": true}))
+			must(b.t,
+				b.createStream(streamConfig{"name": "S", "subjects": []string{"s.*"}, "storage": storage, "max_age": 2 * time.Minute, "allow_msg_ttl": true}))
 			b.publish("s.never", "Nats-TTL", "never")
 			b.publish("s.old")
 			b.publish("s.lock", "Nats-TTL", "1m")
@@ -200,7 +201,8 @@ func TestRestartAfterClockWasAhead(t *testing.T) {
 		runOnClockBench(t, fmt.Sprint("killed ", isKilled), func(b *clockBench) {
 			b.setClock(48 * time.Hour)
 			must(b.t, b.createStream(streamConfig{
-				"name": "S", "subjects": []string{"s.*"}, "max_age": 10 * time.Minute, "duplicate_window": time.Minute, "allow_msg_ttl": true, "allow_msg_schedules": true,
+				"name": "S", "subjects": []string{"s.*"}, "max_age": 10 * time.Minute, "duplicate_window": time.Minute,
+				"allow_msg_ttl": true, "allow_msg_schedules": true,
 			}))
 			must(b.t, b.createConsumer("S", map[string]any{"durable_name": "C", "ack_policy": "explicit", "ack_wait": time.Minute, "filter_subject": "s.job"}))
 			b.publish("s.job", "Nats-Msg-Id", "id")
@@ -352,7 +354,8 @@ func TestStuckConsumerIsReportedAfterStepBack(t *testing.T) {
 				if waited < 5*time.Minute {
 					want = api.CauseHealthy
 				}
-				if c, _ := b.explain(); c.Cause != want {
+				// For a minute after a restart or a step of the clock, a refusal of its pulls would not be known.
+				if c, _ := b.explain(); c.Cause != want && (waited > 0 || c.Cause != api.CauseUnknown) {
 					b.t.Fatalf("after %v: %s, want %s: %s", waited, c.Cause, want, c.Text)
 				}
 				b.wait(time.Minute)

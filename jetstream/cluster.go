@@ -6,9 +6,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/base/mono"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/catalog"
 	"github.com/midge-nats/midge/jetstream/internal/cluster"
@@ -90,13 +91,14 @@ func (e *Engine) startCluster() error {
 		ServeInline: map[string]func() any{cluster.AppliedMethod: func() any { return ce.node.MetaAppliedIndex() }},
 	})
 	ce.regrouper = ce.newClusterMigrator()
-	dir, err := e.prepareClusterDir()
+	dir, err := layout.FindPart(e.opts.FS, e.opts.Dir, layout.ClusterPart)
 	if err != nil {
 		return err
 	}
 	ce.node, err = cluster.Open(cluster.Options{
 		Broker: e.broker,
-		Server: e.opts.ServerName, System: e.system.Name(), ClusterSize: e.opts.ClusterSize, CountServers: e.opts.CountServers, Log: e.log, Place: ce.localPlacementInfo,
+		Server: e.opts.ServerName, System: e.system.Name(), ClusterSize: e.opts.ClusterSize, CountServers: e.opts.CountServers,
+		Log: e.log, Place: ce.localPlacementInfo,
 		Store: file.Options{
 			FS: e.opts.FS, Dir: dir, Cipher: e.opts.Cipher, Key: e.opts.Key, PreviousKey: e.opts.PreviousKey,
 			DiskFull: e.reserve.isFull, Go: e.broker.Go, MaxRollWait: file.DefaultMaxRollWait,
@@ -117,7 +119,7 @@ func (e *Engine) startCluster() error {
 				ce.placer.ForgetPlacement(k)
 			}
 			if rec.IsAccountPurge() {
-				e.broker.EndHistory(k.Account, rec.Deleted)
+				e.broker.PurgeHistories(k.Account, rec.Deleted)
 			}
 			e.catalogs.AssignmentChanged(k)
 		},
@@ -125,7 +127,10 @@ func (e *Engine) startCluster() error {
 	if err != nil {
 		return err
 	}
-	ce.registrar = &cluster.Registrar{Server: e.opts.ServerName, Node: ce.node, Streams: &ce.assignments, RPC: ce.rpc, Placer: &ce.placer, Log: e.log, BlockedByMigration: ce.regrouper.BlocksStreamCreation, CheckLimits: e.checkAccountLimitsOnMetaLeader}
+	ce.registrar = &cluster.Registrar{
+		Server: e.opts.ServerName, Node: ce.node, Streams: &ce.assignments, RPC: ce.rpc, Placer: &ce.placer,
+		Log: e.log, BlockedByMigration: ce.regrouper.BlocksStreamCreation, CheckLimits: e.checkAccountLimitsOnMetaLeader,
+	}
 	ce.placer.LoadPlacementInfo(ce.node)
 	ce.attachCatalogs()
 	e.cluster.Store(ce)
@@ -160,7 +165,9 @@ func (e *Engine) leaveCluster() {
 func (ce *clusterEngine) localPlacementInfo() cluster.PlacementInfo {
 	e := ce.engine
 	st, c := e.stats(), e.capacity.Load()
-	p := cluster.PlacementInfo{Cluster: e.opts.ClusterName, Tags: c.Tags, UniqueTagPrefix: e.opts.UniqueTag, Draining: ce.draining.Load(), DiskFull: e.reserve.isFull()}
+	p := cluster.PlacementInfo{
+		Cluster: e.opts.ClusterName, Tags: c.Tags, UniqueTagPrefix: e.opts.UniqueTag, Draining: ce.draining.Load(), DiskFull: e.reserve.isFull(),
+	}
 	p.MaxMemory, p.MaxDisk = c.MaxMemory, c.MaxStore
 	if c.MaxStore == 0 {
 		p.DefaultMaxDisk = e.storageLimit(api.FileStorage)
@@ -225,11 +232,10 @@ func decodeAndHandle[Q, A any](c *rpc.Request, handle func(q *Q) (A, *api.Error)
 	return handle(q)
 }
 
-// unassignStream records in the meta group that a stream is deleted. The request argument is the result of
-// request.identify. On a standalone server unassignStream does nothing.
-func (acc *account) unassignStream(s *stream.Stream, request string) *api.Error {
-	if ce := acc.engine.cluster.Load(); ce != nil {
-		return ce.registrar.Unassign(acc.name, s.Name, s.ID, request)
+// unassignStream records in the meta group that a stream is deleted. On a standalone server it does nothing.
+func (r *request) unassignStream(s *stream.Stream) *api.Error {
+	if ce := r.engine.cluster.Load(); ce != nil {
+		return ce.registrar.UnassignBefore(r.account.name, s.Name, s.ID, r.identify(), r.deadline())
 	}
 	return nil
 }
@@ -283,8 +289,10 @@ func (ce *clusterEngine) maintain() {
 		}
 		if ce.draining.Load() {
 			// Repeat the transfer: a server in lame duck mode may have won another election in the meantime.
-			ce.beginStreamTransfers()
+			ce.beginStreamTransfers(isAnyServer)
 			ce.stepDownIfMetaLeader()
+		} else {
+			ce.yieldToBetterConnected()
 		}
 		current := ce.isMetaCurrent()
 		if current && !wasCurrent {

@@ -142,7 +142,7 @@ func (r *request) deleteUnreachableStream(name string) (bool, *api.Error) {
 	if err := r.checkIsIntended(a.ID); err != nil {
 		return true, err
 	}
-	err := ce.registrar.Unassign(r.account.name, name, a.ID, r.identify())
+	err := ce.registrar.UnassignBefore(r.account.name, name, a.ID, r.identify(), r.deadline())
 	if err == nil {
 		r.attachDeletionPosition(name, a.Created)
 	}
@@ -161,6 +161,7 @@ func (r *request) identify() string {
 func (ce *clusterEngine) localAccountUsage(account string) (u rpc.Usage) {
 	if acc := ce.engine.account(account); acc != nil {
 		u.Usage = acc.localUsage(0)
+		u.API = api.Stats{Total: acc.apiTotal.Load(), Errors: acc.apiErrors.Load()}
 		for tier := 1; tier <= api.MaxReplicas && acc.accountingRules().Tiers; tier++ {
 			u.Tiers = append(u.Tiers, acc.localUsage(tier))
 		}
@@ -168,12 +169,12 @@ func (ce *clusterEngine) localAccountUsage(account string) (u rpc.Usage) {
 	return u
 }
 
-// fetchRemoteUsage requests the account's usage from the other servers, and returns the sums by tier.
-func (acc *account) fetchRemoteUsage() (sums rpc.UsageByTier) {
+// fetchRemoteUsage requests the account's usage from the other servers, and returns the sums.
+func (acc *account) fetchRemoteUsage() (sums rpc.UsageByTier, stats api.Stats) {
 	if ce := acc.engine.cluster.Load(); ce != nil {
 		return ce.rpc.RequestUsage(ce.node.State().OtherServers(ce.engine.opts.ServerName), acc.name)
 	}
-	return sums
+	return sums, stats
 }
 
 // remoteStoredBytes returns the account's bytes in a tier as the other servers last reported them.

@@ -42,7 +42,8 @@ func (ce *clusterEngine) isMetaCurrent() bool { return ce.node.State().IsCurrent
 func (ce *clusterEngine) newClusterMigrator() *migrate.ClusterMigrator {
 	e := ce.engine
 	return migrate.NewClusterMigrator(migrate.ClusterMigratorOptions{
-		Server: e.opts.ServerName, FS: e.opts.FS, Dir: e.opts.Dir, Log: e.log, State: func() *cluster.State { return ce.node.State() }, Streams: &ce.assignments, RPC: ce.rpc,
+		Server: e.opts.ServerName, FS: e.opts.FS, Dir: e.opts.Dir, Log: e.log, State: func() *cluster.State { return ce.node.State() },
+		Streams: &ce.assignments, RPC: ce.rpc,
 		Bootstrap: e.catalogs.StartMigratedStream, Consumers: e.migration.ReadNATSConsumers, Ready: func() bool { return !e.catalogs.IsPostponing() },
 		Reconcile: func(k meta.Key) { e.catalogs.Reconcile(k.Account, []string{k.Stream}) },
 		HasReplicaUpTo: func(k meta.Key, last uint64) bool {

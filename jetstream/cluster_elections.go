@@ -5,7 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/flows"
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/cluster"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
@@ -13,7 +15,6 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/raft"
 	"github.com/midge-nats/midge/jetstream/internal/replica"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
 // stepDown handles STREAM.LEADER.STEPDOWN and CONSUMER.LEADER.STEPDOWN. A stream and its consumers always have the
@@ -113,6 +114,7 @@ func (ce *clusterEngine) transferLeadership(rep *replica.Replica, q *api.StepDow
 func (acc *account) publishStreamElected(s *stream.Stream, rep *replica.Replica) {
 	ev := events.ElectionAdvisory{Stream: s.Name, Leader: acc.engine.opts.ServerName, Replicas: acc.describeReplicas(rep, true)}
 	acc.publishElectionAdvisory("LEADER_ELECTED", &ev)
+	s.Env.Account.Broker().FlowCollector().Mark(flows.Mark{Kind: flows.MarkLeader, Account: acc.name, Name: s.Name})
 	for _, c := range s.VisibleConsumers() {
 		acc.publishConsumerElected(s, c)
 	}
@@ -180,7 +182,7 @@ func (acc *account) warnQuorumLost(rep *replica.Replica) {
 	slices.Sort(missing)
 	missing = slices.Compact(missing)
 
-	_, hasMetaLeader := ce.registrar.Leader() // updating or deleting the stream needs a meta leader
+	_, hasMetaLeader := ce.registrar.Leader() // updating the stream needs a meta leader
 	assigned := slices.Contains(a.Members, acc.engine.opts.ServerName)
 	cause := fmt.Sprintf("these of its servers are offline or have lost their disks: %q", missing)
 	ways := "bring its servers back with their disks, or "
@@ -201,9 +203,6 @@ func (acc *account) warnQuorumLost(rep *replica.Replica) {
 		ways += "continue with one replica, which loses nothing (nats stream edit " + name + " --replicas 1)"
 	default:
 		ways += "continue without them (midge js rescue " + name + " --account " + acc.name + ")"
-	}
-	if hasMetaLeader && len(missing) > 0 { // otherwise an election may be all that the stream needs
-		ways += ", or delete the stream"
 	}
 	acc.engine.log.Warnf("JetStream stream '%s > %s' has no leader, and %s: %s", acc.name, name, cause, ways)
 }

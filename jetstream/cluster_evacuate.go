@@ -10,8 +10,9 @@ import (
 // errConsumerStays is the error for a consumer that cannot leave a server without its stream.
 var errConsumerStays = withDetail(api.ErrPeerRemap, "a consumer is on the servers of its stream, so evacuate the stream")
 
-// evacuateConsumer handles CONSUMER.PEER.EVACUATE. A consumer with one replica is where its stream's leader is, so that
-// leader steps down. No other consumer can move on its own. [JC-35] [JC-50]
+// evacuateConsumer handles CONSUMER.PEER.EVACUATE and CONSUMER.PEER.REMOVE. A consumer with one replica is where its
+// stream's leader is, so that leader steps down. No other consumer can move on its own.
+// [JC-35] [JC-50]
 func evacuateConsumer(r *request, resp *api.SuccessResponse) *api.Error {
 	if !r.engine.clustered() {
 		return api.ErrClusterRequired

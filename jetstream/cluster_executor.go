@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/cluster"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
@@ -140,6 +140,8 @@ func (r *request) rankAsReplica(ce *clusterEngine, v *proxy.View) proxy.Rank {
 		return rankIf(isMember && waited >= cluster.ElectionTimeout+standInDelay, proxy.StandIn)
 	}
 	switch l := rep.Leadership(); {
+	case l.Leads && rep.IsCutOff():
+		return proxy.Unfit // it may have been replaced
 	case l.Leads:
 		return proxy.Responsible + proxy.Rank(l.LastTerm.Number)
 	case !isMember, l.Leader != "", waited < standInDelay, time.Since(l.Since) < cluster.ElectionTimeout:
@@ -194,7 +196,7 @@ func (r *request) isAboutUnassignedLocalStream(v *proxy.View) bool {
 func (r *request) admitAttempt(ce *clusterEngine, resp response) *api.Error {
 	x := &r.execution
 	x.admittedAt = time.Now()
-	if ce.executor.IsDue(x.attempt) {
+	if ce.executor.IsDue(x.attempt) && !ce.node.HasPassed(r.deadline()) {
 		x.rank = r.rankAsExecutor(ce)
 	}
 	if x.rank == proxy.Unfit {
@@ -207,6 +209,15 @@ func (r *request) admitAttempt(ce *clusterEngine, resp response) *api.Error {
 		return err
 	}
 	return r.fenceEarlierAttempts(ce, resp)
+}
+
+// deadline returns the time after which the request must not take effect, or 0 if there is none. A client that has
+// given up on a removal goes on, and relies on what it stores afterwards. [JC-24]
+func (r *request) deadline() cluster.Deadline {
+	if a := r.execution.attempt; a != nil && r.endpoint.expires {
+		return cluster.Deadline(a.Deadline)
+	}
+	return 0
 }
 
 // checkStreamAvailable notes which stream the handler may use. It returns an error if that stream cannot serve the
@@ -270,6 +281,8 @@ func (r *request) checkStandIn(ce *clusterEngine, k meta.Key, v *proxy.View) *ap
 		return api.ErrStreamOffline
 	case c.servedByFollower && rep.IsNotYetVoter():
 		return api.ErrStreamOffline // this replica has not caught up, so its info would show an empty stream
+	case c.servedByFollower && !ce.rulesOutLeader(rep):
+		return api.ErrClusterNotAvail
 	case c.servedByFollower, c.mayScaleDown && r.isScaleDownToSurvivingReplica(rep, a):
 		return nil
 	}

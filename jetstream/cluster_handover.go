@@ -2,9 +2,11 @@ package jetstream
 
 import (
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/raft"
 )
 
 // A server that is about to stop hands what it leads to other servers. [JC-92] [JC-93] [JC-127]
@@ -62,7 +64,7 @@ func (ce *clusterEngine) handOver(deadline time.Time) {
 	}
 	stepsDown := ce.stepDownIfMetaLeader()
 	for range handOverRounds {
-		hasBegun := ce.beginStreamTransfers()
+		hasBegun := ce.beginStreamTransfers(isAnyServer)
 		isBusy := ce.replicas.IsTransferring()
 		if !ce.awaitTransfers(deadline) {
 			ce.node.DisableLeadershipTransfer() // so that Stop does not wait again
@@ -94,15 +96,35 @@ func (ce *clusterEngine) stepDownIfMetaLeader() bool {
 	return ce.node.State().Leads && ce.node.StepDown(new(api.StepDownRequest)) == nil
 }
 
-// beginStreamTransfers begins to transfer each stream that this server leads and that another server can lead. It
-// reports whether there is such a stream.
-func (ce *clusterEngine) beginStreamTransfers() (hasBegun bool) {
+// yieldToBetterConnected begins to transfer what this server leads to servers that more servers reach. [JC-163]
+func (ce *clusterEngine) yieldToBetterConnected() {
+	st := ce.node.State()
+	if len(st.BetterConnected) == 0 {
+		return
+	}
+	if ce.beginStreamTransfers(func(server string) bool { return slices.Contains(st.BetterConnected, server) }) {
+		ce.engine.log.Warnf("JetStream cluster: a link of this server has failed, so its streams get their leaders on %q", st.BetterConnected)
+	}
+	for _, server := range st.BetterConnected {
+		q := new(api.StepDownRequest)
+		q.Placement.Preferred = server
+		if !st.Leads || ce.node.StepDown(q) == nil {
+			return
+		}
+	}
+}
+
+func isAnyServer(string) bool { return true }
+
+// beginStreamTransfers begins to transfer each stream that this server leads and that another server can lead, for
+// which mayLead returns true. It reports whether there is such a stream.
+func (ce *clusterEngine) beginStreamTransfers(mayLead func(server string) bool) (hasBegun bool) {
 	for _, rep := range ce.replicas.All() {
 		if !rep.Leadership().Leads {
 			continue
 		}
 		// The order decides between equal replicas, and no server should get all streams.
-		list := rep.ListReplicas()
+		list := slices.DeleteFunc(rep.ListReplicas(), func(p raft.Progress) bool { return !mayLead(p.Server) })
 		rand.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
 		if server := ce.node.State().ChooseNextLeader(list, new(api.StepDownRequest)); server != "" {
 			rep.PrepareTransferTo(server)

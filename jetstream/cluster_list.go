@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/rpc"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
@@ -100,8 +101,11 @@ func (ce *clusterEngine) collectStreamListEntries(acc *account, names []string) 
 		names: names, retryUntil: time.Now().Add(listRetryTimeout),
 		entries: make(map[string]*api.StreamInfo, len(names)), silent: slices.Clone(servers),
 		mayGetLeader: func(name string) bool {
-			a := ce.assignments.GetLive(acc.name, name)
-			return a.IsReplicated() && !a.Forming && slices.ContainsFunc(a.Members, ce.node.State().IsPresent)
+			a, st := ce.assignments.GetLive(acc.name, name), ce.node.State()
+			if a != nil && !a.IsReplicated() { // a new stream is assigned before its server serves it
+				return st.MissingReplicaReason(a.Members[0], meta.Key{Account: acc.name, Stream: name}) == ""
+			}
+			return a != nil && !a.Forming && slices.ContainsFunc(a.Members, st.IsPresent)
 		},
 	}
 	ce.rpc.CallAll(servers, func(server string) (err error) {

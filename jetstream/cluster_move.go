@@ -208,7 +208,6 @@ func cancelMove(r *request, resp *api.StreamCreateResponse) *api.Error {
 	if err := ch.AssignServers(a, &c, a.PlacementBeforeMove.Members, nil); err != nil {
 		return err
 	}
-	s = ch.Stream()
 	if failed := s.Call(func() { err = s.Reconfigure(&c) }); failed != nil {
 		return api.ErrStreamUpdate.With(failed)
 	}

@@ -116,3 +116,25 @@ func TestReconcilerNoticesANewerAssignment(t *testing.T) {
 		}
 	})
 }
+
+// A stream is assigned before its server serves it. A list in between waits for it.
+func TestStreamListAwaitsANewStream(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := startMetaLeader(t, vfs.NewMem())
+		acc := b.engine.account(keyOfS.Account)
+		ch := acc.catalog.Begin("S")
+		rec := &meta.Record{ID: "1", Members: []string{"N1"}, Created: time.Now()}
+		config := &api.StreamConfig{Name: "S", Storage: api.MemoryStorage}
+		if err := acc.checkCanAddStream(config, false); err != nil {
+			t.Error(err)
+		}
+		if err := b.engine.cluster.Load().registrar.Assign(keyOfS.Account, rec, config, false); err != nil {
+			t.Error(err)
+		}
+		synctest.Wait()
+		time.AfterFunc(100*time.Millisecond, ch.End) // the reconciler then opens the stream
+		if list, missing := acc.streamListEntries([]string{"S"}); len(list) != 1 || len(missing) != 0 {
+			t.Errorf("the list has %d entries, and misses %q", len(list), missing)
+		}
+	})
+}

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/mono"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/cluster"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
@@ -29,7 +29,8 @@ func (ce *clusterEngine) initProxy() {
 	ce.executor = &proxy.Executor{Server: e.opts.ServerName, Run: run, Send: ce.sendResult}
 	ce.proxy = proxy.New(proxy.Options{
 		Server: e.opts.ServerName, Run: run, Limit: e.opts.MaxRequests, Send: ce.sendAttempt, Servers: ce.listKnownServers,
-		IsPresent: func(server string) bool { return server == e.opts.ServerName || ce.node.State().IsPresent(server) },
+		IsPresent:   func(server string) bool { return server == e.opts.ServerName || ce.node.State().IsPresent(server) },
+		DeadlineFor: func(server string, timeout time.Duration) int64 { return int64(ce.node.DeadlineFor(server, timeout)) },
 	})
 	ce.newRequest = e.newRequest
 }

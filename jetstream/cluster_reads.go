@@ -6,18 +6,18 @@ import (
 	"sync"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/rpc"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// A direct get carries the position of the last write made on its connection (core/position.go). A replica that has
-// not reached that position holds the get, and asks the other servers which of them has reached it. The replica then
-// serves the get itself if it has caught up meanwhile, and forwards the get otherwise. Asking first costs a round
-// trip, but it ensures that no get is forwarded to a server that is down, and that no get receives two responses.
-// [JC-83]
+// A direct get carries the position of the last write made on its connection (internal/core/position.go). A replica
+// that has not reached that position holds the get, and asks the other servers which of them has reached it. The
+// replica then serves the get itself if it has caught up meanwhile, and forwards the get otherwise. Asking first costs
+// a round trip, but it ensures that no get is forwarded to a server that is down, and that no get receives two
+// responses. [JC-83]
 
 const (
 	positionReachedMethod = "reached" // asks whether a server has reached a position; the body is a replicaPositionRequest
@@ -298,12 +298,16 @@ func (ce *clusterEngine) reportReplicaPosition(q *replicaPositionRequest) (*repl
 	if s == nil {
 		return nil, api.ErrStreamNotFound
 	}
+	rep := ce.replicas.FindByStream(s)
+	if rep.IsCutOff() {
+		return nil, api.ErrClusterNotAvail
+	}
 	at := s.Position()
 	if at.Created != q.MinPosition.Created {
 		return nil, api.ErrStreamNotFound
 	}
 	if at.Before(q.MinPosition) {
-		if rep := ce.replicas.FindByStream(s); (rep != nil && !rep.Leadership().Leads) || s.RunLinearizableRead(func() {}) != nil {
+		if (rep != nil && !rep.Leadership().Leads) || s.RunLinearizableRead(func() {}) != nil {
 			return nil, api.ErrClusterNotAvail
 		}
 		at = s.Position()

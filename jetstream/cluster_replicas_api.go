@@ -14,11 +14,17 @@ import (
 func (ce *clusterEngine) isResponderFor(acc *account, s *stream.Stream) bool {
 	rep := ce.replicas.FindByStream(s)
 	if rep == nil || rep.Leadership().Leads {
-		return true
+		return !rep.IsCutOff()
 	}
 	a := ce.assignments.GetLive(acc.name, s.Name)
 	return rep.Leadership().Leader == "" && a != nil &&
-		ce.node.State().RespondsForLeaderlessStream(ce.engine.opts.ServerName, a.Members) && !rep.IsNotYetVoter()
+		ce.node.State().RespondsForLeaderlessStream(ce.engine.opts.ServerName, a.Members) && !rep.IsNotYetVoter() && ce.rulesOutLeader(rep)
+}
+
+// rulesOutLeader reports whether a replica without a leader may describe its stream, because no other server can be
+// leading it. Without a meta leader, it may be this server that is cut off. [JC-46]
+func (ce *clusterEngine) rulesOutLeader(rep *replica.Replica) bool {
+	return !ce.lacksMetaLeader() && rep.LacksMajority()
 }
 
 // clusterInfo describes the leader and the replicas of a stream. On a standalone server the result has no cluster
@@ -46,6 +52,9 @@ func (acc *account) clusterInfo(s *stream.Stream) *api.ClusterInfo {
 		c.Since = new(wall.Correct(who.Since).UTC())
 	}
 	c.Replicas = ce.node.State().AppendLostReplicas(acc.describeReplicas(rep, who.Leader == ""), a)
+	if who.Leader == "" {
+		c.Replicas[0].Current = false // the local replica cannot know
+	}
 	isElected := who.Leads || rep.IsServingDeferred()
 	if !isElected || a == nil || !acc.isMoving(s, a) {
 		return c

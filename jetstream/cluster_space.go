@@ -45,7 +45,7 @@ func (acc *account) replicasLackSpace(c *api.StreamConfig) bool {
 // entries would block a purge.
 func (ce *clusterEngine) handleFullReplicaDisks(rep *replica.Replica) {
 	st := ce.node.State()
-	if !st.HasFullDisk() {
+	if !st.HasFullDisk() || rep.IsVolatile() {
 		return
 	}
 	switch {

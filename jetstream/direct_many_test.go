@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -50,7 +50,8 @@ func TestReadOfManyKeysIsOneView(t *testing.T) {
 				if i == keys {
 					header, reply = append(header, "Nats-Batch-Commit", "1"), "acks"
 				}
-				writer.PublishWithIntent(core.IntentServer, b.account, fmt.Append(nil, "k.", i), []byte(reply), []byte(headerBlock(header...)), fmt.Append(nil, round))
+				writer.PublishWithIntent(core.IntentServer, b.account, fmt.Append(nil, "k.", i), []byte(reply),
+					[]byte(headerBlock(header...)), fmt.Append(nil, round))
 			}
 			writer.EndBatch()
 			_, err := acks.next()

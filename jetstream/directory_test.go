@@ -165,7 +165,8 @@ func TestCopiedDirectories(t *testing.T) {
 		}
 	}
 	b = startBench(t, disk, nil)
-	if problems := b.engine.Health("", "", ""); len(problems) != 1 || !problems[0].Notice || !strings.Contains(problems[0].Text, `S.backup is a copy of stream "S"`) {
+	if problems := b.engine.Health("", "", ""); len(problems) != 1 || !problems[0].Notice ||
+		!strings.Contains(problems[0].Text, `S.backup is a copy of stream "S"`) {
 		t.Errorf("with a copy health says %+v", problems)
 	}
 	must(t, b.requestAPI("STREAM.DELETE.S", nil, nil))

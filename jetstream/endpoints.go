@@ -25,6 +25,8 @@ type endpoint struct {
 	isInfo          bool // counts against Options.MaxInfoRequests [jetstream-api.md 2]
 	batches         bool // the handler sets request.call, unless it fails; see requestBatch
 	changesSubjects bool // the response waits until the other servers know the account's subscriptions
+	holdsPublishes  bool // the client's later publishes wait for the request; see request_order.go
+	expires         bool // the request is not executed once its client has given up; see request.deadline
 
 	servedByFollower bool       // a replica responds while the stream has no leader
 	mayScaleDown     bool       // the request can leave the survivor of two replicas to lead alone
@@ -113,7 +115,7 @@ var endpoints = []endpoint{
 	newConsumerCreateEndpoint("CONSUMER.DURABLE.CREATE.*.*", 3),
 	{
 		pattern: "CONSUMER.DELETE.*.*", typ: "consumer_delete", handler: handle(deleteConsumer), streamToken: 2,
-		effect: changesInTurn, repeat: repeatSuccess, batches: true, changesSubjects: true,
+		effect: changesInTurn, repeat: repeatSuccess, batches: true, changesSubjects: true, expires: true,
 	},
 	{
 		pattern: "CONSUMER.PAUSE.*.*", typ: "consumer_pause", handler: handle(pauseConsumer), streamToken: 2,
@@ -132,18 +134,28 @@ var endpoints = []endpoint{
 		effect: changesInTurn, repeat: repeatSuccess,
 	},
 	{
+		pattern: "CONSUMER.PEER.REMOVE.*.*", typ: "consumer_remove_peer", handler: handle(evacuateConsumer), streamToken: 3,
+		effect: changesInTurn, repeat: repeatSuccess,
+	},
+	{
 		pattern: "CONSUMER.PEER.EVACUATE.*.*", typ: "consumer_evacuate_peer", handler: handle(evacuateConsumer), streamToken: 3,
 		effect: changesInTurn, repeat: repeatSuccess,
 	},
 
 	{pattern: "STREAM.CREATE.*", typ: "stream_create", handler: handle(createStream), streamToken: 2, effect: createsStream, changesSubjects: true},
 	{pattern: "STREAM.RESTORE.*", typ: "stream_restore", handler: handle(restoreStream), streamToken: 2, effect: createsStream, changesSubjects: true},
-	{pattern: "STREAM.DELETE.*", typ: "stream_delete", handler: handle(deleteStream), streamToken: 2, effect: deletesStream, changesSubjects: true},
+	{
+		pattern: "STREAM.DELETE.*", typ: "stream_delete", handler: handle(deleteStream), streamToken: 2,
+		effect: deletesStream, changesSubjects: true, holdsPublishes: true, expires: true,
+	},
 	{
 		pattern: "STREAM.UPDATE.*", typ: "stream_update", handler: handle(updateStream), streamToken: 2,
 		effect: changesInSteps, repeat: repeatStreamInfo, changesSubjects: true, mayScaleDown: true,
 	},
-	{pattern: "STREAM.PURGE.*", typ: "stream_purge", handler: handle(purgeStream), streamToken: 2, effect: changesInTurn, repeat: repeatPurge},
+	{
+		pattern: "STREAM.PURGE.*", typ: "stream_purge", handler: handle(purgeStream), streamToken: 2,
+		effect: changesInTurn, repeat: repeatPurge, holdsPublishes: true, expires: true,
+	},
 	{
 		pattern: "STREAM.MSG.DELETE.*", typ: "stream_msg_delete", handler: handle(deleteMsg), streamToken: 3,
 		effect: changesInTurn, repeat: repeatSuccess,

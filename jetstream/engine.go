@@ -10,8 +10,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/store/layout"
+	"github.com/midge-nats/midge/internal/store/redo"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/backup"
 	"github.com/midge-nats/midge/jetstream/internal/catalog"
@@ -20,8 +22,6 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/migrate"
 	"github.com/midge-nats/midge/jetstream/internal/rpc"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
-	"github.com/midge-nats/midge/jetstream/store/layout"
-	"github.com/midge-nats/midge/jetstream/store/redo"
 )
 
 // Engine is one server's JetStream.
@@ -60,7 +60,7 @@ type Engine struct {
 	// numContinuedSearches counts the running steps of searches that are not their first.
 	numContinuedSearches atomic.Int32
 
-	files    layout.SyncTrackingFS // the file system; opts.FS points to this field
+	files    layout.SyncTrackingFS // the file system; opts.FS wraps this field
 	reserve  *diskReserve          // disk space that is set aside for when the disk is full
 	redo     *redo.Log             // lets streams share syncs
 	catalogs *catalog.Server       // what the catalogs of all accounts share
@@ -106,17 +106,19 @@ const maxQueuedDirectGets = 10_000
 func New(b *core.Broker, system *core.Account, opts Options) *Engine {
 	opts.setDefaults()
 	e := &Engine{
-		broker: b, system: system, opts: opts, log: b.Log(), requests: rpc.NewQueue[*request](opts.MaxRequests),
-		reads:    rpc.NewQueue[*stream.DirectGet](maxQueuedDirectGets),
+		broker: b, system: system, opts: opts, log: b.Log(), requests: rpc.NewQueue(opts.MaxRequests, (*request).size),
+		reads:    rpc.NewQueue(maxQueuedDirectGets, directGetSize),
 		accounts: make(map[string]*account), inUse: make(map[string]*account), stop: make(chan struct{}), startedAt: time.Now().UTC(),
 		migration: migrate.NewStartupMigrator(b, migrate.Options{
-			FS: opts.FS, Dir: opts.Dir, Originals: opts.MigrationSource, Free: opts.FreeBytes, Cipher: opts.Cipher, Key: opts.Key, PreviousKey: opts.PreviousKey,
+			FS: opts.FS, Dir: opts.Dir, Originals: opts.MigrationSource, Free: opts.FreeBytes, Cipher: opts.Cipher,
+			Key: opts.Key, PreviousKey: opts.PreviousKey,
 		}),
 	}
 	e.stateDir = e.findStateDir()
 	e.SetCapacity(opts.Capacity)
 	e.reserve = e.newDiskReserve()
-	e.opts.FS, e.files.FS = &e.files, e.reserve.wrapFS()
+	e.files.FS = e.reserve.wrapFS()
+	e.opts.FS = layout.KeyedFS{FS: &e.files, Cipher: opts.Cipher, Key: opts.Key, PreviousKey: opts.PreviousKey}
 	e.redo = redo.New(e.opts.FS, opts.Dir, e.stateDir, e.logRedoProblem)
 	e.standby = e.newStandby()
 	e.catalogs = e.newCatalogServer()
@@ -402,6 +404,7 @@ func (e *Engine) maintainStreams(tick int) {
 		scratchBytes = max(scratchBytes, s.ScratchBytes()) // the streams are maintained one at a time
 	})
 	e.reserve.setScratchBytes(scratchBytes)
+	e.reclaimSpace(nil)
 	for _, acc := range e.accountsInUse() {
 		acc.streamEnv.ConsumerCleaner.DeleteUnused()
 	}

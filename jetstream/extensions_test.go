@@ -31,7 +31,7 @@ func TestExtensionsAreSentOnRequest(t *testing.T) {
 				"":             false,
 				withExtensions: true,
 				headerBlock(api.ExtensionsHeader, "false"): false,
-				headerBlock(api.StreamIdentityHeader, ""):  true, // as from a mirror of an earlier version
+				headerBlock(api.StreamIdentityHeader, ""):  false,
 			} {
 				var response json.RawMessage
 				must(t, b.requestAPIWithHeader(c.subject, header, c.body, &response))
@@ -40,7 +40,8 @@ func TestExtensionsAreSentOnRequest(t *testing.T) {
 				}
 			}
 		}
-		if s := b.engine.Jsz(api.JszOptions{Accounts: true, Streams: true, Consumers: true}).Details[0].Streams[0]; s.Sync == nil || s.Consumers[0].Origin == nil {
+		if s := b.engine.Jsz(api.JszOptions{Accounts: true, Streams: true, Consumers: true}).Details[0].Streams[0]; s.Sync == nil ||
+			s.Consumers[0].Origin == nil {
 			t.Errorf("/jsz has %+v", s)
 		}
 	})

@@ -57,7 +57,9 @@ func FuzzPublishHeaders(f *testing.F) {
 // A valid schedule always fires strictly later than before: a pattern that fired endlessly at one instant
 // would block the stream.
 func FuzzSchedule(f *testing.F) {
-	for _, s := range []string{"@at 2030-01-01T00:00:00Z", "@every 1s", "@every 1ns", "0 0 0 1 1 *", "@daily", "*/5 * * * * *", "0 0 30 2 *", "TZ=UTC 0 0 * * * *"} {
+	for _, s := range []string{
+		"@at 2030-01-01T00:00:00Z", "@every 1s", "@every 1ns", "0 0 0 1 1 *", "@daily", "*/5 * * * * *", "0 0 30 2 *", "TZ=UTC 0 0 * * * *",
+	} {
 		f.Add(s, []byte(nil))
 		f.Add(s, []byte("Europe/Paris"))
 	}
@@ -119,7 +121,8 @@ func archive(magic string, entries ...archiveEntry) []byte {
 // restoreFrom restores a stream from an archive.
 func (b *bench) restoreFrom(name string, data []byte) error {
 	var resp api.RestoreResponse
-	err := b.requestAPI("STREAM.RESTORE."+name, map[string]any{"config": streamConfig{"name": name, "subjects": []string{"a.>"}}, "state": map[string]any{}}, &resp)
+	err := b.requestAPI("STREAM.RESTORE."+name,
+		map[string]any{"config": streamConfig{"name": name, "subjects": []string{"a.>"}}, "state": map[string]any{}}, &resp)
 	if err != nil {
 		return err
 	}
@@ -146,7 +149,9 @@ func TestHostileArchives(t *testing.T) {
 	consumer := func(name string) archiveEntry {
 		text, err := json.Marshal(map[string]any{
 			"name": name, "state": new(store.ConsumerState).AppendState(nil),
-			"config": &api.ConsumerConfig{Durable: name, Name: name, DeliverPolicy: api.DeliverAll, AckPolicy: api.AckExplicit, ReplayPolicy: api.ReplayInstant},
+			"config": &api.ConsumerConfig{
+				Durable: name, Name: name, DeliverPolicy: api.DeliverAll, AckPolicy: api.AckExplicit, ReplayPolicy: api.ReplayInstant,
+			},
 		})
 		must(t, err)
 		return archiveEntry{name: "consumers/" + name, payload: text}

@@ -417,3 +417,76 @@ func TestBatchIsAbandonedOnce(t *testing.T) {
 		}
 	})
 }
+
+// A republished marker names the message that it replaces. [J-91] [J-98]
+func TestRepublishedMarkerNamesItsPredecessor(t *testing.T) {
+	runIngestTest(t, func(b *ingestBench) {
+		changes := b.listen("changes.>")
+		b.create("S", streamConfig{
+			"max_age": 2 * time.Second, "subject_delete_marker_ttl": time.Minute, "republish": fields{"src": "s.>", "dest": "changes.>"},
+		})
+		b.publish("s.a", "old")
+		b.publish("s.a", "new")
+		b.wait(3 * time.Second)
+		for want := range 3 {
+			m, _ := changes.poll()
+			if !strings.Contains(m.header, fmt.Sprintf("Nats-Last-Sequence: %d\r\n", want)) {
+				b.t.Errorf("change %d has the header %q", want+1, m.header)
+			}
+		}
+	})
+}
+
+// A full stream takes a marker that is larger than the expired message, but no publish. [J-98]
+func TestFullStreamTakesMarker(t *testing.T) {
+	for _, storage := range []string{"file", "memory"} {
+		runIngestTest(t, func(b *ingestBench) {
+			b.create("S", streamConfig{"storage": storage, "discard": "new", "max_bytes": 110, "subject_delete_marker_ttl": 10 * time.Second})
+			b.publish("s.a", "1", "Nats-TTL", "10")
+			b.publish("s.b", "2")
+			b.wait(11 * time.Second)
+			if _, err := b.put("s.c", "3"); err == nil {
+				b.t.Error("the full stream has stored a publish")
+			}
+			b.expect("S", ">", "s.b=2 s.a=")
+		})
+	}
+}
+
+// A mirror or source without allow_msg_ttl keeps a message that never expires, and ignores other TTLs. [J-97]
+func TestCopyKeepsMessageThatNeverExpires(t *testing.T) {
+	runIngestTest(t, func(b *ingestBench) {
+		b.create("S", streamConfig{"allow_msg_ttl": true})
+		b.create("M", streamConfig{"mirror": fields{"name": "S"}, "max_age": time.Minute})
+		b.create("C", streamConfig{"sources": []fields{{"name": "S"}}, "max_age": time.Minute})
+		b.publish("s.never", "1", "Nats-TTL", "never")
+		b.publish("s.short", "2", "Nats-TTL", "10s")
+		b.wait(30 * time.Second)
+		b.expect("M", ">", "s.never=1 s.short=2")
+		b.restartAfter(time.Minute)
+		b.wait(2 * time.Minute)
+		b.expect("M", ">", "s.never=1")
+		b.expect("C", ">", "s.never=1")
+	})
+}
+
+// What one schedule produces on the subject of another does not stop that one, unlike a publish. [J-100]
+func TestScheduleOutlivesProducedMessage(t *testing.T) {
+	for _, restarts := range []bool{false, true} {
+		runIngestTest(t, func(b *ingestBench) {
+			b.create("S", streamConfig{"allow_msg_schedules": true})
+			for _, subj := range []string{"s.kept", "s.stopped"} {
+				b.publish(subj, subj, delayed(time.Hour, "s.out")...)
+				b.publish(subj+".first", "", delayed(time.Minute, subj)...)
+				b.publish(subj+".second", "", delayed(2*time.Minute, subj)...)
+			}
+			b.publish("s.stopped", "")
+			b.wait(3 * time.Minute)
+			if restarts {
+				b.restartAfter(time.Minute)
+			}
+			b.wait(2 * time.Hour)
+			b.expect("S", "s.out", "s.out=s.kept")
+		})
+	}
+}

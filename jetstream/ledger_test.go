@@ -268,14 +268,16 @@ func (l *ledger) remove() {
 			}
 		}
 		of = of[:max(len(of)-keep, 0)]
-		l.requestRemoval("STREAM.PURGE.S", map[string]any{"filter": subj, "keep": keep}, func(seq uint64, _ publishedMsg) bool { return slices.Contains(of, seq) })
+		l.requestRemoval("STREAM.PURGE.S",
+			map[string]any{"filter": subj, "keep": keep}, func(seq uint64, _ publishedMsg) bool { return slices.Contains(of, seq) })
 	case k == 1:
 		l.requestRemoval("STREAM.PURGE.S", map[string]any{"seq": at}, func(seq uint64, _ publishedMsg) bool { return seq < at })
 	default:
 		if l.mayBeGone(at, false) {
 			return
 		}
-		l.requestRemoval("STREAM.MSG.DELETE.S", map[string]any{"seq": at, "no_erase": l.rng.IntN(2) == 0}, func(seq uint64, _ publishedMsg) bool { return seq == at })
+		l.requestRemoval("STREAM.MSG.DELETE.S",
+			map[string]any{"seq": at, "no_erase": l.rng.IntN(2) == 0}, func(seq uint64, _ publishedMsg) bool { return seq == at })
 	}
 }
 

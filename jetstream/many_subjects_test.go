@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/store/subjects"
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/store/subjects"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 

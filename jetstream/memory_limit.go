@@ -6,6 +6,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/memlimit"
 	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
 // memoryWarningInterval is the least time between two warnings that streams refuse messages for lack of memory.
@@ -33,8 +34,18 @@ func (acc *account) LacksMemory(c *api.StreamConfig) bool {
 		return false
 	}
 	if memoryWarnedAt.RenewAfter(memoryWarningInterval) {
-		acc.engine.log.Warnf("JetStream stream '%s > %s' refuses messages, since the container's memory is nearly full: "+
-			"purge or delete streams, or raise the memory limit", acc.name, c.Name)
+		acc.engine.log.Warnf("JetStream stream '%s > %s' refuses messages, since the container's memory is nearly full: raise the memory limit",
+			acc.name, c.Name)
 	}
 	return true
+}
+
+// manyConsumers is the number of a stream's consumers from which on a further one is refused early; see
+// memlimit.IsFull.
+const manyConsumers = 16
+
+func (r *request) size() int { return len(r.subject) + len(r.reply) + len(r.header) + len(r.payload) }
+
+func directGetSize(g *stream.DirectGet) int {
+	return len(g.LastForSubject) + len(g.Reply) + len(g.Header) + len(g.Body)
 }

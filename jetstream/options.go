@@ -5,8 +5,8 @@ import (
 	"io/fs"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/memlimit"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store/file"
 	"github.com/midge-nats/midge/jetstream/vfs"

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/events"
 	"github.com/midge-nats/midge/jetstream/vfs"
@@ -26,17 +26,18 @@ func TestTooManyRequests(t *testing.T) {
 			faults := &vfs.Faults{FS: vfs.NewMem()}
 			b := startBench(t, faults, func(o *Options) { o.MaxRequests, o.MaxInfoRequests = 5, 3 })
 			advisories := make(chan int, 10)
-			_, err := b.engine.system.AddHandler(events.AdvisoryPrefix+"API.LIMIT_REACHED", "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-				var ev struct {
-					Type, Server string
-					Dropped      int
-				}
-				if err := json.Unmarshal(m.Payload(), &ev); err != nil || ev.Server != "bench" || !strings.HasSuffix(ev.Type, ".api_limit_reached") {
-					t.Errorf("advisory %s, %v", m.Payload(), err)
-				}
-				advisories <- ev.Dropped
-				return true
-			})
+			_, err := b.engine.system.AddHandler(events.AdvisoryPrefix+"API.LIMIT_REACHED",
+				"", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+					var ev struct {
+						Type, Server string
+						Dropped      int
+					}
+					if err := json.Unmarshal(m.Payload(), &ev); err != nil || ev.Server != "bench" || !strings.HasSuffix(ev.Type, ".api_limit_reached") {
+						t.Errorf("advisory %s, %v", m.Payload(), err)
+					}
+					advisories <- ev.Dropped
+					return true
+				})
 			must(t, err)
 			resume, stalled := make(chan struct{}), make(chan struct{}, 1)
 			faults.SetHook(func(int, vfs.Op, string) error {

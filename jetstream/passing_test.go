@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/midge-nats/midge/jetstream/store/layout"
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 

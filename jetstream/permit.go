@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/recent"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -33,10 +34,7 @@ type permits struct {
 func (p *permits) add(stream, digest string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.unused) == maxPermits {
-		p.unused = slices.Delete(p.unused, 0, 1)
-	}
-	p.unused = append(p.unused, permit{stream, digest, time.Now().Add(permitLifetime)})
+	p.unused = recent.Append(p.unused, permit{stream, digest, time.Now().Add(permitLifetime)}, maxPermits)
 }
 
 // take removes the permit for a request, and reports whether there was a valid one.

@@ -20,8 +20,8 @@ func purgeAccount(r *request, resp *api.AccountPurgeResponse) (err *api.Error) {
 			err = api.ErrStreamDelete.With(failed)
 		}
 	}
-	if err == nil { // the other servers of a cluster do so when they apply the purge
-		r.engine.broker.EndHistory(name, time.Now())
+	if err == nil {
+		r.engine.broker.PurgeHistories(name, time.Now())
 	}
 	if err == nil && deleted == 0 && r.engine.findAccount(name) == nil {
 		err = api.ErrNoAccount

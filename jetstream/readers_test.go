@@ -29,9 +29,11 @@ func TestEndedSourceKeepsNothing(t *testing.T) {
 		"source taken out, killed": {hub: file, end: func(p *edgeHubPair) error {
 			return p.hub.requestAPI("STREAM.UPDATE.DEST", streamConfig{"name": "DEST", "subjects": []string{"b"}}, nil)
 		}, kill: true},
-		"mirror deleted, killed":         {hub: streamConfig{"name": "DEST", "mirror": from}, end: remove, kill: true},
-		"deleted, made by hand since":    {hub: file, end: remove, remade: true},
-		"deleted, sourced again, killed": {hub: file, end: func(p *edgeHubPair) error { return errors.Join(remove(p), p.hub.createStream(file)) }, kill: true, remade: true},
+		"mirror deleted, killed":      {hub: streamConfig{"name": "DEST", "mirror": from}, end: remove, kill: true},
+		"deleted, made by hand since": {hub: file, end: remove, remade: true},
+		"deleted, sourced again, killed": {
+			hub: file, end: func(p *edgeHubPair) error { return errors.Join(remove(p), p.hub.createStream(file)) }, kill: true, remade: true,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/rpc"
 	"github.com/midge-nats/midge/jetstream/internal/stream"

@@ -3,8 +3,8 @@ package jetstream
 import (
 	"errors"
 
-	"github.com/midge-nats/midge/jetstream/store/layout"
-	"github.com/midge-nats/midge/jetstream/store/redo"
+	"github.com/midge-nats/midge/internal/store/layout"
+	"github.com/midge-nats/midge/internal/store/redo"
 )
 
 // recoverRedoLog replays the redo log that a crash has left, if any.

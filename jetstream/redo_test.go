@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/midge-nats/midge/jetstream/store/redo"
+	"github.com/midge-nats/midge/internal/store/redo"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 

@@ -28,7 +28,8 @@ func TestWhichPublishErrorWins(t *testing.T) {
 		{[]string{"Nats-TTL", "+5s"}, nil},
 		{at("s.t", "Nats-Schedule-TTL", "+5"), api.ErrMessageSchedulesTTLInvalid},
 		{at("z", "Nats-Schedule-Source", "s.*", "Nats-Rollup", "all"), api.ErrMessageSchedulesSourceInvalid}, // the source is not a literal subject
-		{at("z", "Nats-Schedule-Source", "z.1", "Nats-Rollup", "all"), api.ErrMessageSchedulesTargetInvalid}, // the source is literal but outside the stream, so the target's error wins
+		// the source is literal but outside the stream, so the target's error wins
+		{at("z", "Nats-Schedule-Source", "z.1", "Nats-Rollup", "all"), api.ErrMessageSchedulesTargetInvalid},
 		{at("s.t", "Nats-Schedule-Source", "z", "Nats-Rollup", "all"), api.ErrMessageSchedulesSourceInvalid},
 		{at("z", "Nats-Schedule-Rollup", "all"), api.ErrMessageSchedulesRollupInvalid},
 		{at("s.t", "Nats-Rollup", "all"), api.ErrMessageSchedulesRollupInvalid},
@@ -39,7 +40,8 @@ func TestWhichPublishErrorWins(t *testing.T) {
 		{batch("2", "Nats-Expected-Last-Msg-Id", "x"), nil}, // expectations are checked at the commit, in message order
 		{batch("3", "Nats-Batch-Commit", "1"), api.ErrStreamWrongLastSequence},
 		{batch("1"), nil},
-		{batch("2", "Nats-Expected-Last-Subject-Sequence", "99", "Nats-Batch-Commit", "1"), api.ErrStreamWrongLastSequenceConstant}, // an earlier message of the batch has the same subject
+		// an earlier message of the batch has the same subject
+		{batch("2", "Nats-Expected-Last-Subject-Sequence", "99", "Nats-Batch-Commit", "1"), api.ErrStreamWrongLastSequenceConstant},
 	} {
 		_, err := b.put("s.1", "", step.header...)
 		var got *api.Error

@@ -31,7 +31,8 @@ func (e *Engine) config() api.ServerConfig {
 		return e.reservationLimit(kind)
 	}
 	return api.ServerConfig{
-		MaxMemory: size(api.MemoryStorage), MaxStore: size(api.FileStorage), StoreDir: e.catalogs.AccountsDir(), SyncInterval: o.syncPeriod(), SyncAlways: o.SyncAlways,
+		MaxMemory: size(api.MemoryStorage), MaxStore: size(api.FileStorage), StoreDir: e.catalogs.AccountsDir(),
+		SyncInterval: o.syncPeriod(), SyncAlways: o.SyncAlways,
 		Domain: o.Domain, UniqueTag: o.UniqueTag, CompressOK: true, Strict: o.Strict,
 	}
 }
@@ -56,7 +57,7 @@ func (e *Engine) Jsz(o api.JszOptions) *api.Jsz {
 			p.Consumers += s.NumVisibleConsumers() + acc.replica(s).NumConsumersIfFollower()
 			p.Messages += st.Messages
 			p.Bytes += st.Bytes
-			if at := st.LastSync.UTC(); s.Dir != "" && (p.LastSync == nil || at.Before(*p.LastSync)) {
+			if at := st.LastSync.UTC(); isOnDisk(s.Config()) && (p.LastSync == nil || at.Before(*p.LastSync)) {
 				p.LastSync = &at
 			}
 		}
@@ -101,9 +102,11 @@ func (e *Engine) AccountJsz(account string, o api.JszOptions) *api.AccountDetail
 	return nil
 }
 
-// jszDetail returns the account's entry in /jsz.
+// jszDetail returns the account's entry in /jsz. It uses the other servers' last reports, so that it waits for none.
 func (acc *account) jszDetail(o api.JszOptions) *api.AccountDetail {
 	u := acc.localUsage(0)
+	u.Memory += uint64(max(acc.remoteStoredBytes(0, api.MemoryStorage), 0))
+	u.Storage += uint64(max(acc.remoteStoredBytes(0, api.FileStorage), 0))
 	d := &api.AccountDetail{Name: acc.core.DisplayName(), ID: acc.name, ServerStats: api.ServerStats{
 		Memory: u.Memory, Storage: u.Storage, ReservedMemory: u.ReservedMemory, ReservedStorage: u.ReservedStorage,
 		API: api.Stats{Level: api.Level, Total: acc.apiTotal.Load(), Errors: acc.apiErrors.Load()},

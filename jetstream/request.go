@@ -6,7 +6,7 @@ import (
 	"encoding/json"
 	"strings"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/cluster"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
@@ -31,6 +31,7 @@ type request struct {
 	publisher     *core.Publisher // publisher of the worker that handles the request
 	skipAudit     bool            // publish no audit advisory if the request succeeds
 	afterResponse func()          // called after a successful response; may be nil
+	endHold       func()          // see holdLaterPublishes; may be nil
 	endpoint      *endpoint       // the matching entry of endpoints
 	responded     bool            // the response was sent, or is left to another server
 
@@ -88,6 +89,7 @@ func (e *Engine) parseRequest(p *core.Publisher, m *core.Msg) *request {
 	}
 	r.reply = string(m.Reply)
 	r.header = bytes.Clone(m.Header())
+	r.noteSender(m)
 	r.payload = bytes.Clone(m.Payload())
 	r.conn = p.Conn()
 	r.clientAccount, r.accountName = findRequester(p, m)
@@ -96,6 +98,9 @@ func (e *Engine) parseRequest(p *core.Publisher, m *core.Msg) *request {
 	}
 	if r.accountName == "" || !r.isServed() {
 		return nil
+	}
+	if r.endpoint.holdsPublishes {
+		r.holdLaterPublishes(p)
 	}
 	return r
 }
@@ -337,6 +342,7 @@ func (r *request) respond(resp response, err *api.Error) {
 
 // publishResponse sends a response to the client, if it has asked for one.
 func (r *request) publishResponse(p *core.Publisher, position core.StreamPosition, header, body []byte) {
+	r.releasePublishes()
 	if r.reply == "" {
 		return
 	}
@@ -347,12 +353,9 @@ func (r *request) publishResponse(p *core.Publisher, position core.StreamPositio
 	p.PublishAck(intent, position, r.engine.system, []byte(r.reply), header, body)
 }
 
-// wantsExtensions reports whether the request asks for the members that only midge's responses have. The mirrors and
-// sources of earlier versions need api.ConsumerInfo.Origin to notice a recreated origin, and send only the identity
-// header. [J-151]
+// wantsExtensions reports whether the request asks for the members that only midge's responses have. [J-151]
 func (r *request) wantsExtensions() bool {
-	return string(protocol.HeaderValue(r.header, api.ExtensionsHeader)) == "true" ||
-		protocol.HeaderValue(r.header, api.StreamIdentityHeader) != nil
+	return string(protocol.HeaderValue(r.header, api.ExtensionsHeader)) == "true"
 }
 
 // checkPreconditions returns the error that rejects a request before it runs, or nil. [jetstream-api.md 1]
@@ -451,10 +454,11 @@ func (acc *account) isClosedButAssigned(s *stream.Stream) bool {
 // accountInfo handles $JS.API.INFO. [J-59]
 func accountInfo(r *request, resp *api.AccountInfoResponse) *api.Error {
 	acc := r.account
-	all, tiers := acc.usageByTier()
+	others, stats := acc.fetchRemoteUsage()
+	all, tiers := acc.usageByTier(&others)
 	resp.AccountInfo = &api.AccountInfo{
 		Usage: all, Tiers: tiers, Domain: r.engine.opts.Domain,
-		API: api.Stats{Level: api.Level, Total: acc.apiTotal.Load(), Errors: acc.apiErrors.Load()},
+		API: api.Stats{Level: api.Level, Total: stats.Total + acc.apiTotal.Load(), Errors: stats.Errors + acc.apiErrors.Load()},
 	}
 	return nil
 }

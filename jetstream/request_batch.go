@@ -3,7 +3,7 @@ package jetstream
 import (
 	"slices"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
@@ -74,7 +74,8 @@ func (b *requestBatch) run() {
 	if i := slices.IndexFunc(requests, func(r *request) bool { return r.mustAwaitInterest(r.call.result) }); i >= 0 {
 		b.publisher.EndBatch()
 		// One wait serves all requests, provided that it includes the gateways if any request needs that.
-		requests[max(i, slices.IndexFunc(requests, func(r *request) bool { return r.mustAwaitInterest(r.call.result) && r.isFromOtherCluster() }))].awaitInterest()
+		requests[max(i,
+			slices.IndexFunc(requests, func(r *request) bool { return r.mustAwaitInterest(r.call.result) && r.isFromOtherCluster() }))].awaitInterest()
 	}
 	for _, r := range requests {
 		r.runWithRecovery(func() { r.respondOnce(r.call.response, r.call.result) })

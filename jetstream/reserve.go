@@ -8,7 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -28,7 +28,7 @@ const (
 )
 
 // DiskFullRemedy is the advice that the log and /healthz give for a full disk.
-const DiskFullRemedy = "free space on it, or purge or delete a stream"
+const DiskFullRemedy = "free space on it, or enlarge it"
 
 // diskReserveOptions configure the disk space reserve.
 type diskReserveOptions struct {
@@ -198,8 +198,13 @@ func (r *diskReserve) fillReserveFileLocked() (err error) {
 		r.size = 0
 		return nil
 	}
-	zeros := make([]byte, reserveChunkBytes)
-	for want := r.size + r.extraBytes; size < want && err == nil; {
+	want := r.size + r.extraBytes
+	// Writing the zeros would take as much CPU time as all the rest of a start.
+	if size < want && vfs.Allocate(f, want) {
+		size = want
+	}
+	zeros := make([]byte, min(max(want-size, 0), reserveChunkBytes))
+	for size < want && err == nil {
 		var n int
 		// Write actual zeros: merely extending the file would make it sparse, and reserve no space.
 		n, err = f.WriteAt(zeros[:min(want-size, reserveChunkBytes)], size)

@@ -23,6 +23,10 @@ const (
 	fullSecondsAfterRefusal = 4
 )
 
+func headroom(free, used int64) int64 {
+	return min(max((free+used)/headroomDivisor, checkIntervalBytes), maxHeadroom)
+}
+
 // diskSpace is the result of the last check of the free space.
 type diskSpace struct {
 	full atomic.Bool
@@ -130,7 +134,7 @@ func (r *diskReserve) checkSpace() {
 		free, full = 0, true
 	} else if r.opt.FreeBytes != nil {
 		free = r.opt.FreeBytes()
-		full = full || free < min(max((free+r.opt.UsedBytes())/headroomDivisor, checkIntervalBytes), maxHeadroom)
+		full = full || free < headroom(free, r.opt.UsedBytes())
 	}
 	s.spareBytes.Store(free + max(r.fileBytes.Load()-r.opt.Size/2, 0))
 	s.nextCheck.Store(r.writtenBytes.Load() + checkIntervalBytes)

@@ -138,7 +138,8 @@ func TestLogNamesWhatRanOut(t *testing.T) {
 			r.maintain()
 		}
 		r.maintain()
-		if got := log.String(); strings.Count(got, want) != 1 || !strings.Contains(got, "stored again") || strings.Contains(got, "disk is full") != vfs.IsNoSpace(cause) {
+		if got := log.String(); strings.Count(got, want) != 1 || !strings.Contains(got, "stored again") ||
+			strings.Contains(got, "disk is full") != vfs.IsNoSpace(cause) {
 			t.Errorf("%v: the log says\n%s", cause, got)
 		}
 	}

@@ -61,7 +61,8 @@ func (l *restoreLimits) AdmitBytes(size int64) error {
 // that running restores have yet to replicate to those servers.
 func (l *restoreLimits) bytesOnOtherServers(tier int) int64 {
 	if l.remoteUsage == nil {
-		l.remoteUsage = new(l.account.fetchRemoteUsage())
+		others, _ := l.account.fetchRemoteUsage()
+		l.remoteUsage = &others
 	}
 	kind, stored := l.stream.Config().Storage, l.remoteUsage[tier].Storage
 	if kind == api.MemoryStorage {

@@ -166,16 +166,25 @@ func refusedRestores() []refusedRestore {
 		{name: "replicas", want: "cannot be negative", config: streamConfig{"num_replicas": -1}},
 		{name: "max_msg_size", want: "raise max_msg_size", config: streamConfig{"max_msg_size": 9999}, backup: one},
 		{name: "max_bytes with discard new", want: "raise max_bytes to 100", config: streamConfig{"discard": "new", "max_bytes": 9999}, backup: one},
-		{name: "max_msgs with discard new", want: "raise max_msgs to 2", config: streamConfig{"discard": "new", "max_msgs": 1}, backup: backupContents{messages: 2, subject: "a.1"}},
+		{
+			name: "max_msgs with discard new", want: "raise max_msgs to 2", config: streamConfig{"discard": "new", "max_msgs": 1},
+			backup: backupContents{messages: 2, subject: "a.1"},
+		},
 		{name: "max_payload", want: "raise max_payload", server: func(o *Options) { o.MaxPayload = 9999 }, backup: one},
-		{name: "header size", want: "header size exceeds", backup: backupContents{messages: 1, subject: "a.1", header: headerBlock("A", strings.Repeat("x", 80_000))}},
+		{
+			name: "header size", want: "header size exceeds",
+			backup: backupContents{messages: 1, subject: "a.1", header: headerBlock("A", strings.Repeat("x", 80_000))},
+		},
 		{name: "long subject", want: "too long", backup: backupContents{messages: 1, subject: "a." + strings.Repeat("x", 60_000)}},
 		{name: "long deliver subject", want: "too long", backup: with(durableConsumerConfig("A", "deliver_subject", strings.Repeat("x", 70_000)))},
 		{name: "bad subject", want: "malformed", backup: backupContents{messages: 1, subject: "a.1 b\r\n"}},
 		{name: "account max_consumers", want: "maximum consumers", account: func(l *api.AccountLimits) { l.MaxConsumers = 1 }, backup: two},
 		{name: "stream max_consumers", want: "maximum consumers", config: streamConfig{"max_consumers": 1}, backup: two},
 		{name: "server max_consumers", want: "maximum consumers", server: func(o *Options) { o.Limits.DefaultMaxConsumers = 1 }, backup: two},
-		{name: "max_ack_pending", want: "exceeds system limit", account: func(l *api.AccountLimits) { l.MaxAckPending = 5 }, backup: with(durableConsumerConfig("A", "max_ack_pending", 6))},
+		{
+			name: "max_ack_pending", want: "exceeds system limit", account: func(l *api.AccountLimits) { l.MaxAckPending = 5 },
+			backup: with(durableConsumerConfig("A", "max_ack_pending", 6)),
+		},
 		{name: "delivery cycle", want: "forms a cycle", backup: with(durableConsumerConfig("A", "deliver_subject", "a.1"))},
 		{name: "heartbeat", want: ">= 100ms", backup: with(durableConsumerConfig("A", "deliver_subject", "d", "idle_heartbeat", 1))},
 		{name: "filter", want: "filter subject is not valid", backup: with(durableConsumerConfig("A", "filter_subject", "a..b"))},
@@ -342,7 +351,8 @@ func TestRestoredScheduleNeedsAValidTarget(t *testing.T) {
 	for target, want := range map[string]int{"a.2": 1, "a.2 b": 0, "": 0} {
 		b := startBench(t, vfs.NewDurableMem(), nil)
 		header := headerBlock("Nats-Schedule", "@every 1h", "Nats-Schedule-Target", target)
-		must(t, b.restore(streamConfig{"name": "S", "subjects": []string{"a.*"}, "allow_msg_schedules": true}, backupContents{messages: 1, subject: "a.1", header: header}.entriesArchive(t)))
+		must(t, b.restore(streamConfig{"name": "S", "subjects": []string{"a.*"}, "allow_msg_schedules": true},
+			backupContents{messages: 1, subject: "a.1", header: header}.entriesArchive(t)))
 		s, got := b.engine.account("APP").stream("S"), 0
 		must(t, s.Inspect(func() { got = len(s.Messages.Consumers()) })) // one for each schedule's next time
 		if got != want {

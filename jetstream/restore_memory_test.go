@@ -109,7 +109,8 @@ func TestRestoreOfManyPendingMessages(t *testing.T) {
 			members = append(members, fmt.Sprintf(`"%d":{"Sequence":%[1]d,"Timestamp":1}`, seq))
 		}
 		const config = `{"ack_policy":"explicit","max_ack_pending":-1}`
-		text := fmt.Appendf(nil, `{"config":%s,"state":{"delivered":{"consumer_seq":%d,"stream_seq":%[2]d},"pending":{%s}}}`, config, messages, strings.Join(members, ","))
+		text := fmt.Appendf(nil, `{"config":%s,"state":{"delivered":{"consumer_seq":%d,"stream_seq":%[2]d},"pending":{%s}}}`,
+			config, messages, strings.Join(members, ","))
 		files := []tarFile{{name: "msgs/1.blk", data: block}}
 		entries := []archiveEntry{{name: "state.json", payload: fmt.Appendf(nil, `{"messages":%d}`, messages)}}
 		for i := range consumers {

@@ -17,7 +17,8 @@ func TestRestoreDoesNotBlockStreamCreation(t *testing.T) {
 	for _, taken := range []bool{false, true} {
 		b := startBench(t, vfs.NewMem(), nil)
 		var to api.RestoreResponse
-		must(t, b.requestAPI("STREAM.RESTORE.S", map[string]any{"config": streamConfig{"name": "S", "subjects": []string{"a.*"}}, "state": map[string]any{}}, &to))
+		must(t,
+			b.requestAPI("STREAM.RESTORE.S", map[string]any{"config": streamConfig{"name": "S", "subjects": []string{"a.*"}}, "state": map[string]any{}}, &to))
 		data := archive(archiveMagic, archiveEntry{name: "a.1", seq: 1}, archiveEntry{})
 		if m, err := b.request(to.DeliverSubject, "", data[:5]).next(); err != nil || m.payload != "" {
 			t.Fatalf("the first chunk: %q, %v", m.payload, err)

@@ -67,7 +67,8 @@ func TestSnapshotRoundTrip(t *testing.T) {
 			published[m.subject] = m.payload
 		}
 		for event, want := range map[string]string{
-			"SNAPSHOT_CREATE": `"messages":3`, "SNAPSHOT_COMPLETE": `"end":`, "RESTORE_CREATE": `"stream":"S"`, "RESTORE_COMPLETE": fmt.Sprint(`"bytes":`, len(data)),
+			"SNAPSHOT_CREATE": `"messages":3`, "SNAPSHOT_COMPLETE": `"end":`, "RESTORE_CREATE": `"stream":"S"`,
+			"RESTORE_COMPLETE": fmt.Sprint(`"bytes":`, len(data)),
 		} {
 			if text := published["$JS.EVENT.ADVISORY.STREAM."+event+".S"]; !strings.Contains(text, want) || strings.Contains(text, `"error"`) {
 				t.Errorf("%s: advisory %q, want %s and no error", event, text, want)

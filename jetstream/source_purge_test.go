@@ -36,8 +36,8 @@ func TestPurgedWhileSourceWasDisconnected(t *testing.T) {
 		away   func(*edgeHubPair) error
 		want   string // text expected in the log
 	}{
-		"one key of several":       {keys: "a b c", away: purge("a.b"), want: `only this stream has: 1, such as "a.b"`},
-		"the first, in a mirror":   {keys: "a b c", hub: mirror, away: purge("a.a"), want: `only this stream has: 1, such as "a.a"`},
+		"one key of several":       {keys: "a b c", away: purge("a.b"), want: `only this stream has: 1. `},
+		"the first, in a mirror":   {keys: "a b c", hub: mirror, away: purge("a.a"), want: `only this stream has: 1. `},
 		"rollups are not allowed":  {keys: "a b", hub: func(c streamConfig) { c["allow_rollup_hdrs"] = false }, away: purge("a.a")},
 		"a limit may have done it": {keys: "a b", origin: streamConfig{"max_msgs": 100}, away: purge("a.a")},
 		"it was too old":           {keys: "a b", origin: streamConfig{"max_age": 20 * time.Second}, hub: mirror, away: purge()},

@@ -254,7 +254,8 @@ func (p *edgeHubPair) audit() error {
 	sourced, _ := payloadsAfter(p.hub, "DEST", p.lastTakenSeq)
 	for _, id := range p.acked {
 		if !slices.Contains(kept, id) && !slices.Contains(sourced, id) && !slices.Contains(p.taken, id) {
-			return fmt.Errorf("message %s of %d is nowhere: the edge has %d, the hub %d, taken were %d", id, len(p.acked), len(kept), len(sourced), len(p.taken))
+			return fmt.Errorf("message %s of %d is nowhere: the edge has %d, the hub %d, taken were %d",
+				id, len(p.acked), len(kept), len(sourced), len(p.taken))
 		}
 	}
 	return nil

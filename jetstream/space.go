@@ -26,9 +26,22 @@ func (e *Engine) newDiskReserve() *diskReserve {
 	return newDiskReserve(opt)
 }
 
-// isOnDisk reports whether a stream is stored in files. That includes every replicated stream, even one that is
-// configured with memory storage.
-func isOnDisk(c *api.StreamConfig) bool { return c.Storage != api.MemoryStorage || c.Replicas > 1 }
+// isOnDisk reports whether a stream's messages are stored on disk.
+func isOnDisk(c *api.StreamConfig) bool { return c.Storage != api.MemoryStorage }
+
+// IsMemoryStream reports whether a stream of this server, or of its cluster, has memory storage.
+func (e *Engine) IsMemoryStream(account, name string) bool {
+	if acc := e.account(account); acc != nil {
+		if s := acc.stream(name); s != nil {
+			return !isOnDisk(s.Config())
+		}
+	}
+	if ce := e.cluster.Load(); ce != nil {
+		a := ce.assignments.GetLive(account, name)
+		return a != nil && !isOnDisk(a.StreamConfig)
+	}
+	return false
+}
 
 // LacksSpace reports whether a stream must refuse size more bytes for lack of disk space, either on this server or on
 // too many of the stream's other servers, or for lack of memory. It implements stream.diskSpaceHost.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )

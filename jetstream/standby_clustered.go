@@ -56,5 +56,6 @@ func (s *clusteredStandbyPolicy) handleLeaderClaimLocked(server string, c *api.C
 func (s *clusteredStandbyPolicy) onStreamOpened() {}
 
 func (s *clusteredStandbyPolicy) standbyReason(leader string) string {
-	return fmt.Sprintf("JetStream stands by: nats-server %q serves streams in this system. This server migrates those in %s when the last nats-server is gone", leader, s.opt.Dir)
+	return fmt.Sprintf("JetStream stands by: nats-server %q serves streams in this system. This server migrates those in %s when the last nats-server is gone",
+		leader, s.opt.Dir)
 }

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"path"
 
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/internal/cluster"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
 // statePlace returns where this server's state directory belongs.
@@ -59,14 +59,4 @@ func (e *Engine) moveState() error {
 func (e *Engine) hadMetaGroup() bool {
 	dir, err := layout.FindPart(e.opts.FS, e.opts.Dir, layout.ClusterPart)
 	return err == nil && cluster.HasMeta(e.opts.FS, dir) // Start reports the error
-}
-
-// prepareClusterDir returns the directory of the journal and the meta group.
-func (e *Engine) prepareClusterDir() (string, error) {
-	dir, err := layout.FindPart(e.opts.FS, e.opts.Dir, layout.ClusterPart)
-	if err == nil && path.Dir(dir) == e.stateDir {
-		// Where the guard cannot be written, an earlier version cannot start a journal either.
-		_ = layout.GuardFormerJournal(e.reserve.opt.FS, e.opts.Dir)
-	}
-	return dir, err
 }

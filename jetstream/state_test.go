@@ -6,11 +6,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/midge-nats/midge/jetstream/store/file/format"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// A server has nothing outside the directory "jetstream" but the guard against earlier versions. [J-79]
+// A server has nothing outside the directory "jetstream". [J-79]
 func TestAllStateIsOnTheVolume(t *testing.T) {
 	for clusterSize := range 2 {
 		synctest.Test(t, func(t *testing.T) {
@@ -28,8 +27,8 @@ func TestAllStateIsOnTheVolume(t *testing.T) {
 					outside = append(outside, name)
 				}
 			}
-			if got, want := strings.Join(outside, " "), strings.Repeat("data/cluster/journal/"+format.GuardName, clusterSize); got != want {
-				t.Errorf("outside the volume are %q, want %q", got, want)
+			if len(outside) > 0 {
+				t.Errorf("outside the volume are %q", outside)
 			}
 		})
 	}

@@ -2,6 +2,7 @@ package jetstream
 
 import (
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/rpc"
 )
 
 // Tiers maps a tier name, such as "R1" or "R3", to the limits for streams with that replica count. An account with
@@ -55,11 +56,11 @@ func (acc *account) accountingRules() api.Accounting {
 	return api.Accounting{Tiers: acc.tiers != nil}
 }
 
-// usageByTier returns the account's usage in total and by tier. The map is nil if the account has no tiers.
-// [jetstream-api.md 4] [JC-60] [JC-65]
-func (acc *account) usageByTier() (all api.Usage, tiers map[string]api.Usage) {
-	others := acc.fetchRemoteUsage()
+// usageByTier returns the account's usage in total and by tier, given that on the other servers. The map is nil if the
+// account has no tiers. [jetstream-api.md 4] [JC-60] [JC-65]
+func (acc *account) usageByTier(others *rpc.UsageByTier) (all api.Usage, tiers map[string]api.Usage) {
 	withOffline := acc.countWithOfflineServers()
+	rules := acc.accountingRules()
 	sum := func(tier int) api.Usage {
 		here, there := acc.localUsage(tier), others[tier]
 		u := api.Usage{Memory: here.Memory + there.Memory, Storage: here.Storage + there.Storage, Consumers: here.Consumers + there.Consumers}
@@ -67,7 +68,7 @@ func (acc *account) usageByTier() (all api.Usage, tiers map[string]api.Usage) {
 		counted, copies := withOffline.BytesInTier(tier), int64(max(tier, 1))
 		u.Memory = max(u.Memory, uint64(copies*counted.ForStorage(api.MemoryStorage)))
 		u.Storage = max(u.Storage, uint64(copies*counted.ForStorage(api.FileStorage)))
-		acc.catalog.EachConfig(func(c *api.StreamConfig) bool { u.AddStream(c, tier); return true })
+		acc.catalog.EachConfig(func(c *api.StreamConfig) bool { rules.AddStream(&u, c, tier); return true })
 		return u
 	}
 	all = sum(0)

@@ -8,15 +8,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-type (
-	// Outstanding is what a consumer expects from its clients.
-	Outstanding = consumer.Outstanding
-	// AckTokens are the numbers in the reply subject of a consumer's delivery.
-	AckTokens = consumer.AckTokens
-)
-
-// ParseAck returns the numbers in the reply subject of a consumer's delivery, and reports whether it has them.
-func ParseAck(subject []byte) (AckTokens, bool) { return consumer.ParseAck(subject) }
+// Outstanding is what a consumer expects from its clients.
+type Outstanding = consumer.Outstanding
 
 // ReplicaTimers is the state of this server's replica of a stream, after the replica has run its due timers.
 type ReplicaTimers struct {

@@ -77,7 +77,8 @@ func TestUnreadableMessageIsNotAbsent(t *testing.T) {
 	if err := b.requestAPI("STREAM.MSG.GET.S", map[string]any{"seq": 1}, nil); apiErrorCode(err) != 10051 {
 		t.Errorf("the API's get: %v", err)
 	}
-	if _, err := b.put("s.b", "", "Nats-Expected-Last-Subject-Sequence", "0", "Nats-Expected-Last-Subject-Sequence-Subject", "s.*"); apiErrorCode(err) != 10071 {
+	if _, err := b.put("s.b", "", "Nats-Expected-Last-Subject-Sequence", "0", "Nats-Expected-Last-Subject-Sequence-Subject",
+		"s.*"); apiErrorCode(err) != 10071 {
 		t.Errorf("a message that expects no other: %v", err)
 	}
 }

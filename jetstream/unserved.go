@@ -5,20 +5,20 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/protocol"
 )
 
-// A request that no endpoint serves gets an error at once, because a timeout would suggest that the cluster is in
-// trouble. One handler sends it: that of the system account if the subject is among api.Imported, and otherwise that of
-// the client's account, on the first server that sees the request. Neither responds if somebody else may. [J-1] [JC-62]
+// A known request that this account or server may not make gets an error at once, because a timeout would suggest that
+// the cluster is in trouble. One handler sends it: that of the system account if the subject is among api.Imported, and
+// otherwise that of the client's account, on the first server that sees the request. Neither responds if somebody else
+// may. An unknown subject gets no response: a put into an imported bucket also arrives below $JS.API. [J-1] [JC-62]
 
 // The errors for requests that no endpoint serves.
 var (
-	errUnknownSubject = withDetail(api.ErrBadRequest, "this server has no such API subject")
-	errSystemOnly     = withDetail(api.ErrBadRequest, "only the system account may use this API subject")
-	errUseRescue      = api.ErrClusterRescue.With(`use "midge js rescue"`)
+	errSystemOnly = withDetail(api.ErrBadRequest, "only the system account may use this API subject")
+	errUseRescue  = api.ErrClusterRescue.With(`use "midge js rescue"`)
 )
 
 // rescueSubject is the request with which nats-server lowers the quorum of its meta group.
@@ -48,8 +48,10 @@ func (acc *account) receiveUnimportedRequest(p *core.Publisher, _ *core.Subscrip
 	if m.IsTraceOnly() || isPullOrDirectGet(m.Subject) {
 		return false
 	}
-	isFirstServer := !m.From.IsRoute() && !m.From.IsGateway()
-	if isFirstServer && !reachesAnAPI(acc.core, p.Conn(), m.Subject) && !hasOwnService(acc.core, m.Subject) {
+	// Another import of the requester's account may match the subject too.
+	_, isImported := p.RequesterAccount(m)
+	isFirst := !isImported && !m.From.IsRoute() && !m.From.IsGateway()
+	if isFirst && !reachesAnAPI(acc.core, p.Conn(), m.Subject) && !hasOwnService(acc.core, m.Subject) {
 		acc.engine.refuseRequest(p, acc.core, acc.name, m)
 	}
 	return true
@@ -118,9 +120,13 @@ func hasOwnService(acc *core.Account, subject []byte) bool {
 	return slices.ContainsFunc(acc.GatewaySubscriptions(subject), func(s core.GatewaySubscription) bool { return isSpecific(s.Subject) })
 }
 
-// refuseRequest sends the error for a request of the account named requester, which has arrived in the account in.
+// refuseRequest sends the error for a known request of the account named requester. It has arrived in the account in.
 func (e *Engine) refuseRequest(p *core.Publisher, in *core.Account, requester string, m *core.Msg) {
-	body, err := json.Marshal(e.explainUnserved(string(m.Subject), requester == e.system.Name()))
+	resp := e.explainUnserved(string(m.Subject), requester == e.system.Name())
+	if resp == nil {
+		return
+	}
+	body, err := json.Marshal(resp)
 	if err != nil {
 		e.log.Errorf("JetStream response to %s: %v", m.Subject, err)
 		return
@@ -149,15 +155,15 @@ type refusal struct {
 	Server string `json:"server,omitempty"` // only for rescueSubject
 }
 
-// explainUnserved returns the response to a request that is not served.
+// explainUnserved returns the response to a request that is not served, or nil if its subject is unknown.
 func (e *Engine) explainUnserved(subject string, isFromSystem bool) *refusal {
-	resp := &refusal{Response: api.Response{Type: api.TypeOf("system"), Error: errUnknownSubject}}
+	resp := new(refusal)
 	switch c := findEndpoint(strings.TrimPrefix(subject, api.Prefix)); {
 	case subject == rescueSubject:
 		resp.Type, resp.Error = api.TypeOf("meta_rescue"), errUseRescue
 		resp.Server = e.opts.ServerName
 	case c == nil || !c.systemOnly:
-		return resp
+		return nil
 	default:
 		resp.Type, resp.Error = api.TypeOf(c.typ), api.ErrClusterRequired
 	}

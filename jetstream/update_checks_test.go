@@ -47,7 +47,9 @@ func TestUpdateKeepsWorkQueueConsumersApart(t *testing.T) {
 func TestOverlappingWorkQueueConsumersKeepWorking(t *testing.T) {
 	disk := vfs.NewMem()
 	b := startBench(t, disk, nil)
-	backup := backupContents{consumers: []map[string]any{durableConsumerConfig("A", "filter_subject", "a.*"), durableConsumerConfig("B", "filter_subject", "a.*")}}
+	backup := backupContents{
+		consumers: []map[string]any{durableConsumerConfig("A", "filter_subject", "a.*"), durableConsumerConfig("B", "filter_subject", "a.*")},
+	}
 	must(t, b.restore(streamConfig{"name": "S", "subjects": []string{"a.>"}, "retention": "workqueue"}, backup.entriesArchive(t)))
 	b.stop()
 	b = startBench(t, disk, nil)

@@ -11,11 +11,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/pubsub/acksubject"
 	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/vfs"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -102,6 +102,9 @@ func newBench(fs vfs.FS, change func(*Options), watch ...core.SubscriptionObserv
 	}
 	if err := b.engine.EnableAccount(b.account, api.Unlimited, nil); err != nil {
 		return nil, err
+	}
+	if o.MigrationSource != nil {
+		b.engine.MigrateFromNATSServer(nil)
 	}
 	return b, b.engine.Start()
 }
@@ -381,7 +384,7 @@ func (b *bench) fetch(stream, consumer string, n int) ([]message, error) {
 
 // seq returns the stream sequence of a delivered message.
 func (m *message) seq() uint64 {
-	t, _ := consumer.ParseAck([]byte(m.reply))
+	t, _ := acksubject.Parse([]byte(m.reply))
 	return t.StreamSeq
 }
 

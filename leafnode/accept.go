@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/netx"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/internal/transport/link"
 	"github.com/midge-nats/midge/protocol"
@@ -200,9 +200,7 @@ func (c *Conn) handleConnect(arg []byte) error {
 	}
 	payload := cmp.Or(connect.MaxPayload, c.conn.PeerMaxPayload())
 	c.conn.ConfigureAsLink(protocol.AppendLeafMsg, connect.Headers, connect.Protocol >= trace.Level)
-	c.conn.SetPeerEnvelopeSupport(connect.Envelopes)
-	c.conn.SetPeerTakesCalls(connect.Calls)
-	c.conn.SetPeerAllowsMQTTOverhead(connect.KnowsMQTT)
+	c.conn.SetPeerIsMidge(connect.Envelopes)
 	c.conn.SetTracePeer(core.TracePeer{ServerID: connect.ServerID, Watches: connect.TraceControl && connect.Envelopes})
 	c.setPeerLimits(connect.Version, payload, connect.MaxControlLine)
 	c.sendInfoAfterConnect(c.infoAfterConnect(grant))
@@ -216,111 +214,30 @@ func (c *Conn) handleConnect(arg []byte) error {
 // infoAfterConnect returns the INFO that is sent in response to a spoke's CONNECT. It carries the account that the
 // spoke is bound to, and the spoke's permissions.
 func (c *Conn) infoAfterConnect(g *core.Grant) *protocol.Info {
-	info := c.manager.info()
-	info.ConnectInfo, info.RemoteAccount = true, g.Account.Name()
-	info.IsSystem = c.manager.deps.SystemAccount() == g.Account
+	info := c.accountInfo()
+	info.ConnectInfo = true
 	if p := g.Permissions; p != nil {
-		r := p.Rules()
-		allow, none := subscribeAllowAndDeny(r)
-		info.Import = &protocol.SubjectPermission{Allow: allow, Deny: slices.Concat(nonQueueSubjects(r.SubscribeDeny), none)}
-		info.Export = new(protocol.SubjectPermission)
-		// Do not announce the publish rules of a user with allow_responses. The spoke would apply the rules to
-		// responses too, and so would withhold responses that the user is allowed to send.
-		if !p.MayRespond() {
-			info.Export.Allow, info.Export.Deny = r.PublishAllow, r.PublishDeny
-		}
+		info.Import, info.Export = importPermission(p.Rules()), exportPermission(p.Rules())
 	}
 	return info
 }
 
-// nonQueueSubjects returns the subjects of the permission rules that are not restricted to a queue group.
-func nonQueueSubjects(rules []string) []string {
-	var list []string
-	for _, r := range rules {
-		if f := strings.Fields(r); len(f) == 1 {
-			list = append(list, f[0])
-		}
-	}
-	return list
+// accountInfo returns this server's INFO with the account of an accepted connection.
+func (c *Conn) accountInfo() *protocol.Info {
+	info := c.manager.info()
+	info.RemoteAccount, info.IsSystem = c.account.Name(), c.manager.deps.SystemAccount() == c.account
+	return info
 }
 
-// subscribeAllowAndDeny converts the subscribe allow list in r to the allow and deny lists for a leafnode connection.
-// The leafnode protocol cannot express rules for queue groups, so they are left out. If the list has only queue group
-// rules, every subject is denied, because an empty allow list would allow every subject.
-func subscribeAllowAndDeny(r access.Rules) (allow, deny []string) {
-	allow = nonQueueSubjects(r.SubscribeAllow)
-	if len(allow) == 0 && len(r.SubscribeAllow) > 0 {
-		return nil, []string{">"}
-	}
-	return allow, nil
-}
-
-// setSpokePermissions sets the permissions of an accepted connection. It combines the user's permissions p, the
-// subjects that the spoke denies in its CONNECT, and the subjects that are denied because of the JetStream domains of
-// the two servers. [L-14] [L-16]
+// setSpokePermissions sets the first permissions of an accepted connection, whose user has the permissions p.
 func (c *Conn) setSpokePermissions(p *access.Permissions, connect *protocol.LinkConnect) error {
-	both, outgoing := c.subjectsDeniedByDomain(c.account, connect.Domain, false)
-	var rules access.Rules
-	if p != nil {
-		rules = p.Rules()
-	}
-	defer c.setAcceptedRules(rules, connect, both, outgoing) // last, because it marks the permissions as complete
-	allow, none := subscribeAllowAndDeny(rules)
-	sending := access.Rules{PublishAllow: allow, PublishDeny: slices.Concat(connect.DenyPub, both, outgoing, none)}
-	denied := rules.PublishDeny
-	rules.PublishDeny = slices.Concat(denied, both)
-	rules.SubscribeDeny = slices.Concat(rules.SubscribeDeny, both, connect.DenyPub)
-	if c.IsSpoke() {
-		rules = swapPublishAndSubscribe(rules)
-	}
-	to, err := access.NewPermissions(sending)
-	if err != nil {
-		return protocol.ErrBadArguments
-	}
-	c.conn.SetSendPermissions(to)
-	if err := c.setPermissions(rules); err != nil {
-		return err
-	}
-	return c.setJetStreamAPIPermissions(denied, connect.JetStream || connect.Domain != "")
-}
-
-// setPermissions compiles the leafnode user's rules r into c.permissions and c.receivePermissions. On a hub, the
-// publish rules decide which messages are accepted from the other server; on a spoke, the subscribe rules do. [L-14]
-// [L-15]
-func (c *Conn) setPermissions(r access.Rules) error {
-	sends := r
-	if c.IsSpoke() {
-		allow, none := subscribeAllowAndDeny(r)
-		sends = access.Rules{PublishAllow: allow, PublishDeny: append(nonQueueSubjects(r.SubscribeDeny), none...), Responses: r.Responses}
-	}
-	coming, err := access.NewPermissions(sends)
-	if err != nil {
-		return protocol.ErrBadArguments
-	}
-	// A user with allow_responses may publish a response to any reply subject. A hub therefore leaves the publish rules
-	// out of c.permissions, which decides what interest is exchanged.
-	if r.Responses != nil {
-		r.Responses = nil
-		if !c.IsSpoke() {
-			r.PublishAllow, r.PublishDeny = nil, nil
-		}
-	}
-	may, err := access.NewPermissions(r)
-	if err != nil {
-		return protocol.ErrBadArguments
-	}
-	c.permissions.Store(may)
-	c.receivePermissions.Store(coming)
-	return nil
-}
-
-// swapPublishAndSubscribe returns the rules as seen from the other end of the connection: the publish and subscribe
-// rules are swapped.
-func swapPublishAndSubscribe(r access.Rules) access.Rules {
-	return access.Rules{
-		PublishAllow: nonQueueSubjects(r.SubscribeAllow), PublishDeny: nonQueueSubjects(r.SubscribeDeny), SubscribeAllow: r.PublishAllow, SubscribeDeny: r.PublishDeny,
-		Responses: r.Responses,
-	}
+	s := &c.sources
+	s.bothWays, s.outgoing = c.subjectsDeniedByDomain(c.account, connect.Domain, false)
+	s.peerHasJetStream, s.peerTakesUpdates = connect.JetStream, connect.PermissionUpdates
+	s.user, s.firstUser = rulesOf(p), rulesOf(p)
+	s.denyImports = connect.DenyPub
+	c.peerUsesJetStream = connect.JetStream || connect.Domain != ""
+	return c.setAcceptedPermissions()
 }
 
 // isOlderVersion reports whether version is older than minVersion. It reports false if minVersion is empty.

@@ -12,8 +12,8 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/server"
-	"github.com/midge-nats/midge/test/harness"
 )
 
 // runServer starts a server with the given leafnode options. The server is shut down when the test ends.
@@ -59,7 +59,8 @@ func TestCompressedLeafnodes(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			s := runServer(t, "SPOKE", conf.LeafNodeOpts{Remotes: []*conf.RemoteLeafOpts{{URLs: []*url.URL{{Scheme: "nats", Host: u.Host}}, Compression: c.spoke}}})
+			s := runServer(t, "SPOKE",
+				conf.LeafNodeOpts{Remotes: []*conf.RemoteLeafOpts{{URLs: []*url.URL{{Scheme: "nats", Host: u.Host}}, Compression: c.spoke}}})
 			above, below := connect(t, h), connect(t, s)
 			if _, err := above.Subscribe("echo", func(m *nats.Msg) { m.Respond(m.Data) }); err != nil {
 				t.Fatal(err)

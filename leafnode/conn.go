@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/redact"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/internal/transport/link"
 	"github.com/midge-nats/midge/protocol"
@@ -35,10 +35,12 @@ type Conn struct {
 	initialSettings *Settings     // the settings when the connection was made
 
 	// Set on registration and immutable from then on.
-	account       *core.Account
-	cluster       string // the other server's cluster name
-	origin        []byte // the other server's cluster name as bytes, for the Origin of received messages
-	remoteAccount string // the connection's account on the other server
+	account        *core.Account
+	cluster        string   // the other server's cluster name
+	origin         []byte   // the other server's cluster name as bytes, for the Origin of received messages
+	remoteAccount  string   // the connection's account on the other server
+	peerDomain     string   // the other server's JetStream domain
+	deniedByDomain []string // the result of subjectsDeniedByDomain
 	// extendsDomain is set if this is a connection of the system account and both servers are in the same JetStream
 	// domain. The other server then sends JetStream API requests on behalf of all accounts.
 	extendsDomain bool
@@ -52,20 +54,20 @@ type Conn struct {
 	retryAfter            time.Duration         // pause before the hub is dialed again; 0 for the default
 	subsLimitLogged       time.Time             // when a subscription beyond the limit was last logged
 	infoCorrector         requestInfoCorrector  // corrects the account in the request info header of received messages
-	// mappedPermissions is used for a second check after subject mappings have been applied. It denies the subjects
-	// that the configuration forbids the other server to send, but not the subjects that are denied only because the
-	// JetStream domains differ.
-	mappedPermissions *access.Permissions
-	peerUsesJetStream bool     // the other server has JetStream, a domain, or interest in the JetStream API
-	peerDomain        string   // the other server's JetStream domain
-	deniedByDomain    []string // the result of subjectsDeniedByDomain
-	isWithdrawn       bool     // the spoke is ready to move, and its interest is withdrawn; see move.go
-	deniesStateAcks   bool     // see warnIfStateAcksAreDenied
+	peerUsesJetStream     bool                  // the other server has JetStream, a domain, or interest in the JetStream API
+	isWithdrawn           bool                  // the spoke is ready to move, and its interest is withdrawn; see move.go
+
+	sources         permissionSources
+	deniesStateAcks bool // see warnIfStateAcksAreDenied; guarded like sources.user
 
 	// permissions determines which interest is exchanged with the other server. receivePermissions determines which
 	// messages the other server may send to this server. Both may be read from any goroutine.
 	permissions, receivePermissions atomic.Pointer[access.Permissions]
 	rules                           atomic.Pointer[access.LinkRules] // the settings that the permissions come from
+	// mappedPermissions is used for a second check after subject mappings have been applied. It denies the subjects
+	// that the configuration forbids the other server to send, but not the subjects that are denied only because the
+	// JetStream domains differ.
+	mappedPermissions atomic.Pointer[access.Permissions]
 
 	handshakeTimer atomic.Pointer[time.Timer] // closes the connection if the handshake takes too long
 
@@ -76,9 +78,10 @@ type Conn struct {
 	infoMu          sync.Mutex
 	connectInfoSent bool // this server has responded to the spoke's CONNECT
 
-	// sentInterest counts the subscriptions behind each interest that was announced to the other server. Guarded by the
-	// account's interest lock.
+	// sentInterest counts the subscriptions behind each interest that was announced to the other server. sentUnder
+	// decides which of them are withheld. Both are guarded by the account's interest lock.
 	sentInterest link.InterestCounts
+	sentUnder    interestRules
 }
 
 func (m *Manager) newConn(nc net.Conn, r *Remote) *Conn {
@@ -89,6 +92,7 @@ func (m *Manager) newConn(nc net.Conn, r *Remote) *Conn {
 	c := &Conn{manager: m, remote: r, initialSettings: s}
 	c.conn = m.deps.Broker.NewConn(nc, kind, c)
 	c.OpDispatcher = core.NewOpDispatcher(c.conn, protocol.Leaf, c)
+	c.Parser.MaxConnectLine = s.MaxConnectLine
 	c.Parser.HeaderAllowance = addedHeaderBytes
 	c.conn.SetLimits(s.MaxPending, s.WriteDeadline, 0)
 	c.conn.SetInputLimits(s.MaxPayload, s.MaxControlLine)
@@ -129,7 +133,7 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 	case protocol.OpSubscribe:
 		return c.addInterest(p)
 	case protocol.OpUnsubscribe:
-		c.conn.RemoveInterest(p.Key)
+		c.removeInterest(p.Key)
 	case protocol.OpPing:
 		if c.isWithdrawn {
 			link.AwaitForwarding(c.conn)

@@ -5,12 +5,10 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"net/url"
-	"slices"
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/pubsub/access"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/transport/link"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
@@ -28,7 +26,7 @@ func (c *Conn) sendConnect(info *protocol.Info, u *url.URL) error {
 	connect := protocol.LinkConnect{
 		ServerID: own.ServerID, Cluster: m.deps.Cluster(), IsHub: r.IsHub, DenyPub: r.DenyImports,
 		Domain: own.Domain, JetStream: own.JetStream, Isolate: r.RequestIsolation, Compression: c.compressionMode, RemoteAccount: r.Account,
-		Envelopes: true, Calls: true, KnowsMQTT: true, TraceControl: true,
+		Envelopes: true, Calls: true, KnowsMQTT: true, TraceControl: true, PermissionUpdates: true,
 	}
 	connect.Name = own.ServerName
 	connect.Version = own.Version
@@ -46,14 +44,12 @@ func (c *Conn) sendConnect(info *protocol.Info, u *url.URL) error {
 	c.cluster, c.isolated = info.Cluster, r.Isolate
 	c.conn.SetName(info.ServerName)
 	c.conn.ConfigureAsLink(protocol.AppendLeafMsg, info.Headers, info.Proto >= trace.Level)
-	c.conn.SetPeerEnvelopeSupport(info.Envelopes)
-	c.conn.SetPeerTakesCalls(info.Calls)
-	c.conn.SetPeerAllowsMQTTOverhead(info.KnowsMQTT)
+	c.conn.SetPeerIsMidge(info.Envelopes)
 	c.conn.SetTracePeer(core.TracePeer{ServerID: info.ServerID, Watches: info.TraceControl && info.Envelopes})
 	c.setPeerLimits(info.Version, info.MaxPayload, info.MaxControlLine)
 	c.conn.Send(connect.Marshal())
 	if !info.InfoOnConnect {
-		return c.applyHubPermissions(info)
+		return c.completeHandshake(info)
 	}
 	c.handshakeTimer.Store(time.AfterFunc(connectInfoTimeout, func() {
 		c.log().Errorf("%s - Stale Leaf Node Connection - Closing", c.conn)
@@ -119,15 +115,11 @@ func jwtSubject(token string) string {
 }
 
 // handleInfo handles an INFO from the other server. A hub sends an INFO in response to CONNECT, and again when its
-// addresses or the payload limit change. A later INFO replaces the spoke's permissions only if it has some.
-// A spoke sends an INFO only to negotiate compression, or before it moves. [L-15]
+// addresses, the payload limit or the user's permissions change. A later INFO replaces the spoke's permissions only if
+// it has some. [L-15]
 func (c *Conn) handleInfo(arg []byte) error {
-	if c.remote == nil && c.isMoving.Load() {
-		c.withdrawSpoke()
-		return nil
-	}
 	if c.remote == nil {
-		return c.negotiateCompression(arg)
+		return c.handleSpokeInfo(arg)
 	}
 	info, err := protocol.ParseInfo(arg)
 	if err != nil {
@@ -149,51 +141,52 @@ func (c *Conn) handleInfo(arg []byte) error {
 	if protocol.HasSeparator(info.Cluster) {
 		return link.RefusalError(protocol.ProtocolViolation, "cluster name cannot contain spaces")
 	}
-	return c.applyHubPermissions(info)
+	if c.registered {
+		return c.replaceUserRules(info)
+	}
+	return c.completeHandshake(info)
 }
 
-// applyHubPermissions applies the permissions in the hub's INFO, together with the subjects that the remote's
-// configuration denies. The first call also registers the connection.
-func (c *Conn) applyHubPermissions(info *protocol.Info) error {
-	var r access.Rules
-	if info.Import != nil {
-		r.SubscribeAllow, r.SubscribeDeny = info.Import.Allow, info.Import.Deny
-	}
-	if info.Export != nil {
-		r.PublishAllow, r.PublishDeny = info.Export.Allow, info.Export.Deny
-	}
-	both, outgoing := c.subjectsDeniedByDomain(c.account, info.Domain, c.hubHasSeparateMetaGroup(info))
-	user := r
-	denied := slices.Concat(r.SubscribeDeny, c.remote.DenyImports)
-	r.SubscribeDeny = slices.Concat(denied, both)
-	r.PublishDeny = slices.Concat(r.PublishDeny, c.remote.DenyExports, both, outgoing)
-	sending, err := access.NewPermissions(r)
-	if err != nil {
-		c.log().Errorf("%s - Permissions of the hub: %v", c.conn, err)
-		return protocol.ErrBadArguments
-	}
-	if !c.IsSpoke() {
-		r = swapPublishAndSubscribe(r)
-	}
-	if err := c.setPermissions(r); err != nil {
-		return err
-	}
-	if err := c.setJetStreamAPIPermissions(nonQueueSubjects(denied), info.JetStream || info.Domain != ""); err != nil {
-		return err
-	}
-	c.conn.SetSendPermissions(sending)
+// handleSpokeInfo handles an INFO on an accepted connection. A spoke sends one to negotiate compression, when its
+// denied subjects change, and before it moves.
+func (c *Conn) handleSpokeInfo(arg []byte) error {
 	if !c.registered {
-		c.remoteAccount = info.RemoteAccount
+		return c.negotiateCompression(arg)
 	}
-	c.setDialedRules(user, info, both, outgoing)
-	if c.registered {
-		return nil
+	if c.sources.peerTakesUpdates {
+		info, err := protocol.ParseInfo(arg)
+		if err != nil {
+			return err
+		}
+		if info.Import != nil && info.Export != nil {
+			return c.replacePeerDenials(info.Import.Deny, info.Export.Deny)
+		}
+	}
+	if c.isMoving.Load() {
+		c.withdrawSpoke()
+	}
+	return nil
+}
+
+// completeHandshake applies the permissions in the hub's INFO, together with the subjects that the remote's
+// configuration denies, and registers the connection.
+func (c *Conn) completeHandshake(info *protocol.Info) error {
+	s := &c.sources
+	s.bothWays, s.outgoing = c.subjectsDeniedByDomain(c.account, info.Domain, c.hubHasSeparateMetaGroup(info))
+	s.peerHasJetStream, s.peerTakesUpdates = info.JetStream, info.PermissionUpdates
+	s.user = rulesInInfo(info)
+	s.denyImports, s.denyExports = c.remote.DenyImports, c.remote.DenyExports
+	c.peerUsesJetStream = info.JetStream || info.Domain != ""
+	c.remoteAccount = info.RemoteAccount
+	if err := c.setDialedPermissions(); err != nil {
+		return err
 	}
 	c.stopHandshakeTimer()
 	c.conn.SetRemoteAccount(c.remoteAccount)
 	if err := c.manager.register(c); err != nil {
 		return err
 	}
+	c.applyRemote() // a reload may have changed it during the handshake
 	c.finishMove()
 	return nil
 }

@@ -3,7 +3,7 @@ package leafnode
 import (
 	"slices"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -40,7 +40,8 @@ func (c *Conn) subjectsDeniedByDomain(acc *core.Account, peerDomain string, sepa
 		c.log().Noticef("%s - JetStream not extended, domains differ", c.conn)
 		return slices.Concat(raftSubjects, jetStreamSubjects), nil
 	case acc == system && separateMetaGroups:
-		c.log().Warnf("%s - JetStream not extended: a cluster of leafnodes never joins the meta group of its hub, and each has its own streams: give this cluster its own domain to reach the other's", c.conn)
+		c.log().Warnf("%s - JetStream not extended: a cluster of leafnodes never joins the meta group of its hub, "+
+			"and each has its own streams: give this cluster its own domain to reach the other's", c.conn)
 		return slices.Concat(raftSubjects, jetStreamSubjects), nil
 	case acc == system:
 		c.log().Noticef("%s - Extending JetStream domain %q as System Account connected from server %s", c.conn, peerDomain, c.conn.Name())

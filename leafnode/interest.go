@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/investigate/notice"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/trace/record/notice"
 	"github.com/midge-nats/midge/internal/transport/link"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -107,24 +107,47 @@ func (c *Conn) updateInterestCount(i link.Interest, delta int32) {
 func (c *Conn) EachSentInterest(f func(i link.Interest, n int32)) {
 	c.account.WithInterestLock(func() {
 		for i, n := range c.sentInterest {
-			if !c.withholdsInterest(i) {
+			if !c.withholdsInterest(c.sentUnder, i) {
 				f(i, n)
 			}
 		}
 	})
 }
 
-// withholdsInterest reports whether an interest must not be sent to the other server. That server learns only of
+// interestRules are the values of Conn.permissions and Conn.receivePermissions by which interest is announced.
+type interestRules struct{ permissions, receive *access.Permissions }
+
+func (c *Conn) currentInterestRules() interestRules {
+	return interestRules{c.permissions.Load(), c.receivePermissions.Load()}
+}
+
+// appendInterestChanges switches to the current permissions. It appends LS- to dst for each interest that only they
+// withhold, and LS+ for each that only the previous ones did. The caller holds the account's interest lock.
+func (c *Conn) appendInterestChanges(dst []byte) []byte {
+	old := c.sentUnder
+	c.sentUnder = c.currentInterestRules()
+	for i, n := range c.sentInterest {
+		wasSent, isSent := !c.withholdsInterest(old, i), !c.withholdsInterest(c.sentUnder, i)
+		if wasSent && !isSent {
+			dst = c.appendInterestLine(dst, i, 0)
+		} else if isSent && !wasSent {
+			dst = c.appendInterestLine(dst, i, n)
+		}
+	}
+	return dst
+}
+
+// withholdsInterest reports whether r keeps an interest from being sent to the other server. That server learns only of
 // subjects on which it may send messages. Interest in replication subjects is always withheld, because leafnodes take
 // no part in replication. [leafnode.md 7.2] [P-32]
-func (c *Conn) withholdsInterest(i link.Interest) bool {
+func (c *Conn) withholdsInterest(r interestRules, i link.Interest) bool {
 	switch {
 	case strings.HasPrefix(i.Subject, core.ReplicationPrefix):
 		return true
 	case strings.HasPrefix(i.Subject, loopPrefix), i.Subject == gatewayReplyInterest.Subject, i.Subject == oldGatewayReplies:
 		return false
 	case c.IsSpoke():
-		if !maySubscribe(c.permissions.Load(), i.Subject, i.Queue) {
+		if !maySubscribe(r.permissions, i.Subject, i.Queue) {
 			return true
 		}
 	case i.Subject == allAPIRequests:
@@ -132,7 +155,7 @@ func (c *Conn) withholdsInterest(i link.Interest) bool {
 		// carried.
 		return false
 	}
-	return !c.receivePermissions.Load().MayPublishWithin(i.Subject)
+	return !r.receive.MayPublishWithin(i.Subject)
 }
 
 // DescribeAccounts describes the accounts at both ends of the connection, the hub's account first. If both have the
@@ -151,9 +174,13 @@ func (c *Conn) DescribeAccounts() string {
 // appendInterest appends an LS+ line to dst if n is positive, and an LS- line otherwise. For a queue group, n is the
 // number of members. It appends nothing for an interest that must not be sent; see withholdsInterest. [leafnode.md 7.2]
 func (c *Conn) appendInterest(dst []byte, i link.Interest, n int32) []byte {
-	if c.withholdsInterest(i) {
+	if c.withholdsInterest(c.sentUnder, i) {
 		return dst
 	}
+	return c.appendInterestLine(dst, i, n)
+}
+
+func (c *Conn) appendInterestLine(dst []byte, i link.Interest, n int32) []byte {
 	in := &protocol.Interest{Subject: i.Subject, Queue: i.Queue, Weight: int(n)}
 	if !c.conn.AdmitAnnouncement(c.account, in) {
 		return dst
@@ -198,23 +225,37 @@ func ruleSubjectForQueue(rule, queue string) (subj string, ok bool) {
 	return subj, !named || (queue != "" && access.MatchesQueue(queue, strings.TrimSpace(group)))
 }
 
-// checkInterestPermission checks an interest announced by the other server against that server's permissions. A
-// forbidden interest yields an error that closes the connection, unless the other server could have announced it in
-// good faith; it is then only ignored. That applies to a wildcard subject, which a server announces if it merely
-// overlaps an allowed subject. It also applies if only a queue group rule is violated, because INFO does not carry such
-// rules, and on a hub that has dialed, because the other server is not told of deny_exports.
-func (c *Conn) checkInterestPermission(subj, queue string) (ignored bool, err error) {
-	may := c.permissions.Load()
-	switch {
-	case c.IsSpoke() || isServerSubject(subj) || maySubscribe(may, subj, queue):
-		return false, nil
-	case subject.HasWildcard(subj) || c.remote != nil || (queue != "" && maySubscribe(may, subj, "")):
-		c.log().Debugf("%s - Interest in %q, queue %q, is not permitted", c.conn, subj, queue)
-		return true, nil
+// permitsInterest reports whether the permissions allow an interest of the other server. A spoke refuses only the
+// subjects on which it may not send, because that interest is of no use.
+func (c *Conn) permitsInterest(subj, queue string) bool {
+	switch may := c.permissions.Load(); {
+	case isServerSubject(subj):
+		return true
+	case c.IsSpoke():
+		return subject.HasWildcard(subj) || may.MayPublish([]byte(subj))
+	default:
+		return maySubscribe(may, subj, queue)
+	}
+}
+
+// refuseInterest handles an LS+ that the permissions do not allow. It returns an error that closes the connection,
+// unless the other server could have announced the interest in good faith; it is then set aside. That applies to a
+// wildcard subject, which a server announces if it merely overlaps an allowed subject. It also applies if only a queue
+// group rule is violated, because INFO does not carry such rules, on a hub that has dialed, because the other server is
+// not told of deny_exports, and after a change of the permissions.
+func (c *Conn) refuseInterest(p *protocol.Parser) error {
+	s, subj := &c.sources, string(p.Subject)
+	mayBeUninformed := c.IsSpoke() || c.remote != nil || s.hasChanged.Load()
+	if mayBeUninformed || subject.HasWildcard(subj) || maySubscribe(c.permissions.Load(), subj, "") {
+		c.log().Debugf("%s - Interest in %q, queue %q, is not permitted", c.conn, subj, p.Queue)
+		if !c.exceedsSubscriptionLimit(s.refused.Len() + 1) {
+			s.refused.Add(c.account, p.Subject, p.Queue, c.origin, p.Key, p.Weight)
+		}
+		return nil
 	}
 	c.log().Errorf("%s - Subscription Violation on %q - Check other side configuration", c.conn, subj)
 	c.retryAfter = misconfigurationPause
-	return true, link.RefusalError(protocol.ProtocolViolation, "Permissions Violation for Subscription to %q", subj)
+	return link.RefusalError(protocol.ProtocolViolation, "Permissions Violation for Subscription to %q", subj)
 }
 
 // addInterest handles an LS+ line, with which the other server announces a subscription. [leafnode.md 7.3]
@@ -226,13 +267,11 @@ func (c *Conn) addInterest(p *protocol.Parser) error {
 	if c.manager.isOwnLoopSubject(c.account, p.Subject) {
 		return c.closeForLoop()
 	}
-	if ignored, err := c.checkInterestPermission(subj, string(p.Queue)); ignored {
-		return err
-	}
-	isHubsLiteral := c.IsSpoke() && !isServerSubject(subj) && !subject.HasWildcard(subj)
-	if isHubsLiteral && !c.permissions.Load().MayPublish(p.Subject) {
-		// This server is not allowed to send messages on this subject to the hub, so the interest is of no use.
-		return nil
+	c.sources.mu.Lock()
+	defer c.sources.mu.Unlock()
+	c.sources.refused.Remove(p.Key)
+	if !c.permitsInterest(subj, string(p.Queue)) {
+		return c.refuseInterest(p)
 	}
 	c.detectPeerJetStream(p.Subject)
 	if c.exceedsSubscriptionLimit(c.conn.SubscriptionCount() + 1) {
@@ -253,6 +292,14 @@ func (c *Conn) addInterest(p *protocol.Parser) error {
 		c.log().Debugf("%s - Interest in %q: %v", c.conn, p.Subject, err)
 	}
 	return nil
+}
+
+// removeInterest handles an LS- line.
+func (c *Conn) removeInterest(key []byte) {
+	c.sources.mu.Lock()
+	defer c.sources.mu.Unlock()
+	c.sources.refused.Remove(key)
+	c.conn.RemoveInterest(key)
 }
 
 // closeForLoop logs a leafnode loop and returns the error that closes the connection. A loop is detected when this

@@ -1,7 +1,7 @@
 package leafnode
 
 import (
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -26,9 +26,15 @@ func (c *Conn) sendInfoUpdate(info *protocol.Info) {
 }
 
 func (c *Conn) sendInfoLocked(info *protocol.Info) {
+	c.applyPayloadLimitLocked(info)
+	c.conn.Send(info.Marshal())
+}
+
+// applyPayloadLimitLocked puts the current payload limit in force, and adds it to info, which the caller sends before
+// it releases c.infoMu.
+func (c *Conn) applyPayloadLimitLocked(info *protocol.Info) {
 	info.ClientID, info.MaxPayload = c.conn.ID(), c.payloadLimit()
 	c.conn.SetInputLimits(info.MaxPayload, c.initialSettings.MaxControlLine)
-	c.conn.Send(info.Marshal())
 }
 
 // payloadLimit returns the lowest of the server's, the account's and the user's payload limits, in bytes.

@@ -9,11 +9,11 @@ package leafnode
 import (
 	"bytes"
 	"hash/maphash"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/recent"
 	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/protocol"
@@ -136,10 +136,7 @@ func (r *openRequests) learnStreamSubjectLocked(subj []byte) {
 	if matches != 1 {
 		filter = string(subj)
 	}
-	if len(r.streamSubjects) == maxStreamSubjects {
-		r.streamSubjects = slices.Delete(r.streamSubjects, 0, 1)
-	}
-	r.streamSubjects = append(r.streamSubjects, filter)
+	r.streamSubjects = recent.Append(r.streamSubjects, filter, maxStreamSubjects)
 }
 
 // LinkClosing implements core.LinkObserver. It has the clients wait if another hub is likely to be there at once.

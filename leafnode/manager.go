@@ -8,8 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/netx"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/transport/link"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
@@ -199,6 +199,7 @@ func (m *Manager) info() *protocol.Info {
 	i.TraceControl = true
 	i.KnowsMQTT = true
 	i.Calls = true
+	i.PermissionUpdates = true
 	i.Proto, i.MaxControlLine = trace.Level, protocol.AnnouncedControlLine(m.settings().MaxControlLine)
 	i.Host, i.Port = netx.PublicAddress(m.settings().Host, m.settings().Advertise, m.Port())
 	i.Headers = true

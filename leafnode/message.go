@@ -5,9 +5,9 @@ package leafnode
 import (
 	"bytes"
 
-	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/investigate/drops"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/reserved"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/internal/transport/link"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
@@ -45,14 +45,25 @@ func (c *Conn) Admit(m *core.Msg, _ *protocol.Parser) (publish bool, err error) 
 		// from a hub and has no reply subject. [L-30]
 		c.infoCorrector.correctAccount(m)
 	}
+	if core.IsBucketSubject(m.Reply) && !c.receivePermissions.Load().PublishScope().Covers(string(m.Reply)) {
+		m.Reply = nil
+	}
 	isState, isAdmitted := false, true
 	if reserved.MayBeListed(m.Subject) || reserved.MayBeListed(m.Reply) {
 		isState, isAdmitted = c.conn.AdmitStateTraffic(m)
 	}
-	if isAdmitted && (c.mayReceive(m.Subject) || c.conn.AdmitResponse(m.Subject)) {
+	subj := core.TrimAllGatewayPrefixes(m.Subject)
+	isPermitted := c.receivePermissions.Load().MayPublish(subj)
+	if isAdmitted && !isPermitted && bytes.HasPrefix(subj, serviceReplyPrefix) {
+		// The request may have gone out through another server of this cluster. Only its import knows the subject.
+		m.RestrictToImport()
+		return true, nil
+	}
+	if isAdmitted && (isPermitted || c.conn.AdmitResponse(m.Subject)) {
 		if isState {
 			return true, nil
 		}
+		c.conn.MarkIfMQTTCopyIsDenied(m)
 		sent := m.Subject
 		why, lost := c.applyMappings(m)
 		if system && !lost && !c.admitSystemMessage(m, sent) {
@@ -62,13 +73,15 @@ func (c *Conn) Admit(m *core.Msg, _ *protocol.Parser) (publish bool, err error) 
 		}
 		if lost {
 			c.conn.Publisher().RecordDrop(m, why, nil)
+		} else if m.IsPull() {
+			c.recordPull(m, sent)
 		}
 		return !lost, nil
 	}
 	c.conn.Publisher().RecordDrop(m, drops.PublishDenied, nil)
 	carried, _ := reserved.Carried(m.Subject)
 	isServerTraffic := isState || carried != nil
-	if isServerTraffic || c.IsSpoke() || c.conn.Grant().Permissions.MayRespond() {
+	if isServerTraffic || c.IsSpoke() || c.conn.Grant().Permissions.MayRespond() || c.sources.hasChanged.Load() {
 		// Keep the connection open, because the other server could not have known that the subject is denied.
 		return false, nil
 	}
@@ -123,7 +136,7 @@ func (c *Conn) applyMappings(m *core.Msg) (why drops.Reason, lost bool) {
 // not consulted, because it names the subjects that the other server sends. A connection that this server has dialed
 // has no user here. [L-14]
 func (c *Conn) isDeniedToUser(mapped []byte) bool {
-	return c.remote == nil && !c.mappedPermissions.MayPublish(core.TrimAllGatewayPrefixes(mapped))
+	return c.remote == nil && !c.mappedPermissions.Load().MayPublish(core.TrimAllGatewayPrefixes(mapped))
 }
 
 // admitTraceDest reports whether the other server may use dest as a trace destination. That server needs permission to

@@ -12,7 +12,7 @@ package leafnode
 import (
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -23,7 +23,7 @@ func (m *Manager) AskSpokesToMove() (asked []*core.Conn) {
 	info := m.info()
 	info.LameDuck = true
 	for _, c := range m.Peers() {
-		if c.remote == nil && !c.IsSpoke() && c.conn.SupportsEnvelopes() {
+		if c.remote == nil && !c.IsSpoke() && c.conn.PeerIsMidge() {
 			c.isMoving.Store(true)
 			c.sendInfoUpdate(info)
 			asked = append(asked, c.conn)

@@ -4,7 +4,7 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/transport/link"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -22,6 +22,8 @@ func (m *Manager) register(c *Conn) error {
 		c.sentInterest[gatewayReplyInterest] = 1
 	}
 	var replaced []*Conn
+	c.sources.mu.Lock()
+	c.sources.isOpen = true
 	c.account.WithSubscriptions(func(all iter.Seq[*core.Subscription]) {
 		for s := range all {
 			if c.shouldAnnounce(s) {
@@ -35,6 +37,7 @@ func (m *Manager) register(c *Conn) error {
 			}
 			m.gatewayMu.Unlock()
 		}
+		c.sentUnder = c.currentInterestRules()
 		var lines []byte
 		for i, n := range c.sentInterest {
 			lines = c.appendInterest(lines, i, n)
@@ -50,6 +53,7 @@ func (m *Manager) register(c *Conn) error {
 		}
 		m.peers[c.account] = append(slices.Clip(m.peers[c.account]), c)
 	})
+	c.sources.mu.Unlock()
 	for _, o := range replaced {
 		c.log().Noticef("%s - Replacing connection from same server", c.conn)
 		o.conn.Fail(errDuplicate)

@@ -4,12 +4,11 @@ import (
 	"context"
 	"slices"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/protocol"
 )
 
 // Apply installs new settings: it dials the remotes that were added and disconnects from those that were removed. A
-// remote keeps its connection if only its certificates have changed. [C-18]
+// remote keeps its connection if only its certificates or its denied subjects have changed. [C-18]
 func (m *Manager) Apply(next *Settings) {
 	m.mu.Lock()
 	old := m.settings()
@@ -30,25 +29,19 @@ func (m *Manager) Apply(next *Settings) {
 	for _, r := range added {
 		m.startDialerLocked(r, before...)
 	}
+	current := m.dialers
 	m.mu.Unlock()
 	for _, d := range before {
 		d.stop()
 	}
+	for _, d := range current {
+		if c := d.conn.Load(); c != nil {
+			c.applyRemote()
+		}
+	}
 	if !old.Compression.Equal(next.Compression) {
 		m.reconnectSpokes()
 	}
-}
-
-// Regrant is called when the spoke's user has been authenticated again; g holds the user's account and permissions. If
-// the permissions have changed, Regrant closes the connection so that the spoke reconnects, because permissions are
-// negotiated in the handshake.
-func (c *Conn) Regrant(g *core.Grant) {
-	if c.conn.Grant().Permissions != g.Permissions {
-		c.conn.Close(protocol.ClientClosed)
-		return
-	}
-	c.conn.ReplaceLeafnodeGrant(g)
-	c.updateLimits()
 }
 
 // startDialerLocked starts a dialer that keeps the remote r connected. The caller must stop the replaced dialers.

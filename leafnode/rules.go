@@ -5,49 +5,48 @@ package leafnode
 import (
 	"slices"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/access"
-	"github.com/midge-nats/midge/protocol"
 )
 
-// setAcceptedRules records the rules of an accepted connection. user has the permissions of the other server's user;
-// both and outgoing are the result of subjectsDeniedByDomain.
-func (c *Conn) setAcceptedRules(user access.Rules, connect *protocol.LinkConnect, both, outgoing []string) {
+// setAcceptedRules records the rules of an accepted connection.
+func (c *Conn) setAcceptedRules() {
+	s := &c.sources
 	c.rules.Store(&access.LinkRules{
 		Send: []access.LinkRule{
-			c.newDomainRule(slices.Concat(both, outgoing), connect.JetStream),
-			{Option: access.LeafnodeSubscribe, Allow: user.SubscribeAllow, Deny: user.SubscribeDeny},
-			{Option: access.DenyImports, IsPeers: true, Deny: connect.DenyPub},
+			c.newDomainRule(slices.Concat(s.bothWays, s.outgoing)),
+			{Option: access.LeafnodeSubscribe, Allow: s.user.SubscribeAllow, Deny: s.user.SubscribeDeny},
+			{Option: access.DenyImports, IsPeers: true, Deny: s.denyImports},
 		},
 		Receive: []access.LinkRule{
-			c.newDomainRule(both, connect.JetStream),
-			{Option: access.LeafnodePublish, Allow: user.PublishAllow, Deny: user.PublishDeny},
+			c.newDomainRule(s.bothWays),
+			{Option: access.LeafnodePublish, Allow: s.user.PublishAllow, Deny: s.user.PublishDeny},
 		},
 	})
 }
 
-// setDialedRules is like setAcceptedRules, for a connection that this server has dialed. user has the permissions that
-// the other server has announced in info.
-func (c *Conn) setDialedRules(user access.Rules, info *protocol.Info, both, outgoing []string) {
+// setDialedRules is like setAcceptedRules, for a connection that this server has dialed.
+func (c *Conn) setDialedRules() {
+	s := &c.sources
 	c.rules.Store(&access.LinkRules{
 		Send: []access.LinkRule{
-			c.newDomainRule(slices.Concat(both, outgoing), info.JetStream),
-			{Option: access.DenyExports, Deny: c.remote.DenyExports},
-			{Option: access.LeafnodePublish, IsPeers: true, Allow: user.PublishAllow, Deny: user.PublishDeny},
+			c.newDomainRule(slices.Concat(s.bothWays, s.outgoing)),
+			{Option: access.DenyExports, Deny: s.denyExports},
+			{Option: access.LeafnodePublish, IsPeers: true, Allow: s.user.PublishAllow, Deny: s.user.PublishDeny},
 		},
 		Receive: []access.LinkRule{
-			c.newDomainRule(both, info.JetStream),
-			{Option: access.DenyImports, Deny: c.remote.DenyImports},
-			{Option: access.LeafnodeSubscribe, IsPeers: true, Allow: user.SubscribeAllow, Deny: user.SubscribeDeny},
+			c.newDomainRule(s.bothWays),
+			{Option: access.DenyImports, Deny: s.denyImports},
+			{Option: access.LeafnodeSubscribe, IsPeers: true, Allow: s.user.SubscribeAllow, Deny: s.user.SubscribeDeny},
 		},
 	})
 }
 
-func (c *Conn) newDomainRule(denied []string, peerHasJetStream bool) access.LinkRule {
+func (c *Conn) newDomainRule(denied []string) access.LinkRule {
 	own := c.manager.deps.Info()
 	return access.LinkRule{
 		Option: access.JetStreamDomain, Deny: denied, Domain: own.Domain, PeerDomain: c.peerDomain,
-		HasJetStream: own.JetStream, PeerHasJetStream: peerHasJetStream || c.peerDomain != "",
+		HasJetStream: own.JetStream, PeerHasJetStream: c.sources.peerHasJetStream || c.peerDomain != "",
 	}
 }
 

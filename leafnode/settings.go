@@ -30,6 +30,7 @@ type Settings struct {
 	PingInterval      time.Duration
 	MaxPingsOut       int
 	MaxControlLine    int
+	MaxConnectLine    int
 	MaxPayload        int64
 	MaxPending        int64 // limit on the bytes queued for sending on one connection
 	WriteDeadline     time.Duration

@@ -43,6 +43,7 @@ type dialer struct {
 	knownURLs        atomic.Pointer[[]*url.URL] // a copy of the urls field that the failover goroutine may read
 	preferredAddress atomic.Pointer[string]     // the address that link.Failover has chosen for the next attempt
 	resumeClients    atomic.Pointer[func()]     // called when the next connection is complete; may be nil
+	isRedialDue      atomic.Bool                // a reload has closed the connection, so the next attempt needs no pause
 
 	// Owned by run.
 	remote        *Remote
@@ -113,7 +114,7 @@ func (d *dialer) NextAttempt(failures int) (pause time.Duration, again bool) {
 	switch {
 	case d.retryAfter > 0:
 		return d.retryAfter, true
-	case d.preferredAddress.Load() != nil:
+	case d.isRedialDue.Swap(false), d.preferredAddress.Load() != nil:
 		return 0, true
 	case failures == 0 && d.resumeClients.Load() != nil && d.conn.Load().isMoving.Load():
 		return 0, true

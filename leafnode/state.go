@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/internal/pubsub/reserved"
 	"github.com/midge-nats/midge/protocol"
@@ -28,7 +28,7 @@ func (c *Conn) updateStateAccess() {
 		domains = append(domains, "_") // the streams may be in a domain whose name this server does not know
 	}
 	var deniedDomains []string
-	if c.remote == nil && own.JetStream && !mayReadState(c.mappedPermissions, []string{""}) {
+	if c.remote == nil && own.JetStream && !mayReadState(c.mappedPermissions.Load(), []string{""}) {
 		deniedDomains = []string{own.Domain} // its prefix is mapped to the denied subjects
 	}
 	usesOwnAPI := mayReadState(incoming, domains, deniedDomains...)
@@ -38,6 +38,8 @@ func (c *Conn) updateStateAccess() {
 	isUnrestricted := c.restrictsNothing(incoming) && c.restrictsNothing(user)
 	c.conn.SetLeafnodeAccess(core.LeafnodeAccess{
 		Incoming:       incoming,
+		Exports:        c.sources.exports.Load(),
+		Scope:          incoming.PublishScope(c.deniedByDomain...),
 		SharesState:    isUnrestricted || usesOwnAPI || usesPeerAPI || (hasDialedHub && mayReadState(user, domains)),
 		IsWayToStreams: usesPeerAPI && (!own.JetStream || own.Domain != c.peerDomain),
 		Domain:         c.peerDomain,

@@ -3,7 +3,7 @@ package leafnode
 import (
 	"bytes"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -19,17 +19,17 @@ var (
 	sampleAPISubject = []byte(protocol.StreamPrefix + "API.STREAM.CREATE.S")
 )
 
-// setJetStreamAPIPermissions records the subjects that the peer may not reach through mappings, and whether the peer
-// has JetStream or a JetStream domain. It must be called after setPermissions.
-func (c *Conn) setJetStreamAPIPermissions(denied []string, peerUsesJetStream bool) error {
+// setJetStreamAPIPermissions records the subjects that the peer may not reach through mappings. It must be called
+// after setPermissions.
+func (c *Conn) setJetStreamAPIPermissions(denied []string) error {
 	mapped, err := access.NewPermissions(access.Rules{PublishDeny: denied})
 	if err != nil {
 		return protocol.ErrBadArguments
 	}
-	c.mappedPermissions, c.peerUsesJetStream = mapped, c.peerUsesJetStream || peerUsesJetStream
+	c.mappedPermissions.Store(mapped)
 	c.updateStateAccess()
-	// A hub can change the permissions of an open connection. Stop forwarding API responses if API requests are no
-	// longer allowed.
+	// The permissions of an open connection can change. Stop forwarding API responses if API requests are no longer
+	// allowed.
 	if !c.mayReceive(sampleAPISubject) {
 		c.conn.SetCarriesJetStreamAPI(false)
 	}
@@ -44,7 +44,7 @@ func (c *Conn) admitSystemMessage(m *core.Msg, unmapped []byte) bool {
 		if !c.canSendAPIRequests() {
 			m.MarkExternalServerEvent()
 		}
-	case !c.mappedPermissions.MayPublish(core.TrimAllGatewayPrefixes(m.Subject)):
+	case !c.mappedPermissions.Load().MayPublish(core.TrimAllGatewayPrefixes(m.Subject)):
 		return false
 	case c.extendsDomain && bytes.HasPrefix(unmapped, apiPrefix) && c.mayReceive(unmapped):
 		// The leafnode forwards other accounts' requests, so it needs their responses. A matching domain alone would

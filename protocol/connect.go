@@ -85,8 +85,6 @@ type LinkConnect struct {
 	// leafnode sends them.
 	MaxPayload     int64 `json:"max_payload,omitempty"`
 	MaxControlLine int   `json:"max_control_line,omitempty"`
-	// Intents is a midge extension that leafnodes of earlier releases send. It has no effect.
-	Intents bool `json:"midge_intents,omitempty"`
 	// Envelopes is a midge extension for links. It shows that the sender sends and expects envelopes, if the other
 	// server does too. [P-31]
 	Envelopes bool `json:"midge_envelopes,omitempty"`
@@ -94,6 +92,8 @@ type LinkConnect struct {
 	Calls bool `json:"midge_calls,omitempty"`
 	// KnowsMQTT is a midge extension for leafnodes. It shows that the sender applies [MaxMQTTHousekeepingBytes].
 	KnowsMQTT bool `json:"midge_mqtt,omitempty"`
+	// PermissionUpdates is as in [Info].
+	PermissionUpdates bool `json:"midge_permissions,omitempty"`
 	// TraceControl is a midge extension. It shows that the dialing leafnode supports watches. [D-22]
 	TraceControl bool `json:"midge_tracing,omitempty"`
 }

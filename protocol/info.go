@@ -49,18 +49,19 @@ type Info struct {
 	Import *SubjectPermission `json:"import,omitempty"`
 	Export *SubjectPermission `json:"export,omitempty"`
 
-	// CanStaple is a midge extension for routes and gateways with TLS. It shows that the sender supports OCSP
-	// stapling, which early midge releases did not. [V-11]
-	CanStaple bool `json:"midge_can_staple,omitempty"`
 	// Intents is a midge extension for leafnodes. A hub sets it to show that it is a midge server.
 	Intents bool `json:"midge_intents,omitempty"`
 	// Envelopes is a midge extension for links. It shows that the sender sends and expects envelopes, if the other
 	// server does too. [P-31]
 	Envelopes bool `json:"midge_envelopes,omitempty"`
-	// Calls is a midge extension for links. It shows that the sender answers searches of its history of drops. [I-23]
+	// Calls is a midge extension for links. It shows that the sender answers searches of its history of drops.
+	// Envelopes implies it, as it does KnowsMQTT, but 0.6.0 reads both. [I-23]
 	Calls bool `json:"midge_calls,omitempty"`
 	// KnowsMQTT is a midge extension for leafnodes. It shows that the sender applies [MaxMQTTHousekeepingBytes].
 	KnowsMQTT bool `json:"midge_mqtt,omitempty"`
+	// PermissionUpdates is a midge extension for leafnodes. It shows that the sender applies the permissions in a later
+	// INFO to the subscriptions that it has. [L-41]
+	PermissionUpdates bool `json:"midge_permissions,omitempty"`
 	// TraceControl is a midge extension for links. It shows that the sender supports watches and tracing domains.
 	// [D-22]
 	TraceControl bool `json:"midge_tracing,omitempty"`

@@ -24,6 +24,9 @@ type Parser struct {
 	// MaxControlLine is the configured max_control_line in bytes. It limits only the arguments of a line, not the
 	// verb. On links the limit is 16 times this value. [P-2]
 	MaxControlLine int
+	// MaxConnectLine, if positive, takes the place of MaxControlLine for a client's CONNECT. On links it can only raise
+	// the limit. [P-2]
+	MaxConnectLine int
 	// MaxPayload is the maximum size in bytes of headers plus payload. It applies to PUB and HPUB, and to messages on
 	// leafnode links. A negative value means unlimited. [P-9]
 	MaxPayload int64
@@ -99,6 +102,16 @@ type Parser struct {
 	controlLine []byte // the control line of the last message that Next parsed
 }
 
+// ForgetInput clears the results that point into the input, so that they do not keep its memory alive.
+func (p *Parser) ForgetInput() {
+	clear(p.Queues[:cap(p.Queues)])
+	for _, b := range [...]*[]byte{
+		&p.Subject, &p.Reply, &p.Queue, &p.SID, &p.HdrText, &p.SizeText, &p.Wire, &p.Rest, &p.Arg, &p.Account, &p.Origin, &p.Key, &p.controlLine,
+	} {
+		*b = nil
+	}
+}
+
 // Next parses one operation from the front of buf.
 //
 // If it returns OpNone and a nil error, the operation is incomplete, and n is the number of further bytes needed, at
@@ -162,6 +175,17 @@ func (p *Parser) controlLineLimit() int {
 	return limit
 }
 
+// lineLimitOf is like controlLineLimit, but also knows the limit of CONNECT.
+func (p *Parser) lineLimitOf(v *verb) int {
+	switch {
+	case v.op != OpConnect || p.MaxConnectLine <= 0:
+		return p.controlLineLimit()
+	case p.Dialect == Client:
+		return p.MaxConnectLine
+	}
+	return max(p.controlLineLimit(), p.MaxConnectLine)
+}
+
 // scanControlLine returns the arguments of the control line at the front of buf, whose verb is v. The result n is the
 // length of the whole line, or 0 if the line is incomplete or invalid.
 //
@@ -179,7 +203,7 @@ func (p *Parser) scanControlLine(v *verb, buf []byte) (arg []byte, n int, err er
 			return nil, 0, ErrUnknownOp
 		}
 	}
-	limit := p.controlLineLimit()
+	limit := p.lineLimitOf(v)
 	first := start
 	for first < len(buf) && isBlank(buf[first]) {
 		first++

@@ -165,6 +165,22 @@ func TestUnsubMax(t *testing.T) {
 		`UNSUB sid="1" max=0/false`, `UNSUB sid="1" max=999999999/true`)
 }
 
+// MaxConnectLine concerns only CONNECT, and does not lower the limit of a link. [P-2]
+func TestConnectLineLimit(t *testing.T) {
+	for _, c := range []struct {
+		dialect       Dialect
+		option, limit int
+	}{{Client, 10, 10}, {Client, 1000, 1000}, {Leaf, 10, 320}, {Leaf, 1000, 1000}, {Route, 1000, 1000}, {Gateway, 1000, 1000}} {
+		p := Parser{Dialect: c.dialect, MaxControlLine: 20, MaxConnectLine: c.option}
+		line := "CONNECT " + strings.Repeat("x", c.limit)
+		if op, _, err := p.Next([]byte(line + "\r\n")); op != OpConnect {
+			t.Errorf("%+v: a line at the limit: %v", c, err)
+		}
+		expectParsed(t, p, line+"x", maxControlLineError)
+		expectParsed(t, p, "INFO "+strings.Repeat("x", 321), maxControlLineError)
+	}
+}
+
 // [P-2]
 func TestControlLineLimit(t *testing.T) {
 	p := *clientParser()

@@ -13,8 +13,8 @@ import (
 
 	"github.com/klauspost/compress/s2"
 	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/server"
-	"github.com/midge-nats/midge/test/harness"
 )
 
 // routeCompressionModes returns the set of compression modes with which s sends on its routes.
@@ -97,7 +97,9 @@ func TestCompressionNegotiationOnTheWire(t *testing.T) {
 		if err != nil || !strings.Contains(line, `"compression":"accept"`) || !strings.Contains(line, `"route_pool_size":3`) {
 			t.Fatalf("the first line is %q, %v", line, err)
 		}
-		fmt.Fprintf(nc, "CONNECT {\"name\":\"X\",\"cluster\":\"C\"}\r\nINFO {\"server_id\":\"X\",\"server_name\":\"X\",\"cluster\":\"C\",\"route_pool_size\":3,\"compression\":%q}\r\n", mode)
+		fmt.Fprintf(nc,
+			"CONNECT {\"name\":\"X\",\"cluster\":\"C\"}\r\nINFO {\"server_id\":\"X\",\"server_name\":\"X\",\"cluster\":\"C\","+
+				"\"route_pool_size\":3,\"compression\":%q}\r\n", mode)
 		return nc, clear
 	}
 	nc, clear := dial("zip")
@@ -111,7 +113,9 @@ func TestCompressionNegotiationOnTheWire(t *testing.T) {
 		t.Fatalf("the first compressed line is %q, %v", line, err)
 	}
 	w := s2.NewWriter(nc)
-	fmt.Fprintf(w, "INFO {\"server_id\":\"X\",\"server_name\":\"X\",\"cluster\":\"C\",\"route_pool_size\":3,\"route_account\":\"$SYS\",\"compression\":\"s2_better\"}\r\nPING\r\n")
+	fmt.Fprintf(w,
+		"INFO {\"server_id\":\"X\",\"server_name\":\"X\",\"cluster\":\"C\",\"route_pool_size\":3,\"route_account\":\"$SYS\","+
+			"\"compression\":\"s2_better\"}\r\nPING\r\n")
 	if err := w.Flush(); err != nil {
 		t.Fatal(err)
 	}

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/transport/link"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
@@ -61,6 +61,7 @@ type Conn struct {
 	authTimer atomic.Pointer[time.Timer]    // closes the connection if CONNECT or INFO does not arrive in time
 
 	traceDomains link.TraceDomains
+	exports      exportFilter
 
 	peerCredentials atomic.Pointer[link.Credentials] // the other server's credentials, on an accepted connection
 	login           link.Login                       // this server's credentials, on a dialed connection
@@ -74,6 +75,7 @@ type Conn struct {
 func (m *Manager) newConn(nc net.Conn, t *dialTarget) *Conn {
 	s := m.settings()
 	c := &Conn{manager: m, settings: s}
+	c.exports.applied = s
 	if t != nil {
 		c.url = t.url
 		c.configured = t.configured
@@ -84,6 +86,7 @@ func (m *Manager) newConn(nc net.Conn, t *dialTarget) *Conn {
 	}
 	c.conn = m.deps.Broker.NewConn(nc, core.KindRoute, c)
 	c.OpDispatcher = core.NewOpDispatcher(c.conn, protocol.Route, c)
+	c.Parser.MaxConnectLine = s.MaxConnectLine
 	c.Parser.Dedicated = c.dedicatedAccount != ""
 	c.conn.SetLimits(s.MaxPending, s.WriteDeadline, 0)
 	c.conn.SetInputLimits(-1, s.MaxControlLine)
@@ -125,9 +128,9 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 	case protocol.OpMsg, protocol.OpHMsg:
 		return link.Receive(c.conn, c.accountOf(p.Account), p, c)
 	case protocol.OpSubscribe:
-		return c.addInterest(p)
+		c.addInterest(p)
 	case protocol.OpUnsubscribe:
-		c.conn.RemoveInterest(p.Key)
+		c.removeInterest(p.Key)
 	case protocol.OpPing:
 		c.hasHeardPing.Store(true)
 		c.conn.HandlePing()
@@ -181,22 +184,4 @@ func (c *Conn) Closed(reason protocol.CloseReason) {
 		c.manager.RecordRefusal(c.conn)
 	}
 	c.manager.unregister(c)
-}
-
-// addInterest records a subscription that the other server has announced. If the account does not exist on this server
-// yet, addInterest creates it. The other server announces the subscription only once, and it is needed if the account's
-// first user connects later or a reload adds the account.
-func (c *Conn) addInterest(p *protocol.Parser) error {
-	if !c.manager.settings().Export.MaySubscribe(string(p.Subject), "") {
-		return nil
-	}
-	acc := c.accountOf(p.Account)
-	if acc == nil {
-		acc = c.manager.deps.Broker.Account(string(c.accountName(p.Account)))
-	}
-	err := c.conn.AddInterest(acc, p.Subject, p.Queue, p.Origin, p.Key, p.Weight)
-	if err != nil {
-		c.manager.deps.Broker.Log().Debugf("%s - Interest in %q: %v", c.conn, p.Subject, err)
-	}
-	return nil
 }

@@ -30,7 +30,9 @@ func joinAsFakeServer(t *testing.T, s *server.Server, name, says string) *fakeSe
 	if err := nc.SetDeadline(time.Now().Add(10 * time.Second)); err != nil {
 		t.Fatal(err)
 	}
-	_, err = fmt.Fprintf(nc, "CONNECT {\"name\":%[1]q,\"cluster\":\"C\"}\r\nINFO {\"server_id\":%[1]q,\"server_name\":%[1]q,\"port\":1,\"nonce\":\"n\",%[2]s}\r\nPING\r\n", name, says)
+	_, err = fmt.Fprintf(nc,
+		"CONNECT {\"name\":%[1]q,\"cluster\":\"C\"}\r\nINFO {\"server_id\":%[1]q,\"server_name\":%[1]q,\"port\":1,\"nonce\":\"n\",%[2]s}\r\nPING\r\n",
+		name, says)
 	if err != nil {
 		t.Fatal(err)
 	}

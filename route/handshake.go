@@ -7,8 +7,8 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/netx"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/transport/link"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -161,7 +161,7 @@ func (c *Conn) handleInfo(arg []byte) error {
 	}
 	if !c.compressionNegotiated {
 		if check := c.manager.deps.CheckStaple; check != nil {
-			if err := check(c.conn, info); err != nil {
+			if err := check(c.conn); err != nil {
 				return err
 			}
 		}

@@ -6,7 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/internal/transport/link"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -15,19 +16,30 @@ import (
 // an account that is not in the set changes, the account's complete interest is sent instead of the single change.
 type announcedAccounts struct {
 	mu       sync.Mutex
-	accounts map[*core.Account]bool
+	accounts map[*core.Account]*access.Permissions // the import permission by which the interest was sent
 }
 
-// add adds an account to the set, and reports whether it was already in the set.
-func (t *announcedAccounts) add(acc *core.Account) (already bool) {
+// get returns the import permission by which the interest of acc was sent, and reports whether acc is in the set.
+func (t *announcedAccounts) get(acc *core.Account) (imports *access.Permissions, ok bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	imports, ok = t.accounts[acc]
+	return imports, ok
+}
+
+func (t *announcedAccounts) set(acc *core.Account, imports *access.Permissions) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.accounts == nil {
-		t.accounts = make(map[*core.Account]bool)
+		t.accounts = make(map[*core.Account]*access.Permissions)
 	}
-	already = t.accounts[acc]
-	t.accounts[acc] = true
-	return already
+	t.accounts[acc] = imports
+}
+
+func (t *announcedAccounts) remove(acc *core.Account) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.accounts, acc)
 }
 
 // SubscriptionChanged announces a change in the interest of this server or its leafnodes to every registered server.
@@ -46,8 +58,7 @@ func (m *Manager) SubscriptionChanged(s *core.Subscription, delta int32) {
 		i.Origin = cmp.Or(s.OriginCluster(), core.NoOrigin)
 	}
 	acc := s.Account()
-	all := m.tallies.ForAccount(acc)
-	before, now := all.Add(i, delta)
+	before, now := m.tallies.ForAccount(acc).Add(i, delta)
 	if !i.ShouldPropagate(before, now) {
 		return
 	}
@@ -56,11 +67,11 @@ func (m *Manager) SubscriptionChanged(s *core.Subscription, delta int32) {
 		if c == nil || !c.open.Load() {
 			continue
 		}
-		if c.sentAccounts.add(acc) {
+		if imports, ok := c.sentAccounts.get(acc); !ok {
+			c.syncAccountInterest(acc) // the complete interest includes this change
+		} else if imports.MaySubscribe(i.Subject, "") {
 			c.sendInterest(s, i, now)
-			continue
 		}
-		c.sendAllInterest(acc, all) // the complete interest includes this change
 	}
 }
 
@@ -113,19 +124,36 @@ func (m *Manager) EachSentInterest(acc *core.Account, fn func(i link.Interest, n
 	})
 }
 
-// sendInitialInterest sends this server's complete interest on a new connection, for the accounts that the connection
-// carries. The connection is already visible to SubscriptionChanged, which sends any changes that happen in the
-// meantime.
-func (c *Conn) sendInitialInterest() {
+// syncInterest calls syncAccountInterest for the accounts that the connection carries. The connection is already
+// visible to SubscriptionChanged, which sends any changes that happen in the meantime.
+func (c *Conn) syncInterest() {
 	for acc := range c.manager.deps.Broker.Accounts() {
-		if !c.carriesInterest(acc.Name()) {
-			continue
+		if c.carriesInterest(acc.Name()) {
+			acc.WithInterestLock(func() { c.syncAccountInterest(acc) })
 		}
-		acc.WithInterestLock(func() {
-			if !c.sentAccounts.add(acc) {
-				c.sendAllInterest(acc, c.manager.tallies.ForAccount(acc))
-			}
-		})
+	}
+}
+
+// syncAccountInterest sends the interest in acc that the import permission allows, and that the other server does not
+// have yet. It withdraws what only an earlier permission allowed. The caller holds the account's interest lock.
+func (c *Conn) syncAccountInterest(acc *core.Account) {
+	imports := c.manager.settings().Import
+	old, isAnnounced := c.sentAccounts.get(acc)
+	if isAnnounced && old.Equal(imports) {
+		return
+	}
+	c.sentAccounts.set(acc, imports)
+	var lines []byte
+	for i, n := range c.manager.tallies.ForAccount(acc) {
+		wasSent, isSent := isAnnounced && old.MaySubscribe(i.Subject, ""), imports.MaySubscribe(i.Subject, "")
+		if wasSent && !isSent {
+			lines = c.appendInterest(lines, acc, i, 0)
+		} else if isSent && !wasSent {
+			lines = c.appendInterest(lines, acc, i, n)
+		}
+	}
+	if len(lines) > 0 {
+		c.conn.SendInterest(acc, lines)
 	}
 }
 
@@ -134,7 +162,11 @@ func (c *Conn) sendInitialInterest() {
 func (c *Conn) resendInterest() {
 	for acc := range c.manager.deps.Broker.Accounts() {
 		if c.carriesInterest(acc.Name()) {
-			acc.WithInterestLock(func() { c.sendAllInterest(acc, c.manager.tallies.ForAccount(acc)) })
+			acc.WithInterestLock(func() {
+				c.syncAccountInterest(acc) // a reload may have left interest to withdraw
+				c.sentAccounts.remove(acc)
+				c.syncAccountInterest(acc)
+			})
 		}
 	}
 }
@@ -147,16 +179,6 @@ func (c *Conn) carriesInterest(account string) bool {
 		}
 	}
 	return false
-}
-
-func (c *Conn) sendAllInterest(acc *core.Account, all link.InterestCounts) {
-	var lines []byte
-	for i, n := range all {
-		lines = c.appendInterest(lines, acc, i, n)
-	}
-	if len(lines) > 0 {
-		c.conn.SendInterest(acc, lines)
-	}
 }
 
 // sendInterest sends the change of interest that s has caused to the other server.
@@ -174,11 +196,8 @@ func (c *Conn) sendInterest(s *core.Subscription, i link.Interest, n int32) {
 }
 
 // appendInterest appends an RS+ line to dst if n is positive, and an RS- line otherwise. For a queue group, n is the
-// number of members. It appends nothing for a subject that the import permissions deny.
+// number of members.
 func (c *Conn) appendInterest(dst []byte, acc *core.Account, i link.Interest, n int32) []byte {
-	if !c.manager.settings().Import.MaySubscribe(i.Subject, "") {
-		return dst
-	}
 	in := &protocol.Interest{Origin: c.originIfPeerSupports(i.Origin), Subject: i.Subject, Queue: i.Queue, Weight: int(n)}
 	if c.dedicatedAccount == "" {
 		in.Account = acc.Name()

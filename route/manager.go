@@ -7,8 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/netx"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/internal/transport/link"
 	"github.com/midge-nats/midge/protocol"
@@ -25,9 +25,8 @@ type Deps struct {
 	Auth core.Authenticator
 	// Trust checks another server's certificate against the current options. It may be nil.
 	Trust link.TrustCheck
-	// CheckStaple returns an error if another server sent no OCSP staple although its first INFO shows that it should
-	// have. CheckStaple may be nil.
-	CheckStaple func(*core.Conn, *protocol.Info) error
+	// CheckStaple returns an error if another server has sent no OCSP staple although it must. It may be nil.
+	CheckStaple func(*core.Conn) error
 	// AccountExists reports whether an account exists, even if this server has not used it yet.
 	AccountExists func(account string) bool
 	// ClientURLs returns the addresses at which clients can reach this server.
@@ -185,7 +184,7 @@ func (m *Manager) peerURLs(urls []string, urlsOf func(*protocol.Info) []string) 
 func (m *Manager) AnnounceLameDuck() {
 	m.isLameDuck.Store(true)
 	for _, c := range m.Peers() {
-		c.conn.Send(m.info().Marshal())
+		c.conn.Send(c.laterInfo().Marshal())
 	}
 }
 
@@ -232,7 +231,6 @@ func (m *Manager) info() *protocol.Info {
 	i.Headers, i.MaxControlLine = true, protocol.AnnouncedControlLine(m.settings().MaxControlLine)
 	i.AuthRequired = m.settings().Username != ""
 	i.TLSRequired, i.TLSVerify = m.settings().TLS != nil, m.settings().TLS != nil
-	i.CanStaple = i.TLSRequired
 	i.Envelopes = true
 	i.TraceControl = true
 	i.Calls = true

@@ -3,7 +3,8 @@ package route
 // Hot path: this code runs for every message that arrives on a route.
 
 import (
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/internal/transport/link"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -36,7 +37,11 @@ func (c *Conn) AllowsTraceDest(acc *core.Account, dest string) bool {
 	return !link.IsForbiddenTraceDest(dest, acc, c.manager.deps.SystemAccount()) && c.manager.settings().Import.MayPublish([]byte(dest))
 }
 
-// Admit accepts every message whose account exists on this server.
+// Admit accepts a message if its account exists on this server, and the import permission allows it.
 func (c *Conn) Admit(m *core.Msg, _ *protocol.Parser) (publish bool, err error) {
+	if m.Account != nil && !c.mayImport(m.Subject) {
+		c.conn.Publisher().RecordDrop(m, drops.PublishDenied, nil)
+		return false, nil
+	}
 	return m.Account != nil, nil
 }

@@ -3,7 +3,7 @@ package route
 import (
 	"strings"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -43,7 +43,8 @@ func (c *Conn) handleOtherClusterName(info *protocol.Info) bool {
 	m := c.manager
 	other := info.Cluster != "" && info.Cluster != m.settings().Name
 	if other && !m.adoptClusterName(info.Cluster, info.Dynamic) && !info.Dynamic {
-		m.deps.Broker.Log().Errorf("%s - Cluster name %.64q of server %.64q does not match this server's %q", c.conn, info.Cluster, info.ServerName, m.settings().Name)
+		m.deps.Broker.Log().Errorf("%s - Cluster name %.64q of server %.64q does not match this server's %q",
+			c.conn, info.Cluster, info.ServerName, m.settings().Name)
 	}
 	return other
 }

@@ -3,7 +3,7 @@ package route_test
 import (
 	"testing"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // When two servers connect, a configured cluster name takes precedence over a generated one. If both names are

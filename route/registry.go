@@ -1,9 +1,10 @@
 package route
 
 import (
-	"reflect"
+	"slices"
+	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/transport/link"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
@@ -14,6 +15,10 @@ import (
 // time, each may see a different connection first, and both connections would be closed. To prevent this, a connection
 // dialed by the server with the greater id takes precedence. [route.md 6]
 func (m *Manager) register(c *Conn, info *protocol.Info) error {
+	if m.settings().RequiresUniqueNames && m.hasRunningNamesake(info) {
+		m.deps.Broker.Log().Errorf("%s - Remote server has a duplicate name: %q", c.conn, info.ServerName)
+		return link.SilentCloseError(protocol.DuplicateServerName)
+	}
 	c.info.Store(info)
 	c.conn.SetName(info.ServerName)
 	c.setControlLineFormat(info)
@@ -35,13 +40,14 @@ func (m *Manager) register(c *Conn, info *protocol.Info) error {
 	}
 	c.registered = true
 	c.open.Store(true)
-	// A reload may have changed the credentials or the tracing domain during the handshake.
+	// A reload may have changed the credentials, the permissions or the tracing domain during the handshake.
 	c.resendConnectIfChanged()
+	c.applyPermissions()
 	c.traceDomains.SendDomainIfChanged(c.conn, m.deps.Info)
 	m.deps.Broker.Log().Noticef("%s - Route connection created", c.conn)
 	c.conn.EstimateRTT()
 	c.conn.StartPing(m.settings().pingPolicy().Interval, m.settings().MaxPingsOut, true)
-	c.sendInitialInterest()
+	c.syncInterest()
 	m.dialPool(c, info)
 	// If c replaces a pool connection, gossip that was sent on the old connection may have been lost. Treat c like a
 	// first connection, so that it is sent again.
@@ -54,6 +60,25 @@ func (m *Manager) register(c *Conn, info *protocol.Info) error {
 		m.deps.URLsChanged()
 	}
 	return nil
+}
+
+// namesakeTimeout is how long a server has to show that it still runs, when another connects under its name.
+const namesakeTimeout = 500 * time.Millisecond
+
+// hasRunningNamesake reports whether a new server has the name of a connected one that responds. A route may outlive
+// its server, which then connects again with a new id.
+func (m *Manager) hasRunningNamesake(info *protocol.Info) bool {
+	conns := m.Conns()
+	i := slices.IndexFunc(conns, func(c *Conn) bool { return c.conn.Name() == info.ServerName })
+	if i < 0 || m.hasRouteTo(info.ServerID) {
+		return false
+	}
+	select {
+	case <-conns[i].conn.Probe():
+		return !conns[i].conn.IsDown()
+	case <-time.After(namesakeTimeout):
+		return false
+	}
 }
 
 // setControlLineFormat selects the syntax of the protocol lines on c. It depends on whether c is dedicated to an
@@ -69,8 +94,7 @@ func (c *Conn) setControlLineFormat(info *protocol.Info) {
 	}
 	c.conn.ConfigureAsLink(style, info.Headers, info.Proto >= trace.Level)
 	c.conn.SetPeerLimits(0, info.MaxControlLine)
-	c.conn.SetPeerEnvelopeSupport(info.Envelopes)
-	c.conn.SetPeerTakesCalls(info.Calls)
+	c.conn.SetPeerIsMidge(info.Envelopes)
 	c.traceDomains.SetPeer(c.conn, info)
 	c.Parser.UnsubOrigin = info.LeafOriginUnsub || info.LeafNoOrigin
 }
@@ -133,9 +157,7 @@ func (c *Conn) handleLaterInfo(info *protocol.Info) error {
 		if info.LameDuck {
 			c.conn.Broker().MarkServerStopping(c.conn.Name())
 		}
-		if !reflect.DeepEqual(known.Export, info.Export) {
-			c.resendInterest()
-		}
+		c.applyPeerPermissions(known, info)
 		c.manager.deps.URLsChanged()
 	}
 	return nil

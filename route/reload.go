@@ -4,12 +4,11 @@ import (
 	"net/url"
 	"slices"
 
-	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Apply installs new settings: it dials added routes and closes removed ones. A change to anything
-// negotiated in the handshake makes all routes reconnect. [C-18]
+// Apply installs new settings: it dials added routes and closes removed ones. New permissions apply to the open
+// routes. A change to anything negotiated in the handshake makes all routes reconnect. [C-18]
 func (m *Manager) Apply(next *Settings) {
 	m.mu.Lock()
 	old := m.settings()
@@ -36,6 +35,10 @@ func (m *Manager) Apply(next *Settings) {
 	}
 	for _, c := range m.Conns() {
 		c.resendConnectIfChanged()
+		if c.open.Load() && !old.samePermissions(next) {
+			c.applyPermissions()
+			c.syncInterest()
+		}
 	}
 	m.deps.URLsChanged()
 }
@@ -57,18 +60,9 @@ func (c *Conn) isValidUnderSettings(s *Settings) bool {
 }
 
 // sameHandshake reports whether s and o agree in everything that is negotiated in the handshake: pool size, dedicated
-// accounts, compression and permissions.
+// accounts and compression.
 func (s *Settings) sameHandshake(o *Settings) bool {
-	return s.PoolSize == o.PoolSize && slices.Equal(s.DedicatedAccounts, o.DedicatedAccounts) && s.Compression.Equal(o.Compression) &&
-		samePermissions(s.Import, o.Import) && samePermissions(s.Export, o.Export)
-}
-
-func samePermissions(a, b *access.Permissions) bool {
-	if a == nil || b == nil {
-		return a == b
-	}
-	x, y := a.Rules(), b.Rules()
-	return slices.Equal(x.SubscribeAllow, y.SubscribeAllow) && slices.Equal(x.SubscribeDeny, y.SubscribeDeny)
+	return s.PoolSize == o.PoolSize && slices.Equal(s.DedicatedAccounts, o.DedicatedAccounts) && s.Compression.Equal(o.Compression)
 }
 
 // findRoute returns the configured route that has the same host and port as u, or nil if there is none. The route's

@@ -5,8 +5,7 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// LinkRules implements [core.RuledLink]. Only this server's export permission is applied to each message. The others
-// keep subscriptions from being announced.
+// LinkRules implements [core.RuledLink].
 func (c *Conn) LinkRules() *access.LinkRules {
 	info := c.info.Load()
 	if info == nil || !c.open.Load() {

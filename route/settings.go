@@ -41,8 +41,11 @@ type Settings struct {
 	PingInterval   time.Duration
 	MaxPingsOut    int
 	MaxControlLine int
+	MaxConnectLine int
 	MaxPending     int64
 	WriteDeadline  time.Duration
+	// RequiresUniqueNames refuses a server with the name of another. JetStream knows servers only by their names.
+	RequiresUniqueNames bool
 }
 
 // maxPingInterval is the longest interval of pings on routes. [route.md 17]

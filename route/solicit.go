@@ -96,7 +96,10 @@ func (m *Manager) dialPool(c *Conn, info *protocol.Info) {
 	}
 	for _, acc := range m.settings().DedicatedAccounts {
 		if _, lacks := m.isConnMissing(info.ServerID, acc); lacks {
-			t := &dialTarget{manager: m, url: c.url, configuredHost: c.configuredHost, configured: c.configured, gossipMode: c.gossipMode, serverID: info.ServerID, address: c.address, account: acc}
+			t := &dialTarget{
+				manager: m, url: c.url, configuredHost: c.configuredHost, configured: c.configured,
+				gossipMode: c.gossipMode, serverID: info.ServerID, address: c.address, account: acc,
+			}
 			m.deps.Broker.Go("dial route", func() { m.keepConnected(t) })
 		}
 	}
@@ -112,7 +115,9 @@ func (m *Manager) dialNextOfPool(c *Conn) {
 	c.dialedNextOfPool = true
 	id := c.info.Load().ServerID
 	if _, lacks := m.isConnMissing(id, ""); lacks {
-		t := &dialTarget{manager: m, url: c.url, configuredHost: c.configuredHost, configured: c.configured, gossipMode: c.gossipMode, serverID: id, address: c.address}
+		t := &dialTarget{
+			manager: m, url: c.url, configuredHost: c.configuredHost, configured: c.configured, gossipMode: c.gossipMode, serverID: id, address: c.address,
+		}
 		m.deps.Broker.Go("dial route", func() { m.keepConnected(t) })
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
@@ -97,7 +97,7 @@ func (a runningAccount) EnableJetStream(limits *JetStreamAccountLimits) error {
 		return err
 	}
 	// Apply the accounts again, so that this account gets its imports of the JetStream API.
-	return s.applyAccounts(st)
+	return s.applyAccounts(st, nil)
 }
 
 // Share implements conf.RunningAccount. It adds the export e or the import im to the account, whichever is not nil.
@@ -126,7 +126,7 @@ func (a runningAccount) Share(e *conf.Export, im *conf.Import) error {
 		return err
 	}
 	s.options.Store(&next)
-	return s.applyAccounts(st)
+	return s.applyAccounts(st, nil)
 }
 
 // cloneAccountForEdit replaces the named account in opts with a copy, and returns the copy for the caller to modify. If

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/trace"
@@ -17,6 +17,7 @@ import (
 // applied, so that a reload changes either everything or nothing.
 type compiledAccounts struct {
 	accounts []compiledAccount
+	removed  []*core.Account // the accounts that a reload removes
 }
 
 // compiledAccount is the compiled configuration of one account.
@@ -65,10 +66,7 @@ func (s *Server) compileAccounts(opts *Options) (*compiledAccounts, error) {
 	st := new(compiledAccounts)
 	global := compiledAccount{account: s.broker.Account(core.GlobalAccount), limits: core.Unlimited}
 	// The cluster name is needed because a mapping's destination may be restricted to one cluster.
-	cluster := cmp.Or(opts.Cluster.Name, opts.Gateway.Name)
-	if s.routes != nil {
-		cluster = s.routes.Name()
-	}
+	cluster := s.clusterNameForMappings(opts)
 	var err error
 	global.mappings, err = compileMappings(s.configuredAPIMappings(opts, core.GlobalAccount), opts.Mappings, cluster)
 	if err != nil {
@@ -102,6 +100,20 @@ func (s *Server) compileAccounts(opts *Options) (*compiledAccounts, error) {
 		return nil, err
 	}
 	return st, nil
+}
+
+// listRemovedAccounts returns the accounts that are in old, but not in st.
+func (s *Server) listRemovedAccounts(old *Options, st *compiledAccounts) (removed []*core.Account) {
+	stays := make(map[*core.Account]bool, len(st.accounts))
+	for _, a := range st.accounts {
+		stays[a.account] = true
+	}
+	for _, a := range old.Accounts {
+		if acc := s.broker.Account(a.Name); !stays[acc] {
+			removed = append(removed, acc)
+		}
+	}
+	return removed
 }
 
 // buildAccount compiles an account's limits, tracing and subject mappings. The domains argument holds the mappings of
@@ -171,30 +183,47 @@ func compilePermissions(p *conf.Permissions) (*access.Permissions, error) {
 	return access.NewPermissions(r)
 }
 
-// applyAccounts applies the compiled options to the running accounts.
-func (s *Server) applyAccounts(st *compiledAccounts) error {
+// applyAccounts applies the compiled options to the running accounts, in one step with recheck, which may be nil; see
+// core.Broker.ApplyChange. recheck has to call applyLimits.
+func (s *Server) applyAccounts(st *compiledAccounts, recheck func() []core.GrantChange) error {
+	var changes []core.AccountChange
 	for _, a := range st.accounts {
 		a.account.SetExports(a.exports) // first, because only an exporter passes changes on to the watches of other accounts
-		a.account.SetAuthUsers(a.authUsers)
-		a.account.SetMappings(a.mappings)
-		a.account.SetTraceView(a.traceView)
-		a.account.SetTracing(a.tracing)
-		a.account.SetLimits(a.limits)
-		a.account.SetStreamImports(a.streamImports)
-		services, err := s.withSystemServices(a.account, a.serviceImports)
+		services, err := s.withSystemServices(a.account, a.serviceImports, s.hasConfiguredJetStream(a.account))
 		if err != nil {
 			return err
 		}
-		if err := a.account.SetServiceImports(services); err != nil {
-			return err
-		}
+		changes = append(changes, core.AccountChange{
+			Account: a.account, Mappings: a.mappings, StreamImports: a.streamImports, ServiceImports: services,
+		})
 	}
-	return nil
+	for _, removed := range st.removed {
+		removed.SetExports(nil)
+		changes = append(changes, core.AccountChange{Account: removed})
+	}
+	return s.broker.ApplyChange(changes, func() []core.GrantChange {
+		for _, a := range st.accounts {
+			a.account.SetAuthUsers(a.authUsers)
+			a.account.SetTraceView(a.traceView)
+			a.account.SetTracing(a.tracing)
+		}
+		if recheck == nil {
+			st.applyLimits()
+			return nil
+		}
+		return recheck()
+	})
+}
+
+func (st *compiledAccounts) applyLimits() {
+	for _, a := range st.accounts {
+		a.account.SetLimits(a.limits)
+	}
 }
 
 // withSystemServices returns the given service imports of acc, preceded by the imports that every account gets from the
 // system account.
-func (s *Server) withSystemServices(acc *core.Account, services []*core.ServiceImport) ([]*core.ServiceImport, error) {
+func (s *Server) withSystemServices(acc *core.Account, services []*core.ServiceImport, hasJetStream bool) ([]*core.ServiceImport, error) {
 	if s.system == nil {
 		return services, nil
 	}
@@ -202,6 +231,6 @@ func (s *Server) withSystemServices(acc *core.Account, services []*core.ServiceI
 	if err != nil {
 		return nil, err
 	}
-	streams, err := s.jetStreamImports(acc, services)
+	streams, err := s.jetStreamImports(acc, services, hasJetStream)
 	return append(append(own, streams...), services...), err
 }

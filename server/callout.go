@@ -4,16 +4,16 @@ import (
 	"slices"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/auth"
 	"github.com/midge-nats/midge/internal/auth/callout"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/nats-io/jwt/v2"
 )
 
 // newCalloutRequester creates the sender of requests to auth callout services.
 func (s *Server) newCalloutRequester() (*callout.Requester, error) {
 	return callout.NewRequester(callout.Config{
-		Broker: s.broker, SigningKey: s.id.signer, CurveKey: s.id.curveKey, Server: s.calloutServerID,
+		Broker: s.broker, SigningKey: s.id.signer, CurveKey: s.id.curveKey, Server: s.calloutServerID, Algorithms: s.allowedAlgorithms,
 		Timeout: func() time.Duration { return seconds(s.getOpts().AuthTimeout) },
 		OnRefused: func(acc *core.Account, c *core.Conn, reason string) {
 			if s.system != nil {

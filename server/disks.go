@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/group"
-	"github.com/midge-nats/midge/jetstream/store/layout"
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 

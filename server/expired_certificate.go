@@ -6,9 +6,9 @@ import (
 	"errors"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/auth"
-	"github.com/midge-nats/midge/internal/investigate/notice"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/trace/record/notice"
 )
 
 // recordExpiredCertificate keeps the error of a client's TLS handshake as evidence, if the certificate has expired and

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/server"
-	"github.com/midge-nats/midge/test/harness"
 )
 
 // A server overwrites the pid and ports files that an earlier process left behind, but never an unrelated file with the

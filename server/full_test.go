@@ -17,14 +17,14 @@ import (
 
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/sandbox"
+	"github.com/midge-nats/midge/internal/store/layout"
+	"github.com/midge-nats/midge/internal/testkit/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness/simserver"
 	"github.com/midge-nats/midge/internal/testkit/simnet"
 	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/jetstream"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/test"
-	"github.com/midge-nats/midge/test/harness"
-	"github.com/midge-nats/midge/test/harness/simserver"
 )
 
 // volumeCluster is a test cluster, or a single server, that runs on simulated disks which the test can fill; see

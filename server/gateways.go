@@ -3,9 +3,9 @@ package server
 import (
 	"cmp"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/gateway"
 	"github.com/midge-nats/midge/internal/auth/revocation"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/internal/transport/link"
 	"github.com/midge-nats/midge/protocol"
@@ -21,8 +21,15 @@ func (s *Server) newGateways(opts *Options) *gateway.Manager {
 		Broker: s.broker, Info: newInfoFunc(s.fillGatewayInfo), SystemAccount: s.systemAccount, ClusterURLs: s.peerGatewayURLs, InCluster: s.isClusterMember,
 		RouteTo: s.routeTo, SendToRoutes: s.sendToRoutes, InterestChanged: s.onGatewayInterestChanged, AccountChanged: s.onGatewayAccountInterest,
 		CheckStaple: s.newOCSPStapleVerifier(revocation.KindGateway), Trust: s.verifyPeerCertOrClose,
-		Auth: s.auth,
+		Auth: s.auth, Disconnected: s.onGatewayDisconnected,
 	}, set)
+}
+
+// onGatewayDisconnected is like onRouteDisconnected, for a server of another cluster.
+func (s *Server) onGatewayDisconnected(server string) {
+	if e := s.jetstream.Load(); e != nil && e.Node() != nil {
+		e.Node().NoteGatewayClosed(server)
+	}
 }
 
 // gatewaySettings converts the options to gateway settings. It returns nil if gateways are not configured.
@@ -35,10 +42,12 @@ func gatewaySettings(opts *Options) *gateway.Settings {
 		Network: network(opts),
 		Name:    g.Name, Host: g.Host, Port: g.Port, Advertise: g.Advertise,
 		AuthTimeout: seconds(g.AuthTimeout),
-		TLS:         g.TLSConfig, TLSTimeout: revocation.DialHandshakeTimeout(g.TLSBlock, seconds(g.TLSTimeout)), KnownHostsOnly: g.TLSBlock != nil && g.TLSBlock.KnownURLs,
+		TLS:         g.TLSConfig, TLSTimeout: revocation.DialHandshakeTimeout(g.TLSBlock, seconds(g.TLSTimeout)),
+		KnownHostsOnly: g.TLSBlock != nil && g.TLSBlock.KnownURLs,
 		ConnectRetries: g.ConnectRetries, ConnectBackoff: g.ConnectBackoff, FailureLog: failureLogPolicy(opts),
 		RejectUnknown: g.RejectUnknown, PingInterval: opts.PingInterval, MaxPingsOut: opts.MaxPingsOut,
 		MaxControlLine: int(opts.MaxControlLine), MaxPending: opts.MaxPending, WriteDeadline: opts.WriteDeadline,
+		MaxConnectLine: opts.ConnectLineLimit(),
 	}
 	set.Username, set.Password = defaultLinkCredentials(g.Users())
 	if g.WriteDeadline > 0 {
@@ -129,8 +138,8 @@ func (s *Server) sendToRoutes(line []byte) {
 	}
 }
 
-// onGatewayInterestChanged notifies the leafnode manager, JetStream and MQTT that another cluster's interest in a
-// subject has changed. The argument by is the change in the subscription count.
+// onGatewayInterestChanged notifies the leafnode manager, JetStream, MQTT and the resolver that another cluster's
+// interest in a subject has changed. The argument by is the change in the subscription count.
 func (s *Server) onGatewayInterestChanged(account string, i link.Interest, by int32) {
 	s.leafnodes.GatewayInterestChanged(account, i, by)
 	if e := s.jetstream.Load(); e != nil {
@@ -138,6 +147,9 @@ func (s *Server) onGatewayInterestChanged(account string, i link.Interest, by in
 	}
 	if s.mqtt != nil && by > 0 {
 		s.mqtt.InterestAdded(account, i.Subject)
+	}
+	if s.operators != nil && by > 0 {
+		s.operators.remoteInterestAdded(account, i.Subject)
 	}
 }
 

@@ -10,13 +10,14 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/investigate/disclosure"
-	"github.com/midge-nats/midge/internal/investigate/drops"
-	"github.com/midge-nats/midge/internal/investigate/history"
-	"github.com/midge-nats/midge/internal/trace/watch"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/flows"
+	"github.com/midge-nats/midge/internal/store/layout"
+	"github.com/midge-nats/midge/internal/trace/record/disclosure"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
+	"github.com/midge-nats/midge/internal/trace/record/history"
+	"github.com/midge-nats/midge/internal/trace/record/watch"
 	"github.com/midge-nats/midge/jetstream/store/file"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/jetstream/vfs"
 	"github.com/midge-nats/midge/trace"
 )
@@ -43,7 +44,7 @@ type historyDiskSettings struct {
 // newDropFinder returns the service that searches the histories of all servers. [I-23]
 func (s *Server) newDropFinder() *history.Finder {
 	return history.NewFinder(history.Server{
-		Broker: s.broker, Name: s.Name(),
+		Broker: s.broker, Name: s.Name(), Flows: s.reportFlows, SweepFlows: s.flows.Sweep,
 		UnreachableHubs: func(account string) []drops.Gap { return listGaps("the hub at ", s.leafnodes.UnreachableHubs(account)) },
 		Settings: func() history.Settings {
 			opts := s.getOpts()
@@ -78,16 +79,17 @@ func (s *Server) startHistory() error {
 	defer s.reloadMu.Unlock()
 	s.hasHistoryStarted = true
 	opts := s.getOpts() // a reload may have replaced those that Start began with
+	defer s.applyFlows(opts, flows.MarkStart)
 	defer s.endHistoriesOfUnknown(opts)
 	err := s.applyHistoryLocked(opts, true)
-	if hasStoreDir(opts) || !errors.Is(err, vfs.ErrLocked) {
-		return err
+	// Another server may have taken the directory since chooseStoreDir found it free.
+	for n := 0; !hasStoreDir(opts) && errors.Is(err, vfs.ErrLocked) && n < maxNumberedStoreDirs; n++ {
+		if err := s.switchToOwnStoreDir(opts); err != nil {
+			return err
+		}
+		err = s.applyHistoryLocked(opts, true)
 	}
-	// Another server has taken the default directory since chooseStoreDir found it free.
-	if err := s.switchToTempStoreDir(opts); err != nil {
-		return err
-	}
-	return s.applyHistoryLocked(opts, true)
+	return err
 }
 
 // endHistoriesOfMissing ends the histories of the accounts that are configured in opts, and not in other. [I-35]
@@ -109,7 +111,7 @@ func (s *Server) endHistoriesOfUnknown(opts *Options) {
 	if hasOperators(opts) { // accounts are loaded on demand, and a new one has a new key
 		return
 	}
-	for _, name := range s.broker.History().Accounts() {
+	for _, name := range append(s.broker.History().Accounts(), s.flows.Accounts()...) {
 		if name != "" && s.broker.LookupAccount(name) == nil {
 			s.broker.EndHistory(name, time.Now())
 		}
@@ -153,6 +155,10 @@ func (s *Server) applyHistoryLocked(opts *Options, isStarting bool) error {
 		return nil
 	}
 	disk := history.DiskOptions{Store: file.Options{Dir: next.dir}, MaxBytes: next.maxBytes, MaxAge: next.maxAge, Started: s.ready}
+	disk.IsInMemory = func(account, stream string) bool {
+		e := s.jetstream.Load()
+		return e != nil && e.IsMemoryStream(account, stream)
+	}
 	if next.isDefault {
 		disk.IsOptional, disk.Room = true, s.findRoomForHistory
 	}
@@ -169,6 +175,7 @@ func (s *Server) applyHistoryLocked(opts *Options, isStarting bool) error {
 		return err
 	}
 	s.historyDisk, s.historySettings = d, &next
+	s.flows.SetFile(s.newFlowsFile(opts, &disk), isStarting)
 	if !opts.JetStream {
 		s.startDiskRecord()
 	}
@@ -229,11 +236,13 @@ func (s *Server) findRoomForHistory() int64 {
 func (s *Server) stopHistory() {
 	s.reloadMu.Lock()
 	defer s.reloadMu.Unlock()
+	s.stopFlows()
 	s.closeHistoryLocked()
 }
 
 func (s *Server) closeHistoryLocked() {
 	if s.historyDisk != nil {
+		s.flows.SetFile(nil, false)
 		s.historyDisk.Close()
 	}
 	s.historyDisk, s.historySettings = nil, nil

@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/netx"
-	"github.com/midge-nats/midge/internal/investigate/explain"
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/internal/monitor/system"
+	"github.com/midge-nats/midge/internal/trace/judge/explain"
 )
 
 // httpServer is a running HTTP endpoint, for monitoring or for profiling.

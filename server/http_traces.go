@@ -3,9 +3,11 @@ package server
 import (
 	"bytes"
 	"fmt"
+	"time"
 
-	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/trace/watch"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
+	"github.com/midge-nats/midge/internal/trace/record/watch"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )
@@ -97,4 +99,12 @@ func (s *Server) OpenTraceInbox(cid uint64, inbox string, receive func(dest stri
 		return view, nil, fmt.Errorf("trace inbox: %w", err)
 	}
 	return c.WidestTraceView(), func() { acc.RemoveHandler(sub) }, nil
+}
+
+// IsErased reports whether the message that was published at the given time may have been erased since, so that its
+// trace must not be shown. id is its Nats-Msg-Id, and result what WatchSamples has passed; both may be empty. IsErased
+// is meant for HTTP handlers in other midge packages. [I-46]
+func (s *Server) IsErased(account, subject, id string, published time.Time, result []byte) bool {
+	x := drops.Record{Time: published, Subject: subject, ID: drops.ShortID(id)}
+	return s.broker.History().IsForgotten(&drops.Item{Account: account, Entry: drops.Entry{Record: x}, Result: result})
 }

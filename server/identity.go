@@ -12,7 +12,7 @@ import (
 
 // Version is the server version that is announced in INFO. Clients and other servers infer the supported features
 // from it, so it is the version of nats-server whose protocol midge implements. Build returns midge's own version.
-const Version = "2.15.3"
+const Version = "2.15.4"
 
 // apiLevel is the level of the JetStream API that INFO announces.
 const apiLevel = 5

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 // buildImports compiles the exports and imports of the accounts. Options.Validate has already checked them.

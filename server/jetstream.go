@@ -9,14 +9,14 @@ import (
 	"github.com/nats-io/jwt/v2"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/internal/monitor/system"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store/file"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -151,13 +151,6 @@ func (s *Server) enableJetStream(opts *Options) error {
 	for _, a := range opts.Accounts {
 		names = append(names, a.Name)
 	}
-	for _, name := range e.EnabledAccounts() {
-		// Disable JetStream for an account that has lost it, even if a reload has removed the account from the
-		// configuration.
-		if s.jetStreamLimits(opts, name) == nil {
-			e.DisableAccount(name)
-		}
-	}
 	for _, name := range names {
 		l := s.jetStreamLimits(opts, name)
 		if l == nil || name == opts.SystemAccount {
@@ -170,6 +163,19 @@ func (s *Server) enableJetStream(opts *Options) error {
 		s.enableMQTTPersistence(s.broker.Account(name))
 	}
 	return nil
+}
+
+// disableJetStream disables JetStream for the accounts that have lost it in opts, or have been removed.
+func (s *Server) disableJetStream(opts *Options) {
+	e := s.jetstream.Load()
+	if e == nil || hasOperators(opts) {
+		return
+	}
+	for _, name := range e.EnabledAccounts() {
+		if s.jetStreamLimits(opts, name) == nil {
+			e.DisableAccount(name)
+		}
+	}
 }
 
 // applyJetStreamClaims applies the JetStream limits from an account's JWT claims. If l is nil, it disables JetStream
@@ -214,24 +220,21 @@ func limitsFromClaims(l *jwt.JetStreamLimits) api.AccountLimits {
 // jetStreamExport is the system account's service export of the JetStream API.
 var jetStreamExport = &core.Export{Subject: "$JS.API.>", IsService: true}
 
-// accountHasJetStream reports whether JetStream is enabled for an account. JetStream itself may run on this server or
-// on another one.
-func (s *Server) accountHasJetStream(acc *core.Account) bool {
-	if _, ok := s.jwtLimits.Load(acc); ok {
-		return true
-	}
+// hasConfiguredJetStream reports whether the options enable JetStream for an account. JetStream itself may run on this
+// server or on another one.
+func (s *Server) hasConfiguredJetStream(acc *core.Account) bool {
 	return !hasOperators(s.getOpts()) && s.jetStreamLimits(s.getOpts(), acc.Name()) != nil
 }
 
 // jetStreamImports returns the service imports through which acc reaches the JetStream API in the system account. The
 // API may be served by this server or by another one. An account without JetStream gets no such imports if this
 // server has no JetStream, or if the account already imports the API from another account.
-func (s *Server) jetStreamImports(acc *core.Account, services []*core.ServiceImport) ([]*core.ServiceImport, error) {
+func (s *Server) jetStreamImports(acc *core.Account, services []*core.ServiceImport, hasJetStream bool) ([]*core.ServiceImport, error) {
 	if s.system == nil || acc == s.system.Account() {
 		return nil, nil
 	}
 	borrows := func(im *core.ServiceImport) bool { return subject.Matches("$JS.API.INFO", im.Local) }
-	if !s.accountHasJetStream(acc) && (s.jetstream.Load() == nil || slices.ContainsFunc(services, borrows)) {
+	if !hasJetStream && (s.jetstream.Load() == nil || slices.ContainsFunc(services, borrows)) {
 		return nil, nil
 	}
 	var list []*core.ServiceImport
@@ -343,7 +346,7 @@ func (s *Server) restartJetStream() {
 // startJetStream starts the engine, which recovers the streams on disk before it serves any requests.
 func (s *Server) startJetStream(opts *Options) error {
 	s.log.Noticef("Starting JetStream")
-	if dir := s.effectiveStoreDir(opts); dir == conf.DefaultStoreDir() && !s.isMemoryOnly(opts) {
+	if dir := s.effectiveStoreDir(opts); (!hasStoreDir(opts) || dir == conf.DefaultStoreDir()) && !s.isMemoryOnly(opts) {
 		s.log.Warnf("Temporary storage directory used, data could be lost on system reboot: replace %s by setting store_dir or -sd", dir)
 	}
 	e := s.jetstream.Load()
@@ -354,6 +357,7 @@ func (s *Server) startJetStream(opts *Options) error {
 		return err
 	}
 	s.startDiskRecord()
+	s.recordDefaultStoreDirUser(opts)
 	if err := vfs.CheckLocks(layout.FindStateDir(vfs.OS{}, s.effectiveStoreDir(opts))); err != nil {
 		s.log.Warnf("JetStream: %v: make sure that no other server, and no \"midge store\", uses %s at the same time", err, s.effectiveStoreDir(opts))
 	}

@@ -30,17 +30,17 @@ func (s *Server) migrateAndStartJetStream(opts *Options) error {
 		return nil
 	}
 	err := s.startJetStream(opts)
-	if hasStoreDir(opts) || !errors.Is(err, vfs.ErrLocked) {
-		return err
+	// Another server may have taken the directory since chooseStoreDir found it free.
+	for n := 0; !hasStoreDir(opts) && errors.Is(err, vfs.ErrLocked) && n < maxNumberedStoreDirs; n++ {
+		if err := s.switchToOwnStoreDir(opts); err != nil {
+			return err
+		}
+		if e := s.jetstream.Load(); e != nil {
+			e.Standby().InitialRole(!hasLinks(opts))
+		}
+		err = s.startJetStream(opts)
 	}
-	// Another server has taken the default directory since chooseStoreDir found it free.
-	if err := s.switchToTempStoreDir(opts); err != nil {
-		return err
-	}
-	if e := s.jetstream.Load(); e != nil {
-		e.Standby().InitialRole(!hasLinks(opts))
-	}
-	return s.startJetStream(opts)
+	return err
 }
 
 // checkClientPort returns an error if another process is listening on the client port. It runs before a migration

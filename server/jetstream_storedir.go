@@ -13,8 +13,8 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -95,7 +95,7 @@ func (s *Server) prepareStoreDir(opts *Options) error {
 
 // chooseStoreDir chooses JetStream's directory if none is configured. It prefers the default directory, which may
 // contain streams from an earlier run. If another server is using that directory, as happens when tests run in
-// parallel, the server gets a temporary directory. On a read-only file system, a standalone server runs without a
+// parallel, the server gets one of its own. On a read-only file system, a standalone server runs without a
 // directory. [E-3]
 func (s *Server) chooseStoreDir(opts *Options) error {
 	if s.jetstream.Load() == nil {
@@ -104,13 +104,16 @@ func (s *Server) chooseStoreDir(opts *Options) error {
 	if hasStoreDir(opts) {
 		return checkStoreDirIsNoFile(opts.StoreDir)
 	}
+	if hasOwnStoreDir(opts) {
+		return s.switchToOwnStoreDir(opts)
+	}
 	dir := s.effectiveStoreDir(opts)
 	err := tryLockDir(dir)
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, vfs.ErrLocked):
-		return s.switchToTempStoreDir(opts)
+		return s.switchToOwnStoreDir(opts)
 	case !exists(dir) && !(hasLinks(opts) && isJetStreamClustered(opts)):
 		s.log.Warnf("JetStream: only memory streams are available, because there is no store directory: %v", err)
 		s.memoryOnly.Store(true)
@@ -120,7 +123,7 @@ func (s *Server) chooseStoreDir(opts *Options) error {
 		// The directory may be a volume that the user has mounted in order to keep the streams.
 		return newUnwritableError(dir, err)
 	}
-	return s.switchToTempStoreDir(opts)
+	return s.switchToOwnStoreDir(opts)
 }
 
 // checkStoreDirIsNoFile returns an error if storeDir, or the nearest of its parents that exists, is not a directory.
@@ -134,25 +137,6 @@ func checkStoreDirIsNoFile(storeDir string) error {
 		return fmt.Errorf("jetstream store_dir %q: %s is a file, not a directory", storeDir, name)
 	}
 	return nil
-}
-
-// switchToTempStoreDir replaces the JetStream engine, which must not be running, with one that uses a new temporary
-// directory. The directory is recorded in the caller's options, so that a server restarted with those options finds its
-// streams.
-func (s *Server) switchToTempStoreDir(opts *Options) error {
-	dir, err := os.MkdirTemp("", "nats-")
-	if err != nil {
-		return fmt.Errorf("jetstream store_dir: %w", err)
-	}
-	s.log.Warnf("JetStream: %s is in use, streams are kept in %s: set store_dir", s.effectiveStoreDir(opts), dir)
-	s.mu.Lock()
-	s.tempStoreDir = dir
-	if !opts.StoreDirIsDefault {
-		s.callerOptions.StoreDir = dir
-	}
-	s.mu.Unlock()
-	s.jetstream.Store(s.newJetStream(opts))
-	return s.enableJetStream(opts)
 }
 
 // tryLockDir creates a store directory if necessary, locks it and unlocks it again.
@@ -223,7 +207,7 @@ func (s *Server) removeEmptyStoreDir() {
 	s.mu.Lock()
 	dir := s.tempStoreDir
 	s.mu.Unlock()
-	if dir == "" {
+	if dir == "" || tryLockDir(dir) != nil { // another server may have taken it
 		return
 	}
 	var made []string

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/auth/revocation"
 	"github.com/midge-nats/midge/internal/base/netx"
 	"github.com/midge-nats/midge/internal/base/textfile"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/internal/transport/link"
 	"github.com/midge-nats/midge/leafnode"
@@ -30,8 +30,10 @@ func (s *Server) newLeafnodes(opts *Options) (*leafnode.Manager, error) {
 		return nil, err
 	}
 	return leafnode.New(leafnode.Deps{
-		Broker: s.broker, Info: newInfoFunc(s.fillFullInfo), WebSocketURLs: s.advertisedWebSocketAddrs, PeerURLs: s.peerLeafAddrs, Auth: s.auth, SystemAccount: s.systemAccount,
-		Trust: s.verifyPeerCertOrClose, Account: s.loadAccount, Cluster: func() string { return s.clusterNameForLeafnodes(s.getOpts()) }, HasGateways: opts.Gateway.Name != "",
+		Broker: s.broker, Info: newInfoFunc(s.fillFullInfo), WebSocketURLs: s.advertisedWebSocketAddrs,
+		PeerURLs: s.peerLeafAddrs, Auth: s.auth, SystemAccount: s.systemAccount,
+		Trust: s.verifyPeerCertOrClose, Account: s.loadAccount, Cluster: func() string { return s.clusterNameForLeafnodes(s.getOpts()) },
+		HasGateways:  opts.Gateway.Name != "",
 		AwaitNextHub: func(hub *core.Conn, isSoon bool) func() { return s.drainer.AwaitNextHub(hub, isSoon) },
 		PrepareMove:  func(hub *core.Conn, withdraw func()) func() { return s.drainer.PrepareMove(hub, withdraw) },
 		HasMetaGroup: func() bool { o := s.getOpts(); return o.JetStream && isJetStreamClustered(o) },
@@ -71,7 +73,8 @@ func leafSettings(opts *Options) (*leafnode.Settings, error) {
 		MinVersion: l.MinVersion, Isolate: l.Isolate,
 		ReconnectInterval: l.ReconnectInterval, FailureLog: failureLogPolicy(opts), PingInterval: opts.PingInterval, MaxPingsOut: opts.MaxPingsOut,
 		MaxControlLine: int(opts.MaxControlLine), MaxPayload: int64(opts.MaxPayload), MaxPending: opts.MaxPending,
-		WriteDeadline: opts.WriteDeadline, DefaultDomains: opts.JsAccDefaultDomain,
+		MaxConnectLine: opts.ConnectLineLimit(),
+		WriteDeadline:  opts.WriteDeadline, DefaultDomains: opts.JsAccDefaultDomain,
 	}
 	set.Compression = leafCompression(l.Compression, l.CompressionRTT)
 	if l.WriteDeadline > 0 {
@@ -103,6 +106,14 @@ func (s *Server) clusterNameForLeafnodes(opts *Options) string {
 		return s.Name()
 	}
 	return opts.Gateway.Name
+}
+
+// clusterNameForMappings returns the name that selects the cluster-specific destinations of mappings. [L-4]
+func (s *Server) clusterNameForMappings(opts *Options) string {
+	if s.routes == nil && opts.Cluster.Name != "" {
+		return opts.Cluster.Name
+	}
+	return s.clusterNameForLeafnodes(opts)
 }
 
 // leafCompression returns the compression settings for a leafnode connection. The default mode is Auto, which adapts

@@ -3,11 +3,13 @@ package server
 import (
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"time"
 
-	"github.com/midge-nats/midge/client"
+	"github.com/midge-nats/midge/internal/base/memlimit"
 	"github.com/midge-nats/midge/internal/base/netx"
+	"github.com/midge-nats/midge/internal/client"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -82,8 +84,14 @@ func (s *Server) acceptLoop(l net.Listener, serve func(net.Conn)) {
 	}
 }
 
-// isFull reports whether max_connections leaves no room for another client. A negative limit admits none. [C-25]
-func (s *Server) isFull() bool { return s.NumClients() >= s.getOpts().MaxConn }
+// isFull reports whether max_connections or the container's memory leaves no room for another client. A negative limit
+// admits none. [C-25]
+func (s *Server) isFull() bool {
+	const clientBytes = 24 << 10
+	n := s.NumClients()
+	areMany := n >= memlimit.Cap(math.MaxInt, 4*clientBytes) // they take a quarter of the memory
+	return n >= s.getOpts().MaxConn || s.broker.LacksMemoryFor("connections", areMany)
+}
 
 // serveClient serves one client until its connection ends.
 func (s *Server) serveClient(nc net.Conn, clients *client.Server) {

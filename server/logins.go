@@ -3,8 +3,8 @@ package server
 import (
 	"slices"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/auth"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 // configuredLogins lists the credentials that the listeners for clients and leafnodes accept. Those of routes and

@@ -7,9 +7,9 @@ import (
 
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/auth"
-	"github.com/midge-nats/midge/internal/investigate/explain"
 	"github.com/midge-nats/midge/internal/pubsub/access"
-	"github.com/midge-nats/midge/internal/trace/watch"
+	"github.com/midge-nats/midge/internal/trace/judge/explain"
+	"github.com/midge-nats/midge/internal/trace/record/watch"
 )
 
 // loopbackUserName is how the log and monitoring show the auth.LoopbackUser.

@@ -9,12 +9,12 @@ import (
 	"sync/atomic"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/memlimit"
 	"github.com/midge-nats/midge/internal/base/netx"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/internal/monitor/system"
-	"github.com/midge-nats/midge/mqtt"
+	"github.com/midge-nats/midge/internal/mqtt"
 )
 
 type (
@@ -56,7 +56,8 @@ func (s *Server) mqttSettings(opts *Options) *mqtt.Settings {
 		AuthTimeout: seconds(opts.MQTTConnectTimeout()), TLS: o.TLSConfig, TLSTimeout: seconds(o.TLSTimeout),
 		AckWait: cmp.Or(o.AckWait, conf.DefaultMQTTAckWait), MaxAckPending: int(cmp.Or(o.MaxAckPending, conf.DefaultMQTTMaxAckPending)),
 		RejectQoS2: o.RejectQoS2Publish, DowngradeQoS2: o.DowngradeQoS2Subs,
-		Persistence: !o.NoPersistence && (opts.JetStream || hasLinks(opts)), APIDomain: o.JSDomain, APITimeout: cmp.Or(o.APITimeout, conf.DefaultMQTTAPITimeout),
+		Persistence: !o.NoPersistence && (opts.JetStream || hasLinks(opts)), APIDomain: o.JSDomain,
+		APITimeout: cmp.Or(o.APITimeout, conf.DefaultMQTTAPITimeout),
 		Domain: func(account string) string {
 			if opts.JetStream && (hasOperators(opts) || s.jetStreamLimits(opts, account) != nil) {
 				return cmp.Or(o.JSDomain, opts.JetStreamDomain)

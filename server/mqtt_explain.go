@@ -3,7 +3,7 @@ package server
 import (
 	"fmt"
 
-	"github.com/midge-nats/midge/internal/investigate/explain"
+	"github.com/midge-nats/midge/internal/trace/judge/explain"
 )
 
 // FindMQTTSessions implements system.Server.

@@ -1,6 +1,6 @@
 package server_test
 
-// This file tests the timers of MQTT on a fake clock. The other tests of MQTT are in test/mqtt.
+// This file tests the timers of MQTT on a fake clock. The other tests of MQTT are in test/server/mqtt.
 
 import (
 	"io"
@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/server"
-	"github.com/midge-nats/midge/test/harness"
 )
 
 // mqttFixture is a server in a synctest bubble.
@@ -69,7 +69,8 @@ func TestMQTTWaitsForConnect(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := mqttFixture{harness.StartWithOptions(t, &server.Options{
-					DontListen: true, Authorization: c.password, AuthTimeout: c.general, MQTT: server.MQTTOpts{Host: "127.0.0.1", Port: -1, AuthTimeout: c.ofMQTT},
+					DontListen: true, Authorization: c.password, AuthTimeout: c.general,
+					MQTT: server.MQTTOpts{Host: "127.0.0.1", Port: -1, AuthTimeout: c.ofMQTT},
 				}), t}
 				slow := f.DialMQTTInMemory()
 				time.Sleep(c.want - time.Second)
@@ -185,7 +186,7 @@ func TestMQTTMessageExpiry(t *testing.T) {
 				f.t.Errorf("got %+v, want the topic long with 40 seconds left", p)
 			}
 		}
-		f.expectStored(2, 1) // the session and one retained message
+		f.expectStored(3, 2) // two sessions and one retained message
 	})
 }
 

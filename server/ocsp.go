@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/auth/revocation"
 	"github.com/midge-nats/midge/internal/base/netx"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/internal/transport/link"
 	"github.com/midge-nats/midge/protocol"
@@ -42,7 +42,7 @@ var ErrCertificateRevoked = revocation.ErrRevoked
 // them can bypass OCSP.
 func (s *Server) newRevocationManager(opts *Options) (*revocation.Manager, error) {
 	return revocation.New(revocation.Deps{
-		Log: s.log, Goroutines: s.goroutines, OnOwnCertRevoked: s.shutDownWithError,
+		Log: s.log, Goroutines: s.goroutines, OnOwnCertRevoked: s.shutDownWithError, OpenPeers: s.eachCertifiedPeer,
 		OnInvalidCert: func(peer, cert *x509.Certificate, reason string) {
 			if s.system != nil {
 				s.system.PublishPeerLinkInvalid(peer, cert, reason)
@@ -93,13 +93,13 @@ func (s *Server) ShutdownError() error {
 
 // newOCSPStapleVerifier returns a function that verifies the OCSP staple of a route or gateway peer when the peer's
 // first INFO arrives. [V-11]
-func (s *Server) newOCSPStapleVerifier(kind string) func(*core.Conn, *protocol.Info) error {
-	return func(c *core.Conn, info *protocol.Info) error {
+func (s *Server) newOCSPStapleVerifier(kind string) func(*core.Conn) error {
+	return func(c *core.Conn) error {
 		tc, ok := netx.FindTLSConn(c.Transport())
 		if !ok {
 			return nil
 		}
-		if err := s.revocation.CheckStaplePresent(kind, c, tc.ConnectionState(), info); err != nil {
+		if err := s.revocation.CheckStaplePresent(kind, c, tc.ConnectionState()); err != nil {
 			s.log.Errorf("%s - TLS handshake error: %v", c, err)
 			return link.SilentCloseError(protocol.TLSHandshakeFailure)
 		}

@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"maps"
 	"path/filepath"
 	"slices"
 	"time"
@@ -16,19 +15,18 @@ import (
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/auth/operator"
 	"github.com/midge-nats/midge/internal/auth/resolver"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
-	"github.com/midge-nats/midge/protocol"
 )
 
 // operatorMode holds the state of a server in operator mode, in which accounts are defined by JWTs that trusted
 // operators have signed.
 type operatorMode struct {
-	trust             *operator.Trust   // the trusted operators
-	manager           *operator.Manager // holds the accounts in use, and authenticates their users
-	service           *operator.Service // receives and exchanges account JWTs; nil without a system account
-	urlResolver       *resolver.URL     // nil unless the resolver type is "url"
-	memoryResolver    resolverStore     // store of the memory resolver, or the embedding program's resolver
-	preloadedAccounts []string          // ids of the accounts that were loaded from resolver_preload
+	trust          *operator.Trust   // the trusted operators
+	manager        *operator.Manager // holds the accounts in use, and authenticates their users
+	service        *operator.Service // receives and exchanges account JWTs; nil without a system account
+	urlResolver    *resolver.URL     // nil unless the resolver type is "url"
+	memoryResolver resolverStore     // store of the memory resolver, or the embedding program's resolver
 }
 
 // The default size limit and TTL of the "cache" resolver. [accounts.md 10]
@@ -45,6 +43,9 @@ func loadTrustedOperators(opts *Options) (*operator.Trust, error) {
 	}
 	t, err := newTrust(opts)
 	if err != nil {
+		return nil, err
+	}
+	if err := t.CheckOperatorAlgorithms(opts.AllowedAlgorithms); err != nil {
 		return nil, err
 	}
 	if r, ok := opts.AccountResolver.(*DirAccResolver); ok && opts.Resolver == nil {
@@ -106,7 +107,7 @@ func checkDefaultSentinelJWT(opts *Options) error {
 	if !hasOperators(opts) {
 		return errors.New("default sentinel requires operators and accounts")
 	}
-	c, err := decodeUserJWT(opts.DefaultSentinel)
+	c, err := resolver.DecodeWith(jwt.DecodeUserClaims, opts.DefaultSentinel)
 	switch {
 	case err != nil:
 		return fmt.Errorf("default sentinel JWT not valid: %w", err)
@@ -119,14 +120,14 @@ func checkDefaultSentinelJWT(opts *Options) error {
 // mayBeScoped reports whether a user's rights may come from the scope of a signing key, which can make it a bearer.
 func mayBeScoped(c *jwt.UserClaims) bool { return c.IssuerAccount != "" && c.HasEmptyPermissions() }
 
-func decodeUserJWT(token string) (c *jwt.UserClaims, err error) {
-	defer resolver.RecoverPanic(&err)
-	return jwt.DecodeUserClaims(token)
-}
-
 // hasOperators reports whether the server runs in operator mode, in which accounts and users are defined by JWTs.
 func hasOperators(opts *Options) bool {
 	return len(opts.Operators) > 0 || len(opts.TrustedOperators) > 0 || len(opts.TrustedKeys) > 0
+}
+
+// allowedAlgorithms returns the algorithms that JWTs may have, or nil for all.
+func (s *Server) allowedAlgorithms() []string {
+	return conf.ExpandAlgorithms(s.getOpts().AllowedAlgorithms)
 }
 
 // initOperatorMode creates the account manager for operator mode. The resolver is opened later, by startOperatorMode.
@@ -135,13 +136,30 @@ func (s *Server) initOperatorMode(opts *Options, trust *operator.Trust) {
 	if opts.NoSystemAccount {
 		system = ""
 	}
+	trust.Algorithms = s.allowedAlgorithms
 	s.operators = &operatorMode{trust: trust, manager: operator.New(operator.Config{
-		Broker: s.broker, Trust: trust, FetchTimeout: opts.Resolver.Timeout, ServiceImports: s.withSystemServices, Cluster: s.ClusterName, ApplyJetStreamLimits: s.applyJetStreamClaims,
+		Broker: s.broker, Trust: trust, FetchTimeout: opts.Resolver.Timeout, ServiceImports: s.withSystemServices,
+		Cluster: func() string { return s.clusterNameForMappings(s.getOpts()) }, ApplyJetStreamLimits: s.applyJetStreamClaims,
 		SystemAccount: system, PinnedAccounts: opts.PinnedAccounts, Sentinel: opts.DefaultSentinel,
 		Mappings: func(id string, hasJetStream bool) []subject.Mapping {
 			return apiMappings(s.getOpts(), id, hasJetStream)
 		},
 	})}
+	s.broker.AddSubscriptionObserver(s.operators)
+}
+
+// SubscriptionChanged implements core.SubscriptionObserver.
+func (o *operatorMode) SubscriptionChanged(sub *core.Subscription, delta int32) {
+	if c := sub.Conn(); delta > 0 && c != nil && c.Kind().IsLink() {
+		o.remoteInterestAdded(sub.Account().Name(), sub.Subject())
+	}
+}
+
+// remoteInterestAdded tells the resolver of another server's subscription. Links are opened after startOperatorMode.
+func (o *operatorMode) remoteInterestAdded(account, subject string) {
+	if o.service != nil {
+		o.service.InterestAdded(account, subject)
+	}
 }
 
 // startOperatorMode opens the account resolver and loads the system account. The resolver is handed to the account
@@ -166,20 +184,20 @@ func (s *Server) startOperatorMode() error {
 	if err != nil {
 		return err
 	}
-	if err := s.preloadAccountJWTs(opts.Resolver, store); err != nil {
-		return err
-	}
-	source := operator.Source{Store: store}
+	source := &operator.Source{Store: store, IsWebServer: o.urlResolver != nil}
 	if s.system != nil {
 		o.service = operator.NewService(operator.ServiceConfig{
 			Broker: s.broker, Account: s.system.Account(), Manager: o.manager, Dir: dir, SyncInterval: resolverSyncInterval(opts.Resolver),
-			RefusePushes: opts.Resolver.Type == "memory", GatewayName: opts.Gateway.Name,
+			ForgetsPushes: opts.Resolver.Type == "memory",
 		})
 		if dir != nil {
 			source.FetchRemote = o.service.RequestToken
+			source.OnFetched = o.service.ConfirmToken
 		}
 	}
-	o.manager.SetSource(source)
+	if err := o.manager.Open(source, opts.Resolver.Preload); err != nil {
+		return err
+	}
 	if own, ok := opts.AccountResolver.(*DirAccResolver); ok {
 		own.setStoreFunc(o.manager.UpdateAccount)
 	}
@@ -197,10 +215,10 @@ func (s *Server) startOperatorMode() error {
 
 // resolverSyncInterval returns how often a resolver compares its JWTs with those of other servers.
 func resolverSyncInterval(r *conf.Resolver) time.Duration {
-	if r.Type == "cache" {
-		return cmp.Or(r.TTL, defaultResolverCacheTTL)
+	if d := cmp.Or(r.Interval, r.TTL); d > 0 {
+		return d
 	}
-	return r.Interval
+	return defaultResolverCacheTTL
 }
 
 // loadStoredAccounts loads, in the background, the accounts that have streams on this server's disk.
@@ -238,7 +256,8 @@ func (s *Server) loadStoredAccount(id string) {
 	if err == nil {
 		s.failedAccounts.Delete(id)
 	} else if _, told := s.failedAccounts.LoadOrStore(id, true); !told { // warn only once, since the reconciler retries
-		s.log.Warnf("JetStream account [%s]: %v: its streams are offline until its JWT is pushed; if it was deleted, \"nats server account purge %[1]s\" removes them", id, err)
+		s.log.Warnf("JetStream account [%s]: %v: its streams are offline until its JWT is pushed; if it was deleted, "+
+			"\"nats server account purge %[1]s\" removes them", id, err)
 	}
 }
 
@@ -283,76 +302,37 @@ func (s *Server) openResolver(r *conf.Resolver, tlsConfig *tls.Config) (store op
 	return &s.operators.memoryResolver, nil, nil
 }
 
-// preloader is implemented by stores that may already have a newer JWT than the one in the configuration. Preload
-// does not overwrite a newer JWT.
-type preloader interface {
-	Preload(id, token string) error
-}
-
-// preloadAccountJWTs stores the JWTs of resolver_preload in the resolver, unless the resolver has newer ones. An
-// invalid JWT, such as one signed by a previous operator, affects only its own account, whose users then cannot
-// connect.
-func (s *Server) preloadAccountJWTs(r *conf.Resolver, store operator.Store) error {
-	s.operators.preloadedAccounts = slices.Collect(maps.Keys(r.Preload))
-	for id, token := range r.Preload {
-		err := s.operators.manager.CheckToken(id, token)
-		if err != nil {
-			s.log.Errorf("Account [%s] in resolver_preload is refused, none of its users can connect: %v", id, err)
-			continue
-		}
-		if l, ok := store.(preloader); ok {
-			err = l.Preload(id, token)
-		} else {
-			err = store.Save(id, token)
-		}
-		if err != nil {
-			return fmt.Errorf("preload account error for %q: %w", id, err)
-		}
+// checkOperatorReload returns an error unless the server can switch to the operators in trust, which is nil for none.
+func (s *Server) checkOperatorReload(next *Options, trust *operator.Trust) error {
+	var err error
+	switch {
+	case (s.operators == nil) != (trust == nil):
+		err = errors.New("moving to or from operator mode requires a restart")
+	case trust != nil:
+		err = s.operators.manager.CheckReload(trust, next.Resolver.Preload)
+	}
+	if err != nil {
+		return fmt.Errorf("config reload not supported for TrustedOperators: %w", err)
 	}
 	return nil
 }
 
-// reloadOperatorMode applies two reloaded settings: the pinned accounts and, for a memory resolver, the JWTs of
-// resolver_preload. If any accounts are pinned, only their users may connect.
-func (s *Server) reloadOperatorMode(next *Options) {
+// reloadOperatorMode applies the operators' keys, the pinned accounts, the JWTs of resolver_preload and the allowed
+// algorithms. If any accounts are pinned, only their users may connect.
+func (s *Server) reloadOperatorMode(old, next *Options, trust *operator.Trust) {
 	o := s.operators
 	if o == nil {
 		return
 	}
 	o.manager.SetPinnedAccounts(next.PinnedAccounts)
-	// If the resolver is not open yet, startOperatorMode will preload the new JWTs.
-	if next.Resolver.Type != "memory" || !o.manager.HasSource() {
-		return
+	var memory *MemAccResolver // stays nil for a resolver of the embedding program, which manages its own contents
+	if next.Resolver.Type == "memory" {
+		memory, _ = o.memoryResolver.get().(*MemAccResolver)
 	}
-	s.dropAccountsNotInPreload(next)
-	for id, token := range next.Resolver.Preload {
-		if old, err := o.manager.StoredToken(id); err == nil && old == token {
-			continue
-		}
-		if err := o.manager.UpdateAccount(id, token); err != nil {
-			s.log.Errorf("Reload of account [%s]: %v", id, err)
-		}
+	o.manager.Reload(trust, next.Resolver.Preload, memory)
+	if !slices.Equal(old.AllowedAlgorithms, next.AllowedAlgorithms) {
+		o.manager.RecheckAlgorithms()
 	}
-	o.preloadedAccounts = slices.Collect(maps.Keys(next.Resolver.Preload))
-}
-
-// dropAccountsNotInPreload removes from the memory resolver the accounts that are no longer in resolver_preload, and
-// closes their connections. The system account is never removed.
-func (s *Server) dropAccountsNotInPreload(next *Options) {
-	o := s.operators
-	tokens, ok := o.memoryResolver.get().(*MemAccResolver)
-	// A resolver provided by the embedding program manages its own contents.
-	if !ok {
-		return
-	}
-	var gone []string
-	for _, id := range o.preloadedAccounts {
-		if _, there := next.Resolver.Preload[id]; !there && id != next.SystemAccount {
-			tokens.Remove(id)
-			gone = append(gone, id)
-		}
-	}
-	o.manager.DropAccounts(gone, protocol.ErrAuthorization)
 }
 
 // stopOperatorMode stops the account manager and the account resolver.

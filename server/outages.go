@@ -7,15 +7,15 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/midge-nats/midge/internal/investigate/drops"
-	"github.com/midge-nats/midge/internal/investigate/explain"
+	"github.com/midge-nats/midge/internal/trace/judge/explain"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/internal/transport/link"
 )
 
 // listGaps returns what an ordinary user may know of the outages. what precedes the peer of each.
 func listGaps(what string, outages []link.Outage) (gaps []drops.Gap) {
 	for _, o := range outages {
-		gaps = append(gaps, drops.Gap{Server: what + o.Peer, Why: o.Text, IsLinkDown: true})
+		gaps = append(gaps, drops.Gap{Server: what + o.Peer, Why: o.Text, IsLinkDown: true, IsGone: o.IsGone()})
 	}
 	return gaps
 }

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/auth"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 // compilePolicies computes the policy of each listener. This is the only place where one listener takes anything from

@@ -6,10 +6,10 @@ import (
 	"net/url"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/gateway"
 	"github.com/midge-nats/midge/internal/auth"
 	"github.com/midge-nats/midge/internal/base/netx"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/transport/link"
 	"github.com/midge-nats/midge/leafnode"
 	"github.com/midge-nats/midge/protocol"
@@ -27,23 +27,25 @@ func defaultLinkCredentials(users []conf.LinkUser) (user, password string) {
 
 var (
 	errPasswordNoLongerValid = errors.New("its user and password are no longer accepted")
-	errNoCertificate         = errors.New("it has no certificate, and TLS is required now")
+	errNoTLS                 = errors.New("it does not use TLS, which is required now")
 )
 
-// enforcePolicies applies reloaded policies to the clients and leafnodes that have logged in. [C-18]
-func (s *Server) enforcePolicies(policies *auth.Policies) {
+// reviewLogins closes the clients and leafnodes that the reloaded policies do not admit, and returns the grants of the
+// others. [C-18]
+func (s *Server) reviewLogins(policies *auth.Policies) (grants []core.GrantChange) {
 	s.broker.EachConn(func(c *core.Conn) bool {
 		if c.Kind().IsClient() && auth.IdentityOf(c) != nil {
-			policies.For(c).Enforce(c)
+			grants = append(grants, policies.For(c).Review(c))
 		}
 		return true
 	})
 	// A leafnode that is still in its handshake is checked when it has registered.
 	for _, l := range s.leafnodes.Peers() {
 		if c := l.Core(); auth.IdentityOf(c) != nil {
-			policies.For(c).Enforce(c)
+			grants = append(grants, policies.For(c).Review(c))
 		}
 	}
+	return grants
 }
 
 // closeUntrustedConns closes the connections that the reloaded options would reject: routes and gateways whose
@@ -62,13 +64,14 @@ func (s *Server) closeUntrustedConns(old, next *Options) {
 		switch {
 		case presented != nil && login(c, &protocol.Connect{User: presented.User, Pass: presented.Password}) != nil:
 			s.closeUntrustedConn(c, errPasswordNoLongerValid)
-		case presented != nil || tlsState(c).HandshakeComplete:
+		case presented != nil, tlsState(c).HandshakeComplete, s.predatesTLS(c, old):
 			if err := s.checkCertificate(c, old, next); err != nil {
 				s.closeUntrustedConn(c, err)
 			}
 		}
 		return true
 	})
+	s.revocation.RecheckPeers()
 }
 
 // reauthorize returns the grant that the user of a closed client connection has now, or an error if the user may no
@@ -115,10 +118,13 @@ func (s *Server) checkCertificate(c *core.Conn, old, next *Options) error {
 	switch {
 	case p.config == nil, !state.HandshakeComplete && netx.IsPipe(c.Transport()): // an in-process client needs no TLS
 		return nil
-	case p.mutual && len(state.PeerCertificates) == 0:
-		return errNoCertificate
-	case !state.HandshakeComplete:
+	case !state.HandshakeComplete && p.isOptional:
 		return nil
+	case !state.HandshakeComplete:
+		return errNoTLS
+	}
+	if err := checkHandshake(state, s.revocation.OriginalConfig(p.config), p); err != nil {
+		return err
 	}
 	if p.block != nil && len(p.block.Pinned) > 0 {
 		if err := p.block.CheckPinned(state); err != nil {
@@ -163,6 +169,8 @@ type tlsPolicy struct {
 	dialed bool        // this server dialed the connection
 	mutual bool        // a route or gateway: both sides need a certificate
 	urls   []*url.URL  // configured route or gateway URLs, for verify_cert_and_check_known_urls
+
+	isOptional bool // allow_non_tls
 }
 
 func tlsPolicyOf(c *core.Conn, opts *Options) tlsPolicy {
@@ -188,6 +196,8 @@ func tlsPolicyOf(c *core.Conn, opts *Options) tlsPolicy {
 		}
 	}
 	switch {
+	case netx.IsWebSocket(c.Transport()) && opts.Websocket.NoTLS:
+		return tlsPolicy{}
 	case netx.IsWebSocket(c.Transport()):
 		return tlsPolicy{config: opts.Websocket.TLSConfig, block: opts.Websocket.TLSBlock}
 	case c.MQTT() != nil:
@@ -195,5 +205,5 @@ func tlsPolicyOf(c *core.Conn, opts *Options) tlsPolicy {
 	case c.Kind().IsLeafnode():
 		return tlsPolicy{config: opts.LeafNode.TLSConfig, block: opts.LeafNode.TLSBlock}
 	}
-	return tlsPolicy{config: opts.TLSConfig, block: opts.TLSBlock}
+	return tlsPolicy{config: opts.TLSConfig, block: opts.TLSBlock, isOptional: opts.AllowNonTLS}
 }

@@ -6,9 +6,11 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/gateway"
 	"github.com/midge-nats/midge/internal/auth"
+	"github.com/midge-nats/midge/internal/auth/operator"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/flows"
 	"github.com/midge-nats/midge/leafnode"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/route"
@@ -64,7 +66,8 @@ func (s *Server) reload(old *Options) error {
 // replaceOptions switches the server from the options in old to those in next. It validates the new options completely
 // before it changes anything.
 func (s *Server) replaceOptions(old, next *Options) error {
-	if _, err := loadTrustedOperators(next); err != nil {
+	trust, err := loadTrustedOperators(next)
+	if err != nil {
 		return err
 	}
 	next.SetDefaults()
@@ -75,10 +78,14 @@ func (s *Server) replaceOptions(old, next *Options) error {
 	if err != nil {
 		return err
 	}
+	if err := s.checkOperatorReload(next, trust); err != nil {
+		return err
+	}
 	st, err := s.compileAccounts(next)
 	if err != nil {
 		return err
 	}
+	st.removed = s.listRemovedAccounts(old, st)
 	policies, err := s.compilePolicies(next)
 	if err != nil {
 		return err
@@ -100,10 +107,8 @@ func (s *Server) replaceOptions(old, next *Options) error {
 		return err
 	}
 	s.revocation.Apply(ocsp)
-	s.applyOptions(old, next, st, policies)
+	s.applyOptions(old, next, st, policies, links, trust)
 	export()
-	s.applyLinkSettings(links)
-	s.closeUntrustedConns(old, next)
 	s.logUnusedOptions(next)
 	s.logTraceDomainNotices()
 	for _, line := range changes.Lines {
@@ -115,16 +120,28 @@ func (s *Server) replaceOptions(old, next *Options) error {
 
 // applyOptions applies options that have already been validated. If a step fails, it logs the error and continues
 // with the remaining steps.
-func (s *Server) applyOptions(old, next *Options, st *compiledAccounts, policies *auth.Policies) {
+func (s *Server) applyOptions(old, next *Options, st *compiledAccounts, policies *auth.Policies, links linkSettings, trust *operator.Trust) {
 	s.options.Store(next)
 	s.optionsLoadedAt.Store(new(time.Now()))
 	s.applyTracePolicy()
 	s.broker.SetLogins(configuredLogins(next))
 	s.endHistoriesOfMissing(next, old) // a removed account may have had drops since, as its connections closed
-	if err := s.applyAccounts(st); err != nil {
+	s.broker.SetNoStall(next.NoFastProducerStall)
+	s.broker.SetSizeLimits(int64(next.MaxPayload), int(next.MaxControlLine))
+	// An account loses JetStream before its users get new rights, and gains it after they have lost old ones.
+	s.disableJetStream(next)
+	err := s.applyAccounts(st, func() []core.GrantChange {
+		s.auth.Apply(policies)
+		grants := s.reviewLogins(policies) // first, so that the users who have to leave do not count against the limits
+		st.applyLimits()
+		s.applyListenerSettings(next, policies)
+		s.applyLinkSettings(links)
+		s.closeUntrustedConns(old, next)
+		return grants
+	})
+	if err != nil {
 		s.log.Errorf("Reload: %v", err)
 	}
-	s.auth.Apply(policies)
 	if err := s.reloadHistoryLocked(next); err != nil {
 		s.log.Errorf("Reload: %v", err)
 	}
@@ -132,8 +149,6 @@ func (s *Server) applyOptions(old, next *Options, st *compiledAccounts, policies
 	if err := s.enableJetStream(next); err != nil {
 		s.log.Errorf("Reload: %v", err)
 	}
-	s.broker.SetNoStall(next.NoFastProducerStall)
-	s.broker.SetSizeLimits(int64(next.MaxPayload), int(next.MaxControlLine))
 	if s.system != nil {
 		s.broker.SetTraceServerInfo(s.describeServer(next))
 		if hasLinks(next) {
@@ -142,15 +157,10 @@ func (s *Server) applyOptions(old, next *Options, st *compiledAccounts, policies
 			}
 		}
 	}
-	s.reloadOperatorMode(next)
+	s.reloadOperatorMode(old, next, trust)
 	s.reloadSentinelAndResolverTLS(next)
-	s.clients.Apply(clientSettings(next, policies.Client))
-	s.reloadWebSocket(next, policies.WebSocket)
-	if s.mqtt != nil {
-		s.mqtt.Apply(s.mqttSettings(next))
-	}
-	s.enforcePolicies(policies)
 	s.endHistoriesOfMissing(old, next)
+	s.applyFlows(next, flows.MarkReload)
 	if old.ProfBlockRate != next.ProfBlockRate {
 		runtime.SetBlockProfileRate(next.ProfBlockRate)
 	}
@@ -159,6 +169,15 @@ func (s *Server) applyOptions(old, next *Options, st *compiledAccounts, policies
 	s.updatePidAndPortsFiles(old, next)
 	if old.ClientAdvertise != next.ClientAdvertise {
 		s.sendInfoToClients()
+	}
+}
+
+// applyListenerSettings applies the options of the listeners for clients, also to their open connections.
+func (s *Server) applyListenerSettings(next *Options, policies *auth.Policies) {
+	s.clients.Apply(clientSettings(next, policies.Client))
+	s.reloadWebSocket(next, policies.WebSocket)
+	if s.mqtt != nil {
+		s.mqtt.Apply(s.mqttSettings(next))
 	}
 }
 

@@ -23,8 +23,10 @@ func (s *Server) newRoutes(opts *Options) (*route.Manager, error) {
 		return nil, err
 	}
 	return route.New(route.Deps{
-		Broker: s.broker, Info: newInfoFunc(s.fillRouteInfo), SystemAccount: s.systemAccount, ClientURLs: s.clientAddrs, WebSocketURLs: s.webSocketAddrs, LeafURLs: s.leafAddrs,
-		URLsChanged: s.onClusterPeersChanged, ClusterRenamed: s.onClusterRenamed, ServerJoined: s.onRouteConnected, ServerLeft: s.onRouteDisconnected, GatewayGossip: s.handleGatewayGossip,
+		Broker: s.broker, Info: newInfoFunc(s.fillRouteInfo), SystemAccount: s.systemAccount, ClientURLs: s.clientAddrs,
+		WebSocketURLs: s.webSocketAddrs, LeafURLs: s.leafAddrs,
+		URLsChanged: s.onClusterPeersChanged, ClusterRenamed: s.onClusterRenamed, ServerJoined: s.onRouteConnected,
+		ServerLeft: s.onRouteDisconnected, GatewayGossip: s.handleGatewayGossip,
 		AccountExists: func(account string) bool {
 			return (s.operators != nil && nkeys.IsValidPublicAccountKey(account)) || s.broker.LookupAccount(account) != nil
 		},
@@ -56,10 +58,12 @@ func routeSettings(opts *Options) (*route.Settings, error) {
 		Network: network(opts),
 		Name:    c.Name, Host: c.Host, Port: c.Port, Advertise: c.Advertise, NoAdvertise: c.NoAdvertise,
 		AuthTimeout: seconds(c.AuthTimeout),
-		TLS:         c.TLSConfig, TLSTimeout: revocation.DialHandshakeTimeout(c.TLSBlock, seconds(c.TLSTimeout)), KnownHostsOnly: c.TLSBlock != nil && c.TLSBlock.KnownURLs,
-		Routes: opts.Routes, ConnectRetries: c.ConnectRetries, ConnectBackoff: c.ConnectBackoff, FailureLog: failureLogPolicy(opts),
+		TLS:         c.TLSConfig, TLSTimeout: revocation.DialHandshakeTimeout(c.TLSBlock, seconds(c.TLSTimeout)),
+		KnownHostsOnly: c.TLSBlock != nil && c.TLSBlock.KnownURLs,
+		Routes:         opts.Routes, ConnectRetries: c.ConnectRetries, ConnectBackoff: c.ConnectBackoff, FailureLog: failureLogPolicy(opts),
 		Compression:  link.Compression{Mode: c.Compression, RTTThresholds: c.CompressionRTT},
 		PingInterval: cmp.Or(c.PingInterval, opts.PingInterval), MaxPingsOut: cmp.Or(c.MaxPingsOut, opts.MaxPingsOut), MaxControlLine: int(opts.MaxControlLine),
+		MaxConnectLine: opts.ConnectLineLimit(), RequiresUniqueNames: opts.JetStream,
 		MaxPending: opts.MaxPending, WriteDeadline: cmp.Or(c.WriteDeadline, opts.WriteDeadline),
 	}
 	set.Username, set.Password = defaultLinkCredentials(c.Users())
@@ -130,7 +134,7 @@ func (s *Server) onClusterRenamed() {
 	st, err := s.compileAccounts(opts)
 	if err == nil {
 		// Apply the accounts again, because subject mappings may depend on the cluster name.
-		err = s.applyAccounts(st)
+		err = s.applyAccounts(st, nil)
 	}
 	if err != nil {
 		s.log.Errorf("Cluster name: %v", err)
@@ -197,7 +201,8 @@ func (s *Server) clusterState() *monitor.ClusterState {
 	}
 	i := monitor.ClusterOptsVarz{
 		Name: s.routes.Name(), Host: opts.Cluster.Host, Port: s.routes.Port(), AuthTimeout: opts.Cluster.AuthTimeout,
-		PoolSize: opts.Cluster.PoolSize, TLSTimeout: opts.Cluster.TLSTimeout, TLSRequired: opts.Cluster.TLSConfig != nil, TLSVerify: opts.Cluster.TLSConfig != nil,
+		PoolSize: opts.Cluster.PoolSize, TLSTimeout: opts.Cluster.TLSTimeout, TLSRequired: opts.Cluster.TLSConfig != nil,
+		TLSVerify: opts.Cluster.TLSConfig != nil,
 	}
 	for _, u := range opts.Routes {
 		i.URLs = append(i.URLs, u.Host)

@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/investigate/explain"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/trace/judge/explain"
 )
 
 // ruleLocator finds the permission that has stopped a consumer's client in the configuration. [I-10]

@@ -10,9 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/midge-nats/midge/client"
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/gateway"
 	"github.com/midge-nats/midge/internal/auth"
 	"github.com/midge-nats/midge/internal/auth/callout"
@@ -20,14 +18,17 @@ import (
 	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/base/netx"
 	"github.com/midge-nats/midge/internal/base/wall"
+	"github.com/midge-nats/midge/internal/client"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/drain"
-	"github.com/midge-nats/midge/internal/investigate/history"
+	"github.com/midge-nats/midge/internal/flows/keeper"
 	"github.com/midge-nats/midge/internal/logging"
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/internal/monitor/system"
-	"github.com/midge-nats/midge/internal/trace/watchserver"
+	"github.com/midge-nats/midge/internal/store/layout"
+	"github.com/midge-nats/midge/internal/trace/record/history"
+	"github.com/midge-nats/midge/internal/trace/record/watchserver"
 	"github.com/midge-nats/midge/jetstream"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/jetstream/vfs"
 	"github.com/midge-nats/midge/leafnode"
 	"github.com/midge-nats/midge/route"
@@ -69,6 +70,7 @@ type Server struct {
 	leafnodes        *leafnode.Manager
 	drainer          *drain.Drainer
 	dropFinder       *history.Finder
+	flows            *keeper.Keeper
 	revocation       *revocation.Manager // OCSP stapling and checks
 	startTime        time.Time
 	exporter         SpanExporter          // nil unless ExportSpans was called

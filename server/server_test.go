@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/test"
-	"github.com/midge-nats/midge/test/harness"
 	"github.com/nats-io/nats.go"
 )
 
@@ -179,7 +179,8 @@ func TestStartFailsOnInvalidPortsOrPidFile(t *testing.T) {
 // NewServer rejects an invalid client_advertise address. In contrast, a server that cannot write its ports file still
 // starts. [C-8] [C-13]
 func TestInvalidAdvertiseAndUnwritablePortsFile(t *testing.T) {
-	if _, err := server.NewServer(&server.Options{DontListen: true, ClientAdvertise: "host:b"}); err == nil || !strings.Contains(err.Error(), "client_advertise") {
+	if _, err := server.NewServer(&server.Options{DontListen: true, ClientAdvertise: "host:b"}); err == nil ||
+		!strings.Contains(err.Error(), "client_advertise") {
 		t.Errorf("it advertises host:b: %v", err)
 	}
 	s, err := server.NewServer(&server.Options{DontListen: true, PortsFileDir: filepath.Join(t.TempDir(), "no"), ClientAdvertise: "host"})

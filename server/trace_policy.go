@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/trace"
 )
 

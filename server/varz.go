@@ -39,6 +39,7 @@ type Varz struct {
 	HTTPSPort             int                    `json:"https_port"`
 	AuthTimeout           float64                `json:"auth_timeout"` // in seconds
 	MaxControlLine        int32                  `json:"max_control_line"`
+	MaxConnectLine        int32                  `json:"max_connect_line"`
 	MaxPayload            int                    `json:"max_payload"`
 	MaxPending            int64                  `json:"max_pending"`
 	Cluster               ClusterOptsVarz        `json:"cluster"`
@@ -77,6 +78,8 @@ type Varz struct {
 	HTTPReqStats          map[string]uint64      `json:"http_req_stats"` // number of monitoring requests, by path
 	ConfigLoadTime        time.Time              `json:"config_load_time"`
 	ConfigDigest          string                 `json:"config_digest"`
+	AllowedAlgorithms     []string               `json:"allowed_algorithms,omitempty"`
+	KeyAlgorithms         []string               `json:"key_algorithms,omitempty"` // of the server's own keys
 	Tags                  jwt.TagList            `json:"tags,omitempty"`
 	Metadata              map[string]string      `json:"metadata,omitempty"`
 	FeatureFlags          map[string]bool        `json:"feature_flags,omitempty"`

@@ -7,9 +7,9 @@ const modulePath = "github.com/midge-nats/midge"
 
 // build is midge's own version. The Makefile reads this line to name the packages and the image. It is a variable so
 // that "make build VERSION=..." can replace it through the linker.
-var build = "0.6.0"
+var build = "0.7.0"
 
-// Build returns midge's own version, such as "0.6.0". The constant Version, in contrast, is the nats-server version
+// Build returns midge's own version, such as "0.7.0". The constant Version, in contrast, is the nats-server version
 // whose protocol midge implements.
 func Build() string { return build }
 

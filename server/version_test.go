@@ -11,9 +11,9 @@ import (
 
 // A test binary has neither linker flags nor git's information, and still knows its version.
 func TestBuildIsTheDocumentedRelease(t *testing.T) {
-	page := testutil.MustIn[[]byte](t)(os.ReadFile("../docs/how-to/upgrade.md"))
-	if row := "| " + Build() + ", this release |"; !strings.Contains(string(page), row) {
-		t.Errorf("the table of releases in upgrade.md lacks %q", row)
+	changelog := testutil.MustIn[[]byte](t)(os.ReadFile("../CHANGELOG.md"))
+	if heading := "\n## " + Build() + "\n"; !strings.Contains(string(changelog), heading) {
+		t.Errorf("CHANGELOG.md lacks the heading %q", heading)
 	}
 }
 

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"encoding/json"
 
-	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/trace/watch"
-	"github.com/midge-nats/midge/internal/trace/watchserver"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/trace/record/watch"
+	"github.com/midge-nats/midge/internal/trace/record/watchserver"
 	"github.com/midge-nats/midge/trace"
 )
 

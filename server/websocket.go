@@ -11,10 +11,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/midge-nats/midge/client"
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/auth"
 	"github.com/midge-nats/midge/internal/base/netx"
+	"github.com/midge-nats/midge/internal/client"
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/internal/transport/websocket"
 	"github.com/midge-nats/midge/protocol"

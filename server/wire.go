@@ -3,18 +3,18 @@ package server
 import (
 	"time"
 
-	"github.com/midge-nats/midge/client"
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/auth"
 	"github.com/midge-nats/midge/internal/auth/operator"
-	"github.com/midge-nats/midge/internal/investigate/notice"
+	"github.com/midge-nats/midge/internal/client"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/internal/monitor/system"
-	"github.com/midge-nats/midge/internal/trace/domain"
-	"github.com/midge-nats/midge/internal/trace/report"
-	"github.com/midge-nats/midge/internal/trace/response"
-	"github.com/midge-nats/midge/internal/trace/watchserver"
+	"github.com/midge-nats/midge/internal/trace/record/domain"
+	"github.com/midge-nats/midge/internal/trace/record/notice"
+	"github.com/midge-nats/midge/internal/trace/record/report"
+	"github.com/midge-nats/midge/internal/trace/record/response"
+	"github.com/midge-nats/midge/internal/trace/record/watchserver"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )
@@ -23,6 +23,7 @@ import (
 func (s *Server) buildComponents(opts *Options, trust *operator.Trust) error {
 	s.broker = core.New(s.goroutines, s.log)
 	s.broker.SetWitness(notice.Witness{})
+	s.flows = s.newFlowKeeper()
 	reports := report.NewExchange(s.broker)
 	domain.Attach(reports)
 	s.watches = watchserver.New(reports, response.NewTracer(reports))
@@ -63,8 +64,10 @@ func (s *Server) buildComponents(opts *Options, trust *operator.Trust) error {
 	s.monitor = monitor.New(monitor.Source{
 		Broker: s.broker, Started: s.startTime, Build: Build(), Options: s.getOpts, ConfigLoadTime: s.configLoadTime, ConfigDigest: s.configDigest,
 		Info: newInfoFunc(s.fillMonitoringInfo), SystemAccount: s.systemAccount, AccountJWT: s.accountJWT, HTTPPort: s.httpPort, IsReady: s.isReady,
-		Routes: s.routeList, Cluster: s.clusterState, Gateways: s.gatewayState, Leafnodes: s.leafnodeList, LeafOptions: s.leafnodeVarz, Interest: s.linkInterest, Streams: s.jetStreamMonitorSource,
-		RaftGroups: s.raftGroups, WebSocket: s.webSocketVarz, MQTTPort: s.mqttPort, IsLameDuck: s.isDraining, OCSPCache: s.ocspCacheInfo, TraceDomainNotices: s.traceDomainNotices,
+		Routes: s.routeList, Cluster: s.clusterState, Gateways: s.gatewayState, Leafnodes: s.leafnodeList,
+		LeafOptions: s.leafnodeVarz, Interest: s.linkInterest, Streams: s.jetStreamMonitorSource,
+		RaftGroups: s.raftGroups, WebSocket: s.webSocketVarz, MQTTPort: s.mqttPort, IsLameDuck: s.isDraining,
+		OCSPCache: s.ocspCacheInfo, TraceDomainNotices: s.traceDomainNotices,
 	})
 	s.routes, err = s.newRoutes(opts)
 	if err != nil {
@@ -102,10 +105,10 @@ func (s *Server) buildComponents(opts *Options, trust *operator.Trust) error {
 	if s.operators != nil {
 		events = append(events, s.operators.manager)
 	}
-	s.broker.SetConnObserver(append(events, s.auth))
+	s.broker.SetConnObserver(append(events, s.auth, tlsObserver{s}, s.flows))
 	s.jetstream.Store(s.newJetStream(opts))
 	s.broker.AddSubscriptionObserver(jetStreamObserver{s})
-	if err := s.applyAccounts(setup); err != nil {
+	if err := s.applyAccounts(setup, nil); err != nil {
 		return err
 	}
 	return s.enableJetStream(opts)
@@ -163,7 +166,9 @@ func clientSettings(opts *Options, p *auth.Policy) *client.Settings {
 	isDefaultNKey := p.DefaultUser != nil && p.NKeys[p.DefaultUser.Name] == p.DefaultUser
 	return &client.Settings{
 		MaxPayload: int64(opts.MaxPayload), MaxControlLine: int(opts.MaxControlLine), MaxPending: opts.MaxPending,
-		MaxSubs: opts.MaxSubs, MaxSubTokens: int(opts.MaxSubTokens), WriteDeadline: opts.WriteDeadline, RetryWrites: opts.WriteTimeout == conf.WriteRetry,
+		MaxConnectLine: opts.ConnectLineLimit(),
+		MaxSubs:        opts.MaxSubs, MaxSubTokens: int(opts.MaxSubTokens), WriteDeadline: opts.WriteDeadline,
+		RetryWrites:  opts.WriteTimeout == conf.WriteRetry,
 		PingInterval: opts.PingInterval, MaxPingsOut: opts.MaxPingsOut, NoEarlyPing: opts.DisableShortFirstPing,
 		NoHeaders: opts.NoHeaderSupport, AuthRequired: p.RequiresAuth(),
 		HasNoAuthUser: hasDefaultUser && !isDefaultAnonymous, ConnectOptional: hasDefaultUser && !isDefaultNKey,

@@ -5,8 +5,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/server"
-	"github.com/midge-nats/midge/test/harness"
 )
 
 // Monitoring pages are returned as copies, so a program can modify a page without affecting the server.

@@ -14,7 +14,7 @@ import (
 // logTailLines is the number of log lines that are kept for each server.
 const logTailLines = 15
 
-// logTails keeps the end of each server's log, across restarts.
+// logTails keeps the end of each server's log, without its notices, across restarts.
 type logTails struct {
 	mu    sync.Mutex          // guards the field below
 	lines map[string][]string // by server name
@@ -54,8 +54,9 @@ func (l tailLogger) addLine(level, format string, v []any) {
 	l.lines[l.server] = kept
 }
 
-// Noticef implements server.Logger.
-func (l tailLogger) Noticef(format string, v ...any) { l.addLine("INF", format, v) }
+// Noticef implements server.Logger. Notices are left out: most are those of a server's start, and would bury the
+// findings of the report.
+func (tailLogger) Noticef(string, ...any) {}
 
 // Warnf implements server.Logger.
 func (l tailLogger) Warnf(format string, v ...any) { l.addLine("WRN", format, v) }

@@ -12,10 +12,10 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/test"
-	"github.com/midge-nats/midge/test/harness"
 )
 
 func expect[T comparable](t *testing.T, what string, got, want T) {
@@ -189,6 +189,7 @@ func TestReport(t *testing.T) {
 			_ = nc.Publish(subject, nil) // a failure shows in the report
 		}
 		testutil.Must(js.Publish("orders.kept", nil))
+		c.Servers()[0].Embedded().Warnf("a warning")
 	}
 	expect(t, "output of a passing test", runFake(t, lose), "")
 	report := runFake(t, func(f testing.TB) {
@@ -198,10 +199,11 @@ func TestReport(t *testing.T) {
 	t.Log(report)
 	for _, want := range []string{
 		`"orders.lost" from "shop" on s1: dropped: injected fault 1 (drop)`, "nobody subscribes to it (no_interest) (and 99 more like it)",
-		`consumer "billing": 1 not delivered yet`, "hits: 1", "End of the log of s1", "Server is ready",
+		`consumer "billing": 1 not delivered yet`, "hits: 1", "End of the log of s1", "[WRN] a warning",
 	} {
 		expect(t, "the report has "+want, strings.Contains(report, want), true)
 	}
+	expect(t, "the report has the server's start", strings.Contains(report, "Server is ready"), false)
 	expect(t, "the report lists a stored message", strings.Contains(report, "orders.kept"), false)
 }
 

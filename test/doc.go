@@ -10,7 +10,7 @@
 //	c.StreamLeader("ORDERS").Kill()
 //	c.Advance(time.Hour)
 //
-// If the test fails, its output shows which messages were not delivered and why, and the end of the servers' logs.
+// If the test fails, its output shows which messages were not delivered and why, and the servers' last warnings.
 //
 // The functions whose names begin with Run start an ordinary server, for fixtures that were written for nats-server.
 // They do not take a testing.T, and panic with a descriptive error on failure:

@@ -5,8 +5,9 @@ import (
 	"strings"
 )
 
-// ParentHeader is the header in which a server that exports its spans announces its own span to the servers
-// downstream. Servers that do not export pass it on. [O-15]
+// ParentHeader is the header in which a server that exports its spans announces its own span to a nats-server, if the
+// trace has a destination. A midge server gets the announcement beside the message. Servers that do not export pass it
+// on. [O-15]
 const ParentHeader = "Midge-Trace-Parent"
 
 // Origin is the position, on a message's path, of the server that the client published to. The position of every other

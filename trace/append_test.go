@@ -227,7 +227,9 @@ func FuzzAppend(f *testing.F) {
 			t.Skip(err) // a year encoding/json refuses
 		}
 		got := r.Append([]byte("x"), s, 7, now)[1:]
-		if !bytes.Equal(got, wantJSON) {
+		// For invalid UTF-8, Go 1.26 writes the replacement character as an escape, and Go 1.27 as itself.
+		unescape := strings.NewReplacer(`\ufffd`, "\ufffd").Replace
+		if unescape(string(got)) != unescape(string(wantJSON)) {
 			t.Fatalf("trace message:\n got %s\nwant %s", got, wantJSON)
 		}
 		if valid := utf8.ValidString; valid(hdr) && valid(account) && valid(subject) && valid(text) {

@@ -54,6 +54,14 @@ func (e *Export) Announcement() string {
 	return a.String()
 }
 
+// SetAnnouncement records the announcement that has arrived beside the message, unless it is malformed. The trace
+// message shows it as the first [ParentHeader], where exporters look for it. [O-15]
+func (h *Headers) SetAnnouncement(value string) {
+	if _, ok := ParseAnnouncement(value); ok {
+		h.block = ParentHeader + ": " + value + "\r\n" + h.block
+	}
+}
+
 // NewExport chooses the span id and parent for exporting the message with these headers. The ok result is false if the
 // message has no sampled trace context. The announced result is true if an upstream server sent a valid [ParentHeader],
 // which means that it has already admitted the message for export.
@@ -74,7 +82,7 @@ func (h *Headers) NewExport(fromLink, adhoc bool) (e Export, announced, ok bool)
 		c.considerHeader(name, value)
 	}
 	e.Position = Origin
-	if fromLink && IsPosition(h.Hop) {
+	if fromLink && IsPosition(h.Hop) && h.Dest != "" { // without a destination, no server has set the hop id
 		e.Position = h.Hop
 	}
 	e.Span, e.Parent = c.context, c.context.SpanID

@@ -19,6 +19,9 @@ type JetStreamEvent struct {
 	// exports spans for the message.
 	Span SpanID
 
+	// HasLifecycleSpans becomes that of the [StreamDetail]. It must be set before the stream gets the event.
+	HasLifecycleSpans bool
+
 	start   time.Time
 	outcome atomic.Pointer[timedOutcome]
 }
@@ -56,10 +59,14 @@ type timedOutcome struct {
 // outcomeOrDefault returns the stream's decision and its time. If the stream has not decided yet, it returns an empty
 // outcome with defaultTime as its time.
 func (e *JetStreamEvent) outcomeOrDefault(defaultTime time.Duration) timedOutcome {
+	out := timedOutcome{sinceIngress: defaultTime}
 	if o := e.outcome.Load(); o != nil {
-		return *o
+		out = *o
 	}
-	return timedOutcome{sinceIngress: defaultTime}
+	if e.Span != (SpanID{}) {
+		out.StoreSpan, out.HasLifecycleSpans = e.Span.String(), e.HasLifecycleSpans
+	}
+	return out
 }
 
 // Complete records the stream's decision. If it is called more than once, the last call wins.
@@ -96,6 +103,9 @@ type StreamDetail struct {
 	// Duplicate is set if the stream had already stored a message with the same Nats-Msg-Id.
 	Duplicate bool `json:"duplicate,omitempty"`
 
+	// Staged is set if the message waits for the commit of its atomic batch. Without that commit, it is not stored.
+	Staged bool `json:"staged,omitempty"`
+
 	// TurnWait is how long the message was queued before the stream processed it.
 	TurnWait time.Duration `json:"wait_turn,omitempty"`
 
@@ -109,6 +119,11 @@ type StreamDetail struct {
 
 	// Replicas names the servers that formed this majority.
 	Replicas ServerNames `json:"replicas,omitempty"`
+
+	// StoreSpan is the id of the stream's span, in hex, if the server exports it. HasLifecycleSpans is set if the
+	// server also exports what happens to the stored message. [O-48]
+	StoreSpan         string `json:"store_span,omitempty"`
+	HasLifecycleSpans bool   `json:"lifecycle_spans,omitempty"`
 }
 
 // appendJSON appends the fields that are set as members of a JSON object, each with a leading comma.
@@ -119,11 +134,18 @@ func (d *StreamDetail) appendJSON(dst []byte) []byte {
 	if d.Duplicate {
 		dst = append(dst, `,"duplicate":true`...)
 	}
+	if d.Staged {
+		dst = append(dst, `,"staged":true`...)
+	}
 	dst = appendDurationIfSet(dst, `,"wait_turn":`, d.TurnWait)
 	dst = appendDurationIfSet(dst, `,"wait_disk":`, d.DiskWait)
 	dst = appendDurationIfSet(dst, `,"wait_majority":`, d.MajorityWait)
 	if d.Replicas != "" {
 		dst = d.Replicas.appendJSON(append(dst, `,"replicas":`...))
+	}
+	dst = appendStringIfSet(dst, `,"store_span":`, d.StoreSpan)
+	if d.HasLifecycleSpans {
+		dst = append(dst, `,"lifecycle_spans":true`...)
 	}
 	return dst
 }

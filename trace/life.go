@@ -41,6 +41,8 @@ const (
 	LifeClient    LifeType = "client"    // the client of the consumer's last delivery has become known
 	LifeTimeout   LifeType = "timeout"   // the ack wait of a delivery has ended
 	LifeCopy      LifeType = "copy"      // the mirror or source in To has confirmed that it has the message
+	LifeDiscard   LifeType = "discard"   // the mirror or source in To has not stored the message, and never will
+	LifeFire      LifeType = "fire"      // the message was a schedule, which has produced its last message on To
 	LifeSkip      LifeType = "skip"      // the consumer will not deliver the message any more
 	LifeRemove    LifeType = "remove"    // the stream has removed the message before all consumers had finished with it
 	LifeEnd       LifeType = "end"       // the last event; its Reason is one of the Follow constants
@@ -50,7 +52,7 @@ const (
 // IsOnlyForFollowing reports whether t is one of those further types.
 func (t LifeType) IsOnlyForFollowing() bool {
 	switch t {
-	case LifeStored, LifeClient, LifeTimeout, LifeCopy, LifeSkip, LifeRemove, LifeEnd, LifeHeartbeat:
+	case LifeStored, LifeClient, LifeTimeout, LifeCopy, LifeDiscard, LifeFire, LifeSkip, LifeRemove, LifeEnd, LifeHeartbeat:
 		return true
 	}
 	return false
@@ -83,8 +85,8 @@ type Life struct {
 	Seq     uint64    `json:"seq"`
 	Subject string    `json:"subject"`
 
-	// To is, for LifeRepublish, the subject on which the message was republished. For LifeCopy it is the name of the
-	// stream that has the copy, if known.
+	// To is, for LifeRepublish, the subject on which the message was republished. For LifeCopy and LifeDiscard it is
+	// the name of the stream that was to get the copy, if known.
 	To string `json:"to,omitempty"`
 
 	// Consumer is the consumer's name, and Deliveries is the delivery count so far. Both are zero if no consumer is
@@ -95,10 +97,15 @@ type Life struct {
 	Acknowledged bool `json:"expects_ack,omitempty"`
 	// Client got the delivery that the event is about. It is zero if that is not known yet, or not to be shown.
 	Client LifeClientInfo `json:"client,omitzero"`
+	// Implied is set for a LifeAck that follows from the acknowledgement of a later message, and so has no Client. It
+	// is set for a LifeCopy if the mirror or source is only known to be past the message, which it may have discarded.
+	// It is set for the LifeDeliver of a followed message if ack_policy is none, unless the consumer is an ordered one.
+	Implied bool `json:"implied,omitempty"`
 	// Delay is the time for which a LifeNak has postponed the next delivery.
 	Delay time.Duration `json:"delay,omitempty"`
 
 	// Reason is set for LifeEnd, LifeSkip and LifeRemove. For the last it is a cause such as "max_age", or empty.
+	// For LifeDiscard it is the reason of the drop, such as "duplicate".
 	Reason string `json:"reason,omitempty"`
 	// Matches is set for LifeStored.
 	Matches *LifeMatches `json:"matches,omitempty"`
@@ -132,6 +139,8 @@ type LifeMatches struct {
 	Consumers []LifeConsumer `json:"consumers,omitempty"` // sorted by name
 	// Omitted counts the further ones, which are not followed; see MaxFollowedConsumers.
 	Omitted int `json:"omitted,omitempty"`
+	// IsWorkQueue is set if the stream keeps the message until a consumer has taken it.
+	IsWorkQueue bool `json:"work_queue,omitempty"`
 }
 
 // LifeConsumer is a consumer that a stored message matches.

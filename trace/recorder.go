@@ -143,6 +143,9 @@ func (r *Recorder) Dest() string { return r.headers.Dest }
 // Only reports whether the message is trace-only, that is, traced but not delivered to its final recipients.
 func (r *Recorder) Only() bool { return r.headers.Only }
 
+// IsExternal reports whether a traceparent header has asked for the trace; see [Headers.External].
+func (r *Recorder) IsExternal() bool { return r.headers.External }
+
 // AsksForRoom reports whether a stream should check that it has space for the message within its limits.
 func (r *Recorder) AsksForRoom() bool { return r.headers.Room }
 

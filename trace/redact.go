@@ -24,9 +24,14 @@ func IsRedacted(names []string, name string) bool { return isRedacted(names, hea
 // Redact hides the values of the named headers from the trace message. Names match in any case, also inside an
 // Nmqtt-Prop header, and a name that ends in * is a prefix. [D-12]
 func (h *Headers) Redact(names []string) {
-	if len(names) == 0 {
-		return
+	if len(names) > 0 {
+		h.RedactFunc(func(name string) bool { return IsRedacted(names, name) })
 	}
+}
+
+// RedactFunc is like Redact, for the headers whose names isHidden reports. It is asked about an Nmqtt-Prop header, and
+// then about the header inside.
+func (h *Headers) RedactFunc(isHidden func(name string) bool) {
 	var block strings.Builder
 	block.Grow(len(h.block))
 	for p := (headerIterator[string]{h.block}); ; {
@@ -34,7 +39,7 @@ func (h *Headers) Redact(names []string) {
 		if !ok {
 			break
 		}
-		writeHeader(&block, name, redactValue(names, name, value))
+		writeHeader(&block, name, redactValue(isHidden, name, value))
 	}
 	h.block = block.String()
 }
@@ -45,6 +50,11 @@ func RedactMessage(text []byte, names []string) []byte {
 	if len(names) == 0 {
 		return text
 	}
+	return RedactMessageFunc(text, func(name string) bool { return IsRedacted(names, name) })
+}
+
+// RedactMessageFunc is like RedactMessage, for the headers whose names isHidden reports.
+func RedactMessageFunc(text []byte, isHidden func(name string) bool) []byte {
 	var m struct {
 		Request struct{ Header json.RawMessage }
 	}
@@ -58,10 +68,15 @@ func RedactMessage(text []byte, names []string) []byte {
 	if json.Unmarshal(m.Request.Header, &headers) != nil {
 		return nil
 	}
+	isChanged := false
 	for name, values := range headers {
 		for i, value := range values {
-			values[i] = redactValue(names, name, value)
+			values[i] = redactValue(isHidden, name, value)
+			isChanged = isChanged || values[i] != value
 		}
+	}
+	if !isChanged {
+		return text
 	}
 	redacted, err := json.Marshal(headers)
 	if err != nil {
@@ -72,15 +87,13 @@ func RedactMessage(text []byte, names []string) []byte {
 }
 
 // redactValue returns the value that a trace shows for a header. A wrapped header keeps its encoded name.
-func redactValue(patterns []string, name, value string) string {
-	// The parser treats a line without a colon as part of the next header's name. Ignore such lines here, so that the
-	// next header is still redacted. [T-4]
-	name = strings.TrimSpace(name[strings.LastIndexByte(name, '\n')+1:])
-	if isRedacted(patterns, header.Name(name)) {
+func redactValue(isHidden func(name string) bool, name, value string) string {
+	name = strings.TrimSpace(lastLine(name))
+	if isHidden(name) {
 		return Redacted
 	}
 	var buf [128]byte
-	if isRedacted(patterns, header.NameOf(buf[:], []byte(name), []byte(value))) {
+	if inner := header.NameOf(buf[:], []byte(name), []byte(value)); string(inner) != name && isHidden(string(inner)) {
 		if encodedName, _, ok := strings.Cut(value, "."); ok {
 			return encodedName + "." + Redacted
 		}
@@ -89,15 +102,14 @@ func redactValue(patterns []string, name, value string) string {
 	return value
 }
 
+// lastLine returns the last line of a header's name. The parser treats a line without a colon, such as the rest of a
+// folded value, as part of the next name. [T-4]
+func lastLine(name string) string { return name[strings.LastIndexByte(name, '\n')+1:] }
+
 func isRedacted(patterns []string, name header.Name) bool {
 	return matchesHeader(patterns, name) && !matchesHeader(neverRedacted, name)
 }
 
 func matchesHeader(patterns []string, name header.Name) bool {
-	return slices.ContainsFunc(patterns, func(pattern string) bool {
-		if prefix, ok := strings.CutSuffix(pattern, "*"); ok {
-			return name.HasPrefix(prefix)
-		}
-		return name.Is(pattern)
-	})
+	return slices.ContainsFunc(patterns, name.Matches)
 }

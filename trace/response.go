@@ -39,6 +39,8 @@ type Response struct {
 	// max. They are hidden like User.
 	ExpiredAfter time.Duration `json:"expired_after,omitempty"`
 	UsedUpAfter  int           `json:"used_up_after,omitempty"`
+	// ServiceError is set for a watch if the response is an error of the service. It is the error's code, or "unknown".
+	ServiceError string `json:"service_error,omitempty"`
 	// Ends is set if the response went on to where the trace cannot follow it.
 	Ends bool `json:"ends,omitempty"`
 	// Singleton is set if the response has crossed a service import that passes no further response to the request.
@@ -99,11 +101,11 @@ func (r *Recorder) appendResponse(dst []byte) []byte {
 
 // memoryBytes returns the approximate number of bytes of memory that r uses. r may be nil.
 func (r *Response) memoryBytes() int {
-	const structBytes, entryBytes = 176, 16
+	const structBytes, entryBytes = 192, 16
 	if r == nil {
 		return 0
 	}
-	n := structBytes + len(r.ID) + len(r.RequestHop) + len(r.Responder) + len(r.Detail) + len(r.User) + len(r.Rule)
+	n := structBytes + len(r.ID) + len(r.RequestHop) + len(r.Responder) + len(r.Detail) + len(r.User) + len(r.Rule) + len(r.ServiceError)
 	for _, name := range r.Drops {
 		n += entryBytes + len(name)
 	}

@@ -71,7 +71,8 @@ func (m *Message) Memory() int {
 	}
 	for i := range m.Events {
 		e := &m.Events[i]
-		n += size(string(e.Type), e.Name, e.Account, e.From, e.To, e.Subject, e.Stream, e.StoredSubject, e.Hop, e.Subscription, e.Queue, e.Error, string(e.Replicas))
+		n += size(string(e.Type), e.Name, e.Account, e.From, e.To, e.Subject, e.Stream, e.StoredSubject, e.Hop,
+			e.Subscription, e.Queue, e.Error, string(e.Replicas), e.StoreSpan)
 		n += e.MQTT.memoryBytes()
 	}
 	return n

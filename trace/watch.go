@@ -29,7 +29,7 @@ func WatchHeaders(hdr []byte, hop string) Headers {
 				break
 			}
 			if string(name) != HopHeader && block.Len()+len(name)+len(value) <= maxWatchHeaderBytes {
-				writeHeader(&block, string(name), string(value))
+				writeHeader(&block, lastLine(string(name)), string(value))
 			}
 		}
 	}
@@ -62,6 +62,12 @@ func (r *Recorder) Watch() *Recorder {
 // Requested reports whether the message's own headers asked for the trace. It returns false if r is nil or belongs to a
 // watch. A watch only observes a message, and must not affect its content or delivery. [D-21]
 func (r *Recorder) Requested() bool { return r != nil && r.watch != r }
+
+// IsOnlyForSpans reports whether only the export of spans has asked for the trace, which thus has no destination. Like
+// a watch, it must not change the message. r may be nil. [O-2]
+func (r *Recorder) IsOnlyForSpans() bool {
+	return r != nil && r.headers.External && r.headers.Dest == ""
+}
 
 // Summary describes the outcome of a message on one server.
 type Summary struct {

@@ -17,7 +17,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [test, lint, vuln, race, random, docker, package, platforms, fuzz]
+        target: [test, faults, lint, vuln, race, random, workloads, docker, package, platforms, fuzz]
         include:
           # Debian 12 has nats-server 2.9, and a chromium that is no snap.
           - { target: interop, container: "golang:1.26-bookworm" }

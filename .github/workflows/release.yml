@@ -1,4 +1,4 @@
-# For a tag such as v0.6.0: builds the packages, the image and their checksums, and attaches them to a draft release.
+# For a tag such as v0.7.0: builds the packages, the image and their checksums, and attaches them to a draft release.
 name: release
 on:
   push:
@@ -34,6 +34,6 @@ jobs:
           cd dist
           docker save "midge:$version" | gzip >"$file"
           sha256sum "$file" >>SHA256SUMS
-      - run: gh release create "$GITHUB_REF_NAME" dist/* --draft --verify-tag --title "midge ${GITHUB_REF_NAME#v}" --notes "Before you upgrade, read docs/how-to/upgrade.md."
+      - run: gh release create "$GITHUB_REF_NAME" dist/* --draft --verify-tag --title "midge ${GITHUB_REF_NAME#v}" --notes "Before you upgrade, read CHANGELOG.md."
         env:
           GH_TOKEN: ${{ github.token }}

@@ -13,7 +13,7 @@ jobs:
     runs-on: ubuntu-latest
     container:
       image: golang:1.26-bookworm
-      options: --privileged # test/packetloss creates network namespaces
+      options: --privileged # test/faults/packetloss creates network namespaces
     timeout-minutes: 360
     steps:
       - uses: actions/checkout@v7
@@ -24,7 +24,7 @@ jobs:
       # A hosted job ends after six hours, which leaves no room for the default factor.
       - run: mkdir /tmp/soak && TMPDIR=/tmp/soak make soak FACTOR=3
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: failed-seeds
           path: /tmp/soak

@@ -164,7 +164,7 @@ func (p *program) printAudit(f *auditFlags, r *auditResult) error {
 	fmt.Fprintf(p.stdout, "%s, %s in one direction compared: %s\n", wording.Count(len(r.Servers), "server"), wording.Count(r.Compared, "link"),
 		wording.Count(len(r.Differences), "difference"))
 	for _, name := range r.Unsupported {
-		fmt.Fprintf(p.stdout, "  %s cannot be compared: it does not respond, is not midge, or is an older version\n", name)
+		fmt.Fprintf(p.stdout, "  %s cannot be compared: it does not respond, or is not midge\n", name)
 	}
 	for _, d := range r.Differences {
 		fmt.Fprintf(p.stdout, "  %v\n", d)

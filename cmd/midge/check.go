@@ -3,11 +3,10 @@ package main
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -35,8 +34,8 @@ options and invalid values together, each with its place, the line itself, and a
 suggestion if there is one. Last it reports options that do not fit together, such as
 max_payload above max_pending; most of these come one at a time, and without a line.
 
-Nothing is started, and no port is opened. -t finds the same mistakes, reports them in
-nats-server's words, and also uses the other flags.`,
+Nothing is started, and no port is opened. -t is less strict: it reports mistakes as
+nats-server does, and also uses the other flags.`,
 		Example: `  midge check -c midge.conf
   midge check midge.conf && midge --signal reload`,
 		Args: cobra.MaximumNArgs(1),
@@ -93,6 +92,12 @@ func (p *program) checkConfigFile(file string) error {
 			}
 		}
 	}
+	if err == nil && opts.UI && opts.HTTPPort == 0 && opts.HTTPSPort == 0 {
+		e.addProblem("warning", conf.Problem{
+			Text: `"ui" has no effect without a monitoring port`,
+			More: `the live page is served there; add one, such as http: "127.0.0.1:8222"`,
+		})
+	}
 	fmt.Fprint(p.stderr, e.text.String())
 	if e.numErrorsAndWarnings > 0 {
 		fmt.Fprintf(p.stderr, "%s: %s\n", file, wording.Count(e.numErrorsAndWarnings, "problem"))
@@ -139,11 +144,14 @@ func (e *problemFormatter) addProblem(severity string, problem conf.Problem) {
 	}
 	if problem.Hint != "" {
 		fmt.Fprintf(&e.text, "  did you mean %q?\n", problem.Hint)
-	} else if remedy := remedyFor(problem.Text); remedy != "" {
+	} else if remedy := remedyFor(problem); remedy != "" {
 		fmt.Fprintf(&e.text, "  %s\n", remedy)
 	}
 	e.text.WriteString("\n")
 }
+
+// maxConfigBytes limits a configuration file that a command reads as text.
+const maxConfigBytes = 64 << 20
 
 // sourceLine returns the source line at the given position, with secrets redacted. It returns false if the line cannot
 // be read.
@@ -153,8 +161,8 @@ func (e *problemFormatter) sourceLine(at conf.Pos) (string, bool) {
 	}
 	lines, ok := e.lines[at.File]
 	if !ok {
-		if text, err := textfile.ReadAnyEncoding(at.File); err == nil {
-			lines = strings.Split(redact.Config(string(text)), "\n")
+		if text, err := textfile.Read(at.File, maxConfigBytes); err == nil {
+			lines = strings.Split(redact.Config(text), "\n")
 		}
 		e.lines[at.File] = lines
 	}
@@ -204,52 +212,29 @@ func wordAt(line string, at conf.Pos) string {
 	return word
 }
 
-// These patterns are matched against the text of a parse error. parseErrorLinePattern extracts the line number, and
-// includedFilePattern matches if the error is in an included file.
-var (
-	parseErrorLinePattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`on line (\d+)`) })
-	includedFilePattern   = sync.OnceValue(func() *regexp.Regexp {
-		return regexp.MustCompile(`error parsing include file '([^']*)', (?:Parse|variable)`)
-	})
-)
-
 // noColumn is the value of conf.Pos.Col for a parse error, which has a line number but no column.
 const noColumn = -1
 
-// problemFromParseError converts a parse error to a conf.Problem, taking the line number from the error text if it has
-// one. An error in an included file gets no position; its text already says where it is.
+// syntaxError is an error of the parser in package conf.
+type syntaxError interface {
+	error
+	Explain() (line int, remedy string)
+}
+
+// problemFromParseError converts the error for a file that cannot be read or parsed.
 func problemFromParseError(file string, err error) conf.Problem {
-	text := err.Error()
-	problem := conf.Problem{Text: text}
-	if m := parseErrorLinePattern().FindStringSubmatch(text); m != nil && !includedFilePattern().MatchString(text) {
-		if n, err := strconv.Atoi(m[1]); err == nil {
-			problem.Pos = conf.Pos{File: file, Line: n, Col: noColumn}
-		}
+	problem := conf.Problem{Text: err.Error(), Pos: conf.Pos{File: file, Col: noColumn}}
+	if e, ok := errors.AsType[syntaxError](err); ok {
+		problem.Pos.Line, problem.Remedy = e.Explain()
 	}
 	return problem
 }
 
-// remedies lists the advice for common configuration problems. An entry applies if the problem's message contains the
-// entry's text.
-var remedies = []struct{ text, remedy string }{
-	{"Unexpected EOF processing map", "a { further up is not closed by a }"},
-	{"Unexpected EOF processing array", "a [ further up is not closed by a ]"},
-	{"Unexpected EOF.", "a string or block further up is not closed"},
-	{"can not be found", "define the variable before it is used, or in the environment; if it is no variable, put it in quotes"},
-	{"should be converted to a duration", `write the unit too, in quotes, such as "5s" or "2m"`},
-	{"no such file or directory", "check the path; that of an include is relative to the file it is in"},
-	{"interface conversion", "the option needs a value of another type; write numbers, true and false without quotes"},
-	{"Expected a map value terminator", "two entries on one line need a comma between them, and a { is closed by a }"},
-	{"Expected an array value terminator", "two values on one line need a comma between them, and a [ is closed by a ]"},
-	{"to end with a new line", "two entries on one line need a comma between them"},
-}
-
-// remedyFor returns the advice for the problem with the given text, or "" if there is none.
-func remedyFor(text string) string {
-	for _, r := range remedies {
-		if strings.Contains(text, r.text) {
-			return r.remedy
-		}
+// remedyFor returns the advice for a problem, or "" if there is none. A problem has the error of a file that an option
+// names only as the system's text.
+func remedyFor(problem conf.Problem) string {
+	if problem.Remedy == "" && strings.Contains(problem.Text, syscall.ENOENT.Error()) {
+		return "check the path; that of an include is relative to the file it is in"
 	}
-	return ""
+	return problem.Remedy
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/midge-nats/midge/conf"
@@ -17,7 +18,26 @@ var rewrite = flag.Bool("rewrite", false, "write testdata from what the commands
 // testProgram is a program whose output a test can read.
 type testProgram struct {
 	program
-	out, errs bytes.Buffer
+	out  bytes.Buffer
+	errs lockedBuffer
+}
+
+// lockedBuffer can be written by several goroutines, as the file that it stands for.
+type lockedBuffer struct {
+	mu  sync.Mutex
+	buf bytes.Buffer
+}
+
+func (b *lockedBuffer) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.buf.Write(p)
+}
+
+func (b *lockedBuffer) String() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.buf.String()
 }
 
 func newTestProgram(env map[string]string) *testProgram {
@@ -77,11 +97,12 @@ func TestCheckFindsItsFile(t *testing.T) {
 // -t prints exactly what nats-server prints. [C-6] [C-7]
 func TestTestConfig(t *testing.T) {
 	for args, want := range map[string]string{
-		"-t":                                 "midge: must specify [-c, --config] option to check configuration file syntax\n",
-		"-t -c testdata/check/warning.conf":  "midge: testdata/check/warning.conf:1:0: invalid use of field \"ping_interval\": ping_interval should be converted to a duration\n\n",
-		"-t -c testdata/check/nofile.conf":   "midge: open testdata/check/nofile.conf: no such file or directory\n",
-		"-t -c testdata/check/unclosed.conf": "midge: Parse error on line 4: 'Unexpected EOF processing map.'\n",
-		"-t -c testdata/check/start.conf":    "midge: no_auth_user: \"x\" present, but users/nkeys are not defined\n",
+		"-t": "midge: must specify [-c, --config] option to check configuration file syntax\n",
+		"-t -c testdata/check/warning.conf": "midge: testdata/check/warning.conf:1:0: invalid use of field \"ping_interval\": " +
+			"ping_interval should be converted to a duration\n\n",
+		"-t -c testdata/check/nofile.conf":                                   "midge: open testdata/check/nofile.conf: no such file or directory\n",
+		"-t -c testdata/check/unclosed.conf":                                 "midge: Parse error on line 4: 'Unexpected EOF processing map.'\n",
+		"-t -c testdata/check/start.conf":                                    "midge: no_auth_user: \"x\" present, but users/nkeys are not defined\n",
 		"-c testdata/check/good.conf --test_reload testdata/check/good.conf": "midge: --test_reload can only be used together with -t\n",
 	} {
 		p := newTestProgram(nil)
@@ -93,6 +114,41 @@ func TestTestConfig(t *testing.T) {
 	status := p.run([]string{"-t", "-c", "testdata/check/good.conf"})
 	if want := "midge: configuration file testdata/check/good.conf is valid (sha256:"; status != 0 || !strings.HasPrefix(p.errs.String(), want) {
 		t.Errorf("status %d, stderr %q", status, p.errs.String())
+	}
+}
+
+// -t keeps nats-server's exit status for a missing system account, but does not call the file valid.
+func TestTestConfigWithoutSystemAccount(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "a.conf")
+	if err := os.WriteFile(file, []byte("system_account: NOPE"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	p := newTestProgram(nil)
+	status := p.run([]string{"-t", "-c", file})
+	if want := "midge: a start with this file fails: " + conf.ErrNoSystemAccount.Error() + "\n"; status != 0 || p.errs.String() != want {
+		t.Errorf("status %d, stderr %q", status, p.errs.String())
+	}
+}
+
+// Quotes are the advice for a value with a space, and a comma for two entries on one line.
+func TestCheckAdvisesQuotes(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "a.conf")
+	for text, want := range map[string]string{
+		"server_name: my server":                         "in quotes",
+		"jetstream { store_dir = /my dir } # a comment":  "in quotes",
+		"authorization {\n password: my secret word\n}":  "in quotes",
+		"authorization { user: a b, password: x }":       "in quotes",
+		"port: 4222 host: localhost # see: the handbook": "a comma",
+		`server_name: "a: b c" port: 4222`:               "a comma",
+	} {
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		p := newTestProgram(nil)
+		status := p.run([]string{"check", file})
+		if out := p.errs.String(); status != 1 || !strings.Contains(out, want) || strings.Contains(out, "secret word") {
+			t.Errorf("%q: status %d, want %q in\n%s", text, status, want, out)
+		}
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 
 // Help and version can be requested with a flag or a subcommand. Both print to stdout and exit with status 0. [C-11]
 func TestHelpAndVersion(t *testing.T) {
-	for _, args := range []string{"-v", "--version", "version", "VERSION", "-v extra", "-D version"} {
+	for _, args := range []string{"-v", "--version", "VERSION", "-v extra", "-D version"} {
 		p := newTestProgram(nil)
 		if status := p.run(strings.Fields(args)); status != 0 || p.out.String() != "midge: v"+version+"\n" {
 			t.Errorf("%s: status %d, stdout %q", args, status, p.out.String())
@@ -29,6 +29,12 @@ func TestHelpAndVersion(t *testing.T) {
 	p := newTestProgram(nil)
 	if status := p.run([]string{"version", "--build"}); status != 0 || p.out.String() != server.Build()+"\n" {
 		t.Errorf("version --build: status %d, stdout %q", status, p.out.String())
+	}
+	p = newTestProgram(nil)
+	status := p.run([]string{"version"})
+	first, second, _ := strings.Cut(p.out.String(), "\n")
+	if status != 0 || first != "midge: v"+version || !strings.Contains(second, "midge "+server.Build()) {
+		t.Errorf("version: status %d, stdout %q", status, p.out.String())
 	}
 	p = newTestProgram(nil)
 	if status := p.run([]string{"help", "trace"}); status != 0 || !strings.Contains(p.out.String(), "--deliver") {
@@ -153,9 +159,8 @@ func TestDemo(t *testing.T) {
 		t.Fatalf("status %d, %s", status, p.errs.String())
 	}
 	for _, want := range []string{
-		`Mapping subject:"orders.v2.new"`, `account:"BILLING"`, `stream:"ORDERS"`, `Client "audit"`, `queue:"packers"`,
-		`Client "label-printer"`, `mqtt:"3.1.1" topic:"orders/v2/new" qos:0`, "7 clients, ", "1 gateway, 1 leafnode, 1 stream",
-		"of 3 consumers", "`archive`", "still waiting", "stream ORDERS #1",
+		"$ midge flows\n", "MESSAGES", "ORDERS > mail",
+		"o-4711", "of 3 consumers", "`archive`", "still waiting", "stream ORDERS #1",
 	} {
 		if !strings.Contains(p.out.String(), want) {
 			t.Errorf("no %s in\n%s", want, p.out.String())

@@ -185,6 +185,9 @@ func errConnectionLost(nc *nats.Conn) error {
 // unknownAuthorityAdvice explains how to trust a server's certificate.
 const unknownAuthorityAdvice = "give the authority that signed the server's certificate: --tlscacert FILE"
 
+// dialer is nil, except in the tests that run the commands on a simulated network.
+var dialer nats.CustomDialer
+
 // options returns the nats.go connection options for the flags. It never prompts for a password, because the commands
 // may run in scripts.
 func (c *connectFlags) options(name string, timeout time.Duration) ([]nats.Option, error) {
@@ -192,7 +195,7 @@ func (c *connectFlags) options(name string, timeout time.Duration) ([]nats.Optio
 	if err != nil {
 		return nil, err
 	}
-	o = append(o, nats.Name(name), nats.Timeout(timeout), nats.NoReconnect())
+	o = append(o, nats.Name(name), nats.Timeout(timeout), nats.NoReconnect(), nats.SetCustomDialer(dialer))
 	if c.inboxPrefix != "" {
 		if !subject.ValidLiteral(c.inboxPrefix) {
 			return nil, remedy.With(fmt.Errorf("%q is not a subject to publish to", c.inboxPrefix), "an inbox prefix looks like _INBOX.alice")

@@ -19,6 +19,7 @@ import (
 const (
 	exitUnhealthy = 1 // the answer shows that something is wrong
 	exitNoAnswer  = 2 // the question could not be asked
+	exitNotDone   = 3 // the work is under way, or its end is unknown
 )
 
 // jetStreamFlags select a JetStream API. They have the same names as in the nats CLI, and override its context. [I-2]

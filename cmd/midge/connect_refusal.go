@@ -68,9 +68,11 @@ func (c *connectFlags) adviseOnJWT(now time.Time) string {
 	expires, notBefore := time.Unix(u.Expires, 0), time.Unix(u.NotBefore, 0)
 	switch types := u.AllowedConnectionTypes; {
 	case u.Expires > 0 && !now.Before(expires):
-		return fmt.Sprintf("%s expired at %s (%v ago);\n%s", whose, expires.UTC().Format(time.RFC3339), now.Sub(expires).Round(time.Second), newCredentialsAdvice)
+		return fmt.Sprintf("%s expired at %s (%v ago);\n%s",
+			whose, expires.UTC().Format(time.RFC3339), now.Sub(expires).Round(time.Second), newCredentialsAdvice)
 	case now.Before(notBefore):
-		return fmt.Sprintf("%s is not valid before %s;\nwait until then, or check the clock of the machine that issued it", whose, notBefore.UTC().Format(time.RFC3339))
+		return fmt.Sprintf("%s is not valid before %s;\nwait until then, or check the clock of the machine that issued it",
+			whose, notBefore.UTC().Format(time.RFC3339))
 	case len(types) > 0 && !slices.ContainsFunc(types, func(t string) bool { return strings.EqualFold(t, connType) }):
 		return fmt.Sprintf("%s allows only the connection types %q, and this connection is %s;\nconnect as another user of the account", whose, types, connType)
 	case c.publicKey != "" && c.publicKey != u.Subject && !u.BearerToken:

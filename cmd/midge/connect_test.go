@@ -14,7 +14,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"github.com/midge-nats/midge/internal/base/remedy"
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // savedOnWindows re-encodes a file in UTF-16, the encoding that PowerShell uses for redirected output.

@@ -2,7 +2,9 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/signal"
 	"strings"
@@ -28,19 +30,18 @@ func (p *program) demoCommand() *cobra.Command {
 	f := &demoFlags{}
 	c := &cobra.Command{
 		Use:   "demo",
-		Short: "Start a small system and show a traced message",
-		Long: `Start a small NATS system inside this process, on free ports of this machine, send
-one message through it, and show where it went: through a subject mapping, into a
-stream and a second account, over routes, a gateway and a leafnode, to wildcard
-subscribers, one member of a queue group and an MQTT device. Then show what the
-three consumers of the stream do with it.`,
+		Short: "Start a small shop, and show its flows and one of its orders",
+		Long: `Start a small shop inside this process, on free ports of this machine: two clusters
+and a leafnode, with services, subscribers, an MQTT device, and a stream with three
+consumers. One of its services is slow. The demo finds it with midge flows, and
+then shows the timeline of an order that this service has handled.`,
 		Example: `  midge demo
-  midge demo --html trace.html     # the same as a diagram
+  midge demo --keep                # leave it running, and see the map on the live page
+  midge demo --html trace.html     # also draw the order's way through the servers
   midge demo --fault denied        # why does this message not arrive?
   midge demo --fault stuck         # why has this consumer stopped?
   midge demo --fault response      # why does this request time out?
   midge demo --opaque              # a hub that hides its inside
-  midge demo --keep     # leave it running, to try midge trace on it
   midge demo --otlp http://127.0.0.1:4318     # show the trace in Jaeger, Tempo, ...`,
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error { return p.runDemo(f) },
@@ -57,7 +58,7 @@ three consumers of the stream do with it.`,
 	return c
 }
 
-// runDemo implements `midge demo`. It starts servers and clients, traces one message, and shuts everything down.
+// runDemo implements `midge demo`. It starts servers and clients, shows a scenario, and shuts everything down.
 func (p *program) runDemo(f *demoFlags) error {
 	fault, err := f.findFault()
 	if err != nil {
@@ -66,7 +67,7 @@ func (p *program) runDemo(f *demoFlags) error {
 	d := &demo.Demo{
 		Fault: fault, IsOpaque: f.opaque, HasTraffic: f.keepRunning && fault == nil, OTLP: f.otlp,
 		Pages:  demo.Pages{HTML: f.pages.html, SVG: f.pages.svg},
-		Stdout: p.stdout, Getenv: p.getenv, Trace: p.traceForDemo, RunCommand: p.runForDemo, AddLivePage: addLivePage,
+		Stdout: p.stdout, Getenv: p.getenv, Trace: p.traceForDemo, RunCommand: p.runForDemo, Extend: addTelemetryAndLivePage,
 	}
 	defer d.Stop()
 	if err := d.Run(); err != nil {
@@ -101,11 +102,19 @@ func (f *demoFlags) findFault() (*demo.Fault, error) {
 
 // traceForDemo implements demo.Demo.Trace.
 func (p *program) traceForDemo(t demo.TraceCommand) (published time.Time, err error) {
-	return p.trace(&traceFlags{
+	tracing := *p
+	if t.Timeline != nil {
+		tracing.stdout = io.Discard
+	}
+	published, err = tracing.trace(&traceFlags{
 		connect: connectFlags{server: t.Server, user: t.User, password: t.Password},
 		pages:   pageOutputFlags{html: t.Pages.HTML, svg: t.Pages.SVG},
-		header:  t.Header, explain: t.Explain, follow: t.Follow, deliver: true, timeout: demo.Timeout,
+		header:  t.Header, explain: t.Explain, follow: t.Follow, deliver: true, timeout: demo.Timeout, timeline: t.Timeline,
 	}, t.Args)
+	if errors.As(err, new(silentExitError)) { // a verdict is what the demo is there to show
+		err = nil
+	}
+	return published, err
 }
 
 // runForDemo implements demo.Demo.RunCommand.

@@ -82,7 +82,7 @@ func TestFaultsDocument(t *testing.T) {
 		}
 		// The demo must not use the settings that the user has for other servers.
 		p := newTestProgram(map[string]string{"NATS_CONTEXT": "missing", "NATS_CA": "missing.pem", "NATS_TIMEOUT": "1ns"})
-		if status := p.run(words[1:]); status != 0 || p.errs.Len() > 0 {
+		if status := p.run(words[1:]); status != 0 || p.errs.String() != "" {
 			t.Fatalf("%s: status %d, %s", line, status, p.errs.String())
 		}
 		if fault.IsInvestigation() {

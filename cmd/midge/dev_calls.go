@@ -44,7 +44,9 @@ type controlParam struct {
 func (p controlParam) flagName() string { return strings.ReplaceAll(p.name, "_", "-") }
 
 func newServerActionCall(action, short string) controlCall {
-	return controlCall{name: action, short: short, example: "s2", route: "POST /servers/{name}/" + action, params: []controlParam{{name: "name", arg: "SERVER"}}}
+	return controlCall{
+		name: action, short: short, example: "s2", route: "POST /servers/{name}/" + action, params: []controlParam{{name: "name", arg: "SERVER"}},
+	}
 }
 
 func newClientActionCall(action, short string) controlCall {
@@ -59,16 +61,22 @@ var (
 )
 
 var devCalls = []controlCall{
-	{name: "fault", short: "Inject a fault into messages that clients publish or receive", example: "'orders.*' drop_reply --count 1", route: "POST /faults", params: []controlParam{
-		{name: "subject", arg: "SUBJECT", help: "`subject` of the messages, wildcards allowed"},
-		{name: "action", arg: "ACTION", help: "`action`: drop, duplicate, delay, drop_reply, no_responders, reject, disconnect, drop_delivery or delay_delivery"},
-		devAccountParam,
-		{name: "client", help: "only messages from connections with this `name`, or deliveries to them"},
-		{name: "count", isNumber: true, help: "end the fault after this `number` of messages (default unlimited)"},
-		{name: "probability", isNumber: true, help: "`fraction` of the matching messages that are hit (default 1)"},
-		{name: "delay", help: "`duration` of the actions delay and delay_delivery"},
-		{name: "err_code", isNumber: true, help: "JetStream error `code` of the action reject"},
-	}},
+	{
+		name: "fault", short: "Inject a fault into messages that clients publish or receive",
+		example: "'orders.*' drop_reply --count 1", route: "POST /faults", params: []controlParam{
+			{name: "subject", arg: "SUBJECT", help: "`subject` of the messages, wildcards allowed"},
+			{
+				name: "action", arg: "ACTION",
+				help: "`action`: drop, duplicate, delay, drop_reply, no_responders, reject, disconnect, drop_delivery or delay_delivery",
+			},
+			devAccountParam,
+			{name: "client", help: "only messages from connections with this `name`, or deliveries to them"},
+			{name: "count", isNumber: true, help: "end the fault after this `number` of messages (default unlimited)"},
+			{name: "probability", isNumber: true, help: "`fraction` of the matching messages that are hit (default 1)"},
+			{name: "delay", help: "`duration` of the actions delay and delay_delivery"},
+			{name: "err_code", isNumber: true, help: "JetStream error `code` of the action reject"},
+		},
+	},
 	{name: "faults", short: "List the faults with their hits", route: "GET /faults"},
 	{name: "clear", short: "Remove one fault, or all", example: "1", route: "DELETE /faults/{id}", routeWithoutArgs: "DELETE /faults",
 		params: []controlParam{{name: "id", arg: "[ID]"}}},
@@ -86,12 +94,15 @@ var devCalls = []controlCall{
 		params: []controlParam{{name: "name", arg: "STREAM"}, devAccountParam}},
 	{name: "clock", short: "Advance the streams' clock", example: "61m", route: "POST /clock",
 		params: []controlParam{{name: "advance", arg: "DURATION", help: "`duration` by which the clock advances"}}},
-	{name: "messages", short: "Show what clients have published, and what became of it", example: "'orders.>' --wait 2s --count 1", route: "GET /messages", params: []controlParam{
-		{name: "subject", arg: "[SUBJECT]", help: "only messages on this `subject`, wildcards allowed"},
-		devAccountParam, devClientParam,
-		{name: "wait", help: "wait up to this `duration` for the messages"},
-		{name: "count", isNumber: true, help: "`number` of messages to wait for (default 1)"},
-	}},
+	{
+		name: "messages", short: "Show what clients have published, and what became of it",
+		example: "'orders.>' --wait 2s --count 1", route: "GET /messages", params: []controlParam{
+			{name: "subject", arg: "[SUBJECT]", help: "only messages on this `subject`, wildcards allowed"},
+			devAccountParam, devClientParam,
+			{name: "wait", help: "wait up to this `duration` for the messages"},
+			{name: "count", isNumber: true, help: "`number` of messages to wait for (default 1)"},
+		},
+	},
 	{name: "reset", short: "Return servers, streams, faults, the record and the clock to their initial state; running consumers end", route: "POST /reset"},
 	{name: "openapi", short: "Print the OpenAPI description of the control API", route: "GET /openapi.json"},
 }

@@ -105,7 +105,8 @@ func TestDevCluster(t *testing.T) {
 		"buckets": [{"bucket": "prices", "history": 5}], "object_stores": [{"bucket": "files"}]}`)
 	d := newDevProcess(t, t.TempDir(), "--servers", "3", "-m", "-1", "--config", config, "--streams", streams, "--tls", t.TempDir()).start()
 	r := d.ready
-	if len(r.Servers) != 3 || r.Servers[2].Name != "s3" || r.ServerID != r.Servers[0].ServerID || r.Pid != d.Process.Pid || !strings.HasPrefix(r.Client, "tls://127.0.0.1:") {
+	if len(r.Servers) != 3 || r.Servers[2].Name != "s3" || r.ServerID != r.Servers[0].ServerID || r.Pid != d.Process.Pid ||
+		!strings.HasPrefix(r.Client, "tls://127.0.0.1:") {
 		t.Fatalf("ready line: %+v", r)
 	}
 	nc := d.connect(nats.UserInfo("a", "x"), nats.Name("shop"), nats.RootCAs(r.TLS.CA), nats.ClientCert(r.TLS.ClientCert, r.TLS.ClientKey))
@@ -135,6 +136,7 @@ func TestDevCluster(t *testing.T) {
 	d.call("clear", "{}")
 	d.call("faults", "[]")
 	d.call("clock 61m", `"offset":"1h1m0s"`)
+	d.call("clock 7d", `"offset":"169h1m0s"`)
 	if info, err := js.StreamInfo("ORDERS"); err != nil || info.State.Msgs != 0 || info.State.Consumers != 1 {
 		t.Errorf("after max_age: %+v, %v", info, err)
 	}

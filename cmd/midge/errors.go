@@ -9,6 +9,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/base/redact"
 	"github.com/midge-nats/midge/internal/base/remedy"
+	"github.com/midge-nats/midge/internal/trace/judge/outcome"
 )
 
 // requireOneArgument checks that a command was given exactly one argument. The error includes the command's first usage
@@ -74,4 +75,15 @@ func listAdvice(err error) (list []string) {
 		}
 		list, err = append(list, r.Advice), r.Unwrap()
 	}
+}
+
+// exitForStatus returns the error that sets the exit status for a verdict.
+func exitForStatus(s outcome.Status) error {
+	switch s {
+	case outcome.Done:
+		return nil
+	case outcome.Failed:
+		return silentExitError(exitUnhealthy)
+	}
+	return silentExitError(exitNotDone)
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/base/remedy"
 	"github.com/midge-nats/midge/internal/base/shell"
-	"github.com/midge-nats/midge/internal/investigate/explain"
+	"github.com/midge-nats/midge/internal/trace/judge/explain"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -16,8 +17,8 @@ import (
 	"github.com/midge-nats/midge/internal/base/remedy"
 	"github.com/midge-nats/midge/internal/base/shell"
 	"github.com/midge-nats/midge/internal/base/wording"
-	"github.com/midge-nats/midge/internal/investigate/diagnosis"
-	"github.com/midge-nats/midge/internal/investigate/diagnosis/report"
+	"github.com/midge-nats/midge/internal/trace/judge/diagnosis/report"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
@@ -54,7 +55,8 @@ func asksAboutConsumers(c *cobra.Command) bool {
 func (f *consumerFlags) check(c *cobra.Command, args []string) error {
 	const example = "for example: midge explain --stream ORDERS --consumer billing"
 	if i := slices.IndexFunc(subjectFlagNames, c.Flags().Changed); i >= 0 {
-		return remedy.With(fmt.Errorf("--%s is for a subject, not for consumers", subjectFlagNames[i]), "connect as a user of the stream's account, with --user or --creds")
+		return remedy.With(fmt.Errorf("--%s is for a subject, not for consumers", subjectFlagNames[i]),
+			"connect as a user of the stream's account, with --user or --creds")
 	}
 	hasStream, hasConsumer := c.Flags().Changed("stream"), c.Flags().Changed("consumer")
 	switch {
@@ -74,21 +76,10 @@ func (f *consumerFlags) check(c *cobra.Command, args []string) error {
 
 // explainConsumers runs midge explain for consumers.
 func (p *program) explainConsumers(f *explainFlags) error {
-	isHealthy, err := p.askAboutConsumers(f)
-	if err != nil {
-		return err
-	}
-	if !isHealthy {
-		return silentExitError(exitUnhealthy)
-	}
-	return nil
-}
-
-func (p *program) askAboutConsumers(f *explainFlags) (isHealthy bool, err error) {
 	ctx, q := context.Background(), &f.consumers
 	client, err := q.jetStream.connect(&f.connect, consumersClientName, f.timeout)
 	if err != nil {
-		return false, err
+		return err
 	}
 	defer client.Conn().Close()
 	if q.consumer != "" {
@@ -101,24 +92,31 @@ func (p *program) askAboutConsumers(f *explainFlags) (isHealthy bool, err error)
 			}
 		}
 		if err != nil {
-			return false, q.addRemedy(ctx, client, f.connect.repeatFlags(), err)
+			return q.addRemedy(ctx, client, f.connect.repeatFlags(), err)
 		}
-		return !diagnosis.Fails(&x.Diagnosis), p.printAnswer(f.json, x, func() string { return report.FormatConsumer(x, f.connect.repeatFlags(), client.PermitError(q.stream)) })
+		err = p.printAnswer(f.json, x, func() string { return report.FormatConsumer(x, f.connect.repeatFlags(), client.PermitError(q.stream)) })
+		return cmp.Or(err, judgeConsumers(&report.ConsumerList{Consumers: []api.ConsumerSummary{x.ConsumerSummary}}))
 	}
 	list, err := q.listConsumers(ctx, client)
 	if err != nil {
-		return false, q.addRemedy(ctx, client, f.connect.repeatFlags(), err)
+		return q.addRemedy(ctx, client, f.connect.repeatFlags(), err)
 	}
-	if err := p.printAnswer(f.json, list, list.Format); err != nil {
-		return false, err
+	return cmp.Or(p.printAnswer(f.json, list, list.Format), judgeConsumers(list))
+}
+
+// judgeConsumers returns nil if all in the list is known to be well.
+func judgeConsumers(list *report.ConsumerList) error {
+	switch {
+	case !list.IsHealthy():
+		return silentExitError(exitUnhealthy)
+	case len(list.Errors) > 0:
+		return fmt.Errorf("%s could not be asked", wording.Count(len(list.Errors), "stream"))
+	case list.Stale:
+		return remedy.With(errors.New("the list of streams may be incomplete"), "start a majority of the cluster's servers")
+	case list.HasUnknownCause():
+		return silentExitError(exitNoAnswer)
 	}
-	if len(list.Errors) > 0 && list.IsHealthy() {
-		return false, fmt.Errorf("%s could not be asked", wording.Count(len(list.Errors), "stream"))
-	}
-	if list.Stale && list.IsHealthy() {
-		return false, remedy.With(errors.New("the list of streams may be incomplete"), "start a majority of the cluster's servers")
-	}
-	return list.IsHealthy(), nil
+	return nil
 }
 
 func (p *program) printAnswer(asJSON bool, answer any, format func() string) (err error) {
@@ -165,16 +163,12 @@ func (f *consumerFlags) addRemedy(ctx context.Context, client *jsclient.Client, 
 		}
 		return remedy.With(err, "%s. To list the account's consumers:\n  midge explain --all-streams%s", elsewhere, connection)
 	case errors.Is(err, api.ErrConsumerNotFound):
-		var deletion string // what the leader remembers, from the colon on
-		if e, ok := errors.AsType[*api.Error](err); ok && strings.HasPrefix(e.Description, api.ErrConsumerNotFound.Description+": ") {
-			deletion = wording.Escape(strings.TrimPrefix(e.Description, api.ErrConsumerNotFound.Description))
-		}
-		err = fmt.Errorf("consumer %q not found in stream %q%s", f.consumer, f.stream, deletion)
-		switch {
-		case strings.Contains(deletion, "inactive_threshold"):
-			return remedy.With(err, "create it again, with a longer inactive_threshold or, if it is durable, with none")
-		case deletion != "":
-			return remedy.With(err, "create it again; some clients delete a consumer that they have created on unsubscribe or drain")
+		e, ok := errors.AsType[*api.Error](err)
+		err = fmt.Errorf("consumer %q not found in stream %q", f.consumer, f.stream)
+		if ok && drops.FindDeletion(e) != "" {
+			err = fmt.Errorf("%w: %s", err, wording.Escape(drops.FindDeletion(e)))
+			return remedy.With(err, "create it again; a consumer lasts if it is durable, has no inactive_threshold, "+
+				"and its client does not delete it on unsubscribe or drain")
 		}
 		return remedy.With(err,
 			"a consumer with an inactive_threshold is deleted when nobody uses it. To list the stream's consumers:\n  midge explain --stream %s%s",

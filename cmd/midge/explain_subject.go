@@ -13,8 +13,8 @@ import (
 
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/base/remedy"
-	"github.com/midge-nats/midge/internal/investigate/explain"
 	"github.com/midge-nats/midge/internal/monitor/broadcast"
+	"github.com/midge-nats/midge/internal/trace/judge/explain"
 	"github.com/midge-nats/midge/trace/link"
 )
 

@@ -17,18 +17,22 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/midge-nats/midge/cmd/midge/internal/duration"
 	"github.com/midge-nats/midge/cmd/midge/internal/jsclient"
 	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/base/remedy"
 	"github.com/midge-nats/midge/internal/base/wording"
-	"github.com/midge-nats/midge/internal/investigate/finder"
 	"github.com/midge-nats/midge/internal/logging"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/trace/show/finder"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
 // findProgressInterval is how often a running search reports its progress.
 const findProgressInterval = time.Second
+
+// defaultFindTimeout is how long a search waits for each response.
+const defaultFindTimeout = 5 * time.Second
 
 // findFlags are the flags of midge find.
 type findFlags struct {
@@ -48,15 +52,17 @@ func (p *program) findCommand() *cobra.Command {
 		Short: "Show what became of a message",
 		Long: `Show where a message is stored, what each consumer has done with it, and what has
 removed it, or why it never reached a stream. Copies in mirrors and sourcing
-streams are listed too. Nothing has to be switched on beforehand.
+streams are listed too. A search by id in all streams also lists the messages with
+the same trace id. Nothing has to be switched on beforehand.
 
 The servers search all streams of the account, the newest messages first, and send
 no payload. A search by id, header, trace id or subject needs the permission to
 get the stream's messages.
 
-Exit status 1 if nothing is found, or if a message was dropped, given up or removed
-before a consumer had handled it; 2 if the question could not be asked, or if
-nothing is found and a stream could not be searched.`,
+Exit status 0 if all is known to be done; 1 if nothing is found, or if a message was
+dropped, given up, terminated or removed before a consumer had handled it; 2 if the
+question could not be asked, or if nothing is found and a stream could not be
+searched; 3 if a message is under way, or its end is unknown.`,
 		Example: `  midge find o-4711
   midge find --stream ORDERS --seq 17
   midge find --header Customer:42 --subject 'orders.>' --since 2h
@@ -88,7 +94,7 @@ nothing is found and a stream could not be searched.`,
 	flags.StringVar(&f.until, "until", "", "search no messages after this `time`")
 	flags.IntVar(&f.query.Limit, "limit", finder.DefaultLimit, "stop after this many `messages`")
 	flags.BoolVar(&f.json, "json", false, "print the result as JSON")
-	flags.DurationVar(&f.timeout, "timeout", 5*time.Second, "how long to wait for each response")
+	flags.DurationVar(&f.timeout, "timeout", defaultFindTimeout, "how long to wait for each response")
 	return c
 }
 
@@ -166,12 +172,8 @@ func parseTimeFlag(name, text string, now time.Time) (time.Time, error) {
 	if text == "" {
 		return time.Time{}, nil
 	}
-	duration, unit := text, time.Duration(1)
-	if days, ok := strings.CutSuffix(text, "d"); ok && strings.Trim(days, "0123456789.") == "" {
-		duration, unit = days+"h", 24
-	}
-	if d, err := time.ParseDuration(duration); err == nil && d >= 0 && d*unit/unit == d {
-		return now.Add(-d * unit), nil
+	if d, err := duration.Parse(text); err == nil && d >= 0 {
+		return now.Add(-d), nil
 	}
 	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateTime, "2006-01-02 15:04", time.DateOnly} {
 		if t, err := time.ParseInLocation(layout, text, now.Location()); err == nil {
@@ -202,12 +204,8 @@ func (p *program) find(f *findFlags) error {
 	defer restoreSignals()
 	f.query.IsImported = !subject.Matches(client.Subject("X"), "$JS.>") // for the other prefixes, the streams say so
 	result := p.runWithProgress(ctx, finder.New(&jsclient.FindAPI{Client: client}, f.query))
-	if result.IsSystemAccount && result.IsEmpty() && len(result.Searched) == 0 {
-		return remedy.With(errors.New("this is the wrong user: it is in the system account, which sees neither the streams nor the drops of other accounts"),
-			"connect as a user of the account in which the message was published")
-	}
-	if result.HasFailed() && len(result.Searched) == 0 {
-		return explainFindFailure(result, &f.jetStream)
+	if err := checkSearched(result, &f.jetStream); err != nil {
+		return err
 	}
 	if f.json {
 		out := json.NewEncoder(p.stdout)
@@ -222,10 +220,10 @@ func (p *program) find(f *findFlags) error {
 		return err
 	case result.HasFailed():
 		return explainFindFailure(result, &f.jetStream)
-	case result.IsEmpty(), result.HasLoss():
+	case result.IsEmpty():
 		return silentExitError(exitUnhealthy)
 	}
-	return nil
+	return exitForStatus(result.Status)
 }
 
 // runWithProgress runs a search, and reports on stderr how far it has come if it takes long. [I-20]
@@ -252,6 +250,19 @@ func (p *program) runWithProgress(ctx context.Context, search *finder.Search) *f
 	}
 }
 
+// checkSearched returns an error if a search has no result that is worth showing.
+func checkSearched(r *finder.Result, js *jetStreamFlags) error {
+	switch {
+	case len(r.Searched) > 0:
+	case r.IsSystemAccount && r.IsEmpty():
+		return remedy.With(errors.New("this is the wrong user: it is in the system account, which sees neither the streams nor the drops of other accounts"),
+			"connect as a user of the account in which the message was published")
+	case r.HasFailed():
+		return explainFindFailure(r, js)
+	}
+	return nil
+}
+
 // explainFindFailure returns the error for a search that has failed; see finder.Result.HasFailed.
 func explainFindFailure(r *finder.Result, js *jetStreamFlags) error {
 	u, err := r.Unknown[0], errors.New(strings.Join(r.DescribeUnknown(), "\n  "))
@@ -259,7 +270,8 @@ func explainFindFailure(r *finder.Result, js *jetStreamFlags) error {
 	case errors.Is(u.Err, finder.ErrNoPermit):
 		return remedy.With(err, "allow the user to publish to %s, or search with --stream and --seq", wording.Text(api.Prefix+"STREAM.MSG.GET."+u.Stream))
 	case errors.Is(u.Err, nats.ErrPermissionViolation):
-		return remedy.With(err, "connect as a user of the message's account who may publish to $JS.API.STREAM.NAMES and $JS.API.STREAM.FIND.*, and subscribe to its inbox")
+		return remedy.With(err,
+			"connect as a user of the message's account who may publish to $JS.API.STREAM.NAMES and $JS.API.STREAM.FIND.*, and subscribe to its inbox")
 	case errors.Is(u.Err, jsclient.ErrUnsupported), errors.Is(u.Err, jsclient.ErrNoDropHistory):
 		return remedy.With(err, "only a current midge can search")
 	case errors.Is(u.Err, nats.ErrMaxPayload):

@@ -72,7 +72,11 @@ var serverFlags = []flagGroup{
 	}},
 	{"JetStream Options", []serverFlag{
 		{names: []string{"jetstream", "js"}, kind: boolFlag, help: "Enable JetStream functionality"},
-		{names: []string{"dev"}, kind: boolFlag, help: "JetStream for development: synced every 2m, fast on any disk; watches and explain need no user on loopback; with -m also the live page at /ui/"},
+		{
+			names: []string{"dev"}, kind: boolFlag,
+			help: "JetStream for development: synced every 2m, fast on any disk; watches and explain need no user on loopback; " +
+				"with -m also the live page at /ui/",
+		},
 		{names: []string{"store_dir", "sd"}, kind: textFlag, arg: "dir", help: "Set the storage directory"},
 	}},
 	{"Authorization Options", []serverFlag{

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // The health check sends no PROXY protocol header, and passes without one. [V-21]

@@ -17,10 +17,11 @@ func TestErrorsAsJSON(t *testing.T) {
 		text, asJSON := newTestProgram(nil), newTestProgram(nil)
 		want, status := text.run(strings.Fields(line)), asJSON.run(strings.Fields(line+" --json"))
 		var got jsonError
-		if err := json.Unmarshal(asJSON.out.Bytes(), &got); err != nil || status != want || status == 0 || asJSON.errs.Len() > 0 {
+		if err := json.Unmarshal(asJSON.out.Bytes(), &got); err != nil || status != want || status == 0 || asJSON.errs.String() != "" {
 			t.Errorf("%s: status %d, want %d; %v in %s%s", line, status, want, err, asJSON.out.String(), asJSON.errs.String())
 		}
-		if advice, _, _ := strings.Cut(got.Remedy, "\n"); !strings.HasPrefix(text.errs.String(), "midge: "+got.Error+"\n") || !strings.Contains(text.errs.String(), advice) {
+		if advice, _, _ := strings.Cut(got.Remedy, "\n"); !strings.HasPrefix(text.errs.String(), "midge: "+got.Error+"\n") ||
+			!strings.Contains(text.errs.String(), advice) {
 			t.Errorf("%s: the JSON has %+v, and the text is %s", line, got, text.errs.String())
 		}
 	}

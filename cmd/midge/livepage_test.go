@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"github.com/midge-nats/midge/cmd/midge/internal/demo"
-	"github.com/midge-nats/midge/internal/investigate/explain"
-	"github.com/midge-nats/midge/internal/ui/livepage"
-	"github.com/midge-nats/midge/internal/ui/tracepage"
+	"github.com/midge-nats/midge/internal/trace/judge/explain"
+	"github.com/midge-nats/midge/internal/trace/show/livepage"
+	"github.com/midge-nats/midge/internal/trace/show/tracepage"
 	"github.com/midge-nats/midge/server"
 )
 
@@ -24,26 +24,34 @@ func TestPageTracesAsUser(t *testing.T) {
 	if err := s.Connect(demo.Client{Server: "one", User: "shop", Name: "warehouse", Subject: "orders.*.new"}); err != nil {
 		t.Fatal(err)
 	}
-	trace := pageTracer{s.Server("one")}.trace
+	trace := pageClient{s.Server("one")}.trace
 	for name, c := range map[string]struct {
-		request livepage.TraceRequest
+		subject string
+		user    livepage.Login
 		verdict explain.Verdict
 		rule    explain.Rule
 		err     string
 	}{
-		"may publish":           {request: livepage.TraceRequest{Subject: "orders.new", User: "shop", Password: "demo"}, verdict: explain.Delivered},
-		"may not publish":       {request: livepage.TraceRequest{Subject: "orders.new", User: "apprentice", Password: "demo"}, verdict: explain.NotDelivered, rule: explain.ByPermission},
-		"nobody subscribes":     {request: livepage.TraceRequest{Subject: "odrers.new", User: "shop", Password: "demo"}, verdict: explain.NotDelivered, rule: explain.ByInterest},
-		"wrong password":        {request: livepage.TraceRequest{Subject: "orders.new", User: "shop", Password: "no"}, err: livepage.ErrCredentials.Error()},
-		"no password":           {request: livepage.TraceRequest{Subject: "orders.new", User: "shop"}, err: livepage.ErrCredentials.Error()},
-		"no user":               {request: livepage.TraceRequest{Subject: "orders.new"}, err: livepage.ErrCredentials.Error()},
-		"no subject":            {request: livepage.TraceRequest{Subject: "a b", User: "shop", Password: "demo"}, err: "not a subject"},
-		"no credentials":        {request: livepage.TraceRequest{Subject: "orders.new", Credentials: "hello"}, err: "nkey"},
-		"a command":             {request: livepage.TraceRequest{Subject: "$SYS.REQ.SERVER.PING", User: "admin", Password: "demo"}, err: errHasSideEffects.Error()},
-		"a request by a detour": {request: livepage.TraceRequest{Subject: "ask", User: "shop", Password: "demo"}, err: errHasSideEffects.Error()},
+		"may publish": {subject: "orders.new", user: livepage.Login{User: "shop", Password: "demo"}, verdict: explain.Delivered},
+		"may not publish": {
+			subject: "orders.new", user: livepage.Login{User: "apprentice", Password: "demo"},
+			verdict: explain.NotDelivered, rule: explain.ByPermission,
+		},
+		"nobody subscribes": {
+			subject: "odrers.new", user: livepage.Login{User: "shop", Password: "demo"}, verdict: explain.NotDelivered, rule: explain.ByInterest,
+		},
+		"wrong password": {subject: "orders.new", user: livepage.Login{User: "shop", Password: "no"}, err: livepage.ErrCredentials.Error()},
+		"no password":    {subject: "orders.new", user: livepage.Login{User: "shop"}, err: livepage.ErrCredentials.Error()},
+		"no user":        {subject: "orders.new", err: livepage.ErrCredentials.Error()},
+		"no subject":     {subject: "a b", user: livepage.Login{User: "shop", Password: "demo"}, err: "not a subject"},
+		"no credentials": {subject: "orders.new", user: livepage.Login{Credentials: "hello"}, err: "nkey"},
+		"a command": {
+			subject: "$SYS.REQ.SERVER.PING", user: livepage.Login{User: "admin", Password: "demo"}, err: errHasSideEffects.Error(),
+		},
+		"a request by a detour": {subject: "ask", user: livepage.Login{User: "shop", Password: "demo"}, err: errHasSideEffects.Error()},
 	} {
 		t.Run(name, func(t *testing.T) {
-			report, err := trace(t.Context(), c.request)
+			report, err := trace(t.Context(), c.user, c.subject)
 			if c.err != "" {
 				if err == nil || !strings.Contains(err.Error(), c.err) {
 					t.Errorf("the error is %v, want %q", err, c.err)
@@ -68,7 +76,9 @@ func startPageServer(t *testing.T, config string) *server.Server {
 	t.Helper()
 	s := new(demo.System)
 	t.Cleanup(s.Stop)
-	if err := s.StartServer(demo.Server{Name: "one", Config: func(map[string]*server.Server) string { return "listen: \"127.0.0.1:-1\"\n" + config }}); err != nil {
+	if err := s.StartServer(demo.Server{
+		Name: "one", Config: func(map[string]*server.Server) string { return "listen: \"127.0.0.1:-1\"\n" + config },
+	}); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.Connect(demo.Client{Server: "one", User: "shop", Name: "packer", Subject: "orders.>"}); err != nil {
@@ -86,11 +96,11 @@ func TestPageTracesForUserWithAllowList(t *testing.T) {
 	for subject, want := range map[string]string{
 		"orders.new": "Would be delivered to 1 client.", "orders.old": "Not delivered (permission)", "_INBOX.x": "Not delivered (permission)",
 	} {
-		report, err := pageTracer{srv}.trace(t.Context(), livepage.TraceRequest{Subject: subject, User: "till", Password: "demo"})
+		report, err := pageClient{srv}.trace(t.Context(), livepage.Login{User: "till", Password: "demo"}, subject)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := tracepage.Summarize(report).Text; !strings.HasPrefix(got, want) {
+		if got := tracepage.Summarize(report).Text.String(); !strings.HasPrefix(got, want) {
 			t.Errorf("%s: %q, want %q", subject, got, want)
 		}
 	}
@@ -114,7 +124,7 @@ func TestPageTracesWithUsersView(t *testing.T) {
 			HR { users: [ {user: hr, password: demo} ], msg_trace: {view: none} }
 		}`)
 	trace := func(user string) (*tracepage.Report, error) {
-		return pageTracer{srv}.trace(t.Context(), livepage.TraceRequest{Subject: "orders.new", User: user, Password: "demo"})
+		return pageClient{srv}.trace(t.Context(), livepage.Login{User: user, Password: "demo"}, "orders.new")
 	}
 	for user, insider := range map[string]bool{"alice": true, "bob": false} {
 		report, err := trace(user)

@@ -11,10 +11,10 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/midge-nats/midge/internal/trace/watch"
-	"github.com/midge-nats/midge/internal/trace/watchclient"
-	"github.com/midge-nats/midge/internal/ui/tracepage"
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
+	"github.com/midge-nats/midge/internal/trace/record/watch"
+	"github.com/midge-nats/midge/internal/trace/show/tracepage"
+	"github.com/midge-nats/midge/internal/trace/show/watchclient"
 	"github.com/midge-nats/midge/trace/render"
 )
 
@@ -207,7 +207,8 @@ func TestWatchOfDevices(t *testing.T) {
 	harness.Publish(t, nc, "$MQTT.pub.w.other", "x")
 	expectTexts(t, describeNext(), "S  NOT DELIVERED: no_interest\n")
 
-	harness.Request(t, nc, "$JS.API.STREAM.UPDATE.$MQTT_msgs", `{"name":"$MQTT_msgs","subjects":["$MQTT.msgs.>"],"retention":"interest","max_msgs":1,"discard":"new"}`)
+	harness.Request(t, nc, "$JS.API.STREAM.UPDATE.$MQTT_msgs",
+		`{"name":"$MQTT_msgs","subjects":["$MQTT.msgs.>"],"retention":"interest","max_msgs":1,"discard":"new"}`)
 	publish("w/wanted", false)
 	expectTexts(t, describeNext(), "S  NOT DELIVERED: stream_limits\n")
 }

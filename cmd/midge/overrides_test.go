@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // The -tls flags change what they name, and leave the rest of the file's tls block. [C-10]

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"github.com/midge-nats/midge/internal/trace/tracer"
+	"github.com/midge-nats/midge/internal/trace/show/tracer"
 	"github.com/midge-nats/midge/trace/render"
 )
 

@@ -155,6 +155,34 @@ func TestServe(t *testing.T) {
 	}
 }
 
+// With --dev and a monitoring port, the log names midge's version and an address at which the live page is served.
+func TestLogNamesLivePage(t *testing.T) {
+	p := startProcess(t, nil, "-a", "127.0.0.1", "-p", "-1", "-m", "-1", "--dev", "-sd", t.TempDir())
+	var log, url string
+	for url == "" {
+		line, err := p.log.ReadString('\n')
+		if err != nil {
+			t.Fatalf("%v after\n%s", err, log)
+		}
+		log += line
+		_, url, _ = strings.Cut(strings.TrimSpace(line), "The live page is at ")
+	}
+	if !strings.Contains(log, "midge "+server.Build()) {
+		t.Errorf("the log does not name midge's version:\n%s", log)
+	}
+	resp, err := http.Get(url)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	if kind := resp.Header.Get("Content-Type"); resp.StatusCode != http.StatusOK || !strings.HasPrefix(kind, "text/html") {
+		t.Errorf("%s: %s, %s", url, resp.Status, kind)
+	}
+	if status := p.signalAndWait(t, syscall.SIGTERM); status != 0 {
+		t.Errorf("exit status %d", status)
+	}
+}
+
 // In JSON format, the log has one object per line. [C-14]
 func TestLogJSON(t *testing.T) {
 	p := startProcess(t, nil, "-a", "127.0.0.1", "-p", "-1", "--log-json")

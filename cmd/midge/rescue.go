@@ -96,7 +96,8 @@ func (p *program) rescue(f *rescueFlags, streams []string) error {
 			return err
 		}
 		fmt.Fprintln(p.stdout, "Nothing needs to be rescued: everything has a leader, except any stream without a surviving replica.")
-		fmt.Fprintln(p.stdout, "Streams whose servers are all offline or have lost their disks cannot be rescued, and are not checked. To give one up, delete it.")
+		fmt.Fprintln(p.stdout,
+			"Streams whose servers are all offline or have lost their disks cannot be rescued, and are not checked. To give one up, delete it.")
 		return nil
 	}
 	p.printRescuePlan(stuck)
@@ -207,7 +208,8 @@ Streams with no replica on another server are not listed, and stay offline. To g
 		fmt.Fprintf(p.stdout, "Do this only if %s lost for good, or stopped.\n", joinNamesWithIsOrAre(missing))
 	}
 	if len(empty) > 0 {
-		fmt.Fprintf(p.stdout, "Do this only if the data of %s is lost for good: check the store_dir, and that its disk is mounted.\n", strings.Join(empty, " and "))
+		fmt.Fprintf(p.stdout, "Do this only if the data of %s is lost for good: check the store_dir, and that its disk is mounted.\n",
+			strings.Join(empty, " and "))
 	}
 }
 

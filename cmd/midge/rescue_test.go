@@ -22,7 +22,9 @@ func TestRescueFindsAccount(t *testing.T) {
 func TestRescuePlanForOneMissingServer(t *testing.T) {
 	var out strings.Builder
 	p := &program{stdout: &out}
-	p.printRescuePlan([]*rescue.Group{{Name: api.ListGroup, Survivors: []rescue.Replica{{Server: "n1", RaftGroup: new(api.RaftGroup)}}, MissingServers: []string{"n2"}}})
+	p.printRescuePlan([]*rescue.Group{
+		{Name: api.ListGroup, Survivors: []rescue.Replica{{Server: "n1", RaftGroup: new(api.RaftGroup)}}, MissingServers: []string{"n2"}},
+	})
 	for _, want := range []string{"; n2 is missing,", "only if n2 is lost", "stay offline"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("no %q in\n%s", want, &out)

@@ -13,8 +13,10 @@ import (
 )
 
 // commandNames are the names of the subcommands, including the hidden ones that cobra uses for shell completion.
-var commandNames = []string{"check", "completion", "demo", "dev", "explain", "find", "healthcheck", "help", "interest-audit", "js", "man", "store", "trace", "version",
-	cobra.ShellCompRequestCmd, cobra.ShellCompNoDescRequestCmd}
+var commandNames = []string{
+	"check", "completion", "demo", "dev", "explain", "find", "flows", "healthcheck", "help", "interest-audit", "js", "man", "store", "trace", "version",
+	cobra.ShellCompRequestCmd, cobra.ShellCompNoDescRequestCmd,
+}
 
 func isCommand(word string) bool {
 	return slices.Contains(commandNames, word)
@@ -63,8 +65,8 @@ func (p *program) rootCommand() *cobra.Command {
 		return remedy.With(err, "%s --help shows all flags", c.CommandPath())
 	})
 	root.AddCommand(
-		p.checkCommand(), p.demoCommand(), p.devCommand(), p.explainCommand(), p.findCommand(), p.healthcheckCommand(), p.auditCommand(),
-		p.storeCommand(), p.jsCommand(), p.traceCommand(), p.versionCommand(), p.manCommand(),
+		p.checkCommand(), p.demoCommand(), p.devCommand(), p.explainCommand(), p.findCommand(), p.flowsCommand(), p.healthcheckCommand(),
+		p.auditCommand(), p.storeCommand(), p.jsCommand(), p.traceCommand(), p.versionCommand(), p.manCommand(),
 	)
 	root.InitDefaultCompletionCmd()
 	for _, c := range root.Commands() {
@@ -157,8 +159,8 @@ func (p *program) versionCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:     "version",
 		Short:   "Show the version",
-		Long:    "Show the version of the NATS server whose protocol midge speaks. The flag --build shows midge's own.",
-		Example: "  midge version --build",
+		Long:    "Show midge's own version, and that of the nats-server whose protocol it speaks.",
+		Example: "  midge version\n  midge version --build",
 		Args:    cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			if build {
@@ -166,10 +168,11 @@ func (p *program) versionCommand() *cobra.Command {
 				return nil
 			}
 			p.printVersion()
+			fmt.Fprintf(p.stdout, "This is midge %s, which speaks the protocol of nats-server %s.\n", server.Build(), version)
 			return nil
 		},
 	}
-	c.Flags().BoolVar(&build, "build", false, "show midge's own version")
+	c.Flags().BoolVar(&build, "build", false, "show only midge's own version, for scripts")
 	return c
 }
 

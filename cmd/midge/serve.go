@@ -8,6 +8,8 @@ import (
 	"os"
 	"time"
 
+	"github.com/coreos/go-systemd/v22/daemon"
+
 	"github.com/midge-nats/midge/cmd/midge/internal/slack"
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/base/group"
@@ -37,6 +39,7 @@ func (p *program) testConfig(values flagValues) int {
 	}
 	// A missing system account is reported but does not fail -t, because it passes nats-server's -t and scripts may
 	// rely on that.
+	wouldStart := err == nil
 	if errors.Is(err, conf.ErrNoSystemAccount) {
 		fmt.Fprintf(p.stderr, "%s: a start with this file fails: %v\n", p.name, err)
 		err = nil
@@ -49,7 +52,9 @@ func (p *program) testConfig(values flagValues) int {
 	for _, w := range opts.Unused() {
 		fmt.Fprintln(p.stderr, w)
 	}
-	fmt.Fprintf(p.stderr, "%s: configuration file %s is valid (%s)\n", p.name, file, report.Digest)
+	if wouldStart {
+		fmt.Fprintf(p.stderr, "%s: configuration file %s is valid (%s)\n", p.name, file, report.Digest)
+	}
 	if next, ok := values.text("test_reload"); ok {
 		return p.testReload(opts, next, values)
 	}
@@ -153,7 +158,7 @@ func (p *program) serve(values flagValues) int {
 	stopped := make(chan struct{})
 	signals, stopSignals := watchSignals()
 	defer stopSignals()
-	h := &signalHandler{server: srv, log: srv, group: goroutines, notifySocket: p.getenv("NOTIFY_SOCKET")}
+	h := &signalHandler{server: srv, log: srv, group: goroutines}
 	goroutines.Go("signals", func() { h.run(signals, stopped) })
 	isOverdue := false
 	defer func() {
@@ -167,7 +172,10 @@ func (p *program) serve(values flagValues) int {
 	if srv.StartError() != nil {
 		return 1
 	}
-	h.notifySystemd(notifyReady)
+	if opts.UI {
+		logLivePage(srv, opts)
+	}
+	h.notifySystemd(daemon.SdNotifyReady)
 	if values.isTrue("ready-json") {
 		if err := writeReady(p.stdout, srv); err != nil {
 			srv.Errorf("%v", err)
@@ -209,7 +217,7 @@ func awaitShutdown(srv stoppingServer, g *group.Group) bool {
 // of package server so that embedding programs need not link them. Call it before srv starts.
 func addTelemetryAndLivePage(srv *server.Server, opts *conf.Options) {
 	exporter := otel.Enable(srv)
-	srv.HandleHTTP("/metrics", metrics.Handler(srv.MonitorSnapshot, exporterMetrics(exporter)))
+	srv.HandleHTTP("/metrics", metrics.Handler(srv.MonitorSnapshot, srv.FlowTotals, exporterMetrics(exporter)))
 	if opts.UI {
 		addLivePage(srv, opts)
 	}

@@ -5,6 +5,8 @@ import (
 	"os/signal"
 	"syscall"
 
+	"github.com/coreos/go-systemd/v22/daemon"
+
 	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/process"
 	"github.com/midge-nats/midge/server"
@@ -28,10 +30,9 @@ type signalLogger interface {
 // signalHandler handles the operating system signals that the server process receives. [C-15]
 type signalHandler struct {
 	// Immutable after construction.
-	server       serverControl
-	log          signalLogger
-	notifySocket string       // the service manager's socket, or empty if there is none
-	group        *group.Group // tracks the goroutines that the handler starts
+	server serverControl
+	log    signalLogger
+	group  *group.Group // tracks the goroutines that the handler starts
 
 	// Accessed only by the run method.
 	lameDuck bool // lame duck mode has begun
@@ -50,8 +51,8 @@ func watchSignals() (signals chan os.Signal, stop func()) {
 // run handles signals until the stopped channel is closed, which happens after the server has shut down. It never calls
 // os.Exit, so that the shutdown can flush all data.
 func (h *signalHandler) run(signals <-chan os.Signal, stopped <-chan struct{}) {
-	if every := watchdogInterval(os.Getenv, os.Getpid()); every > 0 && h.notifySocket != "" {
-		h.group.Go("watchdog", func() { h.runWatchdog(every, stopped) })
+	if timeout, err := daemon.SdWatchdogEnabled(false); err == nil && timeout > 0 {
+		h.group.Go("watchdog", func() { h.runWatchdog(timeout/2, stopped) })
 	}
 	for {
 		select {
@@ -79,7 +80,7 @@ func (h *signalHandler) handleSignal(sig os.Signal) {
 	case process.LameDuck:
 		if !h.lameDuck {
 			h.lameDuck = true
-			h.notifySystemd(notifyStopping)
+			h.notifySystemd(daemon.SdNotifyStopping)
 			h.group.Go("lame duck", h.server.LameDuckShutdown)
 		}
 	case syscall.SIGHUP:
@@ -88,20 +89,20 @@ func (h *signalHandler) handleSignal(sig os.Signal) {
 }
 
 func (h *signalHandler) shutdown() {
-	h.notifySystemd(notifyStopping)
+	h.notifySystemd(daemon.SdNotifyStopping)
 	h.group.Go("shutdown", h.server.DrainAndShutdown)
 }
 
 // reload reloads the configuration. If the new configuration is rejected, the old one remains in effect. [C-17]
 func (h *signalHandler) reload() {
-	h.notifySystemd(reloadingNotification(monotonicMicros()))
+	h.notifySystemd(daemon.SdNotifyReloading + "\n" + daemon.SdNotifyMonotonicUsec()) // the time tells reloads apart
 	reloadAndReport(h.server.Reload)
-	h.notifySystemd(notifyReady)
+	h.notifySystemd(daemon.SdNotifyReady)
 }
 
 // notifySystemd sends a new state to the service manager. A failure is logged and otherwise ignored.
 func (h *signalHandler) notifySystemd(state string) {
-	if err := notifySystemd(h.notifySocket, state); err != nil {
-		h.log.Errorf("%s", err)
+	if _, err := daemon.SdNotify(false, state); err != nil {
+		h.log.Errorf("notify service manager: %v", err)
 	}
 }

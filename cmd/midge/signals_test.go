@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/coreos/go-systemd/v22/daemon"
+
 	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/process"
 	"github.com/midge-nats/midge/internal/testkit/testutil"
@@ -92,7 +94,8 @@ func TestReloadNotifiesServiceManager(t *testing.T) {
 	}
 	defer manager.Close()
 	f := newFakeServer(nil)
-	h := &signalHandler{server: f, log: f, group: new(group.Group), notifySocket: socket}
+	t.Setenv("NOTIFY_SOCKET", socket)
+	h := &signalHandler{server: f, log: f, group: new(group.Group)}
 	h.handleSignal(syscall.SIGHUP)
 
 	b := make([]byte, 256)
@@ -110,14 +113,12 @@ func TestReloadNotifiesServiceManager(t *testing.T) {
 	}
 }
 
-// The server keeps running if the service manager is not listening, or if there is none.
+// The server keeps running if the service manager is not listening.
 func TestNotifyWithoutManager(t *testing.T) {
-	if err := notifySystemd("", notifyReady); err != nil {
-		t.Errorf("no socket: %v", err)
-	}
 	f := newFakeServer(nil)
-	h := &signalHandler{server: f, log: f, group: new(group.Group), notifySocket: filepath.Join(t.TempDir(), "gone")}
-	h.notifySystemd(notifyReady)
+	t.Setenv("NOTIFY_SOCKET", filepath.Join(t.TempDir(), "gone"))
+	h := &signalHandler{server: f, log: f, group: new(group.Group)}
+	h.notifySystemd(daemon.SdNotifyReady)
 	if got := <-f.calls; !strings.HasPrefix(got, "ERR notify service manager: ") {
 		t.Errorf("log: %s", got)
 	}

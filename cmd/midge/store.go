@@ -13,11 +13,11 @@ import (
 	"github.com/midge-nats/midge/internal/base/remedy"
 	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/logging"
+	"github.com/midge-nats/midge/internal/store/layout"
+	"github.com/midge-nats/midge/internal/store/metafile"
 	"github.com/midge-nats/midge/jetstream/natsstore"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file"
-	"github.com/midge-nats/midge/jetstream/store/layout"
-	"github.com/midge-nats/midge/jetstream/store/metafile"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -199,11 +199,11 @@ func isReplicated(dir string) (bool, error) {
 	if stream == dir {
 		return filepath.Base(filepath.Dir(dir)) == "cluster", nil
 	}
-	m, _, err := layout.ReadStreamFile(vfs.OS{}, stream)
+	group, err := layout.ReadGroup(vfs.OS{}, stream)
 	if err != nil {
 		return false, fmt.Errorf("cannot tell whether it is a replica: %w", err)
 	}
-	return m.Group != "", nil
+	return group != "", nil
 }
 
 // checkStore checks one stream.
@@ -226,7 +226,8 @@ func (p *program) reportDamage(dir string, o file.Options) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(p.stdout, "  %d messages, %s, %d bytes, including removed messages that are still on disk\n", r.Messages, wording.Count(r.Segments, "segment"), r.Bytes)
+	fmt.Fprintf(p.stdout, "  %d messages, %s, %d bytes, including removed messages that are still on disk\n",
+		r.Messages, wording.Count(r.Segments, "segment"), r.Bytes)
 	p.printTornTail(r.Torn)
 	for _, n := range r.Notes {
 		fmt.Fprintf(p.stdout, "  %s\n", n)

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/midge-nats/midge/jetstream/store/layout"
-	"github.com/midge-nats/midge/jetstream/store/metafile"
+	"github.com/midge-nats/midge/internal/store/layout"
+	"github.com/midge-nats/midge/internal/store/metafile"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -59,11 +59,12 @@ func findStores(dir string, visited map[string]bool) (stores []string, err error
 	return stores, nil
 }
 
-// lacksMessages reports whether dir is that of a stream, and has no usable directory of messages.
+// lacksMessages reports whether dir is that of a file stream, and has no usable directory of messages.
 func lacksMessages(dir string) bool {
 	// The file of a consumer named "stream" makes a stream's subdirectory look like a stream.
 	isStream := layout.ClassifyDir(vfs.OS{}, dir) == layout.HoldsStream && !isStreamDir(filepath.Dir(dir))
-	return isStream && checkMsgsDir(filepath.Join(dir, layout.MsgsDir)) != nil
+	isInMemory, _ := layout.HasMemoryFile(vfs.OS{}, dir) // the caller has just listed dir
+	return isStream && !isInMemory && checkMsgsDir(filepath.Join(dir, layout.MsgsDir)) != nil
 }
 
 // checkMsgsDir returns an error with a remedy if dir, which should hold a stream's messages, is not a directory, has

@@ -21,10 +21,10 @@ import (
 	"github.com/midge-nats/midge/internal/base/textfile"
 	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/process"
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream"
 	"github.com/midge-nats/midge/jetstream/natsstore"
 	"github.com/midge-nats/midge/jetstream/store/file"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -41,8 +41,8 @@ The originals are only read. midge copies the streams, compares the copies with 
 message by message, and only then uses them. If the command is interrupted, run it again to
 continue. Exit status 1 if a stream could not be imported; the output says why.
 
-Stop the nats-server first. One that still runs on this machine is detected by its open
-files, by its command line on Linux, and by the port in --config.
+Stop the nats-server first, except for --dry-run. One that still runs on this machine is
+detected by its open files, by its command line on Linux, and by the port in --config.
 
 --config names the configuration of the server, which has the key of encrypted streams. It
 can also name the configuration of a stream as JSON, if the stored one is damaged: the output
@@ -203,11 +203,11 @@ func unmatchedConfigs(list []jetstream.ImportResult, configs map[string][]byte) 
 // server configuration. For stream configurations, it adds them to the streams map and returns nil. For a server
 // configuration, it copies the encryption settings to f and returns the server options.
 func readStreamOrServerConfig(name string, f *storeFlags, streams map[string][]byte) (*conf.Options, error) {
-	text, err := textfile.ReadAnyEncoding(name)
+	text, err := textfile.Read(name, maxConfigBytes)
 	if err != nil {
 		return nil, err
 	}
-	if addStreamConfigs(text, streams) {
+	if addStreamConfigs([]byte(text), streams) {
 		return nil, nil
 	}
 	o, _, err := conf.Load(name)

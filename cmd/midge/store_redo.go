@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 
 	"github.com/midge-nats/midge/internal/base/wording"
+	"github.com/midge-nats/midge/internal/store/layout"
+	"github.com/midge-nats/midge/internal/store/redo"
 	"github.com/midge-nats/midge/jetstream/store/file"
-	"github.com/midge-nats/midge/jetstream/store/layout"
-	"github.com/midge-nats/midge/jetstream/store/redo"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -48,7 +48,8 @@ func (ls *redoLogs) eachStream(dir string, f *storeFlags, fn func(string, file.O
 		if !found {
 			// The log's records name their stores by paths that begin with "jetstream".
 			if volume := filepath.Join(resolveLinks(dir), "../../.."); hasStateFile(volume, redo.FileName) {
-				return fmt.Errorf("the redo log in %s can be replayed only if that directory is called %q: mount or link it under that name", volume, layout.AccountsDirName)
+				return fmt.Errorf("the redo log in %s can be replayed only if that directory is called %q: mount or link it under that name",
+					volume, layout.AccountsDirName)
 			}
 			return fn(dir, o)
 		}

@@ -11,12 +11,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/midge-nats/midge/internal/store/format"
+	"github.com/midge-nats/midge/internal/store/layout"
+	"github.com/midge-nats/midge/internal/store/metafile"
+	"github.com/midge-nats/midge/internal/store/redo"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file"
-	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/store/layout"
-	"github.com/midge-nats/midge/jetstream/store/metafile"
-	"github.com/midge-nats/midge/jetstream/store/redo"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -87,7 +87,10 @@ func TestRepairReplaysTheRedoLog(t *testing.T) {
 			return errors.Join(os.Rename(filepath.Join(layout.StandalonePlace.Dir(dir), redo.FileName), filepath.Join(dir, redo.FileName)),
 				os.Rename(guard+format.GuardName, guard+format.FormerGuardName))
 		}, 0, "8 records of 1 stream", "10 messages"},
-		{"beside the guard of a former journal", func(dir string) error { return layout.GuardFormerJournal(vfs.OS{}, dir) }, 0, "1 stream, 0 with", "10 messages"},
+		{"beside the guard of a former journal", func(dir string) error {
+			journal := filepath.Join(dir, "cluster", "journal")
+			return errors.Join(os.MkdirAll(journal, 0o700), os.WriteFile(filepath.Join(journal, format.GuardName), format.EncodeGuard(), 0o600))
+		}, 0, "1 stream, 0 with", "10 messages"},
 		{"renamed stream", func(dir string) error {
 			return os.Rename(dir+crashedStream, dir+crashedStream+"2")
 		}, 0, "8 records", "10 messages"},

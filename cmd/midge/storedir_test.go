@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/midge-nats/midge/internal/testkit/harness/freeport"
 )
 
 // midgeCommand returns a command that runs midge in a process of its own.
@@ -66,6 +68,49 @@ func TestParallelServersWithoutStoreDir(t *testing.T) {
 			t.Error(err)
 		}
 		p.signalAndWait(t, syscall.SIGTERM)
+	}
+}
+
+// Servers without a store_dir find their streams again, in whatever order they start. One whose streams another server
+// has taken does not start. [E-3]
+func TestServersFindTheirDefaultStoreDirs(t *testing.T) {
+	t.Parallel()
+	env := []string{"TMPDIR=" + t.TempDir()}
+	args := func(port string) []string { return []string{"-js", "-a", "127.0.0.1", "-p", port} }
+	var ports []string
+	for range 3 {
+		port, err := freeport.Next()
+		if err != nil {
+			t.Fatal(err)
+		}
+		ports = append(ports, strconv.Itoa(port))
+	}
+	// run starts servers in order, checks that each has its own stream with as many messages, and stops them.
+	run := func(numStored uint64, ports ...string) {
+		t.Helper()
+		for _, port := range ports {
+			p := startProcess(t, env, args(port)...)
+			defer p.signalAndWait(t, syscall.SIGTERM)
+			nc, err := nats.Connect(p.ready.Client, nats.Timeout(processTimeout))
+			if err != nil {
+				t.Fatal(err)
+			}
+			js, _ := nc.JetStream(nats.MaxWait(processTimeout))
+			_, err = js.AddStream(&nats.StreamConfig{Name: "S", Description: port})
+			ack, failed := js.Publish("S", nil)
+			nc.Close()
+			if err != nil || failed != nil || ack.Sequence != numStored+1 {
+				t.Errorf("port %s: %+v, %v, %v", port, ack, err, failed)
+			}
+		}
+	}
+	run(0, ports[0], ports[1], "-1")
+	run(1, ports[1], ports[0], "-1")
+
+	other := startProcess(t, env, args(ports[2])...)
+	defer other.signalAndWait(t, syscall.SIGTERM)
+	if out, err := midgeCommand(t, env, args(ports[0])...).CombinedOutput(); err == nil || !strings.Contains(string(out), "its own store_dir") {
+		t.Errorf("%v\n%s", err, out)
 	}
 }
 

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/midge-nats/midge/internal/base/remedy"
-	"github.com/midge-nats/midge/internal/investigate/explain"
+	"github.com/midge-nats/midge/internal/trace/judge/explain"
 	"github.com/midge-nats/midge/trace/link"
 )
 

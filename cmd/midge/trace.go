@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"time"
 
@@ -13,9 +14,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/midge-nats/midge/internal/base/remedy"
-	"github.com/midge-nats/midge/internal/investigate/explain"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
-	"github.com/midge-nats/midge/internal/trace/tracer"
+	"github.com/midge-nats/midge/internal/trace/judge/explain"
+	"github.com/midge-nats/midge/internal/trace/show/tracer"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -37,6 +38,8 @@ type traceFlags struct {
 
 	isRequest       bool // deliver the message as a request, and trace the response
 	responseTimeout time.Duration
+
+	timeline io.Writer // takes the timeline of --follow in place of standard output; may be nil
 }
 
 func (p *program) traceCommand() *cobra.Command {
@@ -48,13 +51,16 @@ func (p *program) traceCommand() *cobra.Command {
 and how long each step takes.
 
 Works with every NATS server from 2.11 on. The message is only traced: no client
-receives it and no stream stores it, unless --deliver is given. Other servers than
-midge execute requests to themselves, such as $JS.ACK, even then, so there such
-subjects are refused.
+receives it and no stream stores it, unless --deliver is given. A nats-server acts on
+subjects such as $JS.ACK even if the message is only traced, so the command refuses
+to trace them there.
 
 --request delivers the message as a request, and also shows how long the responder
-took, and the way of the response back, or where it was dropped and why. The exit
-status is then 0 if the response was delivered, 1 if not, and 2 after an error.
+took, and the way of the response back, or where it was dropped and why.
+
+For a delivered message, the exit status is 0 if all is known to be done, 1 if
+something has failed, and 3 if it is under way or unknown. Consumers count only with
+--follow. With --request, an error of the command has the status 2.
 
 --topic converts an MQTT topic to its subject. The message is still that of a NATS
 client, so MQTT subscribers get it with QoS 0.`,
@@ -225,13 +231,13 @@ func (p *program) trace(f *traceFlags, args []string) (published time.Time, err 
 		if files := f.pages.outputFiles(); len(files) > 0 {
 			fmt.Fprintf(p.stderr, "Without a trace, there is nothing to write to %s\n", strings.Join(files, ", "))
 		}
-		return result.Published, exitForResponse(result.Response)
+		return result.Published, exitForMessage(&request, result)
 	}
 	err = cmp.Or(p.writeFiles(f, request, result, why), explainErr)
 	if err == nil && f.follow > 0 {
 		err = p.followStreamEvents(t, result, f, func() error { return f.pages.write(request, result, why) })
 	}
-	return result.Published, cmp.Or(err, exitForResponse(result.Response))
+	return result.Published, cmp.Or(err, exitForMessage(&request, result))
 }
 
 // traceOnce publishes the message and collects its traces.

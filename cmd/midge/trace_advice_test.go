@@ -14,8 +14,8 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/internal/ui/livepage"
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
+	"github.com/midge-nats/midge/internal/trace/show/livepage"
 )
 
 // parseTestConfig parses a configuration for a server on a free port.
@@ -47,7 +47,7 @@ func (w triggerWriter) Write(b []byte) (int, error) {
 
 func TestFollowReportsLostConnection(t *testing.T) {
 	srv := harness.StartWithOptions(t, parseTestConfig(t, "server_name: one"))
-	wantTrace(t, srv.ClientURL(), "x --deliver --follow 1ms", 0, "no stream that stored", "!lifecycle")
+	wantTrace(t, srv.ClientURL(), "x --deliver --follow 1ms", 1, "no stream that stored", "!lifecycle")
 	p := newTestProgram(nil)
 	p.stdout = triggerWriter{"Events in streams", srv.Shutdown}
 	status := p.run([]string{"trace", "x", "--deliver", "--follow", "1h", "-s", srv.ClientURL()})
@@ -103,7 +103,8 @@ func TestExplainNamesStreamsAndAPI(t *testing.T) {
 
 // An empty message fits where a real one may not, so its trace promises no room.
 func TestTraceWithoutPayloadPromisesNoRoom(t *testing.T) {
-	srv := harness.StartEmbedded(t, fmt.Sprintf(`jetstream { store_dir: %q }, accounts { A { jetstream {max_memory: 5000}, users: [{user: a, password: p}] } }`, t.TempDir()))
+	srv := harness.StartEmbedded(t,
+		fmt.Sprintf(`jetstream { store_dir: %q }, accounts { A { jetstream {max_memory: 5000}, users: [{user: a, password: p}] } }`, t.TempDir()))
 	nc, url := harness.Connect(t, srv, nats.UserInfo("a", "p")), "a:p@"+srv.Addr()
 	harness.Request(t, nc, "$JS.API.STREAM.CREATE.S", `{"name":"S","storage":"memory"}`)
 	harness.Request(t, nc, "S", strings.Repeat("x", 4000))
@@ -185,16 +186,16 @@ func TestClientCertificateIsRequired(t *testing.T) {
 		return parseTestConfig(t, fmt.Sprintf(`tls { cert_file: %q, key_file: %q, ca_file: %q, timeout: 30, %s }
 			authorization { users: [{user: a, password: p}] }`, cert, key, authority.File, verify))
 	}
-	request := livepage.TraceRequest{Subject: "x", User: "a", Password: "p"}
+	user := livepage.Login{User: "a", Password: "p"}
 	srv := harness.StartWithOptions(t, options("verify: false"))
-	if _, err := (pageTracer{srv}).trace(t.Context(), request); err != nil {
+	if _, err := (pageClient{srv}).trace(t.Context(), user, "x"); err != nil {
 		t.Fatal(err)
 	}
 	for _, verify := range []string{"verify: true", "verify_and_map: true"} {
 		if err := srv.ReloadOptions(options(verify)); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := (pageTracer{srv}).trace(t.Context(), request); !errors.Is(err, errNeedsCertificate) {
+		if _, err := (pageClient{srv}).trace(t.Context(), user, "x"); !errors.Is(err, errNeedsCertificate) {
 			t.Errorf("%s: the page got %v", verify, err)
 		}
 		args := "x --tlsca " + authority.File

@@ -8,7 +8,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/base/remedy"
 	"github.com/midge-nats/midge/internal/base/wording"
-	"github.com/midge-nats/midge/internal/trace/tracer"
+	"github.com/midge-nats/midge/internal/trace/show/tracer"
 )
 
 func (p *program) traceExpectCommand() *cobra.Command {

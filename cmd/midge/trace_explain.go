@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/base/redact"
 	"github.com/midge-nats/midge/internal/base/remedy"
-	"github.com/midge-nats/midge/internal/investigate/explain"
-	"github.com/midge-nats/midge/internal/trace/tracer"
+	"github.com/midge-nats/midge/internal/trace/judge/explain"
+	"github.com/midge-nats/midge/internal/trace/show/tracer"
 )
 
 // fetchExplanation returns the configuration rules that determine whether the message is delivered. It gets them from
@@ -24,7 +24,9 @@ func (f *traceFlags) fetchExplanation(r tracer.Request, s *tracer.Message) (*exp
 		return nil, nil
 	}
 	size := (&nats.Msg{Header: r.Header, Data: r.Payload}).Size()
-	ask := &explainFlags{forTrace: true, timeout: f.timeout, question: explain.Question{Subject: r.Subject, Reply: r.Reply, User: f.connect.userName(), Size: int64(size)}}
+	ask := &explainFlags{
+		forTrace: true, timeout: f.timeout, question: explain.Question{Subject: r.Subject, Reply: r.Reply, User: f.connect.userName(), Size: int64(size)},
+	}
 	if subject, err := explain.TopicSubject(f.topic); err == nil && subject == r.Subject { // r.Subject may be the trace inbox
 		ask.question.Topic = f.topic
 	}

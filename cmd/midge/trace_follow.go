@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -8,9 +9,9 @@ import (
 
 	"github.com/midge-nats/midge/internal/base/remedy"
 	"github.com/midge-nats/midge/internal/base/wording"
-	"github.com/midge-nats/midge/internal/trace/outcome"
-	"github.com/midge-nats/midge/internal/trace/timeline"
-	"github.com/midge-nats/midge/internal/trace/tracer"
+	"github.com/midge-nats/midge/internal/trace/judge/outcome"
+	"github.com/midge-nats/midge/internal/trace/judge/timeline"
+	"github.com/midge-nats/midge/internal/trace/show/tracer"
 )
 
 // followMargin is for how much longer than --follow the streams are asked to follow, so that they do not end first.
@@ -62,18 +63,19 @@ func (p *program) followStreamEvents(t *tracer.Tracer, msg *tracer.Message, f *t
 		case len(outcome.Select(slices.Concat(got.Receivers, got.Unseen), outcome.Stream)) == 0:
 			fmt.Fprintln(p.stdout, "none; the trace shows no stream that stored the message")
 		default:
-			fmt.Fprintln(p.stdout, "none; a message is followed only in the streams of your own account, on a midge that no tracing domain hides")
+			fmt.Fprintln(p.stdout, "none; a message is followed only in the streams of your own account for which you may send $JS.API.STREAM.FIND, "+
+				"if it gets there through midge servers alone, and no tracing domain hides them")
 		}
 	}
 	if !isFollowed {
 		return nil
 	}
 	fmt.Fprintln(p.stdout)
-	if err := timeline.WriteText(p.stdout, messages, ""); err != nil {
+	if err := timeline.WriteText(cmp.Or(f.timeline, p.stdout), messages, ""); err != nil {
 		return err
 	}
-	if m := messages[0]; m.Headline().Status == timeline.Open {
-		fmt.Fprintf(p.stdout, "This is as of the stream's last report, %s after the publish.\n", wording.SpacedLatency(m.Age))
+	if m := messages[0]; m.Headline().Status == outcome.UnderWay {
+		fmt.Fprintf(p.stdout, "This is as of the stream's last report, %s after the publish.\n", wording.Latency(m.Age))
 	}
 	return nil
 }

@@ -11,8 +11,9 @@ import (
 	"github.com/midge-nats/midge/cmd/midge/internal/jsclient"
 	"github.com/midge-nats/midge/internal/base/shell"
 	"github.com/midge-nats/midge/internal/base/wording"
-	"github.com/midge-nats/midge/internal/investigate/drops"
-	"github.com/midge-nats/midge/internal/trace/tracer"
+	"github.com/midge-nats/midge/internal/trace/judge/outcome"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
+	"github.com/midge-nats/midge/internal/trace/show/tracer"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
@@ -51,9 +52,9 @@ func describeMissingSubscriber(nc *nats.Conn, r *tracer.Request, s *tracer.Messa
 	down := slices.DeleteFunc(answer.Missing, func(g drops.Gap) bool { return !g.IsLinkDown })
 	a, now := &answer.Absence, time.Now()
 	switch {
-	case a.Subscriber != nil && !s.MayBeHiddenByRule():
+	case a.Subscriber != nil && !outcome.Judge(root).MayBeHiddenByRule():
 		a.Subscriber.Server = link.ShortName(a.Subscriber.Server)
-		formatAge := func(t time.Time) string { return wording.Age(max(now.Sub(t), 0)) + " ago" }
+		formatAge := func(t time.Time) string { return wording.Duration(now.Sub(t)) + " ago" }
 		return []string{wording.Escape(a.Describe(now, formatAge) + " " + a.Remedy(now))}
 	case a.Similar != "" && subj == r.Subject && !isExplained: // an explanation lists the similar subjects itself
 		return []string{wording.Escape(drops.DescribeSimilar(a.Similar))}
@@ -72,7 +73,8 @@ func describeOutages(down []drops.Gap, r *tracer.Request, s *tracer.Message) (li
 		if gap.Behind != "" { // an explanation here sees that far only if the servers share the system account
 			name := link.ShortName(gap.Behind)
 			line += fmt.Sprintf(" (behind the leafnode connection to %q)", name)
-			command = fmt.Sprintf("as a user of the system account of server %q, run: midge explain %s --account ACCOUNT --server URL", name, shell.Quote(r.Subject))
+			command = fmt.Sprintf("as a user of the system account of server %q, run: midge explain %s --account ACCOUNT --server URL",
+				name, shell.Quote(r.Subject))
 		}
 		lines = append(lines, "  "+wording.Text(line))
 		command = "For the error and its remedy, " + command

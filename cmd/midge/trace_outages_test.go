@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // Each command that finds no subscriber, or too few servers, names the route that is down. [I-24]

@@ -13,9 +13,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/midge-nats/midge/internal/base/remedy"
-	"github.com/midge-nats/midge/internal/investigate/explain"
-	"github.com/midge-nats/midge/internal/trace/tracer"
-	"github.com/midge-nats/midge/internal/ui/tracepage"
+	"github.com/midge-nats/midge/internal/trace/judge/explain"
+	"github.com/midge-nats/midge/internal/trace/show/tracepage"
+	"github.com/midge-nats/midge/internal/trace/show/tracer"
 	"github.com/midge-nats/midge/server"
 )
 
@@ -43,7 +43,7 @@ func (f *pageOutputFlags) check() error {
 }
 
 // checkOverwritable returns an error if the named file cannot or should not be overwritten. A file may be written if it
-// does not exist, is empty, or contains a trace written by midge.
+// does not exist, is empty, or contains a trace or a map written by midge.
 func checkOverwritable(name string) error {
 	file, err := os.OpenFile(name, os.O_RDWR, 0)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -62,7 +62,7 @@ func checkOverwritable(name string) error {
 	begin := make([]byte, first)
 	n, err := io.ReadFull(file, begin)
 	if n > 0 && !bytes.Contains(begin[:n], []byte(tracepage.Mark)) {
-		return remedy.With(fmt.Errorf("%q exists and is no trace", name), "choose another name, or remove the file first")
+		return remedy.With(fmt.Errorf("%q exists and is no trace or map", name), "choose another name, or remove the file first")
 	}
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return nil

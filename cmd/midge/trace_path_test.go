@@ -31,11 +31,13 @@ func TestTraceExpect(t *testing.T) {
 		return status, p.out.String(), p.errs.String()
 	}
 	later := strings.NewReplacer("2026-01-01T00", "2026-02-02T01", `"cid":4`, `"cid":77`)
-	if status, out, errs := expect(file, later.Replace(traceOfB), later.Replace(traceOfA)); status != 0 || out != `"foo" takes the path in `+file+": 2 steps\n" {
+	if status, out, errs := expect(file, later.Replace(traceOfB), later.Replace(traceOfA)); status != 0 ||
+		out != `"foo" takes the path in `+file+": 2 steps\n" {
 		t.Errorf("the same path: status %d, stdout %s, stderr %s", status, out, errs)
 	}
 	const want = "- \"B\": client \"app\" by subscription \"foo\"\n+ \"B\": client \"other\" by subscription \"foo\"\n"
-	if status, out, errs := expect(file, traceOfA, strings.ReplaceAll(traceOfB, "app", "other")); status != 1 || errs != "" || !strings.HasSuffix(out, ":\n"+want) {
+	if status, out, errs := expect(file, traceOfA, strings.ReplaceAll(traceOfB, "app", "other")); status != 1 ||
+		errs != "" || !strings.HasSuffix(out, ":\n"+want) {
 		t.Errorf("another path: status %d, stdout %s, stderr %s", status, out, errs)
 	}
 	if status, out, _ := expect(file, traceOfA); status != 1 || !strings.Contains(out, "+ \"B\": This trace event was missing\n") {

@@ -13,7 +13,8 @@ import (
 	"github.com/midge-nats/midge/internal/base/remedy"
 	"github.com/midge-nats/midge/internal/base/textfile"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
-	"github.com/midge-nats/midge/internal/trace/tracer"
+	"github.com/midge-nats/midge/internal/trace/judge/outcome"
+	"github.com/midge-nats/midge/internal/trace/show/tracer"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 )
@@ -29,7 +30,7 @@ type recordedTrace struct {
 	Size      int               `json:"size,omitempty"` // payload size in bytes
 	Delivered bool              `json:"delivered"`
 	Complete  bool              `json:"complete"`
-	Response  *tracer.Response  `json:"response,omitempty"` // only with --request
+	Response  *outcome.Response `json:"response,omitempty"` // only with --request
 	Messages  []json.RawMessage `json:"messages"`
 
 	root *link.Node // set by readRecordedTrace

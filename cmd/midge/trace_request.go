@@ -8,8 +8,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/midge-nats/midge/internal/base/remedy"
-	"github.com/midge-nats/midge/internal/trace/tracer"
-	"github.com/midge-nats/midge/internal/trace/watch"
+	"github.com/midge-nats/midge/internal/trace/judge/outcome"
+	"github.com/midge-nats/midge/internal/trace/judge/timeline"
+	"github.com/midge-nats/midge/internal/trace/record/watch"
+	"github.com/midge-nats/midge/internal/trace/show/tracer"
 )
 
 // registerRequestFlags adds the flags with which midge trace follows a response. [I-40]
@@ -29,10 +31,18 @@ func checkResponseTimeout(timeout time.Duration) error {
 
 var errTimeoutNeedsRequest = remedy.With(errors.New("--response-timeout is for a request"), "add --request")
 
-// exitForResponse returns the error that sets the exit status for a response, which may be nil.
-func exitForResponse(r *tracer.Response) error {
-	if r != nil && r.Outcome != watch.Delivered {
-		return silentExitError(exitUnhealthy)
+// exitForMessage returns the error that sets the exit status of midge trace. A message that was only traced has no work
+// to be done, and only --follow asks about consumers.
+func exitForMessage(r *tracer.Request, s *tracer.Message) error {
+	if !r.Deliver {
+		return nil
 	}
-	return nil
+	facts := outcome.Facts{Root: s.Collector.Root()}
+	if s.Response != nil {
+		facts.Response = &s.Response.Response
+	}
+	if r.Follow > 0 {
+		facts.Stored = timeline.ListFacts(buildTimeline(s))
+	}
+	return exitForStatus(outcome.Decide(facts).Status)
 }

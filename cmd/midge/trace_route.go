@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/midge-nats/midge/internal/trace/tracer"
+	"github.com/midge-nats/midge/internal/trace/show/tracer"
 )
 
 // maxRouteCount is the maximum value of midge trace route --count. The limit exists because all traces are kept in

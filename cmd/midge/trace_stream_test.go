@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // The text and the page show a stream's details and its republishing. "trace expect" ignores the details. [D-30]

@@ -56,7 +56,8 @@ func TestTraceGivesAnswerFirst(t *testing.T) {
 	const sub = `"sub":"foo"`
 	for want, ofB := range map[string]string{
 		"Outcome: would reach 1 receiver\n\n": traceOfB,
-		`Outcome: would reach nobody: client "app" on server "B" subscribes to it, but its user may not receive this subject` + "\nNext: Allow ": strings.Replace(
+		`Outcome: would reach nobody: client "app" on server "B" subscribes to it, but its user may not receive this subject` +
+			"\nNext: Allow ": strings.Replace(
 			traceOfB, sub, sub+`,"error":"Not delivered because subscription denies this subject"`, 1),
 		`Outcome: unknown: the trace shows no receiver in account "B"`: strings.Replace(traceOfB, `"type":"eg"`, `"type":"si","acc":"B"`, 1),
 	} {
@@ -120,7 +121,7 @@ func TestTraceDeliverAfterInterestIsEverywhere(t *testing.T) {
 func TestTraceDeliversPastSilentServer(t *testing.T) {
 	f, url := newFakeNATS(t, "2.15.2", func(publishedMsg) []string { return []string{traceOfA} })
 	status, out, errs := runTrace(t, url, "foo", "--deliver", "--timeout", "1s")
-	if status != 0 || !strings.Contains(out, "missing") {
+	if status != exitNotDone || !strings.Contains(out, "missing") {
 		t.Fatalf("status %d, stderr %s, stdout %s", status, errs, out)
 	}
 	got := f.messages()

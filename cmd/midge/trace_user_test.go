@@ -7,7 +7,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -48,7 +48,8 @@ system_account: SYS`
 	// For a request, a denied inbox is the answer. [I-40]
 	const finding, denial = "very likely why its requests time out", `may not subscribe to the reply subject: only to "news"`
 	bob := "bob:b@" + srv.Addr()
-	wantTrace(t, bob, "orders.new --request", 2, `gets no responses on "_INBOX.>"`, finding, `{ subscribe: [ ..., "_INBOX.>" ] }`, "!the server refused", "!traces")
+	wantTrace(t, bob, "orders.new --request", 2, `gets no responses on "_INBOX.>"`, finding, `{ subscribe: [ ..., "_INBOX.>" ] }`,
+		"!the server refused", "!traces")
 	wantTrace(t, bob, "orders.new --request --explain "+file, 2, finding, denial, "shop.conf:4")
 	wantTrace(t, bob, "orders.new --request --explain nats://sys:s@"+srv.Addr(), 2, finding, denial)
 	wantTrace(t, "advised:c@"+srv.Addr(), "orders.new --request --reply mine --explain "+file, 2, `gets no responses on "mine"`, finding, "shop.conf:5")

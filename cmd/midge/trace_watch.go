@@ -22,8 +22,8 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/trace/otel/otlp"
 	"github.com/midge-nats/midge/internal/trace/otel/spans"
-	"github.com/midge-nats/midge/internal/trace/watch"
-	"github.com/midge-nats/midge/internal/trace/watchclient"
+	"github.com/midge-nats/midge/internal/trace/record/watch"
+	"github.com/midge-nats/midge/internal/trace/show/watchclient"
 	"github.com/midge-nats/midge/server"
 )
 
@@ -62,10 +62,11 @@ too. What a consumer delivers is not: watch the stream's own subject instead.
 
 A message that a stream stores gets a further line when its consumers have finished with
 it, or are late; --tree draws its timeline. That is left out with --failed and --slower.
+--failed has a line for each message that a consumer gives up, terminates or loses.
 A watch of '>' leaves out pulls and acknowledgements: watch '$JS.>' for those.
 
 A request is followed until its first response is back. It has failed if the response
-was dropped, found its requester gone, or did not come within --response-timeout.
+was dropped, is a service error, or did not come within --response-timeout.
 Without a response its duration is unknown, so --slower shows it too.
 
 This needs a user of the system account. On midge dev and with --dev, if there is no
@@ -107,7 +108,7 @@ never shown. The servers log who watches.`,
 	flags.StringVar(&f.spec.Client, "client", "", "only messages from connections of this `name`")
 	flags.StringVar(&f.spec.User, "client-user", "", "only messages from this `user`")
 	flags.IntVar(&f.spec.Rate, "rate", watch.DefaultRate, fmt.Sprintf("`number` of messages a second on each server, at most %d", watch.MaxRate))
-	flags.BoolVar(&f.spec.Failed, "failed", false, "only messages that reached nobody or that some receiver lost, and requests without a response")
+	flags.BoolVar(&f.spec.Failed, "failed", false, "only messages that reached nobody or that a receiver or consumer lost, and failed requests")
 	flags.DurationVar(&f.spec.Slower, "slower", 0, "only messages that took longer than this `time`; a request until its response")
 	flags.DurationVar(&f.spec.ResponseTimeout, "response-timeout", watch.DefaultResponseTimeout, "`time` after which a request without a response has failed")
 	flags.StringVar(&f.by, "by", "path", "`what` the summary groups by: path, or subject with bytes and percentiles")

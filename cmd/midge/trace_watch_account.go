@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/internal/base/shell"
 	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
-	"github.com/midge-nats/midge/internal/trace/watch"
-	"github.com/midge-nats/midge/internal/trace/watchclient"
+	"github.com/midge-nats/midge/internal/trace/record/watch"
+	"github.com/midge-nats/midge/internal/trace/show/watchclient"
 )
 
 // maxListedAccounts limits the accounts that an error offers for a watch.
@@ -55,7 +55,8 @@ func (p *program) chooseWatchAccount(f *watchFlags) (string, error) {
 	if more := len(accounts) - maxListedAccounts; more > 0 {
 		lines = append(lines, fmt.Sprintf("  and %d more", more))
 	}
-	return "", remedy.With(fmt.Errorf("a watch needs the account of the publishers, and %d accounts have %s", len(accounts), has), "%s", strings.Join(lines, "\n"))
+	return "", remedy.With(fmt.Errorf("a watch needs the account of the publishers, and %d accounts have %s", len(accounts), has),
+		"%s", strings.Join(lines, "\n"))
 }
 
 // accountFlagLike returns the form of --account on the servers that have a. In operator mode, it does not take a name.

@@ -16,10 +16,11 @@ mappings, clusters, gateways, leafnodes and streams, to every receiver.
     %[1]s                            a server on port 4222, nothing to configure
     %[1]s -js -m 8222                the same with JetStream and monitoring
     %[1]s -c midge.conf              everything from a file, reloaded on SIGHUP
-    %[1]s demo                       see a message traced, in one second
+    %[1]s demo                       see a small shop, and find its slow service
     %[1]s trace orders.new '{"n":1}' where would this message go? (any NATS system)
 
-When something is missing:
+When something is wrong:
+    %[1]s flows                      who talks to whom, and what needs attention?
     %[1]s find o-4711                what became of the message with this id?
     %[1]s explain --all-streams      which consumers are stuck, and why?
     %[1]s explain news --as alice    which rule stops this user's message?

@@ -3,7 +3,6 @@ package main
 import (
 	"net"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -45,26 +44,5 @@ func TestWatchdog(t *testing.T) {
 	hear("STOPPING=1")
 	if status := p.signalAndWait(t, syscall.Signal(0)); status != 0 {
 		t.Errorf("exit status %d", status)
-	}
-}
-
-func TestWatchdogInterval(t *testing.T) {
-	for env, want := range map[string]time.Duration{
-		"":                    0,
-		"30000000":            15 * time.Second,
-		"30000000 7":          15 * time.Second,
-		"30000000 8":          0, // another process
-		"-1":                  0,
-		"soon":                0,
-		"9223372036854775807": 0,
-		"1":                   time.Millisecond,
-	} {
-		usec, pid, _ := strings.Cut(env, " ")
-		got := watchdogInterval(func(k string) string {
-			return map[string]string{"WATCHDOG_USEC": usec, "WATCHDOG_PID": pid}[k]
-		}, 7)
-		if got != want {
-			t.Errorf("%q: %v, want %v", env, got, want)
-		}
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/nats-io/nkeys"
 	"golang.org/x/crypto/bcrypt"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/auth"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/protocol"
 )
 

@@ -5,9 +5,9 @@ import (
 	"net"
 	"testing"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/auth"
 	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/logging"
 	"github.com/midge-nats/midge/protocol"
 )

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/auth"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/protocol"
 )
 

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/netx"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 // CertificateMap finds the user that a TLS certificate names. It is immutable.

@@ -77,7 +77,9 @@ func dc(value string) pkix.AttributeTypeAndValue {
 func TestCertificateIdentities(t *testing.T) {
 	b := newBench(t)
 	full := makeCert(t, &x509.Certificate{
-		Subject:        pkix.Name{CommonName: "cn", Organization: []string{"Org, Inc"}, OrganizationalUnit: []string{"unit"}, ExtraNames: []pkix.AttributeTypeAndValue{}},
+		Subject: pkix.Name{
+			CommonName: "cn", Organization: []string{"Org, Inc"}, OrganizationalUnit: []string{"unit"}, ExtraNames: []pkix.AttributeTypeAndValue{},
+		},
 		EmailAddresses: []string{"a@x", "b@x"}, DNSNames: []string{"host.x"}, URIs: []*url.URL{mustURL(t, "spiffe://x/y")},
 	})
 	domain := makeCert(t, &x509.Certificate{Subject: pkix.Name{ExtraNames: []pkix.AttributeTypeAndValue{
@@ -95,11 +97,26 @@ func TestCertificateIdentities(t *testing.T) {
 		users []string
 		want  string // "-" for a refusal
 	}{
-		"OpenSSL, RFC 2253": {person, []string{`emailAddress=ann@example.com,UID=ann7,title=Dr,CN=Ann,O=Org\, Inc`}, `emailAddress=ann@example.com,UID=ann7,title=Dr,CN=Ann,O=Org\, Inc`},
-		"OpenSSL, one line": {person, []string{`O = "Org, Inc", CN = Ann, title = Dr, UID = ann7, emailAddress = ann@example.com`}, `O = "Org, Inc", CN = Ann, title = Dr, UID = ann7, emailAddress = ann@example.com`},
-		"OpenSSL, slashes":  {person, []string{`/O=Org, Inc/CN=Ann/title=Dr/UID=ann7/emailAddress=ann@example.com`}, `/O=Org, Inc/CN=Ann/title=Dr/UID=ann7/emailAddress=ann@example.com`},
-		"Windows":           {person, []string{`E=ann@example.com, OID.0.9.2342.19200300.100.1.1=ann7, T=Dr, CN=Ann, O="Org, Inc"`}, `E=ann@example.com, OID.0.9.2342.19200300.100.1.1=ann7, T=Dr, CN=Ann, O="Org, Inc"`},
-		"escaped in hex":    {person, []string{`1.2.840.113549.1.9.1=#160F616E6E406578616D706C652E636F6D,UID=ann7,title=Dr,CN=\41nn,O=Org\2C Inc`}, `1.2.840.113549.1.9.1=#160F616E6E406578616D706C652E636F6D,UID=ann7,title=Dr,CN=\41nn,O=Org\2C Inc`},
+		"OpenSSL, RFC 2253": {
+			person, []string{`emailAddress=ann@example.com,UID=ann7,title=Dr,CN=Ann,O=Org\, Inc`},
+			`emailAddress=ann@example.com,UID=ann7,title=Dr,CN=Ann,O=Org\, Inc`,
+		},
+		"OpenSSL, one line": {
+			person, []string{`O = "Org, Inc", CN = Ann, title = Dr, UID = ann7, emailAddress = ann@example.com`},
+			`O = "Org, Inc", CN = Ann, title = Dr, UID = ann7, emailAddress = ann@example.com`,
+		},
+		"OpenSSL, slashes": {
+			person, []string{`/O=Org, Inc/CN=Ann/title=Dr/UID=ann7/emailAddress=ann@example.com`},
+			`/O=Org, Inc/CN=Ann/title=Dr/UID=ann7/emailAddress=ann@example.com`,
+		},
+		"Windows": {
+			person, []string{`E=ann@example.com, OID.0.9.2342.19200300.100.1.1=ann7, T=Dr, CN=Ann, O="Org, Inc"`},
+			`E=ann@example.com, OID.0.9.2342.19200300.100.1.1=ann7, T=Dr, CN=Ann, O="Org, Inc"`,
+		},
+		"escaped in hex": {
+			person, []string{`1.2.840.113549.1.9.1=#160F616E6E406578616D706C652E636F6D,UID=ann7,title=Dr,CN=\41nn,O=Org\2C Inc`},
+			`1.2.840.113549.1.9.1=#160F616E6E406578616D706C652E636F6D,UID=ann7,title=Dr,CN=\41nn,O=Org\2C Inc`,
+		},
 		"without e-mail":    {person, []string{`UID=ann7,title=Dr,CN=Ann,O=Org\, Inc`}, "-"},
 		"without UID":       {person, []string{`emailAddress=ann@example.com,title=Dr,CN=Ann,O=Org\, Inc`}, "-"},
 		"one part more":     {person, []string{`L=Bonn,emailAddress=ann@example.com,UID=ann7,title=Dr,CN=Ann,O=Org\, Inc`}, "-"},

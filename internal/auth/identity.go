@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/access"
 )
 
@@ -61,6 +61,9 @@ func IdentityOf(c *core.Conn) *Identity {
 	id, _ := g.AuthData.(*Identity)
 	return id
 }
+
+// Presented returns what the peer had proved before a callout issued id, or nil if no callout has.
+func (id *Identity) Presented() *Identity { return id.presented }
 
 // name returns the name of the proven user, or "" if there is none.
 func (id *Identity) name() string {

@@ -1,7 +1,10 @@
 package auth
 
 import (
-	"github.com/midge-nats/midge/core"
+	"errors"
+
+	"github.com/midge-nats/midge/internal/base/pqkey"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -15,6 +18,10 @@ func (p *Policy) login(c *core.Conn, connect *protocol.Connect, matches secretCh
 	claim := p.readClaim(c, connect)
 	id, err := p.prove(c, claim, matches)
 	if err != nil {
+		// Other causes are logged only for debugging, but these credentials may be right.
+		if errors.Is(err, pqkey.ErrUnsupported) || pqkey.Is(claim.NKey) {
+			c.Broker().Log().Errorf("%s - %v", c, pqkey.ErrUnsupported)
+		}
 		return nil, err
 	}
 	if id.Callout != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/nats-io/nkeys"
 	"golang.org/x/crypto/bcrypt"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 // IsBcrypt reports whether a configured password or token is a bcrypt hash. Such a hash begins with $2a$, $2b$, $2x$

@@ -3,7 +3,7 @@ package auth
 import (
 	"slices"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 // CalloutSubject is the subject of requests to authorization services. [ADR-26]

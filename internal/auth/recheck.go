@@ -3,7 +3,7 @@ package auth
 import (
 	"reflect"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -14,13 +14,18 @@ var ErrCloseSilently = &protocol.Error{Close: true, Reason: protocol.Authenticat
 // Enforce closes an open client or leafnode that p does not admit, and otherwise gives it the rights that it has under
 // p.
 func (p *Policy) Enforce(c *core.Conn) {
+	p.Review(c).Apply()
+}
+
+// Review is like Enforce, but leaves it to the caller to apply the rights.
+func (p *Policy) Review(c *core.Conn) core.GrantChange {
 	old := c.Grant()
 	g, e := p.Recheck(c)
 	if e != nil {
 		c.Fail(e)
-	} else if g != old && c.Grant() == old { // otherwise a second CONNECT has logged in since
-		c.Peer().Regrant(g)
+		g = old
 	}
+	return core.GrantChange{Conn: c, Old: old, New: g}
 }
 
 // Recheck takes a client or leafnode that has logged in under an earlier policy through the steps of a login again. It
@@ -102,7 +107,7 @@ func (p *Policy) proveAgain(c *core.Conn, was *Identity) (*Identity, bool) {
 }
 
 // KeepEqualPermissions gives next the permissions of old if both have the same rules. The connection then keeps its
-// caches, and a leafnode its link.
+// caches.
 func KeepEqualPermissions(next, old *core.Grant) {
 	if reflect.DeepEqual(rulesOf(next.Permissions), rulesOf(old.Permissions)) {
 		next.Permissions = old.Permissions

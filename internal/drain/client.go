@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/wake"
-	"github.com/midge-nats/midge/internal/investigate/drops"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
 )
 
 // The waits for a client. Those from step 3 on hold up its work, and add up to about half a second.
@@ -87,9 +87,11 @@ type client struct {
 	lateTraffic core.Traffic
 
 	// Owned by release.
-	signatures []*core.Subscription // see chooseSignatures
-	backAt     time.Time            // when the client was seen on another server; zero before
-	uncounted  []core.UncountedPull // not ended yet
+	signatures   []*core.Subscription // see chooseSignatures
+	backAt       time.Time            // when the client was seen on another server; zero before
+	handedOverAt time.Time            // when a pull was last handed over
+	nextHandOver time.Time            // no pull is handed over before this
+	uncounted    []core.UncountedPull // not ended yet
 }
 
 func newClient(d *Drainer, conn *core.Conn) *client {
@@ -263,6 +265,9 @@ func (c *client) finish(ctx context.Context) {
 		}
 		isInputOver := isTooLate || isClosed(c.conn)
 		isHandedOver := c.followClient(time.Since(began))
+		if end, _ := ctx.Deadline(); time.Until(end) < leaveTime {
+			c.leavePullsWithConsumers()
+		}
 		return isHandedOver && isInputOver
 	})
 	// Until the other servers have learned of the new subscriptions, they have sent their responses here alone.
@@ -302,7 +307,8 @@ func (c *client) followClient(sinceClose time.Duration) (isDone bool) {
 		return false
 	}
 	isWaiting := awaitsPullInbox || (awaitsInbox && canKeep)
-	hasResubscribed := !c.backAt.IsZero() && time.Since(c.backAt) > resubscribeTimeout
+	isSubscribing := time.Since(c.handedOverAt) <= resubscribeTimeout // thousands of inboxes take a while
+	hasResubscribed := !c.backAt.IsZero() && time.Since(c.backAt) > resubscribeTimeout && !isSubscribing
 	return !isWaiting || hasResubscribed || sinceClose > reconnectTimeout
 }
 

@@ -16,10 +16,26 @@
 // The server on which the client subscribes again delivers what it has kept, to that subscription alone (keeper.go). No
 // subject or reply subject is changed, and no message is published twice.
 //
+// Some losses remain:
+//
+//   - A kept response is dropped if another message may have overtaken it, if somebody else subscribes to exactly its
+//     subject, if a consumer or a stream import delivers to the inbox, or if the client moves to another cluster.
+//   - A response through a service import is lost if it comes after the stop, and a request that arrives after the
+//     close gets no "no responders".
+//   - A client that never pauses loses what it sends after its last PONG, which its next messages could overtake.
+//   - Libraries discard what they write at the instant of the close. With TLS 1.2, nats.go also discards what it reads
+//     together with the end of the connection.
+//   - A push consumer's delivery that is crossing two links is lost, and repeated after the ack wait.
+//
 // On a spoke whose hub stops or is lost, the clients stay, and are paused until it has the next hub (spoke.go).
 //
 // The package also renews the pulls that a consumer has lost while their client stays (pulls.go).
-// docs/reference/client-statuses.md has the table of who answers a lost request.
+// Only the client's server renews a pull. A loss is noticed by the JetStream server where the request entered the
+// cluster, by the stream's next leader, or by a spoke that loses its hub. If the client's server itself fails, its
+// pulls go on with the leader's counts, and its other requests time out.
+//
+// A server cannot count a pull whose inbox is a queue subscription or belongs to another connection, or whose reply
+// subject is in use for two consumers. The client then gets the status.
 //
 // Lock order: the locks of this package come before those of core. None is taken while another is held.
 package drain

@@ -7,8 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/internal/base/wake"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -17,6 +18,9 @@ const (
 	ReleaseTimeout = 8 * time.Second
 	// linkTimeout is the longest wait for a round trip on the links. A link that misses it is not waited for again.
 	linkTimeout = 500 * time.Millisecond
+	// linkTimeoutPerPull is added for each pull that the server has passed on, when it waits for the last time. They
+	// can wait unread in the sockets, where no progress shows, and closing those would discard them.
+	linkTimeoutPerPull = time.Millisecond
 	// moveTimeout is how long a spoke or gateway has to move to another server.
 	moveTimeout = time.Second
 	// pollInterval is how often a wait checks its condition. Signals would need a place on the hot path.
@@ -41,6 +45,9 @@ type Drainer struct {
 	opt   Options
 	ctx   context.Context
 	abort context.CancelFunc
+
+	lastResponse mono.Atomic  // when a consumer has last responded to an EndRequest
+	numSentRests atomic.Int64 // pulls that were handed over, or left with their consumers
 
 	mu         sync.Mutex // guards the fields below
 	leaving    map[*core.Conn]bool
@@ -165,7 +172,7 @@ func (d *Drainer) awaitLink(c *core.Conn, deadline time.Time) {
 			movedAt = time.Now()
 		}
 		stats = now
-		return wake.IsClosed(pong) || time.Since(movedAt) > linkTimeout
+		return wake.IsClosed(pong) || time.Since(movedAt) > linkTimeout+time.Duration(d.numSentRests.Load())*linkTimeoutPerPull
 	})
 }
 

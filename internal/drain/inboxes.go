@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 const (

@@ -3,11 +3,11 @@ package drain
 import (
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/memlimit"
 	"github.com/midge-nats/midge/internal/base/wake"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 const (
@@ -28,7 +28,7 @@ const (
 type keeper struct {
 	opt Options
 
-	bytes atomic.Int64 // written under mu
+	bytes memlimit.Share // written under mu
 
 	mu      sync.Mutex // guards the field below, and its entries; held during a delivery, to keep the order
 	inboxes map[core.InboxID]*keptInbox
@@ -73,7 +73,7 @@ func (k *keeper) Keep(acc *core.Account, id core.InboxID, m core.KeptMsg, isLate
 func (k *keeper) add(id core.InboxID, r keptResponse) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.bytes.Load()+r.size() > maxKeptBytes {
+	if k.bytes.Used()+r.size() > maxKeptBytes || !k.bytes.TryAdd(r.size()) {
 		return
 	}
 	in := k.inboxes[id]
@@ -82,7 +82,6 @@ func (k *keeper) add(id core.InboxID, r keptResponse) {
 		k.inboxes[id] = in
 	}
 	in.responses = append(in.responses, r)
-	k.bytes.Add(r.size())
 }
 
 func (k *keeper) expire(id core.InboxID) {
@@ -92,7 +91,7 @@ func (k *keeper) expire(id core.InboxID) {
 }
 
 // IsEmpty implements core.Keeper.
-func (k *keeper) IsEmpty() bool { return k.bytes.Load() == 0 }
+func (k *keeper) IsEmpty() bool { return k.bytes.Used() == 0 }
 
 // Take implements core.Keeper.
 func (k *keeper) Take(id core.InboxID) (list []core.KeptMsg) {

@@ -9,9 +9,11 @@ import (
 	"crypto/rand"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/mono"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/protocol"
@@ -20,6 +22,15 @@ import (
 const (
 	// takeBackTimeout is how long a consumer has to give a pull back before it is renewed.
 	takeBackTimeout = time.Second
+	// maxTakeBackTime limits the wait of a request that is queued behind many others.
+	maxTakeBackTime = 4 * time.Second
+	// maxEndRequestsPerWrite lets a consumer respond to the first requests while further ones are being sent.
+	maxEndRequestsPerWrite = 64
+	// handOverDelayPerPull keeps the search for the inboxes of many pulls from taking a whole core.
+	handOverDelayPerPull = 3 * time.Microsecond
+	// leaveTime is how long before the end of a client's time its pulls are left with their consumers at the latest.
+	// The links are closed soon after that end.
+	leaveTime = 250 * time.Millisecond
 	// Some libraries pull again after a reconnect, which replaces the inherited pull. They get ownPullDelay and two
 	// round trips to do so.
 	ownPullDelay = 50 * time.Millisecond
@@ -42,7 +53,7 @@ func (d *Drainer) renew(pull *core.Pull) {
 	}
 	for d.ctx.Err() == nil {
 		d.pause(pollInterval) // the read loop may be publishing a pull
-		hasConsumer := d.takeBack(d.ctx, pull, takeBackTimeout)
+		hasConsumer := d.takeBack(d.ctx, takeBackTimeout, pull)
 		// A pull without an expiry waits for its consumer to return. After "no responders", its library would never
 		// pull again.
 		state := pull.State()
@@ -68,41 +79,62 @@ func (d *Drainer) pause(duration time.Duration) {
 	}
 }
 
-// takeBack asks the consumer to end a held pull. It returns false if nobody has received the request.
-func (d *Drainer) takeBack(ctx context.Context, pull *core.Pull, timeout time.Duration) (hasConsumer bool) {
-	reply := deriveReply(pull)
-	request := pullmsg.EndRequest{Inboxes: []string{string(pull.Reply())}, IsStaying: true}
-	return d.endPulls(ctx, pull.Inbox().Account(), pull.Subject(), reply, request, timeout)
+// takeBack asks a consumer to end held pulls, which have the same account and subject. It returns false if nobody has
+// received the request.
+func (d *Drainer) takeBack(ctx context.Context, timeout time.Duration, pulls ...*core.Pull) (hasConsumer bool) {
+	requests := make([]pullmsg.EndRequest, len(pulls))
+	for i, pull := range pulls {
+		requests[i] = pullmsg.EndRequest{Inboxes: []string{string(pull.Reply())}, IsStaying: true}
+	}
+	first := pulls[0]
+	return d.endPulls(ctx, first.Inbox().Account(), first.Subject(), deriveReply(first), timeout, requests...)
 }
 
-// endPulls sends the request to a consumer, and waits for the response, which follows the last delivery. It returns
-// false if nobody has received the request.
+// endPulls sends the requests to a consumer, and waits for the responses, which follow the last deliveries. It returns
+// false if nobody has received them.
+//
+// The timeout starts anew with each response of any consumer, because thousands of requests may be queued. The
+// consumer's status for a request that was given up too early would end the pull, or have it renewed again and again.
 func (d *Drainer) endPulls(
-	ctx context.Context, acc *core.Account, subj, reply []byte, request pullmsg.EndRequest, timeout time.Duration,
+	ctx context.Context, acc *core.Account, subj, reply []byte, timeout time.Duration, requests ...pullmsg.EndRequest,
 ) (hasConsumer bool) {
-	responses := make(chan bool, 1)
+	done := make(chan bool, 1)
+	var numResponses atomic.Int64
 	receiver, err := acc.AddHandler(string(reply), "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-		select {
-		case responses <- !subject.HasPrefix(m.Header(), pullmsg.StatusPrefix+"503"):
-		default:
+		isOfConsumer := !subject.HasPrefix(m.Header(), pullmsg.StatusPrefix+"503")
+		if isOfConsumer {
+			d.lastResponse.Store(mono.Now())
+		}
+		if numResponses.Add(1) == int64(len(requests)) {
+			done <- isOfConsumer
 		}
 		return true
-	})
+	}, core.WithBatchedInterest)
 	if err != nil {
 		return true
 	}
 	defer acc.RemoveHandler(receiver)
 	p := d.opt.Broker.NewPublisher(core.KindAccount)
-	isReceived := publish(p, acc, subj, reply, request.Encode())
-	p.EndBatch()
+	isReceived := false
+	for batch := range slices.Chunk(requests, maxEndRequestsPerWrite) {
+		for _, request := range batch {
+			isReceived = publish(p, acc, subj, reply, request.Encode()) || isReceived
+		}
+		p.EndBatch()
+	}
 	if !isReceived {
 		return false
 	}
-	select {
-	case hasConsumer = <-responses:
-		return hasConsumer
-	case <-time.After(timeout):
-	case <-ctx.Done():
+	ctx, cancel := context.WithTimeout(ctx, maxTakeBackTime)
+	defer cancel()
+	for left := timeout; left > 0; left = timeout - mono.Since(d.lastResponse.Load()) {
+		select {
+		case hasConsumer = <-done:
+			return hasConsumer
+		case <-time.After(left):
+		case <-ctx.Done():
+			return true
+		}
 	}
 	return true
 }
@@ -129,19 +161,25 @@ func countLiteralBytes(pattern string) (n int) {
 	return max(n-len("."), 0)
 }
 
+// takeBackAll takes the pulls of one client back.
 func (d *Drainer) takeBackAll(ctx context.Context, pulls []*core.Pull) {
-	var all sync.WaitGroup
+	bySubject := make(map[string][]*core.Pull)
 	for _, pull := range pulls {
-		all.Go(func() { d.takeBack(ctx, pull, linkTimeout) })
+		bySubject[string(pull.Subject())] = append(bySubject[string(pull.Subject())], pull)
+	}
+	var all sync.WaitGroup
+	for _, ofConsumer := range bySubject {
+		all.Go(func() { d.takeBack(ctx, linkTimeout, ofConsumer...) })
 	}
 	all.Wait()
 }
 
-// sendRest publishes the rest of a pull in the client's name, or ends the pull if it has expired. It divides the rest
-// into requests of the client's own size, because the consumer's max_batch may refuse larger ones.
+// sendRest publishes the rest of a pull in the client's name, or ends the pull if it has expired or is now denied. It
+// divides the rest into requests of the client's own size, because the consumer's max_batch may refuse larger ones.
 func sendRest(conn *core.Conn, rest *pullmsg.Rest) {
 	r := rest.Request
-	if r.Expires > 0 && r.Expires < time.Millisecond {
+	hasExpired := r.Expires > 0 && r.Expires < time.Millisecond
+	if hasExpired || !conn.Grant().Permissions.MayPublish([]byte(rest.Subject)) {
 		sendStatus(conn, rest.Reply, pullmsg.EncodeEnd(pullmsg.ExpiredStatus, r.Batch, r.MaxBytes))
 		return
 	}
@@ -194,9 +232,7 @@ func (c *client) stopDeliveries(ctx context.Context) bool {
 	if len(inboxes) == 0 {
 		return true
 	}
-	for _, s := range inboxes {
-		s.Withdraw()
-	}
+	c.conn.Withdraw(inboxes)
 	c.drainer.awaitRoundTrip(ctx, c.conn.Account())
 	// A consumer that found the subscription just before it was withdrawn may queue its delivery after the PONG.
 	time.Sleep(pollInterval)
@@ -211,7 +247,7 @@ func (c *client) endUncountedPulls(ctx context.Context) {
 	for _, pull := range c.uncounted {
 		reply := append([]byte("_INBOX."), rand.Text()...) // the import replaces it before any permission applies
 		request := pullmsg.EndRequest{Inboxes: []string{pull.Reply}}
-		all.Go(func() { c.drainer.endPulls(ctx, c.conn.Account(), []byte(pull.Subject), reply, request, linkTimeout) })
+		all.Go(func() { c.drainer.endPulls(ctx, c.conn.Account(), []byte(pull.Subject), reply, linkTimeout, request) })
 	}
 	all.Wait()
 }
@@ -261,39 +297,45 @@ func (c *client) removePushInboxes(inboxes []*core.Subscription) {
 
 // handOverPulls hands over each pull whose inbox has appeared on another server. It reports whether any are left.
 func (c *client) handOverPulls() (isWaiting bool) {
+	if time.Now().Before(c.nextHandOver) {
+		return true
+	}
 	isWaiting = c.endHeldUncountedPulls()
+	p := c.conn.Broker().NewPublisher(core.KindAccount)
+	defer p.EndBatch()
+	numLeft := 0
 	for _, pull := range c.conn.ListPullsHeldForGood() {
 		if c.drainer.isOnOtherServer(pull.Inbox()) {
-			c.handOver(pull.TakeRest())
+			c.handOver(p, pull.TakeRest())
+			c.handedOverAt = time.Now()
 		} else {
-			isWaiting = true
+			numLeft++
 		}
 	}
-	return isWaiting
+	c.nextHandOver = time.Now().Add(time.Duration(numLeft) * handOverDelayPerPull)
+	return isWaiting || numLeft > 0
 }
 
-// leavePullsWithConsumers has the consumers wait for a client that has not reconnected yet, because this server cannot
-// wait any longer. Some libraries would never notice that their pulls are gone.
+// leavePullsWithConsumers has the consumers wait for the inboxes that have not appeared yet, because this server cannot
+// wait any longer. Some libraries would never notice that their pulls are gone. A client that is back may have given
+// those inboxes up, or may be slow to subscribe.
 func (c *client) leavePullsWithConsumers() {
-	if !c.backAt.IsZero() {
-		return // the client is back, and has given up the remaining inboxes
-	}
 	p := c.conn.Broker().NewPublisher(core.KindAccount)
 	defer p.EndBatch()
 	for _, pull := range c.conn.ListPullsHeldForGood() {
 		if rest := pull.TakeRest(); rest != nil {
 			reply, body := pullmsg.EncodeKeepRequest(rest)
 			publish(p, c.conn.Account(), pull.Subject(), reply, body)
+			c.drainer.numSentRests.Add(1)
 		}
 	}
 }
 
-func (c *client) handOver(rest *pullmsg.Rest) {
+func (c *client) handOver(p *core.Publisher, rest *pullmsg.Rest) {
 	if rest == nil {
 		return
 	}
-	p := c.conn.Broker().NewPublisher(core.KindAccount)
-	defer p.EndBatch()
 	header := pullmsg.EncodeEnd(pullmsg.ExpiredStatus, rest.Request.Batch, rest.Request.MaxBytes)
 	p.PublishPullRest(core.IntentUserSubject, c.conn.Account(), header, rest)
+	c.drainer.numSentRests.Add(1)
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 // maxPause is the longest time for which the clients of a spoke are paused.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 // Accountz is the response of /accountz: the names of all accounts, or the details of one account. [M-1]

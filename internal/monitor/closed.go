@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/memlimit"
 	"github.com/midge-nats/midge/internal/base/redact"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -46,37 +47,70 @@ func (ci *connEntry) truncate() {
 
 func cloneAtMost[S ~[]E, E any](list S, n int) S { return slices.Clone(list[:min(len(list), n)]) }
 
-// closedConnRing is a ring buffer of the most recently closed connections. [M-4]
-type closedConnRing struct {
-	mu    sync.Mutex
-	ring  []*connEntry // once the ring is full, ring[next] is the oldest entry
-	next  int          // index in ring to overwrite next
-	total uint64       // number of connections added, including those no longer in ring
+// size returns the memory of the record of a closed connection.
+func (ci *connEntry) size() int64 {
+	const entryBytes, elementBytes, certBytes = 768, 128, 512
+	n := entryBytes + len(ci.Name) + len(ci.Lang) + len(ci.Version) + len(ci.AuthorizedUser) + len(ci.MQTTClient) + len(ci.JWT)
+	for _, s := range ci.SubsDetail {
+		n += elementBytes + len(s.Subject) + len(s.Queue) + len(s.Sid)
+	}
+	for _, tag := range ci.Tags {
+		n += elementBytes + len(tag)
+	}
+	return int64(n + len(ci.TLSPeerCerts)*certBytes)
 }
 
-func newClosedConnRing() *closedConnRing { return new(closedConnRing) }
+// closedConnList has the most recently closed connections. [M-4]
+type closedConnList struct {
+	mu      sync.Mutex
+	entries []*connEntry // the oldest first
+	bytes   int64
+	charge  memlimit.Records
+}
 
-// add records a closed connection. If the list already has maxLen entries, the oldest entry is overwritten.
-func (l *closedConnRing) add(c *connEntry, reason protocol.CloseReason, maxLen int) {
+func newClosedConnList() *closedConnList {
+	l := new(closedConnList)
+	l.charge.Shed = func(keepBytes int64) {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.trimLocked(len(l.entries), keepBytes)
+	}
+	return l
+}
+
+// add records a closed connection, and forgets the oldest beyond maxLen.
+func (l *closedConnList) add(c *connEntry, reason protocol.CloseReason, maxLen int) {
+	if maxLen <= 0 {
+		return
+	}
 	now := time.Now()
 	c.Stop, c.Reason = &now, reason.String()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.total++
-	if maxLen <= 0 {
-		return
+	l.entries = append(l.entries, c)
+	l.bytes += c.size()
+	l.trimLocked(maxLen, l.bytes)
+}
+
+func (l *closedConnList) trimLocked(maxLen int, maxBytes int64) {
+	for len(l.entries) > maxLen || l.bytes > maxBytes {
+		l.bytes -= l.entries[0].size()
+		l.entries[0] = nil
+		l.entries = l.entries[1:]
 	}
-	if len(l.ring) < maxLen {
-		l.ring = append(l.ring, c)
-		return
-	}
-	l.ring[l.next] = c
-	l.next = (l.next + 1) % len(l.ring)
+	l.charge.Set(l.bytes)
+}
+
+// close takes the list out of the memory budget, which would keep it alive.
+func (l *closedConnList) close() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.charge.Close()
 }
 
 // all returns every entry. The caller must not change them.
-func (l *closedConnRing) all() []*connEntry {
+func (l *closedConnList) all() []*connEntry {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.Clone(l.ring)
+	return slices.Clone(l.entries)
 }

@@ -4,6 +4,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/midge-nats/midge/internal/base/memlimit"
 )
 
 func TestClosedRecordCutsCredentials(t *testing.T) {
@@ -37,4 +41,21 @@ func TestClosedRecordCutsCredentials(t *testing.T) {
 	if len(ci.JWT) != 4096 {
 		t.Errorf("a JWT within the limit has %d bytes left", len(ci.JWT))
 	}
+}
+
+func TestClosedConnsAreShed(t *testing.T) {
+	const limit = 1 << 20
+	memlimit.SizeBuffers(limit)
+	defer memlimit.SizeBuffers(memlimit.None)
+	synctest.Test(t, func(t *testing.T) {
+		l := newClosedConnList()
+		defer l.close()
+		for cid := range uint64(1000) {
+			l.add(&connEntry{ConnInfo: ConnInfo{Cid: cid}}, 0, 10_000)
+		}
+		time.Sleep(time.Second)
+		if kept := l.all(); len(kept) == 0 || l.bytes > limit/16 || kept[len(kept)-1].Cid != 999 {
+			t.Errorf("%d records take %d bytes, or the newest is missing", len(kept), l.bytes)
+		}
+	})
 }

@@ -9,8 +9,8 @@ import (
 
 	"github.com/nats-io/jwt/v2"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/netx"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 // ConnInfo describes one connection in /connz. [M-3]

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -106,7 +106,8 @@ func TestConnzPaging(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := b.connzNames(o); got != row.want || z.Total != 5 || z.NumConns != len(z.Conns) || z.Limit != row.shown || z.Offset != max(row.offset, 0) || z.Conns == nil {
+		if got := b.connzNames(o); got != row.want || z.Total != 5 || z.NumConns != len(z.Conns) ||
+			z.Limit != row.shown || z.Offset != max(row.offset, 0) || z.Conns == nil {
 			t.Errorf("%+v: %s, total %d, limit %d, offset %d", o, got, z.Total, z.Limit, z.Offset)
 		}
 	}
@@ -124,7 +125,10 @@ func TestConnzContents(t *testing.T) {
 		return list[0].(map[string]any)
 	}
 	plain := conn("")
-	for _, k := range []string{"cid", "kind", "type", "ip", "port", "start", "last_activity", "uptime", "idle", "pending_bytes", "in_msgs", "out_msgs", "in_bytes", "out_bytes", "subscriptions", "name", "version"} {
+	for _, k := range []string{
+		"cid", "kind", "type", "ip", "port", "start", "last_activity", "uptime", "idle", "pending_bytes",
+		"in_msgs", "out_msgs", "in_bytes", "out_bytes", "subscriptions", "name", "version",
+	} {
 		if _, there := plain[k]; !there {
 			t.Errorf("%s is missing", k)
 		}

@@ -3,11 +3,13 @@ package monitor
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
+	"net/http"
 	"slices"
 	"time"
 
-	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/investigate/drops"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
 )
 
 // Dropz is the response of /dropz, which reports the messages that the server has discarded. The page is a midge
@@ -18,6 +20,8 @@ type Dropz struct {
 	Accounts []AccountDrops `json:"accounts"`
 	// Found is the result of a search. Accounts is then empty.
 	Found *drops.Found `json:"found,omitempty"`
+	// Note is set if the page has only counts, and says where to get records.
+	Note string `json:"note,omitempty"`
 }
 
 // AccountDrops reports the discarded messages of one account.
@@ -58,8 +62,28 @@ func (m *Monitor) dropzPage(q *queryParser) (any, int, error) {
 	if q.err != nil {
 		return nil, 0, q.err
 	}
+	if o.IsSearch() && !q.showsRecords {
+		return nil, http.StatusForbidden, errOnlyCounts
+	}
 	z, err := m.Dropz(o)
+	if err == nil && !q.showsRecords {
+		z.removeRecords()
+	}
 	return z, 0, err
+}
+
+// onlyCountsNote says how to get the records that a page leaves out.
+const onlyCountsNote = "The monitoring port has no login, so it shows records only if the live page is enabled (ui: true), and not to other websites. " +
+	"Use midge find, or $SYS.REQ.SERVER.PING.DROPZ as a system user."
+
+var errOnlyCounts = errors.New(onlyCountsNote)
+
+// removeRecords leaves only the counts.
+func (z *Dropz) removeRecords() {
+	z.Note = onlyCountsNote
+	for i := range z.Accounts {
+		clear(z.Accounts[i].Last)
+	}
 }
 
 // time returns the named parameter, a time in the format of RFC 3339, or the zero time if it is absent.

@@ -47,9 +47,11 @@ var notAcceptingProblem = HealthzError{Type: "CONNECTION", Error: "failed to be 
 func (m *Monitor) Healthz(o HealthzOptions) (*HealthStatus, int) {
 	switch {
 	case o.Account == "" && (o.Stream != "" || o.Consumer != ""):
-		return unhealthyResponse(o, http.StatusBadRequest, "error", HealthzError{Type: "BAD_REQUEST", Error: `"account" must not be empty when checking stream health`})
+		return unhealthyResponse(o, http.StatusBadRequest, "error",
+			HealthzError{Type: "BAD_REQUEST", Error: `"account" must not be empty when checking stream health`})
 	case o.Stream == "" && o.Consumer != "":
-		return unhealthyResponse(o, http.StatusBadRequest, "error", HealthzError{Type: "BAD_REQUEST", Error: `"stream" must not be empty when checking consumer health`})
+		return unhealthyResponse(o, http.StatusBadRequest, "error",
+			HealthzError{Type: "BAD_REQUEST", Error: `"stream" must not be empty when checking consumer health`})
 	// Report lame duck mode as unhealthy, so that load balancers stop sending clients here. [C-16]
 	case m.IsLameDuck != nil && m.IsLameDuck():
 		return unhealthyResponse(o, http.StatusInternalServerError, "error", notAcceptingProblem)

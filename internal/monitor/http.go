@@ -9,7 +9,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/trace/record/disclosure"
 )
 
 // pageFunc produces one monitoring page. It returns the value to encode as JSON and the HTTP status. A status of 0
@@ -73,7 +74,7 @@ func (m *Monitor) ServePage(path string, w http.ResponseWriter, r *http.Request)
 	switch p := m.findPage(path); {
 	case p != nil:
 		m.countRequest(path)
-		m.writePage(w, r, p, path == "/healthz")
+		m.writePage(w, r, p, path)
 	case further != nil:
 		m.countRequest(path)
 		further.ServeHTTP(w, r)
@@ -135,17 +136,18 @@ func (m *Monitor) healthzPage(q *queryParser) (any, int, error) {
 	return h, code, nil
 }
 
-// writePage calls p and writes its result to w as JSON, which is indented unless compact is true. An error from p is
+// writePage calls p and writes its result to w as JSON, which is indented except for /healthz. An error from p is
 // written as plain text.
-func (m *Monitor) writePage(w http.ResponseWriter, r *http.Request, p pageFunc, compact bool) {
-	body, code, err := p(&queryParser{values: r.URL.Query()})
+func (m *Monitor) writePage(w http.ResponseWriter, r *http.Request, p pageFunc, path string) {
+	q := &queryParser{values: r.URL.Query(), showsRecords: path == "/dropz" && m.showsRecords(r)}
+	body, code, err := p(q)
 	if err != nil {
 		w.WriteHeader(cmp.Or(code, http.StatusBadRequest))
 		fmt.Fprint(w, err)
 		return
 	}
 	var text []byte
-	if compact {
+	if path == "/healthz" {
 		text, err = json.Marshal(body)
 	} else {
 		text, err = json.MarshalIndent(body, "", "  ")
@@ -155,17 +157,32 @@ func (m *Monitor) writePage(w http.ResponseWriter, r *http.Request, p pageFunc, 
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
-	w.Header().Set("Access-Control-Allow-Origin", "*")
+	if q.showsRecords {
+		w.Header().Set("Cross-Origin-Resource-Policy", "same-origin")
+		w.Header().Set("X-Content-Type-Options", "nosniff")
+		w.Header().Set("Cache-Control", "no-store")
+	} else {
+		w.Header().Set("Access-Control-Allow-Origin", "*")
+	}
 	if code != 0 {
 		w.WriteHeader(code)
 	}
 	w.Write(text) //nolint:errcheck // the requester has gone
 }
 
+// showsRecords reports whether the response to r may have records of messages.
+func (m *Monitor) showsRecords(r *http.Request) bool {
+	o := m.Options()
+	port := disclosure.MonitoringPort{Host: cmp.Or(o.HTTPHost, o.Host), HasLivePage: o.UI}
+	return port.ShowsRecords(disclosure.HTTPRequest{Host: r.Host, Header: r.Header, TLS: r.TLS})
+}
+
 // queryParser parses the parameters of a URL query and records the first parse error.
 type queryParser struct {
 	values map[string][]string
 	err    error
+
+	showsRecords bool // the page may have records of messages, and not only counts
 }
 
 // firstError returns the first error from parsing the parameters. If there was none, it returns its argument.
@@ -240,7 +257,8 @@ func (q *queryParser) subsOption() (list, detail bool) {
 func (q *queryParser) gatewayzOptions() GatewayzOptions {
 	o := q.linkOptions()
 	return GatewayzOptions{
-		Name: q.text("gw_name"), Accounts: q.bool("accs"), AccountName: q.text("acc_name"), AccountSubscriptions: o.Subs, AccountSubscriptionsDetail: o.SubsDetail,
+		Name: q.text("gw_name"), Accounts: q.bool("accs"), AccountName: q.text("acc_name"), AccountSubscriptions: o.Subs,
+		AccountSubscriptionsDetail: o.SubsDetail,
 	}
 }
 

@@ -3,7 +3,7 @@ package monitor
 import (
 	"slices"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 // MappingsInfo holds the destinations of an account's subject mappings, keyed by source subject.

@@ -61,6 +61,7 @@ func (m *Monitor) jszPage(q *queryParser) (any, int, error) {
 func (q *queryParser) jszOptions() api.JszOptions {
 	return api.JszOptions{
 		Account: q.text("acc"), Accounts: q.bool("accounts"), Streams: q.bool("streams"), Consumers: q.bool("consumers"),
-		DirectConsumers: q.bool("direct-consumers"), Config: q.bool("config"), Raft: q.bool("raft"), LeaderOnly: q.bool("leader-only"), StreamLeaderOnly: q.bool("stream-leader-only"), Offset: q.int("offset"), Limit: q.int("limit"),
+		DirectConsumers: q.bool("direct-consumers"), Config: q.bool("config"), Raft: q.bool("raft"),
+		LeaderOnly: q.bool("leader-only"), StreamLeaderOnly: q.bool("stream-leader-only"), Offset: q.int("offset"), Limit: q.int("limit"),
 	}
 }

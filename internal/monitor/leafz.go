@@ -3,7 +3,7 @@ package monitor
 import (
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 // LeafInfo describes one leafnode connection in /leafz.

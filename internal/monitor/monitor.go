@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -67,7 +67,7 @@ type Source struct {
 // connections.
 type Monitor struct {
 	Source
-	closedConns    *closedConnRing
+	closedConns    *closedConnList
 	totalClients   atomic.Uint64 // client connections accepted since startup
 	cpu            cpuMeter
 	mu             sync.Mutex // guards the fields below
@@ -96,7 +96,9 @@ func New(src Source) *Monitor {
 	if src.Cluster == nil {
 		src.Cluster = func() *ClusterState { return nil }
 	}
-	return &Monitor{Source: src, closedConns: newClosedConnRing(), requestsByPath: make(map[string]uint64), extraPages: make(map[string]http.Handler)}
+	closed := newClosedConnList()
+	src.Broker.OnCloseAll(closed.close)
+	return &Monitor{Source: src, closedConns: closed, requestsByPath: make(map[string]uint64), extraPages: make(map[string]http.Handler)}
 }
 
 // Opened implements core.ConnObserver. It does nothing, because connections are counted when they are accepted.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -19,11 +19,15 @@ func TestPages(t *testing.T) {
 	b.join("A", "u", "a")
 	for path, keys := range map[string]string{
 		"/varz": "server_id server_name version proto go host port max_connections ping_interval ping_max http_host http_port http_base_path https_port " +
-			"auth_timeout max_control_line max_payload max_pending cluster gateway leaf mqtt websocket jetstream tls_timeout write_deadline start now uptime " +
-			"mem cores gomaxprocs cpu connections total_connections routes remotes leafnodes in_msgs out_msgs in_bytes out_bytes in_client_msgs out_client_msgs " +
-			"slow_consumers stale_connections stalled_clients subscriptions http_req_stats config_load_time config_digest slow_consumer_stats stale_connection_stats",
-		"/connz":          "server_id now num_connections total offset limit connections",
-		"/subsz":          "server_id now num_subscriptions num_cache num_inserts num_removes num_matches cache_hit_rate max_fanout avg_fanout total offset limit",
+			"auth_timeout max_control_line max_connect_line key_algorithms max_payload max_pending cluster gateway leaf " +
+			"mqtt websocket jetstream tls_timeout write_deadline start now uptime " +
+			"mem cores gomaxprocs cpu connections total_connections routes remotes leafnodes in_msgs out_msgs in_bytes " +
+			"out_bytes in_client_msgs out_client_msgs " +
+			"slow_consumers stale_connections stalled_clients subscriptions http_req_stats config_load_time config_digest " +
+			"slow_consumer_stats stale_connection_stats",
+		"/connz": "server_id now num_connections total offset limit connections",
+		"/subsz": "server_id now num_subscriptions num_cache num_inserts num_removes num_matches cache_hit_rate " +
+			"max_fanout avg_fanout total offset limit",
 		"/subscriptionsz": "num_subscriptions",
 		"/accountz":       "server_id now accounts",
 		"/accountz?acc=A": "account_detail",
@@ -239,7 +243,8 @@ func TestAccountExportsAndImports(t *testing.T) {
 	for account, want := range map[string]string{
 		"EXP": `[{"subject":"s.*","type":"service","response_type":"Streamed","service_latency":{"sampling":50,"results":"lat"}},` +
 			`{"subject":"e.*","type":"stream","approved_accounts":["IMP"]}]`,
-		"IMP": `[{"subject":"s.*","account":"EXP","to":"my.*","local_subject":"my.*","type":"service","share":true,"invalid":false,"tracking":false,"latency":{"sampling":50,"results":"lat"}}]`,
+		"IMP": `[{"subject":"s.*","account":"EXP","to":"my.*","local_subject":"my.*","type":"service","share":true,` +
+			`"invalid":false,"tracking":false,"latency":{"sampling":50,"results":"lat"}}]`,
 	} {
 		d, err := b.monitor.AccountDetail(account)
 		if err != nil {

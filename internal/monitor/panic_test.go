@@ -9,7 +9,8 @@ import (
 func TestPanicFailsOneRequest(t *testing.T) {
 	b := newBench(t)
 	b.monitor.Handle("/planted", http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("a secret") }))
-	if code, body, _ := b.get("/planted"); code != http.StatusInternalServerError || !strings.HasPrefix(body, "internal error") || strings.Contains(body, "secret") {
+	if code, body, _ := b.get("/planted"); code != http.StatusInternalServerError || !strings.HasPrefix(body, "internal error") ||
+		strings.Contains(body, "secret") {
 		t.Errorf("the response is %d %q", code, body)
 	}
 	if code, _, _ := b.get("/connz"); code != http.StatusOK {

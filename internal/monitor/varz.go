@@ -8,7 +8,8 @@ import (
 	"runtime/debug"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
@@ -38,6 +39,7 @@ type Varz struct {
 	HTTPSPort         int                `json:"https_port"`
 	AuthTimeout       float64            `json:"auth_timeout"`
 	MaxControlLine    int32              `json:"max_control_line"`
+	MaxConnectLine    int32              `json:"max_connect_line"`
 	MaxPayload        int                `json:"max_payload"`
 	MaxPending        int64              `json:"max_pending"`
 	Cluster           ClusterOptsVarz    `json:"cluster"`
@@ -76,6 +78,8 @@ type Varz struct {
 	HTTPReqStats      map[string]uint64  `json:"http_req_stats"`
 	ConfigLoadTime    time.Time          `json:"config_load_time"`
 	ConfigDigest      string             `json:"config_digest"`
+	AllowedAlgorithms []string           `json:"allowed_algorithms,omitempty"`
+	KeyAlgorithms     []string           `json:"key_algorithms,omitempty"` // of the server's own keys
 	Tags              []string           `json:"tags,omitempty"`
 	Metadata          map[string]string  `json:"metadata,omitempty"`
 	FeatureFlags      map[string]bool    `json:"feature_flags,omitempty"`
@@ -199,6 +203,9 @@ func (m *Monitor) Varz() *Varz {
 	v.HTTPBasePath = o.HTTPBasePath
 	v.HTTPSPort = o.HTTPSPort
 	v.MaxControlLine = o.MaxControlLine
+	v.MaxConnectLine = int32(o.ConnectLineLimit())
+	v.AllowedAlgorithms = conf.ExpandAlgorithms(o.AllowedAlgorithms)
+	v.KeyAlgorithms = []string{"ed25519"}
 	v.MaxPayload = int(o.MaxPayload)
 	v.MaxPending = o.MaxPending
 	v.AuthTimeout = o.AuthTimeout

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/logging"
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/protocol"

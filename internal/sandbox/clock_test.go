@@ -11,9 +11,9 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/midge-nats/midge/internal/sandbox"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/server"
-	"github.com/midge-nats/midge/test/harness"
 )
 
 func (c *cluster) advance(d time.Duration) {
@@ -34,8 +34,11 @@ func callAPI(t *testing.T, nc *nats.Conn, subject, format string, args ...any) {
 // their payload.
 func (c *cluster) addSchedule(nc *nats.Conn, stream, pattern string) {
 	callAPI(c.t, nc, "STREAM.CREATE."+stream,
-		`{"name":"%s","subjects":["%[1]s.*"],"allow_msg_schedules":true,"republish":{"src":"%[1]s.out","dest":"fired"},"num_replicas":%d}`, stream, len(c.servers))
-	m := &nats.Msg{Subject: stream + ".schedule", Data: []byte(stream), Header: nats.Header{"Nats-Schedule": {pattern}, "Nats-Schedule-Target": {stream + ".out"}}}
+		`{"name":"%s","subjects":["%[1]s.*"],"allow_msg_schedules":true,"republish":{"src":"%[1]s.out","dest":"fired"},"num_replicas":%d}`,
+		stream, len(c.servers))
+	m := &nats.Msg{
+		Subject: stream + ".schedule", Data: []byte(stream), Header: nats.Header{"Nats-Schedule": {pattern}, "Nats-Schedule-Target": {stream + ".out"}},
+	}
 	testutil.Must(testutil.Must(nc.JetStream(nats.MaxWait(timeout))).PublishMsg(m, nats.RetryAttempts(100)))
 }
 
@@ -121,7 +124,8 @@ func TestPullsAndInactivityKeepRealTime(t *testing.T) {
 	for _, name := range []string{"waiting", "idle"} {
 		testutil.Must(js.AddConsumer("S", &nats.ConsumerConfig{Name: name, AckPolicy: nats.AckExplicitPolicy, InactiveThreshold: time.Hour}))
 	}
-	check(t, nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.S.waiting", "inbox", fmt.Appendf(nil, `{"batch":1,"expires":%d,"idle_heartbeat":%d}`, time.Hour, 10*time.Minute)))
+	check(t, nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.S.waiting",
+		"inbox", fmt.Appendf(nil, `{"batch":1,"expires":%d,"idle_heartbeat":%d}`, time.Hour, 10*time.Minute)))
 	expect(t, "waiting pulls", testutil.Must(js.ConsumerInfo("S", "waiting")).NumWaiting, 1)
 	c.advance(1000 * time.Hour)
 	short := testutil.Must(nc.Request("$JS.API.CONSUMER.MSG.NEXT.S.idle", []byte(`{"batch":1,"expires":1000000}`), timeout))

@@ -11,9 +11,9 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/midge-nats/midge/internal/sandbox"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/server"
-	"github.com/midge-nats/midge/test/harness"
 )
 
 // timeout bounds the waits for events that must happen.

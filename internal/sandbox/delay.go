@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/investigate/drops"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/sandbox/fault"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/sandbox/fault"
 )

@@ -10,8 +10,8 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/midge-nats/midge/internal/sandbox"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/internal/testkit/testutil"
-	"github.com/midge-nats/midge/test/harness"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -114,7 +114,9 @@ func TestFaultsOnReplicatedStream(t *testing.T) {
 		js, inbox := testutil.Must(nc.JetStream(nats.MaxWait(timeout))), subscribe(t, nc, nats.NewInbox())
 		first := testutil.Must(js.Publish("s.first", nil, nats.RetryAttempts(100))).Sequence
 		c.Reset()
-		for _, f := range []sandbox.Fault{{Action: sandbox.NoResponders}, {Action: sandbox.Reject, ErrCode: 10077}, {Action: sandbox.DropReply}, {Action: sandbox.Duplicate}} {
+		for _, f := range []sandbox.Fault{
+			{Action: sandbox.NoResponders}, {Action: sandbox.Reject, ErrCode: 10077}, {Action: sandbox.DropReply}, {Action: sandbox.Duplicate},
+		} {
 			f.Subject, f.Count = "s.a", 1
 			c.inject(f)
 		}

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 const (

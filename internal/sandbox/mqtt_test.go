@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/sandbox"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/internal/testkit/testutil"
-	"github.com/midge-nats/midge/test/harness"
 )
 
 // startMQTT makes the test parallel, and starts a server with JetStream and MQTT.

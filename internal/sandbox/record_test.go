@@ -12,10 +12,10 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/midge-nats/midge/internal/sandbox"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/internal/testkit/testutil"
-	"github.com/midge-nats/midge/internal/trace/watch"
+	"github.com/midge-nats/midge/internal/trace/record/watch"
 	"github.com/midge-nats/midge/server"
-	"github.com/midge-nats/midge/test/harness"
 )
 
 // The message goes from a leafnode server over a gateway to a queue subscriber. A watch follows it too.

@@ -1,8 +1,8 @@
 package sandbox
 
 import (
-	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/trace/mark"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/trace/record/mark"
 	"github.com/midge-nats/midge/trace"
 )
 

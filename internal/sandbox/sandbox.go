@@ -9,7 +9,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/jetstream"
 )
 

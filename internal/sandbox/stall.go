@@ -4,8 +4,8 @@ import (
 	"net"
 	"sync/atomic"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/netx"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/protocol"
 )
 

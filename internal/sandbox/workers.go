@@ -9,13 +9,11 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"strings"
 	"sync"
 	"time"
 
-	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/jetstream"
-	"github.com/midge-nats/midge/protocol"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/pubsub/acksubject"
 )
 
 // ErrSlowWorker is wrapped by the error that Advance returns if a client is too slow for the deliveries to be exact.
@@ -99,21 +97,11 @@ func (d *trackedDelivery) isListening() bool {
 }
 
 // parseAckSubject returns the consumer and the numbers in the reply subject of a consumer's delivery.
-func parseAckSubject(c *core.Conn, subject []byte) (key consumerKey, t jetstream.AckTokens, ok bool) {
+func parseAckSubject(c *core.Conn, subject []byte) (key consumerKey, t acksubject.Numbers, ok bool) {
 	subject = core.TrimGatewayPrefix(subject)
-	if !bytes.HasPrefix(subject, []byte(protocol.AckPrefix)) {
-		return key, t, false
-	}
-	t, ok = jetstream.ParseAck(subject)
-	if !ok {
-		return key, t, false
-	}
-	const plainTokens = 9 // the longer form has a domain and an account before the stream [J-36]
-	tokens := strings.Split(string(subject), ".")
-	if len(tokens) > plainTokens {
-		tokens = tokens[2:]
-	}
-	return consumerKey{c.Account().Name(), tokens[2], tokens[3]}, t, true
+	t, ok = acksubject.Parse(subject)
+	stream, consumer := acksubject.Names(subject)
+	return consumerKey{c.Account().Name(), string(stream), string(consumer)}, t, ok
 }
 
 // trackDelivery records that m is sent to the client c, if a consumer delivers it. withheld is true if a fault hits it.

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/midge-nats/midge/internal/pubsub/acksubject"
 	"github.com/midge-nats/midge/jetstream"
 )
 
@@ -69,7 +70,7 @@ func (ws *workers) check(leaders []*jetstream.ReplicaTimers) (status workerStatu
 
 // checkResponsesLocked returns a delivery whose response is worth waiting for, if any, and reports whether a delivery
 // has reached no client of the sandbox.
-func (ws *workers) checkResponsesLocked(w *worker, unacked []jetstream.AckTokens) (awaited *trackedDelivery, hasUntracked bool) {
+func (ws *workers) checkResponsesLocked(w *worker, unacked []acksubject.Numbers) (awaited *trackedDelivery, hasUntracked bool) {
 	missed := 0
 	for _, t := range unacked {
 		d := ws.deliveries[deliveryKey{w, t.StreamSeq}]

@@ -38,17 +38,22 @@ func TierName(replicas int) string {
 // ParseTier returns the replica count for a tier name such as "R3", or 0 if name is not a tier name.
 func ParseTier(name string) int { return slices.Index(tierNames[:], name) + 1 }
 
-// AddStream adds a stream and its reserved bytes to u if the stream belongs to the given tier, and reports whether it
+// AddStream adds a stream and its max_bytes to u if the stream belongs to the given tier, and reports whether it
 // did. The tier is a replica count; tier 0 includes all streams.
 func (u *Usage) AddStream(c *StreamConfig, tier int) bool {
+	return Accounting{Tiers: true}.AddStream(u, c, tier)
+}
+
+// AddStream is like [Usage.AddStream], but adds the bytes that the stream reserves under these rules.
+func (a Accounting) AddStream(u *Usage, c *StreamConfig, tier int) bool {
 	if tier > 0 && tier != max(c.Replicas, 1) {
 		return false
 	}
 	u.Streams++
 	if c.Storage == MemoryStorage {
-		u.ReservedMemory += uint64(max(c.MaxBytes, 0))
+		u.ReservedMemory += uint64(a.Reserved(c))
 	} else {
-		u.ReservedStorage += uint64(max(c.MaxBytes, 0))
+		u.ReservedStorage += uint64(a.Reserved(c))
 	}
 	return true
 }

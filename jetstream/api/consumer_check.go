@@ -34,8 +34,10 @@ const (
 )
 
 var consumerChecks = []func(c *ConsumerConfig, env *ConsumerEnv) *Error{
-	checkConsumerSubjectSizes, setConsumerDefaults, setInheritedDefaults, checkConsumerNames, checkConsumerReplicas, checkAckWaitAndBackOff, checkFlowControlAckPolicy,
-	checkBackOffAndDescription, checkPushConsumer, checkPullConsumer, checkConsumerLimits, checkDirectConsumer, checkFilters, checkStartPosition, checkSamplingAndFlowControl, checkConsumerNameAndMetadata, checkPriorityGroups,
+	checkConsumerSubjectSizes, setConsumerDefaults, setInheritedDefaults, checkConsumerNames, checkConsumerReplicas,
+	checkAckWaitAndBackOff, checkFlowControlAckPolicy,
+	checkBackOffAndDescription, checkPushConsumer, checkPullConsumer, checkConsumerLimits, checkDirectConsumer,
+	checkFilters, checkStartPosition, checkSamplingAndFlowControl, checkConsumerNameAndMetadata, checkPriorityGroups,
 }
 
 // Prepare fills in defaults and checks the configuration in the same order as nats-server. [J-31]
@@ -203,6 +205,9 @@ func checkAckWaitAndBackOff(c *ConsumerConfig, _ *ConsumerEnv) *Error {
 	return nil
 }
 
+// MaxAckHeartbeat is the longest heartbeat interval of a consumer with the ack policy flow_control.
+const MaxAckHeartbeat = time.Minute
+
 // checkFlowControlAckPolicy checks the settings that the flow_control ack policy requires. [J-106]
 func checkFlowControlAckPolicy(c *ConsumerConfig, _ *ConsumerEnv) *Error {
 	switch {
@@ -212,8 +217,8 @@ func checkFlowControlAckPolicy(c *ConsumerConfig, _ *ConsumerEnv) *Error {
 		return ErrConsumerAckFCRequiresPush
 	case !c.FlowControl:
 		return ErrConsumerAckFCRequiresFC
-	case c.Heartbeat != time.Second:
-		return errInvalid("flow control ack policy heartbeat needs to be 1s")
+	case c.Heartbeat < time.Second || c.Heartbeat > MaxAckHeartbeat:
+		return errInvalid("flow control ack policy heartbeat needs to be between 1s and 1m0s")
 	case c.MaxAckPending <= 0:
 		return ErrConsumerAckFCRequiresMaxAckPending
 	case c.AckWait != 0 || len(c.BackOff) > 0:
@@ -323,15 +328,16 @@ func checkFilters(c *ConsumerConfig, _ *ConsumerEnv) *Error {
 			return ErrConsumerEmptyFilter
 		}
 	}
-	for i, f := range c.Filters() {
-		if !subject.Valid(f) {
-			return errInvalid("consumer filter subject is not valid: %s", f)
-		}
-		for _, o := range c.Filters()[:i] {
-			if subject.IsSubset(f, o) || subject.IsSubset(o, f) {
-				return ErrConsumerOverlappingSubjectFilters
-			}
-		}
+	filters := c.Filters()
+	numValid := 0
+	for numValid < len(filters) && subject.Valid(filters[numValid]) {
+		numValid++
+	}
+	switch {
+	case subject.NewList(filters[:numValid]).HasSubset():
+		return ErrConsumerOverlappingSubjectFilters
+	case numValid < len(filters):
+		return errInvalid("consumer filter subject is not valid: %s", filters[numValid])
 	}
 	return nil
 }
@@ -484,11 +490,11 @@ func (c *ConsumerConfig) CheckWorkQueue(others []*ConsumerConfig) *Error {
 }
 
 func filtersOverlap(a, b []string) bool {
-	for _, x := range a {
-		for _, y := range b {
-			if subject.Overlaps(x, y) {
-				return true
-			}
+	var index subject.Index
+	index.Set("", b)
+	for _, pattern := range a {
+		for range index.Overlapping(pattern) {
+			return true
 		}
 	}
 	return false

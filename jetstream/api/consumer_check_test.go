@@ -127,7 +127,8 @@ func TestConsumerFlowControlAcks(t *testing.T) {
 	checkConsumerRows(t, "", []row{
 		{`{` + fc + `,"max_ack_pending":5}`, ``},
 		{`{"ack_policy":"flow_control","max_ack_pending":5}`, `400/10218 flow control ack policy requires a push based consumer`},
-		{`{` + fc + `,"max_ack_pending":5,"idle_heartbeat":2000000000}`, `500/10052 flow control ack policy heartbeat needs to be 1s`},
+		{`{` + fc + `,"max_ack_pending":5,"idle_heartbeat":999999999}`, `500/10052 flow control ack policy heartbeat needs to be between 1s and 1m0s`},
+		{`{` + fc + `,"max_ack_pending":5,"idle_heartbeat":60000000001}`, `500/10052 flow control ack policy heartbeat needs to be between 1s and 1m0s`},
 		{`{` + fc + `}`, ``},
 		{`{` + fc + `,"max_ack_pending":-1}`, `400/10220 flow control ack policy requires max ack pending`},
 		{`{` + fc + `,"max_ack_pending":5,"ack_wait":1}`, `400/10221 flow control ack policy requires unset ack wait`},
@@ -220,10 +221,11 @@ func TestConsumerLimits(t *testing.T) {
 		return err
 	})
 	env.MaxAckPending = 0
-	checkRows(t, []row{{`{"ack_policy":"all","max_ack_pending":31}`, `400/10121 consumer max ack pending exceeds system limit of 30`}}, func(body string) *Error {
-		_, err := prepareConsumer(t, body, env, false)
-		return err
-	})
+	checkRows(t,
+		[]row{{`{"ack_policy":"all","max_ack_pending":31}`, `400/10121 consumer max ack pending exceeds system limit of 30`}}, func(body string) *Error {
+			_, err := prepareConsumer(t, body, env, false)
+			return err
+		})
 }
 
 // [J-31] [J-108] [jetstream-consumers.md 2]
@@ -240,8 +242,11 @@ func TestConsumerDefaults(t *testing.T) {
 			`"durable_name":"D","ack_policy":"explicit","backoff":[1000000000,2000000000],"ack_wait":1000000000,"max_waiting":512,"max_ack_pending":-1`},
 		{``, `{"durable_name":"D","backoff":[1000000000],"max_deliver":3}`,
 			`"durable_name":"D","backoff":[1000000000],"ack_wait":1000000000,"max_deliver":3,"max_waiting":512`},
-		{``, `{"durable_name":"D","max_waiting":-1,"max_batch":-1,"max_bytes":-1,"max_expires":-1,"idle_heartbeat":-1,"inactive_threshold":-1,"priority_timeout":-1}`,
-			`"durable_name":"D","max_waiting":512`},
+		{
+			``, `{"durable_name":"D","max_waiting":-1,"max_batch":-1,"max_bytes":-1,"max_expires":-1,"idle_heartbeat":-1,` +
+				`"inactive_threshold":-1,"priority_timeout":-1}`,
+			`"durable_name":"D","max_waiting":512`,
+		},
 		{limited, `{"ack_policy":"explicit"}`,
 			`"ack_policy":"explicit","ack_wait":30000000000,"max_waiting":512,"max_ack_pending":30,"inactive_threshold":60000000000`},
 		// A push consumer without acknowledgements does not inherit the stream's max_ack_pending, which would make it
@@ -255,7 +260,8 @@ func TestConsumerDefaults(t *testing.T) {
 			continue
 		}
 		// The fields in c.want override these defaults, because the last of two JSON fields with the same name wins.
-		expectSameJSON(t, marshal(t, got), `{"deliver_policy":"all","ack_policy":"none","max_deliver":-1,"replay_policy":"instant","num_replicas":0,`+c.want+`}`)
+		expectSameJSON(t, marshal(t, got),
+			`{"deliver_policy":"all","ack_policy":"none","max_deliver":-1,"replay_policy":"instant","num_replicas":0,`+c.want+`}`)
 	}
 	env := &ConsumerEnv{Stream: consumerEnvForStream(t, "").Stream, MaxAckPending: 20, MaxBatch: 50}
 	if c, err := prepareConsumer(t, `{"ack_policy":"explicit"}`, env, false); err != nil || c.MaxAckPending != 20 || c.MaxRequestBatch != 50 {
@@ -334,8 +340,10 @@ func TestWorkQueueConsumers(t *testing.T) {
 		{`{"ack_policy":"explicit"}`, ``, ``},
 		{`{"ack_policy":"all"}`, ``, `400/10098 workqueue stream requires explicit ack`},
 		{`{"ack_policy":"none","deliver_subject":"d"}`, ``, `400/10098 workqueue stream requires explicit ack`},
-		{`{"ack_policy":"none","deliver_subject":"d","direct":true}`, ``, ``},                                                        // the consumer of a mirror or source
-		{`{"ack_policy":"none","deliver_subject":"d","direct":true,"deliver_policy":"by_start_sequence","opt_start_seq":7}`, ``, ``}, // a mirror or source that resumes
+		// the consumer of a mirror or source
+		{`{"ack_policy":"none","deliver_subject":"d","direct":true}`, ``, ``},
+		// a mirror or source that resumes
+		{`{"ack_policy":"none","deliver_subject":"d","direct":true,"deliver_policy":"by_start_sequence","opt_start_seq":7}`, ``, ``},
 		{`{"ack_policy":"explicit","deliver_policy":"last"}`, ``, `400/10101 consumer must be deliver all on workqueue stream`},
 		{`{"ack_policy":"explicit","deliver_policy":"last"}`, `{"ack_policy":"explicit"}`, `400/10101 consumer must be deliver all on workqueue stream`},
 		{`{"ack_policy":"explicit"}`, `{"ack_policy":"explicit"}`, unfiltered},

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"strconv"
 	"strings"
 )
@@ -21,7 +22,7 @@ func Decode(body []byte, into any, strict bool) *Error {
 		return nil
 	}
 	if typ, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		err = wrongTypeError(typ)
+		err = wrongTypeError(typ, into)
 	}
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
 		err = fmt.Errorf("%w at offset %d", err, syntax.Offset)
@@ -39,8 +40,13 @@ var natsServerTypeNames = map[string]string{
 }
 
 // wrongTypeError returns the error for a JSON value of the wrong type, with the type names that nats-server would use.
-func wrongTypeError(e *json.UnmarshalTypeError) error {
-	e.Struct = cmp.Or(natsServerTypeNames[e.Struct], e.Struct)
+func wrongTypeError(e *json.UnmarshalTypeError, into any) error {
+	if e.Field != "" {
+		// Go 1.27 names the outermost struct and the JSON keys. Go 1.26 names the innermost, and also embedded structs.
+		outermost := reflect.Indirect(reflect.ValueOf(into)).Type().Name()
+		e.Struct = cmp.Or(natsServerTypeNames[outermost], outermost)
+		e.Field = strings.TrimPrefix(e.Field, "StreamConfig.")
+	}
 	own := e.Type.String()
 	text := strings.TrimSuffix(e.Error(), own)
 	if before, name, ok := strings.Cut(own, "api."); ok {

@@ -23,9 +23,12 @@ func TestDecodeRefuses(t *testing.T) {
 		{`{"persist_mode":"never"}`, `400/10025 invalid JSON: can not unmarshal "\"never\""`},
 		{`{"persist_mode":null}`, `400/10025 invalid JSON: can not unmarshal "null"`},
 		{``, `400/10025 invalid JSON: EOF`},
-		{`{"max_msgs":"5"}`, `400/10025 invalid JSON: json: cannot unmarshal string into Go struct field StreamConfigRequest.StreamConfig.max_msgs of type int64`},
-		{`{"mirror":{"name":5}}`, `400/10025 invalid JSON: json: cannot unmarshal number into Go struct field StreamSource.StreamConfig.mirror.name of type string`},
-		{`{"sources":[5]}`, `400/10025 invalid JSON: json: cannot unmarshal number into Go struct field StreamConfigRequest.StreamConfig.sources of type server.StreamSource`},
+		{`{"max_msgs":"5"}`, `400/10025 invalid JSON: json: cannot unmarshal string into Go struct field StreamConfigRequest.max_msgs of type int64`},
+		{`{"mirror":{"name":5}}`, `400/10025 invalid JSON: json: cannot unmarshal number into Go struct field StreamConfigRequest.mirror.name of type string`},
+		{
+			`{"sources":5}`,
+			`400/10025 invalid JSON: json: cannot unmarshal number into Go struct field StreamConfigRequest.sources of type []*server.StreamSource`,
+		},
 		{`[]`, `400/10025 invalid JSON: json: cannot unmarshal array into Go value of type server.StreamConfigRequest`},
 	} {
 		if got := formatError(Decode([]byte(c.body), new(StreamRequest), true)); got != c.want {

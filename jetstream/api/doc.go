@@ -7,7 +7,7 @@ package api
 const Level = 5
 
 // Version is the server version that is reported in the metadata of streams and consumers.
-const Version = "2.15.3"
+const Version = "2.15.4"
 
 const typePrefix = "io.nats.jetstream.api.v1."
 

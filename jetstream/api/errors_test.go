@@ -22,10 +22,10 @@ func formatError(err *Error) string {
 	return fmt.Sprintf("%d/%d %s", err.Code, err.ErrCode, err.Description)
 }
 
-// The errors in errors_table.go match those in docs/spec/jetstream-errors.tsv, and each is named after its ID in that
+// The errors in errors_table.go match those in test/spec/jetstream-errors.tsv, and each is named after its ID in that
 // file. [J-3]
 func TestErrorsAreThoseOfTheSpecification(t *testing.T) {
-	tsv, err := os.ReadFile("../../docs/spec/jetstream-errors.tsv")
+	tsv, err := os.ReadFile("../../test/spec/jetstream-errors.tsv")
 	if err != nil {
 		t.Fatal(err)
 	}

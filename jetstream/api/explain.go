@@ -24,6 +24,7 @@ const (
 	CauseFilterMatchesNothing Cause = "filter_matches_nothing"
 	CauseNotStarted           Cause = "not_started"
 	CauseFallingBehind        Cause = "falling_behind"
+	CauseUnknown              Cause = "unknown" // none is known to hold, but the leader is too new to have seen one
 	CauseHealthy              Cause = "healthy"
 )
 
@@ -31,7 +32,7 @@ const (
 func Causes() []Cause {
 	return []Cause{
 		CauseNoLeader, CausePaused, CauseAckDenied, CauseDeliveryLost, CausePullRefused, CauseNoClient, CauseAckLate, CauseMaxAckPending,
-		CauseFlowControl, CauseRedelivering, CauseFilterMatchesNothing, CauseNotStarted, CauseFallingBehind, CauseHealthy,
+		CauseFlowControl, CauseRedelivering, CauseFilterMatchesNothing, CauseNotStarted, CauseFallingBehind, CauseUnknown, CauseHealthy,
 	}
 }
 
@@ -53,7 +54,7 @@ func (c *ConsumerConfig) StuckAfter() time.Duration {
 type Diagnosis struct {
 	Cause  Cause   `json:"cause"`
 	Text   string  `json:"text"`
-	Remedy string  `json:"remedy"` // empty for CauseHealthy
+	Remedy string  `json:"remedy"` // empty for CauseHealthy, and if what to do is unknown
 	Also   []Cause `json:"also"`   // the other causes that hold
 	Notes  []Note  `json:"notes,omitempty"`
 	Disclosure

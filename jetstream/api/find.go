@@ -56,6 +56,8 @@ type FindResponse struct {
 	// InMemory is set for memory storage. ServerStarted is when the stream's server started, if it has only one.
 	InMemory      bool      `json:"in_memory,omitempty"`
 	ServerStarted time.Time `json:"server_started,omitzero"`
+	// WorkQueue is set if the stream keeps a message until a consumer has taken it.
+	WorkQueue bool `json:"work_queue,omitempty"`
 	// Now is the time by the stream's clock, which the times of its messages are by.
 	Now time.Time `json:"now,omitzero"`
 
@@ -90,6 +92,10 @@ type FoundMessage struct {
 	Time    time.Time `json:"time,omitzero"`
 	// Traceparent is the header of that name, if it has the usual length. It needs a permit.
 	Traceparent string `json:"traceparent,omitempty"`
+	// TraceID takes its place for a removed message that was found by its id, if the stream remembers it.
+	TraceID string `json:"trace_id,omitempty"`
+	// Schedule is set if the message is a schedule that has yet to fire. It needs a permit.
+	Schedule bool `json:"schedule,omitempty"`
 	// Truncated is set if the end of Subject or ID was cut off, so that the response fits.
 	Truncated bool `json:"truncated,omitempty"`
 	// Damaged is set if the message is stored, but cannot be read.
@@ -98,6 +104,8 @@ type FoundMessage struct {
 	// Until.
 	Unverified bool        `json:"unverified,omitempty"`
 	CopyOf     *CopyOrigin `json:"copy_of,omitempty"`
+	// RepublishOf is the message that a stream has republished as this one, according to its headers.
+	RepublishOf *CopyOrigin `json:"republish_of,omitempty"`
 
 	State    string `json:"state"`
 	*Removal        // nil for a stored message; Unhandled is empty, because Consumers has it

@@ -58,6 +58,9 @@ type Attempt struct {
 	End      AttemptEnd    `json:"end"`
 	// AcknowledgedAfter is the time from Start to an acknowledgement that came after the attempt had failed.
 	AcknowledgedAfter time.Duration `json:"acknowledged_after,omitempty"`
+	// Implied is set if the acknowledgement that has ended the attempt may be that of a later message, and of another
+	// client.
+	Implied bool `json:"implied,omitempty"`
 	// AckDenied is set if permissions are known to have refused the client's answer.
 	AckDenied bool `json:"ack_denied,omitempty"`
 }
@@ -96,6 +99,8 @@ type ConsumerMessageState struct {
 	// Uncertain qualifies Missed: the message's subject is no longer known, so it may not have been meant for the
 	// consumer.
 	Uncertain bool `json:"uncertain,omitempty"`
+	// Skipped qualifies StateBeforeStart: the consumer was moved past the message, which may have been meant for it.
+	Skipped bool `json:"skipped,omitempty"`
 	// Implied is set if a message counts as acknowledged even if no client has received it, because the ack policy is
 	// none or all.
 	Implied bool `json:"implied,omitempty"`
@@ -107,6 +112,8 @@ type ConsumerMessageState struct {
 	// consumer was created or, as far as the leader knows, last reset. An earlier record of a drop does not tell how
 	// the message was settled.
 	Started *time.Time `json:"started,omitempty"`
+	// StartedIfTerminated takes the place of Started for a message that may have been terminated, but not given up.
+	StartedIfTerminated *time.Time `json:"started_if_terminated,omitempty"`
 	// Detail is a clause that qualifies the state, such as the reason why it is only StateSettled.
 	Detail string `json:"detail,omitempty"`
 }

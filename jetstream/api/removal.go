@@ -18,6 +18,8 @@ const (
 	RemovedByAck    RemovalCause = "acknowledged"
 	RemovedByPurge  RemovalCause = "purge"
 	RemovedByDelete RemovalCause = "delete"
+	// RemovedByFiring means that the message was a schedule, and has produced its last message.
+	RemovedByFiring RemovalCause = "fired"
 	// RemovedByUnknown means that the removal preceded the term of the stream's leader, that later removals have
 	// displaced its record, or that the sequence never had a message.
 	RemovedByUnknown RemovalCause = "unknown"
@@ -37,10 +39,12 @@ type Removal struct {
 	RequestedBy *RemovalRequester `json:"requested_by,omitempty"`
 	// Rollup is the message whose Nats-Rollup header has caused the removal, if that is known.
 	Rollup *RollupMessage `json:"rollup,omitempty"`
+	// FiredSeq is the sequence of the message that a schedule has produced, if that is known.
+	FiredSeq uint64 `json:"fired_seq,omitempty"`
 	// Unhandled lists the consumers that had yet to handle the message, sorted by name. A consumer that was created
 	// after the removal is another one, even if it has the same name.
 	Unhandled []UnhandledConsumer `json:"unhandled,omitempty"`
-	// UnhandledIncomplete is set if the same may be true of consumers that are not listed.
+	// UnhandledIncomplete is set if the same may be true of consumers that are not listed, or are gone.
 	UnhandledIncomplete bool `json:"unhandled_incomplete,omitempty"`
 }
 

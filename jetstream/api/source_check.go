@@ -40,7 +40,8 @@ func checkMirror(c *StreamConfig, env *StreamEnv) *Error {
 	if m.FilterSubject != "" && !subject.Valid(m.FilterSubject) {
 		return ErrMirrorInvalidSubjectFilter.With(fmt.Sprintf("%v %s", errInvalidSubject, m.FilterSubject))
 	}
-	if err := checkTransforms(m.SubjectTransforms, ErrMirrorInvalidSubjectFilter, ErrMirrorInvalidTransformDestination, ErrMirrorOverlappingSubjectFilters); err != nil {
+	if err := checkTransforms(m.SubjectTransforms, ErrMirrorInvalidSubjectFilter, ErrMirrorInvalidTransformDestination,
+		ErrMirrorOverlappingSubjectFilters); err != nil {
 		return err
 	}
 	if m.External == nil {
@@ -119,7 +120,8 @@ func checkSources(c *StreamConfig, env *StreamEnv) *Error {
 		if s.FilterSubject != "" && !subject.Valid(s.FilterSubject) {
 			return ErrSourceInvalidSubjectFilter.With(fmt.Sprintf("%v %s", errInvalidSubject, s.FilterSubject))
 		}
-		if err := checkTransforms(s.SubjectTransforms, ErrSourceInvalidSubjectFilter, ErrSourceInvalidTransformDestination, ErrSourceOverlappingSubjectFilters); err != nil {
+		if err := checkTransforms(s.SubjectTransforms, ErrSourceInvalidSubjectFilter, ErrSourceInvalidTransformDestination,
+			ErrSourceOverlappingSubjectFilters); err != nil {
 			return err
 		}
 		if err := c.checkSourceConsumer(i, s); err != nil {

@@ -29,7 +29,10 @@ func TestMirrorChecks(t *testing.T) {
 		{`"mirror":{"name":"O","subject_transforms":[{"src":"o..b","dest":"x.b"}]}`, `400/10151 mirror transform source: invalid subject o..b`},
 		{`"mirror":{"name":"O","subject_transforms":[{"src":"o.*","dest":"x.$5"}]}`,
 			`400/10154 mirror transform: invalid mapping destination: wildcard index out of range in $5: [5]`},
-		{`"mirror":{"name":"O","subject_transforms":[{"src":"o.*","dest":"x.$1"},{"src":"o.a","dest":"y"}]}`, `400/10152 mirror subject filters can not overlap`},
+		{
+			`"mirror":{"name":"O","subject_transforms":[{"src":"o.*","dest":"x.$1"},{"src":"o.a","dest":"y"}]}`,
+			`400/10152 mirror subject filters can not overlap`,
+		},
 		{`"mirror":{"name":"O","subject_transforms":[{"src":"","dest":""},{"src":"o.a","dest":"y"}]}`, `400/10152 mirror subject filters can not overlap`},
 		{`"mirror":{"name":"O","subject_transforms":[{"src":"o.*","dest":""},{"src":"p.>","dest":"y.>"}]}`, ``},
 		{`"mirror":{"name":"a.b"}`, `400/10142 mirrored stream name is invalid`},
@@ -64,7 +67,8 @@ func TestSourceChecks(t *testing.T) {
 		{`{"name":"O","consumer":{"name":"","deliver_subject":"d"}}`, `400/10215 stream source consumer config is invalid`},
 		{`{"name":"O","opt_start_time":"2026-01-01T00:00:00Z","consumer":{"name":"c","deliver_subject":"d"}}`,
 			`400/10215 stream source consumer config is invalid`},
-		{`{"name":"O","consumer":{"name":"c","deliver_subject":"d"}},{"name":"O","external":{"api":"$JS.D.API","deliver":""},"consumer":{"name":"c","deliver_subject":"e"}}`,
+		{`{"name":"O","consumer":{"name":"c","deliver_subject":"d"}},{"name":"O","external":{"api":"$JS.D.API","deliver":""},` +
+			`"consumer":{"name":"c","deliver_subject":"e"}}`,
 			`400/10216 duplicate stream source consumer detected`},
 		{`{"name":"B"}`, `400/10046 stream source must have max message size >= target`},
 		{`{"name":"M"}`, `500/10052 detected cycle`},

@@ -11,7 +11,10 @@ import (
 func TestStreamUpdates(t *testing.T) {
 	const prefix = `500/10052 stream configuration update can not `
 	for _, c := range []struct{ from, to, want string }{
-		{`"description":"a"`, `"description":"b","subjects":["x","y"],"max_msgs":4,"max_age":1000000000,"discard":"new","allow_direct":true,"max_consumers":3`, ``},
+		{
+			`"description":"a"`,
+			`"description":"b","subjects":["x","y"],"max_msgs":4,"max_age":1000000000,"discard":"new","allow_direct":true,"max_consumers":3`, ``,
+		},
 		{``, `"storage":"memory"`, prefix + `change storage type`},
 		{``, `"retention":"interest"`, ``},
 		{`"retention":"interest"`, ``, ``},

@@ -12,14 +12,14 @@ const (
 		"retention":"limits","max_consumers":-1,"max_msgs":-1,"max_bytes":-1,"max_age":0,"max_msgs_per_subject":-1,"max_msg_size":-1,
 		"discard":"old","storage":"file","num_replicas":1,"duplicate_window":120000000000,"compression":"none","allow_direct":false,
 		"mirror_direct":false,"sealed":false,"deny_delete":false,"deny_purge":false,"allow_rollup_hdrs":false,"consumer_limits":{},
-		"allow_msg_ttl":false,"metadata":{"_nats.level":"5","_nats.req.level":"0","_nats.ver":"2.15.3"}},
+		"allow_msg_ttl":false,"metadata":{"_nats.level":"5","_nats.req.level":"0","_nats.ver":"2.15.4"}},
 		"created":"2026-11-22T08:25:18.659220505Z","state":{"messages":0,"bytes":0,"first_seq":0,"first_ts":"0001-01-01T00:00:00Z",
 		"last_seq":0,"last_ts":"0001-01-01T00:00:00Z","consumer_count":0},"ts":"2026-11-22T08:25:18.661806373Z","did_create":true}`
 
 	capturedConsumer = `{"type":"io.nats.jetstream.api.v1.consumer_create_response","stream_name":"C1","name":"D",
 		"created":"2026-11-22T08:27:16.674012716Z","config":{"durable_name":"D","name":"D","deliver_policy":"all","ack_policy":"explicit",
 		"ack_wait":30000000000,"max_deliver":-1,"replay_policy":"instant","max_waiting":512,"max_ack_pending":1000,"num_replicas":0,
-		"metadata":{"_nats.level":"5","_nats.req.level":"0","_nats.ver":"2.15.3"}},"delivered":{"consumer_seq":0,"stream_seq":0},
+		"metadata":{"_nats.level":"5","_nats.req.level":"0","_nats.ver":"2.15.4"}},"delivered":{"consumer_seq":0,"stream_seq":0},
 		"ack_floor":{"consumer_seq":0,"stream_seq":0},"num_ack_pending":0,"num_redelivered":0,"num_waiting":0,"num_pending":5,
 		"ts":"2026-11-22T08:27:16.675Z"}`
 )

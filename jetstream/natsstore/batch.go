@@ -87,7 +87,8 @@ func (s *Stream) findPartialBatch() error {
 		}
 		s.partialBatch = r
 		s.Bytes += staged.Bytes
-		s.addNote("a batch of %d messages was committed and not yet all stored: the last %d come from %s", r.total, r.total-r.storedCount, path.Join(batchesDir, f.Name()))
+		s.addNote("a batch of %d messages was committed and not yet all stored: the last %d come from %s",
+			r.total, r.total-r.storedCount, path.Join(batchesDir, f.Name()))
 		return nil
 	}
 	return nil

@@ -111,3 +111,22 @@ func Fingerprint(root fs.FS, ref Ref) (string, error) {
 	sum.Write(config)
 	return hex.EncodeToString(sum.Sum(nil)[:16]), nil
 }
+
+// FingerprintConsumers returns a digest of the configurations and positions of a stream's consumers.
+func FingerprintConsumers(root fs.FS, ref Ref) (string, error) {
+	dir := path.Join(ref.Account, streamsDir, ref.Name, consumersDir)
+	consumers, err := fs.ReadDir(root, dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return "", err
+	}
+	sum := sha256.New()
+	for _, c := range consumers {
+		for _, name := range []string{metaSumFile, stateFile} {
+			// A file that cannot be read is reported when its consumer is migrated.
+			if b, err := readFile(root, path.Join(dir, c.Name(), name), maxMetaBytes); err == nil {
+				fmt.Fprintf(sum, "%s %s %x\n", c.Name(), name, sha256.Sum256(b)) // a hash never fails
+			}
+		}
+	}
+	return hex.EncodeToString(sum.Sum(nil)[:16]), nil
+}

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/test/samples"
+	"github.com/midge-nats/midge/test/reference/samples"
 )
 
 // expectedSample is a sample's expect.json.
@@ -156,7 +156,8 @@ func compareConsumers(t *testing.T, want *expectedStream, s *Stream) {
 			st = new(store.ConsumerState)
 		}
 		if position(st.Delivered) != w.Delivered || position(st.AckFloor) != w.AckFloor || st.NumPending() != w.NumAckPending {
-			t.Errorf("%s > %s: delivered %v, floor %v, %d pending, want %v, %v, %d", want.Name, w.Name, st.Delivered, st.AckFloor, st.NumPending(), w.Delivered, w.AckFloor, w.NumAckPending)
+			t.Errorf("%s > %s: delivered %v, floor %v, %d pending, want %v, %v, %d",
+				want.Name, w.Name, st.Delivered, st.AckFloor, st.NumPending(), w.Delivered, w.AckFloor, w.NumAckPending)
 		}
 		for seq, n := range w.Outstanding {
 			if _, ok := st.GetPending(seq); !ok || max(st.Redelivered[seq], 1) != n {

@@ -29,8 +29,8 @@ type Pending struct {
 // two, and how often messages were redelivered. Normal operation and recovery both change it through the same
 // methods, so recovery always reproduces the same state.
 //
-// Pending messages are kept in a sorted slice, since they are delivered in stream order. An acknowledgement is a
-// binary search, and nearly all acknowledgements are for the front of the slice, where their slots are freed
+// Pending messages are kept in a sorted slice, since they are delivered in stream order. Nearly all
+// acknowledgements are for the front of the slice, where they need no search and their slots are freed
 // immediately. Invariant: every pending stream sequence is above AckFloor.Stream and not above Delivered.Stream.
 type ConsumerState struct {
 	Delivered SeqPair
@@ -95,8 +95,12 @@ func (s *ConsumerState) HasPendingBetween(first, last uint64) bool {
 // pending.
 func (s *ConsumerState) find(streamSeq uint64) (int, bool) {
 	n := len(s.pending)
-	if n > 0 && s.pending[n-1].StreamSeq < streamSeq {
+	if n == 0 || s.pending[n-1].StreamSeq < streamSeq {
 		return n, false
+	}
+	// The first message, and any of a run of consecutive ones at the front, need no search.
+	if i := streamSeq - s.pending[0].StreamSeq; i < uint64(n) && s.pending[i].StreamSeq == streamSeq {
+		return int(i), s.pending[i].ConsumerSeq != 0
 	}
 	i := sort.Search(n, func(i int) bool { return s.pending[i].StreamSeq >= streamSeq })
 	return i, i < n && s.pending[i].StreamSeq == streamSeq && s.pending[i].ConsumerSeq != 0

@@ -46,10 +46,6 @@ var (
 	ErrFull = errors.New("the system has run out of a resource that the store needs")
 	// ErrUncommitted means that the operation must wait until Raft has committed all proposed entries.
 	ErrUncommitted = errors.New("the stream has uncommitted changes")
-	// ErrAhead is the former name of ErrUncommitted.
-	//
-	// Deprecated: Use ErrUncommitted.
-	ErrAhead = ErrUncommitted
 	// ErrFailed means that a write or sync has failed. The stream is read-only until it is reopened. [J-70]
 	ErrFailed = errors.New("stream store is read only after a write error")
 	// ErrClosed means that the store is closed.

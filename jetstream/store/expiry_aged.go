@@ -20,7 +20,9 @@ type MessageExpiryInfo struct {
 //
 // The read callback must return the first message at or after a sequence. The search begins at *from, and
 // AppendExpiredByMaxAge advances *from past any leading messages that never expire.
-func AppendExpiredByMaxAge(now int64, maxAge time.Duration, from *uint64, read func(seq uint64) (MessageExpiryInfo, bool), limit int, seqs []uint64, soonest int64) (aged []uint64, next int64) {
+func AppendExpiredByMaxAge(
+	now int64, maxAge time.Duration, from *uint64, read func(seq uint64) (MessageExpiryInfo, bool), limit int, seqs []uint64, soonest int64,
+) (aged []uint64, next int64) {
 	if maxAge <= 0 || (soonest != 0 && soonest <= now) {
 		return seqs, soonest
 	}

@@ -3,6 +3,8 @@ package store
 import (
 	"errors"
 	"slices"
+
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
 // Filter is a set of subject filters that is used for many reads, for example by a consumer. A store looks up the
@@ -10,6 +12,7 @@ import (
 // matches every message. A Filter must be used by only one goroutine and with only one stream.
 type Filter struct {
 	subjects []string
+	lookup   subject.List // of subjects
 
 	// Cache is where a store keeps the matching subjects and its read position between reads. Only the store may use
 	// it.
@@ -50,8 +53,11 @@ func (f *Filter) ChargeStep(rows int) bool {
 
 // NewFilter returns a Filter for the given subjects, which must be valid and may contain wildcards.
 func NewFilter(subjects ...string) *Filter {
-	return &Filter{subjects: slices.Clone(subjects)}
+	return &Filter{subjects: slices.Clone(subjects), lookup: subject.NewList(subjects)}
 }
+
+// Matches reports whether a message with the given subject passes the filter. Any goroutine may call it.
+func (f *Filter) Matches(subj []byte) bool { return len(f.subjects) == 0 || f.lookup.Matches(subj) }
 
 // Subjects returns the filter subjects. The caller must not modify the slice.
 func (f *Filter) Subjects() []string {

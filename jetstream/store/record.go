@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"math"
 	"time"
+
+	"github.com/midge-nats/midge/internal/base/bufpool"
 )
 
 // MaxRecordBytes is the maximum combined size of a message's subject, headers and payload. [J-22: step 2]
@@ -42,6 +44,8 @@ type Record struct {
 
 	// Rollup tells Append which earlier messages this message replaces. The field itself is not stored.
 	Rollup Rollup
+	// IsMarker is set for a delete marker, which Limits.DiscardNew does not refuse. The field itself is not stored.
+	IsMarker bool
 	// Err is set by Append to the reason why it refused this record.
 	Err error
 	// Evicted is the number of messages that Append removed to make space for this message, and EvictedSubject is the
@@ -50,7 +54,8 @@ type Record struct {
 	Evicted        int
 	EvictedSubject []byte
 
-	buf []byte // reusable storage for Subject, Header and Payload; see Bytes
+	buf      []byte // reusable storage for Subject, Header and Payload; see Bytes
+	isPooled bool   // buf comes from bufpool and goes back to it; see Release
 }
 
 // Expires returns the time at which the record's TTL ends, in Unix nanoseconds, or 0 if its TTL is 0 or TTLNever.
@@ -87,11 +92,25 @@ func Nanos(t time.Time) int64 {
 // Bytes resizes the record's own buffer to n bytes and returns it, so that a store can read a message into it. It
 // invalidates the record's previous contents.
 func (r *Record) Bytes(n int) []byte {
-	if cap(r.buf) < n {
+	switch {
+	case n <= cap(r.buf):
+	case r.isPooled:
+		bufpool.Put(r.buf)
+		r.buf = bufpool.Get(n)
+	default:
 		r.buf = make([]byte, n, max(n+n/4, 512))
 	}
 	r.buf = r.buf[:n]
 	return r.buf
+}
+
+// Release gives up the record's own buffer, for a record that is kept between its uses. It invalidates Subject, Header
+// and Payload. From then on the record borrows its buffer from a pool, and must not be copied.
+func (r *Record) Release() {
+	bufpool.Put(r.buf)
+	r.buf, r.isPooled = nil, true
+	r.Subject, r.Header = nil, nil
+	r.Payload = nil
 }
 
 // SetBody copies subject, header and payload into the record's own buffer.

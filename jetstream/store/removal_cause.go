@@ -15,11 +15,12 @@ const (
 	CauseAck
 	CausePurge
 	CauseDelete
+	CauseFired // the message was a schedule, and has produced its last message
 
 	// CauseUnknown is the zero value.
 	CauseUnknown RemovalCause = 0
 	// NumRemovalCauses is one more than the highest cause.
-	NumRemovalCauses = int(CauseDelete) + 1
+	NumRemovalCauses = int(CauseFired) + 1
 )
 
 // IsLimit reports whether the cause is a limit on the number, size or age of messages.

@@ -3,7 +3,7 @@ package store
 import (
 	"iter"
 
-	"github.com/midge-nats/midge/jetstream/store/subjects"
+	"github.com/midge-nats/midge/internal/store/subjects"
 )
 
 // Stream is the store of one stream. The first group of methods may be called only by the stream's goroutine; the

@@ -92,7 +92,9 @@ func (t *TimeRuns) SeqAfterTime(unixNano int64, nextSeq uint64, find TimeFinder)
 }
 
 // AppendExpiredByMaxAge calls the function of that name for each run. The argument from is that of the first run.
-func (t *TimeRuns) AppendExpiredByMaxAge(now int64, maxAge time.Duration, from *uint64, read func(seq uint64) (MessageExpiryInfo, bool), limit int, seqs []uint64, soonest int64) (aged []uint64, next int64) {
+func (t *TimeRuns) AppendExpiredByMaxAge(
+	now int64, maxAge time.Duration, from *uint64, read func(seq uint64) (MessageExpiryInfo, bool), limit int, seqs []uint64, soonest int64,
+) (aged []uint64, next int64) {
 	for i := range len(t.setbacks) + 1 {
 		if i > 0 {
 			from = &t.setbacks[i-1].ageScanFrom

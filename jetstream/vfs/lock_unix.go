@@ -15,7 +15,7 @@ var errNoSpace error = syscall.ENOSPC
 // Lock implements FS with an advisory lock on the file LOCK in the directory. The operating system releases the lock
 // when the process exits, even after a crash.
 func (OS) Lock(name string) (func() error, error) {
-	f, err := os.OpenFile(filepath.Join(name, "LOCK"), os.O_RDWR|os.O_CREATE, fileMode)
+	f, err := openRegularFile(filepath.Join(name, "LOCK"), os.O_RDWR|os.O_CREATE)
 	if err != nil {
 		return nil, err
 	}

@@ -59,7 +59,7 @@ func NewMem() *Mem {
 }
 
 // NewDurableMem returns an empty disk on which each change is durable at once, so that a Crash loses nothing. It copies
-// each byte once instead of three times, which suits tests that write much and are not about power failures.
+// each byte once instead of three times, which suits memory streams, and tests that are not about power failures.
 func NewDurableMem() *Mem {
 	m := NewMem()
 	m.isDurable = true
@@ -203,7 +203,11 @@ func (m *Mem) parentDir(name string) (*memDir, string, error) {
 }
 
 // recordChange records the directory's current entries as one of the states that a crash may leave.
-func (d *memDir) recordChange() { d.pending = append(d.pending, maps.Clone(d.names)) }
+func (m *Mem) recordChange(d *memDir) {
+	if !m.isDurable {
+		d.pending = append(d.pending, maps.Clone(d.names))
+	}
+}
 
 // Create implements FS.
 func (m *Mem) Create(name string) (File, error) {
@@ -218,7 +222,7 @@ func (m *Mem) Create(name string) (File, error) {
 	}
 	n := &memNode{}
 	d.names[base] = n
-	d.recordChange()
+	m.recordChange(d)
 	return &memFile{m: m, n: n}, nil
 }
 
@@ -247,7 +251,7 @@ func (m *Mem) Remove(name string) error {
 	}
 	if d.names[base] != nil {
 		delete(d.names, base)
-		d.recordChange()
+		m.recordChange(d)
 		return nil
 	}
 	if sub := m.dirs[path.Clean(name)]; sub != nil {
@@ -285,9 +289,9 @@ func (m *Mem) Rename(from, to string) error {
 	delete(d.names, base)
 	t.names[target] = n
 	if d != t {
-		t.recordChange()
+		m.recordChange(t)
 	}
-	d.recordChange()
+	m.recordChange(d)
 	return nil
 }
 
@@ -338,8 +342,10 @@ func (m *Mem) SyncDir(name string) error {
 	if d == nil {
 		return fmt.Errorf("sync %s: %w", name, ErrNotExist)
 	}
-	d.durable = maps.Clone(d.names)
-	d.pending = nil
+	if !m.isDurable {
+		d.durable = maps.Clone(d.names)
+		d.pending = nil
+	}
 	return nil
 }
 
@@ -461,6 +467,9 @@ func (f *memFile) Truncate(size int64) error {
 func (f *memFile) Sync() error {
 	f.m.mu.Lock()
 	defer f.m.mu.Unlock()
+	if n := len(f.n.data); f.m.isDurable && cap(f.n.data) > n+n/8 { // a file that is synced has often stopped growing
+		f.n.data = append(make([]byte, 0, n), f.n.data...)
+	}
 	// Replay the pending writes instead of copying the whole file, so that the cost is proportional to the amount
 	// written.
 	for _, w := range f.n.pending {

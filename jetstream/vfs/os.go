@@ -86,7 +86,7 @@ func (OS) List(name string) ([]string, error) {
 // file system's own journal. So it does on the file systems that cannot sync a directory, such as some SMB and FUSE
 // mounts.
 func (OS) SyncDir(name string) error {
-	d, err := os.Open(name)
+	d, err := openRegularFile(name, os.O_RDONLY)
 	if err != nil {
 		return err
 	}
@@ -152,6 +152,16 @@ func (o osFile) WriteAt(p []byte, off int64) (int, error) {
 		startWriteback(o.f, int64(n))
 	}
 	return n, err
+}
+
+// Allocate makes a file of the operating system at least size bytes long, and takes the disk space for them without
+// writing it. It reports whether it has done so; most systems and some file systems cannot.
+func Allocate(f File, size int64) bool {
+	if u, ok := f.(unsyncedFile); ok {
+		f = u.File
+	}
+	o, ok := f.(osFile)
+	return ok && allocate(o.f, size) == nil
 }
 
 func (o osFile) Size() (int64, error) {

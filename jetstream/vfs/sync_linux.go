@@ -40,6 +40,9 @@ func startWriteback(f *os.File, n int64) {
 	_ = conn.Control(func(fd uintptr) { _ = unix.SyncFileRange(int(fd), 0, n, unix.SYNC_FILE_RANGE_WRITE) })
 }
 
+// allocate takes the disk space for the first n bytes of a file, and extends it with zeros if it is shorter.
+func allocate(f *os.File, n int64) error { return unix.Fallocate(int(f.Fd()), 0, 0, n) }
+
 // fdatasync is like syscall.Fdatasync, but hands the goroutine's processor (the runtime's P) to other goroutines
 // immediately. During an ordinary system call, the runtime hands over the P only after its monitor thread (sysmon) has
 // twice found the call still running. With that delay, streams that sync at the same time would hold up each other and

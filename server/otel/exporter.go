@@ -8,9 +8,10 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/base/recent"
 	"github.com/midge-nats/midge/internal/trace/otel/otlp"
 	"github.com/midge-nats/midge/internal/trace/otel/spans"
-	"github.com/midge-nats/midge/internal/trace/watch"
+	"github.com/midge-nats/midge/internal/trace/record/watch"
 	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/trace"
 )
@@ -37,8 +38,8 @@ type Exporter struct {
 	limiters      sync.Map                     // account name -> *accountLimiters
 	messageCounts [numResults]atomic.Int64     // number of messages with each result
 
-	unacked  unackedDeliveries                 // unacknowledged deliveries; owned by the run goroutine
-	followed watch.Followed[[]spans.StoreSpan] // the watched messages that streams follow; owned by the run goroutine
+	unacked  recent.Map[deliveryKey, deliveryInfo] // unacknowledged deliveries; owned by the run goroutine
+	followed watch.Followed[[]spans.StoreSpan]     // the watched messages that streams follow; owned by the run goroutine
 
 	// Guarded by mu.
 	mu     sync.Mutex

@@ -3,8 +3,9 @@ package otel
 import (
 	"sync"
 
+	"github.com/midge-nats/midge/internal/base/memlimit"
 	"github.com/midge-nats/midge/internal/trace/otel/otlp"
-	"github.com/midge-nats/midge/internal/trace/watch"
+	"github.com/midge-nats/midge/internal/trace/record/watch"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -64,21 +65,24 @@ type inbox struct {
 	signal chan struct{} // wakes the run goroutine: when the first item arrives, and when a batch is full
 
 	// Guarded by mu.
-	mu   sync.Mutex
-	list []inboxItem
-	free otlp.QueueUsage            // unused capacity
-	used map[string]otlp.QueueUsage // capacity in use, by account name
+	mu     sync.Mutex
+	list   []inboxItem
+	total  otlp.QueueUsage // capacity in use
+	charge memlimit.Records
+	used   map[string]otlp.QueueUsage // capacity in use, by account name
 	// pending counts the items that were added and are not finished yet, by account name. It includes items that
 	// takeAll has returned, because their spans will still need space in the sender's queue.
 	pending    map[string]int
 	numPending int // the sum of pending
 }
 
-// inboxCapacity is the size of the inbox.
-var inboxCapacity = otlp.QueueUsage{Count: maxInboxItems, Bytes: maxInboxBytes}
+// freeLocked returns the unused capacity.
+func (b *inbox) freeLocked() otlp.QueueUsage {
+	return otlp.QueueUsage{Count: maxInboxItems, Bytes: memlimit.CapRecords(maxInboxBytes)}.Minus(b.total)
+}
 
 func newInbox() *inbox {
-	return &inbox{signal: make(chan struct{}, 1), free: inboxCapacity, used: make(map[string]otlp.QueueUsage), pending: make(map[string]int)}
+	return &inbox{signal: make(chan struct{}, 1), used: make(map[string]otlp.QueueUsage), pending: make(map[string]int)}
 }
 
 // add queues an item, and reports whether there was space for it.
@@ -86,16 +90,17 @@ func (b *inbox) add(w inboxItem) bool {
 	account, more := w.account(), otlp.QueueUsage{Count: 1, Bytes: w.memoryBytes()}
 	b.mu.Lock()
 	own := b.used[account]
-	if !otlp.FitsAccountShare(own, more, b.free) {
+	if !otlp.FitsAccountShare(own, more, b.freeLocked()) {
 		b.mu.Unlock()
 		return false
 	}
 	b.list = append(b.list, w)
 	b.used[account] = own.Plus(more)
-	b.free = b.free.Minus(more)
+	b.total = b.total.Plus(more)
+	b.charge.Set(int64(b.total.Bytes))
 	b.pending[account]++
 	b.numPending++
-	all := inboxCapacity.Minus(b.free)
+	all := b.total
 	b.mu.Unlock()
 	if all.Count == 1 || all.Count == batchItems || all.Bytes >= batchBytes {
 		select {
@@ -112,7 +117,8 @@ func (b *inbox) takeAll(spare []inboxItem) []inboxItem {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	list := b.list
-	b.list, b.free = spare[:0], inboxCapacity
+	b.list, b.total = spare[:0], otlp.QueueUsage{}
+	b.charge.Set(0)
 	clear(b.used)
 	return list
 }
@@ -134,5 +140,5 @@ func (b *inbox) decrementPending(account string) {
 func (b *inbox) hasSpace(account string, senderHasSpace func(account string, accountPending, totalPending int) bool) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return otlp.BelowAdmissionLimit(b.used[account], b.free) && senderHasSpace(account, b.pending[account], b.numPending)
+	return otlp.BelowAdmissionLimit(b.used[account], b.freeLocked()) && senderHasSpace(account, b.pending[account], b.numPending)
 }

@@ -8,14 +8,9 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// maxUnacked is the capacity of each of the two maps in unackedDeliveries. When the current map is full, it replaces
-// the older map, whose deliveries are forgotten. The spans of those deliveries get no duration.
+// maxUnacked is how many deliveries that await an acknowledgement are remembered at least. The span of a forgotten one
+// gets no duration.
 const maxUnacked = 1 << 15
-
-// unackedDeliveries tracks the deliveries that await an acknowledgement. It is owned by the run goroutine.
-type unackedDeliveries struct {
-	current, older map[deliveryKey]deliveryInfo // two generations, to bound the memory; see maxUnacked
-}
 
 // deliveryKey identifies the delivery of one stream message to one consumer.
 type deliveryKey struct {
@@ -39,24 +34,6 @@ func (o deliveryInfo) describe(later *trace.Life) *trace.Life {
 	return &l
 }
 
-func (d *unackedDeliveries) add(key deliveryKey, o deliveryInfo) {
-	if d.current == nil || len(d.current) >= maxUnacked {
-		d.older, d.current = d.current, make(map[deliveryKey]deliveryInfo)
-	}
-	d.current[key] = o
-}
-
-// remove removes a delivery and returns its time and delivery count. It returns false if the delivery is not tracked.
-func (d *unackedDeliveries) remove(key deliveryKey) (deliveryInfo, bool) {
-	for _, m := range []map[deliveryKey]deliveryInfo{d.current, d.older} {
-		if o, ok := m[key]; ok {
-			delete(m, key)
-			return o, true
-		}
-	}
-	return deliveryInfo{}, false
-}
-
 // settlements maps each kind of acknowledgement to the outcome that is recorded in the delivery's span.
 var settlements = map[trace.LifeType]spans.DeliveryOutcome{
 	trace.LifeAck: spans.Acked, trace.LifeNak: spans.Nacked, trace.LifeTerm: spans.Terminated, trace.LifeTimeout: spans.TimedOut,
@@ -66,8 +43,12 @@ var settlements = map[trace.LifeType]spans.DeliveryOutcome{
 // the consumer sends an ack, nak or term, or until the ack wait ends. [otel.md 10]
 func (x *Exporter) exportLifecycleEvent(s *activeConfig, server *trace.Server, l *trace.Life) {
 	key := deliveryKey{l.Account, l.Stream, l.Consumer, l.Seq}
-	before, open := x.unacked.remove(key)
+	before, open := x.unacked.Get(key)
+	x.unacked.Delete(key)
 	settled, settles := settlements[l.Type]
+	if l.Implied && settles { // nothing shows that the client has dealt with this message
+		settled = spans.Unknown
+	}
 	switch {
 	case open && settles && l.Deliveries < before.count: // a late answer says nothing about the client of the last delivery
 		x.addSpan(s, server, before.describe(l), before.at, spans.Unknown)
@@ -88,7 +69,7 @@ func (x *Exporter) exportLifecycleEvent(s *activeConfig, server *trace.Server, l
 		return
 	}
 	if l.Acknowledged && (l.Type == trace.LifeDeliver || l.Type == trace.LifeRedeliver) {
-		x.unacked.add(key, deliveryInfo{l.Time, l.Deliveries, l.Client})
+		x.unacked.Set(key, deliveryInfo{l.Time, l.Deliveries, l.Client}, maxUnacked)
 		return
 	}
 	x.addSpan(s, server, l, l.Time, settled)

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/trace/otel/spans"
-	"github.com/midge-nats/midge/internal/trace/watch"
+	"github.com/midge-nats/midge/internal/trace/record/watch"
 	"github.com/midge-nats/midge/trace"
 )
 

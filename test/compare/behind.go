@@ -22,9 +22,6 @@ var longWorkloads = []string{"js-r3-rest", "js-r3-failover", "js-r3-consumers-ki
 // listFiguresBehind returns those of a row's figures in which a binary is behind the reference.
 func (r metricsByBinary) listFiguresBehind(own, reference string) (list []string) {
 	shown := slices.Compact([]metric{r.findHeadline(own).metric, cpu, latency99})
-	if _, isPaced := r.median(own, pacedRate); isPaced {
-		shown = []metric{latency50, latency99, latency999}
-	}
 	for _, f := range shown {
 		if x := r.ratioToBaseline(own, reference, f); x > 0 && x < behindRatio {
 			list = append(list, string(f))
@@ -90,7 +87,7 @@ func (p *resultsPage) addMissingRows(results map[string]metricsByBinary) {
 			continue
 		}
 		row := pageRow{title: w.doc, workload: w.name}
-		if !row.isMQTT() && !slices.ContainsFunc(p.rows, func(r pageRow) bool { return r.title == behindHeading }) {
+		if !slices.ContainsFunc(p.rows, func(r pageRow) bool { return r.title == behindHeading }) {
 			p.rows = append(p.rows, pageRow{title: behindHeading})
 		}
 		p.rows = append(p.rows, row)

@@ -20,7 +20,7 @@ const midgePrefix = "midge "
 type serverBinary struct {
 	name    string // chosen by the user
 	path    string
-	version string // such as "nats-server 2.15.3"
+	version string // such as "nats-server 2.15.4"
 }
 
 // addBinary registers the server program that a -bin flag names.
@@ -36,16 +36,6 @@ func (o *options) addBinary(arg string) error {
 	b, err := findBinary(name, path)
 	o.binaries = append(o.binaries, b)
 	return err
-}
-
-// addSource registers the directory that a -source flag names.
-func (o *options) addSource(arg string) error {
-	name, dir, ok := strings.Cut(arg, "=")
-	if !ok || name == "" || dir == "" {
-		return errors.New("want NAME=DIR")
-	}
-	o.sourceDirs[name] = dir
-	return nil
 }
 
 func findBinary(name, path string) (serverBinary, error) {

@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 func TestMain(m *testing.M) {
@@ -34,6 +34,7 @@ func invoke(t *testing.T, args ...string) (status int, stdout, stderr string) {
 }
 
 func TestEveryWorkloadRuns(t *testing.T) {
+	harness.MarkAsWorkload(t)
 	t.Parallel()
 	var o options
 	if err := o.addBinary("midge=" + harness.Binary(t)); err != nil {
@@ -52,6 +53,7 @@ func TestEveryWorkloadRuns(t *testing.T) {
 }
 
 func TestMQTTWorkloadsRunOnMosquitto(t *testing.T) {
+	harness.MarkAsWorkload(t)
 	t.Parallel()
 	b, err := findMosquitto()
 	if err != nil {
@@ -81,6 +83,7 @@ func checkWorkload(t *testing.T, w workload, b serverBinary) {
 }
 
 func TestEveryLimitRuns(t *testing.T) {
+	harness.MarkAsWorkload(t)
 	t.Parallel()
 	for name, limit := range limits {
 		if !slices.ContainsFunc(workloads, func(w workload) bool { return w.name == name }) {
@@ -109,6 +112,7 @@ func TestRelayCopiesBytesAndAnswersWholeRequests(t *testing.T) {
 }
 
 func TestOnlyWholeRunRewritesPages(t *testing.T) {
+	harness.MarkAsWorkload(t)
 	t.Parallel()
 	const sampleReadme = "By <!-- ratio p1s1-128 -->444."
 	dir := t.TempDir()
@@ -153,15 +157,14 @@ func TestOnlyWholeRunRewritesPages(t *testing.T) {
 	if status, _, stderr := invoke(t, "-bin", "a="+harness.Binary(t), "-json", raw, "-resume"); status != 1 || !strings.Contains(stderr, "has 2 rounds") {
 		t.Errorf("resuming with other settings: status %d, stderr:\n%s", status, stderr)
 	}
-	old, _ := parsePage(samplePage, mainTable)
-	p, err := readPage(page, mainTable)
+	old, _ := parsePage(samplePage)
+	p, err := readPage(page)
 	if err != nil || len(p.rows) != len(old.rows) || p.before != old.before || p.after != old.after {
 		t.Fatalf("%v: the page has become:\n%s", err, read(page))
 	}
 	ratio := formatFactor(saved.Workloads["p1s1-128"].ratioToBaseline("a", "b", rate))
 	sockets, library := p.rows[0].figures, p.rows[2].figures
-	if sockets[ratioColumn] != ratio || sockets[clientCPUColumn] != "" || library[shareColumn] == "" || library[ownLatencyColumn] == "" ||
-		(library[clientCPUColumn] == "" && runtime.GOOS == "linux") || !strings.Contains(p.caption, "2 rounds at scale 0.001") {
+	if sockets[ratioColumn] != ratio || library[latencyColumn] == "" || !strings.Contains(p.caption, "2 rounds at scale 0.001") {
 		t.Errorf("the page has become:\n%s", p)
 	}
 	if want := strings.Replace(sampleReadme, "444", ratio, 1); read(readme) != want {
@@ -169,38 +172,14 @@ func TestOnlyWholeRunRewritesPages(t *testing.T) {
 	}
 }
 
-func TestSerialWorkloadPrintsItsFigures(t *testing.T) {
+func TestPacedWorkloadsRun(t *testing.T) {
+	harness.MarkAsWorkload(t)
 	t.Parallel()
-	if runtime.GOOS != "linux" {
-		t.Skip("CPU time is measured only on Linux")
-	}
-	status, stdout, stderr := invoke(t, "-bin", "a="+harness.Binary(t), "-source", "a=../..",
-		"-run", "^serial-to-nobody$", "-rounds", "1", "-scale", "0.0001")
-	// So short a run may have no sample, but it has CPU time.
-	if status != 0 || !strings.Contains(stdout, string(rateOn32)) {
-		t.Errorf("status %d, stdout:\n%s\nstderr:\n%s", status, stdout, stderr)
-	}
-}
-
-func TestPacedTableIsWritten(t *testing.T) {
-	t.Parallel()
-	empty := resultsPage{
-		table: pacedTable, caption: captionPrefix + "no day.\n",
-		rows: []pageRow{{workload: "paced-js-async-1k"}, {workload: "paced-streams-200"}},
-	}
-	page := filepath.Join(t.TempDir(), "page.md")
-	os.WriteFile(page, []byte(empty.String()), 0o600)
 	midge := harness.Binary(t)
-	status, _, stderr := invoke(t, "-bin", "a="+midge, "-bin", "b="+midge,
-		"-page", page, "-rounds", "1", "-scale", "0.0001", "-pace", "20ms")
-	written, err := readPage(page, pacedTable)
-	if status != 0 || err != nil || len(written.rows) != len(empty.rows) {
-		t.Fatalf("status %d, %v, stderr:\n%s", status, err, stderr)
-	}
-	for _, row := range written.rows {
-		if slices.Contains(row.figures[:pacedTable.numFigures()], "") {
-			t.Errorf("%s: %q", row.workload, row.figures)
-		}
+	status, stdout, stderr := invoke(t, "-bin", "a="+midge, "-bin", "b="+midge,
+		"-run", "^paced-(js-async-1k|streams-200)$", "-rounds", "1", "-scale", "0.0001", "-pace", "20ms")
+	if status != 0 || strings.Count(stdout, string(latency999)) != 2 {
+		t.Errorf("status %d, stdout:\n%s\nstderr:\n%s", status, stdout, stderr)
 	}
 }
 
@@ -241,7 +220,6 @@ func TestCommandLine(t *testing.T) {
 		{[]string{"-resume"}, 2, "needs -json"},
 		{[]string{"-rounds", "0"}, 2, "at least 1"},
 		{[]string{"-pace", "0s"}, 2, "-pace must"},
-		{[]string{"-source", "."}, 2, "want NAME=DIR"},
 		{[]string{"-scale", "NaN"}, 2, "-scale must"},
 		{[]string{"-run", "("}, 2, "missing closing"},
 		{[]string{"-list", "-run", "nothing"}, 1, "no workload matches"},

@@ -14,13 +14,12 @@
 //
 // The workloads named outage- measure how long applications stand still while an operator works. See load_outages.go.
 //
-// The workloads named many- have parallel work in them. Each has a twin named serial-, which finds the lock or
-// goroutine that would limit it on many cores. That needs the source of each midge binary. See serial.go.
+// The workloads named many- have parallel work in them. See load_parallel.go.
 //
 // The workloads named paced- publish at the same steady rate to each binary, and measure the slowest publishes. See
 // load_paced.go.
 //
 // The MQTT workloads with one server also run on Mosquitto, if -mosquitto is given and it is installed.
 //
-// With -page it also rewrites the tables of docs/reference/performance.md, which is what make bench-compare does.
+// With -page it also rewrites the table of docs/reference/performance.md, which is what make bench-compare does.
 package main

@@ -22,8 +22,7 @@ type benchEnv struct {
 	binary serverBinary
 	dir    string // for configurations, logs and stores
 
-	observe observer // nil except in a serial workload
-	pace    int      // messages per second, in a paced workload
+	pace int // messages per second, in a paced workload
 
 	servers                 []*server
 	entryServer, exitServer *server // the servers of the publishers and of the subscribers
@@ -34,19 +33,10 @@ type benchEnv struct {
 	probeCount              int // number of probe messages that awaitInterest has used
 }
 
-// observer stands around the measured part of a workload, which run carries out, and which moves n messages. The
-// servers of an observed workload have serialProcessors processors and a profiling port.
-type observer func(e *benchEnv, n int, run func() error) error
-
 // runWorkload starts a workload's servers, runs it with n messages, and removes everything again.
 func runWorkload(ctx context.Context, w workload, n int, b serverBinary) (metricValues, error) {
-	return runObserved(ctx, w, n, b, nil)
-}
-
-// runObserved is like runWorkload, with an observer.
-func runObserved(ctx context.Context, w workload, n int, b serverBinary, observe observer) (metricValues, error) {
 	return runInNewEnv(ctx, func(e *benchEnv) (metricValues, error) {
-		e.binary, e.observe = b, observe
+		e.binary = b
 		if err := w.topology(e); err != nil {
 			return nil, err
 		}
@@ -100,11 +90,8 @@ func (e *benchEnv) usage() (sum resourceUsage) {
 }
 
 // measureTasks runs tasks that together move n messages, and measures the rate and the servers' resource usage. If the
-// tasks use nats.go, it also measures the load generator's CPU time. If there is an observer, that measures instead.
+// tasks use nats.go, it also measures the load generator's CPU time.
 func (e *benchEnv) measureTasks(n int, tasks ...func() error) (metricValues, error) {
-	if e.observe != nil {
-		return metricValues{}, e.observe(e, n, func() error { return runConcurrently(tasks...) })
-	}
 	// The kernel reports system time in steps of 10 ms, so below this CPU time its share would be off by more than 10%.
 	const minForKernelShare = 100 * time.Millisecond
 	ownBefore, libraryMessages := readUsage(os.Getpid()), e.countLibraryMessages()

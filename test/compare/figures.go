@@ -41,14 +41,6 @@ const (
 	pacedRate    metric = "paced-rate" // messages per second that were asked for
 	pacedSeconds metric = "paced-s"    // for how long
 	maxLatency   metric = "max-µs"
-
-	// These three are of the one server with the largest serial share.
-	serialShare metric = "serial-%"  // the largest share of its processor time that one lock or one goroutine takes
-	serialTime  metric = "serial-µs" // that time per message
-	serverCPU   metric = "server-µs" // all its processor time per message
-
-	rateOn8  metric = "rate-on-8"  // the highest rate that those allow with 8 cores for each server; computed
-	rateOn32 metric = "rate-on-32" // the same with 32
 )
 
 // metricValues are the outcome of one round on one binary.
@@ -85,7 +77,7 @@ func (r metricsByBinary) ratioToBaseline(binary, baseline string, f metric) floa
 	switch {
 	case own <= 0 || other <= 0 || f == kernelShare || f == pacedRate || f == pacedSeconds:
 		return 0
-	case f == rate, f == publishRate, f == usualPublishRate, f == rateOn8, f == rateOn32:
+	case f == rate, f == publishRate, f == usualPublishRate:
 		return own / other
 	}
 	return other / own

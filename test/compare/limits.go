@@ -48,6 +48,8 @@ var limits = map[string]limitFunc{
 	"js-async-file":     publishLimit(1, 256),
 	"kv-put":            publishLimit(1, 1),
 	"streams-200":       publishLimit(1, 200),
+	"js-r3-mem-1":       publishLimit(3, 1),
+	"js-r3-mem-256":     publishLimit(3, 256),
 	"js-r3-1":           publishLimit(3, 1),
 	"js-r3-256":         publishLimit(3, 256),
 	"streams-r3-50":     publishLimit(3, 50),

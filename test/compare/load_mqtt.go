@@ -19,9 +19,18 @@ var mqttWorkloads = []workload{
 	{"mqtt-qos1-1", "QoS 1 to a clean session, one at a time", 5_000, oneMQTTServer(syncPeriodically), mqttPublishWorkload(1, 1, cleanSession)},
 	{"mqtt-qos1-100", "QoS 1 to a clean session, 100 in flight", 50_000, oneMQTTServer(syncPeriodically), mqttPublishWorkload(1, 100, cleanSession)},
 	{"mqtt-stored-1", "QoS 1 to a persistent session, one at a time", 5_000, oneMQTTServer(syncPeriodically), mqttPublishWorkload(1, 1, persistentSession)},
-	{"mqtt-stored-100", "QoS 1 to a persistent session, 100 in flight", 50_000, oneMQTTServer(syncPeriodically), mqttPublishWorkload(1, 100, persistentSession)},
-	{"mqtt-stored-100-r3", "as mqtt-stored-100 between two servers of three", 30_000, mqttCluster(syncPeriodically), mqttPublishWorkload(1, 100, persistentSession)},
-	{"mqtt-idle", "memory per idle device with a clean session and a subscription of QoS 1", 1000, oneMQTTServer(syncPeriodically), idleDevicesWorkload(cleanSession)},
+	{
+		"mqtt-stored-100", "QoS 1 to a persistent session, 100 in flight", 50_000, oneMQTTServer(syncPeriodically),
+		mqttPublishWorkload(1, 100, persistentSession),
+	},
+	{
+		"mqtt-stored-100-r3", "as mqtt-stored-100 between two servers of three", 30_000, mqttCluster(syncPeriodically),
+		mqttPublishWorkload(1, 100, persistentSession),
+	},
+	{
+		"mqtt-idle", "memory per idle device with a clean session and a subscription of QoS 1", 1000,
+		oneMQTTServer(syncPeriodically), idleDevicesWorkload(cleanSession),
+	},
 	{"mqtt-idle-stored", "as mqtt-idle with persistent sessions", 1000, oneMQTTServer(syncPeriodically), idleDevicesWorkload(persistentSession)},
 	{"mqtt-sessions", "create 10,000 persistent sessions with a subscription of QoS 1, 200 at a time; each server's default sync",
 		10_000, oneMQTTServer(syncDefault), measureSessionCreation},

@@ -11,7 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/midge-nats/midge/test/outages"
+	"github.com/midge-nats/midge/test/faults/outages"
 )
 
 // outagePrefix begins the name of each of these workloads.

@@ -10,10 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// parallelPrefix begins the names of parallelWorkloads.
-const parallelPrefix = "many-"
-
-// Numbers of clients. Each is well above serialProcessors.
+// Numbers of clients.
 const (
 	parallelClients = 16
 	parallelStreams = 50

@@ -5,6 +5,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"sync/atomic"
 	"time"
 
@@ -107,6 +108,27 @@ func measureFilteredReads(e *benchEnv, n int) (metricValues, error) {
 			return err
 		}
 		return fetch(c, each, func(jetstream.Msg) error { return nil })
+	})
+}
+
+// measureMessageIDs publishes n messages with random ids, all within the duplicate window.
+func measureMessageIDs(e *benchEnv, n int) (metricValues, error) {
+	js, err := e.jetStream()
+	if err != nil {
+		return nil, err
+	}
+	if _, err := e.createStream(js, jetstream.StreamConfig{Name: streamName, Subjects: []string{streamPrefix + ">"}, Duplicates: time.Hour}); err != nil {
+		return nil, err
+	}
+	c, err := e.dialPublisher()
+	if err != nil {
+		return nil, err
+	}
+	return e.measureTasks(n, func() error {
+		return c.publishWithAcks(n, 256, nil, func(int) {
+			header := fmt.Sprintf("NATS/1.0\r\nNats-Msg-Id: %016x-%019x\r\n\r\n", rand.Uint64(), rand.Uint64())
+			fmt.Fprintf(&c.queued, "HPUB "+streamPrefix+"0 "+ackInbox+" %d %[1]d\r\n%s\r\n", len(header), header)
+		})
 	})
 }
 

@@ -8,17 +8,14 @@ import (
 	"strings"
 )
 
-// Markers enclose each part of the results page that the program rewrites: a table, and a caption that describes the
+// Markers enclose the part of the results page that the program rewrites: a table, and a caption that describes the
 // run. The existing rows determine which workloads are shown, in which order and under which titles. To add a workload,
 // write a row with its name and empty cells.
 const (
-	tableHeader = "| | workload | midge | `nats-server` | ratio | CPU ratio | limit | share of limit | nats.go CPU " +
-		"| midge p50 / p99 | `nats-server` p50 / p99 |\n" + headerRule
-	// The rows of MQTT workloads form a second table, which has as many columns.
-	mqttTableHeader = "| MQTT | workload | midge | `nats-server` | Mosquitto | midge CPU | `nats-server` CPU | Mosquitto CPU " +
-		"| midge p50 / p99 | `nats-server` p50 / p99 | Mosquitto p50 / p99 |\n" + headerRule
-	headerRule = "|---|---|--:|--:|--:|--:|--:|--:|--:|--:|--:|\n"
-
+	beginMarker = "<!-- begin: make bench-compare -->\n"
+	endMarker   = "<!-- end: make bench-compare -->\n"
+	tableHeader = "| | workload | midge | `nats-server` | ratio | CPU ratio | p99, midge / `nats-server` |\n" +
+		"|---|---|--:|--:|--:|--:|--:|\n"
 	captionPrefix = "Measured on "
 )
 
@@ -28,11 +25,7 @@ const (
 	referenceColumn
 	ratioColumn
 	cpuRatioColumn
-	limitColumn
-	shareColumn
-	clientCPUColumn
-	ownLatencyColumn
-	referenceLatencyColumn
+	latencyColumn
 	figureColumns
 )
 
@@ -50,9 +43,8 @@ var headlines = []headline{
 // quotedRatio matches a ratio that another page quotes from the table, such as "<!-- ratio req-1 -->1.6".
 var quotedRatio = regexp.MustCompile(`(<!-- ratio (\S+) -->)(?:\d+(?:\.\d+)?)?`)
 
-// resultsPage is a Markdown file with one of its tables of results.
+// resultsPage is a Markdown file with a table of results.
 type resultsPage struct {
-	table         *table
 	before, after string // the text around the markers
 	rows          []pageRow
 	caption       string // whole lines, starting with captionPrefix
@@ -64,36 +56,12 @@ type pageRow struct {
 	figures         [figureColumns]string
 }
 
-func (r *pageRow) isMQTT() bool { return strings.HasPrefix(r.workload, mqttPrefix) }
-
-// readTables returns the page once for each table that it has, which must be at least one.
-func readTables(file string) (parts []*resultsPage, err error) {
+func readPage(file string) (*resultsPage, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return nil, err
 	}
-	present := slices.DeleteFunc(slices.Clone(tables), func(t *table) bool {
-		return !strings.Contains(string(text), t.beginMarker()) && !strings.Contains(string(text), t.endMarker())
-	})
-	if len(present) == 0 {
-		present = []*table{mainTable} // for the error
-	}
-	for _, t := range present {
-		p, err := readPage(file, t)
-		if err != nil {
-			return nil, err
-		}
-		parts = append(parts, p)
-	}
-	return parts, nil
-}
-
-func readPage(file string, t *table) (*resultsPage, error) {
-	text, err := os.ReadFile(file)
-	if err != nil {
-		return nil, err
-	}
-	p, err := parsePage(string(text), t)
+	p, err := parsePage(string(text))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
@@ -101,19 +69,19 @@ func readPage(file string, t *table) (*resultsPage, error) {
 }
 
 // parsePage parses a results page. It rejects unknown text between the markers, because a rewrite would lose it.
-func parsePage(text string, t *table) (*resultsPage, error) {
-	before, rest, _ := strings.Cut(text, t.beginMarker())
-	generated, after, ok := strings.Cut(rest, t.endMarker())
+func parsePage(text string) (*resultsPage, error) {
+	before, rest, _ := strings.Cut(text, beginMarker)
+	generated, after, ok := strings.Cut(rest, endMarker)
 	if !ok {
-		return nil, fmt.Errorf("want a line %s, and later %s", strings.TrimSpace(t.beginMarker()), strings.TrimSpace(t.endMarker()))
+		return nil, fmt.Errorf("want a line %s, and later %s", strings.TrimSpace(beginMarker), strings.TrimSpace(endMarker))
 	}
 	table, caption, _ := strings.Cut(generated, "\n"+captionPrefix)
 	caption, remainder, _ := strings.Cut(caption, "\n\n")
-	rows, err := splitRows(strings.NewReplacer(t.header, "", mqttTableHeader, "").Replace(table)+remainder, 2+t.numFigures())
+	rows, err := splitRows(strings.Replace(table, tableHeader, "", 1)+remainder, 2+figureColumns)
 	if err != nil {
 		return nil, err
 	}
-	p := &resultsPage{table: t, before: before, after: after, caption: captionPrefix + caption + "\n"}
+	p := &resultsPage{before: before, after: after, caption: captionPrefix + caption + "\n"}
 	for _, cells := range rows {
 		row := pageRow{title: cells[0], workload: strings.Trim(cells[1], "`")}
 		copy(row.figures[:], cells[2:])
@@ -171,60 +139,38 @@ func (r metricsByBinary) formatCell(binary string, f metric, unit string) string
 	return formatValue(v) + unit
 }
 
-// formatLatencies formats the median and the 99th percentile of a binary's latency, or returns "" if they were not
-// measured.
-func (r metricsByBinary) formatLatencies(binary string) string {
-	p50, has50 := r.median(binary, latency50)
-	p99, has99 := r.median(binary, latency99)
+// formatLatencies formats the 99th percentiles of both binaries' latencies, or returns "" if they were not measured.
+func (r metricsByBinary) formatLatencies(own, reference string) string {
+	a, hasOwn := r.median(own, latency99)
+	b, hasReference := r.median(reference, latency99)
 	switch {
-	case !has50 || !has99:
+	case !hasOwn || !hasReference:
 		return ""
-	case p99 >= 10_000:
-		return fmt.Sprintf("%s / %s ms", formatValue(p50/1000), formatValue(p99/1000))
+	case max(a, b) >= 10_000:
+		return fmt.Sprintf("%s / %s ms", formatValue(a/1000), formatValue(b/1000))
 	}
-	return fmt.Sprintf("%s / %s µs", formatValue(p50), formatValue(p99))
+	return fmt.Sprintf("%s / %s µs", formatValue(a), formatValue(b))
 }
 
 // formatFigures returns the cells of a workload's row. A cell is empty if its figure was not measured.
 func formatFigures(r metricsByBinary, own, reference string) [figureColumns]string {
 	h := r.findHeadline(own)
 	return [...]string{
-		ownColumn:              r.formatCell(own, h.metric, h.unit),
-		referenceColumn:        r.formatCell(reference, h.metric, h.unit),
-		ratioColumn:            formatFactor(r.ratioToBaseline(own, reference, h.metric)),
-		cpuRatioColumn:         formatFactor(r.ratioToBaseline(own, reference, cpu)),
-		limitColumn:            r.formatCell(limitName, h.metric, h.unit),
-		shareColumn:            formatShare(r.ratioToBaseline(own, limitName, h.metric)),
-		clientCPUColumn:        r.formatCell(own, clientCPU, " µs"),
-		ownLatencyColumn:       r.formatLatencies(own),
-		referenceLatencyColumn: r.formatLatencies(reference),
+		ownColumn:       r.formatCell(own, h.metric, h.unit),
+		referenceColumn: r.formatCell(reference, h.metric, h.unit),
+		ratioColumn:     formatFactor(r.ratioToBaseline(own, reference, h.metric)),
+		cpuRatioColumn:  formatFactor(r.ratioToBaseline(own, reference, cpu)),
+		latencyColumn:   r.formatLatencies(own, reference),
 	}
 }
 
-// formatMQTTFigures is like formatFigures, for the columns of mqttTableHeader.
-func formatMQTTFigures(r metricsByBinary, own, reference string) (cells [figureColumns]string) {
-	h, binaries := r.findHeadline(own), []string{own, reference, mosquittoName}
-	for i, b := range binaries {
-		cells[i] = r.formatCell(b, h.metric, h.unit)
-		cells[len(binaries)+i] = r.formatCell(b, cpu, " µs")
-		cells[2*len(binaries)+i] = r.formatLatencies(b)
-	}
-	return cells
-}
-
-// updateQuotedRatios replaces each quotedRatio in a text with that of the first table that has it.
-func updateQuotedRatios(parts []*resultsPage, text string) (updated string, err error) {
-	var rows []pageRow
-	for _, p := range parts {
-		if p.table != pacedTable { // which has no ratios
-			rows = append(rows, p.rows...)
-		}
-	}
+// updateQuotedRatios replaces each quotedRatio in a text with that of the table.
+func (p *resultsPage) updateQuotedRatios(text string) (updated string, err error) {
 	updated = quotedRatio.ReplaceAllStringFunc(text, func(quote string) string {
 		match := quotedRatio.FindStringSubmatch(quote)
 		marker, workload := match[1], match[2]
-		for _, row := range rows {
-			if row.workload == workload && !row.isMQTT() && row.figures[ratioColumn] != "" {
+		for _, row := range p.rows {
+			if row.workload == workload && row.figures[ratioColumn] != "" {
 				return marker + row.figures[ratioColumn]
 			}
 		}
@@ -249,22 +195,14 @@ func formatFactor(x float64) string {
 
 // String returns the whole page.
 func (p *resultsPage) String() string {
-	var table, mqttTable strings.Builder
+	var table strings.Builder
 	for _, r := range p.rows {
-		to := &table
-		if r.isMQTT() {
-			to = &mqttTable
-			if to.Len() == 0 {
-				to.WriteString("\n" + mqttTableHeader)
-			}
-		}
 		if r.workload != "" {
 			r.workload = "`" + r.workload + "`"
 		}
-		writeRow(to, append([]string{r.title, r.workload}, r.figures[:p.table.numFigures()]...)...)
+		writeRow(&table, append([]string{r.title, r.workload}, r.figures[:]...)...)
 	}
-	return p.before + p.table.beginMarker() + "\n" + p.table.header + table.String() + mqttTable.String() + "\n" +
-		p.caption + "\n" + p.table.endMarker() + p.after
+	return p.before + beginMarker + "\n" + tableHeader + table.String() + "\n" + p.caption + "\n" + endMarker + p.after
 }
 
 func writeRow(b *strings.Builder, cells ...string) {

@@ -16,9 +16,9 @@ var samplePage = markdown(`# Before
 
 <!-- begin: make bench-compare -->
 
-` + tableHeader + `| to one subscriber | 'p1s1-128' | 4/s | 1/s | 444 | 6.0 | 8/s | 50% | 1 µs | | |
-| **a heading** | | | | | | | | | | |
-| never measured | 'kv-put' | | | | | | | | | |
+` + tableHeader + `| to one subscriber | 'p1s1-128' | 4/s | 1/s | 444 | 6.0 | |
+| **a heading** | | | | | | |
+| never measured | 'kv-put' | | | | | |
 
 Measured on 2020-01-01: a against b,
 on a small machine.
@@ -33,37 +33,16 @@ func markdown(s string) string { return strings.ReplaceAll(s, "'", "`") }
 
 func TestRowShowsHeadlineFigure(t *testing.T) {
 	for want, r := range map[string]metricsByBinary{
-		"300/s|100/s|3.0|2.0|1200/s|25%|7 µs||": {
-			"a": {{rate: 300, cpu: 1, clientCPU: 7, memory: 1}}, "b": {{rate: 100, cpu: 2, clientCPU: 9}}, limitName: {{rate: 1200}},
-		},
-		"40 µs|20 µs|0.50||10 µs|25%||40 / 90 µs|0.02 / 12 ms": {
-			"a": {{latency50: 40, latency99: 90, memory: 1}}, "b": {{latency50: 20, latency99: 12_000}}, limitName: {{latency50: 10}},
-		},
-		"10 MB (30 resident)|15 MB (20 resident)|1.5||||||": {
+		"300/s|100/s|3.0|2.0|":           {"a": {{rate: 300, cpu: 1, memory: 1}}, "b": {{rate: 100, cpu: 2}}},
+		"40 µs|20 µs|0.50||0.09 / 12 ms": {"a": {{latency50: 40, latency99: 90}}, "b": {{latency50: 20, latency99: 12_000}}},
+		"10 MB (30 resident)|15 MB (20 resident)|1.5||": {
 			"a": {{anonymousMemory: 10, memory: 30}}, "b": {{anonymousMemory: 15, memory: 20}},
 		},
-		"||||||||": nil,
+		"||||": nil,
 	} {
 		if got := formatFigures(r, "a", "b"); strings.Join(got[:], "|") != want {
 			t.Errorf("got %q, want %s", got, want)
 		}
-	}
-}
-
-func TestMQTTRowShowsThreeServers(t *testing.T) {
-	r := metricsByBinary{"a": {{rate: 3, cpu: 4, latency50: 5, latency99: 6}}, "b": {{rate: 2, cpu: 7}}, mosquittoName: {{rate: 1, cpu: 8}}}
-	if got, want := formatMQTTFigures(r, "a", "b"), "3/s|2/s|1/s|4 µs|7 µs|8 µs|5 / 6 µs||"; strings.Join(got[:], "|") != want {
-		t.Errorf("got %q, want %s", got, want)
-	}
-}
-
-func TestPacedRowIsBehindOnlyInLatencies(t *testing.T) {
-	r := metricsByBinary{
-		"a": {{pacedRate: 5, cpu: 9, latency50: 1, latency99: 2, latency999: 8}},
-		"b": {{pacedRate: 5, cpu: 1, latency50: 1, latency99: 3, latency999: 4}},
-	}
-	if got := r.listFiguresBehind("a", "b"); len(got) != 1 || got[0] != string(latency999) {
-		t.Errorf("behind in %q, want only %s", got, latency999)
 	}
 }
 
@@ -82,7 +61,8 @@ func TestWorkloadsBehindGetRows(t *testing.T) {
 	c.rounds, c.binaries = 3, []serverBinary{{name: "a"}, {name: "b", version: "B 1"}}
 	results := map[string]metricsByBinary{}
 	err := c.findWorkloadsBehind(t.Context(), []workload{
-		fake("startup", metricValues{rate: 20, latency99: 10}), fake("idle", metricValues{rate: 5, latency99: 10}), fake("traced", metricValues{rate: 20, latency99: 11}),
+		fake("startup", metricValues{rate: 20, latency99: 10}), fake("idle", metricValues{rate: 5, latency99: 10}),
+		fake("traced", metricValues{rate: 20, latency99: 11}),
 	}, results)
 	p := &resultsPage{}
 	p.addMissingRows(results)
@@ -95,7 +75,7 @@ func TestWorkloadsBehindGetRows(t *testing.T) {
 }
 
 func TestReadmeQuotesTheTable(t *testing.T) {
-	parts, err := readTables(performancePage)
+	p, err := readPage(performancePage)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,45 +84,46 @@ func TestReadmeQuotesTheTable(t *testing.T) {
 		t.Fatalf("the README quotes no ratio: %v", err)
 	}
 	for _, quote := range quotedRatio.FindAllString(string(text), -1) {
-		if want, err := updateQuotedRatios(parts, quote); err != nil || quote != want {
+		if want, err := p.updateQuotedRatios(quote); err != nil || quote != want {
 			t.Errorf("the README has %s, want %s: %v", quote, want, err)
 		}
 	}
-	if _, err := updateQuotedRatios(parts, "<!-- ratio unknown -->2"); err == nil {
+	if _, err := p.updateQuotedRatios("<!-- ratio unknown -->2"); err == nil {
 		t.Error("a ratio that is not in the table was accepted")
 	}
 }
 
-func TestRowOfAnotherTableIsQuotedAndNotRepeated(t *testing.T) {
+func TestPageAndReadmeAreRewritten(t *testing.T) {
 	var c command
-	c.binaries = []serverBinary{{name: "a"}, {name: "b"}}
+	c.binaries = []serverBinary{{name: "a", version: "A 1"}, {name: "b", version: "B 2"}}
+	c.rounds, c.scale = 3, 0.5
 	c.pageFile = filepath.Join(t.TempDir(), "page.md")
 	c.readmeFile = filepath.Join(t.TempDir(), "readme.md")
-	empty := resultsPage{table: deployedTable, before: samplePage, rows: []pageRow{{workload: "deployed-shop"}}}
-	os.WriteFile(c.pageFile, []byte(empty.String()), 0o600)
-	os.WriteFile(c.readmeFile, []byte("<!-- ratio deployed-shop -->9"), 0o600)
-	results := map[string]metricsByBinary{"deployed-shop": {"a": {{rate: 6, cpu: 1}}, "b": {{rate: 2, cpu: 4}}}}
+	os.WriteFile(c.pageFile, []byte(samplePage), 0o600)
+	os.WriteFile(c.readmeFile, []byte("<!-- ratio kv-put -->9"), 0o600)
+	results := map[string]metricsByBinary{"kv-put": {"a": {{rate: 6, cpu: 1}}, "b": {{rate: 2, cpu: 4}}}}
 	if err := c.savePage(results, time.Now()); err != nil {
 		t.Fatal(err)
 	}
 	page, _ := os.ReadFile(c.pageFile)
-	if strings.Count(string(page), "deployed-shop") != 1 || !strings.Contains(string(page), "| 3.0 | 4.0 | 1 µs |") {
+	if !strings.Contains(string(page), "`kv-put` | 6/s | 2/s | 3.0 | 4.0 |") ||
+		!strings.Contains(string(page), "A 1 against B 2, medians of 3 rounds at scale 0.5") {
 		t.Errorf("the page is:\n%s", page)
 	}
-	if readme, _ := os.ReadFile(c.readmeFile); string(readme) != "<!-- ratio deployed-shop -->3.0" {
+	if readme, _ := os.ReadFile(c.readmeFile); string(readme) != "<!-- ratio kv-put -->3.0" {
 		t.Errorf("the README is %q", readme)
 	}
 }
 
 func TestBrokenPageIsRefused(t *testing.T) {
 	for _, c := range []struct{ old, new, says string }{
-		{mainTable.beginMarker(), "", "want a line"},
-		{mainTable.endMarker(), "", "want a line"},
-		{mainTable.endMarker(), "A remark.\n" + mainTable.endMarker(), "not a row"},
+		{beginMarker, "", "want a line"},
+		{endMarker, "", "want a line"},
+		{endMarker, "A remark.\n" + endMarker, "not a row"},
 		{"| 444 |", "|", "not a row"},
 		{"kv-put", "kv-putt", "no workload"},
 	} {
-		if _, err := parsePage(strings.Replace(samplePage, c.old, c.new, 1), mainTable); err == nil || !strings.Contains(err.Error(), c.says) {
+		if _, err := parsePage(strings.Replace(samplePage, c.old, c.new, 1)); err == nil || !strings.Contains(err.Error(), c.says) {
 			t.Errorf("with %q for %q: %v, want %q", c.new, c.old, err, c.says)
 		}
 	}
@@ -154,14 +135,12 @@ func TestPerformancePage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	parts, err := readTables(performancePage)
+	p, err := readPage(performancePage)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, p := range parts {
-		if p.String() != string(text) {
-			t.Errorf("a run would write the same figures as:\n%s", p)
-		}
+	if p.String() != string(text) {
+		t.Errorf("a run would write the same figures as:\n%s", p)
 	}
 	commands := regexp.MustCompile(`(?:RUN=|-run )'([^']+)'`).FindAllStringSubmatch(string(text), -1)
 	if len(commands) == 0 {

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/test/harness/freeport"
+	"github.com/midge-nats/midge/internal/testkit/harness/freeport"
 )
 
 // stopTimeout is how long a server may take to shut down before it is killed.
@@ -22,10 +22,8 @@ type server struct {
 	addr        string // address of the client listener; empty for Mosquitto
 	mqttAddr    string // only with MQTT
 	monitorAddr string // for HTTP; only in a cluster with JetStream
-	profileAddr string // for HTTP; only in a serial workload
 	binary      string
-	environment []string // nil for that of this program
-	basePath    string   // the path of its configuration and its log, without the extension
+	basePath    string // the path of its configuration and its log, without the extension
 
 	// Set by start.
 	process         *os.Process
@@ -50,15 +48,6 @@ func (e *benchEnv) addServer(name, config string) (*server, error) {
 		return nil, err
 	}
 	s := &server{name: name, addr: addr[0], binary: e.binary.path, basePath: filepath.Join(e.dir, name)}
-	if e.observe != nil {
-		profile, err := freeAddrs(1)
-		if err != nil {
-			return nil, err
-		}
-		_, port, _ := strings.Cut(profile[0], ":")
-		config += "\nprof_port: " + port
-		s.profileAddr, s.environment = profile[0], append(os.Environ(), fmt.Sprint("GOMAXPROCS=", serialProcessors))
-	}
 	config = fmt.Sprintf("listen: %s\nserver_name: %s\n%s\n", s.addr, name, config)
 	if err := os.WriteFile(s.basePath+".conf", []byte(config), 0o600); err != nil {
 		return nil, err
@@ -79,7 +68,6 @@ func (s *server) start(ctx context.Context) (err error) {
 	cmd.Stdout = log
 	cmd.Stderr = log
 	cmd.SysProcAttr = processAttributes()
-	cmd.Env = s.environment
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(os.Interrupt) }, stopTimeout
 	began := time.Now()
 	if err := cmd.Start(); err != nil {

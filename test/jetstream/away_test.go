@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // awaitLog waits until a server has logged a text.
@@ -92,7 +92,7 @@ func TestEmptiedServerDoesNotReportStreamAsEmpty(t *testing.T) {
 		s.dirs[emptied] = t.TempDir()
 		s.start(emptied)
 		s.awaitLog(emptied, "'A > S' has no leader, and this server has no replica of it yet")
-		s.awaitLog(left, "or continue with one replica, which loses nothing (nats stream edit S --replicas 1), or delete the stream")
+		s.awaitLog(left, "or continue with one replica, which loses nothing (nats stream edit S --replicas 1)")
 		s.expectMessages("S", fillCount)
 		s.expectCode(s.conns[left], "STREAM.UPDATE.S", `{"name":"S","subjects":["S"],"num_replicas":1}`, 0)
 		s.awaitFilled(s.clients[left], "S")

@@ -8,7 +8,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // moveLeaderTo makes another replica the leader of a stream with three replicas.
@@ -66,14 +66,16 @@ func TestFastBatchAcrossLeaders(t *testing.T) {
 func TestRollupByWildcardOnReplicas(t *testing.T) {
 	harness.Simulate(t, func(t *testing.T) {
 		s, ctx := startCluster(t, 3, 0), t.Context()
-		st := must[jetstream.Stream](t)(s.clients[0].CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"k.>"}, Replicas: 3, AllowRollup: true}))
+		st := must[jetstream.Stream](t)(s.clients[0].CreateStream(ctx,
+			jetstream.StreamConfig{Name: "S", Subjects: []string{"k.>"}, Replicas: 3, AllowRollup: true}))
 		for _, subject := range []string{"k.user.a", "k.other", "k.user.b"} {
 			must[*jetstream.PubAck](t)(s.clients[0].Publish(ctx, subject, nil))
 		}
 		must[*jetstream.PubAck](t)(s.clients[0].PublishMsg(ctx, &nats.Msg{Subject: "k.user.*", Header: nats.Header{"Nats-Rollup": {"sub"}}}))
 		for at := range 3 {
 			s.moveLeaderTo("S", at)
-			if got := must[*jetstream.StreamInfo](t)(st.Info(ctx, jetstream.WithSubjectFilter(">"))).State.Subjects; fmt.Sprint(got) != "map[k.other:1 k.user.*:1]" {
+			if got := must[*jetstream.StreamInfo](t)(st.Info(ctx,
+				jetstream.WithSubjectFilter(">"))).State.Subjects; fmt.Sprint(got) != "map[k.other:1 k.user.*:1]" {
 				t.Errorf("N%d has %v", at+1, got)
 			}
 		}

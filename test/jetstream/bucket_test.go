@@ -11,7 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // noListerError is the error function of a lister that cannot fail.
@@ -21,7 +21,9 @@ func noListerError() error { return nil }
 func TestBuckets(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		ctx, js := open(t, srv)
-		cfg := jetstream.KeyValueConfig{Bucket: "b", History: 2, Compression: true, TTL: time.Hour, LimitMarkerTTL: time.Minute, Metadata: map[string]string{"owner": "me"}}
+		cfg := jetstream.KeyValueConfig{
+			Bucket: "b", History: 2, Compression: true, TTL: time.Hour, LimitMarkerTTL: time.Minute, Metadata: map[string]string{"owner": "me"},
+		}
 		must[jetstream.KeyValue](t)(js.CreateKeyValue(ctx, cfg))
 		cfg.History = 3
 		must[jetstream.KeyValue](t)(js.UpdateKeyValue(ctx, cfg))
@@ -97,7 +99,9 @@ func TestKeys(t *testing.T) {
 func TestObjects(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		ctx, js := open(t, srv)
-		cfg := jetstream.ObjectStoreConfig{Bucket: "o", Compression: true, Storage: jetstream.FileStorage, TTL: time.Hour, Metadata: map[string]string{"owner": "me"}}
+		cfg := jetstream.ObjectStoreConfig{
+			Bucket: "o", Compression: true, Storage: jetstream.FileStorage, TTL: time.Hour, Metadata: map[string]string{"owner": "me"},
+		}
 		must[jetstream.ObjectStore](t)(js.CreateObjectStore(ctx, cfg))
 		cfg.Description = "one"
 		must[jetstream.ObjectStore](t)(js.UpdateObjectStore(ctx, cfg))

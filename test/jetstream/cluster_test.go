@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // jsCluster is a JetStream cluster of embedded servers.
@@ -80,7 +80,10 @@ func (s *jsCluster) superclusterConfig(i int) string {
 // group and online for each other. more is added to each server's configuration.
 func startCluster(t *testing.T, size, far int, more ...string) *jsCluster {
 	t.Helper()
-	s := &jsCluster{t: t, numInSecondCluster: far, extraConfig: strings.Join(more, "\n"), servers: make([]harness.Server, size), dirs: make([]string, size), clients: make([]jetstream.JetStream, size), conns: make([]*nats.Conn, size)}
+	s := &jsCluster{
+		t: t, numInSecondCluster: far, extraConfig: strings.Join(more, "\n"), servers: make([]harness.Server, size),
+		dirs: make([]string, size), clients: make([]jetstream.JetStream, size), conns: make([]*nats.Conn, size),
+	}
 	for i := range size {
 		s.dirs[i] = t.TempDir()
 	}

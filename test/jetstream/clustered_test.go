@@ -16,9 +16,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/midge-nats/midge/jetstream/store/metafile"
+	"github.com/midge-nats/midge/internal/store/metafile"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/jetstream/vfs"
-	"github.com/midge-nats/midge/test/harness"
 )
 
 // Every server of a cluster has streams, and every client reaches all of them, whatever
@@ -184,15 +184,17 @@ func TestStreamsOfAServerThatIsAway(t *testing.T) {
 	})
 }
 
-// A memory stream ends with its server. After the restart its name is not blocked: the stream is back but empty, or is
-// deleted if it has interest retention. [JC-59]
+// A memory stream with one replica outlasts its messages. After an orderly stop, it leaves out no sequence. [JC-59]
 func TestClusteredStreamsInMemory(t *testing.T) {
 	harness.Simulate(t, func(t *testing.T) {
 		s := startCluster(t, 2, 0)
 		ctx := t.Context()
 		at := make(map[string]int)
-		for name, retention := range map[string]jetstream.RetentionPolicy{"BUCKET": jetstream.LimitsPolicy, "JOBS": jetstream.WorkQueuePolicy, "NEWS": jetstream.InterestPolicy} {
-			st, err := s.clients[0].CreateStream(ctx, jetstream.StreamConfig{Name: name, Subjects: []string{name}, Retention: retention, Storage: jetstream.MemoryStorage})
+		for name, retention := range map[string]jetstream.RetentionPolicy{
+			"BUCKET": jetstream.LimitsPolicy, "JOBS": jetstream.WorkQueuePolicy, "NEWS": jetstream.InterestPolicy,
+		} {
+			st, err := s.clients[0].CreateStream(ctx,
+				jetstream.StreamConfig{Name: name, Subjects: []string{name}, Retention: retention, Storage: jetstream.MemoryStorage})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -207,18 +209,9 @@ func TestClusteredStreamsInMemory(t *testing.T) {
 		}
 		for name, i := range at {
 			other := s.clients[1-i]
-			if name == "NEWS" {
-				s.await("it is gone", func() error {
-					if _, err := other.Stream(ctx, name); !errors.Is(err, jetstream.ErrStreamNotFound) {
-						return fmt.Errorf("%s: %w", name, err)
-					}
-					return nil
-				})
-				continue
-			}
 			s.await("it is there again", func() error {
 				a, err := other.Publish(ctx, name, nil)
-				if err == nil && a.Sequence != 1 {
+				if err == nil && a.Sequence != 2 {
 					t.Fatalf("%s has a message %d", name, a.Sequence)
 				}
 				return err
@@ -343,7 +336,10 @@ func TestClusteredStreamsOfOneAccount(t *testing.T) {
 // one that was served wins.
 func TestStandbyPairBecomesACluster(t *testing.T) {
 	harness.Simulate(t, func(t *testing.T) {
-		s := &jsCluster{t: t, servers: make([]harness.Server, 2), dirs: []string{t.TempDir(), t.TempDir()}, clients: make([]jetstream.JetStream, 2), conns: make([]*nats.Conn, 2)}
+		s := &jsCluster{
+			t: t, servers: make([]harness.Server, 2), dirs: []string{t.TempDir(), t.TempDir()},
+			clients: make([]jetstream.JetStream, 2), conns: make([]*nats.Conn, 2),
+		}
 		ctx := t.Context()
 		// Each server first runs standalone, and gets its own stream S.
 		for i := range 2 {
@@ -384,7 +380,8 @@ func TestStandbyPairBecomesACluster(t *testing.T) {
 			t.Errorf("S has the message %v of the server that stood by: %v", m, err)
 		}
 		harness.WaitUntil(t, "the other S is reported", func() bool {
-			return strings.Contains(s.servers[1].Log(), "stream 'A > S' is offline: another server of this system has a stream with the same name, or with a subject in common")
+			return strings.Contains(s.servers[1].Log(),
+				"stream 'A > S' is offline: another server of this system has a stream with the same name, or with a subject in common")
 		})
 	})
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // fetch pulls n messages.
@@ -44,7 +44,8 @@ func TestConsume(t *testing.T) {
 		const n = 300
 		s, _ := createFilledStream(t, srv, n)
 		ctx := t.Context()
-		c := must[jetstream.Consumer](t)(s.CreateConsumer(ctx, jetstream.ConsumerConfig{AckPolicy: jetstream.AckExplicitPolicy, InactiveThreshold: time.Minute}))
+		c := must[jetstream.Consumer](t)(s.CreateConsumer(ctx,
+			jetstream.ConsumerConfig{AckPolicy: jetstream.AckExplicitPolicy, InactiveThreshold: time.Minute}))
 		next := must[jetstream.Msg](t)(c.Next(jetstream.FetchMaxWait(timeout)))
 		check(t, next.Ack())
 		some := must[jetstream.MessageBatch](t)(c.FetchNoWait(9))

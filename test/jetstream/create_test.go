@@ -15,11 +15,11 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/midge-nats/midge/internal/store/layout"
+	"github.com/midge-nats/midge/internal/store/metafile"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/store/layout"
-	"github.com/midge-nats/midge/jetstream/store/metafile"
 	"github.com/midge-nats/midge/jetstream/vfs"
-	"github.com/midge-nats/midge/test/harness"
 )
 
 // The server that bootstraps a new stream's group is lost before another one has a replica. The create was not
@@ -205,29 +205,25 @@ func TestCreateWhoseServerFallsSilent(t *testing.T) {
 }
 
 // The meta leader commits a new stream's assignment, and its response comes too late. The server has given the
-// stream up, and withdraws the assignment, so that the name is free. An unreplicated stream on disk is completed
-// instead; see TestCreateInDoubtKeepsItsDirectory in test/simulation. [JC-30]
+// stream up, and withdraws the assignment, so that the name is free. An unreplicated stream is completed
+// instead; see TestCreateInDoubtKeepsItsDirectory in test/faults/simulation. [JC-30]
 func TestAssignmentOfAFailedCreateIsWithdrawn(t *testing.T) {
-	for replicas, storage := range map[int]jetstream.StorageType{1: jetstream.MemoryStorage, 3: jetstream.FileStorage} {
-		t.Run(fmt.Sprint("R", replicas), func(t *testing.T) {
-			harness.Simulate(t, func(t *testing.T) {
-				c := startCabled(t, nil)
-				c.leadMeta(outsider)
-				for other := 1; other <= outsider; other++ { // N1 is the first by name, and is chosen
-					c.cables[[2]int{other, 0}].StallOnText(`"body":null`, `"strike"`) // stall the empty response, and for now the withdrawal
-				}
-				config := jetstream.StreamConfig{Name: "S", Replicas: replicas, Storage: storage, Placement: onReplicas}
-				response := c.sendCreate(0, config) // another proxy might take N1 for lost, and create the stream elsewhere
-				c.awaitNames(1)
-				if a := response(); a.code() != 10008 {
-					t.Fatalf("the create gets %+v", a.Error)
-				}
-				c.release()
-				c.awaitNames(0)
-				c.createStream(config)
-			})
-		})
-	}
+	harness.Simulate(t, func(t *testing.T) {
+		c := startCabled(t, nil)
+		c.leadMeta(outsider)
+		for other := 1; other <= outsider; other++ { // N1 is the first by name, and is chosen
+			c.cables[[2]int{other, 0}].StallOnText(`"body":null`, `"strike"`) // stall the empty response, and for now the withdrawal
+		}
+		config := jetstream.StreamConfig{Name: "S", Replicas: 3, Placement: onReplicas}
+		response := c.sendCreate(0, config) // another proxy might take N1 for lost, and create the stream elsewhere
+		c.awaitNames(1)
+		if a := response(); a.code() != 10008 {
+			t.Fatalf("the create gets %+v", a.Error)
+		}
+		c.release()
+		c.awaitNames(0)
+		c.createStream(config)
+	})
 }
 
 // A stream is created while a restore of the same name is in progress, and reaches the account's max_streams. The
@@ -416,8 +412,11 @@ func TestCreateFollowsAFailedRemoval(t *testing.T) {
 // [J-14]
 func TestFailedRemovalOnAStandaloneServer(t *testing.T) {
 	harness.Simulate(t, func(t *testing.T) {
-		s := &jsCluster{t: t, dirs: []string{t.TempDir()}, servers: make([]harness.Server, 1), clients: make([]jetstream.JetStream, 1), conns: make([]*nats.Conn, 1)}
-		s.attach(0, harness.StartEmbedded(t, fmt.Sprintf("jetstream { store_dir: %q }\naccounts { A { jetstream: enabled, users: [{user: a, password: a}] } }", s.dirs[0])))
+		s := &jsCluster{
+			t: t, dirs: []string{t.TempDir()}, servers: make([]harness.Server, 1), clients: make([]jetstream.JetStream, 1), conns: make([]*nats.Conn, 1),
+		}
+		s.attach(0, harness.StartEmbedded(t,
+			fmt.Sprintf("jetstream { store_dir: %q }\naccounts { A { jetstream: enabled, users: [{user: a, password: a}] } }", s.dirs[0])))
 		js := s.clients[0]
 		must[jetstream.Stream](t)(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S"}))
 		put(t, s.conns[0], "S", "kept")

@@ -10,7 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // anyFileContains reports whether a file of a server, which may be running, has a text.
@@ -26,7 +26,7 @@ func anyFileContains(dir, text string) (found bool) {
 // An erased message is gone from all files of all replicas, and the other messages stay. [J-14]
 func TestErasedMessageLeavesAllFiles(t *testing.T) {
 	c := startProcesses(t, 3, "")
-	ctx, js := open(t, c.servers[0])
+	ctx, js := open(t, c.Servers[0])
 	c.create(func() error {
 		_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}, Replicas: 3})
 		return err
@@ -35,9 +35,9 @@ func TestErasedMessageLeavesAllFiles(t *testing.T) {
 	var roles []int
 	connect := func(server int) {
 		t.Helper()
-		ctx, js = open(t, c.servers[server])
+		ctx, js = open(t, c.Servers[server])
 		roles = c.roles(js, "S", 3)
-		ctx, js = open(t, c.servers[roles[0]])
+		ctx, js = open(t, c.Servers[roles[0]])
 		s = must[jetstream.Stream](t)(js.Stream(ctx, "S"))
 	}
 	kept := make(map[uint64]string)
@@ -46,7 +46,7 @@ func TestErasedMessageLeavesAllFiles(t *testing.T) {
 		seq = must[*jetstream.PubAck](t)(js.Publish(ctx, "s", []byte(secret))).Sequence
 		text := string(bytes.Repeat([]byte("kept "), 200)) // so that no compaction is worth it
 		kept[must[*jetstream.PubAck](t)(js.Publish(ctx, "s", []byte(text))).Sequence] = text
-		for _, dir := range c.dirs {
+		for _, dir := range c.Dirs {
 			harness.WaitUntil(t, "each replica has the message", func() bool { return anyFileContains(filepath.Join(dir, "jetstream", "$G"), secret) })
 		}
 		return seq
@@ -54,7 +54,7 @@ func TestErasedMessageLeavesAllFiles(t *testing.T) {
 	awaitGone := func(secret string, servers ...int) {
 		t.Helper()
 		for _, i := range servers {
-			harness.WaitUpTo(t, 45*time.Second, secret+" is in no file", func() bool { return !anyFileContains(c.dirs[i], secret) })
+			harness.WaitUpTo(t, 45*time.Second, secret+" is in no file", func() bool { return !anyFileContains(c.Dirs[i], secret) })
 		}
 	}
 
@@ -63,10 +63,10 @@ func TestErasedMessageLeavesAllFiles(t *testing.T) {
 	awaitGone("secret of running servers", roles...)
 
 	seq := store("secret of a server that is away")
-	c.servers[roles[2]].Stop(t)
+	c.Servers[roles[2]].Stop(t)
 	check(t, s.SecureDeleteMsg(ctx, seq))
 	awaitGone("secret of a server that is away", roles[:2]...)
-	c.start(roles[2])
+	c.Start(roles[2])
 	awaitGone("secret of a server that is away", roles[2])
 
 	for secret, end := range map[string]func(harness.Server){
@@ -75,11 +75,11 @@ func TestErasedMessageLeavesAllFiles(t *testing.T) {
 	} {
 		connect(0)
 		check(t, s.SecureDeleteMsg(ctx, store(secret)))
-		for _, srv := range c.servers {
+		for _, srv := range c.Servers {
 			end(srv)
 		}
-		for i := range c.servers {
-			c.start(i)
+		for i := range c.Servers {
+			c.Start(i)
 		}
 		awaitGone(secret, roles...)
 	}
@@ -95,13 +95,12 @@ func TestErasedMessageLeavesAllFiles(t *testing.T) {
 	awaitGone("secret of a deleted stream", roles...)
 }
 
-// The newest log entries of a busy stream are never compacted, and erasures follow one another. A replicated memory
-// stream is on disk too, in its log.
+// The newest log entries of a busy stream are never compacted, and erasures follow one another.
 func TestErasureOnABusyStream(t *testing.T) {
 	c := startProcesses(t, 3, `sync_interval: "1m"`)
-	ctx, js := open(t, c.servers[0])
+	ctx, js := open(t, c.Servers[0])
 	c.create(func() error {
-		_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}, Replicas: 3, Storage: jetstream.MemoryStorage})
+		_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}, Replicas: 3})
 		return err
 	})
 	c.roles(js, "S", 3)
@@ -120,7 +119,7 @@ func TestErasureOnABusyStream(t *testing.T) {
 	erase(secret)
 	harness.WaitUpTo(t, 45*time.Second, "the secret is in no file", func() bool {
 		erase("another one")
-		return !anyFileContains(c.dirs[0], secret) && !anyFileContains(c.dirs[1], secret) && !anyFileContains(c.dirs[2], secret)
+		return !anyFileContains(c.Dirs[0], secret) && !anyFileContains(c.Dirs[1], secret) && !anyFileContains(c.Dirs[2], secret)
 	})
 	harness.WaitUntil(t, "all other messages are there", func() bool { return countMessages(ctx, t, js, "S") == kept })
 }

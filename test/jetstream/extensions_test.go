@@ -8,8 +8,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/test/harness"
 )
 
 // requestText returns the response to an API request, which asks for midge's own members if extensions is set.
@@ -66,7 +66,8 @@ func TestDetailIsSentOnRequest(t *testing.T) {
 				}
 			}
 		}
-		if d := s.readJszStreams(s.servers[indexOf(s.request(s.conns[0], "STREAM.INFO.S", "").Cluster.Leader)])[0].Cluster.Desired; d == nil || d.Status.Detail == "" {
+		if d := s.readJszStreams(s.servers[indexOf(s.request(s.conns[0], "STREAM.INFO.S", "").Cluster.Leader)])[0].Cluster.Desired; d == nil ||
+			d.Status.Detail == "" {
 			t.Errorf("/jsz has %+v", d)
 		}
 	})

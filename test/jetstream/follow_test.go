@@ -11,8 +11,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/midge-nats/midge/internal/trace/watch"
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
+	"github.com/midge-nats/midge/internal/trace/record/watch"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -58,11 +58,14 @@ func (r *lifeReader) expect(want ...string) {
 
 func describeLife(l *trace.Life) string {
 	words := []string{string(l.Type), l.To, l.Reason}
-	if l.Type != trace.LifeCopy && l.Consumer != "" {
+	if l.To == "" && l.Consumer != "" {
 		words = append(words, fmt.Sprintf("%s#%d", l.Consumer, l.Deliveries))
 	}
 	if l.Type != trace.LifeDeliver && l.Type != trace.LifeRedeliver { // a client on another server is named later
 		words = append(words, l.Client.Name, l.Client.User)
+	}
+	if l.Implied {
+		words = append(words, "implied")
 	}
 	if l.Matches != nil {
 		var names []string
@@ -127,7 +130,7 @@ func TestFollowReportsAttempts(t *testing.T) {
 			s.expect("deliver slow#1", "nak slow#1 worker", "redeliver slow#2", "timeout slow#2 worker", "max_deliveries slow#2 worker")
 			fetch(t, none, 1)
 			check(t, fetch(t, picky, 1)[0].Term())
-			s.expect("deliver none#1", "deliver picky#1", "term picky#1 worker")
+			s.expect("deliver none#1 implied", "deliver picky#1", "term picky#1 worker")
 			check(t, s.stream.DeleteConsumer(t.Context(), "idle"))
 			s.expect("skip consumer_deleted idle#0", "end done")
 		})
@@ -171,7 +174,7 @@ func TestFollowReportsEachMessageOfACumulativeAck(t *testing.T) {
 		s.publish("1m")
 		s.publish("1m")
 		check(t, fetch(t, c, 2)[1].Ack())
-		s.expect("stored c", "stored c", "deliver c#1", "deliver c#1", "ack c#1 worker", "ack c#1 worker", "end done", "end done")
+		s.expect("stored c", "stored c", "deliver c#1", "deliver c#1", "ack c#1 implied", "ack c#1 worker", "end done", "end done")
 	})
 }
 
@@ -199,6 +202,36 @@ func TestFollowReportsCopies(t *testing.T) {
 			s.expect("copy ALL", "end done")
 		})
 	}
+}
+
+// A source that is past a message need not have stored it. [D-40]
+func TestFollowReportsDiscardedCopies(t *testing.T) {
+	for _, retention := range []jetstream.RetentionPolicy{jetstream.LimitsPolicy, jetstream.InterestPolicy} {
+		runFollowScene(t, "", jetstream.StreamConfig{Retention: retention}, func(t *testing.T, s *followScene) {
+			sources := []*jetstream.StreamSource{{Name: "S"}}
+			for _, cfg := range []jetstream.StreamConfig{
+				{Name: "UNWANTED", Sources: sources, Retention: jetstream.InterestPolicy},
+				{Name: "TAKEN", Sources: sources, Subjects: []string{"taken"}, Duplicates: time.Minute},
+			} {
+				must[jetstream.Stream](t)(s.js.CreateStream(t.Context(), cfg))
+			}
+			must[*jetstream.PubAck](t)(s.js.Publish(t.Context(), "taken", nil, jetstream.WithMsgID("m")))
+			time.Sleep(time.Second) // simulated
+			header := nats.Header{trace.DestHeader: {"life"}, trace.FollowHeader: {"1m"}, jetstream.MsgIDHeader: {"m"}}
+			must[*jetstream.PubAck](t)(s.js.PublishMsg(t.Context(), &nats.Msg{Subject: "s.a", Header: header}))
+			s.expect("stored >TAKEN >UNWANTED", "discard TAKEN duplicate", "discard UNWANTED stream_no_interest", "end done")
+		})
+	}
+}
+
+// A schedule that fires once is followed until it has. [D-40]
+func TestFollowReportsFiring(t *testing.T) {
+	runFollowScene(t, "", jetstream.StreamConfig{AllowMsgSchedules: true}, func(t *testing.T, s *followScene) {
+		at := "@at " + time.Now().Add(time.Minute).UTC().Format(time.RFC3339)
+		header := nats.Header{trace.DestHeader: {"life"}, trace.FollowHeader: {"2m"}, "Nats-Schedule": {at}, "Nats-Schedule-Target": {"s.due"}}
+		must[*jetstream.PubAck](t)(s.js.PublishMsg(t.Context(), &nats.Msg{Subject: "s.a", Header: header}))
+		s.expect("stored", "fire s.due", "end done")
+	})
 }
 
 // Whatever ends following before the consumers have finished is named. [D-41]

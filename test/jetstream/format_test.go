@@ -13,7 +13,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // A store that was written in format 1 opens whole: messages, what was deleted, the position of a consumer, a bucket,
@@ -75,6 +75,7 @@ func unpack(t *testing.T, archive, dir string) {
 			check(t, os.MkdirAll(name, 0o700))
 			continue
 		}
+		check(t, os.MkdirAll(filepath.Dir(name), 0o700))
 		check(t, os.WriteFile(name, must[[]byte](t)(io.ReadAll(tr)), 0o600))
 	}
 }

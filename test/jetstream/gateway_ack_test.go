@@ -6,7 +6,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // While a consumer is new, another cluster responds to its deliveries through a mapped reply. An
@@ -21,7 +21,8 @@ func TestImportedAckCrossesAGateway(t *testing.T) {
 			SYS {}
 		}`
 		port := harness.FreePort(t)
-		near := harness.StartEmbedded(t, fmt.Sprintf(config, "NEAR", fmt.Sprintf("jetstream { store_dir: %q, cluster_size: 1 }", t.TempDir()), port, port, "jetstream: enabled,"))
+		near := harness.StartEmbedded(t,
+			fmt.Sprintf(config, "NEAR", fmt.Sprintf("jetstream { store_dir: %q, cluster_size: 1 }", t.TempDir()), port, port, "jetstream: enabled,"))
 		far := harness.StartEmbedded(t, fmt.Sprintf(config, "FAR", "jetstream: disabled", -1, port, ""))
 		owner, reader := harness.Connect(t, near, nats.UserInfo("a", "p")), harness.Connect(t, far, nats.UserInfo("b", "p"))
 		js := must[nats.JetStreamContext](t)(owner.JetStream())

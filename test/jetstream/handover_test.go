@@ -14,7 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // responseTimeout is how long the tests of this file wait for what must arrive.
@@ -128,7 +128,8 @@ func (s *jsCluster) openDirectConsumer() *nats.Subscription {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	s.expectCode(s.conns[0], "CONSUMER.CREATE.S", `{"stream_name":"S","config":{"direct":true,"deliver_subject":"mirror","filter_subject":"S","ack_policy":"none"}}`, 0)
+	s.expectCode(s.conns[0], "CONSUMER.CREATE.S",
+		`{"stream_name":"S","config":{"direct":true,"deliver_subject":"mirror","filter_subject":"S","ack_policy":"none"}}`, 0)
 	return sub
 }
 
@@ -240,8 +241,7 @@ func TestPullThroughAStepDown(t *testing.T) {
 // A pull stays open on its way to a successor of the last release, and back. [JC-115] [JC-122]
 func TestPullThroughAStepDownToTheLastRelease(t *testing.T) {
 	t.Parallel()
-	s := startOldCluster(t, harness.LastRelease)
-	check(t, s.clients[0].DeleteStream(t.Context(), "S"))
+	s := startLastReleaseCluster(t)
 	for i := range 2 {
 		s.stop(i)
 		s.start(i)

@@ -11,7 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // midge has everything that a nats-server stored, whether it migrates the store at startup, the store was migrated
@@ -59,12 +59,14 @@ func TestImportRefusesARunningServer(t *testing.T) {
 		must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "EMPTY", Subjects: []string{"e"}}))
 		old.Stop(t)
 		old = start(t, config)
-		if out, err := exec.CommandContext(ctx, harness.Binary(t), "store", "import", dir).Output(); err == nil || !strings.Contains(string(out), "still uses it") {
+		if out, err := exec.CommandContext(ctx, harness.Binary(t), "store", "import", dir).Output(); err == nil ||
+			!strings.Contains(string(out), "still uses it") {
 			t.Errorf("store import: %v\n%s", err, out)
 		}
 		file := filepath.Join(t.TempDir(), "nats.conf")
 		check(t, os.WriteFile(file, fmt.Appendf(nil, "listen: %q", strings.TrimPrefix(old.URL(), "nats://")), 0o600))
-		if out, err := exec.CommandContext(ctx, harness.Binary(t), "store", "import", dir, "--config", file).CombinedOutput(); err == nil || !strings.Contains(string(out), "a server has port") {
+		if out, err := exec.CommandContext(ctx, harness.Binary(t), "store", "import", dir, "--config", file).CombinedOutput(); err == nil ||
+			!strings.Contains(string(out), "a server has port") {
 			t.Errorf("store import --config: %v\n%s", err, out)
 		}
 		old.Stop(t)

@@ -18,7 +18,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -68,15 +68,15 @@ func TestLargeObjects(t *testing.T) {
 		size, options = mb<<20, "domain: hub"
 	}
 	c := startProcesses(t, 4, options)
-	ctx, js := open(t, c.servers[0])
+	ctx, js := open(t, c.Servers[0])
 	c.create(func() error {
 		_, err := js.CreateObjectStore(ctx, jetstream.ObjectStoreConfig{Bucket: "FILES", Replicas: 3})
 		return err
 	})
 	roles := c.roles(js, "OBJ_FILES", 3)
-	leaf := harness.StartBinary(t, fmt.Sprintf(`leafnodes { remotes: [{ url: "nats://%s" }] }`, c.servers[roles[1]].LeafAddr()))
+	leaf := harness.StartBinary(t, fmt.Sprintf(`leafnodes { remotes: [{ url: "nats://%s" }] }`, c.Servers[roles[1]].LeafAddr()))
 	for name, srv := range map[string]harness.Server{
-		"leader": c.servers[roles[0]], "follower": c.servers[roles[1]], "outsider": c.servers[c.outsider(roles)], "leafnode": leaf,
+		"leader": c.Servers[roles[0]], "follower": c.Servers[roles[1]], "outsider": c.Servers[c.outsider(roles)], "leafnode": leaf,
 	} {
 		t.Run(name, func(t *testing.T) { putObject(t, srv, name, size) })
 	}
@@ -85,16 +85,16 @@ func TestLargeObjects(t *testing.T) {
 // The publisher of a stream whose server is frozen is held back for a few seconds at most.
 func TestFrozenStreamReleasesItsPublisher(t *testing.T) {
 	c := startProcesses(t, 3, "max_buffered_size: 4MB")
-	ctx, js := open(t, c.servers[0])
+	ctx, js := open(t, c.Servers[0])
 	c.create(func() error {
 		_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}})
 		return err
 	})
 	roles := c.roles(js, "S", 1)
-	srv := c.servers[c.outsider(roles)]
+	srv := c.Servers[c.outsider(roles)]
 	nc := harness.Connect(t, srv)
 	harness.WaitUntil(t, "the stream is reached", func() bool { _, err := nc.Request("s", nil, time.Second); return err == nil })
-	defer harness.Pause(t, c.servers[roles[0]])()
+	defer harness.Pause(t, c.Servers[roles[0]])()
 	done := make(chan error, 1)
 	go func() {
 		var err error
@@ -116,7 +116,7 @@ func TestFrozenStreamReleasesItsPublisher(t *testing.T) {
 func TestStreamWithoutLeaderIsTheReason(t *testing.T) {
 	t.Parallel()
 	c := startProcesses(t, 4, "")
-	ctx, js := open(t, c.servers[0])
+	ctx, js := open(t, c.Servers[0])
 	for _, name := range []string{"GONE", "ORDERS"} {
 		c.create(func() error {
 			_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: name, Subjects: []string{strings.ToLower(name) + ".>"}, Replicas: 3})
@@ -125,10 +125,10 @@ func TestStreamWithoutLeaderIsTheReason(t *testing.T) {
 	}
 	harness.WaitUntil(t, "a stream is deleted", func() bool { return js.DeleteStream(ctx, "GONE") == nil })
 	roles := c.roles(js, "ORDERS", 3)
-	harness.AwaitHealthy(t, c.servers...)
-	harness.Kill(t, c.servers[roles[0]])
-	harness.Kill(t, c.servers[roles[1]])
-	for _, srv := range []harness.Server{c.servers[roles[2]], c.servers[c.outsider(roles)]} {
+	harness.AwaitHealthy(t, c.Servers...)
+	harness.Kill(t, c.Servers[roles[0]])
+	harness.Kill(t, c.Servers[roles[1]])
+	for _, srv := range []harness.Server{c.Servers[roles[2]], c.Servers[c.outsider(roles)]} {
 		nc := harness.Connect(t, srv)
 		harness.WaitUntil(t, "no responders", func() bool {
 			_, err := nc.Request("orders.new", nil, time.Second)
@@ -151,7 +151,8 @@ func TestStreamWithoutLeaderIsTheReason(t *testing.T) {
 		}
 		for _, subject := range []string{"$JS.API.CONSUMER.MSG.NEXT.%s.C", "$JS.ACK.%s.C.1.1.1.1.0", "$JS.ACK._.hash.%s.C.1.1.1.1.0"} {
 			harness.WaitUntil(t, subject+" is traced as without a leader", func() bool { // once the servers count as offline
-				harness.PublishMsg(t, nc, &nats.Msg{Subject: fmt.Sprintf(subject, "ORDERS"), Header: nats.Header{trace.DestHeader: {"traces"}, trace.OnlyHeader: {"true"}}})
+				harness.PublishMsg(t, nc,
+					&nats.Msg{Subject: fmt.Sprintf(subject, "ORDERS"), Header: nats.Header{trace.DestHeader: {"traces"}, trace.OnlyHeader: {"true"}}})
 				return strings.Contains(string(harness.Next(t, traces).Data), trace.NoLeader)
 			})
 			before = droppedOn(t, srv)
@@ -163,7 +164,7 @@ func TestStreamWithoutLeaderIsTheReason(t *testing.T) {
 			}
 		}
 	}
-	expectLossDespiteSubscriber(t, c.servers[roles[2]], c.servers[c.outsider(roles)])
+	expectLossDespiteSubscriber(t, c.Servers[roles[2]], c.Servers[c.outsider(roles)])
 }
 
 // expectLossDespiteSubscriber checks that the servers count and trace the messages that the leaderless stream ORDERS

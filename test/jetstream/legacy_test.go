@@ -12,7 +12,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // legacy returns the legacy API and a stream L on l.* with messages 0 to n-1, each on the subject of its number.
@@ -38,8 +38,11 @@ func drainChannel[T any](ch <-chan T) (list []T) {
 func TestLegacyManager(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		js := legacy(t, srv, 6, nats.APIPrefix("$JS.API"))
-		must[*nats.StreamInfo](t)(js.UpdateStream(&nats.StreamConfig{Name: "L", Subjects: []string{"l.*"}, AllowDirect: true, AllowMsgTTL: true, Description: "d"}))
-		if i := must[*nats.StreamInfo](t)(js.StreamInfo("L", &nats.StreamInfoRequest{SubjectsFilter: "l.*"})); i.Config.Description != "d" || len(i.State.Subjects) != 6 {
+		must[*nats.StreamInfo](t)(js.UpdateStream(&nats.StreamConfig{
+			Name: "L", Subjects: []string{"l.*"}, AllowDirect: true, AllowMsgTTL: true, Description: "d",
+		}))
+		if i := must[*nats.StreamInfo](t)(js.StreamInfo("L", &nats.StreamInfoRequest{SubjectsFilter: "l.*"})); i.Config.Description != "d" ||
+			len(i.State.Subjects) != 6 {
 			t.Errorf("stream info %+v", i)
 		}
 		a := drainChannel(js.Streams())
@@ -64,7 +67,8 @@ func TestLegacyManager(t *testing.T) {
 		must[*nats.ConsumerInfo](t)(js.AddConsumer("L", &nats.ConsumerConfig{Durable: "c", AckPolicy: nats.AckExplicitPolicy}))
 		must[*nats.ConsumerInfo](t)(js.UpdateConsumer("L", &nats.ConsumerConfig{Durable: "c", AckPolicy: nats.AckExplicitPolicy, Description: "d"}))
 		listed := drainChannel(js.Consumers("L"))
-		if b, c := drainChannel(js.ConsumersInfo("L")), drainChannel(js.ConsumerNames("L")); len(listed) != 1 || len(b) != 1 || !slices.Equal(c, []string{"c"}) {
+		if b, c := drainChannel(js.ConsumersInfo("L")), drainChannel(js.ConsumerNames("L")); len(listed) != 1 ||
+			len(b) != 1 || !slices.Equal(c, []string{"c"}) {
 			t.Errorf("consumers %v %v %q", listed, b, c)
 		}
 	})
@@ -159,7 +163,8 @@ func TestLegacySubscribe(t *testing.T) {
 func TestLegacyPull(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		js := legacy(t, srv, 6)
-		sub := must[*nats.Subscription](t)(js.PullSubscribe("l.*", "c", nats.PullMaxWaiting(10), nats.MaxRequestBatch(2), nats.MaxRequestExpires(time.Minute), nats.MaxRequestMaxBytes(1<<20)))
+		sub := must[*nats.Subscription](t)(js.PullSubscribe("l.*", "c", nats.PullMaxWaiting(10), nats.MaxRequestBatch(2),
+			nats.MaxRequestExpires(time.Minute), nats.MaxRequestMaxBytes(1<<20)))
 		if _, err := sub.Fetch(3, nats.MaxWait(timeout)); err == nil {
 			t.Error("a batch over the consumer's limit was served")
 		}
@@ -199,7 +204,8 @@ func TestLegacyKeyValue(t *testing.T) {
 		must[uint64](t)(kv.Put("l", []byte("3")))
 		must[uint64](t)(kv.PutString("m", "4"))
 		e, old := must[nats.KeyValueEntry](t)(kv.Get("k")), must[nats.KeyValueEntry](t)(kv.GetRevision("k", first))
-		if e.Bucket() != "b" || e.Key() != "k" || string(e.Value()) != "2" || e.Revision() != 2 || e.Operation() != nats.KeyValuePut || e.Delta() != 0 || e.Created().IsZero() || string(old.Value()) != "1" {
+		if e.Bucket() != "b" || e.Key() != "k" || string(e.Value()) != "2" || e.Revision() != 2 ||
+			e.Operation() != nats.KeyValuePut || e.Delta() != 0 || e.Created().IsZero() || string(old.Value()) != "1" {
 			t.Errorf("entry %+v, before it %q", e, old.Value())
 		}
 		watch := func(w nats.KeyWatcher, err error) (keys []string) {
@@ -243,7 +249,8 @@ func TestLegacyKeyValue(t *testing.T) {
 		}
 		check(t, kv.PurgeDeletes(nats.DeleteMarkersOlderThan(-1)))
 		st := must[nats.KeyValueStatus](t)(kv.Status())
-		if kv.Bucket() != "b" || st.Bucket() != "b" || st.Values() != 1 || st.History() != 3 || st.TTL() != time.Hour || st.BackingStore() != "JetStream" || st.Bytes() == 0 || !st.IsCompressed() || st.Config().Bucket != "b" {
+		if kv.Bucket() != "b" || st.Bucket() != "b" || st.Values() != 1 || st.History() != 3 || st.TTL() != time.Hour ||
+			st.BackingStore() != "JetStream" || st.Bytes() == 0 || !st.IsCompressed() || st.Config().Bucket != "b" {
 			t.Errorf("status %+v", st)
 		}
 		if a, b := drainChannel(js.KeyValueStoreNames()), drainChannel(js.KeyValueStores()); !slices.Equal(a, []string{"b"}) || len(b) != 1 {
@@ -257,7 +264,9 @@ func TestLegacyKeyValue(t *testing.T) {
 func TestLegacyObjects(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		js := must[nats.JetStreamContext](t)(harness.Connect(t, srv).JetStream())
-		must[nats.ObjectStore](t)(js.CreateObjectStore(&nats.ObjectStoreConfig{Bucket: "o", Description: "d", TTL: time.Hour, Compression: true, Metadata: map[string]string{"owner": "me"}}))
+		must[nats.ObjectStore](t)(js.CreateObjectStore(&nats.ObjectStoreConfig{
+			Bucket: "o", Description: "d", TTL: time.Hour, Compression: true, Metadata: map[string]string{"owner": "me"},
+		}))
 		o := must[nats.ObjectStore](t)(js.ObjectStore("o"))
 		data := bytes.Repeat([]byte("0123456789"), 30_000)
 		must[*nats.ObjectInfo](t)(o.Put(&nats.ObjectMeta{Name: "a"}, bytes.NewReader(data)))
@@ -293,10 +302,12 @@ func TestLegacyObjects(t *testing.T) {
 		}
 		check(t, errors.Join(w.Stop(), o.Seal()))
 		st := must[nats.ObjectStoreStatus](t)(o.Status()) // sealing removes the TTL
-		if st.Bucket() != "o" || st.Description() != "d" || st.TTL() != 0 || st.Storage() != nats.FileStorage || st.Replicas() != 1 || !st.Sealed() || st.Size() == 0 || st.BackingStore() != "JetStream" || st.Metadata()["owner"] != "me" || !st.IsCompressed() {
+		if st.Bucket() != "o" || st.Description() != "d" || st.TTL() != 0 || st.Storage() != nats.FileStorage ||
+			st.Replicas() != 1 || !st.Sealed() || st.Size() == 0 || st.BackingStore() != "JetStream" || st.Metadata()["owner"] != "me" || !st.IsCompressed() {
 			t.Errorf("status %+v", st)
 		}
-		if a, b := drainChannel(js.ObjectStoreNames()), drainChannel(js.ObjectStores()); !slices.Equal(a, []string{"OBJ_o", "OBJ_other"}) || len(b) != 2 { // the client library returns the stream names
+		// the client library returns the stream names
+		if a, b := drainChannel(js.ObjectStoreNames()), drainChannel(js.ObjectStores()); !slices.Equal(a, []string{"OBJ_o", "OBJ_other"}) || len(b) != 2 {
 			t.Errorf("stores %q, %d states", a, len(b))
 		}
 		check(t, js.DeleteObjectStore("o"))

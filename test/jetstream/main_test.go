@@ -11,8 +11,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/internal/testkit/testutil"
-	"github.com/midge-nats/midge/test/harness"
 )
 
 func TestMain(m *testing.M) { harness.Main(m) }

@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // drainLister reads a lister's channel to its end, and then looks for its error.
@@ -30,10 +30,11 @@ func TestListing(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		pending := make(map[string]int)
 		nc := harness.Connect(t, srv)
-		js := must[jetstream.JetStream](t)(jetstream.NewWithAPIPrefix(nc, "$JS.API", jetstream.WithDefaultTimeout(timeout), jetstream.WithClientTrace(&jetstream.ClientTrace{
-			RequestSent:      func(subj string, _ []byte) { pending[subj]++ },
-			ResponseReceived: func(subj string, _ []byte, _ nats.Header) { pending[subj]-- },
-		})))
+		js := must[jetstream.JetStream](t)(jetstream.NewWithAPIPrefix(nc, "$JS.API", jetstream.WithDefaultTimeout(timeout),
+			jetstream.WithClientTrace(&jetstream.ClientTrace{
+				RequestSent:      func(subj string, _ []byte) { pending[subj]++ },
+				ResponseReceived: func(subj string, _ []byte, _ nats.Header) { pending[subj]-- },
+			})))
 		ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 		defer cancel()
 		for _, name := range []string{"A", "B", "C"} {
@@ -73,7 +74,8 @@ func TestStreamDetails(t *testing.T) {
 			t.Errorf("the next of c.0 from 3 is %d", m.Sequence)
 		}
 		check(t, s.DeleteMsg(ctx, 5))
-		if st := must[*jetstream.StreamInfo](t)(s.Info(ctx, jetstream.WithDeletedDetails(true))).State; !slices.Equal(st.Deleted, []uint64{5}) || st.NumDeleted != 1 {
+		if st := must[*jetstream.StreamInfo](t)(s.Info(ctx, jetstream.WithDeletedDetails(true))).State; !slices.Equal(st.Deleted, []uint64{5}) ||
+			st.NumDeleted != 1 {
 			t.Errorf("deleted: %+v", st)
 		}
 		check(t, s.Purge(ctx, jetstream.WithPurgeSequence(8)))
@@ -170,7 +172,8 @@ func TestPullOptions(t *testing.T) {
 		if list := drainLister(t, batch.Messages(), batch.Error); len(list) == 0 || len(list) > 10 {
 			t.Errorf("%d messages in 300 bytes", len(list))
 		}
-		it := must[jetstream.MessagesContext](t)(c.Messages(jetstream.PullMaxMessagesWithBytesLimit(4, 1<<20), jetstream.WithMessagesErrOnMissingHeartbeat(true)))
+		it := must[jetstream.MessagesContext](t)(c.Messages(jetstream.PullMaxMessagesWithBytesLimit(4, 1<<20),
+			jetstream.WithMessagesErrOnMissingHeartbeat(true)))
 		check(t, must[jetstream.Msg](t)(it.Next(jetstream.NextContext(short))).Term())
 		check(t, must[jetstream.Msg](t)(it.Next(jetstream.NextMaxWait(timeout))).Ack())
 		it.Drain()
@@ -239,7 +242,8 @@ func TestAsyncOptions(t *testing.T) {
 			}),
 			jetstream.WithPublishAsyncErrHandler(func(_ jetstream.JetStream, m *nats.Msg, err error) { errs <- fmt.Sprintf("%s: %v", m.Data, err) })))
 		must[jetstream.Stream](t)(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "A", Subjects: []string{"a.*"}, AllowMsgTTL: true}))
-		f := must[jetstream.PubAckFuture](t)(js.PublishMsgAsync(&nats.Msg{Subject: "a.1", Data: []byte("one")}, jetstream.WithMsgTTL(time.Hour), jetstream.WithStallWait(timeout)))
+		f := must[jetstream.PubAckFuture](t)(js.PublishMsgAsync(&nats.Msg{Subject: "a.1", Data: []byte("one")},
+			jetstream.WithMsgTTL(time.Hour), jetstream.WithStallWait(timeout)))
 		if got := harness.Receive(t, "acknowledgement", acks); got != "one 1" || string(f.Msg().Data) != "one" {
 			t.Errorf("the handler is told %q", got)
 		}
@@ -250,7 +254,8 @@ func TestAsyncOptions(t *testing.T) {
 		if got := harness.Receive(t, "error", errs); got != "three: nats: API error: code=400 err_code=10071 description=wrong last sequence: 2" {
 			t.Errorf("the handler is told %q", got)
 		}
-		if _, err := js.Publish(t.Context(), "a.2", nil, jetstream.WithExpectLastSequence(7)); !errors.As(err, &apiErr) || apiErr.APIError().ErrorCode != 10071 {
+		if _, err := js.Publish(t.Context(), "a.2", nil, jetstream.WithExpectLastSequence(7)); !errors.As(err, &apiErr) ||
+			apiErr.APIError().ErrorCode != 10071 {
 			t.Errorf("a wrong sequence: %v", err)
 		}
 		if n := js.PublishAsyncPending(); n != 0 {

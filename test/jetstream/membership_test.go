@@ -15,7 +15,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // peerRequest returns the body of a request that names a server.
@@ -227,7 +227,7 @@ func TestRemovalBesideTheLastRelease(t *testing.T) {
 	s.clients = append(s.clients, nil)
 	s.conns = append(s.conns, nil)
 	s.dirs = append(s.dirs, t.TempDir())
-	s.servers[3] = harness.StartMidgeRelease(t, harness.LastRelease, s.config(3))
+	s.servers[3] = harness.StartLastRelease(t, s.config(3))
 	s.awaitMetaSize(4)
 	s.awaitHealth(3, "", http.StatusOK, "ok")
 	system := s.connectAsSystem(0)
@@ -242,7 +242,7 @@ func TestRemovalBesideTheLastRelease(t *testing.T) {
 	s.awaitPeers("S", 3, fmt.Sprint("N", follower+1))
 	s.servers[3].Stop(t)
 	s.servers[3], s.servers[follower] = nil, nil
-	s.servers[3] = harness.StartMidgeRelease(t, harness.LastRelease, s.config(3))
+	s.servers[3] = harness.StartLastRelease(t, s.config(3))
 	s.awaitHealth(3, "", http.StatusOK, "ok")
 	s.expectMessages("S", 3)
 	if n := s.readJsz(3).Streams; n != 1 {

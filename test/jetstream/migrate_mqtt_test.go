@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // midge replaces a nats-server, and its devices miss nothing: sessions, waiting and unacknowledged messages, open
@@ -96,6 +96,7 @@ func TestMigrationOfDevices(t *testing.T) {
 		late := harness.ConnectMQTT(t, srv, harness.MQTTOptions{})
 		exchange(late, packet{Type: harness.MQTTSubscribe, Topic: "r/#", QoS: 1}, harness.MQTTSuback)
 		expect(late, "r/1 new q1")
+		_ = late.Close() // its consumers go with it
 		if hasQoS2 {
 			exact := resume("exact")
 			if id := must[packet](t)(exact.Expect(harness.MQTTPubrel)).ID; id != releasedID {

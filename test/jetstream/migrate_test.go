@@ -13,8 +13,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/internal/testkit/testutil"
-	"github.com/midge-nats/midge/test/harness"
 )
 
 // midge, started on a nats-server's store, has all that this server has after its own restart, including the
@@ -95,7 +95,9 @@ func inventory(t *testing.T, nc *nats.Conn) map[string]streamInventory {
 		s := must[jetstream.Stream](t)(js.Stream(ctx, name))
 		st := s.CachedInfo().State
 		cfg := s.CachedInfo().Config
-		have := streamInventory{first: st.FirstSeq, last: st.LastSeq, limited: cfg.MaxMsgs > 0 || cfg.MaxBytes > 0, messages: map[uint64]string{}, consumers: map[string]string{}}
+		have := streamInventory{
+			first: st.FirstSeq, last: st.LastSeq, limited: cfg.MaxMsgs > 0 || cfg.MaxBytes > 0, messages: map[uint64]string{}, consumers: map[string]string{},
+		}
 		for seq := max(st.FirstSeq, 1); seq <= st.LastSeq; seq++ {
 			m, err := s.GetMsg(ctx, seq)
 			if errors.Is(err, jetstream.ErrMsgNotFound) {

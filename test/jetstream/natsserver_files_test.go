@@ -11,8 +11,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/midge-nats/midge/test/harness"
-	"github.com/midge-nats/midge/test/samples"
+	"github.com/midge-nats/midge/internal/testkit/harness"
+	"github.com/midge-nats/midge/test/reference/samples"
 )
 
 // natsServerFiles are what a nats-server leaves in its store_dir: the account's streams, templates, restores in

@@ -15,8 +15,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/midge-nats/midge/jetstream/store/layout"
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/store/layout"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // spoilMessages puts a file in the place of a stream's messages. The stream then cannot be opened, but its metadata can

@@ -16,8 +16,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/test/harness"
 )
 
 // indexOf returns the index of a server, by its name.
@@ -135,11 +135,13 @@ func TestReplaceServersAfterARescue(t *testing.T) {
 	s.stop(1)
 	s.stop(2)
 	s.await("the rescue", func() error {
-		out, err := exec.CommandContext(t.Context(), binary, "js", "rescue", "--yes", "--server", s.servers[0].URL(), "--user", "sys", "--password", "sys").CombinedOutput()
+		out, err := exec.CommandContext(t.Context(), binary, "js", "rescue", "--yes", "--server", s.servers[0].URL(),
+			"--user", "sys", "--password", "sys").CombinedOutput()
 		if err != nil {
 			return fmt.Errorf("%w: %s", err, out)
 		}
-		if c := s.request(s.conns[0], "STREAM.INFO.S", "").Cluster; c == nil || c.Leader != "N1" || s.describeMeta(0).Leader != "N1" || s.describeMeta(0).Size > 1 {
+		if c := s.request(s.conns[0], "STREAM.INFO.S", "").Cluster; c == nil || c.Leader != "N1" ||
+			s.describeMeta(0).Leader != "N1" || s.describeMeta(0).Size > 1 {
 			return errors.New(string(out))
 		}
 		return nil

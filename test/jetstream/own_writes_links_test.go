@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // A direct get sees the connection's own write through a domain's prefix, an import of the API, a gateway and a
@@ -22,7 +22,8 @@ func TestOwnWritesAcrossLinksAndImports(t *testing.T) {
 			gateways[i] = harness.FreePort(t)
 		}
 		gateway := func(own string, i int, other string, j int) string {
-			return fmt.Sprintf(`gateway { name: %s, listen: "127.0.0.1:%d", gateways: [{name: %s, url: "nats://127.0.0.1:%d"}] }`, own, gateways[i], other, gateways[j])
+			return fmt.Sprintf(`gateway { name: %s, listen: "127.0.0.1:%d", gateways: [{name: %s, url: "nats://127.0.0.1:%d"}] }`,
+				own, gateways[i], other, gateways[j])
 		}
 		far := harness.StartEmbedded(t, "server_name: FAR1\n"+gateway("FAR", numCabled, "C", outsider)+cabledAccounts)
 		c := startCabled(t, func(i int) string { return gateway("C", i, "FAR", numCabled) })
@@ -152,16 +153,13 @@ func TestPositionsAreHidden(t *testing.T) {
 	})
 }
 
-// Buckets work for the clients of an early midge release and of a nats-server, neither of which knows the write
+// Buckets work for the clients of the last release, and of a nats-server, which does not know the write
 // positions that make direct gets see a connection's own writes.
 func TestBucketAmongOtherVersions(t *testing.T) {
 	t.Parallel()
 	harness.NATSServerBinary(t, harness.CurrentNATS) // skips the test where there is none
-	released := func(t testing.TB, config string) harness.Server {
-		return harness.StartMidgeRelease(t, harness.ReleaseBeforeMQTT, config)
-	}
 	var servers []harness.Server
-	for i, start := range []harness.Starter{harness.StartEmbedded, harness.StartEmbedded, released, startCurrent} {
+	for i, start := range []harness.Starter{harness.StartEmbedded, harness.StartEmbedded, harness.StartLastRelease, startCurrent} {
 		config := fmt.Sprint("server_name: N", i+1, harness.Cluster{}.WithRoutesTo(servers...))
 		if i < 2 {
 			config += fmt.Sprintf("\njetstream { store_dir: %q, cluster_size: 2 }", t.TempDir())

@@ -15,7 +15,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // Every form of direct get sees the connection's write on every server, while one replica does not get
@@ -49,7 +49,8 @@ func TestOwnWritesOfEveryKind(t *testing.T) {
 		c, ctx := startCabled(t, nil), t.Context()
 		c.createBucket("B")
 		configs := []jetstream.StreamConfig{
-			{Name: "S", AllowAtomicPublish: true, AllowBatchPublish: true}, {Name: "COUNT", AllowMsgCounter: true}, {Name: "QUEUE", Retention: jetstream.WorkQueuePolicy},
+			{Name: "S", AllowAtomicPublish: true, AllowBatchPublish: true}, {Name: "COUNT", AllowMsgCounter: true},
+			{Name: "QUEUE", Retention: jetstream.WorkQueuePolicy},
 		}
 		for i := range configs {
 			cfg := &configs[i]
@@ -221,7 +222,6 @@ func TestOwnWritesThroughAChangeOfLeader(t *testing.T) {
 			t.Errorf("with a replica cut off: %v", counts)
 		}
 		waiting := sendGets(t, nc, directGetSubject("B", "k"), "")
-		awaitStaleGet(t, c.connect(outsider).Conn(), directGetSubject("B", "k"), "first")
 		c.release()
 		waiting.expect("second")
 	})
@@ -251,6 +251,7 @@ func TestOwnWritesToAStreamCreatedAgain(t *testing.T) {
 		c.stallReplication(follower)
 		check(t, deleter.DeleteKeyValue(ctx, "B"))
 		sendGets(t, deleter.Conn(), directGetSubject("B", "k"), "").expect("503")
+		awaitStaleGet(t, c.connect(outsider).Conn(), directGetSubject("B", "k"), "old") // until it counts as cut off
 		check(t, deleter.DeleteKeyValue(ctx, "R"))
 		restore(t, restorer, "KV_R", about, chunks)
 		retry(t, "the bucket is created again", func(ctx context.Context) error {
@@ -259,7 +260,6 @@ func TestOwnWritesToAStreamCreatedAgain(t *testing.T) {
 		put(t, writer.Conn(), "$KV.B.other", "new")
 		waiting := []gets{sendGets(t, creator.Conn(), directGetSubject("B", "k"), ""), sendGets(t, writer.Conn(), directGetSubject("B", "k"), "")}
 		restored := sendGets(t, restorer, directGetSubject("R", "k"), "")
-		awaitStaleGet(t, c.connect(outsider).Conn(), directGetSubject("B", "k"), "old")
 		c.release()
 		restored.expect("old")
 		for _, g := range waiting {

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // A rate limit lets the largest message pass at once, and paces those that follow. [J-46]

@@ -9,8 +9,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/test/harness"
 )
 
 // The info of a mirrored stream lists the stream and its mirrors as alternates, those in the requester's cluster
@@ -66,7 +66,8 @@ func TestJszDescribesConsumersOnFollowers(t *testing.T) {
 				harness.GetJSON(t, srv, "/jsz?acc=A&consumers=1&config=1", &page)
 				var got []string
 				for _, i := range page.Details[0].Streams[0].Consumers {
-					got = append(got, fmt.Sprintf("%s %s: %d %d %d, %s", i.Name, i.Config.Description, i.Delivered.Stream, i.AckFloor.Stream, i.NumAckPending, i.Cluster.Leader))
+					got = append(got, fmt.Sprintf("%s %s: %d %d %d, %s", i.Name, i.Config.Description,
+						i.Delivered.Stream, i.AckFloor.Stream, i.NumAckPending, i.Cluster.Leader))
 				}
 				if want := []string{"C kept: 2 1 1, " + leader, "D : 0 0 0, " + leader}; !slices.Equal(got, want) {
 					return fmt.Errorf("they are %q, want %q", got, want)

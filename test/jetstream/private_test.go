@@ -9,9 +9,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/token"
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 const accountSecret = "card 4111"
@@ -84,7 +84,8 @@ func TestSystemUsersHearNoServerTraffic(t *testing.T) {
 		s.leaderOf("PAY", 3)
 
 		private := func(text string) bool {
-			return strings.Contains(text, core.ReplicationPrefix) || strings.Contains(text, "$JS.API.") || strings.Contains(text, "_R_.") || strings.Contains(text, accountSecret)
+			return strings.Contains(text, core.ReplicationPrefix) || strings.Contains(text, "$JS.API.") ||
+				strings.Contains(text, "_R_.") || strings.Contains(text, accountSecret)
 		}
 		for _, nc := range clients {
 			harness.Flush(t, nc)
@@ -121,7 +122,9 @@ func TestSystemLeafnodeHearsNoResponseByReplyPrefix(t *testing.T) {
 		}
 		var leafnodes []*harness.Wire
 		for i, srv := range s.servers {
-			for j, connect := range []string{`"user":"sys","pass":"sys","domain":"edge"`, `"user":"monitor","pass":"m"`, `"user":"monitor","pass":"m","is_hub":true`} {
+			for j, connect := range []string{
+				`"user":"sys","pass":"sys","domain":"edge"`, `"user":"monitor","pass":"m"`, `"user":"monitor","pass":"m","is_hub":true`,
+			} {
 				leaf := harness.OpenLeaf(t, srv)
 				leaf.Send(t, fmt.Sprintf(`CONNECT {%s,"headers":true,"name":"leaf%d-%d"}|LS+ _GR_.>|`, connect, i, j))
 				leafnodes = append(leafnodes, leaf)

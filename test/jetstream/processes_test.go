@@ -1,44 +1,24 @@
 package jetstream_test
 
 import (
-	"fmt"
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // processes is a cluster of server processes without limits on storage.
 type processes struct {
-	t       *testing.T
-	options string // of the jetstream blocks
-	dirs    []string
-	routes  []string // addresses of the route listeners
-	servers []harness.Server
+	*harness.JetStreamCluster
+	t *testing.T
 }
 
-func startProcesses(t *testing.T, size int, options string) *processes {
+// startProcesses starts the servers, with further settings in their jetstream blocks.
+func startProcesses(t *testing.T, size int, settings string) *processes {
 	t.Helper()
-	c := &processes{t: t, options: options, servers: make([]harness.Server, size)}
-	for range size {
-		c.dirs, c.routes = append(c.dirs, t.TempDir()), append(c.routes, harness.FreeAddr(t))
-	}
-	for i := range size {
-		c.start(i)
-	}
-	harness.AwaitHealthy(t, c.servers...)
-	return c
-}
-
-func (c *processes) start(i int) {
-	c.t.Helper()
-	c.servers[i] = harness.StartBinary(c.t, fmt.Sprintf(`
-		server_name: N%d
-		http: "127.0.0.1:-1"
-		jetstream { store_dir: %q, %s }
-		leafnodes { listen: "127.0.0.1:-1" }
-	`, i, c.dirs[i], c.options)+harness.Cluster{Listen: c.routes[i], Routes: c.routes}.String())
+	o := harness.JetStreamOptions{Size: size, Starter: harness.StartBinary, JetStream: settings, Config: `leafnodes { listen: "127.0.0.1:-1" }`}
+	return &processes{harness.StartJetStreamCluster(t, o), t}
 }
 
 // create retries until the servers can place the stream.

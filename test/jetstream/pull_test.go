@@ -3,7 +3,7 @@ package jetstream_test
 import (
 	"testing"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // The status of a no_wait pull depends on the pending messages and on earlier pulls. [J-38] [J-40]
@@ -28,7 +28,7 @@ func TestPullsThatDoNotWait(t *testing.T) {
 		k.send(t, next, `{"batch":1,"no_wait":true}`)
 		k.send(t, next, `{"batch":"x"}`)
 		k.expect(t, "to.3 408 Requests Pending",
-			"to.4 400 Bad Request - json: cannot unmarshal string into Go struct field JSApiConsumerGetNextRequest.batch of type int")
+			"to.4 400 Bad Request - json: cannot unmarshal string into Go struct field .batch of type int")
 
 		// The requester is gone, so no pull is waiting.
 		var info struct {

@@ -9,7 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // countMessages returns the number of messages in a stream.
@@ -70,9 +70,11 @@ func TestQueueWithWorkerAndArchive(t *testing.T) {
 // An edge without its hub keeps the messages that the hub lacks, also across its own restarts. [J-27] [J-93] [J-122]
 func TestEdgeKeepsWhatItsHubHasNot(t *testing.T) {
 	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
-		hubConf := fmt.Sprintf("server_name: hub\njetstream { store_dir: %q, domain: hub }\nleafnodes { listen: \"127.0.0.1:%d\" }", t.TempDir(), harness.FreePort(t))
+		hubConf := fmt.Sprintf("server_name: hub\njetstream { store_dir: %q, domain: hub }\nleafnodes { listen: \"127.0.0.1:%d\" }",
+			t.TempDir(), harness.FreePort(t))
 		hub := start(t, hubConf)
-		edgeConf := fmt.Sprintf("server_name: edge\njetstream { store_dir: %q, domain: edge }\nleafnodes { reconnect: \"100ms\", remotes: [{url: \"nats-leaf://%s\"}] }", t.TempDir(), hub.LeafAddr())
+		edgeConf := fmt.Sprintf("server_name: edge\njetstream { store_dir: %q, domain: edge }\nleafnodes { reconnect: "+
+			"\"100ms\", remotes: [{url: \"nats-leaf://%s\"}] }", t.TempDir(), hub.LeafAddr())
 		edge := start(t, edgeConf)
 		ctx, far := open(t, edge)
 		_, js := open(t, hub)
@@ -224,7 +226,8 @@ func TestUserCreatedSourcingConsumer(t *testing.T) {
 		nc := js.Conn()
 		must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "Q", Subjects: []string{"q.*"}, Retention: jetstream.WorkQueuePolicy}))
 		must[jetstream.Consumer](t)(js.CreateConsumer(ctx, "Q", jetstream.ConsumerConfig{Durable: "worker", AckPolicy: jetstream.AckExplicitPolicy}))
-		response := harness.Request(t, nc, "$JS.API.CONSUMER.CREATE.Q.copy", `{"stream_name":"Q","config":{"durable_name":"copy","ack_policy":"flow_control","deliver_subject":"to.copy","sourcing":true}}`)
+		response := harness.Request(t, nc, "$JS.API.CONSUMER.CREATE.Q.copy",
+			`{"stream_name":"Q","config":{"durable_name":"copy","ack_policy":"flow_control","deliver_subject":"to.copy","sourcing":true}}`)
 		if strings.Contains(string(response.Data), `"error"`) {
 			t.Fatalf("%s", response.Data)
 		}

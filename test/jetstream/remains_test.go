@@ -16,10 +16,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/midge-nats/midge/jetstream/store/layout"
-	"github.com/midge-nats/midge/jetstream/store/metafile"
+	"github.com/midge-nats/midge/internal/store/layout"
+	"github.com/midge-nats/midge/internal/store/metafile"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/jetstream/vfs"
-	"github.com/midge-nats/midge/test/harness"
 )
 
 // awaitReplicas waits until a stream has the given number of replicas and all are current. It returns their servers,
@@ -232,7 +232,9 @@ func TestCompressionChangesAtOnce(t *testing.T) {
 					})
 				}
 				for i := range s.dirs {
-					harness.WaitUntil(t, "the replica has the messages", func() bool { return anyFileContains(s.streamDir(i, "S"), "behind "+compression+leader) })
+					harness.WaitUntil(t, "the replica has the messages", func() bool {
+						return anyFileContains(s.streamDir(i, "S"), "behind "+compression+leader)
+					})
 					if plain := anyFileContains(s.streamDir(i, "S"), text); plain != (compression == "none") {
 						t.Errorf("with %s and the %s leader, N%d has the plain text: %v", compression, leader, i+1, plain)
 					}

@@ -8,8 +8,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/test/harness"
 )
 
 // A server restarts under a new name, and opens its mirror only after the meta group has recorded the rename. The
@@ -47,7 +47,8 @@ func TestRefusedCreateLeavesNothing(t *testing.T) {
 			for i := range 6 {
 				name := fmt.Sprintf("S%d-%d", round, i)
 				creators.Go(func() {
-					s.conns[i%3].Request(api.Prefix+"STREAM.CREATE."+name, fmt.Appendf(nil, `{"name":%q,"subjects":["s%d"],"num_replicas":3}`, name, round), timeout)
+					s.conns[i%3].Request(api.Prefix+"STREAM.CREATE."+name,
+						fmt.Appendf(nil, `{"name":%q,"subjects":["s%d"],"num_replicas":3}`, name, round), timeout)
 				})
 			}
 			creators.Wait()

@@ -16,7 +16,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // A nats-server acknowledges a message once it is in the Raft logs of the replicas, and writes the stream's blocks
@@ -29,10 +29,10 @@ func TestReplacedClusterHasWhatWasOnlyLogged(t *testing.T) {
 		js := c.client()
 		c.fillLogs(js)
 		want := inventory(t, js.Conn())
-		for i := range c.servers {
+		for i := range c.Servers {
 			c.kill(i)
 		}
-		for _, dir := range c.dirs {
+		for _, dir := range c.Dirs {
 			cutBlocks(t, dir)
 		}
 
@@ -135,9 +135,9 @@ func TestReplacedClusterAvoidsDamagedReplicas(t *testing.T) {
 		}
 	}
 	block := func(server int, name string) string {
-		return filepath.Join(c.dirs[server], "jetstream", "$G", "streams", name, "msgs", "1.blk")
+		return filepath.Join(c.Dirs[server], "jetstream", "$G", "streams", name, "msgs", "1.blk")
 	}
-	for i := range c.servers {
+	for i := range c.Servers {
 		for _, name := range []string{"ONE_SOUND", "NONE_SOUND"} {
 			harness.WaitUpTo(t, time.Minute, "each server has written the messages", func() bool {
 				b, err := os.ReadFile(block(i, name))
@@ -145,7 +145,7 @@ func TestReplacedClusterAvoidsDamagedReplicas(t *testing.T) {
 			})
 		}
 	}
-	for i := range c.servers {
+	for i := range c.Servers {
 		c.kill(i)
 	}
 	damage := func(server int, name string) {
@@ -154,7 +154,7 @@ func TestReplacedClusterAvoidsDamagedReplicas(t *testing.T) {
 	}
 	damage(0, "ONE_SOUND")
 	damage(1, "ONE_SOUND")
-	for i := range c.servers {
+	for i := range c.Servers {
 		damage(i, "NONE_SOUND")
 	}
 
@@ -167,7 +167,7 @@ func TestReplacedClusterAvoidsDamagedReplicas(t *testing.T) {
 		}
 	}
 	harness.WaitUpTo(t, time.Minute, "two servers name the replica that they keep", func() bool {
-		logs := c.servers[0].Log() + c.servers[1].Log() + c.servers[2].Log()
+		logs := c.Servers[0].Log() + c.Servers[1].Log() + c.Servers[2].Log()
 		return strings.Count(logs, "lost by the replica from which the stream was bootstrapped") == 2
 	})
 }

@@ -14,30 +14,17 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // replacedCluster is three servers of one configuration each: first nats-servers, then midges.
 type replacedCluster struct {
-	t       *testing.T
-	configs []string
-	dirs    []string
-	servers []harness.Server // nil for one that is not there
+	*harness.JetStreamCluster // a server that is not running is nil
+	t                         *testing.T
 }
 
 func newReplacedCluster(t *testing.T) *replacedCluster {
-	c := &replacedCluster{t: t, servers: make([]harness.Server, 3)}
-	var routes []string
-	for range c.servers {
-		routes = append(routes, harness.FreeAddr(t))
-	}
-	for i, listen := range routes {
-		c.dirs = append(c.dirs, t.TempDir())
-		c.configs = append(c.configs, fmt.Sprintf(`
-			server_name: N%d
-			jetstream { store_dir: %q }`, i+1, c.dirs[i])+harness.Cluster{Listen: listen, Routes: routes}.String())
-	}
-	return c
+	return &replacedCluster{harness.NewJetStreamCluster(t, harness.JetStreamOptions{Names: []string{"N1", "N2", "N3"}}), t}
 }
 
 // start starts some of the servers at the same time.
@@ -45,7 +32,7 @@ func (c *replacedCluster) start(start harness.Starter, which ...int) {
 	c.t.Helper()
 	var wg sync.WaitGroup
 	for _, i := range which {
-		wg.Go(func() { c.servers[i] = start(c.t, c.configs[i]) })
+		wg.Go(func() { c.Servers[i] = start(c.t, c.Config(i)) })
 	}
 	wg.Wait()
 }
@@ -54,7 +41,7 @@ func (c *replacedCluster) start(start harness.Starter, which ...int) {
 func (c *replacedCluster) client() jetstream.JetStream {
 	c.t.Helper()
 	var urls []string
-	for _, s := range c.servers {
+	for _, s := range c.Servers {
 		if s != nil {
 			urls = append(urls, s.URL())
 		}
@@ -71,8 +58,8 @@ func startCurrent(t testing.TB, config string) harness.Server {
 // kill ends a server by force.
 func (c *replacedCluster) kill(i int) {
 	c.t.Helper()
-	harness.Kill(c.t, c.servers[i])
-	c.servers[i] = nil
+	harness.Kill(c.t, c.Servers[i])
+	c.Servers[i] = nil
 }
 
 // ledger records the acknowledgements of the publishers.
@@ -174,7 +161,8 @@ func (c *replacedCluster) awaitCurrent(js jetstream.JetStream, name string) (lea
 		i := s.CachedInfo()
 		last = fmt.Errorf("%+v", i.Cluster)
 		lacks := func(r *jetstream.PeerInfo) bool { return !r.Current }
-		if i.Config.Replicas != 3 || i.Cluster == nil || i.Cluster.Leader == "" || len(i.Cluster.Replicas) != 2 || slices.ContainsFunc(i.Cluster.Replicas, lacks) {
+		if i.Config.Replicas != 3 || i.Cluster == nil || i.Cluster.Leader == "" || len(i.Cluster.Replicas) != 2 ||
+			slices.ContainsFunc(i.Cluster.Replicas, lacks) {
 			return false
 		}
 		leader = i.Cluster.Leader
@@ -251,8 +239,8 @@ func TestReplacedCluster(t *testing.T) {
 		l.end()
 
 		c.start(harness.StartBinary, 0, 1, 2)
-		harness.WaitUpTo(t, time.Minute, "the servers are together", func() bool { return strings.Contains(c.servers[0].Log(), "is the meta leader") })
-		for i := range c.servers { // interrupt the migration
+		harness.WaitUpTo(t, time.Minute, "the servers are together", func() bool { return strings.Contains(c.Servers[0].Log(), "is the meta leader") })
+		for i := range c.Servers { // interrupt the migration
 			c.kill(i)
 		}
 		c.start(harness.StartBinary, 0, 1, 2)
@@ -266,7 +254,7 @@ func TestReplacedCluster(t *testing.T) {
 			t.Errorf("the stream that was deleted: %v", err)
 		}
 		harness.WaitUpTo(t, time.Minute, "its replica is kept", func() bool {
-			kept, err := filepath.Glob(filepath.Join(c.dirs[0], "jetstream", "$G", "GONE.aside-*"))
+			kept, err := filepath.Glob(filepath.Join(c.Dirs[0], "jetstream", "$G", "GONE.aside-*"))
 			return err == nil && len(kept) == 1
 		})
 	})
@@ -303,8 +291,8 @@ func TestClusterReplacedOneByOne(t *testing.T) {
 	harness.NATSServerBinary(t, harness.CurrentNATS) // skips the test where there is none
 	c, js, l := startCurrentCluster(t)
 	c.consume(js, "SINGLE", 10, 1)
-	for i := range c.servers {
-		c.servers[i].Stop(t)
+	for i := range c.Servers {
+		c.Servers[i].Stop(t)
 		c.start(harness.StartBinary, i)
 		if i == 0 { // two of three are left
 			l.awaitMoreStored(t, 100)
@@ -333,13 +321,13 @@ func TestLateReplicaHasMore(t *testing.T) {
 	for _, i := range others {
 		c.kill(i)
 	}
-	nc := harness.Connect(t, c.servers[late])
+	nc := harness.Connect(t, c.Servers[late])
 	for range 10 { // which the others never hear of
 		harness.Publish(t, nc, "ORDERS", "alone")
 	}
 	l.end()
-	c.servers[late].Stop(t)
-	c.servers[late] = nil
+	c.Servers[late].Stop(t)
+	c.Servers[late] = nil
 
 	c.start(harness.StartBinary, others...)
 	js = c.client()
@@ -352,6 +340,6 @@ func TestLateReplicaHasMore(t *testing.T) {
 	c.awaitCurrent(js, "ORDERS")
 	l.check(t, js, "ORDERS")
 	harness.WaitUpTo(t, time.Minute, "the other replica is named", func() bool {
-		return strings.Contains(c.servers[late].Log(), "did not have when the stream was bootstrapped")
+		return strings.Contains(c.Servers[late].Log(), "did not have when the stream was bootstrapped")
 	})
 }

@@ -13,10 +13,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/midge-nats/midge/jetstream/store/layout"
-	"github.com/midge-nats/midge/jetstream/store/metafile"
+	"github.com/midge-nats/midge/internal/store/layout"
+	"github.com/midge-nats/midge/internal/store/metafile"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/jetstream/vfs"
-	"github.com/midge-nats/midge/test/harness"
 )
 
 // leaderOf waits until a stream has the given number of current replicas, and returns the index of its leader.
@@ -91,7 +91,8 @@ func TestStreamWithThreeReplicas(t *testing.T) {
 			}
 		}
 		publish(0, 30)
-		if _, err := st.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "PACK", AckPolicy: jetstream.AckExplicitPolicy, AckWait: time.Minute}); err != nil {
+		if _, err := st.CreateConsumer(ctx,
+			jetstream.ConsumerConfig{Durable: "PACK", AckPolicy: jetstream.AckExplicitPolicy, AckWait: time.Minute}); err != nil {
 			t.Fatal(err)
 		}
 		for i, srv := range s.servers {
@@ -173,7 +174,10 @@ func TestStreamWithThreeReplicas(t *testing.T) {
 // untouched. When the stream is scaled up, that server gets an identical replica.
 func TestStreamThatTwoServersHave(t *testing.T) {
 	harness.Simulate(t, func(t *testing.T) {
-		s := &jsCluster{t: t, servers: make([]harness.Server, 2), dirs: []string{t.TempDir(), t.TempDir()}, clients: make([]jetstream.JetStream, 2), conns: make([]*nats.Conn, 2), alone: true}
+		s := &jsCluster{
+			t: t, servers: make([]harness.Server, 2), dirs: []string{t.TempDir(), t.TempDir()},
+			clients: make([]jetstream.JetStream, 2), conns: make([]*nats.Conn, 2), alone: true,
+		}
 		ctx := t.Context()
 		s.start(0)
 		if _, err := s.clients[0].CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}}); err != nil {

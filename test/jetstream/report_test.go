@@ -9,8 +9,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/test/harness"
 )
 
 // Tools learn of streams from the monitoring pages, the system account's services and the servers' periodic

@@ -9,7 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // deniedPublishes returns how many messages a server has dropped as publish_denied.
@@ -100,13 +100,16 @@ var serverPublishTriggers = map[string]struct {
 func TestServerOutputIsNoRequest(t *testing.T) {
 	const alias = "OTHER.API.STREAM.DELETE.VICTIM"
 	for name, way := range serverPublishTriggers {
-		for target, to := range map[string]string{"own account": "$JS.API.STREAM.DELETE.VICTIM", "import": alias, "hub": "$JS.hub.API.STREAM.DELETE.VICTIM", "import at the hub": alias} {
+		for target, to := range map[string]string{
+			"own account": "$JS.API.STREAM.DELETE.VICTIM", "import": alias, "hub": "$JS.hub.API.STREAM.DELETE.VICTIM", "import at the hub": alias,
+		} {
 			if way.reply && to != alias {
 				continue
 			}
 			t.Run(name+"/"+target, func(t *testing.T) {
 				harness.Simulate(t, func(t *testing.T) {
-					victims := harness.StartEmbedded(t, fmt.Sprintf(`jetstream { store_dir: %q, domain: hub }, leafnodes { listen: "127.0.0.1:-1" }, %s`, t.TempDir(), twoAccounts))
+					victims := harness.StartEmbedded(t,
+						fmt.Sprintf(`jetstream { store_dir: %q, domain: hub }, leafnodes { listen: "127.0.0.1:-1" }, %s`, t.TempDir(), twoAccounts))
 					srv, owner := victims, "admin"
 					if to == alias {
 						owner = "other"
@@ -159,7 +162,8 @@ func TestServerOutputIsNoAcknowledgement(t *testing.T) {
 		job := must[jetstream.Msg](t)(worker.Next())
 		for i := range s.servers { // they are placed on all servers
 			name := fmt.Sprint("R", i)
-			must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: name, RePublish: &jetstream.RePublish{Source: name, Destination: job.Reply()}}))
+			must[jetstream.Stream](t)(js.CreateStream(ctx,
+				jetstream.StreamConfig{Name: name, RePublish: &jetstream.RePublish{Source: name, Destination: job.Reply()}}))
 			must[*jetstream.PubAck](t)(js.Publish(ctx, name, []byte("+ACK")))
 		}
 		harness.WaitUntil(t, "the servers drop their messages", func() bool {

@@ -6,8 +6,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/test/harness"
 )
 
 // A step-down of an R1 stream or consumer succeeds whatever its body is, and the stream stays where it is. [JC-40]

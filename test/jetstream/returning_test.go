@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // Streams are deleted while their server is offline, and it returns while there is no meta leader. At first it
@@ -23,8 +23,6 @@ func TestReturnWithoutAMetaLeader(t *testing.T) {
 		s.awaitMetaSize(3)
 		s.servers[2].Reload(t, s.config(2)+"server_tags: [away]")
 		away := &jetstream.Placement{Tags: []string{"away"}}
-		// Only the assignment of a memory stream survives a restart, and its server may apply the assignment after it
-		// has responded to the create. This stream is created first because each later create waits for that.
 		s.create(jetstream.StreamConfig{Name: "MEMORY", Placement: away, Storage: jetstream.MemoryStorage}, 1)
 		for _, name := range []string{"WRITTEN", "IDLE", "KEPT"} {
 			s.create(jetstream.StreamConfig{Name: name, Placement: away}, 1)
@@ -40,14 +38,12 @@ func TestReturnWithoutAMetaLeader(t *testing.T) {
 		if m, err := s.conns[2].Request("IDLE", nil, timeout); !errors.Is(err, nats.ErrNoResponders) {
 			t.Errorf("a publish right after the start gets %v, %v", m, err)
 		}
-		s.expectCode(s.conns[2], "STREAM.INFO.MEMORY", "", 10118)
-		for _, name := range []string{"KEPT", "WRITTEN"} {
+		for _, name := range []string{"KEPT", "WRITTEN", "MEMORY"} {
 			s.await("a publish without a meta leader", func() error {
 				_, err := s.clients[2].Publish(t.Context(), name, nil)
 				return err
 			})
 		}
-		s.expectCode(s.conns[2], "STREAM.INFO.MEMORY", "", 10118)
 
 		s.start(0)
 		s.start(1)
@@ -63,7 +59,8 @@ func TestReturnWithoutAMetaLeader(t *testing.T) {
 		}
 		dir := t.TempDir()
 		check(t, os.CopyFS(filepath.Join(dir, "jetstream", "A", "WRITTEN"), os.DirFS(kept[0])))
-		alone := harness.StartEmbedded(t, fmt.Sprintf(`jetstream { store_dir: %q }, accounts { A { jetstream: enabled, users: [{user: a, password: a}] } }`, dir))
+		alone := harness.StartEmbedded(t,
+			fmt.Sprintf(`jetstream { store_dir: %q }, accounts { A { jetstream: enabled, users: [{user: a, password: a}] } }`, dir))
 		if n := must[jetstream.Stream](t)(connectAsA(t, alone).Stream(t.Context(), "WRITTEN")).CachedInfo().State.Msgs; n != 2 {
 			t.Errorf("the quarantined stream has %d messages, want 2", n)
 		}

@@ -14,8 +14,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/midge-nats/midge/test/harness"
-	"github.com/midge-nats/midge/test/samples"
+	"github.com/midge-nats/midge/internal/testkit/harness"
+	"github.com/midge-nats/midge/test/reference/samples"
 )
 
 // sample is a store or a backup of a nats-server, with what that server says is in it.

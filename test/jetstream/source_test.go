@@ -10,8 +10,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/server"
-	"github.com/midge-nats/midge/test/harness"
 )
 
 // startHubAndLeafDomains starts a hub and a leafnode of it, each with streams of its own.
@@ -230,7 +230,8 @@ func TestAPIOfAnotherAccount(t *testing.T) {
 				t.Errorf("%s sees %+v", user, i)
 			}
 		}
-		if _, err := as("one").StreamInfo("S"); !errors.Is(err, nats.ErrNoStreamResponse) && !errors.Is(err, nats.ErrNoResponders) && !errors.Is(err, nats.ErrJetStreamNotEnabled) {
+		if _, err := as("one").StreamInfo("S"); !errors.Is(err, nats.ErrNoStreamResponse) &&
+			!errors.Is(err, nats.ErrNoResponders) && !errors.Is(err, nats.ErrJetStreamNotEnabled) {
 			t.Errorf("a request that is not imported: %v", err)
 		}
 		if _, err := as("none").AccountInfo(); !errors.Is(err, nats.ErrJetStreamNotEnabledForAccount) {

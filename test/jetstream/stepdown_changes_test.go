@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // Requests that follow a step-down request without a pause reach the successor before it leads. The former leader
@@ -71,7 +71,8 @@ func TestRequestHasOneExecutorOnEveryPath(t *testing.T) {
 			gateways[i] = harness.FreePort(t)
 		}
 		gateway := func(own string, i int, other string, j int) string {
-			return fmt.Sprintf(`gateway { name: %s, listen: "127.0.0.1:%d", gateways: [{name: %s, url: "nats://127.0.0.1:%d"}] }`, own, gateways[i], other, gateways[j])
+			return fmt.Sprintf(`gateway { name: %s, listen: "127.0.0.1:%d", gateways: [{name: %s, url: "nats://127.0.0.1:%d"}] }`,
+				own, gateways[i], other, gateways[j])
 		}
 		far := harness.StartEmbedded(t, "server_name: FAR1\n"+gateway("FAR", numCabled, "C", outsider)+cabledAccounts)
 		c := startCabled(t, func(i int) string { return gateway("C", i, "FAR", numCabled) })

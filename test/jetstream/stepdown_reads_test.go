@@ -7,7 +7,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // Requests that the leader has accepted just before it steps down are served by its successor. The former leader, which

@@ -12,7 +12,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // loseMetaGroup stops the servers that run, and removes the meta group's files from all.

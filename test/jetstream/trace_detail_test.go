@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -45,7 +45,8 @@ func TestTraceHasStreamDetail(t *testing.T) {
 		if d := publish(c.Name, "1", ""); d != (trace.StreamDetail{}) {
 			t.Errorf("%s without asking: %+v", c.Name, d)
 		}
-		if d := publish(c.Name, "2", "true"); d.Seq != 2 || d.Duplicate || d.TurnWait <= 0 || (d.DiskWait > 0) != (c.Name != "MEMORY") || (d.Replicas != "") != (c.Replicas > 1) {
+		if d := publish(c.Name, "2", "true"); d.Seq != 2 || d.Duplicate || d.TurnWait <= 0 ||
+			(d.DiskWait > 0) != (c.Name != "MEMORY") || (d.Replicas != "") != (c.Replicas > 1) {
 			t.Errorf("%s: %+v", c.Name, d)
 		}
 		if d := publish(c.Name, "1", "true"); d.Seq != 1 || !d.Duplicate {

@@ -7,7 +7,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -28,7 +28,8 @@ func TestTraceOnlyHasNoEffect(t *testing.T) {
 	harness.Simulate(t, func(t *testing.T) {
 		s := startCluster(t, 3, 0)
 		ctx, js := t.Context(), s.clients[0]
-		st := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}, Retention: jetstream.WorkQueuePolicy, AllowDirect: true}))
+		st := must[jetstream.Stream](t)(js.CreateStream(ctx,
+			jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}, Retention: jetstream.WorkQueuePolicy, AllowDirect: true}))
 		c := must[jetstream.Consumer](t)(st.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "c"}))
 		for range 2 {
 			must[*jetstream.PubAck](t)(js.Publish(ctx, "s", nil))

@@ -13,7 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // A server is killed between writing the directories of new streams and their assignments. When it returns it
@@ -22,7 +22,8 @@ import (
 func TestCreateIsInterruptedByAKill(t *testing.T) {
 	harness.Simulate(t, func(t *testing.T) {
 		left := t.TempDir()
-		alone := harness.StartEmbedded(t, fmt.Sprintf(`jetstream { store_dir: %q }, accounts { A { jetstream: enabled, users: [{user: a, password: a}] } }`, left))
+		alone := harness.StartEmbedded(t,
+			fmt.Sprintf(`jetstream { store_dir: %q }, accounts { A { jetstream: enabled, users: [{user: a, password: a}] } }`, left))
 		for name, subject := range map[string]string{"NAME": "NAME", "SUBJECT": "OTHER", "FREE": "FREE"} {
 			requestAPI(t, harness.Connect(t, alone, nats.UserInfo("a", "a")), "STREAM.CREATE."+name, fmt.Sprintf(`{"name":%q,"subjects":[%q]}`, name, subject))
 		}

@@ -12,8 +12,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/test/harness"
 )
 
 // expectResponses sends a request, and compares the err_codes of all responses within a second of simulated time.
@@ -42,7 +42,8 @@ func expectResponses(t *testing.T, nc *nats.Conn, subject string, want ...int) {
 
 var unknownSubjects = []string{"BOGUS", "INFO.X", "STREAM.INFO", "STREAM.BOGUS.S", "CONSUMER.BOGUS.S.C", "CONSUMER.INFO.S", "META.BOGUS"}
 
-// A request that no endpoint serves gets exactly one error, also while others observe the API. [J-1] [JC-62]
+// A known request that is not served gets exactly one error, also while others observe the API. An unknown one gets
+// none. [J-1] [JC-62]
 func TestUnservedRequestGetsOneError(t *testing.T) {
 	harness.Simulate(t, func(t *testing.T) {
 		s := startCluster(t, 3, 1)
@@ -51,8 +52,8 @@ func TestUnservedRequestGetsOneError(t *testing.T) {
 		}
 		system := s.connectAsSystem(0)
 		for _, name := range unknownSubjects {
-			expectResponses(t, s.conns[0], api.Prefix+name, 10003)
-			expectResponses(t, system, api.Prefix+name, 10003)
+			expectResponses(t, s.conns[0], api.Prefix+name)
+			expectResponses(t, system, api.Prefix+name)
 		}
 		for _, name := range []string{"SERVER.REMOVE", "ACCOUNT.PURGE.A", "META.LEADER.STEPDOWN", "META.RESCUE"} {
 			expectResponses(t, s.conns[0], api.Prefix+name, 10003)
@@ -75,12 +76,34 @@ func TestUnservedRequestIsLeftToApplication(t *testing.T) {
 	harness.Simulate(t, func(t *testing.T) {
 		s := startCluster(t, 3, 1)
 		for i, nc := range s.conns {
-			for _, subject := range []string{fmt.Sprint("$JS.API.OWN.", i), fmt.Sprint("$JS.API.STREAM.OWN.", i)} {
+			for _, subject := range []string{fmt.Sprint("$JS.API.OWN.", i), fmt.Sprint("$JS.API.ACCOUNT.PURGE.", i)} {
 				must[*nats.Subscription](t)(nc.Subscribe(subject, func(m *nats.Msg) { check(t, m.Respond([]byte("{}"))) }))
 				time.Sleep(time.Second) // simulated time, in which the interest spreads
 				expectResponses(t, s.conns[0], subject, 0)
 			}
 		}
+	})
+}
+
+// A put into an imported bucket matches the import of the API too, and gets nothing but its acknowledgement. [J-1]
+func TestPutIntoImportedBucket(t *testing.T) {
+	harness.Simulate(t, func(t *testing.T) {
+		s := harness.StartEmbedded(t, fmt.Sprintf(`
+			jetstream { store_dir: %q }
+			no_auth_user: guest
+			accounts {
+				OWNER { jetstream: enabled, exports: [{service: "$JS.API.>"}, {service: "$KV.>"}] }
+				GUEST { users: [{user: guest, password: guest}], imports: [
+					{service: {account: OWNER, subject: "$JS.API.>"}, to: "owner.>"}
+					{service: {account: OWNER, subject: "$KV.>"}, to: "owner.$KV.>"}
+				] }
+			}`, t.TempDir()))
+		guest := harness.Connect(t, s)
+		js := must[jetstream.JetStream](t)(jetstream.NewWithAPIPrefix(guest, "owner"))
+		bucket := must[jetstream.KeyValue](t)(js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "prices"}))
+		must[uint64](t)(bucket.PutString(t.Context(), "tea", "7"))
+		expectResponses(t, guest, "owner.$KV.prices.tea", 0)
+		expectResponses(t, guest, "owner.SERVER.REMOVE")
 	})
 }
 
@@ -103,21 +126,27 @@ func TestUnservedRequestOnStandaloneServer(t *testing.T) {
 		})
 		for _, name := range unknownSubjects {
 			for _, nc := range []*nats.Conn{user, system, far} {
-				expectResponses(t, nc, api.Prefix+name, 10003)
+				expectResponses(t, nc, api.Prefix+name)
 			}
 		}
-		for _, name := range []string{"STREAM.BOGUS.S", "CONSUMER.BOGUS.S.C", "SERVER.REMOVE"} {
-			expectResponses(t, user, "$JS.hub.API."+name, 10003)
-			expectResponses(t, far, "$JS.hub.API."+name, 10003)
+		for _, nc := range []*nats.Conn{user, far} {
+			expectResponses(t, nc, "$JS.hub.API.STREAM.BOGUS.S")
+			expectResponses(t, nc, "$JS.hub.API.SERVER.REMOVE", 10003)
 		}
 		expectResponses(t, system, api.Prefix+"SERVER.REMOVE", 10010)
 		expectResponses(t, user, api.Prefix+"CONSUMER.PEER.EVACUATE.S.C", 10010)
+		expectResponses(t, user, api.Prefix+"CONSUMER.PEER.REMOVE.S.C", 10010)
 	})
 }
 
 // A consumer with one replica leaves its server, and keeps its position. Others say that they stay with their stream.
 // [JC-35]
-func TestEvacuateConsumer(t *testing.T) {
+func TestEvacuateConsumer(t *testing.T) { testConsumerLeavesPeer(t, "CONSUMER.PEER.EVACUATE") }
+
+// [JC-35]
+func TestRemovePeerOfConsumer(t *testing.T) { testConsumerLeavesPeer(t, "CONSUMER.PEER.REMOVE") }
+
+func testConsumerLeavesPeer(t *testing.T, endpoint string) {
 	harness.Simulate(t, func(t *testing.T) {
 		s := startCluster(t, 3, 0)
 		st := s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 3)
@@ -127,7 +156,7 @@ func TestEvacuateConsumer(t *testing.T) {
 		peers := s.awaitPeers("S", 3)
 		evacuate := func(consumer, peer string, want int) {
 			t.Helper()
-			s.expectCode(s.conns[0], "CONSUMER.PEER.EVACUATE.S."+consumer, fmt.Sprintf(`{"peer":%q}`, peer), want)
+			s.expectCode(s.conns[0], endpoint+".S."+consumer, fmt.Sprintf(`{"peer":%q}`, peer), want)
 		}
 		evacuate("NONE", peers[0], 10014)
 		evacuate("ONE", "", 10003)

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // A domain ends at a route or gateway to another domain, and at every leafnode connection. A reload moves the border
@@ -135,7 +135,9 @@ func TestOutsidersCannotLoosenTheView(t *testing.T) {
 		return w
 	}
 	inside, leaf := route("INSIDE", "acme"), harness.OpenLeaf(t, a)
-	leaf.Send(t, `CONNECT {"user":"alice","pass":"x","name":"LEAF","protocol":3,"headers":true,"midge_envelopes":true,"midge_tracing":true,"midge_trace_domain":"acme"}|`)
+	leaf.Send(t,
+		`CONNECT {"user":"alice","pass":"x","name":"LEAF","protocol":3,"headers":true,"midge_envelopes":true,"midge_tracing":true,`+
+			`"midge_trace_domain":"acme"}|`)
 	for i, c := range []struct {
 		wire       *harness.Wire
 		args, want string

@@ -17,8 +17,8 @@ import (
 	collectorpb "go.opentelemetry.io/proto/slim/otlp/collector/trace/v1"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/internal/testkit/testutil"
-	"github.com/midge-nats/midge/test/harness"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -308,6 +308,7 @@ func newCanaryCollector(t *testing.T) *canaryCollector {
 			}
 		}
 	}))
+	srv.Config.SetKeepAlivesEnabled(false) // an idle socket would stop simulated time
 	t.Cleanup(srv.Close)
 	c.url = srv.URL
 	return c

@@ -13,7 +13,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -26,7 +26,9 @@ func TestOpaqueDomainIsOneHop(t *testing.T) {
 		t.Fatal(err)
 	}
 	m := p.opaque
-	wantServer := map[string]any{"name": "A", "cluster": "acme", "ver": h.a.nc.ConnectedServerVersion(), "time": raw.Server["time"], "id": "", "host": "", "seq": 0.0}
+	wantServer := map[string]any{
+		"name": "A", "cluster": "acme", "ver": h.a.nc.ConnectedServerVersion(), "time": raw.Server["time"], "id": "", "host": "", "seq": 0.0,
+	}
 	wantHeader := map[string][]string{"Order": {"42"}, trace.DestHeader: {p.dest}, trace.HopHeader: {"1"}}
 	if !reflect.DeepEqual(raw.Server, wantServer) || !reflect.DeepEqual(m.Request.Header, wantHeader) || m.Hops != 1 || p.exits() != "OUT acme" {
 		t.Fatalf("got %s", p.opaqueJSON)

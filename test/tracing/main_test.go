@@ -4,7 +4,7 @@ package tracing_test
 import (
 	"testing"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 func TestMain(m *testing.M) { harness.Main(m) }

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // awaitExplanation runs midge explain until it prints all the texts, and returns that output.
@@ -36,7 +36,8 @@ func TestExplainNamesLeafnodeBinding(t *testing.T) {
 
 	awaitExplanation(t, leaf, "orders.find", "APP", `to server "HUB" binds account APP to account OTHER there`, `--account OTHER on server "HUB"`)
 	awaitExplanation(t, hub, "orders.find", "OTHER", `"svc" subscribes to "orders.find", but in account APP`)
-	const unbound = `account APP has no leafnode connection between this server and server "F": that server's account APP is bound to account OTHER here, as user other`
+	const unbound = `account APP has no leafnode connection between this server and server "F": ` +
+		`that server's account APP is bound to account OTHER here, as user other`
 	awaitExplanation(t, hub, "orders.find", "APP", ": delivered", unbound)
 	expectVerdict(t, leaf, "orders.find", "midge explain orders.find --account APP")
 
@@ -75,7 +76,8 @@ func TestExplainNamesSubscriptionLimit(t *testing.T) {
 		awaitExplanation(t, servers[0], subject, "APP", "! "+refusal)
 	}
 	awaitExplanation(t, servers[1], "queued", "APP", `on server "A", `+refusal)
-	if out := awaitExplanation(t, servers[0], "last", "OTHER", `"billing"`, "server's limit on subscriptions, 5", "restart the server"); strings.Contains(out, `"svc"`) {
+	if out := awaitExplanation(t, servers[0], "last", "OTHER", `"billing"`, "server's limit on subscriptions, 5",
+		"restart the server"); strings.Contains(out, `"svc"`) {
 		t.Error("the client of another account is named")
 	}
 }

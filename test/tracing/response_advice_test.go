@@ -8,7 +8,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
+	"github.com/midge-nats/midge/internal/trace/judge/outcome"
 )
 
 // The rule that stops the response also stops the traces on an inbox. [I-40]
@@ -60,7 +61,7 @@ func TestResponseNamesLimitOfAllowResponses(t *testing.T) {
 	harness.Publish(t, once, "shared", "")
 	awaitResult(t, w, requests.Subject, 0)
 	once.Publish("shared", nil)
-	if text := awaitResult(t, w, requests.Subject, 1).Response.Explain(); !strings.Contains(text, "was used up (max: 1)") {
+	if text := outcome.ExplainResponse(awaitResult(t, w, requests.Subject, 1).Response); !strings.Contains(text, "was used up (max: 1)") {
 		t.Errorf("the second response: %s", text)
 	}
 

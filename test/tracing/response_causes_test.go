@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // expectVerdict runs midge trace --request. Each text must be in the output, or must not if it begins with "!".
@@ -53,7 +53,7 @@ func TestRequestAcrossStreamImport(t *testing.T) {
 	w := startWatch(t, srv, "--json", "--rate", "1000", "--response-timeout", "20s")
 	const cause, remedy = `account "OTHER" through a stream import`, `let account "OTHER" export the subject as a service`
 	for _, subject := range []string{"orders.closed.only", "orders.open"} {
-		expectVerdict(t, srv, subject+briefly, cause, remedy, "!Possible causes", "!no current midge", "!sent no response")
+		expectVerdict(t, srv, subject+briefly, cause, remedy, "!Possible causes", "!not midge", "!sent no response")
 	}
 	// The importer may only listen to a service of the requester's account.
 	expectVerdict(t, srv, "orders.closed.shared"+briefly, `"own" got the request`, cause, "!"+remedy)
@@ -159,7 +159,8 @@ func TestExplainFindsSubscriberElsewhere(t *testing.T) {
 		"nobody":    "nobody subscribes to it",
 	} {
 		run := harness.StartCommand(t, "explain", subject, "--account", "APP", "--server", srv.URL(), "--user", "admin", "--password", "x")
-		if status := run.Wait(t); status != 1 || !strings.Contains(run.Stdout(), want) || strings.Contains(run.Stdout(), "OTHER") != strings.Contains(want, "OTHER") {
+		if status := run.Wait(t); status != 1 || !strings.Contains(run.Stdout(), want) ||
+			strings.Contains(run.Stdout(), "OTHER") != strings.Contains(want, "OTHER") {
 			t.Errorf("%s: exit status %d:\n%s", subject, status, run.Stdout())
 		}
 	}

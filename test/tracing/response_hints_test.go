@@ -6,13 +6,14 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // [I-41]
 func TestResponseToRequesterWithoutSubscription(t *testing.T) {
 	t.Parallel()
-	accounts := strings.Replace(responseAccounts, "{ user: insider, password: x }", `{ user: mobile, password: x, permissions: { subscribe: "_INBOX_mobile.>" } }`, 1)
+	accounts := strings.Replace(responseAccounts, "{ user: insider, password: x }",
+		`{ user: mobile, password: x, permissions: { subscribe: "_INBOX_mobile.>" } }`, 1)
 	srv := startWatchServer(t, "A", accounts)
 	serve(t, watchClient(t, srv, "app", "svc"), "orders.rate", "", 0)
 	serve(t, watchClient(t, srv, "other", "billing"), "closed.rate", "", 0)
@@ -37,7 +38,8 @@ func TestResponseToRequesterWithoutSubscription(t *testing.T) {
 // [I-40]
 func TestResponseDeliveredWithHints(t *testing.T) {
 	t.Parallel()
-	accounts := strings.Replace(responseAccounts, `{ service: "brief", allow_trace: true, response_threshold: "1ms" }`, `{ service: "brief", response_type: stream }`, 1)
+	accounts := strings.Replace(responseAccounts, `{ service: "brief", allow_trace: true, response_threshold: "1ms" }`,
+		`{ service: "brief", response_type: stream }`, 1)
 	srv := startWatchServer(t, "A", accounts+watchStore(t))
 	app, other := watchClient(t, srv, "app", "svc"), watchClient(t, srv, "other", "billing")
 	addWatchStream(t, app, &nats.StreamConfig{Name: "FULL", Subjects: []string{"orders.full"}, MaxBytes: 1, Discard: nats.DiscardNew})
@@ -68,7 +70,8 @@ func TestResponseDeliveredWithHints(t *testing.T) {
 		suggests := func(command, flags string) bool {
 			return strings.Contains(strings.ReplaceAll(out, "'", ""), command+c.subject+" --account APP"+flags+" --server "+srv.URL()+"\n")
 		}
-		if status != 0 || !strings.Contains(out, "Outcome: delivered\n") || !strings.Contains(out, c.want) || strings.Contains(out, c.unwanted) ||
+		hasStatus := status == map[string]int{"orders.full": 1}[c.subject]
+		if !hasStatus || !strings.Contains(out, "Outcome: delivered\n") || !strings.Contains(out, c.want) || strings.Contains(out, c.unwanted) ||
 			!suggests("midge explain ", "") || suggests("midge trace watch ", " --failed --for 10s") != c.suggestsWatch {
 			t.Errorf("%s: exit status %d:\n%s", c.subject, status, out)
 		}

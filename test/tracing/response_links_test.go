@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -17,7 +17,8 @@ const acceptsLeafnodes = `leafnodes { listen: "127.0.0.1:-1" }` + "\n"
 // startForeignLeaf starts a leafnode that is outside its hub's watches. options are those of its remote.
 func startForeignLeaf(t *testing.T, hub harness.Server, user, options string) harness.Server {
 	t.Helper()
-	return startWatchServer(t, "F", responseAccounts+fmt.Sprintf(`leafnodes { remotes: [ {url: "nats://%s:x@%s", account: APP, %s} ] }`, user, hub.LeafAddr(), options))
+	return startWatchServer(t, "F", responseAccounts+
+		fmt.Sprintf(`leafnodes { remotes: [ {url: "nats://%s:x@%s", account: APP, %s} ] }`, user, hub.LeafAddr(), options))
 }
 
 func startResponseCluster(t *testing.T, config string, names ...string) []harness.Server {
@@ -41,18 +42,22 @@ func TestResponseTraceRevealsNothingBehindLinks(t *testing.T) {
 	hub := startWatchServer(t, "HUB", responseAccounts+acceptsLeafnodes+harness.Cluster{}.String())
 	peer := startWatchServer(t, "B", responseAccounts+harness.Cluster{}.WithRoutesTo(hub).String())
 	leaf := startForeignLeaf(t, hub, "limited", "")
+	denyingLeaf := startWatchServer(t, "D", responseAccounts+
+		fmt.Sprintf(`leafnodes { remotes: [ {url: "nats://cautious:x@%s", account: APP} ] }`, hub.LeafAddr()))
+	harness.Subscribe(t, watchClient(t, hub, "app", "owner of the inbox"), "_INBOX.other.*")
 	for _, c := range []struct {
 		spyOn, victimOn harness.Server
 		reply           string
 		isFromVictim    bool
-	}{{hub, peer, "public.news", false}, {leaf, hub, "secret.news", true}} {
+	}{{hub, peer, "public.news", false}, {leaf, hub, "secret.news", true}, {denyingLeaf, hub, "_INBOX.other.1", true}} {
 		t.Run(c.reply, func(t *testing.T) {
 			spy, victim := watchClient(t, c.spyOn, "app", "spy"), watchClient(t, c.victimOn, "app", "victim")
 			requests, traces := harness.Subscribe(t, victim, "to."+c.reply), harness.Subscribe(t, spy, "traces."+c.reply)
 			harness.Subscribe(t, spy, c.reply)
 			awaitSubscription(t, spy, victim)
 			awaitSubscription(t, victim, spy)
-			harness.PublishMsg(t, spy, &nats.Msg{Subject: requests.Subject, Reply: c.reply, Header: nats.Header{trace.DestHeader: {traces.Subject}, trace.ResponseHeader: {"1m"}}})
+			harness.PublishMsg(t, spy,
+				&nats.Msg{Subject: requests.Subject, Reply: c.reply, Header: nats.Header{trace.DestHeader: {traces.Subject}, trace.ResponseHeader: {"1m"}}})
 			harness.Next(t, requests)
 			harness.Next(t, traces)
 			harness.Next(t, traces)

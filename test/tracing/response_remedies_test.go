@@ -11,8 +11,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/test"
-	"github.com/midge-nats/midge/test/harness"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -45,7 +45,8 @@ func TestRequestRemediesWork(t *testing.T) {
 	}{
 		"no service": {remedy: "Start the service, or check its subject, account and permissions. To see where the request can go", isStopped: true},
 		"denied after a mapping": {
-			remedy: `Allow "price" in the publish permissions of the sender's user. A deny entry overrides the allow list. To see what stops the request`, subject: "old", app: `mappings: { old: price }`,
+			remedy:  `Allow "price" in the publish permissions of the sender's user. A deny entry overrides the allow list. To see what stops the request`,
+			subject: "old", app: `mappings: { old: price }`,
 			requester: `permissions: { publish: [old, "_INBOX.>"«→, price»] }`,
 		},
 		"lost by a mapping":    {remedy: "add up to 100 %", app: `mappings: { price: [ { destination: price, weight: «0→100»% } ] }`},
@@ -53,13 +54,18 @@ func TestRequestRemediesWork(t *testing.T) {
 		"allow_responses":      {remedy: "Add allow_responses: true", responder: `permissions: { publish: other«→, allow_responses: true» }`},
 		"despite a deny entry": {remedy: "Add allow_responses: true", responder: `permissions: { publish: { deny: "_INBOX.>" }«→, allow_responses: true» }`},
 		"publish to the inbox": {remedy: `let it publish to "_INBOX.>"`, responder: `permissions: { publish: [other«→, "_INBOX.>"»] }`},
-		"expires":              {remedy: "Raise expires in the allow_responses", responder: `permissions: { allow_responses: { expires: "«1ms→1m»" } }`, takes: 30 * time.Millisecond},
+		"expires": {
+			remedy: "Raise expires in the allow_responses", responder: `permissions: { allow_responses: { expires: "«1ms→1m»" } }`,
+			takes: 30 * time.Millisecond,
+		},
 		"expires behind an import": {
 			remedy: "Raise expires or max in the allow_responses", user: "other", takes: 30 * time.Millisecond, app: imports,
-			other: `exports: [ { service: price, allow_trace: true } ], users: [ { user: other, password: x, permissions: { allow_responses: { expires: "«1ms→1m»" } } } ]`,
+			other: `exports: [ { service: price, allow_trace: true } ], users: [ { user: other, password: x, permissions: ` +
+				`{ allow_responses: { expires: "«1ms→1m»" } } } ]`,
 		},
 		"hidden by a tracing domain": {
-			remedy: "Ask the operator of the tracing domain", server: `trace { domain: hub, view: opaque }`, responder: `permissions: { publish: other«→, allow_responses: true» }`,
+			remedy: "Ask the operator of the tracing domain", server: `trace { domain: hub, view: opaque }`,
+			responder: `permissions: { publish: other«→, allow_responses: true» }`,
 		},
 		"reserved reply subject": {remedy: "Use a reply subject that is not reserved", flags: "--reply «$JS.ACK.x→back»"},
 		"copied trace header": {
@@ -109,7 +115,8 @@ func TestRequestRemediesWork(t *testing.T) {
 			service := harness.Connect(t, srv, nats.UserInfo(cmp.Or(c.user, "service"), "x"))
 			request := func(verb, version string) *tracedRequest {
 				if c.stream != "" {
-					harness.Request(t, service, "$JS.API.STREAM."+verb+".S", `{"name":"S","subjects":["price"],"storage":"memory",`+change.ReplaceAllString(c.stream, version)+"}")
+					harness.Request(t, service, "$JS.API.STREAM."+verb+".S", `{"name":"S","subjects":["price"],"storage":"memory",`+
+						change.ReplaceAllString(c.stream, version)+"}")
 				}
 				return traceRequest(t, srv, cmp.Or(c.subject, "price"), strings.Fields(change.ReplaceAllString(c.flags, version))...)
 			}
@@ -216,7 +223,8 @@ func TestRequestRemedyForLargeResponseWorks(t *testing.T) {
 // startLeafOfService starts a leafnode that dials addr, and waits until it is linked with the service's server.
 func startLeafOfService(t *testing.T, service *nats.Conn, addr, more string) harness.Server {
 	t.Helper()
-	leaf := harness.StartEmbedded(t, fmt.Sprintf(oneAccount+`leafnodes { remotes: [ { url: "nats://app:x@%s", account: APP, compression: off } ] }, %s`, "", addr, more))
+	leaf := harness.StartEmbedded(t,
+		fmt.Sprintf(oneAccount+`leafnodes { remotes: [ { url: "nats://app:x@%s", account: APP, compression: off } ] }, %s`, "", addr, more))
 	nc := watchClient(t, leaf, "app", "")
 	awaitInterest(t, nc, "price")
 	awaitSubscription(t, nc, service)

@@ -12,8 +12,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/midge-nats/midge/internal/trace/watch"
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
+	"github.com/midge-nats/midge/internal/trace/record/watch"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -28,6 +28,7 @@ const responseAccounts = `
 				{ user: app, password: x }, { user: insider, password: x }
 				{ user: muted, password: x, permissions: { publish: { deny: "_INBOX.>" } } }
 				{ user: hasty, password: x, permissions: { subscribe: ">", allow_responses: { max: 1, expires: "1ms" } } }
+				{ user: cautious, password: x, permissions: { subscribe: { deny: "_INBOX.other.>" } } }
 				{ user: limited, password: x, permissions: { publish: { deny: "orders.forbidden" }, subscribe: { deny: "secret.>" } } }
 			]
 			imports: [
@@ -82,7 +83,9 @@ func traceRequest(t *testing.T, srv harness.Server, subject string, flags ...str
 	c := runRequest(t, srv, subject, append(flags, "--json")...)
 	status, r := c.Wait(t), new(tracedRequest)
 	r.raw = c.Stdout()
-	if err := json.Unmarshal([]byte(r.raw), r); err != nil || (status == 0) != (r.Response.Outcome == watch.Delivered) || status > 1 {
+	err := json.Unmarshal([]byte(r.raw), r)
+	isSuccess := r.Response.Outcome == watch.Delivered && r.Response.Remedy == "" // the error of a stream has a remedy
+	if err != nil || (status == 0) != isSuccess || status > 1 {
 		t.Fatalf("%s: exit status %d, outcome %q: %v", subject, status, r.Response.Outcome, err)
 	}
 	return r
@@ -205,13 +208,17 @@ func TestResponseOnOneServer(t *testing.T) {
 	t.Run("next step", func(t *testing.T) {
 		harness.Subscribe(t, app, "orders.silent")
 		for args, want := range map[string][]string{
-			"denied":                          {`its user "muted" may not publish`, `Next: Add allow_responses: true to the permissions of user "muted" at "`, `publish to "_INBOX.>"`},
+			"denied": {
+				`its user "muted" may not publish`, `Next: Add allow_responses: true to the permissions of user "muted" at "`, `publish to "_INBOX.>"`,
+			},
 			"late":                            {`Next: Raise expires in the allow_responses of user "hasty" at "`},
 			"open.denied":                     {`Next: Add allow_responses: true to the permissions of the responder's user, or let it publish to "_R_.>"`},
 			"brief":                           {"Next: Raise response_threshold"},
 			"nobody":                          {"Outcome: no_responders\n", "Next: Start the service"},
 			"silent --response-timeout 100ms": {"Next: Look in the log of the service"},
-			"forbidden --user limited":        {"Outcome: publish_denied for the request, so no_responders\nThe request was dropped", `Next: Allow "orders.forbidden"`},
+			"forbidden --user limited": {
+				"Outcome: publish_denied for the request, so no_responders\nThe request was dropped", `Next: Allow "orders.forbidden"`,
+			},
 		} {
 			words := strings.Fields(args)
 			run := runRequest(t, srv, "orders."+words[0], words[1:]...)
@@ -285,7 +292,8 @@ func TestResponseOnOneServer(t *testing.T) {
 			t.Error("the exit status is not 1")
 		}
 		for _, name := range []string{"t.html", "t.svg"} {
-			if text, _ := os.ReadFile(filepath.Join(run.Dir, name)); !strings.Contains(string(text), "response after") || !strings.Contains(string(text), "was dropped (publish_denied)") {
+			if text, _ := os.ReadFile(filepath.Join(run.Dir, name)); !strings.Contains(string(text), "response after") ||
+				!strings.Contains(string(text), "was dropped (publish_denied)") {
 				t.Errorf("%s does not show the way back", name)
 			}
 		}
@@ -312,7 +320,8 @@ func TestResponseTraceRevealsNoOtherMessage(t *testing.T) {
 	requests, traces := harness.Subscribe(t, victim, "orders.victim"), harness.Subscribe(t, spy, "traces")
 	harness.Subscribe(t, spy, "*.news")
 	for reply, publisher := range map[string]*nats.Conn{"secret.news": victim, "unsubscribed": victim, "public.news": stranger} {
-		harness.PublishMsg(t, spy, &nats.Msg{Subject: "orders.victim", Reply: reply, Header: nats.Header{trace.DestHeader: {"traces"}, trace.ResponseHeader: {"1m"}}})
+		harness.PublishMsg(t, spy,
+			&nats.Msg{Subject: "orders.victim", Reply: reply, Header: nats.Header{trace.DestHeader: {"traces"}, trace.ResponseHeader: {"1m"}}})
 		if m := harness.Next(t, requests); m.Header.Get(trace.ResponseHeader) != "" {
 			t.Error("the responder got the header, and could pass it on")
 		}

@@ -7,8 +7,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/midge-nats/midge/internal/trace/watch"
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
+	"github.com/midge-nats/midge/internal/trace/record/watch"
 )
 
 // A header that the hub redacts is hidden in the leafnode's part of a result too, wherever the message enters. [D-12]

@@ -11,9 +11,9 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/internal/trace/watch"
+	"github.com/midge-nats/midge/internal/testkit/harness"
+	"github.com/midge-nats/midge/internal/trace/record/watch"
 	"github.com/midge-nats/midge/test"
-	"github.com/midge-nats/midge/test/harness"
 )
 
 // startWatchCluster starts the cluster of A and B.
@@ -60,7 +60,7 @@ func TestWatchIsLoggedAndAnnounced(t *testing.T) {
 		}
 	}
 	for _, srv := range []harness.Server{a, b} {
-		for _, want := range []string{`started for user "second" (host "127.0.0.1"`, `on server "A"): "orders.>" in account "APP"`, `ended for user "second"`} {
+		for _, want := range []string{`started for user "second" (host "127.0.0.1"`, `on server "A"): account "APP"`, `ended for user "second"`} {
 			if !strings.Contains(srv.Log(), want) {
 				t.Errorf("the log lacks %q", want)
 			}
@@ -166,7 +166,9 @@ func TestWatchRequestsAreChecked(t *testing.T) {
 	}
 	harness.PublishMsg(t, importer, &nats.Msg{Subject: own, Reply: "r", Data: body})
 	harness.PublishMsg(t, admin, &nats.Msg{Subject: own, Reply: "r", Data: body, Header: nats.Header{"Nats-Trace-Dest": {"t"}, "Nats-Trace-Only": {"true"}}})
-	for _, more := range []string{`,"id":"a.>"`, `,"id":""`, `,"rate":1e30`, `,"rate":-1`, `,"subject":"a..b"`, `,"account":""`, `,`, `,"user":"` + strings.Repeat("u", 2000) + `"`} {
+	for _, more := range []string{
+		`,"id":"a.>"`, `,"id":""`, `,"rate":1e30`, `,"rate":-1`, `,"subject":"a..b"`, `,"account":""`, `,`, `,"user":"` + strings.Repeat("u", 2000) + `"`,
+	} {
 		if code := requestWatch(t, admin, "refused", more); code != 400 {
 			t.Errorf("%.20s: code %d, want 400", more, code)
 		}

@@ -10,8 +10,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/midge-nats/midge/internal/trace/watch"
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
+	"github.com/midge-nats/midge/internal/trace/record/watch"
 )
 
 // watchAccounts are the accounts of all servers in the tests of watches. The user "shop" has no permission that tracing

@@ -14,9 +14,9 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/internal/testkit/testutil"
-	"github.com/midge-nats/midge/internal/trace/watch"
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/trace/record/watch"
 )
 
 // The size limits at which the random traffic aims.

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/midge-nats/midge/internal/trace/watch"
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
+	"github.com/midge-nats/midge/internal/trace/record/watch"
 )
 
 // Standing watches publish their results for the live page, and follow reloads. Package otel_test checks their spans.

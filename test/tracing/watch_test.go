@@ -11,7 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // A watch runs on every server of the system, shows each message once, and ends at another system. [D-20] [D-22]
@@ -133,7 +133,8 @@ func TestWatchOutput(t *testing.T) {
 	for _, p := range paths {
 		harness.PublishMsg(t, pub, &nats.Msg{Subject: "orders." + p[0], Data: []byte(payload), Header: nats.Header{"Authorization": {secret}}})
 		lines.AwaitOutput(t, "orders."+p[0])
-		if want := `(?m)^\d\d:\d\d:\d\d\.\d{3}[ ^] orders\.` + p[0] + ` +web \(shop\) +[\d.]+.?s  ` + regexp.QuoteMeta(p[1]); !regexp.MustCompile(want).MatchString(lines.Stdout()) {
+		if want := `(?m)^\d\d:\d\d:\d\d\.\d{3}[ ^] orders\.` + p[0] + ` +web \(shop\) +[\d.]+.?s  ` +
+			regexp.QuoteMeta(p[1]); !regexp.MustCompile(want).MatchString(lines.Stdout()) {
 			t.Errorf("no line matches %s", want)
 		}
 	}

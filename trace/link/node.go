@@ -56,8 +56,11 @@ func (n *Node) Children() []*Node {
 	return list
 }
 
-// Walk calls f for n and all its descendants, parents first.
+// Walk calls f for n and all its descendants, parents first. It does nothing if n is nil.
 func (n *Node) Walk(f func(*Node)) {
+	if n == nil {
+		return
+	}
 	f(n)
 	for _, c := range n.Children() {
 		c.Walk(f)

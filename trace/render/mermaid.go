@@ -8,6 +8,7 @@ import (
 	"unicode"
 
 	"github.com/midge-nats/midge/internal/base/wording"
+	"github.com/midge-nats/midge/internal/trace/judge/outcome"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 )
@@ -78,7 +79,7 @@ func (c *chart) writeServer(n *link.Node) string {
 		e := &m.Events[i]
 		switch e.Type {
 		case trace.JetStreamType:
-			c.writeLink(me, c.writeShape("[(%s)]", escapeLabel("stream "+e.Stream)), "-->", streamAction(e, c.traceOnly), e.Error)
+			c.writeLink(me, c.writeShape("[(%s)]", escapeLabel("stream "+e.Stream)), "-->", outcome.JudgeStorage(e, c.traceOnly).Label, e.Error)
 		case trace.EgressType:
 			if !isDeliveryInDomain(n, e) {
 				clients[e.CID] = c.writeEgress(n, me, e)

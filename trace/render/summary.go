@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/midge-nats/midge/internal/base/wording"
-	"github.com/midge-nats/midge/internal/trace/outcome"
+	"github.com/midge-nats/midge/internal/trace/judge/outcome"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 )
@@ -219,5 +219,5 @@ func formatDuration(d time.Duration) string {
 	if d < 0 {
 		return "Skew " + formatDuration(-max(d, -1<<62))
 	}
-	return wording.PreciseLatency(d)
+	return wording.Latency(d)
 }

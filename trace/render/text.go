@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/midge-nats/midge/internal/base/wording"
+	"github.com/midge-nats/midge/internal/trace/judge/outcome"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 )
@@ -163,7 +164,7 @@ func (p *textWriter) writeStream(n *link.Node, e *trace.Event, depth int) {
 		mark = "--X"
 	}
 	p.startLine(n, e, depth, mark, "JetStream")
-	p.writeField("action", streamAction(e, p.traceOnly))
+	p.writeField("action", outcome.JudgeStorage(e, p.traceOnly).Label)
 	p.writeField("stream", e.Stream)
 	p.writeField("subject", e.StoredSubject)
 	p.writeField("error", e.Error)
@@ -190,22 +191,6 @@ func (p *textWriter) writeStreamDetail(d *trace.StreamDetail) {
 		p.WriteString(" wait_majority:" + formatDuration(d.MajorityWait))
 	}
 	p.writeField("replicas", strings.Join(d.Replicas.List(), ", "))
-}
-
-// streamAction describes what a stream did with the message, or would have done if the message is trace-only. It
-// returns "" if the stream reported an error.
-func streamAction(e *trace.Event, traceOnly bool) string {
-	switch {
-	case e.Error != "":
-		return ""
-	case e.NoInterest:
-		return "no interest"
-	case e.StoredSubject == "":
-		return "undecided"
-	case traceOnly:
-		return "would store"
-	}
-	return "stored"
 }
 
 func (p *textWriter) writeEgress(n *link.Node, e *trace.Event, depth int) {
@@ -262,21 +247,13 @@ func (p *textWriter) writeMQTT(m *trace.MQTT) {
 // reason.
 func (p *textWriter) writeEndReason(n *link.Node, depth int) {
 	indent := strings.Repeat("    ", depth+1)
-	switch ending, name := n.Ending(); ending {
-	case link.NoInterest:
-		if n.Message.Events[len(n.Message.Events)-1].Dropped {
-			p.writeFailure(depth, "Dropped by the weights of the mapping")
+	if end := outcome.FindEnding(n); end != nil {
+		_, line := end.DescribeEnding()
+		if end.Place == outcome.Nowhere {
+			p.writeFailure(depth, wording.Capitalize(line))
 		} else {
-			p.writeFailure(depth, "No active interest")
+			p.WriteString(indent + wording.Capitalize(line) + "\n")
 		}
-	case link.InAccount:
-		p.WriteString(indent + "No egress seen beyond account " + strconv.Quote(name) + "; without allow_trace, a trace ends there\n")
-	case link.InDomain:
-		p.WriteString(indent + "No receiver is shown\n")
-	case link.AtAPI:
-		p.WriteString(indent + "Request to the " + name + ", where the trace ends\n")
-	case link.MaybeService:
-		p.WriteString(indent + "Addressed to the server itself, where the trace ends\n")
 	}
 	if text := describeUnshownDrops(n); text != "" {
 		p.writeFailure(depth, text)

@@ -177,7 +177,9 @@ func TestText(t *testing.T) {
 func FuzzText(f *testing.F) {
 	f.Add("name", "\x1b[2J", int64(5), 1)
 	f.Fuzz(func(t *testing.T, a, b string, nanos int64, kind int) {
-		e := trace.Event{Type: trace.EgressType, Kind: trace.Kind(kind), Name: a, Hop: "1", Subscription: b, Queue: a, Account: b, Error: a, Time: time.Unix(0, nanos)}
+		e := trace.Event{
+			Type: trace.EgressType, Kind: trace.Kind(kind), Name: a, Hop: "1", Subscription: b, Queue: a, Account: b, Error: a, Time: time.Unix(0, nanos),
+		}
 		first := refused(in(0, trace.Client, 1, a), b)
 		var c link.Collector
 		c.Add(message(b, a, "", first, e, trace.Event{Type: trace.JetStreamType, Stream: a, StoredSubject: b}))

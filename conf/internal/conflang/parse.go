@@ -3,6 +3,7 @@ package conflang
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/midge-nats/midge/internal/base/redact"
@@ -23,7 +24,7 @@ const (
 // maxExpandedValues.
 type expansionCounts struct{ numFiles, numExpandedValues int }
 
-// parser is a recursive descent parser for one file. At the first error its methods panic with a parseError, which
+// parser is a recursive descent parser for one file. At the first error its methods panic with an *Error, which
 // parse recovers and returns as an error. That avoids an error check after every step.
 type parser struct {
 	file             string // file name to report in positions
@@ -40,9 +41,6 @@ type parser struct {
 	inSecret         bool             // the value being read may be a password
 	surplusBraces    []Pos            // positions of unmatched closing braces at the end of the file
 }
-
-// parseError is the panic value with which the parser aborts at an error.
-type parseError struct{ err error }
 
 // ParseFile reads a configuration file.
 func ParseFile(name string) (*Tree, error) {
@@ -68,11 +66,11 @@ func (p *parser) parse() (t *Tree, err error) {
 	}
 	defer func() {
 		if r := recover(); r != nil {
-			e, ok := r.(parseError)
+			e, ok := r.(*Error)
 			if !ok {
 				panic(r)
 			}
-			t, err = nil, e.err
+			t, err = nil, e
 		}
 	}()
 	t = new(Tree)
@@ -92,16 +90,6 @@ func (p *parser) parse() (t *Tree, err error) {
 	p.parseEntries(t, 0)
 	t.SurplusBraces = p.surplusBraces
 	return t, nil
-}
-
-func (p *parser) fail(format string, v ...any) {
-	panic(parseError{fmt.Errorf("Parse error on line %d: '%s'", p.line, fmt.Sprintf(format, v...))})
-}
-
-// failWithoutPrefix aborts the parse like fail, but without the "Parse error on line" prefix. It is used for errors
-// that nats-server reports without that prefix.
-func (p *parser) failWithoutPrefix(format string, v ...any) {
-	panic(parseError{fmt.Errorf(format, v...)})
 }
 
 // pos returns the position of the next byte.
@@ -183,7 +171,7 @@ func (p *parser) parseEntries(t *Tree, end byte) {
 		switch {
 		case p.offset == len(p.text):
 			if end != 0 {
-				p.fail("Unexpected EOF processing map.")
+				p.failWithRemedy("a { further up is not closed by a }", "Unexpected EOF processing map.")
 			}
 			return
 		case end != 0 && p.peek() == end:
@@ -214,9 +202,9 @@ func (p *parser) checkTerminator(end byte) {
 		return
 	}
 	if end == 0 {
-		p.fail("Expected a top-level value to end with a new line, comment or EOF, but got '%c' instead.", p.peekRune())
+		p.failAtTerminator("a top-level value to end with a new line, comment or EOF", "two entries on one line need a comma between them")
 	} else {
-		p.fail("Expected a map value terminator \",\" or a map terminator \"}\", but got '%c' instead.", p.peekRune())
+		p.failAtTerminator(`a map value terminator "," or a map terminator "}"`, "two entries on one line need a comma between them, and a { is closed by a }")
 	}
 }
 
@@ -238,9 +226,18 @@ func (p *parser) parseEntry(t *Tree) {
 	p.skipSeparator()
 	outer := p.inSecret
 	p.inSecret = outer || redact.IsSecretName(key)
-	t.add(&Field{Key: key, Pos: pos, Node: p.parseValue()})
+	value := p.parseValue()
 	p.inSecret = outer
+	if value.EmptyVariable != "" && slices.Contains(protectingKeys, strings.ToLower(key)) {
+		failAtVariable(value.EmptyVariable, value.Pos.Line, "set the environment variable, or remove the option",
+			fmt.Errorf("is empty, and '%s' would protect nothing", key))
+	}
+	t.add(&Field{Key: key, Pos: pos, Node: value})
 }
+
+// protectingKeys are the options whose empty value turns a login or encryption off. A variable that somebody forgot to
+// set must not do that, although it does on nats-server.
+var protectingKeys = []string{"password", "pass", "token", "key", "ek", "encryption_key"}
 
 // redactWord returns word with any secrets redacted, so that an error message can quote it. [C-23]
 func (p *parser) redactWord(word string) string {
@@ -302,9 +299,9 @@ func (p *parser) parseInclude(t *Tree) {
 	p.usage.numFiles++
 	switch {
 	case p.includeDepth == maxIncludeDepth:
-		p.failWithoutPrefix("error parsing include file '%s', files include each other more than %d deep", name, maxIncludeDepth)
+		failWithoutLine("error parsing include file '%s', files include each other more than %d deep", name, maxIncludeDepth)
 	case p.usage.numFiles > maxIncludedFiles:
-		p.failWithoutPrefix("error parsing include file '%s', more than %d files in all", name, maxIncludedFiles)
+		failWithoutLine("error parsing include file '%s', more than %d files in all", name, maxIncludedFiles)
 	}
 	path := name
 	if !filepath.IsAbs(path) {
@@ -312,12 +309,12 @@ func (p *parser) parseInclude(t *Tree) {
 	}
 	text, err := textfile.Read(path, maxFileSize)
 	if err != nil {
-		p.failWithoutPrefix("error parsing include file '%s', %w", name, err)
+		failWithoutLine("error parsing include file '%s', %w", name, err)
 	}
 	inner := &parser{file: path, dir: filepath.Dir(path), text: text, depth: p.depth, includeDepth: p.includeDepth + 1, usage: p.usage}
 	entries, err := inner.parse()
 	if err != nil {
-		p.failWithoutPrefix("error parsing include file '%s', %w", name, err)
+		failWithoutLine("error parsing include file '%s', %w", name, err)
 	}
 	t.add(entries.Fields...)
 }

@@ -30,8 +30,9 @@ func TestValues(t *testing.T) {
 		`v: "a\tb\n\r\"\\\x2e"`: "a\tb\n\r\"\\.", `v: a\x20b`: "a b", `v: 'a\tb'`: `a\tb`, "v: \"a\nb\"": "a\nb", "v: 'a\nb'": "a\nb",
 		"v: (\nx\n y\n)\n": "\nx\n y\n", "v: (x)\n )\n)": "x)\n )\n", "v: (\r\nx\r\n)\r\n": "\r\nx\r\n", "v: (\n)  ": "\n",
 		`v: $2a$04$abc.d/e`: "$2a$04$abc.d/e",
-		`v: []`:             list{}, `v: [a, "b", 3]`: list{"a", "b", int64(3)}, "v: [a\n b # c\n\n c, // d\n]": list{"a", "b", "c"}, `v: [[1],[2,]]`: list{list{int64(1)}, list{int64(2)}},
-		`v {}`: map[string]any{}, "v\n{\n a b\n}": map[string]any{"a": "b"}, "v {a:\n b}": map[string]any{"a": "b"},
+		`v: []`:             list{}, `v: [a, "b", 3]`: list{"a", "b", int64(3)}, "v: [a\n b # c\n\n c, // d\n]": list{"a", "b", "c"},
+		`v: [[1],[2,]]`: list{list{int64(1)}, list{int64(2)}},
+		`v {}`:          map[string]any{}, "v\n{\n a b\n}": map[string]any{"a": "b"}, "v {a:\n b}": map[string]any{"a": "b"},
 		`v: {a 1, b: {c=[{d: e}]}; f "g"}`:           map[string]any{"a": int64(1), "b": map[string]any{"c": list{map[string]any{"d": "e"}}}, "f": "g"},
 		`{"v": {"a": [1, 2.5, true, "x"], "b": {}}}`: map[string]any{"a": list{int64(1), 2.5, true, "x"}, "b": map[string]any{}},
 		"# c\n // c\n {\n\"v\": 1,\n}\n# c":          int64(1),
@@ -144,8 +145,11 @@ func TestVariables(t *testing.T) {
 		"v: $MIDGE_NUMBER": int64(5), "v: $MIDGE_NEST": int64(5), "v: $MIDGE_LIST": list{"a", "b"},
 		"MIDGE_NUMBER: x, v: $MIDGE_NUMBER":    "x",
 		"v: $MIDGE_RING":                       "variable reference cycle for 'MIDGE_RING'",
-		"v: $MIDGE_BAD":                        "Parse error on line 1: 'Unexpected EOF processing array.'",
-		"v: $MIDGE_EMPTY":                      "Parse error on line 1: 'Unexpected EOF.'",
+		"v: $MIDGE_BAD":                        "on line 1 could not be parsed: Parse error on line 1: 'Unexpected EOF processing array.'",
+		"v: $MIDGE_EMPTY":                      "",
+		"v: [$MIDGE_EMPTY]":                    list{""},
+		"\ntoken: $MIDGE_EMPTY":                "'MIDGE_EMPTY' on line 2 is empty, and 'token' would protect nothing",
+		"A: $MIDGE_EMPTY, c {Password: $A}":    "'MIDGE_EMPTY' on line 1 is empty, and 'Password' would protect nothing",
 		"v: $MIDGE_NONE":                       "variable reference for 'MIDGE_NONE' on line 1 can not be found",
 		"v: $v":                                "variable reference for 'v' on line 1 can not be found",
 		"\nv: $MIDGE_A\nMIDGE_A: 1":            "variable reference for 'MIDGE_A' on line 2 can not be found",
@@ -156,7 +160,7 @@ func TestVariables(t *testing.T) {
 		"MIDGE_A: $MIDGE_B\nMIDGE_B: $MIDGE_A": "variable reference for 'MIDGE_B' on line 1 can not be found",
 	} {
 		tr, err := ParseText(text, "t.conf")
-		if s, ok := want.(string); ok && err != nil {
+		if s, ok := want.(string); ok && s != "" && err != nil {
 			if !strings.HasSuffix(err.Error(), s) {
 				t.Errorf("%q: error %v, want %s", text, err, s)
 			}
@@ -206,7 +210,8 @@ func TestIncludes(t *testing.T) {
 		t.Errorf("hidden variable: %v", err)
 	}
 	dir := filepath.Dir(main)
-	if _, err := ParseFile(filepath.Join(dir, "missing.conf")); fmt.Sprint(err) != "error parsing include file './none.conf', open "+dir+"/none.conf: no such file or directory" {
+	if _, err := ParseFile(filepath.Join(dir, "missing.conf")); fmt.Sprint(err) != "error parsing include file './none.conf', open "+
+		dir+"/none.conf: no such file or directory" {
 		t.Errorf("missing file: %v", err)
 	}
 }
@@ -231,7 +236,7 @@ func TestHostileFiles(t *testing.T) {
 		"a file that has itself":   {"include main.conf", "files include each other more than 20 deep"},
 		"a file that has it twice": {"include twice.conf\ninclude twice.conf", "more than 20 deep"},
 		"many files":               {strings.Repeat("include empty.conf\n", 10_001), "more than 10000 files in all"},
-		"nul bytes":                {"a: \x00 \x00", "Expected a top-level value to end"},
+		"nul bytes":                {"a: \x00 \x00", "byte 0x00 is not UTF-8 text"},
 		"not UTF-8":                {"a: \xff\xfe b", "line 1, column 4: byte 0xFF is not UTF-8"},
 		"a directory":              {"include .", "is a directory"},
 	} {

@@ -32,6 +32,9 @@ type Node struct {
 	Quoted bool // the value was written in single or double quotes
 	Pos    Pos
 	End    Pos // position just after the value
+	// EmptyVariable names the environment variable that the value comes from, if that is empty. Docker Compose passes
+	// an unset variable like this.
+	EmptyVariable string
 
 	numValues int // number of values in this subtree, including the node itself
 	depth     int // nesting of maps and arrays; 0 for a plain value

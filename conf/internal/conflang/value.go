@@ -1,6 +1,8 @@
 package conflang
 
 import (
+	"errors"
+	"fmt"
 	"os"
 	"strconv"
 	"strings"
@@ -14,7 +16,7 @@ func (p *parser) parseValue() *Node {
 	n := &Node{Pos: p.pos(), Quoted: p.peek() == '"' || p.peek() == '\''}
 	switch c := p.peek(); {
 	case p.offset == len(p.text):
-		p.fail("Unexpected EOF.")
+		p.failAtEOF()
 	case c == '\n':
 		p.next()
 		p.fail("Expected value but found new line")
@@ -29,7 +31,8 @@ func (p *parser) parseValue() *Node {
 	case c == '(':
 		n.Value = p.parseBlockString()
 	case c == '$':
-		n.Value = p.parseVariable()
+		definition := p.parseVariable()
+		n.Value, n.EmptyVariable = definition.Value, definition.EmptyVariable
 	default:
 		n.Value = p.parseUnquoted()
 	}
@@ -66,7 +69,7 @@ func (p *parser) parseArray() []*Node {
 		p.skipSpaceAndComments()
 		switch c := p.peek(); {
 		case p.offset == len(p.text):
-			p.fail("Unexpected EOF processing array.")
+			p.failWithRemedy("a [ further up is not closed by a ]", "Unexpected EOF processing array.")
 		case c == ']':
 			p.offset++
 			p.depth--
@@ -82,7 +85,8 @@ func (p *parser) parseArray() []*Node {
 		}
 		isTerminated := p.offset == len(p.text) || p.peek() == ']' || p.line > list[len(list)-1].End.Line
 		if !isTerminated {
-			p.fail("Expected an array value terminator \",\" or an array terminator \"]\", but got '%c' instead.", p.peekRune())
+			p.failAtTerminator(`an array value terminator "," or an array terminator "]"`,
+				"two values on one line need a comma between them, and a [ is closed by a ]")
 		}
 	}
 }
@@ -93,7 +97,7 @@ func (p *parser) parseQuotedString() string {
 	var b strings.Builder
 	for {
 		if p.offset == len(p.text) {
-			p.fail("Unexpected EOF.")
+			p.failAtEOF()
 		}
 		switch c := p.next(); c {
 		case '"':
@@ -108,7 +112,7 @@ func (p *parser) parseQuotedString() string {
 
 func (p *parser) parseEscape(b *strings.Builder) {
 	if p.offset == len(p.text) {
-		p.fail("Unexpected EOF.")
+		p.failAtEOF()
 	}
 	switch c := p.peekRune(); c {
 	case 'x':
@@ -146,7 +150,7 @@ func (p *parser) parseRawString() string {
 			return p.text[begin : p.offset-1]
 		}
 	}
-	p.fail("Unexpected EOF.")
+	p.failAtEOF()
 	return ""
 }
 
@@ -276,13 +280,13 @@ func (p *parser) applyUnit(digits, unit string) int64 {
 // although it begins with $. [C-4]
 const bcryptPrefix = "$2a$"
 
-// parseVariable parses a $name reference and returns the variable's value. It searches the fields parsed so far in the
-// enclosing maps, innermost first, and then the environment.
-func (p *parser) parseVariable() any {
+// parseVariable parses a $name reference and returns the variable's definition. It searches the fields parsed so far
+// in the enclosing maps, innermost first, and then the environment.
+func (p *parser) parseVariable() *Node {
 	line := p.line
 	w := p.readWord()
 	if strings.HasPrefix(w, bcryptPrefix) {
-		return w
+		return &Node{Value: w}
 	}
 	name := w[1:]
 	for i := len(p.scopes) - 1; i >= 0; i-- {
@@ -296,7 +300,11 @@ func (p *parser) parseVariable() any {
 		if !redact.IsVariableName(name) && !isTruncatedBcryptHash(name) {
 			name = p.redactWord(name)
 		}
-		p.failWithoutPrefix("variable reference for '%s' on line %d can not be found", name, line)
+		failAtVariable(name, line, "define the variable before it is used, or in the environment; if it is no variable, put it in quotes",
+			errors.New("can not be found"))
+	}
+	if strings.TrimSpace(text) == "" {
+		return &Node{Value: "", EmptyVariable: name}
 	}
 	return p.parseEnvValue(name, text)
 }
@@ -309,9 +317,9 @@ func isTruncatedBcryptHash(word string) bool {
 	return len(word) >= head && len(word) <= head+22 && word[0] == '2' && word[2] == '$' && word[5] == '$'
 }
 
-// expandVariable returns the value of n, the node that defines the named variable. It fails the parse if substituting
+// expandVariable returns n, the node that defines the named variable. It fails the parse if substituting
 // the value would exceed maxDepth or maxExpandedValues.
-func (p *parser) expandVariable(name string, n *Node) any {
+func (p *parser) expandVariable(name string, n *Node) *Node {
 	p.usage.numExpandedValues += n.numValues
 	switch {
 	case p.depth+n.depth > maxDepth:
@@ -319,26 +327,30 @@ func (p *parser) expandVariable(name string, n *Node) any {
 	case p.usage.numExpandedValues > maxExpandedValues:
 		p.fail("Variables stand for more than %d values, the last of them '%s'", maxExpandedValues, name)
 	}
-	return n.Value
+	return n
 }
 
 // parseEnvValue parses text, the value of the named environment variable, as if it were a value in a configuration
 // file.
-func (p *parser) parseEnvValue(name, text string) any {
+func (p *parser) parseEnvValue(name, text string) *Node {
 	if p.expandingEnvVars[name] {
-		p.failWithoutPrefix("variable reference cycle for '%s'", name)
+		failWithoutLine("variable reference cycle for '%s'", name)
 	}
 	p.expandingEnvVars[name] = true
 	defer delete(p.expandingEnvVars, name)
 	const key = "value"
-	inner := &parser{file: "$" + name, dir: p.dir, text: key + "=" + text, depth: p.depth, expandingEnvVars: p.expandingEnvVars, includeDepth: p.includeDepth, usage: p.usage, inSecret: p.inSecret}
+	inner := &parser{
+		file: "$" + name, dir: p.dir, text: key + "=" + text, depth: p.depth, expandingEnvVars: p.expandingEnvVars,
+		includeDepth: p.includeDepth, usage: p.usage, inSecret: p.inSecret,
+	}
 	t, err := inner.parse()
 	if err != nil {
-		p.failWithoutPrefix("environment variable '%s': %w", name, err)
+		failAtVariable(name, p.line, "the variable is read like a value in the file; put quotes into it, around a text with spaces or special characters",
+			fmt.Errorf("could not be parsed: %w", err))
 	}
 	f := t.Get(key)
 	if f == nil {
-		p.failWithoutPrefix("environment variable '%s' has no value", name)
+		failAtVariable(name, p.line, "", errors.New("has no value"))
 	}
 	return p.expandVariable(name, f.Node)
 }

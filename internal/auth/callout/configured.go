@@ -5,10 +5,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/auth"
 	"github.com/midge-nats/midge/internal/auth/operator"
-	"github.com/nats-io/jwt/v2"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 // Block is the compiled form of the auth_callout block of a configuration. It is immutable.
@@ -37,12 +36,13 @@ func (k *Requester) ForBlock(b *Block) auth.ConfiguredCallout {
 
 // CheckIssued implements auth.ConfiguredCallout.
 func (s *configuredService) CheckIssued(c *core.Conn, issued *auth.Identity) error {
-	_, err := s.block.admit(c, operator.UserOf(issued).Claims)
+	_, err := s.block.admit(c, operator.UserOf(issued))
 	return err
 }
 
 // admit returns the identity of the user that the service has responded with.
-func (b *Block) admit(c *core.Conn, claims *jwt.UserClaims) (*auth.Identity, error) {
+func (b *Block) admit(c *core.Conn, issued *operator.User) (*auth.Identity, error) {
+	claims := issued.Claims
 	if claims.Issuer != b.Issuer {
 		return nil, errors.New("user JWT issuer is not known")
 	}

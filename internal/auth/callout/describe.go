@@ -6,11 +6,11 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/auth"
 	"github.com/midge-nats/midge/internal/auth/operator"
 	"github.com/midge-nats/midge/internal/base/netx"
 	"github.com/midge-nats/midge/internal/base/redact"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/nats-io/jwt/v2"
 )

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/inbox"
 	"github.com/midge-nats/midge/internal/pubsub/reserved"
 )

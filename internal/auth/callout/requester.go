@@ -1,6 +1,7 @@
 package callout
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -10,9 +11,10 @@ import (
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nkeys"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/auth"
 	"github.com/midge-nats/midge/internal/auth/operator"
 	"github.com/midge-nats/midge/internal/auth/resolver"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -22,6 +24,7 @@ type Config struct {
 	SigningKey func() (nkeys.KeyPair, error) // returns the signing key; called at the first request
 	CurveKey   nkeys.KeyPair                 // the key that encrypts requests
 	Server     func() jwt.ServerID           // returns this server's identity, as given in requests
+	Algorithms auth.Algorithms               // of responses, and of the users in them
 	// Timeout returns how long to wait for a response.
 	Timeout func() time.Duration
 	// OnRefused is called when a client is rejected because the request to the authorization service of acc failed or
@@ -79,10 +82,10 @@ type refusalError string
 
 func (e refusalError) Error() string { return "Auth callout service returned an error: " + string(e) }
 
-// requestUserClaims sends an authorization request for a client to the service t, and returns the user claims from the
+// requestUser sends an authorization request for a client to the service t, and returns the user claims from the
 // response. Their subject is a user nkey that was generated for this request. The caller must check who signed them,
 // and what they allow.
-func (k *Requester) requestUserClaims(client jwt.AuthorizationRequest, t *operator.CalloutAccount) (*jwt.UserClaims, error) {
+func (k *Requester) requestUser(client jwt.AuthorizationRequest, t *operator.CalloutAccount) (*operator.User, error) {
 	server, err := k.loadSigner()
 	if err != nil {
 		return nil, fmt.Errorf("authorization request: %w", err)
@@ -103,16 +106,18 @@ func (k *Requester) requestUserClaims(client jwt.AuthorizationRequest, t *operat
 	if err != nil {
 		return nil, fmt.Errorf("authorization request: %w", err)
 	}
-	claims, err := k.decodeResponse(response, server, t, key)
+	u, err := k.decodeResponse(response, server, t, key)
 	if err != nil {
 		return nil, fmt.Errorf("authorization response: %w", err)
 	}
-	return claims, nil
+	return u, nil
 }
 
 // buildRequest builds and signs an authorization request, encrypts it if the target has an XKey, and returns its header
 // and payload.
-func (k *Requester) buildRequest(server *signer, client jwt.AuthorizationRequest, t *operator.CalloutAccount, userKey string) (header, payload []byte, err error) {
+func (k *Requester) buildRequest(
+	server *signer, client jwt.AuthorizationRequest, t *operator.CalloutAccount, userKey string,
+) (header, payload []byte, err error) {
 	claims := jwt.NewAuthorizationRequestClaims(t.ID)
 	claims.AuthorizationRequest = client
 	claims.Audience = requestAudience
@@ -143,7 +148,7 @@ const jwtPrefix = "eyJ"
 
 // decodeResponse decodes a response and returns the user claims in it. It checks that the response was signed by the
 // service, is addressed to this server, and belongs to the request for userKey.
-func (k *Requester) decodeResponse(response []byte, server *signer, t *operator.CalloutAccount, userKey string) (claims *jwt.UserClaims, err error) {
+func (k *Requester) decodeResponse(response []byte, server *signer, t *operator.CalloutAccount, userKey string) (_ *operator.User, err error) {
 	defer resolver.RecoverPanic(&err)
 	if len(response) == 0 {
 		return nil, errors.New("empty")
@@ -157,7 +162,7 @@ func (k *Requester) decodeResponse(response []byte, server *signer, t *operator.
 			return nil, fmt.Errorf("open: %w", err)
 		}
 	}
-	r, err := jwt.DecodeAuthorizationResponseClaims(string(response))
+	r, err := resolver.DecodeWith(jwt.DecodeAuthorizationResponseClaims, string(response))
 	if err != nil {
 		return nil, err
 	}
@@ -175,9 +180,12 @@ func (k *Requester) decodeResponse(response []byte, server *signer, t *operator.
 	case vr.IsBlocking(true):
 		return nil, fmt.Errorf("not valid: %w", vr.Issues[0])
 	}
-	claims, err = jwt.DecodeUserClaims(r.Jwt)
+	claims, err := resolver.DecodeWith(jwt.DecodeUserClaims, r.Jwt)
 	if err != nil {
 		return nil, fmt.Errorf("user JWT: %w", err)
+	}
+	if err := cmp.Or(k.Algorithms.Check(string(response)), k.Algorithms.Check(r.Jwt)); err != nil {
+		return nil, err
 	}
 	vr = jwt.CreateValidationResults()
 	claims.Validate(vr)
@@ -187,5 +195,5 @@ func (k *Requester) decodeResponse(response []byte, server *signer, t *operator.
 	case vr.IsBlocking(true):
 		return nil, fmt.Errorf("user JWT: not valid: %w", vr.Issues[0])
 	}
-	return claims, nil
+	return &operator.User{Claims: claims, ResponseSigner: r.Issuer}, nil
 }

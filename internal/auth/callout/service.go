@@ -5,9 +5,9 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/auth"
 	"github.com/midge-nats/midge/internal/auth/operator"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -39,11 +39,11 @@ func (s *service) Authorize(c *core.Conn, proven *auth.Identity, claim *protocol
 }
 
 func (s *service) requestIdentity(c *core.Conn, proven *auth.Identity, claim *protocol.Connect) (*auth.Identity, error) {
-	claims, err := s.requester.requestUserClaims(describeClient(c, proven, claim), &s.CalloutAccount)
+	u, err := s.requester.requestUser(describeClient(c, proven, claim), &s.CalloutAccount)
 	if err != nil {
 		return nil, err
 	}
-	id, err := s.Admit(c, claims)
+	id, err := s.Admit(c, u)
 	if err != nil {
 		return nil, err
 	}

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/auth/resolver"
 	"github.com/midge-nats/midge/internal/base/wall"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/trace"
@@ -25,6 +25,7 @@ type account struct {
 	claims *jwt.AccountClaims
 	core   *core.Account
 
+	isStrict     bool         // the account or its operator has strict_signing_key_usage
 	defaultRules access.Rules // permissions for users that have none of their own
 	// exports lists the exports in the order of the claims, without those that failed to compile.
 	exports   []export
@@ -36,6 +37,7 @@ type account struct {
 	expiryTimer    *wall.Timer // closes connections when the claims expire; nil if the claims have no expiry
 	importTimer    *wall.Timer // recompiles imports when an activation token expires, or nil
 	serviceImports []*core.ServiceImport
+	activations    map[string]*jwt.ActivationClaims // by token; see decodeActivation
 }
 
 // export pairs a compiled export with its claim, which says who may import it.
@@ -51,6 +53,9 @@ func (t *Trust) parseAccount(id, token string) (*jwt.AccountClaims, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := t.Algorithms.Check(token); err != nil {
+		return nil, err
+	}
 	if c.Subject != id {
 		return nil, errSubjectMismatch
 	}
@@ -61,6 +66,7 @@ func (t *Trust) parseAccount(id, token string) (*jwt.AccountClaims, error) {
 	if err != nil {
 		return nil, err
 	}
+	resolver.Validate(token, c, vr)
 	if vr.IsBlocking(false) {
 		return nil, &validationError{joinIssues(vr)}
 	}
@@ -93,6 +99,7 @@ func validate(c jwt.Claims) (vr *jwt.ValidationResults, err error) {
 // be compiled is skipped and its error is returned, so that the rest of the account still works.
 func (m *Manager) compileAccount(id, token string, c *jwt.AccountClaims) (a *account, problems []error) {
 	a = &account{id: id, token: token, claims: c, defaultRules: convertPermissions(&c.DefaultPermissions)}
+	a.isStrict = m.Trust.isStrict(token, c)
 	a.traceView, problems = traceViewOf(c.Tags)
 	for _, e := range c.Exports {
 		if !subject.Valid(string(e.Subject)) {
@@ -233,10 +240,10 @@ func claimTime(seconds int64) time.Time {
 }
 
 // hasSigningKey reports whether issuer, a public key, may sign on behalf of the account. It may if it is the account's
-// own key, or if it is one of the account's signing keys and issuerAccount names this account.
+// own key and the account is not strict, or if it is one of the signing keys and issuerAccount names this account.
 func (a *account) hasSigningKey(issuer, issuerAccount string) bool {
 	if issuer == a.id {
-		return true
+		return !a.isStrict
 	}
 	return issuerAccount == a.id && a.claims.SigningKeys.Contains(issuer)
 }

@@ -5,29 +5,11 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/auth"
+	"github.com/midge-nats/midge/internal/base/pqkey"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/protocol"
-	"github.com/nats-io/jwt/v2"
 )
-
-// CalloutAccount describes an account that delegates the authentication of its users to its own authorization service.
-// [ADR-26]
-type CalloutAccount struct {
-	Account *core.Account
-	ID      string // the account's public key
-	XKey    string // public key to encrypt requests for; "" for no encryption
-	// Presented is the user whose JWT has led the peer to the account.
-	Presented *User
-	// MaySign reports whether a response with the given issuer and issuer_account claims counts as the account's.
-	MaySign func(issuer, issuerAccount string) bool
-	// Admit returns the identity for the user in a response, or an error if the account may not issue that user.
-	Admit func(c *core.Conn, claims *jwt.UserClaims) (*auth.Identity, error)
-}
-
-// SetCalloutFunc sets the function that returns the authorization service of an account. It must be called before the
-// first connection is accepted.
-func (m *Manager) SetCalloutFunc(f func(CalloutAccount) auth.Callout) { m.callout = f }
 
 // Prove implements auth.Operator. The peer's JWT must be signed by an account of a trusted operator, and the peer must
 // have signed the nonce with the user's key. Prove blocks while the account's JWT is fetched.
@@ -76,14 +58,17 @@ func (m *Manager) decodeUserOrSentinel(token string) (*User, error) {
 	if u.Token == "" {
 		return nil, errors.New("no JWT")
 	}
-	var err error
+	err := m.Trust.Algorithms.Check(u.Token)
+	if err != nil {
+		return nil, fmt.Errorf("User JWT not valid: %w", err)
+	}
 	u.Claims, err = decodeUser(u.Token)
 	return u, err
 }
 
 func isUserJWT(token string) bool {
 	_, err := decodeUnvalidatedUser(token)
-	return err == nil
+	return err == nil || errors.Is(err, pqkey.ErrUnsupported)
 }
 
 // identifyUser loads the account that a user belongs to, and checks the user against the account's claims.
@@ -95,9 +80,6 @@ func (m *Manager) identifyUser(c *core.Conn, u *User) (*auth.Identity, error) {
 	a, err := m.loadAccount(account)
 	if err != nil {
 		return nil, fmt.Errorf("account JWT lookup error: %w", err)
-	}
-	if u.Claims.Issuer == a.id && m.Trust.strictKeys[a.claims.Issuer] {
-		return nil, errSigningKeyRequired
 	}
 	id := &auth.Identity{Method: auth.ByJWT}
 	return id, a.fillIdentity(id, c, u, time.Now())
@@ -115,40 +97,4 @@ func (a *account) fillIdentity(id *auth.Identity, c *core.Conn, u *User, now tim
 	id.IsInCalloutAccount = callout.IsEnabled()
 	id.IsAuthUser = u.Token != "" && callout.AuthUsers.Contains(u.Claims.Subject)
 	return nil
-}
-
-// describeCallout describes the authorization service of a, for the login of the user presented.
-func (m *Manager) describeCallout(a *account, presented *User) CalloutAccount {
-	return CalloutAccount{
-		Account: a.core, ID: a.id, XKey: a.claims.Authorization.XKey, Presented: presented, MaySign: a.maySignResponse,
-		Admit: func(c *core.Conn, claims *jwt.UserClaims) (*auth.Identity, error) {
-			return m.admitCalloutUser(c, a, claims)
-		},
-	}
-}
-
-// maySignResponse reports whether a callout's response is the account's. It need not name the account, because the
-// server knows which one it has asked.
-func (a *account) maySignResponse(issuer, issuerAccount string) bool {
-	if issuerAccount != "" && issuerAccount != a.id {
-		return false
-	}
-	return a.hasSigningKey(issuer, a.id)
-}
-
-// admitCalloutUser returns the identity of the user that the authorization service of a has responded with.
-func (m *Manager) admitCalloutUser(c *core.Conn, a *account, claims *jwt.UserClaims) (*auth.Identity, error) {
-	vr, err := validate(claims)
-	if err != nil {
-		return nil, err
-	}
-	if vr.IsBlocking(true) {
-		return nil, fmt.Errorf("user of the authorization service is not valid: %s", joinIssues(vr))
-	}
-	target := accountOf(claims)
-	allowed := &a.claims.Authorization.AllowedAccounts
-	if target != a.id && !allowed.Contains(target) && !allowed.Contains(jwt.AnyAccount) {
-		return nil, fmt.Errorf("authorization service may not place users in account %s", target)
-	}
-	return m.identifyUser(c, &User{Claims: claims})
 }

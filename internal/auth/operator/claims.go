@@ -1,15 +1,14 @@
 package operator
 
 import (
-	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/auth/resolver"
-	"github.com/midge-nats/midge/protocol"
+	"github.com/midge-nats/midge/internal/base/pqkey"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nkeys"
 )
@@ -20,13 +19,14 @@ const (
 	textCacheUpdated = "jwt updated cache"
 	textCacheSkipped = "jwt update cache skipped"
 	textUpdateFailed = "jwt update resulted in error"
+	textCacheFailed  = "jwt update cache resulted in error"
 	textInvalid      = "jwt validation failed"
 	textNoAccount    = "n/a" // stands in for the account when it is not known
 )
 
 // errPushNotPersisted is the response to a JWT that is pushed to a server with a memory resolver. The nsc tool shows
 // this text to the person who pushed the JWT.
-var errPushNotPersisted = errors.New("the memory resolver forgets pushed accounts at a restart: " +
+var errPushNotPersisted = errors.New("the memory resolver keeps a pushed JWT only for an account that it has, and only until a restart: " +
 	"put the new JWT into resolver_preload and reload, or configure a resolver of type full")
 
 // handleLookup responds with an account's JWT, or with an empty message if the account is unknown. It does not
@@ -35,10 +35,7 @@ func (s *Service) handleLookup(p *core.Publisher, r *claimsRequest) {
 	if !nkeys.IsValidPublicAccountKey(r.account) {
 		return
 	}
-	token, err := s.manager.StoredToken(r.account)
-	if err != nil {
-		token = ""
-	}
+	token, _ := s.dir.Load(r.account) // the token is empty after an error
 	s.reply(p, r, []byte(token))
 }
 
@@ -46,21 +43,22 @@ func (s *Service) handleLookup(p *core.Publisher, r *claimsRequest) {
 func (s *Service) handleUpdate(p *core.Publisher, r *claimsRequest) {
 	token := strings.TrimSpace(string(r.payload))
 	id := r.account
-	c, err := resolver.Decode(token)
-	if err != nil {
-		s.replyError(p, r, textNoAccount, textUpdateFailed, err)
-		return
-	}
 	if id == "" {
-		id = c.Subject
-	}
-	if s.refusesPushes {
-		s.replyError(p, r, id, textUpdateFailed, errPushNotPersisted)
-		return
+		id = resolver.PeekSubject(token) // updateAccount checks the signature
 	}
 	outcome, err := s.updateAccount(id, token)
+	if err != nil {
+		if _, err := resolver.Decode(token); err != nil {
+			s.replyError(p, r, textNoAccount, textUpdateFailed, err)
+			return
+		}
+	}
 	if _, invalid := errors.AsType[*validationError](err); invalid {
 		s.replyError(p, r, id, textInvalid, err)
+		return
+	}
+	if err != nil && s.isCache() {
+		s.replyError(p, r, id, textCacheFailed, err)
 		return
 	}
 	if err != nil {
@@ -75,6 +73,10 @@ func (s *Service) handleUpdate(p *core.Publisher, r *claimsRequest) {
 // that of an account which nobody has used on this server.
 func (s *Service) updateAccount(id, token string) (outcome string, err error) {
 	switch {
+	case s.forgetsPushes && s.holds(id): // a revocation does not wait for the reload
+		return "", cmp.Or(s.manager.UpdateAccount(id, token), errPushNotPersisted)
+	case s.forgetsPushes:
+		return "", errPushNotPersisted
 	case !s.isCache():
 		return textUpdated, s.manager.UpdateAccount(id, token)
 	case s.dir.HasSpaceFor(id) || s.manager.isUsedOrImported(id):
@@ -88,109 +90,79 @@ func (s *Service) handleList(p *core.Publisher, r *claimsRequest) {
 	s.replyJSON(p, r, "data", s.dir.List())
 }
 
-// handleDelete handles a request to delete accounts. The payload is a list of accounts, signed by an operator.
+// handleDelete handles a request to delete accounts.
 func (s *Service) handleDelete(p *core.Publisher, r *claimsRequest) {
-	requester, ids, err := s.parseDeleteRequest(string(r.payload))
-	what := fmt.Sprintf("delete accounts request by %s failed", requester)
+	request, err := s.parseDeleteRequest(strings.TrimSpace(string(r.payload)))
+	err = cmp.Or(err, request.timeErr)
 	if err != nil {
-		s.replyError(p, r, "", what, err)
+		s.replyError(p, r, "", fmt.Sprintf("delete accounts request by %s failed", request.requester), err)
 		return
 	}
-	asked := len(ids)
-	err = s.dir.Delete(ids)
-	gone := slices.DeleteFunc(ids, func(id string) bool {
-		_, e := s.dir.Load(id)
-		return e == nil
-	})
-	// Clients of a deleted account are told that the account has expired.
-	s.manager.DropAccounts(gone, protocol.ErrAccountExpired)
-	if err != nil {
-		s.replyError(p, r, "", what, err)
+	var failures []error
+	for _, id := range request.accounts {
+		if err := s.manager.deleteAccount(s.dir, id, request); err != nil {
+			failures = append(failures, err)
+		}
+	}
+	outcome := fmt.Sprintf("deleted %d accounts", len(request.accounts)-len(failures))
+	if len(failures) > 0 {
+		s.replyError(p, r, "", fmt.Sprintf("%s, failed for %d", outcome, len(failures)), errors.Join(failures...))
 		return
 	}
-	s.replyJSON(p, r, "data", updateResponse{Code: 200, Message: fmt.Sprintf("deleted %d accounts", asked)})
+	s.replyJSON(p, r, "data", updateResponse{Code: 200, Message: outcome})
 }
 
-// parseDeleteRequest parses and validates a request to delete accounts. The request is a generic JWT, self-signed with
-// an operator's key. parseDeleteRequest returns that key, taken from the JWT's "sub" claim, and the accounts to delete.
-// The key is "" if the JWT cannot be decoded.
-func (s *Service) parseDeleteRequest(token string) (requester string, ids []string, err error) {
-	defer resolver.RecoverPanic(&err)
-	c, err := jwt.DecodeGeneric(strings.TrimSpace(token))
+// deleteRequest is a generic JWT that lists accounts, and is self-signed with an operator's key.
+type deleteRequest struct {
+	token     string
+	requester string // the operator's key; "" if the JWT cannot be decoded
+	issuedAt  int64
+	accounts  []string
+	timeErr   error // not nil if the request has expired, or is not valid yet
+}
+
+// parseDeleteRequest parses and validates a request to delete accounts. It returns a request even with an error.
+func (s *Service) parseDeleteRequest(token string) (*deleteRequest, error) {
+	r := &deleteRequest{token: token}
+	c, err := resolver.DecodeWith(jwt.DecodeGeneric, token)
 	if err != nil {
-		return requester, nil, err
+		return r, err
 	}
-	requester = c.Subject
+	r.requester, r.issuedAt = c.Subject, c.IssuedAt
 	if err := s.dir.CheckDeleteAllowed(); err != nil {
-		return requester, nil, err
+		return r, err
+	}
+	if err := s.manager.Trust.Algorithms.Check(token); err != nil {
+		return r, err
 	}
 	if !c.IsSelfSigned() {
-		return requester, nil, errors.New("not self signed")
+		return r, errors.New("not self signed")
 	}
 	if s.manager.Trust.checkIssuer(c.Issuer) != nil {
-		return requester, nil, errors.New("not trusted")
+		return r, errors.New("not trusted")
 	}
 	vr, err := validate(c)
 	if err != nil {
-		return requester, nil, err
+		return r, err
 	}
-	if vr.IsBlocking(true) {
-		return requester, nil, errors.New(joinIssues(vr))
+	if vr.IsBlocking(true) { // a generic JWT has nothing but its times to validate
+		r.timeErr = errors.New(joinIssues(vr))
 	}
 	list, ok := c.Data["accounts"].([]any)
 	if !ok {
-		return requester, nil, errors.New("malformed request")
+		return r, errors.New("malformed request")
 	}
 	for _, v := range list {
-		id, ok := v.(string)
+		id, _ := v.(string)
 		switch {
-		case !ok:
-			return requester, nil, errors.New("malformed request")
 		case id == s.account.Name():
-			return requester, nil, errors.New("not allowed to delete system account")
+			return r, errors.New("not allowed to delete system account")
+		case pqkey.Is(id):
+			return r, pqkey.ErrUnsupported
+		case !nkeys.IsValidPublicAccountKey(id): // it becomes a file name
+			return r, errors.New("malformed request")
 		}
-		ids = append(ids, id)
+		r.accounts = append(r.accounts, id)
 	}
-	return requester, ids, nil
-}
-
-// sendAllTokens handles a CLAIMS.PACK request, whose payload is the hash of the requesting server's account JWTs. If
-// this server's hash differs, sendAllTokens responds with all of this server's JWTs. An empty message marks the end of
-// the responses.
-func (s *Service) sendAllTokens(p *core.Publisher, r *claimsRequest) {
-	if hash := s.dir.Hash(); !bytes.Equal(r.payload, hash[:]) {
-		for _, id := range s.dir.List() {
-			token, err := s.dir.Load(id)
-			if err != nil {
-				continue // deleted since List returned
-			}
-			s.reply(p, r, []byte(id+"|"+token))
-			p.EndBatch()
-		}
-	}
-	s.reply(p, r, nil)
-}
-
-// mergeTokens takes the account JWTs in another server's response to CLAIMS.PACK, and stores each one that is newer
-// than the local JWT for its account.
-func (s *Service) mergeTokens(text string) {
-	for line := range strings.Lines(text) {
-		id, token, ok := strings.Cut(strings.TrimSpace(line), "|")
-		if !ok {
-			continue
-		}
-		c, err := s.manager.Trust.parseAccount(id, token)
-		if err != nil {
-			s.broker.Log().Warnf("Account [%s] of another server refused: %v", id, err)
-			continue
-		}
-		newer, err := s.dir.SaveIfNewer(id, token)
-		if err != nil {
-			s.broker.Log().Errorf("Save account [%s]: %v", id, err)
-			continue
-		}
-		if newer {
-			s.manager.applyToken(id, token, c)
-		}
-	}
+	return r, nil
 }

@@ -9,6 +9,7 @@
 // An account is identified by its public key; the name in its claims is only for display. A JWT, also called a token,
 // is trusted only if its chain of signatures ends at a trusted operator.
 //
-// Locks: Manager.mu guards the table of accounts, and is held while claims are applied to the accounts of package
+// Locks: Source.mu orders the changes of the stored JWTs, and is taken first.
+// Manager.mu guards the table of accounts, and is held while claims are applied to the accounts of package
 // core. No JWT is fetched while it is held.
 package operator

@@ -8,6 +8,8 @@ import (
 
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nkeys"
+
+	"github.com/midge-nats/midge/internal/testkit/coretest"
 )
 
 // signRawToken returns a JWT with a valid signature over the given header and claims, which may be arbitrary JSON.
@@ -76,7 +78,8 @@ func TestHostileClaims(t *testing.T) {
 		t.Error("a forged signature was accepted")
 	}
 	for _, claims := range []string{
-		`{}`, `null`, `{"iss":"A","sub":"U","nats":{"version":2,"type":"user"}}`, `{"iss":"` + accKey + `","sub":"` + userKey + `","nats":{"version":9,"type":"user"}}`,
+		`{}`, `null`, `{"iss":"A","sub":"U","nats":{"version":2,"type":"user"}}`, `{"iss":"` + accKey + `","sub":"` +
+			userKey + `","nats":{"version":9,"type":"user"}}`,
 		`{"iss":"` + accKey + `","sub":"` + userKey + `","nats":{"version":2,"type":"user","times":[null],"src":[null]}}`,
 		`{"iss":"` + accKey + `","sub":"` + accKey + `","nats":{"version":2,"type":"user"}}`,
 		`{"iss":"` + accKey + `","sub":"` + userKey + `","exp":1,"nats":{"version":2,"type":"user"}}`,
@@ -106,7 +109,13 @@ func FuzzAccountClaims(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Add(string(text))
+	const valid = `{"nats":{"version":2,"type":"account","limits":{"exports":-1,"imports":-1,"wildcards":true},` +
+		`"exports":[{"subject":"a.*","type":"service","service_latency":{"sampling":5,"results":"l"}}],` +
+		`"imports":[{"subject":"a.b","account":"ACCOUNT","type":"service"}],"mappings":{"m.*":[{"subject":"n.$1"}]},"trace":{"dest":"t"}}}`
+	seed := strings.Replace(valid, "ACCOUNT", accKey, 1)
+	f.Add(seed)
 	f.Add(`{"nats":{"version":2,"type":"account","imports":[{}],"exports":[{}],"signing_keys":[null,{}],"mappings":{"":[null]}}}`)
+	broker := coretest.New(f).Broker
 	f.Fuzz(func(t *testing.T, text string) {
 		var fields map[string]any
 		if json.Unmarshal([]byte(text), &fields) != nil || fields == nil {
@@ -118,14 +127,17 @@ func FuzzAccountClaims(f *testing.F) {
 			t.Fatal(err)
 		}
 		c, err := trust.parseAccount(accKey, signRawToken(t, op, goodHeader, string(claims)))
+		if err != nil && text == seed {
+			t.Fatalf("no seed gets as far as compileAccount: %v", err)
+		}
 		if err != nil {
 			return
 		}
-		m := New(Config{})
+		m := New(Config{Broker: broker, Trust: trust})
 		a, _ := m.compileAccount(accKey, "", c)
 		for _, im := range c.Imports {
 			remote, _ := importSubjects(im)
-			_, _, _ = a.authorizeImport(accKey, im, remote, claimTime(1)) // errors are fine; only a panic fails
+			_, _, _ = a.authorizeImport(a, im, remote, claimTime(1)) // errors are fine; only a panic fails
 		}
 		_, _ = a.permissionsOf(&jwt.UserClaims{ClaimsData: jwt.ClaimsData{Issuer: accKey}})
 		_, _ = a.compilePermissions(&jwt.UserPermissionLimits{})

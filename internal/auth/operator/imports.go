@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/auth/resolver"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/nats-io/jwt/v2"
 )
@@ -28,7 +28,10 @@ func (m *Manager) compileImports(a *account, now time.Time) (streams []*core.Str
 			problems = append(problems, fmt.Errorf("import of %.128q from %s: %w", remote, im.Account, err))
 			continue
 		}
-		x, ends, err := from.authorizeImport(a.id, im, remote, now)
+		x, ends, err := from.authorizeImport(a, im, remote, now)
+		if err == nil && im.Token != "" {
+			err = m.Trust.Algorithms.Check(im.Token)
+		}
 		if err == nil && im.IsStream() {
 			var s *core.StreamImport
 			s, err = core.NewStreamImport(from.core, remote, local, im.AllowTrace)
@@ -72,11 +75,11 @@ func importSubjects(im *jwt.Import) (remote, local string) {
 	return to, remote
 }
 
-// authorizeImport finds the account's export that allows another account, identified by importer, to import a subject.
+// authorizeImport finds the account's export that allows another account, the importer, to import a subject.
 // The remote argument is that subject as the exporting account names it. authorizeImport also returns when the
 // permission expires, or the zero time if it never does. If several exports cover the subject, only the narrowest one
 // is considered.
-func (a *account) authorizeImport(importer string, im *jwt.Import, remote string, now time.Time) (*core.Export, time.Time, error) {
+func (a *account) authorizeImport(importer *account, im *jwt.Import, remote string, now time.Time) (*core.Export, time.Time, error) {
 	if !subject.Valid(remote) {
 		return nil, time.Time{}, errors.New("invalid subject")
 	}
@@ -94,7 +97,7 @@ func (a *account) authorizeImport(importer string, im *jwt.Import, remote string
 		return nil, time.Time{}, errors.New("not exported")
 	}
 	if p := int(e.claim.AccountTokenPosition); p > 0 {
-		if tokens := strings.Split(remote, "."); p > len(tokens) || tokens[p-1] != importer {
+		if tokens := strings.Split(remote, "."); p > len(tokens) || tokens[p-1] != importer.id {
 			return nil, time.Time{}, errors.New("not authorized: the account's key is not in its place")
 		}
 	}
@@ -111,18 +114,18 @@ func (a *account) authorizeImport(importer string, im *jwt.Import, remote string
 // checkActivation checks the activation token that is required to import a private export, and returns the token's
 // expiry time. The token must be issued to the importing account, cover the imported subject (remote), be signed by the
 // exporting account, and be neither expired nor revoked.
-func (a *account) checkActivation(importer string, e *jwt.Export, im *jwt.Import, remote string, now time.Time) (ends time.Time, err error) {
+func (a *account) checkActivation(importer *account, e *jwt.Export, im *jwt.Import, remote string, now time.Time) (ends time.Time, err error) {
 	defer resolver.RecoverPanic(&err)
 	if im.Token == "" {
 		return ends, errors.New("not authorized: an activation token is required")
 	}
-	act, err := jwt.DecodeActivationClaims(im.Token)
+	act, err := importer.decodeActivation(im.Token)
 	if err != nil {
 		return ends, fmt.Errorf("activation token: %w", err)
 	}
 	ends = claimTime(act.Expires)
 	switch {
-	case act.Subject != importer:
+	case act.Subject != importer.id:
 		err = errors.New("activation token is another account's")
 	case !a.hasSigningKey(act.Issuer, act.IssuerAccount):
 		err = errors.New("activation token is not signed by the exporter")
@@ -138,6 +141,23 @@ func (a *account) checkActivation(importer string, e *jwt.Export, im *jwt.Import
 		err = errors.New("activation token is revoked")
 	}
 	return ends, err
+}
+
+// decodeActivation decodes one of the account's activation tokens. It verifies the signature only once, because each
+// change of an export has the tokens of all its importers checked.
+func (a *account) decodeActivation(token string) (*jwt.ActivationClaims, error) {
+	if act := a.activations[token]; act != nil {
+		return act, nil
+	}
+	act, err := jwt.DecodeActivationClaims(token)
+	if err != nil {
+		return nil, err
+	}
+	if a.activations == nil {
+		a.activations = make(map[string]*jwt.ActivationClaims)
+	}
+	a.activations[token] = act
+	return act, nil
 }
 
 // formsCycle reports whether a request sent through the service import im could reach im again by following the

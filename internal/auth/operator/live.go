@@ -6,38 +6,20 @@ import (
 	"slices"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/auth"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/nats-io/jwt/v2"
 )
-
-// applyClaims applies an account's claims, except for the imports, to the corresponding core.Account. It also starts
-// the timer that closes the account's connections when the claims expire. The caller must hold m.mu.
-func (m *Manager) applyClaims(a *account) {
-	a.core.SetDisplayName(a.claims.Name)
-	a.core.SetAuthUsers(a.claims.Authorization.AuthUsers)
-	a.core.SetMappings(a.mappings)
-	a.core.SetTraceView(a.traceView)
-	a.core.SetTracing(a.tracing)
-	exports := make([]*core.Export, 0, len(a.exports))
-	for _, e := range a.exports {
-		exports = append(exports, e.core)
-	}
-	a.core.SetExports(exports)
-	if m.ApplyJetStreamLimits != nil && a.id != m.SystemAccount {
-		m.ApplyJetStreamLimits(a.core, a.jetStreamLimits())
-	}
-	if e := a.expiresAt(); !e.IsZero() && !m.stopped {
-		a.expiryTimer = m.Broker.WallTimers().At(e, func() { m.expireAccount(a) })
-	}
-}
 
 // expireAccount closes the connections that were admitted under an account's claims, once the claims have
 // expired.
 func (m *Manager) expireAccount(a *account) {
 	m.mu.Lock()
 	current := m.accounts[a.id] == a && !m.stopped
+	if current {
+		m.closeWithdrawnCalloutUsers(a)
+	}
 	m.mu.Unlock()
 	if !current {
 		return
@@ -54,22 +36,29 @@ func jwtConns(acc *core.Account) []*core.Conn {
 }
 
 // recheckConns checks the connections of an account against the account's new claims. It first closes the connections
-// that are no longer allowed, so that they do not count against the limits. It then gives the remaining connections
-// new grants, which include the account's limits. The caller must hold m.mu.
-func (m *Manager) recheckConns(a *account) {
+// that are no longer allowed, so that they do not count against the limits. It then applies the limits, and returns the
+// new grants of the remaining connections. The caller must hold Manager.mu.
+func (a *account) recheckConns() (grants []core.GrantChange) {
 	now := time.Now()
-	stay := make(map[*core.Conn]*core.Grant)
 	for _, c := range jwtConns(a.core) {
+		old := c.Grant()
 		g, e := a.recheckGrant(c, now)
 		if e != nil {
 			c.Fail(e)
 		} else if g != nil {
-			stay[c] = g
+			grants = append(grants, core.GrantChange{Conn: c, Old: old, New: g})
 		}
 	}
 	a.core.SetLimits(a.limits())
-	for c, g := range stay {
-		c.Peer().Regrant(g)
+	return grants
+}
+
+// closeRevokedConns does what recheckConns does if only the revocations have changed, at a fraction of its cost.
+func (a *account) closeRevokedConns() {
+	for _, c := range jwtConns(a.core) {
+		if u := UserOf(auth.IdentityOf(c)); u != nil && a.isUserRevoked(u.Claims) {
+			c.Fail(protocol.ErrRevoked)
+		}
 	}
 }
 
@@ -94,43 +83,15 @@ func (a *account) recheckGrant(c *core.Conn, now time.Time) (*core.Grant, *proto
 	case err != nil:
 		return nil, protocol.ErrAuthorization
 	}
+	if id.Method == auth.ByJWT && id.IsInCalloutAccount && !id.IsAuthUser { // a login would need the service's consent
+		return nil, protocol.ErrAuthorization
+	}
 	next, err := id.Grant(c)
 	if err != nil {
 		return nil, protocol.ErrAuthorization
 	}
 	auth.KeepEqualPermissions(next, c.Grant())
 	return next, nil
-}
-
-// DropAccounts unloads accounts whose JWTs were deleted, ends their histories, and closes their connections with the
-// given error.
-func (m *Manager) DropAccounts(ids []string, why *protocol.Error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	changed := make(map[string]bool)
-	for _, id := range ids {
-		m.Broker.EndHistory(id, time.Now())
-		m.versions[id]++
-		a := m.accounts[id]
-		if a == nil {
-			continue
-		}
-		a.stopTimers()
-		delete(m.accounts, id)
-		changed[id] = true
-		a.core.SetExports(nil)
-		if m.ApplyJetStreamLimits != nil {
-			m.ApplyJetStreamLimits(a.core, nil)
-		}
-		a.core.SetStreamImports(nil)
-		if err := a.core.SetServiceImports(nil); err != nil {
-			m.logProblems(a, []error{err})
-		}
-		for _, c := range jwtConns(a.core) {
-			c.Fail(why)
-		}
-	}
-	m.recompileAffectedImports(changed)
 }
 
 // SetPinnedAccounts replaces the list of pinned accounts, which are the only accounts whose users may connect, and
@@ -143,6 +104,7 @@ func (m *Manager) SetPinnedAccounts(ids []string) {
 		if m.accountMayConnect(id) {
 			continue
 		}
+		m.closeWithdrawnCalloutUsers(a)
 		for _, c := range jwtConns(a.core) {
 			c.Fail(protocol.ErrAuthorization)
 		}
@@ -156,6 +118,11 @@ func (m *Manager) accountMayConnect(id string) bool {
 	return len(pinned) == 0 || id == m.SystemAccount || slices.Contains(pinned, id)
 }
 
+// mayStay reports whether the options that a reload can change allow a user of the account a.
+func (m *Manager) mayStay(a *account, u *User) bool {
+	return m.accountMayConnect(a.id) && m.allowsAlgorithms(a, u)
+}
+
 // Opened implements core.ConnObserver. It checks the connection's user again if the account's claims or the pinned
 // accounts have changed since the user was authenticated. This is needed because the code that applies such a change
 // checks only the connections that are already open.
@@ -167,16 +134,14 @@ func (m *Manager) Opened(c *core.Conn) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	a := m.accounts[c.Account().Name()]
-	if a != nil && !m.accountMayConnect(a.id) {
+	if a == nil || !m.mayStay(a, u) || m.isCalloutWithdrawn(c, time.Now()) {
 		c.Fail(protocol.ErrAuthorization)
 		return
 	}
-	if a == u.admittedBy {
+	admittedBy := u.admittedBy
+	u.admittedBy = nil // otherwise each connection could keep another version of the claims in memory
+	if a == admittedBy {
 		return // the claims have not changed
-	}
-	if a == nil {
-		c.Fail(protocol.ErrAuthorization)
-		return
 	}
 	next, e := a.recheckGrant(c, time.Now())
 	if e != nil {
@@ -197,8 +162,11 @@ func (m *Manager) Reauthorize(c *core.Conn) (*core.Grant, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	a := m.accounts[c.Account().Name()]
-	if a == nil || !m.accountMayConnect(a.id) {
-		return nil, errors.New("account is deleted or not pinned")
+	if a == nil || !m.mayStay(a, u) {
+		return nil, errors.New("account is deleted or not pinned, or an algorithm is not allowed")
+	}
+	if m.isCalloutWithdrawn(c, time.Now()) {
+		return nil, errors.New("the auth callout no longer covers the user")
 	}
 	if u.isSentinel && u.Token != *m.sentinel.Load() {
 		return nil, errors.New("default_sentinel has changed")
@@ -216,64 +184,53 @@ func (m *Manager) LeftAccount(*core.Account) {}
 // Closed implements core.ConnObserver.
 func (m *Manager) Closed(*core.Conn, protocol.CloseReason) {}
 
-// UpdateAccount validates and stores a new JWT for an account. If the account is loaded, or a loaded account imports
-// from it, the JWT is applied at once.
-func (m *Manager) UpdateAccount(id, token string) error {
-	claims, err := m.Trust.parseAccount(id, token)
-	if err != nil {
-		return err
-	}
-	if err := m.saveToken(id, token); err != nil {
-		return err
-	}
-	m.applyToken(id, token, claims)
-	return nil
-}
-
 // CheckToken returns an error if token is not a valid JWT for the given account. An expired JWT is not an error.
 func (m *Manager) CheckToken(id, token string) error {
 	_, err := m.Trust.parseAccount(id, token)
 	return err
 }
 
-// applyToken applies a stored account JWT if the account is loaded, or if a loaded account imports from it. The
-// accounts named in the JWT's imports are loaded in the background, because their JWTs may have to be fetched from
-// other servers.
-func (m *Manager) applyToken(id, token string, claims *jwt.AccountClaims) {
-	p := parsedJWT{token, claims, m.advanceVersion(id)}
-	if !m.isUsedOrImported(id) {
-		return
+// applyTokens applies stored JWTs to the accounts that are loaded, or that a loaded account imports from. In the same
+// step it unloads the deleted accounts, ends their histories, and closes their connections with the error why.
+func (m *Manager) applyTokens(jwts map[string]parsedJWT, deleted []string, why *protocol.Error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	u := &accountUpdate{importers: make(map[string]bool), dropError: why}
+	for _, id := range deleted {
+		m.drop(u, id)
 	}
-	m.installAccounts(map[string]parsedJWT{id: p}, id)
-	if len(p.claims.Imports) == 0 {
-		return
-	}
-	m.Broker.Go("account imports", func() {
-		ctx, cancel := context.WithTimeout(m.context, m.FetchTimeout)
-		defer cancel()
-		for isCurrent := false; !isCurrent; {
-			found := m.fetchExporterTokens(ctx, map[string]parsedJWT{id: p})
-			delete(found, id)
-			_, isCurrent = m.installAccounts(found, id)
+	for id, p := range jwts {
+		if !m.isUsedOrImportedLocked(id) || p.version != m.versions[id] {
+			continue
 		}
-	})
+		m.install(u, id, p)
+		if slices.ContainsFunc(p.claims.Imports, func(im *jwt.Import) bool { return m.accounts[im.Account] == nil }) {
+			m.Broker.Go("account imports", func() { m.loadExporters(id, p) })
+		}
+	}
+	m.apply(u)
 }
 
 // isUsedOrImported reports whether the given account is loaded, or a loaded account imports from it.
 func (m *Manager) isUsedOrImported(id string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.accounts[id] != nil {
-		return true
+	return m.isUsedOrImportedLocked(id)
+}
+
+func (m *Manager) isUsedOrImportedLocked(id string) bool {
+	return m.accounts[id] != nil || len(m.importers[id]) > 0
+}
+
+// loadExporters loads the accounts from which an account imports. Their JWTs may have to be fetched from other servers.
+func (m *Manager) loadExporters(id string, p parsedJWT) {
+	ctx, cancel := context.WithTimeout(m.context, m.FetchTimeout)
+	defer cancel()
+	for isCurrent := false; !isCurrent; {
+		found := m.fetchExporterTokens(ctx, map[string]parsedJWT{id: p})
+		delete(found, id)
+		_, isCurrent = m.installAccounts(found, id)
 	}
-	for _, a := range m.accounts {
-		for _, im := range a.claims.Imports {
-			if im.Account == id {
-				return true
-			}
-		}
-	}
-	return false
 }
 
 // SetSentinelJWT replaces the sentinel, which is the user JWT used for clients that present no JWT. It closes the
@@ -286,6 +243,7 @@ func (m *Manager) SetSentinelJWT(token string) {
 		return
 	}
 	for _, a := range m.accounts {
+		m.closeWithdrawnCalloutUsers(a)
 		for _, c := range jwtConns(a.core) {
 			if u := UserOf(auth.IdentityOf(c)); u != nil && u.isSentinel && u.Token == old {
 				c.Fail(protocol.ErrAuthorization)

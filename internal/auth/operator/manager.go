@@ -4,14 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/auth"
 	"github.com/midge-nats/midge/internal/auth/resolver"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nkeys"
@@ -26,7 +25,7 @@ type Config struct {
 	FetchTimeout time.Duration
 	// ServiceImports returns the complete list of an account's service imports: first the built-in imports that every
 	// account has, then the account's own imports, which the caller passes in.
-	ServiceImports func(acc *core.Account, own []*core.ServiceImport) ([]*core.ServiceImport, error)
+	ServiceImports func(acc *core.Account, own []*core.ServiceImport, hasJetStream bool) ([]*core.ServiceImport, error)
 	// ApplyJetStreamLimits, if not nil, is called with an account's JetStream limits whenever the account's claims are
 	// applied. The limits are nil if JetStream is not enabled for the account.
 	ApplyJetStreamLimits func(acc *core.Account, limits *jwt.OperatorLimits)
@@ -49,7 +48,7 @@ type Config struct {
 type Manager struct {
 	Config
 
-	source         atomic.Pointer[Source] // nil until SetSource
+	source         atomic.Pointer[Source] // nil until Open
 	fetches        singleflight.Group     // merges concurrent fetches of the same account's JWT
 	context        context.Context        // canceled by Stop
 	cancel         context.CancelFunc
@@ -59,6 +58,8 @@ type Manager struct {
 
 	mu       sync.Mutex          // guards the fields below; also held while claims are applied to a core.Account
 	accounts map[string]*account // the loaded accounts, by public key
+	// importers has, for each account, the loaded accounts whose claims import from it.
+	importers map[string]map[string]bool
 	// versions counts the updates and deletions of each account, so that a load notices one that has overtaken it.
 	versions map[string]uint64
 	stopped  bool
@@ -67,12 +68,13 @@ type Manager struct {
 // DefaultFetchTimeout is the default time limit for fetching an account's JWT. [accounts.md 10]
 const DefaultFetchTimeout = 1900 * time.Millisecond
 
-// New returns a Manager without accounts. The Manager cannot load any account until SetSource is called.
+// New returns a Manager without accounts. The Manager cannot load any account until Open is called.
 func New(c Config) *Manager {
 	if c.FetchTimeout <= 0 {
 		c.FetchTimeout = DefaultFetchTimeout
 	}
 	m := &Manager{Config: c, accounts: make(map[string]*account), versions: make(map[string]uint64)}
+	m.importers = make(map[string]map[string]bool)
 	m.pinnedAccounts.Store(&c.PinnedAccounts)
 	m.sentinel.Store(&c.Sentinel)
 	m.context, m.cancel = context.WithCancel(context.Background())
@@ -136,7 +138,10 @@ func (m *Manager) loadAccountWithLogger(id string, warnf func(format string, v .
 		switch {
 		case err != nil && before == nil:
 			return nil, err
-		case err != nil || (before != nil && before.token == p.token):
+		case err != nil:
+			return before, nil
+		case before == nil:
+		case before.token == p.token, p.claims.IssuedAt < before.claims.IssuedAt:
 			return before, nil
 		}
 		found := m.fetchExporterTokens(ctx, map[string]parsedJWT{id: p})
@@ -262,100 +267,7 @@ func (m *Manager) findToken(ctx context.Context, id string) (string, error) {
 	if _, err := m.Trust.parseAccount(id, token); err != nil {
 		return "", err
 	}
-	if err := s.Store.Save(id, token); err != nil {
-		m.Broker.Log().Errorf("Save account [%s]: %v", id, err)
-	}
-	return token, nil
-}
-
-// installAccounts compiles the given JWTs into loaded accounts, replacing earlier versions of those accounts. It then
-// recompiles all imports that depend on them. It returns the account whose public key is id. If one of the accounts was
-// updated or deleted after its JWT was read, installAccounts changes nothing, and isCurrent is false.
-func (m *Manager) installAccounts(jwts map[string]parsedJWT, id string) (_ *account, isCurrent bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for id, p := range jwts {
-		if p.version != m.versions[id] {
-			return nil, false
-		}
-	}
-	changed := make(map[string]bool)
-	for id, p := range jwts {
-		old := m.accounts[id]
-		if old != nil && old.token == p.token {
-			continue
-		}
-		a, problems := m.compileAccount(id, p.token, p.claims)
-		m.logProblems(a, problems)
-		a.core = m.Broker.Account(id)
-		if old != nil {
-			old.stopTimers()
-			a.serviceImports = old.serviceImports
-		}
-		m.accounts[id] = a
-		changed[id] = true
-	}
-	for id := range changed {
-		m.applyClaims(m.accounts[id])
-	}
-	m.recompileAffectedImports(changed)
-	for id := range changed {
-		m.recheckConns(m.accounts[id])
-	}
-	return m.accounts[id], true
-}
-
-// recompileAffectedImports recompiles the imports of the changed accounts, and of every account that imports from a
-// changed account. The caller must hold m.mu.
-func (m *Manager) recompileAffectedImports(changed map[string]bool) {
-	for id, a := range m.accounts {
-		if changed[id] || slices.ContainsFunc(a.claims.Imports, func(i *jwt.Import) bool { return changed[i.Account] }) {
-			m.recompileImports(a)
-		}
-	}
-}
-
-// RecheckActivations recompiles the imports that have an activation token. Call it after a step of the wall clock,
-// which may have made a refused token valid. [K-3]
-func (m *Manager) RecheckActivations() {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, a := range m.accounts {
-		if !m.stopped && slices.ContainsFunc(a.claims.Imports, func(i *jwt.Import) bool { return i.Token != "" }) {
-			m.recompileImports(a)
-		}
-	}
-}
-
-// recompileImports compiles an account's imports and applies them. The caller must hold m.mu.
-func (m *Manager) recompileImports(a *account) {
-	// Clear the old imports first, so that the cycle check does not combine them with the new ones.
-	a.serviceImports = nil
-	streams, services, until, problems := m.compileImports(a, time.Now())
-	m.logProblems(a, problems)
-	a.serviceImports = services
-	a.core.SetStreamImports(streams)
-	all := services
-	if m.ServiceImports != nil {
-		var err error
-		all, err = m.ServiceImports(a.core, services)
-		if err != nil {
-			m.logProblems(a, []error{err})
-		}
-	}
-	if err := a.core.SetServiceImports(all); err != nil {
-		m.logProblems(a, []error{err})
-	}
-	a.importTimer.Stop()
-	if !until.IsZero() && !m.stopped {
-		a.importTimer = m.Broker.WallTimers().At(until, func() {
-			m.mu.Lock()
-			defer m.mu.Unlock()
-			if !m.stopped && m.accounts[a.id] == a {
-				m.recompileImports(a)
-			}
-		})
-	}
+	return m.saveFetchedToken(s, id, token)
 }
 
 // logProblems logs a warning for each part of an account's claims that could not be applied.

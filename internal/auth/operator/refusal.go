@@ -6,11 +6,11 @@ import (
 
 	"github.com/nats-io/jwt/v2"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/auth"
 	"github.com/midge-nats/midge/internal/auth/resolver"
-	"github.com/midge-nats/midge/internal/investigate/drops"
-	"github.com/midge-nats/midge/internal/investigate/notice"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
+	"github.com/midge-nats/midge/internal/trace/record/notice"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -42,7 +42,6 @@ func (m *Manager) recordRefusal(c *core.Conn, req *protocol.Connect) {
 }
 
 // decodeUnvalidatedUser decodes a user JWT, and checks only its signature.
-func decodeUnvalidatedUser(token string) (c *jwt.UserClaims, err error) {
-	defer resolver.RecoverPanic(&err)
-	return jwt.DecodeUserClaims(token)
+func decodeUnvalidatedUser(token string) (*jwt.UserClaims, error) {
+	return resolver.DecodeWith(jwt.DecodeUserClaims, token)
 }

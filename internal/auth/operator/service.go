@@ -2,19 +2,17 @@ package operator
 
 import (
 	"bytes"
-	"context"
 	"crypto/rand"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/auth/resolver"
 	"github.com/midge-nats/midge/internal/base/queue"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/inbox"
 )
 
@@ -26,18 +24,22 @@ type Service struct {
 	account       *core.Account // the system account
 	manager       *Manager
 	dir           *resolver.Dir // nil unless the resolver keeps JWTs in files
-	syncInterval  time.Duration // how often JWTs are compared with other servers; 0 for never
-	refusesPushes bool          // pushed JWTs are refused, because the resolver would lose them at the next restart
-	gatewayName   string        // this server's cluster name; empty without gateways
+	syncInterval  time.Duration // how often JWTs are compared with other servers
+	forgetsPushes bool          // the resolver loses pushed JWTs at the next restart
 
-	inboxPrefix string                                // of the reply subjects of this server's own requests
-	inbox       *inbox.Inbox                          // nil until started is set
-	jobs        *queue.Queue[func(p *core.Publisher)] // requests that are waiting for the goroutine
-	stop        chan struct{}                         // closed to end the goroutine
-	done        chan struct{}                         // closed when the goroutine has ended
-	started     atomic.Bool
-	// hasSynced is set once another server has responded to a request to compare JWTs.
-	hasSynced atomic.Bool
+	inboxPrefix string       // of the reply subjects of this server's own requests
+	inbox       *inbox.Inbox // set before started
+
+	// The queues are separate so that a flood of lookups or a large pack crowds out no push.
+	jobs      *queue.Queue[job] // pushes, deletions and other requests
+	questions *queue.Queue[job] // the requests for JWTs that are held back while this server catches up
+	responses *queue.Queue[job] // the responses to this server's requests
+	linked    chan struct{}     // signalled when another server has come into reach
+	refetch   chan struct{}     // like linked, for refetchAccounts
+	stop      chan struct{}     // closed to end the goroutine
+	done      chan struct{}     // closed when the goroutine has ended
+	started   atomic.Bool
+	sync      syncState
 
 	mu   sync.Mutex // guards the field below
 	subs []*core.Subscription
@@ -49,24 +51,30 @@ type ServiceConfig struct {
 	Account      *core.Account // the system account
 	Manager      *Manager      // receives the JWTs that are pushed
 	Dir          *resolver.Dir // nil unless the resolver keeps JWTs in files
-	SyncInterval time.Duration // how often JWTs are compared with other servers; 0 for never
-	// RefusePushes makes the Service refuse all pushed JWTs. It is set if the resolver would lose a pushed JWT at the
-	// next restart, because users that the JWT revoked could then connect again.
-	RefusePushes bool
-	// GatewayName is the name of this server's cluster. It is empty if no gateways are configured.
-	GatewayName string
+	SyncInterval time.Duration // how often JWTs are compared with other servers
+	// ForgetsPushes is set if the resolver loses a pushed JWT at the next restart. The push then gets an error, because
+	// the users that it revokes could connect again.
+	ForgetsPushes bool
 }
 
-// maxQueuedRequests is the maximum number of queued requests. Requests that arrive while the queue is full get no
-// response.
-const maxQueuedRequests = 4096
+// job is work for the goroutine of a Service.
+type job func(p *core.Publisher)
+
+// The lengths of the queues. A message that finds its queue full is dropped. Lookups and packs have a message for each
+// account.
+const (
+	maxQueuedRequests = 4096
+	maxQueuedAccounts = 1 << 16
+)
 
 // NewService returns a Service with the given configuration.
 func NewService(c ServiceConfig) *Service {
 	return &Service{
-		broker: c.Broker, account: c.Account, manager: c.Manager, dir: c.Dir, syncInterval: c.SyncInterval, refusesPushes: c.RefusePushes, gatewayName: c.GatewayName,
+		broker: c.Broker, account: c.Account, manager: c.Manager, dir: c.Dir, syncInterval: c.SyncInterval, forgetsPushes: c.ForgetsPushes,
 		inboxPrefix: "$SYS._INBOX." + rand.Text()[:8] + ".",
-		jobs:        queue.New[func(p *core.Publisher)](maxQueuedRequests), stop: make(chan struct{}), done: make(chan struct{}),
+		jobs:        queue.New[job](maxQueuedRequests), questions: queue.New[job](maxQueuedAccounts), responses: queue.New[job](maxQueuedAccounts),
+		linked: make(chan struct{}, 1), refetch: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan struct{}),
+		sync: syncState{delay: c.SyncInterval, due: time.After(c.SyncInterval), hasAsked: true, repeated: make(map[string]bool)},
 	}
 }
 
@@ -82,81 +90,82 @@ const (
 	legacyAccountSubjectPrefix = "$SYS.ACCOUNT."
 )
 
-// Start subscribes to the subjects of the service.
+// The subjects of the service.
+const (
+	updateSubject        = "$SYS.REQ.CLAIMS.UPDATE"
+	accountUpdateSubject = accountSubjectPrefix + "*.CLAIMS.UPDATE"
+	deleteSubject        = "$SYS.REQ.CLAIMS.DELETE"
+	lookupSubject        = accountSubjectPrefix + "*.CLAIMS.LOOKUP"
+	// On packSubject all full resolvers are in one queue group. So the response comes from a server nearby, which may
+	// have missed the same pushes.
+	packSubject = "$SYS.REQ.CLAIMS.PACK"
+	// On packEachHashSubject the servers with the same JWTs form a queue group. So each set of JWTs is sent once,
+	// whether it is in this cluster, or behind a gateway or leafnode.
+	packEachHashSubject = "$SYS.REQ.CLAIMS.PACK.CLUSTERS"
+)
+
+func lookupSubjectOf(id string) string { return strings.Replace(lookupSubject, "*", id, 1) }
+
+// Start subscribes to the subjects of the service. The Manager must be open.
 func (s *Service) Start() error {
-	for _, subject := range []string{accountSubjectPrefix + "*.CLAIMS.UPDATE", legacyAccountSubjectPrefix + "*.CLAIMS.UPDATE", "$SYS.REQ.CLAIMS.UPDATE"} {
-		if err := s.subscribe(subject, "", s.handleUpdate); err != nil {
+	for _, h := range []struct {
+		isServed       bool
+		subject, group string
+		queue          *queue.Queue[job]
+		handle         func(p *core.Publisher, r *claimsRequest)
+	}{
+		{true, accountUpdateSubject, "", s.jobs, s.handleUpdate},
+		{true, legacyAccountSubjectPrefix + "*.CLAIMS.UPDATE", "", s.jobs, s.handleUpdate},
+		{true, updateSubject, "", s.jobs, s.handleUpdate},
+		{s.dir != nil, "$SYS.REQ.CLAIMS.LIST", "", s.jobs, s.handleList},
+		{s.dir != nil, deleteSubject, "", s.jobs, s.handleDelete},
+		// Requesters take the first response, and any other resolver may lack a JWT or have an outdated one.
+		{s.isFull(), lookupSubject, "", s.questions, s.handleLookup},
+		{s.isFull(), packSubject, "responder", s.questions, s.sendAllTokens},
+	} {
+		if !h.isServed {
+			continue
+		}
+		sub, err := s.addHandler(h.subject, h.group, h.queue, h.handle)
+		if err != nil {
 			return err
 		}
+		s.trackSubscription(sub)
 	}
-	// Requesters take the first response, and a cache may lack a JWT or have an outdated one.
-	if !s.isCache() {
-		if err := s.subscribe(accountSubjectPrefix+"*.CLAIMS.LOOKUP", "", s.handleLookup); err != nil {
-			return err
-		}
-	}
-	if s.dir != nil {
-		if err := s.serveDirResolverRequests(); err != nil {
-			return err
-		}
-	}
-	in, err := inbox.Open(inbox.Config{Account: s.account, Prefix: s.inboxPrefix, Receive: s.receivePack, IgnoresEmpty: true})
+	in, err := inbox.Open(inbox.Config{Account: s.account, Prefix: s.inboxPrefix, Receive: s.receiveResponse, IgnoresEmpty: true})
 	if err != nil {
 		return fmt.Errorf("replies of claims: %w", err)
 	}
 	s.inbox = in
 	s.started.Store(true)
+	if s.isFull() {
+		s.joinHashGroup()
+	}
 	s.broker.Go("claims", s.loop)
-	if s.isCache() {
-		s.broker.Go("cached claims", s.refreshCache)
+	if source := s.manager.source.Load(); source.IsWebServer {
+		s.broker.Go("claims of the web server", func() { s.refetchAccounts(source.Store) })
 	}
 	return nil
 }
 
-// serveDirResolverRequests subscribes to the subjects that are served only if the resolver keeps JWTs in a directory.
-//
-func (s *Service) serveDirResolverRequests() error {
-	if err := s.subscribe("$SYS.REQ.CLAIMS.LIST", "", s.handleList); err != nil {
-		return err
-	}
-	if err := s.subscribe("$SYS.REQ.CLAIMS.DELETE", "", s.handleDelete); err != nil {
-		return err
-	}
-	if !s.dir.IsFullResolver() {
-		return nil
-	}
-	if s.gatewayName != "" {
-		if err := s.subscribe(packClustersSubject, "responder-"+s.gatewayName, s.sendAllTokens); err != nil {
-			return err
-		}
-	}
-	return s.subscribe("$SYS.REQ.CLAIMS.PACK", "responder", s.sendAllTokens)
-}
-
-// packClustersSubject is the subject on which a server requests the account JWTs of every cluster. Each cluster
-// subscribes with its own queue group, so one server of each cluster responds. On the plain CLAIMS.PACK subject, all
-// servers share one queue group, and the response always comes from the requester's own cluster. With only that
-// subject, a cluster that has missed a push would never receive the JWT.
-const packClustersSubject = "$SYS.REQ.CLAIMS.PACK.CLUSTERS"
-
-func (s *Service) subscribe(subject, group string, handle func(p *core.Publisher, r *claimsRequest)) error {
+// addHandler subscribes to a subject, and puts its requests into q.
+func (s *Service) addHandler(subject, group string, q *queue.Queue[job], handle func(p *core.Publisher, r *claimsRequest)) (*core.Subscription, error) {
 	sub, err := s.account.AddHandler(subject, group, func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-		if group != "" && bytes.HasPrefix(m.Reply, []byte(s.inboxPrefix)) {
-			// This server sent the request, so leave it to another member of the queue group.
+		if bytes.HasPrefix(m.Reply, []byte(s.inboxPrefix)) {
+			// This server sent the request, so leave it to the others.
 			return false
 		}
 		r := &claimsRequest{account: accountFromSubject(string(m.Subject)), reply: string(m.Reply), payload: bytes.Clone(m.Payload())}
-		return s.jobs.Push(func(p *core.Publisher) {
+		return q.Push(func(p *core.Publisher) {
 			if err := p.RunWithRecovery("claims request", subject, func() { handle(p, r) }); err != nil {
 				s.replyError(p, r, r.account, "request failed", err)
 			}
 		})
 	})
 	if err != nil {
-		return fmt.Errorf("claims service %q: %w", subject, err)
+		return nil, fmt.Errorf("claims service %q: %w", subject, err)
 	}
-	s.trackSubscription(sub)
-	return nil
+	return sub, nil
 }
 
 // accountFromSubject returns the token of a request subject that identifies an account, or "" if the subject has no
@@ -191,92 +200,48 @@ func (s *Service) Stop() {
 		s.account.RemoveHandler(sub)
 	}
 	s.subs = nil
+	if sub := s.sync.hashGroup; sub != nil {
+		s.account.RemoveHandler(sub)
+	}
 }
 
-// firstSyncDelay is the time from the start to the first comparison of JWTs.
-const firstSyncDelay = 50 * time.Millisecond
-
-// loop handles the queued requests, and periodically compares this server's account JWTs with those of other servers.
-//
-// A server that was down may have missed pushes, and would enforce old limits and admit revoked users for a whole
-// interval. So the first comparison is due at once, and is repeated with backoff until another server responds.
+// loop handles the queued messages, and sends the requests with which this server catches up.
 func (s *Service) loop() {
 	defer close(s.done)
 	p := s.broker.NewPublisher(core.KindSystem)
-	var due <-chan time.Time
-	delay := min(firstSyncDelay, s.syncInterval)
-	if s.dir != nil && s.dir.IsFullResolver() && s.syncInterval > 0 {
-		due = time.After(delay)
-	}
-	var batch []func(p *core.Publisher)
-	for {
-		select {
-		case <-s.jobs.Ready():
-		case <-due:
-			delay = min(2*delay, s.syncInterval)
-			if s.hasSynced.Load() {
-				delay = s.syncInterval
-			}
-			due = time.After(delay)
-			s.publishTokensHash(p)
-		case <-s.stop:
-			return
-		}
-		batch = s.jobs.PopAll(batch[:0])
+	var batch []job
+	run := func(q *queue.Queue[job]) {
+		batch = q.PopAll(batch[:0])
 		for _, do := range batch {
 			do(p)
 			p.EndBatch()
 		}
 		clear(batch)
-		p.EndBatch()
 	}
-}
-
-// publishTokensHash sends the hash of this server's account JWTs to other servers. A server with a different hash
-// responds with its JWTs.
-func (s *Service) publishTokensHash(p *core.Publisher) {
-	hash := s.dir.Hash()
-	p.PublishInternalWithIntent(core.IntentServer, s.account, []byte("$SYS.REQ.CLAIMS.PACK"), s.inbox.Subject(packToken), nil, hash[:])
-	if s.gatewayName != "" {
-		p.PublishInternalWithIntent(core.IntentServer, s.account, []byte(packClustersSubject), s.inbox.Subject(packToken), nil, hash[:])
+	for {
+		select {
+		case <-s.jobs.Ready():
+		case <-s.responses.Ready():
+		case <-s.questions.Ready():
+		case <-s.linked:
+			s.restartSync()
+		case <-s.sync.due:
+			s.askPeers(p)
+			p.EndBatch()
+		case <-s.sync.release:
+			s.sync.holdUntil = time.Time{}
+		case <-s.stop:
+			return
+		}
+		run(s.jobs)
+		run(s.responses)
+		if s.sync.holdUntil.IsZero() && len(s.linked) == 0 {
+			run(s.questions)
+		}
+		if s.isFull() {
+			s.joinHashGroup()
+		}
 	}
-}
-
-// packToken ends the reply subject of a request to compare JWTs.
-const packToken = "pack"
-
-// receivePack handles the responses to publishTokensHash. An empty one means that the other server has sent all its
-// JWTs.
-func (s *Service) receivePack(token string, body []byte) bool {
-	if token != packToken { // a late response to RequestToken
-		return true
-	}
-	if len(body) == 0 {
-		s.hasSynced.Store(true)
-		return true
-	}
-	return s.jobs.Push(func(*core.Publisher) { s.mergeTokens(string(body)) })
-}
-
-// RequestToken requests an account's JWT from all servers and returns the first one that arrives. A server that does
-// not have the account sends an empty response. RequestToken may be called from any goroutine.
-func (s *Service) RequestToken(ctx context.Context, id string) (string, error) {
-	if !s.started.Load() {
-		return "", resolver.ErrUnknownAccount
-	}
-	token, err := s.inbox.AwaitFirst(ctx, func(reply []byte) error {
-		p := s.broker.NewPublisher(core.KindSystem)
-		p.PublishInternalWithIntent(core.IntentServer, s.account, []byte(accountSubjectPrefix+id+".CLAIMS.LOOKUP"), reply, nil, nil)
-		p.EndBatch()
-		return nil
-	})
-	switch {
-	case errors.Is(err, inbox.ErrClosed):
-		return "", resolver.ErrUnknownAccount
-	case err != nil:
-		return "", errors.Join(resolver.ErrUnknownAccount, err)
-	}
-	return string(token), nil
 }
 
 // reply sends a response if the request has a reply subject.

@@ -2,7 +2,9 @@ package operator
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
+	"sync"
 )
 
 // Store stores account JWTs. Load returns resolver.ErrUnknownAccount if there is no JWT for the account.
@@ -11,37 +13,27 @@ type Store interface {
 	Save(id, token string) error
 }
 
-// Source is where a Manager gets account JWTs from.
+// Source is where a Manager gets account JWTs from. It must not be copied.
 type Source struct {
 	Store Store
+	// IsWebServer is set for a URL resolver, whose Store is slow and keeps no pushed JWT.
+	IsWebServer bool
 	// FetchRemote requests an account's JWT from other servers. It returns ErrUnknownAccount if no server responds
 	// before the context is done. It is nil if there are no other servers.
 	FetchRemote func(ctx context.Context, id string) (string, error)
+	// OnFetched is called once a JWT from FetchRemote is in the Store.
+	OnFetched func(id string)
+
+	// mu guards the fields below. It is held while a JWT or a deletion is stored and applied, and is taken before
+	// Manager.mu.
+	mu      sync.Mutex
+	preload map[string]string // the JWTs of resolver_preload
+	// replaced has, for each account, the hashes of the JWTs that pushes have replaced with one of the same second.
+	replaced map[string][][sha256.Size]byte
 }
 
-// ErrNotOpen is returned by every attempt to load or save an account's JWT before SetSource is called.
+// ErrNotOpen is returned by every attempt to load or save an account's JWT before Open is called.
 var ErrNotOpen = errors.New("the account resolver is not open yet")
 
-// SetSource makes the Manager ready to load accounts, by giving it the source of account JWTs. This is a separate step
-// because the Manager is created before its resolver. Other goroutines may already be using the Manager.
-func (m *Manager) SetSource(s Source) { m.source.Store(&s) }
-
-// HasSource reports whether SetSource was called.
+// HasSource reports whether Open was called.
 func (m *Manager) HasSource() bool { return m.source.Load() != nil }
-
-// StoredToken returns the token that the store has for an account, without asking other servers.
-func (m *Manager) StoredToken(id string) (string, error) {
-	s := m.source.Load()
-	if s == nil {
-		return "", ErrNotOpen
-	}
-	return s.Store.Load(id)
-}
-
-func (m *Manager) saveToken(id, token string) error {
-	s := m.source.Load()
-	if s == nil {
-		return ErrNotOpen
-	}
-	return s.Store.Save(id, token)
-}

@@ -7,19 +7,20 @@ import (
 	"github.com/midge-nats/midge/internal/auth/resolver"
 )
 
-// Before SetSource is called, a Manager fails to load accounts with ErrNotOpen. After SetSource, it looks them up in
+// Before Open is called, a Manager fails to load accounts with ErrNotOpen. After Open, it looks them up in
 // the store.
 func TestManagerBeforeOpen(t *testing.T) {
 	m := New(Config{})
 	defer m.Stop()
-	_, stored := m.StoredToken("A")
 	_, found := m.findToken(t.Context(), "A")
-	for _, err := range []error{stored, found, m.saveToken("A", "token")} {
+	for _, err := range []error{found, m.UpdateAccount("A", "token")} {
 		if !errors.Is(err, ErrNotOpen) {
 			t.Errorf("before Open: %v", err)
 		}
 	}
-	m.SetSource(Source{Store: emptyStore{}})
+	if err := m.Open(&Source{Store: emptyStore{}}, nil); err != nil {
+		t.Fatal(err)
+	}
 	if _, err := m.findToken(t.Context(), "A"); !errors.Is(err, resolver.ErrUnknownAccount) {
 		t.Errorf("after Open: %v", err)
 	}

@@ -96,7 +96,7 @@ func (t *permissionTemplate) expand(entry string) (list []string, isComplete boo
 }
 
 // isUnfitValue reports whether a value would change the form of an entry, by adding a queue group or a placeholder.
-// Wildcards are fit: whoever holds the signing key chooses the values.
+// Wildcards in tags are fit: with them, whoever holds the signing key grants a role for all values.
 func isUnfitValue(v string) bool {
 	return strings.ContainsFunc(v, unicode.IsSpace) || placeholderPattern().MatchString(v)
 }
@@ -117,6 +117,10 @@ func (t *permissionTemplate) placeholderValues(placeholder string) ([]string, er
 	call := strings.TrimSpace(placeholder[len("{{") : len(placeholder)-len("}}")])
 	switch strings.ToLower(call) {
 	case "name()":
+		// Issuers copy the name from what the user has entered, so it must not stand for other users.
+		if slices.ContainsFunc(strings.Split(t.user.Name, "."), func(token string) bool { return token == "*" || token == ">" }) {
+			return nil, nil
+		}
 		return []string{t.user.Name}, nil
 	case "subject()":
 		return []string{t.user.Subject}, nil

@@ -3,11 +3,16 @@ package operator
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
+	"github.com/midge-nats/midge/internal/auth"
 	"github.com/midge-nats/midge/internal/auth/resolver"
+	"github.com/midge-nats/midge/internal/base/pqkey"
 	"github.com/midge-nats/midge/internal/base/textfile"
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nkeys"
@@ -22,7 +27,11 @@ type Trust struct {
 	SystemAccount string
 	// ServerURL is the URL from which an operator's accounts can be fetched, or "" if no operator specifies a URL.
 	ServerURL string
+	// Algorithms restricts the JWTs of accounts, users, activations and deletions.
+	Algorithms auth.Algorithms
 
+	// mu guards the fields below, which a reload replaces.
+	mu         sync.RWMutex
 	keys       map[string]bool // public keys that may sign accounts
 	strictKeys map[string]bool // true for each key of an operator that sets strict_signing_key_usage
 }
@@ -42,6 +51,9 @@ func NewTrust(operators, keys []string, version string) (*Trust, error) {
 		return nil, errors.New("conflicting options for 'TrustedKeys' and 'TrustedOperators'")
 	}
 	for _, k := range keys {
+		if pqkey.Is(k) {
+			return nil, fmt.Errorf("trusted key: %w", pqkey.ErrUnsupported)
+		}
 		if !nkeys.IsValidPublicOperatorKey(k) {
 			return nil, fmt.Errorf("trusted key %q is not a valid public operator key", k)
 		}
@@ -74,7 +86,7 @@ func readOperator(text string) (c *jwt.OperatorClaims, err error) {
 			return nil, fmt.Errorf("error parsing operator JWT: %w", err)
 		}
 	}
-	c, err = jwt.DecodeOperatorClaims(strings.TrimSpace(text))
+	c, err = resolver.DecodeWith(jwt.DecodeOperatorClaims, strings.TrimSpace(text))
 	if err != nil {
 		return nil, fmt.Errorf("error parsing operator JWT: %w", err)
 	}
@@ -142,6 +154,8 @@ func checkMinServerVersion(c *jwt.OperatorClaims, version string) error {
 
 // checkIssuer returns an error unless the issuer's public key is trusted to sign account JWTs.
 func (t *Trust) checkIssuer(issuer string) error {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
 	switch {
 	case t.keys[issuer]:
 		return nil
@@ -149,6 +163,31 @@ func (t *Trust) checkIssuer(issuer string) error {
 		return errSigningKeyRequired
 	}
 	return errUntrusted
+}
+
+// isStrict reports whether the own key of an account may sign nothing, by the account's claims or by its operator's.
+func (t *Trust) isStrict(token string, c *jwt.AccountClaims) bool {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.strictKeys[c.Issuer] || resolver.RequiresSigningKeys(token)
+}
+
+// adoptKeys takes the keys of next, and reports whether they differ.
+func (t *Trust) adoptKeys(next *Trust) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	isSame := maps.Equal(t.keys, next.keys) && maps.Equal(t.strictKeys, next.strictKeys)
+	t.keys, t.strictKeys = next.keys, next.strictKeys
+	return !isSame
+}
+
+// operatorIDs returns the public keys of the operators, sorted.
+func (t *Trust) operatorIDs() (ids []string) {
+	for _, c := range t.Operators {
+		ids = append(ids, c.Subject)
+	}
+	slices.Sort(ids)
+	return ids
 }
 
 // Describe returns log lines that describe the trusted operators. The server logs them at startup.

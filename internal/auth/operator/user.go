@@ -7,11 +7,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/auth"
 	"github.com/midge-nats/midge/internal/auth/resolver"
-	"github.com/midge-nats/midge/internal/investigate/drops"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/access"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nkeys"
 )
@@ -19,10 +19,13 @@ import (
 // User holds the claims with which a connection was authenticated. It is stored in the connection's
 // auth.Identity, so that the user can be checked again when the account changes.
 type User struct {
-	Claims     *jwt.UserClaims
-	Token      string   // the encoded JWT; empty if an authorization service issued the claims
-	isSentinel bool     // the client presented no JWT, so Token is the default sentinel
-	admittedBy *account // the version of the account against which the user was last checked
+	Claims *jwt.UserClaims
+	Token  string // the encoded JWT; empty if an authorization service issued the claims
+	// ResponseSigner is the key that has signed the response of the authorization service, if one has issued the
+	// claims.
+	ResponseSigner string
+	isSentinel     bool     // the client presented no JWT, so Token is the default sentinel
+	admittedBy     *account // the version of the account against which the user was checked; nil after Opened
 }
 
 // UserOf returns the claims behind an identity, or nil if there is no identity or it is not from a JWT.
@@ -38,7 +41,7 @@ func UserOf(id *auth.Identity) *User {
 // whether the signer is trusted.
 func decodeUser(token string) (c *jwt.UserClaims, err error) {
 	defer resolver.RecoverPanic(&err)
-	c, err = jwt.DecodeUserClaims(token)
+	c, err = decodeUnvalidatedUser(token)
 	if err != nil {
 		return nil, fmt.Errorf("User JWT not valid: %w", err)
 	}
@@ -134,6 +137,9 @@ var errUnknownIssuer = errors.New("User JWT issuer is not known")
 // permissionsOf returns a user's permissions and limits. They come from the key's scope if the user JWT was signed by
 // a scoped signing key, and from the user JWT otherwise.
 func (a *account) permissionsOf(c *jwt.UserClaims) (*jwt.UserPermissionLimits, error) {
+	if c.Issuer == a.id && a.isStrict {
+		return nil, fmt.Errorf("%w: strict_signing_key_usage requires a signing key", errUnknownIssuer)
+	}
 	if !a.hasSigningKey(c.Issuer, c.IssuerAccount) {
 		return nil, errUnknownIssuer
 	}

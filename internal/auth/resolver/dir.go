@@ -19,7 +19,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/textfile"
 )
 
-// The parts of file names that mark a token, a deleted token, and a file that is still being written.
+// The parts of file names that mark a token, a deletion, and a file that is still being written.
 const (
 	jwtSuffix     = ".jwt"
 	deletedSuffix = ".jwt.deleted"
@@ -35,7 +35,7 @@ type Settings struct {
 	Limit int64         // maximum number of tokens; 0 for no limit
 	TTL   time.Duration // 0 means that tokens never expire
 	// AllowDelete permits deleting tokens. The file of a deleted token is removed if HardDelete is set, and renamed
-	// otherwise.
+	// otherwise. The request to delete it is kept in both cases.
 	AllowDelete, HardDelete bool
 }
 
@@ -44,10 +44,11 @@ type Settings struct {
 type Dir struct {
 	settings Settings
 
-	mu         sync.Mutex        // guards the fields below and the directory
-	entries    map[string]*entry // the index of token files, by account public key
-	hash       [sha256.Size]byte // XOR of the hashes of all tokens
-	useCounter uint64            // incremented at each use of a token, for LRU eviction
+	mu         sync.Mutex          // guards the fields below and the directory
+	entries    map[string]*entry   // the index of token files, by account public key
+	deletions  map[string]deletion // by account public key
+	hash       [sha256.Size]byte   // XOR of the hashes of all tokens
+	useCounter uint64              // incremented at each use of a token, for LRU eviction
 }
 
 // entry is the in-memory index entry for one token file.
@@ -58,13 +59,10 @@ type entry struct {
 	lastUse  uint64 // the value of Dir.useCounter when the token was last used
 }
 
-// ErrNoDelete is the error when the configuration does not allow deletion.
-var ErrNoDelete = errors.New("delete must be enabled in server config")
-
 // Open indexes the tokens in a directory, creating the directory if necessary. If a file is named after an account but
 // does not hold that account's token, Open leaves the file alone and adds an error to the ignored result.
 func Open(set Settings) (d *Dir, ignored []error, err error) {
-	d = &Dir{settings: set, entries: make(map[string]*entry)}
+	d = &Dir{settings: set, entries: make(map[string]*entry), deletions: make(map[string]deletion)}
 	if err := os.MkdirAll(set.Dir, 0o755); err != nil {
 		return nil, nil, fmt.Errorf("jwt directory: %w", err)
 	}
@@ -80,11 +78,16 @@ func Open(set Settings) (d *Dir, ignored []error, err error) {
 			}
 			continue
 		}
-		id, ok := strings.CutSuffix(name, jwtSuffix)
-		if !ok || !nkeys.IsValidPublicAccountKey(id) {
-			continue
+		// The names are sorted, so an account's token comes before its deletion.
+		var err error
+		switch id, _, _ := strings.Cut(name, "."); {
+		case !nkeys.IsValidPublicAccountKey(id):
+		case name == id+jwtSuffix:
+			err = d.indexFile(id, f)
+		case name == id+deletedSuffix:
+			err = d.indexDeletion(id)
 		}
-		if err := d.indexFile(id, f); err != nil {
+		if err != nil {
 			ignored = append(ignored, fmt.Errorf("%s: %w", filepath.Join(set.Dir, name), err))
 		}
 	}
@@ -102,11 +105,10 @@ func (d *Dir) isLeftoverTempFile(name string) bool {
 	return err == nil && (len(b) == 0 || bytes.HasPrefix(b, []byte("eyJ")))
 }
 
-// quarantine moves a file out of the way by appending the first unused number to its name. It does nothing if the
-// file does not exist.
-func (d *Dir) quarantine(name string) error {
+// moveAside renames a file to base followed by the first unused number. It does nothing if the file does not exist.
+func (d *Dir) moveAside(name, base string) error {
 	for n := 1; ; n++ {
-		to := fmt.Sprintf("%s.%d", name, n)
+		to := fmt.Sprintf("%s.%d", base, n)
 		if _, err := os.Lstat(to); err == nil {
 			continue
 		}
@@ -123,19 +125,19 @@ func (d *Dir) indexFile(id string, f os.DirEntry) error {
 	if err != nil {
 		return err
 	}
-	token, err := d.read(id)
+	token, err := readToken(d.path(id))
 	if err != nil {
 		return err
 	}
-	whose, iat, err := decodeSubjectAndTime(token)
+	c, err := Decode(token)
 	if err != nil {
 		return err
 	}
-	if whose != id {
-		return fmt.Errorf("holds the token of %s", whose)
+	if c.Subject != id {
+		return fmt.Errorf("holds the token of %s", c.Subject)
 	}
 	// A file from the future was written while the clock was ahead, and counts as new.
-	d.indexToken(id, token, iat, mono.Now().Add(-max(time.Since(info.ModTime()), 0)))
+	d.indexToken(id, token, c.IssuedAt, mono.Now().Add(-max(time.Since(info.ModTime()), 0)))
 	return nil
 }
 
@@ -164,10 +166,10 @@ func (d *Dir) xorIntoHash(e *entry) {
 
 func (d *Dir) path(id string) string { return filepath.Join(d.settings.Dir, id+jwtSuffix) }
 
-// read returns the token in an account's file. The file may have been put there by hand, so read also accepts a token
+// readToken returns the token in a file. The file may have been put there by hand, so the token may also stand
 // between BEGIN and END lines, as tools save it.
-func (d *Dir) read(id string) (string, error) {
-	b, err := textfile.ReadKeyMaterial(d.path(id))
+func readToken(path string) (string, error) {
+	b, err := textfile.ReadKeyMaterial(path)
 	if err != nil {
 		return "", err
 	}
@@ -192,48 +194,20 @@ func (d *Dir) Load(id string) (string, error) {
 	}
 	d.useCounter++
 	e.lastUse = d.useCounter
-	return d.read(id)
+	return readToken(d.path(id))
 }
 
 func (d *Dir) isExpired(e *entry) bool {
 	return d.settings.TTL > 0 && mono.Since(e.savedAt) > d.settings.TTL
 }
 
-// Save writes an account's token, replacing the previous one.
+// Save writes an account's token, replacing the previous one. It returns ErrOlder or ErrDeleted if the directory has a
+// later state of the account. The caller must have checked the signature.
 func (d *Dir) Save(id, token string) error {
-	_, err := d.save(id, token, func(int64, *entry) bool { return true })
-	return err
-}
-
-// SaveIfNewer writes a token unless the stored token was signed later, and reports whether it wrote the token. If
-// both were signed in the same second, their hashes break the tie, so that all servers choose the same token.
-func (d *Dir) SaveIfNewer(id, token string) (bool, error) {
-	return d.save(id, token, func(iat int64, e *entry) bool {
-		if iat != e.issuedAt {
-			return iat > e.issuedAt
-		}
-		hash := sha256.Sum256([]byte(token))
-		return bytes.Compare(hash[:], e.hash[:]) > 0
-	})
-}
-
-// Preload stores a token that is listed in the configuration file, unless the directory already has a token for the
-// account that was signed at the same second or later. On a tie, the stored token is the newer one, because it must
-// have been pushed while the server was running with the configured token.
-func (d *Dir) Preload(id, token string) error {
-	_, err := d.save(id, token, func(iat int64, e *entry) bool { return iat > e.issuedAt })
-	return err
-}
-
-// save writes a token and reports whether it did. If the account already has a different token, save overwrites it only
-// if shouldReplace returns true.
-func (d *Dir) save(id, token string, shouldReplace func(iat int64, e *entry) bool) (bool, error) {
-	whose, iat, err := decodeSubjectAndTime(token)
-	if err != nil {
-		return false, err
-	}
-	if whose != id {
-		return false, errors.New("subject does not match jwt content")
+	_, payload := peek(token)
+	iat := payload.IssuedAt
+	if payload.Subject != id || !nkeys.IsValidPublicAccountKey(id) {
+		return errors.New("subject does not match jwt content")
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -241,24 +215,26 @@ func (d *Dir) save(id, token string, shouldReplace func(iat int64, e *entry) boo
 	switch {
 	case e != nil && e.hash == sha256.Sum256([]byte(token)):
 		e.savedAt = mono.Now()
-		return false, nil
-	case e != nil && !shouldReplace(iat, e):
-		return false, nil
+		return nil
+	case e != nil && iat < e.issuedAt:
+		return ErrOlder
+	case e == nil && d.isDeleted(id, iat):
+		return ErrDeleted
 	case e == nil:
 		if err := d.makeSpaceForToken(); err != nil {
-			return false, err
+			return err
 		}
 		// The account is not in the index, so if a file with this name exists, it does not hold a token of the
-		// account. Quarantine it rather than overwrite it.
-		if err := d.quarantine(d.path(id)); err != nil {
-			return false, err
+		// account. Keep it rather than overwrite it.
+		if err := d.moveAside(d.path(id), d.path(id)); err != nil {
+			return err
 		}
 	}
-	if err := d.write(id, token); err != nil {
-		return false, err
+	if err := d.write(d.path(id), token); err != nil {
+		return err
 	}
 	d.indexToken(id, token, iat, mono.Now())
-	return true, nil
+	return nil
 }
 
 // HasSpaceFor reports whether an account's token fits within the limit without evicting another.
@@ -287,53 +263,6 @@ func (d *Dir) makeSpaceForToken() error {
 		}
 	}
 	return d.remove(oldest, true)
-}
-
-// remove deletes a token. It removes the token's file if hard is set, and otherwise renames the file to end in
-// deletedSuffix.
-func (d *Dir) remove(id string, hard bool) error {
-	var err error
-	if hard {
-		err = os.Remove(d.path(id))
-	} else {
-		deleted := filepath.Join(d.settings.Dir, id+deletedSuffix)
-		// If the account was deleted before, a file with that name exists. Move it away so that it is not overwritten.
-		if err := d.quarantine(deleted); err != nil {
-			return err
-		}
-		err = os.Rename(d.path(id), deleted)
-	}
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("jwt directory: %w", err)
-	}
-	d.removeFromIndex(id)
-	return d.syncDir()
-}
-
-// CheckDeleteAllowed returns ErrNoDelete unless tokens may be deleted.
-func (d *Dir) CheckDeleteAllowed() error {
-	if !d.settings.AllowDelete {
-		return ErrNoDelete
-	}
-	return nil
-}
-
-// Delete removes tokens, if that is allowed. It ignores unknown accounts.
-func (d *Dir) Delete(ids []string) error {
-	if err := d.CheckDeleteAllowed(); err != nil {
-		return err
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for _, id := range ids {
-		if d.entries[id] == nil {
-			continue
-		}
-		if err := d.remove(id, d.settings.HardDelete); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // List returns the accounts that have a token, sorted.

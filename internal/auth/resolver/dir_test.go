@@ -143,17 +143,68 @@ func TestFullResolverLimitAndDelete(t *testing.T) {
 		if err := d.Save(two, other("")); err == nil {
 			t.Error("over the limit")
 		}
-		if err := open(t, Settings{Dir: dir}).Delete([]string{one}); !errors.Is(err, ErrNoDelete) {
+		if _, err := open(t, Settings{Dir: dir}).Delete(one, "", 0); !errors.Is(err, ErrNoDelete) {
 			t.Errorf("deleted where that is not allowed: %v", err)
 		}
-		if err := d.Delete([]string{one, two}); err != nil {
-			t.Fatal(err)
-		}
+		deleteNow(t, d, one)
 		if _, err := d.Load(one); !errors.Is(err, ErrUnknownAccount) {
 			t.Errorf("still there: %v", err)
 		}
-		if _, err := os.Stat(filepath.Join(dir, one+deletedSuffix)); (err == nil) == hard {
+		if _, err := os.Stat(filepath.Join(dir, one+deletedSuffix+".1")); (err == nil) == hard {
 			t.Errorf("hard %v: the file is kept %v", hard, err == nil)
+		}
+	}
+}
+
+// deleteNow deletes an account with a new request, which it returns.
+func deleteNow(t *testing.T, d *Dir, id string) string {
+	t.Helper()
+	op, err := nkeys.CreateOperator()
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := jwt.NewGenericClaims("operator")
+	c.Data["accounts"] = []string{id}
+	request, err := c.Encode(op)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := d.Delete(id, request, c.IssuedAt); err != nil {
+		t.Fatal(err)
+	}
+	return request
+}
+
+// A deletion holds after a restart, also if a crash has left the token's file, or if an older server has kept the token
+// in place of the request. There, a token beside the deleted one was pushed again, and holds.
+func TestDeletionsOnDisk(t *testing.T) {
+	id, sign := account(t)
+	token := sign("")
+	request := deleteNow(t, open(t, Settings{Dir: t.TempDir(), AllowDelete: true}), id)
+	for name, c := range map[string]struct {
+		files      map[string]string
+		want       error
+		isHandedOn bool
+	}{
+		"request":      {map[string]string{deletedSuffix: request}, ErrDeleted, true},
+		"crash":        {map[string]string{deletedSuffix: request, jwtSuffix: token}, ErrDeleted, true},
+		"older server": {map[string]string{deletedSuffix: token}, ErrDeleted, false},
+		"pushed again": {map[string]string{deletedSuffix: token, jwtSuffix: token}, nil, false},
+	} {
+		dir := t.TempDir()
+		for suffix, text := range c.files {
+			if err := os.WriteFile(filepath.Join(dir, id+suffix), []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		d, _, err := Open(Settings{Dir: dir})
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, loadErr := d.Load(id)
+		kept, _ := d.LoadDeletion(id)
+		if err := d.Save(id, token); !errors.Is(err, c.want) || (loadErr == nil) != (c.want == nil) || (kept == request) != c.isHandedOn {
+			t.Errorf("%s: Save: %v; Load: %v; the request is %q", name, err, loadErr, kept)
 		}
 	}
 }
@@ -185,30 +236,28 @@ func TestLoadsHandWrittenTokenFiles(t *testing.T) {
 }
 
 // Files that the resolver did not write are neither removed nor overwritten. An unrelated file that has the name of a
-// token file is renamed, and so is the file of a token that was deleted earlier.
+// token file is renamed, and so is one that has the name of a deletion.
 func TestForeignFilesArePreserved(t *testing.T) {
 	dir := t.TempDir()
 	id, token := account(t)
-	files := map[string]string{".writing-notes": "mine", ".writing-12": "mine too", id + jwtSuffix: "no token"}
+	files := map[string]string{".writing-notes": "mine", ".writing-12": "mine too", id + jwtSuffix: "no token", id + deletedSuffix: "nor this"}
 	for name, text := range files {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
 	d, ignored, err := Open(Settings{Dir: dir, AllowDelete: true})
-	if err != nil || len(ignored) != 1 {
+	if err != nil || len(ignored) != 2 {
 		t.Fatal(err, ignored)
 	}
 	first := token("first")
-	for _, text := range []string{first, token("second")} {
-		if err := d.Save(id, text); err != nil {
-			t.Fatal(err)
-		}
-		if err := d.Delete([]string{id}); err != nil {
-			t.Fatal(err)
-		}
+	if err := d.Save(id, first); err != nil {
+		t.Fatal(err)
 	}
-	files[id+jwtSuffix+".1"], files[id+deletedSuffix+".1"] = files[id+jwtSuffix], first
+	files[id+jwtSuffix+".1"] = files[id+jwtSuffix]
+	files[id+deletedSuffix+".1"] = files[id+deletedSuffix]
+	files[id+deletedSuffix+".2"] = first
+	files[id+deletedSuffix] = deleteNow(t, d, id)
 	delete(files, id+jwtSuffix)
 	for name, want := range files {
 		if got, err := os.ReadFile(filepath.Join(dir, name)); err != nil || string(got) != want {

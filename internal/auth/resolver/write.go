@@ -8,8 +8,8 @@ import (
 )
 
 // write replaces a token's file so that a crash at any point leaves the old file or the new one.
-func (d *Dir) write(id, token string) error {
-	err := atomicfile.Replace(d.path(id), tempPrefix, 0o600, func(w io.Writer) error {
+func (d *Dir) write(path, token string) error {
+	err := atomicfile.Replace(path, tempPrefix, 0o600, func(w io.Writer) error {
 		_, err := io.WriteString(w, token)
 		return err
 	})

@@ -5,8 +5,6 @@ import (
 	"fmt"
 
 	"golang.org/x/crypto/ocsp"
-
-	"github.com/midge-nats/midge/protocol"
 )
 
 // verifyStaple checks the staple of a route's or gateway's peer during the handshake. [V-11]
@@ -26,12 +24,15 @@ func (m *Manager) verifyStaple(kind string, s tls.ConnectionState) error {
 		return nil
 	}
 	r, err := c.verify(s.OCSPResponse)
+	if err == nil && r.revoked() {
+		m.noteRevoked(c.cert)
+	}
 	switch {
 	case err != nil:
 		return fmt.Errorf("bad OCSP Staple from %s peer: %w", kind, err)
 	case r.status != ocsp.Good:
 		return fmt.Errorf("bad status for OCSP Staple from %s peer: %s", kind, statusName(r.status))
-	case !r.isCurrent(stapleWindow):
+	case !r.isCurrent(m.plan.Load().stapleWindow):
 		return fmt.Errorf("OCSP Staple from %s peer is not current", kind)
 	}
 	return nil
@@ -51,42 +52,30 @@ func peerCertificate(s tls.ConnectionState) (certWithIssuer, bool) {
 // isRevoked reports whether a certificate is known to be revoked. It waits only briefly for the OCSP responder, because
 // the wait counts against the peer's TLS handshake timeout.
 func (m *Manager) isRevoked(c certWithIssuer) bool {
-	urls := m.plan.Load().responderURLs(c.cert)
+	p := m.plan.Load()
+	urls := p.responderURLs(c.cert)
 	if len(urls) == 0 {
 		return false
 	}
-	l := m.startStatusLookup(statusQuery{c, urls, 2 * optionalResponseTimeout}, validityWindow{skew: stapleWindow.skew, ttl: maxRenewalDelay})
-	if r, err := l.wait(true); err == nil && r.isCurrent(stapleWindow) {
+	l := m.startStatusLookup(statusQuery{c, urls, 2 * optionalResponseTimeout}, validityWindow{early: p.stapleWindow.early, ttl: maxRenewalDelay})
+	if r, err := l.wait(true); err == nil && r.isCurrent(p.stapleWindow) {
 		return r.revoked()
 	}
 	return m.peerCache.get(c).revoked()
 }
 
 // CheckStaplePresent returns an error if the peer of a route or gateway should have sent an OCSP staple and did not.
-// The parameter info is the peer's first INFO, and conn identifies the connection in the log. [V-11]
-func (m *Manager) CheckStaplePresent(kind string, conn fmt.Stringer, s tls.ConnectionState, info *protocol.Info) error {
+// The parameter conn identifies the connection in the log. [V-11]
+func (m *Manager) CheckStaplePresent(kind string, conn fmt.Stringer, s tls.ConnectionState) error {
 	p := m.plan.Load()
 	c, ok := peerCertificate(s)
 	if !ok || !p.staplingKinds[kind] || len(s.OCSPResponse) > 0 {
 		return nil
 	}
-	switch {
-	case predatesStapling(info):
-		m.deps.Log.Warnf("%s - %s peer missing OCSP Staple: accepted, since it is a midge too old to staple; upgrade it", conn, kind)
-	case !p.stapleRequired && !mustStaple(c.cert):
-		// Accept the peer, because nothing requires a staple: the ocsp option is not set, and by default a server
-		// staples only Must-Staple certificates.
-		m.deps.Log.Warnf("%s - %s peer missing OCSP Staple: accepted, since its certificate is not Must-Staple and ocsp is not set", conn, kind)
-	default:
+	if p.stapleRequired || mustStaple(c.cert) {
 		return fmt.Errorf("%s peer missing OCSP Staple", kind)
 	}
+	// By default a server staples only Must-Staple certificates.
+	m.deps.Log.Warnf("%s - %s peer missing OCSP Staple: accepted, since its certificate is not Must-Staple and ocsp is not set", conn, kind)
 	return nil
-}
-
-// predatesStapling reports whether an INFO comes from a release of midge that could not staple. Those releases do not
-// identify themselves as midge, so they are recognized by two differences from nats-server: their route INFO has no
-// nonce, and their gateway INFO has a Go version.
-func predatesStapling(info *protocol.Info) bool {
-	released := info.Version == "2.15.2" || info.Version == "2.15.3" // the versions that those releases announce
-	return released && !info.CanStaple && info.Go != "" && info.Nonce == "" && (info.GatewayIOM || info.LeafNoOrigin)
 }

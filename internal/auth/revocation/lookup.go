@@ -80,6 +80,9 @@ func (m *Manager) refreshStatus(q statusQuery, w validityWindow) fetchResult {
 	if r.isCurrent(w) || r.revoked() {
 		m.peerCache.put(q.cert, r)
 	}
+	if r.revoked() {
+		m.noteRevoked(q.cert)
+	}
 	return fetchResult{response: r}
 }
 
@@ -97,6 +100,19 @@ func (m *Manager) finishRequest(key requestKey, f *inFlightRequest) {
 	}
 	m.mu.Unlock()
 	close(f.done)
+}
+
+// result returns the response that the lookup has found so far, or nil.
+func (l *statusLookup) result() *response {
+	if l.flight == nil {
+		return l.cached
+	}
+	select {
+	case <-l.flight.done:
+		return l.flight.outcome.response
+	default:
+		return nil
+	}
 }
 
 // wait blocks until the lookup has a result, and returns it. If responseOptional is set and the previous request for

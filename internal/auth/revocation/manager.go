@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/x509"
 	"errors"
+	"iter"
 	"net/http"
 	"sync"
 	"sync/atomic"
@@ -24,6 +25,8 @@ type Deps struct {
 	// called for each connection that is refused as a result. [V-4]
 	OnInvalidCert  func(peer, invalid *x509.Certificate, reason string)
 	OnPeerRejected func(kind string, peer *x509.Certificate, reason string)
+	// OpenPeers lists the open connections whose peers have presented a certificate.
+	OpenPeers iter.Seq[OpenPeer]
 	// OnOwnCertRevoked is called when the server has to stop because its certificate is revoked.
 	OnOwnCertRevoked func(error)
 }
@@ -43,6 +46,7 @@ type Manager struct {
 	plan         atomic.Pointer[OCSPPlan]
 	startOnce    sync.Once
 	hits, misses atomic.Int64 // statistics of peerCache
+	rechecker    rechecker
 
 	// Guarded by mu.
 	mu            sync.Mutex
@@ -56,6 +60,7 @@ func New(deps Deps, o *conf.Options) (*Manager, error) {
 	m := &Manager{
 		deps: deps, client: newClient(), peerCache: newCache(deps.Log), stapleCache: newCache(deps.Log), wake: make(chan struct{}, 1),
 		flights: make(map[requestKey]*inFlightRequest), timedOutCerts: make(map[fingerprint]bool),
+		rechecker: rechecker{wake: make(chan struct{}, 1), admitted: make(map[admissionKey]admission), revoked: make(map[fingerprint]bool)},
 	}
 	m.plan.Store(new(OCSPPlan))
 	p, err := m.Prepare(o)
@@ -87,7 +92,7 @@ func (m *Manager) FetchNewStaples(p *OCSPPlan) error { return m.fetchStaples(p, 
 func (m *Manager) fetchStaples(p, old *OCSPPlan) error {
 	for key, s := range p.staples {
 		unchanged := old.staples[key] == s && old.mode == p.mode && old.stapleRequired == p.stapleRequired
-		if r := s.latest(); unchanged || (r.isFresh(stapleWindow) && !r.revoked()) {
+		if r := s.latest(); unchanged || (r.isFresh(s.window) && !r.revoked()) {
 			continue
 		}
 		err := m.renewStaple(s)
@@ -126,7 +131,10 @@ func (m *Manager) Apply(p *OCSPPlan) {
 		m.deps.Log.Noticef("OCSP peer cache online, type [%s]", cacheType)
 	}
 	if p.checksPeers || len(p.staples) > 0 {
-		m.startOnce.Do(func() { m.deps.Goroutines.Go("ocsp", m.run) })
+		m.startOnce.Do(func() {
+			m.deps.Goroutines.Go("ocsp", m.run)
+			m.deps.Goroutines.Go("ocsp recheck", m.runRechecks)
+		})
 	}
 	m.wakeUp()
 }

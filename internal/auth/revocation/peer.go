@@ -42,7 +42,10 @@ func newPeerPolicy(block *conf.TLS) *peerPolicy {
 	o := *block.OCSPPeer
 	return &peerPolicy{
 		OCSPPeer: o, timeout: cmp.Or(secondsToDuration(o.Timeout), secondsToDuration(conf.DefaultOCSPTimeout)),
-		window: validityWindow{skew: secondsToDuration(o.ClockSkew), ttl: cmp.Or(secondsToDuration(o.TTLUnsetNextUpdate), secondsToDuration(conf.DefaultOCSPTTL))},
+		window: validityWindow{
+			early: secondsToDuration(o.ClockSkew), late: secondsToDuration(o.ClockSkew),
+			ttl: cmp.Or(secondsToDuration(o.TTLUnsetNextUpdate), secondsToDuration(conf.DefaultOCSPTTL)),
+		},
 	}
 }
 
@@ -68,9 +71,8 @@ func (m *Manager) verifyPeer(p *peerPolicy, kind string, s tls.ConnectionState, 
 		good := true
 		for _, cert := range chain[:len(chain)-1] {
 			key := fingerprintOf(cert)
-			if l := lookups[key]; l != nil {
-				// Chains can share certificates. Delete the lookup so that each certificate is reported only once.
-				delete(lookups, key)
+			_, isChecked := bad[key] // chains can share certificates, and each is reported only once
+			if l := lookups[key]; l != nil && !isChecked {
 				reason := m.awaitRejectionReason(p, l)
 				bad[key] = reason != ""
 				if bad[key] && !p.WarnOnly {
@@ -80,6 +82,7 @@ func (m *Manager) verifyPeer(p *peerPolicy, kind string, s tls.ConnectionState, 
 			good = good && !bad[key]
 		}
 		if good {
+			m.noteAdmitted(p, s, lookups)
 			return nil
 		}
 	}

@@ -25,8 +25,9 @@ const (
 // returned it.
 type OCSPPlan struct {
 	mode           conf.OCSPMode
-	stapleRequired bool               // the ocsp option is set, so an unavailable staple is an error, not a warning
-	urls           []string           // responder URLs that override those in the certificates
+	stapleRequired bool     // the ocsp option is set, so an unavailable staple is an error, not a warning
+	urls           []string // responder URLs that override those in the certificates
+	stapleWindow   validityWindow
 	staples        map[string]*staple // by DER-encoded certificate
 	staplingKinds  map[string]bool    // the kinds of connection that use stapling
 	warnings       []error            // logged when the plan is applied
@@ -95,6 +96,7 @@ func cloneAll[T any](list []*T) []*T {
 func (m *Manager) Prepare(o *conf.Options) (*OCSPPlan, error) {
 	old := m.plan.Load()
 	p := &OCSPPlan{staples: make(map[string]*staple), staplingKinds: make(map[string]bool), originalConfigs: make(map[*tls.Config]*tls.Config)}
+	p.stapleWindow = newStapleWindow(o.OCSPConfig)
 	if c := o.OCSPConfig; c != nil {
 		p.mode = c.Mode
 		p.stapleRequired = true
@@ -165,20 +167,20 @@ func (p *OCSPPlan) addStaples(e endpoint, old *OCSPPlan) error {
 }
 
 // newStaple returns the staple for a certificate. If this plan or the old plan already has a staple for the certificate
-// with the same responders, that staple is reused.
+// with the same responders and clock skew, that staple is reused.
 func (p *OCSPPlan) newStaple(leaf *x509.Certificate, chain [][]byte, cfg *tls.Config, old *OCSPPlan) (*staple, error) {
 	urls := p.responderURLs(leaf)
 	if len(urls) == 0 {
 		return nil, errors.New("no available ocsp servers: the certificate names no responder, so set one with ocsp { url: ... }")
 	}
-	if s := cmp.Or(p.staples[string(leaf.Raw)], old.staples[string(leaf.Raw)]); s != nil && slices.Equal(s.query.urls, urls) {
+	if s := cmp.Or(p.staples[string(leaf.Raw)], old.staples[string(leaf.Raw)]); s != nil && slices.Equal(s.query.urls, urls) && s.window == p.stapleWindow {
 		return s, nil
 	}
 	issuer, err := findIssuer(leaf, chain, cfg)
 	if err != nil {
 		return nil, err
 	}
-	return &staple{query: statusQuery{certWithIssuer{leaf, issuer}, urls, stapleTimeout}}, nil
+	return &staple{query: statusQuery{certWithIssuer{leaf, issuer}, urls, stapleTimeout}, window: p.stapleWindow}, nil
 }
 
 // responderURLs returns the URLs from which the status of a server's certificate is requested: the configured URLs, or

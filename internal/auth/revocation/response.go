@@ -22,8 +22,9 @@ type response struct {
 
 // validityWindow holds the parameters that determine the period in which a response is valid.
 type validityWindow struct {
-	skew time.Duration // clock skew that is tolerated at both ends of the period
-	ttl  time.Duration // lifetime of a response that has no nextUpdate time
+	early time.Duration // clock skew that is tolerated at the beginning of the period
+	late  time.Duration // clock skew that is tolerated at its end
+	ttl   time.Duration // lifetime of a response that has no nextUpdate time
 }
 
 // verify parses an OCSP response about the certificate and checks everything except its validity period. [V-3]
@@ -61,12 +62,12 @@ func (r *response) expiresAt(w validityWindow) time.Time {
 // isCurrent reports whether the response and its signer are valid now. [V-3]
 func (r *response) isCurrent(w validityWindow) bool {
 	now := time.Now()
-	latest := now.Add(w.skew)
+	latest := now.Add(w.early)
 	signerIsEarly := r.delegatedSigner != nil && latest.Before(r.delegatedSigner.NotBefore)
 	if latest.Before(r.thisUpdate) || signerIsEarly {
 		return false
 	}
-	return !now.Add(-w.skew).After(r.expiresAt(w))
+	return !now.Add(-w.late).After(r.expiresAt(w))
 }
 
 // isFresh reports whether a stored response is valid and unexpired, so that no new request is needed. It does not

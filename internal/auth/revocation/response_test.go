@@ -31,7 +31,8 @@ func FuzzVerify(f *testing.F) {
 	}
 	c := certWithIssuer{&x509.Certificate{SerialNumber: big.NewInt(2)}, issuer}
 	for _, enclosed := range []*x509.Certificate{nil, issuer} {
-		seed, err := ocsp.CreateResponse(issuer, issuer, ocsp.Response{Status: ocsp.Revoked, RevokedAt: time.Now(), SerialNumber: big.NewInt(2), Certificate: enclosed}, key)
+		seed, err := ocsp.CreateResponse(issuer, issuer,
+			ocsp.Response{Status: ocsp.Revoked, RevokedAt: time.Now(), SerialNumber: big.NewInt(2), Certificate: enclosed}, key)
 		if r, verifyErr := c.verify(seed); err != nil || !r.revoked() {
 			f.Fatal(err, verifyErr)
 		}

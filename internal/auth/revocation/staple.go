@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/crypto/ocsp"
+
+	"github.com/midge-nats/midge/conf"
 )
 
 const (
@@ -24,8 +26,15 @@ const (
 	maxRetryDelay = 30 * time.Second
 )
 
-// stapleWindow holds the clock skew and default lifetime for checking staples, both this server's and its peers'.
-var stapleWindow = validityWindow{skew: 30 * time.Second, ttl: 48 * time.Hour}
+// newStapleWindow returns the window for checking staples, both this server's and its peers'. c may be nil. An expired
+// staple is never accepted, whatever the clock skew. [V-10]
+func newStapleWindow(c *conf.OCSPConfig) validityWindow {
+	w := validityWindow{early: secondsToDuration(conf.DefaultOCSPClockSkew), ttl: 48 * time.Hour}
+	if c != nil && c.ClockSkew != nil {
+		w.early = *c.ClockSkew
+	}
+	return w
+}
 
 // ErrRevoked is wrapped by the error that reports the server's own certificate as revoked.
 var ErrRevoked = errors.New("revoked")
@@ -34,7 +43,8 @@ var ErrRevoked = errors.New("revoked")
 // staple, and the staple survives reloads that keep the certificate.
 type staple struct {
 	// Immutable after construction.
-	query statusQuery
+	query  statusQuery
+	window validityWindow
 
 	// Guarded by mu.
 	mu         sync.Mutex
@@ -53,7 +63,7 @@ func (s *staple) latest() *response {
 // der returns the encoded response to present in a handshake. It returns nil once a good response has expired,
 // because peers refuse an expired staple even if they do not require stapling.
 func (s *staple) der() []byte {
-	if r := s.latest(); r.isFresh(stapleWindow) || r.revoked() {
+	if r := s.latest(); r.isFresh(s.window) || r.revoked() {
 		return r.raw
 	}
 	return nil
@@ -75,12 +85,12 @@ func (s *staple) updateAndScheduleRenewal(r *response) time.Duration {
 	if r != nil {
 		s.response = r
 	}
-	failed := !r.isFresh(stapleWindow)
+	failed := !r.isFresh(s.window)
 	if failed {
 		wait = min(2*s.retryDelay, maxRetryDelay)
 	}
-	if s.response.isFresh(stapleWindow) {
-		wait = min(wait, time.Until(s.response.expiresAt(stapleWindow))/2)
+	if s.response.isFresh(s.window) {
+		wait = min(wait, time.Until(s.response.expiresAt(s.window))/2)
 	}
 	wait = max(wait, minRenewalDelay)
 	s.renewAt, s.retryDelay = time.Now().Add(wait), 0
@@ -95,7 +105,7 @@ func (m *Manager) renewStaple(s *staple) error {
 	q, name := s.query, printableSubject(s.query.cert)
 	r, err := m.fetchStatus(q)
 	if errors.Is(err, errUnreachable) && s.latest() == nil {
-		if saved := m.stapleCache.get(q.certWithIssuer); saved.isFresh(stapleWindow) {
+		if saved := m.stapleCache.get(q.certWithIssuer); saved.isFresh(s.window) {
 			m.deps.Log.Warnf("Using the saved OCSP status for certificate [%s]: %v", name, err)
 			r, err = saved, nil
 		}
@@ -105,7 +115,7 @@ func (m *Manager) renewStaple(s *staple) error {
 		switch {
 		case r.status == ocsp.Unknown:
 			err = errors.New("the status is unknown")
-		case !r.revoked() && !r.isCurrent(stapleWindow):
+		case !r.revoked() && !r.isCurrent(s.window):
 			err = errors.New("the response is not current")
 		}
 	}
@@ -119,7 +129,7 @@ func (m *Manager) renewStaple(s *staple) error {
 		return s.revokedError()
 	}
 	m.deps.Log.Noticef("Found OCSP status for certificate [%s]: good, next update %s, checking again in %v",
-		name, r.expiresAt(stapleWindow).UTC().Format(time.RFC3339), wait.Round(time.Millisecond))
+		name, r.expiresAt(s.window).UTC().Format(time.RFC3339), wait.Round(time.Millisecond))
 	return nil
 }
 

@@ -1,10 +1,13 @@
-// Package memlimit keeps the process within the memory limit of its container.
+// Package memlimit keeps the process within the memory limit of its container, with one budget.
 //
-// All servers of a process share one heap, so the state of this package is global. It has no effect until Apply is
-// called, which only the midge command does: the heap of a program that embeds a server is that program's to manage.
-// After Apply, there are three defenses:
+// All servers of a process share one heap, so the budget is global. It has no effect until Apply is called, which only
+// the midge command does: the heap of a program that embeds a server is that program's to manage. Memory is charged in
+// one of three ways:
 //
-//   - Go's collector knows the limit, so garbage does not count.
-//   - Buffers are sized by the limit. Cap sizes a single one, and a Budget is shared by all queues of one kind.
-//   - What grows with the stored data is measured. IsShort and IsExhausted tell streams when to refuse messages.
+//   - What is kept, such as indexes, message ids, consumers and connections, is measured, so it cannot be forgotten.
+//   - Queues can grow faster than the heap can be measured. Each kind charges a Share, and has what the rest leaves.
+//   - Diagnostic records charge Records. They get what data leaves, and never count against it.
+//
+// As memory gets short, records are shed first. Then the queues shrink, which pushes back on their senders. At last
+// IsShort, IsFull and IsExhausted tell the server to refuse what is new. All of this ends when memory is free.
 package memlimit

@@ -21,19 +21,41 @@ const (
 	recheckDivisor     = 10
 )
 
-// IsShort reports whether live data leaves no more of the container's memory than the server needs to work with. Memory
+// IsShort reports whether kept data leaves no more of the container's memory than the server needs to work with. Memory
 // streams must then refuse messages. It may wait for a collection, which slows down the caller.
 func IsShort() bool {
 	g := guard.Load()
-	return g != nil && g.exceeds(g.shortBytes)
+	return g != nil && g.exceeds(&g.keptBytes, g.shortBytes)
 }
 
 // IsExhausted is like IsShort, but for the higher level at which file streams must refuse messages too, because their
-// indexes and message IDs take memory. It counts spikeBytes, which the caller may need for a moment, as live.
+// indexes and message IDs take memory. It counts the queues too, and spikeBytes, which the caller may need briefly.
 func IsExhausted(spikeBytes int64) bool {
 	g := guard.Load()
-	return g != nil && g.exceeds(g.exhaustedBytes-spikeBytes)
+	return g != nil && g.exceeds(&g.dataBytes, g.exhaustedBytes-spikeBytes)
 }
+
+// IsFull is like IsShort, but tells whether to refuse a new connection, subscription, consumer or the like. One of many
+// of its kind is refused before file streams have to refuse messages. One of few is refused only after that, so that
+// users can still come to read and purge the streams.
+func IsFull(isOneOfMany bool) bool {
+	g := guard.Load()
+	switch {
+	case g == nil:
+		return false
+	case isOneOfMany:
+		return g.exceeds(&g.keptBytes, g.exhaustedBytes-g.stepBytes*3/2)
+	}
+	return g.exceeds(&g.keptBytes, g.exhaustedBytes+g.stepBytes*2)
+}
+
+// socketBytes is what the kernel charges the container for a socket with empty buffers.
+const socketBytes = 5 << 10
+
+var numSockets atomic.Int64
+
+// AddSockets records that n sockets were opened, or closed if n is negative. They count as kept data.
+func AddSockets(n int64) { numSockets.Add(n) }
 
 // reserveBytes returns the part of the usable memory that is kept for queues, garbage and the copy of a growing index.
 func reserveBytes(usable int64) int64 { return max(usable/8, min(usable/5*2, 256<<20)) }
@@ -45,41 +67,50 @@ type heapGuard struct {
 	// Immutable after construction.
 	shortBytes, exhaustedBytes, stepBytes int64
 	start                                 time.Time
-	readHeap                              func() (live, withGarbage int64) // called with mu held
+	readHeap                              func() heapSize // called with mu held
 	collect                               func()
 	collections                           group.Group
+	// leaveToKernel lowers the collector's limit by the given bytes. It is nil if the user has set that limit.
+	leaveToKernel func(int64)
 
 	nextSample atomic.Int64 // time since start
-	liveBytes  atomic.Int64
-	isOutrun   atomic.Bool // the heap has grown by another step during the collection
+	recheckAt  atomic.Int64 // time since start
+	dataBytes  atomic.Int64 // the live heap and what is in use besides, without diagnostic records
+	keptBytes  atomic.Int64 // dataBytes without the queues
+	isOutrun   atomic.Bool  // the heap has grown by another step during the collection
 
 	mu        sync.Mutex    // guards the fields below
 	collected chan struct{} // closed when the guard's collection ends; nil if none is running
-	recheckAt time.Time
+	// What the last collection found alive, and what was charged at that time.
+	liveBytes, recordBytes, queuedBytes int64
+	kernelBytes                         int64 // the last argument of leaveToKernel
 }
+
+// heapSize is a reading of the runtime's memory, in bytes. Only a collection changes live. besides is what
+// is in use outside the heap, such as stacks.
+type heapSize struct{ live, withGarbage, besides int64 }
 
 func newHeapGuard(usable int64) *heapGuard {
 	reserve := reserveBytes(usable)
-	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/objects:bytes"}}
+	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/heap/stacks:bytes"}}
 	return &heapGuard{
 		shortBytes: usable - reserve, exhaustedBytes: usable - reserve/3*2, stepBytes: reserve / 8, start: time.Now(), collect: runtime.GC,
-		readHeap: func() (live, withGarbage int64) {
+		readHeap: func() heapSize {
 			metrics.Read(samples)
-			return int64(samples[0].Value.Uint64()), int64(samples[1].Value.Uint64())
+			return heapSize{live: int64(samples[0].Value.Uint64()), withGarbage: int64(samples[1].Value.Uint64()), besides: int64(samples[2].Value.Uint64())}
 		},
 	}
 }
 
-// exceeds reports whether the live heap is larger than level bytes.
-func (g *heapGuard) exceeds(level int64) bool {
+// exceeds reports whether size, which is one of the guard's measurements, is larger than level bytes.
+func (g *heapGuard) exceeds(size *atomic.Int64, level int64) bool {
 	g.sampleIfDue()
-	if g.liveBytes.Load() <= level && !g.isOutrun.Load() {
+	if size.Load() > level {
+		g.recheck()
+	} else if !g.isOutrun.Load() {
 		return false
 	}
 	g.mu.Lock()
-	if g.liveBytes.Load() > level && !time.Now().Before(g.recheckAt) {
-		g.startCollectionLocked()
-	}
 	collected := g.collected
 	g.mu.Unlock()
 	if collected != nil {
@@ -88,7 +119,16 @@ func (g *heapGuard) exceeds(level int64) bool {
 		case <-time.After(maxCollectionWait):
 		}
 	}
-	return g.liveBytes.Load() > level
+	return size.Load() > level
+}
+
+// recheck starts a collection, unless the last one is recent. Its caller is about to refuse something.
+func (g *heapGuard) recheck() {
+	if due := g.recheckAt.Load(); int64(time.Since(g.start)) >= due && g.recheckAt.CompareAndSwap(due, None) {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.startCollectionLocked()
+	}
 }
 
 // sampleIfDue reads the size of the heap, and starts a collection if it may have grown too much.
@@ -99,12 +139,31 @@ func (g *heapGuard) sampleIfDue() {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	live, withGarbage := g.readHeap()
-	g.liveBytes.Store(live)
-	if excess := withGarbage - max(g.shortBytes, live+g.stepBytes); excess > 0 {
+	h := g.measureLocked()
+	if excess := h.withGarbage - max(g.shortBytes-h.besides, h.live+g.stepBytes); excess > 0 {
 		g.isOutrun.Store(excess > g.stepBytes)
 		g.startCollectionLocked()
 	}
+}
+
+// measureLocked reads the size of the heap, and brings the measurements up to date.
+func (g *heapGuard) measureLocked() heapSize {
+	h := g.readHeap()
+	if h.live != g.liveBytes {
+		g.liveBytes = h.live
+		g.recordBytes, g.queuedBytes = tables.bytes.Load(), queuedBytes.Load()
+	}
+	sockets := numSockets.Load() * socketBytes
+	if change := sockets - g.kernelBytes; g.leaveToKernel != nil && max(change, -change) > g.stepBytes/4 {
+		g.kernelBytes = sockets
+		g.leaveToKernel(sockets)
+	}
+	h.besides += sockets
+	data := h.live + h.besides - g.recordBytes
+	g.dataBytes.Store(data)
+	g.keptBytes.Store(data - g.queuedBytes)
+	shedIfDue()
+	return h
 }
 
 // startCollectionLocked starts a collection, unless one is running.
@@ -118,10 +177,9 @@ func (g *heapGuard) startCollectionLocked() {
 		g.collect()
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		live, _ := g.readHeap()
-		g.liveBytes.Store(live)
+		g.measureLocked()
 		g.isOutrun.Store(false)
-		g.recheckAt = time.Now().Add(max(minRecheckInterval, recheckDivisor*time.Since(began)))
+		g.recheckAt.Store(int64(time.Since(g.start) + max(minRecheckInterval, recheckDivisor*time.Since(began))))
 		close(g.collected)
 		g.collected = nil
 	})

@@ -17,7 +17,7 @@ type fakeHeap struct {
 // guardFakeHeap installs the guard of a container of 256 MiB for one test.
 func guardFakeHeap(t *testing.T) *fakeHeap {
 	h, g := new(fakeHeap), newHeapGuard(usableBytes(256*mib))
-	g.readHeap = func() (int64, int64) { return h.measured, h.used + h.garbage }
+	g.readHeap = func() heapSize { return heapSize{live: h.measured, withGarbage: h.used + h.garbage} }
 	g.collect = func() {
 		<-time.After(time.Millisecond)
 		h.measured, h.garbage = h.used, 0
@@ -80,8 +80,9 @@ func TestGuardIgnoresGarbage(t *testing.T) {
 }
 
 func TestSizes(t *testing.T) {
-	b := Budget{Divisor: 4}
+	var b Share
 	b.Add(10 * mib)
+	defer b.Add(-10 * mib)
 	if Cap(32*mib, 128) != 32*mib || b.Free() != None || StorableBytes(None) != None {
 		t.Error("a process without a limit is limited")
 	}

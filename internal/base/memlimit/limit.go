@@ -26,11 +26,12 @@ func Apply() {
 	GuardHeap(usable)
 	if usable != None && os.Getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(usable)
+		guard.Load().leaveToKernel = func(n int64) { debug.SetMemoryLimit(usable - min(n, usable/2)) }
 	}
 	SizeBuffers(min(usable, max(debug.SetMemoryLimit(-1), minSoftBytes)))
 }
 
-// GuardHeap sets the limit that IsShort and IsExhausted go by.
+// GuardHeap sets the limit that IsShort, IsFull and IsExhausted go by.
 func GuardHeap(usable int64) {
 	if usable == None {
 		guard.Store(nil)
@@ -48,7 +49,7 @@ func usableBytes(container int64) int64 {
 	return container / 10 * 9
 }
 
-// SizeBuffers sets the limit that Cap and the budgets divide.
+// SizeBuffers sets the limit that Cap and the budget divide.
 func SizeBuffers(limit int64) {
 	if limit == None {
 		limit = 0

@@ -58,7 +58,8 @@ func (d *Dialer) Dial(ctx context.Context, n Network, host string, port int, tim
 	if err != nil {
 		return nil, err
 	}
-	if !d.selfRetryAt.IsZero() && !time.Now().Before(d.selfRetryAt) && !slices.ContainsFunc(d.resolvedAddrs, func(a string) bool { return !slices.Contains(d.selfAddrs, a) }) {
+	if !d.selfRetryAt.IsZero() && !time.Now().Before(d.selfRetryAt) &&
+		!slices.ContainsFunc(d.resolvedAddrs, func(a string) bool { return !slices.Contains(d.selfAddrs, a) }) {
 		d.selfAddrs = nil
 	}
 	err = ErrOnlySelf

@@ -11,6 +11,14 @@ import (
 // underlying connection, which WritesTo returns.
 type writeThroughConn interface{ WritesTo() net.Conn }
 
+// writeTarget returns the connection to which the writes to nc go.
+func writeTarget(nc net.Conn) net.Conn {
+	for c, ok := nc.(writeThroughConn); ok; c, ok = nc.(writeThroughConn) {
+		nc = c.WritesTo()
+	}
+	return nc
+}
+
 // RawConn returns the file descriptor of nc if nc writes directly to a TCP or Unix socket. It returns false for TLS,
 // compressed and WebSocket connections, which transform the bytes; for net.Pipe, which has no descriptor; and on
 // systems for which this package has no non-blocking write. It checks the concrete type of nc. Checking for a
@@ -19,11 +27,8 @@ func RawConn(nc net.Conn) (syscall.RawConn, bool) {
 	if !canWrite {
 		return nil, false
 	}
-	for c, ok := nc.(writeThroughConn); ok; c, ok = nc.(writeThroughConn) {
-		nc = c.WritesTo()
-	}
 	var sc syscall.Conn
-	switch c := nc.(type) {
+	switch c := writeTarget(nc).(type) {
 	case *net.TCPConn:
 		sc = c
 	case *net.UnixConn:
@@ -60,15 +65,16 @@ type NonBlockingWriter struct {
 	writeFunc func(fd uintptr) // closure for rc.Control; created once, so that writes do not allocate
 
 	// The argument and the results of the current call to writeFunc.
-	buf []byte
-	n   int // number of bytes written
-	err error
+	buf  []byte
+	bufs [][]byte // takes the place of buf, unless it is nil
+	n    int      // number of bytes written
+	err  error
 }
 
 // NewNonBlockingWriter returns a writer for a descriptor that RawConn has returned.
 func NewNonBlockingWriter(rc syscall.RawConn) *NonBlockingWriter {
 	w := &NonBlockingWriter{rc: rc}
-	w.writeFunc = func(fd uintptr) { w.n, w.err = write(fd, w.buf) }
+	w.writeFunc = func(fd uintptr) { w.n, w.err = write(fd, w.buf, w.bufs) }
 	return w
 }
 
@@ -82,10 +88,14 @@ func (w *NonBlockingWriter) TryWrite(buf []byte) (n int, err error) {
 		return 0, nil
 	}
 	w.buf = buf
-	w.n = 0
-	w.err = nil
-	err = w.rc.Control(w.writeFunc)
+	n, err = w.control()
 	w.buf = nil
+	return n, err
+}
+
+// control calls writeFunc with the socket's descriptor.
+func (w *NonBlockingWriter) control() (int, error) {
+	err := w.rc.Control(w.writeFunc)
 	if err != nil {
 		return 0, err
 	}

@@ -18,3 +18,19 @@ func send(fd uintptr, buf []byte) (int, error) {
 	}
 	return int(n), nil
 }
+
+const canWriteBuffers = true
+
+// sendBuffers is like send for up to MaxBuffers buffers. The functions of package unix would allocate.
+func sendBuffers(fd uintptr, bufs [][]byte) (int, error) {
+	var vector [MaxBuffers]syscall.Iovec
+	for i, b := range bufs {
+		vector[i] = syscall.Iovec{Base: &b[0], Len: uint64(len(b))}
+	}
+	header := syscall.Msghdr{Iov: &vector[0], Iovlen: uint64(len(bufs))}
+	n, _, errno := syscall.RawSyscall(syscall.SYS_SENDMSG, fd, uintptr(unsafe.Pointer(&header)), syscall.MSG_NOSIGNAL)
+	if errno != 0 {
+		return 0, errno
+	}
+	return int(n), nil
+}

@@ -47,3 +47,6 @@ func (q *Deque[T]) PushFront(v T) {
 
 // Len returns the number of values in the queue.
 func (q *Deque[T]) Len() int { return len(q.list) - q.head }
+
+// Items returns the items in order. The result is valid until the queue changes.
+func (q *Deque[T]) Items() []T { return q.list[q.head:] }

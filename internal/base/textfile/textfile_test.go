@@ -18,12 +18,10 @@ func TestDecode(t *testing.T) {
 		"UTF-8 with a mark":     {"\xEF\xBB\xBFname: \"ä\"", `name: "ä"`, ""},
 		"UTF-16, Windows":       {"\xFF\xFEa\x00:\x00\xE4\x00", "a:ä", ""},
 		"UTF-16, big end first": {"\xFE\xFF\x00a\x00:\x00\xE4", "a:ä", ""},
-		"UTF-16 without a mark": {"a\x00:\x00b\x00", "a:b", ""},
-		"the same, big end":     {"\x00a\x00:\x00b", "a:b", ""},
+		"UTF-16 without a mark": {"a\x00:\x00b\x00", "", "line 1, column 2: byte 0x00 is not UTF-8"},
 		"beyond 16 bits":        {"\xFF\xFE\x3D\xD8\x00\xDE", "😀", ""},
-		"half a character":      {"\xFF\xFEa\x00\x3D\xD8", "", "UTF-16 and is cut off"},
-		"half a unit":           {"\xFF\xFEa", "", "UTF-16 and is cut off"},
-		"UTF-32":                {"\xFF\xFE\x00\x00a\x00\x00\x00", "", "UTF-32"},
+		"replacement character": {"a\uFFFD", "a\uFFFD", ""},
+		"UTF-32":                {"\xFF\xFE\x00\x00a\x00\x00\x00", "", "another encoding"},
 		"Latin-1":               {"a: 1\npassword: gr\xFCn\n", "", "line 2, column 13: byte 0xFC is not UTF-8"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+
+	"github.com/dustin/go-humanize"
 )
 
 // MaxListed is how many texts List shows.
@@ -29,13 +31,7 @@ func CountThousands[N int | uint64](n N, noun string) string {
 }
 
 // Thousands returns n, which is not negative, with commas, as in "1,204".
-func Thousands[N int | uint64](n N) string {
-	text := strconv.FormatUint(uint64(n), 10)
-	for i := len(text) - 3; i > 0; i -= 3 {
-		text = text[:i] + "," + text[i:]
-	}
-	return text
-}
+func Thousands[N int | uint64](n N) string { return humanize.Comma(int64(n)) }
 
 // List joins the first few texts with commas, and counts the others.
 func List(texts []string) string { return ListFunc(texts, func(s string) string { return s }) }
@@ -51,4 +47,12 @@ func ListFunc(texts []string, format func(string) string) string {
 		list += fmt.Sprintf(" and %d more", n)
 	}
 	return list
+}
+
+// JoinWithAnd joins parts as in a sentence: a, b and c.
+func JoinWithAnd(parts []string) string {
+	if len(parts) < 2 {
+		return strings.Join(parts, "")
+	}
+	return strings.Join(parts[:len(parts)-1], ", ") + " and " + parts[len(parts)-1]
 }

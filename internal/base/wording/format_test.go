@@ -17,6 +17,8 @@ func TestFormats(t *testing.T) {
 		{Escape("\"a\"\x1b\xff\u202e"), `"a"\x1b\xff\u202e`},
 		{MaskForPage("a\u202e\u200d\xff"), "a\ufffd\u200d\ufffd"},
 		{MaskForLog("a\n\u00a0"), "a?\u00a0"},
+		{Capitalize(""), ""},
+		{Capitalize("él ab"), "Él ab"},
 		{Count(0, "server"), "0 servers"},
 		{Count(1, "server"), "1 server"},
 		{CountIrregular(1204, "copy", "copies"), "1204 copies"},
@@ -38,19 +40,11 @@ func TestDurations(t *testing.T) {
 		format func(time.Duration) string
 		examples
 	}{
-		"Age": {Age, examples{-time.Hour: "0s", 119 * time.Second: "119s", 299 * time.Second: "4m", 239 * time.Minute: "3h", 71 * time.Hour: "2d"}},
-		"RoughDuration": {RoughDuration, examples{
-			4*time.Hour - 66*time.Second: "4h", 3*time.Hour + 10*time.Minute: "3h", 71 * time.Hour: "3d", 299 * time.Second: "5m",
-			4900 * time.Millisecond: "5s", -time.Second: "0ms",
+		"Duration": {Duration, examples{
+			-time.Hour: "1ms", 2549 * time.Millisecond: "2.5s", 59960 * time.Millisecond: "1m", 90400 * time.Millisecond: "1m30s",
+			time.Hour - time.Millisecond: "1h", 230*time.Minute + time.Second: "3h50m", 47 * time.Hour: "47h", 71 * time.Hour: "2d23h",
 		}},
-		"Duration": {Duration, examples{0: "1ms", 2549 * time.Millisecond: "2.5s", 90400 * time.Millisecond: "1m30s"}},
-		"Latency":  {Latency, examples{7: "7ns", 7264: "7.26µs", 15437000: "15.4ms"}},
-		"SpacedLatency": {SpacedLatency, examples{
-			999_600: "1 ms",
-			0:       "0", 7: "7 ns", 7260: "7.26 µs", 123456: "123 µs", 1060000: "1.06 ms", 15400000: "15.4 ms", 999960000: "1 s", 2 * time.Second: "2 s",
-			time.Minute: "1 min", 125 * time.Second: "2 min 5 s", 61 * time.Minute: "1 h 1 min", 50 * time.Hour: "2 d 2 h",
-		}},
-		"PreciseLatency": {PreciseLatency, examples{7264: "7.264µs", 15437400: "15.437ms", 2000600000: "2.001s"}},
+		"Latency": {Latency, examples{-1: "0s", 7: "7ns", 7264: "7.26µs", 999_600: "1ms", 15437000: "15.4ms", 125 * time.Second: "2m5s"}},
 	} {
 		for d, want := range c.examples {
 			if got := c.format(d); got != want {

@@ -32,6 +32,12 @@ func Truncate(s string, numRunes int) string {
 	return s
 }
 
+// Capitalize returns s with its first character in upper case.
+func Capitalize(s string) string {
+	_, size := utf8.DecodeRuneInString(s)
+	return strings.ToUpper(s[:size]) + s[size:]
+}
+
 // QuoteIfUnsafe returns s, in quotes and with escapes if a terminal could interpret any of its characters.
 func QuoteIfUnsafe(s string) string {
 	if !utf8.ValidString(s) || strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) }) {

@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/midge-nats/midge/internal/flows"
 	"github.com/midge-nats/midge/internal/monitor"
 )
 
@@ -16,15 +17,16 @@ import (
 type Source func() (*monitor.Snapshot, error)
 
 // Handler serves /metrics in the Prometheus text format. The metrics come from the monitoring pages that the source
-// function returns, and from the Go runtime (go_*, process_*). Each function in extras adds the metrics of a component
-// that has no monitoring page. A page that cannot be read is left out and reported in midge_scrape_failed.
+// function returns, from the totals of the server's flows, and from the Go runtime (go_*, process_*). Each function in
+// extras adds the metrics of a component that has no monitoring page. A page that cannot be read is left out and
+// reported in midge_scrape_failed.
 //
 // The collectors are created on the first scrape, so a server that is never scraped does not pay for them.
-func Handler(source Source, extras ...func() []ExtraMetric) http.Handler {
+func Handler(source Source, flowTotals func() []flows.Flow, extras ...func() []ExtraMetric) http.Handler {
 	first := sync.OnceValue(func() http.Handler {
 		registry := prometheus.NewRegistry()
 		registry.MustRegister(
-			&collector{source: source, extraMetrics: extras},
+			&collector{source: source, flowTotals: flowTotals, extraMetrics: extras},
 			collectors.NewGoCollector(),
 			collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 		)
@@ -36,6 +38,7 @@ func Handler(source Source, extras ...func() []ExtraMetric) http.Handler {
 // collector is a Prometheus collector that reads a new snapshot on every scrape and keeps no state between scrapes.
 type collector struct {
 	source       Source
+	flowTotals   func() []flows.Flow
 	extraMetrics []func() []ExtraMetric
 }
 
@@ -68,6 +71,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 		s.emitLeafz(p.Leafz)
 		s.emitAccstatz(p.Accstatz)
 		s.emitJsz(p.Jsz)
+		s.emitFlows(c.flowTotals())
 	}
 	for _, path := range monitor.SnapshotPages {
 		failed := err != nil

@@ -55,7 +55,7 @@ func snapshot(t testing.TB) *monitor.Snapshot {
 func scrape(t testing.TB, s *monitor.Snapshot, err error) string {
 	t.Helper()
 	w := httptest.NewRecorder()
-	Handler(func() (*monitor.Snapshot, error) { return s, err }).ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
+	Handler(func() (*monitor.Snapshot, error) { return s, err }, noFlows).ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
 	body, err := io.ReadAll(w.Result().Body)
 	if err != nil || w.Code != 200 {
 		t.Fatalf("status %d, %v: %s", w.Code, err, body)
@@ -98,9 +98,13 @@ func TestFailedPageIsCounted(t *testing.T) {
 		want []string
 	}{
 		{scrape(t, s, nil), []string{
-			`midge_scrape_failed{path="/healthz",server_id="NA"} 1`, `midge_scrape_failed{path="/varz",server_id="NA"} 0`, `gnatsd_varz_in_msgs{server_id="NA"} 7`,
+			`midge_scrape_failed{path="/healthz",server_id="NA"} 1`, `midge_scrape_failed{path="/varz",server_id="NA"} 0`,
+			`gnatsd_varz_in_msgs{server_id="NA"} 7`,
 		}},
-		{scrape(t, nil, errors.New("no pages")), []string{`midge_scrape_failed{path="/healthz",server_id=""} 1`, `midge_scrape_failed{path="/varz",server_id=""} 1`}},
+		{
+			scrape(t, nil, errors.New("no pages")),
+			[]string{`midge_scrape_failed{path="/healthz",server_id=""} 1`, `midge_scrape_failed{path="/varz",server_id=""} 1`},
+		},
 	} {
 		for _, want := range c.want {
 			if !strings.Contains(c.got, want+"\n") {
@@ -147,7 +151,7 @@ func scraperWithConsumers(t testing.TB, n int) func() {
 	for i := range n {
 		stream.Consumers = append(stream.Consumers, &api.ConsumerInfo{Name: fmt.Sprint("idle", i)})
 	}
-	h, r := Handler(func() (*monitor.Snapshot, error) { return s, nil }), httptest.NewRequest("GET", "/metrics", nil)
+	h, r := Handler(func() (*monitor.Snapshot, error) { return s, nil }, noFlows), httptest.NewRequest("GET", "/metrics", nil)
 	r.Header.Set("Accept-Encoding", "gzip")
 	return func() { h.ServeHTTP(httptest.NewRecorder(), r) }
 }

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -48,7 +48,8 @@ func TestConnectionEvents(t *testing.T) {
 	if l := missingKeys(who, "start id acc user name lang ver kind client_type"); l != nil {
 		t.Errorf("client lacks %v", l)
 	}
-	if who["user"] != "u" || who["name"] != "client name" || who["acc"] != "A" || who["id"] != float64(c.ID()) || who["kind"] != "Client" || who["client_type"] != "nats" {
+	if who["user"] != "u" || who["name"] != "client name" || who["acc"] != "A" || who["id"] != float64(c.ID()) ||
+		who["kind"] != "Client" || who["client_type"] != "nats" {
 		t.Errorf("client %v", who)
 	}
 	if err := c.Admit(&core.Grant{Account: b.broker.Account("B"), User: "v"}); err != nil {
@@ -132,7 +133,9 @@ func TestStatisticsBackOff(t *testing.T) {
 			if l := missingKeys(m, "server statsz"); l != nil {
 				t.Errorf("lacks %v", l)
 			}
-			if l := missingKeys(m["statsz"], "start mem cores cpu connections total_connections active_accounts subscriptions sent sent_to_clients received received_from_clients slow_consumers gomaxprocs"); l != nil {
+			if l := missingKeys(m["statsz"],
+				"start mem cores cpu connections total_connections active_accounts subscriptions sent sent_to_clients "+
+					"received received_from_clients slow_consumers gomaxprocs"); l != nil {
 				t.Errorf("statsz lacks %v", l)
 			}
 		}

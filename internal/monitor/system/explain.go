@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/investigate/explain"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/trace/judge/explain"
 )
 
 // Limits on EXPLAIN requests. Both kinds wait for streams, and a user's request also for other servers.

@@ -9,11 +9,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/investigate/drops"
-	"github.com/midge-nats/midge/internal/investigate/explain"
-	"github.com/midge-nats/midge/internal/investigate/notice"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/trace/judge/explain"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
+	"github.com/midge-nats/midge/internal/trace/record/notice"
 )
 
 const (
@@ -26,7 +26,7 @@ const (
 // with a subscriber that a server has not been told of gets only the refusal of a leafnode connection. Any answer gets
 // the subscribers that lack a stream import.
 func (s *System) noteMissingSubscriber(model *explain.Model, a *explain.Answer, reached []explain.Message, denials []explain.MissingSubscriber) {
-	if slices.ContainsFunc(a.Receivers, func(r explain.Receiver) bool { return r.Remedy == explain.UntoldRemedy }) {
+	if slices.ContainsFunc(a.Receivers, explain.Receiver.IsUntold) {
 		noteDeniedLeafnode(a, append(s.listMissingSubscribers(reached), denials...))
 	}
 	own := s.broker.LookupAccount(a.Account)
@@ -80,7 +80,8 @@ func describeDeniedSubscription(d *notice.DeniedSubscription) explain.MissingSub
 		return m
 	}
 	m.Text += fmt.Sprintf("its %s's limit on subscriptions, %d per connection", d.LimitOwner, d.Limit)
-	m.Remedy = fmt.Sprintf("Raise %s, and %s. The lowest of the user's, the account's and the server's limits applies.", subscriptionLimitOptions[d.LimitOwner], then)
+	m.Remedy = fmt.Sprintf("Raise %s, and %s. The lowest of the user's, the account's and the server's limits applies.",
+		subscriptionLimitOptions[d.LimitOwner], then)
 	return m
 }
 

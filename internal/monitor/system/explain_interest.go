@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/investigate/explain"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
+	"github.com/midge-nats/midge/internal/trace/judge/explain"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )

@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/investigate/explain"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/inbox"
+	"github.com/midge-nats/midge/internal/trace/judge/explain"
 )
 
 // explainInbox receives the responses that one explanation waits for, on subjects that end in a number.
@@ -63,11 +63,8 @@ func (in *explainInbox) await(timeout time.Duration) (r numberedResponse, ok boo
 	}
 }
 
-// The reasons why a server cannot be asked.
-var (
-	errOtherSystem  = errors.New("it does not share this server's system account, or is not midge")
-	errOlderRelease = errors.New("it runs an older release")
-)
+// errOtherSystem is why a server cannot be asked.
+var errOtherSystem = errors.New("it does not share this server's system account, or is not midge")
 
 // otherServers implements explain.Servers through the system account.
 type otherServers struct {
@@ -113,11 +110,8 @@ func (o *otherServers) Await(timeout time.Duration) (a explain.Reply, ok bool) {
 	var response struct {
 		Data *explain.Visit `json:"data"`
 	}
-	switch err := json.Unmarshal(r.body, &response); {
-	case err != nil:
+	if err := json.Unmarshal(r.body, &response); err != nil || response.Data == nil {
 		return explain.Reply{ID: r.number, Visit: &explain.Visit{Error: "its answer is malformed"}}, true
-	case response.Data == nil:
-		return explain.Reply{ID: r.number, Err: errOlderRelease}, true
 	}
 	o.outages = append(o.outages, response.Data.Outages...)
 	if d := response.Data.Denial; d != nil && !slices.Contains(o.denials, *d) {

@@ -6,8 +6,9 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/investigate/explain"
+	"github.com/midge-nats/midge/internal/base/recent"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/trace/judge/explain"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -37,12 +38,9 @@ func (d *departedUsers) add(g *core.Grant, reason protocol.CloseReason) {
 	if reason == protocol.CredentialsRevoked || reason == protocol.AuthenticationExpired {
 		return
 	}
-	if len(d.users) == maxDepartedUsers {
-		d.users = slices.Delete(d.users, 0, 1)
-	}
 	kept := &core.Grant{Account: g.Account, User: g.User, UserName: g.UserName, Permissions: g.Permissions, Limits: g.Limits, Expires: g.Expires}
 	kept.Token = &core.UserToken{Rule: g.Token.Rule}
-	d.users = append(d.users, departedUser{kept, time.Now().UTC()})
+	d.users = recent.Append(d.users, departedUser{kept, time.Now().UTC()}, maxDepartedUsers)
 }
 
 // find returns the latest grant that matches and has not expired, or nil, and when its user has disconnected.

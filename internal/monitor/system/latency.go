@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/token"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/nats-io/nuid"
 )

@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 // The exporting account gets a latency event for a request. The event has times that add up to the total, the
@@ -19,7 +19,8 @@ func TestServiceLatency(t *testing.T) {
 	measured := func(status core.LatencyStatus, responder *core.Conn, total, service time.Duration) map[string]any {
 		t.Helper()
 		b.system.RequestMeasured(&core.LatencyMeasurement{
-			Export: &core.Export{Latency: &core.LatencyConfig{Subject: "lat"}}, ExportingAccount: exp, Requester: `{"acc":"APP","rtt":3000}`, RequesterRTT: 3000,
+			Export: &core.Export{Latency: &core.LatencyConfig{Subject: "lat"}}, ExportingAccount: exp,
+			Requester: `{"acc":"APP","rtt":3000}`, RequesterRTT: 3000,
 			Header: []core.HeaderField{{Name: "x-b3-traceid", Value: "t"}}, Start: time.Now(), Status: status, Responder: responder,
 			Total: total, ServiceTime: service,
 		})
@@ -52,7 +53,8 @@ func TestServiceLatency(t *testing.T) {
 }
 
 // remoteLatencyJSON is what the responder's server reports about a response.
-const remoteLatencyJSON = `{"account":"EXP","req_id":"_R_.a.b.c.T","m2":{"status":200,"responder":{"acc":"EXP","user":"far","rtt":500},"service":4000,"total":4500}}`
+const remoteLatencyJSON = `{"account":"EXP","req_id":"_R_.a.b.c.T","m2":{"status":200,"responder":{"acc":"EXP","user":"far",` +
+	`"rtt":500},"service":4000,"total":4500}}`
 
 // If the responder is connected to another server, the parts that the two servers measure are merged into one latency
 // event, whichever part arrives first. [A-14]

@@ -3,7 +3,7 @@ package system_test
 import (
 	"testing"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/access"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
@@ -212,7 +212,7 @@ func (s *System) handleServerStatsz(p *core.Publisher, id, body string, apiUnrea
 }
 
 // SubscriptionChanged implements core.SubscriptionObserver. It publishes this server's statistics immediately when
-// another server subscribes to STATSZ events.
+// another server subscribes to STATSZ events, and likewise an account's connection counts.
 func (s *System) SubscriptionChanged(sub *core.Subscription, by int32) {
 	if sub.Account() != s.account || !s.watchingServers.Load() {
 		return
@@ -221,6 +221,7 @@ func (s *System) SubscriptionChanged(sub *core.Subscription, by int32) {
 	if !isNewRemoteInterest {
 		return
 	}
+	s.repeatConnCounts(sub.Subject())
 	if subj := sub.Subject(); strings.HasPrefix(subj, serverEventPrefix) && strings.HasSuffix(subj, statszSuffix) {
 		s.PublishStatsz()
 	}

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
@@ -33,9 +33,15 @@ func TestPeerDiscoveryAndShutdown(t *testing.T) {
 		id, body string
 		claim    *api.Claim
 	}{
-		{"N1", `{"server":{"name":"one","domain":"hub"},"claim":{"since":"2025-01-02T03:04:05Z","streams":true}}`, &api.Claim{Since: own.Since.AddDate(-1, 0, 0), Streams: true}},
+		{
+			"N1", `{"server":{"name":"one","domain":"hub"},"claim":{"since":"2025-01-02T03:04:05Z","streams":true}}`,
+			&api.Claim{Since: own.Since.AddDate(-1, 0, 0), Streams: true},
+		},
 		{"N2", `{"server":{"name":"one","domain":"hub"},"statsz":{"start":"2026-01-02T03:04:05Z"}}`, nil},
-		{"N3", `{"server":{"name":"one","domain":"hub","jetstream":true},"statsz":{"start":"2026-01-02T03:04:05Z"}}`, &api.Claim{Since: own.Since, Streams: true, Foreign: true}},
+		{
+			"N3", `{"server":{"name":"one","domain":"hub","jetstream":true},"statsz":{"start":"2026-01-02T03:04:05Z"}}`,
+			&api.Claim{Since: own.Since, Streams: true, Foreign: true},
+		},
 	} {
 		tell("$SYS.SERVER."+other.id+".STATSZ", other.body)
 		m := <-b.serverSeenCalls

@@ -7,7 +7,7 @@ import (
 	"runtime/pprof"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 // profileOptions are the parameters of a PROFILEZ request. Duration is the length of a CPU profile, in nanoseconds.

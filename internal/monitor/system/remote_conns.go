@@ -4,10 +4,11 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 // connCountsInterval is how often a server publishes each account's connection count, even if the count has not
@@ -32,7 +33,10 @@ type remoteConns struct {
 }
 
 // connCounts is how many connections an account has on a server.
-type connCounts struct{ clients, leafnodes int }
+type connCounts struct {
+	clients, leafnodes int
+	seq                uint64 // of the server's message with these counts
+}
 
 // excessConnsTimeout is how long this server waits for other servers to close connections of an account that is over
 // its connection limit. After that, it closes connections itself.
@@ -102,6 +106,21 @@ func (s *System) requestConnCounts(p *core.Publisher, acc *core.Account) {
 	p.PublishInternalWithIntent(core.IntentServer, s.account, []byte("$SYS.REQ.ACCOUNT."+acc.Name()+".CONNS"), []byte(s.connsInbox()), nil, nil)
 }
 
+// repeatConnCounts publishes an account's counts if subj, to which a link has subscribed, is their subject. The last
+// event may have been lost with an earlier link, and a count of 0 is not published again.
+func (s *System) repeatConnCounts(subj string) {
+	name, hasPrefix := strings.CutPrefix(subj, "$SYS.SERVER.ACCOUNT.")
+	name, hasSuffix := strings.CutSuffix(name, ".CONNS")
+	if !hasPrefix || !hasSuffix {
+		return
+	}
+	s.jobs.Push(func(*core.Publisher) {
+		if acc := s.broker.LookupAccount(name); acc != nil {
+			s.publishConnCounts(acc)
+		}
+	})
+}
+
 // connsInbox returns the reply subject for this server's requests for connection counts.
 func (s *System) connsInbox() string { return "$SYS._INBOX." + s.ServerNameHash() + ".CONNS" }
 
@@ -110,7 +129,8 @@ func (s *System) connsInbox() string { return "$SYS._INBOX." + s.ServerNameHash(
 func (s *System) handleConnCounts(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 	var said struct {
 		Server struct {
-			ID string `json:"id"`
+			ID  string `json:"id"`
+			Seq uint64 `json:"seq"`
 		} `json:"server"`
 		Account   string `json:"acc"`
 		Conns     int    `json:"conns"`
@@ -122,8 +142,9 @@ func (s *System) handleConnCounts(_ *core.Publisher, _ *core.Subscription, m *co
 	acc := s.broker.LookupAccount(said.Account)
 	s.remoteConns.mu.Lock()
 	defer s.remoteConns.mu.Unlock()
-	if e := s.remoteConns.accounts[acc]; e != nil {
-		e.conns[said.Server.ID] = connCounts{max(0, said.Conns), max(0, said.Leafnodes)}
+	// An event may overtake the response to a request. Nothing would correct that response if the event said 0.
+	if e := s.remoteConns.accounts[acc]; e != nil && said.Server.Seq >= e.conns[said.Server.ID].seq {
+		e.conns[said.Server.ID] = connCounts{max(0, said.Conns), max(0, said.Leafnodes), said.Server.Seq}
 		s.enforceConnLimitLocked(acc, e)
 	}
 	return true

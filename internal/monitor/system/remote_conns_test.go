@@ -7,7 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/testkit/coretest"
+	"github.com/midge-nats/midge/protocol"
 )
 
 // Other servers forget this server's connections when it announces its shutdown. A later count would bring them back.
@@ -37,8 +39,8 @@ func TestShutdownIsTheLastEvent(t *testing.T) {
 	})
 }
 
-// A server of an earlier version may report its connections after its shutdown. [A-8]
-func TestConnsOfDepartedServerAreForgotten(t *testing.T) {
+// A count does not replace a later one, and is forgotten if its server is not running. [A-8]
+func TestOutdatedConnCountsAreForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, false)
 		acc := b.broker.Account("A")
@@ -54,16 +56,38 @@ func TestConnsOfDepartedServerAreForgotten(t *testing.T) {
 			t.Cleanup(func() { client.Close() })
 			return b.broker.NewConn(socket, core.KindClient, new(fakePeer)).Admit(&core.Grant{Account: acc})
 		}
-		counts := []byte(`{"server":{"id":"GONE"},"acc":"A","conns":1}`)
-		b.requestPublisher.PublishInternalWithIntent(core.IntentServer, b.account, []byte("$SYS.SERVER.ACCOUNT.A.CONNS"), nil, nil, counts)
-		b.requestPublisher.EndBatch()
-		synctest.Wait()
+		for _, counts := range []string{`{"server":{"id":"GONE","seq":2},"acc":"A","conns":1}`, `{"server":{"id":"GONE","seq":1},"acc":"A","conns":0}`} {
+			b.requestPublisher.PublishInternalWithIntent(core.IntentServer, b.account, []byte("$SYS.SERVER.ACCOUNT.A.CONNS"), nil, nil, []byte(counts))
+			b.requestPublisher.EndBatch()
+			synctest.Wait()
+		}
 		if admit() == nil {
 			t.Fatal("the other server's connection does not count")
 		}
 		time.Sleep(time.Minute)
 		if err := admit(); err != nil {
 			t.Errorf("a minute later: %v", err)
+		}
+	})
+}
+
+// A link that subscribes to an account's counts gets them at once, also a count of 0, which is never repeated. [A-8]
+func TestNewLinkGetsConnCounts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const subject = "$SYS.SERVER.ACCOUNT.A.CONNS"
+		b := newBench(t, false)
+		b.broker.Account("A")
+		b.broker.AddSubscriptionObserver(b.system)
+		if err := errors.Join(b.system.WatchServers(), b.system.Start()); err != nil {
+			t.Fatal(err)
+		}
+		b.listen(b.account, subject)
+		link := (&coretest.Bench{T: t, Broker: b.broker}).Join(core.KindLeafHub, "$SYS")
+		link.ConfigureAsLink(protocol.AppendRouteMsg, true, true)
+		synctest.Wait()
+		link.Sub(subject, "1")
+		if got := b.next().decodeJSON(t); got["acc"] != "A" || got["conns"] != 0.0 {
+			t.Errorf("got %v, want 0 connections of A", got)
 		}
 	})
 }

@@ -10,9 +10,9 @@ import (
 	"runtime"
 	"strings"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/monitor"
-	"github.com/midge-nats/midge/internal/trace/watch"
+	"github.com/midge-nats/midge/internal/trace/record/watch"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
@@ -307,6 +307,8 @@ func (s *System) accountHandlers() map[string]handler {
 			if acc == nil {
 				return nil, errNoResponse
 			}
+			s.connCountsMu.Lock() // so that an event with later counts has a higher sequence
+			defer s.connCountsMu.Unlock()
 			return s.connsEvent(monitor.AccountStatOf(acc)), nil
 		},
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/klauspost/compress/s2"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -283,7 +283,8 @@ func TestExplain(t *testing.T) {
 		if !ok || d["verdict"] != want {
 			t.Fatalf("%s: %v, want %s", subject, m, want)
 		}
-		if who := d["receivers"].([]any); want == "delivered" && (len(who) != 1 || !strings.Contains(who[0].(map[string]any)["who"].(string), "of user worker")) {
+		if who := d["receivers"].([]any); want == "delivered" &&
+			(len(who) != 1 || !strings.Contains(who[0].(map[string]any)["who"].(string), "of user worker")) {
 			t.Errorf("receivers %v", who)
 		}
 	}

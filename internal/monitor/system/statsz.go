@@ -3,7 +3,7 @@ package system
 import (
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/jetstream/api"
 )

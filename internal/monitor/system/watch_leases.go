@@ -5,9 +5,9 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/trace/watch"
-	"github.com/midge-nats/midge/internal/trace/watchserver"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/trace/record/watch"
+	"github.com/midge-nats/midge/internal/trace/record/watchserver"
 )
 
 // The types of the events on $SYS.SERVER.<id>.WATCH.START and $SYS.SERVER.<id>.WATCH.END. [D-24]
@@ -104,7 +104,8 @@ func (s *System) startLease(p *core.Publisher, r *watchRequest) *watchLease {
 	if s.leases.nextExpiry == nil {
 		s.leases.nextExpiry = time.After(watch.LeaseDuration)
 	}
-	s.broker.Log().Noticef("Watch %s started for %v: %s, at most %d a second", r.ID, l.requester, r.Describe(), r.Rate)
+	s.broker.Log().Noticef("Watch %s started for %v: account %q, at most %d a second", r.ID, l.requester, r.Account, r.Rate)
+	s.broker.Log().Debugf("Watch %s selects %s", r.ID, r.Describe()) // the subject may be a key
 	s.sendEvent(p, s.account, serverEventPrefix+s.id+watchSuffix+".START", s.leaseEvent(typeWatchStart, l))
 	return l
 }

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
-	"github.com/midge-nats/midge/internal/trace/watch"
+	"github.com/midge-nats/midge/internal/trace/record/watch"
 )
 
 // A client sends its watch requests to the server that it is connected to, because only that server knows who the

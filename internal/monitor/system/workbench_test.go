@@ -12,15 +12,15 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/group"
-	"github.com/midge-nats/midge/internal/investigate/explain"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/logging"
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/internal/monitor/system"
-	"github.com/midge-nats/midge/internal/trace/report"
-	"github.com/midge-nats/midge/internal/trace/response"
-	"github.com/midge-nats/midge/internal/trace/watchserver"
+	"github.com/midge-nats/midge/internal/trace/judge/explain"
+	"github.com/midge-nats/midge/internal/trace/record/report"
+	"github.com/midge-nats/midge/internal/trace/record/response"
+	"github.com/midge-nats/midge/internal/trace/record/watchserver"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
@@ -191,7 +191,8 @@ func (b *bench) expectNoResponse(subject, payload string) {
 		b.listen(b.account, "_INBOX.test")
 	}
 	b.requestPublisher.PublishInternalWithIntent(core.IntentServer, b.account, []byte(subject), []byte("_INBOX.test"), nil, []byte(payload))
-	if got := b.request("$SYS.REQ.SERVER.NID.IDZ", "", ""); !strings.Contains(string(got.payload), `"id":"NID"`) || (strings.Contains(string(got.payload), "server") && strings.Contains(string(got.payload), "data")) {
+	if got := b.request("$SYS.REQ.SERVER.NID.IDZ", "", ""); !strings.Contains(string(got.payload), `"id":"NID"`) ||
+		(strings.Contains(string(got.payload), "server") && strings.Contains(string(got.payload), "data")) {
 		b.t.Errorf("%s %s got the response %s", subject, payload, got.payload)
 	}
 }

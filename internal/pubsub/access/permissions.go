@@ -162,6 +162,16 @@ func (p *Permissions) MayPublishWithin(pattern string) bool {
 	return p.publishAllow == nil || slices.ContainsFunc(p.rules.PublishAllow, overlaps)
 }
 
+// DeniesPublish reports whether the deny list covers subj. p may be nil.
+func (p *Permissions) DeniesPublish(subj []byte) bool { return p != nil && p.publishDeny.match(subj) }
+
+// AllowsByPrefix reports whether an entry of the allow list for publishing begins with prefix.
+func (p *Permissions) AllowsByPrefix(prefix []byte) bool {
+	return slices.ContainsFunc(p.rules.PublishAllow, func(allowed string) bool {
+		return len(allowed) >= len(prefix) && allowed[:len(prefix)] == string(prefix)
+	})
+}
+
 // ListsAllow is like MayPublish, but ignores a subject that subj carries.
 func (p *Permissions) ListsAllow(subj []byte) bool { return p == nil || p.allowsPublish(subj, false) }
 
@@ -265,14 +275,14 @@ func isAllowed(rules []subjectRule, subj, queue string) bool {
 	return plain && (queue == "" || !named)
 }
 
-// isDenied reports whether one of the deny rules forbids a subscription to subj. Wildcards in subj are treated as
-// literal tokens, so the rule "a.*" denies a subscription to "a.>" but not a subscription to ">". [P-19]
+// isDenied reports whether one of the deny rules forbids a subscription to subj. A rule has to cover all of subj, so
+// "a.*" does not deny a subscription to "a.>". [P-19]
 func isDenied(rules []subjectRule, subj, queue string) bool {
 	for _, r := range rules {
 		if r.queue != "" && (queue == "" || !MatchesQueue(queue, r.queue)) {
 			continue
 		}
-		if subject.Matches(subj, r.subject) {
+		if subject.IsSubset(subj, r.subject) {
 			return true
 		}
 	}

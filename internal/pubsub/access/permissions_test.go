@@ -48,7 +48,7 @@ func TestPublishPermissions(t *testing.T) {
 }
 
 // Subscribe permissions apply to both plain and queue subscriptions. A wildcard subscription must be a subset of an
-// allow entry. When it is checked against deny entries, its wildcards are treated as literal tokens. [P-19]
+// allow entry, and of no deny entry. [P-19]
 func TestSubscribePermissions(t *testing.T) {
 	list := func(s string) []string {
 		if s == "" {
@@ -60,7 +60,7 @@ func TestSubscribePermissions(t *testing.T) {
 		{"", "", "> a,a q", ""},
 		{"s.>", "", "s.a,s.*,s.>,s.a q", ">,a,*.a,s"},
 		{"s.*", "", "s.a,s.*", "s.>,s.a.b"},
-		{"", "a.*", "a.b.c,>,*.*,*.b", "a.b,a.*,a.>"},
+		{"", "a.*", "a.b.c,a.>,>,*.*,*.b", "a.b,a.*"},
 		{"s.>", "s.no", "s.a,s.*,s.>", "s.no,s.no q"},
 		{"qs q1,qs v1.*", "", "qs q1,qs v1.5", "qs,qs q2,qs v1,qs v1.5.6"},
 		{"both,both g", "", "both,both g", "both h,other"},
@@ -95,7 +95,8 @@ func TestSubscribePermissions(t *testing.T) {
 // 5]
 func TestSysQueueIsRefused(t *testing.T) {
 	var anything *Permissions
-	if err := anything.CheckSubscription([]byte("a"), []byte("_sys_")); err == nil || err.Error() != `Permissions Violation for Subscription to "a" using queue "_sys_"` {
+	if err := anything.CheckSubscription([]byte("a"), []byte("_sys_")); err == nil ||
+		err.Error() != `Permissions Violation for Subscription to "a" using queue "_sys_"` {
 		t.Errorf("got %v", err)
 	}
 }

@@ -1,6 +1,9 @@
 package access
 
-import "time"
+import (
+	"maps"
+	"time"
+)
 
 // ReplyPermissions tracks the reply subjects to which a user may temporarily publish because it received a message with
 // that reply subject. It is not safe for concurrent use.
@@ -14,6 +17,7 @@ type ReplyPermissions struct {
 
 // allowedReply is the remaining permission to respond to one message.
 type allowedReply struct {
+	request   string    // the subject of the message, if AllowRequest has recorded it
 	remaining int       // number of responses still allowed; negative means unlimited
 	expires   time.Time // zero if the permission never expires
 }
@@ -22,8 +26,12 @@ type allowedReply struct {
 const replySweepThreshold = 1024
 
 // Allow permits responses to the given reply subject, within the count and time limits in r.
-func (a *ReplyPermissions) Allow(reply []byte, r *Responses) {
-	allowed := allowedReply{remaining: r.Max}
+func (a *ReplyPermissions) Allow(reply []byte, r *Responses) { a.AllowRequest(nil, reply, r) }
+
+// AllowRequest is like Allow, and records the request's subject for DeleteFunc.
+func (a *ReplyPermissions) AllowRequest(request, reply []byte, r *Responses) {
+	both := string(request) + string(reply) // one allocation
+	allowed := allowedReply{request: both[:len(request)], remaining: r.Max}
 	now := time.Now()
 	if r.Expires > 0 {
 		allowed.expires = now.Add(r.Expires)
@@ -39,7 +47,12 @@ func (a *ReplyPermissions) Allow(reply []byte, r *Responses) {
 			}
 		}
 	}
-	a.allowed[string(reply)] = allowed
+	a.allowed[both[len(request):]] = allowed
+}
+
+// DeleteFunc ends the permissions for which del returns true. It does not call OnRemove.
+func (a *ReplyPermissions) DeleteFunc(del func(request, reply string) bool) {
+	maps.DeleteFunc(a.allowed, func(reply string, r allowedReply) bool { return del(r.request, reply) })
 }
 
 // Permits reports whether a response to subj is permitted, without counting it.

@@ -11,6 +11,7 @@ package header
 import (
 	"bytes"
 	"encoding/base64"
+	"strings"
 )
 
 // Wrapper is the name of the header that wraps another one.
@@ -68,6 +69,14 @@ func (n Name) Is(name string) bool {
 // HasPrefix reports whether n begins with prefix.
 func (n Name) HasPrefix(prefix string) bool {
 	return len(n) >= len(prefix) && n[:len(prefix)].Is(prefix)
+}
+
+// Matches reports whether n is the name in pattern. A pattern that ends in * is a prefix.
+func (n Name) Matches(pattern string) bool {
+	if prefix, ok := strings.CutSuffix(pattern, "*"); ok {
+		return n.HasPrefix(prefix)
+	}
+	return n.Is(pattern)
 }
 
 // trim removes the spaces and control characters that lenient parsers remove.

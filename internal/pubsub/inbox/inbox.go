@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 // tokenLength is the length of the random token that tells one request from the others.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/logging"
 )
 

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// keepPrefix is invalid JSON, so that a nats-server or an older midge does not take the request for a pull.
+	// keepPrefix is invalid JSON, so that a nats-server does not take the request for a pull.
 	keepPrefix = "{keep_pull "
 	// keepReplySuffix keeps the error of such a server away from the client's inbox.
 	keepReplySuffix = ".keep"

@@ -107,7 +107,7 @@ func parseCount(text []byte) int {
 }
 
 // Rest is what is left of the pulls with one reply subject. It travels to the client's inbox in a status. The client's
-// new server takes the status and continues the pull. A nats-server or an older midge passes the status on to the
+// new server takes the status and continues the pull. A nats-server passes the status on to the
 // client. [JC-161]
 type Rest struct {
 	Subject string  `json:"subject"`

@@ -50,6 +50,8 @@ type Entry struct {
 	// IsLogin marks the requests of an auth callout and their responses. They are private to servers and the callout's
 	// users.
 	IsLogin bool
+	// IsOnlyFromMidge means that the messages are not accepted from a nats-server, which lets its clients send them.
+	IsOnlyFromMidge bool
 }
 
 // LoginSubject is the subject of the requests to an auth callout service. [ADR-26]
@@ -89,6 +91,8 @@ var system = []Entry{
 
 // tracing has the subjects of watches and tracing domains.
 var tracing = []Entry{
+	// The requests name who has asked for a watch. A leafnode connection may join any account to a system account.
+	{Pattern: "$SYS.SERVER.*.WATCH", Class: ServerEvent, IsOnlyFromMidge: true},
 	{Pattern: "$SYS.TRACE.REPORT.>", Class: ServerEvent, SystemOnly: true},
 	{Pattern: "$SYS.TRACE.WATCH.>"},
 	{Pattern: "$SYS.TRACE.SAMPLE"},

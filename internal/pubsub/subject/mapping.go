@@ -149,6 +149,21 @@ func (m *Mappings) FindRule(subj, result []byte) (source string, percent int) {
 	return r.source, percent
 }
 
+// FindTransform returns the destination of a mapping that maps subj to result, or nil if there is none. m may be nil.
+func (m *Mappings) FindTransform(subj, result []byte) *Transform {
+	if m == nil {
+		return nil
+	}
+	if r := m.find(subj); r != nil {
+		for _, d := range r.dests {
+			if string(d.transform.Append(nil, subj)) == string(result) {
+				return d.transform
+			}
+		}
+	}
+	return nil
+}
+
 func (m *Mappings) find(subj []byte) *mappingRule {
 	at, found := m.literals[string(subj)]
 	for _, i := range m.patterns {

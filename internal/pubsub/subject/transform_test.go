@@ -219,7 +219,9 @@ func TestLossyTransformsHaveNoInverse(t *testing.T) {
 }
 
 func TestAppendAllocatesNothing(t *testing.T) {
-	for _, dest := range []string{"o.$2.$1.>", "o.{{partition(10,1,2)}}.>", "o.{{partition(9)}}.>", "o.{{split(1,-)}}.{{slicefromright(2,2)}}.>", "o.{{random(9)}}.>"} {
+	for _, dest := range []string{
+		"o.$2.$1.>", "o.{{partition(10,1,2)}}.>", "o.{{partition(9)}}.>", "o.{{split(1,-)}}.{{slicefromright(2,2)}}.>", "o.{{random(9)}}.>",
+	} {
 		transform, err := NewTransform("m.*.*.>", dest)
 		if err != nil {
 			t.Fatal(err)

@@ -59,20 +59,38 @@ func (s *Sublist[T]) Insert(subj, queue string, v T) error {
 	if !subject.Valid(subj) {
 		return ErrInvalidSubject
 	}
-	wild := subject.HasWildcard(subj)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.insertLocked(subj, queue, v, wild) {
-		return nil
-	}
-	s.count++
-	s.counters.inserts.Add(1)
-	s.invalidateLocked(subj, wild)
+	s.insertLocked(subj, queue, v)
 	return nil
 }
 
-// insertLocked adds v to the index and reports whether it was not already present.
-func (s *Sublist[T]) insertLocked(subj, queue string, v T, wild bool) bool {
+// Replace removes some subscriptions and inserts others in one step, so that no match sees both kinds or neither. key
+// returns the subject and queue group of a subscription. The subjects must be valid.
+func (s *Sublist[T]) Replace(remove, insert []T, key func(T) Key) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, v := range insert {
+		k := key(v)
+		s.insertLocked(k.Subject, k.Queue, v)
+	}
+	for _, v := range remove {
+		k := key(v)
+		s.removeLocked(k.Subject, k.Queue, v)
+	}
+}
+
+func (s *Sublist[T]) insertLocked(subj, queue string, v T) {
+	wild := subject.HasWildcard(subj)
+	if s.addLocked(subj, queue, v, wild) {
+		s.count++
+		s.counters.inserts.Add(1)
+		s.invalidateLocked(subj, wild)
+	}
+}
+
+// addLocked adds v to the index and reports whether it was not already present.
+func (s *Sublist[T]) addLocked(subj, queue string, v T, wild bool) bool {
 	if wild {
 		return s.patterns.insert(subj, queue, v)
 	}
@@ -89,10 +107,13 @@ func (s *Sublist[T]) Remove(subj, queue string, v T) bool {
 	if !subject.Valid(subj) {
 		return false
 	}
-	wild := subject.HasWildcard(subj)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var removed bool
+	return s.removeLocked(subj, queue, v)
+}
+
+func (s *Sublist[T]) removeLocked(subj, queue string, v T) (removed bool) {
+	wild := subject.HasWildcard(subj)
 	if wild {
 		removed = s.patterns.remove(subj, queue, v)
 	} else if l := s.literals[subj]; l != nil {

@@ -5,7 +5,7 @@ package fault
 import (
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 // Effect is the effect of an injected fault on one message.

@@ -10,9 +10,10 @@ var (
 	manualPage = regexp.MustCompile(`^(README|docs/README|docs/(tutorial|how-to|reference)/[^/]+)\.md$`)
 	// olderVersion matches a commit, as midge's first releases print it, and the usual words for an older release.
 	olderVersion = regexp.MustCompile(`\b[0-9a-f]{7,8}\b|(?i)\b(?:old|older|earlier|early|previous)\s+midge\b|` +
-		`\b(?:older|earlier|early|previous)\s+(?:releases?|versions?)\b(?:\s+of\s+\S+)?|\bmidge\s+(?:from\s+before|up\s+to|(?:release|version)\s+(?:that|without))`)
-	// The list of store formats, and the commit at which the benchmarks were run.
-	mayNameVersions = regexp.MustCompile(`(?s)\n## Store formats\n.*?(\n## |$)|Measured on \S+ midge \w+`)
+		`\b(?:older|earlier|early|previous)\s+(?:releases?|versions?)\b(?:\s+of\s+\S+)?|` +
+		`\bmidge\s+(?:from\s+before|up\s+to|(?:release|version)\s+(?:that|without))`)
+	// The commit at which the benchmarks were run, and a name that looks like a commit.
+	mayNameVersions = regexp.MustCompile(`Measured on \S+ midge \w+|ed25519`)
 	requirementTag  = regexp.MustCompile(`\[[A-Z]{1,2}-\d+\]`)
 )
 
@@ -28,12 +29,12 @@ func findOlderVersions(page string) (found []string) {
 	return found
 }
 
-// The manual describes the present version. Only its page on upgrades and its list of store formats name older ones.
+// The manual describes the present version. Older ones are named in the changelog.
 func TestManualNamesNoOlderVersions(t *testing.T) {
 	for _, f := range textFiles(t) {
-		if manualPage.MatchString(f.path) && f.path != "docs/how-to/upgrade.md" {
+		if manualPage.MatchString(f.path) {
 			for _, words := range findOlderVersions(string(f.data)) {
-				t.Errorf("%s: %q belongs in docs/how-to/upgrade.md", f.path, words)
+				t.Errorf("%s: %q belongs in CHANGELOG.md", f.path, words)
 			}
 		}
 	}
@@ -41,10 +42,10 @@ func TestManualNamesNoOlderVersions(t *testing.T) {
 
 func TestFindOlderVersions(t *testing.T) {
 	for page, want := range map[string]int{
-		"later than `e9111b00`, or an older\nmidge":                      2,
-		"earlier releases of midge, and a midge version without it":      2,
-		"10000000 messages, defaced, older releases of `nats-server`":    0,
-		"# A\n## Store formats\n`a1282a5`\n## Next\nsince `43d0fa8` too": 1,
+		"later than `e9111b00`, or an older\nmidge":                   2,
+		"earlier releases of midge, and a midge version without it":   2,
+		"10000000 messages, defaced, older releases of `nats-server`": 0,
+		"an ed25519 key since `43d0fa8`":                              1,
 	} {
 		if got := findOlderVersions(page); len(got) != want {
 			t.Errorf("%q: found %q, want %d", page, got, want)

@@ -17,7 +17,7 @@ var (
 	abbreviatedRefPattern = regexp.MustCompile(`^\[(?:[A-Z]|[a-z]+) [0-9]`)
 )
 
-// The patterns of the lines in docs/spec that define a requirement, or a numbered section or item.
+// The patterns of the lines in test/spec that define a requirement, or a numbered section or item.
 var (
 	requirementDefPattern = regexp.MustCompile(`^- (?:\*\*)?([A-Z]{1,2}-[0-9]+)\b`)
 	numberedLinePattern   = regexp.MustCompile(`^(#* ?)([0-9]+(?:\.[0-9]+)*)\.? `)
@@ -27,12 +27,12 @@ var (
 // by their name, and sections as "client.md 9".
 type referenceTargets map[string]bool
 
-// read adds a document's name to the set. For a document in docs/spec, it also adds the requirements and numbered
+// read adds a document's name to the set. For a document in test/spec, it also adds the requirements and numbered
 // sections that the document defines.
 func (c referenceTargets) read(f textFile) {
 	name := path.Base(f.path)
 	c[name] = true
-	if !strings.HasPrefix(f.path, "docs/spec/") {
+	if !strings.HasPrefix(f.path, "test/spec/") {
 		return
 	}
 	heading := ""
@@ -83,16 +83,16 @@ func TestMarksResolve(t *testing.T) {
 	for _, s := range sources(t) {
 		for _, group := range s.ast.Comments {
 			for _, what := range known.undefinedReferences(group.Text()) {
-				t.Errorf("%s: cites %s, which is not in docs/spec", s.position(group), what)
+				t.Errorf("%s: cites %s, which is not in test/spec", s.position(group), what)
 			}
 		}
 	}
 	for _, f := range textFiles(t) {
-		if path.Ext(f.path) != ".md" || strings.HasPrefix(f.path, "docs/spec/") {
+		if path.Ext(f.path) != ".md" || strings.HasPrefix(f.path, "test/spec/") {
 			continue
 		}
 		for _, what := range known.undefinedReferences(string(f.data)) {
-			t.Errorf("%s: cites %s, which is not in docs/spec", f.path, what)
+			t.Errorf("%s: cites %s, which is not in test/spec", f.path, what)
 		}
 	}
 }

@@ -11,19 +11,19 @@ import (
 
 // kindFiles are the only files that may compare connection kinds. Behavior that depends on the kind belongs in a table
 // in these files, or in the package for that kind of connection, not in conditions scattered over the code.
-var kindFiles = []string{"core/kind.go", "core/audience.go"}
+var kindFiles = []string{"internal/core/kind.go", "internal/core/audience.go"}
 
 func TestKindsAreComparedInOnePlace(t *testing.T) {
 	all := sources(t)
 	kinds := kindConstants(all)
 	if len(kinds) == 0 {
-		t.Fatal("core/kind.go has no constants")
+		t.Fatal("internal/core/kind.go has no constants")
 	}
 	for _, s := range all {
 		if s.isTest() || slices.Contains(kindFiles, s.path) {
 			continue
 		}
-		inCore := strings.HasPrefix(s.path, "core/")
+		inCore := strings.HasPrefix(s.path, "internal/core/")
 		isKind := func(e ast.Expr) bool {
 			switch e := e.(type) {
 			case *ast.Ident:
@@ -54,7 +54,7 @@ func TestKindsAreComparedInOnePlace(t *testing.T) {
 func kindConstants(all []source) map[string]bool {
 	kinds := map[string]bool{}
 	for _, s := range all {
-		if s.path != "core/kind.go" {
+		if s.path != "internal/core/kind.go" {
 			continue
 		}
 		ast.Inspect(s.ast, func(n ast.Node) bool {

@@ -3,14 +3,14 @@ package lint
 import (
 	"go/ast"
 	"os"
-	"path/filepath"
 	"regexp"
 	"testing"
 )
 
-// Each guarantee of SECURITY.md names a test, and that test exists.
+// A test that checks a security guarantee is not removed or renamed unnoticed.
 func TestGuaranteesNameTheirTests(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join(root(t), "SECURITY.md"))
+	const list = "testdata/guarantees.txt"
+	text, err := os.ReadFile(list)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -22,13 +22,13 @@ func TestGuaranteesNameTheirTests(t *testing.T) {
 			}
 		}
 	}
-	names := regexp.MustCompile("`(Test\\w+)`").FindAllSubmatch(page, -1)
+	names := regexp.MustCompile(`\bTest[A-Z]\w+`).FindAllString(string(text), -1)
 	if len(names) == 0 {
-		t.Fatal("SECURITY.md names no test")
+		t.Fatalf("%s names no test", list)
 	}
 	for _, name := range names {
-		if !declared[string(name[1])] {
-			t.Errorf("SECURITY.md names %s, which does not exist", name[1])
+		if !declared[name] {
+			t.Errorf("%s names %s, which does not exist", list, name)
 		}
 	}
 }

@@ -21,7 +21,7 @@ type source struct {
 
 // isTest reports whether the file is only compiled for tests.
 func (s source) isTest() bool {
-	return strings.HasSuffix(s.path, "_test.go") || strings.HasPrefix(s.path, "test/")
+	return strings.HasSuffix(s.path, "_test.go") || strings.HasPrefix(s.path, "test/") || strings.HasPrefix(s.path, "internal/testkit/harness/")
 }
 
 // isCommand reports whether the file belongs to a program, which may print.

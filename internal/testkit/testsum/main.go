@@ -21,8 +21,8 @@ import (
 
 const modulePrefix = "github.com/midge-nats/midge/"
 
-// deferredSkipText identifies a test that "make test" skipped because it needs an external program. Package
-// test/harness puts this text in the skip message.
+// deferredSkipText identifies a test that "make test" skipped because it needs an external program or runs a
+// workload. Package internal/testkit/harness puts this text in the skip message.
 const deferredSkipText = "left to another target"
 
 // event is one line of go test -json.
@@ -96,7 +96,7 @@ func (s *summary) printResults(complete bool) bool {
 		count[o]++
 	}
 	if count[deferred] > 0 {
-		fmt.Fprintf(s.out, "%d skipped tests need other programs: make interop, make browser and make docker run them\n", count[deferred])
+		fmt.Fprintf(s.out, "%d skipped tests are left to make interop, make browser, make docker and make workloads\n", count[deferred])
 	}
 	fmt.Fprintf(s.out, "%d passed, %d failed, %d skipped\n", count[passed], count[failed], count[skipped]+count[deferred])
 	return count[failed] == 0

@@ -1,7 +1,7 @@
 // Command tooltests prints the go test arguments that select the tests which need external programs. "make test" skips
 // these tests, and "make interop" runs them.
 //
-//	go test $(go run ./internal/testkit/tooltests test/client test/jetstream)
+//	go test $(go run ./internal/testkit/tooltests test/server/client test/jetstream)
 //
 // It follows references within the test files of a package by name only, without type information, so it may select too
 // many tests. If it selects too few, "testsum -complete" fails the CI run.
@@ -19,8 +19,8 @@ import (
 	"strings"
 )
 
-// toolFuncs are the functions of test/harness that need an external program.
-var toolFuncs = []string{"RequireTool", "SkipOrFailMissing", "NATSServerBinary", "StartNATSServer", "ForEachNATSRelease", "StartMidgeRelease"}
+// toolFuncs are the functions of internal/testkit/harness that need an external program.
+var toolFuncs = []string{"RequireTool", "SkipOrFailMissing", "NATSServerBinary", "StartNATSServer", "ForEachNATSRelease", "StartLastRelease"}
 
 func main() {
 	var all, packages []string
@@ -68,7 +68,7 @@ func findTests(dir string) ([]string, error) {
 }
 
 // addReferrers adds the declarations in file to the referrers map, which lists for each name the declarations that
-// refer to it. Methods are recorded as ".name", and exported names of test/harness as "harness.Name".
+// refer to it. Methods are recorded as ".name", and exported names of internal/testkit/harness as "harness.Name".
 func addReferrers(referrers map[string][]string, file *ast.File) {
 	add := func(referrer string, body ast.Node) {
 		for _, name := range referencedNames(body) {

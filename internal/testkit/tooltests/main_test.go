@@ -13,7 +13,7 @@ func TestFindTests(t *testing.T) {
 	const source = `package p
 var starters = []starter{startOld}
 func startOld()       { harness.StartNATSServer() }
-func (c *c) upgrade() { harness.StartMidgeRelease() }
+func (c *c) upgrade() { harness.StartLastRelease() }
 func TestDirect()     { harness.RequireTool() }
 func TestMethod()     { newCluster().upgrade() }
 func TestTable()      { for range starters {} }
@@ -30,7 +30,7 @@ func TestNone()       { upgrade := harness.StartBinary; other.RequireTool(upgrad
 
 // toolFuncs holds names as strings, which the compiler does not check when a function is renamed.
 func TestToolFuncsExist(t *testing.T) {
-	files, err := filepath.Glob("../../../test/harness/*.go")
+	files, err := filepath.Glob("../harness/*.go")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,7 +44,7 @@ func TestToolFuncsExist(t *testing.T) {
 	}
 	for _, name := range toolFuncs {
 		if !bytes.Contains(source, []byte("\nfunc "+name+"(")) {
-			t.Errorf("test/harness has no function %s", name)
+			t.Errorf("internal/testkit/harness has no function %s", name)
 		}
 	}
 }

@@ -9,14 +9,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/testkit/coretest"
-	"github.com/midge-nats/midge/internal/trace/domain"
-	"github.com/midge-nats/midge/internal/trace/mark"
-	"github.com/midge-nats/midge/internal/trace/report"
-	"github.com/midge-nats/midge/internal/trace/response"
-	"github.com/midge-nats/midge/internal/trace/watch"
-	"github.com/midge-nats/midge/internal/trace/watchserver"
+	"github.com/midge-nats/midge/internal/trace/record/domain"
+	"github.com/midge-nats/midge/internal/trace/record/mark"
+	"github.com/midge-nats/midge/internal/trace/record/report"
+	"github.com/midge-nats/midge/internal/trace/record/response"
+	"github.com/midge-nats/midge/internal/trace/record/watch"
+	"github.com/midge-nats/midge/internal/trace/record/watchserver"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )
@@ -55,7 +55,7 @@ func NewEntry(t testing.TB) *Entry {
 	b.Route.ConfigureAsLink(protocol.AppendRouteMsg, true, true)
 	b.Must(b.Route.AddInterest(b.Client.Account(), []byte("far"), nil, nil, []byte("A far"), 1))
 	b.Route.SetTracePeer(core.TracePeer{Domain: "hub", Watches: true})
-	b.Route.SetPeerEnvelopeSupport(true)
+	b.Route.SetPeerIsMidge(true)
 	return b
 }
 

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/netx"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 // Acceptor owns the listener for one kind of link (routes, gateways or leafnodes). Stopping it also ends the dial

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"fmt"
 	"net"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -29,7 +30,7 @@ type Conn struct {
 
 	// Used only by the goroutine that reads.
 	raw    *bufio.Reader
-	in     *s2.Reader    // decompresses raw
+	in     *s2.Reader    // decompresses raw; nil between two blocks
 	minRTT time.Duration // shortest round-trip time measured so far; 0 until the first measurement
 
 	// Used only by the goroutine that writes.
@@ -51,11 +52,16 @@ const (
 	readBufferBytes = 16 << 10
 )
 
+// idleReaders lends a link its decompressor for one block at a time, because a decompressor keeps the size of the
+// largest block that it has seen. Blocks are independent of each other.
+var idleReaders = sync.Pool{New: func() any {
+	return s2.NewReader(nil, s2.ReaderMaxBlockSize(maxBlockBytes), s2.ReaderAllocBlock(initialBlockSize), s2.ReaderIgnoreStreamIdentifier())
+}}
+
 // NewConn returns a Conn that compresses the traffic on nc. The mode argument is the result of Compression.Negotiate.
 func NewConn(nc net.Conn, mode string, c Compression) *Conn {
 	l := &Conn{Conn: nc, compression: c, auto: mode == Auto, start: time.Now(), tryWriter: netx.NewTryWriter(nc)}
 	l.raw = bufio.NewReaderSize(nc, readBufferBytes)
-	l.in = s2.NewReader(l.raw, s2.ReaderMaxBlockSize(maxBlockBytes), s2.ReaderAllocBlock(initialBlockSize))
 	if l.auto {
 		mode = c.levelForRTT(0)
 	}
@@ -74,7 +80,19 @@ func (l *Conn) Read(p []byte) (int, error) {
 			return 0, err
 		}
 	}
+	if l.in == nil {
+		if _, err := l.raw.Peek(1); err != nil {
+			return 0, err
+		}
+		l.in = idleReaders.Get().(*s2.Reader)
+		l.in.Reset(l.raw)
+	}
 	n, err := l.in.Read(p)
+	if n < len(p) && err == nil { // the block has ended
+		l.in.Reset(nil)
+		idleReaders.Put(l.in)
+		l.in = nil
+	}
 	if l.minRTT == 0 && n > 0 {
 		l.minRTT = max(time.Since(l.start), 1)
 	}
@@ -85,8 +103,11 @@ func (l *Conn) Read(p []byte) (int, error) {
 // link: the server's authentication timeout ends before it has learned that the link is compressed.
 func (l *Conn) readRefusal() error {
 	first, err := l.raw.Peek(1)
-	if err != nil || first[0] != '-' { // an S2 stream begins with 0xff
+	if err != nil || first[0] == streamIdentifier[0] {
 		return err
+	}
+	if first[0] != '-' {
+		return s2.ErrCorrupt
 	}
 	line, _ := l.raw.ReadSlice('\n') // a part of the line is worth reporting too
 	return fmt.Errorf("the other server sent %.200q", bytes.TrimSpace(line))

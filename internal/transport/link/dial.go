@@ -5,7 +5,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 // Remote is another server to which KeepConnected maintains a connection.

@@ -3,8 +3,8 @@ package link
 import (
 	"errors"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/redact"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/protocol"
 )
 

@@ -4,9 +4,9 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/base/mono"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 const (

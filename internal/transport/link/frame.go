@@ -17,7 +17,7 @@ import (
 // If the socket accepts only part of a frame, the rest is sent before anything else. The caller's next write must begin
 // with the bytes that were not reported as written. That write finishes the frame and reports those bytes.
 type frameBuilder struct {
-	frame         []byte // the most recent frame; its memory is reused
+	frame         []byte // from bufpool; nil once it is written, so that an idle link keeps no memory
 	unwritten     []byte // the part of frame that is not yet written to the socket
 	numUnreported int    // the caller's bytes in frame that have not been reported as written
 }
@@ -36,11 +36,20 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
+// newFrame returns an empty buffer for a frame with the given body size. All large frames get the same capacity, so
+// that a busy link finds its last buffer in the pool, and in the CPU cache.
+func newFrame(bodyBytes int) []byte {
+	if bodyBytes > maxBodyBytes/8 {
+		bodyBytes = maxBodyBytes
+	}
+	return bufpool.Get(frameHeaderBytes + bodyBytes)[:0]
+}
+
 // build builds a new frame from the first maxBodyBytes bytes of p, or all of p if it is shorter.
 func (f *frameBuilder) build(p []byte) {
 	p = p[:min(len(p), maxBodyBytes)]
 	sum := crc32.Checksum(p, castagnoli)
-	b := append(f.frame[:0], streamIdentifier...)
+	b := append(newFrame(len(p)), streamIdentifier...)
 	b = binary.LittleEndian.AppendUint32(b, uint32(len(p)+4)<<8|chunkUncompressed)
 	b = binary.LittleEndian.AppendUint32(b, sum>>15|sum<<17+0xa282ead8)
 	f.frame = append(b, p...)
@@ -51,7 +60,6 @@ func (f *frameBuilder) build(p []byte) {
 // buildCompressed is like build, but compresses the bytes with w.
 func (f *frameBuilder) buildCompressed(p []byte, w *s2.Writer) error {
 	p = p[:min(len(p), maxBodyBytes)]
-	f.frame = f.frame[:0]
 	w.Reset(f)
 	if _, err := w.Write(p); err != nil {
 		return err
@@ -66,7 +74,10 @@ func (f *frameBuilder) buildCompressed(p []byte, w *s2.Writer) error {
 
 // Write implements io.Writer for buildCompressed.
 func (f *frameBuilder) Write(b []byte) (int, error) {
-	f.frame = append(f.frame, b...)
+	if f.frame == nil {
+		f.frame = newFrame(len(b))
+	}
+	f.frame = bufpool.Append(f.frame, b)
 	return len(b), nil
 }
 
@@ -78,6 +89,10 @@ func (f *frameBuilder) advanceWritten(n int) int {
 	}
 	before := f.numUnreported
 	f.unwritten = f.unwritten[n:]
+	if len(f.unwritten) == 0 {
+		bufpool.Put(f.frame)
+		f.frame, f.unwritten = nil, nil
+	}
 	f.numUnreported = min(before, len(f.unwritten))
 	return before - f.numUnreported
 }

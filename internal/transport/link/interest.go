@@ -3,7 +3,7 @@ package link
 import (
 	"sync"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 // Interest is a subscription as it is announced over a link: a subject and, for a queue subscription, the name of the

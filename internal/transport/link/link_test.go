@@ -217,7 +217,9 @@ func BenchmarkWrite(b *testing.B) {
 	var block []byte
 	random := rand.New(rand.NewPCG(1, 2))
 	for range 400 {
-		block = fmt.Appendf(block, "RMSG $G orders.europe.germany.%d 96\r\n{\"order\":%08x,\"customer\":\"%06x\",\"state\":\"paid\",\"items\":[{\"sku\":\"A-%d\",\"n\":%d}],\"total\":%d.90}\r\n",
+		block = fmt.Appendf(block,
+			"RMSG $G orders.europe.germany.%d 96\r\n{\"order\":%08x,\"customer\":\"%06x\",\"state\":\"paid\","+
+				"\"items\":[{\"sku\":\"A-%d\",\"n\":%d}],\"total\":%d.90}\r\n",
 			random.IntN(1000), random.Uint32(), random.IntN(1<<24), random.IntN(500), random.IntN(9), random.IntN(1000))
 	}
 	for _, mode := range []string{Uncompressed, Fast, Better, Best} {

@@ -4,7 +4,7 @@ import (
 	"net/url"
 	"sync"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/protocol"
 )
 

@@ -5,8 +5,8 @@ package link
 import (
 	"strings"
 
-	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/investigate/drops"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -60,6 +60,7 @@ func Receive(c *core.Conn, acc *core.Account, p *protocol.Parser, r Receiver) er
 		}
 		process, err = r.Admit(m, p)
 		if process {
+			pub.AwaitHolds(m)
 			pub.Publish(m)
 			pub.StartBurst(m, p.Lead())
 		} else if acc == nil {

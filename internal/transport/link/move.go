@@ -3,7 +3,7 @@ package link
 import (
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 // MoveStepTimeout is the longest wait for a PONG while a link moves away from a stopping server.

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/recent"
 	"github.com/midge-nats/midge/internal/base/redact"
-	"github.com/midge-nats/midge/internal/investigate/drops"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -20,21 +20,36 @@ type Cause struct{ Text, Remedy string }
 // The causes.
 var (
 	causeUntried     = Cause{"the first attempt to connect has not ended", "check the address, and the network to it"}
-	causeUnreachable = Cause{drops.WhyUnreachable, "start the other server, or correct its address"}
-	causeClosed      = Cause{drops.WhyLinkClosed, "look for the reason in the log of the other server"}
+	causeUnreachable = Cause{"it cannot be reached", "start the other server, or correct its address"}
+	causeClosed      = Cause{"the connection has closed", "look for the reason in the log of the other server"}
 	causeHandshake   = Cause{"the handshake has failed", "check the port, that both servers or neither use TLS on it, and the log of the other server"}
-	causeRefused     = Cause{"one server rejects the other", "correct what the error names, with a restart if a reload refuses the change; the logs of both servers have it too"}
-	causeSilent      = Cause{"the port accepts the connection but does not answer", "check whether the other server is stalled; if not, check the port and handshake_first"}
-	causeAccountFull = Cause{"the account has reached its limit of leafnode connections", "raise max_leafnodes of the hub's account, or the leafnode limit in its JWT"}
+	causeRefused     = Cause{
+		"one server rejects the other", "correct what the error names, with a restart if a reload refuses the change; the logs of both servers have it too",
+	}
+	causeSilent = Cause{
+		"the port accepts the connection but does not answer", "check whether the other server is stalled; if not, check the port and handshake_first",
+	}
+	causeAccountFull = Cause{
+		"the account has reached its limit of leafnode connections", "raise max_leafnodes of the hub's account, or the leafnode limit in its JWT",
+	}
 	causeTLS         = Cause{"the TLS handshake has failed", "check that both servers use TLS, and that each trusts the other's certificate and its names"}
 	causeLogin       = Cause{"the credentials are refused", "give the dialing server credentials that the other one accepts, for the right account"}
 	causeAccount     = Cause{"its account does not exist", "define the account, or correct its name"}
 	causeClusterName = Cause{"the cluster names differ", "give all servers of the cluster the same cluster name, and restart those that change"}
 	causeSameCluster = Cause{"leafnode and hub have the same cluster name", "give the leafnode another cluster name, and restart it"}
 	causeServerName  = Cause{"two servers have the same name", "give each server its own server_name, and restart those that change"}
-	causeWrongPort   = Cause{"the port does not answer as this kind of link does", "dial the port of the other server's cluster, gateway or leafnodes block, with the same handshake_first"}
-	causeGateway     = Cause{"the gateway's name or port is not the expected one", "check the names and addresses in the gateway blocks of both clusters, and reject_unknown_cluster; restart the servers that change"}
+	causeWrongPort   = Cause{
+		"the port does not answer as this kind of link does",
+		"dial the port of the other server's cluster, gateway or leafnodes block, with the same handshake_first",
+	}
+	causeGateway = Cause{
+		"the gateway's name or port is not the expected one",
+		"check the names and addresses in the gateway blocks of both clusters, and reject_unknown_cluster; restart the servers that change",
+	}
 )
+
+// IsGone reports whether the other server is gone, rather than that one refuses the other.
+func (c Cause) IsGone() bool { return c == causeUnreachable || c == causeClosed }
 
 // causesByReason has the close reasons that point to a fault in a configuration.
 var causesByReason = map[protocol.CloseReason]Cause{
@@ -148,8 +163,8 @@ func (a *Acceptor) RecordRefusal(c *core.Conn) {
 	r := refusal{NewOutage(host, NewCloseFailure(c, false)), c.Kind(), time.Now()}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.refusals = append(slices.DeleteFunc(a.refusals, func(o refusal) bool { return o.Peer == r.Peer && o.Cause == r.Cause }), r)
-	a.refusals = slices.Delete(a.refusals, 0, max(len(a.refusals)-maxRefusals, 0))
+	a.refusals = slices.DeleteFunc(a.refusals, func(o refusal) bool { return o.Peer == r.Peer && o.Cause == r.Cause })
+	a.refusals = recent.Append(a.refusals, r, maxRefusals)
 }
 
 // ListRefusals returns the connections of other servers that this one has refused within the last minute, unless their

@@ -7,8 +7,8 @@ import (
 	"net/url"
 	"testing"
 
+	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/internal/transport/link"
-	"github.com/midge-nats/midge/test/harness"
 )
 
 // A server that connects without a certificate is refused, even if the verify option is not set. If a list of known

@@ -231,7 +231,8 @@ var errNotHTTP = errors.New("malformed HTTP request")
 // parse error quotes the offending line, which may contain secrets: a cookie, or the CONNECT of a NATS client that
 // dialed the wrong port.
 func redactParseError(err error) error {
-	if _, ok := errors.AsType[*net.OpError](err); ok || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+	if _, ok := errors.AsType[*net.OpError](err); ok || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, io.EOF) ||
+		errors.Is(err, io.ErrUnexpectedEOF) {
 		return err
 	}
 	return errNotHTTP

@@ -135,7 +135,8 @@ func TestOrigins(t *testing.T) {
 	}{
 		{&AcceptOptions{}, "http://anywhere.example", ""}, {&AcceptOptions{}, "", ""}, {&AcceptOptions{}, ":bad:", ""},
 		{same, "", ""}, {same, "http://nats.example", ""}, {same, "http://NATS.example:80", ""},
-		{same, "https://nats.example", "not same origin"}, {same, "http://evil.example", "not same origin"}, {same, "null", `parse "null": invalid URI for request`},
+		{same, "https://nats.example", "not same origin"}, {same, "http://evil.example", "not same origin"},
+		{same, "null", `parse "null": invalid URI for request`},
 		{same, "http://nats.example.evil.example", "not same origin"}, {same, "http://nats.example@evil.example", "not same origin"},
 		{same, ":bad:", `parse ":bad:": missing protocol scheme`},
 		{list, "https://app.example", ""}, {list, "https://APP.example:443", ""}, {list, "http://other.example:8080", ""}, {list, "", ""},
@@ -157,7 +158,8 @@ func TestOrigins(t *testing.T) {
 	}
 	r := permissiveOptions()
 	r.SameOrigin = true
-	if resp, _, err := runHandshake(t, r, request(map[string]string{"Origin": "http://evil.example"})); resp == nil || resp.StatusCode != http.StatusForbidden ||
+	if resp, _, err := runHandshake(t, r, request(map[string]string{"Origin": "http://evil.example"})); resp == nil ||
+		resp.StatusCode != http.StatusForbidden ||
 		err.Error() != "origin not allowed: not same origin" {
 		t.Errorf("response %+v, %v", resp, err)
 	}

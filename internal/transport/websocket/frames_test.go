@@ -52,15 +52,24 @@ func TestReadDecodesFrames(t *testing.T) {
 		{"masked all the same", connParams{}, [][]byte{frame(ws.OpBinary, "a")}, "a", "EOF", nil},
 		{"compressed", deflate, [][]byte{frame(ws.OpBinary, compressedPayload(t, long), rsv(4))}, long, "EOF", nil},
 		{"compressed, in fragments", deflate,
-			[][]byte{frame(ws.OpBinary, compressedPayload(t, "hello")[:3], rsv(4), notFinal), frame(ws.OpPing, ""), frame(ws.OpContinuation, compressedPayload(t, "hello")[3:])},
+			[][]byte{
+				frame(ws.OpBinary, compressedPayload(t, "hello")[:3], rsv(4), notFinal), frame(ws.OpPing, ""),
+				frame(ws.OpContinuation, compressedPayload(t, "hello")[3:]),
+			},
 			"hello", "EOF", []string{"PONG "}},
 		{"compressed and not", deflate, [][]byte{frame(ws.OpBinary, compressedPayload(t, "a"), rsv(4)), frame(ws.OpBinary, "b")}, "ab", "EOF", nil},
 		{"a last block before the end [RFC 7692 7.2.3.4]", deflate,
 			[][]byte{frame(ws.OpBinary, "\xf3\x48\xcd\xc9\xc9\x07\x00\x00", rsv(4)), frame(ws.OpBinary, "b")}, "Hellob", "EOF", nil},
 
-		{"closed", connParams{masked: true}, [][]byte{frame(ws.OpClose, closePayload(1000, "bye")), frame(ws.OpBinary, "late")}, "", "EOF", []string{"CLOSE 1000 bye"}},
+		{
+			"closed", connParams{masked: true}, [][]byte{frame(ws.OpClose, closePayload(1000, "bye")), frame(ws.OpBinary, "late")},
+			"", "EOF", []string{"CLOSE 1000 bye"},
+		},
 		{"closed without a code", connParams{masked: true}, [][]byte{frame(ws.OpClose, "")}, "", "EOF", []string{"CLOSE"}},
-		{"closed within a message", connParams{masked: true}, [][]byte{frame(ws.OpBinary, "a", notFinal), frame(ws.OpClose, "")}, "a", io.ErrUnexpectedEOF.Error(), []string{"CLOSE"}},
+		{
+			"closed within a message", connParams{masked: true}, [][]byte{frame(ws.OpBinary, "a", notFinal), frame(ws.OpClose, "")},
+			"a", io.ErrUnexpectedEOF.Error(), []string{"CLOSE"},
+		},
 		{"closed with a code that nobody sends", connParams{masked: true}, [][]byte{frame(ws.OpClose, closePayload(1005, ""))}, "",
 			ws.ErrProtocolStatusCodeApplicationLevel.Error(), []string{"CLOSE 1002 " + ws.ErrProtocolStatusCodeApplicationLevel.Error()}},
 		{"closed with bytes that are no text", connParams{masked: true}, [][]byte{frame(ws.OpClose, closePayload(1000, "\xff"))}, "",
@@ -88,8 +97,11 @@ func TestReadDecodesFrames(t *testing.T) {
 			ws.ErrProtocolControlNotFinal.Error(), []string{"CLOSE 1002 " + ws.ErrProtocolControlNotFinal.Error()}},
 		{"what was not compressed", deflate, [][]byte{frame(ws.OpBinary, "\xff\xff\xff", rsv(4))}, "",
 			"flate: corrupt input before offset 1", []string{"CLOSE 1007 flate: corrupt input before offset 1"}},
-		{"a frame that announces too much", connParams{masked: true, maxMessage: 10}, [][]byte{frame(ws.OpBinary, "", func(h *ws.Header) { h.Length = 1 << 62 })}, "",
-			"message too big", []string{"CLOSE 1009 message too big"}},
+		{
+			"a frame that announces too much", connParams{masked: true, maxMessage: 10},
+			[][]byte{frame(ws.OpBinary, "", func(h *ws.Header) { h.Length = 1 << 62 })}, "",
+			"message too big", []string{"CLOSE 1009 message too big"},
+		},
 		{"a length beyond 63 bits", connParams{masked: true}, [][]byte{{0x82, 0xff, 0xff, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0}}, "",
 			ws.ErrHeaderLengthMSB.Error(), []string{"CLOSE 1002 " + ws.ErrHeaderLengthMSB.Error()}},
 		{"fragments that are too much together", connParams{masked: true, maxMessage: 10},
@@ -224,7 +236,10 @@ func TestConnectionsCarryBytes(t *testing.T) {
 	for _, tc := range []struct {
 		name string
 		wish DialOptions
-	}{{"plain", DialOptions{}}, {"compressed", DialOptions{Compression: true}}, {"not masked", DialOptions{NoMasking: true}}, {"both", DialOptions{Compression: true, NoMasking: true}}} {
+	}{
+		{"plain", DialOptions{}}, {"compressed", DialOptions{Compression: true}}, {"not masked", DialOptions{NoMasking: true}},
+		{"both", DialOptions{Compression: true, NoMasking: true}},
+	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
 			r := permissiveOptions()

@@ -20,7 +20,8 @@ func FuzzArchiveEntry(f *testing.F) {
 			return
 		}
 		again, err := readEntry(bufio.NewReader(bytes.NewReader(e.appendTo(nil))), unlimited)
-		if err != nil || again.name != e.name || again.time != e.time || again.seq != e.seq || !bytes.Equal(again.header, e.header) || !bytes.Equal(again.payload, e.payload) {
+		if err != nil || again.name != e.name || again.time != e.time || again.seq != e.seq ||
+			!bytes.Equal(again.header, e.header) || !bytes.Equal(again.payload, e.payload) {
 			t.Errorf("%+v came back as %+v, %v", e, again, err)
 		}
 	})

@@ -71,7 +71,9 @@ type limitedDecompressor struct {
 type memoryUsage struct{ total, limited int64 }
 
 func newLimitedDecompressor(packed io.Reader, share *MemoryReservation, stored func() uint64) *limitedDecompressor {
-	b := &limitedDecompressor{compressed: countingReader{from: packed}, share: share, countStoredMsgs: stored, retainedMemory: memoryUsage{total: decompressorBytes}}
+	b := &limitedDecompressor{
+		compressed: countingReader{from: packed}, share: share, countStoredMsgs: stored, retainedMemory: memoryUsage{total: decompressorBytes},
+	}
 	b.decompressor = s2.NewReader(&b.compressed, s2.ReaderMaxBlockSize(4<<20))
 	return b
 }

@@ -2,7 +2,7 @@ package backup
 
 import (
 	"errors"
-	"sync/atomic"
+	"sync"
 
 	"github.com/midge-nats/midge/internal/base/memlimit"
 )
@@ -16,7 +16,10 @@ var ErrNoMemory = errors.New("the restores on this server need more memory toget
 
 // MemoryPool tracks the memory that the restores on a server use. The zero value is an empty pool, and is safe for
 // concurrent use.
-type MemoryPool struct{ bytes atomic.Int64 }
+type MemoryPool struct {
+	mu    sync.Mutex // held to add to bytes
+	bytes memlimit.Share
+}
 
 // MemoryReservation is the memory that one restore has reserved from a MemoryPool.
 type MemoryReservation struct {
@@ -30,16 +33,13 @@ func (p *MemoryPool) NewReservation() *MemoryReservation { return &MemoryReserva
 // Resize sets the size of the reservation in bytes. If the pool would exceed PoolBytes, it returns ErrNoMemory and
 // leaves the reservation unchanged.
 func (s *MemoryReservation) Resize(bytes int64) error {
-	for {
-		used, more := s.pool.bytes.Load(), bytes-s.bytes
-		if more > int64(memlimit.Cap(PoolBytes, 4))-used {
-			return ErrNoMemory
-		}
-		if more == 0 || s.pool.bytes.CompareAndSwap(used, used+more) {
-			s.bytes = bytes
-			return nil
-		}
+	s.pool.mu.Lock()
+	defer s.pool.mu.Unlock()
+	if more := bytes - s.bytes; more > PoolBytes-s.pool.bytes.Used() || !s.pool.bytes.TryAdd(more) {
+		return ErrNoMemory
 	}
+	s.bytes = bytes
+	return nil
 }
 
 // Release returns all of the reservation to the pool.

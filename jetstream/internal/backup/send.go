@@ -7,9 +7,9 @@ import (
 
 	"github.com/nats-io/nuid"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/memlimit"
 	"github.com/midge-nats/midge/internal/base/wake"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/midge-nats/midge/jetstream/store/layout"
+	"github.com/midge-nats/midge/internal/store/layout"
 )
 
 // AccountsDir returns the parent of the accounts' directories.

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/reconcile"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
 // This file takes the steps that reconcile.NextStep chooses.
@@ -220,7 +220,7 @@ func (ch *Change) actOnAssignment(action reconcile.Action, want *meta.Assignment
 	case reconcile.Unassign:
 		return ch.withdrawAbandonedCreate(want)
 	case reconcile.DeleteHalfCreated:
-		return ch.c.withdrawHalfCreated(want, "server "+want.BootstrapServer+" was lost")
+		return ch.c.withdrawHalfCreated(want, "one of its servers was lost")
 	case reconcile.ContinueAlone:
 		ch.logf(ch.srv.log.Noticef, ": the server of its other replica was removed, and this one continues")
 		return rep.BecomeOnlyMember()
@@ -249,7 +249,7 @@ func (ch *Change) actOnAssignment(action reconcile.Action, want *meta.Assignment
 	case reconcile.QuarantineMigrated:
 		return ch.cl.Migrator.Quarantine(ch.key)
 	case reconcile.CloseForBootstrap:
-		return ch.closeForBootstrap(s)
+		return ch.closeForBootstrap(s, want)
 	case reconcile.SetDesiredServers:
 		rep.SetDesiredServers(want.Members)
 	case reconcile.AssignMissingReplicas:
@@ -262,9 +262,11 @@ func (ch *Change) actOnAssignment(action reconcile.Action, want *meta.Assignment
 	return nil
 }
 
-// closeFailed closes a stream that has halted, or whose replica has failed. A memory stream is lost, as in a restart.
+// closeFailed closes a stream that has halted, or whose replica has failed. A memory stream loses its messages,
+// as in a restart.
 func (ch *Change) closeFailed(s *stream.Stream, hasHalted bool) {
 	_ = ch.close(s, keepFiles) // the store was abandoned, and does not close cleanly
+	ch.memory = nil
 	ch.hasHalted = hasHalted && s.Dir != ""
 	if s.Dir == "" {
 		ch.logf(ch.srv.log.Errorf, " was in memory, and is gone after an internal error")

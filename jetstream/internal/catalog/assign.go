@@ -3,16 +3,17 @@ package catalog
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"time"
 
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/cluster"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/raft"
 	"github.com/midge-nats/midge/jetstream/internal/replica"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
 // Assign records in the meta group that the open stream has the configuration cfg, and is on the servers where it is
@@ -40,14 +41,8 @@ func (ch *Change) assign(s *stream.Stream, cfg *api.StreamConfig) *api.Error {
 }
 
 // AssignServers changes the assignment a of the open stream to the given configuration and servers. from is the
-// placement to which a canceled move returns, or nil. Replicas are kept on disk, so a memory stream that is to get some
-// is first replaced with a copy. The caller must therefore call Stream again afterwards. [JC-32] [JC-38]
+// placement to which a canceled move returns, or nil. [JC-32] [JC-38]
 func (ch *Change) AssignServers(a *meta.Assignment, cfg *api.StreamConfig, servers []string, from *meta.PreviousPlacement) *api.Error {
-	if ch.stream.Dir == "" && needsNewGroup(a.Record, servers) {
-		if err := ch.moveToDisk(); err != nil {
-			return api.ErrStreamUpdate.With(err)
-		}
-	}
 	return ch.assignServers(ch.stream, a.Record, a, cfg, servers, from)
 }
 
@@ -58,13 +53,18 @@ func needsNewGroup(rec *meta.Record, servers []string) bool {
 
 // assignServers assigns s with a record that is based on base. It returns when this server's assignment is no longer
 // current, because the response and the client's next request depend on the new one.
-func (ch *Change) assignServers(s *stream.Stream, base *meta.Record, current *meta.Assignment, cfg *api.StreamConfig, servers []string, from *meta.PreviousPlacement) *api.Error {
+func (ch *Change) assignServers(
+	s *stream.Stream, base *meta.Record, current *meta.Assignment, cfg *api.StreamConfig, servers []string, from *meta.PreviousPlacement,
+) *api.Error {
 	rec := *base
 	rec.Members, rec.PlacementBeforeMove = servers, from
 	if needsNewGroup(base, servers) {
 		// Give the group a new name, because some server may still have the stream's previous group.
 		rec.Group = fmt.Sprintf("S-%s-%d", rec.ID, rec.Revision+1)
-		rec.StoreIdentity = s.FileStore().Identity()
+		rec.StoreIdentity = rand.Uint64() | 1 // for the file store that replaces a memory store
+		if messages := s.FileStore(); messages != nil {
+			rec.StoreIdentity = messages.Identity()
+		}
 		rec.BootstrapServer = ch.srv.opt.Name
 	}
 	err := ch.cl.Registrar.Assign(ch.key.Account, &rec, cfg, false)
@@ -191,11 +191,6 @@ func (c *Catalog) requestAssignment(s *stream.Stream) {
 	// The meta leader may report the name or a subject as taken although there is no conflict: this stream may have an
 	// assignment that has not arrived here yet. So check for the conflict locally too.
 	if err := ch.Assign(s.Config()); err != nil && err.IsTaken() && ch.conflicts(s.Config(), s.Created) {
-		err := errors.Join(errStreamConflict, ch.close(s, keepFiles))
-		if s.Dir != "" {
-			ch.setOffline(err)
-		} else {
-			ch.logf(c.srv.log.Errorf, " was in memory, and is gone: %v", err)
-		}
+		ch.setOffline(errors.Join(errStreamConflict, ch.close(s, keepFiles)))
 	}
 }

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/midge-nats/midge/internal/store/layout"
+	"github.com/midge-nats/midge/internal/store/metafile"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
-	"github.com/midge-nats/midge/jetstream/store/layout"
-	"github.com/midge-nats/midge/jetstream/store/metafile"
 )
 
 // fate is what happens to a stream when it is closed.
@@ -28,7 +28,9 @@ func (ch *Change) close(s *stream.Stream, f fate) error {
 	if s.Dir != "" && (f == discardFiles || f == discardAll) {
 		ch.srv.numDiscards.Add(1)
 		defer ch.srv.numDiscards.Add(-1)
-		s.FileStore().SkipCheckpointOnClose()
+		if messages := s.FileStore(); messages != nil {
+			messages.SkipCheckpointOnClose()
+		}
 	}
 	wasStarted := ch.stop(s, f)
 	err := s.Messages.Close()
@@ -76,6 +78,7 @@ func (ch *Change) stop(s *stream.Stream, f fate) (wasStarted bool) {
 		}
 	}
 	s.ReleaseStorageUsage()
+	s.ReleaseSeqs()
 	if !wasStarted {
 		return false
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/cluster"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
@@ -13,7 +14,6 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/replica"
 	"github.com/midge-nats/midge/jetstream/internal/rpc"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
 // A create writes the stream's directory first and its assignment second. In the other order, a crash in between would
@@ -44,7 +44,7 @@ func (ch *Change) Create(cfg *api.StreamConfig, servers []string, pre meta.Assig
 		rec.Group, rec.StoreIdentity = "S-"+rec.ID, s.FileStore().Identity()
 	}
 	switch refused := ch.assignNewStream(s, rec, nil); {
-	case refused == cluster.ErrInDoubt && s.Dir != "" && !s.Replicated:
+	case refused == cluster.ErrInDoubt && !s.Replicated:
 		ch.leaveUnconfirmed(s)
 		return nil, refused
 	case refused != nil:
@@ -71,15 +71,16 @@ func (ch *Change) Create(cfg *api.StreamConfig, servers []string, pre meta.Assig
 	return s, nil
 }
 
-// openNew opens a new stream, in a new directory unless it is unreplicated and in memory.
+// openNew opens a new stream in a new directory. On a standalone server, a memory stream has none, and ends with the
+// process. [J-76]
 func (ch *Change) openNew(cfg *api.StreamConfig, from origin) (*stream.Stream, error) {
 	// A restored stream is scaled up afterwards.
 	sp := spec{config: cfg, created: time.Now().UTC(), origin: from, isReplica: cfg.Replicas > 1 && from == fromNothing}
 	if ch.cl != nil {
 		sp.created = ch.cl.Assignments.ChooseCreationTime(ch.key, sp.created)
 	}
-	if cfg.Storage == api.FileStorage || cfg.Replicas > 1 {
-		err := ch.srv.opt.CheckSpace(cfg.Replicas > 1)
+	if cfg.Storage == api.FileStorage || ch.cl != nil {
+		err := ch.checkSpace(cfg, cfg.Replicas > 1)
 		if err == nil {
 			sp.dir, err = ch.chooseDir()
 		}
@@ -88,6 +89,14 @@ func (ch *Change) openNew(cfg *api.StreamConfig, from origin) (*stream.Stream, e
 		}
 	}
 	return ch.open(sp)
+}
+
+// checkSpace returns an error if the disk is too full for a new stream or replica.
+func (ch *Change) checkSpace(cfg *api.StreamConfig, isReplica bool) error {
+	if cfg.Storage == api.MemoryStorage {
+		return nil
+	}
+	return ch.srv.opt.CheckSpace(isReplica)
 }
 
 // newRecord returns the assignment of an unreplicated stream to this server.
@@ -221,8 +230,8 @@ func (ch *Change) discardUnconfirmed() error {
 	return ch.discardStored()
 }
 
-// recreateMemoryStream creates an empty stream in place of a memory stream that was lost when this server stopped.
-// Otherwise the old assignment would reserve the name for a stream that does not exist.
+// recreateMemoryStream creates an empty stream in place of a memory stream that has no directory. It was lost with the
+// disk, or is from store format 8 or earlier. Otherwise the assignment would reserve the name for nothing.
 //
 // A stream with interest retention is deleted instead. Its consumers are lost too, so it would drop every message.
 func (ch *Change) recreateMemoryStream(a *meta.Assignment) error {

@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"github.com/midge-nats/midge/internal/base/wake"
-	"github.com/midge-nats/midge/jetstream/store/layout"
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
 // A replica that cannot be opened takes no part in its Raft group, so it never learns that the group has removed it.

@@ -4,13 +4,13 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/longlock"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/replica"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
 // state is what this server has under a stream's name.
@@ -31,7 +31,7 @@ type entry struct {
 
 	// These fields are written by the entry's Change, with Catalog.mu held.
 	state     state
-	dir       string            // the stream's directory, or that of the stream which the Change is creating; "" in memory
+	dir       string            // the stream's directory, or that of the stream which the Change is creating; may be ""
 	stream    *stream.Stream    // nil unless the state is open
 	why       error             // nil unless the state is offline
 	restoring *stream.Stream    // the stream into which a backup is being restored, or nil
@@ -47,6 +47,7 @@ type entry struct {
 	hasHalted  bool                 // the stream was closed because it had halted
 	retryAt    time.Time            // when the offline stream is opened again, or zero
 	refusals   []*core.Subscription // that refuse the publishers of the offline stream
+	memory     *stream.Memory       // has the files of a memory stream, also while it is reopened; or nil
 	orphan     *orphanReplica       // describes the offline replica, so that its store need not be opened for every request
 
 	// These fields are guarded by Catalog.mu.
@@ -194,6 +195,7 @@ func (ch *Change) setState(st state, dir string, s *stream.Stream, why error) {
 func (ch *Change) setAbsent() {
 	ch.setState(absent, "", nil, nil)
 	ch.stored = nil
+	ch.memory = nil
 	ch.wasOpen = false
 	ch.hasHalted = false
 }

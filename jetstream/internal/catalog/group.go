@@ -5,13 +5,13 @@ import (
 	"path"
 	"time"
 
+	"github.com/midge-nats/midge/internal/store/layout"
+	"github.com/midge-nats/midge/internal/store/metafile"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/replica"
 	"github.com/midge-nats/midge/jetstream/internal/rpc"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
-	"github.com/midge-nats/midge/jetstream/store/layout"
-	"github.com/midge-nats/midge/jetstream/store/metafile"
 )
 
 // A replicated stream is open on every server that has a replica. The replicas form a Raft group
@@ -150,7 +150,7 @@ func (ch *Change) openAndBootstrap(a *meta.Assignment) error {
 	// An empty store has taken a random identity if it was opened while this server did not know the assignment. The
 	// other replicas would refuse its changes.
 	if err == nil && s.FileStore().Identity() != a.StoreIdentity && !s.HasHadMessages() {
-		err = errors.Join(ch.close(s, keepFiles), metafile.RemoveMidgeFiles(ch.c.env.FS, path.Join(ch.dir, layout.MsgsDir)))
+		err = errors.Join(ch.close(s, keepFiles), metafile.RemoveMidgeFiles(s.Env.FS, path.Join(ch.dir, layout.MsgsDir)))
 		if err == nil {
 			s, err = ch.openStoredReplica(a.StreamConfig, a)
 		}
@@ -170,7 +170,7 @@ func (ch *Change) openAndBootstrap(a *meta.Assignment) error {
 }
 
 // closeForBootstrap closes an unreplicated stream that is about to get a Raft group.
-func (ch *Change) closeForBootstrap(s *stream.Stream) error {
+func (ch *Change) closeForBootstrap(s *stream.Stream, a *meta.Assignment) error {
 	var lost error
 	ch.suspension = s.Suspend(func() {
 		for _, c := range s.VisibleConsumers() {
@@ -180,7 +180,11 @@ func (ch *Change) closeForBootstrap(s *stream.Stream) error {
 	if lost != nil {
 		ch.logf(ch.srv.log.Warnf, ": keep the consumers that are in memory: %v", lost)
 	}
-	return ch.close(s, keepFiles)
+	if s.FileStore() != nil {
+		return ch.close(s, keepFiles)
+	}
+	ch.stop(s, keepFiles)
+	return errors.Join(s.CopyToFileStore(a.StoreIdentity), s.Messages.Close())
 }
 
 // dissolveGroup dissolves the group of a stream whose only remaining replica is here, and closes the stream. The next
@@ -218,7 +222,7 @@ func (ch *Change) dissolveGroup(rep *replica.Replica, a *meta.Assignment) error 
 // A server must keep its membership unless the group has dropped it. The group would not learn that the member is gone,
 // and so would never add the server again.
 func (ch *Change) createEmptyReplica(a *meta.Assignment, how joining) error {
-	if err := ch.srv.opt.CheckSpace(true); err != nil {
+	if err := ch.checkSpace(a.StreamConfig, true); err != nil {
 		return err
 	}
 	dir, err := ch.chooseDir()
@@ -228,7 +232,9 @@ func (ch *Change) createEmptyReplica(a *meta.Assignment, how joining) error {
 	if err != nil {
 		return err
 	}
-	s, err := ch.open(spec{config: a.StreamConfig, created: a.Created, dir: dir, origin: fromNothing, isReplica: true, group: a.Group, identity: a.StoreIdentity})
+	s, err := ch.open(spec{
+		config: a.StreamConfig, created: a.Created, dir: dir, origin: fromNothing, isReplica: true, group: a.Group, identity: a.StoreIdentity,
+	})
 	if err != nil {
 		return err
 	}

@@ -3,9 +3,9 @@ package catalog
 import (
 	"errors"
 
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/migrate"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
 // StartMigratedStream starts a stream that was migrated from a nats-server cluster. This server's replica was chosen as

@@ -2,8 +2,10 @@ package catalog
 
 import (
 	"errors"
+	"slices"
 	"time"
 
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/cluster"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
@@ -11,7 +13,6 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/reconcile"
 	"github.com/midge-nats/midge/jetstream/internal/replica"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
 // This file describes an entry as the input of reconcile.NextStep.
@@ -112,7 +113,7 @@ func (ch *Change) observeOpenStream(want *meta.Assignment, have *reconcile.Local
 	r := &reconcile.Replica{
 		Group: rep.Group(), DesiredServers: rep.DesiredServers(), Removed: rep.IsRemoved(), DroppedByRescue: rep.DroppedByRescue(),
 		Leads: rep.Leadership().Leads, Leaderless: rep.HasBeenLeaderlessFor(cluster.ElectionTimeout),
-		PartnerRemoved: ch.srv.isPartnerRemoved(rep), BootstrapServerLost: ch.srv.isBootstrapServerLost(rep, want),
+		PartnerRemoved: ch.srv.isPartnerRemoved(rep), CannotForm: ch.srv.cannotForm(rep, want),
 	}
 	have.Replica, have.Failed = r, isDueToReopen(rep)
 	if rep.Leadership().Leader == "" && !rep.HasGroup() && rep.FailedAt() == nil {
@@ -144,7 +145,7 @@ func (ch *Change) hasMessagesAfterDeletion(s *stream.Stream, want *meta.Assignme
 	if want == nil || !want.ShowsStreamDeleted(id) {
 		return false
 	}
-	if s.Dir == "" || s.Config().Mirror != nil || ch.cl.Assignments.WasAccountPurgedSince(ch.key.Account, s.Created) {
+	if s.Memory != nil || s.Config().Mirror != nil || ch.cl.Assignments.WasAccountPurgedSince(ch.key.Account, s.Created) {
 		return false
 	}
 	// A deletion that lies in this server's future cannot be compared with its timestamps, so any message may be later.
@@ -170,18 +171,19 @@ func (srv *Server) isPartnerRemoved(rep *replica.Replica) bool {
 	return partner != "" && srv.cluster.Load().Node.State().Memberships[partner].Removed
 }
 
-// isBootstrapServerLost reports whether the server that was creating a replicated stream is offline or has lost its
-// disk. The new Raft group can then never elect a leader.
-func (srv *Server) isBootstrapServerLost(rep *replica.Replica, a *meta.Assignment) bool {
+// cannotForm reports whether the Raft group of a new stream cannot elect a leader. That is so if the server that was
+// creating the stream is offline or has lost its disk, or if that server lacks a majority because another is offline.
+func (srv *Server) cannotForm(rep *replica.Replica, a *meta.Assignment) bool {
+	isOffline := func(server string) bool { return !srv.cluster.Load().Node.State().IsPresent(server) }
 	switch who := rep.Leadership(); {
 	case !isForming(rep, a):
 		return false
 	case who.Leader != "" && who.Leader != a.BootstrapServer, time.Since(who.Since) < cluster.ElectionTimeout:
 		return false
 	case a.BootstrapServer == srv.opt.Name:
-		return !rep.HasGroup()
+		return !rep.HasGroup() || (slices.ContainsFunc(a.Members, isOffline) && rep.LacksMajority())
 	}
-	return !srv.cluster.Load().Node.State().IsPresent(a.BootstrapServer)
+	return isOffline(a.BootstrapServer)
 }
 
 // isForming reports whether the creation of a replica's stream has not finished. Messages prove that it has. The
@@ -195,7 +197,7 @@ func isForming(rep *replica.Replica, a *meta.Assignment) bool {
 // per interval. It does not block on other servers.
 func (srv *Server) CheckReplica(rep *replica.Replica, interval time.Duration) {
 	k, who := meta.Key{Account: rep.Stream.Env.Account.Name(), Stream: rep.Stream.Name}, rep.Leadership()
-	isStuck := isDueToReopen(rep) || srv.isPartnerRemoved(rep) || srv.isBootstrapServerLost(rep, srv.assignment(k))
+	isStuck := isDueToReopen(rep) || srv.isPartnerRemoved(rep) || srv.cannotForm(rep, srv.assignment(k))
 	mayChangeMembers := who.Leads && (time.Since(who.Since) < 2*interval || srv.Reconciler.Status(k).State != reconcile.InSync)
 	if isStuck || mayChangeMembers {
 		srv.Reconciler.Retry(k)

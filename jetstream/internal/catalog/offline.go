@@ -8,21 +8,23 @@ import (
 	"slices"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
 // A stream that cannot be opened is offline. Its data is left untouched for the operator to inspect. API requests
 // about the stream fail with the reason, and publishers to its subjects get an error rather than no response. [J-68]
 
 var (
-	errNotClustered   = errors.New("it has replicas on other servers: this one needs cluster_size to share streams with them")
-	errNotAssigned    = errors.New("it has no assignment in the meta group: its files stay as they are, and it comes back when all servers are up: start those that are missing, or empty ones in their place")
-	errStreamConflict = errors.New("another server of this system has a stream with the same name, or with a subject in common: move this one's directory away, or delete the other stream, and restart this server")
+	errNotClustered = errors.New("it has replicas on other servers: this one needs cluster_size to share streams with them")
+	errNotAssigned  = errors.New("it has no assignment in the meta group: its files stay as they are, " +
+		"and it comes back when all servers are up: start those that are missing, or empty ones in their place")
+	errStreamConflict = errors.New("another server of this system has a stream with the same name, or with a subject in common: " +
+		"move this one's directory away, and restart this server")
 )
 
 const (

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/midge-nats/midge/internal/store/layout"
+	"github.com/midge-nats/midge/internal/store/metafile"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
-	"github.com/midge-nats/midge/jetstream/store/layout"
-	"github.com/midge-nats/midge/jetstream/store/metafile"
 )
 
 // A stream comes to life in two steps. Change.open opens its store. Then Change.serve or Change.joinGroup starts it,
@@ -19,7 +19,7 @@ import (
 type spec struct {
 	config  *api.StreamConfig
 	created time.Time
-	dir     string // "" for a stream in memory
+	dir     string // "" for a memory stream on a standalone server
 	origin  origin
 
 	isReplica bool
@@ -48,19 +48,27 @@ func (ch *Change) open(sp spec) (*stream.Stream, error) {
 	if ch.c.isStopped.Load() {
 		return nil, errStopped
 	}
-	s := stream.New(ch.c.env, sp.config, sp.created, sp.dir)
+	memory, err := ch.chooseMemory(sp)
+	if err != nil {
+		return nil, err
+	}
+	env := ch.c.env
+	if memory != nil {
+		env = memory.Env
+	}
+	s := stream.New(env, sp.config, sp.created, sp.dir)
+	s.Memory = memory
 	s.Replicated = sp.isReplica
 	s.Group = sp.group
 	s.StoreIdentity = sp.identity
 	s.Succeed(ch.suspension)
-	var err error
 	switch {
 	case sp.origin == fromNothing:
 		err = s.SaveConfig(sp.config)
 	case sp.origin == fromCopy && sp.dir != "":
 		err = layout.MarkRestoring(ch.c.env.FS, sp.dir)
 	case sp.origin == fromDisk:
-		err = ch.prepareStoredDir()
+		err = ch.prepareStoredDir(sp.config)
 	}
 	if err == nil {
 		err = s.Open(sp.config)
@@ -74,9 +82,23 @@ func (ch *Change) open(sp spec) (*stream.Stream, error) {
 	return nil, err
 }
 
+// chooseMemory returns the stream.Memory for a stream, or nil if it needs none. One that is reopened gets its own back.
+func (ch *Change) chooseMemory(sp spec) (*stream.Memory, error) {
+	switch {
+	case sp.config.Storage != api.MemoryStorage || sp.dir == "":
+		return nil, nil
+	case sp.origin == fromDisk && ch.memory != nil:
+		return ch.memory, nil
+	}
+	return stream.OpenMemory(ch.c.env, sp.dir)
+}
+
 // prepareStoredDir is called before the stream in the entry's directory is opened, which would hide the loss of its
 // messages. A crash during a create also leaves no directory of messages, so the stream is not taken offline.
-func (ch *Change) prepareStoredDir() error {
+func (ch *Change) prepareStoredDir(cfg *api.StreamConfig) error {
+	if err := ch.srv.opt.CheckCopy(ch.c.account, ch.name); err != nil {
+		return err
+	}
 	fs := ch.c.env.FS
 	if layout.IsUnservedRestore(fs, ch.dir) {
 		if err := metafile.Remove(fs, ch.dir, layout.RestoringFile); err != nil {
@@ -85,7 +107,7 @@ func (ch *Change) prepareStoredDir() error {
 	}
 	isEmptied := layout.IsMsgsDirEmptied(fs, ch.dir)
 	switch {
-	case !isEmptied && !layout.LacksMsgsDir(fs, ch.dir):
+	case cfg.Storage == api.MemoryStorage, !isEmptied && !layout.LacksMsgsDir(fs, ch.dir):
 		return nil
 	case ch.cl != nil && ch.stored.Group != "":
 		return ch.requireSnapshotIfMember(ch.stored.Group)
@@ -101,6 +123,10 @@ func (ch *Change) prepareStoredDir() error {
 func (ch *Change) start(s *stream.Stream) {
 	ch.update(func() { ch.haltedAt = time.Time{} })
 	ch.running = s
+	ch.memory = s.Memory
+	if err := s.LeaveDisk(); err != nil {
+		ch.logf(ch.srv.log.Errorf, ": any messages that an earlier version has put on the disk stay until the next start: %v", err)
+	}
 	s.Start()
 }
 
@@ -149,6 +175,7 @@ func (ch *Change) openUnreplicated() error {
 	if err != nil {
 		return err
 	}
+	s.SkipLostSeqs()
 	err = s.RecoverConsumers()
 	if err == nil {
 		err = ch.assignRecoveredStream(s)
@@ -161,7 +188,9 @@ func (ch *Change) openUnreplicated() error {
 		return err
 	}
 	// At startup, thousands of streams may be opened before any of them is used, so do not keep their files open.
-	s.FileStore().CloseIdleFiles()
+	if f := s.FileStore(); f != nil {
+		f.CloseIdleFiles()
+	}
 	if ch.hasHalted && err == nil {
 		ch.hasHalted = false
 		ch.logf(ch.srv.log.Noticef, " is served again after an internal error")
@@ -179,7 +208,9 @@ func (ch *Change) inspect(isReplica bool, f func(s *stream.Stream)) error {
 		return err
 	}
 	f(s)
-	s.FileStore().DisableWrites(errors.ErrUnsupported)
+	if messages := s.FileStore(); messages != nil {
+		messages.DisableWrites(errors.ErrUnsupported)
+	}
 	return ch.close(s, keepFiles)
 }
 

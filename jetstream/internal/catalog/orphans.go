@@ -8,13 +8,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/cluster"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/reconcile"
 	"github.com/midge-nats/midge/jetstream/internal/rpc"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
 // An orphan is a replica that has lost both its assignment and its Raft log. This happens, for example, when only the
@@ -229,7 +229,8 @@ func (ch *Change) assignOrphan(o *orphanReplica, servers []string) {
 	}
 	switch err := ch.cl.Registrar.Assign(ch.key.Account, rec, o.config, true); {
 	case err == nil:
-		ch.logf(ch.srv.log.Warnf, " had lost its assignment, and continues from this server's replica, which is the most advanced: its last sequence is %d", o.LastSeq)
+		ch.logf(ch.srv.log.Warnf,
+			" had lost its assignment, and continues from this server's replica, which is the most advanced: its last sequence is %d", o.LastSeq)
 	case err.IsTaken():
 		ch.setOffline(errStreamConflict)
 	default:

@@ -3,16 +3,15 @@ package catalog
 import (
 	"errors"
 
+	"github.com/midge-nats/midge/internal/store/layout"
+	"github.com/midge-nats/midge/internal/store/metafile"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/cluster"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
-	"github.com/midge-nats/midge/jetstream/internal/migrate"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
-	"github.com/midge-nats/midge/jetstream/store/layout"
-	"github.com/midge-nats/midge/jetstream/store/metafile"
 )
 
-// This file creates streams that are filled before they are served: from a backup, or from a stream in memory.
+// This file creates streams that are filled from a backup before they are served.
 
 // Like a create, a restore completes the stream's directory first and has it assigned second. The directory's
 // layout.RestoringFile is removed last. If the server finds that file beside a complete stream, no client has been told
@@ -53,7 +52,7 @@ func (ch *Change) FinishRestore(s *stream.Stream, servers []string) error {
 	}
 	rec := ch.newRecord(s, meta.AssignPrecondition{})
 	switch refused := ch.assignNewStream(s, rec, servers); {
-	case refused == cluster.ErrInDoubt && s.Dir != "":
+	case refused == cluster.ErrInDoubt:
 		ch.abandonRestore(s)
 		return api.ErrClusterNotAvail
 	case refused != nil && errors.Is(refused, api.ErrStreamNameExist):
@@ -84,42 +83,4 @@ func (ch *Change) markComplete(s *stream.Stream) error {
 		return nil
 	}
 	return metafile.Remove(ch.c.env.FS, s.Dir, layout.RestoringFile)
-}
-
-// moveToDisk replaces the open stream, which is in memory, with a copy on disk. If that fails, the stream continues in
-// memory. [JC-32]
-func (ch *Change) moveToDisk() error {
-	old := ch.stream
-	dir, err := ch.chooseDir()
-	if err != nil {
-		ch.update(func() { ch.dir = "" })
-		return err
-	}
-	ch.suspension = old.Suspend(func() {})
-	ch.stop(old, keepFiles)
-	ch.update(func() { ch.dir = dir })
-	err = ch.serveCopyOf(old, dir)
-	if err != nil && ch.state == absent {
-		err = errors.Join(err, ch.serveCopyOf(old, ""))
-	}
-	return errors.Join(err, old.Messages.Close())
-}
-
-// serveCopyOf copies a stopped stream to dir, or to memory if dir is "", and serves the copy.
-func (ch *Change) serveCopyOf(old *stream.Stream, dir string) error {
-	s, err := ch.open(spec{config: old.Config(), created: old.Created, dir: dir, origin: fromCopy})
-	if err != nil {
-		return err
-	}
-	err = migrate.CopyStream(s, old)
-	if err == nil {
-		err = s.SaveConfig(s.Config())
-	}
-	if err == nil {
-		err = ch.markComplete(s)
-	}
-	if err != nil {
-		return errors.Join(err, ch.close(s, discardFiles))
-	}
-	return ch.serve(s, fromCopy)
 }

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/midge-nats/midge/jetstream/store/layout"
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 

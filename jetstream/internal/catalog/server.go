@@ -4,7 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/jetstream/internal/cluster"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/migrate"
@@ -40,6 +40,8 @@ type Options struct {
 	// replica.Options.HasSpace.
 	CheckSpace func(isReplica bool) error
 	HasSpace   func(size int) bool
+	// CheckCopy is migrate.StartupMigrator.CheckCopy.
+	CheckCopy func(account, stream string) error
 	// OnOpened is called whenever a stream has been opened.
 	OnOpened func(*stream.Stream)
 }

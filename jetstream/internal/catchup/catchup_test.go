@@ -10,12 +10,12 @@ import (
 	"testing"
 	"testing/cryptotest"
 
+	"github.com/midge-nats/midge/internal/store/storetest"
 	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/jetstream/internal/raft"
 	"github.com/midge-nats/midge/jetstream/internal/raft/journal"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file"
-	"github.com/midge-nats/midge/jetstream/store/storetest"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -488,7 +488,8 @@ func (w *world) injectFault(s *server) {
 // String describes the state of every replica.
 func (w *world) String() (text string) {
 	for _, s := range w.servers {
-		text += fmt.Sprintf("; %s: applied %d of %d, %d uncommitted", s.name, s.machine.store.State().Applied, w.lastCommittedIndex(), len(s.machine.uncommitted))
+		text += fmt.Sprintf("; %s: applied %d of %d, %d uncommitted",
+			s.name, s.machine.store.State().Applied, w.lastCommittedIndex(), len(s.machine.uncommitted))
 		if s.host != nil && s.host.Group(group) != nil {
 			text += fmt.Sprintf(", leader %q, members %v", s.host.Group(group).Leader(), s.host.Group(group).Members())
 		}
@@ -571,7 +572,8 @@ func TestReplicasStayEqual(t *testing.T) {
 			t.Fatalf("seed %d: %v (MIDGE_SEED=%d runs it alone)", seed, err, seed)
 		}
 		turns += len(w.committed)
-		total.snapshotsInstalled, total.snapshotsFromFollowers = total.snapshotsInstalled+w.snapshotsInstalled, total.snapshotsFromFollowers+w.snapshotsFromFollowers
+		total.snapshotsInstalled, total.snapshotsFromFollowers = total.snapshotsInstalled+
+			w.snapshotsInstalled, total.snapshotsFromFollowers+w.snapshotsFromFollowers
 		total.turnsRolledBack, total.serverStops = total.turnsRolledBack+w.turnsRolledBack, total.serverStops+w.serverStops
 	}
 	t.Logf("seeds %d to %d: %d turns committed, %d rolled back; %d snapshots installed, %d of them from followers; %d stops",

@@ -11,13 +11,15 @@ type HeldMessage struct {
 	Reply   []byte `json:"r,omitempty"`
 	Header  []byte `json:"h,omitempty"`
 	Payload []byte `json:"p,omitempty"`
+	// Scope has the subjects that a publish may affect, if not all, as access.Scope encodes them.
+	Scope string `json:"w,omitempty"`
 	// ForConsumer is set for a pull request, an acknowledgement or a flow control response.
 	ForConsumer bool `json:"c,omitempty"`
 }
 
-// Size returns the total size of the subject, reply subject, header and payload, in bytes.
+// Size returns the total size of the subject, reply subject, header, payload and scope, in bytes.
 func (m *HeldMessage) Size() int {
-	return len(m.Subject) + len(m.Reply) + len(m.Header) + len(m.Payload)
+	return len(m.Subject) + len(m.Reply) + len(m.Header) + len(m.Payload) + len(m.Scope)
 }
 
 // LeaderTransferMessage is one message of the protocol by which an outgoing leader hands its stream to its successor.
@@ -51,7 +53,7 @@ const (
 type WaitingPulls struct {
 	Term          uint64   `json:"term"`              // the sender's Raft term
 	ReplySubjects [][]byte `json:"replies,omitempty"` // the reply subjects of the waiting pull requests
-	// Rests has a pullmsg.Rest for each of the first of those. The last release does not send it.
+	// Rests has a pullmsg.Rest for each of the first of those.
 	Rests []json.RawMessage `json:"rests,omitempty"`
 	// Collect asks the follower to return the reply subjects that it got from an earlier leader. A new leader sets it.
 	// The follower forgets the subjects after returning them.

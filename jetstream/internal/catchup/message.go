@@ -42,11 +42,10 @@ type Response struct {
 	Compared        bool           `json:"compared,omitempty"` // the responding replica has done the requested comparison
 	DifferingTotals *ReplicaTotals `json:"differs,omitempty"`  // set to the responder's totals if they differ from the leader's
 
-	Accepted          bool              `json:"accepted,omitempty"`  // the responder agrees to the step in Request.Forwarding
-	TakesConsumers    bool              `json:"consumers,omitempty"` // only sent: without it, the last release hands no consumers over
-	PullReplySubjects [][]byte          `json:"replies,omitempty"`   // reply subjects of waiting pull requests, if Pulls.Collect was set
-	PullRests         []json.RawMessage `json:"rests,omitempty"`     // what is left of those
-	PullsAge          time.Duration     `json:"age,omitempty"`       // how long ago the responder got them
+	Accepted          bool              `json:"accepted,omitempty"` // the responder agrees to the step in Request.Forwarding
+	PullReplySubjects [][]byte          `json:"replies,omitempty"`  // reply subjects of waiting pull requests, if Pulls.Collect was set
+	PullRests         []json.RawMessage `json:"rests,omitempty"`    // what is left of those
+	PullsAge          time.Duration     `json:"age,omitempty"`      // how long ago the responder got them
 }
 
 const (

@@ -4,15 +4,15 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/midge-nats/midge/internal/store/format"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file"
-	"github.com/midge-nats/midge/jetstream/store/file/format"
 )
 
-var (
-	errMalformedResponse = errors.New("malformed state of a stream")
-	errReplicaAhead      = errors.New("this replica has messages that the other one does not have")
-)
+var errMalformedResponse = errors.New("malformed state of a stream")
+
+// ErrReplicaAhead means that a snapshot cannot be installed, because it ends before the replica's last message.
+var ErrReplicaAhead = errors.New("this replica has messages that the other one does not have")
 
 // SnapshotReceiver brings a replica up to date with the responses of a [SnapshotSender]. Its zero value is ready to
 // use. Only the goroutine that writes to the store may use it.
@@ -27,7 +27,9 @@ type SnapshotReceiver struct {
 // InstallSnapshot implements raft.StateMachine.InstallSnapshot for a stream's store: it installs one part of the
 // snapshot at index. It returns the request for the next part, or nil once the replica has reached that index. It calls
 // onMessage for each message that it receives.
-func (t *SnapshotReceiver) InstallSnapshot(into *file.Store, index uint64, part []byte, first bool, onMessage func(m *store.Record)) (nextRequest []byte, err error) {
+func (t *SnapshotReceiver) InstallSnapshot(
+	into *file.Store, index uint64, part []byte, first bool, onMessage func(m *store.Record),
+) (nextRequest []byte, err error) {
 	if first {
 		*t = SnapshotReceiver{}
 	}
@@ -83,7 +85,7 @@ func (t *SnapshotReceiver) applyResponse(into *file.Store, index, next uint64, d
 		t.nextSeq = next
 		have := into.State().LastSeq + 1
 		if have > next {
-			return false, fmt.Errorf("%w: it has %d, the other one %d", errReplicaAhead, have-1, next-1)
+			return false, fmt.Errorf("%w: it has %d, the other one %d", ErrReplicaAhead, have-1, next-1)
 		}
 		t.request = snapshotRequest{phase: phaseRemoved, from: 1, below: have}
 		return false, nil

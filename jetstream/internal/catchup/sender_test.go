@@ -74,7 +74,7 @@ func TestReplicaThatIsAheadRefusesTheSnapshot(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = new(SnapshotReceiver).InstallSnapshot(into, 1, part, true, func(*store.Record) {})
-	if n := into.State().Messages; !errors.Is(err, errReplicaAhead) || n != 2 {
+	if n := into.State().Messages; !errors.Is(err, ErrReplicaAhead) || n != 2 {
 		t.Errorf("the replica has %d messages, and the error is %v", n, err)
 	}
 }

@@ -44,5 +44,6 @@ func TotalsOf(s store.Stream) (t ReplicaTotals, ok bool) {
 
 // String formats the totals for the log.
 func (t ReplicaTotals) String() string {
-	return fmt.Sprintf("%d messages from %d to %d, %d bytes, %d subjects, consumers %08x", t.Messages, t.FirstSeq, t.LastSeq, t.Bytes, t.Subjects, t.ConsumersChecksum)
+	return fmt.Sprintf("%d messages from %d to %d, %d bytes, %d subjects, consumers %08x",
+		t.Messages, t.FirstSeq, t.LastSeq, t.Bytes, t.Subjects, t.ConsumersChecksum)
 }

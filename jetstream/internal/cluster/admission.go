@@ -9,15 +9,8 @@ import (
 // member: it counts as offline, and no Raft messages are exchanged with it. To Raft that is a partition, so the side
 // with the majority continues, and no data is at risk. The server's routes are not affected. [JC-115]
 
-// adviseUpgrade tells the operator how to upgrade servers that are refused. The last release admits only the one before
-// it.
-func adviseUpgrade(refused ...*Peer) string {
-	const fullStop = "stop all servers and start them with this version"
-	if slices.ContainsFunc(refused, func(peer *Peer) bool { return !peer.HasProxy }) {
-		return fullStop
-	}
-	return "upgrade through release 0.5.0, or " + fullStop
-}
+// upgradeAdvice tells the operator how to upgrade servers that are refused.
+const upgradeAdvice = "stop all servers and start them with this version"
 
 // admission is what this server has decided about another server's version.
 type admission uint8
@@ -31,13 +24,14 @@ const (
 
 // admitServer decides from a server's announcement whether its version may be a member of this server's groups.
 func (node *Node) admitServer(peer *Peer) bool {
-	if peer.ProtocolLevel >= minProtocolLevel {
+	if peer.ProtocolLevel >= protocolLevel {
 		delete(node.refusedServers, peer.Server)
 		node.driver.flowControlFor(peer.Server).admission = admissionGranted
 		return true
 	}
 	if node.refusedServers.update(peer, time.Now()) {
-		node.opt.Log.Errorf("JetStream cluster: server %q runs a version of midge that is too old for this server's meta group, and counts as offline: %s", peer.Server, adviseUpgrade(peer))
+		node.opt.Log.Errorf("JetStream cluster: server %q runs a version of midge that is too old for this server's meta group, and counts as offline: %s",
+			peer.Server, upgradeAdvice)
 		node.driver.flowControlFor(peer.Server).admission = admissionRefused
 		delete(node.otherServers, peer.Server)
 		node.stateIsStale = true
@@ -60,7 +54,7 @@ func (node *Node) waitsForRefusedMeta() bool {
 	if node.isNewSecond {
 		node.joinWaitSeconds++
 		if node.joinWaitSeconds == leaderlessTimeoutSeconds {
-			node.opt.Log.Warnf("JetStream cluster: this server cannot join the meta group, whose servers %q are too old: %s", namesOf(members), adviseUpgrade(members...))
+			node.opt.Log.Warnf("JetStream cluster: this server cannot join the meta group, whose servers %q are too old: %s", namesOf(members), upgradeAdvice)
 		}
 	}
 	return true

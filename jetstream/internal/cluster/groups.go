@@ -94,7 +94,8 @@ func (node *Node) Raftz(o api.RaftzOptions) api.Raftz {
 func (node *Node) describeGroup(st *raft.Status, stream string) *api.RaftGroup {
 	g := &api.RaftGroup{
 		ID: PeerID(node.opt.Server), State: st.State, Size: st.Voters, Needed: majority(st.Voters), Committed: st.Committed, Applied: st.Applied,
-		CatchingUp: st.CatchingUp, Changing: st.ChangingMembers, Stuck: st.LacksMajority, EverHadLeader: st.EverHadLeader, Term: st.Term, LastTerm: st.Last.Term, LastIndex: st.Last.Index,
+		CatchingUp: st.CatchingUp, Changing: st.ChangingMembers, Stuck: st.LacksMajority, EverHadLeader: st.EverHadLeader,
+		Term: st.Term, LastTerm: st.Last.Term, LastIndex: st.Last.Index,
 		SystemAccount: true, Traffic: node.opt.System, Log: api.RaftLog{Entries: st.Last.Index + 1 - st.FirstIndex, First: st.FirstIndex, Last: st.Last.Index},
 		Peers: make(map[string]*api.RaftPeer), Stream: stream,
 	}
@@ -139,7 +140,8 @@ func (node *Node) Rescue(q api.RescueRequest) error {
 		}
 		err = node.driver.host.Rescue(l.name)
 		if err == nil {
-			node.opt.Log.Warnf("JetStream cluster: rescue: this server continues alone with group %s of account %q: the other replicas are removed from it", name, l.account)
+			node.opt.Log.Warnf("JetStream cluster: rescue: this server continues alone with group %s of account %q: the other replicas are removed from it",
+				name, l.account)
 		}
 	})
 	return errors.Join(ended, err)
@@ -153,7 +155,8 @@ func (node *Node) quarantineMeta(group string) {
 		node.opt.Log.Errorf("JetStream cluster: quarantine the old meta store: %v", err)
 		return
 	}
-	node.opt.Log.Warnf("JetStream cluster: the meta group was rescued, and continues from another server's replica; the local meta store is quarantined as %s, and this server catches up from the leader", to)
+	node.opt.Log.Warnf("JetStream cluster: the meta group was rescued, and continues from another server's replica; "+
+		"the local meta store is quarantined as %s, and this server catches up from the leader", to)
 	node.driver.events.Push(func() {
 		if err := node.driver.host.AbandonMembership(group); err != nil {
 			node.opt.Log.Errorf("JetStream cluster: %v", err)

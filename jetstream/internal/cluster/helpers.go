@@ -3,7 +3,7 @@ package cluster
 import (
 	"runtime"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 // The goroutine that has run the groups, often a route's read loop, also runs the streams that have got work. If those

@@ -52,8 +52,8 @@ func TestEvenlySplitBootstrap(t *testing.T) {
 		n.moveToPartition(1, "N2", "N4")
 		n.start("N1", "N2", "N3", "N4")
 		for receiver, late := range map[string]string{
-			"N1": `{"server":"N4","size":4,"level":2,"founder":"N1"}`, "N3": `{"server":"N4","size":4,"level":2,"founder":"N1"}`,
-			"N2": `{"server":"N3","size":4,"level":2,"founder":"N2"}`, "N4": `{"server":"N3","size":4,"level":2,"founder":"N2"}`,
+			"N1": `{"server":"N4","size":4,"level":3,"founder":"N1"}`, "N3": `{"server":"N4","size":4,"level":3,"founder":"N1"}`,
+			"N2": `{"server":"N3","size":4,"level":3,"founder":"N2"}`, "N4": `{"server":"N3","size":4,"level":3,"founder":"N2"}`,
 		} {
 			if err := n.nodes[receiver].HandleAnnouncement([]byte(late)); err != nil {
 				t.Fatal(err)
@@ -84,7 +84,7 @@ func TestLearnerOfLosingBootstrap(t *testing.T) {
 		}
 		n.moveToPartition(1, "N1")
 		n.start("N1", "N2", "N3")
-		if err := n.nodes["N1"].HandleAnnouncement([]byte(`{"server":"N3","size":3,"level":2,"founder":"N1"}`)); err != nil {
+		if err := n.nodes["N1"].HandleAnnouncement([]byte(`{"server":"N3","size":3,"level":3,"founder":"N1"}`)); err != nil {
 			t.Fatal(err)
 		}
 		for n.nodes["N3"].State().Leader != "N2" {
@@ -120,4 +120,24 @@ func TestStallDuringBootstrap(t *testing.T) {
 			n.leader("N1", "N2", "N3")
 		})
 	}
+}
+
+// A server of a release before the last one is named in the log, and does not become a member. [JC-115]
+func TestOldServerIsRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t, 3)
+		defer n.stopAll()
+		n.start("N1", "N2")
+		n.wait(15 * time.Second)
+		if err := n.nodes["N1"].HandleAnnouncement([]byte(`{"server":"N3","size":3,"level":2}`)); err != nil {
+			t.Fatal(err)
+		}
+		n.wait(time.Second)
+		if !n.logs["N1"].Has(`server "N3" runs a version of midge that is too old`) {
+			t.Errorf("the log has only %q", n.logs["N1"].Lines())
+		}
+		if others := n.nodes["N1"].State().OtherServers("N1"); len(others) != 1 {
+			t.Errorf("the other servers are %q", others)
+		}
+	})
 }

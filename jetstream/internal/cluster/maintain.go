@@ -66,6 +66,8 @@ func (node *Node) maintainMetaAndAnnounce() {
 	} else {
 		node.maintainMeta(others)
 	}
+	node.self.Missing = node.listMissingMembers()
+	node.updateBetterConnected(others, time.Now())
 	node.announceSelf()
 	node.stateIsStale = true
 }
@@ -77,7 +79,8 @@ func (node *Node) bootstrapMetaIfChosen(others []*Peer) {
 		areBothConfigured := !o.SizeIsCounted && !node.self.SizeIsCounted
 		if areBothConfigured && o.ClusterSize != node.self.ClusterSize && !node.sizeMismatchLogged[o.Server] {
 			node.sizeMismatchLogged[o.Server] = true
-			node.opt.Log.Errorf("JetStream cluster: server %q has cluster_size %d, this one %d: they form no meta group until the values match", o.Server, o.ClusterSize, node.self.ClusterSize)
+			node.opt.Log.Errorf("JetStream cluster: server %q has cluster_size %d, this one %d: they form no meta group until the values match",
+				o.Server, o.ClusterSize, node.self.ClusterSize)
 		}
 	}
 	// After a failure of the journal, the disk still has the server's groups. Only a restart opens them again.
@@ -173,7 +176,7 @@ func (node *Node) hasMetaLeader(others []*Peer) bool {
 func (node *Node) warnLeaderless(others []*Peer, members []raft.Member) {
 	if refused := node.listRefusedServers(); len(refused) > 0 {
 		node.opt.Log.Warnf("JetStream cluster: the meta group has no leader, and the servers %q are too old for it: %s",
-			namesOf(refused), adviseUpgrade(refused...))
+			namesOf(refused), upgradeAdvice)
 		return
 	}
 	var missing []string
@@ -193,7 +196,8 @@ func (node *Node) warnLeaderless(others []*Peer, members []raft.Member) {
 		node.opt.Log.Warnf("JetStream cluster: the meta group %s", DescribeUnreachableLeader(missing))
 		return
 	}
-	node.opt.Log.Warnf("JetStream cluster: the meta group has no leader: %d of its %d servers are offline or have lost their disks: %q: start them with their disks or, if those are lost for good, run midge js rescue", len(missing), len(members), missing)
+	node.opt.Log.Warnf("JetStream cluster: the meta group has no leader: %d of its %d servers are offline or have lost their disks: "+
+		"%q: start them with their disks or, if those are lost for good, run midge js rescue", len(missing), len(members), missing)
 }
 
 // DescribeUnreachableLeader ends a warning about a group that has a majority, but no leader that this server knows. The
@@ -220,14 +224,16 @@ func (node *Node) warnNotAddedToMeta(others []*Peer) {
 	} else if node.isNewSecond {
 		node.joinWaitSeconds++
 		if node.joinWaitSeconds == leaderlessTimeoutSeconds {
-			node.opt.Log.Warnf("JetStream cluster: this server is new or has lost its disk, and cannot join the meta group of %q, which has no leader: start its missing servers with their disks or, if those are lost for good, run midge js rescue", members)
+			node.opt.Log.Warnf("JetStream cluster: this server is new or has lost its disk, and cannot join the meta group of %q, "+
+				"which has no leader: start its missing servers with their disks or, if those are lost for good, run midge js rescue", members)
 		}
 	}
 }
 
 var (
 	errAbandoned        = errors.New("the meta group never came into use")
-	errMembersMovedAway = errors.New("most of its servers are in another meta group, and may have lost their disks: streams that they had replicas of may need midge js rescue")
+	errMembersMovedAway = errors.New(
+		"most of its servers are in another meta group, and may have lost their disks: streams that they had replicas of may need midge js rescue")
 	errLargerMetaExists = errors.New("there is a larger meta group, which adopts its streams")
 )
 

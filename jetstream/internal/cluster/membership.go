@@ -211,7 +211,8 @@ func (node *Node) isRemoved() bool {
 func AdviceForRemovedServer(server string) string {
 	// Marshaling a string cannot fail.
 	text, _ := json.Marshal(server)
-	return fmt.Sprintf(`this server was removed from the cluster: stop it, or admit it again with a request of the system account to $JS.API.SERVER.ADMIT with {"peer":%s}`, text)
+	return fmt.Sprintf(`this server was removed from the cluster: stop it, or admit it again with a request of the system `+
+		`account to $JS.API.SERVER.ADMIT with {"peer":%s}`, text)
 }
 
 // ExpectedServers returns how many JetStream servers the system should have: the number of members of the meta group,

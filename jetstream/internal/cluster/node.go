@@ -11,15 +11,15 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/wake"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/store/layout"
+	"github.com/midge-nats/midge/internal/store/metafile"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/raft"
 	"github.com/midge-nats/midge/jetstream/internal/raft/journal"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file"
-	"github.com/midge-nats/midge/jetstream/store/layout"
-	"github.com/midge-nats/midge/jetstream/store/metafile"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -76,6 +76,7 @@ type Node struct {
 	opt              Options
 	journal          *journal.Journal
 	driver           *raftDriver
+	openedAt         time.Time
 	startedWithMeta  bool // whether Open found a meta group that is in use; immutable afterwards
 	state            atomic.Pointer[State]
 	transferDisabled atomic.Bool   // see DisableLeadershipTransfer
@@ -98,6 +99,8 @@ type Node struct {
 	stateIsStale       bool // the published State is outdated and must be rebuilt
 	closingOldMeta     bool // the store of a meta group that this server has left is still open
 
+	betterConnectedSince map[string]time.Time // by server; see reach.go
+
 	memberships Memberships // the committed membership records
 }
 
@@ -116,6 +119,9 @@ type State struct {
 	// Present lists the JetStream servers that are online: first the other servers, sorted by name, and then this
 	// server.
 	Present []Peer
+	// BetterConnected lists the servers that reach all the servers that this one does, and more. They should lead in
+	// its place.
+	BetterConnected []string
 	// Memberships has a record for each server that is or was a member of the meta group.
 	Memberships Memberships
 	// Removed is set if an operator has removed this server from the meta group.
@@ -130,11 +136,6 @@ type State struct {
 // IsCurrent reports whether the meta group has a leader, and this server has caught up with it.
 func (s *State) IsCurrent() bool { return s.Usable && s.Leader != "" && s.CaughtUp }
 
-// IsUpgrading reports whether a server of the last release is online.
-func (s *State) IsUpgrading() bool {
-	return slices.ContainsFunc(s.Present, func(peer Peer) bool { return peer.ProtocolLevel < protocolLevel })
-}
-
 // ErrNoLeader means that the meta group has no leader, or that this server is not the leader.
 var ErrNoLeader = errors.New("this server is not the meta leader")
 
@@ -148,9 +149,9 @@ const leaderlessTimeoutSeconds = 10
 // Open opens the node from its directory, or creates one that has no meta group yet.
 func Open(opt Options) (*Node, error) {
 	node := &Node{
-		opt: opt, otherServers: make(peers), refusedServers: make(peers), sizeMismatchLogged: make(map[string]bool),
+		opt: opt, openedAt: time.Now(), otherServers: make(peers), refusedServers: make(peers), sizeMismatchLogged: make(map[string]bool),
 		self: Peer{
-			Server: opt.Server, ClusterSize: max(opt.ClusterSize, 1), ProtocolLevel: protocolLevel, HasProxy: true,
+			Server: opt.Server, ClusterSize: max(opt.ClusterSize, 1), ProtocolLevel: protocolLevel,
 		},
 	}
 	node.updateExpectedServers()
@@ -304,7 +305,8 @@ func (node *Node) openJournal() error {
 			return errors.Join(err, j.Close())
 		}
 		if node.driver.host.MayHaveLostEntries() {
-			node.opt.Log.Warnf("JetStream cluster: this server lost power, and may lack what was acknowledged last, because sync_interval is set: its replicas have no vote until the other servers have brought them up to date")
+			node.opt.Log.Warnf("JetStream cluster: this server lost power, and may lack what was acknowledged last, " +
+				"because sync_interval is set: its replicas have no vote until the other servers have brought them up to date")
 		}
 		return nil
 	}
@@ -421,6 +423,17 @@ func (node *Node) MarkUnreachable(server string) {
 	})
 }
 
+// NoteGatewayClosed starts an election in each group that is led by the server at the other end of a closed gateway
+// connection. The server still counts as online, because another connection may reach it. If so, the followers that
+// hear it refuse their votes.
+func (node *Node) NoteGatewayClosed(server string) {
+	node.driver.events.Push(func() {
+		if node.otherServers[server] != nil {
+			node.driver.host.MarkUnreachable(server)
+		}
+	})
+}
+
 // Call runs f on the groups' goroutine and waits for it. f must not block.
 func (node *Node) Call(f func()) error { return node.driver.call(f) }
 
@@ -485,6 +498,7 @@ func (node *Node) announceSelf() {
 		// The refused servers may be the majority. They see this server as online, and must place no streams on it.
 		node.self.Place.Draining = true
 	}
+	node.self.Clock = node.readClock()
 	text, err := json.Marshal(&node.self)
 	if err != nil {
 		node.opt.Log.Errorf("JetStream cluster: %v", err)
@@ -518,6 +532,7 @@ func (node *Node) publishState() {
 	node.stateIsStale = false
 	next := &State{CaughtUp: caughtUp, Memberships: node.memberships, Removed: node.isRemoved() && (caughtUp || old.Removed)}
 	next.JournalFailure = failure
+	next.BetterConnected = node.listBetterConnected()
 	next.NameConflict = node.checkOwnNameConflict(false)
 	if next.NameConflict != nil && old.NameConflict == nil {
 		node.opt.Log.Errorf("JetStream cluster: %v", next.NameConflict)

@@ -12,8 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/raft"

@@ -3,7 +3,8 @@ package cluster
 import (
 	"sync"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/bufpool"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 // outbox holds the messages for other servers that the groups have produced in one round of work. They are sent after
@@ -18,9 +19,6 @@ type outboxMessage struct {
 	end    int // the offset in outbox.text at which the message ends
 }
 
-// maxReusedOutboxBytes is the size of the largest outbox that is kept for reuse.
-const maxReusedOutboxBytes = 16 << 20
-
 // idleOutboxes has empty outboxes, whose buffers can be reused.
 var idleOutboxes = sync.Pool{New: func() any { return new(outbox) }}
 
@@ -31,9 +29,6 @@ func (o *outbox) drain(p *core.Publisher, send func(p *core.Publisher, server st
 		send(p, m.server, o.text[start:m.end])
 		start = m.end
 	}
-	if cap(o.text) > maxReusedOutboxBytes {
-		return
-	}
-	o.text, o.messages = o.text[:0], o.messages[:0]
+	o.text, o.messages = bufpool.Trim(o.text), o.messages[:0]
 	idleOutboxes.Put(o)
 }

@@ -3,6 +3,8 @@ package cluster
 import (
 	"slices"
 	"time"
+
+	"github.com/midge-nats/midge/jetstream/internal/raft"
 )
 
 // Peer is the announcement that each JetStream server sends to the others every second.
@@ -21,27 +23,26 @@ type Peer struct {
 	NumVoters int `json:"members,omitempty"`
 	// Leaderless is set while the server knows of no leader of its meta group.
 	Leaderless bool `json:"leaderless,omitempty"`
+	// Missing lists the members of the meta group whose announcements the server does not get. It is nil if the server
+	// does not say.
+	Missing []string `json:"missing"`
 	// BootstrapServer is the server that the announcing server has chosen to bootstrap the meta group.
 	BootstrapServer string `json:"founder,omitempty"`
 	// Leaving is set when the server is shutting down cleanly.
 	Leaving bool `json:"leaving,omitempty"`
 	// ProtocolLevel is the server's protocolLevel.
 	ProtocolLevel int `json:"level,omitempty"`
-	// HasProxy is set if the server sends each API request to one executor. The last release refuses a server without
-	// it.
-	HasProxy bool `json:"proxy,omitempty"`
 	// Place describes the server's resources, for placing streams.
 	Place PlacementInfo `json:"place"`
+	// Clock is the server's clock at the time of the announcement; see deadline.go.
+	Clock Deadline `json:"clock,omitempty"`
 	// ReceivedAt is when the local server received this announcement.
 	ReceivedAt time.Time `json:"-"`
 }
 
-const (
-	// protocolLevel is the version of the protocol between JetStream servers that this server announces.
-	protocolLevel = 3
-	// minProtocolLevel is that of the last release. A server with a lower one is too old to be a member (admission.go).
-	minProtocolLevel = 2
-)
+// protocolLevel is the version of the protocol between JetStream servers. A server with a lower one is too old to be a
+// member (admission.go).
+const protocolLevel = 3
 
 // PlacementInfo contains what stream placement needs to know about a server: its cluster, tags, free space and load.
 type PlacementInfo struct {
@@ -80,8 +81,9 @@ type MissingReplicaReason struct {
 	Why     string `json:"why"`
 }
 
-// peerTimeout is how long a server may send no announcement before it counts as offline.
-const peerTimeout = 3500 * time.Millisecond
+// peerTimeout is how long a server may send no announcement before it counts as offline, unless its routes close.
+// The last announcement may be a second older than the silence. [JC-154]
+const peerTimeout = raft.SilenceTimeout + time.Second
 
 // maxPeers is the maximum number of servers whose announcements are remembered.
 const maxPeers = 1000

@@ -128,7 +128,10 @@ func (s *State) newCandidate(server string, p PlacementInfo) meta.Server {
 	if s.Memberships[server].Removed {
 		p.Tags = append(slices.Clip(p.Tags), meta.NoNewReplicasTag)
 	}
-	return meta.Server{Name: server, Cluster: p.Cluster, Tags: p.Tags, UniqueTagPrefix: p.UniqueTagPrefix, FreeMemory: p.FreeMemory, FreeDisk: p.FreeDisk, NoMemory: p.NoMemory, NoDisk: p.NoDisk, Streams: p.Streams, Offline: p.Draining, TooManyGroups: p.TooManyGroups, DiskFull: p.DiskFull}
+	return meta.Server{
+		Name: server, Cluster: p.Cluster, Tags: p.Tags, UniqueTagPrefix: p.UniqueTagPrefix, FreeMemory: p.FreeMemory, FreeDisk: p.FreeDisk,
+		NoMemory: p.NoMemory, NoDisk: p.NoDisk, Streams: p.Streams, Offline: p.Draining, TooManyGroups: p.TooManyGroups, DiskFull: p.DiskFull,
+	}
 }
 
 // countLedStreamsLocked returns how many replicated streams a server leads, or is about to lead.
@@ -293,7 +296,9 @@ func (p *Placer) placeAmongCandidates(candidates []meta.Server, st *State, a *me
 // full disk as a last resort, provided that a majority of the chosen servers can still store messages.
 //
 // The replicas on the unready servers count as offline; see raft.Progress.IsUnready.
-func (p *Placer) ChooseServersForUpdate(st *State, k meta.Key, a *meta.Assignment, next *api.StreamConfig, leader string, unready ...string) ([]string, *api.Error) {
+func (p *Placer) ChooseServersForUpdate(
+	st *State, k meta.Key, a *meta.Assignment, next *api.StreamConfig, leader string, unready ...string,
+) ([]string, *api.Error) {
 	r := &meta.PlacementRequest{Config: next, Cluster: p.ClusterOf(st, []string{leader}), CurrentServers: a.Members}
 	if next.Replicas < a.StreamConfig.Replicas {
 		r.PreferredServer = leader

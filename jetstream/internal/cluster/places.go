@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/midge-nats/midge/jetstream/store/metafile"
+	"github.com/midge-nats/midge/internal/store/metafile"
 )
 
 // placementInfoFileName is the name of the file that stores the last announced PlacementInfo of each member of the meta
@@ -54,7 +54,10 @@ func encodePlacementInfo(oldEncoding string, p PlacementInfo) string {
 		return oldEncoding
 	}
 	// Marshaling strings and numbers cannot fail.
-	text, _ := json.Marshal(PlacementInfo{Cluster: p.Cluster, Tags: p.Tags, UniqueTagPrefix: p.UniqueTagPrefix, FreeMemory: p.FreeMemory, FreeDisk: p.FreeDisk, NoMemory: p.NoMemory, NoDisk: p.NoDisk})
+	text, _ := json.Marshal(PlacementInfo{
+		Cluster: p.Cluster, Tags: p.Tags, UniqueTagPrefix: p.UniqueTagPrefix, FreeMemory: p.FreeMemory,
+		FreeDisk: p.FreeDisk, NoMemory: p.NoMemory, NoDisk: p.NoDisk,
+	})
 	return string(text)
 }
 

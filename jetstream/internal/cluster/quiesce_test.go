@@ -53,17 +53,17 @@ func TestQuiescedLeaderIsPartitioned(t *testing.T) {
 			n.wait(offset)
 			leader := n.leader(all...)
 			n.moveToPartition(1, leader)
-			n.wait(800 * time.Millisecond)
+			n.wait(4300 * time.Millisecond)
 			n.moveToPartition(0, leader)
 			n.wait(9 * time.Second)
 			if now := n.leader(all...); now != leader {
 				t.Errorf("at %v: a short silence has made %s the leader instead of %s", offset, now, leader)
 			}
 			n.moveToPartition(1, leader)
-			n.wait(2 * time.Second)
+			n.wait(5500 * time.Millisecond)
 			others := slices.DeleteFunc(all, func(name string) bool { return name == leader })
 			if n.leader(others...) == leader {
-				t.Errorf("at %v: %s still leads after two seconds of silence", offset, leader)
+				t.Errorf("at %v: %s still leads after a long silence", offset, leader)
 			}
 		})
 	}

@@ -3,11 +3,9 @@ package cluster
 import (
 	"slices"
 	"time"
-)
 
-// readIndexTimeout is how long ReadIndex waits for a majority. A leader that has lost its majority steps down before
-// this timeout expires.
-const readIndexTimeout = 3 * time.Second
+	"github.com/midge-nats/midge/jetstream/internal/rpc"
+)
 
 // pendingReadIndex is a call of ReadIndex that waits for a majority.
 type pendingReadIndex struct {
@@ -25,7 +23,7 @@ func (node *Node) ReadIndex() error {
 	select {
 	case err := <-result:
 		return err
-	case <-time.After(readIndexTimeout):
+	case <-time.After(rpc.Timeout):
 		return ErrNoLeader
 	case <-node.driver.stop:
 		return errStopped

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/longlock"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/raft"
@@ -69,6 +69,8 @@ type unassignRequest struct {
 	ID      string `json:"id"`
 	// Request identifies the API request that the server is handling, or is "" if there is none.
 	Request string `json:"reply,omitempty"`
+	// Deadlines has the API request's deadline for each server that may be the meta leader.
+	Deadlines map[string]Deadline `json:"deadlines,omitempty"`
 }
 
 // Leader returns the meta leader, and whether there is one.
@@ -114,7 +116,12 @@ var errUnconfirmed = &api.Error{
 // Unassign marks a stream as deleted in the meta group, and returns once this server has applied the change. request
 // identifies the API request that deletes the stream, or "" if there is none.
 func (r *Registrar) Unassign(account, name, id, request string) *api.Error {
-	q := &unassignRequest{account, name, id, request}
+	return r.UnassignBefore(account, name, id, request, 0)
+}
+
+// UnassignBefore is like Unassign, but has no effect if it reaches the meta leader after a deadline of this server.
+func (r *Registrar) UnassignBefore(account, name, id, request string, deadline Deadline) *api.Error {
+	q := &unassignRequest{account, name, id, request, r.Node.translateDeadline(deadline)}
 	err := r.requestFromLeader(UnassignMethod, q, nil, func() *api.Error { return r.unassignStream(q) })
 	if err == nil {
 		r.Streams.AwaitDeleted(meta.Key{Account: account, Stream: name}, id)
@@ -124,11 +131,12 @@ func (r *Registrar) Unassign(account, name, id, request string) *api.Error {
 
 // requestFromLeader sends a request to the meta leader, and decodes the response into resp unless that is nil. If this
 // server is the meta leader, it calls handleLocally instead. It retries for up to ElectionTimeout while no leader is
-// available.
+// available, and waits up to rpc.Timeout for one that is silent.
 func (r *Registrar) requestFromLeader(method string, q, resp any, handleLocally func() *api.Error) *api.Error {
 	unavailable := api.ErrClusterNotAvail
+	latest := time.Now().Add(rpc.Timeout)
 	for deadline := time.Now().Add(ElectionTimeout); ; {
-		err := api.ErrClusterNotAvail
+		err, askedAt := api.ErrClusterNotAvail, time.Now()
 		leader, known := r.Leader()
 		if known && leader == r.Server {
 			err = handleLocally()
@@ -146,7 +154,8 @@ func (r *Registrar) requestFromLeader(method string, q, resp any, handleLocally 
 		if isChange := method != AppliedMethod; isChange && *err == *errUnconfirmed {
 			unavailable = ErrInDoubt
 		}
-		if !time.Now().Before(deadline) {
+		deadline = deadline.Add(time.Since(askedAt))
+		if !time.Now().Before(deadline) || !time.Now().Before(latest) {
 			return unavailable
 		}
 		wait := time.Until(deadline)
@@ -314,6 +323,8 @@ func (r *Registrar) unassignStream(q *unassignRequest) *api.Error {
 		return errOutdated
 	case !a.IsLive() || a.ID != q.ID:
 		return nil
+	case r.Node.HasPassed(q.Deadlines[r.Server]):
+		return errOutdated
 	}
 	k := meta.Key{Account: q.Account, Stream: q.Stream}
 	return r.commitChange(func(sm *meta.StateMachine) error { return sm.DeleteFor(k, q.Request) })

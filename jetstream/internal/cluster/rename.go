@@ -62,7 +62,8 @@ func (ms Memberships) checkNameConflict(server string, disk uint64, hasStreams b
 	if !areTwoMembers || mayReuseName {
 		return nil
 	}
-	return fmt.Errorf("this is the store of server %q, and %q is the name of another member of the cluster: set server_name back, or to a name that no member has", own.Server, server)
+	return fmt.Errorf("this is the store of server %q, and %q is the name of another member of the cluster: set server_name back, "+
+		"or to a name that no member has", own.Server, server)
 }
 
 // checkOwnNameConflict returns an error if this server has been renamed to the name of another member. hasStreams tells

@@ -3,7 +3,8 @@ package cluster
 import (
 	"encoding/binary"
 	"errors"
-	"slices"
+
+	"github.com/midge-nats/midge/internal/base/bufpool"
 )
 
 // A message between two servers carries one frame of their Raft groups, and acknowledges the frames that the sender
@@ -48,7 +49,7 @@ func (w *flowControl) hasRoomFor(frame []byte) bool {
 // wrapFrame appends to b a message for the other server, consisting of a header and the given frame of Raft messages.
 func (w *flowControl) wrapFrame(b []byte, server string, run uint64, frame []byte) []byte {
 	w.sentBytes += uint64(len(frame))
-	b = slices.Grow(b, messageHeaderBytes+len(server)+len(frame))
+	b = bufpool.Grow(b, messageHeaderBytes+len(server)+len(frame))
 	b = append(append(b, messageVersion, byte(len(server))), server...)
 	for _, x := range [...]uint64{run, w.sentBytes, w.peerRunID, w.receivedBytes} {
 		b = binary.LittleEndian.AppendUint64(b, x)

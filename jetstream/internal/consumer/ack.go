@@ -8,10 +8,11 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/midge-nats/midge/internal/pubsub/acksubject"
+	"github.com/midge-nats/midge/internal/trace/record/event"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/events"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/trace"
 )
 
 // The code in this file is on the hot path: it runs for every acknowledgement.
@@ -25,58 +26,14 @@ var (
 	ackTerm       = []byte("+TERM")
 )
 
-// AckTokens are the numbers in an ack subject: the delivery count, the stream sequence and the consumer
-// sequence.
-type AckTokens struct{ Deliveries, StreamSeq, ConsumerSeq uint64 }
-
-// ParseAck parses the numbers in an ack subject, with or without the domain and account tokens. [J-36]
-func ParseAck(subj []byte) (t AckTokens, ok bool) {
-	const names, plainTokens, fullNames, fullTokens = 4, 9, 6, 11
-	skip := names
-	if n := bytes.Count(subj, dot) + 1; n >= fullTokens {
-		skip = fullNames
-	} else if n != plainTokens {
-		return t, false
-	}
-	for range skip {
-		subj = subj[bytes.IndexByte(subj, '.')+1:]
-	}
-	var numbers [5]uint64
-	for i := range numbers {
-		numbers[i], subj, ok = cutNumber(subj)
-		if !ok {
-			return t, false
-		}
-	}
-	return AckTokens{numbers[0], numbers[1], numbers[2]}, true
-}
-
-var dot = []byte(".")
-
-// cutNumber parses the first token of subj as a decimal number, and returns the tokens after it. It is faster than
-// bytes.Cut and strconv.ParseUint, and each acknowledgement needs it five times.
-func cutNumber(subj []byte) (n uint64, rest []byte, ok bool) {
-	for i, c := range subj {
-		if c == '.' {
-			return n, subj[i+1:], i > 0
-		}
-		digit := uint64(c - '0')
-		if digit > 9 || n > math.MaxUint64/10 || n*10 > math.MaxUint64-digit {
-			return 0, nil, false
-		}
-		n = n*10 + digit
-	}
-	return n, nil, len(subj) > 0
-}
-
 // handleAck handles an acknowledgement. [J-43]
 func (c *Consumer) handleAck(m *Message) {
-	t, ok := ParseAck(m.Subject)
+	t, ok := acksubject.Parse(m.Subject)
 	if !ok {
 		return
 	}
 	if len(m.Reply) > 0 && t.StreamSeq > c.state.State().Delivered.Stream {
-		c.adoptLostDelivery(t, m.Subject)
+		c.adoptLostDelivery(t)
 	}
 	c.recordAnswer(t.StreamSeq)
 	arrived := cmp.Or(m.Arrived, c.env.Clock.Now())
@@ -120,9 +77,9 @@ func (c *Consumer) handleAck(m *Message) {
 
 // AckIfPending handles an acknowledgement that may have been handled before. [JC-147]
 func (c *Consumer) AckIfPending(subject []byte) {
-	t, ok := ParseAck(subject)
+	t, ok := acksubject.Parse(subject)
 	_, isPending := c.state.State().GetPending(t.StreamSeq)
-	if ok && isPending && c.isOwnAck(t, subject) {
+	if ok && isPending && c.isOwnAck(t) {
 		c.handleAck(&Message{Subject: subject})
 	}
 }
@@ -136,7 +93,7 @@ func (c *Consumer) confirmAckIfMessageRemoved(seq uint64, reply []byte) {
 		return
 	}
 	switch {
-	case c.isRemoved(seq):
+	case c.IsRemoved(seq):
 		c.stream.ConfirmAck(reply)
 	case c.stream.Config().Replicas > 1:
 		c.sendStatus(reply, "503 Acknowledgement Not Confirmed")
@@ -149,48 +106,47 @@ func (c *Consumer) acksAreCumulative() bool {
 }
 
 // ack acknowledges a message. With AckAll it also acknowledges all earlier messages.
-func (c *Consumer) ack(t AckTokens, arrived int64) {
+func (c *Consumer) ack(t acksubject.Numbers, arrived int64) {
 	all := c.acksAreCumulative()
 	p, pending := c.state.State().GetPending(t.StreamSeq)
-	count := c.countDeliveries(t.StreamSeq)
-	if pending {
-		c.recordAckTime(t, p, count)
-	} else {
-		c.recordAckAfterEnding(t)
+	var sampledCount uint64 // the deliveries of a message that is chosen for a metric
+	if pending && c.samplePercent > 0 && rand.IntN(100) < c.samplePercent {
+		sampledCount = c.countDeliveries(t.StreamSeq)
 	}
-	c.acknowledgeAttempts(t, p, pending, arrived)
+	wasStalled, isReleasing := c.isAtMaxAckPending(), c.stream.Config().Retention != api.LimitsRetention
+	isObserved := !all || !IsForMirrorOrSource(c.cfg) // see reportCopies
 	var released []uint64
-	isTraced := c.env.TracesLifecycle || c.env.Follower != nil
-	if all && (isTraced || c.stream.Config().Retention != api.LimitsRetention) {
-		c.state.State().EachPending(func(w store.Pending) bool {
-			if w.StreamSeq > t.StreamSeq {
-				return false
+	if all && (isObserved || isReleasing) {
+		for w := range c.state.State().EachPending {
+			if w.StreamSeq >= t.StreamSeq {
+				break
 			}
-			released = append(released, w.StreamSeq)
-			return true
-		})
-	} else if pending {
-		released = append(released, t.StreamSeq)
-	}
-	wasStalled := c.isAtMaxAckPending()
-	if isTraced {
-		for _, seq := range released {
-			delivery := c.findAnsweredDelivery(t, seq)
-			c.reportEvent(trace.Life{Type: trace.LifeAck, Seq: seq, Deliveries: delivery})
-			c.stream.TraceMessageAtSeq(events.Ack, seq, c.name, delivery)
+			if isObserved {
+				c.observeWith(&event.Event{Kind: event.Acknowledged, IsImplied: true, Seq: w.StreamSeq, Time: arrived}, w, true)
+			}
+			if isReleasing {
+				released = append(released, w.StreamSeq)
+			}
 		}
+	}
+	if isObserved {
+		e := event.Event{Kind: event.Acknowledged, IsImplied: t.Deliveries == 0, Seq: t.StreamSeq, Delivery: t.Deliveries, Time: arrived}
+		c.observeWith(&e, p, pending)
+	}
+	if pending && isReleasing {
+		released = append(released, t.StreamSeq)
 	}
 	if n := c.propose(StateChange{Kind: Ack, Seq: t.StreamSeq, Flag: all}); n == 0 || (!pending && !all) {
 		c.handleAckForNonPending(t.StreamSeq)
 		return
 	}
 	c.lastAckTime = time.Unix(0, c.env.Clock.Now())
-	if pending && c.samplePercent > 0 && rand.IntN(100) < c.samplePercent {
+	if sampledCount > 0 {
 		// Postponing a redelivery can move the stored delivery time into the future, so the duration could be
 		// negative.
-		c.publishAckMetric(t, count, time.Duration(max(c.env.Clock.Now()-p.Time, 0)))
+		c.publishAckMetric(t, sampledCount, time.Duration(max(c.env.Clock.Now()-p.Time, 0)))
 	}
-	if c.stream.Config().Retention != api.LimitsRetention {
+	if isReleasing {
 		c.releaseMessages(released)
 	}
 	if wasStalled {
@@ -204,7 +160,7 @@ func (c *Consumer) releaseMessages(seqs []uint64) {
 	// still be there.
 	isLasting := !c.IsVolatile() && c.cfg.InactiveThreshold == 0 && !IsForMirrorOrSource(c.cfg)
 	isFoundLater := isLasting || c.stream.Config().Retention == api.InterestRetention
-	hasPlainHistory := len(seqs) > 1 && seqs[0] > max(c.strandedUpTo, c.outcomes.refilteredUpTo)
+	hasPlainHistory := len(seqs) > 1 && seqs[0] > max(c.strandedUpTo, c.refilteredUpTo)
 	if isFoundLater && hasPlainHistory && c.stream.RemoveInStepsIfMany(c, store.SeqRange{First: seqs[0], Last: seqs[len(seqs)-1]}, len(seqs)) {
 		return
 	}
@@ -222,6 +178,7 @@ func (c *Consumer) handleAckForNonPending(seq uint64) {
 	if retention == api.LimitsRetention || (retention == api.InterestRetention && seq < c.startSeq) {
 		return
 	}
+	defer c.record.Release()
 	if c.env.Messages.Load(seq, &c.record) != nil || !c.MatchesSubject(c.record.Subject) {
 		return
 	}
@@ -229,7 +186,7 @@ func (c *Consumer) handleAckForNonPending(seq uint64) {
 }
 
 // publishAckMetric publishes the metric event for an acknowledgement that was chosen by sampling. [J-109]
-func (c *Consumer) publishAckMetric(t AckTokens, count uint64, took time.Duration) {
+func (c *Consumer) publishAckMetric(t acksubject.Numbers, count uint64, took time.Duration) {
 	c.stream.PublishAdvisory("$JS.EVENT.METRIC.CONSUMER.ACK."+c.env.Stream+"."+c.name, "metric.v1.consumer_ack", func(ev events.Advisory) any {
 		return &events.ConsumerAdvisory{
 			Advisory: ev, Stream: c.env.Stream, Consumer: c.name, ConsumerSeq: t.ConsumerSeq, StreamSeq: t.StreamSeq, AckTime: took, Deliveries: count,
@@ -239,7 +196,7 @@ func (c *Consumer) publishAckMetric(t AckTokens, count uint64, took time.Duratio
 
 // nak schedules a redelivery, at once or after a delay. It ignores a NAK for a delivery from before the consumer's last
 // reset, because the message has been delivered again since then.
-func (c *Consumer) nak(t AckTokens, arg []byte, arrived int64) {
+func (c *Consumer) nak(t acksubject.Numbers, arg []byte, arrived int64) {
 	st := c.state.State()
 	if _, ok := st.GetPending(t.StreamSeq); !ok || t.ConsumerSeq > st.Delivered.Consumer {
 		return
@@ -250,19 +207,14 @@ func (c *Consumer) nak(t AckTokens, arg []byte, arrived int64) {
 			Advisory: ev, Stream: c.env.Stream, Consumer: c.name, ConsumerSeq: t.ConsumerSeq, StreamSeq: t.StreamSeq, Deliveries: count,
 		}
 	})
-	c.answerAttempt(t, attemptRefused, arrived)
-	delay := nakDelay(arg)
-	c.evidence.lastNak, c.evidence.isLastNakPlain = c.env.Clock.Now(), delay <= 0
-	c.recordFailure(t.StreamSeq, delay <= 0)
-	delivery := c.findAnsweredDelivery(t, t.StreamSeq)
-	c.reportEvent(trace.Life{Type: trace.LifeNak, Seq: t.StreamSeq, Deliveries: delivery, Delay: max(delay, 0)})
-	c.stream.TraceMessageAtSeq(events.Nak, t.StreamSeq, c.name, delivery)
+	delay := max(nakDelay(arg), 0)
+	c.observe(event.Event{Kind: event.Nak, Seq: t.StreamSeq, Delivery: t.Deliveries, Time: arrived, Delay: delay})
 	if delay > 0 {
 		c.redelivery.removeFromQueue(t.StreamSeq)
 		c.redelivery.postpone(c, t.StreamSeq, c.env.Clock.Now()+min(int64(delay), math.MaxInt64-c.env.Clock.Now()), nakDelayBit)
 		return
 	}
-	c.redelivery.queueOrGiveUp(c, t.StreamSeq, failedByNak)
+	c.redelivery.queueOrGiveUp(c, t.StreamSeq, event.Failure{Kind: event.Nak})
 	c.stream.WakeConsumer(c)
 }
 
@@ -288,7 +240,7 @@ func nakDelay(arg []byte) time.Duration {
 }
 
 // extendAckWait restarts the ack wait of a message.
-func (c *Consumer) extendAckWait(t AckTokens) {
+func (c *Consumer) extendAckWait(t acksubject.Numbers) {
 	if _, ok := c.state.State().GetPending(t.StreamSeq); !ok {
 		return
 	}
@@ -298,41 +250,30 @@ func (c *Consumer) extendAckWait(t AckTokens) {
 
 // handleTermAck handles +TERM. With AckAll it also acknowledges the earlier messages.
 // [jetstream-consumers.md 11]
-func (c *Consumer) handleTermAck(t AckTokens, reason string, arrived int64) {
+func (c *Consumer) handleTermAck(t acksubject.Numbers, reason string, arrived int64) {
+	c.observe(event.Event{Kind: event.Terminated, Seq: t.StreamSeq, Delivery: t.Deliveries, Time: arrived, Reason: reason})
 	if _, pending := c.state.State().GetPending(t.StreamSeq); !pending {
-		if e := c.outcomes.findEnding(t.StreamSeq); e == nil || e.kind == endedThenRepeated {
-			c.recordEnding(ending{seq: t.StreamSeq, deliveries: t.Deliveries, kind: endedByClient, reason: clipReason(reason)})
-		}
 		c.publishTerminatedAdvisory(t.StreamSeq, t.ConsumerSeq, c.countDeliveries(t.StreamSeq), reason)
 		// If the message had reached max_deliver, this removes the record of its deliveries.
 		c.propose(StateChange{Kind: Ack, Seq: t.StreamSeq})
 		c.handleAckForNonPending(t.StreamSeq)
 		return
 	}
-	c.answerAttempt(t, attemptTerminated, arrived)
-	c.terminate(t, endedByClient, reason)
+	c.terminate(t.StreamSeq, reason)
 	if c.acksAreCumulative() {
 		t.Deliveries = 0 // it acknowledges no delivery of this message
 		c.ack(t, arrived)
 	}
 }
 
-// terminate stops the redelivery of a pending message that was not processed. Without a client's answer, t has only
-// the stream sequence.
-func (c *Consumer) terminate(t AckTokens, kind endingKind, reason string) {
-	seq := t.StreamSeq
+// terminate stops the redelivery of a pending message that was not processed.
+func (c *Consumer) terminate(seq uint64, reason string) {
 	p, ok := c.state.State().GetPending(seq)
 	if !ok {
 		return
 	}
 	count := c.countDeliveries(seq)
 	wasStalled := c.isAtMaxAckPending()
-	c.recordEnding(ending{seq: seq, deliveries: count, kind: kind, reason: clipReason(reason)})
-	delivery := c.findAnsweredDelivery(t, seq)
-	c.stream.TraceMessageAtSeq(events.Term, seq, c.name, delivery)
-	if kind != endedByRemoval {
-		c.reportEvent(trace.Life{Type: trace.LifeTerm, Seq: seq, Deliveries: delivery})
-	}
 	c.propose(StateChange{Kind: Ack, Seq: seq})
 	c.lastAckTime = time.Unix(0, c.env.Clock.Now())
 	c.publishTerminatedAdvisory(seq, p.ConsumerSeq, count, reason)

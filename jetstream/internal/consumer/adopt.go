@@ -8,6 +8,8 @@ import (
 	"errors"
 	"time"
 
+	"github.com/midge-nats/midge/internal/pubsub/acksubject"
+	"github.com/midge-nats/midge/internal/trace/record/event"
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
@@ -32,8 +34,8 @@ func (c *Consumer) expectLostDeliveries() {
 // adoptLostDelivery records the delivery that an ack subject names, if an earlier leader may have made it. That leader
 // has then also delivered the messages before it. Those are redelivered at once, because they may have been lost with
 // it.
-func (c *Consumer) adoptLostDelivery(t AckTokens, subject []byte) {
-	if !c.mayBeLostDelivery(t, subject) {
+func (c *Consumer) adoptLostDelivery(t acksubject.Numbers) {
+	if !c.mayBeLostDelivery(t) {
 		return
 	}
 	for range t.ConsumerSeq - c.lost.afterConsumerSeq {
@@ -49,21 +51,21 @@ func (c *Consumer) adoptLostDelivery(t AckTokens, subject []byte) {
 		c.advancePastDelivery(d)
 		c.recordDelivery(d, c.state.State().Delivered.Consumer+1)
 		if seq < t.StreamSeq {
-			c.redelivery.queueOrGiveUp(c, seq, failedSomehow)
+			c.redelivery.queueOrGiveUp(c, seq, event.Failure{})
 		}
 	}
 	c.stream.WakeConsumer(c)
 }
 
 // mayBeLostDelivery reports whether an ack subject can name a delivery that an earlier leader sent but did not commit.
-func (c *Consumer) mayBeLostDelivery(t AckTokens, subject []byte) bool {
+func (c *Consumer) mayBeLostDelivery(t acksubject.Numbers) bool {
 	l := &c.lost
 	switch {
 	case t.Deliveries != 1: // the message of a redelivery is pending already
 		return false
 	case t.StreamSeq > l.lastStreamSeq: // it was stored under this leader
 		return false
-	case t.StreamSeq <= c.outcomes.refilteredUpTo: // other filters have chosen the deliveries before it
+	case t.StreamSeq <= c.refilteredUpTo: // other filters have chosen the deliveries before it
 		return false
 	case t.ConsumerSeq <= l.afterConsumerSeq: // it was committed
 		return false
@@ -72,5 +74,5 @@ func (c *Consumer) mayBeLostDelivery(t AckTokens, subject []byte) bool {
 	case time.Duration(c.env.Clock.Real.Now()-l.openedAt) > c.ackWait(1): // it would have timed out by now
 		return false
 	}
-	return c.isOwnAck(t, subject)
+	return c.isOwnAck(t)
 }

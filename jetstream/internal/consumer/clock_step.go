@@ -3,6 +3,7 @@ package consumer
 import (
 	"time"
 
+	"github.com/midge-nats/midge/internal/trace/record/event"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/store"
 )
@@ -17,7 +18,7 @@ const maxStepForEvidence = 5 * time.Second
 // FollowClockStep keeps the consumer's waits at their lengths after a step of the wall clock, and its pause at its end.
 func (c *Consumer) FollowClockStep(step time.Duration) {
 	c.shiftAckWaits(step)
-	c.attempts.shiftOpenAttempts(step)
+	c.observer.FollowClockStep(step)
 	c.shiftIncidents(step)
 	c.activity.began += int64(step)
 	c.activity.client += int64(step)
@@ -31,7 +32,7 @@ func (c *Consumer) FollowClockStep(step time.Duration) {
 		c.env.Clock.SetTimer(&c.pauseTimer, store.Nanos(*c.cfg.PauseUntil))
 	}
 	if step.Abs() > maxStepForEvidence {
-		c.holders = holders{inboxes: c.holders.inboxes}
+		c.observer.Holders = event.Holders{}
 		c.restartEvidence()
 	}
 }

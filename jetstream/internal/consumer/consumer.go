@@ -3,8 +3,9 @@ package consumer
 import (
 	"time"
 
-	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/investigate/diagnosis"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/trace/judge/diagnosis"
+	"github.com/midge-nats/midge/internal/trace/record/event"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/events"
@@ -22,6 +23,7 @@ type Consumer struct {
 	startSeq          uint64 // the first stream sequence that the consumer may deliver
 	lastPerSubjectEnd uint64 // a last_per_subject consumer delivers every message after this sequence
 	strandedUpTo      uint64 // see layout.ConsumerMeta.Stranded
+	refilteredUpTo    uint64 // see layout.ConsumerMeta.Refiltered
 	exclusiveSeq      uint64 // see layout.ConsumerMeta.Exclusive
 	redirectedAt      int64  // see layout.ConsumerMeta.Redirected
 	ackAddress        string // the tokens that identify the consumer in ack and flow control subjects
@@ -59,9 +61,9 @@ type Consumer struct {
 	// What the leader remembers in order to explain the consumer and its messages. [I-12]
 	evidence  evidence
 	activity  activity
-	outcomes  outcomes
-	holders   holders
-	attempts  attemptLog
+	observer  event.Observer
+	inboxes   []*inbox // the most recently used one last
+	flows     flowCache
 	incidents *incidents // nil until there is one
 
 	lastDeliveryTime, lastAckTime time.Time   // times of the last delivery and ack; zero if there was none
@@ -100,9 +102,8 @@ func (c *Consumer) NextSeq() uint64 { return max(c.state.State().Delivered.Strea
 // were rolled back are repeated.
 func (c *Consumer) ResetToStoredState() {
 	c.resumeFromState()
-	c.outcomes.beginTerm(c)
-	c.matchAttemptsToState()
-	c.holders, c.evidence.progress = holders{inboxes: c.holders.inboxes}, diagnosis.Progress{}
+	c.observer.BeginTerm(c.env.Messages.State())
+	c.evidence.progress = diagnosis.Progress{}
 	c.redelivery.resumeAckWaits(c)
 	c.stream.WakeConsumer(c)
 }
@@ -156,9 +157,10 @@ func filtersOrAll(cfg *api.ConsumerConfig) []string {
 // PublishActionAdvisory publishes the advisory that the consumer was created or deleted. subjectToken goes into the
 // advisory's subject, for example "DELETED". The action argument goes into its body, for example "delete".
 func (c *Consumer) PublishActionAdvisory(subjectToken, action string) {
-	c.stream.PublishAdvisory(events.AdvisoryPrefix+"CONSUMER."+subjectToken+"."+c.env.Stream+"."+c.name, "advisory.v1.consumer_action", func(ev events.Advisory) any {
-		return &events.ConsumerAdvisory{Advisory: ev, Stream: c.env.Stream, Consumer: c.name, Action: action}
-	})
+	c.stream.PublishAdvisory(events.AdvisoryPrefix+"CONSUMER."+subjectToken+"."+c.env.Stream+"."+c.name,
+		"advisory.v1.consumer_action", func(ev events.Advisory) any {
+			return &events.ConsumerAdvisory{Advisory: ev, Stream: c.env.Stream, Consumer: c.name, Action: action}
+		})
 }
 
 // Info returns the consumer's configuration and state as the API reports them. [J-33]

@@ -6,7 +6,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/midge-nats/midge/internal/investigate/diagnosis"
+	"github.com/midge-nats/midge/internal/pubsub/acksubject"
+	"github.com/midge-nats/midge/internal/trace/judge/diagnosis"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/events"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -137,14 +138,15 @@ func (c *Consumer) HasExpired() bool { return c.hasExpired }
 
 // ackFromFlowResponse acknowledges all messages up to the sequence in a flow control response.
 // [J-106]
-func (c *Consumer) ackFromFlowResponse(header []byte) {
+func (c *Consumer) ackFromFlowResponse(header []byte) (lastSeq uint64) {
 	seq, err := strconv.ParseUint(string(protocol.HeaderValue(header, "Nats-Last-Stream")), 10, 64)
 	if err != nil {
-		return
+		return 0
 	}
 	// After a server restart, the consumer may have forgotten deliveries that the client received. So acknowledge no
 	// further than the last delivery that the consumer knows of.
-	c.ack(AckTokens{StreamSeq: min(seq, c.state.State().Delivered.Stream)}, c.env.Clock.Now())
+	c.ack(acksubject.Numbers{StreamSeq: min(seq, c.state.State().Delivered.Stream)}, c.env.Clock.Now())
+	return seq
 }
 
 // Reset restarts delivery at seq or, if seq is 0, after the ack floor. It returns the sequence at which delivery
@@ -204,8 +206,8 @@ func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 
 // restartDeliveryAt discards the consumer's delivery state, and makes seq the next sequence to deliver.
 func (c *Consumer) restartDeliveryAt(seq uint64) {
-	c.recordReset(seq)
-	c.holders, c.lost = holders{}, lostDeliveries{}
+	c.observer.NoteReset(seq)
+	c.inboxes, c.lost = nil, lostDeliveries{}
 	c.evidence.progress = diagnosis.Progress{}
 	c.evidence.troubles = nil
 	c.evidence.resumedDeliveries = 0
@@ -249,8 +251,8 @@ func (c *Consumer) Update(next *api.ConsumerConfig) *api.Error {
 	if filtered {
 		// Search again from the last delivery, because the new filters may match messages that the old filters
 		// skipped.
-		c.outcomes.skippedUpTo = max(c.outcomes.skippedUpTo, c.state.State().Delivered.Stream)
-		c.outcomes.missedUpTo = max(c.outcomes.missedUpTo, c.stream.LastSeq())
+		c.observer.NoteSkipped(c.state.State().Delivered.Stream)
+		c.observer.NoteMissed(c.stream.LastSeq())
 		c.resumeFromState()
 	}
 	if moved || old.DeliverGroup != next.DeliverGroup {

@@ -3,6 +3,7 @@ package consumer
 import (
 	"time"
 
+	"github.com/midge-nats/midge/internal/trace/record/event"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/store"
 )
@@ -12,8 +13,8 @@ import (
 // make a huge Raft entry. [JC-191]
 type deferredChanges struct {
 	timer   clock.Timer
-	times   map[uint64]int64   // the delivery times that replace the stored ones, by stream sequence
-	giveUps map[uint64]failure // the messages that have reached max_deliver
+	times   map[uint64]int64         // the delivery times that replace the stored ones, by stream sequence
+	giveUps map[uint64]event.Failure // the messages that have reached max_deliver
 	// removals has the removed messages that the state still lists, and whether each was purged. A new leader finds
 	// them again with ForgetRemovedDeliveries.
 	removals map[uint64]bool
@@ -53,9 +54,9 @@ func (c *Consumer) deferDeliveryTime(seq uint64, at int64) {
 	c.setDeferralTimer()
 }
 
-func (c *Consumer) deferGiveUp(seq uint64, how failure) {
+func (c *Consumer) deferGiveUp(seq uint64, how event.Failure) {
 	if c.deferred.giveUps == nil {
-		c.deferred.giveUps = make(map[uint64]failure)
+		c.deferred.giveUps = make(map[uint64]event.Failure)
 	}
 	c.deferred.giveUps[seq] = how
 	c.setDeferralTimer()

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/base/bufpool"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/events"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -65,6 +65,7 @@ func (c *Consumer) Deliver(budget int) (more bool) {
 	if c.closed || c.Paused() {
 		return false
 	}
+	defer c.releaseBuffers()
 	c.filter.BeginStep()
 	for range budget {
 		if !c.canDeliver() {
@@ -92,6 +93,12 @@ func (c *Consumer) Deliver(budget int) (more bool) {
 		c.pulls.send(c, d)
 	}
 	return true
+}
+
+// releaseBuffers keeps an idle consumer from holding the memory of its largest message.
+func (c *Consumer) releaseBuffers() {
+	c.record.Release()
+	c.headerBuf = bufpool.Trim(c.headerBuf)
 }
 
 // canDeliver reports whether a client is ready to receive the consumer's next message.
@@ -187,7 +194,7 @@ func (c *Consumer) peekNextMessage() (uint64, error) {
 
 // skipTo advances the consumer to the given sequence without delivering the messages before it.
 func (c *Consumer) skipTo(next uint64) {
-	c.outcomes.skippedUpTo = max(c.outcomes.skippedUpTo, next-1)
+	c.observer.NoteSkipped(next - 1)
 	c.lastPerSubjectSeqs.dropBefore(next)
 	c.nextSeq = next
 	c.pending.known = false
@@ -201,14 +208,6 @@ func (c *Consumer) recordDelivery(d delivery, consumerSeq uint64) {
 	}})
 	c.lastDeliveryTime, c.lastUsed = time.Unix(0, c.env.Clock.Now()), c.env.Clock.Real.Now()
 	c.recordSignOfLife()
-	// A mirror or source that receives the message reports its own lifecycle event.
-	if !IsForMirrorOrSource(c.cfg) {
-		if d.count == 1 {
-			c.stream.TraceMessage(events.Deliver, &c.record, c.name, 1)
-		} else {
-			c.stream.TraceMessage(events.Redeliver, &c.record, c.name, d.count)
-		}
-	}
 	if !noAck {
 		c.redelivery.startAckWait(c, d, c.env.Clock.Now())
 	} else if c.stream.Config().Retention != api.LimitsRetention {
@@ -221,7 +220,7 @@ func (c *Consumer) advancePastDelivery(d delivery) {
 	if d.count != 1 {
 		return
 	}
-	c.recordAdvance(d.seq)
+	c.observer.NoteAdvance(d.seq)
 	c.evidence.numDelivered++
 	c.evidence.lastFirstDelivery, c.evidence.hasDelivered = c.env.Clock.Now(), true
 	c.recordProgress(false)
@@ -257,7 +256,7 @@ func (c *Consumer) deliveryHeaderAndPayload() (header, payload []byte) {
 	if len(h) == 0 {
 		c.headerBuf = append(c.headerBuf[:0], api.HeaderVersion+"\r\n"...)
 	} else {
-		c.headerBuf = append(c.headerBuf[:0], h[:len(h)-2]...)
+		c.headerBuf = bufpool.Append(c.headerBuf[:0], h[:len(h)-2])
 	}
 	c.headerBuf = append(c.headerBuf, "Nats-Msg-Size: "...)
 	c.headerBuf = strconv.AppendInt(c.headerBuf, int64(len(c.record.Payload)), 10)
@@ -266,18 +265,7 @@ func (c *Consumer) deliveryHeaderAndPayload() (header, payload []byte) {
 }
 
 // MatchesSubject reports whether subj matches the consumer's filter subjects.
-func (c *Consumer) MatchesSubject(subj []byte) bool {
-	filters := c.cfg.Filters()
-	if len(filters) == 0 {
-		return true
-	}
-	for _, f := range filters {
-		if subject.Matches(subj, f) {
-			return true
-		}
-	}
-	return false
-}
+func (c *Consumer) MatchesSubject(subj []byte) bool { return c.filter.Matches(subj) }
 
 // handleNoMoreMessages is called when there is nothing more to deliver for now.
 func (c *Consumer) handleNoMoreMessages() {
@@ -291,6 +279,9 @@ func (c *Consumer) handleNoMoreMessages() {
 // UpdatePendingAfterAppend updates the cached number of undelivered messages after recs were appended to the stream. It
 // also counts those that the same append has removed, so UpdateAfterRemoval must follow for them.
 func (c *Consumer) UpdatePendingAfterAppend(recs []store.Record) {
+	if c.pending.n == 0 && c.stream.Config().Mirror != nil {
+		c.evidence.backlog.mirroredAt = c.env.Clock.Now()
+	}
 	if !c.pending.known {
 		return
 	}

@@ -9,6 +9,7 @@
 // deliver.go has the steps of a delivery. pull.go, push.go and priority.go choose the receiver, redelivery.go
 // redelivers messages, and ack.go handles acknowledgements.
 //
-// evidence.go, outcomes.go and holders.go keep what the leader needs to explain the consumer (facts.go) and the state
-// of one message (message_state.go). All of that is in memory and bounded.
+// observe.go reports what happens to a message, as one event. Its observer (package event) and evidence.go keep what
+// the leader needs to explain the consumer (facts.go) and the state of one message (message_state.go). All of that is
+// in memory and bounded.
 package consumer

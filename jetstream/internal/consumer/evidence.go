@@ -5,13 +5,14 @@ package consumer
 
 import (
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/internal/investigate/diagnosis"
-	"github.com/midge-nats/midge/internal/investigate/drops"
-	"github.com/midge-nats/midge/internal/investigate/notice"
+	"github.com/midge-nats/midge/internal/pubsub/acksubject"
+	"github.com/midge-nats/midge/internal/trace/judge/diagnosis"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
+	"github.com/midge-nats/midge/internal/trace/record/event"
+	"github.com/midge-nats/midge/internal/trace/record/notice"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -36,6 +37,7 @@ type evidence struct {
 
 	numArrived, numDelivered int64 // messages that have matched the filter, and first deliveries
 	progress                 diagnosis.Progress
+	backlog                  backlog
 
 	troubles *troubles // nil until something goes wrong
 }
@@ -48,7 +50,6 @@ type troubles struct {
 	unreachableInbox                  string
 	refusal                           diagnosis.Refusal
 	lateness                          diagnosis.Lateness
-	repeats                           []ackedRepeat // oldest first
 }
 
 // drop is a notice that the consumer has accepted.
@@ -108,14 +109,14 @@ func (c *Consumer) recordAnswer(seq uint64) {
 
 // findFailureOfDue returns why a pending message has become due. The stored state does not tell a plain NAK from a
 // timeout.
-func (c *Consumer) findFailureOfDue(seq uint64) failure {
+func (c *Consumer) findFailureOfDue(seq uint64) event.Failure {
 	switch p, _ := c.state.State().GetPending(seq); {
 	case c.isPutOff(p):
-		return failedByDelayedNak
-	case c.outcomes.inherited.mayHave(seq) && c.holders.find(seq).holder == nil:
-		return failedSomehow
+		return event.Failure{Kind: event.Nak, IsDelayed: true}
+	case c.observer.Inherited.MayHave(seq) && c.observer.FindReceiver(seq) == nil:
+		return event.Failure{}
 	}
-	return failedByTimeout
+	return event.Failure{Kind: event.TimedOut}
 }
 
 // recordPullInbox notes whether the reply subject of a pull request had a subscriber when the request arrived.
@@ -154,7 +155,7 @@ func (e *evidence) recordUpdate(old, next *api.ConsumerConfig) {
 		return
 	}
 	if old.AckWait != next.AckWait || !slices.Equal(old.BackOff, next.BackOff) {
-		t.lateness, t.repeats = diagnosis.Lateness{}, nil
+		t.lateness = diagnosis.Lateness{}
 	}
 	hasSameLimits := old.MaxWaiting == next.MaxWaiting && old.MaxRequestBatch == next.MaxRequestBatch &&
 		old.MaxRequestExpires == next.MaxRequestExpires && old.MaxRequestMaxBytes == next.MaxRequestMaxBytes
@@ -183,20 +184,24 @@ func (c *Consumer) HandleNotice(n *notice.Notice) {
 	case n.Kind == notice.Received && n.Inbox != "" && n.Client != nil && !n.IsForeign:
 		c.nameInbox(n)
 	}
-	t, ok := ParseAck([]byte(n.Subject))
-	if ok && n.Kind == notice.Received && !n.IsForeign {
-		c.nameEndedAttempt(t, n)
-	}
+	t, ok := acksubject.Parse([]byte(n.Subject))
 	d.seq = t.StreamSeq
-	if !ok || !c.isOutstanding(d.seq) || !c.isOwnAckSubject(n.Subject, d.seq) {
+	if !ok {
 		return
 	}
 	_, isPending := c.state.State().GetPending(d.seq)
+	isLast, isNamed := isPending && t.Deliveries == c.countDeliveries(d.seq), event.IsNamed(c.observer.FindDelivery(d.seq, t.Deliveries).Client)
+	isNews := c.isOutstanding(d.seq)
+	if n.Kind == notice.Received {
+		isNews = !n.IsForeign && (isLast || !isNamed)
+	}
+	if !isNews || !c.isOwnAckSubject(n.Subject, d.seq) {
+		return
+	}
 	switch n.Kind {
 	case notice.Received:
-		if isPending && t.Deliveries == c.countDeliveries(d.seq) && !n.IsForeign {
-			c.nameHolder(d.seq, n.Client)
-		}
+		c.nameDeliveryInFlow(d.seq, t.Deliveries, n.Client)
+		c.observer.NameClient(d.seq, t.Deliveries, n.Client)
 	case notice.DeliveryDropped:
 		c.evidence.ensureTroubles().deliveryDrop = d
 	case notice.AckDropped:
@@ -208,12 +213,11 @@ func (c *Consumer) HandleNotice(n *notice.Notice) {
 		}
 		c.evidence.ensureTroubles().ackDrop = d
 		if n.Reason != drops.NoInterest.String() {
-			c.recordDeniedAck(t)
+			c.observer.NoteDeniedAck(d.seq, t.Deliveries)
 		}
 		// The receiver may have passed the message on to the client that acknowledges it.
-		isReceiverUnknown := isPending && !isNamed(c.findHolder(d.seq))
-		if isReceiverUnknown && n.Client != nil && t.Deliveries == c.countDeliveries(d.seq) {
-			c.nameHolder(d.seq, n.Client)
+		if isLast && !isNamed && n.Client != nil {
+			c.observer.NameClient(d.seq, t.Deliveries, n.Client)
 		}
 	}
 }
@@ -224,21 +228,19 @@ func (c *Consumer) isOutstanding(seq uint64) bool {
 	if _, isPending := st.GetPending(seq); isPending || seq > st.Delivered.Stream || c.cfg.AckPolicy == api.AckNone {
 		return true
 	}
-	e := c.outcomes.findEnding(seq)
-	return e != nil && e.kind == endedByMaxDeliver
+	return c.observer.FindEnding(seq).Is(event.GivenUp)
 }
 
 // isOwnAckSubject reports whether subj is the ack subject of a delivery of the message at seq. Only who has had the
 // message knows its timestamp.
 func (c *Consumer) isOwnAckSubject(subj string, seq uint64) bool {
-	numbers, ok := strings.CutPrefix(subj, protocol.AckPrefix+c.ackAddress+".")
-	tokens := strings.Split(numbers, ".")
-	if !ok || len(tokens) < 4 {
+	t, ok := acksubject.Parse([]byte(subj))
+	if !ok || !strings.HasPrefix(subj, protocol.AckPrefix+c.ackAddress+".") {
 		return false
 	}
 	var m store.Record
 	if err := c.env.Messages.Load(seq, &m); err != nil {
 		return false
 	}
-	return tokens[3] == strconv.FormatInt(m.Time, 10)
+	return t.Time == m.Time
 }

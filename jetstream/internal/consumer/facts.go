@@ -7,8 +7,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/internal/investigate/diagnosis"
-	"github.com/midge-nats/midge/internal/investigate/notice"
+	"github.com/midge-nats/midge/internal/trace/judge/diagnosis"
+	"github.com/midge-nats/midge/internal/trace/record/disclosure"
+	"github.com/midge-nats/midge/internal/trace/record/event"
+	"github.com/midge-nats/midge/internal/trace/record/notice"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -18,9 +20,9 @@ import (
 // maxInspectedPending limits the unacknowledged messages that one diagnosis looks at, so that it takes microseconds.
 const maxInspectedPending = 1024
 
-// Facts returns what is known about the consumer, for package diagnosis. showsClients is set if it may name clients,
-// servers and rules. Call it on the stream's goroutine; the result may be used on any. [I-10]
-func (c *Consumer) Facts(showsClients bool) *diagnosis.Facts {
+// Facts returns what is known about the consumer, for package diagnosis. It names what the asker may learn.
+// Call it on the stream's goroutine; the result may be used on any. [I-10]
+func (c *Consumer) Facts(asker disclosure.Asker) *diagnosis.Facts {
 	c.pulls.removeAbandoned(c)
 	e := &c.evidence
 	st := c.state.State()
@@ -46,14 +48,15 @@ func (c *Consumer) Facts(showsClients bool) *diagnosis.Facts {
 	if p := &c.push; p.flowReplySubject != "" && p.isWindowFull() {
 		f.FlowRequested = f.Now.Add(time.Duration(p.flowRequestedAt - c.env.Clock.Real.Now()))
 	}
+	c.pulls.addCutPull(c, f)
 	c.addSilence(f)
 	c.addPendingFacts(f)
 	c.addGivenUp(f)
-	c.addTroubles(f, showsClients)
-	c.addMissingSubscriber(f, showsClients)
-	c.addLastClient(f, showsClients)
-	c.addReceivers(f, showsClients)
-	c.addIncidents(f, showsClients)
+	c.addTroubles(f, asker)
+	c.addMissingSubscriber(f, asker)
+	c.addLastClient(f, asker)
+	c.addReceivers(f, asker)
+	c.addIncidents(f, asker)
 	c.addLostEvidence(f)
 	c.addUnreported(f)
 	return f
@@ -159,7 +162,7 @@ func (c *Consumer) addPendingFacts(f *diagnosis.Facts) {
 		case c.isPutOff(p):
 			failures++
 		case !f.IsWorkedOn:
-			f.IsWorkedOn = c.findDeparture(c.holders.find(p.StreamSeq).holder) == nil
+			f.IsWorkedOn = c.findDeparture(c.observer.FindReceiver(p.StreamSeq)) == nil
 		}
 		if failures >= diagnosis.MinFailures {
 			f.Repeated++
@@ -178,10 +181,10 @@ func (c *Consumer) addPendingFacts(f *diagnosis.Facts) {
 // addGivenUp adds the messages that have reached max_deliver. The stored state has them as counts of messages that are
 // not pending.
 func (c *Consumer) addGivenUp(f *diagnosis.Facts) {
-	for i := range c.outcomes.endings {
-		e := &c.outcomes.endings[i]
-		isRecent := e.seq > c.activity.deliveredAtAck && f.Now.Sub(clock.UnixTime(e.at)) < diagnosis.RoutineMemory
-		if e.kind == endedByMaxDeliver && e.deliveries >= diagnosis.MinFailures && isRecent {
+	for i := range c.observer.Endings {
+		e := &c.observer.Endings[i]
+		isRecent := e.Seq > c.activity.deliveredAtAck && f.Now.Sub(clock.UnixTime(e.Time)) < diagnosis.RoutineMemory
+		if e.Is(event.GivenUp) && e.Deliveries >= diagnosis.MinFailures && isRecent {
 			f.GivenUpInARow++
 		}
 	}
@@ -197,7 +200,7 @@ func (c *Consumer) addGivenUp(f *diagnosis.Facts) {
 	}
 }
 
-func (c *Consumer) addTroubles(f *diagnosis.Facts, showsClients bool) {
+func (c *Consumer) addTroubles(f *diagnosis.Facts, asker disclosure.Asker) {
 	t := c.evidence.troubles
 	if t == nil {
 		return
@@ -205,20 +208,20 @@ func (c *Consumer) addTroubles(f *diagnosis.Facts, showsClients bool) {
 	f.Refusal = t.refusal
 	f.Lateness = t.lateness
 	f.LastUnreachablePull = timeOrZero(t.lastUnreachablePull)
-	f.AckDrop = c.describeDrop(t.ackDrop, showsClients)
-	f.DeliveryDrop = c.describeDrop(t.deliveryDrop, showsClients)
-	f.Refusal.Denial = c.describeDrop(t.pullDenial, showsClients)
+	f.AckDrop = c.describeDrop(t.ackDrop, asker)
+	f.DeliveryDrop = c.describeDrop(t.deliveryDrop, asker)
+	f.Refusal.Denial = c.describeDrop(t.pullDenial, asker)
 }
 
 // addReceivers adds the clients of the recent deliveries, unless there has only been one.
-func (c *Consumer) addReceivers(f *diagnosis.Facts, showsClients bool) {
-	list := &c.holders.receivers
-	if list[1].client == nil {
+func (c *Consumer) addReceivers(f *diagnosis.Facts, asker disclosure.Asker) {
+	list := &c.observer.Receivers
+	if list[1].Client == nil {
 		return
 	}
 	for _, r := range list {
-		id := c.showClient(r.client, showsClients)
-		if id != nil && id.Name != "" && time.Duration(list[0].at-r.at) < receiverMemory &&
+		id := event.ShowClient(r.Client, asker)
+		if id != nil && id.Name != "" && time.Duration(list[0].Time-r.Time) < event.ReceiverMemory &&
 			!slices.ContainsFunc(f.Receivers, func(other api.ClientIdentity) bool { return other.Name == id.Name }) {
 			f.Receivers = append(f.Receivers, *id)
 		}
@@ -227,7 +230,7 @@ func (c *Consumer) addReceivers(f *diagnosis.Facts, showsClients bool) {
 
 // addMissingSubscriber adds the rule for which the deliver subject, or the inbox of the last pull request, may have no
 // subscriber.
-func (c *Consumer) addMissingSubscriber(f *diagnosis.Facts, showsClients bool) {
+func (c *Consumer) addMissingSubscriber(f *diagnosis.Facts, asker disclosure.Asker) {
 	var subj string
 	if t := c.evidence.troubles; c.cfg.Push() && !f.IsBound {
 		subj = c.cfg.DeliverSubject
@@ -243,7 +246,7 @@ func (c *Consumer) addMissingSubscriber(f *diagnosis.Facts, showsClients bool) {
 		otherGroups = slices.DeleteFunc(c.env.Account.ListQueueGroups(subj), func(name string) bool { return name == c.cfg.DeliverGroup })
 		f.IsSubscriberKeptOut = denied != nil || len(otherGroups) > 0
 	}
-	if !showsClients {
+	if !asker.SeesClients() {
 		return
 	}
 	if c.cfg.Push() {
@@ -255,7 +258,7 @@ func (c *Consumer) addMissingSubscriber(f *diagnosis.Facts, showsClients bool) {
 		f.DeniedSubscription = &diagnosis.Drop{Rule: d.Rule, IsLifted: d.IsLifted, IsRechecked: !d.HasLeft}
 		f.SubscriptionLimit, f.IsLeafnodeDenied = d.Limit, d.IsLeafnode
 		if !d.IsLeafnode {
-			f.DeniedSubscription.Client = c.showClient(d.Client, showsClients)
+			f.DeniedSubscription.Client = event.ShowClient(d.Client, asker)
 		}
 	} else {
 		f.HidingRule = c.env.Account.DescribeHidingRule(subj)
@@ -263,15 +266,15 @@ func (c *Consumer) addMissingSubscriber(f *diagnosis.Facts, showsClients bool) {
 }
 
 // describeDrop returns nil if d is nil.
-func (c *Consumer) describeDrop(d *drop, showsClients bool) *diagnosis.Drop {
+func (c *Consumer) describeDrop(d *drop, asker disclosure.Asker) *diagnosis.Drop {
 	if d == nil {
 		return nil
 	}
 	out := &diagnosis.Drop{
-		At: clock.UnixTime(d.at), Seq: d.seq, Reason: d.Reason, IsAtLink: d.IsAtLink, IsForeign: d.IsForeign, Client: c.showClient(d.Client, showsClients),
+		At: clock.UnixTime(d.at), Seq: d.seq, Reason: d.Reason, IsAtLink: d.IsAtLink, IsForeign: d.IsForeign, Client: event.ShowClient(d.Client, asker),
 	}
 	out.IsLifted, out.IsRechecked = d.RecheckDenial(c.env.Account)
-	if showsClients {
+	if asker.SeesClients() {
 		out.Server, out.Rule = d.Server, d.Rule
 	}
 	if d.Kind == notice.PullDenied {
@@ -282,8 +285,8 @@ func (c *Consumer) describeDrop(d *drop, showsClients bool) *diagnosis.Drop {
 	st := c.state.State()
 	if _, isPending := st.GetPending(d.seq); isPending || d.seq >= c.nextSeq {
 		out.IsOutstanding = isPending || c.numPending() > 0
-	} else if e := c.outcomes.findEnding(d.seq); e != nil && e.kind == endedByMaxDeliver {
-		out.IsOutstanding = c.evidence.lastAnswer < max(d.at, e.at)
+	} else if e := c.observer.FindEnding(d.seq); e.Is(event.GivenUp) {
+		out.IsOutstanding = c.evidence.lastAnswer < max(d.at, e.Time)
 	}
 	return out
 }
@@ -302,7 +305,7 @@ func (c *Consumer) addUnreported(f *diagnosis.Facts) {
 	if f.UncheckedReason != "" {
 		f.UncheckedReason += "; and "
 	}
-	f.UncheckedReason += "the deliveries pass a nats-server or an earlier release of midge, which does not report what it drops"
+	f.UncheckedReason += "the deliveries pass a nats-server, which does not report what it drops"
 }
 
 // addLostEvidence lists the causes that may have held before this term, and of which nothing has been seen since.
@@ -327,16 +330,17 @@ func (c *Consumer) addLostEvidence(f *diagnosis.Facts) {
 		f.Unchecked = append(f.Unchecked, api.CauseFilterMatchesNothing)
 	}
 	if len(f.Unchecked) > 0 {
-		f.UncheckedReason = "the evidence may be out of date after a restart, a change of leader or a step of the clock, " + f.Now.Sub(f.ResumedAt).Round(time.Second).String() + " ago"
+		f.UncheckedReason = "the evidence may be out of date after a restart, a change of leader or a step of the clock, " +
+			f.Now.Sub(f.ResumedAt).Round(time.Second).String() + " ago"
 	}
 }
 
 // OldestPending describes at most limit of the oldest unacknowledged messages, without their subjects and ids. Call it
 // on the stream's goroutine.
-func (c *Consumer) OldestPending(limit int, showsClients bool) []api.PendingMessage {
+func (c *Consumer) OldestPending(limit int, asker disclosure.Asker) []api.PendingMessage {
 	list := []api.PendingMessage{}
 	c.state.State().EachPending(func(p store.Pending) bool {
-		list = append(list, c.describePending(p, showsClients))
+		list = append(list, c.describePending(p, asker))
 		return len(list) < limit
 	})
 	return list

@@ -1,84 +1,35 @@
 package consumer
 
-// This file tells a stream what its consumers do with the messages that it follows. [D-40]
+// This file shows a consumer to a stream that follows a message, and finds out what has become of its copies. [D-40]
 
 import (
 	"cmp"
+	"slices"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/recent"
+	"github.com/midge-nats/midge/internal/trace/record/event"
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )
-
-// MessageFollower is the part of a stream that follows traced messages.
-type MessageFollower interface {
-	// IsFollowing reports whether the message at seq is followed.
-	IsFollowing(seq uint64) bool
-	// ReportEvent reports what c has done with the message at l.Seq, which need not be followed. The event is
-	// about the last delivery unless l.Deliveries is set.
-	ReportEvent(c *Consumer, l trace.Life)
-	// ReportCopies reports that the mirror or source of c has stored what c has delivered up to lastSeq.
-	ReportCopies(c *Consumer, lastSeq uint64)
-}
-
-// reportEvent passes an event of a message to the stream, if that follows any message.
-func (c *Consumer) reportEvent(l trace.Life) {
-	if f := c.env.Follower; f != nil {
-		f.ReportEvent(c, l)
-	}
-}
-
-// findAnsweredDelivery returns which delivery of the message at seq the answer t is about. A late answer is about an
-// earlier one than the last, which another client may have.
-func (c *Consumer) findAnsweredDelivery(t AckTokens, seq uint64) uint64 {
-	last := c.countDeliveries(seq)
-	if seq != t.StreamSeq || t.Deliveries == 0 {
-		return last
-	}
-	return min(t.Deliveries, last)
-}
 
 // Describe returns the consumer as the first event of a followed message lists it.
 func (c *Consumer) Describe() trace.LifeConsumer {
 	d := trace.LifeConsumer{Name: c.name, IsPush: c.cfg.Push(), IsHeldBack: c.Paused() || c.isAtMaxAckPending()}
-	if c.cfg.FlowControl && (IsForMirrorOrSource(c.cfg) || c.push.flowResponsesAreAcks()) {
+	if c.feedsCopy() {
 		d.IsCopy = true
 		d.To = cmp.Or(c.cfg.Metadata["_nats.mirror.stream"], c.cfg.Metadata["_nats.src.stream"])
 	}
 	return d
 }
 
-// DescribeClient returns who got the last delivery of the message at seq, as far as that is known.
-func (c *Consumer) DescribeClient(seq uint64) trace.LifeClientInfo {
-	return describeClient(c.ClientOf(seq))
-}
-
-// DescribeClientOfDelivery is like DescribeClient for any delivery, also one that has ended.
-func (c *Consumer) DescribeClientOfDelivery(seq, delivery uint64) trace.LifeClientInfo {
-	var client *core.ClientIdentity
-	list, first := c.attempts.bySeq[seq], c.attempts.findFirstTry(seq)
-	switch a := list.find(delivery); {
-	case a != nil:
-		client = a.client
-	case list != nil || delivery > 1:
-		return trace.LifeClientInfo{}
-	case first != nil:
-		client = first.client
-	default:
-		client = c.holders.find(seq).holder
-	}
-	return describeClient(c.showClient(client, true))
-}
-
-func describeClient(id *api.ClientIdentity) trace.LifeClientInfo {
-	if id == nil {
-		return trace.LifeClientInfo{}
-	}
-	return trace.LifeClientInfo{Name: id.Name, User: id.User, Server: id.Server}
-}
-
 // ExpectsAcks reports whether a delivery waits for an acknowledgement.
 func (c *Consumer) ExpectsAcks() bool { return c.cfg.AckPolicy != api.AckNone }
+
+// IsOrdered reports whether c is configured as an ordered consumer, whose client asks again for what it misses.
+func (c *Consumer) IsOrdered() bool {
+	return !c.ExpectsAcks() && c.cfg.Durable == "" && (c.cfg.MemoryStorage || c.cfg.FlowControl)
+}
 
 // IsAwaiting reports whether the consumer has yet to deliver the message, or waits for its acknowledgement.
 func (c *Consumer) IsAwaiting(seq uint64, subj []byte) bool {
@@ -86,30 +37,41 @@ func (c *Consumer) IsAwaiting(seq uint64, subj []byte) bool {
 	return isPending || (seq >= c.nextSeq && c.MatchesSubject(subj))
 }
 
-// confirmCopyIfFollowed finds out when a mirror or source has stored the message that was just delivered. It asks with
-// a flow control request, to which any server responds only once the earlier messages are stored. So the copy needs no
-// mark.
+// feedsCopy reports whether the consumer's client is a mirror or source, which answers only flow control requests.
+func (c *Consumer) feedsCopy() bool {
+	return c.cfg.FlowControl && (IsForMirrorOrSource(c.cfg) || c.push.flowResponsesAreAcks())
+}
+
+// maxUnconfirmedCopies limits pushState.unconfirmedCopies.
+const maxUnconfirmedCopies = 2048
+
+// confirmCopyIfFollowed finds out what a mirror or source does with the message that was just delivered. It asks with a
+// flow control request, to which any server responds only once it is done with the earlier messages. So the copy needs
+// no mark.
 func (p *pushState) confirmCopyIfFollowed(seq uint64) {
-	f := p.c.env.Follower
-	if f == nil || !IsForMirrorOrSource(p.c.cfg) || p.flowResponsesAreAcks() || !f.IsFollowing(seq) {
-		return
+	if p.c.feedsCopy() && p.c.stream.IsFollowing(seq) {
+		p.unconfirmedCopies = recent.Append(p.unconfirmedCopies, seq, maxUnconfirmedCopies)
+		p.askForCopies()
 	}
-	p.lastFollowedSeq = seq
-	if p.flowReplySubject == "" {
+}
+
+func (p *pushState) askForCopies() {
+	if len(p.unconfirmedCopies) > 0 && p.flowReplySubject == "" && !p.flowResponsesAreAcks() { // those are asked for anyway
 		p.sendFlowRequest()
 	}
 }
 
-// reportConfirmedCopies is called after a flow control response.
-func (p *pushState) reportConfirmedCopies() {
-	f := p.c.env.Follower
-	if f == nil || p.lastFollowedSeq == 0 {
+// reportCopies takes the header of a flow control response, which shows that the mirror or source is past lastSeq.
+func (p *pushState) reportCopies(header []byte, lastSeq uint64) {
+	if len(p.unconfirmedCopies) == 0 {
 		return
 	}
-	f.ReportCopies(p.c, p.flowRequestStreamSeq)
-	if p.lastFollowedSeq <= p.flowRequestStreamSeq {
-		p.lastFollowedSeq = 0
-	} else if p.flowReplySubject == "" {
-		p.sendFlowRequest()
-	}
+	report := event.ParseCopyReport(string(protocol.HeaderValue(header, event.CopyReportHeader)))
+	p.unconfirmedCopies = slices.DeleteFunc(p.unconfirmedCopies, func(seq uint64) bool {
+		if seq <= lastSeq {
+			p.c.stream.Observe(p.c, report.EventOf(seq))
+		}
+		return seq <= lastSeq
+	})
+	p.askForCopies()
 }

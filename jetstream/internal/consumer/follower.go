@@ -4,9 +4,9 @@ import (
 	"math"
 	"slices"
 
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
 // CountUndelivered returns the num_pending of a consumer that is not open, as on a follower, from its metadata and the

@@ -4,8 +4,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/midge-nats/midge/internal/store/layout"
+	"github.com/midge-nats/midge/internal/trace/record/event"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
 // A leader that gives up its stream in an orderly way passes on what its consumers have only in memory, so that their
@@ -89,7 +90,7 @@ func (c *Consumer) HandOver() (list []Handover) {
 		})
 		q.notifyPullsChanged(false)
 	}
-	q.list = nil
+	q.list, q.byInbox = nil, nil
 	c.env.Clock.StopTimer(&c.idleTimer) // without its pulls, the consumer looks unused
 	return append(list, h)
 }
@@ -109,7 +110,7 @@ func (c *Consumer) TakeOver(h *Handover) {
 	now := line.Now()
 	for _, seq := range h.Redeliveries {
 		if _, pending := c.state.State().GetPending(seq); pending {
-			c.redelivery.queueOrGiveUp(c, seq, failedSomehow)
+			c.redelivery.queueOrGiveUp(c, seq, event.Failure{})
 		}
 	}
 	if h.HeartbeatIn > 0 && c.push.heartbeatTimer.IsSet() {
@@ -132,8 +133,7 @@ func (c *Consumer) TakeOver(h *Handover) {
 			line.SetTimerIfEarlier(&q.expiryTimer, p.nextHeartbeat)
 		}
 		q.watchGatewayInterest(c, p, now)
-		q.list = append(q.list, p)
-		q.notifyPullsChanged(true)
+		q.add(p)
 		c.recordPull()
 	}
 	c.stream.WakeConsumer(c)

@@ -8,12 +8,16 @@ import (
 	"hash/maphash"
 	"slices"
 
-	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/investigate/notice"
+	"github.com/midge-nats/midge/internal/base/recent"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/pubsub/acksubject"
+	"github.com/midge-nats/midge/internal/trace/record/event"
+	"github.com/midge-nats/midge/internal/trace/record/notice"
 )
 
-// maxInboxes is how many of the inboxes that it has last delivered to a consumer remembers.
-const maxInboxes = 16
+// maxInboxes is how many of the inboxes that it has last delivered to a consumer remembers. If more workers take
+// turns, most deliveries to other servers stay without a name.
+const maxInboxes = 64
 
 // inbox is the reply subject of pull requests, or a deliver subject.
 type inbox struct {
@@ -36,49 +40,43 @@ func hashInbox(subj []byte) uint64 {
 }
 
 // ensureInbox returns the inbox with the given subject, and makes it the most recent one.
-func (h *holders) ensureInbox(subj []byte) *inbox {
+func (c *Consumer) ensureInbox(subj []byte) *inbox {
 	key := hashInbox(subj)
 	var b *inbox
-	if i := slices.IndexFunc(h.inboxes, func(b *inbox) bool { return b.key == key }); i >= 0 {
-		b = h.inboxes[i]
-		h.inboxes = slices.Delete(h.inboxes, i, i+1)
+	if i := slices.IndexFunc(c.inboxes, func(b *inbox) bool { return b.key == key }); i >= 0 {
+		b = c.inboxes[i]
+		c.inboxes = slices.Delete(c.inboxes, i, i+1)
 	} else {
 		b = &inbox{key, new(core.ClientIdentity)}
-		if len(h.inboxes) == maxInboxes {
-			h.inboxes = slices.Delete(h.inboxes, 0, 1)
-		}
 	}
-	h.inboxes = append(h.inboxes, b)
+	c.inboxes = recent.Append(c.inboxes, b, maxInboxes)
 	return b
 }
 
 // nameInbox records which client on another server subscribes to the inbox of n.
 func (c *Consumer) nameInbox(n *notice.Notice) {
 	key, client := hashInbox([]byte(n.Inbox)), n.Client
-	for _, b := range c.holders.inboxes {
+	for _, b := range c.inboxes {
 		if b.key != key {
 			continue
 		}
 		switch {
-		case !isNamed(b.client):
+		case !event.IsNamed(b.client):
 			*b.client = *client
+			c.nameInFlow(b.client, client)
 		case *b.client != *client:
 			// The earlier deliveries keep their holder. Those from this one on were sent before the change was known.
-			c.unnameClient(b.client, c.findDeliveryTime(n.Subject))
+			t, _ := acksubject.Parse([]byte(n.Subject))
+			c.observer.UnnameClient(b.client, c.findOpenDeliveryTime(t))
 			b.client = new(*client)
 		}
 	}
 }
 
-// findDeliveryTime returns the time of the pending delivery with the given ack subject, or 0 if that is not known.
-func (c *Consumer) findDeliveryTime(ackSubject string) int64 {
-	t, _ := ParseAck([]byte(ackSubject))
-	p, isPending := c.state.State().GetPending(t.StreamSeq)
-	if !isPending || t.Deliveries != c.countDeliveries(t.StreamSeq) {
+// findOpenDeliveryTime returns the time of the delivery t, or 0 unless it is the last one of a pending message.
+func (c *Consumer) findOpenDeliveryTime(t acksubject.Numbers) int64 {
+	if _, isPending := c.state.State().GetPending(t.StreamSeq); !isPending || t.Deliveries != c.countDeliveries(t.StreamSeq) {
 		return 0
 	}
-	return c.currentAttempt(p).start
+	return c.observer.FindDelivery(t.StreamSeq, t.Deliveries).Start
 }
-
-// isNamed reports whether id is neither nil nor the stand-in of an inbox whose client is unknown.
-func isNamed(id *core.ClientIdentity) bool { return id != nil && *id != core.ClientIdentity{} }

@@ -6,8 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/investigate/diagnosis"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/trace/judge/diagnosis"
+	"github.com/midge-nats/midge/internal/trace/record/disclosure"
+	"github.com/midge-nats/midge/internal/trace/record/event"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -54,11 +56,18 @@ func (c *Consumer) RecordLoss(cause api.RemovalCause, wasDelivered bool, seq, co
 	l.Seq = seq
 }
 
+// TakeBackLoss corrects the notes, because a client has acknowledged a message after its removal. [I-33]
+func (c *Consumer) TakeBackLoss(cause api.RemovalCause, seq uint64) {
+	if l := c.ensureIncidents().findLoss(cause, true); l != nil && l.Count > 0 {
+		l.Count--
+		if l.Seq == seq {
+			l.Seq = 0
+		}
+	}
+}
+
 // shiftIncidents keeps the ages of the incidents right after a step of the clock.
 func (c *Consumer) shiftIncidents(step time.Duration) {
-	for i := range c.outcomes.endings {
-		c.outcomes.endings[i].at += int64(step)
-	}
 	in := c.incidents
 	if in == nil {
 		return
@@ -70,11 +79,11 @@ func (c *Consumer) shiftIncidents(step time.Duration) {
 }
 
 // addIncidents adds the facts that only notes need.
-func (c *Consumer) addIncidents(f *diagnosis.Facts, showsClients bool) {
+func (c *Consumer) addIncidents(f *diagnosis.Facts, asker disclosure.Asker) {
 	if in := c.incidents; in != nil {
 		f.Losses, f.Reset = slices.Clone(in.losses), in.reset
 	}
-	f.GivenUpLately, f.Terminated = c.describeEndings(endedByMaxDeliver, showsClients), c.describeEndings(endedByClient, showsClients)
+	f.GivenUpLately, f.Terminated = c.describeEndings(event.GivenUp, asker), c.describeEndings(event.Terminated, asker)
 	f.ReplayDue = timeOrZero(c.replay.dueAt)
 	f.IsRateLimited = c.cfg.RateLimit > 0 && c.push.rateHeldUntil > c.env.Clock.Real.Now()-int64(time.Second)
 	for _, p := range c.pulls.list {
@@ -90,35 +99,34 @@ func (c *Consumer) addIncidents(f *diagnosis.Facts, showsClients bool) {
 			}
 		}
 	}
-	c.addHold(f, showsClients)
+	c.addHold(f, asker)
 }
 
-func (c *Consumer) describeEndings(kind endingKind, showsClients bool) (d diagnosis.Endings) {
-	o, since := &c.outcomes, c.env.Clock.Now()-int64(diagnosis.RareMemory)
-	var last *ending
-	for i := range o.endings {
-		if e := &o.endings[(o.nextEnding+i)%len(o.endings)]; e.kind == kind && e.at > since {
+func (c *Consumer) describeEndings(kind event.Kind, asker disclosure.Asker) (d diagnosis.Endings) {
+	o, since := &c.observer, c.env.Clock.Now()-int64(diagnosis.RareMemory)
+	var last *event.Ending
+	for i := range o.Endings {
+		if e := &o.Endings[i]; e.Is(kind) && e.Time > since {
 			d.Count, last = d.Count+1, e
 		}
 	}
 	if last != nil {
-		d.At = clock.UnixTime(last.at)
-		d.Seq = last.seq
-		d.Deliveries = last.deliveries
-		d.Client = c.showClient(last.holder, showsClients)
-		d.IsByPlainNak = last.failure == failedByNak
-		d.IsPartial = o.forgottenUpTo > 0 && o.endings[o.nextEnding].at > since
+		d.At = clock.UnixTime(last.Time)
+		d.Seq, d.Deliveries = last.Seq, last.Deliveries
+		d.Client = event.ShowClient(last.Client, asker)
+		d.IsByPlainNak = last.After == event.Failure{Kind: event.Nak}
+		d.IsPartial = o.EndingsForgottenUpTo > 0 && o.Endings[0].Time > since
 	}
 	return d
 }
 
 // addHold adds who has the oldest message that is with a client, and how many wait for the delay of a NAK instead.
-func (c *Consumer) addHold(f *diagnosis.Facts, showsClients bool) {
+func (c *Consumer) addHold(f *diagnosis.Facts, asker disclosure.Asker) {
 	h, inspected := &f.Hold, 0
 	var holder *core.ClientIdentity
 	c.state.State().EachPending(func(p store.Pending) bool {
 		_, isQueued := c.redelivery.queued[p.StreamSeq]
-		switch other := c.holders.find(p.StreamSeq).holder; {
+		switch other := c.observer.FindReceiver(p.StreamSeq); {
 		case isQueued:
 		case c.isPutOff(p), p.Time > c.env.Clock.Now():
 			f.Delayed++
@@ -126,13 +134,12 @@ func (c *Consumer) addHold(f *diagnosis.Facts, showsClients bool) {
 			holder = other
 			*h = diagnosis.Hold{
 				Count: 1, Seq: p.StreamSeq, Since: clock.UnixTime(p.Time), Due: timeOrZero(c.redelivery.dueAt(c, p)),
-				Client: c.showClient(holder, showsClients), IsKnown: isNamed(holder), HasLeft: c.findDeparture(holder) != nil,
+				Client: event.ShowClient(holder, asker), IsKnown: event.IsNamed(holder), HasLeft: c.findDeparture(holder) != nil,
 			}
-			a := c.currentAttempt(p) // unlike the holders, it outlasts a restart
-			isFirstAndOpen := a.delivery == 1 && a.end == attemptOpen
-			if isFirstAndOpen && a.start != 0 && a.start < p.Time {
-				h.Delivered = clock.UnixTime(a.start)
-				h.Client = c.showClient(a.client, showsClients)
+			first := c.observer.FindDelivery(p.StreamSeq, 1) // unlike the receiver, it outlasts a restart
+			if first.IsOpen && first.Start != 0 && first.Start < p.Time {
+				h.Delivered = clock.UnixTime(first.Start)
+				h.Client = event.ShowClient(first.Client, asker)
 			}
 		case h.IsKnown && other != nil && *other == *holder:
 			h.Count++
@@ -149,7 +156,7 @@ func (c *Consumer) addHold(f *diagnosis.Facts, showsClients bool) {
 func (c *Consumer) countPullsOfOthers(client *core.ClientIdentity) (n int) {
 	for _, p := range c.pulls.list[:min(c.pulls.len(), maxInspectedPending)] {
 		key := hashInbox(p.reply)
-		isNamedSo := slices.ContainsFunc(c.holders.inboxes, func(b *inbox) bool { return b.key == key && *b.client == *client })
+		isNamedSo := slices.ContainsFunc(c.inboxes, func(b *inbox) bool { return b.key == key && *b.client == *client })
 		if !isNamedSo && !c.env.Account.IsSubscriber(client, p.reply) {
 			n++
 		}

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/wake"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 // InterestNotifier notifies push consumers when their deliver subjects gain or lose subscribers. All consumers of a

@@ -5,8 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/trace/record/disclosure"
+	"github.com/midge-nats/midge/internal/trace/record/event"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -22,9 +23,9 @@ func (c *Consumer) StateOfMessage(seq uint64, subj []byte) api.ConsumerMessageSt
 	st := c.state.State()
 	s := api.ConsumerMessageState{Name: c.name}
 	p, isPending := st.GetPending(seq)
-	switch e := c.outcomes.findEnding(seq); {
+	switch e := c.observer.FindEnding(seq); {
 	case isPending:
-		m := c.describePending(p, true)
+		m := c.describePending(p, disclosure.Operator())
 		s.State = api.StateUnacknowledged
 		s.Deliveries = m.Deliveries
 		s.Time = m.FirstDelivered
@@ -38,16 +39,18 @@ func (c *Consumer) StateOfMessage(seq uint64, subj []byte) api.ConsumerMessageSt
 		s.State = api.StateFiltered
 	case seq < c.startSeq:
 		s.State, s.Detail = api.StateBeforeStart, fmt.Sprintf("it starts at sequence %d", c.startSeq)
+		wasReset := c.incidents != nil && !c.incidents.reset.At.IsZero()
+		s.Skipped = (wasReset && seq >= c.incidents.reset.From) || (subj != nil && c.cfg.DeliverPolicy == api.DeliverAll)
 		if c.cfg.DeliverPolicy != api.DeliverAll {
 			s.Detail += fmt.Sprintf(", and its deliver_policy is %s", c.cfg.DeliverPolicy)
-		} else if c.incidents == nil || c.incidents.reset.At.IsZero() {
+		} else if !wasReset {
 			// Only a reset could move the start, and one of an earlier term is forgotten.
 			s.Detail = fmt.Sprintf("the consumer was created at %s, and the message was gone by then", c.created.UTC().Format(time.RFC3339))
 			if c.evidence.resumedAt != 0 {
 				s.Detail += ", unless a reset has skipped it"
 			}
 		}
-	case seq > st.Delivered.Stream || c.outcomes.passed.has(seq):
+	case seq > st.Delivered.Stream || c.observer.Passed.Has(seq):
 		c.describeUndelivered(&s, seq, subj == nil)
 	default:
 		c.describeFinished(&s, seq, subj == nil)
@@ -58,47 +61,46 @@ func (c *Consumer) StateOfMessage(seq uint64, subj []byte) api.ConsumerMessageSt
 	return s
 }
 
-func (c *Consumer) describeEnding(s *api.ConsumerMessageState, e *ending) {
-	switch e.kind {
-	case endedThenRepeated:
+func (c *Consumer) describeEnding(s *api.ConsumerMessageState, e *event.Ending) {
+	if e.Kind == 0 {
 		s.State, s.Detail = api.StateSettled, "it was given up or terminated once, and then the consumer went back to it"
 		return
-	case endedByMaxDeliver:
-		s.State = api.StateMaxDeliveries
-		if e.failure == failedByNak || e.failure == failedByDelayedNak {
-			s.LastFailure, s.Detail = api.FailedByNak, "the client refused the last one with NAK"
-		} else if e.failure == failedByTimeout {
-			s.LastFailure, s.Detail = api.FailedByTimeout, "no acknowledgement of the last one arrived in time; the ack wait is "+c.ackWait(e.deliveries).String()
-		}
-	case endedThenAcked, endedByRemovalThenAcked:
-		s.State, s.Detail = api.StateAcknowledged, "late, after the consumer had given it up"
-		if e.kind == endedByRemovalThenAcked {
-			s.Detail = "after the stream had removed it"
-		} else if e.failure == failedByTimeout {
-			s.LastFailure = api.FailedByTimeout
-		}
-		s.Time, s.Deliveries = new(clock.UnixTime(e.at)), e.deliveries
-		return
-	case endedByClient:
-		s.State, s.Reason = api.StateTerminated, e.reason
-	case endedByRemoval:
-		s.State = api.StateTerminated
-		s.Missed = true
-		s.Detail = RemovedAfterDelivery
 	}
-	s.Time = new(clock.UnixTime(e.at))
-	s.Deliveries = e.deliveries
-	s.Holder = c.showClient(e.holder, true)
+	s.Time, s.Deliveries = new(clock.UnixTime(e.Time)), e.Deliveries
+	if e.After.Kind == event.TimedOut {
+		s.LastFailure = api.FailedByTimeout
+	}
+	switch {
+	case e.IsAcked && e.Kind == event.Removed:
+		s.State, s.Detail = api.StateAcknowledged, "after the stream had removed it"
+		return
+	case e.IsAcked:
+		s.State, s.Detail = api.StateAcknowledged, "late, after the consumer had given it up"
+		return
+	case e.Kind == event.Terminated:
+		s.State, s.Reason = api.StateTerminated, e.Reason
+	case e.Kind == event.Removed:
+		s.State, s.Missed = api.StateTerminated, true
+		s.Detail = RemovedAfterDelivery
+	default:
+		s.State = api.StateMaxDeliveries
+	}
+	if e.After.Kind == event.Nak {
+		s.LastFailure, s.Detail = api.FailedByNak, "the client refused the last one with NAK"
+	} else if e.After.Kind == event.TimedOut {
+		s.Detail = "no acknowledgement of the last one arrived in time; the ack wait is " + c.ackWait(e.Deliveries).String()
+	}
+	s.Holder = event.ShowClient(e.Client, disclosure.Operator())
 }
 
 // describeUndelivered describes a message that the consumer has not delivered, and that matches its filter unless it is
 // gone.
 func (c *Consumer) describeUndelivered(s *api.ConsumerMessageState, seq uint64, isGone bool) {
-	o, isPassed := &c.outcomes, seq <= c.state.State().Delivered.Stream
+	o, isPassed := &c.observer, seq <= c.state.State().Delivered.Stream
 	hasFilter := !slices.Contains(c.Filters(), ">")
-	mayBeSkipped := seq <= max(o.skippedUpTo, c.lastPerSubjectEnd)
+	mayBeSkipped := seq <= max(o.SkippedUpTo, c.lastPerSubjectEnd)
 	switch {
-	case isGone && hasFilter && !mayBeSkipped && seq > o.missedUpTo:
+	case isGone && hasFilter && !mayBeSkipped && seq > o.MissedUpTo:
 		s.State = api.StateFiltered
 	case isGone:
 		*s = c.DescribeMissed(mayBeSkipped || !c.MatchesAllSubjects())
@@ -106,6 +108,7 @@ func (c *Consumer) describeUndelivered(s *api.ConsumerMessageState, seq uint64, 
 		s.State, s.Detail = api.StateBeforeStart, "the consumer began with the last message of each subject"
 	case isPassed || seq < c.nextSeq:
 		s.State, s.Detail = api.StateBeforeStart, "the consumer was reset past it, had another filter then, or could not read it"
+		s.Skipped = true
 	case seq <= c.lastPerSubjectEnd:
 		s.State, s.Ahead = api.StateWaiting, c.lastPerSubjectSeqs.countBefore(seq)
 	default:
@@ -148,20 +151,20 @@ func (c *Consumer) countAhead(seq uint64) (n uint64, isBound bool) {
 
 // describeFinished describes a message behind the consumer's position of which there is no record.
 func (c *Consumer) describeFinished(s *api.ConsumerMessageState, seq uint64, isGone bool) {
-	o := &c.outcomes
-	isInherited := o.inherited.has(seq)
-	mayBePassed := !isInherited && o.passed.mayHave(seq) && (isGone || seq <= max(o.skippedUpTo, c.lastPerSubjectEnd))
+	o := &c.observer
+	isInherited := o.Inherited.Has(seq)
+	mayBePassed := !isInherited && o.Passed.MayHave(seq) && (isGone || seq <= max(o.SkippedUpTo, c.lastPerSubjectEnd))
 	s.State = api.StateSettled
 	switch {
-	case isGone && o.abandoned.has(seq):
+	case isGone && o.Abandoned.Has(seq):
 		s.State = api.StateUnacknowledged
 		s.Missed = true
 		s.Detail = RemovedAfterDelivery
-	case o.unknown.mayHave(seq) && !isInherited:
+	case o.Unknown.MayHave(seq) && !isInherited:
 		s.Detail = "that was before the last restart or change of leader"
-	case o.abandoned.mayHave(seq):
+	case o.Abandoned.MayHave(seq):
 		s.Detail = "a reset or purge may have ended the wait for its acknowledgement"
-	case seq <= o.forgottenUpTo:
+	case seq <= o.EndingsForgottenUpTo:
 		s.Detail = "too many messages were given up or terminated since"
 	case mayBePassed:
 		s.Detail = "the consumer may have passed over it"
@@ -171,26 +174,32 @@ func (c *Consumer) describeFinished(s *api.ConsumerMessageState, seq uint64, isG
 		s.Detail = "by its delivery, because ack_policy is none"
 	default:
 		s.State, s.Implied = api.StateAcknowledged, c.cfg.AckPolicy == api.AckAll
-		if c.holders.receivers[1].client != nil {
-			s.Holder = c.ClientOf(seq)
+		if o.Receivers[1].Client != nil {
+			s.Holder = event.ShowClient(o.FindHolder(seq), disclosure.Operator())
 		}
 	}
 	// The state keeps a given-up message while the stream has it, unless max_deliver is 1 on a limits stream; see
 	// stopRedelivery.
 	mayBeGivenUp := isGone || (c.cfg.MaxDeliver <= 1 && c.stream.Config().Retention == api.LimitsRetention)
-	if s.State == api.StateSettled && mayBeGivenUp {
-		s.Started = new(c.created.UTC())
-		if in := c.incidents; in != nil && !in.reset.At.IsZero() {
-			s.Started = new(in.reset.At.UTC())
-		}
+	if s.State != api.StateSettled {
+		return
+	}
+	started := c.created.UTC()
+	if in := c.incidents; in != nil && !in.reset.At.IsZero() {
+		started = in.reset.At.UTC()
+	}
+	if mayBeGivenUp {
+		s.Started = &started
+	} else {
+		s.StartedIfTerminated = &started
 	}
 }
 
-// describePending describes an unacknowledged message, without its subject and id. See showClient for showsClients.
-func (c *Consumer) describePending(p store.Pending, showsClients bool) api.PendingMessage {
+// describePending describes an unacknowledged message, without its subject and id.
+func (c *Consumer) describePending(p store.Pending, asker disclosure.Asker) api.PendingMessage {
 	now := c.env.Clock.Now()
-	m := api.PendingMessage{Seq: p.StreamSeq, Deliveries: c.countDeliveries(p.StreamSeq), Holder: c.showClient(c.findHolder(p.StreamSeq), showsClients)}
-	m.FirstDelivered = unixTimeOrNil(c.findFirstDelivery(p.StreamSeq))
+	m := api.PendingMessage{Seq: p.StreamSeq, Deliveries: c.countDeliveries(p.StreamSeq), Holder: event.ShowClient(c.observer.FindHolder(p.StreamSeq), asker)}
+	m.FirstDelivered = unixTimeOrNil(c.observer.FindDelivery(p.StreamSeq, 1).Start)
 	if _, isQueued := c.redelivery.queued[p.StreamSeq]; isQueued {
 		m.NextDelivery = unixTimeOrNil(min(now, c.redelivery.dueAt(c, p)))
 	} else if !c.hasReachedMaxDeliver(p.StreamSeq) {
@@ -204,13 +213,4 @@ func unixTimeOrNil(nanos int64) *time.Time {
 		return nil
 	}
 	return new(clock.UnixTime(nanos))
-}
-
-// showClient returns what an answer may say about a client. showsClients is what disclosure.Asker.SeesClients reports.
-// [I-3]
-func (c *Consumer) showClient(id *core.ClientIdentity, showsClients bool) *api.ClientIdentity {
-	if !isNamed(id) || !showsClients {
-		return nil
-	}
-	return &api.ClientIdentity{Name: id.Name, User: id.User, Server: id.Server}
 }

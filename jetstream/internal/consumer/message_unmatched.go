@@ -45,10 +45,10 @@ func (c *Consumer) DescribeMissed(isUncertain bool) api.ConsumerMessageState {
 // CouldOnlyFilterOut reports whether the consumer has never delivered the message at seq, and its filter is the only
 // possible reason why it did not need the message. [I-21]
 func (c *Consumer) CouldOnlyFilterOut(seq uint64) bool {
-	o := &c.outcomes
-	isUndelivered := seq > c.state.State().Delivered.Stream || o.passed.has(seq)
-	return isUndelivered && seq >= c.startSeq && seq > max(o.skippedUpTo, c.lastPerSubjectEnd) && !slices.Contains(c.Filters(), ">")
+	o := &c.observer
+	isUndelivered := seq > c.state.State().Delivered.Stream || o.Passed.Has(seq)
+	return isUndelivered && seq >= c.startSeq && seq > max(o.SkippedUpTo, c.lastPerSubjectEnd) && !slices.Contains(c.Filters(), ">")
 }
 
 // HadOtherFilters reports whether the filters were changed after the message at seq had arrived. [I-21]
-func (c *Consumer) HadOtherFilters(seq uint64) bool { return seq <= c.outcomes.refilteredUpTo }
+func (c *Consumer) HadOtherFilters(seq uint64) bool { return seq <= c.refilteredUpTo }

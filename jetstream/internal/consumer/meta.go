@@ -4,16 +4,16 @@ import (
 	"encoding/json"
 	"slices"
 
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
 // Meta returns the consumer's metadata in the form in which it is stored on disk.
 func (c *Consumer) Meta() *layout.ConsumerMeta {
 	return &layout.ConsumerMeta{
 		Name: c.name, Created: c.created, Start: c.startSeq, Resume: c.lastPerSubjectEnd, Config: c.cfg, Stored: c.stateInStore,
-		Refiltered: c.outcomes.refilteredUpTo, Stranded: c.strandedUpTo, Exclusive: c.exclusiveSeq, Redirected: c.redirectedAt,
+		Refiltered: c.refilteredUpTo, Stranded: c.strandedUpTo, Exclusive: c.exclusiveSeq, Redirected: c.redirectedAt,
 	}
 }
 
@@ -112,7 +112,7 @@ func (c *Consumer) saveMeta() error {
 // must stay installed. The client's retry would otherwise look like an update that changes nothing.
 func (c *Consumer) saveConfig(next *api.ConsumerConfig) error {
 	old := c.cfg
-	refiltered := c.outcomes.refilteredUpTo
+	refiltered := c.refilteredUpTo
 	stranded := c.strandedUpTo
 	passing := c.isShortLived()
 	redirected := c.redirectedAt
@@ -121,7 +121,7 @@ func (c *Consumer) saveConfig(next *api.ConsumerConfig) error {
 	}
 	if !slices.Equal(old.Filters(), next.Filters()) {
 		c.redirectedAt = c.env.Clock.Now()
-		c.outcomes.refilteredUpTo = c.stream.LastSeq()
+		c.refilteredUpTo = c.stream.LastSeq()
 		c.markStranded(c.state.State().Delivered.Stream)
 	}
 	c.cfg = next
@@ -129,7 +129,7 @@ func (c *Consumer) saveConfig(next *api.ConsumerConfig) error {
 	err := c.saveMeta()
 	if err != nil {
 		c.cfg = old
-		c.outcomes.refilteredUpTo = refiltered
+		c.refilteredUpTo = refiltered
 		c.strandedUpTo = stranded
 		c.redirectedAt = redirected
 	}
@@ -138,7 +138,15 @@ func (c *Consumer) saveConfig(next *api.ConsumerConfig) error {
 
 // isShortLived reports whether the consumer's metadata belongs in the directory for short-lived consumers, whose files
 // may not survive a power failure.
-func (c *Consumer) isShortLived() bool { return c.cfg.MemoryStorage || layout.IsShortLived(c.cfg) }
+func (c *Consumer) isShortLived() bool {
+	return (c.cfg.MemoryStorage && !c.isDurableInMemoryStream()) || layout.IsShortLived(c.cfg)
+}
+
+// isDurableInMemoryStream reports whether the consumer is durable, and its state is in memory with or without
+// mem_storage. Its configuration then survives a restart either way. [JC-59]
+func (c *Consumer) isDurableInMemoryStream() bool {
+	return c.cfg.Durable != "" && c.stream.Config().Storage == api.MemoryStorage
+}
 
 // removeOldMetaFile removes the consumer's old metadata file. Such a file remains after an update has moved the
 // metadata into or out of the directory for short-lived consumers.

@@ -4,11 +4,12 @@ import (
 	"errors"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/store/layout"
+	"github.com/midge-nats/midge/internal/trace/record/event"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -36,7 +37,7 @@ func New(s Stream, env *Env, name string, cfg *api.ConsumerConfig, p Preparation
 // Open recovers a consumer from its stored metadata and state.
 func Open(s Stream, env *Env, meta *layout.ConsumerMeta) (*Consumer, error) {
 	c := &Consumer{stream: s, env: env, name: meta.Name, created: meta.Created, startSeq: meta.Start, lastPerSubjectEnd: meta.Resume, stateInStore: meta.Stored}
-	c.outcomes.refilteredUpTo, c.strandedUpTo = meta.Refiltered, meta.Stranded
+	c.refilteredUpTo, c.strandedUpTo = meta.Refiltered, meta.Stranded
 	c.exclusiveSeq, c.redirectedAt = meta.Exclusive, meta.Redirected
 	if err := c.configureAndOpenState(meta.Config); err != nil {
 		return nil, err
@@ -55,7 +56,7 @@ func Open(s Stream, env *Env, meta *layout.ConsumerMeta) (*Consumer, error) {
 // Restore creates a consumer with a given state, such as one from a backup.
 func Restore(s Stream, env *Env, meta *layout.ConsumerMeta, st store.ConsumerState) (*Consumer, error) {
 	c := &Consumer{stream: s, env: env, name: meta.Name, created: meta.Created, startSeq: max(meta.Start, 1), lastPerSubjectEnd: meta.Resume}
-	c.outcomes.refilteredUpTo, c.strandedUpTo = meta.Refiltered, meta.Stranded
+	c.refilteredUpTo, c.strandedUpTo = meta.Refiltered, meta.Stranded
 	c.exclusiveSeq, c.redirectedAt = s.LastSeq()+1, env.Clock.Now()
 	if err := c.configureAndOpenState(meta.Config); err != nil {
 		return nil, err
@@ -68,8 +69,13 @@ func Restore(s Stream, env *Env, meta *layout.ConsumerMeta, st store.ConsumerSta
 
 // configureAndOpenState installs a configuration and opens the consumer's delivery state.
 func (c *Consumer) configureAndOpenState(cfg *api.ConsumerConfig) error {
+	c.observer = event.NewObserver(c, &c.env.Shared)
 	if err := c.configure(cfg); err != nil {
 		return err
+	}
+	if cfg.MemoryStorage && !cfg.Direct && c.isDurableInMemoryStream() {
+		c.oldMetaMayExist = c.stateInStore // up to store format 8, it counted as short-lived
+		c.stateInStore = true
 	}
 	return c.openState()
 }
@@ -113,7 +119,7 @@ func (c *Consumer) startTimersAndSubscribe() error {
 	c.backlog.retryTimer.Fire = func(int64) { c.retryBacklogged() }
 	c.deferred.timer.Fire = func(int64) { c.proposeDeferred() }
 	c.readRetryTimer.Fire = func(int64) { c.stream.WakeConsumer(c) }
-	c.outcomes.beginTerm(c)
+	c.observer.BeginTerm(c.env.Messages.State())
 	c.beginActivity()
 	c.redelivery.init(c)
 	c.pulls.init(c)
@@ -169,7 +175,8 @@ func (c *Consumer) subscribe() error {
 		return err
 	}
 	if c.cfg.AckPolicy != api.AckNone {
-		if err := errors.Join(listen(protocol.AckPrefix+plain+plainAckTokens, ackMessage), listen(protocol.AckPrefix+full+fullAckTokens, ackMessage)); err != nil {
+		if err := errors.Join(listen(protocol.AckPrefix+plain+plainAckTokens, ackMessage),
+			listen(protocol.AckPrefix+full+fullAckTokens, ackMessage)); err != nil {
 			return err
 		}
 	}
@@ -203,6 +210,7 @@ func (c *Consumer) Close() bool {
 		return false
 	}
 	c.closed = true
+	c.observer.Close()
 	c.env.predecessors.names.Add(c.name)
 	c.withdrawCount()
 	c.notifyIfLostWithLeader()

@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"github.com/midge-nats/midge/internal/pubsub/acksubject"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store"
 )
@@ -9,7 +10,7 @@ import (
 type Outstanding struct {
 	Consumer string
 	// Unacked holds the deliveries whose ack wait, or whose delay after a NAK, is running.
-	Unacked []AckTokens
+	Unacked []acksubject.Numbers
 	// HasPulls is set if a pull request is waiting. NeedsPull is set if a message is ready, and only that is missing.
 	HasPulls, NeedsPull bool
 	// ExpectsAckSoon is the result of the method with that name.
@@ -27,7 +28,7 @@ func (c *Consumer) Outstanding() Outstanding {
 		if _, queued := c.redelivery.queued[p.StreamSeq]; queued {
 			isReady = true
 		} else {
-			o.Unacked = append(o.Unacked, AckTokens{Deliveries: c.countDeliveries(p.StreamSeq), StreamSeq: p.StreamSeq})
+			o.Unacked = append(o.Unacked, acksubject.Numbers{Deliveries: c.countDeliveries(p.StreamSeq), StreamSeq: p.StreamSeq})
 		}
 		return true
 	})

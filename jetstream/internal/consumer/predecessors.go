@@ -5,9 +5,7 @@ package consumer
 // accord, it does so only for a message that no predecessor can have delivered. No clock is needed for that. [JC-152]
 
 import (
-	"bytes"
-	"fmt"
-
+	"github.com/midge-nats/midge/internal/pubsub/acksubject"
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
@@ -35,7 +33,7 @@ func (c *Consumer) findExclusiveSeq() uint64 {
 
 // isOwnAck reports whether only this consumer, since its last reset, can have made the delivery that an ack subject
 // names.
-func (c *Consumer) isOwnAck(t AckTokens, subject []byte) bool {
+func (c *Consumer) isOwnAck(t acksubject.Numbers) bool {
 	var r store.Record
 	if t.StreamSeq < c.exclusiveSeq || c.env.Messages.Load(t.StreamSeq, &r) != nil {
 		return false
@@ -47,5 +45,5 @@ func (c *Consumer) isOwnAck(t AckTokens, subject []byte) bool {
 		return false
 	}
 	// The timestamp rules out a message of an earlier stream with the same name.
-	return c.MatchesSubject(r.Subject) && bytes.Contains(subject, fmt.Appendf(nil, ".%d.", r.Time))
+	return c.MatchesSubject(r.Subject) && t.Time == r.Time
 }

@@ -135,11 +135,12 @@ func (n *pinState) unpin(c *Consumer, reason string) {
 
 // publishAdvisory publishes a pinned or unpinned advisory.
 func (n *pinState) publishAdvisory(c *Consumer, subj, typ, id, reason string) {
-	c.stream.PublishAdvisory(events.AdvisoryPrefix+"CONSUMER."+subj+"."+c.env.Stream+"."+c.name, "advisory.v1.consumer_group_"+typ, func(ev events.Advisory) any {
-		return &events.PinAdvisory{
-			Advisory: ev, Account: c.env.Account.Name(), Stream: c.env.Stream, Consumer: c.name, Group: c.priorityGroup(), PinnedID: id, Reason: reason,
-		}
-	})
+	c.stream.PublishAdvisory(events.AdvisoryPrefix+"CONSUMER."+subj+"."+c.env.Stream+"."+c.name,
+		"advisory.v1.consumer_group_"+typ, func(ev events.Advisory) any {
+			return &events.PinAdvisory{
+				Advisory: ev, Account: c.env.Account.Name(), Stream: c.env.Stream, Consumer: c.name, Group: c.priorityGroup(), PinnedID: id, Reason: reason,
+			}
+		})
 }
 
 // priorityGroup returns the consumer's first priority group, or "" if it has none. Further groups are not used.

@@ -6,10 +6,10 @@ import (
 	"math"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/redact"
-	"github.com/midge-nats/midge/internal/investigate/diagnosis"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
+	"github.com/midge-nats/midge/internal/trace/judge/diagnosis"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -22,6 +22,10 @@ type pullRequest = pullmsg.Request
 // heartbeat every nanosecond would keep the stream from doing anything else.
 const minPullHeartbeat = 10 * time.Millisecond
 
+// pullsPerMillisecond sets the least time between two scans of a long queue for expiries and heartbeats. Those could
+// otherwise take all of the stream's time.
+const pullsPerMillisecond = 1000
+
 // waitingPull is a pull request that is waiting for messages.
 type waitingPull struct {
 	pullRequest
@@ -31,6 +35,7 @@ type waitingPull struct {
 	bytesLeft      int    // bytes still allowed by MaxBytes
 	delivered      int    // messages delivered
 	lastSeq        uint64 // the stream sequence of the last one
+	ticket         uint64 // ascends along the queue
 	expires        int64  // Unix nanoseconds, 0 for never
 	nextHeartbeat  int64  // time of the next heartbeat, or 0 if none is sent
 	endedAt        int64  // when it was removed from its queue, or 0
@@ -44,10 +49,17 @@ type waitingPull struct {
 
 // pullQueue is the queue of a consumer's waiting pull requests, in the order in which they are served.
 type pullQueue struct {
+	nextMemoryScan int64 // see lacksMemory
+
 	list        []*waitingPull
 	expiryTimer clock.Timer
 	pin         pinState
+	lastCut     cutPull
 	env         *Env
+
+	lastTicket    uint64
+	byInbox       map[string][]*waitingPull // of list, without gateway prefixes; nil until findCovered needs it
+	mayHaveNoWait bool                      // false if no pull in list has NoWait
 }
 
 func (q *pullQueue) init(c *Consumer) {
@@ -92,7 +104,7 @@ func (c *Consumer) handlePull(m *Message) {
 	if len(q.list) >= max(c.cfg.MaxWaiting, 1) {
 		q.removeAbandoned(c)
 	}
-	if len(q.list) >= max(c.cfg.MaxWaiting, 1) {
+	if len(q.list) >= max(c.cfg.MaxWaiting, 1) || q.lacksMemory(c) {
 		const status = "409 Exceeded MaxWaiting"
 		c.recordRefusal(diagnosis.Refusal{Status: status})
 		if r.Heartbeat == 0 {
@@ -114,8 +126,7 @@ func (c *Consumer) handlePull(m *Message) {
 		c.env.Clock.Real.SetTimerIfEarlier(&q.expiryTimer, p.nextHeartbeat)
 	}
 	q.watchGatewayInterest(c, p, now)
-	q.list = append(q.list, p)
-	q.notifyPullsChanged(true)
+	q.add(p)
 	c.env.Strays.noteWaiting(c, p)
 	q.pin.refreshTimeout(c, p)
 	if c.Paused() {
@@ -250,10 +261,9 @@ func (q *pullQueue) send(c *Consumer, d delivery) {
 		return
 	}
 	if p.inbox == nil {
-		p.inbox = c.holders.ensureInbox(p.reply)
+		p.inbox = c.ensureInbox(p.reply)
 	}
-	c.beginAttempt(d)
-	c.stream.ReportReceiver(c.needsCommit(d), c, c.describeSending(d, p.inbox))
+	c.reportSending(d, p.inbox)
 	q.pin.pinClientIfNewID(c, p, id)
 	c.redelivery.dequeueDelivered(d.seq)
 	c.advancePastDelivery(d)
@@ -263,7 +273,7 @@ func (q *pullQueue) send(c *Consumer, d delivery) {
 	p.delivered++
 	p.bytesLeft -= size
 	c.backlog.bytesUntilCheck -= size
-	q.list = append(append(q.list[:i], q.list[i+1:]...), p)
+	q.moveToBack(i)
 	if p.Heartbeat > 0 {
 		p.nextHeartbeat = store.Later(c.env.Clock.Real.Now(), p.Heartbeat)
 	}
@@ -277,18 +287,13 @@ func (q *pullQueue) send(c *Consumer, d delivery) {
 	}
 }
 
-// remove removes the pull at index i.
-func (q *pullQueue) remove(i int) {
-	q.notifyPullsChanged(false)
-	q.list[i].endedAt = q.env.Clock.Real.Now()
-	copy(q.list[i:], q.list[i+1:])
-	q.list[len(q.list)-1] = nil
-	q.list = q.list[:len(q.list)-1]
-}
-
 // endNoWaitPulls ends the no_wait pull requests with status 404. A request that has an expiry and has not received a
 // message yet keeps waiting.
 func (q *pullQueue) endNoWaitPulls(c *Consumer) {
+	if !q.mayHaveNoWait {
+		return
+	}
+	q.mayHaveNoWait = false
 	for i := 0; i < len(q.list); {
 		p := q.list[i]
 		if p.NoWait && (p.expires == 0 || p.delivered > 0) {
@@ -296,6 +301,7 @@ func (q *pullQueue) endNoWaitPulls(c *Consumer) {
 			c.sendStatus(p.reply, "404 No Messages")
 			continue
 		}
+		q.mayHaveNoWait = q.mayHaveNoWait || p.NoWait
 		i++
 	}
 }
@@ -310,11 +316,8 @@ func (q *pullQueue) endOnRequest(c *Consumer, r pullmsg.EndRequest) bool {
 	q.env.Strays.forget(r)
 	var ended []*waitingPull
 	byReply := make(map[string]*waitingPull)
-	for i := len(q.list) - 1; i >= 0; i-- {
+	for _, i := range q.findCovered(r) {
 		p := q.list[i]
-		if !r.Covers(core.TrimGatewayPrefix(p.reply)) {
-			continue
-		}
 		q.remove(i)
 		c.lastUsed = c.env.Clock.Real.Now()
 		// Send one status for each inbox, because nats.go pulls a whole batch again for each 409.
@@ -381,14 +384,16 @@ func (q *pullQueue) expire(c *Consumer, now int64) {
 		i++
 	}
 	if next > 0 {
-		c.env.Clock.Real.SetTimer(&q.expiryTimer, next)
+		pause := time.Duration(len(q.list)/pullsPerMillisecond) * time.Millisecond
+		c.env.Clock.Real.SetTimer(&q.expiryTimer, max(next, store.Later(now, pause)))
 	}
 }
 
 // sendHeartbeat sends a heartbeat with the consumer's position, and reports whether the heartbeat had a receiver.
 func (c *Consumer) sendHeartbeat(to []byte, stalled string) bool {
 	st := c.state.State()
-	b := fmt.Appendf(nil, "%s 100 Idle Heartbeat\r\nNats-Last-Consumer: %d\r\nNats-Last-Stream: %d\r\n", api.HeaderVersion, st.Delivered.Consumer, st.Delivered.Stream)
+	b := fmt.Appendf(nil, "%s 100 Idle Heartbeat\r\nNats-Last-Consumer: %d\r\nNats-Last-Stream: %d\r\n",
+		api.HeaderVersion, st.Delivered.Consumer, st.Delivered.Stream)
 	if stalled != "" {
 		b = fmt.Appendf(b, "Nats-Consumer-Stalled: %s\r\n", stalled)
 	}
@@ -409,11 +414,12 @@ func (q *pullQueue) endAll(c *Consumer, line string, pending bool) {
 			c.sendStatus(p.reply, line)
 		}
 	}
-	q.list = nil
+	q.list, q.byInbox = nil, nil
 }
 
-// notifyPullsChanged calls Env.PullsChanged, if it is set, after a pull request was added or removed.
+// notifyPullsChanged is called after a pull request was added or removed.
 func (q *pullQueue) notifyPullsChanged(isNew bool) {
+	q.env.Strays.countWaiting(isNew)
 	if changed := q.env.PullsChanged; changed != nil {
 		changed(isNew)
 	}

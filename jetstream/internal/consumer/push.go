@@ -4,8 +4,8 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/memlimit"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -42,8 +42,8 @@ type pushState struct {
 	flowRequestSeq   uint64        // consumer sequence at which the latest flow control request was sent
 
 	// For the copies of followed messages; see follow.go.
-	flowRequestStreamSeq uint64 // stream sequence at which the latest flow control request was sent
-	lastFollowedSeq      uint64 // the last followed message that no response has confirmed, or 0
+	flowRequestStreamSeq uint64   // stream sequence at which the latest flow control request was sent
+	unconfirmedCopies    []uint64 // the followed messages that no response has confirmed
 }
 
 // init initializes p for the consumer c.
@@ -215,11 +215,10 @@ func (p *pushState) send(d delivery) bool {
 		return false
 	}
 	if p.inbox == nil { // the subscriber is new
-		p.inbox = c.holders.ensureInbox(p.subject)
+		p.inbox = c.ensureInbox(p.subject)
 		p.inbox.client = new(core.ClientIdentity)
 	}
-	c.beginAttempt(d)
-	c.stream.ReportReceiver(c.needsCommit(d), c, c.describeSending(d, p.inbox))
+	c.reportSending(d, p.inbox)
 	c.redelivery.dequeueDelivered(d.seq)
 	c.advancePastDelivery(d)
 	c.recordDelivery(d, seq)
@@ -264,14 +263,15 @@ func (c *Consumer) handleFlowResponse(m *Message) {
 	if p.flowReplySubject == "" || string(m.Subject) != p.flowReplySubject {
 		return
 	}
+	lastSeq := p.flowRequestStreamSeq
 	if c.cfg.AckPolicy == api.AckFlowControl {
 		c.recordProgress(true)
-		c.ackFromFlowResponse(m.Header)
+		lastSeq = c.ackFromFlowResponse(m.Header)
 	}
 	p.flowReplySubject = ""
 	p.windowBytes = min(p.nextWindowBytes(), memlimit.Cap(maxWindowBytes, 128))
 	p.unconfirmedBytes = max(p.unconfirmedBytes-p.flowRequestBytes, 0)
-	p.reportConfirmedCopies()
+	p.reportCopies(m.Header, lastSeq)
 	if p.isWindowFull() && p.flowReplySubject == "" {
 		p.sendFlowRequest() // the window has shrunk, so no delivery will send the next request
 	}

@@ -5,11 +5,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/midge-nats/midge/internal/trace/record/event"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/events"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/trace"
 )
 
 // redeliveryState tracks when a consumer's unacknowledged messages time out, and queues them for redelivery. [J-45]
@@ -54,8 +54,8 @@ func (c *Consumer) ackWait(n uint64) time.Duration {
 
 // countDeliveries returns how many times a pending message has been delivered.
 func (c *Consumer) countDeliveries(seq uint64) uint64 {
-	if n := c.state.State().Redelivered[seq]; n > 0 {
-		return n
+	if counts := c.state.State().Redelivered; len(counts) > 0 { // even a lookup in an empty map is a call
+		return max(counts[seq], 1)
 	}
 	return 1
 }
@@ -150,13 +150,14 @@ func (r *redeliveryState) queueAndSetTimer(c *Consumer, due []uint64) {
 			continue
 		}
 		how := c.findFailureOfDue(seq)
-		c.timeOutAttempt(seq, how)
-		if how == failedByTimeout {
-			c.evidence.lastTimeout = c.env.Clock.Now()
-			c.reportEvent(trace.Life{Type: trace.LifeTimeout, Seq: seq})
-			c.stream.TraceMessageAtSeq(events.Timeout, seq, c.name, c.countDeliveries(seq))
+		p, _ := c.state.State().GetPending(seq)
+		at := min(r.dueAt(c, p), c.env.Clock.Now())
+		if how.Kind == event.TimedOut {
+			c.observe(event.Event{Kind: event.TimedOut, Seq: seq, Time: at})
+		} else {
+			c.observer.NoteDue(seq, at, how)
+			c.recordFailure(seq, false)
 		}
-		c.recordFailure(seq, how == failedByTimeout && len(c.cfg.BackOff) == 0)
 		r.queueOrGiveUp(c, seq, how)
 	}
 	next := r.scanAt
@@ -175,7 +176,7 @@ func (r *redeliveryState) queueAndSetTimer(c *Consumer, due []uint64) {
 
 // queueOrGiveUp queues a message for redelivery. If the message has reached max_deliver, it stops redelivering the
 // message instead.
-func (r *redeliveryState) queueOrGiveUp(c *Consumer, seq uint64, how failure) {
+func (r *redeliveryState) queueOrGiveUp(c *Consumer, seq uint64, how event.Failure) {
 	if c.hasReachedMaxDeliver(seq) {
 		c.stopRedelivery(seq, how)
 		return
@@ -197,13 +198,13 @@ func (c *Consumer) hasReachedMaxDeliver(seq uint64) bool {
 func (r *redeliveryState) applyMaxDeliver(c *Consumer) {
 	for _, seq := range r.queue {
 		if _, pending := c.state.State().GetPending(seq); pending && c.hasReachedMaxDeliver(seq) {
-			c.stopRedelivery(seq, failedSomehow)
+			c.stopRedelivery(seq, event.Failure{})
 		}
 	}
 }
 
 // stopRedelivery stops the redelivery of a message that has reached max_deliver.
-func (c *Consumer) stopRedelivery(seq uint64, how failure) {
+func (c *Consumer) stopRedelivery(seq uint64, how event.Failure) {
 	if !c.stream.HasRoomForChanges() {
 		c.deferGiveUp(seq, how)
 		return
@@ -212,16 +213,13 @@ func (c *Consumer) stopRedelivery(seq uint64, how failure) {
 	// Decide whether to keep the message's delivery count. Interest and work queue streams need it even after a single
 	// delivery: the count marks the message as still needed, so the stream keeps it for dead-letter handlers.
 	remember := n > 1 || c.stream.Config().Retention != api.LimitsRetention
-	c.giveUpAttempt(seq)
+	c.observe(event.Event{Kind: event.GivenUp, After: how, Seq: seq, Time: c.env.Clock.Now()})
 	if c.propose(StateChange{Kind: GiveUp, Seq: seq, Flag: remember}) == 0 {
 		return
 	}
-	c.recordEnding(ending{seq: seq, deliveries: n, kind: endedByMaxDeliver, failure: how})
 	c.stream.PublishAdvisory(events.AdvisoryPrefix+"CONSUMER.MAX_DELIVERIES."+c.env.Stream+"."+c.name, "advisory.v1.max_deliver", func(ev events.Advisory) any {
 		return &events.ConsumerAdvisory{Advisory: ev, Stream: c.env.Stream, Consumer: c.name, StreamSeq: seq, Deliveries: n}
 	})
-	c.reportEvent(trace.Life{Type: trace.LifeMaxDeliveries, Seq: seq})
-	c.stream.TraceMessageAtSeq(events.MaxDeliveries, seq, c.name, n)
 	// One message fewer is pending, so max_ack_pending may allow another delivery.
 	c.stream.WakeConsumer(c)
 }
@@ -238,13 +236,14 @@ func (r *redeliveryState) loadNext(c *Consumer) (delivery, bool) {
 		switch {
 		case err == nil:
 			return delivery{seq, c.countDeliveries(seq) + 1}, true
-		case errors.Is(err, store.ErrReplicasUnavailable), !errors.Is(err, store.ErrDeleted) && !errors.Is(err, store.ErrNotFound) && !errors.Is(err, store.ErrLost):
+		case errors.Is(err, store.ErrReplicasUnavailable), !errors.Is(err, store.ErrDeleted) &&
+			!errors.Is(err, store.ErrNotFound) && !errors.Is(err, store.ErrLost):
 			c.scheduleReadRetry()
 			return delivery{}, false
 		}
 		r.pop()
-		c.terminate(AckTokens{StreamSeq: seq}, endedByRemoval, "")
-		c.reportEvent(trace.Life{Type: trace.LifeRemove, Seq: seq})
+		c.observe(event.Event{Kind: event.Removed, Seq: seq, Time: c.env.Clock.Now(), Reason: string(api.RemovedByUnknown)})
+		c.terminate(seq, "")
 	}
 	return delivery{}, false
 }
@@ -293,7 +292,7 @@ func (r *redeliveryState) queueAllPending(c *Consumer) {
 		return true
 	})
 	for _, seq := range seqs {
-		r.queueOrGiveUp(c, seq, failedSomehow)
+		r.queueOrGiveUp(c, seq, event.Failure{})
 	}
 	c.stream.WakeConsumer(c)
 }

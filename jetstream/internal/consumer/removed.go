@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/trace/record/event"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store"
 )
@@ -58,7 +59,7 @@ func (c *Consumer) AdvanceAfterPurge(filter string, firstSeq uint64, findFirstMa
 	if firstSeq <= c.nextSeq || firstSeq <= st.Delivered.Stream+1 {
 		return
 	}
-	c.recordAdvance(firstSeq)
+	c.observer.NoteAdvance(firstSeq)
 	// A delivery that needs no acknowledgement moves the ack floor too. A new state would list all that has reached
 	// max_deliver.
 	c.propose(StateChange{Kind: Deliver, Flag: true, Delivery: store.Delivery{ConsumerSeq: st.Delivered.Consumer, StreamSeq: firstSeq - 1}})
@@ -86,7 +87,7 @@ func (c *Consumer) UpdateAfterRemoval(r store.Removal) api.UnhandledState {
 	}
 	c.lastRemovedSeq = r.Seq
 	if r.Seq >= c.nextSeq {
-		c.outcomes.missedUpTo = max(c.outcomes.missedUpTo, r.Seq)
+		c.observer.NoteMissed(r.Seq)
 	}
 	switch {
 	case r.Seq < c.nextSeq:
@@ -131,14 +132,14 @@ func (c *Consumer) UpdateAfterUnlistedRemovals(firstSeq, lastSeq uint64, purged 
 	if lastSeq >= c.nextSeq {
 		c.pending.known, c.pending.wasOutdated = false, true
 	}
-	c.outcomes.missedUpTo = max(c.outcomes.missedUpTo, lastSeq)
+	c.observer.NoteMissed(lastSeq)
 	if lastSeq < firstSeq {
 		c.forgetDeliveriesBefore(lastSeq+1, purged)
 		return
 	}
 	c.skipDeletedMessages()
 	for _, seq := range c.unackedSeqs(lastSeq + 1) {
-		if !c.isRemovalDeferred(seq) && (seq < firstSeq || c.isRemoved(seq)) {
+		if !c.isRemovalDeferred(seq) && (seq < firstSeq || c.IsRemoved(seq)) {
 			c.forgetDelivery(seq, purged)
 		}
 	}
@@ -167,7 +168,7 @@ func (c *Consumer) ForgetRemovedDeliveries() {
 	for _, seq := range unacked {
 		if len(stored) > 0 && stored[0] == seq {
 			stored = stored[1:]
-		} else if c.isRemoved(seq) { // and not damaged
+		} else if c.IsRemoved(seq) { // and not damaged
 			c.forgetDelivery(seq, true)
 		}
 	}
@@ -199,11 +200,12 @@ func (c *Consumer) forgetDelivery(seq uint64, purged bool) bool {
 func (c *Consumer) dropDelivery(seq uint64, purged bool) {
 	_, pending := c.state.State().GetPending(seq)
 	if pending && !purged {
-		c.terminate(AckTokens{StreamSeq: seq}, endedByRemoval, "Unacknowledged message was deleted")
+		c.observe(event.Event{Kind: event.Removed, Seq: seq, Time: c.env.Clock.Now()})
+		c.terminate(seq, "Unacknowledged message was deleted")
 		return
 	}
 	if pending {
-		c.outcomes.abandoned.add(seq, seq, maxSkippedRanges)
+		c.observer.NoteAbandoned(seq)
 	}
 	c.propose(StateChange{Kind: Ack, Seq: seq})
 	c.stream.WakeConsumer(c)
@@ -247,8 +249,10 @@ func (c *Consumer) markStranded(seq uint64) {
 	}
 }
 
-// isRemoved reports whether a message was removed from the stream.
-func (c *Consumer) isRemoved(seq uint64) bool {
-	err := c.env.Messages.Load(seq, &c.record)
+// IsRemoved reports whether a message was removed from the stream.
+func (c *Consumer) IsRemoved(seq uint64) bool {
+	var m store.Record // c.record may hold the message that is being delivered
+	defer m.Release()
+	err := c.env.Messages.Load(seq, &m)
 	return errors.Is(err, store.ErrDeleted) || errors.Is(err, store.ErrNotFound)
 }

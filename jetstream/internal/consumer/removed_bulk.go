@@ -70,7 +70,7 @@ func (c *Consumer) subtractRemoved(byFilter []*FilterRemovals) (lastSeq, n uint6
 			continue
 		}
 		last := seqs[len(seqs)-1]
-		c.outcomes.missedUpTo = max(c.outcomes.missedUpTo, last)
+		c.observer.NoteMissed(last)
 		if last < from {
 			continue
 		}

@@ -6,7 +6,7 @@ package consumer
 import (
 	"time"
 
-	"github.com/midge-nats/midge/internal/investigate/diagnosis"
+	"github.com/midge-nats/midge/internal/trace/judge/diagnosis"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/store"
 )

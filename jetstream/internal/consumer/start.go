@@ -43,6 +43,7 @@ func (c *Consumer) findInitialPosition(p Preparation) {
 	// If each subject has one message, as in a bucket without history, every message is a last one and no list is
 	// needed.
 	if st.Messages == uint64(st.Subjects) && st.Lost.Count == 0 {
+		defer c.record.Release()
 		if seq, err := c.env.Messages.Next(c.filter, st.FirstSeq, &c.record); err == nil {
 			c.startSeq = seq
 			return
@@ -71,6 +72,7 @@ func (c *Consumer) lastMatchingSeq(f *store.Filter, firstSeq, lastSeq uint64) ui
 	if len(f.Subjects()) == 0 {
 		return max(lastSeq, firstSeq)
 	}
+	defer c.record.Release()
 	found := firstSeq
 	for _, subj := range f.Subjects() {
 		if c.env.Messages.LastFor(subj, 0, &c.record) == nil {

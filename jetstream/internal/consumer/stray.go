@@ -6,11 +6,15 @@ import (
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/memlimit"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/trace/judge/diagnosis"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/protocol"
 )
 
 const (
@@ -22,7 +26,7 @@ const (
 	keepTimeout = 2 * time.Minute
 	// strayInterval is how often it looks for those inboxes.
 	strayInterval = 100 * time.Millisecond
-	// maxStrays limits the stray pull requests of one stream.
+	// maxStrays limits the stray pull requests of one stream, beyond the most that have waited on it at once.
 	maxStrays = 4096
 	// numRecentPulls is the number of a stream's latest pull requests whose inboxes are watched after a server is lost,
 	// and recentTimeout is for how long. Most of those inboxes are gone for good.
@@ -42,6 +46,8 @@ type StrayPulls struct {
 	end     func(pullmsg.Rest)
 	byReply map[string]strayPull
 	timer   clock.Timer
+
+	numWaiting, mostWaiting int // pull requests in the queues of the stream's consumers
 
 	recent []recentPull // a ring
 	next   int          // the oldest in recent, once that is full
@@ -168,6 +174,18 @@ func (s *StrayPulls) noteWaiting(c *Consumer, p *waitingPull) {
 	s.next = (s.next + 1) % numRecentPulls
 }
 
+// countWaiting records that a pull request has entered or left a queue.
+func (s *StrayPulls) countWaiting(isNew bool) {
+	switch {
+	case s == nil:
+	case isNew:
+		s.numWaiting++
+		s.mostWaiting = max(s.mostWaiting, s.numWaiting)
+	case s.numWaiting > 0:
+		s.numWaiting--
+	}
+}
+
 // WatchRecent is called when a server is lost. Deliveries may have been lost with it, so a client may still wait for a
 // request that is complete here. Such a client shows itself by subscribing to its inbox again.
 func (s *StrayPulls) WatchRecent() {
@@ -191,11 +209,14 @@ func (s *StrayPulls) WatchRecent() {
 }
 
 func (s *StrayPulls) watch(p strayPull) {
+	if len(s.byReply) >= manyPulls && memlimit.IsFull(true) {
+		return
+	}
 	if s.byReply == nil {
 		s.byReply = make(map[string]strayPull)
 	}
 	p.since = s.env.Clock.Real.Now()
-	if len(s.byReply) < maxStrays {
+	if len(s.byReply) < maxStrays+s.mostWaiting {
 		s.byReply[string(p.rest.Reply)] = p
 	}
 	s.env.Clock.Real.SetTimerIfEarlier(&s.timer, store.Later(p.since, strayInterval))
@@ -249,7 +270,10 @@ func (s *StrayPulls) hasReturned(p strayPull) bool {
 // TakePulls removes the waiting pull requests that have the reply subject of rest. It adds those from the client's
 // previous connection to rest. The client's new server has counted the others itself.
 func (c *Consumer) TakePulls(rest pullmsg.Rest) pullmsg.Rest {
-	for i := len(c.pulls.list) - 1; i >= 0; i-- {
+	if c.pulls.len() == 0 {
+		return rest
+	}
+	for _, i := range c.pulls.findCovered(pullmsg.EndRequest{Inboxes: []string{string(core.TrimGatewayPrefix(rest.Reply))}}) {
 		p := c.pulls.list[i]
 		if !bytes.Equal(p.reply, rest.Reply) {
 			continue
@@ -262,10 +286,29 @@ func (c *Consumer) TakePulls(rest pullmsg.Rest) pullmsg.Rest {
 	return rest
 }
 
+// cutPull describes a pull whose reply subject has lost its subscriber after a delivery.
+type cutPull struct {
+	at int64 // Unix nanoseconds, 0 for never
+	// mayBeByExport is set if it came through a service import, and has had a single delivery.
+	mayBeByExport bool
+}
+
 // removeUnreachable removes the pull at index i, whose reply subject has no subscriber.
 func (q *pullQueue) removeUnreachable(c *Consumer, i int) {
-	q.env.Strays.Add(q.list[i].restAfterDisconnect(c))
+	p := q.list[i]
+	if p.delivered > 0 {
+		q.lastCut = cutPull{c.env.Clock.Now(), p.delivered == 1 && bytes.HasPrefix(p.reply, []byte(protocol.ServiceReplyPrefix))}
+	}
+	q.env.Strays.Add(p.restAfterDisconnect(c))
 	q.remove(i)
+}
+
+// addCutPull adds the last pull that was cut short, and whether an export explains that.
+func (q *pullQueue) addCutPull(c *Consumer, f *diagnosis.Facts) {
+	f.LastCutPull = timeOrZero(q.lastCut.at)
+	f.IsCutByExport = q.lastCut.mayBeByExport && slices.ContainsFunc(c.env.Account.Exports(), func(e *core.Export) bool {
+		return e.IsService && e.Response == core.ResponseSingle && subject.Matches(pullmsg.Prefix+c.env.Stream+"."+c.name, e.Subject)
+	})
 }
 
 // EachWaitingPull calls f with the reply subject of each waiting pull request, and the number of messages that it still

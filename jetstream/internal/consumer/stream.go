@@ -3,12 +3,13 @@ package consumer
 import (
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/store/layout"
+	"github.com/midge-nats/midge/internal/trace/record/event"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/events"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -63,16 +64,10 @@ type Stream interface {
 	ReportReceiver(needsCommit bool, c *Consumer, s Sending)
 	// PublishAdvisory publishes an advisory; see events.Publish.
 	PublishAdvisory(subj, typ string, body func(events.Advisory) any)
-	// TraceMessage reports a lifecycle event, such as a delivery, if the message is traced.
-	TraceMessage(what string, m *store.Record, consumer string, deliveries uint64)
-	// TraceMessageAtSeq reports a lifecycle event if the message at seq is traced. The event is sent only after the
-	// stream's next commit is durable.
-	TraceMessageAtSeq(what string, seq uint64, consumer string, deliveries uint64)
-	// RecordLateAck adds to the history of failures that a message has been acknowledged after all. removedBy is empty
-	// if the consumer had given it up.
-	RecordLateAck(seq uint64, consumer string, removedBy api.RemovalCause)
-	// RemovalOf returns what the stream remembers about the removal of a message.
-	RemovalOf(seq uint64) api.Removal
+	// Observe takes what has happened to a message of c. It changes nothing but what is reported.
+	Observe(c *Consumer, e event.Event)
+	// IsFollowing reports whether somebody follows the message at seq.
+	IsFollowing(seq uint64) bool
 
 	// EnqueueForConsumer queues a client's message, and reports whether the queue had space. The stream's goroutine
 	// later passes the message to the consumer's Handle method.
@@ -88,22 +83,20 @@ type Stream interface {
 	DeleteConsumer(c *Consumer) error
 }
 
-// Env holds the dependencies and settings that all consumers of one stream share. Only NumConsumers, Latencies,
+// Env holds the dependencies and settings that all consumers of one stream share. Only Shared, Latencies,
 // SavedOutcomes and the unexported fields change, on the stream's goroutine.
 type Env struct {
-	Stream          string    // the stream's name
-	Created         time.Time // when the stream was created
-	Account         *core.Account
-	Messages        store.IncrementalStream
-	Clock           *clock.Clock
-	Log             core.Logger
-	FS              vfs.FS
-	Dir             string            // the stream's directory, or "" for a memory stream
-	Replicated      bool              // the stream is replicated
-	Clustered       bool              // the server belongs to a JetStream cluster
-	Interest        *InterestNotifier // watches the deliver subjects of push consumers for subscribers
-	NumConsumers    int               // how many consumers share the Env
-	TracesLifecycle bool              // lifecycle tracing is on; see events.LifecyclePublisher
+	Stream     string    // the stream's name
+	Created    time.Time // when the stream was created
+	Account    *core.Account
+	Messages   store.IncrementalStream
+	Clock      *clock.Clock
+	Log        core.Logger
+	FS         vfs.FS
+	Dir        string            // the stream's directory, or "" for a memory stream
+	Replicated bool              // the stream is replicated
+	Clustered  bool              // the server belongs to a JetStream cluster
+	Interest   *InterestNotifier // watches the deliver subjects of push consumers for subscribers
 
 	Domain          string // the JetStream domain, or ""
 	FullAckSubjects bool   // acknowledgement subjects include the domain and account
@@ -118,11 +111,7 @@ type Env struct {
 
 	// Latencies is updated by the consumers.
 	Latencies api.StreamLatencies
-	// OutcomesChanged, if not nil, is called when the delivery of a message has taken an unusual course. It must be
-	// very cheap.
-	OutcomesChanged func()
-	// Follower is nil unless the stream follows a message.
-	Follower MessageFollower
+	event.Shared
 	// SavedOutcomes has the results of an earlier leader's AppendOutcomes by name, until the consumers have been
 	// opened.
 	SavedOutcomes map[string][]byte
@@ -130,12 +119,7 @@ type Env struct {
 	// lastRecounted has, for each wildcard filter, the consumer that last counted its messages after a large removal.
 	lastRecounted map[string]*Consumer
 	predecessors  predecessors
-}
-
-func (env *Env) noteOutcome() {
-	if env.OutcomesChanged != nil {
-		env.OutcomesChanged()
-	}
+	meter         *flowMeter // nil until a flow is counted
 }
 
 // StateChange describes one modification of a consumer's state, such as a delivery or an acknowledgement.

@@ -5,6 +5,7 @@ import (
 	"cmp"
 
 	"github.com/midge-nats/midge/internal/base/token"
+	"github.com/midge-nats/midge/internal/pubsub/acksubject"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -51,24 +52,21 @@ func (env *Env) WildcardSubjects() []string {
 // ParseSubject returns the consumer's name in a subject that matches one of Env.WildcardSubjects, and the kind of the
 // message. The name is empty for most other subjects.
 func ParseSubject(subj []byte) (name string, kind MessageKind) {
-	const plainAckLen, plainFlowLen, plainName, fullName = 9, 5, 3, 5
-	tokens := bytes.Split(subj, dot)
-	var isPlain bool
-	switch {
+	if _, consumer := acksubject.Names(subj); consumer != nil {
+		return string(consumer), ackMessage
+	}
+	const plainFlowLen, plainName, fullName = 5, 3, 5
+	switch tokens := bytes.Split(subj, []byte(".")); {
 	case bytes.HasPrefix(subj, []byte(api.Prefix+api.PullPrefix)):
 		return string(tokens[len(tokens)-1]), pullMessage
-	case bytes.HasPrefix(subj, []byte(api.FlowPrefix)):
-		kind, isPlain = flowMessage, len(tokens) == plainFlowLen
-	default:
-		kind, isPlain = ackMessage, len(tokens) == plainAckLen
-	}
-	switch {
-	case isPlain:
-		return string(tokens[plainName]), kind
+	case !bytes.HasPrefix(subj, []byte(api.FlowPrefix)):
+		return "", ackMessage
+	case len(tokens) == plainFlowLen:
+		return string(tokens[plainName]), flowMessage
 	case len(tokens) > fullName:
-		return string(tokens[fullName]), kind
+		return string(tokens[fullName]), flowMessage
 	}
-	return "", kind
+	return "", flowMessage
 }
 
 // IsPull reports whether m asks for messages, as a pull request or as the acknowledgement +NXT.

@@ -6,7 +6,8 @@ import (
 
 	"github.com/nats-io/nuid"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/trace/record/disclosure"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -58,9 +59,11 @@ func (r *LifecyclePublisher) publish(dest Destination, l trace.Life) {
 		return
 	}
 	var seq uint64 // a watch must leave no gaps in the numbers that publishers see
+	var readers disclosure.Readers
 	if !dest.IsWatch {
 		seq = r.Broker.NextEventSeq()
-		l.Client.User = "" // a trace names connections, but no users
+		disclosure.ShowLifeToPublisher(&l)
+		readers = r.selectReaders(dest.Subject)
 	}
 	l.Time = l.Time.UTC()
 	subj := []byte(dest.Subject)
@@ -69,12 +72,21 @@ func (r *LifecyclePublisher) publish(dest Destination, l trace.Life) {
 	for len(body) > limit && l.Matches != nil && len(l.Matches.Consumers) > 0 {
 		all := l.Matches.Consumers
 		kept := all[:len(all)/2]
-		l.Matches = &trace.LifeMatches{Consumers: kept, Omitted: l.Matches.Omitted + len(all) - len(kept)}
+		l.Matches = &trace.LifeMatches{Consumers: kept, Omitted: l.Matches.Omitted + len(all) - len(kept), IsWorkQueue: l.Matches.IsWorkQueue}
 		body = encodeEvent(server, seq, l.Time, &l)
 	}
 	if len(body) > 0 && len(body) <= limit {
-		r.Publisher.PublishInternal(acc, subj, nil, nil, body)
+		r.Publisher.PublishToReaders(readers, acc, subj, body)
 	}
+}
+
+// selectReaders returns who may get the events on a subject of the account. The operator has chosen the destination of
+// sampled messages, and with it those who read it.
+func (r *LifecyclePublisher) selectReaders(subj string) disclosure.Readers {
+	if t := r.Account.Tracing(); t != nil && t.Dest == subj {
+		return ""
+	}
+	return disclosure.NewReaders(r.Domain, r.Stream)
 }
 
 // encodeEvent returns the message for l, or nil if its time is beyond the year 9999.

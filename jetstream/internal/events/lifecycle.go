@@ -3,7 +3,7 @@ package events
 import (
 	"bytes"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
@@ -26,21 +26,6 @@ const InsiderHeader = "Midge-Trace-Insider"
 // lifecycleHeaderPrefix is the common prefix of the headers above.
 var lifecycleHeaderPrefix = []byte("Midge-Trace-")
 
-// The types of lifecycle events: what can happen to a traced message after it is stored.
-const (
-	Deliver       = "deliver"
-	Redeliver     = "redeliver"
-	Ack           = "ack"
-	Nak           = "nak"
-	Term          = "term"
-	Timeout       = "timeout" // only for spans
-	MaxDeliveries = "max_deliveries"
-	Expire        = "expire"
-	Delete        = "delete"
-	Mirror        = "mirror"
-	Source        = "source"
-)
-
 // StripLifecycleHeaders returns a header block without the lifecycle headers.
 func StripLifecycleHeaders(hdr []byte) []byte {
 	if len(hdr) == 0 || !bytes.Contains(hdr, lifecycleHeaderPrefix) {
@@ -61,6 +46,7 @@ func StripInsiderHeader(hdr []byte) []byte {
 type LifecyclePublisher struct {
 	Broker    *core.Broker
 	Account   *core.Account
+	Domain    string // the stream's JetStream domain
 	Stream    string
 	Publisher *core.Publisher
 }

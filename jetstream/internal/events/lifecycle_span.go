@@ -3,6 +3,7 @@ package events
 import (
 	"time"
 
+	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
@@ -23,11 +24,10 @@ func ParentSpanHeaderValue(r *trace.Recorder, stored *trace.JetStreamEvent) stri
 
 // readMsgID returns the Nats-Msg-Id of m, or "" if it has none or the option trace.redact hides it. [D-12]
 func (r *LifecyclePublisher) readMsgID(m *store.Record) string {
-	const name = "Nats-Msg-Id"
-	if trace.IsRedacted(r.Broker.TracePolicy().Redact, name) {
+	if r.Broker.TracePolicy().Redact.HidesID() {
 		return ""
 	}
-	return string(protocol.HeaderValue(m.Header, name))
+	return string(protocol.HeaderValue(m.Header, drops.IDHeader))
 }
 
 // exportSpan exports a lifecycle event of the message m as a span, if the message's own trace was exported. [otel.md

@@ -8,7 +8,8 @@ import (
 
 	"github.com/nats-io/nuid"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/pubsub/reserved"
 )
 
 // Publish publishes an advisory or metric if subj has interest. typ is the event's type without the prefix
@@ -17,13 +18,21 @@ func Publish(p *core.Publisher, acc *core.Account, domain, subj, typ string, bui
 	if !acc.HasInterest([]byte(subj)) {
 		return nil
 	}
+	// The name of an MQTT session's consumer identifies the client. Only servers learn of it, and only of its deletion.
+	intent := core.IntentConfigured
+	if tokens := strings.Split(subj, "."); len(tokens) > 6 && tokens[3] == "CONSUMER" && reserved.IsStream(tokens[5]) && !acc.IsSystem() {
+		if tokens[4] != "DELETED" {
+			return nil
+		}
+		intent = core.IntentState
+	}
 	text, err := json.Marshal(buildEvent(Advisory{
 		Type: "io.nats.jetstream." + typ, ID: nuid.Next(), Time: time.Now().UTC(), Domain: domain,
 	}))
 	if err != nil {
 		return err
 	}
-	p.PublishWithIntent(core.IntentConfigured, acc, []byte(subj), nil, nil, text)
+	p.PublishWithIntent(intent, acc, []byte(subj), nil, nil, text)
 	return nil
 }
 

@@ -7,8 +7,8 @@ package failover
 import (
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/mono"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
@@ -233,18 +233,17 @@ func (s *streamState) takeCopyLocked(q *request, c *Confirmation) *heldMsg {
 }
 
 // giveUp stops holding messages for a stream without a leader. It returns error responses for the requests whose link
-// has closed. If isFinal is set, the requests in doubt fail too. Pull requests stay, for the next leader.
+// has closed, and if isFinal is set for those in doubt whose link is unknown. A request in an open link may yet be
+// served. Pull requests stay, for the next leader.
 func (s *streamState) giveUp(isFinal bool) (responses []response) {
 	t := s.table
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for q := range s.eachRequestLocked {
-		isClosed, mayBeLost := false, q.isInDoubt
-		if q.link != nil {
-			_, isClosed = q.link.Closed()
-			mayBeLost = mayBeLost && q.link.IsDown()
+		isLost := isFinal && q.isInDoubt
+		if q.link != nil && s.ID != "" {
+			_, isLost = q.link.Closed()
 		}
-		isLost := isClosed || (isFinal && mayBeLost)
 		switch {
 		case isLost && q.kind != kindPull:
 			responses = s.appendFailure(responses, q)

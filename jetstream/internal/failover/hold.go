@@ -5,14 +5,13 @@ package failover
 import (
 	"time"
 
-	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/base/memlimit"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 const (
-	// holdTimeout is how long messages wait for a leader. It is longer than it takes to replace a silent server, but
-	// shorter than the five seconds after which clients give up.
-	holdTimeout = 4 * time.Second
+	// holdTimeout is how long messages wait for a leader. It is shorter than the five seconds after which clients give
+	// up. The wait for a silent leader begins after overdueAge, and so lasts until that leader has been replaced.
+	holdTimeout = 4500 * time.Millisecond
 	// maxHeldBytes limits the held messages of a server. One account may take half.
 	maxHeldBytes = 128 << 20
 	// heldMsgOverhead is the memory of a heldMsg, in bytes.
@@ -83,8 +82,8 @@ func (s *streamState) receiverKey(k kind, subject []byte) uint64 {
 
 // holdLocked holds m, or refuses it if there is no space.
 func (s *streamState) holdLocked(p *core.Publisher, k kind, m *core.Msg) core.Steering {
-	t, limit := s.table, int64(memlimit.Cap(maxHeldBytes, 16))
-	if t.tracker.heldBytes.Load() >= limit || t.heldBytes >= limit/2 {
+	t, all := s.table, &s.table.tracker.heldBytes
+	if all.Used() >= maxHeldBytes || t.heldBytes >= min(maxHeldBytes/2, all.Free()) {
 		p.DropNoStreamLeader(m, s.info.Name)
 		return core.SteerRefused
 	}

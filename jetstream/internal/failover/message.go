@@ -7,7 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/pubsub/acksubject"
 	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
@@ -28,9 +29,6 @@ const (
 const (
 	pullPrefix   = api.Prefix + api.PullPrefix
 	directPrefix = api.Prefix + api.DirectPrefix
-	// fullAckDots is the minimum number of dots after "$JS.ACK." in an acknowledgement subject that includes a domain
-	// and an account.
-	fullAckDots = 8
 	// maxBatch limits the number of messages that a pull request is taken to ask for, so that sums cannot overflow.
 	maxBatch = 1 << 32
 )
@@ -40,18 +38,9 @@ var dot = []byte(".")
 // ParseConsumerSubject returns the names in the subject of a pull request or an acknowledgement, and nil for other
 // subjects.
 func ParseConsumerSubject(subj []byte) (stream, consumer []byte) {
-	var rest []byte
-	switch {
-	case subject.HasPrefix(subj, pullPrefix):
-		rest = subj[len(pullPrefix):]
-	case subject.HasPrefix(subj, protocol.AckPrefix):
-		rest = subj[len(protocol.AckPrefix):]
-		if bytes.Count(rest, dot) >= fullAckDots {
-			_, rest, _ = bytes.Cut(rest, dot)
-			_, rest, _ = bytes.Cut(rest, dot)
-		}
-	default:
-		return nil, nil
+	rest, isPull := bytes.CutPrefix(subj, []byte(pullPrefix))
+	if !isPull {
+		return acksubject.Names(subj)
 	}
 	stream, rest, _ = bytes.Cut(rest, dot)
 	consumer, _, _ = bytes.Cut(rest, dot)

@@ -6,8 +6,7 @@ import (
 	"bytes"
 	"time"
 
-	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/base/memlimit"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/api"
@@ -183,7 +182,7 @@ func (t *table) removeLocked(q *request) {
 
 // keepCopy gives q a copy of m to repeat, if there is space.
 func (t *table) keepCopy(q *request, p *core.Publisher, m *core.Msg) {
-	if t.tracker.copyBytes.Load() < int64(memlimit.Cap(maxCopyBytes, 32)) {
+	if all := &t.tracker.copyBytes; all.Used() < min(maxCopyBytes, all.Free()/4) {
 		q.copy, q.copiedAt = p.CopyMsg(m), t.now
 		t.tracker.copyBytes.Add(int64(q.copy.Size()))
 	}

@@ -3,7 +3,7 @@ package failover
 import (
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 // Index finds the clustered streams of an account. Its methods return nil if there is none, and neither block nor

@@ -5,12 +5,12 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/base/memlimit"
 	"github.com/midge-nats/midge/internal/base/wake"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
 )
 
@@ -23,8 +23,8 @@ type Tracker struct {
 	seed    maphash.Seed
 	stop    chan struct{}
 
-	heldBytes atomic.Int64 // of all accounts' held messages
-	copyBytes atomic.Int64 // of all accounts' copies of requests under way
+	heldBytes memlimit.Share // of all accounts' held messages
+	copyBytes memlimit.Share // of all accounts' copies of requests under way
 	workers   group.Group
 
 	mu       sync.Mutex // guards the fields below; taken after a table's lock
@@ -85,7 +85,7 @@ func (f *Tracker) ServerLost() {
 }
 
 // IsHolding reports whether any messages are held.
-func (f *Tracker) IsHolding() bool { return f.heldBytes.Load() > 0 }
+func (f *Tracker) IsHolding() bool { return f.heldBytes.Used() > 0 }
 
 // Close releases the held messages, and waits for the tracker's goroutines.
 func (f *Tracker) Close() {
@@ -94,6 +94,8 @@ func (f *Tracker) Close() {
 	f.mu.Unlock()
 	close(f.stop)
 	f.workers.Wait()
+	f.heldBytes.Close()
+	f.copyBytes.Close()
 }
 
 func (f *Tracker) isStopping() bool { return wake.IsClosed(f.stop) }

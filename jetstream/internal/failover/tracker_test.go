@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -155,9 +155,9 @@ func TestTrackedRequestsAreLimited(t *testing.T) {
 // [JC-45] [JC-140]
 func TestHoldingIsLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const size = 1 << 20
+		const size = 1 << 20 // of the pooled block that holds a message with its subject
 		x := newFixture(t)
-		m, held := x.newMsg(core.KindClient, "S", "", "", strings.Repeat("x", size)), 0
+		m, held := x.newMsg(core.KindClient, "S", "", "", strings.Repeat("x", size-100)), 0
 		for x.steer(m) == core.SteerHeld {
 			held++
 		}

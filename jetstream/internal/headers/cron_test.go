@@ -12,7 +12,10 @@ func TestCronAroundChangesOfOffset(t *testing.T) {
 		name, zone, pattern string
 		times               []string // each is the next one after the previous
 	}{
-		{"day without midnight", "Asia/Beirut", "0 0 12 * * SUN", []string{"2025-03-23T12:00:00+02:00", "2025-03-30T12:00:00+03:00", "2025-04-06T12:00:00+03:00"}},
+		{
+			"day without midnight", "Asia/Beirut", "0 0 12 * * SUN",
+			[]string{"2025-03-23T12:00:00+02:00", "2025-03-30T12:00:00+03:00", "2025-04-06T12:00:00+03:00"},
+		},
 		{"missing midnight", "Asia/Beirut", "@weekly", []string{"2025-03-23T00:00:00+02:00", "2025-03-30T01:00:00+03:00", "2025-04-06T00:00:00+03:00"}},
 		{"west of Greenwich", "America/Santiago", "0 0 9 7 * *", []string{"2025-08-07T09:00:00-04:00", "2025-09-07T09:00:00-03:00"}},
 		{"skipped times", "Europe/Paris", "0 15,45 2 * * *", []string{"2025-03-29T02:45:00+01:00", "2025-03-30T03:00:00+02:00", "2025-03-31T02:15:00+02:00"}},

@@ -117,7 +117,8 @@ func (h *Publish) fieldForHeader(name string) *[]byte {
 
 // HasExpectedHeaders reports whether any Nats-Expected header is set.
 func (h *Publish) HasExpectedHeaders() bool {
-	return h.ExpectedStream != nil || h.ExpectedLastSeq != nil || h.ExpectedLastSubjectSeq != nil || h.ExpectedLastSubjectSeqSubject != nil || h.ExpectedLastID != nil
+	return h.ExpectedStream != nil || h.ExpectedLastSeq != nil || h.ExpectedLastSubjectSeq != nil ||
+		h.ExpectedLastSubjectSeqSubject != nil || h.ExpectedLastID != nil
 }
 
 // HasScheduleHeaders reports whether the message has a header that defines a schedule or cancels one.
@@ -177,6 +178,15 @@ func ParseTTL(v []byte) (time.Duration, bool) {
 		d = time.Duration(n) * time.Second
 	}
 	return d, d >= time.Second
+}
+
+// StoredTTL returns the TTL that a stream gives a message whose TTL header has the value v. A stream that allows no
+// TTLs can have copied the message from one that does, and still keeps it for good if it says so. [J-97]
+func StoredTTL(v []byte, allowsTTL bool) time.Duration {
+	if ttl, ok := ParseTTL(v); ok && (allowsTTL || ttl == store.TTLNever) {
+		return ttl
+	}
+	return 0
 }
 
 // AppendLinesWithout appends the lines of the header block hdr to b, except the lines that begin with one of the

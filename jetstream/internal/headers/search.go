@@ -2,6 +2,7 @@ package headers
 
 import (
 	"bytes"
+	"encoding/hex"
 	"strconv"
 
 	"github.com/midge-nats/midge/internal/base/token"
@@ -33,11 +34,26 @@ func HasTraceID(hdr, id []byte) bool {
 	})
 }
 
+// TraceID returns the trace id in the header that Traceparent returns, or zero.
+func TraceID(hdr []byte) (id trace.TraceID) {
+	hasValue(hdr, traceparentName, func(v []byte) bool {
+		if len(v) != traceparentLength {
+			return false
+		}
+		if _, err := hex.Decode(id[:], v[len("00-"):][:2*len(id)]); err != nil {
+			id = trace.TraceID{}
+		}
+		return true
+	})
+	return id
+}
+
+const traceparentLength = 55
+
 // Traceparent returns the first traceparent header that has the length of version 00, or "".
 func Traceparent(hdr []byte) (value string) {
-	const length = 55
 	hasValue(hdr, traceparentName, func(v []byte) bool {
-		if len(v) == length {
+		if len(v) == traceparentLength {
 			value = string(v)
 		}
 		return value != ""

@@ -3,6 +3,8 @@ package meta
 import (
 	"slices"
 	"time"
+
+	"github.com/midge-nats/midge/internal/base/recent"
 )
 
 // A server that was offline may remove a stream's data only if it is certain that the data is obsolete. The records
@@ -14,7 +16,7 @@ const maxRecordHistory = 16
 // appendDroppingOldest returns a copy of list with name appended. It drops the oldest elements, so that at most
 // maxRecordHistory remain.
 func appendDroppingOldest(list []string, name string) []string {
-	return append(slices.Clone(list[max(len(list)+1-maxRecordHistory, 0):]), name)
+	return recent.Append(slices.Clone(list), name, maxRecordHistory)
 }
 
 // inheritDeletionHistory returns a copy of rec whose DeletedIDs and DeletedBy are carried over from old. The old

@@ -110,7 +110,8 @@ func TestMetaReplicasConverge(t *testing.T) {
 			k := Key{fmt.Sprintf("A.%d", rng.IntN(2)), fmt.Sprint("S", rng.IntN(8))}
 			switch r := rng.IntN(20); {
 			case r < 9:
-				y.must(leader.Put(k, &Record{ID: fmt.Sprint(n), Config: json.RawMessage(`{"name":"S"}`), Members: []string{"N1"}, Created: time.Unix(1, 0).UTC()}))
+				y.must(leader.Put(k,
+					&Record{ID: fmt.Sprint(n), Config: json.RawMessage(`{"name":"S"}`), Members: []string{"N1"}, Created: time.Unix(1, 0).UTC()}))
 			case r < 12:
 				y.must(leader.Delete(k))
 			case r < 18:

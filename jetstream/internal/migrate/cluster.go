@@ -6,9 +6,9 @@ import (
 	"io/fs"
 	"slices"
 
+	"github.com/midge-nats/midge/internal/store/layout"
+	"github.com/midge-nats/midge/internal/store/metafile"
 	"github.com/midge-nats/midge/jetstream/natsstore"
-	"github.com/midge-nats/midge/jetstream/store/layout"
-	"github.com/midge-nats/midge/jetstream/store/metafile"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -80,38 +80,21 @@ func (imp *importer) importNATSClusterMeta(root fs.FS) error {
 	return err
 }
 
-// recheckMigratedReplica handles a stream that an earlier run has migrated. The migrated replica may still be waiting
-// for the replicas of other servers. If nats-server's files have changed since that run, the waiting replica is
-// removed. If they are unchanged and Options.Alone names the stream, the replica stops waiting.
-//
-// It reports whether the stream must be migrated again. That is the case if the replica was just removed, or if
-// Options.Alone names the stream and this server has no replica.
-func (imp *importer) recheckMigratedReplica(ref natsstore.Ref, changed bool) (renew bool, err error) {
-	alone := slices.Contains(imp.Alone, ref.Name)
-	dir, there, err := imp.findStreamDir(ref)
-	if err != nil || !there {
-		return alone, err
-	}
-	meta, _, err := layout.ReadStreamFile(imp.FS, dir)
-	if err != nil {
-		return false, err
-	}
-	keepsWaiting := !alone && !changed
-	if meta.Migrated == nil || imp.DryRun || keepsWaiting {
+// recheckMigratedReplica applies Options.Alone to a stream that an earlier run has migrated: a replica that still waits
+// for those of other servers stops waiting. It reports whether the stream must be migrated again, because this server
+// has no replica.
+func (imp *importer) recheckMigratedReplica(ref natsstore.Ref) (renew bool, err error) {
+	if !slices.Contains(imp.Alone, ref.Name) {
 		return false, nil
 	}
-	if changed {
-		// Drop the cached configurations, which include the replica that is removed here.
-		delete(imp.configsByAccount, ref.Account)
-		if err := metafile.Rename(imp.FS, dir, layout.StreamFile, layout.DeletedFile); err != nil {
-			return false, err
-		}
-		return true, layout.ClearStreamDir(imp.FS, dir, layout.DeletedFile, checkpointFile)
+	dir, there, err := imp.findStreamDir(ref)
+	if err != nil || !there {
+		return true, err
+	}
+	meta, _, err := layout.ReadStreamFile(imp.FS, dir)
+	if err != nil || meta.Migrated == nil || imp.DryRun {
+		return false, err
 	}
 	meta.Migrated = nil
-	text, err := json.Marshal(meta)
-	if err == nil {
-		err = metafile.Write(imp.FS, dir, layout.StreamFile, text)
-	}
-	return false, err
+	return false, layout.WriteStreamFile(imp.FS, dir, meta)
 }

@@ -3,15 +3,13 @@ package migrate
 import (
 	"encoding/json"
 	"fmt"
-	"path"
 	"time"
 
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/source"
 	"github.com/midge-nats/midge/jetstream/natsstore"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/layout"
-	"github.com/midge-nats/midge/jetstream/store/metafile"
 )
 
 // copyConsumers copies the consumers and the positions of the stream's sources. It skips an unreadable consumer, and
@@ -53,8 +51,9 @@ func (si *streamImport) copyConsumer(from *natsstore.Consumer) error {
 		si.original.Notes = append(si.original.Notes, fmt.Sprintf("consumer %q starts over, and may deliver messages again: %v", from.Name, from.StateErr))
 	}
 	if cfg.Sourcing && cfg.AckPolicy == api.AckFlowControl {
-		si.original.Notes = append(si.original.Notes, fmt.Sprintf("nats-server mirrored or sourced this stream through consumer %q. If that mirror or source is on midge now, it uses another consumer: "+
-			"delete this one (nats consumer rm %s %s), or messages are kept for it", from.Name, si.original.Name, from.Name))
+		si.original.Notes = append(si.original.Notes,
+			fmt.Sprintf("nats-server mirrored or sourced this stream through consumer %q. If that mirror or source is on midge now, it uses another consumer: "+
+				"delete this one (nats consumer rm %s %s), or messages are kept for it", from.Name, si.original.Name, from.Name))
 	}
 	meta := si.consumerMeta(from, cfg)
 	state := convertConsumerState(si.store, from.State, &meta, si.checkpoint.Began)
@@ -65,15 +64,8 @@ func (si *streamImport) copyConsumer(from *natsstore.Consumer) error {
 	if err != nil {
 		return err
 	}
-	subdir := path.Join(si.dir, layout.ConsumersDir)
-	if layout.IsShortLived(cfg) {
-		subdir = path.Join(si.dir, layout.ShortLivedDir)
-	}
-	name, err := layout.ConsumerFileName(si.imp.FS, subdir, from.Name)
-	if err != nil {
-		return err
-	}
-	return metafile.Write(si.imp.FS, subdir, name, text)
+	record := layout.ConsumerRecord{Name: from.Name, Passing: layout.IsShortLived(cfg), Text: text}
+	return record.Write(si.imp.FS, si.dir)
 }
 
 // consumerMeta returns a consumer's metadata: everything that midge stores besides its position.

@@ -8,13 +8,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/midge-nats/midge/internal/store/layout"
+	"github.com/midge-nats/midge/internal/store/metafile"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/headers"
 	"github.com/midge-nats/midge/jetstream/natsstore"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file"
-	"github.com/midge-nats/midge/jetstream/store/layout"
-	"github.com/midge-nats/midge/jetstream/store/metafile"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -165,10 +165,10 @@ func (si *streamImport) skipThrough(lastSeq uint64) error {
 	return si.store.Skip(lastSeq + 1)
 }
 
-// withTTL returns m with its TTL set from its Nats-TTL header, if the stream allows message TTLs.
+// withTTL returns m with its TTL set from its Nats-TTL header.
 func (si *streamImport) withTTL(m store.Record) store.Record {
-	if v := protocol.HeaderValue(m.Header, "Nats-TTL"); v != nil && si.config.AllowMsgTTL {
-		m.TTL, _ = headers.ParseTTL(v)
+	if v := protocol.HeaderValue(m.Header, "Nats-TTL"); v != nil {
+		m.TTL = headers.StoredTTL(v, si.config.AllowMsgTTL)
 	}
 	return m
 }
@@ -273,7 +273,8 @@ func (si *streamImport) compareWithOriginal() error {
 	st := si.store.State()
 	hasGaps := len(m.Missing) > 0 || st.Lost.Count > 0
 	if hasGaps || m.NumEqualMessages != st.Messages || st.LastSeq != m.Last {
-		return fmt.Errorf("%w: %d messages up to %d, %d missing, the copy has %d up to %d", errCopyDiffers, m.NumEqualMessages, m.Last, len(m.Missing), st.Messages, st.LastSeq)
+		return fmt.Errorf("%w: %d messages up to %d, %d missing, the copy has %d up to %d",
+			errCopyDiffers, m.NumEqualMessages, m.Last, len(m.Missing), st.Messages, st.LastSeq)
 	}
 	return si.verifyCopiedConsumers()
 }

@@ -10,11 +10,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/midge-nats/midge/internal/store/layout"
+	"github.com/midge-nats/midge/internal/store/metafile"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/natsstore"
 	"github.com/midge-nats/midge/jetstream/store/file"
-	"github.com/midge-nats/midge/jetstream/store/layout"
-	"github.com/midge-nats/midge/jetstream/store/metafile"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -80,7 +80,7 @@ type Result struct {
 	// Notes describe damage in the original, and ways in which the migrated stream differs from it.
 	Notes []string
 
-	fingerprint string // fingerprint of the original before it was read
+	original fingerprints // before it was read
 }
 
 // importer migrates the streams that nats-server has stored in this server's directory.
@@ -119,7 +119,7 @@ func Import(o Options) (list []Result, err error) {
 		}
 		defer func() { err = errors.Join(err, unlock()) }()
 	}
-	imp := &importer{Options: o, numStreams: len(refs), keys: o.keys(), configsByAccount: make(map[string][]*api.StreamConfig)}
+	imp := &importer{Options: o.withKeyedFS(), numStreams: len(refs), keys: o.keys(), configsByAccount: make(map[string][]*api.StreamConfig)}
 	writer := ""
 	if dir != "" && !o.DryRun {
 		writer = findProcessUsingStreams(dir, root, refs)
@@ -134,7 +134,7 @@ func Import(o Options) (list []Result, err error) {
 		if writer == "" {
 			r.Err = imp.importStream(root, ref, &r)
 		} else {
-			r.Err = fmt.Errorf("%s still uses it: stop that one first", writer)
+			r.Err = imp.refuseWhileInUse(root, ref, writer)
 		}
 		r.Done = r.Err == nil
 		list = append(list, r)
@@ -148,13 +148,21 @@ func Import(o Options) (list []Result, err error) {
 	}
 	for i := range list {
 		r := &list[i]
-		now, err := natsstore.Fingerprint(root, natsstore.Ref{Account: r.Account, Name: r.Stream})
-		hasChanged := err == nil && now != r.fingerprint
-		if r.Done && !r.Before && hasChanged {
-			r.Notes = append(r.Notes, imp.changedOriginalWarning(r.Stream, time.Now()))
+		if !r.Done || r.Before {
+			continue
+		}
+		if now, err := takeFingerprints(root, natsstore.Ref{Account: r.Account, Name: r.Stream}); err == nil && now.hasChangedSince(r.original) {
+			r.Done = false
+			r.Err = fmt.Errorf("%w: stop that server, and start again", errCopyOutdated)
 		}
 	}
 	return list, errors.Join(listErr, clusterErr)
+}
+
+// withKeyedFS returns o with a file system on which configurations are encrypted.
+func (o Options) withKeyedFS() Options {
+	o.FS = layout.KeyedFS{FS: o.FS, Cipher: o.Cipher, Key: o.Key, PreviousKey: o.PreviousKey}
+	return o
 }
 
 // natsStoreDir returns the directory with nats-server's files, both as a file system and as a path. root is nil if
@@ -217,17 +225,18 @@ func (imp *importer) showProgress(s *natsstore.Stream, percent int) {
 		return
 	}
 	imp.reportedPercent = percent
-	imp.Progress(fmt.Sprintf("migrating '%s > %s' from nats-server's files, stream %d of %d: %d %%", s.Account, s.Name, imp.streamNumber, imp.numStreams, percent))
+	imp.Progress(fmt.Sprintf("migrating '%s > %s' from nats-server's files, stream %d of %d: %d %%",
+		s.Account, s.Name, imp.streamNumber, imp.numStreams, percent))
 }
 
 // importStream migrates one stream.
 func (imp *importer) importStream(root fs.FS, ref natsstore.Ref, r *Result) error {
-	now, err := natsstore.Fingerprint(root, ref)
+	now, err := takeFingerprints(root, ref)
 	if err != nil {
 		return withOperatorAdvice(err)
 	}
-	r.fingerprint = now
-	if done, err := imp.checkAlreadyMigrated(ref, now, r); done || err != nil {
+	r.original = now
+	if done, err := imp.checkAlreadyMigrated(root, ref, r); done || err != nil {
 		return err
 	}
 	s, err := natsstore.OpenStream(root, ref, imp.keys)
@@ -249,9 +258,11 @@ func (imp *importer) importStream(root fs.FS, ref natsstore.Ref, r *Result) erro
 	if err := imp.checkSubjectOverlap(ref, cfg); err != nil {
 		return err
 	}
-	si := &streamImport{imp: imp, original: s, config: cfg, replicas: replicas, dir: path.Join(imp.accountDir(ref.Account), layout.ImportingPrefix+layout.FileName(ref.Name))}
+	si := &streamImport{
+		imp: imp, original: s, config: cfg, replicas: replicas, dir: path.Join(imp.accountDir(ref.Account), layout.ImportingPrefix+layout.FileName(ref.Name)),
+	}
 	defer func() { r.Notes = append(r.Notes, s.Notes...) }()
-	if err := si.prepareDir(now); err != nil {
+	if err := si.prepareDir(now.Stream); err != nil {
 		return withOperatorAdvice(err)
 	}
 	if err := imp.checkSpace(s, si.checkpoint.BlocksCopied); err != nil {
@@ -266,7 +277,7 @@ func (imp *importer) importStream(root fs.FS, ref natsstore.Ref, r *Result) erro
 		err = layout.ClearStreamDir(imp.FS, si.dir, checkpointFile)
 		if err == nil {
 			si = &streamImport{imp: imp, original: s, config: cfg, replicas: replicas, dir: si.dir}
-			err = si.prepareDir(now)
+			err = si.prepareDir(now.Stream)
 		}
 		if err == nil {
 			err = si.copyAndCompare()
@@ -277,7 +288,7 @@ func (imp *importer) importStream(root fs.FS, ref natsstore.Ref, r *Result) erro
 	}
 	st := si.finalState
 	r.Messages, r.Bytes = st.Messages, st.Bytes
-	if again, err := natsstore.Fingerprint(root, ref); err != nil || again != now {
+	if again, err := takeFingerprints(root, ref); err != nil || again != now {
 		return si.abortCopy(errors.Join(errOriginalChanged, err))
 	}
 	return si.installCopiedStream(now)
@@ -380,7 +391,7 @@ func (si *streamImport) abortCopy(err error) error {
 
 // installCopiedStream turns the finished copy into a stream: it writes the stream's metadata, renames the directory to
 // its final name, and saves the import record.
-func (si *streamImport) installCopiedStream(fingerprint string) error {
+func (si *streamImport) installCopiedStream(original fingerprints) error {
 	fs, ref := si.imp.FS, si.original.Ref
 	created := si.original.Created
 	if cl := si.imp.cluster; cl != nil && cl.Streams[ref] != nil {
@@ -398,12 +409,8 @@ func (si *streamImport) installCopiedStream(fingerprint string) error {
 	if subdir := path.Base(target); subdir != ref.Name {
 		meta.DirName = subdir
 	}
-	var text []byte
 	if err == nil {
-		text, err = json.Marshal(&meta)
-	}
-	if err == nil {
-		err = errors.Join(layout.ClearShutdownMarker(fs, si.imp.Dir), metafile.Write(fs, si.dir, layout.StreamFile, text))
+		err = errors.Join(layout.ClearShutdownMarker(fs, si.imp.Dir), layout.WriteStreamFile(fs, si.dir, &meta))
 	}
 	if err != nil {
 		return si.abortCopy(err)
@@ -419,7 +426,8 @@ func (si *streamImport) installCopiedStream(fingerprint string) error {
 	if err := fs.SyncDir(path.Dir(target)); err != nil {
 		return err
 	}
-	return si.imp.saveImportRecord(ref, fingerprint)
+	copied, _ := si.imp.fingerprintCopy(target) // without it, the copy counts as changed
+	return si.imp.saveImportRecord(ref, original, copied)
 }
 
 // countMessages counts the original's messages and bytes for a dry run, without copying them.

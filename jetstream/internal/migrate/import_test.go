@@ -13,16 +13,17 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"github.com/midge-nats/midge/internal/store/layout"
+	"github.com/midge-nats/midge/internal/store/metafile"
 	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/jetstream/natsstore/samples"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file"
-	"github.com/midge-nats/midge/jetstream/store/layout"
-	"github.com/midge-nats/midge/jetstream/store/metafile"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-const ordersConfig = `{"name":"ORDERS","subjects":["orders"],"retention":"limits","discard":"old","storage":"file","num_replicas":3,"Created":"2024-01-02T03:04:05Z"}`
+const ordersConfig = `{"name":"ORDERS","subjects":["orders"],"retention":"limits","discard":"old","storage":"file",` +
+	`"num_replicas":3,"Created":"2024-01-02T03:04:05Z"}`
 
 // ordersOriginals returns the nats-server files of a stream with 600 messages in 20 blocks. Each block deletes a
 // message of the previous block.
@@ -98,7 +99,7 @@ func TestImportOfManyStreams(t *testing.T) {
 }
 
 // An undetected nats-server writes to a stream that is already copied, while another one is still being
-// copied. The result has a note about it.
+// copied. The copy is refused.
 func TestImportNoticesLaterWrites(t *testing.T) {
 	root, disk := ordersOriginals(), vfs.NewMem()
 	samples.AddStream(root, "A", "REST", `{"name":"REST","subjects":["rest"],"storage":"file"}`, samples.AppendRecord(nil, "REST-1", 1, 1, "rest", "", "hat"))
@@ -110,11 +111,8 @@ func TestImportNoticesLaterWrites(t *testing.T) {
 			samples.AddStream(root, "A", "ORDERS", ordersConfig, samples.AppendRecord(nil, "ORDERS-1", 601, 1, "orders", "", "late"))
 		}
 	}})
-	if err != nil || len(list) != 2 || !list[0].Done || !list[1].Done {
+	if err != nil || len(list) != 2 || !errors.Is(list[0].Err, errCopyOutdated) || !list[1].Done {
 		t.Fatalf("%+v, %v", list, err)
-	}
-	if notes := strings.Join(list[0].Notes, "; "); !strings.Contains(notes, "--again ORDERS") {
-		t.Errorf("the outcome of ORDERS has the notes %q", notes)
 	}
 	if len(list[1].Notes) > 0 {
 		t.Errorf("the outcome of REST has the notes %q", list[1].Notes)
@@ -221,7 +219,7 @@ func TestImportResumesAfterAStop(t *testing.T) {
 	}
 }
 
-// A stream is migrated only once, even if it is deleted in midge afterwards.
+// A stream that is deleted in midge is not migrated again, until nats-server writes to it.
 func TestImportHappensOnce(t *testing.T) {
 	disk, root := vfs.NewMem(), ordersOriginals()
 	if r := importFrom(t, disk, root, Options{}); r.Err != nil || r.Before || r.Messages != 581 || len(r.Notes) != 1 {
@@ -238,7 +236,7 @@ func TestImportHappensOnce(t *testing.T) {
 	}
 	written := root["A/streams/ORDERS/msgs/20.blk"]
 	written.Data = samples.AppendRecord(written.Data, "ORDERS-20", 601, 601, "orders", "", "")
-	if r := importFrom(t, disk, root, Options{}); len(r.Notes) != 1 || !strings.Contains(r.Notes[0], "has written to it since") {
+	if r := importFrom(t, disk, root, Options{}); r.Err != nil || r.Before || r.Messages != 582 {
 		t.Errorf("after nats-server has written: %+v", r)
 	}
 }
@@ -342,7 +340,8 @@ func TestImportNeedsSpaceForAllStreams(t *testing.T) {
 		if list[0].Err != nil || list[1].Err == nil || !strings.Contains(list[1].Err.Error(), "no space for a copy: it needs 0.0 MiB") {
 			t.Errorf("dry run %v: %v and %v, want space for the first", dry, list[0].Err, list[1].Err)
 		}
-		if names, err := disk.List("/data/jetstream/A"); err == nil && slices.ContainsFunc(names, func(n string) bool { return strings.HasPrefix(n, layout.ImportingPrefix) }) {
+		if names, err := disk.List("/data/jetstream/A"); err == nil &&
+			slices.ContainsFunc(names, func(n string) bool { return strings.HasPrefix(n, layout.ImportingPrefix) }) {
 			t.Errorf("dry run %v: %q are left", dry, names)
 		}
 	}
@@ -377,11 +376,13 @@ func TestImportSkipsStreamsItCannotMigrateSafely(t *testing.T) {
 		"a stream of midge's own":  {own, ordersOriginals(), "has a stream of that name already"},
 		"a full disk":              {full, ordersOriginals(), "no space for a copy"},
 		"another user's directory": {locked, ordersOriginals(), "user has to be allowed to read and write there"},
-		"an unknown setting":       {vfs.NewMem(), config(`{"name":"ORDERS","subjects":["a"],"storage":"file","keeps_secrets":true}`), `does not know the setting "keeps_secrets"`},
-		"another stream's name":    {vfs.NewMem(), config(`{"name":"OTHER","subjects":["a"],"storage":"file"}`), `that of stream "OTHER"`},
-		"memory storage":           {vfs.NewMem(), config(`{"name":"ORDERS","subjects":["a"],"storage":"memory"}`), "a stream in memory"},
-		"an invalid subject":       {vfs.NewMem(), config(`{"name":"ORDERS","subjects":["a..b"],"storage":"file"}`), "subject"},
-		"a damaged configuration":  {vfs.NewMem(), config(`{"name":"ORD`), "--config FILE"},
+		"an unknown setting": {
+			vfs.NewMem(), config(`{"name":"ORDERS","subjects":["a"],"storage":"file","keeps_secrets":true}`), `does not know the setting "keeps_secrets"`,
+		},
+		"another stream's name":   {vfs.NewMem(), config(`{"name":"OTHER","subjects":["a"],"storage":"file"}`), `that of stream "OTHER"`},
+		"memory storage":          {vfs.NewMem(), config(`{"name":"ORDERS","subjects":["a"],"storage":"memory"}`), "a stream in memory"},
+		"an invalid subject":      {vfs.NewMem(), config(`{"name":"ORDERS","subjects":["a..b"],"storage":"file"}`), "subject"},
+		"a damaged configuration": {vfs.NewMem(), config(`{"name":"ORD`), "--config FILE"},
 	} {
 		r := importFrom(t, c.disk, c.root, Options{})
 		if r.Err == nil || !strings.Contains(r.Err.Error(), c.why) {

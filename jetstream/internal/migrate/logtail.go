@@ -7,11 +7,11 @@ import (
 	"strconv"
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/headers"
 	"github.com/midge-nats/midge/jetstream/natsstore"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -22,7 +22,8 @@ func (si *streamImport) applyLogTail() error {
 	if si.imp.cluster == nil {
 		return nil
 	}
-	log, err := si.imp.cluster.ReadLog(si.original, natsstore.Stored{Last: si.store.State().LastSeq, Duplicates: si.config.Duplicates, Mirror: si.config.Mirror != nil})
+	log, err := si.imp.cluster.ReadLog(si.original,
+		natsstore.Stored{Last: si.store.State().LastSeq, Duplicates: si.config.Duplicates, Mirror: si.config.Mirror != nil})
 	missing := log.Missing
 	if log.Missing > 0 {
 		si.original.Notes = append(si.original.Notes, fmt.Sprintf("up to %d messages are neither in its files nor in its Raft log", log.Missing))

@@ -8,13 +8,13 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/source"
 	"github.com/midge-nats/midge/jetstream/natsstore/samples"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -301,7 +301,8 @@ func TestMessagesMissingFromIndexedBlockAreRestoredFromLog(t *testing.T) {
 		short := *h
 		short.log = h.log[:entries]
 		root := short.originals(h.block[:len(h.block)/3])
-		root["A/streams/ORDERS/msgs/1.idx"] = &fstest.MapFile{Data: []byte("\x16\x01\x03\x60\x01\x02\x03\x06\x0012345678")} // 3 messages, from 1 at time 1 to 3 at time 3
+		// 3 messages, from 1 at time 1 to 3 at time 3
+		root["A/streams/ORDERS/msgs/1.idx"] = &fstest.MapFile{Data: []byte("\x16\x01\x03\x60\x01\x02\x03\x06\x0012345678")}
 		if got := importAndDescribe(t, vfs.NewMem(), root); got != want {
 			t.Errorf("with %d entries in the log the copy has %q, want %q", entries, got, want)
 		}

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/natsstore"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
 // NATSConsumer is a consumer of a nats-server cluster, as stored on one of its servers. Each consumer has its own
@@ -86,7 +86,7 @@ func (s *StartupMigrator) UpdateMigratedConsumers(account, dir string, cfg *api.
 		}
 		from.Consumers = append(from.Consumers, c)
 	}
-	si := &streamImport{imp: &importer{Options: s.options}, original: from, config: cfg, dir: dir, checkpoint: checkpoint{Began: time.Now()}}
+	si := &streamImport{imp: &importer{Options: s.options.withKeyedFS()}, original: from, config: cfg, dir: dir, checkpoint: checkpoint{Began: time.Now()}}
 	if err := si.openStore(); err != nil {
 		return err
 	}

@@ -6,11 +6,11 @@ import (
 	"testing/fstest"
 	"time"
 
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/natsstore/samples"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -35,7 +35,8 @@ func TestSetConsumersFromOtherServers(t *testing.T) {
 	}
 	s := NewStartupMigrator(nil, Options{FS: disk, Dir: "/data", Originals: fstest.MapFS{}})
 	for range 2 { // a crash before the stream is bootstrapped repeats the call
-		if err := s.UpdateMigratedConsumers("A", ordersDir, &api.StreamConfig{Name: "ORDERS", Retention: api.LimitsRetention}, list, []string{"GONE"}); err != nil {
+		if err := s.UpdateMigratedConsumers("A", ordersDir, &api.StreamConfig{Name: "ORDERS", Retention: api.LimitsRetention},
+			list, []string{"GONE"}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -4,25 +4,27 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"path"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/store/layout"
+	"github.com/midge-nats/midge/internal/store/metafile"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/natsstore"
-	"github.com/midge-nats/midge/jetstream/store/layout"
-	"github.com/midge-nats/midge/jetstream/store/metafile"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
 // importRecord is saved for each migrated stream, so that the stream is not migrated a second time.
 type importRecord struct {
-	Account     string    `json:"account"`
-	Stream      string    `json:"stream"`
-	Time        time.Time `json:"time"`     // when the stream was migrated
-	Fingerprint string    `json:"original"` // the nats-server stream's fingerprint when it was migrated
+	Account      string    `json:"account"`
+	Stream       string    `json:"stream"`
+	Time         time.Time `json:"time"`           // when the stream was migrated
+	Copy         string    `json:"copy,omitempty"` // fingerprintCopy at that time; empty if unknown
+	fingerprints           // of the original at that time
 }
 
 // accountDir returns the directory of midge's streams in the named account. It resolves the name in the same way as
@@ -67,20 +69,21 @@ func IsMigrated(disk vfs.FS, dir string, ref natsstore.Ref) bool {
 	return err == nil && rec != nil
 }
 
-// checkAlreadyMigrated reports whether an earlier run has already migrated the stream, and if so updates r. It returns
-// errStreamExists if midge has a different stream with that name. fingerprint is the original's current fingerprint.
-func (imp *importer) checkAlreadyMigrated(ref natsstore.Ref, fingerprint string, r *Result) (bool, error) {
-	rec, _, err := imp.findImportRecord(ref)
+// checkAlreadyMigrated reports whether an earlier run has migrated the stream as it is now, and if so updates r. It
+// returns errStreamExists if midge has a different stream with that name.
+func (imp *importer) checkAlreadyMigrated(root fs.FS, ref natsstore.Ref, r *Result) (bool, error) {
+	rec, name, err := imp.findImportRecord(ref)
 	if err != nil {
 		return false, err
 	}
+	// An original without blocks is what an interrupted removal leaves.
+	if rec != nil && r.original.hasChangedSince(rec.fingerprints) && natsstore.NewestBlock(root, ref) != "" {
+		return false, imp.removeOutdatedCopy(ref, rec, name)
+	}
 	again := slices.Contains(imp.Again, ref.Name)
 	if rec != nil && !again {
-		if renew, err := imp.recheckMigratedReplica(ref, rec.Fingerprint != fingerprint); renew || err != nil {
+		if renew, err := imp.recheckMigratedReplica(ref); renew || err != nil {
 			return false, err
-		}
-		if rec.Fingerprint != fingerprint {
-			r.Notes = append(r.Notes, imp.changedOriginalWarning(ref.Name, rec.Time))
 		}
 		r.Before = true
 		return true, nil
@@ -94,13 +97,12 @@ func (imp *importer) checkAlreadyMigrated(ref natsstore.Ref, fingerprint string,
 	}
 	// The stream was migrated, but a crash occurred before its import record was written.
 	r.Before = true
-	return true, imp.saveImportRecord(ref, fingerprint)
+	return true, imp.saveImportRecord(ref, r.original, "")
 }
 
-// changedOriginalWarning returns a warning for the operator: nats-server has written to the stream since it was
-// migrated.
-func (imp *importer) changedOriginalWarning(stream string, taken time.Time) string {
-	return fmt.Sprintf("nats-server has written to it since midge migrated it on %s: midge does not have that. Delete the stream in midge, and \"midge store import %s --again %s\" migrates it again", taken.Format(time.DateTime), imp.Dir, stream)
+// isRequestedAgain reports whether the operator has asked for a migration of a stream that this server no longer has.
+func (imp *importer) isRequestedAgain(ref natsstore.Ref) bool {
+	return slices.Contains(imp.Again, ref.Name) || slices.Contains(imp.Alone, ref.Name)
 }
 
 // findStreamDir returns the directory of midge's stream with the name in ref, and true. If there is no such stream, it
@@ -125,11 +127,11 @@ func (imp *importer) findStreamDir(ref natsstore.Ref) (dir string, taken bool, e
 }
 
 // saveImportRecord writes the import record that marks a stream as migrated.
-func (imp *importer) saveImportRecord(ref natsstore.Ref, fingerprint string) error {
+func (imp *importer) saveImportRecord(ref natsstore.Ref, original fingerprints, copied string) error {
 	if imp.DryRun {
 		return nil
 	}
-	text, err := json.Marshal(&importRecord{ref.Account, ref.Name, time.Now().UTC(), fingerprint})
+	text, err := json.Marshal(&importRecord{ref.Account, ref.Name, time.Now().UTC(), copied, original})
 	if err != nil {
 		return err
 	}
@@ -184,12 +186,17 @@ func (imp *importer) loadStreamConfigs(account string) ([]*api.StreamConfig, err
 		if strings.HasPrefix(name, ".") || layout.IsQuarantined(name) {
 			continue
 		}
-		var other layout.StreamMeta
-		if m, err := metafile.Read(imp.FS, path.Join(dir, name), layout.StreamFile); err == nil && json.Unmarshal(m.Data, &other) == nil && other.Config != nil {
+		if other, _, err := layout.ReadStreamFile(imp.FS, path.Join(dir, name)); err == nil {
 			other.Config.Name = other.Name
 			list = append(list, other.Config)
 		}
 	}
 	imp.configsByAccount[account] = list
 	return list, nil
+}
+
+// loadOtherStreamConfigs is loadStreamConfigs for the account of ref, without that stream.
+func (imp *importer) loadOtherStreamConfigs(ref natsstore.Ref) ([]*api.StreamConfig, error) {
+	list, err := imp.loadStreamConfigs(ref.Account)
+	return slices.DeleteFunc(list, func(c *api.StreamConfig) bool { return c.Name == ref.Name }), err
 }

@@ -8,14 +8,14 @@ import (
 	"sync"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/store/layout"
+	"github.com/midge-nats/midge/internal/store/metafile"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/cluster"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/rpc"
-	"github.com/midge-nats/midge/jetstream/store/layout"
-	"github.com/midge-nats/midge/jetstream/store/metafile"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -251,7 +251,8 @@ func (p *ClusterMigrator) logUnservedReplica(c *MigratedReplica, why string) {
 	p.loggedUnservedDirs[c.Dir] = true
 	p.mu.Unlock()
 	if !before {
-		p.opt.Log.Errorf("JetStream stream '%s > %s': the replica that this server migrated from nats-server is not served, and stays in %s: %s", c.Account, c.Stream, c.Dir, why)
+		p.opt.Log.Errorf("JetStream stream '%s > %s': the replica that this server migrated from nats-server is not served, and stays in %s: %s",
+			c.Account, c.Stream, c.Dir, why)
 	}
 }
 
@@ -378,5 +379,6 @@ func (p *ClusterMigrator) quarantineDeletedReplica(c *MigratedReplica) {
 		return
 	}
 	p.UntrackMigratedReplica(c)
-	p.opt.Log.Warnf("JetStream stream '%s > %s' was deleted in the nats-server cluster while this server was away: it is not served, and kept in %s", c.Account, c.Stream, dir)
+	p.opt.Log.Warnf("JetStream stream '%s > %s' was deleted in the nats-server cluster while this server was away: it is not served, and kept in %s",
+		c.Account, c.Stream, dir)
 }

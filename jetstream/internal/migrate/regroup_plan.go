@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
 // MigratedReplica describes a stream replica that was migrated from a nats-server cluster and is waiting for the

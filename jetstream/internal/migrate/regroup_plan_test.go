@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/midge-nats/midge/jetstream/store/layout"
+	"github.com/midge-nats/midge/internal/store/layout"
 )
 
 // Two of a stream's three replicas are enough to choose one. The replica with the newest log is chosen, rather than the
@@ -36,7 +36,8 @@ func TestNewestMetaNeedsAMajority(t *testing.T) {
 	if server, missing := findServerWithNewestMeta(states); server != "N3" || missing != 1 {
 		t.Errorf("that of %s, %d are missing", server, missing)
 	}
-	if server, missing := findServerWithNewestMeta(append(states, replicaReport{Server: "N4", Term: 3, Index: 39, MetaGroupSize: 5})); server != "N3" || missing != 0 {
+	if server, missing := findServerWithNewestMeta(append(states, replicaReport{Server: "N4", Term: 3, Index: 39, MetaGroupSize: 5})); server != "N3" ||
+		missing != 0 {
 		t.Errorf("that of %s, %d are missing", server, missing)
 	}
 	if server, missing := findServerWithNewestMeta([]replicaReport{{Server: "N1"}}); server != "" || missing != 0 {
@@ -50,7 +51,9 @@ func TestNewestConsumerStatesAreChosen(t *testing.T) {
 		return NATSConsumer{ID: id, Name: name, Term: term, Index: index}
 	}
 	own := []NATSConsumer{of("1", "OLDER", 1, 90), of("2", "NEWER", 2, 20), of("3", "GONE", 1, 5), of("4", "AGAIN", 1, 5)}
-	others := []NATSConsumer{of("1", "OLDER", 1, 91), of("2", "NEWER", 1, 90), of("3", "GONE", 1, 5), of("5", "AGAIN", 1, 1), of("6", "SINGLE", 0, 0), of("1", "OLDER", 2, 3)}
+	others := []NATSConsumer{
+		of("1", "OLDER", 1, 91), of("2", "NEWER", 1, 90), of("3", "GONE", 1, 5), of("5", "AGAIN", 1, 1), of("6", "SINGLE", 0, 0), of("1", "OLDER", 2, 3),
+	}
 	newest, deleted, same := mergeConsumers(own, others, map[string]bool{"1": true, "2": true, "5": true, "6": true})
 	if same || !slices.Equal(deleted, []string{"GONE", "AGAIN"}) {
 		t.Errorf("deleted were %q", deleted)
@@ -71,7 +74,9 @@ func TestNewestConsumerStatesAreChosen(t *testing.T) {
 // that is far behind is not.
 func TestIntactReplicaIsPreferredToDamaged(t *testing.T) {
 	on := func(server string, index, last, missing uint64) replicaReport {
-		return replicaReport{Server: server, Replicas: []MigratedReplica{{ID: "S", Migrated: layout.Migrated{Replicas: 3, Term: 1, Index: index, Last: last, Missing: missing}}}}
+		return replicaReport{
+			Server: server, Replicas: []MigratedReplica{{ID: "S", Migrated: layout.Migrated{Replicas: 3, Term: 1, Index: index, Last: last, Missing: missing}}},
+		}
 	}
 	for want, offers := range map[string][]replicaReport{
 		"as new":  {on("damaged", 90, 90, 1), on("as new", 90, 90, 0)},

@@ -7,6 +7,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/backup"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
@@ -14,7 +15,6 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/source"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -136,7 +136,7 @@ func (r *streamRestorer) finishRestore(lastSeq uint64) error {
 func (r *streamRestorer) checkDiscardNew() error {
 	const remedy = "%w: raise %s to %d in the configuration that is restored"
 	c, have := r.config, r.stream.Messages.State()
-	if c.Discard != api.DiscardNew {
+	if c.Discard != api.DiscardNew || c.SubjectDeleteMarkerTTL > 0 { // delete markers may exceed the limits
 		return nil
 	}
 	switch {
@@ -185,8 +185,8 @@ func (r *streamRestorer) addMessage(m *store.Record) error {
 	}
 	r.sources.addFromMessage(m)
 	rec := *m
-	if v := protocol.HeaderValue(m.Header, "Nats-TTL"); v != nil && r.config.AllowMsgTTL {
-		rec.TTL, _ = headers.ParseTTL(v)
+	if v := protocol.HeaderValue(m.Header, "Nats-TTL"); v != nil {
+		rec.TTL = headers.StoredTTL(v, r.config.AllowMsgTTL)
 	}
 	return r.stream.StoreRestoredMessage(rec)
 }

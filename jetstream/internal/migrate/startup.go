@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/natsstore"
 )
@@ -19,6 +19,7 @@ type StartupMigrator struct {
 	options  Options
 	progress atomic.Pointer[string]              // progress text; nil while no migration is running
 	problems atomic.Pointer[[]api.HealthProblem] // streams that were not migrated
+	outdated sync.Map                            // natsstore.Ref to the error that says why its copy must not be served
 
 	clusterOnce sync.Once          // guards the lazy initialization of the fields below
 	cluster     *natsstore.Cluster // the nats-server cluster that the server belonged to, or nil
@@ -46,6 +47,13 @@ func (s *StartupMigrator) HealthProblems() []api.HealthProblem {
 	return nil
 }
 
+// CheckCopy returns an error with a remedy if Run has found that midge's stream lacks changes of its original.
+func (s *StartupMigrator) CheckCopy(account, stream string) error {
+	why, _ := s.outdated.Load(natsstore.Ref{Account: account, Name: stream})
+	err, _ := why.(error)
+	return err
+}
+
 // Run migrates all streams and logs the result for each. It returns early if stop is closed, because the server is
 // stopping, or if standBy is closed, because the server has become a standby. It reports whether the migration ran to
 // its end.
@@ -64,6 +72,7 @@ func (s *StartupMigrator) Run(stop, standBy <-chan struct{}) bool {
 		}
 	}
 	list, err := Import(o)
+	s.outdated.Clear()
 	s.progress.Store(nil)
 	stopped := false
 	var left []api.HealthProblem
@@ -79,9 +88,13 @@ func (s *StartupMigrator) Run(stop, standBy <-chan struct{}) bool {
 		if r.Done && !r.Before {
 			taken = append(taken, *r)
 		}
+		if errors.Is(r.Err, errCopyOutdated) {
+			s.outdated.Store(natsstore.Ref{Account: r.Account, Name: r.Stream}, r.Err)
+		}
 		if r.Err != nil {
 			left = append(left, api.HealthProblem{
-				Type: "STREAM", Account: r.Account, Stream: r.Stream, Text: fmt.Sprintf("stream of a nats-server that is not migrated: %v", r.Err), Notice: true,
+				Type: "STREAM", Account: r.Account, Stream: r.Stream, Text: fmt.Sprintf("stream of a nats-server that is not migrated: %v", r.Err),
+				Notice: true,
 			})
 		}
 		stopped = stopped || errors.Is(r.Err, errStopped)
@@ -113,7 +126,7 @@ func (s *StartupMigrator) watchNATSStoreForChanges(taken []Result, stop <-chan s
 		}
 		taken = slices.DeleteFunc(taken, func(r Result) bool {
 			ref := natsstore.Ref{Account: r.Account, Name: r.Stream}
-			if now, err := natsstore.Fingerprint(root, ref); err != nil || now == r.fingerprint || natsstore.NewestBlock(root, ref) == "" {
+			if now, err := takeFingerprints(root, ref); err != nil || now == r.original || natsstore.NewestBlock(root, ref) == "" {
 				return false
 			}
 			text := "a nats-server still writes to the original of this stream, and midge does not have that: stop that server"
@@ -138,7 +151,8 @@ func (s *StartupMigrator) logResult(r *Result) {
 		log.Errorf("JetStream stream '%s > %s' of nats-server stays where it is and is not served: %v. \"midge store import %s --dry-run\" says more",
 			r.Account, r.Stream, r.Err, s.options.Dir)
 	case !r.Before:
-		log.Noticef("JetStream stream '%s > %s' was migrated from nats-server: %d messages, %d consumers. The original stays; what is written from now on is only here",
+		log.Noticef(
+			"JetStream stream '%s > %s' was migrated from nats-server: %d messages, %d consumers. The original stays; what is written from now on is only here",
 			r.Account, r.Stream, r.Messages, r.Consumers)
 	}
 	for _, n := range r.Notes {

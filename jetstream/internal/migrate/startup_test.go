@@ -8,8 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/jetstream/natsstore"
 	"github.com/midge-nats/midge/jetstream/vfs"
@@ -19,15 +19,16 @@ import (
 // Originals that were removed are not reported.
 func TestWritesToOriginalsAreReported(t *testing.T) {
 	root := ordersOriginals()
-	before, err := natsstore.Fingerprint(root, natsstore.Ref{Account: "A", Name: "ORDERS"})
+	before, err := takeFingerprints(root, natsstore.Ref{Account: "A", Name: "ORDERS"})
 	testutil.Check(t, err)
 	var log testutil.Log
 	s := NewStartupMigrator(core.New(new(group.Group), &log), Options{Originals: root})
-	taken := []Result{{Account: "A", Stream: "ORDERS", fingerprint: before}, {Account: "A", Stream: "REMOVED", fingerprint: before}}
+	taken := []Result{{Account: "A", Stream: "ORDERS", original: before}, {Account: "A", Stream: "REMOVED", original: before}}
 	delete(root, "A/streams/ORDERS/msgs/20.blk")
 	synctest.Test(t, func(*testing.T) { s.watchNATSStoreForChanges(taken, nil) })
 	lines := log.Lines()
-	if left := s.HealthProblems(); len(left) != 1 || left[0].Stream != "ORDERS" || len(lines) != 1 || !strings.Contains(lines[0], "a nats-server still writes") {
+	if left := s.HealthProblems(); len(left) != 1 || left[0].Stream != "ORDERS" || len(lines) != 1 ||
+		!strings.Contains(lines[0], "a nats-server still writes") {
 		t.Errorf("monitoring shows %+v, the log %q", left, lines)
 	}
 }
@@ -50,7 +51,8 @@ func TestDirectoryOfAnotherUserIsReported(t *testing.T) {
 		t.Error("the server does not start")
 	}
 	const remedy = "has to be allowed to read"
-	if left := s.HealthProblems(); len(left) != 1 || !left[0].Notice || !strings.Contains(left[0].Text, remedy) || !strings.Contains(strings.Join(log.Lines(), "\n"), remedy) {
+	if left := s.HealthProblems(); len(left) != 1 || !left[0].Notice || !strings.Contains(left[0].Text, remedy) ||
+		!strings.Contains(strings.Join(log.Lines(), "\n"), remedy) {
 		t.Errorf("monitoring shows %+v, the log %q", left, log.Lines())
 	}
 }

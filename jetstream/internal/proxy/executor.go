@@ -3,7 +3,7 @@ package proxy
 import (
 	"sync"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 // Executor remembers the attempts that this server has received, so that it executes each at most once, and none after

@@ -3,6 +3,8 @@ package proxy
 import (
 	"slices"
 	"time"
+
+	"github.com/midge-nats/midge/jetstream/internal/rpc"
 )
 
 const (
@@ -14,8 +16,8 @@ const (
 	// server is responsible. It waits for busyCheckInterval if the server replies to other requests.
 	checkInterval     = 250 * time.Millisecond
 	busyCheckInterval = time.Second
-	// maxSearch is how long a proxy looks for an executor. Clients give up after five seconds.
-	maxSearch = 4 * time.Second
+	// maxSearch is how long a proxy looks for an executor.
+	maxSearch = rpc.Timeout
 	// maxWait is how long a proxy waits for an executor that is online.
 	maxWait = 30 * time.Second
 	// maxChangeWait replaces maxWait for a change whose executor still replies to queries. Giving up would leave the
@@ -217,9 +219,10 @@ func (l *lane) resend(c *call, after uint64, now time.Time) {
 	c.sentAt = now
 	c.wasResent = true
 	c.mayBeLost = false
+	waited := l.waited(c, now)
 	x.outbox = append(x.outbox, outgoing{server: c.server, attempt: &Attempt{
 		Ticket: Ticket{c.id, c.try, x.floor}, Request: c.Request, View: c.view, From: x.opt.Server, ToRun: c.run, After: after,
-		Waited: l.waited(c, now), MayRepeat: c.mayRepeat(),
+		Waited: waited, Deadline: x.opt.DeadlineFor(c.server, maxSearch-waited), MayRepeat: c.mayRepeat(),
 	}})
 }
 

@@ -3,7 +3,7 @@ package proxy
 import (
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/jetstream/internal/rpc"
 )
 
@@ -71,6 +71,8 @@ type Attempt struct {
 	After uint64
 	// Waited is how long the request has been without an executor.
 	Waited time.Duration
+	// Deadline is when clients give up on the request, by the receiver's clock (see cluster.Deadline), or 0.
+	Deadline int64
 	// MayRepeat is set if an earlier attempt may have taken effect, or may still do so.
 	MayRepeat bool
 }

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/jetstream/internal/rpc"
 )
 
@@ -44,6 +44,8 @@ type Options struct {
 	// is.
 	Servers   func() []string
 	IsPresent func(server string) bool
+	// DeadlineFor returns Attempt.Deadline for a server. It is called with the proxy's lock held.
+	DeadlineFor func(server string, timeout time.Duration) int64
 }
 
 // Proxy sends requests to their executors until each has a result. It is safe for concurrent use.

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 // stage is a proxy on the server P. The test plays the servers A and B, and the client.
@@ -29,6 +29,7 @@ func newStage(t *testing.T, view View) *stage {
 			s.locked(func() { yes = server != "" && server != s.absent })
 			return yes
 		},
+		DeadlineFor: func(string, time.Duration) int64 { return 0 },
 		Send: func(_ *core.Publisher, _ string, a *Attempt) bool {
 			if a.Try > 0 {
 				s.locked(func() { s.attempts = append(s.attempts, a) })

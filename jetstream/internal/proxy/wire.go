@@ -93,6 +93,7 @@ func (a *Attempt) Encode() []byte {
 	e.putFlags(a.MayRepeat)
 	putTexts(&e, a.From, a.Account, a.Owner, a.Stream, a.Subject, a.Reply)
 	putTexts(&e, a.Header, a.Payload, a.ClientInfo)
+	e.putNumbers(uint64(a.Deadline))
 	return e
 }
 
@@ -113,6 +114,9 @@ func ParseAttempt(b []byte) (*Attempt, error) {
 	a.Header = d.readBytes()
 	a.Payload = d.readBytes()
 	a.ClientInfo = d.readBytes()
+	if len(d.Rest) > 0 {
+		a.Deadline = int64(d.Uint())
+	}
 	if d.Bad || a.Kind > Delete {
 		return nil, ErrMalformed
 	}

@@ -3,6 +3,7 @@ package raft
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	etcdraft "go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -33,8 +34,7 @@ type catchUp struct {
 	sourceTurn int // the position in the membership of the last source that was tried without a leader
 	// needed is set while the state machine needs a snapshot: it lacks compacted entries, or has only part of a
 	// snapshot. Meanwhile no entries are applied, and this member does not campaign.
-	needed      bool
-	silentTicks int // ticks since the last message from the leader
+	needed bool
 
 	deferredLeader uint64 // the leader whose snapshot offer is waiting because maxCatchUps was reached, or 0
 	fetching       bool
@@ -113,7 +113,9 @@ func (g *Group) handleSnapshotOffer(p *peer, m *pb.Message) {
 	case c.installed && c.position.Index+1 >= first && c.position.Index > commit:
 		g.reportSnapshotInstalled()
 	case commit+1 >= first:
-		g.stepRaft(&pb.Message{Type: pb.MsgSnap.Enum(), From: m.From, To: m.To, Term: m.Term, Snapshot: newSnapshotMetadata(journal.LogPosition{Index: commit}, &g.members)})
+		g.stepRaft(&pb.Message{
+			Type: pb.MsgSnap.Enum(), From: m.From, To: m.To, Term: m.Term, Snapshot: newSnapshotMetadata(journal.LogPosition{Index: commit}, &g.members),
+		})
 	case c.fetching:
 	case g.host.countCatchUps() >= maxCatchUps:
 		c.deferredLeader = m.GetFrom()
@@ -156,6 +158,9 @@ func (g *Group) chooseSnapshotSource() uint64 {
 		return etcdraft.None
 	}
 	from := g.node.BasicStatus().Lead
+	if g.recovery != nil {
+		from = g.recovery.leader // etcd/raft may not have heard from it yet
+	}
 	if !c.needed && from != c.deferredLeader {
 		// The leader has changed. The new leader decides whether this replica still needs a snapshot.
 		c.deferredLeader = 0
@@ -200,7 +205,7 @@ func (g *Group) requestSnapshot(p *peer, from uint64) {
 // none, it returns its arguments.
 func (g *Group) findOtherSnapshotSource(p *peer, from uint64) (*peer, uint64) {
 	for _, m := range g.members.list {
-		if m.ID == g.id || m.ID == from || m.Role&Learner != 0 {
+		if m.ID == g.id || m.ID == from || m.Role&Learner != 0 || g.isMemberRecovering(m.ID) {
 			continue
 		}
 		if o := g.findPeer(m.ID); o != nil && !o.unreachable {
@@ -215,7 +220,9 @@ func (g *Group) requestNextPart(p *peer) {
 	g.host.lastSnapshotRequestID++
 	c.lastRequestID = g.host.lastSnapshotRequestID
 	c.waitedTicks = 0
-	g.host.send(p, &framePart{kind: partSnapshotRequest, group: g.name, to: c.sourceMemberID, from: g.id, number: c.lastRequestID, logPosition: c.position, data: c.nextRequest})
+	g.host.send(p, &framePart{
+		kind: partSnapshotRequest, group: g.name, to: c.sourceMemberID, from: g.id, number: c.lastRequestID, logPosition: c.position, data: c.nextRequest,
+	})
 }
 
 // snapshotRequest is a request for a part of a snapshot, as kept by the member that serves the snapshot.
@@ -301,7 +308,52 @@ func (g *Group) recordRefusedSnapshot(member uint64, isRefused bool) {
 // meanwhile. A leader without another majority then steps down and rolls its changes back, which frees the snapshot.
 func (g *Group) awaitsCommitForSnapshot(follower uint64) bool {
 	at, isRefused := g.refusedSnapshots[follower]
-	return isRefused && at == journal.LogPosition{Index: g.applied, Term: g.term}
+	return g.leads && isRefused && at == journal.LogPosition{Index: g.applied, Term: g.term}
+}
+
+// stepDownIfCommitNeedsSnapshot spares a leader the wait for its quorum check, if it already knows that no majority can
+// acknowledge its entries before a snapshot that waits for them. The entries stay in its log, so it is likely to be
+// elected again. It then serves the snapshot before it accepts new proposals.
+func (g *Group) stepDownIfCommitNeedsSnapshot() {
+	if len(g.refusedSnapshots) == 0 || len(g.uncommittedSizes) == 0 {
+		return
+	}
+	voters, able := 0, 0
+	isAwaited := false
+	g.node.WithProgress(func(id uint64, kind etcdraft.ProgressType, pr tracker.Progress) {
+		if kind != etcdraft.ProgressTypePeer {
+			return
+		}
+		voters++
+		switch {
+		case g.awaitsCommitForSnapshot(id) && pr.State != tracker.StateReplicate:
+			isAwaited = true
+		case id == g.id || (pr.State != tracker.StateSnapshot && slices.Contains(g.openMembers, id)):
+			able++
+		}
+	})
+	if !isAwaited || 2*able > voters {
+		return
+	}
+	// Only a later term makes etcd/raft step down at once.
+	g.stepRaft(&pb.Message{Type: pb.MsgAppResp.Enum(), From: &g.id, To: &g.id, Term: new(g.term + 1)})
+	g.processReady()
+	g.campaignTicksLeft = electionTicks
+}
+
+// forgetLostSource keeps this member from waiting for a snapshot or a recovery from a server that is gone or has
+// restarted.
+func (g *Group) forgetLostSource(server string) {
+	isLost := func(id uint64) bool {
+		m := g.members.find(id)
+		return m != nil && m.Server == server
+	}
+	if c := &g.catchUp; isLost(c.sourceMemberID) && c.lastResponseID != c.lastRequestID {
+		c.fetching = false
+	}
+	if d := g.recovery; d != nil && isLost(d.leader) {
+		d.leader, d.term = 0, 0
+	}
 }
 
 // reportSnapshotQueued is called on each tick while a part of a snapshot for the member to is waiting for the link or
@@ -439,7 +491,9 @@ func (g *Group) reportSnapshotInstalled() {
 		return
 	}
 	term := st.GetTerm()
-	g.stepRaft(&pb.Message{Type: pb.MsgSnap.Enum(), From: &st.Lead, To: &g.id, Term: &term, Snapshot: newSnapshotMetadata(g.catchUp.position, &g.catchUp.members)})
+	g.stepRaft(&pb.Message{
+		Type: pb.MsgSnap.Enum(), From: &st.Lead, To: &g.id, Term: &term, Snapshot: newSnapshotMetadata(g.catchUp.position, &g.catchUp.members),
+	})
 }
 
 // replaceLog resets the log so that it begins after a snapshot that etcd/raft has accepted.
@@ -483,16 +537,6 @@ func (g *Group) tickCatchUp() {
 	}
 	if !c.fetching {
 		c.partsAhead = nil
-	}
-}
-
-// tickWithoutCampaigning replaces etcd/raft's tick for a member that must not campaign, because it needs a snapshot or
-// is recovering. All it does is forget a leader that has been silent for too long.
-func (g *Group) tickWithoutCampaigning() {
-	g.catchUp.silentTicks++
-	if g.catchUp.silentTicks > electionTicks {
-		g.catchUp.silentTicks = 0
-		g.callRaftRecoveringPanic(g.node.ForgetLeader)
 	}
 }
 

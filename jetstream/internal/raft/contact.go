@@ -9,10 +9,6 @@ import (
 // A server that can be reached says nothing about its members: it may not have opened a replica yet, or may be unable
 // to. This file tracks what the members of one group have shown themselves.
 
-// leaderContactTicks is how long a message from the leader shows that there is one. A thin link may delay its
-// heartbeats.
-const leaderContactTicks = 3 * electionTicks
-
 // noteMemberOpen records that a member has sent a Raft message.
 func (g *Group) noteMemberOpen(id uint64) {
 	if !slices.Contains(g.openMembers, id) {
@@ -29,9 +25,9 @@ func (g *Group) forgetOpenMembers(server string) {
 	})
 }
 
-// HearsFromLeader reports whether another member leads, and has recently sent a message. Leader may be "" all the same:
+// HearsFromLeader reports whether another member is known to lead. Leader may be "" all the same:
 // a new member does not know the names of the others until it has caught up.
 func (g *Group) HearsFromLeader() bool {
 	leader := g.node.BasicStatus().Lead
-	return leader != etcdraft.None && leader != g.id && g.host.ticks-g.leaderHeardAt <= leaderContactTicks
+	return leader != etcdraft.None && leader != g.id
 }

@@ -26,18 +26,20 @@
 //	entries.go    proposes, writes and applies entries; calls the state machine
 //	split.go      spreads a proposal that is too large for one entry over several
 //	readindex.go  confirms that the leader is still the leader, for reads
-//	quiesce.go    quiesces an idle group; elects a new leader when the leader's server is unreachable
-//	extension.go  waits longer for a silent leader, if the state machine asks for that
+//	quiesce.go    quiesces an idle group
+//	election.go   replaces a leader at once if its connections close, and after a timeout if it is silent
 //	change.go     adds and removes servers, one step at a time (SetDesiredServers)
 //	rename.go     keeps the memberships of a server that has changed its name
 //	catchup.go    sends snapshots to replicas that need entries which were compacted
 //	peer.go       ignores a server whose disk was reverted to an earlier state
 //	recovery.go   keeps a member that may have lost entries from voting until it has regained them
+//	volatile.go   keeps the entries of a state machine in memory only
 //
 // # Invariants
 //
 //   - A message that acknowledges entries is sent after they are synced, or, with Options.Unsynced,
-//     after they are written. A vote is sent after it is synced.
+//     after they are written. It does not wait for those of a Volatile state machine. A vote is sent
+//     after it is synced.
 //   - StateMachine.Follow is called before the state machine gets any entry of another leader.
 //   - A member's ID is used once, on one disk. A server that may have lost state, because its disk is
 //     empty, damaged or restored from a backup, rejoins as a new member with a new ID. So does a server

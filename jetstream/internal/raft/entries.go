@@ -129,6 +129,9 @@ func (g *Group) processReady() {
 		if ready.SoftState != nil {
 			g.campaignAgainIfDefeated(&ready)
 			g.readyState = *ready.SoftState
+			if ready.Lead != etcdraft.None {
+				g.noteContact()
+			}
 		}
 		if ready.HardState != nil {
 			g.readyTerm = ready.GetTerm()
@@ -182,7 +185,6 @@ func (g *Group) reportLeaderChange() {
 		g.timed = nil
 		g.needsSnapshot = nil
 		g.seenAt = nil
-		g.extension = timeoutExtension{}
 		g.failedFetches, g.reservedIndex = nil, 0
 		// Another leader may have overwritten the proposed membership change.
 		g.proposedChangeIndex = 0
@@ -216,13 +218,16 @@ func (g *Group) writeLog(m *pb.Message) {
 			}
 		}
 		g.log.SetState(appendPersistentState(nil, &g.saved))
-		if unsynced && g.mayAckBeforeSync(m.GetEntries()) {
+		unsynced = unsynced && g.mayAckBeforeSync(m.GetEntries())
+		if unsynced {
 			err = errors.Join(err, g.log.AppendUnsynced(entries))
 		} else {
 			err = errors.Join(err, g.log.Append(entries))
 		}
-		g.pendingBatch = h.nextBatch
-		h.nextBatch.groups = append(h.nextBatch.groups, g)
+		if !unsynced || !g.log.IsVolatile() {
+			g.pendingBatch = h.nextBatch
+			h.nextBatch.groups = append(h.nextBatch.groups, g)
+		}
 	}
 	if err != nil {
 		g.stopLocally(fmt.Errorf("group %s: %w", g.name, err))
@@ -275,6 +280,9 @@ func (g *Group) applyCommitted(m *pb.Message) {
 	for _, e := range m.GetEntries() {
 		g.applied = e.GetIndex()
 		err := g.applyEntry(e)
+		if err == nil {
+			err = g.compactIfVolatile(len(e.GetData()))
+		}
 		if err != nil {
 			g.stopLocally(fmt.Errorf("group %s, entry %d: %w", g.name, e.GetIndex(), err))
 		}
@@ -346,9 +354,6 @@ func (g *Group) send(m *pb.Message) {
 		// The heartbeat may be the first that a restarted follower hears. Its Index, which etcd/raft does not use, says
 		// that it is behind.
 		m.Index = new(g.applied)
-	}
-	if m.GetType() == pb.MsgHeartbeat && g.extension.requestTicksLeft > 0 {
-		m.LogTerm = new(g.countExtensionTicks())
 	}
 	if m.GetType() == pb.MsgHeartbeatResp && g.catchUp.needed {
 		m.Reject = new(true) // unused by etcd/raft; see recordSnapshotNeed
@@ -422,7 +427,7 @@ func (g *Group) CompactLog(index uint64) error {
 	return g.log.CompactUnsynced(index, appendPersistentState(nil, &g.saved))
 }
 
-// maxRetainedLogBytes is the log size above which compaction no longer waits for replicas that are behind.
+// maxRetainedLogBytes is the result of retainedLogLimit for a log on disk.
 const maxRetainedLogBytes = 512 << 20
 
 // compactableIndex returns the index up to which the log can be compacted without dropping entries that a reachable
@@ -430,7 +435,7 @@ const maxRetainedLogBytes = 512 << 20
 // them it would never catch up under load.
 func (g *Group) compactableIndex() uint64 {
 	index := g.applied
-	if g.err != nil || g.log.ApproximateSize() > maxRetainedLogBytes {
+	if g.err != nil || g.log.ApproximateSize() > g.retainedLogLimit() {
 		return index
 	}
 	if g.snapshotSentIndex > 0 && g.host.ticks-g.snapshotSentAt < 2*snapshotTimeoutTicks {

@@ -117,7 +117,7 @@ type framePart struct {
 	committed   journal.LogPosition // for partRecovering: the last entry that the sender knows to be committed
 	// known is a flag whose meaning depends on the part's kind. In partRecovering, it means that the sender already
 	// accepts the receiver as its leader. In partLogEnd, it means that the sender's log has the recovering member's
-	// last committed entry.
+	// last committed entry; or, without a number, that the sender's log is complete (logEnd.isComplete).
 	known            bool
 	number           uint64          // the number of a snapshot request; in partRecovering and partLogEnd, a term
 	members          members         // for partSnapshot

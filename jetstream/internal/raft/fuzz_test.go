@@ -19,7 +19,8 @@ func FuzzFrame(f *testing.F) {
 		Entries: []*pb.Entry{toRaftEntry(&journal.Entry{LogPosition: journal.LogPosition{Index: 8, Term: 3}, Data: []byte("entry")})},
 	}
 	for _, p := range []framePart{
-		{kind: partVerifyPosition, positionToVerify: journalPosition{7, 8, 9}}, {kind: partQuiesce, group: "g", to: 1, from: 2, logPosition: at}, {kind: partRemoved, group: "g", to: 1, from: 2},
+		{kind: partVerifyPosition, positionToVerify: journalPosition{7, 8, 9}},
+		{kind: partQuiesce, group: "g", to: 1, from: 2, logPosition: at}, {kind: partRemoved, group: "g", to: 1, from: 2},
 		{kind: partSnapshotRequest, group: "g", to: 1, from: 2, number: 1, logPosition: journal.LogPosition{Index: 7}, data: []byte("ask")},
 		{kind: partRecovering, group: "g", to: 1, from: 2, logPosition: at, committed: at, number: 3, known: true},
 		{kind: partLogEnd, group: "g", to: 1, from: 2, logPosition: at, number: 3},
@@ -49,7 +50,8 @@ func FuzzFrame(f *testing.F) {
 }
 
 func FuzzPersistentState(f *testing.F) {
-	f.Add(appendPersistentState(nil, &persistentState{id: 3, term: 4, vote: 1, commit: 9, members: members{highestID: 3, list: []Member{{ID: 3, Server: "N1", Disk: 7, Role: Voter}}}}))
+	f.Add(appendPersistentState(nil,
+		&persistentState{id: 3, term: 4, vote: 1, commit: 9, members: members{highestID: 3, list: []Member{{ID: 3, Server: "N1", Disk: 7, Role: Voter}}}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		s, err := parsePersistentState(b)
 		if err != nil {

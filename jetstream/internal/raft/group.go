@@ -83,22 +83,26 @@ type Group struct {
 	// refusedSnapshots has, by member ID, the term and applied index at which a snapshot had to wait for a commit.
 	refusedSnapshots map[uint64]journal.LogPosition
 
+	recoveringAt map[uint64]int // by member ID: the tick of its last partRecovering
+
 	failedFetches map[uint64]failedFetches // by member ID, while there is no leader; see noteSnapshotRequest
 
 	seenAt map[uint64]int // for learners, and voters that a membership change waits for: the tick of the last message
 
-	openMembers   []uint64 // the members that have sent a message in their servers' current runs; see contact.go
-	leaderHeardAt int      // the tick of the leader's last message
+	openMembers []uint64 // the members that have sent a message in their servers' current runs; see contact.go
 
 	snapshotSentAt    int    // the tick when a replica was last sent a part of a snapshot
 	snapshotSentIndex uint64 // the index of the snapshot that was last sent
 
-	extension timeoutExtension
+	silentTicks       int  // awake ticks since the last message of the leader or, on the leader, of a majority
+	hasHeardCandidate bool // a member has asked for a pre-vote in that time
 
 	campaignTicksLeft int    // remaining ticks during which campaignSoon tries to start an election
 	unknownSender     Member // the last sender that is not in this replica's membership yet
 
 	readAheads map[uint64]*readAhead // the transfers that this member serves, by the receiver's member ID
+
+	compaction volatileCompaction
 
 	recovery         *logRecovery // nil unless this member is recovering
 	catchUp          catchUp
@@ -219,6 +223,11 @@ func (h *Host) RestartGroup(name string, stateMachine StateMachine) (*Group, err
 	if h.err != nil || l == nil || !validGroupName(name) || h.Group(name) != nil {
 		return nil, errors.Join(fmt.Errorf("restart group %q: it is unknown or already open", name), h.err)
 	}
+	if l.IsVolatile() && stateMachine.Applied() == 0 { // the state machine was lost, although the server kept running
+		if err := l.DropVolatile(); err != nil {
+			return nil, fmt.Errorf("restart group %s: %w", name, err)
+		}
+	}
 	s, err := parsePersistentState(l.State())
 	if err == nil && s.removed {
 		err = ErrRemoved
@@ -227,6 +236,9 @@ func (h *Host) RestartGroup(name string, stateMachine StateMachine) (*Group, err
 		return nil, fmt.Errorf("restart group %s: %w", name, err)
 	}
 	g, err := h.newGroup(name, stateMachine, s)
+	if err == nil && l.IsVolatile() {
+		err = l.Append(nil) // replaces any entries that were written before the log became volatile
+	}
 	if err != nil {
 		return nil, fmt.Errorf("restart group %s: %w", name, err)
 	}
@@ -286,7 +298,11 @@ func (h *Host) newGroup(name string, stateMachine StateMachine, s persistentStat
 	if err != nil {
 		return nil, err
 	}
-	return &Group{host: h, name: name, id: s.id, stateMachine: stateMachine, log: l, saved: s, stateMachineIndex: stateMachine.Applied()}, nil
+	g := &Group{host: h, name: name, id: s.id, stateMachine: stateMachine, log: l, saved: s, stateMachineIndex: stateMachine.Applied()}
+	if isVolatile(stateMachine) {
+		err = l.MakeVolatile(g.restartState)
+	}
+	return g, err
 }
 
 // start opens the Raft node at the last compacted entry. When the log is replayed, entries that the state machine
@@ -353,7 +369,7 @@ func (g *Group) stopLocally(err error) {
 		return
 	}
 	if g.leads && !errors.Is(err, ErrRemoved) {
-		g.wakeFollowers()
+		g.resign()
 	}
 	g.err, g.leads = err, false
 	h := g.host

@@ -208,7 +208,9 @@ func TestStaleSnapshotIsRejected(t *testing.T) {
 		before := s.machines[0].committedState
 		old := journal.LogPosition{Index: g.applied - 2, Term: g.log.LastPosition().Term}
 		g.catchUp.needed = true // as during an install
-		g.receiveSnapshot(&framePart{from: g.catchUp.sourceMemberID, number: g.catchUp.lastRequestID, logPosition: old, members: g.members, data: make([]byte, 17)})
+		g.receiveSnapshot(&framePart{
+			from: g.catchUp.sourceMemberID, number: g.catchUp.lastRequestID, logPosition: old, members: g.members, data: make([]byte, 17),
+		})
 		if s.machines[0].committedState != before {
 			t.Errorf("%s: it has %v, and was given a snapshot at entry %d", s.name, s.machines[0].committedState, old.Index)
 		}

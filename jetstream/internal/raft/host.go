@@ -10,6 +10,8 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/midge-nats/midge/internal/base/bufpool"
+	"github.com/midge-nats/midge/internal/base/recent"
 	"github.com/midge-nats/midge/jetstream/internal/raft/journal"
 	"github.com/midge-nats/midge/jetstream/store"
 )
@@ -24,7 +26,7 @@ const QuiescedTicks = 3
 
 // Intervals and timeouts, in ticks.
 const (
-	electionTicks      = 10 // the election timeout, which is randomized up to twice this value
+	electionTicks      = 10 // the timeout of an election, which is randomized up to twice this value
 	heartbeatTicks     = 1
 	unreachableTicks   = 15 // how long a server may be silent before it counts as unreachable
 	quiesceTicks       = 20 // how long a group must be idle before it quiesces
@@ -158,8 +160,7 @@ func (h *Host) recordStartupInJournal() error {
 		return err
 	}
 	h.self.run, h.self.seq = randomID(), j.SyncedSeq()
-	h.runs = append(h.runs, serverRun{h.self.run, h.self.seq})
-	h.runs = h.runs[max(0, len(h.runs)-maxRuns):]
+	h.runs = recent.Append(h.runs, serverRun{h.self.run, h.self.seq}, maxRuns)
 	if err := own.Compact(0, h.encodeIdentity()); err != nil {
 		return err
 	}
@@ -278,6 +279,7 @@ func (h *Host) Tick() {
 		}
 		h.tickBacklogs(p)
 		if !p.sentThisTick && len(p.outFrame) == 0 {
+			p.outFrame = bufpool.Trim(p.outFrame)
 			// An empty frame serves as a heartbeat between servers.
 			h.beginFrame(p)
 		}

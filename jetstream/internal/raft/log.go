@@ -69,7 +69,10 @@ func parsePersistentState(b []byte) (s persistentState, err error) {
 	}
 	v := store.Varints{Rest: b[1:]}
 	flags := v.Byte()
-	s = persistentState{removed: flags&stateFlagRemoved != 0, recovering: flags&stateFlagRecovering != 0, unusable: flags&stateFlagUnusable != 0, id: v.Uint(), term: v.Uint(), vote: v.Uint(), commit: v.Uint()}
+	s = persistentState{
+		removed: flags&stateFlagRemoved != 0, recovering: flags&stateFlagRecovering != 0, unusable: flags&stateFlagUnusable != 0,
+		id: v.Uint(), term: v.Uint(), vote: v.Uint(), commit: v.Uint(),
+	}
 	s.members, err = readMembers(&v)
 	isParsed := err == nil && !v.Bad && len(v.Rest) == 0
 	hasUnknownFlags := flags >= stateFlagUnusable<<1

@@ -238,6 +238,3 @@ func (m *stateMachine) GroupEnded(err error) {
 func (m *stateMachine) HasInitialState() bool {
 	return m.history.name == groupName(1) && m.Applied() == 0
 }
-
-// TakeExtensionRequest gives one group the extended election timeout, so that the simulation covers both timeouts.
-func (m *stateMachine) TakeExtensionRequest() bool { return m.history.name == groupName(1) }

@@ -38,7 +38,8 @@ func newManyGroups(t *testing.T, groups int) *manyGroups {
 			t.Fatal(err)
 		}
 		g.SetDesiredServers([]string{"N1", "N2", "N3"})
-		c.tickUntil(t, "complete", func() bool { return i%2 == 0 || g.members.countVoters() == 3 }) // wait after every second group, because two can catch up at a time
+		// wait after every second group, because two can catch up at a time
+		c.tickUntil(t, "complete", func() bool { return i%2 == 0 || g.members.countVoters() == 3 })
 	}
 	c.tickUntil(t, "quiesced", func() bool {
 		return c.hasConverged() && !slices.ContainsFunc(c.servers, func(s *server) bool { return len(s.host.awake) > 0 })

@@ -9,6 +9,7 @@ import (
 
 	etcdraft "go.etcd.io/raft/v3"
 
+	"github.com/midge-nats/midge/internal/base/recent"
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
@@ -116,10 +117,7 @@ func (h *Host) checkPeerDiskNotReverted(p *peer, now journalPosition) bool {
 	i := slices.IndexFunc(h.peerPositions, func(m journalPosition) bool { return m.disk == now.disk })
 	switch {
 	case i < 0: // an unknown disk
-		if len(h.peerPositions) == maxPeerPositions {
-			h.peerPositions = h.peerPositions[1:]
-		}
-		h.peerPositions = append(h.peerPositions, now)
+		h.peerPositions = recent.Append(h.peerPositions, now, maxPeerPositions)
 		h.peerPositionsChanged = true
 	case h.peerPositions[i].run != now.run || h.peerPositions[i].seq > now.seq:
 		h.send(p, &framePart{kind: partVerifyPosition, positionToVerify: h.peerPositions[i]})

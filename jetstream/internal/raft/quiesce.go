@@ -17,18 +17,17 @@ import (
 func (g *Group) tick() {
 	g.idleTicks++
 	g.probesThisTick = nil
-	isExtended := g.tickExtension()
+	isWaiting := g.tickSilence()
 	switch {
 	case g.recovery != nil:
 		g.tickRecovery()
-	case g.catchUp.needed:
-		g.tickWithoutCampaigning()
-	case !isExtended:
+	case !isWaiting && !g.catchUp.needed: // a member that needs a snapshot must not campaign
 		g.callRaftRecoveringPanic(func() error {
 			g.node.Tick()
 			return nil
 		})
 	}
+	g.stepDownIfCommitNeedsSnapshot()
 	g.serveSnapshotRequests()
 	g.markUsableIfSnapshotComplete()
 	g.tickCatchUp()
@@ -159,21 +158,6 @@ func (g *Group) unquiesce() {
 	}
 }
 
-// wakeFollowers sends a last heartbeat when the group stops on the leader. The heartbeat wakes quiesced followers, so
-// that their election timers run again. Otherwise they would never notice that the leader is gone.
-func (g *Group) wakeFollowers() { g.sendHeartbeats(0) }
-
-// sendHeartbeats sends heartbeats without involving etcd/raft. See extension.go for extensionTicks.
-func (g *Group) sendHeartbeats(extensionTicks uint64) {
-	heartbeat := &pb.Message{Type: pb.MsgHeartbeat.Enum(), Term: new(g.term), LogTerm: &extensionTicks, Index: new(g.applied)}
-	for i := range g.members.list {
-		m := &g.members.list[i]
-		if p := g.findPeer(m.ID); p != nil {
-			g.host.send(p, &framePart{kind: partMessage, group: g.name, to: m.ID, from: g.id, message: heartbeat})
-		}
-	}
-}
-
 // wakeLeader is called when the member wokenBy wakes this quiesced follower. That member may be cut off from the
 // leader. Unless the leader wakes too, this follower gets no heartbeats, and soon votes to replace a leader that is
 // working.
@@ -192,70 +176,24 @@ func (g *Group) hasServer(server string) bool {
 }
 
 // handleServerLost wakes the group when one of its servers becomes unreachable or restarts, and starts an election if
-// that server was the leader. A server that is only silent may have an extension.
+// that server was the leader, unless it is only silent.
 func (g *Group) handleServerLost(server string, isSilent bool) {
 	if !g.hasServer(server) || g.err != nil {
 		return
 	}
 	g.unquiesce()
 	g.forgetOpenMembers(server)
+	if !isSilent {
+		g.forgetLostSource(server)
+	}
 	leader := g.members.find(g.node.BasicStatus().Lead)
-	if leader == nil || leader.Server != server || leader.ID == g.id {
-		return
-	}
-	if x := &g.extension; isSilent && x.ticksLeft > 0 {
-		// A quiesced group has not counted down. If both servers were idle, each may have postponed its ticks, so the
-		// stall may be younger than the silence.
-		x.ticksLeft = min(x.ticksLeft, extendedTicks-unreachableTicks+2*QuiescedTicks)
-		return
-	}
-	g.replaceLeader()
-}
-
-// replaceLeader makes this follower forget its leader, and starts an election.
-func (g *Group) replaceLeader() {
-	g.extension = timeoutExtension{}
-	g.callRaftRecoveringPanic(g.node.ForgetLeader)
-	g.campaignTicksLeft = electionTicks
-	g.campaignSoon()
-	g.queueForProcessing()
-}
-
-// campaignAgainIfDefeated starts the next election if ready shows that a majority has rejected this candidate, and no
-// leader is known. After a split vote, etcd/raft would wait for another election timeout.
-func (g *Group) campaignAgainIfDefeated(ready *etcdraft.Ready) {
-	hasGivenUp := g.readyState.RaftState == etcdraft.StateCandidate && ready.RaftState == etcdraft.StateFollower
-	isSameTerm := ready.HardState == nil || ready.GetTerm() == g.readyTerm
-	if hasGivenUp && isSameTerm && ready.Lead == etcdraft.None {
-		g.campaignTicksLeft = electionTicks
-	}
-}
-
-// campaignSoon starts an election after the leader was lost, without waiting for the election timeout. To avoid split
-// votes, the remaining voters campaign in rotation, one per tick.
-func (g *Group) campaignSoon() {
-	if g.campaignTicksLeft == 0 || g.err != nil {
-		return
-	}
-	g.campaignTicksLeft--
-	st := g.node.BasicStatus()
-	if st.Lead != etcdraft.None || st.RaftState == etcdraft.StateLeader {
-		g.campaignTicksLeft = 0
-		return
-	}
-	turn, voters := 0, 0
-	for i := range g.members.list {
-		m := &g.members.list[i]
-		if m.Role&Voter == 0 || !g.host.canReach(m) {
-			continue
-		}
-		if m.ID == g.id {
-			turn = voters
-		}
-		voters++
-	}
-	if voters > 0 && (electionTicks-1-g.campaignTicksLeft)%voters == turn && g.mayCampaign() {
-		g.callRaftRecoveringPanic(g.node.Campaign)
+	hasLostLeader := leader != nil && leader.Server == server && leader.ID != g.id
+	switch {
+	case isSilent && (hasLostLeader || g.leads):
+		// A quiesced group has not counted the silence. A leader that still has a majority forgets it at the next tick.
+		g.silentTicks = max(g.silentTicks, unreachableTicks)
+	case hasLostLeader:
+		g.replaceLeader()
 	}
 }
 
@@ -296,6 +234,7 @@ func (g *Group) receiveFramePart(p *peer, x *framePart) {
 	case partRecovering:
 		g.unquiesce()
 		g.serveLogEndRequest(p, x)
+		g.noteMemberRecovering(x.from)
 	case partLogEnd:
 		g.receiveLogEnd(new(*x))
 	case partSnapshotRequest:
@@ -334,11 +273,7 @@ func (g *Group) receiveMessage(p *peer, m *pb.Message) {
 			return
 		}
 	case pb.MsgPreVote:
-		// etcd/raft ignores candidates while it hears from a leader, even if that leader has stepped down since, and is
-		// the candidate.
-		if st := g.node.BasicStatus(); m.GetFrom() == st.Lead && m.GetTerm() > st.GetTerm() {
-			g.callRaftRecoveringPanic(g.node.ForgetLeader)
-		}
+		g.noteCandidate(m)
 	case pb.MsgTimeoutNow:
 		if g.catchUp.needed {
 			return
@@ -355,10 +290,7 @@ func (g *Group) receiveMessage(p *peer, m *pb.Message) {
 		}
 	}
 	if m.GetFrom() == g.readyState.Lead {
-		g.catchUp.silentTicks, g.leaderHeardAt = 0, g.host.ticks
-		if m.GetType() == pb.MsgHeartbeat {
-			g.noteExtension(m)
-		}
+		g.noteContact()
 	}
 	g.stepRaft(m)
 }

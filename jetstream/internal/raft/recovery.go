@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"maps"
 	"math"
 
 	etcdraft "go.etcd.io/raft/v3"
@@ -25,8 +26,11 @@ import (
 //     members, and vote only for a member with the longest log. Acknowledged entries that no member
 //     has are lost; the operator has accepted that risk for the case that many servers lose power at
 //     once. After a minute they stop waiting for all members, and settle for responses from a majority.
+//     They do that at once if their last leader is among those, and has lost nothing.
 //   - A replica that was absent while the others continued after such a loss may have a
 //     different entry at the same index. It then gets a snapshot from its leader instead.
+//
+// A member with a volatile log recovers in the same way after every restart (volatile.go).
 
 const (
 	bootLogName = "$boot" // the log that stores Options.Boot while the journal may have unsynced entries
@@ -55,6 +59,9 @@ type logRecovery struct {
 type logEnd struct {
 	last       journal.LogPosition
 	receivedAt int // the value of logRecovery.ticks when the report arrived
+	// isComplete is set if the member has led in termAtFailure or later, and so has all that was committed with the
+	// help of the lost entries.
+	isComplete bool
 }
 
 // beginRecovery checks whether the power may have failed since the server last started. If so, it marks all groups in
@@ -114,14 +121,16 @@ func (h *Host) RecordCleanShutdown() error {
 
 // mayAckBeforeSync reports whether the given entries may be acknowledged before they are synced.
 func (g *Group) mayAckBeforeSync(entries []*pb.Entry) bool {
-	if f, ok := g.stateMachine.(UnsyncedAcker); !ok || !g.host.opt.Unsynced || !f.AcksBeforeSync() {
+	f, ok := g.stateMachine.(UnsyncedAcker)
+	isAllowed := ok && g.host.opt.Unsynced && f.AcksBeforeSync()
+	if !isAllowed && !g.log.IsVolatile() {
 		return false
 	}
 	for _, e := range entries {
 		if e.GetType() != pb.EntryNormal {
 			return false // a membership change must never be lost
 		}
-		if isPiece(e.GetData()) {
+		if isPiece(e.GetData()) && !g.log.IsVolatile() {
 			return false // a state machine's index would not show that it has pieces which the log has lost
 		}
 	}
@@ -136,6 +145,8 @@ func (g *Group) mayAckBeforeSync(entries []*pb.Entry) bool {
 func (g *Group) lastPosition() journal.LogPosition {
 	last := g.log.LastPosition()
 	switch {
+	case g.hasLostVolatileState():
+		return g.lostPosition()
 	case g.catchUp.needed:
 		// A member that needs a snapshot cannot lead, so it reports an empty log.
 		return journal.LogPosition{}
@@ -156,7 +167,6 @@ func isBehind(a, b journal.LogPosition) bool {
 func (g *Group) tickRecovery() {
 	d := g.recovery
 	d.ticks++
-	g.tickWithoutCampaigning()
 	if d.resetPending {
 		return
 	}
@@ -173,6 +183,10 @@ func (g *Group) tickRecovery() {
 				g.requestLogEnd(id)
 			}
 		}
+	}
+	if g.hasLostVolatileState() {
+		g.beginNewLogIfAllAreLost()
+		return
 	}
 	if !g.mayCampaign() {
 		return
@@ -217,7 +231,8 @@ func (g *Group) requestLogEnd(id uint64) {
 		committed.Term = last.Term
 	}
 	g.host.send(p, &framePart{
-		kind: partRecovering, group: g.name, to: id, from: g.id, logPosition: g.lastPosition(), committed: committed, number: g.recovery.termAtFailure, known: g.recovery.leader == id,
+		kind: partRecovering, group: g.name, to: id, from: g.id, logPosition: g.lastPosition(), committed: committed,
+		number: g.recovery.termAtFailure, known: g.recovery.leader == id,
 	})
 }
 
@@ -240,6 +255,7 @@ func (g *Group) findLongestLog() (best journal.LogPosition, ok bool) {
 	d := g.recovery
 	for _, role := range []Role{Voter, Outgoing} {
 		all, heard := 0, 0
+		hasComplete := false
 		for i := range g.members.list {
 			m := &g.members.list[i]
 			if m.Role&role == 0 {
@@ -251,11 +267,13 @@ func (g *Group) findLongestLog() (best journal.LogPosition, ok bool) {
 			if known && isBehind(best, w.last) {
 				best = w.last
 			}
+			hasComplete = hasComplete || (known && w.isComplete)
 			if known || m.ID == g.id {
 				heard++
 			}
 		}
-		if heard < all && (d.ticks < recoveryTimeoutTicks || 2*heard <= all) {
+		awaitsAll := d.ticks < recoveryTimeoutTicks && !hasComplete
+		if heard < all && (awaitsAll || 2*heard <= all) {
 			return best, false
 		}
 	}
@@ -311,8 +329,33 @@ func (g *Group) serveLogEndRequest(p *peer, x *framePart) {
 			w.number = st.GetTerm()
 			w.known = g.hasEntry(x.committed)
 		}
+	} else {
+		w.known = g.term > 0 && g.term >= x.number && !g.catchUp.needed // see logEnd.isComplete
 	}
 	g.host.send(p, w)
+}
+
+// noteMemberRecovering is called after another member has been told where this member's log ends. That member has
+// ignored the requests for votes until now, so a campaign is repeated without waiting for the election timeout. An
+// election that is past its pre-vote is left to finish.
+func (g *Group) noteMemberRecovering(id uint64) {
+	if g.recoveringAt == nil {
+		g.recoveringAt = make(map[uint64]int)
+	}
+	maps.DeleteFunc(g.recoveringAt, func(old uint64, _ int) bool { return !g.isMemberRecovering(old) })
+	g.recoveringAt[id] = g.host.ticks
+	st := g.node.BasicStatus()
+	hasSteppedDown := st.RaftState == etcdraft.StateFollower && st.Lead == etcdraft.None && st.GetVote() == g.id
+	if (hasSteppedDown || st.RaftState == etcdraft.StatePreCandidate) && g.mayCampaign() {
+		g.callRaftRecoveringPanic(g.node.Campaign)
+		g.queueForProcessing()
+	}
+}
+
+// isMemberRecovering reports whether another member was recovering a moment ago. Such a member serves no snapshot.
+func (g *Group) isMemberRecovering(id uint64) bool {
+	at, ok := g.recoveringAt[id]
+	return ok && g.host.ticks-at <= logEndExpiryTicks
 }
 
 // hasEntry reports whether the log contains the entry at position m, or has compacted it. An uncompacted entry must
@@ -353,7 +396,7 @@ func (g *Group) receiveLogEnd(x *framePart) {
 	if d == nil || d.resetPending {
 		return
 	}
-	d.logEnds[x.from] = logEnd{x.logPosition, d.ticks}
+	d.logEnds[x.from] = logEnd{x.logPosition, d.ticks, x.number == 0 && x.known}
 	switch {
 	case x.number == 0 || x.number < g.node.BasicStatus().GetTerm():
 		if d.leader == x.from {

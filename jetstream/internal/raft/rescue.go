@@ -57,6 +57,11 @@ func (h *Host) Rescue(name string) error {
 	if err != nil {
 		return fmt.Errorf("rescue group %s: %w", name, err)
 	}
+	if g.hasLostVolatileState() {
+		g.saved.unusable = false
+		at := g.newLogPosition()
+		g.resetLogAndReopen(at, at.Index)
+	}
 	s := g.saved
 	s.id = id
 	s.term = g.saved.term + 1
@@ -70,7 +75,9 @@ func (h *Host) Rescue(name string) error {
 	}
 	// Setting g.err suspends the group until the rescue entry is written.
 	g.err, g.saved = errRescuing, s
-	h.nextBatch.groupsToReopen = append(h.nextBatch.groupsToReopen, g)
+	if !slices.Contains(h.nextBatch.groupsToReopen, g) {
+		h.nextBatch.groupsToReopen = append(h.nextBatch.groupsToReopen, g)
+	}
 	return nil
 }
 
@@ -83,7 +90,8 @@ func (g *Group) OtherVoterIfLost() string {
 	if len(voters) != 2 || own < 0 || g.members.isJoint() {
 		return ""
 	}
-	if g.recovery != nil || g.checkRescueAllowed() != nil || g.mayHaveUnappliedAddVoter() {
+	mayLackEntries := g.recovery != nil && !g.log.IsVolatile() // the entries of a volatile log end with their servers
+	if mayLackEntries || g.checkRescueAllowed() != nil || g.mayHaveUnappliedAddVoter() {
 		return ""
 	}
 	return voters[1-own].Server
@@ -121,7 +129,7 @@ func (g *Group) checkRescueAllowed() error {
 		}
 		return errors.Join(fmt.Errorf("group %s needs no rescue: server %q leads it", g.name, server), g.err)
 	}
-	if g.catchUp.needed {
+	if g.catchUp.needed && !g.hasLostVolatileState() {
 		return fmt.Errorf("group %s: the replica on this server is incomplete: it was waiting for a snapshot", g.name)
 	}
 	if !g.LacksMajority() {
@@ -199,7 +207,10 @@ func (g *Group) reopenAfterReset() {
 		delete(h.groupsByName, g.name)
 	}
 	h.awake = slices.DeleteFunc(h.awake, func(x *Group) bool { return x == g })
-	*g = Group{host: h, name: g.name, id: g.saved.id, stateMachine: g.stateMachine, log: g.log, saved: g.saved, stateMachineIndex: g.stateMachineIndex, desiredServers: g.desiredServers, dirty: g.dirty}
+	*g = Group{
+		host: h, name: g.name, id: g.saved.id, stateMachine: g.stateMachine, log: g.log, saved: g.saved,
+		stateMachineIndex: g.stateMachineIndex, desiredServers: g.desiredServers, dirty: g.dirty,
+	}
 	if err := g.start(); err != nil {
 		g.stateMachine.GroupEnded(err)
 	}

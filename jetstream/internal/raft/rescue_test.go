@@ -90,7 +90,9 @@ func TestRescue(t *testing.T) {
 
 	old := w.histories[0]
 	for _, s := range rest {
-		s.machines[0].history = &commitHistory{name: "of those who were away", states: []machineState{s.machines[0].committedState}, lastAckedByTerm: map[uint64]uint64{}}
+		s.machines[0].history = &commitHistory{
+			name: "of those who were away", states: []machineState{s.machines[0].committedState}, lastAckedByTerm: map[uint64]uint64{},
+		}
 		if err := w.start(slices.Index(w.servers, s)); err != nil {
 			t.Fatal(err)
 		}

@@ -98,11 +98,11 @@ type UnsyncedAcker interface {
 	AcksBeforeSync() bool
 }
 
-// TimeoutExtender is a state machine that may ask for an extended election timeout (extension.go).
-type TimeoutExtender interface {
-	// TakeExtensionRequest reports whether, since the previous call, the leader has had input whose sender would not
-	// learn of its loss.
-	TakeExtensionRequest() bool
+// ContactWatcher is a state machine that must not be read while the group may have gone on without it.
+type ContactWatcher interface {
+	// SetCutOff is called with true if this member has heard from no leader for SilenceTimeout or, if it leads, from no
+	// majority. It is called often, also if nothing has changed.
+	SetCutOff(isCutOff bool)
 }
 
 // ErrPending is returned by a state machine whose result is not ready yet.

@@ -139,7 +139,10 @@ func (w *world) journalOptions(fs vfs.FS) journal.Options {
 }
 
 func (w *world) newMachine(s *server, i int, holds machineState) *stateMachine {
-	m := &stateMachine{world: w, history: w.histories[i], label: s.name + " " + groupName(i), committedState: holds, onDisk: holds, skipsRollback: w.plantedDefect == keepsUncommitted}
+	m := &stateMachine{
+		world: w, history: w.histories[i], label: s.name + " " + groupName(i), committedState: holds, onDisk: holds,
+		skipsRollback: w.plantedDefect == keepsUncommitted,
+	}
 	s.machines[i] = m
 	return m
 }
@@ -259,7 +262,8 @@ func (w *world) healthy() bool {
 			}
 			g := s.host.Group(groupName(i))
 			m := g.members.findByServerAndDiskID(name, s.host.self.disk)
-			if m == nil || m.Role != Voter || g.recovery != nil || len(g.members.list) != len(want) || g.catchUp.needed || (list != nil && !slices.Equal(list, g.members.list)) {
+			if m == nil || m.Role != Voter || g.recovery != nil || len(g.members.list) != len(want) ||
+				g.catchUp.needed || (list != nil && !slices.Equal(list, g.members.list)) {
 				return false
 			}
 			list = g.members.list
@@ -678,8 +682,11 @@ func (w *world) String() string {
 				continue
 			}
 			st := g.node.Status()
-			fmt.Fprintf(&b, "\n%s %s: member %d, %v, term %d, leader %d, leads %v, quiesced %v; log %d to %d, commit %d, applied %d, state machine %d; want %v, members %v; %+v; recovery %+v",
-				s.name, g.name, g.id, st.RaftState, st.GetTerm(), st.Lead, g.leads, g.quiesced, g.log.LastCompacted().Index, g.lastIndex, st.GetCommit(), g.applied,
+			fmt.Fprintf(&b,
+				"\n%s %s: member %d, %v, term %d, leader %d, leads %v, quiesced %v; log %d to %d, commit %d, applied %d, "+
+					"state machine %d; want %v, members %v; %+v; recovery %+v",
+				s.name, g.name, g.id, st.RaftState, st.GetTerm(), st.Lead, g.leads, g.quiesced, g.log.LastCompacted().Index,
+				g.lastIndex, st.GetCommit(), g.applied,
 				g.stateMachineIndex, g.desiredServers, g.members.list, g.catchUp, g.recovery)
 		}
 	}

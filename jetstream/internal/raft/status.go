@@ -31,8 +31,10 @@ type Status struct {
 func (g *Group) Status() Status {
 	st := g.node.BasicStatus()
 	s := Status{
-		State: "FOLLOWER", Term: st.GetTerm(), Leader: g.leader, EverHadLeader: g.log.LastPosition().Term > 1 || g.leader != "", LeaderAge: time.Duration(g.host.ticks-g.leaderSince) * TickInterval,
-		Committed: st.GetCommit(), Applied: g.applied, FirstIndex: g.log.LastCompacted().Index + 1, Last: g.log.LastPosition(), CatchingUp: g.catchUp.needed, Voters: g.members.countVoters(), ChangingMembers: g.members.isJoint(), LacksMajority: g.leader == "" && g.LacksMajority(), Progress: g.Progress(),
+		State: "FOLLOWER", Term: st.GetTerm(), Leader: g.leader, EverHadLeader: g.log.LastPosition().Term > 1 ||
+			g.leader != "", LeaderAge: time.Duration(g.host.ticks-g.leaderSince) * TickInterval,
+		Committed: st.GetCommit(), Applied: g.applied, FirstIndex: g.log.LastCompacted().Index + 1, Last: g.log.LastPosition(), CatchingUp: g.catchUp.needed,
+		Voters: g.members.countVoters(), ChangingMembers: g.members.isJoint(), LacksMajority: g.leader == "" && g.LacksMajority(), Progress: g.Progress(),
 	}
 	switch st.RaftState {
 	case etcdraft.StateLeader:

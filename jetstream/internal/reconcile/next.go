@@ -79,10 +79,10 @@ type Replica struct {
 	// PartnerRemoved is set if the replica is one of two voters, and the other voter is lost and its server has been
 	// removed from the cluster.
 	PartnerRemoved bool
-	// BootstrapServerLost is set if the server that bootstrapped the group was lost during the stream's creation
+	// CannotForm is set if a server that the group needs was lost during the stream's creation
 	// (meta.Record.Forming). Lost means that the server went offline or lost its disk. The field is set only if this
 	// replica is empty and knows of no other leader.
-	BootstrapServerLost bool
+	CannotForm bool
 	// AloneFor is how long the leader has been the only member of its group. It is set only on a leader.
 	AloneFor time.Duration
 	// MembershipDiff describes how the group's members differ from the assigned servers (see DescribeMembershipDiff).
@@ -105,10 +105,10 @@ const (
 	DiscardEmptyReplica                      // discard an empty replica that never joined its group
 	ResolveUnconfirmed                       // serve or discard an unused stream that has no assignment
 	Unassign                                 // delete the assignment of a stream whose creation was abandoned
-	DeleteHalfCreated                        // delete a half-created stream, because the server that was creating it is lost
+	DeleteHalfCreated                        // delete a half-created stream, because a server that it needs is lost
 	ContinueAlone                            // continue without the lost member of a two-member group; no data is lost
 	Create                                   // create an empty replica, which the group then adds as a member
-	Recreate                                 // recreate an unreplicated memory stream that was lost when its server stopped
+	Recreate                                 // recreate an unreplicated memory stream that has no directory
 	OpenUnreplicated                         // open the stream on disk without a Raft group
 	OpenReplica                              // open the replica on disk, and restart its group
 	OpenAndBootstrap                         // open the unreplicated stream on disk as the first replica of a new group
@@ -284,8 +284,8 @@ func nextStepForReplica(want *meta.Assignment, have *LocalState, assigned bool) 
 		return Step{Wait, "another stream of its name is open"}
 	case r.DroppedByRescue || r.Group != want.Group:
 		return Step{ReplaceReplica, "its group has continued without the replica"}
-	case want.Forming && r.BootstrapServerLost && have.MetaCurrent:
-		return Step{DeleteHalfCreated, "the server that was creating it is lost"}
+	case want.Forming && r.CannotForm && have.MetaCurrent:
+		return Step{DeleteHalfCreated, "a server that its creation needs is lost"}
 	case !slices.Equal(r.DesiredServers, want.Members):
 		return Step{SetDesiredServers, "its group has not been told of the assignment"}
 	case assigned && r.PartnerRemoved:
@@ -312,7 +312,10 @@ func nextStepForLeader(want *meta.Assignment, have *LocalState) Step {
 	case single && r.MembershipDiff == "" && r.AloneFor >= dissolveDelay:
 		return Step{Dissolve, "it has one replica and still has a group"}
 	case len(want.Members) < want.StreamConfig.Replicas:
-		return Step{AssignMissingReplicas, fmt.Sprintf("only %d of its %d replicas are assigned: no other server can take one", len(want.Members), want.StreamConfig.Replicas)}
+		return Step{
+			AssignMissingReplicas,
+			fmt.Sprintf("only %d of its %d replicas are assigned: no other server can take one", len(want.Members), want.StreamConfig.Replicas),
+		}
 	case want.Migrated != nil && want.BootstrapServer != "":
 		return Step{AssignMissingReplicas, "no second replica has all that was migrated"}
 	case r.MembershipDiff != "":

@@ -4,15 +4,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
 // newAssignment returns an assignment for the stream with the ID "id". If the stream has a group, N2 is its bootstrap
 // server.
 func newAssignment(group string, replicas int, servers []string, with ...func(a *meta.Assignment)) *meta.Assignment {
-	a := &meta.Assignment{Record: &meta.Record{ID: "id", Group: group, Members: servers}, StreamConfig: &api.StreamConfig{Replicas: replicas, Storage: api.FileStorage}}
+	a := &meta.Assignment{
+		Record: &meta.Record{ID: "id", Group: group, Members: servers}, StreamConfig: &api.StreamConfig{Replicas: replicas, Storage: api.FileStorage},
+	}
 	if group != "" {
 		a.BootstrapServer = "N2"
 	}
@@ -33,13 +35,15 @@ func TestNext(t *testing.T) {
 		dissolved   = func(a *meta.Assignment) { a.DissolvedGroups = []string{"former"} }
 		migrated    = func(a *meta.Assignment) { a.Migrated = new(layout.Migrated) }
 		forming     = func(a *meta.Assignment) { a.Forming = true }
-		unformed    = &Replica{Group: "G", DesiredServers: all, BootstrapServerLost: true}
+		unformed    = &Replica{Group: "G", DesiredServers: all, CannotForm: true}
 		deleted     = &meta.Assignment{Record: &meta.Record{ID: "id", Members: all}}
 		r1, r3      = newAssignment("", 1, here), newAssignment("G", 3, all)
 		nothing     = LocalState{AccountLoaded: true}
 		open        = func(id string) LocalState { return LocalState{AccountLoaded: true, ID: id} }
 		offline     = func(c OfflineCause) LocalState {
-			return LocalState{AccountLoaded: true, OfflineReason: "why", Cause: c, Stored: &Stored{ID: "id", Group: map[OfflineCause]string{Unassigned: "G"}[c]}}
+			return LocalState{
+				AccountLoaded: true, OfflineReason: "why", Cause: c, Stored: &Stored{ID: "id", Group: map[OfflineCause]string{Unassigned: "G"}[c]},
+			}
 		}
 		taken = func(id string) LocalState {
 			return LocalState{AccountLoaded: true, OfflineReason: "why", Cause: NameTaken, Stored: &Stored{ID: id}}
@@ -57,7 +61,10 @@ func TestNext(t *testing.T) {
 		{"left over from a create", r3, LocalState{AccountLoaded: true, Unconfirmed: true}, Wait},
 		{"and there is a meta leader", nil, LocalState{AccountLoaded: true, Unconfirmed: true, MetaCurrent: true}, ResolveUnconfirmed},
 		{"its create was given up", r1, LocalState{AccountLoaded: true, CreateAbandoned: true}, Unassign},
-		{"its bootstrap server is lost", newAssignment("G", 3, all, forming), LocalState{AccountLoaded: true, MetaCurrent: true, ID: "id", Replica: unformed}, DeleteHalfCreated},
+		{
+			"its bootstrap server is lost", newAssignment("G", 3, all, forming),
+			LocalState{AccountLoaded: true, MetaCurrent: true, ID: "id", Replica: unformed}, DeleteHalfCreated,
+		},
 		{"and it may have formed since", newAssignment("G", 3, all, forming), replica("id", *unformed), Done},
 		{"its partner was removed", r3, replica("id", Replica{Group: "G", DesiredServers: all, PartnerRemoved: true}), ContinueAlone},
 		{"deleted", deleted, open("id"), Delete},
@@ -94,7 +101,10 @@ func TestNext(t *testing.T) {
 		{"a stale replica, deleted", deleted, offline(Unassigned), DiscardStored},
 		{"no assignment yet", nil, offline(Unassigned), Done},
 		{"superseded", newAssignment("", 1, other), LocalState{AccountLoaded: true, MetaCurrent: true, ID: "old", Superseded: true}, QuarantineSuperseded},
-		{"superseded by its subjects", nil, LocalState{AccountLoaded: true, MetaCurrent: true, OfflineReason: "why", Cause: NameTaken, Superseded: true}, QuarantineSuperseded},
+		{
+			"superseded by its subjects", nil, LocalState{AccountLoaded: true, MetaCurrent: true, OfflineReason: "why", Cause: NameTaken, Superseded: true},
+			QuarantineSuperseded,
+		},
 		{"superseded, old assignment", newAssignment("", 1, other), LocalState{AccountLoaded: true, ID: "old", Superseded: true}, Wait},
 		{"migrated, not chosen", r3, LocalState{AccountLoaded: true, HasMigratedReplica: true}, QuarantineMigrated},
 		{"migrated and chosen", newAssignment("G", 3, all, bootstraps), LocalState{AccountLoaded: true, HasMigratedReplica: true}, Done},
@@ -113,17 +123,34 @@ func TestNext(t *testing.T) {
 		{"halted", nil, LocalState{AccountLoaded: true, ID: "id", Failed: true}, CloseFailed},
 		{"not reopened", nil, LocalState{AccountLoaded: true, OfflineReason: "why", AwaitsRetry: true}, Wait},
 		{"leaving, still a member", newAssignment("G", 3, others), replica("id", Replica{Group: "G", DesiredServers: others}), Wait},
-		{"leaving, never joined", newAssignment("G", 3, others), LocalState{AccountLoaded: true, MetaCurrent: true, ID: "id", Replica: &Replica{Group: "G", DesiredServers: others, NeverJoined: true}}, DiscardEmptyReplica},
-		{"leaving, journal lost", newAssignment("G", 3, others), LocalState{AccountLoaded: true, MetaCurrent: true, ID: "id", Replica: &Replica{Group: "G", DesiredServers: others, LostRaftState: true}}, QuarantineIfDropped},
-		{"staying, journal lost", r3, LocalState{AccountLoaded: true, MetaCurrent: true, ID: "id", Replica: &Replica{Group: "G", DesiredServers: all, LostRaftState: true}}, Done},
-		{"joining", r3, LocalState{AccountLoaded: true, MetaCurrent: true, ID: "id", Replica: &Replica{Group: "G", DesiredServers: all, NeverJoined: true}}, Done},
+		{
+			"leaving, never joined", newAssignment("G", 3, others),
+			LocalState{AccountLoaded: true, MetaCurrent: true, ID: "id", Replica: &Replica{Group: "G", DesiredServers: others, NeverJoined: true}},
+			DiscardEmptyReplica,
+		},
+		{
+			"leaving, journal lost", newAssignment("G", 3, others),
+			LocalState{AccountLoaded: true, MetaCurrent: true, ID: "id", Replica: &Replica{Group: "G", DesiredServers: others, LostRaftState: true}},
+			QuarantineIfDropped,
+		},
+		{
+			"staying, journal lost", r3,
+			LocalState{AccountLoaded: true, MetaCurrent: true, ID: "id", Replica: &Replica{Group: "G", DesiredServers: all, LostRaftState: true}}, Done,
+		},
+		{
+			"joining", r3,
+			LocalState{AccountLoaded: true, MetaCurrent: true, ID: "id", Replica: &Replica{Group: "G", DesiredServers: all, NeverJoined: true}}, Done,
+		},
 		{"leaving, removed", newAssignment("G", 3, others), replica("id", Replica{Group: "G", Removed: true}), Delete},
 		{"removed and assigned again", r3, replica("id", Replica{Group: "G", DesiredServers: all, Removed: true}), Done},
 		{"left out is kept", newAssignment("G", 3, others), replica("id", Replica{Group: "G", Removed: true, DroppedByRescue: true}), ReplaceReplica},
 		{"of an earlier group", r3, replica("id", Replica{Group: "F"}), ReplaceReplica},
 		{"its group was dissolved elsewhere", newAssignment("", 1, other), replica("id", Replica{Group: "G"}), ReplaceReplica},
 		{"the name is another stream's", newAssignment("", 1, other), replica("old", Replica{Group: "F"}), Wait},
-		{"and its own group is gone", newAssignment("", 1, other), LocalState{AccountLoaded: true, MetaCurrent: true, ID: "old", Replica: &Replica{Group: "F", Leaderless: true}}, ReplaceReplica},
+		{
+			"and its own group is gone", newAssignment("", 1, other),
+			LocalState{AccountLoaded: true, MetaCurrent: true, ID: "old", Replica: &Replica{Group: "F", Leaderless: true}}, ReplaceReplica,
+		},
 		{"a learner lags", r3, replica("id", Replica{Group: "G", DesiredServers: all, Leads: true, MembershipDiff: "N3"}), Wait},
 		{"too few servers", newAssignment("G", 5, all), replica("id", Replica{Group: "G", DesiredServers: all, Leads: true}), AssignMissingReplicas},
 		{"too few servers, follower", newAssignment("G", 5, all), replica("id", Replica{Group: "G", DesiredServers: all}), Done},
@@ -132,7 +159,10 @@ func TestNext(t *testing.T) {
 		{"has just shrunk", newAssignment("G", 1, here), replica("id", Replica{Group: "G", DesiredServers: here, Leads: true}), Wait},
 		{"has shrunk", newAssignment("G", 1, here), replica("id", Replica{Group: "G", DesiredServers: here, Leads: true, AloneFor: time.Second}), Dissolve},
 		{"half dissolved", r1, replica("id", Replica{Group: "G", Leads: true, AloneFor: time.Second}), Dissolve},
-		{"alone as its move begins", newAssignment("G", 1, other), replica("id", Replica{Group: "G", DesiredServers: other, Leads: true, AloneFor: time.Second, MembershipDiff: "N2"}), Wait},
+		{
+			"alone as its move begins", newAssignment("G", 1, other),
+			replica("id", Replica{Group: "G", DesiredServers: other, Leads: true, AloneFor: time.Second, MembershipDiff: "N2"}), Wait,
+		},
 	} {
 		c.have.Server = "N1"
 		if got := NextStep(c.want, &c.have); got.Action != c.next || (got.Reason == "") != (c.next == Done) {

@@ -1,6 +1,6 @@
 package replica
 
-import "github.com/midge-nats/midge/core"
+import "github.com/midge-nats/midge/internal/core"
 
 // This file sets the fences with which a new leader ignores the publishes that an earlier one may have stored (see
 // stream.Stream.Fence). Its functions, except raiseFences, run on the stream's goroutine. [JC-120]

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
@@ -16,7 +16,9 @@ import (
 // the stream's inbox, so that the publishes held back by both replicas fit into the successor's inbox.
 func (rep *Replica) newLeaderTransferState(id uint64, isLeader bool) *leaderTransferState {
 	half := messageBuffer{maxMsgs: rep.Stream.Env.MaxBufferedMsgs/2 + 1, maxBytes: rep.Stream.Env.MaxBufferedBytes/2 + 1}
-	return &leaderTransferState{id: id, isOutgoingLeader: isLeader, leaderDecided: make(chan struct{}, 1), stepReceived: make(chan struct{}, 1), held: half, forwarded: half}
+	return &leaderTransferState{
+		id: id, isOutgoingLeader: isLeader, leaderDecided: make(chan struct{}, 1), stepReceived: make(chan struct{}, 1), held: half, forwarded: half,
+	}
 }
 
 // closeGate makes the leader hold messages back. It returns the leader's term, or 0 if this replica does not lead. It

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 // A server that stops transfers all its streams at once. This file keeps those transfers from slowing each other down.

@@ -10,7 +10,8 @@ import (
 // server that it will soon be able to do without. [JC-151]
 
 // IsNeededUntilPromotion reports whether one of the groups would lose its majority with this server, but is about to
-// get more voters. isStaying reports whether another server is online and not stopping.
+// get more voters, or would lose the messages of a memory stream that others are fetching. isStaying reports
+// whether another server is online and not stopping.
 func (r *Registry) IsNeededUntilPromotion(isStaying func(server string) bool) (yes bool) {
 	all := r.All()
 	if len(all) == 0 {
@@ -27,6 +28,9 @@ func (r *Registry) IsNeededUntilPromotion(isStaying func(server string) bool) (y
 func (rep *Replica) isNeededUntilPromotion(isStaying func(server string) bool) bool {
 	if rep.group == nil {
 		return false
+	}
+	if rep.isOnlyCopyInMemory(isStaying) {
+		return true
 	}
 	voters, staying := 1, 0
 	candidates := slices.Clone(rep.desiredServers)

@@ -72,7 +72,7 @@ func (r *Registry) serveRequest(q *catchup.Request) *catchup.Response {
 		return rep.serveTotalsComparison(q)
 	}
 	if rep != nil && q.Forwarding != nil {
-		return &catchup.Response{Accepted: rep.handleTransferMessage(q.Forwarding), TakesConsumers: true}
+		return &catchup.Response{Accepted: rep.handleTransferMessage(q.Forwarding)}
 	}
 	if rep != nil && q.Pulls != nil {
 		return rep.pulls.handleLeaderRequest(q.Pulls)

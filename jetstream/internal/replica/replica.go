@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/longlock"
 	"github.com/midge-nats/midge/internal/base/wake"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
 	"github.com/midge-nats/midge/jetstream/internal/raft"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
@@ -78,6 +78,7 @@ type Replica struct {
 	failedAt atomic.Pointer[time.Time]
 	// servesDirect is set while the replica leads, or is current enough to respond to direct gets.
 	servesDirect atomic.Bool
+	isCutOff     atomic.Bool // see SetCutOff
 	// unsavedBytes counts the bytes of entries and snapshots received since the replica was last saved. It starts at 1,
 	// so that the first save is never skipped.
 	unsavedBytes atomic.Int64

@@ -12,8 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
@@ -120,7 +120,10 @@ func (x *trio) dropsMessagesTo(to string) bool {
 // start starts a server with its replica.
 func (x *trio) start(i int) {
 	x.t.Helper()
-	cfg := &api.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Storage: api.FileStorage, Duplicates: time.Hour, Replicas: 3, FirstSeq: x.firstSeq, MaxMsgsPerSubject: x.perSubject}
+	cfg := &api.StreamConfig{
+		Name: "S", Subjects: []string{"s.>"}, Storage: api.FileStorage, Duplicates: time.Hour, Replicas: 3,
+		FirstSeq: x.firstSeq, MaxMsgsPerSubject: x.perSubject,
+	}
 	cfg.AllowAtomicPublish = true
 	if err := cfg.Prepare(&api.StreamEnv{Account: api.Unlimited, MaxPayload: 1 << 20}, false); err != nil {
 		x.t.Fatal(err)

@@ -71,6 +71,9 @@ func (r *Registry) countUnsavedBytes() (n int64) {
 
 // addUnsavedBytes adds size to the number of bytes that the replica has received since it was last saved.
 func (rep *Replica) addUnsavedBytes(size int) {
+	if rep.IsVolatile() { // its log takes no space on disk, and is compacted without a save
+		return
+	}
 	rep.unsavedBytes.Add(int64(size))
 	if r := rep.registry.Load(); r != nil {
 		r.unsavedBytes.Add(int64(size))

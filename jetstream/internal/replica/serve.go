@@ -27,12 +27,35 @@ func (rep *Replica) serveDirectGetsIfCurrent() {
 // [JC-46]
 func (rep *Replica) beginServingDirectGets(wasLeader bool) {
 	isFollower := rep.group != nil && rep.term == 0
-	if !isFollower || (!wasLeader && !rep.group.IsCurrent()) {
+	if !isFollower || rep.IsCutOff() || (!wasLeader && !rep.group.IsCurrent()) {
 		return
 	}
 	rep.servesDirect.Store(true)
 	rep.queueOnStreamGoroutine(false, rep.stateMachine.StartServingDirectGets)
 }
+
+// SetCutOff implements raft.ContactWatcher. A replica that is cut off serves no direct gets, because the others may
+// have gone on without it. [JC-46]
+func (rep *Replica) SetCutOff(isCutOff bool) {
+	if rep.isCutOff.Load() == isCutOff {
+		return
+	}
+	rep.isCutOff.Store(isCutOff)
+	switch {
+	case isCutOff:
+		rep.servesDirect.Store(false)
+		rep.queueOnStreamGoroutine(false, rep.stateMachine.StopServingDirectGets)
+	case rep.term != 0:
+		rep.servesDirect.Store(true)
+		rep.queueOnStreamGoroutine(false, rep.stateMachine.StartServingDirectGets)
+	default:
+		rep.serveDirectGetsIfCurrent()
+	}
+}
+
+// IsCutOff reports whether this replica has heard from no leader for raft.SilenceTimeout or, if it leads, from no
+// majority. It returns false for a nil Replica.
+func (rep *Replica) IsCutOff() bool { return rep != nil && rep.isCutOff.Load() }
 
 // IsServingDeferred reports whether this replica leads its group, but is waiting for a second replica to join before it
 // serves the stream.

@@ -1,12 +1,12 @@
 package replica
 
 import (
-	"errors"
 	"fmt"
 	"hash/maphash"
 
 	"github.com/midge-nats/midge/jetstream/internal/raft"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
+	"github.com/midge-nats/midge/jetstream/store"
 )
 
 // This file takes and installs Raft snapshots on the stream's goroutine, without blocking the Raft groups.
@@ -21,9 +21,9 @@ type asyncCallResult struct {
 // Snapshot implements raft.StateMachine.
 func (rep *Replica) Snapshot(index uint64, request []byte) ([]byte, error) {
 	if request != nil && len(request) == 0 && rep.results[requestKey("state", index, nil)] == nil {
-		// The caller is retrying, to collect a snapshot that it requested earlier. But that snapshot has already been
-		// returned for another replica's request. It cannot be taken again, because the stream has changed since.
-		return nil, errSnapshotUnavailable
+		// The caller is retrying, to collect a snapshot that it requested earlier. But the attempt has failed, and
+		// another replica's request got the error. This error makes the group begin again at its current index.
+		return nil, store.ErrUncommitted
 	}
 	return rep.runOnStreamAsync("state", index, request, func() ([]byte, error) { return rep.stateMachine.Snapshot(index, request) })
 }
@@ -32,8 +32,6 @@ func (rep *Replica) Snapshot(index uint64, request []byte) ([]byte, error) {
 func (rep *Replica) NewSnapshotPredictor() func(request, part []byte) []byte {
 	return stream.NewSnapshotPredictor()
 }
-
-var errSnapshotUnavailable = errors.New("the stream's snapshot at that index is no longer available")
 
 // InstallSnapshot implements raft.StateMachine.
 func (rep *Replica) InstallSnapshot(index uint64, part []byte, first bool) ([]byte, error) {
@@ -59,7 +57,11 @@ func (rep *Replica) runOnStreamAsync(operation string, index uint64, input []byt
 		if !a.done {
 			return nil, raft.ErrPending
 		}
-		delete(rep.results, key)
+		// Replicas that restart together wait for the same part, so they share it. But a failed call must run again,
+		// and so must the installation of a part that equals the one before.
+		if operation != "state" || a.err != nil {
+			delete(rep.results, key)
+		}
 		return a.data, a.err
 	}
 	a := new(asyncCallResult)
@@ -72,6 +74,9 @@ func (rep *Replica) runOnStreamAsync(operation string, index uint64, input []byt
 			a.done = true
 			if rep.group != nil {
 				rep.group.RetryStateMachineCalls()
+			}
+			if rep.results[key] == a {
+				delete(rep.results, key)
 			}
 		})
 		return nil

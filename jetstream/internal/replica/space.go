@@ -4,9 +4,10 @@ import (
 	"errors"
 	"time"
 
+	"github.com/midge-nats/midge/internal/store/format"
+	"github.com/midge-nats/midge/jetstream/internal/catchup"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file/format"
 )
 
 // A replica on a full disk refuses entries that contain messages, so that the journal stays writable for the meta
@@ -14,7 +15,9 @@ import (
 // applies removals before it adds messages. [J-70]
 
 // hasSpace reports whether the disk has space for size bytes of messages.
-func (rep *Replica) hasSpace(size int) bool { return rep.opt.HasSpace == nil || rep.opt.HasSpace(size) }
+func (rep *Replica) hasSpace(size int) bool {
+	return rep.opt.HasSpace == nil || rep.IsVolatile() || rep.opt.HasSpace(size)
+}
 
 // HasSpaceForEntry implements raft.SpaceLimiter.
 func (rep *Replica) HasSpaceForEntry(text []byte) bool {
@@ -28,7 +31,7 @@ func (rep *Replica) HasSpaceForEntry(text []byte) bool {
 
 // IsDiskFull implements raft.SpaceLimiter.
 func (rep *Replica) IsDiskFull(server string) bool {
-	return rep.opt.IsFull != nil && rep.opt.IsFull(server)
+	return rep.opt.IsFull != nil && !rep.IsVolatile() && rep.opt.IsFull(server)
 }
 
 // installSnapshotPart installs a part of a snapshot on the stream's goroutine. If the disk has no space for the part's
@@ -40,7 +43,12 @@ func (rep *Replica) installSnapshotPart(index uint64, part []byte, first bool) (
 	if !first && rep.stateMachine.ExpectsMessages() && !rep.hasSpace(len(part)/2) {
 		return nil, store.ErrFull
 	}
-	return rep.stateMachine.InstallSnapshot(index, part, first)
+	request, err := rep.stateMachine.InstallSnapshot(index, part, first)
+	// The others have lost their messages and begun a new log. Reopening leaves this replica empty too.
+	if rep.IsVolatile() && errors.Is(err, catchup.ErrReplicaAhead) {
+		rep.opt.Groups.Enqueue(func() { rep.closeAfterFailure(err) })
+	}
+	return request, err
 }
 
 const (

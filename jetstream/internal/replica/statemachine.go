@@ -19,6 +19,7 @@ var (
 	_ raft.Replayer                   = (*Replica)(nil)
 	_ raft.LeadershipTransferPreparer = (*Replica)(nil)
 	_ raft.ReadIndexer                = (*Replica)(nil)
+	_ raft.ContactWatcher             = (*Replica)(nil)
 	_ raft.FollowerReader             = (*Replica)(nil)
 	_ raft.UnsyncedAcker              = (*Replica)(nil)
 	_ raft.InitialStateHolder         = (*Replica)(nil)
@@ -73,9 +74,6 @@ func (rep *Replica) ReadIndexConfirmed(request uint64) {
 
 // AcksBeforeSync implements raft.UnsyncedAcker. If sync_interval is set, acknowledgements do not wait for a sync.
 func (rep *Replica) AcksBeforeSync() bool { return rep.Stream.SyncLevel() != file.SyncAlways }
-
-// TakeExtensionRequest implements raft.TimeoutExtender.
-func (rep *Replica) TakeExtensionRequest() bool { return rep.Stream.TakeUnacknowledgedPublish() }
 
 // ServesReads implements raft.FollowerReader. Followers serve direct gets if the stream's configuration allows them.
 func (rep *Replica) ServesReads() bool { return rep.Stream.Config().AllowDirect }
@@ -132,7 +130,8 @@ func (rep *Replica) GroupEnded(err error) {
 		if errors.Is(err, raft.ErrDroppedByRescue) {
 			rep.droppedByRescue.Store(true)
 			s := rep.Stream
-			s.Env.Log.Warnf("JetStream stream '%s > %s': it was rescued, and continues from another server's replica; the local replica is quarantined", s.Env.Account.Name(), s.Name)
+			s.Env.Log.Warnf("JetStream stream '%s > %s': it was rescued, and continues from another server's replica; the local replica is quarantined",
+				s.Env.Account.Name(), s.Name)
 		}
 		rep.removed.Store(true)
 		rep.opt.OnRemoved()

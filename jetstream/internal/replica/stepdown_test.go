@@ -6,9 +6,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/pubsub/acksubject"
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/internal/consumer"
 )
 
 // ackWait is the AckWait of the readers' consumers.
@@ -31,7 +31,7 @@ func (x *trio) addReader(name string, pulls bool) *reader {
 	r := &reader{trio: x, name: name, pulls: pulls, deliveries: make(chan delivery, 100)}
 	for _, b := range x.brokers {
 		_, err := b.account.AddHandler(name, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-			if _, ok := consumer.ParseAck(m.Reply); ok {
+			if _, ok := acksubject.Parse(m.Reply); ok {
 				r.deliveries <- delivery{string(m.Payload()), string(m.Reply)}
 			}
 			return true

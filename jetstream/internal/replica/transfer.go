@@ -128,7 +128,8 @@ func (rep *Replica) runOutgoingTransfer(server string, result chan<- error) {
 		rep.runBetweenTurnsAndWait(func() { term = rep.closeGate(r) })
 	}
 	if term != 0 {
-		reply = rep.sendTransferMessage(successor, &catchup.LeaderTransferMessage{Step: catchup.StepAnnounceTransfer, ID: r.id, Leader: rep.opt.Server, Term: term})
+		reply = rep.sendTransferMessage(successor,
+			&catchup.LeaderTransferMessage{Step: catchup.StepAnnounceTransfer, ID: r.id, Leader: rep.opt.Server, Term: term})
 	}
 	if term != 0 && !reply.Accepted {
 		// Nothing can be forwarded, for example because the successor does not respond. Choose again, because it may

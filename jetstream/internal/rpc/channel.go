@@ -3,7 +3,7 @@ package rpc
 import (
 	"sync"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 // Channel is a kind of message that is sent at once, without the outbox and without JSON.

@@ -9,10 +9,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/base/queue"
 	"github.com/midge-nats/midge/internal/base/token"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
@@ -29,8 +29,8 @@ const (
 )
 
 const (
-	// Timeout is how long a server waits for a response.
-	Timeout = 3 * time.Second
+	// Timeout is how long a server waits for a response. It outlasts a stall, but ends before clients give up.
+	Timeout = 4500 * time.Millisecond
 	// cancelInterval is how often Call checks whether the response is still wanted.
 	cancelInterval = 20 * time.Millisecond
 	maxInbox       = 10_000   // capacity of the inbox, in requests
@@ -210,7 +210,8 @@ func (ep *Endpoint) SendJSON(subject string, body any) {
 var ErrNoResponse = errors.New("the other server does not respond")
 
 // Call sends req to another server and waits for the response, which it decodes into resp unless resp is nil. If
-// canceled is not nil, Call polls it and gives up as soon as it returns true.
+// canceled is not nil, Call polls it and gives up as soon as it returns true. It also gives up when the endpoint is
+// closed, because no response can arrive then.
 func (ep *Endpoint) Call(server, method string, req, resp any, canceled func() bool) error {
 	body, err := json.Marshal(req)
 	if err != nil {
@@ -241,10 +242,12 @@ func (ep *Endpoint) Call(server, method string, req, resp any, canceled func() b
 			}
 			return json.Unmarshal(x.Body, resp)
 		case now := <-tick.C:
-			if now.After(deadline) || (canceled != nil && canceled()) {
-				return fmt.Errorf("ask %q for %q: %w", server, method, ErrNoResponse)
+			if !now.After(deadline) && (canceled == nil || !canceled()) {
+				continue
 			}
+		case <-ep.stop:
 		}
+		return fmt.Errorf("ask %q for %q: %w", server, method, ErrNoResponse)
 	}
 }
 

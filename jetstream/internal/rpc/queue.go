@@ -5,7 +5,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/memlimit"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 // Caller identifies a sender whose requests are kept in order. A client is identified by its connection. A connection
@@ -42,28 +43,37 @@ func inboxOf(reply []byte) string { return string(reply[:max(bytes.LastIndexByte
 type Queue[T any] struct {
 	// Immutable after construction.
 	limit int
+	size  func(T) int            // the bytes that a request brings with it
 	ready chan *queuedRequest[T] // requests that are ready for a worker, at most one per caller; its capacity is limit
 
 	mu      sync.Mutex     // guards the fields below
 	backlog map[Caller][]T // requests that wait for an earlier request from the same caller
 	count   int            // number of requests that are waiting or being handled
+	bytes   memlimit.Share // of the requests that are waiting
 }
+
+// requestOverheadBytes is the memory of a request, without what it brings with it.
+const requestOverheadBytes = 512
+
+// cost returns what a request is charged while it waits.
+func (q *Queue[T]) cost(request T) int64 { return int64(requestOverheadBytes + q.size(request)) }
 
 type queuedRequest[T any] struct {
 	caller  Caller
 	request T
 }
 
-// NewQueue returns a queue that holds at most limit requests.
-func NewQueue[T any](limit int) *Queue[T] {
-	return &Queue[T]{limit: limit, ready: make(chan *queuedRequest[T], limit), backlog: make(map[Caller][]T)}
+// NewQueue returns a queue that holds at most limit requests, and as many as fit into memory. The size of a request
+// must not change while it waits.
+func NewQueue[T any](limit int, size func(T) int) *Queue[T] {
+	return &Queue[T]{limit: limit, size: size, ready: make(chan *queuedRequest[T], limit), backlog: make(map[Caller][]T)}
 }
 
 // Push queues a request, and reports whether there was space. It never waits.
 func (q *Queue[T]) Push(who Caller, request T) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.count >= q.limit {
+	if q.count >= q.limit || !q.bytes.TryAdd(q.cost(request)) {
 		return false
 	}
 	q.count++
@@ -82,15 +92,22 @@ func (q *Queue[T]) Drop(unwanted func(T) bool) (n int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	defer func() { q.count -= n }()
+	drops := func(request T) bool {
+		isDropped := unwanted(request)
+		if isDropped {
+			q.bytes.Add(-q.cost(request))
+		}
+		return isDropped
+	}
 	for who, waiting := range q.backlog {
-		kept := slices.DeleteFunc(waiting, unwanted)
+		kept := slices.DeleteFunc(waiting, drops)
 		n += len(waiting) - len(kept)
 		q.backlog[who] = kept
 	}
 	for range len(q.ready) {
 		select {
 		case e := <-q.ready:
-			if unwanted(e.request) {
+			if drops(e.request) {
 				n++
 				waiting := q.backlog[e.caller]
 				if len(waiting) == 0 {
@@ -113,8 +130,9 @@ func (q *Queue[T]) next(who Caller, release bool) (request T, ok bool) {
 	defer q.mu.Unlock()
 	if waiting := q.backlog[who]; len(waiting) > 0 {
 		q.count--
+		request, waiting[0] = waiting[0], request // the slice must not keep it in memory
 		q.backlog[who] = waiting[1:]
-		return waiting[0], true
+		return request, true
 	}
 	if release {
 		q.count--
@@ -131,6 +149,7 @@ func (q *Queue[T]) next(who Caller, release bool) (request T, ok bool) {
 func (q *Queue[T]) RunWorker(handle func(T), finish func()) {
 	for e := range q.ready {
 		for more := true; more; {
+			q.bytes.Add(-q.cost(e.request))
 			handle(e.request)
 			e.request, more = q.next(e.caller, false)
 			if !more {

@@ -4,11 +4,13 @@ import (
 	"slices"
 	"sync"
 	"testing"
+
+	"github.com/midge-nats/midge/internal/base/memlimit"
 )
 
 // Requests of one caller are handled in order, those of different callers concurrently. [J-7]
 func TestRequestQueueKeepsCallerOrder(t *testing.T) {
-	q := NewQueue[int](100)
+	q := NewQueue(100, func(int) int { return 0 })
 	slow, quick := Caller{inbox: "slow"}, Caller{inbox: "quick"}
 	begun := make(chan struct{})
 	release := make(chan struct{})
@@ -60,7 +62,7 @@ func TestRequestQueueKeepsCallerOrder(t *testing.T) {
 }
 
 func TestRequestQueueIsBounded(t *testing.T) {
-	q := NewQueue[int](2)
+	q := NewQueue(2, func(int) int { return 0 })
 	one, other := Caller{inbox: "one"}, Caller{inbox: "other"}
 	if !q.Push(one, 1) || !q.Push(one, 2) || q.Push(one, 3) || q.Push(other, 4) {
 		t.Fatal("the queue does not hold exactly two requests")
@@ -74,7 +76,7 @@ func TestRequestQueueIsBounded(t *testing.T) {
 
 // Dropping some requests frees their space, and keeps the other requests of each caller in order. [J-128]
 func TestRequestQueueDropsUnwantedRequests(t *testing.T) {
-	q := NewQueue[int](7)
+	q := NewQueue(7, func(int) int { return 0 })
 	push := func(inbox string, requests ...int) {
 		t.Helper()
 		for _, request := range requests {
@@ -95,5 +97,22 @@ func TestRequestQueueDropsUnwantedRequests(t *testing.T) {
 	q.RunWorker(func(request int) { done = append(done, request) }, func() {})
 	if !slices.Equal(done, []int{1, 2, 3, 4, 5, 6, 7}) || q.Len() != 0 {
 		t.Errorf("done: %v, and %d requests are left", done, q.Len())
+	}
+}
+
+func TestLargeRequestsAreLimitedByMemory(t *testing.T) {
+	memlimit.SizeBuffers(40 << 20)
+	defer memlimit.SizeBuffers(memlimit.None)
+	q := NewQueue(1000, func(size int) int { return size })
+	for q.Push(CallerNamed("a caller"), 1_000_000) {
+	}
+	if q.Len() != 10 || !q.Push(CallerNamed("another caller"), 100) {
+		t.Errorf("%d large requests are queued, or a small one is refused", q.Len())
+	}
+	q.Drop(func(size int) bool { return size == 100 })
+	q.Close()
+	q.RunWorker(func(int) {}, func() {})
+	if n := q.bytes.Used(); n != 0 {
+		t.Errorf("%d bytes are not given back", n)
 	}
 }

@@ -15,15 +15,9 @@ import (
 // servers. It reports changes every second, and sends a full report periodically for servers that have missed a
 // report. [JC-60]
 
-const (
-	// fullReportRounds is the number of rounds between two full reports. A round is one call of
-	// RemoteUsage.PublishLocalUsage.
-	fullReportRounds = 15
-	// expiryRounds is the lifetime of another server's usage report, counted in calls of RemoteUsage.PublishLocalUsage.
-	// Reports must expire because older versions of midge do not mark their full reports. Without expiry, the usage
-	// that such a server reported before a restart would never be cleared.
-	expiryRounds = 3 * fullReportRounds
-)
+// fullReportRounds is the number of rounds between two full reports. A round is one call of
+// RemoteUsage.PublishLocalUsage.
+const fullReportRounds = 15
 
 // StoredBytes is how many bytes an account has in memory (index 0) and on disk (index 1).
 type StoredBytes [2]int64
@@ -91,22 +85,16 @@ type usageReport struct {
 	WantsFull bool `json:"ask,omitempty"`
 }
 
-// reportedUsage is the usage that another server has reported for one tier of an account.
-type reportedUsage struct {
-	stored StoredBytes
-	round  int // the value of RemoteUsage.round when the report arrived
-}
-
 // RemoteUsage tracks how many bytes each account has stored on the other servers that are online.
 type RemoteUsage struct {
 	// Owned by the caller of PublishLocalUsage.
 	lastReport map[string]StoredBytes // the usage that this server reported in the last round
 	online     []string               // the other servers that were online in the last round
 
-	mu                  sync.RWMutex                             // guards the fields below
-	round               int                                      // number of calls of PublishLocalUsage so far
-	fullReportRequested bool                                     // another server wants a full report
-	servers             map[accountTier]map[string]reportedUsage // the reported usage, by account and tier, then by server name
+	mu                  sync.RWMutex                           // guards the fields below
+	round               int                                    // number of calls of PublishLocalUsage so far
+	fullReportRequested bool                                   // another server wants a full report
+	servers             map[accountTier]map[string]StoredBytes // the reported usage, by account and tier, then by server name
 }
 
 // PublishLocalUsage reports the accounts' usage on this server to the other servers. It also discards the reports of
@@ -127,9 +115,7 @@ func (x *RemoteUsage) nextReport(here map[string]StoredBytes, online []string) *
 	x.mu.Lock()
 	m.Full = m.WantsFull || x.fullReportRequested || x.round%fullReportRounds == 0
 	x.round, x.fullReportRequested = x.round+1, false
-	x.removeReportsLocked(func(server string, u reportedUsage) bool {
-		return !slices.Contains(online, server) || x.round-u.round > expiryRounds
-	})
+	x.removeReportsLocked(func(server string, _ StoredBytes) bool { return !slices.Contains(online, server) })
 	x.mu.Unlock()
 	for account, now := range here {
 		if now != x.lastReport[account] || (m.Full && now != (StoredBytes{})) {
@@ -149,7 +135,7 @@ func (x *RemoteUsage) nextReport(here map[string]StoredBytes, online []string) *
 }
 
 // removeReportsLocked drops the reports for which the function outdated returns true.
-func (x *RemoteUsage) removeReportsLocked(outdated func(server string, u reportedUsage) bool) {
+func (x *RemoteUsage) removeReportsLocked(outdated func(server string, u StoredBytes) bool) {
 	for k, servers := range x.servers {
 		maps.DeleteFunc(servers, outdated)
 		if len(servers) == 0 {
@@ -167,19 +153,19 @@ func (x *RemoteUsage) HandleReport(b []byte) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.servers == nil {
-		x.servers = make(map[accountTier]map[string]reportedUsage)
+		x.servers = make(map[accountTier]map[string]StoredBytes)
 	}
 	x.fullReportRequested = x.fullReportRequested || m.WantsFull
 	if m.Full {
-		x.removeReportsLocked(func(server string, _ reportedUsage) bool { return server == m.From })
+		x.removeReportsLocked(func(server string, _ StoredBytes) bool { return server == m.From })
 	}
 	for name, s := range m.Usage {
 		account, tier, _ := strings.Cut(name, tierSeparator)
 		k := accountTier{account, api.ParseTier(tier)}
 		if x.servers[k] == nil {
-			x.servers[k] = make(map[string]reportedUsage)
+			x.servers[k] = make(map[string]StoredBytes)
 		}
-		x.servers[k][m.From] = reportedUsage{s, x.round}
+		x.servers[k][m.From] = s
 	}
 	return nil
 }
@@ -190,7 +176,7 @@ func (x *RemoteUsage) AccountBytes(account string, tier int) (sum StoredBytes) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	for _, u := range x.servers[accountTier{account, tier}] {
-		sum[0], sum[1] = sum[0]+u.stored[0], sum[1]+u.stored[1]
+		sum[0], sum[1] = sum[0]+u[0], sum[1]+u[1]
 	}
 	return sum
 }
@@ -203,19 +189,23 @@ type Usage struct {
 	api.Usage
 	// Tiers is the usage in each tier, starting with R1. It is empty if the account has no tiers.
 	Tiers []api.Usage `json:"tiers,omitempty"`
+	API   api.Stats   `json:"api"`
 }
 
 // UsageByTier is the usage of a whole account at index 0, followed by that of each tier.
 type UsageByTier [api.MaxReplicas + 1]api.Usage
 
-// RequestUsage requests an account's usage from the given servers, and returns the sums of their bytes and consumers.
-func (ep *Endpoint) RequestUsage(servers []string, account string) (sums UsageByTier) {
+// RequestUsage requests an account's usage from the given servers, and returns the sums of their bytes, consumers
+// and API requests.
+func (ep *Endpoint) RequestUsage(servers []string, account string) (sums UsageByTier, stats api.Stats) {
 	var mu sync.Mutex
 	ep.CallAll(servers, func(server string) error {
 		var u Usage
 		err := ep.Call(server, UsageMethod, account, &u, nil)
 		mu.Lock()
 		defer mu.Unlock()
+		stats.Total += u.API.Total
+		stats.Errors += u.API.Errors
 		for tier, x := range append([]api.Usage{u.Usage}, u.Tiers[:min(len(u.Tiers), api.MaxReplicas)]...) {
 			sums[tier].Memory += x.Memory
 			sums[tier].Storage += x.Storage
@@ -223,5 +213,5 @@ func (ep *Endpoint) RequestUsage(servers []string, account string) (sums UsageBy
 		}
 		return err
 	})
-	return sums
+	return sums, stats
 }

@@ -31,7 +31,7 @@ func TestUsageOfAnotherServer(t *testing.T) {
 		want StoredBytes
 	}{
 		"it stays online": {func(t *testing.T, a, b *RemoteUsage) {
-			for range 2 * expiryRounds {
+			for range 2 * fullReportRounds {
 				a.nextReport(nil, withB)
 				deliver(t, a, b.nextReport(map[string]StoredBytes{"X": some}, withA))
 			}
@@ -41,11 +41,6 @@ func TestUsageOfAnotherServer(t *testing.T) {
 			deliver(t, a, new(RemoteUsage).nextReport(nil, withA))
 		}, StoredBytes{}},
 		"it loses the account": {func(t *testing.T, a, b *RemoteUsage) { deliver(t, a, b.nextReport(nil, withA)) }, StoredBytes{}},
-		"an earlier version restarts empty": {func(_ *testing.T, a, _ *RemoteUsage) {
-			for range expiryRounds + 1 {
-				a.nextReport(nil, withB)
-			}
-		}, StoredBytes{}},
 		"it was silent, and has not noticed": {func(t *testing.T, a, b *RemoteUsage) {
 			a.nextReport(nil, nil)
 			deliver(t, b, a.nextReport(nil, withB))

@@ -6,10 +6,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/midge-nats/midge/internal/trace/record/disclosure"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/internal/headers"
 	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/trace"
 )
 
 const (
@@ -32,9 +34,12 @@ func (x *Step) describeMatches(leader Leader) {
 		}
 		if m.State == api.MessageRemoved {
 			m.Removal = new(leader.RemovalOf(m.Seq))
+			if id := leader.FindTraceID([]byte(m.ID)); id != (trace.TraceID{}) && m.Traceparent == "" && !m.Truncated {
+				m.TraceID = id.String()
+			}
 			m.Limit = limitOf(s.Config(), m.RemovedBy)
-			if by := m.RequestedBy; by != nil && !by.OtherAccount && !x.limits.Asker.SeesClients() {
-				m.RequestedBy = nil // [I-3]
+			if by := m.RequestedBy; by != nil && !by.OtherAccount {
+				m.RequestedBy = ShowRequester(by, x.limits.Asker)
 			}
 		}
 		m.Consumers, m.ConsumersRedacted = []api.ConsumerMessageState{}, isRedacted
@@ -46,7 +51,7 @@ func (x *Step) describeMatches(leader Leader) {
 			m.Consumers, numDescribed = append(m.Consumers, x.describeConsumer(leader, c, m)), numDescribed+1
 		}
 		if m.Removal != nil {
-			m.Unhandled, m.UnhandledIncomplete = nil, false
+			m.Unhandled, m.UnhandledIncomplete = nil, m.UnhandledIncomplete && m.RemovedBy == api.RemovedByAck
 		}
 	}
 	x.matches = slices.DeleteFunc(x.matches, func(m match) bool { return m.Removal != nil && x.isRemovedBeforeSince(m.Removal) })
@@ -92,28 +97,46 @@ func (x *Step) describeConsumer(leader Leader, c *consumer.Consumer, m *match) a
 			state.Uncertain = false
 			state.Filters = nil
 		}
+		if state.Missed && m.RemovedBy == api.RemovedByFiring {
+			state = api.ConsumerMessageState{Name: state.Name, State: state.State, Detail: "the schedule has fired, which is no loss for this consumer"}
+		}
 	}
-	c.AddAttempts(&state, m.Seq)
+	c.Observer().AddAttempts(&state, m.Seq, leader.Now())
 	if !x.limits.Asker.SeesContent() {
 		state.Filters, state.Reason = nil, ""
 	}
-	cfg := c.Config()
-	state.Push = cfg.DeliverSubject != "" && state.State == api.StateWaiting
-	state.Ordered = cfg.AckPolicy == api.AckNone && cfg.Durable == "" && (cfg.MemoryStorage || cfg.FlowControl)
-	if !x.limits.Asker.SeesClients() {
-		state.Holder = nil
-		for i := range state.Attempts {
-			state.Attempts[i].Client = nil
-		}
+	state.Push = c.Config().DeliverSubject != "" && state.State == api.StateWaiting
+	state.Ordered = c.IsOrdered()
+	state.Holder = showClient(state.Holder, x.limits.Asker)
+	for i := range state.Attempts {
+		state.Attempts[i].Client = showClient(state.Attempts[i].Client, x.limits.Asker)
 	}
 	return state
+}
+
+// showClient returns what the asker may learn of a client, which may be nil. [I-3]
+func showClient(id *api.ClientIdentity, asker disclosure.Asker) *api.ClientIdentity {
+	if id == nil || !asker.SeesClients() {
+		return nil
+	}
+	return &api.ClientIdentity{Name: id.Name, User: asker.ShowUser(id.User), Server: id.Server}
+}
+
+// ShowRequester returns what the asker may learn of who has asked for a removal, which may be nil. [I-3]
+func ShowRequester(by *api.RemovalRequester, asker disclosure.Asker) *api.RemovalRequester {
+	if by == nil || !asker.SeesClients() {
+		return nil
+	}
+	shown := *by
+	shown.User = asker.ShowUser(by.User)
+	return &shown
 }
 
 // applyRemoval corrects a consumer's state for a removed message by the stream's record, which was made while the
 // subject was known.
 func applyRemoval(state *api.ConsumerMessageState, c *consumer.Consumer, m *match) {
 	i := slices.IndexFunc(m.Unhandled, func(u api.UnhandledConsumer) bool { return u.Name == state.Name })
-	wasUnneeded := state.Missed && state.State == api.StateWaiting && i < 0 && !m.UnhandledIncomplete
+	wasUnneeded := state.Missed && state.State == api.StateWaiting && i < 0 && (!m.UnhandledIncomplete || m.RemovedBy == api.RemovedByAck)
 	switch isRecorded := m.RemovedBy != api.RemovedByUnknown; {
 	case isRecorded && c.Created().After(m.RemovedAt):
 		*state = api.ConsumerMessageState{Name: state.Name, State: api.StateBeforeStart, Detail: "the consumer was created after the removal"}
@@ -122,7 +145,9 @@ func applyRemoval(state *api.ConsumerMessageState, c *consumer.Consumer, m *matc
 	case wasUnneeded && state.Uncertain && c.CouldOnlyFilterOut(m.Seq):
 		*state = api.ConsumerMessageState{Name: state.Name, State: api.StateFiltered, Filters: c.Filters()}
 	case wasUnneeded:
-		*state = api.ConsumerMessageState{Name: state.Name, State: api.StateSettled, Detail: "when it was removed, the consumer was done with it, or its filter excluded it"}
+		*state = api.ConsumerMessageState{
+			Name: state.Name, State: api.StateSettled, Detail: "when it was removed, the consumer was done with it, or its filter excluded it",
+		}
 	case state.Missed && !state.Uncertain, i < 0, state.State == api.StateTerminated, state.State == api.StateMaxDeliveries:
 	case state.State == api.StateAcknowledged && state.Time != nil: // after the removal
 	case m.Unhandled[i].State == api.UnhandledUnacknowledged:
@@ -231,8 +256,10 @@ func shrinkToFit(m *api.FoundMessage, maxBytes int) {
 			m.Consumers[0].Reason = ""
 		case len(m.Consumers) > 0 && len(m.Consumers[0].Attempts) > 0:
 			m.Consumers[0].Attempts = m.Consumers[0].Attempts[1:]
-		case m.Traceparent != "":
-			m.Traceparent = ""
+		case m.TraceID != "":
+			m.TraceID = ""
+		case m.Traceparent != "" || m.RepublishOf != nil:
+			m.Traceparent, m.RepublishOf = "", nil
 		case *longer != "":
 			*longer, m.Truncated = strings.ToValidUTF8((*longer)[:len(*longer)/2], ""), true
 		default:

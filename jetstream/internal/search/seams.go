@@ -4,6 +4,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/trace"
 )
 
 // Stream is what a step needs from the stream that it searches. Any goroutine may use it.
@@ -26,6 +27,8 @@ type Leader interface {
 	// FindMsgID looks an id up in the duplicate window. It returns the message's sequence, and when it was stored, in
 	// Unix nanoseconds. Each is 0 if it is unknown.
 	FindMsgID(id []byte) (seq uint64, storedAt int64)
+	// FindTraceID returns the trace id that the duplicate window has for a message id, or zero.
+	FindTraceID(id []byte) trace.TraceID
 	// RemovalOf returns what is remembered about the removal of a message.
 	RemovalOf(seq uint64) api.Removal
 	// ConsumersAfter returns the visible consumers whose names follow name, in order. The caller must not modify the

@@ -4,13 +4,15 @@ import (
 	"errors"
 	"math"
 	"slices"
+	"strconv"
 	"time"
 
-	"github.com/midge-nats/midge/internal/investigate/disclosure"
+	"github.com/midge-nats/midge/internal/trace/record/disclosure"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/headers"
 	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/protocol"
 )
 
 const (
@@ -19,6 +21,8 @@ const (
 	// maxShownIDBytes and maxStreamIDBytes limit what a match keeps of a message's headers.
 	maxShownIDBytes  = 4096
 	maxStreamIDBytes = 64
+	// maxStreamNameBytes limits a name from a header.
+	maxStreamNameBytes = 255
 	// clockCheckBytes is how much a scan reads between two looks at the clock. Each read counts as at least
 	// readCostBytes.
 	clockCheckBytes = 256 << 10
@@ -270,12 +274,20 @@ func (x *Step) addRecord(rec *store.Record) {
 	m.Subject = string(rec.Subject)
 	m.setID(headers.MsgID(rec.Header))
 	m.Traceparent = headers.Traceparent(rec.Header)
+	m.Schedule = x.stream.Config().AllowMsgSchedules && len(protocol.HeaderValue(rec.Header, "Nats-Schedule")) > 0
+	if name := string(protocol.HeaderValue(rec.Header, "Nats-Stream")); api.ValidName(name) && len(name) <= maxStreamNameBytes {
+		if seq, err := strconv.ParseUint(string(protocol.HeaderValue(rec.Header, "Nats-Sequence")), 10, 64); err == nil {
+			m.RepublishOf = &api.CopyOrigin{Stream: name, Seq: seq}
+		}
+	}
 	o, ok := headers.ParseOrigin(rec.Header)
 	for _, src := range x.stream.Config().Sources {
 		hasExternalOrigin := m.CopyOf != nil && m.CopyOf.External
 		if ok && namesSource(&o, src) && !hasExternalOrigin {
 			isExternal := !src.IsInDomain(x.stream.Domain)
-			m.CopyOf = &api.CopyOrigin{Stream: src.Name, Seq: o.Seq, StreamID: string(o.StreamID[:min(len(o.StreamID), maxStreamIDBytes)]), External: isExternal}
+			m.CopyOf = &api.CopyOrigin{
+				Stream: src.Name, Seq: o.Seq, StreamID: string(o.StreamID[:min(len(o.StreamID), maxStreamIDBytes)]), External: isExternal,
+			}
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 	"github.com/nats-io/nuid"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
@@ -173,7 +173,8 @@ func (r *ConsumerCleaner) removeDeletionLocked(i int) {
 
 func (r *ConsumerCleaner) abandonDeletionLocked(i int, why string) {
 	e := r.deletions[i]
-	r.log.Warnf("JetStream account %q: consumer %s of stream %q (%s) is not deleted, %s. If nobody uses it, delete it by hand: it keeps messages", r.account.Name(), e.Name, e.Stream, e.API, why)
+	r.log.Warnf("JetStream account %q: consumer %s of stream %q (%s) is not deleted, %s. If nobody uses it, delete it by hand: it keeps messages",
+		r.account.Name(), e.Name, e.Stream, e.API, why)
 	r.removeDeletionLocked(i)
 }
 
@@ -258,7 +259,8 @@ func (r *ConsumerCleaner) requestConsumerInfo(e *originConsumer) {
 	}
 	if e.retryDelay > minRetryDelay && !e.deletionLogged {
 		e.deletionLogged = true
-		r.log.Noticef("JetStream account %q: consumer %s of stream %q (%s) is not needed any more and will be deleted when it can be reached", r.account.Name(), e.Name, e.Stream, e.API)
+		r.log.Noticef("JetStream account %q: consumer %s of stream %q (%s) is not needed any more and will be deleted when it can be reached",
+			r.account.Name(), e.Name, e.Stream, e.API)
 	}
 	e.retryDelay = min(max(2*e.retryDelay, minRetryDelay), maxRetryDelay)
 	e.nextRequestAt = now.Add(e.retryDelay)

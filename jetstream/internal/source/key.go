@@ -101,11 +101,6 @@ func (src *Source) SharesConsumerWith(other *Source) bool {
 // QualifiedName returns the name that the origin has in the headers of the copies.
 func (src *Source) QualifiedName() string { return src.qualifiedName }
 
-// HasNamesake reports whether the stream also sources another stream that has the name of the origin.
-func (src *Source) HasNamesake() bool {
-	return src.anyNamesake(func(other *api.StreamSource) bool { return apiPrefix(other) != apiPrefix(src.config) })
-}
-
 // HasLocalNamesakeFor reports whether the stream also sources subj from a stream that has the name of the origin, and
 // is not external.
 func (src *Source) HasLocalNamesakeFor(subj []byte) bool {

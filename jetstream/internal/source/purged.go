@@ -122,9 +122,9 @@ func (src *Source) compareSubjectsWithOrigin(body []byte) {
 		src.env.Log.Warnf("JetStream stream '%s > %s': cannot find out what was purged in %q while it could not be reached: %v",
 			src.env.Account.Name(), src.env.Stream, src.config.Name, err)
 	} else if len(gone) > 0 {
-		src.env.Log.Warnf("JetStream stream '%s > %s': subjects that only this stream has: %d, such as %q. %q has purged or lost them while it could not be reached. "+
-			"If they are meant to go: nats stream purge %s --subject SUBJECT",
-			src.env.Account.Name(), src.env.Stream, len(gone), gone[0], src.config.Name, src.env.Stream)
+		src.env.Log.Warnf("JetStream stream '%s > %s': subjects that only this stream has: %d. %q has purged or lost them while it could not be reached. "+
+			"Compare the two with nats stream subjects. If they are meant to go: nats stream purge %s --subject SUBJECT",
+			src.env.Account.Name(), src.env.Stream, len(gone), src.config.Name, src.env.Stream)
 	}
 }
 

@@ -7,8 +7,11 @@ import (
 	"fmt"
 	"strconv"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/pubsub/acksubject"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
+	"github.com/midge-nats/midge/internal/trace/record/event"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/internal/events"
@@ -77,23 +80,19 @@ func (src *Source) handleStatus(it *Message) {
 // for space, the response is postponed, so that the origin sends no more than one flow control window.
 func (src *Source) respondToFlowControl(reply []byte) {
 	reply = bytes.Clone(reply)
+	header := fmt.Appendf(nil, "%s\r\n%s: %s\r\n", api.HeaderVersion, event.CopyReportHeader, &src.copies)
 	switch {
 	case src.waiting.hasMessages():
 		src.waiting.flowControlReply = reply
 		return
-	case !src.durable:
-		src.stream.AfterTurn(func(err error) {
-			if err == nil {
-				src.stream.SendWithIntent(core.IntentFlowControl, reply, nil, nil, nil)
-			}
-		})
-		return
-	case src.awaitingFirstMessage:
+	case src.durable && src.awaitingFirstMessage:
 		// Ignore the request: the consumer sent it before it was reset.
 		return
+	case src.durable:
+		header = fmt.Appendf(header, "Nats-Last-Consumer: %d\r\nNats-Last-Stream: %d\r\n", src.lastStored.Consumer, src.lastStored.Stream)
+		src.stream.RequireCommit()
 	}
-	header := fmt.Appendf(nil, "%s\r\nNats-Last-Consumer: %d\r\nNats-Last-Stream: %d\r\n\r\n", api.HeaderVersion, src.lastStored.Consumer, src.lastStored.Stream)
-	src.stream.RequireCommit()
+	header = append(header, "\r\n"...)
 	src.stream.AfterTurn(func(err error) {
 		if err == nil {
 			src.stream.SendWithIntent(core.IntentFlowControl, reply, nil, header, nil)
@@ -109,19 +108,19 @@ func (src *Source) requestMissingMessages() {
 		src.RequestConsumer()
 	// Reset the consumer, unless a recent reset is still pending. In that case the message that revealed the gap was
 	// sent before the reset.
-	case !src.awaitingFirstMessage || src.env.Clock.Real.Now()-src.requestedAt > int64(originSilenceTimeout):
+	case !src.awaitingFirstMessage || src.env.Clock.Real.Now()-src.requestedAt > int64(originRequestTimeout):
 		src.resetConsumer(0)
 	}
 }
 
 // handleMessage handles one delivered message.
 func (src *Source) handleMessage(it *Message) {
-	t, at, pending, ok := parseDelivery(it.Reply)
+	t, ok := parseDelivery(it.Reply)
 	if !ok {
 		return
 	}
 	src.activeAt, src.stall = src.env.Clock.Real.Now(), stall{}
-	m := originMessage{consumerSeq: t.ConsumerSeq, streamSeq: t.StreamSeq, time: at, subject: it.Subject, header: it.Header, payload: it.Payload}
+	m := originMessage{consumerSeq: t.ConsumerSeq, streamSeq: t.StreamSeq, time: t.Time, subject: it.Subject, header: it.Header, payload: it.Payload}
 	isNext := !src.awaitingFirstMessage && t.ConsumerSeq == src.lastConsumerSeq+1
 	if !isNext {
 		if t.ConsumerSeq != 1 || (!src.awaitingFirstMessage && !src.durable) {
@@ -140,7 +139,7 @@ func (src *Source) handleMessage(it *Message) {
 		// client.
 		src.awaitingFirstMessage, src.acceptFirstGap = false, false
 	}
-	src.lastConsumerSeq, src.numPending = t.ConsumerSeq, pending
+	src.lastConsumerSeq, src.numPending = t.ConsumerSeq, t.Pending
 	if src.waiting.hasMessages() || !src.storeMessage(&m) {
 		src.waiting.push(&m)
 	}
@@ -150,21 +149,10 @@ func (src *Source) handleMessage(it *Message) {
 // have some left.
 const maxOriginSeq = api.MaxSeq + 1<<62
 
-// parseDelivery parses the ack subject of a delivered message, in either of its two formats. It returns the
-// sequences, the message's timestamp and the number of pending messages.
-func parseDelivery(reply []byte) (t consumer.AckTokens, at int64, pending uint64, ok bool) {
-	t, ok = consumer.ParseAck(reply)
-	if !ok || t.StreamSeq > maxOriginSeq {
-		return t, 0, 0, false
-	}
-	parts := bytes.Split(reply, []byte("."))
-	n := len(parts)
-	at, err := strconv.ParseInt(string(parts[n-2]), 10, 64)
-	if err != nil {
-		return t, 0, 0, false
-	}
-	pending, err = strconv.ParseUint(string(parts[n-1]), 10, 64)
-	return t, at, pending, err == nil
+// parseDelivery parses the ack subject of a delivered message.
+func parseDelivery(reply []byte) (acksubject.Numbers, bool) {
+	t, ok := acksubject.Parse(reply)
+	return t, ok && t.StreamSeq <= maxOriginSeq
 }
 
 // storeMessage stores a message, unless it is filtered out or already stored. It returns false if the stream
@@ -182,16 +170,22 @@ func (src *Source) storeMessage(m *originMessage) bool {
 // storeNewMessage stores a new message, unless it is filtered out, and advances the position in the origin. It returns
 // false if the stream currently has no space for the message.
 func (src *Source) storeNewMessage(m *originMessage) bool {
+	e := event.Event{Kind: event.Discarded, Seq: m.streamSeq, Reason: drops.Mapping.String()}
 	if subj, wanted := src.MapSubject(m.subject); wanted {
 		from := MessageOrigin{Source: src, Subject: m.subject, Seq: m.streamSeq, Time: m.time}
 		header := src.stripUntrustedTrace(m.header)
 		if !src.isMirror {
 			header = src.sourceHeader(m, header)
 		}
-		if !src.stream.StoreCopy(from, subj, header, m.payload) {
-			return false
-		}
+		e = src.stream.StoreCopy(from, subj, header, m.payload)
 	}
+	if e.Kind == 0 {
+		return false
+	}
+	if src.config.External != nil { // the origin may be another account's [I-3]
+		e.Reason = drops.StreamRefused.String()
+	}
+	src.copies.Add(e)
 	src.savePosition(m.streamSeq)
 	src.seq, src.sourcedAt = m.streamSeq, src.env.Clock.Now()
 	return true

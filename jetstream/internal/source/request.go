@@ -8,8 +8,8 @@ import (
 
 	"github.com/nats-io/nuid"
 
-	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/investigate/diagnosis"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/trace/judge/diagnosis"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/inflow"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -134,7 +134,7 @@ func (src *Source) sendConsumerRequest(endpoint string, body []byte) {
 		return
 	}
 	src.request = originRequest{id, sub}
-	src.env.Clock.Real.SetTimer(&src.retryTimer, src.env.Clock.Real.Now()+int64(src.retryDelay+originSilenceTimeout))
+	src.env.Clock.Real.SetTimer(&src.retryTimer, src.env.Clock.Real.Now()+int64(src.retryDelay+originRequestTimeout))
 	src.stream.RequireCommit()
 	src.stream.AfterTurn(func(err error) {
 		if err != nil || src.request.id != id {
@@ -245,8 +245,8 @@ func (src *Source) checkOriginAlive() {
 		src.acceptFirstGap = true
 		return
 	}
-	if src.originAlive && now-src.lastContact < int64(originSilenceTimeout) {
-		src.env.Clock.Real.SetTimer(&src.retryTimer, src.lastContact+int64(originSilenceTimeout))
+	if src.originAlive && now < src.silenceDeadline() {
+		src.env.Clock.Real.SetTimer(&src.retryTimer, src.silenceDeadline())
 		return
 	}
 	if awaitsOrigin := src.originAlive || src.request.sub != nil; awaitsOrigin && src.link.PollBusy() {
@@ -281,7 +281,12 @@ func (src *Source) markOriginAlive() {
 	src.err = nil
 	src.reach = diagnosis.ReachUnknown
 	src.link.EndSilence()
-	src.env.Clock.Real.SetTimer(&src.retryTimer, src.lastContact+int64(originSilenceTimeout))
+	src.env.Clock.Real.SetTimer(&src.retryTimer, src.silenceDeadline())
+}
+
+// silenceDeadline returns when a consumer that sends nothing more is presumed lost, in Unix nanoseconds.
+func (src *Source) silenceDeadline() int64 {
+	return src.lastContact + maxMissedHeartbeats*int64(src.heartbeat)
 }
 
 // originResponse holds the relevant fields of the response to a consumer create or reset request.
@@ -293,6 +298,7 @@ type originResponse struct {
 	Config     struct {
 		AckPolicy      api.AckPolicy `json:"ack_policy"`
 		DeliverSubject string        `json:"deliver_subject"`
+		Heartbeat      time.Duration `json:"idle_heartbeat"`
 	} `json:"config"`
 	Origin *api.OriginInfo `json:"origin"`
 }
@@ -313,6 +319,7 @@ func (src *Source) handleResponse(header, body []byte) {
 		src.handleErrorResponse(r.Error)
 		return
 	}
+	src.heartbeat = min(max(r.Config.Heartbeat, originHeartbeat), api.MaxAckHeartbeat)
 	src.markOriginAlive()
 	src.origin = r.Origin
 	src.durable = r.Config.AckPolicy == api.AckFlowControl

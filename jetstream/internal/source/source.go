@@ -5,10 +5,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/token"
-	"github.com/midge-nats/midge/internal/investigate/diagnosis"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/trace/judge/diagnosis"
+	"github.com/midge-nats/midge/internal/trace/record/event"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
@@ -45,18 +46,20 @@ type Source struct {
 	// The state of the communication with the consumer on the origin.
 	request              originRequest
 	deliverSub           *core.Subscription
-	deliverSubID         string        // ID of the current subscription, to recognize messages from an older one
-	deliverSubject       string        // deliver subject of the consumer
-	durable              bool          // the consumer is durable and expects acknowledgements
-	durableMayExist      bool          // a durable consumer may exist on the origin, possibly from an earlier attempt
-	awaitingFirstMessage bool          // a create or reset was requested, and the first message has not arrived yet
-	acceptFirstGap       bool          // do not reset the consumer again if its first message is later than expected
-	resetHadNoResponders bool          // the last reset request had no responders
-	requestedAt          int64         // when the last request was sent, Unix nanoseconds
-	activeAt             int64         // time of the last delivered message or the last request, in Unix nanoseconds
-	lastConsumerSeq      uint64        // the consumer sequence of the last message received
-	lastStored           store.SeqPair // consumer and origin sequence of the last message stored or skipped
-	retryTimer           clock.Timer   // runs checkOriginAlive, which also retries failed requests
+	deliverSubID         string           // ID of the current subscription, to recognize messages from an older one
+	deliverSubject       string           // deliver subject of the consumer
+	heartbeat            time.Duration    // heartbeat interval of the consumer
+	durable              bool             // the consumer is durable and expects acknowledgements
+	durableMayExist      bool             // a durable consumer may exist on the origin, possibly from an earlier attempt
+	awaitingFirstMessage bool             // a create or reset was requested, and the first message has not arrived yet
+	acceptFirstGap       bool             // do not reset the consumer again if its first message is later than expected
+	resetHadNoResponders bool             // the last reset request had no responders
+	requestedAt          int64            // when the last request was sent, Unix nanoseconds
+	activeAt             int64            // time of the last delivered message or the last request, in Unix nanoseconds
+	lastConsumerSeq      uint64           // the consumer sequence of the last message received
+	lastStored           store.SeqPair    // consumer and origin sequence of the last message stored or skipped
+	copies               event.CopyReport // for flow control responses
+	retryTimer           clock.Timer      // runs checkOriginAlive, which also retries failed requests
 	retryDelay           time.Duration
 	originAlive          bool // the origin has been heard from since the last request or failure
 	legacyOrigin         bool // requests omit the newer consumer options, which the origin's server does not support
@@ -84,10 +87,13 @@ type subjectTransform struct {
 }
 
 const (
-	// originHeartbeat is the heartbeat interval of the consumer on the origin.
+	// originHeartbeat is the heartbeat interval that a Source asks for. A consumer that a user has created may have
+	// a longer one.
 	originHeartbeat = time.Second
-	// If the consumer sends nothing for this long, it is presumed lost.
-	originSilenceTimeout = 3 * originHeartbeat
+	// A consumer that sends nothing for this many heartbeat intervals is presumed lost.
+	maxMissedHeartbeats = 3
+	// A request that has no effect for this long is presumed lost.
+	originRequestTimeout = 3 * time.Second
 	minRetryDelay        = time.Second
 	maxRetryDelay        = 15 * time.Second
 	// An ephemeral consumer that sends only heartbeats for this long is recreated; see handleStatus.
@@ -104,7 +110,7 @@ const (
 // New returns a Source for the stream s. The Source is a mirror if isMirror is true. lastTime is the time of the last
 // message stored in s, in Unix nanoseconds.
 func New(s Stream, env *Env, cfg *api.StreamSource, isMirror bool, lastTime int64) (*Source, error) {
-	src := &Source{stream: s, env: env, config: cfg, isMirror: isMirror, retryDelay: minRetryDelay, sourcedAt: lastTime}
+	src := &Source{stream: s, env: env, config: cfg, isMirror: isMirror, heartbeat: originHeartbeat, retryDelay: minRetryDelay, sourcedAt: lastTime}
 	src.retryTimer.Fire = func(int64) { src.checkOriginAlive() }
 	for _, t := range cfg.SubjectTransforms {
 		m := subjectTransform{source: t.Source, dest: t.Destination}
@@ -287,6 +293,9 @@ func (src *Source) Info() *api.SourceInfo {
 func (src *Source) lag() uint64 {
 	return src.numPending + src.lastConsumerSeq - src.lastStored.Consumer
 }
+
+// Heartbeat returns the heartbeat interval of the consumer on the origin.
+func (src *Source) Heartbeat() time.Duration { return src.heartbeat }
 
 // Reach returns what has become of the latest request to the origin. [I-11]
 func (src *Source) Reach() diagnosis.Reach { return src.reach }

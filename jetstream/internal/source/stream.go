@@ -1,7 +1,8 @@
 package source
 
 import (
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/trace/record/event"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
@@ -16,9 +17,9 @@ type Stream interface {
 	// LastSeq returns the sequence of the last message.
 	LastSeq() uint64
 
-	// StoreCopy stores a message of the origin, unless the stream has no use for it. It returns false if the stream
-	// currently cannot take the message.
-	StoreCopy(from MessageOrigin, subj, header, payload []byte) bool
+	// StoreCopy stores a message of the origin, unless the stream has no use for it, and returns the event Copied or
+	// Discarded. It returns the zero Event if the stream currently cannot take the message.
+	StoreCopy(from MessageOrigin, subj, header, payload []byte) event.Event
 	// AdvanceLastSeq advances the last sequence of an empty stream to seq, so that the next message gets seq+1.
 	AdvanceLastSeq(seq uint64)
 

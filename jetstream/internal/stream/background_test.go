@@ -5,9 +5,9 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/midge-nats/midge/internal/store/format"
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -39,8 +39,8 @@ func TestPublishesGoOnWhileMsgIDsAreSaved(t *testing.T) {
 	publishOne("s.1", "NATS/1.0\r\nNats-Msg-Id: first\r\n\r\n", "x")(t, b)
 	commitWhileCreateBlocks(t, b, layout.DedupeFile, func() { b.callAndFinish(b.stream.saveMsgIDsAfterCommit) })
 	b.stream.awaitSavedMsgIDs()
-	b.stream.dedupe = msgIDs{window: b.stream.Config().Duplicates}
-	upTo, err := b.stream.loadMsgIDs()
+	b.stream.dedupe.Clear()
+	upTo, _, err := b.stream.loadMsgIDs(b.stream.clock.Now())
 	if seq, _ := b.stream.ingester.findDuplicate([]byte("first")); upTo != 1 || seq != 1 || err != nil {
 		t.Errorf("the saved ids reach to %d, and have the first message at %d: %v", upTo, seq, err)
 	}

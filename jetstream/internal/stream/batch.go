@@ -3,9 +3,11 @@ package stream
 import (
 	"bytes"
 	"math/big"
-	"slices"
 	"strconv"
 
+	"github.com/midge-nats/midge/internal/base/memlimit"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/events"
@@ -16,6 +18,13 @@ import (
 
 // maxBatchIDLen is the maximum length of a batch id.
 const maxBatchIDLen = 64
+
+// stagedMessageBytes is the memory of a message in an atomic batch besides its content, with the spare capacity of the
+// batch's slice.
+const stagedMessageBytes = 1 << 10
+
+// batchBudget has the open atomic batches of all streams.
+var batchBudget memlimit.Share
 
 // batcher holds a leader's open batches, and passes their messages to the ingester. [J-101] [J-102]
 type batcher struct {
@@ -28,10 +37,12 @@ type batcher struct {
 // atomicBatch is an atomic batch whose messages are still arriving. They are kept in memory only, because the
 // publisher is guaranteed nothing until the batch is committed. [J-101] [jetstream-api.md 8.11]
 type atomicBatch struct {
-	id        string
-	msgs      []incomingMessage
-	bytes     int // total size of msgs
-	idleTimer clock.Timer
+	id           string
+	msgs         []incomingMessage
+	bytes        int        // total size of msgs
+	chargedBytes int64      // its part of batchBudget
+	sender       *core.Conn // of the first message; nil if unknown
+	idleTimer    clock.Timer
 }
 
 // batchStaging is used while an atomic batch is checked before its commit. It records the changes that the earlier
@@ -79,16 +90,12 @@ func (br *batcher) handleAtomicBatch(p *incomingMessage) {
 			return
 		}
 		b = &atomicBatch{id: id}
-		if !p.traceOnly {
-			br.openBatch(b)
+		if p.item != nil {
+			b.sender = p.item.sender
 		}
+		br.openBatch(b)
 	}
-	why, reason := br.checkBatchAppend(b, p, seq)
-	if p.traceOnly {
-		br.traceBatchMessage(b, p, why)
-		return
-	}
-	if why != nil {
+	if why, reason := br.checkBatchAppend(b, p, seq); why != nil {
 		br.dropBatch(b, reason)
 		s.ingester.refusePublish(p, &publishRefusal{err: why})
 		return
@@ -96,34 +103,10 @@ func (br *batcher) handleAtomicBatch(p *incomingMessage) {
 	br.stageMessage(b, p)
 	s.clock.Real.SetTimer(&b.idleTimer, s.clock.Real.Now()+int64(s.Env.Limits.MaxBatchTimeout))
 	if h.BatchCommit == nil {
-		s.queueReply(p, &postCommitEffect{kind: effectEmpty}, trace.Outcome{Subject: string(p.subject)})
+		s.queueReply(p, &postCommitEffect{kind: effectEmpty}, trace.Outcome{Subject: string(p.subject), StreamDetail: trace.StreamDetail{Staged: true}})
 		return
 	}
 	br.commitBatch(b, p)
-}
-
-// traceBatchMessage handles a trace-only message of an atomic batch: it records in the trace what would happen to the
-// message, without changing the batch. checkErr is the error from the earlier checks, or nil if the message passed
-// them. [T-41]
-func (br *batcher) traceBatchMessage(b *atomicBatch, p *incomingMessage, checkErr *api.Error) {
-	s := br.stream
-	if checkErr != nil {
-		s.ingester.refusePublish(p, &publishRefusal{err: checkErr})
-		return
-	}
-	all := atomicBatch{id: b.id, msgs: slices.Clone(b.msgs)}
-	if !bytes.Equal(p.headers.BatchCommit, batchEOB) {
-		m := *p
-		m.item, m.origin = nil, fromBatch
-		all.msgs = append(all.msgs, m)
-	}
-	if p.headers.BatchCommit != nil {
-		if why := br.checkBatch(&all); why != nil {
-			s.ingester.refusePublish(p, why)
-			return
-		}
-	}
-	s.queueTraceOutcome(p, trace.Outcome{Subject: string(p.subject)})
 }
 
 // checkBatchMessage applies the checks that every message of a batch must pass.
@@ -192,7 +175,7 @@ func (br *batcher) checkBatchAppend(b *atomicBatch, p *incomingMessage, seq uint
 	if !eob && s.isReplicated() && b.bytes+size > maxMessageBytes {
 		return api.ErrAtomicPublishTooLargeBatch.With(len(b.msgs)), "large"
 	}
-	if !eob && br.stagedBytes+size > s.Env.MaxBufferedBytes {
+	if !eob && (br.stagedBytes+size > s.Env.MaxBufferedBytes || int64(size) > batchBudget.Free()) {
 		return api.ErrAtomicPublishTooManyInflight, "large"
 	}
 	return nil, ""
@@ -208,29 +191,38 @@ func (br *batcher) stageMessage(b *atomicBatch, p *incomingMessage) {
 	}
 	m := incomingMessage{
 		subject: bytes.Clone(p.subject), header: bytes.Clone(p.header), payload: bytes.Clone(p.payload),
-		origin: fromBatch, storedTrace: p.storedTrace,
+		origin: fromBatch, storedTrace: p.storedTrace, scope: p.scope,
 	}
 	m.headers.Parse(m.header)
 	b.msgs = append(b.msgs, m)
 	size := len(p.subject) + len(p.header) + len(p.payload)
 	b.bytes += size
 	br.stagedBytes += size
+	batchBudget.Set(&b.chargedBytes, int64(b.bytes+len(b.msgs)*stagedMessageBytes))
 }
 
 // commitBatch stores all messages of a batch, or none.
 func (br *batcher) commitBatch(b *atomicBatch, p *incomingMessage) {
 	s := br.stream
 	br.closeBatch(b)
+	earlier := b.msgs // the refusal of p is recorded by itself
+	if !bytes.Equal(p.headers.BatchCommit, batchEOB) {
+		earlier = earlier[:len(earlier)-1]
+	}
 	if why := br.checkBatch(b); why != nil {
+		br.recordAbandoned(b, earlier, "its commit was refused")
 		s.ingester.refusePublish(p, why)
 		return
 	}
 	if err := s.ingester.appendBatch(b.msgs); err != nil {
+		br.recordAbandoned(b, earlier, "its commit was refused")
 		s.ingester.refusePublish(p, &publishRefusal{err: api.ErrStreamStoreFailed.With(err), traceText: err.Error()})
 		return
 	}
 	last := &b.msgs[len(b.msgs)-1]
-	ack := postCommitEffect{kind: effectStored, numPublishes: int32(len(b.msgs)), seq: s.lastSeq, batchID: b.id, batchSize: len(b.msgs), counterValue: last.counterValue}
+	ack := postCommitEffect{
+		kind: effectStored, numPublishes: int32(len(b.msgs)), seq: s.lastSeq, batchID: b.id, batchSize: len(b.msgs), counterValue: last.counterValue,
+	}
 	ack.record = s.ingester.lastRecord()
 	if p.item != nil {
 		ack.sender = p.item.sender
@@ -243,6 +235,9 @@ func (br *batcher) commitBatch(b *atomicBatch, p *incomingMessage) {
 // checkBatch checks each message of a batch against the store and against the earlier messages of the batch.
 func (br *batcher) checkBatch(b *atomicBatch) *publishRefusal {
 	s := br.stream
+	if s.remover.isBusy() {
+		s.remover.makeRoomFor(b.msgs...)
+	}
 	s.updateUsage()
 	staging := &batchStaging{
 		subjects: map[string]bool{}, schedules: map[string]bool{}, ids: map[string]bool{}, counters: map[string]*big.Int{},
@@ -286,6 +281,7 @@ func (br *batcher) closeBatch(b *atomicBatch) {
 	delete(br.atomic, b.id)
 	br.stream.clock.StopTimer(&b.idleTimer)
 	br.stagedBytes -= b.bytes
+	batchBudget.Set(&b.chargedBytes, 0)
 	br.stream.Env.Batches.Atomic.Add(-1)
 }
 
@@ -293,6 +289,7 @@ func (br *batcher) closeBatch(b *atomicBatch) {
 func (br *batcher) closeAll() {
 	for _, b := range br.atomic {
 		br.closeBatch(b)
+		br.recordAbandoned(b, b.msgs, "the stream has stopped, or changed its leader")
 	}
 	for _, b := range br.fast {
 		br.closeFastBatch(b)
@@ -303,6 +300,7 @@ func (br *batcher) closeAll() {
 func (br *batcher) dropBatch(b *atomicBatch, reason string) {
 	s := br.stream
 	br.closeBatch(b)
+	br.recordAbandoned(b, b.msgs, abandonDetails[reason])
 	if reason == "" {
 		return
 	}
@@ -310,6 +308,19 @@ func (br *batcher) dropBatch(b *atomicBatch, reason string) {
 	s.PublishAdvisory(subj, "advisory.v1.stream_batch_abandoned", func(ev events.Advisory) any {
 		return &events.BatchAbandonedAdvisory{Advisory: ev, Stream: s.Name, Batch: b.id, Reason: reason}
 	})
+}
+
+// abandonDetails has the detail for the records of an abandoned batch, by the reason in its advisory.
+var abandonDetails = map[string]string{
+	"": "its commit was refused", "timeout": "the batch was not committed in time", "large": "the batch was too large",
+	"incomplete": "a message of the batch was missing, or allow_atomic was turned off", "unsupported": "the batch needs a higher API level",
+}
+
+// recordAbandoned counts messages of b as dropped.
+func (br *batcher) recordAbandoned(b *atomicBatch, msgs []incomingMessage, detail string) {
+	for i := range msgs {
+		br.stream.countDroppedPublish(drops.BatchAbandoned, &msgs[i], droppedMessage{sender: b.sender, detail: detail})
+	}
 }
 
 // reconfigure drops the open atomic batches or fast batches if the new configuration c no longer allows them.

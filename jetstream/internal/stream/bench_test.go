@@ -12,8 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/pubsub/acksubject"
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
@@ -94,7 +96,9 @@ func newBenchOn(t *testing.T, disk vfs.FS, cfg *api.StreamConfig) *bench {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for subj, handler := range map[string]core.MsgHandler{"_INBOX.*": b.recordReceived, "push": b.recordReceived, api.Prefix + "CONSUMER.CREATE.FROM": b.handleOriginConsumerCreate} {
+	for subj, handler := range map[string]core.MsgHandler{
+		"_INBOX.*": b.recordReceived, "push": b.recordReceived, api.Prefix + "CONSUMER.CREATE.FROM": b.handleOriginConsumerCreate,
+	} {
 		if _, err := b.account.AddHandler(subj, "", handler); err != nil {
 			t.Fatal(err)
 		}
@@ -161,7 +165,7 @@ func (b *bench) recordReceived(_ *core.Publisher, _ *core.Subscription, m *core.
 		return true
 	}
 	text := fmt.Sprintf("%s: %q %q", m.Subject, m.Header(), m.Payload())
-	if t, ok := consumer.ParseAck(m.Reply); ok {
+	if t, ok := acksubject.Parse(m.Reply); ok {
 		name := strings.Split(string(m.Reply), ".")[3]
 		b.ackSubjects[fmt.Sprintf("%s %06d", name, t.StreamSeq)] = string(m.Reply)
 		if b.replicas[0] != nil && !b.committing && (t.Deliveries > 1 || name != "ALL") { // ALL has no max_deliver
@@ -271,7 +275,7 @@ func (b *bench) replicate(t *testing.T) {
 func (b *bench) lead() error {
 	s := b.stream
 	s.initLeaderState()
-	if err := errors.Join(s.RecoverConsumers(), s.Serve()); err != nil {
+	if err := errors.Join(s.remover.setStoreLimits(layout.LimitsOf(s.Config())), s.RecoverConsumers(), s.Serve()); err != nil {
 		return err
 	}
 	s.ResumeAfterRecovery()

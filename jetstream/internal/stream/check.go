@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math"
@@ -10,6 +11,7 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/headers"
+	"github.com/midge-nats/midge/jetstream/internal/msgid"
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
@@ -79,12 +81,10 @@ func (in *ingester) applyTransform(p *incomingMessage) {
 // checkTTL sets p.ttl from the message's header. Without validation, a TTL that the stream cannot use is ignored.
 // [J-97]
 func (in *ingester) checkTTL(p *incomingMessage, c *api.StreamConfig) *publishRefusal {
-	ttl, ok := in.parseTTL(p.headers.TTL)
-	if !ok && p.takes(stepValidate) {
+	if _, ok := in.parseTTL(p.headers.TTL); ok {
+		p.ttl = headers.StoredTTL(p.headers.TTL, c.AllowMsgTTL)
+	} else if p.takes(stepValidate) {
 		return &publishRefusal{err: api.ErrMessageTTLInvalid}
-	}
-	if ok && c.AllowMsgTTL {
-		p.ttl = ttl
 	}
 	return nil
 }
@@ -140,7 +140,9 @@ func (in *ingester) checkExpectedHeaders(p *incomingMessage) *publishRefusal {
 		}
 		want, last := parseExpectedSeq(h.ExpectedLastSubjectSeq), in.lastSeqFor(subj)
 		if want != last {
-			return &publishRefusal{err: api.ErrStreamWrongLastSequence.With(last), traceText: fmt.Sprintf("last sequence by subject mismatch: %d vs %d", want, last)}
+			return &publishRefusal{
+				err: api.ErrStreamWrongLastSequence.With(last), traceText: fmt.Sprintf("last sequence by subject mismatch: %d vs %d", want, last),
+			}
 		}
 	} else if h.ExpectedLastSubjectSeqSubject != nil {
 		return &publishRefusal{err: api.ErrStreamExpectedLastSeqPerSubjectInvalid}
@@ -162,12 +164,15 @@ func (in *ingester) checkExpectedHeaders(p *incomingMessage) *publishRefusal {
 // checkExpectedLastID checks the value of a Nats-Expected-Last-Msg-Id header. [J-24]
 func (in *ingester) checkExpectedLastID(want []byte) *publishRefusal {
 	in.appendAccepted() // the store may refuse the last of them, which changes the last id
-	last := in.stream.dedupe.lastID
-	if string(want) == last {
+	last := in.stream.dedupe.Last()
+	if bytes.Equal(last, want) || bytes.Equal(last, msgid.AppendDigest(nil, want)) {
 		return nil
 	}
+	if msgid.IsDigest(last) {
+		last = nil
+	}
 	text := fmt.Sprintf("last msgid mismatch: %q vs %q", want, last)
-	return &publishRefusal{err: api.ErrStreamWrongLastMsgID.With(last), traceText: text}
+	return &publishRefusal{err: api.ErrStreamWrongLastMsgID.With(string(last)), traceText: text}
 }
 
 // parseExpectedSeq parses the value of an expected-sequence header. A malformed value yields MaxUint64, which matches

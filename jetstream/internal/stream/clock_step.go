@@ -29,7 +29,7 @@ func (c *leaderClock) convertTime(at, now int64) int64 {
 // followClockStep keeps the stream's waits at their lengths after a step of the wall clock. The clock has already moved
 // its timers. A follower has only its message ids to move, because its other times are by the leader's clock. [J-170]
 func (s *Stream) followClockStep(step time.Duration) {
-	s.dedupe.changeTimes(func(at int64) int64 { return at + int64(step) })
+	s.dedupe.ChangeTimes(func(at int64) int64 { return at + int64(step) })
 	s.leaderClock.behind = max(s.leaderClock.behind+int64(step), 0)
 	if !s.IsLeader() {
 		return
@@ -46,7 +46,7 @@ func (s *Stream) followClockStep(step time.Duration) {
 // correctFutureTimes keeps the times that a new leader finds in its store from holding anything up. They are in the
 // future if the clock that wrote them was ahead of this one. [J-171]
 func (s *Stream) correctFutureTimes() {
-	s.dedupe.limitTimes(s.clock.Now())
+	s.dedupe.LimitTimes(s.clock.Now())
 	s.expirer.resetBounds()
 	for _, c := range s.consumers {
 		c.CorrectAckWaits()

@@ -49,6 +49,7 @@ func (s *Stream) commit() (done bool) {
 	}
 	s.mustCommit = false
 	s.clock.StopTimer(&s.lazyCommitTimer)
+	s.scheduleEnds()
 	if err != nil {
 		s.handleCommitFailure(err)
 	}
@@ -58,6 +59,7 @@ func (s *Stream) commit() (done bool) {
 		s.clock.Real.SetTimerIfEarlier(&s.flushTimer, s.clock.Real.Now()+int64(flushDelay))
 	}
 	s.updateUsage()
+	s.reserveSeqs(s.committed, s.lastSeq)
 	return true
 }
 
@@ -67,6 +69,7 @@ func (s *Stream) commitChanges() error {
 	s.writeStagedConsumers()
 	s.stageFastBatchProgress()
 	s.stageOutcomes()
+	s.saveEnds()
 	index, committed, err := s.log.Commit(s.index, s.hasStagedChanges, s.metadataChanges, s.nextTiming)
 	if errors.Is(err, errNotProposed) {
 		return err

@@ -6,10 +6,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/midge-nats/midge/internal/investigate/diagnosis"
-	"github.com/midge-nats/midge/internal/investigate/disclosure"
+	"github.com/midge-nats/midge/internal/base/recent"
+	"github.com/midge-nats/midge/internal/trace/judge/diagnosis"
+	"github.com/midge-nats/midge/internal/trace/record/disclosure"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
+	"github.com/midge-nats/midge/jetstream/internal/search"
 )
 
 // maxDeletions is the length of each list of a deletionLog.
@@ -51,10 +53,7 @@ func (s *Stream) recordDeletion(c *consumer.Consumer) {
 	for _, l := range s.deletionLog.lists() {
 		*l = slices.DeleteFunc(*l, func(old deletion) bool { return old.name == d.name })
 	}
-	if len(*list) == maxDeletions {
-		*list = slices.Delete(*list, 0, 1)
-	}
-	*list = append(*list, d)
+	*list = recent.Append(*list, d, maxDeletions)
 }
 
 func (l *deletionLog) lists() [3]*[]deletion {
@@ -90,9 +89,7 @@ func (s *Stream) findDeletion(name string, asker disclosure.Asker) diagnosis.Del
 		for _, l := range s.deletionLog.lists() {
 			if i := slices.IndexFunc(*l, func(d deletion) bool { return d.name == name }); i >= 0 {
 				d := (*l)[i].Deletion
-				if !asker.SeesClients() {
-					d.By = nil
-				}
+				d.By = search.ShowRequester(d.By, asker)
 				return d
 			}
 		}

@@ -7,7 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/midge-nats/midge/jetstream/store/layout"
+	"github.com/midge-nats/midge/internal/store/layout"
 )
 
 // StagedConsumer is the metadata of a new consumer that is written before the commit of its turn.
@@ -37,6 +37,9 @@ func (s *Stream) StagedConsumer(name string) *StagedConsumer { return s.consumer
 
 // saveLongLivedConsumer stages the record of a consumer that is new in this turn, and writes any other.
 func (s *Stream) saveLongLivedConsumer(n layout.ConsumerRecord) error {
+	if err := s.saveMemoryMeta(s.committed); err != nil { // the consumer must not start beyond the reserved sequences
+		return err
+	}
 	f := &s.consumerFiles
 	switch {
 	case f.staged[n.Name] != nil:

@@ -8,13 +8,13 @@ import (
 
 	"github.com/nats-io/nuid"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/mono"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
 // This file implements consumer.Stream and manages a stream's consumers.
@@ -57,7 +57,7 @@ func (s *Stream) registerConsumer(c *consumer.Consumer) error {
 // updateConsumerCount passes the number of consumers to the parts whose work or memory it limits.
 func (s *Stream) updateConsumerCount() {
 	n := len(s.consumers)
-	s.remover.list.Enabled = n > 0
+	s.remover.list.Enabled = n > 0 || s.isJobQueue()
 	s.remover.list.NumConsumers = n
 	s.consumerEnv.NumConsumers = n
 }
@@ -116,8 +116,12 @@ func (s *Stream) FindCompetingConsumer(updated *consumer.Consumer, cfg *api.Cons
 	if len(filters) == 0 {
 		filters = []string{">"}
 	}
+	var old subject.List
+	if updated != nil {
+		old = subject.NewList(updated.Filters())
+	}
 	for _, f := range filters {
-		if updated != nil && slices.ContainsFunc(updated.Filters(), func(old string) bool { return subject.IsSubset(f, old) }) {
+		if old.Covers(f) {
 			continue
 		}
 		for name := range s.workQueueFilters.Overlapping(f) {

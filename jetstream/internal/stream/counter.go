@@ -97,25 +97,11 @@ func (in *ingester) findSourcedIncrement(p *incomingMessage, header string) (inc
 	name, plainName := src.QualifiedName(), src.Config().Name
 	before := new(big.Int)
 	if name != plainName && totals.Has(plainName, subj) && in.ownsPlainName(p, totals) {
-		if !totals.Has(name, subj) && !src.HasNamesake() {
-			name = plainName // where a leader of an earlier release looks for it
-		} else {
-			before = totals.Remove(plainName, subj)
-		}
+		before = totals.Remove(plainName, subj)
 	}
 	before.Add(before, totals.Remove(name, subj))
-	isPlainNameFree := name != plainName && !totals.Has(plainName, subj)
-	if isPlainNameFree && in.mayGetOldLeader() && !src.HasNamesake() {
-		name = plainName // that leader would otherwise count the source a second time
-	}
 	totals.Set(name, subj, value)
 	return new(big.Int).Sub(value, before), totals.String()
-}
-
-// mayGetOldLeader reports whether a server of the last release may lead the stream next.
-func (in *ingester) mayGetOldLeader() bool {
-	s := in.stream
-	return s.Config().Replicas > 1 && s.Env.IsUpgrading != nil && s.Env.IsUpgrading()
 }
 
 // maxCounterLookback is how many of a counter's latest messages ownsPlainName reads.

@@ -3,7 +3,7 @@ package stream
 import (
 	"encoding/json"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/rpc"
 	"github.com/midge-nats/midge/jetstream/store"

@@ -7,7 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/bufpool"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/store"
 )
@@ -19,9 +20,9 @@ const (
 	// inlineReadBackoff is how many times the duration of a slow read passes before the stream tries another inline
 	// read.
 	inlineReadBackoff = 10
-	// maxReusedReadBytes is the size of the largest read buffer that is reused. A read fills its buffer whatever the
-	// size of the message, so a large buffer would slow down the reads of small messages.
-	maxReusedReadBytes = 8 << 10
+	// maxDelegatedBytes is the size of the largest response that waits for the end of the client's batch. Larger ones
+	// would pile up in its outbound buffer.
+	maxDelegatedBytes = 8 << 10
 )
 
 // inlineReadBuffers holds the memory that TryServeLast reuses.
@@ -66,7 +67,7 @@ func (s *Stream) TryServeLast(p *core.Publisher, m *core.Msg, subj []byte) bool 
 		return false
 	}
 	responder := s.Env.Broker.BorrowPublisher()
-	if len(payload) <= maxReusedReadBytes { // large responses would pile up in the client's outbound buffer
+	if len(payload) <= maxDelegatedBytes {
 		responder.DelegateFlush(p)
 	}
 	responder.PublishToUserSubject(s.Env.Account, m.Reply, nil, nil, b.header, payload)
@@ -82,7 +83,7 @@ func (s *Stream) loadLastLocally(subj []byte, into *store.Record) error {
 }
 
 func (b *inlineReadBuffers) release() {
-	if cap(b.record.Bytes(0)) <= maxReusedReadBytes {
-		inlineReadPool.Put(b)
-	}
+	b.record.Release()
+	b.header = bufpool.Trim(b.header)
+	inlineReadPool.Put(b)
 }

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/memlimit"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file"

@@ -46,7 +46,8 @@ func TestViewIsCorrectedNotReadAgain(t *testing.T) {
 		s.reads = 0
 		got := readView(s, q, f, new(s.State()), &earlier)
 		if !reflect.DeepEqual(got.messages, want.messages) || got.numPending != want.numPending || len(got.messages) < 50 || s.reads > replaced+1 {
-			t.Errorf("%+v: %d messages and %d pending after %d reads, want %d and %d", q, len(got.messages), got.numPending, s.reads, len(want.messages), want.numPending)
+			t.Errorf("%+v: %d messages and %d pending after %d reads, want %d and %d",
+				q, len(got.messages), got.numPending, s.reads, len(want.messages), want.numPending)
 		}
 	}
 }

@@ -69,7 +69,8 @@ func TestFullDiskSchedule(t *testing.T) {
 func TestFullDiskDoesNotSaveRefusedID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, &api.StreamConfig{
-			Name: "S", Subjects: []string{"s.>"}, Storage: api.FileStorage, MaxMsgs: -1, MaxBytes: -1, MaxMsgsPerSubject: -1, MaxMsgSize: -1, Duplicates: time.Minute,
+			Name: "S", Subjects: []string{"s.>"}, Storage: api.FileStorage, MaxMsgs: -1, MaxBytes: -1,
+			MaxMsgsPerSubject: -1, MaxMsgSize: -1, Duplicates: time.Minute,
 		})
 		defer b.stop()
 		const id = api.HeaderVersion + "\r\nNats-Msg-Id: one\r\n\r\n"

@@ -65,5 +65,5 @@
 //   - Planned changes of leader: divert.go holds messages back, handover.go passes the consumers on, and
 //     suspend.go bridges the time in which a stream is reopened.
 //   - Background work: maintenance*.go and scrub.go.
-//   - Observability: trace.go, drops.go and losses.go.
+//   - Observability: observe.go, ends.go, trace.go, drops.go and losses.go.
 package stream

@@ -1,12 +1,11 @@
 package stream
 
 import (
-	"fmt"
-
-	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/investigate/drops"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/events"
+	"github.com/midge-nats/midge/jetstream/internal/source"
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
@@ -18,7 +17,8 @@ type droppedMessage struct {
 	seq             uint64 // for a duplicate, the sequence of the original
 	consumer        string
 	detail          string
-	refusal         *api.Error // what the publisher gets; it replaces detail
+	refusal         *api.Error           // what the publisher gets; it replaces detail
+	copyOf          source.MessageOrigin // zero unless the message is mirrored or sourced
 }
 
 // countDropped records in the account's drop statistics that the stream has discarded n messages, of which m is one.
@@ -29,7 +29,7 @@ func (s *Stream) countDropped(r drops.Reason, n int64, m *droppedMessage) {
 		return
 	}
 	tally := s.tallyRefusal(r, m.refusal, n)
-	s.Env.Account.RecordDropsOn(m.subject, r, n, func() drops.Record {
+	describe := func() drops.Record {
 		x := s.describeDrop(n, m)
 		if r == drops.Duplicate {
 			x.Detail = s.compareWithOriginal(m)
@@ -38,7 +38,12 @@ func (s *Stream) countDropped(r drops.Reason, n int64, m *droppedMessage) {
 		}
 		keepExample(tally, &x)
 		return x
-	})
+	}
+	if m.copyOf.Source != nil || r == drops.BatchAbandoned {
+		s.recordEnd(m.subject, r, n, describe)
+	} else {
+		s.Env.Account.RecordDropsOn(m.subject, r, n, describe)
+	}
 }
 
 // describeDrop returns the record of n dropped messages, of which m is one.
@@ -46,6 +51,9 @@ func (s *Stream) describeDrop(n int64, m *droppedMessage) drops.Record {
 	x := drops.Record{
 		Subject: string(m.subject), From: s.describeSender(m.sender), To: &drops.Party{Kind: "Stream", Name: s.Name},
 		Stream: s.Name, Seq: m.seq, Consumer: m.consumer, Detail: m.detail,
+	}
+	if src := m.copyOf.Source; src != nil {
+		x.From, x.OriginSeq = &drops.Party{Kind: "Stream", Name: src.Config().Name}, m.copyOf.Seq
 	}
 	x.SetIDs(m.header)
 	if n > 1 {
@@ -68,13 +76,20 @@ func (s *Stream) describeSender(c *core.Conn) *drops.Party {
 
 // countDroppedPublish counts p as dropped. m has what is known besides the message itself.
 func (s *Stream) countDroppedPublish(r drops.Reason, p *incomingMessage, m droppedMessage) {
-	m.subject = p.subject
-	m.header = p.header
-	m.payload = p.payload
+	m.subject, m.header = p.subject, p.header
+	m.payload, m.copyOf = p.payload, p.copyOf
 	if p.item != nil {
 		m.sender = p.item.sender
 	}
 	s.countDropped(r, 1, &m)
+	isIntended := r == drops.Duplicate || r == drops.StreamNoInterest
+	if !isIntended && (p.origin == fromPublish || p.origin == fromBatch) {
+		subj := p.subject
+		if p.item != nil {
+			subj = p.item.subject // before the stream's transform
+		}
+		s.countLostInFlows(m.sender, subj, p.reply, 1)
+	}
 }
 
 // countRefused records a refused publish, or a duplicate, in the drop statistics.
@@ -96,6 +111,7 @@ func (s *Stream) countStoreRefusal(r *store.Record, o *pendingAck, refusal *api.
 		s.countDropped(events.StoreDropReason(r.Err), 1, &droppedMessage{
 			subject: r.Subject, header: r.Header, payload: r.Payload, sender: o.item.sender, refusal: refusal,
 		})
+		s.countLostInFlows(o.item.sender, o.item.subject, o.item.reply, 1)
 	}
 }
 
@@ -115,44 +131,19 @@ func (s *Stream) recordFailedCommit(e *postCommitEffect, traceText string, why d
 		m.subject, m.header = e.record.Subject, e.record.Header
 	}
 	s.countDropped(why, int64(e.numPublishes), &m)
+	s.countLostInFlows(e.sender, m.subject, e.reply, int(e.numPublishes))
 }
 
-// countGivenUp counts the message at seq as dropped, because it has reached a consumer's max_deliver.
-func (s *Stream) countGivenUp(seq uint64, consumer string, deliveries uint64) {
-	detail := fmt.Sprintf("after %d deliveries", deliveries)
-	if deliveries == 1 {
-		detail = "after 1 delivery"
+// countLostInFlows counts n publishes that were not stored, unless they are requests, whose failure counts as an error.
+// Any goroutine may call it.
+func (s *Stream) countLostInFlows(sender *core.Conn, subj, reply []byte, n int) {
+	if len(reply) == 0 && !s.isForMQTT() {
+		s.Env.Account.CountLost(sender, subj, n)
 	}
-	s.recordForConsumer(drops.MaxDeliveries, 1, &droppedMessage{seq: seq, consumer: consumer, detail: detail})
-}
-
-// RecordLateAck implements consumer.Stream. The history would otherwise tell a later leader that the message was lost.
-// [I-21]
-func (s *Stream) RecordLateAck(seq uint64, consumer string, removedBy api.RemovalCause) {
-	m := &droppedMessage{seq: seq, consumer: consumer, detail: drops.LateAckDetail}
-	switch removedBy {
-	case "":
-		s.recordForConsumer(drops.MaxDeliveries, 0, m)
-	case api.RemovedByMaxAge, api.RemovedByTTL:
-		s.recordForConsumer(drops.Expired, 0, m)
-	case api.RemovedByMaxMsgs, api.RemovedByMaxBytes, api.RemovedByMaxMsgsPerSubject: // other removals are no drops
-		s.recordForConsumer(drops.StreamLimits, 0, m)
-	}
-}
-
-// recordForConsumer adds a record about a message of the stream and a consumer, and counts n dropped messages.
-func (s *Stream) recordForConsumer(r drops.Reason, n int64, m *droppedMessage) {
-	// The message's subject is not known before it is loaded, so each consumer has its own rate. [I-31]
-	s.Env.Account.RecordDropsOn([]byte(s.Name+"."+m.consumer), r, n, func() drops.Record {
-		var rec store.Record
-		if s.Messages.Load(m.seq, &rec) == nil {
-			m.subject, m.header = rec.Subject, rec.Header
-		}
-		x := s.describeDrop(1, m)
-		x.To = &drops.Party{Kind: "Consumer", Name: s.Name + " > " + m.consumer}
-		return x
-	})
 }
 
 // countInboxOverflow counts a message that arrives while the stream's inbox is full.
-func countInboxOverflow(p *core.Publisher, m *core.Msg) { p.RecordDrop(m, drops.TooManyRequests, nil) }
+func countInboxOverflow(p *core.Publisher, m *core.Msg) {
+	p.RecordDrop(m, drops.TooManyRequests, nil)
+	p.CountLost(m)
+}

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/mono"
-	"github.com/midge-nats/midge/internal/investigate/drops"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/protocol"
 )

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/midge-nats/midge/internal/investigate/drops"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 

@@ -3,7 +3,7 @@ package stream
 import (
 	"fmt"
 
-	"github.com/midge-nats/midge/internal/investigate/drops"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/headers"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -48,7 +48,7 @@ func (s *Stream) findRefusingSetting(m *droppedMessage) string {
 	case err.Is(api.ErrStreamWrongLastSequence):
 		return describeExpectedSeq(m.header)
 	case err.Is(api.ErrStreamWrongLastMsgID):
-		return "its Nats-Expected-Last-Msg-Id is another"
+		return drops.WrongLastIDCause
 	case err.Is(api.ErrStreamRollupFailed) && !c.AllowRollup:
 		return "the stream's allow_rollup_hdrs is false"
 	case err.Description == store.ErrMaxMsgs.Error():
@@ -67,7 +67,8 @@ func describeExpectedSeq(header []byte) string {
 	h.Parse(header)
 	switch {
 	case h.ExpectedLastSeq != nil && h.ExpectedLastSubjectSeq != nil:
-		return fmt.Sprintf("its Nats-Expected-Last-Sequence is %.20q, and its Nats-Expected-Last-Subject-Sequence %.20q", h.ExpectedLastSeq, h.ExpectedLastSubjectSeq)
+		return fmt.Sprintf("its Nats-Expected-Last-Sequence is %.20q, and its Nats-Expected-Last-Subject-Sequence %.20q",
+			h.ExpectedLastSeq, h.ExpectedLastSubjectSeq)
 	case h.ExpectedLastSeq != nil:
 		return fmt.Sprintf("its Nats-Expected-Last-Sequence is %.20q", h.ExpectedLastSeq)
 	case h.ExpectedLastSubjectSeq != nil:

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/investigate/drops"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store"
 )
@@ -89,7 +89,9 @@ func (s *Stream) finishPostCommitEffects() {
 	}
 	s.needsLeaderCheck = false
 	if s.committed < s.index || s.confirmedReadIndex < s.readIndex || len(s.waitingTurns) > 0 {
-		s.waitingTurns = append(s.waitingTurns, turnAwaitingCommit{index: s.index, readIndex: s.readIndex, lastSeq: s.lastSeq, metadata: s.metadataChanges, turnBuffers: turnBuffers{s.effects, s.ingester.recs}})
+		s.waitingTurns = append(s.waitingTurns, turnAwaitingCommit{
+			index: s.index, readIndex: s.readIndex, lastSeq: s.lastSeq, metadata: s.metadataChanges, turnBuffers: turnBuffers{s.effects, s.ingester.recs},
+		})
 		next := turnBuffers{}
 		if n := len(s.spareBuffers); n > 0 {
 			next, s.spareBuffers = s.spareBuffers[n-1], s.spareBuffers[:n-1]
@@ -114,7 +116,7 @@ func (s *Stream) finishPostCommitEffects() {
 func (s *Stream) completeTurns(index uint64) error {
 	for i := range s.waitingTurns {
 		if o := &s.waitingTurns[i]; o.index <= index {
-			if err := s.writeMetadataFiles(o.metadata); err != nil {
+			if err := s.writeEntryMetadata(o.index, o.metadata); err != nil {
 				return err
 			}
 		}
@@ -195,7 +197,10 @@ func (s *Stream) runPostCommitEffect(e *postCommitEffect, err error) {
 			s.respondToCommittedWrite(e.reply, nil)
 		}
 	default:
-		ack := api.PubAck{Stream: s.quotedName, Domain: s.Env.Domain, Seq: e.seq, Duplicate: e.kind == effectDuplicate, Value: e.counterValue, Batch: e.batchID, Count: e.batchSize}
+		ack := api.PubAck{
+			Stream: s.quotedName, Domain: s.Env.Domain, Seq: e.seq, Duplicate: e.kind == effectDuplicate,
+			Value: e.counterValue, Batch: e.batchID, Count: e.batchSize,
+		}
 		if e.kind == effectRefused {
 			ack.Error = e.err
 		}

@@ -6,11 +6,12 @@ import (
 	"encoding/json"
 	"errors"
 
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
+	"github.com/midge-nats/midge/jetstream/internal/msgid"
 	"github.com/midge-nats/midge/jetstream/internal/proxy"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
 // metadataChange is a record in a log entry that replicates state which is kept outside the stream's store. The store
@@ -27,15 +28,20 @@ import (
 //	configuration: text: length, bytes
 //	totals:        messages | bytes | first | last | subjects | consumers
 //
-// A fast batch is encoded as a removed short-lived consumer with flagFastBatch, the name fastBatchRecordName, and its
-// progress as the text. An attempt is one with flagAttempt, the name attemptRecordName, and its proxy.Record as the
-// text. Outcomes (see outcomes.go) are one with flagOutcomes. A release that does not know a flag removes a consumer
-// that cannot exist. Logs of earlier releases also have such consumers with flagRequest, the name "api.request", and an
-// ID of 8 bytes as the text.
+// The other kinds have no encoding of their own. Stored logs have them in the form of a consumer: flagShortLived and
+// flagRemoved are set, the name is one that no consumer can have, and one more flag tells what the text is:
+//
+//	flagFastBatch: the progress of a fast batch
+//	flagAttempt:   a proxy.Record
+//	flagOutcomes:  the stream's outcomes (see outcomes.go)
+//	flagRequest:   the ID of an API request; no longer written
+//
+// The form lets a server skip a kind that it does not know: it takes the change for the removal of a consumer that does
+// not exist.
 type metadataChange struct {
 	Kind      metadataKind
 	Consumer  layout.ConsumerRecord // for metadataConsumer
-	ID        msgIDRecord           // the Nats-Msg-Id to remember
+	ID        msgid.Record          // the Nats-Msg-Id to remember
 	Config    *api.StreamConfig     // for metadataConfig
 	Totals    catchup.ReplicaTotals // for metadataTotals
 	Attempt   *proxy.Record         // for metadataAttempt
@@ -171,14 +177,16 @@ func ParseEntry(b []byte) (metadata []metadataChange, changes []byte, err error)
 			}
 			v.Bad = v.Bad || n.Consumer.Name == ""
 		case metadataMsgID:
-			n.ID = msgIDRecord{ID: string(v.Bytes(v.Count(1))), Seq: v.Uint(), At: int64(v.Uint())}
+			n.ID = msgid.Record{ID: string(v.Bytes(v.Count(1))), Seq: v.Uint(), At: int64(v.Uint())}
 		case metadataConfig:
 			n.Config = new(api.StreamConfig)
 			if err := json.Unmarshal(v.Bytes(v.Count(1)), n.Config); err != nil {
 				return nil, nil, errors.Join(errMalformedEntry, err)
 			}
 		case metadataTotals:
-			n.Totals = catchup.ReplicaTotals{Messages: v.Uint(), Bytes: v.Uint(), FirstSeq: v.Uint(), LastSeq: v.Uint(), Subjects: v.Uint(), ConsumersChecksum: v.Uint()}
+			n.Totals = catchup.ReplicaTotals{
+				Messages: v.Uint(), Bytes: v.Uint(), FirstSeq: v.Uint(), LastSeq: v.Uint(), Subjects: v.Uint(), ConsumersChecksum: v.Uint(),
+			}
 		default:
 			return nil, nil, errMalformedEntry
 		}
@@ -195,7 +203,7 @@ func ParseEntry(b []byte) (metadata []metadataChange, changes []byte, err error)
 
 // noInterestMsgIDs returns the message ids among an entry's metadata changes. They belong to messages that were not
 // stored because no consumer was interested.
-func noInterestMsgIDs(metadata []metadataChange) (list []msgIDRecord) {
+func noInterestMsgIDs(metadata []metadataChange) (list []msgid.Record) {
 	for _, n := range metadata {
 		if n.Kind == metadataMsgID {
 			list = append(list, n.ID)
@@ -213,7 +221,7 @@ func encodeMetadataEntry(metadata []metadataChange, from int) (text []byte, next
 	size, to := 0, from
 	for ; to < len(metadata) && size < metadataBytesPerEntry; to++ {
 		n := &metadata[to]
-		size += len(n.ID.ID) + len(n.Consumer.Name) + len(n.Consumer.Text) + 32
+		size += len(n.ID.ID) + len(n.Consumer.Name) + len(n.Consumer.Text) + len(n.Outcomes) + 32
 	}
 	text, err = encodeEntry(metadata[from:to], []byte{})
 	if to == len(metadata) {

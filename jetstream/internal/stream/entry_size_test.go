@@ -9,8 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/queue"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/pubsub/acksubject"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -212,7 +213,9 @@ func TestAdvanceAfterPurgeIsSmall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newSizeBench(t)
 		giveUpEvent(b)
-		b.settle(t)
+		for b.settle(t); len(b.stream.ends.list) > 0; { // the history's records of the give-ups take further entries
+			b.settle(t)
+		}
 		next := b.stream.lastSeq + 100
 		for _, c := range b.stream.consumers {
 			c.AdvanceAfterPurge("", next, nil)
@@ -246,7 +249,7 @@ func TestEntriesDoNotGrowWithCumulativeAck(t *testing.T) {
 			}
 			ackSubject := ""
 			b.watch = func(m *core.Msg) {
-				if tokens, _ := consumer.ParseAck(m.Reply); tokens.ConsumerSeq == uint64(n) {
+				if tokens, _ := acksubject.Parse(m.Reply); tokens.ConsumerSeq == uint64(n) {
 					ackSubject = string(m.Reply)
 				}
 			}

@@ -6,9 +6,10 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
-	"github.com/midge-nats/midge/jetstream/store/layout"
+	"github.com/midge-nats/midge/jetstream/internal/msgid"
 )
 
 // Log entries come from other servers. Any input is either rejected or survives a round trip.
@@ -16,7 +17,7 @@ func FuzzEntry(f *testing.F) {
 	whole, err := encodeEntry([]metadataChange{
 		{Kind: metadataConsumer, Consumer: layout.ConsumerRecord{Name: "C", Passing: true, Text: []byte(`{"name":"C"}`)}},
 		{Kind: metadataConsumer, Consumer: layout.ConsumerRecord{Name: "GONE"}},
-		{Kind: metadataMsgID, ID: msgIDRecord{ID: "id", Seq: 7, At: 1e18}},
+		{Kind: metadataMsgID, ID: msgid.Record{ID: "id", Seq: 7, At: 1e18}},
 		{Kind: metadataConfig, Config: &api.StreamConfig{Name: "S"}},
 		{Kind: metadataFastBatch, FastBatch: &fastBatchProgress{id: "b", lastBatchSeq: 300, ackedBatchSeq: 200, ackInterval: 100, lastStreamSeq: 9}},
 		{Kind: metadataTotals, Totals: catchup.ReplicaTotals{Messages: 1, Bytes: 2, FirstSeq: 3, LastSeq: 4, Subjects: 5, ConsumersChecksum: 6}},

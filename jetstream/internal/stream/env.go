@@ -4,12 +4,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/store/redo"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/internal/source"
 	"github.com/midge-nats/midge/jetstream/store/file"
-	"github.com/midge-nats/midge/jetstream/store/redo"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -30,9 +30,6 @@ type Env struct {
 	OnHalt func(s *Stream)
 	// OnConfigChange, if not nil, is called after the result of s.Config has changed. It must not wait for the stream.
 	OnConfigChange func(s *Stream)
-	// IsUpgrading reports whether a server of the last release may become the leader of a replicated stream. It may be
-	// nil.
-	IsUpgrading func() bool
 
 	maxStateChanges int // replaces the constant unless it is 0; for tests
 }

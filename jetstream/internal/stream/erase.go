@@ -5,10 +5,10 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/midge-nats/midge/internal/store/layout"
+	"github.com/midge-nats/midge/internal/store/metafile"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file"
-	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/store/metafile"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -17,9 +17,8 @@ import (
 // which does not distinguish erased messages from other removed ones. So after installing a snapshot, a replica clears
 // the data of all removed messages from its files. That pass is called a sweep. [J-14]
 
-// sweepFile is the name of a marker file in the stream's directory. A sweep clears the data of removed messages from
-// the store's files. The marker exists until the sweep is finished, so that a restart can resume it.
-const sweepFile = "sweep"
+// sweepFile exists until a sweep is finished, so that a restart can resume it.
+const sweepFile = layout.SweepFile
 
 // erasureState tracks erased messages whose data may still be on this server's disk. Any goroutine may use it.
 type erasureState struct {
@@ -30,21 +29,23 @@ type erasureState struct {
 	sweep         *file.SweepProgress // the running pass that clears removed messages, or nil; RunMaintenance advances it
 }
 
-// recordErasures checks whether the changes of a committed entry erase a message. If so, it records the entry's index,
-// which PopLastErasureLogIndex returns.
-func (s *Stream) recordErasures(index uint64, changes []byte) {
-	if format.HasErasures(changes) {
-		s.maintenance.erasures.index.Store(index)
-	}
+// recordErasure records the index of a committed entry that erases a message, which PopLastErasureLogIndex returns.
+func (s *Stream) recordErasure(index uint64) {
+	s.outcomes.mustSync.Store(true)
+	s.maintenance.erasures.index.Store(index)
 }
 
 // recordErasureAfterCommit is called when the leader erases a message. After the erasure is committed, it records the
 // log index for PopLastErasureLogIndex.
-func (s *Stream) recordErasureAfterCommit() {
+func (s *Stream) recordErasureAfterCommit(seq uint64) {
 	s.effects = append(s.effects, postCommitEffect{fn: func(err error) {
-		if err == nil {
-			s.maintenance.erasures.index.Store(s.committed)
+		if err != nil {
+			return
 		}
+		if s.outcomes.latest.Load().hasReasonFor(seq) { // they were not committed yet when eraseTraces looked
+			s.dropOutcomes()
+		}
+		s.recordErasure(s.committed)
 	}})
 }
 

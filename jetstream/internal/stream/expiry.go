@@ -7,9 +7,9 @@ import (
 
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
-	"github.com/midge-nats/midge/jetstream/internal/events"
 	"github.com/midge-nats/midge/jetstream/internal/headers"
 	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/trace"
 )
 
 const (
@@ -25,6 +25,41 @@ type expirer struct {
 	stream *Stream
 	timer  clock.Timer // removes messages that exceed max_age or their TTL
 	bounds expiryBounds
+	// catchUpTo is the time up to which messages must expire before the stream serves requests again, or 0.
+	catchUpTo int64
+}
+
+// catchUp is like expireMessages, for when any number of messages may be due: after an update, a restart or a leader
+// change. If they are many, they go in steps, like a long removal. Otherwise a request could see them, or save them by
+// raising max_age again. The steps need no stored description, because the next leader catches up too.
+func (ex *expirer) catchUp() {
+	s := ex.stream
+	ex.expireMessages()
+	if s.Config().MaxAge <= 0 {
+		return
+	}
+	_, next := s.Messages.Expired(s.clock.Now(), 0, nil)
+	if len(s.remover.longRemovals) > 0 || (next > 0 && next <= s.clock.Now()) {
+		ex.catchUpTo = s.clock.Now()
+		s.isRemoving.Store(true)
+	}
+}
+
+// continueCatchUp runs a step of catchUp.
+func (ex *expirer) continueCatchUp() {
+	s := ex.stream
+	s.ingester.appendAccepted()
+	st, until := s.Messages.State(), min(ex.catchUpTo, s.clock.Now())
+	due, next := s.Messages.Expired(until, int(countMessagesPerStep(&st)), nil)
+	ex.removeExpired(due)
+	isStuck := len(due) > 0 && len(s.Messages.DropRemoved(due)) == len(due) // the store removes nothing
+	if next > 0 && next <= until && !isStuck {
+		return
+	}
+	ex.catchUpTo = 0
+	s.mustCommit = s.mustCommit || s.hasStagedChanges
+	s.remover.endRemoval(true)
+	ex.expireMessages()
 }
 
 // expireMessages removes expired messages and leaves delete markers if configured. [J-26] [J-97] [J-98]
@@ -35,7 +70,7 @@ func (ex *expirer) expireMessages() {
 		s.clock.StopTimer(&ex.timer)
 		return
 	}
-	if len(s.remover.longRemovals) > 0 { // a message that is about to be removed must leave no marker
+	if s.remover.isBusy() { // a message that is about to be removed must leave no marker
 		s.clock.SetTimer(&ex.timer, s.clock.Now()+int64(minExpiryInterval))
 		return
 	}
@@ -79,7 +114,8 @@ func (ex *expirer) removeExpired(due []uint64) {
 	for _, seq := range due {
 		ex.expireMessage(seq, reader, markerHeader)
 	}
-	s.mustCommit = true
+	// Catching up would spend most of its time in syncs. Only followers need each step as an entry of its own.
+	s.mustCommit = s.mustCommit || ex.catchUpTo == 0 || s.isReplicated()
 	s.remover.notifyRemoved()
 	s.ingester.appendAccepted()
 }
@@ -94,12 +130,12 @@ func (ex *expirer) expireMessage(seq uint64, reader *store.Filter, markerHeader 
 			sub = s.Messages.SubjectState(string(s.scratch.Subject))
 		}
 	}
-	s.TraceMessageAtSeq(events.Expire, seq, "", 0)
+	s.traceStored(trace.LifeExpire, seq)
 	s.remover.removeMessage(seq, ex.findExpiryCause(seq, reader))
 	if sub.Messages != 1 {
 		return
 	}
-	marker := incomingMessage{origin: fromMarker, subject: []byte(sub.Subject), header: markerHeader}
+	marker := incomingMessage{origin: fromMarker, subject: []byte(sub.Subject), header: markerHeader, replacedSeq: seq}
 	marker.headers.Parse(markerHeader)
 	if why := s.ingester.admit(&marker); why != nil {
 		s.logFailure(why.err)

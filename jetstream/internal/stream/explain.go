@@ -5,15 +5,16 @@ import (
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/internal/investigate/diagnosis"
-	"github.com/midge-nats/midge/internal/investigate/disclosure"
-	"github.com/midge-nats/midge/internal/investigate/drops"
-	"github.com/midge-nats/midge/internal/investigate/notice"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/store/subjects"
+	"github.com/midge-nats/midge/internal/trace/judge/diagnosis"
+	"github.com/midge-nats/midge/internal/trace/record/disclosure"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
+	"github.com/midge-nats/midge/internal/trace/record/notice"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
 // factsStepTime is how long one step of EachConsumerFacts may keep the stream from its messages. [I-3]
@@ -69,7 +70,7 @@ func (s *Stream) gatherFacts(after string, asker disclosure.Asker) (step []*diag
 
 // ConsumerFacts returns what is known about c. See Consumer.Facts. Call it on the stream's goroutine.
 func (s *Stream) ConsumerFacts(c *consumer.Consumer, asker disclosure.Asker) *diagnosis.Facts {
-	f := c.Facts(asker.SeesClients())
+	f := c.Facts(asker)
 	f.HidesSubjects = !asker.SeesContent()
 	f.Predecessor = s.findDeletion(c.Name(), asker)
 	if s.mayCountClaims() {
@@ -110,6 +111,8 @@ func (s *Stream) RefusalFacts(asker disclosure.Asker) *diagnosis.StreamFacts {
 	cfg := s.Config()
 	isBelowLimits := cfg.MaxBytes <= 0 && (cfg.MaxMsgs <= 0 || st.Messages < uint64(cfg.MaxMsgs))
 	f.Refusals, f.HasRoom = slices.Clone(s.refusals), isBelowLimits || cfg.Discard != api.DiscardNew
+	f.IsDrained = cfg.Retention != api.LimitsRetention && len(s.consumers) > 0
+	f.AllowsSchedules = cfg.AllowMsgSchedules
 	if f.IsFull() {
 		f.Unclaimed = s.countUnclaimed()
 	}
@@ -119,6 +122,7 @@ func (s *Stream) RefusalFacts(asker disclosure.Asker) *diagnosis.StreamFacts {
 			r.IsRedacted = !asker.SeesContent() && r.Example.From.Kind == "Client"
 			r.Example.From = nil
 		}
+		r.Example.From = asker.ShowParty(r.Example.From)
 		if !asker.SeesContent() && r.Reason == drops.Duplicate { // the comparison would let the asker guess a payload
 			r.Example.Detail, r.IsRedacted = "", true
 		}
@@ -142,7 +146,7 @@ func (s *Stream) mayCountClaims() bool {
 }
 
 // countUnclaimed returns how many messages of a work queue with consumers match none of their filters, or 0 if that is
-// too costly.
+// too costly. A schedule is meant to wait for no consumer.
 func (s *Stream) countUnclaimed() uint64 {
 	if len(s.consumers) == 0 || !s.mayCountClaims() {
 		return 0
@@ -155,14 +159,20 @@ func (s *Stream) countUnclaimed() uint64 {
 		return 0
 	}
 	st := s.Messages.State()
-	return st.Messages - min(st.Messages, s.Messages.NumPending(store.NewFilter(filters...), st.FirstSeq))
+	claimed := s.Messages.NumPending(store.NewFilter(filters...), st.FirstSeq)
+	for subj := range s.scheduler.bySubject {
+		if !slices.ContainsFunc(filters, func(filter string) bool { return subject.Matches(subj, filter) }) {
+			claimed += s.Messages.SubjectState(subj).Messages
+		}
+	}
+	return st.Messages - min(st.Messages, claimed)
 }
 
 // SourceFacts returns what is known about the mirror or the sources. Call it on the stream's goroutine.
 func (s *Stream) SourceFacts() (list []diagnosis.SourceFacts) {
 	st := s.Messages.State()
 	for _, src := range s.sources {
-		f := diagnosis.SourceFacts{SourceInfo: src.Info(), IsMirror: src.IsMirror(), Config: src.Config(), Reach: src.Reach()}
+		f := diagnosis.SourceFacts{SourceInfo: src.Info(), IsMirror: src.IsMirror(), Config: src.Config(), Reach: src.Reach(), Heartbeat: src.Heartbeat()}
 		f.IsEmpty = f.Seq == 0
 		if f.IsMirror {
 			f.IsEmpty = st.Messages == 0 && st.LastSeq == 0
@@ -170,6 +180,7 @@ func (s *Stream) SourceFacts() (list []diagnosis.SourceFacts) {
 		f.FirstMissed, f.LastMissed = src.FindForeignSeqs()
 		if src.IsBlocked() {
 			f.Blockage, f.BlockedBy = s.sourceBlockage, s.sourceRefusal
+			f.IsBackPressure = f.BlockedBy != nil && drops.IsStreamFull(f.BlockedBy.Description) && s.Facts(disclosure.Operator()).MakesRoom()
 		}
 		list = append(list, f)
 	}

@@ -5,7 +5,7 @@ import (
 	"cmp"
 	"strconv"
 
-	"github.com/midge-nats/midge/internal/investigate/drops"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/headers"
@@ -34,9 +34,6 @@ func isFastBatch(reply []byte) bool { return bytes.HasSuffix(reply, headers.Fast
 func (br *batcher) handleFastBatch(p *incomingMessage) {
 	s := br.stream
 	s.ingester.appendAccepted()
-	if len(p.header) > 0 {
-		p.headers.Parse(p.header)
-	}
 	r, ok := headers.ParseFastBatchReply(p.reply)
 	b := br.fast[r.ID]
 	if why := br.checkFastMessage(&r, ok); why != nil {
@@ -44,18 +41,10 @@ func (br *batcher) handleFastBatch(p *incomingMessage) {
 		return
 	}
 	if api.CheckLevel(p.headers.RequiredLevel) != nil {
-		if b != nil && !p.traceOnly {
+		if b != nil {
 			br.closeFastBatch(b)
 		}
 		s.ingester.refusePublish(p, &publishRefusal{err: api.ErrRequiredAPILevel})
-		return
-	}
-	if p.traceOnly {
-		if r.Op == headers.FastPing || r.Op == headers.FastEnd {
-			s.queueTraceOutcome(p, trace.Outcome{})
-			return
-		}
-		s.ingester.acceptOrRefuse(p)
 		return
 	}
 	if b == nil {

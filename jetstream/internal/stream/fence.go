@@ -3,9 +3,9 @@ package stream
 import (
 	"slices"
 
-	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/investigate/drops"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -44,6 +44,7 @@ func (sm *StateMachine) DropQueuedPublishes() {
 func (s *Stream) dropForLackOfLeader(it *inboxItem) {
 	if it.traced == nil || !it.traced.recorder.Only() {
 		s.countDropped(drops.StreamNoLeader, 1, &droppedMessage{subject: it.subject, header: it.header, sender: it.sender})
+		s.countLostInFlows(it.sender, it.subject, it.reply, 1)
 	}
 	s.queueTraceOutcome(&incomingMessage{item: it}, trace.Outcome{Error: ErrNotLeader.Error(), Drop: drops.StreamNoLeader.String()})
 }

@@ -6,10 +6,10 @@ import (
 	"slices"
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/store/subjects"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
 // FindMessage finds the message that request q asks for and loads it into rec. A search for the next matching message

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/midge-nats/midge/internal/trace/record/event"
+	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/internal/events"
@@ -25,7 +27,7 @@ const (
 // followCheckInterval is how often a stream looks for what no event tells it, such as a deleted consumer.
 const followCheckInterval = trace.FollowHeartbeat / 4
 
-// messageFollower has the messages that a stream follows. It implements consumer.MessageFollower.
+// messageFollower has the messages that a stream follows.
 type messageFollower struct {
 	stream   *Stream
 	messages []*followedMessage // sorted by sequence
@@ -42,6 +44,12 @@ type followedMessage struct {
 	consumers []followedConsumer
 	// isOverdue is set if the last check has found the message finished, but without the names of all its clients.
 	isOverdue bool
+	// awaitsFiring is set for a schedule that fires once, until it has.
+	awaitsFiring bool
+	// isJob is set in a work queue, where a message without a consumer waits for one, and can still be lost.
+	isJob bool
+	// isRemoved is set if the stream has removed the message before it was finished.
+	isRemoved bool
 }
 
 // followReader is a followRequest that has been accepted.
@@ -64,7 +72,7 @@ type followedConsumer struct {
 // start begins to follow the message at seq, which has just been committed.
 func (f *messageFollower) start(seq uint64, subj string, requests []followRequest) {
 	s := f.stream
-	m := &followedMessage{seq: seq, subject: subj}
+	m := &followedMessage{seq: seq, subject: subj, awaitsFiring: s.scheduler.firesOnce(subj, seq)}
 	if f.find(seq) != nil || !f.addReaders(m, requests) {
 		return
 	}
@@ -76,13 +84,14 @@ func (f *messageFollower) start(seq uint64, subj string, requests []followReques
 	// A later message of the same commit may have replaced it.
 	isRemoved := errorIsRemoval(s.Messages.Load(seq, &s.scratch))
 	matches := f.listMatches(m, isRemoved)
+	m.isJob = matches.IsWorkQueue && !m.awaitsFiring
 	for _, c := range matches.Consumers {
 		m.consumers = append(m.consumers, followedConsumer{LifeConsumer: c})
 	}
-	f.publish(m, trace.Life{Type: trace.LifeStored, Matches: matches})
+	f.publish(m, trace.Life{Type: lifeTypes[event.Stored], Matches: matches})
 	switch {
 	case isRemoved:
-		f.endRemoved(m, store.CauseUnknown)
+		f.endRemoved(m, string(api.RemovedByUnknown))
 	case isRefused && !m.isFinished():
 		f.end(m, trace.FollowMessageLimit)
 	default:
@@ -118,7 +127,6 @@ func (f *messageFollower) add(m *followedMessage) {
 	s := f.stream
 	f.messages = slices.Insert(f.messages, f.search(m.seq), m)
 	s.Env.NumFollowed.Add(1)
-	s.consumerEnv.Follower = f
 	if !f.timer.IsSet() {
 		f.timer.Fire = f.check
 		s.clock.Real.SetTimer(&f.timer, s.clock.ReadRealTime()+int64(followCheckInterval))
@@ -135,7 +143,7 @@ func (f *messageFollower) listMatches(m *followedMessage, isRemoved bool) *trace
 		}
 	}
 	slices.SortFunc(list, func(a, b *consumer.Consumer) int { return strings.Compare(a.Name(), b.Name()) })
-	matches := &trace.LifeMatches{Omitted: max(len(list)-trace.MaxFollowedConsumers, 0)}
+	matches := &trace.LifeMatches{Omitted: max(len(list)-trace.MaxFollowedConsumers, 0), IsWorkQueue: s.Config().Retention == api.WorkQueueRetention}
 	for _, c := range list[:len(list)-matches.Omitted] {
 		matches.Consumers = append(matches.Consumers, c.Describe())
 	}
@@ -159,8 +167,8 @@ func (f *messageFollower) find(seq uint64) *followedMessage {
 	return nil
 }
 
-// IsFollowing implements consumer.MessageFollower.
-func (f *messageFollower) IsFollowing(seq uint64) bool { return f.find(seq) != nil }
+// IsFollowing implements consumer.Stream.
+func (s *Stream) IsFollowing(seq uint64) bool { return s.followed.find(seq) != nil }
 
 // isFollowingForPublisher reports whether the events of the message at seq go to its own trace destination.
 func (f *messageFollower) isFollowingForPublisher(seq uint64) bool {
@@ -185,7 +193,8 @@ func (f *messageFollower) publishTo(r followReader, m *followedMessage, l trace.
 
 // isFinished reports whether all consumers have finished with the message.
 func (m *followedMessage) isFinished() bool {
-	return !slices.ContainsFunc(m.consumers, func(c followedConsumer) bool { return !c.isFinished })
+	awaitsConsumer := m.isJob && len(m.consumers) == 0
+	return !m.awaitsFiring && !awaitsConsumer && !slices.ContainsFunc(m.consumers, func(c followedConsumer) bool { return !c.isFinished })
 }
 
 // awaitsClient reports whether a client's name may still arrive. Its server sends it, and a fast answer overtakes it.
@@ -210,7 +219,7 @@ func (f *messageFollower) endFinished() {
 
 // end stops following m, and tells its readers why.
 func (f *messageFollower) end(m *followedMessage, reason string) {
-	if m.isFinished() && reason != trace.FollowRemoved {
+	if m.isFinished() {
 		reason = trace.FollowDone
 	}
 	f.endReaders(m, reason, func(followReader) bool { return true })
@@ -221,6 +230,9 @@ func (f *messageFollower) endReaders(m *followedMessage, reason string, isEnding
 	s := f.stream
 	if len(m.readers) == 0 {
 		return
+	}
+	if m.isRemoved {
+		reason = trace.FollowRemoved
 	}
 	m.readers = slices.DeleteFunc(m.readers, func(r followReader) bool {
 		if !isEnding(r) {
@@ -237,7 +249,7 @@ func (f *messageFollower) endReaders(m *followedMessage, reason string, isEnding
 	f.messages = slices.Delete(f.messages, i, i+1)
 	s.Env.NumFollowed.Add(-1)
 	if len(f.messages) == 0 {
-		f.messages, s.consumerEnv.Follower = nil, nil
+		f.messages = nil
 	}
 }
 

@@ -1,15 +1,18 @@
 package stream
 
-// This file turns what happens to a followed message into its events. [D-40]
-
 import (
 	"errors"
 	"slices"
 
+	"github.com/midge-nats/midge/internal/base/recent"
+	"github.com/midge-nats/midge/internal/trace/record/event"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )
+
+// This file turns what happens to a followed message into its events. [D-40]
 
 // findConsumer returns the entry of c, or nil. A mirror or source keeps its entry when it replaces its consumer.
 func (m *followedMessage) findConsumer(c *consumer.Consumer) *followedConsumer {
@@ -23,107 +26,81 @@ func (m *followedMessage) findConsumer(c *consumer.Consumer) *followedConsumer {
 	return &m.consumers[i]
 }
 
-// reportDelivery reports that c has sent the message at seq, which need not be followed.
-func (f *messageFollower) reportDelivery(c *consumer.Consumer, seq uint64, isFirst bool) {
-	m := f.find(seq)
-	if m == nil {
+// report publishes an event of m. c is nil for an event of the stream itself.
+func (f *messageFollower) report(m *followedMessage, c *consumer.Consumer, e event.Event) {
+	l := describeEvent(c, e)
+	switch {
+	case e.Kind == event.Fired:
+		l.To, m.awaitsFiring = f.stream.findScheduleTarget(m.seq), false
+		f.publish(m, l)
+		f.changed = append(f.changed, m)
+		return
+	case e.Kind == event.Removed:
+		if e.Reason != "" { // or else the stream reports it, with its cause
+			f.endRemoved(m, e.Reason)
+		}
 		return
 	}
 	fc := m.findConsumer(c)
-	if fc == nil { // the consumer is newer than the message, or beyond the limit
-		if len(m.consumers) >= trace.MaxFollowedConsumers {
-			return
-		}
+	if fc == nil && e.Kind == event.Delivered && len(m.consumers) < trace.MaxFollowedConsumers { // it is newer than the message
 		m.consumers = append(m.consumers, followedConsumer{LifeConsumer: c.Describe()})
 		fc = &m.consumers[len(m.consumers)-1]
 	}
-	typ := trace.LifeRedeliver
-	if isFirst {
-		typ = trace.LifeDeliver
-		fc.deliveries, fc.unnamed = 0, nil
-	}
-	fc.deliveries++
-	if !fc.IsCopy {
-		fc.isFinished = !c.ExpectsAcks()
-		f.publishAttempt(m, fc, c, trace.Life{Type: typ})
-	}
-}
-
-// ReportEvent implements consumer.MessageFollower.
-func (f *messageFollower) ReportEvent(c *consumer.Consumer, l trace.Life) {
-	m := f.find(l.Seq)
-	if m == nil {
+	if fc == nil || !fc.update(c, &e) {
 		return
 	}
-	switch fc := m.findConsumer(c); {
-	case l.Type == trace.LifeRemove:
-		f.endRemoved(m, store.CauseUnknown)
-	case fc == nil:
-	case fc.isFinished && !(fc.mayAckLate && l.Type == trace.LifeAck):
-	case fc.IsCopy && l.Type == trace.LifeAck:
-		f.publishCopy(m, fc)
-	case !fc.IsCopy:
-		isSettled := l.Type == trace.LifeAck || l.Type == trace.LifeTerm
-		fc.isFinished = isSettled || l.Type == trace.LifeMaxDeliveries
-		fc.mayAckLate = !isSettled && (fc.mayAckLate || l.Type == trace.LifeTimeout)
-		f.publishAttempt(m, fc, c, l)
-	}
-}
-
-// publishAttempt publishes an event about a delivery of m by c: the one in l.Deliveries, or else the last.
-func (f *messageFollower) publishAttempt(m *followedMessage, fc *followedConsumer, c *consumer.Consumer, l trace.Life) {
-	l.Consumer, l.Acknowledged = fc.Name, c.ExpectsAcks()
-	if isLate := l.Deliveries > 0 && l.Deliveries < fc.deliveries; isLate {
-		l.Client = c.DescribeClientOfDelivery(m.seq, l.Deliveries)
-	} else {
-		l.Deliveries, l.Client = fc.deliveries, c.DescribeClient(m.seq)
-		fc.recordNaming(l.Client != trace.LifeClientInfo{} || !c.ExpectsAcks())
-	}
+	l.Consumer, l.To = fc.Name, fc.To
+	l.Implied = l.Implied || (e.Kind == event.Delivered && !c.ExpectsAcks() && !c.IsOrdered())
 	f.publish(m, l)
 	if fc.isFinished {
 		f.changed = append(f.changed, m)
 	}
 }
 
+// findScheduleTarget returns the subject to which the schedule at seq publishes.
+func (s *Stream) findScheduleTarget(seq uint64) string {
+	if m := new(store.Record); s.Messages.Load(seq, m) == nil {
+		return string(protocol.HeaderValue(m.Header, "Nats-Schedule-Target"))
+	}
+	return ""
+}
+
 // maxUnnamed is for how many deliveries of a message by one consumer the client is looked up later.
 const maxUnnamed = 10
 
-// recordNaming notes whether the client of the last delivery has been reported, or never will be.
-func (fc *followedConsumer) recordNaming(isDone bool) {
-	fc.unnamed = slices.DeleteFunc(fc.unnamed, func(delivery uint64) bool { return delivery == fc.deliveries })
-	if !isDone {
-		fc.unnamed = append(fc.unnamed, fc.deliveries)
-		fc.unnamed = fc.unnamed[max(len(fc.unnamed)-maxUnnamed, 0):]
+// update takes an event of the consumer c, and reports whether it is to be published.
+func (fc *followedConsumer) update(c *consumer.Consumer, e *event.Event) bool {
+	isSettling := e.Kind == event.Acknowledged || e.Kind == event.Terminated
+	switch {
+	case fc.IsCopy:
+		isNews := !fc.isFinished && (e.Kind == event.Copied || e.Kind == event.Discarded)
+		fc.isFinished = fc.isFinished || isNews
+		return isNews
+	case e.Kind == event.Delivered:
+		fc.deliveries, fc.isFinished = e.Delivery, !c.ExpectsAcks()
+	case fc.isFinished && !(fc.mayAckLate && e.Kind == event.Acknowledged):
+		return false
+	default:
+		fc.isFinished = isSettling || e.Kind == event.GivenUp
+		fc.mayAckLate = !isSettling && (fc.mayAckLate || e.Kind == event.TimedOut)
 	}
+	if event.IsNamed(e.Client) {
+		fc.unnamed = slices.DeleteFunc(fc.unnamed, func(delivery uint64) bool { return delivery == e.Delivery })
+	} else if e.Kind == event.Delivered && c.ExpectsAcks() {
+		fc.unnamed = recent.Append(fc.unnamed, e.Delivery, maxUnnamed)
+	}
+	return true
 }
 
 // publishLateClients reports the clients that have become known since their deliveries.
 func (f *messageFollower) publishLateClients(m *followedMessage, fc *followedConsumer, c *consumer.Consumer) {
-	var unnamed []uint64
-	for _, delivery := range fc.unnamed {
-		client := c.DescribeClientOfDelivery(m.seq, delivery)
-		if client == (trace.LifeClientInfo{}) {
-			unnamed = append(unnamed, delivery)
-			continue
+	fc.unnamed = slices.DeleteFunc(fc.unnamed, func(delivery uint64) bool {
+		id := c.Observer().FindDelivery(m.seq, delivery).Client
+		if event.IsNamed(id) {
+			f.publish(m, trace.Life{Type: trace.LifeClient, Consumer: fc.Name, Deliveries: delivery, Acknowledged: true, Client: describeClient(id)})
 		}
-		f.publish(m, trace.Life{Type: trace.LifeClient, Consumer: fc.Name, Deliveries: delivery, Acknowledged: true, Client: client})
-	}
-	fc.unnamed = unnamed
-}
-
-// ReportCopies implements consumer.MessageFollower.
-func (f *messageFollower) ReportCopies(c *consumer.Consumer, lastSeq uint64) {
-	for _, m := range f.messages[:f.search(lastSeq+1)] {
-		if fc := m.findConsumer(c); fc != nil && fc.deliveries > 0 && !fc.isFinished {
-			f.publishCopy(m, fc)
-		}
-	}
-}
-
-func (f *messageFollower) publishCopy(m *followedMessage, fc *followedConsumer) {
-	fc.isFinished = true
-	f.publish(m, trace.Life{Type: trace.LifeCopy, Consumer: fc.Name, To: fc.To})
-	f.changed = append(f.changed, m)
+		return event.IsNamed(id)
+	})
 }
 
 // reportRepublish reports that the message at seq, which need not be followed, was republished on subj.
@@ -140,18 +117,30 @@ func (f *messageFollower) reportRemoval(cause store.RemovalCause, seqs store.Seq
 	}
 	for i := f.search(seqs.Last+1) - 1; i >= 0 && f.messages[i].seq >= seqs.First; i-- {
 		if m := f.messages[i]; seqs.Contains(m.seq) {
-			f.endRemoved(m, cause)
+			f.stream.Observe(nil, event.Event{Kind: event.Removed, Seq: m.seq, Reason: string(apiRemovalCauses[cause])})
 		}
 	}
 }
 
-func (f *messageFollower) endRemoved(m *followedMessage, cause store.RemovalCause) {
-	if m.isFinished() {
-		f.end(m, trace.FollowDone)
+// endRemoved reports the removal of m, and stops following it unless a client has it.
+func (f *messageFollower) endRemoved(m *followedMessage, cause string) {
+	if m.isRemoved {
 		return
 	}
-	f.publish(m, trace.Life{Type: trace.LifeRemove, Reason: string(apiRemovalCauses[cause])})
-	f.end(m, trace.FollowRemoved)
+	if !m.isFinished() {
+		f.publish(m, trace.Life{Type: trace.LifeRemove, Reason: cause})
+		m.isRemoved = true
+	}
+	isHeld := false
+	for i := range m.consumers {
+		if fc := &m.consumers[i]; !fc.isFinished {
+			fc.isFinished, fc.mayAckLate = true, fc.deliveries > 0
+			isHeld = isHeld || fc.mayAckLate
+		}
+	}
+	if !isHeld { // or else its client may still acknowledge it
+		f.end(m, trace.FollowDone)
+	}
 }
 
 // errorIsRemoval reports whether a message could not be loaded because it has been removed.

@@ -5,7 +5,8 @@ package stream
 import (
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/trace/record/disclosure"
 	"github.com/midge-nats/midge/jetstream/internal/events"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
@@ -24,28 +25,34 @@ type followingWatch interface {
 	FollowRequest() (id string, subjects []string)
 }
 
+// followRequests says who gets the lifecycle events of one message.
+type followRequests struct {
+	list       []followRequest
+	storesDest bool // the message keeps its trace destination; see Env.TraceLifecycle
+}
+
 // listFollowRequests returns the requests to follow the traced message m. It runs on the publisher's goroutine.
-func (s *Stream) listFollowRequests(m *core.Msg) (list []followRequest) {
+func (s *Stream) listFollowRequests(m *core.Msg) (all followRequests) {
 	r := m.Trace
+	t := disclosure.Trace{Recorder: r, Sender: m.Sender(), Account: s.Env.Account.Name(), Domain: s.Env.Domain}
+	all.storesDest = s.Env.TraceLifecycle && t.FollowsEverywhere()
 	if r.Only() || protocol.IsMQTTHousekeeping(m.Subject) {
-		return nil
+		return all
 	}
-	// Neither another account nor an outsider of a tracing domain learns about consumers. [D-11]
-	mayLearn := r.Requested() && r.Dest() != "" && r.View() == trace.ViewFull && r.Account() == s.Env.Account.Name()
-	if value := protocol.HeaderValue(m.Header(), trace.FollowHeader); mayLearn && len(value) > 0 {
+	if value := protocol.HeaderValue(m.Header(), trace.FollowHeader); len(value) > 0 && t.FollowsIn(s.Name) {
 		if d, err := time.ParseDuration(string(value)); err == nil && d > 0 {
-			list = append(list, followRequest{dest: events.Destination{Subject: r.Dest()}, duration: min(d, trace.MaxFollowTime)})
+			all.list = append(all.list, followRequest{dest: events.Destination{Subject: r.Dest()}, duration: min(d, trace.MaxFollowTime)})
 		}
 	}
 	o := m.Observation()
 	if o == nil {
-		return list
+		return all
 	}
 	if w, ok := o.Watch.(followingWatch); ok {
 		id, subjects := w.FollowRequest()
 		for _, subj := range subjects {
-			list = append(list, followRequest{events.Destination{Subject: subj, IsWatch: true}, id, trace.MaxFollowTime})
+			all.list = append(all.list, followRequest{events.Destination{Subject: subj, IsWatch: true}, id, trace.MaxFollowTime})
 		}
 	}
-	return list
+	return all
 }

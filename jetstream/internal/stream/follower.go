@@ -4,10 +4,10 @@ import (
 	"path"
 	"time"
 
+	"github.com/midge-nats/midge/internal/store/layout"
+	"github.com/midge-nats/midge/internal/store/metafile"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
-	"github.com/midge-nats/midge/jetstream/store/layout"
-	"github.com/midge-nats/midge/jetstream/store/metafile"
 )
 
 // ConsumerInfosIfFollower describes the consumers of a follower, sorted by name. It returns nil on the leader. Fields

@@ -42,6 +42,7 @@ func (s *Stream) haltAfterPanic() {
 	}
 	release(s.batcher.closeAll)
 	release(func() { s.followed.endAll(trace.FollowStopped) })
+	s.records.Set(0)
 	s.publisher.EndBatch()
 	switch {
 	case s.stepDown != nil:

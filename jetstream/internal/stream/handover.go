@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"

@@ -7,10 +7,11 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/memlimit"
 	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/internal/base/wake"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/internal/source"
 )
@@ -27,7 +28,7 @@ type inboxItem struct {
 	payload     []byte
 	consumer    *consumer.Consumer   // for an itemConsumer; nil if only the subject names it
 	messageKind consumer.MessageKind // the kind of message, for an itemConsumer
-	arrived     mono.Time            // when an itemConsumer reached this server; 0 if unknown
+	arrived     mono.Time            // when an itemConsumer reached this server, or a publish a Suspension; 0 if unknown
 	call        func()
 
 	// These fields are set for a message from the origin of a mirror or source. A source may need several attempts to
@@ -38,6 +39,7 @@ type inboxItem struct {
 	isResponse bool
 
 	traced *tracedPublish // nil unless the item is a traced publish
+	scope  *access.Scope  // of a publish; see core.Publisher.ScopeFor
 	sender *core.Conn     // on which a publish has arrived, if known; for the record of its drop
 }
 
@@ -79,7 +81,11 @@ const (
 
 // inboxBudget bounds all inboxes together in a process with a memory limit. An inbox may hold as many bytes of
 // publishes as are still free.
-var inboxBudget = memlimit.Budget{Divisor: 5}
+var inboxBudget memlimit.Share
+
+// freeChunkBudget has the chunks that all inboxes keep for reuse. They only save work, so they take little of what is
+// free.
+var freeChunkBudget memlimit.Share
 
 // inbox is a stream's input queue. Many goroutines add items, and the stream's goroutine takes all items at once.
 // Messages are copied into shared chunks of memory, which are reused after processing, so a publish allocates nothing.
@@ -92,18 +98,19 @@ type inbox struct {
 	throttle     *PublishThrottle // slows down the publishers on this server
 	progress     wake.Signal      // notified when items are taken, and when the inbox is closed
 
-	mu              sync.Mutex // guards the fields below
-	items           []inboxItem
-	chunks          [][]byte // memory that the items point to; the last chunk is being filled
-	freeChunks      [][]byte
-	takenChunkBytes int   // bytes at the start of the first chunk that belong to items already taken
-	queuedBytes     int   // total size of the queued items
-	chargedBytes    int64 // this inbox's part of inboxBudget
-	receivedBytes   int64 // bytes ever enqueued
-	peakChunks      int   // most chunks used by one batch since the last call of shrink
-	woken           bool  // the stream's goroutine has been woken for the queued items
-	closed          bool
-	next            *inbox // takes the messages that this inbox refuses because it is closed; may be nil
+	mu               sync.Mutex // guards the fields below
+	items            []inboxItem
+	chunks           [][]byte // memory that the items point to; the last chunk is being filled
+	freeChunks       [][]byte
+	takenChunkBytes  int   // bytes at the start of the first chunk that belong to items already taken
+	queuedBytes      int   // total size of the queued items
+	chargedBytes     int64 // this inbox's part of inboxBudget
+	chargedFreeBytes int64 // its part of freeChunkBudget
+	receivedBytes    int64 // bytes ever enqueued
+	peakChunks       int   // most chunks used by one batch since the last call of shrink
+	woken            bool  // the stream's goroutine has been woken for the queued items
+	closed           bool
+	next             *inbox // takes the messages that this inbox refuses because it is closed; may be nil
 }
 
 func newInbox(maxItems, maxBytes int) *inbox {
@@ -147,6 +154,9 @@ func (b *inbox) enqueue(it inboxItem, deferWake bool) bool {
 // sources belong to that Stream, and are refused.
 func (b *inbox) pushForSuccessor(it inboxItem) bool {
 	it.consumer = nil
+	if it.kind == itemPublish {
+		it.arrived = mono.Now()
+	}
 	return (it.kind == itemPublish || it.kind == itemConsumer) && b.push(it)
 }
 
@@ -224,6 +234,7 @@ func (b *inbox) newChunkLocked(n int) []byte {
 	for k := len(b.freeChunks); k > 0; k-- {
 		c := b.freeChunks[k-1]
 		b.freeChunks = slices.Delete(b.freeChunks, k-1, k)
+		b.chargeFreeChunksLocked()
 		if cap(c) >= size {
 			return c
 		}
@@ -340,10 +351,24 @@ func (b *inbox) recycle(chunks [][]byte) {
 
 func (b *inbox) recycleLocked(chunks [][]byte) {
 	for _, c := range chunks {
-		if cap(c) <= chunkBytes && len(b.freeChunks)*chunkBytes < memlimit.Cap(maxFreeChunks*chunkBytes, 128) {
+		isAffordable := cap(c) == minChunkBytes || freeChunkBudget.Used() < freeChunkBudget.Free()/8
+		if cap(c) <= chunkBytes && len(b.freeChunks) < maxFreeChunks && isAffordable {
 			b.freeChunks = append(b.freeChunks, c[:0])
+			b.chargeFreeChunksLocked()
 		}
 	}
+}
+
+// chargeFreeChunksLocked brings the inbox's share of freeChunkBudget up to date. The smallest chunks do not count, so
+// that a stream with little traffic does not touch the shared counter.
+func (b *inbox) chargeFreeChunksLocked() {
+	size := 0
+	if !b.closed && memlimit.IsLimited() {
+		for _, c := range b.freeChunks {
+			size += cap(c) - minChunkBytes
+		}
+	}
+	freeChunkBudget.Set(&b.chargedFreeBytes, int64(size))
 }
 
 // shrink frees the memory that has not been needed since the previous call. It reports whether the stream was idle
@@ -352,6 +377,7 @@ func (b *inbox) recycleLocked(chunks [][]byte) {
 func (b *inbox) shrink(t turnInput) (turnInput, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	defer b.chargeFreeChunksLocked()
 	most := b.peakChunks
 	b.peakChunks = 0
 	if len(b.items) > 0 {
@@ -386,6 +412,7 @@ func (b *inbox) closeInto(next *inbox, last ...inboxItem) (wasOpen bool) {
 		b.woken = true
 	}
 	b.chargeBudgetLocked()
+	b.chargeFreeChunksLocked()
 	b.mu.Unlock()
 	b.progress.Notify()
 	b.signal()

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/store/subjects"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store/file"
-	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
 // Describe fills in the configuration and state for a stream info response. It first waits until the items that are
@@ -82,7 +82,7 @@ func (s *Stream) SyncLevel() file.SyncLevel { return s.Env.syncLevel(s.Config())
 
 // SyncInfo returns the sync level and the time of the last sync of a file stream, or nil for a memory stream.
 func (s *Stream) SyncInfo() *api.SyncInfo {
-	if s.Dir == "" {
+	if s.Config().Storage == api.MemoryStorage {
 		return nil
 	}
 	return &api.SyncInfo{Level: s.SyncLevel().String(), Last: s.Messages.State().LastSync.UTC()}
@@ -94,7 +94,8 @@ func (s *Stream) HealthProblems() []api.HealthProblem {
 	var list []api.HealthProblem
 	if err := s.readOnlyErr.Load(); err != nil {
 		list = append(list, api.HealthProblem{
-			Type: "STREAM", Account: s.Env.Account.Name(), Stream: s.Name, Text: fmt.Sprintf("JetStream stream '%s > %s' is read only: %v", s.Env.Account.Name(), s.Name, *err),
+			Type: "STREAM", Account: s.Env.Account.Name(), Stream: s.Name,
+			Text: fmt.Sprintf("JetStream stream '%s > %s' is read only: %v", s.Env.Account.Name(), s.Name, *err),
 		})
 	}
 	for _, name := range *cmp.Or(s.offlineNames.Load(), new([]string)) {

@@ -4,11 +4,13 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/midge-nats/midge/internal/investigate/drops"
+	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/events"
 	"github.com/midge-nats/midge/jetstream/internal/headers"
+	"github.com/midge-nats/midge/jetstream/internal/msgid"
 	"github.com/midge-nats/midge/jetstream/internal/source"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/protocol"
@@ -39,6 +41,8 @@ type incomingMessage struct {
 	item        *inboxItem           // the inbox item of a publish, or nil
 	storedTrace *storedTraceHeaders  // nil unless the message's headers ask for a trace
 	copyOf      source.MessageOrigin // zero unless the message is mirrored or sourced
+	scope       *access.Scope        // the subjects that a publish may affect, if not all
+	replacedSeq uint64               // for a delete marker, the sequence of the expired message
 	origin      origin
 	traceOnly   bool // the message is only checked and traced, not stored [T-41]
 
@@ -84,6 +88,9 @@ func (in *ingester) lastRecord() *store.Record { return &in.recs[len(in.recs)-1]
 func (in *ingester) check(p *incomingMessage) *publishRefusal {
 	s := in.stream
 	c := s.Config()
+	if s.remover.isBusy() && in.staging == nil && p.origin != fromMarker { // checkBatch makes room for a whole batch
+		s.remover.makeRoomFor(*p)
+	}
 	if len(p.header) > 0 && p.takes(stepConditions) {
 		if why := in.checkWriteOrder(p); why != nil {
 			return why
@@ -180,6 +187,9 @@ func (in *ingester) checkHeaders(p *incomingMessage, c *api.StreamConfig) *publi
 			return why
 		}
 	}
+	if p.scope != nil {
+		return in.checkScope(p, c)
+	}
 	return nil
 }
 
@@ -198,7 +208,7 @@ func (in *ingester) accept(p *incomingMessage) {
 		p.header = cleanHeader(p)
 	}
 	in.recs = append(in.recs, store.Record{
-		TTL: p.ttl, Subject: p.subject, Header: p.header, Payload: p.payload, Rollup: p.rollup,
+		TTL: p.ttl, Subject: p.subject, Header: p.header, Payload: p.payload, Rollup: p.rollup, IsMarker: p.origin == fromMarker,
 	})
 	r := in.lastRecord()
 	if p.takes(stepSequence) {
@@ -209,11 +219,11 @@ func (in *ingester) accept(p *incomingMessage) {
 	in.advanceLastSeq(p)
 	o := pendingAck{
 		reply: p.reply, counterValue: p.counterValue, endedSchedule: p.endedSchedule, item: p.item,
-		origin: p.origin, isUnwanted: p.isUnwanted,
+		origin: p.origin, isUnwanted: p.isUnwanted, replacedSeq: p.replacedSeq,
 	}
 	if p.headers.MsgID != nil { // a mirror remembers the ids too, for the time when it is no longer one
-		o.msgID = string(p.headers.MsgID)
-		s.dedupe.add(o.msgID, s.lastSeq, s.clock.Now())
+		o.msgID = p.headers.MsgID
+		o.idPosition = s.dedupe.Add(o.msgID, s.lastSeq, s.clock.Now())
 	}
 	in.pendingAcks = append(in.pendingAcks, o)
 }
@@ -243,15 +253,17 @@ func (in *ingester) skipWithoutInterest(p *incomingMessage) {
 	in.advanceLastSeq(p)
 	s.countDroppedPublish(drops.StreamNoInterest, p, droppedMessage{seq: s.lastSeq})
 	if p.endedSchedule != "" {
-		s.scheduler.end(p.endedSchedule, s.lastSeq)
+		s.scheduler.end(p.endedSchedule, s.lastSeq, p.origin)
 		s.remover.notifyRemoved()
 	}
 	s.skipTo(s.lastSeq + 1)
-	id := msgIDRecord{ID: string(p.headers.MsgID), Seq: s.lastSeq, At: s.clock.Now()}
-	s.dedupe.lastID = id.ID
-	s.dedupe.add(id.ID, id.Seq, id.At)
+	s.dedupe.SetLast(p.headers.MsgID)
+	s.dedupe.Add(p.headers.MsgID, s.lastSeq, s.clock.Now())
 	if s.isReplicated() {
+		id := msgid.Record{ID: string(p.headers.MsgID), Seq: s.lastSeq, At: s.clock.Now()}
 		s.metadataChanges = append(s.metadataChanges, metadataChange{Kind: metadataMsgID, ID: id})
+	} else if len(p.headers.MsgID) > 0 {
+		s.maintenance.areIDsDue.Store(true) // no message has this id
 	}
 	s.queueReply(p, &postCommitEffect{kind: effectStored, seq: s.lastSeq}, trace.Outcome{
 		Subject: string(p.subject), NoInterest: true, Drop: drops.StreamNoInterest.String(),
@@ -293,7 +305,7 @@ func cleanHeader(p *incomingMessage) []byte {
 			return nil
 		}
 	}
-	if p.storedTrace != nil {
+	if p.storedTrace != nil && !p.storedTrace.isOnlyForSpans {
 		hdr = headers.DisableTrace(hdr)
 	}
 	if p.headers.HasStatus {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/events"
+	"github.com/midge-nats/midge/jetstream/internal/headers"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/trace"
 )
@@ -15,8 +16,10 @@ import (
 type pendingAck struct {
 	reply         []byte
 	counterValue  string
-	msgID         string
+	msgID         []byte
+	idPosition    uint64 // from msgid.Set.Add
 	endedSchedule string
+	replacedSeq   uint64
 	item          *inboxItem
 	origin        origin
 	isUnwanted    bool
@@ -46,7 +49,6 @@ func (in *ingester) appendToStore(isAtomic bool) error {
 	s := in.stream
 	recs, owners := in.recs[in.numAppended:], in.pendingAcks[in.numAppended:]
 	in.numAppended = len(in.recs)
-	s.remover.makeRoomFor(recs)
 	lastSeqs := in.findLastSeqsForRepublish(recs)
 	_, err := s.storeForWrite().Append(recs, isAtomic)
 	hasUnwanted := false
@@ -61,8 +63,8 @@ func (in *ingester) appendToStore(isAtomic bool) error {
 		if r.Err == nil {
 			in.finishStored(r, o, lastSeqs)
 			hasUnwanted = hasUnwanted || o.isUnwanted
-		} else if o.msgID != "" {
-			s.dedupe.remove(o.msgID)
+		} else if len(o.msgID) > 0 {
+			s.dedupe.Settle(o.msgID, o.idPosition, 0)
 		}
 	}
 	s.lastSeq = s.Messages.State().LastSeq
@@ -108,26 +110,29 @@ func (in *ingester) queueAppendResponse(r *store.Record, o *pendingAck) {
 // findLastSeqsForRepublish.
 func (in *ingester) finishStored(r *store.Record, o *pendingAck, lastSeqs map[string]uint64) {
 	s := in.stream
-	s.dedupe.lastID = o.msgID
-	if o.msgID != "" {
-		s.dedupe.setSeq(o.msgID, r.Seq)
+	s.dedupe.SetLast(o.msgID)
+	if len(o.msgID) > 0 {
+		s.dedupe.Settle(o.msgID, o.idPosition, r.Seq)
+		if s.Config().Retention != api.LimitsRetention { // the id outlasts the message, and must still lead to its trace [I-20]
+			s.dedupe.SetTraceID(o.msgID, o.idPosition, headers.TraceID(r.Header))
+		}
 	}
 	if o.endedSchedule != "" {
-		s.scheduler.end(o.endedSchedule, r.Seq)
+		s.scheduler.end(o.endedSchedule, r.Seq, o.origin)
 	}
 	if o.origin.takes(stepTimers) {
 		if r.TTL > 0 {
 			s.expirer.setTTLTimer(r)
 		}
 		if s.Config().AllowMsgSchedules {
-			s.scheduler.update(r)
+			s.scheduler.update(r, o.origin)
 		}
 	}
 	if lastSeqs == nil || o.isUnwanted {
 		return
 	}
 	if o.origin.takes(stepRepublish) {
-		e := postCommitEffect{kind: effectRepublish, origin: o.origin, record: r, seq: lastSeqs[string(r.Subject)]}
+		e := postCommitEffect{kind: effectRepublish, origin: o.origin, record: r, seq: max(lastSeqs[string(r.Subject)], o.replacedSeq)}
 		s.effects = append(s.effects, e)
 	}
 	lastSeqs[string(r.Subject)] = r.Seq

@@ -77,7 +77,7 @@ func TestCounterTellsItsSourcesApart(t *testing.T) {
 		},
 		{
 			"from an earlier release", "EU", []string{`EU a 100 100 {"HITS":{"a":"100"}} old`},
-			[]string{"EU a 101", "EU a 102"}, "101 102", `{"HITS":{"a":"102"}}`,
+			[]string{"EU a 101", "EU a 102"}, "101 102", `{"HITS:o21F4vhF":{"a":"102"}}`,
 		},
 		{"without its history", "EU", []string{`- a 1 110 {"HITS":{"a":"100"}}`}, []string{"EU a 101"}, "111", ""},
 		{
@@ -168,7 +168,7 @@ func (b counterBench) storeAsIs(m []string) {
 
 func (b counterBench) copy(m []string) store.Record {
 	from := source.MessageOrigin{Source: b.byRegion[m[0]], Subject: []byte(m[1])}
-	if !b.stream.StoreCopy(from, []byte("hits"), b.header(m[0], m[1], true), []byte(`{"val":"`+m[2]+`"}`)) {
+	if b.stream.StoreCopy(from, []byte("hits"), b.header(m[0], m[1], true), []byte(`{"val":"`+m[2]+`"}`)).Kind == 0 {
 		b.t.Fatalf("%q is refused: %s", m, b.stream.sourceBlockage)
 	}
 	return *b.stream.ingester.lastRecord()

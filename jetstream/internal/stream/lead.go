@@ -6,14 +6,15 @@ import (
 	"math"
 
 	"github.com/midge-nats/midge/internal/base/rate"
-	"github.com/midge-nats/midge/internal/investigate/diagnosis"
-	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
+	"github.com/midge-nats/midge/internal/trace/judge/diagnosis"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/internal/failover"
+	"github.com/midge-nats/midge/jetstream/internal/msgid"
 	"github.com/midge-nats/midge/jetstream/internal/source"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/protocol"
@@ -114,6 +115,7 @@ func (s *Stream) initLeaderState() {
 	}
 	s.scheduler.timer.Fire = s.scheduler.fireNext
 	s.remover.list.KeepsDetails = true
+	s.updateConsumerCount()
 	s.Messages.SetRemovalList(&s.remover.list)
 	s.remover.enableRollupSteps()
 	state := s.Messages.State()
@@ -218,9 +220,9 @@ func (s *Stream) applyEntry(index uint64, text []byte) ([]metadataChange, error)
 	if err == nil {
 		// Write the configuration and consumer metadata before the store's changes. If the replica stops in between,
 		// the whole entry is applied again.
-		err = s.writeMetadataFiles(metadata)
+		err = s.writeEntryMetadata(index, metadata)
 	}
-	ids := s.dedupe.spareRows
+	ids, hasErasures := s.spareIDs, s.eraseTracesOfEntry(metadata, changes)
 	if err == nil && len(changes) > 0 {
 		err = s.FileStore().Apply(index, changes, func(m *store.Record) {
 			ids = appendMsgID(ids, m)
@@ -239,19 +241,24 @@ func (s *Stream) applyEntry(index uint64, text []byte) ([]metadataChange, error)
 	}
 	ids = append(ids, noInterestMsgIDs(metadata)...)
 	if len(ids) > 0 {
-		s.dedupe.addAll(ids, s.clock.ReadStreamTime(), &s.leaderClock)
+		s.addLoggedMsgIDs(ids, s.clock.ReadStreamTime(), &s.leaderClock)
 	}
-	s.recordErasures(index, changes)
+	if hasErasures {
+		s.recordErasure(index)
+	}
 	s.ensureScheduleIndex()
 	s.maintainScheduleIndex(scheduleReadsPerEntry)
+	if s.Memory != nil {
+		s.reserveSeqs(index, s.Messages.State().LastSeq)
+	}
 	return metadata, nil
 }
 
 // appendMsgID appends the Nats-Msg-Id of message m to rows. If m has no id, it appends a row with an empty id, so that
 // Nats-Expected-Last-Msg-Id is not compared with an older message's id. The next call drops that empty row.
-func appendMsgID(rows []msgIDRecord, m *store.Record) []msgIDRecord {
+func appendMsgID(rows []msgid.Record, m *store.Record) []msgid.Record {
 	if n := len(rows); n > 0 && rows[n-1].ID == "" {
 		rows = rows[:n-1]
 	}
-	return append(rows, msgIDRecord{ID: string(protocol.HeaderValue(m.Header, "Nats-Msg-Id")), Seq: m.Seq, At: m.Time})
+	return append(rows, msgid.Record{ID: string(protocol.HeaderValue(m.Header, "Nats-Msg-Id")), Seq: m.Seq, At: m.Time})
 }

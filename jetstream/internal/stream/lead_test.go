@@ -38,7 +38,7 @@ func TestLeadLostBetweenTurns(t *testing.T) {
 // The simulation detects state that a new leader fails to rebuild, and a missing rollback.
 func TestSimulationDetectsLostLeaderState(t *testing.T) {
 	for name, forget := range map[string]func(s *Stream){
-		"ids":       func(s *Stream) { s.dedupe = msgIDs{window: s.dedupe.window} },
+		"ids":       func(s *Stream) { s.dedupe.Clear() },
 		"schedules": func(s *Stream) { s.clock.StopTimer(&s.scheduler.timer) },
 		"expiry":    func(s *Stream) { s.clock.StopTimer(&s.expirer.timer) },
 		"consumers": func(s *Stream) {
@@ -57,9 +57,12 @@ func TestSimulationDetectsLostLeaderState(t *testing.T) {
 			}
 		},
 		"ids of unwanted messages": func(s *Stream) {
-			for _, r := range s.dedupe.allRecords() {
-				if s.Messages.Load(r.Seq, &s.scratch) != nil {
-					s.dedupe.remove(r.ID)
+			all, last := listMsgIDs(s), string(s.dedupe.Last())
+			s.dedupe.Clear()
+			s.dedupe.SetLast([]byte(last))
+			for _, r := range all {
+				if s.Messages.Load(r.Seq, &s.scratch) == nil {
+					s.dedupe.Add([]byte(r.ID), r.Seq, r.At)
 				}
 			}
 		},
@@ -112,7 +115,9 @@ func newStreamPair(t *testing.T, seed uint64) *streamPair {
 		if cfg.Retention != api.InterestRetention || r.rng.IntN(2) == 0 { // without ALL, some messages have no interested consumer
 			r.addConsumer(t, api.ConsumerConfig{Durable: "ALL", AckPolicy: api.AckAll, MaxDeliver: -1})
 		}
-		r.addConsumer(t, api.ConsumerConfig{Durable: "PUSH", AckPolicy: api.AckExplicit, DeliverSubject: "push", FilterSubject: "s.2", AckWait: 3110 * time.Millisecond, MaxDeliver: 2})
+		r.addConsumer(t, api.ConsumerConfig{
+			Durable: "PUSH", AckPolicy: api.AckExplicit, DeliverSubject: "push", FilterSubject: "s.2", AckWait: 3110 * time.Millisecond, MaxDeliver: 2,
+		})
 	}
 	r.addConsumer(t, api.ConsumerConfig{Durable: "EACH", AckPolicy: api.AckExplicit, FilterSubject: filter, AckWait: 4220 * time.Millisecond, MaxDeliver: 3})
 	r.shaky.replicate(t)
@@ -146,7 +151,8 @@ func (r *streamPair) streamConfig(t *testing.T) *api.StreamConfig {
 	if r.rng.IntN(2) == 0 {
 		cfg.MaxAge = time.Duration(10+r.rng.IntN(20))*time.Second + 50*time.Millisecond
 	}
-	if err := cfg.Prepare(&api.StreamEnv{Account: api.Unlimited, MaxPayload: 1 << 20, Origin: func(string) *api.StreamConfig { return nil }}, false); err != nil {
+	if err := cfg.Prepare(&api.StreamEnv{Account: api.Unlimited, MaxPayload: 1 << 20, Origin: func(string) *api.StreamConfig { return nil }},
+		false); err != nil {
 		t.Fatal(err)
 	}
 	return cfg
@@ -351,7 +357,8 @@ func (r *streamPair) compare() error {
 			}
 			break
 		}
-		if what := fmt.Sprintf("%d %d %v %s %q %q", x.Seq, x.Time, x.TTL, x.Subject, x.Header, x.Payload); what != fmt.Sprintf("%d %d %v %s %q %q", y.Seq, y.Time, y.TTL, y.Subject, y.Header, y.Payload) {
+		if what := fmt.Sprintf("%d %d %v %s %q %q", x.Seq, x.Time, x.TTL, x.Subject, x.Header,
+			x.Payload); what != fmt.Sprintf("%d %d %v %s %q %q", y.Seq, y.Time, y.TTL, y.Subject, y.Header, y.Payload) {
 			return fmt.Errorf("message %s, and now %d %d %v %s %q %q", what, y.Seq, y.Time, y.TTL, y.Subject, y.Header, y.Payload)
 		}
 	}
@@ -401,7 +408,7 @@ func (r *streamPair) randomHeader() string {
 	case 2:
 		h += fmt.Sprintf("Nats-Expected-Last-Sequence: %d\r\n", r.steady.stream.lastSeq)
 	case 3:
-		h += fmt.Sprintf("Nats-Expected-Last-Msg-Id: %s\r\n", r.steady.stream.dedupe.lastID)
+		h += fmt.Sprintf("Nats-Expected-Last-Msg-Id: %s\r\n", r.steady.stream.dedupe.Last())
 	}
 	if h == "" {
 		return ""

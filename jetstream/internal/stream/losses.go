@@ -2,16 +2,17 @@ package stream
 
 // This file is on the hot path of message handling.
 //
-// Retention is no loss: a message that a limit removes counts as dropped only if a consumer had yet to handle it. Only
-// the leader has consumers, so a cluster counts it once. [I-33]
+// Retention is no loss: a message that a limit removes counts as dropped only if a consumer had yet to handle it, or if
+// it waited in a work queue. Only the leader has consumers, so a cluster counts it once. [I-33]
 
 import (
 	"bytes"
 	"strings"
 
-	"github.com/midge-nats/midge/internal/investigate/drops"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
+	"github.com/midge-nats/midge/jetstream/internal/headers"
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
@@ -86,6 +87,16 @@ func (rm *remover) countIfLost(b *lossBatch, m *store.RemovedMessage) {
 			return
 		}
 	}
+	if s := rm.stream; s.isJobQueue() && m.Cause != store.CauseMaxMsgsPerSubject && !headers.IsDeleteMarker(m.Header) {
+		if len(s.consumers) == 0 || (len(m.Subject) > 0 && !s.consumersByFilter.HasInterest(m.Subject)) {
+			rm.countLoss(b, m, "")
+		}
+	}
+}
+
+// isJobQueue reports whether the stream's messages are work to be done, even while no consumer matches them.
+func (s *Stream) isJobQueue() bool {
+	return s.Config().Retention == api.WorkQueueRetention && !s.isForMQTT()
 }
 
 // countsAsLoss reports whether a message counts as dropped if it is removed before the named consumer has handled it.
@@ -126,12 +137,9 @@ func (rm *remover) flushLosses(b *lossBatch) {
 	if b.n == 0 {
 		return
 	}
-	m, reason := &b.last, drops.StreamLimits
-	if m.Cause == store.CauseMaxAge || m.Cause == store.CauseTTL {
-		reason = drops.Expired
-	}
+	m := &b.last
 	b.isDeclined = true
-	rm.stream.Env.Account.RecordDropsOn(m.Subject, reason, b.n, func() drops.Record {
+	rm.stream.recordEnd(m.Subject, dropReasonOf(m.Cause), b.n, func() drops.Record {
 		b.isDeclined = false
 		return rm.stream.describeDrop(b.n, &droppedMessage{
 			subject: m.Subject, header: rm.loadRemovedHeader(m), seq: m.Seq, consumer: b.consumer, detail: string(apiRemovalCauses[m.Cause]),
@@ -141,6 +149,14 @@ func (rm *remover) flushLosses(b *lossBatch) {
 	if b.isDeclined {
 		b.numDeclined++
 	}
+}
+
+// dropReasonOf returns the reason for the loss of a message that a limit has removed.
+func dropReasonOf(limit store.RemovalCause) drops.Reason {
+	if limit == store.CauseMaxAge || limit == store.CauseTTL {
+		return drops.Expired
+	}
+	return drops.StreamLimits
 }
 
 // loadRemovedHeader returns the header block of m, or nil if it has none or the store no longer has it.

@@ -2,6 +2,7 @@ package stream
 
 import (
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
@@ -18,8 +19,10 @@ type maintenanceState struct {
 	numLostReported int       // number of lost messages already reported
 	lossSeenAt      time.Time // when unreported lost messages were first noticed; repairTimeout counts from then
 	erasures        erasureState
-	hasSavedIDs     bool  // a save of the message ids has been requested
-	scratchBytes    int64 // see ScratchBytes
+	requestedIDsSeq uint64 // the last sequence when a save of the message ids was last requested
+	scratchBytes    int64  // see ScratchBytes
+
+	areIDsDue atomic.Bool // the message ids are to be saved soon; any goroutine may use it
 }
 
 // RunMaintenance does the stream's background work for one maintenance tick, if any is due. It reads up to about
@@ -34,7 +37,8 @@ func (s *Stream) RunMaintenance(tick, scrubBytes int) (read int) {
 	if f := s.FileStore(); f != nil {
 		c.scratchBytes = f.ScratchBytes()
 	}
-	if s.Dir != "" && s.readOnlyErr.Load() == nil {
+	s.writeReservation()
+	if s.Dir != "" && s.Memory == nil && s.readOnlyErr.Load() == nil {
 		var err error
 		read, err = c.scrub.scrubNextMessages(s.Messages, scrubBytes)
 		if read > 0 {
@@ -96,13 +100,7 @@ func (s *Stream) MaintainStore() {
 	if more {
 		s.maintenance.pace.markActive()
 	}
-	// Save the message ids from time to time. A replicated stream does that in StateMachine.Save instead.
-	// The first save comes early, because its file shows that the stream has had messages.
-	isFirstSave := !s.maintenance.hasSavedIDs && s.Dir != "" && s.savedIDsSeq.Load() == 0 && s.HasHadMessages()
-	if s.groupEvents == nil && (isFirstSave || s.Messages.State().LastSeq > s.savedIDsSeq.Load()+dedupeSaveInterval) {
-		s.maintenance.hasSavedIDs = true
-		s.inbox.push(inboxItem{kind: itemCall, call: s.saveMsgIDsAfterCommit})
-	}
+	s.maintainMsgIDs()
 }
 
 // handleMaintenanceError makes the stream read only if background work has failed with err. It ignores a full disk and

@@ -4,10 +4,18 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/midge-nats/midge/internal/store/format"
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
-	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 )
+
+// writeEntryMetadata is writeMetadataFiles for the entry at index.
+func (s *Stream) writeEntryMetadata(index uint64, metadata []metadataChange) error {
+	if err := s.writeMetadataFiles(metadata); err != nil || !needsSync(metadata) {
+		return err
+	}
+	return s.saveMemoryMeta(index)
+}
 
 // writeMetadataFiles writes the consumer and configuration changes of a committed entry to their files. If the replica
 // stops before all are written, it writes them again after the restart. Fast batches, API requests and outcomes are

@@ -10,48 +10,27 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"math"
 	"strings"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/recent"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/protocol"
 )
 
-// The sizes of each of the two generations of a recentMap.
+// The limits of the maps in writeOrder.
 const (
 	maxSeenBlocks   = 32 << 10
 	maxClientEpochs = 64 << 10
 )
 
-// recentMap is a map that forgets the keys that were set longest ago.
-type recentMap[V any] struct{ recent, older map[uint64]V }
-
-// set sets a key. The map keeps at least the latest limit keys, and at most twice as many.
-func (m *recentMap[V]) set(key uint64, value V, limit int) {
-	if len(m.recent) >= limit {
-		clear(m.older) // reused, so that a busy stream does not grow a map over and over
-		m.recent, m.older = m.older, m.recent
-	}
-	if m.recent == nil {
-		m.recent = make(map[uint64]V)
-	}
-	m.recent[key] = value
-}
-
-// get returns the value of a key, or the zero value.
-func (m *recentMap[V]) get(key uint64) V {
-	if value, ok := m.recent[key]; ok {
-		return value
-	}
-	return m.older[key]
-}
-
 // writeOrder is what a leader knows of the writes that it has processed. It is not replicated.
 type writeOrder struct {
 	// seen has a bit for each write. A server numbers its writes in sequence, so they are kept in blocks of 64.
 	// Forgetting one only makes the writer repeat its writes.
-	seen   recentMap[uint64]
-	epochs recentMap[clientEpoch] // by the hash of the client ID; forgetting one lets late writes in until the client writes again
+	seen   recent.Map[uint64, uint64]
+	epochs recent.Map[uint64, clientEpoch] // by the hash of the client ID; forgetting one lets late writes in until the client writes again
 }
 
 // clientEpoch is the highest epoch among the writes of a client ID.
@@ -65,24 +44,22 @@ var processStart = time.Now()
 
 // admit records a write, or returns why it is refused. previous and epoch are 0 if the write has none.
 func (o *writeOrder) admit(number, previous, client, epoch uint64) *api.Error {
-	latest, isRecent := o.epochs.recent[client]
-	if !isRecent {
-		latest = o.epochs.older[client]
-	}
+	latest, _ := o.epochs.Get(client)
 	if epoch != 0 && epoch < latest.epoch {
 		e := *api.ErrStreamWrongLastSequence
 		e.Description = fmt.Sprintf(protocol.SupersededWriteFormat, latest.epoch, time.Since(processStart)-latest.seenAt)
 		return &e
 	}
-	if previous != 0 && o.seen.get(previous/64)&(1<<(previous%64)) == 0 {
+	if block, _ := o.seen.Get(previous / 64); previous != 0 && block&(1<<(previous%64)) == 0 {
 		return api.ErrStreamWrongLastSequenceConstant
 	}
-	o.seen.set(number/64, o.seen.get(number/64)|1<<(number%64), maxSeenBlocks)
-	switch {
-	case epoch > latest.epoch:
-		o.epochs.set(client, clientEpoch{epoch, time.Since(processStart)}, maxClientEpochs)
-	case epoch != 0 && !isRecent:
-		o.epochs.set(client, latest, maxClientEpochs)
+	block, _ := o.seen.Get(number / 64)
+	o.seen.Set(number/64, block|1<<(number%64), maxSeenBlocks)
+	if epoch > latest.epoch {
+		latest = clientEpoch{epoch, time.Since(processStart)}
+	}
+	if epoch != 0 {
+		o.epochs.Set(client, latest, maxClientEpochs) // also if unchanged, so that an active client is not forgotten
 	}
 	return nil
 }
@@ -145,4 +122,24 @@ func cutWriteNumber(text []byte) (number uint64, rest []byte) {
 		end++
 	}
 	return parseBase36(text[:end]), text[min(end+1, len(text)):]
+}
+
+// parseBase36 returns the number that strconv formats as text in base 36, or 0 if text is no such number.
+func parseBase36(text []byte) (number uint64) {
+	for i := range len(text) {
+		var digit uint64
+		switch c := text[i]; {
+		case '0' <= c && c <= '9':
+			digit = uint64(c - '0')
+		case 'a' <= c && c <= 'z':
+			digit = uint64(c-'a') + 10
+		default:
+			return 0
+		}
+		if number > math.MaxUint64/36 || number*36 > math.MaxUint64-digit {
+			return 0
+		}
+		number = number*36 + digit
+	}
+	return number
 }

@@ -46,7 +46,7 @@ func TestWriteOrderRemembersTheLatestClients(t *testing.T) {
 		}
 		_ = o.admit(1, 0, 100+i, 20)
 	}
-	if n := len(o.epochs.recent) + len(o.epochs.older); n > 2*maxClientEpochs {
+	if n := o.epochs.Len(); n > 2*maxClientEpochs {
 		t.Errorf("the leader remembers %d clients", n)
 	}
 	if errBusy, errIdle := o.admit(1, 0, busy, 10), o.admit(1, 0, idle, 10); errBusy == nil || errIdle != nil {

@@ -5,18 +5,22 @@ import (
 	"path"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/store/layout"
+	"github.com/midge-nats/midge/internal/store/metafile"
+	"github.com/midge-nats/midge/internal/trace/record/event"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
+	"github.com/midge-nats/midge/jetstream/internal/msgid"
 	"github.com/midge-nats/midge/jetstream/internal/source"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/jetstream/store/memory"
 )
 
-// New returns a stream whose store is not open yet. dir is the stream's directory, or "" for a memory stream.
+// New returns a stream whose store is not open yet. dir is the stream's directory, or "" for a memory stream on a
+// standalone server.
 func New(env *Env, cfg *api.StreamConfig, created time.Time, dir string) *Stream {
 	s := &Stream{
 		Env: env, Name: cfg.Name, quotedName: api.QuoteJSON(cfg.Name), Created: created, Dir: dir,
@@ -25,6 +29,7 @@ func New(env *Env, cfg *api.StreamConfig, created time.Time, dir string) *Stream
 		publisher: env.Broker.NewPublisher(core.KindJetStream), timer: time.NewTimer(time.Hour), clock: clock.New(env.Wall),
 		shortLived: layout.ShortLivedFiles{FS: env.FS, StreamDir: dir}, constructedAt: time.Now(), entrance: new(entrance),
 	}
+	s.idFiles = &msgid.Files{FS: env.FS, Dir: path.Join(dir, layout.MsgsDir), Cipher: env.Cipher, Key: env.Key, PreviousKey: env.PreviousKey}
 	s.clearLeaderState()
 	s.clock.SetOffset(env.ClockOffset)
 	s.clock.OnStep(s.followClockStep)
@@ -33,7 +38,7 @@ func New(env *Env, cfg *api.StreamConfig, created time.Time, dir string) *Stream
 	return s
 }
 
-// SaveConfig writes the configuration to disk, unless the stream is in memory.
+// SaveConfig writes the configuration to disk, unless the stream has no directory.
 func (s *Stream) SaveConfig(cfg *api.StreamConfig) error {
 	if s.Dir == "" {
 		return nil
@@ -48,13 +53,19 @@ func (s *Stream) Open(cfg *api.StreamConfig) error {
 		return err
 	}
 	s.Messages = st
+	s.resealConfigs()
 	s.consumerEnv = consumer.Env{
 		Stream: s.Name, Created: s.Created, Account: s.Env.Account, Messages: st, Clock: &s.clock, Log: s.Env.Log, FS: s.Env.FS, Dir: s.Dir,
-		Interest: s.Env.Interest, TracesLifecycle: s.Env.TraceLifecycle, Domain: s.Env.Domain, FullAckSubjects: s.Env.FullAckSubjects, MaxPayload: s.Env.MaxPayload,
+		Interest: s.Env.Interest, Domain: s.Env.Domain,
+		FullAckSubjects: s.Env.FullAckSubjects, MaxPayload: s.Env.MaxPayload,
 		MaxAckPending: func() int { return s.Env.Host.MaxAckPending(s.Config()) }, Replicated: s.Replicated,
-		Clustered: s.Env.Clustered, Strays: s.newStrayPulls(), OutcomesChanged: func() { s.noteOutcome(unusualOutcomeDelay) },
+		Clustered: s.Env.Clustered, Strays: s.newStrayPulls(), Shared: event.Shared{OutcomesChanged: func() { s.noteOutcome(unusualOutcomeDelay) }},
 	}
-	s.sourceEnv = source.Env{Stream: s.Name, Account: s.Env.Account, Messages: st, Clock: &s.clock, Log: s.Env.Log, Domain: s.Env.Domain, ConsumerCleaner: s.Env.ConsumerCleaner, InMemory: s.Dir == ""}
+	s.records.Shed = func(keepBytes int64) { s.Enqueue(func() { s.shedRecords(keepBytes) }) }
+	s.sourceEnv = source.Env{
+		Stream: s.Name, Account: s.Env.Account, Messages: st, Clock: &s.clock, Log: s.Env.Log, Domain: s.Env.Domain,
+		ConsumerCleaner: s.Env.ConsumerCleaner, InMemory: s.Dir == "",
+	}
 	s.log = localLog{Messages: st}
 	if err := s.configure(cfg); err != nil {
 		return errors.Join(err, st.Close())
@@ -73,16 +84,52 @@ func (s *Stream) Open(cfg *api.StreamConfig) error {
 	return nil
 }
 
-// openStore opens the store.
-func (s *Stream) openStore(cfg *api.StreamConfig) (store.TimedStream, error) {
+// resealConfigs encrypts the stream's configurations with the current key. After a failure, the next start tries again.
+func (s *Stream) resealConfigs() {
 	if s.Dir == "" {
-		return memory.Open(layout.LimitsOf(cfg), cfg.FirstSeq), nil
+		return
 	}
+	if err := layout.ResealConfigs(s.Env.FS, s.Dir); err != nil {
+		s.Env.Log.Warnf("JetStream stream '%s > %s': encrypt its configuration: %v", s.Env.Account.Name(), s.Name, err)
+	}
+}
+
+// openStore opens the store. That of a memory stream is a file store in memory if the stream is or was replicated.
+func (s *Stream) openStore(cfg *api.StreamConfig) (store.TimedStream, error) {
+	opt := s.fileOptions(cfg)
+	if s.Dir == "" || (s.Memory != nil && !s.Replicated && !metafile.HasSegments(opt.FS, opt.Dir)) {
+		return memory.Open(opt.Limits, cfg.FirstSeq), nil
+	}
+	st, err := file.Open(opt)
+	if err != nil {
+		return nil, err
+	}
+	s.logRecovery(st.Recovery())
+	return st, nil
+}
+
+// The sizes for a file store in memory. They are small, because a removed message takes memory until its segment is
+// freed.
+const (
+	memorySegmentBytes    = 1 << 20
+	memoryCheckpointBytes = 8 << 20
+	memoryTailBytes       = 64 << 10
+)
+
+func (s *Stream) fileOptions(cfg *api.StreamConfig) file.Options {
 	o := s.Env
 	opt := file.Options{
-		FS: o.FS, Dir: path.Join(s.Dir, layout.MsgsDir), Limits: layout.LimitsOf(cfg), FirstSeq: cfg.FirstSeq, Sync: o.syncLevel(cfg), Mirror: cfg.Mirror != nil,
+		FS: o.FS, Dir: path.Join(s.Dir, layout.MsgsDir), Limits: layout.LimitsOf(cfg), FirstSeq: cfg.FirstSeq,
+		Sync: o.syncLevel(cfg), Mirror: cfg.Mirror != nil,
 		Go: o.Broker.Go, MaxRollWait: file.DefaultMaxRollWait, DiskFull: s.isDiskFull, Redo: o.Redo, MemorySizes: cfg.Storage == api.MemoryStorage,
 		Compress: cfg.Compression == api.S2Compression, Cipher: o.Cipher, Key: o.Key, PreviousKey: o.PreviousKey,
+		MarksEnd: cfg.Storage != api.MemoryStorage, BeforeCheckpoint: s.saveMsgIDsBeforeCheckpoint,
+	}
+	if s.Memory != nil {
+		opt.Go, opt.DiskFull = nil, nil
+		opt.SegmentBytes = memorySegmentBytes
+		opt.CheckpointBytes = memoryCheckpointBytes
+		opt.TailBytes = memoryTailBytes
 	}
 	// A replica's store need not sync each commit, because the Raft log has the changes that are not synced yet.
 	if s.Replicated {
@@ -91,12 +138,7 @@ func (s *Stream) openStore(cfg *api.StreamConfig) (store.TimedStream, error) {
 		opt.Identity = s.StoreIdentity
 		opt.Drain = func() func() { return s.pause.awaitForMaintenance(s.inbox.signal, s.done) }
 	}
-	st, err := file.Open(opt)
-	if err != nil {
-		return nil, err
-	}
-	s.logRecovery(st.Recovery())
-	return st, nil
+	return opt
 }
 
 // configure installs cfg and compiles its subject transforms.
@@ -126,7 +168,7 @@ func (s *Stream) configure(cfg *api.StreamConfig) error {
 	if f := s.FileStore(); f != nil {
 		f.SetCompress(cfg.Compression == api.S2Compression)
 	}
-	s.dedupe.window = cfg.Duplicates
+	s.dedupe.Window = cfg.Duplicates
 	if !cfg.AllowMsgSchedules {
 		s.scheduleIndex = nil
 	}

@@ -8,17 +8,20 @@ package stream
 //	version 1 | stream id | generation | last sequence | removals | refusals | (consumer's name, its outcomes)...
 
 import (
+	"bytes"
 	"encoding/binary"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/midge-nats/midge/internal/store/format"
+	"github.com/midge-nats/midge/internal/store/layout"
+	"github.com/midge-nats/midge/internal/store/metafile"
+	"github.com/midge-nats/midge/internal/trace/judge/diagnosis"
+	"github.com/midge-nats/midge/internal/trace/record/event"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/store/layout"
-	"github.com/midge-nats/midge/jetstream/store/metafile"
 )
 
 const (
@@ -46,6 +49,8 @@ type encodedOutcomes struct {
 	generation uint64 // higher for later outcomes
 	lastSeq    uint64
 	body       []byte // the part of text from the removals on
+
+	seqsWithReason func() map[uint64]bool // decodes the body once, for a series of erasures
 }
 
 // parseOutcomesHead returns nil if text does not begin like encoded outcomes.
@@ -56,15 +61,48 @@ func parseOutcomesHead(text []byte) *encodedOutcomes {
 	if v.Bad || version != outcomesVersion {
 		return nil
 	}
-	o.body = v.Rest
+	o.body, o.seqsWithReason = v.Rest, sync.OnceValue(o.listSeqsWithReason)
 	return o
+}
+
+// outcomesBody is the decoded body of outcomes.
+type outcomesBody struct {
+	history    removalHistory
+	refusals   []diagnosis.PublishRefusal
+	byConsumer map[string][]byte
+}
+
+func (o *encodedOutcomes) parseBody() (b outcomesBody, ok bool) {
+	v := event.NewReader(o.body)
+	b.history = parseRemovalHistory(v)
+	transferRefusals(v, &b.refusals)
+	b.byConsumer = make(map[string][]byte)
+	for len(v.Rest) > 0 && !v.Bad {
+		name := v.Text()
+		b.byConsumer[name] = v.Bytes(v.Count(1))
+	}
+	return b, !v.Bad
+}
+
+func (o *encodedOutcomes) listSeqsWithReason() map[uint64]bool {
+	seqs := make(map[uint64]bool)
+	body, _ := o.parseBody()
+	for _, text := range body.byConsumer {
+		for _, e := range event.ParseEndings(text) {
+			if e.Reason != "" {
+				seqs[e.Seq] = true
+			}
+		}
+	}
+	return seqs
 }
 
 // keptOutcomes holds the latest committed outcomes of a replica. Any goroutine may use it.
 type keptOutcomes struct {
-	latest  atomic.Pointer[encodedOutcomes]
-	writeMu sync.Mutex
-	written *encodedOutcomes // what the file has; guarded by writeMu
+	latest   atomic.Pointer[encodedOutcomes]
+	mustSync atomic.Bool // after an erasure, a power loss must not bring back an earlier file
+	writeMu  sync.Mutex
+	written  *encodedOutcomes // what the file has; guarded by writeMu
 }
 
 // outcomesSchedule decides when a replicated stream's leader proposes its outcomes.
@@ -111,7 +149,7 @@ func (s *Stream) stageOutcomes() {
 	now := s.clock.Real.Now()
 	x.paidAt = max(x.paidAt, now) + int64(time.Duration(len(o.text))*time.Second/outcomeBytesPerSecond)
 	x.pausedUntil = max(now+int64(minOutcomesPause), x.paidAt-int64(outcomesBurst))
-	isOutcomes := func(n metadataChange) bool { return n.Kind == metadataOutcomes } // from a proposal that was refused
+	isOutcomes := func(n metadataChange) bool { return n.Kind == metadataOutcomes && !hasEnds(n.Outcomes) } // from a proposal that was refused
 	s.metadataChanges = append(slices.DeleteFunc(s.metadataChanges, isOutcomes), metadataChange{Kind: metadataOutcomes, Outcomes: o.text})
 }
 
@@ -123,9 +161,9 @@ func (s *Stream) encodeOutcomes() *encodedOutcomes {
 	}
 	b := store.AppendText([]byte{outcomesVersion}, s.ID)
 	b = binary.AppendUvarint(binary.AppendUvarint(b, generation), s.Messages.State().LastSeq)
-	b = s.remover.history.appendTo(b)
-	refusals := s.selectNotedRefusals(s.refusals)
-	b = appendRefusals(b, refusals)
+	w, refusals := event.Codec{Output: s.remover.history.appendTo(b)}, s.selectNotedRefusals(s.refusals)
+	transferRefusals(&w, &refusals)
+	b = w.Output
 	isEmpty := s.remover.history.isEmpty() && len(refusals) == 0
 
 	consumers, room := s.visibleConsumers[:min(len(s.visibleConsumers), maxSavedConsumers)], maxConsumerOutcomeBytes
@@ -147,6 +185,10 @@ func (s *Stream) encodeOutcomes() *encodedOutcomes {
 // keepOutcomes takes the outcomes from a committed log entry or from the file. Those of an entry that is replayed after
 // a restart may be older than the file's.
 func (s *Stream) keepOutcomes(text []byte, isReplayed bool) {
+	if hasEnds(text) {
+		s.keepEnds(text, isReplayed)
+		return
+	}
 	o, old := parseOutcomesHead(text), s.outcomes.latest.Load()
 	if o == nil || o.streamID != s.ID || (isReplayed && old != nil && old.generation >= o.generation) {
 		return
@@ -161,17 +203,9 @@ func (s *Stream) recallOutcomes() {
 	if o == nil || o.lastSeq > s.Messages.State().LastSeq { // the store has lost its end, and will use those sequences again
 		return
 	}
-	v := store.Varints{Rest: o.body}
-	history := parseRemovalHistory(&v)
-	refusals := parseRefusals(&v)
-	byConsumer := make(map[string][]byte)
-	for len(v.Rest) > 0 && !v.Bad {
-		name := v.Text()
-		byConsumer[name] = v.Bytes(v.Count(1))
-	}
-	if !v.Bad {
-		s.remover.history, s.consumerEnv.SavedOutcomes = history, byConsumer
-		s.refusals = s.selectNotedRefusals(refusals)
+	if b, ok := o.parseBody(); ok {
+		s.remover.history, s.consumerEnv.SavedOutcomes = b.history, b.byConsumer
+		s.refusals = s.selectNotedRefusals(b.refusals)
 	}
 }
 
@@ -185,9 +219,12 @@ func (s *Stream) loadOutcomes() {
 	if err != nil {
 		return
 	}
-	if text, err := format.Unseal(env.Cipher, [][]byte{env.Key, env.PreviousKey}, meta.Data); err == nil {
-		s.keepOutcomes(text, false)
+	text, err := format.Unseal(env.Cipher, [][]byte{env.Key, env.PreviousKey}, meta.Data)
+	if err != nil { // it may be from before the store had a key, and must not stay readable
+		s.logFailure(metafile.Remove(env.FS, s.Dir, layout.OutcomesFile))
+		return
 	}
+	s.keepOutcomes(text, false)
 	if len(env.PreviousKey) == 0 { // otherwise the file may need the new key
 		s.outcomes.written = s.outcomes.latest.Load()
 	}
@@ -204,6 +241,16 @@ func (s *Stream) saveOutcomesAtStop() {
 	s.writeOutcomes()
 }
 
+// mentions reports whether the outcomes may quote a text. o may be nil.
+func (o *encodedOutcomes) mentions(text string) bool {
+	return o != nil && text != "" && bytes.Contains(o.body, []byte(text))
+}
+
+// hasReasonFor reports whether the outcomes say why a client has terminated the message at seq. o may be nil.
+func (o *encodedOutcomes) hasReasonFor(seq uint64) bool { return o != nil && o.seqsWithReason()[seq] }
+
+func (o *encodedOutcomes) isIn(n metadataChange) bool { return bytes.Equal(o.text, n.Outcomes) }
+
 func (o *encodedOutcomes) hasBodyOf(other *encodedOutcomes) bool {
 	return other != nil && o.lastSeq == other.lastSeq && slices.Equal(o.body, other.body)
 }
@@ -213,16 +260,18 @@ func (s *Stream) writeOutcomes() {
 	k, env := &s.outcomes, s.Env
 	k.writeMu.Lock()
 	defer k.writeMu.Unlock()
+	mustSync := k.mustSync.Swap(false)
 	o := k.latest.Load()
-	if o == k.written || s.readOnlyErr.Load() != nil {
+	if o == nil || (o == k.written && !mustSync) || s.readOnlyErr.Load() != nil {
 		return
 	}
 	text, err := format.Seal(env.Cipher, env.Key, o.text)
 	if err == nil {
-		err = metafile.WriteUnsynced(env.FS, s.Dir, layout.OutcomesFile, text)
+		err = metafile.WriteAlone(env.FS, s.Dir, layout.OutcomesFile, text, mustSync) // an earlier one may quote an erased message
 	}
 	if err != nil {
 		env.Log.Warnf("JetStream stream '%s > %s': save the outcomes of messages: %v", env.Account.Name(), s.Name, err)
+		k.mustSync.CompareAndSwap(false, mustSync)
 		return
 	}
 	k.written = o

@@ -15,7 +15,9 @@ import (
 // its changes are committed, and resumes once it has responded to the snapshot request.
 func TestBusyLeaderSendsSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		all := &simCluster{t: t, rng: rand.New(rand.NewPCG(1, 1)), stored: map[string]uint64{}, ackSubjects: map[uint64]string{}, confirmedAcks: map[uint64]bool{}}
+		all := &simCluster{
+			t: t, rng: rand.New(rand.NewPCG(1, 1)), stored: map[string]uint64{}, ackSubjects: map[uint64]string{}, confirmedAcks: map[uint64]bool{},
+		}
 		for i := range all.servers {
 			all.servers[i] = &member{cluster: all, n: i, disk: vfs.NewMem()}
 		}

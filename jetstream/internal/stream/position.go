@@ -1,6 +1,6 @@
 package stream
 
-import "github.com/midge-nats/midge/core"
+import "github.com/midge-nats/midge/internal/core"
 
 // Position returns the position of the last committed change that this replica has applied. Any goroutine may call it.
 func (s *Stream) Position() core.StreamPosition {
@@ -19,9 +19,9 @@ func (s *Stream) Position() core.StreamPosition {
 }
 
 func (s *Stream) positionAt(index uint64) core.StreamPosition {
-	if s.Dir == "" {
-		// Cap the index of a memory stream at 1. If the stream is later replicated, it moves to disk and its log index
-		// starts over. The cap keeps the position from going backwards then.
+	if s.FileStore() == nil {
+		// Cap the index of a memory store at 1. It starts over if the stream is replicated or its server restarts, and
+		// the cap keeps the position from going backwards then.
 		index = min(index, 1)
 	}
 	if s.positionKey.Load() == 0 {

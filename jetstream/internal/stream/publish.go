@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"time"
 
-	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/investigate/drops"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/protocol"
@@ -16,14 +16,26 @@ import (
 
 // receivePublish is the subscription handler for the stream's subjects. It runs on the publisher's goroutine and only
 // copies the message into the inbox. [T-39]
-func (s *Stream) receivePublish(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+func (s *Stream) receivePublish(p *core.Publisher, sub *core.Subscription, m *core.Msg) bool {
+	if m.IsServerResponse() && s.wouldStoreAsKey(m.Subject) {
+		p.RecordDrop(m, drops.PublishDenied, nil)
+		return true // or a consumer would send it again at once
+	}
 	it := inboxItem{kind: itemPublish, subject: m.Subject, reply: m.Reply, header: m.Header(), payload: m.Payload(), sender: p.Conn()}
 	it.isUntracked = p.IsUntrackedEntry(m)
 	if m.HdrLen > 0 && protocol.IsMQTTHousekeeping(m.Subject) && !s.acceptsMQTTDomain(&it) {
 		return false
 	}
+	if m.HdrLen > 0 {
+		var isCopy bool
+		it.scope, isCopy = p.ScopeFor(sub, m)
+		if isCopy {
+			it.header = confineCopy(it.subject, it.header)
+		}
+	}
 	if r := m.Trace; r != nil {
 		it.traced = &tracedPublish{recorder: r, event: r.JetStream(s.Name), queued: time.Now(), follow: s.listFollowRequests(m)}
+		it.traced.event.HasLifecycleSpans = s.Env.TraceLifecycle
 		r.Hold()
 	}
 	if s.inbox.enqueue(it, p.DeferWorkForClient(s)) {
@@ -59,32 +71,32 @@ var tooManyRequestsHeader = []byte("NATS/1.0 429 Too Many Requests\r\n\r\n")
 func (in *ingester) processPublish(it *inboxItem) {
 	s := in.stream
 	p := incomingMessage{
-		origin: fromPublish, subject: it.subject, reply: it.reply, header: it.header, payload: it.payload, item: it,
+		origin: fromPublish, subject: it.subject, reply: it.reply, header: it.header, payload: it.payload, item: it, scope: it.scope,
 	}
 	if it.traced != nil {
 		p.traceOnly, p.storedTrace = it.traced.recorder.Only(), s.newStoredTraceHeaders(it)
 	}
-	if isFastBatch(it.reply) {
-		s.batcher.handleFastBatch(&p)
-		return
-	}
 	if len(p.header) > 0 {
 		p.headers.Parse(p.header)
-		if len(p.headers.BatchID) > 0 {
-			s.batcher.handleAtomicBatch(&p)
-			return
-		}
 	}
-	isUnacknowledged := len(p.reply) == 0 || s.Config().NoAck
-	if isUnacknowledged && !p.traceOnly && !s.hasUnacknowledged.Load() {
-		s.hasUnacknowledged.Store(true)
+	if isFastBatch(it.reply) || len(p.headers.BatchID) > 0 {
+		in.processBatchMessage(&p)
+		return
 	}
 	in.acceptOrRefuse(&p)
 }
 
-// TakeUnacknowledgedPublish reports whether, since the previous call, the stream has had a publish that gets no
-// acknowledgement. Any goroutine may call it. [JC-154]
-func (s *Stream) TakeUnacknowledgedPublish() bool { return s.hasUnacknowledged.Swap(false) }
+// processBatchMessage processes a message of a fast or atomic batch.
+func (in *ingester) processBatchMessage(p *incomingMessage) {
+	switch s := in.stream; {
+	case p.traceOnly: // [T-41]
+		s.queueTraceOutcome(p, trace.Outcome{Error: "batch publish does not support trace-only messages"})
+	case isFastBatch(p.reply):
+		s.batcher.handleFastBatch(p)
+	default:
+		s.batcher.handleAtomicBatch(p)
+	}
+}
 
 // acceptOrRefuse checks a published message, and either accepts it or responds with the reason why it is not stored.
 func (in *ingester) acceptOrRefuse(p *incomingMessage) {

@@ -58,7 +58,9 @@ func (s *Stream) startPurge(p store.Purge, matcher *store.Filter) *PurgeResult {
 		empties := filter == ">" && endSeq > st.LastSeq // which the store does without reading anything
 		if !empties && !fitsInOneStep(endSeq-min(endSeq, st.FirstSeq), &st) {
 			result.purged = numMatching - s.Messages.NumPending(matcher, endSeq)
-			s.remover.startRemoval(&longRemoval{kind: removePurged, filter: filter, matcher: matcher, endSeq: endSeq, result: result, requester: s.remover.requester})
+			s.remover.startRemoval(&longRemoval{
+				kind: removePurged, filter: filter, matcher: matcher, endSeq: endSeq, result: result, requester: s.remover.requester,
+			})
 			return result
 		}
 	}

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/internal/events"
 	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/trace"
 )
 
 // Reconfigure applies a new configuration. Call it on the stream's goroutine.
@@ -32,7 +32,7 @@ func (s *Stream) Reconfigure(next *api.StreamConfig) *api.Error {
 		s.remover.removeConsumedMessages()
 	}
 	s.openDuplicateWindow(old)
-	s.expirer.expireMessages()
+	s.expirer.catchUp()
 	s.batcher.reconfigure(next)
 	s.scheduler.reconfigure(old)
 	return nil
@@ -78,7 +78,10 @@ func (s *Stream) DeleteMsg(seq uint64, erase bool) *api.Error {
 	if seq > s.Messages.State().LastSeq {
 		return api.ErrStreamMsgDeleteFailed.With("stream store EOF")
 	}
-	s.TraceMessageAtSeq(events.Delete, seq, "", 0)
+	s.traceStored(trace.LifeDelete, seq)
+	if erase {
+		s.eraseTraces(seq)
+	}
 	found, err := s.remover.storeForRemoval(store.CauseDelete).Remove(seq, erase)
 	s.remover.notifyRemoved()
 	if err != nil && !errors.Is(err, store.ErrNotFound) && !errors.Is(err, store.ErrDeleted) {
@@ -88,7 +91,7 @@ func (s *Stream) DeleteMsg(seq uint64, erase bool) *api.Error {
 		return api.ErrSequenceNotFound.With(seq)
 	}
 	if erase && s.Replicated {
-		s.recordErasureAfterCommit()
+		s.recordErasureAfterCommit(seq)
 	}
 	return nil
 }

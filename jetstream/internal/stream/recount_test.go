@@ -52,7 +52,9 @@ func TestRecountsAfterLargePurge(t *testing.T) {
 		}
 		setConsumer := func(name string, start uint64, filters []string) {
 			call(func() (err error) {
-				next := &api.ConsumerConfig{Durable: name, AckPolicy: api.AckExplicit, FilterSubjects: filters, DeliverPolicy: api.DeliverByStartSequence, OptStartSeq: start}
+				next := &api.ConsumerConfig{
+					Durable: name, AckPolicy: api.AckExplicit, FilterSubjects: filters, DeliverPolicy: api.DeliverByStartSequence, OptStartSeq: start,
+				}
 				if err := next.Prepare(&api.ConsumerEnv{Stream: cfg}, false); err != nil {
 					return err
 				}

@@ -10,11 +10,11 @@ import (
 	"slices"
 
 	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/store/layout"
+	"github.com/midge-nats/midge/internal/store/metafile"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/store/file"
-	"github.com/midge-nats/midge/jetstream/store/layout"
-	"github.com/midge-nats/midge/jetstream/store/metafile"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -27,7 +27,7 @@ func (s *Stream) ResumeAfterRecovery() {
 		s.remover.removeConsumedMessages()
 	}
 	s.correctFutureTimes()
-	s.expirer.expireMessages()
+	s.expirer.catchUp()
 	s.scheduler.load()
 	for _, c := range s.consumers {
 		s.WakeConsumer(c)

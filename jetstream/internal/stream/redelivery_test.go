@@ -6,9 +6,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/pubsub/acksubject"
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
@@ -49,7 +49,7 @@ func TestStaggeredAckWaitsNeedNoScans(t *testing.T) {
 		var got []uint64
 		var nakSubject string
 		b.watch = func(m *core.Msg) {
-			tokens, _ := consumer.ParseAck(m.Reply)
+			tokens, _ := acksubject.Parse(m.Reply)
 			got = append(got, tokens.StreamSeq)
 			if tokens.StreamSeq == nakked {
 				nakSubject = string(m.Reply)

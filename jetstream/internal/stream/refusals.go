@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/midge-nats/midge/internal/investigate/diagnosis"
-	"github.com/midge-nats/midge/internal/investigate/drops"
+	"github.com/midge-nats/midge/internal/trace/judge/diagnosis"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 )
@@ -85,4 +85,16 @@ func keepExample(r *diagnosis.PublishRefusal, x *drops.Record) {
 			r.Example.From = new(*x.From) // the history changes its own
 		}
 	}
+}
+
+// selectNotedRefusals returns those of the refusals that a note can be about. One by a clock that was ahead would not
+// age.
+func (s *Stream) selectNotedRefusals(all []diagnosis.PublishRefusal) []diagnosis.PublishRefusal {
+	if s.isForMQTT() {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(r diagnosis.PublishRefusal) bool {
+		last := r.Last.UnixNano()
+		return s.clock.IsFuture(last) || time.Duration(s.clock.Now()-last) >= diagnosis.RoutineMemory
+	})
 }

@@ -4,9 +4,11 @@ package stream
 
 import (
 	"cmp"
+	"math/bits"
 	"slices"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/memlimit"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -29,6 +31,7 @@ var apiRemovalCauses = [store.NumRemovalCauses]api.RemovalCause{
 	store.CauseUnknown: api.RemovedByUnknown, store.CauseMaxMsgs: api.RemovedByMaxMsgs, store.CauseMaxBytes: api.RemovedByMaxBytes,
 	store.CauseMaxMsgsPerSubject: api.RemovedByMaxMsgsPerSubject, store.CauseRollup: api.RemovedByRollup, store.CauseMaxAge: api.RemovedByMaxAge,
 	store.CauseTTL: api.RemovedByTTL, store.CauseAck: api.RemovedByAck, store.CausePurge: api.RemovedByPurge, store.CauseDelete: api.RemovedByDelete,
+	store.CauseFired: api.RemovedByFiring,
 }
 
 // RemovalOf returns what the stream remembers about the removal of seq, which must have no message. A follower
@@ -49,8 +52,8 @@ func (rm *remover) forgetRemovals() {
 // in a key-value bucket do not displace the record of a purge. The zero value is empty.
 type removalHistory struct {
 	logs [store.NumRemovalCauses]*removalLog // nil until a message is removed for the cause
-	// rollupSeq is the message to which add attributes a rollup, or 0.
-	rollupSeq uint64
+	// The messages to which add attributes a rollup, and the end of a schedule that has fired; 0 if unknown.
+	rollupSeq, firedSeq uint64
 	// The stream clears these when it commits; see routineOutcomeDelay.
 	hasNews, hasUnusualNews bool
 }
@@ -69,7 +72,7 @@ type removedRange struct {
 	earliest, latest int64                 // Unix nanoseconds
 	requester        *api.RemovalRequester // nil if there is none, or if it is unknown
 	unhandled        unhandledRef
-	rollupSeq        uint64 // the message that has rolled up all of them; 0 if there are several, or if it is unknown
+	bySeq            uint64 // the rollup or the schedule's product that has removed them; 0 if there are several, or if it is unknown
 }
 
 // add records that the messages of seqs were removed at now, in Unix nanoseconds. unhandled may be nil.
@@ -88,9 +91,11 @@ func (h *removalHistory) add(cause store.RemovalCause, seqs store.SeqSpan, now i
 	if requester != nil && isRequested {
 		r.requester = l.internRequester(requester)
 	} else if cause == store.CauseRollup {
-		r.rollupSeq = h.rollupSeq
+		r.bySeq = h.rollupSeq
+	} else if cause == store.CauseFired {
+		r.bySeq = h.firedSeq
 	}
-	for i := len(l.ranges) - 1; i >= max(len(l.ranges)-numOpenRanges, 0); i-- {
+	for i := len(l.ranges) - 1; i >= max(len(l.ranges)-numOpenRanges, 0) && cause != store.CauseFired; i-- {
 		if l.ranges[i].join(&r, now) {
 			return
 		}
@@ -120,8 +125,8 @@ func (r *removedRange) join(o *removedRange, now int64) bool {
 		return false
 	}
 	r.earliest, r.latest = earliest, latest
-	if r.rollupSeq != o.rollupSeq { // a range for each rollup would soon displace the older ones
-		r.rollupSeq = 0
+	if r.bySeq != o.bySeq { // a range for each rollup would soon displace the older ones
+		r.bySeq = 0
 	}
 	return true
 }
@@ -151,7 +156,7 @@ func (l *removalLog) makeRoom(now int64) {
 			return
 		}
 	}
-	if size < maxRemovedRanges {
+	if size < maxRemovedRanges && (size < minCompactedRanges || memlimit.MayRecord()) {
 		l.ranges = append(make([]removedRange, 0, max(2*size, 2)), l.ranges...)
 		return
 	}
@@ -166,6 +171,43 @@ func (l *removalLog) makeRoom(now int64) {
 		l.nextCompaction = now + removalTimeResolution
 	}
 	l.ranges = slices.Delete(l.ranges, 0, len(l.ranges)-size*3/4)
+}
+
+// keepLatest keeps the last n ranges, in a list whose capacity makeRoom can double up to its limit.
+func (l *removalLog) keepLatest(n int) {
+	l.ranges = append(make([]removedRange, 0, 1<<bits.Len(uint(max(n, 2)-1))), l.ranges[len(l.ranges)-n:]...)
+}
+
+// countBytes returns the memory of the history.
+func (h *removalHistory) countBytes() (n int64) {
+	for _, l := range h.logs {
+		if l != nil {
+			n += int64(cap(l.ranges)*72 + cap(l.unhandled.ring)*48)
+		}
+	}
+	return n
+}
+
+// shed forgets the oldest removals, and keeps the given share of them.
+func (h *removalHistory) shed(share float64) {
+	for _, l := range h.logs {
+		if l == nil {
+			continue
+		}
+		l.keepLatest(int(float64(len(l.ranges)) * share))
+		if len(l.unhandled.ring) > maxUnhandledPerSet {
+			l.forgetNames()
+		}
+	}
+}
+
+// forgetNames forgets the consumers and requesters.
+func (l *removalLog) forgetNames() {
+	l.unhandled = unhandledSets{}
+	for i := range l.ranges {
+		r := &l.ranges[i]
+		r.requester, r.unhandled = nil, unhandledRef{isIncomplete: r.unhandled != unhandledRef{}}
+	}
 }
 
 // mergeRanges sorts the ranges by sequence, and joins neighbors. The first numCoarse ranges are joined even if they
@@ -198,8 +240,10 @@ func (h *removalHistory) find(seq uint64) api.Removal {
 			if r.earliest != r.latest {
 				found.RemovedAfter = clock.UnixTime(r.earliest)
 			}
-			if r.rollupSeq != 0 {
-				found.Rollup = &api.RollupMessage{Seq: r.rollupSeq}
+			if store.RemovalCause(cause) == store.CauseFired {
+				found.FiredSeq = r.bySeq
+			} else if r.bySeq != 0 {
+				found.Rollup = &api.RollupMessage{Seq: r.bySeq}
 			}
 			found.Unhandled, found.UnhandledIncomplete = l.unhandled.list(r.unhandled, seq)
 			return found

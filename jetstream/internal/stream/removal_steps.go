@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
 // A purge, a rollup, a lowered limit or the deletion of a consumer may remove millions of messages. Such a long removal
@@ -152,8 +152,19 @@ func (rm *remover) hasRemoval(kind removalKind) bool {
 func (s *Stream) IsRemoving() bool { return s.isRemoving.Load() }
 
 // hasRemovalWork reports whether continueRemovals has anything to do.
-func (s *Stream) hasRemovalWork() bool {
-	return len(s.remover.longRemovals) > 0 || len(s.heldCalls) > 0
+func (s *Stream) hasRemovalWork() bool { return s.remover.isBusy() || len(s.heldCalls) > 0 }
+
+// isBusy reports whether a long removal is unfinished, or the expirer is catching up.
+func (rm *remover) isBusy() bool { return len(rm.longRemovals) > 0 || rm.stream.expirer.catchUpTo != 0 }
+
+// runNextStep runs a step of whatever makes the remover busy. Unlike runRemovalStep, it may store delete markers, so it
+// must not be called between the checks of a message and its append.
+func (rm *remover) runNextStep() {
+	if len(rm.longRemovals) > 0 {
+		rm.runRemovalStep()
+	} else {
+		rm.stream.expirer.continueCatchUp()
+	}
 }
 
 // continueRemovals runs the next step of a long removal. After the last step, it runs the calls that were held back.
@@ -163,8 +174,8 @@ func (s *Stream) continueRemovals() {
 	}
 	s.publisher.EndBatch()
 	runtime.Gosched() // on a single core, the connections run only if the stream yields
-	if len(s.remover.longRemovals) > 0 {
-		s.remover.runRemovalStep()
+	if s.remover.isBusy() {
+		s.remover.runNextStep()
 	} else {
 		s.runHeldCalls()
 	}
@@ -183,7 +194,7 @@ func (s *Stream) runOrHoldCall(call func()) {
 // runHeldCalls runs the calls that were held back, until one of them starts another long removal.
 func (s *Stream) runHeldCalls() {
 	s.clock.UpdateTimelines()
-	for len(s.heldCalls) > 0 && len(s.remover.longRemovals) == 0 {
+	for len(s.heldCalls) > 0 && !s.remover.isBusy() {
 		call := s.heldCalls[0]
 		s.heldCalls = s.heldCalls[1:]
 		if len(s.heldCalls) == 0 {
@@ -196,8 +207,10 @@ func (s *Stream) runHeldCalls() {
 
 // drainRemovals finishes the long removals and the calls that wait for them, for a stream that stops.
 func (s *Stream) drainRemovals() {
-	for s.hasRemovalWork() {
-		s.FinishRemovals()
+	for s.FinishRemovals(); len(s.heldCalls) > 0; s.FinishRemovals() {
+		for s.remover.isBusy() {
+			s.remover.runNextStep()
+		}
 		s.runHeldCalls()
 	}
 }
@@ -242,8 +255,14 @@ func (rm *remover) runRemovalStep() {
 	}
 	s.removeStoredState(r.stateName())
 	rm.longRemovals = slices.Delete(rm.longRemovals, 0, 1)
-	s.isRemoving.Store(len(rm.longRemovals) > 0 || len(rm.newRollups) > 0)
-	if r.hidesMessages() {
+	rm.endRemoval(r.hidesMessages())
+}
+
+// endRemoval lets those go on who have waited for a removal that has just ended.
+func (rm *remover) endRemoval(hasHeldConsumers bool) {
+	s := rm.stream
+	s.isRemoving.Store(rm.isBusy() || len(rm.newRollups) > 0)
+	if hasHeldConsumers {
 		for _, c := range s.consumers {
 			s.WakeConsumer(c)
 		}
@@ -298,7 +317,8 @@ func (rm *remover) readNextStep(r *longRemoval, visit func(m *store.Record)) (do
 
 // isWaitingForRemoval reports whether c must not deliver, because its next message may be about to be removed.
 func (rm *remover) isWaitingForRemoval(c *consumer.Consumer) bool {
-	return slices.ContainsFunc(rm.longRemovals, func(r *longRemoval) bool { return r.hidesMessages() && c.FiltersOverlap(r.filter) })
+	hides := func(r *longRemoval) bool { return r.hidesMessages() && c.FiltersOverlap(r.filter) }
+	return rm.stream.expirer.catchUpTo != 0 || slices.ContainsFunc(rm.longRemovals, hides)
 }
 
 // settleSubject removes the messages on subj that a long removal has yet to reach. Call it before a decision that
@@ -331,25 +351,37 @@ func (rm *remover) settleLastMessage(subj string) {
 	}
 }
 
-// makeRoomFor runs steps of the long removals until recs fit within the stream's limits. Otherwise the messages that
-// are about to be removed would cause the limits to remove others, or to refuse recs.
-func (rm *remover) makeRoomFor(recs []store.Record) {
+// makeRoomFor runs steps of the unfinished removals until msgs fit within the limits of the stream, the account and the
+// server. Otherwise the messages that are about to be removed would cause the limits to remove others, or to refuse
+// msgs.
+func (rm *remover) makeRoomFor(msgs ...incomingMessage) {
+	const maxGrowthBytes = 1024 // by a transform, a counter's value and the headers that the stream adds
 	s := rm.stream
-	frees := func(r *longRemoval) bool { return r.kind != removeOverLimit }
-	if len(rm.longRemovals) == 0 {
-		return
+	need := store.Totals{Messages: uint64(len(msgs))}
+	for i := range msgs {
+		need.Bytes += store.FileMsgBytes(len(msgs[i].subject), len(msgs[i].header), len(msgs[i].payload)) + maxGrowthBytes
 	}
-	size := uint64(0)
-	for i := range recs {
-		size += store.FileMsgBytes(len(recs[i].Subject), len(recs[i].Header), len(recs[i].Payload))
+	s.ingester.appendAccepted()
+	for rm.isBusy() && rm.lacksRoomFor(need) {
+		rm.runNextStep()
 	}
-	limits := store.Limits{MaxMsgs: s.Config().MaxMsgs, MaxBytes: s.Config().MaxBytes}
-	for slices.ContainsFunc(rm.longRemovals, frees) {
-		if st := s.Messages.State(); !limits.Exceeded(store.Totals{Messages: st.Messages + uint64(len(recs)), Bytes: st.Bytes + size}) {
-			return
-		}
-		rm.runRemovalStep()
+}
+
+// lacksRoomFor reports whether new messages must wait for another step.
+func (rm *remover) lacksRoomFor(need store.Totals) bool {
+	s := rm.stream
+	c, st := s.Config(), s.Messages.State()
+	s.updateUsage()
+	if s.Env.Host.CheckStorageLimits(c, int64(need.Bytes)) != nil {
+		return true
 	}
+	// A stream that discards old messages does so for new ones as it does for its limits and for max_age.
+	removesOthers := func(r *longRemoval) bool { return r.kind != removeOverLimit }
+	if c.Discard != api.DiscardNew && !slices.ContainsFunc(rm.longRemovals, removesOthers) {
+		return false
+	}
+	limits := store.Limits{MaxMsgs: c.MaxMsgs, MaxBytes: c.MaxBytes}
+	return limits.Exceeded(store.Totals{Messages: st.Messages + need.Messages, Bytes: st.Bytes + need.Bytes})
 }
 
 // abandonRemovals forgets the long removals after their latest steps were rolled back. Their descriptions stay in the
@@ -362,6 +394,7 @@ func (rm *remover) abandonRemovals(err error) {
 	}
 	rm.finishStoreRollups()
 	rm.longRemovals, rm.newRollups = nil, nil
+	rm.stream.expirer.catchUpTo = 0
 	rm.stream.isRemoving.Store(false)
 }
 
@@ -381,4 +414,5 @@ func (rm *remover) retryRemovals() {
 	// A removal that has lost its description may have left the limits of one of its steps.
 	s.logFailure(rm.setStoreLimits(layout.LimitsOf(s.Config())))
 	rm.notifyRemoved()
+	s.expirer.catchUp()
 }

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
@@ -484,7 +484,7 @@ func TestIDsOfRemovedMessagesSurviveACrash(t *testing.T) {
 	for name, c := range map[string]struct {
 		cfg     api.StreamConfig
 		deleted []uint64
-		erased  uint64 // leaves nothing on disk
+		erased  uint64 // leaves only a digest
 	}{
 		"max_msgs":             {cfg: api.StreamConfig{MaxMsgs: 1}},
 		"max_msgs_per_subject": {cfg: api.StreamConfig{MaxMsgsPerSubject: 1}},
@@ -504,12 +504,12 @@ func TestIDsOfRemovedMessagesSurviveACrash(t *testing.T) {
 			}
 			s := b.killAndOpen(t, b.stream.Config()).stream
 			for i := uint64(1); i <= n; i++ {
-				if seq, _ := s.dedupe.findSeq(fmt.Append(nil, "id", i), s.clock.Now()); (seq == i) == (i == c.erased) {
+				if seq, _ := s.dedupe.Find(fmt.Append(nil, "id", i), s.clock.Now()); seq != i {
 					t.Errorf("id%d has sequence %d", i, seq)
 				}
 			}
-			if s.dedupe.lastID != fmt.Sprint("id", n) {
-				t.Errorf("the last id is %q", s.dedupe.lastID)
+			if string(s.dedupe.Last()) != fmt.Sprint("id", n) {
+				t.Errorf("the last id is %q", s.dedupe.Last())
 			}
 		})
 	}
@@ -550,5 +550,58 @@ func TestLoweredLimitWithDiscardNewPerSubject(t *testing.T) {
 	b.finishSteps(t, c.want)
 	if st := b.stream.Messages.SubjectState("s.b.9"); st.Messages != 3 || st.Last > longRemovalSize {
 		t.Errorf("the full subject has %+v", st)
+	}
+}
+
+// A request that follows a lowered max_age sees none of the messages that were too old for it, also on the next leader.
+// [J-12]
+func TestLoweredMaxAgeHoldsRequestsBack(t *testing.T) {
+	lower := limitCase(func(c *api.StreamConfig) { c.MaxAge, c.Duplicates = time.Minute, time.Second }, 1)
+	withSubjectLimit := limitCase(func(c *api.StreamConfig) { c.MaxAge, c.MaxMsgsPerSubject = time.Minute, 500 }, 1)
+	for _, c := range []longRemovalCase{lower, withSubjectLimit} {
+		for _, changesLeader := range []bool{false, true} {
+			synctest.Test(t, func(t *testing.T) {
+				b := newFilledBench(t, c)
+				b.replicate(t)
+				<-time.After(time.Hour)
+				b.fill(1, "", alternatingSubject)
+				b.run(func() { b.call(func() { c.start(t, b.stream) }) })
+				if changesLeader {
+					if err := errors.Join(b.commit(), b.stepDownAndElect(true)); err != nil {
+						t.Fatal(err)
+					}
+				}
+				seen := uint64(0)
+				b.run(func() { b.call(func() { seen = b.stream.Messages.State().Messages }) })
+				b.finishSteps(t, c.want)
+				if seen != c.want {
+					t.Errorf("the request saw %d messages, want %d", seen, c.want)
+				}
+			})
+		}
+	}
+}
+
+// A stream that discards new messages refuses none for which an update is making room. [J-25]
+func TestPublishWaitsForRoomOfLoweredLimit(t *testing.T) {
+	const size = 2 * stepMessages
+	for name, lower := range map[string]func(*api.StreamConfig){
+		"per-subject limit and max_msgs":  func(c *api.StreamConfig) { c.MaxMsgsPerSubject, c.MaxMsgs = 3, size },
+		"per-subject limit and max_bytes": func(c *api.StreamConfig) { c.MaxMsgsPerSubject, c.MaxBytes = 3, 30*size },
+		"max_age and max_msgs":            func(c *api.StreamConfig) { c.MaxAge, c.MaxMsgs = time.Minute, size },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := limitCase(lower, 0)
+				c.cfg = api.StreamConfig{Discard: api.DiscardNew}
+				b := newFilledBench(t, c)
+				<-time.After(time.Hour)
+				b.run(func() { b.call(func() { c.start(t, b.stream) }) })
+				b.fill(1, "", func(int) string { return "s.new" })
+				if b.stream.Messages.SubjectState("s.new").Messages != 1 {
+					t.Error("the publish was refused")
+				}
+			})
+		})
 	}
 }

@@ -43,8 +43,7 @@ func (rm *remover) notifyRemovedAfter(numAppended int) {
 				rm.notifyConsumer(c, &m)
 			}
 		}
-		rm.history.add(m.Cause, store.SeqSpan{First: m.Seq, Last: m.Seq}, s.clock.Now(), rm.requester, &rm.unhandled)
-		rm.stream.followed.reportRemoval(m.Cause, store.SeqSpan{First: m.Seq, Last: m.Seq})
+		rm.recordRemoval(m.Cause, store.SeqSpan{First: m.Seq, Last: m.Seq}, &rm.unhandled)
 		rm.countIfLost(&losses, &m)
 	}
 	rm.notifyRemovedInBulk(bulk, &losses)
@@ -62,6 +61,15 @@ func (rm *remover) notifyRemovedAfter(numAppended int) {
 	rm.list.Clear()
 }
 
+// recordRemoval remembers a removal, and reports it for the followed messages among seqs.
+func (rm *remover) recordRemoval(cause store.RemovalCause, seqs store.SeqSpan, unhandled *unhandledSet) {
+	if cause == store.CauseAck { // an acknowledgement takes removeUnneededMessage, so a consumer may have left the message
+		unhandled = &unhandledSet{entries: unhandled.entries, hash: unhandled.hash, isIncomplete: true}
+	}
+	rm.history.add(cause, seqs, rm.stream.clock.Now(), rm.requester, unhandled)
+	rm.stream.followed.reportRemoval(cause, seqs)
+}
+
 // notifyConsumer passes a removal to c, and adds c to rm.unhandled if it had yet to handle the message.
 func (rm *remover) notifyConsumer(c *consumer.Consumer, r *store.RemovedMessage) {
 	if state := c.UpdateAfterRemoval(r.Removal); state != "" {
@@ -72,7 +80,7 @@ func (rm *remover) notifyConsumer(c *consumer.Consumer, r *store.RemovedMessage)
 
 // recordLoss tells c, for its notes, that n messages up to lastSeq, which it had yet to handle, were removed. [I-15]
 func (rm *remover) recordLoss(c *consumer.Consumer, cause store.RemovalCause, lastSeq, n uint64, state api.UnhandledState) {
-	if cause == store.CauseUnknown || cause == store.CauseAck || n == 0 {
+	if cause == store.CauseUnknown || cause == store.CauseAck || cause == store.CauseFired || n == 0 {
 		return
 	}
 	if state == api.UnhandledIfMatching || lastSeq <= rm.losses.undoneUpTo { // a failed commit may have brought back a counted one
@@ -115,13 +123,12 @@ func (rm *remover) recordRemovedSpans(spans []store.RemovedSpan, losses *lossBat
 	rm.recordPossibleLosses(omitted, spans)
 	for i := range spans {
 		span := &spans[i]
-		rm.history.add(span.Cause, span.SeqSpan, s.clock.Now(), rm.requester, &rm.unhandled)
-		rm.stream.followed.reportRemoval(span.Cause, span.SeqSpan)
+		rm.recordRemoval(span.Cause, span.SeqSpan, &rm.unhandled)
 		for _, e := range rm.unhandled.entries {
 			lastSeq, n := countWithin(&span.SeqSpan, e.SeqRange)
 			rm.recordLoss(s.consumers[e.Name], span.Cause, lastSeq, n, e.State)
 		}
-		if !span.Cause.IsLimit() || len(rm.unhandled.entries) == 0 {
+		if !span.Cause.IsLimit() || (len(rm.unhandled.entries) == 0 && !s.isJobQueue()) {
 			continue
 		}
 		for seq := span.First; seq <= span.Last; seq++ {

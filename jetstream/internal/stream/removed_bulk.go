@@ -96,11 +96,9 @@ func (rm *remover) notifyRemovedForOneCause(removed []store.RemovedMessage, loss
 		g.addToFates(set.All, fates)
 		g.Seqs = nil
 	}
-	now := rm.stream.clock.Now()
 	for i, fate := range fates {
 		r := &removed[i]
-		rm.history.add(cause, store.SeqSpan{First: r.Seq, Last: r.Seq}, now, rm.requester, &unhandledSet{isIncomplete: fate.wasUnhandled})
-		rm.stream.followed.reportRemoval(cause, store.SeqSpan{First: r.Seq, Last: r.Seq})
+		rm.recordRemoval(cause, store.SeqSpan{First: r.Seq, Last: r.Seq}, &unhandledSet{isIncomplete: fate.wasUnhandled})
 		if fate.lostBy != nil {
 			rm.countLoss(losses, r, fate.lostBy.Name())
 		}

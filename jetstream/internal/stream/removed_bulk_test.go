@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/midge-nats/midge/internal/investigate/disclosure"
+	"github.com/midge-nats/midge/internal/trace/record/disclosure"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/internal/search"
@@ -130,7 +130,7 @@ func TestPurgeAmongManyMatchingConsumers(t *testing.T) {
 							got.Unacked = append(got.Unacked, p.StreamSeq)
 						}
 						var lost, possible uint64
-						for _, l := range c.Facts(true).Losses {
+						for _, l := range c.Facts(disclosure.Operator()).Losses {
 							lost, possible = lost+l.Count, possible+l.Possible
 						}
 						if numOthers == 0 {
@@ -210,13 +210,17 @@ func TestLimitsAmongManyMatchingConsumers(t *testing.T) {
 					})
 					var probes []*consumer.Consumer
 					add := func(name, filter string, start uint64, maxPending int) {
-						cfg := api.ConsumerConfig{Durable: name, FilterSubject: filter, DeliverPolicy: api.DeliverByStartSequence, OptStartSeq: start, AckWait: time.Hour}
+						cfg := api.ConsumerConfig{
+							Durable: name, FilterSubject: filter, DeliverPolicy: api.DeliverByStartSequence, OptStartSeq: start, AckWait: time.Hour,
+						}
 						probes = append(probes, b.addPushConsumer(t, cfg, maxPending))
 					}
 					// Nobody needs s.2.*, or what is before these sequences.
 					add("ahead", "s.0.*", 5500, 5)
 					add("unacked", "s.1.*", 700, 5000)
-					probes = append(probes, b.addPushConsumer(t, api.ConsumerConfig{Durable: "last", FilterSubject: "s.2.5", DeliverPolicy: api.DeliverLastPerSubject, AckWait: time.Hour}, 1))
+					probes = append(probes,
+						b.addPushConsumer(t,
+							api.ConsumerConfig{Durable: "last", FilterSubject: "s.2.5", DeliverPolicy: api.DeliverLastPerSubject, AckWait: time.Hour}, 1))
 					for i := range numOthers {
 						add(fmt.Sprint("crowd", i), "s.0.*", 300, 1)
 					}
@@ -230,7 +234,7 @@ func TestLimitsAmongManyMatchingConsumers(t *testing.T) {
 					got := fmt.Sprintln(s.Messages.State().Messages, b.countDrops())
 					for _, p := range probes[:4] {
 						var lost, possible uint64
-						for _, l := range p.Facts(true).Losses {
+						for _, l := range p.Facts(disclosure.Operator()).Losses {
 							lost, possible = lost+l.Count, possible+l.Possible
 						}
 						got += fmt.Sprintln(p.Name(), p.Info().NumPending, p.State().NumPending(), p.State().AckFloor.Stream, lost, possible)

@@ -4,11 +4,11 @@ import (
 	"fmt"
 
 	"github.com/midge-nats/midge/internal/base/memlimit"
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -159,9 +159,4 @@ func (s *Stream) CommitRestore() error {
 	}
 	s.updateUsage()
 	return s.recoverMsgIDs(s.clock.Now())
-}
-
-// CopyMsgIDsFrom copies the message ids in the duplicate window from another stream, which must have stopped.
-func (s *Stream) CopyMsgIDsFrom(from *Stream) {
-	s.dedupe.addAll(from.dedupe.allRecords(), s.clock.ReadStreamTime(), nil)
 }

@@ -116,8 +116,11 @@ func (in *ingester) claimStorageAfterRollups(size int64) *api.Error {
 	why := s.claimStorage(size, 0)
 	for why != nil && s.remover.isRollingUp() {
 		s.remover.runRemovalStep()
-		size += s.uncountedBytes.Load() // updateUsage releases the claims of an atomic batch's earlier messages
+		// updateUsage counts the freed space, but also releases all claims. The earlier messages of an atomic batch are
+		// not stored yet and still need their space, so it is claimed again together with this message's.
+		earlierClaims := s.uncountedBytes.Load()
 		s.updateUsage()
+		size += earlierClaims
 		why = s.claimStorage(size, 0)
 	}
 	return why

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/trace/record/event"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
@@ -49,9 +50,9 @@ const scheduleStatePrefix = "$schedule "
 const minScheduleDelay = 250 * time.Millisecond
 
 // update updates the schedules for a newly stored message. The message replaces any schedule on its own
-// subject, and may define a new one.
-func (sr *scheduler) update(r *store.Record) {
-	if old := sr.bySubject[string(r.Subject)]; old != nil {
+// subject, unless another schedule has produced it, and may define a new one.
+func (sr *scheduler) update(r *store.Record, from origin) {
+	if old := sr.bySubject[string(r.Subject)]; old != nil && from != fromDelay && from != fromSchedule {
 		sr.stop(old)
 		sr.rememberReplaced(old.seq)
 	}
@@ -69,12 +70,33 @@ func (sr *scheduler) update(r *store.Record) {
 
 // end removes the schedule on a subject, which the message at endSeq has ended. A later schedule on the subject
 // stays. The caller notifies the consumers of the removal.
-func (sr *scheduler) end(subj string, endSeq uint64) {
-	s := sr.stream
+func (sr *scheduler) end(subj string, endSeq uint64, from origin) {
+	s, cause := sr.stream, store.CausePurge
 	if sc := sr.bySubject[subj]; sc != nil {
+		if from == fromDelay || from == fromSchedule {
+			cause = store.CauseFired
+			sr.reportFiring(sc, endSeq)
+		}
+		if cause == store.CauseFired && s.Messages.SubjectState(subj).First < sc.seq { // replaced ones, which have not fired
+			_, _ = s.remover.storeForRemoval(store.CausePurge).Purge(store.Purge{Filter: subj, Seq: sc.seq})
+		}
 		sr.stop(sc)
 	}
-	_, _ = s.remover.storeForRemoval(store.CausePurge).Purge(store.Purge{Filter: subj, Seq: endSeq}) // the commit reports any error
+	_, _ = s.remover.storeForRemoval(cause).Purge(store.Purge{Filter: subj, Seq: endSeq}) // the commit reports any error
+}
+
+// reportFiring precedes the removal of a schedule that has produced its last message, at firedSeq.
+func (sr *scheduler) reportFiring(sc *schedule, firedSeq uint64) {
+	sr.stream.remover.history.firedSeq = firedSeq
+	sr.stream.Observe(nil, event.Event{Kind: event.Fired, Seq: sc.seq})
+}
+
+// firesOnce reports whether the message at seq is a schedule that has yet to fire, and does so once.
+func (sr *scheduler) firesOnce(subj string, seq uint64) (isOnce bool) {
+	if sc := sr.bySubject[subj]; sc != nil && sc.seq == seq {
+		_, isOnce = sc.spec.(headers.OnceSchedule)
+	}
+	return isOnce
 }
 
 // stop stops a schedule, and removes its stored firing time. It does not remove the schedule's message.
@@ -162,7 +184,8 @@ func (sr *scheduler) findNextFireTime(sc *schedule, at time.Time, h *headers.Pub
 		var err error
 		sc.state, err = s.Messages.Consumer(scheduleStatePrefix + strconv.FormatUint(sc.seq, 10))
 		if err != nil {
-			s.Env.Log.Warnf("JetStream stream '%s > %s' cannot store the next time of schedule %q: %v", s.Env.Account.Name(), s.Name, sc.subject, err)
+			s.Env.Log.Warnf("JetStream stream '%s > %s' cannot store the next time of the schedule in message %d: %v",
+				s.Env.Account.Name(), s.Name, sc.seq, err)
 		} else if kept := sc.state.State().Delivered.Consumer; kept != 0 {
 			return clock.UnixTime(int64(kept))
 		}
@@ -224,7 +247,7 @@ func (sr *scheduler) removeEnded(r *longRemoval) (done bool) {
 		}
 		sc := cmp.Or(sr.bySubject[string(h.Scheduler)], sr.bySubject[string(s.ingester.transformSubject(h.Scheduler))])
 		if sc != nil && sc.seq < m.Seq {
-			sr.end(sc.subject, m.Seq)
+			sr.end(sc.subject, m.Seq, fromPublish)
 		}
 	})
 }
@@ -250,20 +273,10 @@ func (sr *scheduler) load() {
 	kept := s.Messages.Consumers()
 	sr.loadReplaced(kept)
 	for _, seq := range s.listScheduleCandidates() {
-		if err := s.Messages.Load(seq, &s.scratch); s.retryIfUnreadable(&sr.reloadTimer, err) {
+		if s.retryIfUnreadable(&sr.reloadTimer, sr.loadCandidate(seq)) {
 			// Skip the cleanup below: until all schedules are loaded, it is not known which stored firing times are
 			// obsolete.
 			return
-		} else if err != nil || len(s.scratch.Header) == 0 {
-			continue
-		}
-		var h headers.Publish
-		h.Parse(s.scratch.Header)
-		if _, isReplaced := slices.BinarySearch(sr.replaced, seq); isReplaced || h.Schedule == nil {
-			continue
-		}
-		if subj := string(s.scratch.Subject); s.Messages.SubjectState(subj).Last == seq {
-			sr.add(subj, seq, clock.UnixTime(s.scratch.Time), &h)
 		}
 	}
 	// Remove the stored firing times of schedules whose messages were removed.
@@ -278,4 +291,28 @@ func (sr *scheduler) load() {
 			s.removeStoredState(name)
 		}
 	}
+}
+
+// loadCandidate adds the schedule that the message at seq leads to, if there is one that no message has replaced.
+func (sr *scheduler) loadCandidate(seq uint64) error {
+	s := sr.stream
+	if err := s.loadPossibleSchedule(seq); err != nil || !definesSchedule(&s.scratch) {
+		return err
+	}
+	subj, seq := string(s.scratch.Subject), s.scratch.Seq
+	if _, isReplaced := slices.BinarySearch(sr.replaced, seq); isReplaced || sr.bySubject[subj] != nil {
+		return nil
+	}
+	if last := s.Messages.SubjectState(subj).Last; last != seq {
+		var later store.Record
+		for filter := store.NewFilter(subj); later.Seq < last; {
+			if _, err := s.Messages.Next(filter, max(seq, later.Seq)+1, &later); err != nil || !isProducedBySchedule(&later) {
+				return err
+			}
+		}
+	}
+	var h headers.Publish
+	h.Parse(s.scratch.Header)
+	sr.add(subj, seq, clock.UnixTime(s.scratch.Time), &h)
+	return nil
 }

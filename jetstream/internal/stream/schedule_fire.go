@@ -115,7 +115,8 @@ func (sr *scheduler) fire(sc *schedule) {
 		// Storing the message ends the schedule, unless the schedule's subject has wildcards and so cannot be purged.
 		if s.ingester.admitNow(&p) == nil && sr.bySubject[sc.subject] == sc {
 			sr.stop(sc)
-			s.remover.removeMessage(sc.seq, store.CausePurge)
+			sr.reportFiring(sc, s.lastSeq)
+			s.remover.removeMessage(sc.seq, store.CauseFired)
 			s.remover.notifyRemoved()
 		}
 	default:

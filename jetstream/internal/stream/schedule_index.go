@@ -35,6 +35,26 @@ func definesSchedule(m *store.Record) bool {
 	return h.Schedule != nil
 }
 
+func isProducedBySchedule(m *store.Record) bool {
+	var h headers.Publish
+	if len(m.Header) > 0 {
+		h.Parse(m.Header)
+	}
+	return h.Scheduler != nil && h.Schedule == nil
+}
+
+// loadPossibleSchedule loads the message at seq into s.scratch. If a schedule has produced that message, it loads the
+// first one on the same subject instead. A schedule there is the first message, because it rolls up its subject.
+func (s *Stream) loadPossibleSchedule(seq uint64) error {
+	if err := s.Messages.Load(seq, &s.scratch); err != nil || !isProducedBySchedule(&s.scratch) {
+		return err
+	}
+	if first := s.Messages.SubjectState(string(s.scratch.Subject)).First; first != seq {
+		return s.Messages.Load(first, &s.scratch)
+	}
+	return nil
+}
+
 // ensureScheduleIndex makes the index if the stream needs one and has none. The store must have no uncommitted changes.
 func (s *Stream) ensureScheduleIndex() {
 	lacksIndex := s.scheduleIndex == nil || (s.scheduleIndex.hadLosses && s.IsLeader())
@@ -75,8 +95,10 @@ func (s *Stream) maintainScheduleIndex(maxReads int) {
 	}
 	n := min(maxReads, len(x.unread))
 	for _, seq := range x.unread[:n] {
-		if s.Messages.Load(seq, &s.scratch) != nil || definesSchedule(&s.scratch) {
+		if s.loadPossibleSchedule(seq) != nil {
 			x.seqs = append(x.seqs, seq)
+		} else {
+			x.add(&s.scratch)
 		}
 	}
 	x.unread = x.unread[n:]

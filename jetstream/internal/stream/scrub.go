@@ -34,6 +34,7 @@ func (c *scrubber) scrubNextMessages(messages store.Stream, maxBytes int) (read 
 	if now.Before(c.nextPassAt) {
 		return 0, nil
 	}
+	defer c.scratch.Release()
 	for read < maxBytes {
 		seq, err := messages.Next(nil, c.nextSeq, &c.scratch)
 		if err != nil && !errors.Is(err, store.ErrLost) {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/internal/search"
+	"github.com/midge-nats/midge/trace"
 )
 
 // SearchTarget returns the stream as package search sees it.
@@ -26,12 +27,14 @@ func (s searchedStream) AskLeader(ask func(search.Leader)) (isCommitted bool, er
 
 // FindMsgID implements search.Leader.
 func (s searchedStream) FindMsgID(id []byte) (seq uint64, storedAt int64) {
-	seq, ok := s.ingester.findDuplicate(id)
-	if !ok {
+	if _, ok := s.ingester.findDuplicate(id); !ok {
 		return 0, 0
 	}
-	return seq, s.dedupe.ids[string(id)].at
+	return s.dedupe.Find(id, s.clock.Now())
 }
+
+// FindTraceID implements search.Leader.
+func (s searchedStream) FindTraceID(id []byte) trace.TraceID { return s.dedupe.FindTraceID(id) }
 
 // ConsumersAfter implements search.Leader.
 func (s searchedStream) ConsumersAfter(name string) []*consumer.Consumer {

@@ -3,8 +3,9 @@ package stream
 import (
 	"bytes"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/bufpool"
 	"github.com/midge-nats/midge/internal/base/mono"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/internal/events"
 )
@@ -88,6 +89,7 @@ type heldDelivery struct {
 func (s *Stream) ReportReceiver(needsCommit bool, c *consumer.Consumer, sending consumer.Sending) {
 	d := heldDelivery{c, sending}
 	if s.holdsDelivery(needsCommit) {
+		d.Message = s.copyIfTraced(d.Message)
 		s.effects[len(s.effects)-1].message.delivery = d
 	} else {
 		s.reportReceiverOf(d)
@@ -98,8 +100,7 @@ func (s *Stream) ReportReceiver(needsCommit bool, c *consumer.Consumer, sending 
 func (s *Stream) reportReceiverOf(d heldDelivery) {
 	sub := s.publisher.TakeReceiver(s.Env.Account)
 	if d.consumer != nil {
-		d.consumer.RecordSent(d.Sending, d.consumer.IdentifyClient(sub), s.readSendTime())
-		s.followed.reportDelivery(d.consumer, d.Seq, d.IsFirst)
+		d.consumer.RecordSent(d.Sending, sub, s.readSendTime())
 	}
 }
 
@@ -118,7 +119,7 @@ func (s *Stream) sendAfterCommit(intent core.PublishIntent, subj, reply, shownSu
 	if !s.Env.Account.HasInterest(subj) {
 		return false
 	}
-	m := &outgoingMessage{bytes.Clone(subj), bytes.Clone(reply), bytes.Clone(shownSubj), bytes.Clone(header), bytes.Clone(payload), intent, heldDelivery{}}
+	m := &outgoingMessage{bytes.Clone(subj), bytes.Clone(reply), bytes.Clone(shownSubj), bytes.Clone(header), bufpool.Intern(payload), intent, heldDelivery{}}
 	s.effects = append(s.effects, postCommitEffect{kind: effectMessage, message: m})
 	return true
 }

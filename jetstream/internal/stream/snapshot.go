@@ -5,24 +5,29 @@ import (
 	"errors"
 	"math"
 
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
+	"github.com/midge-nats/midge/jetstream/internal/msgid"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
 // A stream's snapshot is sent in parts. The first parts hold metadata, the state outside the store:
-// configuration, consumer metadata and message ids. The remaining parts hold the store. Each part has one of two
-// formats:
+// configuration, consumer metadata, outcomes and message ids. The remaining parts hold the store. Each part has one of
+// two formats:
 //
 //	'n' | index of the first record of the next part, or 0 at the end | an entry with metadata only
 //	's' | a part of the store's snapshot, from package catchup
 //
 // A request for a part begins with the letter of that part. In a request, 'n' is followed by the index of the first
 // metadata record wanted, and 's' by a request of package catchup.
+// The receiver only returns the index that it was given.
 const (
 	partMetadata = 'n'
 	partStore    = 's'
 )
+
+// firstIDIndex is the index of the first part with message ids. The indexes from there on are those of msgid.Set.Page.
+const firstIDIndex = 1 << 40
 
 // Snapshot returns one part of a snapshot. A replica needs a snapshot when the entries that it lacks have been
 // truncated from the Raft log. The request argument is nil for the first part.
@@ -38,6 +43,7 @@ func (sm *StateMachine) Snapshot(index uint64, request []byte) (part []byte, err
 		sm.firstStorePart, err = sm.snapshotSender.Snapshot(messages, index, nil)
 		if err == nil {
 			sm.snapshotMetadata, err = s.snapshotMetadata()
+			sm.snapshotIDEnds = s.dedupe.Ends()
 		}
 		if err != nil {
 			return nil, err
@@ -45,6 +51,9 @@ func (sm *StateMachine) Snapshot(index uint64, request []byte) (part []byte, err
 		return sm.encodeMetadataPart(0)
 	case request[0] == partMetadata:
 		from, n := binary.Uvarint(request[1:])
+		if n > 0 && from >= firstIDIndex {
+			return sm.encodeIDsPart(from - firstIDIndex)
+		}
 		if n <= 0 || from > uint64(len(sm.snapshotMetadata)) {
 			return nil, errMalformedEntry
 		}
@@ -81,15 +90,33 @@ func encodeRequestAfterMetadata(next uint64) []byte {
 	return []byte{partStore}
 }
 
-// encodeMetadataPart encodes one snapshot part of configuration, consumer metadata and message ids, starting at
+// encodeMetadataPart encodes one snapshot part of configuration and consumer metadata, starting at
 // sm.snapshotMetadata[from].
 func (sm *StateMachine) encodeMetadataPart(from int) ([]byte, error) {
 	text, next, err := encodeMetadataEntry(sm.snapshotMetadata, from)
-	return append(binary.AppendUvarint([]byte{partMetadata}, uint64(next)), text...), err
+	nextIndex := uint64(next)
+	if next == 0 && sm.snapshotIDEnds != (msgid.Positions{}) {
+		nextIndex = firstIDIndex
+	}
+	return append(binary.AppendUvarint([]byte{partMetadata}, nextIndex), text...), err
 }
 
-// snapshotMetadata returns the stream's state that is kept outside its store: configuration, consumer metadata and
-// message ids.
+// encodeIDsPart encodes one snapshot part of message ids. It leaves out those that have expired meanwhile.
+func (sm *StateMachine) encodeIDsPart(from uint64) ([]byte, error) {
+	page, next := sm.stream.dedupe.Page(from, sm.snapshotIDEnds, metadataBytesPerEntry)
+	if next > 0 {
+		next += firstIDIndex
+	}
+	metadata := make([]metadataChange, len(page))
+	for i, r := range page {
+		metadata[i] = metadataChange{Kind: metadataMsgID, ID: r}
+	}
+	text, err := encodeEntry(metadata, []byte{})
+	return append(binary.AppendUvarint([]byte{partMetadata}, next), text...), err
+}
+
+// snapshotMetadata returns the stream's state that is kept outside its store: configuration, consumer metadata,
+// outcomes and the id of the last message.
 func (s *Stream) snapshotMetadata() ([]metadataChange, error) {
 	metadata := []metadataChange{{Kind: metadataConfig, Config: s.committedConfig}}
 	err := s.EachStoredConsumer(func(n layout.ConsumerRecord) {
@@ -98,11 +125,11 @@ func (s *Stream) snapshotMetadata() ([]metadataChange, error) {
 	if err != nil {
 		return nil, err
 	}
-	metadata = s.appendRequestRecords(metadata)
-	for _, r := range s.dedupe.allRecords() {
-		metadata = append(metadata, metadataChange{Kind: metadataMsgID, ID: r})
+	if o := s.outcomes.latest.Load(); o != nil {
+		metadata = append(metadata, metadataChange{Kind: metadataOutcomes, Outcomes: o.text})
 	}
-	return append(metadata, metadataChange{Kind: metadataMsgID, ID: msgIDRecord{ID: s.dedupe.lastID}}), nil
+	metadata = s.appendRequestRecords(metadata)
+	return append(metadata, metadataChange{Kind: metadataMsgID, ID: msgid.Record{ID: string(s.dedupe.Last())}}), nil
 }
 
 // InstallSnapshot installs a part of another replica's snapshot. It returns the request for the next part, or nil once
@@ -114,10 +141,11 @@ func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (
 		sm.snapshotReceiver = catchup.SnapshotReceiver{}
 		sm.storePartBegun = false
 		sm.servesDirect = false
-		s.dedupe = msgIDs{window: s.dedupe.window}
+		s.dedupe.Clear()
+		s.dropOutcomes() // they may quote a message whose erasure this replica has missed
 		s.committedFastBatches = nil
 		s.scheduleIndex = nil
-		err = s.FileStore().BeginSnapshotInstall()
+		err = errors.Join(s.beginMemorySnapshot(), s.FileStore().BeginSnapshotInstall())
 		if err == nil {
 			// Direct gets watch this counter to detect a snapshot installation during their read. Increment it here:
 			// BeginSnapshotInstall has reset the replica's position to 0, and nothing has been removed yet.
@@ -135,7 +163,7 @@ func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (
 		return nil, errMalformedEntry
 	}
 	if part[0] == partMetadata {
-		return sm.installMetadataPart(part[1:])
+		return sm.installMetadataPart(index, part[1:])
 	}
 	request, err = sm.snapshotReceiver.InstallSnapshot(s.FileStore(), index, part[1:], !sm.storePartBegun, func(*store.Record) {})
 	sm.storePartBegun = true
@@ -144,7 +172,7 @@ func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (
 		return append([]byte{partStore}, request...), err
 	}
 	s.completeIndex.Store(sm.snapshotReceiver.CompleteIndex())
-	if err := s.scheduleErasureSweep(); err != nil {
+	if err := errors.Join(s.scheduleErasureSweep(), s.endMemorySnapshot(index)); err != nil {
 		return nil, err
 	}
 	// Save a checkpoint with the message ids. They cannot be recovered from the store if their messages were removed.
@@ -153,7 +181,7 @@ func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (
 
 // installMetadataPart installs a snapshot part that holds configuration, consumer metadata or message ids. It returns
 // the request for the next part.
-func (sm *StateMachine) installMetadataPart(part []byte) (request []byte, err error) {
+func (sm *StateMachine) installMetadataPart(index uint64, part []byte) (request []byte, err error) {
 	s := sm.stream
 	next, n := binary.Uvarint(part)
 	if n <= 0 {
@@ -174,12 +202,15 @@ func (sm *StateMachine) installMetadataPart(part []byte) (request []byte, err er
 				return nil, err
 			}
 		case n.Kind == metadataMsgID && n.ID.Seq == 0:
-			s.dedupe.lastID = n.ID.ID
+			s.dedupe.SetLast([]byte(n.ID.ID))
 		case n.Kind == metadataMsgID:
-			s.dedupe.add(n.ID.ID, n.ID.Seq, n.ID.At)
+			s.dedupe.Restore([]byte(n.ID.ID), n.ID.Seq, n.ID.At)
 		}
 	}
-	return encodeRequestAfterMetadata(next), nil
+	if next == 0 {
+		err = s.saveMemoryMeta(index)
+	}
+	return encodeRequestAfterMetadata(next), err
 }
 
 // ExpectsMessages reports whether the next part for InstallSnapshot contains messages.

@@ -5,11 +5,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/investigate/drops"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
+	"github.com/midge-nats/midge/internal/trace/record/event"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/events"
 	"github.com/midge-nats/midge/jetstream/internal/source"
+	"github.com/midge-nats/midge/trace"
 )
 
 // StartSources starts and stops mirroring and sourcing to match the configuration.
@@ -128,32 +130,33 @@ func (s *Stream) storeQueuedSourceMessages() {
 }
 
 // StoreCopy implements source.Stream. [J-92] [J-93]
-func (s *Stream) StoreCopy(from source.MessageOrigin, subj, header, payload []byte) bool {
+func (s *Stream) StoreCopy(from source.MessageOrigin, subj, header, payload []byte) event.Event {
 	p := incomingMessage{origin: fromSource, copyOf: from, subject: subj, header: header, payload: payload}
-	event := events.Source
+	typ := trace.LifeSource
 	if from.Source.IsMirror() {
-		p.origin, event = fromMirror, events.Mirror
+		p.origin, typ = fromMirror, trace.LifeMirror
 	}
 	p.headers.Parse(header)
-	why := s.ingester.admitNow(&p)
-	switch {
+	confineSourced(&p, s.Config())
+	switch why := s.ingester.admitNow(&p); {
+	case why == nil && p.isSkipped():
+		return event.Event{Kind: event.Discarded, Seq: from.Seq, Reason: drops.StreamNoInterest.String()}
 	case why == nil:
-		if !p.isSkipped() {
-			s.TraceMessage(event, s.ingester.lastRecord(), "", 0)
+		if m := s.copyIfTraced(s.ingester.lastRecord()); m != nil {
+			s.traceAfterCommit(m, trace.Life{Type: typ}, false)
 		}
-	case why.err == nil:
-		s.tallyRefusal(drops.Duplicate, nil, 1)
-	case why.isFinal:
+		return event.Event{Kind: event.Copied, Seq: from.Seq}
+	case why.err == nil, why.isFinal:
 		s.countRefused(&p, why)
+		return event.Event{Kind: event.Discarded, Seq: from.Seq, Reason: events.DropReason(why.err).String()}
 	default:
 		m := droppedMessage{subject: p.subject, header: p.header, payload: p.payload, refusal: why.err}
 		s.sourceBlockage, s.sourceRefusal = s.describeRefusal(&m), why.err
 		if !s.Config().Sealed && s.readOnlyErr.Load() == nil { // the first is meant, and the second was logged
 			s.warnOfBlockedSource(why.err.Description)
 		}
-		return false
+		return event.Event{}
 	}
-	return true
 }
 
 // AdvanceLastSeq implements source.Stream. It advances the last sequence of an empty stream to seq.

@@ -7,13 +7,14 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/queue"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
+	"github.com/midge-nats/midge/internal/store/format"
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
+	"github.com/midge-nats/midge/jetstream/internal/msgid"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
 // StateMachine is the local replica of a stream, as the state machine of its Raft group. Its methods are
@@ -26,7 +27,8 @@ type StateMachine struct {
 	// Used while sending a snapshot to another replica.
 	snapshotSender   catchup.SnapshotSender
 	firstStorePart   []byte           // the first part of the store's snapshot
-	snapshotMetadata []metadataChange // the snapshot's configuration, consumer metadata and message ids
+	snapshotMetadata []metadataChange // the snapshot's configuration and consumer metadata
+	snapshotIDEnds   msgid.Positions  // where its message ids end
 
 	saveMu        sync.Mutex // held by Save
 	comparedIndex uint64     // index of the last entry that asked followers to compare their totals
@@ -80,29 +82,22 @@ func (s *Stream) Notify() { s.inbox.signal() }
 // Applied returns the index of the last entry that the replica has applied.
 func (sm *StateMachine) Applied() uint64 { return sm.stream.Messages.State().Applied }
 
-// Checkpoint is a point up to which a replica can be saved: a log index and the message ids that were in the duplicate
-// window at that index. Once it is saved, the Raft log may be truncated up to its index.
+// Checkpoint is a point up to which a replica can be saved: a log index and the last message at that index. Once it is
+// saved, the Raft log may be truncated up to its index.
 type Checkpoint struct {
 	Index uint64
-	ids   savedMsgIDs
+	ids   *dedupeMeta
 }
 
 // Checkpoint returns a checkpoint at the replica's last committed entry. A leader may already have applied later
 // entries.
 func (sm *StateMachine) Checkpoint() Checkpoint {
 	s := sm.stream
-	m := Checkpoint{Index: sm.Applied(), ids: savedMsgIDs{Seq: s.Messages.State().LastSeq, HasNoWindow: s.dedupe.window <= 0}}
+	s.dedupe.Expire(s.clock.ReadStreamTime())
 	if s.IsLeader() {
-		m.Index, m.ids.Seq = s.committed, s.lastCommittedSeq
+		return Checkpoint{s.committed, s.markMsgIDs(s.lastCommittedSeq)}
 	}
-	s.dedupe.expire(s.clock.ReadStreamTime())
-	for _, r := range s.dedupe.allRecords() {
-		if r.Seq > 0 && r.Seq <= m.ids.Seq {
-			m.ids.IDs = append(m.ids.IDs, r)
-		}
-	}
-	m.ids.Last = s.dedupe.findID(m.ids.Seq)
-	return m
+	return Checkpoint{sm.Applied(), s.markMsgIDs(s.Messages.State().LastSeq)}
 }
 
 // Save makes the replica's state durable up to the checkpoint m. Any goroutine may call it.
@@ -118,11 +113,7 @@ func (sm *StateMachine) Save(m *Checkpoint) error {
 	if err := sm.stream.Messages.Sync(); err != nil || m.Index == 0 {
 		return err
 	}
-	if err := sm.stream.writeMsgIDs(&m.ids); !errors.Is(err, store.ErrTooLarge) {
-		return err
-	}
-	// The ids are too large to save. After a restart they are recovered from the messages.
-	return nil
+	return sm.stream.saveMsgIDs(m.ids)
 }
 
 // Apply applies a committed entry that another replica has proposed.
@@ -148,18 +139,20 @@ func (sm *StateMachine) Apply(index uint64, text []byte) error {
 // saved.
 func (sm *StateMachine) Replay(text []byte) error {
 	metadata, changes, err := ParseEntry(text)
-	var ids []msgIDRecord
+	var ids []msgid.Record
 	if err == nil && len(changes) > 0 {
 		err = format.EachMessage(changes, func(m *store.Record) { ids = appendMsgID(ids, m) })
 	}
-	sm.stream.dedupe.addAll(append(ids, noInterestMsgIDs(metadata)...), sm.stream.clock.ReadStreamTime(), nil)
-	// If the entry erases a message, record that again for PopLastErasureLogIndex. The earlier record was lost in the
-	// restart, and the message's data may still be in the Raft log.
-	sm.stream.recordErasures(sm.Applied(), changes)
+	sm.stream.addLoggedMsgIDs(append(ids, noInterestMsgIDs(metadata)...), sm.stream.clock.ReadStreamTime(), nil)
 	for _, n := range metadata {
 		if n.Kind == metadataOutcomes {
 			sm.stream.keepOutcomes(n.Outcomes, true)
 		}
+	}
+	// If the entry erases a message, record that again for PopLastErasureLogIndex. The earlier record was lost in the
+	// restart, and the message's data may still be in the Raft log.
+	if sm.stream.eraseTracesOfEntry(metadata, changes) {
+		sm.stream.recordErasure(sm.Applied())
 	}
 	unsaved := slices.DeleteFunc(metadata, func(n metadataChange) bool { return !n.Consumer.Passing && n.Kind != metadataAttempt })
 	return errors.Join(err, sm.stream.writeMetadataFiles(unsaved))
@@ -187,6 +180,7 @@ func (sm *StateMachine) Lead(existing ...*core.Subscription) error {
 	s.initLeaderState()
 	s.completeIndex.Store(0) // a leader has applied all committed entries
 	s.batcher.resumeFastBatches()
+	s.SkipLostSeqs()
 	// Call Serve even if an earlier step fails. Serve takes ownership of the existing subscriptions, so that they are
 	// unsubscribed when the stream steps down.
 	// A follower's store only repeats the leader's removals, so it still has the limits that it was opened with.
@@ -235,8 +229,8 @@ func (sm *StateMachine) EachLongWaitingPull(all bool, f func(pullmsg.Rest)) (new
 	return newer
 }
 
-// StartServingDirectGets makes this follower serve direct gets from now on, whenever the stream's allow_direct setting
-// is on. The follower keeps serving them even while the group has no leader.
+// StartServingDirectGets makes this replica serve direct gets from now on, whenever the stream's allow_direct setting
+// is on. A follower keeps serving them during an election.
 func (sm *StateMachine) StartServingDirectGets() error {
 	s := sm.stream
 	sm.servesDirect = true
@@ -245,12 +239,19 @@ func (sm *StateMachine) StartServingDirectGets() error {
 	}
 	s.subsMu.Lock()
 	defer s.subsMu.Unlock()
-	if s.IsLeader() || s.stopping.Load() || len(s.subs) > 0 || !s.Config().AllowDirect {
+	if s.stopping.Load() || slices.ContainsFunc(s.subs, isForDirectGets) || !s.Config().AllowDirect {
 		return nil
 	}
 	subs, err := s.Env.Host.SubscribeDirectGets(s, s.Name)
-	s.subs = subs
+	s.subs = append(s.subs, subs...)
 	return err
+}
+
+// StopServingDirectGets leaves the direct gets to the other replicas, until StartServingDirectGets or Lead is called.
+func (sm *StateMachine) StopServingDirectGets() error {
+	sm.servesDirect = false
+	sm.stream.removeHandlers(sm.stream.takeSubscriptions(isForDirectGets))
+	return nil
 }
 
 // ReadIndexConfirmed is called when the group has confirmed a request from entryLog.ReadIndex.

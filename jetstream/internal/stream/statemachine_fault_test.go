@@ -199,7 +199,7 @@ func TestInstalledIDsSurviveAKill(t *testing.T) {
 			t.Fatal(err)
 		}
 		seq := all.stored["text 0"]
-		if id := late.bench.stream.dedupe.findID(seq); id != "0" {
+		if id := late.bench.stream.dedupe.FindID(seq); string(id) != "0" {
 			t.Errorf("message %d has the id %q, want 0", seq, id)
 		}
 	})

@@ -14,10 +14,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/pubsub/acksubject"
 	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/internal/raft"
 	"github.com/midge-nats/midge/jetstream/internal/raft/journal"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -217,7 +217,7 @@ func (m *member) stop(power bool) {
 // recordReceived records what clients receive.
 func (m *member) recordReceived(x *core.Msg) {
 	all := m.cluster
-	if t, ok := consumer.ParseAck(x.Reply); ok {
+	if t, ok := acksubject.Parse(x.Reply); ok {
 		if all.confirmedAcks[t.StreamSeq] {
 			all.err = fmt.Errorf("message %d is delivered again, after its acknowledgement was confirmed", t.StreamSeq)
 		}
@@ -383,7 +383,8 @@ func (all *simCluster) injectFault(m *member) {
 func (all *simCluster) allCaughtUp() bool {
 	var leader *Stream
 	for _, m := range all.servers {
-		if m.host == nil || m.broken || m.host.Group(groupName) == nil || len(m.host.Group(groupName).Members()) != 3 || m.bench.stream.hasUncommittedChanges() {
+		if m.host == nil || m.broken || m.host.Group(groupName) == nil || len(m.host.Group(groupName).Members()) != 3 ||
+			m.bench.stream.hasUncommittedChanges() {
 			return false
 		}
 		if m.sm.stream.IsLeader() && m.host.Group(groupName).IsLeader() {
@@ -403,7 +404,8 @@ func (all *simCluster) String() string {
 		}
 		g, s := m.host.Group(groupName), m.bench.stream
 		fmt.Fprintf(&b, "\n%s: leader %q, replica leads %v, members %v; applied %d, turn %d, committed %d, %d wait, changed %v, must %v, %d notes",
-			m.name, g.Leader(), m.sm.stream.IsLeader(), g.Members(), m.sm.Applied(), s.index, s.committed, len(s.waitingTurns), s.hasStagedChanges, s.mustCommit, len(s.metadataChanges))
+			m.name, g.Leader(), m.sm.stream.IsLeader(), g.Members(), m.sm.Applied(), s.index, s.committed,
+			len(s.waitingTurns), s.hasStagedChanges, s.mustCommit, len(s.metadataChanges))
 	}
 	return b.String()
 }
@@ -418,7 +420,7 @@ func (m *member) contents() (list []string) {
 		}
 		list = append(list, fmt.Sprintf("%d %s %q %s", r.Seq, r.Subject, r.Header, r.Payload))
 	}
-	return append(list, fmt.Sprintf("%d ids, the last one %s", len(s.dedupe.allRecords()), s.dedupe.lastID))
+	return append(list, fmt.Sprintf("%d ids, the last one %s", len(listMsgIDs(s)), s.dedupe.Last()))
 }
 
 // run runs one simulation. Once the group has three replicas, it injects faults until the given number of steps has
@@ -510,5 +512,6 @@ func TestReplicatedStream(t *testing.T) {
 			leaders, stops = leaders+all.leaders, stops+all.stops
 		})
 	}
-	t.Logf("seeds %d to %d: %d messages stored, %d acknowledgements confirmed, %d leaders, %d stops, %d snapshots installed", from, to-1, stored, done, leaders, stops, installed)
+	t.Logf("seeds %d to %d: %d messages stored, %d acknowledgements confirmed, %d leaders, %d stops, %d snapshots installed",
+		from, to-1, stored, done, leaders, stops, installed)
 }

@@ -12,7 +12,8 @@ import (
 // to apply the new leader's entries.
 func TestQueuedPublishAfterStepDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, &api.StreamConfig{Name: "S", Subjects: []string{"s"}, Storage: api.FileStorage, MaxMsgs: -1, MaxBytes: -1, MaxMsgSize: -1, MaxMsgsPerSubject: -1})
+		b := newBench(t,
+			&api.StreamConfig{Name: "S", Subjects: []string{"s"}, Storage: api.FileStorage, MaxMsgs: -1, MaxBytes: -1, MaxMsgSize: -1, MaxMsgsPerSubject: -1})
 		defer b.stop()
 		b.replicate(t)
 		oldLeader := b.stream

@@ -7,17 +7,19 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/memlimit"
 	"github.com/midge-nats/midge/internal/base/queue"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
+	"github.com/midge-nats/midge/jetstream/internal/msgid"
 	"github.com/midge-nats/midge/jetstream/internal/proxy"
 	"github.com/midge-nats/midge/jetstream/internal/source"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -36,6 +38,7 @@ type Stream struct {
 	// StoreIdentity is the id that a newly created store is given. It is the same on all replicas. If it is 0, the
 	// store generates an id.
 	StoreIdentity uint64
+	Memory        *Memory   // nil unless this is a memory stream with a directory
 	constructedAt time.Time // has a monotonic clock reading, unlike Created
 	inbox         *inbox
 	entrance      *entrance         // immutable once the store is open, as is suspension
@@ -61,11 +64,11 @@ type Stream struct {
 	snapshotInstalls    atomic.Uint32                    // number of snapshots that this replica has begun to install
 	stopping            atomic.Bool                      // set by StopServing, or after a panic
 	isRemoving          atomic.Bool                      // a long removal is unfinished; see removal_steps.go
-	hasUnacknowledged   atomic.Bool                      // see TakeUnacknowledgedPublish
 	sourceCount         atomic.Int64                     // number of running sources; a mirror counts as one
 	savedIDsSeq         atomic.Uint64                    // last sequence covered by the message ids saved on disk
 	savingIDs           sync.Mutex                       // held while another goroutine saves the message ids
 	inlineReadsResumeAt atomic.Int64                     // nanoseconds since constructedAt until which TryServeLast declines
+	idFiles             *msgid.Files                     // the saved message ids; immutable
 	shortLived          layout.ShortLivedFiles           // the metadata files of short-lived consumers
 	pause               pause                            // stops the leader until all its changes are committed
 	isRelocated         atomic.Bool                      // the stream continues in another Stream or on other servers, and this one is about to be closed
@@ -78,7 +81,8 @@ type Stream struct {
 	// has been saved. It may be set before the stream's goroutine starts.
 	Group string
 
-	consumerFiles consumerFiles
+	consumerFiles      consumerFiles
+	loggedAtSpaceCheck int64 // see isSpaceCheckDue
 
 	publisher     *core.Publisher
 	sharedBatch   *core.Publisher // see SharedBatch
@@ -95,7 +99,8 @@ type Stream struct {
 	numStateChanges  int            // how many of those are changes to consumers' states
 	index            uint64         // log index of the latest changes
 	committed        uint64         // log index of the latest committed changes
-	dedupe           msgIDs         // message ids in the duplicate window, including those of removed messages
+	dedupe           msgid.Set      // message ids in the duplicate window, including those of removed messages
+	spareIDs         []msgid.Record // empty; reusable memory for the argument of addLoggedMsgIDs
 	leaderClock      leaderClock    // dates the message ids that a follower applies
 	scheduleIndex    *scheduleIndex // nil unless the stream is replicated and allows schedules; see ensureScheduleIndex
 	requests         proxy.Sessions // the committed records of API requests
@@ -120,8 +125,10 @@ type Stream struct {
 	// messages that only those consumers needed.
 	lostMemoryConsumers bool
 	deleting            bool         // the stream is being deleted
-	consumerEnv         consumer.Env // shared by all consumers; the stream changes only NumConsumers and Follower once the store is open
-	sourceEnv           source.Env   // shared by the mirror or sources; immutable once the store is open
+	consumerEnv         consumer.Env // shared by all consumers; the stream changes only NumConsumers once the store is open
+	ends                unsavedEnds
+	records             memlimit.Records // the memory of what the stream and its consumers remember of messages
+	sourceEnv           source.Env       // shared by the mirror or sources; immutable once the store is open
 
 	leaderState
 }
@@ -153,7 +160,7 @@ func (s *Stream) runTurns() {
 	for s.awaitWork() && s.haltErr == nil {
 		s.runRaftEvents()
 		isPaused := s.commitBeforeTurn()
-		if s.mustDelayTurn(isPaused) {
+		if s.mustDelayTurn(isPaused) || !s.reclaimSpaceIfLow() {
 			s.yieldToRaftEvents()
 			continue
 		}
@@ -177,12 +184,12 @@ func (s *Stream) runTurns() {
 	s.followed.endAll(trace.FollowStopped)
 	s.publisher.EndBatch()
 	if !s.deleting {
-		s.awaitSavedMsgIDs()
-		s.saveMsgIDs()
+		s.saveMsgIDsAtStop()
 		s.saveOutcomesAtStop()
 		s.logFailure(s.shortLived.Flush())
 	}
 	s.batcher.closeAll()
+	s.records.Set(0)
 }
 
 // awaitWork waits until the inbox has items or the timer fires, and then locks s.busy. It returns false if the stream
@@ -221,6 +228,7 @@ func (s *Stream) reusableTurnInput() turnInput {
 func (s *Stream) endTurn() {
 	s.maintenance.pace.markActive()
 	s.followed.endFinished()
+	s.chargeRecords()
 	// Streams that have shared a sync respond at the same time, often to the same connections.
 	if f := s.FileStore(); f != nil && f.IsSharingSyncs() {
 		s.publisher.YieldBeforeFlush()
@@ -271,7 +279,7 @@ func (s *Stream) Work(p *core.Publisher) {
 // runInlineTurn implements Stream.Work: it processes the inbox on a client's goroutine. It is called with s.busy held,
 // and unlocks it.
 func (s *Stream) runInlineTurn() {
-	if !s.Messages.Quick() || !s.runRaftEventsInline() {
+	if !s.Messages.Quick() || s.isSpaceCheckDue() || !s.runRaftEventsInline() {
 		s.unlockTurn()
 		s.inbox.signal()
 		return
@@ -386,6 +394,7 @@ func (s *Stream) runTurn() {
 		if size > maxCommitBytes {
 			s.commitTurn()
 			s.publisher.EndBatch()
+			s.reclaimSpaceIfLow() // a replicated stream, which might have to wait, has no turn of this size
 			size = 0
 		}
 		s.handleInboxItem(it)
@@ -444,7 +453,9 @@ func (s *Stream) handleInboxItem(it *inboxItem) {
 		}
 		return
 	case itemSource:
-		it.source.Handle(&source.Message{Attempt: it.attempt, IsResponse: it.isResponse, Subject: it.subject, Reply: it.reply, Header: it.header, Payload: it.payload})
+		it.source.Handle(&source.Message{
+			Attempt: it.attempt, IsResponse: it.isResponse, Subject: it.subject, Reply: it.reply, Header: it.header, Payload: it.payload,
+		})
 		return
 	}
 	// Append the accepted publishes first, so that this item sees them in the store.

@@ -3,8 +3,8 @@ package stream
 import (
 	"testing"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 func TestSubjectIndex(t *testing.T) {

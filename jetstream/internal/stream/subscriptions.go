@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 // entrance is where a stream's subscriptions deliver. It outlives a Stream that is suspended, so that the successor

@@ -1,10 +1,13 @@
 package stream
 
 import (
+	"slices"
 	"sync"
 	"time"
 
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/mono"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
 	"github.com/midge-nats/midge/trace"
 )
@@ -13,7 +16,8 @@ import (
 // do not notice: its subscriptions stay, their messages wait in an inbox of their own, and the new Stream takes over
 // both. [JC-124]
 
-// maxResumeWait is how long a suspension waits once the new Stream has started. Clients give up after five seconds.
+// maxResumeWait is how long a publish that is to be acknowledged may wait for the new Stream. Its client gives up after
+// five seconds, and may publish it again. Other messages wait for as long as it takes, because nobody repeats them.
 const maxResumeWait = 4 * time.Second
 
 // Suspension stands in for a stream from Stream.Suspend until its successor serves. Any goroutine may use it.
@@ -83,11 +87,21 @@ func (s *Stream) AbandonSuspension() {
 	}
 }
 
-// limitSuspension abandons the suspension if s has not resumed it in time, as when a replica waits for a second one.
+// limitSuspension tells the clients of the waiting pulls to pull again if s has not resumed the suspension in time, as
+// when a replica waits for a second one.
 func (s *Stream) limitSuspension() {
-	if s.suspension != nil {
-		time.AfterFunc(maxResumeWait, func() { s.Enqueue(s.AbandonSuspension) })
+	u := s.suspension
+	if u == nil {
+		return
 	}
+	endPulls := func() {
+		u.mu.Lock()
+		consumers := u.consumers
+		u.consumers = Handover{}
+		u.mu.Unlock()
+		s.Redirect(consumers, nil)
+	}
+	time.AfterFunc(maxResumeWait, func() { s.Enqueue(endPulls) })
 }
 
 // resumeSuspension takes over the pulls and the waiting messages of the stream that s succeeds.
@@ -99,7 +113,13 @@ func (s *Stream) resumeSuspension() {
 	}
 	s.takeOverConsumers(consumers)
 	u.waiting.closeInto(s.inbox)
-	s.inbox.pushFront(u.waiting.takeAll(turnInput{}).items)
+	s.inbox.pushFront(slices.DeleteFunc(u.waiting.takeAll(turnInput{}).items, func(it inboxItem) bool {
+		isLate := it.kind == itemPublish && len(it.reply) > 0 && !s.Config().NoAck && mono.Since(it.arrived) > maxResumeWait
+		if isLate {
+			s.dropSuspendedPublish(s.publisher, &it)
+		}
+		return isLate
+	}))
 	s.entrance.stream.Store(s)
 	s.removeHandlers(subs)
 }
@@ -117,17 +137,26 @@ func (u *Suspension) Abandon() bool {
 	p := s.Env.Broker.NewPublisher(core.KindJetStream)
 	for _, it := range u.waiting.takeAll(turnInput{}).items {
 		held = append(held, it.toHeldMessage())
-		if it.traced != nil {
-			it.traced.event.Complete(trace.Outcome{Error: ErrStreamGone.Error()})
-			p.FinishTrace(it.traced.recorder)
+		if it.kind == itemPublish {
+			s.dropSuspendedPublish(p, &it)
 		}
 	}
 	p.EndBatch()
-	if len(held) > 0 {
-		s.Env.Log.Warnf("JetStream stream '%s > %s' has not resumed after a change of its replicas, and drops %d messages", s.Env.Account.Name(), s.Name, len(held))
-	}
 	s.Redirect(consumers, held)
 	return true
+}
+
+// dropSuspendedPublish records that a publish that has waited in a suspension is not stored. Any goroutine may call it.
+func (s *Stream) dropSuspendedPublish(p *core.Publisher, it *inboxItem) {
+	if it.traced == nil || !it.traced.recorder.Only() {
+		m := &droppedMessage{subject: it.subject, header: it.header, sender: it.sender}
+		s.Env.Account.RecordDropsOn(it.subject, drops.StreamNoLeader, 1, func() drops.Record { return s.describeDrop(1, m) })
+		s.countLostInFlows(it.sender, it.subject, it.reply, 1)
+	}
+	if it.traced != nil {
+		it.traced.event.Complete(trace.Outcome{Error: ErrNotLeader.Error(), Drop: drops.StreamNoLeader.String()})
+		p.FinishTrace(it.traced.recorder)
+	}
 }
 
 func (u *Suspension) isActive() bool {

@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/wake"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 // InboxBacklog describes the inbox of a stream's leader. All sizes are in bytes.

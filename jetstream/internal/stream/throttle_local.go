@@ -3,7 +3,7 @@ package stream
 // This file is on the hot path of message handling.
 
 import (
-	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/core"
 )
 
 // throttle slows down a publisher on this server if the stream is falling behind. size is the size in bytes of the

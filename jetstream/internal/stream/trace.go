@@ -1,8 +1,12 @@
 package stream
 
 import (
+	"bytes"
 	"time"
 
+	"github.com/midge-nats/midge/internal/trace/record/event"
+	"github.com/midge-nats/midge/jetstream/internal/clock"
+	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/internal/events"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/protocol"
@@ -15,6 +19,8 @@ import (
 type storedTraceHeaders struct {
 	span, dest string
 	insider    bool
+	// isOnlyForSpans is set if the headers that the publisher has sent must stay as they are. [O-2]
+	isOnlyForSpans bool
 }
 
 // asksForTrace reports whether the message is traced because its own headers requested a trace. Tracing may modify the
@@ -22,15 +28,15 @@ type storedTraceHeaders struct {
 func (it *inboxItem) asksForTrace() bool { return it.traced != nil && it.traced.recorder.Requested() }
 
 // newStoredTraceHeaders returns the lifecycle header values to store with a message, or nil if the message did not
-// request a trace. The trace's destination subject is included only if the trace belongs to the stream's account.
+// request a trace. The trace's destination subject is included only if it may get the events.
 func (s *Stream) newStoredTraceHeaders(it *inboxItem) *storedTraceHeaders {
 	if !it.asksForTrace() {
 		return nil
 	}
-	t := new(storedTraceHeaders)
+	t := &storedTraceHeaders{isOnlyForSpans: it.traced.recorder.IsOnlyForSpans()}
 	if r := it.traced.recorder; s.Env.TraceLifecycle && r.View() == trace.ViewFull { // [D-9] [D-11]
 		t.span = events.ParentSpanHeaderValue(r, it.traced.event)
-		if r.Account() == s.Env.Account.Name() {
+		if it.traced.follow.storesDest {
 			t.dest, t.insider = r.Dest(), s.Env.Account.DefaultTraceView() != trace.ViewFull
 		}
 	}
@@ -51,42 +57,61 @@ func (t *storedTraceHeaders) addLifecycleHeaders(hdr []byte) []byte {
 	return hdr
 }
 
-// TraceMessage reports a lifecycle event of a message, if lifecycle tracing is on. For an event that involves no
-// consumer, the consumer and deliveries arguments are zero.
-func (s *Stream) TraceMessage(what string, m *store.Record, consumer string, deliveries uint64) {
-	if !s.hasLifecycleTracing(m) {
+// traceEvent reports an event of c, if the lifecycle of its message is traced. A delivery has been sent, so it is
+// reported at once.
+func (s *Stream) traceEvent(c *consumer.Consumer, e event.Event) {
+	m := e.Message
+	if e.Kind != event.Delivered {
+		m = s.loadIfTraced(e.Seq)
+	}
+	if m == nil || !s.hasLifecycleTracing(m) || e.Kind == event.Removed {
 		return
 	}
-	if !s.hasUncommittedChanges() {
-		s.prepareEvent(what, m, consumer, deliveries)(nil)
-		return
+	l := describeEvent(c, e)
+	// A publisher that follows the message gets the events of its consumers that way. [D-40]
+	isOnlyForSpans := l.Type.IsOnlyForFollowing() || s.followed.isFollowingForPublisher(e.Seq)
+	if e.Kind == event.Delivered {
+		l.Time = clock.UnixTime(s.clock.Now())
+		s.lifecyclePublisher().PublishEvent(m, l, isOnlyForSpans)
+	} else {
+		s.traceAfterCommit(m, l, isOnlyForSpans)
 	}
-	kept := store.Record{Seq: m.Seq, Time: m.Time, TTL: m.TTL}
-	kept.SetBody(m.Subject, m.Header, m.Payload)
-	s.effects = append(s.effects, postCommitEffect{fn: s.prepareEvent(what, &kept, consumer, deliveries)})
 }
 
-// prepareEvent describes a lifecycle event as of now. The result reports it, unless the commit has failed.
-func (s *Stream) prepareEvent(what string, m *store.Record, consumer string, deliveries uint64) func(commitErr error) {
-	l := trace.Life{Type: trace.LifeType(what), Time: time.Unix(0, s.clock.Now()), Consumer: consumer, Deliveries: deliveries}
-	c := s.consumers[consumer]
-	if c != nil {
-		l.Acknowledged = c.ExpectsAcks()
+// traceStored reports what the stream itself does with the message at seq, if its lifecycle is traced.
+func (s *Stream) traceStored(typ trace.LifeType, seq uint64) {
+	if m := s.loadIfTraced(seq); m != nil {
+		s.traceAfterCommit(m, trace.Life{Type: typ}, false)
 	}
-	if c != nil && what != events.Deliver && what != events.Redeliver {
-		l.Client = c.DescribeClientOfDelivery(m.Seq, deliveries)
-	}
-	// A publisher that follows the message gets the events of its consumers that way. [D-40]
-	isOnlyForSpans := l.Type.IsOnlyForFollowing() || (c != nil && s.followed.isFollowingForPublisher(m.Seq))
-	return func(commitErr error) {
-		if commitErr != nil {
-			return
+}
+
+// traceAfterCommit reports an event of now, unless the next commit fails. m must stay valid until then.
+func (s *Stream) traceAfterCommit(m *store.Record, l trace.Life, isOnlyForSpans bool) {
+	l.Time = clock.UnixTime(s.clock.Now())
+	s.AfterTurn(func(err error) {
+		if err == nil {
+			s.lifecyclePublisher().PublishEvent(m, l, isOnlyForSpans)
 		}
-		if c != nil && (what == events.Deliver || what == events.Redeliver) {
-			l.Client = c.DescribeClient(m.Seq) // known only once the delivery has been sent
-		}
-		s.lifecyclePublisher().PublishEvent(m, l, isOnlyForSpans)
+	})
+}
+
+// loadIfTraced returns a copy of the message at seq, or nil unless its lifecycle is traced.
+func (s *Stream) loadIfTraced(seq uint64) *store.Record {
+	if !s.Env.TraceLifecycle {
+		return nil
 	}
+	if m := new(store.Record); s.Messages.Load(seq, m) == nil && s.hasLifecycleTracing(m) {
+		return m
+	}
+	return nil
+}
+
+// copyIfTraced is like loadIfTraced for a message that is at hand. It leaves out the payload.
+func (s *Stream) copyIfTraced(m *store.Record) *store.Record {
+	if !s.hasLifecycleTracing(m) {
+		return nil
+	}
+	return &store.Record{Seq: m.Seq, Time: m.Time, Subject: bytes.Clone(m.Subject), Header: bytes.Clone(m.Header)}
 }
 
 // reportRepublish reports that the committed message m was republished on subj. [J-91]
@@ -104,21 +129,5 @@ func (s *Stream) hasLifecycleTracing(m *store.Record) bool {
 }
 
 func (s *Stream) lifecyclePublisher() *events.LifecyclePublisher {
-	return &events.LifecyclePublisher{Broker: s.Env.Broker, Account: s.Env.Account, Stream: s.Name, Publisher: s.publisher}
-}
-
-// TraceMessageAtSeq is like TraceMessage, but loads the message by its sequence. It reports the event after the
-// stream's next commit.
-func (s *Stream) TraceMessageAtSeq(typ string, seq uint64, consumer string, deliveries uint64) {
-	if typ == events.MaxDeliveries {
-		s.countGivenUp(seq, consumer, deliveries)
-	}
-	if !s.Env.TraceLifecycle {
-		return
-	}
-	var m store.Record
-	if s.Messages.Load(seq, &m) != nil || !s.hasLifecycleTracing(&m) {
-		return
-	}
-	s.effects = append(s.effects, postCommitEffect{fn: s.prepareEvent(typ, &m, consumer, deliveries)})
+	return &events.LifecyclePublisher{Broker: s.Env.Broker, Account: s.Env.Account, Domain: s.Env.Domain, Stream: s.Name, Publisher: s.publisher}
 }

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/investigate/drops"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
 	"github.com/midge-nats/midge/trace"

@@ -3,7 +3,7 @@ package stream
 import (
 	"time"
 
-	"github.com/midge-nats/midge/internal/investigate/drops"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/events"
 	"github.com/midge-nats/midge/trace"
@@ -15,7 +15,7 @@ type tracedPublish struct {
 	recorder *trace.Recorder
 	event    *trace.JetStreamEvent
 	outcome  trace.Outcome
-	follow   []followRequest
+	follow   followRequests
 
 	queued, started time.Time     // when the message entered the inbox, and when the stream began to process it
 	commit          *commitTiming // shared by the traced messages that are committed together
@@ -67,7 +67,9 @@ func (s *Stream) finishPublishTrace(t *tracedPublish, err error) {
 	case !c.committed.IsZero():
 		// The followers write in parallel with the leader, so a majority may have the entry before the leader's own
 		// write ends. MajorityWait is then 0.
-		o.DiskWait = max(c.written.Sub(t.started), 0)
+		if s.Config().Storage == api.FileStorage {
+			o.DiskWait = max(c.written.Sub(t.started), 0)
+		}
 		o.MajorityWait, o.Replicas = max(c.committed.Sub(t.started)-o.DiskWait, 0), c.majority
 	case len(s.waitingTurns) > 0:
 		// No Raft entry was proposed for this message. Its response waited for earlier entries to be committed, or for
@@ -79,7 +81,7 @@ func (s *Stream) finishPublishTrace(t *tracedPublish, err error) {
 	t.event.Complete(*o)
 	s.publisher.FinishTrace(t.recorder)
 	isStored := err == nil && o.Error == "" && o.Seq != 0 && !o.Duplicate && !o.NoInterest
-	if isStored && len(t.follow) > 0 && s.IsLeader() {
-		s.followed.start(o.Seq, o.Subject, t.follow)
+	if isStored && len(t.follow.list) > 0 && s.IsLeader() {
+		s.followed.start(o.Seq, o.Subject, t.follow.list)
 	}
 }

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/midge-nats/midge/internal/store/format"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file/format"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -114,10 +114,12 @@ func (s *Store) checkLimitsLocked(r *store.Record, have store.Totals, earlierInB
 		return 0, store.ErrSequence
 	}
 	size = store.FileMsgBytes(len(r.Subject), len(r.Header), len(r.Payload))
-	if !s.limits.DiscardNew {
+	if !s.limits.DiscardNew || r.IsMarker {
 		return size, nil
 	}
-	a := store.Arrival{Size: s.accountedSize(size, len(r.Header) > 0), Rollup: r.Rollup, Least: s.accountedSize(store.FileMsgBytes(len(r.Subject), 0, 0), false)}
+	a := store.Arrival{
+		Size: s.accountedSize(size, len(r.Header) > 0), Rollup: r.Rollup, Least: s.accountedSize(store.FileMsgBytes(len(r.Subject), 0, 0), false),
+	}
 	replaces := r.Rollup == store.RollupSubject
 	if id, ok := s.subjects.Get(r.Subject); ok && (replaces || s.limits.MaxMsgsPerSubject > 0) {
 		a.OnSubject = s.subjects.Entry(id).Messages

@@ -3,7 +3,7 @@ package file
 import (
 	"sync"
 
-	"github.com/midge-nats/midge/jetstream/store/file/format"
+	"github.com/midge-nats/midge/internal/store/format"
 )
 
 // pageCache caches recently used index pages in a limited number of slots, using the second-chance (clock) eviction

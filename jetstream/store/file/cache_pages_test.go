@@ -3,7 +3,7 @@ package file
 import (
 	"testing"
 
-	"github.com/midge-nats/midge/jetstream/store/file/format"
+	"github.com/midge-nats/midge/internal/store/format"
 )
 
 // The cache of pages has the size that it is given.

@@ -6,8 +6,8 @@ import (
 	"io"
 	"slices"
 
+	"github.com/midge-nats/midge/internal/store/format"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file/format"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -47,6 +47,9 @@ func Check(opt Options, progress Progress) (*CheckReport, error) {
 		}
 		c.checkIndex(g)
 	}
+	if _, err := c.checkEndMark(); err != nil {
+		return nil, err
+	}
 	c.report.Problems = append(c.r.report.Damage, c.report.Problems...)
 	return c.report, nil
 }
@@ -61,6 +64,7 @@ type checker struct {
 	totalBytes  int64
 	unlock      func() error // releases the lock on the stream's directory
 	previousSeg uint64       // number of the previously checked segment
+	nextSeq     uint64       // as of the last commit frame that was checked
 	// checkpointIsEncrypted is set if the checkpoint is encrypted, and one of the keys has decrypted it.
 	checkpointIsEncrypted bool
 }
@@ -151,6 +155,16 @@ func (c *checker) checkSegment(i int, g *segment) error {
 	return nil
 }
 
+// checkEndMark reports whether the log ends before its end mark. The newest segment must have been checked.
+func (c *checker) checkEndMark() (lacksEnd bool, err error) {
+	markedNext, err := c.s.readEndMark()
+	next := max(c.nextSeq, c.s.nextSeq, 1)
+	if markedNext > next {
+		c.reportProblem(describeLostEnd(next, markedNext))
+	}
+	return markedNext > next, err
+}
+
 // endsBeforeCheckpoint reports whether the newest segment, g, lacks a part of the log that the checkpoint covers. It
 // must be called after g has been scanned.
 func (c *checker) endsBeforeCheckpoint(g *segment) bool {
@@ -163,12 +177,17 @@ func (c *checker) endsBeforeCheckpoint(g *segment) bool {
 func (c *checker) checkFrames(g *segment, b []byte, sc *format.ScanResult, name string) {
 	var m store.Record
 	last := g.base - 1
+	c.nextSeq = max(c.nextSeq, g.base)
 	damage := sc.Damage
 	var open *Damage
 	for _, f := range sc.Frames {
 		for len(damage) > 0 && damage[0].Off < f.Off {
 			open = c.reportProblem(Damage{File: name, Offset: damage[0].Off, Bytes: damage[0].Size, What: "record does not verify"})
 			damage = damage[1:]
+		}
+		if f.Kind == format.KindCommit {
+			commit, _ := format.ParseCommit(format.Frame(b[f.Off-format.DataStart : f.End()-format.DataStart]).Body())
+			c.nextSeq = max(c.nextSeq, commit.Next)
 		}
 		if f.Kind != format.KindMessage {
 			continue

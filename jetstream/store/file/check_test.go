@@ -10,8 +10,8 @@ import (
 	"testing"
 	"testing/cryptotest"
 
+	"github.com/midge-nats/midge/internal/store/format"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file/format"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 

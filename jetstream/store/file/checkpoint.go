@@ -9,9 +9,9 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/midge-nats/midge/internal/store/format"
+	"github.com/midge-nats/midge/internal/store/subjects"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
 // The checkpoint contains the state as of a position in the log, so that Open has to replay only the frames after

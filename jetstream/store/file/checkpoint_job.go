@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/midge-nats/midge/internal/store/format"
+	"github.com/midge-nats/midge/internal/store/metafile"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/store/metafile"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -17,6 +17,7 @@ type checkpointJob struct {
 	job
 	at          logPosition
 	loggedBytes int64 // Store.loggedSinceCheckpoint at that position
+	numErasures int   // Store.numSealedErasures at that position
 	obsolete    []*segment
 	undoCount   uint64
 	// isDirUnsynced is set if a power loss could still drop the next segment. Recovery skips that segment's sequences
@@ -35,8 +36,16 @@ func (s *Store) prepareCheckpoint() *checkpointJob {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	j := &checkpointJob{at: s.logEndLocked(), loggedBytes: s.loggedSinceCheckpoint, obsolete: slices.Clone(s.obsoleteSegs), undoCount: s.undoCount.Load()}
+	j.numErasures = s.numSealedErasures
 	draft, streamID := s.draftCheckpointLocked(), s.streamID
+	lastSeq := s.nextSeq - 1
 	j.work = func() {
+		if s.opt.BeforeCheckpoint != nil {
+			j.err = s.opt.BeforeCheckpoint(lastSeq)
+		}
+		if j.err != nil {
+			return
+		}
 		state := draft.encode(s.mu.RLocker())
 		s.awaitIndexes() // recovery would have to rebuild them
 		var b []byte
@@ -67,6 +76,7 @@ func (s *Store) recordCheckpoint(j *checkpointJob) error {
 		return fmt.Errorf("checkpoint: %w", wrapResourceShortage(j.err))
 	}
 	s.diskFull = false
+	s.numSealedErasures -= j.numErasures
 	if s.undoCount.Load() != j.undoCount {
 		return nil // the state has been reloaded, from the new checkpoint
 	}
@@ -103,6 +113,11 @@ func (s *Store) checkpointBesideWriter(isDue func() (bool, error), plan func()) 
 	if j == nil {
 		return err
 	}
+	return s.finishCheckpoint(j)
+}
+
+// finishCheckpoint runs the job of sealForCheckpoint, while the writer goes on.
+func (s *Store) finishCheckpoint(j *checkpointJob) error {
 	j.run()
 	s.wmu.Lock()
 	defer s.wmu.Unlock()

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/midge-nats/midge/internal/store/format"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file/format"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -105,6 +105,7 @@ func (s *Store) writeBatch(from int64, level SyncLevel) error {
 			return err
 		}
 	}
+	s.writeEndMark(level)
 	return s.overwriteErasedMessages()
 }
 
@@ -325,6 +326,9 @@ func (s *Store) overwriteErasedMessages() error {
 			return nil
 		} else if err != nil && !errors.Is(err, vfs.ErrNotExist) {
 			return s.markFailed(fmt.Errorf("erase in segment %d: %w", e.seg.id, err))
+		}
+		if e.seg != s.active {
+			s.numSealedErasures++
 		}
 		s.batch.erasures = s.batch.erasures[1:]
 	}

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/midge-nats/midge/internal/store/format"
+	"github.com/midge-nats/midge/internal/store/metafile"
+	"github.com/midge-nats/midge/internal/store/subjects"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/store/metafile"
-	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
 // compactionInput is one segment to compact. It records which of the segment's messages had been removed at the latest
@@ -23,6 +23,8 @@ type compactionInput struct {
 	numLive      uint64   // the segment's live messages when the compaction was planned; valid if isSparse is set
 	isSparse     bool     // few frames are needed, and they can be found without a scan; see compact_sparse.go
 	repair       bool     // fetch damaged messages from other replicas
+
+	edit func(*store.Record) // see NewEditingSweep; may be nil
 }
 
 // isLive reports whether a message of the segment had not been removed when the compaction was planned.
@@ -36,8 +38,9 @@ func (e *compactionInput) isLive(seq uint64) bool {
 const maxMergedSeqSpan = 1 << 30
 
 // chooseSegmentsToCompactLocked returns adjacent segments that are worth rewriting as one segment, from the index from
-// on. Each of them is small or at least half garbage. REQUIRES: wmu.
-func (s *Store) chooseSegmentsToCompactLocked(from int, budget int64) []*segment {
+// on. Each of them is small, or at least one part in divisor is garbage. A segment from before the store had a key is
+// rewritten in any case, alone. [J-127] REQUIRES: mu, and wmu if the store is ShortLived.
+func (s *Store) chooseSegmentsToCompactLocked(from int, budget, divisor int64) []*segment {
 	worth := func(g *segment) (garbage, size int64) {
 		size = g.end - format.DataStart
 		return size - g.liveBytes - g.overheadBytes, size
@@ -50,8 +53,12 @@ func (s *Store) chooseSegmentsToCompactLocked(from int, budget int64) []*segment
 			g := s.segs[j]
 			garbage, n := worth(g)
 			lacksIndex := g.idx == nil && len(g.positions) > 0 && s.findIndexJobLocked(g) == nil
-			isLargeAndMostlyLive := 2*garbage < n && n > s.opt.SegmentBytes/4
-			if g == s.active || g.damaged || lacksIndex || isLargeAndMostlyLive || s.expectsRemovalsLocked(g) {
+			isLargeAndMostlyLive := divisor*garbage < n && n > s.opt.SegmentBytes/4
+			isSettled := g != s.active && !g.damaged && !lacksIndex
+			if isSettled && j == i && g.header.Cipher == format.NoCipher && s.opt.Cipher != format.NoCipher {
+				return []*segment{g}
+			}
+			if !isSettled || isLargeAndMostlyLive || s.expectsRemovalsLocked(g) {
 				break
 			}
 			if j > i && g.base-s.segs[j-1].lastSeq > MaxGap {
@@ -62,7 +69,7 @@ func (s *Store) chooseSegmentsToCompactLocked(from int, budget int64) []*segment
 			if live > budget || (j > i && (live > s.opt.SegmentBytes || g.lastSeq >= s.segs[i].base+maxMergedSeqSpan)) {
 				break
 			}
-			if j > i || (2*garbage >= n && garbage > 0) {
+			if j > i || (divisor*garbage >= n && garbage > 0) {
 				best = j - i + 1
 			}
 		}
@@ -200,7 +207,7 @@ func (c *compaction) copyFrame(e *compactionInput, frame format.Frame, off int64
 			return ok
 		}
 		c.fetchMissingMessages(e.seg, seq)
-		return c.copyMessage(e.seg, frame, off)
+		return c.copyMessage(e, frame, off)
 	case format.KindVoid:
 		v, ok := format.ParseErasedMessage(frame.Body())
 		if !ok || !e.isLive(v.Seq) {
@@ -213,11 +220,14 @@ func (c *compaction) copyFrame(e *compactionInput, frame format.Frame, off int64
 }
 
 // copyMessage re-encodes one message with the current options for compression and encryption.
-func (c *compaction) copyMessage(from *segment, frame format.Frame, off int64) bool {
-	b := c.rec.Bytes(len(frame))
+func (c *compaction) copyMessage(e *compactionInput, frame format.Frame, off int64) bool {
+	from, b := e.seg, c.rec.Bytes(len(frame))
 	copy(b, frame)
 	if from.codec.DecodeMessage(b, off, &c.rec) != nil || c.rec.Seq < c.newSeg.base {
 		return false
+	}
+	if e.edit != nil {
+		e.edit(&c.rec)
 	}
 	c.writeMessage(from.codec.CompressedBlock(frame, off))
 	return true

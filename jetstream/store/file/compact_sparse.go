@@ -8,8 +8,8 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/midge-nats/midge/internal/store/format"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file/format"
 )
 
 // The limits of a sparse segment: the number of its live messages, and their share of Options.SegmentBytes.

@@ -4,7 +4,7 @@ import (
 	"math"
 	"testing"
 
-	"github.com/midge-nats/midge/jetstream/store/file/format"
+	"github.com/midge-nats/midge/internal/store/format"
 )
 
 // Segments are merged only if together they span at most maxMergedSeqSpan sequences. A single segment that spans more
@@ -23,7 +23,7 @@ func TestCompactionLimitsMergedSeqSpan(t *testing.T) {
 	} {
 		s := &Store{opt: Options{SegmentBytes: 1 << 20}}
 		s.segs = x.segs
-		if run := s.chooseSegmentsToCompactLocked(0, math.MaxInt64); len(run) != x.want {
+		if run := s.chooseSegmentsToCompactLocked(0, math.MaxInt64, usualGarbageDivisor); len(run) != x.want {
 			t.Errorf("%s: a run of %d segments, want %d", name, len(run), x.want)
 		}
 	}

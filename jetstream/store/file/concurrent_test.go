@@ -62,7 +62,9 @@ func TestReadsDuringConcurrentWrites(t *testing.T) {
 	for i := range uint64(600) {
 		recs := make([]store.Record, 4)
 		for k := range recs {
-			recs[k] = store.Record{Time: int64(i + 1), Subject: fmt.Appendf(nil, "a.%d", k), Payload: fmt.Appendf(nil, "payload of %d%90s", 4*i+uint64(k)+1, "")}
+			recs[k] = store.Record{
+				Time: int64(i + 1), Subject: fmt.Appendf(nil, "a.%d", k), Payload: fmt.Appendf(nil, "payload of %d%90s", 4*i+uint64(k)+1, ""),
+			}
 		}
 		if _, err := s.Append(recs, false); err != nil {
 			t.Fatal(err)

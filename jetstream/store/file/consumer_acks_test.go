@@ -21,7 +21,8 @@ func TestJoinedAcksReplayAlike(t *testing.T) {
 			oldest, at := c.oldestPending().StreamSeq, c.state.Delivered
 			switch n := r.IntN(20); {
 			case n < 8: // with gaps, and with consumer sequences out of order
-				c.Deliver(store.Delivery{ConsumerSeq: max(at.Consumer, 1) + r.Uint64N(4) - 1, StreamSeq: at.Stream + 1 + r.Uint64N(3), Count: 1 + r.Uint64N(2)}, false)
+				c.Deliver(store.Delivery{ConsumerSeq: max(at.Consumer, 1) + r.Uint64N(4) - 1, StreamSeq: at.Stream + 1 + r.Uint64N(3), Count: 1 + r.Uint64N(2)},
+					false)
 			case n < 17:
 				for range r.IntN(3) {
 					c.Ack(c.oldestPending().StreamSeq, false)

@@ -9,8 +9,8 @@ import (
 	"math/bits"
 	"slices"
 
+	"github.com/midge-nats/midge/internal/store/subjects"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
 const (
@@ -62,7 +62,7 @@ func (c *segmentCounts) get(g *segment, from uint64) (n uint64, ok bool) {
 // NumPending implements store.Stream.
 func (s *Store) NumPending(f *store.Filter, from uint64) uint64 {
 	c := s.cursorInSteps(f)
-	n := s.count(c, from)
+	n := s.count(c, from, stepRows)
 	if c.counts != nil && from >= c.counts.from {
 		c.counts = nil // they have served their purpose
 	}
@@ -72,12 +72,15 @@ func (s *Store) NumPending(f *store.Filter, from uint64) uint64 {
 // PrepareCount does nearly all the work of the next call of NumPending with the same arguments, whose result is exact
 // even if the stream changes in between. It holds up the stream's goroutine only for a moment at a time, so call it on
 // another.
-func (s *Store) PrepareCount(f *store.Filter, from uint64) { s.count(s.cursorInSteps(f), from) }
+func (s *Store) PrepareCount(f *store.Filter, from uint64) {
+	s.count(s.cursorInSteps(f), from, rowsPerIndex) // only steps keep their results
+}
 
-// count is NumPending. It uses c.counts, and sets them if it takes several steps.
-func (s *Store) count(c *filterCursor, from uint64) (n uint64) {
+// count is NumPending. It uses c.counts, and sets them if it takes several steps. It does that if the work exceeds
+// maxRows.
+func (s *Store) count(c *filterCursor, from uint64, maxRows int) (n uint64) {
 	query := func() (err error) {
-		n, err = s.numPendingLocked(&filterCursor{match: c.match, counts: c.counts, takesSteps: c.counts == nil}, from)
+		n, err = s.numPendingLocked(&filterCursor{match: c.match, counts: c.counts, maxRows: maxRows}, from)
 		return err
 	}
 	err := s.withIndexRetry(query)

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/midge-nats/midge/jetstream/store/file/format"
+	"github.com/midge-nats/midge/internal/store/format"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 

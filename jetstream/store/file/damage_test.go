@@ -8,9 +8,9 @@ import (
 	"testing"
 	"testing/cryptotest"
 
+	"github.com/midge-nats/midge/internal/store/format"
+	"github.com/midge-nats/midge/internal/store/storetest"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/store/storetest"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -24,6 +24,7 @@ func smallStore(t *testing.T, opt Options, clean bool) (*vfs.Mem, *storetest.Mod
 	opt.Dir = "x"
 	opt.SegmentBytes = 4096
 	opt.CheckpointBytes = 1
+	opt.MarksEnd = true
 	s, err := Open(opt)
 	if err != nil {
 		t.Fatal(err)
@@ -229,11 +230,7 @@ func TestFileTruncatedAnywhere(t *testing.T) {
 func TestFileMissing(t *testing.T) {
 	forEachDamageVariant(t, func(t *testing.T, opt Options, clean bool) {
 		disk, m := smallStore(t, opt, clean)
-		files := disk.Files()
-		for i, name := range files {
-			if !clean && strings.HasSuffix(name, format.SegmentSuffix) && (i+2 >= len(files)) {
-				continue // no other file refers to the newest segment yet, so its loss is undetectable
-			}
+		for _, name := range disk.Files() {
 			d := disk.Clone()
 			if err := d.Remove(name); err != nil {
 				t.Fatal(err)

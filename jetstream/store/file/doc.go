@@ -7,6 +7,7 @@
 //	0000000000000001.seg   segment: frames of messages, removals, consumer changes; the source of truth
 //	0000000000000001.idx   index of a sealed segment: sequence and subject to offset; rebuilt if damaged
 //	checkpoint             totals, subjects, consumers as of a position of the log; rebuilt if damaged
+//	end.meta               the next sequence, until Close; shows that the log has lost its end
 //	lost-*                 damaged segments, kept after a compaction has replaced them
 //	LOCK                   prevents a second process from opening the store
 //

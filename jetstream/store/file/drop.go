@@ -5,8 +5,8 @@ package file
 import (
 	"slices"
 
+	"github.com/midge-nats/midge/internal/store/subjects"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
 // DropSegmentOverLimits removes the messages of the oldest segment, if the limits l would remove them all and they

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"testing/cryptotest"
 
+	"github.com/midge-nats/midge/internal/store/storetest"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/storetest"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 

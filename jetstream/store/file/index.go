@@ -6,9 +6,9 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/store/metafile"
-	"github.com/midge-nats/midge/jetstream/store/subjects"
+	"github.com/midge-nats/midge/internal/store/format"
+	"github.com/midge-nats/midge/internal/store/metafile"
+	"github.com/midge-nats/midge/internal/store/subjects"
 )
 
 // lastIndexCacheID counts the indexes opened so far, to give each a unique ID in the page cache.
@@ -90,8 +90,18 @@ func (x *index) shouldScanFor(numSubjects int) bool { return numSubjects > 16+x.
 func (x *index) findSubject(hash uint64) (first, count int, err error) {
 	lo, hi := 0, x.Rows
 	mid := min(int(float64(hash)/(1<<64)*float64(x.Rows)), x.Rows-1)
+	var page []byte // most steps stay on one page, and asking the cache takes longer than the rest of a step
+	pageNumber := -1
 	for step := 8; lo < hi; step *= 2 {
-		h, f, c, err := x.subjectRow(mid)
+		n, off := x.LocateRow(mid)
+		if n != pageNumber {
+			page, err = x.page(n)
+			if err != nil {
+				return 0, 0, err
+			}
+			pageNumber = n
+		}
+		h, f, c, err := x.parseRow(page[off:])
 		if err != nil {
 			return 0, 0, err
 		}

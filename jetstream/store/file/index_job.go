@@ -3,7 +3,7 @@ package file
 import (
 	"slices"
 
-	"github.com/midge-nats/midge/jetstream/store/file/format"
+	"github.com/midge-nats/midge/internal/store/format"
 )
 
 // indexJob sorts and writes the index of a sealed segment. The segment keeps its positions in memory until the index is

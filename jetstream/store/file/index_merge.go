@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/midge-nats/midge/jetstream/store/subjects"
+	"github.com/midge-nats/midge/internal/store/subjects"
 )
 
 // This file finds many subjects in many indexes. The rows of an index are sorted by hash, so the subjects are sorted

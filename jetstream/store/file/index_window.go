@@ -3,7 +3,7 @@ package file
 import (
 	"sync"
 
-	"github.com/midge-nats/midge/jetstream/store/file/format"
+	"github.com/midge-nats/midge/internal/store/format"
 )
 
 // windowPages is the number of pages in a pageWindow.

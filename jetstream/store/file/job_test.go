@@ -12,9 +12,9 @@ import (
 	"testing/cryptotest"
 	"time"
 
+	"github.com/midge-nats/midge/internal/store/format"
 	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file/format"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 

@@ -3,7 +3,7 @@ package file
 import (
 	"slices"
 
-	"github.com/midge-nats/midge/jetstream/store/subjects"
+	"github.com/midge-nats/midge/internal/store/subjects"
 )
 
 // This file finds the last messages of many subjects as of an earlier sequence. A last_per_subject consumer needs them

@@ -3,9 +3,9 @@ package file
 import (
 	"maps"
 
+	"github.com/midge-nats/midge/internal/store/format"
+	"github.com/midge-nats/midge/internal/store/subjects"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
 // markLostLocked records an unreadable message as lost, and removes it from the in-memory state. In a replicated stream

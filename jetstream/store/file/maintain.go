@@ -67,9 +67,17 @@ func (s *Store) checkpointIfDue(budget int64) (isPostponed bool, err error) {
 			isDue, isPostponed = s.isCheckpointDue(budget)
 			return isDue, nil
 		},
-		func() { runs = s.planCompactionsLocked(budget) },
+		func() { runs = s.planCompactionsLocked(budget, usualGarbageDivisor, s.countCallsPerCheckpointLocked()) },
 	)
-	if isDue && err == nil {
+	if isDue {
+		s.recordPlan(runs, err)
+	}
+	return isPostponed, err
+}
+
+// recordPlan takes the result of a checkpoint, and the compactions that it allows. REQUIRES: maintainMu.
+func (s *Store) recordPlan(runs [][]compactionInput, err error) {
+	if err == nil {
 		s.plannedRuns = runs
 		s.retry = checkpointRetry{}
 		s.checkpointCall = s.maintainCalls
@@ -79,7 +87,6 @@ func (s *Store) checkpointIfDue(budget int64) (isPostponed bool, err error) {
 			s.retry = checkpointRetry{s.maintainCalls + s.countCallsPerCheckpointLocked(), s.totals.Messages}
 		})
 	}
-	return isPostponed, err
 }
 
 // checkpointRetry says when a checkpoint that has not fit on the disk is tried again. Each attempt uses up the free
@@ -89,15 +96,21 @@ type checkpointRetry struct {
 	numMessages uint64 // or once the store has fewer messages than this
 }
 
-// isCheckpointDue reports whether the log has grown enough for a checkpoint, or there is something to repair or to
-// free. A checkpoint that would only free space may be postponed, unless the disk is full. REQUIRES: maintainMu, wmu.
+// isAwaitingRetryLocked reports whether a checkpoint has to wait for s.retry. REQUIRES: maintainMu.
+func (s *Store) isAwaitingRetryLocked() bool {
+	return s.maintainCalls < s.retry.call && s.totals.Messages >= s.retry.numMessages
+}
+
+// isCheckpointDue reports whether the log has grown enough for a checkpoint, or there is something to repair, to
+// free or to erase. One that would only free or erase may be postponed, unless the disk is full. REQUIRES: maintainMu,
+// wmu.
 func (s *Store) isCheckpointDue(budget int64) (isDue, isPostponed bool) {
 	if !s.isMaintainable() {
 		return false, false
 	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if s.maintainCalls < s.retry.call && s.totals.Messages >= s.retry.numMessages {
+	if s.isAwaitingRetryLocked() {
 		return false, true
 	}
 	numCalls := s.countCallsPerCheckpointLocked()
@@ -110,12 +123,13 @@ func (s *Store) isCheckpointDue(budget int64) (isDue, isPostponed bool) {
 	for _, g := range s.obsoleteSegs {
 		waste += g.end
 	}
-	freesSpace := waste >= s.opt.CheckpointBytes/8 || len(s.chooseSegmentsToCompactLocked(0, budget)) > 0
+	freesSpace := waste >= s.opt.CheckpointBytes/8 || len(s.chooseSegmentsToCompactLocked(0, budget, usualGarbageDivisor)) > 0
 	if s.isDiskFull() {
 		return freesSpace || s.hasGarbageLocked(), false
 	}
+	isWanted := freesSpace || s.numSealedErasures > 0
 	isEarly := s.maintainCalls-s.checkpointCall < numCalls
-	return freesSpace && !isEarly, freesSpace && isEarly
+	return isWanted && !isEarly, isWanted && isEarly
 }
 
 // countCallsPerCheckpointLocked returns how many calls of Maintain share a checkpoint that frees space. On
@@ -124,16 +138,15 @@ func (s *Store) countCallsPerCheckpointLocked() int {
 	return 1 + int(s.checkpointBytes/s.opt.SegmentBytes)
 }
 
-// planCompactionsLocked returns the runs of segments to compact once a checkpoint of the current state is on disk: one
-// for each call of Maintain that shares the checkpoint. A damaged segment that other replicas can repair is returned
-// alone. REQUIRES: maintainMu, wmu.
-func (s *Store) planCompactionsLocked(budget int64) (runs [][]compactionInput) {
+// planCompactionsLocked returns up to numRuns runs of segments to compact once a checkpoint of the current state is on
+// disk. A damaged segment that other replicas can repair is returned alone. REQUIRES: maintainMu, wmu.
+func (s *Store) planCompactionsLocked(budget, divisor int64, numRuns int) (runs [][]compactionInput) {
 	if g := s.chooseSegmentToRepairLocked(); g != nil {
 		return [][]compactionInput{s.describeRunLocked([]*segment{g})}
 	}
 	from := 0
-	for range s.countCallsPerCheckpointLocked() {
-		segs := s.chooseSegmentsToCompactLocked(from, budget)
+	for range numRuns {
+		segs := s.chooseSegmentsToCompactLocked(from, budget, divisor)
 		if len(segs) == 0 {
 			break
 		}

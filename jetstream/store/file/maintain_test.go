@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/midge-nats/midge/internal/store/format"
 	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file/format"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"sort"
 
+	"github.com/midge-nats/midge/internal/store/format"
+	"github.com/midge-nats/midge/internal/store/subjects"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
 // This file is on the hot path of message handling.
@@ -37,8 +37,8 @@ type filterCursor struct {
 
 	window readAhead // data read ahead from the segment's file
 
-	counts     *segmentCounts // what a count need not read again, or nil
-	takesSteps bool           // a count that would take long fails with errNeedsSteps
+	counts  *segmentCounts // what a count need not read again, or nil
+	maxRows int            // if positive, a count without counts fails with errNeedsSteps if it has more work
 
 	// checksSubjects is set if the cursor's user checks the subject of each message, so a few need not match.
 	checksSubjects bool

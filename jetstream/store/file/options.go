@@ -4,9 +4,9 @@ import (
 	"errors"
 	"time"
 
+	"github.com/midge-nats/midge/internal/store/format"
+	"github.com/midge-nats/midge/internal/store/redo"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/store/redo"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -68,6 +68,10 @@ type Options struct {
 	// recovery does not skip those sequences.
 	Replicated bool
 
+	// MarksEnd makes the store record its next sequence beside the log, so that recovery notices if the log has lost
+	// its end; see end_mark.go. It has no effect on a mirror or a replica.
+	MarksEnd bool
+
 	// MemorySizes makes the store count message sizes as a memory stream does (store.MemoryMsgBytes).
 	MemorySizes bool
 
@@ -90,6 +94,11 @@ type Options struct {
 	// committed, or after a timeout. Without Drain, a busy leader always has uncommitted changes, and Maintain makes no
 	// progress.
 	Drain func() (resume func())
+
+	// BeforeCheckpoint, if not nil, is called before each checkpoint is written, when the messages up to lastSeq are
+	// committed and synced. Only a checkpoint lets the store free the space of a removed message. An error fails the
+	// checkpoint. The function must not use the store, and may be called on any goroutine.
+	BeforeCheckpoint func(lastSeq uint64) error
 
 	// Go runs fn on another goroutine, for work that the writer would otherwise wait for when a segment is full. Close
 	// waits for that work. Go may be nil; the store then does everything on the goroutines that call it.

@@ -4,7 +4,7 @@ import (
 	"math/bits"
 	"sort"
 
-	"github.com/midge-nats/midge/jetstream/store/file/format"
+	"github.com/midge-nats/midge/internal/store/format"
 )
 
 // This file is on the hot path of message handling.

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/store/format"
+	"github.com/midge-nats/midge/internal/store/subjects"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
 // Purge removes messages by filter, by sequence, or all but the newest p.Keep, and returns the number removed. The

@@ -3,8 +3,8 @@ package file
 import (
 	"time"
 
+	"github.com/midge-nats/midge/internal/store/subjects"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
 // maxScatteredReads is how many messages of sealed segments may be read without a deadline. Each may be a read from the

@@ -6,8 +6,8 @@ import (
 	"io"
 	"slices"
 
-	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/store/metafile"
+	"github.com/midge-nats/midge/internal/store/format"
+	"github.com/midge-nats/midge/internal/store/metafile"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 

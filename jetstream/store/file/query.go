@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/store/format"
+	"github.com/midge-nats/midge/internal/store/subjects"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
 // withIndexRetry runs query under the read lock. If the query fails because of a damaged index, withIndexRetry rebuilds
@@ -191,7 +191,7 @@ func (s *Store) countInSegmentsLocked(c *filterCursor, from, last uint64) (n uin
 		end++
 	}
 	numRows, cost := s.measureCountLocked(c, s.segs[first:end], from)
-	if c.takesSteps && cost > stepRows {
+	if c.counts == nil && c.maxRows > 0 && cost > c.maxRows {
 		return 0, errNeedsSteps
 	}
 	var sorted []hashedSubject

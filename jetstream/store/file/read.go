@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/midge-nats/midge/internal/store/format"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file/format"
 )
 
 // This file is on the hot path of message handling.

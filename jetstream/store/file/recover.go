@@ -9,10 +9,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/midge-nats/midge/internal/store/format"
+	"github.com/midge-nats/midge/internal/store/metafile"
+	"github.com/midge-nats/midge/internal/store/redo"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/store/metafile"
-	"github.com/midge-nats/midge/jetstream/store/redo"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -190,6 +190,11 @@ func (r *recoverer) run() error {
 			return err
 		}
 	}
+	markedNext, err := s.readEndMark()
+	if err != nil {
+		return err
+	}
+	r.recordLostEnd(markedNext)
 	r.finish()
 	s.logShortened = r.logShortened
 	if b := s.brokenErr.Load(); b != nil {
@@ -220,6 +225,7 @@ func (r *recoverer) readHeaders() error {
 			s.redo.mayHaveGuard = true
 			continue
 		}
+		s.endMark.mayExist = s.endMark.mayExist || name == endMarkFile
 		r.hasRedoSkip = r.hasRedoSkip || strings.HasPrefix(name, redo.SkipName)
 		id, ok := format.ParseName(name, format.SegmentSuffix)
 		if !ok {

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/midge-nats/midge/internal/store/redo"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/redo"
 )
 
 // redoState is what a store needs to share syncs through the redo log. It is guarded by Store.wmu.

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/midge-nats/midge/internal/store/format"
+	"github.com/midge-nats/midge/internal/store/redo"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/store/redo"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 

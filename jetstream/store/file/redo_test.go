@@ -14,10 +14,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/midge-nats/midge/internal/store/redo"
+	"github.com/midge-nats/midge/internal/store/storetest"
 	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/redo"
-	"github.com/midge-nats/midge/jetstream/store/storetest"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 

@@ -3,8 +3,8 @@ package file
 import (
 	"sort"
 
+	"github.com/midge-nats/midge/internal/store/subjects"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
 // listSegmentLocked adds the live messages of a segment that is about to be dropped to the store.RemovalList. It reads
@@ -107,12 +107,22 @@ func (s *Store) EachRemoved(from, end uint64, since int64, yield func(*store.Rec
 	defer s.wmu.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	obsolete := s.obsoleteSegs
+	if len(s.segs) > 0 && from >= s.segs[0].base {
+		obsolete = nil
+	}
+	for _, segs := range [][]*segment{obsolete, s.segs[s.findSegment(from):]} {
+		s.eachRemovedLocked(segs, from, end, since, yield)
+	}
+}
+
+func (s *Store) eachRemovedLocked(segs []*segment, from, end uint64, since int64, yield func(*store.Record)) {
 	var r store.Record
-	for _, g := range s.segs[s.findSegment(from):] {
+	for _, g := range segs {
 		if s.closed || g.base >= end {
 			return
 		}
-		if g.lastTime < since {
+		if g.lastTime < since || g.lastSeq < from {
 			continue
 		}
 		var positions positionReader

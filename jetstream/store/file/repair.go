@@ -4,9 +4,9 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/midge-nats/midge/internal/store/format"
+	"github.com/midge-nats/midge/internal/store/metafile"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/store/metafile"
 )
 
 // A damaged message still counts in its replica's totals. All replicas thus have the same totals, and any of them would

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/midge-nats/midge/internal/store/format"
+	"github.com/midge-nats/midge/internal/store/metafile"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/store/metafile"
 )
 
 // RepairReport is the result of Repair.
@@ -133,6 +133,9 @@ func prepareRepair(opt *Options) (checkpointFindings, error) {
 	if last := len(c.r.segments) - 1; last >= 0 {
 		err = c.checkSegment(last, c.r.segments[last])
 		lacksEnd = c.endsBeforeCheckpoint(c.r.segments[last])
+	}
+	if err == nil && !lacksEnd {
+		lacksEnd, err = c.checkEndMark()
 	}
 	for _, g := range c.r.segments {
 		if err == nil {

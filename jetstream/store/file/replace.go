@@ -1,8 +1,8 @@
 package file
 
 import (
+	"github.com/midge-nats/midge/internal/store/subjects"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
 // This file is on the hot path of message handling.

@@ -6,8 +6,8 @@ import (
 	"math"
 	"slices"
 
+	"github.com/midge-nats/midge/internal/store/format"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file/format"
 )
 
 // The files of a replicated stream are changed only by committed Raft entries. The leader applies each change in memory
@@ -277,7 +277,8 @@ func (r *changeApplier) applyChange(k format.Kind, flags byte, b []byte) bool {
 		}
 		frame, _ := s.stageLeaderFrameLocked(k, flags, b)
 		return frame != nil
-	case format.KindMessage, format.KindVoid, format.KindPurge, format.KindSkip, format.KindConsumer, format.KindConsumers, format.KindSnapshot, format.KindRemoveConsumer:
+	case format.KindMessage, format.KindVoid, format.KindPurge, format.KindSkip, format.KindConsumer,
+		format.KindConsumers, format.KindSnapshot, format.KindRemoveConsumer:
 	default:
 		return false
 	}

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"sort"
 
+	"github.com/midge-nats/midge/internal/store/format"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file/format"
 )
 
 // reverseReader implements store.ReverseReader. One call looks at no more than one segment, and allocates nothing but

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/store/metafile"
-	"github.com/midge-nats/midge/jetstream/store/subjects"
+	"github.com/midge-nats/midge/internal/store/format"
+	"github.com/midge-nats/midge/internal/store/metafile"
+	"github.com/midge-nats/midge/internal/store/subjects"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 

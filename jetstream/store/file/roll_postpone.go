@@ -11,7 +11,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/midge-nats/midge/jetstream/store/file/format"
+	"github.com/midge-nats/midge/internal/store/format"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 

@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/midge-nats/midge/internal/store/format"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file/format"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/store/subjects"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
 // A rollup is always logged as a whole, in the batch of its message, so recovery and the followers never see a part of

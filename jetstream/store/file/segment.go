@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"sort"
 
-	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/store/subjects"
+	"github.com/midge-nats/midge/internal/store/format"
+	"github.com/midge-nats/midge/internal/store/subjects"
 )
 
 // segment is the in-memory state of one segment file. The newest segment keeps the positions and subjects of its

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/midge-nats/midge/internal/store/format"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file/format"
 )
 
 // A replica that was offline for a long time needs Raft log entries that the other replicas have already discarded, so

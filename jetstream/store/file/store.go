@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/midge-nats/midge/internal/store/format"
+	"github.com/midge-nats/midge/internal/store/subjects"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
 // Store is the file store of one stream. It implements store.Stream.
@@ -66,7 +66,8 @@ type Store struct {
 	removals    *store.RemovalList // nil unless SetRemovalList was called
 	rollupSteps RollupSteps        // zero unless SetRollupSteps was called
 
-	redo redoState
+	redo    redoState
+	endMark endMark
 
 	// seqAfterSkip is the first sequence after those that Open has skipped, or 0. It keeps the skip in force if the
 	// state is reloaded before a new segment has recorded it.
@@ -145,10 +146,13 @@ type state struct {
 	ageScanFrom           uint64      // sequence at which the search for messages older than max_age begins
 	checkpoint            logPosition // end of the log that the last checkpoint covers
 	loggedSinceCheckpoint int64       // bytes of log after the checkpoint
-	checkpointBytes       int64       // size of the last checkpoint that was written or read
-	obsoleteSegs          []*segment  // segments without live messages; the next checkpoint deletes them
-	maxInvalidSegmentID   uint64      // highest number of a segment with an invalid header; new segments are numbered above it
-	everUsed              bool        // set once the stream has stored a message or skipped a sequence
+	// numSealedErasures counts the erasures since the checkpoint was drafted whose message it may know, and with that
+	// its subject. Guarded by wmu.
+	numSealedErasures   int
+	checkpointBytes     int64      // size of the last checkpoint that was written or read
+	obsoleteSegs        []*segment // segments without live messages; the next checkpoint deletes them
+	maxInvalidSegmentID uint64     // highest number of a segment with an invalid header; new segments are numbered above it
+	everUsed            bool       // set once the stream has stored a message or skipped a sequence
 	// lastRepairSegmentID is the number of the segment whose repair was last attempted. Only segments with higher
 	// numbers are tried next, so resetting it to 0 retries all damaged segments.
 	lastRepairSegmentID uint64
@@ -260,6 +264,10 @@ func (s *Store) closeAllFilesWhenUnused() {
 	for _, g := range s.obsoleteSegs {
 		s.closeSegmentFilesWhenUnused(g)
 	}
+	if s.endMark.file != nil {
+		s.files.CloseWhenUnused(s.endMark.file)
+		s.endMark = endMark{mayExist: true}
+	}
 }
 
 // closeSegmentFilesWhenUnused closes the files of one segment when their readers are done.
@@ -335,12 +343,14 @@ func (s *Store) Close() error {
 	if s.closed {
 		return nil
 	}
+	isClean := false
 	err := s.checkWritable()
 	if err == nil && (len(s.uncommitted) > 0 || s.stageErr != nil) {
 		err = s.rollback()
 	}
 	if err == nil {
 		err = s.closeCleanly()
+		isClean = err == nil
 	} else if !s.batch.dirty && len(s.changedConsumers) == 0 {
 		err = nil
 	}
@@ -356,6 +366,9 @@ func (s *Store) Close() error {
 	s.closed = true
 	s.closeAllFilesWhenUnused()
 	s.mu.Unlock()
+	if isClean {
+		s.removeEndMark()
+	}
 	uerr := s.unlock()
 	if err == nil {
 		err = uerr

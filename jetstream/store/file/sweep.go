@@ -17,6 +17,29 @@ type SweepProgress struct {
 
 	fromSeq uint64 // sequences below this one have been swept
 	endSeq  uint64 // the stream's next sequence when the pass began; 0 before it begins
+
+	edits *sweepEdits // nil unless the pass is from NewEditingSweep
+}
+
+// sweepEdits has the arguments of NewEditingSweep.
+type sweepEdits struct {
+	seqs []uint64
+	edit func(*store.Record)
+}
+
+// concerns reports whether the segment g has one of the sequences. e may be nil.
+func (e *sweepEdits) concerns(g *segment) bool {
+	if e == nil {
+		return false
+	}
+	i, _ := slices.BinarySearch(e.seqs, g.base)
+	return i < len(e.seqs) && e.seqs[i] <= g.lastSeq
+}
+
+// NewEditingSweep starts a pass that also rewrites the segments with the given sequences, which are sorted. edit gets
+// each message of a rewritten segment, and may overwrite its payload in place. The store must not compress.
+func NewEditingSweep(seqs []uint64, edit func(*store.Record)) *SweepProgress {
+	return &SweepProgress{edits: &sweepEdits{seqs, edit}}
 }
 
 // NewSweepFrom starts a pass that skips the segments whose sequences are all below seq.
@@ -101,7 +124,11 @@ func (s *Store) planSweepLocked(w *SweepProgress) []compactionInput {
 	for _, g := range s.segs {
 		if size < defaultMaintainBytes && w.needsRewrite(g) {
 			size += g.end
-			plan = append(plan, compactionInput{seg: g, removedBits: slices.Clone(g.removedBits), numErased: g.numErased, firstLiveSeq: s.firstLiveSeq})
+			in := compactionInput{seg: g, removedBits: slices.Clone(g.removedBits), numErased: g.numErased, firstLiveSeq: s.firstLiveSeq}
+			if w.edits != nil {
+				in.edit = w.edits.edit
+			}
+			plan = append(plan, in)
 		}
 	}
 	return plan
@@ -109,5 +136,8 @@ func (s *Store) planSweepLocked(w *SweepProgress) []compactionInput {
 
 // needsRewrite reports whether this pass still has to rewrite the segment g.
 func (w *SweepProgress) needsRewrite(g *segment) bool {
-	return g.lastSeq >= w.fromSeq && g.base < w.endSeq && !g.damaged && g.containsRemovedMessages()
+	if g.lastSeq < w.fromSeq || g.base >= w.endSeq || g.damaged {
+		return false
+	}
+	return w.edits.concerns(g) || g.containsRemovedMessages()
 }

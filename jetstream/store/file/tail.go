@@ -3,7 +3,7 @@ package file
 import (
 	"slices"
 
-	"github.com/midge-nats/midge/jetstream/store/file/format"
+	"github.com/midge-nats/midge/internal/store/format"
 )
 
 // trailingZeros returns the number of zero bytes at the end of b.

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/midge-nats/midge/internal/store/format"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file/format"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 

@@ -3,8 +3,8 @@ package file
 import (
 	"time"
 
+	"github.com/midge-nats/midge/internal/store/subjects"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
 // A lowered per-subject limit is enforced subject by subject, which searches the index of every segment between two

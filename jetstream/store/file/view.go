@@ -7,8 +7,8 @@ import (
 	"io"
 	"slices"
 
+	"github.com/midge-nats/midge/internal/store/format"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file/format"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 

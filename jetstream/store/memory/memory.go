@@ -12,8 +12,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/midge-nats/midge/internal/store/subjects"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
 // messagesPerBlock is how many sequences a block holds.
@@ -153,6 +153,9 @@ func (s *Store) checkLimits(r *store.Record, have store.Totals, numPending uint6
 		return 0, store.ErrSequence
 	}
 	size := store.MemoryMsgBytes(len(r.Subject), len(r.Header), len(r.Payload))
+	if r.IsMarker {
+		return size, nil
+	}
 	a := store.Arrival{Size: size, Rollup: r.Rollup, Least: store.MemoryMsgBytes(len(r.Subject), 0, 0)}
 	if id, ok := s.subjectTable.Get(r.Subject); ok && s.limits.DiscardNew {
 		if e := s.subjectTable.Entry(id); e.Messages > 0 {
@@ -189,7 +192,9 @@ func (s *Store) append(r *store.Record) error {
 	b.numLive++
 	data := make([]byte, 0, len(r.Subject)+len(r.Header)+len(r.Payload))
 	data = append(append(append(data, r.Subject...), r.Header...), r.Payload...)
-	b.msgs[r.Seq%messagesPerBlock] = message{data: data, time: r.Time, ttl: r.TTL, subjectID: id, subjectLen: uint16(len(r.Subject)), headerLen: uint32(len(r.Header))}
+	b.msgs[r.Seq%messagesPerBlock] = message{
+		data: data, time: r.Time, ttl: r.TTL, subjectID: id, subjectLen: uint16(len(r.Subject)), headerLen: uint32(len(r.Header)),
+	}
 	if s.totals.Messages == 0 {
 		s.firstLiveSeq = r.Seq
 	}

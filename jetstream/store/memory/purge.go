@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/midge-nats/midge/internal/store/subjects"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
 // Purge implements store.Stream.

@@ -3,8 +3,8 @@ package memory
 import (
 	"slices"
 
+	"github.com/midge-nats/midge/internal/store/subjects"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
 const (

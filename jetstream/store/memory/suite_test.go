@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/midge-nats/midge/internal/store/storetest"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/storetest"
 )
 
 var _ store.TimedStream = (*Store)(nil)

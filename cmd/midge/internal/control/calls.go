@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/midge-nats/midge/cmd/midge/internal/duration"
 	"github.com/midge-nats/midge/internal/devcluster"
 	"github.com/midge-nats/midge/internal/sandbox"
 )
@@ -173,9 +174,9 @@ func (a *API) reset(r *request) (any, error) {
 }
 
 func parseDuration(name, text string) (time.Duration, error) {
-	d, err := time.ParseDuration(text)
+	d, err := duration.Parse(text)
 	if err != nil {
-		return 0, fmt.Errorf(`%s must be a duration such as "2s", "61m" or "48h", not %.64q`, name, text)
+		return 0, fmt.Errorf(`%s must be a duration such as "2s", "61m" or "7d", not %.64q`, name, text)
 	}
 	return d, nil
 }

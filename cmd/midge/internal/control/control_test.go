@@ -119,7 +119,9 @@ func FuzzCalls(f *testing.F) {
 		cancel() // so that the query does not wait
 		messages := newRequest("GET /messages").WithContext(ctx)
 		messages.URL.RawQuery = query
-		for _, r := range []*http.Request{messages, newRequest("POST /faults " + body), newRequest("POST /clients/disconnect " + body), newRequest("DELETE /faults")} {
+		for _, r := range []*http.Request{
+			messages, newRequest("POST /faults " + body), newRequest("POST /clients/disconnect " + body), newRequest("DELETE /faults"),
+		} {
 			if w := serve(h, r); !json.Valid(w.Body.Bytes()) {
 				t.Errorf("%s: %d %q", r.URL, w.Code, w.Body)
 			}

@@ -3,7 +3,6 @@ package demo
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -18,28 +17,21 @@ const idleConsumer = "archive"
 // worker is a client that handles the messages of a consumer of orderStream.
 type worker struct {
 	server, name, consumer string
-	handle                 func(jetstream.Msg) error
+	work                   time.Duration // for each message
 }
 
-var workers = []worker{
-	{"EAST-1", "ledger-1", "ledger", jetstream.Msg.Ack},
-	{"EAST-3", "mailer-1", "mail", sendMail},
-	{"EAST-3", "mailer-2", "mail", sendMail},
-}
+// slowWorker is the shop's one slow service.
+var slowWorker = worker{"EAST-3", "mailer-2", "mail", 250 * time.Millisecond}
 
-// sendMail refuses the demo's own message once, and is then slow with it. Of the traffic it refuses a small part.
-func sendMail(m jetstream.Msg) error {
-	meta, err := m.Metadata()
-	if err != nil {
-		return err
-	}
-	isFirst, isDemo := meta.NumDelivered == 1, m.Headers().Get(orderHeader) != ""
-	work := 5*time.Millisecond + rand.N(20*time.Millisecond)
-	if isDemo && !isFirst {
-		work = followTime / 2
-	}
-	time.Sleep(work)
-	if isFirst && (isDemo || rand.N(10) == 0) {
+var workers = []worker{{"EAST-1", "ledger-1", "ledger", 0}, {"EAST-3", "mailer-1", "mail", 5 * time.Millisecond}, slowWorker}
+
+// handle acknowledges a message after the worker's time. The other mailer refuses the traced order, so that its
+// timeline always shows the slow one.
+func (s *System) handle(w worker, m jetstream.Msg) error {
+	time.Sleep(w.work)
+	if w == slowWorker {
+		defer s.numSlow.Add(1)
+	} else if w.consumer == slowWorker.consumer && m.Headers().Get(jetstream.MsgIDHeader) == tracedOrder {
 		return m.NakWithDelay(followTime / 10)
 	}
 	return m.Ack()
@@ -69,7 +61,7 @@ func (s *System) startConsumers() error {
 			return fmt.Errorf("consumer %q: %w", w.consumer, err)
 		}
 		// If an answer fails, the message is delivered again.
-		consuming, err := c.Consume(func(m jetstream.Msg) { _ = w.handle(m) }, jetstream.PullMaxMessages(1))
+		consuming, err := c.Consume(func(m jetstream.Msg) { _ = s.handle(w, m) }, jetstream.PullMaxMessages(1))
 		if err != nil {
 			return fmt.Errorf("consumer %q: %w", w.consumer, err)
 		}

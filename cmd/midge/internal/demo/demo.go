@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/server"
 )
 
@@ -24,12 +23,13 @@ type Demo struct {
 	// Trace runs midge trace --deliver, and returns when it has published the message.
 	Trace func(TraceCommand) (published time.Time, err error)
 	// RunCommand runs midge with the given arguments, and reports whether it has found an answer.
-	RunCommand  func(args []string) (hasAnswer bool)
-	AddLivePage func(*server.Server, *conf.Options)
+	RunCommand func(args []string) (hasAnswer bool)
+	// Extend adds the export of spans, the metrics and the live page to a server that has not started.
+	Extend func(*server.Server, *conf.Options)
 
-	system      *System
-	span        *publisherSpan // nil without OTLP
-	stopTraffic func()
+	system  *System
+	span    *publisherSpan // nil without OTLP
+	traffic *traffic
 }
 
 // Pages names the files for the diagrams of a trace. Each may be empty.
@@ -43,6 +43,7 @@ type TraceCommand struct {
 	Explain                string
 	Follow                 time.Duration
 	Pages                  Pages
+	Timeline               io.Writer // if not nil, it gets the timeline, and nothing is printed
 }
 
 // Run starts the system and shows the scenario. The system keeps running. The caller must call Stop, also after an
@@ -60,14 +61,15 @@ func (d *Demo) Run() error {
 			return err
 		}
 	}
-	template := "trace SUBJECT"
+	template := "flows"
 	if d.Fault.IsInvestigation() {
 		template = d.Fault.investigation.template
+	} else if d.Fault != nil || d.IsOpaque {
+		template = "trace SUBJECT"
 	}
 	fmt.Fprintf(d.Stdout, "\nThe same with your own system:  midge %s --server nats://HOST:4222\n", template)
 	if d.HasTraffic {
-		d.stopTraffic, err = d.system.startTraffic()
-		if err != nil {
+		if err := d.traffic.startBackground(); err != nil {
 			return fmt.Errorf("demo traffic: %w", err)
 		}
 	}
@@ -81,7 +83,8 @@ func (d *Demo) start() (err error) {
 			return err
 		}
 	}
-	d.system = &System{otlp: d.OTLP, addLivePage: d.AddLivePage}
+	d.system = &System{otlp: d.OTLP, extend: d.Extend}
+	d.traffic = &traffic{system: d.system, done: make(chan struct{})}
 	if err := d.system.Start(d.configureServers(), Clients); err != nil {
 		return err
 	}
@@ -107,19 +110,7 @@ func (d *Demo) showScenario() (published time.Time, err error) {
 	case d.Fault != nil:
 		return published, d.traceFault()
 	}
-	s := d.system
-	fmt.Fprintf(d.Stdout, "A system of %s and %s:\n", wording.Count(len(s.startOrder), "server"), wording.Count(len(s.clients)+1, "receiver"))
-	for _, c := range Clients {
-		fmt.Fprintf(d.Stdout, "    %v\n", c)
-	}
-	fmt.Fprintf(d.Stdout, "    %v by MQTT\n", device)
-	if err := s.startConsumers(); err != nil {
-		return published, err
-	}
-	fmt.Fprintf(d.Stdout, "The stream %q has three consumers. Nobody pulls from %q.\n\n", orderStream.Name, idleConsumer)
-	t := d.newTraceCommand("shop", message)
-	t.Follow = followTime
-	return d.Trace(t)
+	return d.showShop()
 }
 
 // traceFault traces the fault's message, and explains why that message is not delivered.
@@ -135,7 +126,7 @@ func (d *Demo) traceFault() error {
 
 func (d *Demo) newTraceCommand(user string, args []string) TraceCommand {
 	t := TraceCommand{
-		Args: args, Server: d.system.startOrder[0].ClientURL(), User: user, Password: "demo", Header: []string{orderHeader + ": 42"}, Pages: d.Pages,
+		Args: args, Server: d.system.startOrder[0].ClientURL(), User: user, Password: "demo", Pages: d.Pages,
 	}
 	if d.span != nil {
 		t.Header = append(t.Header, d.span.traceparentHeader())
@@ -143,13 +134,17 @@ func (d *Demo) newTraceCommand(user string, args []string) TraceCommand {
 	return t
 }
 
-// DescribeUse returns the address of the live page, and the commands that one can try on the running system.
+// DescribeUse returns the addresses of the live page and the metrics, and some commands to try.
 func (d *Demo) DescribeUse() string {
-	user, commands := "shop", []string{"trace orders.new"}
+	user, commands := "shop", []string{"flows", "find " + tracedOrder, "trace orders.new"}
 	if d.Fault.IsInvestigation() {
 		user, commands = d.Fault.user, d.Fault.investigation.commands
 	}
-	text := fmt.Sprintf("Look at it:\n  http://%v/ui/\nTry:\n", d.system.startOrder[0].MonitorAddr())
+	text := fmt.Sprintf("Look at it:\n  http://%v/ui/\nThe metrics of the cluster EAST:\n", d.system.startOrder[0].MonitorAddr())
+	for _, name := range []string{"EAST-1", "EAST-2", "EAST-3"} {
+		text += fmt.Sprintf("  http://%v/metrics\n", d.system.servers[name].MonitorAddr())
+	}
+	text += "Try:\n"
 	for _, command := range commands {
 		text += fmt.Sprintf("  midge %s %s\n", command, d.system.formatConnectFlags(user))
 	}
@@ -158,10 +153,8 @@ func (d *Demo) DescribeUse() string {
 
 // Stop stops whatever Run has started.
 func (d *Demo) Stop() {
-	if d.stopTraffic != nil {
-		d.stopTraffic()
-	}
 	if d.system != nil {
+		d.traffic.stop()
 		d.system.Stop()
 	}
 }

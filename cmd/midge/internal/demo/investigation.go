@@ -42,14 +42,23 @@ func (d *Demo) investigate() error {
 		if i > 0 {
 			fmt.Fprintln(d.Stdout)
 		}
-		fmt.Fprintf(d.Stdout, "$ midge %s\n", command)
-		args := append(strings.Fields(command+" "+d.system.formatConnectFlags(fault.user)), "--no-context")
+		var flags []string
 		if fault.investigation.hasTrace {
-			args = append(args, "--html", d.Pages.HTML, "--svg", d.Pages.SVG)
+			flags = []string{"--html", d.Pages.HTML, "--svg", d.Pages.SVG}
 		}
-		if !d.RunCommand(args) {
-			return fmt.Errorf("midge %s has failed", command)
+		if err := d.runAs(fault.user, command, flags...); err != nil {
+			return err
 		}
+	}
+	return nil
+}
+
+// runAs shows a command and runs it, with further flags that it does not show.
+func (d *Demo) runAs(user, command string, flags ...string) error {
+	fmt.Fprintf(d.Stdout, "$ midge %s\n", command)
+	args := strings.Fields(command + " --no-context " + d.system.formatConnectFlags(user))
+	if !d.RunCommand(append(args, flags...)) {
+		return fmt.Errorf("midge %s has failed", command)
 	}
 	return nil
 }

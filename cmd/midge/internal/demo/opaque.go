@@ -25,7 +25,8 @@ func withoutImports(config string) string {
 // showOpaqueDomain traces the demo's message twice: as an ordinary user, from whom the tracing domain hides its
 // servers, and as an insider, who sees them. The --html and --svg files show the ordinary user's trace.
 func (d *Demo) showOpaqueDomain() error {
-	fmt.Fprintf(d.Stdout, "The clusters EAST and WEST are a hub, and EDGE is a customer's leafnode. The hub's servers have:\n\n    trace { %s }\n", domainOptions)
+	fmt.Fprintf(d.Stdout,
+		"The clusters EAST and WEST are a hub, and EDGE is a customer's leafnode. The hub's servers have:\n\n    trace { %s }\n", domainOptions)
 	for i, viewer := range []struct{ role, user string }{{"outsider", "shop"}, {"insider", "engineer"}} {
 		fmt.Fprintf(d.Stdout, "\nWhat an %s sees (user %q):\n\n", viewer.role, viewer.user)
 		t := d.newTraceCommand(viewer.user, message)

@@ -57,7 +57,8 @@ func (d *publisherSpan) send(w io.Writer, published time.Time) error {
 		Resource: &resourcepb.Resource{Attributes: []*commonpb.KeyValue{
 			text("service.name", "midge demo"),
 			// Tracing backends use these attributes to distinguish applications from servers.
-			text("telemetry.sdk.name", "github.com/midge-nats/midge/cmd/midge"), text("telemetry.sdk.language", "go"), text("telemetry.sdk.version", server.Build()),
+			text("telemetry.sdk.name", "github.com/midge-nats/midge/cmd/midge"), text("telemetry.sdk.language", "go"),
+			text("telemetry.sdk.version", server.Build()),
 		}},
 		ScopeSpans: []*tracepb.ScopeSpans{{Spans: []*tracepb.Span{{
 			TraceId: d.traceID[:], SpanId: d.id[:], Flags: 1, Name: "publish orders.new", Kind: tracepb.Span_SPAN_KIND_PRODUCER,
@@ -70,7 +71,7 @@ func (d *publisherSpan) send(w io.Writer, published time.Time) error {
 	}, nil)
 	d.sender.Close(Timeout)
 	if d.sender.SpanCount(otlp.Sent) == 0 {
-		return remedy.With(fmt.Errorf("demo: %s", *d.warning), "is a collector running there? docs/tutorial/otel.md has one in two commands")
+		return remedy.With(fmt.Errorf("demo: %s", *d.warning), "is a collector running there? deploy/otel has a Compose file with one")
 	}
 	fmt.Fprintf(w, "\nThe collector accepted the spans: look for the trace %v\n", d.traceID)
 	return nil

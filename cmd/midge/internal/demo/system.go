@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -14,7 +15,6 @@ import (
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/server"
-	"github.com/midge-nats/midge/server/otel"
 )
 
 // Server describes one server of the demo. Its Config function returns the server's configuration text. That
@@ -86,8 +86,8 @@ var (
 	Servers = []Server{
 		clusterServer("EAST-1", "EAST", "EAST-1", `jetstream { store_dir: "DEMO_DIR" }
 			http: "127.0.0.1:-1", ui: true`),
-		clusterServer("EAST-2", "EAST", "EAST-1", `leafnodes { listen: "127.0.0.1:-1" }`),
-		clusterServer("EAST-3", "EAST", "EAST-1", ""),
+		clusterServer("EAST-2", "EAST", "EAST-1", `leafnodes { listen: "127.0.0.1:-1" }, http: "127.0.0.1:-1"`),
+		clusterServer("EAST-3", "EAST", "EAST-1", `http: "127.0.0.1:-1"`),
 		clusterServer("WEST-1", "WEST", "WEST-1", ""),
 		clusterServer("WEST-2", "WEST", "WEST-1", ""),
 		clusterServer("WEST-3", "WEST", "WEST-1", ""),
@@ -114,9 +114,6 @@ var (
 // message is the subject and the payload of the message that the demo traces.
 var message = []string{"orders.new", `{"item":"hat"}`}
 
-// orderHeader is a header that only the traced message has.
-const orderHeader = "Order-Id"
-
 // dirPlaceholder is the placeholder for the store directory in a demo configuration. configName is the file
 // name by which the output refers to these configurations.
 const (
@@ -126,8 +123,8 @@ const (
 
 // System holds the running servers and clients of the demo. The zero value is ready to use.
 type System struct {
-	otlp        string                              // URL of an OpenTelemetry collector; may be empty
-	addLivePage func(*server.Server, *conf.Options) // may be nil
+	otlp   string                              // URL of an OpenTelemetry collector; may be empty
+	extend func(*server.Server, *conf.Options) // see Demo.Extend; may be nil
 
 	dir        string // JetStream store directory
 	servers    map[string]*server.Server
@@ -135,6 +132,7 @@ type System struct {
 	clients    []*nats.Conn
 	workers    []jetstream.ConsumeContext
 	archive    jetstream.Consumer // see idleConsumer; nil before startConsumers
+	numSlow    atomic.Int64       // how many messages slowWorker has handled
 	goroutines group.Group        // reads the messages of device
 }
 
@@ -171,9 +169,9 @@ func (s *System) Start(servers []Server, clients []Client) (err error) {
 	return s.addStream("shop", orderStream)
 }
 
-// waitFor waits until isReady returns true. After Timeout it returns an error with the given text.
+// waitFor waits until isReady returns true. After setupTimeout it returns an error with the given text.
 func waitFor(failure string, isReady func() bool) error {
-	limit := time.NewTimer(Timeout)
+	limit := time.NewTimer(setupTimeout)
 	defer limit.Stop()
 	look := time.NewTicker(pollInterval)
 	defer look.Stop()
@@ -252,9 +250,8 @@ func (s *System) StartServer(d Server) error {
 		return err
 	}
 	srv.SetLogger(nil, false, false)
-	otel.Enable(srv)
-	if opts.UI && s.addLivePage != nil {
-		s.addLivePage(srv, opts)
+	if s.extend != nil {
+		s.extend(srv, opts)
 	}
 	if s.servers == nil {
 		s.servers = make(map[string]*server.Server)

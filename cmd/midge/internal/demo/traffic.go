@@ -25,8 +25,6 @@ type publisher struct {
 
 // publishers generate traffic for each view of the web UI. The last two publish messages that get dropped.
 var publishers = []publisher{
-	{"EAST-1", "shop", "webshop", "orders.new", 24, 300, false},
-	{"WEST-2", "shop", "courier", "orders.shipped", 16, 120, false},
 	{"EAST-3", "shop", "inventory", "stock.levels", 20, 2000, false},
 	{"EAST-2", "billing", "checkout", "paid.card", 20, 200, false},
 	{"WEST-1", "billing", "bank", "paid.transfer", 1, 200, true},
@@ -45,34 +43,37 @@ const (
 // traffic runs the clients that keep the demo busy.
 type traffic struct {
 	system     *System
-	done       <-chan struct{}
+	done       chan struct{}
 	goroutines group.Group
 }
 
-// startTraffic starts publishers, consumers and a slow subscriber. The caller must call stop, also after an error.
-func (s *System) startTraffic() (stop func(), err error) {
-	done := make(chan struct{})
-	t := &traffic{system: s, done: done}
-	stop = func() { close(done); t.goroutines.Wait() }
+func (t *traffic) stop() {
+	close(t.done)
+	t.goroutines.Wait()
+}
+
+// startBackground starts further publishers, consumers and a slow subscriber.
+func (t *traffic) startBackground() error {
 	if err := t.startStreamTraffic(); err != nil {
-		return stop, fmt.Errorf("streams: %w", err)
+		return fmt.Errorf("streams: %w", err)
 	}
-	nc, err := s.connectQuietly("EAST-3", "shop", "dashboard", nats.InProcessServer(&stallingConn{server: s.servers["EAST-3"], done: done}))
+	s := t.system
+	nc, err := s.connectQuietly("EAST-3", "shop", "dashboard", nats.InProcessServer(&stallingConn{server: s.servers["EAST-3"], done: t.done}))
 	if err != nil {
-		return stop, err
+		return err
 	}
 	if _, err := nc.Subscribe("stock.>", func(*nats.Msg) {}); err != nil {
-		return stop, err
+		return err
 	}
 	if err := nc.FlushTimeout(setupTimeout); err != nil {
-		return stop, err
+		return err
 	}
 	for i, p := range publishers {
 		if err := t.startPublisher(p, time.Duration(37+17*i)*time.Second); err != nil {
-			return stop, err
+			return err
 		}
 	}
-	return stop, nil
+	return nil
 }
 
 // connectQuietly connects a client that ignores asynchronous errors, since some of the demo's clients are meant to be

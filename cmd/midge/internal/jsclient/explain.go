@@ -74,7 +74,8 @@ func (c *Client) ExplainStream(ctx context.Context, stream string) (*api.StreamE
 		var err error
 		if !usesPermit {
 			err = c.requestIfSupported(ctx, stream, name, q, page)
-			usesPermit = err == nil && (slices.ContainsFunc(page.Consumers, needsSubjects) || slices.ContainsFunc(page.Sources, needsFilters) || api.HasRedaction(page.Notes))
+			usesPermit = err == nil &&
+				(slices.ContainsFunc(page.Consumers, needsSubjects) || slices.ContainsFunc(page.Sources, needsFilters) || api.HasRedaction(page.Notes))
 		}
 		if usesPermit {
 			page, err = RequestWithPermit[api.StreamExplainResponse](ctx, c, stream, name, q)

@@ -10,9 +10,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/midge-nats/midge/internal/investigate/diagnosis"
-	"github.com/midge-nats/midge/internal/investigate/diagnosis/nearest"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/trace/judge/diagnosis"
+	"github.com/midge-nats/midge/internal/trace/judge/diagnosis/nearest"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/midge-nats/midge/internal/base/group"
-	"github.com/midge-nats/midge/internal/investigate/diagnosis/report"
+	"github.com/midge-nats/midge/internal/trace/judge/diagnosis/report"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 

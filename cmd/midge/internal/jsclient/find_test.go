@@ -10,12 +10,12 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/midge-nats/midge/cmd/midge/internal/jsclient"
-	"github.com/midge-nats/midge/internal/investigate/finder"
+	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/internal/testkit/testutil"
+	"github.com/midge-nats/midge/internal/trace/show/finder"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/test"
-	"github.com/midge-nats/midge/test/harness"
 )
 
 // All consumers and matches are listed although few fit in one response. That takes hundreds of round trips in a row,
@@ -36,7 +36,8 @@ func TestSmallMaxPayload(t *testing.T) {
 		js := testutil.MustIn[nats.JetStreamContext](t)(publisher.JetStream())
 		testutil.MustIn[*nats.StreamInfo](t)(js.AddStream(&nats.StreamConfig{Name: "S", Subjects: []string{"S.>"}, Storage: nats.MemoryStorage}))
 		for i := range consumers {
-			testutil.MustIn[*nats.ConsumerInfo](t)(js.AddConsumer("S", &nats.ConsumerConfig{Durable: fmt.Sprint("consumer-", i), AckPolicy: nats.AckExplicitPolicy}))
+			testutil.MustIn[*nats.ConsumerInfo](t)(js.AddConsumer("S",
+				&nats.ConsumerConfig{Durable: fmt.Sprint("consumer-", i), AckPolicy: nats.AckExplicitPolicy}))
 		}
 		for i := range messages {
 			m := &nats.Msg{Subject: "S.a", Header: nats.Header{"K": {"v"}}, Data: []byte(harness.Canary)}

@@ -10,7 +10,7 @@ import (
 )
 
 // ErrUnsupported means that a stream's server would not respond to the requests of midge explain and midge find.
-var ErrUnsupported = errors.New("its server is a nats-server or an earlier release of midge")
+var ErrUnsupported = errors.New("its server is a nats-server")
 
 // StreamInfo returns the info of a stream, with the members that only midge has.
 func (c *Client) StreamInfo(ctx context.Context, stream string) (*api.StreamInfoResponse, error) {

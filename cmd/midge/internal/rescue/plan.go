@@ -126,7 +126,8 @@ func CheckLeaders(groups []*Group) error {
 		return newLostError(strings.Join(lost, ", "))
 	}
 	if len(electing) > 0 {
-		return remedy.With(fmt.Errorf("no leader for %s, but enough servers were online a moment ago", strings.Join(electing, ", ")), "try again in five seconds")
+		return remedy.With(fmt.Errorf("no leader for %s, but enough servers were online a moment ago", strings.Join(electing, ", ")),
+			"try again in five seconds")
 	}
 	return nil
 }

@@ -223,7 +223,7 @@ func (x *Exporter) export(list []bufferedMessage) {
 			x.skipMessage(h.message, h.done, "too many messages a second, or too many spans that wait")
 			continue
 		}
-		ids, ok := x.registry.AssignIDsAtPosition(h.message, &h.place, h.arrivedAt)
+		ids, ok := x.registry.AssignIDs(h.message, &h.place, h.arrivedAt)
 		if !ok {
 			x.skipMessage(h.message, h.done, "it came twice")
 			continue

@@ -174,7 +174,8 @@ func TestDoneWaitsForCollector(t *testing.T) {
 			t.Errorf("%d spans, want 10", n)
 		}
 		x.Close(time.Second)
-		if l := log.Lines(); len(l) != 3 || !strings.Contains(l[0], "responds with 503") || !strings.Contains(l[1], "responds with 404") || !strings.Contains(l[2], "again") {
+		if l := log.Lines(); len(l) != 3 || !strings.Contains(l[0], "responds with 503") ||
+			!strings.Contains(l[1], "responds with 404") || !strings.Contains(l[2], "again") {
 			t.Errorf("the log does not tell once of each trouble and once of the end: %q", l)
 		}
 	})

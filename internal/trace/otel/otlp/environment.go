@@ -3,6 +3,7 @@ package otlp
 import (
 	"fmt"
 	"net/url"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -44,59 +45,35 @@ func (e *environment) exportEnabled(given *conf.OTLP) bool {
 
 // fillSettings fills the unset fields of s from environment variables.
 func (e *environment) fillSettings(s *Settings) {
-	if s.Endpoint == nil {
-		s.Endpoint = e.endpoint()
-	}
-	if s.Headers == nil {
-		readEnv(e, &s.Headers, parseHeaders, exporterEnvPrefix+"TRACES_HEADERS", exporterEnvPrefix+"HEADERS")
-	}
-	if s.Compression == "" {
-		readEnv(e, &s.Compression, parseCompression, exporterEnvPrefix+"TRACES_COMPRESSION", exporterEnvPrefix+"COMPRESSION")
-	}
-	if s.Timeout == 0 {
-		readEnv(e, &s.Timeout, parseTimeout, exporterEnvPrefix+"TRACES_TIMEOUT", exporterEnvPrefix+"TIMEOUT")
-	}
-	if s.CAFile == "" {
-		readEnv(e, &s.CAFile, parseText, exporterEnvPrefix+"TRACES_CERTIFICATE", exporterEnvPrefix+"CERTIFICATE")
-	}
+	readEnv(e, &s.Endpoint, conf.ParseOTLPEndpoint, exporterEnvPrefix+"TRACES_ENDPOINT") // a complete URL, used unchanged
+	readEnv(e, &s.Endpoint, conf.ParseOTLPURL, exporterEnvPrefix+"ENDPOINT")             // a base URL; the path for traces is appended
+	readEnv(e, &s.Headers, parseHeaders, exporterEnv("HEADERS")...)
+	readEnv(e, &s.Compression, parseCompression, exporterEnv("COMPRESSION")...)
+	readEnv(e, &s.Timeout, parseTimeout, exporterEnv("TIMEOUT")...)
+	readEnv(e, &s.CAFile, parseText, exporterEnv("CERTIFICATE")...)
 	// Do not pair a configured certificate with a key from the environment, or the other way round.
 	if s.CertFile == "" && s.KeyFile == "" {
-		readEnv(e, &s.CertFile, parseText, exporterEnvPrefix+"TRACES_CLIENT_CERTIFICATE", exporterEnvPrefix+"CLIENT_CERTIFICATE")
-		readEnv(e, &s.KeyFile, parseText, exporterEnvPrefix+"TRACES_CLIENT_KEY", exporterEnvPrefix+"CLIENT_KEY")
+		readEnv(e, &s.CertFile, parseText, exporterEnv("CLIENT_CERTIFICATE")...)
+		readEnv(e, &s.KeyFile, parseText, exporterEnv("CLIENT_KEY")...)
 	}
-	if s.Service == "" {
-		readEnv(e, &s.Service, parseText, "OTEL_SERVICE_NAME")
-	}
-	if s.Attributes == nil {
-		readEnv(e, &s.Attributes, parsePairs, "OTEL_RESOURCE_ATTRIBUTES")
-	}
-	if s.Interval == 0 {
-		readEnv(e, &s.Interval, parseMillis, "OTEL_BSP_SCHEDULE_DELAY")
-	}
-	if s.Queue == 0 {
-		readEnv(e, &s.Queue, parseCount, "OTEL_BSP_MAX_QUEUE_SIZE")
-	}
-	if s.Batch == 0 {
-		readEnv(e, &s.Batch, parseCount, "OTEL_BSP_MAX_EXPORT_BATCH_SIZE")
-	}
+	readEnv(e, &s.Service, parseText, "OTEL_SERVICE_NAME")
+	readEnv(e, &s.Attributes, parsePairs, "OTEL_RESOURCE_ATTRIBUTES")
+	readEnv(e, &s.Interval, parseMillis, "OTEL_BSP_SCHEDULE_DELAY")
+	readEnv(e, &s.Queue, parseCount, "OTEL_BSP_MAX_QUEUE_SIZE")
+	readEnv(e, &s.Batch, parseCount, "OTEL_BSP_MAX_EXPORT_BATCH_SIZE")
 	e.checkProtocol()
 	e.checkSampler()
 }
 
-// endpoint returns the collector's address from the environment, nil if there is none.
-func (e *environment) endpoint() *url.URL {
-	var u *url.URL
-	readEnv(e, &u, conf.ParseOTLPEndpoint, exporterEnvPrefix+"TRACES_ENDPOINT") // a complete URL, used unchanged
-	if u == nil {
-		readEnv(e, &u, conf.ParseOTLPURL, exporterEnvPrefix+"ENDPOINT") // a base URL; the path for traces is appended
-	}
-	return u
+// exporterEnv returns the variable of an exporter's setting for traces, and then the general one.
+func exporterEnv(name string) []string {
+	return []string{exporterEnvPrefix + "TRACES_" + name, exporterEnvPrefix + name}
 }
 
 // checkProtocol records a warning if the environment selects an OTLP protocol other than http/protobuf, the only one
 // that midge supports. [O-12]
 func (e *environment) checkProtocol() {
-	for _, name := range []string{exporterEnvPrefix + "TRACES_PROTOCOL", exporterEnvPrefix + "PROTOCOL"} {
+	for _, name := range exporterEnv("PROTOCOL") {
 		v := strings.TrimSpace(e.get(name))
 		if strings.EqualFold(v, "http/protobuf") {
 			return
@@ -123,12 +100,12 @@ func (e *environment) warn(format string, args ...any) {
 	e.warnings = append(e.warnings, fmt.Sprintf(format, args...))
 }
 
-// readEnv parses the first of the named variables that is set and valid, and stores the result in *to. It records a
-// warning for each invalid variable that it skips.
+// readEnv parses the first of the named variables that is set and valid, and stores the result in *to, unless that has
+// a value. It records a warning for each invalid variable that it skips.
 func readEnv[T any](e *environment, to *T, parse func(string) (T, error), names ...string) {
 	for _, name := range names {
 		value := strings.TrimSpace(e.get(name))
-		if value == "" {
+		if value == "" || !reflect.ValueOf(*to).IsZero() {
 			continue
 		}
 		parsed, err := parse(value)

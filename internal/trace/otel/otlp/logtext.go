@@ -8,30 +8,17 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"google.golang.org/protobuf/encoding/protowire"
+	collectorpb "go.opentelemetry.io/proto/slim/otlp/collector/trace/v1"
+	"google.golang.org/protobuf/proto"
 )
 
-// decodeRPCStatusMessage extracts the error message from the body of an error response. The message is field 2 of a
-// google.rpc.Status, or the whole body if the body is plain text. The protobuf is decoded by hand, because importing
-// the Status type would pull in the gRPC packages for a single string.
+// decodeRPCStatusMessage extracts the error message from the body of an error response: that of a google.rpc.Status, or
+// the whole body if it is plain text. Importing Status would pull in the gRPC packages, and a partial success begins
+// with the same two fields.
 func decodeRPCStatusMessage(body []byte) string {
-	for rest := body; len(rest) > 0; {
-		number, kind, n := protowire.ConsumeTag(rest)
-		if n < 0 {
-			break
-		}
-		rest = rest[n:]
-		if number == 2 && kind == protowire.BytesType {
-			if text, n := protowire.ConsumeBytes(rest); n >= 0 {
-				return string(text)
-			}
-			break
-		}
-		n = protowire.ConsumeFieldValue(number, kind, rest)
-		if n < 0 {
-			break
-		}
-		rest = rest[n:]
+	var status collectorpb.ExportTracePartialSuccess
+	if proto.Unmarshal(body, &status) == nil && status.GetErrorMessage() != "" {
+		return status.GetErrorMessage()
 	}
 	if !utf8.Valid(body) {
 		return ""

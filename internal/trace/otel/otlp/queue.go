@@ -7,6 +7,8 @@ import (
 
 	tracepb "go.opentelemetry.io/proto/slim/otlp/trace/v1"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/midge-nats/midge/internal/base/memlimit"
 )
 
 // Size limits that apply regardless of the configuration, in bytes of uncompressed protobuf. [otel.md 3]
@@ -19,6 +21,9 @@ const (
 	// other accounts. [O-36]
 	maxSharedBatchBytes = 64 << 10
 )
+
+// spanMemoryFactor is how many times more memory a span takes than its encoding.
+const spanMemoryFactor = 4
 
 // Outcome is the final result of sending spans to the collector.
 type Outcome int
@@ -73,6 +78,7 @@ type queue struct {
 	byAccount map[string]*accountQueue
 	total     QueueUsage
 	maxSpans  int
+	charge    memlimit.Records
 }
 
 // Size returns the size of the protobuf encoding of rs, in bytes.
@@ -112,11 +118,12 @@ func (q *queue) add(account string, rs *tracepb.ResourceSpans, now time.Time, ba
 	l.entries = append(l.entries, list...)
 	l.bytes = l.bytes + more.Bytes
 	q.total = before.Plus(more)
+	q.charge.Set(int64(q.total.Bytes) * spanMemoryFactor)
 	return true, before.Count == 0 || before.Count/batch != q.total.Count/batch || before.Bytes/maxBatchBytes != q.total.Bytes/maxBatchBytes
 }
 
 func (q *queue) freeSpaceLocked() QueueUsage {
-	return QueueUsage{q.maxSpans, maxQueueBytes}.Minus(q.total)
+	return QueueUsage{q.maxSpans, memlimit.CapRecords(maxQueueBytes*spanMemoryFactor) / spanMemoryFactor}.Minus(q.total)
 }
 
 // takeBatch removes and returns the next batch, with at most maxSpans spans. If no batch is due yet, it returns nil and
@@ -161,6 +168,7 @@ func (q *queue) rotateAccountsLocked(taken QueueUsage) {
 	l.entries = slices.Delete(l.entries, 0, taken.Count)
 	l.bytes = l.bytes - taken.Bytes
 	q.total = q.total.Minus(taken)
+	q.charge.Set(int64(q.total.Bytes) * spanMemoryFactor)
 	q.accounts[0], q.accounts = nil, q.accounts[1:]
 	if len(l.entries) > 0 {
 		q.accounts = append(q.accounts, l)

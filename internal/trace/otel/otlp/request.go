@@ -108,12 +108,8 @@ func (t *collectorClient) compress(body []byte) []byte {
 	} else {
 		t.gzipWriter.Reset(out)
 	}
-	if _, err := t.gzipWriter.Write(body); err != nil {
-		return nil
-	}
-	if err := t.gzipWriter.Close(); err != nil {
-		return nil
-	}
+	_, _ = t.gzipWriter.Write(body)
+	_ = t.gzipWriter.Close()
 	return out.Bytes()
 }
 

@@ -184,21 +184,36 @@ func TestResponses(t *testing.T) {
 		tries   int    // expected number of requests
 		log     string // expected substring of the first log line
 	}{
-		"taken":                 {[]reply{{status: 200}}, "sent 2 rejected 0 refused 0 expired 0", 2, ""},
-		"accepted":              {[]reply{{status: 202}}, "sent 2 rejected 0 refused 0 expired 0", 2, ""},
-		"a partial success":     {[]reply{{status: 200, body: partialSuccessBody(1, "too old")}, {status: 200}}, "sent 1 rejected 1 refused 0 expired 0", 2, `it responds with 200 "too old"`},
-		"more rejected than is": {[]reply{{status: 200, body: partialSuccessBody(1<<40, "")}, {status: 200}}, "sent 1 rejected 1 refused 0 expired 0", 2, "it rejected some"},
-		"a web page":            {[]reply{{status: 200, contentType: "text/html; charset=utf-8"}}, "sent 0 rejected 0 refused 2 expired 0", 2, `is "url" in "otlp" the address of a collector?`},
-		"busy for a while":      {[]reply{{status: 503}, {status: 429}, {status: 502}, {status: 504}, {status: 200}}, "sent 2 rejected 0 refused 0 expired 0", 6, "it responds with 503"},
-		"cut":                   {[]reply{{}, {status: 200}}, "sent 2 rejected 0 refused 0 expired 0", 3, `"unexpected EOF"`},
-		"silent for a while":    {[]reply{{delay: time.Hour}, {status: 200}}, "sent 2 rejected 0 refused 0 expired 0", 3, "no response within 10s"},
-		"bad data":              {[]reply{{status: 400, body: []byte("what?\n")}}, "sent 0 rejected 0 refused 2 expired 0", 2, `it responds with 400 "what?"`},
-		"an error of its own":   {[]reply{{status: 500}}, "sent 0 rejected 0 refused 2 expired 0", 2, "it responds with 500"},
-		"another server":        {[]reply{{status: 404}}, "sent 0 rejected 0 refused 2 expired 0", 2, `is "url" in "otlp" the address of a collector?`},
-		"a stranger":            {[]reply{{status: 401}}, "sent 0 rejected 0 refused 2 expired 0", 2, `look at "headers"`},
-		"moved":                 {[]reply{{status: 307}}, "sent 0 rejected 0 refused 2 expired 0", 2, "redirects are not followed"},
-		"too much to say":       {[]reply{{status: 200, body: make([]byte, 10<<20)}}, "sent 0 rejected 0 refused 2 expired 0", 2, "a response of more than 4 MiB"},
-		"nonsense":              {[]reply{{status: 400, body: []byte("\x12\xff\xff\xff\xff\x7f")}}, "sent 0 rejected 0 refused 2 expired 0", 2, "it responds with 400"},
+		"taken":    {[]reply{{status: 200}}, "sent 2 rejected 0 refused 0 expired 0", 2, ""},
+		"accepted": {[]reply{{status: 202}}, "sent 2 rejected 0 refused 0 expired 0", 2, ""},
+		"a partial success": {
+			[]reply{{status: 200, body: partialSuccessBody(1, "too old")}, {status: 200}},
+			"sent 1 rejected 1 refused 0 expired 0", 2, `it responds with 200 "too old"`,
+		},
+		"more rejected than is": {
+			[]reply{{status: 200, body: partialSuccessBody(1<<40, "")}, {status: 200}}, "sent 1 rejected 1 refused 0 expired 0", 2, "it rejected some",
+		},
+		"a web page": {
+			[]reply{{status: 200, contentType: "text/html; charset=utf-8"}}, "sent 0 rejected 0 refused 2 expired 0",
+			2, `is "url" in "otlp" the address of a collector?`,
+		},
+		"busy for a while": {
+			[]reply{{status: 503}, {status: 429}, {status: 502}, {status: 504}, {status: 200}},
+			"sent 2 rejected 0 refused 0 expired 0", 6, "it responds with 503",
+		},
+		"cut":                 {[]reply{{}, {status: 200}}, "sent 2 rejected 0 refused 0 expired 0", 3, `"unexpected EOF"`},
+		"silent for a while":  {[]reply{{delay: time.Hour}, {status: 200}}, "sent 2 rejected 0 refused 0 expired 0", 3, "no response within 10s"},
+		"bad data":            {[]reply{{status: 400, body: []byte("what?\n")}}, "sent 0 rejected 0 refused 2 expired 0", 2, `it responds with 400 "what?"`},
+		"an error of its own": {[]reply{{status: 500}}, "sent 0 rejected 0 refused 2 expired 0", 2, "it responds with 500"},
+		"another server":      {[]reply{{status: 404}}, "sent 0 rejected 0 refused 2 expired 0", 2, `is "url" in "otlp" the address of a collector?`},
+		"a stranger":          {[]reply{{status: 401}}, "sent 0 rejected 0 refused 2 expired 0", 2, `look at "headers"`},
+		"moved":               {[]reply{{status: 307}}, "sent 0 rejected 0 refused 2 expired 0", 2, "redirects are not followed"},
+		"too much to say": {
+			[]reply{{status: 200, body: make([]byte, 10<<20)}}, "sent 0 rejected 0 refused 2 expired 0", 2, "a response of more than 4 MiB",
+		},
+		"nonsense": {
+			[]reply{{status: 400, body: []byte("\x12\xff\xff\xff\xff\x7f")}}, "sent 0 rejected 0 refused 2 expired 0", 2, "it responds with 400",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -1,6 +1,7 @@
 package otlp
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -72,21 +73,12 @@ func (s *Settings) fillDefaults() {
 	if s.Endpoint == nil {
 		s.Endpoint, _ = conf.ParseOTLPURL(defaultURL) // cannot fail: defaultURL is valid
 	}
-	setIfZero(&s.Compression, conf.OTLPGzip)
-	setIfZero(&s.Timeout, defaultTimeout)
-	setIfZero(&s.Limit, defaultRateLimit)
-	setIfZero(&s.Interval, defaultInterval)
-	setIfZero(&s.Queue, defaultQueueSize)
-	setIfZero(&s.Batch, defaultBatchSize)
-	s.Batch = min(s.Batch, s.Queue)
-}
-
-// setIfZero sets *to to value if *to is the zero value.
-func setIfZero[T comparable](to *T, value T) {
-	var none T
-	if *to == none {
-		*to = value
-	}
+	s.Compression = cmp.Or(s.Compression, conf.OTLPGzip)
+	s.Timeout = cmp.Or(s.Timeout, defaultTimeout)
+	s.Limit = cmp.Or(s.Limit, defaultRateLimit)
+	s.Interval = cmp.Or(s.Interval, defaultInterval)
+	s.Queue = cmp.Or(s.Queue, defaultQueueSize)
+	s.Batch = min(cmp.Or(s.Batch, defaultBatchSize), s.Queue)
 }
 
 // loadTLS builds a TLS configuration from the configured certificate files. It returns nil if no files are

@@ -46,7 +46,9 @@ func TestResolve(t *testing.T) {
 		"an address switches not on": {nil, []string{"OTEL_EXPORTER_OTLP_ENDPOINT=http://c:4318"}, "off", ""},
 		"switched on by the environment": {nil, []string{on, "OTEL_EXPORTER_OTLP_ENDPOINT=http://c:4318/"},
 			"http://c:4318/v1/traces" + defaultSettingsText, ""},
-		"among other exporters":           {nil, []string{"OTEL_TRACES_EXPORTER=console, otlp"}, "http://localhost:4318/v1/traces" + defaultSettingsText, "only otlp and none"},
+		"among other exporters": {
+			nil, []string{"OTEL_TRACES_EXPORTER=console, otlp"}, "http://localhost:4318/v1/traces" + defaultSettingsText, "only otlp and none",
+		},
 		"switched off by the file":        {&conf.OTLP{Off: true}, []string{on}, "off", ""},
 		"switched off by the environment": {&conf.OTLP{}, []string{"OTEL_SDK_DISABLED=TRUE"}, "off", ""},
 		"defaults":                        {&conf.OTLP{}, nil, "http://localhost:4318/v1/traces" + defaultSettingsText, ""},
@@ -67,7 +69,9 @@ func TestResolve(t *testing.T) {
 		"headers that cannot be read": {&conf.OTLP{}, []string{"OTEL_EXPORTER_OTLP_HEADERS=secret%zz"}, "http://localhost:4318/v1/traces" + defaultSettingsText,
 			"OTEL_EXPORTER_OTLP_HEADERS is ignored: it has to be like key=value,key2=value2, percent-encoded"},
 		"a number that is none": {&conf.OTLP{}, []string{"OTEL_BSP_MAX_QUEUE_SIZE=-1"}, "http://localhost:4318/v1/traces" + defaultSettingsText, "from 1 to"},
-		"another protocol":      {&conf.OTLP{}, []string{"OTEL_EXPORTER_OTLP_PROTOCOL=grpc"}, "http://localhost:4318/v1/traces" + defaultSettingsText, "port 4318"},
+		"another protocol": {
+			&conf.OTLP{}, []string{"OTEL_EXPORTER_OTLP_PROTOCOL=grpc"}, "http://localhost:4318/v1/traces" + defaultSettingsText, "port 4318",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			env := make(map[string]string)

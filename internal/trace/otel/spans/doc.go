@@ -3,21 +3,8 @@
 //
 // A [Maker] builds the spans, and [IDs] specifies their ids and parents. A server that exports its own spans chooses
 // a random id and announces it to the next server. A program that exports on behalf of servers that announce no ids
-// uses a [Registry], which derives the ids from the parts of a message that are the same on all servers:
-//
-//	maker := &spans.Maker{Version: version}
-//	var registry spans.Registry
-//	m, err := trace.Parse(body, contentEncoding)
-//	if err != nil || m.Span != "" { // the server exports its own spans
-//		return
-//	}
-//	if ids, ok := registry.AssignIDs(m, time.Now()); ok {
-//		resourceSpans, err := maker.Spans(m, ids)
-//		if err != nil {
-//			return // a timestamp is out of range
-//		}
-//		sender.Add(resourceSpans, nil)
-//	}
+// uses a [Registry], which derives the ids from the parts of a message that are the same on all servers. Package
+// exporter does that.
 //
 // The trace messages of upstream servers must be passed to the Registry first, so collect trace messages for a while
 // and sort them with [CompareHopCount].

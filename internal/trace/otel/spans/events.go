@@ -15,32 +15,24 @@ const maxEvents = 128
 // Successful deliveries are dropped first, because an attribute of the span already counts them. If there are still too
 // many events, the last ones are dropped. [O-26] [O-28]
 func (k *Maker) makeEvents(m *trace.Message) (list []*tracepb.Span_Event, dropped uint32) {
-	total, plain := 0, 0
+	total, roomForDeliveries := 0, maxEvents
 	for i := range m.Events {
-		if e := &m.Events[i]; belongsInServerSpan(e) {
-			total++
-			if isSuccessfulDelivery(e) {
-				plain++
-			}
+		if e := &m.Events[i]; belongsInServerSpan(e) && !isSuccessfulDelivery(e) {
+			roomForDeliveries--
 		}
 	}
-	space := min(total, maxEvents)
-	plainSpace := max(0, space-(total-plain))
 	for i := range m.Events {
 		e := &m.Events[i]
-		switch {
-		case !belongsInServerSpan(e):
+		if !belongsInServerSpan(e) {
 			continue
-		case isSuccessfulDelivery(e):
-			if plainSpace == 0 {
-				continue
-			}
-			plainSpace--
 		}
-		if len(list) == space {
-			break
+		total++
+		if isSuccessfulDelivery(e) {
+			roomForDeliveries--
 		}
-		list = append(list, k.makeEvent(m, e))
+		if len(list) < maxEvents && (roomForDeliveries >= 0 || !isSuccessfulDelivery(e)) {
+			list = append(list, k.makeEvent(m, e))
+		}
 	}
 	return list, uint32(total - len(list))
 }

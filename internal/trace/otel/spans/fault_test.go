@@ -44,7 +44,7 @@ func TestErrorTypes(t *testing.T) {
 		},
 	} {
 		for text, kind := range kinds {
-			isFailure := (where == trace.InType && kind != "_OTHER") || (where == trace.JetStreamType && kind != "")
+			isFailure := (where == trace.InType && kind != "_OTHER") || (where == trace.JetStreamType && kind != "") || kind == "slow_consumer"
 			if f := findFault(&trace.Event{Type: where, Error: text}); f.kind != kind || f.isFailure != isFailure {
 				t.Errorf("%s, %q: got %+v, want %q", where, text, f, kind)
 			}

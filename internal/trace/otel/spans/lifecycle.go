@@ -61,19 +61,14 @@ func (k *Maker) LifecycleSpan(server *trace.ServerInfo, l *trace.Life, began tim
 		s.Name = "wait " + sanitizeText(of)
 	}
 
-	a := attributes{}
-	a.addString(systemKey, "nats")
-	a.addString(operationKey, operation)
-	a.addString(destinationKey, k.redactSubject(l.Subject))
+	a := k.newAttributes(operation, l.Subject)
 	a.addString(accountKey, l.Account)
 	a.addString(streamKey, l.Stream)
 	if l.Seq != 0 {
 		a.addInt(streamSeqKey, int64(l.Seq))
 	}
 	k.addMessageID(&a, l.MsgID, messageIDOf(l.Stream, l.Seq))
-	if l.To != "" {
-		a.addString(toKey, k.redactSubject(l.To))
-	}
+	a.addString(toKey, k.redactSubject(l.To))
 	if l.Consumer != "" {
 		a.addString(consumerKey, l.Consumer)
 		a.addInt(deliveriesKey, int64(l.Deliveries))

@@ -1,6 +1,7 @@
 package spans
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"strconv"
@@ -138,10 +139,7 @@ func (k *Maker) serverSpan(m *trace.Message, ids *IDs) *tracepb.Span {
 		s.EndTimeUnixNano = max(s.EndTimeUnixNano, eventUnixNano(m, &m.Events[i]))
 	}
 
-	a := attributes{}
-	a.addString(systemKey, "nats")
-	a.addString(operationKey, operation)
-	a.addString(destinationKey, k.redactSubject(in.Subject))
+	a := k.newAttributes(operation, in.Subject)
 	a.addFlag(temporaryKey, strings.HasPrefix(in.Subject, "_INBOX.") || strings.HasPrefix(in.Subject, "_R_."))
 	a.addInt(sizeKey, int64(m.Request.Size))
 	k.addMessageID(&a, msgIDHeader(m), "")
@@ -154,9 +152,14 @@ func (k *Maker) serverSpan(m *trace.Message, ids *IDs) *tracepb.Span {
 		a.addInt(serviceTimeKey, int64(m.Response.ServiceTime))
 	}
 	counted := countEgresses(m)
-	a.addInt(deliveriesKey, counted.deliveries)
-	a.addInt(forwardsKey, counted.forwards)
-	a.addFlag(noInterestKey, m.Position() == trace.Origin && in.Error == "" && !counted.hasInterest && !m.IsOpaque())
+	// Beyond an import, the trace may not show the receivers. [O-8]
+	if counted.deliveries > 0 || !counted.hasCrossedImport {
+		a.addInt(deliveriesKey, counted.deliveries)
+	}
+	if counted.forwards > 0 || !counted.hasCrossedImport {
+		a.addInt(forwardsKey, counted.forwards)
+	}
+	a.addFlag(noInterestKey, in.Kind == trace.Client && in.Error == "" && !counted.hasInterest && !m.IsOpaque())
 	k.addFault(s, &a, serverFault(m))
 	s.Attributes = a.list
 	s.Events, s.DroppedEventsCount = k.makeEvents(m)
@@ -189,15 +192,8 @@ func (k *Maker) streamSpan(m *trace.Message, event int, ids *IDs) *tracepb.Span 
 	s.Flags |= parentIsLocal
 	s.EndTimeUnixNano = eventUnixNano(m, e)
 
-	subject := e.StoredSubject
-	if subject == "" {
-		subject = m.Ingress().Subject
-	}
 	fault := findFault(e)
-	a := attributes{}
-	a.addString(systemKey, "nats")
-	a.addString(operationKey, operation)
-	a.addString(destinationKey, k.redactSubject(subject))
+	a := k.newAttributes(operation, cmp.Or(e.StoredSubject, m.Ingress().Subject))
 	a.addString(accountKey, m.Ingress().Account)
 	a.addString(streamKey, e.Stream)
 	a.addFlag(noInterestKey, e.NoInterest)
@@ -274,7 +270,8 @@ func isTraceOnly(m *trace.Message) bool {
 // forwarded to.
 type egressCounts struct {
 	deliveries, forwards int64
-	hasInterest          bool // some subscriber, stream, MQTT store or service import matched the message
+	hasInterest          bool // some subscriber, stream, MQTT store or import matched the message
+	hasCrossedImport     bool
 }
 
 func countEgresses(m *trace.Message) (c egressCounts) {
@@ -282,8 +279,10 @@ func countEgresses(m *trace.Message) (c egressCounts) {
 	for i := range m.Events {
 		e := &m.Events[i]
 		switch e.Type {
-		case trace.JetStreamType, trace.ServiceImportType:
+		case trace.JetStreamType:
 			c.hasInterest = true
+		case trace.ServiceImportType, trace.StreamExportType:
+			c.hasInterest, c.hasCrossedImport = true, true
 		case trace.EgressType:
 			c.hasInterest = true
 			if findFault(e).kind != "" {
@@ -301,6 +300,14 @@ func countEgresses(m *trace.Message) (c egressCounts) {
 
 // attributes collects the attributes of a span or span event. Empty strings and false booleans are left out. [O-25]
 type attributes struct{ list []*commonpb.KeyValue }
+
+// newAttributes returns those with which each span begins.
+func (k *Maker) newAttributes(operation, subject string) (a attributes) {
+	a.addString(systemKey, "nats")
+	a.addString(operationKey, operation)
+	a.addString(destinationKey, k.redactSubject(subject))
+	return a
+}
 
 func (a *attributes) addString(key, value string) {
 	if value != "" {

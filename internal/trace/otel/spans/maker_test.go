@@ -45,7 +45,7 @@ func describe(list []*commonpb.KeyValue) string {
 
 func mustMake(t testing.TB, k *Maker, r *Registry, m *trace.Message) []*tracepb.Span {
 	t.Helper()
-	ids, ok := r.AssignIDs(m, time.Now())
+	ids, ok := r.assignIDsOf(m, time.Now())
 	if !ok {
 		t.Fatalf("%s: no ids", m.Server.Name)
 	}
@@ -100,8 +100,14 @@ func TestRecordedFaults(t *testing.T) {
 			"message.envelope.size=99 message.id=a operation.name=route system=nats",
 			"store FEW account=APP destination.name=few.1 message.id=a operation.name=store stream=FEW system=nats"},
 		"a4": {"", "store FEW account=APP destination.name=few.1 duplicate=true message.id=a operation.name=store stream=FEW system=nats"},
-		"a5": {"", `store FEW ERROR "maximum messages exceeded" account=APP destination.name=few.2 error.type=limit_exceeded operation.name=store stream=FEW system=nats`},
-		"a6": {"", `store FEW ERROR "expected stream does not match" account=APP destination.name=few.3 error.type=expectation_failed operation.name=store stream=FEW system=nats`},
+		"a5": {
+			"", `store FEW ERROR "maximum messages exceeded" account=APP destination.name=few.2 error.type=limit_exceeded ` +
+				`operation.name=store stream=FEW system=nats`,
+		},
+		"a6": {
+			"", `store FEW ERROR "expected stream does not match" account=APP destination.name=few.3 error.type=expectation_failed ` +
+				`operation.name=store stream=FEW system=nats`,
+		},
 		"a7": {"route ONE account=APP client.id=8 client.name=app deliveries=0 destination.name=ok.x forwards=0 ingress=client " +
 			"message.envelope.size=83 operation.name=route system=nats"},
 		"a8": {"probe ONE account=APP client.id=6 client.name=app deliveries=0 destination.name=few.4 forwards=0 ingress=client " +
@@ -164,7 +170,8 @@ func TestEventsOfAServer(t *testing.T) {
 	tell := func(k *Maker) string {
 		var b strings.Builder
 		for _, s := range mustMake(t, k, new(Registry), m) {
-			fmt.Fprintf(&b, "%s +%v %v %x %s\n", s.Name, time.Duration(s.EndTimeUnixNano-s.StartTimeUnixNano), s.Status.GetMessage(), s.Flags, describe(s.Attributes))
+			fmt.Fprintf(&b, "%s +%v %v %x %s\n", s.Name, time.Duration(s.EndTimeUnixNano-s.StartTimeUnixNano),
+				s.Status.GetMessage(), s.Flags, describe(s.Attributes))
 			for _, e := range s.Events {
 				fmt.Fprintf(&b, "  %s +%v %s\n", e.Name, time.Duration(e.TimeUnixNano-s.StartTimeUnixNano), describe(e.Attributes))
 			}
@@ -235,7 +242,7 @@ func TestEventBeforeItsIngress(t *testing.T) {
 	}
 	for _, impossible := range []time.Time{{}, time.Unix(1<<40, 0), time.Unix(-5, 0)} {
 		m.Events[1].Time = impossible
-		ids, _ := new(Registry).AssignIDs(m, ingressTime)
+		ids, _ := new(Registry).assignIDsOf(m, ingressTime)
 		if _, err := new(Maker).Spans(m, ids); err == nil {
 			t.Errorf("a span is made with the time %v", impossible)
 		}
@@ -253,9 +260,15 @@ func TestResourceOfAServer(t *testing.T) {
 			"host.name=h server.name=E1 service.instance.id=NA service.name=EAST service.version=2.15.0"},
 		{trace.ServerInfo{Name: "E1", ID: "NA"}, Maker{}, "server.name=E1 service.instance.id=NA service.name=E1"},
 		{trace.ServerInfo{Name: "NA", ID: "NA"}, Maker{}, "server.name=NA service.instance.id=NA service.name=nats"},
-		{trace.ServerInfo{Name: "E1", ID: "NA"}, Maker{Service: "broker", Attributes: map[string]string{"service.name": "x", "service.instance.id": "y", "env": "prod"}},
-			"env=prod server.name=E1 service.instance.id=NA service.name=broker"},
-		{trace.ServerInfo{Name: "E1", ID: "NA"}, Maker{Attributes: map[string]string{"service.name": "x"}}, "server.name=E1 service.instance.id=NA service.name=x"},
+		{
+			trace.ServerInfo{Name: "E1", ID: "NA"},
+			Maker{Service: "broker", Attributes: map[string]string{"service.name": "x", "service.instance.id": "y", "env": "prod"}},
+			"env=prod server.name=E1 service.instance.id=NA service.name=broker",
+		},
+		{
+			trace.ServerInfo{Name: "E1", ID: "NA"}, Maker{Attributes: map[string]string{"service.name": "x"}},
+			"server.name=E1 service.instance.id=NA service.name=x",
+		},
 	} {
 		r := c.maker.resourceOf(&c.server)
 		got := strings.ReplaceAll(describe(r.resource.Attributes), "nats.server.name", "server.name")
@@ -310,7 +323,7 @@ func FuzzSpans(f *testing.F) {
 		if err != nil {
 			return
 		}
-		ids, ok := r.AssignIDs(m, time.Now())
+		ids, ok := r.assignIDsOf(m, time.Now())
 		if !ok {
 			return
 		}

@@ -15,13 +15,13 @@ import (
 	tracepb "go.opentelemetry.io/proto/slim/otlp/trace/v1"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write the picture of docs/tutorial/otel.md again")
+var rewrite = flag.Bool("rewrite", false, "write the picture of docs/how-to/export-spans.md again")
 
 // picturedTraceID is the id of the recorded trace that the documentation shows. The trace covers two clusters, a
 // leafnode and its stream.
 const picturedTraceID = "000000000000000000004bf92f3577b7"
 
-// The picture in docs/tutorial/otel.md shows the spans that are made today.
+// The picture in docs/how-to/export-spans.md shows the spans that are made today.
 func TestPictureIsCurrent(t *testing.T) {
 	const file = "../../../../docs/images/otel.svg"
 	var id trace.TraceID

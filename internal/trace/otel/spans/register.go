@@ -86,25 +86,9 @@ type forwardKey struct {
 // a whole message.
 func hashServerName(name string) trace.SpanID { return hashToSpanID([]string{name}) }
 
-func newGeneration() registryGeneration {
-	return registryGeneration{
-		assignedIDs: make(map[spanKey]bool), forwards: make(map[forwardKey][]trace.SpanID), lastForwards: make(map[forwardKey]forwardingSpan),
-	}
-}
-
-// AssignIDs returns the ids for the spans of a trace message. It returns false if the message has no trace context, or
-// if the Registry has already seen it. Messages should be passed in the order of [CompareHopCount].
-func (r *Registry) AssignIDs(m *trace.Message, now time.Time) (IDs, bool) {
-	p, ok := FindTracePosition(m)
-	if !ok {
-		return IDs{}, false
-	}
-	return r.AssignIDsAtPosition(m, &p, now)
-}
-
-// AssignIDsAtPosition is like AssignIDs, but saves computing the TracePosition of m again. p must be the result of
-// FindTracePosition(m).
-func (r *Registry) AssignIDsAtPosition(m *trace.Message, p *TracePosition, now time.Time) (IDs, bool) {
+// AssignIDs returns the ids for the spans of a trace message, whose position is p. It returns false if the Registry has
+// already seen it. Messages should be passed in the order of [CompareHopCount].
+func (r *Registry) AssignIDs(m *trace.Message, p *TracePosition, now time.Time) (IDs, bool) {
 	r.rotateGenerations(now)
 	derived := p.ServerSpanID()
 	parent, noted := r.takeForwardingSpan(forwardKey{spanKey{p.Trace, derived}, hashServerName(m.Server.Name)})
@@ -229,6 +213,8 @@ func (r *Registry) rotateGenerations(now time.Time) {
 		return
 	}
 	r.older = r.current
-	r.current = newGeneration()
+	r.current = registryGeneration{
+		assignedIDs: make(map[spanKey]bool), forwards: make(map[forwardKey][]trace.SpanID), lastForwards: make(map[forwardKey]forwardingSpan),
+	}
 	r.generationStart = now
 }

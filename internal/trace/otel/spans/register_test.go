@@ -44,7 +44,7 @@ func load(t testing.TB, file string, want int) map[trace.TraceID][]*trace.Messag
 
 func mustAssignIDs(t *testing.T, r *Registry, m *trace.Message) IDs {
 	t.Helper()
-	ids, ok := r.AssignIDs(m, time.Now())
+	ids, ok := r.assignIDsOf(m, time.Now())
 	if !ok {
 		t.Fatalf("the trace message %d of %s gets no ids", m.Server.Seq, m.Server.Name)
 	}
@@ -157,7 +157,7 @@ func TestRepeatedTraceMessage(t *testing.T) {
 		var r Registry
 		given := make(map[trace.SpanID]bool)
 		for range 3 {
-			ids, ok := r.AssignIDs(list[0], time.Now())
+			ids, ok := r.assignIDsOf(list[0], time.Now())
 			if ok && given[ids.Span.SpanID] {
 				t.Fatalf("the id %v is given twice", ids.Span.SpanID)
 			}
@@ -173,7 +173,7 @@ func TestRegistryForgetsOldIDs(t *testing.T) {
 		for _, list := range load(t, "captured.jsonl", 7) {
 			for _, m := range list {
 				m.Server.Seq += uint64(id) * 1000
-				r.AssignIDs(m, now)
+				r.assignIDsOf(m, now)
 			}
 		}
 		now = now.Add(generationLifetime)
@@ -355,4 +355,13 @@ func TestOneTreeAcrossDomain(t *testing.T) {
 			t.Errorf("partial %v: the span behind a silent domain is not below the one before it", partial)
 		}
 	}
+}
+
+// assignIDsOf is like AssignIDs, and also returns false if m has no trace context.
+func (r *Registry) assignIDsOf(m *trace.Message, now time.Time) (IDs, bool) {
+	p, ok := FindTracePosition(m)
+	if !ok {
+		return IDs{}, false
+	}
+	return r.AssignIDs(m, &p, now)
 }

@@ -16,25 +16,12 @@ const (
 // sanitizeText converts s to valid UTF-8, which protobuf requires, and shortens it to maxTextBytes without splitting a
 // character. [O-28]
 func sanitizeText(s string) string {
-	if len(s) > maxTextBytes {
-		// Clone, so that the span does not keep the whole original string in memory.
-		s = strings.Clone(s[:maxTextBytes])
-		for i := 1; i < utf8.UTFMax; i++ { // the last character may be incomplete
-			if tail := s[len(s)-i:]; utf8.RuneStart(tail[0]) {
-				if !utf8.FullRuneInString(tail) {
-					s = s[:len(s)-i]
-				}
-				break
-			}
-		}
-	}
 	s = strings.ToValidUTF8(s, "\uFFFD")
-	// U+FFFD can be longer than the invalid bytes it replaces, so shorten again.
-	for len(s) > maxTextBytes {
-		_, size := utf8.DecodeLastRuneInString(s)
-		s = s[:len(s)-size]
+	if len(s) <= maxTextBytes {
+		return s
 	}
-	return s
+	// Clone, so that the span does not keep the whole original string in memory.
+	return strings.Clone(strings.ToValidUTF8(s[:maxTextBytes], ""))
 }
 
 // redactSubject returns s, with everything after the first token replaced by ">" if RedactSubjects is set. [O-39]
@@ -46,7 +33,8 @@ func (k *Maker) redactSubject(s string) string {
 	return first + ".>"
 }
 
-// traceState returns the message's W3C tracestate header, or "" if the header is too long or is not valid UTF-8. [O-28]
+// traceState returns the message's W3C tracestate header, or "" if the header is too long, redacted or not valid
+// UTF-8. [O-28]
 func traceState(r *trace.Request) string {
 	list := r.Header["tracestate"]
 	if list == nil {
@@ -58,7 +46,7 @@ func traceState(r *trace.Request) string {
 		}
 	}
 	state := strings.Join(list, ",")
-	if len(state) > maxTraceStateBytes || !utf8.ValidString(state) {
+	if len(state) > maxTraceStateBytes || !utf8.ValidString(state) || strings.Contains(state, trace.Redacted) {
 		return ""
 	}
 	// Clone, because state may point into a large header block.

@@ -4,7 +4,8 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/midge-nats/midge/internal/trace/timeline"
+	"github.com/midge-nats/midge/internal/trace/judge/outcome"
+	"github.com/midge-nats/midge/internal/trace/judge/timeline"
 	"github.com/midge-nats/midge/trace"
 
 	tracepb "go.opentelemetry.io/proto/slim/otlp/trace/v1"
@@ -21,9 +22,9 @@ type StoreSpan struct {
 }
 
 // attemptOutcomes maps the ends of attempts. Any other is unsettled.
-var attemptOutcomes = map[timeline.End]DeliveryOutcome{
-	timeline.Acknowledged: Acked, timeline.Refused: Nacked, timeline.Termination: Terminated, timeline.TimedOut: TimedOut,
-	timeline.NoAnswerYet: Unknown, timeline.EndUnknown: Unknown,
+var attemptOutcomes = map[outcome.Code]DeliveryOutcome{
+	outcome.Acknowledged: Acked, outcome.NAK: Nacked, outcome.Terminated: Terminated, outcome.TimedOut: TimedOut,
+	outcome.Unacknowledged: Unknown, outcome.Settled: Unknown, outcome.Implied: Unknown,
 }
 
 // FollowedMessageSpans builds the spans of a watched message's timeline, below the spans in which it was stored. [O-48]
@@ -59,27 +60,33 @@ func (k *Maker) storedSpans(parent *StoreSpan, s *timeline.Stored, known time.Ti
 	}
 	for _, c := range s.Consumers {
 		for _, a := range c.Attempts {
-			l := trace.Life{Type: trace.LifeDeliver, Time: cmp.Or(a.Ended, known), Consumer: c.Name, Deliveries: a.Number, Client: trace.LifeClientInfo(a.Client)}
+			l := trace.Life{
+				Type: trace.LifeDeliver, Time: cmp.Or(a.Ended, known), Consumer: c.Name, Deliveries: a.Number, Client: trace.LifeClientInfo(a.Client),
+			}
 			add(l, cmp.Or(a.Start, l.Time), attemptOutcomes[a.End])
-			if a.LateEnd != "" {
+			if a.LateEnd != 0 {
 				l.Time = c.Settled
 				add(l, l.Time, attemptOutcomes[a.LateEnd])
 			}
 		}
 		switch {
-		case c.State == timeline.GivenUp:
+		case c.State == outcome.MaxDeliveries:
 			add(trace.Life{Type: trace.LifeMaxDeliveries, Time: c.Settled, Consumer: c.Name, Deliveries: uint64(len(c.Attempts))}, c.Settled, Unsettled)
-		case len(c.Attempts) == 0 && c.State == timeline.Waiting:
-			add(trace.Life{Type: trace.LifeStored, Time: known, Consumer: c.Name}, s.Time, Unknown)
+		case len(c.Attempts) == 0 && c.State.Status() != outcome.Failed:
+			add(trace.Life{Type: trace.LifeStored, Time: cmp.Or(c.Settled, known), Consumer: c.Name}, s.Time, Unknown)
 		case len(c.Attempts) == 0:
 			add(trace.Life{Type: trace.LifeStored, Time: cmp.Or(c.Settled, known), Consumer: c.Name}, s.Time, Undelivered)
 		}
 	}
 	for _, copied := range s.Copies {
-		if copied.CopyState == timeline.Handled {
-			add(trace.Life{Type: trace.LifeCopy, Time: copied.Time, Stream: copied.Stream}, s.Time, Unsettled)
-		} else {
-			add(trace.Life{Type: trace.LifeCopy, Time: known, Stream: copied.Stream}, s.Time, Unknown)
+		l := trace.Life{Type: trace.LifeCopy, Time: cmp.Or(copied.Time, known), Stream: copied.Stream, Reason: copied.DiscardedBy}
+		switch {
+		case copied.Missing == 0:
+			add(l, s.Time, Unsettled)
+		case copied.Missing.Status() == outcome.Failed:
+			add(l, s.Time, Undelivered)
+		default:
+			add(l, s.Time, Unknown)
 		}
 	}
 	for _, m := range s.Marks {

@@ -1,6 +1,8 @@
 package spans
 
 import (
+	"encoding/hex"
+
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 
@@ -16,7 +18,7 @@ const (
 // SampledMessageSpans builds one tree of spans for all servers on the path of a message that a watch has sampled. root
 // may be nil. The tree's parent is the span in the message's traceparent header; without that header, the tree starts a
 // new trace. Servers that have already exported their own span for the message are skipped. The second result is for
-// FollowedMessageSpans. [D-26]
+// FollowedMessageSpans, and leaves out the streams that export those spans themselves. [D-26] [O-48]
 func (k *Maker) SampledMessageSpans(root *link.Node) ([]*tracepb.ResourceSpans, []StoreSpan) {
 	if root == nil {
 		return nil, nil
@@ -32,15 +34,27 @@ func (k *Maker) SampledMessageSpans(root *link.Node) ([]*tracepb.ResourceSpans, 
 }
 
 func (k *Maker) appendWatchSpans(list []*tracepb.ResourceSpans, stores *[]StoreSpan, n *link.Node, parent trace.SpanContext) []*tracepb.ResourceSpans {
+	addStore := func(e *trace.Event, context trace.SpanContext) {
+		if e.Seq != 0 && !e.Duplicate && !e.NoInterest && !e.HasLifecycleSpans {
+			*stores = append(*stores, StoreSpan{n.Message.Server, e.Stream, e.Seq, e.StoredSubject, msgIDHeader(n.Message), context})
+		}
+	}
 	if exported, ok := trace.ParseTraceparent("00-" + n.Message.Span); ok {
 		parent = exported
+		for i := range n.Message.Events {
+			e := &n.Message.Events[i]
+			// A stream beyond an import that ends the publisher's trace has no span.
+			if id, err := hex.DecodeString(e.StoreSpan); err == nil && len(id) == len(exported.SpanID) {
+				addStore(e, trace.SpanContext{TraceID: parent.TraceID, SpanID: trace.SpanID(id), Flags: parent.Flags})
+			} else {
+				addStore(e, parent)
+			}
+		}
 	} else if !n.Missing {
 		ids := IDs{Span: parent, Parent: parent.SpanID, Stream: func(event int) trace.SpanID {
-			e, context := &n.Message.Events[event], parent
+			context := parent
 			context.SpanID = trace.NewSpanID()
-			if e.Seq != 0 && !e.Duplicate && !e.NoInterest {
-				*stores = append(*stores, StoreSpan{n.Message.Server, e.Stream, e.Seq, e.StoredSubject, msgIDHeader(n.Message), context})
-			}
+			addStore(&n.Message.Events[event], context)
 			return context.SpanID
 		}}
 		ids.Span.SpanID = trace.NewSpanID()

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/midge-nats/midge/internal/base/bufpool"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file"
 )
@@ -58,6 +59,12 @@ type purgeRequest struct {
 
 // stageWrite adds a record to the next batch, or only the log's state if r is nil.
 func (j *Journal) stageWrite(l *Log, r *record, sync bool) {
+	if l.IsVolatile() {
+		if sync {
+			j.stageRestartState(l)
+		}
+		return
+	}
 	w := stagedWrite{log: l.name, record: r, content: recordContent{reset: l.resetPending, base: l.base, state: l.state}}
 	l.resetPending = false
 	if r != nil {
@@ -70,6 +77,9 @@ func (j *Journal) stageWrite(l *Log, r *record, sync bool) {
 // stagePurge makes the next batch remove the records that a log no longer needs. The caller must then stage a record
 // with the log's state.
 func (j *Journal) stagePurge(l *Log, steps []uint64) {
+	if l.IsVolatile() {
+		return
+	}
 	p := purgeRequest{log: l.name, writeIndex: len(j.nextBatch.writes), steps: steps}
 	if len(l.records) > 0 {
 		p.firstKept = l.records[0]
@@ -148,11 +158,8 @@ func (b *Batch) appendRecords(writes []stagedWrite, size int) error {
 	if len(writes) == 0 {
 		return nil
 	}
-	text := slices.Grow(b.journal.scratch[:0], size)
-	b.journal.scratch = text
-	if cap(text) > 2*maxPartBytes {
-		b.journal.scratch = nil
-	}
+	text := bufpool.Get(size)[:0]
+	defer bufpool.Put(text)
 	recs := make([]store.Record, len(writes))
 	for i := range writes {
 		w, from := &writes[i], len(text)

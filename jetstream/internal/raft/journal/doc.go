@@ -12,6 +12,8 @@
 // sets, of which only the latest version matters. Compact drops the oldest entries, once the owner has saved their
 // effect elsewhere. The newest entries are kept in memory; older ones are read from disk on demand.
 //
+// The entries of a volatile log are never written, and only a state survives a restart (volatile.go).
+//
 // # Writing
 //
 // A Journal must be used from one goroutine, and starts no goroutine itself. Appended entries can be read
@@ -36,4 +38,9 @@
 // A torn write at the end of a journal is tolerated, because it was never acknowledged. Any other damage causes
 // ErrDamaged: a member that votes with a log that has silently lost acknowledged entries is more dangerous than a
 // member with no log. Quarantine then renames the journal's directory, so that a new journal can be created.
+//
+// # Rejected optimizations
+//
+// Direct I/O gains nothing measurable. Syncing on the goroutine that reads from a route is 4% faster, but a slow disk
+// would then stall all traffic on that route.
 package journal

@@ -38,9 +38,7 @@ type Journal struct {
 	logs        map[string]*Log
 	nextBatch   Batch         // the next batch, which is still being filled
 	spareWrites []stagedWrite // the emptied slice of the last finished batch
-	// scratch is the buffer for the records of a batch, owned by the goroutine that writes it.
-	scratch   []byte
-	syncedSeq atomic.Uint64 // the store sequence of the last durable record
+	syncedSeq   atomic.Uint64 // the store sequence of the last durable record
 	// writtenSeq is the store sequence of the last written record. In an Unsynced journal that record survives a crash
 	// of the process, but not necessarily a power loss.
 	writtenSeq atomic.Uint64
@@ -254,7 +252,7 @@ func (j *Journal) evictOldest() {
 
 // readEntries returns the entries of a record, reading their data from disk if it is not in memory.
 func (j *Journal) readEntries(r *record) ([]Entry, error) {
-	if r.isCached {
+	if r.isCached || r.isVolatile {
 		return r.entries, nil
 	}
 	var rec store.Record

@@ -19,6 +19,8 @@ type Log struct {
 	resetPending bool        // the next record must carry the reset flag, which discards all earlier records
 	records      []*record
 	firstSeq     uint64 // no record of this log has ever had a lower sequence in the store
+
+	restartState func(state []byte) []byte // nil unless the log is volatile; see MakeVolatile
 }
 
 // record is the in-memory form of a journal record with at least one entry. Its entries have consecutive indexes, and
@@ -27,6 +29,7 @@ type record struct {
 	entries      []Entry // their Data is nil once it has been evicted from memory
 	bytes        int     // the memory size of the entries, including their data
 	isCached     bool    // the data is in memory, and not only on disk
+	isVolatile   bool    // the data is only in memory, and stays there
 	older, newer *record // the neighbors among the cached records
 	seq          uint64  // the sequence in the store, 0 until the record is written
 	// firstOnDisk is the index of the first entry in the record on disk. It is lower than the index of entries[0] once
@@ -181,7 +184,10 @@ func (l *Log) appendEntries(entries []Entry, sync bool) error {
 func (l *Log) addRecord(r *record) {
 	l.dropFrom(r.firstIndex())
 	l.records = append(l.records, r)
-	l.journal.cacheRecord(r)
+	r.isVolatile = l.IsVolatile()
+	if !r.isVolatile {
+		l.journal.cacheRecord(r)
+	}
 }
 
 // dropFrom drops the entries from an index on.
@@ -247,7 +253,7 @@ func (l *Log) dropThrough(base LogPosition) {
 
 // Reset drops all entries, makes the log continue after base, and sets the state.
 func (l *Log) Reset(base LogPosition, state []byte) error {
-	if l.LastPosition().Index > 0 {
+	if l.LastPosition().Index > 0 && !l.IsVolatile() {
 		// The dropped entries may contain messages that a client has since erased. After the reset this log will never
 		// see the entries that record those erasures, so remove the dropped entries from the files now.
 		l.stageErasureSweep()

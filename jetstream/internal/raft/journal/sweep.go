@@ -64,6 +64,9 @@ const (
 // ScheduleErasure schedules the entries up to index to be physically removed from all files. It returns false if that
 // is not possible yet: those entries must first be compacted, and so must all entries that share a record with them.
 func (l *Log) ScheduleErasure(index uint64) bool {
+	if l.IsVolatile() {
+		return true
+	}
 	if l.base.Index < index || (len(l.records) > 0 && l.records[0].firstOnDisk <= index) {
 		return false
 	}

@@ -1,0 +1,95 @@
+package flowlist
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/midge-nats/midge/internal/flows"
+)
+
+var start = time.Date(2020, 5, 1, 14, 0, 0, 0, time.Local)
+
+// shop returns a report of one minute with a service and its caller.
+func shop(since time.Time, failed uint64, took time.Duration) *flows.Report {
+	c := flows.Counts{Messages: 1200, Requests: 1200, Errors: failed}
+	c.Took.Observe(took, 1200)
+	return &flows.Report{Since: since, Until: since.Add(time.Minute), Servers: []string{"A"}, Flows: []flows.Flow{
+		{Key: flows.Key{Account: "SHOP", Role: flows.Send, Client: "web", Subject: "news"}, Counts: flows.Counts{Messages: 90000}},
+		{Key: flows.Key{Account: "SHOP", Role: flows.Receive, Client: "pricing", Subject: "price.*", Queue: "q"}, Counts: c},
+	}}
+}
+
+func textOf(t *testing.T, l *List) string {
+	t.Helper()
+	var out strings.Builder
+	if err := l.WriteText(&out); err != nil {
+		t.Fatal(err)
+	}
+	return out.String()
+}
+
+func TestAccountsAreShownByName(t *testing.T) {
+	r := shop(start, 300, time.Millisecond)
+	r.Flows[1].Account, r.Flows[1].AccountName = "ACDNNOFC", "billing"
+	if got := textOf(t, New(r)); strings.Contains(got, "ACDNNOFC") || !strings.Contains(got, "billing: pricing failed") {
+		t.Errorf("got\n%s", got)
+	}
+}
+
+func TestTable(t *testing.T) {
+	r := shop(start, 300, 120*time.Millisecond)
+	r.Flows[0].Sampled = true
+	r.Unanswered, r.NotCounted = []string{"B"}, []string{"C", "D"}
+	const want = `Flows from 2020-05-01 14:00:00 to 2020-05-01 14:01:00, on 1 server.
+Needs attention:
+  pricing failed 300 of 1,200 requests on price.*.
+
+CLIENT   ROLE     OF                 MESSAGES  RATE     ERRORS  DROPPED  P50    P99    WAITED
+pricing  receive  price.* (queue q)  1,200     20/s     300     -        120ms  120ms  -
+web      send     news               ~90,000   1,500/s  -       -        -      -      -
+Busy clients were sampled (~): their totals are exact, but the split by subject and the times are estimates.
+No answer from B: the figures lack their clients.
+The clients of C, D are not counted: flows need a current midge that has them on.
+`
+	if got := textOf(t, New(r)); got != want {
+		t.Errorf("got\n%swant\n%s", got, want)
+	}
+}
+
+func TestComparisonHasBothFigures(t *testing.T) {
+	l := New(shop(start, 0, 120*time.Millisecond))
+	l.CompareWith(shop(start.Add(-time.Hour), 0, 20*time.Millisecond), []flows.Mark{{Time: start, Kind: "reload", Server: "A"}})
+	const want = `
+CLIENT   ROLE     OF                 CHANGE  RATE     ERRORS  DROPPED  P50             P99             WAITED
+pricing  receive  price.* (queue q)  time    20/s     -       -        21.2ms → 120ms  21.2ms → 120ms  -
+web      send     news               -       1,500/s  -       -        -               -               -
+
+Since the earlier period:
+  2020-05-01 14:00:00  A  reload
+`
+	if got := textOf(t, l); !strings.HasSuffix(got, want) {
+		t.Errorf("got\n%swant%s", got, want)
+	}
+}
+
+func TestTextIsShortAndSafe(t *testing.T) {
+	const hostile = "\x1b[2J\n\t\u202e\xff"
+	r := &flows.Report{Since: start, Until: start.Add(time.Minute), Unanswered: []string{hostile}, NotCounted: []string{hostile}}
+	var marks []flows.Mark
+	for i := range 500 {
+		name := fmt.Sprint(hostile, i)
+		key := flows.Key{Account: name, Role: []flows.Role{flows.Consume, hostile}[i%2], Client: name, Subject: name, Queue: name, Stream: name, Consumer: name}
+		r.Flows = append(r.Flows, flows.Flow{Key: key, Counts: flows.Counts{Messages: 9, Errors: 9}})
+		marks = append(marks, flows.Mark{Kind: name, Server: name, Account: name, Name: name})
+	}
+	l := New(r)
+	plain := textOf(t, l)
+	l.CompareWith(r, marks)
+	for _, got := range []string{plain, textOf(t, l)} {
+		if strings.ContainsAny(got, "\x1b\t\u202e\ufffd") || strings.Count(got, "\n") > 50 || !strings.Contains(got, "488 more flows") {
+			t.Errorf("got %q", got)
+		}
+	}
+}

@@ -1,0 +1,181 @@
+package core
+
+import (
+	"time"
+
+	"github.com/midge-nats/midge/protocol"
+	"github.com/midge-nats/midge/trace"
+)
+
+// A client that publishes faster than a subscriber reads is stalled briefly on each delivery, so that a short spike
+// of traffic does not get the subscriber disconnected as a slow consumer. [client.md 8]
+const (
+	stallShort  = 2 * time.Millisecond  // stall per delivery to a subscriber above 75 % of max_pending
+	stallLong   = 5 * time.Millisecond  // stall per delivery to a subscriber at max_pending
+	stallBudget = 10 * time.Millisecond // maximum total stall per read batch, for all subscribers
+)
+
+// A link serves many clients, and closing it loses everything in its queue. So a link that reaches max_pending is not
+// closed at once, but is given until its write deadline to catch up. Meanwhile clients that publish to it are
+// stalled, and the messages of other senders are queued.
+const (
+	maxLinkStall      = time.Second // maximum stall per read batch while a link is at max_pending
+	linkPendingFactor = 8           // a link is closed when its backlog exceeds this multiple of max_pending
+)
+
+// stallForSlowConsumerLocked stalls the publisher briefly because the receiver c is slow. Only clients are stalled.
+// Their stalls in one batch are limited to stallBudget for each maxReadBuffer bytes, or to maxLinkStall if c is a link
+// that has reached max_pending. The result is a trace.NotDelivered reason if m must not be queued, and "" otherwise.
+// c.outbound.mu is released during the wait.
+func (p *Publisher) stallForSlowConsumerLocked(c *Conn, m *Msg) string {
+	o := &c.outbound
+	if o.flags&outClosed != 0 {
+		return trace.NotDeliveredClientClosed
+	}
+	if p.conn == nil || !p.kind.IsClient() {
+		return ""
+	}
+	if p.broker.noStall.Load() {
+		// The server's own messages are not the producer's, even on its goroutine. One of them may be the trace message
+		// that reports this drop. [client.md 8]
+		if m.From.IsInternalAccountClient() && !m.crossedAccount {
+			return ""
+		}
+		return trace.NotDeliveredFastProducer
+	}
+	budget, wait := stallBudget, stallShort
+	switch full := o.pendingBytes >= o.maxPending; {
+	case full && c.Kind().IsLink():
+		budget, wait = maxLinkStall, maxLinkStall
+	case full:
+		wait = stallLong
+	}
+	if reads := len(m.Wire) / maxReadBuffer; reads > 0 {
+		// A large message is one batch, but stands for several. Otherwise large messages would flow in faster than
+		// small ones.
+		budget = max(budget, min(time.Duration(reads)*stallBudget, maxLinkStall))
+		wait = budget
+	}
+	left := budget - p.stallTime
+	if left <= 0 || p.conn == c {
+		return ""
+	}
+	if o.stallEnded == nil {
+		o.stallEnded = make(chan struct{})
+	}
+	relief := o.stallEnded
+	o.stalls++
+	o.mu.Unlock()
+	// Flush first, so that the stall does not delay the receivers that are keeping up.
+	p.flush()
+	p.stallTime += waitUntilClosed(relief, min(wait, left))
+	p.broker.stalls.Add(1)
+	o.mu.Lock()
+	if o.flags&outClosed != 0 {
+		return trace.NotDeliveredClientClosed
+	}
+	return ""
+}
+
+// When a batch has a single receiver and more than maxBacklog bytes are queued for that receiver, the publisher pauses
+// for at most maxBacklogPause. A larger backlog would fall out of the CPU caches, and reading it back from memory would
+// cost more than the pause.
+const (
+	maxBacklog      = 1 << 20
+	maxBacklogPause = 2 * time.Millisecond
+)
+
+// pauseForBacklog pauses a publishing client until the backlog of c has shrunk to half of maxBacklog, but for at most
+// maxBacklogPause. It does not pause if no message was written to c since the previous pause.
+func (p *Publisher) pauseForBacklog(c *Conn) {
+	o := &c.outbound
+	o.mu.Lock()
+	mayPause := p.kind.IsClient() && p.conn != c && !p.broker.noStall.Load()
+	if !mayPause || o.pendingBytes <= maxBacklog || o.writtenMsgs == p.msgsWrittenAtLastPause {
+		o.mu.Unlock()
+		return
+	}
+	p.msgsWrittenAtLastPause = o.writtenMsgs
+	o.flags |= outPublisherPaused
+	if o.stallEnded == nil {
+		o.stallEnded = make(chan struct{})
+	}
+	relief := o.stallEnded
+	o.mu.Unlock()
+	waitUntilClosed(relief, maxBacklogPause)
+}
+
+// IsSoleSubscriberBacklogged reports whether subject has exactly one subscriber in this cluster, and that is a
+// backlogged client of this server. A client is backlogged above half of max_pending, or above its share of a
+// memory limit. A sender that can wait should then do so. Several subscribers never count as backlogged, so that a
+// slow one does not hold up the others.
+func (a *Account) IsSoleSubscriberBacklogged(subject []byte) bool {
+	sub, ok := a.subs.MatchSole(subject)
+	if !ok || sub.conn == nil || !sub.conn.Kind().IsClient() {
+		return false
+	}
+	if outboundBudget.Free() <= 0 {
+		a.broker.watchStalledReaders()
+	}
+	o := &sub.conn.outbound
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.isBackloggedLocked()
+}
+
+// waitUntilClosed waits until c is closed or limit has elapsed, and returns how long it waited.
+func waitUntilClosed(c <-chan struct{}, limit time.Duration) time.Duration {
+	began := time.Now()
+	timer := time.NewTimer(limit)
+	defer timer.Stop()
+	select {
+	case <-c:
+	case <-timer.C:
+	}
+	return time.Since(began)
+}
+
+// checkBacklog is called without c.outbound.mu, when isBehindLocked was true after p had queued a message for c.
+func (p *Publisher) checkBacklog(c *Conn) {
+	c.checkSlowConsumer()
+	p.awaitBudget(c)
+}
+
+// checkSlowConsumer marks the connection as slow if its backlog is above the stall threshold, and closes it if the
+// backlog exceeds its limit. It is called without c.outbound.mu, after a message or a protocol response has taken the
+// backlog above the stall threshold.
+func (c *Conn) checkSlowConsumer() {
+	o := &c.outbound
+	o.mu.Lock()
+	most := o.maxPending
+	if c.Kind().IsLink() {
+		most *= linkPendingFactor
+	}
+	over := o.pendingBytes > most
+	o.flags &^= outOverBudget
+	if o.pendingBytes > o.stallThreshold {
+		o.flags |= outSlow
+	}
+	o.mu.Unlock()
+	if outboundBudget.Free() <= 0 {
+		c.broker.watchStalledReaders()
+	}
+	if over {
+		c.closeSlowConsumer(protocol.SlowConsumerPendingBytes)
+	}
+}
+
+// closeSlowConsumer closes the connection without sending an error, and discards its outbound queue, which the peer
+// is not reading anyway. If several publishers call it at once, the connection is counted as a slow consumer only
+// once. [P-24]
+func (c *Conn) closeSlowConsumer(reason protocol.CloseReason) {
+	if !c.setCloseReason(reason) {
+		return
+	}
+	c.broker.slowConsumers[c.Kind()].Add(1)
+	if acc := c.Account(); acc != nil {
+		acc.slowConsumers.Add(1)
+	}
+	c.broker.log.Noticef("%s - Slow Consumer Detected: %s", c, reason)
+	c.broker.Go("close", func() { c.flushAndClose(reason) })
+}

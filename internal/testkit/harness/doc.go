@@ -1,0 +1,34 @@
+// Package harness starts servers for black-box tests, and connects to them with nats.go or over raw sockets.
+//
+// A scenario is a test function that takes a [Server]. [OnBinaryAndEmbedded] runs a scenario twice: against the midge
+// binary in a child process, and against a server embedded in the test process. This checks that both behave the same:
+//
+//	func TestEcho(t *testing.T) {
+//		harness.OnBinaryAndEmbedded(t, `max_payload: 1k`, func(t *testing.T, srv harness.Server) {
+//			nc := harness.Connect(t, srv)
+//			...
+//		})
+//	}
+//
+// Each test gets its own servers on free loopback ports. They are stopped when the test ends, and their logs are
+// printed if it fails. Instead of sleeping, tests wait for a message, for a connection to close, or for a condition
+// with [WaitUntil].
+//
+// [Simulate] runs a scenario with embedded servers on fake time. Use it whenever the outcome depends on a timeout, as
+// it does in any JetStream cluster.
+//
+// [StartJetStreamCluster] starts servers with JetStream that a test can stop and start again.
+//
+// A [Bystander] shows that a feature's internal traffic is safe from a restricted user of the same account.
+//
+// Environment variables:
+//
+//	MIDGE_TEST_BIN        path of the server binary; by default it is built from cmd/midge.
+//	                      Set it to another NATS server to run the same scenarios against that server.
+//	MIDGE_TEST_ONLY       "binary" or "embedded", to run scenarios in only that mode.
+//	MIDGE_REAL_TIME       if set, [Simulate] uses sockets and real time.
+//	MIDGE_TEST_PEERS      directories to search first for nats-server binaries, separated as in PATH.
+//	MIDGE_SKIP_TOOLS      if set, tests that need external programs are skipped, even if those are installed.
+//	MIDGE_SKIP_WORKLOADS  if set, tests that run workloads are skipped.
+//	MIDGE_REQUIRE_TOOLS   if set, a missing external program fails the test instead of skipping it.
+package harness

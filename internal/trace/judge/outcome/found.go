@@ -1,0 +1,279 @@
+package outcome
+
+// This file judges what a search has found: the states of consumers, and the records of drops. [I-21] [I-23]
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/midge-nats/midge/internal/base/wording"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
+	"github.com/midge-nats/midge/jetstream/api"
+)
+
+// Found is a message that is or was in a stream.
+type Found struct {
+	api.FoundMessage
+	// Redacted is set if the subject, the id and the consumers' filters are left out, because the user may not read the
+	// message.
+	Redacted    bool `json:"redacted,omitempty"`
+	IsWorkQueue bool `json:"-"`
+}
+
+// FindConsumer returns the state of the named consumer, or nil.
+func (m *Found) FindConsumer(name string) *api.ConsumerMessageState {
+	if i := slices.IndexFunc(m.Consumers, func(c api.ConsumerMessageState) bool { return c.Name == name }); i >= 0 {
+		return &m.Consumers[i]
+	}
+	return nil
+}
+
+// ListsAllConsumers reports whether a consumer that m does not list does not exist.
+func (m *Found) ListsAllConsumers() bool { return !m.MoreConsumers && !m.ConsumersRedacted }
+
+// IsReplaced reports whether a newer message has taken the place of m, which may be nil.
+func (m *Found) IsReplaced() bool {
+	return m != nil && m.Removal != nil && IsReplacement(m.RemovedBy, m.IsWorkQueue)
+}
+
+// HasFired reports whether m was a schedule, and has produced its last message.
+func (m *Found) HasFired() bool { return m.Removal != nil && m.RemovedBy == api.RemovedByFiring }
+
+// ResolveReplacement takes back the losses of a replaced message, because its stream is configured to keep the newer
+// one, and those of a schedule that has fired. [I-26]
+func (m *Found) ResolveReplacement() {
+	for i := range m.Consumers {
+		c := &m.Consumers[i]
+		switch {
+		case c.Missed && m.IsReplaced():
+			c.Detail = "a newer value has replaced it, as the stream is configured"
+		case c.Missed && m.HasFired():
+			c.Detail = "the schedule has fired first"
+		default:
+			continue
+		}
+		if c.Uncertain {
+			c.Detail += "; it may not have matched the filter"
+		}
+		c.Missed = false
+		c.Uncertain = false
+		c.Filters = nil
+	}
+}
+
+// ResolveSettled tells from the record d how the consumer c has settled its message, if the leader no longer knows.
+// The history outlasts a leader's term. [I-21] [I-33]
+func ResolveSettled(c *api.ConsumerMessageState, d *drops.Entry) {
+	started, isTerminated := c.Started, d.Reason == drops.Terminated.String()
+	if isTerminated {
+		started = cmp.Or(started, c.StartedIfTerminated)
+	}
+	resolve := func(state api.DeliveryState, at *time.Time, detail string) {
+		*c = api.ConsumerMessageState{Name: c.Name, State: state, Time: at, Detail: detail, Attempts: c.Attempts}
+	}
+	switch {
+	case c.State != api.StateSettled:
+	case d.IsRemovalByLimit() && d.IsLateAck():
+		resolve(api.StateAcknowledged, nil, "after the stream had removed it")
+	case d.IsRemovalByLimit():
+		c.Detail = "it may have been delivered and handled, so check that before publishing it again"
+	case !d.IsGivenUp(), started != nil && !d.Time.After(*started):
+	case d.IsLateAck():
+		resolve(api.StateAcknowledged, nil, "late, after the consumer had given it up")
+	case started != nil && isTerminated:
+		resolve(api.StateTerminated, new(d.Time), "according to the history")
+	case started != nil:
+		resolve(api.StateMaxDeliveries, new(d.Time), "according to the history, which has no later acknowledgement; the leader no longer knows")
+	}
+}
+
+var attemptEnds = map[api.AttemptEnd]Code{
+	api.AttemptOpen: Unacknowledged, api.AttemptAcknowledged: Acknowledged, api.AttemptRefused: NAK,
+	api.AttemptTimedOut: TimedOut, api.AttemptTerminated: Terminated,
+}
+
+var failureEnds = map[string]Code{api.FailedByNak: NAK, api.FailedByTimeout: TimedOut}
+
+// JudgeAttempt returns how a delivery by the consumer c has ended.
+func JudgeAttempt(a *api.Attempt, c *api.ConsumerMessageState) Code {
+	switch {
+	case a.Implied:
+		return Implied
+	case a.End == api.AttemptGivenUp:
+		return cmp.Or(failureEnds[c.LastFailure], Settled)
+	}
+	return cmp.Or(attemptEnds[a.End], Settled)
+}
+
+// JudgeConsumer returns how far c has come with m, or 0 if c was not to get it.
+func (m *Found) JudgeConsumer(c *api.ConsumerMessageState) Code {
+	var last api.Attempt
+	if n := len(c.Attempts); n > 0 {
+		last = c.Attempts[n-1]
+	}
+	isGone, isLost := m.Removal != nil || m.Damaged, (c.Missed && !c.Uncertain) || m.IsReplaced()
+	switch c.State {
+	case api.StateFiltered, api.StateBeforeStart:
+		if c.Skipped {
+			return Skipped
+		}
+		return 0
+	case api.StateAcknowledged:
+		isOwn := func(a api.Attempt) bool {
+			return (a.End == api.AttemptAcknowledged && !a.Implied) || a.AcknowledgedAfter > 0
+		}
+		switch {
+		case !c.Implied || slices.ContainsFunc(c.Attempts, isOwn):
+			return Acknowledged
+		case c.Ordered: // its client asks again for what it misses
+			return Sent
+		}
+		return Implied
+	case api.StateTerminated:
+		return Terminated
+	case api.StateMaxDeliveries:
+		if c.LastFailure == api.FailedByNak {
+			return MaxDeliveriesByNAK
+		}
+		return MaxDeliveries
+	case api.StateWaiting:
+		switch {
+		case isLost:
+			return Lost
+		case isGone && !c.Missed && !m.Damaged:
+			return 0
+		case !isGone && (c.Push || c.Detail != ""):
+			return NotPushed
+		case !isGone:
+			return NotPulled
+		}
+	case api.StateUnacknowledged:
+		switch {
+		case isLost:
+			return LostUnacknowledged
+		case !isGone && attemptEnds[last.End].Status() == UnderWay:
+			return attemptEnds[last.End]
+		case !isGone:
+			return Unacknowledged
+		}
+	}
+	return Settled
+}
+
+// ImpliedByAckAll qualifies the label of an acknowledgement that is Implied, unless the server has said why.
+const ImpliedByAckAll = ", perhaps only by the acknowledgement of a later message, because ack_policy is all"
+
+// LabelState returns the state of m at the consumer c in words that are safe to print.
+func (m *Found) LabelState(c *api.ConsumerMessageState) string {
+	switch {
+	case c.State == api.StateFiltered:
+		return strings.TrimSpace("does not match its filter " + wording.ListFunc(c.Filters, wording.Text))
+	case c.State == api.StateBeforeStart:
+		return "lies before its start"
+	case c.State == api.StateMaxDeliveries:
+		return "given up"
+	case c.State == api.StateSettled:
+		return "settled in an unknown way, so a loss cannot be ruled out"
+	case c.State != api.StateWaiting:
+		return wording.Text(string(c.State))
+	case c.Uncertain:
+		return "perhaps lost"
+	case c.Missed:
+		return "lost"
+	case m.Removal != nil || m.Damaged:
+		return "not delivered"
+	case c.Ahead == 0:
+		return "waiting, next in line"
+	case c.AheadAtMost:
+		return "waiting, behind at most " + wording.CountThousands(c.Ahead, "other")
+	}
+	return "waiting, behind " + wording.CountThousands(c.Ahead, "other")
+}
+
+// Drop is the record of a drop, with what the search has found out about it.
+type Drop struct {
+	*drops.Entry
+	Message          *Found // that it is about, or is another publish of; may be nil
+	HasFoundMessages bool   // the search has found any message
+	IsInWorkQueue    bool
+
+	// Only the remedy depends on these.
+	HasLeader     bool          // the stream has one now
+	StreamSubject string        // a stream's subject that differs from the message's as by a typo, or ""
+	Absence       drops.Absence // who had subscribed
+}
+
+// Judge returns what the drop has meant for its message.
+func (d *Drop) Judge() Code {
+	m := d.Message
+	switch {
+	case d.FiredSeq != 0:
+		return Fired
+	case d.IsDuplicate() && !d.IsOtherMessage() && !d.IsRetry():
+		return MaybeRetry
+	case d.IsDuplicate():
+		return lostIf(d.IsOtherMessage())
+	case d.IsAskedForAgain():
+		return lostIf(!d.HasFoundMessages) // it has yet to arrive
+	case d.IsRemovalByLimit() && (m.IsReplaced() || IsReplacement(d.RemovedBy(), d.IsInWorkQueue)):
+		return ValueReplaced
+	case d.IsConflict() && drops.IsBucket(d.Stream):
+		return Conflict
+	case m == nil, d.Reason == drops.StreamNoInterest.String() && m.State == api.MessageRemoved: // the latter has a sequence, but was never stored
+		return Dropped
+	case d.Consumer != "":
+		return judgeForConsumer(d.Entry, m)
+	case m.Redacted && d.Seq != 0: // the record does not name its consumer
+		isDone := func(c api.ConsumerMessageState) bool {
+			return c.State == api.StateAcknowledged && (!c.Implied || c.Ordered)
+		}
+		haveAllHandledIt := len(m.Consumers) > 0 && m.ListsAllConsumers() &&
+			!slices.ContainsFunc(m.Consumers, func(c api.ConsumerMessageState) bool { return !isDone(c) })
+		return lostIf(drops.IsLoss(d.Reason) && !haveAllHandledIt)
+	case d.To != nil && d.To.Kind == "Client" && drops.IsLoss(d.Reason): // a subscriber does not get it from the stream
+		return Dropped
+	}
+	return StoredAnyway
+}
+
+// judgeForConsumer returns the outcome of a drop that names a consumer of m's stream.
+func judgeForConsumer(d *drops.Entry, m *Found) Code {
+	c := m.FindConsumer(d.Consumer)
+	switch {
+	case c == nil && d.IsDelivery() && m.ListsAllConsumers():
+		return ConsumerGone
+	case c == nil, d.IsRemovalByLimit() && d.Messages > 1: // the state is only that of the last message
+		return Dropped
+	case c.Ordered && d.IsDelivery():
+		return ReadAgain
+	case c.State == api.StateAcknowledged && (!c.Implied || d.Reason == drops.MaxDeliveries.String()):
+		return AcknowledgedLater
+	case c.State == api.StateSettled && d.IsSentByConsumer():
+		return SettledSince
+	}
+	return Dropped
+}
+
+func lostIf(isLost bool) Code {
+	if isLost {
+		return Dropped
+	}
+	return Harmless
+}
+
+// Remedy returns what to do about the drop, or "". It may have text from the network.
+func (d *Drop) Remedy() string {
+	mayBeTypo := d.Mapping == nil && !d.Imported
+	switch {
+	case d.Reason == drops.StreamNoLeader.String() && d.HasLeader:
+		return "The stream has a leader again, so publish the message again. A publisher that waits for its acknowledgement learns of such a loss."
+	case d.Absence.Subscriber != nil, mayBeTypo && d.Absence.Similar != "":
+		return d.Absence.Remedy(d.Time)
+	case mayBeTypo && d.StreamSubject != "":
+		return fmt.Sprintf("Check the spelling of the subject: a stream has %.200q.", d.StreamSubject)
+	}
+	return drops.Remedy(d.Reason, &d.Record)
+}

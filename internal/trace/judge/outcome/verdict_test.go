@@ -1,0 +1,187 @@
+package outcome
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/midge-nats/midge/internal/trace/record/drops"
+	"github.com/midge-nats/midge/internal/trace/record/watch"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/trace"
+	"github.com/midge-nats/midge/trace/link"
+)
+
+var (
+	toClient = trace.Event{Type: trace.EgressType, Name: "billing"}
+	toDenied = trace.Event{Type: trace.EgressType, Name: "audit", Error: trace.NotDeliveredSubscriptionDenied}
+	toServer = trace.Event{Type: trace.EgressType, Kind: trace.Route, Name: "S2", Hop: "1"}
+)
+
+func toStream(failure string) trace.Event {
+	return trace.Event{Type: trace.JetStreamType, Stream: "S", Error: failure}
+}
+
+// buildTrace returns the trace of a server that has got a message from a client.
+func buildTrace(events ...trace.Event) *link.Node {
+	var c link.Collector
+	c.Add(&trace.Message{Server: trace.ServerInfo{Name: "S1"}, Events: append([]trace.Event{{Type: trace.InType, Subject: "a"}}, events...)})
+	return c.Root()
+}
+
+// storeIn returns s with a consumer for each code, and no others.
+func storeIn(s Stored, consumers ...Code) []Stored {
+	s.ListsConsumers = true
+	for _, code := range consumers {
+		s.Consumers = append(s.Consumers, Finding{Code: code, Name: "C"})
+	}
+	return []Stored{s}
+}
+
+func checkVerdict(t *testing.T, name string, v *Verdict, status Status, codes []Code) {
+	t.Helper()
+	var got []Code
+	for _, f := range v.Findings {
+		got = append(got, f.Code)
+	}
+	if v.Status != status || !slices.Equal(got, codes) {
+		t.Errorf("%s: got %s with the codes %v, want %s with %v", name, v.Status, got, status, codes)
+	}
+}
+
+// [D-44]
+func TestDecide(t *testing.T) {
+	answered := &watch.Response{Outcome: watch.Delivered}
+	request := func(r watch.Response) Facts { return Facts{Root: buildTrace(toClient), Response: &r} }
+	stored := func(s Stored, consumers ...Code) Facts { return Facts{Stored: storeIn(s, consumers...)} }
+	copied := func(missing Code) Facts {
+		return Facts{Stored: append(storeIn(Stored{HasCopies: true}, Acknowledged), Stored{IsCopy: true, Missing: Finding{Code: missing}})}
+	}
+	const subjectLimit = api.RemovedByMaxMsgsPerSubject
+	for name, c := range map[string]struct {
+		facts  Facts
+		status Status
+		codes  []Code
+	}{
+		"a receiver":            {Facts{Root: buildTrace(toClient)}, Done, []Code{Delivered}},
+		"no receiver":           {Facts{Root: buildTrace()}, Failed, []Code{Undelivered}},
+		"one of two denied":     {Facts{Root: buildTrace(toClient, toDenied)}, Failed, []Code{PartlyLost, Delivered}},
+		"a missing trace":       {Facts{Root: buildTrace(toClient, toServer)}, Unknown, []Code{Unconfirmed, Delivered}},
+		"a full stream":         {Facts{Root: buildTrace(toStream("maximum messages exceeded"))}, Failed, []Code{Undelivered}},
+		"an unconfirmed commit": {Facts{Root: buildTrace(toStream(trace.CommitUnconfirmed))}, Unknown, []Code{Unconfirmed}},
+		"a duplicate":           {Facts{Root: buildTrace(toStream("msgid is duplicate"))}, Unknown, []Code{MaybeRetry}},
+
+		"a response without a trace": {Facts{Root: buildTrace(toServer), Response: answered}, Done, nil},
+		"a service error":            {request(watch.Response{Outcome: watch.Delivered, ServiceError: "500"}), Failed, []Code{Delivered, ServiceError}},
+		"no response":                {request(watch.Response{Outcome: watch.Unanswered}), Failed, []Code{Delivered, NoResponse}},
+		"an unseen response":         {request(watch.Response{Outcome: watch.Unknown}), Unknown, []Code{Delivered, ResponseUnknown}},
+
+		"acknowledged":          {stored(Stored{}, Acknowledged, Sent), Done, []Code{Sent, Acknowledged}},
+		"only implied":          {stored(Stored{}, Acknowledged, Implied), Unknown, []Code{Implied, Acknowledged}},
+		"a NAK":                 {stored(Stored{}, Implied, NAK), UnderWay, []Code{NAK, Implied}},
+		"terminated":            {stored(Stored{}, NAK, Terminated), Failed, []Code{Terminated, NAK}},
+		"no consumer":           {stored(Stored{}), Done, []Code{NoConsumer}},
+		"unlisted consumers":    {Facts{Stored: []Stored{{}}}, Unknown, []Code{NotFollowed}},
+		"too many consumers":    {stored(Stored{MoreConsumers: 2}, Acknowledged), Unknown, []Code{Acknowledged, MoreConsumers}},
+		"followed no longer":    {stored(Stored{Unfollowed: "1s"}, NAK), Unknown, []Code{NAK, Unfollowed}},
+		"damaged":               {stored(Stored{IsDamaged: true}, Acknowledged), Failed, []Code{Acknowledged, Damaged}},
+		"a waiting job":         {stored(Stored{IsWorkQueue: true}), UnderWay, []Code{JobWaits}},
+		"a job pushed out":      {stored(Stored{IsWorkQueue: true, RemovedBy: api.RemovedByMaxMsgs}), Failed, []Code{JobLost}},
+		"a job replaced":        {stored(Stored{IsWorkQueue: true, RemovedBy: subjectLimit}, Lost), Failed, []Code{Lost}},
+		"a message replaced":    {stored(Stored{RemovedBy: subjectLimit}, Lost), Unknown, []Code{Superseded}},
+		"a value replaced":      {stored(Stored{Stream: "KV_b", RemovedBy: subjectLimit}, Lost), Done, []Code{Replaced}},
+		"a schedule":            {stored(Stored{IsSchedule: true}), UnderWay, []Code{Scheduled}},
+		"a schedule that fired": {stored(Stored{RemovedBy: api.RemovedByFiring}), Unknown, []Code{Fired}},
+		"a discarded copy":      {copied(CopyDiscarded), Failed, []Code{Acknowledged, CopyDiscarded}},
+		"a copy to come":        {copied(CopyWaits), UnderWay, []Code{Acknowledged, CopyWaits}},
+		"a search with gaps": {
+			Facts{Stored: storeIn(Stored{}, Acknowledged), Others: []Finding{{Code: NotSearched}}}, Unknown, []Code{Acknowledged, NotSearched},
+		},
+	} {
+		checkVerdict(t, name, Decide(c.facts), c.status, c.codes)
+	}
+}
+
+// [D-23]
+func TestDecideWatched(t *testing.T) {
+	slow, dropped := []string{drops.SlowConsumer.String()}, &watch.Response{Outcome: watch.Dropped}
+	for name, c := range map[string]struct {
+		result watch.Result
+		status Status
+		codes  []Code
+	}{
+		"a receiver without an event": {watch.Result{Receivers: 1}, Done, nil},
+		"no receiver":                 {watch.Result{Failed: true}, Failed, []Code{Undelivered}},
+		"one of two too slow":         {watch.Result{Failed: true, Receivers: 1, Drops: slow}, Failed, []Code{PartlyLost}},
+		"a missing report":            {watch.Result{Failed: true, Receivers: 1, Missing: 1}, Unknown, []Code{Unconfirmed}},
+		"a missing report and a loss": {watch.Result{Failed: true, Missing: 1, Drops: slow}, Failed, []Code{Undelivered}},
+		"a dropped response":          {watch.Result{Failed: true, Receivers: 1, Response: dropped}, Failed, []Code{NoResponse}},
+	} {
+		checkVerdict(t, name, DecideWatched(&c.result, buildTrace()), c.status, c.codes)
+	}
+}
+
+// [I-21]
+func TestJudgeConsumer(t *testing.T) {
+	type state = api.ConsumerMessageState
+	for _, c := range []struct {
+		state     state
+		removedBy api.RemovalCause
+		want      Code
+	}{
+		{state{State: api.StateFiltered}, "", 0},
+		{state{State: api.StateBeforeStart, Skipped: true}, "", Skipped},
+		{state{State: api.StateAcknowledged}, "", Acknowledged},
+		{state{State: api.StateAcknowledged, Implied: true}, "", Implied},
+		{state{State: api.StateAcknowledged, Implied: true, Attempts: []api.Attempt{{End: api.AttemptAcknowledged}}}, "", Acknowledged},
+		{state{State: api.StateAcknowledged, Implied: true, Ordered: true}, "", Sent},
+		{state{State: api.StateMaxDeliveries, LastFailure: api.FailedByNak}, "", MaxDeliveriesByNAK},
+		{state{State: api.StateWaiting}, "", NotPulled},
+		{state{State: api.StateWaiting, Push: true}, "", NotPushed},
+		{state{State: api.StateWaiting, Missed: true}, api.RemovedByMaxAge, Lost},
+		{state{State: api.StateWaiting, Missed: true, Uncertain: true}, api.RemovedByMaxAge, Settled},
+		{state{State: api.StateUnacknowledged, Attempts: []api.Attempt{{End: api.AttemptTimedOut}}}, "", TimedOut},
+		{state{State: api.StateUnacknowledged, Missed: true}, api.RemovedByPurge, LostUnacknowledged},
+		{state{State: "of a later release"}, "", Settled},
+	} {
+		m := new(Found)
+		if c.removedBy != "" {
+			m.Removal = &api.Removal{RemovedBy: c.removedBy}
+		}
+		if got := m.JudgeConsumer(&c.state); got != c.want {
+			t.Errorf("%+v: got the code %d, want %d", c.state, got, c.want)
+		}
+	}
+}
+
+// [I-23]
+func TestJudgeDrop(t *testing.T) {
+	newDrop := func(r drops.Reason, x drops.Record, states ...api.DeliveryState) Drop {
+		d := Drop{Entry: &drops.Entry{Reason: r.String(), Record: x}}
+		for _, state := range states {
+			d.Message = &Found{FoundMessage: api.FoundMessage{Consumers: []api.ConsumerMessageState{{Name: "C", State: state}}}}
+		}
+		return d
+	}
+	delivery, replaced := drops.Record{Seq: 1, Consumer: "C"}, drops.Record{Seq: 1, Detail: string(api.RemovedByMaxMsgsPerSubject)}
+	replacedJob := newDrop(drops.StreamLimits, replaced)
+	replacedJob.IsInWorkQueue = true
+	for name, c := range map[string]struct {
+		drop Drop
+		want Code
+	}{
+		"no subscriber":            {newDrop(drops.NoInterest, drops.Record{}), Dropped},
+		"stored by a retry":        {newDrop(drops.StreamNoLeader, drops.Record{}, api.StateWaiting), StoredAnyway},
+		"a retry":                  {newDrop(drops.Duplicate, drops.Record{Detail: drops.DuplicateSame}), Harmless},
+		"another with the same id": {newDrop(drops.Duplicate, drops.Record{Detail: drops.DuplicateOtherPayload}), Dropped},
+		"an uncompared duplicate":  {newDrop(drops.Duplicate, drops.Record{}), MaybeRetry},
+		"a replaced value":         {newDrop(drops.StreamLimits, replaced), ValueReplaced},
+		"a replaced job":           {replacedJob, Dropped},
+		"a lost delivery":          {newDrop(drops.SlowConsumer, delivery, api.StateUnacknowledged), Dropped},
+		"a later delivery":         {newDrop(drops.SlowConsumer, delivery, api.StateAcknowledged), AcknowledgedLater},
+		"a forgotten end":          {newDrop(drops.SlowConsumer, delivery, api.StateSettled), SettledSince},
+	} {
+		if got := c.drop.Judge(); got != c.want {
+			t.Errorf("%s: got the code %d, want %d", name, got, c.want)
+		}
+	}
+}

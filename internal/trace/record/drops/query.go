@@ -1,0 +1,97 @@
+package drops
+
+import (
+	"time"
+)
+
+// FindRequest is the name, after $JS.API., of the request whose body is a Query and whose response is an Answer. [I-23]
+const FindRequest = "DROPS.FIND"
+
+// FindResponseType is the "type" of the response to FindRequest.
+const FindResponseType = "io.midge.api.v1.drops_find_response"
+
+// Query selects the records that match all of its fields that are set.
+type Query struct {
+	ID      string    `json:"id,omitempty"` // an id, or its ShortID
+	TraceID string    `json:"trace_id,omitempty"`
+	Subject string    `json:"subject,omitempty"` // may have wildcards
+	Stream  string    `json:"stream,omitempty"`
+	Seq     uint64    `json:"seq,omitempty"`
+	Since   time.Time `json:"since,omitzero"`
+	Until   time.Time `json:"until,omitzero"`
+	// Limit is the largest number of records to return. The newest are preferred.
+	Limit int `json:"limit,omitempty"`
+	// Absence asks who had subscribed to Subject before Until, instead of for records. [I-56]
+	Absence bool `json:"absence,omitempty"`
+}
+
+// Entry is a record with what its place in a history says about it.
+type Entry struct {
+	Reason string `json:"reason,omitempty"`
+	Record
+	Server string `json:"server,omitempty"` // the name of the server that dropped the message
+	Domain string `json:"domain,omitempty"` // that server's JetStream domain
+}
+
+// Answer is what the histories of several servers know about one account.
+type Answer struct {
+	// Account is the name of the account on the asker's server. Only the answer to a client has it.
+	Account string `json:"account,omitempty"`
+	// IsSystemAccount is set if that is the system account.
+	IsSystemAccount bool `json:"system_account,omitempty"`
+	// HasLeafnode is set if the account has a leafnode connection on that server, unless a tracing domain hides it.
+	HasLeafnode bool `json:"has_leafnode,omitempty"`
+	// Drops holds the matching records, the newest first.
+	Drops []Entry `json:"drops"`
+	// Absence answers a query with Absence.
+	Absence Absence `json:"absence,omitzero"`
+	// More is set if further records match.
+	More bool `json:"more,omitempty"`
+	// Restricted is set if the asker's permissions hide some subjects or streams. It does not tell whether any record
+	// matched there.
+	Restricted bool `json:"restricted,omitempty"`
+	// Searched lists the servers that have answered, and Missing those that have not.
+	Searched []Coverage `json:"searched"`
+	Missing  []Gap      `json:"missing,omitempty"`
+}
+
+// Coverage says how complete one server's history of an account is.
+type Coverage struct {
+	Server string `json:"server,omitempty"`
+	// Since is when the history begins.
+	Since time.Time `json:"since"`
+	// Restarted is as in Reach.
+	Restarted time.Time `json:"restarted,omitzero"`
+	// LeftOut counts the account's dropped messages that have no record, because of the limits on rate and size. Some
+	// may be from before Since.
+	LeftOut int64 `json:"left_out,omitempty"`
+}
+
+// Combine returns the coverage of several servers together, under the given name.
+func Combine(list []Coverage, name string) Coverage {
+	all := Coverage{Server: name}
+	for _, c := range list {
+		all.LeftOut += c.LeftOut
+		if c.Since.After(all.Since) {
+			all.Since = c.Since
+		}
+		if c.Restarted.After(all.Restarted) {
+			all.Restarted = c.Restarted
+		}
+	}
+	return all
+}
+
+// Gap is a server whose history could not be searched, and with it the servers that are reached only through it.
+type Gap struct {
+	Server string `json:"server"`
+	Why    string `json:"why"`
+	// IsLinkDown is set if a server dials this one and has no connection to it, so that no message gets there either.
+	// [I-24]
+	IsLinkDown bool `json:"link_down,omitempty"`
+	// IsGone is set if that is because the other server is gone, and not because one refuses the other. It is not sent.
+	IsGone bool `json:"-"`
+	// Behind is set if that link is beyond a leafnode connection. It names the server at the far end of the last such
+	// connection.
+	Behind string `json:"behind,omitempty"`
+}

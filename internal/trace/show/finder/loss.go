@@ -1,0 +1,33 @@
+package finder
+
+import (
+	"time"
+
+	"github.com/midge-nats/midge/internal/trace/judge/outcome"
+	"github.com/midge-nats/midge/internal/trace/judge/timeline"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
+)
+
+// Verdict returns the verdict on all that was found. [I-23]
+func (r *Result) Verdict() *outcome.Verdict {
+	facts := outcome.Facts{Stored: timeline.ListFacts(buildTimelines(r.Messages, time.Time{}))}
+	for i := range r.Drops {
+		facts.Others = append(facts.Others, outcome.Finding{Code: r.judge(&r.Drops[i])})
+	}
+	if len(r.Messages) == 0 || len(r.Unknown) > 0 || r.More || r.MoreDrops {
+		facts.Others = append(facts.Others, outcome.Finding{Code: outcome.NotSearched})
+	}
+	return outcome.Decide(facts)
+}
+
+// HasLoss reports whether the verdict is that something has failed.
+func (r *Result) HasLoss() bool { return r.Verdict().Status == outcome.Failed }
+
+// judge returns what one of r.Drops has meant for its message.
+func (r *Result) judge(d *drops.Entry) outcome.Code {
+	facts := outcome.Drop{Entry: d, IsInWorkQueue: r.workQueues[d.Stream], HasFoundMessages: len(r.Messages) > 0}
+	if m := r.MessageOf(d); m != nil {
+		facts.Message = &m.Found
+	}
+	return facts.Judge()
+}

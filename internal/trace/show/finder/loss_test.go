@@ -1,0 +1,48 @@
+package finder
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/midge-nats/midge/internal/trace/judge/outcome"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
+	"github.com/midge-nats/midge/jetstream/api"
+)
+
+// A refused publish is made up for if a copy shows that the same stream has stored the message. [I-26]
+func TestCopyMakesUpForRefusal(t *testing.T) {
+	for origin, isLoss := range map[api.CopyOrigin]bool{{Stream: "O", Seq: 2}: false, {Stream: "P"}: true, {Stream: "O", External: true}: true} {
+		r := &Result{
+			Messages: []*Message{{Found: outcome.Found{FoundMessage: api.FoundMessage{Stream: "B", Seq: 7, ID: "a", CopyOf: &origin}}}},
+			Drops:    []drops.Entry{{Reason: "stream_refused", Record: drops.Record{ID: "a", Stream: "O"}}},
+		}
+		text := FormatResult(r, &Query{ID: "a"}, ConnectFlags{}, testNow)
+		if r.HasLoss() != isLoss || strings.Contains(text, "Remedy") != isLoss || strings.Contains(text, "stored as O 2") == isLoss {
+			t.Errorf("%+v:\n%s", origin, text)
+		}
+	}
+}
+
+// The end of a consumer also removes the messages of an interest stream.
+func TestRemovalIsCalledAcknowledgedOnlyIfKnown(t *testing.T) {
+	for _, consumers := range [][]api.ConsumerMessageState{nil, {{State: api.StateAcknowledged}}} {
+		m := &Message{Found: outcome.Found{FoundMessage: api.FoundMessage{Removal: &api.Removal{RemovedBy: api.RemovedByAck}, Consumers: consumers}}}
+		text := FormatResult(&Result{Messages: []*Message{m}}, &Query{}, ConnectFlags{}, testNow)
+		if strings.Contains(text, "(acknowledged)") != (consumers != nil) {
+			t.Error(text)
+		}
+	}
+}
+
+// After a rolling restart, one server's history may begin later than a drop that another has.
+func TestCoverageIncludesTheDropsShown(t *testing.T) {
+	r := &Result{
+		Drops:         []drops.Entry{{Reason: "no_interest", Record: drops.Record{Time: testNow.Add(-15 * time.Second)}}},
+		DropsSearched: []drops.Coverage{{Since: testNow.Add(-time.Minute)}, {Since: testNow.Add(-3 * time.Second)}},
+	}
+	const want = "back to 14:40:27 (3s ago), and some of them back to 14:40:15 (15s ago)."
+	if text := FormatResult(r, &Query{}, ConnectFlags{}, testNow); !strings.Contains(text, want) {
+		t.Error(text)
+	}
+}

@@ -1,0 +1,62 @@
+// The first view: what needs attention, the map of the flows, their charts and their table.
+import { served } from "./address.js";
+import { charts, markList } from "./chart.js";
+import { html } from "./dom.js";
+import { figureColumns, periodFields, refreshMillis } from "./flows.js";
+import { plural } from "./format.js";
+import { badge, choice, empty, filters, heading, name, panel, search, sentence, small, table, unanswered } from "./widgets.js";
+
+/** @typedef {import("./types.js").Finding} Finding */
+/** @typedef {import("./types.js").FlowMap} FlowMap */
+
+/** @param {Finding} f @param {string} tone @param {string} label */
+const entry = (f, tone, label) => html("li", {}, html("a", { href: served(f.address) },
+  html("i", { class: "dot " + tone, role: "img", "aria-label": label }), html("span", {}, sentence(f.title), small(sentence(f.detail)))));
+
+/** @param {Finding[]} findings @param {FlowMap | undefined} map */
+function attention(findings, map) {
+  const all = [...findings.filter(f => f.critical), ...map?.findings ?? [], ...findings.filter(f => !f.critical)], changes = map?.changes ?? [];
+  const summary = all.length > 0 ? badge(all.some(f => f.critical) ? "bad" : "warning", String(all.length)) :
+    map && ["No service fails, no consumer falls behind, and no loss is on record", badge("good", "nothing")];
+  return panel("Needs attention", summary, all.length + changes.length > 0 && html("ol", { id: "findings" },
+    all.map(f => f.critical ? entry(f, "bad", "critical") : entry(f, "warning", "warning")), changes.map(f => entry(f, "plain", "change"))));
+}
+
+/**
+ * Returns the drawing, which is the only markup that the server sends. Package html/template has escaped the names in it.
+ * @param {FlowMap} map
+ */
+const drawing = map => new DOMParser().parseFromString(map.drawing, "text/html").body.firstElementChild ?? undefined;
+
+/** @param {FlowMap} map @param {boolean} isFiltered */
+const flowPanels = (map, isFiltered) => [
+  html("section", { id: "map", class: "panel" },
+    map.notes.length > 0 && html("p", { class: "remarks" }, sentence(map.notes.join(" "))),
+    drawing(map) ?? empty(isFiltered ? "No flow matches the filter." : "No client has sent or received a message in this time.")),
+  charts(map.timeline, "sent by all clients"),
+  map.rows.length > 0 && html("div", { class: "capped" }, panel(plural(map.rows.length, "flow"), "", table("flows", map.rows, "", [
+    { title: "Client", kind: "full", cell: f => html("a", { href: f.address, class: "marked " + f.tone }, name(f.client)) },
+    { title: "Flow", kind: "full", cell: f => [f.does, " ", name(f.object)] },
+    { title: "Account", kind: "extra", cell: f => name(f.account) },
+    ...figureColumns(map.rows),
+  ]))),
+  markList(map.timeline),
+];
+
+/** @type {import("./types.js").View} */
+export const overview = {
+  title: "Map",
+  lookup: (_, query) => ({
+    url: "map?" + new URLSearchParams([...query].filter(([key]) => key !== "sort")), maxAgeMillis: refreshMillis, keepsAnswer: true,
+    hint: ({ data, isStale }) => data && !isStale ? "&kept=" + /** @type {FlowMap} */ (data).drawn : "",
+  }),
+  render({ system, query, answer }) {
+    const map = /** @type {FlowMap | undefined} */ (answer.data);
+    return [
+      heading("Map", "Who talks to whom, and how well.",
+        filters(search("q", "Client, subject or stream"), choice("account", { "": "All accounts" }, map?.accounts ?? []), ...periodFields(query))),
+      attention(query.get("until") ? [] : system.findings, map), // the poll knows only the present
+      ...map ? flowPanels(map, Boolean(query.get("q") || query.get("account"))) : [unanswered(answer)],
+    ];
+  },
+};

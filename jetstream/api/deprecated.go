@@ -1,6 +1,0 @@
-package api
-
-// Ailment is the former name of HealthProblem.
-//
-// Deprecated: Use HealthProblem.
-type Ailment = HealthProblem

@@ -1,0 +1,78 @@
+package tracing_test
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/midge-nats/midge/internal/testkit/harness"
+	"github.com/midge-nats/midge/internal/testkit/testutil"
+	"github.com/midge-nats/midge/internal/trace/record/watch"
+)
+
+// A service's error is a failure, also behind a route. A watch shows no more of it than its code. [I-41]
+func TestServiceErrorIsFailure(t *testing.T) {
+	t.Parallel()
+	servers := startResponseCluster(t, responseAccounts, "A", "B")
+	app, service := watchClient(t, servers[0], "app", "shop"), watchClient(t, servers[1], "app", "svc")
+	testutil.Must(service.Subscribe("orders.*", func(m *nats.Msg) {
+		response := new(nats.Msg)
+		if m.Subject != "orders.well" {
+			response.Header = nats.Header{"Nats-Service-Error": {"db down"}, "Nats-Service-Error-Code": {string(m.Data)}}
+		}
+		_ = m.RespondMsg(response) // the requester notices an error
+	}))
+	awaitSubscription(t, app, service)
+	w := startWatch(t, servers[0], "--failed", "--json")
+	for subject, code := range map[string]string{"orders.well": "", "orders.number": "500", "orders.text": "secret"} {
+		harness.Request(t, app, subject, code)
+	}
+	for subject, want := range map[string]string{"orders.number": "500", "orders.text": "unknown"} {
+		if r := expectWatched(t, w, subject, "delivered svc", true); r.Response.ServiceError != want {
+			t.Errorf("%s: the code is %q, want %q", subject, r.Response.ServiceError, want)
+		}
+	}
+	if results := watchResults(t, w); len(results) != 2 {
+		t.Errorf("%d results, want 2", len(results))
+	}
+	if status := runRequest(t, servers[0], "orders.error").Wait(t); status != 1 {
+		t.Errorf("midge trace --request exits with %d", status)
+	}
+}
+
+// [D-23]
+func TestWatchForFailuresShowsWhatConsumersLose(t *testing.T) {
+	t.Parallel()
+	srv := startWatchServer(t, "A", responseAccounts+watchStore(t))
+	app := watchClient(t, srv, "app", "shop")
+	js := addWatchStream(t, app, &nats.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>", "other"}, MaxMsgs: 1})
+	sub := testutil.Must(js.PullSubscribe("", "packing", nats.BindStream("ORDERS"), nats.MaxDeliver(1)))
+	w, text := startWatch(t, srv, "--failed", "--json"), startWatch(t, srv, "--failed")
+	cases := []struct{ subject, answer, reason string }{
+		{"orders.well", "+ACK", ""}, {"other", "-NAK", ""}, {"orders.nak", "-NAK", "max_deliveries"}, {"orders.term", "+TERM", "terminated"},
+		{"orders.removed", "", "stream_limits"}, {"orders.waits", "", ""},
+	}
+	for _, c := range cases {
+		testutil.Must(js.Publish(c.subject, nil, nats.MsgId(c.subject)))
+		if c.answer != "" {
+			harness.Request(t, app, testutil.Must(sub.Fetch(1))[0].Reply, c.answer)
+		}
+		if c.answer == "-NAK" {
+			harness.WaitUntil(t, "it is given up", func() bool { return testutil.Must(sub.ConsumerInfo()).NumAckPending == 0 })
+		}
+	}
+	for i, c := range cases {
+		if c.reason == "" {
+			continue
+		}
+		want := watch.Loss{Stream: "ORDERS", Seq: uint64(i + 1), Consumer: "packing", ID: c.subject}
+		if r := awaitResult(t, w, c.subject, 0); !r.Failed || !slices.Equal(r.Drops, []string{c.reason}) || *r.Loss != want {
+			t.Errorf("got %+v and %+v, want %+v", r, r.Loss, want)
+		}
+	}
+	if results := watchResults(t, w); len(results) != 3 {
+		t.Errorf("%d results, want 3", len(results))
+	}
+	text.AwaitOutput(t, "A → stream ORDERS → consumer packing  FAILED: max_deliveries; message 3; id orders.nak")
+}
