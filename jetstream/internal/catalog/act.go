@@ -192,6 +192,8 @@ func (ch *Change) actOnStoredStream(action reconcile.Action, want *meta.Assignme
 		return true, ch.explainMissingAssignment()
 	case reconcile.RefuseNameTaken:
 		return true, errStreamConflict
+	case reconcile.RefuseUntilCaughtUp:
+		return true, errNotCaughtUp
 	case reconcile.RefuseUnclustered:
 		return true, errNotClustered
 	default:

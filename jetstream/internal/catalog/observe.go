@@ -75,6 +75,8 @@ func (ch *Change) observeStoredStream(want *meta.Assignment, have *reconcile.Loc
 		have.Cause = reconcile.NameTaken
 	case errors.Is(ch.why, errNotAssigned):
 		have.Cause = reconcile.Unassigned
+	case errors.Is(ch.why, errNotCaughtUp):
+		have.Cause = reconcile.NotCaughtUp
 	}
 	if ch.why != nil {
 		have.OfflineReason = ch.why.Error()

@@ -23,6 +23,7 @@ var (
 	errNotClustered = errors.New("it has replicas on other servers: this one needs cluster_size to share streams with them")
 	errNotAssigned  = errors.New("it has no assignment in the meta group: its files stay as they are, " +
 		"and it comes back when all servers are up: start those that are missing, or empty ones in their place")
+	errNotCaughtUp    = errors.New("this server has restarted, and opens it after catching up with the meta group")
 	errStreamConflict = errors.New("another server of this system has a stream with the same name, or with a subject in common: " +
 		"move this one's directory away, and restart this server")
 )
@@ -120,7 +121,11 @@ func (c *Catalog) OfflineStreams() map[string]error {
 // After a power failure, a server may have a replica without knowing that its assignment was committed. The stream's
 // other servers serve it meanwhile, so this one must not refuse its clients.
 func (c *Catalog) MayBeServedElsewhere(name string) bool {
-	return errors.Is(c.OfflineError(name), errNotAssigned) && (c.srv.isBehindMetaGroup() || c.Assignment(name).IsLive())
+	why := c.OfflineError(name)
+	if errors.Is(why, errNotCaughtUp) {
+		return true
+	}
+	return errors.Is(why, errNotAssigned) && (c.srv.isBehindMetaGroup() || c.Assignment(name).IsLive())
 }
 
 // mayBeStoredElsewhere reports whether the stream that is assigned under the name listens on subj, and has replicas on

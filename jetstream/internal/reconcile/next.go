@@ -58,9 +58,10 @@ type OfflineCause uint8
 
 // The causes.
 const (
-	OtherCause OfflineCause = iota // any other reason, or the stream is not offline
-	NameTaken                      // another stream has its name or subjects, or it is assigned to another server
-	Unassigned                     // there was no assignment when the replica was opened
+	OtherCause  OfflineCause = iota // any other reason, or the stream is not offline
+	NameTaken                       // another stream has its name or subjects, or it is assigned to another server
+	Unassigned                      // there was no assignment when the replica was opened
+	NotCaughtUp                     // it differs from an assignment that may be outdated
 )
 
 // Replica is the state of an open replica.
@@ -116,6 +117,7 @@ const (
 	QuarantineStored                         // quarantine the replica on disk, because its stream has another group
 	RefuseUnassigned                         // keep the replica on disk offline, with the cause Unassigned
 	RefuseNameTaken                          // keep the stream on disk offline, with the cause NameTaken
+	RefuseUntilCaughtUp                      // keep the stream on disk offline, with the cause NotCaughtUp
 	RefuseUnclustered                        // keep the replica on disk offline, because the server is standalone
 	CloseFailed                              // close a stream that has failed, so that it can be opened again
 	ReplaceReplica                           // quarantine the replica, and create a new one if the stream is assigned here
@@ -174,7 +176,7 @@ func NextStep(want *meta.Assignment, have *LocalState) Step {
 		return Step{Wait, "a newer stream has its name or subjects, as far as is known without a meta leader"}
 	// The stream went offline for lack of an assignment, and now has one. That may name other servers or record a
 	// deletion.
-	case want != nil && have.Cause == Unassigned:
+	case want != nil && have.Cause == Unassigned, have.Cause == NotCaughtUp:
 		return nextStepForStoredStream(want, have)
 	case isOfflineReplicaDropped(want, have) && have.MetaCurrent:
 		return nextStepForUnassignedOfflineReplica(want, have)

@@ -14,7 +14,7 @@ type Stored struct {
 	// IsDue is set if the stream has just been found or closed, or if it is time for another attempt to open it.
 	IsDue bool
 	// MayLackAssignment is set if this server has restarted and has not caught up with the meta group. After a power
-	// failure, it may then have a replica without knowing of its assignment.
+	// failure, it may then have a stream without knowing of its assignment.
 	MayLackAssignment bool
 	// Conflicts is set if another assigned stream has the name or a subject, or if the stream is assigned to other
 	// servers. It is not set if the stream may replace those other streams.
@@ -33,22 +33,32 @@ func nextStepForStoredStream(want *meta.Assignment, have *LocalState) Step {
 	if s == nil {
 		return Step{Wait, reason}
 	}
+	action := actionForStoredStream(want, have)
+	// The conflict may be with an earlier assignment. Acting on it would quarantine acknowledged messages.
+	if s.MayLackAssignment && (action == RefuseNameTaken || action == QuarantineStored) {
+		action = RefuseUntilCaughtUp
+	}
+	return Step{action, reason}
+}
+
+func actionForStoredStream(want *meta.Assignment, have *LocalState) Action {
+	s := have.Stored
 	isOwn := want.IsLive() && want.ID == s.ID
 	gainsGroup := isOwn && want.IsReplicated()
 	// The group has been dissolved in the assignment, and the server stopped before it saved that.
 	losesGroup := isOwn && !want.IsReplicated() && want.HasMember(have.Server)
 	switch {
 	case s.Group != "" && !losesGroup:
-		return Step{actionForStoredReplica(want, have), reason}
+		return actionForStoredReplica(want, have)
 	case gainsGroup && want.BootstrapServer == have.Server:
-		return Step{OpenAndBootstrap, reason}
+		return OpenAndBootstrap
 	case gainsGroup: // the directory holds an earlier state of the stream, or was copied here by hand
-		return Step{RefuseNameTaken, reason}
+		return RefuseNameTaken
 	case s.Conflicts:
-		return Step{RefuseNameTaken, reason}
+		return RefuseNameTaken
 	}
 	// A deleted stream is opened too, because only its messages show whether it has stored any since its deletion.
-	return Step{OpenUnreplicated, reason}
+	return OpenUnreplicated
 }
 
 // actionForStoredReplica decides whether a replica on disk is opened.
@@ -57,7 +67,7 @@ func actionForStoredReplica(want *meta.Assignment, have *LocalState) Action {
 	switch {
 	case have.Standalone:
 		return RefuseUnclustered
-	case !want.Mentions(s.ID) && mayBeAssignedLater(want, s):
+	case !want.Mentions(s.ID) && CanAssignOrphan(want, s.Created):
 		return RefuseUnassigned
 	case want.ShowsStreamDeleted(s.ID):
 		return DiscardStored
@@ -71,15 +81,6 @@ func actionForStoredReplica(want *meta.Assignment, have *LocalState) Action {
 		return QuarantineStored
 	}
 	return OpenReplica
-}
-
-// mayBeAssignedLater reports whether a replica that the assignment does not mention may yet get an assignment of its
-// own. Treating it as a conflicting stream would then quarantine acknowledged messages.
-func mayBeAssignedLater(want *meta.Assignment, s *Stored) bool {
-	if CanAssignOrphan(want, s.Created) {
-		return true
-	}
-	return s.MayLackAssignment && (want.IsDeleted() || want.Created.Before(s.Created))
 }
 
 // CanAssignOrphan reports whether a replica that has lost its assignment can be given a new one. want is the current

@@ -87,7 +87,7 @@ func TestStoredStreamIsNeverLostOrServedTwice(t *testing.T) {
 			wasDissolved := isOwn && slices.Contains(want.DissolvedGroups, s.Group)
 			allowed = want.ShowsStreamDeleted(s.ID) || wasDissolved
 		case QuarantineStored:
-			allowed = isOwn && s.Group != want.Group
+			allowed = isOwn && s.Group != want.Group && !s.MayLackAssignment
 		case OpenReplica:
 			allowed = isOwn && s.Group != "" && s.Group == want.Group
 		case OpenAndBootstrap:
@@ -99,7 +99,9 @@ func TestStoredStreamIsNeverLostOrServedTwice(t *testing.T) {
 			allowed = !want.Mentions(s.ID)
 		case RefuseNameTaken:
 			isHere := isOwn && want.HasMember(have.Server)
-			allowed = !isHere || s.Group != want.Group
+			allowed = !s.MayLackAssignment && (!isHere || s.Group != want.Group)
+		case RefuseUntilCaughtUp:
+			allowed = s.MayLackAssignment
 		case RefuseUnclustered:
 			allowed = have.Standalone
 		default:
@@ -108,7 +110,7 @@ func TestStoredStreamIsNeverLostOrServedTwice(t *testing.T) {
 			t.Errorf("%s: action %d", describeStoredCase(want, have), action)
 		}
 	})
-	if len(seen) != 8 {
-		t.Errorf("the cases lead to the actions %v, want all eight", seen)
+	if len(seen) != 9 {
+		t.Errorf("the cases lead to the actions %v, want all nine", seen)
 	}
 }

@@ -70,6 +70,7 @@ func TestRaces(t *testing.T) {
 	for race, seed := range map[string]uint64{
 		"a create finds a replica that two deletions have left behind": 10433,
 		"a create loses against a stream that is withdrawn later":      320827,
+		"a restarted server knows only a predecessor of its stream":    6009,
 	} {
 		for _, err := range simulate(t, newPlan(seed), (*world).runRounds).check() {
 			t.Errorf("%s (seed %d): %v", race, seed, err)
