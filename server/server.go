@@ -406,7 +406,7 @@ func (s *Server) InProcessConn() (net.Conn, error) {
 	if s.state != stateRunning {
 		return nil, ErrServerNotRunning
 	}
-	ours, theirs := netx.Pipe()
+	ours, theirs := netx.ClientPipe()
 	s.goroutines.Go("client", func() { s.serveClient(ours, s.clients) })
 	return theirs, nil
 }

@@ -4,6 +4,8 @@ import (
 	"runtime"
 	"testing"
 	"testing/synctest"
+
+	"github.com/midge-nats/midge/internal/base/netx"
 )
 
 // Synctest runs f in a bubble with a fake clock, like [synctest.Test], and makes that safe for nats.go clients. Inside
@@ -14,9 +16,13 @@ import (
 // inside a bubble and reused outside it, or the reverse, hangs or crashes the test binary. Synctest empties the pool
 // before and after the bubble. No other nats.go client may be active meanwhile, so Synctest panics in a parallel test.
 // Other tests of the package may be parallel.
+//
+// In-process connections buffer all that a client writes, because a client that waits in a write can stop the clock.
 func Synctest(t *testing.T, f func(t *testing.T)) {
 	t.Helper()
 	t.Setenv("MIDGE_SYNCTEST", "1") // Setenv is the testing package's way to exclude t.Parallel
+	netx.HasFakeClock.Store(true)
+	defer netx.HasFakeClock.Store(false)
 	clearSyncPools()
 	defer clearSyncPools()
 	synctest.Test(t, f)

@@ -1,11 +1,14 @@
 package netx
 
 import (
+	"bytes"
 	"errors"
 	"io"
+	"math"
 	"net"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -16,6 +19,20 @@ const pipeBufferBytes = 64 << 10
 // can send an error message and close while the other end is still writing.
 func Pipe() (a, b net.Conn) {
 	there, back := newPipeBuffer(), newPipeBuffer()
+	return &pipeEnd{in: back, out: there}, &pipeEnd{in: there, out: back}
+}
+
+// HasFakeClock is set while test.Synctest runs, and so while no other test of the process does.
+var HasFakeClock atomic.Bool
+
+// ClientPipe is Pipe for a client library. On a fake clock, the client's writes never wait. nats.go holds a sync.Mutex
+// while it writes, and a goroutine that waits for a mutex stops that clock. A server that holds the client back for
+// some time would therefore do so for ever.
+func ClientPipe() (server, client net.Conn) {
+	there, back := newPipeBuffer(), newPipeBuffer()
+	if HasFakeClock.Load() {
+		back.maxBytes = math.MaxInt
+	}
 	return &pipeEnd{in: back, out: there}, &pipeEnd{in: there, out: back}
 }
 
@@ -76,7 +93,8 @@ func (p *pipeEnd) SetDeadline(t time.Time) error {
 type pipeBuffer struct {
 	mu                          sync.Mutex // guards the fields below
 	changed                     *sync.Cond // broadcast when a blocked read or write may be able to return
-	buf                         []byte
+	buf                         bytes.Buffer
+	maxBytes                    int
 	writerClosed                bool // the writer has closed
 	readerClosed                bool // the reader has closed
 	readDeadline, writeDeadline deadline
@@ -91,7 +109,7 @@ type deadline struct {
 func (d *deadline) passed() bool { return !d.at.IsZero() && !time.Now().Before(d.at) }
 
 func newPipeBuffer() *pipeBuffer {
-	s := new(pipeBuffer)
+	s := &pipeBuffer{maxBytes: pipeBufferBytes}
 	s.changed = sync.NewCond(&s.mu)
 	return s
 }
@@ -122,7 +140,7 @@ func (s *pipeBuffer) wake() {
 func (s *pipeBuffer) hasData() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.buf) > 0
+	return s.buf.Len() > 0
 }
 
 func (s *pipeBuffer) read(b []byte) (int, error) {
@@ -136,11 +154,9 @@ func (s *pipeBuffer) read(b []byte) (int, error) {
 			return 0, os.ErrDeadlineExceeded
 		case len(b) == 0:
 			return 0, nil
-		case len(s.buf) > 0:
-			n := copy(b, s.buf)
-			s.buf = s.buf[:copy(s.buf, s.buf[n:])]
+		case s.buf.Len() > 0:
 			s.changed.Broadcast()
-			return n, nil
+			return s.buf.Read(b)
 		case s.writerClosed:
 			return 0, io.EOF
 		}
@@ -160,8 +176,9 @@ func (s *pipeBuffer) write(b []byte) (written int, err error) {
 		case s.writeDeadline.passed():
 			return written, os.ErrDeadlineExceeded
 		}
-		if n := min(len(b), pipeBufferBytes-len(s.buf)); n > 0 {
-			s.buf, b = append(s.buf, b[:n]...), b[n:]
+		if n := min(len(b), s.maxBytes-s.buf.Len()); n > 0 {
+			s.buf.Write(b[:n])
+			b = b[n:]
 			written += n
 			s.changed.Broadcast()
 		}
@@ -180,7 +197,7 @@ func (s *pipeBuffer) close(writer bool) {
 	if writer {
 		s.writerClosed, own = true, &s.writeDeadline
 	} else {
-		s.readerClosed, s.buf = true, nil
+		s.readerClosed, s.buf = true, bytes.Buffer{}
 	}
 	if own.timer != nil {
 		own.timer.Stop()

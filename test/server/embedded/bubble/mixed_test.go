@@ -2,11 +2,14 @@ package bubble_test
 
 import (
 	"errors"
+	"io"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/test"
 )
@@ -60,4 +63,27 @@ func TestBubbleRefusesParallelTest(t *testing.T) {
 		}
 	}()
 	test.Synctest(t, func(*testing.T) {})
+}
+
+// The clock goes on while the server holds back a publisher, here for a subscriber that does not read.
+func TestBubbleWithStalledPublisher(t *testing.T) {
+	test.Synctest(t, func(t *testing.T) {
+		srv := test.RunServer(&server.Options{DontListen: true, MaxPending: 1 << 20, NoLog: true})
+		defer srv.Shutdown()
+		subscriber := testutil.Must(srv.InProcessConn())
+		defer subscriber.Close()
+		testutil.Must(io.WriteString(subscriber, "CONNECT {\"verbose\":false}\r\nSUB a 1\r\n"))
+		synctest.Wait()
+		nc := testutil.Must(nats.Connect("", nats.InProcessServer(srv)))
+		defer nc.Close()
+		start := time.Now()
+		for range 100 {
+			if err := nc.Publish("a", make([]byte, 64<<10)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := nc.FlushTimeout(time.Hour); err != nil || time.Since(start) == 0 {
+			t.Errorf("after %v: %v; want no error after a delay", time.Since(start), err)
+		}
+	})
 }
