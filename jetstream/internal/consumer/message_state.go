@@ -122,6 +122,8 @@ func (c *Consumer) describeUndelivered(s *api.ConsumerMessageState, seq uint64, 
 		s.Detail = "the consumer is paused"
 	} else if c.isAtMaxAckPending() {
 		s.Detail = fmt.Sprintf("the consumer has reached its max_ack_pending of %d", c.maxAckPending)
+	} else {
+		s.AwaitsPull = !c.cfg.Push()
 	}
 }
 

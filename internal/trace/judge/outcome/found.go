@@ -145,10 +145,10 @@ func (m *Found) JudgeConsumer(c *api.ConsumerMessageState) Code {
 			return Lost
 		case isGone && !c.Missed && !m.Damaged:
 			return 0
-		case !isGone && (c.Push || c.Detail != ""):
-			return NotPushed
-		case !isGone:
+		case !isGone && c.AwaitsPull:
 			return NotPulled
+		case !isGone:
+			return NotPushed
 		}
 	case api.StateUnacknowledged:
 		switch {

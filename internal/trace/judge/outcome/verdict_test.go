@@ -135,7 +135,9 @@ func TestJudgeConsumer(t *testing.T) {
 		{state{State: api.StateAcknowledged, Implied: true, Attempts: []api.Attempt{{End: api.AttemptAcknowledged}}}, "", Acknowledged},
 		{state{State: api.StateAcknowledged, Implied: true, Ordered: true}, "", Sent},
 		{state{State: api.StateMaxDeliveries, LastFailure: api.FailedByNak}, "", MaxDeliveriesByNAK},
-		{state{State: api.StateWaiting}, "", NotPulled},
+		{state{State: api.StateWaiting, AwaitsPull: true}, "", NotPulled},
+		{state{State: api.StateWaiting, AwaitsPull: true, Detail: "any words"}, "", NotPulled},
+		{state{State: api.StateWaiting}, "", NotPushed}, // it is held back, or its leader does not say
 		{state{State: api.StateWaiting, Push: true}, "", NotPushed},
 		{state{State: api.StateWaiting, Missed: true}, api.RemovedByMaxAge, Lost},
 		{state{State: api.StateWaiting, Missed: true, Uncertain: true}, api.RemovedByMaxAge, Settled},

@@ -23,7 +23,7 @@ func TestFindText(t *testing.T) {
 				Deliveries: 5, Holder: &api.ClientIdentity{Name: "mailer"},
 			},
 			{Name: "packing", State: api.StateAcknowledged},
-			{Name: "archive", State: api.StateWaiting, Ahead: 1204},
+			{Name: "archive", State: api.StateWaiting, Ahead: 1204, AwaitsPull: true},
 			{Name: "returns", State: api.StateFiltered, Filters: []string{"orders.returned"}},
 		},
 	}}}
