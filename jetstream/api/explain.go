@@ -116,6 +116,8 @@ type ConsumerSummary struct {
 	Stream   string `json:"stream"`
 	Consumer string `json:"consumer"`
 	Diagnosis
+	// CauseOffset is the number of bytes at the start of Text that only describe the backlog.
+	CauseOffset   int    `json:"cause_offset,omitempty"`
 	NumPending    uint64 `json:"num_pending"`     // messages that wait for their first delivery
 	NumAckPending int    `json:"num_ack_pending"` // delivered messages that are not acknowledged
 	// Unknown lists the causes that could not be checked, and UnknownReason says why. [I-12] [I-13]

@@ -72,8 +72,12 @@ func Diagnose(f *Facts) api.ConsumerSummary {
 			s.Unknown, s.UnknownReason = append(s.Unknown, r.cause), f.UncheckedReason
 		}
 	}
-	if s.Cause == "" {
+	switch s.Cause {
+	case "":
 		s.Cause, s.Text = api.CauseHealthy, describeState(f)
+	case api.CauseAckDenied, api.CauseDeliveryLost:
+		backlog := describeBacklog(f) + " "
+		s.Text, s.CauseOffset = backlog+s.Text, len(backlog)
 	}
 	s.Notes = listNotes(f, s.Cause)
 	s.Redacted = f.hasHidden

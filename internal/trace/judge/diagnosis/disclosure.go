@@ -23,6 +23,10 @@ func (f *Facts) describeInbox() string {
 	if f.UnreachableInbox == "" {
 		return ""
 	}
+	if f.HidesSubjects {
+		f.hasHidden = true
+		return ""
+	}
 	tokens := strings.Split(f.UnreachableInbox, ".")
 	for i := 1; i < len(tokens); i++ {
 		if i == len(tokens)-1 || len(tokens[i]) >= minRandomTokenBytes {
@@ -30,8 +34,5 @@ func (f *Facts) describeInbox() string {
 			break
 		}
 	}
-	if prefix := f.listSubjects(strings.Join(tokens, ".")); prefix != hiddenSubjects {
-		return " (" + prefix + ")"
-	}
-	return ""
+	return parenthesize(f.listSubjects(strings.Join(tokens, ".")))
 }

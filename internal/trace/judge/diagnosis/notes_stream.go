@@ -135,7 +135,7 @@ func noteRefusal(f *StreamFacts, r *PublishRefusal, showsMessages bool) api.Note
 	}
 	description := cmp.Or(r.Error, &api.Error{Description: why}).Description // without an error, why is that of the trace
 	if r.Reason == drops.StreamRefused && !showsMessages {
-		if at := strings.IndexAny(description, `:"`); at > 0 { // headers may follow
+		if at := strings.IndexAny(description, `:"`); at > 0 { // nats-server's errors may go on to quote headers
 			description = strings.TrimSpace(description[:at])
 		}
 		why, n.Redacted = description, n.Redacted || why != description

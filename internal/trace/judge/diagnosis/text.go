@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// Each text continues "ORDERS > billing is stuck: ", and each remedy is a sentence of its own. No full stop directly
-// follows a subject, because people would copy it along.
+// Each text continues "ORDERS > billing is stuck: ", unless Diagnose puts the backlog before it. Each remedy is a
+// sentence of its own. No full stop directly follows a subject, because people would copy it along.
 
 func describePause(f *Facts) (text, remedy string) {
 	text = countWaiting(f.Waiting)
@@ -55,7 +55,7 @@ func describeAge(f *Facts) string {
 
 func describeDeniedAck(f *Facts) (text, remedy string) {
 	d, subj := f.AckDrop, plain(f.AckDrop.Subject)
-	text = describeBacklog(f) + " " + nameClient(d) + " acknowledges them, but "
+	text = nameClient(d) + " acknowledges them, but "
 	switch {
 	case d.IsLifted:
 		return text + describeLiftedDenial(f, d), awaitNextAttempt + " Messages that it has not acknowledged come again (" + describeAckWait(f) + ")."
@@ -90,16 +90,15 @@ func describeDenialAge(f *Facts, d *Drop) string {
 }
 
 func describeLostDelivery(f *Facts) (text, remedy string) {
-	text = describeBacklog(f) + " "
 	if !f.hasDroppedDelivery() {
-		text += "The deliveries cannot reach the client: its pull requests arrive, but no subscription to their reply subject" + f.describeInbox() + " does."
+		text = "The deliveries cannot reach the client: its pull requests arrive, but no subscription to their reply subject" + f.describeInbox() + " does."
 		why, specific := describeMissingSubscriber(f, "its inbox")
 		remedy = "Allow the client to subscribe to its inbox, and let the inbox cross each leafnode connection (deny_imports, the permissions of its user)." +
 			restartIfRefused
 		return text + why, cmp.Or(specific, remedy)
 	}
 	d := f.DeliveryDrop
-	text += fmt.Sprintf("The delivery of message %d was dropped %s: ", d.Seq, f.ago(d.At))
+	text = fmt.Sprintf("The delivery of message %d was dropped %s: ", d.Seq, f.ago(d.At))
 	who := choose(d.IsAtLink, "a link between servers", lowerFirst(nameClient(d)))
 	switch d.Reason {
 	case drops.SlowConsumer.String():
@@ -116,7 +115,7 @@ func describeLostDelivery(f *Facts) (text, remedy string) {
 }
 
 // refusalRemedies has, for a part of the status of a refused pull request, the setting that it conflicts with and the
-// remedy.
+// remedy. The statuses are nats-server's, and only their texts tell them apart.
 var refusalRemedies = []struct{ status, setting, remedy string }{
 	{"MaxRequestBatch", "max_batch", "Pull smaller batches, or raise the consumer's max_batch."},
 	{"MaxRequestExpires", "max_expires", "Pull with a shorter expiry, or raise the consumer's max_expires."},

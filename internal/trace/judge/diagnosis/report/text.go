@@ -33,8 +33,8 @@ func formatRedaction(permitErr error) string {
 func FormatConsumer(x *api.ConsumerExplanation, connection string, permitErr error) string {
 	var b strings.Builder
 	text, verdict := wording.Escape(x.Text), diagnosis.Verdict(&x.ConsumerSummary)
-	if x.Cause == api.CauseAckDenied || x.Cause == api.CauseDeliveryLost { // their first sentence has only numbers
-		text = strings.Replace(text, ". ", ".\n", 1)
+	if at := x.CauseOffset; at > 0 && at < len(x.Text) { // the cause is easier to find at the start of a line
+		text = wording.Escape(strings.TrimSpace(x.Text[:at])) + "\n" + wording.Escape(x.Text[at:])
 	}
 	fmt.Fprintf(&b, "%s > %s %s: %s\n", wording.Text(x.Stream), wording.Text(x.Consumer), verdict, text)
 	if x.Cause != api.CauseHealthy {
