@@ -95,7 +95,7 @@ func (p *program) explainWithoutTrace(f *traceFlags, r tracer.Request, failure e
 		denial, err := f.fetchExplanation(tracer.Request{Subject: inbox.Dest}, nil)
 		isByPermission := err == nil && denial.Rule == explain.ByPermission
 		if isByPermission && denial.Because != nil && denial.Because.At != "" {
-			return remedy.With(failure, "%s: %s", denial.Because.At, strings.ReplaceAll(denial.Because.Text, inbox.Dest, inbox.Pattern))
+			return remedy.With(failure, "%s: %s", denial.Because.At, denial.Because.Text)
 		}
 	}
 	return failure

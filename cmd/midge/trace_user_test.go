@@ -41,7 +41,7 @@ system_account: SYS`
 	const line, rule = `permissions: { publish: [ ..., "_INBOX.>" ] }`, `allowed by "orders.*"`
 	wantTrace(t, srv.URL(), "orders.new --user alice --password a", 1, line)
 	wantTrace(t, srv.URL(), "orders.new --user alice --password a --explain nats://sys:s@"+srv.Addr(), 1, line, rule)
-	wantTrace(t, srv.URL(), "orders.new --deliver --explain "+file, 1, line, rule, "shop.conf:3", `alice may not publish to "_INBOX.>"`)
+	wantTrace(t, srv.URL(), "orders.new --deliver --explain "+file, 1, line, rule, "shop.conf:3", `alice may not publish to "_INBOX.`)
 	wantTrace(t, "bob:b@"+srv.Addr(), "orders.new --inbox-prefix my.own --explain "+file, 1, `subscribe: [ ..., "my.own.>" ]`, rule, "shop.conf:4")
 	wantTrace(t, "advised:c@"+srv.Addr(), "orders.new --explain "+file, 0, "Egress count", rule)
 

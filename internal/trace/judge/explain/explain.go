@@ -56,11 +56,8 @@ const (
 	ByInterest   Rule = "no interest"      // nobody subscribes, or no subscriber may receive the message
 )
 
-// Texts that say why a message is not delivered. They are exported so that other packages can use the same words.
-var (
-	NobodySubscribes = drops.NoInterest.Describe()
-	MayNotReceive    = drops.Classify(trace.EgressType, trace.NotDeliveredSubscriptionDenied).Text
-)
+// MayNotReceive says that permissions keep a message from a subscriber, in the same words as for a trace.
+var MayNotReceive = drops.Classify(trace.EgressType, trace.NotDeliveredSubscriptionDenied).Text
 
 // Step describes one thing that happens to the message.
 type Step struct {

@@ -174,8 +174,8 @@ func TestRunningServer(t *testing.T) {
 func TestUserPermissionsInExplanation(t *testing.T) {
 	w := explain.New(load(t), nil, fakeInterest{
 		"A plain": {Account: "A", Who: "x", Subject: "plain"},
-		"A out.x": {Account: "A", Who: "client", User: "q", Queue: "workers", Refused: explain.MayNotReceive},
-		"A other": {Account: "A", Who: "client", User: "q", Refused: explain.MayNotReceive},
+		"A out.x": {Account: "A", Who: "client", User: "q", Queue: "workers", Refused: explain.MayNotReceive, Rule: explain.ByPermission},
+		"A other": {Account: "A", Who: "client", User: "q", Refused: explain.MayNotReceive, Rule: explain.ByPermission},
 	})
 	for subject, want := range map[string]string{
 		"out.x": `client subscribes to it, but its user may not receive this subject: denied by "out.x"`,

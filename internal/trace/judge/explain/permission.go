@@ -150,7 +150,7 @@ func quoteSubjects(list []string) string { return wording.ListFunc(list, strconv
 func (w *Model) citeDenyingPermission(r *Receiver) {
 	u := cmp.Or(w.users[r.User], r.deniedUser)
 	hasSubscribeRules := u != nil && u.permissions != nil && u.permissions.Subscribe != nil
-	if r.Refused != MayNotReceive || !hasSubscribeRules {
+	if r.Rule != ByPermission || !hasSubscribeRules {
 		return
 	}
 	p := u.permissions.Subscribe

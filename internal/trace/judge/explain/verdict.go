@@ -93,7 +93,7 @@ func (k *deliveryWalk) setVerdict(acc *conf.Account) {
 		k.refuse(ByInterest, acc.Pos, "no user may subscribe to it")
 		a.Remedy = drops.SubscriptionDenied.Remedy()
 	default:
-		text := NobodySubscribes
+		text := drops.NoInterest.Describe()
 		if len(k.hidingRules) > 0 {
 			text = outcome.NoKnownSubscriber
 		}
