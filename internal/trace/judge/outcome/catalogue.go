@@ -1,6 +1,7 @@
 package outcome
 
-// This file has all that is said about a finding. test/tracing/find applies the remedies.
+// This file has the fixed words for findings and hints. Those that depend on the facts are in text.go and
+// found_text.go. test/tracing/find applies the remedies.
 
 import (
 	"strings"
@@ -154,6 +155,33 @@ var catalogue = [...]struct {
 
 	NotSearched: {Unknown, "not searched", "not all could be searched", ""},
 }
+
+// Hint is something that helps to understand the findings. It does not change the verdict.
+type Hint uint8
+
+// The hints.
+const (
+	MaybeAbandoned Hint = iota
+	Abandoned
+	StreamWithoutConsumers
+	MatchesNoFilter
+	NewSubscriber
+	StoredForSession
+)
+
+const byConsumerChange = "Deleting a consumer, or changing its filter, removes what only it needed. So does its inactive_threshold."
+
+var hints = [...]string{
+	MaybeAbandoned:         "A consumer may have left it unacknowledged. " + byConsumerChange,
+	Abandoned:              "None of the present consumers has handled it. " + byConsumerChange,
+	StreamWithoutConsumers: "The stream has no consumer.",
+	MatchesNoFilter:        "No consumer's filter matches this message, so none of them delivers it.",
+	NewSubscriber:          "The subject has a subscriber now. The dropped messages are not sent again.",
+	StoredForSession:       "Those are stored under another subject. To find them, run:",
+}
+
+// String returns the hint's sentences.
+func (h Hint) String() string { return hints[h] }
 
 // Storage is what a stream has done with a message, in words. The stream's name stands between Before and After.
 type Storage struct{ Label, Before, After string }

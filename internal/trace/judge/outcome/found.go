@@ -6,10 +6,9 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/internal/base/wording"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 )
@@ -41,6 +40,44 @@ func (m *Found) IsReplaced() bool {
 
 // HasFired reports whether m was a schedule, and has produced its last message.
 func (m *Found) HasFired() bool { return m.Removal != nil && m.RemovedBy == api.RemovedByFiring }
+
+// MayBeAbandoned reports whether m may have been removed because a consumer that needed it was deleted or changed.
+func (m *Found) MayBeAbandoned() bool { return m.Removal != nil && m.UnhandledIncomplete }
+
+// ListHints returns the hints for a message that looks well only because no consumer is listed against it.
+func (m *Found) ListHints() (list []Hint) {
+	mayMatch := func(c api.ConsumerMessageState) bool { return c.State != api.StateFiltered }
+	mayHaveHad := func(c api.ConsumerMessageState) bool { return mayMatch(c) && c.State != api.StateBeforeStart }
+	isUnwanted := m.ListsAllConsumers() && !m.HasFired() && !slices.ContainsFunc(m.Consumers, mayHaveHad)
+	needsConsumer := m.State == api.MessageStored && m.CopyOf == nil && !drops.IsBucket(m.Stream)
+	switch {
+	case !isUnwanted && m.MayBeAbandoned():
+		list = append(list, MaybeAbandoned)
+	case isUnwanted && m.Removal != nil && m.RemovedBy == api.RemovedByAck:
+		list = append(list, Abandoned)
+	case isUnwanted && needsConsumer && len(m.Consumers) == 0:
+		list = append(list, StreamWithoutConsumers)
+	}
+	if isUnwanted && !m.Schedule && len(m.Consumers) > 0 && !slices.ContainsFunc(m.Consumers, mayMatch) {
+		list = append(list, MatchesNoFilter)
+	}
+	return list
+}
+
+// ResolveUncertainStates decides for each consumer that may have lost m whether it has, given the subject that m had.
+func (m *Found) ResolveUncertainStates(subj string) {
+	for i := range m.Consumers {
+		c := &m.Consumers[i]
+		if subj == "" || !c.Uncertain || len(c.Filters) == 0 {
+			continue
+		}
+		if slices.ContainsFunc(c.Filters, func(f string) bool { return subject.Matches(subj, f) }) {
+			*c = api.ConsumerMessageState{Name: c.Name, State: c.State, Missed: true, Detail: "it was removed before it was delivered"}
+		} else {
+			*c = api.ConsumerMessageState{Name: c.Name, State: api.StateFiltered, Filters: c.Filters}
+		}
+	}
+}
 
 // ResolveReplacement takes back the losses of a replaced message, because its stream is configured to keep the newer
 // one, and those of a schedule that has fired. [I-26]
@@ -163,36 +200,6 @@ func (m *Found) JudgeConsumer(c *api.ConsumerMessageState) Code {
 	return Settled
 }
 
-// ImpliedByAckAll qualifies the label of an acknowledgement that is Implied, unless the server has said why.
-const ImpliedByAckAll = ", perhaps only by the acknowledgement of a later message, because ack_policy is all"
-
-// LabelState returns the state of m at the consumer c in words that are safe to print.
-func (m *Found) LabelState(c *api.ConsumerMessageState) string {
-	switch {
-	case c.State == api.StateFiltered:
-		return strings.TrimSpace("does not match its filter " + wording.ListFunc(c.Filters, wording.Text))
-	case c.State == api.StateBeforeStart:
-		return "lies before its start"
-	case c.State == api.StateMaxDeliveries:
-		return "given up"
-	case c.State == api.StateSettled:
-		return "settled in an unknown way, so a loss cannot be ruled out"
-	case c.State != api.StateWaiting:
-		return wording.Text(string(c.State))
-	case c.Uncertain:
-		return "perhaps lost"
-	case c.Missed:
-		return "lost"
-	case m.Removal != nil || m.Damaged:
-		return "not delivered"
-	case c.Ahead == 0:
-		return "waiting, next in line"
-	case c.AheadAtMost:
-		return "waiting, behind at most " + wording.CountThousands(c.Ahead, "other")
-	}
-	return "waiting, behind " + wording.CountThousands(c.Ahead, "other")
-}
-
 // Drop is the record of a drop, with what the search has found out about it.
 type Drop struct {
 	*drops.Entry
@@ -201,9 +208,9 @@ type Drop struct {
 	IsInWorkQueue    bool
 
 	// Only the remedy depends on these.
-	HasLeader     bool          // the stream has one now
-	StreamSubject string        // a stream's subject that differs from the message's as by a typo, or ""
-	Absence       drops.Absence // who had subscribed
+	HasLeader bool          // the stream has one now
+	Streams   *SubjectHint  // how the streams relate to the subject; may be nil
+	Absence   drops.Absence // who had subscribed
 }
 
 // Judge returns what the drop has meant for its message.
@@ -267,13 +274,17 @@ func lostIf(isLost bool) Code {
 // Remedy returns what to do about the drop, or "". It may have text from the network.
 func (d *Drop) Remedy() string {
 	mayBeTypo := d.Mapping == nil && !d.Imported
+	var similar string
+	if d.Streams != nil && d.Streams.Stream != "" {
+		similar = subject.CorrectTypo(d.Subject, d.Streams.StreamSubject)
+	}
 	switch {
 	case d.Reason == drops.StreamNoLeader.String() && d.HasLeader:
 		return "The stream has a leader again, so publish the message again. A publisher that waits for its acknowledgement learns of such a loss."
 	case d.Absence.Subscriber != nil, mayBeTypo && d.Absence.Similar != "":
 		return d.Absence.Remedy(d.Time)
-	case mayBeTypo && d.StreamSubject != "":
-		return fmt.Sprintf("Check the spelling of the subject: a stream has %.200q.", d.StreamSubject)
+	case mayBeTypo && similar != "":
+		return fmt.Sprintf("Check the spelling of the subject: a stream has %.200q.", similar)
 	}
 	return drops.Remedy(d.Reason, &d.Record)
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 
 	"github.com/midge-nats/midge/internal/trace/record/drops"
-	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/trace/link"
 )
 
@@ -106,18 +105,4 @@ func (e *End) DescribeEnding() (label, line string) {
 		return "goes nowhere", "dropped by the weights of the mapping"
 	}
 	return "goes nowhere", "no active interest"
-}
-
-// AdviseOnReplacement returns what to do if a replaced message counts, or "". It is no loss, so this is no remedy.
-func AdviseOnReplacement(stream string, removedBy api.RemovalCause, isRollupOfAll bool) string {
-	const noRollup = "If each message counts, publish without Nats-Rollup, or turn off the stream's allow_rollup_hdrs."
-	switch {
-	case drops.IsBucket(stream):
-		return ""
-	case removedBy == api.RemovedByMaxMsgsPerSubject:
-		return "If each message counts, raise max_msgs_per_subject, or give each message a subject of its own."
-	case isRollupOfAll:
-		return "To replace only the messages on one subject, publish with Nats-Rollup: sub. " + noRollup
-	}
-	return noRollup
 }

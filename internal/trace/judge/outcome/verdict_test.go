@@ -187,3 +187,25 @@ func TestJudgeDrop(t *testing.T) {
 		}
 	}
 }
+
+// [I-1]
+func TestListHints(t *testing.T) {
+	filtered, waiting := []api.ConsumerMessageState{{State: api.StateFiltered}}, []api.ConsumerMessageState{{State: api.StateWaiting}}
+	byAck := &api.Removal{RemovedBy: api.RemovedByAck}
+	for name, c := range map[string]struct {
+		message api.FoundMessage
+		want    []Hint
+	}{
+		"wanted":             {api.FoundMessage{State: api.MessageStored, Consumers: waiting}, nil},
+		"no consumer":        {api.FoundMessage{State: api.MessageStored}, []Hint{StreamWithoutConsumers}},
+		"a bucket":           {api.FoundMessage{State: api.MessageStored, Stream: "KV_a"}, nil},
+		"filtered":           {api.FoundMessage{State: api.MessageStored, Consumers: filtered}, []Hint{MatchesNoFilter}},
+		"a schedule":         {api.FoundMessage{State: api.MessageStored, Consumers: filtered, Schedule: true}, nil},
+		"unlisted consumers": {api.FoundMessage{State: api.MessageStored, Consumers: filtered, MoreConsumers: true}, nil},
+		"filter changed":     {api.FoundMessage{Removal: byAck, Consumers: filtered}, []Hint{Abandoned, MatchesNoFilter}},
+	} {
+		if got := (&Found{FoundMessage: c.message}).ListHints(); !slices.Equal(got, c.want) {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}

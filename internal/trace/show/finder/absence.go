@@ -64,7 +64,7 @@ func (t *resultText) writeAbsence(d *drops.Entry) (remedy string) {
 	if !lacksSubscriber(d) {
 		return facts.Remedy()
 	}
-	facts.StreamSubject = t.findSimilarStreamSubject(d.Subject)
+	facts.Streams = t.result.findSubjectHint(d.Subject)
 	if i := slices.IndexFunc(t.result.Absences, func(a *Absence) bool { return a.Subject == d.Subject }); i >= 0 {
 		if !t.claimFirstMention("absence " + d.Subject) {
 			return ""
@@ -73,7 +73,7 @@ func (t *resultText) writeAbsence(d *drops.Entry) (remedy string) {
 		t.writeSubscriber(facts.Absence, d.Time)
 	}
 	if slices.Contains(facts.Absence.SubscribedOn, d.Server) {
-		t.writeIndented("The subject has a subscriber now. The dropped messages are not sent again.")
+		t.writeIndented(outcome.NewSubscriber.String())
 		return ""
 	}
 	return wording.Escape(facts.Remedy())
@@ -89,7 +89,7 @@ func (t *resultText) writeCutOffSubscriber() {
 		}
 		t.writeSubscriber(a.Absence, t.now)
 		if s.SessionEnd.After(t.now) { // no drop was found, so nothing shows that a QoS was too low
-			t.writeIndented("Those are stored under another subject. To find them, run:")
+			t.writeIndented(outcome.StoredForSession.String())
 			t.writeIndented("  midge find --subject " + shell.Quote(mqttStoredPrefix+a.Subject) + t.connect.SameUser)
 		} else if len(a.SubscribedOn) == 0 {
 			t.writeRemedy(2, wording.Escape(a.Remedy(t.now)))
@@ -105,14 +105,4 @@ func (t *resultText) writeSubscriber(a drops.Absence, published time.Time) {
 	s := *a.Subscriber
 	s.Server, a.Subscriber = link.ShortName(s.Server), &s
 	t.writeIndented(wording.Escape(a.Describe(published, func(at time.Time) string { return "at " + t.clock(at) })))
-}
-
-// findSimilarStreamSubject returns a subject of a stream that differs from subj only as by a typo, or "".
-func (t *resultText) findSimilarStreamSubject(subj string) string {
-	for _, h := range t.result.SubjectHints {
-		if h.Subject == subj && h.Stream != "" {
-			return subject.CorrectTypo(subj, h.StreamSubject)
-		}
-	}
-	return ""
 }

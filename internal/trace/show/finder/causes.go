@@ -14,6 +14,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/trace/judge/diagnosis/nearest"
+	"github.com/midge-nats/midge/internal/trace/judge/outcome"
 	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 )
@@ -24,31 +25,6 @@ const (
 	// maxCauseQuestions limits each of the consumers, the copying streams and the subjects that a search asks about.
 	maxCauseQuestions = 32
 )
-
-// MissingCopy is a mirror or sourcing stream in which no copy of a message was found.
-type MissingCopy struct {
-	Stream string `json:"stream"`
-	// Filters are the stream's filters for this origin, if the message matches none. BeforeStart is set if it precedes
-	// the opt_start_seq or opt_start_time. Otherwise Source is the diagnosis of midge explain, if the stream is stuck
-	// or lags.
-	Filters     []string       `json:"filters,omitempty"`
-	BeforeStart bool           `json:"before_start,omitempty"`
-	Source      *api.Diagnosis `json:"source,omitempty"`
-	// Discarded is the record of the drop instead, if the stream has discarded the copy.
-	Discarded *drops.Entry `json:"discarded,omitempty"`
-}
-
-// SubjectHint describes how the account's streams relate to a subject on which no message was stored.
-type SubjectHint struct {
-	Subject string `json:"subject"`
-	// Stream has StreamSubject, which matches Subject if Matches is set, and otherwise is the nearest. Both are empty
-	// if no stream comes close.
-	Stream        string    `json:"stream,omitempty"`
-	StreamSubject string    `json:"stream_subject,omitempty"`
-	Matches       bool      `json:"matches,omitempty"`
-	Created       time.Time `json:"created,omitzero"`    // of the stream
-	StoredAs      string    `json:"stored_as,omitempty"` // the result of the stream's subject_transform
-}
 
 // findCauses completes the result.
 func (s *Search) findCauses(ctx context.Context) {
@@ -122,10 +98,10 @@ func (s *Search) findMissingCopies(ctx context.Context) {
 		for _, m := range lacking[stream] {
 			c := explainMissingCopy(m, stream, origins, sources)
 			if i := slices.IndexFunc(discards, m.isOriginOf); i >= 0 {
-				c = MissingCopy{Stream: stream, Discarded: &discards[i]}
+				c = outcome.MissingCopy{Stream: stream, Discarded: &discards[i]}
 			}
 			m.MissingCopies = append(m.MissingCopies, c)
-			slices.SortFunc(m.MissingCopies, func(a, b MissingCopy) int { return cmp.Compare(a.Stream, b.Stream) })
+			slices.SortFunc(m.MissingCopies, func(a, b outcome.MissingCopy) int { return cmp.Compare(a.Stream, b.Stream) })
 		}
 	})
 }
@@ -177,8 +153,8 @@ func (s *Search) findStalledSources(ctx context.Context) {
 }
 
 // explainMissingCopy returns why a stream with the given origins, and their diagnoses, has no copy of m.
-func explainMissingCopy(m *Message, stream string, origins []*api.StreamSource, sources []api.SourceSummary) MissingCopy {
-	c, isWanted := MissingCopy{Stream: stream}, len(origins) == 0
+func explainMissingCopy(m *Message, stream string, origins []*api.StreamSource, sources []api.SourceSummary) outcome.MissingCopy {
+	c, isWanted := outcome.MissingCopy{Stream: stream}, len(origins) == 0
 	for _, o := range origins {
 		if o == nil || o.Name != m.Stream || !o.IsInDomain(m.facts.domain) {
 			continue
@@ -208,10 +184,10 @@ func explainMissingCopy(m *Message, stream string, origins []*api.StreamSource, 
 	for i, src := range sources {
 		isSuspect := src.Cause != api.CauseHealthy || src.Lag > 0 || len(src.Notes) > 0
 		if src.Origin == m.Stream && isSuspect {
-			return MissingCopy{Stream: stream, Source: &sources[i].Diagnosis}
+			return outcome.MissingCopy{Stream: stream, Source: &sources[i].Diagnosis}
 		}
 	}
-	return MissingCopy{Stream: stream}
+	return outcome.MissingCopy{Stream: stream}
 }
 
 // findSubjectHints compares the streams' subjects with those on which nobody got a message, or on which nothing was
@@ -244,7 +220,7 @@ func (s *Search) findSubjectHints(ctx context.Context) {
 		}
 	}
 	for _, subj := range subjects {
-		h := SubjectHint{Subject: subj}
+		h := outcome.SubjectHint{Subject: subj, IsImported: s.result.IsImported}
 		if i := slices.IndexFunc(filters, func(f string) bool { return subject.Matches(subj, f) }); i >= 0 {
 			h.StreamSubject, h.Matches = filters[i], true
 			h.StoredAs = transformSubject(owners[filters[i]].Config.SubjectTransform, subj)
@@ -277,6 +253,14 @@ func transformSubject(t *api.SubjectTransform, subj string) string {
 func (r *Result) StuckConsumer(stream, name string) *api.ConsumerSummary {
 	if i := slices.IndexFunc(r.Stuck, func(c api.ConsumerSummary) bool { return c.Stream == stream && c.Consumer == name }); i >= 0 {
 		return &r.Stuck[i]
+	}
+	return nil
+}
+
+// findSubjectHint returns nil if there is none for subj.
+func (r *Result) findSubjectHint(subj string) *outcome.SubjectHint {
+	if i := slices.IndexFunc(r.SubjectHints, func(h outcome.SubjectHint) bool { return h.Subject == subj }); i >= 0 {
+		return &r.SubjectHints[i]
 	}
 	return nil
 }

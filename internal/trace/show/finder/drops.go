@@ -229,23 +229,6 @@ func (s *Search) followSchedules(ctx context.Context) {
 	}
 }
 
-// resolveUncertainStates decides for each consumer that may have lost m whether it has, if a drop has recorded the
-// subject.
-func (m *Message) resolveUncertainStates() {
-	subj := m.recordedSubject
-	for i := range m.Consumers {
-		c := &m.Consumers[i]
-		if subj == "" || !c.Uncertain || len(c.Filters) == 0 {
-			continue
-		}
-		if slices.ContainsFunc(c.Filters, func(f string) bool { return subject.Matches(subj, f) }) {
-			*c = api.ConsumerMessageState{Name: c.Name, State: c.State, Missed: true, Detail: "it was removed before it was delivered"}
-		} else {
-			*c = api.ConsumerMessageState{Name: c.Name, State: api.StateFiltered, Filters: c.Filters}
-		}
-	}
-}
-
 // addOriginals adds the positions of the originals of the found copies, if their streams were searched. A removed
 // original has no id, and the work of its copy says nothing about its own.
 func (s *Search) addOriginals(known map[position]drops.Entry) {

@@ -146,7 +146,7 @@ func (s *Search) Run(ctx context.Context) *Result {
 	s.result.Messages = s.sortedMessages()
 	group.ForEach("find", s.result.Messages, maxLongSteps, func(m *Message) {
 		s.readMoreConsumers(ctx, m)
-		m.resolveUncertainStates()
+		m.ResolveUncertainStates(m.recordedSubject)
 	})
 	s.findDropsOfMessages(ctx)
 	s.findLateAcks(ctx)

@@ -32,7 +32,7 @@ type Result struct {
 	// found.
 	Stalled []api.SourceSummary `json:"stalled,omitempty"`
 	// SubjectHints is about the subjects of drops that nobody subscribed to, or about the query's if nothing was found.
-	SubjectHints []SubjectHint `json:"subject_hints,omitempty"`
+	SubjectHints []outcome.SubjectHint `json:"subject_hints,omitempty"`
 	// Absences is about the subjects of drops that nobody subscribed to.
 	Absences []*Absence `json:"absences,omitempty"`
 
@@ -63,7 +63,7 @@ type Result struct {
 type Message struct {
 	outcome.Found
 	// MissingCopies is sorted by stream.
-	MissingCopies []MissingCopy `json:"missing_copies,omitempty"`
+	MissingCopies []outcome.MissingCopy `json:"missing_copies,omitempty"`
 
 	facts           *streamFacts
 	isRelated       bool      // it was found only by its trace id
@@ -154,12 +154,6 @@ func (r *Result) HasFailed() bool {
 	return r.Unknown[0].What != UnknownDrops || (len(r.Searched) == 0 && !r.hasSearchedDrops)
 }
 
-// MatchesNoConsumer reports whether the stream has consumers, and the filters of all are known to exclude the message.
-func (m *Message) MatchesNoConsumer() bool {
-	mayMatch := func(c api.ConsumerMessageState) bool { return c.State != api.StateFiltered }
-	return len(m.Consumers) > 0 && m.ListsAllConsumers() && !slices.ContainsFunc(m.Consumers, mayMatch)
-}
-
 // findConsumerOf returns the state of the consumer that one of r.Drops names, or nil.
 func (r *Result) findConsumerOf(d *drops.Entry) *api.ConsumerMessageState {
 	if m := r.MessageOf(d); m != nil {
@@ -167,9 +161,6 @@ func (r *Result) findConsumerOf(d *drops.Entry) *api.ConsumerMessageState {
 	}
 	return nil
 }
-
-// mayBeAbandoned reports whether m may have been removed because a consumer that needed it was deleted or changed.
-func (m *Message) mayBeAbandoned() bool { return m.Removal != nil && m.UnhandledIncomplete }
 
 // isCopyFrom reports whether m shows that the named stream of the same account has stored its original.
 func (m *Message) isCopyFrom(stream string) bool {

@@ -110,7 +110,7 @@ func (t *resultText) writeMessage(m *Message, duplicates []*drops.Entry) {
 		facts = append(facts, t.describeRetries(duplicates))
 	}
 	if t.wasNeverStored(m) {
-		facts = append(facts, "acknowledged to its publisher, but not stored: the stream has interest retention, and no consumer wanted it")
+		facts = append(facts, outcome.NeverStored)
 	} else if m.Removal != nil {
 		facts = append(facts, t.describeRemoval(m))
 	}
@@ -119,7 +119,7 @@ func (t *resultText) writeMessage(m *Message, duplicates []*drops.Entry) {
 	}
 	t.WriteString(strings.Join(t.appendTraceID(facts, m.traceID()), "; ") + "\n")
 	if m.Removal != nil && m.Rollup != nil {
-		t.writeIndented(describeRollup(m.Stream, m.Rollup))
+		t.writeIndented(outcome.DescribeRollup(m.Stream, m.Rollup))
 	}
 	findings := (&timeline.Message{Stored: []*timeline.Stored{m.buildStored()}}).Headline().Verdict
 	if f := findings.Find(outcome.Damaged, outcome.JobLost); f != nil {
@@ -144,7 +144,11 @@ func (t *resultText) writeMessage(m *Message, duplicates []*drops.Entry) {
 			t.writeIndented(advice)
 		}
 	}
-	t.writeLackOfConsumers(m)
+	for _, h := range m.ListHints() {
+		if h != outcome.StreamWithoutConsumers || t.claimFirstMention("consumers of "+m.Stream) {
+			t.writeIndented(h.String())
+		}
+	}
 	if t.query.Seq != 0 && m.Stream == t.query.Stream && (m.Removal == nil || m.RemovedBy == api.RemovedByUnknown) {
 		t.writeIndented(t.describeYoungStream())
 	}
@@ -153,9 +157,6 @@ func (t *resultText) writeMessage(m *Message, duplicates []*drops.Entry) {
 	}
 	if m.ConsumersRedacted {
 		t.WriteString("  Consumers with a filter are left out, because their states would tell the subject.\n")
-	}
-	if m.MatchesNoConsumer() && !m.Schedule && !m.HasFired() {
-		t.WriteString("  No consumer's filter matches this message, so none of them delivers it.\n")
 	}
 	if m.Truncated {
 		t.WriteString("  Its subject or id is cut off or left out, to fit max_payload or the limit on an id's length.\n")
@@ -204,21 +205,10 @@ func (t *resultText) describeRetries(duplicates []*drops.Entry) string {
 	return text
 }
 
-var removalTexts = map[api.RemovalCause]string{
-	api.RemovedByAck: "removed, because no consumer needed it any more,", api.RemovedByPurge: "removed by a purge",
-	api.RemovedByDelete: "removed by a delete", api.RemovedByRollup: "removed by a rollup", api.RemovedByFiring: "a schedule, which fired",
-}
-
 func (t *resultText) describeRemoval(m *Message) string {
-	r := m.Removal
+	r, text := m.Removal, m.LabelRemoval()
 	if r.RemovedBy == api.RemovedByUnknown {
-		return "removed; the cause is unknown, because the stream's leader has no record of it"
-	}
-	text := cmp.Or(removalTexts[r.RemovedBy], "removed by "+wording.Text(string(r.RemovedBy)))
-	// The end of a consumer removes messages in the same way, so only a consumer's state shows an acknowledgement.
-	isAcknowledged := func(c api.ConsumerMessageState) bool { return c.State == api.StateAcknowledged }
-	if r.RemovedBy == api.RemovedByAck && !m.mayBeAbandoned() && slices.ContainsFunc(m.Consumers, isAcknowledged) {
-		text = "removed, because no consumer needed it any more (acknowledged),"
+		return text
 	}
 	if !r.RemovedAfter.IsZero() && t.clock(r.RemovedAfter) != t.clock(r.RemovedAt) {
 		text += " between " + t.clock(r.RemovedAfter) + " and " + t.clockAndAgeAt(r.RemovedAt, m.now)
@@ -237,23 +227,6 @@ func (t *resultText) describeRemoval(m *Message) string {
 		text += ", at the request of " + describeParty(&drops.Party{Kind: by.Kind, Name: by.Name, User: by.User})
 	}
 	return text
-}
-
-func describeRollup(stream string, r *api.RollupMessage) string {
-	text := fmt.Sprintf("The rollup was %s %d", wording.Text(stream), r.Seq)
-	if r.ID != "" {
-		text += ", id " + wording.Text(r.ID)
-	}
-	if r.Subject != "" {
-		text += ", on " + wording.Text(r.Subject)
-	}
-	switch r.Scope {
-	case "all":
-		return text + ". Its header Nats-Rollup: all removed the earlier messages on all subjects."
-	case "sub":
-		return text + ". Its header Nats-Rollup: sub removed the earlier messages on its subject."
-	}
-	return text + "."
 }
 
 // describeState adds the times and the clients to what has become of m at the consumer c.
@@ -277,9 +250,7 @@ func (t *resultText) describeState(m *Message, c *api.ConsumerMessageState) stri
 		if c.Deliveries > 1 && c.Time == nil { // a late acknowledgement has a detail that continues the word
 			text += deliveries
 		}
-		if m.JudgeConsumer(c) == outcome.Implied && c.Detail == "" {
-			text += outcome.ImpliedByAckAll
-		}
+		text += m.QualifyImplied(c)
 		if h := c.Holder; c.Deliveries <= 1 && nameClient(h) != "" {
 			text += "; it was delivered to " + describeParty(&drops.Party{Name: h.Name, User: h.User})
 		}
@@ -339,7 +310,7 @@ func (t *resultText) writeDrop(d *drops.Entry) {
 	t.writeIndented(strings.Join(t.appendTraceID(facts, d.TraceID), "; "))
 	remedy := t.writeAbsence(d)
 	if d.Reason == drops.NoInterest.String() && t.claimFirstMention("subject "+d.Subject) {
-		t.writeIndented(t.describeSubjectHint(d.Subject, d.Time))
+		t.writeIndented(t.result.findSubjectHint(d.Subject).Describe(d.Time, t.clock))
 	}
 	if finding.Status() == outcome.Failed {
 		t.writeRemedy(2, remedy)

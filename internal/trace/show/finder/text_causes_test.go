@@ -41,7 +41,7 @@ func TestFindNamesWhatBlocksCopy(t *testing.T) {
 		nil: "Raise that limit", api.ErrStreamSealed: "A sealed stream", api.ErrStreamMessageExceedsMaximum: "Raise the stream's max_msg_size",
 	} {
 		facts := []diagnosis.SourceFacts{{SourceInfo: &api.SourceInfo{Lag: 2}, Blockage: "the reason", BlockedBy: refusal}}
-		m := &Message{MissingCopies: []MissingCopy{{Stream: "M", Source: &diagnosis.DiagnoseSources("M", facts, 0)[0].Diagnosis}}}
+		m := &Message{MissingCopies: []outcome.MissingCopy{{Stream: "M", Source: &diagnosis.DiagnoseSources("M", facts, 0)[0].Diagnosis}}}
 		text := FormatResult(&Result{Messages: []*Message{m}}, &Query{}, ConnectFlags{}, testNow)
 		if !strings.Contains(text, "from its origin: the reason.") || !strings.Contains(text, "Remedy: "+remedy) {
 			t.Errorf("want the reason and %q in:\n%s", remedy, text)

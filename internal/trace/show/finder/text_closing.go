@@ -27,7 +27,7 @@ func (t *resultText) writeNothingFound() {
 	default:
 		t.WriteString("Nothing found.\n")
 	}
-	hint := t.describeSubjectHint(t.query.Subject, time.Time{})
+	hint := r.findSubjectHint(t.query.Subject).Describe(time.Time{}, t.clock)
 	if hint == "" && len(r.Stalled) == 0 {
 		hint = t.describeYoungStream()
 	}

@@ -95,22 +95,22 @@ func (m *Message) addMissingCopies(s *timeline.Stored) {
 			continue
 		}
 		copied := &timeline.Stored{Stream: stream, CopiedBy: trace.LifeCopy, Missing: outcome.CopyUnknown}
-		if i := slices.IndexFunc(m.MissingCopies, func(c MissingCopy) bool { return c.Stream == stream }); i >= 0 {
-			switch c := &m.MissingCopies[i]; {
-			case c.Discarded != nil:
-				copied.Missing, copied.DiscardedBy = outcome.CopyDiscarded, c.Discarded.Reason
-			case len(c.Filters) > 0 || c.BeforeStart:
-				continue
+		if i := slices.IndexFunc(m.MissingCopies, func(c outcome.MissingCopy) bool { return c.Stream == stream }); i >= 0 {
+			copied.Missing = m.MissingCopies[i].Judge()
+			if d := m.MissingCopies[i].Discarded; d != nil {
+				copied.DiscardedBy = d.Reason
 			}
 		}
-		s.Copies = append(s.Copies, copied)
+		if copied.Missing != 0 {
+			s.Copies = append(s.Copies, copied)
+		}
 	}
 }
 
 func (m *Message) buildStored() *timeline.Stored {
 	s := &timeline.Stored{
 		Stream: m.Stream, Seq: m.Seq, Time: m.Time, HasTimeOfOrigin: m.CopyOf != nil && m.CopyOf.Mirror,
-		ListsConsumers: m.ListsAllConsumers() && !m.mayBeAbandoned(),
+		ListsConsumers: m.ListsAllConsumers() && !m.MayBeAbandoned(),
 		IsWorkQueue:    m.IsWorkQueue, IsDamaged: m.Damaged, IsSchedule: m.Schedule, HasEffect: m.hasEffect,
 	}
 	for i := range m.Consumers {
