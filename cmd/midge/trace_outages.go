@@ -66,7 +66,7 @@ func describeMissingSubscriber(nc *nats.Conn, r *tracer.Request, s *tracer.Messa
 
 // describeOutages returns lines about the links that are down.
 func describeOutages(down []drops.Gap, r *tracer.Request, s *tracer.Message) (lines []string) {
-	lines = []string{"Bring up the links that are down, if the subscriber is behind one:"}
+	lines = []string{outcome.LinksDown.String()}
 	var commands []string
 	for _, gap := range down[:min(len(down), maxOutageLines)] {
 		line, command := gap.Describe(), "as a user of the system account, run: "+s.FormatExplainCommand(r)

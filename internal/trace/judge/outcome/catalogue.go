@@ -167,6 +167,9 @@ const (
 	MatchesNoFilter
 	NewSubscriber
 	StoredForSession
+	RoomUnknown
+	TraceIncomplete
+	LinksDown
 )
 
 const byConsumerChange = "Deleting a consumer, or changing its filter, removes what only it needed. So does its inactive_threshold."
@@ -178,6 +181,10 @@ var hints = [...]string{
 	MatchesNoFilter:        "No consumer's filter matches this message, so none of them delivers it.",
 	NewSubscriber:          "The subject has a subscriber now. The dropped messages are not sent again.",
 	StoredForSession:       "Those are stored under another subject. To find them, run:",
+	RoomUnknown:            "Unknown: whether a stream and its account have room for more than this empty message. Give a payload of the real size.",
+	TraceIncomplete: "The trace is not complete: no response came from the servers marked as missing. They may not know\n" +
+		"this client's subscription yet, the response was lost, or they keep traces private.\nTry a longer --timeout.",
+	LinksDown: "Bring up the links that are down, if the subscriber is behind one:",
 }
 
 // String returns the hint's sentences.

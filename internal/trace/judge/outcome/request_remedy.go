@@ -1,6 +1,7 @@
 package outcome
 
-// This file names the next step after a request that got no response. Text from the network is quoted and truncated.
+// This file names the next step after a request that got no response, or whose inbox is denied. Text from the network
+// is quoted and truncated.
 
 import (
 	"cmp"
@@ -8,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/shell"
 	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/internal/trace/record/watch"
 	"github.com/midge-nats/midge/trace"
@@ -151,4 +153,64 @@ func (q *tracedRequest) findDenial() (in *trace.Event, isAtLink bool) {
 		isAtLink = isAtLink || (n.Domain() == "" && len(n.UnshownDrops()) > 0)
 	})
 	return in, isAtLink
+}
+
+// InboxDenial is what a user may not do on the subjects that get its traces. [T-14]
+type InboxDenial struct {
+	Pattern            string // such as _INBOX.>
+	Publish, Subscribe bool
+}
+
+// Remedy returns the lines that say how to allow it.
+func (d InboxDenial) Remedy(isForRequest bool) string {
+	verbs, flag := []string{"publish", "subscribe"}, "--allow-pubsub"
+	if !d.Subscribe {
+		verbs, flag = verbs[:1], "--allow-pub"
+	} else if !d.Publish {
+		verbs, flag = verbs[1:], "--allow-sub"
+	}
+	var entries []string
+	for _, verb := range verbs {
+		entries = append(entries, fmt.Sprintf("%s: [ ..., %q ]", verb, d.Pattern))
+	}
+	var about string
+	if isForRequest && !d.Subscribe {
+		about = "only this command needs that permission, not the application's requests; midge trace watch works without it.\nHere, "
+	}
+	return fmt.Sprintf(`%straces are sent to the user's inbox, so the user must be allowed to %s to %q.
+Add it to the subjects that are allowed (or remove the deny entry that covers it), and reload the server:
+  permissions: { %s }
+%s
+To use other or fewer subjects, give their prefix, such as --inbox-prefix _INBOX.trace`,
+		about, strings.Join(verbs, " and "), d.Pattern, strings.Join(entries, ", "), describeNSCEdit(flag, d.Pattern))
+}
+
+// AdviseOnDeniedReply returns the lines for a requester who may not subscribe to its reply subject, which pattern
+// matches. isInbox is set unless the user has chosen that subject. [I-40]
+func AdviseOnDeniedReply(pattern string, isInbox bool) string {
+	alternative := "Or let the application use a reply subject that the permissions allow."
+	if isInbox {
+		alternative = "If the application has its own inbox prefix, give that in --inbox-prefix instead."
+	}
+	return fmt.Sprintf(`This is very likely why its requests time out: a service responds, and the response is dropped. No request was sent now.
+Allow the user to subscribe to it (or remove the deny entry that covers it), and reload the server:
+  permissions: { subscribe: [ ..., %q ] }
+%s
+Restart the application afterwards: a client repeats a refused subscription only when it reconnects.
+%s
+With --explain, this command also shows the rule and its line.`, pattern, describeNSCEdit("--allow-sub", pattern), alternative)
+}
+
+// describeNSCEdit returns the advice for operator mode. A client cannot tell which rule denies it the pattern, or which
+// JWT has that rule. A first entry in an allow list would deny all other subjects, and one in the user's JWT would
+// replace the account's defaults.
+func describeNSCEdit(flag, pattern string) string {
+	condition := "an allow list"
+	if flag != "--allow-sub" {
+		condition += " or a response permission" // which denies publishing to all other subjects
+	}
+	return fmt.Sprintf(`In operator mode, if there is %s: nsc edit user NAME %s %s;
+for a deny entry: nsc edit user NAME --rm ENTRY, which removes it from all allow and deny lists.
+Then use the new credentials. For a scoped user or default permissions, edit the signing key or the account instead, and run nsc push.`,
+		condition, flag, shell.Quote(pattern))
 }

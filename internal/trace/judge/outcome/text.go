@@ -6,12 +6,39 @@ package outcome
 import (
 	"fmt"
 
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/trace/link"
 )
 
 // NoKnownSubscriber takes the place of "nobody subscribes" if the rule of a link may hide a subscriber.
 const NoKnownSubscriber = "no subscriber is known"
+
+// DescribeWay returns a clause that says how many have got the message of a trace and, if somebody has not, why. The
+// remedy may be empty.
+func DescribeWay(root *link.Node, wasDelivered bool) (text, remedy string) {
+	o := Judge(root)
+	verb, count := "would reach", wording.Count(len(o.Receivers), "receiver")
+	if wasDelivered {
+		verb = "reached"
+	}
+	if o.IsPartial() || len(Select(o.Receivers, Domain)) > 0 {
+		count = "at least " + count
+	}
+	text = verb + " " + count
+	switch f := Decide(Facts{Root: root}).Find(Undelivered, PartlyLost, Unconfirmed, MaybeRetry); {
+	case f == nil:
+		return text, ""
+	case o.IsUndelivered():
+		return verb + " nobody: " + f.Detail, f.End.Remedy()
+	case f.Code == PartlyLost:
+		return text + ", and not " + wording.Count(len(o.ListLosses()), "other") + ": " + f.Detail, f.Remedy()
+	case len(o.Receivers) == 0:
+		return "unknown: " + f.Detail, ""
+	default:
+		return text + "; the rest is unknown: " + f.Detail, ""
+	}
+}
 
 // DescribeFailure returns a clause that says where and why the message has failed. e must be a failure.
 func (e *End) DescribeFailure() string {

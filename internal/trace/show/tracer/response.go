@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/midge-nats/midge/internal/base/remedy"
 	"github.com/midge-nats/midge/internal/base/shell"
 	"github.com/midge-nats/midge/internal/trace/judge/outcome"
 	"github.com/midge-nats/midge/internal/trace/record/watch"
@@ -88,8 +89,8 @@ func (t *Tracer) subscribeToReply(timeout time.Duration) error {
 	case errors.Is(err, nats.ErrPermissionViolation) && strings.Contains(err.Error(), t.inbox):
 		return t.addAdvice(err)
 	case errors.Is(err, nats.ErrPermissionViolation):
-		e := &InboxError{Dest: t.request.Reply, Pattern: t.request.Reply, Subscribe: true, Err: err}
-		return adviseOnReply(e, "Or let the application use a reply subject that the permissions allow.")
+		e := &InboxError{Dest: t.request.Reply, Pattern: t.request.Reply, Subscribe: true, IsReply: true, Err: err}
+		return remedy.With(e, "%s", outcome.AdviseOnDeniedReply(e.Pattern, false))
 	}
 	return fmt.Errorf("subscribe to the reply subject %q: %w", t.request.Reply, err)
 }

@@ -44,7 +44,7 @@ func WriteText(w io.Writer, r Request, s *Message, why *explain.Answer, outages 
 		}
 	}
 	if !r.Deliver && len(r.Payload) == 0 && len(outcome.Select(outcome.Judge(s.Collector.Root()).Receivers, outcome.Stream)) > 0 {
-		fmt.Fprintln(w, "Unknown: whether a stream and its account have room for more than this empty message. Give a payload of the real size.")
+		fmt.Fprintln(w, outcome.RoomUnknown)
 	}
 	fmt.Fprintln(w)
 	err := render.Text(w, s.Collector.Root(), render.Options{Timestamps: true, Unlinked: len(s.Collector.Unlinked())})
@@ -53,34 +53,14 @@ func WriteText(w io.Writer, r Request, s *Message, why *explain.Answer, outages 
 	}
 	// The verdict on a request names the missing traces itself, and has better advice.
 	if s.Collector.Root().LacksTraces() && (s.Response == nil || len(s.Response.Unseen) == 0) {
-		fmt.Fprint(w, "\nThe trace is not complete: no response came from the servers marked as missing. They may not know\n"+
-			"this client's subscription yet, the response was lost, or they keep traces private.\nTry a longer --timeout.\n")
+		fmt.Fprintf(w, "\n%s\n", outcome.TraceIncomplete)
 	}
 	return nil
 }
 
 // printOutcome prints who has got a message and, if somebody has not, why, and the remedy.
 func printOutcome(w io.Writer, root *link.Node, wasDelivered bool, outages []string) {
-	o, v := outcome.Judge(root), outcome.Decide(outcome.Facts{Root: root})
-	verb, count := "would reach", wording.Count(len(o.Receivers), "receiver")
-	if wasDelivered {
-		verb = "reached"
-	}
-	if o.IsPartial() || len(outcome.Select(o.Receivers, outcome.Domain)) > 0 {
-		count = "at least " + count
-	}
-	text, next := verb+" "+count, ""
-	switch f := v.Find(outcome.Undelivered, outcome.PartlyLost, outcome.Unconfirmed, outcome.MaybeRetry); {
-	case f == nil:
-	case o.IsUndelivered():
-		text, next = verb+" nobody: "+f.Detail, f.End.Remedy()
-	case f.Code == outcome.PartlyLost:
-		text, next = text+", and not "+wording.Count(len(o.ListLosses()), "other")+": "+f.Detail, f.Remedy()
-	case len(o.Receivers) == 0:
-		text = "unknown: " + f.Detail
-	default:
-		text += "; the rest is unknown: " + f.Detail
-	}
+	text, next := outcome.DescribeWay(root, wasDelivered)
 	fmt.Fprintf(w, "Outcome: %s\n", wording.Escape(text))
 	if len(outages) > 0 {
 		next = strings.Join(outages, "\n")
