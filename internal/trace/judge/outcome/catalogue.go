@@ -8,6 +8,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/trace"
 )
 
 // Code is the kind of a finding. A verdict lists its findings in this order.
@@ -55,6 +56,7 @@ const (
 	Scheduled
 	NoConsumer
 	NotFollowed
+	UnlistedConsumers
 	OtherConsumers
 	MoreConsumers
 	Fired
@@ -127,20 +129,21 @@ var catalogue = [...]struct {
 	Sent:           {Done, "sent", "{name} {has} sent it", ""},
 	Acknowledged:   {Done, "acknowledged", "{name} {has} acknowledged it", ""},
 
-	Damaged:        {Failed, "damaged", "it is damaged in {name}", "Check the disk of the stream's server, and " + publishAgain + "."},
-	JobLost:        {Failed, "lost", "it was removed from the work queue {name} before any consumer took it", ifNeeded},
-	JobWaits:       {UnderWay, "still waiting", "it waits in the work queue {name}, where no consumer matches it", ""},
-	Scheduled:      {UnderWay, "scheduled", "it is a schedule that is still to fire", ""},
-	NoConsumer:     {Done, "stored", "no consumer matches it", ""},
-	NotFollowed:    {Unknown, "not followed", "what consumers did with it is unknown", ""},
-	OtherConsumers: {Unknown, "not followed", "what {detail}consumers of {name} did with it is unknown", ""},
-	MoreConsumers:  {Unknown, "not followed", "what {detail} did is unknown", ""},
-	Fired:          {Unknown, "fired", "it was a schedule and has fired; what became of the message that it produced is unknown", ""},
-	Republished:    {Unknown, "not followed", "what became of the message that was republished on {name} is unknown", ""},
-	CopyDiscarded:  {Failed, "discarded", "{name} {has} discarded the copy ({detail})", ""},
-	CopyWaits:      {UnderWay, "still waiting", "it is not yet copied to {name}", ""},
-	CopyUnknown:    {Unknown, "unknown", "whether it was copied to {name} is unknown", ""},
-	Unfollowed:     {Unknown, "then not followed", "what happened after {detail}", ""},
+	Damaged:           {Failed, "damaged", "it is damaged in {name}", "Check the disk of the stream's server, and " + publishAgain + "."},
+	JobLost:           {Failed, "lost", "it was removed from the work queue {name} before any consumer took it", ifNeeded},
+	JobWaits:          {UnderWay, "still waiting", "it waits in the work queue {name}, where no consumer matches it", ""},
+	Scheduled:         {UnderWay, "scheduled", "it is a schedule that is still to fire", ""},
+	NoConsumer:        {Done, "stored", "no consumer matches it", ""},
+	NotFollowed:       {Unknown, "not followed", "what consumers did with it is unknown", ""},
+	UnlistedConsumers: {Unknown, "not followed", "what consumers of {name} did with it is unknown", ""},
+	OtherConsumers:    {Unknown, "not followed", "what other consumers of {name} did with it is unknown", ""},
+	MoreConsumers:     {Unknown, "not followed", "what {detail} did is unknown", ""},
+	Fired:             {Unknown, "fired", "it was a schedule and has fired; what became of the message that it produced is unknown", ""},
+	Republished:       {Unknown, "not followed", "what became of the message that was republished on {name} is unknown", ""},
+	CopyDiscarded:     {Failed, "discarded", "{name} {has} discarded the copy ({detail})", ""},
+	CopyWaits:         {UnderWay, "still waiting", "it is not yet copied to {name}", ""},
+	CopyUnknown:       {Unknown, "unknown", "whether it was copied to {name} is unknown", ""},
+	Unfollowed:        {Unknown, "then not followed", "what happened after {detail}", ""},
 
 	Dropped:           {Failed, "dropped", "", ""},
 	Harmless:          {Done, "no loss", "", ""},
@@ -154,6 +157,15 @@ var catalogue = [...]struct {
 	ValueReplaced:     {Done, "no loss", "no loss, because a newer value has replaced it, as the stream is configured", ""},
 
 	NotSearched: {Unknown, "not searched", "not all could be searched", ""},
+}
+
+// unfollowedTexts ends the clause of Unfollowed.
+var unfollowedTexts = map[string]string{
+	trace.FollowTimeLimit:    ", because it was followed no longer",
+	trace.FollowMessageLimit: ", because too much was being followed",
+	trace.FollowLeaderChange: ", because the stream's leader changed",
+	trace.FollowStopped:      ", because the stream or its server stopped",
+	trace.FollowLost:         ", because events are missing",
 }
 
 // Hint is something that helps to understand the findings. It does not change the verdict.

@@ -89,9 +89,14 @@ type Stored struct {
 	// Consumers has a finding for each that matches the message. There may be others unless ListsConsumers is set.
 	Consumers      []Finding
 	ListsConsumers bool
-	MoreConsumers  int // that match too, and of which nothing is known
-	// Unfollowed says after what time, and why, the stream has stopped reporting, or is "".
-	Unfollowed string
+	MoreConsumers  int        // that match too, and of which nothing is known
+	Unfollowed     *FollowEnd // nil unless the stream has stopped reporting
+}
+
+// FollowEnd says when and why a stream has stopped reporting on a message.
+type FollowEnd struct {
+	After  time.Duration // since the publish
+	Reason string        // such as trace.FollowTimeLimit
 }
 
 // Verdict is what has become of a message, or of a group of them.
@@ -187,7 +192,7 @@ func (v *Verdict) addStored(s *Stored) {
 func (v *Verdict) addConsumer(s *Stored, f Finding) {
 	v.add(f)
 	if f.IsOutdated && v.Find(Unfollowed) == nil {
-		v.add(Finding{Code: Unfollowed, Detail: s.Unfollowed})
+		v.add(Finding{Code: Unfollowed, Detail: wording.Latency(s.Unfollowed.After) + " is unknown" + unfollowedTexts[s.Unfollowed.Reason]})
 	}
 	if f.Code != Replaced {
 		v.Consumers++
@@ -213,7 +218,7 @@ func (s *Stored) qualify(f Finding) Finding {
 	case isLost:
 		f.RemovedBy = s.RemovedBy
 	}
-	f.IsOutdated = s.Unfollowed != "" && f.Code.Status() == UnderWay
+	f.IsOutdated = s.Unfollowed != nil && f.Code.Status() == UnderWay
 	return f
 }
 
@@ -227,9 +232,9 @@ func (s *Stored) judgeStream() Finding {
 			f.Code = Fired
 		}
 	case !s.ListsConsumers && hasConsumers:
-		f.Code, f.Detail = OtherConsumers, "other "
-	case !s.ListsConsumers && s.IsCopy:
 		f.Code = OtherConsumers
+	case !s.ListsConsumers && s.IsCopy:
+		f.Code = UnlistedConsumers
 	case !s.ListsConsumers:
 		f.Code = NotFollowed
 	case s.IsSchedule && s.RemovedBy == "":
@@ -270,7 +275,7 @@ func (v *Verdict) Headline(took time.Duration) Phrase {
 			names = distinct.Append(names, rest[0].Name)
 		}
 		if f.Code == NotFollowed && v.Consumers > 0 {
-			f.Code = OtherConsumers
+			f.Code = UnlistedConsumers
 		}
 		isInStream := f.Code >= MaxDeliveries && f.Code <= Unfollowed
 		if isInStream && (f.Status() != Done || v.Consumers == 0) {

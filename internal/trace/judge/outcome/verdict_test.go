@@ -3,6 +3,7 @@ package outcome
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/internal/trace/record/watch"
@@ -82,7 +83,7 @@ func TestDecide(t *testing.T) {
 		"no consumer":           {stored(Stored{}), Done, []Code{NoConsumer}},
 		"unlisted consumers":    {Facts{Stored: []Stored{{}}}, Unknown, []Code{NotFollowed}},
 		"too many consumers":    {stored(Stored{MoreConsumers: 2}, Acknowledged), Unknown, []Code{Acknowledged, MoreConsumers}},
-		"followed no longer":    {stored(Stored{Unfollowed: "1s"}, NAK), Unknown, []Code{NAK, Unfollowed}},
+		"followed no longer":    {stored(Stored{Unfollowed: &FollowEnd{After: time.Second}}, NAK), Unknown, []Code{NAK, Unfollowed}},
 		"damaged":               {stored(Stored{IsDamaged: true}, Acknowledged), Failed, []Code{Acknowledged, Damaged}},
 		"a waiting job":         {stored(Stored{IsWorkQueue: true}), UnderWay, []Code{JobWaits}},
 		"a job pushed out":      {stored(Stored{IsWorkQueue: true, RemovedBy: api.RemovedByMaxMsgs}), Failed, []Code{JobLost}},

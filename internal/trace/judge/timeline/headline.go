@@ -62,14 +62,6 @@ func ListFacts(messages []*Message) (list []outcome.Stored) {
 // unnamedCopy stands for the name of a mirror or source that is not known.
 const unnamedCopy = "(another stream)"
 
-var unfollowedTexts = map[string]string{
-	trace.FollowTimeLimit:    ", because it was followed no longer",
-	trace.FollowMessageLimit: ", because too much was being followed",
-	trace.FollowLeaderChange: ", because the stream's leader changed",
-	trace.FollowStopped:      ", because the stream or its server stopped",
-	trace.FollowLost:         ", because events are missing",
-}
-
 // removalCauses has the cause of each removal that does not name one.
 var removalCauses = map[trace.LifeType]api.RemovalCause{
 	trace.LifeExpire: api.RemovedByMaxAge, trace.LifeDelete: api.RemovedByDelete, trace.LifeFire: api.RemovedByFiring,
@@ -90,7 +82,7 @@ func (s *Stored) listFacts(p *placement) outcome.Stored {
 		}
 	}
 	if !s.Unfollowed.IsZero() {
-		facts.Unfollowed = wording.Latency(p.known[s]) + " is unknown" + unfollowedTexts[s.UnfollowedBy]
+		facts.Unfollowed = &outcome.FollowEnd{After: p.known[s], Reason: s.UnfollowedBy}
 	}
 	for _, c := range sortConsumers(s) {
 		facts.Consumers = append(facts.Consumers, outcome.Finding{Code: c.code(), Name: c.Name, Client: c.responsibleClient().String()})
