@@ -6,10 +6,12 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/trace/record/drops"
+	"github.com/midge-nats/midge/internal/trace/record/watch"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
@@ -219,6 +221,8 @@ func (d *Drop) Judge() Code {
 	switch {
 	case d.FiredSeq != 0:
 		return Fired
+	case d.IsLateAck():
+		return Harmless
 	case d.IsDuplicate() && !d.IsOtherMessage() && !d.IsRetry():
 		return MaybeRetry
 	case d.IsDuplicate():
@@ -287,4 +291,36 @@ func (d *Drop) Remedy() string {
 		return fmt.Sprintf("Check the spelling of the subject: a stream has %.200q.", similar)
 	}
 	return drops.Remedy(d.Reason, &d.Record)
+}
+
+// IsUnintended reports whether drops for the named reason are losses, or messages that nobody subscribes to. Those
+// often have a misspelled subject.
+func IsUnintended(reason string) bool {
+	return drops.IsLoss(reason) || reason == drops.NoInterest.String()
+}
+
+// IsLoss reports whether a record, of whose message nothing else is known, shows that the message is lost.
+func IsLoss(x *drops.Entry) bool {
+	isFailure := (&Drop{Entry: x}).Judge().Status() == Failed && !x.IsAskedForAgain()
+	return isFailure && (IsUnintended(x.Reason) || x.IsOtherMessage())
+}
+
+// NeedsAttention reports whether x is a loss that a healthy system does not have all the time. [I-15]
+func NeedsAttention(x *drops.Entry) bool {
+	isFromClient := x.From != nil && x.From.Kind == "Client"
+	switch {
+	case x.IsConflict(), x.RemovedBy() == api.RemovedByTTL, x.RemovedBy() == api.RemovedByMaxMsgsPerSubject:
+		// The publisher or the stream's configuration has asked for that.
+	case x.Reason == drops.LinkDown.String() && (x.IsOnSystemLink() || (strings.HasPrefix(x.Subject, "$SYS.") && !isFromClient)):
+		// The servers' own messages meet a closing link whenever one stops, or two have dialed each other at once.
+	case x.Reason == drops.NoInterest.String() && x.StoredSubject != "":
+		// A reader has just finished. The stream still has the message, and the consumer has a cause if it is missed.
+	case x.From != nil && strings.HasPrefix(x.From.Name, "midge ") && strings.Contains(x.Subject, ".STREAM.MSG.GET."):
+		// A command has tried whether its user may read a stream's messages.
+	case subject.Matches(x.Subject, watch.RequestSubject("*")):
+		// A nats-server has no responder for that, which is how a watch learns that it must try another server.
+	default:
+		return IsLoss(x)
+	}
+	return false
 }

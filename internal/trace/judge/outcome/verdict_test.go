@@ -210,3 +210,32 @@ func TestListHints(t *testing.T) {
 		}
 	}
 }
+
+// A record that midge find calls no loss is none on the live page either. [I-34]
+func TestLossesAndAttention(t *testing.T) {
+	replaced, byTTL := string(api.RemovedByMaxMsgsPerSubject), string(api.RemovedByTTL)
+	const conflict = "wrong last sequence: 3"
+	for name, c := range map[string]struct {
+		reason                 drops.Reason
+		record                 drops.Record
+		isLoss, needsAttention bool
+	}{
+		"no subscriber":        {drops.NoInterest, drops.Record{Subject: "a"}, true, true},
+		"no echo":              {drops.NoEcho, drops.Record{Subject: "a"}, false, false},
+		"a retry":              {drops.Duplicate, drops.Record{Detail: drops.DuplicateSame}, false, false},
+		"a reused id":          {drops.Duplicate, drops.Record{Detail: drops.DuplicateOtherPayload}, true, true},
+		"a late ack":           {drops.MaxDeliveries, drops.Record{Seq: 1, Detail: drops.LateAckDetail}, false, false},
+		"a newer value":        {drops.StreamLimits, drops.Record{Seq: 1, Detail: replaced}, false, false},
+		"its own TTL":          {drops.Expired, drops.Record{Seq: 1, Detail: byTTL}, true, false},
+		"conflict in a bucket": {drops.StreamRefused, drops.Record{Stream: "KV_a", Detail: conflict}, false, false},
+		"conflict in a stream": {drops.StreamRefused, drops.Record{Stream: "S", Detail: conflict}, true, false},
+		"a mirror asks again":  {drops.NoInterest, drops.Record{Subject: "$JS.M.a"}, false, false},
+		"a server's own":       {drops.LinkDown, drops.Record{Subject: "$SYS.SERVER.A.STATSZ"}, true, false},
+		"a watch's request":    {drops.NoInterest, drops.Record{Subject: watch.RequestSubject("A")}, true, false},
+	} {
+		x := &drops.Entry{Reason: c.reason.String(), Record: c.record}
+		if IsLoss(x) != c.isLoss || NeedsAttention(x) != c.needsAttention {
+			t.Errorf("%s: IsLoss is %v, NeedsAttention is %v", name, IsLoss(x), NeedsAttention(x))
+		}
+	}
+}

@@ -15,6 +15,7 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/acksubject"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/trace/judge/explain"
+	"github.com/midge-nats/midge/internal/trace/judge/outcome"
 	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/internal/trace/show/finder"
 	"github.com/midge-nats/midge/internal/trace/show/tracepage"
@@ -197,7 +198,7 @@ func (h *viewBroadcaster) askToExplain(ctx context.Context, now *snapshot, s *se
 func (now *snapshot) viewFoundDrop(x *record) FoundDrop {
 	return FoundDrop{
 		exampleView(x), now.accountName(x.Account), tracepage.SanitizeText(x.Reason), x.Explain(),
-		(x.IsDrop() && isUnintended(x.Reason) && !x.IsAskedForAgain()) || x.IsOtherMessage(),
+		outcome.IsLoss(&x.Entry),
 	}
 }
 

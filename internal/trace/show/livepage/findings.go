@@ -4,13 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/wording"
-	"github.com/midge-nats/midge/internal/trace/record/drops"
-	"github.com/midge-nats/midge/internal/trace/record/watch"
-	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/internal/trace/judge/outcome"
 )
 
 // Finding is something that needs an operator's attention.
@@ -27,12 +24,6 @@ const (
 	minBacklogGrowth  = 100         // messages
 	minCongestedPolls = 5           // in a row; a single poll may meet a burst, such as the responses to the page itself
 )
-
-// isUnintended reports whether drops for the named reason need attention. Beyond the losses, these are the messages
-// that nobody subscribes to, which often have a misspelled subject.
-func isUnintended(reason string) bool {
-	return drops.IsLoss(reason) || reason == drops.NoInterest.String()
-}
 
 type findings []Finding
 
@@ -129,15 +120,10 @@ func (f *findings) addUnintendedDrops(all []DropView, since time.Time) {
 	for _, d := range slices.SortedFunc(slices.Values(all), func(a, b DropView) int {
 		return cmp.Or(cmp.Compare(b.Messages, a.Messages), cmp.Compare(a.Account, b.Account), cmp.Compare(a.Reason, b.Reason))
 	}) {
-		if slices.ContainsFunc(d.Last, isHarmless) {
-			// Remove the harmless drops from the examples. Ignore the rate too, because it
-			// includes them.
-			d.Last, d.Rate = slices.DeleteFunc(slices.Clone(d.Last), isHarmless), 0
-		}
-		if d.Reason == drops.Duplicate.String() { // only one that is no retry is lost
-			d.Last, d.Rate = slices.DeleteFunc(slices.Clone(d.Last), func(x DropExampleView) bool { return !x.record.IsOtherMessage() }), 0
-		} else if !isUnintended(d.Reason) {
-			continue
+		isRoutine := func(x DropExampleView) bool { return !outcome.NeedsAttention(&x.record.Entry) }
+		// The rate counts the routine drops too, so it says nothing unless there are none.
+		if !outcome.IsUnintended(d.Reason) || slices.ContainsFunc(d.Last, isRoutine) {
+			d.Last, d.Rate = slices.DeleteFunc(slices.Clone(d.Last), isRoutine), 0
 		}
 		if d.Rate <= 0 && d.latest().Before(since) {
 			continue
@@ -148,44 +134,4 @@ func (f *findings) addUnintendedDrops(all []DropView, since time.Time) {
 		}
 		f.add(false, "drops", title, d.Account+": "+text)
 	}
-}
-
-// isHarmless reports whether it needs no attention that the message was dropped.
-func isHarmless(x DropExampleView) bool {
-	return isWatchRequest(x) || x.record.IsAskedForAgain() || x.record.IsConflict() || isPermitRequest(x) || isUnreadDelivery(x) ||
-		isUnsentSystemMessage(x) || isOutdatedValue(x)
-}
-
-// isOutdatedValue reports whether a newer value or the message's own time to live has removed it, as was asked for.
-// [I-15]
-func isOutdatedValue(x DropExampleView) bool {
-	isRemoval := x.record.Reason == drops.StreamLimits.String() || x.record.Reason == drops.Expired.String()
-	return isRemoval && (x.record.RemovedBy() == api.RemovedByMaxMsgsPerSubject || x.record.RemovedBy() == api.RemovedByTTL)
-}
-
-// isUnsentSystemMessage reports whether a server's own request or event has met a link that was closing, as whenever
-// another server stops, or two servers have dialed each other at once. A server that is missing has its own finding.
-func isUnsentSystemMessage(x DropExampleView) bool {
-	from := x.record.From
-	isOwn := strings.HasPrefix(x.Subject, "$SYS.") && (from == nil || from.Kind != "Client")
-	return x.record.Reason == drops.LinkDown.String() && (isOwn || x.record.IsOnSystemLink())
-}
-
-// isUnreadDelivery reports whether a consumer's delivery had no subscriber, as whenever a reader has just finished. The
-// stream still has the message, and the consumer has a cause if its client is missed.
-func isUnreadDelivery(x DropExampleView) bool {
-	return x.record.Reason == drops.NoInterest.String() && x.record.StoredSubject != ""
-}
-
-// isPermitRequest reports whether midge explain or midge find has tried whether its user may read a stream's messages.
-func isPermitRequest(x DropExampleView) bool {
-	from := x.record.From
-	return from != nil && strings.HasPrefix(from.Name, "midge ") && strings.Contains(x.Subject, ".STREAM.MSG.GET.")
-}
-
-// isWatchRequest reports whether the dropped message asked a server for a watch. A nats-server has no responder for
-// that request, which is how midge trace watch learns that it must try another server.
-func isWatchRequest(x DropExampleView) bool {
-	prefix, suffix, _ := strings.Cut(watch.RequestSubject("*"), "*")
-	return strings.HasPrefix(x.Subject, prefix) && strings.HasSuffix(x.Subject, suffix)
 }

@@ -75,15 +75,13 @@ func TestFindingsBeginWithTheWorst(t *testing.T) {
 // attention, and does not hide other requests without responders.
 func TestUnansweredWatchRequestIsNoFinding(t *testing.T) {
 	now := time.Now()
-	examples := []DropExampleView{{Time: now, Subject: "$SYS.REQ.SERVER.N1.WATCH", record: new(record)}, {Time: now, Subject: "orders", record: new(record)}}
-	toMirror := new(record)
-	toMirror.Reason, toMirror.Subject = "no_interest", "$JS.M.a"
-	examples = slices.Insert(examples, 1, DropExampleView{Time: now, Subject: toMirror.Subject, record: toMirror})
-	toReader := new(record)
-	toReader.Reason = "no_interest"
-	toReader.Subject = "_INBOX.a"
-	toReader.StoredSubject = "paid"
-	examples = slices.Insert(examples, 1, DropExampleView{Time: now, Subject: toReader.Subject, record: toReader})
+	var examples []DropExampleView
+	for _, dropped := range []drops.Record{
+		{Subject: "$SYS.REQ.SERVER.N1.WATCH"}, {Subject: "_INBOX.a", StoredSubject: "paid"}, {Subject: "$JS.M.a"}, {Subject: "orders"},
+	} {
+		dropped.Time = now
+		examples = append(examples, exampleView(&record{Item: drops.Item{Entry: drops.Entry{Reason: "no_interest", Record: dropped}}}))
+	}
 	var f findings
 	f.addUnintendedDrops([]DropView{{Reason: "no_interest", Rate: 1, Last: examples[:3]}, {Reason: "no_interest", Rate: 1, Last: examples}},
 		now.Add(-time.Minute))

@@ -91,16 +91,17 @@ func (v *TraceView) addResult(r *watch.Result) {
 	if !r.HasDuration() {
 		v.Duration = 0
 	}
-	if r.Failed && !v.Lost { // some drops leave no event in a trace
-		for _, reason := range r.Drops {
+	if f := outcome.JudgeWatchedWay(r); f.Code != 0 && !v.Lost { // some drops leave no event in a trace
+		v.Status = outcome.Worse(v.Status, f.Status())
+		for _, reason := range outcome.ListFailureReasons(r) {
 			v.Errors = append(v.Errors, tracepage.SanitizeText(reason))
 			v.Text += " A copy was dropped: " + drops.Explain(reason) + "."
 		}
 	}
-	if response := r.Response; response.HasFailed() && response.ServiceError != "" {
-		v.Errors = append(v.Errors, outcome.ServiceError.Label())
-	} else if response.HasFailed() && response.Outcome != watch.NoResponders {
-		v.Errors = append(v.Errors, tracepage.SanitizeText("response "+string(response.Outcome)))
+	if code := outcome.JudgeResponse(r.Response); code == outcome.ServiceError {
+		v.Errors = append(v.Errors, code.Label())
+	} else if code == outcome.NoResponse && r.Response.Outcome != watch.NoResponders {
+		v.Errors = append(v.Errors, tracepage.SanitizeText("response "+string(r.Response.Outcome)))
 	}
 	v.Lost = r.Failed || v.Status == outcome.Failed
 }
