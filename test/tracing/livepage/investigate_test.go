@@ -264,7 +264,7 @@ func TestWhyNoResponse(t *testing.T) {
 	harness.PublishMsg(t, asker, &nats.Msg{Subject: "price.stray", Reply: "_INBOX.stray"})
 	p.await(t, "both requests are listed", func(v *livepage.View) bool { return len(v.Traces) == 2 })
 	for _, m := range p.view.Load().Traces {
-		want := `A message on the reply subject was dropped in account BI at edge (no_interest), from client reports (bi).`
+		want := `A message on the reply subject was dropped in account BI at edge (no_interest), from client reports (user bi).`
 		if m.Subject == "price.denied" {
 			want = "a link does not carry the reply subject"
 			if !strings.Contains(m.Text, want) || !strings.Contains(m.Text, "deny_exports") {

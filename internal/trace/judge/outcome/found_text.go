@@ -12,6 +12,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/trace/link"
 )
 
 // LabelState returns the state of m at the consumer c in words that are safe to print.
@@ -190,3 +191,20 @@ func (h *SubjectHint) Describe(droppedAt time.Time, clock func(time.Time) string
 	}
 	return fmt.Sprintf("It matches %s of %s now. The stream may have got that subject later, or been out of reach.", filter, stream)
 }
+
+// DescribeParty returns a text such as `client mailer (user app)`.
+func DescribeParty(p *drops.Party) string {
+	text := wording.Text(strings.ToLower(cmp.Or(p.Kind, "Client")))
+	if p.Name != "" {
+		text += " " + FormatName(p.Name)
+	} else if p.ID != 0 {
+		text += fmt.Sprint(" ", p.ID)
+	}
+	if p.User != "" {
+		text += " (user " + wording.Text(p.User) + ")"
+	}
+	return text
+}
+
+// FormatName makes the name of a server or client safe to print, and shortens it if it is a server id.
+func FormatName(name string) string { return wording.Name(link.ShortName(name)) }

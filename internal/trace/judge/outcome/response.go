@@ -179,15 +179,9 @@ func DescribeResponse(r *watch.Response) string {
 // DescribeStray returns a clause about the drop x of a message on the reply subject of an unanswered request.
 func DescribeStray(x *drops.Item) string {
 	text := fmt.Sprintf("a message on the reply subject was dropped in account %s at %s (%s)",
-		wording.Text(x.Account), wording.Name(link.ShortName(x.Server)), wording.Text(x.Reason))
-	if from := x.From; from != nil {
-		text += ", from " + wording.Text(strings.ToLower(from.Kind))
-		if from.Name != "" {
-			text += " " + wording.Name(link.ShortName(from.Name))
-		}
-		if from.User != "" {
-			text += " (" + wording.Name(link.ShortName(from.User)) + ")"
-		}
+		wording.Text(x.Account), FormatName(x.Server), wording.Text(x.Reason))
+	if x.From != nil {
+		text += ", from " + DescribeParty(x.From)
 	}
 	return text
 }

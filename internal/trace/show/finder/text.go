@@ -15,7 +15,6 @@ import (
 	"github.com/midge-nats/midge/internal/trace/judge/timeline"
 	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/trace/link"
 )
 
 // maxConsumerColumn is the width beyond which a consumer's name does not indent the states of the others.
@@ -224,7 +223,7 @@ func (t *resultText) describeRemoval(m *Message) string {
 	if by := r.RequestedBy; by != nil && by.OtherAccount {
 		text += ", at the request of another account"
 	} else if by != nil {
-		text += ", at the request of " + describeParty(&drops.Party{Kind: by.Kind, Name: by.Name, User: by.User})
+		text += ", at the request of " + outcome.DescribeParty(&drops.Party{Kind: by.Kind, Name: by.Name, User: by.User})
 	}
 	return text
 }
@@ -252,7 +251,7 @@ func (t *resultText) describeState(m *Message, c *api.ConsumerMessageState) stri
 		}
 		text += m.QualifyImplied(c)
 		if h := c.Holder; c.Deliveries <= 1 && nameClient(h) != "" {
-			text += "; it was delivered to " + describeParty(&drops.Party{Name: h.Name, User: h.User})
+			text += "; it was delivered to " + outcome.DescribeParty(&drops.Party{Name: h.Name, User: h.User})
 		}
 	}
 	if c.Detail != "" {
@@ -290,10 +289,10 @@ func (t *resultText) writeDrop(d *drops.Entry) {
 		facts = append(facts, "for consumer "+wording.Text(d.Consumer))
 	}
 	if d.To != nil && !d.IsDuplicate() && (d.Consumer == "" || d.IsDelivery()) {
-		facts = append(facts, "to "+describeParty(d.To))
+		facts = append(facts, "to "+outcome.DescribeParty(d.To))
 	}
 	if d.Server != "" {
-		facts = append(facts, "on "+formatName(d.Server))
+		facts = append(facts, "on "+outcome.FormatName(d.Server))
 	}
 	finding := outcome.Finding{Code: t.result.judge(d)}
 	m := t.result.MessageOf(d)
@@ -320,26 +319,12 @@ func (t *resultText) writeDrop(d *drops.Entry) {
 // describeSender names the sender in a record. If that is a link, the publisher is behind it.
 func describeSender(p *drops.Party) string {
 	if p.Kind == "Router" && p.Name != "" { // a route does not say which connection a message came from
-		return "from a publisher on or behind server " + formatName(p.Name)
+		return "from a publisher on or behind server " + outcome.FormatName(p.Name)
 	}
 	if p.Kind == "Router" || p.Kind == "Gateway" || p.Kind == "Leafnode" {
-		return "from a publisher behind " + describeParty(p)
+		return "from a publisher behind " + outcome.DescribeParty(p)
 	}
-	return "from " + describeParty(p)
-}
-
-// describeParty returns a text such as `client mailer (user app)`.
-func describeParty(p *drops.Party) string {
-	text := wording.Text(strings.ToLower(cmp.Or(p.Kind, "Client")))
-	if p.Name != "" {
-		text += " " + formatName(p.Name)
-	} else if p.ID != 0 {
-		text += fmt.Sprint(" ", p.ID)
-	}
-	if p.User != "" {
-		text += " (user " + wording.Text(p.User) + ")"
-	}
-	return text
+	return "from " + outcome.DescribeParty(p)
 }
 
 // FormatProgress returns one line about a running search.
@@ -364,6 +349,3 @@ func (t *resultText) clockAndAge(at time.Time) string { return t.clockAndAgeAt(a
 func (t *resultText) clockAndAgeAt(at, now time.Time) string {
 	return fmt.Sprintf("%s (%s ago)", t.clock(at), wording.Duration(cmp.Or(now, t.now).Sub(at)))
 }
-
-// formatName makes the name of a server or client safe to print, and shortens it if it is a server id.
-func formatName(name string) string { return wording.Name(link.ShortName(name)) }

@@ -35,12 +35,17 @@ func compareConsumers(a, b ConsumerView) int {
 	return cmp.Or(cmp.Compare(a.rank(), b.rank()), cmp.Compare(b.backlog(), a.backlog()), compareNames(a.Name, b.Name))
 }
 
+// causes returns the latest report of s. It is empty if s has none, or no longer responds.
+func (s *server) causes() *api.CauseReport {
+	if s.jsz.latest.Causes == nil || s.silence > 0 {
+		return new(api.CauseReport)
+	}
+	return s.jsz.latest.Causes
+}
+
 // stuckByStream returns the stuck consumers that s reports, by account and stream.
 func (s *server) stuckByStream() map[consumerName][]*api.ConsumerSummary {
-	report := s.jsz.latest.Causes
-	if report == nil || s.silence > 0 {
-		return nil
-	}
+	report := s.causes()
 	stuck := make(map[consumerName][]*api.ConsumerSummary)
 	for i := range report.Stuck {
 		c := &report.Stuck[i]
@@ -100,12 +105,10 @@ func sanitizeCause(c api.Cause) api.Cause { return api.Cause(tracepage.SanitizeT
 // countStuck returns the number of consumers that need attention, including those that the servers have not listed.
 func countStuck(all []*server) (n int) {
 	for _, s := range all {
-		if report := s.jsz.latest.Causes; report != nil && s.silence == 0 {
-			for _, a := range report.Accounts {
-				for cause, count := range a.Counts {
-					if diagnosis.NeedsAttention(cause) {
-						n += count
-					}
+		for _, a := range s.causes().Accounts {
+			for cause, count := range a.Counts {
+				if diagnosis.NeedsAttention(cause) {
+					n += count
 				}
 			}
 		}
@@ -122,10 +125,7 @@ func findUnlistedStreams(all []*server, listed []StreamView) (f findings, numOff
 		isDiagnosed[listed[i].id] = listed[i].noLeader != nil
 	}
 	for _, s := range all {
-		report := s.jsz.latest.Causes
-		if report == nil || s.silence > 0 {
-			continue
-		}
+		report := s.causes()
 		for i := range report.Stuck {
 			c := &report.Stuck[i]
 			id := consumerName{account: c.Account, stream: c.Stream, system: s.clusterOrServerName()}

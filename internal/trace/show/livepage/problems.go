@@ -23,10 +23,7 @@ type ProblemView struct {
 
 // problemsByStream returns the problems that s reports, by account and stream.
 func (s *server) problemsByStream() map[consumerName][]*api.ProblemNote {
-	report := s.jsz.latest.Causes
-	if report == nil {
-		return nil
-	}
+	report := s.causes()
 	problems := make(map[consumerName][]*api.ProblemNote)
 	for i := range report.Problems {
 		p := &report.Problems[i]
@@ -54,9 +51,7 @@ func problemsOf(r streamReport) (list []ProblemView) {
 // countProblems returns the number of problems, including those that the servers have not listed.
 func countProblems(all []*server) (n int) {
 	for _, s := range all {
-		if report := s.jsz.latest.Causes; report != nil && s.silence == 0 {
-			n += len(report.Problems) + report.NumUnlistedProblems
-		}
+		n += len(s.causes().Problems) + s.causes().NumUnlistedProblems
 	}
 	return n
 }

@@ -244,20 +244,20 @@ func (o *Output) writePage(totals watch.Stats, counts string, caveats []string) 
 // account if the message came through an import.
 func (o *Output) describePublisher(r *watch.Result, root *link.Node) string {
 	if r.Loss != nil {
-		return "stream " + formatName(r.Loss.Stream)
+		return "stream " + outcome.FormatName(r.Loss.Stream)
 	}
 	name := r.Client
 	if name == "" && root != nil {
 		name = "cid:" + strconv.FormatUint(root.Message.Ingress().CID, 10)
 	}
-	name = formatName(cmp.Or(name, "client"))
+	name = outcome.FormatName(cmp.Or(name, "client"))
 	if r.Stream != "" {
-		name = "stream " + formatName(r.Stream)
+		name = "stream " + outcome.FormatName(r.Stream)
 	} else if r.User != "" && r.User != r.Client {
-		name += " (" + formatName(r.User) + ")"
+		name += " (" + outcome.FormatName(r.User) + ")"
 	}
 	if r.Account != o.opts.Spec.Account && o.opts.Spec.Account != "" {
-		name += " in " + formatName(cmp.Or(r.AccountName, r.Account))
+		name += " in " + outcome.FormatName(cmp.Or(r.AccountName, r.Account))
 	}
 	return name
 }
@@ -277,6 +277,3 @@ func formatIfKnown(d time.Duration, known bool) string {
 	}
 	return wording.Latency(d)
 }
-
-// formatName makes the name of a server or client safe to print, and shortens it if it is a server id.
-func formatName(name string) string { return wording.Name(link.ShortName(name)) }

@@ -31,11 +31,11 @@ var watchEndReasons = map[string]string{
 // DescribePath returns the servers, receivers and outcome of a message in one line, such as
 // "A → (B → billing, stream ORDERS)". Messages that took the same path get the same text. root may be nil. [D-23]
 func DescribePath(r *watch.Result, root *link.Node) string {
-	text := formatName(r.Server)
+	text := outcome.FormatName(r.Server)
 	if l := r.Loss; l != nil {
-		text += " → stream " + formatName(l.Stream)
+		text += " → stream " + outcome.FormatName(l.Stream)
 		if l.Consumer != "" {
-			text += " → consumer " + formatName(l.Consumer)
+			text += " → consumer " + outcome.FormatName(l.Consumer)
 		}
 		return text + "  FAILED: " + wording.Text(strings.Join(r.Drops, ", "))
 	}
@@ -88,7 +88,7 @@ func describeResponse(r *watch.Result, root *link.Node) string {
 	where, rule := "", ""
 	root.WalkWithResponses(func(n *link.Node) {
 		if part := n.Message.Response; part != nil && where == "" && slices.Contains(part.Drops, r.Response.Reason) {
-			where, rule = " at "+formatName(n.Message.Server.Name), describeLinkRule(r, n)
+			where, rule = " at "+outcome.FormatName(n.Message.Server.Name), describeLinkRule(r, n)
 		}
 	})
 	return formatLabel(code) + "dropped" + where + ": " + outcome.LabelResponse(r.Response) + rule
@@ -200,7 +200,7 @@ func describeLinkRule(r *watch.Result, root *link.Node) (text string) {
 
 // describeBranch describes the server n and everything that the message reached from there.
 func describeBranch(n *link.Node) string {
-	name := formatName(n.Message.Server.Name)
+	name := outcome.FormatName(n.Message.Server.Name)
 	if n.Missing {
 		name += " [no trace]"
 	}
@@ -242,12 +242,12 @@ func describeEnd(end *outcome.End) string {
 	if end.Place == outcome.MQTTStore {
 		return end.Name
 	}
-	text := formatName(cmp.Or(end.Name, e.Kind.String()))
+	text := outcome.FormatName(cmp.Or(end.Name, e.Kind.String()))
 	if end.Place == outcome.Stream {
-		text = "stream " + formatName(end.Name)
+		text = "stream " + outcome.FormatName(end.Name)
 	}
 	if e.Queue != "" {
-		text += " in queue " + formatName(e.Queue)
+		text += " in queue " + outcome.FormatName(e.Queue)
 	}
 	var note string
 	switch {

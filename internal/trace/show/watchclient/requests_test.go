@@ -141,7 +141,7 @@ func TestWatchFindsResponseInAnotherAccount(t *testing.T) {
 		}
 		time.Sleep(2 * spec.ResponseTimeout)
 		expectTexts(t, stop(), "unanswered after 1s\n",
-			"unanswered after 1s; a message on the reply subject was dropped in account OTHER at B (no_interest), from client reports (other)\n")
+			"unanswered after 1s; a message on the reply subject was dropped in account OTHER at B (no_interest), from client reports (user other)\n")
 		if got := stopMinimal(); strings.Count(got, "unanswered after 1s\n") < 2 || strings.Contains(got, "OTHER") {
 			t.Errorf("a user who may not search the histories gets:\n%s", got)
 		}
