@@ -36,7 +36,7 @@
 // # From trace messages to an answer
 //
 //	trace/link                        links the servers' trace messages into a tree
-//	internal/trace/judge/outcome      judges who got the message, and who did not
+//	internal/trace/judge/outcome      judges who got the message, and words the findings and remedies
 //	trace/render                      prints the tree
 //	internal/trace/show/tracer        "midge trace": sends a message and collects its trace
 //	internal/trace/show/watchclient   runs a watch on all servers, and collects its results
