@@ -142,6 +142,30 @@ func TestMQTT5NeverResends(t *testing.T) {
 	})
 }
 
+// The ack waits of a busy device's messages end at different times. That does not change the order in which its next
+// connection gets them.
+func TestMQTTResumesInOrderAfterAckWaits(t *testing.T) {
+	runMQTTWithFakeClock(t, server.MQTTOpts{}, func(f mqttFixture) {
+		busy := expiringSession("d", 600)
+		busy.Properties = append(busy.Properties, harness.ReceiveMaximum.EncodeInt(1)...)
+		d := f.connect(busy).Subscribe("a", 1)
+		publisher := f.connect(harness.MQTTOptions{})
+		for _, payload := range []string{"1", "2", "3", "4"} {
+			publisher.Publish("a", payload, 1)
+			time.Sleep(12 * time.Second)
+		}
+		d.Await(harness.MQTTPublish)
+		d.CloseAbruptly()
+		time.Sleep(time.Minute)
+		d = f.connect(expiringSession("d", 600))
+		for _, want := range []string{"1", "2", "3", "4"} {
+			if got := d.Next().Payload; got != want {
+				f.t.Errorf("got message %s, want %s", got, want)
+			}
+		}
+	})
+}
+
 //
 func TestMQTTSessionExpiry(t *testing.T) {
 	runMQTTWithFakeClock(t, server.MQTTOpts{MaxSessionExpiry: 100 * time.Second}, func(f mqttFixture) {

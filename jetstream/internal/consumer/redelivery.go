@@ -294,6 +294,7 @@ func (r *redeliveryState) queueAllPending(c *Consumer) {
 	for _, seq := range seqs {
 		r.queueOrGiveUp(c, seq, event.Failure{})
 	}
+	slices.Sort(r.queue) // some were queued when their ack waits ended, but a resumed MQTT session needs the stream's order
 	c.stream.WakeConsumer(c)
 }
 
