@@ -8,6 +8,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/memlimit"
 	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/trace/record/drops"
+	"github.com/midge-nats/midge/internal/trace/record/event"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/events"
@@ -210,12 +211,12 @@ func (br *batcher) commitBatch(b *atomicBatch, p *incomingMessage) {
 		earlier = earlier[:len(earlier)-1]
 	}
 	if why := br.checkBatch(b); why != nil {
-		br.recordAbandoned(b, earlier, "its commit was refused")
+		br.reportAbandoned(b, earlier, "its commit was refused")
 		s.ingester.refusePublish(p, why)
 		return
 	}
 	if err := s.ingester.appendBatch(b.msgs); err != nil {
-		br.recordAbandoned(b, earlier, "its commit was refused")
+		br.reportAbandoned(b, earlier, "its commit was refused")
 		s.ingester.refusePublish(p, &publishRefusal{err: api.ErrStreamStoreFailed.With(err), traceText: err.Error()})
 		return
 	}
@@ -289,7 +290,7 @@ func (br *batcher) closeBatch(b *atomicBatch) {
 func (br *batcher) closeAll() {
 	for _, b := range br.atomic {
 		br.closeBatch(b)
-		br.recordAbandoned(b, b.msgs, "the stream has stopped, or changed its leader")
+		br.reportAbandoned(b, b.msgs, "the stream has stopped, or changed its leader")
 	}
 	for _, b := range br.fast {
 		br.closeFastBatch(b)
@@ -300,7 +301,7 @@ func (br *batcher) closeAll() {
 func (br *batcher) dropBatch(b *atomicBatch, reason string) {
 	s := br.stream
 	br.closeBatch(b)
-	br.recordAbandoned(b, b.msgs, abandonDetails[reason])
+	br.reportAbandoned(b, b.msgs, abandonDetails[reason])
 	if reason == "" {
 		return
 	}
@@ -316,10 +317,10 @@ var abandonDetails = map[string]string{
 	"incomplete": "a message of the batch was missing, or allow_atomic was turned off", "unsupported": "the batch needs a higher API level",
 }
 
-// recordAbandoned counts messages of b as dropped.
-func (br *batcher) recordAbandoned(b *atomicBatch, msgs []incomingMessage, detail string) {
+// reportAbandoned reports messages of b as dropped.
+func (br *batcher) reportAbandoned(b *atomicBatch, msgs []incomingMessage, detail string) {
 	for i := range msgs {
-		br.stream.countDroppedPublish(drops.BatchAbandoned, &msgs[i], droppedMessage{sender: b.sender, detail: detail})
+		br.stream.reportDropOf(&msgs[i], &event.Drop{Reason: drops.BatchAbandoned, Sender: b.sender, Detail: detail})
 	}
 }
 

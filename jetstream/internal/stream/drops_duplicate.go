@@ -6,6 +6,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/internal/trace/record/drops"
+	"github.com/midge-nats/midge/internal/trace/record/event"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -25,13 +26,13 @@ func comparisonCost(numBytes int) time.Duration {
 
 // compareWithOriginal returns the detail for the record of the duplicate m, which tells a retry from another message
 // with the same id. [I-1] [I-30]
-func (s *Stream) compareWithOriginal(m *droppedMessage) string {
+func (s *Stream) compareWithOriginal(m *event.Drop) string {
 	now := mono.Now()
 	if s.comparisons.Level(now) >= comparisonBurst {
 		return drops.DuplicateNotCompared
 	}
 	var original store.Record
-	switch err := s.Messages.Load(m.seq, &original); {
+	switch err := s.Messages.Load(m.Seq, &original); {
 	case store.ReadFailure(err) != nil:
 		s.comparisons.Add(now, comparisonBurst) // the store may have waited for another replica
 		return drops.DuplicateUnreadable
@@ -39,12 +40,12 @@ func (s *Stream) compareWithOriginal(m *droppedMessage) string {
 		return drops.DuplicateOriginalGone
 	}
 	s.comparisons.Add(now, comparisonCost(len(original.Subject)+len(original.Header)+len(original.Payload)))
-	sent, stored := m.payload, original.Payload
+	sent, stored := m.Payload, original.Payload
 	if s.Config().AllowMsgCounter { // the stored payload is the total
-		sent, stored = protocol.HeaderValue(m.header, "Nats-Incr"), protocol.HeaderValue(original.Header, "Nats-Incr")
+		sent, stored = protocol.HeaderValue(m.Header, "Nats-Incr"), protocol.HeaderValue(original.Header, "Nats-Incr")
 	}
 	switch {
-	case !bytes.Equal(m.subject, original.Subject):
+	case !bytes.Equal(m.Subject, original.Subject):
 		return drops.DuplicateOtherSubject
 	case !bytes.Equal(sent, stored):
 		return drops.DuplicateOtherPayload

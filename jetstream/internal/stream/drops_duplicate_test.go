@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/trace/record/drops"
+	"github.com/midge-nats/midge/internal/trace/record/event"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
@@ -15,8 +16,8 @@ func TestComparisonsAreLimited(t *testing.T) {
 	for size, want := range map[int]int{1: maxComparisonsPerSecond, 512 << 10: 16} {
 		synctest.Test(t, func(t *testing.T) {
 			b := newRemovalBench(t, api.StreamConfig{})
-			m := &droppedMessage{subject: []byte("s.a"), payload: []byte(strings.Repeat("x", size)), seq: 1}
-			b.run(func() { b.publish("s.a", "", "", string(m.payload)) })
+			m := &event.Drop{Subject: []byte("s.a"), Payload: []byte(strings.Repeat("x", size)), Seq: 1}
+			b.run(func() { b.publish("s.a", "", "", string(m.Payload)) })
 			for range 2 {
 				got := map[string]int{}
 				for range 1000 {
@@ -41,7 +42,7 @@ func TestCompareWithUncommittedCounter(t *testing.T) {
 	b.stream.ingester.processPublish(&inboxItem{subject: []byte("a"), header: header("5")})
 	b.stream.ingester.appendAccepted()
 	for n, want := range map[string]string{"5": drops.DuplicateSame, "6": drops.DuplicateOtherPayload} {
-		if got := b.stream.compareWithOriginal(&droppedMessage{subject: []byte("a"), header: header(n), seq: 1}); got != want {
+		if got := b.stream.compareWithOriginal(&event.Drop{Subject: []byte("a"), Header: header(n), Seq: 1}); got != want {
 			t.Errorf("an increment of %s: %s", n, got)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/midge-nats/midge/internal/trace/record/drops"
+	"github.com/midge-nats/midge/internal/trace/record/event"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/headers"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -19,20 +20,20 @@ var featureSettings = map[*api.Error]string{
 }
 
 // describeRefusal returns the detail for the record of m, which the stream has just refused.
-func (s *Stream) describeRefusal(m *droppedMessage) string {
-	if size, limit := len(m.header)+len(m.payload), int(s.Config().MaxMsgSize); m.refusal == api.ErrStreamMessageExceedsMaximum && limit >= 0 && size > limit {
+func (s *Stream) describeRefusal(m *event.Drop) string {
+	if size, limit := len(m.Header)+len(m.Payload), int(s.Config().MaxMsgSize); m.Refusal == api.ErrStreamMessageExceedsMaximum && limit >= 0 && size > limit {
 		return drops.DescribeTooLarge(size, limit)
 	}
 	if cause := s.findRefusingSetting(m); cause != "" {
-		return m.refusal.Description + ": " + cause
+		return m.Refusal.Description + ": " + cause
 	}
-	return m.refusal.Description
+	return m.Refusal.Description
 }
 
-// findRefusingSetting returns a clause about the setting or header behind m.refusal, or "" if the error says all that
+// findRefusingSetting returns a clause about the setting or header behind m.Refusal, or "" if the error says all that
 // is known.
-func (s *Stream) findRefusingSetting(m *droppedMessage) string {
-	c, err := s.Config(), m.refusal
+func (s *Stream) findRefusingSetting(m *event.Drop) string {
+	c, err := s.Config(), m.Refusal
 	if name := featureSettings[err]; name != "" {
 		return "the stream's " + name + " is false"
 	}
@@ -41,12 +42,12 @@ func (s *Stream) findRefusingSetting(m *droppedMessage) string {
 		return "the stream is read only after a failure of its disk; see the server's log"
 	case err == api.ErrInsufficientResources, err == api.ErrAccountResourcesExceeded:
 		if host, ok := s.Env.Host.(limitNamingHost); ok {
-			return host.DescribeStorageLimit(c, int64(store.FileMsgBytes(len(m.subject), len(m.header), len(m.payload))), err)
+			return host.DescribeStorageLimit(c, int64(store.FileMsgBytes(len(m.Subject), len(m.Header), len(m.Payload))), err)
 		}
 	case err == api.ErrStreamNotMatch:
 		return "its Nats-Expected-Stream is not " + s.Name
 	case err.Is(api.ErrStreamWrongLastSequence):
-		return describeExpectedSeq(m.header)
+		return describeExpectedSeq(m.Header)
 	case err.Is(api.ErrStreamWrongLastMsgID):
 		return drops.WrongLastIDCause
 	case err.Is(api.ErrStreamRollupFailed) && !c.AllowRollup:

@@ -4,9 +4,11 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/trace/record/drops"
+	"github.com/midge-nats/midge/internal/trace/record/event"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store"
 )
@@ -81,4 +83,23 @@ func TestInboxOverflowIsAnsweredByTheStream(t *testing.T) {
 	if len(senders) == 0 || senders[0] != core.KindJetStream {
 		t.Errorf("the refusals come from %v", senders)
 	}
+}
+
+// A stream with interest retention may discard most of its messages, so reporting that must not allocate.
+func TestDropAllocs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // time stands still, so the history of drops soon takes no more records
+		b := newUnlimitedBench(t)
+		defer b.stop()
+		it := &inboxItem{subject: []byte("a")}
+		const n = 10_000 // more than the history takes at once
+		drop := func() {
+			for range n {
+				b.stream.reportDropOf(&incomingMessage{subject: it.subject, item: it}, &event.Drop{Reason: drops.StreamNoInterest})
+			}
+		}
+		if allocs := testing.AllocsPerRun(1, drop); allocs != 0 {
+			t.Errorf("%d drops allocate %v times", n, allocs)
+		}
+		b.expectDropped(t, drops.StreamNoInterest, 2*n) // AllocsPerRun warms up with one call
+	})
 }

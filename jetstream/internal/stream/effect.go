@@ -6,6 +6,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/trace/record/drops"
+	"github.com/midge-nats/midge/internal/trace/record/event"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store"
 )
@@ -179,7 +180,7 @@ func (s *Stream) runPostCommitEffect(e *postCommitEffect, err error) {
 	switch {
 	case e.kind == effectRepublish && s.republish != nil:
 		if subj, header, payload := s.republish.apply(s.Name, e.record, e.origin, e.seq); s.Env.Broker.SubjectGrewTooLong(e.record.Subject, subj) {
-			s.countDropped(drops.SubjectTooLong, 1, &droppedMessage{subject: e.record.Subject, header: e.record.Header, seq: e.record.Seq, detail: "republish"})
+			s.reportDrop(&event.Drop{Reason: drops.SubjectTooLong, Subject: e.record.Subject, Header: e.record.Header, Seq: e.record.Seq, Detail: "republish"})
 		} else if subj != nil {
 			s.publisher.Republish(s.outputIntent().ForConfiguredSubject(), s.Env.Account, s.Name, subj, header, payload)
 			s.reportRepublish(e.record, subj)
@@ -227,10 +228,10 @@ func (s *Stream) handleCommitFailure(err error) {
 		case undone && full:
 			s.Env.Host.RecordRefusedWrite(err)
 			e.kind, e.err = effectRefused, api.ErrInsufficientResources
-			s.recordFailedCommit(e, formatErrorForTrace(e.err), drops.StreamLimits)
+			s.reportFailedCommit(e, formatErrorForTrace(e.err), drops.StreamLimits)
 		case undone:
 			e.kind = effectNothing
-			s.recordFailedCommit(e, err.Error(), drops.StreamUnconfirmed)
+			s.reportFailedCommit(e, err.Error(), drops.StreamUnconfirmed)
 		case e.kind == effectEmpty:
 			e.kind = effectNothing
 			e.traced.fail(err.Error(), drops.StreamRefused)

@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/midge-nats/midge/internal/trace/record/drops"
+	"github.com/midge-nats/midge/internal/trace/record/event"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/headers"
@@ -145,7 +146,7 @@ func (br *batcher) advanceFastBatch(p *incomingMessage, b *fastBatch, r *headers
 	if r.FailOnGap || next < expected {
 		if r.Op != headers.FastPing && r.Op != headers.FastEnd {
 			const text = "message of a fast batch is out of order"
-			br.stream.countDroppedPublish(drops.StreamRefused, p, droppedMessage{detail: text})
+			br.stream.reportDropOf(p, &event.Drop{Reason: drops.StreamRefused, Detail: text})
 			br.stream.queueTraceOutcome(p, trace.Outcome{Error: text, Drop: drops.StreamRefused.String()})
 		}
 		br.endFastBatch(p, b)
@@ -180,7 +181,7 @@ func (br *batcher) storeFastMessage(p *incomingMessage, b *fastBatch, r *headers
 	case why == nil:
 		b.lastStreamSeq = s.lastSeq
 	case why.err == nil: // a duplicate is no failure: the stream has the message
-		s.countRefused(p, why)
+		s.reportRefusal(p, why)
 		s.queueTraceOutcome(p, why.outcome(why.traceText))
 	default:
 		br.refuseFastMessage(p, b, r, why)
@@ -210,7 +211,7 @@ func (br *batcher) advanceFastAck(b *fastBatch, r *headers.FastBatchReply) bool 
 func (br *batcher) refuseFastMessage(p *incomingMessage, b *fastBatch, r *headers.FastBatchReply, why *publishRefusal) {
 	s := br.stream
 	if !why.isByStore {
-		s.countRefused(p, why)
+		s.reportRefusal(p, why)
 	}
 	if r.FailOnGap && r.Seq == 1 {
 		br.closeFastBatch(b)

@@ -6,6 +6,7 @@ import (
 	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/trace/record/drops"
+	"github.com/midge-nats/midge/internal/trace/record/event"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -42,11 +43,11 @@ func (sm *StateMachine) DropQueuedPublishes() {
 
 // dropForLackOfLeader drops a publish that this replica must not store. The client retries.
 func (s *Stream) dropForLackOfLeader(it *inboxItem) {
+	p := incomingMessage{subject: it.subject, header: it.header, item: it}
 	if it.traced == nil || !it.traced.recorder.Only() {
-		s.countDropped(drops.StreamNoLeader, 1, &droppedMessage{subject: it.subject, header: it.header, sender: it.sender})
-		s.countLostInFlows(it.sender, it.subject, it.reply, 1)
+		s.reportDropOf(&p, &event.Drop{Reason: drops.StreamNoLeader})
 	}
-	s.queueTraceOutcome(&incomingMessage{item: it}, trace.Outcome{Error: ErrNotLeader.Error(), Drop: drops.StreamNoLeader.String()})
+	s.queueTraceOutcome(&p, trace.Outcome{Error: ErrNotLeader.Error(), Drop: drops.StreamNoLeader.String()})
 }
 
 // subscribeToGainedSubjects subscribes to the configured subjects that overlap none of the subscriptions in old.

@@ -7,6 +7,7 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/trace/record/drops"
+	"github.com/midge-nats/midge/internal/trace/record/event"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/events"
 	"github.com/midge-nats/midge/jetstream/internal/headers"
@@ -251,7 +252,7 @@ func (in *ingester) skipWithoutInterest(p *incomingMessage) {
 		_, _ = s.remover.purge(store.Purge{}, store.CauseRollup) // the commit reports any error
 	}
 	in.advanceLastSeq(p)
-	s.countDroppedPublish(drops.StreamNoInterest, p, droppedMessage{seq: s.lastSeq})
+	s.reportDropOf(p, &event.Drop{Reason: drops.StreamNoInterest, Seq: s.lastSeq})
 	if p.endedSchedule != "" {
 		s.scheduler.end(p.endedSchedule, s.lastSeq, p.origin)
 		s.remover.notifyRemoved()

@@ -3,6 +3,7 @@ package stream
 import (
 	"errors"
 
+	"github.com/midge-nats/midge/internal/trace/record/event"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/events"
 	"github.com/midge-nats/midge/jetstream/internal/headers"
@@ -82,15 +83,16 @@ func (in *ingester) appendToStore(isAtomic bool) error {
 func (in *ingester) queueAppendResponse(r *store.Record, o *pendingAck) {
 	s := in.stream
 	if r.Err != nil {
-		refusal := storeErrorToAPI(r.Err)
-		s.countStoreRefusal(r, o, refusal)
+		refusal, reason := storeErrorToAPI(r.Err), events.StoreDropReason(r.Err)
+		p := incomingMessage{subject: r.Subject, reply: o.reply, header: r.Header, payload: r.Payload, item: o.item}
+		if o.item != nil { // a mirror or source tries again
+			s.reportDropOf(&p, &event.Drop{Reason: reason, Refusal: refusal})
+		}
 		if errors.Is(r.Err, store.ErrFull) {
 			s.Env.Host.RecordRefusedWrite(r.Err)
 		}
-		p := incomingMessage{reply: o.reply, item: o.item}
-		s.queueReply(&p, &postCommitEffect{kind: effectRefused, err: refusal}, trace.Outcome{
-			Subject: string(r.Subject), Error: r.Err.Error(), Drop: events.StoreDropReason(r.Err).String(),
-		})
+		outcome := trace.Outcome{Subject: string(r.Subject), Error: r.Err.Error(), Drop: reason.String()}
+		s.queueReply(&p, &postCommitEffect{kind: effectRefused, err: refusal}, outcome)
 		return
 	}
 	e := postCommitEffect{kind: effectStored, seq: r.Seq, counterValue: o.counterValue}

@@ -10,6 +10,7 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
 	"github.com/midge-nats/midge/internal/trace/judge/diagnosis"
 	"github.com/midge-nats/midge/internal/trace/record/drops"
+	"github.com/midge-nats/midge/internal/trace/record/event"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
@@ -44,6 +45,7 @@ type leaderState struct {
 	sourceRefusal    *api.Error                 // the error behind sourceBlockage
 	flushTimer       clock.Timer                // flushes a stream with asynchronous persistence
 
+	drop             event.Drop // the one that is being reported
 	comparisons      rate.Bucket
 	outcomesSchedule outcomesSchedule
 
@@ -155,7 +157,7 @@ func (s *Stream) stopLeading(rollback func() error) error {
 			e := &o.effects[i]
 			if e.kind == effectStored || e.kind == effectDuplicate {
 				// The entry may be in a Raft log already, in which case the next leader can still commit it.
-				s.recordFailedCommit(e, trace.CommitUnconfirmed, drops.StreamUnconfirmed)
+				s.reportFailedCommit(e, trace.CommitUnconfirmed, drops.StreamUnconfirmed)
 			} else if e.traced != nil && !e.traced.outcome.Deferred {
 				e.traced.fail(ErrNotLeader.Error(), drops.StreamNoLeader)
 			}

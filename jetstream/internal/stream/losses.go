@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/midge-nats/midge/internal/trace/record/drops"
+	"github.com/midge-nats/midge/internal/trace/record/event"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/internal/headers"
@@ -141,9 +142,9 @@ func (rm *remover) flushLosses(b *lossBatch) {
 	b.isDeclined = true
 	rm.stream.recordEnd(m.Subject, dropReasonOf(m.Cause), b.n, func() drops.Record {
 		b.isDeclined = false
-		return rm.stream.describeDrop(b.n, &droppedMessage{
-			subject: m.Subject, header: rm.loadRemovedHeader(m), seq: m.Seq, consumer: b.consumer, detail: string(apiRemovalCauses[m.Cause]),
-		})
+		x := rm.stream.describeDrop(&event.Drop{NumOthers: b.n - 1, Subject: m.Subject, Header: rm.loadRemovedHeader(m), Seq: m.Seq})
+		x.Consumer, x.Detail = b.consumer, string(apiRemovalCauses[m.Cause])
+		return x
 	})
 	b.n = 0
 	if b.isDeclined {

@@ -28,6 +28,8 @@ func (s *Stream) Observe(c *consumer.Consumer, e event.Event) {
 		s.recordForConsumer(drops.Terminated, 1, c, e.Seq, "") // the client's reason may quote the message
 	case e.Kind == event.Fired:
 		s.recordFiring(e.Seq)
+	case e.Drop != nil:
+		s.recordDrop(e.Drop)
 	case isLate:
 		s.recordLateAck(c, &e)
 	}
@@ -85,7 +87,7 @@ func (s *Stream) describeStored(seq uint64) drops.Record {
 	if s.Messages.Load(seq, &m) != nil {
 		m = store.Record{}
 	}
-	return s.describeDrop(1, &droppedMessage{subject: m.Subject, header: m.Header, seq: seq})
+	return s.describeDrop(&event.Drop{Subject: m.Subject, Header: m.Header, Seq: seq})
 }
 
 // recordFiring keeps the ids of a schedule that is about to be removed. Who finds nothing under them would send it

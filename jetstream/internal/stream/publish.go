@@ -56,7 +56,8 @@ func (s *Stream) receivePublish(p *core.Publisher, sub *core.Subscription, m *co
 	if gone {
 		return false
 	}
-	countInboxOverflow(p, m)
+	p.RecordDrop(m, drops.TooManyRequests, nil)
+	p.CountLost(m)
 	if len(m.Reply) > 0 && !s.Config().NoAck {
 		body := (&api.PubAck{Error: api.ErrStreamTooManyRequests, Stream: s.quotedName}).AppendJSON(nil)
 		p.RespondForStream(s.outputIntent(), s.Env.Account, bytes.Clone(m.Reply), tooManyRequestsHeader, body)
@@ -129,7 +130,7 @@ func (in *ingester) predictOutcome(p *incomingMessage) trace.Outcome {
 
 // refusePublish queues the response to a message that is not stored: an error, or the acknowledgement of a duplicate.
 func (in *ingester) refusePublish(p *incomingMessage, why *publishRefusal) {
-	in.stream.countRefused(p, why)
+	in.stream.reportRefusal(p, why)
 	e := postCommitEffect{kind: effectRefused, err: why.err, seq: why.seq}
 	text := why.traceText
 	if why.err == nil {

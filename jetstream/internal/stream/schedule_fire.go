@@ -123,7 +123,7 @@ func (sr *scheduler) fire(sc *schedule) {
 		sr.storeNextFireTime(sc, next)
 		sr.setFireTime(sc, next)
 		if why := s.ingester.admitNow(&p); why != nil {
-			s.countRefused(&p, why)
+			s.reportRefusal(&p, why)
 		}
 	}
 }

@@ -147,10 +147,10 @@ func (s *Stream) StoreCopy(from source.MessageOrigin, subj, header, payload []by
 		}
 		return event.Event{Kind: event.Copied, Seq: from.Seq}
 	case why.err == nil, why.isFinal:
-		s.countRefused(&p, why)
+		s.reportRefusal(&p, why)
 		return event.Event{Kind: event.Discarded, Seq: from.Seq, Reason: events.DropReason(why.err).String()}
 	default:
-		m := droppedMessage{subject: p.subject, header: p.header, payload: p.payload, refusal: why.err}
+		m := event.Drop{Subject: p.subject, Header: p.header, Payload: p.payload, Refusal: why.err}
 		s.sourceBlockage, s.sourceRefusal = s.describeRefusal(&m), why.err
 		if !s.Config().Sealed && s.readOnlyErr.Load() == nil { // the first is meant, and the second was logged
 			s.warnOfBlockedSource(why.err.Description)

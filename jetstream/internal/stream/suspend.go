@@ -8,6 +8,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/trace/record/drops"
+	"github.com/midge-nats/midge/internal/trace/record/event"
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
 	"github.com/midge-nats/midge/trace"
 )
@@ -146,12 +147,13 @@ func (u *Suspension) Abandon() bool {
 	return true
 }
 
-// dropSuspendedPublish records that a publish that has waited in a suspension is not stored. Any goroutine may call it.
+// dropSuspendedPublish records that a publish that has waited in a suspension is not stored. Any goroutine may call it,
+// so it cannot use Observe.
 func (s *Stream) dropSuspendedPublish(p *core.Publisher, it *inboxItem) {
 	if it.traced == nil || !it.traced.recorder.Only() {
-		m := &droppedMessage{subject: it.subject, header: it.header, sender: it.sender}
-		s.Env.Account.RecordDropsOn(it.subject, drops.StreamNoLeader, 1, func() drops.Record { return s.describeDrop(1, m) })
-		s.countLostInFlows(it.sender, it.subject, it.reply, 1)
+		d := &event.Drop{Reason: drops.StreamNoLeader, Subject: it.subject, Header: it.header, Published: it.subject, Reply: it.reply, Sender: it.sender}
+		s.Env.Account.RecordDropsOn(d.Subject, d.Reason, 1, func() drops.Record { return s.describeDrop(d) })
+		s.countLostInFlows(d)
 	}
 	if it.traced != nil {
 		it.traced.event.Complete(trace.Outcome{Error: ErrNotLeader.Error(), Drop: drops.StreamNoLeader.String()})

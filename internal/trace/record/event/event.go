@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
+	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
@@ -60,4 +62,22 @@ type Event struct {
 	Reason string
 	// Message is set if the message is at hand, and then only for the time of the call.
 	Message *store.Record
+	// Drop is set if the stream itself has discarded the message, and then only for the time of the call. Such an event
+	// has no Seq.
+	Drop *Drop
+}
+
+// Drop is what a stream knows about a message that it drops. Any field may be zero. [I-30]
+type Drop struct {
+	Reason           drops.Reason
+	NumOthers        int64 // further messages that are dropped with it
+	Subject, Header  []byte
+	Payload          []byte // only compared or measured
+	Published, Reply []byte // the subjects that its publisher has given it, if it has one
+	Sender           *core.Conn
+	Seq              uint64 // for a duplicate, the sequence of the original
+	Detail           string
+	Refusal          *api.Error // what the publisher gets; it replaces Detail
+	Origin           string     // the stream from which it is mirrored or sourced
+	OriginSeq        uint64
 }
