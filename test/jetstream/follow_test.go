@@ -322,3 +322,18 @@ func TestWatchFollowsInCluster(t *testing.T) {
 		}
 	})
 }
+
+// A message that is both followed and traced by its headers has one removal for each. [D-40]
+func TestFollowReportsRemovalOfTracedMessage(t *testing.T) {
+	runFollowScene(t, "trace { jetstream: lifecycle }", jetstream.StreamConfig{MaxAge: 10 * time.Second}, func(t *testing.T, s *followScene) {
+		c := s.addConsumer(jetstream.ConsumerConfig{Durable: "c"})
+		s.publish("1m")
+		s.expect("stored c", "remove max_age", "end removed", "expire")
+		s.publish("1m")
+		held := fetch(t, c, 1)[0]
+		check(t, s.stream.DeleteMsg(t.Context(), 2))
+		s.expect("stored c", "deliver c#1", "remove delete", "delete")
+		check(t, held.Ack())
+		s.expect("ack c#1", "end removed")
+	})
+}

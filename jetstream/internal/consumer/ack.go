@@ -251,7 +251,7 @@ func (c *Consumer) extendAckWait(t acksubject.Numbers) {
 // handleTermAck handles +TERM. With AckAll it also acknowledges the earlier messages.
 // [jetstream-consumers.md 11]
 func (c *Consumer) handleTermAck(t acksubject.Numbers, reason string, arrived int64) {
-	c.observe(event.Event{Kind: event.Terminated, Seq: t.StreamSeq, Delivery: t.Deliveries, Time: arrived, Reason: reason})
+	c.observe(event.Event{Kind: event.Terminated, Seq: t.StreamSeq, Delivery: t.Deliveries, Time: arrived, Detail: reason})
 	if _, pending := c.state.State().GetPending(t.StreamSeq); !pending {
 		c.publishTerminatedAdvisory(t.StreamSeq, t.ConsumerSeq, c.countDeliveries(t.StreamSeq), reason)
 		// If the message had reached max_deliver, this removes the record of its deliveries.

@@ -42,7 +42,7 @@ func newConsumerWithEvidence() *Consumer {
 		c.deliverBare(seq, &core.ClientIdentity{Name: "anna"})
 		c.observe(event.Event{Kind: event.Nak, Seq: seq})
 	}
-	c.observe(event.Event{Kind: event.Terminated, Seq: 3, Reason: "no handler"})
+	c.observe(event.Event{Kind: event.Terminated, Seq: 3, Detail: "no handler"})
 	c.RecordLoss("max_msgs", false, 4, 1, 0)
 	c.evidence.ensureTroubles().lateness.Record(c.now(), 2, 1, true)
 	return c

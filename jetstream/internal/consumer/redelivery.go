@@ -242,7 +242,7 @@ func (r *redeliveryState) loadNext(c *Consumer) (delivery, bool) {
 			return delivery{}, false
 		}
 		r.pop()
-		c.observe(event.Event{Kind: event.Removed, Seq: seq, Time: c.env.Clock.Now(), Reason: string(api.RemovedByUnknown)})
+		c.observe(event.Event{Kind: event.Removed, Seq: seq, Time: c.env.Clock.Now(), Detail: string(api.RemovedByUnknown)})
 		c.terminate(seq, "")
 	}
 	return delivery{}, false

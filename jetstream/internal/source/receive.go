@@ -170,7 +170,7 @@ func (src *Source) storeMessage(m *originMessage) bool {
 // storeNewMessage stores a new message, unless it is filtered out, and advances the position in the origin. It returns
 // false if the stream currently has no space for the message.
 func (src *Source) storeNewMessage(m *originMessage) bool {
-	e := event.Event{Kind: event.Discarded, Seq: m.streamSeq, Reason: drops.Mapping.String()}
+	e := event.Event{Kind: event.Discarded, Seq: m.streamSeq, Detail: drops.Mapping.String()}
 	if subj, wanted := src.MapSubject(m.subject); wanted {
 		from := MessageOrigin{Source: src, Subject: m.subject, Seq: m.streamSeq, Time: m.time}
 		header := src.stripUntrustedTrace(m.header)
@@ -183,7 +183,7 @@ func (src *Source) storeNewMessage(m *originMessage) bool {
 		return false
 	}
 	if src.config.External != nil { // the origin may be another account's [I-3]
-		e.Reason = drops.StreamRefused.String()
+		e.Detail = drops.StreamRefused.String()
 	}
 	src.copies.Add(e)
 	src.savePosition(m.streamSeq)

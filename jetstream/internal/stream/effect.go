@@ -183,7 +183,9 @@ func (s *Stream) runPostCommitEffect(e *postCommitEffect, err error) {
 			s.reportDrop(&event.Drop{Reason: drops.SubjectTooLong, Subject: e.record.Subject, Header: e.record.Header, Seq: e.record.Seq, Detail: "republish"})
 		} else if subj != nil {
 			s.publisher.Republish(s.outputIntent().ForConfiguredSubject(), s.Env.Account, s.Name, subj, header, payload)
-			s.reportRepublish(e.record, subj)
+			if s.IsFollowing(e.record.Seq) || s.hasLifecycleTracing(e.record) { // the event allocates [J-91]
+				s.Observe(nil, event.Event{Kind: event.Republished, Seq: e.record.Seq, Detail: string(subj), Message: e.record})
+			}
 		}
 	case e.kind == effectMessage:
 		s.sendNowWithIntent(e.message.intent, e.message.to, e.message.reply, e.message.deliverSubject, e.message.header, e.message.payload)

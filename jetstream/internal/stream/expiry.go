@@ -9,7 +9,6 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/headers"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/trace"
 )
 
 const (
@@ -130,8 +129,10 @@ func (ex *expirer) expireMessage(seq uint64, reader *store.Filter, markerHeader 
 			sub = s.Messages.SubjectState(string(s.scratch.Subject))
 		}
 	}
-	s.traceStored(trace.LifeExpire, seq)
-	s.remover.removeMessage(seq, ex.findExpiryCause(seq, reader))
+	traced, cause := s.loadIfTraced(seq), ex.findExpiryCause(seq, reader)
+	if s.remover.removeMessage(seq, cause) && traced != nil {
+		s.reportRemoval(seq, cause, traced)
+	}
 	if sub.Messages != 1 {
 		return
 	}

@@ -81,8 +81,8 @@ func (f *messageFollower) start(seq uint64, subj string, requests []followReques
 	}
 	isRefused := f.isFull() // by the other streams of the account
 	f.add(m)
-	// A later message of the same commit may have replaced it.
-	isRemoved := errorIsRemoval(s.Messages.Load(seq, &s.scratch))
+	err := s.Messages.Load(seq, &s.scratch)
+	isRemoved := err != nil && store.ReadFailure(err) == nil // a later message of the same commit may have replaced it
 	matches := f.listMatches(m, isRemoved)
 	m.isJob = matches.IsWorkQueue && !m.awaitsFiring
 	for _, c := range matches.Consumers {

@@ -1,7 +1,6 @@
 package stream
 
 import (
-	"errors"
 	"slices"
 
 	"github.com/midge-nats/midge/internal/base/recent"
@@ -36,9 +35,12 @@ func (f *messageFollower) report(m *followedMessage, c *consumer.Consumer, e eve
 		f.changed = append(f.changed, m)
 		return
 	case e.Kind == event.Removed:
-		if e.Reason != "" { // or else the stream reports it, with its cause
-			f.endRemoved(m, e.Reason)
+		if e.Detail != "" { // or else the stream reports it, with its cause
+			f.endRemoved(m, e.Detail)
 		}
+		return
+	case c == nil: // a republish
+		f.publish(m, l)
 		return
 	}
 	fc := m.findConsumer(c)
@@ -103,21 +105,15 @@ func (f *messageFollower) publishLateClients(m *followedMessage, fc *followedCon
 	})
 }
 
-// reportRepublish reports that the message at seq, which need not be followed, was republished on subj.
-func (f *messageFollower) reportRepublish(seq uint64, subj []byte) {
-	if m := f.find(seq); m != nil {
-		f.publish(m, trace.Life{Type: trace.LifeRepublish, To: string(subj)})
-	}
-}
-
-// reportRemoval ends the followed messages among seqs. A removal that acknowledgements have caused is no news.
-func (f *messageFollower) reportRemoval(cause store.RemovalCause, seqs store.SeqSpan) {
+// reportRemovals reports the removal of the followed messages among seqs. The others get no event, because they may be
+// millions. A removal that acknowledgements have caused is no news.
+func (f *messageFollower) reportRemovals(cause store.RemovalCause, seqs store.SeqSpan) {
 	if len(f.messages) == 0 || cause == store.CauseAck {
 		return
 	}
 	for i := f.search(seqs.Last+1) - 1; i >= 0 && f.messages[i].seq >= seqs.First; i-- {
-		if m := f.messages[i]; seqs.Contains(m.seq) {
-			f.stream.Observe(nil, event.Event{Kind: event.Removed, Seq: m.seq, Reason: string(apiRemovalCauses[cause])})
+		if m := f.messages[i]; seqs.Contains(m.seq) && !m.isRemoved {
+			f.stream.reportRemoval(m.seq, cause, nil)
 		}
 	}
 }
@@ -141,11 +137,6 @@ func (f *messageFollower) endRemoved(m *followedMessage, cause string) {
 	if !isHeld { // or else its client may still acknowledge it
 		f.end(m, trace.FollowDone)
 	}
-}
-
-// errorIsRemoval reports whether a message could not be loaded because it has been removed.
-func errorIsRemoval(err error) bool {
-	return errors.Is(err, store.ErrDeleted) || errors.Is(err, store.ErrNotFound)
 }
 
 // checkConsumers reports the clients that have become known, and the consumers that will not finish with m.

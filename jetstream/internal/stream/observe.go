@@ -17,6 +17,8 @@ import (
 
 // This file passes what happens to a message on to the history, to those who follow the message, and to its lifecycle
 // tracing. It is on the hot path of deliveries and acknowledgements. [I-21]
+//
+// A removal is an event only if its message is followed or traced. removal_history.go and losses.go take all in bulk.
 
 // Observe implements consumer.Stream. c is nil for an event of the stream itself.
 func (s *Stream) Observe(c *consumer.Consumer, e event.Event) {
@@ -36,26 +38,34 @@ func (s *Stream) Observe(c *consumer.Consumer, e event.Event) {
 	if m := s.followed.find(e.Seq); m != nil {
 		s.followed.report(m, c, e)
 	}
-	if s.Env.TraceLifecycle && c != nil && !isLate && !consumer.IsForMirrorOrSource(c.Config()) { // a copy reports itself
+	if s.Env.TraceLifecycle && !isLate {
 		s.traceEvent(c, e)
 	}
+}
+
+// reportRemoval reports that the message at seq has been removed. traced is the result of loadIfTraced before that, if
+// the message has expired or was deleted.
+func (s *Stream) reportRemoval(seq uint64, cause store.RemovalCause, traced *store.Record) {
+	s.Observe(nil, event.Event{Kind: event.Removed, Seq: seq, Detail: string(apiRemovalCauses[cause]), Message: traced})
 }
 
 // lifeTypes has the names of the events in trace messages.
 var lifeTypes = [...]trace.LifeType{
 	event.Stored: trace.LifeStored, event.Delivered: trace.LifeDeliver, event.Acknowledged: trace.LifeAck, event.Nak: trace.LifeNak,
 	event.TimedOut: trace.LifeTimeout, event.Terminated: trace.LifeTerm, event.GivenUp: trace.LifeMaxDeliveries, event.Copied: trace.LifeCopy,
-	event.Discarded: trace.LifeDiscard, event.Removed: trace.LifeRemove, event.Fired: trace.LifeFire,
+	event.Discarded: trace.LifeDiscard, event.Removed: trace.LifeRemove, event.Fired: trace.LifeFire, event.Republished: trace.LifeRepublish,
 }
 
 // describeEvent returns an event of c, which may be nil, as a trace message has it.
 func describeEvent(c *consumer.Consumer, e event.Event) trace.Life {
 	l := trace.Life{Type: lifeTypes[e.Kind], Deliveries: e.Delivery, Implied: e.IsImplied, Delay: e.Delay, Client: describeClient(e.Client)}
-	if e.Kind == event.Delivered && e.Delivery > 1 {
+	switch {
+	case e.Kind == event.Delivered && e.Delivery > 1:
 		l.Type = trace.LifeRedeliver
-	}
-	if e.Kind != event.Terminated {
-		l.Reason = e.Reason
+	case e.Kind == event.Republished:
+		l.To = e.Detail
+	case e.Kind != event.Terminated:
+		l.Reason = e.Detail
 	}
 	if c != nil {
 		l.Consumer, l.Acknowledged = c.Name(), c.ExpectsAcks() && e.Delivery > 0

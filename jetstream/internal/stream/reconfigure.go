@@ -7,7 +7,6 @@ import (
 
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/trace"
 )
 
 // Reconfigure applies a new configuration. Call it on the stream's goroutine.
@@ -78,11 +77,14 @@ func (s *Stream) DeleteMsg(seq uint64, erase bool) *api.Error {
 	if seq > s.Messages.State().LastSeq {
 		return api.ErrStreamMsgDeleteFailed.With("stream store EOF")
 	}
-	s.traceStored(trace.LifeDelete, seq)
+	traced := s.loadIfTraced(seq)
 	if erase {
 		s.eraseTraces(seq)
 	}
 	found, err := s.remover.storeForRemoval(store.CauseDelete).Remove(seq, erase)
+	if found && traced != nil {
+		s.reportRemoval(seq, store.CauseDelete, traced)
+	}
 	s.remover.notifyRemoved()
 	if err != nil && !errors.Is(err, store.ErrNotFound) && !errors.Is(err, store.ErrDeleted) {
 		return api.ErrStreamMsgDeleteFailed.With(err)

@@ -67,7 +67,7 @@ func (rm *remover) recordRemoval(cause store.RemovalCause, seqs store.SeqSpan, u
 		unhandled = &unhandledSet{entries: unhandled.entries, hash: unhandled.hash, isIncomplete: true}
 	}
 	rm.history.add(cause, seqs, rm.stream.clock.Now(), rm.requester, unhandled)
-	rm.stream.followed.reportRemoval(cause, seqs)
+	rm.stream.followed.reportRemovals(cause, seqs)
 }
 
 // notifyConsumer passes a removal to c, and adds c to rm.unhandled if it had yet to handle the message.

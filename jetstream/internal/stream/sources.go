@@ -11,7 +11,6 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/events"
 	"github.com/midge-nats/midge/jetstream/internal/source"
-	"github.com/midge-nats/midge/trace"
 )
 
 // StartSources starts and stops mirroring and sourcing to match the configuration.
@@ -132,23 +131,20 @@ func (s *Stream) storeQueuedSourceMessages() {
 // StoreCopy implements source.Stream. [J-92] [J-93]
 func (s *Stream) StoreCopy(from source.MessageOrigin, subj, header, payload []byte) event.Event {
 	p := incomingMessage{origin: fromSource, copyOf: from, subject: subj, header: header, payload: payload}
-	typ := trace.LifeSource
 	if from.Source.IsMirror() {
-		p.origin, typ = fromMirror, trace.LifeMirror
+		p.origin = fromMirror
 	}
 	p.headers.Parse(header)
 	confineSourced(&p, s.Config())
 	switch why := s.ingester.admitNow(&p); {
 	case why == nil && p.isSkipped():
-		return event.Event{Kind: event.Discarded, Seq: from.Seq, Reason: drops.StreamNoInterest.String()}
+		return event.Event{Kind: event.Discarded, Seq: from.Seq, Detail: drops.StreamNoInterest.String()}
 	case why == nil:
-		if m := s.copyIfTraced(s.ingester.lastRecord()); m != nil {
-			s.traceAfterCommit(m, trace.Life{Type: typ}, false)
-		}
+		s.Observe(nil, event.Event{Kind: event.Copied, Seq: s.lastSeq, Message: s.ingester.lastRecord()})
 		return event.Event{Kind: event.Copied, Seq: from.Seq}
 	case why.err == nil, why.isFinal:
 		s.reportRefusal(&p, why)
-		return event.Event{Kind: event.Discarded, Seq: from.Seq, Reason: events.DropReason(why.err).String()}
+		return event.Event{Kind: event.Discarded, Seq: from.Seq, Detail: events.DropReason(why.err).String()}
 	default:
 		m := event.Drop{Subject: p.subject, Header: p.header, Payload: p.payload, Refusal: why.err}
 		s.sourceBlockage, s.sourceRefusal = s.describeRefusal(&m), why.err

@@ -2,12 +2,14 @@ package stream
 
 import (
 	"bytes"
-	"time"
+	"slices"
 
 	"github.com/midge-nats/midge/internal/trace/record/event"
+	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/internal/events"
+	"github.com/midge-nats/midge/jetstream/internal/source"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
@@ -57,42 +59,50 @@ func (t *storedTraceHeaders) addLifecycleHeaders(hdr []byte) []byte {
 	return hdr
 }
 
-// traceEvent reports an event of c, if the lifecycle of its message is traced. A delivery has been sent, so it is
-// reported at once.
+// traceEvent reports an event, if the lifecycle of its message is traced. c is nil for an event of the stream itself.
 func (s *Stream) traceEvent(c *consumer.Consumer, e event.Event) {
 	m := e.Message
-	if e.Kind != event.Delivered {
+	if c != nil && (e.Kind == event.Removed || consumer.IsForMirrorOrSource(c.Config())) { // the stream or the copy reports it
+		return
+	}
+	if c != nil && e.Kind != event.Delivered {
 		m = s.loadIfTraced(e.Seq)
 	}
-	if m == nil || !s.hasLifecycleTracing(m) || e.Kind == event.Removed {
+	if m == nil || !s.hasLifecycleTracing(m) {
 		return
 	}
 	l := describeEvent(c, e)
-	// A publisher that follows the message gets the events of its consumers that way. [D-40]
-	isOnlyForSpans := l.Type.IsOnlyForFollowing() || s.followed.isFollowingForPublisher(e.Seq)
-	if e.Kind == event.Delivered {
-		l.Time = clock.UnixTime(s.clock.Now())
-		s.lifecyclePublisher().PublishEvent(m, l, isOnlyForSpans)
-	} else {
-		s.traceAfterCommit(m, l, isOnlyForSpans)
-	}
-}
-
-// traceStored reports what the stream itself does with the message at seq, if its lifecycle is traced.
-func (s *Stream) traceStored(typ trace.LifeType, seq uint64) {
-	if m := s.loadIfTraced(seq); m != nil {
-		s.traceAfterCommit(m, trace.Life{Type: typ}, false)
-	}
-}
-
-// traceAfterCommit reports an event of now, unless the next commit fails. m must stay valid until then.
-func (s *Stream) traceAfterCommit(m *store.Record, l trace.Life, isOnlyForSpans bool) {
 	l.Time = clock.UnixTime(s.clock.Now())
+	if e.Kind == event.Republished { // the time of the turn is from before the commit
+		l.Time = clock.UnixTime(s.clock.ReadStreamTime())
+	} else if c == nil {
+		l.Type, l.Reason = s.nameCopyOrRemoval(e), ""
+	}
+	// A publisher that follows the message gets these events that way. [D-40]
+	isOnlyForSpans := l.Type.IsOnlyForFollowing() || (e.Kind != event.Removed && s.followed.isFollowingForPublisher(e.Seq))
+	if e.Kind == event.Delivered || e.Kind == event.Republished { // the message has been sent
+		s.lifecyclePublisher().PublishEvent(m, l, isOnlyForSpans)
+		return
+	}
+	kept := s.copyIfTraced(m)
 	s.AfterTurn(func(err error) {
 		if err == nil {
-			s.lifecyclePublisher().PublishEvent(m, l, isOnlyForSpans)
+			s.lifecyclePublisher().PublishEvent(kept, l, isOnlyForSpans)
 		}
 	})
+}
+
+// nameCopyOrRemoval returns the type in lifecycle tracing for a copy that the stream has stored, an expiry or a delete.
+func (s *Stream) nameCopyOrRemoval(e event.Event) trace.LifeType {
+	switch {
+	case e.Kind == event.Copied && slices.ContainsFunc(s.sources, (*source.Source).IsMirror):
+		return trace.LifeMirror
+	case e.Kind == event.Copied:
+		return trace.LifeSource
+	case e.Detail == string(api.RemovedByDelete):
+		return trace.LifeDelete
+	}
+	return trace.LifeExpire
 }
 
 // loadIfTraced returns a copy of the message at seq, or nil unless its lifecycle is traced.
@@ -112,15 +122,6 @@ func (s *Stream) copyIfTraced(m *store.Record) *store.Record {
 		return nil
 	}
 	return &store.Record{Seq: m.Seq, Time: m.Time, Subject: bytes.Clone(m.Subject), Header: bytes.Clone(m.Header)}
-}
-
-// reportRepublish reports that the committed message m was republished on subj. [J-91]
-func (s *Stream) reportRepublish(m *store.Record, subj []byte) {
-	s.followed.reportRepublish(m.Seq, subj)
-	if s.hasLifecycleTracing(m) {
-		l := trace.Life{Type: trace.LifeRepublish, Time: time.Unix(0, s.clock.ReadStreamTime()), To: string(subj)}
-		s.lifecyclePublisher().PublishEvent(m, l, s.followed.isFollowingForPublisher(m.Seq))
-	}
 }
 
 // hasLifecycleTracing reports whether the lifecycle of m is traced.

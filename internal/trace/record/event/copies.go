@@ -41,13 +41,13 @@ func (r *CopyReport) Add(e Event) {
 	if len(r.discards) == maxDiscards {
 		r.first = r.discards[0].seq + 1
 	}
-	r.discards = recent.Append(r.discards, discard{e.Seq, e.Reason}, maxDiscards)
+	r.discards = recent.Append(r.discards, discard{e.Seq, e.Detail}, maxDiscards)
 }
 
 // EventOf returns what has become of a message that the mirror or source is past.
 func (r *CopyReport) EventOf(seq uint64) Event {
 	if i := slices.IndexFunc(r.discards, func(d discard) bool { return d.seq == seq }); i >= 0 {
-		return Event{Kind: Discarded, Seq: seq, Reason: r.discards[i].reason}
+		return Event{Kind: Discarded, Seq: seq, Detail: r.discards[i].reason}
 	}
 	return Event{Kind: Copied, Seq: seq, IsImplied: seq < r.first || seq > r.last}
 }

@@ -1,9 +1,9 @@
 // Package event has the one vocabulary for what happens to a message in a stream, and keeps what a leader has seen.
 //
-// A consumer reports each thing once, as an Event. Its Observer keeps what find and the diagnosis need, and completes
-// the event, of which the stream then makes lifecycle events, spans and records in the history. An Observer can only
-// read its consumer, and nothing that it keeps decides a delivery or a removal. What it has evicted is unknown, and
-// never taken for acknowledged. [I-21] [I-90]
+// A stream or consumer reports each thing once, as an Event, of which the stream makes lifecycle events, spans and
+// records in the history. A consumer's Observer first keeps what find and the diagnosis need, and completes the event.
+// It can only read its consumer, and nothing that it keeps decides a delivery or a removal. What it has evicted is
+// unknown, and never taken for acknowledged. [I-21] [I-90]
 package event
 
 import (
@@ -31,6 +31,7 @@ const (
 	Discarded                    // a stream has not stored it, and never will
 	Removed                      // the stream has removed it
 	Fired                        // it was a schedule, and has produced its last message
+	Republished                  // the stream has published it on its republish subject
 )
 
 // Failure is how a delivery has failed. It is zero if that is unknown.
@@ -58,8 +59,9 @@ type Event struct {
 	Took time.Duration
 	// Delay is for how long a NAK has postponed the next delivery.
 	Delay time.Duration
-	// Reason is the text after +TERM, the api.RemovalCause of a removal, or the drops.Reason of a discard.
-	Reason string
+	// Detail is the text after +TERM, the api.RemovalCause of a removal, the drops.Reason for which a mirror or source has
+	// discarded the message, or the subject on which it was republished.
+	Detail string
 	// Message is set if the message is at hand, and then only for the time of the call.
 	Message *store.Record
 	// Drop is set if the stream itself has discarded the message, and then only for the time of the call. Such an event

@@ -236,12 +236,12 @@ func TestHoldersAreRightAndBounded(t *testing.T) {
 func TestCopyReport(t *testing.T) {
 	var sent CopyReport
 	for seq := uint64(3); seq < 3+2*(maxDiscards+1); seq += 2 {
-		sent.Add(Event{Kind: Discarded, Seq: seq, Reason: "duplicate"})
+		sent.Add(Event{Kind: Discarded, Seq: seq, Detail: "duplicate"})
 		sent.Add(Event{Kind: Copied, Seq: seq + 1})
 	}
 	r := ParseCopyReport(sent.String())
 	for _, want := range []Event{
-		{Kind: Copied, Seq: 3, IsImplied: true}, {Kind: Copied, Seq: 4}, {Kind: Discarded, Seq: 5, Reason: "duplicate"},
+		{Kind: Copied, Seq: 3, IsImplied: true}, {Kind: Copied, Seq: 4}, {Kind: Discarded, Seq: 5, Detail: "duplicate"},
 		{Kind: Copied, Seq: 99, IsImplied: true},
 	} {
 		if got := r.EventOf(want.Seq); got != want {

@@ -134,7 +134,7 @@ func (o *Observer) NoteReset(seq uint64) {
 
 // addEnding remembers e, which ends the deliveries of its message.
 func (o *Observer) addEnding(e *Event) *Ending {
-	reason := e.Reason
+	reason := e.Detail
 	if len(reason) > maxReasonBytes {
 		reason = strings.ToValidUTF8(reason[:maxReasonBytes], "") + "…"
 	}
