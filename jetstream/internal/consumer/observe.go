@@ -111,6 +111,3 @@ func (c *Consumer) recordAckTime(e *event.Event, p store.Pending, isPending bool
 		t.lateness.LastTimely = c.now()
 	}
 }
-
-// EraseReason is Observer.EraseReason.
-func (c *Consumer) EraseReason(seq uint64) bool { return c.observer.EraseReason(seq) }

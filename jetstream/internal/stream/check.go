@@ -209,11 +209,6 @@ func (in *ingester) lastSeqFor(subj []byte) uint64 {
 	return last
 }
 
-// formatErrorForTrace formats an API error for a message trace. [T-41]
-func formatErrorForTrace(e *api.Error) string {
-	return fmt.Sprintf("%s (%d)", e.Description, e.ErrCode)
-}
-
 // parseTTL parses the TTL of a message that is being stored now. It rejects a TTL for which the expiry time would
 // overflow.
 func (in *ingester) parseTTL(v []byte) (time.Duration, bool) {

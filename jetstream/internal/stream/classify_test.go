@@ -20,7 +20,7 @@ func TestErrorTextsAreClassified(t *testing.T) {
 		api.ErrInsufficientResources, api.ErrAccountResourcesExceeded, api.ErrStreamMessageExceedsMaximum, api.ErrStreamHeaderExceedsMaximum,
 		api.ErrStreamSealed, api.ErrStreamNotMatch, api.ErrMessageTTLDisabled, api.ErrStreamOffline, api.ErrStreamWrongLastSequence.With(7),
 	} {
-		want[err.Description], want[formatErrorForTrace(err)] = events.DropReason(err), events.DropReason(err)
+		want[err.Description], want[err.Error()] = events.DropReason(err), events.DropReason(err)
 	}
 	for _, err := range []error{store.ErrMaxMsgs, store.ErrMaxBytes, store.ErrMaxMsgsPerSubject, store.ErrTooLarge, store.ErrFull} {
 		want[err.Error()] = events.StoreDropReason(err)
@@ -30,7 +30,7 @@ func TestErrorTextsAreClassified(t *testing.T) {
 			t.Errorf("%q is classified as %s, and counted as %s", text, c.Reason, reason)
 		}
 	}
-	if c := drops.Classify(trace.JetStreamType, formatErrorForTrace(api.ErrStreamSealed)); c.Remedy() == drops.StreamRefused.Remedy() {
+	if c := drops.Classify(trace.JetStreamType, api.ErrStreamSealed.Error()); c.Remedy() == drops.StreamRefused.Remedy() {
 		t.Error("a sealed stream has no remedy of its own")
 	}
 }

@@ -230,7 +230,7 @@ func (s *Stream) handleCommitFailure(err error) {
 		case undone && full:
 			s.Env.Host.RecordRefusedWrite(err)
 			e.kind, e.err = effectRefused, api.ErrInsufficientResources
-			s.reportFailedCommit(e, formatErrorForTrace(e.err), drops.StreamLimits)
+			s.reportFailedCommit(e, e.err.Error(), drops.StreamLimits)
 		case undone:
 			e.kind = effectNothing
 			s.reportFailedCommit(e, err.Error(), drops.StreamUnconfirmed)

@@ -68,7 +68,7 @@ func (s *Stream) eraseTraces(seq uint64) {
 	s.eraseUnsavedEnds()
 	areOutcomesStale := s.outcomes.latest.Load().hasReasonFor(seq) // its consumer may be gone, or have forgotten it
 	for _, c := range s.consumers {
-		areOutcomesStale = c.EraseReason(seq) || areOutcomesStale
+		areOutcomesStale = c.Observer().EraseReason(seq) || areOutcomesStale
 	}
 	if id != "" || subject == "" { // the files may have the id of a lost message beyond the window
 		s.dedupe.Erase([]byte(id), seq)

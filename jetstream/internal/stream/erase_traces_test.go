@@ -126,7 +126,7 @@ func TestErasureOfReasonReachesReplicas(t *testing.T) {
 	deleteConsumer := func(p *terminatedPair) { p.check(p.bench.stream.DeleteConsumer(p.bench.stream.Consumer("EACH"))) }
 	// forget makes the follower the only one that knows the reasons.
 	forget := func(p *terminatedPair) {
-		p.bench.stream.Consumer("EACH").EraseReason(1)
+		p.bench.stream.Consumer("EACH").Observer().EraseReason(1)
 		p.bench.stream.dropOutcomes()
 	}
 	for _, c := range []struct {

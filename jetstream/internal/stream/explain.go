@@ -57,15 +57,11 @@ func (s *Stream) EachConsumerFacts(after string, asker disclosure.Asker, yield f
 
 // gatherFacts is one step of EachConsumerFacts.
 func (s *Stream) gatherFacts(after string, asker disclosure.Asker) (step []*diagnosis.Facts, isDone bool) {
-	at, found := s.findVisibleConsumer(after)
-	if found {
-		at++
+	rest, began := searchedStream{s}.ConsumersAfter(after), time.Now()
+	for len(step) < len(rest) && (len(step) == 0 || time.Since(began) < factsStepTime) {
+		step = append(step, s.ConsumerFacts(rest[len(step)], asker))
 	}
-	began := time.Now()
-	for ; at < len(s.visibleConsumers) && (len(step) == 0 || time.Since(began) < factsStepTime); at++ {
-		step = append(step, s.ConsumerFacts(s.visibleConsumers[at], asker))
-	}
-	return step, at == len(s.visibleConsumers)
+	return step, len(step) == len(rest)
 }
 
 // ConsumerFacts returns what is known about c. See Consumer.Facts. Call it on the stream's goroutine.
@@ -99,6 +95,7 @@ func (s *Stream) Facts(asker disclosure.Asker) *diagnosis.StreamFacts {
 	return f
 }
 
+// isForMQTT reports whether the stream is one in which the servers keep the state of MQTT.
 func (s *Stream) isForMQTT() bool { return strings.HasPrefix(s.Name, "$MQTT_") }
 
 // RefusalFacts returns the part of Facts that is about refused publishes. It is cheap enough to be polled.

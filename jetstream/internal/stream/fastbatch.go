@@ -215,10 +215,10 @@ func (br *batcher) refuseFastMessage(p *incomingMessage, b *fastBatch, r *header
 	}
 	if r.FailOnGap && r.Seq == 1 {
 		br.closeFastBatch(b)
-		s.queueReply(p, &postCommitEffect{kind: effectRefused, err: why.err}, why.outcome(cmp.Or(why.traceText, formatErrorForTrace(why.err))))
+		s.queueReply(p, &postCommitEffect{kind: effectRefused, err: why.err}, why.outcome(cmp.Or(why.traceText, why.err.Error())))
 		return
 	}
-	s.queueTraceOutcome(p, why.outcome(formatErrorForTrace(why.err)))
+	s.queueTraceOutcome(p, why.outcome(why.err.Error()))
 	text := why.err.AppendJSON([]byte(`{"type":"err","seq":` + strconv.FormatUint(r.Seq, 10) + `,"error":`))
 	br.respondWhenDurable(p, string(append(text, '}')))
 	if r.FailOnGap || r.Op == headers.FastCommit {

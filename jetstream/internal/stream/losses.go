@@ -126,7 +126,7 @@ func (rm *remover) countLoss(b *lossBatch, m *store.RemovedMessage, name string)
 // Such a consumer loses nothing if it gets a newer value in place of an older one.
 func (rm *remover) needsOnlyLatestValues(name string) bool {
 	s := rm.stream
-	if !strings.HasPrefix(s.Name, "KV_") && !strings.HasPrefix(s.Name, "$MQTT_") {
+	if !strings.HasPrefix(s.Name, "KV_") && !s.isForMQTT() {
 		return false
 	}
 	c := s.consumers[name]

@@ -11,7 +11,6 @@ import (
 	"cmp"
 	"fmt"
 	"math"
-	"strings"
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/recent"
@@ -64,20 +63,17 @@ func (o *writeOrder) admit(number, previous, client, epoch uint64) *api.Error {
 	return nil
 }
 
-// isMQTT reports whether the stream is one in which the servers keep the state of MQTT.
-func (s *Stream) isMQTT() bool { return strings.HasPrefix(s.Name, "$MQTT_") }
-
 // isRefusalOfRepeatedWrite reports whether a refusal, which is nil for a duplicate, is a step in repeating a write to a
 // stream of MQTT. No message is lost then.
 func (s *Stream) isRefusalOfRepeatedWrite(why *api.Error) bool {
-	return s.isMQTT() && (why == nil || why == api.ErrStreamWrongLastSequenceConstant || why.ErrCode == api.ErrStreamWrongLastSequence.ErrCode)
+	return s.isForMQTT() && (why == nil || why == api.ErrStreamWrongLastSequenceConstant || why.ErrCode == api.ErrStreamWrongLastSequence.ErrCode)
 }
 
 // checkWriteOrder refuses a write to a stream of MQTT if this leader has not processed its predecessor, or has
 // processed a write of a later connection. It also removes the header that numbers the write.
 func (in *ingester) checkWriteOrder(p *incomingMessage) *publishRefusal {
 	s := in.stream
-	if !s.isMQTT() {
+	if !s.isForMQTT() {
 		return nil
 	}
 	value := protocol.HeaderValue(p.header, protocol.WriteOrderHeader)

@@ -136,7 +136,7 @@ func (in *ingester) refusePublish(p *incomingMessage, why *publishRefusal) {
 	if why.err == nil {
 		e.kind = effectDuplicate
 	} else if text == "" {
-		text = formatErrorForTrace(why.err)
+		text = why.err.Error()
 	}
 	in.stream.queueReply(p, &e, why.outcome(text))
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/recent"
 	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/trace/record/drops"
+	"github.com/midge-nats/midge/trace/link"
 )
 
 const (
@@ -58,7 +59,7 @@ func (d *departures) list(account string, links []*core.Conn, since time.Time) (
 	for _, x := range latest {
 		// A server without a name goes by its id, which changes at each start.
 		isBack := func(c *core.Conn) bool {
-			return c.Name() == x.server || (c.StartTime().After(x.time) && isServerID(x.server) && isServerID(c.Name()))
+			return c.Name() == x.server || (c.StartTime().After(x.time) && link.IsServerID(x.server) && link.IsServerID(c.Name()))
 		}
 		isRecent := x.time.After(since) && time.Since(x.time) < departureAge
 		if x.account == account && isRecent && !slices.ContainsFunc(links, isBack) {
@@ -67,8 +68,3 @@ func (d *departures) list(account string, links []*core.Conn, since time.Time) (
 	}
 	return gaps
 }
-
-// serverIDBytes is the length of a server's id, which is a public nkey that begins with N.
-const serverIDBytes = 56
-
-func isServerID(name string) bool { return len(name) == serverIDBytes && name[0] == 'N' }
