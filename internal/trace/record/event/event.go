@@ -59,8 +59,8 @@ type Event struct {
 	Took time.Duration
 	// Delay is for how long a NAK has postponed the next delivery.
 	Delay time.Duration
-	// Detail is the text after +TERM, the api.RemovalCause of a removal, the drops.Reason for which a mirror or source has
-	// discarded the message, or the subject on which it was republished.
+	// Detail is the text after +TERM, the api.RemovalCause of a removal, the drops.Reason for which a mirror or source
+	// has discarded the message, or the subject on which it was republished.
 	Detail string
 	// Message is set if the message is at hand, and then only for the time of the call.
 	Message *store.Record
