@@ -193,6 +193,10 @@ func (acc *account) warnQuorumLost(rep *replica.Replica) {
 		if len(missing) == 0 {
 			ways += "; if all have lost their disks for good, delete the stream"
 		}
+	case !rep.LacksMajority() && len(missing) > 0 && a.StreamConfig.Storage == api.MemoryStorage:
+		acc.engine.log.Warnf("JetStream stream '%s > %s' %s. If most of its servers have restarted, "+
+			"it waits about two minutes for the missing ones, which may still have its messages", acc.name, name, cluster.DescribeUnreachableLeader(missing))
+		return
 	case !rep.LacksMajority():
 		acc.engine.log.Warnf("JetStream stream '%s > %s' %s", acc.name, name, cluster.DescribeUnreachableLeader(missing))
 		return
