@@ -21,6 +21,9 @@ const (
 	repeatInterval = 500 * time.Millisecond
 	// maxRepeatAge is the age after which a write is not repeated. It is well within the default duplicate window.
 	maxRepeatAge = time.Minute
+	// failoverTimeouts is how many further API timeouts a write gets. The default timeout alone ends before a silent
+	// leader is replaced.
+	failoverTimeouts = 2
 	// maxKeptBytes limits the payloads that an account keeps in order to repeat them.
 	maxKeptBytes = 64 << 20
 )
@@ -170,6 +173,14 @@ func (t *requestTable) repeatIfRefused(r *request, m *core.Msg) bool {
 func (r *request) mayRepeatLocked(now time.Time) bool {
 	w := r.write
 	return w != nil && w.isKept && !w.firstSentAt.IsZero() && now.Sub(w.firstSentAt) < maxRepeatAge
+}
+
+// deadlineOf returns when r fails. If JetStream has never responded, there may be no leader to wait for.
+func (a *account) deadlineOf(r *request) time.Time {
+	if r.write == nil || a.streamDomain.Load() == nil {
+		return r.deadline
+	}
+	return r.deadline.Add(failoverTimeouts * a.server.settings.Load().APITimeout)
 }
 
 // listRepeatableWrites returns the unanswered writes that were sent to a stream, oldest first.

@@ -203,6 +203,28 @@ func TestWritesAreRepeatedAfterALostLink(t *testing.T) {
 	}
 }
 
+// With the default timeout, publishes outlast a silence that is longer than the replacement of a leader takes. [Q-68]
+func TestPublishesOutlastASilentStream(t *testing.T) {
+	harness.Simulate(t, func(t *testing.T) {
+		hub := harness.StartEmbedded(t, hubListener+jetStream(t, "domain: hub"))
+		cable := harness.NewFaultProxy(t, hub.LeafAddr())
+		leaf := harness.StartEmbedded(t, fmt.Sprintf(`leafnodes { remotes: [{url: "nats://%s", compression: off}] }`, cable.Addr())+
+			listener(`js_domain: hub, js_api_timeout: "5s"`))
+		d, pub := connect(t, leaf, persistent5("d")).Subscribe("a", 1), connect(t, leaf, clean5("pub"))
+		pub.Publish("a", "0", 1)
+		d.ExpectMessages("a 0 q1")
+		cable.StallOnText("")
+		for n := range uint16(2) { // the second is not sent before the stream responds again
+			pub.MustSend(packet{Type: harness.MQTTPublish, Topic: "a", Payload: fmt.Sprint(n + 1), QoS: 1, ID: 100 + n})
+			<-time.After(time.Second)
+		}
+		<-time.After(6 * time.Second)
+		cable.EndStall()
+		check(t, "codes", []byte{pub.Await(harness.MQTTPuback).Code, pub.Await(harness.MQTTPuback).Code}, []byte{0, 0})
+		d.ExpectMessages("a 1 q1", "a 2 q1")
+	})
+}
+
 // A stream refuses a write that would overtake a lost one, so the link need not break for both to be stored in order.
 // [Q-68]
 func TestWriteDoesNotOvertakeALostOne(t *testing.T) {
@@ -235,6 +257,7 @@ func TestAcknowledgementWithoutAMajority(t *testing.T) {
 			i := slices.Index([]any{"s0", "s1", "s2"}, member(info, "cluster.leader"))
 			connect(t, servers[(i+1)%3], persistent3("away")).Subscribe("wanted", 1).Disconnect()
 			d := connect(t, servers[i], clean5("d")).Subscribe("a", 0)
+			d.Timeout = time.Minute // the publish fails after 15 s
 			harness.Kill(t, servers[(i+1)%3])
 			harness.Kill(t, servers[(i+2)%3])
 			harness.WaitUntil(t, "the meta group has no leader", func() bool {
