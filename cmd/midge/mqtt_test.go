@@ -172,6 +172,20 @@ func TestTraceTopic(t *testing.T) {
 	expectTexts(t, trace("$MQTT.pub.garden", "x", "--deliver", "-H", "Nmqtt-Retain:1"), "Egress count: MQTT retained store")
 }
 
+// A message that waits for a device is not done. A retained one has nobody to wait for. [Q-61] [D-44]
+func TestMessageForSessionIsNotDone(t *testing.T) {
+	srv := startDeviceServer(t, "")
+	leaveSession(t, srv, "sleeper", "m/a", 1, "m/a")
+	file := filepath.Join(t.TempDir(), "trace.html")
+	wantTrace(t, srv.URL(), "$MQTT.pub.m.a on --deliver --follow 1ms --timeout 30s --html "+file, 3, "stored for MQTT sessions", "!no stream that stored")
+	page, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	expectTexts(t, string(page), `class="verdict unknown"`)
+	wantTrace(t, srv.URL(), "$MQTT.pub.m.b on --deliver --follow 1ms --timeout 30s -H Nmqtt-Retain:1", 0)
+}
+
 // A message that is only stored for a session or retained is not lost. [Q-61] [Q-62]
 func TestWatchOfDevices(t *testing.T) {
 	srv := startDeviceServer(t, `trace { sample: [{account: HOME, subject: "w.*", rate: 100}, {account: HOME, subject: "$MQTT.pub.>", rate: 100}] }`)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/remedy"
@@ -56,16 +55,10 @@ func (p *program) followStreamEvents(t *tracer.Tracer, msg *tracer.Message, f *t
 	}
 	messages := buildTimeline(msg)
 	isFollowed := messages[0].Headline().IsFollowed
-	if shown <= 0 {
-		switch got := outcome.Judge(msg.Collector.Root()); {
-		case isFollowed:
-			fmt.Fprintln(p.stdout, "none")
-		case len(outcome.Select(slices.Concat(got.Receivers, got.Unseen), outcome.Stream)) == 0:
-			fmt.Fprintln(p.stdout, "none; the trace shows no stream that stored the message")
-		default:
-			fmt.Fprintln(p.stdout, "none; a message is followed only in the streams of your own account for which you may send $JS.API.STREAM.FIND, "+
-				"if it gets there through midge servers alone, and no tracing domain hides them")
-		}
+	if shown == 0 && isFollowed {
+		fmt.Fprintln(p.stdout, "none")
+	} else if shown == 0 {
+		fmt.Fprintln(p.stdout, "none; "+wording.Escape(outcome.Judge(msg.Collector.Root()).ExplainUnfollowed()))
 	}
 	if !isFollowed {
 		return nil

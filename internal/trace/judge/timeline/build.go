@@ -89,6 +89,12 @@ func (b *builder) addTrace(m *Message, root *link.Node) {
 			}
 		}
 	})
+	// The sessions' copy is a message of its own, whose consumers nobody follows.
+	root.Walk(func(n *link.Node) {
+		if e := n.Message.Ingress(); e.MQTT != nil && e.MQTT.Stored {
+			m.Stored = append(m.Stored, &Stored{Stream: outcome.SessionStream, Server: n.Message.Server.Name, Time: e.Time, After: clocks.EventTime(n, e)})
+		}
+	})
 }
 
 // isStoring reports whether e says that a stream has stored the message.
