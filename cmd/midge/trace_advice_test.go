@@ -214,3 +214,12 @@ func TestCheckWarnsOfHeadersThatAreNeverRedacted(t *testing.T) {
 		}
 	}
 }
+
+// A message is followed from when it is stored, which the trace of a staged one does not wait for. [D-40]
+func TestFollowOfStagedMessageNamesItsBatch(t *testing.T) {
+	t.Parallel()
+	srv := harness.StartEmbedded(t, fmt.Sprintf("jetstream { store_dir: %q }", t.TempDir()))
+	harness.Request(t, harness.Connect(t, srv), "$JS.API.STREAM.CREATE.T", `{"name": "T", "subjects": ["t"], "allow_atomic": true}`)
+	wantTrace(t, srv.URL(), "t --deliver --follow 1ms --timeout 30s -H Nats-Batch-Id:b -H Nats-Batch-Sequence:1", 3,
+		`none; stream "T" stores it only if its atomic batch is committed`, "!STREAM.FIND")
+}
