@@ -76,3 +76,26 @@ func TestWatchForFailuresShowsWhatConsumersLose(t *testing.T) {
 	}
 	text.AwaitOutput(t, "A → stream ORDERS → consumer packing  FAILED: max_deliveries; message 3; id orders.nak")
 }
+
+// Only the stream can tell a retry from another message with the same id. [D-23]
+func TestRetryIsNoFailure(t *testing.T) {
+	t.Parallel()
+	srv := startWatchServer(t, "A", responseAccounts+watchStore(t))
+	js := addWatchStream(t, watchClient(t, srv, "app", "shop"), &nats.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}})
+	testutil.Must(js.Publish("orders.new", nil, nats.MsgId("o-1")))
+	all, failed := startWatch(t, srv), startWatch(t, srv, "--failed", "--json")
+	ofClient := startWatch(t, srv, "--failed", "--client", "shop", "--json")
+	testutil.Must(js.Publish("orders.new", nil, nats.MsgId("o-1")))
+	all.AwaitOutput(t, "A → stream ORDERS [msgid is duplicate]  no known loss: duplicate")
+	if r := awaitResult(t, ofClient, "orders.new", 0); r.Failed {
+		t.Errorf("the retry has failed: %+v", r)
+	}
+	testutil.Must(js.Publish("orders.other", nil, nats.MsgId("o-1")))
+	want := watch.Loss{Stream: "ORDERS", ID: "o-1"}
+	if r := awaitResult(t, failed, "orders.other", 0); !r.Failed || r.Loss == nil || *r.Loss != want {
+		t.Errorf("got %+v and %+v, want %+v", r, r.Loss, want)
+	}
+	if results := watchResults(t, failed); len(results) != 1 {
+		t.Errorf("%d results, want 1", len(results))
+	}
+}

@@ -30,6 +30,9 @@ func DecideWatched(r *watch.Result, root *link.Node) *Verdict {
 // JudgeWatchedWay returns how a watched message has failed, with the reasons as the detail. The finding is zero if the
 // message was delivered, even if its response then failed.
 func JudgeWatchedWay(r *watch.Result) Finding {
+	if r.MayBeRetry() {
+		return Finding{Code: MaybeRetry, Detail: drops.Duplicate.String()}
+	}
 	if !r.HasRequestFailed() {
 		return Finding{}
 	}

@@ -40,7 +40,7 @@ type Result struct {
 	// Missing counts the servers that were sent the message and did not report in time.
 	Missing int `json:"missing,omitempty"`
 	// Failed is set if the message reached nobody, was lost on the way to some receiver, or has an unknown outcome. It
-	// is also set for a request whose Response has failed.
+	// is also set for a request whose Response has failed, and not for a duplicate; see MayBeRetry.
 	Failed bool `json:"failed,omitempty"`
 	// Response is nil unless the message is a request. [I-41]
 	Response *Response `json:"response,omitempty"`
@@ -57,10 +57,10 @@ type Result struct {
 }
 
 // Loss locates a message that a consumer has given up, that its client has terminated, that a limit has removed
-// first, or whose copy Stream has discarded. [D-23]
+// first, or that Stream has discarded: as a copy, or because it has another message with its id. [D-23]
 type Loss struct {
 	Stream   string `json:"stream"`
-	Seq      uint64 `json:"seq,omitempty"` // 0 for a copy
+	Seq      uint64 `json:"seq,omitempty"` // 0 for a discarded message
 	Consumer string `json:"consumer,omitempty"`
 	// Messages is set if several were lost together. Seq and ID are then those of the last.
 	Messages int64  `json:"messages,omitempty"`
@@ -76,6 +76,13 @@ func (r *Result) IsOutcomeUnknown() bool {
 	unconfirmed := drops.StreamUnconfirmed.String()
 	isCertainLoss := func(reason string) bool { return reason != unconfirmed && drops.IsLoss(reason) }
 	return (r.Missing > 0 || slices.Contains(r.Drops, unconfirmed)) && !slices.ContainsFunc(r.Drops, isCertainLoss)
+}
+
+// MayBeRetry reports whether the message has reached nobody because a stream had one with its id. Only the stream's
+// record tells whether it was another message, which is then a Loss.
+func (r *Result) MayBeRetry() bool {
+	hasOnlyDrops := r.Loss == nil && r.Receivers == 0 && r.Missing == 0
+	return hasOnlyDrops && slices.Contains(r.Drops, drops.Duplicate.String()) && !slices.ContainsFunc(r.Drops, drops.IsLoss)
 }
 
 // HasDuration reports whether Duration covers the message's whole path. It does not if a server's report is missing, if

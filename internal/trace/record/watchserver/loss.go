@@ -14,24 +14,36 @@ import (
 
 // SelectDrop implements core.Selector.
 func (s *selector) SelectDrop(r drops.Reason, x drops.Record) {
-	wasStored := x.OriginSeq != 0 || (x.Seq != 0 && r.IsLoss())
-	if !wasStored || !x.IsDrop() || x.Subject == "" {
+	if !isLossBeyondTrace(r, &x) || x.Subject == "" {
 		return
 	}
 	for _, w := range s.list {
-		// A stream does not know the publisher, and the results of a standing watch need a trace.
-		cfg := &w.config
-		takesLosses := w.original == nil && cfg.Failed && cfg.Slower == 0 && cfg.Client == "" && cfg.User == "" && cfg.Dest != watch.SampleSubject
-		if takesLosses && w.matchesSubject([]byte(x.Subject)) {
+		if w.takesLosses() && w.matchesSubject([]byte(x.Subject)) {
 			w.reportLoss(r, &x)
 		}
 	}
 }
 
+// isLossBeyondTrace reports whether x is a loss that the trace of its message does not show.
+func isLossBeyondTrace(r drops.Reason, x *drops.Record) bool {
+	if r == drops.Duplicate {
+		return x.IsOtherMessage()
+	}
+	wasStored := x.OriginSeq != 0 || (x.Seq != 0 && r.IsLoss())
+	return wasStored && x.IsDrop()
+}
+
+// takesLosses reports whether streams tell the watch what they lose. A stream does not know the publisher, and the
+// results of a standing watch need a trace.
+func (w *Watch) takesLosses() bool {
+	cfg := &w.config
+	return w.original == nil && cfg.Failed && cfg.Slower == 0 && cfg.Client == "" && cfg.User == "" && cfg.Dest != watch.SampleSubject
+}
+
 func (w *Watch) reportLoss(r drops.Reason, x *drops.Record) {
 	e := w.engine
 	loss := &watch.Loss{Stream: x.Stream, Consumer: x.Consumer, Messages: x.Messages}
-	if x.OriginSeq == 0 {
+	if x.OriginSeq == 0 && r != drops.Duplicate { // the sequence of a duplicate is the original's
 		loss.Seq = x.Seq
 	}
 	result := &watch.Result{Time: time.Now(), Account: w.config.Account, Subject: x.Subject, Drops: []string{r.String()}, Failed: true, Loss: loss}

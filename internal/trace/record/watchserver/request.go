@@ -256,8 +256,8 @@ func (t *openRequests) addReport(p *core.Publisher, r *report.Report, own *trace
 
 // mayReportLocked returns false if the response in r has made the request succeed, and its watches want only failures.
 func (q *openRequest) mayReportLocked(r *report.Report) bool {
-	hasSucceeded := r.Response.Received && r.Response.ServiceError == "" && q.path != nil && !q.path.result.Failed
-	return !hasSucceeded || slices.ContainsFunc(q.watches, func(w *Watch) bool { return !w.config.Failed })
+	hasSucceeded := r.Response.Received && r.Response.ServiceError == "" && q.path != nil
+	return !hasSucceeded || slices.ContainsFunc(q.watches, func(w *Watch) bool { return !w.discardsAsSuccess(&q.path.result) })
 }
 
 // summarize returns the verdict of the reports so far, which the caller must not change.

@@ -92,7 +92,7 @@ func summarizeReports(result *watch.Result, reports []*report.Report, missing in
 	if missing == 0 && failedToReachStream(reports) {
 		result.Drops = distinct.Append(result.Drops, drops.StreamNoLeader.String())
 	}
-	result.Failed = result.Receivers == 0 || missing > 0 || slices.ContainsFunc(result.Drops, drops.IsLoss)
+	result.Failed = (result.Receivers == 0 && !result.MayBeRetry()) || missing > 0 || slices.ContainsFunc(result.Drops, drops.IsLoss)
 }
 
 // failedToReachStream reports whether the complete reports about a message prove that it did not reach a stream that

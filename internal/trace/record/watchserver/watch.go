@@ -181,7 +181,7 @@ func (w *Watch) admitResult(r *watch.Result, partial bool) bool {
 	defer w.mu.Unlock()
 	w.stats.Pending--
 	isTooFast := w.config.Slower > 0 && !r.MayBeSlowerThan(w.config.Slower)
-	switch discard := (w.config.Failed && !r.Failed) || isTooFast; {
+	switch discard := w.discardsAsSuccess(r) || isTooFast; {
 	case discard && !partial:
 		w.stats.Filtered++
 	case discard || (w.hasFilter() && !w.allowByRateLimitLocked(r)):
@@ -191,6 +191,12 @@ func (w *Watch) admitResult(r *watch.Result, partial bool) bool {
 		return true
 	}
 	return false
+}
+
+// discardsAsSuccess reports whether the watch wants only failures, and r is none. A watch that cannot learn which
+// duplicates are other messages keeps them all.
+func (w *Watch) discardsAsSuccess(r *watch.Result) bool {
+	return w.config.Failed && !r.Failed && (w.takesLosses() || !r.MayBeRetry())
 }
 
 func (w *Watch) hasFilter() bool { return w.config.Failed || w.config.Slower > 0 }

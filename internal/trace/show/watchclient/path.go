@@ -54,7 +54,9 @@ func DescribePath(r *watch.Result, root *link.Node) string {
 	if incomplete && r.Receivers > 0 { // the count is known even if max_payload forced traces to be omitted
 		text += ", " + wording.Count(r.Receivers, "receiver") + " in all"
 	}
-	if f := outcome.JudgeWatchedWay(r); f.Code != 0 {
+	if f := outcome.JudgeWatchedWay(r); f.Code == outcome.MaybeRetry {
+		text += "  " + f.Code.Label() + ": " + f.Detail
+	} else if f.Code != 0 {
 		text += formatLabel(f.Code) + wording.Text(f.Detail) + describeLinkRule(r, root)
 	}
 	return text + describeResponse(r, root) + describeRivalStream(r, root) + describeSharedReply(root)

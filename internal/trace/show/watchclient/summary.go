@@ -86,6 +86,9 @@ func (s *summary) add(path string, r *watch.Result, size int) *pathSummary {
 	if note := explainResponse(r); note != "" {
 		s.responseNotes = distinct.Append(s.responseNotes, note)
 	}
+	if r.MayBeRetry() {
+		s.reasons = distinct.Append(s.reasons, drops.Duplicate.String()+": "+drops.Duplicate.Describe())
+	}
 	paths, overflow := s.delivered, "other paths"
 	if r.Failed {
 		paths, overflow = s.failed, "other paths of failed messages"
