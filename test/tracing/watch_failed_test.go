@@ -99,3 +99,20 @@ func TestRetryIsNoFailure(t *testing.T) {
 		t.Errorf("%d results, want 1", len(results))
 	}
 }
+
+// The trace of a staged message has ended when its batch is abandoned. [D-23]
+func TestWatchForFailuresShowsAbandonedBatch(t *testing.T) {
+	t.Parallel()
+	srv := startWatchServer(t, "A", responseAccounts+watchStore(t))
+	app := watchClient(t, srv, "app", "shop")
+	harness.Request(t, app, "$JS.API.STREAM.CREATE.ORDERS", `{"name": "ORDERS", "subjects": ["orders.>"], "allow_atomic": true}`)
+	w := startWatch(t, srv, "--failed", "--json")
+	for _, seq := range []string{"1", "3"} {
+		header := nats.Header{"Nats-Msg-Id": {seq}, "Nats-Batch-Id": {"b"}, "Nats-Batch-Sequence": {seq}}
+		harness.PublishMsg(t, app, &nats.Msg{Subject: "orders." + seq, Header: header})
+	}
+	want := watch.Loss{Stream: "ORDERS", ID: "1"}
+	if r := awaitResult(t, w, "orders.1", 0); !r.Failed || !slices.Equal(r.Drops, []string{"batch_abandoned"}) || *r.Loss != want {
+		t.Errorf("got %+v and %+v, want %+v", r, r.Loss, want)
+	}
+}

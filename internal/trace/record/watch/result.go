@@ -44,8 +44,8 @@ type Result struct {
 	Failed bool `json:"failed,omitempty"`
 	// Response is nil unless the message is a request. [I-41]
 	Response *Response `json:"response,omitempty"`
-	// Loss is set if the result is about a stored message that has failed. It has no traces then, and Time is that of
-	// the loss.
+	// Loss is set if the result is about a message that has failed in a stream. It has no traces then, and Time is that
+	// of the loss.
 	Loss *Loss `json:"loss,omitempty"`
 	// FollowID is set if the watch has asked the streams that store the message to follow it. Their events have the
 	// same id, and may arrive before the result; see Lives. [D-42]
@@ -57,7 +57,8 @@ type Result struct {
 }
 
 // Loss locates a message that a consumer has given up, that its client has terminated, that a limit has removed
-// first, or that Stream has discarded: as a copy, or because it has another message with its id. [D-23]
+// first, or that Stream has discarded: as a copy, with its atomic batch, or because it has another message with its id.
+// [D-23]
 type Loss struct {
 	Stream   string `json:"stream"`
 	Seq      uint64 `json:"seq,omitempty"` // 0 for a discarded message

@@ -29,8 +29,8 @@ func isLossBeyondTrace(r drops.Reason, x *drops.Record) bool {
 	if r == drops.Duplicate {
 		return x.IsOtherMessage()
 	}
-	wasStored := x.OriginSeq != 0 || (x.Seq != 0 && r.IsLoss())
-	return wasStored && x.IsDrop()
+	wasTaken := x.OriginSeq != 0 || (x.Seq != 0 && r.IsLoss()) || r == drops.BatchAbandoned
+	return wasTaken && x.IsDrop()
 }
 
 // takesLosses reports whether streams tell the watch what they lose. A stream does not know the publisher, and the

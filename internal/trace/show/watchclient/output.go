@@ -186,7 +186,7 @@ func (o *Output) Finish(l *Lease) error {
 		caveats = append(caveats, unseenNote)
 	}
 	if spec := &o.opts.Spec; spec.Failed && spec.Client+spec.User != "" {
-		caveats = append(caveats, "What fails at a consumer is not shown, because a stream does not know the publishers of its messages.")
+		caveats = append(caveats, "What fails later, at a consumer or with its batch, is not shown, because a stream does not know the publishers.")
 	}
 	counts := o.summary.describeCounts(totals, &o.opts.Spec)
 	if _, err := fmt.Fprintf(w, "\n%s\n%s", strings.Join(append([]string{counts}, caveats...), "\n"), o.summary.formatTable()); err != nil {
