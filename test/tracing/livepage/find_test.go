@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -65,6 +66,60 @@ func TestFindFollowsTraceID(t *testing.T) {
 	} {
 		if got := p.find(t, "q=o-1", c.user, c.password); !strings.Contains(got, c.want) || strings.Contains(got, "s-1") {
 			t.Errorf("user %s is told\n%s", c.user, got)
+		}
+	}
+}
+
+// The search has only the records, and claims no more than they prove. [I-34]
+func TestSearchDoesNotContradictFind(t *testing.T) {
+	t.Parallel()
+	srv := harness.StartBinary(t, fmt.Sprintf(`ui: true, jetstream { store_dir: %q }, system_account: SYS
+		accounts { SYS { users: [ {user: sys, password: p} ] }, SHOP { jetstream: enabled, users: [ {user: app, password: p} ] } }`, t.TempDir()))
+	nc := harness.Connect(t, srv, nats.UserInfo("app", "p"))
+	create := func(stream, config string) {
+		harness.Request(t, nc, "$JS.API.STREAM.CREATE."+stream, fmt.Sprintf(`{"name": %q, "subjects": [%[1]q], %s}`, stream, config))
+		harness.Request(t, nc, "$JS.API.CONSUMER.CREATE."+stream+".c",
+			fmt.Sprintf(`{"stream_name": %q, "config": {"durable_name": "c", "ack_policy": "explicit", "ack_wait": 3600000000000}}`, stream))
+	}
+	publish := func(stream, id string) {
+		_, err := nc.RequestMsg(&nats.Msg{Subject: stream, Header: nats.Header{"Nats-Msg-Id": {id}}}, time.Minute)
+		check(t, err)
+	}
+	pull := func(stream string) string {
+		return harness.Request(t, nc, "$JS.API.CONSUMER.MSG.NEXT."+stream+".c", "1").Reply
+	}
+
+	create("SMALL", `"max_msgs": 1`)
+	publish("SMALL", "late")
+	reply := pull("SMALL")
+	publish("SMALL", "terminated")
+	harness.Request(t, nc, reply, "+ACK")
+	harness.Request(t, nc, pull("SMALL"), "+TERM")
+
+	create("FULL", `"max_msgs": 1, "discard": "new", "retention": "workqueue"`)
+	publish("FULL", "first")
+	publish("FULL", "retried")
+	harness.Request(t, nc, pull("FULL"), "+ACK")
+	publish("FULL", "retried")
+
+	create("JOBS", `"max_msgs_per_subject": 1, "retention": "workqueue"`)
+	publish("JOBS", "replaced")
+	publish("JOBS", "newer")
+
+	p := openPage(t, srv, 1)
+	for _, c := range []struct {
+		id, reason, text string
+		isLoss           bool
+	}{
+		{"late", "stream_limits", "unknown from this record", false}, {"retried", "stream_limits", "unknown from this record", false},
+		{"replaced", "stream_limits", "a loss in a work queue", false}, {"terminated", "terminated", "Remedy", true},
+	} {
+		d := p.why(t, c.id, c.reason)
+		if d.IsLoss != c.isLoss || !strings.Contains(d.Then, c.text) || strings.Contains(d.Then, "no loss") {
+			t.Errorf("%s: the drop is %+v", c.id, d)
+		}
+		if found := p.search(t, c.id).Drops[0]; found.IsLoss != c.isLoss {
+			t.Errorf("%s: the search finds %+v", c.id, found)
 		}
 	}
 }

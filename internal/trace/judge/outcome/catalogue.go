@@ -77,6 +77,8 @@ const (
 	SettledSince
 	MaybeRetry
 	ValueReplaced
+	MaybeJob
+	MaybeMadeGood
 
 	NotSearched
 )
@@ -155,6 +157,8 @@ var catalogue = [...]struct {
 	SettledSince:      {Unknown, "end unknown", "the consumer has settled it since, in an unknown way", ""},
 	MaybeRetry:        {Unknown, "no known loss", "", ""},
 	ValueReplaced:     {Done, "no loss", "no loss, because a newer value has replaced it, as the stream is configured", ""},
+	MaybeJob:          {Unknown, "end unknown", "a newer message has replaced it, which is a loss in a work queue or if each message counts", ""},
+	MaybeMadeGood:     {Unknown, "end unknown", "whether it was stored or acknowledged later is unknown from this record; find tells", ""},
 
 	NotSearched: {Unknown, "not searched", "not all could be searched", ""},
 }

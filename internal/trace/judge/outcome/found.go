@@ -299,8 +299,8 @@ func IsUnintended(reason string) bool {
 	return drops.IsLoss(reason) || reason == drops.NoInterest.String()
 }
 
-// IsLoss reports whether a record, of whose message nothing else is known, shows that the message is lost.
-func IsLoss(x *drops.Entry) bool {
+// mayBeLoss reports whether the message of a record is lost, unless something has made up for the drop since.
+func mayBeLoss(x *drops.Entry) bool {
 	isFailure := (&Drop{Entry: x}).Judge().Status() == Failed && !x.IsAskedForAgain()
 	return isFailure && (IsUnintended(x.Reason) || x.IsOtherMessage())
 }
@@ -320,7 +320,7 @@ func NeedsAttention(x *drops.Entry) bool {
 	case subject.Matches(x.Subject, watch.RequestSubject("*")):
 		// A nats-server has no responder for that, which is how a watch learns that it must try another server.
 	default:
-		return IsLoss(x)
+		return mayBeLoss(x)
 	}
 	return false
 }

@@ -25,6 +25,9 @@ func (r *Result) HasLoss() bool { return r.Verdict().Status == outcome.Failed }
 
 // judge returns what one of r.Drops has meant for its message.
 func (r *Result) judge(d *drops.Entry) outcome.Code {
+	if r.hasOnlyRecord {
+		return outcome.JudgeRecord(d)
+	}
 	facts := outcome.Drop{Entry: d, IsInWorkQueue: r.workQueues[d.Stream], HasFoundMessages: len(r.Messages) > 0}
 	if m := r.MessageOf(d); m != nil {
 		facts.Message = &m.Found

@@ -57,6 +57,7 @@ type Result struct {
 	hasSearchedDrops bool
 	selectedID       string          // as in a drop, if TraceIDs is set
 	workQueues       map[string]bool // by the name of the stream
+	hasOnlyRecord    bool            // no stream was searched
 }
 
 // Message is a message that is or was in a stream.

@@ -311,7 +311,7 @@ func (t *resultText) writeDrop(d *drops.Entry) {
 	if d.Reason == drops.NoInterest.String() && t.claimFirstMention("subject "+d.Subject) {
 		t.writeIndented(t.result.findSubjectHint(d.Subject).Describe(d.Time, t.clock))
 	}
-	if finding.Status() == outcome.Failed {
+	if finding.Status() == outcome.Failed || (finding.Code == outcome.MaybeMadeGood && !d.IsAskedForAgain()) {
 		t.writeRemedy(2, remedy)
 	}
 }

@@ -45,7 +45,7 @@ type FoundDrop struct {
 	Account string `json:"account"`
 	Reason  string `json:"reason"`
 	Text    string `json:"text"`
-	IsLoss  bool   `json:"loss"`
+	IsLoss  bool   `json:"loss"` // the record proves it; otherwise the message may or may not be lost
 }
 
 // FoundTrace is the result of a standing watch that a search has found.
