@@ -64,6 +64,26 @@ func TestTerminationOutlastsKill(t *testing.T) {
 	}
 }
 
+// The answer to an old delivery does not undo the acknowledgement of a later one. [I-21]
+func TestLateAnswerLeavesMessageDone(t *testing.T) {
+	onOneAndThree(t, func(t *testing.T, s *system) {
+		c := createConsumer(t, s.createStream(t, jetstream.StreamConfig{Name: "S"}), jetstream.ConsumerConfig{Durable: "C", AckWait: time.Hour})
+		advisories := harness.Subscribe(t, s.js.Conn(), "$JS.EVENT.ADVISORY.CONSUMER.MSG_TERMINATED.>")
+		s.publish(t, "S.a", "m")
+		old := next(t, c).Reply()
+		harness.Request(t, s.js.Conn(), old, "-NAK")
+		check(t, next(t, c).DoubleAck(t.Context()))
+		for _, answer := range []string{"-NAK", "+TERM"} {
+			harness.Request(t, s.js.Conn(), old, answer)
+			s.find(t, 0, "m").expect(t, "S:1").expectStates(t, map[string]string{"C": "acknowledged"})
+		}
+		if list := findRecords(t, s.js.Conn(), "m"); len(list) > 0 {
+			t.Errorf("the records are %+v", list)
+		}
+		harness.Next(t, advisories)
+	})
+}
+
 // The messages of a batch that is not stored have records. [I-37]
 func TestAbandonedBatchIsRecorded(t *testing.T) {
 	onOneAndThree(t, func(t *testing.T, s *system) {

@@ -4,6 +4,7 @@ package event
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/midge-nats/midge/internal/core"
@@ -131,10 +132,13 @@ func (o *Observer) addLateAck(e *Event) (isNews bool) {
 	return !mayBeRepeated
 }
 
-// addLateTermination takes the termination of a message that is not pending. It is news if only the acknowledgement of
-// a later message has ended the wait for this one.
+// addLateTermination takes the termination of a message that is not pending. It changes nothing if a client may have
+// acknowledged the message. It is news if only the acknowledgement of a later message has ended the wait for this one.
 func (o *Observer) addLateTermination(e *Event) (isNews bool) {
 	if end := o.FindEnding(e.Seq); end != nil && end.Kind != 0 {
+		return false
+	}
+	if o.mayBeAcknowledged(e.Seq) {
 		return false
 	}
 	a := o.bySeq[e.Seq].find(e.Delivery)
@@ -145,6 +149,24 @@ func (o *Observer) addLateTermination(e *Event) (isNews bool) {
 	a.finish(e)
 	o.addEnding(e)
 	return isNews
+}
+
+// mayBeAcknowledged reports whether a client may have acknowledged a message that is not pending and has no ending.
+func (o *Observer) mayBeAcknowledged(seq uint64) bool {
+	policy := o.consumer.Config().AckPolicy
+	isGivenUp := o.consumer.State().Redelivered[seq] > 0 // only giving up leaves the count of a message that is not pending
+	isPurged := o.Abandoned.Has(seq) && o.consumer.IsRemoved(seq)
+	switch {
+	case policy == api.AckNone, isGivenUp, isPurged:
+		return false
+	case policy == api.AckExplicit:
+		return true
+	}
+	if l := o.bySeq[seq]; l != nil {
+		return slices.ContainsFunc(l.attempts, func(a attempt) bool { return (a.end == Acknowledged && !a.isImplied) || a.lateAck != 0 })
+	}
+	t := o.findFirstTry(seq)
+	return t == nil || !t.isImplied
 }
 
 // IsNamed reports whether id is neither nil nor the stand-in for a client that is not known yet.

@@ -101,6 +101,35 @@ func TestImpliedAckHasNoClient(t *testing.T) {
 	}
 }
 
+// A termination does not undo an acknowledgement, even one whose attempts are forgotten. [I-21]
+func TestLateTermination(t *testing.T) {
+	for _, policy := range []api.AckPolicy{api.AckExplicit, api.AckAll} {
+		const last = maxFirstTries + 3
+		b := newBench(last, 1)
+		b.config.AckPolicy = policy
+		b.answer(Event{Kind: TimedOut, Seq: 1})
+		b.deliver(1, 2, bert)
+		b.answer(Event{Kind: Acknowledged, Seq: 1, Delivery: 2})
+		for seq := uint64(2); seq <= last; seq++ {
+			b.answer(Event{Kind: Acknowledged, Seq: seq, Delivery: 1})
+		}
+		for _, seq := range []uint64{1, 2, last} {
+			before := b.describe(seq)
+			isNews := b.Observe(&Event{Kind: Terminated, Seq: seq, Delivery: 1}, false)
+			if isNews || b.FindEnding(seq) != nil || !reflect.DeepEqual(b.describe(seq), before) {
+				t.Errorf("%v: message %d is news: %v, and has the ending %+v", policy, seq, isNews, b.FindEnding(seq))
+			}
+		}
+	}
+
+	b := newBench(1, 1)
+	b.config.AckPolicy = api.AckAll
+	b.answer(Event{Kind: Acknowledged, IsImplied: true, Seq: 1})
+	if !b.Observe(&Event{Kind: Terminated, Seq: 1, Delivery: 1}, false) || !b.FindEnding(1).Is(Terminated) {
+		t.Error("an implied acknowledgement hides the termination")
+	}
+}
+
 // [I-90]
 func TestAttemptsAreBounded(t *testing.T) {
 	b := newBench(maxAttemptLists+5, maxAttemptsPerList+2)
