@@ -335,9 +335,22 @@ func (k *toolCheck) checkWatches(all, failed *toolRun) {
 			var result struct {
 				Subject string
 				Failed  bool
+				Loss    struct {
+					Stream string
+					Seq    uint64
+				}
 			}
 			testutil.Check(k.t, json.Unmarshal(line, &result))
 			m := k.findMessage(result.Subject)
+			for _, other := range k.messages { // a purge may not know the subjects
+				if c := other.copies[result.Loss.Stream]; result.Subject == "s.>" && c != nil && c.seq == result.Loss.Seq {
+					m = other
+				}
+			}
+			if m == nil && result.Failed {
+				k.fail("a watch shows a message that was not published: %s", line)
+				continue
+			}
 			isShown[m] = true
 			if (result.Failed || r == failed) && !k.findTruth(m, k.streams...).mayHaveFailed {
 				k.fail("a watch calls %s failed: %s", m.id, line)

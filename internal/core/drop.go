@@ -49,6 +49,14 @@ func (a *Account) RecordDropsOn(subj []byte, r drops.Reason, n int64, describe f
 	})
 }
 
+// ShowRemoval tells the account's watches that a purge or delete has removed messages which were yet to be handled.
+// That is no drop. Each of the messages matches one of the subjects, which may have wildcards. [D-23]
+func (a *Account) ShowRemoval(x drops.Record, subjects ...string) {
+	if s := a.selector(); s != nil {
+		s.SelectRemoval(x, subjects)
+	}
+}
+
 // RecordConnDrop counts one dropped message with the given sender and receiver, either of which may be nil. It takes
 // the message's ids from its header block.
 func (a *Account) RecordConnDrop(r drops.Reason, subj, header []byte, from, to *Conn) {

@@ -116,3 +116,37 @@ func TestWatchForFailuresShowsAbandonedBatch(t *testing.T) {
 		t.Errorf("got %+v and %+v, want %+v", r, r.Loss, want)
 	}
 }
+
+// A purge or a delete is no drop, but a failure if a consumer had yet to handle the message. [D-23]
+func TestWatchForFailuresShowsPurges(t *testing.T) {
+	t.Parallel()
+	srv := startWatchServer(t, "A", responseAccounts+watchStore(t))
+	app := watchClient(t, srv, "app", "shop")
+	js := addWatchStream(t, app, &nats.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}})
+	sub := testutil.Must(js.PullSubscribe("", "packing", nats.BindStream("ORDERS")))
+	for _, subject := range []string{"orders.well", "orders.deleted", "orders.purged"} {
+		testutil.Must(js.Publish(subject, nil))
+	}
+	harness.Request(t, app, testutil.Must(sub.Fetch(1))[0].Reply, "+ACK")
+	const many = 2000 // the store does not list them
+	w, text := startWatch(t, srv, "--failed", "--json"), startWatch(t, srv, "--failed")
+	testutil.Check(t, js.DeleteMsg("ORDERS", 2))
+	testutil.Check(t, js.PurgeStream("ORDERS"))
+	for subject, want := range map[string]watch.Loss{
+		"orders.deleted": {Stream: "ORDERS", Seq: 2, Consumer: "packing", RemovedBy: "delete"},
+		"orders.purged":  {Stream: "ORDERS", Seq: 3, Consumer: "packing", RemovedBy: "purge"},
+	} {
+		if r := awaitResult(t, w, subject, 0); !r.Failed || *r.Loss != want {
+			t.Errorf("got %+v and %+v, want %+v", r, r.Loss, want)
+		}
+	}
+	if results := watchResults(t, w); len(results) != 2 {
+		t.Errorf("%d results, want 2", len(results))
+	}
+	for range many - 1 {
+		testutil.Check(t, app.Publish("orders.many", nil))
+	}
+	testutil.Must(js.Publish("orders.many", nil))
+	testutil.Check(t, js.PurgeStream("ORDERS"))
+	text.AwaitOutput(t, "A → stream ORDERS → consumer packing  FAILED: removed by purge; message 2003; and 1999 before it")
+}

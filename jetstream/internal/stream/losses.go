@@ -77,7 +77,7 @@ func (l *lossMarks) rollBack(lastSeq uint64) {
 
 // countIfLost counts m as dropped if a limit has removed it, and a consumer in rm.unhandled has thereby lost it.
 func (rm *remover) countIfLost(b *lossBatch, m *store.RemovedMessage) {
-	if !m.Cause.IsLimit() {
+	if !m.Cause.IsLimit() && !rm.mayBeShown(m) {
 		return
 	}
 	for i := range rm.unhandled.entries {
@@ -100,13 +100,20 @@ func (s *Stream) isJobQueue() bool {
 	return s.Config().Retention == api.WorkQueueRetention && !s.isForMQTT()
 }
 
-// countsAsLoss reports whether a message counts as dropped if it is removed before the named consumer has handled it.
+// countsAsLoss reports whether a message is lost if it is removed before the named consumer has handled it.
 func (rm *remover) countsAsLoss(cause store.RemovalCause, name string) bool {
-	return cause.IsLimit() && (cause != store.CauseMaxMsgsPerSubject || !rm.needsOnlyLatestValues(name))
+	if cause == store.CauseMaxMsgsPerSubject || isOnRequest(cause) {
+		return !rm.needsOnlyLatestValues(name)
+	}
+	return cause.IsLimit()
 }
 
-// countLoss counts m, which the named consumer has lost, as dropped.
+// countLoss counts m, which the named consumer has lost, as dropped. A removal on request is only shown to watches.
 func (rm *remover) countLoss(b *lossBatch, m *store.RemovedMessage, name string) {
+	if isOnRequest(m.Cause) {
+		rm.showLoss(m, name)
+		return
+	}
 	if !rm.losses.mark(m.Seq, m.Cause) {
 		return
 	}

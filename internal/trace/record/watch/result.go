@@ -56,9 +56,8 @@ type Result struct {
 	Traces []json.RawMessage `json:"traces"`
 }
 
-// Loss locates a message that a consumer has given up, that its client has terminated, that a limit has removed
-// first, or that Stream has discarded: as a copy, with its atomic batch, or because it has another message with its id.
-// [D-23]
+// Loss locates a message that a consumer has given up, that its client has terminated, that was removed first, or
+// that Stream has discarded: as a copy, with its atomic batch, or because it has another message with its id. [D-23]
 type Loss struct {
 	Stream   string `json:"stream"`
 	Seq      uint64 `json:"seq,omitempty"` // 0 for a discarded message
@@ -66,6 +65,9 @@ type Loss struct {
 	// Messages is set if several were lost together. Seq and ID are then those of the last.
 	Messages int64  `json:"messages,omitempty"`
 	ID       string `json:"id,omitempty"`
+	// RemovedBy is set for a purge or a delete, which is no drop. If the subjects of the messages are unknown, the
+	// result has that of the watch.
+	RemovedBy string `json:"removed_by,omitempty"`
 }
 
 // IsOutcomeUnknown reports whether the message's outcome is unknown: no receiver is known to have lost it, but a server

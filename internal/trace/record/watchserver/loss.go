@@ -4,10 +4,13 @@ package watchserver
 // drops which stored messages have failed, also those that were published before it began. [D-23]
 
 import (
+	"cmp"
 	"encoding/json"
+	"slices"
 	"time"
 
 	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/internal/trace/record/watch"
 )
@@ -19,7 +22,17 @@ func (s *selector) SelectDrop(r drops.Reason, x drops.Record) {
 	}
 	for _, w := range s.list {
 		if w.takesLosses() && w.matchesSubject([]byte(x.Subject)) {
-			w.reportLoss(r, &x)
+			w.reportLoss(&x, r.String())
+		}
+	}
+}
+
+// SelectRemoval implements core.Selector.
+func (s *selector) SelectRemoval(x drops.Record, subjects []string) {
+	for _, w := range s.list {
+		isOutside := func(subj string) bool { return !subject.IsSubset(subj, w.config.Subject) }
+		if w.takesLosses() && !slices.ContainsFunc(subjects, isOutside) {
+			w.reportLoss(&x)
 		}
 	}
 }
@@ -40,13 +53,17 @@ func (w *Watch) takesLosses() bool {
 	return w.original == nil && cfg.Failed && cfg.Slower == 0 && cfg.Client == "" && cfg.User == "" && cfg.Dest != watch.SampleSubject
 }
 
-func (w *Watch) reportLoss(r drops.Reason, x *drops.Record) {
+// reportLoss publishes a result for x. reasons is empty for a removal on request.
+func (w *Watch) reportLoss(x *drops.Record, reasons ...string) {
 	e := w.engine
 	loss := &watch.Loss{Stream: x.Stream, Consumer: x.Consumer, Messages: x.Messages}
-	if x.OriginSeq == 0 && r != drops.Duplicate { // the sequence of a duplicate is the original's
+	if x.OriginSeq == 0 && !x.IsOtherMessage() { // the sequence of a duplicate is the original's
 		loss.Seq = x.Seq
 	}
-	result := &watch.Result{Time: time.Now(), Account: w.config.Account, Subject: x.Subject, Drops: []string{r.String()}, Failed: true, Loss: loss}
+	if len(reasons) == 0 {
+		loss.RemovedBy = string(x.RemovedBy())
+	}
+	result := &watch.Result{Time: time.Now(), Account: w.config.Account, Subject: cmp.Or(x.Subject, w.config.Subject), Drops: reasons, Failed: true, Loss: loss}
 	result.Traces = []json.RawMessage{}
 	if !w.admitMsg(result.Time) || !w.admitResult(result, false) {
 		return

@@ -37,6 +37,9 @@ func DescribePath(r *watch.Result, root *link.Node) string {
 		if l.Consumer != "" {
 			text += " → consumer " + outcome.FormatName(l.Consumer)
 		}
+		if l.RemovedBy != "" {
+			return text + "  FAILED: removed by " + wording.Text(l.RemovedBy)
+		}
 		return text + "  FAILED: " + wording.Text(strings.Join(r.Drops, ", "))
 	}
 	incomplete := root == nil
