@@ -49,8 +49,8 @@ func (a *Account) RecordDropsOn(subj []byte, r drops.Reason, n int64, describe f
 	})
 }
 
-// ShowRemoval tells the account's watches that a purge or delete has removed messages which were yet to be handled.
-// That is no drop. Each of the messages matches one of the subjects, which may have wildcards. [D-23]
+// ShowRemoval tells the account's watches that a stream has removed messages which were yet to be handled, if no record
+// of a drop tells that. Each of the messages matches one of the subjects, which may have wildcards. [D-23]
 func (a *Account) ShowRemoval(x drops.Record, subjects ...string) {
 	if s := a.selector(); s != nil {
 		s.SelectRemoval(x, subjects)

@@ -150,3 +150,30 @@ func TestWatchForFailuresShowsPurges(t *testing.T) {
 	testutil.Check(t, js.PurgeStream("ORDERS"))
 	text.AwaitOutput(t, "A → stream ORDERS → consumer packing  FAILED: removed by purge; message 2003; and 1999 before it")
 }
+
+// As for midge find, a message that a newer one replaces has failed only if it is a job. [D-23]
+func TestWatchForFailuresShowsOnlyReplacedJobs(t *testing.T) {
+	t.Parallel()
+	srv := startWatchServer(t, "A", responseAccounts+watchStore(t))
+	app := watchClient(t, srv, "app", "shop")
+	js := addWatchStream(t, app, &nats.StreamConfig{Name: "STATE", Subjects: []string{"orders.state"}, MaxMsgsPerSubject: 1})
+	addWatchStream(t, app, &nats.StreamConfig{Name: "JOBS", Subjects: []string{"orders.job.*"}, MaxMsgsPerSubject: 1, Retention: nats.WorkQueuePolicy})
+	testutil.Must(js.PullSubscribe("orders.state", "c"))
+	testutil.Must(js.PullSubscribe("orders.job.claimed", "c"))
+	w := startWatch(t, srv, "--failed", "--json")
+	for _, subject := range []string{"orders.state", "orders.job.claimed", "orders.job.unclaimed"} {
+		testutil.Must(js.Publish(subject, nil))
+		testutil.Must(js.Publish(subject, nil))
+	}
+	for subject, want := range map[string]watch.Loss{
+		"orders.job.claimed":   {Stream: "JOBS", Seq: 1, Consumer: "c", RemovedBy: "max_msgs_per_subject"},
+		"orders.job.unclaimed": {Stream: "JOBS", Seq: 3, RemovedBy: "max_msgs_per_subject"},
+	} {
+		if r := awaitResult(t, w, subject, 0); !r.Failed || *r.Loss != want {
+			t.Errorf("got %+v and %+v, want %+v", r, r.Loss, want)
+		}
+	}
+	if results := watchResults(t, w); len(results) != 2 {
+		t.Errorf("%d results, want 2", len(results))
+	}
+}

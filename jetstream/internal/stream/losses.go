@@ -88,10 +88,15 @@ func (rm *remover) countIfLost(b *lossBatch, m *store.RemovedMessage) {
 			return
 		}
 	}
-	if s := rm.stream; s.isJobQueue() && m.Cause != store.CauseMaxMsgsPerSubject && !headers.IsDeleteMarker(m.Header) {
-		if len(s.consumers) == 0 || (len(m.Subject) > 0 && !s.consumersByFilter.HasInterest(m.Subject)) {
-			rm.countLoss(b, m, "")
-		}
+	s := rm.stream
+	if !s.isJobQueue() || headers.IsDeleteMarker(m.Header) {
+		return
+	}
+	isUnclaimed := len(s.consumers) == 0 || (len(m.Subject) > 0 && !s.consumersByFilter.HasInterest(m.Subject))
+	if isUnclaimed && m.Cause == store.CauseMaxMsgsPerSubject {
+		rm.showLoss(m, "")
+	} else if isUnclaimed {
+		rm.countLoss(b, m, "")
 	}
 }
 
@@ -110,11 +115,8 @@ func (rm *remover) countsAsLoss(cause store.RemovalCause, name string) bool {
 
 // countLoss counts m, which the named consumer has lost, as dropped. A removal on request is only shown to watches.
 func (rm *remover) countLoss(b *lossBatch, m *store.RemovedMessage, name string) {
-	if isOnRequest(m.Cause) {
-		rm.showLoss(m, name)
-		return
-	}
-	if !rm.losses.mark(m.Seq, m.Cause) {
+	rm.showLoss(m, name)
+	if isOnRequest(m.Cause) || !rm.losses.mark(m.Seq, m.Cause) {
 		return
 	}
 	if m.Cause != b.last.Cause || (b.numDeclined < maxDeclinedLosses && !bytes.Equal(m.Subject, b.last.Subject)) {

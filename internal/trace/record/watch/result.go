@@ -65,8 +65,8 @@ type Loss struct {
 	// Messages is set if several were lost together. Seq and ID are then those of the last.
 	Messages int64  `json:"messages,omitempty"`
 	ID       string `json:"id,omitempty"`
-	// RemovedBy is set for a purge or a delete, which is no drop. If the subjects of the messages are unknown, the
-	// result has that of the watch.
+	// RemovedBy is set for a purge, a delete or a replaced job, and the result then has no Drops. If the subjects of
+	// the messages are unknown, the result has that of the watch.
 	RemovedBy string `json:"removed_by,omitempty"`
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/internal/trace/record/watch"
+	"github.com/midge-nats/midge/jetstream/api"
 )
 
 // SelectDrop implements core.Selector.
@@ -42,6 +43,9 @@ func isLossBeyondTrace(r drops.Reason, x *drops.Record) bool {
 	if r == drops.Duplicate {
 		return x.IsOtherMessage()
 	}
+	if x.RemovedBy() == api.RemovedByMaxMsgsPerSubject { // a known loss only in a work queue, which calls SelectRemoval
+		return false
+	}
 	wasTaken := x.OriginSeq != 0 || (x.Seq != 0 && r.IsLoss()) || r == drops.BatchAbandoned
 	return wasTaken && x.IsDrop()
 }
@@ -53,7 +57,7 @@ func (w *Watch) takesLosses() bool {
 	return w.original == nil && cfg.Failed && cfg.Slower == 0 && cfg.Client == "" && cfg.User == "" && cfg.Dest != watch.SampleSubject
 }
 
-// reportLoss publishes a result for x. reasons is empty for a removal on request.
+// reportLoss publishes a result for x. reasons is empty for SelectRemoval.
 func (w *Watch) reportLoss(x *drops.Record, reasons ...string) {
 	e := w.engine
 	loss := &watch.Loss{Stream: x.Stream, Consumer: x.Consumer, Messages: x.Messages}
