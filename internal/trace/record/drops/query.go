@@ -43,6 +43,9 @@ type Answer struct {
 	HasLeafnode bool `json:"has_leafnode,omitempty"`
 	// Drops holds the matching records, the newest first.
 	Drops []Entry `json:"drops"`
+	// NamesDomains is set in the answer to a client if the records that a stream has made have their Domain. Version
+	// 0.6.0 leaves it out.
+	NamesDomains bool `json:"names_domains,omitempty"`
 	// Absence answers a query with Absence.
 	Absence Absence `json:"absence,omitzero"`
 	// More is set if further records match.

@@ -46,6 +46,16 @@ func (e *Entry) IsGivenUp() bool {
 	return e.Reason == MaxDeliveries.String() || e.Reason == Terminated.String()
 }
 
+// IsMadeByStream reports whether the record is from the server of e.Stream. A message on its way to or from a stream
+// may be dropped anywhere, also in another JetStream domain.
+func (e *Entry) IsMadeByStream() bool {
+	switch ParseReason(e.Reason) {
+	case Duplicate, StreamLimits, StreamRefused, StreamNoInterest, MaxDeliveries, Expired, Terminated, BatchAbandoned, ScheduleFired:
+		return e.Stream != ""
+	}
+	return false
+}
+
 // IsSentByConsumer reports whether the message was on its way from a consumer, and not to a stream.
 func (e *Entry) IsSentByConsumer() bool {
 	return e.Consumer != "" && (e.To == nil || e.To.Kind != "Stream")

@@ -168,8 +168,11 @@ func (f *Finder) answerClient(c *core.Conn, g *core.Grant, q *query, settings *S
 	a.HasLeafnode = !g.Account.HidesTopology() && len(g.Account.EstablishedLeafnodes()) > 0
 	keepNewest(a, q.Limit)
 	removeAnsweredGaps(a)
+	a.NamesDomains = true
 	for i := range a.Drops {
-		a.Drops[i].Domain = ""
+		if e := &a.Drops[i]; !e.IsMadeByStream() {
+			e.Domain = ""
+		}
 	}
 	a.Drops, a.Searched = append([]drops.Entry{}, a.Drops...), append([]drops.Coverage{}, a.Searched...) // [] and not null
 	return a

@@ -108,14 +108,14 @@ func (r *Result) applyDrops(q *Query) {
 func (r *Result) removeLateAcks() {
 	type delivery struct {
 		position
-		consumer string
+		domain, consumer string
 	}
 	lateAcks, kept := make(map[delivery]int), r.Drops[:0]
 	for _, d := range r.Drops {
 		if d.FiredSeq != 0 && r.MessageOf(&d) != nil {
 			continue // the message says so
 		}
-		switch key := (delivery{position{d.Stream, d.Seq}, d.Consumer}); {
+		switch key := (delivery{position{d.Stream, d.Seq}, d.Domain, d.Consumer}); {
 		case d.IsLateAck():
 			lateAcks[key]++
 		case d.Reason == drops.MaxDeliveries.String() && lateAcks[key] > 0:
@@ -137,7 +137,10 @@ func (s *Search) isAboutOtherStream(d drops.Entry) bool {
 	if facts == nil {
 		return d.Stream != s.query.Stream
 	}
-	return s.query.Seq != 0 && !facts.isMeantBy(&d)
+	if m := s.found[position{d.Stream, d.Seq}]; m != nil && m.contradicts(&d) {
+		return true
+	}
+	return facts.isInOtherDomain(&d) || (s.query.Seq != 0 && !facts.isMeantBy(&d))
 }
 
 func (s *Search) askForDrops(ctx context.Context, q drops.Query) {
@@ -164,6 +167,7 @@ func (s *Search) askForDrops(ctx context.Context, q drops.Query) {
 	r.Account = answer.Account
 	r.IsSystemAccount = answer.IsSystemAccount
 	r.hasSearchedDrops = true
+	s.namesDomains.Store(answer.NamesDomains)
 }
 
 func isSameDrop(a, b *drops.Entry) bool {
@@ -179,7 +183,8 @@ func (s *Search) findRemovedByDrops(ctx context.Context) {
 		// A duplicate shares only its id with the original.
 		isOriginal := !d.IsDuplicate() || (s.query.ID != "" && known[at].Seq == 0)
 		isBestRecord := isOriginal && (!d.IsSentByConsumer() || known[at].Seq == 0)
-		if d.Seq != 0 && facts.isMeantBy(&d) && isBestRecord {
+		isContradicted := s.found[at] != nil && s.found[at].contradicts(&d)
+		if d.Seq != 0 && facts.isMeantBy(&d) && isBestRecord && !isContradicted {
 			known[at] = d
 		}
 	}

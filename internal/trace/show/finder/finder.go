@@ -8,6 +8,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/group"
@@ -83,6 +84,8 @@ type Search struct {
 	query     Query
 	longSteps chan struct{} // a semaphore
 
+	namesDomains atomic.Bool // as in drops.Answer
+
 	mu       sync.Mutex // guards the fields below while requests are pending
 	progress Progress
 	streams  map[string]*streamFacts // those that have responded
@@ -100,16 +103,26 @@ type position struct {
 
 // streamFacts is what a stream has said about itself.
 type streamFacts struct {
-	id         string
-	created    time.Time
-	domain     string
-	copiedTo   []string
-	moreCopies bool
+	id           string
+	created      time.Time
+	domain       string
+	namesDomains *atomic.Bool // that of the Search
+	copiedTo     []string
+	moreCopies   bool
+	isWorkQueue  bool
 }
 
 // isMeantBy reports whether a drop that names the stream is not about one in another domain, or about an earlier one.
 func (f *streamFacts) isMeantBy(d *drops.Entry) bool {
-	return f != nil && !d.Time.Before(f.created) && (d.Domain == "" || d.Domain == f.domain)
+	return f != nil && !d.Time.Before(f.created) && !f.isInOtherDomain(d)
+}
+
+// isInOtherDomain reports whether the stream that a drop names is known to be in another domain. f may be nil.
+func (f *streamFacts) isInOtherDomain(d *drops.Entry) bool {
+	if f == nil || d.Domain == f.domain {
+		return false
+	}
+	return d.Domain != "" || (d.IsMadeByStream() && f.namesDomains != nil && f.namesDomains.Load())
 }
 
 // New returns a search that has not begun.
@@ -120,10 +133,11 @@ func New(a API, q Query) *Search {
 	if h := q.Header; h != nil && h.Name == "Nats-Msg-Id" && q.ID == "" && h.Value != "" {
 		q.ID, q.Header = h.Value, nil // only ids lead to drops and to removed messages
 	}
+	streams := make(map[string]*streamFacts)
 	return &Search{
 		api: a, query: q, longSteps: make(chan struct{}, maxLongSteps),
-		streams: make(map[string]*streamFacts), found: make(map[position]*Message),
-		result: Result{Messages: []*Message{}, Drops: []drops.Entry{}, Searched: []Coverage{}, IsImported: q.IsImported, workQueues: map[string]bool{}},
+		streams: streams, found: make(map[position]*Message),
+		result: Result{Messages: []*Message{}, Drops: []drops.Entry{}, Searched: []Coverage{}, IsImported: q.IsImported, streams: streams},
 	}
 }
 
@@ -252,13 +266,13 @@ func (s *Search) addResponse(stream string, resp *api.FindResponse, accept func(
 	defer s.mu.Unlock()
 	facts := s.streams[stream]
 	if facts == nil {
-		facts = &streamFacts{id: resp.StreamID, created: resp.Created, domain: resp.Domain}
+		facts = &streamFacts{id: resp.StreamID, created: resp.Created, domain: resp.Domain, namesDomains: &s.namesDomains}
 		s.streams[stream] = facts
 	}
 	if facts.id != resp.StreamID {
 		return false
 	}
-	s.result.workQueues[stream] = resp.WorkQueue
+	facts.isWorkQueue = resp.WorkQueue
 	s.result.IsImported = s.result.IsImported || resp.Imported
 	if len(resp.Messages) > 0 {
 		facts.copiedTo, facts.moreCopies = resp.CopiedTo, resp.MoreCopies

@@ -28,7 +28,10 @@ func (r *Result) judge(d *drops.Entry) outcome.Code {
 	if r.hasOnlyRecord {
 		return outcome.JudgeRecord(d)
 	}
-	facts := outcome.Drop{Entry: d, IsInWorkQueue: r.workQueues[d.Stream], HasFoundMessages: len(r.Messages) > 0}
+	facts := outcome.Drop{Entry: d, HasFoundMessages: len(r.Messages) > 0}
+	if stream := r.streams[d.Stream]; stream != nil && !stream.isInOtherDomain(d) {
+		facts.IsInWorkQueue = stream.isWorkQueue
+	}
 	if m := r.MessageOf(d); m != nil {
 		facts.Message = &m.Found
 	}

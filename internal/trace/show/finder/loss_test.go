@@ -46,3 +46,16 @@ func TestCoverageIncludesTheDropsShown(t *testing.T) {
 		t.Error(text)
 	}
 }
+
+// Version 0.6.0 does not tell the domain of a record. [I-23]
+func TestRecordOfOtherMessageAtSameSequence(t *testing.T) {
+	m := &Message{facts: new(streamFacts)}
+	m.FoundMessage = api.FoundMessage{Stream: "Z", Seq: 1, Subject: "a", ID: "x", State: api.MessageStored}
+	r := &Result{Messages: []*Message{m}}
+	for x, isSame := range map[drops.Record]bool{{ID: "x", Subject: "a"}: true, {}: true, {ID: "y", Subject: "a"}: false, {Subject: "b"}: false} {
+		x.Stream, x.Seq = "Z", 1
+		if got := r.MessageOf(&drops.Entry{Reason: "terminated", Record: x}); (got == m) != isSame {
+			t.Errorf("%+v: got the message %v", x, got)
+		}
+	}
+}

@@ -55,9 +55,9 @@ type Result struct {
 	HasNoJetStream bool `json:"-"`
 
 	hasSearchedDrops bool
-	selectedID       string          // as in a drop, if TraceIDs is set
-	workQueues       map[string]bool // by the name of the stream
-	hasOnlyRecord    bool            // no stream was searched
+	selectedID       string                  // as in a drop, if TraceIDs is set
+	streams          map[string]*streamFacts // those of the Search
+	hasOnlyRecord    bool                    // no stream was searched
 }
 
 // Message is a message that is or was in a stream.
@@ -168,16 +168,34 @@ func (m *Message) isCopyFrom(stream string) bool {
 	return m.CopyOf != nil && !m.CopyOf.External && m.CopyOf.Stream == stream
 }
 
+// contradicts reports whether a drop with the sequence of m has another id or subject. Streams of one name cannot
+// always be told apart by their domains.
+func (m *Message) contradicts(d *drops.Entry) bool {
+	if m.Truncated {
+		return false
+	}
+	isIDKnown := m.ID != "" || (m.State == api.MessageStored && m.Subject != "")
+	if isIDKnown && d.ID != "" && !m.hasIDOf(d) {
+		return true
+	}
+	hasStoredSubject := d.IsMadeByStream() && !d.IsDuplicate() && d.Subject != "" && len(d.Subject) < drops.MaxSubjectBytes
+	return hasStoredSubject && m.Subject != "" && m.Subject != d.Subject
+}
+
+func (m *Message) hasIDOf(d *drops.Entry) bool {
+	return d.ID != "" && (m.ID == d.ID || drops.ShortID(m.ID) == d.ID)
+}
+
 // MessageOf returns the found message that one of r.Drops is about, or is another publish of. It returns nil if there
 // is none.
 func (r *Result) MessageOf(d *drops.Entry) *Message {
 	i := slices.IndexFunc(r.Messages, func(m *Message) bool {
 		if d.Seq != 0 {
-			return m.Stream == d.Stream && m.Seq == d.Seq && m.facts.isMeantBy(d)
+			return m.Stream == d.Stream && m.Seq == d.Seq && m.facts.isMeantBy(d) && !m.contradicts(d)
 		}
 		// The same id on another subject, or in another stream, is another message.
 		isSameWay := m.Stream == d.Stream || m.isCopyFrom(d.Stream) || (d.Stream == "" && (m.Subject == d.Subject || m.Subject == ""))
-		return d.ID != "" && (m.ID == d.ID || drops.ShortID(m.ID) == d.ID) && isSameWay
+		return m.hasIDOf(d) && isSameWay && !m.facts.isInOtherDomain(d)
 	})
 	if i < 0 {
 		return nil

@@ -285,6 +285,9 @@ func (t *resultText) writeDrop(d *drops.Entry) {
 	} else if d.Seq != 0 {
 		facts = append(facts, fmt.Sprintf("message %s %d", wording.Text(d.Stream), d.Seq))
 	}
+	if t.result.streams[d.Stream].isInOtherDomain(d) {
+		facts = append(facts, "in another JetStream domain, "+wording.Text(cmp.Or(d.Domain, "which has no name")))
+	}
 	if d.Consumer != "" {
 		facts = append(facts, "for consumer "+wording.Text(d.Consumer))
 	}

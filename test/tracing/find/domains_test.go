@@ -1,0 +1,47 @@
+package find_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/midge-nats/midge/internal/testkit/harness"
+)
+
+// An acknowledgement in one domain does not make up for a termination in another, although all names are equal. [I-23]
+func TestSameStreamInTwoDomains(t *testing.T) {
+	t.Parallel()
+	for name, domain := range map[string]string{"named": "domain: edge", "unnamed": ""} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			hub := startSystem(t, 1, `leafnodes { listen: "127.0.0.1:-1" }`)
+			// The two consumers have the same ack subjects, so the edge's answer must not cross the link.
+			leaf := harness.StartEmbedded(t, fmt.Sprintf(`server_name: edge, jetstream { store_dir: %q, %s }
+				authorization { user: app, password: app }
+				leafnodes { remotes: [{ url: "nats://app:app@%s", deny_exports: "$JS.ACK.>" }] }`, t.TempDir(), domain, hub.servers[0].LeafAddr()))
+			edge := &system{servers: []harness.Server{leaf}}
+			edge.js = edge.connect(t, "app")
+			atHub := createConsumer(t, hub.createStream(t, jetstream.StreamConfig{Name: "Z"}), jetstream.ConsumerConfig{Durable: "c"})
+			hub.publish(t, "Z.a", "z")
+			check(t, next(t, atHub).DoubleAck(t.Context()))
+			stream := must[jetstream.Stream](t)(edge.js.CreateStream(t.Context(), jetstream.StreamConfig{
+				Name: "Z", Subjects: []string{"edge.a"}, SubjectTransform: &jetstream.SubjectTransformConfig{Source: "edge.a", Destination: "Z.a"},
+			}))
+			atEdge := createConsumer(t, stream, jetstream.ConsumerConfig{Durable: "c"})
+			edge.publish(t, "edge.a", "z")
+			harness.Request(t, edge.js.Conn(), next(t, atEdge).Reply(), "+TERM")
+			harness.WaitUpTo(t, timeout, "the edge's record", func() bool { return len(findRecords(t, hub.js.Conn(), "z")) > 0 })
+
+			text := hub.run(t, 1, "z").Stdout()
+			expectText(t, text, "terminated", "in another JetStream domain")
+			if strings.Contains(text, "no loss") {
+				t.Error(text)
+			}
+			if a := hub.find(t, 0, "--stream", "Z", "--seq", "1"); len(a.Drops) != 0 {
+				t.Errorf("the hub's message has the drops %+v", a.Drops)
+			}
+		})
+	}
+}
