@@ -90,6 +90,8 @@ type FoundMessage struct {
 	Subject string    `json:"subject,omitempty"`
 	ID      string    `json:"id,omitempty"`
 	Time    time.Time `json:"time,omitzero"`
+	// Size is that of the headers and the payload of a stored message, in bytes. It needs a permit.
+	Size int `json:"size,omitempty"`
 	// Traceparent is the header of that name, if it has the usual length. It needs a permit.
 	Traceparent string `json:"traceparent,omitempty"`
 	// TraceID takes its place for a removed message that was found by its id, if the stream remembers it.

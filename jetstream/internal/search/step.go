@@ -272,6 +272,7 @@ func (x *Step) addRecord(rec *store.Record) {
 		return
 	}
 	m.Subject = string(rec.Subject)
+	m.Size = len(rec.Header) + len(rec.Payload)
 	m.setID(headers.MsgID(rec.Header))
 	m.Traceparent = headers.Traceparent(rec.Header)
 	m.Schedule = x.stream.Config().AllowMsgSchedules && len(protocol.HeaderValue(rec.Header, "Nats-Schedule")) > 0

@@ -71,6 +71,7 @@ const (
 	Harmless
 	Conflict
 	StoredAnyway
+	MaybeStored
 	AcknowledgedLater
 	ReadAgain
 	ConsumerGone
@@ -151,6 +152,7 @@ var catalogue = [...]struct {
 	Harmless:          {Done, "no loss", "", ""},
 	Conflict:          {Done, "no loss", "no loss, because another writer of the key was first, and this one got the error", ""},
 	StoredAnyway:      {Done, "no loss", "no loss, because it was stored as {detail}", ""},
+	MaybeStored:       {Unknown, "no known loss", "{detail} has the same id, but whether that is the same message is unknown", ""},
 	AcknowledgedLater: {Done, "no loss", "no loss, because another delivery was acknowledged", ""},
 	ReadAgain:         {Done, "no loss", "no loss, because the client of an ordered consumer asks for it again", ""},
 	ConsumerGone:      {Unknown, "no known loss", "no known loss: that consumer is gone, and the client of an ordered consumer goes on with a new one", ""},

@@ -206,6 +206,7 @@ func (m *Found) JudgeConsumer(c *api.ConsumerMessageState) Code {
 type Drop struct {
 	*drops.Entry
 	Message          *Found // that it is about, or is another publish of; may be nil
+	MayBeOther       bool   // Message may share only its id with the dropped one
 	HasFoundMessages bool   // the search has found any message
 	IsInWorkQueue    bool
 
@@ -246,6 +247,8 @@ func (d *Drop) Judge() Code {
 		return lostIf(drops.IsLoss(d.Reason) && !haveAllHandledIt)
 	case d.To != nil && d.To.Kind == "Client" && drops.IsLoss(d.Reason): // a subscriber does not get it from the stream
 		return Dropped
+	case d.MayBeOther:
+		return MaybeStored
 	}
 	return StoredAnyway
 }

@@ -104,7 +104,15 @@ func (e *Entry) IsConflict() bool {
 // DescribeTooLarge returns the detail for a message whose header and payload have more bytes than its stream's
 // max_msg_size.
 func DescribeTooLarge(size, limit int) string {
-	return fmt.Sprintf("message size exceeds maximum allowed: max_msg_size is %d, and it has %d bytes with its headers", limit, size)
+	return fmt.Sprintf(tooLargeFormat, limit, size)
+}
+
+const tooLargeFormat = "message size exceeds maximum allowed: max_msg_size is %d, and it has %d bytes with its headers"
+
+// ExceededSize returns the max_msg_size for which a stream has refused the message, and whether it has.
+func (x *Record) ExceededSize() (limit int, ok bool) {
+	_, err := fmt.Sscanf(x.Detail, tooLargeFormat, &limit, new(int))
+	return limit, err == nil
 }
 
 // QuotedID returns the id of a stream's last message if the stream's error or a record's detail quotes it, or else "".

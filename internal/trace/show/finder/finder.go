@@ -110,6 +110,7 @@ type streamFacts struct {
 	copiedTo     []string
 	moreCopies   bool
 	isWorkQueue  bool
+	config       *api.StreamConfig // nil unless readConfigs has got it
 }
 
 // isMeantBy reports whether a drop that names the stream is not about one in another domain, or about an earlier one.
@@ -164,6 +165,7 @@ func (s *Search) Run(ctx context.Context) *Result {
 	})
 	s.findDropsOfMessages(ctx)
 	s.findLateAcks(ctx)
+	s.readTransforms(ctx)
 	s.checkAccount(ctx)
 	s.result.finish()
 	s.result.applyDrops(&s.query)

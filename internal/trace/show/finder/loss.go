@@ -34,6 +34,7 @@ func (r *Result) judge(d *drops.Entry) outcome.Code {
 	}
 	if m := r.MessageOf(d); m != nil {
 		facts.Message = &m.Found
+		facts.MayBeOther = d.Seq == 0 && r.compare(m, d) == maybeSame
 	}
 	return facts.Judge()
 }

@@ -59,3 +59,21 @@ func TestRecordOfOtherMessageAtSameSequence(t *testing.T) {
 		}
 	}
 }
+
+// A message that has not reached its stream is recorded with the subject from before the transform. [I-26]
+func TestRetryThroughTransform(t *testing.T) {
+	transforming := func(destination string) *api.StreamConfig {
+		return &api.StreamConfig{SubjectTransform: &api.SubjectTransform{Source: "in.*", Destination: destination}}
+	}
+	for config, want := range map[*api.StreamConfig]outcome.Code{
+		transforming("out.{{wildcard(1)}}"): outcome.StoredAnyway, transforming("else.{{wildcard(1)}}"): outcome.Dropped,
+		transforming("else.{{random(9)}}"): outcome.MaybeStored, nil: outcome.MaybeStored,
+	} {
+		m := &Message{facts: &streamFacts{config: config}}
+		m.FoundMessage = api.FoundMessage{Stream: "S", Seq: 1, Subject: "out.a", ID: "x"}
+		d := &drops.Entry{Reason: "stream_no_leader", Record: drops.Record{Stream: "S", Subject: "in.a", ID: "x"}}
+		if got := (&Result{Messages: []*Message{m}}).judge(d); got != want {
+			t.Errorf("%+v: got the code %d, want %d", config, got, want)
+		}
+	}
+}

@@ -186,19 +186,17 @@ func (m *Message) hasIDOf(d *drops.Entry) bool {
 	return d.ID != "" && (m.ID == d.ID || drops.ShortID(m.ID) == d.ID)
 }
 
-// MessageOf returns the found message that one of r.Drops is about, or is another publish of. It returns nil if there
-// is none.
+// MessageOf returns the found message that one of r.Drops is about, or may be another publish of. It returns nil if
+// there is none.
 func (r *Result) MessageOf(d *drops.Entry) *Message {
-	i := slices.IndexFunc(r.Messages, func(m *Message) bool {
-		if d.Seq != 0 {
-			return m.Stream == d.Stream && m.Seq == d.Seq && m.facts.isMeantBy(d) && !m.contradicts(d)
-		}
-		// The same id on another subject, or in another stream, is another message.
-		isSameWay := m.Stream == d.Stream || m.isCopyFrom(d.Stream) || (d.Stream == "" && (m.Subject == d.Subject || m.Subject == ""))
-		return m.hasIDOf(d) && isSameWay && !m.facts.isInOtherDomain(d)
-	})
-	if i < 0 {
-		return nil
+	if d.Seq == 0 {
+		m, _ := r.findRetry(d)
+		return m
 	}
-	return r.Messages[i]
+	for _, m := range r.Messages {
+		if m.Stream == d.Stream && m.Seq == d.Seq && m.facts.isMeantBy(d) && !m.contradicts(d) {
+			return m
+		}
+	}
+	return nil
 }

@@ -299,7 +299,7 @@ func (t *resultText) writeDrop(d *drops.Entry) {
 	}
 	finding := outcome.Finding{Code: t.result.judge(d)}
 	m := t.result.MessageOf(d)
-	if finding.Code == outcome.StoredAnyway && d.Seq == 0 {
+	if (finding.Code == outcome.StoredAnyway || finding.Code == outcome.MaybeStored) && d.Seq == 0 {
 		at := position{m.Stream, m.Seq}
 		if m.isCopyFrom(d.Stream) {
 			at = position{d.Stream, m.CopyOf.Seq}

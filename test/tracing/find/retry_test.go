@@ -1,0 +1,39 @@
+package find_test
+
+import (
+	"testing"
+
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// A stored message makes up for a refusal only if it may be a retry. [I-26]
+func TestRefusalAndMessageWithSameID(t *testing.T) {
+	t.Parallel()
+	s := startSystem(t, 1, "")
+	for name, transform := range map[string]*jetstream.SubjectTransformConfig{"F": nil, "T": {Source: "T.>", Destination: "stored.>"}} {
+		config := jetstream.StreamConfig{Name: name, MaxMsgSize: 100, SubjectTransform: transform}
+		stream := s.createStream(t, config)
+		s.publish(t, name+".small", name+"-subject")
+		s.publishRefused(t, name+".big", name+"-subject", 200)
+		s.publishRefused(t, name+".other", name+"-earlier", 1, "Nats-Expected-Stream", "X")
+		s.publish(t, name+".a", name+"-earlier")
+		s.publish(t, name+".a", name+"-size")
+		s.publishRefused(t, name+".a", name+"-size", 200)
+		for _, id := range []string{"-subject", "-earlier", "-size"} {
+			expectText(t, s.run(t, 1, name+id).Stdout(), "Remedy: ")
+		}
+		check(t, stream.DeleteMsg(t.Context(), 1))
+		expectText(t, s.run(t, notDone, name+"-subject").Stdout(), "whether that is the same message is unknown")
+
+		s.publishRefused(t, name+".a", name+"-retry", 200)
+		config = stream.CachedInfo().Config
+		config.MaxMsgSize = 1000
+		must[jetstream.Stream](t)(s.js.UpdateStream(t.Context(), config))
+		must[*jetstream.PubAck](t)(s.js.Publish(t.Context(), name+".a", make([]byte, 200), jetstream.WithMsgID(name+"-retry")))
+		expectText(t, s.run(t, 0, name+"-retry").Stdout(), "no loss, because it was stored as "+name+" 4")
+
+		s.publishRefused(t, name+".a", name+"-shortened", 2000)
+		s.publish(t, name+".a", name+"-shortened")
+		s.run(t, notDone, name+"-shortened")
+	}
+}
