@@ -94,7 +94,7 @@ type FoundMessage struct {
 	Size int `json:"size,omitempty"`
 	// Traceparent is the header of that name, if it has the usual length. It needs a permit.
 	Traceparent string `json:"traceparent,omitempty"`
-	// TraceID takes its place for a removed message that was found by its id, if the stream remembers it.
+	// TraceID takes its place for a removed message that was found by one of its ids, if the stream remembers it.
 	TraceID string `json:"trace_id,omitempty"`
 	// Schedule is set if the message is a schedule that has yet to fire. It needs a permit.
 	Schedule bool `json:"schedule,omitempty"`

@@ -37,7 +37,7 @@ var maxTableLen = [numTables]uint64{clientTable: math.MaxUint32 / 2, writeTable:
 type Positions [numTables]uint64
 
 // Set holds the message ids in a stream's duplicate window. Their times are by this server's clock, also on a follower.
-// Only the stream's goroutine may call its methods. The zero value has no window.
+// Only the stream's goroutine may call its methods, unless they say otherwise. The zero value has no window.
 type Set struct {
 	// Window is how long an id is kept.
 	Window time.Duration
@@ -46,7 +46,8 @@ type Set struct {
 	latest int64  // no id has a later time, in Unix nanoseconds
 	maxSeq uint64 // no id has a higher sequence
 
-	// mu is for Files.Save, which runs on another goroutine. The stream's goroutine reads the ids without it.
+	// mu is for Files.Save and ListByTraceID, which run on other goroutines. The stream's goroutine reads the ids
+	// without it.
 	mu          sync.Mutex
 	tables      [numTables]table
 	maxSavedSeq uint64   // no id on disk has a higher sequence
@@ -137,6 +138,37 @@ func (s *Set) FindTraceID(id []byte) trace.TraceID {
 		return t.chunkOf(position).traceIDs[position%entriesPerChunk]
 	}
 	return trace.TraceID{}
+}
+
+// ListByTraceID returns the newest ids that are kept with a trace id, which must not be zero, and whose sequences are
+// from first to last. It returns at most limit, the newest first. Some may have left the window. Any goroutine may call
+// it.
+func (s *Set) ListByTraceID(traceID trace.TraceID, first, last uint64, limit int) (list []Record) {
+	t := &s.tables[clientTable]
+	// searchChunk returns where the chunk before end begins, or 0 if there is none. The stream's goroutine waits for
+	// the lock, so that is held for one chunk at a time.
+	searchChunk := func(end uint64) (start uint64) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		end = min(end, t.end)
+		if end <= t.first {
+			return 0
+		}
+		start = max((end-1)/entriesPerChunk*entriesPerChunk, t.first)
+		c := t.chunkOf(start)
+		for position := end; position > start && c.traceIDs != nil && len(list) < limit; {
+			position--
+			i := position % entriesPerChunk
+			if e := &c.entries[i]; c.traceIDs[i] == traceID && e.seq >= max(first, 1) && e.seq <= last {
+				list = append(list, Record{string(t.appendID(nil, position)), e.seq, e.at})
+			}
+		}
+		return start
+	}
+	for end := uint64(math.MaxUint64); end > 0 && len(list) < limit; {
+		end = searchChunk(end)
+	}
+	return list
 }
 
 // Find returns the sequence and time of the message with an id. The sequence is 0 unless the id is in the window.

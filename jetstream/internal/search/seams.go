@@ -3,6 +3,7 @@ package search
 import (
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
+	"github.com/midge-nats/midge/jetstream/internal/msgid"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/trace"
 )
@@ -16,6 +17,8 @@ type Stream interface {
 	AskLeader(ask func(Leader)) (isCommitted bool, err error)
 	// SnapshotInstallCount changes when another replica's messages begin to replace those in the store.
 	SnapshotInstallCount() uint32
+	// ListByTraceID looks a trace id up in the duplicate window; see msgid.Set.
+	ListByTraceID(traceID trace.TraceID, first, last uint64, limit int) []msgid.Record
 }
 
 // Leader is what only the stream's goroutine knows.

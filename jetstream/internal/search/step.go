@@ -1,6 +1,8 @@
 package search
 
 import (
+	"cmp"
+	"encoding/hex"
 	"errors"
 	"math"
 	"slices"
@@ -13,6 +15,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/headers"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/protocol"
+	"github.com/midge-nats/midge/trace"
 )
 
 const (
@@ -92,6 +95,9 @@ func (x *Step) Run() error {
 	if err == nil && x.response.Next == 0 {
 		err = x.lookUpDuplicateWindow()
 	}
+	if err == nil {
+		x.lookUpTraceID(upTo)
+	}
 	switch {
 	case installs != s.SnapshotInstallCount():
 		return api.ErrLeaderLost
@@ -153,6 +159,40 @@ func (x *Step) lookUpDuplicateWindow() error {
 		x.addUnread(seq, at, err).setID([]byte(q.ID))
 	}
 	return nil
+}
+
+// lookUpTraceID adds the messages with the selected trace id that are gone, but still in the duplicate window. It
+// covers the sequences that the step has read, and ends the step earlier if they have too many matches.
+func (x *Step) lookUpTraceID(upTo uint64) {
+	s, q := x.stream, x.request
+	resp := x.response
+	var traceID trace.TraceID
+	_, _ = hex.Decode(traceID[:], x.traceID) // newSelector has checked it
+	if traceID == (trace.TraceID{}) || q.Header != nil || q.CopiesOf != nil || !x.mayMatchSubject {
+		return
+	}
+	first := resp.Next
+	if q.Seq != 0 {
+		first, upTo = q.Seq, min(upTo, q.Seq)
+	}
+	list := s.ListByTraceID(traceID, first, upTo, maxFoundMessages)
+	for _, r := range list {
+		isListed := slices.ContainsFunc(x.matches, func(m match) bool { return m.Seq == r.Seq })
+		if isListed || !x.matchesTime(r.At) || (q.ID != "" && q.ID != r.ID) {
+			continue
+		}
+		if err := s.Messages.Load(r.Seq, new(store.Record)); errors.Is(err, store.ErrDeleted) || errors.Is(err, store.ErrLost) {
+			x.addUnread(r.Seq, r.At, err).setID([]byte(r.ID))
+		}
+	}
+	slices.SortFunc(x.matches, func(a, b match) int { return cmp.Compare(b.Seq, a.Seq) })
+	if len(list) == maxFoundMessages {
+		resp.Next = list[len(list)-1].Seq
+	}
+	if limit := min(cmp.Or(q.Limit, maxFoundMessages), maxFoundMessages); len(x.matches) > limit {
+		resp.Next = max(resp.Next, x.matches[limit-1].Seq)
+	}
+	x.matches = slices.DeleteFunc(x.matches, func(m match) bool { return m.Seq < resp.Next })
 }
 
 // scan reads the messages from upTo backwards, until it reaches a limit of the step.

@@ -115,9 +115,7 @@ func (in *ingester) finishStored(r *store.Record, o *pendingAck, lastSeqs map[st
 	s.dedupe.SetLast(o.msgID)
 	if len(o.msgID) > 0 {
 		s.dedupe.Settle(o.msgID, o.idPosition, r.Seq)
-		if s.Config().Retention != api.LimitsRetention { // the id outlasts the message, and must still lead to its trace [I-20]
-			s.dedupe.SetTraceID(o.msgID, o.idPosition, headers.TraceID(r.Header))
-		}
+		s.dedupe.SetTraceID(o.msgID, o.idPosition, headers.TraceID(r.Header)) // both ids must still find a removed message [I-20]
 	}
 	if o.endedSchedule != "" {
 		s.scheduler.end(o.endedSchedule, r.Seq, o.origin)

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
+	"github.com/midge-nats/midge/jetstream/internal/msgid"
 	"github.com/midge-nats/midge/jetstream/internal/search"
 	"github.com/midge-nats/midge/trace"
 )
@@ -23,6 +24,11 @@ func (s searchedStream) AskLeader(ask func(search.Leader)) (isCommitted bool, er
 		return false, err
 	}
 	return err == nil, nil
+}
+
+// ListByTraceID implements search.Stream.
+func (s searchedStream) ListByTraceID(traceID trace.TraceID, first, last uint64, limit int) []msgid.Record {
+	return s.dedupe.ListByTraceID(traceID, first, last, limit)
 }
 
 // FindMsgID implements search.Leader.

@@ -1,0 +1,54 @@
+package find_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// An order is not done if its shipment was purged. [I-20]
+func TestTraceIDFindsPurgedMessage(t *testing.T) {
+	t.Parallel()
+	for _, retention := range []jetstream.RetentionPolicy{jetstream.WorkQueuePolicy, jetstream.LimitsPolicy} {
+		s := startSystem(t, 1, "")
+		header := []string{"traceparent", "00-" + traceID + "-00f067aa0ba902b7-00"}
+		s.createStream(t, jetstream.StreamConfig{Name: "O"})
+		shipments := s.createStream(t, jetstream.StreamConfig{Name: "SH", Retention: retention, Duplicates: 10 * timeout})
+		createConsumer(t, shipments, jetstream.ConsumerConfig{Durable: "c"})
+		s.publish(t, "O.a", "order", header...)
+		s.publish(t, "SH.a", "ship", header...)
+		s.publish(t, "SH.a", "unrelated")
+		check(t, shipments.Purge(t.Context()))
+		expectText(t, s.run(t, 1, "order").Stdout(), "With the same trace id", "SH 1  id ship", "lost")
+		s.find(t, 1, "--trace-id", traceID).expect(t, "SH:1 O:1")
+	}
+}
+
+// The steps of a search list stored and removed messages once each, in order. [I-20]
+func TestTraceIDOfManyRemovedMessages(t *testing.T) {
+	t.Parallel()
+	const count = 600
+	s := startSystem(t, 1, "")
+	stream := s.createStream(t, jetstream.StreamConfig{Name: "S", Storage: jetstream.MemoryStorage, Duplicates: 10 * timeout})
+	for i := range count {
+		s.publish(t, fmt.Sprint("S.", i%3), fmt.Sprint(i), "traceparent", "00-"+traceID+"-00f067aa0ba902b7-00")
+	}
+	check(t, stream.Purge(t.Context(), jetstream.WithPurgeSubject("S.1")))
+	for _, limit := range []int{0, 70} {
+		want := uint64(count)
+		for before := want + 1; before != 0; {
+			resp := askWithPermit(t, s.js.Conn(), "S", fmt.Sprintf(`{"trace_id":%q,"before":%d,"limit":%d}`, traceID, before, limit))
+			for _, m := range resp.Messages {
+				if m.Seq != want {
+					t.Fatalf("limit %d: got the sequence %d, want %d", limit, m.Seq, want)
+				}
+				want--
+			}
+			before = resp.Next
+		}
+		if want != 0 {
+			t.Errorf("limit %d: %d messages are missing", limit, want)
+		}
+	}
+}
