@@ -22,6 +22,8 @@ type Found struct {
 	// message.
 	Redacted    bool `json:"redacted,omitempty"`
 	IsWorkQueue bool `json:"-"`
+	// WasUnwanted is set if a record shows that the stream has only given it a sequence, for lack of interest.
+	WasUnwanted bool `json:"-"`
 }
 
 // FindConsumer returns the state of the named consumer, or nil.
@@ -44,7 +46,14 @@ func (m *Found) IsReplaced() bool {
 func (m *Found) HasFired() bool { return m.Removal != nil && m.RemovedBy == api.RemovedByFiring }
 
 // MayBeAbandoned reports whether m may have been removed because a consumer that needed it was deleted or changed.
-func (m *Found) MayBeAbandoned() bool { return m.Removal != nil && m.UnhandledIncomplete }
+// Without a record of the removal, that holds unless a present consumer was to get it.
+func (m *Found) MayBeAbandoned() bool {
+	if m.Removal == nil || m.WasUnwanted {
+		return false
+	}
+	wasToGet := func(c api.ConsumerMessageState) bool { return m.JudgeConsumer(&c) != 0 }
+	return m.UnhandledIncomplete || (m.RemovedBy == api.RemovedByUnknown && !slices.ContainsFunc(m.Consumers, wasToGet))
+}
 
 // ListHints returns the hints for a message that looks well only because no consumer is listed against it.
 func (m *Found) ListHints() (list []Hint) {
@@ -238,7 +247,7 @@ func (d *Drop) Judge() Code {
 		return Dropped
 	case d.Consumer != "":
 		return judgeForConsumer(d.Entry, m)
-	case m.Redacted && d.Seq != 0: // the record does not name its consumer
+	case d.Seq != 0 && (m.Redacted || d.IsMadeByStream()): // no consumer had it, or the record does not name it
 		isDone := func(c api.ConsumerMessageState) bool {
 			return c.State == api.StateAcknowledged && (!c.Implied || c.Ordered)
 		}

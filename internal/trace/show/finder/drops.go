@@ -202,6 +202,9 @@ func (s *Search) findRemovedByDrops(ctx context.Context) {
 		}
 	})
 	for at, d := range known {
+		if m := s.found[at]; m != nil && d.Reason == drops.StreamNoInterest.String() {
+			m.WasUnwanted = true
+		}
 		if m := s.found[at]; m != nil && m.State == api.MessageRemoved && !m.Redacted {
 			if m.ID == "" {
 				m.ID = d.ID
@@ -211,6 +214,9 @@ func (s *Search) findRemovedByDrops(ctx context.Context) {
 			}
 			if d.FiredSeq != 0 && m.FiredSeq == 0 { // the history outlasts the stream's memory
 				m.Removal = &api.Removal{RemovedBy: api.RemovedByFiring, RemovedAt: d.Time, FiredSeq: d.FiredSeq}
+			}
+			if d.IsRemovalByLimit() && d.Consumer == "" && d.Detail != "" && !d.IsLateAck() && m.RemovedBy == api.RemovedByUnknown {
+				m.Removal = &api.Removal{RemovedBy: d.RemovedBy(), RemovedAt: d.Time} // no consumer's state tells of this loss
 			}
 			if d.IsRemovalByLimit() && len(d.Subject) < drops.MaxSubjectBytes && subject.ValidLiteral(d.Subject) {
 				m.recordedSubject = d.Subject
