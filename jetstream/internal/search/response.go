@@ -42,6 +42,7 @@ func (x *Step) describeMatches(leader Leader) {
 				m.RequestedBy = ShowRequester(by, x.limits.Asker)
 			}
 		}
+		m.Abandoned = x.isAbandoned(leader, m)
 		m.Consumers, m.ConsumersRedacted = []api.ConsumerMessageState{}, isRedacted
 		for _, c := range consumers {
 			m.MoreConsumers = numDescribed > 0 && (numDescribed*minConsumerStateBytes > x.limits.MaxBytes || time.Now().After(deadline))
@@ -137,8 +138,13 @@ func ShowRequester(by *api.RemovalRequester, asker disclosure.Asker) *api.Remova
 func applyRemoval(state *api.ConsumerMessageState, c *consumer.Consumer, m *match) {
 	i := slices.IndexFunc(m.Unhandled, func(u api.UnhandledConsumer) bool { return u.Name == state.Name })
 	wasUnneeded := state.Missed && state.State == api.StateWaiting && i < 0 && (!m.UnhandledIncomplete || m.RemovedBy == api.RemovedByAck)
-	switch isRecorded := m.RemovedBy != api.RemovedByUnknown; {
-	case isRecorded && c.Created().After(m.RemovedAt):
+	switch isYounger := hasRemovalRecord(m) && c.Created().After(m.RemovedAt); {
+	case isYounger && i >= 0 && m.Unhandled[i].State == api.UnhandledWaiting:
+		*state = api.ConsumerMessageState{
+			Name: state.Name, State: api.StateWaiting, Missed: true,
+			Detail: "it was removed before it was delivered, and the consumer has been created again since",
+		}
+	case isYounger:
 		*state = api.ConsumerMessageState{Name: state.Name, State: api.StateBeforeStart, Detail: "the consumer was created after the removal"}
 	case state.Missed && state.State == api.StateTerminated:
 		state.State, state.Time = api.StateUnacknowledged, nil // not the client's decision

@@ -37,6 +37,10 @@ type Leader interface {
 	// ConsumersAfter returns the visible consumers whose names follow name, in order. The caller must not modify the
 	// list.
 	ConsumersAfter(name string) []*consumer.Consumer
+	// ConsumerNamed returns a consumer, which need not be visible, or nil.
+	ConsumerNamed(name string) *consumer.Consumer
+	// Backlogs returns what the last deleted consumers have left. The caller must not modify the list.
+	Backlogs() []Backlog
 	// NeedsOnlyLatestValues reports whether the named consumer loses nothing if a newer message replaces an older one.
 	NeedsOnlyLatestValues(name string) bool
 }

@@ -181,6 +181,7 @@ type Hint uint8
 const (
 	MaybeAbandoned Hint = iota
 	Abandoned
+	LeftByDeleted
 	StreamWithoutConsumers
 	MatchesNoFilter
 	NewSubscriber
@@ -195,6 +196,7 @@ const byConsumerChange = "Deleting a consumer, or changing its filter, removes w
 var hints = [...]string{
 	MaybeAbandoned:         "A consumer may have left it unacknowledged. " + byConsumerChange,
 	Abandoned:              "None of the present consumers has handled it. " + byConsumerChange,
+	LeftByDeleted:          "A consumer that has since been deleted may not have handled it.",
 	StreamWithoutConsumers: "The stream has no consumer.",
 	MatchesNoFilter:        "No consumer's filter matches this message, so none of them delivers it.",
 	NewSubscriber:          "The subject has a subscriber now. The dropped messages are not sent again.",

@@ -62,6 +62,8 @@ func (m *Found) ListHints() (list []Hint) {
 	isUnwanted := m.ListsAllConsumers() && !m.HasFired() && !slices.ContainsFunc(m.Consumers, mayHaveHad)
 	needsConsumer := m.State == api.MessageStored && m.CopyOf == nil && !drops.IsBucket(m.Stream)
 	switch {
+	case m.Abandoned && !m.MayBeAbandoned():
+		list = append(list, LeftByDeleted)
 	case !isUnwanted && m.MayBeAbandoned():
 		list = append(list, MaybeAbandoned)
 	case isUnwanted && m.Removal != nil && m.RemovedBy == api.RemovedByAck:

@@ -110,7 +110,7 @@ func (m *Message) addMissingCopies(s *timeline.Stored) {
 func (m *Message) buildStored() *timeline.Stored {
 	s := &timeline.Stored{
 		Stream: m.Stream, Seq: m.Seq, Time: m.Time, HasTimeOfOrigin: m.CopyOf != nil && m.CopyOf.Mirror,
-		ListsConsumers: m.ListsAllConsumers() && !m.MayBeAbandoned(),
+		ListsConsumers: m.ListsAllConsumers() && !m.MayBeAbandoned() && !m.Abandoned,
 		IsWorkQueue:    m.IsWorkQueue, IsDamaged: m.Damaged, IsSchedule: m.Schedule, HasEffect: m.hasEffect,
 	}
 	for i := range m.Consumers {
