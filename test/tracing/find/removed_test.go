@@ -143,7 +143,7 @@ func TestRollupIsNamed(t *testing.T) {
 				t.Errorf("wrong advice:\n%s", text)
 			}
 		}
-		expectText(t, s.run(t, 0, as("blind", "--stream", "SECRET", "--seq", "1")...).Stdout(), "The rollup was SECRET 3.\n")
+		expectText(t, s.run(t, notDone, as("blind", "--stream", "SECRET", "--seq", "1")...).Stdout(), "The rollup was SECRET 3.\n")
 	})
 }
 

@@ -3,6 +3,7 @@ package disclosure
 import (
 	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/internal/pubsub/reserved"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -11,7 +12,7 @@ import (
 type Viewer struct {
 	// MayReceive reports whether the viewer could have received a message on the subject.
 	MayReceive func(subject []byte) bool
-	// MayReceiveAll reports whether no subject that the pattern matches is kept from the viewer. Only flows need it.
+	// MayReceiveAll reports whether no subject that the pattern matches is kept from the viewer.
 	MayReceiveAll func(pattern string) bool
 	// Requests decides which API requests the viewer may send, and Domain is the JetStream domain in which they need no
 	// prefix.
@@ -73,7 +74,23 @@ func (v *Viewer) Filter(a *drops.Answer, q *drops.Query) {
 	if !v.MaySeeSubject(a.Absence.Similar) {
 		a.Absence.Similar = ""
 	}
-	a.Restricted = a.Restricted || v.IsRestricted || (v.hidesID && q.ID != "")
+	a.Restricted = a.Restricted || (v.IsRestricted && v.MayMiss(q)) || (v.hidesID && q.ID != "")
+}
+
+// MayMiss reports whether the permissions of a viewer that has some may hide records from q. It does not depend on
+// whether there are any. [I-53]
+func (v *Viewer) MayMiss(q *drops.Query) bool {
+	switch {
+	case !q.Narrow || q.Subject == "":
+		return true
+	case q.Stream != "" && !v.mayRequest(q.Domain, "STREAM.MSG.GET."+q.Stream):
+		return true
+	case q.Stream == "" && q.ID == "" && !mayListUsers(v.Requests): // the denied publishes of other users
+		return true
+	case subject.HasWildcard(q.Subject):
+		return !v.MayReceiveAll(q.Subject)
+	}
+	return !v.MaySeeSubject(q.Subject)
 }
 
 // removeHidden keeps the records of a for which admit, which may change them, returns true. If it removes one, the

@@ -23,6 +23,10 @@ type Query struct {
 	Limit int `json:"limit,omitempty"`
 	// Absence asks who had subscribed to Subject before Until, instead of for records. [I-56]
 	Absence bool `json:"absence,omitempty"`
+	// Narrow asks that Answer.Restricted refer only to the records on Subject, and to those of Stream in Domain.
+	// Version 0.6.0 ignores it. [I-53]
+	Narrow bool   `json:"narrow,omitempty"`
+	Domain string `json:"domain,omitempty"`
 }
 
 // Entry is a record with what its place in a history says about it.

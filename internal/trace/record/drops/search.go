@@ -27,8 +27,8 @@ func (q *Query) Normalize() error {
 		return fmt.Errorf("%.64q is not a valid subject", q.Subject)
 	case q.TraceID != "" && (len(q.TraceID) != 32 || strings.Trim(q.TraceID, "0123456789abcdefABCDEF") != ""):
 		return fmt.Errorf("a trace id has 32 hexadecimal digits, unlike %.64q", q.TraceID)
-	case len(q.Stream) > MaxSubjectBytes:
-		return errors.New("the name of the stream is too long")
+	case len(q.Stream) > MaxSubjectBytes || len(q.Domain) > MaxSubjectBytes:
+		return errors.New("the name of the stream or domain is too long")
 	case q.Seq != 0 && q.Stream == "":
 		return errors.New("a sequence needs a stream")
 	case q.Absence && !subject.ValidLiteral(q.Subject):

@@ -164,7 +164,7 @@ func (f *Finder) answerClient(c *core.Conn, g *core.Grant, q *query, settings *S
 	r.leaveDomain(settings.TraceDomain, self, v)
 	a := &r.Outside
 	v.Filter(a, &q.Query)
-	a.Restricted = a.Restricted || g.Permissions != nil
+	a.Restricted = a.Restricted || (g.Permissions != nil && v.MayMiss(&q.Query))
 	a.HasLeafnode = !g.Account.HidesTopology() && len(g.Account.EstablishedLeafnodes()) > 0
 	keepNewest(a, q.Limit)
 	removeAnsweredGaps(a)

@@ -167,6 +167,7 @@ func (s *Search) Run(ctx context.Context) *Result {
 	s.findLateAcks(ctx)
 	s.readTransforms(ctx)
 	s.checkAccount(ctx)
+	s.checkHiddenDrops(ctx)
 	s.result.finish()
 	s.result.applyDrops(&s.query)
 	s.result.removeLateAcks()
