@@ -129,11 +129,8 @@ func TestWatchHidesHeadersInStreamErrors(t *testing.T) {
 		for _, header := range []nats.Header{{"Nats-Msg-Id": {"first"}}, {"Nats-Expected-Last-Msg-Id": {`" vs "secret`}}, {"Nats-Rollup": {"some"}}} {
 			testutil.Must(a.RequestMsg(&nats.Msg{Subject: "users.x", Header: header}, 5*time.Second))
 		}
-		var results string
-		harness.WaitUntil(t, "the watch has the results", func() bool {
-			results = listWatched(t, srv)
-			return strings.Count(results, "\n") >= 3
-		})
+		harness.WaitUntil(t, "the watch has the results", func() bool { return len(searchDropz(t, srv, "watched=true").Items) >= 3 })
+		results := listWatched(t, srv)
 		if !strings.Contains(results, want[0]) || !strings.Contains(results, want[1]) || strings.Contains(results, "secret") {
 			t.Errorf("with redact %s the results are %s", redact, results)
 		}
