@@ -81,6 +81,17 @@ func (s *Sublist[T]) HasSubscription(subj []byte, queue string) bool {
 	return l != nil && l.hasSubscription(queue)
 }
 
+// CountPlain returns the number of subscriptions to exactly this pattern, outside any queue group. The pattern must have
+// a wildcard.
+func (s *Sublist[T]) CountPlain(pattern string) int {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if l := s.patterns.find(pattern); l != nil {
+		return len(l.plainSubscriptions())
+	}
+	return 0
+}
+
 // appendMatchesLocked appends the leaves that match subj to out. The leaf for the literal subject, if any, comes first.
 func (s *Sublist[T]) appendMatchesLocked(subj []byte, out []*leaf[T]) []*leaf[T] {
 	var ends [maxPrefixTokens]int

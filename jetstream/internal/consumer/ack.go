@@ -29,7 +29,7 @@ var (
 // handleAck handles an acknowledgement. [J-43]
 func (c *Consumer) handleAck(m *Message) {
 	t, ok := acksubject.Parse(m.Subject)
-	if !ok {
+	if !ok || c.isAckForNamesake(t) {
 		return
 	}
 	if len(m.Reply) > 0 && t.StreamSeq > c.state.State().Delivered.Stream {

@@ -31,8 +31,9 @@ type Consumer struct {
 	cfg            *api.ConsumerConfig
 	state          store.Consumer
 	filter         *store.Filter
-	recountKeys    []string // see listRecountKeys
-	subs           []*core.Subscription
+	recountKeys    []string             // see listRecountKeys
+	subs           []*core.Subscription // the first is for plain ack subjects, if the consumer expects acknowledgements
+	namesake       namesakeCache
 	samplePercent  int           // percent of acknowledgements published as metrics
 	sampleInterval time.Duration // see diagnosis.SampleInterval
 	maxAckPending  int           // maximum number of unacknowledged deliveries, or 0 for no limit
