@@ -81,8 +81,8 @@ func (s *Sublist[T]) HasSubscription(subj []byte, queue string) bool {
 	return l != nil && l.hasSubscription(queue)
 }
 
-// CountPlain returns the number of subscriptions to exactly this pattern, outside any queue group. The pattern must have
-// a wildcard.
+// CountPlain returns the number of subscriptions to exactly this pattern, outside any queue group. The pattern must
+// have a wildcard.
 func (s *Sublist[T]) CountPlain(pattern string) int {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
