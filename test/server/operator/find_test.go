@@ -29,7 +29,7 @@ func TestFindAsUserWithJWT(t *testing.T) {
 		creds, flag  string
 		status       int
 		showsSubject bool
-	}{{alice, "--id=o-1", 0, true}, {bob, "--id=o-1", 2, false}, {bob, "--seq=1", 0, false}} {
+	}{{alice, "--id=o-1", 0, true}, {bob, "--id=o-1", 2, false}, {bob, "--seq=1", 3, false}} { // drops may be hidden from bob
 		find := harness.StartCommand(t, "find", "--stream", "ORDERS", c.flag, "-s", srv.URL(), "--creds", c.creds, "--timeout", "1m")
 		if status := find.Wait(t); status != c.status || strings.Contains(find.Stdout(), "orders.new") != c.showsSubject {
 			t.Errorf("%s: exit status %d, want %d", c.flag, status, c.status)
