@@ -1,6 +1,7 @@
 package tracer
 
 import (
+	"errors"
 	"net"
 	"strings"
 	"sync/atomic"
@@ -10,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/base/remedy"
 	"github.com/midge-nats/midge/internal/testkit/simnet"
 	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/internal/trace/judge/outcome"
@@ -58,6 +60,39 @@ func TestRemedyForLengthenedReplySubjectWorks(t *testing.T) {
 		}
 		if r := traceWithConfig(t, config, "other."+token); r.Outcome != watch.Delivered {
 			t.Errorf("after the remedy: %+v", r)
+		}
+	})
+}
+
+// The user may subscribe only to the subjects under "own". [I-17] [I-40]
+func TestRemediesForDeniedReplySubjectWork(t *testing.T) {
+	test.Synctest(t, func(t *testing.T) {
+		srv := startServer(t, `no_auth_user: service
+			authorization { users: [ { user: service }, { user: app, password: x, permissions: { subscribe: "own.>" } } ] }`)
+		defer srv.Shutdown()
+		service := testutil.Must(nats.Connect("", nats.InProcessServer(srv), nats.NoReconnect()))
+		defer service.Close()
+		testutil.Must(service.Subscribe("price", func(m *nats.Msg) { testutil.Check(t, m.Respond(nil)) }))
+		testutil.Check(t, service.Flush())
+		trace := func(inboxPrefix, reply string) (*Message, error) {
+			asyncErrors := make(chan error, 16)
+			nc := testutil.Must(nats.Connect("", nats.InProcessServer(srv), nats.NoReconnect(), nats.UserInfo("app", "x"), nats.CustomInboxPrefix(inboxPrefix),
+				nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { asyncErrors <- err })))
+			defer nc.Close()
+			r := Request{Subject: "price", Reply: reply, Deliver: true, ResponseTimeout: time.Minute}
+			return testutil.Must(New(nc, r, asyncErrors)).TraceRequest(time.Minute)
+		}
+		for _, c := range []struct{ remedy, inboxPrefix, reply, allowedReply string }{
+			{"If the application has its own inbox prefix", "_INBOX", "", ""},
+			{"Or let the application use a reply subject", "own", "back", "own.back"},
+		} {
+			_, err := trace(c.inboxPrefix, c.reply)
+			if e, ok := errors.AsType[*remedy.Error](err); !ok || !strings.Contains(e.Advice, c.remedy) {
+				t.Errorf("want the remedy %q, got %v", c.remedy, err)
+			}
+			if m, err := trace("own", c.allowedReply); err != nil || m.Response.Outcome != watch.Delivered {
+				t.Errorf("after %q: %+v, %v", c.remedy, m, err)
+			}
 		}
 	})
 }
