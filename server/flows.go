@@ -82,6 +82,7 @@ func (s *Server) newFlowsFile(opts *Options, disk *history.DiskOptions) *keeper.
 		Warn: func(err error) {
 			s.log.Warnf("Flows are kept in memory only, until their file can be used: %q", err.Error())
 		},
+		Volatile: &s.broker.FlowCollector().Volatile,
 	}
 }
 

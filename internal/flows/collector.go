@@ -18,6 +18,8 @@ type Source interface {
 // Collector gathers what a server's streams have to report. It knows only the sources that have counted something, so
 // the others cost nothing. It is safe for concurrent use, and its lock is a leaf. The zero value is off.
 type Collector struct {
+	Volatile Volatile
+
 	wake atomic.Pointer[func()] // nil while it is off
 
 	mu      sync.Mutex

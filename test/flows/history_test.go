@@ -56,6 +56,41 @@ func TestFinishedStepsOutlastKill(t *testing.T) {
 	expectFlows(t, harness.Connect(t, harness.StartBinary(t, storeConfig(dir))), flows.Send, "$G shop news 1")
 }
 
+// [J-76]
+func TestSubjectsOfMemoryStreamsAreNotSaved(t *testing.T) {
+	harness.Simulate(t, func(t *testing.T) {
+		dir := t.TempDir()
+		srv := harness.StartEmbedded(t, storeConfig(dir)+onDisk)
+		admin, shop := connect(t, srv, "", "admin"), connect(t, srv, "", "shop")
+		for _, call := range [][2]string{
+			{"CREATE.M", `{"name":"M","storage":"memory","subjects":["carts.*"]}`},
+			{"UPDATE.M", `{"name":"M","storage":"memory","subjects":["carts.*","logins.*"]}`},
+		} {
+			if _, err := admin.Request("$JS.API.STREAM."+call[0], []byte(call[1]), time.Second); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for _, subject := range []string{"carts.alice", "logins.alice", "news"} {
+			send(t, shop, subject, 1)
+		}
+		if got := describe(ask(t, admin, flows.Query{}), flows.Send); !strings.Contains(got, "shop carts.alice 1") {
+			t.Errorf("before the stop, the flows are %q", got)
+		}
+		if _, err := admin.Request("$JS.API.STREAM.DELETE.M", nil, time.Second); err != nil {
+			t.Fatal(err)
+		}
+		srv.Stop(t)
+		if saved, err := os.ReadFile(stepsFile(dir)); err != nil || strings.Contains(string(saved), "alice") {
+			t.Errorf("the file has %q, error %v", saved, err)
+		}
+		nc := harness.Connect(t, harness.StartEmbedded(t, storeConfig(dir)+onDisk))
+		got := describe(ask(t, nc, flows.Query{}), flows.Send)
+		if !strings.Contains(got, "shop (all other) 2") || !strings.Contains(got, "shop news 1") {
+			t.Errorf("after the restart, the flows are %q", got)
+		}
+	})
+}
+
 func TestLastReleaseStartsBesideFlows(t *testing.T) {
 	t.Parallel()
 	config := storeConfig(t.TempDir())

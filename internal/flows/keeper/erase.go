@@ -120,16 +120,5 @@ func (s step) erase(x *erased, account string) (_ step, isChanged bool) {
 	if s.start.After(x.subjects.Latest) {
 		return s, false
 	}
-	r := s.decode()
-	for i := range r.Flows {
-		if f := &r.Flows[i]; x.covers(f, account, s.start) {
-			f.Key, isChanged = f.RestOfClient(), true
-		}
-	}
-	if !isChanged {
-		return s, false
-	}
-	var sum flows.Sum
-	sum.Add(r)
-	return newStep(s.start, s.end, &sum), true
+	return s.hide(func(f *flows.Flow) bool { return x.covers(f, account, s.start) })
 }

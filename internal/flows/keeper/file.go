@@ -41,6 +41,8 @@ type File struct {
 	Room func() int64
 	// Warn is told the first of a series of errors.
 	Warn func(error)
+	// Volatile has the subjects that must not be saved.
+	Volatile *flows.Volatile
 
 	dir       string
 	unlock    func() error // nil until the directory is in use
@@ -190,9 +192,13 @@ func parseStep(plain []byte) (account string, s step, ok bool) {
 	return string(name), s, ok && s.end.After(s.start) && s.end.Sub(s.start) <= flows.LongestStep
 }
 
-func encodeRecords(accounts map[string]steps, keys layout.KeyedFS) (data []byte, err error) {
+func encodeRecords(accounts map[string]steps, keys layout.KeyedFS, volatile *flows.Volatile) (data []byte, err error) {
 	for account, l := range accounts {
+		isVolatile := volatile.Matcher(account)
 		for _, s := range l {
+			if isVolatile != nil {
+				s, _ = s.hide(isVolatile)
+			}
 			plain := binary.LittleEndian.AppendUint64(nil, uint64(s.start.UnixNano()))
 			plain = binary.LittleEndian.AppendUint64(plain, uint64(s.end.UnixNano()))
 			plain = append(field.AppendText(plain, account), s.data...)
@@ -222,7 +228,7 @@ func (f *File) write(all, unsaved map[string]steps) error {
 	if room == 0 {
 		return fmt.Errorf("the disk is nearly full: %w", vfs.ErrNoSpace)
 	}
-	data, err := encodeRecords(unsaved, f.Disk)
+	data, err := encodeRecords(unsaved, f.Disk, f.Volatile)
 	if err != nil {
 		return err
 	}
@@ -257,7 +263,7 @@ func (f *File) replace(all map[string]steps) error {
 			return err
 		}
 	}
-	data, err := encodeRecords(all, f.Disk)
+	data, err := encodeRecords(all, f.Disk, f.Volatile)
 	if err != nil {
 		return err
 	}

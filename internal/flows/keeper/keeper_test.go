@@ -60,7 +60,8 @@ func start(t *testing.T, dir, key string) *fixture {
 		disk.Cipher, disk.Key = format.ChaCha, []byte(key)
 	}
 	x.SetFile(&File{
-		Disk: disk, Dir: func() string { return dir }, Warn: func(error) { x.do(func() { x.warnings++ }) },
+		Volatile: new(flows.Volatile),
+		Disk:     disk, Dir: func() string { return dir }, Warn: func(error) { x.do(func() { x.warnings++ }) },
 		Room: func() (n int64) {
 			x.do(func() { n = x.room })
 			return n
@@ -330,13 +331,13 @@ func FuzzParseRecords(f *testing.F) {
 	sum.AddFlow(&flows.Flow{Key: flows.Key{Account: "A", Role: flows.Send, Subject: "news"}, Counts: flows.Counts{Messages: 1}})
 	at := time.Unix(1e9, 0)
 	s := newStep(at, at.Add(flows.Step), &sum)
-	f.Add(testutil.Must(encodeRecords(map[string]steps{"A": {s, s}}, layout.KeyedFS{})))
+	f.Add(testutil.Must(encodeRecords(map[string]steps{"A": {s, s}}, layout.KeyedFS{}, new(flows.Volatile))))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if _, s, ok := parseStep(data); ok { // the checksum keeps most changes from getting this far
 			s.decode()
 		}
 		restored, _, _ := parseRecords(data, layout.KeyedFS{})
-		again, isCurrent, err := parseRecords(testutil.Must(encodeRecords(restored, layout.KeyedFS{})), layout.KeyedFS{})
+		again, isCurrent, err := parseRecords(testutil.Must(encodeRecords(restored, layout.KeyedFS{}, new(flows.Volatile))), layout.KeyedFS{})
 		for account, l := range restored {
 			isSame := slices.EqualFunc(l, again[account], func(a, b step) bool { return a.start.Equal(b.start) && bytes.Equal(a.data, b.data) })
 			if err != nil || !isCurrent || !isSame {

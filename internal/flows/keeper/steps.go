@@ -29,6 +29,22 @@ func (s step) decode() *flows.Report {
 	return r
 }
 
+// hide returns a step in which the matching flows count as flows.Other.
+func (s step) hide(matches func(*flows.Flow) bool) (_ step, isChanged bool) {
+	r := s.decode()
+	for i := range r.Flows {
+		if f := &r.Flows[i]; matches(f) {
+			f.Key, isChanged = f.RestOfClient(), true
+		}
+	}
+	if !isChanged {
+		return s, false
+	}
+	var sum flows.Sum
+	sum.Add(r)
+	return newStep(s.start, s.end, &sum), true
+}
+
 // steps are those of one account, the oldest first. The elements of a list are never overwritten, so that it can be
 // read without a lock.
 type steps []step
