@@ -137,7 +137,7 @@ func (r *request) rankAsReplica(ce *clusterEngine, v *proxy.View) proxy.Rank {
 	rep, waited := ce.findReplica(r.streamKey(), v), r.execution.attempt.Waited
 	isMember := slices.Contains(v.Servers, r.engine.opts.ServerName)
 	if rep == nil {
-		return rankIf(isMember && waited >= cluster.ElectionTimeout+standInDelay, proxy.StandIn)
+		return rankIf(isMember && waited >= cluster.ElectionTimeout+standInDelay && r.mayStandInWithoutData(ce), proxy.StandIn)
 	}
 	switch l := rep.Leadership(); {
 	case l.Leads && rep.IsCutOff():
@@ -147,9 +147,21 @@ func (r *request) rankAsReplica(ce *clusterEngine, v *proxy.View) proxy.Rank {
 	case !isMember, l.Leader != "", waited < standInDelay, time.Since(l.Since) < cluster.ElectionTimeout:
 		return proxy.Unfit
 	case rep.IsNotYetVoter():
-		return rankIf(waited >= 2*standInDelay && time.Since(l.Since) >= cluster.ElectionTimeout+standInDelay, proxy.StandIn)
+		isOverdue := waited >= 2*standInDelay && time.Since(l.Since) >= cluster.ElectionTimeout+standInDelay
+		return rankIf(isOverdue && r.mayStandInWithoutData(ce), proxy.StandIn)
 	}
 	return proxy.StandIn
+}
+
+// mayStandInWithoutData reports whether a server that has nothing of the stream may respond. It can only delete the
+// stream, or call it offline. That would be wrong while the bootstrap server has the data, and is merely slow to lead.
+func (r *request) mayStandInWithoutData(ce *clusterEngine) bool {
+	k, st := r.streamKey(), ce.node.State()
+	a := ce.assignments.GetLive(k.Account, k.Stream)
+	if a == nil || r.endpoint.effect == deletesStream {
+		return true
+	}
+	return !a.HasMember(a.BootstrapServer) || st.MissingReplicaReason(a.BootstrapServer, k) != ""
 }
 
 // isOpen reports whether the live stream of a view is open on this server.

@@ -4,10 +4,14 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
 // makeBackup returns the archive of a stream with one message, which fits into one chunk.
@@ -110,4 +114,39 @@ func TestRestoreInDoubt(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A restored stream gets its Raft group after the response. If its server stalls then, the other replicas have nothing
+// yet, but must not call the stream offline. [JC-21]
+func TestRestoredStreamOutlastsAStall(t *testing.T) {
+	runScenario(t, func(r *round) {
+		const name = "STALLED"
+		archive := r.makeBackup()
+		restorer := r.watchForCreator(name, func(*process) {})
+		end := r.upload(name, 3, archive)
+		r.sleep(10 * time.Millisecond)
+		p := restorer.Load()
+		other := (slices.Index(r.machines, p.machine) + 1) % len(r.machines)
+		r.moveLeaders(move{metaLeader: true, to: other})
+		r.sleep(time.Second)
+		var hasStalled atomic.Bool
+		p.faults.SetHook(func(_ int, op vfs.Op, file string) error {
+			isReopening := op == vfs.OpOpen && strings.Contains(file, name+"/msgs")
+			if isReopening && !hasStalled.Swap(true) {
+				time.AfterFunc(3500*time.Millisecond, r.isolate(p.machine))
+			}
+			return nil
+		})
+		if err := p.app.Load().PublishRequest(end.Subject, nats.NewInbox(), nil); err != nil {
+			r.fail("%v", err)
+		}
+		r.sleep(100 * time.Millisecond)
+		if !hasStalled.Load() {
+			r.fail("the server has not stalled, so the test shows nothing")
+		}
+		info := r.send(r.machines[other].process.Load().app.Load(), apiRequest("STREAM.INFO."+name, nil))
+		if info.problem != "" || info.State.Messages != 1 {
+			r.fail("the info has %d messages: %s", info.State.Messages, info.problem)
+		}
+	})
 }
