@@ -93,7 +93,7 @@ func (d *Drainer) takeBack(ctx context.Context, timeout time.Duration, pulls ...
 // endPulls sends the requests to a consumer, and waits for the responses, which follow the last deliveries. It returns
 // false if nobody has received them.
 //
-// The timeout starts anew with each response of any consumer, because thousands of requests may be queued. The
+// The timeout restarts with each response of any consumer, because thousands of requests may be queued. The
 // consumer's status for a request that was given up too early would end the pull, or have it renewed again and again.
 func (d *Drainer) endPulls(
 	ctx context.Context, acc *core.Account, subj, reply []byte, timeout time.Duration, requests ...pullmsg.EndRequest,
