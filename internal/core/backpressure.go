@@ -17,15 +17,15 @@ const (
 
 // A link serves many clients, and closing it loses everything in its queue. So a link that reaches max_pending is not
 // closed at once, but is given until its write deadline to catch up. Meanwhile clients that publish to it are
-// stalled, and the messages of other senders are queued.
+// stalled, consumers wait, and the messages of other senders are queued.
 const (
 	maxLinkStall      = time.Second // maximum stall per read batch while a link is at max_pending
-	linkPendingFactor = 8           // a link is closed when its backlog exceeds this multiple of max_pending
+	linkPendingFactor = 8           // a link is closed when its queue holds this multiple of max_pending
 )
 
-// stallForSlowConsumerLocked stalls the publisher briefly because the receiver c is slow. Only clients are stalled.
-// Their stalls in one batch are limited to stallBudget for each maxReadBuffer bytes, or to maxLinkStall if c is a link
-// that has reached max_pending. The result is a trace.NotDelivered reason if m must not be queued, and "" otherwise.
+// stallForSlowConsumerLocked stalls the publisher briefly because the receiver c is slow. A client's stalls in one batch
+// are limited to stallBudget for each maxReadBuffer bytes, or to maxLinkStall if c is a link that has reached
+// max_pending. The result is a trace.NotDelivered reason if m must not be queued, and "" otherwise.
 // c.outbound.mu is released during the wait.
 func (p *Publisher) stallForSlowConsumerLocked(c *Conn, m *Msg) string {
 	o := &c.outbound
@@ -33,7 +33,7 @@ func (p *Publisher) stallForSlowConsumerLocked(c *Conn, m *Msg) string {
 		return trace.NotDeliveredClientClosed
 	}
 	if p.conn == nil || !p.kind.IsClient() {
-		return ""
+		return p.stallForFullLinkLocked(c, m)
 	}
 	if p.broker.noStall.Load() {
 		// The server's own messages are not the producer's, even on its goroutine. One of them may be the trace message
@@ -60,6 +60,24 @@ func (p *Publisher) stallForSlowConsumerLocked(c *Conn, m *Msg) string {
 	if left <= 0 || p.conn == c {
 		return ""
 	}
+	return p.stallLocked(c, min(wait, left))
+}
+
+// stallForFullLinkLocked is stallForSlowConsumerLocked for senders that are not clients. This server reads stored
+// messages faster than a route or gateway takes them, and cannot put off the response to a get as it does a delivery.
+// So its large messages are stalled once the link is halfway to being closed. A leafnode may not slow the server down.
+func (p *Publisher) stallForFullLinkLocked(c *Conn, m *Msg) string {
+	o, reads := &c.outbound, len(m.Wire)/maxReadBuffer
+	isToPeer := c.Kind().IsLink() && !c.Kind().IsLeafnode()
+	if reads == 0 || p.kind.IsLink() || !isToPeer || !o.holdsMoreLocked(o.maxPending*linkPendingFactor/2) {
+		return ""
+	}
+	return p.stallLocked(c, min(time.Duration(reads)*stallBudget, maxLinkStall))
+}
+
+// stallLocked waits until c has caught up, but no longer than limit.
+func (p *Publisher) stallLocked(c *Conn, limit time.Duration) string {
+	o := &c.outbound
 	if o.stallEnded == nil {
 		o.stallEnded = make(chan struct{})
 	}
@@ -68,7 +86,7 @@ func (p *Publisher) stallForSlowConsumerLocked(c *Conn, m *Msg) string {
 	o.mu.Unlock()
 	// Flush first, so that the stall does not delay the receivers that are keeping up.
 	p.flush()
-	p.stallTime += waitUntilClosed(relief, min(wait, left))
+	p.stallTime += waitUntilClosed(relief, limit)
 	p.broker.stalls.Add(1)
 	o.mu.Lock()
 	if o.flags&outClosed != 0 {
@@ -105,22 +123,41 @@ func (p *Publisher) pauseForBacklog(c *Conn) {
 	waitUntilClosed(relief, maxBacklogPause)
 }
 
-// IsSoleSubscriberBacklogged reports whether subject has exactly one subscriber in this cluster, and that is a
-// backlogged client of this server. A client is backlogged above half of max_pending, or above its share of a
-// memory limit. A sender that can wait should then do so. Several subscribers never count as backlogged, so that a
-// slow one does not hold up the others.
+// IsSoleSubscriberBacklogged reports whether a message on subject would go to exactly one connection, which is
+// backlogged. A sender that can wait should then do so. Several subscribers never count as backlogged, so that a slow
+// one does not hold up the others.
 func (a *Account) IsSoleSubscriberBacklogged(subject []byte) bool {
-	sub, ok := a.subs.MatchSole(subject)
-	if !ok || sub.conn == nil || !sub.conn.Kind().IsClient() {
+	c := a.findSoleReceiver(subject)
+	if c == nil {
 		return false
 	}
 	if outboundBudget.Free() <= 0 {
 		a.broker.watchStalledReaders()
 	}
-	o := &sub.conn.outbound
+	o := &c.outbound
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.isBackloggedLocked()
+	if c.Kind().IsLink() {
+		// At a lower backlog the link's clients are not stalled, and would leave no room for the sender.
+		return o.pendingBytes > o.stallThreshold
+	}
+	return c.Kind().IsClient() && o.isBackloggedLocked()
+}
+
+// findSoleReceiver returns the connection of the only subscription to subject in this cluster. If there is no
+// subscription, it returns the only gateway with interest. Otherwise it returns nil.
+func (a *Account) findSoleReceiver(subject []byte) *Conn {
+	if sub, ok := a.subs.MatchSole(subject); ok {
+		return sub.conn
+	}
+	if a.broker.gateways == nil || a.subs.HasInterest(subject) {
+		return nil
+	}
+	var buf [2]*Conn
+	if gateways := a.appendGatewaysFor(buf[:0], subject); len(gateways) == 1 {
+		return gateways[0]
+	}
+	return nil
 }
 
 // waitUntilClosed waits until c is closed or limit has elapsed, and returns how long it waited.
@@ -147,11 +184,10 @@ func (p *Publisher) checkBacklog(c *Conn) {
 func (c *Conn) checkSlowConsumer() {
 	o := &c.outbound
 	o.mu.Lock()
-	most := o.maxPending
+	over := o.pendingBytes > o.maxPending
 	if c.Kind().IsLink() {
-		most *= linkPendingFactor
+		over = o.holdsMoreLocked(o.maxPending * linkPendingFactor)
 	}
-	over := o.pendingBytes > most
 	o.flags &^= outOverBudget
 	if o.pendingBytes > o.stallThreshold {
 		o.flags |= outSlow

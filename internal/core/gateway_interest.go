@@ -114,17 +114,23 @@ func (a *Account) AppendInterestedGateways(links []*Conn, subjects []string) []*
 	if a.broker.gateways == nil {
 		return links
 	}
+	for _, subj := range subjects {
+		links = a.appendGatewaysFor(links, []byte(subj))
+	}
+	return links
+}
+
+// appendGatewaysFor appends the gateways that a message on subject would be sent over, unless links has them.
+func (a *Account) appendGatewaysFor(links []*Conn, subject []byte) []*Conn {
 	p := a.broker.BorrowPublisher()
 	defer a.broker.ReturnPublisher(p)
-	for _, subj := range subjects {
-		a.broker.gateways.AddTargets(p, p.pushPlaceholderMsg(a, []byte(subj)), nil)
-		for i := range p.links {
-			if c := p.links[i].conn; !slices.Contains(links, c) {
-				links = append(links, c)
-			}
+	a.broker.gateways.AddTargets(p, p.pushPlaceholderMsg(a, subject), nil)
+	for i := range p.links {
+		if c := p.links[i].conn; !slices.Contains(links, c) {
+			links = append(links, c)
 		}
-		p.truncateLinkTargets(0)
-		p.PopFrame()
 	}
+	p.truncateLinkTargets(0)
+	p.PopFrame()
 	return links
 }

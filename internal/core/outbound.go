@@ -46,6 +46,7 @@ type Outbound struct {
 	stallThreshold int64 // if the backlog exceeds this, publishers are stalled
 
 	writtenBytes int64 // bytes written so far
+	unheldBytes  int64 // of all bytes ever queued, those that took no memory when holdsMoreLocked last counted
 
 	sent               Traffic       // messages and bytes queued so far, whether or not they have been written yet
 	writtenMsgs        int64         // messages in all blocks that have been written completely

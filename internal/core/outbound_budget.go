@@ -177,10 +177,26 @@ func (b *Broker) closeStalledReaders(before map[*Conn]writeProgress) map[*Conn]w
 	return seen
 }
 
-// countHeldBytes returns the memory of the queued blocks. Of a shared payload, each reference has an equal part.
-func (o *Outbound) countHeldBytes() (n int64) {
+// holdsMoreLocked reports whether the queue takes more memory than limit. A link has one message for each consumer or
+// get behind it, but holds their payload once. The blocks are counted only if enough has been queued since last time.
+func (o *Outbound) holdsMoreLocked(limit int64) bool {
+	queued := o.writtenBytes + o.pendingBytes
+	if min(o.pendingBytes, queued-o.unheldBytes) <= limit {
+		return false
+	}
+	held := o.countHeldBytesLocked()
+	o.unheldBytes = queued - held
+	return held > limit
+}
+
+func (o *Outbound) countHeldBytes() int64 {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	return o.countHeldBytesLocked()
+}
+
+// countHeldBytesLocked returns the memory of the queued blocks. Of a shared payload, each reference has an equal part.
+func (o *Outbound) countHeldBytesLocked() (n int64) {
 	for _, b := range o.blocks.Items() {
 		n += int64(len(b.bytes))
 		if b.shared == nil {

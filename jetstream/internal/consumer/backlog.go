@@ -8,8 +8,8 @@ import (
 
 // A stream reads stored messages faster than a client reads its socket. A pull request limits only the number of
 // messages, and a flow control window applies to one consumer, not to its connection. So large messages could fill the
-// connection's queue, and get the client closed as a slow consumer. To prevent that, a consumer leaves its messages in
-// the stream while the connection is backlogged. [P-24]
+// connection's queue, and get the client or a link closed as a slow consumer. To prevent that, a consumer leaves its
+// messages in the stream while the connection is backlogged. [P-24]
 
 const (
 	// backlogCheckBytes is how many bytes a consumer delivers between two checks of the receiver's backlog.
