@@ -3,6 +3,7 @@ package protocol
 import (
 	"crypto/sha256"
 	"encoding/base32"
+	"encoding/hex"
 )
 
 // MQTTDeliverPrefix begins the deliver subjects of the consumers in which MQTT sessions keep their messages.
@@ -13,4 +14,12 @@ const MQTTDeliverPrefix = "$MQTT.sub."
 func NextMQTTDeliverSubject(current string) string {
 	sum := sha256.Sum256([]byte(current))
 	return MQTTDeliverPrefix + base32.StdEncoding.EncodeToString(sum[:])[:22]
+}
+
+// AppendMQTTGroupSubject appends a subject that carries no messages. A server subscribes to it while it has a member of
+// the queue group on subj that gets its stored messages from the group's consumer.
+func AppendMQTTGroupSubject(dst []byte, queue, subj string) []byte {
+	var buf [256]byte
+	sum := sha256.Sum256(append(append(append(buf[:0], queue...), ' '), subj...))
+	return hex.AppendEncode(append(dst, MQTTDeliverPrefix...), sum[:16])
 }

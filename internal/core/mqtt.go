@@ -3,9 +3,12 @@ package core
 // This file connects MQTT clients to message delivery. It is on the hot path of message handling.
 
 import (
+	"slices"
+
 	"github.com/midge-nats/midge/internal/base/memlimit"
 	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/pubsub/sublist"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )
@@ -76,6 +79,35 @@ func (p *Publisher) deliverToMQTT(sub *Subscription, subject, reply []byte, m *M
 func (p *Publisher) isDeferredToMQTTSession(sub *Subscription, m *Msg, refusal string) bool {
 	peer := sub.conn.mqtt
 	return peer != nil && refusal != NoMatch && refusal != trace.NotDeliveredNoEcho && peer.ReceivesViaConsumer(p, sub, m)
+}
+
+// tryMembersWithConsumer is like tryWeightedMembers for the members of g that share a consumer of MQTT's stored
+// messages. One of them gets the copy of m, so the group would get m twice if another member were chosen.
+func (p *Publisher) tryMembersWithConsumer(g *sublist.Group[*Subscription], m *Msg, first int) (served, here bool) {
+	start := p.randomBelow(len(g.Members))
+	for i := range g.Members {
+		sub := g.Members[(start+i)%len(g.Members)]
+		switch c := sub.conn; {
+		case c == nil:
+		case c.mqtt != nil:
+			if p.isEligibleMember(sub, m) && c.mqtt.ReceivesViaConsumer(p, sub, m) && p.tryQueueMember(sub, m) {
+				return true, true
+			}
+		case c.Kind().IsLink() && leadsToMemberWithConsumer(m.Account, sub) && p.isEligibleMember(sub, m):
+			p.addLinkTarget(first, m, sub, g.Name)
+			return true, false
+		}
+	}
+	return false, false
+}
+
+// leadsToMemberWithConsumer reports whether a member behind the link's queue subscription sub has a consumer.
+func leadsToMemberWithConsumer(a *Account, sub *Subscription) bool {
+	var buf [64]byte
+	subj := protocol.AppendMQTTGroupSubject(buf[:0], sub.queue, sub.subject)
+	return slices.ContainsFunc(a.subs.MatchUncounted(subj).Plain, func(s *Subscription) bool {
+		return s.conn == sub.conn && s.subject == string(subj)
+	})
 }
 
 func (p *Publisher) isFromNATSClient(m *Msg) bool {

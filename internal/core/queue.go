@@ -14,15 +14,21 @@ import (
 // the message later. Subscriptions with the same queue name form one group, even if their subjects differ. [P-17]
 func (p *Publisher) publishToQueueGroups(groups []sublist.Group[*Subscription], m *Msg, first int) (delivered bool) {
 	remote := m.Account.remoteQueueMembers.Load() > 0
+	mayBeStored := m.HdrLen > 0 && !m.isHandover && !p.isFromNATSClient(m) && m.hasMQTTQoS()
 	for i := range groups {
 		g := &groups[i]
 		if m.QueuesOnly && !ContainsQueue(m.Queues, g.Name) {
 			continue
 		}
 		var served, here bool
-		if remote {
+		if mayBeStored {
+			served, here = p.tryMembersWithConsumer(g, m, first)
+		}
+		switch {
+		case served:
+		case remote:
 			served, here = p.tryWeightedMembers(g, m, first)
-		} else {
+		default:
 			here = p.deliverToQueueGroup(g.Members, m)
 			served = here
 		}

@@ -31,7 +31,7 @@ const maxConcurrentCreations = 64
 const retryPause = 25 * time.Millisecond
 
 // firstAttemptTimeout is how long a blocking request waits before it is repeated, since a request to a leader that has
-// just failed gets no response. The timeout doubles with each such attempt.
+// just failed gets no response. The timeout doubles with each such attempt, up to the API timeout.
 const firstAttemptTimeout = time.Second
 
 // apiError is the error in a response of JetStream.
@@ -190,7 +190,7 @@ func (a *account) roundTripWithRetry(template request) (resp response, err error
 		}
 		switch {
 		case errors.Is(err, errTimeout):
-			timeout *= 2
+			timeout = min(2*timeout, max(a.server.settings.Load().APITimeout, firstAttemptTimeout))
 		case template.stream != nil && hasCode(err, codeStreamNotFound):
 			template.stream.ready.Store(false)
 		case isNoJetStream(err):
@@ -312,8 +312,8 @@ func (s *stream) eachMsg(filter string, from uint64, f func(*storedMsg)) error {
 }
 
 // deleteMsg removes a message from the stream. It returns nil if the message is already gone.
-func (s *stream) deleteMsg(seq uint64) error {
-	_, err := s.requestAPI(s.account.requestDeadline(), "STREAM.MSG.DELETE", object{"seq": seq, "no_erase": true})
+func (s *stream) deleteMsg(deadline time.Time, seq uint64) error {
+	_, err := s.requestAPI(deadline, "STREAM.MSG.DELETE", object{"seq": seq, "no_erase": true})
 	if hasCode(err, codeSequenceNotFound, codeNoMessage, codeDeleteFailed) {
 		if m, loadErr := s.loadMsg(s.account.requestDeadline(), object{"seq": seq}); m == nil {
 			return loadErr

@@ -27,7 +27,8 @@ type consumerConfig struct {
 	FilterSubject     string        `json:"filter_subject"`
 	ReplayPolicy      string        `json:"replay_policy"`
 	MaxAckPending     int           `json:"max_ack_pending,omitempty"`
-	DeliverSubject    string        `json:"deliver_subject"`
+	MaxWaiting        int           `json:"max_waiting,omitempty"`
+	DeliverSubject    string        `json:"deliver_subject,omitempty"` // empty for the consumer of a group
 	InactiveThreshold time.Duration `json:"inactive_threshold,omitempty"`
 	Replicas          int           `json:"num_replicas"`
 	MemoryStorage     bool          `json:"mem_storage,omitempty"`
@@ -169,6 +170,7 @@ func (c *Conn) removeInternalSub(binding **core.Subscription) {
 func (c *Conn) unbindConsumer(s *subscription) {
 	c.account.connsByConsumer.CompareAndDelete(s.consumer, c)
 	c.removeInternalSub(&s.binding)
+	c.unbindGroup(s)
 }
 
 // unbindConsumers stops all deliveries to a closed connection. Only one connection of an account does this at a time.
@@ -220,11 +222,16 @@ func (c *Conn) handleConsumerMsg(p *core.Publisher, s *subscription, consumer st
 		return // from a former leader that was frozen; the present one repeats what is still due
 	}
 	d = newDelivery(s)
+	d.dup = n.deliveries > 1 && !w.knowsOpen
+	c.enqueueStoredLocked(p, d, src, n, m)
+}
+
+// enqueueStoredLocked queues d for the message m of a consumer. Hot path.
+func (c *Conn) enqueueStoredLocked(p *core.Publisher, d *delivery, src deliverySource, n ackNumbers, m *core.Msg) {
 	d.source = src
 	d.storedAt = n.time
 	d.consumerSeq = n.consumerSeq
-	d.dup = n.deliveries > 1 && !w.knowsOpen
-	d.unloaded = w.prefetchedBytes > c.server.settings.Load().MaxPending
+	d.unloaded = c.window.prefetchedBytes > c.server.settings.Load().MaxPending
 	if !d.unloaded {
 		c.fillFromStoredMsgLocked(d, m.DeliverSubject, m.Header(), m.Payload())
 	}
@@ -248,7 +255,7 @@ func (c *Conn) fillFromStoredMsgLocked(d *delivery, storedSubject, header, paylo
 
 // loadFirstWaitingMsg reads the first waiting message, d, from the stream, and continues sending.
 func (c *Conn) loadFirstWaitingMsg(d *delivery) {
-	m, err := c.account.messages.loadMsg(c.account.requestDeadline(), object{"seq": d.source.Seq})
+	m, err := c.account.messages.loadMsg(c.account.messageDeadline(), object{"seq": d.source.Seq})
 	if err != nil {
 		c.fail(err)
 		return

@@ -89,7 +89,7 @@ func isImported(to *core.Subscription, m *core.Msg) bool {
 // so that a consumer delivers it.
 func hasStoredCopy(p *core.Publisher, to *core.Subscription, m *core.Msg) bool {
 	switch {
-	case isImported(to, m), len(m.DeliverSubject) > 0, subject.HasPrefix(m.Reply, protocol.AckPrefix):
+	case isImported(to, m), m.IsHandover(), len(m.DeliverSubject) > 0, subject.HasPrefix(m.Reply, protocol.AckPrefix):
 		return false
 	case m.From.IsClient():
 		return p.Conn().MQTT() != nil

@@ -27,6 +27,7 @@ type delivery struct {
 	isForeign  bool // the publisher is in another account, so it is another client even if it has the same ID
 
 	source      deliverySource // zero unless a consumer has delivered the message
+	member      *groupMember   // nil unless that consumer is a group's
 	consumerSeq uint64
 	storedAt    uint64 // storedID.time
 	unloaded    bool   // the message has to be read from the stream before it is sent

@@ -93,7 +93,7 @@ func (r *sessionRecord) listKeys() (keys []string) {
 	for key := range filters {
 		keys = append(keys, key)
 	}
-	for key := range r.Consumers {
+	for _, key := range r.listConsumerKeys() {
 		if _, isFilter := filters[key]; !isFilter {
 			keys = append(keys, key)
 		}

@@ -54,7 +54,7 @@ func (a *account) deleteParts(seqs []uint64) {
 	}
 	a.server.deps.Broker.Go("mqtt parts", func() {
 		for _, seq := range seqs {
-			if seq != 0 && a.qos2in.deleteMsg(seq) != nil {
+			if seq != 0 && a.qos2in.deleteMsg(a.requestDeadline(), seq) != nil {
 				return
 			}
 		}

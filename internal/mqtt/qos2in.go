@@ -54,12 +54,15 @@ func (c *Conn) exceedsReceiveMaximum(id uint16) bool {
 	return !repeated && len(c.acks.unreleased)-len(c.released) >= receiveMaximum
 }
 
+// hashedIDPrefix precedes the hash that stands for a client ID which is no token.
+const hashedIDPrefix = "h."
+
 // qos2SubjectPrefix returns the subject prefix under which a client's QoS 2 messages are stored until their PUBREL.
 //
 func (a *account) qos2SubjectPrefix(clientID string) string {
 	const maxTokenBytes = 1024
 	if len(clientID) > maxTokenBytes || strings.ContainsAny(clientID, " .*>") || strings.ContainsFunc(clientID, isControl) {
-		clientID = "h." + hashName(clientID)
+		clientID = hashedIDPrefix + hashName(clientID)
 	}
 	return a.qos2in.prefix + clientID + "."
 }
@@ -92,7 +95,7 @@ func (c *Conn) storeUntilPubrel(in *message, dup bool, ack *pendingAck) {
 	}
 	r := request{
 		stream: a.qos2in, subject: []byte(a.qos2SubjectPrefix(c.clientID) + strconv.Itoa(int(ack.id))),
-		header: finishHeaderForStorage(h, in.header.withoutRetain()), payload: in.payload, deadline: a.requestDeadline(),
+		header: finishHeaderForStorage(h, in.header.withoutRetain()), payload: in.payload, deadline: a.messageDeadline(),
 	}
 	// An MQTT 5 client may abandon a failed publish and reuse its packet identifier. The stream may have stored the
 	// abandoned message, so a new message must replace it. With links, the late write of an earlier connection may have
@@ -126,7 +129,7 @@ func (a *account) replaceUnreleasedQoS2(r request, ack *pendingAck) {
 	if old != nil {
 		err = ack.conn.checkOwnsSession()
 		if err == nil {
-			err = a.qos2in.deleteMsg(old.Seq)
+			err = a.qos2in.deleteMsg(r.deadline, old.Seq)
 		}
 	}
 	a.server.withPublisher(func(p *core.Publisher) {
@@ -193,7 +196,7 @@ func (c *Conn) processPubrels() {
 	c.awaitAckQueueAtMost(0)
 	held := make([]releasedQoS2Message, len(ids))
 	err := c.server.runInParallel(len(ids), func(i int) (err error) {
-		held[i].stored, err = a.qos2in.loadMsg(a.requestDeadline(), object{"last_by_subj": a.qos2SubjectPrefix(c.clientID) + strconv.Itoa(int(ids[i]))})
+		held[i].stored, err = a.qos2in.loadMsg(a.messageDeadline(), object{"last_by_subj": a.qos2SubjectPrefix(c.clientID) + strconv.Itoa(int(ids[i]))})
 		return err
 	})
 	if err != nil {
@@ -215,7 +218,7 @@ func (c *Conn) processPubrels() {
 		if h := &held[i]; h.ack != nil && h.ack.err.Load() != nil {
 			return h.ack.err.Load()
 		} else if h.stored != nil {
-			err = a.qos2in.deleteMsg(h.stored.Seq)
+			err = a.qos2in.deleteMsg(a.messageDeadline(), h.stored.Seq)
 		}
 		removed[i] = err == nil
 		return err

@@ -39,7 +39,7 @@ func (c *Conn) storePubrel(p *core.Publisher, d *delivery) {
 	a := c.account
 	h := appendHeader(a.newSessionHeaderBlock(), pubrelHeader, strconv.Itoa(int(d.id)))
 	h = appendHeader(h, pubrelSourceHeader, fmt.Sprint(d.source.Consumer, " ", d.source.Seq))
-	r := &request{stream: a.pubrels, subject: []byte(pubrelSubjectPrefix + c.hash), header: append(h, crlf...), deadline: a.requestDeadline()}
+	r := &request{stream: a.pubrels, subject: []byte(pubrelSubjectPrefix + c.hash), header: append(h, crlf...), deadline: a.messageDeadline()}
 	r.write = c.newWrite()
 	a.storeInStream(p, r, func(p *core.Publisher, seq uint64, err error) {
 		if err != nil {

@@ -38,6 +38,7 @@ type sessionExtension struct {
 	Ended    time.Time                      `json:"ended,omitzero"`    // when the last connection ended
 	Closed   bool                           `json:"closed,omitempty"`  // the last connection saved Open when it ended
 	Options  map[string]subscriptionOptions `json:"options,omitempty"` // the filters that Subs cannot describe, by key
+	Groups   []string                       `json:"groups,omitempty"`  // the keys of the shared filters that have a consumer
 	Open     []unackedDelivery              `json:"open,omitempty"`
 	Overflow *overflow                      `json:"overflow,omitempty"` // continues Open
 	Log      *filterLog                     `json:"log,omitempty"`      // replaces the filters and consumers; set only in the stored form
@@ -78,6 +79,7 @@ type session struct {
 	unreachableAt mono.Time // since when the sweeps have missed the server of the session's connection; 0 if they have not
 
 	// The fields below are set only while the session belongs to a connection.
+	conn          *core.Conn
 	pubrelBinding *core.Subscription // receives the stored PUBRELs
 	storedPubrels []*delivery        // PUBRELs loaded during CONNECT, kept until resumeDeliveries
 	wasClosed     bool               // the previous connection saved its unacknowledged deliveries
@@ -204,11 +206,11 @@ func (s *session) writeRecord(record *sessionRecord) error {
 // unique token.
 func (s *session) deleteAllButRecord(owner string) error {
 	a := s.account
-	s.Clean, s.Midge = true, sessionExtension{Owner: owner, Ended: time.Now().UTC()}
+	s.Clean, s.Midge = true, sessionExtension{Owner: owner, Ended: time.Now().UTC(), Groups: s.Midge.Groups}
 	if err := s.save(); err != nil {
 		return err
 	}
-	if err := s.deleteConsumers(slices.Collect(maps.Keys(s.Consumers))); err != nil {
+	if err := s.deleteConsumers(s.listConsumerKeys()); err != nil {
 		return err
 	}
 	if s.Pubrel != nil {
@@ -216,7 +218,13 @@ func (s *session) deleteAllButRecord(owner string) error {
 			return err
 		}
 	}
-	_, err := a.requestJetStreamAPI(nil, a.requestDeadline(), "STREAM.PURGE."+a.qos2in.name, object{"filter": a.qos2SubjectPrefix(s.ID) + "*"})
+	return s.purgeState("*")
+}
+
+// purgeState removes what the session has in the stream for QoS 2 under a last token, which may be a wildcard.
+func (s *session) purgeState(token string) error {
+	a := s.account
+	_, err := a.requestJetStreamAPI(nil, a.requestDeadline(), "STREAM.PURGE."+a.qos2in.name, object{"filter": a.qos2SubjectPrefix(s.ID) + token})
 	return ignoreCodes(err, codeStreamNotFound)
 }
 
@@ -228,11 +236,20 @@ func (s *session) remove(owner string) error {
 	if err := s.deleteAllButRecord(owner); err != nil {
 		return err
 	}
-	return s.account.sessions.deleteMsg(s.seq)
+	return s.account.sessions.deleteMsg(s.account.requestDeadline(), s.seq)
 }
 
-// deleteConsumers deletes the consumers of the given filter keys, and removes them from the record in memory.
+// listConsumerKeys returns the keys of the filters that have a consumer, of their own or of their group.
+func (r *sessionRecord) listConsumerKeys() []string {
+	return slices.AppendSeq(slices.Clone(r.Midge.Groups), maps.Keys(r.Consumers))
+}
+
+// deleteConsumers deletes the consumers of the given filter keys, or leaves their groups, and removes them from the
+// record in memory.
 func (s *session) deleteConsumers(keys []string) error {
+	if err := s.leaveGroups(keys); err != nil {
+		return err
+	}
 	keys = slices.DeleteFunc(keys, func(key string) bool { return s.Consumers[key] == nil })
 	err := s.account.server.runInParallel(len(keys), func(i int) error {
 		name := s.Consumers[keys[i]].Durable

@@ -221,7 +221,7 @@ func (a *account) expireRequests() {
 		now := time.Now()
 		t.mu.Lock()
 		for _, r := range t.byID {
-			if !running || now.After(a.deadlineOf(r)) {
+			if !running || now.After(r.deadline) {
 				expired = append(expired, r)
 			} else if r.mayRepeatLocked(now) && now.After(r.write.repeatAt) && !slices.Contains(overdue, r.stream) {
 				overdue = append(overdue, r.stream)

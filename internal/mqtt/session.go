@@ -4,8 +4,6 @@ package mqtt
 
 import (
 	"errors"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/mono"
@@ -105,7 +103,10 @@ func (c *Conn) openSession(creates bool) (present bool, err error) {
 		return false, err
 	}
 	s := c.session
-	if err := s.deleteUnusedConsumers(slices.Collect(maps.Keys(s.Consumers))); err != nil {
+	if err := s.deleteUnusedConsumers(s.listConsumerKeys()); err != nil {
+		return true, err
+	}
+	if err := c.rejoinGroups(); err != nil {
 		return true, err
 	}
 	err = c.resumeConsumers()
@@ -154,13 +155,15 @@ func (c *Conn) claimSession(cleanStart, creates, awaitsTakeover bool) (present b
 		return false, err
 	}
 	s.Midge = sessionExtension{
-		Expiry: c.requestedExpiry, Owner: c.token, Server: c.server.instance, Cluster: c.server.settings.Load().Cluster, Options: old.Options,
+		Expiry: c.requestedExpiry, Owner: c.token, Server: c.server.instance, Cluster: c.server.settings.Load().Cluster,
+		Options: old.Options, Groups: old.Groups,
 	}
 	if err := s.save(); err != nil {
 		return false, err
 	}
 	a.deleteParts(parts)
 	c.session = s
+	s.conn = c.conn
 	s.wasClosed = old.Closed || !present
 	s.Midge.Open = append(old.Open, more...)
 	a.mu.Lock()
@@ -242,7 +245,7 @@ func (c *Conn) restoreUnackedLocked(p *core.Publisher, o unackedDelivery) {
 	d.parseHeader()
 	d.qos, d.retain = o.QoS, o.Retain
 	if d.sub == nil && o.Subject != nil { // an UNSUBSCRIBE does not end the deliveries that are in the window
-		d.sub = &subscription{filter: o.filter()}
+		d.sub = &subscription{filter: parseFilterKey(o.Filter)}
 	}
 	if o.QoS != 1 && o.QoS != 2 {
 		return

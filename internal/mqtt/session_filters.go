@@ -9,7 +9,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"slices"
-	"strings"
 
 	"github.com/midge-nats/midge/internal/mqtt/packet"
 )
@@ -20,8 +19,8 @@ const maxSessionFilters = 10_000
 
 // pendingConsumer is a consumer that a SUBSCRIBE has added to the record.
 type pendingConsumer struct {
-	key    string // the filter's key
-	config *consumerConfig
+	filter
+	config *consumerConfig // nil for the consumer of a group
 }
 
 // storeSubscriptions adds the accepted filters of a SUBSCRIBE to the session. It sets the error of those that fail.
@@ -81,14 +80,14 @@ func (c *Conn) storeFilters(requests []*filterRequest) {
 		}
 	}
 	// During an outage the record is corrected later: by the next write, and when the session is resumed.
-	isOutage := slices.ContainsFunc(added, func(n pendingConsumer) bool { return isTemporary(failures[n.key]) })
-	count := len(s.Consumers)
+	isOutage := slices.ContainsFunc(added, func(n pendingConsumer) bool { return isTemporary(failures[n.key()]) })
+	count := len(s.Consumers) + len(s.Midge.Groups)
 	if err == nil && !isOutage {
 		if s.hasLeftovers {
 			keys = s.listKeys()
 		}
 		err = s.deleteUnusedConsumers(keys)
-		if err == nil && (mustSave || len(s.Consumers) < count) {
+		if err == nil && (mustSave || len(s.Consumers)+len(s.Midge.Groups) < count) {
 			err = s.saveFilters(keys)
 		}
 	}
@@ -118,10 +117,16 @@ func (c *Conn) addFiltersToRecord(requests []*filterRequest, before map[string]s
 		for _, f := range r.allowed {
 			// If the filter had QoS 0, a consumer in the record is left over from a failed SUBSCRIBE. It may not exist,
 			// so create it again.
-			if config := s.Consumers[f.key()]; r.needsConsumer() && (config == nil || old.QoS == 0) {
+			switch config := s.Consumers[f.key()]; {
+			case !r.needsConsumer():
+			case f.group != "":
+				if s.addGroup(f.key()) || old.QoS == 0 {
+					added, isChange = append(added, pendingConsumer{filter: f}), true
+				}
+			case config == nil, old.QoS == 0:
 				config = cmp.Or(config, c.server.newConsumerConfig(c.hash+"_"+rand.Text()[:22], c.account.messages.prefix+f.subject, newDeliverSubject()))
 				setEntry(&s.Consumers, f.key(), config)
-				added, isChange = append(added, pendingConsumer{f.key(), new(*config)}), true
+				added, isChange = append(added, pendingConsumer{f, new(*config)}), true
 			}
 		}
 		if r.QoS == 2 && c.isPersistent && s.Pubrel == nil {
@@ -139,12 +144,17 @@ func (c *Conn) addFiltersToRecord(requests []*filterRequest, before map[string]s
 func (s *session) createConsumers(list []pendingConsumer, err error) map[string]error {
 	failures := make(map[string]error)
 	for _, n := range list {
-		failures[n.key] = err
-		if err == nil {
-			failures[n.key] = s.account.messages.createConsumer(n.config)
-			if isTemporary(failures[n.key]) {
-				err = failures[n.key]
-			}
+		failure := err
+		switch {
+		case err != nil:
+		case n.config == nil:
+			failure = s.joinGroup(n.filter)
+		default:
+			failure = s.account.messages.createConsumer(n.config)
+		}
+		failures[n.key()] = failure
+		if isTemporary(failure) {
+			err = failure
 		}
 	}
 	return failures
@@ -185,9 +195,10 @@ func (f filter) appendKeys(keys []string) []string {
 // deleteUnusedConsumers deletes those consumers with the given keys that no filter needs.
 func (s *session) deleteUnusedConsumers(keys []string) error {
 	return s.deleteConsumers(slices.DeleteFunc(slices.Clone(keys), func(key string) bool {
-		if parent, isParent := strings.CutSuffix(key, parentSuffix); isParent {
-			key = parent + ".>"
+		if f := parseFilterKey(key); f.isParent {
+			key = filter{subject: f.subject + ".>", group: f.group}.key()
 		}
-		return s.Subs[key] > 0
+		o, _ := s.findFilter(key)
+		return o.QoS > 0
 	}))
 }

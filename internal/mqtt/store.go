@@ -89,7 +89,7 @@ func (a *account) newCopyRequest(m *message, msgID string) *request {
 	if msgID != "" {
 		h = appendHeader(h, msgIDHeader, msgID)
 	}
-	return &request{stream: a.messages, subject: b, header: finishHeaderForStorage(h, m.header), payload: m.payload, deadline: a.requestDeadline()}
+	return &request{stream: a.messages, subject: b, header: finishHeaderForStorage(h, m.header), payload: m.payload, deadline: a.messageDeadline()}
 }
 
 // handleCopyResponse completes the write of a message's copy for sessions.
@@ -166,7 +166,7 @@ func (a *account) newRetainRequest(m *message, extraHeaders string) *request {
 	h = appendHeader(appendHeader(h, retainedFlagsHeader, flags), retainedOriginHeader, a.server.origin)
 	return &request{
 		stream: a.retained, subject: append([]byte(a.retained.prefix), m.subject...), header: finishHeaderForStorage(h, m.header.withoutRetain()),
-		payload: m.payload, deadline: a.requestDeadline(),
+		payload: m.payload, deadline: a.messageDeadline(),
 	}
 }
 

@@ -52,10 +52,13 @@ func (f filter) key() string {
 	return key
 }
 
-// parseFilterKey is the inverse of key, for a filter that is not a parent.
+// parseFilterKey is the inverse of key.
 func parseFilterKey(key string) filter {
-	if f := strings.Split(key, " "); len(f) == 3 {
-		return filter{group: f[1], subject: f[2]}
+	switch f := strings.Split(key, " "); len(f) {
+	case 2:
+		return filter{subject: f[0], isParent: true}
+	case 3, 4:
+		return filter{group: f[1], subject: f[2], isParent: len(f) == 4}
 	}
 	return filter{subject: key}
 }
@@ -86,6 +89,7 @@ type subscription struct {
 	subscriptionOptions
 	consumer string          // name of the consumer that delivers the stored messages; "" if there is none
 	replay   *retainedReplay // nil unless retained messages are being sent
+	member   *groupMember    // nil unless the subscription pulls from its group's consumer
 	progress consumerProgress
 	isBusy   bool // it holds its publishers back
 }
@@ -105,7 +109,7 @@ type filterRequest struct {
 	storeErr      error // why the streams have not taken the filter
 }
 
-func (r *filterRequest) needsConsumer() bool { return r.QoS > 0 && r.group == "" }
+func (r *filterRequest) needsConsumer() bool { return r.QoS > 0 }
 
 func (c *Conn) handleSubscribe(s *packet.Subscribe) *packet.Error {
 	if e := c.checkSubackSize(s); e != nil {
@@ -118,12 +122,20 @@ func (c *Conn) handleSubscribe(s *packet.Subscribe) *packet.Error {
 			return packet.NewError(packet.ProtocolError, "a shared subscription cannot have No Local")
 		}
 	}
+	for _, r := range requests {
+		if r.group != "" { // another server would choose it for messages that it cannot take yet
+			c.removeInactiveSubscriptions(r.allowed)
+		}
+	}
 	c.storeSubscriptions(requests)
 	codes := make([]packet.Code, len(requests))
 	var replays []*retainedReplay
 	var failure *packet.Error
 	for i, r := range requests {
 		codes[i] = packet.Code(r.QoS)
+		if r.err == nil && r.group != "" {
+			r.allowed, r.err = c.subscribeInCore(r.filter)
+		}
 		if r.err != nil {
 			codes[i], failure = r.err.Code, cmp.Or(failure, r.err)
 			continue
@@ -215,8 +227,12 @@ func (c *Conn) removeInactiveSubscriptions(filters []filter) {
 // replay that the caller has to start.
 func (c *Conn) activateSubscription(f filter, o subscriptionOptions, wantsRetained bool) *retainedReplay {
 	key, consumer := f.key(), ""
-	if c.session != nil && c.session.Consumers[key] != nil && o.QoS > 0 {
+	switch {
+	case c.session == nil, o.QoS == 0:
+	case c.session.Consumers[key] != nil:
 		consumer = c.session.Consumers[key].Durable
+	case c.session.isInGroup(key):
+		consumer = c.account.groupConsumerName(key)
 	}
 	s, isNew := cmp.Or(c.subs[key], &subscription{filter: f}), c.subs[key] == nil
 	if s.consumer != consumer {
@@ -246,7 +262,11 @@ func (c *Conn) activateSubscription(f filter, o subscriptionOptions, wantsRetain
 // bindConsumers starts the deliveries of the filters' consumers.
 func (c *Conn) bindConsumers(filters []filter) {
 	for _, f := range filters {
-		if s := c.subs[f.key()]; s != nil && s.consumer != "" && c.session.Consumers[f.key()] != nil {
+		switch s := c.subs[f.key()]; {
+		case s == nil, s.consumer == "":
+		case f.group != "":
+			c.bindGroup(s)
+		case c.session.Consumers[f.key()] != nil:
 			c.bindConsumer(s, c.session.Consumers[f.key()])
 		}
 	}

@@ -24,8 +24,8 @@ const sweepInterval = 5 * time.Second
 // removalGrace is how long a server may take to remove a session before another server takes over the work.
 const removalGrace = 20 * time.Second
 
-// outageGrace is how long a session is kept at least after its server has become unreachable. Only a link may have
-// failed, and the client may still be connected.
+// outageGrace is how long a connection counts as open after its server has become unreachable. Only a link may have
+// failed, and a change of the session's record would close the connection.
 const outageGrace = 5 * time.Minute
 
 // sessionSweeper is the state of an account's sweeps. The goroutine that has set running owns the other fields.
@@ -156,6 +156,7 @@ func (a *account) readChangedSessions() error {
 				s.Consumers = nil
 				s.Pubrel = nil
 				s.Midge.Options = nil
+				s.Midge.Groups = nil
 				s.Midge.Open = nil
 				s.log = nil
 				w.candidates[s.ID] = s
@@ -202,7 +203,7 @@ func (a *account) needsSweep(s *session, hasNATSServer bool) bool {
 	}
 	s.unreachableAt = cmp.Or(s.unreachableAt, mono.Now())
 	hasRestarted := !set.HasLinks || s.Origin == a.server.origin
-	return hasRestarted || mono.Since(s.unreachableAt) >= outageGrace-s.lifetime()
+	return hasRestarted || mono.Since(s.unreachableAt) >= outageGrace
 }
 
 // sweepSession removes a session that has ended, or starts the expiry of one whose connection is gone. It does nothing

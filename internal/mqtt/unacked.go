@@ -47,6 +47,7 @@ func (c *Conn) closeWindow(why drops.Reason) (open []unackedDelivery) {
 	}
 	for _, d := range all {
 		switch {
+		case d.member != nil && c.returnToGroup(d, isResumable):
 		case !isResumable && d.source.Seq != 0 && d.state == stateWaiting && (d.subject != nil || d.unloaded):
 			c.dropDelivery(d, why)
 		case d.pubrelSeq != 0, d.source.Seq != 0 && d.id == 0: // can be restored from the streams alone
@@ -98,13 +99,6 @@ func (o *unackedDelivery) message() message {
 	return message{subject: o.Subject, header: o.Header, payload: o.Payload}
 }
 
-func (o *unackedDelivery) filter() filter {
-	key, isParent := strings.CutSuffix(o.Filter, parentSuffix)
-	f := parseFilterKey(key)
-	f.isParent = isParent
-	return f
-}
-
 // saveWithUnacked saves the record of a closed connection's session, with the unacknowledged deliveries in list.
 func (c *Conn) saveWithUnacked(list []unackedDelivery) error {
 	s := c.session
@@ -154,7 +148,7 @@ func (c *Conn) abandonUnacked(list []unackedDelivery, awaitsMember bool) {
 		pauses = int(takeoverWait / retryPause)
 	}
 	for _, o := range list {
-		m, group := o.message(), o.filter().group
+		m, group := o.message(), parseFilterKey(o.Filter).group
 		if m.subject == nil {
 			continue
 		}

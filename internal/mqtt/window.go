@@ -123,6 +123,9 @@ func (w *deliveryWindow) add(d *delivery) {
 	if d.source.Seq != 0 {
 		w.bySource[d.source] = d
 	}
+	if d.member != nil {
+		d.member.addHeld(1)
+	}
 	w.adjustCounts(d, 1)
 	if d.state != stateWaiting {
 		return
@@ -144,6 +147,9 @@ func (w *deliveryWindow) remove(d *delivery) {
 	w.adjustCounts(d, -1)
 	delete(w.byID, d.id)
 	delete(w.bySource, d.source)
+	if d.member != nil {
+		d.member.addHeld(-1)
+	}
 }
 
 // assignID gives d a free packet identifier. For a stored message, the identifier is derived from the consumer and the

@@ -19,11 +19,9 @@ import (
 const (
 	// repeatInterval is how long a write waits for its response before the stream's unanswered writes are repeated.
 	repeatInterval = 500 * time.Millisecond
-	// maxRepeatAge is the age after which a write is not repeated. It is well within the default duplicate window.
-	maxRepeatAge = time.Minute
-	// failoverTimeouts is how many further API timeouts a write gets. The default timeout alone ends before a silent
-	// leader is replaced.
-	failoverTimeouts = 2
+	// maxOutage is how long a message waits for a stream on another server, and how long its write is repeated. It is
+	// well within the default duplicate window, in which a repeat is recognized.
+	maxOutage = time.Minute
 	// maxKeptBytes limits the payloads that an account keeps in order to repeat them.
 	maxKeptBytes = 64 << 20
 )
@@ -172,15 +170,17 @@ func (t *requestTable) repeatIfRefused(r *request, m *core.Msg) bool {
 // mayRepeatLocked reports whether r is a write that has been sent and can be sent again.
 func (r *request) mayRepeatLocked(now time.Time) bool {
 	w := r.write
-	return w != nil && w.isKept && !w.firstSentAt.IsZero() && now.Sub(w.firstSentAt) < maxRepeatAge
+	return w != nil && w.isKept && !w.firstSentAt.IsZero() && now.Sub(w.firstSentAt) < maxOutage
 }
 
-// deadlineOf returns when r fails. If JetStream has never responded, there may be no leader to wait for.
-func (a *account) deadlineOf(r *request) time.Time {
-	if r.write == nil || a.streamDomain.Load() == nil {
-		return r.deadline
+// messageDeadline returns the deadline of a request that a message of a connected client waits for. Within a server
+// there is no outage to wait out, and if JetStream has never responded, there may be no leader to wait for.
+func (a *account) messageDeadline() time.Time {
+	set := a.server.settings.Load()
+	if !set.HasLinks || a.streamDomain.Load() == nil {
+		return a.requestDeadline()
 	}
-	return r.deadline.Add(failoverTimeouts * a.server.settings.Load().APITimeout)
+	return time.Now().Add(max(maxOutage, set.APITimeout))
 }
 
 // listRepeatableWrites returns the unanswered writes that were sent to a stream, oldest first.

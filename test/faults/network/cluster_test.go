@@ -220,7 +220,10 @@ type response struct {
 			Current bool
 		}
 	}
-	State          struct{ Messages, Bytes int }
+	State struct {
+		Messages, Bytes int
+		Consumers       int `json:"consumer_count"`
+	}
 	DeliverSubject string `json:"deliver_subject"`
 }
 

@@ -120,7 +120,7 @@ func TestMessagesOfALeafnodeWithoutCopies(t *testing.T) {
 // A publisher sends many times max_pending, and does not wait for its acknowledgements.
 func TestBusySubscriberHoldsPublisherBack(t *testing.T) {
 	const limits = "max_payload: 8KB, max_pending: 256KB\n"
-	for name, c := range map[string]struct{ filter, config string }{"without JetStream": {"a", ""}, "shared": {"$share/g/+", jetStream(t)}} {
+	for name, c := range map[string]struct{ filter, config string }{"without JetStream": {"a", ""}, "shared": {"$share/g/+", ""}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			const count = 300
@@ -169,22 +169,24 @@ func TestStuckSubscriberIsClosed(t *testing.T) {
 	}
 }
 
-// The hub's sweep finds that the leafnode is gone, but its device is still connected.
-func TestCleanSessionOutlastsASweepDuringAnOutage(t *testing.T) {
-	t.Parallel()
-	hub := harness.StartEmbedded(t, hubListener+jetStream(t, "domain: hub")+listener(""))
-	leaf, cable := startLeafBehindCable(t, hub.LeafAddr())
-	nc, pub := harness.Connect(t, hub), connect(t, hub, clean5("pub"))
-	d := connect(t, leaf, clean3("d")).Subscribe("a", 1)
-	connect(t, leaf, persistent5("dev-1"))
-	cable.StallOnText("") // keeps the link from coming back
-	cable.CloseConns()
-	harness.WaitUntil(t, "a sweep has missed the leafnode", func() bool {
-		return member(loadStored(nc, "$MQTT_sess", "$MQTT.sess.hub.3C3akiUI").Data, "midge.ended") != nil
+// The hub's sweep finds that the leafnode is gone, but its devices are still connected.
+func TestSessionsOutlastASweepDuringAnOutage(t *testing.T) {
+	harness.Simulate(t, func(t *testing.T) {
+		hub := harness.StartEmbedded(t, hubListener+jetStream(t, "domain: hub")+listener(""))
+		leaf, cable := startLeafBehindCable(t, hub.LeafAddr())
+		pub := connect(t, hub, clean5("pub"))
+		devices := []*harness.Device{connect(t, leaf, clean3("c")).Subscribe("a", 1), connect(t, leaf, persistent5("p")).Subscribe("a", 1)}
+		cable.StallOnText("") // keeps the link from coming back
+		cable.CloseConns()
+		<-time.After(4 * time.Minute)
+		pub.Publish("a", "x", 1)
+		cable.EndStall()
+		<-time.After(time.Minute / 2) // the leafnode sweeps too
+		for _, d := range devices {
+			check(t, "payload", d.Next().Payload, "x")
+			d.Publish("b", "still connected", 1)
+		}
 	})
-	pub.Publish("a", "x", 1)
-	cable.EndStall()
-	d.ExpectMessages("a x q1")
 }
 
 // Devices subscribe in a cluster without JetStream, whose servers cannot know that none will ever have it.

@@ -247,26 +247,26 @@ func TestWriteDoesNotOvertakeALostOne(t *testing.T) {
 // Only the leader of the stream knows whether a persistent session wants a message. It needs no other part of JetStream
 // to say so. [Q-40]
 func TestAcknowledgementWithoutAMajority(t *testing.T) {
-	t.Parallel()
 	for replicas, want := range map[int]byte{1: 0, 3: 0x80} {
 		t.Run(fmt.Sprint("R", replicas), func(t *testing.T) {
-			t.Parallel()
-			servers := startProcesses(t, fmt.Sprint(`js_api_timeout: "5s", stream_replicas: `, replicas), harness.StartBinary)
-			config := fmt.Sprintf(`{"name":"$MQTT_msgs","subjects":["$MQTT.msgs.>"],"retention":"interest","num_replicas":%d}`, replicas)
-			info := callAPI(t, harness.Connect(t, servers[0]), "STREAM.CREATE.$MQTT_msgs", config)
-			i := slices.Index([]any{"s0", "s1", "s2"}, member(info, "cluster.leader"))
-			connect(t, servers[(i+1)%3], persistent3("away")).Subscribe("wanted", 1).Disconnect()
-			d := connect(t, servers[i], clean5("d")).Subscribe("a", 0)
-			d.Timeout = time.Minute // the publish fails after 15 s
-			harness.Kill(t, servers[(i+1)%3])
-			harness.Kill(t, servers[(i+2)%3])
-			harness.WaitUntil(t, "the meta group has no leader", func() bool {
-				leader, _ := member(getPage(t, servers[i], "/jsz"), "meta_cluster.leader").(string)
-				return leader == ""
+			harness.Simulate(t, func(t *testing.T) {
+				servers := startProcesses(t, fmt.Sprint(`js_api_timeout: "5s", stream_replicas: `, replicas), harness.StartEmbedded)
+				config := fmt.Sprintf(`{"name":"$MQTT_msgs","subjects":["$MQTT.msgs.>"],"retention":"interest","num_replicas":%d}`, replicas)
+				info := callAPI(t, harness.Connect(t, servers[0]), "STREAM.CREATE.$MQTT_msgs", config)
+				i := slices.Index([]any{"s0", "s1", "s2"}, member(info, "cluster.leader"))
+				connect(t, servers[(i+1)%3], persistent3("away")).Subscribe("wanted", 1).Disconnect()
+				d := connect(t, servers[i], clean5("d")).Subscribe("a", 0)
+				d.Timeout = 2 * time.Minute // the publish fails after one
+				servers[(i+1)%3].Stop(t)
+				servers[(i+2)%3].Stop(t)
+				harness.WaitUntil(t, "the meta group has no leader", func() bool {
+					leader, _ := member(getPage(t, servers[i], "/jsz"), "meta_cluster.leader").(string)
+					return leader == ""
+				})
+				check(t, "PUBACK", d.TryPublish(packet{Topic: "a", Payload: "x", QoS: 1}).Code, want)
+				d.Publish("a", "y", 0)
+				d.ExpectMessages("a x q0", "a y q0")
 			})
-			check(t, "PUBACK", d.TryPublish(packet{Topic: "a", Payload: "x", QoS: 1}).Code, want)
-			d.Publish("a", "y", 0)
-			d.ExpectMessages("a x q0", "a y q0")
 		})
 	}
 }

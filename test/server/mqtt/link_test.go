@@ -352,8 +352,9 @@ func TestOrderAfterALostDelivery(t *testing.T) {
 }
 
 // [Q-5] [Q-27] [Q-40] [Q-47]
-func TestOutageOfStreams(t *testing.T) {
-	t.Parallel()
+func TestOutageOfStreams(t *testing.T) { harness.Simulate(t, checkOutageOfStreams) }
+
+func checkOutageOfStreams(t *testing.T) {
 	hub := harness.StartEmbedded(t, hubListener+jetStream(t, "domain: hub"))
 	cable := harness.NewFaultProxy(t, hub.LeafAddr())
 	config := func(apiTimeout string) string {
@@ -371,6 +372,7 @@ func TestOutageOfStreams(t *testing.T) {
 	clean.Publish("a", "x", 0)
 	clean.ExpectMessages("a x q0")
 	d.ExpectMessages("a x q0")
+	d.Timeout, clean.Timeout = 2*time.Minute, 2*time.Minute // a publish fails after one
 	check(t, "SUBACK", d.TrySubscribe("b", 1), 0x80)
 	check(t, "PUBACK", d.TryPublish(packet{Topic: "c", QoS: 1}).Code, 0x80)
 	check(t, "PUBREC", d.TryPublish(packet{Topic: "c", QoS: 2}).Code, 0x80)
@@ -476,19 +478,22 @@ func TestHubSwitchesAccountPersistence(t *testing.T) {
 	})
 }
 
-// The expiry of a session begins when another server notices that its server is gone. A session that is connected to a
+// The expiry of a session begins when its server has been gone for five minutes. A session that is connected to a
 // running server is left alone. [Q-54]
-func TestSessionOfCrashedServerStartsToExpire(t *testing.T) {
-	t.Parallel()
-	hub := harness.StartEmbedded(t, hubListener+jetStream(t, "domain: hub")+listener(""))
-	running := startLeaf(t, hub.LeafAddr(), listener("js_domain: hub"))
-	crashing := harness.StartBinary(t, fmt.Sprintf(`leafnodes { remotes: [{url: "nats://%s"}] }`, hub.LeafAddr())+listener("js_domain: hub"))
-	nc, d := harness.Connect(t, hub), connect(t, running, persistent5("connected"))
-	connect(t, crashing, persistent5("dev-1"))
-	harness.Kill(t, crashing)
-	harness.WaitUntil(t, "the record says when the connection ended", func() bool {
-		return member(loadStored(nc, "$MQTT_sess", "$MQTT.sess.hub.3C3akiUI").Data, "midge.ended") != nil
+func TestSessionOfLostServerStartsToExpire(t *testing.T) {
+	harness.Simulate(t, func(t *testing.T) {
+		hub := harness.StartEmbedded(t, hubListener+jetStream(t, "domain: hub")+listener(""))
+		running := startLeaf(t, hub.LeafAddr(), listener("js_domain: hub"))
+		lost, cable := startLeafBehindCable(t, hub.LeafAddr())
+		nc, d := harness.Connect(t, hub), connect(t, running, persistent5("connected"))
+		connect(t, lost, persistent5("dev-1"))
+		cable.StallOnText("") // keeps the link from coming back
+		cable.CloseConns()
+		<-time.After(5 * time.Minute)
+		harness.WaitUntil(t, "the record says when the connection ended", func() bool {
+			return member(loadStored(nc, "$MQTT_sess", "$MQTT.sess.hub.3C3akiUI").Data, "midge.ended") != nil
+		})
+		d.Subscribe("a", 1)
+		check(t, "Session Present", connect(t, running, persistent5("dev-1")).Connack.Present, true)
 	})
-	d.Subscribe("a", 1)
-	check(t, "Session Present", connect(t, running, persistent5("dev-1")).Connack.Present, true)
 }

@@ -126,7 +126,9 @@ func expectConnack(t *testing.T, srv harness.Server, o options, code3, code5 byt
 	t.Helper()
 	for i, want := range []byte{code3, code5} {
 		o.Version = byte(4 + i)
-		check(t, fmt.Sprintf("CONNACK for %+v", o), harness.NewDevice(t, dial(t, srv), o).Connack.Code, want)
+		c := must(harness.DialMQTT(harness.MQTTAddr(t, srv), o))
+		t.Cleanup(func() { _ = c.Close() })
+		check(t, fmt.Sprintf("CONNACK for %+v", o), c.Connack.Code, want)
 	}
 }
 

@@ -1,16 +1,23 @@
 package mqtt_test
 
-// This file tests what happens to the unacknowledged messages of a shared subscription.
+// This file tests shared subscriptions, and what happens to their unacknowledged messages.
 
 import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
 
 	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
-const sharedJobs = "$share/workers/jobs/#"
+const (
+	sharedJobs = "$share/workers/jobs/#"
+	// numMarkers is the number of messages that a member of sharedJobs has in $MQTT_qos2in.
+	numMarkers = 2
+)
 
 // receiveJobs publishes count jobs, and returns the first numSent of them as the worker gets them, unacknowledged.
 func receiveJobs(pub, worker *harness.Device, count, numSent int, padding string) (sent []packet) {
@@ -21,6 +28,15 @@ func receiveJobs(pub, worker *harness.Device, count, numSent int, padding string
 		sent = append(sent, worker.Await(harness.MQTTPublish))
 	}
 	return sent
+}
+
+// relayJobs is like receiveJobs for messages of QoS 1 from a NATS client, which have no stored copy.
+func relayJobs(nc *nats.Conn, worker *harness.Device, count, numSent int, padding string) (sent []packet) {
+	for i := range count {
+		must(0, nc.PublishMsg(natsMsg("jobs", fmt.Sprint(i, padding), "Nmqtt-Pub", "1")))
+	}
+	must(0, nc.FlushTimeout(timeout))
+	return receiveJobs(nil, worker, 0, numSent, "")
 }
 
 // expectJobsAgain checks that the worker gets count jobs in order, of which those in sent are duplicates.
@@ -48,21 +64,27 @@ func TestOnlyWorkerGetsItsJobsAgain(t *testing.T) {
 		"beyond Receive Maximum": {with(persistent5("w"), harness.ReceiveMaximum.EncodeInt(3)), 600, 3, ""},
 		"large":                  {persistent5("w"), 3, 3, strings.Repeat("x", 900_000)},
 	} {
-		t.Run(name, func(t *testing.T) {
-			srv := start(t, "", "")
-			w := connect(t, srv, c.worker).Subscribe(sharedJobs, 1)
-			sent := receiveJobs(connect(t, srv, clean3("pub")), w, c.count, c.numSent, c.padding)
-			w.CloseAbruptly()
-			harness.AwaitCloseReason(t, srv, "w", 0)
-			connect(t, srv, c.worker).Await(harness.MQTTPublish) // acknowledges nothing either, and is taken over
-			expectJobsAgain(t, connect(t, srv, c.worker), c.count, sent, c.padding)
-			connect(t, srv, c.worker).ExpectNothing()
-			awaitStreamState(t, harness.Connect(t, srv), "$MQTT_sess", "messages", 1)
-			if c.count > 5 || c.padding != "" {
-				awaitStreamState(t, harness.Connect(t, srv), "$MQTT_qos2in", "messages", 0)
-			}
-			awaitDrops(t, srv, "")
-		})
+		for _, isStored := range []bool{true, false} {
+			t.Run(fmt.Sprint(name, ", stored ", isStored), func(t *testing.T) {
+				srv := start(t, "", "")
+				nc, w := harness.Connect(t, srv), connect(t, srv, c.worker).Subscribe(sharedJobs, 1)
+				var sent []packet
+				if isStored {
+					sent = receiveJobs(connect(t, srv, clean3("pub")), w, c.count, c.numSent, c.padding)
+				} else {
+					sent = relayJobs(nc, w, c.count, c.numSent, c.padding)
+				}
+				w.CloseAbruptly()
+				harness.AwaitCloseReason(t, srv, "w", 0)
+				connect(t, srv, c.worker).Await(harness.MQTTPublish) // acknowledges nothing either, and is taken over
+				expectJobsAgain(t, connect(t, srv, c.worker), c.count, sent, c.padding)
+				connect(t, srv, c.worker).ExpectNothing()
+				awaitStreamState(t, nc, "$MQTT_sess", "messages", 1)
+				awaitStreamState(t, nc, "$MQTT_msgs", "messages", 0)
+				awaitStreamState(t, nc, "$MQTT_qos2in", "messages", numMarkers)
+				awaitDrops(t, srv, "")
+			})
+		}
 	}
 }
 
@@ -83,7 +105,6 @@ func TestWorkerMovesWithItsJobs(t *testing.T) {
 	w := connect(t, servers[0], persistent5("w")).Subscribe(sharedJobs, 1)
 	awaitInterest(t, servers[2], servers[0])
 	receiveJobs(connect(t, servers[2], clean3("pub")), w, 5, 5, padding)
-	// On a loaded machine the takeover may time out. The jobs then come through the group, without DUP.
 	w = connect(t, servers[1], persistent5("w"))
 	for i := range 5 {
 		check(t, "job", strings.TrimSuffix(w.Next().Payload, padding), i)
@@ -108,7 +129,9 @@ func checkHandover(t *testing.T, from, to harness.Server, worker options, isWatc
 	next := connect(t, to, clean5("next")).Subscribe(sharedJobs, 1)
 	awaitInterest(t, from, to)
 	w.CloseAbruptly()
-	next.ExpectMessages("jobs 0 q1", "jobs 1 q1", "jobs 2 q1")
+	for i := range 3 {
+		check(t, "job", strings.TrimSuffix(next.Next().Summary(), " dup"), fmt.Sprint("jobs ", i, " q1"))
+	}
 	pub.Publish("jobs", "end", 0)
 	for _, d := range append(watchers, next) {
 		d.ExpectMessages("jobs end q0")
@@ -172,10 +195,12 @@ func TestJobsThatNobodyKeepsAreCounted(t *testing.T) {
 func TestCleanStartRemovesKeptJobs(t *testing.T) {
 	srv := start(t, "", "")
 	nc, w := harness.Connect(t, srv), connect(t, srv, persistent5("w")).Subscribe(sharedJobs, 1)
-	receiveJobs(connect(t, srv, clean3("pub")), w, 1, 1, strings.Repeat("x", 100_000))
+	receiveJobs(connect(t, srv, clean3("pub")), w, 1, 1, "")
+	relayJobs(nc, w, 1, 1, strings.Repeat("x", 100_000))
 	w.CloseAbruptly()
-	awaitStreamState(t, nc, "$MQTT_qos2in", "messages", 1)
+	awaitStreamState(t, nc, "$MQTT_qos2in", "messages", numMarkers+1)
 	connect(t, srv, clean5("w")).ExpectNothing()
+	awaitStreamState(t, nc, "$MQTT_msgs", "messages", 0)
 	awaitStreamState(t, nc, "$MQTT_qos2in", "messages", 0)
 }
 
@@ -187,4 +212,139 @@ func TestWorkerThatUnsubscribedGetsItsJobsAgain(t *testing.T) {
 	w.Unsubscribe(sharedJobs)
 	w.Disconnect()
 	expectJobsAgain(t, connect(t, srv, persistent5("w")), 2, sent, "")
+}
+
+// [Q-53]
+func TestGroupEndsWithItsLastMember(t *testing.T) {
+	srv := start(t, "", "")
+	nc, pub := harness.Connect(t, srv), connect(t, srv, clean3("pub"))
+	for name, leave := range map[string]func(*harness.Device){
+		"UNSUBSCRIBE": func(d *harness.Device) { d.Unsubscribe(sharedJobs) },
+		"QoS 0":       func(d *harness.Device) { d.Subscribe(sharedJobs, 0).Unsubscribe(sharedJobs) },
+		"close":       (*harness.Device).CloseAbruptly,
+	} {
+		first := connect(t, srv, clean3("first")).Subscribe(sharedJobs, 1)
+		last := connect(t, srv, clean5("no token.")).Subscribe(sharedJobs, 1)
+		leave(first)
+		awaitStreamState(t, nc, "$MQTT_qos2in", "messages", numMarkers)
+		pub.Publish("jobs/a", name, 1)
+		check(t, "job", last.Next().Payload, name)
+		leave(last)
+		awaitStreamState(t, nc, "$MQTT_msgs", "consumer_count", 0)
+		awaitStreamState(t, nc, "$MQTT_msgs", "messages", 0)
+	}
+}
+
+// checkEachJobArrivesOnce calls publish for a number of jobs, and checks what the workers and a NATS member get.
+func checkEachJobArrivesOnce(t *testing.T, publish func(job string), member *nats.Subscription, workers ...*harness.Device) {
+	t.Helper()
+	const count = 60
+	got := make(chan string, 2*count)
+	for _, w := range workers {
+		go func() {
+			for p, err := w.Receive(); err == nil; p, err = w.Receive() {
+				got <- p.Payload
+				if p.QoS > 0 {
+					_ = w.Send(packet{Type: harness.MQTTPuback, ID: p.ID}) // the next read fails too
+				}
+			}
+		}()
+	}
+	go func() {
+		for m, err := member.NextMsgWithContext(t.Context()); err == nil; m, err = member.NextMsgWithContext(t.Context()) {
+			got <- string(m.Data)
+		}
+	}()
+	for i := range count {
+		publish(fmt.Sprint(i))
+		check(t, "job", harness.Receive(t, "a member gets the job", got), i)
+	}
+}
+
+// The group has members with and without the consumer, on the publisher's server and on others. [Q-53]
+func TestMixedGroupGetsEachJobOnce(t *testing.T) {
+	t.Parallel()
+	servers := startThree(t)
+	member := harness.QueueSubscribe(t, harness.Connect(t, servers[1]), "jobs", "workers")
+	workers := []*harness.Device{
+		connect(t, servers[0], clean3("a")).Subscribe(sharedJobs, 0), connect(t, servers[1], clean3("b")).Subscribe(sharedJobs, 1),
+		connect(t, servers[2], persistent5("c")).Subscribe(sharedJobs, 1), connect(t, servers[2], clean5("d")).Subscribe(sharedJobs, 0),
+	}
+	for _, w := range workers {
+		w.Ping()
+	}
+	awaitInterest(t, servers[0], servers[1])
+	awaitInterest(t, servers[0], servers[2])
+	nc, pub := harness.Connect(t, servers[0]), connect(t, servers[0], clean3("pub"))
+	turn := 0
+	checkEachJobArrivesOnce(t, func(job string) {
+		turn++
+		switch turn % 5 {
+		case 3:
+			harness.Publish(t, nc, "jobs", job)
+		case 4:
+			harness.Request(t, nc, "$MQTT.pub.jobs", job)
+		default:
+			pub.Publish("jobs", job, byte(turn%5))
+		}
+	}, member, workers...)
+}
+
+// A worker that acknowledges nothing gets no more than its window, and loses that after ack_wait. [Q-53]
+func TestJobsOfAStalledWorkerGoToAnother(t *testing.T) {
+	harness.Simulate(t, func(t *testing.T) {
+		srv := harness.StartEmbedded(t, jetStream(t)+listener(`ack_wait: "10s"`))
+		pub := connect(t, srv, clean3("pub"))
+		stalled := connect(t, srv, with(clean5("stalled"), harness.ReceiveMaximum.EncodeInt(2))).Subscribe(sharedJobs, 1)
+		receiveJobs(pub, stalled, 4, 2, "")
+		began := time.Now()
+		other := connect(t, srv, clean5("other")).Subscribe(sharedJobs, 1)
+		other.ExpectMessages("jobs 2 q1", "jobs 3 q1")
+		check(t, "the waiting jobs come at once", time.Since(began) < time.Second, true)
+		other.ExpectMessages("jobs 0 q1 dup", "jobs 1 q1 dup")
+		stalled.ExpectNothing()
+	})
+}
+
+// [Q-26] [Q-53]
+func TestJobGoesToAWorkerThatMayReceiveIt(t *testing.T) {
+	srv := start(t, `authorization { users: [{user: all, password: pw},
+		{user: some, password: pw, permissions: {subscribe: {deny: "jobs.secret"}}}] }`, "")
+	pub := connect(t, srv, as("all", clean3("pub")))
+	some := connect(t, srv, as("some", clean5("some"))).Subscribe(sharedJobs, 1)
+	pub.Publish("jobs/secret", "unwanted", 1)
+	awaitStreamState(t, connectNATS(t, srv, "all"), "$MQTT_msgs", "messages", 0)
+	all := connect(t, srv, as("all", clean5("all"))).Subscribe(sharedJobs, 1)
+	for i := range 20 {
+		pub.Publish("jobs/secret", fmt.Sprint(i), 1)
+		check(t, "job", all.Next().Payload, i)
+	}
+	some.ExpectNothing()
+}
+
+// [Q-43] [Q-53]
+func TestWorkerIsClosedIfItsConsumerIsDeleted(t *testing.T) {
+	srv := start(t, "", "")
+	nc, w := harness.Connect(t, srv), connect(t, srv, persistent5("w")).Subscribe("$share/g/jobs", 1)
+	callAPI(t, nc, fmt.Sprint("CONSUMER.DELETE.$MQTT_msgs.", member(callAPI(t, nc, "CONSUMER.NAMES.$MQTT_msgs", ""), "consumers.0")), "")
+	check(t, "DISCONNECT", w.AwaitClose(), 0x80)
+	w = connect(t, srv, persistent5("w"))
+	w.Publish("jobs", "x", 1)
+	w.ExpectMessages("jobs x q1")
+}
+
+// [Q-44] [Q-53]
+func TestWorkerWithStreamsOnNATSServer(t *testing.T) {
+	t.Parallel()
+	addr := harness.FreeAddr(t)
+	hub := harness.StartNATSServer(t, harness.CurrentNATS, fmt.Sprintf("leafnodes { listen: %q }", addr)+jetStream(t, "domain: hub"))
+	leaf := startLeaf(t, addr, listener("js_domain: hub"))
+	w := connect(t, leaf, clean5("w")).Subscribe(sharedJobs, 1)
+	receiveJobs(connect(t, leaf, clean3("pub")), w, 2, 2, "")
+	next := connect(t, leaf, clean5("next")).Subscribe(sharedJobs, 1)
+	next.Ping()
+	w.CloseAbruptly()
+	expectInAnyOrder(t, next, "jobs 0 q1 dup", "jobs 1 q1 dup")
+	next.Disconnect()
+	awaitStreamState(t, harness.Connect(t, hub), "$MQTT_msgs", "consumer_count", 0)
 }

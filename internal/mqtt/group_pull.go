@@ -1,0 +1,243 @@
+package mqtt
+
+// This file receives the messages of a shared subscription from its group's consumer. A member pulls only as many as
+// its window holds, so that none waits for a slow member while another is idle. [Q-53]
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/midge-nats/midge/internal/base/mono"
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
+	"github.com/midge-nats/midge/protocol"
+)
+
+const (
+	// maxPullBatch is the number of messages that a member asks for at most.
+	maxPullBatch = 256
+	// pullExpiry is how long a pull request waits for messages. A request that is lost is noticed a second later.
+	pullExpiry = 2 * time.Second
+	// pullRetryPause is the pause after a pull request has failed.
+	pullRetryPause = 100 * time.Millisecond
+	// maxDeniedDeliveries is how often a message is returned to the consumer by members that may not receive it.
+	maxDeniedDeliveries = 8
+)
+
+// nakPayload makes a consumer deliver a message again at once. Only a NAK with a delay outlasts a restart.
+var nakPayload = []byte(`-NAK {"delay":1}`)
+
+// groupMember is the state of a subscription that pulls from its group's consumer.
+type groupMember struct {
+	// Immutable after construction.
+	consumer string
+	inbox    string
+	presence *core.Subscription // see protocol.AppendMQTTGroupSubject
+	changed  chan struct{}      // wakes pullForMember; has a capacity of 1
+
+	// Guarded by Conn.mu.
+	numAsked   int       // messages that the open pull request has yet to bring; 0 if there is none
+	hasFailed  bool      // the latest pull request has been refused
+	numHeld    int       // the consumer's messages in the window
+	progressAt mono.Time // when the client last acknowledged one of them, or had none
+}
+
+func (g *groupMember) wake() {
+	select {
+	case g.changed <- struct{}{}:
+	default:
+	}
+}
+
+// addHeld adds n to the number of the consumer's messages in the window.
+func (g *groupMember) addHeld(n int) {
+	if n < 0 || g.numHeld == 0 {
+		g.progressAt = mono.Now()
+	}
+	g.numHeld += n
+	if g.numAsked == 0 {
+		g.wake()
+	}
+}
+
+// isStalled reports whether the client acknowledges nothing. It must then have no pull request open by the time at
+// which its messages are delivered again.
+func (g *groupMember) isStalled(set *Settings) bool {
+	return g.numHeld > 0 && mono.Since(g.progressAt) > set.AckWait/2
+}
+
+// bindGroup starts to pull the messages of the shared subscription s, unless that has been done.
+func (c *Conn) bindGroup(s *subscription) {
+	if s.binding != nil {
+		return
+	}
+	a := c.account
+	g := &groupMember{consumer: s.consumer, inbox: newDeliverSubject(), changed: make(chan struct{}, 1)}
+	g.presence = a.subscribeHandler(string(s.groupSubject()), "", func(*core.Publisher, *core.Subscription, *core.Msg) bool { return false })
+	s.binding = a.subscribeHandler(g.inbox, "", func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+		c.handlePulledMsg(p, s, g, m)
+		return true
+	})
+	c.mu.Lock()
+	s.member = g
+	c.mu.Unlock()
+	c.server.deps.Broker.Go("mqtt pull", func() { c.pullForMember(s, g) })
+}
+
+// unbindGroup ends the pull requests of s, if it has any.
+func (c *Conn) unbindGroup(s *subscription) {
+	c.mu.Lock()
+	g := s.member
+	s.member = nil
+	c.mu.Unlock()
+	if g != nil {
+		c.removeInternalSub(&g.presence)
+		g.wake()
+	}
+}
+
+func (f filter) groupSubject() []byte {
+	return protocol.AppendMQTTGroupSubject(nil, f.group, f.subject)
+}
+
+// pullForMember keeps one pull request open while the window has space, until s is unbound.
+func (c *Conn) pullForMember(s *subscription, g *groupMember) {
+	maxBatch := maxPullBatch
+	var lostAt time.Time // when the open request counts as lost
+	for !c.server.isAborted() {
+		c.mu.Lock()
+		isBound := s.member == g && !c.closed
+		isOpen := g.numAsked > 0
+		hasFailed := g.hasFailed || (isOpen && !time.Now().Before(lostAt))
+		batch := 0
+		if !isOpen && !hasFailed && !g.isStalled(c.server.settings.Load()) {
+			batch = max(min(c.window.limit-g.numHeld, maxBatch), 0)
+		}
+		if hasFailed || !isOpen {
+			g.numAsked, g.hasFailed = batch, false
+		}
+		c.mu.Unlock()
+		switch {
+		case !isBound:
+			return
+		case hasFailed:
+			maxBatch = c.awaitGroupConsumer(s, g)
+		case batch > 0:
+			lostAt = time.Now().Add(pullExpiry + time.Second)
+			c.sendPull(g, batch)
+		case isOpen:
+			c.server.await(g.changed, time.Until(lostAt))
+		default:
+			c.server.await(g.changed, pullExpiry)
+		}
+	}
+}
+
+func (c *Conn) sendPull(g *groupMember, batch int) {
+	a := c.account
+	c.server.withPublisher(func(p *core.Publisher) {
+		subj := a.apiSubject("CONSUMER.MSG.NEXT." + a.messages.name + "." + g.consumer)
+		m := a.pushMsg(p, subj, nil, fmt.Appendf(nil, `{"batch":%d,"expires":%d}`, batch, pullExpiry))
+		defer p.PopFrame()
+		m.SetIntent(core.IntentState)
+		m.Reply = []byte(g.inbox)
+		if !p.Publish(m) {
+			c.endPull(g, true)
+		}
+	})
+}
+
+func (c *Conn) endPull(g *groupMember, hasFailed bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	g.numAsked, g.hasFailed = 0, hasFailed
+	g.wake()
+}
+
+// awaitGroupConsumer waits until the consumer responds, so that no pull requests pile up on a stalled link. It returns
+// the largest batch to ask for. If the consumer is gone, it closes the connection. [Q-43]
+func (c *Conn) awaitGroupConsumer(s *subscription, g *groupMember) (maxBatch int) {
+	isBound := func() bool {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		return s.member == g
+	}
+	for c.server.sleepUnlessStopped(pullRetryPause) && isBound() {
+		info, err := c.account.messages.loadConsumer(g.consumer)
+		if isTemporary(err) {
+			continue
+		}
+		if err != nil && isBound() {
+			c.fail(errConsumerDeleted)
+		}
+		var config struct {
+			MaxBatch int `json:"max_batch"`
+		}
+		if json.Unmarshal(info.Config, &config) == nil && config.MaxBatch > 0 {
+			return min(config.MaxBatch, maxPullBatch)
+		}
+		break
+	}
+	return maxPullBatch
+}
+
+// handlePulledMsg handles a response to a pull request of s. Hot path.
+func (c *Conn) handlePulledMsg(p *core.Publisher, s *subscription, g *groupMember, m *core.Msg) {
+	a, n := c.account, parseAckSubject(m.Reply)
+	if n.seq == 0 {
+		c.endPull(g, !bytes.HasPrefix(m.Header(), []byte("NATS/1.0 408")))
+		return
+	}
+	src := deliverySource{g.consumer, n.seq}
+	subj := bytes.TrimPrefix(m.DeliverSubject, []byte(a.messages.prefix))
+	isAllowed := c.conn.Grant().Permissions.MayReceive(subj, s.group)
+	c.mu.Lock()
+	g.numAsked = max(g.numAsked-1, 0)
+	if g.numAsked == 0 {
+		g.wake()
+	}
+	mustReturn := c.closed || s.member != g
+	switch {
+	case mustReturn:
+	case c.window.bySource[src] != nil:
+		mustReturn = g.isStalled(c.server.settings.Load())
+	case s.progress.isFinished(n.storedID):
+		c.window.queueAck(a.messages, src, n.consumerSeq)
+	case isAllowed:
+		d := newDelivery(s)
+		d.member = g
+		d.dup = n.deliveries > 1
+		c.enqueueStoredLocked(p, d, src, n, m)
+	}
+	c.unlockAndSendAcks(p)
+	switch {
+	case mustReturn, !isAllowed && n.deliveries < maxDeniedDeliveries:
+		a.publish(p, a.messages.appendAckSubject(nil, src, n.consumerSeq), nakPayload)
+	case !isAllowed: // the few members that may receive it, if there are any, are found by their subscriptions
+		in := decodeStoredMessage(nil, subj, m.Header(), m.Payload(), 1)
+		if !c.offerToSharedGroup(s.group, &in) {
+			c.dropDelivery(&delivery{message: in}, drops.SubscriptionDenied)
+		}
+		a.publish(p, a.messages.appendAckSubject(nil, src, n.consumerSeq), nil)
+	}
+}
+
+// returnToGroup gives a pulled message of a closed connection back to the consumer or, if no other member pulls, to a
+// member without one. It returns false if the session has left the group and has to keep d, which then has no source.
+func (c *Conn) returnToGroup(d *delivery, isResumable bool) (isReturned bool) {
+	a := c.account
+	ackSubject := a.messages.appendAckSubject(nil, d.source, d.consumerSeq)
+	var payload []byte
+	isReturned = true
+	switch isAlone := d.subject != nil && !a.core.HasSubscription(d.sub.groupSubject(), ""); {
+	case isAlone && c.offerToSharedGroup(d.sub.group, &d.message):
+	case isAlone && isResumable && d.sub.consumer == "":
+		d.source, isReturned = deliverySource{}, false
+	default:
+		payload = nakPayload
+	}
+	c.server.withPublisher(func(p *core.Publisher) { a.publish(p, ackSubject, payload) })
+	return isReturned
+}
