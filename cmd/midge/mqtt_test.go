@@ -139,7 +139,7 @@ func TestExplainTopicOnServer(t *testing.T) {
 status 0`},
 		"--as dev --topic old --json":  {`"client_id": "sleeper"`, `"offline": true`, "status 0"},
 		"--as dev --topic news":        {"(no interest)", "subscription of QoS 0"},
-		"--as dev --topic jobs":        {"(no interest)", `"$share/g/jobs"`, "shared subscription"},
+		"--as dev --topic jobs":        {`offline MQTT session "sleeper"`, `"$share/g/jobs"`, "status 0"},
 		"--as dev --topic $x/door":     {"(no interest)", "begins with a wildcard"},
 		"--as dev c++.door":            {"(no interest)", "valid topic"},
 		"--as dev home.lamp":           {"(no interest)", "$MQTT.pub"},

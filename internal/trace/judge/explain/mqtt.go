@@ -131,8 +131,6 @@ func (k *deliveryWalk) addMQTTSessions(acc *conf.Account) {
 	for _, r := range sessions.Offline {
 		if r.Refused == "" {
 			switch {
-			case r.Queue != "":
-				r.Refused = "a session stores nothing for a shared subscription"
 			case r.MQTT.QoS == 0:
 				r.Refused = "a session stores nothing for a subscription of QoS 0"
 			case a.Topic == "" && !k.isRepublished:
