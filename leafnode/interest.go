@@ -30,7 +30,8 @@ const (
 // lock held, so the protocol lines are sent in the order of the changes. [L-6] [L-7]
 func (m *Manager) SubscriptionChanged(s *core.Subscription, delta int32) {
 	for _, c := range m.connsOf(s.Account()) {
-		if c.shouldAnnounce(s) {
+		// When a hub stops, each of its leafnodes would otherwise be told of the departure of all the others.
+		if _, isClosed := c.conn.Closed(); !isClosed && c.shouldAnnounce(s) {
 			c.updateInterestCount(link.InterestOf(s), delta)
 		}
 	}
