@@ -36,6 +36,9 @@ func HasTraceID(hdr, id []byte) bool {
 
 // TraceID returns the trace id in the header that Traceparent returns, or zero.
 func TraceID(hdr []byte) (id trace.TraceID) {
+	if len(hdr) < minTracedHeaderBytes { // as for most messages that have only an id
+		return id
+	}
 	hasValue(hdr, traceparentName, func(v []byte) bool {
 		if len(v) != traceparentLength {
 			return false
@@ -48,7 +51,10 @@ func TraceID(hdr []byte) (id trace.TraceID) {
 	return id
 }
 
-const traceparentLength = 55
+const (
+	traceparentLength    = 55
+	minTracedHeaderBytes = len(api.HeaderVersion+"\r\n"+trace.TraceparentHeader+":") + traceparentLength
+)
 
 // Traceparent returns the first traceparent header that has the length of version 00, or "".
 func Traceparent(hdr []byte) (value string) {

@@ -17,6 +17,19 @@ func TestHas(t *testing.T) {
 	}
 }
 
+func TestTraceID(t *testing.T) {
+	const id = "4bf92f3577b34da6a3ce929d0e0e4736"
+	for hdr, isFound := range map[string]bool{
+		"NATS/1.0\r\ntraceparent:00-" + id + "-00f067aa0ba902b7-01":                            true, // the shortest
+		"NATS/1.0\r\nNats-Msg-Id: a\r\nTraceparent: 00-" + id + "-00f067aa0ba902b7-01\r\n\r\n": true,
+		"NATS/1.0\r\nNats-Msg-Id: " + id + "\r\n\r\n":                                          false,
+	} {
+		if got := TraceID([]byte(hdr)); (got.String() == id) != isFound {
+			t.Errorf("%q: %v, want it found: %v", hdr, got, isFound)
+		}
+	}
+}
+
 func TestParseOrigin(t *testing.T) {
 	for value, want := range map[string]string{"S 17 > > a.b id": "id", "S 17 > >": "", "S 17": ""} {
 		o, ok := ParseOrigin([]byte("NATS/1.0\r\nNats-Stream-Source: " + value + "\r\n\r\n"))
