@@ -82,6 +82,13 @@ func (c *Clock) UpdateTimelines() {
 	}
 }
 
+// HasJumped reports whether UpdateTimelines would find a step of the wall clock, or a larger offset.
+func (c *Clock) HasJumped() bool {
+	t := time.Now()
+	step := time.Duration(c.wall(t) - c.realTimeAt(t) - c.wallLead)
+	return step.Abs() > Tolerance || (c.readOffset != nil && int64(c.readOffset()) > c.offset)
+}
+
 // readClocks updates Real. It returns the wall-clock time, and how much further than Real that has moved since the last
 // update.
 func (c *Clock) readClocks() (wall int64, step time.Duration) {

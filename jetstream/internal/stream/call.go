@@ -44,6 +44,22 @@ func (s *Stream) Inspect(fn func()) error {
 	return nil
 }
 
+// readIfIdle calls read on the caller's goroutine if a turn would have nothing else to do, and reports whether it has.
+// A list of thousands of idle streams thus neither wakes them nor makes their maintenance due. read must change nothing.
+func (s *Stream) readIfIdle(read func()) bool {
+	if !s.busy.TryLock() {
+		return false
+	}
+	defer s.busy.Unlock()
+	hasInput := !s.inbox.isOpenAndEmpty() || (s.groupEvents != nil && s.groupEvents.Len() > 0)
+	awaitsCommit := s.mustCommit || len(s.waitingTurns) > 0 || s.hasUncommittedChanges()
+	if s.haltErr != nil || hasInput || awaitsCommit || s.clock.HasJumped() {
+		return false
+	}
+	read()
+	return true
+}
+
 // RunAndAwaitCommit runs fn on the stream's goroutine, waits for any pending commit, and returns that commit's error.
 // If there is no error and onSuccess is not nil, onSuccess is called on the same goroutine before the stream does
 // anything else.

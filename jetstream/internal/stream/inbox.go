@@ -200,6 +200,12 @@ func (b *inbox) backlog() (InboxBacklog, bool) {
 	return InboxBacklog{Received: b.receivedBytes, Queued: int64(b.queuedBytes), Limit: int64(b.maxBytes)}, !b.closed
 }
 
+func (b *inbox) isOpenAndEmpty() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return !b.closed && len(b.items) == 0
+}
+
 // copyInto copies b to the front of mem. It returns the copy and the unused rest of mem.
 func copyInto(b, mem []byte) (kept, rest []byte) {
 	if len(b) == 0 {

@@ -21,12 +21,13 @@ func (s *Stream) Describe(info *api.StreamInfo, q *api.StreamInfoRequest, page *
 	if q != nil && q.SubjectsFilter != "" && subject.Valid(q.SubjectsFilter) {
 		list = subjects.NewPage(q.SubjectsFilter, q.Offset, api.SubjectsPage)
 	}
-	if err := s.Inspect(func() {
+	read := func() {
 		state, now = s.APIState(q), s.clock.WallTime().UTC()
 		if list != nil {
 			isComplete = s.Messages.ReadSubjectPage(list)
 		}
-	}); err != nil {
+	}
+	if !s.readIfIdle(read) && s.Inspect(read) != nil {
 		return api.ErrStreamNotFound
 	}
 	// The rest of a long list of subjects is read while the stream goes on storing messages.
