@@ -316,15 +316,15 @@ func TestDeletedStreamCanBeReservedAgainAtOnce(t *testing.T) {
 	})
 }
 
-// A checkpoint takes longer the more subjects a stream has, and would be removed at once.
-func TestDeletionWritesNoCheckpoint(t *testing.T) {
+// A checkpoint and an index take longer the more subjects a stream has, and would be removed at once.
+func TestDeletionWritesNoCheckpointOrIndex(t *testing.T) {
 	disk := &vfs.Faults{FS: vfs.NewMem()}
 	b := startBench(t, disk, nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
 	_, err := b.put("a", "one")
 	must(t, err)
 	disk.SetHook(func(_ int, op vfs.Op, name string) error {
-		if op == vfs.OpCreate && strings.Contains(name, format.CheckpointName) {
+		if op == vfs.OpCreate && (strings.Contains(name, format.CheckpointName) || strings.Contains(name, format.IndexSuffix)) {
 			t.Errorf("%s is written", name)
 		}
 		return nil

@@ -395,11 +395,14 @@ func (s *Store) closeCleanly() error {
 	if err := s.sync(); err != nil {
 		return err
 	}
+	if s.skipsCheckpointOnClose.Load() {
+		return nil // without a checkpoint, recovery would build the last segment's index again
+	}
 	if err := s.sealActiveSegment(); err != nil {
 		return err
 	}
 	s.awaitIndexes()
-	if s.skipsCheckpointOnClose.Load() || s.isCheckpointCurrent() {
+	if s.isCheckpointCurrent() {
 		return nil
 	}
 	return s.writeCheckpoint()
