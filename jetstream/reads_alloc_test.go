@@ -42,3 +42,31 @@ func TestDirectGetAllocs(t *testing.T) {
 		}
 	})
 }
+
+// A batch get allocates its copy of each message, and nothing for the headers.
+func TestBatchGetAllocs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := startBench(t, vfs.NewMem(), nil)
+		must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"k"}, "allow_direct": true}))
+		const numMessages = 500
+		for range numMessages {
+			_, err := b.put("k", "value")
+			must(t, err)
+		}
+		ended := make(chan struct{}, 1)
+		_, err := b.account.AddHandler("got", "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+			if len(m.Payload()) == 0 {
+				ended <- struct{}{}
+			}
+			return true
+		})
+		must(t, err)
+		get := func() {
+			b.send(api.Prefix+api.DirectPrefix+"S", "got", "", fmt.Appendf(nil, `{"seq":1,"batch":%d}`, numMessages))
+			<-ended
+		}
+		if n := testing.AllocsPerRun(5, get) / numMessages; n > 1.5 {
+			t.Errorf("a batch allocates %.2f times for each message, want 1", n)
+		}
+	})
+}

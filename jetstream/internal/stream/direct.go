@@ -171,15 +171,9 @@ func (g *DirectGet) sendOne(p *core.Publisher, q *api.MsgGetRequest) {
 		g.sendStatus(p, statusNotFound)
 		return
 	}
-	g.send(p, q, &rec, "")
-}
-
-// send sends a stored message to the client. The lines in extraHeaders follow the standard headers.
-func (g *DirectGet) send(p *core.Publisher, q *api.MsgGetRequest, rec *store.Record, extraHeaders string) {
 	var header []byte
 	if !q.NoHeaders {
-		header = appendStoredHeader(nil, g.Stream.Name, rec)
-		header = append(header[:len(header)-2], extraHeaders+"\r\n"...)
+		header = appendStoredHeader(nil, g.Stream.Name, &rec)
 	}
 	g.publish(p, header, rec.Payload)
 }

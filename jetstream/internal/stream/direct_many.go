@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 
 	"github.com/midge-nats/midge/internal/base/memlimit"
 	"github.com/midge-nats/midge/internal/core"
@@ -64,10 +65,14 @@ func (g *DirectGet) sendMany(p *core.Publisher, q *api.MsgGetRequest) {
 		return
 	}
 	last := uint64(0)
+	var header []byte
 	for i, m := range v.messages {
 		rec := store.Record{Seq: m.seq, Time: m.time, Subject: m.data[:m.subjectEnd], Header: m.data[m.subjectEnd:m.headerEnd], Payload: m.data[m.headerEnd:]}
 		pending := v.numPending + uint64(len(v.messages)-i-1)
-		g.send(p, q, &rec, fmt.Sprintf("Nats-Num-Pending: %d\r\nNats-Last-Sequence: %d\r\n", pending, last))
+		if !q.NoHeaders {
+			header = appendBatchHeader(header[:0], g.Stream.Name, &rec, pending, last)
+		}
+		g.publish(p, header, rec.Payload)
 		last = m.seq
 	}
 	end := fmt.Sprintf("204 EOB\r\nNats-Num-Pending: %d\r\nNats-Last-Sequence: %d", v.numPending, last)
@@ -75,6 +80,15 @@ func (g *DirectGet) sendMany(p *core.Publisher, q *api.MsgGetRequest) {
 		end += fmt.Sprintf("\r\nNats-UpTo-Sequence: %d", v.upTo)
 	}
 	g.sendStatus(p, end)
+}
+
+// appendBatchHeader is appendStoredHeader for one of several messages. lastSeq is the sequence of the one before.
+func appendBatchHeader(b []byte, stream string, m *store.Record, numPending, lastSeq uint64) []byte {
+	b = appendStoredHeader(b, stream, m)
+	b = b[:len(b)-len("\r\n")]
+	b = strconv.AppendUint(append(b, "Nats-Num-Pending: "...), numPending, 10)
+	b = strconv.AppendUint(append(b, "\r\nNats-Last-Sequence: "...), lastSeq, 10)
+	return append(b, "\r\n\r\n"...)
 }
 
 // readConsistentView returns a view of committed messages. It first reads while the stream goes on writing. Appends
