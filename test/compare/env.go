@@ -27,6 +27,7 @@ type benchEnv struct {
 	servers                 []*server
 	entryServer, exitServer *server // the servers of the publishers and of the subscribers
 	webSocketAddr           string
+	leafnodeAddr            string
 	libraryConns            []*nats.Conn
 	devices                 sync.Map // has the net.Conn of each MQTT connection
 	closers                 []func()
