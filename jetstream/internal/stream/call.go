@@ -45,7 +45,7 @@ func (s *Stream) Inspect(fn func()) error {
 }
 
 // readIfIdle calls read on the caller's goroutine if a turn would have nothing else to do, and reports whether it has.
-// A list of thousands of idle streams thus neither wakes them nor makes their maintenance due. read must change nothing.
+// A list of many idle streams thus neither wakes them nor makes their maintenance due. read must change nothing.
 func (s *Stream) readIfIdle(read func()) bool {
 	if !s.busy.TryLock() {
 		return false
