@@ -17,6 +17,8 @@ type recordedMessage struct {
 	id, subject string
 	isRefused   bool
 	isTaken     bool // the stream that sources it already has another message with its id
+	hasOrder    bool // a message in the stream orders has its trace id
+	isLeft      bool // a consumer was deleted before it had handled it
 	copies      map[string]*recordedCopy
 	attempts    map[string][]recordedAttempt // by consumer
 }

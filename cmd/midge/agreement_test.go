@@ -118,7 +118,7 @@ func (k *toolCheck) run() {
 			k.publish(k.send)
 		case step < 16:
 			k.work(pickOne(k.agreementWorld, k.consumers...))
-		case step == 16 && k.IntN(2) == 0:
+		case step == 16:
 			k.remove()
 		case step == 17 && len(k.messages) > 0:
 			k.checkFind(pickOne(k.agreementWorld, k.messages...))
@@ -140,8 +140,24 @@ func (k *toolCheck) run() {
 	k.checkDiagnosis()
 	k.checkWatches(all, failed)
 	k.checkDropCounts()
+	if k.numFaults > 0 || k.IntN(2) == 0 { // without a fault, all spans have to arrive
+		k.checkLastEnds()
+	}
 	k.stop() // which exports the last spans
 	k.checkSpans()
+}
+
+// checkLastEnds ends the remaining work by request, and checks that no fault makes find forget that. The tools that
+// follow messages have ended by now.
+func (k *toolCheck) checkLastEnds() {
+	k.leave()
+	if k.IntN(2) == 0 {
+		k.remove()
+	}
+	k.injectFault()
+	for _, m := range k.messages {
+		k.checkFind(m)
+	}
 }
 
 // send publishes a message with midge trace, with a sampled trace context, or plainly.
@@ -153,6 +169,9 @@ func (k *toolCheck) send(m *recordedMessage) {
 		return
 	case 1:
 		header.Set("traceparent", fmt.Sprintf("00-%016x%016x-%016x-01", k.Uint64(), k.Uint64(), k.Uint64()))
+		order := nats.Header{nats.MsgIdHdr: {"order-" + m.id}, "traceparent": {strings.TrimSuffix(header.Get("traceparent"), "1") + "0"}}
+		testutil.Must(k.connect("publisher").RequestMsg(&nats.Msg{Subject: "order", Header: order}, time.Second))
+		m.hasOrder = true
 	}
 	testutil.Must(k.connect("publisher").RequestMsg(&nats.Msg{Subject: m.subject, Header: header, Data: []byte("job")}, time.Second))
 }
@@ -218,10 +237,17 @@ func (k *toolCheck) checkFind(m *recordedMessage) {
 	status, output := k.ask(&found, "find", m.id)
 	t := k.findTruth(m, k.streams...)
 	isListed := len(found.Messages)+len(found.Drops) > 0
-	// What a request has removed is no drop, so its id leads to it only within the duplicate window.
-	mustFail := k.numFaults == 0 && t.hasFailed && (isListed || !k.hasRemoved)
+	t.mayBeDone = t.mayBeDone && !m.isLeft
+	mustFail := k.numFaults == 0 && t.hasFailed
 	for _, c := range k.consumers { // these ends are kept whatever happens
-		mustFail = mustFail || c.findFate(m) == terminated || c.findFate(m) == givenUp
+		mustFail = mustFail || c.findFate(m) == terminated || c.findFate(m) == givenUp || c.findFate(m) == removedFirst
+	}
+	if m.hasOrder {
+		var order struct{ Verdict outcome.Status }
+		_, output := k.ask(&order, "find", "order-"+m.id)
+		if !t.allows(order.Verdict) || (mustFail && order.Verdict != outcome.Failed) {
+			k.fail("find calls the order of %s %s, but the record has %+v: %s", m.id, order.Verdict, t, output)
+		}
 	}
 	switch {
 	case !isListed && (mustFail || (!m.isRefused && !m.copies[origin].isGone)):
@@ -234,7 +260,7 @@ func (k *toolCheck) checkFind(m *recordedMessage) {
 	}
 	for _, f := range found.Messages {
 		stored := m.copies[f.Stream]
-		if f.Subject == "other" || (m.isTaken && f.Stream == sourcing && f.CopyOf == nil) {
+		if f.Subject == "other" || f.Stream == orders || (m.isTaken && f.Stream == sourcing && f.CopyOf == nil) {
 			continue
 		}
 		if stored == nil || stored.seq != f.Seq || stored.isGone != (f.State == api.MessageRemoved) {

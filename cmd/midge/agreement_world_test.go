@@ -33,6 +33,9 @@ import (
 // The streams. The first has the subjects s.>, and the others get its messages.
 const origin, mirror, sourcing, republished = "ORIGIN", "MIRROR", "SOURCING", "REPUBLISHED"
 
+// orders is a stream without consumers, whose messages share their trace ids with those of the origin.
+const orders = "ORDERS"
+
 const (
 	worldAckWait = 2 * time.Second
 	// worldMaxAge is no multiple of the time between steps, so that no message expires during one.
@@ -58,7 +61,6 @@ type agreementWorld struct {
 	messages    []*recordedMessage
 	lastSilence time.Time // when a worker last got a message and did not answer
 	numFaults   int
-	hasRemoved  bool // by a purge or a delete
 }
 
 type agreementNode struct {
@@ -193,7 +195,11 @@ func (w *agreementWorld) awaitHealth() {
 		var info api.StreamInfo
 		return w.tryAPI("STREAM.INFO."+stream, nil, &info) != nil || (len(w.nodes) > 1 && info.Cluster.Leader == "")
 	}
-	for began := time.Now(); slices.ContainsFunc(w.nodes, isDown) || slices.ContainsFunc(w.streams, isLeaderless); time.Sleep(100 * time.Millisecond) {
+	streams := w.streams
+	if len(streams) > 0 {
+		streams = append([]string{orders}, streams...)
+	}
+	for began := time.Now(); slices.ContainsFunc(w.nodes, isDown) || slices.ContainsFunc(streams, isLeaderless); time.Sleep(100 * time.Millisecond) {
 		if time.Since(began) > time.Minute {
 			w.t.Fatal("the servers do not recover")
 		}
@@ -224,6 +230,7 @@ func (w *agreementWorld) createStreams() {
 		config := jsonObject{"subjects": []string{"other"}, "sources": []jsonObject{{"name": origin}}, "duplicate_window": time.Hour}
 		w.createStream(sourcing, config, []string{"s.*.*"}[w.IntN(2):]...)
 	}
+	w.callAPI("STREAM.CREATE."+orders, jsonObject{"name": orders, "subjects": []string{"order"}, "num_replicas": len(w.nodes)}, nil)
 	time.Sleep(time.Second) // the copies create their consumers
 }
 
@@ -329,7 +336,6 @@ func (w *agreementWorld) findMessage(subject string) *recordedMessage {
 
 // remove purges the origin, or deletes one of its messages.
 func (w *agreementWorld) remove() {
-	w.hasRemoved = true
 	state := w.getInfo(origin).State
 	if w.IntN(3) == 0 {
 		w.callAPI("STREAM.PURGE."+origin, nil, nil)
@@ -338,6 +344,21 @@ func (w *agreementWorld) remove() {
 		w.callAPI("STREAM.MSG.DELETE."+origin, jsonObject{"seq": state.FirstSeq, "no_erase": true}, nil)
 		w.note("delete %d", state.FirstSeq)
 	}
+}
+
+// leave creates a consumer of the origin, and deletes it before it has handled anything.
+func (w *agreementWorld) leave() {
+	if w.retention == api.WorkQueueRetention {
+		return
+	}
+	config := jsonObject{"durable_name": "idle", "filter_subject": "s.b.*", "ack_policy": "explicit"}
+	w.callAPI("CONSUMER.CREATE."+origin+".idle", jsonObject{"stream_name": origin, "config": config}, nil)
+	w.callAPI("CONSUMER.DELETE."+origin+".idle", nil, nil)
+	w.readStreams()
+	for _, m := range w.messages {
+		m.isLeft = m.isLeft || (!m.isRefused && !m.copies[origin].isGone && strings.HasPrefix(m.subject, "s.b."))
+	}
+	w.note("a consumer of s.b.* is created and deleted")
 }
 
 // injectFault restarts or kills a server, or changes a leader, and waits for the recovery.

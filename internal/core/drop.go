@@ -49,6 +49,9 @@ func (a *Account) RecordDropsOn(subj []byte, r drops.Reason, n int64, describe f
 	})
 }
 
+// KeepSummary adds a record that stands for many messages to the history. The caller limits the rate.
+func (a *Account) KeepSummary(r drops.Reason, x drops.Record) { a.ensureDropLedger().Keep(r, x) }
+
 // ShowRemoval tells the account's watches that a stream has removed messages which were yet to be handled, if no record
 // of a drop tells that. Each of the messages matches one of the subjects, which may have wildcards. [D-23]
 func (a *Account) ShowRemoval(x drops.Record, subjects ...string) {
@@ -368,11 +371,12 @@ func (c *Conn) countUnsentAsDropped(reason protocol.CloseReason) {
 	if acc := c.Account(); acc != nil {
 		l = acc.ensureDropLedger()
 	}
-	if why == drops.LinkDown && c.carriesOnlySystemAccount() {
+	isOnSystemLink := why == drops.LinkDown && c.carriesOnlySystemAccount()
+	if isOnSystemLink {
 		detail = drops.OnSystemLink
 	}
 	recordDrops(l, drops.Candidate{Reason: why, HasHeader: true}, lost, func() drops.Record {
-		return drops.Record{Messages: lost, To: c.DescribeForDrop(), Detail: detail}
+		return drops.Record{Messages: lost, To: c.DescribeForDrop(), Detail: detail, IsOnSystemLink: isOnSystemLink}
 	})
 }
 

@@ -115,8 +115,9 @@ type FoundMessage struct {
 	// Consumers is sorted by name. If MoreConsumers is set, a request with Seq and ConsumersAfter gets the next ones.
 	Consumers     []ConsumerMessageState `json:"consumers"`
 	MoreConsumers bool                   `json:"more_consumers,omitempty"`
-	// Abandoned is set if a consumer that has been deleted may not have handled the message. A work queue does not set
-	// it, because it keeps the message for another consumer.
+	// Abandoned is set if a consumer that has been deleted may not have handled the message. A stream sets it only for
+	// a removed message, and midge find adds what the history knows. A work queue keeps the message for another
+	// consumer instead.
 	Abandoned bool `json:"abandoned,omitempty"`
 	// ConsumersRedacted is set if consumers with a filter are left out, because the request had no permit. [I-3]
 	ConsumersRedacted bool `json:"consumers_redacted,omitempty"`

@@ -17,6 +17,8 @@ type RemovedMessage struct {
 	Cause RemovalCause
 	// Header is the message's header block if a limit has removed the message, and the store had the block at hand.
 	Header []byte
+	// IsRead is false if the store has not looked for the header block, or the list had no room for it.
+	IsRead bool
 }
 
 // RemovedSpan is a set of removed messages that are not listed one by one. Each of its sequences had a message.
@@ -66,7 +68,7 @@ type RemovalList struct {
 type removalEntry struct {
 	seq                   uint64
 	subjectEnd, headerEnd uint32 // offsets in RemovalList.subjects and RemovalList.headers
-	purged                bool
+	purged, isRead        bool
 	cause                 RemovalCause
 }
 
@@ -94,20 +96,25 @@ func (l *RemovalList) SetCause(c RemovalCause) {
 }
 
 // Add records the removal of one message. It copies subject.
-func (l *RemovalList) Add(seq uint64, subject []byte) { l.AddWithHeader(seq, subject, nil) }
+func (l *RemovalList) Add(seq uint64, subject []byte) { l.add(seq, subject, nil, false) }
 
 // AddWithHeader is like Add, for a message whose header block is at hand.
 func (l *RemovalList) AddWithHeader(seq uint64, subject, header []byte) {
+	l.add(seq, subject, header, true)
+}
+
+func (l *RemovalList) add(seq uint64, subject, header []byte, isRead bool) {
 	if !l.IsEnabled() || len(l.entries) == MaxListedRemovals || len(l.subjects) > maxListedBytes {
 		l.AddUnlisted(seq)
 		l.addSpan(SeqSpan{First: seq, Last: seq})
 		return
 	}
-	if l.cause.IsLimit() && len(l.headers)+len(header) <= maxListedBytes {
+	isRead = isRead && l.cause.IsLimit() && len(l.headers)+len(header) <= maxListedBytes
+	if isRead {
 		l.headers = append(l.headers, header...)
 	}
 	l.subjects = append(l.subjects, subject...)
-	l.entries = append(l.entries, removalEntry{seq, uint32(len(l.subjects)), uint32(len(l.headers)), l.isPurge(), l.cause})
+	l.entries = append(l.entries, removalEntry{seq, uint32(len(l.subjects)), uint32(len(l.headers)), l.isPurge(), isRead, l.cause})
 }
 
 // WantsEach reports whether a store that drops n messages at once should call Add for each, if it can do so without
@@ -168,7 +175,8 @@ func (l *RemovalList) At(i int) RemovedMessage {
 		previous = l.entries[i-1]
 	}
 	e := &l.entries[i]
-	return RemovedMessage{Removal{e.seq, l.subjects[previous.subjectEnd:e.subjectEnd], e.purged}, e.cause, l.headers[previous.headerEnd:e.headerEnd]}
+	r := Removal{e.seq, l.subjects[previous.subjectEnd:e.subjectEnd], e.purged}
+	return RemovedMessage{r, e.cause, l.headers[previous.headerEnd:e.headerEnd], e.isRead}
 }
 
 // Clear empties the list, and keeps its memory for reuse.

@@ -106,7 +106,7 @@ func TestWatchForFailuresShowsAbandonedBatch(t *testing.T) {
 	srv := startWatchServer(t, "A", responseAccounts+watchStore(t))
 	app := watchClient(t, srv, "app", "shop")
 	harness.Request(t, app, "$JS.API.STREAM.CREATE.ORDERS", `{"name": "ORDERS", "subjects": ["orders.>"], "allow_atomic": true}`)
-	w := startWatch(t, srv, "--failed", "--json")
+	w, plain := startWatch(t, srv, "--failed", "--json"), startWatch(t, srv)
 	for _, seq := range []string{"1", "3"} {
 		header := nats.Header{"Nats-Msg-Id": {seq}, "Nats-Batch-Id": {"b"}, "Nats-Batch-Sequence": {seq}}
 		harness.PublishMsg(t, app, &nats.Msg{Subject: "orders." + seq, Header: header})
@@ -115,6 +115,7 @@ func TestWatchForFailuresShowsAbandonedBatch(t *testing.T) {
 	if r := awaitResult(t, w, "orders.1", 0); !r.Failed || !slices.Equal(r.Drops, []string{"batch_abandoned"}) || *r.Loss != want {
 		t.Errorf("got %+v and %+v, want %+v", r, r.Loss, want)
 	}
+	plain.AwaitOutput(t, "stream ORDERS [staged]")
 }
 
 // A purge or a delete is no drop, but a failure if a consumer had yet to handle the message. [D-23]

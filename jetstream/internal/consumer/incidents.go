@@ -115,7 +115,7 @@ func (c *Consumer) describeEndings(kind event.Kind, asker disclosure.Asker) (d d
 		d.Seq, d.Deliveries = last.Seq, last.Deliveries
 		d.Client = event.ShowClient(last.Client, asker)
 		d.IsByPlainNak = last.After == event.Failure{Kind: event.Nak}
-		d.IsPartial = o.EndingsForgottenUpTo > 0 && o.Endings[0].Time > since
+		d.IsPartial = !o.Unknown.IsEmpty() || (o.EndingsForgottenUpTo > 0 && o.Endings[0].Time > since)
 	}
 	return d
 }

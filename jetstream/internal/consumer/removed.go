@@ -124,6 +124,32 @@ func (c *Consumer) FirstWaitingSeq() (uint64, api.UnhandledState) {
 	return c.nextSeq, api.UnhandledIfMatching
 }
 
+// FirstUnhandledSeq returns a sequence below which HasYetToHandle is false.
+func (c *Consumer) FirstUnhandledSeq() uint64 {
+	for p := range c.State().EachPending { // the lowest sequence comes first
+		return p.StreamSeq
+	}
+	if first, state := c.FirstWaitingSeq(); state != "" {
+		return first
+	}
+	return math.MaxUint64
+}
+
+// HasYetToHandle reports whether a stored message waits for its delivery or its acknowledgement.
+func (c *Consumer) HasYetToHandle(seq uint64, subj []byte) bool {
+	switch {
+	case seq < c.nextSeq:
+		_, isPending := c.State().GetPending(seq)
+		return isPending
+	case seq <= c.lastPerSubjectEnd:
+		return c.lastPerSubjectSeqs.has(seq)
+	}
+	return c.MatchesSubject(subj)
+}
+
+// StoreFilter returns the filter with which the consumer reads the store.
+func (c *Consumer) StoreFilter() *store.Filter { return c.filter }
+
 // UpdateAfterUnlistedRemovals is like UpdateAfterRemoval, but any message up to lastSeq may have been removed. firstSeq
 // is the stream's first sequence.
 func (c *Consumer) UpdateAfterUnlistedRemovals(firstSeq, lastSeq uint64, purged bool) {

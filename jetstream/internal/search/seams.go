@@ -39,8 +39,6 @@ type Leader interface {
 	ConsumersAfter(name string) []*consumer.Consumer
 	// ConsumerNamed returns a consumer, which need not be visible, or nil.
 	ConsumerNamed(name string) *consumer.Consumer
-	// Backlogs returns what the last deleted consumers have left. The caller must not modify the list.
-	Backlogs() []Backlog
 	// NeedsOnlyLatestValues reports whether the named consumer loses nothing if a newer message replaces an older one.
 	NeedsOnlyLatestValues(name string) bool
 }

@@ -63,8 +63,6 @@ func (l *fakeLeader) ConsumersAfter(string) []*consumer.Consumer {
 	return nil
 }
 
-func (*fakeLeader) Backlogs() []Backlog { return nil }
-
 // Listing the consumers passes over those that the asker may not see. A step does that once, and not once for each
 // match. [I-3]
 func TestConsumersAreListedOnce(t *testing.T) {

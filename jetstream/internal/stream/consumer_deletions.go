@@ -14,14 +14,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/search"
 )
 
-const (
-	// maxDeletions is the length of each list of deletions.
-	maxDeletions = 16
-	// maxBacklogs is for how many deleted consumers a stream remembers what they have left.
-	maxBacklogs = 64
-	// maxBacklogFilters limits the memory of a backlog. One with more filters counts for all subjects.
-	maxBacklogFilters = 16
-)
+// maxDeletions is the length of each list of deletions.
+const maxDeletions = 16
 
 type deletion struct {
 	diagnosis.Deletion
@@ -32,7 +26,6 @@ type deletion struct {
 // the rare.
 type deletionLog struct {
 	ephemeral, requested, inactive []deletion
-	backlogs                       []search.Backlog // of those that have left messages
 }
 
 // recordDeletion remembers that c is deleted.
@@ -61,27 +54,6 @@ func (s *Stream) recordDeletion(c *consumer.Consumer) {
 		*l = slices.DeleteFunc(*l, func(old deletion) bool { return old.name == d.name })
 	}
 	*list = recent.Append(*list, d, maxDeletions)
-	s.recordBacklog(c, now)
-}
-
-// recordBacklog remembers the messages that c has yet to handle at its deletion. An ephemeral consumer often reads only
-// a part of its stream on purpose, so it leaves only what it has delivered. [I-25]
-func (s *Stream) recordBacklog(c *consumer.Consumer, now time.Time) {
-	b := search.Backlog{Consumer: c.Name(), Deleted: now}
-	if first, state := c.FirstWaitingSeq(); state != "" && c.Config().Durable != "" {
-		b.First, b.Last = first, s.lastSeq
-	}
-	for p := range c.State().EachPending { // the lowest sequence comes first
-		b.First = p.StreamSeq
-		b.Last = max(b.Last, c.State().Delivered.Stream)
-		break
-	}
-	if filters := c.Filters(); len(filters) <= maxBacklogFilters {
-		b.Filters = filters
-	}
-	if b.Last != 0 && b.First <= b.Last {
-		s.deletionLog.backlogs = recent.Append(s.deletionLog.backlogs, b, maxBacklogs)
-	}
 }
 
 func (l *deletionLog) lists() [3]*[]deletion {
@@ -99,9 +71,6 @@ func (l *deletionLog) shiftTimes(step time.Duration) {
 			clock.Shift(&d.At, step)
 			clock.Shift(&d.First, step)
 		}
-	}
-	for i := range l.backlogs {
-		clock.Shift(&l.backlogs[i].Deleted, step)
 	}
 }
 

@@ -209,6 +209,7 @@ func (s *Stream) DeleteConsumer(c *consumer.Consumer) error {
 	}
 	c.PublishActionAdvisory("DELETED", "delete")
 	s.recordDeletion(c)
+	s.recordBacklog(c)
 	s.RemoveConsumer(c, true)
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/internal/trace/record/event"
+	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/events"
 )
 
@@ -68,15 +69,18 @@ func (s *Stream) recordDrop(d *event.Drop) {
 	describe := func() drops.Record {
 		x := s.describeDrop(d)
 		if d.Reason == drops.Duplicate {
-			x.Detail = s.compareWithOriginal(d)
+			x.Comparison = s.compareWithOriginal(d)
+			x.Detail = x.Comparison.Describe()
 		} else if d.Refusal != nil {
-			x.Detail = s.describeRefusal(d)
+			x.Detail, x.MaxMsgSize = s.describeRefusal(d)
 		}
 		keepExample(tally, &x)
 		return x
 	}
 	if d.Origin != "" || d.Reason == drops.BatchAbandoned {
-		s.recordEnd(d.Subject, d.Reason, n, describe)
+		if !s.recordEnd(d.Subject, d.Reason, n, describe) && d.Reason != drops.Duplicate && hasTraceID(d.Header) {
+			s.recordUnlisted()
+		}
 	} else {
 		s.Env.Account.RecordDropsOn(d.Subject, d.Reason, n, describe)
 	}
@@ -86,7 +90,7 @@ func (s *Stream) recordDrop(d *event.Drop) {
 func (s *Stream) describeDrop(d *event.Drop) drops.Record {
 	x := drops.Record{
 		Subject: string(d.Subject), From: s.describeSender(d.Sender), To: &drops.Party{Kind: "Stream", Name: s.Name},
-		Stream: s.Name, Seq: d.Seq, Detail: d.Detail,
+		Stream: s.Name, Seq: d.Seq, Detail: d.Detail, IsInMemory: s.Config().Storage == api.MemoryStorage,
 	}
 	if d.Origin != "" {
 		x.From, x.OriginSeq = &drops.Party{Kind: "Stream", Name: d.Origin}, d.OriginSeq

@@ -24,9 +24,8 @@ func comparisonCost(numBytes int) time.Duration {
 	return max(time.Second/maxComparisonsPerSecond, time.Duration(numBytes)*time.Second/maxComparedBytesPerSecond)
 }
 
-// compareWithOriginal returns the detail for the record of the duplicate m, which tells a retry from another message
-// with the same id. [I-1] [I-30]
-func (s *Stream) compareWithOriginal(m *event.Drop) string {
+// compareWithOriginal tells whether the duplicate m is a retry, or another message with the same id. [I-1] [I-30]
+func (s *Stream) compareWithOriginal(m *event.Drop) drops.Comparison {
 	now := mono.Now()
 	if s.comparisons.Level(now) >= comparisonBurst {
 		return drops.DuplicateNotCompared

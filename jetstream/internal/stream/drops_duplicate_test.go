@@ -19,7 +19,7 @@ func TestComparisonsAreLimited(t *testing.T) {
 			m := &event.Drop{Subject: []byte("s.a"), Payload: []byte(strings.Repeat("x", size)), Seq: 1}
 			b.run(func() { b.publish("s.a", "", "", string(m.Payload)) })
 			for range 2 {
-				got := map[string]int{}
+				got := map[drops.Comparison]int{}
 				for range 1000 {
 					got[b.stream.compareWithOriginal(m)]++
 				}
@@ -41,7 +41,7 @@ func TestCompareWithUncommittedCounter(t *testing.T) {
 	header := func(n string) []byte { return []byte("NATS/1.0\r\nNats-Incr: " + n + "\r\n\r\n") }
 	b.stream.ingester.processPublish(&inboxItem{subject: []byte("a"), header: header("5")})
 	b.stream.ingester.appendAccepted()
-	for n, want := range map[string]string{"5": drops.DuplicateSame, "6": drops.DuplicateOtherPayload} {
+	for n, want := range map[string]drops.Comparison{"5": drops.DuplicateSame, "6": drops.DuplicateOtherPayload} {
 		if got := b.stream.compareWithOriginal(&event.Drop{Subject: []byte("a"), Header: header(n), Seq: 1}); got != want {
 			t.Errorf("an increment of %s: %s", n, got)
 		}

@@ -19,15 +19,16 @@ var featureSettings = map[*api.Error]string{
 	api.ErrMessageSchedulesDisabled: "allow_msg_schedules", api.ErrBatchPublishDisabled: "allow_batched",
 }
 
-// describeRefusal returns the detail for the record of m, which the stream has just refused.
-func (s *Stream) describeRefusal(m *event.Drop) string {
+// describeRefusal returns the detail for the record of m, which the stream has just refused, and the
+// max_msg_size if that was the cause.
+func (s *Stream) describeRefusal(m *event.Drop) (detail string, maxMsgSize int) {
 	if size, limit := len(m.Header)+len(m.Payload), int(s.Config().MaxMsgSize); m.Refusal == api.ErrStreamMessageExceedsMaximum && limit >= 0 && size > limit {
-		return drops.DescribeTooLarge(size, limit)
+		return drops.DescribeTooLarge(size, limit), limit
 	}
 	if cause := s.findRefusingSetting(m); cause != "" {
-		return m.Refusal.Description + ": " + cause
+		return m.Refusal.Description + ": " + cause, 0
 	}
-	return m.Refusal.Description
+	return m.Refusal.Description, 0
 }
 
 // findRefusingSetting returns a clause about the setting or header behind m.Refusal, or "" if the error says all that

@@ -4,12 +4,15 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"slices"
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/internal/base/rate"
 	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/headers"
+	"github.com/midge-nats/midge/trace"
 )
 
 // The record of a message's end must outlast what it describes. A replicated stream puts it into the entry that commits
@@ -29,21 +32,52 @@ const (
 
 // unsavedEnds has the records since the last commit.
 type unsavedEnds struct {
-	list  []drops.Entry
-	waits rate.Bucket
+	list          []drops.Entry
+	waits         rate.Bucket
+	unlistedUntil mono.Time // the last record of drops.Unlisted holds until then
 }
 
-// recordEnd is like Account.RecordDropsOn, for the end of messages of which no publisher is told.
-func (s *Stream) recordEnd(subj []byte, r drops.Reason, n int64, describe func() drops.Record) {
+// recordEnd is like Account.RecordDropsOn, for the end of messages of which no publisher is told. It reports whether
+// the history has taken the record.
+func (s *Stream) recordEnd(subj []byte, r drops.Reason, n int64, describe func() drops.Record) (isKept bool) {
 	s.Env.Account.RecordDropsOn(subj, r, n, func() drops.Record {
 		x := describe()
 		x.Time = time.Now().UTC()
-		if len(s.ends.list) < maxUnsavedEnds && s.IsLeader() {
-			s.ends.list = append(s.ends.list, drops.NewCopy(r, x, s.Env.Account.Name(), s.Env.Broker.DescribeServer().Name))
-			s.scheduleEnds()
+		isKept = true
+		if len(s.ends.list) < maxUnsavedEnds {
+			s.queueEnd(len(s.ends.list), r, x)
+		} else if s.isReplicated() && x.TraceID != "" {
+			s.recordUnlisted()
 		}
 		return x
 	})
+	return isKept
+}
+
+// recordSummary adds a record that stands for many. The history never declines it, and it is saved before the others.
+func (s *Stream) recordSummary(r drops.Reason, x drops.Record) {
+	x.Time = time.Now().UTC()
+	x.IsInMemory = s.Config().Storage == api.MemoryStorage
+	s.Env.Account.KeepSummary(r, x)
+	s.ends.list = s.ends.list[:min(len(s.ends.list), maxUnsavedEnds)]
+	s.queueEnd(0, r, x)
+}
+
+// recordUnlisted records that messages are lost which a search by trace id will not find. [I-20]
+func (s *Stream) recordUnlisted() {
+	if now := mono.Now(); now >= s.ends.unlistedUntil && !s.isForMQTT() {
+		s.ends.unlistedUntil = now.Add(drops.UnlistedSpan)
+		s.recordSummary(drops.Unlisted, drops.Record{Stream: s.Name})
+	}
+}
+
+func hasTraceID(header []byte) bool { return headers.TraceID(header) != trace.TraceID{} }
+
+func (s *Stream) queueEnd(at int, r drops.Reason, x drops.Record) {
+	if s.IsLeader() {
+		s.ends.list = slices.Insert(s.ends.list, at, drops.NewCopy(r, x, s.Env.Account.Name(), s.Env.Broker.DescribeServer().Name))
+		s.scheduleEnds()
+	}
 }
 
 func (s *Stream) scheduleEnds() {
@@ -90,6 +124,7 @@ func (s *Stream) keepEnds(text []byte, isReplayed bool) {
 	for line := range bytes.Lines(text[1:]) {
 		var e drops.Entry
 		if json.Unmarshal(line, &e) == nil && (isReplayed || e.Server != s.Env.Broker.DescribeServer().Name) {
+			e.IsInMemory = s.Config().Storage == api.MemoryStorage
 			s.Env.Broker.History().KeepCopy(s.Env.Account.Name(), e)
 		}
 	}

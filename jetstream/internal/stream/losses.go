@@ -93,9 +93,7 @@ func (rm *remover) countIfLost(b *lossBatch, m *store.RemovedMessage) {
 		return
 	}
 	isUnclaimed := len(s.consumers) == 0 || (len(m.Subject) > 0 && !s.consumersByFilter.HasInterest(m.Subject))
-	if isUnclaimed && m.Cause == store.CauseMaxMsgsPerSubject {
-		rm.showLoss(m, "")
-	} else if isUnclaimed {
+	if isUnclaimed {
 		rm.countLoss(b, m, "")
 	}
 }
@@ -115,8 +113,11 @@ func (rm *remover) countsAsLoss(cause store.RemovalCause, name string) bool {
 
 // countLoss counts m, which the named consumer has lost, as dropped. A removal on request is only shown to watches.
 func (rm *remover) countLoss(b *lossBatch, m *store.RemovedMessage, name string) {
-	rm.showLoss(m, name)
-	if isOnRequest(m.Cause) || !rm.losses.mark(m.Seq, m.Cause) {
+	if isOnRequest(m.Cause) {
+		rm.showLoss(m, name)
+		return
+	}
+	if !rm.losses.mark(m.Seq, m.Cause) {
 		return
 	}
 	if m.Cause != b.last.Cause || (b.numDeclined < maxDeclinedLosses && !bytes.Equal(m.Subject, b.last.Subject)) {
@@ -128,6 +129,26 @@ func (rm *remover) countLoss(b *lossBatch, m *store.RemovedMessage, name string)
 	b.consumer = name
 	if !b.isDeclined {
 		rm.flushLosses(b)
+	}
+	if b.isDeclined && rm.mayHaveTraceID(m) {
+		rm.recordUnlistedLoss(m.Cause)
+	}
+}
+
+// mayHaveTraceID reads nothing from the store.
+func (rm *remover) mayHaveTraceID(m *store.RemovedMessage) bool {
+	return rm.mayLackHeader(m) || hasTraceID(m.Header)
+}
+
+// mayLackHeader reports whether m may have had a header block that the store has not listed.
+func (rm *remover) mayLackHeader(m *store.RemovedMessage) bool {
+	return !m.IsRead || (len(m.Header) == 0 && m.Cause == store.CauseMaxMsgsPerSubject && rm.stream.FileStore() != nil)
+}
+
+// recordUnlistedLoss is Stream.recordUnlisted, unless a bucket has only replaced a value.
+func (rm *remover) recordUnlistedLoss(cause store.RemovalCause) {
+	if cause != store.CauseMaxMsgsPerSubject || !drops.IsBucket(rm.stream.Name) {
+		rm.stream.recordUnlisted()
 	}
 }
 
@@ -152,7 +173,7 @@ func (rm *remover) flushLosses(b *lossBatch) {
 	rm.stream.recordEnd(m.Subject, dropReasonOf(m.Cause), b.n, func() drops.Record {
 		b.isDeclined = false
 		x := rm.stream.describeDrop(&event.Drop{NumOthers: b.n - 1, Subject: m.Subject, Header: rm.loadRemovedHeader(m), Seq: m.Seq})
-		x.Consumer, x.Detail = b.consumer, string(apiRemovalCauses[m.Cause])
+		rm.stream.describeLoss(&x, b.consumer, apiRemovalCauses[m.Cause])
 		return x
 	})
 	b.n = 0
@@ -161,21 +182,34 @@ func (rm *remover) flushLosses(b *lossBatch) {
 	}
 }
 
-// dropReasonOf returns the reason for the loss of a message that a limit has removed.
-func dropReasonOf(limit store.RemovalCause) drops.Reason {
-	if limit == store.CauseMaxAge || limit == store.CauseTTL {
+// describeLoss adds to x which consumer has lost its message, and by what removal. Either may be empty.
+func (s *Stream) describeLoss(x *drops.Record, name string, cause api.RemovalCause) {
+	x.Consumer = name
+	x.RemovedBy, x.Detail = cause, string(cause)
+	x.IsJob = s.isJobQueue()
+}
+
+// dropReasonOf returns the reason for the loss of a message that a limit or a request has removed.
+func dropReasonOf(cause store.RemovalCause) drops.Reason {
+	switch {
+	case cause == store.CauseMaxAge, cause == store.CauseTTL:
 		return drops.Expired
+	case isOnRequest(cause):
+		return drops.Removed
 	}
 	return drops.StreamLimits
 }
 
-// loadRemovedHeader returns the header block of m, or nil if it has none or the store no longer has it.
+// loadRemovedHeader returns the header block of m, or nil if it has none. If the store no longer has it, the history
+// learns that the record lacks its ids.
 func (rm *remover) loadRemovedHeader(m *store.RemovedMessage) []byte {
-	s := rm.stream
-	var rec store.Record
-	mayBeUnread := len(m.Header) == 0 && m.Cause == store.CauseMaxMsgsPerSubject
-	if f := s.FileStore(); f != nil && mayBeUnread && f.LoadRemoved(m.Seq, &rec) == nil {
-		return rec.Header
+	if !rm.mayLackHeader(m) {
+		return m.Header
 	}
-	return m.Header
+	var rec store.Record
+	if f := rm.stream.FileStore(); f == nil || f.LoadRemoved(m.Seq, &rec) != nil {
+		rm.recordUnlistedLoss(m.Cause)
+		return nil
+	}
+	return rec.Header
 }

@@ -1,8 +1,7 @@
 package stream
 
-// What a purge or a delete removes is no drop, and has no record. But a consumer that had yet to handle it has lost it,
-// so a watch for failures is told. So it is of a replaced job, because no record says that a stream is a work queue.
-// [D-23]
+// What a purge or a delete removes is no drop. But a consumer that had yet to handle it has lost it, so a watch for
+// failures is told. [D-23]
 
 import (
 	"github.com/midge-nats/midge/internal/trace/record/drops"
@@ -14,10 +13,9 @@ func isOnRequest(cause store.RemovalCause) bool {
 	return cause == store.CausePurge || cause == store.CauseDelete
 }
 
-// mayBeShown reports whether m was removed on request or is a replaced job, and a watch may match it.
+// mayBeShown reports whether m was removed on request, and a watch may match it.
 func (rm *remover) mayBeShown(m *store.RemovedMessage) bool {
-	isReplacedJob := m.Cause == store.CauseMaxMsgsPerSubject && rm.stream.isJobQueue()
-	return (isOnRequest(m.Cause) || isReplacedJob) && len(m.Subject) > 0 && rm.stream.Env.Account.MayBeWatched(m.Subject)
+	return isOnRequest(m.Cause) && len(m.Subject) > 0 && rm.stream.Env.Account.MayBeWatched(m.Subject)
 }
 
 // showLoss tells the watches that the named consumer has lost m. The name is empty for a job that had no consumer.
@@ -26,7 +24,7 @@ func (rm *remover) showLoss(m *store.RemovedMessage, name string) {
 		return
 	}
 	s := rm.stream
-	x := drops.Record{Subject: string(m.Subject), Stream: s.Name, Seq: m.Seq, Consumer: name, Detail: string(apiRemovalCauses[m.Cause])}
+	x := drops.Record{Subject: string(m.Subject), Stream: s.Name, Seq: m.Seq, Consumer: name, RemovedBy: apiRemovalCauses[m.Cause]}
 	x.SetIDs(m.Header)
 	s.Env.Account.ShowRemoval(x, x.Subject)
 }
@@ -35,7 +33,7 @@ func (rm *remover) showLoss(m *store.RemovedMessage, name string) {
 // that is known to have lost some.
 func (rm *remover) showLostSpans(spans []store.RemovedSpan) {
 	s := rm.stream
-	x := drops.Record{Stream: s.Name, Detail: string(api.RemovedByPurge)}
+	x := drops.Record{Stream: s.Name, RemovedBy: api.RemovedByPurge}
 	add := func(name string, bounds store.SeqRange) {
 		for i := range spans {
 			lastSeq, n := countWithin(&spans[i].SeqSpan, bounds)

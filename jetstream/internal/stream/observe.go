@@ -81,14 +81,19 @@ func describeClient(id *core.ClientIdentity) trace.LifeClientInfo {
 }
 
 // recordForConsumer adds a record about a message and a consumer to the history, and counts n dropped messages.
+// n is 0 for a late acknowledgement.
 func (s *Stream) recordForConsumer(r drops.Reason, n int64, c *consumer.Consumer, seq uint64, detail string) {
 	// The message's subject is not known before it is loaded, so each consumer has its own rate. [I-31]
-	s.recordEnd([]byte(s.Name+"."+c.Name()), r, n, func() drops.Record {
+	isKept := s.recordEnd([]byte(s.Name+"."+c.Name()), r, n, func() drops.Record {
 		x := s.describeStored(seq)
 		x.Consumer, x.Detail = c.Name(), detail
+		x.IsLateAck = n == 0
 		x.To = &drops.Party{Kind: "Consumer", Name: s.Name + " > " + c.Name()}
 		return x
 	})
+	if !isKept && n > 0 {
+		s.recordUnlisted()
+	}
 }
 
 // describeStored returns a record of the message at seq, with its subject and ids unless it is gone.
@@ -120,7 +125,7 @@ func (s *Stream) recordLateAck(c *consumer.Consumer, e *event.Event) {
 		}
 		c.TakeBackLoss(r.RemovedBy, e.Seq)
 		cause := store.RemovalCause(slices.Index(apiRemovalCauses[:], r.RemovedBy))
-		if !cause.IsLimit() { // other removals are no drops
+		if !cause.IsLimit() && !isOnRequest(cause) { // other removals have no record
 			return
 		}
 		reason = dropReasonOf(cause)

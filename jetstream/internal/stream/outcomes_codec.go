@@ -124,6 +124,9 @@ func transferRefusals(c *event.Codec, list *[]diagnosis.PublishRefusal) {
 		c.Fields(&r.Count, &r.Lost, &r.LastSeq, &err.Code)
 		event.Number(c, &err.ErrCode)
 		c.Fields(&err.Description, &reason, &r.Example.Detail, &from.Kind, &from.Name, &from.User)
+		example := drops.Entry{Reason: reason, Record: r.Example}
+		example.ReadOldDetail() // the file has the format of 0.6.0
+		r.Example.Comparison = example.Comparison
 		r.Reason, r.Example.From = drops.ParseReason(reason), &from
 		if err != (api.Error{}) {
 			r.Error = &err

@@ -47,6 +47,7 @@ func (s *Stream) PreparePurge(p store.Purge) (start func() *PurgeResult) {
 
 func (s *Stream) startPurge(p store.Purge, matcher *store.Filter) *PurgeResult {
 	result := &PurgeResult{stream: s, done: make(chan error, 1)}
+	s.recordPurge(p, matcher)
 	st := s.Messages.State()
 	filter := cmp.Or(p.Filter, ">")
 	numMatching := st.Messages

@@ -81,6 +81,7 @@ func (s *Stream) DeleteMsg(seq uint64, erase bool) *api.Error {
 	if erase {
 		s.eraseTraces(seq)
 	}
+	s.recordDelete(seq, erase)
 	found, err := s.remover.storeForRemoval(store.CauseDelete).Remove(seq, erase)
 	if found && traced != nil {
 		s.reportRemoval(seq, store.CauseDelete, traced)

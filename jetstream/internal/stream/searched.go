@@ -54,14 +54,6 @@ func (s searchedStream) ConsumersAfter(name string) []*consumer.Consumer {
 // ConsumerNamed implements search.Leader.
 func (s searchedStream) ConsumerNamed(name string) *consumer.Consumer { return s.consumers[name] }
 
-// Backlogs implements search.Leader.
-func (s searchedStream) Backlogs() []search.Backlog {
-	if s.deletionLog == nil {
-		return nil
-	}
-	return s.deletionLog.backlogs
-}
-
 // NeedsOnlyLatestValues implements search.Leader.
 func (s searchedStream) NeedsOnlyLatestValues(name string) bool {
 	return s.remover.needsOnlyLatestValues(name)

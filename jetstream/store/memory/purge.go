@@ -61,7 +61,7 @@ func (s *Store) listAll() {
 			case m.data == nil:
 				continue
 			case listsEach:
-				s.removals.Add(base+i, m.data[:m.subjectLen])
+				s.removals.AddWithHeader(base+i, m.data[:m.subjectLen], m.data[m.subjectLen:][:m.headerLen])
 				continue
 			case b.numLive == messagesPerBlock:
 				i = messagesPerBlock - 1

@@ -45,7 +45,7 @@ func TestPurgedMessageOfDeletedConsumer(t *testing.T) {
 	s.publish(t, "PURGED.a", "")
 	check(t, first.Purge(t.Context()))
 	check(t, first.DeleteConsumer(t.Context(), "c"))
-	s.run(t, notDone, "--stream", "PURGED", "--seq", "1")
+	s.run(t, 1, "--stream", "PURGED", "--seq", "1")
 	createConsumer(t, first, config)
 	expectText(t, s.run(t, 1, "--stream", "PURGED", "--seq", "1").Stdout(), "lost: ", "created again")
 
@@ -55,4 +55,22 @@ func TestPurgedMessageOfDeletedConsumer(t *testing.T) {
 	check(t, second.DeleteConsumer(t.Context(), "c"))
 	check(t, second.Purge(t.Context()))
 	s.run(t, notDone, "--stream", "DELETED", "--seq", "1")
+}
+
+// Beyond the messages that get a record each, the history has the range and the filter. [I-25]
+func TestLargeBacklogOfDeletedConsumer(t *testing.T) {
+	t.Parallel()
+	s := startSystem(t, 1, "")
+	stream := s.createStream(t, jetstream.StreamConfig{Name: "S"})
+	createConsumer(t, stream, jetstream.ConsumerConfig{Durable: "c", FilterSubject: "S.a"})
+	for range 300 {
+		s.publish(t, "S.a", "")
+	}
+	s.publish(t, "S.b", "filtered")
+	s.publish(t, "S.a", "waiting")
+	check(t, stream.DeleteConsumer(t.Context(), "c"))
+	s.publish(t, "S.a", "later")
+	for id, status := range map[string]int{"filtered": 0, "waiting": notDone, "later": 0} {
+		s.run(t, status, id)
+	}
 }

@@ -108,8 +108,8 @@ func TestAckAfterRemovalIsNoLoss(t *testing.T) {
 	expectAnswers()
 }
 
-// After a crash, a leader may know neither why a message is gone nor whether a delivery was acknowledged. The text
-// allows for a purge after the delivery, and does not blame the stream's limits. [I-1] [I-21] [I-22]
+// After a crash, a leader may know neither why a message is gone nor whether a delivery was acknowledged. The history
+// has the purge, and the text allows for work that was done anyway. [I-1] [I-21] [I-22]
 func TestPurgedUnderEarlierLeader(t *testing.T) {
 	t.Parallel()
 	s := startSystem(t, 1, "")
@@ -118,15 +118,15 @@ func TestPurgedUnderEarlierLeader(t *testing.T) {
 	next(t, createConsumer(t, stream, jetstream.ConsumerConfig{Durable: "delivered"}))
 	check(t, stream.Purge(t.Context()))
 	s.restartWithoutOutcomes(t)
-	text := s.run(t, notDone, "--stream", "S", "--seq", "1").Stdout()
-	expectText(t, text, "the cause is unknown", "settled", "a loss cannot be ruled out")
+	text := s.run(t, 1, "--stream", "S", "--seq", "1").Stdout()
+	expectText(t, text, "removed by a purge", "settled", "may have been delivered and handled")
 
 	s.publish(t, "S.a", "n")
 	s.publish(t, "S.a", "o")
 	check(t, must[jetstream.Stream](t)(s.js.Stream(t.Context(), "S")).DeleteMsg(t.Context(), 2))
 	s.restartWithoutOutcomes(t)
 	text = s.run(t, 1, "--stream", "S", "--seq", "2").Stdout()
-	expectText(t, text, "the cause is unknown", "Remedy: If the consumer needs it, publish the message again, with a new Nats-Msg-Id.\n")
+	expectText(t, text, "removed by a delete", "Remedy: If the consumer needs it, publish the message again")
 }
 
 // A message that an earlier filter may have excluded is not called lost, also after a restart or a change of leader.

@@ -2,6 +2,7 @@ package find_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -20,7 +21,7 @@ func TestTraceIDFindsPurgedMessage(t *testing.T) {
 		s.publish(t, "SH.a", "ship", header...)
 		s.publish(t, "SH.a", "unrelated")
 		check(t, shipments.Purge(t.Context()))
-		expectText(t, s.run(t, 1, "order").Stdout(), "With the same trace id", "SH 1  id ship", "lost")
+		expectText(t, s.run(t, 1, "order").Stdout(), "With the same trace id", "SH 1  SH.a  id ship", "lost")
 		s.find(t, 1, "--trace-id", traceID).expect(t, "SH:1 O:1")
 	}
 }
@@ -51,4 +52,54 @@ func TestTraceIDOfManyRemovedMessages(t *testing.T) {
 			t.Errorf("limit %d: %d messages are missing", limit, want)
 		}
 	}
+}
+
+// An order is not done if its shipment may be among losses that were too many for a record each. [I-20]
+func TestShipmentAmongUnlistedLosses(t *testing.T) {
+	t.Parallel()
+	for name, remove := range map[string]func(*testing.T, *system, jetstream.Stream){
+		"purge": func(t *testing.T, _ *system, stream jetstream.Stream) { check(t, stream.Purge(t.Context())) },
+		"consumer": func(t *testing.T, _ *system, stream jetstream.Stream) {
+			check(t, stream.DeleteConsumer(t.Context(), "c"))
+		},
+		"limit": func(t *testing.T, s *system, stream jetstream.Stream) {
+			config := stream.CachedInfo().Config
+			config.MaxMsgs = 1
+			must[jetstream.Stream](t)(s.js.UpdateStream(t.Context(), config))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := startSystem(t, 1, "")
+			header := []string{"traceparent", "00-" + traceID + "-00f067aa0ba902b7-00"}
+			s.createStream(t, jetstream.StreamConfig{Name: "O"})
+			shipments := s.createStream(t, jetstream.StreamConfig{Name: "SH", Retention: jetstream.InterestPolicy})
+			createConsumer(t, shipments, jetstream.ConsumerConfig{Durable: "c"})
+			s.publish(t, "O.a", "order", header...)
+			s.publish(t, "O.a", "untraced")
+			for range 10_000 {
+				check(t, s.js.Conn().Publish("SH.a", nil))
+			}
+			s.publish(t, "SH.a", "", header...)
+			s.publish(t, "SH.a", "")
+			remove(t, s, shipments)
+			// A limit's record of the shipment depends on the rate.
+			text := s.run(t, anyVerdict, "order").Stdout()
+			if name != "limit" || !strings.Contains(text, "SH 10001") {
+				expectText(t, s.run(t, notDone, "order").Stdout(), "stream SH has since lost unhandled messages")
+			}
+			s.run(t, 0, "untraced")
+		})
+	}
+}
+
+// A history that is not kept on disk has forgotten the shipment after a restart. [I-20]
+func TestOrderFromBeforeHistory(t *testing.T) {
+	t.Parallel()
+	s := startSystem(t, 1, "trace { history { memory_only: true } }")
+	s.createStream(t, jetstream.StreamConfig{Name: "O"})
+	s.publish(t, "O.a", "order", "traceparent", "00-"+traceID+"-00f067aa0ba902b7-00")
+	s.run(t, 0, "order")
+	s.replaceLeader(t, "O")
+	expectText(t, s.run(t, notDone, "order").Stdout(), "does not reach back")
 }

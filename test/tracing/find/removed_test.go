@@ -58,7 +58,7 @@ func TestRemovedMessages(t *testing.T) {
 		}
 		s.fill(t, "P", 2000)
 		check(t, stream.Purge(t.Context()))
-		m := s.find(t, 1, "--stream", "P", "--seq", "5").expect(t, "P:5")
+		m := s.find(t, 1, "--stream", "P", "--seq", "1505").expect(t, "P:1505") // too late for a record of its own
 		m.expectStates(t, map[string]string{"covering": "waiting", "counted": "waiting", "doubtful": "waiting", "other": "filtered"})
 		for _, c := range m.Consumers {
 			if c.Missed != (c.Name != "other") || c.Uncertain != (c.Name == "doubtful") {

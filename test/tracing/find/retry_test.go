@@ -35,5 +35,12 @@ func TestRefusalAndMessageWithSameID(t *testing.T) {
 		s.publishRefused(t, name+".a", name+"-shortened", 2000)
 		s.publish(t, name+".a", name+"-shortened")
 		s.run(t, notDone, name+"-shortened")
+
+		c := createConsumer(t, stream, jetstream.ConsumerConfig{Durable: "c", DeliverPolicy: jetstream.DeliverNewPolicy})
+		s.publishRefused(t, name+".other", name+"-removed", 1, "Nats-Expected-Stream", "X")
+		s.publish(t, name+".a", name+"-removed")
+		check(t, next(t, c).DoubleAck(t.Context()))
+		check(t, stream.Purge(t.Context()))
+		s.run(t, notDone, name+"-removed")
 	}
 }

@@ -112,7 +112,7 @@ func TestSearchDoesNotContradictFind(t *testing.T) {
 		isLoss           bool
 	}{
 		{"late", "stream_limits", "unknown from this record", false}, {"retried", "stream_limits", "unknown from this record", false},
-		{"replaced", "stream_limits", "a loss in a work queue", false}, {"terminated", "terminated", "Remedy", true},
+		{"replaced", "stream_limits", "Raise max_msgs_per_subject", false}, {"terminated", "terminated", "Remedy", true},
 	} {
 		d := p.why(t, c.id, c.reason)
 		if d.IsLoss != c.isLoss || !strings.Contains(d.Then, c.text) || strings.Contains(d.Then, "no loss") {

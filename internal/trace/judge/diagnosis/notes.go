@@ -146,7 +146,7 @@ func noteLoss(f *Facts, l *Loss) api.Note {
 		return n
 	}
 	n.Text = fmt.Sprintf("%s removed %s, last %s.%s", remover, what, f.ago(l.At), doubt)
-	n.Remedy = drops.Remedy(reason.String(), &drops.Record{Consumer: f.Consumer, Detail: string(l.Cause)})
+	n.Remedy = drops.Remedy(reason.String(), &drops.Record{Consumer: f.Consumer, RemovedBy: l.Cause})
 	n.Problem = l.Count > 0 && f.since(l.At) < lossProblemAge && f.Waiting > 0 && !f.isAskedFor(l) && !f.isLeftToExpire()
 	return n
 }

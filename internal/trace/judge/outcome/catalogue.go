@@ -80,6 +80,7 @@ const (
 	ValueReplaced
 	MaybeJob
 	MaybeMadeGood
+	LeftUnhandled
 
 	NotSearched
 )
@@ -161,6 +162,7 @@ var catalogue = [...]struct {
 	ValueReplaced:     {Done, "no loss", "no loss, because a newer value has replaced it, as the stream is configured", ""},
 	MaybeJob:          {Unknown, "end unknown", "a newer message has replaced it, which is a loss in a work queue or if each message counts", ""},
 	MaybeMadeGood:     {Unknown, "end unknown", "whether it was stored or acknowledged later is unknown from this record; find tells", ""},
+	LeftUnhandled:     {Unknown, "end unknown", "whether another consumer has done the work is unknown", ""},
 
 	NotSearched: {Unknown, "not searched", "not all could be searched", ""},
 }
@@ -260,7 +262,7 @@ func (f *Finding) Remedy() string {
 	if f.End != nil && f.Status() == Failed {
 		return f.End.Remedy()
 	}
-	x := &drops.Record{Consumer: f.Name, Detail: string(f.RemovedBy)}
+	x := &drops.Record{Consumer: f.Name, RemovedBy: f.RemovedBy}
 	switch f.RemovedBy {
 	case api.RemovedByMaxAge, api.RemovedByTTL:
 		return drops.Remedy(drops.Expired.String(), x) + " " + remedy

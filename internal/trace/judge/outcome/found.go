@@ -126,12 +126,12 @@ func ResolveSettled(c *api.ConsumerMessageState, d *drops.Entry) {
 	}
 	switch {
 	case c.State != api.StateSettled:
-	case d.IsRemovalByLimit() && d.IsLateAck():
+	case d.IsRemoval() && d.IsLateAck:
 		resolve(api.StateAcknowledged, nil, "after the stream had removed it")
-	case d.IsRemovalByLimit():
+	case d.IsRemoval():
 		c.Detail = "it may have been delivered and handled, so check that before publishing it again"
 	case !d.IsGivenUp(), started != nil && !d.Time.After(*started):
-	case d.IsLateAck():
+	case d.IsLateAck:
 		resolve(api.StateAcknowledged, nil, "late, after the consumer had given it up")
 	case started != nil && isTerminated:
 		resolve(api.StateTerminated, new(d.Time), "according to the history")
@@ -233,15 +233,17 @@ func (d *Drop) Judge() Code {
 	switch {
 	case d.FiredSeq != 0:
 		return Fired
-	case d.IsLateAck():
+	case d.IsLateAck:
 		return Harmless
+	case d.Reason == drops.ConsumerDeleted.String(), d.Reason == drops.Unlisted.String():
+		return LeftUnhandled
 	case d.IsDuplicate() && !d.IsOtherMessage() && !d.IsRetry():
 		return MaybeRetry
 	case d.IsDuplicate():
 		return lostIf(d.IsOtherMessage())
 	case d.IsAskedForAgain():
 		return lostIf(!d.HasFoundMessages) // it has yet to arrive
-	case d.IsRemovalByLimit() && (m.IsReplaced() || IsReplacement(d.RemovedBy(), d.IsInWorkQueue)):
+	case d.IsRemoval() && (m.IsReplaced() || IsReplacement(d.RemovedBy, d.IsJob || d.IsInWorkQueue)):
 		return ValueReplaced
 	case d.IsConflict() && drops.IsBucket(d.Stream):
 		return Conflict
@@ -270,7 +272,7 @@ func judgeForConsumer(d *drops.Entry, m *Found) Code {
 	switch {
 	case c == nil && d.IsDelivery() && m.ListsAllConsumers():
 		return ConsumerGone
-	case c == nil, d.IsRemovalByLimit() && d.Messages > 1: // the state is only that of the last message
+	case c == nil, d.IsRemoval() && d.Messages > 1: // the state is only that of the last message
 		return Dropped
 	case c.Ordered && d.IsDelivery():
 		return ReadAgain
@@ -323,9 +325,9 @@ func mayBeLoss(x *drops.Entry) bool {
 func NeedsAttention(x *drops.Entry) bool {
 	isFromClient := x.From != nil && x.From.Kind == "Client"
 	switch {
-	case x.IsConflict(), x.RemovedBy() == api.RemovedByTTL, x.RemovedBy() == api.RemovedByMaxMsgsPerSubject:
+	case x.IsConflict(), x.RemovedBy == api.RemovedByTTL, x.RemovedBy == api.RemovedByMaxMsgsPerSubject && !x.IsJob:
 		// The publisher or the stream's configuration has asked for that.
-	case x.Reason == drops.LinkDown.String() && (x.IsOnSystemLink() || (strings.HasPrefix(x.Subject, "$SYS.") && !isFromClient)):
+	case x.Reason == drops.LinkDown.String() && (x.IsOnSystemLink || (strings.HasPrefix(x.Subject, "$SYS.") && !isFromClient)):
 		// The servers' own messages meet a closing link whenever one stops, or two have dialed each other at once.
 	case x.Reason == drops.NoInterest.String() && x.StoredSubject != "":
 		// A reader has just finished. The stream still has the message, and the consumer has a cause if it is missed.

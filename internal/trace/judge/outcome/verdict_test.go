@@ -165,7 +165,7 @@ func TestJudgeDrop(t *testing.T) {
 		}
 		return d
 	}
-	delivery, replaced := drops.Record{Seq: 1, Consumer: "C"}, drops.Record{Seq: 1, Detail: string(api.RemovedByMaxMsgsPerSubject)}
+	delivery, replaced := drops.Record{Seq: 1, Consumer: "C"}, drops.Record{Seq: 1, RemovedBy: api.RemovedByMaxMsgsPerSubject}
 	replacedJob := newDrop(drops.StreamLimits, replaced)
 	replacedJob.IsInWorkQueue = true
 	for name, c := range map[string]struct {
@@ -174,8 +174,8 @@ func TestJudgeDrop(t *testing.T) {
 	}{
 		"no subscriber":            {newDrop(drops.NoInterest, drops.Record{}), Dropped},
 		"stored by a retry":        {newDrop(drops.StreamNoLeader, drops.Record{}, api.StateWaiting), StoredAnyway},
-		"a retry":                  {newDrop(drops.Duplicate, drops.Record{Detail: drops.DuplicateSame}), Harmless},
-		"another with the same id": {newDrop(drops.Duplicate, drops.Record{Detail: drops.DuplicateOtherPayload}), Dropped},
+		"a retry":                  {newDrop(drops.Duplicate, drops.Record{Comparison: drops.DuplicateSame}), Harmless},
+		"another with the same id": {newDrop(drops.Duplicate, drops.Record{Comparison: drops.DuplicateOtherPayload}), Dropped},
 		"an uncompared duplicate":  {newDrop(drops.Duplicate, drops.Record{}), MaybeRetry},
 		"a replaced value":         {newDrop(drops.StreamLimits, replaced), ValueReplaced},
 		"a replaced job":           {replacedJob, Dropped},
@@ -213,7 +213,7 @@ func TestListHints(t *testing.T) {
 
 // A record that midge find calls no loss is none on the live page either. [I-34]
 func TestLossesAndAttention(t *testing.T) {
-	replaced, byTTL := string(api.RemovedByMaxMsgsPerSubject), string(api.RemovedByTTL)
+	replaced, byTTL := api.RemovedByMaxMsgsPerSubject, api.RemovedByTTL
 	const conflict = "wrong last sequence: 3"
 	for name, c := range map[string]struct {
 		reason                 drops.Reason
@@ -222,15 +222,16 @@ func TestLossesAndAttention(t *testing.T) {
 	}{
 		"no subscriber":        {drops.NoInterest, drops.Record{Subject: "a"}, true, true},
 		"no echo":              {drops.NoEcho, drops.Record{Subject: "a"}, false, false},
-		"a retry":              {drops.Duplicate, drops.Record{Detail: drops.DuplicateSame}, false, false},
-		"a reused id":          {drops.Duplicate, drops.Record{Detail: drops.DuplicateOtherPayload}, true, true},
-		"a late ack":           {drops.MaxDeliveries, drops.Record{Seq: 1, Detail: drops.LateAckDetail}, false, false},
-		"a newer value":        {drops.StreamLimits, drops.Record{Seq: 1, Detail: replaced}, false, false},
+		"a retry":              {drops.Duplicate, drops.Record{Comparison: drops.DuplicateSame}, false, false},
+		"a reused id":          {drops.Duplicate, drops.Record{Comparison: drops.DuplicateOtherPayload}, true, true},
+		"a late ack":           {drops.MaxDeliveries, drops.Record{Seq: 1, IsLateAck: true}, false, false},
+		"a newer value":        {drops.StreamLimits, drops.Record{Seq: 1, RemovedBy: replaced}, false, false},
+		"a replaced job":       {drops.StreamLimits, drops.Record{Seq: 1, RemovedBy: replaced, IsJob: true}, true, true},
 		"a refusal with an id": {drops.StreamLimits, drops.Record{Stream: "S", ID: "a"}, false, true},
 		"given up":             {drops.MaxDeliveries, drops.Record{Seq: 1, Consumer: "c"}, false, true},
 		"terminated":           {drops.Terminated, drops.Record{Seq: 1, Consumer: "c", ID: "a"}, true, true},
 		"a delivery":           {drops.SubscriptionDenied, drops.Record{StoredSubject: "a"}, false, true},
-		"its own TTL":          {drops.Expired, drops.Record{Seq: 1, Detail: byTTL}, true, false},
+		"its own TTL":          {drops.Expired, drops.Record{Seq: 1, RemovedBy: byTTL}, true, false},
 		"conflict in a bucket": {drops.StreamRefused, drops.Record{Stream: "KV_a", Detail: conflict}, false, false},
 		"conflict in a stream": {drops.StreamRefused, drops.Record{Stream: "S", Detail: conflict}, true, false},
 		"a mirror asks again":  {drops.NoInterest, drops.Record{Subject: "$JS.M.a"}, false, false},

@@ -122,12 +122,12 @@ func (v *Viewer) Admit(e *drops.Entry, q *drops.Query) bool {
 	}
 	if v.hidesID {
 		e.ID = ""
-		removeDetail(e)
+		e.RemoveDetail() // it may quote a header
 	}
 	if !v.MaySeeSubject(e.OriginalSubject()) {
 		e.Mapping = new(drops.Renaming)
 	}
-	return q.Matches(&e.Record)
+	return q.Matches(e)
 }
 
 // asAsker returns the viewer as an Asker, for the rule about users.
@@ -143,18 +143,10 @@ func isDeniedPublish(e *drops.Entry) bool {
 // by its filter, and a delivery's receiver would reveal the consumer.
 func removeContent(e *drops.Entry) {
 	e.Record = drops.Record{
-		Time: e.Time, Messages: e.Messages, Stream: e.Stream, Seq: e.Seq, FiredSeq: e.FiredSeq, Detail: e.Detail,
-		To: &drops.Party{Kind: "Stream", Name: e.Stream},
+		Time: e.Time, Messages: e.Messages, Stream: e.Stream, Seq: e.Seq, FirstSeq: e.FirstSeq, FiredSeq: e.FiredSeq, Detail: e.Detail,
+		IsLateAck: e.IsLateAck, To: &drops.Party{Kind: "Stream", Name: e.Stream},
 	}
-	removeDetail(e)
-}
-
-// removeDetail removes the detail, which may quote a header or a rule. That of a late acknowledgement is all that tells
-// it from a drop.
-func removeDetail(e *drops.Entry) {
-	if !e.IsLateAck() {
-		e.Detail = ""
-	}
+	e.RemoveDetail()
 }
 
 // MaySeeSubject reports whether the viewer could have received a message on s, and on the subject that s carries. No
@@ -194,7 +186,7 @@ func (v *Viewer) FilterOpaque(a *drops.Answer, domain string, client *drops.Part
 		if e.Consumer != "" && !v.mayRequest(e.Domain, "CONSUMER.INFO."+e.Stream+"."+e.Consumer) {
 			e.Consumer, e.To = "", nil
 		}
-		removeDetail(e)
+		e.RemoveDetail()
 		e.Server = domain
 		e.From = hideParty(e.From, client)
 		e.To = hideParty(e.To, nil)

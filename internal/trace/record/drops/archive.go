@@ -26,6 +26,8 @@ type Archive interface {
 type Reach struct {
 	// Since is when the history begins, or how far back the search has come if its time has run out.
 	Since time.Time `json:"since"`
+	// IsCut is set if records from before Since may have been discarded.
+	IsCut bool `json:"cut,omitempty"`
 	// Restarted is when the server has last started, if the search went further back. A server records nothing while it
 	// does not run, and a crash loses its last records.
 	Restarted time.Time `json:"restarted,omitzero"`

@@ -42,5 +42,5 @@ func RemoveCopies(list []Entry) []Entry {
 // mayHaveCopies reports whether e is of a kind that replicas keep. Others may be equal and yet about two messages.
 func (e *Entry) mayHaveCopies() bool {
 	isEndInStream := e.Seq != 0 && e.From == nil && e.StoredSubject == ""
-	return isEndInStream || e.OriginSeq != 0 || e.Reason == BatchAbandoned.String()
+	return isEndInStream || e.OriginSeq != 0 || e.Reason == BatchAbandoned.String() || e.isSummary()
 }

@@ -1,7 +1,6 @@
 package drops
 
-// Version 0.6.0 saves and sends some facts only as words: in the Detail of a record, in place of a rule's position or
-// of a name, and at the end of an error. This file alone reads them back, so these texts must not change.
+// This file has the fixed texts in records, and in place of a rule's position or of a name.
 
 import (
 	"fmt"
@@ -11,22 +10,36 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// The details of a Duplicate, which say how it compares with the original. Headers are not compared, because a retry
-// may have another traceparent.
+// Comparison is how a Duplicate compares with the original. Headers are not compared, because a retry may have another
+// traceparent.
+type Comparison string
+
+// The comparisons.
 const (
-	DuplicateSame         = "it has the subject and payload of the original"
-	DuplicateOtherSubject = "its subject differs from the original's"
-	DuplicateOtherPayload = "its payload differs from the original's"
-	DuplicateOriginalGone = "it was not compared with the original, which is gone"
-	DuplicateUnreadable   = "it was not compared with the original, which could not be read"
-	DuplicateNotCompared  = "it was not compared with the original, because too many duplicates came"
+	DuplicateSame         Comparison = "same"
+	DuplicateOtherSubject Comparison = "other_subject"
+	DuplicateOtherPayload Comparison = "other_payload"
+	DuplicateOriginalGone Comparison = "original_gone"
+	DuplicateUnreadable   Comparison = "unreadable"
+	DuplicateNotCompared  Comparison = "not_compared"
 )
 
+var comparisonTexts = map[Comparison]string{
+	DuplicateSame:         "it has the subject and payload of the original",
+	DuplicateOtherSubject: "its subject differs from the original's",
+	DuplicateOtherPayload: "its payload differs from the original's",
+	DuplicateOriginalGone: "it was not compared with the original, which is gone",
+	DuplicateUnreadable:   "it was not compared with the original, which could not be read",
+	DuplicateNotCompared:  "it was not compared with the original, because too many duplicates came",
+}
+
+// Describe returns the detail for a record with this comparison.
+func (c Comparison) Describe() string { return comparisonTexts[c] }
+
 const (
-	// LateAckDetail marks a record that takes back an earlier one of MaxDeliveries, Expired or StreamLimits. [I-21]
+	// LateAckDetail is the detail of a record with IsLateAck.
 	LateAckDetail = "its acknowledgement came after that, so it is not lost"
-	// OnSystemLink is the detail of messages that were lost with a link which carried only the system account. They are
-	// nearly always the servers' own.
+	// OnSystemLink is the detail of a record with IsOnSystemLink.
 	OnSystemLink = "the link carried only the system account"
 	// WrongLastIDCause follows the stream's error in the detail of a message that has expected another last id.
 	WrongLastIDCause = "its Nats-Expected-Last-Msg-Id is another"
@@ -71,26 +84,13 @@ var jwts = map[string]*JWT{
 func FindJWT(rule string) *JWT { return jwts[rule] }
 
 // IsRetry reports whether x is a duplicate that is known to equal the original.
-func (x *Record) IsRetry() bool { return x.Detail == DuplicateSame }
+func (x *Record) IsRetry() bool { return x.Comparison == DuplicateSame }
 
 // IsOtherMessage reports whether x is a duplicate that is known to be no retry: it shares only its id with the
 // original, and is lost.
 func (x *Record) IsOtherMessage() bool {
-	return x.Detail == DuplicateOtherSubject || x.Detail == DuplicateOtherPayload
+	return x.Comparison == DuplicateOtherSubject || x.Comparison == DuplicateOtherPayload
 }
-
-// RemovedBy returns the limit that has removed a message whose reason is StreamLimits or Expired.
-func (x *Record) RemovedBy() api.RemovalCause { return api.RemovalCause(x.Detail) }
-
-// IsOnSystemLink reports whether the messages were lost with a link that carried only the system account.
-func (x *Record) IsOnSystemLink() bool { return x.Detail == OnSystemLink }
-
-// IsLateAck reports whether x says that a given-up or removed message was acknowledged after all.
-func (x *Record) IsLateAck() bool { return x.Detail == LateAckDetail }
-
-// IsDrop reports whether x stands for a dropped message. The other records say that a message which is gone is not
-// lost.
-func (x *Record) IsDrop() bool { return !x.IsLateAck() && x.FiredSeq == 0 }
 
 // findCause returns the meaning of the stream's error with which the detail of a refused message begins.
 func (x *Record) findCause() Cause { return Classify(trace.JetStreamType, x.Detail) }
@@ -108,12 +108,6 @@ func DescribeTooLarge(size, limit int) string {
 }
 
 const tooLargeFormat = "message size exceeds maximum allowed: max_msg_size is %d, and it has %d bytes with its headers"
-
-// ExceededSize returns the max_msg_size for which a stream has refused the message, and whether it has.
-func (x *Record) ExceededSize() (limit int, ok bool) {
-	_, err := fmt.Sscanf(x.Detail, tooLargeFormat, &limit, new(int))
-	return limit, err == nil
-}
 
 // QuotedID returns the id of a stream's last message if the stream's error or a record's detail quotes it, or else "".
 func QuotedID(text string) string {

@@ -139,6 +139,8 @@ func (a *accountErasures) covers(x *Item) bool {
 		return true
 	case bytes.Contains(x.Result, []byte(traceQuotesIDs)) && !x.Time.After(a.list[len(a.list)-1].Time):
 		return true
+	case x.isSummary(): // it has nothing of a message
+		return false
 	case x.Seq != 0:
 		return has(digestPlace(x.Stream, x.Seq))
 	case x.ID != "": // it is another message, whatever its subject

@@ -15,7 +15,7 @@ const DefaultMaxBytes = 4 << 20
 
 // The memory that the parts of a History take besides their texts, in bytes, including their share of maps and heaps.
 const (
-	itemBytes     = 336
+	itemBytes     = 400
 	renamingBytes = 48
 	partyBytes    = 80
 	subjectBytes  = 176

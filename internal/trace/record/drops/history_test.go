@@ -217,7 +217,7 @@ func FuzzSetIDs(f *testing.F) {
 		x.SetIDs(header)
 		q := Query{ID: ShortID(x.ID), TraceID: x.TraceID}
 		x.prepare("A")
-		if q.Normalize() != nil || !q.Matches(&x) || len(x.ID) > maxIDBytes {
+		if q.Normalize() != nil || !q.Matches(&Entry{Record: x}) || len(x.ID) > maxIDBytes {
 			t.Errorf("%+v is not found by its own ids", x)
 		}
 	})

@@ -19,6 +19,10 @@ type Query struct {
 	Seq     uint64    `json:"seq,omitempty"`
 	Since   time.Time `json:"since,omitzero"`
 	Until   time.Time `json:"until,omitzero"`
+	// FirstSeq widens Seq to the sequences from there on. Reason is the name of a reason; only with it are the records
+	// selected that stand for unnamed messages. Version 0.6.0 ignores both.
+	FirstSeq uint64 `json:"first_seq,omitempty"`
+	Reason   string `json:"reason,omitempty"`
 	// Limit is the largest number of records to return. The newest are preferred.
 	Limit int `json:"limit,omitempty"`
 	// Absence asks who had subscribed to Subject before Until, instead of for records. [I-56]
@@ -67,7 +71,8 @@ type Coverage struct {
 	Server string `json:"server,omitempty"`
 	// Since is when the history begins.
 	Since time.Time `json:"since"`
-	// Restarted is as in Reach.
+	// IsCut and Restarted are as in Reach.
+	IsCut     bool      `json:"cut,omitempty"`
 	Restarted time.Time `json:"restarted,omitzero"`
 	// LeftOut counts the account's dropped messages that have no record, because of the limits on rate and size. Some
 	// may be from before Since.

@@ -38,6 +38,9 @@ const (
 	Terminated                       // a client has terminated the message
 	BatchAbandoned                   // the message's atomic batch has ended without being stored
 	ScheduleFired                    // no drop: the message was a schedule, and has produced its last message
+	Removed                          // no drop: a purge or a delete has removed a message that was yet to be handled
+	ConsumerDeleted                  // no drop: a consumer had yet to handle the message when it was deleted
+	Unlisted                         // no drop: a stream has lost messages that were yet to be handled, and their ids have no record
 	reasonCount
 )
 
@@ -188,6 +191,18 @@ var reasons = [reasonCount + 1]struct {
 	ScheduleFired: {
 		"schedule_fired", noLoss, "it was a schedule, and has fired",
 		"Nothing is lost. The consumers get the message that the schedule has produced.",
+	},
+	Removed: {
+		"removed", loss, "a purge or a delete removed it before a consumer had handled it",
+		"If it is still wanted, publish it again with a new Nats-Msg-Id. The stream's deny_purge and deny_delete prevent such removals.",
+	},
+	ConsumerDeleted: {
+		"consumer_deleted", noLoss, "a consumer was deleted before it had handled it",
+		"If the work is still wanted, create the consumer again. If the stream no longer has the message, publish it again with a new Nats-Msg-Id.",
+	},
+	Unlisted: {
+		"unlisted", noLoss, "the stream has lost unhandled messages whose ids have no record",
+		"To learn what became of one of them, search for its sequence.",
 	},
 	Unclassified: {"unknown", loss, "a reason that this version of midge does not know", ""},
 }

@@ -2,12 +2,14 @@ package drops
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"strings"
 	"time"
 	"unicode/utf8"
 
+	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )
@@ -51,14 +53,51 @@ type Record struct {
 	// Stream and Seq locate a stored message. For a duplicate, Seq is the sequence of the original.
 	Stream string `json:"stream,omitempty"`
 	Seq    uint64 `json:"seq,omitempty"`
+	// FirstSeq is set for ConsumerDeleted if the record stands for any messages from there to Seq. Subject is then the
+	// consumer's filter, or empty.
+	FirstSeq uint64 `json:"first_seq,omitempty"`
 	// Consumer is a consumer of Stream that has lost the message. [I-33]
 	Consumer string `json:"consumer,omitempty"`
 	// OriginSeq is set for a copy that Stream has discarded. It is the sequence of the original in the stream From.
 	OriginSeq uint64 `json:"origin_seq,omitempty"`
 	// FiredSeq is set for ScheduleFired. It is the sequence of the message that the schedule has produced.
 	FiredSeq uint64 `json:"fired_seq,omitempty"`
+	// RemovedBy is the cause of the removal by which the message is lost. IsJob is set if that was from a work queue.
+	RemovedBy api.RemovalCause `json:"removed_by,omitempty"`
+	IsJob     bool             `json:"job,omitempty"`
+	// IsLateAck is set if the record takes back an earlier one: the given-up or removed message was acknowledged after
+	// all. [I-21]
+	IsLateAck bool `json:"late_ack,omitempty"`
+	// IsOnSystemLink is set if the messages were lost with a link that carried only the system account. They are nearly
+	// always the servers' own.
+	IsOnSystemLink bool `json:"system_link,omitempty"`
+	// Comparison is set for Duplicate.
+	Comparison Comparison `json:"comparison,omitempty"`
+	// MaxMsgSize is the stream's max_msg_size, if the message was refused for that.
+	MaxMsgSize int `json:"max_msg_size,omitempty"`
+	// IsInMemory is set if Stream has made the record, and has memory storage. It is not sent.
+	IsInMemory bool `json:"-"`
 	// Detail adds to the reason, for example the stream's error or the limit that removed the message.
 	Detail string `json:"detail,omitempty"`
+}
+
+// UnlistedSpan is the time for which a record of Unlisted also stands for further losses of its stream.
+const UnlistedSpan = time.Second
+
+// Overlaps reports whether x is about one of the sequences from first to last.
+func (x *Record) Overlaps(first, last uint64) bool {
+	return x.Seq >= first && cmp.Or(x.FirstSeq, x.Seq) <= last
+}
+
+// RemoveDetail removes Detail and the fields that say the same, unless they are all that tells x from a drop.
+func (x *Record) RemoveDetail() {
+	if !x.IsLateAck {
+		x.Detail = ""
+		x.RemovedBy = ""
+		x.Comparison = ""
+		x.MaxMsgSize = 0
+		x.IsOnSystemLink = false
+	}
 }
 
 // SetIDs sets ID and TraceID from a message's header block, which may be nil.

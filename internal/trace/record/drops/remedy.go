@@ -36,9 +36,21 @@ func (e *Entry) IsAskedForAgain() bool {
 // IsDuplicate reports whether a stream has discarded the message because it had one with its id.
 func (e *Entry) IsDuplicate() bool { return e.Reason == Duplicate.String() }
 
-// IsRemovalByLimit reports whether a limit of its stream has removed the message with the sequence e.Seq.
-func (e *Entry) IsRemovalByLimit() bool {
-	return e.Seq != 0 && (e.Reason == StreamLimits.String() || e.Reason == Expired.String())
+// IsDrop reports whether e stands for a message that is counted as dropped.
+func (e *Entry) IsDrop() bool {
+	switch e.Reason {
+	case ScheduleFired.String(), Removed.String(), ConsumerDeleted.String(), Unlisted.String():
+		return false
+	}
+	return !e.IsLateAck
+}
+
+// isSummary reports whether e stands for messages that it does not name.
+func (e *Entry) isSummary() bool { return e.FirstSeq != 0 || e.Reason == Unlisted.String() }
+
+// IsRemoval reports whether a limit, a purge or a delete has removed the message with the sequence e.Seq.
+func (e *Entry) IsRemoval() bool {
+	return e.Seq != 0 && (e.Reason == StreamLimits.String() || e.Reason == Expired.String() || e.Reason == Removed.String())
 }
 
 // IsGivenUp reports whether a consumer has reached max deliveries, or its client has terminated the message.
@@ -50,7 +62,8 @@ func (e *Entry) IsGivenUp() bool {
 // may be dropped anywhere, also in another JetStream domain.
 func (e *Entry) IsMadeByStream() bool {
 	switch ParseReason(e.Reason) {
-	case Duplicate, StreamLimits, StreamRefused, StreamNoInterest, MaxDeliveries, Expired, Terminated, BatchAbandoned, ScheduleFired:
+	case Duplicate, StreamLimits, StreamRefused, StreamNoInterest, MaxDeliveries, Expired, Terminated, BatchAbandoned, ScheduleFired,
+		Removed, ConsumerDeleted, Unlisted:
 		return e.Stream != ""
 	}
 	return false
@@ -77,7 +90,7 @@ func IsBucket(stream string) bool {
 func Remedy(reason string, x *Record) string {
 	isRemoval, hasNoInterest := reason == StreamLimits.String() && (x.Consumer != "" || x.Seq != 0), reason == NoInterest.String()
 	switch {
-	case isRemoval && x.RemovedBy() == api.RemovedByMaxMsgsPerSubject:
+	case isRemoval && x.RemovedBy == api.RemovedByMaxMsgsPerSubject:
 		return "Later messages on the same subject have replaced it. Raise max_msgs_per_subject, give each message a subject of its own, " +
 			"or let the consumer catch up sooner."
 	case isRemoval:

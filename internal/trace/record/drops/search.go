@@ -27,8 +27,8 @@ func (q *Query) Normalize() error {
 		return fmt.Errorf("%.64q is not a valid subject", q.Subject)
 	case q.TraceID != "" && (len(q.TraceID) != 32 || strings.Trim(q.TraceID, "0123456789abcdefABCDEF") != ""):
 		return fmt.Errorf("a trace id has 32 hexadecimal digits, unlike %.64q", q.TraceID)
-	case len(q.Stream) > MaxSubjectBytes || len(q.Domain) > MaxSubjectBytes:
-		return errors.New("the name of the stream or domain is too long")
+	case len(q.Stream) > MaxSubjectBytes || len(q.Domain) > MaxSubjectBytes || len(q.Reason) > maxNameBytes:
+		return errors.New("the name of the stream, domain or reason is too long")
 	case q.Seq != 0 && q.Stream == "":
 		return errors.New("a sequence needs a stream")
 	case q.Absence && !subject.ValidLiteral(q.Subject):
@@ -44,9 +44,12 @@ func (q *Query) Normalize() error {
 }
 
 // Matches reports whether the normalized query q selects x.
-func (q *Query) Matches(x *Record) bool {
+func (q *Query) Matches(x *Entry) bool {
+	if q.Reason != x.Reason && (q.Reason != "" || x.isSummary()) {
+		return false
+	}
 	matchesIDs := (q.ID == "" || q.ID == x.ID) && (q.TraceID == "" || q.TraceID == x.TraceID)
-	matchesPosition := (q.Stream == "" || q.Stream == x.Stream) && (q.Seq == 0 || q.Seq == x.Seq)
+	matchesPosition := (q.Stream == "" || q.Stream == x.Stream) && (q.Seq == 0 || x.Overlaps(cmp.Or(q.FirstSeq, q.Seq), q.Seq))
 	if !matchesIDs || !matchesPosition {
 		return false
 	}
@@ -74,7 +77,7 @@ func (s *Search) matches(x *Item) bool {
 	if !isWantedKind || (len(s.Accounts) > 0 && !slices.Contains(s.Accounts, x.Account)) {
 		return false
 	}
-	return s.Matches(&x.Record) && (s.IsVisible == nil || s.IsVisible(x.Entry))
+	return s.Matches(&x.Entry) && (s.IsVisible == nil || s.IsVisible(x.Entry))
 }
 
 // Found is the result of a Search.
@@ -94,7 +97,7 @@ func (h *History) Search(s Search) Found {
 	if s.Since.Before(expiry) {
 		s.Since = expiry
 	}
-	f := Found{Items: []*Item{}, Reach: Reach{Since: h.started}}
+	f := Found{Items: []*Item{}, Reach: Reach{Since: h.started, IsCut: true}}
 	for _, x := range h.Items(s.Accounts...) {
 		if s.matches(x) {
 			f.Items = append(f.Items, x)
@@ -116,7 +119,7 @@ func (h *History) Search(s Search) Found {
 		})
 	}
 	if f.Since.Before(expiry) {
-		f.Since = expiry
+		f.Since, f.IsCut = expiry, true
 	}
 	if len(s.Accounts) == 1 && f.Since.Before(h.EndOf(s.Accounts[0])) {
 		f.Since = h.EndOf(s.Accounts[0])

@@ -8,7 +8,7 @@ import "slices"
 func (h *History) DropVolatile(items []*Item, isInMemory func(account, stream string) bool) []*Item {
 	var found []*Item
 	for _, x := range items {
-		if x.Stream != "" && isInMemory != nil && isInMemory(x.Account, x.Stream) {
+		if x.IsInMemory || (x.Stream != "" && isInMemory != nil && isInMemory(x.Account, x.Stream)) {
 			found = append(found, x)
 		}
 	}

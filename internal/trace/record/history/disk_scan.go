@@ -59,7 +59,7 @@ func (d *Disk) Scan(q *drops.Search, yield func(x *drops.Item, isCopy bool) bool
 	})
 	// Unless the scan times out, reach.Since is the beginning of the history. The time at which it stopped would reveal
 	// that of a match.
-	var reach drops.Reach
+	reach := drops.Reach{IsCut: s.State().FirstSeq > 1}
 	for reached := time.Now(); ; {
 		select {
 		case step, ok := <-steps:
@@ -179,6 +179,7 @@ func needlesOf(q *drops.Search) (needles [][]byte) {
 	add("id", q.ID)
 	add("trace_id", q.TraceID)
 	add("stream", q.Stream)
+	add("reason", q.Reason)
 	if len(q.Accounts) == 1 {
 		add("acc", q.Accounts[0])
 	}
@@ -205,6 +206,7 @@ func decodeBatch(batch []byte, needles [][]byte) (items []*drops.Item) {
 			continue
 		}
 		if x := new(drops.Item); json.Unmarshal(line, x) == nil {
+			x.ReadOldDetail()
 			items = append(items, x)
 		}
 	}

@@ -183,7 +183,7 @@ func (f *Finder) searchOwnHistory(acc *core.Account, q *query, viewers []*disclo
 	}
 	var omitted drops.Omissions
 	h.AddOmissionsTo(&omitted, q.Account, ledger)
-	covered := drops.Coverage{Server: f.server.Name, Since: found.Since, Restarted: found.Restarted, LeftOut: omitted.Total()}
+	covered := drops.Coverage{Server: f.server.Name, Since: found.Since, IsCut: found.IsCut, Restarted: found.Restarted, LeftOut: omitted.Total()}
 	a := &drops.Answer{More: found.More, Searched: []drops.Coverage{covered}}
 	if found.Incomplete != "" {
 		a.Missing = []drops.Gap{{Server: "the disk of " + f.server.Name, Why: found.Incomplete}}
@@ -213,6 +213,8 @@ func (f *Finder) addResult(r *report, result *callResult, q *query, viewers []*d
 		r.addGap(c, got.Refusal)
 		return
 	}
+	got.Inside.ReadOldDetails()
+	got.Outside.ReadOldDetails()
 	own := f.newOwnViewer(c)
 	if c.IsInTraceDomain() {
 		r.View = max(r.View, got.View)

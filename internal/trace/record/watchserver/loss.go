@@ -43,11 +43,11 @@ func isLossBeyondTrace(r drops.Reason, x *drops.Record) bool {
 	if r == drops.Duplicate {
 		return x.IsOtherMessage()
 	}
-	if x.RemovedBy() == api.RemovedByMaxMsgsPerSubject { // a known loss only in a work queue, which calls SelectRemoval
+	if x.RemovedBy == api.RemovedByMaxMsgsPerSubject && !x.IsJob { // a known loss only in a work queue
 		return false
 	}
 	wasTaken := x.OriginSeq != 0 || (x.Seq != 0 && r.IsLoss()) || r == drops.BatchAbandoned
-	return wasTaken && x.IsDrop()
+	return wasTaken && !x.IsLateAck && r != drops.Removed // the stream calls SelectRemoval for that
 }
 
 // takesLosses reports whether streams tell the watch what they lose. A stream does not know the publisher, and the
@@ -64,8 +64,8 @@ func (w *Watch) reportLoss(x *drops.Record, reasons ...string) {
 	if x.OriginSeq == 0 && !x.IsOtherMessage() { // the sequence of a duplicate is the original's
 		loss.Seq = x.Seq
 	}
-	if len(reasons) == 0 {
-		loss.RemovedBy = string(x.RemovedBy())
+	if len(reasons) == 0 || x.RemovedBy == api.RemovedByMaxMsgsPerSubject {
+		loss.RemovedBy = string(x.RemovedBy)
 	}
 	result := &watch.Result{Time: time.Now(), Account: w.config.Account, Subject: cmp.Or(x.Subject, w.config.Subject), Drops: reasons, Failed: true, Loss: loss}
 	result.Traces = []json.RawMessage{}

@@ -46,7 +46,6 @@ func (s *Search) findDropsOfMessages(ctx context.Context) {
 	group.ForEach("find", ids, maxLongSteps, func(id string) {
 		s.askForDrops(ctx, drops.Query{ID: id, Since: s.query.Since, Until: s.query.Until, Limit: s.query.Limit})
 	})
-	s.result.Drops = slices.DeleteFunc(s.result.Drops, s.isAboutOtherStream)
 }
 
 // findLateAcks asks for the records that take back the removals of settled messages. The message was gone when such a
@@ -55,7 +54,7 @@ func (s *Search) findLateAcks(ctx context.Context) {
 	var queries []drops.Query
 	for _, d := range s.result.Drops {
 		c := s.result.findConsumerOf(&d)
-		isSettledRemoval := d.IsRemovalByLimit() && c != nil && c.State == api.StateSettled
+		isSettledRemoval := d.IsRemoval() && c != nil && c.State == api.StateSettled
 		if s.query.Seq == 0 && isSettledRemoval && len(queries) < maxDropQueries {
 			queries = append(queries, drops.Query{Stream: d.Stream, Seq: d.Seq, Since: d.Time, Limit: s.query.Limit})
 		}
@@ -86,7 +85,7 @@ func (s *Search) checkAccount(ctx context.Context) {
 }
 
 // applyDrops corrects the states of the consumers by the records. It also removes the drops of the messages that were
-// acknowledged after a limit had removed them. A record of several messages stays, unless the search is for one.
+// acknowledged after their removal. A record of several messages stays, unless the search is for one.
 // r.Drops must have the newest first. [I-21] [I-33]
 func (r *Result) applyDrops(q *Query) {
 	for _, d := range r.Drops {
@@ -98,7 +97,9 @@ func (r *Result) applyDrops(q *Query) {
 	r.Drops = slices.DeleteFunc(r.Drops, func(d drops.Entry) bool {
 		c := r.findConsumerOf(&d)
 		isAcknowledged := c != nil && c.State == api.StateAcknowledged && !c.Implied
-		return d.IsRemovalByLimit() && (d.IsLateAck() || (isAcknowledged && (isForOne || d.Messages <= 1)))
+		m := r.MessageOf(&d)
+		isUndone := d.Reason == drops.Removed.String() && m != nil && m.Removal == nil // the record precedes the commit
+		return d.IsRemoval() && (isUndone || d.IsLateAck || (isAcknowledged && (isForOne || d.Messages <= 1)))
 	})
 }
 
@@ -112,11 +113,11 @@ func (r *Result) removeLateAcks() {
 	}
 	lateAcks, kept := make(map[delivery]int), r.Drops[:0]
 	for _, d := range r.Drops {
-		if d.FiredSeq != 0 && r.MessageOf(&d) != nil {
+		if m := r.MessageOf(&d); m != nil && (d.FiredSeq != 0 || d.Reason == drops.ConsumerDeleted.String()) {
 			continue // the message says so
 		}
 		switch key := (delivery{position{d.Stream, d.Seq}, d.Domain, d.Consumer}); {
-		case d.IsLateAck():
+		case d.IsLateAck:
 			lateAcks[key]++
 		case d.Reason == drops.MaxDeliveries.String() && lateAcks[key] > 0:
 			lateAcks[key]--
@@ -143,14 +144,25 @@ func (s *Search) isAboutOtherStream(d drops.Entry) bool {
 	return facts.isInOtherDomain(&d) || (s.query.Seq != 0 && !facts.isMeantBy(&d))
 }
 
-func (s *Search) askForDrops(ctx context.Context, q drops.Query) {
+// sendDropQuery returns nil if there is no answer.
+func (s *Search) sendDropQuery(ctx context.Context, q drops.Query) *drops.Answer {
 	answer, err := s.api.FindDrops(ctx, q)
 	if err != nil {
 		s.addUnknown(Unknown{What: UnknownDrops, Err: err})
-		return
+		return nil
 	}
 	for _, gap := range answer.Missing {
 		s.addUnknown(Unknown{What: UnknownDrops, Err: errors.New(gap.Describe())})
+	}
+	s.namesDomains.Store(answer.NamesDomains)
+	answer.ReadOldDetails()
+	return answer
+}
+
+func (s *Search) askForDrops(ctx context.Context, q drops.Query) {
+	answer := s.sendDropQuery(ctx, q)
+	if answer == nil {
+		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -167,7 +179,6 @@ func (s *Search) askForDrops(ctx context.Context, q drops.Query) {
 	r.Account = answer.Account
 	r.IsSystemAccount = answer.IsSystemAccount
 	r.hasSearchedDrops = true
-	s.namesDomains.Store(answer.NamesDomains)
 }
 
 func isSameDrop(a, b *drops.Entry) bool {
@@ -209,16 +220,19 @@ func (s *Search) findRemovedByDrops(ctx context.Context) {
 			if m.ID == "" {
 				m.ID = d.ID
 			}
+			if m.Traceparent == "" && !d.IsDuplicate() {
+				m.TraceID = cmp.Or(m.TraceID, d.TraceID)
+			}
 			if m.Subject == "" && !d.IsDuplicate() && !d.IsSentByConsumer() {
 				m.Subject = d.Subject
 			}
 			if d.FiredSeq != 0 && m.FiredSeq == 0 { // the history outlasts the stream's memory
 				m.Removal = &api.Removal{RemovedBy: api.RemovedByFiring, RemovedAt: d.Time, FiredSeq: d.FiredSeq}
 			}
-			if d.IsRemovalByLimit() && d.Consumer == "" && d.Detail != "" && !d.IsLateAck() && m.RemovedBy == api.RemovedByUnknown {
-				m.Removal = &api.Removal{RemovedBy: d.RemovedBy(), RemovedAt: d.Time} // no consumer's state tells of this loss
+			if d.IsRemoval() && d.RemovedBy != "" && m.RemovedBy == api.RemovedByUnknown {
+				m.Removal = &api.Removal{RemovedBy: d.RemovedBy, RemovedAt: d.Time}
 			}
-			if d.IsRemovalByLimit() && len(d.Subject) < drops.MaxSubjectBytes && subject.ValidLiteral(d.Subject) {
+			if d.IsRemoval() && len(d.Subject) < drops.MaxSubjectBytes && subject.ValidLiteral(d.Subject) {
 				m.recordedSubject = d.Subject
 			}
 		}

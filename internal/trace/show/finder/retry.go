@@ -57,9 +57,13 @@ func (m *Message) compareSubject(d *drops.Entry) likeness {
 	switch {
 	case m.Subject == "" && d.IsMadeByStream() && !m.Time.IsZero() && m.Time.Before(d.Time): // a retry comes after the refusal
 		return maybeSame
-	case m.Subject == d.Subject, m.Subject == "", d.Subject == "":
+	case m.Subject == d.Subject, d.Subject == "":
 		return sameMessage
 	case m.Truncated, len(d.Subject) >= drops.MaxSubjectBytes, m.facts == nil, m.facts.config == nil:
+		return maybeSame
+	case m.Subject == "" && slices.Equal(m.facts.config.Subjects, []string{d.Subject}): // it can have had no other
+		return sameMessage
+	case m.Subject == "":
 		return maybeSame
 	}
 	switch t := m.facts.config.SubjectTransform; {
@@ -74,16 +78,13 @@ func (m *Message) compareSubject(d *drops.Entry) likeness {
 // compareSize compares m with a publish that may have been too large. A message within that limit is another one,
 // unless the publisher has made it smaller after the refusal.
 func (m *Message) compareSize(d *drops.Entry) likeness {
-	limit, wasTooLarge := d.ExceededSize()
 	switch {
-	case !wasTooLarge, m.Size > limit:
+	case d.MaxMsgSize == 0, m.Size > d.MaxMsgSize:
 		return sameMessage
 	case m.Size > 0 && m.Time.Before(d.Time):
 		return otherMessage
-	case m.Size > 0, m.Time.Before(d.Time):
-		return maybeSame
 	}
-	return sameMessage
+	return maybeSame
 }
 
 // readTransforms reads the configurations of the streams that have refused one subject and stored another under an id.

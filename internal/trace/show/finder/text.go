@@ -314,7 +314,7 @@ func (t *resultText) writeDrop(d *drops.Entry) {
 	if d.Reason == drops.NoInterest.String() && t.claimFirstMention("subject "+d.Subject) {
 		t.writeIndented(t.result.findSubjectHint(d.Subject).Describe(d.Time, t.clock))
 	}
-	isLostJob := m != nil && m.IsWorkQueue && d.IsRemovalByLimit() && d.Consumer == "" // its message has the remedy
+	isLostJob := m != nil && m.IsWorkQueue && d.IsRemoval() && d.Consumer == "" // its message has the remedy
 	if (finding.Status() == outcome.Failed && !isLostJob) || (finding.Code == outcome.MaybeMadeGood && !d.IsAskedForAgain()) {
 		t.writeRemedy(2, remedy)
 	}

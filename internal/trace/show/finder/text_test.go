@@ -30,7 +30,7 @@ func TestFindText(t *testing.T) {
 	r := &Result{
 		Messages: []*Message{m},
 		Drops: []drops.Entry{
-			{Reason: "duplicate", Record: drops.Record{Time: stored.Add(2 * time.Second), ID: "o-4711", Stream: "ORDERS", Detail: drops.DuplicateSame}},
+			{Reason: "duplicate", Record: drops.Record{Time: stored.Add(2 * time.Second), ID: "o-4711", Stream: "ORDERS", Comparison: drops.DuplicateSame}},
 		},
 		Searched: []Coverage{{Stream: "ORDERS", Messages: 1_500_000, BackTo: stored.AddDate(0, 0, -3)}},
 		Unknown:  []Unknown{{What: UnknownStream, Stream: "A", Reason: "offline"}, {What: UnknownStream, Stream: "B", Reason: "offline"}},

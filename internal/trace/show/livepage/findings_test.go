@@ -136,6 +136,7 @@ func TestUnsentSystemMessageIsNoFinding(t *testing.T) {
 		x.Reason = "link_down"
 		x.Subject = c.subject
 		x.Detail = c.detail
+		x.ReadOldDetail()
 		x.From = c.from
 		var f findings
 		f.addUnintendedDrops([]DropView{{Reason: x.Reason, Rate: 1, Last: []DropExampleView{exampleView(x)}}}, now.Add(-time.Minute))

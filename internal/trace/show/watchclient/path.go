@@ -263,7 +263,7 @@ func describeEnd(end *outcome.End) string {
 	case e.Error != "" || e.NoInterest:
 		note = end.Cause.Reason.String()
 	case end.Place == outcome.Stream && outcome.JudgeStorage(e, false) != outcome.IsStored:
-		note = outcome.Undecided.Label
+		note = outcome.JudgeStorage(e, false).Label
 	default:
 		return text
 	}

@@ -1,0 +1,176 @@
+package stream
+
+// A purge, a delete and the deletion of a consumer are no drops, but they end work that was yet to be done. The stream
+// reads the first of those messages while it still has them, so that the history gets their ids. [I-25] [I-32]
+
+import (
+	"cmp"
+	"errors"
+	"math"
+	"slices"
+
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
+	"github.com/midge-nats/midge/internal/trace/record/event"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/consumer"
+	"github.com/midge-nats/midge/jetstream/internal/headers"
+	"github.com/midge-nats/midge/jetstream/store"
+)
+
+// One request makes at most maxUnhandledRecords records, for which it reads at most maxUnhandledReads messages and
+// stepBytes.
+const (
+	maxUnhandledRecords = 256
+	maxUnhandledReads   = 1024
+)
+
+// recordPurge precedes the purge p, whose filter is matcher.
+func (s *Stream) recordPurge(p store.Purge, matcher *store.Filter) {
+	if s.isForMQTT() || (p.Filter != "" && !subject.Valid(p.Filter)) {
+		return
+	}
+	behind, first := s.listBehind(cmp.Or(p.Filter, ">"))
+	if s.isJobQueue() {
+		first = 1
+	}
+	if first > s.lastSeq {
+		return
+	}
+	rest := s.readUnhandled(matcher, first, s.Messages.PurgeBound(p), func(m *store.Record) bool {
+		return s.recordRemovalOf(m, behind, api.RemovedByPurge)
+	})
+	if rest != 0 {
+		s.recordUnlisted()
+	}
+}
+
+// recordDelete precedes the deletion of a message. Nothing may be kept of one that is erased.
+func (s *Stream) recordDelete(seq uint64, erase bool) {
+	var m store.Record
+	if (len(s.consumers) == 0 && !s.isJobQueue()) || s.isForMQTT() || s.Messages.Load(seq, &m) != nil {
+		return
+	}
+	behind, _ := s.listBehind(string(m.Subject))
+	if !erase {
+		s.recordRemovalOf(&m, behind, api.RemovedByDelete)
+	} else if _, isLost := s.findLoser(&m, behind); isLost && hasTraceID(m.Header) {
+		s.recordUnlisted()
+	}
+}
+
+// listBehind returns the consumers that may have yet to handle messages that match filter, the furthest behind first,
+// and a sequence below which none has.
+func (s *Stream) listBehind(filter string) (behind []*consumer.Consumer, first uint64) {
+	s.anyConsumerOfSubject([]byte(filter), func(c *consumer.Consumer) bool {
+		if c.FirstUnhandledSeq() <= s.lastSeq && c.FiltersOverlap(filter) && s.losesByRequest(c) {
+			behind = append(behind, c)
+		}
+		return false
+	})
+	if len(behind) == 0 {
+		return nil, math.MaxUint64
+	}
+	slices.SortFunc(behind, func(a, b *consumer.Consumer) int {
+		return cmp.Or(cmp.Compare(a.FirstUnhandledSeq(), b.FirstUnhandledSeq()), cmp.Compare(a.Name(), b.Name()))
+	})
+	return behind, behind[0].FirstUnhandledSeq()
+}
+
+// recordRemovalOf records that a request is about to remove m, and reports whether that is a loss.
+func (s *Stream) recordRemovalOf(m *store.Record, behind []*consumer.Consumer, cause api.RemovalCause) (isLost bool) {
+	name, isLost := s.findLoser(m, behind)
+	if isLost && !s.recordUnhandled(drops.Removed, m, name, cause) {
+		s.recordUnlisted()
+	}
+	return isLost
+}
+
+// findLoser returns one of the consumers behind that has yet to handle m. The name is empty for a job that has none.
+// If they are too many to ask, the history learns that it may lack a loss.
+func (s *Stream) findLoser(m *store.Record, behind []*consumer.Consumer) (name string, isLost bool) {
+	for _, c := range behind[:min(len(behind), maxUnhandledPerSet)] {
+		if c.HasYetToHandle(m.Seq, m.Subject) {
+			return c.Name(), true
+		}
+	}
+	if len(behind) > maxUnhandledPerSet && hasTraceID(m.Header) {
+		s.recordUnlisted()
+	}
+	return "", s.isJobQueue() && !s.consumersByFilter.HasInterest(m.Subject) && !headers.IsDeleteMarker(m.Header)
+}
+
+func (s *Stream) losesByRequest(c *consumer.Consumer) bool {
+	return !c.Config().Direct && !s.remover.needsOnlyLatestValues(c.Name())
+}
+
+// recordBacklog precedes the deletion of c. A work queue keeps its messages for another consumer. An ephemeral consumer
+// often reads only a part of its stream on purpose, so it leaves only what it has delivered, unless the rest is removed
+// with it.
+func (s *Stream) recordBacklog(c *consumer.Consumer) {
+	retention := s.Config().Retention
+	if retention == api.WorkQueueRetention || s.isForMQTT() || !s.losesByRequest(c) {
+		return
+	}
+	last := s.lastSeq
+	if c.Config().Durable == "" && retention == api.LimitsRetention {
+		last = c.State().Delivered.Stream
+	}
+	var declined uint64
+	rest := s.readUnhandled(c.StoreFilter(), c.FirstUnhandledSeq(), last+1, func(m *store.Record) bool {
+		isLeft := c.HasYetToHandle(m.Seq, m.Subject)
+		if isLeft && declined == 0 && !s.recordUnhandled(drops.ConsumerDeleted, m, c.Name(), "") {
+			declined = m.Seq
+		}
+		return isLeft
+	})
+	if declined != 0 {
+		rest = declined
+	}
+	if rest == 0 {
+		return
+	}
+	x := drops.Record{Stream: s.Name, FirstSeq: rest, Seq: last, Consumer: c.Name()}
+	if filters := c.Config().Filters(); len(filters) == 1 {
+		x.Subject = filters[0]
+	}
+	s.recordSummary(drops.ConsumerDeleted, x)
+	s.recordUnlisted()
+}
+
+// readUnhandled passes the matching messages from first to just before end to visit, which reports whether it has
+// made a record. It returns the sequence at which a limit or an error has stopped it, or 0.
+func (s *Stream) readUnhandled(matcher *store.Filter, first, end uint64, visit func(*store.Record) bool) (rest uint64) {
+	if first >= end {
+		return 0
+	}
+	if s.isSearchLong(matcher) {
+		return first
+	}
+	var m store.Record
+	var numRecords, size int
+	for numRead := 0; first < end; numRead++ {
+		seq, err := s.Messages.Next(matcher, first, &m)
+		switch {
+		case errors.Is(err, store.ErrNotFound), seq >= end:
+			return 0
+		case err != nil, numRead == maxUnhandledReads, numRecords == maxUnhandledRecords, size > stepBytes:
+			return first
+		}
+		if visit(&m) {
+			numRecords++
+		}
+		size += len(m.Header) + len(m.Payload)
+		first = seq + 1
+	}
+	return 0
+}
+
+// recordUnhandled reports whether the history has taken the record.
+func (s *Stream) recordUnhandled(r drops.Reason, m *store.Record, name string, cause api.RemovalCause) bool {
+	return s.recordEnd([]byte(s.Name), r, 0, func() drops.Record {
+		x := s.describeDrop(&event.Drop{Subject: m.Subject, Header: m.Header, Seq: m.Seq})
+		s.describeLoss(&x, name, cause)
+		return x
+	})
+}
