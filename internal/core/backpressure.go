@@ -23,6 +23,9 @@ const (
 	linkPendingFactor = 8           // a link is closed when its queue holds this multiple of max_pending
 )
 
+// linkProgressTimeout is how long this server's own messages wait for a link that takes nothing.
+const linkProgressTimeout = 100 * time.Millisecond
+
 // stallForSlowConsumerLocked stalls the publisher briefly because the receiver c is slow. A client's stalls in one batch
 // are limited to stallBudget for each maxReadBuffer bytes, or to maxLinkStall if c is a link that has reached
 // max_pending. The result is a trace.NotDelivered reason if m must not be queued, and "" otherwise.
@@ -65,14 +68,24 @@ func (p *Publisher) stallForSlowConsumerLocked(c *Conn, m *Msg) string {
 
 // stallForFullLinkLocked is stallForSlowConsumerLocked for senders that are not clients. This server reads stored
 // messages faster than a route or gateway takes them, and cannot put off the response to a get as it does a delivery.
-// So its large messages are stalled once the link is halfway to being closed. A leafnode may not slow the server down.
+// So its large messages wait while the link is halfway to being closed, and makes progress. A leafnode may not slow the
+// server down.
 func (p *Publisher) stallForFullLinkLocked(c *Conn, m *Msg) string {
-	o, reads := &c.outbound, len(m.Wire)/maxReadBuffer
 	isToPeer := c.Kind().IsLink() && !c.Kind().IsLeafnode()
-	if reads == 0 || p.kind.IsLink() || !isToPeer || !o.holdsMoreLocked(o.maxPending*linkPendingFactor/2) {
+	if len(m.Wire) < maxReadBuffer || p.kind.IsLink() || !isToPeer {
 		return ""
 	}
-	return p.stallLocked(c, min(time.Duration(reads)*stallBudget, maxLinkStall))
+	o := &c.outbound
+	for range maxLinkStall / linkProgressTimeout {
+		if !o.holdsMoreLocked(o.maxPending * linkPendingFactor / 2) {
+			break
+		}
+		written := o.writtenBytes
+		if reason := p.stallLocked(c, linkProgressTimeout); reason != "" || o.writtenBytes == written {
+			return reason
+		}
+	}
+	return ""
 }
 
 // stallLocked waits until c has caught up, but no longer than limit.
@@ -86,6 +99,7 @@ func (p *Publisher) stallLocked(c *Conn, limit time.Duration) string {
 	o.mu.Unlock()
 	// Flush first, so that the stall does not delay the receivers that are keeping up.
 	p.flush()
+	c.flush(false, p.BatchStart()) // another publisher may have listed c
 	p.stallTime += waitUntilClosed(relief, limit)
 	p.broker.stalls.Add(1)
 	o.mu.Lock()

@@ -12,7 +12,7 @@ import (
 
 // A stream reads large messages faster than a link takes them. That must not get the link closed. [P-24]
 func TestStoredMessagesCloseNoLink(t *testing.T) {
-	const readers, size = 24, 900_000 // together, well over eight times max_pending
+	const readers, size = 24, 700_000 // together, well over eight times max_pending
 	common := "jetstream {domain: hub}\n" + withAccounts("enabled") + "max_pending: 1MB\n"
 	east := common + inCluster("E", 1, 2, 3)
 	west := common + inCluster("W", 4, 5) + withGateway("W", "E", 1, 2, 3)
@@ -38,6 +38,9 @@ func TestStoredMessagesCloseNoLink(t *testing.T) {
 		}},
 		{name: "gets", skipsLeafnode: true, prepare: func(_ *node, i int) (string, string) {
 			return fmt.Sprint("$JS.API.DIRECT.GET.S.s.", i), ""
+		}},
+		{name: "API gets", skipsLeafnode: true, prepare: func(_ *node, i int) (string, string) {
+			return "$JS.API.STREAM.MSG.GET.S", fmt.Sprintf(`{"seq":%d}`, i+1)
 		}},
 	}
 	for link, configs := range systems {
