@@ -28,6 +28,9 @@ type FindRequest struct {
 	MaxBytes int `json:"max_bytes,omitempty"`
 }
 
+// AnyTraceID is the FindRequest.TraceID that selects each stored message with a trace id.
+const AnyTraceID = "*"
+
 // FindHeader is a header that a message must have. The case of the name does not matter.
 type FindHeader struct {
 	Name  string `json:"name"`
@@ -96,6 +99,8 @@ type FoundMessage struct {
 	Traceparent string `json:"traceparent,omitempty"`
 	// TraceID takes its place for a removed message that was found by one of its ids, if the stream remembers it.
 	TraceID string `json:"trace_id,omitempty"`
+	// TraceIDForgotten is set if a removed message may have had a trace id that the stream no longer knows.
+	TraceIDForgotten bool `json:"trace_id_forgotten,omitempty"`
 	// Schedule is set if the message is a schedule that has yet to fire. It needs a permit.
 	Schedule bool `json:"schedule,omitempty"`
 	// Truncated is set if the end of Subject or ID was cut off, so that the response fits.

@@ -45,6 +45,8 @@ type Set struct {
 	last   []byte // id of the message with the stream's last sequence; empty if it has none
 	latest int64  // no id has a later time, in Unix nanoseconds
 	maxSeq uint64 // no id has a higher sequence
+	// maxRestoredSeq is the highest sequence of an id that has come through Restore, and thus without its trace id.
+	maxRestoredSeq uint64
 
 	// mu is for Files.Save and ListByTraceID, which run on other goroutines. The stream's goroutine reads the ids
 	// without it.
@@ -99,7 +101,9 @@ func (s *Set) Add(id []byte, seq uint64, at int64) (position uint64) {
 func (s *Set) Restore(id []byte, seq uint64, at int64) (isErased bool) {
 	e, isErased := s.findEntry(id)
 	if e == nil || e.seq < seq {
-		s.Add(id, seq, at)
+		if s.Add(id, seq, at) != math.MaxUint64 {
+			s.maxRestoredSeq = max(s.maxRestoredSeq, seq)
+		}
 		return false
 	}
 	return isErased
@@ -131,13 +135,18 @@ func (s *Set) SetTraceID(id []byte, position uint64, traceID trace.TraceID) {
 	c.traceIDs[position%entriesPerChunk] = traceID
 }
 
-// FindTraceID returns the trace id that is kept with an id, or zero.
-func (s *Set) FindTraceID(id []byte) trace.TraceID {
+// FindTraceID returns the trace id that is kept with an id, or zero. isForgotten reports whether the message may have
+// had one before a restart or a change of leader.
+func (s *Set) FindTraceID(id []byte) (traceID trace.TraceID, isForgotten bool) {
 	t := s.tableOf(id)
-	if position, ok := t.find(id); ok && t.chunkOf(position).traceIDs != nil {
-		return t.chunkOf(position).traceIDs[position%entriesPerChunk]
+	position, ok := t.find(id)
+	if !ok {
+		return traceID, false
 	}
-	return trace.TraceID{}
+	if ids := t.chunkOf(position).traceIDs; ids != nil {
+		traceID = ids[position%entriesPerChunk]
+	}
+	return traceID, traceID == (trace.TraceID{}) && t.entryAt(position).seq <= s.maxRestoredSeq
 }
 
 // ListByTraceID returns the newest ids that are kept with a trace id, which must not be zero, and whose sequences are
@@ -237,6 +246,7 @@ func (s *Set) RemoveAfter(seq uint64) {
 		return
 	}
 	s.maxSeq = seq
+	s.maxRestoredSeq = min(s.maxRestoredSeq, seq)
 	s.changeEntries(func(e *entry) {
 		if e.seq > seq {
 			e.seq = 0
@@ -305,6 +315,7 @@ func (s *Set) Erase(id []byte, seq uint64) {
 func (s *Set) Clear() {
 	s.last = nil
 	s.latest, s.maxSeq = 0, 0
+	s.maxRestoredSeq = 0
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := range s.tables {

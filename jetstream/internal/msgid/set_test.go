@@ -150,7 +150,7 @@ func TestTraceIDs(t *testing.T) {
 		}
 		s.Expire(int64(i))
 		s.SetTraceID(id, s.Add(id, i+1, int64(i)), want)
-		if got := s.FindTraceID(id); got != want {
+		if got, _ := s.FindTraceID(id); got != want {
 			t.Fatalf("%s has the trace id %v, want %v", id, got, want)
 		}
 	}

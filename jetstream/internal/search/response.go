@@ -34,9 +34,11 @@ func (x *Step) describeMatches(leader Leader) {
 		}
 		if m.State == api.MessageRemoved {
 			m.Removal = new(leader.RemovalOf(m.Seq))
-			if id := leader.FindTraceID([]byte(m.ID)); id != (trace.TraceID{}) && m.Traceparent == "" && !m.Truncated {
+			id, isForgotten := leader.FindTraceID([]byte(m.ID))
+			if id != (trace.TraceID{}) && m.Traceparent == "" && !m.Truncated {
 				m.TraceID = id.String()
 			}
+			m.TraceIDForgotten = isForgotten
 			m.Limit = limitOf(s.Config(), m.RemovedBy)
 			if by := m.RequestedBy; by != nil && !by.OtherAccount {
 				m.RequestedBy = ShowRequester(by, x.limits.Asker)

@@ -30,8 +30,8 @@ type Leader interface {
 	// FindMsgID looks an id up in the duplicate window. It returns the message's sequence, and when it was stored, in
 	// Unix nanoseconds. Each is 0 if it is unknown.
 	FindMsgID(id []byte) (seq uint64, storedAt int64)
-	// FindTraceID returns the trace id that the duplicate window has for a message id, or zero.
-	FindTraceID(id []byte) trace.TraceID
+	// FindTraceID returns the trace id that the duplicate window has for a message id; see msgid.Set.
+	FindTraceID(id []byte) (traceID trace.TraceID, isForgotten bool)
 	// RemovalOf returns what is remembered about the removal of a message.
 	RemovalOf(seq uint64) api.Removal
 	// ConsumersAfter returns the visible consumers whose names follow name, in order. The caller must not modify the

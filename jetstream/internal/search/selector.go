@@ -14,6 +14,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/events"
 	"github.com/midge-nats/midge/jetstream/internal/headers"
 	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/trace"
 )
 
 // maxOriginSeqs limits api.FindOrigin.Seqs.
@@ -64,7 +65,7 @@ func newSelector(q *api.FindRequest, cfg *api.StreamConfig) (*selector, error) {
 		}
 	}
 	switch _, hexErr := hex.DecodeString(q.TraceID); {
-	case q.TraceID != "" && (len(q.TraceID) != 32 || hexErr != nil):
+	case q.TraceID != "" && q.TraceID != api.AnyTraceID && (len(q.TraceID) != 32 || hexErr != nil):
 		return nil, errors.New("trace_id must be 32 hex digits")
 	case q.Header != nil && q.Header.Name == "":
 		return nil, errors.New("header has no name")
@@ -105,7 +106,7 @@ func (x *selector) selects(rec *store.Record) bool {
 	switch hdr := rec.Header; {
 	case len(x.id) > 0 && !(bytes.Contains(hdr, x.id) && bytes.Equal(headers.MsgID(hdr), x.id)):
 		return false
-	case len(x.traceID) > 0 && !headers.HasTraceID(hdr, x.traceID):
+	case len(x.traceID) > 0 && !x.hasTraceID(hdr):
 		return false
 	case x.headerName != nil && !x.hasVisibleHeader(hdr):
 		return false
@@ -113,6 +114,13 @@ func (x *selector) selects(rec *store.Record) bool {
 		return false
 	}
 	return x.matchesTime(rec.Time) && (x.request.Subject == "" || subject.Matches(rec.Subject, x.request.Subject))
+}
+
+func (x *selector) hasTraceID(hdr []byte) bool {
+	if x.request.TraceID == api.AnyTraceID {
+		return headers.TraceID(hdr) != trace.TraceID{}
+	}
+	return headers.HasTraceID(hdr, x.traceID)
 }
 
 // hasVisibleHeader reports whether a message has the wanted header, and clients may see it.

@@ -155,9 +155,12 @@ func (s *Stream) removeVisibleConsumer(c *consumer.Consumer) {
 
 // UpdateConsumer replaces the configuration of a consumer.
 func (s *Stream) UpdateConsumer(c *consumer.Consumer, next *api.ConsumerConfig) *api.Error {
-	old := c.Filters()
+	old, isBehind := c.Filters(), c.FirstUnhandledSeq() <= s.lastSeq
 	if err := c.Update(next); err != nil {
 		return err
+	}
+	if isBehind {
+		s.recordNarrowing(c, old)
 	}
 	if !slices.Equal(old, c.Filters()) {
 		s.remover.inherited.add(c)

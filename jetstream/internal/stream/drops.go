@@ -66,7 +66,9 @@ func (s *Stream) recordDrop(d *event.Drop) {
 	s.countLostInFlows(d)
 	n := 1 + d.NumOthers
 	tally := s.tallyRefusal(d.Reason, d.Refusal, n)
+	isKept := false
 	describe := func() drops.Record {
+		isKept = true
 		x := s.describeDrop(d)
 		if d.Reason == drops.Duplicate {
 			x.Comparison = s.compareWithOriginal(d)
@@ -78,11 +80,12 @@ func (s *Stream) recordDrop(d *event.Drop) {
 		return x
 	}
 	if d.Origin != "" || d.Reason == drops.BatchAbandoned {
-		if !s.recordEnd(d.Subject, d.Reason, n, describe) && d.Reason != drops.Duplicate && hasTraceID(d.Header) {
-			s.recordUnlisted()
-		}
+		s.recordEnd(d.Subject, d.Reason, n, describe)
 	} else {
 		s.Env.Account.RecordDropsOn(d.Subject, d.Reason, n, describe)
+	}
+	if !isKept && d.Reason != drops.Duplicate && hasTraceID(d.Header) {
+		s.recordUnlisted()
 	}
 }
 

@@ -40,7 +40,7 @@ func (s searchedStream) FindMsgID(id []byte) (seq uint64, storedAt int64) {
 }
 
 // FindTraceID implements search.Leader.
-func (s searchedStream) FindTraceID(id []byte) trace.TraceID { return s.dedupe.FindTraceID(id) }
+func (s searchedStream) FindTraceID(id []byte) (trace.TraceID, bool) { return s.dedupe.FindTraceID(id) }
 
 // ConsumersAfter implements search.Leader.
 func (s searchedStream) ConsumersAfter(name string) []*consumer.Consumer {

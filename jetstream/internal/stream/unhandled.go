@@ -138,6 +138,16 @@ func (s *Stream) recordBacklog(c *consumer.Consumer) {
 	s.recordUnlisted()
 }
 
+// recordNarrowing follows an update of c, which had the filters old and was behind. What only those match is left
+// unhandled.
+func (s *Stream) recordNarrowing(c *consumer.Consumer, old []string) {
+	filters := subject.NewList(c.Filters())
+	isNarrowed := slices.ContainsFunc(old, func(f string) bool { return !filters.Covers(f) })
+	if isNarrowed && s.Config().Retention != api.WorkQueueRetention && s.losesByRequest(c) {
+		s.recordUnlisted()
+	}
+}
+
 // readUnhandled passes the matching messages from first to just before end to visit, which reports whether it has
 // made a record. It returns the sequence at which a limit or an error has stopped it, or 0.
 func (s *Stream) readUnhandled(matcher *store.Filter, first, end uint64, visit func(*store.Record) bool) (rest uint64) {

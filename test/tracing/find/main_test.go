@@ -150,6 +150,7 @@ func awaitMessages(t *testing.T, stream jetstream.Stream, n uint64) {
 
 // answer is the JSON of midge find. [I-21]
 type answer struct {
+	Verdict  string
 	Messages []message
 	Drops    []struct {
 		Reason, Subject string

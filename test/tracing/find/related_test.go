@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 )
 
@@ -62,6 +63,9 @@ func TestShipmentAmongUnlistedLosses(t *testing.T) {
 		"consumer": func(t *testing.T, _ *system, stream jetstream.Stream) {
 			check(t, stream.DeleteConsumer(t.Context(), "c"))
 		},
+		"filter": func(t *testing.T, _ *system, stream jetstream.Stream) {
+			must[jetstream.Consumer](t)(stream.UpdateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "c", FilterSubject: "SH.b"}))
+		},
 		"limit": func(t *testing.T, s *system, stream jetstream.Stream) {
 			config := stream.CachedInfo().Config
 			config.MaxMsgs = 1
@@ -102,4 +106,44 @@ func TestOrderFromBeforeHistory(t *testing.T) {
 	s.run(t, 0, "order")
 	s.replaceLeader(t, "O")
 	expectText(t, s.run(t, notDone, "order").Stdout(), "does not reach back")
+}
+
+// A work queue keeps the trace id of an acknowledged order only in its leader's memory. [I-20]
+func TestRemovedOrderAfterChangeOfLeader(t *testing.T) {
+	onOneAndThree(t, func(t *testing.T, s *system) {
+		header := []string{"traceparent", "00-" + traceID + "-00f067aa0ba902b7-00"}
+		orders := s.createStream(t, jetstream.StreamConfig{Name: "O", Retention: jetstream.WorkQueuePolicy, Duplicates: 10 * timeout})
+		worker := createConsumer(t, orders, jetstream.ConsumerConfig{Durable: "c"})
+		createConsumer(t, s.createStream(t, jetstream.StreamConfig{Name: "SH"}), jetstream.ConsumerConfig{Durable: "c"})
+		s.publish(t, "O.a", "order", header...)
+		s.publish(t, "SH.a", "ship", header...)
+		check(t, next(t, worker).DoubleAck(t.Context()))
+		awaitMessages(t, orders, 0)
+		expectText(t, s.run(t, notDone, "order").Stdout(), "SH 1")
+		s.replaceLeader(t, "O")
+		expectText(t, s.run(t, notDone, "order").Stdout(), "has lost its trace id")
+
+		s.publish(t, "O.a", "untraced")
+		check(t, next(t, must[jetstream.Consumer](t)(s.js.Consumer(t.Context(), "O", "c"))).DoubleAck(t.Context()))
+		s.run(t, 0, "untraced")
+	})
+}
+
+// An order is not done if its shipment may be among refusals that were too many for a record each. [I-20]
+func TestShipmentAmongUnlistedRefusals(t *testing.T) {
+	t.Parallel()
+	s := startSystem(t, 1, "")
+	traceparent := "00-" + traceID + "-00f067aa0ba902b7-00"
+	s.createStream(t, jetstream.StreamConfig{Name: "O"})
+	s.createStream(t, jetstream.StreamConfig{Name: "SH", MaxMsgs: 1, Discard: jetstream.DiscardNew})
+	s.publish(t, "SH.a", "")
+	s.publish(t, "O.a", "order", "traceparent", traceparent)
+	for range 10_000 {
+		check(t, s.js.Conn().PublishMsg(&nats.Msg{Subject: "SH.a", Header: nats.Header{"Other": {"x"}}}))
+	}
+	check(t, s.js.Conn().PublishMsg(&nats.Msg{Subject: "SH.a", Header: nats.Header{"traceparent": {traceparent}}}))
+	s.publishRefused(t, "SH.a", "last", 1)
+	if verdict := s.find(t, anyVerdict, "order").Verdict; verdict == "done" {
+		t.Errorf("the order is %s", verdict)
+	}
 }

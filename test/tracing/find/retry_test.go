@@ -1,9 +1,13 @@
 package find_test
 
 import (
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
 // A stored message makes up for a refusal only if it may be a retry. [I-26]
@@ -43,4 +47,34 @@ func TestRefusalAndMessageWithSameID(t *testing.T) {
 		check(t, stream.Purge(t.Context()))
 		s.run(t, notDone, name+"-removed")
 	}
+}
+
+// Publishing a job again does it twice if its retry was acknowledged. [I-26]
+func TestRetryThatTheStreamHasForgotten(t *testing.T) {
+	t.Parallel()
+	s := startSystem(t, 1, "")
+	header := []string{"traceparent", "00-" + traceID + "-00f067aa0ba902b7-00"}
+	s.createStream(t, jetstream.StreamConfig{Name: "O"})
+	config := jetstream.StreamConfig{
+		Name: "SH", Retention: jetstream.WorkQueuePolicy, MaxMsgs: 1, Discard: jetstream.DiscardNew, Duplicates: 10 * timeout,
+	}
+	shipments := s.createStream(t, config)
+	worker := createConsumer(t, shipments, jetstream.ConsumerConfig{Durable: "c"})
+	s.publish(t, "O.a", "order", header...)
+	s.publish(t, "SH.a", "")
+	s.publishRefused(t, "SH.a", "ship", 1, header...)
+	s.run(t, 1, "order")
+	check(t, next(t, worker).DoubleAck(t.Context()))
+	awaitMessages(t, shipments, 0)
+	s.publish(t, "SH.a", "ship", header...)
+	check(t, next(t, worker).DoubleAck(t.Context()))
+	s.replaceLeader(t, "SH")
+	expectText(t, s.run(t, notDone, "order").Stdout(), "whether that is the same message is unknown")
+
+	config = shipments.CachedInfo().Config
+	config.Duplicates = 100 * time.Millisecond
+	must[jetstream.Stream](t)(s.js.UpdateStream(t.Context(), config))
+	harness.WaitUntil(t, "the end of the duplicate window", func() bool {
+		return strings.Contains(s.run(t, notDone, "order").Stdout(), "a retry may have been stored and acknowledged")
+	})
 }

@@ -72,6 +72,7 @@ const (
 	Conflict
 	StoredAnyway
 	MaybeStored
+	MaybeRetried
 	AcknowledgedLater
 	ReadAgain
 	ConsumerGone
@@ -153,6 +154,7 @@ var catalogue = [...]struct {
 	Harmless:          {Done, "no loss", "", ""},
 	Conflict:          {Done, "no loss", "no loss, because another writer of the key was first, and this one got the error", ""},
 	StoredAnyway:      {Done, "no loss", "no loss, because it was stored as {detail}", ""},
+	MaybeRetried:      {Unknown, "no known loss", "a retry may have been stored and acknowledged since, and have left the duplicate window", ""},
 	MaybeStored:       {Unknown, "no known loss", "{detail} has the same id, but whether that is the same message is unknown", ""},
 	AcknowledgedLater: {Done, "no loss", "no loss, because another delivery was acknowledged", ""},
 	ReadAgain:         {Done, "no loss", "no loss, because the client of an ordered consumer asks for it again", ""},

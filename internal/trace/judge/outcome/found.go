@@ -218,6 +218,7 @@ type Drop struct {
 	*drops.Entry
 	Message          *Found // that it is about, or is another publish of; may be nil
 	MayBeOther       bool   // Message may share only its id with the dropped one
+	MayBeRetried     bool   // the stream would no longer know of an acknowledged retry
 	HasFoundMessages bool   // the search has found any message
 	IsInWorkQueue    bool
 
@@ -247,6 +248,8 @@ func (d *Drop) Judge() Code {
 		return ValueReplaced
 	case d.IsConflict() && drops.IsBucket(d.Stream):
 		return Conflict
+	case d.MayBeRetried:
+		return MaybeRetried
 	case m == nil, d.Reason == drops.StreamNoInterest.String() && m.State == api.MessageRemoved: // the latter has a sequence, but was never stored
 		return Dropped
 	case d.Consumer != "":

@@ -105,6 +105,7 @@ type position struct {
 type streamFacts struct {
 	id           string
 	created      time.Time
+	now          time.Time // of its first response, by its clock
 	domain       string
 	namesDomains *atomic.Bool // that of the Search
 	copiedTo     []string
@@ -169,7 +170,7 @@ func (s *Search) Run(ctx context.Context) *Result {
 	s.result.Drops = slices.DeleteFunc(s.result.Drops, s.isAboutOtherStream)
 	s.checkUnlisted(ctx)
 	s.findLateAcks(ctx)
-	s.readTransforms(ctx)
+	s.readConfigsForRetries(ctx)
 	s.checkAccount(ctx)
 	s.checkHiddenDrops(ctx)
 	s.result.finish()
@@ -273,7 +274,7 @@ func (s *Search) addResponse(stream string, resp *api.FindResponse, accept func(
 	defer s.mu.Unlock()
 	facts := s.streams[stream]
 	if facts == nil {
-		facts = &streamFacts{id: resp.StreamID, created: resp.Created, domain: resp.Domain, namesDomains: &s.namesDomains}
+		facts = &streamFacts{id: resp.StreamID, created: resp.Created, now: resp.Now, domain: resp.Domain, namesDomains: &s.namesDomains}
 		s.streams[stream] = facts
 	}
 	if facts.id != resp.StreamID {

@@ -5,8 +5,10 @@ package finder
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"github.com/midge-nats/midge/internal/base/distinct"
 	"github.com/midge-nats/midge/internal/base/group"
@@ -17,6 +19,8 @@ import (
 
 // maxFollowedTraces limits the trace ids that a search follows, because it reads all streams again for each.
 const maxFollowedTraces = 4
+
+var errTraceIDForgotten = errors.New("the message was removed, and a restart or a new leader has lost its trace id, if it had one")
 
 // traceID returns the trace id of m, or "".
 func (m *Message) traceID() string {
@@ -42,6 +46,10 @@ func (s *Search) followTraces(ctx context.Context, streams []string) {
 	}
 	r.TraceIDs = slices.DeleteFunc(r.TraceIDs, func(id string) bool { return id == "" })
 	if len(r.TraceIDs) == 0 {
+		isForgotten := slices.ContainsFunc(s.sortedMessages(), func(m *Message) bool { return m.TraceIDForgotten })
+		if isForgotten && s.mayHaveTraceIDs(ctx, streams) {
+			s.addUnknown(Unknown{What: UnknownTraces, Err: errTraceIDForgotten})
+		}
 		return
 	}
 	if len(r.TraceIDs) > maxFollowedTraces {
@@ -65,7 +73,29 @@ func (s *Search) followTraces(ctx context.Context, streams []string) {
 		})
 		g.Wait()
 	}
+	s.findRetries(ctx)
 	s.completeMessages(ctx)
+}
+
+// mayHaveTraceIDs reports whether any stored or dropped message of the account may have a trace id. If none has, it
+// does not matter which one a removed message had.
+func (s *Search) mayHaveTraceIDs(ctx context.Context, streams []string) bool {
+	answer := s.sendDropQuery(ctx, drops.Query{Limit: drops.MaxLimit})
+	isTraced := func(d drops.Entry) bool { return d.TraceID != "" || d.Reason == drops.Unlisted.String() }
+	if answer == nil || answer.More || answer.Restricted || slices.ContainsFunc(answer.Drops, isTraced) {
+		return true
+	}
+	var mayHave atomic.Bool
+	note := func(*Message) bool {
+		mayHave.Store(true)
+		return false
+	}
+	group.ForEach("find", streams, maxOpenStreams, func(stream string) {
+		if _, err := s.runSteps(ctx, stream, api.FindRequest{TraceID: api.AnyTraceID, Limit: 1}, note); err != nil {
+			mayHave.Store(true)
+		}
+	})
+	return mayHave.Load()
 }
 
 // isRelated reports whether one of r.Drops was found only by its trace id.

@@ -35,6 +35,8 @@ func (r *Result) judge(d *drops.Entry) outcome.Code {
 	if m := r.MessageOf(d); m != nil {
 		facts.Message = &m.Found
 		facts.MayBeOther = d.Seq == 0 && r.compare(m, d) == maybeSame
+	} else {
+		facts.MayBeRetried = r.mayHaveForgottenRetry(d)
 	}
 	return facts.Judge()
 }

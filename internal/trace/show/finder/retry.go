@@ -10,6 +10,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/distinct"
 	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/trace/record/drops"
+	"github.com/midge-nats/midge/jetstream/api"
 )
 
 // likeness is how a stored message compares with a dropped one.
@@ -87,12 +88,47 @@ func (m *Message) compareSize(d *drops.Entry) likeness {
 	return maybeSame
 }
 
-// readTransforms reads the configurations of the streams that have refused one subject and stored another under an id.
-func (s *Search) readTransforms(ctx context.Context) {
+// isRefusalWithID reports whether a searched stream has refused the message of d, and would know a retry by its id.
+func (r *Result) isRefusalWithID(d *drops.Entry) bool {
+	return d.Seq == 0 && d.ID != "" && d.Reason == drops.StreamLimits.String() && r.streams[d.Stream].isMeantBy(d)
+}
+
+// findRetries looks up the ids of the refusals that were found by a trace id. A stream that has removed the retry may
+// know only its id.
+func (s *Search) findRetries(ctx context.Context) {
+	var refusals []drops.Entry
+	for _, d := range s.result.Drops {
+		if s.result.isRefusalWithID(&d) && d.ID != s.result.selectedID && len(refusals) < maxDropQueries {
+			refusals = append(refusals, d)
+		}
+	}
+	group.ForEach("find", refusals, maxLongSteps, func(d drops.Entry) {
+		if _, err := s.runSteps(ctx, d.Stream, api.FindRequest{ID: d.ID, Since: d.Time, Limit: 1}, nil); err != nil {
+			s.addUnknown(Unknown{What: UnknownStream, Stream: d.Stream, Err: err})
+		}
+	})
+}
+
+// mayHaveForgottenRetry reports whether a retry of the refused message of d may have been stored and acknowledged,
+// and have left the duplicate window.
+func (r *Result) mayHaveForgottenRetry(d *drops.Entry) bool {
+	if !r.isRefusalWithID(d) {
+		return false
+	}
+	f := r.streams[d.Stream]
+	return f.config != nil && f.config.Retention != api.LimitsRetention && f.now.Sub(d.Time) >= f.config.Duplicates
+}
+
+// readConfigsForRetries reads the configurations of the streams that have refused a message with an id, unless they
+// are known to have stored it since.
+func (s *Search) readConfigsForRetries(ctx context.Context) {
 	var streams []string
 	for _, d := range s.result.Drops {
-		if m, like := s.result.findRetry(&d); d.Seq == 0 && like == maybeSame {
+		switch m, like := s.result.findRetry(&d); {
+		case d.Seq == 0 && like == maybeSame:
 			streams = distinct.Append(streams, m.Stream)
+		case m == nil && s.result.isRefusalWithID(&d):
+			streams = distinct.Append(streams, d.Stream)
 		}
 	}
 	s.readConfigs(ctx, streams)
