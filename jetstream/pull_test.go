@@ -121,6 +121,33 @@ func TestMaxWaiting(t *testing.T) {
 	})
 }
 
+// Many pulls without interest are let go, although nothing else happens on their consumer. [J-40]
+func TestAbandonedPullsAreLetGo(t *testing.T) {
+	for _, stay := range []time.Duration{0, time.Hour} {
+		synctest.Test(t, func(t *testing.T) {
+			b := startBench(t, vfs.NewMem(), nil)
+			must(t, b.createStream(streamConfig{"name": "S"}))
+			must(t, b.createConsumer("S", durableConsumerConfig("C")))
+			const pull, numEach = api.Prefix + api.PullPrefix + "S.C", 50
+			leaving, staying := b.listen("leaving.*"), b.listen("staying")
+			for i := range numEach {
+				b.send(pull, fmt.Sprint("leaving.", i), "", nil)
+				b.send(pull, staying.subject, "", nil)
+			}
+			synctest.Wait()
+			<-time.After(stay)
+			leaving.close()
+			<-time.After(6 * time.Second)
+			b.listen("leaving.*") // or the request for the info would remove them
+			info, err := b.consumerInfo("S", "C")
+			must(t, err)
+			if info.NumWaiting != numEach {
+				t.Errorf("%d pulls are waiting after one client has stayed for %v, want %d", info.NumWaiting, stay, numEach)
+			}
+		})
+	}
+}
+
 // Only the pinned client is served. When it is unpinned, by a request or because it has stopped pulling, its waiting
 // pull ends and the next client is pinned. [J-103]
 func TestPinMovesToTheNextClient(t *testing.T) {

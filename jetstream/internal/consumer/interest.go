@@ -8,13 +8,15 @@ import (
 	"github.com/midge-nats/midge/internal/core"
 )
 
-// InterestNotifier notifies push consumers when their deliver subjects gain or lose subscribers. All consumers of a
-// server share one InterestNotifier. Its zero value is ready to use.
+// InterestNotifier notifies push consumers when their deliver subjects gain or lose subscribers, and consumers with many
+// waiting pulls when any subject of their account does. All consumers of a server share one InterestNotifier. Its zero
+// value is ready to use.
 type InterestNotifier struct {
 	Changed wake.Signal // notified when any subject of any account gains or loses subscribers
 
-	mu      sync.RWMutex // guards watched
+	mu      sync.RWMutex // guards the fields below
 	watched map[deliverSubject][]*Consumer
+	pulled  map[string]map[*Consumer]struct{} // by account; see watchPulls
 }
 
 // deliverSubject identifies the deliver subject of push consumers within an account.
@@ -44,6 +46,46 @@ func (i *InterestNotifier) watch(c *Consumer) (stop func()) {
 	}
 }
 
+// watchPulls makes the next change of interest in the account of c schedule a scan of its pulls.
+func (i *InterestNotifier) watchPulls(c *Consumer) {
+	account := c.env.Account.Name()
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if i.pulled == nil {
+		i.pulled = make(map[string]map[*Consumer]struct{})
+	}
+	if i.pulled[account] == nil {
+		i.pulled[account] = make(map[*Consumer]struct{})
+	}
+	i.pulled[account][c] = struct{}{}
+}
+
+// unwatchPulls undoes watchPulls.
+func (i *InterestNotifier) unwatchPulls(c *Consumer) {
+	account := c.env.Account.Name()
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	delete(i.pulled[account], c)
+	if len(i.pulled[account]) == 0 {
+		delete(i.pulled, account)
+	}
+}
+
+// takePulled removes and returns the consumers of an account that have called watchPulls.
+func (i *InterestNotifier) takePulled(account string) map[*Consumer]struct{} {
+	i.mu.RLock()
+	isEmpty := i.pulled[account] == nil
+	i.mu.RUnlock()
+	if isEmpty {
+		return nil
+	}
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	consumers := i.pulled[account]
+	delete(i.pulled, account)
+	return consumers
+}
+
 // findOther returns another push consumer of this server that has the deliver subject of c, or nil.
 func (i *InterestNotifier) findOther(c *Consumer) *Consumer {
 	i.mu.RLock()
@@ -67,6 +109,9 @@ func (i *InterestNotifier) RemoteInterestChanged(account, subject string) {
 	i.Changed.Notify()
 	for _, c := range i.consumers(account, subject) {
 		c.stream.Enqueue(c.push.checkInterest)
+	}
+	for c := range i.takePulled(account) {
+		c.stream.Enqueue(c.pulls.scheduleScan)
 	}
 }
 

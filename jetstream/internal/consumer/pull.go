@@ -49,10 +49,9 @@ type waitingPull struct {
 
 // pullQueue is the queue of a consumer's waiting pull requests, in the order in which they are served.
 type pullQueue struct {
-	nextMemoryScan int64 // see lacksMemory
-
 	list        []*waitingPull
 	expiryTimer clock.Timer
+	scanTimer   clock.Timer // see scheduleScan
 	pin         pinState
 	lastCut     cutPull
 	env         *Env
@@ -64,6 +63,7 @@ type pullQueue struct {
 
 func (q *pullQueue) init(c *Consumer) {
 	q.expiryTimer.Fire = func(now int64) { q.expire(c, now) }
+	q.scanTimer.Fire = func(int64) { q.scan(c) }
 	q.pin.init(c)
 	q.env = c.env
 }
@@ -104,7 +104,7 @@ func (c *Consumer) handlePull(m *Message) {
 	if len(q.list) >= max(c.cfg.MaxWaiting, 1) {
 		q.removeAbandoned(c)
 	}
-	if len(q.list) >= max(c.cfg.MaxWaiting, 1) || q.lacksMemory(c) {
+	if len(q.list) >= max(c.cfg.MaxWaiting, 1) || q.lacksMemory() {
 		const status = "409 Exceeded MaxWaiting"
 		c.recordRefusal(diagnosis.Refusal{Status: status})
 		if r.Heartbeat == 0 {
@@ -404,6 +404,7 @@ func (c *Consumer) sendHeartbeat(to []byte, stalled string) bool {
 // reports how many of the requested messages and bytes were not delivered.
 func (q *pullQueue) endAll(c *Consumer, line string, pending bool) {
 	c.env.Clock.StopTimer(&q.expiryTimer)
+	q.stopScans(c)
 	q.pin.stop(c)
 	for _, p := range q.list {
 		q.notifyPullsChanged(false)

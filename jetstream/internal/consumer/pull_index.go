@@ -23,6 +23,7 @@ func (q *pullQueue) add(p *waitingPull) {
 	}
 	q.mayHaveNoWait = q.mayHaveNoWait || p.NoWait
 	q.notifyPullsChanged(true)
+	q.scheduleScan()
 }
 
 func (q *pullQueue) pushBack(p *waitingPull) {
