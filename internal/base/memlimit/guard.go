@@ -57,6 +57,21 @@ var numSockets atomic.Int64
 // AddSockets records that n sockets were opened, or closed if n is negative. They count as kept data.
 func AddSockets(n int64) { numSockets.Add(n) }
 
+// reservedBytes is the sum of all reservations.
+var reservedBytes atomic.Int64
+
+// Reservation is memory that its owner will need at times, and cannot do without. It counts as kept data. The zero
+// value is empty. The owner guards it.
+type Reservation struct{ bytes int64 }
+
+// Set changes the size of the reservation.
+func (r *Reservation) Set(n int64) {
+	if n != r.bytes {
+		reservedBytes.Add(n - r.bytes)
+		r.bytes = n
+	}
+}
+
 // reserveBytes returns the part of the usable memory that is kept for queues, garbage and the copy of a growing index.
 func reserveBytes(usable int64) int64 { return max(usable/8, min(usable/5*2, 256<<20)) }
 
@@ -158,7 +173,7 @@ func (g *heapGuard) measureLocked() heapSize {
 		g.kernelBytes = sockets
 		g.leaveToKernel(sockets)
 	}
-	h.besides += sockets
+	h.besides += sockets + reservedBytes.Load()
 	data := h.live + h.besides - g.recordBytes
 	g.dataBytes.Store(data)
 	g.keptBytes.Store(data - g.queuedBytes)

@@ -50,7 +50,7 @@ func FuzzDecode(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		_, _, _ = DecodeHeader(b)
 		_, _ = DecodeIndexHeader(b)
-		_, _, _ = OpenCheckpoint(b, nil)
+		_, _ = OpenCheckpoint(bytes.NewReader(b), int64(len(b)), nil)
 		_ = EachRange(b, func(_, _ uint64) bool { return true })
 		_, _, _ = ParsePurge(b)
 		_, _ = ParseCommit(b)

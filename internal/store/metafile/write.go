@@ -2,6 +2,7 @@ package metafile
 
 import (
 	"fmt"
+	"io"
 	"path"
 
 	"github.com/midge-nats/midge/internal/store/format"
@@ -11,11 +12,16 @@ import (
 // ReplaceFile replaces a file atomically, by writing a temporary file and renaming it. If sync is set, the new
 // content is durable on return, and a crash before then leaves either the old or the new content intact.
 func ReplaceFile(fs vfs.FS, name string, data []byte, sync bool) error {
+	return ReplaceFileFunc(fs, name, writeAll(data), sync)
+}
+
+// ReplaceFileFunc is like ReplaceFile, but calls write to fill the file.
+func ReplaceFileFunc(fs vfs.FS, name string, write func(io.WriterAt) error, sync bool) error {
 	tmp := name + format.TempSuffix
 	if err := RemoveIfMidgeFile(fs, tmp); err != nil {
 		return err
 	}
-	if err := CreateFile(fs, tmp, data, sync); err != nil {
+	if err := createFile(fs, tmp, write, sync); err != nil {
 		return fmt.Errorf("write %s: %w", name, err)
 	}
 	err := fs.Rename(tmp, name)
@@ -33,14 +39,25 @@ func ReplaceFile(fs vfs.FS, name string, data []byte, sync bool) error {
 // directory entry is not. After an error the partly written file is removed, so that it does not take up space on a
 // full disk.
 func CreateFile(fs vfs.FS, name string, data []byte, sync bool) error {
+	return createFile(fs, name, writeAll(data), sync)
+}
+
+func writeAll(data []byte) func(io.WriterAt) error {
+	return func(w io.WriterAt) error {
+		_, err := w.WriteAt(data, 0)
+		return err
+	}
+}
+
+func createFile(fs vfs.FS, name string, write func(io.WriterAt) error, sync bool) error {
 	f, err := fs.Create(name)
 	if err != nil {
 		return err
 	}
 	if sync {
-		err = writeAndSync(f, data)
+		err = writeAndSync(f, write)
 	} else {
-		_, err = f.WriteAt(data, 0)
+		err = write(f)
 	}
 	cerr := f.Close()
 	if err == nil {
@@ -56,15 +73,36 @@ func CreateFile(fs vfs.FS, name string, data []byte, sync bool) error {
 // it.
 const maxUnsyncedBytes = 8 << 20
 
-// writeAndSync writes data to an empty file, and makes it durable.
-func writeAndSync(f vfs.File, data []byte) error {
-	for off := 0; ; off += maxUnsyncedBytes {
-		end := off + min(maxUnsyncedBytes, len(data)-off)
-		if _, err := f.WriteAt(data[off:end], int64(off)); err != nil {
-			return err
+// writeAndSync calls write to fill an empty file, and makes that durable.
+func writeAndSync(f vfs.File, write func(io.WriterAt) error) error {
+	if err := write(&syncingWriter{file: f}); err != nil {
+		return err
+	}
+	return f.Sync()
+}
+
+// syncingWriter syncs its file before more than maxUnsyncedBytes are unsynced.
+type syncingWriter struct {
+	file          vfs.File
+	unsyncedBytes int
+}
+
+// WriteAt implements io.WriterAt.
+func (w *syncingWriter) WriteAt(b []byte, off int64) (written int, err error) {
+	for {
+		part := b[written:]
+		part = part[:min(len(part), maxUnsyncedBytes-w.unsyncedBytes)]
+		if _, err := w.file.WriteAt(part, off+int64(written)); err != nil {
+			return written, err
 		}
-		if err := f.Sync(); err != nil || end == len(data) {
-			return err
+		written += len(part)
+		w.unsyncedBytes += len(part)
+		if written == len(b) {
+			return written, nil
 		}
+		if err := w.file.Sync(); err != nil {
+			return written, err
+		}
+		w.unsyncedBytes = 0
 	}
 }

@@ -55,6 +55,13 @@ func (s *Snapshot) Read(lock sync.Locker, visit func(name []byte, e *Entry)) {
 	}
 }
 
+// Close ends a snapshot that may not have been read, so that the table saves no more entries for it.
+func (s *Snapshot) Close(lock sync.Locker) {
+	lock.Lock()
+	defer lock.Unlock()
+	*s = Snapshot{}
+}
+
 // readStep returns the next subjects, and keeps the empty list spare for those that follow.
 func (s *Snapshot) readStep(lock sync.Locker, spare []namedEntry) (list []namedEntry, done bool) {
 	lock.Lock()

@@ -55,11 +55,12 @@ type Table struct {
 	// set before the first Intern.
 	Seed uint64
 
-	pages   []page
-	numIDs  int
-	slots   slots
-	growth  growth
-	numLive int // number of subjects with at least one message
+	pages     []page
+	numIDs    int
+	nameBytes int64
+	slots     slots
+	growth    growth
+	numLive   int // number of subjects with at least one message
 	// epoch identifies the numbering of the subjects. It is 0 in an empty table, and otherwise unique in the process,
 	// because a store that reloads its state replaces its table under the Matchers of its consumers.
 	epoch uint64
@@ -89,13 +90,10 @@ func (p *page) name(e *Entry) []byte { return p.names[e.nameOffset : e.nameOffse
 func (t *Table) NumLive() int { return t.numLive }
 
 // MeanNameBytes returns the mean length of the subjects, rounded up.
-func (t *Table) MeanNameBytes() int {
-	var total int64
-	for i := range t.pages {
-		total += int64(len(t.pages[i].names))
-	}
-	return int(total/int64(max(t.numIDs, 1))) + 1
-}
+func (t *Table) MeanNameBytes() int { return int(t.nameBytes/int64(max(t.numIDs, 1))) + 1 }
+
+// NameBytes returns the total length of the subjects, including those without messages.
+func (t *Table) NameBytes() int64 { return t.nameBytes }
 
 // Len returns the number of assigned IDs. Every valid ID is less than Len.
 func (t *Table) Len() int { return t.numIDs }
@@ -160,6 +158,7 @@ func (t *Table) appendEntry(hash uint64, name []byte) ID {
 	p := &t.pages[len(t.pages)-1]
 	p.entries = append(p.entries, Entry{Hash: hash, nameOffset: uint32(len(p.names)), nameBytes: uint16(len(name))})
 	p.names = append(p.names, name...)
+	t.nameBytes += int64(len(name))
 	t.numIDs++
 	return ID(t.numIDs - 1)
 }
@@ -218,7 +217,11 @@ func (t *Table) NeedsCompaction() bool {
 func (t *Table) Compact() []ID {
 	next := Table{Seed: t.Seed}
 	ids := make([]ID, t.Len())
+	isShared := t.snapshot != nil && t.snapshot.pages != nil
 	for id := range ID(t.Len()) {
+		if id > 0 && id%pageSubjects == 0 && !isShared {
+			t.pages[id/pageSubjects-1] = page{} // there may be no memory for both tables
+		}
 		e := *t.Entry(id)
 		if e.Messages == 0 {
 			ids[id] = None

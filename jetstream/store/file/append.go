@@ -173,6 +173,7 @@ func (s *Store) appendLocked(r *store.Record) error {
 func (s *Store) addMessageLocked(g *segment, r *store.Record, off, frame int64, size uint64) {
 	id := s.subjects.Intern(r.Subject)
 	s.subjects.AddMessage(id, r.Seq)
+	s.reserveCheckpointMemoryLocked()
 	if len(s.lostNewestBySubject) > 0 {
 		delete(s.lostNewestBySubject, string(r.Subject))
 	}

@@ -249,15 +249,7 @@ func (c *checker) checkCheckpoint() error {
 	defer c.s.files.CloseWhenUnused(h)
 	if err == nil {
 		defer c.s.files.Release(h)
-		var size int64
-		size, err = f.Size()
-		if err == nil {
-			b := make([]byte, size)
-			_, err = f.ReadAt(b, 0)
-			if err == nil || errors.Is(err, io.EOF) {
-				err = c.checkForMissingSegments(b)
-			}
-		}
+		err = c.checkForMissingSegments(f)
 	}
 	if errors.Is(err, store.ErrKey) || vfs.IsShortage(err) {
 		return fmt.Errorf("read %s: %w", format.CheckpointName, err)
@@ -275,23 +267,20 @@ func (c *checker) foundEncryptedFile() bool {
 }
 
 // checkForMissingSegments reports each segment that has messages according to the checkpoint, but has no file.
-func (c *checker) checkForMissingSegments(checkpoint []byte) error {
-	stream, body, err := format.OpenCheckpoint(checkpoint, c.s.opt.keys())
+func (c *checker) checkForMissingSegments(f vfs.File) error {
+	checkpoint, _, err := c.s.openCheckpoint(f)
 	if err != nil {
 		return err
 	}
-	if c.s.streamID != 0 && c.s.streamID != stream {
-		return fmt.Errorf("%w: it belongs to another stream", format.ErrCheckpoint)
-	}
-	c.checkpointIsEncrypted = format.CheckpointCipher(checkpoint) != NoCipher
-	v := &store.Varints{Rest: body}
+	c.checkpointIsEncrypted = checkpoint.Cipher != NoCipher
+	v := newCheckpointReader(checkpoint.Body)
 	c.s.decodeTotals(v)
 	for _, g := range decodeSegments(v) {
 		if g.numLive > 0 && c.r.findCoveringSegment(g.id) == nil {
 			c.reportProblem(Damage{File: format.SegmentName(g.id), Bytes: g.end, What: "segment is missing"})
 		}
 	}
-	return nil
+	return v.err
 }
 
 // readOnlyFS is a file system that refuses to create, remove or rename files, so that Check cannot change the stream.

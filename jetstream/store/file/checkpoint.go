@@ -2,16 +2,16 @@ package file
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"io"
 	"math"
+	"math/bits"
 	"slices"
-	"sync"
 
 	"github.com/midge-nats/midge/internal/store/format"
 	"github.com/midge-nats/midge/internal/store/subjects"
 	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
 // The checkpoint contains the state as of a position in the log, so that Open has to replay only the frames after
@@ -35,26 +35,54 @@ import (
 
 // checkpointDraft is the state at one moment. All but the subjects, which may be millions, is encoded already.
 type checkpointDraft struct {
-	head, tail  []byte // the sections before and after the subjects
-	subjects    *subjects.Snapshot
-	numSubjects int
+	head, tail   []byte // the sections before and after the subjects
+	subjects     *subjects.Snapshot
+	numSubjects  int
+	subjectBytes int64 // an upper bound on the size of their section
 }
 
 // draftCheckpointLocked captures the whole state. REQUIRES: wmu, mu for writing, nothing staged, no active segment.
 func (s *Store) draftCheckpointLocked() checkpointDraft {
-	return checkpointDraft{s.encodeCheckpointHeadLocked(), s.encodeCheckpointTailLocked(), s.subjects.Snapshot(), s.subjects.NumLive()}
+	return checkpointDraft{
+		head: s.encodeCheckpointHeadLocked(), tail: s.encodeCheckpointTailLocked(),
+		subjects: s.subjects.Snapshot(), numSubjects: s.subjects.NumLive(), subjectBytes: s.maxSubjectSectionBytesLocked(),
+	}
 }
 
-// encode returns the checkpoint, with space for the header in front. lock guards the store's subjects.
-func (d *checkpointDraft) encode(lock sync.Locker) []byte {
+// maxSubjectSectionBytesLocked returns an upper bound on the size of the subjects in a checkpoint.
+func (s *Store) maxSubjectSectionBytesLocked() int64 {
+	seqBytes := int64(bits.Len64(s.nextSeq)/7 + 1) // no count is larger either
+	return binary.MaxVarintLen64 + s.subjects.NameBytes() + int64(s.subjects.NumLive())*(binary.MaxVarintLen16+3*seqBytes+1)
+}
+
+// reserveCheckpointMemoryLocked keeps memory free for an encrypted checkpoint, which is written and read whole.
+func (s *Store) reserveCheckpointMemoryLocked() {
+	if s.opt.Cipher != NoCipher {
+		s.checkpointMemory.Set(s.maxSubjectSectionBytesLocked())
+	}
+}
+
+// writeDraft writes a checkpoint to an empty file, and returns its size. REQUIRES: mu is not held.
+func (s *Store) writeDraft(f io.WriterAt, d *checkpointDraft, streamID uint64) (int64, error) {
+	w, err := format.NewCheckpointWriter(f, streamID, s.opt.Cipher, s.opt.Key, len(d.head)+int(d.subjectBytes)+len(d.tail))
+	if err != nil {
+		return 0, err
+	}
+	const runBytes = 4 << 10 // the checksum is slow for short runs
 	u := binary.AppendUvarint
-	b := make([]byte, format.CheckpointHeaderBytes, format.CheckpointOverhead+len(d.head)+(d.numSubjects+1)*40+len(d.tail))
-	b = u(append(b, d.head...), uint64(d.numSubjects))
-	d.subjects.Read(lock, func(name []byte, e *subjects.Entry) {
+	w.Append(d.head)
+	b := u(nil, uint64(d.numSubjects))
+	d.subjects.Read(s.mu.RLocker(), func(name []byte, e *subjects.Entry) {
 		b = append(u(b, uint64(len(name))), name...)
 		b = u(u(u(u(b, e.Messages), e.First), e.Last-min(e.First, e.Last)), boolToUint(e.FirstStale))
+		if len(b) >= runBytes {
+			w.Append(b)
+			b = b[:0]
+		}
 	})
-	return append(b, d.tail...)
+	w.Append(b)
+	w.Append(d.tail)
+	return w.Finish()
 }
 
 func (s *Store) encodeCheckpointHeadLocked() []byte {
@@ -166,9 +194,6 @@ func (s *Store) logEndLocked() logPosition {
 	return s.checkpoint
 }
 
-// maxUncheckedCheckpointBytes is the size up to which a checkpoint is read without a look at its header first.
-const maxUncheckedCheckpointBytes = 1 << 20
-
 // readCheckpoint loads the state from the checkpoint and matches it with the segment files that r has found. On an
 // error the state is left partly filled in.
 func (s *Store) readCheckpoint(r *recoverer) error {
@@ -179,46 +204,43 @@ func (s *Store) readCheckpoint(r *recoverer) error {
 	}
 	defer s.files.CloseWhenUnused(h)
 	defer s.files.Release(h)
-	size, err := f.Size()
-	if err != nil {
-		return fmt.Errorf("%w: %w", format.ErrCheckpoint, err)
-	}
-	// A checkpoint grows with the stream's subjects, so only its header tells whether the size is plausible.
-	if size > maxUncheckedCheckpointBytes {
-		header := make([]byte, format.CheckpointHeaderBytes)
-		if _, err := f.ReadAt(header, 0); err != nil {
-			return err
-		}
-		if size > math.MaxInt || !format.IsHeaderOfCheckpoint(header, size) {
-			return fmt.Errorf("%w: size %d", format.ErrCheckpoint, size)
-		}
-	}
-	b := make([]byte, size)
-	if _, err := f.ReadAt(b, 0); err != nil && !errors.Is(err, io.EOF) {
-		return err
-	}
-	stream, body, err := format.OpenCheckpoint(b, s.opt.keys())
+	c, size, err := s.openCheckpoint(f)
 	if err != nil {
 		return err
 	}
-	if s.streamID != 0 && s.streamID != stream {
-		return fmt.Errorf("%w: it belongs to another stream", format.ErrCheckpoint)
-	}
-	s.streamID, s.subjects.Seed = stream, stream
+	s.streamID, s.subjects.Seed = c.Stream, c.Stream
 	s.checkpointBytes = size
-	v := &store.Varints{Rest: body}
-	s.decodeTotals(v)
-	table := decodeSegments(v)
+	body := newCheckpointReader(c.Body)
+	s.decodeTotals(body)
+	table := decodeSegments(body)
+	s.decodeSubjects(body)
+	v := body.readRest()
 	s.decodeTables(v)
 	s.decodeHeaderCounts(v, table)
 	s.decodeClocks(v)
+	if body.err != nil {
+		return body.err
+	}
 	if v.Bad || len(v.Rest) > 0 || s.firstLiveSeq > s.nextSeq || s.nextSeq == 0 {
 		return format.ErrCheckpoint
 	}
 	return r.matchSegmentsToFiles(table)
 }
 
-func (s *Store) decodeTotals(v *store.Varints) {
+// openCheckpoint verifies that f is a checkpoint of this stream.
+func (s *Store) openCheckpoint(f vfs.File) (c format.Checkpoint, size int64, err error) {
+	size, err = f.Size()
+	if err != nil {
+		return c, 0, fmt.Errorf("%w: %w", format.ErrCheckpoint, err)
+	}
+	c, err = format.OpenCheckpoint(f, size, s.opt.keys())
+	if err == nil && s.streamID != 0 && s.streamID != c.Stream {
+		err = fmt.Errorf("%w: it belongs to another stream", format.ErrCheckpoint)
+	}
+	return c, size, err
+}
+
+func (s *Store) decodeTotals(v *checkpointReader) {
 	s.checkpoint = logPosition{v.Uint(), int64(v.Uint())}
 	s.nextSeq = v.Uint()
 	s.firstLiveSeq = v.Uint()
@@ -235,7 +257,7 @@ func (s *Store) decodeTotals(v *store.Varints) {
 	}
 }
 
-func decodeSegments(v *store.Varints) (table []*segment) {
+func decodeSegments(v *checkpointReader) (table []*segment) {
 	for range v.Count(12) {
 		g := &segment{}
 		g.id = v.Uint()
@@ -251,8 +273,9 @@ func decodeSegments(v *store.Varints) (table []*segment) {
 		g.lastTime = v.Int()
 		g.damaged = v.Uint() == 1
 		n := v.Count(8)
-		words := v.Bytes(8 * n)
-		if v.Bad {
+		b := v.fill(8 * n)
+		words := b.Bytes(8 * n)
+		if b.Bad {
 			return nil
 		}
 		for i := range n {
@@ -263,10 +286,12 @@ func decodeSegments(v *store.Varints) (table []*segment) {
 	return table
 }
 
-func (s *Store) decodeSubjects(v *store.Varints) {
-	n := v.Count(5)
+func (s *Store) decodeSubjects(r *checkpointReader) {
+	const maxSubjectBytes = math.MaxUint16 + 5*binary.MaxVarintLen64
+	n := r.Count(5)
 	s.subjects.Load(n, func() {
 		for range n {
+			v := r.fill(maxSubjectBytes)
 			name := v.Bytes(int(min(v.Uint(), math.MaxUint16)))
 			messages, first := v.Uint(), v.Uint()
 			last := first + v.Uint()
@@ -280,7 +305,6 @@ func (s *Store) decodeSubjects(v *store.Varints) {
 }
 
 func (s *Store) decodeTables(v *store.Varints) {
-	s.decodeSubjects(v)
 	for range v.Count(2) {
 		s.ttls = append(s.ttls, store.Expiry{Expires: v.Int(), Seq: v.Uint()})
 	}

@@ -3,6 +3,7 @@ package file
 import (
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 
 	"github.com/midge-nats/midge/internal/store/format"
@@ -40,22 +41,22 @@ func (s *Store) prepareCheckpoint() *checkpointJob {
 	draft, streamID := s.draftCheckpointLocked(), s.streamID
 	lastSeq := s.nextSeq - 1
 	j.work = func() {
+		defer draft.subjects.Close(s.mu.RLocker())
 		if s.opt.BeforeCheckpoint != nil {
 			j.err = s.opt.BeforeCheckpoint(lastSeq)
 		}
 		if j.err != nil {
 			return
 		}
-		state := draft.encode(s.mu.RLocker())
 		s.awaitIndexes() // recovery would have to rebuild them
-		var b []byte
-		b, j.err = format.SealCheckpoint(state, streamID, s.opt.Cipher, s.opt.Key)
-		j.size = int64(len(b))
-		if j.err == nil && j.isDirUnsynced {
+		if j.isDirUnsynced {
 			j.err = s.opt.FS.SyncDir(s.opt.Dir)
 		}
 		if j.err == nil {
-			j.err = metafile.ReplaceFile(s.opt.FS, s.path(format.CheckpointName), b, true)
+			j.err = metafile.ReplaceFileFunc(s.opt.FS, s.path(format.CheckpointName), func(f io.WriterAt) (err error) {
+				j.size, err = s.writeDraft(f, &draft, streamID)
+				return err
+			}, true)
 		}
 		if j.err == nil {
 			j.numRemoved = s.removeObsoleteSegments(j.obsolete)

@@ -72,6 +72,7 @@ func (s *Store) dropAllLocked() {
 	}
 	s.removals.AddUnlisted(s.nextSeq - 1)
 	s.subjects.Reset()
+	s.reserveCheckpointMemoryLocked()
 	s.ttls = nil
 	for _, g := range s.segs {
 		g.numLive = 0

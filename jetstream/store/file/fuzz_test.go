@@ -2,6 +2,7 @@ package file
 
 import (
 	"bytes"
+	"io"
 	"testing"
 
 	"github.com/midge-nats/midge/internal/store/format"
@@ -15,11 +16,12 @@ import (
 func FuzzState(f *testing.F) {
 	f.Add(bytes.Repeat([]byte{10, 0, 0, 0, 1, 0}, 20))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		v := &store.Varints{Rest: b}
+		v := newCheckpointReader(io.NewSectionReader(bytes.NewReader(b), 0, int64(len(b))))
 		s := &Store{}
 		s.decodeTotals(v)
 		decodeSegments(v)
-		s.decodeTables(v)
+		s.decodeSubjects(v)
+		s.decodeTables(v.readRest())
 		s.replayConsumer(format.KindConsumer, b)
 		s.replayConsumer(format.KindSnapshot, b)
 	})

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/midge-nats/midge/internal/base/memlimit"
 	"github.com/midge-nats/midge/internal/store/format"
 	"github.com/midge-nats/midge/internal/store/metafile"
 	"github.com/midge-nats/midge/internal/store/redo"
@@ -129,6 +130,7 @@ func (s *Store) reloadLocked(tornTailUnacked bool) error {
 	} else if err != nil {
 		return err
 	}
+	s.reserveCheckpointMemoryLocked()
 	// Carry over the old consumer objects, so that the engine's handles stay valid for the consumers that still
 	// exist.
 	for name, c := range old.All() {
@@ -326,6 +328,10 @@ func (r *recoverer) replayAll() error {
 		}
 		last = logPosition{g.header.Last, g.end}
 		s.buildIndexLocked(g)
+		// The log may have far more subjects than there were at any one time.
+		if s.subjects.NeedsCompaction() || (s.subjects.Len() > s.subjects.NumLive() && memlimit.IsShort()) {
+			s.compactSubjectsLocked()
+		}
 	}
 	return nil
 }

@@ -204,4 +204,5 @@ func (s *Store) compactSubjectsLocked() {
 			}
 		}
 	}
+	s.reserveCheckpointMemoryLocked()
 }

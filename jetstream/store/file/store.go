@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/memlimit"
 	"github.com/midge-nats/midge/internal/store/format"
 	"github.com/midge-nats/midge/internal/store/subjects"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -108,6 +109,8 @@ type Store struct {
 	indexJobs    []*indexJob   // the indexes that have yet to be installed, oldest first; guarded by mu
 	spareBuilder *indexBuilder // for the next indexJob, or nil; guarded by mu
 	views        []*view       // the open ones; guarded by mu
+
+	checkpointMemory memlimit.Reservation // see reserveCheckpointMemoryLocked; guarded by mu
 
 	// headerlessSegments lists the segment files whose header recovery could not read.
 	headerlessSegments []uint64
@@ -258,6 +261,7 @@ func (s *Store) Recovery() Recovery { return s.recovery }
 
 // closeAllFilesWhenUnused closes the files of all segments when their readers are done.
 func (s *Store) closeAllFilesWhenUnused() {
+	s.checkpointMemory.Set(0)
 	for _, g := range s.segs {
 		s.closeSegmentFilesWhenUnused(g)
 	}

@@ -157,20 +157,29 @@ func TestMemoryStreamInSmallContainer(t *testing.T) {
 
 // The index of a file stream takes memory too. A stream whose index has filled the container opens after a restart.
 func TestManySubjectsInSmallContainer(t *testing.T) {
-	server := startSmall(t, "")
-	js := server.patientStreams(t)
-	createStream(t, js, jetstream.StreamConfig{Name: "F", Subjects: []string{"f.>"}})
-	err := fill(js, 1<<30, 1, func(i int) string { return fmt.Sprint("f.some.device.", i) })
-	server.assertRuns(t)
-	assertRefused(t, err)
-	docker(t, "kill", server.id)
-	docker(t, "start", server.id)
-	s, err := server.patientStreams(t).Stream(t.Context(), "F")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if n := s.CachedInfo().State.NumSubjects; n < 500_000 {
-		t.Errorf("only %d subjects fit", n)
+	for _, c := range []struct {
+		config              string
+		length, minSubjects int
+	}{{"", 20, 500_000}, {"", 100, 500_000}, {"", 1000, 100_000}, {"jetstream { key: secret }", 1000, 50_000}} {
+		t.Run(fmt.Sprint(c.length, c.config), func(t *testing.T) {
+			server := startSmall(t, c.config)
+			js := server.patientStreams(t)
+			createStream(t, js, jetstream.StreamConfig{Name: "F", Subjects: []string{"f.>"}})
+			err := fill(js, 1<<30, 1, func(i int) string { return fmt.Sprintf("f.%0*d", c.length-2, i) })
+			server.assertRuns(t)
+			assertRefused(t, err)
+			for _, end := range []string{"kill", "stop"} {
+				docker(t, end, server.id)
+				docker(t, "start", server.id)
+				s, err := server.patientStreams(t).Stream(t.Context(), "F")
+				if err != nil {
+					t.Fatal(err)
+				}
+				if n := s.CachedInfo().State.NumSubjects; n < uint64(c.minSubjects) {
+					t.Errorf("only %d subjects fit", n)
+				}
+			}
+		})
 	}
 }
 

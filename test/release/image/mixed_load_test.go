@@ -35,6 +35,7 @@ var loads = map[string]func(*scene){
 	"API requests":       sendLargeRequests,
 	"memory stream":      fillMemoryStream,
 	"many streams":       loadManyStreams,
+	"long subjects":      publishOnLongSubjects,
 }
 
 // The server survives any mix of loads, and serves as before once they have ended.
@@ -295,6 +296,12 @@ func publishWithIDs(s *scene) {
 			return hpub("IDS", fmt.Sprintf("Nats-Msg-Id: %d-%d-%s", round, i, megabyte[:1000]), "")
 		})
 	}
+}
+
+func publishOnLongSubjects(s *scene) {
+	const subjectBytes = 1000
+	s.addStream(jetstream.StreamConfig{Name: "SUBJECTS", Subjects: []string{"long.*"}})
+	_ = fill(s.js, s.bytes/subjectBytes, 1, func(i int) string { return fmt.Sprint("long.", i, megabyte[:subjectBytes]) })
 }
 
 func leavePulls(s *scene) {
