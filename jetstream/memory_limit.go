@@ -12,8 +12,8 @@ import (
 // memoryWarningInterval is the least time between two warnings that streams refuse messages for lack of memory.
 const memoryWarningInterval = time.Minute
 
-// spikeBytesPerSubject is the memory that a store may need briefly for each subject: to grow, compact or load its subject
-// table, or for the entries that change while it writes a checkpoint. None of those copies all names.
+// spikeBytesPerSubject is the memory that a store may need briefly for each subject: to grow, compact or load its
+// subject table, or for the entries that change while it writes a checkpoint. None of those copies all names.
 const spikeBytesPerSubject = 96
 
 // memoryWarnedAt is the time of the last such warning. All servers of a process share one heap.

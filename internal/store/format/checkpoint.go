@@ -17,8 +17,12 @@ import (
 //	68 body length 8 | 76 checksum 4
 //	80 body, encrypted if there is a cipher | checksum 4
 
-// CheckpointHeaderBytes is the size in bytes of the header before a checkpoint's body.
-const CheckpointHeaderBytes = 80
+// CheckpointHeaderBytes is the size in bytes of the header before a checkpoint's body. CheckpointOverhead is the size
+// of everything except the body.
+const (
+	CheckpointHeaderBytes = 80
+	CheckpointOverhead    = CheckpointHeaderBytes + tagBytes + checksumBytes
+)
 
 // CheckpointBufferBytes is how much of a checkpoint is written or read at once. A checkpoint lists all subjects, so a
 // whole one may not fit into memory beside them. An encrypted body has a single tag, and is therefore held whole.
@@ -55,7 +59,7 @@ func NewCheckpointWriter(file io.WriterAt, stream uint64, c Cipher, key []byte, 
 	if a == nil {
 		bodyBytes = min(bodyBytes, CheckpointBufferBytes)
 	}
-	buf := make([]byte, CheckpointHeaderBytes, CheckpointHeaderBytes+bodyBytes+tagBytes+checksumBytes)
+	buf := make([]byte, CheckpointHeaderBytes, CheckpointOverhead+bodyBytes)
 	return &CheckpointWriter{file: file, header: h, aead: a, buf: buf}, nil
 }
 

@@ -2,7 +2,6 @@ package metafile
 
 import (
 	"fmt"
-	"io"
 	"path"
 
 	"github.com/midge-nats/midge/internal/store/format"
@@ -16,7 +15,7 @@ func ReplaceFile(fs vfs.FS, name string, data []byte, sync bool) error {
 }
 
 // ReplaceFileFunc is like ReplaceFile, but calls write to fill the file.
-func ReplaceFileFunc(fs vfs.FS, name string, write func(io.WriterAt) error, sync bool) error {
+func ReplaceFileFunc(fs vfs.FS, name string, write func(vfs.File) error, sync bool) error {
 	tmp := name + format.TempSuffix
 	if err := RemoveIfMidgeFile(fs, tmp); err != nil {
 		return err
@@ -42,14 +41,14 @@ func CreateFile(fs vfs.FS, name string, data []byte, sync bool) error {
 	return createFile(fs, name, writeAll(data), sync)
 }
 
-func writeAll(data []byte) func(io.WriterAt) error {
-	return func(w io.WriterAt) error {
-		_, err := w.WriteAt(data, 0)
+func writeAll(data []byte) func(vfs.File) error {
+	return func(f vfs.File) error {
+		_, err := f.WriteAt(data, 0)
 		return err
 	}
 }
 
-func createFile(fs vfs.FS, name string, write func(io.WriterAt) error, sync bool) error {
+func createFile(fs vfs.FS, name string, write func(vfs.File) error, sync bool) error {
 	f, err := fs.Create(name)
 	if err != nil {
 		return err
@@ -74,25 +73,25 @@ func createFile(fs vfs.FS, name string, write func(io.WriterAt) error, sync bool
 const maxUnsyncedBytes = 8 << 20
 
 // writeAndSync calls write to fill an empty file, and makes that durable.
-func writeAndSync(f vfs.File, write func(io.WriterAt) error) error {
-	if err := write(&syncingWriter{file: f}); err != nil {
+func writeAndSync(f vfs.File, write func(vfs.File) error) error {
+	if err := write(&syncingFile{File: f}); err != nil {
 		return err
 	}
 	return f.Sync()
 }
 
-// syncingWriter syncs its file before more than maxUnsyncedBytes are unsynced.
-type syncingWriter struct {
-	file          vfs.File
+// syncingFile syncs itself before more than maxUnsyncedBytes are unsynced.
+type syncingFile struct {
+	vfs.File
 	unsyncedBytes int
 }
 
-// WriteAt implements io.WriterAt.
-func (w *syncingWriter) WriteAt(b []byte, off int64) (written int, err error) {
+// WriteAt implements vfs.File.
+func (w *syncingFile) WriteAt(b []byte, off int64) (written int, err error) {
 	for {
 		part := b[written:]
 		part = part[:min(len(part), maxUnsyncedBytes-w.unsyncedBytes)]
-		if _, err := w.file.WriteAt(part, off+int64(written)); err != nil {
+		if _, err := w.File.WriteAt(part, off+int64(written)); err != nil {
 			return written, err
 		}
 		written += len(part)
@@ -100,7 +99,7 @@ func (w *syncingWriter) WriteAt(b []byte, off int64) (written int, err error) {
 		if written == len(b) {
 			return written, nil
 		}
-		if err := w.file.Sync(); err != nil {
+		if err := w.Sync(); err != nil {
 			return written, err
 		}
 		w.unsyncedBytes = 0

@@ -8,9 +8,9 @@ import (
 	"github.com/midge-nats/midge/internal/core"
 )
 
-// InterestNotifier notifies push consumers when their deliver subjects gain or lose subscribers, and consumers with many
-// waiting pulls when any subject of their account does. All consumers of a server share one InterestNotifier. Its zero
-// value is ready to use.
+// InterestNotifier notifies push consumers when their deliver subjects gain or lose subscribers, and consumers with
+// many waiting pulls when any subject of their account does. All consumers of a server share one InterestNotifier. Its
+// zero value is ready to use.
 type InterestNotifier struct {
 	Changed wake.Signal // notified when any subject of any account gains or loses subscribers
 

@@ -3,7 +3,6 @@ package file
 import (
 	"encoding/binary"
 	"fmt"
-	"io"
 	"math"
 	"math/bits"
 	"slices"
@@ -55,16 +54,23 @@ func (s *Store) maxSubjectSectionBytesLocked() int64 {
 	return binary.MaxVarintLen64 + s.subjects.NameBytes() + int64(s.subjects.NumLive())*(binary.MaxVarintLen16+3*seqBytes+1)
 }
 
-// reserveCheckpointMemoryLocked keeps memory free for an encrypted checkpoint, which is written and read whole.
+// reserveCheckpointMemoryLocked keeps memory free for a checkpoint that is held whole: one that is encrypted, or that
+// of a memory stream.
 func (s *Store) reserveCheckpointMemoryLocked() {
-	if s.opt.Cipher != NoCipher {
+	if s.opt.Cipher != NoCipher || s.opt.MemorySizes {
 		s.checkpointMemory.Set(s.maxSubjectSectionBytesLocked())
 	}
 }
 
 // writeDraft writes a checkpoint to an empty file, and returns its size. REQUIRES: mu is not held.
-func (s *Store) writeDraft(f io.WriterAt, d *checkpointDraft, streamID uint64) (int64, error) {
-	w, err := format.NewCheckpointWriter(f, streamID, s.opt.Cipher, s.opt.Key, len(d.head)+int(d.subjectBytes)+len(d.tail))
+func (s *Store) writeDraft(f vfs.File, d *checkpointDraft, streamID uint64) (int64, error) {
+	bodyBytes := len(d.head) + int(d.subjectBytes) + len(d.tail)
+	if s.opt.MemorySizes { // a file in memory would grow by doubling
+		if err := f.Truncate(format.CheckpointOverhead + int64(bodyBytes)); err != nil {
+			return 0, err
+		}
+	}
+	w, err := format.NewCheckpointWriter(f, streamID, s.opt.Cipher, s.opt.Key, bodyBytes)
 	if err != nil {
 		return 0, err
 	}
@@ -82,7 +88,11 @@ func (s *Store) writeDraft(f io.WriterAt, d *checkpointDraft, streamID uint64) (
 	})
 	w.Append(b)
 	w.Append(d.tail)
-	return w.Finish()
+	size, err := w.Finish()
+	if err == nil && s.opt.MemorySizes {
+		err = f.Truncate(size)
+	}
+	return size, err
 }
 
 func (s *Store) encodeCheckpointHeadLocked() []byte {

@@ -3,7 +3,6 @@ package file
 import (
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 
 	"github.com/midge-nats/midge/internal/store/format"
@@ -53,7 +52,7 @@ func (s *Store) prepareCheckpoint() *checkpointJob {
 			j.err = s.opt.FS.SyncDir(s.opt.Dir)
 		}
 		if j.err == nil {
-			j.err = metafile.ReplaceFileFunc(s.opt.FS, s.path(format.CheckpointName), func(f io.WriterAt) (err error) {
+			j.err = metafile.ReplaceFileFunc(s.opt.FS, s.path(format.CheckpointName), func(f vfs.File) (err error) {
 				j.size, err = s.writeDraft(f, &draft, streamID)
 				return err
 			}, true)

@@ -67,7 +67,7 @@ func TestCheckpointDoesNotCopyAllSubjects(t *testing.T) {
 
 func TestDamageAnywhereInLargeCheckpointIsFound(t *testing.T) {
 	const n = 1000
-	for _, off := range []int{100, format.CheckpointBufferBytes + 100, n * longSubjectBytes} {
+	for _, off := range []int{100, n * longSubjectBytes / 2, n * longSubjectBytes} {
 		disk := vfs.NewMem()
 		o := Options{FS: disk, Dir: "x"}
 		testutil.Check(t, openWithLongSubjects(t, o, n).Close())
@@ -79,9 +79,8 @@ func TestDamageAnywhereInLargeCheckpointIsFound(t *testing.T) {
 	}
 }
 
-func TestEncryptedStoreReservesMemoryForCheckpoint(t *testing.T) {
+func TestStoreReservesMemoryForWholeCheckpoint(t *testing.T) {
 	const n = 32_000
-	s := openWithLongSubjects(t, Options{FS: vfs.OS{}, Dir: t.TempDir(), Sync: SyncInterval, Cipher: AESGCM, Key: []byte("key")}, n)
 	defer memlimit.GuardHeap(memlimit.None)
 	// isShort sets a limit that leaves room for half of a copy of the subjects.
 	isShort := func() bool {
@@ -91,12 +90,22 @@ func TestEncryptedStoreReservesMemoryForCheckpoint(t *testing.T) {
 		memlimit.GuardHeap(int64(m.HeapAlloc+m.StackInuse+n*longSubjectBytes/2) * 5 / 3) // two fifths are kept free
 		return memlimit.IsShort()
 	}
-	if !isShort() {
-		t.Error("no memory is reserved")
-	}
-	testutil.Check(t, s.Close())
-	if isShort() {
-		t.Error("a closed store still reserves memory")
+	for name, o := range map[string]Options{"encrypted": {Cipher: AESGCM, Key: []byte("key")}, "memory stream": {MemorySizes: true}} {
+		o.FS, o.Dir = vfs.OS{}, t.TempDir()
+		o.Sync = SyncInterval
+		s := openWithLongSubjects(t, o, n)
+		if !isShort() {
+			t.Errorf("%s: no memory is reserved", name)
+		}
+		testutil.Check(t, s.Close())
+		if isShort() {
+			t.Errorf("%s: a closed store still reserves memory", name)
+		}
+		s = openWithLongSubjects(t, o, 0)
+		if !s.Recovery().Clean || !isShort() {
+			t.Errorf("%s: no memory is reserved after %+v", name, s.Recovery())
+		}
+		testutil.Check(t, s.Close())
 	}
 }
 

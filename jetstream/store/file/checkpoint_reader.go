@@ -35,7 +35,8 @@ func (r *checkpointReader) fill(n int) *store.Varints {
 	kept := copy(r.buf, v.Rest)
 	r.unreadBytes -= size - kept
 	v.Rest = r.buf[:size]
-	if _, r.err = io.ReadFull(r.body, v.Rest[kept:]); r.err != nil {
+	_, r.err = io.ReadFull(r.body, v.Rest[kept:])
+	if r.err != nil {
 		*v = store.Varints{Bad: true}
 	}
 	return v
