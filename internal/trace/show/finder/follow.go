@@ -80,10 +80,12 @@ func (s *Search) followTraces(ctx context.Context, streams []string) {
 // mayHaveTraceIDs reports whether any stored or dropped message of the account may have a trace id. If none has, it
 // does not matter which one a removed message had.
 func (s *Search) mayHaveTraceIDs(ctx context.Context, streams []string) bool {
-	answer := s.sendDropQuery(ctx, drops.Query{Limit: drops.MaxLimit})
 	isTraced := func(d drops.Entry) bool { return d.TraceID != "" || d.Reason == drops.Unlisted.String() }
-	if answer == nil || answer.More || answer.Restricted || slices.ContainsFunc(answer.Drops, isTraced) {
-		return true
+	for _, reason := range []string{"", drops.Removed.String(), drops.ConsumerDeleted.String(), drops.Unlisted.String()} {
+		answer := s.sendDropQuery(ctx, drops.Query{Reason: reason, Limit: drops.MaxLimit})
+		if answer == nil || answer.More || answer.Restricted || slices.ContainsFunc(answer.Drops, isTraced) {
+			return true
+		}
 	}
 	var mayHave atomic.Bool
 	note := func(*Message) bool {
