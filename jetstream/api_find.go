@@ -61,6 +61,9 @@ func findMessages(r *request, resp *api.FindResponse) *api.Error {
 	resp.Domain = r.engine.opts.Domain
 	resp.WorkQueue = s.Config().Retention == api.WorkQueueRetention
 	resp.InMemory, resp.ServerStarted = s.Config().Storage == api.MemoryStorage, s.SoleServerStart()
+	if resp.InMemory {
+		resp.LeaderStarted = s.Env.Started
+	}
 	if len(resp.Messages) > 0 && q.ConsumersAfter == "" {
 		r.listCopyingStreams(resp, listBytes-search.JSONSize(resp.Messages))
 	}

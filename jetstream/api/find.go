@@ -59,6 +59,8 @@ type FindResponse struct {
 	// InMemory is set for memory storage. ServerStarted is when the stream's server started, if it has only one.
 	InMemory      bool      `json:"in_memory,omitempty"`
 	ServerStarted time.Time `json:"server_started,omitzero"`
+	// LeaderStarted is when the server of a memory stream's leader started. Earlier messages and records may be gone.
+	LeaderStarted time.Time `json:"leader_started,omitzero"`
 	// WorkQueue is set if the stream keeps a message until a consumer has taken it.
 	WorkQueue bool `json:"work_queue,omitempty"`
 	// Now is the time by the stream's clock, which the times of its messages are by.

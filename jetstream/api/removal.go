@@ -18,6 +18,8 @@ const (
 	RemovedByAck    RemovalCause = "acknowledged"
 	RemovedByPurge  RemovalCause = "purge"
 	RemovedByDelete RemovalCause = "delete"
+	// RemovedWithStream means that the whole stream was deleted. Only the history has this cause.
+	RemovedWithStream RemovalCause = "stream_delete"
 	// RemovedByFiring means that the message was a schedule, and has produced its last message.
 	RemovedByFiring RemovalCause = "fired"
 	// RemovedByUnknown means that the removal preceded the term of the stream's leader, that later removals have

@@ -15,7 +15,7 @@ type Removal struct {
 type RemovedMessage struct {
 	Removal
 	Cause RemovalCause
-	// Header is the message's header block if a limit has removed the message, and the store had the block at hand.
+	// Header is the message's header block if a limit or a rollup has removed it, and the store had the block at hand.
 	Header []byte
 	// IsRead is false if the store has not looked for the header block, or the list had no room for it.
 	IsRead bool
@@ -109,7 +109,7 @@ func (l *RemovalList) add(seq uint64, subject, header []byte, isRead bool) {
 		l.addSpan(SeqSpan{First: seq, Last: seq})
 		return
 	}
-	isRead = isRead && l.cause.IsLimit() && len(l.headers)+len(header) <= maxListedBytes
+	isRead = isRead && (l.cause.IsLimit() || l.cause == CauseRollup) && len(l.headers)+len(header) <= maxListedBytes
 	if isRead {
 		l.headers = append(l.headers, header...)
 	}

@@ -227,6 +227,7 @@ func (s *Stream) UndoAddConsumer(c *consumer.Consumer) error {
 
 // DeleteConsumers deletes all consumers of a stream that is being deleted.
 func (s *Stream) DeleteConsumers() {
+	s.recordOwnDeletion()
 	s.deleting = true
 	// Removing the consumers from these one at a time would move the rest each time.
 	s.visibleConsumers = nil

@@ -3,7 +3,8 @@ package stream
 // This file is on the hot path of message handling.
 //
 // Retention is no loss: a message that a limit removes counts as dropped only if a consumer had yet to handle it, or if
-// it waited in a work queue. Only the leader has consumers, so a cluster counts it once. [I-33]
+// it waited in a work queue. Only the leader has consumers, so a cluster counts it once. What a rollup removes is
+// recorded in the same way, but not counted. [I-33]
 
 import (
 	"bytes"
@@ -47,7 +48,7 @@ type lossMarks struct {
 
 // mark notes the loss of a message, and reports whether it is yet to be counted.
 func (l *lossMarks) mark(seq uint64, cause store.RemovalCause) (isNew bool) {
-	if cause != store.CauseMaxMsgsPerSubject && cause != store.CauseTTL {
+	if cause != store.CauseMaxMsgsPerSubject && cause != store.CauseTTL && cause != store.CauseRollup {
 		l.countedUpTo = max(l.countedUpTo, seq)
 		return seq > l.undoneUpTo && !l.undone[seq]
 	}
@@ -77,7 +78,7 @@ func (l *lossMarks) rollBack(lastSeq uint64) {
 
 // countIfLost counts m as dropped if a limit has removed it, and a consumer in rm.unhandled has thereby lost it.
 func (rm *remover) countIfLost(b *lossBatch, m *store.RemovedMessage) {
-	if !m.Cause.IsLimit() && !rm.mayBeShown(m) {
+	if !rm.recordsLosses(m.Cause) && !rm.mayBeShown(m) {
 		return
 	}
 	for i := range rm.unhandled.entries {
@@ -98,6 +99,12 @@ func (rm *remover) countIfLost(b *lossBatch, m *store.RemovedMessage) {
 	}
 }
 
+// recordsLosses reports whether the losses by a cause are recorded after the removal; see unhandled.go for the others.
+// A rollup in a bucket only replaces values.
+func (rm *remover) recordsLosses(cause store.RemovalCause) bool {
+	return cause.IsLimit() || (cause == store.CauseRollup && !drops.IsBucket(rm.stream.Name) && !rm.stream.isForMQTT())
+}
+
 // isJobQueue reports whether the stream's messages are work to be done, even while no consumer matches them.
 func (s *Stream) isJobQueue() bool {
 	return s.Config().Retention == api.WorkQueueRetention && !s.isForMQTT()
@@ -108,7 +115,7 @@ func (rm *remover) countsAsLoss(cause store.RemovalCause, name string) bool {
 	if cause == store.CauseMaxMsgsPerSubject || isOnRequest(cause) {
 		return !rm.needsOnlyLatestValues(name)
 	}
-	return cause.IsLimit()
+	return rm.recordsLosses(cause)
 }
 
 // countLoss counts m, which the named consumer has lost, as dropped. A removal on request is only shown to watches.
@@ -142,7 +149,8 @@ func (rm *remover) mayHaveTraceID(m *store.RemovedMessage) bool {
 
 // mayLackHeader reports whether m may have had a header block that the store has not listed.
 func (rm *remover) mayLackHeader(m *store.RemovedMessage) bool {
-	return !m.IsRead || (len(m.Header) == 0 && m.Cause == store.CauseMaxMsgsPerSubject && rm.stream.FileStore() != nil)
+	isReplaced := m.Cause == store.CauseMaxMsgsPerSubject || m.Cause == store.CauseRollup
+	return !m.IsRead || (len(m.Header) == 0 && isReplaced && rm.stream.FileStore() != nil)
 }
 
 // recordUnlistedLoss is Stream.recordUnlisted, unless a bucket has only replaced a value.
@@ -170,7 +178,11 @@ func (rm *remover) flushLosses(b *lossBatch) {
 	}
 	m := &b.last
 	b.isDeclined = true
-	rm.stream.recordEnd(m.Subject, dropReasonOf(m.Cause), b.n, func() drops.Record {
+	numDropped := b.n
+	if m.Cause == store.CauseRollup {
+		numDropped = 0
+	}
+	rm.stream.recordEnd(m.Subject, dropReasonOf(m.Cause), numDropped, func() drops.Record {
 		b.isDeclined = false
 		x := rm.stream.describeDrop(&event.Drop{NumOthers: b.n - 1, Subject: m.Subject, Header: rm.loadRemovedHeader(m), Seq: m.Seq})
 		rm.stream.describeLoss(&x, b.consumer, apiRemovalCauses[m.Cause])
@@ -189,12 +201,12 @@ func (s *Stream) describeLoss(x *drops.Record, name string, cause api.RemovalCau
 	x.IsJob = s.isJobQueue()
 }
 
-// dropReasonOf returns the reason for the loss of a message that a limit or a request has removed.
+// dropReasonOf returns the reason for the loss of a message that a limit, a rollup or a request has removed.
 func dropReasonOf(cause store.RemovalCause) drops.Reason {
 	switch {
 	case cause == store.CauseMaxAge, cause == store.CauseTTL:
 		return drops.Expired
-	case isOnRequest(cause):
+	case !cause.IsLimit():
 		return drops.Removed
 	}
 	return drops.StreamLimits

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
@@ -47,7 +48,7 @@ func (s *Stream) PreparePurge(p store.Purge) (start func() *PurgeResult) {
 
 func (s *Stream) startPurge(p store.Purge, matcher *store.Filter) *PurgeResult {
 	result := &PurgeResult{stream: s, done: make(chan error, 1)}
-	s.recordPurge(p, matcher)
+	s.recordPurge(p, matcher, api.RemovedByPurge)
 	st := s.Messages.State()
 	filter := cmp.Or(p.Filter, ">")
 	numMatching := st.Messages

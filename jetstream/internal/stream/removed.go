@@ -130,10 +130,10 @@ func (rm *remover) recordRemovedSpans(spans []store.RemovedSpan, losses *lossBat
 			rm.recordLoss(s.consumers[e.Name], span.Cause, lastSeq, n, e.State)
 		}
 		mayMatch := func(e unhandledEntry) bool { return e.State == api.UnhandledIfMatching && e.First <= span.Last }
-		if span.Cause.IsLimit() && (rm.unhandled.isIncomplete || slices.ContainsFunc(rm.unhandled.entries, mayMatch)) {
+		if rm.recordsLosses(span.Cause) && (rm.unhandled.isIncomplete || slices.ContainsFunc(rm.unhandled.entries, mayMatch)) {
 			rm.recordUnlistedLoss(span.Cause) // countIfLost takes only what is certain
 		}
-		if !span.Cause.IsLimit() || (len(rm.unhandled.entries) == 0 && !s.isJobQueue()) {
+		if !rm.recordsLosses(span.Cause) || (len(rm.unhandled.entries) == 0 && !s.isJobQueue()) {
 			continue
 		}
 		for seq := span.First; seq <= span.Last; seq++ {

@@ -1,7 +1,8 @@
 package stream
 
-// A purge, a delete and the deletion of a consumer are no drops, but they end work that was yet to be done. The stream
-// reads the first of those messages while it still has them, so that the history gets their ids. [I-25] [I-32]
+// A purge and the deletion of a message, a consumer or a stream are no drops, but they end work that was yet to be
+// done. The stream reads the first of those messages while it still has them, so that the history gets their ids.
+// [I-25] [I-32]
 
 import (
 	"cmp"
@@ -25,8 +26,16 @@ const (
 	maxUnhandledReads   = 1024
 )
 
+// recordOwnDeletion precedes the deletion of the stream. A cluster deletes the streams of a purged account after its
+// history has ended, and the next tenant of the name must not read their records. [I-35]
+func (s *Stream) recordOwnDeletion() {
+	if s.Created.After(s.Env.Broker.History().PurgeOf(s.Env.Account.Name())) {
+		s.recordPurge(store.Purge{}, store.NewFilter(">"), api.RemovedWithStream)
+	}
+}
+
 // recordPurge precedes the purge p, whose filter is matcher.
-func (s *Stream) recordPurge(p store.Purge, matcher *store.Filter) {
+func (s *Stream) recordPurge(p store.Purge, matcher *store.Filter, cause api.RemovalCause) {
 	if s.isForMQTT() || (p.Filter != "" && !subject.Valid(p.Filter)) {
 		return
 	}
@@ -38,7 +47,7 @@ func (s *Stream) recordPurge(p store.Purge, matcher *store.Filter) {
 		return
 	}
 	rest := s.readUnhandled(matcher, first, s.Messages.PurgeBound(p), func(m *store.Record) bool {
-		return s.recordRemovalOf(m, behind, api.RemovedByPurge)
+		return s.recordRemovalOf(m, behind, cause)
 	})
 	if rest != 0 {
 		s.recordUnlisted()
@@ -80,10 +89,15 @@ func (s *Stream) listBehind(filter string) (behind []*consumer.Consumer, first u
 // recordRemovalOf records that a request is about to remove m, and reports whether that is a loss.
 func (s *Stream) recordRemovalOf(m *store.Record, behind []*consumer.Consumer, cause api.RemovalCause) (isLost bool) {
 	name, isLost := s.findLoser(m, behind)
-	if isLost && !s.recordUnhandled(drops.Removed, m, name, cause) {
+	if !isLost {
+		return false
+	}
+	// The record of a memory stream ends with the server. A search suspects that only while the stream exists.
+	isVolatile := cause == api.RemovedWithStream && s.Config().Storage == api.MemoryStorage && hasTraceID(m.Header)
+	if !s.recordUnhandled(drops.Removed, m, name, cause) || isVolatile {
 		s.recordUnlisted()
 	}
-	return isLost
+	return true
 }
 
 // findLoser returns one of the consumers behind that has yet to handle m. The name is empty for a job that has none.

@@ -90,6 +90,15 @@ func TestRemediesWork(t *testing.T) {
 				}
 			},
 		},
+		"stream": {
+			lose:   func(x *incident) { x.send(x.name); check(x.t, x.js.DeleteStream(x.t.Context(), x.name)) },
+			remedy: []string{"create the stream and its consumer again"},
+			apply: func(x *incident) {
+				x.stream = must[jetstream.Stream](x.t)(x.js.CreateStream(x.t.Context(), x.config))
+				x.consumer = createConsumer(x.t, x.stream, jetstream.ConsumerConfig{Durable: "C"})
+				x.send(x.name)
+			},
+		},
 		"unacknowledged": {
 			lose: func(x *incident) {
 				x.send(x.name)

@@ -328,7 +328,7 @@ func mayBeLoss(x *drops.Entry) bool {
 func NeedsAttention(x *drops.Entry) bool {
 	isFromClient := x.From != nil && x.From.Kind == "Client"
 	switch {
-	case x.IsConflict(), x.RemovedBy == api.RemovedByTTL, x.RemovedBy == api.RemovedByMaxMsgsPerSubject && !x.IsJob:
+	case x.IsConflict(), x.RemovedBy == api.RemovedByTTL, IsReplacement(x.RemovedBy, x.IsJob):
 		// The publisher or the stream's configuration has asked for that.
 	case x.Reason == drops.LinkDown.String() && (x.IsOnSystemLink || (strings.HasPrefix(x.Subject, "$SYS.") && !isFromClient)):
 		// The servers' own messages meet a closing link whenever one stops, or two have dialed each other at once.

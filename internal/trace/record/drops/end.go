@@ -49,6 +49,7 @@ func (h *History) endLocked(account string, at time.Time) bool {
 	}
 	h.ends[account] = at
 	delete(h.tallies, account)
+	delete(h.evictedUpTo, account)
 	h.departures.end(account, at)
 	h.chargeLocked()
 	h.numForgettings++
@@ -105,6 +106,13 @@ func (h *History) RememberPurge(p Purge) bool {
 	}
 	h.purges[p.Account] = p.Time
 	return true
+}
+
+// PurgeOf returns when the account was last purged, or the zero time.
+func (h *History) PurgeOf(account string) time.Time {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.purges[account]
 }
 
 // ListPurges returns the last purge of each account.

@@ -52,6 +52,12 @@ func (x *Item) messages() int64 {
 	return max(x.Messages, 1)
 }
 
+// isSoleWitness reports whether a message may look done without x.
+func (x *Item) isSoleWitness() bool {
+	isLinkedLoss := x.TraceID != "" && x.Seq != 0 && !x.IsDuplicate() && x.IsMadeByStream()
+	return isLinkedLoss || x.Reason == ConsumerDeleted.String() || x.Reason == Unlisted.String()
+}
+
 func (x *Item) size() int {
 	n := itemBytes + len(x.Subject) + len(x.StoredSubject) + len(x.ID) + len(x.TraceID) + len(x.Stream) + len(x.Consumer) + len(x.Detail) + len(x.Result)
 	if r := x.Mapping; r != nil {
@@ -85,6 +91,7 @@ type History struct {
 	tallies         map[string]*tally    // by account
 	ends            map[string]time.Time // by account; see End
 	futureEnds      map[string]uint64    // by account, the last time from the future that End was given, in Unix nanoseconds
+	evictedUpTo     map[string]time.Time // by account, the newest evicted item that a verdict needs and no archive has
 	unsavedEnds     map[string]bool      // the accounts whose end the archive lacks
 
 	erasures       map[string]*accountErasures // by account
@@ -138,7 +145,7 @@ func NewHistory() *History {
 		started: time.Now(), maxBytes: DefaultMaxBytes,
 		accounts: make(map[string]*accountItems), subjects: make(map[subjectKey]*subjectItems), tallies: make(map[string]*tally),
 		ends: make(map[string]time.Time), futureEnds: make(map[string]uint64), unsavedEnds: make(map[string]bool),
-		erasures: make(map[string]*accountErasures), purges: make(map[string]time.Time),
+		erasures: make(map[string]*accountErasures), purges: make(map[string]time.Time), evictedUpTo: make(map[string]time.Time),
 		departures: departureTable{accounts: make(map[string]*accountDepartures)},
 	}
 	h.charge.Shed = h.shed
@@ -242,6 +249,9 @@ func (h *History) evictToLocked(maxBytes int) {
 		x := s.oldest
 		if x.ledger != nil && !x.isQueued {
 			x.ledger.evicted.Add(x.messages())
+		}
+		if (!x.isQueued || x.isVolatile) && x.isSoleWitness() && x.Time.After(h.evictedUpTo[a.name]) {
+			h.evictedUpTo[a.name] = x.Time
 		}
 		freed := x.size()
 		s.count, s.weight = s.count-1, s.weight-1-freed/weightBytes

@@ -284,3 +284,17 @@ func TestHistoryIsShed(t *testing.T) {
 		}
 	})
 }
+
+// A history that has evicted the record of a deleted consumer no longer covers that time. [I-25]
+func TestEvictionShortensReach(t *testing.T) {
+	h := NewHistory()
+	defer h.Close()
+	at := time.Now().Add(time.Second)
+	NewLedger("A", h).Keep(ConsumerDeleted, Record{Time: at, Stream: "S", Seq: 1})
+	h.SetLimits(0, 0)
+	for account, want := range map[string]time.Time{"A": at, "B": h.started} {
+		if got := h.Search(Search{Accounts: []string{account}}).Since; !got.Equal(want) {
+			t.Errorf("the history of %s begins at %v, want %v", account, got, want)
+		}
+	}
+}

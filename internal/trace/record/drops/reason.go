@@ -1,5 +1,7 @@
 package drops
 
+import "github.com/midge-nats/midge/jetstream/api"
+
 // Reason is why a message was discarded.
 type Reason uint8
 
@@ -38,7 +40,7 @@ const (
 	Terminated                       // a client has terminated the message
 	BatchAbandoned                   // the message's atomic batch has ended without being stored
 	ScheduleFired                    // no drop: the message was a schedule, and has produced its last message
-	Removed                          // no drop: a purge or a delete has removed a message that was yet to be handled
+	Removed                          // no drop: a purge, a delete or a rollup has removed a message that was yet to be handled
 	ConsumerDeleted                  // no drop: a consumer had yet to handle the message when it was deleted
 	Unlisted                         // no drop: a stream has lost messages that were yet to be handled, and their ids have no record
 	reasonCount
@@ -193,7 +195,7 @@ var reasons = [reasonCount + 1]struct {
 		"Nothing is lost. The consumers get the message that the schedule has produced.",
 	},
 	Removed: {
-		"removed", loss, "a purge or a delete removed it before a consumer had handled it",
+		"removed", loss, "a purge, a delete or a rollup removed it before a consumer had handled it",
 		"If it is still wanted, publish it again with a new Nats-Msg-Id. The stream's deny_purge and deny_delete prevent such removals.",
 	},
 	ConsumerDeleted: {
@@ -246,6 +248,8 @@ func (e *Entry) Explain() string {
 	switch {
 	case e.IsOtherMessage():
 		return "ANOTHER message with the same id was discarded, and is lost"
+	case e.RemovedBy == api.RemovedWithStream:
+		return "its stream was deleted before a consumer had handled it"
 	case e.IsAskedForAgain():
 		return "a mirror or source had stopped listening for this delivery, and asks for it again"
 	case e.isDeniedAtLink(e.Reason):

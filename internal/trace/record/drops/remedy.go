@@ -48,7 +48,7 @@ func (e *Entry) IsDrop() bool {
 // isSummary reports whether e stands for messages that it does not name.
 func (e *Entry) isSummary() bool { return e.FirstSeq != 0 || e.Reason == Unlisted.String() }
 
-// IsRemoval reports whether a limit, a purge or a delete has removed the message with the sequence e.Seq.
+// IsRemoval reports whether a limit, a rollup or a request has removed the message with the sequence e.Seq.
 func (e *Entry) IsRemoval() bool {
 	return e.Seq != 0 && (e.Reason == StreamLimits.String() || e.Reason == Expired.String() || e.Reason == Removed.String())
 }
@@ -93,6 +93,8 @@ func Remedy(reason string, x *Record) string {
 	case isRemoval && x.RemovedBy == api.RemovedByMaxMsgsPerSubject:
 		return "Later messages on the same subject have replaced it. Raise max_msgs_per_subject, give each message a subject of its own, " +
 			"or let the consumer catch up sooner."
+	case x.RemovedBy == api.RemovedWithStream:
+		return "If it is still wanted, create the stream and its consumer again, and publish it once more."
 	case isRemoval:
 		return "Let the consumer catch up sooner, or raise the limit. With discard: new, a full stream refuses messages instead of removing them."
 	case reason == PublishDenied.String() && strings.HasPrefix(x.Subject, "$JS.ACK."):

@@ -93,6 +93,10 @@ type Found struct {
 func (h *History) Search(s Search) Found {
 	h.mu.Lock()
 	archive, expiry := h.archive.archive, h.expiryLocked()
+	var evictedUpTo time.Time
+	if len(s.Accounts) == 1 {
+		evictedUpTo = h.evictedUpTo[s.Accounts[0]]
+	}
 	h.mu.Unlock()
 	if s.Since.Before(expiry) {
 		s.Since = expiry
@@ -126,6 +130,9 @@ func (h *History) Search(s Search) Found {
 	}
 	if f.Since.Before(h.started) && s.Since.Before(h.started) {
 		f.Restarted = h.started.UTC()
+	}
+	if f.Since.Before(evictedUpTo) {
+		f.Since, f.IsCut = evictedUpTo, true
 	}
 	f.Items = sortAndCompact(f.Items)
 	f.More = len(f.Items) > s.Limit

@@ -8,6 +8,9 @@ import "slices"
 func (h *History) DropVolatile(items []*Item, isInMemory func(account, stream string) bool) []*Item {
 	var found []*Item
 	for _, x := range items {
+		if x.Reason == Unlisted.String() { // it has nothing of a message
+			continue
+		}
 		if x.IsInMemory || (x.Stream != "" && isInMemory != nil && isInMemory(x.Account, x.Stream)) {
 			found = append(found, x)
 		}

@@ -4,6 +4,7 @@
 package finder
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -111,6 +112,7 @@ type streamFacts struct {
 	copiedTo     []string
 	moreCopies   bool
 	isWorkQueue  bool
+	memorySince  time.Time         // a memory stream may have lost earlier messages and records; zero for file storage
 	config       *api.StreamConfig // nil unless readConfigs has got it
 }
 
@@ -281,6 +283,9 @@ func (s *Search) addResponse(stream string, resp *api.FindResponse, accept func(
 		return false
 	}
 	facts.isWorkQueue = resp.WorkQueue
+	if resp.InMemory {
+		facts.memorySince = cmp.Or(resp.LeaderStarted, resp.ServerStarted) // 0.6.0 sends only the latter
+	}
 	s.result.IsImported = s.result.IsImported || resp.Imported
 	if len(resp.Messages) > 0 {
 		facts.copiedTo, facts.moreCopies = resp.CopiedTo, resp.MoreCopies
