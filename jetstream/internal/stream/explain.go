@@ -121,7 +121,8 @@ func (s *Stream) RefusalFacts(asker disclosure.Asker) *diagnosis.StreamFacts {
 		}
 		r.Example.From = asker.ShowParty(r.Example.From)
 		if !asker.SeesContent() && r.Reason == drops.Duplicate { // the comparison would let the asker guess a payload
-			r.Example.Detail, r.IsRedacted = "", true
+			r.Example.RemoveDetail()
+			r.IsRedacted = true
 		}
 	}
 	return f

@@ -144,7 +144,9 @@ var noteCases = map[string]struct {
 			s.run(time.Second)
 			s.answer = s.ack
 		},
-		apply: func(s *scene) { s.expectDrop(drops.Terminated, "If it is still wanted, publish it again") },
+		apply: func(s *scene) {
+			s.expectDrop(drops.Terminated, "has terminated the message. If it is still wanted, publish it again")
+		},
 	},
 	"max_deliver": {
 		consumer: object{"max_deliver": 1}, kind: api.NoteGivenUp, remedy: "Find out why the client fails on them",

@@ -46,6 +46,7 @@ var unapplied = map[string]string{
 	"Look for the":           onlyLooks,
 	"look at /leafz":         onlyLooks,
 	"one was sent":           onlyLooks,
+	"To learn what":          onlyLooks,
 	"To see more":            onlyLooks,
 	"that server runs":       onlyLooks,
 	"see a response":         onlyLooks,

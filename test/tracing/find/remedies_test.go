@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/midge-nats/midge/internal/testkit/harness"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
 )
 
 // incident is a stream with the consumer C, which fails to get the message whose id is the stream's name.
@@ -36,6 +37,13 @@ func (x *incident) sendAgain() { x.send(x.name + "-again") }
 func (x *incident) update(change func(*jetstream.StreamConfig)) {
 	change(&x.config)
 	must[jetstream.Stream](x.t)(x.js.UpdateStream(x.t.Context(), x.config))
+}
+
+// createAgain replaces the stream and its consumer by new ones.
+func (x *incident) createAgain() {
+	check(x.t, x.js.DeleteStream(x.t.Context(), x.name))
+	x.stream = x.createStream(x.t, jetstream.StreamConfig{Name: x.name})
+	x.consumer = createConsumer(x.t, x.stream, jetstream.ConsumerConfig{Durable: "C"})
 }
 
 // end has the consumer's client answer the message, and waits until the consumer is done with it.
@@ -91,13 +99,17 @@ func TestRemediesWork(t *testing.T) {
 			},
 		},
 		"stream": {
-			lose:   func(x *incident) { x.send(x.name); check(x.t, x.js.DeleteStream(x.t.Context(), x.name)) },
+			lose:   func(x *incident) { x.send(x.name); x.createAgain() },
 			remedy: []string{"create the stream and its consumer again"},
-			apply: func(x *incident) {
-				x.stream = must[jetstream.Stream](x.t)(x.js.CreateStream(x.t.Context(), x.config))
-				x.consumer = createConsumer(x.t, x.stream, jetstream.ConsumerConfig{Durable: "C"})
+			apply:  func(x *incident) { x.createAgain(); x.send(x.name) },
+		},
+		"purged_before": { // only the record is left
+			lose: func(x *incident) {
 				x.send(x.name)
+				check(x.t, x.stream.Purge(x.t.Context()))
+				x.createAgain()
 			},
+			remedy: []string{"with a new Nats-Msg-Id. The stream's deny_purge"}, apply: (*incident).sendAgain,
 		},
 		"unacknowledged": {
 			lose: func(x *incident) {
@@ -165,6 +177,20 @@ func TestRemediesWork(t *testing.T) {
 			}
 		})
 	}
+}
+
+// [I-1] [I-25]
+func TestRemedyForDeletedConsumerWorks(t *testing.T) {
+	t.Parallel()
+	s := startSystem(t, 1, "")
+	stream := s.createStream(t, jetstream.StreamConfig{Name: "S"})
+	createConsumer(t, stream, jetstream.ConsumerConfig{Durable: "C"})
+	s.publish(t, "S.a", "left")
+	check(t, stream.DeleteConsumer(t.Context(), "C"))
+	s.awaitRecord(t, "left", drops.ConsumerDeleted)
+	expectText(t, drops.ConsumerDeleted.Remedy(), "If the work is still wanted, create the consumer again")
+	check(t, next(t, createConsumer(t, stream, jetstream.ConsumerConfig{Durable: "C"})).DoubleAck(t.Context()))
+	s.run(t, 0, "left")
 }
 
 // The remedies that change the server's configuration work after a reload. [I-1]
