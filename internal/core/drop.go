@@ -52,14 +52,6 @@ func (a *Account) RecordDropsOn(subj []byte, r drops.Reason, n int64, describe f
 // KeepSummary adds a record that stands for many messages to the history. The caller limits the rate.
 func (a *Account) KeepSummary(r drops.Reason, x drops.Record) { a.ensureDropLedger().Keep(r, x) }
 
-// ShowRemoval tells the account's watches that a stream has removed messages which were yet to be handled, if no record
-// of a drop tells that. Each of the messages matches one of the subjects, which may have wildcards. [D-23]
-func (a *Account) ShowRemoval(x drops.Record, subjects ...string) {
-	if s := a.selector(); s != nil {
-		s.SelectRemoval(x, subjects)
-	}
-}
-
 // RecordConnDrop counts one dropped message with the given sender and receiver, either of which may be nil. It takes
 // the message's ids from its header block.
 func (a *Account) RecordConnDrop(r drops.Reason, subj, header []byte, from, to *Conn) {

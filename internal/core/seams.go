@@ -258,8 +258,6 @@ type Selector interface {
 	SelectRepublished(p *Publisher, m *Msg, stream string)
 	// SelectDrop is called for each record of Account.RecordDropsOn, perhaps with the locks of a stream held.
 	SelectDrop(r drops.Reason, x drops.Record)
-	// SelectRemoval is called in the same way by Account.ShowRemoval.
-	SelectRemoval(x drops.Record, subjects []string)
 	// CountSkipped is called for n messages on subj that have arrived on c right after one that was not selected.
 	CountSkipped(c *Conn, subj []byte, n uint64)
 }

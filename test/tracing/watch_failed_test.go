@@ -129,7 +129,7 @@ func TestWatchForFailuresShowsPurges(t *testing.T) {
 		testutil.Must(js.Publish(subject, nil))
 	}
 	harness.Request(t, app, testutil.Must(sub.Fetch(1))[0].Reply, "+ACK")
-	const many = 2000 // the store does not list them
+	const many = 2000 // too many for a record each
 	w, text := startWatch(t, srv, "--failed", "--json"), startWatch(t, srv, "--failed")
 	testutil.Check(t, js.DeleteMsg("ORDERS", 2))
 	testutil.Check(t, js.PurgeStream("ORDERS"))
@@ -144,12 +144,17 @@ func TestWatchForFailuresShowsPurges(t *testing.T) {
 	if results := watchResults(t, w); len(results) != 2 {
 		t.Errorf("%d results, want 2", len(results))
 	}
+	testutil.Must(js.Publish("orders.erased", nil, nats.MsgId("secret")))
+	testutil.Check(t, js.SecureDeleteMsg("ORDERS", 4))
+	if r := awaitResult(t, w, "orders.>", 0); *r.Loss != (watch.Loss{Stream: "ORDERS", Seq: 4, Consumer: "packing", RemovedBy: "delete"}) {
+		t.Errorf("got %+v for the erased message", r.Loss)
+	}
 	for range many - 1 {
 		testutil.Check(t, app.Publish("orders.many", nil))
 	}
 	testutil.Must(js.Publish("orders.many", nil))
 	testutil.Check(t, js.PurgeStream("ORDERS"))
-	text.AwaitOutput(t, "A → stream ORDERS → consumer packing  FAILED: removed by purge; message 2003; and 1999 before it")
+	text.AwaitOutput(t, "A → stream ORDERS → consumer packing  FAILED: removed by purge; message 2004; and 1999 before it")
 }
 
 // As for midge find, a message that a newer one replaces has failed only if it is a job. [D-23]

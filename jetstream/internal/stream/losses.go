@@ -78,7 +78,7 @@ func (l *lossMarks) rollBack(lastSeq uint64) {
 
 // countIfLost counts m as dropped if a limit has removed it, and a consumer in rm.unhandled has thereby lost it.
 func (rm *remover) countIfLost(b *lossBatch, m *store.RemovedMessage) {
-	if !rm.recordsLosses(m.Cause) && !rm.mayBeShown(m) {
+	if !rm.recordsLosses(m.Cause) {
 		return
 	}
 	for i := range rm.unhandled.entries {
@@ -112,18 +112,14 @@ func (s *Stream) isJobQueue() bool {
 
 // countsAsLoss reports whether a message is lost if it is removed before the named consumer has handled it.
 func (rm *remover) countsAsLoss(cause store.RemovalCause, name string) bool {
-	if cause == store.CauseMaxMsgsPerSubject || isOnRequest(cause) {
+	if cause == store.CauseMaxMsgsPerSubject {
 		return !rm.needsOnlyLatestValues(name)
 	}
 	return rm.recordsLosses(cause)
 }
 
-// countLoss counts m, which the named consumer has lost, as dropped. A removal on request is only shown to watches.
+// countLoss counts m, which the named consumer has lost, as dropped.
 func (rm *remover) countLoss(b *lossBatch, m *store.RemovedMessage, name string) {
-	if isOnRequest(m.Cause) {
-		rm.showLoss(m, name)
-		return
-	}
 	if !rm.losses.mark(m.Seq, m.Cause) {
 		return
 	}

@@ -125,7 +125,7 @@ func (s *Stream) recordLateAck(c *consumer.Consumer, e *event.Event) {
 		}
 		c.TakeBackLoss(r.RemovedBy, e.Seq)
 		cause := store.RemovalCause(slices.Index(apiRemovalCauses[:], r.RemovedBy))
-		if !s.remover.recordsLosses(cause) && !isOnRequest(cause) { // other removals have no record
+		if !s.remover.recordsLosses(cause) && cause != store.CausePurge && cause != store.CauseDelete { // other removals have no record
 			return
 		}
 		reason = dropReasonOf(cause)

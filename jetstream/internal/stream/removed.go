@@ -121,7 +121,6 @@ func (rm *remover) recordRemovedSpans(spans []store.RemovedSpan, losses *lossBat
 		}
 	}
 	rm.recordPossibleLosses(omitted, spans)
-	rm.showLostSpans(spans)
 	for i := range spans {
 		span := &spans[i]
 		rm.recordRemoval(span.Cause, span.SeqSpan, &rm.unhandled)

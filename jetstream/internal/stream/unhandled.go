@@ -46,12 +46,45 @@ func (s *Stream) recordPurge(p store.Purge, matcher *store.Filter, cause api.Rem
 	if first > s.lastSeq {
 		return
 	}
-	rest := s.readUnhandled(matcher, first, s.Messages.PurgeBound(p), func(m *store.Record) bool {
-		return s.recordRemovalOf(m, behind, cause)
-	})
-	if rest != 0 {
+	end := min(s.Messages.PurgeBound(p), s.lastSeq+1)
+	if end > first+maxUnhandledRecords && !s.isSearchLong(matcher) {
+		s.recordPurgedBacklog(drops.Record{Subject: p.Filter, FirstSeq: first, Seq: end - 1}, matcher, behind, cause)
+	}
+	if s.readUnhandled(matcher, first, end, func(m *store.Record) bool { return s.recordRemovalOf(m, behind, cause) }) != 0 {
 		s.recordUnlisted()
 	}
+}
+
+// recordPurgedBacklog counts those of the messages of x that are lost for certain, if they are too many for a record
+// each. It comes before these records, which may use up the rate of a watch.
+func (s *Stream) recordPurgedBacklog(x drops.Record, matcher *store.Filter, behind []*consumer.Consumer, cause api.RemovalCause) {
+	for _, c := range behind {
+		if first, state := c.FirstWaitingSeq(); state == api.UnhandledWaiting && first <= x.Seq {
+			x.FirstSeq, x.Consumer = first, c.Name()
+			break
+		}
+	}
+	if x.Consumer == "" && len(s.consumers) > 0 {
+		return
+	}
+	x.Messages = int64(s.Messages.NumPending(matcher, x.FirstSeq) - s.Messages.NumPending(matcher, x.Seq+1))
+	if x.Messages > maxUnhandledRecords {
+		s.recordRemovedRange(x, cause)
+	}
+}
+
+// recordRemovedRange records the loss of messages that x does not name. Its subject is a filter, by default the
+// stream's.
+func (s *Stream) recordRemovedRange(x drops.Record, cause api.RemovalCause) {
+	c, all := s.Config(), ">"
+	if len(c.Subjects) == 1 && len(c.Sources) == 0 && c.SubjectTransform == nil {
+		all = c.Subjects[0]
+	}
+	x.Subject = cmp.Or(x.Subject, all)
+	x.Stream = s.Name
+	x.IsInMemory = c.Storage == api.MemoryStorage
+	s.describeLoss(&x, x.Consumer, cause)
+	s.recordEnd([]byte(s.Name), drops.Removed, 0, func() drops.Record { return x })
 }
 
 // recordDelete precedes the deletion of a message. Nothing may be kept of one that is erased.
@@ -63,8 +96,11 @@ func (s *Stream) recordDelete(seq uint64, erase bool) {
 	behind, _ := s.listBehind(string(m.Subject))
 	if !erase {
 		s.recordRemovalOf(&m, behind, api.RemovedByDelete)
-	} else if _, isLost := s.findLoser(&m, behind); isLost && hasTraceID(m.Header) {
-		s.recordUnlisted()
+	} else if name, isLost := s.findLoser(&m, behind); isLost {
+		s.recordRemovedRange(drops.Record{FirstSeq: seq, Seq: seq, Consumer: name}, api.RemovedByDelete)
+		if hasTraceID(m.Header) {
+			s.recordUnlisted()
+		}
 	}
 }
 

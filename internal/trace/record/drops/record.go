@@ -53,8 +53,8 @@ type Record struct {
 	// Stream and Seq locate a stored message. For a duplicate, Seq is the sequence of the original.
 	Stream string `json:"stream,omitempty"`
 	Seq    uint64 `json:"seq,omitempty"`
-	// FirstSeq is set for ConsumerDeleted if the record stands for any messages from there to Seq. Subject is then the
-	// consumer's filter, or empty.
+	// FirstSeq is set for ConsumerDeleted and Removed if the record stands for any messages from there to Seq. Subject
+	// is then a filter, or empty.
 	FirstSeq uint64 `json:"first_seq,omitempty"`
 	// Consumer is a consumer of Stream that has lost the message. [I-33]
 	Consumer string `json:"consumer,omitempty"`

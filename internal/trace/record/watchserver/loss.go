@@ -4,9 +4,7 @@ package watchserver
 // drops which stored messages have failed, also those that were published before it began. [D-23]
 
 import (
-	"cmp"
 	"encoding/json"
-	"slices"
 	"time"
 
 	"github.com/midge-nats/midge/internal/core"
@@ -22,18 +20,12 @@ func (s *selector) SelectDrop(r drops.Reason, x drops.Record) {
 		return
 	}
 	for _, w := range s.list {
-		if w.takesLosses() && w.matchesSubject([]byte(x.Subject)) {
-			w.reportLoss(&x, r.String())
+		isMatch := w.matchesSubject([]byte(x.Subject))
+		if x.FirstSeq != 0 { // the subject is a filter, and the watch must cover all that it matches
+			isMatch = subject.IsSubset(x.Subject, w.config.Subject)
 		}
-	}
-}
-
-// SelectRemoval implements core.Selector.
-func (s *selector) SelectRemoval(x drops.Record, subjects []string) {
-	for _, w := range s.list {
-		isOutside := func(subj string) bool { return !subject.IsSubset(subj, w.config.Subject) }
-		if w.takesLosses() && !slices.ContainsFunc(subjects, isOutside) {
-			w.reportLoss(&x)
+		if isMatch && w.takesLosses() {
+			w.reportLoss(r, &x)
 		}
 	}
 }
@@ -43,11 +35,11 @@ func isLossBeyondTrace(r drops.Reason, x *drops.Record) bool {
 	if r == drops.Duplicate {
 		return x.IsOtherMessage()
 	}
-	if x.RemovedBy == api.RemovedByMaxMsgsPerSubject && !x.IsJob { // a known loss only in a work queue
+	if (x.RemovedBy == api.RemovedByMaxMsgsPerSubject || x.RemovedBy == api.RemovedByRollup) && !x.IsJob { // a known loss only in a work queue
 		return false
 	}
 	wasTaken := x.OriginSeq != 0 || (x.Seq != 0 && r.IsLoss()) || r == drops.BatchAbandoned
-	return wasTaken && !x.IsLateAck && r != drops.Removed // the stream calls SelectRemoval for that
+	return wasTaken && !x.IsLateAck
 }
 
 // takesLosses reports whether streams tell the watch what they lose. A stream does not know the publisher, and the
@@ -57,17 +49,21 @@ func (w *Watch) takesLosses() bool {
 	return w.original == nil && cfg.Failed && cfg.Slower == 0 && cfg.Client == "" && cfg.User == "" && cfg.Dest != watch.SampleSubject
 }
 
-// reportLoss publishes a result for x. reasons is empty for SelectRemoval.
-func (w *Watch) reportLoss(x *drops.Record, reasons ...string) {
+// reportLoss publishes a result for x.
+func (w *Watch) reportLoss(r drops.Reason, x *drops.Record) {
 	e := w.engine
 	loss := &watch.Loss{Stream: x.Stream, Consumer: x.Consumer, Messages: x.Messages}
 	if x.OriginSeq == 0 && !x.IsOtherMessage() { // the sequence of a duplicate is the original's
 		loss.Seq = x.Seq
 	}
-	if len(reasons) == 0 || x.RemovedBy == api.RemovedByMaxMsgsPerSubject {
+	var reasons []string
+	if r != drops.Removed { // which is no drop
+		reasons = []string{r.String()}
+	}
+	if r == drops.Removed || x.RemovedBy == api.RemovedByMaxMsgsPerSubject {
 		loss.RemovedBy = string(x.RemovedBy)
 	}
-	result := &watch.Result{Time: time.Now(), Account: w.config.Account, Subject: cmp.Or(x.Subject, w.config.Subject), Drops: reasons, Failed: true, Loss: loss}
+	result := &watch.Result{Time: time.Now(), Account: w.config.Account, Subject: x.Subject, Drops: reasons, Failed: true, Loss: loss}
 	result.Traces = []json.RawMessage{}
 	if !w.admitMsg(result.Time) || !w.admitResult(result, false) {
 		return
