@@ -209,6 +209,9 @@ func (ch *Change) actOnAssignment(action reconcile.Action, want *meta.Assignment
 		if rep != nil && want.IsLive() && want.ID == s.ID { // only this replica is removed
 			rep.Retire()
 		}
+		if want != nil && !want.Deleted.IsZero() {
+			s.SetDeletionTime(want.Deleted)
+		}
 		return ch.Delete()
 	case reconcile.DropReplica:
 		rep.Retire()

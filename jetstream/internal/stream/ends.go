@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/mono"
@@ -34,7 +35,8 @@ const (
 type unsavedEnds struct {
 	list          []drops.Entry
 	waits         rate.Bucket
-	unlistedUntil mono.Time // the last record of drops.Unlisted holds until then
+	unlistedUntil mono.Time                 // the last record of drops.Unlisted holds until then
+	deletedAt     atomic.Pointer[time.Time] // see SetDeletionTime
 }
 
 // recordEnd is like Account.RecordDropsOn, for the end of messages of which no publisher is told. It reports whether
@@ -42,7 +44,7 @@ type unsavedEnds struct {
 func (s *Stream) recordEnd(subj []byte, r drops.Reason, n int64, describe func() drops.Record) (isKept bool) {
 	s.Env.Account.RecordDropsOn(subj, r, n, func() drops.Record {
 		x := describe()
-		x.Time = time.Now().UTC()
+		x.Time = s.timeOfEnd()
 		isKept = true
 		if len(s.ends.list) < maxUnsavedEnds {
 			s.queueEnd(len(s.ends.list), r, x)
@@ -54,9 +56,20 @@ func (s *Stream) recordEnd(subj []byte, r drops.Reason, n int64, describe func()
 	return isKept
 }
 
+// SetDeletionTime tells the stream when the meta group has deleted it. Its last records get that time, so that a purge
+// of the account covers them even if this server has yet to learn of it. Any goroutine may call it. [I-35]
+func (s *Stream) SetDeletionTime(at time.Time) { s.ends.deletedAt.Store(&at) }
+
+func (s *Stream) timeOfEnd() time.Time {
+	if at := s.ends.deletedAt.Load(); at != nil {
+		return at.UTC()
+	}
+	return time.Now().UTC()
+}
+
 // recordSummary adds a record that stands for many. The history never declines it, and it is saved before the others.
 func (s *Stream) recordSummary(r drops.Reason, x drops.Record) {
-	x.Time = time.Now().UTC()
+	x.Time = s.timeOfEnd()
 	x.IsInMemory = s.Config().Storage == api.MemoryStorage
 	s.Env.Account.KeepSummary(r, x)
 	s.ends.list = s.ends.list[:min(len(s.ends.list), maxUnsavedEnds)]
