@@ -8,6 +8,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/store/layout"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/internal/trace/record/notice"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/catalog"
@@ -143,13 +144,13 @@ func (acc *account) usedBytes(tier int, kind api.Storage, elsewhere int64) int64
 
 // DescribeStorageLimit implements stream.limitNamingHost. It leaves out the server's usage, which is also that of other
 // accounts. [I-3]
-func (acc *account) DescribeStorageLimit(c *api.StreamConfig, size int64, err *api.Error) string {
+func (acc *account) DescribeStorageLimit(c *api.StreamConfig, size int64, err *api.Error) (string, drops.ErrorKind) {
 	e := acc.engine
-	ofAccount := "max_store"
+	ofAccount, kind := "max_store", drops.AccountStoreFull
 	ofServer := "max_file_store"
 	serverLimit := e.storageLimit(api.FileStorage)
 	if !isOnDisk(c) {
-		ofAccount = "max_memory"
+		ofAccount, kind = "max_memory", drops.LimitReached
 		ofServer = "max_memory_store"
 		serverLimit = e.storageLimit(api.MemoryStorage)
 	}
@@ -164,19 +165,19 @@ func (acc *account) DescribeStorageLimit(c *api.StreamConfig, size int64, err *a
 		if tier == 0 {
 			copies = replicasOf(c)
 		}
-		return fmt.Sprintf("the account's %s is %s", ofAccount, describeQuota(l.Bytes(c.Storage), used, size, copies))
+		return fmt.Sprintf("the account's %s is %s", ofAccount, describeQuota(l.Bytes(c.Storage), used, size, copies)), kind
 	case err == api.ErrAccountResourcesExceeded:
-		return ""
+		return "", ""
 	case acc.LacksMemory(c):
-		return "the memory of the server's container is nearly full"
+		return "the memory of the server's container is nearly full", drops.MemoryFull
 	case isOnDisk(c) && acc.IsDiskFull():
-		return "the server's disk is full"
+		return "the server's disk is full", drops.DiskFull
 	case isOnDisk(c) && acc.replicasLackSpace(c):
-		return "the disks of too many replicas are full"
+		return "the disks of too many replicas are full", drops.DiskFull
 	case e.wouldExceedCapacity(c, size):
-		return fmt.Sprintf("the server's %s of %d bytes is used up", ofServer, serverLimit)
+		return fmt.Sprintf("the server's %s of %d bytes is used up", ofServer, serverLimit), drops.LimitReached
 	}
-	return ""
+	return "", ""
 }
 
 // describeQuota describes a limit that has refused copies of size bytes. It leaves out a usage by which they would fit:

@@ -197,6 +197,9 @@ func (p *Publisher) keepDropRecord(l *drops.Ledger, d *droppedMsg) drops.Refusal
 	if d.delivery != nil {
 		locateDelivery(&x, d.delivery)
 	}
+	if d.detail != "" {
+		x.SetError(d.detail)
+	}
 	x.Detail, x.Imported = cmp.Or(d.detail, p.describeLinkRule(d)), d.isImported
 	if d.account != nil && len(d.unmapped) > 0 && string(d.unmapped) != string(d.subject) {
 		if source, weight := d.account.Mappings().FindRule(d.unmapped, d.subject); source != "" {

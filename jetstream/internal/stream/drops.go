@@ -45,10 +45,7 @@ func (s *Stream) reportFailedCommit(e *postCommitEffect, traceText string, why d
 	if e.numPublishes == 0 {
 		return
 	}
-	d := event.Drop{Reason: why, NumOthers: int64(e.numPublishes) - 1, Sender: e.sender, Reply: e.reply, Detail: traceText}
-	if why == drops.StreamLimits {
-		d.Detail += ": the server's disk is full"
-	}
+	d := event.Drop{Reason: why, NumOthers: int64(e.numPublishes) - 1, Sender: e.sender, Reply: e.reply, Detail: traceText, IsUncommitted: true}
 	if e.record != nil {
 		d.Subject, d.Header = e.record.Subject, e.record.Header
 		d.Published = d.Subject
@@ -74,7 +71,12 @@ func (s *Stream) recordDrop(d *event.Drop) {
 			x.Comparison = s.compareWithOriginal(d)
 			x.Detail = x.Comparison.Describe()
 		} else if d.Refusal != nil {
-			x.Detail, x.MaxMsgSize = s.describeRefusal(d)
+			s.describeRefusal(&x, d)
+		} else if d.IsUncommitted && d.Reason == drops.StreamLimits {
+			x.Detail += ": the server's disk is full"
+			x.ErrorKind = drops.DiskFull
+		} else {
+			x.SetError(d.Detail)
 		}
 		keepExample(tally, &x)
 		return x

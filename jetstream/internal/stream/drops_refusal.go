@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/midge-nats/midge/internal/trace/record/drops"
@@ -19,16 +20,28 @@ var featureSettings = map[*api.Error]string{
 	api.ErrMessageSchedulesDisabled: "allow_msg_schedules", api.ErrBatchPublishDisabled: "allow_batched",
 }
 
-// describeRefusal returns the detail for the record of m, which the stream has just refused, and the
-// max_msg_size if that was the cause.
-func (s *Stream) describeRefusal(m *event.Drop) (detail string, maxMsgSize int) {
-	if size, limit := len(m.Header)+len(m.Payload), int(s.Config().MaxMsgSize); m.Refusal == api.ErrStreamMessageExceedsMaximum && limit >= 0 && size > limit {
-		return drops.DescribeTooLarge(size, limit), limit
+// describeRefusal adds to x why the stream has just refused m.
+func (s *Stream) describeRefusal(x *drops.Record, m *event.Drop) {
+	c, err := s.Config(), m.Refusal
+	x.Detail = err.Description
+	x.SetError(err.Description)
+	var clause string
+	var kind drops.ErrorKind
+	host, namesLimits := s.Env.Host.(limitNamingHost)
+	switch size, limit := len(m.Header)+len(m.Payload), int(c.MaxMsgSize); {
+	case err == api.ErrStreamMessageExceedsMaximum && limit >= 0 && size > limit:
+		x.Detail, x.MaxMsgSize = drops.DescribeTooLarge(size, limit), limit
+	case err == api.ErrInsufficientResources && s.readOnlyErr.Load() != nil:
+		clause, kind = "the stream is read only after a failure of its disk; see the server's log", drops.ReadOnly
+	case namesLimits && (err == api.ErrInsufficientResources || err == api.ErrAccountResourcesExceeded):
+		clause, kind = host.DescribeStorageLimit(c, int64(store.FileMsgBytes(len(m.Subject), len(m.Header), len(m.Payload))), err)
+	default:
+		clause = s.findRefusingSetting(m)
 	}
-	if cause := s.findRefusingSetting(m); cause != "" {
-		return m.Refusal.Description + ": " + cause, 0
+	x.ErrorKind = cmp.Or(kind, x.ErrorKind)
+	if clause != "" {
+		x.Detail += ": " + clause
 	}
-	return m.Refusal.Description, 0
 }
 
 // findRefusingSetting returns a clause about the setting or header behind m.Refusal, or "" if the error says all that
@@ -39,12 +52,6 @@ func (s *Stream) findRefusingSetting(m *event.Drop) string {
 		return "the stream's " + name + " is false"
 	}
 	switch {
-	case err == api.ErrInsufficientResources && s.readOnlyErr.Load() != nil:
-		return "the stream is read only after a failure of its disk; see the server's log"
-	case err == api.ErrInsufficientResources, err == api.ErrAccountResourcesExceeded:
-		if host, ok := s.Env.Host.(limitNamingHost); ok {
-			return host.DescribeStorageLimit(c, int64(store.FileMsgBytes(len(m.Subject), len(m.Header), len(m.Payload))), err)
-		}
 	case err == api.ErrStreamNotMatch:
 		return "its Nats-Expected-Stream is not " + s.Name
 	case err.Is(api.ErrStreamWrongLastSequence):

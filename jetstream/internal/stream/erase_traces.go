@@ -95,11 +95,11 @@ func (s *Stream) eraseUnsavedEnds() {
 func (s *Stream) eraseIDFromRefusals(id string) {
 	for i := range s.refusals {
 		r := &s.refusals[i]
-		if r.Error != nil && drops.QuotedID(r.Error.Description) == id {
+		if r.Error != nil && *r.Error == *api.ErrStreamWrongLastMsgID.With(id) {
 			r.Error = api.ErrStreamWrongLastMsgID.With("")
 		}
-		if drops.QuotedID(r.Example.Detail) == id {
-			r.Example.Detail = ""
+		if r.Example.LastID == id || r.Example.LastID == drops.ShortID(id) {
+			r.Example.Detail, r.Example.LastID = "", ""
 		}
 	}
 }

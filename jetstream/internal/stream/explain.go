@@ -178,6 +178,7 @@ func (s *Stream) SourceFacts() (list []diagnosis.SourceFacts) {
 		f.FirstMissed, f.LastMissed = src.FindForeignSeqs()
 		if src.IsBlocked() {
 			f.Blockage, f.BlockedBy = s.sourceBlockage, s.sourceRefusal
+			f.ErrorKind = s.sourceErrorKind
 			f.IsBackPressure = f.BlockedBy != nil && drops.IsStreamFull(f.BlockedBy.Description) && s.Facts(disclosure.Operator()).MakesRoom()
 		}
 		list = append(list, f)

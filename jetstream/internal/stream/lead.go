@@ -43,7 +43,8 @@ type leaderState struct {
 	refusals         []diagnosis.PublishRefusal // see refusals.go
 	sourceBlockage   string                     // why a message from an origin was last not stored
 	sourceRefusal    *api.Error                 // the error behind sourceBlockage
-	flushTimer       clock.Timer                // flushes a stream with asynchronous persistence
+	sourceErrorKind  drops.ErrorKind
+	flushTimer       clock.Timer // flushes a stream with asynchronous persistence
 
 	drop             event.Drop // the one that is being reported
 	comparisons      rate.Bucket

@@ -126,7 +126,7 @@ func transferRefusals(c *event.Codec, list *[]diagnosis.PublishRefusal) {
 		c.Fields(&err.Description, &reason, &r.Example.Detail, &from.Kind, &from.Name, &from.User)
 		example := drops.Entry{Reason: reason, Record: r.Example}
 		example.ReadOldDetail() // the file has the format of 0.6.0
-		r.Example.Comparison = example.Comparison
+		r.Example = example.Record
 		r.Reason, r.Example.From = drops.ParseReason(reason), &from
 		if err != (api.Error{}) {
 			r.Error = &err

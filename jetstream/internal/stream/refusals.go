@@ -80,7 +80,7 @@ func keepExample(r *diagnosis.PublishRefusal, x *drops.Record) {
 		r.Lost, r.LastLost = r.Lost+1, r.Last
 	}
 	if r != nil && (x.IsOtherMessage() || !r.Example.IsOtherMessage()) {
-		r.Example = drops.Record{Detail: x.Detail, Comparison: x.Comparison}
+		r.Example = drops.Record{Detail: x.Detail, Comparison: x.Comparison, ErrorKind: x.ErrorKind, LastID: x.LastID}
 		if x.From != nil {
 			r.Example.From = new(*x.From) // the history changes its own
 		}

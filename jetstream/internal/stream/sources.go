@@ -147,7 +147,9 @@ func (s *Stream) StoreCopy(from source.MessageOrigin, subj, header, payload []by
 		return event.Event{Kind: event.Discarded, Seq: from.Seq, Detail: events.DropReason(why.err).String()}
 	default:
 		m := event.Drop{Subject: p.subject, Header: p.header, Payload: p.payload, Refusal: why.err}
-		s.sourceBlockage, _ = s.describeRefusal(&m)
+		var x drops.Record
+		s.describeRefusal(&x, &m)
+		s.sourceBlockage, s.sourceErrorKind = x.Detail, x.ErrorKind
 		s.sourceRefusal = why.err
 		if !s.Config().Sealed && s.readOnlyErr.Load() == nil { // the first is meant, and the second was logged
 			s.warnOfBlockedSource(why.err.Description)

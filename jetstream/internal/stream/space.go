@@ -1,6 +1,9 @@
 package stream
 
-import "github.com/midge-nats/midge/jetstream/api"
+import (
+	"github.com/midge-nats/midge/internal/trace/record/drops"
+	"github.com/midge-nats/midge/jetstream/api"
+)
 
 // diskSpaceHost is an optional interface that a Host implements if it can report full disks. [J-70]
 type diskSpaceHost interface {
@@ -40,7 +43,7 @@ type allowanceHost interface {
 // limitNamingHost is an optional interface that a Host implements if it can name its limits.
 type limitNamingHost interface {
 	// DescribeStorageLimit returns a clause about the limit for which size bytes were just refused with err, or "".
-	DescribeStorageLimit(c *api.StreamConfig, size int64, err *api.Error) string
+	DescribeStorageLimit(c *api.StreamConfig, size int64, err *api.Error) (string, drops.ErrorKind)
 }
 
 // addUsage adds to the account's storage usage.

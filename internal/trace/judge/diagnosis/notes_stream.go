@@ -10,6 +10,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/trace"
 )
 
 // refusalProblemAge is how long a refusal is a problem if no later publish shows whether the stream has room again.
@@ -131,7 +132,8 @@ func noteRefusal(f *StreamFacts, r *PublishRefusal, showsMessages bool) api.Note
 		why = "it has interest retention, and no consumer's filter matched"
 	case r.Error != nil:
 		why = cmp.Or(why, r.Error.Description)
-		n.Remedy = drops.Remedy(r.Reason.String(), &drops.Record{Stream: f.Name, Detail: why})
+		kind := cmp.Or(x.ErrorKind, drops.Classify(trace.JetStreamType, r.Error.Description).Kind) // the history may have taken no example
+		n.Remedy = drops.Remedy(r.Reason.String(), &drops.Record{Stream: f.Name, ErrorKind: kind})
 	}
 	description := cmp.Or(r.Error, &api.Error{Description: why}).Description // without an error, why is that of the trace
 	if r.Reason == drops.StreamRefused && !showsMessages {

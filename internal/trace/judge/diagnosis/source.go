@@ -25,6 +25,7 @@ type SourceFacts struct {
 	IsEmpty        bool              // it is known never to have had a message
 	Blockage       string            // why the stream cannot store its next message, or ""
 	BlockedBy      *api.Error        // the refusal behind Blockage, or nil
+	ErrorKind      drops.ErrorKind   // of that refusal
 	IsBackPressure bool              // the stream is full, and its consumers make room
 	Reach          Reach
 	Way            Way
@@ -98,7 +99,7 @@ func diagnoseSource(stream string, f *SourceFacts, age time.Duration) api.Source
 func remedyForBlockage(f *SourceFacts) string {
 	switch f.BlockedBy {
 	case api.ErrInsufficientResources: // it may be the disk or the memory rather than a limit
-		return drops.Remedy(drops.StreamLimits.String(), &drops.Record{Detail: f.Blockage})
+		return drops.Remedy(drops.StreamLimits.String(), &drops.Record{ErrorKind: f.ErrorKind})
 	case api.ErrStreamSealed:
 		return "A sealed stream cannot be opened again. Copy the origin to another stream."
 	case api.ErrStreamMessageExceedsMaximum:

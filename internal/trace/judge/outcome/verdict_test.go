@@ -214,7 +214,7 @@ func TestListHints(t *testing.T) {
 // A record that midge find calls no loss is none on the live page either. [I-34]
 func TestLossesAndAttention(t *testing.T) {
 	replaced, byTTL := api.RemovedByMaxMsgsPerSubject, api.RemovedByTTL
-	const conflict = "wrong last sequence: 3"
+	const conflict = "wrong_last"
 	for name, c := range map[string]struct {
 		reason                 drops.Reason
 		record                 drops.Record
@@ -232,8 +232,8 @@ func TestLossesAndAttention(t *testing.T) {
 		"terminated":           {drops.Terminated, drops.Record{Seq: 1, Consumer: "c", ID: "a"}, true, true},
 		"a delivery":           {drops.SubscriptionDenied, drops.Record{StoredSubject: "a"}, false, true},
 		"its own TTL":          {drops.Expired, drops.Record{Seq: 1, RemovedBy: byTTL}, true, false},
-		"conflict in a bucket": {drops.StreamRefused, drops.Record{Stream: "KV_a", Detail: conflict}, false, false},
-		"conflict in a stream": {drops.StreamRefused, drops.Record{Stream: "S", Detail: conflict}, true, false},
+		"conflict in a bucket": {drops.StreamRefused, drops.Record{Stream: "KV_a", ErrorKind: conflict}, false, false},
+		"conflict in a stream": {drops.StreamRefused, drops.Record{Stream: "S", ErrorKind: conflict}, true, false},
 		"a mirror asks again":  {drops.NoInterest, drops.Record{Subject: "$JS.M.a"}, false, false},
 		"a server's own":       {drops.LinkDown, drops.Record{Subject: "$SYS.SERVER.A.STATSZ"}, true, false},
 		"a watch's request":    {drops.NoInterest, drops.Record{Subject: watch.RequestSubject("A")}, true, false},

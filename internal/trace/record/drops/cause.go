@@ -5,7 +5,6 @@ package drops
 
 import (
 	"cmp"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -21,10 +20,10 @@ type Cause struct {
 	Subject     string // the subject to which the sender may not publish, or ""
 	// IsExpectation is set if a stream has refused the message because of one of its Nats-Expected headers.
 	IsExpectation bool
+	// Kind is set for a stream's error that has a meaning or a remedy of its own.
+	Kind ErrorKind
 
-	isConflict bool   // see Entry.IsConflict
-	setting    string // the limit of a stream that has refused the message, or ""
-	remedy     string // set if that of Reason does not fit
+	remedy string // set if that of Reason does not fit
 }
 
 // Remedy returns what to do about the error, or "" if that is unknown.
@@ -36,31 +35,48 @@ type knownError struct {
 	Cause
 }
 
-const maxMsgSize = "max_msg_size"
+// ErrorKind tells apart the errors for which a stream refuses a message.
+type ErrorKind string
+
+// The kinds for what a server or an account lacks. The error that the publisher gets does not tell them apart.
+const (
+	AccountStoreFull ErrorKind = "account_store"
+	LimitReached     ErrorKind = "resource_limit" // another limit of the account or the server
+	DiskFull         ErrorKind = "disk_full"
+	MemoryFull       ErrorKind = "memory_full"
+	ReadOnly         ErrorKind = "read_only"
+)
+
+const (
+	maxMsgSize ErrorKind = "max_msg_size"
+	wrongLast  ErrorKind = "wrong_last"
+)
 
 var (
 	injectedFault  = Cause{Reason: InjectedFault, Label: "injected fault", Text: "a test has injected a fault that discards the message"}
 	noLeader       = Cause{Reason: StreamNoLeader, Label: "no leader", Text: "it has no leader, or its only server is offline"}
 	expectation    = Cause{Reason: StreamRefused, IsExpectation: true}
-	headerTooLarge = Cause{Reason: StreamLimits, Label: "too large", remedy: "Make the headers smaller. No setting raises that limit."}
+	headerTooLarge = Cause{Reason: StreamLimits, Kind: "header_size", Label: "too large", remedy: "Make the headers smaller. No setting raises that limit."}
 	tooLarge       = Cause{
-		Reason: StreamLimits, Label: "too large", Text: "the message is larger than its max_msg_size", setting: maxMsgSize,
+		Reason: StreamLimits, Label: "too large", Text: "the message is larger than its max_msg_size", Kind: maxMsgSize,
 		remedy: "Raise the stream's max_msg_size or make the message smaller, and publish it again. " +
 			"A publisher that waits for its acknowledgement gets the error.",
 	}
 	// A trace does not say what the server lacks. No limit or discard policy of the stream is to blame.
 	serverFull = Cause{
-		Reason: StreamLimits, Label: "no space",
+		Reason: StreamLimits, Kind: "no_resources", Label: "no space",
 		remedy: "Raise the server's max_memory_store or max_file_store. " +
 			"If its log names a failed disk, or a lack of disk space, memory or file descriptors, correct that instead.",
 	}
-	diskFull          = Cause{Reason: StreamLimits, Label: "no space", remedy: "Free space on the disk, or enlarge it. A higher limit does not help."}
-	sharedLimit       = Cause{Reason: StreamLimits, Label: "no space", remedy: "Raise the limit of the account or the server."}
-	accountStoreLimit = Cause{
-		Reason: StreamLimits, Label: "no space",
-		remedy: sharedLimit.remedy + " The account's max_store may be written as max_file, and is disk_storage in a JWT.",
-	}
+	sharedLimit = Cause{Reason: StreamLimits, Kind: LimitReached, Label: "no space", remedy: "Raise the limit of the account or the server."}
 )
+
+var shortageRemedies = map[ErrorKind]string{
+	AccountStoreFull: sharedLimit.remedy + " The account's max_store may be written as max_file, and is disk_storage in a JWT.",
+	DiskFull:         "Free space on the disk, or enlarge it. A higher limit does not help.",
+	MemoryFull:       "Raise the memory limit of the container.",
+	ReadOnly:         "Repair the disk of the stream's server, and restart that server. Its log has the error.",
+}
 
 const publishDeniedPrefix = "Permissions Violation for Publish to "
 
@@ -101,28 +117,31 @@ var egressErrors = []knownError{
 }
 
 // streamErrors are those of a stream, as a trace or the API has them. Any other is a refusal.
-var streamErrors = slices.Concat(detailErrors, []knownError{
-	{"maximum messages exceeded", Cause{Reason: StreamLimits, Label: "full", Text: "it has as many messages as its max_msgs allows", setting: "max_msgs"}},
-	{"maximum bytes exceeded", Cause{Reason: StreamLimits, Label: "full", Text: "the message does not fit into its max_bytes", setting: "max_bytes"}},
+var streamErrors = []knownError{
+	{"maximum messages exceeded", Cause{Reason: StreamLimits, Label: "full", Text: "it has as many messages as its max_msgs allows", Kind: "max_msgs"}},
+	{"maximum bytes exceeded", Cause{Reason: StreamLimits, Label: "full", Text: "the message does not fit into its max_bytes", Kind: "max_bytes"}},
 	{"maximum messages per subject exceeded", Cause{
 		Reason: StreamLimits, Label: "full", Text: "it has as many messages of this subject as its max_msgs_per_subject allows",
-		setting: "max_msgs_per_subject",
+		Kind: "max_msgs_per_subject",
 	}},
 	{trace.MaxPayload, tooLarge},
 	{"message size exceeds maximum allowed", tooLarge},
 	{"header size exceeds maximum allowed", headerTooLarge},
 	{"JetStream message size exceeds limits", tooLarge}, // from a replicated stream of nats-server
 	{"JetStream header size exceeds limits", headerTooLarge},
-	{"message too large", Cause{Reason: StreamLimits, Label: "too large", remedy: "Make the message smaller. No setting raises that limit."}},
+	{"message too large", Cause{
+		Reason: StreamLimits, Kind: "message_size", Label: "too large", remedy: "Make the message smaller. No setting raises that limit.",
+	}},
 	{"resource limits exceeded for account", sharedLimit},
 	{"insufficient resources", serverFull},
 	{"the system has run out of a resource", serverFull},
 	{
 		"invalid operation on sealed stream",
-		Cause{Reason: StreamRefused, Label: "sealed", remedy: "Publish to a subject of another stream: a sealed stream cannot be unsealed."},
+		Cause{Reason: StreamRefused, Kind: "sealed", Label: "sealed", remedy: "Publish to a subject of another stream: a sealed stream cannot be unsealed."},
 	},
 	{"stream is offline: ", Cause{
-		Reason: StreamRefused, remedy: "Correct what the stream's error names, and restart its server. midge store check lists the damaged files.",
+		Reason: StreamRefused, Kind: "offline",
+		remedy: "Correct what the stream's error names, and restart its server. midge store check lists the damaged files.",
 	}},
 	{"expected stream", expectation},
 	{"expected last sequence", expectation},
@@ -130,13 +149,23 @@ var streamErrors = slices.Concat(detailErrors, []knownError{
 	{"last sequence mismatch", expectation},
 	{"last sequence by subject mismatch", expectation},
 	{"last msgid mismatch", expectation},
-	{"wrong last", Cause{Reason: StreamRefused, IsExpectation: true, isConflict: true}},
+	{"wrong last", Cause{Reason: StreamRefused, IsExpectation: true, Kind: wrongLast}},
 	{"msgid is duplicate", Cause{Reason: Duplicate, Label: "duplicate"}},
 	{"too many requests", Cause{Reason: TooManyRequests, Label: "too busy"}},
 	{trace.NoLeader, noLeader},
 	{"the stream has another leader", noLeader},
 	{trace.CommitUnconfirmed, Cause{Reason: StreamUnconfirmed, Label: "unconfirmed"}},
-})
+}
+
+// cause returns the meaning of k, which has no remedy if k is empty or unknown.
+func (k ErrorKind) cause() Cause {
+	for i := range streamErrors {
+		if k != "" && streamErrors[i].Kind == k {
+			return streamErrors[i].Cause
+		}
+	}
+	return Cause{Reason: StreamLimits, remedy: shortageRemedies[k]}
+}
 
 // Classify returns the meaning of the error of an ingress, an egress or a stream. The same text can mean different
 // things in each.
@@ -164,13 +193,13 @@ func Classify(where trace.EventType, text string) Cause {
 
 // IsStreamFull reports whether the error of a stream says that it has reached its max_msgs or max_bytes.
 func IsStreamFull(text string) bool {
-	setting := Classify(trace.JetStreamType, text).setting
-	return setting == "max_msgs" || setting == "max_bytes"
+	kind := Classify(trace.JetStreamType, text).Kind
+	return kind == "max_msgs" || kind == "max_bytes"
 }
 
 // IsSubjectFull reports whether the error of a stream says that a subject has reached max_msgs_per_subject.
 func IsSubjectFull(text string) bool {
-	return Classify(trace.JetStreamType, text).setting == "max_msgs_per_subject"
+	return Classify(trace.JetStreamType, text).Kind == "max_msgs_per_subject"
 }
 
 // ReasonFromTrace returns the reason under which a server counts a delivery that has failed with one of its own

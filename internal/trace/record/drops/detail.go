@@ -52,18 +52,6 @@ const (
 	RuleInAccountDefaults = "the account's default permissions"
 )
 
-// detailErrors are the errors of a stream to which a detail adds what was lacking.
-var detailErrors = []knownError{
-	{"resource limits exceeded for account: the account's max_store", accountStoreLimit},
-	{"insufficient resources: the server's max_", sharedLimit},
-	{"insufficient resources: the server's disk", diskFull},
-	{"insufficient resources: the disks of", diskFull},
-	{"insufficient resources: the memory of", Cause{Reason: StreamLimits, Label: "no space", remedy: "Raise the memory limit of the container."}},
-	{"insufficient resources: the stream is read only", Cause{
-		Reason: StreamLimits, Label: "read only", remedy: "Repair the disk of the stream's server, and restart that server. Its log has the error.",
-	}},
-}
-
 // NameResponder returns the name under which a stream responds. Nothing else in a trace or a watch's result says that a
 // response is a stream's.
 func NameResponder(stream string) string { return "stream " + stream }
@@ -92,13 +80,18 @@ func (x *Record) IsOtherMessage() bool {
 	return x.Comparison == DuplicateOtherSubject || x.Comparison == DuplicateOtherPayload
 }
 
-// findCause returns the meaning of the stream's error with which the detail of a refused message begins.
-func (x *Record) findCause() Cause { return Classify(trace.JetStreamType, x.Detail) }
+// SetError sets the fields that tell of a stream's error, which has the words of nats-server.
+func (x *Record) SetError(description string) {
+	x.ErrorKind = Classify(trace.JetStreamType, description).Kind
+	if id, isQuoted := strings.CutPrefix(description, "wrong last msg ID: "); isQuoted {
+		x.LastID = id
+	}
+}
 
 // IsConflict reports whether a stream has refused the message because another was first: its expected last sequence or
 // id did not hold. That is how a lock or an update of a key is meant to fail, and the publisher gets the error.
 func (e *Entry) IsConflict() bool {
-	return e.Reason == StreamRefused.String() && e.findCause().isConflict
+	return e.Reason == StreamRefused.String() && e.ErrorKind == wrongLast
 }
 
 // DescribeTooLarge returns the detail for a message whose header and payload have more bytes than its stream's
@@ -108,15 +101,6 @@ func DescribeTooLarge(size, limit int) string {
 }
 
 const tooLargeFormat = "message size exceeds maximum allowed: max_msg_size is %d, and it has %d bytes with its headers"
-
-// QuotedID returns the id of a stream's last message if the stream's error or a record's detail quotes it, or else "".
-func QuotedID(text string) string {
-	id, isQuoted := strings.CutPrefix(text, "wrong last msg ID: ")
-	if !isQuoted {
-		return ""
-	}
-	return strings.TrimSuffix(id, ": "+WrongLastIDCause)
-}
 
 // Describe returns the gap in words. Server is either a name, or words such as "the cluster east".
 func (g Gap) Describe() string {

@@ -135,7 +135,7 @@ func (a *accountErasures) covers(x *Item) bool {
 		return isKnown && !x.Time.After(at)
 	}
 	switch {
-	case !x.Time.After(a.horizon), has(digestID(x.ID)), has(digestID(ShortID(QuotedID(x.Detail)))):
+	case !x.Time.After(a.horizon), has(digestID(x.ID)), has(digestID(x.LastID)):
 		return true
 	case bytes.Contains(x.Result, []byte(traceQuotesIDs)) && !x.Time.After(a.list[len(a.list)-1].Time):
 		return true

@@ -20,7 +20,7 @@ func TestErasureSelectsRecordsOfItsMessage(t *testing.T) {
 		{"its subject", "A", Record{Time: before, Subject: "jane"}, true},
 		{"its subject before a mapping", "A", Record{Time: before, Subject: "x", Mapping: &Renaming{Subject: "jane"}}, true},
 		{"a delivery", "A", Record{Time: before, Subject: "_INBOX.x", StoredSubject: "jane"}, true},
-		{"an error that quotes its id", "A", Record{Time: before, ID: "other", Detail: "wrong last msg ID: id: " + WrongLastIDCause}, true},
+		{"an error that quotes its id", "A", Record{Time: before, ID: "other", LastID: "id"}, true},
 		{"another id on its subject", "A", Record{Time: before, Subject: "jane", ID: "other"}, false},
 		{"another place on its subject", "A", Record{Time: before, Subject: "jane", Stream: "S", Seq: 8}, false},
 		{"no subject", "A", Record{Time: before}, false},

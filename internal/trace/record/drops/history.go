@@ -15,7 +15,7 @@ const DefaultMaxBytes = 4 << 20
 
 // The memory that the parts of a History take besides their texts, in bytes, including their share of maps and heaps.
 const (
-	itemBytes     = 400
+	itemBytes     = 464
 	renamingBytes = 48
 	partyBytes    = 80
 	subjectBytes  = 176
@@ -59,7 +59,8 @@ func (x *Item) isSoleWitness() bool {
 }
 
 func (x *Item) size() int {
-	n := itemBytes + len(x.Subject) + len(x.StoredSubject) + len(x.ID) + len(x.TraceID) + len(x.Stream) + len(x.Consumer) + len(x.Detail) + len(x.Result)
+	n := itemBytes + len(x.Subject) + len(x.StoredSubject) + len(x.ID) + len(x.LastID) + len(x.TraceID) + len(x.Stream) + len(x.Consumer)
+	n += len(x.Detail) + len(x.Result)
 	if r := x.Mapping; r != nil {
 		n += renamingBytes + len(r.Subject) + len(r.Source)
 	}

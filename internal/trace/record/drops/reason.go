@@ -254,7 +254,7 @@ func (e *Entry) Explain() string {
 		return "a mirror or source had stopped listening for this delivery, and asks for it again"
 	case e.isDeniedAtLink(e.Reason):
 		return "the permissions of a link deny its subject"
-	case e.findCause().setting == maxMsgSize:
+	case e.ErrorKind == maxMsgSize:
 		return "it is larger than the stream allows"
 	case e.Reason == StreamLimits.String() && (e.Consumer != "" || e.Seq != 0):
 		return "a limit of the stream removed it before a consumer had handled it"

@@ -73,6 +73,10 @@ type Record struct {
 	IsOnSystemLink bool `json:"system_link,omitempty"`
 	// Comparison is set for Duplicate.
 	Comparison Comparison `json:"comparison,omitempty"`
+	// ErrorKind is set for some errors with which a stream refuses a message. LastID is the id of the stream's last
+	// message if the error quotes it, and is kept like ID.
+	ErrorKind ErrorKind `json:"error_kind,omitempty"`
+	LastID    string    `json:"last_id,omitempty"`
 	// MaxMsgSize is the stream's max_msg_size, if the message was refused for that.
 	MaxMsgSize int `json:"max_msg_size,omitempty"`
 	// IsInMemory is set if Stream has made the record, and has memory storage. It is not sent.
@@ -95,6 +99,8 @@ func (x *Record) RemoveDetail() {
 		x.Detail = ""
 		x.RemovedBy = ""
 		x.Comparison = ""
+		x.ErrorKind = ""
+		x.LastID = ""
 		x.MaxMsgSize = 0
 		x.IsOnSystemLink = false
 	}
@@ -154,7 +160,7 @@ type Party struct {
 func (x *Record) prepare(account string) {
 	x.Subject = truncate(x.Subject, MaxSubjectBytes)
 	x.Detail = truncate(x.Detail, maxDetailBytes)
-	x.ID = ShortID(x.ID)
+	x.ID, x.LastID = ShortID(x.ID), ShortID(x.LastID)
 	x.StoredSubject = truncate(x.StoredSubject, MaxSubjectBytes)
 	x.Mapping = x.Mapping.truncate(MaxSubjectBytes)
 	x.From, x.To = x.From.copyFor(account), x.To.copyFor(account)

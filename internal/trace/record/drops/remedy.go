@@ -124,7 +124,7 @@ func Remedy(reason string, x *Record) string {
 		return "Nothing is lost: the same message was sent twice."
 	}
 	r := ParseReason(reason)
-	if c := x.findCause(); c.Reason == r {
+	if c := x.ErrorKind.cause(); c.Reason == r {
 		return c.Remedy()
 	}
 	return r.Remedy()

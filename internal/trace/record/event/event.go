@@ -82,4 +82,6 @@ type Drop struct {
 	Refusal          *api.Error // what the publisher gets; it replaces Detail
 	Origin           string     // the stream from which it is mirrored or sourced
 	OriginSeq        uint64
+
+	IsUncommitted bool // the commit of the message has failed
 }

@@ -106,7 +106,7 @@ func TestExpectedRefusalIsNoFinding(t *testing.T) {
 		x.Time = now
 		x.Reason = c.reason
 		x.Subject = c.subject
-		x.Detail = c.detail
+		x.SetError(c.detail)
 		x.From = &drops.Party{Name: c.client}
 		var f findings
 		f.addUnintendedDrops([]DropView{{Reason: c.reason, Rate: 1, Last: []DropExampleView{exampleView(x)}}}, now.Add(-time.Minute))
