@@ -140,19 +140,3 @@ func TestShipmentInRestartedMemoryStream(t *testing.T) {
 		s.awaitText(t, doubt, "order")
 	})
 }
-
-// A history that has forgotten a deleted consumer does not get its work done. [I-25]
-func TestDeletedConsumerFromBeforeHistory(t *testing.T) {
-	t.Parallel()
-	s := startSystem(t, 1, "trace { history { memory_only: true } }")
-	stream := s.createStream(t, jetstream.StreamConfig{Name: "S"})
-	createConsumer(t, stream, jetstream.ConsumerConfig{Durable: "c"})
-	s.publish(t, "S.a", "left", "Customer", "42")
-	check(t, stream.DeleteConsumer(t.Context(), "c"))
-	s.replaceLeader(t, "S")
-	for _, args := range [][]string{{"left"}, {"--stream", "S", "--seq", "1"}, {"--header", "Customer:42"}} {
-		expectText(t, s.run(t, notDone, args...).Stdout(), "does not reach back")
-	}
-	s.publish(t, "S.a", "later")
-	s.run(t, 0, "later")
-}

@@ -81,7 +81,7 @@ func (s *Search) followTraces(ctx context.Context, streams []string) {
 // does not matter which one a removed message had.
 func (s *Search) mayHaveTraceIDs(ctx context.Context, streams []string) bool {
 	isTraced := func(d drops.Entry) bool { return d.TraceID != "" || d.Reason == drops.Unlisted.String() }
-	for _, reason := range []string{"", drops.Removed.String(), drops.ConsumerDeleted.String(), drops.Unlisted.String()} {
+	for _, reason := range []string{"", drops.Unlisted.String()} {
 		answer := s.sendDropQuery(ctx, drops.Query{Reason: reason, Limit: drops.MaxLimit})
 		if answer == nil || answer.More || answer.Restricted || slices.ContainsFunc(answer.Drops, isTraced) {
 			return true

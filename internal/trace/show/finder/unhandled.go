@@ -3,7 +3,6 @@ package finder
 // This file asks the history about work that no present consumer's state tells of. [I-20] [I-25]
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,19 +15,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-var errShortHistory = errors.New("the history, which knows of lost messages and deleted consumers, does not reach back that far")
-
-// checkMemory adds an Unknown of the given kind if a restart may have taken messages or records of a stream from after
-// the time since.
-func (s *Search) checkMemory(stream string, since time.Time, what string) {
-	if facts := s.streams[stream]; facts != nil && !since.IsZero() && facts.memorySince.After(since) {
-		s.addUnknown(Unknown{What: what, Err: fmt.Errorf("stream %s is in memory, and its server has since restarted", stream)})
-	}
-}
-
-// askForReason returns the records that q, which has a Reason, selects. They are not added to the result. If the
-// history may have lost such records from after the time since, it adds an Unknown of the given kind.
-func (s *Search) askForReason(ctx context.Context, q drops.Query, since time.Time, what string) []drops.Entry {
+// askForReason returns the records that q, which has a Reason, selects. They are not added to the result.
+func (s *Search) askForReason(ctx context.Context, q drops.Query) []drops.Entry {
 	q.Limit = drops.MaxLimit
 	answer := s.sendDropQuery(ctx, q)
 	if answer == nil {
@@ -36,10 +24,6 @@ func (s *Search) askForReason(ctx context.Context, q drops.Query, since time.Tim
 	}
 	if answer.More {
 		s.addUnknown(Unknown{What: UnknownDrops, Err: errors.New("too many records are about these messages; narrow the search")})
-	}
-	reachesBack := func(c drops.Coverage) bool { return !c.IsCut || !c.Since.After(since) }
-	if !since.IsZero() && len(answer.Searched) > 0 && !slices.ContainsFunc(answer.Searched, reachesBack) {
-		s.addUnknown(Unknown{What: what, Err: errShortHistory})
 	}
 	return slices.DeleteFunc(answer.Drops, func(d drops.Entry) bool { return d.Reason != q.Reason }) // 0.6.0 ignores it
 }
@@ -59,25 +43,13 @@ func (s *Search) findBacklogs(ctx context.Context) {
 		}
 	}
 	group.ForEach("find", queries, maxLongSteps, func(q drops.Query) {
-		since := s.result.findOldestIn(q.Stream)
-		s.checkMemory(q.Stream, since, UnknownDrops)
-		records := s.askForReason(ctx, q, since, UnknownDrops)
+		records := s.askForReason(ctx, q)
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		for _, m := range s.result.Messages {
 			m.Abandoned = m.Abandoned || slices.ContainsFunc(records, m.wasLeftBy)
 		}
 	})
-}
-
-// findOldestIn returns a time before which none of the found messages of a stream was stored.
-func (r *Result) findOldestIn(stream string) (oldest time.Time) {
-	for _, m := range r.Messages {
-		if at := cmp.Or(m.Time, m.facts.created); m.Stream == stream && (oldest.IsZero() || at.Before(oldest)) {
-			oldest = at
-		}
-	}
-	return oldest
 }
 
 // wasLeftBy reports whether the deleted consumer of d may have left m, and no consumer of that name has taken it over.
@@ -105,11 +77,23 @@ func (s *Search) checkUnlisted(ctx context.Context) {
 	if !since.IsZero() {
 		q.Since = since.Add(-drops.UnlistedSpan)
 	}
-	for _, d := range s.askForReason(ctx, q, since, UnknownTraces) {
-		s.addUnknown(Unknown{What: UnknownTraces, Err: fmt.Errorf("stream %s has since lost unhandled messages whose ids have no record", d.Stream)})
+	doubt := func(format string, v ...any) {
+		s.addUnknown(Unknown{What: UnknownTraces, Err: fmt.Errorf(format, v...)})
+	}
+	for _, d := range s.askForReason(ctx, q) {
+		doubt("stream %s has since lost unhandled messages whose ids have no record", d.Stream)
+	}
+	if since.IsZero() {
+		return
 	}
 	for _, c := range r.Searched {
-		s.checkMemory(c.Stream, since, UnknownTraces)
+		if facts := s.streams[c.Stream]; facts != nil && facts.memorySince.After(since) {
+			doubt("stream %s is in memory, and its server has since restarted", c.Stream)
+		}
+	}
+	reachesBack := func(c drops.Coverage) bool { return !c.IsCut || !c.Since.After(since) }
+	if len(r.DropsSearched) > 0 && !slices.ContainsFunc(r.DropsSearched, reachesBack) {
+		doubt("the history, which has the ids of lost messages, does not reach back that far")
 	}
 }
 
