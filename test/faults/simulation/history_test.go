@@ -68,6 +68,14 @@ func (h *history) record(server string, input any, isChange bool, run func() (ou
 	return c
 }
 
+// allow records a change that a server may make from now on. Unlike a client's, it cannot be left out for lack of room.
+func (h *history) allow(input, output any) {
+	call := h.story.add(line{object: h.object, text: fmt.Sprintf("%s from now on: %+v", h.object, input)})
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.operations = append(h.operations, porcupine.Operation{Input: input, Call: call, Output: output, Return: math.MaxInt64})
+}
+
 // openChange counts a change that is about to be sent, and reports whether there is room for it.
 func (h *history) openChange() bool {
 	h.mu.Lock()

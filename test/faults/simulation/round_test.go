@@ -146,9 +146,7 @@ func (r *round) perform(s step) certainty {
 func (r *round) allowGapsAfter(f fault) {
 	for kind, h := range r.streams {
 		if f.kind == powerFailure && r.plan.replicas[kind] == 1 {
-			h.record(r.machines[f.server].name, request{action: skipSequences}, true, func() (any, certainty, string) {
-				return result{isUnknown: true}, unknown, "from now on"
-			})
+			h.allow(request{action: skipSequences}, result{isUnknown: true})
 		}
 	}
 }
