@@ -49,9 +49,6 @@ type account struct {
 	willQuota   willQuota
 	busy        busyFilters
 
-	// groupEndMu keeps a session from joining a group's consumer that this server is about to delete.
-	groupEndMu longlock.Mutex
-
 	unbindMu        sync.Mutex // serializes Conn.unbindConsumers
 	connsByConsumer sync.Map   // maps a consumer's name to the *Conn that receives its messages
 	consumerChecks  sync.Map   // has the names of the consumers that closeIfConsumerMissing is about to check

@@ -1,12 +1,10 @@
 package mqtt
 
 // This file manages the consumer that the members of a shared subscription have in common. It exists as long as a
-// session has the subscription with QoS 1. Each such session stores a marker next to its unreleased messages of QoS 2,
-// so that the last one to leave can tell, even if the servers of other members are cut off.
+// session has the subscription with QoS 1.
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
+	"errors"
 	"slices"
 
 	"github.com/midge-nats/midge/internal/trace/record/drops"
@@ -18,13 +16,6 @@ const (
 	maxGroupAckPending = 1 << 20
 	maxGroupPulls      = 1 << 16
 )
-
-// groupConsumerName returns the name of the consumer for the key of a shared filter. It depends on the domain, because
-// acknowledgements also reach the streams of other domains.
-func (a *account) groupConsumerName(key string) string {
-	sum := sha256.Sum256([]byte(*a.streamDomain.Load() + " " + key))
-	return "share-" + hex.EncodeToString(sum[:16])
-}
 
 func (r *sessionRecord) isInGroup(key string) bool { return slices.Contains(r.Midge.Groups, key) }
 
@@ -41,30 +32,25 @@ func (r *sessionRecord) addGroup(key string) bool {
 // record must name the group already.
 func (s *session) joinGroup(f filter) error {
 	a := s.account
-	name := a.groupConsumerName(f.key())
-	marker := func(int) string { return a.qos2SubjectPrefix(s.ID) + name }
-	// A full stream would refuse even a marker that it has, and so the member that comes to empty it.
-	_, seqs, err := s.loadParts(1, marker)
-	if err == nil && seqs[0] == 0 {
-		_, err = s.storeParts([][]byte{nil}, marker)
+	g := a.storedGroup(f.key())
+	if err := g.addMarker(s); err != nil {
+		return err
 	}
+	name, err := g.open()
 	if err != nil {
 		return err
 	}
-	a.awaitGroupEnds()
-	if _, err := a.messages.loadConsumer(name); !hasCode(err, codeConsumerNotFound) {
-		return err
+	_, err = a.messages.loadConsumer(name)
+	if hasCode(err, codeConsumerNotFound) {
+		config := a.server.newConsumerConfig(name, a.messages.prefix+f.subject, "")
+		config.MaxAckPending = maxGroupAckPending
+		config.MaxWaiting = maxGroupPulls
+		err = a.messages.createConsumer(config)
 	}
-	config := a.server.newConsumerConfig(name, a.messages.prefix+f.subject, "")
-	config.MaxAckPending = maxGroupAckPending
-	config.MaxWaiting = maxGroupPulls
-	return a.messages.createConsumer(config)
-}
-
-// awaitGroupEnds waits for the sessions of this server that may have missed a new marker, and be deleting its consumer.
-func (a *account) awaitGroupEnds() {
-	a.groupEndMu.Lock()
-	defer a.groupEndMu.Unlock()
+	if err == nil {
+		setEntry(&s.groupConsumers, f.key(), name)
+	}
+	return err
 }
 
 // leaveGroups leaves those of the session's groups that have one of the keys, and removes them from the record in
@@ -82,27 +68,27 @@ func (s *session) leaveGroups(keys []string) error {
 	return nil
 }
 
-// leaveGroup removes the session's marker, and deletes the consumer if that was the last. If a member joins on another
-// server just before the deletion, it finds the consumer missing, and is closed.
+// leaveGroup removes the session's marker, and deletes the consumer if that was the last. The session's record names
+// the group until then, so that any server can finish the work.
 func (s *session) leaveGroup(key string) error {
 	a := s.account
-	name := a.groupConsumerName(key)
-	if err := s.purgeState(name); err != nil {
+	g := a.storedGroup(key)
+	delete(s.groupConsumers, key)
+	if err := g.deleteMarker(s); err != nil {
 		return err
 	}
-	a.groupEndMu.Lock()
-	defer a.groupEndMu.Unlock()
-	for _, client := range []string{"*.", hashedIDPrefix + "*."} {
-		query := object{"seq": 1, "next_by_subj": a.qos2in.prefix + client + name}
-		_, err := a.requestJetStreamAPI(nil, a.requestDeadline(), "STREAM.MSG.GET."+a.qos2in.name, query)
-		if !hasCode(err, codeNoMessage, codeStreamNotFound) {
-			return err // nil if there is another member
-		}
+	generation, recordSeq, err := g.closeIfEmpty()
+	if generation == 0 {
+		return err
 	}
+	name := g.consumerName(generation)
 	if s.Clean && s.conn != nil {
 		s.countGroupBacklogAsDropped(key, name)
 	}
-	return a.messages.deleteConsumer(name)
+	if err := a.messages.deleteConsumer(name); err != nil {
+		return err
+	}
+	return a.sessions.deleteMsg(a.requestDeadline(), recordSeq)
 }
 
 // countGroupBacklogAsDropped counts the messages that the last member of a group leaves behind.
@@ -136,7 +122,8 @@ func (c *Conn) rejoinGroups() error {
 	}
 	for _, f := range filters {
 		err := s.joinGroup(f)
-		if err != nil && !isTemporary(err) { // a limit must not lock out a session that needed no consumer before
+		if err != nil && !isTemporary(err) && !errors.Is(err, errRecordChanged) {
+			// A limit must not lock out a session that needed no consumer before.
 			c.account.warnf("the shared subscription of %.128q to %.128q is served from memory: %v", c.conn.Name(), f.subject, err)
 			err = s.leaveGroups([]string{f.key()})
 		}

@@ -79,12 +79,13 @@ type session struct {
 	unreachableAt mono.Time // since when the sweeps have missed the server of the session's connection; 0 if they have not
 
 	// The fields below are set only while the session belongs to a connection.
-	conn          *core.Conn
-	pubrelBinding *core.Subscription // receives the stored PUBRELs
-	storedPubrels []*delivery        // PUBRELs loaded during CONNECT, kept until resumeDeliveries
-	wasClosed     bool               // the previous connection saved its unacknowledged deliveries
-	maxPartBytes  int                // see Conn.updatePartSize
-	hasLeftovers  bool               // the record may have consumers that no filter needs
+	conn           *core.Conn
+	pubrelBinding  *core.Subscription // receives the stored PUBRELs
+	storedPubrels  []*delivery        // PUBRELs loaded during CONNECT, kept until resumeDeliveries
+	groupConsumers map[string]string  // the consumers of the groups that the connection has joined, by filter key
+	wasClosed      bool               // the previous connection saved its unacknowledged deliveries
+	maxPartBytes   int                // see Conn.updatePartSize
+	hasLeftovers   bool               // the record may have consumers that no filter needs
 }
 
 var (
@@ -178,10 +179,7 @@ func (s *session) writeRecord(record *sessionRecord) error {
 	payload, err := json.Marshal(record)
 	for err == nil {
 		var r response
-		r, err = a.roundTripWithRetry(request{
-			stream: a.sessions, subject: []byte(a.sessions.prefix + hashName(s.ID)), payload: payload, deadline: a.requestDeadline(),
-			header: fmt.Appendf(a.newSessionHeaderBlock(), "%s:%d\r\n\r\n", expectedSeqHeader, s.seq), isWrite: true,
-		})
+		r, err = a.replaceInSessions(a.sessions.prefix+hashName(s.ID), s.seq, payload)
 		if err == nil {
 			s.seq = r.Seq
 		}
@@ -201,6 +199,15 @@ func (s *session) writeRecord(record *sessionRecord) error {
 	return err
 }
 
+// replaceInSessions stores a message in the stream of sessions, provided that the subject's present message has the
+// sequence seq. 0 stands for no message.
+func (a *account) replaceInSessions(subject string, seq uint64, payload []byte) (response, error) {
+	return a.roundTripWithRetry(request{
+		stream: a.sessions, subject: []byte(subject), payload: payload, deadline: a.requestDeadline(),
+		header: fmt.Appendf(a.newSessionHeaderBlock(), "%s:%d\r\n\r\n", expectedSeqHeader, seq), isWrite: true,
+	})
+}
+
 // deleteAllButRecord deletes everything that the session has in the streams, except for its record. It first marks the
 // record, so that the session is not resumed half deleted, and so that any server can finish the work. owner is a
 // unique token.
@@ -218,13 +225,7 @@ func (s *session) deleteAllButRecord(owner string) error {
 			return err
 		}
 	}
-	return s.purgeState("*")
-}
-
-// purgeState removes what the session has in the stream for QoS 2 under a last token, which may be a wildcard.
-func (s *session) purgeState(token string) error {
-	a := s.account
-	_, err := a.requestJetStreamAPI(nil, a.requestDeadline(), "STREAM.PURGE."+a.qos2in.name, object{"filter": a.qos2SubjectPrefix(s.ID) + token})
+	_, err := a.requestJetStreamAPI(nil, a.requestDeadline(), "STREAM.PURGE."+a.qos2in.name, object{"filter": a.qos2SubjectPrefix(s.ID) + "*"})
 	return ignoreCodes(err, codeStreamNotFound)
 }
 

@@ -231,8 +231,8 @@ func (c *Conn) activateSubscription(f filter, o subscriptionOptions, wantsRetain
 	case c.session == nil, o.QoS == 0:
 	case c.session.Consumers[key] != nil:
 		consumer = c.session.Consumers[key].Durable
-	case c.session.isInGroup(key):
-		consumer = c.account.groupConsumerName(key)
+	default:
+		consumer = c.session.groupConsumers[key]
 	}
 	s, isNew := cmp.Or(c.subs[key], &subscription{filter: f}), c.subs[key] == nil
 	if s.consumer != consumer {

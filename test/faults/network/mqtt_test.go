@@ -219,6 +219,63 @@ func TestJobsOfAKilledServerGoToAnotherWorker(t *testing.T) {
 	})
 }
 
+// The last member's server stalls or dies after each step of leaving, and a member joins elsewhere meanwhile.
+func TestWorkerJoinsWhileTheLastOneLeaves(t *testing.T) {
+	const shared, roundTrip, numSteps = "$share/g/jobs", 20 * time.Millisecond, 10
+	for name, s := range map[string]struct {
+		nextID string
+		leave  func(*harness.Device)
+		dies   bool
+	}{
+		"UNSUBSCRIBE": {"next", func(d *harness.Device) { d.Unsubscribe(shared) }, false},
+		"close":       {"next", (*harness.Device).CloseAbruptly, false},
+		"same client": {"last", (*harness.Device).CloseAbruptly, false},
+		"crash":       {"next", (*harness.Device).CloseAbruptly, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				c := newMQTTCluster(t)
+				leader, slow := c.nodes[0], c.nodes[1]
+				slow.limitLinks(0, roundTrip)
+				publisher := leader.connectDevice(harness.MQTTOptions{ID: "publisher"})
+				for step := range numSteps {
+					last := slow.connectDevice(harness.MQTTOptions{ID: "last"}).Subscribe(shared, 1)
+					time.Sleep(time.Second)
+					var leaving sync.WaitGroup
+					leaving.Go(func() { s.leave(last) })
+					time.Sleep(time.Duration(step)*roundTrip + roundTrip*3/4) // a response is on its way
+					resume := []func(){c.net.Stall(slow.ip, leader.ip), c.net.Stall(slow.ip, c.nodes[2].ip)}
+					time.Sleep(roundTrip)
+					if s.dies {
+						slow.kill()
+					}
+					options := harness.MQTTOptions{ID: s.nextID, Resume: true}
+					c.nodes[2].connectDevice(options).Subscribe(shared, 1).Disconnect()
+					for _, f := range resume {
+						f()
+					}
+					if s.dies {
+						slow.start()
+					}
+					leaving.Wait()
+					time.Sleep(30 * time.Second) // until a sweep has finished the work of a dead server
+					job := fmt.Sprint("after step ", step)
+					publisher.Publish("jobs", job, 1)
+					next := c.nodes[2].connectDevice(options)
+					next.ExpectMessages("jobs " + job + " q1")
+					next.Unsubscribe(shared)
+					last.CloseAbruptly()
+					leader.connectDevice(harness.MQTTOptions{ID: s.nextID}).Disconnect()
+					c.await("the end of the group", time.Minute, func() bool {
+						numStored := leader.callAPI("STREAM.INFO.$MQTT_sess", nil).State.Messages
+						return leader.countMQTTConsumers() == 0 && numStored == 1 // the session of newMQTTCluster
+					})
+				}
+			})
+		})
+	}
+}
+
 // The other servers end the session after five minutes. Its device must learn that it has missed messages.
 func TestCleanSessionIsDisconnectedAfterALongOutage(t *testing.T) {
 	for _, filter := range []string{"jobs", "$share/g/jobs"} {

@@ -15,8 +15,9 @@ import (
 
 const (
 	sharedJobs = "$share/workers/jobs/#"
-	// numMarkers is the number of messages that a member of sharedJobs has in $MQTT_qos2in.
-	numMarkers = 2
+	// numGroupMessages is the number of messages in $MQTT_sess for sharedJobs with one member: a record and a marker
+	// for each of its two subjects.
+	numGroupMessages = 4
 )
 
 // receiveJobs publishes count jobs, and returns the first numSent of them as the worker gets them, unacknowledged.
@@ -79,9 +80,11 @@ func TestOnlyWorkerGetsItsJobsAgain(t *testing.T) {
 				connect(t, srv, c.worker).Await(harness.MQTTPublish) // acknowledges nothing either, and is taken over
 				expectJobsAgain(t, connect(t, srv, c.worker), c.count, sent, c.padding)
 				connect(t, srv, c.worker).ExpectNothing()
-				awaitStreamState(t, nc, "$MQTT_sess", "messages", 1)
+				awaitStreamState(t, nc, "$MQTT_sess", "messages", 1+numGroupMessages)
 				awaitStreamState(t, nc, "$MQTT_msgs", "messages", 0)
-				awaitStreamState(t, nc, "$MQTT_qos2in", "messages", numMarkers)
+				if !isStored && c.padding != "" { // only then has the session needed the stream
+					awaitStreamState(t, nc, "$MQTT_qos2in", "messages", 0)
+				}
 				awaitDrops(t, srv, "")
 			})
 		}
@@ -198,7 +201,7 @@ func TestCleanStartRemovesKeptJobs(t *testing.T) {
 	receiveJobs(connect(t, srv, clean3("pub")), w, 1, 1, "")
 	relayJobs(nc, w, 1, 1, strings.Repeat("x", 100_000))
 	w.CloseAbruptly()
-	awaitStreamState(t, nc, "$MQTT_qos2in", "messages", numMarkers+1)
+	awaitStreamState(t, nc, "$MQTT_qos2in", "messages", 1)
 	connect(t, srv, clean5("w")).ExpectNothing()
 	awaitStreamState(t, nc, "$MQTT_msgs", "messages", 0)
 	awaitStreamState(t, nc, "$MQTT_qos2in", "messages", 0)
@@ -226,12 +229,15 @@ func TestGroupEndsWithItsLastMember(t *testing.T) {
 		first := connect(t, srv, clean3("first")).Subscribe(sharedJobs, 1)
 		last := connect(t, srv, clean5("no token.")).Subscribe(sharedJobs, 1)
 		leave(first)
-		awaitStreamState(t, nc, "$MQTT_qos2in", "messages", numMarkers)
+		first.CloseAbruptly()
+		awaitStreamState(t, nc, "$MQTT_sess", "messages", 1+numGroupMessages)
 		pub.Publish("jobs/a", name, 1)
 		check(t, "job", last.Next().Payload, name)
 		leave(last)
 		awaitStreamState(t, nc, "$MQTT_msgs", "consumer_count", 0)
 		awaitStreamState(t, nc, "$MQTT_msgs", "messages", 0)
+		last.CloseAbruptly()
+		awaitStreamState(t, nc, "$MQTT_sess", "messages", 0)
 	}
 }
 
