@@ -11,6 +11,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
 	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -34,8 +35,7 @@ type groupMember struct {
 	// Immutable after construction.
 	consumer string
 	inbox    string
-	presence *core.Subscription // see protocol.AppendMQTTGroupSubject
-	changed  chan struct{}      // wakes pullForMember; has a capacity of 1
+	changed  chan struct{} // wakes pullForMember; has a capacity of 1
 
 	// Guarded by Conn.mu.
 	numAsked   int       // messages that the open pull request has yet to bring; 0 if there is none
@@ -75,15 +75,19 @@ func (c *Conn) bindGroup(s *subscription) {
 	}
 	a := c.account
 	g := &groupMember{consumer: s.consumer, inbox: newDeliverSubject(), changed: make(chan struct{}, 1)}
-	g.presence = a.subscribeHandler(string(s.groupSubject()), "", func(*core.Publisher, *core.Subscription, *core.Msg) bool { return false })
-	s.binding = a.subscribeHandler(g.inbox, "", func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+	// See protocol.AppendMQTTGroupSubject.
+	s.binding = a.subscribeHandler(string(s.groupSubject()), "", func(*core.Publisher, *core.Subscription, *core.Msg) bool { return false })
+	inbox := a.subscribeHandler(g.inbox, "", func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		c.handlePulledMsg(p, s, g, m)
 		return true
 	})
 	c.mu.Lock()
 	s.member = g
 	c.mu.Unlock()
-	c.server.deps.Broker.Go("mqtt pull", func() { c.pullForMember(s, g) })
+	c.server.deps.Broker.Go("mqtt pull", func() {
+		defer c.removeInternalSub(&inbox)
+		c.pullForMember(s, g)
+	})
 }
 
 // unbindGroup ends the pull requests of s, if it has any.
@@ -93,16 +97,24 @@ func (c *Conn) unbindGroup(s *subscription) {
 	s.member = nil
 	c.mu.Unlock()
 	if g != nil {
-		c.removeInternalSub(&g.presence)
+		c.cancelPull(g) // ahead of the messages that the connection returns, which the request would get again
 		g.wake()
 	}
+}
+
+// isPulling reports whether g still pulls for s.
+func (c *Conn) isPulling(s *subscription, g *groupMember) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return s.member == g
 }
 
 func (f filter) groupSubject() []byte {
 	return protocol.AppendMQTTGroupSubject(nil, f.group, f.subject)
 }
 
-// pullForMember keeps one pull request open while the window has space, until s is unbound.
+// pullForMember keeps one pull request open while the window has space, until s is unbound. It then waits for
+// the end of that request, because the messages that are on their way to the inbox have to be returned.
 func (c *Conn) pullForMember(s *subscription, g *groupMember) {
 	maxBatch := maxPullBatch
 	var lostAt time.Time // when the open request counts as lost
@@ -112,7 +124,7 @@ func (c *Conn) pullForMember(s *subscription, g *groupMember) {
 		isOpen := g.numAsked > 0
 		hasFailed := g.hasFailed || (isOpen && !time.Now().Before(lostAt))
 		batch := 0
-		if !isOpen && !hasFailed && !g.isStalled(c.server.settings.Load()) {
+		if isBound && !isOpen && !hasFailed && !g.isStalled(c.server.settings.Load()) {
 			batch = max(min(c.window.limit-g.numHeld, maxBatch), 0)
 		}
 		if hasFailed || !isOpen {
@@ -120,13 +132,16 @@ func (c *Conn) pullForMember(s *subscription, g *groupMember) {
 		}
 		c.mu.Unlock()
 		switch {
-		case !isBound:
+		case !isBound && (!isOpen || hasFailed):
 			return
 		case hasFailed:
 			maxBatch = c.awaitGroupConsumer(s, g)
 		case batch > 0:
 			lostAt = time.Now().Add(pullExpiry + time.Second)
 			c.sendPull(g, batch)
+			if !c.isPulling(s, g) { // unbindGroup may have overtaken the request
+				c.cancelPull(g)
+			}
 		case isOpen:
 			c.server.await(g.changed, time.Until(lostAt))
 		default:
@@ -136,17 +151,27 @@ func (c *Conn) pullForMember(s *subscription, g *groupMember) {
 }
 
 func (c *Conn) sendPull(g *groupMember, batch int) {
+	if !c.sendToPullSubject(g, g.inbox, fmt.Appendf(nil, `{"batch":%d,"expires":%d}`, batch, pullExpiry)) {
+		c.endPull(g, true)
+	}
+}
+
+// cancelPull asks the consumer to end the open pull request, whose status then follows its last message. The response
+// is of no use: nats-server and earlier versions of midge refuse, and the request expires instead. [JC-161]
+func (c *Conn) cancelPull(g *groupMember) {
+	c.sendToPullSubject(g, g.inbox+".end", pullmsg.EndRequest{Inboxes: []string{g.inbox}}.Encode())
+}
+
+func (c *Conn) sendToPullSubject(g *groupMember, reply string, payload []byte) (isSent bool) {
 	a := c.account
 	c.server.withPublisher(func(p *core.Publisher) {
-		subj := a.apiSubject("CONSUMER.MSG.NEXT." + a.messages.name + "." + g.consumer)
-		m := a.pushMsg(p, subj, nil, fmt.Appendf(nil, `{"batch":%d,"expires":%d}`, batch, pullExpiry))
+		m := a.pushMsg(p, a.apiSubject("CONSUMER.MSG.NEXT."+a.messages.name+"."+g.consumer), nil, payload)
 		defer p.PopFrame()
 		m.SetIntent(core.IntentState)
-		m.Reply = []byte(g.inbox)
-		if !p.Publish(m) {
-			c.endPull(g, true)
-		}
+		m.Reply = []byte(reply)
+		isSent = p.Publish(m)
 	})
+	return isSent
 }
 
 func (c *Conn) endPull(g *groupMember, hasFailed bool) {
@@ -159,17 +184,12 @@ func (c *Conn) endPull(g *groupMember, hasFailed bool) {
 // awaitGroupConsumer waits until the consumer responds, so that no pull requests pile up on a stalled link. It returns
 // the largest batch to ask for. If the consumer is gone, it closes the connection. [Q-43]
 func (c *Conn) awaitGroupConsumer(s *subscription, g *groupMember) (maxBatch int) {
-	isBound := func() bool {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		return s.member == g
-	}
-	for c.server.sleepUnlessStopped(pullRetryPause) && isBound() {
+	for c.server.sleepUnlessStopped(pullRetryPause) && c.isPulling(s, g) {
 		info, err := c.account.messages.loadConsumer(g.consumer)
 		if isTemporary(err) {
 			continue
 		}
-		if err != nil && isBound() {
+		if err != nil && c.isPulling(s, g) {
 			c.fail(errConsumerDeleted)
 		}
 		var config struct {

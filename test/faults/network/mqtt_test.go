@@ -276,6 +276,41 @@ func TestWorkerJoinsWhileTheLastOneLeaves(t *testing.T) {
 	}
 }
 
+// A job is on its way to a worker's server when the worker leaves.
+func TestJobInTransitGoesToAnotherWorkerAtOnce(t *testing.T) {
+	const shared, roundTrip = "$share/g/jobs", 100 * time.Millisecond
+	for name, leave := range map[string]func(*harness.Device){
+		"UNSUBSCRIBE": func(d *harness.Device) { d.Unsubscribe(shared) },
+		"DISCONNECT":  func(d *harness.Device) { d.Disconnect() },
+		"close":       (*harness.Device).CloseAbruptly,
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				c := newMQTTCluster(t)
+				leader, far := c.nodes[0], c.nodes[1]
+				far.limitLinks(0, roundTrip)
+				publisher := leader.connectDevice(harness.MQTTOptions{ID: "publisher"})
+				staying := leader.connectDevice(harness.MQTTOptions{ID: "staying"}).Subscribe(shared, 1)
+				leaving := far.connectDevice(harness.MQTTOptions{ID: "leaving"}).Subscribe(shared, 1)
+				time.Sleep(roundTrip)
+				var left sync.WaitGroup
+				left.Go(func() { leave(leaving) })
+				const count = 20
+				began := time.Now()
+				for range count {
+					publisher.Publish("jobs", "x", 1)
+					time.Sleep(roundTrip / 4)
+				}
+				left.Wait()
+				staying.Timeout = time.Second
+				if got := len(collect(staying)); got != count {
+					t.Errorf("%d of %d jobs have arrived after %v", got, count, time.Since(began))
+				}
+			})
+		})
+	}
+}
+
 // The other servers end the session after five minutes. Its device must learn that it has missed messages.
 func TestCleanSessionIsDisconnectedAfterALongOutage(t *testing.T) {
 	for _, filter := range []string{"jobs", "$share/g/jobs"} {
