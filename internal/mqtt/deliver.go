@@ -36,13 +36,16 @@ func (c *Conn) Deliver(p *core.Publisher, to *core.Subscription, subj, reply []b
 		return refusal
 	}
 	payload, refusal := c.encodePublishLocked(&d)
+	if refusal == trace.NotDeliveredMQTTPacketSize && d.sub.group != "" && c.isSentByConsumerLocked(p, to, m, &d) {
+		return "" // the stored copy finds another member, or is counted as dropped
+	}
 	if refusal != "" || m.IsTraceOnly() {
 		return refusal
 	}
 	isReplaying := d.sub.replay != nil
 	promoted := isReplaying && c.recordLiveLocked(&d, hadRetain && c.getsStoredCopy(p, to, m))
 	switch {
-	case promoted, d.qos > 0 && d.sub.consumer != "" && c.getsStoredCopy(p, to, m):
+	case promoted, c.isSentByConsumerLocked(p, to, m, &d):
 	// The replay or the session's consumer sends the message.
 	case d.qos == 0 && !c.window.holdsBackQoS0() && !d.isExpiredAfterGrace():
 		c.writePublishLocked(p, &d, payload)
@@ -58,6 +61,11 @@ func (c *Conn) Deliver(p *core.Publisher, to *core.Subscription, subj, reply []b
 		c.limitWaitingLocked(p)
 	}
 	return ""
+}
+
+// isSentByConsumerLocked reports whether the consumer of d.sub has a copy of the live message m.
+func (c *Conn) isSentByConsumerLocked(p *core.Publisher, to *core.Subscription, m *core.Msg, d *delivery) bool {
+	return d.qos > 0 && d.sub.consumer != "" && c.getsStoredCopy(p, to, m)
 }
 
 // DescribeDelivery implements core.MQTTPeer.

@@ -7,13 +7,16 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/mqtt/packet"
 	"github.com/midge-nats/midge/internal/pubsub/pullmsg"
 	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/protocol"
+	"github.com/midge-nats/midge/trace"
 )
 
 const (
@@ -23,8 +26,8 @@ const (
 	pullExpiry = 2 * time.Second
 	// pullRetryPause is the pause after a pull request has failed.
 	pullRetryPause = 100 * time.Millisecond
-	// maxDeniedDeliveries is how often a message is returned to the consumer by members that may not receive it.
-	maxDeniedDeliveries = 8
+	// maxRefusedDeliveries is how often a message is returned to the consumer by members that cannot receive it.
+	maxRefusedDeliveries = 8
 )
 
 // nakPayload makes a consumer deliver a message again at once. Only a NAK with a delay outlasts a restart.
@@ -212,8 +215,8 @@ func (c *Conn) handlePulledMsg(p *core.Publisher, s *subscription, g *groupMembe
 	}
 	src := deliverySource{g.consumer, n.seq}
 	subj := bytes.TrimPrefix(m.DeliverSubject, []byte(a.messages.prefix))
-	isAllowed := c.conn.Grant().Permissions.MayReceive(subj, s.group)
 	c.mu.Lock()
+	why, isRefused := c.findRefusalLocked(s, subj, m)
 	g.numAsked = max(g.numAsked-1, 0)
 	if g.numAsked == 0 {
 		g.wake()
@@ -225,7 +228,7 @@ func (c *Conn) handlePulledMsg(p *core.Publisher, s *subscription, g *groupMembe
 		mustReturn = g.isStalled(c.server.settings.Load())
 	case s.progress.isFinished(n.storedID):
 		c.window.queueAck(a.messages, src, n.consumerSeq)
-	case isAllowed:
+	case !isRefused:
 		d := newDelivery(s)
 		d.member = g
 		d.dup = n.deliveries > 1
@@ -233,15 +236,33 @@ func (c *Conn) handlePulledMsg(p *core.Publisher, s *subscription, g *groupMembe
 	}
 	c.unlockAndSendAcks(p)
 	switch {
-	case mustReturn, !isAllowed && n.deliveries < maxDeniedDeliveries:
+	case mustReturn, isRefused && n.deliveries < maxRefusedDeliveries:
 		a.publish(p, a.messages.appendAckSubject(nil, src, n.consumerSeq), nakPayload)
-	case !isAllowed: // the few members that may receive it, if there are any, are found by their subscriptions
+	case isRefused: // the few members that can receive it, if there are any, are found by their subscriptions
 		in := decodeStoredMessage(nil, subj, m.Header(), m.Payload(), 1)
 		if !c.offerToSharedGroup(s.group, &in) {
-			c.dropDelivery(&delivery{message: in}, drops.SubscriptionDenied)
+			c.dropDelivery(&delivery{message: in}, why)
 		}
 		a.publish(p, a.messages.appendAckSubject(nil, src, n.consumerSeq), nil)
 	}
+}
+
+// findRefusalLocked reports whether this member cannot receive the stored message m although another one might, and
+// why. Hot path.
+func (c *Conn) findRefusalLocked(s *subscription, subj []byte, m *core.Msg) (why drops.Reason, isRefused bool) {
+	if !c.conn.Grant().Permissions.MayReceive(subj, s.group) {
+		return drops.SubscriptionDenied, true
+	}
+	if c.maxPacketSize == packet.MaxSize {
+		return why, false
+	}
+	buf := borrowScratch()
+	defer buf.release()
+	buf.bytes = slices.Grow(buf.bytes, len(m.Header()))
+	d := delivery{sub: s, message: decodeStoredMessage(buf.bytes, subj, m.Header(), m.Payload(), 1)}
+	d.qos = 1
+	_, refusal := c.encodePublishLocked(&d)
+	return drops.MQTTPacketSize, refusal == trace.NotDeliveredMQTTPacketSize
 }
 
 // returnToGroup gives a pulled message of a closed connection back to the consumer or, if no other member pulls, to a

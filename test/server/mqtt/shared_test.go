@@ -328,6 +328,25 @@ func TestJobGoesToAWorkerThatMayReceiveIt(t *testing.T) {
 	some.ExpectNothing()
 }
 
+//
+func TestLargeJobGoesToAWorkerThatCanTakeIt(t *testing.T) {
+	srv := start(t, "", "")
+	pub, padding := connect(t, srv, clean3("pub")), strings.Repeat("x", 200)
+	small := connect(t, srv, with(clean5("small"), harness.MaximumPacketSize.EncodeInt(200))).Subscribe(sharedJobs, 1)
+	pub.Publish("jobs", padding, 1)
+	pub.Publish("jobs", "fits", 1)
+	small.ExpectMessages("jobs fits q1")
+	awaitStreamState(t, harness.Connect(t, srv), "$MQTT_msgs", "messages", 0)
+	awaitDrops(t, srv, "mqtt_packet_size:1")
+	large := connect(t, srv, clean5("large")).Subscribe(sharedJobs, 1)
+	for i := range 20 {
+		pub.Publish("jobs", fmt.Sprint(i, padding), 1)
+		check(t, "job", strings.TrimSuffix(large.Next().Payload, padding), i)
+	}
+	small.ExpectNothing()
+	awaitDrops(t, srv, "mqtt_packet_size:1")
+}
+
 //
 func TestWorkerIsClosedIfItsConsumerIsDeleted(t *testing.T) {
 	srv := start(t, "", "")
