@@ -26,8 +26,8 @@ const (
 // linkProgressTimeout is how long this server's own messages wait for a link that takes nothing.
 const linkProgressTimeout = 100 * time.Millisecond
 
-// stallForSlowConsumerLocked stalls the publisher briefly because the receiver c is slow. A client's stalls in one batch
-// are limited to stallBudget for each maxReadBuffer bytes, or to maxLinkStall if c is a link that has reached
+// stallForSlowConsumerLocked stalls the publisher briefly because the receiver c is slow. A client's stalls in one
+// batch are limited to stallBudget for each maxReadBuffer bytes, or to maxLinkStall if c is a link that has reached
 // max_pending. The result is a trace.NotDelivered reason if m must not be queued, and "" otherwise.
 // c.outbound.mu is released during the wait.
 func (p *Publisher) stallForSlowConsumerLocked(c *Conn, m *Msg) string {

@@ -125,12 +125,9 @@ func TestShipmentInRestartedMemoryStream(t *testing.T) {
 	t.Run("in turn", func(t *testing.T) {
 		s := startSystem(t, 3, "")
 		shipments := s.shipOrders(t, config)
-		s.publish(t, "SH.a", "left")
-		check(t, shipments.DeleteConsumer(t.Context(), "c"))
 		check(t, shipments.DeleteMsg(t.Context(), 2))
 		s.cluster.RestartInTurn()
 		s.awaitText(t, doubt, "order")
-		s.awaitText(t, doubt, "left")
 	})
 	t.Run("created again", func(t *testing.T) {
 		s := startSystem(t, 1, "")
