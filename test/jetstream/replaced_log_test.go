@@ -61,7 +61,14 @@ func (c *replacedCluster) fillLogs(js jetstream.JetStream) {
 		for i := 0; i < len(header); i += 2 {
 			m.Header.Set(header[i], header[i+1])
 		}
-		return string(must[*nats.Msg](t)(nc.RequestMsg(m, time.Minute)).Data)
+		// A nats-server may report a leader whose subscriptions have yet to arrive. The request has then had no effect.
+		var response *nats.Msg
+		var err error
+		harness.WaitUpTo(t, time.Minute, "a responder for "+subject, func() bool {
+			response, err = nc.RequestMsg(m, time.Minute)
+			return !errors.Is(err, nats.ErrNoResponders)
+		})
+		return string(must[*nats.Msg](t)(response, err).Data)
 	}
 	create := func(name, settings string) {
 		t.Helper()
