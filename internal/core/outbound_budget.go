@@ -184,19 +184,24 @@ func (o *Outbound) holdsMoreLocked(limit int64) bool {
 	if min(o.pendingBytes, queued-o.unheldBytes) <= limit {
 		return false
 	}
-	held := o.countHeldBytesLocked()
+	held := o.pendingBytes
+	for _, b := range o.blocks.Items() {
+		if b.shared == nil {
+			continue
+		}
+		for _, part := range b.shared.list {
+			size := int64(len(part.bytes))
+			held -= size - size/int64(part.payload.refs.Load())
+		}
+	}
 	o.unheldBytes = queued - held
 	return held > limit
 }
 
-func (o *Outbound) countHeldBytes() int64 {
+// countHeldBytes returns the memory of the queued blocks. Of a shared payload, each reference has an equal part.
+func (o *Outbound) countHeldBytes() (n int64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.countHeldBytesLocked()
-}
-
-// countHeldBytesLocked returns the memory of the queued blocks. Of a shared payload, each reference has an equal part.
-func (o *Outbound) countHeldBytesLocked() (n int64) {
 	for _, b := range o.blocks.Items() {
 		n += int64(len(b.bytes))
 		if b.shared == nil {
