@@ -24,7 +24,7 @@ func comparisonCost(numBytes int) time.Duration {
 	return max(time.Second/maxComparisonsPerSecond, time.Duration(numBytes)*time.Second/maxComparedBytesPerSecond)
 }
 
-// compareWithOriginal tells whether the duplicate m is a retry, or another message with the same id. [I-1] [I-30]
+// compareWithOriginal returns how the duplicate m compares with the stored message that has its id. [I-1] [I-30]
 func (s *Stream) compareWithOriginal(m *event.Drop) drops.Comparison {
 	now := mono.Now()
 	if s.comparisons.Level(now) >= comparisonBurst {
