@@ -285,7 +285,7 @@ func deleteConsumer(r *request, resp *api.SuccessResponse) *api.Error {
 		return api.ErrNotEmptyRequest
 	}
 	requester := r.describeRequester()
-	return r.withConsumer(func(s *stream.Stream, c *consumer.Consumer) *api.Error {
+	err := r.withConsumer(func(s *stream.Stream, c *consumer.Consumer) *api.Error {
 		var err error
 		s.AttributeRemovals(requester, func() { err = s.DeleteConsumer(c) })
 		if err != nil {
@@ -294,6 +294,10 @@ func deleteConsumer(r *request, resp *api.SuccessResponse) *api.Error {
 		resp.Success = true
 		return nil
 	})
+	if err == nil {
+		r.call.deletedConsumer = r.tokens[3]
+	}
+	return err
 }
 
 // pageRequest is the body of a paged request.

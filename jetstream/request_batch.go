@@ -25,6 +25,8 @@ type streamCall struct {
 	// precedesDeliveries is set if the response must be sent before the stream delivers another message. finish is then
 	// called on the stream's goroutine, unless the turn has failed.
 	precedesDeliveries bool
+	// deletedConsumer is the name of the consumer that run deletes, if it deletes one.
+	deletedConsumer string
 
 	response response
 	hasRun   bool
@@ -92,6 +94,7 @@ func runInOneTurn(requests []*request) (rest []*request) {
 	}
 	// The error can be ignored, because each call gets its own. They may differ, since a call can commit early.
 	_ = s.Inspect(func() {
+		s.RemoveConsumerFiles(listDeletedConsumers(requests))
 		for i, r := range requests {
 			if i > 0 && s.IsRemoving() {
 				rest = requests[i:]
@@ -110,6 +113,17 @@ func runInOneTurn(requests []*request) (rest []*request) {
 		}
 	})
 	return rest
+}
+
+// listDeletedConsumers returns the consumers that the calls of requests will delete. Call it on their stream's
+// goroutine.
+func listDeletedConsumers(requests []*request) (names []string) {
+	for _, r := range requests {
+		if r.call.deletedConsumer != "" && r.target.IsLeader() && r.mayExecute(r.target) {
+			names = append(names, r.call.deletedConsumer)
+		}
+	}
+	return names
 }
 
 // runCallNow runs r.call outside any batch, for a handler that needs its result.

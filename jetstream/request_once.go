@@ -84,18 +84,25 @@ func (r *request) finishSteps(resp response, err *api.Error) *api.Error {
 // runOnce calls change, unless the attempt has become void. If change succeeds, the request is recorded as done in the
 // same log entry, with the result. Call it on the goroutine of the stream's leader.
 func (r *request) runOnce(s *stream.Stream, change func() (result uint64, err *api.Error)) *api.Error {
-	a := r.execution.attempt
-	if a != nil {
-		if verdict, _ := s.CheckRequest(a.Ticket); verdict >= proxy.Done {
-			return errNotExecuted
-		}
+	if !r.mayExecute(s) {
+		return errNotExecuted
 	}
 	result, err := change()
-	if a != nil && err == nil {
+	if a := r.execution.attempt; a != nil && err == nil {
 		s.RecordRequest(proxy.Record{Ticket: a.Ticket, Done: true, Result: result})
 		r.execution.isRecorded = true
 	}
 	return err
+}
+
+// mayExecute reports whether s has neither executed nor fenced the request. Call it on the stream's goroutine.
+func (r *request) mayExecute(s *stream.Stream) bool {
+	a := r.execution.attempt
+	if a == nil {
+		return true
+	}
+	verdict, _ := s.CheckRequest(a.Ticket)
+	return verdict < proxy.Done
 }
 
 // callAndRecord is like runOnce, for any goroutine, and waits for the commit. base describes the operation in the

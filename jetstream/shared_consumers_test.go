@@ -16,7 +16,23 @@ import (
 
 // createTogether creates the consumers C0, C1 and so on in the stream S, with requests that wait for the same turn. It
 // returns the error of each. hook is the disk's hook from that turn on. Call it in a synctest bubble.
-func createTogether(t *testing.T, b *bench, faults *vfs.Faults, n int, hook func(int, vfs.Op, string) error) (errs []*api.Error) {
+func createTogether(t *testing.T, b *bench, faults *vfs.Faults, n int, hook func(int, vfs.Op, string) error) []*api.Error {
+	t.Helper()
+	return requestTogether(t, faults, n, hook, func(i int) *inbox {
+		body := fmt.Appendf(nil, `{"stream_name":"S","config":{"durable_name":"C%d","ack_policy":"explicit"}}`, i)
+		return b.request(fmt.Sprint(api.Prefix, "CONSUMER.CREATE.S.C", i), "", body)
+	})
+}
+
+// deleteTogether deletes the consumers of createTogether in the same way.
+func deleteTogether(t *testing.T, b *bench, faults *vfs.Faults, n int, hook func(int, vfs.Op, string) error) []*api.Error {
+	t.Helper()
+	return requestTogether(t, faults, n, hook, func(i int) *inbox {
+		return b.request(fmt.Sprint(api.Prefix, "CONSUMER.DELETE.S.C", i), "", nil)
+	})
+}
+
+func requestTogether(t *testing.T, faults *vfs.Faults, n int, hook func(int, vfs.Op, string) error, request func(i int) *inbox) (errs []*api.Error) {
 	t.Helper()
 	resume := make(chan struct{})
 	faults.SetHook(func(n int, op vfs.Op, name string) error {
@@ -25,8 +41,7 @@ func createTogether(t *testing.T, b *bench, faults *vfs.Faults, n int, hook func
 	})
 	var inboxes []*inbox
 	for i := -1; i < n; i++ { // the turn of C-1 waits for the disk
-		body := fmt.Appendf(nil, `{"stream_name":"S","config":{"durable_name":"C%d","ack_policy":"explicit"}}`, i)
-		inboxes = append(inboxes, b.request(fmt.Sprint(api.Prefix, "CONSUMER.CREATE.S.C", i), "", body))
+		inboxes = append(inboxes, request(i))
 		synctest.Wait()
 	}
 	close(resume)
@@ -81,6 +96,55 @@ func TestConsumersCreatedTogetherShareSyncs(t *testing.T) {
 			return (info == nil) == (i == 10) && (i != 11 || info.Config.Description == "new")
 		})
 	})
+}
+
+func TestConsumersDeletedTogetherShareSyncs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const numCreated, numDeleted = 64, 60
+		b, disk, faults := startWithInterestStream(t)
+		createTogether(t, b, faults, numCreated, func(int, vfs.Op, string) error { return nil })
+		var syncs atomic.Int64
+		errs := deleteTogether(t, b, faults, numDeleted, func(_ int, op vfs.Op, _ string) error {
+			if op == vfs.OpSync || op == vfs.OpSyncDir {
+				syncs.Add(1)
+			}
+			return nil
+		})
+		if slices.ContainsFunc(errs, func(e *api.Error) bool { return e != nil }) || syncs.Load() > numDeleted/4 {
+			t.Fatalf("%d syncs, errors %v", syncs.Load(), errs)
+		}
+		for seed := range uint64(5) {
+			after := startBench(t, disk.Crash(rand.New(rand.NewPCG(seed, 0))), nil)
+			for i := range numCreated {
+				if info, err := after.consumerInfo("S", fmt.Sprint("C", i)); (info == nil) != (i < numDeleted) {
+					t.Errorf("seed %d: C%d is %+v, %v", seed, i, info, err)
+				}
+			}
+			after.stop()
+		}
+	})
+}
+
+// A deletion that is not durable fails, also if its file has been removed with those of others.
+func TestFailedDeletionsKeepTheirConsumers(t *testing.T) {
+	for _, failing := range []vfs.Op{vfs.OpRemove, vfs.OpSyncDir} {
+		synctest.Test(t, func(t *testing.T) {
+			const n = 3
+			b, _, faults := startWithInterestStream(t)
+			createTogether(t, b, faults, n, func(int, vfs.Op, string) error { return nil })
+			errs := deleteTogether(t, b, faults, n, func(_ int, op vfs.Op, name string) error {
+				if op == failing && strings.Contains(name, "/consumers") {
+					return vfs.ErrIO
+				}
+				return nil
+			})
+			for i, refusal := range errs {
+				if info, _ := b.consumerInfo("S", fmt.Sprint("C", i)); refusal == nil || info == nil {
+					t.Errorf("%v fails: C%d: error %v, info %v", failing, i, refusal, info)
+				}
+			}
+		})
+	}
 }
 
 func TestConsumerWithoutItsFileIsRefused(t *testing.T) {

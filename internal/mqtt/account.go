@@ -25,8 +25,9 @@ type account struct {
 	streams
 	writeBase     uint64        // a random number, to which a request's ID is added to identify a write among all servers'
 	requestSlots  chan struct{} // limits the concurrent API requests
-	consumerSlots chan struct{} // limits the concurrent API requests that update or delete a consumer
-	creationSlots chan struct{} // limits the concurrent API requests that create a consumer
+	creationSlots chan struct{} // limits those that create a consumer
+	updateSlots   chan struct{} // limits those that update a consumer
+	deletionSlots chan struct{} // limits those that delete a consumer
 
 	subscribeOnce   sync.Once
 	advisoriesOnce  sync.Once
@@ -81,10 +82,13 @@ func (s *Server) account(acc *core.Account) *account {
 	a := s.accounts[acc]
 	if a == nil {
 		a = &account{
-			server: s, core: acc, domain: s.settings.Load().Domain(acc.Name()), requestSlots: make(chan struct{}, maxConcurrentRequests),
-			consumerSlots: make(chan struct{}, maxConcurrentConsumerChanges), creationSlots: make(chan struct{}, maxConcurrentCreations),
-			writeBase: rand.Uint64(),
-			conns:     make(map[string]*Conn), wills: make(map[string]*Conn), discarded: make(map[string]cleanConnect),
+			server: s, core: acc, domain: s.settings.Load().Domain(acc.Name()), writeBase: rand.Uint64(),
+			conns: make(map[string]*Conn), wills: make(map[string]*Conn), discarded: make(map[string]cleanConnect),
+
+			requestSlots:  make(chan struct{}, maxConcurrentRequests),
+			creationSlots: make(chan struct{}, maxConcurrentConsumerChanges),
+			updateSlots:   make(chan struct{}, maxConcurrentConsumerUpdates),
+			deletionSlots: make(chan struct{}, maxConcurrentConsumerChanges),
 		}
 		a.streams = newStreams(a)
 		if a.domain != "" {

@@ -20,12 +20,13 @@ import (
 // overflow the API's queue.
 const maxConcurrentRequests = 128
 
-// maxConcurrentConsumerChanges limits an account's requests that update or delete a consumer. The stream syncs
-// a file for each, one after the other, so more would only wait there and time out.
-const maxConcurrentConsumerChanges = 8
+// maxConcurrentConsumerChanges limits an account's requests that create a consumer, and likewise those that delete one.
+// Those that arrive together share syncs.
+const maxConcurrentConsumerChanges = 64
 
-// maxConcurrentCreations limits an account's requests that create a consumer. Those that arrive together share a sync.
-const maxConcurrentCreations = 64
+// maxConcurrentConsumerUpdates limits an account's requests that update a consumer. The stream syncs a file for each,
+// one after the other, so more would only wait there and time out.
+const maxConcurrentConsumerUpdates = 8
 
 // retryPause is the pause before a request that found no responder is repeated.
 const retryPause = 25 * time.Millisecond

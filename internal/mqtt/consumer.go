@@ -82,7 +82,7 @@ func (s *stream) createConsumer(config *consumerConfig) error {
 }
 
 func (s *stream) deleteConsumer(name string) error {
-	if err := s.callConsumerAPI(s.account.consumerSlots, "CONSUMER.DELETE", name, nil); !errors.Is(err, errStreamNotCreated) {
+	if err := s.callConsumerAPI(s.account.deletionSlots, "CONSUMER.DELETE", name, nil); !errors.Is(err, errStreamNotCreated) {
 		return ignoreCodes(err, codeConsumerNotFound)
 	}
 	return nil

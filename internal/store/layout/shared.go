@@ -43,6 +43,7 @@ type ConsumerFiles struct {
 	sharedFile map[string]string // the shared file of each consumer that is in one; nil until the directory has been read
 	ownFiles   map[string]bool   // the names of the other files
 	lastNumber uint64            // the highest N among the shared files
+	isSynced   bool              // every removal or replacement of a file is known to be durable
 }
 
 // Write durably applies records, in order, to the files under streamDir. No record may be short-lived. After an error,
@@ -56,18 +57,15 @@ func (f *ConsumerFiles) Write(fs vfs.FS, streamDir string, records []ConsumerRec
 			f.Reset()
 		}
 	}()
-	dir := path.Join(streamDir, ConsumersDir)
-	if err := f.load(fs, dir); err != nil {
+	if err := f.load(fs, path.Join(streamDir, ConsumersDir)); err != nil {
 		return err
 	}
-	var created []ConsumerRecord
-	var changedFiles []string
-	changes := make(map[string][]byte) // the new text of consumers in changedFiles
+	var created, changed []ConsumerRecord
 	for _, n := range keepLastRecords(records) {
-		switch file := f.sharedFile[n.Name]; {
-		case file != "":
-			changedFiles, changes[n.Name] = append(changedFiles, file), n.Text
-		case n.Text != nil && !f.hasOwnFile(n.Name):
+		switch {
+		case n.Text == nil, f.sharedFile[n.Name] != "":
+			changed = append(changed, n)
+		case !f.hasOwnFile(n.Name):
 			created = append(created, n)
 		default:
 			if err := f.writeOwnFile(fs, streamDir, n); err != nil {
@@ -75,13 +73,45 @@ func (f *ConsumerFiles) Write(fs vfs.FS, streamDir string, records []ConsumerRec
 			}
 		}
 	}
-	slices.Sort(changedFiles)
-	for _, file := range slices.Compact(changedFiles) {
-		if err := f.updateSharedFile(fs, dir, file, changes); err != nil {
+	if err := f.change(fs, streamDir, changed); err != nil {
+		return err
+	}
+	return f.create(fs, streamDir, created)
+}
+
+// change applies deletions, and updates of consumers in shared files, with one sync of the directory. The deletion of a
+// consumer that has no file costs nothing.
+func (f *ConsumerFiles) change(fs vfs.FS, streamDir string, records []ConsumerRecord) error {
+	dir := path.Join(streamDir, ConsumersDir)
+	unsynced := withoutDirSyncs(fs)
+	var sharedFiles []string
+	texts := make(map[string][]byte) // the new text of consumers in sharedFiles
+	for _, n := range records {
+		if file := f.sharedFile[n.Name]; file != "" {
+			sharedFiles = append(sharedFiles, file)
+			texts[n.Name] = n.Text
+		} else if f.hasOwnFile(n.Name) {
+			f.isSynced = false
+			if err := f.writeOwnFile(unsynced, streamDir, n); err != nil {
+				return err
+			}
+		}
+	}
+	slices.Sort(sharedFiles)
+	for _, file := range slices.Compact(sharedFiles) {
+		f.isSynced = false
+		if err := f.updateSharedFile(unsynced, dir, file, texts); err != nil {
 			return err
 		}
 	}
-	return f.create(fs, streamDir, created)
+	if len(records) == 0 || f.isSynced {
+		return nil
+	}
+	if err := fs.SyncDir(dir); err != nil && !errors.Is(err, vfs.ErrNotExist) {
+		return err
+	}
+	f.isSynced = true
+	return nil
 }
 
 // Reset makes the next Write read the directory again. Call it after the files have been changed in another way.

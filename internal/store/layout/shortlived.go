@@ -98,9 +98,8 @@ func (f *ShortLivedFiles) flushLocked() error {
 	exists := func(file string) bool { _, found := slices.BinarySearch(onDisk, file); return found }
 	for name, text := range f.deferred {
 		if text != nil || exists(FileName(name)) || exists(DistinctFileName(name)) {
-			fs := keysOf(f.FS)
-			fs.FS = withoutDirSync{f.FS}
-			if err := (&ConsumerRecord{Name: name, Passing: true, Text: text}).Write(fs, f.StreamDir); err != nil {
+			n := ConsumerRecord{Name: name, Passing: true, Text: text}
+			if err := n.Write(withoutDirSyncs(f.FS), f.StreamDir); err != nil {
 				return err
 			}
 		}
@@ -112,11 +111,18 @@ func (f *ShortLivedFiles) flushLocked() error {
 	return nil
 }
 
-// withoutDirSync lets many removals share one sync of their directory, which is left to the caller.
-type withoutDirSync struct{ vfs.FS }
+// withoutDirSyncs returns a view of fs on which many changes share one sync of their directory, which is left to the
+// caller.
+func withoutDirSyncs(fs vfs.FS) vfs.FS {
+	keyed := keysOf(fs)
+	keyed.FS = noDirSyncFS{fs}
+	return keyed
+}
+
+type noDirSyncFS struct{ vfs.FS }
 
 // SyncDir implements vfs.FS.
-func (withoutDirSync) SyncDir(string) error { return nil }
+func (noDirSyncFS) SyncDir(string) error { return nil }
 
 // DiscardDeferred drops the deferred records.
 func (f *ShortLivedFiles) DiscardDeferred() {

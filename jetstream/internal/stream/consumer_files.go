@@ -1,7 +1,7 @@
 package stream
 
-// This file lets the consumers that an unreplicated stream creates in one turn share the write of their metadata. On a
-// replicated stream, those of one log entry do; see writeMetadataFiles.
+// This file lets the consumers that an unreplicated stream creates or deletes in one turn share the write of their
+// metadata. On a replicated stream, those of one log entry do; see writeMetadataFiles.
 
 import (
 	"maps"
@@ -81,4 +81,19 @@ func (s *Stream) writeStagedConsumers() {
 			s.RemoveConsumer(c, true)
 		}
 	}
+}
+
+// RemoveConsumerFiles removes the metadata of the named consumers, which are about to be deleted, in one write.
+// DeleteConsumer then has none left to remove.
+func (s *Stream) RemoveConsumerFiles(names []string) {
+	if len(names) < 2 || s.isReplicated() {
+		return
+	}
+	var records []layout.ConsumerRecord
+	for _, name := range names {
+		if s.consumers[name] != nil {
+			records = append(records, layout.ConsumerRecord{Name: name})
+		}
+	}
+	_ = s.consumerFiles.Write(s.Env.FS, s.Dir, records) // DeleteConsumer tries again, and returns its consumer's error
 }
