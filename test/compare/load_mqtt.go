@@ -4,8 +4,11 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
 )
 
 // mqttPrefix begins the names of the MQTT workloads, and clusterSuffix ends the names of those that need a cluster.
@@ -35,6 +38,8 @@ var mqttWorkloads = []workload{
 	{"mqtt-sessions", "create 10,000 persistent sessions with a subscription of QoS 1, 200 at a time; each server's default sync",
 		10_000, oneMQTTServer(syncDefault), measureSessionCreation},
 	{"mqtt-sessions-r3", "as mqtt-sessions on three servers", 10_000, mqttCluster(syncDefault), measureSessionCreation},
+	{"mqtt-disconnect", "end 1,000 clean sessions with a subscription of QoS 1 at once",
+		1000, oneMQTTServer(syncPeriodically), withJetStream(measureSessionEnds)},
 	{"mqtt-filters", "a persistent session subscribes to 2,000 filters of QoS 0, one at a time", 2000, oneMQTTServer(syncPeriodically), measureFilters},
 	{"mqtt-retained", "subscribe by wildcard to one of 100,000 retained messages", 100_000, oneMQTTServer(syncPeriodically), measureRetainedLookup},
 }
@@ -43,8 +48,11 @@ var mqttWorkloads = []workload{
 // each of three servers are too many for a small machine.
 var midgeOnlyWorkloads = []string{"mqtt-sessions-r3"}
 
+// jetStreamMQTTWorkloads do not run on Mosquitto, because they read the streams of MQTT.
+var jetStreamMQTTWorkloads = []string{"mqtt-disconnect"}
+
 func (w *workload) runsOnMosquitto() bool {
-	return strings.HasPrefix(w.name, mqttPrefix) && !strings.HasSuffix(w.name, clusterSuffix)
+	return strings.HasPrefix(w.name, mqttPrefix) && !strings.HasSuffix(w.name, clusterSuffix) && !slices.Contains(jetStreamMQTTWorkloads, w.name)
 }
 
 // mqttPublishWorkload sends messages from one device to another. A message is in flight until the subscriber has it
@@ -146,8 +154,30 @@ func idleDevicesWorkload(kind sessionKind) workloadFunc {
 
 // measureSessionCreation creates n persistent sessions, whose devices stay connected.
 func measureSessionCreation(e *benchEnv, n int) (metricValues, error) {
+	return e.measureSessionStarts(n, persistentSession)
+}
+
+func (e *benchEnv) measureSessionStarts(n int, kind sessionKind) (metricValues, error) {
 	workers := min(200, n)
-	return e.measureOperations(workers, n/workers, func(worker, i int) error { return e.addDevice(i*workers+worker, persistentSession) })
+	return e.measureOperations(workers, n/workers, func(worker, i int) error { return e.addDevice(i*workers+worker, kind) })
+}
+
+// measureSessionEnds closes the connections of n clean sessions, and waits until their consumers have been deleted.
+func measureSessionEnds(e *benchEnv, js jetstream.JetStream, n int) (metricValues, error) {
+	const pollInterval = 10 * time.Millisecond
+	if _, err := e.measureSessionStarts(n, cleanSession); err != nil {
+		return nil, err
+	}
+	return e.measureTasks(n, func() error {
+		e.closeDevices()
+		return retry(e.ctx, pollInterval, func() error {
+			s, err := js.Stream(e.ctx, "$MQTT_msgs")
+			if err == nil && s.CachedInfo().State.Consumers > 1 { // one is that of awaitMQTT
+				return fmt.Errorf("%d consumers are left", s.CachedInfo().State.Consumers)
+			}
+			return err
+		})
+	})
 }
 
 // measureFilters subscribes a persistent session to n filters, with one SUBSCRIBE for each.
