@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"runtime"
+	"strings"
 	"testing"
 	"time"
 
@@ -93,29 +94,57 @@ func TestMemoryOfItems(t *testing.T) {
 			b.stream(jetstream.StreamConfig{Name: "S", Storage: jetstream.MemoryStorage})
 			return func(i int) { b.publish(i, nil) }
 		}},
-		{"message id", 200_000, 60 + 26, func(b itemBench) func(int) {
-			b.stream(jetstream.StreamConfig{Name: "S", Duplicates: time.Hour})
-			return func(i int) { b.publish(i, nats.Header{"Nats-Msg-Id": {rand.Text()}}) }
-		}},
-		{"TTL", 200_000, 32, func(b itemBench) func(int) {
-			b.stream(jetstream.StreamConfig{Name: "S", AllowMsgTTL: true})
-			return func(i int) { b.publish(i, nats.Header{"Nats-TTL": {"1h"}}) }
-		}},
 	} {
 		t.Run(item.name, func(t *testing.T) {
-			nc := harness.Connect(t, harness.StartEmbedded(t, fmt.Sprintf("jetstream { store_dir: %q, sync_interval: \"2m\" }", t.TempDir())))
-			js, err := jetstream.New(nc)
-			check(t, err)
-			add := item.prepare(itemBench{t, nc, js})
-			before := liveBytes()
-			for i := range item.count {
-				add(i)
-			}
-			each := (liveBytes() - before) / item.count
-			t.Logf("%d bytes each", each)
-			if each > item.bytes {
-				t.Errorf("the manual says %d", item.bytes)
-			}
+			checkBytesEach(t, measureBytesEach(t, item.count, item.prepare), item.bytes)
 		})
+	}
+}
+
+// A header takes at most the live memory that docs/how-to/tune.md gives for it, beyond that of a header without a
+// meaning. The stream is in memory, because a file stream has megabytes in use at the moments when it writes an index.
+func TestMemoryOfHeaders(t *testing.T) {
+	harness.MarkAsWorkload(t)
+	for _, header := range []struct {
+		name  string
+		value func() string
+		bytes int
+	}{
+		{"Nats-Msg-Id", rand.Text, 60 + 26},
+		{"Nats-TTL", func() string { return "1h" }, 32},
+	} {
+		t.Run(header.name, func(t *testing.T) {
+			measure := func(name string) (each int) {
+				t.Run(name, func(t *testing.T) { // stops the server
+					each = measureBytesEach(t, 200_000, func(b itemBench) func(int) {
+						b.stream(jetstream.StreamConfig{Name: "S", Storage: jetstream.MemoryStorage, Duplicates: time.Hour, AllowMsgTTL: true})
+						return func(i int) { b.publish(i, nats.Header{name: {header.value()}}) }
+					})
+				})
+				return each
+			}
+			checkBytesEach(t, measure(header.name)-measure(strings.Repeat("x", len(header.name))), header.bytes)
+		})
+	}
+}
+
+// measureBytesEach adds count items to a new server, and returns the live memory that each takes.
+func measureBytesEach(t *testing.T, count int, prepare func(b itemBench) (add func(i int))) int {
+	nc := harness.Connect(t, harness.StartEmbedded(t, fmt.Sprintf("jetstream { store_dir: %q, sync_interval: \"2m\" }", t.TempDir())))
+	js, err := jetstream.New(nc)
+	check(t, err)
+	add := prepare(itemBench{t, nc, js})
+	before := liveBytes()
+	for i := range count {
+		add(i)
+	}
+	return (liveBytes() - before) / count
+}
+
+func checkBytesEach(t *testing.T, measured, documented int) {
+	t.Helper()
+	t.Logf("%d bytes each", measured)
+	if measured <= 0 || measured > documented {
+		t.Errorf("the manual says at most %d", documented)
 	}
 }
