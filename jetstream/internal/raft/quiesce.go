@@ -83,10 +83,11 @@ func (g *Group) tickTransfer() {
 	}
 }
 
-// mayQuiesce reports whether the leader may quiesce the group: the group is idle, a majority is reachable, and every
-// reachable member has all entries.
+// mayQuiesce reports whether the leader may quiesce the group: the group is idle, a majority is reachable and has
+// responded, and every reachable member has all entries.
 func (g *Group) mayQuiesce() bool {
-	if !g.leads || g.idleTicks < quiesceTicks {
+	// A quiesced leader hears from nobody, so one that is cut off would stay so.
+	if !g.leads || g.idleTicks < quiesceTicks || g.silentTicks > 0 {
 		return false
 	}
 	hasPendingWork := len(g.uncommittedSizes) > 0 || g.lastReadConfirmed < g.lastReadRequested || g.applied != g.lastIndex
@@ -143,6 +144,7 @@ func (g *Group) quiesceWithLeader(x *framePart) {
 	if st.Lead != x.from || st.GetTerm() != x.logPosition.Term {
 		return
 	}
+	g.noteContact()
 	hasAppliedAll := st.GetCommit() == x.logPosition.Index && g.applied == x.logPosition.Index && g.log.LastPosition() == x.logPosition
 	if hasAppliedAll && !g.catchUp.needed && g.recovery == nil && !g.quiesced {
 		g.quiesce()
