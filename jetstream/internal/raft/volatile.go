@@ -75,6 +75,10 @@ func (g *Group) newLogPosition() journal.LogPosition {
 	return journal.LogPosition{Index: (g.saved.term+1)<<indexBitsPerTerm + g.id, Term: g.saved.term}
 }
 
+// IsInFirstLog reports whether an index belongs to the log with which its group began, and not to one that replaces a
+// lost log.
+func IsInFirstLog(index uint64) bool { return index < 1<<indexBitsPerTerm }
+
 // beginNewLogIfAllAreLost begins a new log if no member has one, and none has saved more than this member. The member
 // then has the longest log, and wins the election.
 func (g *Group) beginNewLogIfAllAreLost() {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/store/format"
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
+	"github.com/midge-nats/midge/jetstream/internal/raft"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/jetstream/store"
 )
@@ -44,6 +45,9 @@ func (rep *Replica) installSnapshotPart(index uint64, part []byte, first bool) (
 		return nil, store.ErrFull
 	}
 	request, err := rep.stateMachine.InstallSnapshot(index, part, first)
+	if rep.IsVolatile() && err == nil && request == nil && raft.IsInFirstLog(index) {
+		rep.Stream.Memory.NoteNothingLost()
+	}
 	// The others have lost their messages and begun a new log. Reopening leaves this replica empty too.
 	if rep.IsVolatile() && errors.Is(err, catchup.ErrReplicaAhead) {
 		rep.opt.Groups.Enqueue(func() { rep.closeAfterFailure(err) })

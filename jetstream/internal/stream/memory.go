@@ -195,6 +195,10 @@ func (s *Stream) SkipLostSeqs() {
 		s.Env.Account.Name(), s.Name, s.lastSeq+1)
 }
 
+// NoteNothingLost records that the replica has regained all committed messages, so that it skips no sequences when it
+// leads.
+func (m *Memory) NoteNothingLost() { m.lostSeq.Store(0) }
+
 // beginMemorySnapshot records that a memory stream is incomplete, until endMemorySnapshot.
 func (s *Stream) beginMemorySnapshot() error {
 	m := s.Memory
@@ -211,7 +215,7 @@ func (s *Stream) beginMemorySnapshot() error {
 // has lost them too, and has yet to skip their sequences.
 func (s *Stream) endMemorySnapshot(index uint64) error {
 	if m := s.Memory; m != nil && s.HasHadMessages() {
-		m.lostSeq.Store(0)
+		m.NoteNothingLost()
 	}
 	return s.saveMemoryMeta(index)
 }

@@ -181,3 +181,57 @@ func TestInterruptedDeleteKeepsTheJournal(t *testing.T) {
 type losesAllWrites struct{}
 
 func (losesAllWrites) Uint64() uint64 { return 1 << 32 }
+
+// createPair creates the stream P with two replicas, and returns their machines.
+func (r *round) createPair(storage string) (leader, follower *machine) {
+	r.mustSend(apiRequest("STREAM.CREATE.P", object{"name": "P", "num_replicas": 2, "storage": storage}), 0)
+	r.sleep(3 * time.Second)
+	info := r.mustSend(apiRequest("STREAM.INFO.P", nil), 0).Cluster
+	for _, m := range r.machines {
+		switch m.name {
+		case info.Leader:
+			leader = m
+		case info.Replicas[0].Name:
+			follower = m
+		}
+	}
+	return leader, follower
+}
+
+// The leader of an idle stream is cut off, and its follower returns with every entry. The group must not quiesce before
+// the leader has heard from it. [JC-46]
+func TestCutOffLeaderRecoversWithoutTraffic(t *testing.T) {
+	for away := 5200 * time.Millisecond; away < 7*time.Second; away += 330 * time.Millisecond {
+		runScenario(t, func(r *round) {
+			_, follower := r.createPair("file")
+			end := r.isolate(follower)
+			r.sleep(away)
+			follower.process.Load().die("in the script", nil)
+			r.sleep(500 * time.Millisecond)
+			follower.newProcess(follower.process.Load().diskLeft).start()
+			end()
+			r.sleep(30 * time.Second)
+			r.awaitHealth()
+		})
+	}
+}
+
+// A replica has reserved sequences for a first message that was never committed. It has lost nothing when it restarts.
+// [JC-59]
+func TestUncommittedMessageSkipsNoSequences(t *testing.T) {
+	runScenario(t, func(r *round) {
+		leader, follower := r.createPair("memory")
+		end := r.isolate(follower)
+		r.send(leader.process.Load().app.Load(), nats.NewMsg("P"))
+		leader.process.Load().die("in the script", nil)
+		r.sleep(time.Second)
+		leader.newProcess(leader.process.Load().diskLeft).start()
+		r.sleep(30 * time.Second) // until the stalled routes have been closed
+		end()
+		r.awaitHealth()
+		r.mustSend(apiRequest("STREAM.LEADER.STEPDOWN.P", object{"placement": object{"preferred": leader.name}}), 0)
+		if seq := r.mustSend(nats.NewMsg("P"), 0).Seq; seq > 2 {
+			r.fail("the first message gets the sequence %d", seq)
+		}
+	})
+}
