@@ -77,7 +77,7 @@ func (ch *Change) openNew(cfg *api.StreamConfig, from origin) (*stream.Stream, e
 	// A restored stream is scaled up afterwards.
 	sp := spec{config: cfg, created: time.Now().UTC(), origin: from, isReplica: cfg.Replicas > 1 && from == fromNothing}
 	if ch.cl != nil {
-		sp.created = ch.cl.Assignments.ChooseCreationTime(ch.key, sp.created)
+		sp.created = ch.cl.Assignments.ChooseCreationTime(ch.key, ch.srv.opt.Name, sp.created)
 	}
 	if cfg.Storage == api.FileStorage || ch.cl != nil {
 		err := ch.checkSpace(cfg, cfg.Replicas > 1)

@@ -2,6 +2,7 @@ package meta
 
 import (
 	"encoding/json"
+	"hash/crc32"
 	"slices"
 	"sync"
 	"time"
@@ -58,17 +59,21 @@ func (as *Assignments) WasAccountPurgedSince(account string, created time.Time) 
 	return a != nil && !created.After(a.purgedUpTo())
 }
 
-// ChooseCreationTime returns the creation time for a new stream. That is now, unless a deleted stream of the same name
-// or a purge of the account has a later time, from a clock that was ahead. Creation times thus tell which came first,
-// whatever the clocks say. Direct gets rely on that too (see core.StreamPosition). [JC-83] [J-171]
-func (as *Assignments) ChooseCreationTime(k Key, now time.Time) time.Time {
-	if old := as.Get(k.Account, k.Stream); old != nil && !now.After(old.Created) {
-		now = old.Created.Add(time.Nanosecond)
+// ChooseCreationTime returns the creation time for a new stream on the named server. That is now, within a microsecond,
+// unless a deleted stream of the same name or a purge of the account has a later time, from a clock that was ahead.
+// Creation times thus tell which came first, whatever the clocks say. Direct gets rely on that too (see
+// core.StreamPosition). [JC-83] [J-171]
+func (as *Assignments) ChooseCreationTime(k Key, server string, now time.Time) time.Time {
+	after := now.Add(-time.Microsecond)
+	if old := as.Get(k.Account, k.Stream); old != nil && old.Created.After(after) {
+		after = old.Created
 	}
-	if purge := as.Get(k.Account, purgeName); purge != nil && !now.After(purge.purgedUpTo()) {
-		now = purge.purgedUpTo().Add(time.Nanosecond)
+	if purge := as.Get(k.Account, purgeName); purge != nil && purge.purgedUpTo().After(after) {
+		after = purge.purgedUpTo()
 	}
-	return now
+	// A stream's ID follows from its creation time, so two servers that create it at once must not choose the same.
+	offset := time.Duration(crc32.ChecksumIEEE([]byte(server))) % time.Microsecond
+	return after.Add(offset + time.Nanosecond)
 }
 
 // Apply records a committed change.

@@ -11,10 +11,10 @@ func TestPurgeIsOrderedWithCreatesDespiteClocks(t *testing.T) {
 	future := now.Add(time.Hour)
 	expectNewStreamAfterPurge := func(as *Assignments) {
 		t.Helper()
-		if created := as.ChooseCreationTime(Key{"A", "NEW"}, now); as.WasAccountPurgedSince("A", created) {
+		if created := as.ChooseCreationTime(Key{"A", "NEW"}, "n1", now); as.WasAccountPurgedSince("A", created) {
 			t.Errorf("a later stream with the creation time %v counts as purged", created)
 		}
-		if created := as.ChooseCreationTime(Key{"B", "NEW"}, now); !created.Equal(now) {
+		if created := as.ChooseCreationTime(Key{"B", "NEW"}, "n1", now); created.After(now) || now.Sub(created) >= time.Microsecond {
 			t.Errorf("a stream of another account has the creation time %v, want %v", created, now)
 		}
 	}
@@ -32,7 +32,7 @@ func TestPurgeIsOrderedWithCreatesDespiteClocks(t *testing.T) {
 	g.must(leader.Delete(k))
 	as = new(Assignments)
 	as.Apply(k, leader.records[k])
-	if created := as.ChooseCreationTime(k, now); !created.After(future) {
+	if created := as.ChooseCreationTime(k, "n1", now); !created.After(future) {
 		t.Errorf("a stream of %v follows one of %v", created, future)
 	}
 	g.must(leader.RecordAccountPurge("A"))
@@ -41,4 +41,21 @@ func TestPurgeIsOrderedWithCreatesDespiteClocks(t *testing.T) {
 		t.Error("an earlier stream does not count as purged")
 	}
 	expectNewStreamAfterPurge(as)
+}
+
+// Two servers that create a stream at once would otherwise give both streams one ID, and bootstrap its group twice.
+func TestServersChooseDifferentCreationTimes(t *testing.T) {
+	now, k := time.Now().UTC(), Key{"A", "S"}
+	for _, previous := range []time.Time{now.Add(-time.Hour), now.Add(time.Hour)} {
+		as := new(Assignments)
+		as.Apply(k, &Record{ID: "old", Created: previous, Deleted: previous})
+		chosenBy := make(map[time.Time]string)
+		for _, server := range []string{"n1", "n2", "n3", "n4", "n5", "nats-0", "nats-1", "nats-2"} {
+			created := as.ChooseCreationTime(k, server, now)
+			if other := chosenBy[created]; other != "" {
+				t.Errorf("%s and %s both choose %v", other, server, created)
+			}
+			chosenBy[created] = server
+		}
+	}
 }
