@@ -23,7 +23,7 @@ const (
 	// maxFindResponseBytes limits a response if max_payload is larger.
 	maxFindResponseBytes = 256 << 10
 	// findEnvelopeBytes is the space for the members of a response other than its two lists.
-	findEnvelopeBytes = 463
+	findEnvelopeBytes = 517
 )
 
 // findMessages handles STREAM.FIND.

@@ -49,7 +49,8 @@ func (s *Server) newDropFinder() *history.Finder {
 		Settings: func() history.Settings {
 			opts := s.getOpts()
 			return history.Settings{
-				JetStreamDomain: opts.JetStreamDomain, TraceDomain: cmp.Or(s.traceDomain(), s.ClusterName(), s.Name()), MaxPayload: int(opts.MaxPayload),
+				HasJetStream: opts.JetStream, JetStreamDomain: opts.JetStreamDomain,
+				TraceDomain: cmp.Or(s.traceDomain(), s.ClusterName(), s.Name()), MaxPayload: int(opts.MaxPayload),
 			}
 		},
 		Routes: func() (links []*core.Conn, unreachable []drops.Gap) {

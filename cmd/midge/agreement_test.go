@@ -239,17 +239,13 @@ func (k *toolCheck) checkFind(m *recordedMessage) {
 	isListed := len(found.Messages)+len(found.Drops) > 0
 	t.mayBeDone = t.mayBeDone && !m.isLeft
 	mustFail := k.numFaults == 0 && t.hasFailed
-	isPassedOver := false
 	for _, c := range k.consumers { // these ends are kept whatever happens
 		mustFail = mustFail || c.findFate(m) == terminated || c.findFate(m) == givenUp || c.findFate(m) == removedFirst
-		isPassedOver = isPassedOver || (c.findFate(m) == passedOver && m.copies[c.stream].isGone)
 	}
 	if m.hasOrder {
 		var order struct{ Verdict outcome.Status }
 		_, output := k.ask(&order, "find", "order-"+m.id)
-		// An implied acknowledgement leaves no record, so after a fault nothing leads to a removed message.
-		isForgotten := isPassedOver && k.numFaults > 0 && order.Verdict == outcome.Done
-		if (!t.allows(order.Verdict) && !isForgotten) || (mustFail && order.Verdict != outcome.Failed) {
+		if !t.allows(order.Verdict) || (mustFail && order.Verdict != outcome.Failed) {
 			k.fail("find calls the order of %s %s, but the record has %+v: %s", m.id, order.Verdict, t, output)
 		}
 	}

@@ -61,6 +61,8 @@ type FindResponse struct {
 	ServerStarted time.Time `json:"server_started,omitzero"`
 	// LeaderStarted is when the server of a memory stream's leader started. Earlier messages and records may be gone.
 	LeaderStarted time.Time `json:"leader_started,omitzero"`
+	// RemovedUpTo answers a search by trace id: the stream still has all messages that it has stored after that time.
+	RemovedUpTo time.Time `json:"removed_up_to,omitzero"`
 	// WorkQueue is set if the stream keeps a message until a consumer has taken it.
 	WorkQueue bool `json:"work_queue,omitempty"`
 	// Now is the time by the stream's clock, which the times of its messages are by.
@@ -99,7 +101,7 @@ type FoundMessage struct {
 	Size int `json:"size,omitempty"`
 	// Traceparent is the header of that name, if it has the usual length. It needs a permit.
 	Traceparent string `json:"traceparent,omitempty"`
-	// TraceID takes its place for a removed message that was found by one of its ids, if the stream remembers it.
+	// TraceID takes its place for a removed message that was found by an id or its sequence, if the stream remembers it.
 	TraceID string `json:"trace_id,omitempty"`
 	// TraceIDForgotten is set if a removed message may have had a trace id that the stream no longer knows.
 	TraceIDForgotten bool `json:"trace_id_forgotten,omitempty"`
@@ -126,6 +128,8 @@ type FoundMessage struct {
 	// a removed message, and midge find adds what the history knows. A work queue keeps the message for another
 	// consumer instead.
 	Abandoned bool `json:"abandoned,omitempty"`
+	// LeftAt is when a consumer was deleted that may have left the message. The history of that time tells if it has.
+	LeftAt time.Time `json:"left_at,omitzero"`
 	// ConsumersRedacted is set if consumers with a filter are left out, because the request had no permit. [I-3]
 	ConsumersRedacted bool `json:"consumers_redacted,omitempty"`
 }

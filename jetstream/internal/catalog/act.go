@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"time"
@@ -91,6 +92,9 @@ func (p *pass) takeSteps(k meta.Key, ch *Change) reconcile.Result {
 			return r
 		}
 		taken = append(taken, step.Action)
+		if ch != nil && ch.deletesUnread(step.Action, want, have) {
+			ch.c.env.Broker.History().KeepUnlisted(k.Account, k.Stream, cmp.Or(want.Deleted, time.Now()))
+		}
 		if err := p.act(step.Action, k, ch, want); err != nil {
 			r.State, r.Reason = reconcile.Failed, step.Reason+": "+err.Error()
 			p.logIfNew(k, r)
@@ -98,6 +102,23 @@ func (p *pass) takeSteps(k meta.Key, ch *Change) reconcile.Result {
 		}
 	}
 	return reconcile.Result{} // JetStream has stopped; the streams stay on disk
+}
+
+// deletesUnread reports whether an action ends a deleted stream of which no leader records what is left unhandled.
+// [I-20]
+func (ch *Change) deletesUnread(action reconcile.Action, want *meta.Assignment, have *reconcile.LocalState) bool {
+	switch {
+	case want == nil:
+		return false
+	case action == reconcile.DeleteLeftoverFiles:
+		return true
+	case want.IsLive() && want.ID == have.ID: // only this replica ends
+		return false
+	case action == reconcile.Delete:
+		rep := ch.c.Replica(ch.stream)
+		return rep != nil && rep.Leadership().Leader == ""
+	}
+	return action == reconcile.DiscardStored || action == reconcile.QuarantineDeleted || action == reconcile.QuarantineSuperseded
 }
 
 // logIfNew logs a result as an error, unless the previous pass had the same one.

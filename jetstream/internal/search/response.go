@@ -8,8 +8,10 @@ import (
 
 	"github.com/midge-nats/midge/internal/trace/record/disclosure"
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/internal/headers"
+	"github.com/midge-nats/midge/jetstream/internal/msgid"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/trace"
 )
@@ -34,17 +36,18 @@ func (x *Step) describeMatches(leader Leader) {
 		}
 		if m.State == api.MessageRemoved {
 			m.Removal = new(leader.RemovalOf(m.Seq))
-			id, isForgotten := leader.FindTraceID([]byte(m.ID))
-			if id != (trace.TraceID{}) && m.Traceparent == "" && !m.Truncated {
-				m.TraceID = id.String()
-			}
-			m.TraceIDForgotten = isForgotten
+			x.recallTraceID(leader, m)
 			m.Limit = limitOf(s.Config(), m.RemovedBy)
 			if by := m.RequestedBy; by != nil && !by.OtherAccount {
 				m.RequestedBy = ShowRequester(by, x.limits.Asker)
 			}
 		}
 		m.Abandoned = x.isAbandoned(leader, m)
+		if x.limits.Asker.SeesContent() {
+			m.LeftAt = leader.FindLeaving(m.Seq, m.subject)
+		} else { // a filter would tell the subject
+			m.LeftAt = leader.FindLeaving(m.Seq, nil)
+		}
 		m.Consumers, m.ConsumersRedacted = []api.ConsumerMessageState{}, isRedacted
 		for _, c := range consumers {
 			m.MoreConsumers = numDescribed > 0 && (numDescribed*minConsumerStateBytes > x.limits.MaxBytes || time.Now().After(deadline))
@@ -58,6 +61,24 @@ func (x *Step) describeMatches(leader Leader) {
 		}
 	}
 	x.matches = slices.DeleteFunc(x.matches, func(m match) bool { return m.Removal != nil && x.isRemovedBeforeSince(m.Removal) })
+}
+
+// recallTraceID adds what the duplicate window knows about the trace id of a removed message. [I-20]
+func (x *Step) recallTraceID(leader Leader, m *match) {
+	if m.Traceparent != "" || !x.limits.Asker.SeesContent() || !leader.MayBeTraced(m.Seq) {
+		return
+	}
+	id := []byte(m.ID)
+	if (len(id) == 0 || m.Truncated) && x.request.Seq != 0 {
+		id = leader.FindIDOf(m.Seq)
+	}
+	seq, storedAt := leader.FindMsgID(id)
+	traceID, isForgotten := leader.FindTraceID(id)
+	m.TraceIDForgotten = isForgotten || seq != m.Seq || msgid.IsDigest(id)
+	if !m.TraceIDForgotten && traceID != (trace.TraceID{}) {
+		m.TraceID = traceID.String()
+		m.Time = clock.UnixTime(storedAt)
+	}
 }
 
 // listConsumers returns the consumers to describe, and reports whether it has left some out. Without a permit it leaves

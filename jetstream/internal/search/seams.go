@@ -1,6 +1,8 @@
 package search
 
 import (
+	"time"
+
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/internal/msgid"
@@ -32,6 +34,12 @@ type Leader interface {
 	FindMsgID(id []byte) (seq uint64, storedAt int64)
 	// FindTraceID returns the trace id that the duplicate window has for a message id; see msgid.Set.
 	FindTraceID(id []byte) (traceID trace.TraceID, isForgotten bool)
+	// FindIDOf returns the id that the duplicate window has for a sequence, or nil. It may read the whole window.
+	FindIDOf(seq uint64) []byte
+	// MayBeTraced reports whether the message at seq may have had a trace id.
+	MayBeTraced(seq uint64) bool
+	// FindLeaving returns the value for api.FoundMessage.LeftAt. subj is nil if the message is gone.
+	FindLeaving(seq uint64, subj []byte) time.Time
 	// RemovalOf returns what is remembered about the removal of a message.
 	RemovalOf(seq uint64) api.Removal
 	// ConsumersAfter returns the visible consumers whose names follow name, in order. The caller must not modify the

@@ -98,6 +98,9 @@ func (x *Step) Run() error {
 	if err == nil {
 		x.lookUpTraceID(upTo)
 	}
+	if x.request.TraceID != "" {
+		x.response.RemovedUpTo = x.boundRemovals()
+	}
 	switch {
 	case installs != s.SnapshotInstallCount():
 		return api.ErrLeaderLost
@@ -109,6 +112,18 @@ func (x *Step) Run() error {
 	}
 	x.fillResponse()
 	return nil
+}
+
+// boundRemovals returns the value for api.FindResponse.RemovedUpTo.
+func (x *Step) boundRemovals() time.Time {
+	switch state := x.stream.Messages.State(); {
+	case state.Deleted == 0 && state.FirstSeq <= max(x.stream.Config().FirstSeq, 1):
+		return time.Time{}
+	case state.Deleted == 0 && state.Messages > 0:
+		return state.FirstTime
+	default:
+		return cmp.Or(state.LastTime, x.response.Now)
+	}
 }
 
 // lookUp reads the selected sequences up to upTo.

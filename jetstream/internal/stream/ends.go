@@ -12,8 +12,6 @@ import (
 	"github.com/midge-nats/midge/internal/base/rate"
 	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/internal/headers"
-	"github.com/midge-nats/midge/trace"
 )
 
 // The record of a message's end must outlast what it describes. A replicated stream puts it into the entry that commits
@@ -33,10 +31,9 @@ const (
 
 // unsavedEnds has the records since the last commit.
 type unsavedEnds struct {
-	list          []drops.Entry
-	waits         rate.Bucket
-	unlistedUntil mono.Time                 // the last record of drops.Unlisted holds until then
-	deletedAt     atomic.Pointer[time.Time] // see SetDeletionTime
+	list      []drops.Entry
+	waits     rate.Bucket
+	deletedAt atomic.Pointer[time.Time] // see SetDeletionTime
 }
 
 // recordEnd is like Account.RecordDropsOn, for the end of messages of which no publisher is told. It reports whether
@@ -76,16 +73,6 @@ func (s *Stream) recordSummary(r drops.Reason, x drops.Record) {
 	s.queueEnd(0, r, x)
 }
 
-// recordUnlisted records that messages are lost which a search by trace id will not find. [I-20]
-func (s *Stream) recordUnlisted() {
-	if now := mono.Now(); now >= s.ends.unlistedUntil && !s.isForMQTT() {
-		s.ends.unlistedUntil = now.Add(drops.UnlistedSpan)
-		s.recordSummary(drops.Unlisted, drops.Record{Stream: s.Name})
-	}
-}
-
-func hasTraceID(header []byte) bool { return headers.TraceID(header) != trace.TraceID{} }
-
 func (s *Stream) queueEnd(at int, r drops.Reason, x drops.Record) {
 	if s.IsLeader() {
 		s.ends.list = slices.Insert(s.ends.list, at, drops.NewCopy(r, x, s.Env.Account.Name(), s.Env.Broker.DescribeServer().Name))
@@ -101,13 +88,14 @@ func (s *Stream) scheduleEnds() {
 
 // saveEnds precedes each commit.
 func (s *Stream) saveEnds() {
-	switch {
-	case len(s.ends.list) == 0, !s.HasRoomForChanges():
+	if len(s.ends.list) == 0 || !s.HasRoomForChanges() {
 		return
+	}
+	switch isForDisk := s.Config().Storage == api.FileStorage || s.ends.list[0].LostIf == drops.IfRestarted; {
 	case s.isReplicated():
 		s.stageEnds()
 		return
-	case s.Config().Storage == api.FileStorage && s.ends.waits.Level(mono.Now()) < historyWaitShare*maxHistoryWait:
+	case isForDisk && s.ends.waits.Level(mono.Now()) < historyWaitShare*maxHistoryWait:
 		began := mono.Now()
 		s.Env.Broker.History().AwaitWrites(maxHistoryWait)
 		s.ends.waits.Add(began, historyWaitShare*mono.Now().Sub(began))

@@ -113,9 +113,13 @@ func (in *ingester) queueAppendResponse(r *store.Record, o *pendingAck) {
 func (in *ingester) finishStored(r *store.Record, o *pendingAck, lastSeqs map[string]uint64) {
 	s := in.stream
 	s.dedupe.SetLast(o.msgID)
+	traceID := headers.TraceID(r.Header)
+	if traceID != (trace.TraceID{}) {
+		s.noteTraced(r.Seq)
+	}
 	if len(o.msgID) > 0 {
 		s.dedupe.Settle(o.msgID, o.idPosition, r.Seq)
-		s.dedupe.SetTraceID(o.msgID, o.idPosition, headers.TraceID(r.Header)) // both ids must still find a removed message [I-20]
+		s.dedupe.SetTraceID(o.msgID, o.idPosition, traceID) // both ids must still find a removed message [I-20]
 	}
 	if o.endedSchedule != "" {
 		s.scheduler.end(o.endedSchedule, r.Seq, o.origin)

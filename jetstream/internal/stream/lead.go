@@ -49,6 +49,10 @@ type leaderState struct {
 	drop             event.Drop // the one that is being reported
 	comparisons      rate.Bucket
 	outcomesSchedule outcomesSchedule
+	backlogs         []backlog // of deleted consumers
+	tracedUpTo       uint64    // no later message has a trace id
+	unlisted         unlistedSpans
+	impliedRecord    store.Record // see noteIfImplied
 
 	metadataChanges  []metadataChange     // pending changes to metadata, such as the configuration
 	effects          []postCommitEffect   // responses and other output that wait for the next commit
@@ -109,7 +113,7 @@ func (s *Stream) initLeaderState() {
 	s.consumersByFilter = sublist.New[*consumer.Consumer]()
 	s.lazyCommitTimer.Fire = func(int64) { s.mustCommit = true }
 	s.remover.retryTimer.Fire = func(int64) { s.remover.retryRemovals() }
-	s.outcomesSchedule.timer.Fire = func(int64) { s.proposeOutcomes() }
+	s.outcomesSchedule.timer.Fire = func(int64) { s.saveDueOutcomes() }
 	s.flushTimer.Fire = func(int64) { s.flushFileStore() }
 	s.expirer.timer.Fire = func(int64) { s.expirer.expireMessages() }
 	s.scheduler.reloadTimer.Fire = func(int64) {
@@ -124,6 +128,7 @@ func (s *Stream) initLeaderState() {
 	state := s.Messages.State()
 	s.hasStagedChanges, s.numStateChanges = false, 0
 	s.lastSeq, s.lastCommittedSeq = state.LastSeq, state.LastSeq
+	s.tracedUpTo = state.LastSeq
 	s.recallOutcomes()
 	s.consumerEnv.ForgetPredecessors(state.LastSeq)
 	s.index, s.committed = state.Applied, state.Applied

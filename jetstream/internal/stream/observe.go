@@ -34,6 +34,8 @@ func (s *Stream) Observe(c *consumer.Consumer, e event.Event) {
 		s.recordDrop(e.Drop)
 	case isLate:
 		s.recordLateAck(c, &e)
+	case c != nil && e.Seq <= s.tracedUpTo:
+		s.noteIfImplied(c, &e)
 	}
 	if m := s.followed.find(e.Seq); m != nil {
 		s.followed.report(m, c, e)

@@ -26,6 +26,8 @@ import (
 
 const (
 	outcomesVersion = 1
+	// ownPartName is no consumer's, so version 0.6.0 passes over the part with the stream's tracedUpTo and backlogs.
+	ownPartName = "."
 
 	// The first maxSavedConsumers consumers by name share maxConsumerOutcomeBytes.
 	maxSavedConsumers       = 4096
@@ -87,6 +89,7 @@ func (o *encodedOutcomes) parseBody() (b outcomesBody, ok bool) {
 func (o *encodedOutcomes) listSeqsWithReason() map[uint64]bool {
 	seqs := make(map[uint64]bool)
 	body, _ := o.parseBody()
+	delete(body.byConsumer, ownPartName)
 	for _, text := range body.byConsumer {
 		for _, e := range event.ParseEndings(text) {
 			if e.Reason != "" {
@@ -116,12 +119,36 @@ type outcomesSchedule struct {
 
 // noteOutcome makes a replicated stream propose its outcomes after a delay. Hot path.
 func (s *Stream) noteOutcome(delay time.Duration) {
+	if s.groupEvents != nil {
+		s.scheduleOutcomes(delay)
+	}
+}
+
+// scheduleOutcomes is noteOutcome for a change that a stream without replicas does not keep until it stops either.
+func (s *Stream) scheduleOutcomes(delay time.Duration) {
 	x := &s.outcomesSchedule
-	if (x.delay != 0 && x.delay <= delay) || s.groupEvents == nil || !s.IsLeader() {
+	if (x.delay != 0 && x.delay <= delay) || !s.IsLeader() {
 		return
 	}
 	x.delay = delay
 	s.clock.Real.SetTimerIfEarlier(&x.timer, max(s.clock.Real.Now()+int64(delay), x.pausedUntil))
+}
+
+// saveDueOutcomes ends the delay of scheduleOutcomes.
+func (s *Stream) saveDueOutcomes() {
+	if s.groupEvents != nil {
+		s.proposeOutcomes()
+		return
+	}
+	x := &s.outcomesSchedule
+	x.delay = 0
+	x.pausedUntil = s.clock.Real.Now() + int64(minOutcomesPause)
+	s.mustCommit = true
+	s.AfterTurn(func(failed error) {
+		if failed == nil {
+			s.saveOutcomes()
+		}
+	})
 }
 
 // proposeOutcomes makes the next commit include the outcomes.
@@ -164,7 +191,11 @@ func (s *Stream) encodeOutcomes() *encodedOutcomes {
 	w, refusals := event.Codec{Output: s.remover.history.appendTo(b)}, s.selectNotedRefusals(s.refusals)
 	transferRefusals(&w, &refusals)
 	b = w.Output
-	isEmpty := s.remover.history.isEmpty() && len(refusals) == 0
+	isEmpty := s.remover.history.isEmpty() && len(refusals) == 0 && len(s.backlogs) == 0
+	var own event.Codec
+	own.Fields(&s.tracedUpTo)
+	transferBacklogs(&own, &s.backlogs)
+	b = store.AppendText(store.AppendText(b, ownPartName), own.Output)
 
 	consumers, room := s.visibleConsumers[:min(len(s.visibleConsumers), maxSavedConsumers)], maxConsumerOutcomeBytes
 	var part []byte
@@ -206,6 +237,23 @@ func (s *Stream) recallOutcomes() {
 	if b, ok := o.parseBody(); ok {
 		s.remover.history, s.consumerEnv.SavedOutcomes = b.history, b.byConsumer
 		s.refusals = s.selectNotedRefusals(b.refusals)
+		s.recallOwnPart(b.byConsumer[ownPartName], o.lastSeq)
+	}
+}
+
+// recallOwnPart takes the part of outcomes that were saved when the stream ended at lastSeq.
+func (s *Stream) recallOwnPart(text []byte, lastSeq uint64) {
+	var tracedUpTo uint64
+	var backlogs []backlog
+	c := event.NewReader(text)
+	c.Fields(&tracedUpTo)
+	transferBacklogs(c, &backlogs)
+	if c.Bad {
+		return
+	}
+	s.backlogs = backlogs
+	if lastSeq == s.lastSeq {
+		s.tracedUpTo = tracedUpTo
 	}
 }
 
@@ -230,8 +278,8 @@ func (s *Stream) loadOutcomes() {
 	}
 }
 
-// saveOutcomesAtStop writes the file of a stream that stops in an orderly way.
-func (s *Stream) saveOutcomesAtStop() {
+// saveOutcomes writes the file, with a leader's current outcomes if all that they describe is committed.
+func (s *Stream) saveOutcomes() {
 	hasRecoveredConsumers := s.IsLeader() && s.consumerEnv.SavedOutcomes == nil
 	if s.Dir != "" && hasRecoveredConsumers && s.broken == nil && !s.hasUncommittedChanges() {
 		if o := s.encodeOutcomes(); o != nil && !o.hasBodyOf(s.outcomes.latest.Load()) {

@@ -137,6 +137,7 @@ func (s *Stream) EndRestore(lastSeq uint64) error {
 	}
 	s.remover.forgetRemovals()
 	s.lastSeq = s.Messages.State().LastSeq
+	s.tracedUpTo = s.lastSeq
 	s.lastCommittedSeq = s.lastSeq
 	s.consumerEnv.ForgetPredecessors(s.lastSeq)
 	return nil

@@ -42,6 +42,12 @@ func (s searchedStream) FindMsgID(id []byte) (seq uint64, storedAt int64) {
 // FindTraceID implements search.Leader.
 func (s searchedStream) FindTraceID(id []byte) (trace.TraceID, bool) { return s.dedupe.FindTraceID(id) }
 
+// FindIDOf implements search.Leader.
+func (s searchedStream) FindIDOf(seq uint64) []byte { return s.dedupe.FindID(seq) }
+
+// MayBeTraced implements search.Leader.
+func (s searchedStream) MayBeTraced(seq uint64) bool { return seq <= s.tracedUpTo }
+
 // ConsumersAfter implements search.Leader.
 func (s searchedStream) ConsumersAfter(name string) []*consumer.Consumer {
 	first, isListed := s.findVisibleConsumer(name)

@@ -185,7 +185,7 @@ func (s *Stream) runTurns() {
 	s.publisher.EndBatch()
 	if !s.deleting {
 		s.saveMsgIDsAtStop()
-		s.saveOutcomesAtStop()
+		s.saveOutcomes()
 		s.logFailure(s.shortLived.Flush())
 	}
 	s.batcher.closeAll()

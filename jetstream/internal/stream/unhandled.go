@@ -50,8 +50,8 @@ func (s *Stream) recordPurge(p store.Purge, matcher *store.Filter, cause api.Rem
 	if end > first+maxUnhandledRecords && !s.isSearchLong(matcher) {
 		s.recordPurgedBacklog(drops.Record{Subject: p.Filter, FirstSeq: first, Seq: end - 1}, matcher, behind, cause)
 	}
-	if s.readUnhandled(matcher, first, end, func(m *store.Record) bool { return s.recordRemovalOf(m, behind, cause) }) != 0 {
-		s.recordUnlisted()
+	if rest := s.readUnhandled(matcher, first, end, func(m *store.Record) bool { return s.recordRemovalOf(m, behind, cause) }); rest != 0 {
+		s.recordUnlistedFrom(rest)
 	}
 }
 
@@ -131,7 +131,7 @@ func (s *Stream) recordRemovalOf(m *store.Record, behind []*consumer.Consumer, c
 	// The record of a memory stream ends with the server. A search suspects that only while the stream exists.
 	isVolatile := cause == api.RemovedWithStream && s.Config().Storage == api.MemoryStorage && hasTraceID(m.Header)
 	if !s.recordUnhandled(drops.Removed, m, name, cause) || isVolatile {
-		s.recordUnlisted()
+		s.recordUnlistedFrom(m.Seq)
 	}
 	return true
 }
@@ -166,26 +166,30 @@ func (s *Stream) recordBacklog(c *consumer.Consumer) {
 	if c.Config().Durable == "" && retention == api.LimitsRetention {
 		last = c.State().Delivered.Stream
 	}
+	left := backlog{name: c.Name(), deleted: s.timeOfEnd()}
+	if filters := c.Config().Filters(); len(filters) == 1 {
+		left.filter = filters[0]
+	}
 	var declined uint64
 	rest := s.readUnhandled(c.StoreFilter(), c.FirstUnhandledSeq(), last+1, func(m *store.Record) bool {
 		isLeft := c.HasYetToHandle(m.Seq, m.Subject)
-		if isLeft && declined == 0 && !s.recordUnhandled(drops.ConsumerDeleted, m, c.Name(), "") {
+		if !isLeft {
+			return false
+		}
+		left.first, left.last = cmp.Or(left.first, m.Seq), m.Seq
+		if declined == 0 && !s.recordUnhandled(drops.ConsumerDeleted, m, c.Name(), "") {
 			declined = m.Seq
 		}
-		return isLeft
+		return true
 	})
-	if declined != 0 {
-		rest = declined
+	if rest = cmp.Or(declined, rest); rest != 0 {
+		left.first, left.last = cmp.Or(left.first, rest), last
+		s.recordSummary(drops.ConsumerDeleted, drops.Record{Subject: left.filter, Stream: s.Name, FirstSeq: rest, Seq: last, Consumer: c.Name()})
+		s.recordUnlistedFrom(rest)
 	}
-	if rest == 0 {
-		return
+	if left.first != 0 {
+		s.addBacklog(left)
 	}
-	x := drops.Record{Stream: s.Name, FirstSeq: rest, Seq: last, Consumer: c.Name()}
-	if filters := c.Config().Filters(); len(filters) == 1 {
-		x.Subject = filters[0]
-	}
-	s.recordSummary(drops.ConsumerDeleted, x)
-	s.recordUnlisted()
 }
 
 // recordNarrowing follows an update of c, which had the filters old and was behind. What only those match is left
@@ -194,7 +198,7 @@ func (s *Stream) recordNarrowing(c *consumer.Consumer, old []string) {
 	filters := subject.NewList(c.Filters())
 	isNarrowed := slices.ContainsFunc(old, func(f string) bool { return !filters.Covers(f) })
 	if isNarrowed && s.Config().Retention != api.WorkQueueRetention && s.losesByRequest(c) {
-		s.recordUnlisted()
+		s.recordUnlistedFrom(max(s.Messages.State().FirstSeq, 1))
 	}
 }
 

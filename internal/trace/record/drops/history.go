@@ -54,7 +54,7 @@ func (x *Item) messages() int64 {
 
 // isSoleWitness reports whether a message may look done without x.
 func (x *Item) isSoleWitness() bool {
-	isLinkedLoss := x.TraceID != "" && x.Seq != 0 && !x.IsDuplicate() && x.IsMadeByStream()
+	isLinkedLoss := x.TraceID != "" && x.Result == nil && (!x.IsDuplicate() || x.IsOtherMessage())
 	return isLinkedLoss || x.Reason == ConsumerDeleted.String() || x.Reason == Unlisted.String()
 }
 
@@ -251,7 +251,8 @@ func (h *History) evictToLocked(maxBytes int) {
 		if x.ledger != nil && !x.isQueued {
 			x.ledger.evicted.Add(x.messages())
 		}
-		if (!x.isQueued || x.isVolatile) && x.isSoleWitness() && x.Time.After(h.evictedUpTo[a.name]) {
+		mayBeUnwritten := !x.isQueued || x.isVolatile || (x.ledger != nil && x.ledger.unwritten.Load() > 0)
+		if mayBeUnwritten && x.isSoleWitness() && x.Time.After(h.evictedUpTo[a.name]) {
 			h.evictedUpTo[a.name] = x.Time
 		}
 		freed := x.size()

@@ -19,7 +19,8 @@ type Ledger struct {
 	// archive lacks.
 	recorded, evicted, unwritten atomic.Int64
 
-	records, newSubjects rate.Bucket // see Admit
+	records, newSubjects rate.Bucket  // see Admit
+	unlistedUntil        atomic.Int64 // see noteRefusal
 }
 
 // NewLedger returns a Ledger for the named account, whose records go to h.

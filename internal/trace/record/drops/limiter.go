@@ -1,6 +1,7 @@
 package drops
 
-// Hot path: Admit runs for dropped messages. It refuses a record without a lock and without an allocation.
+// Hot path: Admit runs for dropped messages. It refuses a record without a lock and without an allocation, except
+// about once a second; see noteRefusal.
 
 import (
 	"bytes"
@@ -123,7 +124,14 @@ type Refusal struct {
 // Admit reports whether the rate limits allow a record of c at the given time, in nanoseconds of the monotonic clock.
 // If so, the caller passes the record to Keep.
 func (l *Ledger) Admit(c Candidate, nanos int64) (ok bool, _ Refusal) {
-	now := mono.Time(nanos)
+	ok, refusal := l.admit(&c, mono.Time(nanos))
+	if !ok {
+		l.noteRefusal(&c, refusal, mono.Time(nanos))
+	}
+	return ok, refusal
+}
+
+func (l *Ledger) admit(c *Candidate, now mono.Time) (ok bool, _ Refusal) {
 	t := l.history.ensureLimiter()
 	lane := uint64(c.Reason) << 1
 	cost := plainCost
@@ -143,7 +151,7 @@ func (l *Ledger) Admit(c Candidate, nanos int64) (ok bool, _ Refusal) {
 		b = t.find(key)
 	}
 	if b == nil {
-		return l.admitNewSubject(t, &c, key, cost, now)
+		return l.admitNewSubject(t, c, key, cost, now)
 	}
 	if until := fullUntil(b, now); until != 0 {
 		return false, Refusal{until, prefixBytes}

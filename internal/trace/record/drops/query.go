@@ -84,6 +84,7 @@ func Combine(list []Coverage, name string) Coverage {
 	all := Coverage{Server: name}
 	for _, c := range list {
 		all.LeftOut += c.LeftOut
+		all.IsCut = all.IsCut || c.IsCut
 		if c.Since.After(all.Since) {
 			all.Since = c.Since
 		}

@@ -42,7 +42,7 @@ const (
 	ScheduleFired                    // no drop: the message was a schedule, and has produced its last message
 	Removed                          // no drop: a purge, a delete or a rollup has removed a message that was yet to be handled
 	ConsumerDeleted                  // no drop: a consumer had yet to handle the message when it was deleted
-	Unlisted                         // no drop: a stream has lost messages that were yet to be handled, and their ids have no record
+	Unlisted                         // no drop: messages may be lost whose ids have no record
 	reasonCount
 )
 
@@ -203,7 +203,7 @@ var reasons = [reasonCount + 1]struct {
 		"If the work is still wanted, create the consumer again. If the stream no longer has the message, publish it again with a new Nats-Msg-Id.",
 	},
 	Unlisted: {
-		"unlisted", noLoss, "the stream has lost unhandled messages whose ids have no record",
+		"unlisted", noLoss, "messages may be lost whose ids have no record",
 		"To learn what became of one of them, search for its sequence.",
 	},
 	Unclassified: {"unknown", loss, "a reason that this version of midge does not know", ""},

@@ -68,6 +68,8 @@ type Record struct {
 	// IsLateAck is set if the record takes back an earlier one: the given-up or removed message was acknowledged after
 	// all. [I-21]
 	IsLateAck bool `json:"late_ack,omitempty"`
+	// LostIf is set for some records of Unlisted.
+	LostIf Condition `json:"lost_if,omitempty"`
 	// IsOnSystemLink is set if the messages were lost with a link that carried only the system account. They are nearly
 	// always the servers' own.
 	IsOnSystemLink bool `json:"system_link,omitempty"`
@@ -84,9 +86,6 @@ type Record struct {
 	// Detail adds to the reason, for example the stream's error or the limit that removed the message.
 	Detail string `json:"detail,omitempty"`
 }
-
-// UnlistedSpan is the time for which a record of Unlisted also stands for further losses of its stream.
-const UnlistedSpan = time.Second
 
 // Overlaps reports whether x is about one of the sequences from first to last.
 func (x *Record) Overlaps(first, last uint64) bool {

@@ -60,11 +60,13 @@ func (e *Entry) IsGivenUp() bool {
 
 // IsMadeByStream reports whether the record is from the server of e.Stream. A message on its way to or from a stream
 // may be dropped anywhere, also in another JetStream domain.
-func (e *Entry) IsMadeByStream() bool {
-	switch ParseReason(e.Reason) {
+func (e *Entry) IsMadeByStream() bool { return e.Stream != "" && ParseReason(e.Reason).isOfStream() }
+
+func (r Reason) isOfStream() bool {
+	switch r {
 	case Duplicate, StreamLimits, StreamRefused, StreamNoInterest, MaxDeliveries, Expired, Terminated, BatchAbandoned, ScheduleFired,
 		Removed, ConsumerDeleted, Unlisted:
-		return e.Stream != ""
+		return true
 	}
 	return false
 }

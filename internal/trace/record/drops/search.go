@@ -68,6 +68,9 @@ type Search struct {
 	Watched    bool     // it is for the results of standing watches instead of drops
 	WithCopies bool     // it is also for the records of other servers; see KeepCopy
 	Deadline   time.Time
+	// IsWithoutStreams is set if the server has no JetStream. Its start then cuts no history, because it may as well
+	// be new, and it had no stream's records.
+	IsWithoutStreams bool
 	// IsVisible, if not nil, decides which matching records count. It applies before the limit. [I-3]
 	IsVisible func(Entry) bool
 }
@@ -96,12 +99,15 @@ func (h *History) Search(s Search) Found {
 	var evictedUpTo time.Time
 	if len(s.Accounts) == 1 {
 		evictedUpTo = h.evictedUpTo[s.Accounts[0]]
+		if a := h.erasures[s.Accounts[0]]; a != nil && a.horizon.After(evictedUpTo) {
+			evictedUpTo = a.horizon
+		}
 	}
 	h.mu.Unlock()
 	if s.Since.Before(expiry) {
 		s.Since = expiry
 	}
-	f := Found{Items: []*Item{}, Reach: Reach{Since: h.started, IsCut: true}}
+	f := Found{Items: []*Item{}, Reach: Reach{Since: h.started, IsCut: !s.IsWithoutStreams}}
 	for _, x := range h.Items(s.Accounts...) {
 		if s.matches(x) {
 			f.Items = append(f.Items, x)
@@ -114,6 +120,8 @@ func (h *History) Search(s Search) Found {
 				return n <= s.Limit
 			}
 			switch key := [2]int64{x.Time.UnixNano(), int64(x.Serial)}; {
+			case x.LostIf != "": // all but one are removed below
+				f.Items = append(f.Items, x)
 			case !isCopy:
 				f.Items, n = append(f.Items, x), n+1
 			case !copied[key]: // newer items may follow, so it does not count
@@ -135,6 +143,9 @@ func (h *History) Search(s Search) Found {
 		f.Since, f.IsCut = evictedUpTo, true
 	}
 	f.Items = sortAndCompact(f.Items)
+	if s.Reason == Unlisted.String() {
+		f.Items = keepNewestUnlisted(f.Items)
+	}
 	f.More = len(f.Items) > s.Limit
 	f.Items = f.Items[:min(len(f.Items), s.Limit)]
 	f.Since = f.Since.UTC()

@@ -53,6 +53,7 @@ type Server struct {
 
 // Settings are the options of a server that a reload can change.
 type Settings struct {
+	HasJetStream    bool
 	JetStreamDomain string
 	// TraceDomain is the name under which the server's tracing domain appears if it is opaque.
 	TraceDomain string

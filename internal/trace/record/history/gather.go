@@ -170,13 +170,17 @@ func (f *Finder) searchOwnHistory(acc *core.Account, q *query, viewers []*disclo
 	if q.Absence {
 		return &drops.Answer{Absence: f.findOwnAbsence(acc, q, viewers), Searched: []drops.Coverage{{Server: f.server.Name}}}
 	}
-	h, domain := f.server.Broker.History(), f.server.Settings().JetStreamDomain
+	h, settings := f.server.Broker.History(), f.server.Settings()
+	domain := settings.JetStreamDomain
 	isVisible := func(e drops.Entry) bool {
 		e.Domain = domain
 		return !isPrivate(e.Subject, acc != nil && acc.IsSystem()) &&
 			!slices.ContainsFunc(viewers, func(v *disclosure.Viewer) bool { return !v.Admit(&e, &q.Query) })
 	}
-	found := h.Search(drops.Search{Query: q.Query, Accounts: []string{q.Account}, WithCopies: true, Deadline: deadline, IsVisible: isVisible})
+	found := h.Search(drops.Search{
+		Query: q.Query, Accounts: []string{q.Account}, WithCopies: true, Deadline: deadline, IsVisible: isVisible,
+		IsWithoutStreams: !settings.HasJetStream,
+	})
 	var ledger *drops.Ledger
 	if acc != nil {
 		ledger = acc.Drops()

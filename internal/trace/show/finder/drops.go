@@ -55,7 +55,7 @@ func (s *Search) findLateAcks(ctx context.Context) {
 	for _, d := range s.result.Drops {
 		c := s.result.findConsumerOf(&d)
 		isSettledRemoval := d.IsRemoval() && c != nil && c.State == api.StateSettled
-		if s.query.Seq == 0 && isSettledRemoval && len(queries) < maxDropQueries {
+		if (s.query.Seq == 0 || s.isFollowing) && isSettledRemoval && len(queries) < maxDropQueries {
 			queries = append(queries, drops.Query{Stream: d.Stream, Seq: d.Seq, Since: d.Time, Limit: s.query.Limit})
 		}
 	}
@@ -202,7 +202,7 @@ func (s *Search) findRemovedByDrops(ctx context.Context) {
 	s.addOriginals(known)
 	var missing []position
 	for at := range known {
-		if s.found[at] == nil && s.query.Seq == 0 {
+		if s.found[at] == nil && (s.query.Seq == 0 || s.isFollowing) {
 			missing = append(missing, at)
 		}
 	}
@@ -257,7 +257,7 @@ func (s *Search) followSchedules(ctx context.Context) {
 // addOriginals adds the positions of the originals of the found copies, if their streams were searched. A removed
 // original has no id, and the work of its copy says nothing about its own.
 func (s *Search) addOriginals(known map[position]drops.Entry) {
-	if s.query.ID == "" && s.query.TraceID == "" {
+	if s.query.ID == "" && s.query.TraceID == "" && !s.isFollowing {
 		return
 	}
 	for _, m := range s.found {

@@ -113,6 +113,7 @@ type streamFacts struct {
 	moreCopies   bool
 	isWorkQueue  bool
 	memorySince  time.Time         // a memory stream may have lost earlier messages and records; zero for file storage
+	removedUpTo  time.Time         // as in api.FindResponse
 	config       *api.StreamConfig // nil unless readConfigs has got it
 }
 
@@ -156,10 +157,17 @@ func (s *Search) Progress() Progress {
 func (s *Search) Run(ctx context.Context) *Result {
 	var g group.Group
 	g.Go("find drops", func() { s.findDrops(ctx) })
-	streams := s.listStreams(ctx)
+	streams := []string{s.query.Stream}
+	if s.query.Stream == "" {
+		streams = s.listStreams(ctx)
+	}
+	s.mu.Lock()
+	s.progress.Streams = len(streams)
+	s.mu.Unlock()
 	group.ForEach("find", streams, maxOpenStreams, func(stream string) { s.searchStream(ctx, stream) })
 	g.Wait()
 	s.completeMessages(ctx)
+	s.result.Drops = slices.DeleteFunc(s.result.Drops, s.isAboutOtherStream)
 	s.followTraces(ctx, streams)
 	s.result.Messages = s.sortedMessages()
 	group.ForEach("find", s.result.Messages, maxLongSteps, func(m *Message) {
@@ -169,8 +177,10 @@ func (s *Search) Run(ctx context.Context) *Result {
 	g.Go("find backlogs", func() { s.findBacklogs(ctx) })
 	s.findDropsOfMessages(ctx)
 	g.Wait()
-	s.result.Drops = slices.DeleteFunc(s.result.Drops, s.isAboutOtherStream)
-	s.checkUnlisted(ctx)
+	if len(s.result.TraceIDs) == 0 {
+		s.result.Drops = slices.DeleteFunc(s.result.Drops, s.isAboutOtherStream)
+	}
+	s.checkTraces(ctx)
 	s.findLateAcks(ctx)
 	s.readConfigsForRetries(ctx)
 	s.checkAccount(ctx)
@@ -191,21 +201,14 @@ func (s *Search) completeMessages(ctx context.Context) {
 	s.followCopies(ctx)
 }
 
-// listStreams returns the streams to search.
+// listStreams returns the streams of the account.
 func (s *Search) listStreams(ctx context.Context) []string {
-	names := []string{s.query.Stream}
-	if s.query.Stream == "" {
-		var err error
-		names, err = s.api.StreamNames(ctx)
-		if errors.Is(err, ErrNoJetStream) {
-			s.result.HasNoJetStream = true
-		} else if err != nil {
-			s.addUnknown(Unknown{What: UnknownStreams, Err: err})
-		}
+	names, err := s.api.StreamNames(ctx)
+	if errors.Is(err, ErrNoJetStream) {
+		s.result.HasNoJetStream = true
+	} else if err != nil {
+		s.addUnknown(Unknown{What: UnknownStreams, Err: err})
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.progress.Streams = len(names)
 	return names
 }
 
@@ -283,6 +286,9 @@ func (s *Search) addResponse(stream string, resp *api.FindResponse, accept func(
 		return false
 	}
 	facts.isWorkQueue = resp.WorkQueue
+	if resp.RemovedUpTo.After(facts.removedUpTo) {
+		facts.removedUpTo = resp.RemovedUpTo
+	}
 	if resp.InMemory {
 		facts.memorySince = cmp.Or(resp.LeaderStarted, resp.ServerStarted) // 0.6.0 sends only the latter
 	}

@@ -20,7 +20,7 @@ import (
 // maxFollowedTraces limits the trace ids that a search follows, because it reads all streams again for each.
 const maxFollowedTraces = 4
 
-var errTraceIDForgotten = errors.New("the message was removed, and a restart or a new leader has lost its trace id, if it had one")
+var errTraceIDForgotten = errors.New("the message was removed, and its stream has lost its trace id, if it had one")
 
 // traceID returns the trace id of m, or "".
 func (m *Message) traceID() string {
@@ -30,9 +30,11 @@ func (m *Message) traceID() string {
 	return m.TraceID
 }
 
-func (q *Query) followsTraces() bool { return q.ID != "" && q.Stream == "" && q.TraceID == "" }
+func (q *Query) followsTraces() bool {
+	return q.TraceID == "" && (q.Seq != 0 || (q.ID != "" && q.Stream == ""))
+}
 
-// followTraces adds the messages and drops that have the trace id of what a search by id has found in all streams.
+// followTraces adds the messages and drops that have the trace id of what a search by id or sequence has found.
 func (s *Search) followTraces(ctx context.Context, streams []string) {
 	q, r := s.query, &s.result
 	if !q.followsTraces() {
@@ -45,8 +47,11 @@ func (s *Search) followTraces(ctx context.Context, streams []string) {
 		r.TraceIDs = distinct.Append(r.TraceIDs, d.TraceID)
 	}
 	r.TraceIDs = slices.DeleteFunc(r.TraceIDs, func(id string) bool { return id == "" })
+	isForgotten := slices.ContainsFunc(s.sortedMessages(), func(m *Message) bool { return m.TraceIDForgotten })
+	if q.Stream != "" && (isForgotten || len(r.TraceIDs) > 0) {
+		streams = s.listStreams(ctx)
+	}
 	if len(r.TraceIDs) == 0 {
-		isForgotten := slices.ContainsFunc(s.sortedMessages(), func(m *Message) bool { return m.TraceIDForgotten })
 		if isForgotten && s.mayHaveTraceIDs(ctx, streams) {
 			s.addUnknown(Unknown{What: UnknownTraces, Err: errTraceIDForgotten})
 		}
@@ -58,6 +63,9 @@ func (s *Search) followTraces(ctx context.Context, streams []string) {
 	}
 	s.isFollowing = true
 	r.selectedID = drops.ShortID(q.ID)
+	if found := s.sortedMessages(); q.ID == "" && len(found) > 0 {
+		r.selectedID = drops.ShortID(found[0].ID)
+	}
 	for _, id := range r.TraceIDs {
 		var g group.Group
 		g.Go("find drops", func() { s.askForDrops(ctx, drops.Query{TraceID: id, Since: q.Since, Until: q.Until, Limit: q.Limit}) })
@@ -103,7 +111,7 @@ func (s *Search) mayHaveTraceIDs(ctx context.Context, streams []string) bool {
 // isRelated reports whether one of r.Drops was found only by its trace id.
 func (r *Result) isRelated(d *drops.Entry) bool {
 	m := r.MessageOf(d)
-	return len(r.TraceIDs) > 0 && d.ID != r.selectedID && (m == nil || m.isRelated)
+	return len(r.TraceIDs) > 0 && (d.ID == "" || d.ID != r.selectedID) && (m == nil || m.isRelated)
 }
 
 // MarshalJSON implements json.Marshaler. It keeps what the query has selected apart from what has its trace id.

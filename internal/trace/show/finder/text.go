@@ -148,7 +148,7 @@ func (t *resultText) writeMessage(m *Message, duplicates []*drops.Entry) {
 			t.writeIndented(h.String())
 		}
 	}
-	if t.query.Seq != 0 && m.Stream == t.query.Stream && (m.Removal == nil || m.RemovedBy == api.RemovedByUnknown) {
+	if t.query.Seq == m.Seq && m.Stream == t.query.Stream && (m.Removal == nil || m.RemovedBy == api.RemovedByUnknown) {
 		t.writeIndented(t.describeYoungStream())
 	}
 	for i := range m.MissingCopies {

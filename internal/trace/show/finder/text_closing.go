@@ -60,7 +60,7 @@ func (t *resultText) writeCoverage() {
 	switch {
 	case len(r.TraceIDs) > 0 || (t.query.TraceID != "" && !r.IsEmpty()):
 		t.WriteString("Streams in other accounts or JetStream domains were not searched for the trace id; for a domain, add --js-domain.\n")
-	case t.query.followsTraces() && len(r.Messages) > 0 && !slices.ContainsFunc(r.Messages, isStored):
+	case t.query.followsTraces() && t.query.Seq == 0 && len(r.Messages) > 0 && !slices.ContainsFunc(r.Messages, isStored):
 		t.WriteString("No trace id is known for the removed message, so related messages were not searched.\n")
 	}
 	if damaged > 0 {

@@ -5,9 +5,7 @@ package finder
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
-	"time"
 
 	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
@@ -15,17 +13,18 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// askForReason returns the records that q, which has a Reason, selects. They are not added to the result.
-func (s *Search) askForReason(ctx context.Context, q drops.Query) []drops.Entry {
+// askForReason returns the answer to q, which has a Reason. Its records are not added to the result.
+func (s *Search) askForReason(ctx context.Context, q drops.Query) *drops.Answer {
 	q.Limit = drops.MaxLimit
 	answer := s.sendDropQuery(ctx, q)
 	if answer == nil {
-		return nil
+		return new(drops.Answer)
 	}
 	if answer.More {
 		s.addUnknown(Unknown{What: UnknownDrops, Err: errors.New("too many records are about these messages; narrow the search")})
 	}
-	return slices.DeleteFunc(answer.Drops, func(d drops.Entry) bool { return d.Reason != q.Reason }) // 0.6.0 ignores it
+	answer.Drops = slices.DeleteFunc(answer.Drops, func(d drops.Entry) bool { return d.Reason != q.Reason }) // 0.6.0 ignores it
+	return answer
 }
 
 // findBacklogs marks the found messages that a deleted consumer may have left.
@@ -43,11 +42,12 @@ func (s *Search) findBacklogs(ctx context.Context) {
 		}
 	}
 	group.ForEach("find", queries, maxLongSteps, func(q drops.Query) {
-		records := s.askForReason(ctx, q)
+		answer := s.askForReason(ctx, q)
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		for _, m := range s.result.Messages {
-			m.Abandoned = m.Abandoned || slices.ContainsFunc(records, m.wasLeftBy)
+			mayLackRecord := m.Stream == q.Stream && !m.LeftAt.IsZero() && s.checkReach(answer.Searched, m.LeftAt, m.Stream) != nil
+			m.Abandoned = m.Abandoned || mayLackRecord || slices.ContainsFunc(answer.Drops, m.wasLeftBy)
 		}
 	})
 }
@@ -64,51 +64,4 @@ func (m *Message) wasLeftBy(d drops.Entry) bool {
 	}
 	c := m.FindConsumer(d.Consumer)
 	return c == nil || c.State == api.StateBeforeStart || c.State == api.StateFiltered
-}
-
-// checkUnlisted adds an Unknown if a message with one of the trace ids may be lost without a record.
-func (s *Search) checkUnlisted(ctx context.Context) {
-	r := &s.result
-	if r.IsEmpty() || (len(r.TraceIDs) == 0 && s.query.TraceID == "") {
-		return
-	}
-	since := r.findBeginning()
-	q := drops.Query{Reason: drops.Unlisted.String(), Stream: s.query.Stream}
-	if !since.IsZero() {
-		q.Since = since.Add(-drops.UnlistedSpan)
-	}
-	doubt := func(format string, v ...any) {
-		s.addUnknown(Unknown{What: UnknownTraces, Err: fmt.Errorf(format, v...)})
-	}
-	for _, d := range s.askForReason(ctx, q) {
-		doubt("stream %s has since lost unhandled messages whose ids have no record", d.Stream)
-	}
-	if since.IsZero() {
-		return
-	}
-	for _, c := range r.Searched {
-		if facts := s.streams[c.Stream]; facts != nil && facts.memorySince.After(since) {
-			doubt("stream %s is in memory, and its server has since restarted", c.Stream)
-		}
-	}
-	reachesBack := func(c drops.Coverage) bool { return !c.IsCut || !c.Since.After(since) }
-	if len(r.DropsSearched) > 0 && !slices.ContainsFunc(r.DropsSearched, reachesBack) {
-		doubt("the history, which has the ids of lost messages, does not reach back that far")
-	}
-}
-
-// findBeginning returns the time of the oldest thing found, or zero if no time is known.
-func (r *Result) findBeginning() time.Time {
-	var times []time.Time
-	for _, m := range r.Messages {
-		times = append(times, m.knownTime())
-	}
-	for _, d := range r.Drops {
-		times = append(times, d.Time)
-	}
-	times = slices.DeleteFunc(times, time.Time.IsZero)
-	if len(times) == 0 {
-		return time.Time{}
-	}
-	return slices.MinFunc(times, time.Time.Compare)
 }
