@@ -86,6 +86,9 @@ func (s *Stream) recordDrop(d *event.Drop) {
 	} else {
 		s.Env.Account.RecordDropsOn(d.Subject, d.Reason, n, describe)
 	}
+	if isKept && d.Reason == drops.StreamLimits {
+		s.awaitRetry(d.Header)
+	}
 	if !isKept && d.Reason != drops.Duplicate && hasTraceID(d.Header) {
 		s.recordUnlisted()
 	}

@@ -120,6 +120,7 @@ func (in *ingester) finishStored(r *store.Record, o *pendingAck, lastSeqs map[st
 	if len(o.msgID) > 0 {
 		s.dedupe.Settle(o.msgID, o.idPosition, r.Seq)
 		s.dedupe.SetTraceID(o.msgID, o.idPosition, traceID) // both ids must still find a removed message [I-20]
+		s.recordIfRetry(r, o.msgID)
 	}
 	if o.endedSchedule != "" {
 		s.scheduler.end(o.endedSchedule, r.Seq, o.origin)

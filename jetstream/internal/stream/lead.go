@@ -52,7 +52,8 @@ type leaderState struct {
 	backlogs         []backlog // of deleted consumers
 	tracedUpTo       uint64    // no later message has a trace id
 	unlisted         unlistedSpans
-	impliedRecord    store.Record // see noteIfImplied
+	impliedRecord    store.Record    // see noteIfImplied
+	refusedIDs       map[uint64]bool // hashes; see retries.go
 
 	metadataChanges  []metadataChange     // pending changes to metadata, such as the configuration
 	effects          []postCommitEffect   // responses and other output that wait for the next commit

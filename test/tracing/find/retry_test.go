@@ -49,6 +49,41 @@ func TestRefusalAndMessageWithSameID(t *testing.T) {
 	}
 }
 
+// The history knows the retry of a refused job for as long as it knows the refusal. [I-26]
+func TestRetryOfRefusedJobIsDone(t *testing.T) {
+	onOneAndThree(t, func(t *testing.T, s *system) {
+		s.createStream(t, jetstream.StreamConfig{Name: "O"})
+		config := jetstream.StreamConfig{Name: "SH", Retention: jetstream.WorkQueuePolicy, MaxMsgs: 1, Discard: jetstream.DiscardNew}
+		shipments := s.createStream(t, config)
+		worker := createConsumer(t, shipments, jetstream.ConsumerConfig{Durable: "c"})
+		s.publish(t, "O.a", "order", traced(1)...)
+		s.publish(t, "SH.a", "")
+		s.publishRefused(t, "SH.a", "ship", 1, traced(1)...)
+		s.publishRefused(t, "SH.b", "namesake", 1)
+		for _, publish := range []func(){
+			func() {}, func() { s.publish(t, "SH.a", "ship", traced(1)...) }, func() { s.publish(t, "SH.a", "namesake") },
+		} {
+			publish()
+			check(t, next(t, worker).DoubleAck(t.Context()))
+			awaitMessages(t, shipments, 0)
+		}
+		expect := func() {
+			t.Helper()
+			expectText(t, s.run(t, 0, "ship").Stdout(), "no loss, because it was stored as SH 2")
+			s.run(t, 0, "order")
+		}
+		expect()
+		s.run(t, 1, "namesake")
+		config = shipments.CachedInfo().Config
+		config.Duplicates = 100 * time.Millisecond
+		must[jetstream.Stream](t)(s.js.UpdateStream(t.Context(), config))
+		harness.WaitUntil(t, "the end of the duplicate window", func() bool {
+			return len(askWithPermit(t, s.js.Conn(), "SH", `{"id":"ship"}`).Messages) == 0
+		})
+		expect()
+	})
+}
+
 // Publishing a job again does it twice if its retry was acknowledged. [I-26]
 func TestRetryThatTheStreamHasForgotten(t *testing.T) {
 	t.Parallel()
@@ -64,6 +99,9 @@ func TestRetryThatTheStreamHasForgotten(t *testing.T) {
 	s.publish(t, "SH.a", "")
 	s.publishRefused(t, "SH.a", "ship", 1, header...)
 	s.run(t, 1, "order")
+	s.replaceLeader(t, "SH") // which forgets the refusal
+	worker = must[jetstream.Consumer](t)(s.js.Consumer(t.Context(), "SH", "c"))
+	shipments = must[jetstream.Stream](t)(s.js.Stream(t.Context(), "SH"))
 	check(t, next(t, worker).DoubleAck(t.Context()))
 	awaitMessages(t, shipments, 0)
 	s.publish(t, "SH.a", "ship", header...)

@@ -54,7 +54,7 @@ func (x *Item) messages() int64 {
 
 // isSoleWitness reports whether a message may look done without x.
 func (x *Item) isSoleWitness() bool {
-	isLinkedLoss := x.TraceID != "" && x.Result == nil && (!x.IsDuplicate() || x.IsOtherMessage())
+	isLinkedLoss := x.TraceID != "" && x.Result == nil && x.Reason != Retried.String() && (!x.IsDuplicate() || x.IsOtherMessage())
 	return isLinkedLoss || x.Reason == ConsumerDeleted.String() || x.Reason == Unlisted.String()
 }
 

@@ -20,7 +20,7 @@ type Query struct {
 	Since   time.Time `json:"since,omitzero"`
 	Until   time.Time `json:"until,omitzero"`
 	// FirstSeq widens Seq to the sequences from there on. Reason is the name of a reason; only with it are the records
-	// selected that stand for unnamed messages. Version 0.6.0 ignores both.
+	// selected that stand for unnamed messages, and those of Retried. Version 0.6.0 ignores both.
 	FirstSeq uint64 `json:"first_seq,omitempty"`
 	Reason   string `json:"reason,omitempty"`
 	// Limit is the largest number of records to return. The newest are preferred.

@@ -43,6 +43,7 @@ const (
 	Removed                          // no drop: a purge, a delete or a rollup has removed a message that was yet to be handled
 	ConsumerDeleted                  // no drop: a consumer had yet to handle the message when it was deleted
 	Unlisted                         // no drop: messages may be lost whose ids have no record
+	Retried                          // no drop: a stream has stored a message with the id of one that it had refused
 	reasonCount
 )
 
@@ -205,6 +206,10 @@ var reasons = [reasonCount + 1]struct {
 	Unlisted: {
 		"unlisted", noLoss, "messages may be lost whose ids have no record",
 		"To learn what became of one of them, search for its sequence.",
+	},
+	Retried: {
+		"retried", noLoss, "the stream has stored it after refusing a message with its id",
+		"Nothing is lost if it is the same message.",
 	},
 	Unclassified: {"unknown", loss, "a reason that this version of midge does not know", ""},
 }

@@ -39,7 +39,7 @@ func (e *Entry) IsDuplicate() bool { return e.Reason == Duplicate.String() }
 // IsDrop reports whether e stands for a message that is counted as dropped.
 func (e *Entry) IsDrop() bool {
 	switch e.Reason {
-	case ScheduleFired.String(), Removed.String(), ConsumerDeleted.String(), Unlisted.String():
+	case ScheduleFired.String(), Removed.String(), ConsumerDeleted.String(), Unlisted.String(), Retried.String():
 		return false
 	}
 	return !e.IsLateAck
@@ -65,7 +65,7 @@ func (e *Entry) IsMadeByStream() bool { return e.Stream != "" && ParseReason(e.R
 func (r Reason) isOfStream() bool {
 	switch r {
 	case Duplicate, StreamLimits, StreamRefused, StreamNoInterest, MaxDeliveries, Expired, Terminated, BatchAbandoned, ScheduleFired,
-		Removed, ConsumerDeleted, Unlisted:
+		Removed, ConsumerDeleted, Unlisted, Retried:
 		return true
 	}
 	return false

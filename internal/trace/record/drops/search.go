@@ -45,7 +45,7 @@ func (q *Query) Normalize() error {
 
 // Matches reports whether the normalized query q selects x.
 func (q *Query) Matches(x *Entry) bool {
-	if q.Reason != x.Reason && (q.Reason != "" || x.isSummary()) {
+	if q.Reason != x.Reason && (q.Reason != "" || x.isSummary() || x.Reason == Retried.String()) {
 		return false
 	}
 	matchesIDs := (q.ID == "" || q.ID == x.ID) && (q.TraceID == "" || q.TraceID == x.TraceID)

@@ -113,7 +113,8 @@ func (r *Result) removeLateAcks() {
 	}
 	lateAcks, kept := make(map[delivery]int), r.Drops[:0]
 	for _, d := range r.Drops {
-		if m := r.MessageOf(&d); m != nil && (d.FiredSeq != 0 || d.Reason == drops.ConsumerDeleted.String()) {
+		isMark := d.FiredSeq != 0 || d.Reason == drops.ConsumerDeleted.String()
+		if d.Reason == drops.Retried.String() || (isMark && r.MessageOf(&d) != nil) {
 			continue // the message says so
 		}
 		switch key := (delivery{position{d.Stream, d.Seq}, d.Domain, d.Consumer}); {

@@ -195,6 +195,7 @@ func (s *Search) Run(ctx context.Context) *Result {
 
 // completeMessages applies the limit to what has been found, and adds the messages that it leads to.
 func (s *Search) completeMessages(ctx context.Context) {
+	s.findRetries(ctx)
 	s.findRemovedByDrops(ctx)
 	s.applyLimit()
 	s.followSchedules(ctx)

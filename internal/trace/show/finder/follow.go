@@ -81,7 +81,6 @@ func (s *Search) followTraces(ctx context.Context, streams []string) {
 		})
 		g.Wait()
 	}
-	s.findRetries(ctx)
 	s.completeMessages(ctx)
 }
 

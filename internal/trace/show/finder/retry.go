@@ -93,16 +93,26 @@ func (r *Result) isRefusalWithID(d *drops.Entry) bool {
 	return d.Seq == 0 && d.ID != "" && d.Reason == drops.StreamLimits.String() && r.streams[d.Stream].isMeantBy(d)
 }
 
-// findRetries looks up the ids of the refusals that were found by a trace id. A stream that has removed the retry may
-// know only its id.
+// findRetries looks up the ids of the refusals. Once a retry is removed, only the history knows its subject, and its
+// stream may know it by its id, but not by its trace id.
 func (s *Search) findRetries(ctx context.Context) {
 	var refusals []drops.Entry
 	for _, d := range s.result.Drops {
-		if s.result.isRefusalWithID(&d) && d.ID != s.result.selectedID && len(refusals) < maxDropQueries {
+		if !s.result.isRefusalWithID(&d) {
+			continue
+		}
+		i := slices.IndexFunc(refusals, func(e drops.Entry) bool { return e.ID == d.ID && e.Stream == d.Stream })
+		if i >= 0 && d.Time.Before(refusals[i].Time) {
+			refusals[i] = d
+		} else if i < 0 && len(refusals) < maxDropQueries {
 			refusals = append(refusals, d)
 		}
 	}
 	group.ForEach("find", refusals, maxLongSteps, func(d drops.Entry) {
+		s.askForDrops(ctx, drops.Query{Reason: drops.Retried.String(), ID: d.ID, Stream: d.Stream, Since: d.Time})
+		if !s.isFollowing || d.ID == s.result.selectedID {
+			return
+		}
 		if _, err := s.runSteps(ctx, d.Stream, api.FindRequest{ID: d.ID, Since: d.Time, Limit: 1}, nil); err != nil {
 			s.addUnknown(Unknown{What: UnknownStream, Stream: d.Stream, Err: err})
 		}
