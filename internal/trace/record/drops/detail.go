@@ -102,9 +102,9 @@ func DescribeTooLarge(size, limit int) string {
 
 const tooLargeFormat = "message size exceeds maximum allowed: max_msg_size is %d, and it has %d bytes with its headers"
 
-// Describe returns the gap in words. Server is either a name, or words such as "the cluster east".
+// Describe returns the gap in words.
 func (g Gap) Describe() string {
-	if strings.Contains(g.Server, " ") {
+	if g.IsDescribed {
 		return g.Server + ": " + g.Why
 	}
 	return "server " + g.Server + ": " + g.Why

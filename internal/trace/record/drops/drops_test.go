@@ -73,9 +73,11 @@ func FuzzClassify(f *testing.F) {
 	})
 }
 
-func TestDescribeGap(t *testing.T) {
+func TestDescribeGapOfOldVersion(t *testing.T) {
 	for server, want := range map[string]string{"n1": "server n1: away", "the disk of n1": "the disk of n1: away"} {
-		if got := (Gap{Server: server, Why: "away"}).Describe(); got != want {
+		old := Answer{Missing: []Gap{{Server: server, Why: "away"}}}
+		old.ReadOldDetails()
+		if got := old.Missing[0].Describe(); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

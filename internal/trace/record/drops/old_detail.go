@@ -48,9 +48,13 @@ func (e *Entry) ReadOldDetail() {
 	}
 }
 
-// ReadOldDetails calls ReadOldDetail for each record.
+// ReadOldDetails calls ReadOldDetail for each record. Version 0.6.0 does not send Gap.IsDescribed either.
 func (a *Answer) ReadOldDetails() {
 	for i := range a.Drops {
 		a.Drops[i].ReadOldDetail()
+	}
+	for i := range a.Missing {
+		g := &a.Missing[i]
+		g.IsDescribed = g.IsDescribed || strings.Contains(g.Server, " ")
 	}
 }

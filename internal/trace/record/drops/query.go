@@ -99,6 +99,8 @@ func Combine(list []Coverage, name string) Coverage {
 type Gap struct {
 	Server string `json:"server"`
 	Why    string `json:"why"`
+	// IsDescribed is set if Server is no name, but words such as "the cluster east".
+	IsDescribed bool `json:"described,omitempty"`
 	// IsLinkDown is set if a server dials this one and has no connection to it, so that no message gets there either.
 	// [I-24]
 	IsLinkDown bool `json:"link_down,omitempty"`

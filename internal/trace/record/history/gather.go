@@ -190,7 +190,7 @@ func (f *Finder) searchOwnHistory(acc *core.Account, q *query, viewers []*disclo
 	covered := drops.Coverage{Server: f.server.Name, Since: found.Since, IsCut: found.IsCut, Restarted: found.Restarted, LeftOut: omitted.Total()}
 	a := &drops.Answer{More: found.More, Searched: []drops.Coverage{covered}}
 	if found.Incomplete != "" {
-		a.Missing = []drops.Gap{{Server: "the disk of " + f.server.Name, Why: found.Incomplete}}
+		a.Missing = []drops.Gap{{Server: "the disk of " + f.server.Name, IsDescribed: true, Why: found.Incomplete}}
 	}
 	for _, x := range found.Items {
 		e := x.Entry

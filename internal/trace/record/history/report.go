@@ -29,7 +29,7 @@ func (r *report) addGap(c *core.Conn, why string) {
 	if c.Kind().IsLeafnode() {
 		a = &r.Outside
 	}
-	a.Missing = append(a.Missing, drops.Gap{Server: cmp.Or(c.Name(), "an unnamed server"), Why: why})
+	a.Missing = append(a.Missing, drops.Gap{Server: cmp.Or(c.Name(), "an unnamed server"), IsDescribed: c.Name() == "", Why: why})
 }
 
 // leaveDomain moves Inside to Outside, without what the view hides. v stands for the asker, and asker is nil unless
@@ -47,11 +47,11 @@ func (r *report) leaveDomain(domain string, asker *drops.Party, v *disclosure.Vi
 			inside.Searched = []drops.Coverage{drops.Combine(inside.Searched, domain)}
 		}
 		if len(inside.Missing) > 0 {
-			inside.Missing = []drops.Gap{{Server: "a part of " + domain, Why: "it, or a server connected to it, could not be searched"}}
+			inside.Missing = []drops.Gap{{Server: "a part of " + domain, IsDescribed: true, Why: "it, or a server connected to it, could not be searched"}}
 		}
 	default:
 		r.Outside.Missing = nil // the domain's servers have named these
-		inside = drops.Answer{Missing: []drops.Gap{{Server: "a tracing domain", Why: whyHidden}}}
+		inside = drops.Answer{Missing: []drops.Gap{{Server: "a tracing domain", IsDescribed: true, Why: whyHidden}}}
 	}
 	merge(&r.Outside, &inside)
 	r.Inside, r.View = drops.Answer{}, trace.ViewFull
@@ -115,7 +115,7 @@ func shrink(a *drops.Answer) bool {
 	case len(a.Searched) > max(len(a.Drops), len(a.Missing), 1):
 		a.Searched = []drops.Coverage{drops.Combine(a.Searched, "several servers")}
 	case len(a.Missing) > max(len(a.Drops), 1):
-		a.Missing = []drops.Gap{{Server: fmt.Sprintf("at least %d servers", len(a.Missing)), Why: "they could not be searched"}}
+		a.Missing = []drops.Gap{{Server: fmt.Sprintf("at least %d servers", len(a.Missing)), IsDescribed: true, Why: "they could not be searched"}}
 	case len(a.Drops) > 0:
 		a.Drops, a.More = a.Drops[:len(a.Drops)*3/4], true
 	case !a.Absence.IsZero():
