@@ -22,6 +22,8 @@ type Response struct {
 
 	// Responder is set by the first server of the response, unless the response came out of an import or over a link.
 	Responder string `json:"responder,omitempty"`
+	// ResponderStream is the name of the stream, if Responder is one.
+	ResponderStream string `json:"responder_stream,omitempty"`
 	// ServiceTime is the time from the request's egress at the first server to the response's ingress there.
 	ServiceTime time.Duration `json:"service_time,omitempty"`
 
@@ -105,7 +107,8 @@ func (r *Response) memoryBytes() int {
 	if r == nil {
 		return 0
 	}
-	n := structBytes + len(r.ID) + len(r.RequestHop) + len(r.Responder) + len(r.Detail) + len(r.User) + len(r.Rule) + len(r.ServiceError)
+	n := structBytes + len(r.ID) + len(r.RequestHop) + len(r.Responder) + len(r.ResponderStream)
+	n += len(r.Detail) + len(r.User) + len(r.Rule) + len(r.ServiceError)
 	for _, name := range r.Drops {
 		n += entryBytes + len(name)
 	}

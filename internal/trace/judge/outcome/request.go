@@ -107,16 +107,16 @@ func DecideRequest(facts Request) *Response {
 func (q *tracedRequest) findOutcome() (r watch.Response) {
 	switch {
 	case q.Answer != nil:
+		r = findResponder(q.Traces)
 		r.Outcome = watch.Delivered
-		r.Responder, r.ServiceTime = findResponder(q.Traces)
 	case q.Dropped != nil:
 		r = *q.Dropped
 		r.AddCause(q.root)
 	case q.HasNoResponders || HasReachedNobody(q.Traces):
 		r.Outcome, r.Reason = watch.NoResponders, findDropReason(q.way)
 	default:
+		r = findResponder(q.Traces)
 		r.Outcome, r.Timeout = watch.Unanswered, q.Timeout
-		r.Responder, r.ServiceTime = findResponder(q.Traces)
 		if r.ServiceTime > 0 {
 			r.Detail = watch.DetailUnderWay
 		} else {
@@ -200,16 +200,16 @@ func (r *Response) explainSilence(got *receivers) {
 }
 
 // findResponder returns who has sent the response that was delivered, or else any response that was not dropped.
-func findResponder(c *link.Collector) (name string, serviceTime time.Duration) {
+func findResponder(c *link.Collector) (by watch.Response) {
 	c.EachResponse(func(parts []*trace.Response, complete bool) {
 		r := watch.SummarizeResponse(parts)
 		isDropped := complete && r.Outcome == watch.Dropped
-		isFallback := serviceTime == 0 && !isDropped
+		isFallback := by.ServiceTime == 0 && !isDropped
 		if r.ServiceTime > 0 && (r.Outcome == watch.Delivered || isFallback) {
-			name, serviceTime = r.Responder, r.ServiceTime
+			by = watch.Response{Responder: r.Responder, ResponderStream: r.ResponderStream, ServiceTime: r.ServiceTime}
 		}
 	})
-	return name, serviceTime
+	return by
 }
 
 // findDropReason returns why a request has reached nobody, or "" if the trace does not show that.

@@ -52,8 +52,7 @@ const (
 	RuleInAccountDefaults = "the account's default permissions"
 )
 
-// NameResponder returns the name under which a stream responds. Nothing else in a trace or a watch's result says that a
-// response is a stream's.
+// NameResponder returns the name under which a stream responds.
 func NameResponder(stream string) string { return "stream " + stream }
 
 // JWT is a kind of JWT that permissions come from.

@@ -88,10 +88,11 @@ type awaitedReply struct {
 
 // responder is a receiver of a request.
 type responder struct {
-	conn  uint64 // the id of a client or link; 0 for a part of this server
-	name  string
-	since time.Time     // when it got the request
-	sends serverMsgKind // for a part of this server, what it may respond with besides a plainServerMsg
+	conn   uint64 // the id of a client or link; 0 for a part of this server
+	name   string
+	stream string        // its name, if it is one
+	since  time.Time     // when it got the request
+	sends  serverMsgKind // for a part of this server, what it may respond with besides a plainServerMsg
 }
 
 // serverMsgKind tells apart the messages that no connection has sent, because the parts of a server have no ids.

@@ -222,11 +222,10 @@ func (*Tracer) DeliverRequest(sub *core.Subscription, m *core.Msg) (_ *trace.Res
 		return nil, nil
 	}
 	d := &pendingDelivery{requests: requests}
-	by, acc := responder{name: describeResponder(sub, m), since: time.Now()}, sub.Original().Account()
+	by, acc := newResponder(sub, m), sub.Original().Account()
 	d.name = by.name
 	switch {
 	case sub.Conn() != nil:
-		by.conn = sub.Conn().ID()
 	case isPullRequest(m):
 		by.sends = consumerDelivery
 	case subject.HasPrefix(m.Subject, protocol.StreamPrefix):
@@ -276,15 +275,16 @@ func (d *pendingDelivery) settle(accepted bool) {
 	}
 }
 
-// describeResponder names the receiver of m on the subscription s.
-func describeResponder(s *core.Subscription, m *core.Msg) string {
-	if s.Conn() != nil {
-		return describeClient(s.Conn())
+// newResponder returns the receiver of m on the subscription s.
+func newResponder(s *core.Subscription, m *core.Msg) responder {
+	now := time.Now()
+	if c := s.Conn(); c != nil {
+		return responder{conn: c.ID(), name: describeClient(c), since: now}
 	}
 	if _, stream := s.Stream(); stream != "" {
-		return drops.NameResponder(stream)
+		return responder{name: drops.NameResponder(stream), stream: stream, since: now}
 	}
-	return describeService(m.Subject)
+	return responder{name: describeService(m.Subject), since: now}
 }
 
 func describeClient(c *core.Conn) string {

@@ -124,12 +124,12 @@ func (tr *Tracer) startResponse(p *core.Publisher, m *core.Msg, e *awaitedReply,
 	receiver := e.findResponderLocked(from)
 	by := cmp.Or(receiver, &responder{since: e.created})
 	var in trace.Ingress
-	var name string
+	var name, stream string
 	switch {
 	case from.kind == importedResponse: // no server has seen who sent it in the exporting account
 		in = trace.Ingress{Kind: trace.Account, Name: p.NameExporter()}
 	case from.conn == 0:
-		name = cmp.Or(by.name, "server")
+		name, stream = cmp.Or(by.name, "server"), by.stream
 		in = trace.Ingress{Kind: trace.System, Name: name}
 	default:
 		in = p.Conn().NewIngress()
@@ -141,6 +141,7 @@ func (tr *Tracer) startResponse(p *core.Publisher, m *core.Msg, e *awaitedReply,
 	k.ResponseID = rand.Uint64()
 	t := tr.attachResponseTrace(p, m, e.follower, k, in, true)
 	t.outcome.Responder, t.outcome.ServiceTime = name, max(time.Since(by.since), 1)
+	t.outcome.ResponderStream = stream
 	t.gotRequest, t.sender = receiver != nil, e.sender
 	return t
 }

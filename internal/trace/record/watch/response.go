@@ -54,11 +54,12 @@ type Response struct {
 	// Responder names who has responded or, without a response, who got the request first. It is empty if that is
 	// unknown.
 	Responder string `json:"responder,omitempty"`
-	// User, Rule, ExpiredAfter and UsedUpAfter are those of trace.Response.
-	User         string        `json:"user,omitempty"`
-	Rule         string        `json:"rule,omitempty"`
-	ExpiredAfter time.Duration `json:"expired_after,omitempty"`
-	UsedUpAfter  int           `json:"used_up_after,omitempty"`
+	// ResponderStream, User, Rule, ExpiredAfter and UsedUpAfter are those of trace.Response.
+	ResponderStream string        `json:"responder_stream,omitempty"`
+	User            string        `json:"user,omitempty"`
+	Rule            string        `json:"rule,omitempty"`
+	ExpiredAfter    time.Duration `json:"expired_after,omitempty"`
+	UsedUpAfter     int           `json:"used_up_after,omitempty"`
 	// LinkRule is the rule of a route or leafnode connection that has denied the response. See AddCause.
 	LinkRule string `json:"link_rule,omitempty"`
 	// ServiceTime is the time from the request's delivery to the responder until its server had the response. Without a
@@ -135,6 +136,7 @@ func SummarizeResponse(parts []*trace.Response) *Response {
 		if part.Responder != "" || r.ServiceTime == 0 {
 			r.Responder, r.ServiceTime = cmp.Or(part.Responder, r.Responder), part.ServiceTime
 		}
+		r.ResponderStream = cmp.Or(r.ResponderStream, part.ResponderStream)
 		r.User, r.Rule = cmp.Or(r.User, part.User), cmp.Or(r.Rule, part.Rule)
 		r.ExpiredAfter, r.UsedUpAfter = cmp.Or(r.ExpiredAfter, part.ExpiredAfter), cmp.Or(r.UsedUpAfter, part.UsedUpAfter)
 		r.ServiceError = cmp.Or(r.ServiceError, part.ServiceError)

@@ -365,7 +365,7 @@ func TestStreamAcknowledgementIsMark(t *testing.T) {
 		}}}
 		root.Responses = []*link.Node{{Request: root, Message: &trace.Message{
 			Events:   []trace.Event{{Type: trace.InType, Kind: trace.System}},
-			Response: &trace.Response{Responder: "stream ORDERS", ServiceTime: time.Millisecond, Received: isReceived},
+			Response: &trace.Response{Responder: "stream ORDERS", ResponderStream: "ORDERS", ServiceTime: time.Millisecond, Received: isReceived},
 		}}}
 		var page strings.Builder
 		if err := HTML(&page, &Report{Root: root, Delivered: true}); err != nil {

@@ -92,7 +92,7 @@ func findAcknowledgedEvent(first *link.Node) *trace.Event {
 		return nil
 	}
 	for i := range first.Request.Message.Events {
-		if e := &first.Request.Message.Events[i]; e.Type == trace.JetStreamType && r.Responder == drops.NameResponder(e.Stream) {
+		if e := &first.Request.Message.Events[i]; e.Type == trace.JetStreamType && r.ResponderStream == e.Stream {
 			return e
 		}
 	}
@@ -108,6 +108,6 @@ func isAcknowledged(n *link.Node, e *trace.Event) bool {
 // stream's row.
 func (w *waterfall) isShownAsMark(r *watch.Response) bool {
 	return r.Outcome == watch.Delivered && slices.ContainsFunc(w.steps, func(s waterfallRow) bool {
-		return s.Mark != "" && r.Responder == drops.NameResponder(s.event.Stream)
+		return s.Mark != "" && r.ResponderStream != "" && r.ResponderStream == s.event.Stream
 	})
 }

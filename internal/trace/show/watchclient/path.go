@@ -107,7 +107,7 @@ func describeRivalStream(r *watch.Result, root *link.Node) string {
 	}
 	o := outcome.Judge(root)
 	isResponder := func(end outcome.End) bool {
-		return end.Place == outcome.Stream && r.Response.Responder == drops.NameResponder(end.Name)
+		return end.Place == outcome.Stream && r.Response.ResponderStream == end.Name
 	}
 	if !slices.ContainsFunc(listShownEnds(o), isResponder) || len(outcome.Select(o.Receivers, outcome.Client)) == 0 {
 		return ""
