@@ -86,8 +86,11 @@ func explainConsumer(r *request, resp *api.ConsumerExplainResponse) *api.Error {
 	if err != nil {
 		return err
 	}
-	x, err := buildExplanation(s, r.tokens[3], r.identifyAsker())
-	if err != nil {
+	asker := r.identifyAsker()
+	x, err := buildExplanation(s, r.tokens[3], asker)
+	if err == api.ErrConsumerNotFound {
+		return explainMissingConsumer(s, r.tokens[3], asker, resp)
+	} else if err != nil {
 		return err
 	}
 	for len(x.Pending) > 0 && measureJSON(x) > r.engine.explainBudget() {
@@ -144,7 +147,7 @@ func buildExplanation(s *stream.Stream, name string, asker disclosure.Asker) (*a
 		case s.ConsumerOfflineReason(name) != "":
 			err = api.ErrConsumerOfflineReason.With(s.ConsumerOfflineReason(name))
 		default:
-			err = explainMissingConsumer(s, name, asker)
+			err = api.ErrConsumerNotFound
 		}
 	}); failed != nil {
 		return nil, toExplainError(failed)
@@ -167,12 +170,13 @@ func buildExplanation(s *stream.Stream, name string, asker disclosure.Asker) (*a
 }
 
 // explainMissingConsumer returns ErrConsumerNotFound, with when and why the consumer was deleted if the leader
-// remembers that. Call it on the stream's goroutine.
-func explainMissingConsumer(s *stream.Stream, name string, asker disclosure.Asker) *api.Error {
-	deletion := s.DescribeDeletion(name, asker)
-	if deletion == "" {
+// remembers that. It adds that to resp too.
+func explainMissingConsumer(s *stream.Stream, name string, asker disclosure.Asker, resp *api.ConsumerExplainResponse) *api.Error {
+	var deletion string
+	if s.Inspect(func() { deletion = s.DescribeDeletion(name, asker) }) != nil || deletion == "" {
 		return api.ErrConsumerNotFound
 	}
+	resp.Deletion = deletion
 	err := *api.ErrConsumerNotFound
 	err.Description += ": " + deletion
 	return &err

@@ -18,7 +18,6 @@ import (
 	"github.com/midge-nats/midge/internal/base/shell"
 	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/trace/judge/diagnosis/report"
-	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
@@ -163,10 +162,10 @@ func (f *consumerFlags) addRemedy(ctx context.Context, client *jsclient.Client, 
 		}
 		return remedy.With(err, "%s. To list the account's consumers:\n  midge explain --all-streams%s", elsewhere, connection)
 	case errors.Is(err, api.ErrConsumerNotFound):
-		e, ok := errors.AsType[*api.Error](err)
+		e, isDeleted := errors.AsType[*jsclient.DeletedError](err)
 		err = fmt.Errorf("consumer %q not found in stream %q", f.consumer, f.stream)
-		if ok && drops.FindDeletion(e) != "" {
-			err = fmt.Errorf("%w: %s", err, wording.Escape(drops.FindDeletion(e)))
+		if isDeleted {
+			err = fmt.Errorf("%w: %s", err, wording.Escape(e.Deletion))
 			return remedy.With(err, "create it again; a consumer lasts if it is durable, has no inactive_threshold, "+
 				"and its client does not delete it on unsubscribe or drain")
 		}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -107,10 +106,4 @@ func (g Gap) Describe() string {
 		return g.Server + ": " + g.Why
 	}
 	return "server " + g.Server + ": " + g.Why
-}
-
-// FindDeletion returns when and why a consumer was deleted, if the error for its explanation says so, or else "".
-func FindDeletion(notFound *api.Error) string {
-	_, deletion, _ := strings.Cut(notFound.Description, ": ")
-	return deletion
 }
