@@ -192,6 +192,9 @@ func (s *Stream) encodeOutcomes() *encodedOutcomes {
 	transferRefusals(&w, &refusals)
 	b = w.Output
 	isEmpty := s.remover.history.isEmpty() && len(refusals) == 0 && len(s.backlogs) == 0
+	if len(s.consumers) > 0 && s.tracedUpTo < s.lastSeq { // the next leader would suspect trace ids in their backlog
+		isEmpty = false
+	}
 	var own event.Codec
 	own.Fields(&s.tracedUpTo)
 	transferBacklogs(&own, &s.backlogs)

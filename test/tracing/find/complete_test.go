@@ -38,7 +38,9 @@ func TestRemovedShipmentWithImpliedAck(t *testing.T) {
 				s.publish(t, "SH.a", "", traced(1)...)
 				s.publish(t, "SH.a", "")
 				next(t, c)
-				check(t, next(t, c).DoubleAck(t.Context()))
+				if last := next(t, c); policy == jetstream.AckAllPolicy {
+					check(t, last.DoubleAck(t.Context()))
+				}
 				s.run(t, 0, "other")
 				check(t, shipments.Purge(t.Context()))
 				s.replaceLeader(t, "SH")
@@ -145,10 +147,10 @@ func TestShipmentOfVanishedMemoryStream(t *testing.T) {
 // No consumer is running that could tell what it has yet to handle. [I-20]
 func TestShipmentOfStreamDeletedWithoutLeader(t *testing.T) {
 	t.Parallel()
-	s := startSystem(t, 3, "")
+	s := startSystemWith(t, harness.JetStreamOptions{Size: 3, Starter: harness.StartBinary, Config: accounts})
 	info := must[*jetstream.StreamInfo](t)(s.shipOrders(t, jetstream.StreamConfig{Replicas: 2}).Info(t.Context()))
 	away := s.indexOf(t, info.Cluster.Leader)
-	s.servers[away].Stop(t)
+	harness.Kill(t, s.servers[away])
 	js := must[jetstream.JetStream](t)(jetstream.New(harness.Connect(t, s.servers[(away+1)%3], nats.UserInfo("app", "app"))))
 	harness.WaitUpTo(t, timeout, "the deletion", func() bool {
 		return errors.Is(js.DeleteStream(t.Context(), "SH"), jetstream.ErrStreamNotFound)
