@@ -249,6 +249,13 @@ func (k *toolCheck) checkFind(m *recordedMessage) {
 			k.fail("find calls the order of %s %s, but the record has %+v: %s", m.id, order.Verdict, t, output)
 		}
 	}
+	if stored := m.copies[origin]; stored != nil {
+		var bySeq struct{ Verdict outcome.Status }
+		_, output := k.ask(&bySeq, "find", "--stream", origin, "--seq", fmt.Sprint(stored.seq))
+		if !t.allows(bySeq.Verdict) {
+			k.fail("find calls the sequence of %s %s, but the record has %+v: %s", m.id, bySeq.Verdict, t, output)
+		}
+	}
 	switch {
 	case !isListed && (mustFail || (!m.isRefused && !m.copies[origin].isGone)):
 		k.fail("find does not find %s: %+v: %s", m.id, t, output)

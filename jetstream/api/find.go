@@ -101,7 +101,7 @@ type FoundMessage struct {
 	Size int `json:"size,omitempty"`
 	// Traceparent is the header of that name, if it has the usual length. It needs a permit.
 	Traceparent string `json:"traceparent,omitempty"`
-	// TraceID takes its place for a removed message that was found by an id or its sequence, if the stream remembers it.
+	// TraceID takes its place for a removed message that was found by an id or sequence, if the stream remembers it.
 	TraceID string `json:"trace_id,omitempty"`
 	// TraceIDForgotten is set if a removed message may have had a trace id that the stream no longer knows.
 	TraceIDForgotten bool `json:"trace_id_forgotten,omitempty"`

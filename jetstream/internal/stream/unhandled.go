@@ -182,7 +182,8 @@ func (s *Stream) recordBacklog(c *consumer.Consumer) {
 		}
 		return true
 	})
-	if rest = cmp.Or(declined, rest); rest != 0 {
+	rest = cmp.Or(declined, rest)
+	if rest != 0 {
 		left.first, left.last = cmp.Or(left.first, rest), last
 		s.recordSummary(drops.ConsumerDeleted, drops.Record{Subject: left.filter, Stream: s.Name, FirstSeq: rest, Seq: last, Consumer: c.Name()})
 		s.recordUnlistedFrom(rest)

@@ -38,7 +38,8 @@ func TestRemovedShipmentWithImpliedAck(t *testing.T) {
 				s.publish(t, "SH.a", "", traced(1)...)
 				s.publish(t, "SH.a", "")
 				next(t, c)
-				if last := next(t, c); policy == jetstream.AckAllPolicy {
+				last := next(t, c)
+				if policy == jetstream.AckAllPolicy {
 					check(t, last.DoubleAck(t.Context()))
 				}
 				s.run(t, 0, "other")

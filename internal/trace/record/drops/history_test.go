@@ -72,7 +72,8 @@ func TestFloodHidesNoOtherSubject(t *testing.T) {
 			}
 			var o Omissions
 			l.AddOmissionsTo(&o)
-			if kept := len(h.Items()); int64(kept)+o.Total() != n+1 || o.Skipped < n/2 {
+			kept := len(slices.DeleteFunc(h.Items(), func(x *Item) bool { return !x.IsDrop() }))
+			if int64(kept)+o.Total() != n+1 || o.Skipped < n/2 {
 				t.Errorf("%d of %d are kept, and %+v left out", kept, n+1, o)
 			}
 		})

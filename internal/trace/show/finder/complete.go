@@ -36,7 +36,7 @@ func (s *Search) checkTraces(ctx context.Context) {
 	if r.IsEmpty() || (len(r.TraceIDs) == 0 && s.query.TraceID == "") {
 		return
 	}
-	since := r.findBeginning()
+	since := findBeginning(r.Messages, r.Drops)
 	q := drops.Query{Reason: drops.Unlisted.String()}
 	if len(r.TraceIDs) == 0 {
 		q.Stream = s.query.Stream
@@ -80,12 +80,12 @@ func (s *Search) checkUnlisted(d *drops.Entry, since, restarted time.Time) error
 }
 
 // findBeginning returns the time of the oldest thing found, or zero if no time is known.
-func (r *Result) findBeginning() time.Time {
+func findBeginning(messages []*Message, records []drops.Entry) time.Time {
 	var times []time.Time
-	for _, m := range r.Messages {
+	for _, m := range messages {
 		times = append(times, m.knownTime())
 	}
-	for _, d := range r.Drops {
+	for _, d := range records {
 		times = append(times, d.Time)
 	}
 	times = slices.DeleteFunc(times, time.Time.IsZero)

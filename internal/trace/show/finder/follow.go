@@ -93,6 +93,9 @@ func (s *Search) mayHaveTraceIDs(ctx context.Context, streams []string) bool {
 		if answer == nil || answer.More || answer.Restricted || slices.ContainsFunc(answer.Drops, isTraced) {
 			return true
 		}
+		if s.checkReach(answer.Searched, findBeginning(s.sortedMessages(), s.result.Drops)) != nil {
+			return true
+		}
 	}
 	var mayHave atomic.Bool
 	note := func(*Message) bool {
