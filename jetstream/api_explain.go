@@ -86,11 +86,8 @@ func explainConsumer(r *request, resp *api.ConsumerExplainResponse) *api.Error {
 	if err != nil {
 		return err
 	}
-	asker := r.identifyAsker()
-	x, err := buildExplanation(s, r.tokens[3], asker)
-	if err == api.ErrConsumerNotFound {
-		return explainMissingConsumer(s, r.tokens[3], asker, resp)
-	} else if err != nil {
+	x, err := buildExplanation(s, r.tokens[3], r.identifyAsker())
+	if err != nil {
 		return err
 	}
 	for len(x.Pending) > 0 && measureJSON(x) > r.engine.explainBudget() {
@@ -147,7 +144,7 @@ func buildExplanation(s *stream.Stream, name string, asker disclosure.Asker) (*a
 		case s.ConsumerOfflineReason(name) != "":
 			err = api.ErrConsumerOfflineReason.With(s.ConsumerOfflineReason(name))
 		default:
-			err = api.ErrConsumerNotFound
+			err = explainMissingConsumer(s, name, asker)
 		}
 	}); failed != nil {
 		return nil, toExplainError(failed)
@@ -170,15 +167,15 @@ func buildExplanation(s *stream.Stream, name string, asker disclosure.Asker) (*a
 }
 
 // explainMissingConsumer returns ErrConsumerNotFound, with when and why the consumer was deleted if the leader
-// remembers that. It adds that to resp too.
-func explainMissingConsumer(s *stream.Stream, name string, asker disclosure.Asker, resp *api.ConsumerExplainResponse) *api.Error {
-	var deletion string
-	if s.Inspect(func() { deletion = s.DescribeDeletion(name, asker) }) != nil || deletion == "" {
+// remembers that. Call it on the stream's goroutine.
+func explainMissingConsumer(s *stream.Stream, name string, asker disclosure.Asker) *api.Error {
+	deletion := s.DescribeDeletion(name, asker)
+	if deletion == "" {
 		return api.ErrConsumerNotFound
 	}
-	resp.Deletion = deletion
 	err := *api.ErrConsumerNotFound
 	err.Description += ": " + deletion
+	err.Deletion = deletion
 	return &err
 }
 

@@ -162,9 +162,9 @@ func (f *consumerFlags) addRemedy(ctx context.Context, client *jsclient.Client, 
 		}
 		return remedy.With(err, "%s. To list the account's consumers:\n  midge explain --all-streams%s", elsewhere, connection)
 	case errors.Is(err, api.ErrConsumerNotFound):
-		e, isDeleted := errors.AsType[*jsclient.DeletedError](err)
+		e, ok := errors.AsType[*api.Error](err)
 		err = fmt.Errorf("consumer %q not found in stream %q", f.consumer, f.stream)
-		if isDeleted {
+		if ok && e.Deletion != "" {
 			err = fmt.Errorf("%w: %s", err, wording.Escape(e.Deletion))
 			return remedy.With(err, "create it again; a consumer lasts if it is durable, has no inactive_threshold, "+
 				"and its client does not delete it on unsubscribe or drain")

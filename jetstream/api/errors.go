@@ -13,6 +13,8 @@ type Error struct {
 	Code        int    `json:"code"`     // HTTP-like status, such as 404
 	ErrCode     uint16 `json:"err_code"` // identifies the specific error, such as 10059
 	Description string `json:"description"`
+	// Deletion is set only in the ErrConsumerNotFound of an explanation. It says when and why the consumer was deleted.
+	Deletion string `json:"deletion,omitempty"`
 }
 
 // errorsByCode holds the errors of errors_table.go by err_code. It is immutable after the package's initialization.
@@ -20,7 +22,7 @@ var errorsByCode = make(map[int]*Error)
 
 // defineError returns a new error, and makes it known to LookupError.
 func defineError(code int, errCode uint16, description string) *Error {
-	e := &Error{code, errCode, description}
+	e := &Error{Code: code, ErrCode: errCode, Description: description}
 	errorsByCode[int(errCode)] = e
 	return e
 }
@@ -61,7 +63,7 @@ func (e *Error) With(args ...any) *Error {
 	if len(text) > maxErrorText {
 		text = strings.ToValidUTF8(text[:maxErrorText], "")
 	}
-	return &Error{e.Code, e.ErrCode, text}
+	return &Error{Code: e.Code, ErrCode: e.ErrCode, Description: text}
 }
 
 // Is makes errors.Is compare by err_code.

@@ -160,8 +160,6 @@ type ConsumerExplanation struct {
 type ConsumerExplainResponse struct {
 	Response
 	*ConsumerExplanation
-	// Deletion comes with ErrConsumerNotFound. It says when and why the consumer was deleted, if that is known.
-	Deletion string `json:"deletion,omitempty"`
 }
 
 // IsRedacted reports whether subjects and ids are left out.

@@ -43,22 +43,10 @@ func (c *Client) requestIfSupported(ctx context.Context, stream, name string, re
 	return err
 }
 
-// DeletedError is api.ErrConsumerNotFound for a consumer that is known to have been deleted.
-type DeletedError struct {
-	error
-	Deletion string // as in api.ConsumerExplainResponse
-}
-
-// Unwrap returns the server's error.
-func (e *DeletedError) Unwrap() error { return e.error }
-
 // ExplainConsumer asks why a consumer is stuck. The error wraps ErrUnsupported if the server cannot say. [I-10]
 func (c *Client) ExplainConsumer(ctx context.Context, stream, consumer string) (*api.ConsumerExplanation, error) {
 	name, resp := "STREAM.EXPLAIN."+stream+"."+consumer, new(api.ConsumerExplainResponse)
 	err := c.requestIfSupported(ctx, stream, name, nil, resp)
-	if err != nil && resp.Deletion != "" {
-		return nil, &DeletedError{err, resp.Deletion}
-	}
 	// Asking for a permit is a permission violation for some users, so it is done only if there is something to show.
 	if err == nil && resp.IsRedacted() {
 		resp, err = RequestWithPermit[api.ConsumerExplainResponse](ctx, c, stream, name, nil)
