@@ -2,9 +2,12 @@ package jetstream
 
 import (
 	"errors"
+	"regexp"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/search"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
@@ -23,7 +26,7 @@ const (
 	// maxFindResponseBytes limits a response if max_payload is larger.
 	maxFindResponseBytes = 256 << 10
 	// findEnvelopeBytes is the space for the members of a response other than its two lists.
-	findEnvelopeBytes = 517
+	findEnvelopeBytes = 536
 )
 
 // findMessages handles STREAM.FIND.
@@ -66,6 +69,7 @@ func findMessages(r *request, resp *api.FindResponse) *api.Error {
 	}
 	if len(resp.Messages) > 0 && q.ConsumersAfter == "" {
 		r.listCopyingStreams(resp, listBytes-search.JSONSize(resp.Messages))
+		resp.Republishes = r.account.mayStoreRepublished(s.Config().RePublish)
 	}
 	return nil
 }
@@ -113,4 +117,25 @@ func (r *request) listCopyingStreams(resp *api.FindResponse, maxBytes int) {
 		}
 		resp.CopiedTo = append(resp.CopiedTo, name)
 	}
+}
+
+// transformFunction matches a token of a transform's destination that is not literal.
+var transformFunction = regexp.MustCompile(`\{\{|^\$\d`)
+
+// mayStoreRepublished reports whether one of the account's streams may take the messages that a stream republishes by
+// the given rule, which may be nil.
+func (acc *account) mayStoreRepublished(rule *api.RePublish) (mayStore bool) {
+	if rule == nil {
+		return false
+	}
+	tokens := strings.Split(rule.Destination, ".")
+	if i := slices.IndexFunc(tokens, transformFunction.MatchString); i >= 0 {
+		tokens = append(tokens[:i], ">") // a function may yield any number of tokens
+	}
+	destination := strings.Join(tokens, ".")
+	acc.catalog.EachConfig(func(cfg *api.StreamConfig) bool {
+		mayStore = slices.ContainsFunc(cfg.Subjects, func(s string) bool { return subject.Overlaps(destination, s) })
+		return !mayStore
+	})
+	return mayStore
 }

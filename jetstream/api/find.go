@@ -81,6 +81,8 @@ type FindResponse struct {
 	// if not all names fit.
 	CopiedTo   []string `json:"copied_to,omitempty"`
 	MoreCopies bool     `json:"more_copies,omitempty"`
+	// Republishes is set if Messages is not empty, and a stream of the account may store what this one republishes.
+	Republishes bool `json:"republishes,omitempty"`
 }
 
 // The states of a FoundMessage. [I-22]

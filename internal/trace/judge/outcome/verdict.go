@@ -185,15 +185,22 @@ func (v *Verdict) addStored(s *Stored) {
 		v.add(Finding{Code: Damaged, Name: s.Stream})
 	}
 	if f := s.judgeStream(); f.Code != 0 {
-		v.add(f)
+		v.addReported(s, f)
 	}
 }
 
-func (v *Verdict) addConsumer(s *Stored, f Finding) {
+// addReported adds a finding that rests on what the stream has reported. Work that was under way when the reports
+// stopped may since have ended in any way.
+func (v *Verdict) addReported(s *Stored, f Finding) {
+	f.IsOutdated = s.Unfollowed != nil && f.Code.Status() == UnderWay
 	v.add(f)
 	if f.IsOutdated && v.Find(Unfollowed) == nil {
 		v.add(Finding{Code: Unfollowed, Detail: wording.Latency(s.Unfollowed.After) + " is unknown" + unfollowedTexts[s.Unfollowed.Reason]})
 	}
+}
+
+func (v *Verdict) addConsumer(s *Stored, f Finding) {
+	v.addReported(s, f)
 	if f.Code != Replaced {
 		v.Consumers++
 	}
@@ -218,7 +225,6 @@ func (s *Stored) qualify(f Finding) Finding {
 	case isLost:
 		f.RemovedBy = s.RemovedBy
 	}
-	f.IsOutdated = s.Unfollowed != nil && f.Code.Status() == UnderWay
 	return f
 }
 

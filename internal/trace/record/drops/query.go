@@ -99,8 +99,6 @@ func Combine(list []Coverage, name string) Coverage {
 type Gap struct {
 	Server string `json:"server"`
 	Why    string `json:"why"`
-	// IsDescribed is set if Server is no name, but words such as "the cluster east".
-	IsDescribed bool `json:"described,omitempty"`
 	// IsLinkDown is set if a server dials this one and has no connection to it, so that no message gets there either.
 	// [I-24]
 	IsLinkDown bool `json:"link_down,omitempty"`
@@ -109,4 +107,6 @@ type Gap struct {
 	// Behind is set if that link is beyond a leafnode connection. It names the server at the far end of the last such
 	// connection.
 	Behind string `json:"behind,omitempty"`
+	// IsDescribed is set if Server is no name, but words such as "the cluster east".
+	IsDescribed bool `json:"described,omitempty"`
 }

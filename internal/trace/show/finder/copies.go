@@ -3,6 +3,7 @@ package finder
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -178,4 +179,20 @@ func appendWithCopies(list, messages []*Message, copies map[*Message][]*Message)
 		list = appendWithCopies(append(list, m), copies[m], copies)
 	}
 	return list
+}
+
+var errRepublished = errors.New("another stream may store what it republishes; search all streams by id or trace id")
+
+// checkRepublished adds an Unknown if the search may have missed a republished copy. That has the headers of its
+// original, but another subject and sequence.
+func (s *Search) checkRepublished() {
+	q := s.query
+	if q.Stream == "" && q.Subject == "" && (q.ID != "" || q.TraceID != "" || q.Header != nil) {
+		return
+	}
+	for _, m := range s.result.Messages {
+		if m.facts != nil && m.facts.republishes && !slices.Contains(s.result.TraceIDs, m.traceID()) {
+			s.addUnknown(Unknown{What: UnknownRepublished, Stream: m.Stream, Err: errRepublished})
+		}
+	}
 }

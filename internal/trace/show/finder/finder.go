@@ -111,6 +111,7 @@ type streamFacts struct {
 	namesDomains *atomic.Bool // that of the Search
 	copiedTo     []string
 	moreCopies   bool
+	republishes  bool
 	isWorkQueue  bool
 	memorySince  time.Time         // a memory stream may have lost earlier messages and records; zero for file storage
 	removedUpTo  time.Time         // as in api.FindResponse
@@ -181,6 +182,7 @@ func (s *Search) Run(ctx context.Context) *Result {
 		s.result.Drops = slices.DeleteFunc(s.result.Drops, s.isAboutOtherStream)
 	}
 	s.checkTraces(ctx)
+	s.checkRepublished()
 	s.findLateAcks(ctx)
 	s.readConfigsForRetries(ctx)
 	s.checkAccount(ctx)
@@ -296,6 +298,7 @@ func (s *Search) addResponse(stream string, resp *api.FindResponse, accept func(
 	s.result.IsImported = s.result.IsImported || resp.Imported
 	if len(resp.Messages) > 0 {
 		facts.copiedTo, facts.moreCopies = resp.CopiedTo, resp.MoreCopies
+		facts.republishes = facts.republishes || resp.Republishes
 	}
 	for _, found := range resp.Messages {
 		m, at := &Message{facts: facts, now: resp.Now, isRelated: s.isFollowing}, position{stream, found.Seq}

@@ -113,12 +113,13 @@ type Coverage struct {
 
 // The values of Unknown.What.
 const (
-	UnknownStreams   = "streams"   // which streams the account has
-	UnknownStream    = "stream"    // the messages of a stream
-	UnknownCopies    = "copies"    // the copies in a stream
-	UnknownConsumers = "consumers" // some consumers of a stream
-	UnknownDrops     = "drops"
-	UnknownTraces    = "traces" // the messages with some trace ids
+	UnknownStreams     = "streams"     // which streams the account has
+	UnknownStream      = "stream"      // the messages of a stream
+	UnknownCopies      = "copies"      // the copies in a stream
+	UnknownRepublished = "republished" // the messages that a stream has republished
+	UnknownConsumers   = "consumers"   // some consumers of a stream
+	UnknownDrops       = "drops"
+	UnknownTraces      = "traces" // the messages with some trace ids
 )
 
 // Unknown is something that could not be searched.

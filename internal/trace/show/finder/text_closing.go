@@ -128,6 +128,7 @@ func (t *resultText) writeUnknown() {
 var unknownTexts = map[string]string{
 	UnknownStreams: "list the streams", UnknownStream: "search stream ", UnknownCopies: "look for copies in stream ",
 	UnknownConsumers: "list all consumers of stream ", UnknownDrops: "search the drops", UnknownTraces: "follow all trace ids",
+	UnknownRepublished: "follow the messages republished by stream ",
 }
 
 // DescribeUnknown returns a line for each reason why something, or the rest of it, was not searched.
