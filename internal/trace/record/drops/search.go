@@ -107,7 +107,7 @@ func (h *History) Search(s Search) Found {
 	if s.Since.Before(expiry) {
 		s.Since = expiry
 	}
-	f := Found{Items: []*Item{}, Reach: Reach{Since: h.started, IsCut: !s.IsWithoutStreams}}
+	f := Found{Items: []*Item{}, Reach: Reach{Since: h.started}}
 	for _, x := range h.Items(s.Accounts...) {
 		if s.matches(x) {
 			f.Items = append(f.Items, x)
@@ -130,6 +130,8 @@ func (h *History) Search(s Search) Found {
 			return n <= s.Limit
 		})
 	}
+	// A history on an empty disk looks like that of a new server, but may follow one that is lost.
+	f.IsCut = f.IsCut || !s.IsWithoutStreams
 	if f.Since.Before(expiry) {
 		f.Since, f.IsCut = expiry, true
 	}

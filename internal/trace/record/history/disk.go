@@ -300,6 +300,7 @@ func (d *Disk) batchBytes() int { return int(min(d.opts.MaxBytes/32, d.capacity(
 
 // writeBatch reports whether it has stored the batch.
 func (d *Disk) writeBatch(subject string, batch []byte) bool {
+	d.writeBeginning()
 	return d.writeBatchAt(time.Now(), subject, batch)
 }
 

@@ -5,11 +5,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file"
 )
 
-// beginningSubject has the first batch of a history that began with a quiet time. The batch is empty, and has the time
-// at which the history began. Every release takes the time of the first batch for that. [I-32]
+// beginningSubject has the first batch of a history. The batch is empty, and has the time at which the history began.
+// Every release takes the time of the first batch for that. [I-32]
 const beginningSubject = "beginning"
 
-// writeBeginning stores when the history began, if nothing else in the store shows that. Without it, the next start
+// writeBeginning stores when the history began, if the store is blank. Without it, the next start
 // could not tell a time without failures from one without a history.
 func (d *Disk) writeBeginning() {
 	select {
