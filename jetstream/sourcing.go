@@ -77,7 +77,7 @@ func resumeSourcingConsumer(s *stream.Stream, c *consumer.Consumer, asked *api.C
 // ask to skip unacknowledged messages, because only it knows which messages it has already stored.
 func resetConsumerTo(r *request, s *stream.Stream, c *consumer.Consumer, seq uint64) (uint64, *api.Error) {
 	if c.Config().AckPolicy != api.AckFlowControl || s.Config().Retention == api.LimitsRetention {
-		return c.Reset(seq)
+		return s.ResetConsumer(c, seq)
 	}
 	floor := c.State().AckFloor.Stream
 	if seq > floor && protocol.HeaderValue(r.header, api.StreamIdentityHeader) == nil {

@@ -155,12 +155,12 @@ func (s *Stream) removeVisibleConsumer(c *consumer.Consumer) {
 
 // UpdateConsumer replaces the configuration of a consumer.
 func (s *Stream) UpdateConsumer(c *consumer.Consumer, next *api.ConsumerConfig) *api.Error {
-	old, isBehind := c.Filters(), c.FirstUnhandledSeq() <= s.lastSeq
+	old, firstUnhandled := c.Filters(), c.FirstUnhandledSeq()
 	if err := c.Update(next); err != nil {
 		return err
 	}
-	if isBehind {
-		s.recordNarrowing(c, old)
+	if firstUnhandled <= s.lastSeq {
+		s.recordNarrowing(c, old, firstUnhandled)
 	}
 	if !slices.Equal(old, c.Filters()) {
 		s.remover.inherited.add(c)

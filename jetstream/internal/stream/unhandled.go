@@ -193,14 +193,24 @@ func (s *Stream) recordBacklog(c *consumer.Consumer) {
 	}
 }
 
-// recordNarrowing follows an update of c, which had the filters old and was behind. What only those match is left
-// unhandled.
-func (s *Stream) recordNarrowing(c *consumer.Consumer, old []string) {
+// recordNarrowing follows an update of c, which had the filters old and had yet to handle messages from first on. What
+// only those filters match is left unhandled.
+func (s *Stream) recordNarrowing(c *consumer.Consumer, old []string, first uint64) {
 	filters := subject.NewList(c.Filters())
 	isNarrowed := slices.ContainsFunc(old, func(f string) bool { return !filters.Covers(f) })
 	if isNarrowed && s.Config().Retention != api.WorkQueueRetention && s.losesByRequest(c) {
-		s.recordUnlistedFrom(max(s.Messages.State().FirstSeq, 1))
+		s.recordUnlistedFrom(first)
 	}
+}
+
+// ResetConsumer is Consumer.Reset, and tells the history if that leaves messages unhandled.
+func (s *Stream) ResetConsumer(c *consumer.Consumer, seq uint64) (uint64, *api.Error) {
+	first := c.FirstUnhandledSeq()
+	seq, err := c.Reset(seq)
+	if err == nil && seq > first && s.losesByRequest(c) && !c.IsOrdered() && !consumer.IsForMirrorOrSource(c.Config()) {
+		s.recordUnlistedFrom(first)
+	}
+	return seq, err
 }
 
 // readUnhandled passes the matching messages from first to just before end to visit, which reports whether it has
