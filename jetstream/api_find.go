@@ -63,6 +63,7 @@ func findMessages(r *request, resp *api.FindResponse) *api.Error {
 	resp.Created = s.Created
 	resp.Domain = r.engine.opts.Domain
 	resp.WorkQueue = s.Config().Retention == api.WorkQueueRetention
+	resp.Interest = s.Config().Retention == api.InterestRetention
 	resp.InMemory, resp.ServerStarted = s.Config().Storage == api.MemoryStorage, s.SoleServerStart()
 	if resp.InMemory {
 		resp.LeaderStarted = s.Env.Started

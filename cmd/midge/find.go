@@ -52,8 +52,8 @@ func (p *program) findCommand() *cobra.Command {
 		Short: "Show what became of a message",
 		Long: `Show where a message is stored, what each consumer has done with it, and what has
 removed it, or why it never reached a stream. Copies in mirrors and sourcing
-streams are listed too. A search by id in all streams also lists the messages with
-the same trace id. Nothing has to be switched on beforehand.
+streams are listed too. A search by sequence, or by id in all streams, also lists
+the messages with the same trace id. Nothing has to be switched on beforehand.
 
 The servers search all streams of the account, the newest messages first, and send
 no payload. A search by id, header, trace id or subject needs the permission to

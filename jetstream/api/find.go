@@ -65,6 +65,8 @@ type FindResponse struct {
 	RemovedUpTo time.Time `json:"removed_up_to,omitzero"`
 	// WorkQueue is set if the stream keeps a message until a consumer has taken it.
 	WorkQueue bool `json:"work_queue,omitempty"`
+	// Interest is set if it keeps a message until all its consumers have.
+	Interest bool `json:"interest,omitempty"`
 	// Now is the time by the stream's clock, which the times of its messages are by.
 	Now time.Time `json:"now,omitzero"`
 

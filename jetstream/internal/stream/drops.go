@@ -86,7 +86,7 @@ func (s *Stream) recordDrop(d *event.Drop) {
 	} else {
 		s.Env.Account.RecordDropsOn(d.Subject, d.Reason, n, describe)
 	}
-	if isKept && d.Reason == drops.StreamLimits {
+	if isKept && (d.Reason == drops.StreamLimits || d.Reason == drops.StreamRefused) {
 		s.awaitRetry(d.Header)
 	}
 	if !isKept && d.Reason != drops.Duplicate && hasTraceID(d.Header) {

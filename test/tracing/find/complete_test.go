@@ -3,13 +3,16 @@ package find_test
 import (
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"testing"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/internal/testkit/harness"
+	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
 // traced returns the header of the trace with the number n.
@@ -187,4 +190,102 @@ func TestLargePurgeWithoutTraceIDs(t *testing.T) {
 		check(t, must[jetstream.Stream](t)(s.js.Stream(t.Context(), "LOG")).Purge(t.Context()))
 		s.run(t, 0, "order")
 	})
+}
+
+// The history on an empty disk lacks the records that the former one had. [I-20]
+func TestShipmentFromBeforeReplacedHistory(t *testing.T) {
+	t.Parallel()
+	s := startSystem(t, 1, "")
+	s.shipOrders(t, jetstream.StreamConfig{})
+	check(t, s.js.DeleteStream(t.Context(), "SH"))
+	s.run(t, 1, "order")
+	s.servers[0].Stop(t)
+	check(t, os.RemoveAll(must[string](t)(layout.FindPart(vfs.OS{}, s.cluster.Dirs[0], layout.HistoryPart))))
+	s.cluster.Start(0)
+	s.awaitText(t, "does not reach back", "order")
+}
+
+// A consumer that no longer wants the shipment has not handled it. [I-20]
+func TestShipmentPassedOverByItsConsumer(t *testing.T) {
+	for name, c := range map[string]struct {
+		retention        jetstream.RetentionPolicy
+		subject, request string
+	}{
+		"filter": {
+			jetstream.InterestPolicy, "CREATE.SH.c",
+			`{"stream_name":"SH","config":{"durable_name":"c","ack_policy":"explicit","filter_subject":"SH.b"}}`,
+		},
+		"reset": {jetstream.LimitsPolicy, "RESET.SH.c", `{"seq":3}`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onOneAndThree(t, func(t *testing.T, s *system) {
+				shipments := s.shipOrders(t, jetstream.StreamConfig{Retention: c.retention})
+				harness.Request(t, s.js.Conn(), "$JS.API.CONSUMER."+c.subject, c.request)
+				check(t, shipments.Purge(t.Context()))
+				s.replaceLeader(t, "SH")
+				s.awaitText(t, "stream SH has since lost", "order")
+			})
+		})
+	}
+}
+
+// The work of a retried shipment is that of its original. [I-20]
+func TestShipmentThatRepeatsTerminatedOne(t *testing.T) {
+	t.Parallel()
+	s := startSystem(t, 1, "")
+	s.createStream(t, jetstream.StreamConfig{Name: "O"})
+	c := createConsumer(t, s.createStream(t, jetstream.StreamConfig{Name: "SH", Duplicates: 10 * timeout}), jetstream.ConsumerConfig{Durable: "c"})
+	s.publish(t, "SH.a", "shipment", traced(2)...)
+	harness.Request(t, s.js.Conn(), next(t, c).Reply(), "+TERM")
+	s.publish(t, "O.a", "order", traced(1)...)
+	s.publish(t, "SH.a", "shipment", traced(1)...)
+	s.run(t, 1, "order")
+	s.run(t, 1, "--trace-id", fmt.Sprintf("%032x", 1))
+}
+
+// A restart loses the trace id of the acknowledged retry, but not the record of the first attempt. [I-26]
+func TestRetriedShipmentIsNoLoss(t *testing.T) {
+	for _, retention := range []jetstream.RetentionPolicy{jetstream.WorkQueuePolicy, jetstream.InterestPolicy} {
+		t.Run(retention.String(), func(t *testing.T) {
+			t.Parallel()
+			s := startSystem(t, 1, "")
+			s.createStream(t, jetstream.StreamConfig{Name: "O"})
+			publishInVain := func(id string, n int, options ...jetstream.PublishOpt) {
+				m := &nats.Msg{Subject: "SH.a", Header: nats.Header{"traceparent": traced(n)[1:], jetstream.MsgIDHeader: {id}}}
+				if _, err := s.js.PublishMsg(t.Context(), m, append(options, jetstream.WithRetryAttempts(0))...); err == nil {
+					t.Fatalf("%s is stored", id)
+				}
+			}
+			for n := 1; n <= 3; n++ {
+				s.publish(t, "O.a", fmt.Sprint("order", n), traced(n)...)
+			}
+			publishInVain("early", 1)
+			publishInVain("lost", 3)
+			shipments := s.createStream(t, jetstream.StreamConfig{Name: "SH", Retention: retention, Duplicates: 10 * timeout})
+			c := createConsumer(t, shipments, jetstream.ConsumerConfig{Durable: "c"})
+			publishInVain("conflict", 2, jetstream.WithExpectLastSequence(7))
+			for i, id := range []string{"early", "conflict"} {
+				s.publish(t, "SH.a", id, traced(i+1)...)
+				check(t, next(t, c).DoubleAck(t.Context()))
+			}
+			s.replaceLeader(t, "SH")
+			s.run(t, 0, "order1")
+			s.run(t, 0, "order2")
+			s.run(t, 1, "order3")
+		})
+	}
+}
+
+// A republished message has another subject and sequence. [I-20]
+func TestRepublishedCopyIsNotPassedOver(t *testing.T) {
+	t.Parallel()
+	s := startSystem(t, 1, "")
+	s.createStream(t, jetstream.StreamConfig{Name: "O", RePublish: &jetstream.RePublish{Source: "O.*", Destination: "SH.{{wildcard(1)}}"}})
+	s.publish(t, "O.a", "unwanted")
+	s.run(t, 0, "--stream", "O", "--seq", "1")
+	createConsumer(t, s.createStream(t, jetstream.StreamConfig{Name: "SH"}), jetstream.ConsumerConfig{Durable: "c"})
+	s.publish(t, "O.a", "order")
+	expectText(t, s.run(t, notDone, "--stream", "O", "--seq", "2").Stdout(), "republished by stream O")
+	s.run(t, notDone, "--subject", "O.a")
+	s.run(t, 0, "unwanted")
 }

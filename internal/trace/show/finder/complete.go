@@ -83,7 +83,11 @@ func (s *Search) checkUnlisted(d *drops.Entry, since, restarted time.Time) error
 func findBeginning(messages []*Message, records []drops.Entry) time.Time {
 	var times []time.Time
 	for _, m := range messages {
-		times = append(times, m.knownTime())
+		t := m.knownTime()
+		if t.IsZero() && m.facts != nil {
+			t = m.facts.created
+		}
+		times = append(times, t)
 	}
 	for _, d := range records {
 		times = append(times, d.Time)

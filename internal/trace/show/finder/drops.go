@@ -193,7 +193,7 @@ func (s *Search) findRemovedByDrops(ctx context.Context) {
 	for _, d := range s.result.Drops {
 		at, facts := position{d.Stream, d.Seq}, s.streams[d.Stream]
 		// A duplicate shares only its id with the original.
-		isOriginal := !d.IsDuplicate() || (s.query.ID != "" && known[at].Seq == 0)
+		isOriginal := !d.IsDuplicate() || ((s.query.ID != "" || !d.IsOtherMessage()) && s.selectsByIDs() && known[at].Seq == 0)
 		isBestRecord := isOriginal && (!d.IsSentByConsumer() || known[at].Seq == 0)
 		isContradicted := s.found[at] != nil && s.found[at].contradicts(&d)
 		if d.Seq != 0 && facts.isMeantBy(&d) && isBestRecord && !isContradicted {
@@ -208,8 +208,12 @@ func (s *Search) findRemovedByDrops(ctx context.Context) {
 		}
 	}
 	group.ForEach("find", missing, maxLongSteps, func(at position) {
-		isRemoved := func(m *Message) bool { return m.State == api.MessageRemoved }
-		if _, err := s.runSteps(ctx, at.stream, api.FindRequest{Seq: at.seq}, isRemoved); err != nil {
+		// The original of a retry does its work, although it may have another trace id.
+		d := known[at]
+		isWanted := func(m *Message) bool {
+			return m.State == api.MessageRemoved || (d.IsDuplicate() && d.ID != drops.ShortID(s.query.ID))
+		}
+		if _, err := s.runSteps(ctx, at.stream, api.FindRequest{Seq: at.seq}, isWanted); err != nil {
 			s.addUnknown(Unknown{What: UnknownStream, Stream: at.stream, Err: err})
 		}
 	})
@@ -255,10 +259,15 @@ func (s *Search) followSchedules(ctx context.Context) {
 	}
 }
 
+// selectsByIDs reports whether the search is for a message id or a trace id.
+func (s *Search) selectsByIDs() bool {
+	return s.query.ID != "" || s.query.TraceID != "" || s.isFollowing
+}
+
 // addOriginals adds the positions of the originals of the found copies, if their streams were searched. A removed
 // original has no id, and the work of its copy says nothing about its own.
 func (s *Search) addOriginals(known map[position]drops.Entry) {
-	if s.query.ID == "" && s.query.TraceID == "" && !s.isFollowing {
+	if !s.selectsByIDs() {
 		return
 	}
 	for _, m := range s.found {

@@ -113,6 +113,7 @@ type streamFacts struct {
 	moreCopies   bool
 	republishes  bool
 	isWorkQueue  bool
+	removesAcked bool              // it is a work queue or an interest stream
 	memorySince  time.Time         // a memory stream may have lost earlier messages and records; zero for file storage
 	removedUpTo  time.Time         // as in api.FindResponse
 	config       *api.StreamConfig // nil unless readConfigs has got it
@@ -289,6 +290,7 @@ func (s *Search) addResponse(stream string, resp *api.FindResponse, accept func(
 		return false
 	}
 	facts.isWorkQueue = resp.WorkQueue
+	facts.removesAcked = resp.WorkQueue || resp.Interest
 	if resp.RemovedUpTo.After(facts.removedUpTo) {
 		facts.removedUpTo = resp.RemovedUpTo
 	}

@@ -4,11 +4,13 @@ package finder
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/midge-nats/midge/internal/base/distinct"
 	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 )
@@ -88,17 +90,38 @@ func (m *Message) compareSize(d *drops.Entry) likeness {
 	return maybeSame
 }
 
-// isRefusalWithID reports whether a searched stream has refused the message of d, and would know a retry by its id.
-func (r *Result) isRefusalWithID(d *drops.Entry) bool {
-	return d.Seq == 0 && d.ID != "" && d.Reason == drops.StreamLimits.String() && r.streams[d.Stream].isMeantBy(d)
+// findRetryStream returns the searched stream that would know a retry of the message of d by its id, or "". That is the
+// one that has refused it. For a message that has reached none, it is one that takes the subject, and may since have
+// removed the retry.
+func (r *Result) findRetryStream(d *drops.Entry) string {
+	isRefusal := d.Reason == drops.StreamLimits.String() || d.Reason == drops.StreamRefused.String()
+	switch {
+	case d.Seq != 0 || d.ID == "":
+	case isRefusal && r.streams[d.Stream].isMeantBy(d):
+		return d.Stream
+	case d.Stream == "":
+		takesSubject := func(filter string) bool { return subject.Matches(d.Subject, filter) }
+		for name, f := range r.streams {
+			if f.removesAcked && f.config != nil && slices.ContainsFunc(f.config.Subjects, takesSubject) {
+				return name
+			}
+		}
+	}
+	return ""
 }
 
-// findRetries looks up the ids of the refusals. Once a retry is removed, only the history knows its subject, and its
-// stream may know it by its id, but not by its trace id.
+// findRetries looks up the ids of the messages that were not stored. Once a retry is removed, only the history knows
+// its subject, and its stream may know it by its id, but not by its trace id.
 func (s *Search) findRetries(ctx context.Context) {
+	r := &s.result
+	if slices.ContainsFunc(r.Drops, func(d drops.Entry) bool { return d.Stream == "" && d.ID != "" }) {
+		isUnneeded := func(stream string) bool { return !s.streams[stream].removesAcked || s.streams[stream].config != nil }
+		s.readConfigs(ctx, slices.DeleteFunc(slices.Collect(maps.Keys(s.streams)), isUnneeded))
+	}
 	var refusals []drops.Entry
-	for _, d := range s.result.Drops {
-		if !s.result.isRefusalWithID(&d) {
+	for _, d := range r.Drops {
+		d.Stream = r.findRetryStream(&d)
+		if d.Stream == "" {
 			continue
 		}
 		i := slices.IndexFunc(refusals, func(e drops.Entry) bool { return e.ID == d.ID && e.Stream == d.Stream })
@@ -110,7 +133,7 @@ func (s *Search) findRetries(ctx context.Context) {
 	}
 	group.ForEach("find", refusals, maxLongSteps, func(d drops.Entry) {
 		s.askForDrops(ctx, drops.Query{Reason: drops.Retried.String(), ID: d.ID, Stream: d.Stream, Since: d.Time})
-		if !s.isFollowing || d.ID == s.result.selectedID {
+		if (!s.isFollowing && s.query.TraceID == "") || d.ID == r.selectedID {
 			return
 		}
 		if _, err := s.runSteps(ctx, d.Stream, api.FindRequest{ID: d.ID, Since: d.Time, Limit: 1}, nil); err != nil {
@@ -119,14 +142,11 @@ func (s *Search) findRetries(ctx context.Context) {
 	})
 }
 
-// mayHaveForgottenRetry reports whether a retry of the refused message of d may have been stored and acknowledged,
-// and have left the duplicate window.
+// mayHaveForgottenRetry reports whether a retry of the message of d may have been stored and acknowledged, and have
+// left the duplicate window.
 func (r *Result) mayHaveForgottenRetry(d *drops.Entry) bool {
-	if !r.isRefusalWithID(d) {
-		return false
-	}
-	f := r.streams[d.Stream]
-	return f.config != nil && f.config.Retention != api.LimitsRetention && f.now.Sub(d.Time) >= f.config.Duplicates
+	f := r.streams[r.findRetryStream(d)]
+	return f != nil && f.config != nil && f.config.Retention != api.LimitsRetention && f.now.Sub(d.Time) >= f.config.Duplicates
 }
 
 // readConfigsForRetries reads the configurations of the streams that have refused a message with an id, unless they
@@ -137,7 +157,7 @@ func (s *Search) readConfigsForRetries(ctx context.Context) {
 		switch m, like := s.result.findRetry(&d); {
 		case d.Seq == 0 && like == maybeSame:
 			streams = distinct.Append(streams, m.Stream)
-		case m == nil && s.result.isRefusalWithID(&d):
+		case m == nil && d.Stream != "" && s.result.findRetryStream(&d) != "":
 			streams = distinct.Append(streams, d.Stream)
 		}
 	}
