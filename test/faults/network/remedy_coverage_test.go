@@ -41,6 +41,7 @@ var unapplied = map[string]string{
 	"it existed before":      "it is no advice",
 	"message was sent":       "nothing is to be done",
 	"schedule has produced":  "nothing is to be done",
+	"is the same":            "nothing is to be done",
 	"To trace beyond":        "no message was meant to flow",
 	"To list them":           onlyLooks,
 	"Look for the":           onlyLooks,
