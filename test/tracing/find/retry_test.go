@@ -94,13 +94,13 @@ func TestRetryThatTheStreamHasForgotten(t *testing.T) {
 		Name: "SH", Retention: jetstream.WorkQueuePolicy, MaxMsgs: 1, Discard: jetstream.DiscardNew, Duplicates: 10 * timeout,
 	}
 	shipments := s.createStream(t, config)
-	worker := createConsumer(t, shipments, jetstream.ConsumerConfig{Durable: "c"})
+	createConsumer(t, shipments, jetstream.ConsumerConfig{Durable: "c"})
 	s.publish(t, "O.a", "order", header...)
 	s.publish(t, "SH.a", "")
 	s.publishRefused(t, "SH.a", "ship", 1, header...)
 	s.run(t, 1, "order")
 	s.replaceLeader(t, "SH") // which forgets the refusal
-	worker = must[jetstream.Consumer](t)(s.js.Consumer(t.Context(), "SH", "c"))
+	worker := must[jetstream.Consumer](t)(s.js.Consumer(t.Context(), "SH", "c"))
 	shipments = must[jetstream.Stream](t)(s.js.Stream(t.Context(), "SH"))
 	check(t, next(t, worker).DoubleAck(t.Context()))
 	awaitMessages(t, shipments, 0)
