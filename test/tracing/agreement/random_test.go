@@ -277,13 +277,17 @@ func (m *message) checkTrace(promised map[string]bool, isLeaving bool) {
 			}
 		}
 	})
+	// The trace is that of another publish. Where the explanation cannot see, it has no note on subscribers that depend
+	// on a queue group's choice.
+	hasChosenOtherwise := slices.ContainsFunc(m.subscribers, func(s *subscriber) bool { return s.queue != "" && traced[s.name] != m.received[s.name] })
+	mayDiffer := m.dependsOnQueueChoice() || (isLeaving && hasChosenOtherwise)
 	for name := range traced {
-		if (!promised[name] && !isLeaving) || (!m.received[name] && !m.isQueueMember(name) && !m.dependsOnQueueChoice()) {
+		if (!promised[name] && !isLeaving) || (!m.received[name] && !m.isQueueMember(name) && !mayDiffer) {
 			m.failf("only the trace has %s", name)
 		}
 	}
 	for name := range m.received {
-		if isComplete && !traced[name] && !m.isQueueMember(name) && !m.dependsOnQueueChoice() {
+		if isComplete && !traced[name] && !m.isQueueMember(name) && !mayDiffer {
 			m.failf("the trace lacks %s", name)
 		}
 	}
