@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/memlimit"
+	"github.com/midge-nats/midge/jetstream/api"
 )
 
 // DefaultMaxBytes is the memory of a History unless SetLimits sets another. [I-31]
@@ -200,6 +201,10 @@ func (h *History) add(x *Item) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if x.Result != nil && h.isErasedLocked(x) { // a result has the time of its message, but comes later
+		return
+	}
+	// The last records of a stream have the time of its deletion, and a purge of the account may overtake them. [I-35]
+	if x.RemovedBy == api.RemovedWithStream && !x.Time.After(h.ends[x.Account]) {
 		return
 	}
 	h.serial++
