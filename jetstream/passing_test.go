@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/store/layout"
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -33,8 +34,7 @@ func TestShortLivedConsumers(t *testing.T) {
 	make1("short", layout.ShortLivedThreshold)
 	killed := disk.Clone()
 	var cut []*vfs.Mem
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testutil.Seed(t)
 	for i := range 50 {
 		cut = append(cut, disk.Crash(rand.New(rand.NewPCG(seed, uint64(i)))))
 	}

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 )
 
 func block(lines ...string) []byte {
@@ -255,7 +257,7 @@ func BenchmarkScan(b *testing.B) {
 // Scan agrees with naiveScan on header blocks that are assembled at random from meaningful fragments. Such blocks reach
 // corner cases that random bytes do not.
 func TestScanAgreesWithNaiveOnPieces(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testutil.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	pieces := []string{"Nats-Trace-Dest", "traceparent", "TraceParent", ":", ":", " ", "\t", "\r\n", "\r\n", "\r", "\n",
 		"trace disabled", "tr", "00-a-b-01", "00-a-b-00", "Nats-Trace-Only", "true", "x"}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -48,8 +49,7 @@ func newImportingAccount(t *testing.T, b *testServer) *core.Account {
 // Consecutive messages to one subject are delivered together, as a burst. Clients cannot observe this: they receive the
 // same bytes whether the server reads the publisher's operations all at once or one at a time.
 func TestBurstsAreInvisible(t *testing.T) {
-	for range 20 {
-		seed := rand.Uint64()
+	for seed, end := testutil.SeedRange(20); seed < end; seed++ {
 		script := randomOps(rand.New(rand.NewPCG(seed, 0)))
 		together, apart := publishAndCollect(t, []string{strings.Join(script, "")}), publishAndCollect(t, script)
 		for i := range together {

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 )
 
 // fakeLatencies records the measurements and timed responses that the broker reports.
@@ -180,7 +182,7 @@ func TestLatencySampling(t *testing.T) {
 		b.importService("svc", "", &Export{Latency: &LatencyConfig{Subject: "lat", Sampling: percent}})
 		b.importInto("OTHER", "EXP", "plain", "", new(Export))
 		asker, other := b.join(KindClient, "IMP"), b.join(KindClient, "OTHER")
-		seed := uint64(time.Now().UnixNano())
+		seed := testutil.Seed(t)
 		asker.pubInBatch("svc", "", "") // makes the publisher allocate its random number generator
 		measured()
 		asker.Publisher().random.Seed(seed, seed)

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 )
 
 // modelSub is a subscription in the reference model. The model keeps subscriptions in a list and matches them token by
@@ -182,7 +184,7 @@ func TestModel(t *testing.T) {
 		steps = 500
 	}
 	b := newBench(t)
-	seed := rand.Uint64()
+	seed := testutil.Seed(t)
 	w := &modelRunner{t: t, seed: seed, r: rand.New(rand.NewPCG(seed, 0)), model: &model{}}
 	for i := range 6 {
 		acc := []string{"ONE", "TWO"}[i%2]
@@ -211,7 +213,7 @@ func TestModel(t *testing.T) {
 // left after the connections close.
 func TestModelConcurrently(t *testing.T) {
 	b := newBench(t)
-	seed := rand.Uint64()
+	seed := testutil.Seed(t)
 	members := make([]*benchConn, 6)
 	for i := range members {
 		members[i] = b.join(KindClient, []string{"ONE", "TWO"}[i%2])

@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 )
 
 // randomBytes returns n bytes from a random offset in a buffer of random data.
@@ -47,7 +49,7 @@ func TestOutboundModel(t *testing.T) {
 }
 
 func checkOutboundModel(t *testing.T, takesVectors bool) {
-	seed := rand.Uint64()
+	seed := testutil.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 1))
 	var o Outbound
 	o.setLimit(1<<40, false)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/token"
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 )
 
 // newServiceRoundTrip returns a function that performs one round trip through a service import. It sends a request with
@@ -90,7 +91,7 @@ func TestManyRequestsAreOpen(t *testing.T) {
 	b.importService("svc", "", new(Export))
 	svc, asker := b.join(KindClient, "EXP"), b.join(KindClient, "IMP")
 	svc.sub("svc 1")
-	seed := rand.Uint64()
+	seed := testutil.Seed(t)
 	random := rand.New(rand.NewPCG(seed, 0))
 	table := svc.Account().responseTable()
 	im := asker.Account().ServiceImports()[0]

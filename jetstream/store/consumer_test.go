@@ -3,13 +3,14 @@ package store
 import (
 	"math/rand/v2"
 	"testing"
+
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 )
 
 // Replaying the encoded changes reproduces a consumer's state, and so does decoding the encoding of the whole state.
 // [J-71]
 func TestConsumerStateReplays(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testutil.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 5))
 	for range 200 {
 		var live, replayed ConsumerState

@@ -4,11 +4,12 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 )
 
 func TestHeapSorts(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testutil.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 1))
 	var h ExpiryHeap
 	var want []int64
@@ -55,8 +56,7 @@ func TestDue(t *testing.T) {
 
 // Dropping the entries of removed messages keeps all others, in order.
 func TestDropSomeRemoved(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testutil.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 1))
 	const n, step = 50_000, 100
 	exists := func(seq uint64) bool { return seq%step == 0 }

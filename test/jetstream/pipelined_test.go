@@ -12,14 +12,14 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/midge-nats/midge/internal/testkit/harness"
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 )
 
 // Requests that a client sends without waiting share turns of their stream. Each must still see the effects of the
 // earlier ones, and get its response in order.
 func TestPipelinedRequestsKeepTheirOrder(t *testing.T) {
 	harness.Simulate(t, func(t *testing.T) {
-		s, seed := startCluster(t, 3, 0), rand.Uint64()
-		t.Logf("seed %d", seed)
+		s, seed := startCluster(t, 3, 0), testutil.Seed(t)
 		rng, nc := rand.New(rand.NewPCG(seed, 0)), s.conns[0]
 		_, err := s.clients[0].CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}, Replicas: 3})
 		check(t, err)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -70,7 +71,7 @@ func outline(n *Node) string {
 // Traces of different servers arrive in any order; the tree is complete with
 // the last one and not before. [trace.md 15]
 func TestCompleteInAnyOrder(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testutil.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	for range 50 {
 		list := specExample()

@@ -4,12 +4,14 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 )
 
 // For any sequence of calls, a Deque returns the same values as a plain slice would. Its memory stays bounded even if
 // it never becomes empty.
 func TestDeque(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testutil.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
 	var q Deque[[]byte]
 	var model [][]byte

@@ -3,13 +3,16 @@ package token
 import (
 	"math/rand/v2"
 	"testing"
+
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 )
 
 // For every table size, a token has Len digits, keeps its index, and parses back to the same value.
 func TestToken(t *testing.T) {
+	random := rand.New(rand.NewPCG(testutil.Seed(t), 0))
 	for size := 1; size <= 1<<22; size *= 2 {
 		for range 100 {
-			place := rand.IntN(size)
+			place := random.IntN(size)
 			id := New(place, size)
 			text := id.Append(nil)
 			if len(text) != Len || id == 0 || id.TableIndex(size) != place || Parse(text) != id {

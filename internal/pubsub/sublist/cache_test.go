@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 )
 
 // numberedSubjects returns n subjects that all match `*`.
@@ -59,8 +61,7 @@ func TestInboxChurnKeepsOtherResults(t *testing.T) {
 // TestCacheGrowsOnlyForRecurringSubjects checks that the cache grows if subjects recur, either cyclically or at random,
 // and that it stays small if they do not recur.
 func TestCacheGrowsOnlyForRecurringSubjects(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testutil.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 1))
 	for _, w := range []struct {
 		subjects, rounds   int

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 )
 
 // model is a naive reference implementation of the index: a list that is searched linearly.
@@ -105,8 +106,7 @@ func TestIndexAgreesWithAList(t *testing.T) {
 		{name: "draining", depth: 4, values: 2, queues: 2, removeTenths: 7},
 	} {
 		t.Run(w.name, func(t *testing.T) {
-			seed := rand.Uint64()
-			t.Logf("seed %d", seed)
+			seed := testutil.Seed(t)
 			w.run(t, subjectGenerator{rand.New(rand.NewPCG(seed, 1))})
 		})
 	}

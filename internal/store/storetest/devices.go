@@ -16,11 +16,16 @@ import (
 // testDevices compares reads with the model in a store in which filters match from a few to hundreds of subjects. The
 // filters live as long as the store, like those of consumers, and are read from random sequences.
 func testDevices(t *testing.T, o Options) {
+	for seed := range uint64(3) {
+		runDevices(t, o, seed)
+	}
+}
+
+func runDevices(t *testing.T, o Options, seed uint64) {
 	const devices, rounds, perRound = 500, 3, 500
-	seed := rand.Uint64()
 	r := rand.New(rand.NewPCG(seed, 0))
-	limits := store.Limits{MaxMsgsPerSubject: 1 + r.Int64N(3)}
-	s, m := o.Open(t, "devices", limits, 1), NewModel(1, o.Size)
+	limits := store.Limits{MaxMsgsPerSubject: 1 + int64(seed)}
+	s, m := o.Open(t, fmt.Sprint("devices", seed), limits, 1), NewModel(1, o.Size)
 	m.SetLimits(limits)
 	var filters []*store.Filter
 	for _, f := range [][]string{{">"}, {"dev.>"}, {"dev.7.*"}, {"dev.7.*.*"}, {"*.7.>"}, {"dev.*.3.a"}, {"dev.*.*.a"}, {"dev.1.>", "dev.2.*.b", "dev.3.3.a"}} {

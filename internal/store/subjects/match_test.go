@@ -5,12 +5,14 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 )
 
 // A Match finds the same subjects as testing each subject individually would. This holds for any number of matching
 // subjects, and for subjects that are added between calls of MatchNewSubjects.
 func TestMatchOfAnySize(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testutil.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
 	for round := range 200 {
 		var table Table
@@ -48,7 +50,7 @@ func TestMatchOfAnySize(t *testing.T) {
 
 // The difference of two counts is exact whenever it is given, and it is given for filters that share most subjects.
 func TestCountDifference(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testutil.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
 	sets := [][]string{nil, {"*.*"}, {"0.*"}, {"0.*", "*.7"}, {"0.*", "1.8", "x.>"}, {"0.*", "1.*"}, {"1.*"}, {"*.7"}, {"x"}}
 	var table Table

@@ -11,6 +11,7 @@ import (
 	"unsafe"
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 )
 
 // randomSubject joins up to five of the given tokens.
@@ -25,7 +26,7 @@ func randomSubject(r *rand.Rand, tokens ...string) string {
 // Walks, pages and matchers find what testing each subject finds, however the order was built. The tokens are prefixes
 // of each other, and have bytes on both sides of the separator.
 func TestIndexAgreesWithScan(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testutil.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
 	for round := range 12 {
 		tokens := []string{"a", "ab", "a-", "a/", "b", "a\x00", "*", "\xff", ""}[:8+round%2]

@@ -22,3 +22,11 @@ func SeedRange(n int) (from, to uint64) {
 	}
 	return from, from + uint64(n)
 }
+
+// Seed returns the seed for a randomized test that runs once: that of MIDGE_SEED, or else 0. It logs the seed.
+func Seed(t testing.TB) uint64 {
+	t.Helper()
+	seed, _ := SeedRange(1)
+	t.Logf("MIDGE_SEED=%d", seed)
+	return seed
+}

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
 )
 
@@ -35,8 +36,7 @@ func TestInboxGivesMemoryBack(t *testing.T) {
 
 // The inbox reuses the chunks of a backlog that is taken in parts, but none that an item still points to.
 func TestPartialTakesKeepItemsIntact(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testutil.Seed(t)
 	rng, b := rand.New(rand.NewPCG(seed, 0)), newInbox(1<<20, 1<<30)
 	var input turnInput
 	var pushed, taken byte

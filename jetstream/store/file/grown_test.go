@@ -223,7 +223,8 @@ func BenchmarkLargeBucket(b *testing.B) {
 		b.ReportMetric(float64(m.HeapAlloc)/keys, "heap-B/subject")
 	}
 	var rec store.Record
-	filter := func() string { return fmt.Sprintf("$KV.B.dev.%d.*", rand.IntN(keys/2)) }
+	random := rand.New(rand.NewPCG(1, 1))
+	filter := func() string { return fmt.Sprintf("$KV.B.dev.%d.*", random.IntN(keys/2)) }
 	b.Run("get", func(b *testing.B) {
 		for b.Loop() {
 			if err := s.LastFor(filter(), 0, &rec); err != nil {

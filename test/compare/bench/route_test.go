@@ -63,11 +63,11 @@ func (w *countingProxy) copyAndCount(from, to net.Conn) {
 
 // orderPayload returns a typical, compressible payload: a purchase order in JSON, in which only the numbers vary
 // between calls.
-func orderPayload() []byte {
+func orderPayload(random *rand.Rand) []byte {
 	return fmt.Appendf(nil, `{"order":"%08x","customer":{"id":%d,"name":"Customer %d","country":"DE"},"state":"paid","items":[`+
 		`{"sku":"A-%d","quantity":%d,"price":"%d.90"},{"sku":"B-%d","quantity":%d,"price":"%d.50"}],"total":"%d.40","currency":"EUR"}`,
-		rand.Uint32(), rand.IntN(1e6), rand.IntN(1e6), rand.IntN(500), rand.IntN(9), rand.IntN(100), rand.IntN(500),
-		rand.IntN(9), rand.IntN(100), rand.IntN(1000))
+		random.Uint32(), random.IntN(1e6), random.IntN(1e6), random.IntN(500), random.IntN(9), random.IntN(100), random.IntN(500),
+		random.IntN(9), random.IntN(100), random.IntN(1000))
 }
 
 // BenchmarkCompressedRoute measures how many bytes route compression saves on the wire, and how much CPU time it costs
@@ -87,8 +87,9 @@ func BenchmarkCompressedRoute(b *testing.B) {
 			harness.AwaitDelivery(b, pub, sub, "probe")
 			messages := make([]*nats.Msg, 1000)
 			size := 0
+			random := rand.New(rand.NewPCG(1, 1))
 			for i := range messages {
-				messages[i] = &nats.Msg{Subject: "orders", Data: orderPayload()}
+				messages[i] = &nats.Msg{Subject: "orders", Data: orderPayload(random)}
 				size += len(messages[i].Data)
 			}
 			cpu := func() int64 { return int64(harness.CPUTime(b, near) + harness.CPUTime(b, far)) }

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
@@ -38,7 +37,7 @@ func (w *world) connect(acc *account) (*client, error) {
 	if len(up) == 0 {
 		return nil, errConnect
 	}
-	return w.connectTo(up[rand.IntN(len(up))], acc)
+	return w.connectTo(up[w.choose(len(up))], acc)
 }
 
 func (w *world) connectTo(srv *server, acc *account) (*client, error) {

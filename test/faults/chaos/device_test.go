@@ -50,7 +50,7 @@ func (w *world) signDevices() {
 // dialDevice connects a device to one of the servers that are up. It returns that server even on error.
 func (w *world) dialDevice(servers []*server, o harness.MQTTOptions) (*harness.MQTTClient, *server, error) {
 	up := filter(servers, func(srv *server) bool { return srv.url != "" })
-	srv := up[rand.IntN(len(up))]
+	srv := up[w.choose(len(up))]
 	nc, err := net.DialTimeout("tcp", srv.mqttAddr, requestTimeout)
 	if err != nil {
 		return nil, srv, err

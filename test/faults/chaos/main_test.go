@@ -6,7 +6,7 @@
 // a failure may need several runs to repeat.
 //
 //	go test                                              # two short, fixed seeds
-//	MIDGE_SEED=new MIDGE_DURATION=2h go test -timeout 0  # new seeds
+//	MIDGE_SEED=1 MIDGE_DURATION=2h go test -timeout 0    # further seeds
 //	MIDGE_SEED=1234 MIDGE_PLAN=1 go test -v              # print a seed's plan, without servers
 //
 // A run fails if a server panics, gives an error that is no documented temporary refusal, or does not settle within 20
@@ -38,7 +38,7 @@ const (
 	longRounds  = 8
 )
 
-// MIDGE_SEED is the first seed, or "new" for a random one. MIDGE_SEEDS is the number of seeds, or MIDGE_DURATION
+// MIDGE_SEED is the first seed. MIDGE_SEEDS is the number of seeds, or MIDGE_DURATION
 // the time after which no further one starts. MIDGE_ROUNDS is the length of each.
 func TestOperator(t *testing.T) {
 	run := func(seed uint64, rounds int) {
@@ -50,10 +50,7 @@ func TestOperator(t *testing.T) {
 		}
 		return
 	}
-	first := rand.Uint64N(1e9)
-	if os.Getenv("MIDGE_SEED") != "new" {
-		first = number(t, "MIDGE_SEED", first)
-	}
+	first := number(t, "MIDGE_SEED", 0)
 	end := time.Now()
 	if text := os.Getenv("MIDGE_DURATION"); text != "" {
 		end = end.Add(testutil.MustIn[time.Duration](t)(time.ParseDuration(text)))

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -29,9 +29,12 @@ func (w *world) publish(ctx context.Context, c *client, stream string, l *ledger
 	return nil
 }
 
-// newPayload returns a payload that begins with 16 random bytes, followed by size more bytes.
+// numPayloads makes each payload unique.
+var numPayloads atomic.Uint64
+
+// newPayload returns a payload that begins with 16 unique bytes, followed by size more bytes.
 func newPayload(size int) string {
-	return fmt.Sprintf("%016x", rand.Uint64()) + strings.Repeat(".", size)
+	return fmt.Sprintf("%016x", numPayloads.Add(1)) + strings.Repeat(".", size)
 }
 
 func (w *world) drawWrite() step {

@@ -39,12 +39,13 @@ type world struct {
 	numOperationsInTrouble int // operations that began while a server was away, or within a second of its return
 
 	// mu guards what the load shares with the operator: streams, their ledgers, and the servers' clients.
-	mu      sync.Mutex
-	streams []*stream
+	mu        sync.Mutex
+	streams   []*stream
+	clientRNG *rand.Rand
 }
 
 func newWorld(t *testing.T, seed uint64) *world {
-	w := &world{t: t, rng: rand.New(rand.NewPCG(seed, 0)), stopLoad: func() {}}
+	w := &world{t: t, rng: rand.New(rand.NewPCG(seed, 0)), clientRNG: rand.New(rand.NewPCG(seed, 3)), stopLoad: func() {}}
 	w.drawSetup()
 	w.devices = devices{
 		account: &account{name: "DEVICES", id: "DEVICES", domain: w.hub}, rng: rand.New(rand.NewPCG(seed, 1)), password: "secret", waiting: map[string]bool{},
@@ -99,7 +100,7 @@ func (w *world) startLoad() {
 		publishers.Go(func() {
 			for pace := time.Tick(100 * time.Millisecond); ctx.Err() == nil; <-pace {
 				w.mu.Lock()
-				s := pick(rand.New(rand.NewPCG(rand.Uint64(), 0)), filter(w.streams, func(s *stream) bool { return s.isUnderLoad })...)
+				s := pick(w.clientRNG, filter(w.streams, func(s *stream) bool { return s.isUnderLoad })...)
 				w.mu.Unlock()
 				if s != nil {
 					w.publishLoad(ctx, s)
@@ -107,6 +108,13 @@ func (w *world) startLoad() {
 			}
 		})
 	}
+}
+
+// choose returns a client's choice among n things. It takes no number from the steps, whose order a seed fixes.
+func (w *world) choose(n int) int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.clientRNG.IntN(n)
 }
 
 func (w *world) publishLoad(ctx context.Context, s *stream) {
@@ -120,7 +128,7 @@ func (w *world) publishLoad(ctx context.Context, s *stream) {
 	if c, err := w.connect(s.account); loaded && err == nil {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		_ = w.publish(ctx, c, s.name, ledger, fmt.Sprint("load ", rand.Uint64()))
+		_ = w.publish(ctx, c, s.name, ledger, "load "+newPayload(0))
 	}
 }
 

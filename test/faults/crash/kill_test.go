@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/midge-nats/midge/internal/testkit/harness"
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 )
 
 const timeout = 30 * time.Second
@@ -23,8 +24,7 @@ const timeout = 30 * time.Second
 func TestKill(t *testing.T) {
 	for _, sync := range []string{"always", "2m"} {
 		t.Run(sync, func(t *testing.T) {
-			seed := rand.Uint64()
-			t.Logf("seed %d", seed)
+			seed := testutil.Seed(t)
 			rng := rand.New(rand.NewPCG(seed, 1))
 			config := fmt.Sprintf("listen: \"127.0.0.1:-1\"\njetstream { store_dir: %q, sync_interval: %q }", t.TempDir(), sync)
 			l := newLoad()

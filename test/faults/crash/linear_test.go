@@ -17,13 +17,13 @@ import (
 
 	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/internal/testkit/kvmodel"
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 )
 
 // A bucket is linearizable although its server is killed repeatedly: some sequential order of the clients' concurrent
 // puts, updates, deletes and gets explains every response. [J-60] [J-51]
 func TestLinearizable(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testutil.Seed(t)
 	config := fmt.Sprintf("listen: \"127.0.0.1:-1\"\njetstream { store_dir: %q }", t.TempDir())
 	h := &history{began: time.Now()}
 	lives := max(*kills/4, 1)

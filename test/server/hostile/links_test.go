@@ -13,6 +13,7 @@ import (
 
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/testkit/harness"
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/server"
 )
 
@@ -140,8 +141,7 @@ func (h *hub) expectWitnessServed(t *testing.T, said []byte) {
 
 // The server survives every order, repetition and truncation of link operations, and keeps no state from them.
 func TestLinksInAnyOrder(t *testing.T) {
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d", seed)
+	seed := testutil.Seed(t)
 	for _, protocol := range []string{"route", "gateway", "leafnode"} {
 		t.Run(protocol, func(t *testing.T) {
 			t.Parallel()

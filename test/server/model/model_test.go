@@ -52,11 +52,7 @@ func TestAgainstOracle(t *testing.T) {
 		n = configsShort
 	}
 	n = setting(t, "MIDGE_MODEL_CONFIGS", n)
-	seed, _ := testutil.SeedRange(1)
-	if os.Getenv("MIDGE_SEED") == "" {
-		seed = rand.Uint64()
-	}
-	t.Logf("MIDGE_SEED=%d", seed)
+	seed := testutil.Seed(t)
 	for i := range n {
 		trial := &trial{T: t, generator: generator{rand.New(rand.NewPCG(seed, i))}}
 		if !trial.run() {

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/testkit/harness"
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/server/otel"
 )
@@ -233,9 +235,14 @@ func (s *system) export(which []string) {
 	}
 }
 
-// context is a new trace with the publisher's span.
+// numContexts makes each trace unique.
+var numContexts atomic.Uint64
+
+// newContext returns a new trace with the publisher's span.
 func newContext() (trace, span, header string) {
-	trace, span = fmt.Sprintf("%016x%016x", rand.Uint64()|1, rand.Uint64()), fmt.Sprintf("%016x", rand.Uint64()|1)
+	random := rand.NewPCG(numContexts.Add(1), 0)
+	trace = fmt.Sprintf("%016x%016x", random.Uint64()|1, random.Uint64())
+	span = fmt.Sprintf("%016x", random.Uint64()|1)
 	return trace, span, "00-" + trace + "-" + span + "-01"
 }
 
@@ -276,8 +283,7 @@ var serversOnEveryPath = []string{"EAST-1", "EAST-2", "EAST-3", "WEST-3", "EDGE"
 // several messages are identical. The system is that of midge demo: a mapping, a service import, a stream, a queue
 // group, routes, a gateway and a leafnode.
 func TestAnySubsetIsOneTree(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testutil.Seed(t)
 	random := rand.New(rand.NewPCG(seed, 0))
 	s := startSystem(t, "")
 	subsets := [][]string{names, {"EAST-1", "EAST-3", "WEST-2", "EDGE"}, {"EAST-2", "WEST-1", "WEST-3"}}

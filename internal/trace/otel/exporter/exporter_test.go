@@ -113,8 +113,7 @@ func traceOf(n int, flags, span string) Message {
 // either another exported span or the publisher's span, and all span ids are unique.
 func TestAnyOrderGivesOneTree(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		seed := uint64(time.Now().UnixNano())
-		t.Logf("seed %d", seed)
+		seed := testutil.Seed(t)
 		list := recordedMessages(t)
 		rand.New(rand.NewPCG(seed, 0)).Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
 

@@ -15,6 +15,8 @@ import (
 	commonpb "go.opentelemetry.io/proto/slim/otlp/common/v1"
 	tracepb "go.opentelemetry.io/proto/slim/otlp/trace/v1"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 )
 
 // attributeStrings returns the values of the attributes as strings, by key.
@@ -282,7 +284,7 @@ func TestResourceOfAServer(t *testing.T) {
 }
 
 func TestTextIsCutBetweenCharacters(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testutil.Seed(t)
 	random := rand.New(rand.NewPCG(seed, 0))
 	for range 2000 {
 		var b strings.Builder

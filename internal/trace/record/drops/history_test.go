@@ -12,6 +12,7 @@ import (
 	"weak"
 
 	"github.com/midge-nats/midge/internal/base/memlimit"
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 )
 
 var testStart = time.Now()
@@ -127,8 +128,7 @@ func TestEachIDIsKept(t *testing.T) {
 
 // Each eviction takes the oldest item of a fullest subject of a fullest account. [I-31]
 func TestEvictionOrder(t *testing.T) {
-	seed := rand.Uint64()
-	t.Log("seed", seed)
+	seed := testutil.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	h := NewHistory()
 	h.SetLimits(1<<30, 0)
