@@ -15,31 +15,31 @@ import (
 // A stream is backed up and restored as the command line tool does it: its inboxes are all below a wildcard that it
 // listens to already, and it subscribes to the chunks only after the response. [J-120]
 func TestBackupAndRestore(t *testing.T) {
-	everywhere(t, func(t *testing.T, srv harness.Server) {
-		ctx, js := open(t, srv)
-		s := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s.>"}}))
-		const n = 500
-		for i := range n {
-			must[*jetstream.PubAck](t)(js.Publish(ctx, fmt.Sprint("s.", i), []byte(strings.Repeat("x", i))))
-		}
-		check(t, s.DeleteMsg(ctx, 7))
-		must[jetstream.Consumer](t)(s.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "C", AckPolicy: jetstream.AckExplicitPolicy}))
+	t.Parallel()
+	srv := harness.Start(t, withStreams(t))
+	ctx, js := open(t, srv)
+	s := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s.>"}}))
+	const n = 500
+	for i := range n {
+		must[*jetstream.PubAck](t)(js.Publish(ctx, fmt.Sprint("s.", i), []byte(strings.Repeat("x", i))))
+	}
+	check(t, s.DeleteMsg(ctx, 7))
+	must[jetstream.Consumer](t)(s.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "C", AckPolicy: jetstream.AckExplicitPolicy}))
 
-		nc := js.Conn()
-		to := nc.NewRespInbox()
-		about := requestBackup(t, nc, "S", to)
-		chunks := receiveChunks(t, harness.Subscribe(t, nc, to))
-		check(t, js.DeleteStream(ctx, "S"))
-		restore(t, nc, "S", about, chunks)
+	nc := js.Conn()
+	to := nc.NewRespInbox()
+	about := requestBackup(t, nc, "S", to)
+	chunks := receiveChunks(t, harness.Subscribe(t, nc, to))
+	check(t, js.DeleteStream(ctx, "S"))
+	restore(t, nc, "S", about, chunks)
 
-		s = must[jetstream.Stream](t)(js.Stream(ctx, "S"))
-		if st := s.CachedInfo().State; st.Msgs != n-1 || st.LastSeq != n || st.Consumers != 1 || st.NumDeleted != 1 {
-			t.Errorf("restored: %+v", st)
-		}
-		if m := must[*jetstream.RawStreamMsg](t)(s.GetMsg(ctx, n)); m.Subject != fmt.Sprint("s.", n-1) || len(m.Data) != n-1 {
-			t.Errorf("the last message is %q, %d bytes", m.Subject, len(m.Data))
-		}
-	})
+	s = must[jetstream.Stream](t)(js.Stream(ctx, "S"))
+	if st := s.CachedInfo().State; st.Msgs != n-1 || st.LastSeq != n || st.Consumers != 1 || st.NumDeleted != 1 {
+		t.Errorf("restored: %+v", st)
+	}
+	if m := must[*jetstream.RawStreamMsg](t)(s.GetMsg(ctx, n)); m.Subject != fmt.Sprint("s.", n-1) || len(m.Data) != n-1 {
+		t.Errorf("the last message is %q, %d bytes", m.Subject, len(m.Data))
+	}
 }
 
 // restoreRequest is the body of a restore request.

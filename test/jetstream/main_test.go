@@ -1,6 +1,5 @@
 // Package jetstream_test holds what users of streams rely on: both JetStream
-// interfaces of the client library, key-value buckets and object stores,
-// against the binary and the embedded server.
+// interfaces of the client library, key-value buckets and object stores.
 package jetstream_test
 
 import (
@@ -34,14 +33,6 @@ const requestPause = time.Millisecond
 // withStreams returns the configuration of a server with streams in a directory of the test's.
 func withStreams(t *testing.T) string {
 	return fmt.Sprintf("jetstream { store_dir: %q }", t.TempDir())
-}
-
-// everywhere runs a scenario with streams against the binary and the embedded
-// server.
-func everywhere(t *testing.T, scenario func(t *testing.T, srv harness.Server)) {
-	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
-		scenario(t, start(t, withStreams(t)))
-	})
 }
 
 // open connects, and returns a context for the test and the API of nats.go's jetstream package.

@@ -72,49 +72,49 @@ func summarizeMessage(m *nats.Msg) string {
 
 // Pipelined requests of a client are executed and responded to in order. [J-7]
 func TestRequestsKeepTheirOrder(t *testing.T) {
-	everywhere(t, func(t *testing.T, srv harness.Server) {
-		k := newPipelinedClient(t, srv)
-		k.send(t, "$JS.API.STREAM.CREATE.A", `{"name":"A","subjects":["a.*"],"allow_direct":true}`)
-		k.send(t, "$JS.API.STREAM.CREATE.A", `{"name":"A","subjects":["b.*"]}`)
-		k.send(t, "$JS.API.CONSUMER.CREATE.A.c", `{"stream_name":"A","config":{"durable_name":"c"}}`)
-		k.send(t, "$JS.API.STREAM.PURGE.A", "")
-		k.send(t, "$JS.API.CONSUMER.DELETE.A.c", "")
-		k.send(t, "$JS.API.CONSUMER.INFO.A.c", "")
-		k.expect(t, "to.1 stream_create", "to.2 stream_create 10058", "to.3 consumer_create", "to.4 stream_purge", "to.5 consumer_delete",
-			"to.6 consumer_info 10014")
+	t.Parallel()
+	srv := harness.Start(t, withStreams(t))
+	k := newPipelinedClient(t, srv)
+	k.send(t, "$JS.API.STREAM.CREATE.A", `{"name":"A","subjects":["a.*"],"allow_direct":true}`)
+	k.send(t, "$JS.API.STREAM.CREATE.A", `{"name":"A","subjects":["b.*"]}`)
+	k.send(t, "$JS.API.CONSUMER.CREATE.A.c", `{"stream_name":"A","config":{"durable_name":"c"}}`)
+	k.send(t, "$JS.API.STREAM.PURGE.A", "")
+	k.send(t, "$JS.API.CONSUMER.DELETE.A.c", "")
+	k.send(t, "$JS.API.CONSUMER.INFO.A.c", "")
+	k.expect(t, "to.1 stream_create", "to.2 stream_create 10058", "to.3 consumer_create", "to.4 stream_purge", "to.5 consumer_delete",
+		"to.6 consumer_info 10014")
 
-		const n = 50
-		for i := range n {
-			harness.Publish(t, k.nc, fmt.Sprintf("a.%d", i), fmt.Sprint("m", i))
-		}
-		harness.Request(t, k.nc, "a.last", "")
-		var want []string
-		for i := range n {
-			k.send(t, fmt.Sprintf("$JS.API.DIRECT.GET.A.a.%d", i), "")
-			want = append(want, fmt.Sprintf("to.%d m%d", i+1, i))
-		}
-		k.expect(t, want...)
-	})
+	const n = 50
+	for i := range n {
+		harness.Publish(t, k.nc, fmt.Sprintf("a.%d", i), fmt.Sprint("m", i))
+	}
+	harness.Request(t, k.nc, "a.last", "")
+	var want []string
+	for i := range n {
+		k.send(t, fmt.Sprintf("$JS.API.DIRECT.GET.A.a.%d", i), "")
+		want = append(want, fmt.Sprintf("to.%d m%d", i+1, i))
+	}
+	k.expect(t, want...)
 }
 
 // The response to a consumer's creation precedes its deliveries, and a waiting pull gets a final status. [J-31] [J-48]
 func TestResponsesBeforeDeliveries(t *testing.T) {
-	everywhere(t, func(t *testing.T, srv harness.Server) {
-		k := newPipelinedClient(t, srv)
-		k.send(t, "$JS.API.STREAM.CREATE.A", `{"name":"A","subjects":["a"]}`)
-		k.expect(t, "to.1 stream_create")
-		k.send(t, "a", "one")
-		k.expect(t, "to.1 stored 1")
-		for i := range 10 {
-			harness.Subscribe(t, k.nc, fmt.Sprintf("to.push%d", i)) // a subscription to to.* is not interest in the deliver subject
-			k.send(t, fmt.Sprintf("$JS.API.CONSUMER.CREATE.A.p%d", i),
-				fmt.Sprintf(`{"stream_name":"A","config":{"deliver_subject":"to.push%d","inactive_threshold":60000000000}}`, i))
-			k.expect(t, "to.1 consumer_create", "a one")
-		}
-		k.send(t, "$JS.API.CONSUMER.CREATE.A.c", `{"stream_name":"A","config":{"durable_name":"c","deliver_policy":"new","ack_policy":"explicit"}}`)
-		k.expect(t, "to.1 consumer_create")
-		k.send(t, "$JS.API.CONSUMER.MSG.NEXT.A.c", `1`)
-		k.send(t, "$JS.API.CONSUMER.DELETE.A.c", "")
-		k.expect(t, "to.1 409 Consumer Deleted", "to.2 consumer_delete")
-	})
+	t.Parallel()
+	srv := harness.Start(t, withStreams(t))
+	k := newPipelinedClient(t, srv)
+	k.send(t, "$JS.API.STREAM.CREATE.A", `{"name":"A","subjects":["a"]}`)
+	k.expect(t, "to.1 stream_create")
+	k.send(t, "a", "one")
+	k.expect(t, "to.1 stored 1")
+	for i := range 10 {
+		harness.Subscribe(t, k.nc, fmt.Sprintf("to.push%d", i)) // a subscription to to.* is not interest in the deliver subject
+		k.send(t, fmt.Sprintf("$JS.API.CONSUMER.CREATE.A.p%d", i),
+			fmt.Sprintf(`{"stream_name":"A","config":{"deliver_subject":"to.push%d","inactive_threshold":60000000000}}`, i))
+		k.expect(t, "to.1 consumer_create", "a one")
+	}
+	k.send(t, "$JS.API.CONSUMER.CREATE.A.c", `{"stream_name":"A","config":{"durable_name":"c","deliver_policy":"new","ack_policy":"explicit"}}`)
+	k.expect(t, "to.1 consumer_create")
+	k.send(t, "$JS.API.CONSUMER.MSG.NEXT.A.c", `1`)
+	k.send(t, "$JS.API.CONSUMER.DELETE.A.c", "")
+	k.expect(t, "to.1 409 Consumer Deleted", "to.2 consumer_delete")
 }

@@ -40,81 +40,80 @@ func texts(ctx context.Context, t *testing.T, s jetstream.Stream) (list []string
 // An account sources queues of another from a start sequence. The server restarts, and the source is removed and added
 // again: each message arrives once, and the queue keeps what has not been sourced. [J-27] [J-93]
 func TestQueueIsSourcedByAnotherAccount(t *testing.T) {
-	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
-		conf := withStreams(t) + queueExportConfig
-		srv := start(t, conf)
-		var ctx context.Context
-		var near, far jetstream.JetStream
-		reopen := func() {
-			as := func(user string) jetstream.JetStream {
-				return must[jetstream.JetStream](t)(jetstream.New(harness.Connect(t, srv, nats.UserInfo(user, "pwd"))))
-			}
-			ctx = t.Context()
-			near = as("origin")
-			far = as("copy")
+	t.Parallel()
+	conf := withStreams(t) + queueExportConfig
+	srv := harness.Start(t, conf)
+	var ctx context.Context
+	var near, far jetstream.JetStream
+	reopen := func() {
+		as := func(user string) jetstream.JetStream {
+			return must[jetstream.JetStream](t)(jetstream.New(harness.Connect(t, srv, nats.UserInfo(user, "pwd"))))
 		}
-		reopen()
-		for _, kind := range []jetstream.RetentionPolicy{jetstream.WorkQueuePolicy, jetstream.InterestPolicy} {
-			name := strings.ToUpper(kind.String())
-			must[jetstream.Stream](t)(near.CreateStream(ctx, jetstream.StreamConfig{Name: name, Subjects: []string{name + ".*"}, Retention: kind}))
-			sent := 0
-			send := func(n int) {
-				for range n {
-					must[*jetstream.PubAck](t)(near.Publish(ctx, name+".job", fmt.Append(nil, sent)))
-					sent++
-				}
+		ctx = t.Context()
+		near = as("origin")
+		far = as("copy")
+	}
+	reopen()
+	for _, kind := range []jetstream.RetentionPolicy{jetstream.WorkQueuePolicy, jetstream.InterestPolicy} {
+		name := strings.ToUpper(kind.String())
+		must[jetstream.Stream](t)(near.CreateStream(ctx, jetstream.StreamConfig{Name: name, Subjects: []string{name + ".*"}, Retention: kind}))
+		sent := 0
+		send := func(n int) {
+			for range n {
+				must[*jetstream.PubAck](t)(near.Publish(ctx, name+".job", fmt.Append(nil, sent)))
+				sent++
 			}
-			send(5)
-			config := jetstream.StreamConfig{Name: "FROM_" + name, Subjects: []string{"own." + name}, Sources: []*jetstream.StreamSource{{
-				Name: name, OptStartSeq: 4, External: &jetstream.ExternalStream{APIPrefix: "ORIGIN.API", DeliverPrefix: "copy." + name},
-			}}}
-			must[jetstream.Stream](t)(far.CreateStream(ctx, config))
-			first, left := 3, uint64(3)
-			has := func() {
-				t.Helper()
-				var want []string
-				for i := first; i < sent; i++ {
-					want = append(want, fmt.Sprint(i))
-				}
-				var got []string
-				harness.WaitUntil(t, name+" is sourced", func() bool {
-					got = texts(ctx, t, must[jetstream.Stream](t)(far.Stream(ctx, config.Name)))
-					return len(got) >= len(want)
-				})
-				if !slices.Equal(got, want) {
-					t.Errorf("the sourcing stream of %s has %q, want %q", name, got, want)
-				}
-				harness.WaitUntil(t, name+" keeps only what nobody sources", func() bool { return countMessages(ctx, t, near, name) == left })
+		}
+		send(5)
+		config := jetstream.StreamConfig{Name: "FROM_" + name, Subjects: []string{"own." + name}, Sources: []*jetstream.StreamSource{{
+			Name: name, OptStartSeq: 4, External: &jetstream.ExternalStream{APIPrefix: "ORIGIN.API", DeliverPrefix: "copy." + name},
+		}}}
+		must[jetstream.Stream](t)(far.CreateStream(ctx, config))
+		first, left := 3, uint64(3)
+		has := func() {
+			t.Helper()
+			var want []string
+			for i := first; i < sent; i++ {
+				want = append(want, fmt.Sprint(i))
 			}
-			if kind == jetstream.InterestPolicy {
-				first, left = 5, 0 // the earlier messages had no interest, and were not kept
-				harness.WaitUntil(t, "the source reads", func() bool {
-					return must[*jetstream.StreamInfo](t)(must[jetstream.Stream](t)(near.Stream(ctx, name)).Info(ctx)).State.Consumers == 1
-				})
-			}
-			send(5)
-			has()
-			srv.Stop(t)
-			srv = start(t, conf)
-			reopen()
-			send(5)
-			has()
-			from := config.Sources
-			config.Sources = nil
-			must[jetstream.Stream](t)(far.UpdateStream(ctx, config))
-			harness.WaitUntil(t, "nobody reads", func() bool {
-				return must[*jetstream.StreamInfo](t)(must[jetstream.Stream](t)(near.Stream(ctx, name)).Info(ctx)).State.Consumers == 0
+			var got []string
+			harness.WaitUntil(t, name+" is sourced", func() bool {
+				got = texts(ctx, t, must[jetstream.Stream](t)(far.Stream(ctx, config.Name)))
+				return len(got) >= len(want)
 			})
-			if kind == jetstream.WorkQueuePolicy {
-				send(5)
+			if !slices.Equal(got, want) {
+				t.Errorf("the sourcing stream of %s has %q, want %q", name, got, want)
 			}
-			config.Sources = from
-			must[jetstream.Stream](t)(far.UpdateStream(ctx, config))
-			harness.WaitUntil(t, "the source reads again", func() bool {
+			harness.WaitUntil(t, name+" keeps only what nobody sources", func() bool { return countMessages(ctx, t, near, name) == left })
+		}
+		if kind == jetstream.InterestPolicy {
+			first, left = 5, 0 // the earlier messages had no interest, and were not kept
+			harness.WaitUntil(t, "the source reads", func() bool {
 				return must[*jetstream.StreamInfo](t)(must[jetstream.Stream](t)(near.Stream(ctx, name)).Info(ctx)).State.Consumers == 1
 			})
-			send(5)
-			has()
 		}
-	})
+		send(5)
+		has()
+		srv.Stop(t)
+		srv = harness.Start(t, conf)
+		reopen()
+		send(5)
+		has()
+		from := config.Sources
+		config.Sources = nil
+		must[jetstream.Stream](t)(far.UpdateStream(ctx, config))
+		harness.WaitUntil(t, "nobody reads", func() bool {
+			return must[*jetstream.StreamInfo](t)(must[jetstream.Stream](t)(near.Stream(ctx, name)).Info(ctx)).State.Consumers == 0
+		})
+		if kind == jetstream.WorkQueuePolicy {
+			send(5)
+		}
+		config.Sources = from
+		must[jetstream.Stream](t)(far.UpdateStream(ctx, config))
+		harness.WaitUntil(t, "the source reads again", func() bool {
+			return must[*jetstream.StreamInfo](t)(must[jetstream.Stream](t)(near.Stream(ctx, name)).Info(ctx)).State.Consumers == 1
+		})
+		send(5)
+		has()
+	}
 }

@@ -34,41 +34,40 @@ func findFilesContaining(t *testing.T, dir, text string) (files []string) {
 func TestEncryption(t *testing.T) {
 	for _, cipher := range []string{"chachapoly", "aes"} {
 		t.Run(cipher, func(t *testing.T) {
-			harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
-				dir := t.TempDir()
-				with := func(keys string) harness.Server {
-					return start(t, fmt.Sprintf("http: \"127.0.0.1:-1\"\njetstream { store_dir: %q, cipher: %s, %s }", dir, cipher, keys))
+			t.Parallel()
+			dir := t.TempDir()
+			with := func(keys string) harness.Server {
+				return harness.Start(t, fmt.Sprintf("http: \"127.0.0.1:-1\"\njetstream { store_dir: %q, cipher: %s, %s }", dir, cipher, keys))
+			}
+			const secret, subject = "attack at dawn, ", "orders.secret"
+			srv := with("key: one")
+			ctx, js := open(t, srv)
+			s := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"orders.*"}}))
+			c := must[jetstream.Consumer](t)(s.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "c", AckPolicy: jetstream.AckExplicitPolicy}))
+			for i := range 100 {
+				must[*jetstream.PubAck](t)(js.Publish(ctx, subject, fmt.Append(nil, secret, i), jetstream.WithMsgID(fmt.Sprint("id-of-", i))))
+			}
+			check(t, fetch(t, c, 1)[0].DoubleAck(ctx))
+			srv.Stop(t)
+			for _, text := range []string{secret, subject, "id-of-"} {
+				if files := findFilesContaining(t, dir, text); len(files) > 0 {
+					t.Errorf("%q can be read in %v", text, files)
 				}
-				const secret, subject = "attack at dawn, ", "orders.secret"
-				srv := with("key: one")
-				ctx, js := open(t, srv)
-				s := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"orders.*"}}))
-				c := must[jetstream.Consumer](t)(s.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "c", AckPolicy: jetstream.AckExplicitPolicy}))
-				for i := range 100 {
-					must[*jetstream.PubAck](t)(js.Publish(ctx, subject, fmt.Append(nil, secret, i), jetstream.WithMsgID(fmt.Sprint("id-of-", i))))
-				}
-				check(t, fetch(t, c, 1)[0].DoubleAck(ctx))
-				srv.Stop(t)
-				for _, text := range []string{secret, subject, "id-of-"} {
-					if files := findFilesContaining(t, dir, text); len(files) > 0 {
-						t.Errorf("%q can be read in %v", text, files)
-					}
-				}
+			}
 
-				srv = with("key: two")
-				ctx, js = open(t, srv)
-				if _, err := js.Stream(ctx, "S"); err == nil || !strings.Contains(err.Error(), "offline") {
-					t.Errorf("with another key: %v, want that the stream is offline", err)
-				}
-				srv.Stop(t)
+			srv = with("key: two")
+			ctx, js = open(t, srv)
+			if _, err := js.Stream(ctx, "S"); err == nil || !strings.Contains(err.Error(), "offline") {
+				t.Errorf("with another key: %v, want that the stream is offline", err)
+			}
+			srv.Stop(t)
 
-				srv = with("key: two, prev_key: one")
-				expectStreamIntact(t, srv, secret, 100)
-				_, js = open(t, srv)
-				must[*jetstream.PubAck](t)(js.Publish(t.Context(), subject, fmt.Append(nil, secret, 100)))
-				srv.Stop(t)
-				expectStreamIntact(t, with("key: two, prev_key: one"), secret, 101)
-			})
+			srv = with("key: two, prev_key: one")
+			expectStreamIntact(t, srv, secret, 100)
+			_, js = open(t, srv)
+			must[*jetstream.PubAck](t)(js.Publish(t.Context(), subject, fmt.Append(nil, secret, 100)))
+			srv.Stop(t)
+			expectStreamIntact(t, with("key: two, prev_key: one"), secret, 101)
 		})
 	}
 }

@@ -151,141 +151,139 @@ func TestSourcingBetweenAccounts(t *testing.T) {
 
 // A mirror that starts late uses the sequences of its origin from the first message. [J-92]
 func TestMirrorBeginsLate(t *testing.T) {
-	everywhere(t, func(t *testing.T, srv harness.Server) {
-		k := newPipelinedClient(t, srv)
-		k.send(t, "$JS.API.STREAM.CREATE.O", `{"name":"O"}`)
-		k.expect(t, "to.1 stream_create")
-		k.send(t, "O", "")
-		k.send(t, "O", "")
-		k.expect(t, "to.1 stored 1", "to.2 stored 2")
-		k.send(t, "$JS.API.STREAM.CREATE.M", `{"name":"M","mirror":{"name":"O","opt_start_time":"2099-01-01T00:00:00Z"}}`)
-		k.expect(t, "to.1 stream_create")
-		harness.WaitUntil(t, "the mirror is where its origin is", func() bool {
-			var info struct {
-				State struct {
-					First uint64 `json:"first_seq"`
-					Last  uint64 `json:"last_seq"`
-				}
+	t.Parallel()
+	srv := harness.Start(t, withStreams(t))
+	k := newPipelinedClient(t, srv)
+	k.send(t, "$JS.API.STREAM.CREATE.O", `{"name":"O"}`)
+	k.expect(t, "to.1 stream_create")
+	k.send(t, "O", "")
+	k.send(t, "O", "")
+	k.expect(t, "to.1 stored 1", "to.2 stored 2")
+	k.send(t, "$JS.API.STREAM.CREATE.M", `{"name":"M","mirror":{"name":"O","opt_start_time":"2099-01-01T00:00:00Z"}}`)
+	k.expect(t, "to.1 stream_create")
+	harness.WaitUntil(t, "the mirror is where its origin is", func() bool {
+		var info struct {
+			State struct {
+				First uint64 `json:"first_seq"`
+				Last  uint64 `json:"last_seq"`
 			}
-			harness.RequestJSON(t, k.nc, "$JS.API.STREAM.INFO.M", "", &info)
-			return info.State.First == 3 && info.State.Last == 2
-		})
+		}
+		harness.RequestJSON(t, k.nc, "$JS.API.STREAM.INFO.M", "", &info)
+		return info.State.First == 3 && info.State.Last == 2
 	})
 }
 
 // An account that imports the API and the subjects of a stream uses it as its owner does: messages are delivered with
 // their stored subjects, and stored as they were sent. [A-9] [J-36]
 func TestStreamOfAnotherAccount(t *testing.T) {
-	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
-		srv := start(t, withStreams(t)+`
-			accounts {
-				A { jetstream: enabled, users: [{user: a, password: a}], exports: [
-					{service: "$JS.API.>", response_type: stream}, {service: "$JS.ACK.>"}, {service: "s.*"}] }
-				B { users: [{user: b, password: b}], imports: [
-					{service: {account: A, subject: "$JS.API.>"}, to: "A.API.>"},
-					{service: {account: A, subject: "$JS.ACK.>"}}, {service: {account: A, subject: "s.*"}}] }
-			}`)
-		harness.Request(t, harness.Connect(t, srv, nats.UserInfo("a", "a")), "$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s.*"]}`)
-		nc := harness.Connect(t, srv, nats.UserInfo("b", "b"))
-		k := &pipelinedClient{nc: nc, sub: harness.Subscribe(t, nc, "to.*")}
-		k.send(t, "s.1", "one")
-		k.send(t, "A.API.CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}`)
-		k.expect(t, "to.1 stored 1", "to.2 consumer_create")
-		k.send(t, "A.API.CONSUMER.MSG.NEXT.S.c", "1")
-		m := harness.Next(t, k.sub)
-		if m.Subject != "s.1" || string(m.Data) != "one" || len(m.Header) > 0 {
-			t.Errorf("got %q on %q with headers %v", m.Data, m.Subject, m.Header)
-		}
-		harness.Request(t, nc, m.Reply, "")
-		var info struct {
-			State struct{ Bytes int }
-			Acks  struct {
-				Stream int `json:"stream_seq"`
-			} `json:"ack_floor"`
-		}
-		harness.RequestJSON(t, nc, "A.API.CONSUMER.INFO.S.c", "", &info)
-		harness.RequestJSON(t, nc, "A.API.STREAM.INFO.S", "", &info)
-		if info.Acks.Stream != 1 || info.State.Bytes != 30+3+3 { // [jetstream-api.md 8.6]
-			t.Errorf("%+v", info)
-		}
-	})
+	t.Parallel()
+	srv := harness.Start(t, withStreams(t)+`
+		accounts {
+			A { jetstream: enabled, users: [{user: a, password: a}], exports: [
+				{service: "$JS.API.>", response_type: stream}, {service: "$JS.ACK.>"}, {service: "s.*"}] }
+			B { users: [{user: b, password: b}], imports: [
+				{service: {account: A, subject: "$JS.API.>"}, to: "A.API.>"},
+				{service: {account: A, subject: "$JS.ACK.>"}}, {service: {account: A, subject: "s.*"}}] }
+		}`)
+	harness.Request(t, harness.Connect(t, srv, nats.UserInfo("a", "a")), "$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s.*"]}`)
+	nc := harness.Connect(t, srv, nats.UserInfo("b", "b"))
+	k := &pipelinedClient{nc: nc, sub: harness.Subscribe(t, nc, "to.*")}
+	k.send(t, "s.1", "one")
+	k.send(t, "A.API.CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}`)
+	k.expect(t, "to.1 stored 1", "to.2 consumer_create")
+	k.send(t, "A.API.CONSUMER.MSG.NEXT.S.c", "1")
+	m := harness.Next(t, k.sub)
+	if m.Subject != "s.1" || string(m.Data) != "one" || len(m.Header) > 0 {
+		t.Errorf("got %q on %q with headers %v", m.Data, m.Subject, m.Header)
+	}
+	harness.Request(t, nc, m.Reply, "")
+	var info struct {
+		State struct{ Bytes int }
+		Acks  struct {
+			Stream int `json:"stream_seq"`
+		} `json:"ack_floor"`
+	}
+	harness.RequestJSON(t, nc, "A.API.CONSUMER.INFO.S.c", "", &info)
+	harness.RequestJSON(t, nc, "A.API.STREAM.INFO.S", "", &info)
+	if info.Acks.Stream != 1 || info.State.Bytes != 30+3+3 { // [jetstream-api.md 8.6]
+		t.Errorf("%+v", info)
+	}
 }
 
 // An account without JetStream that imports another's API unchanged gets that account's information. [J-2] [A-9]
 func TestAPIOfAnotherAccount(t *testing.T) {
-	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
-		srv := start(t, withStreams(t)+`
-			accounts {
-				A { jetstream: enabled, users: [{user: a, password: a}], exports: [ {service: "$JS.API.>"}, {service: "$JS.API.INFO"} ] }
-				ALL { users: [{user: all, password: p}], imports: [ {service: {account: A, subject: "$JS.API.>"}} ] }
-				ONE { users: [{user: one, password: p}], imports: [ {service: {account: A, subject: "$JS.API.INFO"}} ] }
-				NONE { users: [{user: none, password: p}] }
-			}`)
-		as := func(user string) nats.JetStreamContext {
-			return must[nats.JetStreamContext](t)(harness.Connect(t, srv, nats.UserInfo(user, "p")).JetStream())
+	t.Parallel()
+	srv := harness.Start(t, withStreams(t)+`
+		accounts {
+			A { jetstream: enabled, users: [{user: a, password: a}], exports: [ {service: "$JS.API.>"}, {service: "$JS.API.INFO"} ] }
+			ALL { users: [{user: all, password: p}], imports: [ {service: {account: A, subject: "$JS.API.>"}} ] }
+			ONE { users: [{user: one, password: p}], imports: [ {service: {account: A, subject: "$JS.API.INFO"}} ] }
+			NONE { users: [{user: none, password: p}] }
+		}`)
+	as := func(user string) nats.JetStreamContext {
+		return must[nats.JetStreamContext](t)(harness.Connect(t, srv, nats.UserInfo(user, "p")).JetStream())
+	}
+	must[*nats.StreamInfo](t)(as("all").AddStream(&nats.StreamConfig{Name: "S"}))
+	for _, user := range []string{"all", "one"} {
+		if i := must[*nats.AccountInfo](t)(as(user).AccountInfo()); i.Streams != 1 {
+			t.Errorf("%s sees %+v", user, i)
 		}
-		must[*nats.StreamInfo](t)(as("all").AddStream(&nats.StreamConfig{Name: "S"}))
-		for _, user := range []string{"all", "one"} {
-			if i := must[*nats.AccountInfo](t)(as(user).AccountInfo()); i.Streams != 1 {
-				t.Errorf("%s sees %+v", user, i)
-			}
-		}
-		if _, err := as("one").StreamInfo("S"); !errors.Is(err, nats.ErrNoStreamResponse) &&
-			!errors.Is(err, nats.ErrNoResponders) && !errors.Is(err, nats.ErrJetStreamNotEnabled) {
-			t.Errorf("a request that is not imported: %v", err)
-		}
-		if _, err := as("none").AccountInfo(); !errors.Is(err, nats.ErrJetStreamNotEnabledForAccount) {
-			t.Errorf("an account without any: %v", err)
-		}
-	})
+	}
+	if _, err := as("one").StreamInfo("S"); !errors.Is(err, nats.ErrNoStreamResponse) &&
+		!errors.Is(err, nats.ErrNoResponders) && !errors.Is(err, nats.ErrJetStreamNotEnabled) {
+		t.Errorf("a request that is not imported: %v", err)
+	}
+	if _, err := as("none").AccountInfo(); !errors.Is(err, nats.ErrJetStreamNotEnabledForAccount) {
+		t.Errorf("an account without any: %v", err)
+	}
 }
 
 // A stream's subject transform also applies to sourced messages. [J-90]
 func TestSourcedMessagesAreTransformed(t *testing.T) {
-	everywhere(t, func(t *testing.T, srv harness.Server) {
-		k := newPipelinedClient(t, srv)
-		k.send(t, "$JS.API.STREAM.CREATE.O", `{"name":"O","subjects":["o.*"]}`)
-		k.send(t, "$JS.API.STREAM.CREATE.S", `{"name":"S","subject_transform":{"src":"o.*","dest":"t.$1"},"sources":[{"name":"O"}]}`)
-		k.expect(t, "to.1 stream_create", "to.2 stream_create")
-		k.send(t, "o.1", "")
-		k.expect(t, "to.1 stored 1")
-		harness.WaitUntil(t, "the sourced message is there under its own subject", func() bool {
-			var got struct {
-				Message struct{ Subject string }
-			}
-			harness.RequestJSON(t, k.nc, "$JS.API.STREAM.MSG.GET.S", `{"seq":1}`, &got)
-			return got.Message.Subject == "t.1"
-		})
+	t.Parallel()
+	srv := harness.Start(t, withStreams(t))
+	k := newPipelinedClient(t, srv)
+	k.send(t, "$JS.API.STREAM.CREATE.O", `{"name":"O","subjects":["o.*"]}`)
+	k.send(t, "$JS.API.STREAM.CREATE.S", `{"name":"S","subject_transform":{"src":"o.*","dest":"t.$1"},"sources":[{"name":"O"}]}`)
+	k.expect(t, "to.1 stream_create", "to.2 stream_create")
+	k.send(t, "o.1", "")
+	k.expect(t, "to.1 stored 1")
+	harness.WaitUntil(t, "the sourced message is there under its own subject", func() bool {
+		var got struct {
+			Message struct{ Subject string }
+		}
+		harness.RequestJSON(t, k.nc, "$JS.API.STREAM.MSG.GET.S", `{"seq":1}`, &got)
+		return got.Message.Subject == "t.1"
 	})
 }
 
 // The origin is replaced by another stream of its name. A source takes the new messages although it has seen their
 // sequences. A mirror, which keeps the sequences of its origin, reports an error. [J-93]
 func TestOriginIsReplaced(t *testing.T) {
-	everywhere(t, func(t *testing.T, srv harness.Server) {
-		ctx, js := open(t, srv)
-		origin := jetstream.StreamConfig{Name: "O", Subjects: []string{"o.>"}}
-		fill := func(n int) {
-			must[jetstream.Stream](t)(js.CreateStream(ctx, origin))
-			for i := range n {
-				must[*jetstream.PubAck](t)(js.Publish(ctx, fmt.Sprintf("o.%d", i), fmt.Append(nil, i)))
-			}
+	t.Parallel()
+	srv := harness.Start(t, withStreams(t))
+	ctx, js := open(t, srv)
+	origin := jetstream.StreamConfig{Name: "O", Subjects: []string{"o.>"}}
+	fill := func(n int) {
+		must[jetstream.Stream](t)(js.CreateStream(ctx, origin))
+		for i := range n {
+			must[*jetstream.PubAck](t)(js.Publish(ctx, fmt.Sprintf("o.%d", i), fmt.Append(nil, i)))
 		}
-		fill(5)
-		from := &jetstream.StreamSource{Name: "O"}
-		sourced := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Sources: []*jetstream.StreamSource{from}}))
-		mirror := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "M", Mirror: from}))
-		awaitSourced(ctx, t, sourced, "o", 5)
-		awaitSourced(ctx, t, mirror, "o", 5)
-		check(t, js.DeleteStream(ctx, "O"))
-		fill(3)
-		harness.WaitUntil(t, "the new messages are sourced", func() bool { return must[*jetstream.StreamInfo](t)(sourced.Info(ctx)).State.Msgs == 8 })
-		if m := must[*jetstream.RawStreamMsg](t)(sourced.GetMsg(ctx, 8)); m.Subject != "o.2" {
-			t.Errorf("the last one is %q", m.Subject)
-		}
-		harness.WaitUntil(t, "the mirror says what is wrong", func() bool {
-			err := must[*jetstream.StreamInfo](t)(mirror.Info(ctx)).Mirror.Error
-			return err != nil && err.ErrorCode == 10225
-		})
+	}
+	fill(5)
+	from := &jetstream.StreamSource{Name: "O"}
+	sourced := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Sources: []*jetstream.StreamSource{from}}))
+	mirror := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "M", Mirror: from}))
+	awaitSourced(ctx, t, sourced, "o", 5)
+	awaitSourced(ctx, t, mirror, "o", 5)
+	check(t, js.DeleteStream(ctx, "O"))
+	fill(3)
+	harness.WaitUntil(t, "the new messages are sourced", func() bool { return must[*jetstream.StreamInfo](t)(sourced.Info(ctx)).State.Msgs == 8 })
+	if m := must[*jetstream.RawStreamMsg](t)(sourced.GetMsg(ctx, 8)); m.Subject != "o.2" {
+		t.Errorf("the last one is %q", m.Subject)
+	}
+	harness.WaitUntil(t, "the mirror says what is wrong", func() bool {
+		err := must[*jetstream.StreamInfo](t)(mirror.Info(ctx)).Mirror.Error
+		return err != nil && err.ErrorCode == 10225
 	})
 }

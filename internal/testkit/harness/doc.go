@@ -1,14 +1,15 @@
 // Package harness starts servers for black-box tests, and connects to them with nats.go or over raw sockets.
 //
-// A scenario is a test function that takes a [Server]. [OnBinaryAndEmbedded] runs a scenario twice: against the midge
-// binary in a child process, and against a server embedded in the test process. This checks that both behave the same:
+// [Start] starts a server inside the test process:
 //
 //	func TestEcho(t *testing.T) {
-//		harness.OnBinaryAndEmbedded(t, `max_payload: 1k`, func(t *testing.T, srv harness.Server) {
-//			nc := harness.Connect(t, srv)
-//			...
-//		})
+//		t.Parallel()
+//		srv := harness.Start(t, `max_payload: 1k`)
+//		nc := harness.Connect(t, srv)
+//		...
 //	}
+//
+// Where the process matters, as for a kill or for its memory, [StartBinary] runs the midge binary instead.
 //
 // Each test gets its own servers on free loopback ports. They are stopped when the test ends, and their logs are
 // printed if it fails. Instead of sleeping, tests wait for a message, for a connection to close, or for a condition
@@ -25,7 +26,7 @@
 //
 //	MIDGE_TEST_BIN        path of the server binary; by default it is built from cmd/midge.
 //	                      Set it to another NATS server to run the same scenarios against that server.
-//	MIDGE_TEST_ONLY       "binary" or "embedded", to run scenarios in only that mode.
+//	MIDGE_TEST_ONLY       "binary" makes [Start] run the binary. With that or "embedded", [OnBinaryAndEmbedded] runs only one.
 //	MIDGE_REAL_TIME       if set, [Simulate] uses sockets and real time.
 //	MIDGE_TEST_PEERS      directories to search first for nats-server binaries, separated as in PATH.
 //	MIDGE_SKIP_TOOLS      if set, tests that need external programs are skipped, even if those are installed.

@@ -39,7 +39,7 @@ type Server interface {
 }
 
 // OnBinaryAndEmbedded runs scenario twice, each time with a new server: once against the binary and once against an
-// embedded server.
+// embedded server. It is for what the two do in different ways, such as a reload by a signal or by a method.
 func OnBinaryAndEmbedded(t *testing.T, config string, scenario func(t *testing.T, srv Server)) {
 	t.Helper()
 	ForEachStarter(t, func(t *testing.T, start Starter) { scenario(t, start(t, config)) })
@@ -73,8 +73,10 @@ var runModes = []struct {
 	{"embedded", StartEmbedded},
 }
 
-// StartForBenchmark starts a server for a benchmark. It is embedded, unless MIDGE_TEST_ONLY selects the binary.
-func StartForBenchmark(t testing.TB, config string) Server {
+// Start starts a server for a scenario in which the process does not matter. It is embedded, unless MIDGE_TEST_ONLY
+// selects the binary.
+func Start(t testing.TB, config string) Server {
+	t.Helper()
 	if os.Getenv("MIDGE_TEST_ONLY") == "binary" {
 		return StartBinary(t, config)
 	}

@@ -121,7 +121,7 @@ func BenchmarkFanIn(b *testing.B) {
 	for _, members := range []int{1, 4} {
 		b.Run(fmt.Sprintf("members=%d", members), func(b *testing.B) {
 			const publishers = 8
-			srv := harness.StartForBenchmark(b, "")
+			srv := harness.Start(b, "")
 			c := subscribeCounter(b, harness.Connect(b, srv), "bench.subject", "q")
 			for range members - 1 {
 				c.addSubscription(b, harness.Connect(b, srv), "bench.subject", "q")
@@ -155,7 +155,7 @@ func BenchmarkFanIn(b *testing.B) {
 
 // A client connects, subscribes and disconnects.
 func BenchmarkConnect(b *testing.B) {
-	srv := harness.StartForBenchmark(b, "")
+	srv := harness.Start(b, "")
 	for b.Loop() {
 		nc, err := harness.Dial(srv)
 		if err != nil {

@@ -46,7 +46,7 @@ func makeRequests(subject string) []*nats.Msg {
 func BenchmarkServiceImport(b *testing.B) {
 	for name, c := range map[string]struct{ user, subject string }{"plain": {"exp", "bench.service"}, "import": {"imp", "my.service"}} {
 		b.Run(name, func(b *testing.B) {
-			srv := harness.StartForBenchmark(b, importConfig)
+			srv := harness.Start(b, importConfig)
 			harness.Respond(b, harness.Connect(b, srv, user("exp")), "bench.service", func(m *nats.Msg) []byte { return m.Data })
 			responses := subscribeCounter(b, harness.Connect(b, srv, user(c.user)), "_INBOX.Xk8mXvCkrEVBBVoy0kN2bS.*", "")
 			nc, list := harness.Connect(b, srv, user(c.user)), makeRequests(c.subject)
@@ -60,7 +60,7 @@ func BenchmarkServiceImport(b *testing.B) {
 func BenchmarkStreamImport(b *testing.B) {
 	for name, c := range map[string]struct{ user, subject string }{"plain": {"exp", "bench.stream"}, "import": {"imp", "my.stream"}} {
 		b.Run(name, func(b *testing.B) {
-			srv := harness.StartForBenchmark(b, importConfig)
+			srv := harness.Start(b, importConfig)
 			got := subscribeCounter(b, harness.Connect(b, srv, user(c.user)), c.subject, "")
 			m := message(128)
 			m.Subject = "bench.stream"

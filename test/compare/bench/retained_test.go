@@ -15,7 +15,7 @@ func BenchmarkRetainedMessages(b *testing.B) {
 	for _, count := range []int{10_000, 100_000} {
 		b.Run(fmt.Sprint("retained=", count), func(b *testing.B) {
 			config := fmt.Sprintf("jetstream { store_dir: %q }\nmqtt { listen: \"127.0.0.1:-1\" }", b.TempDir())
-			srv := harness.StartForBenchmark(b, config)
+			srv := harness.Start(b, config)
 			pub := harness.ConnectDevice(b, srv, harness.MQTTOptions{})
 			for i := range count {
 				topic := fmt.Sprintf("site/%d/device/%d", i%10, i)

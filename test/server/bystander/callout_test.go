@@ -41,7 +41,7 @@ func TestCallouts(t *testing.T) {
 	for _, account := range []string{"", "APP", "AUTH"} {
 		t.Run(cmp.Or(account, "alone"), func(t *testing.T) {
 			t.Parallel()
-			s := &system{servers: harness.Cluster{}.Start(t, start, 2, func(int) string { return config })}
+			s := &system{servers: harness.Cluster{}.Start(t, harness.Start, 2, func(int) string { return config })}
 			service, _ := s.connect(t, 0, "auth")
 			other, _ := s.connect(t, 1, "auth")
 			harness.Respond(t, service, requests, authorize)

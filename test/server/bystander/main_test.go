@@ -7,7 +7,6 @@ package bystander_test
 
 import (
 	"fmt"
-	"os"
 	"testing"
 	"time"
 
@@ -55,20 +54,11 @@ type system struct {
 	audience *harness.Audience // nil without a bystander
 }
 
-// start runs servers inside the test, unless MIDGE_TEST_ONLY asks for the binary.
-func start(t testing.TB, config string) harness.Server {
-	t.Helper()
-	if os.Getenv("MIDGE_TEST_ONLY") == "binary" {
-		return harness.StartBinary(t, config)
-	}
-	return harness.StartEmbedded(t, config)
-}
-
 // startSystem starts one server or a cluster, with JetStream and the given configuration.
 func startSystem(t *testing.T, size int, config string) *system {
 	t.Helper()
 	c := harness.StartJetStreamCluster(t, harness.JetStreamOptions{
-		Size: size, Starter: start, JetStream: `sync_interval: "1m"`, Config: `leafnodes { listen: "127.0.0.1:-1" }` + "\n" + config,
+		Size: size, Starter: harness.Start, JetStream: `sync_interval: "1m"`, Config: `leafnodes { listen: "127.0.0.1:-1" }` + "\n" + config,
 	})
 	return &system{servers: c.Servers}
 }

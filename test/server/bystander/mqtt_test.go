@@ -22,9 +22,9 @@ func runMQTT(t *testing.T, scenario func(t *testing.T, s *system)) {
 }
 
 func startHubAndLeafnode(t *testing.T, config string) *system {
-	hub := start(t, config+fmt.Sprintf(`server_name: hub, jetstream { domain: hub, store_dir: %q, sync_interval: "1m" }
+	hub := harness.Start(t, config+fmt.Sprintf(`server_name: hub, jetstream { domain: hub, store_dir: %q, sync_interval: "1m" }
 		leafnodes { listen: "127.0.0.1:-1" }`, t.TempDir()))
-	leaf := start(t, strings.Replace(config, "mqtt {", "mqtt { js_domain: hub,", 1)+fmt.Sprintf(`server_name: leaf
+	leaf := harness.Start(t, strings.Replace(config, "mqtt {", "mqtt { js_domain: hub,", 1)+fmt.Sprintf(`server_name: leaf
 		leafnodes { remotes: [{ url: "nats://app:app@%s", account: APP }] }`, hub.LeafAddr()))
 	return &system{servers: []harness.Server{hub, leaf}}
 }

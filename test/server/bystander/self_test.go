@@ -60,14 +60,13 @@ func TestBystanderActsAndReports(t *testing.T) {
 
 // One line puts a bystander beside a server that has neither accounts nor links.
 func TestBystanderBesideAPlainServer(t *testing.T) {
-	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
-		nc := harness.Connect(t, harness.Bystander{Denied: []string{"secret"}}.Beside(start)(t, ""))
-		harness.Respond(t, nc, "secret", func(m *nats.Msg) []byte { return m.Data })
-		check(t, "response", string(harness.Request(t, nc, "secret", secret(0)).Data), secret(0))
-		answers := harness.Subscribe(t, nc, "answer")
-		testutil.Must(0, nc.PublishRequest("open", answers.Subject, nil))
-		harness.Expect(t, answers, "answer", harness.BystanderAnswer)
-	})
+	t.Parallel()
+	nc := harness.Connect(t, harness.Bystander{Denied: []string{"secret"}}.Beside(harness.Start)(t, ""))
+	harness.Respond(t, nc, "secret", func(m *nats.Msg) []byte { return m.Data })
+	check(t, "response", string(harness.Request(t, nc, "secret", secret(0)).Data), secret(0))
+	answers := harness.Subscribe(t, nc, "answer")
+	testutil.Must(0, nc.PublishRequest("open", answers.Subject, nil))
+	harness.Expect(t, answers, "answer", harness.BystanderAnswer)
 }
 
 func TestCanaryIsFoundInBase64(t *testing.T) {

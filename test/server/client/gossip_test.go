@@ -11,20 +11,20 @@ import (
 
 // Clients get the address that a server advertises, not the one that it listens on.
 func TestClientAdvertise(t *testing.T) {
-	harness.OnBinaryAndEmbedded(t, `client_advertise: "nats.example.com:4333"`, func(t *testing.T, srv harness.Server) {
-		info := harness.ReadInfo(t, srv)
-		if info.Host != "nats.example.com" || info.Port != 4333 {
-			t.Errorf("INFO says %s:%d", info.Host, info.Port)
-		}
-		if len(info.ConnectURLs) != 0 {
-			t.Errorf("a server alone sends connect_urls %q", info.ConnectURLs)
-		}
-		// The client does not add the advertised address to its list of discovered servers.
-		nc := harness.Connect(t, srv)
-		if known := nc.DiscoveredServers(); len(known) != 0 {
-			t.Errorf("discovered %q", known)
-		}
-	})
+	t.Parallel()
+	srv := harness.Start(t, `client_advertise: "nats.example.com:4333"`)
+	info := harness.ReadInfo(t, srv)
+	if info.Host != "nats.example.com" || info.Port != 4333 {
+		t.Errorf("INFO says %s:%d", info.Host, info.Port)
+	}
+	if len(info.ConnectURLs) != 0 {
+		t.Errorf("a server alone sends connect_urls %q", info.ConnectURLs)
+	}
+	// The client does not add the advertised address to its list of discovered servers.
+	nc := harness.Connect(t, srv)
+	if known := nc.DiscoveredServers(); len(known) != 0 {
+		t.Errorf("discovered %q", known)
+	}
 }
 
 // needsCluster skips a test, with a visible message, on a server that does not cluster.
@@ -38,16 +38,16 @@ func needsCluster(t *testing.T, srv harness.Server) {
 // A clustered server without routes announces no other servers. [P-27]
 func TestClusterOfOne(t *testing.T) {
 	config := "server_name: lonely" + harness.Cluster{}.String()
-	harness.OnBinaryAndEmbedded(t, config, func(t *testing.T, srv harness.Server) {
-		needsCluster(t, srv)
-		nc := harness.Connect(t, srv)
-		if nc.ConnectedClusterName() != "C" {
-			t.Errorf("cluster name %q", nc.ConnectedClusterName())
-		}
-		if info := harness.ReadInfo(t, srv); len(info.ConnectURLs) != 0 {
-			t.Errorf("connect_urls %q", info.ConnectURLs)
-		}
-	})
+	t.Parallel()
+	srv := harness.Start(t, config)
+	needsCluster(t, srv)
+	nc := harness.Connect(t, srv)
+	if nc.ConnectedClusterName() != "C" {
+		t.Errorf("cluster name %q", nc.ConnectedClusterName())
+	}
+	if info := harness.ReadInfo(t, srv); len(info.ConnectURLs) != 0 {
+		t.Errorf("connect_urls %q", info.ConnectURLs)
+	}
 }
 
 // Clients learn of servers that join the cluster, and reconnect to one of them when their own server leaves. [P-27]

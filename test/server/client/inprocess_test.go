@@ -11,18 +11,15 @@ import (
 // A program that embeds the server can connect to it without a socket, and can exchange messages with clients that use
 // sockets.
 func TestInProcessConnection(t *testing.T) {
-	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
-		inside, ok := harness.InProcessOption(srv)
-		if !ok {
-			t.Skip("SKIPPED: a connection within the process needs the embedded server")
-		}
-		nc, outside := harness.Connect(t, srv, inside), harness.Connect(t, srv)
-		sub := harness.Subscribe(t, nc, "a")
-		harness.Publish(t, outside, "a", "in")
-		harness.Expect(t, sub, "a", "in")
-		harness.Respond(t, nc, "ask", func(m *nats.Msg) []byte { return m.Data })
-		if got := harness.Request(t, outside, "ask", "hi"); string(got.Data) != "hi" {
-			t.Errorf("response %q", got.Data)
-		}
-	})
+	t.Parallel()
+	srv := harness.StartEmbedded(t, "")
+	inside, _ := harness.InProcessOption(srv)
+	nc, outside := harness.Connect(t, srv, inside), harness.Connect(t, srv)
+	sub := harness.Subscribe(t, nc, "a")
+	harness.Publish(t, outside, "a", "in")
+	harness.Expect(t, sub, "a", "in")
+	harness.Respond(t, nc, "ask", func(m *nats.Msg) []byte { return m.Data })
+	if got := harness.Request(t, outside, "ask", "hi"); string(got.Data) != "hi" {
+		t.Errorf("response %q", got.Data)
+	}
 }

@@ -89,22 +89,22 @@ func TestProxyProtocol(t *testing.T) {
 // The address from the PROXY protocol header appears in the log, in events and in the second INFO, but not in the first
 // INFO. [V-20]
 func TestProxyProtocolAddress(t *testing.T) {
-	harness.OnBinaryAndEmbedded(t, `proxy_protocol: true
-		accounts { "$SYS" { users: [{ user: sys }] }, A { users: [{ user: a }] } }`, func(t *testing.T, srv harness.Server) {
-		events := harness.Subscribe(t, harness.Connect(t, srv, nats.UserInfo("sys", "")), "$SYS.ACCOUNT.A.CONNECT")
-		w := harness.OpenWire(t, srv)
-		w.Send(t, headerV1+`CONNECT {"user":"a","protocol":1,"verbose":false}|PING|`)
-		w.ExpectLines(t, "PONG")
-		if second := w.ReadInfo(t); w.Info.ClientIP != "" || second.ClientIP != "192.0.2.1" {
-			t.Errorf("client_ip is %q, then %q", w.Info.ClientIP, second.ClientIP)
-		}
-		var event struct{ Client struct{ Host string } }
-		if err := json.Unmarshal(harness.Next(t, events).Data, &event); err != nil || event.Client.Host != "192.0.2.1" {
-			t.Errorf("the event has %+v: %v", event, err)
-		}
-		harness.OpenWire(t, srv).Send(t, headerV1+`CONNECT {"user":"stranger"}|`)
-		harness.WaitUntil(t, "the log has the address", func() bool { return strings.Contains(srv.Log(), "[ERR] 192.0.2.1:5000 - cid:") })
-	})
+	t.Parallel()
+	srv := harness.Start(t, `proxy_protocol: true
+		accounts { "$SYS" { users: [{ user: sys }] }, A { users: [{ user: a }] } }`)
+	events := harness.Subscribe(t, harness.Connect(t, srv, nats.UserInfo("sys", "")), "$SYS.ACCOUNT.A.CONNECT")
+	w := harness.OpenWire(t, srv)
+	w.Send(t, headerV1+`CONNECT {"user":"a","protocol":1,"verbose":false}|PING|`)
+	w.ExpectLines(t, "PONG")
+	if second := w.ReadInfo(t); w.Info.ClientIP != "" || second.ClientIP != "192.0.2.1" {
+		t.Errorf("client_ip is %q, then %q", w.Info.ClientIP, second.ClientIP)
+	}
+	var event struct{ Client struct{ Host string } }
+	if err := json.Unmarshal(harness.Next(t, events).Data, &event); err != nil || event.Client.Host != "192.0.2.1" {
+		t.Errorf("the event has %+v: %v", event, err)
+	}
+	harness.OpenWire(t, srv).Send(t, headerV1+`CONNECT {"user":"stranger"}|`)
+	harness.WaitUntil(t, "the log has the address", func() bool { return strings.Contains(srv.Log(), "[ERR] 192.0.2.1:5000 - cid:") })
 }
 
 // PROXY protocol headers are accepted only from trusted networks. A reload that changes the trusted networks affects

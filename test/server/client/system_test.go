@@ -28,11 +28,11 @@ const systemAccountConfig = `
 // withAdmin runs a scenario with two connected clients: admin in the system account, and app in the application
 // account.
 func withAdmin(t *testing.T, scenario func(t *testing.T, srv harness.Server, admin, app *nats.Conn)) {
-	harness.OnBinaryAndEmbedded(t, systemAccountConfig, func(t *testing.T, srv harness.Server) {
-		admin := harness.Connect(t, srv, nats.UserInfo("admin", "pw"), nats.Name("admin"))
-		app := harness.Connect(t, srv, nats.UserInfo("app", "pw"), nats.Name("app"))
-		scenario(t, srv, admin, app)
-	})
+	t.Parallel()
+	srv := harness.Start(t, systemAccountConfig)
+	admin := harness.Connect(t, srv, nats.UserInfo("admin", "pw"), nats.Name("admin"))
+	app := harness.Connect(t, srv, nats.UserInfo("app", "pw"), nats.Name("app"))
+	scenario(t, srv, admin, app)
 }
 
 // The server responds to the system requests that "nats server ls" and "nats server ping" send. [M-6]
@@ -283,33 +283,33 @@ func TestServerEvents(t *testing.T) {
 
 // An operator can kick a client, or ask it to reconnect elsewhere. [M-14]
 func TestKickAndMove(t *testing.T) {
-	harness.OnBinaryAndEmbedded(t, systemAccountConfig, func(t *testing.T, srv harness.Server) {
-		harness.SkipIfOlderThan(t, srv, "2.10", "$SYS.REQ.SERVER.ID.KICK and LDM")
-		admin := harness.Connect(t, srv, nats.UserInfo("admin", "pw"))
-		told, closed := make(chan struct{}, 1), make(chan struct{}, 1)
-		app := harness.Connect(t, srv, nats.UserInfo("app", "pw"), nats.Name("kicked"), nats.NoReconnect(),
-			nats.LameDuckModeHandler(func(*nats.Conn) { told <- struct{}{} }),
-			nats.ClosedHandler(func(*nats.Conn) { closed <- struct{}{} }))
-		id, err := app.GetClientID()
-		if err != nil {
-			t.Fatal(err)
-		}
-		data, err := json.Marshal(map[string]uint64{"cid": id})
-		if err != nil {
-			t.Fatal(err)
-		}
-		prefix := "$SYS.REQ.SERVER." + admin.ConnectedServerId()
-		harness.Request(t, admin, prefix+".LDM", string(data))
-		harness.Receive(t, "the client is told to move", told)
-		harness.Request(t, admin, prefix+".KICK", string(data))
-		harness.Receive(t, "the client is gone", closed)
-		if reason := harness.AwaitCloseReason(t, srv, "kicked", 0); reason != "Kicked" {
-			t.Errorf("reason %q", reason)
-		}
-		var got map[string]any
-		harness.RequestJSON(t, admin, prefix+".KICK", string(data), &got)
-		if object(got, "error")["description"] != "no such client or leafnode id" {
-			t.Errorf("second kick: %v", got)
-		}
-	})
+	t.Parallel()
+	srv := harness.Start(t, systemAccountConfig)
+	harness.SkipIfOlderThan(t, srv, "2.10", "$SYS.REQ.SERVER.ID.KICK and LDM")
+	admin := harness.Connect(t, srv, nats.UserInfo("admin", "pw"))
+	told, closed := make(chan struct{}, 1), make(chan struct{}, 1)
+	app := harness.Connect(t, srv, nats.UserInfo("app", "pw"), nats.Name("kicked"), nats.NoReconnect(),
+		nats.LameDuckModeHandler(func(*nats.Conn) { told <- struct{}{} }),
+		nats.ClosedHandler(func(*nats.Conn) { closed <- struct{}{} }))
+	id, err := app.GetClientID()
+	if err != nil {
+		t.Fatal(err)
+	}
+	data, err := json.Marshal(map[string]uint64{"cid": id})
+	if err != nil {
+		t.Fatal(err)
+	}
+	prefix := "$SYS.REQ.SERVER." + admin.ConnectedServerId()
+	harness.Request(t, admin, prefix+".LDM", string(data))
+	harness.Receive(t, "the client is told to move", told)
+	harness.Request(t, admin, prefix+".KICK", string(data))
+	harness.Receive(t, "the client is gone", closed)
+	if reason := harness.AwaitCloseReason(t, srv, "kicked", 0); reason != "Kicked" {
+		t.Errorf("reason %q", reason)
+	}
+	var got map[string]any
+	harness.RequestJSON(t, admin, prefix+".KICK", string(data), &got)
+	if object(got, "error")["description"] != "no such client or leafnode id" {
+		t.Errorf("second kick: %v", got)
+	}
 }

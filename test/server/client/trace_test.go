@@ -64,11 +64,10 @@ func parenthesize(s string) string {
 
 // withTracingServer starts a scenario on a server that traces messages.
 func withTracingServer(t *testing.T, config string, scenario func(t *testing.T, srv harness.Server)) {
-	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
-		// Check the version with an empty configuration first, because an older server cannot parse the real one.
-		harness.SkipIfOlderThan(t, start(t, ""), "2.11", "message tracing")
-		scenario(t, start(t, "server_name: T\n"+config))
-	})
+	t.Parallel()
+	// Check the version with an empty configuration first, because an older server cannot parse the real one.
+	harness.SkipIfOlderThan(t, harness.Start(t, ""), "2.11", "message tracing")
+	scenario(t, harness.Start(t, "server_name: T\n"+config))
 }
 
 // newTracedMsg returns a message that requests tracing, with the subject "trace" as its trace destination.

@@ -19,33 +19,33 @@ func TestDeepJSON(t *testing.T) {
 	}
 	right := strings.Repeat(`{"a":`, depth-1) + "1" + strings.Repeat("}", depth-1)
 	// Lines this long are allowed, so that the JSON is looked at.
-	harness.OnBinaryAndEmbedded(t, "max_control_line: 64KB", func(t *testing.T, srv harness.Server) {
-		others := newWitness(t, srv)
-		expectBoundedMemory(t, srv, 64*megabyte, func() {
-			for _, doc := range bad {
-				w := harness.OpenWire(t, srv)
-				w.Send(t, "CONNECT "+doc+"|PING|")
-				expectClose(t, srv, w, noErrText, "Protocol Violation")
-			}
+	t.Parallel()
+	srv := harness.StartBinary(t, "max_control_line: 64KB")
+	others := newWitness(t, srv)
+	expectBoundedMemory(t, srv, 64*megabyte, func() {
+		for _, doc := range bad {
 			w := harness.OpenWire(t, srv)
-			w.Send(t, "CONNECT "+right+"|PING|")
-			if line, ok := w.ReadLine(t); ok {
-				if next, _ := w.ReadLine(t); line != "+OK" || next != "PONG" {
-					t.Errorf("responses %q, %q", line, next)
-				}
+			w.Send(t, "CONNECT "+doc+"|PING|")
+			expectClose(t, srv, w, noErrText, "Protocol Violation")
+		}
+		w := harness.OpenWire(t, srv)
+		w.Send(t, "CONNECT "+right+"|PING|")
+		if line, ok := w.ReadLine(t); ok {
+			if next, _ := w.ReadLine(t); line != "+OK" || next != "PONG" {
+				t.Errorf("responses %q, %q", line, next)
 			}
-		})
-		others.expectDelivery(t)
+		}
 	})
+	others.expectDelivery(t)
 }
 
 // With the default max_control_line, a line of deeply nested JSON is refused before it is parsed.
 func TestDeepJSONUnderTheUsualLimit(t *testing.T) {
-	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
-		w := harness.OpenWire(t, srv)
-		w.Send(t, "CONNECT "+strings.Repeat(`{"a":`, 10_000)+"|")
-		expectCloseOrReset(t, srv, w, "maximum control line exceeded", "Maximum Control Line Exceeded")
-	})
+	t.Parallel()
+	srv := harness.Start(t, "")
+	w := harness.OpenWire(t, srv)
+	w.Send(t, "CONNECT "+strings.Repeat(`{"a":`, 10_000)+"|")
+	expectCloseOrReset(t, srv, w, "maximum control line exceeded", "Maximum Control Line Exceeded")
 }
 
 // CONNECT that is no JSON, or has values of other types.
@@ -55,15 +55,15 @@ func TestBadConnect(t *testing.T) {
 		`{"user":["a"]}`, `{"echo":1}`, `{"verbose":false}}`, `{'verbose':false}`, "{\"name\":\"\x01\"}", `{"name":"\q"}`,
 		`{"protocol":99999999999999999999}`,
 	}
-	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
-		others := newWitness(t, srv)
-		for _, doc := range documents {
-			w := harness.OpenWire(t, srv)
-			w.Send(t, "CONNECT "+doc+"|PING|")
-			expectClose(t, srv, w, noErrText, "Protocol Violation")
-		}
-		others.expectDelivery(t)
-	})
+	t.Parallel()
+	srv := harness.Start(t, "")
+	others := newWitness(t, srv)
+	for _, doc := range documents {
+		w := harness.OpenWire(t, srv)
+		w.Send(t, "CONNECT "+doc+"|PING|")
+		expectClose(t, srv, w, noErrText, "Protocol Violation")
+	}
+	others.expectDelivery(t)
 }
 
 // CONNECT that is valid JSON but asks for something unsupported. [P-7]
@@ -75,13 +75,13 @@ func TestUnsupportedConnectOptions(t *testing.T) {
 		{`{"account":"$SYS"}`, "Authorization Violation", "Authentication Failure"},
 		{`{"new_account":true}`, "Authorization Violation", "Authentication Failure"},
 	}
-	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
-		for _, c := range cases {
-			w := harness.OpenWire(t, srv)
-			w.Send(t, "CONNECT "+strings.Replace(c.doc, "{", `{"verbose":false,`, 1)+"|")
-			expectClose(t, srv, w, c.err, c.reason)
-		}
-	})
+	t.Parallel()
+	srv := harness.Start(t, "")
+	for _, c := range cases {
+		w := harness.OpenWire(t, srv)
+		w.Send(t, "CONNECT "+strings.Replace(c.doc, "{", `{"verbose":false,`, 1)+"|")
+		expectClose(t, srv, w, c.err, c.reason)
+	}
 }
 
 // Credentials that are designed to confuse the server are refused like any other wrong credentials.
@@ -93,14 +93,14 @@ func TestHostileCredentials(t *testing.T) {
 		`{"nkey":"UDXU4RCSJNZOIQHZNWXHXORDPRTGNJAHAHFRGZNEEJCPQTT2M7NLCNF4","sig":"AAAA"}`, `{"nkey":"U","sig":"!!!"}`,
 		`{"jwt":"a.b.c","sig":"AAAA"}`, `{"jwt":"....","nkey":"","sig":""}`, `{"user":"` + strings.Repeat("x", 3000) + `","pass":"pw"}`,
 	}
-	harness.OnBinaryAndEmbedded(t, config, func(t *testing.T, srv harness.Server) {
-		for _, doc := range documents {
-			w := harness.OpenWire(t, srv)
-			w.Send(t, "CONNECT "+doc+"|PING|")
-			expectClose(t, srv, w, "Authorization Violation", "Authentication Failure")
-		}
+	t.Parallel()
+	srv := harness.Start(t, config)
+	for _, doc := range documents {
 		w := harness.OpenWire(t, srv)
-		w.Send(t, "PING|")
+		w.Send(t, "CONNECT "+doc+"|PING|")
 		expectClose(t, srv, w, "Authorization Violation", "Authentication Failure")
-	})
+	}
+	w := harness.OpenWire(t, srv)
+	w.Send(t, "PING|")
+	expectClose(t, srv, w, "Authorization Violation", "Authentication Failure")
 }

@@ -77,12 +77,11 @@ func (w *witness) expectDelivery(t *testing.T) {
 const megabyte = 1 << 20
 
 // expectBoundedMemory checks that the server's memory grows by at most the given number of bytes while work runs. An
-// embedded server shares its memory with the test, so only the binary is measured.
+// embedded server shares its memory with the test, so srv must be the binary.
 func expectBoundedMemory(t *testing.T, srv harness.Server, most int64, work func()) {
 	t.Helper()
 	if srv.IsEmbedded() {
-		work()
-		return
+		t.Fatal("only the binary's memory can be measured")
 	}
 	before := harness.MemoryUsage(t, srv)
 	work()

@@ -90,36 +90,35 @@ func TestImportBesideLinkedAccounts(t *testing.T) {
 		SHOP { users: [{user: s, password: pw}], exports: [{stream: "ev.>"}, {service: "buy"}] }
 		APP { users: [{user: a, password: pw}], imports: [{stream: {account: SHOP, subject: "ev.>"}}, {service: {account: SHOP, subject: buy}}] }
 	}`
-	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
-		hub := start(t, hubConfig("HUB", "", accounts))
-		spoke := start(t, fmt.Sprintf("server_name: SPOKE\n%s\nleafnodes { reconnect: 1, remotes: [{url: %q, account: SHOP}, {url: %q, account: APP}] }",
-			accounts, leafURL(hub, "s:pw"), leafURL(hub, "a:pw")))
-		as := func(srv harness.Server, user string) *nats.Conn {
-			return harness.Connect(t, srv, nats.UserInfo(user, "pw"))
-		}
-		shop := as(hub, "s")
-		app := as(hub, "a")
-		below := as(spoke, "a")
-		belowShop := as(spoke, "s")
-		served, events := harness.Subscribe(t, shop, "buy"), harness.Subscribe(t, app, "ev.x")
-		harness.Subscribe(t, below, "ev.x")
-		for _, pair := range [][2]*nats.Conn{{app, below}, {below, app}, {shop, belowShop}, {belowShop, shop}} {
-			harness.AwaitDelivery(t, pair[0], pair[1], "reached")
-		}
-		for i := range 10 {
-			harness.Publish(t, shop, "ev.x", fmt.Sprint(i))
-		}
-		for i := range 10 {
-			harness.Expect(t, events, "ev.x", fmt.Sprint(i))
-		}
-		if err := app.PublishRequest("buy", "responses", []byte("one")); err != nil {
-			t.Fatal(err)
-		}
-		harness.Expect(t, served, "buy", "one")
-		for _, pair := range [][2]*nats.Conn{{app, below}, {below, app}, {shop, belowShop}, {belowShop, shop}} {
-			harness.AwaitDelivery(t, pair[0], pair[1], "again")
-		}
-		harness.ExpectNothing(t, app, events)
-		harness.ExpectNothing(t, shop, served)
-	})
+	t.Parallel()
+	hub := harness.Start(t, hubConfig("HUB", "", accounts))
+	spoke := harness.Start(t, fmt.Sprintf("server_name: SPOKE\n%s\nleafnodes { reconnect: 1, remotes: [{url: %q, account: SHOP}, {url: %q, account: APP}] }",
+		accounts, leafURL(hub, "s:pw"), leafURL(hub, "a:pw")))
+	as := func(srv harness.Server, user string) *nats.Conn {
+		return harness.Connect(t, srv, nats.UserInfo(user, "pw"))
+	}
+	shop := as(hub, "s")
+	app := as(hub, "a")
+	below := as(spoke, "a")
+	belowShop := as(spoke, "s")
+	served, events := harness.Subscribe(t, shop, "buy"), harness.Subscribe(t, app, "ev.x")
+	harness.Subscribe(t, below, "ev.x")
+	for _, pair := range [][2]*nats.Conn{{app, below}, {below, app}, {shop, belowShop}, {belowShop, shop}} {
+		harness.AwaitDelivery(t, pair[0], pair[1], "reached")
+	}
+	for i := range 10 {
+		harness.Publish(t, shop, "ev.x", fmt.Sprint(i))
+	}
+	for i := range 10 {
+		harness.Expect(t, events, "ev.x", fmt.Sprint(i))
+	}
+	if err := app.PublishRequest("buy", "responses", []byte("one")); err != nil {
+		t.Fatal(err)
+	}
+	harness.Expect(t, served, "buy", "one")
+	for _, pair := range [][2]*nats.Conn{{app, below}, {below, app}, {shop, belowShop}, {belowShop, shop}} {
+		harness.AwaitDelivery(t, pair[0], pair[1], "again")
+	}
+	harness.ExpectNothing(t, app, events)
+	harness.ExpectNothing(t, shop, served)
 }

@@ -46,12 +46,11 @@ func TestIsolatedLeafnodeGetsNoMessagesOfOthers(t *testing.T) {
 
 // A leafnode that is in no cluster takes the destinations that a mapping has for its server's name. [L-4]
 func TestSingleLeafnodeIsItsOwnClusterInMappings(t *testing.T) {
-	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
-		hub := start(t, hubConfig("HUB", "", ""))
-		nc := harness.Connect(t, start(t, spokeConfig("berlin", leafURL(hub, ""), "", `mappings { orders: [
-			{destination: orders.berlin, weight: 100%, cluster: berlin}, {destination: orders.unknown, weight: 100%}] }`)))
-		sub := harness.Subscribe(t, nc, "orders.*")
-		harness.Publish(t, nc, "orders", "x")
-		harness.Expect(t, sub, "orders.berlin", "x")
-	})
+	t.Parallel()
+	hub := harness.Start(t, hubConfig("HUB", "", ""))
+	nc := harness.Connect(t, harness.Start(t, spokeConfig("berlin", leafURL(hub, ""), "", `mappings { orders: [
+		{destination: orders.berlin, weight: 100%, cluster: berlin}, {destination: orders.unknown, weight: 100%}] }`)))
+	sub := harness.Subscribe(t, nc, "orders.*")
+	harness.Publish(t, nc, "orders", "x")
+	harness.Expect(t, sub, "orders.berlin", "x")
 }

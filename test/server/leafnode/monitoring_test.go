@@ -15,8 +15,8 @@ import (
 // /connz lists leafnodes as connections of their account, and /accstatz shows their share of the traffic. [M-1]
 func TestMonitoringPagesHaveLeafnodes(t *testing.T) {
 	const accounts = `accounts { A { users: [{user: a, password: a}] } }`
-	hub := harness.StartForBenchmark(t, hubConfig("HUB", "", accounts))
-	spoke := harness.StartForBenchmark(t, spokeConfig("EDGE", leafURL(hub, "a:a"), `account: A`, accounts))
+	hub := harness.Start(t, hubConfig("HUB", "", accounts))
+	spoke := harness.Start(t, spokeConfig("EDGE", leafURL(hub, "a:a"), `account: A`, accounts))
 	user := nats.UserInfo("a", "a")
 	above, below := harness.Connect(t, hub, user), harness.Connect(t, spoke, user)
 	sub := harness.Subscribe(t, below, "orders")

@@ -17,20 +17,19 @@ func TestOnlySystemUsers(t *testing.T) {
 		accounts { SYS { users: [{user: admin, password: pw}] }, %s }
 		leafnodes { listen: "127.0.0.1:-1" }
 		websocket { listen: "127.0.0.1:-1", no_tls: true }`
-	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
-		hub := start(t, fmt.Sprintf(config, ""))
-		here := harness.Connect(t, hub)
-		for name, url := range map[string]string{"TCP": leafURL(hub, ""), "WebSocket": hub.WebSocketURL()} {
-			spoke := start(t, spokeConfig(name, url, "", ""))
-			harness.AwaitDelivery(t, harness.Connect(t, spoke), here, "up."+name)
-		}
-		web, err := nats.Connect(hub.WebSocketURL())
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer web.Close()
-		harness.AwaitDelivery(t, web, here, "web")
-		hub.Reload(t, fmt.Sprintf(config, "APP {}"))
-		harness.WaitUntil(t, "the leafnodes have left", func() bool { return leafs(t, hub) == 0 })
-	})
+	t.Parallel()
+	hub := harness.Start(t, fmt.Sprintf(config, ""))
+	here := harness.Connect(t, hub)
+	for name, url := range map[string]string{"TCP": leafURL(hub, ""), "WebSocket": hub.WebSocketURL()} {
+		spoke := harness.Start(t, spokeConfig(name, url, "", ""))
+		harness.AwaitDelivery(t, harness.Connect(t, spoke), here, "up."+name)
+	}
+	web, err := nats.Connect(hub.WebSocketURL())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer web.Close()
+	harness.AwaitDelivery(t, web, here, "web")
+	hub.Reload(t, fmt.Sprintf(config, "APP {}"))
+	harness.WaitUntil(t, "the leafnodes have left", func() bool { return leafs(t, hub) == 0 })
 }

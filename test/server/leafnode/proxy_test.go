@@ -55,22 +55,21 @@ func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // A hub can be reached by way of a proxy, directly and by WebSocket; who may not
 // pass it is told why. [leafnode.md 4]
 func TestProxy(t *testing.T) {
-	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
-		hub := start(t, hubConfig("HUB", "", `websocket { listen: "127.0.0.1:-1", no_tls: true }`))
-		ch := harness.Connect(t, hub)
-		for _, url := range []string{leafURL(hub, ""), hub.WebSocketURL()} {
-			p := newProxy(t)
-			remote := fmt.Sprintf("proxy: {url: %q, username: u, password: pw}", p.URL)
-			cs := harness.Connect(t, start(t, spokeConfig("SPOKE", url, remote, "")))
-			harness.AwaitDelivery(t, ch, cs, "down")
-			harness.AwaitDelivery(t, cs, ch, "up")
-			if n := p.passed.Load(); n != 1 {
-				t.Errorf("%d connections to %s went by the proxy, want 1", n, url)
-			}
+	t.Parallel()
+	hub := harness.Start(t, hubConfig("HUB", "", `websocket { listen: "127.0.0.1:-1", no_tls: true }`))
+	ch := harness.Connect(t, hub)
+	for _, url := range []string{leafURL(hub, ""), hub.WebSocketURL()} {
+		p := newProxy(t)
+		remote := fmt.Sprintf("proxy: {url: %q, username: u, password: pw}", p.URL)
+		cs := harness.Connect(t, harness.Start(t, spokeConfig("SPOKE", url, remote, "")))
+		harness.AwaitDelivery(t, ch, cs, "down")
+		harness.AwaitDelivery(t, cs, ch, "up")
+		if n := p.passed.Load(); n != 1 {
+			t.Errorf("%d connections to %s went by the proxy, want 1", n, url)
 		}
-		stranger := start(t, spokeConfig("STRANGER", leafURL(hub, ""), fmt.Sprintf("proxy: {url: %q}", newProxy(t).URL), ""))
-		harness.AwaitLog(t, stranger, "refused: 407 Proxy Authentication Required")
-	})
+	}
+	stranger := harness.Start(t, spokeConfig("STRANGER", leafURL(hub, ""), fmt.Sprintf("proxy: {url: %q}", newProxy(t).URL), ""))
+	harness.AwaitLog(t, stranger, "refused: 407 Proxy Authentication Required")
 }
 
 // The proxy's URL may hold the user and password. The username and password options take precedence over it.

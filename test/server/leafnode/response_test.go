@@ -17,29 +17,28 @@ const restricted = `authorization { users: [{user: c, password: pw}, {user: leaf
 // A service behind a leafnode may reply to requests if its user has allow_responses. Excess replies are dropped
 // without an error, since the leafnode cannot know the limit. [L-14] [A-3]
 func TestRepliesOfRestrictedLeafnodes(t *testing.T) {
-	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
-		hub := start(t, hubConfig("HUB", "", fmt.Sprintf(restricted, `publish: "up.>", subscribe: "svc.>", allow_responses: {max: 2}`)))
-		spoke := start(t, spokeConfig("SPOKE", leafURL(hub, "leaf:pw"), "", ""))
-		asker, service := harness.Connect(t, hub, nats.UserInfo("c", "pw")), harness.Connect(t, spoke)
-		harness.AwaitDelivery(t, asker, service, "svc.first")
-		requests := harness.Subscribe(t, service, "svc.a")
-		responses := harness.Subscribe(t, asker, "responses")
-		harness.WaitUntil(t, "the interest has come", func() bool { return harness.HasInterest(t, hub, "svc.a") })
-		if err := asker.PublishRequest("svc.a", "responses", nil); err != nil {
-			t.Fatal(err)
-		}
-		request := harness.Next(t, requests)
-		for i := range 3 {
-			harness.Publish(t, service, request.Reply, fmt.Sprint(i))
-		}
-		harness.Expect(t, responses, "responses", "0")
-		harness.Expect(t, responses, "responses", "1")
-		harness.AwaitDelivery(t, service, asker, "up.last")
-		harness.ExpectNothing(t, asker, responses)
-		if strings.Contains(hub.Log(), "Leafnode connection closed") {
-			t.Error("the leafnode's connection was closed")
-		}
-	})
+	t.Parallel()
+	hub := harness.Start(t, hubConfig("HUB", "", fmt.Sprintf(restricted, `publish: "up.>", subscribe: "svc.>", allow_responses: {max: 2}`)))
+	spoke := harness.Start(t, spokeConfig("SPOKE", leafURL(hub, "leaf:pw"), "", ""))
+	asker, service := harness.Connect(t, hub, nats.UserInfo("c", "pw")), harness.Connect(t, spoke)
+	harness.AwaitDelivery(t, asker, service, "svc.first")
+	requests := harness.Subscribe(t, service, "svc.a")
+	responses := harness.Subscribe(t, asker, "responses")
+	harness.WaitUntil(t, "the interest has come", func() bool { return harness.HasInterest(t, hub, "svc.a") })
+	if err := asker.PublishRequest("svc.a", "responses", nil); err != nil {
+		t.Fatal(err)
+	}
+	request := harness.Next(t, requests)
+	for i := range 3 {
+		harness.Publish(t, service, request.Reply, fmt.Sprint(i))
+	}
+	harness.Expect(t, responses, "responses", "0")
+	harness.Expect(t, responses, "responses", "1")
+	harness.AwaitDelivery(t, service, asker, "up.last")
+	harness.ExpectNothing(t, asker, responses)
+	if strings.Contains(hub.Log(), "Leafnode connection closed") {
+		t.Error("the leafnode's connection was closed")
+	}
 }
 
 // A leafnode that claims the role of the hub may still send only what its user's permissions allow. [L-31]

@@ -30,20 +30,20 @@ func TestCookieOfAPage(t *testing.T) {
 			nats.Secure(ca.ClientTLSConfig()), nats.WebSocketConnectionHeaders(http.Header{"Origin": {origin}, "Cookie": {"other=1; pass=" + cookie}}),
 		}
 	}
-	harness.OnBinaryAndEmbedded(t, web+r.config(t, "MEMORY", r.app.public, r.account(t, r.app, "APP", nil)), func(t *testing.T, srv harness.Server) {
-		nc := harness.ConnectTo(t, srv.WebSocketURL(), page("https://app.example", token(true))...)
-		sub := harness.Subscribe(t, nc, "a")
-		harness.Publish(t, nc, "a", "b")
-		harness.Expect(t, sub, "a", "b")
-		for name, options := range map[string][]nats.Option{
-			"another origin":  page("https://evil.example", token(true)),
-			"no bearer":       page("https://app.example", token(false)),
-			"no JWT":          page("https://app.example", "x"),
-			"another account": page("https://app.example", encode(t, jwt.NewUserClaims(newKey(t, nkeys.CreateUser).public), newKey(t, nkeys.CreateAccount))),
-		} {
-			if _, err := harness.DialTo(srv.WebSocketURL(), options...); err == nil {
-				t.Errorf("%s: let in", name)
-			}
+	t.Parallel()
+	srv := harness.Start(t, web+r.config(t, "MEMORY", r.app.public, r.account(t, r.app, "APP", nil)))
+	nc := harness.ConnectTo(t, srv.WebSocketURL(), page("https://app.example", token(true))...)
+	sub := harness.Subscribe(t, nc, "a")
+	harness.Publish(t, nc, "a", "b")
+	harness.Expect(t, sub, "a", "b")
+	for name, options := range map[string][]nats.Option{
+		"another origin":  page("https://evil.example", token(true)),
+		"no bearer":       page("https://app.example", token(false)),
+		"no JWT":          page("https://app.example", "x"),
+		"another account": page("https://app.example", encode(t, jwt.NewUserClaims(newKey(t, nkeys.CreateUser).public), newKey(t, nkeys.CreateAccount))),
+	} {
+		if _, err := harness.DialTo(srv.WebSocketURL(), options...); err == nil {
+			t.Errorf("%s: let in", name)
 		}
-	})
+	}
 }

@@ -24,28 +24,27 @@ func fullResolverConfig(dir string) string {
 // Pushed accounts are there after a restart, whatever the configuration preloads.
 //
 func TestPushSurvivesRestart(t *testing.T) {
-	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
-		r := newRealm(t)
-		dir := filepath.Join(t.TempDir(), "jwt")
-		other := newKey(t, nkeys.CreateAccount)
-		old := r.account(t, r.app, "APP", func(c *jwt.AccountClaims) { c.Description = "old" })
-		config := r.config(t, fullResolverConfig(dir), r.app.public, old)
-		srv := start(t, config)
-		asSystem, _ := user(t, r.system, nil)
-		asOther, _ := user(t, other, nil)
-		expectRefused(t, srv, asOther)
-		sys := harness.Connect(t, srv, asSystem)
-		push(t, sys, r.account(t, other, "OTHER", nil))
-		asApp, u := user(t, r.app, nil)
-		push(t, sys, r.account(t, r.app, "APP", func(c *jwt.AccountClaims) { c.Revoke(u.public); c.Description = "new" }))
-		harness.Connect(t, srv, asOther)
-		expectRefused(t, srv, asApp)
-		srv.Stop(t)
+	t.Parallel()
+	r := newRealm(t)
+	dir := filepath.Join(t.TempDir(), "jwt")
+	other := newKey(t, nkeys.CreateAccount)
+	old := r.account(t, r.app, "APP", func(c *jwt.AccountClaims) { c.Description = "old" })
+	config := r.config(t, fullResolverConfig(dir), r.app.public, old)
+	srv := harness.Start(t, config)
+	asSystem, _ := user(t, r.system, nil)
+	asOther, _ := user(t, other, nil)
+	expectRefused(t, srv, asOther)
+	sys := harness.Connect(t, srv, asSystem)
+	push(t, sys, r.account(t, other, "OTHER", nil))
+	asApp, u := user(t, r.app, nil)
+	push(t, sys, r.account(t, r.app, "APP", func(c *jwt.AccountClaims) { c.Revoke(u.public); c.Description = "new" }))
+	harness.Connect(t, srv, asOther)
+	expectRefused(t, srv, asApp)
+	srv.Stop(t)
 
-		srv = start(t, config)
-		harness.Connect(t, srv, asOther)
-		expectRefused(t, srv, asApp)
-	})
+	srv = harness.Start(t, config)
+	harness.Connect(t, srv, asOther)
+	expectRefused(t, srv, asApp)
 }
 
 // A refused push gets the reason, and nothing of it is stored.

@@ -27,22 +27,21 @@ import (
 
 // A revoked certificate is refused on each listener for clients. [V-1] [V-4]
 func TestRevokedClientIsRefused(t *testing.T) {
-	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
-		a := newAuthority(t)
-		own := a.issue("server")
-		valid := a.issue("valid")
-		lost := a.issue("lost").setResponse(revoked)
-		srv := start(t, cacheIn(t.TempDir())+own.block("verify: true, ocsp_peer: true")+
-			"websocket { listen: \"127.0.0.1:-1\"\n"+own.block(verifyPeers)+"}")
-		first := start(t, noCache+own.block(verifyPeers+`, handshake_first: "30s"`))
-		for url, options := range map[string][]nats.Option{srv.WebSocketURL(): nil, srv.URL(): nil, first.URL(): {nats.TLSHandshakeFirst()}} {
-			if !admits(url, valid, options...) || admits(url, lost, options...) {
-				t.Errorf("%s does not tell the valid certificate from the revoked one", url)
-			}
+	t.Parallel()
+	a := newAuthority(t)
+	own := a.issue("server")
+	valid := a.issue("valid")
+	lost := a.issue("lost").setResponse(revoked)
+	srv := harness.Start(t, cacheIn(t.TempDir())+own.block("verify: true, ocsp_peer: true")+
+		"websocket { listen: \"127.0.0.1:-1\"\n"+own.block(verifyPeers)+"}")
+	first := harness.Start(t, noCache+own.block(verifyPeers+`, handshake_first: "30s"`))
+	for url, options := range map[string][]nats.Option{srv.WebSocketURL(): nil, srv.URL(): nil, first.URL(): {nats.TLSHandshakeFirst()}} {
+		if !admits(url, valid, options...) || admits(url, lost, options...) {
+			t.Errorf("%s does not tell the valid certificate from the revoked one", url)
 		}
-		expectLog(t, srv, "OCSP verify fail for [CN=lost] with CA status [revoked]")
-		expectLog(t, srv, "TLS handshake error: client not OCSP valid")
-	})
+	}
+	expectLog(t, srv, "OCSP verify fail for [CN=lost] with CA status [revoked]")
+	expectLog(t, srv, "TLS handshake error: client not OCSP valid")
 }
 
 // Which responses count, without options and with each that relaxes the check. [V-3]

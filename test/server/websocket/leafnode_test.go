@@ -61,25 +61,23 @@ func TestLeafnodes(t *testing.T) {
 		"wss, both":  {secure(t, ca), withTLS + ", ws_compression: true, ws_no_masking: true"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
-				hub := start(t, "server_name: HUB\n"+leafs+setup.hub)
-				spoke := start(t, remote(hub.WebSocketURL(), setup.remote))
-				checkRequestsBothWays(t, harness.Connect(t, hub), harness.Connect(t, spoke))
-				if !strings.Contains(hub.Log(), "lid_ws:") {
-					t.Error("the hub's log does not say that the leafnode came by WebSocket")
-				}
-			})
+			t.Parallel()
+			hub := harness.Start(t, "server_name: HUB\n"+leafs+setup.hub)
+			spoke := harness.Start(t, remote(hub.WebSocketURL(), setup.remote))
+			checkRequestsBothWays(t, harness.Connect(t, hub), harness.Connect(t, spoke))
+			if !strings.Contains(hub.Log(), "lid_ws:") {
+				t.Error("the hub's log does not say that the leafnode came by WebSocket")
+			}
 		})
 	}
 }
 
 // A leafnode can connect to a WebSocket URL that has a path prefix, as it would behind a proxy.
 func TestLeafnodeBehindAPath(t *testing.T) {
-	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
-		hub := start(t, "server_name: HUB\n"+leafs+plain)
-		spoke := start(t, remote(hub.WebSocketURL()+"/some/path", ""))
-		checkRequestsBothWays(t, harness.Connect(t, hub), harness.Connect(t, spoke))
-	})
+	t.Parallel()
+	hub := harness.Start(t, "server_name: HUB\n"+leafs+plain)
+	spoke := harness.Start(t, remote(hub.WebSocketURL()+"/some/path", ""))
+	checkRequestsBothWays(t, harness.Connect(t, hub), harness.Connect(t, spoke))
 }
 
 // A leafnode that connects by WebSocket needs a user whose allowed connection types include LEAFNODE_WS.
@@ -88,14 +86,13 @@ func TestLeafnodeConnectionType(t *testing.T) {
 		authorization { users: [ {user: web, password: pw, allowed_connection_types: ["LEAFNODE_WS"]}
 			{user: leaf, password: pw, allowed_connection_types: ["LEAFNODE"]}, {user: c, password: pw, allowed_connection_types: ["STANDARD"]} ] }
 		`
-	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
-		hub := start(t, config+leafs+plain)
-		at := strings.TrimPrefix(hub.WebSocketURL(), "ws://")
-		bad := start(t, remote("ws://leaf:pw@"+at, ""))
-		harness.WaitUntil(t, "the wrong user is refused", func() bool { return strings.Contains(bad.Log(), "Authorization Violation") })
-		good := start(t, remote("ws://web:pw@"+at, ""))
-		checkRequestsBothWays(t, harness.Connect(t, hub, nats.UserInfo("c", "pw")), harness.Connect(t, good))
-	})
+	t.Parallel()
+	hub := harness.Start(t, config+leafs+plain)
+	at := strings.TrimPrefix(hub.WebSocketURL(), "ws://")
+	bad := harness.Start(t, remote("ws://leaf:pw@"+at, ""))
+	harness.WaitUntil(t, "the wrong user is refused", func() bool { return strings.Contains(bad.Log(), "Authorization Violation") })
+	good := harness.Start(t, remote("ws://web:pw@"+at, ""))
+	checkRequestsBothWays(t, harness.Connect(t, hub, nats.UserInfo("c", "pw")), harness.Connect(t, good))
 }
 
 // A leafnode without credentials is logged in as the no_auth_user that applies to its port. [leafnode.md 5]
@@ -104,23 +101,21 @@ func TestLeafnodeWithoutCredentials(t *testing.T) {
 		accounts { INNER: { users: [{user: in, password: pw}] }, OUTER: { users: [{user: out, password: pw}] } }
 		no_auth_user: in
 		`
-	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
-		hub := start(t, config+leafs+strings.Replace(plain, "{", "{ no_auth_user: out, ", 1))
-		web, other := start(t, remote(hub.WebSocketURL(), "")), start(t, remote("nats://"+hub.LeafAddr(), ""))
-		harness.AwaitDelivery(t, harness.Connect(t, web), harness.Connect(t, hub, nats.UserInfo("out", "pw")), "to.outer")
-		harness.AwaitDelivery(t, harness.Connect(t, other), harness.Connect(t, hub, nats.UserInfo("in", "pw")), "to.inner")
-	})
+	t.Parallel()
+	hub := harness.Start(t, config+leafs+strings.Replace(plain, "{", "{ no_auth_user: out, ", 1))
+	web, other := harness.Start(t, remote(hub.WebSocketURL(), "")), harness.Start(t, remote("nats://"+hub.LeafAddr(), ""))
+	harness.AwaitDelivery(t, harness.Connect(t, web), harness.Connect(t, hub, nats.UserInfo("out", "pw")), "to.outer")
+	harness.AwaitDelivery(t, harness.Connect(t, other), harness.Connect(t, hub, nats.UserInfo("in", "pw")), "to.inner")
 }
 
 // Without a leafnode port there are no leafnodes by WebSocket either.
 // [leafnode.md 4]
 func TestNoLeafnodes(t *testing.T) {
-	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
-		hub := start(t, plain)
-		start(t, remote(hub.WebSocketURL(), ""))
-		harness.WaitUntil(t, "the log tells", func() bool {
-			return strings.Contains(hub.Log(), "Not configured to accept leaf node connections")
-		})
+	t.Parallel()
+	hub := harness.Start(t, plain)
+	harness.Start(t, remote(hub.WebSocketURL(), ""))
+	harness.WaitUntil(t, "the log tells", func() bool {
+		return strings.Contains(hub.Log(), "Not configured to accept leaf node connections")
 	})
 }
 

@@ -100,111 +100,110 @@ func TestClosingCodes(t *testing.T) {
 			if strings.HasPrefix(tc.name, "wrong") {
 				config += "authorization { user: a, password: b }\n"
 			}
-			harness.OnBinaryAndEmbedded(t, config, func(t *testing.T, srv harness.Server) {
-				w := openWire(t, srv)
-				w.say(t, ws.OpBinary, tc.say)
-				for _, want := range tc.want {
-					if got := w.next(t); got != want {
-						t.Errorf("%q, want %q", got, want)
-					}
+			t.Parallel()
+			srv := harness.Start(t, config)
+			w := openWire(t, srv)
+			w.say(t, ws.OpBinary, tc.say)
+			for _, want := range tc.want {
+				if got := w.next(t); got != want {
+					t.Errorf("%q, want %q", got, want)
 				}
-			})
+			}
 		})
 	}
 }
 
 // MQTT clients are not taken for NATS clients.
 func TestNoMQTT(t *testing.T) {
-	harness.OnBinaryAndEmbedded(t, plain, func(t *testing.T, srv harness.Server) {
-		resp, err := http.Get("http" + strings.TrimPrefix(srv.WebSocketURL(), "ws") + "/mqtt")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer resp.Body.Close()
-		if resp.StatusCode != http.StatusNotFound {
-			t.Errorf("status %d, want 404", resp.StatusCode)
-		}
-		harness.AwaitLog(t, srv, "MQTT is not enabled")
-	})
+	t.Parallel()
+	srv := harness.Start(t, plain)
+	resp, err := http.Get("http" + strings.TrimPrefix(srv.WebSocketURL(), "ws") + "/mqtt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusNotFound {
+		t.Errorf("status %d, want 404", resp.StatusCode)
+	}
+	harness.AwaitLog(t, srv, "MQTT is not enabled")
 }
 
 // A stopping server says that it goes away.
 func TestShutdownSaysSo(t *testing.T) {
-	harness.OnBinaryAndEmbedded(t, plain, func(t *testing.T, srv harness.Server) {
-		w := openWire(t, srv)
-		w.say(t, ws.OpBinary, "CONNECT {\"verbose\":false}\r\nPING\r\n")
-		if got := w.next(t); got != "PONG\r\n" {
-			t.Fatalf("%q", got)
-		}
-		srv.Stop(t)
-		if got := w.next(t); got != "CLOSE 1001 Server Shutdown" {
-			t.Errorf("%q", got)
-		}
-	})
+	t.Parallel()
+	srv := harness.Start(t, plain)
+	w := openWire(t, srv)
+	w.say(t, ws.OpBinary, "CONNECT {\"verbose\":false}\r\nPING\r\n")
+	if got := w.next(t); got != "PONG\r\n" {
+		t.Fatalf("%q", got)
+	}
+	srv.Stop(t)
+	if got := w.next(t); got != "CLOSE 1001 Server Shutdown" {
+		t.Errorf("%q", got)
+	}
 }
 
 // Protocol operations may be split across frames anywhere, down to one byte per frame. Control frames between the
 // pieces do no harm.
 func TestOneByteFrames(t *testing.T) {
-	harness.OnBinaryAndEmbedded(t, plain, func(t *testing.T, srv harness.Server) {
-		w := openWire(t, srv)
-		for i, b := range []byte("CONNECT {\"verbose\":false}\r\nSUB a 1\r\nPUB a 5\r\nhello\r\n") {
-			w.say(t, ws.OpBinary, string(b))
-			if i%10 == 0 {
-				w.say(t, ws.OpPing, fmt.Sprint(i))
-				if got := w.next(t); got != fmt.Sprint(i) {
-					t.Fatalf("response to a ping: %q", got)
-				}
+	t.Parallel()
+	srv := harness.Start(t, plain)
+	w := openWire(t, srv)
+	for i, b := range []byte("CONNECT {\"verbose\":false}\r\nSUB a 1\r\nPUB a 5\r\nhello\r\n") {
+		w.say(t, ws.OpBinary, string(b))
+		if i%10 == 0 {
+			w.say(t, ws.OpPing, fmt.Sprint(i))
+			if got := w.next(t); got != fmt.Sprint(i) {
+				t.Fatalf("response to a ping: %q", got)
 			}
 		}
-		if got := w.next(t); got != "MSG a 1 5\r\nhello\r\n" {
-			t.Errorf("%q", got)
-		}
-	})
+	}
+	if got := w.next(t); got != "MSG a 1 5\r\nhello\r\n" {
+		t.Errorf("%q", got)
+	}
 }
 
 // A client that takes too long to authenticate gets an error, and one that never finishes its HTTP request is closed.
 // [P-21]
 func TestSlowPeers(t *testing.T) {
 	config := "authorization { user: a, password: b, timeout: 60 }\n" + block(`handshake_timeout: "2s", authorization { timeout: 0.2 }`)
-	harness.OnBinaryAndEmbedded(t, config, func(t *testing.T, srv harness.Server) {
-		w := openWire(t, srv)
-		for _, want := range []string{"-ERR 'Authentication Timeout'\r\n", "CLOSE 1008 Authentication Timeout", "EOF"} {
-			if got := w.next(t); got != want {
-				t.Errorf("%q, want %q", got, want)
-			}
+	t.Parallel()
+	srv := harness.Start(t, config)
+	w := openWire(t, srv)
+	for _, want := range []string{"-ERR 'Authentication Timeout'\r\n", "CLOSE 1008 Authentication Timeout", "EOF"} {
+		if got := w.next(t); got != want {
+			t.Errorf("%q, want %q", got, want)
 		}
-		nc, err := net.Dial("tcp", strings.TrimPrefix(srv.WebSocketURL(), "ws://"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer func() { _ = nc.Close() }()
-		if err := nc.SetDeadline(time.Now().Add(waitTimeout)); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := io.WriteString(nc, "GET / HT"); err != nil {
-			t.Fatal(err)
-		}
-		if n, err := io.Copy(io.Discard, nc); n != 0 || err != nil {
-			t.Errorf("%d bytes, %v", n, err)
-		}
-	})
+	}
+	nc, err := net.Dial("tcp", strings.TrimPrefix(srv.WebSocketURL(), "ws://"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = nc.Close() }()
+	if err := nc.SetDeadline(time.Now().Add(waitTimeout)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := io.WriteString(nc, "GET / HT"); err != nil {
+		t.Fatal(err)
+	}
+	if n, err := io.Copy(io.Discard, nc); n != 0 || err != nil {
+		t.Errorf("%d bytes, %v", n, err)
+	}
 }
 
 // WebSocket clients are told the WebSocket URLs of the other servers; TCP clients are not. [client.md 2]
 func TestConnectURLs(t *testing.T) {
-	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
-		one := start(t, "server_name: ONE"+harness.Cluster{}.String()+block(`advertise: "one.example:80"`))
-		two := start(t, "server_name: TWO"+harness.Cluster{}.WithRoutesTo(one).String()+plain)
-		nc := harness.ConnectTo(t, two.WebSocketURL())
-		harness.WaitUntil(t, "the client hears of the other server", func() bool {
-			return fmt.Sprint(nc.DiscoveredServers()) == "[ws://one.example:80]"
-		})
-		tcp := harness.Connect(t, two)
-		for _, u := range tcp.Servers() {
-			if strings.Contains(u, "one.example") {
-				t.Errorf("a TCP client is told of %q", u)
-			}
-		}
+	t.Parallel()
+	one := harness.Start(t, "server_name: ONE"+harness.Cluster{}.String()+block(`advertise: "one.example:80"`))
+	two := harness.Start(t, "server_name: TWO"+harness.Cluster{}.WithRoutesTo(one).String()+plain)
+	nc := harness.ConnectTo(t, two.WebSocketURL())
+	harness.WaitUntil(t, "the client hears of the other server", func() bool {
+		return fmt.Sprint(nc.DiscoveredServers()) == "[ws://one.example:80]"
 	})
+	tcp := harness.Connect(t, two)
+	for _, u := range tcp.Servers() {
+		if strings.Contains(u, "one.example") {
+			t.Errorf("a TCP client is told of %q", u)
+		}
+	}
 }
