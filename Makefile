@@ -50,13 +50,13 @@ bench-compare: build ## measure beside nats-server, and rewrite the published fi
 		-rounds $(or $(ROUNDS),5) -scale $(or $(SCALE),1) -pace $(or $(PACE),1m) $(if $(value RUN),-run '$(value RUN)')
 
 pictures: build ## retake the pictures of the README, with chromium
-	MIDGE_PICTURES=$(CURDIR)/docs/images MIDGE_TEST_BIN=$(CURDIR)/midge $(GO) test -count 1 -run ReadmePictures ./test/tracing/browser
+	MIDGE_PICTURES=$(CURDIR)/docs/images MIDGE_TEST_BIN=$(CURDIR)/midge $(GO) test -count 1 -run ReadmePictures ./test/tracing
 
 planted: ## plant defects in replication and security, one at a time, and see that tests find them
 	MIDGE_PLANTED=1 $(GO) test -v -count 1 -timeout 30m ./test/faults/planted
 
 clock-steps: ## step the wall clock under running servers; rebuilds the standard library
-	MIDGE_CLOCK_STEPS=1 $(GO) test -v -count 1 -timeout 30m ./test/faults/clocksteps
+	MIDGE_CLOCK_STEPS=1 $(GO) test -v -count 1 -timeout 30m -run ClockSteps ./test/faults/process
 
 build: ## the static binary ./midge
 	CGO_ENABLED=0 $(GO) build -trimpath -gcflags=all=-dwarf=false -ldflags '$(LDFLAGS)' -o midge ./cmd/midge

@@ -1,6 +1,6 @@
 package server_test
 
-// This file tests the timers of MQTT on a fake clock. The other tests of MQTT are in test/server/mqtt.
+// This file tests the timers of MQTT on a fake clock. The other tests of MQTT are in test/server.
 
 import (
 	"io"

@@ -13,7 +13,7 @@ jobs:
     runs-on: ubuntu-latest
     container:
       image: golang:1.26-bookworm
-      options: --privileged # test/faults/packetloss creates network namespaces
+      options: --privileged # test/faults/process creates network namespaces
     timeout-minutes: 360
     steps:
       - uses: actions/checkout@v7

@@ -16,8 +16,8 @@ import (
 var needRealTime = map[string]bool{
 	"test Cluster.buildReport":               true, // runs only after a test has failed; nothing tells whether clients have more to send
 	"test/reference/conformance sleepMillis": true, // scenarios let a timeout pass in a server that is another process
-	"test/faults/chaos world.sign":           true, // JWTs are ordered by their time of issue, in whole seconds
-	"test/faults/packetloss runFaults":       true, // the length of a fault decides which timers of the kernel and the servers fire
+	"test/faults/process world.sign":         true, // JWTs are ordered by their time of issue, in whole seconds
+	"test/faults/process runFaults":          true, // the length of a fault decides which timers of the kernel and the servers fire
 }
 
 // A test waits for a condition. It may wait for a fixed time only on the fake clock of a synctest

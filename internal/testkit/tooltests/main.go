@@ -1,7 +1,7 @@
 // Command tooltests prints the go test arguments that select the tests which need external programs. "make test" skips
 // these tests, and "make interop" runs them.
 //
-//	go test $(go run ./internal/testkit/tooltests test/server/client test/jetstream)
+//	go test $(go run ./internal/testkit/tooltests test/server test/jetstream)
 //
 // It follows references within the test files of a package by name only, without type information, so it may select too
 // many tests. If it selects too few, "testsum -complete" fails the CI run.

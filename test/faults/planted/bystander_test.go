@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// leak is a hole that midge once had, with a scenario of test/server/bystander that finds it.
+// leak is a hole that midge once had, with a scenario of test/security that finds it.
 type leak struct {
 	what           string // in words
 	edits          []edit // revert the fix
@@ -80,7 +80,7 @@ func TestBystanderFindsLeaks(t *testing.T) {
 	if os.Getenv("MIDGE_PLANTED") == "" {
 		t.Skip("rebuilds the server for each leak: make planted")
 	}
-	test := build(t, "test", "-c", "-vet=off", "-ldflags=-s -w", "./test/server/bystander")
+	test := build(t, "test", "-c", "-vet=off", "-ldflags=-s -w", "./test/security")
 	for _, l := range leaks {
 		t.Run(l.what, func(t *testing.T) {
 			if out, err := l.run(test); err != nil || !strings.Contains(out, "--- PASS: "+l.scenario+" ") {

@@ -23,7 +23,7 @@ var changeDefects = []defect{
 	inChange("an open request outlasts its import", "internal/core/response_table.go",
 		"if r.viaImport.reaches(remote) {", "if true {", "internal/core", "TestOpenRequestsAfterChange"),
 	inChange("an open pull outlasts its permission", "internal/core/end_pulls.go",
-		"if p.isOpenLocked(now) &&", "if false && p.isOpenLocked(now) &&", "test/server/operator", "TestWithdrawnRightEndsOpenPull"),
+		"if p.isOpenLocked(now) &&", "if false && p.isOpenLocked(now) &&", "test/security", "TestWithdrawnRightEndsOpenPull"),
 	inChange("each JWT of an exporter has its importers compiled again", "internal/auth/operator/install.go",
 		"if old == nil || !authorizesSameImports(old, a) {", "if true {", "internal/auth/operator", "TestUpdateLeavesImportersAlone"),
 }

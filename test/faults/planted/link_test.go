@@ -1,8 +1,8 @@
 package planted_test
 
-// inLinks returns a defect that a test of test/server/links has to find.
+// inLinks returns a defect that a test of test/server has to find.
 func inLinks(what, file, old, planted, test, failurePattern string) defect {
-	return defect{what: what, file: file, old: old, new: planted, pkg: "test/server/links", test: test, failurePattern: failurePattern}
+	return defect{what: what, file: file, old: old, new: planted, pkg: "test/server", test: test, failurePattern: failurePattern}
 }
 
 var linkDefects = []defect{

@@ -11,13 +11,13 @@ type loginDefect struct {
 // inComparison returns a defect that the comparison with the recorded outcomes of nats-server has to find.
 func inComparison(step, what, file, old, planted, failurePattern string) loginDefect {
 	return loginDefect{step, defect{
-		what: what, file: file, old: old, new: planted, pkg: "test/reference/authdiff", test: "TestLoginsMatchRecording", failurePattern: failurePattern,
+		what: what, file: file, old: old, new: planted, pkg: "test/reference", test: "TestLoginsMatchRecording", failurePattern: failurePattern,
 	}}
 }
 
-// inOperatorMode returns a defect that a test of test/server/operator has to find.
+// inOperatorMode returns a defect that a test of test/security has to find.
 func inOperatorMode(step, what, file, old, planted, test string) loginDefect {
-	return loginDefect{step, defect{what: what, file: file, old: old, new: planted, pkg: "test/server/operator", test: test, failurePattern: `_test\.go:\d+: `}}
+	return loginDefect{step, defect{what: what, file: file, old: old, new: planted, pkg: "test/security", test: test, failurePattern: `_test\.go:\d+: `}}
 }
 
 // admitted is how the comparison reports a login that only midge admits.
@@ -49,7 +49,7 @@ var loginDefects = []loginDefect{
 		"&& !id.isProxied {", "&& false {", admitted),
 	{"grant", defect{
 		what: "the limits of a JWT are left out", file: "internal/auth/identity.go", old: "g.Limits = t.Limits", new: "",
-		pkg: "test/server/operator", test: "TestZeroLimitsAllowNothing", failurePattern: `_test\.go:\d+: `,
+		pkg: "test/security", test: "TestZeroLimitsAllowNothing", failurePattern: `_test\.go:\d+: `,
 	}},
 	{"grant", defect{
 		what: "the implicit denials are left out", file: "internal/auth/identity.go", old: "if !id.IsInCalloutAccount {", new: "if true {",

@@ -13,7 +13,7 @@ import (
 	"testing"
 )
 
-// fault is a bug that midge once had, with a seed for which the first round of test/faults/chaos finds it.
+// fault is a bug that midge once had, with a seed for which the first round of test/faults/process finds it.
 type fault struct {
 	what           string // in words
 	edits          []edit // revert the fix
@@ -108,7 +108,7 @@ func TestOperatorFindsFaults(t *testing.T) {
 	if os.Getenv("MIDGE_PLANTED") == "" {
 		t.Skip("rebuilds the server for each fault: make planted")
 	}
-	test := build(t, "test", "-c", "-vet=off", "-ldflags=-s -w", "./test/faults/chaos")
+	test := build(t, "test", "-c", "-vet=off", "-ldflags=-s -w", "./test/faults/process")
 	sound := build(t, "build", "-ldflags=-s -w", "./cmd/midge")
 	for _, f := range faults {
 		t.Run(fmt.Sprint(f.seed, " ", f.what), func(t *testing.T) {

@@ -1,8 +1,8 @@
 package planted_test
 
-// inDrops returns a defect that a test of test/tracing/drops has to find.
+// inDrops returns a defect that a test of test/tracing has to find.
 func inDrops(what, file, old, planted, test, failurePattern string) defect {
-	return defect{what: what, file: file, old: old, new: planted, pkg: "test/tracing/drops", test: test, failurePattern: failurePattern}
+	return defect{what: what, file: file, old: old, new: planted, pkg: "test/tracing", test: test, failurePattern: failurePattern}
 }
 
 // privacyDefects let the monitoring port, the log or the files show what messages were about.

@@ -2,7 +2,7 @@ package planted_test
 
 // inScope returns a defect in the rule that nobody removes what they may not write.
 func inScope(test, what, file, old, planted, failurePattern string) defect {
-	return defect{what: what, file: file, old: old, new: planted, pkg: "test/server/security", test: test, failurePattern: failurePattern}
+	return defect{what: what, file: file, old: old, new: planted, pkg: "test/security", test: test, failurePattern: failurePattern}
 }
 
 const streamScope = "jetstream/internal/stream/scope.go"
@@ -19,16 +19,16 @@ var scopeAndTLSDefects = []defect{
 	{
 		what: "a client stays without a certificate that a reload requires", file: "server/recheck_tls.go",
 		old: "case needsCertificate &&", new: "case needsCertificate && false &&",
-		pkg: "test/server/links", test: "TestStricterTLSClosesClients", failurePattern: `verify closes the client`,
+		pkg: "test/server", test: "TestStricterTLSClosesClients", failurePattern: `verify closes the client`,
 	},
 	{
 		what: "a renewal of certificates closes connections", file: "server/recheck.go",
 		old: "	if old != nil {\n", new: "	if old != nil && old != next {\n return errNoTLS\n } else if old != nil {\n",
-		pkg: "test/server/links", test: "TestRenewedCertificatesLoseNothing", failurePattern: `Closing the connection`,
+		pkg: "test/server", test: "TestRenewedCertificatesLoseNothing", failurePattern: `Closing the connection`,
 	},
 	{
 		what: "a revoked certificate keeps its open connections", file: "internal/auth/revocation/recheck.go",
 		old: "r.isDue(key, start) || isAffected", new: "r.isDue(key, start)",
-		pkg: "test/server/revocation", test: "TestRevocationEndsOpenConnections", failurePattern: `the revoked client is closed`,
+		pkg: "test/security", test: "TestRevocationEndsOpenConnections", failurePattern: `the revoked client is closed`,
 	},
 }

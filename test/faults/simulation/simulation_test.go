@@ -2,9 +2,9 @@
 // fake time of testing/synctest. A seed decides the clients' operations and the faults, and Porcupine checks the
 // clients' histories.
 //
-//	MIDGE_SEED=1000 MIDGE_SEEDS=500 go test -timeout 0           # seeds 1000 to 1499
-//	MIDGE_SEED=1017 go test -run Simulation -stories /tmp        # if it fails, its story with the servers' logs
-//	MIDGE_SEED=0 MIDGE_SEEDS=40 go test -v -run Outages          # each operation in each setting
+//	MIDGE_SEED=1000 MIDGE_SEEDS=500 go test -run Simulation -timeout 0  # seeds 1000 to 1499
+//	MIDGE_SEED=1017 go test -run Simulation -stories /tmp               # if it fails, its story with the servers' logs
+//	MIDGE_SEED=0 MIDGE_SEEDS=40 go test -v -run Outages                 # each operation in each setting
 //	MIDGE_SEED=22 go test -v -run OtherLibraries -activities '^java'
 //
 // Two things go unchecked from the start of a fault until five seconds after its end. Stream and consumer info may be

@@ -14,7 +14,7 @@ var now = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 
 func ago(d time.Duration) time.Time { return now.Add(-d) }
 
-// Evidence ages, and the ordinary life of a consumer raises no alarm. test/tracing/stuck brings about each cause.
+// Evidence ages, and the ordinary life of a consumer raises no alarm. test/tracing brings about each cause.
 // [I-10]
 func TestThresholds(t *testing.T) {
 	const long = DefaultStuckAfter + time.Second

@@ -1,7 +1,7 @@
 package outcome
 
 // This file has the fixed words for findings and hints. Those that depend on the facts are in text.go and
-// found_text.go. test/tracing/find applies the remedies.
+// found_text.go. test/tracing applies the remedies.
 
 import (
 	"strings"

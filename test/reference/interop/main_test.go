@@ -1,9 +1,0 @@
-package interop
-
-import (
-	"testing"
-
-	"github.com/midge-nats/midge/internal/testkit/harness"
-)
-
-func TestMain(m *testing.M) { harness.Main(m) }

@@ -1,0 +1,180 @@
+package tracing_test
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/midge-nats/midge/internal/flows"
+	"github.com/midge-nats/midge/internal/flows/flowmap"
+	"github.com/midge-nats/midge/internal/testkit/harness"
+)
+
+// fakeFlows reports a shop with three troubles: a service fails, an instance is slow, and a consumer loses ground. The
+// rates of its other applications change with each report.
+type fakeFlows struct {
+	numOthers  int
+	numReports atomic.Int64
+}
+
+func countsOf(messages, errors uint64, took time.Duration) flows.Counts {
+	c := flows.Counts{Messages: messages, Errors: errors}
+	if took > 0 {
+		c.Took.Observe(took, messages)
+	}
+	return c
+}
+
+func (f *fakeFlows) report(q flows.Query) (*flows.Report, error) {
+	const ms = time.Millisecond
+	r := &flows.Report{Since: q.Since, Until: q.Since.Add(5 * time.Minute), Servers: []string{"A-1"}}
+	add := func(k flows.Key, instances ...flows.Counts) *flows.Flow {
+		flow := flows.Flow{Key: k}
+		for i, c := range instances {
+			flow.Add(c)
+			instance := flows.Instance{Server: "A-1", CID: uint64(i + 7), Name: fmt.Sprintf("%s-%d", k.Client, i+1)}
+			flow.Instances = append(flow.Instances, flows.InstanceCounts{Instance: instance, Counts: c})
+		}
+		r.Flows = append(r.Flows, flow)
+		return &r.Flows[len(r.Flows)-1]
+	}
+	key := func(role flows.Role, client, subject string) flows.Key {
+		return flows.Key{Account: "SHOP", Role: role, Client: client, Subject: subject}
+	}
+	add(key(flows.Send, "webshop", "orders.*.new"), countsOf(30000, 0, 0))
+	add(key(flows.Send, "webshop", "prices.*"), countsOf(60000, 0, 2*ms), countsOf(30000, 0, 2*ms))
+	add(key(flows.Send, "webshop", "pay"), countsOf(3000, 900, 9*ms))
+	add(key(flows.Receive, "pricing", "prices.*"), countsOf(30000, 0, ms), countsOf(30000, 0, ms), countsOf(30000, 0, 80*ms))
+	add(key(flows.Receive, "<img/src=x>\u202e", "orders.>"), countsOf(30000, 0, 0))
+	add(flows.Key{Account: "BANK", Role: flows.Receive, Client: "payments", Subject: "charge"}, countsOf(3000, 900, 8*ms))
+	add(flows.Key{Account: "SHOP", Role: flows.Consume, Client: "archiver", Stream: "BACKUP", Consumer: "archive"}, countsOf(30000, 0, 3*ms))
+	behind := add(flows.Key{Account: "SHOP", Role: flows.Consume, Client: "warehouse", Stream: "ORDERS", Consumer: "pack"}, countsOf(9000, 0, 30*ms))
+	behind.WaitedEarly.Observe(5*time.Second, 4500)
+	behind.Waited.Observe(5*time.Second, 4500)
+	behind.Waited.Observe(40*time.Second, 4500)
+	turn := int(f.numReports.Add(1))
+	for i := range f.numOthers / 2 {
+		topic, messages := fmt.Sprintf("team%d.events.*", i%40), uint64(9000+(i*7919+turn*i*131)%3000)
+		add(key(flows.Send, fmt.Sprintf("producer-%c%c", 'a'+i/26, 'a'+i%26), topic), countsOf(messages, 0, 0))
+		add(key(flows.Receive, fmt.Sprintf("reader-%c%c", 'a'+i/26, 'a'+i%26), topic), countsOf(messages, 0, 0))
+	}
+	r.Paths = []flows.Path{
+		{Kind: "stream", From: flows.Place{Account: "SHOP", Subject: "orders.>"}, To: flows.Place{Account: "SHOP", Stream: "ORDERS"}},
+		{Kind: "mirror", From: flows.Place{Account: "SHOP", Stream: "ORDERS"}, To: flows.Place{Account: "SHOP", Stream: "BACKUP"}},
+		{Kind: "import", From: flows.Place{Account: "SHOP", Subject: "pay"}, To: flows.Place{Account: "BANK", Subject: "charge"}},
+	}
+	r.Marks = []flows.Mark{{Time: r.Since.Add(3 * time.Minute), Kind: "reload", Server: "A-1"}}
+	for i := range 30 {
+		c := countsOf(uint64(3000+i*i%7*90), uint64(i/18*60), time.Duration(2+i/18*30)*ms)
+		r.Total = append(r.Total, flows.Point{Time: r.Since.Add(time.Duration(i) * flows.Step), Length: flows.Step, Counts: c})
+	}
+	if q.Detail != nil {
+		r.Flows = slices.DeleteFunc(r.Flows, func(flow flows.Flow) bool { return flow.Key != *q.Detail })
+		r.Flows[0].Series = r.Total
+	}
+	return r, nil
+}
+
+// mapFaultsScript is a JavaScript expression that lists the boxes of the map that overlap another, or are too small to
+// read.
+const mapFaultsScript = `[...document.querySelectorAll(".box")].filter((box, i, all) => {
+	const a = box.getBoundingClientRect();
+	return a.height < 30 || all.slice(0, i).map(o => o.getBoundingClientRect())
+		.some(b => a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom);
+}).map(box => box.title)`
+
+// checkMap finds three troubles and the bad instance among 5 applications and among 200. Names stay text.
+func checkMap(t *testing.T, b *browser) {
+	for _, numOthers := range []int{0, 195} {
+		fake := &fakeFlows{numOthers: numOthers}
+		page := serveFakeSystem(t, fakeSurvey{clusters: 1, servers: 1}, fake.report)
+		look := func(name, shows string) {
+			t.Helper()
+			b.await(shows + ` && !one("main img") && !/\u202e/.test(text("main"))`)
+			for _, s := range slices.Backward(liveScreens) {
+				b.setScreen(s)
+				b.checkLayout(fmt.Sprintf("%s-%d-%v", name, 5+numOthers, s))
+				if faults := eval[[]string](b, mapFaultsScript); len(faults) > 0 {
+					t.Errorf("%s on %v: the boxes %q overlap or are too small", name, s, faults)
+				}
+			}
+		}
+		b.openLive(page, "", screens[0])
+		look("map", `/payments failed 900[^]*pricing-3 .*takes[^]*ORDERS > pack loses ground/.test(text("#findings")) &&
+			/payments/.test(text(".box.receiver.bad")) && all(".box.warning").length === 2 && all(".box.stream").length === 2`)
+		if numOthers > 0 {
+			b.await(`/draws 2\d of 202 flows/.test(text(".remarks")) && one(".box.group")`)
+			// The other applications change their ranks with each report, but the map stands still.
+			const positions = `all("foreignObject").map(f => f.querySelector("bdi").textContent + f.getAttribute("y")).join()`
+			b.await(`(window.positions = ` + positions + `, window.rates = text("#flows"))`)
+			b.await(`window.rates !== text("#flows")`)
+			b.await(`window.positions === ` + positions)
+			b.fill("#filter", "q", "reader-cb")
+			b.await(`all(".box.receiver").length === 1 && all(".box.sender").length === 3 && /payments/.test(text("#findings"))`)
+			b.fill("#filter", "q", "")
+		}
+		b.fill("#filter", "last", "1h")
+		b.click(`.box[title^="pricing"][href*="last=1h"]`)
+		look("flow", `text("h1") === "pricing receives prices.*" && /^pricing-3\s+stands out/.test(text("#instances")) &&
+			all("#instances tr").length === 3 && all(".plot").length === 3 && /A-1 reloaded/.test(text("#marks"))`)
+		b.await(`one(".plot").dispatchEvent(new PointerEvent("pointermove", {bubbles: true, clientX: 300})) && all(".cursor").length === 3`)
+		b.fill("#filter", "until", "2026-12-20T09:30")
+		b.openLive(page, eval[string](b, "location.hash"), screens[0])
+		b.await(`one("[name=last]")?.value === "1h" && one("[name=until]").value === "2026-12-20T09:30" && /^2026-12-20/.test(text("#marks"))`)
+		b.click(`main [href*="explain"]`)
+		b.await(`one("#where [name=subject]")?.value === "prices.1"`)
+	}
+}
+
+// checkFailingInstance runs a service whose second instance always fails. The page opens afterwards, and names it.
+func checkFailingInstance(t *testing.T, b *browser) {
+	srv := harness.StartBinary(t, "ui: true")
+	for _, name := range []string{"stock-1", "stock-2"} {
+		nc := harness.Connect(t, srv, nats.Name(name))
+		response := &nats.Msg{}
+		if name == "stock-2" {
+			response.Header = nats.Header{"Nats-Service-Error": {"no database"}, "Nats-Service-Error-Code": {"500"}}
+		}
+		if _, err := nc.QueueSubscribe("stock.*", "stock", func(m *nats.Msg) { m.RespondMsg(response) }); err != nil {
+			t.Fatal(err)
+		}
+		if err := nc.Flush(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	shop := harness.Connect(t, srv, nats.Name("shop"))
+	for i := range 100 {
+		if _, err := shop.Request(fmt.Sprint("stock.", i), nil, time.Minute); err != nil {
+			t.Fatal(err)
+		}
+	}
+	b.openLive(srv.MonitorURL()+"/ui/", "", screens[0])
+	b.await(`/stock-2 .* failed/.test(text("#findings")) && /stock-2/.test(text(".box.receiver.bad")) && text(".box.subject bdi") === "stock.*"`)
+	b.checkLayout("failing-map")
+	b.click("#findings a")
+	b.await(`/^stock-2\s+stands out[^]*100%[^]*stock-1/.test(text("#instances"))`)
+	b.checkLayout("failing-flow")
+}
+
+// checkMapFile opens the page of midge flows --html, which needs no other file.
+func checkMapFile(t *testing.T, b *browser) {
+	report, _ := new(fakeFlows).report(flows.Query{Since: publishTime})
+	var page bytes.Buffer
+	if err := flowmap.WriteHTML(&page, report); err != nil {
+		t.Fatal(err)
+	}
+	file := filepath.Join(t.TempDir(), "flows.html")
+	if err := os.WriteFile(file, page.Bytes(), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	b.open(file, screens[0])
+	b.await(`/pricing-3/.test(text("ul")) && all("tr").length === 9 && all(".box").length === 12 && !one("img") && ` + mapFaultsScript + `.length === 0`)
+	b.screenshot("flows-file")
+}
