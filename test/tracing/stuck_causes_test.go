@@ -353,7 +353,7 @@ const smallBuffers = "max_pending: 4MB"
 
 func TestCausesOnOneServer(t *testing.T) {
 	t.Parallel()
-	srv := harness.StartBinary(t, serverConfig(t, "n0", stuckAccounts+smallBuffers))
+	srv := harness.Start(t, serverConfig(t, "n0", stuckAccounts+smallBuffers))
 	for name, test := range causeTests {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -365,13 +365,13 @@ func TestCausesOnOneServer(t *testing.T) {
 // The clients are on another server than the stream's leader.
 func TestCausesOnThreeServers(t *testing.T) {
 	t.Parallel()
-	servers := startThree(t, stuckAccounts+smallBuffers)
+	servers := startThree(t, harness.Start, stuckAccounts+smallBuffers)
 	for name, test := range causeTests {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			servers := servers
 			if name == "no_subscriber" { // a queue group's holders are named within a route's budget, which the other tests spend
-				servers = startThree(t, stuckAccounts+smallBuffers)
+				servers = startThree(t, harness.Start, stuckAccounts+smallBuffers)
 			}
 			s := newFixture(t, connectAsClient(t, servers[0], "app"), nil, `,"num_replicas":3`)
 			s.server = servers[(int(s.leader[1]-'0')+1)%3]
@@ -383,7 +383,7 @@ func TestCausesOnThreeServers(t *testing.T) {
 
 func TestWorkingConsumersRaiseNoAlarm(t *testing.T) {
 	t.Parallel()
-	srv := harness.StartBinary(t, serverConfig(t, "n0", stuckAccounts))
+	srv := harness.Start(t, serverConfig(t, "n0", stuckAccounts))
 	nc := connectAsClient(t, srv, "app")
 	s := newFixture(t, nc, srv, `,"retention":"workqueue"`)
 	s.consume(`,"filter_subject":"STREAM.new","max_ack_pending":1`)
@@ -423,7 +423,7 @@ func TestWorkingConsumersRaiseNoAlarm(t *testing.T) {
 
 func TestMissingServersAreNamed(t *testing.T) {
 	t.Parallel()
-	servers := startThree(t, stuckAccounts)
+	servers := startThree(t, harness.StartBinary, stuckAccounts)
 	single := newFixture(t, connectAsClient(t, servers[0], "app"), nil, "")
 	single.consume("")
 	down := int(single.leader[1] - '0')
@@ -458,7 +458,7 @@ func TestMissingServersAreNamed(t *testing.T) {
 
 func TestDeniedSubscriptionsAreNamed(t *testing.T) {
 	t.Parallel()
-	srv := harness.StartBinary(t, serverConfig(t, "n0", stuckAccounts))
+	srv := harness.Start(t, serverConfig(t, "n0", stuckAccounts))
 	s := newFixture(t, connectAsClient(t, srv, "app"), srv, "")
 	s.publish("new", 1, 1)
 	s.consume(`,"deliver_subject":"to.STREAM"`)
@@ -473,7 +473,7 @@ func TestDeniedSubscriptionsAreNamed(t *testing.T) {
 
 func TestSubscriptionLimitIsNamed(t *testing.T) {
 	t.Parallel()
-	srv := harness.StartBinary(t, serverConfig(t, "n0", stuckAccounts+"max_subscriptions: 20"))
+	srv := harness.Start(t, serverConfig(t, "n0", stuckAccounts+"max_subscriptions: 20"))
 	s := newFixture(t, connectAsClient(t, srv, "app"), srv, "")
 	s.publish("new", 1, 1)
 	s.consume(`,"deliver_subject":"to.STREAM"`)
@@ -488,8 +488,8 @@ func TestSubscriptionLimitIsNamed(t *testing.T) {
 func TestSubscriptionLimitOfLeafnodeIsNamed(t *testing.T) {
 	t.Parallel()
 	limited := strings.Replace(stuckAccounts, "jetstream: enabled,", "jetstream: enabled, limits: {max_subscriptions: 50},", 1)
-	hub := harness.StartBinary(t, serverConfig(t, "n0", limited+`leafnodes { listen: "127.0.0.1:-1" }`))
-	leaf := harness.StartBinary(t, fmt.Sprintf(`leafnodes { remotes: [{url: "nats://app:app@%s"}] }`, hub.LeafAddr()))
+	hub := harness.Start(t, serverConfig(t, "n0", limited+`leafnodes { listen: "127.0.0.1:-1" }`))
+	leaf := harness.Start(t, fmt.Sprintf(`leafnodes { remotes: [{url: "nats://app:app@%s"}] }`, hub.LeafAddr()))
 	s := newFixture(t, connectAsClient(t, hub, "app"), hub, "")
 	s.publish("new", 1, 1)
 	s.consume(`,"deliver_subject":"to.STREAM"`)

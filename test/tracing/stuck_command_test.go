@@ -18,7 +18,7 @@ import (
 // [I-2]
 func TestQuestionsThatCannotBeAsked(t *testing.T) {
 	t.Parallel()
-	srv := harness.StartBinary(t, serverConfig(t, "n0", stuckAccounts))
+	srv := harness.Start(t, serverConfig(t, "n0", stuckAccounts))
 	s := newFixture(t, connectAsClient(t, srv, "app"), srv, "")
 	for phrase, args := range map[string][]string{
 		"did you mean":       {"--stream", s.name + "x"},
@@ -46,7 +46,7 @@ func TestQuestionsThatCannotBeAsked(t *testing.T) {
 // [I-3]
 func TestSubjectsNeedThePermissionToGetMessages(t *testing.T) {
 	t.Parallel()
-	srv := harness.StartBinary(t, serverConfig(t, "n0", stuckAccounts))
+	srv := harness.Start(t, serverConfig(t, "n0", stuckAccounts))
 	s := newFixture(t, connectAsClient(t, srv, "app"), srv, "")
 	s.consume("")
 	s.request("CONSUMER.CREATE."+s.name+".typo", fmt.Sprintf(`{"stream_name":%q,"config":{"durable_name":"typo","filter_subject":"%[1]s.hsuh"}}`, s.name),

@@ -25,7 +25,7 @@ func kick(t *testing.T, srv harness.Server, nc *nats.Conn) {
 // The answer says how the last client has gone, on whichever server it was. [I-10]
 func TestDepartureOfClientIsExplained(t *testing.T) {
 	t.Parallel()
-	servers := startThree(t, stuckAccounts)
+	servers := startThree(t, harness.Start, stuckAccounts)
 	for _, kind := range []string{"pull", "push", "queue"} {
 		for _, isRemote := range []bool{false, true} {
 			t.Run(fmt.Sprint(kind, "_", isRemote), func(t *testing.T) {
@@ -64,7 +64,7 @@ func TestDepartureOfClientIsExplained(t *testing.T) {
 func TestDeparturesOnOneServer(t *testing.T) {
 	t.Parallel()
 	config := serverConfig(t, "n0", stuckAccounts)
-	srv := harness.StartBinary(t, config)
+	srv := harness.Start(t, config)
 	s := newFixture(t, connectAsClient(t, srv, "app"), srv, "")
 	s.consume(`,"ack_policy":"none","deliver_subject":"to.STREAM"` + impatient)
 	leave := func(user string, end func(*nats.Conn), want string) {
@@ -106,7 +106,7 @@ func TestDepartureAfterReconnect(t *testing.T) {
 		"worker": `Its last client "worker" (user noack, on n0) was disconnected by the server`,
 		"":       `Its last client (user noack, on n0) closed its connection`,
 	} {
-		srv := harness.StartBinary(t, serverConfig(t, "n0", stuckAccounts))
+		srv := harness.Start(t, serverConfig(t, "n0", stuckAccounts))
 		s := newFixture(t, connectAsClient(t, srv, "app"), srv, "")
 		s.consume(`,"ack_policy":"none"`)
 		join := func(user, name string) *nats.Conn {
@@ -129,7 +129,7 @@ func TestDepartureAfterReconnect(t *testing.T) {
 
 func TestClientClosedForLimit(t *testing.T) {
 	t.Parallel()
-	srv := harness.StartBinary(t, serverConfig(t, "n0", stuckAccounts+smallBuffers+`, write_deadline: "2s"`))
+	srv := harness.Start(t, serverConfig(t, "n0", stuckAccounts+smallBuffers+`, write_deadline: "2s"`))
 	for name, c := range map[string]struct {
 		exceed      func(*fixture, *harness.Wire)
 		why, remedy string

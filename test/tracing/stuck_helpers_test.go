@@ -37,8 +37,8 @@ func serverConfig(t *testing.T, name, rest string) string {
 }
 
 // startThree starts the servers n0, n1 and n2, and waits until they can place a stream on all.
-func startThree(t *testing.T, rest string) []harness.Server {
-	servers := harness.Cluster{}.Start(t, harness.StartBinary, 3, func(i int) string { return serverConfig(t, fmt.Sprint("n", i), rest) })
+func startThree(t *testing.T, start harness.Starter, rest string) []harness.Server {
+	servers := harness.Cluster{}.Start(t, start, 3, func(i int) string { return serverConfig(t, fmt.Sprint("n", i), rest) })
 	nc := connectAsClient(t, servers[0], "app")
 	harness.WaitUntil(t, "the cluster creates a replicated stream", func() bool {
 		return tryRequest(nc, "STREAM.CREATE.ready", `{"name":"ready","num_replicas":3}`, new(api.StreamCreateResponse)) == nil

@@ -58,14 +58,14 @@ func TestSmallMaxPayloadIsNotTakenForDenial(t *testing.T) {
 		return fmt.Sprintf("accounts { SHOP { jetstream: enabled, users: [{user: app, password: app}], %s } }\n", limits)
 	}
 	store := serverConfig(t, "n0", "")
-	srv := harness.StartBinary(t, store+config(""))
+	srv := harness.Start(t, store+config(""))
 	s := newFixture(t, connectAsClient(t, srv, "app"), srv, "")
 	s.consume("")
 	s.publish("new", 1, 1)
 	s.fetch(s.admin, 1)
 	s.admin.Close()
 	srv.Stop(t)
-	s.server = harness.StartBinary(t, store+config("limits: {max_payload: 64}"))
+	s.server = harness.Start(t, store+config("limits: {max_payload: 64}"))
 	out, _ := s.run("--stream", s.name, "--consumer", "c")
 	if !strings.Contains(out, "exceeds max_payload") || strings.Contains(out, "may not read") {
 		t.Error(out)
@@ -76,7 +76,7 @@ func TestSmallMaxPayloadIsNotTakenForDenial(t *testing.T) {
 func TestHints(t *testing.T) {
 	t.Parallel()
 	for name, servers := range map[string][]harness.Server{
-		"single": {harness.StartBinary(t, serverConfig(t, "n0", stuckAccounts))}, "cluster": startThree(t, stuckAccounts),
+		"single": {harness.Start(t, serverConfig(t, "n0", stuckAccounts))}, "cluster": startThree(t, harness.Start, stuckAccounts),
 	} {
 		run := func(what string, test func(s *fixture)) {
 			t.Run(name+"/"+what, func(t *testing.T) {

@@ -47,9 +47,9 @@ func domainConfig(t *testing.T, name string) string {
 // [I-2]
 func TestAcrossALeafnode(t *testing.T) {
 	t.Parallel()
-	hub := harness.StartBinary(t, domainConfig(t, "hub")+stuckAccounts+`leafnodes { listen: "127.0.0.1:-1" }`)
+	hub := harness.Start(t, domainConfig(t, "hub")+stuckAccounts+`leafnodes { listen: "127.0.0.1:-1" }`)
 	startLeaf := func(t *testing.T, name, user, remote, rest string) harness.Server {
-		return harness.StartBinary(t, domainConfig(t, name)+stuckAccounts+rest+
+		return harness.Start(t, domainConfig(t, name)+stuckAccounts+rest+
 			fmt.Sprintf("\nleafnodes { remotes: [{url: \"nats://%s:%[1]s@%s\", account: SHOP, %s}] }", user, hub.LeafAddr(), remote))
 	}
 	onHub := func(t *testing.T, leaf harness.Server) *fixture {
@@ -77,7 +77,7 @@ func TestAcrossALeafnode(t *testing.T) {
 	t.Run("pull_denied", func(t *testing.T) {
 		s := onHub(t, hub)
 		s.consume("")
-		leaf := harness.StartBinary(t, `authorization { users: [{user: app, password: app, permissions: {publish: {deny: "$JS.hub.API.CONSUMER.MSG.>"}}}] }`+
+		leaf := harness.Start(t, `authorization { users: [{user: app, password: app, permissions: {publish: {deny: "$JS.hub.API.CONSUMER.MSG.>"}}}] }`+
 			fmt.Sprintf("\nleafnodes { remotes: [{url: \"nats://app:app@%s\"}] }", hub.LeafAddr()))
 		nc := connectAsClient(t, leaf, "app")
 		s.server = leaf
@@ -114,8 +114,8 @@ func TestAcrossALeafnode(t *testing.T) {
 func TestAcrossAGateway(t *testing.T) {
 	t.Parallel()
 	addr := harness.FreeAddr(t)
-	east := harness.StartBinary(t, serverConfig(t, "east", stuckAccounts+fmt.Sprintf("gateway { name: E, listen: %q }", addr)))
-	west := harness.StartBinary(t, "server_name: west\n"+stuckAccounts+
+	east := harness.Start(t, serverConfig(t, "east", stuckAccounts+fmt.Sprintf("gateway { name: E, listen: %q }", addr)))
+	west := harness.Start(t, "server_name: west\n"+stuckAccounts+
 		fmt.Sprintf(`gateway { name: W, listen: "127.0.0.1:-1", gateways: [{name: E, url: "nats://%s"}] }`, addr))
 	admin := connectAsClient(t, east, "app")
 	harness.WaitUntil(t, "JetStream is ready", func() bool {
@@ -128,11 +128,11 @@ func TestAcrossAGateway(t *testing.T) {
 func TestServersThatSendNoNoticesMakeCausesUnknown(t *testing.T) {
 	t.Parallel()
 	const listen = `leafnodes { listen: "127.0.0.1:-1" }`
-	hub := harness.StartBinary(t, domainConfig(t, "hub")+stuckAccounts+listen)
+	hub := harness.Start(t, domainConfig(t, "hub")+stuckAccounts+listen)
 	remote := func(to harness.Server, rest string) string {
 		return fmt.Sprintf("%s\nleafnodes { %s remotes: [{url: \"nats://app:app@%s\", account: SHOP}] }", stuckAccounts, rest, to.LeafAddr())
 	}
-	middle := harness.StartBinary(t, remote(hub, `listen: "127.0.0.1:-1",`))
+	middle := harness.Start(t, remote(hub, `listen: "127.0.0.1:-1",`))
 	for name, start := range map[string]func(t *testing.T) harness.Server{
 		"current":        func(*testing.T) harness.Server { return middle },
 		"nats_two_links": func(t *testing.T) harness.Server { return harness.StartNATSServer(t, "2.15", remote(middle, "")) },
@@ -160,7 +160,7 @@ func TestServersThatSendNoNoticesMakeCausesUnknown(t *testing.T) {
 // [I-3]
 func TestMissingImportNamesNoForeignClient(t *testing.T) {
 	t.Parallel()
-	servers := startThree(t, `accounts {
+	servers := startThree(t, harness.Start, `accounts {
   SHOP { jetstream: enabled, users: [{user: app, password: app}], exports: [{service: "$JS.API.>", response_type: stream}] }
   GUEST { users: [{user: guest, password: guest}], imports: [{service: {account: SHOP, subject: "$JS.API.>"}, to: "JS.SHOP.API.>"}] }
 }`)
@@ -180,7 +180,7 @@ func TestMissingImportNamesNoForeignClient(t *testing.T) {
 // [I-3]
 func TestTracingDomainHidesClientsAndServers(t *testing.T) {
 	t.Parallel()
-	srv := harness.StartBinary(t, serverConfig(t, "inner", stuckAccounts+"trace { view: opaque }"))
+	srv := harness.Start(t, serverConfig(t, "inner", stuckAccounts+"trace { view: opaque }"))
 	s := newFixture(t, connectAsClient(t, srv, "app"), srv, `,"max_msg_size":100`)
 	s.holdAndAck(connectAsClient(t, srv, "noack"))
 	out, _ := s.run("--stream", s.name, "--consumer", "c", "--json")
@@ -216,7 +216,7 @@ func TestInOperatorMode(t *testing.T) {
 	systemID, shopID := testutil.Must(system.PublicKey()), testutil.Must(shop.PublicKey())
 	shopClaims := jwt.NewAccountClaims(shopID)
 	shopClaims.Limits.DiskStorage = -1
-	srv := harness.StartBinary(t,
+	srv := harness.Start(t,
 		serverConfig(t, "n0", fmt.Sprintf("operator: %s\nsystem_account: %s\nresolver: MEMORY\nresolver_preload { %[2]s: %s, %s: %s }",
 			testutil.Must(jwt.NewOperatorClaims(testutil.Must(operator.PublicKey())).Encode(operator)), systemID, testutil.Must(jwt.NewAccountClaims(systemID).Encode(operator)),
 			shopID, testutil.Must(shopClaims.Encode(operator)))))

@@ -51,7 +51,7 @@ func (s *fixture) bind(options string) *nats.Subscription {
 // [I-15]
 func TestNotes(t *testing.T) {
 	t.Parallel()
-	srv := harness.StartBinary(t, serverConfig(t, "n0", stuckAccounts))
+	srv := harness.Start(t, serverConfig(t, "n0", stuckAccounts))
 	for name, c := range map[string]struct {
 		stream string
 		test   func(s *fixture)
@@ -256,7 +256,7 @@ func checkSources(s *fixture) {
 // [I-15]
 func TestQuotaIsNotedInCluster(t *testing.T) {
 	t.Parallel()
-	servers := startThree(t, "accounts { SHOP { jetstream: {max_file: 30000}, users: [{user: app, password: app}] } }")
+	servers := startThree(t, harness.Start, "accounts { SHOP { jetstream: {max_file: 30000}, users: [{user: app, password: app}] } }")
 	s := newFixture(t, connectAsClient(t, servers[0], "app"), servers[0], `,"num_replicas":3`)
 	s.server = servers[(int(s.leader[1]-'0')+1)%len(servers)]
 	s.consume("")

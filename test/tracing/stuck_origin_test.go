@@ -41,10 +41,10 @@ func TestOriginBehindALeafnode(t *testing.T) {
 	t.Parallel()
 	start := func(t *testing.T, domain, remote string) (hub harness.Server, s *fixture) {
 		t.Parallel()
-		hub = harness.StartBinary(t, domainConfig(t, domain)+stuckAccounts+`leafnodes { listen: "127.0.0.1:-1" }`)
+		hub = harness.Start(t, domainConfig(t, domain)+stuckAccounts+`leafnodes { listen: "127.0.0.1:-1" }`)
 		origin := newFixture(t, connectAsClient(t, hub, "app"), hub, "")
 		origin.publish("new", 1, 1)
-		leaf := harness.StartBinary(t, domainConfig(t, "store")+stuckAccounts+
+		leaf := harness.Start(t, domainConfig(t, "store")+stuckAccounts+
 			fmt.Sprintf(`leafnodes { remotes: [{url: "nats://app:app@%s", account: SHOP, %s}] }`, hub.LeafAddr(), remote))
 		return hub, newCopy(t, leaf, fmt.Sprintf(`"mirror":{"name":%q,"external":{"api":"$JS.hub.API"}}`, origin.name))
 	}
@@ -77,7 +77,7 @@ func TestOriginInAnotherAccount(t *testing.T) {
 	} {
 		t.Run(strings.Split(name, ".")[1], func(t *testing.T) {
 			t.Parallel()
-			srv := harness.StartBinary(t, serverConfig(t, "n0", `accounts {
+			srv := harness.Start(t, serverConfig(t, "n0", `accounts {
 				HQ { jetstream: enabled, users: [{user: hq, password: hq}], exports: [{service: "$JS.API.CONSUMER.>"}] }
 				SHOP { jetstream: enabled, users: [{user: app, password: app}],
 					imports: [{service: {account: HQ, subject: "$JS.API.CONSUMER.>"}, to: "JS.HQ.API.CONSUMER.>"}] } }`))
@@ -90,7 +90,7 @@ func TestOriginInAnotherAccount(t *testing.T) {
 // [I-11] [I-15]
 func TestOriginIsDeletedAndCreatedAgain(t *testing.T) {
 	t.Parallel()
-	srv := harness.StartBinary(t, serverConfig(t, "n0", stuckAccounts))
+	srv := harness.Start(t, serverConfig(t, "n0", stuckAccounts))
 	origin := newFixture(t, connectAsClient(t, srv, "app"), srv, "")
 	origin.publish("new", 3, 1)
 	t.Run("mirror", func(t *testing.T) {

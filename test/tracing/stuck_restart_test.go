@@ -46,7 +46,7 @@ func denyAck(s *fixture) {
 
 func (s *fixture) restart(config string) {
 	s.server.Stop(s)
-	s.server = harness.StartBinary(s, config)
+	s.server = harness.Start(s, config)
 	s.admin = connectAsClient(s.T, s.server, "app")
 }
 
@@ -65,7 +65,7 @@ func TestEvidenceOutlastsRestarts(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			config := serverConfig(t, "n0", stuckAccounts)
-			srv := harness.StartBinary(t, config)
+			srv := harness.Start(t, config)
 			s := newFixture(t, connectAsClient(t, srv, "app"), srv, fault.stream)
 			s.consume(fault.consumer)
 			s.publish("new", 2, 1)
@@ -81,7 +81,7 @@ func TestEvidenceOutlastsRestarts(t *testing.T) {
 // [I-12]
 func TestEvidenceOutlastsAStepDown(t *testing.T) {
 	t.Parallel()
-	servers := startThree(t, stuckAccounts)
+	servers := startThree(t, harness.Start, stuckAccounts)
 	for name, fault := range seenFaults {
 		t.Run(name, func(t *testing.T) {
 			s := newFixture(t, connectAsClient(t, servers[0], "app"), servers[0], fault.stream+`,"num_replicas":3`)
@@ -106,7 +106,7 @@ func TestEvidenceOutlastsAStepDown(t *testing.T) {
 func TestRestartLiftsADenial(t *testing.T) {
 	t.Parallel()
 	config := serverConfig(t, "n0", stuckAccounts)
-	srv := harness.StartBinary(t, config)
+	srv := harness.Start(t, config)
 	s := newFixture(t, connectAsClient(t, srv, "app"), srv, "")
 	s.consume(`,"ack_wait":600000000000`)
 	s.publish("new", 1, 1)
@@ -127,7 +127,7 @@ func TestRestartLiftsADenial(t *testing.T) {
 // [I-14]
 func TestStreamOfAMissingServerIsCounted(t *testing.T) {
 	t.Parallel()
-	servers := startThree(t, stuckAccounts)
+	servers := startThree(t, harness.StartBinary, stuckAccounts)
 	s := newFixture(t, connectAsClient(t, servers[0], "app"), servers[0], "")
 	i := s.leaderIndex()
 	servers[i].Stop(t)

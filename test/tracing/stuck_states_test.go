@@ -31,7 +31,7 @@ func (s *fixture) expectStates(firstSeq int, want ...api.DeliveryState) {
 // A message that was given up, terminated or passed over is never called acknowledged. [I-21]
 func TestOnlyAcknowledgedMessagesAreCalledSo(t *testing.T) {
 	t.Parallel()
-	srv := harness.StartBinary(t, serverConfig(t, "n0", stuckAccounts))
+	srv := harness.Start(t, serverConfig(t, "n0", stuckAccounts))
 	for name, test := range map[string]func(s *fixture){
 		"ack_after_giving_up": func(s *fixture) {
 			s.consume(`,"max_deliver":1`)
@@ -117,7 +117,7 @@ func TestOnlyAcknowledgedMessagesAreCalledSo(t *testing.T) {
 func TestStatesAfterARestart(t *testing.T) {
 	t.Parallel()
 	config := serverConfig(t, "n0", stuckAccounts)
-	srv := harness.StartBinary(t, config)
+	srv := harness.Start(t, config)
 	s := newFixture(t, connectAsClient(t, srv, "app"), srv, "")
 	s.command = "find"
 	s.consume(`,"max_deliver":1`)
@@ -128,7 +128,7 @@ func TestStatesAfterARestart(t *testing.T) {
 	s.ask()
 	srv.Stop(t)
 
-	s.server = harness.StartBinary(t, config)
+	s.server = harness.Start(t, config)
 	s.admin = connectAsClient(t, s.server, "app")
 	s.answer(s.admin, "+ACK", m[:3]...)
 	s.expectStates(1, api.StateAcknowledged, api.StateTerminated, api.StateAcknowledged, api.StateUnacknowledged)
@@ -137,7 +137,7 @@ func TestStatesAfterARestart(t *testing.T) {
 // The timeline does not leave it at a timeout if the client has acknowledged, and was denied that. [I-90]
 func TestTimelineShowsDeniedAck(t *testing.T) {
 	t.Parallel()
-	srv := harness.StartBinary(t, serverConfig(t, "n0", stuckAccounts))
+	srv := harness.Start(t, serverConfig(t, "n0", stuckAccounts))
 	s := newFixture(t, connectAsClient(t, srv, "app"), srv, "")
 	s.command = "find"
 	s.consume(`,"ack_wait":100000000`)
