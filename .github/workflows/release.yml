@@ -8,7 +8,10 @@ permissions:
 env:
   MIDGE_REQUIRE_TOOLS: "1"
 jobs:
+  check:
+    uses: ./.github/workflows/release-check.yml
   release:
+    needs: check
     runs-on: ubuntu-latest
     timeout-minutes: 60
     defaults:

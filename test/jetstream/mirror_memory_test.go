@@ -14,6 +14,7 @@ import (
 // The memory that a mirror uses to catch up is returned to the operating system, long before the Go runtime would
 // return it by itself.
 func TestMirrorReturnsItsMemory(t *testing.T) {
+	harness.MarkAsWorkload(t)
 	srv := harness.StartBinary(t, "http: \"127.0.0.1:-1\"\n"+withStreams(t))
 	ctx, js := open(t, srv)
 	must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "LOG", Subjects: []string{"log"}}))

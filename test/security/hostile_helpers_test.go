@@ -89,7 +89,9 @@ func expectBoundedMemory(t *testing.T, srv harness.Server, most int64, work func
 	}
 	before := harness.MemoryUsage(t, srv)
 	work()
-	if after := harness.MemoryUsage(t, srv); after-before > most {
+	after := harness.MemoryUsage(t, srv)
+	t.Logf("memory grew by %d of at most %d MB", (after-before)/megabyte, most/megabyte)
+	if after-before > most {
 		t.Errorf("memory grew from %d to %d bytes, want no more than %d", before, after, most)
 	}
 }

@@ -32,7 +32,7 @@ func SkipOrFailMissing(t testing.TB, what string) {
 }
 
 // skipIfToolsDisabled skips a test under make test, so that its result does not depend on installed programs.
-// internal/testkit/testsum recognizes the skip message, and fails CI if no other target runs the test.
+// internal/testkit/testsum recognizes the skip message, and fails make release-check if no other target runs the test.
 func skipIfToolsDisabled(t testing.TB, what string) {
 	t.Helper()
 	if os.Getenv("MIDGE_SKIP_TOOLS") != "" {

@@ -96,7 +96,7 @@ func (s *summary) printResults(complete bool) bool {
 		count[o]++
 	}
 	if count[deferred] > 0 {
-		fmt.Fprintf(s.out, "%d skipped tests are left to make interop, make browser, make docker and make workloads\n", count[deferred])
+		fmt.Fprintf(s.out, "%d skipped tests are left to make release-check\n", count[deferred])
 	}
 	fmt.Fprintf(s.out, "%d passed, %d failed, %d skipped\n", count[passed], count[failed], count[skipped]+count[deferred])
 	return count[failed] == 0

@@ -52,7 +52,7 @@ func counts(t *testing.T, complete bool, input string) (string, bool) {
 	return fmt.Sprint(s.out), ok
 }
 
-// A test counts once, a failure is not undone by a pass, and CI fails if a test that make test
+// A test counts once, a failure is not undone by a pass, and -complete fails if a test that make test
 // leaves out is run by no other target.
 func TestSeveralRuns(t *testing.T) {
 	const (

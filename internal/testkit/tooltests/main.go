@@ -4,7 +4,7 @@
 //	go test $(go run ./internal/testkit/tooltests test/server test/jetstream)
 //
 // It follows references within the test files of a package by name only, without type information, so it may select too
-// many tests. If it selects too few, "testsum -complete" fails the CI run.
+// many tests. If it selects too few, "testsum -complete" fails make release-check.
 package main
 
 import (

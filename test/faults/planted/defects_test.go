@@ -27,7 +27,7 @@ var defects = []defect{
 		file: "jetstream/internal/stream/effect.go", old: "s.waitingTurns = append(s.waitingTurns, turnAwaitingCommit{",
 		new: "for i := range s.effects { s.runPostCommitEffect(&s.effects[i], nil) }; s.effects = s.effects[:0]; " +
 			"s.waitingTurns = append(s.waitingTurns, turnAwaitingCommit{",
-		pkg: "jetstream/internal/stream", test: "TestReplicatedStream", seeds: 30, failurePattern: `was stored as|after its acknowledgement was confirmed`,
+		pkg: "jetstream/internal/stream", test: "TestReplicatedStream", failurePattern: `was stored as|after its acknowledgement was confirmed`,
 	},
 	{
 		invariant: 3, what: "a leader serves reads without a read index",
@@ -42,7 +42,7 @@ var defects = []defect{
 	{
 		invariant: 4, what: "a follower does not record the message IDs that its leader has stored",
 		file: "jetstream/internal/stream/lead.go", old: "ids = appendMsgID(ids, m)", new: "",
-		pkg: "jetstream/internal/stream", test: "TestReplicatedStream", seeds: 30, failurePattern: `(?m:N\d has$)|was stored as`,
+		pkg: "jetstream/internal/stream", test: "TestReplicatedStream", failurePattern: `(?m:N\d has$)|was stored as`,
 	},
 	{
 		invariant: 4, what: "a follower does not compare its totals with those of the leader",

@@ -25,7 +25,6 @@ type defect struct {
 	file           string // from the root of the repository
 	old, new       string // code; old occurs once in the file
 	pkg, test      string // the test runs the code in its own process: a binary that it builds has no defect
-	seeds          int    // how many a random test gets, 0 for its usual ones
 	failurePattern string // a regular expression for how the test fails
 }
 
@@ -90,7 +89,7 @@ func (d *defect) checkFit(t *testing.T) {
 // expectFound runs the test of the defect with it, and without it unless passed has that run.
 func (d *defect) expectFound(t *testing.T, passed map[string]bool) {
 	t.Helper()
-	if run := fmt.Sprint(d.pkg, d.test, d.seeds); !passed[run] {
+	if run := d.pkg + " " + d.test; !passed[run] {
 		if out, err := d.runTest(); err != nil || !strings.Contains(out, "--- PASS: "+d.test+" ") {
 			t.Fatalf("%s does not pass without the defect: %v\n%s", d.test, err, shorten(out))
 		}
@@ -107,15 +106,12 @@ func (d *defect) expectFound(t *testing.T, passed map[string]bool) {
 	t.Logf("%s: %.200s", d.test, strings.TrimSpace(line))
 }
 
-// runTest runs the test of a defect, with the same seeds each time, and returns the output.
+// runTest runs the test of a defect, with the seeds that it has in the gate, and returns the output.
 func (d *defect) runTest(flags ...string) (string, error) {
 	args := slices.Concat([]string{"test", "-v", "-vet=off", "-count=1", "-timeout=5m", "-run=^" + d.test + "$"}, flags, []string{"./" + d.pkg})
 	cmd := exec.Command("go", args...)
 	cmd.Dir = root
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "MIDGE_") })
-	if d.seeds > 0 {
-		cmd.Env = append(cmd.Env, fmt.Sprint("MIDGE_SEEDS=", d.seeds))
-	}
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }
