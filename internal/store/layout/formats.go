@@ -16,9 +16,9 @@ package layout
 //  7. e74da47: all state besides the streams is in jetstream/midge.state; see move.go. Since 8a44539, timestamps may
 //     decrease. A checkpoint records where they do, and the last delivery of each consumer with pending messages.
 //     Earlier versions report such a checkpoint as damaged, and rebuild it from the log.
-//  8. a97a4100: with a key, the configurations of streams and consumers are encrypted, which the server does when it
+//  8. fc2780f7f: with a key, the configurations of streams and consumers are encrypted, which the server does when it
 //     opens a stream. Earlier versions report such a stream as offline. Without a key, the store is as in format 7.
-//  9. e5fe91ee: in a cluster, each memory stream has a directory with memory.meta, and no messages there or in the
+//  9. fc2780f7f: in a cluster, each memory stream has a directory with memory.meta, and no messages there or in the
 //     journal. The server reads those of an earlier format into memory, and removes them from the disk. Earlier
 //     versions find the stream empty.
 //
