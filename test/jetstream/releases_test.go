@@ -22,7 +22,9 @@ import (
 // testdata/releases has an archive of what each release has stored: a standalone server's store, the backups of its
 // streams, and the stores of a cluster. To add one:
 //
-//	MIDGE_TEST_BIN=/path/to/midge go test ./test/jetstream -run TestRecordRelease -release 0.6.0
+//	MIDGE_TEST_BIN=/path/to/midge go test ./test/jetstream -run TestRecordRelease -release 0.7.0
+//
+// The archives from 0.6.0-full on also have what fillState stores.
 var releaseToRecord = flag.String("release", "", "record the stores of the binary in MIDGE_TEST_BIN as those of this release")
 
 // firstRelease has no replication: one server of a cluster serves all streams.
@@ -61,14 +63,11 @@ func TestRecordRelease(t *testing.T) {
 	dir := t.TempDir()
 	for _, size := range []int{1, 3} {
 		s := releaseCluster(t, dir, size)
-		if *releaseToRecord == firstRelease {
-			s.startAllWith(harness.StartBinary, fmt.Sprintf("cluster_size: %d,", size), "")
-			s.fillSample(1)
-		} else {
-			s.startAllWith(harness.StartBinary)
-			s.awaitAllHealthy()
-			s.fillSample(size)
-		}
+		s.extraConfig = stateConfig
+		s.startAllWith(harness.StartBinary)
+		s.awaitAllHealthy()
+		s.fillSample(size)
+		s.fillState(size)
 		if size == 1 {
 			for _, name := range sampleStreams {
 				var b recordedBackup
@@ -80,6 +79,7 @@ func TestRecordRelease(t *testing.T) {
 			s.stop(i)
 		}
 	}
+	check(t, os.WriteFile(filepath.Join(dir, recordedAtFile), must[[]byte](t)(time.Now().UTC().MarshalText()), 0o600))
 	file := must[*os.File](t)(os.Create(filepath.Join("testdata", "releases", *releaseToRecord+".tgz")))
 	compressed := must[*gzip.Writer](t)(gzip.NewWriterLevel(file, gzip.BestCompression))
 	archive := tar.NewWriter(compressed)
@@ -175,7 +175,7 @@ func (s *jsCluster) expectSample(replicas int) {
 // [J-120] [JC-115]
 func TestStoresOfReleasesOpen(t *testing.T) {
 	t.Parallel()
-	for _, release := range []string{firstRelease, "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0"} {
+	for _, release := range []string{firstRelease, "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0"} {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
 			dir := t.TempDir()
