@@ -36,12 +36,6 @@ func TestUpgradeWithMQTTSessions(t *testing.T) {
 
 	var sent []string
 	exchange := func() {
-		for _, from := range servers { // the last release delivers to clean sessions by their interest
-			for _, to := range servers {
-				harness.AwaitDelivery(t, harness.Connect(t, from), harness.Connect(t, to),
-					fmt.Sprint("probe.", len(sent), ".", from.MonitorURL()[7:], to.MonitorURL()[7:]))
-			}
-		}
 		for _, publisher := range clean {
 			for qos := byte(1); qos <= 2; qos++ {
 				payload := fmt.Sprint(len(sent))

@@ -101,34 +101,34 @@ func TestLinkPermissionsChangeInPlace(t *testing.T) {
 // A link to a server that takes no updates stays too, unless a right is new that the server learns only in the
 // handshake. [R-31] [L-41]
 func TestLinkPermissionsChangeBesideOtherServers(t *testing.T) {
-	scenario := func(t *testing.T, start harness.Starter) {
-		for _, name := range []string{"publish", "publish of hub", "deny_exports", "export"} {
-			t.Run(name, func(t *testing.T) { linkRules[name].start(t, start, ruledOne).checkChanges(t) })
-		}
-		for _, name := range []string{"subscribe", "subscribe allowed", "deny_imports"} {
-			t.Run(name, func(t *testing.T) { linkRules[name].start(t, start, neverAllowed).checkChanges(t) })
-			t.Run(name+" widened", func(t *testing.T) {
-				l := linkRules[name].start(t, start, ruledOne)
-				from, to := harness.Connect(t, l.from, l.login...), harness.Connect(t, l.to, l.login...)
-				sub := harness.Subscribe(t, to, ruledOne)
-				harness.AwaitDelivery(t, from, to, "kept.mark")
-				l.deny(ruledTwo)
-				harness.WaitUntil(t, "the new right works", func() bool {
-					harness.Publish(t, from, ruledOne, "x")
-					n, _, _ := sub.Pending()
-					return n > 0
-				})
-			})
-		}
+	start := func(t testing.TB, config string) harness.Server {
+		return harness.StartNATSServer(t, harness.CurrentNATS, config)
 	}
-	t.Run("nats-server", func(t *testing.T) {
-		scenario(t, func(t testing.TB, config string) harness.Server {
-			return harness.StartNATSServer(t, harness.CurrentNATS, config)
+	for _, name := range []string{"publish", "publish of hub", "deny_exports", "export"} {
+		t.Run(name, func(t *testing.T) { linkRules[name].start(t, start, ruledOne).checkChanges(t) })
+	}
+	for _, name := range []string{"subscribe", "subscribe allowed", "deny_imports"} {
+		t.Run(name, func(t *testing.T) { linkRules[name].start(t, start, neverAllowed).checkChanges(t) })
+		t.Run(name+" widened", func(t *testing.T) {
+			l := linkRules[name].start(t, start, ruledOne)
+			from, to := harness.Connect(t, l.from, l.login...), harness.Connect(t, l.to, l.login...)
+			sub := harness.Subscribe(t, to, ruledOne)
+			harness.AwaitDelivery(t, from, to, "kept.mark")
+			l.deny(ruledTwo)
+			harness.WaitUntil(t, "the new right works", func() bool {
+				harness.Publish(t, from, ruledOne, "x")
+				n, _, _ := sub.Pending()
+				return n > 0
+			})
 		})
-	})
-	t.Run("last release", func(t *testing.T) {
-		scenario(t, harness.StartLastRelease)
-	})
+	}
+}
+
+// The last release takes updates too. [R-31] [L-41]
+func TestLinkPermissionsChangeBesideTheLastRelease(t *testing.T) {
+	for name, rule := range linkRules {
+		t.Run(name, func(t *testing.T) { rule.start(t, harness.StartLastRelease, ruledOne).checkChanges(t) })
+	}
 }
 
 // A new account JWT applies its default permissions and the templates of its signing keys to an open leafnode

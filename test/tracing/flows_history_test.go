@@ -91,18 +91,6 @@ func TestSubjectsOfMemoryStreamsAreNotSaved(t *testing.T) {
 	})
 }
 
-func TestLastReleaseStartsBesideFlows(t *testing.T) {
-	t.Parallel()
-	config := storeConfig(t.TempDir())
-	srv := harness.StartBinary(t, config)
-	send(t, connectWithName(t, srv, "", "shop"), "news", 1)
-	srv.Stop(t)
-	srv = harness.StartLastRelease(t, config)
-	harness.AwaitHealthy(t, srv)
-	srv.Stop(t)
-	expectFlows(t, harness.Connect(t, harness.StartBinary(t, config)), flows.Send, "$G shop news 1")
-}
-
 func TestNextTenantSeesNoEarlierFlows(t *testing.T) {
 	const with, without = "accounts { A { users: [{user: a, password: a}] } }", "accounts { B { users: [{user: b, password: b}] } }"
 	harness.Simulate(t, func(t *testing.T) {

@@ -71,18 +71,23 @@ func TestNoServerIsCountedTwice(t *testing.T) {
 }
 
 func TestServersWithoutFlowsAreNamed(t *testing.T) {
-	for name, start := range map[string]harness.Starter{
-		"nats-server": func(t testing.TB, config string) harness.Server {
-			return harness.StartNATSServer(t, harness.CurrentNATS, config)
-		},
-		"last release": harness.StartLastRelease,
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			own := harness.StartEmbedded(t, "server_name: NEW\n"+harness.Cluster{}.String())
-			start(t, "server_name: OTHER\n"+harness.Cluster{Routes: []string{own.ClusterAddr()}}.String())
-			expectServers(t, harness.Connect(t, own), "[NEW] [] [OTHER]")
-		})
+	t.Parallel()
+	own := harness.StartEmbedded(t, "server_name: NEW\n"+harness.Cluster{}.String())
+	harness.StartNATSServer(t, harness.CurrentNATS, "server_name: OTHER\n"+harness.Cluster{Routes: []string{own.ClusterAddr()}}.String())
+	expectServers(t, harness.Connect(t, own), "[NEW] [] [OTHER]")
+}
+
+func TestFlowsBesideTheLastRelease(t *testing.T) {
+	t.Parallel()
+	own := harness.StartEmbedded(t, "server_name: NEW\n"+harness.Cluster{}.String())
+	last := harness.StartLastRelease(t, "server_name: LAST\n"+harness.Cluster{Routes: []string{own.ClusterAddr()}}.String())
+	for _, srv := range []harness.Server{own, last} {
+		send(t, connectWithName(t, srv, "", "shop"), "news", 1)
+	}
+	for _, srv := range []harness.Server{own, last} {
+		nc := harness.Connect(t, srv)
+		expectServers(t, nc, "[LAST NEW] [] []")
+		expectFlows(t, nc, flows.Send, "$G shop news 2")
 	}
 }
 

@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// LastRelease is the commit of 0.6.0, the release before this one.
-const LastRelease = "ef18269e"
+// LastRelease is the commit of 0.7.0, the release before this one.
+const LastRelease = "25fadd284"
 
 // StartLastRelease is like StartBinary, but runs the last release of midge. The binary is built from git
 // history on first use, and kept in the user's cache directory. If the commit is not available, the test is skipped or
