@@ -24,7 +24,7 @@ const (
 
 // admitServer decides from a server's announcement whether its version may be a member of this server's groups.
 func (node *Node) admitServer(peer *Peer) bool {
-	if peer.ProtocolLevel >= protocolLevel {
+	if peer.ProtocolLevel >= protocolLevel && peer.Clock != 0 { // 0.6.0 has the same level, but announces no clock
 		delete(node.refusedServers, peer.Server)
 		node.driver.flowControlFor(peer.Server).admission = admissionGranted
 		return true

@@ -14,14 +14,14 @@ func (node *Node) readClock() Deadline {
 	return Deadline(node.openedAt.UnixNano()) + Deadline(time.Since(node.openedAt))
 }
 
-// DeadlineFor returns a deadline that passes on a server no later than after the timeout. It is zero if the server has
-// announced no clock.
+// DeadlineFor returns a deadline that passes on a server no later than after the timeout. It is zero if the server is
+// offline.
 func (node *Node) DeadlineFor(server string, timeout time.Duration) Deadline {
 	if server == node.opt.Server {
 		return node.readClock() + Deadline(timeout)
 	}
 	peer := node.State().findPresentPeer(server)
-	if peer == nil || peer.Clock == 0 {
+	if peer == nil {
 		return 0
 	}
 	return peer.Clock + Deadline(time.Since(peer.ReceivedAt)+timeout)

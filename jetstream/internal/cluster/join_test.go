@@ -52,8 +52,10 @@ func TestEvenlySplitBootstrap(t *testing.T) {
 		n.moveToPartition(1, "N2", "N4")
 		n.start("N1", "N2", "N3", "N4")
 		for receiver, late := range map[string]string{
-			"N1": `{"server":"N4","size":4,"level":3,"founder":"N1"}`, "N3": `{"server":"N4","size":4,"level":3,"founder":"N1"}`,
-			"N2": `{"server":"N3","size":4,"level":3,"founder":"N2"}`, "N4": `{"server":"N3","size":4,"level":3,"founder":"N2"}`,
+			"N1": `{"server":"N4","size":4,"level":3,"clock":1,"founder":"N1"}`,
+			"N3": `{"server":"N4","size":4,"level":3,"clock":1,"founder":"N1"}`,
+			"N2": `{"server":"N3","size":4,"level":3,"clock":1,"founder":"N2"}`,
+			"N4": `{"server":"N3","size":4,"level":3,"clock":1,"founder":"N2"}`,
 		} {
 			if err := n.nodes[receiver].HandleAnnouncement([]byte(late)); err != nil {
 				t.Fatal(err)
@@ -84,7 +86,7 @@ func TestLearnerOfLosingBootstrap(t *testing.T) {
 		}
 		n.moveToPartition(1, "N1")
 		n.start("N1", "N2", "N3")
-		if err := n.nodes["N1"].HandleAnnouncement([]byte(`{"server":"N3","size":3,"level":3,"founder":"N1"}`)); err != nil {
+		if err := n.nodes["N1"].HandleAnnouncement([]byte(`{"server":"N3","size":3,"level":3,"clock":1,"founder":"N1"}`)); err != nil {
 			t.Fatal(err)
 		}
 		for n.nodes["N3"].State().Leader != "N2" {
@@ -124,20 +126,25 @@ func TestStallDuringBootstrap(t *testing.T) {
 
 // A server of a release before the last one is named in the log, and does not become a member. [JC-115]
 func TestOldServerIsRefused(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := newNetwork(t, 3)
-		defer n.stopAll()
-		n.start("N1", "N2")
-		n.wait(15 * time.Second)
-		if err := n.nodes["N1"].HandleAnnouncement([]byte(`{"server":"N3","size":3,"level":2}`)); err != nil {
-			t.Fatal(err)
-		}
-		n.wait(time.Second)
-		if !n.logs["N1"].Has(`server "N3" runs a version of midge that is too old`) {
-			t.Errorf("the log has only %q", n.logs["N1"].Lines())
-		}
-		if others := n.nodes["N1"].State().OtherServers("N1"); len(others) != 1 {
-			t.Errorf("the other servers are %q", others)
-		}
-	})
+	for release, announcement := range map[string]string{
+		"0.5.0": `{"server":"N3","size":3,"level":2}`,
+		"0.6.0": `{"server":"N3","size":3,"level":3,"proxy":true}`,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			n := newNetwork(t, 3)
+			defer n.stopAll()
+			n.start("N1", "N2")
+			n.wait(15 * time.Second)
+			if err := n.nodes["N1"].HandleAnnouncement([]byte(announcement)); err != nil {
+				t.Fatal(err)
+			}
+			n.wait(time.Second)
+			if !n.logs["N1"].Has(`server "N3" runs a version of midge that is too old`) {
+				t.Errorf("%s: the log has only %q", release, n.logs["N1"].Lines())
+			}
+			if others := n.nodes["N1"].State().OtherServers("N1"); len(others) != 1 {
+				t.Errorf("%s: the other servers are %q", release, others)
+			}
+		})
+	}
 }

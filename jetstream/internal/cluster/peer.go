@@ -23,8 +23,8 @@ type Peer struct {
 	NumVoters int `json:"members,omitempty"`
 	// Leaderless is set while the server knows of no leader of its meta group.
 	Leaderless bool `json:"leaderless,omitempty"`
-	// Missing lists the members of the meta group whose announcements the server does not get. It is nil if the server
-	// does not say.
+	// Missing lists the members of the meta group whose announcements the server does not get. It is nil until the
+	// server has first looked.
 	Missing []string `json:"missing"`
 	// BootstrapServer is the server that the announcing server has chosen to bootstrap the meta group.
 	BootstrapServer string `json:"founder,omitempty"`
