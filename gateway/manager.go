@@ -255,7 +255,7 @@ func (m *Manager) info() *protocol.Info {
 		GitCommit: base.GitCommit, Headers: true, MaxPayload: base.MaxPayload, AuthRequired: m.settings().Username != "",
 		TLSRequired: m.settings().TLS != nil, TLSVerify: m.settings().TLS != nil, Gateway: m.settings().Name,
 		GatewayURLs: m.clusterURLs(), GatewayURL: m.URL(), GatewayNewReply: true, GatewayIOM: true, GatewayOrigin: true,
-		Envelopes: true, Calls: true, TraceControl: true, TraceDomain: base.TraceDomain,
+		Envelopes: true, TraceControl: true, TraceDomain: base.TraceDomain,
 	}
 	i.Host, i.Port = m.address()
 	i.MaxControlLine = protocol.AnnouncedControlLine(m.settings().MaxControlLine)

@@ -26,7 +26,7 @@ func (c *Conn) sendConnect(info *protocol.Info, u *url.URL) error {
 	connect := protocol.LinkConnect{
 		ServerID: own.ServerID, Cluster: m.deps.Cluster(), IsHub: r.IsHub, DenyPub: r.DenyImports,
 		Domain: own.Domain, JetStream: own.JetStream, Isolate: r.RequestIsolation, Compression: c.compressionMode, RemoteAccount: r.Account,
-		Envelopes: true, Calls: true, KnowsMQTT: true, TraceControl: true, PermissionUpdates: true,
+		Envelopes: true, TraceControl: true, PermissionUpdates: true,
 	}
 	connect.Name = own.ServerName
 	connect.Version = own.Version

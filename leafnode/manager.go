@@ -197,8 +197,6 @@ func (m *Manager) info() *protocol.Info {
 	i.Intents = true
 	i.Envelopes = true
 	i.TraceControl = true
-	i.KnowsMQTT = true
-	i.Calls = true
 	i.PermissionUpdates = true
 	i.Proto, i.MaxControlLine = trace.Level, protocol.AnnouncedControlLine(m.settings().MaxControlLine)
 	i.Host, i.Port = netx.PublicAddress(m.settings().Host, m.settings().Advertise, m.Port())

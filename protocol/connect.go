@@ -88,10 +88,6 @@ type LinkConnect struct {
 	// Envelopes is a midge extension for links. It shows that the sender sends and expects envelopes, if the other
 	// server does too. [P-31]
 	Envelopes bool `json:"midge_envelopes,omitempty"`
-	// Calls is a midge extension. It shows that the dialing leafnode answers searches of its history of drops. [I-23]
-	Calls bool `json:"midge_calls,omitempty"`
-	// KnowsMQTT is a midge extension for leafnodes. It shows that the sender applies [MaxMQTTHousekeepingBytes].
-	KnowsMQTT bool `json:"midge_mqtt,omitempty"`
 	// PermissionUpdates is as in [Info].
 	PermissionUpdates bool `json:"midge_permissions,omitempty"`
 	// TraceControl is a midge extension. It shows that the dialing leafnode supports watches. [D-22]

@@ -54,11 +54,6 @@ type Info struct {
 	// Envelopes is a midge extension for links. It shows that the sender sends and expects envelopes, if the other
 	// server does too. [P-31]
 	Envelopes bool `json:"midge_envelopes,omitempty"`
-	// Calls is a midge extension for links. It shows that the sender answers searches of its history of drops.
-	// Envelopes implies it, as it does KnowsMQTT, but 0.6.0 reads both. [I-23]
-	Calls bool `json:"midge_calls,omitempty"`
-	// KnowsMQTT is a midge extension for leafnodes. It shows that the sender applies [MaxMQTTHousekeepingBytes].
-	KnowsMQTT bool `json:"midge_mqtt,omitempty"`
 	// PermissionUpdates is a midge extension for leafnodes. It shows that the sender applies the permissions in a later
 	// INFO to the subscriptions that it has. [L-41]
 	PermissionUpdates bool `json:"midge_permissions,omitempty"`

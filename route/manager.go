@@ -233,7 +233,6 @@ func (m *Manager) info() *protocol.Info {
 	i.TLSRequired, i.TLSVerify = m.settings().TLS != nil, m.settings().TLS != nil
 	i.Envelopes = true
 	i.TraceControl = true
-	i.Calls = true
 	i.Cluster, i.Dynamic = m.settings().Name, m.settings().DynamicName
 	i.Import, i.Export = m.Permissions()
 	i.LeafOrigin = true
