@@ -16,7 +16,7 @@ type Report struct {
 
 	Servers    []string `json:"servers"`               // those whose clients are counted
 	Unanswered []string `json:"unanswered,omitempty"`  // those that did not answer
-	NotCounted []string `json:"not_counted,omitempty"` // nats-servers, earlier releases, and those that have flows off
+	NotCounted []string `json:"not_counted,omitempty"` // nats-servers, and those that have flows off
 
 	Shortened  bool `json:"shortened,omitempty"`  // details were left out, or small flows added to Other, for lack of room
 	Restricted bool `json:"restricted,omitempty"` // permissions or a tracing domain hide flows or their clients

@@ -107,7 +107,7 @@ type ConsumerMessageState struct {
 	// Push is set for a push consumer that has not delivered the message.
 	Push bool `json:"push,omitempty"`
 	// AwaitsPull is set if only pull requests are needed to deliver a waiting message: the consumer is not paused, and
-	// has not reached its max_ack_pending. Version 0.6.0 does not set it.
+	// has not reached its max_ack_pending.
 	AwaitsPull bool `json:"awaits_pull,omitempty"`
 	// Ordered is set for an ordered consumer, whose client notices a gap and asks again with a new consumer.
 	Ordered bool `json:"ordered,omitempty"`

@@ -72,13 +72,3 @@ func FuzzClassify(f *testing.F) {
 		}
 	})
 }
-
-func TestDescribeGapOfOldVersion(t *testing.T) {
-	for server, want := range map[string]string{"n1": "server n1: away", "the disk of n1": "the disk of n1: away"} {
-		old := Answer{Missing: []Gap{{Server: server, Why: "away"}}}
-		old.ReadOldDetails()
-		if got := old.Missing[0].Describe(); got != want {
-			t.Errorf("got %q, want %q", got, want)
-		}
-	}
-}

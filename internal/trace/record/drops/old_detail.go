@@ -16,8 +16,8 @@ var oldShortages = map[string]ErrorKind{
 	"insufficient resources: the stream is read only":               ReadOnly,
 }
 
-// ReadOldDetail sets the fields that version 0.6.0 saves and sends only as the words of Detail, which therefore must
-// not change. Whoever decodes a record that may be from that version calls it.
+// ReadOldDetail sets the fields that version 0.6.0 has saved only as the words of Detail, which therefore must
+// not change. Whoever reads a record from a file calls it.
 func (e *Entry) ReadOldDetail() {
 	switch {
 	case e.Detail == "":
@@ -45,16 +45,5 @@ func (e *Entry) ReadOldDetail() {
 		if _, err := fmt.Sscanf(e.Detail, tooLargeFormat, &limit, new(int)); err == nil {
 			e.MaxMsgSize = limit
 		}
-	}
-}
-
-// ReadOldDetails calls ReadOldDetail for each record. Version 0.6.0 does not send Gap.IsDescribed either.
-func (a *Answer) ReadOldDetails() {
-	for i := range a.Drops {
-		a.Drops[i].ReadOldDetail()
-	}
-	for i := range a.Missing {
-		g := &a.Missing[i]
-		g.IsDescribed = g.IsDescribed || strings.Contains(g.Server, " ")
 	}
 }

@@ -20,7 +20,7 @@ type Query struct {
 	Since   time.Time `json:"since,omitzero"`
 	Until   time.Time `json:"until,omitzero"`
 	// FirstSeq widens Seq to the sequences from there on. Reason is the name of a reason; only with it are the records
-	// selected that stand for unnamed messages, and those of Retried. Version 0.6.0 ignores both.
+	// selected that stand for unnamed messages, and those of Retried.
 	FirstSeq uint64 `json:"first_seq,omitempty"`
 	Reason   string `json:"reason,omitempty"`
 	// Limit is the largest number of records to return. The newest are preferred.
@@ -28,7 +28,7 @@ type Query struct {
 	// Absence asks who had subscribed to Subject before Until, instead of for records. [I-56]
 	Absence bool `json:"absence,omitempty"`
 	// Narrow asks that Answer.Restricted refer only to the records on Subject, and to those of Stream in Domain.
-	// Version 0.6.0 ignores it. [I-53]
+	// [I-53]
 	Narrow bool   `json:"narrow,omitempty"`
 	Domain string `json:"domain,omitempty"`
 }
@@ -51,8 +51,8 @@ type Answer struct {
 	HasLeafnode bool `json:"has_leafnode,omitempty"`
 	// Drops holds the matching records, the newest first.
 	Drops []Entry `json:"drops"`
-	// NamesDomains is set in the answer to a client if the records that a stream has made have their Domain. Version
-	// 0.6.0 leaves it out.
+	// NamesDomains is always set in the answer to a client: the records that a stream has made have their Domain. Only
+	// the commands of 0.7.0 read it.
 	NamesDomains bool `json:"names_domains,omitempty"`
 	// Absence answers a query with Absence.
 	Absence Absence `json:"absence,omitzero"`

@@ -243,12 +243,12 @@ func (f *Finder) gatherFlows(from *core.Conn, q *flowsQuery, answered []string) 
 	var inside, outside flows.Sum
 	links, view, missing := f.findLinksForFlows(from, q)
 	inside.Add(&flows.Report{Unanswered: missing})
-	addGap := func(c *core.Conn, couldCount bool) {
+	addGap := func(c *core.Conn) {
 		sum, names := &inside, []string{cmp.Or(c.Name(), "an unnamed server")}
 		if c.Kind().IsLeafnode() {
 			sum = &outside
 		}
-		if couldCount {
+		if c.PeerIsMidge() {
 			sum.Add(&flows.Report{Unanswered: names})
 		} else {
 			sum.Add(&flows.Report{NotCounted: names})
@@ -272,8 +272,7 @@ func (f *Finder) gatherFlows(from *core.Conn, q *flowsQuery, answered []string) 
 		c := result.link
 		a, ok := parseFlowsAnswer(result.body)
 		if !ok {
-			isEarlierRelease := bytes.HasPrefix(result.body, []byte("{"))
-			addGap(c, c.PeerIsMidge() && !isEarlierRelease)
+			addGap(c)
 			continue
 		}
 		f.acceptFlows(c, a, q)

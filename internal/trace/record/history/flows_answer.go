@@ -10,8 +10,7 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// flowsTag begins the calls about flows, and their responses. A release without flows cannot read such a call, and says
-// so at once, in JSON.
+// flowsTag begins the calls about flows, and their responses.
 const flowsTag = "flows "
 
 // flowsAnswer is the response to a call about flows. Its fields are like those of a report.

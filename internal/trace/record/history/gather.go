@@ -217,8 +217,6 @@ func (f *Finder) addResult(r *report, result *callResult, q *query, viewers []*d
 		r.addGap(c, got.Refusal)
 		return
 	}
-	got.Inside.ReadOldDetails()
-	got.Outside.ReadOldDetails()
 	own := f.newOwnViewer(c)
 	if c.IsInTraceDomain() {
 		r.View = max(r.View, got.View)

@@ -69,7 +69,7 @@ type Trace struct {
 	Hop        string // the hop id that the receiving server puts in its report
 	Parent     string // the sender's span, as in a trace.ParentHeader; may be empty
 
-	// Only for a watch that wants streams to follow the message. Older servers ignore them. [D-42]
+	// Only for a watch that wants streams to follow the message. [D-42]
 	FollowID       string
 	FollowSubjects string // in the system account, separated by spaces
 }

@@ -155,8 +155,6 @@ func (s *Search) sendDropQuery(ctx context.Context, q drops.Query) *drops.Answer
 	for _, gap := range answer.Missing {
 		s.addUnknown(Unknown{What: UnknownDrops, Err: errors.New(gap.Describe())})
 	}
-	s.namesDomains.Store(answer.NamesDomains)
-	answer.ReadOldDetails()
 	return answer
 }
 

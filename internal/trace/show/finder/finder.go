@@ -4,12 +4,10 @@
 package finder
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/group"
@@ -85,8 +83,6 @@ type Search struct {
 	query     Query
 	longSteps chan struct{} // a semaphore
 
-	namesDomains atomic.Bool // as in drops.Answer
-
 	mu       sync.Mutex // guards the fields below while requests are pending
 	progress Progress
 	streams  map[string]*streamFacts // those that have responded
@@ -108,7 +104,6 @@ type streamFacts struct {
 	created      time.Time
 	now          time.Time // of its first response, by its clock
 	domain       string
-	namesDomains *atomic.Bool // that of the Search
 	copiedTo     []string
 	moreCopies   bool
 	republishes  bool
@@ -129,7 +124,7 @@ func (f *streamFacts) isInOtherDomain(d *drops.Entry) bool {
 	if f == nil || d.Domain == f.domain {
 		return false
 	}
-	return d.Domain != "" || (d.IsMadeByStream() && f.namesDomains != nil && f.namesDomains.Load())
+	return d.Domain != "" || d.IsMadeByStream()
 }
 
 // New returns a search that has not begun.
@@ -283,7 +278,7 @@ func (s *Search) addResponse(stream string, resp *api.FindResponse, accept func(
 	defer s.mu.Unlock()
 	facts := s.streams[stream]
 	if facts == nil {
-		facts = &streamFacts{id: resp.StreamID, created: resp.Created, now: resp.Now, domain: resp.Domain, namesDomains: &s.namesDomains}
+		facts = &streamFacts{id: resp.StreamID, created: resp.Created, now: resp.Now, domain: resp.Domain}
 		s.streams[stream] = facts
 	}
 	if facts.id != resp.StreamID {
@@ -294,9 +289,7 @@ func (s *Search) addResponse(stream string, resp *api.FindResponse, accept func(
 	if resp.RemovedUpTo.After(facts.removedUpTo) {
 		facts.removedUpTo = resp.RemovedUpTo
 	}
-	if resp.InMemory {
-		facts.memorySince = cmp.Or(resp.LeaderStarted, resp.ServerStarted) // 0.6.0 sends only the latter
-	}
+	facts.memorySince = resp.LeaderStarted
 	s.result.IsImported = s.result.IsImported || resp.Imported
 	if len(resp.Messages) > 0 {
 		facts.copiedTo, facts.moreCopies = resp.CopiedTo, resp.MoreCopies

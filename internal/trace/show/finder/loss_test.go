@@ -47,7 +47,7 @@ func TestCoverageIncludesTheDropsShown(t *testing.T) {
 	}
 }
 
-// Version 0.6.0 does not tell the domain of a record. [I-23]
+// A namesake of the stream may have made the record, if no domain tells the two apart. [I-23]
 func TestRecordOfOtherMessageAtSameSequence(t *testing.T) {
 	m := &Message{facts: new(streamFacts)}
 	m.FoundMessage = api.FoundMessage{Stream: "Z", Seq: 1, Subject: "a", ID: "x", State: api.MessageStored}

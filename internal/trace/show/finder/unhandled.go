@@ -23,7 +23,6 @@ func (s *Search) askForReason(ctx context.Context, q drops.Query) *drops.Answer 
 	if answer.More {
 		s.addUnknown(Unknown{What: UnknownDrops, Err: errors.New("too many records are about these messages; narrow the search")})
 	}
-	answer.Drops = slices.DeleteFunc(answer.Drops, func(d drops.Entry) bool { return d.Reason != q.Reason }) // 0.6.0 ignores it
 	return answer
 }
 

@@ -126,7 +126,7 @@ func (d *ConsumerDetail) setExplanation(x *api.ConsumerExplanation) {
 			Seq: m.Seq, Subject: tracepage.SanitizeText(m.Subject), ID: searchLink(m.ID), Deliveries: m.Deliveries,
 			First: m.FirstDelivered, Next: m.NextDelivery,
 		}
-		if strings.HasSuffix(m.ID, "…") { // the only sign, since 0.6.0, that the server has shortened it; a search would find nothing
+		if strings.HasSuffix(m.ID, "…") { // the only sign that the server has shortened it; a search would find nothing
 			p.ID.Address = ""
 		}
 		if c := m.Holder; c != nil {

@@ -70,7 +70,6 @@ func dropsOf(all []*server) []DropView {
 				}
 				for _, x := range l.Last[reason] {
 					item := drops.Item{Account: l.ID, Entry: drops.Entry{Reason: reason, Record: x}}
-					item.ReadOldDetail()
 					records[v] = append(records[v], &record{item, s.serverIdentity, max(len(x.Subject), len(x.StoredSubject)) >= polledSubjectBytes})
 				}
 			}

@@ -71,7 +71,7 @@ func TestFindingsBeginWithTheWorst(t *testing.T) {
 	}
 }
 
-// A watch request to an older server, or a delivery to a mirror or reader that has stopped listening, needs no
+// A watch request to a nats-server, or a delivery to a mirror or reader that has stopped listening, needs no
 // attention, and does not hide other requests without responders.
 func TestUnansweredWatchRequestIsNoFinding(t *testing.T) {
 	now := time.Now()
@@ -120,23 +120,23 @@ func TestExpectedRefusalIsNoFinding(t *testing.T) {
 func TestUnsentSystemMessageIsNoFinding(t *testing.T) {
 	now := time.Now()
 	for _, c := range []struct {
-		subject, detail string
-		from            *drops.Party
-		want            int
+		subject        string
+		isOnSystemLink bool
+		from           *drops.Party
+		want           int
 	}{
-		{"$SYS.REQ.CLAIMS.PACK", "", nil, 0},
-		{"$SYS.SERVER.N1.STATSZ", "", &drops.Party{Kind: "Router"}, 0},
-		{"$SYS.REQ.CLAIMS.UPDATE", "", &drops.Party{Kind: "Client"}, 1},
-		{"orders", "", nil, 1},
-		{"", drops.OnSystemLink, nil, 0},
-		{"", "", nil, 1},
+		{"$SYS.REQ.CLAIMS.PACK", false, nil, 0},
+		{"$SYS.SERVER.N1.STATSZ", false, &drops.Party{Kind: "Router"}, 0},
+		{"$SYS.REQ.CLAIMS.UPDATE", false, &drops.Party{Kind: "Client"}, 1},
+		{"orders", false, nil, 1},
+		{"", true, nil, 0},
+		{"", false, nil, 1},
 	} {
 		x := new(record)
 		x.Time = now
 		x.Reason = "link_down"
 		x.Subject = c.subject
-		x.Detail = c.detail
-		x.ReadOldDetail()
+		x.IsOnSystemLink = c.isOnSystemLink
 		x.From = c.from
 		var f findings
 		f.addUnintendedDrops([]DropView{{Reason: x.Reason, Rate: 1, Last: []DropExampleView{exampleView(x)}}}, now.Add(-time.Minute))

@@ -134,11 +134,7 @@ func (h *viewBroadcaster) searchHistories(ctx context.Context, now *snapshot, re
 func recordsOf(f *drops.Found, s *serverIdentity) iter.Seq[*record] {
 	return func(yield func(*record) bool) {
 		for _, x := range f.Items {
-			if x == nil {
-				continue
-			}
-			x.ReadOldDetail()
-			if !yield(&record{Item: *x, server: *s}) {
+			if x != nil && !yield(&record{Item: *x, server: *s}) {
 				return
 			}
 		}

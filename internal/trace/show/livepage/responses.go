@@ -63,13 +63,13 @@ type serverStats struct {
 	Sent          traffic   `json:"sent"`
 	Received      traffic   `json:"received"`
 
-	// Traffic of client connections only. Older servers do not report these fields.
+	// Traffic of client connections only. Old releases of nats-server do not report these fields.
 	ToClients   *traffic `json:"sent_to_clients"`
 	FromClients *traffic `json:"received_from_clients"`
 }
 
-// clientTraffic returns what the server has received from clients and sent to clients. For older servers the numbers
-// also include traffic between servers.
+// clientTraffic returns what the server has received from clients and sent to clients. For an old nats-server, the
+// numbers also include traffic between servers.
 func (f *serverStats) clientTraffic() (in, out traffic) {
 	if f.FromClients != nil && f.ToClients != nil {
 		return *f.FromClients, *f.ToClients

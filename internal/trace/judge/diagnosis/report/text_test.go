@@ -7,7 +7,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// The offset comes from the network, and 0.6.0 sends none. [I-10]
+// The offset comes from the network, so it may be anything. [I-10]
 func TestCauseBeginsALine(t *testing.T) {
 	const text = "2 messages wait. The client may not acknowledge."
 	for offset, want := range map[int]string{
