@@ -77,7 +77,7 @@ func toExplainError(err error) *api.Error {
 }
 
 // explainConsumer handles STREAM.EXPLAIN.<stream>.<consumer>. The subject is under STREAM because accounts import all
-// of that, also on servers of earlier releases, but only the known subjects under CONSUMER; see api.Imported. [I-10]
+// of that, but only the known subjects under CONSUMER; see api.Imported. [I-10]
 func explainConsumer(r *request, resp *api.ConsumerExplainResponse) *api.Error {
 	if err := r.decodeOptional(new(struct{})); err != nil {
 		return err

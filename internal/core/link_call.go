@@ -24,8 +24,7 @@ const (
 	callResponsePrefix = envelopePrefix + "="
 )
 
-// noticeCallID marks a notice, which needs no response. It is sent as the response to a call that no server makes, so
-// that a release without notices ignores it.
+// noticeCallID marks a notice, which needs no response. It is sent as the response to a call that no server makes.
 const noticeCallID = 0
 
 // LinkCall is a request or a response.

@@ -278,8 +278,7 @@ func (s *stream) loadMsg(deadline time.Time, query object) (*storedMsg, error) {
 const extensionsHeader = headerStart + "Midge-Extensions:true" + crlf + crlf
 
 // loadNextMsg is like loadMsg for the first message from a sequence on that matches pattern. If looksAhead is set, it
-// also reports whether no later message matches. nats-server and earlier versions of midge do not tell, so isLast is
-// then false.
+// also reports whether no later message matches. nats-server does not tell, so isLast is then false.
 func (s *stream) loadNextMsg(deadline time.Time, pattern string, from uint64, looksAhead bool) (m *storedMsg, isLast bool, err error) {
 	a := s.account
 	template := request{stream: s, subject: a.apiSubject("STREAM.MSG.GET." + s.name), deadline: deadline, inboxShard: a.chooseLane(s)}

@@ -60,7 +60,7 @@ func (a *account) resumeConsumer(config *consumerConfig, info response) error {
 	if !hasCode(err, codeConsumerNameInUse) {
 		return err
 	}
-	// nats-server and earlier versions of midge do not move a consumer that has a subscriber.
+	// nats-server does not move a consumer that has a subscriber.
 	info, err = a.messages.loadConsumer(config.Durable)
 	if err != nil {
 		return err

@@ -160,7 +160,7 @@ func (c *Conn) sendPull(g *groupMember, batch int) {
 }
 
 // cancelPull asks the consumer to end the open pull request, whose status then follows its last message. The response
-// is of no use: nats-server and earlier versions of midge refuse, and the request expires instead. [JC-161]
+// is of no use: nats-server refuses, and the request expires instead. [JC-161]
 func (c *Conn) cancelPull(g *groupMember) {
 	c.sendToPullSubject(g, g.inbox+".end", pullmsg.EndRequest{Inboxes: []string{g.inbox}}.Encode())
 }

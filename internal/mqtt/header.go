@@ -146,7 +146,7 @@ func needsWrapper(name, value []byte) bool {
 }
 
 // unwrapUserProperty decodes the value of a propertyHeader that a publisher has sent. It reports false if that is
-// malformed, or hides a header that the servers on the message's path would have replaced or checked: older servers do
+// malformed, or hides a header that the servers on the message's path would have replaced or checked: nats-server does
 // not look into wrappers, and a wrapper starts no trace. The results point into buf if they fit.
 func unwrapUserProperty(buf, wrapped []byte) (name, value []byte, ok bool) {
 	name, value, ok = header.Unwrap(buf, wrapped)

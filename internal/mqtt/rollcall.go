@@ -1,8 +1,7 @@
 package mqtt
 
 // A roll call is a takeover message with a reply subject. Each server that serves the account answers it, so that the
-// caller learns when all have processed it. Earlier versions of midge and nats-server do not answer, and nobody waits
-// for them.
+// caller learns when all have processed it. nats-server does not answer, and nobody waits for it.
 
 import (
 	"fmt"

@@ -17,9 +17,6 @@ import (
 //
 // The state machine sees one entry, with the index of the first piece, once the last piece is committed. If the leader
 // is lost before that, the proposal has no effect. So the size of a proposal never ends a group. [JC-190]
-//
-// Only what fits into no entry is split, because earlier releases cannot read a piece. Such a follower stops at the
-// first one.
 const (
 	pieceMarker = 0xff
 	// maxProposalBytes is the maximum size of a proposal. It is that of the largest segment of a store, which takes it

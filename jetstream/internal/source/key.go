@@ -21,8 +21,8 @@ import (
 //
 //	$key <key of the normal form> <key>
 //
-// Using the key of the normal form throughout would be simpler, but leaders of earlier releases would not find the
-// cursor, and would copy everything again. [J-93]
+// Using the key of the normal form throughout would be simpler, but the cursors that are already stored would not be
+// found, and their sources would copy everything again. [J-93]
 const keyAliasPrefix = "$key "
 
 // keyOf returns a name for a source that does not depend on the order of the sources in the stream's configuration.

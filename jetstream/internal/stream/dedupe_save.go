@@ -29,8 +29,7 @@ type dedupeMeta struct {
 	// HasNoWindow is set if the stream had no duplicate window, so that no ids were saved.
 	HasNoWindow bool `json:"no_window,omitempty"`
 
-	// Up to 0.6.0, the ids were in this file. Such a release finds no sequence in a later file, and so reads the ids
-	// from the messages.
+	// Up to 0.6.0, the ids were in this file. These fields are only read.
 	InlineSeq  uint64         `json:"seq,omitempty"`
 	InlineLast string         `json:"last,omitempty"`
 	InlineIDs  []msgid.Record `json:"ids,omitempty"`

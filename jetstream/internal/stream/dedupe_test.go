@@ -81,7 +81,7 @@ func TestIDsOfAnEarlierReleaseAreKept(t *testing.T) {
 		expectJobs(t, b.stream, 2)
 	}
 	if meta := testutil.Must(metafile.Read(b.disk, "data", layout.DedupeFile)); bytes.Contains(meta.Data, []byte(`"seq"`)) {
-		t.Errorf("0.6.0 would not read the ids from the messages: %s", meta.Data)
+		t.Errorf("the ids are still in the file: %s", meta.Data)
 	}
 }
 

@@ -26,7 +26,7 @@ import (
 
 const (
 	outcomesVersion = 1
-	// ownPartName is no consumer's, so version 0.6.0 passes over the part with the stream's tracedUpTo and backlogs.
+	// ownPartName is no consumer's name. It marks the part with the stream's tracedUpTo and backlogs.
 	ownPartName = "."
 
 	// The first maxSavedConsumers consumers by name share maxConsumerOutcomeBytes.
