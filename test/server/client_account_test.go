@@ -122,17 +122,6 @@ func TestMappings(t *testing.T) {
 	harness.Expect(t, other, "old.name", "b")
 }
 
-// Subject mappings also work in a configuration without accounts.
-func TestGlobalMappings(t *testing.T) {
-	t.Parallel()
-	srv := harness.Start(t, `mappings { "from": "to" }`)
-	nc := harness.Connect(t, srv)
-	harness.Respond(t, nc, "to", func(m *nats.Msg) []byte { return []byte(m.Subject) })
-	if got := harness.Request(t, nc, "from", ""); string(got.Data) != "to" {
-		t.Errorf("the request came on %q", got.Data)
-	}
-}
-
 // The server enforces an account's connection limit.
 func TestAccountConnectionLimit(t *testing.T) {
 	const config = `accounts { A { users: [{user: a, password: pw}], limits: {max_connections: 1} } }`

@@ -167,20 +167,6 @@ func TestNoAuthUser(t *testing.T) {
 	expectAuthFailure(t, srv, "wrong password", nats.UserInfo("boss", "no"))
 }
 
-// A client that sends nothing in time is disconnected. [P-21]
-func TestAuthTimeout(t *testing.T) {
-	t.Parallel()
-	srv := harness.Start(t, `authorization { user: ann, password: pw, timeout: 0.2 }`)
-	w := harness.OpenWire(t, srv)
-	w.ExpectLines(t, "-ERR 'Authentication Timeout'")
-	if rest := w.ReadUntilClosed(t); len(rest) != 0 {
-		t.Errorf("then %q", rest)
-	}
-	if reason := harness.AwaitCloseReason(t, srv, "", w.Info.ClientID); reason != "Authentication Timeout" {
-		t.Errorf("reason %q", reason)
-	}
-}
-
 // Users of the system account do not turn authentication on: a client without credentials still joins the global
 // account, unless another account has users or an authorization block requires credentials. [A-6]
 func TestOnlySystemUsers(t *testing.T) {

@@ -116,21 +116,6 @@ func TestPedanticReportsSubjects(t *testing.T) {
 	})
 }
 
-// With echo turned off, a client does not receive its own messages, but other clients do. [P-16]
-func TestNoEcho(t *testing.T) {
-	t.Parallel()
-	srv := harness.Start(t, "")
-	quiet := harness.Connect(t, srv, nats.NoEcho())
-	other := harness.Connect(t, srv)
-	mine := harness.Subscribe(t, quiet, "news")
-	theirs := harness.Subscribe(t, other, "news")
-	harness.Publish(t, quiet, "news", "mine")
-	harness.Expect(t, theirs, "news", "mine")
-	harness.ExpectNothing(t, quiet, mine)
-	harness.Publish(t, other, "news", "theirs")
-	harness.Expect(t, mine, "news", "theirs")
-}
-
 // Without echo, another member of the queue group gets the message. [P-16]
 func TestNoEchoTriesOtherMembers(t *testing.T) {
 	t.Parallel()

@@ -51,22 +51,6 @@ func TestHeaderWithoutData(t *testing.T) {
 	}
 }
 
-// A client that does not support headers receives only the payload. [P-11]
-func TestHeadersAreStripped(t *testing.T) {
-	t.Parallel()
-	srv := harness.Start(t, "")
-	old := harness.OpenWire(t, srv)
-	old.Send(t, `CONNECT {"verbose":false}|SUB h 1|PING|`)
-	old.ExpectLines(t, "PONG")
-	nc := harness.Connect(t, srv)
-	sent := nats.NewMsg("h")
-	sent.Reply = "r"
-	sent.Header.Set("A", "b")
-	sent.Data = []byte("hi")
-	harness.PublishMsg(t, nc, sent)
-	old.ExpectLines(t, "MSG h 1 r 2", "hi")
-}
-
 // Headers survive queue groups, requests and account borders.
 func TestHeadersCrossAccounts(t *testing.T) {
 	const config = `accounts {

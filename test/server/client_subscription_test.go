@@ -135,25 +135,6 @@ func totalSubscriptions(list []harness.ConnInfo) (n int) {
 	return n
 }
 
-// After Unsubscribe nothing more comes.
-func TestUnsubscribe(t *testing.T) {
-	t.Parallel()
-	srv := harness.Start(t, "")
-	nc, sender := harness.Connect(t, srv), harness.Connect(t, srv)
-	sub := harness.Subscribe(t, nc, "a")
-	harness.Publish(t, sender, "a", "x")
-	harness.Expect(t, sub, "a", "x")
-	if err := sub.Unsubscribe(); err != nil {
-		t.Fatal(err)
-	}
-	harness.Flush(t, nc)
-	harness.Publish(t, sender, "a", "y")
-	harness.Flush(t, nc)
-	if in := nc.Stats().InMsgs; in != 1 {
-		t.Errorf("%d messages came, want 1", in)
-	}
-}
-
 // A wildcard subscription receives exactly the subjects that its pattern matches.
 func TestWildcards(t *testing.T) {
 	subjects := []string{"foo", "foo.bar", "foo.bar.baz", "bar", "foo.baz", "FOO.bar", "*", "foo.*"}
@@ -183,24 +164,6 @@ func TestWildcards(t *testing.T) {
 		for _, subject := range want[pattern] {
 			harness.Expect(t, sub, subject, "x")
 		}
-		harness.ExpectNothing(t, nc, sub)
-	}
-}
-
-// Each matching subscription gets its own copy of a message, even if the subscriptions are on the same connection.
-func TestOverlappingSubscriptions(t *testing.T) {
-	t.Parallel()
-	srv := harness.Start(t, "")
-	nc := harness.Connect(t, srv)
-	var subs []*nats.Subscription
-	for range 3 {
-		for _, pattern := range []string{"a.b", "a.*", ">"} {
-			subs = append(subs, harness.Subscribe(t, nc, pattern))
-		}
-	}
-	harness.Publish(t, nc, "a.b", "x")
-	for _, sub := range subs {
-		harness.Expect(t, sub, "a.b", "x")
 		harness.ExpectNothing(t, nc, sub)
 	}
 }

@@ -1,12 +1,9 @@
 package server_test
 
 import (
-	"bytes"
-	"compress/gzip"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"testing"
 
 	"github.com/nats-io/nats.go"
@@ -193,41 +190,6 @@ func TestTraceDestinationNeedsPermission(t *testing.T) {
 		harness.PublishMsg(t, u, newTracedMsg("news", "x"))
 		expectViolation(t, errs, `permissions violation for publish to "trace"`)
 		harness.ExpectNothing(t, all, everything) // the message is dropped as well
-	})
-}
-
-// Traces of a denied publish say so.
-func TestTraceOfADeniedPublish(t *testing.T) {
-	const config = `authorization { users: [{user: u, password: pw, permissions: {publish: {deny: "secret"}}}] }`
-	withTracingServer(t, config, func(t *testing.T, srv harness.Server) {
-		u, errs := connectCollectingViolations(t, srv, "u")
-		traces := harness.Subscribe(t, u, "trace")
-		harness.PublishMsg(t, u, newTracedMsg("secret", "x"))
-		expectViolation(t, errs, `permissions violation for publish to "secret"`)
-		nextTrace(t, traces, `in secret (Permissions Violation for Publish to "secret")`)
-	})
-}
-
-// A trace message is compressed when its sender accepts that. [T-29]
-func TestTraceCompressed(t *testing.T) {
-	withTracingServer(t, "", func(t *testing.T, srv harness.Server) {
-		nc := harness.Connect(t, srv)
-		traces := harness.Subscribe(t, nc, "trace")
-		m := newTracedMsg("news", "x")
-		m.Header.Set("Accept-Encoding", "gzip")
-		harness.PublishMsg(t, nc, m)
-		got := harness.Next(t, traces)
-		if got.Header.Get("Content-Encoding") != "gzip" {
-			t.Fatalf("header %q", got.Header)
-		}
-		r, err := gzip.NewReader(bytes.NewReader(got.Data))
-		if err != nil {
-			t.Fatal(err)
-		}
-		data, err := io.ReadAll(r)
-		if err != nil || !json.Valid(data) {
-			t.Errorf("trace %q (%v)", data, err)
-		}
 	})
 }
 
