@@ -162,8 +162,8 @@ func TestExplainUserWhoHasLeft(t *testing.T) {
 	config := func() string {
 		return r.config(t, fmt.Sprintf("{ type: full, dir: %q }", t.TempDir()), r.app.public, r.account(t, r.app, "APP", nil))
 	}
-	first := harness.StartBinary(t, config()+harness.Cluster{}.String())
-	second := harness.StartBinary(t, config()+harness.Cluster{}.WithRoutesTo(first).String())
+	first := harness.Start(t, config()+harness.Cluster{}.String())
+	second := harness.Start(t, config()+harness.Cluster{}.WithRoutesTo(first).String())
 	sys := harness.Connect(t, second, nats.UserCredentials(admin))
 	harness.AwaitDelivery(t, harness.Connect(t, first, nats.UserCredentials(admin)), sys, "probe")
 

@@ -13,8 +13,8 @@ import (
 	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
-// startProcesses starts a cluster of three servers, named s0 to s2, that can be killed and frozen. The starters take
-// turns.
+// startProcesses starts a cluster of three servers, named s0 to s2. The starters take turns. Only a server that
+// runs as a process can be killed or frozen.
 func startProcesses(t *testing.T, mqttSettings string, starters ...harness.Starter) (servers []harness.Server) {
 	t.Helper()
 	routes := []string{harness.FreeAddr(t), harness.FreeAddr(t), harness.FreeAddr(t)}
@@ -95,7 +95,7 @@ func receiveNumbers(c *harness.MQTTClient, counts map[string]int64) error {
 func TestDevicesOutliveTheLeader(t *testing.T) {
 	for _, fault := range []string{"killed", "frozen"} {
 		t.Run(fault, func(t *testing.T) {
-			servers := startProcesses(t, `ack_wait: "1h"`, harness.StartBinary)
+			servers := startProcesses(t, `ack_wait: "1h"`, harness.Start, harness.Start, harness.StartBinary)
 			connect(t, servers[0], persistent3("archive")).Subscribe("n/+", 1).Disconnect()
 			subscribers := []*harness.Device{
 				connect(t, servers[0], persistent3("qos1")).Subscribe("n/+", 1), connect(t, servers[1], persistent5("qos2")).Subscribe("n/+", 2),

@@ -38,7 +38,7 @@ func checkResumeElsewhere(t *testing.T, old, next harness.Server, o options, qos
 
 func TestOrderAfterLeavingAFrozenServer(t *testing.T) {
 	t.Parallel()
-	servers := startProcesses(t, "", harness.StartBinary)
+	servers := startProcesses(t, "", harness.StartBinary, harness.Start, harness.Start)
 	checkResumeElsewhere(t, servers[0], servers[1], persistent3("d"), 1, func() func() {
 		moveLeaders(t, servers[1], "s1", "$MQTT_msgs", "$MQTT_sess")
 		return harness.Pause(t, servers[0])

@@ -170,7 +170,7 @@ func checkLateWills(t *testing.T, old, next harness.Server, interrupt func() (en
 
 func TestWillsOfAThawedServer(t *testing.T) {
 	t.Parallel()
-	servers := startProcesses(t, "", harness.StartBinary)
+	servers := startProcesses(t, "", harness.StartBinary, harness.Start, harness.Start)
 	checkLateWills(t, servers[0], servers[1], func() func() { return harness.Pause(t, servers[0]) })
 }
 

@@ -126,13 +126,13 @@ func TestErasureOutlastsKill(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	config := fmt.Sprintf("jetstream { store_dir: %q }\n", dir) + tenantAccounts(true)
-	srv := harness.StartBinary(t, config)
+	srv := harness.Start(t, config)
 	storeJane(t, connectAs(t, srv, "a"), 1)
 	srv.Stop(t)
 	srv = harness.StartBinary(t, config)
 	eraseJane(t, connectAs(t, srv, "a"))
 	harness.Kill(t, srv)
-	expectJaneForgotten(t, connectAs(t, harness.StartBinary(t, config), "a"))
+	expectJaneForgotten(t, connectAs(t, harness.Start(t, config), "a"))
 	awaitNoFileWith(t, dir, "jane")
 }
 

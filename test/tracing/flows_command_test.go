@@ -33,7 +33,7 @@ func runFlows(t *testing.T, srv harness.Server, user string, flags ...string) (s
 // startFailingShop returns a server on which a service has answered 20 requests with an error.
 func startFailingShop(t *testing.T) harness.Server {
 	t.Helper()
-	srv := harness.StartBinary(t, flowsCommandAccounts)
+	srv := harness.Start(t, flowsCommandAccounts)
 	service := harness.Connect(t, srv, nats.Name("pricing"), nats.UserInfo("shop", "shop"))
 	_, err := service.Subscribe("price.*", func(m *nats.Msg) {
 		m.RespondMsg(&nats.Msg{Header: nats.Header{"Nats-Service-Error": {"no tax table"}, "Nats-Service-Error-Code": {"500"}}})
@@ -82,7 +82,7 @@ func TestFailingServiceNeedsAttention(t *testing.T) {
 
 func TestStatusIsUnknownIfNoServerCounts(t *testing.T) {
 	t.Parallel()
-	out, status := runFlows(t, harness.StartBinary(t, flowsCommandAccounts+"\ntrace { flows: false }"), "shop")
+	out, status := runFlows(t, harness.Start(t, flowsCommandAccounts+"\ntrace { flows: false }"), "shop")
 	if status != 3 || !strings.Contains(out, "are not counted") {
 		t.Errorf("status %d\n%s", status, out)
 	}

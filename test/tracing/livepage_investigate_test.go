@@ -222,7 +222,7 @@ func TestInvestigateCluster(t *testing.T) {
 // A drop is explained with the rule of the leafnode connection, and a search names the server that it cannot reach.
 func TestWhyAtLeafnode(t *testing.T) {
 	t.Parallel()
-	hub := harness.StartBinary(t, "server_name: hub\nleafnodes { listen: \"127.0.0.1:-1\" }")
+	hub := harness.Start(t, "server_name: hub\nleafnodes { listen: \"127.0.0.1:-1\" }")
 	edge := harness.StartBinary(t,
 		fmt.Sprintf("server_name: edge\nui: true\nleafnodes { remotes: [ {url: \"nats://%s\", deny_exports: [\"secret\"]} ] }", hub.LeafAddr()))
 	from, to := harness.Connect(t, edge), harness.Connect(t, hub)
@@ -246,7 +246,7 @@ func TestWhyNoResponse(t *testing.T) {
 	`
 	hub := harness.StartBinary(t, config+`server_name: hub, ui: true, leafnodes { listen: "127.0.0.1:-1" }
 		trace { sample: [ {account: SHOP, subject: "price.>", response_timeout: 1s} ] }`)
-	edge := harness.StartBinary(t, config+fmt.Sprintf(`server_name: edge, leafnodes { remotes: [
+	edge := harness.Start(t, config+fmt.Sprintf(`server_name: edge, leafnodes { remotes: [
 		{url: "nats://app:p@%[1]s", account: SHOP, deny_exports: "lost"}, {url: "nats://sys:p@%[1]s", account: SYS} ] }`, hub.LeafAddr()))
 	asker, service := harness.Connect(t, hub, nats.UserInfo("app", "p")), harness.Connect(t, edge, nats.UserInfo("app", "p"))
 	wrong := harness.Connect(t, edge, nats.UserInfo("bi", "p"), nats.Name("reports"))

@@ -56,7 +56,7 @@ func TestWatchWithFrozenAndRestartedServer(t *testing.T) {
 	resume()
 	w = startWatch(t, a)
 	harness.Kill(t, b)
-	harness.StartBinary(t, config)
+	harness.Start(t, config)
 	w.AwaitOutput(t, `Server "B" has joined the watch`)
 	admin := watchClient(t, a, "admin", "")
 	harness.WaitUntil(t, "only the restarted server is listed", func() bool {
