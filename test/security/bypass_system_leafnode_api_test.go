@@ -46,14 +46,10 @@ func systemRemote(hub harness.Server, user, options string) string {
 	return fmt.Sprintf(`{url: "nats://%s:pw@%s", account: SYS, %s}`, user, hub.LeafAddr(), options)
 }
 
-func login(t *testing.T, srv harness.Server, user string) *nats.Conn {
-	return harness.Connect(t, srv, nats.UserInfo(user, "pw"))
-}
-
 // createStream creates the stream S in the account B, and returns a connection of B.
 func createStream(t *testing.T, srv harness.Server) *nats.Conn {
 	t.Helper()
-	nc := login(t, srv, "b")
+	nc := connectAs(t, srv, "b")
 	if m := harness.Request(t, nc, "$JS.API.STREAM.CREATE.S", `{"name":"S"}`); !strings.Contains(string(m.Data), streamFound) {
 		t.Fatalf("create: %s", m.Data)
 	}
@@ -152,7 +148,7 @@ func TestDeniedAPIHasNoOtherName(t *testing.T) {
 		t.Run(options, func(t *testing.T) {
 			edge := harness.StartEmbedded(t, systemConfig(withoutJetStream, ""))
 			srv := harness.StartEmbedded(t, systemConfig(withJetStream(t, "hub"), mappings, systemRemote(edge, "sys", options)))
-			from, to := login(t, edge, "sys"), login(t, srv, "sys")
+			from, to := connectAs(t, edge, "sys"), connectAs(t, srv, "sys")
 			harness.AwaitDelivery(t, from, to, "before")
 			check(t, srv, func(subject string) { harness.Publish(t, from, subject, "") }, func() { harness.AwaitDelivery(t, from, to, "after") })
 		})
@@ -221,8 +217,8 @@ func TestDialedHubHearsNoResponse(t *testing.T) {
 			hub := harness.StartEmbedded(t, systemConfig(config, ""))
 			edge := harness.StartEmbedded(t, systemConfig(withJetStream(t, c.domain), "", systemRemote(hub, c.user, c.options)))
 			userB := createStream(t, edge)
-			atEdge := login(t, edge, "sys")
-			atHub := login(t, hub, "sys")
+			atEdge := connectAs(t, edge, "sys")
+			atHub := connectAs(t, hub, "sys")
 			harness.AwaitDelivery(t, atHub, atEdge, "linked")
 
 			// The hub forwards the interest of a leafnode of its own.
@@ -277,8 +273,8 @@ func TestExtendedDomainGetsResponses(t *testing.T) {
 		last := harness.StartEmbedded(t, systemConfig(withoutJetStream, "", systemRemote(serving, "sys", options)))
 		createStream(t, serving)
 		for _, srv := range []harness.Server{first, last} {
-			harness.AwaitDelivery(t, login(t, srv, "sys"), login(t, serving, "sys"), "linked")
-			if m := harness.Request(t, login(t, srv, "b"), "$JS.API.STREAM.INFO.S", ""); !strings.Contains(string(m.Data), streamFound) {
+			harness.AwaitDelivery(t, connectAs(t, srv, "sys"), connectAs(t, serving, "sys"), "linked")
+			if m := harness.Request(t, connectAs(t, srv, "b"), "$JS.API.STREAM.INFO.S", ""); !strings.Contains(string(m.Data), streamFound) {
 				t.Errorf("%q: %s", options, m.Data)
 			}
 		}
@@ -295,7 +291,7 @@ func announceJetStream(t *testing.T, w *harness.Wire, domain string, srv harness
 		ID string `json:"server_id"`
 	}
 	harness.GetJSON(t, srv, "/varz", &varz)
-	sys := login(t, srv, "sys")
+	sys := connectAs(t, srv, "sys")
 	harness.WaitUntil(t, "the server is counted", func() bool {
 		var got struct {
 			Statsz struct {

@@ -23,7 +23,13 @@ import (
 // start runs one server that exports as the block says.
 func start(t testing.TB, otlp string) *server.Server {
 	t.Helper()
-	opts, _, err := conf.Parse(fmt.Sprintf("listen: \"127.0.0.1:-1\"\nserver_name: ONE\ntrace { otlp { %s } }\n", otlp), "one.conf")
+	return startExporter(t, fmt.Sprintf("server_name: ONE\ntrace { otlp { %s } }\n", otlp))
+}
+
+// startExporter runs an embedded server that can export spans.
+func startExporter(t testing.TB, config string) *server.Server {
+	t.Helper()
+	opts, _, err := conf.Parse("listen: \"127.0.0.1:-1\"\n"+config, "one.conf")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -24,7 +24,7 @@ func TestDeviceCannotCrowdOutAnotherAccount(t *testing.T) {
 		for range 50 {
 			a.Publish("a", "", 0, harness.UserProperty.EncodeStrings("traceparent", ofA))
 		}
-		publishFlushed(t, b, sampled("b", ofB))
+		harness.PublishMsg(t, b, sampled("b", ofB))
 	}
 	harness.WaitUntil(t, "all of B's spans arrive", func() bool { return len(c.trace(id)) == messages })
 }

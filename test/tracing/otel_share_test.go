@@ -8,37 +8,19 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/server"
-	"github.com/midge-nats/midge/server/otel"
 	"github.com/midge-nats/midge/trace"
 )
 
 // startWith runs a server with the accounts A and B that exports to c.
 func startWith(t *testing.T, c *collector, otlp, more string) *server.Server {
 	t.Helper()
-	opts, _, err := conf.Parse(fmt.Sprintf(`
-		listen: "127.0.0.1:-1"
+	return startExporter(t, fmt.Sprintf(`
 		accounts { A { users: [{user: a, password: x}] }, B { users: [{user: b, password: x}] }, SYS {} }
 		system_account: SYS
 		trace { otlp { url: %q, %s } }
-		%s`, c.URL, otlp, more), "share.conf")
-	if err != nil {
-		t.Fatal(err)
-	}
-	opts.NoSigs = true
-	srv, err := server.NewServer(opts)
-	if err != nil {
-		t.Fatal(err)
-	}
-	otel.Enable(srv)
-	t.Cleanup(srv.Shutdown)
-	srv.Start()
-	if !srv.ReadyForConnections(time.Minute) {
-		t.Fatal(srv.StartError())
-	}
-	return srv
+		%s`, c.URL, otlp, more))
 }
 
 func connectToURL(t *testing.T, url, user string) *nats.Conn {
@@ -49,16 +31,6 @@ func connectToURL(t *testing.T, url, user string) *nats.Conn {
 	}
 	t.Cleanup(nc.Close)
 	return nc
-}
-
-func publishFlushed(t *testing.T, nc *nats.Conn, m *nats.Msg) {
-	t.Helper()
-	if err := nc.PublishMsg(m); err != nil {
-		t.Fatal(err)
-	}
-	if err := nc.Flush(); err != nil {
-		t.Fatal(err)
-	}
 }
 
 // Neither large headers nor many messages of one account cost another its spans. [O-36]
@@ -83,9 +55,9 @@ func TestAccountCannotCrowdOutAnother(t *testing.T) {
 			const messages = 20
 			for range messages {
 				for range flood.each {
-					publishFlushed(t, a, large)
+					harness.PublishMsg(t, a, large)
 				}
-				publishFlushed(t, b, sampled("b", ofB))
+				harness.PublishMsg(t, b, sampled("b", ofB))
 			}
 			harness.WaitUntil(t, "all of B's spans arrive", func() bool { return len(c.trace(id)) == messages })
 		})
@@ -123,7 +95,7 @@ func TestAnnouncementsDoNotPassTheLimit(t *testing.T) {
 				nc, receiver := connectToURL(t, url, "a"), connectToURL(t, second.ClientURL(), "a")
 				sub := harness.Subscribe(t, receiver, "s.traced")
 				harness.WaitUntil(t, "the subscriptions are known", func() bool {
-					publishFlushed(t, nc, &nats.Msg{Subject: "s.traced"})
+					harness.PublishMsg(t, nc, &nats.Msg{Subject: "s.traced"})
 					n, _, _ := sub.Pending()
 					return n > 0
 				})
@@ -133,7 +105,7 @@ func TestAnnouncementsDoNotPassTheLimit(t *testing.T) {
 				m, began := sampled("s.traced", header), time.Now()
 				m.Header[trace.ParentHeader] = []string{(&trace.Announcement{SpanContext: context, Position: trace.Origin}).String()}
 				for range messages {
-					publishFlushed(t, nc, m)
+					harness.PublishMsg(t, nc, m)
 				}
 				for got := 0; got < messages; {
 					got += min(len(harness.Next(t, sub).Data), 1)

@@ -44,7 +44,7 @@ var causeTests = map[string]func(s *fixture){
 		}
 		text, _ := s.run("--stream", s.name, "--consumer", "c")
 		s.Log(text)
-		expectPhrases(s.T, text, s.name+" > c is stuck: 3 of 3", ".\nThe client", "HELD BY", "o-3", "noack-client\n", ".conf:11).\nRemedy: Allow")
+		expectText(s.T, text, s.name+" > c is stuck: 3 of 3", ".\nThe client", "HELD BY", "o-3", "noack-client\n", ".conf:11).\nRemedy: Allow")
 		s.answer(s.admin, "+ACK", msgs...)
 		s.fetch(s.admin, 2)
 		s.expect(api.CauseHealthy)
@@ -136,7 +136,7 @@ var causeTests = map[string]func(s *fixture){
 			return len(x.Pending) == 1 && x.Pending[0].Seq == 41 && x.Pending[0].Holder != nil
 		})
 		out, _ := s.run("--stream", s.name, "--consumer", "c", "--json")
-		expectPhrases(s.T, out, `"id": ""`, `"name": "app-client"`)
+		expectText(s.T, out, `"id": ""`, `"name": "app-client"`)
 	},
 	"late_after_a_prompt_ack": func(s *fixture) {
 		s.consume(`,"ack_wait":500000000`)
@@ -174,7 +174,7 @@ var causeTests = map[string]func(s *fixture){
 		s.publish("new", 3, 1)
 		s.explain(api.CauseHealthy, "newest 3 messages do not match (the nearest subject is "+s.name+".new)")
 		s.request("STREAM.MSG.DELETE."+s.name, `{"seq":3}`, new(api.SuccessResponse))
-		expectPhrases(s.T, s.ask().Text, "newest 2 messages do not match.") // no subjects without a permit
+		expectText(s.T, s.ask().Text, "newest 2 messages do not match.") // no subjects without a permit
 		s.request("STREAM.PURGE."+s.name, `{"keep":1}`, new(api.SuccessResponse))
 		s.expect(api.CauseHealthy, s.name+".new") // it is no misspelling
 	},
@@ -219,8 +219,8 @@ var causeTests = map[string]func(s *fixture){
 		s.publish("new", 1, 2000)
 		harness.Next(s, s.pull(connectAsClient(s.T, s.server, "app"), `{"batch":1,"max_bytes":500}`))
 		x := s.explain(api.CausePullRefused, "the next message, 1 ("+s.name+".new, id o-1), has", "max_bytes", "500")
-		expectPhrases(s.T, x.Remedy, "max_msg_size")
-		expectPhrases(s.T, s.ask().Text, "the next message, 1, has") // no subject or id without a permit
+		expectText(s.T, x.Remedy, "max_msg_size")
+		expectText(s.T, s.ask().Text, "the next message, 1, has") // no subject or id without a permit
 	},
 	"pull_denied": func(s *fixture) {
 		s.consume("")
@@ -289,11 +289,11 @@ var causeTests = map[string]func(s *fixture){
 		}
 		s.fetch(s.admin, 1)
 		x := s.expect(api.CauseRedelivering, "message 2 ("+s.name+".new, id o-2) comes again", "3 deliveries", "NAK")
-		expectPhrases(s.T, x.Remedy, "message 2", "+TERM")
+		expectText(s.T, x.Remedy, "message 2", "+TERM")
 		if strings.Contains(x.Remedy, "max_ack_pending") {
 			s.Errorf("%+v", x)
 		}
-		expectPhrases(s.T, s.ask().Text, "message 2 comes again") // no subject or id without a permit
+		expectText(s.T, s.ask().Text, "message 2 comes again") // no subject or id without a permit
 	},
 	"many_pending": func(s *fixture) {
 		s.consume(`,"max_ack_pending":25`)

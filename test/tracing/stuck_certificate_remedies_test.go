@@ -82,7 +82,7 @@ func TestExpiredCertificateOfLastClient(t *testing.T) {
 	s.explain(api.CauseHealthy, `Its last client "worker"`, "It "+failedHandshake)
 	s.consume(`,"ack_policy":"none"` + impatient)
 	x := s.expect(api.CauseNoClient, "It "+failedHandshake)
-	expectPhrases(t, x.Remedy, "Renew the certificate")
+	expectText(t, x.Remedy, "Renew the certificate")
 
 	s.fetch(harness.Connect(t, s.server, s.issue(s.authority, "worker", time.Hour)...), 1)
 	s.expect(api.CauseHealthy)
@@ -102,7 +102,7 @@ func TestExpiredCertificateOfUser(t *testing.T) {
 
 	s.failHandshake(s.issue(s.authority, "worker", -time.Minute))
 	x := s.expect(api.CauseNoClient, "The account's client (user CN=worker, on n0) "+failedHandshake, "Whether it uses this consumer is unknown.")
-	expectPhrases(t, x.Remedy, "If it is the missing client: Renew the certificate")
+	expectText(t, x.Remedy, "If it is the missing client: Renew the certificate")
 
 	s.fetch(harness.Connect(t, s.server, s.issue(s.authority, "worker", time.Hour)...), 1)
 	s.expect(api.CauseHealthy)

@@ -164,7 +164,7 @@ func TestServersThatCannotExplain(t *testing.T) {
 	s.publish("other", 1, 1) // so that the age of the next message takes a request
 	s.consume(`,"deliver_subject":"to.STREAM","filter_subject":"STREAM.new"` + impatient)
 	out, status := s.run("--all-streams")
-	expectPhrases(t, out, "> c  no_client", "3 messages wait", "Remedy: Start the client", "could not check ack_denied")
+	expectText(t, out, "> c  no_client", "3 messages wait", "Remedy: Start the client", "could not check ack_denied")
 	if status != 1 {
 		t.Errorf("status %d", status)
 	}

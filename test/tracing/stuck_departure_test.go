@@ -55,7 +55,7 @@ func TestDepartureOfClientIsExplained(t *testing.T) {
 					return x.Cause == api.CauseNoClient && strings.Contains(x.Text, "Its last client")
 				})
 				x := s.explain(api.CauseNoClient, fmt.Sprintf("%q (user app, on n%d) was disconnected by the server", s.name, i), "an operator kicked it")
-				expectPhrases(t, x.Remedy, "why it was kicked")
+				expectText(t, x.Remedy, "why it was kicked")
 			})
 		}
 	}
@@ -82,7 +82,7 @@ func TestDeparturesOnOneServer(t *testing.T) {
 		})
 		c := harness.StartCommand(t, "explain", "to."+s.name, "--account", "SHOP", "-s", srv.URL(), "--user", "sys", "--password", "sys")
 		c.Wait(t)
-		expectPhrases(t, c.Stdout(), `client "worker" of user "`+user+`" subscribed to it`, want)
+		expectText(t, c.Stdout(), `client "worker" of user "`+user+`" subscribed to it`, want)
 	}
 
 	// A client of another account is no suspect. [I-3]
@@ -163,7 +163,7 @@ func TestClientClosedForLimit(t *testing.T) {
 				return strings.Contains(x.Text, "Its last client")
 			})
 			x := s.explain(api.CauseNoClient, `"`+name+`" (user app, on n0) was disconnected by the server`, c.why)
-			expectPhrases(t, x.Remedy, c.remedy)
+			expectText(t, x.Remedy, c.remedy)
 		})
 	}
 }

@@ -213,7 +213,7 @@ func (s *fixture) explain(cause api.Cause, phrases ...string) *api.ConsumerExpla
 		s.Fatalf("want %s, got status %d and %s", cause, status, out)
 	}
 	s.Log(x.Text)
-	expectPhrases(s.T, x.Text, phrases...)
+	expectText(s.T, x.Text, phrases...)
 	return x
 }
 
@@ -222,13 +222,4 @@ func (s *fixture) expect(cause api.Cause, phrases ...string) *api.ConsumerExplan
 	s.Helper()
 	s.awaitCause(cause)
 	return s.explain(cause, phrases...)
-}
-
-func expectPhrases(t *testing.T, text string, phrases ...string) {
-	t.Helper()
-	for _, p := range phrases {
-		if !strings.Contains(text, p) {
-			t.Errorf("%q is missing from: %s", p, text)
-		}
-	}
 }

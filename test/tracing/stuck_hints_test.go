@@ -20,7 +20,7 @@ func (s *fixture) expectOutput(args string, status int, phrases ...string) strin
 		s.Errorf("status %d, want %d: %s", got, status, out)
 	}
 	s.Log(out)
-	expectPhrases(s.T, out, phrases...)
+	expectText(s.T, out, phrases...)
 	return out
 }
 
@@ -143,5 +143,5 @@ func checkOtherQueueGroupsAreNamed(s *fixture) {
 	testutil.Must(nc.QueueSubscribeSync("to."+s.name, "workers"))
 	s.await("the group is named", func(x *api.ConsumerExplanation) bool { return strings.Contains(x.Text, "workers") })
 	x := s.explain(api.CauseNoClient, "The queue group workers subscribes to it.")
-	expectPhrases(s.T, x.Remedy, "deliver_group")
+	expectText(s.T, x.Remedy, "deliver_group")
 }

@@ -131,13 +131,13 @@ func TestNotes(t *testing.T) {
 			s.answer(s.admin, "+TERM", msgs[1:]...)
 			s.await("all have ended", func(x *api.ConsumerExplanation) bool { return x.NumAckPending == 0 })
 			out := s.expectNote(api.NoteGivenUp, 0, "give up message 1", "terminated 2 messages, last message 3", "app-client")
-			expectPhrases(s.T, out, "midge find --stream "+s.name+" --seq 1 --server "+s.server.URL()+" --user app --password PASSWORD\n")
+			expectText(s.T, out, "midge find --stream "+s.name+" --seq 1 --server "+s.server.URL()+" --user app --password PASSWORD\n")
 		}},
 		"evicted": {`,"max_msgs":2`, func(s *fixture) {
 			s.consume("")
 			s.publish("new", 5, 1)
 			out := s.expectNote(api.NoteRemoved, 1, "max_msgs removed 3 messages")
-			expectPhrases(s.T, out, "\nProblem: the stream's max_msgs removed", "or raise the limit")
+			expectText(s.T, out, "\nProblem: the stream's max_msgs removed", "or raise the limit")
 			s.handle(2)
 			s.expectNote(api.NoteRemoved, 0, "max_msgs removed 3 messages")
 		}},

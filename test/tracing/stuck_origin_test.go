@@ -24,7 +24,7 @@ func newCopy(t *testing.T, srv harness.Server, origin string) *fixture {
 func (s *fixture) expectStall(phrases ...string) {
 	s.Helper()
 	s.await(phrases[0], func(x *api.ConsumerExplanation) bool { return strings.Contains(fmt.Sprint(x.Notes), phrases[0]) })
-	expectPhrases(s.T, s.expectNote(api.NoteStalled, 1, phrases...), "Problem: ", "is stalled")
+	expectText(s.T, s.expectNote(api.NoteStalled, 1, phrases...), "Problem: ", "is stalled")
 	s.command = "find"
 	s.expectOutput("--id absent", 1, phrases[0])
 	s.expectOutput("--id absent --stream "+s.name, 1, phrases...)

@@ -41,7 +41,7 @@ func TestOnlyAcknowledgedMessagesAreCalledSo(t *testing.T) {
 			s.answer(s.admin, "+ACK", m[1])
 			s.expectStates(1, api.StateMaxDeliveries, api.StateAcknowledged)
 			s.expectOutput("--stream "+s.name+" --id o-2", 0, "acknowledged: late, after the consumer had given it up")
-			expectPhrases(s.T, s.ask().Text, "1 message was given up")
+			expectText(s.T, s.ask().Text, "1 message was given up")
 		},
 		"ack_all": func(s *fixture) {
 			s.consume(`,"ack_policy":"all"`)
