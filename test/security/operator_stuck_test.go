@@ -16,6 +16,7 @@ import (
 // stuckStream is a stream S on the subject s, in an account that a JWT defines.
 type stuckStream struct {
 	server harness.Server
+	nc     *nats.Conn
 	js     nats.JetStreamContext
 	creds  string // of a user who may do everything
 }
@@ -27,8 +28,9 @@ func startStuckStream(t *testing.T, r *realm, with func(*jwt.AccountClaims)) *st
 	})
 	s := &stuckStream{server: harness.StartEmbedded(t, r.config(t, "MEMORY", r.app.public, account)+fmt.Sprintf("jetstream { store_dir: %q }", t.TempDir()))}
 	s.creds, _ = writeCredentials(t, r.app, func(c *jwt.UserClaims) { c.Pub.Allow.Add(">") })
+	s.nc = harness.Connect(t, s.server, nats.UserCredentials(s.creds))
 	var err error
-	s.js, err = harness.Connect(t, s.server, nats.UserCredentials(s.creds)).JetStream(nats.MaxWait(time.Minute))
+	s.js, err = s.nc.JetStream(nats.MaxWait(time.Minute))
 	check(t, err)
 	_, err = s.js.AddStream(&nats.StreamConfig{Name: "S", Subjects: []string{"s"}})
 	check(t, err)
@@ -45,21 +47,19 @@ func (s *stuckStream) consume(t *testing.T, nc *nats.Conn, name string, policy n
 	return harness.Next(t, sub)
 }
 
-// awaitExplanation publishes messages until the explanation of a consumer has all the phrases.
-func (s *stuckStream) awaitExplanation(t *testing.T, consumer string, phrases ...string) {
+// awaitExplanation publishes messages until the server's explanation of a consumer has a text. It then checks that
+// midge explain prints that text and the other phrases.
+func (s *stuckStream) awaitExplanation(t *testing.T, consumer, text string, phrases ...string) {
 	t.Helper()
-	var out string
-	defer func() { t.Log(out) }()
-	for _, want := range phrases {
-		harness.WaitUntil(t, "the explanation has "+want, func() bool {
-			_, err := s.js.Publish("s", nil)
-			check(t, err)
-			c := harness.StartCommand(t, "explain", "--stream", "S", "--consumer", consumer, "-s", s.server.URL(), "--creds", s.creds)
-			c.Wait(t)
-			out = c.Stdout()
-			return strings.Contains(out, want)
-		})
-	}
+	harness.WaitUntil(t, "the explanation has "+text, func() bool {
+		_, err := s.js.Publish("s", nil)
+		check(t, err)
+		var x struct{ Text string }
+		harness.RequestJSON(t, s.nc, "$JS.API.STREAM.EXPLAIN.S."+consumer, "", &x)
+		return strings.Contains(x.Text, text)
+	})
+	harness.StartCommand(t, "explain", "--stream", "S", "--consumer", consumer, "-s", s.server.URL(), "--creds", s.creds).
+		AwaitOutput(t, append(phrases, text)...)
 }
 
 // The remedy edits the JWT that the permissions come from. [I-10]
@@ -100,5 +100,5 @@ func TestConsumerOfExpiredClient(t *testing.T) {
 	s := startStuckStream(t, r, func(*jwt.AccountClaims) {})
 	as, _ := user(t, r.app, func(c *jwt.UserClaims) { c.Name, c.Expires = "w", time.Now().Add(5*time.Second).Unix() })
 	s.consume(t, harness.Connect(t, s.server, as, nats.Name("worker"), nats.NoReconnect()), "c", nats.AckNonePolicy)
-	s.awaitExplanation(t, "c", `Its last client "worker" (user w`, "ago: its credentials have expired.", "Remedy: Issue new credentials for its user")
+	s.awaitExplanation(t, "c", "ago: its credentials have expired.", `Its last client "worker" (user w`, "Remedy: Issue new credentials for its user")
 }

@@ -41,16 +41,13 @@ func TestFindRevealsNothingWithoutMsgGet(t *testing.T) {
 		s.publish(t, "SECRET.hidden", "hidden")
 		s.publish(t, "OPEN.a", "hidden")
 
-		for _, format := range []string{"--json=true", "--json=false"} {
-			text := s.run(t, notDone, as("blind", "--stream", "SECRET", "--seq", "1", format)...).Stdout()
-			expectText(t, text, "waiting")
-			if strings.Contains(text, "hidden") || strings.Contains(text, traceID) {
-				t.Errorf("the output reveals a subject or header:\n%s", text)
-			}
-		}
 		bySeq := as("blind", "--stream", "SECRET", "--seq", "1")
-		s.find(t, notDone, bySeq...).expect(t, "SECRET:1").expectStates(t, map[string]string{"all": "waiting"})
-		expectText(t, s.run(t, notDone, bySeq...).Stdout(), "Consumers with a filter are left out")
+		text, data := s.run(t, notDone, bySeq...).Stdout(), s.run(t, notDone, append(bySeq, "--json")...).Stdout()
+		if both := text + data; strings.Contains(both, "hidden") || strings.Contains(both, traceID) {
+			t.Errorf("the output reveals a subject or header:\n%s", both)
+		}
+		parseAnswer(t, data).expect(t, "SECRET:1").expectStates(t, map[string]string{"all": "waiting"})
+		expectText(t, text, "waiting", "Consumers with a filter are left out")
 		expectText(t, s.run(t, 2, as("blind", "--id", "absent")...).Stdout(), "Nothing found in the streams that could be searched", "SECRET")
 		a := s.find(t, notDone, as("blind", "--id", "hidden")...)
 		a.expect(t, "OPEN:1")

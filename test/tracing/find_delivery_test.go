@@ -21,7 +21,7 @@ func TestDroppedDelivery(t *testing.T) {
 			c := createConsumer(t, stream, jetstream.ConsumerConfig{Durable: "c", AckPolicy: policy, AckWait: 200 * time.Millisecond})
 			inbox := harness.Subscribe(t, deaf, "push.>")
 			check(t, deaf.PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+name+".c", "push.inbox", []byte("1")))
-			harness.WaitUpTo(t, timeout, "the drop", func() bool { return len(s.find(t, anyVerdict, "--id", "id-"+name).Drops) > 0 })
+			harness.WaitUpTo(t, timeout, "the drop", func() bool { return len(findRecords(t, s.js.Conn(), "id-"+name)) > 0 })
 			check(t, inbox.Unsubscribe())
 			harness.Flush(t, deaf)
 			return stream, c
@@ -41,7 +41,11 @@ func TestDroppedDelivery(t *testing.T) {
 		}
 
 		dropDelivery("UNACKED", jetstream.AckNonePolicy)
-		s.find(t, 1, "--id", "id-UNACKED").expect(t, "UNACKED:7")
+		a := s.find(t, 1, "--id", "id-UNACKED")
+		a.expect(t, "UNACKED:7")
+		if len(a.Drops) == 0 {
+			t.Error("the dropped delivery is not listed")
+		}
 	})
 }
 
@@ -55,7 +59,7 @@ func TestDroppedDeliveryOfOrderedConsumer(t *testing.T) {
 	deaf := s.connect(t, "deaf").Conn()
 	harness.Subscribe(t, deaf, "push.>")
 	check(t, deaf.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.S."+name, "push.inbox", []byte("1")))
-	harness.WaitUpTo(t, timeout, "the drop", func() bool { return len(s.find(t, anyVerdict, "m").Drops) > 0 })
+	harness.WaitUpTo(t, timeout, "the drop", func() bool { return len(findRecords(t, s.js.Conn(), "m")) > 0 })
 	expectText(t, s.run(t, notDone, "m").Stdout(), "asks for it again")
 	check(t, stream.DeleteConsumer(t.Context(), name))
 	expectText(t, s.run(t, notDone, "m").Stdout(), "that consumer is gone")

@@ -239,8 +239,13 @@ func (s *system) run(t *testing.T, status int, args ...string) *harness.Command 
 // find is like run, and returns the JSON.
 func (s *system) find(t *testing.T, status int, args ...string) *answer {
 	t.Helper()
+	return parseAnswer(t, s.run(t, status, append(args, "--json")...).Stdout())
+}
+
+func parseAnswer(t *testing.T, data string) *answer {
+	t.Helper()
 	a := new(answer)
-	check(t, json.Unmarshal([]byte(s.run(t, status, append(args, "--json")...).Stdout()), a))
+	check(t, json.Unmarshal([]byte(data), a))
 	if a.Messages == nil || a.Drops == nil {
 		t.Error("messages or drops is not a list")
 	}

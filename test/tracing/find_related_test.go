@@ -88,9 +88,11 @@ func TestShipmentAmongUnlistedLosses(t *testing.T) {
 			s.publish(t, "SH.a", "")
 			remove(t, s, shipments)
 			// A limit's record of the shipment depends on the rate.
-			text := s.run(t, anyVerdict, "order").Stdout()
-			if name != "limit" || !strings.Contains(text, "SH 10001") {
-				expectText(t, s.run(t, notDone, "order").Stdout(), "stream SH has since lost unhandled messages")
+			if c := s.run(t, anyVerdict, "order"); name != "limit" || !strings.Contains(c.Stdout(), "SH 10001") {
+				if status := c.Wait(t); status != notDone {
+					t.Errorf("exit status %d, want %d", status, notDone)
+				}
+				expectText(t, c.Stdout(), "stream SH has since lost unhandled messages")
 			}
 			s.run(t, 0, "untraced")
 		})

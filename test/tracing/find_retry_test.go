@@ -1,7 +1,6 @@
 package tracing_test
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -113,6 +112,7 @@ func TestRetryThatTheStreamHasForgotten(t *testing.T) {
 	config.Duplicates = 100 * time.Millisecond
 	must[jetstream.Stream](t)(s.js.UpdateStream(t.Context(), config))
 	harness.WaitUntil(t, "the end of the duplicate window", func() bool {
-		return strings.Contains(s.run(t, notDone, "order").Stdout(), "a retry may have been stored and acknowledged")
+		return len(askWithPermit(t, s.js.Conn(), "SH", `{"id":"ship"}`).Messages) == 0
 	})
+	expectText(t, s.run(t, notDone, "order").Stdout(), "a retry may have been stored and acknowledged")
 }

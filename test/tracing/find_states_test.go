@@ -216,7 +216,7 @@ func TestDropsWithoutJetStream(t *testing.T) {
 	if a := s.find(t, 1, "--id", "lost"); len(a.Drops) != 1 {
 		t.Errorf("%+v", a.Drops)
 	}
-	expectText(t, s.run(t, 1, "--id", "other").Stdout(), "Nothing found")
+	expectText(t, s.run(t, 1, "--id", "other").Stdout(), "Nothing found", "no JetStream here", "--js-domain")
 	s.run(t, 2, "--id", "other", "--stream", "ORDERS")
 }
 

@@ -95,12 +95,6 @@ func TestCausesInConfiguration(t *testing.T) {
 		"stream_limits: it is larger than the stream allows", "max_msg_size is 200, and it has 332 bytes", "Remedy: Raise the stream's max_msg_size")
 }
 
-func TestWithoutJetStream(t *testing.T) {
-	t.Parallel()
-	s := &system{servers: []harness.Server{harness.StartEmbedded(t, "authorization { user: app, password: app }")}}
-	expectText(t, s.run(t, 1, "--id", "x").Stdout(), "no JetStream here", "--js-domain")
-}
-
 func TestRequestExceedsMaxPayload(t *testing.T) {
 	t.Parallel()
 	s := startSystem(t, 1, "max_payload: 1024")
