@@ -260,7 +260,7 @@ func TestMappedSubject(t *testing.T) {
 	if strings.Contains(text, "old.") {
 		t.Errorf("the hidden subject is in:\n%s", text)
 	}
-	expectText(t, s.run(t, 1, as("deaf", "--subject", "old.1")...).Stdout(), "Nothing found")
+	s.find(t, 1, as("deaf", "--subject", "old.1")...).expectNothing(t)
 }
 
 // [I-3]
@@ -275,5 +275,5 @@ func TestTracingDomainHidesMapping(t *testing.T) {
 	if strings.Contains(text, "mapping") || strings.Contains(text, "old.") {
 		t.Errorf("the mapping shows in:\n%s", text)
 	}
-	expectText(t, s.run(t, 1, "--subject", "old.1").Stdout(), "Nothing found")
+	s.find(t, 1, "--subject", "old.1").expectNothing(t)
 }

@@ -94,7 +94,10 @@ func TestDeletedConsumerFromBeforeHistory(t *testing.T) {
 		s.publish(t, "S.a", "later")
 		s.cluster.RestartInTurn()
 		s.js = s.connect(t, "app")
-		s.awaitText(t, "has since been deleted", "left")
+		harness.WaitUpTo(t, timeout, "the message counts as abandoned", func() bool { // the leaders may be changing
+			a := s.find(t, notDone, "left")
+			return len(a.Messages) == 1 && a.Messages[0].Abandoned
+		})
 		s.run(t, notDone, "--stream", "S", "--seq", "4")
 		for _, id := range []string{"handled", "filtered", "later"} {
 			s.run(t, 0, id)

@@ -28,7 +28,9 @@ func TestJobIsNotDoneUntilTaken(t *testing.T) {
 		expectText(t, s.run(t, 1, first...).Stdout(), "before any consumer took it", "Remedy: ")
 		worker := createConsumer(t, stream, jetstream.ConsumerConfig{Durable: "worker"})
 		s.publish(t, c.Name+".a", "")
-		expectText(t, s.run(t, 1, "--stream", c.Name, "--seq", "2").Stdout(), "worker   lost")
+		if m := s.find(t, 1, "--stream", c.Name, "--seq", "2").expect(t, c.Name+":2"); len(m.Consumers) != 1 || !m.Consumers[0].Missed {
+			t.Errorf("the worker has not missed %+v", m)
+		}
 		s.run(t, notDone, third...)
 		check(t, next(t, worker).DoubleAck(t.Context()))
 		s.run(t, 0, third...)
@@ -46,7 +48,9 @@ func TestGroupIsAsBadAsItsWorst(t *testing.T) {
 	expect := func(status int, verdict, text string) {
 		t.Helper()
 		expectText(t, s.run(t, status, "--subject", "S.a").Stdout(), text)
-		expectText(t, s.run(t, status, "--subject", "S.a", "--json").Stdout(), `"verdict": "`+verdict+`"`)
+		if got := s.find(t, status, "--subject", "S.a").Verdict; got != verdict {
+			t.Errorf("the verdict is %s, want %s", got, verdict)
+		}
 	}
 	expect(0, "done", ": 4 done.")
 	s.run(t, notDone, "--subject", "S.a", "--limit", "2")

@@ -149,6 +149,7 @@ func awaitMessages(t *testing.T, stream jetstream.Stream, n uint64) {
 type answer struct {
 	Verdict  string
 	Messages []message
+	Related  []message `json:"related_messages"` // found only by their trace id
 	Drops    []struct {
 		Reason, Subject string
 		Time            time.Time
@@ -172,7 +173,7 @@ type message struct {
 	RemovedBy                  string                      `json:"removed_by"`
 	RemovedAt                  time.Time                   `json:"removed_at"`
 	RequestedBy                struct{ Name, User string } `json:"requested_by"`
-	Unverified                 bool
+	Unverified, Abandoned      bool
 	Consumers                  []struct {
 		Name, State       string
 		Missed, Uncertain bool
@@ -198,6 +199,30 @@ func (a *answer) expect(t *testing.T, positions string) (first message) {
 		first = a.Messages[0]
 	}
 	return first
+}
+
+// expectRelated checks that one related message was found, at the given position, and returns it.
+func (a *answer) expectRelated(t *testing.T, position string) message {
+	t.Helper()
+	return (&answer{Messages: a.Related}).expect(t, position)
+}
+
+func (a *answer) expectNothing(t *testing.T) {
+	t.Helper()
+	if len(a.Messages) > 0 || len(a.Drops) > 0 {
+		t.Errorf("found %+v and %+v", a.Messages, a.Drops)
+	}
+}
+
+// expectUnknown checks that a kind of thing, such as "drops", is among what could not be searched.
+func (a *answer) expectUnknown(t *testing.T, what string) {
+	t.Helper()
+	for _, u := range a.Unknown {
+		if u.What == what {
+			return
+		}
+	}
+	t.Errorf("unknown: %+v, want %s", a.Unknown, what)
 }
 
 func (m message) states() map[string]string {

@@ -48,5 +48,5 @@ func TestDropsHiddenByLink(t *testing.T) {
 	hub := must[jetstream.JetStream](t)(jetstream.NewWithDomain(edge.connect(t, "app").Conn(), "hub"))
 	harness.WaitUntil(t, "the hub's API", func() bool { _, err := hub.AccountInfo(t.Context()); return err == nil })
 	s.run(t, 0, "open")
-	expectText(t, s.run(t, notDone, "closed").Stdout(), "may hide drops")
+	s.find(t, notDone, "closed").expectUnknown(t, "drops")
 }

@@ -121,7 +121,7 @@ func TestRemovedOrderAfterChangeOfLeader(t *testing.T) {
 		s.publish(t, "SH.a", "ship", header...)
 		check(t, next(t, worker).DoubleAck(t.Context()))
 		awaitMessages(t, orders, 0)
-		expectText(t, s.run(t, notDone, "order").Stdout(), "SH 1")
+		s.find(t, notDone, "order").expectRelated(t, "SH:1")
 		s.replaceLeader(t, "O")
 		expectText(t, s.run(t, notDone, "order").Stdout(), "has lost its trace id")
 

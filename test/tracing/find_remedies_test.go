@@ -247,7 +247,7 @@ func TestDamagedMessage(t *testing.T) {
 		"Remedy: Check the disk of the stream's server, and publish the message again")
 	s.js = s.connect(t, "app")
 	s.publish(t, "S.a", "second-again")
-	expectText(t, s.run(t, 0, "--id", "second-again").Stdout(), "S 4  S.a")
+	s.find(t, 0, "--id", "second-again").expect(t, "S:4")
 }
 
 // expectOneRemedy checks that the output has one remedy, which stands beside the answer and has the given parts.

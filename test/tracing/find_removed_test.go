@@ -138,7 +138,8 @@ func TestRollupIsNamed(t *testing.T) {
 			s.publish(t, name+".b", "")
 			s.publish(t, name+".a", "snapshot", "Nats-Rollup", scope)
 			text := s.run(t, 0, "--stream", name, "--seq", "1").Stdout()
-			expectText(t, text, "The rollup was "+name+" 3, id snapshot, on "+name+".a. Its header Nats-Rollup: "+scope, "allow_rollup_hdrs")
+			expectText(t, text, "removed by a rollup", "The rollup was "+name+" 3, id snapshot, on "+name+".a. Its header Nats-Rollup: "+scope,
+				"allow_rollup_hdrs")
 			if strings.Contains(text, "SUBJECT") || strings.Contains(text, "publish with Nats-Rollup: sub") != (scope == "all") {
 				t.Errorf("wrong advice:\n%s", text)
 			}

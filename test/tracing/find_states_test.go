@@ -164,7 +164,9 @@ func TestRemovalCauses(t *testing.T) {
 
 		s.createStream(t, jetstream.StreamConfig{Name: "UNWANTED", Retention: jetstream.InterestPolicy})
 		s.publish(t, "UNWANTED.a", "unwanted")
-		expectText(t, s.run(t, 1, "--id", "unwanted").Stdout(), "stream_no_interest")
+		if a := s.find(t, 1, "--id", "unwanted"); len(a.Drops) != 1 || a.Drops[0].Reason != "stream_no_interest" {
+			t.Errorf("%+v", a.Drops)
+		}
 
 		s.find(t, 1, "--stream", "purge", "--seq", "3").expect(t, "")
 

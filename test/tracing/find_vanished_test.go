@@ -82,7 +82,9 @@ func TestRolledUpShipment(t *testing.T) {
 					s := startSystem(t, 1, "")
 					s.shipOrders(t, jetstream.StreamConfig{Storage: storage, Retention: retention, AllowRollup: true})
 					s.publish(t, "SH.a", "", "Nats-Rollup", rollup)
-					expectText(t, s.run(t, status, "order").Stdout(), "removed by a rollup")
+					if cause := s.find(t, status, "order").expectRelated(t, "SH:2").RemovedBy; cause != "rollup" {
+						t.Errorf("the shipment was removed by %q", cause)
+					}
 					s.run(t, 0, "handled")
 				})
 			}
