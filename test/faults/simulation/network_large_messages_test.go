@@ -62,7 +62,7 @@ func TestStoredMessagesCloseNoLink(t *testing.T) {
 						subject, body := read.prepare(reader, i)
 						requests = append(requests, &nats.Msg{Subject: subject, Reply: fmt.Sprint("inbox.", i), Data: []byte(body)})
 					}
-					reader.limitLinks(20<<20, time.Millisecond)
+					home.limitLinks(20<<20, time.Millisecond) // its gateway may lead to another server than the reader
 					for _, m := range requests {
 						if err := reader.client.PublishMsg(m); err != nil {
 							t.Fatal(err)
