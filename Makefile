@@ -5,9 +5,9 @@ VERSION ?= $(shell awk -F'"' '/^var build =/ {print $$2}' server/version.go)
 LDFLAGS  = -s -w -X github.com/midge-nats/midge/server.build=$(VERSION)
 
 # What these do is in .ci/target.
-CHECKS = test faults lint api vuln race random workloads interop browser docker package platforms fuzz soak growth cover
+CHECKS = test faults lint api vuln race random workloads interop browser docker package platforms fuzz soak planted growth cover
 
-.PHONY: $(CHECKS) help demo check release-check bench bench-compare build pictures image planted clock-steps man version clean
+.PHONY: $(CHECKS) help demo check release-check bench bench-compare build pictures image clock-steps man version clean
 
 help: ## what there is
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F':.*## ' '{printf "  make %-20s %s\n", $$1, $$2}'
@@ -30,6 +30,7 @@ package: ## .deb, .rpm, archives and checksums in ./dist, for all systems or PLA
 platforms: ## check the code for 386, arm, macOS and Windows
 fuzz: ## each fuzz target for FUZZTIME (2s)
 soak: ## random tests with new seeds, FACTOR (10) times as many as in random; fuzzing, more of race, planted and growth
+planted: ## plant defects in replication and security, one at a time, and see that tests find them
 growth: ## see that the CPU time of each operation follows its job, in systems of two sizes
 cover: ## make test and make faults with statement coverage by package, profile in cover.out
 $(CHECKS):
@@ -55,9 +56,6 @@ bench-compare: build ## measure beside nats-server, and rewrite the published fi
 
 pictures: build ## retake the pictures of the README, with chromium
 	MIDGE_PICTURES=$(CURDIR)/docs/images MIDGE_TEST_BIN=$(CURDIR)/midge $(GO) test -count 1 -run ReadmePictures ./test/tracing
-
-planted: ## plant defects in replication and security, one at a time, and see that tests find them
-	MIDGE_PLANTED=1 $(GO) test -v -count 1 -timeout 0 ./test/faults/planted
 
 clock-steps: ## step the wall clock under running servers; rebuilds the standard library
 	MIDGE_CLOCK_STEPS=1 $(GO) test -v -count 1 -timeout 30m -run ClockSteps ./test/faults/process

@@ -1,11 +1,7 @@
 package planted_test
 
 import (
-	"os"
-	"os/exec"
-	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 )
@@ -68,27 +64,24 @@ var leaks = []leak{
 func TestLeaksFitTheCode(t *testing.T) {
 	for _, l := range leaks {
 		for _, e := range l.edits {
-			if n := strings.Count(read(t, filepath.Join(root, e.file)), e.old); n != 1 {
-				t.Errorf("%s: %s has %q %d times, want once", l.what, e.file, e.old, n)
-			}
+			e.checkFit(t, l.what)
 		}
 	}
 }
 
 // Each scenario passes as the code is, and fails with its leak in the way that the table says.
 func TestBystanderFindsLeaks(t *testing.T) {
-	if os.Getenv("MIDGE_PLANTED") == "" {
-		t.Skip("rebuilds the server for each leak: make planted")
-	}
-	test := build(t, "test", "-c", "-vet=off", "-ldflags=-s -w", "./test/security")
+	skipUnlessPlanting(t)
+	t.Parallel()
 	for _, l := range leaks {
 		t.Run(l.what, func(t *testing.T) {
-			if out, err := l.run(test); err != nil || !strings.Contains(out, "--- PASS: "+l.scenario+" ") {
+			t.Parallel()
+			if out, err := l.run(t); err != nil || !strings.Contains(out, "--- PASS: "+l.scenario+" ") {
 				t.Fatalf("%s does not pass without the leak: %v\n%s", l.scenario, err, shorten(out))
 			}
 			// Only the server gets the leak. The bystander keeps the complete table of reserved subjects.
-			leaky := build(t, "build", "-ldflags=-s -w", "-overlay", (&fault{edits: l.edits}).writeOverlay(t), "./cmd/midge")
-			out, err := l.run(test, "MIDGE_TEST_ONLY=binary", "MIDGE_TEST_BIN="+leaky)
+			overlay, variable := plant(l.edits)
+			out, err := l.run(t, "MIDGE_TEST_ONLY=binary", "MIDGE_TEST_BIN="+buildServer(t, overlay), variable)
 			line := regexp.MustCompile(`.*(` + l.failurePattern + `).*`).FindString(out)
 			if err == nil || line == "" {
 				t.Fatalf("%s does not fail with %q:\n%s", l.scenario, l.failurePattern, shorten(out))
@@ -99,9 +92,8 @@ func TestBystanderFindsLeaks(t *testing.T) {
 }
 
 // run runs the leak's scenario with more variables, and returns the output.
-func (l *leak) run(test string, variables ...string) (string, error) {
-	cmd := exec.Command(test, "-test.v", "-test.timeout=5m", "-test.run="+l.scenario)
-	cmd.Env = append(slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "MIDGE_") }), variables...)
-	out, err := cmd.CombinedOutput()
-	return string(out), err
+func (l *leak) run(t *testing.T, variables ...string) (string, error) {
+	t.Helper()
+	const pkg = "test/security"
+	return runTests(t, buildTests(t, pkg, emptyOverlay()), pkg, "^"+strings.Replace(l.scenario, "/", "$/", 1), variables...)
 }

@@ -83,8 +83,8 @@ func TestLoginDefectsFitTheCode(t *testing.T) {
 // Each step of a login is guarded by a test.
 func TestLoginDefectsAreFound(t *testing.T) {
 	skipUnlessPlanting(t)
-	passed := map[string]bool{}
+	t.Parallel()
 	for _, d := range loginDefects {
-		t.Run(d.step+" "+d.what, func(t *testing.T) { d.expectFound(t, passed) })
+		t.Run(d.step+" "+d.what, d.expectFound)
 	}
 }

@@ -1,19 +1,13 @@
 package planted_test
 
 import (
-	"cmp"
-	"encoding/json"
 	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 )
 
-// fault is a bug that midge once had, with a seed for which the first round of test/faults/process finds it.
+// fault is a bug that midge once had, with a seed for which the first round of TestOperator finds it.
 type fault struct {
 	what           string // in words
 	edits          []edit // revert the fix
@@ -21,9 +15,6 @@ type fault struct {
 	stepsPattern   string // a regular expression for the steps of the seed that matter
 	failurePattern string // a regular expression for the verdict
 }
-
-// edit replaces code that occurs once in a file.
-type edit struct{ file, old, new string }
 
 var faults = []fault{
 	{
@@ -96,30 +87,26 @@ var faults = []fault{
 func TestFaultsFitTheCode(t *testing.T) {
 	for _, f := range faults {
 		for _, e := range f.edits {
-			if n := strings.Count(read(t, filepath.Join(root, e.file)), e.old); n != 1 {
-				t.Errorf("seed %d: %s has %q %d times, want once", f.seed, e.file, e.old, n)
-			}
+			e.checkFit(t, f.what)
 		}
 	}
 }
 
 // Each seed passes as the code is, and fails with its fault in the way that the table says.
 func TestOperatorFindsFaults(t *testing.T) {
-	if os.Getenv("MIDGE_PLANTED") == "" {
-		t.Skip("rebuilds the server for each fault: make planted")
-	}
-	test := build(t, "test", "-c", "-vet=off", "-ldflags=-s -w", "./test/faults/process")
-	sound := build(t, "build", "-ldflags=-s -w", "./cmd/midge")
+	skipUnlessPlanting(t)
+	t.Parallel()
 	for _, f := range faults {
 		t.Run(fmt.Sprint(f.seed, " ", f.what), func(t *testing.T) {
 			t.Parallel() // most of a run is waiting
-			if plan, _ := f.play(t, test, "MIDGE_PLAN=1"); !regexp.MustCompile(f.stepsPattern).MatchString(plan) {
+			if plan, _ := f.play(t, "MIDGE_PLAN=1"); !regexp.MustCompile(f.stepsPattern).MatchString(plan) {
 				t.Fatalf("the seed no longer draws %q; MIDGE_PLAN helps to find another:\n%s", f.stepsPattern, plan)
 			}
-			if out, err := f.play(t, test, "MIDGE_TEST_BIN="+sound); err != nil {
+			if out, err := f.play(t); err != nil {
 				t.Fatalf("the seed does not pass without the fault: %v\n%s", err, shorten(out))
 			}
-			out, err := f.play(t, test, "MIDGE_TEST_BIN="+build(t, "build", "-ldflags=-s -w", "-overlay", f.writeOverlay(t), "./cmd/midge"))
+			overlay, variable := plant(f.edits)
+			out, err := f.play(t, "MIDGE_TEST_BIN="+buildServer(t, overlay), variable)
 			line := regexp.MustCompile(`.*(` + f.failurePattern + `).*`).FindString(out)
 			if err == nil || line == "" {
 				t.Fatalf("the seed does not fail with %q:\n%s", f.failurePattern, shorten(out))
@@ -129,45 +116,10 @@ func TestOperatorFindsFaults(t *testing.T) {
 	}
 }
 
-// build runs a go command that makes a program, and returns its path.
-func build(t *testing.T, command string, args ...string) string {
+// play runs the first round of the fault's seed with further variables, and returns the output.
+func (f *fault) play(t *testing.T, variables ...string) (string, error) {
 	t.Helper()
-	program := filepath.Join(t.TempDir(), "program")
-	cmd := exec.Command("go", append([]string{command, "-o", program}, args...)...)
-	cmd.Dir = root
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("go %s: %v\n%s", command, err, out)
-	}
-	return program
-}
-
-// play runs the first round of the fault's seed with one more variable, and returns the output.
-func (f *fault) play(t *testing.T, test, variable string) (string, error) {
-	cmd := exec.Command(test, "-test.v", "-test.timeout=5m", "-test.run=^TestOperator$")
-	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "MIDGE_") })
-	cmd.Env = append(cmd.Env, fmt.Sprint("MIDGE_SEED=", f.seed), "MIDGE_ROUNDS=1", "TMPDIR="+t.TempDir(), variable)
-	out, err := cmd.CombinedOutput()
-	return string(out), err
-}
-
-// writeOverlay writes copies of the files with the fault, and returns the overlay that puts them in place.
-func (f *fault) writeOverlay(t *testing.T) string {
-	t.Helper()
-	dir, replace := t.TempDir(), map[string]string{}
-	write := func(name, text string) string {
-		name = filepath.Join(dir, name)
-		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		return name
-	}
-	for i, e := range f.edits {
-		file, err := filepath.Abs(filepath.Join(root, e.file))
-		if err != nil {
-			t.Fatal(err)
-		}
-		replace[file] = write(fmt.Sprint(i, ".go"), strings.Replace(read(t, cmp.Or(replace[file], file)), e.old, e.new, 1))
-	}
-	list, _ := json.Marshal(map[string]any{"Replace": replace}) // strings always have a JSON form
-	return write("overlay.json", string(list))
+	const pkg = "test/faults/process"
+	variables = append(variables, fmt.Sprint("MIDGE_SEED=", f.seed), "MIDGE_ROUNDS=1")
+	return runTests(t, buildTests(t, pkg, emptyOverlay()), pkg, "^TestOperator$", variables...)
 }

@@ -4,15 +4,15 @@
 package planted_test
 
 import (
-	"encoding/json"
 	"fmt"
+	"io/fs"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/midge-nats/midge/internal/testkit/testutil"
 )
 
 // numInvariants is the number of invariants in docs/design/replication.md.
@@ -31,15 +31,6 @@ type defect struct {
 // root is the path of the repository's root directory.
 const root = "../../.."
 
-func read(t *testing.T, file string) string {
-	t.Helper()
-	data, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(data)
-}
-
 // The table still fits the code and the tests. Whoever changes a line that it names changes the table too, and runs
 // make planted.
 func TestTableFitsTheCode(t *testing.T) {
@@ -56,46 +47,35 @@ func TestTableFitsTheCode(t *testing.T) {
 // Each test passes as the code is, and fails with its defect in the way that the table says.
 func TestDefectsAreFound(t *testing.T) {
 	skipUnlessPlanting(t)
-	passed := map[string]bool{}
+	t.Parallel()
 	for _, d := range defects {
-		t.Run(fmt.Sprintf("%02d %s", d.invariant, d.what), func(t *testing.T) {
-			d.expectFound(t, passed)
-		})
+		t.Run(fmt.Sprintf("%02d %s", d.invariant, d.what), d.expectFound)
 	}
 }
 
-func skipUnlessPlanting(t *testing.T) {
-	t.Helper()
-	if os.Getenv("MIDGE_PLANTED") == "" {
-		t.Skip("rebuilds the code for each defect: make planted")
-	}
-}
+func (d *defect) edits() []edit { return []edit{{d.file, d.old, d.new}} }
 
 // checkFit checks that the code of the defect and its test exist.
 func (d *defect) checkFit(t *testing.T) {
 	t.Helper()
-	if n := strings.Count(read(t, filepath.Join(root, d.file)), d.old); n != 1 {
-		t.Errorf("%s: %s has %q %d times, want once", d.what, d.file, d.old, n)
-	}
-	files, err := filepath.Glob(filepath.Join(root, d.pkg, "*_test.go"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !slices.ContainsFunc(files, func(file string) bool { return strings.Contains(read(t, file), "\nfunc "+d.test+"(") }) {
+	d.edits()[0].checkFit(t, d.what)
+	files := testutil.Must(fs.Glob(os.DirFS(root), d.pkg+"/*_test.go"))
+	if !slices.ContainsFunc(files, func(file string) bool { return strings.Contains(read(file), "\nfunc "+d.test+"(") }) {
 		t.Errorf("%s: %s has no %s", d.what, d.pkg, d.test)
 	}
 }
 
-// expectFound runs the test of the defect with it, and without it unless passed has that run.
-func (d *defect) expectFound(t *testing.T, passed map[string]bool) {
-	t.Helper()
-	if run := d.pkg + " " + d.test; !passed[run] {
-		if out, err := d.runTest(); err != nil || !strings.Contains(out, "--- PASS: "+d.test+" ") {
-			t.Fatalf("%s does not pass without the defect: %v\n%s", d.test, err, shorten(out))
-		}
-		passed[run] = true
+// expectFound runs the test of the defect without it, and then with it.
+func (d *defect) expectFound(t *testing.T) {
+	t.Parallel()
+	pattern := "^" + d.test + "$"
+	sound := buildTests(t, d.pkg, sharedOverlay())
+	out, err := once(d.pkg+pattern, func() (string, error) { return runTests(t, sound, d.pkg, pattern) })
+	if err != nil || !strings.Contains(out, "--- PASS: "+d.test+" ") {
+		t.Fatalf("%s does not pass without the defect: %v\n%s", d.test, err, shorten(out))
 	}
-	out, err := d.runTest("-overlay", d.writeOverlay(t))
+	overlay, variable := plant(d.edits())
+	out, err = runTests(t, buildTests(t, d.pkg, overlay), d.pkg, pattern, variable)
 	if err == nil {
 		t.Fatalf("%s passes with the defect", d.test)
 	}
@@ -104,45 +84,4 @@ func (d *defect) expectFound(t *testing.T, passed map[string]bool) {
 		t.Fatalf("%s does not fail with %q:\n%s", d.test, d.failurePattern, shorten(out))
 	}
 	t.Logf("%s: %.200s", d.test, strings.TrimSpace(line))
-}
-
-// runTest runs the test of a defect, with the seeds that it has in the gate, and returns the output.
-func (d *defect) runTest(flags ...string) (string, error) {
-	args := slices.Concat([]string{"test", "-v", "-vet=off", "-count=1", "-timeout=5m", "-run=^" + d.test + "$"}, flags, []string{"./" + d.pkg})
-	cmd := exec.Command("go", args...)
-	cmd.Dir = root
-	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "MIDGE_") })
-	out, err := cmd.CombinedOutput()
-	return string(out), err
-}
-
-// writeOverlay writes a copy of the file with the defect, and returns the overlay that puts it in place.
-func (d *defect) writeOverlay(t *testing.T) string {
-	t.Helper()
-	file, err := filepath.Abs(filepath.Join(root, d.file))
-	if err != nil {
-		t.Fatal(err)
-	}
-	dir := t.TempDir()
-	planted, overlay := filepath.Join(dir, "planted.go"), filepath.Join(dir, "overlay.json")
-	list, err := json.Marshal(map[string]map[string]string{"Replace": {file: planted}})
-	if err == nil {
-		err = os.WriteFile(overlay, list, 0o600)
-	}
-	if err == nil {
-		err = os.WriteFile(planted, []byte(strings.Replace(read(t, file), d.old, d.new, 1)), 0o600)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return overlay
-}
-
-// shorten leaves out the middle of a long output.
-func shorten(out string) string {
-	const keptBytes = 2000
-	if len(out) <= 2*keptBytes {
-		return out
-	}
-	return out[:keptBytes] + "\n...\n" + out[len(out)-keptBytes:]
 }

@@ -17,8 +17,8 @@ func TestRightsDefectsFitTheCode(t *testing.T) {
 // Each rule is guarded by a test. [C-18] [J-182] [L-41] [R-31] [V-7]
 func TestRightsDefectsAreFound(t *testing.T) {
 	skipUnlessPlanting(t)
-	passed := map[string]bool{}
+	t.Parallel()
 	for _, d := range rightsDefects {
-		t.Run(d.what, func(t *testing.T) { d.expectFound(t, passed) })
+		t.Run(d.what, d.expectFound)
 	}
 }
