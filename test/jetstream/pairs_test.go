@@ -5,11 +5,12 @@ package jetstream_test
 //
 // The baseline is one server with file storage on fake time, which is never interrupted. The other settings have
 // memory storage, three replicas, restarts, kills, changes of leader, or messages directly behind each other.
-// nats-server is compared too, on real time. A mismatch with it fails the test unless a line in pairs_differences_test.go
-// describes it. A busy machine changes the outcomes of nats-server, so CI does not run that comparison.
+// nats-server is compared too, on real time. A mismatch with it fails the test unless a line in
+// pairs_differences_test.go describes it. A busy machine changes the outcomes of nats-server, so only the soak runs
+// that comparison.
 //
 //	MIDGE_SEED=0 MIDGE_SEEDS=94 go test -run SettingsAgree                  # all pairs, in two minutes of CPU time
-//	MIDGE_SEED=17 go test -run SettingsAgree -only '^ttl\+at$' -save /tmp   # one pair; writes the outcomes that differ
+//	MIDGE_SEED=17 go test -run SettingsAgree -only '^ttl\+at$' -save /tmp   # one pair; keeps what differs
 //	go test -timeout 0 -run NATSServerAgrees -reference -only mirror
 //
 // To add a feature, add a row in pairs_features_test.go. Keep its timers away from the others, which

@@ -50,7 +50,8 @@ func TestTestBroker(t *testing.T) {
 
 			c.Inject(test.Fault{Subject: "secret.in.late", Action: test.Delay, Delay: time.Millisecond})
 			c.Inject(test.Fault{Subject: "secret.in.refused", Action: test.NoResponders})
-			expectEqual(t, "sequence of the delayed message", testutil.Must(js.Publish(t.Context(), "secret.in.late", []byte(secret(0)))).Sequence, numMessages+1)
+			late := testutil.Must(js.Publish(t.Context(), "secret.in.late", []byte(secret(0))))
+			expectEqual(t, "sequence of the delayed message", late.Sequence, numMessages+1)
 			_, err := js.Publish(t.Context(), "secret.in.refused", []byte(secret(0)), jetstream.WithRetryAttempts(0))
 			expectEqual(t, "error", err, jetstream.ErrNoStreamResponse)
 			s.settle(t)

@@ -84,7 +84,8 @@ func TestRequestsOfDeviceAreCheckedLikeOthers(t *testing.T) {
 }
 
 func TestDeviceOfSystemAccountIsNoServer(t *testing.T) {
-	srv := startMQTT(t, `system_account: SYS, accounts { SYS { users: [{user: sys, password: pw}] }, A { jetstream: true, users: [{user: a, password: pw}] } }`, "")
+	srv := startMQTT(t, `system_account: SYS
+		accounts { SYS { users: [{user: sys, password: pw}] }, A { jetstream: true, users: [{user: a, password: pw}] } }`, "")
 	nc := connectNATS(t, srv, "a")
 	d := connect(t, srv, as("sys", clean5("d"))).Subscribe("#", 0)
 	for _, filter := range []string{"$JS/API/#", "$NRG/#", "$JSC/#"} {

@@ -32,7 +32,7 @@ func startStar(t *testing.T, leafnodes int, sharesSystem, isIsolated bool) *runn
 	for _, n := range s.nodes {
 		s.startHost(n)
 	}
-	settle()
+	awaitIdle()
 	return s
 }
 
@@ -43,7 +43,7 @@ func TestAllowListsOfLeafnodes(t *testing.T) {
 			s := startStar(t, leafnodes, false, false)
 			hub := s.hosts[0]
 			hub.clients["A"].Send("SUB orders.new 2")
-			settle()
+			awaitIdle()
 			if a := s.explain(hub, "stock.level"); a.Rule != explain.ByImport {
 				t.Errorf("%d leafnodes, a missing import: %+v", leafnodes, a)
 			}
@@ -59,7 +59,7 @@ func TestIsolatingHub(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startStar(t, 2, true, true)
 		s.hosts[2].clients["A"].Send("SUB edge.news 2")
-		settle()
+		awaitIdle()
 		if a := s.explain(s.hosts[1], "edge.news"); a.Rule != explain.ByLink || !strings.Contains(a.Because.Text, `isolate_leafnode_interest on server "hub"`) {
 			t.Errorf("with a subscriber: %+v, because %v", a, a.Because)
 		}
@@ -81,7 +81,7 @@ func startSpokeOfTwoHubs(t *testing.T) *runningWorld {
 	for _, n := range s.nodes {
 		s.startHost(n)
 	}
-	settle()
+	awaitIdle()
 	return s
 }
 
@@ -90,7 +90,7 @@ func TestSpokeOfTwoHubs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startSpokeOfTwoHubs(t)
 		s.hosts[1].clients["A"].Send("SUB news 2")
-		settle()
+		awaitIdle()
 		if a := s.explain(s.hosts[0], "news"); a.Rule != explain.ByLink || !strings.Contains(a.Because.Text, "behind another hub") || a.Because.At == "" {
 			t.Errorf("%+v, because %v", a, a.Because)
 		}
@@ -124,7 +124,7 @@ func TestWeightedMapping(t *testing.T) {
 			mappings { lossy: [ { destination: lossy, weight: 1% } ], split: [ { destination: lossy, weight: 1% } ] } } }`+"\n"))
 		h := s.hosts[0]
 		connectInProcess(t, h.srv, "A", "sub").Send("SUB lossy 1")
-		settle()
+		awaitIdle()
 		for _, subject := range []string{"lossy", "split"} {
 			traces := s.traceOnly(h, "A", subject, "")
 			for slices.ContainsFunc(traces.Root().Message.Events, func(e trace.Event) bool { return e.Type == trace.EgressType }) {
@@ -176,7 +176,7 @@ func TestLostShare(t *testing.T) {
 		connectInProcess(t, s.hosts[0].srv, "A", "sub").Send("SUB got.* 1")
 		connectInProcess(t, s.hosts[1].srv, "A", "far").Send("SUB far 1")
 		connectInProcess(t, s.hosts[0].srv, "B", "service").Send("SUB up 1")
-		settle()
+		awaitIdle()
 		for _, c := range []struct{ subject, verdict, note string }{
 			{"split", "delivered, but 25 % of the messages are lost (mapping)", `nobody gets the 25 % that the mapping of account A puts on "trial"`},
 			{"both", "delivered", ""},
@@ -215,14 +215,14 @@ func TestOfflineStreamIsBlamed(t *testing.T) {
 		n.domain = "hub"
 		s.startHost(n)
 		h, subjects := s.hosts[0], map[string]string{"S": "orders.", "KV_b": "$KV.b."}
-		settle()
+		awaitIdle()
 		for name, prefix := range subjects {
 			s.request(h, "A", "$JS.API.STREAM.CREATE."+name, fmt.Sprintf(`{"name":%q,"subjects":["%s>"]}`, name, prefix), new(any))
 		}
 		h.srv.Shutdown()
 		s.replaceInStreamFiles(h, "retention", "RETENTION")
 		s.startServer(h)
-		settle()
+		awaitIdle()
 		for name, prefix := range subjects {
 			fromFile, err := h.model.Ask(explain.Question{Subject: prefix + "x", Account: "A"})
 			if err != nil {
@@ -243,10 +243,10 @@ func TestOfflineStreamIsBlamed(t *testing.T) {
 func TestSizeInQuestionOfServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startCluster(t, 2, "hub", "max_payload: 4096")
-		settle()
+		awaitIdle()
 		s.request(s.hosts[0], "A", "$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["large"],"storage":"memory","max_msg_size":5000}`, new(any))
 		s.request(s.hosts[0], "A", "$JS.API.STREAM.CREATE.T", `{"name":"T","subjects":["small"],"storage":"memory","max_msg_size":1}`, new(any))
-		settle()
+		awaitIdle()
 		for subject, isUnsent := range map[string]bool{"large": false, "small": true} {
 			var found []explain.Receiver
 			for i, h := range s.hosts {

@@ -27,7 +27,7 @@ func startCluster(t *testing.T, size int, domain, more string) *runningWorld {
 	for _, n := range s.nodes {
 		s.startHost(n)
 	}
-	settle()
+	awaitIdle()
 	return s
 }
 
@@ -43,7 +43,7 @@ func TestSilentServer(t *testing.T) {
 		s := startCluster(t, 3, "", "")
 		s.hosts[1].clients["A"].Send("SUB second 2")
 		s.hosts[2].clients["A"].Send("SUB third 2")
-		settle()
+		awaitIdle()
 		defer s.net.Stall(s.hosts[2].ip, s.hosts[0].ip)()
 		if a := s.explain(s.hosts[0], "third"); a.Verdict != explain.Unknown || !strings.Contains(a.Because.Text, `server "C3"`) {
 			t.Errorf("behind the stalled route: %+v", a)
@@ -76,7 +76,7 @@ func TestManyReceivers(t *testing.T) {
 		for i := range subscribers {
 			connectInProcess(t, s.hosts[i%2].srv, "A", fmt.Sprint("sub", i)).Send("SUB news 1")
 		}
-		settle()
+		awaitIdle()
 		a := s.explain(s.hosts[0], "news")
 		if a.Verdict != explain.Delivered || len(a.Receivers) == 0 || len(a.Receivers) > 20 || len(a.Receivers)+a.MoreReceivers != subscribers {
 			t.Errorf("got %+v", a)
@@ -88,10 +88,10 @@ func TestManyReceivers(t *testing.T) {
 func TestReplicatedStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startCluster(t, 3, "hub", "")
-		settle()
+		awaitIdle()
 		var created struct{ Error any }
 		s.request(s.hosts[0], "A", "$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["orders"],"storage":"memory","num_replicas":3}`, &created)
-		settle()
+		awaitIdle()
 		for _, h := range s.hosts {
 			if a := s.explain(h, "orders"); a.Verdict != explain.Delivered || len(a.Receivers) != 1 || a.Receivers[0].Stream != "S" {
 				t.Errorf("on %s, after %+v: %+v", h.name, created, a)
@@ -100,7 +100,7 @@ func TestReplicatedStream(t *testing.T) {
 		s.hosts[1].srv.Shutdown()
 		s.hosts[2].srv.Shutdown()
 		for range 6 {
-			settle()
+			awaitIdle()
 		}
 		if a := s.explain(s.hosts[0], "orders"); a.Rule != explain.ByLeader || !strings.Contains(a.Remedy, "Bring back a majority") {
 			t.Errorf("without a majority: %+v", a)
@@ -108,7 +108,7 @@ func TestReplicatedStream(t *testing.T) {
 		s.startServer(s.hosts[1])
 		s.startServer(s.hosts[2])
 		for range 6 {
-			settle()
+			awaitIdle()
 		}
 		var ack struct{ Seq int }
 		s.request(s.hosts[0], "A", "orders", payload, &ack)

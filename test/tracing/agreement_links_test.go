@@ -42,7 +42,7 @@ func (s *runningWorld) startAll() {
 	for _, n := range s.nodes {
 		s.startHost(n)
 	}
-	settle()
+	awaitIdle()
 }
 
 func (s *runningWorld) hostOf(n *node) *host { return s.hosts[slices.Index(s.nodes, n)] }
@@ -52,7 +52,7 @@ func (s *runningWorld) subscribe(n *node, to string) {
 	c := connectInProcess(s.t, s.hostOf(n).srv, "A", fmt.Sprint("sub", len(s.subscribers)))
 	c.Send("SUB %s 1", to)
 	s.subscribers = append(s.subscribers, &subscriber{client: c})
-	settle()
+	awaitIdle()
 }
 
 // checkMissed checks that sub0 misses a message that is published on n, and that the explanation gives the reason.
@@ -223,9 +223,9 @@ func TestHiddenBehindGatewayAndRoute(t *testing.T) {
 		second.hasGateways, first.permissions = true, `permissions { export: { allow: ["work.a", `+alwaysAllowed+`] } }`
 		s.startHost(near)
 		s.startHost(first)
-		settle() // the gateway of C1 leads to D1
+		awaitIdle() // the gateway of C1 leads to D1
 		s.startHost(second)
-		settle()
+		awaitIdle()
 		s.subscribe(second, "work.*")
 		s.subscribe(second, "work.a q")
 		s.subscribe(near, "work.a q")

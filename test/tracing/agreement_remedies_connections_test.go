@@ -75,13 +75,13 @@ func TestRemediesForDisconnectionsWork(t *testing.T) {
 				r.receiver.Close()
 				synctest.Wait()
 				connectInProcess(r.t, r.to.srv, "A", "rival")
-				settle()
+				awaitIdle()
 				r.subscribeAgain()
 			},
 		},
 		"stale": {
 			remedy: "Check whether the client hangs", server: `ping_interval: "1s"`,
-			prepare: func(r *remedyRun) { go io.Copy(io.Discard, r.subscribeAndHang()) }, spoil: func(*remedyRun) { settle() },
+			prepare: func(r *remedyRun) { go io.Copy(io.Discard, r.subscribeAndHang()) }, spoil: func(*remedyRun) { awaitIdle() },
 		},
 		"slow": {
 			remedy: "Make the client read faster", server: `write_deadline: "1s"`, size: 1 << 20,
@@ -156,7 +156,7 @@ func TestRemediesForOutagesWork(t *testing.T) {
 						s.subscribers = nil
 						s.subscribe(first, "news")
 					}
-					settle()
+					awaitIdle()
 				})
 			})
 		})
@@ -180,7 +180,7 @@ func TestRemediesForAbsentServersWork(t *testing.T) {
 			s.net.Cut(link, simnet.Reset)
 			s.hostOf(away).srv.Shutdown()
 			s.net.Heal(link)
-			settle()
+			awaitIdle()
 			s.checkRemedy(other, remedy, func() {
 				s.startServer(s.hostOf(away))
 				s.subscribers = nil
@@ -201,13 +201,13 @@ func TestRemedyForLeafnodesOfOneNameWorks(t *testing.T) {
 		s.startHost(hub)
 		s.startHost(first)
 		s.subscribe(first, "news")
-		settle()
+		awaitIdle()
 		s.startHost(second)
 		synctest.Wait()
 		s.checkRemedy(hub, "two leafnodes have the same name", func() {
 			second.edit = nil
 			s.restart(s.hostOf(second))
-			settle()
+			awaitIdle()
 		})
 	})
 }
@@ -222,7 +222,7 @@ func TestRemedyForStalledHubWorks(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.startHost(leaf)
-		settle()
+		awaitIdle()
 		if a := s.explain(s.hostOf(leaf), "news"); !strings.Contains(a.Remedy, "whether the other server is stalled") {
 			t.Errorf("%+v", a)
 		}
@@ -278,7 +278,7 @@ func TestRemediesForBrokenNetworkWork(t *testing.T) {
 			link := simnet.PairOf(hub.ip, leaf.ip)
 			if wasUp {
 				s.startHost(leaf)
-				settle()
+				awaitIdle()
 				s.net.Cut(link, simnet.Reset)
 			} else {
 				s.net.Cut(link, simnet.Silent)
@@ -302,7 +302,7 @@ func TestRemediesForUntoldSubscriptionsWork(t *testing.T) {
 			for i := range limit {
 				s.hostOf(leaf).clients["A"].Send("SUB %[1]s.%[2]d %[1]s%[2]d", prefix, i)
 			}
-			settle()
+			awaitIdle()
 		}
 		isInAudit := func() bool {
 			var all []*monitor.Interestz

@@ -156,7 +156,7 @@ func (c *remedyCase) check(t *testing.T) {
 	if c.spoil != nil {
 		c.spoil(r)
 	}
-	settle()
+	awaitIdle()
 	if a := r.ask(); a.Verdict != explain.NotDelivered || !strings.Contains(a.Remedy, c.remedy) || r.arrives() {
 		t.Fatalf("want a lost message and the remedy %q, got %+v, because %v", c.remedy, a, a.Because)
 	}
@@ -173,7 +173,7 @@ func (c *remedyCase) check(t *testing.T) {
 	if c.apply != nil {
 		c.apply(r)
 	}
-	settle()
+	awaitIdle()
 	if a := r.ask(); a.Verdict != explain.Delivered || !r.arrives() {
 		t.Errorf("after the remedy, the message is still lost: %+v, because %v", a, a.Because)
 	}
@@ -436,7 +436,7 @@ func TestHidingRuleIsNotBlamed(t *testing.T) {
 			s.subscribe(hub, "prices.get")
 			check("prices.gte", "Check the spelling")
 			s.subscribers[0].Close()
-			settle()
+			awaitIdle()
 			check("prices.get", "Start that client again")
 		})
 	}

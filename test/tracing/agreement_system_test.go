@@ -54,7 +54,7 @@ type stream struct {
 	lastSeq       uint64
 }
 
-func settle() {
+func awaitIdle() {
 	<-time.After(settleDuration)
 	synctest.Wait()
 }
@@ -64,7 +64,7 @@ func startWorld(t *testing.T, w *world) *runningWorld {
 	for _, n := range w.nodes {
 		s.startHost(n)
 	}
-	settle()
+	awaitIdle()
 	for i := range 2 + w.IntN(3*len(s.hosts)) {
 		h, user := s.hosts[w.IntN(len(s.hosts))], w.one("A", "A", "B")+w.one("", "1", "2")
 		sub := &subscriber{client: connectInProcess(t, h.srv, user, fmt.Sprint("sub", i)), host: h, queue: w.one("", "", "q")}
@@ -78,7 +78,7 @@ func startWorld(t *testing.T, w *world) *runningWorld {
 			s.addStream(h)
 		}
 	}
-	settle()
+	awaitIdle()
 	return s
 }
 
@@ -113,8 +113,8 @@ func (s *runningWorld) reload(nodes []*node) {
 			s.t.Fatalf("%v\n%s", err, strings.Join(s.story, "\n"))
 		}
 	}
-	settle() // the links are made again
-	settle()
+	awaitIdle() // the links are made again
+	awaitIdle()
 }
 
 func (s *runningWorld) startHost(n *node) {
@@ -154,7 +154,7 @@ func (s *runningWorld) request(h *host, user, subject, body string, into any) {
 	synctest.Wait()
 	got := c.take()
 	if len(got) == 0 {
-		settle()
+		awaitIdle()
 		got = c.take()
 	}
 	if len(got) != 1 || json.Unmarshal([]byte(got[0]), into) != nil {

@@ -100,7 +100,8 @@ func TestRequestsAreCountedOnBothSides(t *testing.T) {
 					if _, err := app.Request(prefix+".0", nil, 6*time.Second); err == nil {
 						t.Fatal("the request has had a response")
 					}
-					r := expectCounts(t, connectWithName(t, near, "sys", ""), "A app send "+prefix+".* 4/0/2", strings.ToUpper(user)+" pricing receive price.* 4/0/2")
+					admin := connectWithName(t, near, "sys", "")
+					r := expectCounts(t, admin, "A app send "+prefix+".* 4/0/2", strings.ToUpper(user)+" pricing receive price.* 4/0/2")
 					for _, f := range r.Flows {
 						if f.Took.Count() != 3 || !isNear(f.Took.Quantile(0.5), 100*time.Millisecond) {
 							t.Errorf("%+v has the times %+v", f.Key, f.Took)

@@ -33,8 +33,8 @@ func expectFindings(t *testing.T, nc *nats.Conn, want string) *flows.Report {
 	return r
 }
 
-// work handles one message a second, and publishes some more in that time.
-func work(t *testing.T, nc *nats.Conn, consumer jetstream.Consumer, seconds, numPublished int) {
+// workForSeconds handles one message a second, and publishes some more in that time.
+func workForSeconds(t *testing.T, nc *nats.Conn, consumer jetstream.Consumer, seconds, numPublished int) {
 	t.Helper()
 	for range seconds {
 		send(t, nc, "s", numPublished)
@@ -52,7 +52,7 @@ func TestReadingOldMessagesNeedsNoAttention(t *testing.T) {
 		s := createStream(t, nc, 50)
 		time.Sleep(10 * time.Minute)
 		consumer := testutil.Must(s.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "C"}))
-		work(t, nc, consumer, 50, 0)
+		workForSeconds(t, nc, consumer, 50, 0)
 		expectFindings(t, nc, "")
 
 		time.Sleep(10 * time.Minute)
@@ -61,7 +61,7 @@ func TestReadingOldMessagesNeedsNoAttention(t *testing.T) {
 		if reset.Error != nil {
 			t.Fatal(reset.Error)
 		}
-		work(t, nc, consumer, 50, 0)
+		workForSeconds(t, nc, consumer, 50, 0)
 		expectFindings(t, nc, "")
 	})
 }
@@ -84,7 +84,7 @@ func TestConsumerOfLateMirrorNeedsNoAttention(t *testing.T) {
 		time.Sleep(5 * time.Minute)
 		c.Start(host)
 		time.Sleep(20 * time.Second)
-		work(t, nc, testutil.Must(testutil.Must(jetstream.New(nc)).Consumer(ctx, "M", "C")), 20, 0)
+		workForSeconds(t, nc, testutil.Must(testutil.Must(jetstream.New(nc)).Consumer(ctx, "M", "C")), 20, 0)
 		if f := findFlow(t, expectFindings(t, nc, ""), flows.Consume, "app"); f.Waited.Quantile(0.5) > time.Minute {
 			t.Errorf("the median wait is %v", f.Waited.Quantile(0.5))
 		}
@@ -99,7 +99,7 @@ func TestConsumerThatLosesGroundIsFound(t *testing.T) {
 				nc := connectWithName(t, c.Servers[0], "a", "app")
 				s := createStream(t, nc, numOld)
 				time.Sleep(10 * time.Minute)
-				work(t, nc, testutil.Must(s.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "C"})), 50, 2)
+				workForSeconds(t, nc, testutil.Must(s.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "C"})), 50, 2)
 				expectFindings(t, nc, `S > C loses ground: .* [\d.]+s in .*`)
 			})
 		})

@@ -128,8 +128,9 @@ func nakTimeOutAndAck(ctx context.Context, t *testing.T, consumer jetstream.Cons
 	}
 }
 
-// nextOnceKnown returns the next message of a consumer. It retries while the client's cluster does not know the consumer yet. It
-// skips the probe messages of publisherAt, which may have reached the stream after the consumer was created.
+// nextOnceKnown returns the next message of a consumer. It retries while the client's cluster does not know the
+// consumer yet. It skips the probe messages of publisherAt, which may have reached the stream after the consumer was
+// created.
 func nextOnceKnown(t *testing.T, consumer jetstream.Consumer) (m jetstream.Msg) {
 	t.Helper()
 	harness.WaitUntil(t, "the consumer is known", func() bool {

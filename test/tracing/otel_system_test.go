@@ -47,8 +47,8 @@ var names = []string{"EAST-1", "EAST-2", "EAST-3", "WEST-1", "WEST-2", "WEST-3",
 // groupServers have one member of the queue group each.
 var groupServers = []string{"WEST-1", "WEST-2"}
 
-// exportingSystem is two clusters and a leafnode that export to a collector. One server may be a nats-server, with midge trace
-// export beside it.
+// exportingSystem is two clusters and a leafnode that export to a collector. One server may be a nats-server, with
+// midge trace export beside it.
 type exportingSystem struct {
 	t                *testing.T
 	collector        *collector

@@ -70,8 +70,8 @@ func TestSubjectsNeedThePermissionToGetMessages(t *testing.T) {
 	for seen.Header.Get(api.PermitNonceHeader) == "" {
 		seen = harness.Next(t, requests)
 	}
-	if reply := testutil.Must(spy.RequestMsg(&nats.Msg{Subject: seen.Subject, Header: seen.Header, Data: seen.Data}, time.Minute)); strings.Contains(string(reply.Data),
-		"hush") {
+	reply := testutil.Must(spy.RequestMsg(&nats.Msg{Subject: seen.Subject, Header: seen.Header, Data: seen.Data}, time.Minute))
+	if strings.Contains(string(reply.Data), "hush") {
 		t.Errorf("a repeated request gets %s", reply.Data)
 	}
 	for n, _, _ := audits.Pending(); n > 0; n-- {

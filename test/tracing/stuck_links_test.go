@@ -218,7 +218,8 @@ func TestInOperatorMode(t *testing.T) {
 	shopClaims.Limits.DiskStorage = -1
 	srv := harness.Start(t,
 		serverConfig(t, "n0", fmt.Sprintf("operator: %s\nsystem_account: %s\nresolver: MEMORY\nresolver_preload { %[2]s: %s, %s: %s }",
-			testutil.Must(jwt.NewOperatorClaims(testutil.Must(operator.PublicKey())).Encode(operator)), systemID, testutil.Must(jwt.NewAccountClaims(systemID).Encode(operator)),
+			testutil.Must(jwt.NewOperatorClaims(testutil.Must(operator.PublicKey())).Encode(operator)),
+			systemID, testutil.Must(jwt.NewAccountClaims(systemID).Encode(operator)),
 			shopID, testutil.Must(shopClaims.Encode(operator)))))
 	writeCreds := func(name string, deny ...string) string {
 		key := testutil.Must(nkeys.CreateUser())

@@ -26,7 +26,7 @@
 //
 //	MIDGE_TEST_BIN        path of the server binary; by default it is built from cmd/midge.
 //	                      Set it to another NATS server to run the same scenarios against that server.
-//	MIDGE_TEST_ONLY       "binary" makes [Start] run the binary. With that or "embedded", [OnBinaryAndEmbedded] runs only one.
+//	MIDGE_TEST_ONLY       "binary" or "embedded", to run only that way where [Start] or [OnBinaryAndEmbedded] chooses.
 //	MIDGE_REAL_TIME       if set, [Simulate] uses sockets and real time.
 //	MIDGE_TEST_PEERS      directories to search first for nats-server binaries, separated as in PATH.
 //	MIDGE_SKIP_TOOLS      if set, tests that need external programs are skipped, even if those are installed.

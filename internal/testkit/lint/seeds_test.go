@@ -55,7 +55,7 @@ func unseededChoices(s source) (found []ast.Node) {
 		}
 	})
 	for n := range ast.Preorder(s.ast) {
-		if a, ok := n.(*ast.AssignStmt); ok && types.ExprString(a.Lhs[0]) == "seed" && readsClock(a.Rhs[0]) {
+		if a, ok := n.(*ast.AssignStmt); ok && len(a.Lhs) == 1 && types.ExprString(a.Lhs[0]) == "seed" && readsClock(a.Rhs[0]) {
 			found = append(found, a)
 		}
 	}

@@ -35,6 +35,7 @@ func TestRealSleepsAreFound(t *testing.T) {
 		`func TestX() { <-time.After(d) }`:                                                   1,
 		`func TestX() { x{}.settle() }; func (x) settle() { <-time.After(d) }`:               1,
 		`func TestX() { y{}.settle() }; func (x) settle() { <-time.After(d) }`:               0,
+		`func TestX() { y{}.settle() }; func settle() { <-time.After(d) }`:                   0,
 		`func TestX() { for range 3 { time.Sleep(d) } }`:                                     1,
 		`func TestX() { select { case <-done: case <-time.After(d): } }`:                     0,
 		`func TestX() { for !done() { time.Sleep(d) } }`:                                     0,
@@ -139,11 +140,15 @@ func reachableSleeps(decls []*declaration, test string) (sleeps []string, bubble
 // statement of a for loop, or a statement in the body of a for loop whose condition calls a function.
 func (d *declaration) scan(s source, decl ast.Node) {
 	allowed := map[ast.Stmt]bool{}
+	selected := map[*ast.Ident]bool{} // fields, methods and the names of other packages
 	ast.Inspect(decl, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.Ident:
-			d.uses = append(d.uses, n.Name)
+			if !selected[n] {
+				d.uses = append(d.uses, n.Name)
+			}
 		case *ast.SelectorExpr:
+			selected[n.Sel] = true
 			d.uses = append(d.uses, "."+n.Sel.Name)
 		case *ast.CallExpr:
 			d.callsSynctest = d.callsSynctest || isCall(n, "synctest", "Test") || isCall(n, "test", "Synctest") || isCall(n, "harness", "Simulate")

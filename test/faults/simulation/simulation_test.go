@@ -3,7 +3,7 @@
 // clients' histories.
 //
 //	MIDGE_SEED=1000 MIDGE_SEEDS=500 go test -run Simulation -timeout 0  # seeds 1000 to 1499
-//	MIDGE_SEED=1017 go test -run Simulation -stories /tmp               # if it fails, its story with the servers' logs
+//	MIDGE_SEED=1017 go test -run Simulation -stories /tmp               # keeps the servers' logs if it fails
 //	MIDGE_SEED=0 MIDGE_SEEDS=40 go test -v -run Outages                 # each operation in each setting
 //	MIDGE_SEED=22 go test -v -run OtherLibraries -activities '^java'
 //
