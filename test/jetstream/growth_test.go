@@ -5,7 +5,7 @@ package jetstream_test
 //
 // A pair of operation and dimension fails if its work grows over three times as much as the bytes of its responses.
 //
-//	go test -run AllocationsFollow                                     # by allocations
+//	go test -run AllocationsFollow                                       # by allocations
 //	MIDGE_GROWTH=2 go test -v -run CPUTime.*/R3/pending -operations ACK  # by CPU time, at twice the sizes
 //
 // Allocations miss searches that allocate nothing, and CPU time misses rare work such as a compaction. Neither finds a
