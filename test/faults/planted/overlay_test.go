@@ -141,7 +141,7 @@ func listAllEdits() (all [][]edit) {
 
 // writeOverlay writes the files, and returns the overlay that puts them in their places in the repository.
 func writeOverlay(files map[string]string) string {
-	dir := testutil.Must(os.MkdirTemp(workDir, "overlay"))
+	dir := makeSharedDir()
 	write := func(name string, data []byte) string {
 		name = filepath.Join(dir, name)
 		testutil.Must(0, os.WriteFile(name, data, 0o600))

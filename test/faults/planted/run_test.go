@@ -22,6 +22,9 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
+// makeSharedDir makes a directory that outlasts the current test.
+func makeSharedDir() string { return testutil.Must(os.MkdirTemp(workDir, "")) }
+
 func skipUnlessPlanting(t *testing.T) {
 	t.Helper()
 	if os.Getenv("MIDGE_PLANTED") == "" {
@@ -54,7 +57,7 @@ func buildServer(t *testing.T, overlay string) string {
 func build(t *testing.T, command string, args ...string) string {
 	t.Helper()
 	program, err := once(fmt.Sprint(command, args), func() (string, error) {
-		program := filepath.Join(testutil.Must(os.MkdirTemp(workDir, "build")), "midge")
+		program := filepath.Join(makeSharedDir(), "midge")
 		cmd := exec.Command("go", slices.Concat([]string{command, "-o", program}, args)...)
 		cmd.Dir = root
 		if out, err := cmd.CombinedOutput(); err != nil {
@@ -73,7 +76,7 @@ func runTests(t *testing.T, binary, pkg, pattern string, variables ...string) (s
 	cmd := exec.Command(binary, "-test.v", "-test.timeout=5m", "-test.run="+pattern)
 	cmd.Dir = filepath.Join(root, pkg)
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "MIDGE_") })
-	cmd.Env = append(cmd.Env, "MIDGE_TEST_BIN="+buildServer(t, emptyOverlay()), "TMPDIR="+testutil.Must(os.MkdirTemp(workDir, "")))
+	cmd.Env = append(cmd.Env, "MIDGE_TEST_BIN="+buildServer(t, emptyOverlay()), "TMPDIR="+t.TempDir())
 	cmd.Env = append(cmd.Env, variables...)
 	out, err := cmd.CombinedOutput()
 	return string(out), err
