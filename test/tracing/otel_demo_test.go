@@ -84,7 +84,7 @@ func TestStoredMessageInSystem(t *testing.T) {
 	for _, from := range []string{"EAST-1", "EDGE"} {
 		nc := s.publisherAt(from)
 		consumer, err := js.CreateConsumer(ctx, "INVOICES", jetstream.ConsumerConfig{
-			Name: "billing", AckWait: 200 * time.Millisecond, DeliverPolicy: jetstream.DeliverNewPolicy,
+			Name: "billing", BackOff: secondTimesOut, DeliverPolicy: jetstream.DeliverNewPolicy,
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -108,6 +108,9 @@ func TestStoredMessageInSystem(t *testing.T) {
 		}
 	}
 }
+
+// secondTimesOut has the ack waits for nakTimeOutAndAck. The other deliveries must not time out on a busy machine.
+var secondTimesOut = []time.Duration{time.Hour, 200 * time.Millisecond, time.Hour}
 
 // nakTimeOutAndAck has a message delivered three times. The first delivery gets a nak, the second times out, and the
 // third is acknowledged.

@@ -34,7 +34,7 @@ func TestStoredMessage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	consumer, err := stream.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "billing", AckWait: 200 * time.Millisecond})
+	consumer, err := stream.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "billing", BackOff: secondTimesOut})
 	if err != nil {
 		t.Fatal(err)
 	}
