@@ -27,7 +27,7 @@ func TestTiersOfReplicatedStreams(t *testing.T) {
 	srv := r.startCluster(t, claims, "")[2]
 	asApp, _ := user(t, r.app, nil)
 	nc := harness.Connect(t, srv, asApp)
-	js, err := nc.JetStream(nats.MaxWait(2 * time.Second))
+	js, err := nc.JetStream(nats.MaxWait(timeout))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,7 +40,7 @@ func TestTiersOfReplicatedStreams(t *testing.T) {
 	two := &nats.StreamConfig{Name: "TWO", Replicas: 2, MaxBytes: 100_000}
 	for _, c := range []*nats.StreamConfig{{Name: "THREE", Replicas: 3}, two} {
 		harness.WaitUntil(t, "stream "+c.Name+" is made", func() bool {
-			_, err := js.AddStream(c)
+			_, err := js.AddStream(c, nats.MaxWait(2*time.Second)) // the cluster may not respond yet
 			return err == nil
 		})
 	}
