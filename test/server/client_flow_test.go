@@ -133,24 +133,22 @@ func TestSlowConsumer(t *testing.T) {
 		t.Fatal(err)
 	}
 	payload := bytes.Repeat([]byte("x"), 32<<10)
-	sent := 0
+	const burst = 16 // half of max_pending, so the other reader is safe however late it reads
 	harness.WaitUntil(t, "the slow reader is closed", func() bool {
-		for range 50 {
+		for range burst {
 			if err := sender.Publish("flood", payload); err != nil {
 				t.Fatal(err)
 			}
-			sent++
 		}
-		harness.Flush(t, sender)
+		for range burst {
+			if m := harness.Next(t, sub); len(m.Data) != len(payload) {
+				t.Fatalf("a message of the other reader has %d bytes", len(m.Data))
+			}
+		}
 		return len(harness.Connz(t, srv, "state=open")) == 2
 	})
 	if reason := harness.AwaitCloseReason(t, srv, "slow", 0); reason != "Slow Consumer (Pending Bytes)" {
 		t.Errorf("reason %q", reason)
-	}
-	for i := range sent {
-		if m := harness.Next(t, sub); len(m.Data) != len(payload) {
-			t.Fatalf("message %d of the other reader has %d bytes", i, len(m.Data))
-		}
 	}
 	var varz struct {
 		Slow int `json:"slow_consumers"`
