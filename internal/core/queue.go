@@ -29,8 +29,7 @@ func (p *Publisher) publishToQueueGroups(groups []sublist.Group[*Subscription], 
 		case remote:
 			served, here = p.tryWeightedMembers(g, m, first)
 		default:
-			here = p.deliverToQueueGroup(g.Members, m)
-			served = here
+			served, here = p.deliverToQueueGroup(g, m, first)
 		}
 		if p.refusal.reason != "" {
 			if !served {
@@ -53,25 +52,30 @@ type queueMemberRefusal struct {
 	member *Subscription
 }
 
-// deliverToQueueGroup offers m to the members of a queue group until one accepts it. All members must be on this
-// server. It starts at a random member to spread the load evenly. A member is skipped if it is closed, may not receive
-// the message, or is the sender and has echo disabled. [P-16]
-func (p *Publisher) deliverToQueueGroup(members []*Subscription, m *Msg) bool {
-	n := len(members)
+// deliverToQueueGroup is a quicker tryWeightedMembers for an account without members on other servers. It starts at a
+// random member to spread the load evenly. A member is skipped if it is closed, may not receive the message, or is the
+// sender and has echo disabled. [P-16]
+func (p *Publisher) deliverToQueueGroup(g *sublist.Group[*Subscription], m *Msg, first int) (served, here bool) {
+	n := len(g.Members)
 	at := 0
 	if n > 1 {
 		at = p.randomBelow(n)
 	}
 	for range n {
-		if p.tryQueueMember(members[at], m) {
-			return true
+		sub := g.Members[at]
+		if sub.conn != nil && sub.conn.Kind().IsLink() {
+			// The account's count of such members does not change together with the match that g is from.
+			return p.tryWeightedMembers(g, m, first)
+		}
+		if p.tryQueueMember(sub, m) {
+			return true, true
 		}
 		at++
 		if at == n {
 			at = 0
 		}
 	}
-	return false
+	return false, false
 }
 
 // randomBelow returns a random number from 0 to n-1.

@@ -125,3 +125,20 @@ func TestQueuesNamedByLink(t *testing.T) {
 	send([]byte("r"), []byte("nobody"))
 	m.expectReceived("1 a x", "3 a x")
 }
+
+// A publisher may match the first remote member of an account before that member is counted. The link must not get the
+// message in the format for clients, because the other server would close the link.
+func TestFirstRemoteMemberJoinsDuringPublish(t *testing.T) {
+	b := newBench(t)
+	account, pub := b.broker.Account("A"), b.join(KindClient, "A")
+	link := b.addRouteWithInterest("A", "other", true)
+	if err := link.AddInterest(account, []byte("a"), []byte("q"), nil, []byte("a q"), 1); err != nil {
+		t.Fatal(err)
+	}
+	account.remoteQueueMembers.Store(0)
+	pub.pub("a", "x")
+	b.awaitWrites()
+	if got, want := string(link.sock.take()), "RMSG A a | q 1\r\nx\r\n"; got != want {
+		t.Errorf("the link got %q, want %q", got, want)
+	}
+}
