@@ -47,6 +47,8 @@ type Account struct {
 	evidence        atomic.Value                   // see Evidence
 	measuredReplies pendingLatencyReplies
 	failover        accountFailover
+	importedInboxes importedInboxes
+	serialsUntil    mono.Atomic // see RequestSerialsAndWait; 0 if the messages get no numbers
 
 	exports       atomic.Pointer[[]*Export]
 	streamImports atomic.Pointer[streamImportTable]

@@ -23,6 +23,7 @@ func (a *Account) insertSubscription(s *Subscription) error {
 	if isHidden {
 		warnOfExcludedLogin(s)
 	}
+	a.updateImportedInboxes(s.subject)
 	return err
 }
 
@@ -50,6 +51,7 @@ func (a *Account) noteInsertedLocked(s *Subscription) {
 // removeSubscription removes s from the account's index, and ends the latency measurements that depended on it.
 func (a *Account) removeSubscription(s *Subscription) {
 	a.removeFromIndex(s)
+	a.updateImportedInboxes(s.subject)
 	a.checkMeasurementsOf(s)
 }
 

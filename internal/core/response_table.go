@@ -82,6 +82,16 @@ type responseExtras struct {
 	traceReturns *trace.Returns      // counts trace messages from other servers; nil in an entry for responses
 	minLifetime  time.Duration       // keeps the entry beyond the export's response threshold
 	awaited      ImportedRequest     // nil unless the requester's trace follows the response
+	inbox        *importedInbox      // nil unless the request is a pull
+}
+
+// weight returns what x, which may be nil, adds to the weight of its entry.
+func (x *responseExtras) weight() int {
+	const inboxWeight = 2 // a client may use each inbox only once
+	if x == nil || x.inbox == nil {
+		return 0
+	}
+	return inboxWeight
 }
 
 // setSubjects stores the subject of a request and its reply subject, which must not be empty.
@@ -120,7 +130,9 @@ func weighSubjects(request, reply []byte) int {
 	return 1 + (len(request)+len(reply))/responseEntryBytes
 }
 
-func (r *responseEntry) weight() int { return weighSubjects(r.requestSubject(), r.replySubject()) }
+func (r *responseEntry) weight() int {
+	return weighSubjects(r.requestSubject(), r.replySubject()) + r.extras.weight()
+}
 
 // minSlots is the minimum number of slots in a responseTable.
 const minSlots = 16
@@ -139,7 +151,7 @@ func (t *responseTable) addEntry(p *Publisher, im *ServiceImport, request, reply
 	if im.refuses(request) { // removeUnauthorized may have run already
 		return 0
 	}
-	weight := weighSubjects(request, reply)
+	weight := weighSubjects(request, reply) + extras.weight()
 	if 2*t.pendingCount >= len(t.slots) && !t.growLocked() {
 		return 0
 	}
@@ -230,6 +242,9 @@ func (t *responseTable) removeLocked(r *responseEntry) {
 		if ms := r.extras.measurement; ms != nil && ms.hadReplyInterest {
 			r.viaImport.importer.measuredReplies.Remove(r.replySubject())
 		}
+		if in := r.extras.inbox; in != nil {
+			in.release()
+		}
 		r.extras = nil
 	}
 	if weight > 2 {
@@ -278,11 +293,20 @@ func (t *responseTable) removeUnauthorized() (pulls []endedPull) {
 
 // generatedReply returns the reply subject that the service has got with the entry's request.
 func (t *responseTable) generatedReply(r *responseEntry) string {
-	reply := r.id.Append(bytes.Clone(t.prefix))
-	if r.extras != nil && r.extras.measurement != nil {
-		reply = t.account.broker.latency.markReply(reply)
+	return string(t.appendReply(nil, r.id, r.extras))
+}
+
+// appendReply appends the reply subject of the entry with the given token and extras, which may be nil.
+func (t *responseTable) appendReply(dst []byte, id token.Token, extras *responseExtras) []byte {
+	prefix := t.prefix
+	if extras != nil && extras.inbox != nil {
+		prefix = extras.inbox.prefix
 	}
-	return string(reply)
+	dst = id.Append(append(dst, prefix...))
+	if extras != nil && extras.measurement != nil {
+		dst = t.account.broker.latency.markReply(dst)
+	}
+	return dst
 }
 
 // expireWithin shortens the life of an entry, if it is still there.

@@ -277,16 +277,20 @@ func (im *ServiceImport) mapReplySubject(p *Publisher, n, m *Msg, ms *LatencyMea
 		n.Reply = m.Reply
 		return 0, true
 	}
-	var extras *responseExtras
-	if ms != nil || awaited != nil {
-		extras = &responseExtras{measurement: ms, awaited: awaited}
-	}
 	t := im.From.responseTable()
-	id = t.addEntry(p, im, m.Subject, m.Reply, extras)
-	n.reply = id.Append(append(n.reply[:0], t.prefix...))
-	if ms != nil {
-		n.reply = p.broker.latency.markReply(n.reply)
+	var inbox *importedInbox
+	if n.isImportedPull(m.Payload()) {
+		inbox = im.acquireInbox(p, t, m.Reply)
 	}
+	var extras *responseExtras
+	if ms != nil || awaited != nil || inbox != nil {
+		extras = &responseExtras{measurement: ms, awaited: awaited, inbox: inbox}
+	}
+	id = t.addEntry(p, im, m.Subject, m.Reply, extras)
+	if id == 0 && inbox != nil {
+		inbox.release()
+	}
+	n.reply = t.appendReply(n.reply[:0], id, extras)
 	n.Reply = n.reply
 	return id, id != 0
 }

@@ -56,15 +56,16 @@ func (a *Account) PendingResponses() int {
 // account's services, and that request is still awaiting a response.
 func (a *Account) AwaitsResponse(reply []byte) bool {
 	t := a.responses.Load()
-	if t == nil || !bytes.HasPrefix(reply, t.prefix) {
+	if t == nil || len(reply) < len(t.prefix) {
 		return false
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.findLocked(t.tokenOf(reply)) != nil
+	r := t.findLocked(t.tokenOf(reply))
+	return r != nil && t.generatedReply(r) == string(reply)
 }
 
-// tokenOf returns the token in a reply subject that begins with the table's prefix.
+// tokenOf returns the token in a reply subject that begins with the prefix of the table or of an importedInbox.
 func (t *responseTable) tokenOf(reply []byte) token.Token {
 	return token.Parse(t.account.broker.latency.unmarkReply(reply[len(t.prefix):]))
 }
