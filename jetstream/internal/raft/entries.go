@@ -164,6 +164,7 @@ func (g *Group) reportLeaderChange() {
 	if g.recovery != nil && st.RaftState == etcdraft.StateLeader {
 		// Winning the election ends a recovery. This member campaigned only after enough other members had reported a
 		// log no newer than its own.
+		g.noteLossIfPossible()
 		g.endRecovery()
 	}
 	if g.leads && st.RaftState == etcdraft.StateLeader && g.readyTerm == g.term {
@@ -188,6 +189,7 @@ func (g *Group) reportLeaderChange() {
 		g.failedFetches, g.reservedIndex = nil, 0
 		// Another leader may have overwritten the proposed membership change.
 		g.proposedChangeIndex = 0
+		g.suspectsLoss = g.suspectsLoss && leader == ""
 		g.stateMachine.Follow(leader)
 	}
 }
@@ -313,6 +315,10 @@ func (g *Group) applyEntry(e *pb.Entry) error {
 			g.term = e.GetTerm()
 			g.leader = g.host.opt.Server
 			g.leaderSince = g.host.ticks
+			if g.suspectsLoss {
+				g.noteLoss()
+			}
+			g.suspectsLoss = false
 			g.stateMachine.Lead(g.term)
 		}
 		return nil
@@ -354,6 +360,9 @@ func (g *Group) send(m *pb.Message) {
 		// The heartbeat may be the first that a restarted follower hears. Its Index, which etcd/raft does not use, says
 		// that it is behind.
 		m.Index = new(g.applied)
+	}
+	if m.GetType() == pb.MsgVoteResp && g.suspectsLoss {
+		m.Index = new(uint64(1)) // unused by etcd/raft; see loss.go
 	}
 	if m.GetType() == pb.MsgHeartbeatResp && g.catchUp.needed {
 		m.Reject = new(true) // unused by etcd/raft; see recordSnapshotNeed

@@ -84,6 +84,7 @@ type Group struct {
 	refusedSnapshots map[uint64]journal.LogPosition
 
 	recoveringAt map[uint64]int // by member ID: the tick of its last partRecovering
+	suspectsLoss bool           // committed entries may be lost, and no leader has been elected since; see loss.go
 
 	failedFetches map[uint64]failedFetches // by member ID, while there is no leader; see noteSnapshotRequest
 

@@ -276,6 +276,14 @@ func (g *Group) receiveMessage(p *peer, m *pb.Message) {
 		}
 	case pb.MsgPreVote:
 		g.noteCandidate(m)
+	case pb.MsgVote:
+		if g.recovery != nil {
+			g.noteLossIfPossible()
+		}
+	case pb.MsgVoteResp:
+		if m.GetIndex() != 0 && !m.GetReject() && !g.leads {
+			g.noteLoss()
+		}
 	case pb.MsgTimeoutNow:
 		if g.catchUp.needed {
 			return

@@ -64,6 +64,12 @@ type logEnd struct {
 	isComplete bool
 }
 
+// findLogEnd returns where a member's log ends, and false if it has not said so lately.
+func (d *logRecovery) findLogEnd(id uint64) (logEnd, bool) {
+	end, isKnown := d.logEnds[id]
+	return end, isKnown && end.receivedAt+logEndExpiryTicks >= d.ticks
+}
+
 // beginRecovery checks whether the power may have failed since the server last started. If so, it marks all groups in
 // the journal as recovering. It also records whether entries may be left unsynced from now on; the next startup needs
 // that for the same check.
@@ -252,7 +258,7 @@ func (g *Group) mayCampaign() bool {
 // findLongestLog returns the last position of the longest log among the other members. The result ok reports whether
 // enough members have responded to rely on that position.
 func (g *Group) findLongestLog() (best journal.LogPosition, ok bool) {
-	d := g.recovery
+	d, durable := g.recovery, g.findDurableIndex()
 	for _, role := range []Role{Voter, Outgoing} {
 		all, heard := 0, 0
 		hasComplete := false
@@ -262,9 +268,8 @@ func (g *Group) findLongestLog() (best journal.LogPosition, ok bool) {
 				continue
 			}
 			all++
-			w, known := d.logEnds[m.ID]
-			known = known && w.receivedAt+logEndExpiryTicks >= d.ticks
-			if known && isBehind(best, w.last) {
+			w, known := d.findLogEnd(m.ID)
+			if known && isBehind(best, w.last) && w.last.Index >= durable {
 				best = w.last
 			}
 			hasComplete = hasComplete || (known && w.isComplete)
@@ -302,7 +307,8 @@ func (g *Group) acceptsWhileRecovering(m *pb.Message) bool {
 		if !ok {
 			return d.ticks >= recoveryTimeoutTicks && d.leader == 0
 		}
-		return d.leader == 0 && !isBehind(journal.LogPosition{Index: m.GetIndex(), Term: m.GetLogTerm()}, best)
+		last := journal.LogPosition{Index: m.GetIndex(), Term: m.GetLogTerm()}
+		return d.leader == 0 && !isBehind(last, best) && last.Index >= g.findDurableIndex()
 	case pb.MsgTimeoutNow:
 		return false
 	default:
@@ -314,6 +320,9 @@ func (g *Group) acceptsWhileRecovering(m *pb.Message) bool {
 // serveLogEndRequest tells a recovering member where this member's log ends, and whether this member is the leader. It
 // is the response to partRecovering.
 func (g *Group) serveLogEndRequest(p *peer, x *framePart) {
+	if g.recovery != nil && !g.isMemberRecovering(x.from) {
+		g.requestLogEnd(x.from) // or the other member could take this one's log for intact
+	}
 	w := &framePart{kind: partLogEnd, group: g.name, to: x.from, from: g.id, logPosition: g.lastPosition()}
 	st := g.node.BasicStatus()
 	if st.RaftState == etcdraft.StateLeader {

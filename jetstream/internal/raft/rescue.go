@@ -57,6 +57,9 @@ func (h *Host) Rescue(name string) error {
 	if err != nil {
 		return fmt.Errorf("rescue group %s: %w", name, err)
 	}
+	if g.log.IsVolatile() && g.OtherVoterIfLost() == "" {
+		g.noteLoss()
+	}
 	if g.hasLostVolatileState() {
 		g.saved.unusable = false
 		at := g.newLogPosition()

@@ -12,7 +12,8 @@ import (
 // and recovers as after a power failure (recovery.go): it does not vote until it has a snapshot, or knows which member
 // has the longest log.
 //
-// If no member has a log, the one with the highest DurableIndex begins a new one. [JC-59]
+// If no member has a log, the one with the highest DurableIndex begins a new one. A log that ends before that index
+// does not count, because its member has missed a change that must survive. [JC-59]
 
 // Volatile is a state machine whose entries may have to stay off the disk.
 type Volatile interface {
@@ -67,6 +68,22 @@ func (g *Group) hasLostVolatileState() bool {
 // of any member with a log.
 func (g *Group) lostPosition() journal.LogPosition {
 	return journal.LogPosition{Index: g.stateMachine.(Volatile).DurableIndex()}
+}
+
+// findDurableIndex returns the highest DurableIndex that a recovering member knows of among the members without a log.
+func (g *Group) findDurableIndex() (index uint64) {
+	if !g.log.IsVolatile() {
+		return 0
+	}
+	if g.hasLostVolatileState() {
+		index = g.lostPosition().Index
+	}
+	for i := range g.members.list {
+		if end, isKnown := g.recovery.findLogEnd(g.members.list[i].ID); isKnown && end.last.Term == 0 {
+			index = max(index, end.last.Index)
+		}
+	}
+	return index
 }
 
 // newLogPosition returns the base of a log that replaces a lost one. It is beyond every index of an earlier term, and

@@ -25,6 +25,7 @@ var (
 	_ raft.InitialStateHolder         = (*Replica)(nil)
 	_ raft.MembershipWatcher          = (*Replica)(nil)
 	_ raft.SnapshotPredictor          = (*Replica)(nil)
+	_ raft.LossObserver               = (*Replica)(nil)
 	_ raft.SpaceLimiter               = (*Replica)(nil)
 )
 
@@ -77,6 +78,14 @@ func (rep *Replica) AcksBeforeSync() bool { return rep.Stream.SyncLevel() != fil
 
 // ServesReads implements raft.FollowerReader. Followers serve direct gets if the stream's configuration allows them.
 func (rep *Replica) ServesReads() bool { return rep.Stream.Config().AllowDirect }
+
+// NoteEntriesMayBeLost implements raft.LossObserver.
+func (rep *Replica) NoteEntriesMayBeLost() {
+	rep.queueOnStreamGoroutine(false, func() error {
+		rep.stateMachine.NoteMessagesMayBeLost()
+		return nil
+	})
+}
 
 // Lead implements raft.StateMachine. A new stream is served only once a second replica has joined, so that no message
 // is acknowledged while only one server has it.

@@ -66,6 +66,7 @@ func (s *Stream) commit() (done bool) {
 // commitChanges commits the pending changes to the local store, or proposes them to Raft, which reports their commit
 // later. After errNotProposed they stay pending.
 func (s *Stream) commitChanges() error {
+	s.ensureSeqsReserved()
 	s.writeStagedConsumers()
 	s.stageFastBatchProgress()
 	s.stageOutcomes()

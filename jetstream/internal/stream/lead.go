@@ -229,7 +229,7 @@ func (s *Stream) applyEntry(index uint64, text []byte) ([]metadataChange, error)
 	if err == nil {
 		// Write the configuration and consumer metadata before the store's changes. If the replica stops in between,
 		// the whole entry is applied again.
-		err = s.writeEntryMetadata(index, metadata)
+		err = s.writeMetadataFiles(metadata)
 	}
 	ids, hasErasures := s.spareIDs, s.eraseTracesOfEntry(metadata, changes)
 	if err == nil && len(changes) > 0 {
@@ -244,6 +244,9 @@ func (s *Stream) applyEntry(index uint64, text []byte) ([]metadataChange, error)
 			err = s.configure(n.Config)
 			s.openDuplicateWindow(old)
 		}
+	}
+	if err == nil && needsSync(metadata) {
+		err = s.saveMemoryMeta(index) // last, so that it reserves sequences beyond those of the entry
 	}
 	if err != nil {
 		return nil, err

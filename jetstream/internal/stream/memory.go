@@ -17,7 +17,7 @@ import (
 )
 
 // numReservedSeqs is how many sequences a memory stream reserves at a time. It reserves more when half are used, which
-// leaves the disk seconds for a write that no publish waits for.
+// leaves the disk seconds for a write that no publish waits for. Only the first one does; see ensureSeqsReserved.
 const numReservedSeqs = 1 << 23
 
 // memoryMeta is the content of a layout.MemoryFile.
@@ -40,6 +40,10 @@ type Memory struct {
 
 	// lostSeq is the ReservedSeq of messages that this server has lost, or 0 if it has regained them.
 	lostSeq atomic.Uint64
+
+	indexBeforeSnapshot uint64 // owned by the stream's goroutine
+	// coveredSeq is the ReservedSeq of the last write.
+	coveredSeq atomic.Uint64
 
 	mu     sync.Mutex // guards latest
 	latest memoryMeta
@@ -64,6 +68,7 @@ func OpenMemory(env *Env, dir string) (*Memory, error) {
 		return nil, fmt.Errorf("read %s.meta: %w", layout.MemoryFile, err)
 	}
 	m.lostSeq.Store(m.latest.ReservedSeq)
+	m.coveredSeq.Store(m.latest.ReservedSeq)
 	m.Env = new(*env)
 	m.Env.FS = files.WithKeys()
 	m.Env.Redo = nil
@@ -98,6 +103,7 @@ func (m *Memory) write() error {
 	if err == nil {
 		m.written = &meta
 	}
+	m.coveredSeq.Store(meta.ReservedSeq) // after a failure too, because a memory stream must not need a working disk
 	return err
 }
 
@@ -157,6 +163,22 @@ func (s *Stream) reserveSeqs(committedIndex, lastSeq uint64) {
 	}
 }
 
+// ensureSeqsReserved is called before a commit, and waits for the disk if the commit has sequences that are not
+// reserved there. That is so for a stream's first message, and after a skip.
+//
+// The index is that of the entry to come. Otherwise a replica that lacks the reservation could seem as complete after a
+// restart.
+func (s *Stream) ensureSeqsReserved() {
+	m := s.Memory
+	if m == nil || s.lastSeq <= m.coveredSeq.Load() {
+		return
+	}
+	if meta, _ := s.describeMemory(s.index+1, s.lastSeq); meta.ReservedSeq >= s.lastSeq {
+		m.store(meta)
+		s.writeReservation()
+	}
+}
+
 // writeReservation writes what reserveSeqs has reserved, if that is still to do. Any goroutine may call it.
 func (s *Stream) writeReservation() {
 	m := s.Memory
@@ -183,18 +205,6 @@ func (s *Stream) ReleaseSeqs() {
 	m.written = &meta // even after a failure, no later write may bring back a directory that is being removed
 }
 
-// SkipLostSeqs makes a memory stream continue after the sequences of the messages that were lost. Call it before the
-// consumers are opened.
-func (s *Stream) SkipLostSeqs() {
-	m := s.Memory
-	if m == nil || m.lostSeq.Load() <= s.lastSeq {
-		return
-	}
-	s.AdvanceLastSeq(m.lostSeq.Load())
-	s.Env.Log.Noticef("JetStream stream '%s > %s' has lost its messages, which were in memory, and continues at sequence %d",
-		s.Env.Account.Name(), s.Name, s.lastSeq+1)
-}
-
 // NoteNothingLost records that the replica has regained all committed messages, so that it skips no sequences when it
 // leads.
 func (m *Memory) NoteNothingLost() { m.lostSeq.Store(0) }
@@ -205,10 +215,20 @@ func (s *Stream) beginMemorySnapshot() error {
 	if m == nil {
 		return nil
 	}
-	reserved := m.load().ReservedSeq
-	m.lostSeq.Store(reserved)
-	m.store(memoryMeta{ReservedSeq: reserved})
+	meta := m.load()
+	m.indexBeforeSnapshot = max(m.indexBeforeSnapshot, meta.Index)
+	m.lostSeq.Store(meta.ReservedSeq)
+	m.store(memoryMeta{ReservedSeq: meta.ReservedSeq})
 	return m.write()
+}
+
+// resumeMemoryMeta is called when the configurations of a snapshot are installed. The snapshot's own index must wait
+// for the messages, which tell the sequences to reserve.
+func (s *Stream) resumeMemoryMeta() error {
+	if s.Memory == nil {
+		return nil
+	}
+	return s.saveMemoryMeta(max(s.Memory.indexBeforeSnapshot, 1))
 }
 
 // endMemorySnapshot is called when the snapshot at index is installed. One without messages may come from a leader that

@@ -9,7 +9,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 )
 
-// writeEntryMetadata is writeMetadataFiles for the entry at index.
+// writeEntryMetadata is writeMetadataFiles for the entry at index, which the store has already.
 func (s *Stream) writeEntryMetadata(index uint64, metadata []metadataChange) error {
 	if err := s.writeMetadataFiles(metadata); err != nil || !needsSync(metadata) {
 		return err

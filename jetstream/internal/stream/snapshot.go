@@ -163,7 +163,7 @@ func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (
 		return nil, errMalformedEntry
 	}
 	if part[0] == partMetadata {
-		return sm.installMetadataPart(index, part[1:])
+		return sm.installMetadataPart(part[1:])
 	}
 	request, err = sm.snapshotReceiver.InstallSnapshot(s.FileStore(), index, part[1:], !sm.storePartBegun, func(*store.Record) {})
 	sm.storePartBegun = true
@@ -181,7 +181,7 @@ func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (
 
 // installMetadataPart installs a snapshot part that holds configuration, consumer metadata or message ids. It returns
 // the request for the next part.
-func (sm *StateMachine) installMetadataPart(index uint64, part []byte) (request []byte, err error) {
+func (sm *StateMachine) installMetadataPart(part []byte) (request []byte, err error) {
 	s := sm.stream
 	next, n := binary.Uvarint(part)
 	if n <= 0 {
@@ -208,7 +208,7 @@ func (sm *StateMachine) installMetadataPart(index uint64, part []byte) (request 
 		}
 	}
 	if next == 0 {
-		err = s.saveMemoryMeta(index)
+		err = s.resumeMemoryMeta()
 	}
 	return encodeRequestAfterMetadata(next), err
 }

@@ -157,4 +157,9 @@ var defects = []defect{
 		file: "jetstream/internal/stream/requests.go", old: "return s.requests.Check(t)", new: "return proxy.Fresh, 0",
 		pkg: "test/faults/simulation", test: "TestLateAttemptHasNoEffect", failurePattern: `unexpected response|taken effect again`,
 	},
+	{
+		invariant: 16, what: "a voter does not tell the candidate that entries may be lost",
+		file: "jetstream/internal/raft/entries.go", old: "m.GetType() == pb.MsgVoteResp && g.suspectsLoss", new: "false",
+		pkg: "test/faults/simulation", test: "TestSequences", failurePattern: `is acknowledged for|gets the sequence`,
+	},
 }

@@ -4,11 +4,15 @@ import (
 	"bytes"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/midge-nats/midge/internal/testkit/simnet"
 )
 
 // withMemoryStreams gives most replicated streams memory storage in a third of the rounds. All kills and power failures
@@ -176,14 +180,7 @@ func TestRestartedMemoryReplicasElectNoLeader(t *testing.T) {
 // The last leader has all messages, so a restarted replica need not wait for the third. [JC-59]
 func TestMemoryReplicaRestartsWhileAnotherIsDown(t *testing.T) {
 	runMemoryScene(t, 3, object{"num_replicas": 3}, func(c *memoryScene) {
-		c.retry(func() error {
-			nc := c.machines[0].process.Load().app.Load()
-			c.send(nc, apiRequest("STREAM.LEADER.STEPDOWN.M", object{"placement": object{"preferred": c.machines[0].name}}))
-			if leader := c.send(nc, apiRequest("STREAM.INFO.M", nil)).Cluster.Leader; leader != c.machines[0].name {
-				return fmt.Errorf("the leader is %q", leader)
-			}
-			return nil
-		})
+		c.leadFrom(c.machines[0])
 		c.machines[1].process.Load().die("in the script", nil)
 		c.machines[2].process.Load().die("in the script", nil)
 		c.sleep(20 * time.Second)
@@ -294,4 +291,90 @@ func TestMemoryStreamNeedsNoDisk(t *testing.T) {
 			c.fail("%d publishes take %d disk operations", n, calls)
 		}
 	})
+}
+
+// leadFrom makes a machine the leader of M.
+func (c *memoryScene) leadFrom(m *machine) {
+	c.retry(func() error {
+		nc := m.process.Load().app.Load()
+		c.send(nc, apiRequest("STREAM.LEADER.STEPDOWN.M", object{"placement": object{"preferred": m.name}}))
+		if leader := c.send(nc, apiRequest("STREAM.INFO.M", nil)).Cluster.Leader; leader != m.name {
+			return fmt.Errorf("the leader is %q", leader)
+		}
+		return nil
+	})
+}
+
+// The only replica with messages has missed the latest. It keeps its own, unless it has missed a consumer too. [JC-59]
+func TestStaleMemoryReplicaSkipsLostSequences(t *testing.T) {
+	for missesConsumer, numKept := range map[bool]int{false: 3, true: 0} {
+		runMemoryScene(t, 3, object{"num_replicas": 3}, func(c *memoryScene) {
+			c.leadFrom(c.machines[0])
+			c.sleep(time.Second)
+			end := c.isolate(c.machines[2])
+			c.publish(5)
+			if missesConsumer {
+				c.addConsumer("E", false)
+			}
+			c.restart(c.machines[:2]...)
+			for _, m := range c.machines[:2] {
+				c.net.ResetConns(simnet.PairOf(m.ip, c.machines[2].ip))
+			}
+			end()
+			c.expectMessages(numKept)
+			c.publish(1)
+			c.expectNext(c.numSent, "D")
+			if missesConsumer {
+				c.expectNext(c.numSent, "E")
+			}
+		})
+	}
+}
+
+// Nothing is lost in a rolling restart, so the sequences have no gap. [JC-59]
+func TestRollingRestartSkipsNoSequences(t *testing.T) {
+	runMemoryScene(t, 3, object{"num_replicas": 3}, func(c *memoryScene) {
+		for _, m := range slices.Concat(c.machines, c.machines) {
+			c.restart(m)
+			c.awaitHealth()
+			c.leadFrom(m)
+			c.publish(1)
+		}
+		if c.lastSeq != uint64(c.numSent) {
+			c.fail("message %d has the sequence %d", c.numSent, c.lastSeq)
+		}
+	})
+}
+
+// A durable consumer with mem_storage keeps its position on a file stream, whatever ends the servers. [J-73]
+func TestDurableMemoryConsumerSurvives(t *testing.T) {
+	for _, replicas := range []int{1, 3} {
+		for _, retention := range []string{"limits", "interest", "workqueue"} {
+			w := simulate(t, scriptedPlan(3, roundPlan{}), func(w *world) {
+				c := &memoryScene{round: newRound(w, 0)}
+				c.mustSend(apiRequest("STREAM.CREATE.M", object{"name": "M", "subjects": []string{"m.*"}, "num_replicas": replicas, "retention": retention}), 0)
+				consumer := object{"durable_name": "D", "ack_policy": "explicit", "mem_storage": true}
+				c.mustSend(apiRequest("CONSUMER.CREATE.M.D", object{"stream_name": "M", "config": consumer}), 0)
+				c.publish(2)
+				c.expectNext(1, "D")
+				c.sleep(3 * time.Minute) // until the logs are compacted
+				var failures sync.WaitGroup
+				for i := range c.machines {
+					failures.Go(func() { c.inject(fault{lasts: time.Second, kind: powerFailure, server: i, diskOps: []int{1000}}) })
+				}
+				failures.Wait()
+				c.awaitHealth()
+				c.expectNext(2, "D")
+				c.mustSend(apiRequest("CONSUMER.DELETE.M.D", nil), 0)
+				c.restart(c.machines...)
+				c.awaitHealth()
+				if c.mustSend(apiRequest("CONSUMER.INFO.M.D", nil), consumerNotFound).Error.Code != consumerNotFound {
+					c.fail("a deleted consumer is back")
+				}
+			})
+			if w.failure != nil {
+				t.Errorf("%d replicas, %s: %v\n\n%s", replicas, retention, w.failure, w.story.tellAll())
+			}
+		}
+	}
 }

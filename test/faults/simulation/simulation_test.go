@@ -9,7 +9,7 @@
 //
 // Two things go unchecked from the start of a fault until five seconds after its end. Stream and consumer info may be
 // stale, and a deleted stream may still be served by servers that have not learned of its deletion. Only the outages
-// have deliveries to consumers, leafnodes and gateways. No run has mirrors.
+// have deliveries to consumers, leafnodes and gateways. The last round has a mirror of a memory stream.
 //
 // A seed fixes the plan, the links' delays and crypto/rand, but not the order of goroutines, maps and select cases.
 package simulation
@@ -47,7 +47,10 @@ func TestSimulation(t *testing.T) {
 	from, to := testutil.SeedRange(seedsInCI)
 	for seed := from; seed < to; seed++ {
 		t.Run(fmt.Sprintf("MIDGE_SEED=%d", seed), func(t *testing.T) {
-			w := simulate(t, newPlan(seed).withClockSteps().withMemoryStreams().withStalls(), (*world).runRounds)
+			w := simulate(t, newPlan(seed).withClockSteps().withMemoryStreams().withStalls(), func(w *world) {
+				w.runRounds()
+				w.runSequenceRound()
+			})
 			simulated += w.story.duration()
 			problems := w.check()
 			for _, err := range problems {

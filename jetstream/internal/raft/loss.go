@@ -1,0 +1,47 @@
+package raft
+
+// Members that have lost entries may elect a leader that lacks committed ones (recovery.go, volatile.go). A state
+// machine must know that, because it has told others of those entries. A voter knows it from the log ends that it has
+// heard, and marks its vote. [JC-59]
+
+// LossObserver is a state machine that wants to know if committed entries may have been lost.
+type LossObserver interface {
+	// NoteEntriesMayBeLost is called on the members that take part in such an election. On the winner it is called
+	// again before Lead, when all its entries are applied.
+	NoteEntriesMayBeLost()
+}
+
+// mayHaveLostCommitted reports whether a recovering member cannot rule out that all members with some committed entry
+// have lost it.
+func (g *Group) mayHaveLostCommitted() bool {
+	voters, intact := 0, 0
+	for i := range g.members.list {
+		m := &g.members.list[i]
+		if m.Role == Learner {
+			continue
+		}
+		voters++
+		end, isKnown := g.recovery.findLogEnd(m.ID)
+		if isKnown && end.isComplete {
+			return false
+		}
+		if isKnown && end.last.Term > 0 && !g.isMemberRecovering(m.ID) {
+			intact++
+		}
+	}
+	return 2*(voters-intact) > voters
+}
+
+// noteLossIfPossible is called when a recovering member votes or wins an election.
+func (g *Group) noteLossIfPossible() {
+	if !g.suspectsLoss && g.mayHaveLostCommitted() {
+		g.noteLoss()
+	}
+}
+
+func (g *Group) noteLoss() {
+	g.suspectsLoss = true
+	if o, ok := g.stateMachine.(LossObserver); ok {
+		o.NoteEntriesMayBeLost()
+	}
+}
