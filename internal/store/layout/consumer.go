@@ -25,7 +25,10 @@ type ConsumerRecord struct {
 func (n *ConsumerRecord) Write(fs vfs.FS, dir string) error {
 	dirName, write := path.Join(dir, ConsumersDir), metafile.Write
 	if n.Passing {
-		dirName, write = path.Join(dir, ShortLivedDir), metafile.WriteUnsynced
+		dirName = path.Join(dir, ShortLivedDir)
+	}
+	if n.Passing && !n.isDurable() {
+		write = metafile.WriteUnsynced
 	}
 	name, err := ConsumerFileName(fs, dirName, n.Name)
 	if err != nil {
@@ -39,6 +42,11 @@ func (n *ConsumerRecord) Write(fs vfs.FS, dir string) error {
 		return err
 	}
 	return write(fs, dirName, name, stored)
+}
+
+func (n *ConsumerRecord) isDurable() bool {
+	var meta ConsumerMeta
+	return json.Unmarshal(n.Text, &meta) == nil && meta.Config != nil && meta.Config.Durable != ""
 }
 
 // EachConsumer calls f for each consumer that has a metadata file in a stream's directory.
@@ -76,7 +84,7 @@ func ReadConsumers(fs vfs.FS, dirName, name string) ([]ConsumerMeta, error) {
 	switch {
 	case err != nil:
 		return nil, err
-	case meta.Config != nil && meta.Config.MemoryStorage && !meta.Stored && path.Base(dirName) == ShortLivedDir:
+	case meta.Config != nil && meta.Config.MemoryStorage && meta.Config.Durable == "" && !meta.Stored && path.Base(dirName) == ShortLivedDir:
 		return nil, ErrInMemory
 	case meta.Config == nil || (FileName(meta.Name) != name && DistinctFileName(meta.Name) != name):
 		return nil, errOtherConsumer

@@ -345,7 +345,7 @@ type ConsumerMeta struct {
 	Resume uint64              `json:"resume,omitempty"`
 	Config *api.ConsumerConfig `json:"config"`
 	// Stored is set for a consumer that is configured with mem_storage, but whose state is kept in the stream's store
-	// because the stream is replicated.
+	// because the consumer is durable or the stream is replicated.
 	Stored bool `json:"stored,omitempty"`
 	// Refiltered is the stream's last sequence at the time when the consumer's filters were last changed.
 	Refiltered uint64 `json:"refiltered,omitempty"`

@@ -18,9 +18,9 @@ func (c *Consumer) Meta() *layout.ConsumerMeta {
 }
 
 // IsVolatile reports whether the consumer keeps its state only in memory although its stream is on disk. Setting
-// mem_storage makes a consumer volatile, except on a replicated stream, where the next leader needs the state. A direct
-// consumer is always volatile. It has no metadata file, so nothing would remove its stored state after a restart.
-// [JC-52]
+// mem_storage makes an ephemeral consumer volatile, except on a replicated stream, where the next leader needs the
+// state. A direct consumer is always volatile. It has no metadata file, so nothing would remove its stored state after
+// a restart. [JC-52]
 func (c *Consumer) IsVolatile() bool {
 	return (c.cfg.MemoryStorage || c.cfg.Direct) && c.env.Dir != "" && !c.stateInStore
 }
@@ -139,13 +139,11 @@ func (c *Consumer) saveConfig(next *api.ConsumerConfig) error {
 // isShortLived reports whether the consumer's metadata belongs in the directory for short-lived consumers, whose files
 // may not survive a power failure.
 func (c *Consumer) isShortLived() bool {
-	return (c.cfg.MemoryStorage && !c.isDurableInMemoryStream()) || layout.IsShortLived(c.cfg)
-}
-
-// isDurableInMemoryStream reports whether the consumer is durable, and its state is in memory with or without
-// mem_storage. Its configuration then survives a restart either way. [JC-59]
-func (c *Consumer) isDurableInMemoryStream() bool {
-	return c.cfg.Durable != "" && c.stream.Config().Storage == api.MemoryStorage
+	if !c.cfg.MemoryStorage {
+		return layout.IsShortLived(c.cfg)
+	}
+	// All replicas of a file stream, of any release, look for a durable one there. Its file is synced all the same.
+	return c.cfg.Durable == "" || (c.env.Replicated && c.stream.Config().Storage != api.MemoryStorage)
 }
 
 // removeOldMetaFile removes the consumer's old metadata file. Such a file remains after an update has moved the

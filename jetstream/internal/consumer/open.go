@@ -73,8 +73,8 @@ func (c *Consumer) configureAndOpenState(cfg *api.ConsumerConfig) error {
 	if err := c.configure(cfg); err != nil {
 		return err
 	}
-	if cfg.MemoryStorage && !cfg.Direct && c.isDurableInMemoryStream() {
-		c.oldMetaMayExist = c.stateInStore // up to store format 8, it counted as short-lived
+	if cfg.MemoryStorage && !cfg.Direct && cfg.Durable != "" { // it outlasts a restart all the same [J-73]
+		c.oldMetaMayExist = true // its directory changes when the stream is scaled
 		c.stateInStore = true
 	}
 	return c.openState()
