@@ -51,6 +51,7 @@ func (r *request) newCreateConsumerCall(s *stream.Stream, q *api.ConsumerCall, r
 			resp.ConsumerInfo, err = r.account.createConsumer(s, q, prepared)
 			if err == nil {
 				hash = hashConsumer(resp.Name, resp.Created)
+				r.deleteReplacedConsumers(s, s.Consumer(q.Name))
 			}
 			return hash, err
 		})
@@ -207,7 +208,7 @@ func (acc *account) canAddConsumer(s *stream.Stream, cfg *api.ConsumerConfig, nu
 
 // followsWorkQueueRules reports whether the rules for work queues apply to a consumer of s with the configuration cfg.
 func followsWorkQueueRules(s *stream.Stream, cfg *api.ConsumerConfig) bool {
-	return s.Config().Retention == api.WorkQueueRetention && !(cfg.Sourcing && cfg.AckPolicy == api.AckFlowControl)
+	return s.Config().Retention == api.WorkQueueRetention && !isDurableSourcing(cfg)
 }
 
 // checkUniqueOnWorkQueue returns an error if the configuration cfg would make a consumer of a work queue compete with

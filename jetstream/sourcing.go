@@ -1,6 +1,9 @@
 package jetstream
 
 import (
+	"maps"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
@@ -49,10 +52,50 @@ func prepareSourcingConsumer(s *stream.Stream, q *api.ConsumerCall) *consumer.Co
 	c.Heartbeat = time.Second
 	c.InactiveThreshold = 0
 	c.MemoryStorage = false
-	if old := s.Consumer(q.Name); old != nil && old.Config().Sourcing && old.Config().AckPolicy == api.AckFlowControl {
+	if old := s.Consumer(q.Name); old != nil && isDurableSourcing(old.Config()) {
 		return old
 	}
 	return nil
+}
+
+// deleteReplacedConsumers is called when a mirror or source has got the consumer c. It deletes the one that the same
+// mirror or source had when it was on a nats-server, which names them differently. That consumer would keep each
+// message in the stream.
+func (r *request) deleteReplacedConsumers(s *stream.Stream, c *consumer.Consumer) {
+	if c == nil || !isDurableSourcing(c.Config()) || protocol.HeaderValue(r.header, api.SoleReaderHeader) == nil {
+		return
+	}
+	for _, old := range s.VisibleConsumers() {
+		if old == c || !isDurableSourcing(old.Config()) || !hasSameReader(old, c) {
+			continue
+		}
+		if s.Env.Account.HasSubscription([]byte(old.Config().DeliverSubject), "") {
+			continue // a stream of the same name still reads through it
+		}
+		if err := s.DeleteConsumer(old); err != nil {
+			s.Env.Log.Warnf("JetStream consumer '%s > %s > %s' is not deleted: %v", r.account.name, s.Name, old.Name(), err)
+			continue
+		}
+		s.Env.Log.Noticef("JetStream consumer '%s > %s > %s' is replaced by %s", r.account.name, s.Name, old.Name(), c.Name())
+	}
+}
+
+func isDurableSourcing(c *api.ConsumerConfig) bool {
+	return c.Sourcing && c.AckPolicy == api.AckFlowControl
+}
+
+// hasSameReader reports whether two sourcing consumers deliver the same subjects to the same stream.
+func hasSameReader(a, b *consumer.Consumer) bool {
+	readerOf := func(c *consumer.Consumer) map[string]string {
+		keys := maps.Clone(c.Config().Metadata)
+		maps.DeleteFunc(keys, func(key, _ string) bool {
+			return !strings.HasPrefix(key, "_nats.src.") && !strings.HasPrefix(key, "_nats.mirror.")
+		})
+		return keys
+	}
+	filtersOf := func(c *consumer.Consumer) []string { return slices.Sorted(slices.Values(c.Filters())) }
+	reader := readerOf(a)
+	return len(reader) > 0 && maps.Equal(reader, readerOf(b)) && slices.Equal(filtersOf(a), filtersOf(b))
 }
 
 // resumeSourcingConsumer restarts a durable sourcing consumer at the position that its mirror or source has requested.

@@ -21,6 +21,10 @@ const (
 // under the same name.
 const StreamIdentityHeader = "Nats-Stream-Identity"
 
+// SoleReaderHeader is set in the requests of a mirror or source if its stream reads the same subjects of the origin
+// through no other. Another consumer for that stream and those subjects is then left from a nats-server.
+const SoleReaderHeader = "Midge-Sole-Reader"
+
 // LeadershipChange is the status that is sent to a waiting pull request when the leader changes, so that the client
 // sends the request again. [JC-52]
 const LeadershipChange = pullmsg.LostStatus

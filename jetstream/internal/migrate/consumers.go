@@ -50,11 +50,6 @@ func (si *streamImport) copyConsumer(from *natsstore.Consumer) error {
 	if from.StateErr != nil {
 		si.original.Notes = append(si.original.Notes, fmt.Sprintf("consumer %q starts over, and may deliver messages again: %v", from.Name, from.StateErr))
 	}
-	if cfg.Sourcing && cfg.AckPolicy == api.AckFlowControl {
-		si.original.Notes = append(si.original.Notes,
-			fmt.Sprintf("nats-server mirrored or sourced this stream through consumer %q. If that mirror or source is on midge now, it uses another consumer: "+
-				"delete this one (nats consumer rm %s %s), or messages are kept for it", from.Name, si.original.Name, from.Name))
-	}
 	meta := si.consumerMeta(from, cfg)
 	state := convertConsumerState(si.store, from.State, &meta, si.checkpoint.Began)
 	if err := si.resetConsumer(from.Name, state); err != nil {

@@ -111,6 +111,11 @@ func (src *Source) HasLocalNamesakeFor(subj []byte) bool {
 	})
 }
 
+// hasSameFilters reports whether another source reads the same subjects.
+func (src *Source) hasSameFilters(other *api.StreamSource) bool {
+	return slices.EqualFunc(NormalTransforms(src.config), NormalTransforms(other), func(a, b api.SubjectTransform) bool { return a.Source == b.Source })
+}
+
 // anyNamesake reports whether match is true of another source of the stream whose origin has the same name.
 func (src *Source) anyNamesake(match func(other *api.StreamSource) bool) bool {
 	return slices.ContainsFunc(src.stream.Config().Sources, func(other *api.StreamSource) bool {

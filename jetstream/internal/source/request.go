@@ -179,6 +179,9 @@ func (src *Source) sendRequest(endpoint string, reply, body []byte) bool {
 		}
 		header = append(header, "\r\n"...)
 	}
+	if !src.anyNamesake(src.hasSameFilters) {
+		header = append(header, api.SoleReaderHeader+": true\r\n"...)
+	}
 	header = append(header, "\r\n"...)
 	return src.stream.SendWithIntent(core.IntentSourcing, to, reply, header, body)
 }
