@@ -63,6 +63,7 @@ func (ce streamLeaders) Describe(account, name string) failover.Stream {
 	return failover.Stream{
 		ID: a.ID, CanElect: hasMajority && ce.engine.HasAccount(account), IsReplicated: a.Group != "",
 		IsInCluster: slices.ContainsFunc(a.Members, ce.isDirect), NoAck: a.StreamConfig.NoAck, DuplicateWindow: a.StreamConfig.Duplicates,
+		IsCongested: slices.ContainsFunc(a.Members, ce.engine.broker.IsServerCongested),
 	}
 }
 

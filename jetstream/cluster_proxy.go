@@ -30,6 +30,7 @@ func (ce *clusterEngine) initProxy() {
 	ce.proxy = proxy.New(proxy.Options{
 		Server: e.opts.ServerName, Run: run, Limit: e.opts.MaxRequests, Send: ce.sendAttempt, Servers: ce.listKnownServers,
 		IsPresent:   func(server string) bool { return server == e.opts.ServerName || ce.node.State().IsPresent(server) },
+		IsCongested: e.broker.IsServerCongested,
 		DeadlineFor: func(server string, timeout time.Duration) int64 { return int64(ce.node.DeadlineFor(server, timeout)) },
 	})
 	ce.newRequest = e.newRequest

@@ -1,5 +1,12 @@
 package core
 
+import (
+	"slices"
+	"time"
+
+	"github.com/midge-nats/midge/internal/base/mono"
+)
+
 // MarkServerSilent records that another server of the cluster has stopped responding, although its routes are open. Its
 // members of queue groups are then chosen only as a last resort. Each route is sent a PING, and loses the mark with its
 // next PONG. MarkServerSilent does not block.
@@ -9,6 +16,15 @@ func (b *Broker) MarkServerSilent(server string) {
 			c.Probe()
 		}
 	}
+}
+
+// IsServerCongested reports whether a server that has been marked as silent is only late, because a route still
+// delivers what it has sent earlier.
+func (b *Broker) IsServerCongested(server string) bool {
+	const maxPause = time.Second
+	return slices.ContainsFunc(b.pingedLinks(KindRoute), func(c *Conn) bool {
+		return c.Name() == server && c.ping.isSilent.Load() && mono.Since(c.LastRead()) < maxPause
+	})
 }
 
 // MarkServerStopping records on its routes that another server of the cluster has announced its stop.

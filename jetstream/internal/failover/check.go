@@ -240,7 +240,7 @@ func (s *streamState) giveUp(isFinal bool) (responses []response) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for q := range s.eachRequestLocked {
-		isLost := isFinal && q.isInDoubt
+		isLost := isFinal && q.isInDoubt && !s.IsCongested
 		if q.link != nil && s.ID != "" {
 			_, isLost = q.link.Closed()
 		}

@@ -33,6 +33,7 @@ type Stream struct {
 	IsReplicated    bool
 	IsInCluster     bool // it has a replica on this server, or behind a route
 	NoAck           bool
+	IsCongested     bool // one of its servers seems silent only because its link is full
 	DuplicateWindow time.Duration
 }
 

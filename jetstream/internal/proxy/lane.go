@@ -20,9 +20,10 @@ const (
 	maxSearch = rpc.Timeout
 	// maxWait is how long a proxy waits for an executor that is online.
 	maxWait = 30 * time.Second
-	// maxChangeWait replaces maxWait for a change whose executor still replies to queries. Giving up would leave the
-	// client without any response; see call.mustStaySilent.
-	maxChangeWait = 10 * time.Minute
+	// maxSlowWait replaces maxWait while the executor still replies, or its replies are on their way. Only the client
+	// knows how long it is willing to wait, and giving up a change would leave it without any response; see
+	// call.mustStaySilent.
+	maxSlowWait = 10 * time.Minute
 	// maxSettleWait is how long a proxy waits for an executor if it can derive the response from the meta group.
 	maxSettleWait = 2 * time.Second
 	// maxAdoptionWait is the age up to which a change may turn to a newer stream of the same name. [JC-24]
@@ -105,7 +106,7 @@ func (l *lane) advanceHead(c *call, now time.Time) {
 	switch {
 	case !isAdopted && (!c.isPending() || maySettle):
 		l.giveUp(c, v, true)
-	case waited >= l.findMaxWait(c, now), waited >= maxSearch && !c.isPending():
+	case waited >= maxSearch && waited >= l.findMaxWait(c, now):
 		l.giveUp(c, v, false)
 	case c.mayBeLost && c.isPending():
 		l.resend(c, 0, now)
@@ -119,10 +120,19 @@ func (l *lane) advanceHead(c *call, now time.Time) {
 
 // findMaxWait returns how long the head may wait for its result.
 func (l *lane) findMaxWait(c *call, now time.Time) time.Duration {
-	if c.Kind != Read && c.isPending() && now.Sub(l.proxy.contacts[c.server].heardAt) < maxSearch {
-		return maxChangeWait
+	switch {
+	case l.isReadBacklogged(c, now), c.isPending() && now.Sub(l.proxy.contacts[c.server].heardAt) < maxSearch:
+		return maxSlowWait
+	case c.isPending():
+		return maxWait
 	}
-	return maxWait
+	return maxSearch
+}
+
+// isReadBacklogged reports whether c is a read, and a reply about it may be waiting on the link from one of its
+// stream's servers.
+func (l *lane) isReadBacklogged(c *call, now time.Time) bool {
+	return c.Kind == Read && slices.ContainsFunc(c.view.Servers, func(server string) bool { return l.proxy.isBacklogged(server, now) })
 }
 
 // latestView returns the newer of this server's view and that of the other servers, with the head's placement.
@@ -151,7 +161,7 @@ func (l *lane) findExecutor(c *call, now time.Time) {
 		l.send(c, server, 0, now)
 	case run != 0:
 		l.giveUp(c, c.view, true)
-	case c.client.IsHopeless(&c.view, l.waited(c, now)):
+	case c.client.IsHopeless(&c.view, l.waited(c, now)) && !l.isReadBacklogged(c, now):
 		l.giveUp(c, c.view, false)
 	default:
 		l.query(c, now)

@@ -44,6 +44,8 @@ type Options struct {
 	// is.
 	Servers   func() []string
 	IsPresent func(server string) bool
+	// IsCongested reports whether a server seems silent only because its link is full.
+	IsCongested func(server string) bool
 	// DeadlineFor returns Attempt.Deadline for a server. It is called with the proxy's lock held.
 	DeadlineFor func(server string, timeout time.Duration) int64
 }
@@ -75,7 +77,11 @@ type Proxy struct {
 type contact struct {
 	run     uint64
 	heardAt time.Time
+	bulkAt  time.Time // of the latest result with at least bulkBytes
 }
+
+// bulkBytes is the size from which results may delay others on a link noticeably.
+const bulkBytes = 32 << 10
 
 // outgoing is an attempt for a server, or else a call that is given up, or else one that is refused.
 type outgoing struct {
@@ -165,7 +171,7 @@ func (x *Proxy) HandleResult(p *core.Publisher, r *Result) {
 	if r.Outcome == undelivered {
 		delete(x.contacts, r.From)
 	} else {
-		x.contacts[r.From] = contact{r.FromRun, now}
+		x.noteContact(r, now)
 	}
 	c := x.open[r.Seq]
 	if c == nil || r.Run != x.opt.Run {
@@ -181,6 +187,14 @@ func (x *Proxy) HandleResult(p *core.Publisher, r *Result) {
 		x.mu.Lock()
 	}
 	x.flushAndUnlock(p)
+}
+
+func (x *Proxy) noteContact(r *Result, now time.Time) {
+	c := contact{run: r.FromRun, heardAt: now, bulkAt: x.contacts[r.From].bulkAt}
+	if len(r.Body) >= bulkBytes {
+		c.bulkAt = now
+	}
+	x.contacts[r.From] = c
 }
 
 // HasOpenRequests reports whether any request is waiting for its result.
@@ -224,7 +238,12 @@ func (x *Proxy) closeCall(c *call) {
 
 // isReachable reports whether a server may be expected to reply.
 func (x *Proxy) isReachable(server string, now time.Time) bool {
-	return x.opt.IsPresent(server) || now.Sub(x.contacts[server].heardAt) < 2*busyCheckInterval
+	return x.opt.IsPresent(server) || now.Sub(x.contacts[server].heardAt) < 2*busyCheckInterval || x.opt.IsCongested(server)
+}
+
+// isBacklogged reports whether a server's replies may be waiting behind others that are still arriving.
+func (x *Proxy) isBacklogged(server string, now time.Time) bool {
+	return now.Sub(x.contacts[server].bulkAt) < maxSearch || x.opt.IsCongested(server)
 }
 
 func (x *Proxy) rememberLeader(group, server string) {

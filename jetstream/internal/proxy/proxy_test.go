@@ -25,6 +25,7 @@ func newStage(t *testing.T, view View) *stage {
 	s := &stage{view: view}
 	s.Proxy = New(Options{
 		Server: "P", Run: 1, Limit: 3, Servers: func() []string { return []string{"A", "B"} },
+		IsCongested: func(string) bool { return false },
 		IsPresent: func(server string) (yes bool) {
 			s.locked(func() { yes = server != "" && server != s.absent })
 			return yes
