@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/catalog"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
@@ -68,7 +69,7 @@ func createStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	}
 	acc.awaitMirrorKnownToOrigin(s.Config())
 	resp.DidCreate = true
-	r.attachWritePosition(s)
+	r.attachConfigPosition(s)
 	if r.engine.clustered() {
 		resp.Cluster = acc.clusterInfo(s)
 	}
@@ -300,12 +301,17 @@ func updateStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	if err != nil {
 		return err
 	}
+	keepsLimits := layout.LimitsOf(s.Config()) == layout.LimitsOf(&q.StreamConfig) && s.Config().Retention == q.Retention
 	if err := r.replaceStreamConfig(ch, &q.StreamConfig); err != nil || r.responded {
 		return err
 	}
 	// Describe waits for the removals that a lowered limit has begun. The client's later direct gets must see them too.
 	err = s.Describe(&resp.StreamInfo, nil, nil)
-	r.attachWritePosition(s)
+	if keepsLimits {
+		r.attachConfigPosition(s)
+	} else {
+		r.attachWritePosition(s)
+	}
 	r.publishStreamAdvisory(s.Name, "UPDATED", "modify")
 	s.DescribeSources(&resp.StreamInfo)
 	resp.Domain = r.engine.opts.Domain

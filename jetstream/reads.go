@@ -5,38 +5,21 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/core"
-	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/rpc"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// SubscribeDirectGets subscribes to the direct gets for the given stream name, and serves them from s. It implements
-// stream.Host.
-//
-// A mirror may pass the name of its origin stream, to serve gets on the origin's behalf. If the mirror lags behind, or
-// still has messages that the origin has deleted, such a get is served from the origin instead. That check needs both
-// streams on this server. So in a cluster, SubscribeDirectGets does not subscribe if the origin is elsewhere. [J-94]
-func (acc *account) SubscribeDirectGets(s *stream.Stream, name string) (subs []*core.Subscription, err error) {
-	clustered := acc.engine.clustered()
-	if name != s.Name && clustered && acc.stream(name) == nil {
-		return []*core.Subscription{}, nil
-	}
-	base := api.Prefix + api.DirectPrefix + name
-	for _, subj := range []string{base, base + ".>"} {
-		sub, err := acc.core.AddHandler(subj, stream.DirectQueueGroup, func(p *core.Publisher, sub *core.Subscription, m *core.Msg) bool {
-			from := s
-			if name != s.Name {
-				other := acc.stream(name)
-				if other == nil && clustered { // the origin has moved to another server
-					acc.engine.workers.Go("jetstream mirror", func() { acc.core.RemoveHandler(sub) })
-					return false
-				}
-				if other != nil && (m.MinReadPosition() != core.StreamPosition{} || !stream.HaveSameMessages(s, other)) {
-					from = other
-				}
-			}
-			return acc.receiveDirectGet(from, p, m, len(base)+1)
-		})
+// SubscribeDirectGets implements stream.Host.
+func (acc *account) SubscribeDirectGets(s *stream.Stream) ([]*core.Subscription, error) {
+	base := stream.DirectGetSubject(s.Name)
+	return acc.subscribeInDirectGroup(func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+		return acc.receiveDirectGet(s, p, m, len(base)+1)
+	}, base, base+".>")
+}
+
+func (acc *account) subscribeInDirectGroup(handle core.MsgHandler, subjects ...string) (subs []*core.Subscription, err error) {
+	for _, subj := range subjects {
+		sub, err := acc.core.AddHandler(subj, stream.DirectQueueGroup, handle)
 		if err != nil {
 			return subs, err
 		}
@@ -56,17 +39,24 @@ func (acc *account) receiveDirectGet(s *stream.Stream, p *core.Publisher, m *cor
 	if mayServeInline && s.TryServeLast(p, m, m.Subject[offset:]) {
 		return true
 	}
-	g := &stream.DirectGet{Stream: s, Caller: rpc.CallerOf(p, m)}
-	g.Reply = bytes.Clone(m.Reply)
-	g.Header = bytes.Clone(m.Header())
-	g.Body = bytes.Clone(m.Payload())
+	g := newDirectGet(p, m, offset)
+	g.Stream = s
 	if s.Env.Clustered { // a standalone server has every write, but would never reach core.LatestPosition
 		g.MinPosition = m.MinReadPosition()
 	}
+	return acc.engine.enqueueDirectGet(g)
+}
+
+// newDirectGet copies the request m. The offset is that of receiveDirectGet.
+func newDirectGet(p *core.Publisher, m *core.Msg, offset int) *stream.DirectGet {
+	g := &stream.DirectGet{Caller: rpc.CallerOf(p, m)}
+	g.Reply = bytes.Clone(m.Reply)
+	g.Header = bytes.Clone(m.Header())
+	g.Body = bytes.Clone(m.Payload())
 	if len(m.Subject) > offset {
 		g.LastForSubject = bytes.Clone(m.Subject[offset:])
 	}
-	return acc.engine.enqueueDirectGet(g)
+	return g
 }
 
 // enqueueDirectGet queues a direct get for the worker goroutines, and reports whether it was queued.
@@ -103,6 +93,15 @@ func (e *Engine) serveDirectGet(p *core.Publisher, g *stream.DirectGet) {
 // attachWritePosition attaches the current position of s to the response, because the request may have changed the
 // stream. The client's later direct gets are then served only by replicas that have reached that position.
 func (r *request) attachWritePosition(s *stream.Stream) { r.writePosition = r.engine.streamPosition(s) }
+
+// attachConfigPosition is attachWritePosition for a request that has removed no message, so that a mirror may serve the
+// client's later gets too.
+func (r *request) attachConfigPosition(s *stream.Stream) {
+	r.attachWritePosition(s)
+	if r.engine.clustered() {
+		r.writePosition.NextSeq = 1
+	}
+}
 
 // attachDeletionPosition keeps a client that has deleted a stream from reading it with later direct gets. It attaches a
 // core.StreamPosition to the response, which a replica must reach before it serves this client's gets. Only a newer

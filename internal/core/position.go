@@ -22,6 +22,9 @@ type StreamPosition struct {
 	Stream  uint64 `json:"stream"`  // hash of the account and stream names; see StreamKey
 	Created int64  `json:"created"` // the stream's creation time in Unix nanoseconds; higher for a recreated stream
 	Index   uint64 `json:"index"`   // index of an entry in the stream's Raft log
+	// NextSeq lets a mirror tell whether it has the writes: it has once it expects this sequence or a later one. It is
+	// 0 if a mirror does not repeat one of them, such as a purge.
+	NextSeq uint64 `json:"-"`
 }
 
 // LatestPosition is a special value for Position.Created and Position.Index. It is higher than any real value, so a
@@ -64,7 +67,7 @@ func (m *Msg) MinReadPosition() StreamPosition {
 
 // RequireLeader marks the direct get m so that only the leader of the named stream serves it.
 func (m *Msg) RequireLeader(stream string) {
-	m.role, m.position = positionNeeded, StreamPosition{StreamKey(m.Account.name, []byte(stream)), LatestPosition, LatestPosition}
+	m.role, m.position = positionNeeded, StreamPosition{Stream: StreamKey(m.Account.name, []byte(stream)), Created: LatestPosition, Index: LatestPosition}
 }
 
 // PublishAck publishes the acknowledgement of a write to a stream, and attaches the write's position unless it is zero.
@@ -162,9 +165,22 @@ func (w *writtenPositions) record(at StreamPosition) {
 	switch old, known := w.byStream[at.Stream]; {
 	case !known && len(w.byStream) >= maxRememberedStreams:
 		w.overflowed = true
-	case !known || old.Before(at):
+	case !known || old.Created < at.Created:
 		w.byStream[at.Stream] = at
+	case old.Created == at.Created:
+		w.byStream[at.Stream] = old.merge(at)
 	}
+}
+
+// merge returns the position that has the writes of both a and b, which must be in the same stream.
+func (a StreamPosition) merge(b StreamPosition) StreamPosition {
+	a.Index = max(a.Index, b.Index)
+	if a.NextSeq == 0 || b.NextSeq == 0 {
+		a.NextSeq = 0
+	} else {
+		a.NextSeq = max(a.NextSeq, b.NextSeq)
+	}
+	return a
 }
 
 // find returns the position that a replica of the stream must have reached before it may serve this connection's direct
@@ -189,5 +205,5 @@ func (a StreamPosition) appendBytes(dst []byte) []byte {
 }
 
 func positionFromBytes(b []byte) StreamPosition {
-	return StreamPosition{binary.BigEndian.Uint64(b), int64(binary.BigEndian.Uint64(b[8:])), binary.BigEndian.Uint64(b[16:])}
+	return StreamPosition{Stream: binary.BigEndian.Uint64(b), Created: int64(binary.BigEndian.Uint64(b[8:])), Index: binary.BigEndian.Uint64(b[16:])}
 }

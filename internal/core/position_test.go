@@ -19,7 +19,7 @@ func TestWrittenPositions(t *testing.T) {
 		}
 	}
 	for stream := range uint64(maxRememberedStreams) {
-		w.record(StreamPosition{stream, 12, 1})
+		w.record(StreamPosition{stream, 12, 1, 0})
 	}
 	if got, ok := w.find(5000); ok {
 		t.Errorf("a stream without writes needs %v", got)

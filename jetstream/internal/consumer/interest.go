@@ -8,35 +8,50 @@ import (
 	"github.com/midge-nats/midge/internal/core"
 )
 
-// InterestNotifier notifies push consumers when their deliver subjects gain or lose subscribers, and consumers with
-// many waiting pulls when any subject of their account does. All consumers of a server share one InterestNotifier. Its
+// InterestNotifier notifies push consumers and mirrors when a subject gains or loses subscribers, and consumers with
+// many waiting pulls when any subject of their account does. All streams of a server share one InterestNotifier. Its
 // zero value is ready to use.
 type InterestNotifier struct {
 	Changed wake.Signal // notified when any subject of any account gains or loses subscribers
 
 	mu      sync.RWMutex // guards the fields below
-	watched map[deliverSubject][]*Consumer
+	watched map[watchedSubject][]*watcher
 	pulled  map[string]map[*Consumer]struct{} // by account; see watchPulls
 }
 
-// deliverSubject identifies the deliver subject of push consumers within an account.
-type deliverSubject struct{ account, subject string }
+// watchedSubject identifies a subject within an account.
+type watchedSubject struct{ account, subject string }
+
+type watcher struct {
+	notify   func()    // must not block
+	consumer *Consumer // nil unless the subject is its deliver subject
+}
+
+// Watch calls notify, which must not block, when exactly this subject of an account gains or loses subscribers. Calling
+// the returned function ends the notifications.
+func (i *InterestNotifier) Watch(account, subject string, notify func()) (stop func()) {
+	return i.add(watchedSubject{account, subject}, &watcher{notify: notify})
+}
 
 // watch registers a consumer to be notified when its deliver subject gains or loses subscribers. Calling the returned
 // function ends the notifications.
 func (i *InterestNotifier) watch(c *Consumer) (stop func()) {
-	key := deliverSubject{c.env.Account.Name(), c.cfg.DeliverSubject}
+	notify := func() { c.stream.Enqueue(c.push.checkInterest) }
+	return i.add(watchedSubject{c.env.Account.Name(), c.cfg.DeliverSubject}, &watcher{notify, c})
+}
+
+func (i *InterestNotifier) add(key watchedSubject, w *watcher) (stop func()) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	if i.watched == nil {
-		i.watched = make(map[deliverSubject][]*Consumer)
+		i.watched = make(map[watchedSubject][]*watcher)
 	}
-	i.watched[key] = append(i.watched[key], c)
+	i.watched[key] = append(i.watched[key], w)
 	return func() {
 		i.mu.Lock()
 		defer i.mu.Unlock()
 		list := i.watched[key]
-		if at := slices.Index(list, c); at >= 0 {
+		if at := slices.Index(list, w); at >= 0 {
 			list = slices.Delete(list, at, at+1)
 		}
 		i.watched[key] = list
@@ -90,9 +105,9 @@ func (i *InterestNotifier) takePulled(account string) map[*Consumer]struct{} {
 func (i *InterestNotifier) findOther(c *Consumer) *Consumer {
 	i.mu.RLock()
 	defer i.mu.RUnlock()
-	for _, other := range i.watched[deliverSubject{c.env.Account.Name(), c.cfg.DeliverSubject}] {
-		if other != c {
-			return other
+	for _, other := range i.watched[watchedSubject{c.env.Account.Name(), c.cfg.DeliverSubject}] {
+		if other.consumer != nil && other.consumer != c {
+			return other.consumer
 		}
 	}
 	return nil
@@ -107,24 +122,24 @@ func (i *InterestNotifier) SubscriptionChanged(s *core.Subscription) {
 // subject means that the interest in any subject may have changed.
 func (i *InterestNotifier) RemoteInterestChanged(account, subject string) {
 	i.Changed.Notify()
-	for _, c := range i.consumers(account, subject) {
-		c.stream.Enqueue(c.push.checkInterest)
+	for _, w := range i.listWatchers(account, subject) {
+		w.notify()
 	}
 	for c := range i.takePulled(account) {
 		c.stream.Enqueue(c.pulls.scheduleScan)
 	}
 }
 
-// consumers returns an account's push consumers that deliver to subject, or all of them if subject is empty.
-func (i *InterestNotifier) consumers(account, subject string) (list []*Consumer) {
+// listWatchers returns the watchers of a subject in an account, or of all its subjects if subject is empty.
+func (i *InterestNotifier) listWatchers(account, subject string) (list []*watcher) {
 	i.mu.RLock()
 	defer i.mu.RUnlock()
 	if subject != "" {
-		return slices.Clone(i.watched[deliverSubject{account, subject}])
+		return slices.Clone(i.watched[watchedSubject{account, subject}])
 	}
-	for key, consumers := range i.watched {
+	for key, watchers := range i.watched {
 		if key.account == account {
-			list = append(list, consumers...)
+			list = append(list, watchers...)
 		}
 	}
 	return list

@@ -133,6 +133,7 @@ func (r *Result) Encode() []byte {
 	e.putNumbers(uint64(r.Outcome), r.FromRun, uint64(r.Rank), r.Position.Stream, uint64(r.Position.Created), r.Position.Index)
 	putTexts(&e, r.From)
 	putTexts(&e, r.Header, r.Body)
+	e.putNumbers(r.Position.NextSeq)
 	return e
 }
 
@@ -149,6 +150,9 @@ func ParseResult(b []byte) (*Result, error) {
 	r.From = d.readText()
 	r.Header = d.readBytes()
 	r.Body = d.readBytes()
+	if len(d.Rest) > 0 { // 0.7.0 sends none
+		r.Position.NextSeq = d.Uint()
+	}
 	if d.Bad || r.Outcome > Interrupted {
 		return nil, ErrMalformed
 	}

@@ -46,7 +46,11 @@ func (host) AddUsage(*api.StreamConfig, int64)                      {}
 func (host) CheckStorageLimits(*api.StreamConfig, int64) *api.Error { return nil }
 func (host) RecordRefusedWrite(error)                               {}
 func (host) MaxAckPending(*api.StreamConfig) int                    { return 0 }
-func (host) SubscribeDirectGets(*stream.Stream, string) ([]*core.Subscription, error) {
+func (host) SubscribeDirectGetsForOrigin(*stream.Stream, string, string) ([]*core.Subscription, error) {
+	return nil, nil
+}
+
+func (host) SubscribeDirectGets(*stream.Stream) ([]*core.Subscription, error) {
 	return nil, nil
 }
 

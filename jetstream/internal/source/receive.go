@@ -282,31 +282,3 @@ func (src *Source) OriginID() string {
 	sum := sha256.Sum256([]byte(path))
 	return base64.RawURLEncoding.EncodeToString(sum[:6])
 }
-
-// serveDirectGetsIfReady makes a mirror start serving direct gets for its origin once two conditions hold. First, the
-// mirror's lag is below directGetLagLimit. Second, the mirror has stored all messages that existed when its consumer
-// was created, so that it never reports an old message as not found. A mirror that filters or transforms subjects never
-// serves these direct gets. [J-94]
-func (src *Source) serveDirectGetsIfReady() {
-	if src.config.FilterSubject != "" || len(src.transforms) > 0 || src.stream.Config().SubjectTransform != nil {
-		return
-	}
-	if !src.isMirror || !src.stream.Config().MirrorDirect || src.directGetSubs != nil {
-		return
-	}
-	isBehind := src.initialBacklog > 0 || src.lag() >= directGetLagLimit
-	if isBehind || src.config.External != nil {
-		return
-	}
-	src.stream.RequireCommit()
-	// Start serving only after the stream has committed the messages stored so far.
-	src.stream.AfterTurn(func(err error) {
-		if err != nil || src.directGetSubs != nil || src.deliverSub == nil {
-			return
-		}
-		src.directGetSubs, err = src.stream.ServeDirectGetsForOrigin(src.config.Name)
-		if err != nil {
-			src.env.Log.Errorf("JetStream stream '%s > %s': %v", src.env.Account.Name(), src.env.Stream, err)
-		}
-	})
-}

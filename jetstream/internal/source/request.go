@@ -29,6 +29,7 @@ func (src *Source) RequestConsumer() {
 		src.subscribeToDeliveries("")
 	}
 	src.originAlive = false
+	src.serveDirectGetsIfCopied()
 	if src.config.Consumer != nil {
 		src.resetConsumer(0)
 		return
@@ -354,6 +355,7 @@ func (src *Source) handleResponse(header, body []byte) {
 	src.checkDeliveryStall()
 	src.checkForPurges(r.NumPending)
 	src.serveDirectGetsIfReady()
+	src.updateDirectGets()
 }
 
 // checkOriginResponse checks the consumer and the origin stream described in the response r. It returns an error if

@@ -38,10 +38,11 @@ type Source struct {
 	consumerName  string // name of the consumer on the origin
 
 	// The position in the origin.
-	cursor    store.Consumer // persists seq; nil for a mirror, whose position is the stream's last sequence
-	identity  string         // the origin's ID, which changes if the origin is recreated; "" if never reported
-	seq       uint64         // last origin sequence that was stored or filtered out
-	sourcedAt int64          // when seq last advanced, in Unix nanoseconds; the true time may be earlier
+	cursor         store.Consumer // persists seq; nil for a mirror, whose position is the stream's last sequence
+	identity       string         // the origin's ID, which changes if the origin is recreated; "" if never reported
+	seq            uint64         // last origin sequence that was stored or filtered out
+	sourcedAt      int64          // when seq last advanced, in Unix nanoseconds; the true time may be earlier
+	firstOriginSeq uint64         // of a mirror: the origin's last sequence when the identity was saved
 
 	// The state of the communication with the consumer on the origin.
 	request              originRequest
@@ -70,13 +71,15 @@ type Source struct {
 	link       inflow.Watch // of the link to the origin; a new consumer would only send the same bytes again
 
 	// The progress and status, as reported in the stream info.
-	numPending     uint64               // number of origin messages after the last one received
-	initialBacklog uint64               // how many of the messages pending at the consumer's creation are not stored yet
-	lastContact    int64                // when the origin last sent anything, in Unix nanoseconds; 0 if never
-	err            *api.Error           // why sourcing currently fails, or nil
-	reach          diagnosis.Reach      // of the last request for a consumer
-	origin         *api.OriginInfo      // from the last response, or nil
-	directGetSubs  []*core.Subscription // subscriptions through which a mirror serves direct gets for its origin
+	numPending     uint64          // number of origin messages after the last one received
+	initialBacklog uint64          // how many of the messages pending at the consumer's creation are not stored yet
+	lastContact    int64           // when the origin last sent anything, in Unix nanoseconds; 0 if never
+	err            *api.Error      // why sourcing currently fails, or nil
+	reach          diagnosis.Reach // of the last request for a consumer
+	origin         *api.OriginInfo // from the last response, or nil
+
+	direct   directGets
+	hasEnded bool
 }
 
 // subjectTransform is one subject transform of a mirror or source. The first transform that matches a message's subject
@@ -98,8 +101,6 @@ const (
 	maxRetryDelay        = 15 * time.Second
 	// An ephemeral consumer that sends only heartbeats for this long is recreated; see handleStatus.
 	originStallTimeout = 5 * time.Minute
-	// A mirror starts to serve direct gets only when it lags by fewer messages than this.
-	directGetLagLimit = 10
 
 	// A cursor is a consumer state that records the position in the origin. Its name starts with one of these prefixes;
 	// see openCursor.
@@ -167,7 +168,7 @@ func (src *Source) ScheduleConsumerDeletion() {
 // openCursor loads the saved position in the origin. A source keeps the position in a cursor, which is a consumer
 // state in the local store, whereas a mirror uses the stream's last sequence. For both, the origin's identity is read
 // from the end of the cursor's name.
-func (src *Source) openCursor() (err error) {
+func (src *Source) openCursor() error {
 	name := src.cursorName("")
 	for _, known := range src.env.Messages.Consumers() {
 		if rest, ok := strings.CutPrefix(known, name+" "); ok {
@@ -176,13 +177,20 @@ func (src *Source) openCursor() (err error) {
 	}
 	if src.isMirror {
 		src.seq = src.stream.LastSeq()
+	}
+	if src.isMirror && src.identity == "" {
 		return nil
 	}
-	src.cursor, err = src.env.Messages.Consumer(name)
+	cursor, err := src.env.Messages.Consumer(name)
 	if err != nil {
 		return err
 	}
-	src.seq = src.cursor.State().Delivered.Stream
+	if src.isMirror {
+		src.firstOriginSeq = cursor.State().Delivered.Stream
+		return nil
+	}
+	src.cursor = cursor
+	src.seq = cursor.State().Delivered.Stream
 	return nil
 }
 
@@ -210,7 +218,10 @@ func (src *Source) saveOriginIdentity(identity string) {
 		src.env.Log.Errorf("JetStream stream '%s > %s': %v", src.env.Account.Name(), src.env.Stream, err)
 		return
 	}
-	state := store.ConsumerState{Delivered: store.SeqPair{Consumer: 1, Stream: src.seq}}
+	if src.origin != nil {
+		src.firstOriginSeq = src.origin.LastSeq
+	}
+	state := store.ConsumerState{Delivered: store.SeqPair{Consumer: 1, Stream: src.firstOriginSeq}}
 	if src.cursor != nil {
 		state = src.cursor.State().Clone()
 	}
@@ -267,10 +278,8 @@ func (src *Source) endSourcing() {
 	src.stopAwaitingResponse()
 	src.endPurgeCheck()
 	src.subscribeToDeliveries("")
-	for _, sub := range src.directGetSubs {
-		src.env.Account.RemoveHandler(sub)
-	}
-	src.directGetSubs = nil
+	src.stopDirectGets()
+	src.hasEnded = true
 	src.env.Clock.StopTimer(&src.retryTimer)
 }
 

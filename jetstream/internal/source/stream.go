@@ -42,8 +42,11 @@ type Stream interface {
 	// consumer.
 	EnqueueFromOrigin(src *Source, attempt string, isResponse bool, subject []byte, m *core.Msg) bool
 	// ServeDirectGetsForOrigin makes the stream serve the direct get requests that are addressed to the named origin
-	// stream.
-	ServeDirectGetsForOrigin(name string) ([]*core.Subscription, error)
+	// stream, which has the given ID. It returns no subscriptions if that is not needed at present.
+	ServeDirectGetsForOrigin(name, id string) ([]*core.Subscription, error)
+	// WatchDirectGetsOf calls changed on the stream's goroutine when a replica of the named stream begins or ceases to
+	// take direct gets.
+	WatchDirectGetsOf(name string, changed func()) (stop func())
 }
 
 // Env holds the dependencies that all sources of one stream share. It is immutable.

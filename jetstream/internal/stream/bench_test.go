@@ -63,7 +63,11 @@ func (host) AddUsage(*api.StreamConfig, int64)                      {}
 func (host) CheckStorageLimits(*api.StreamConfig, int64) *api.Error { return nil }
 func (host) RecordRefusedWrite(error)                               {}
 func (host) MaxAckPending(*api.StreamConfig) int                    { return 0 }
-func (host) SubscribeDirectGets(*Stream, string) ([]*core.Subscription, error) {
+func (host) SubscribeDirectGetsForOrigin(*Stream, string, string) ([]*core.Subscription, error) {
+	return nil, nil
+}
+
+func (host) SubscribeDirectGets(*Stream) ([]*core.Subscription, error) {
 	return nil, nil
 }
 

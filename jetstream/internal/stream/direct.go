@@ -13,6 +13,9 @@ import (
 // DirectQueueGroup is the queue group in which a stream's replicas and mirrors share its direct gets.
 const DirectQueueGroup = "_sys_"
 
+// DirectGetSubject returns the subject of the named stream's direct gets, to which a client may append a subject.
+func DirectGetSubject(stream string) string { return api.Prefix + api.DirectPrefix + stream }
+
 const statusNotFound = "404 Message Not Found"
 
 // DirectRequest is a direct get as a client has sent it.

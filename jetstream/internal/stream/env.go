@@ -45,9 +45,11 @@ type Host interface {
 	// MaxAckPending returns the server's or account's limit on a consumer's max_ack_pending, or 0 if there is no
 	// limit.
 	MaxAckPending(c *api.StreamConfig) int
-	// SubscribeDirectGets makes s serve the direct gets that are addressed to the named stream, until the returned
-	// subscriptions are ended. The named stream is s itself or, if s is a mirror, its origin.
-	SubscribeDirectGets(s *Stream, name string) ([]*core.Subscription, error)
+	// SubscribeDirectGets makes s serve its direct gets, until the returned subscriptions are ended.
+	SubscribeDirectGets(s *Stream) ([]*core.Subscription, error)
+	// SubscribeDirectGetsForOrigin is like SubscribeDirectGets, for the origin of the mirror s, which has the given
+	// name and ID. It returns no subscriptions if the mirror is not needed at present.
+	SubscribeDirectGetsForOrigin(s *Stream, origin, id string) ([]*core.Subscription, error)
 }
 
 // OpenBatches counts the atomic batches and the fast batches that are in progress.

@@ -47,6 +47,7 @@ func (s *Stream) respondToCommittedWrite(reply, body []byte) {
 	// before any later update that enables them.
 	if s.Env.Clustered && s.Config().AllowDirect {
 		at = s.positionAt(s.committed)
+		at.NextSeq = s.lastSeq + 1
 	}
 	s.publisher.PublishAck(s.outputIntent(), at, s.Env.Account, reply, nil, body)
 }

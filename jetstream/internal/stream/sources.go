@@ -186,6 +186,11 @@ func (s *Stream) EnqueueFromOrigin(src *source.Source, attempt string, response 
 
 // ServeDirectGetsForOrigin implements source.Stream. It makes this stream serve the direct gets for the named origin
 // stream.
-func (s *Stream) ServeDirectGetsForOrigin(name string) ([]*core.Subscription, error) {
-	return s.Env.Host.SubscribeDirectGets(s, name)
+func (s *Stream) ServeDirectGetsForOrigin(name, id string) ([]*core.Subscription, error) {
+	return s.Env.Host.SubscribeDirectGetsForOrigin(s, name, id)
+}
+
+// WatchDirectGetsOf implements source.Stream.
+func (s *Stream) WatchDirectGetsOf(name string, changed func()) (stop func()) {
+	return s.Env.Interest.Watch(s.Env.Account.Name(), DirectGetSubject(name)+".>", func() { s.Enqueue(changed) })
 }

@@ -242,7 +242,7 @@ func (sm *StateMachine) StartServingDirectGets() error {
 	if s.stopping.Load() || slices.ContainsFunc(s.subs, isForDirectGets) || !s.Config().AllowDirect {
 		return nil
 	}
-	subs, err := s.Env.Host.SubscribeDirectGets(s, s.Name)
+	subs, err := s.Env.Host.SubscribeDirectGets(s)
 	s.subs = append(s.subs, subs...)
 	return err
 }

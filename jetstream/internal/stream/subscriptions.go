@@ -59,7 +59,7 @@ func (s *Stream) Serve(existing ...*core.Subscription) (err error) {
 		hasDirectGets = true
 	}
 	if c.AllowDirect && !hasDirectGets {
-		subs, failed := s.Env.Host.SubscribeDirectGets(s, s.Name)
+		subs, failed := s.Env.Host.SubscribeDirectGets(s)
 		s.subs, err = append(s.subs, subs...), errors.Join(err, failed)
 	}
 	s.removeHandlers(spare)
