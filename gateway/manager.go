@@ -156,6 +156,14 @@ func (m *Manager) isConfigured(name string) bool {
 	return r != nil && r.config != nil
 }
 
+// OutboundLinks implements core.Gateways.
+func (m *Manager) OutboundLinks() (links []*core.Conn) {
+	for _, c := range m.Outbound() {
+		links = append(links, c.conn)
+	}
+	return links
+}
+
 // sortOutbound sorts the outbound connections by round-trip time, so that the nearest cluster is first.
 func (m *Manager) sortOutbound() {
 	m.mu.Lock()

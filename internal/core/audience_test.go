@@ -45,6 +45,8 @@ func (g *fakeGateways) Subscriptions(*Account, []byte) []GatewaySubscription { r
 func (g *fakeGateways) HasSubscription(*Account, []byte, string) bool        { return false }
 
 // AddTargets records the subject of m and adds no targets.
+func (g *fakeGateways) OutboundLinks() []*Conn { return nil }
+
 func (g *fakeGateways) AddTargets(_ *Publisher, m *Msg, _ []string) {
 	g.subjects = append(g.subjects, string(m.Subject))
 }

@@ -16,7 +16,7 @@ func (p *Publisher) findBurstReceivers() bool {
 	if mayBeTrackedResponse || p.broker.protocolLog.Load() != nil {
 		return false
 	}
-	if p.isRelayingFence() || p.conn.isIntercepted() {
+	if p.isRelayingFence() || p.conn.isIntercepted() || b.account.acc.isNumbering() {
 		return false
 	}
 	if !b.account.acc.isUnrestrictedSubject(b.subject) || p.failoverPreventsBurst() {

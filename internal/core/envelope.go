@@ -22,28 +22,32 @@ const envelopePrefix = "$_M:"
 // The tags of the fields, with their values. Package internal/trace/record/mark defines the values of the exported
 // ones.
 const (
-	tagIntent         = 1 + iota // one byte
-	tagPosition                  // the role as one byte; stream, creation time and index as 8 bytes each, big endian
-	TagDomain                    // the mark of a tracing domain
-	TagWatch                     // the mark of a watch
-	TagRecord                    // the mark of the sandbox's record
-	tagHandover                  // the byte 1
-	tagRelayFence                // a fenceID as a uvarint
-	tagPredatedFence             // a fenceID as a uvarint
-	tagPingGateways              // a uvarint
-	tagPingedGateways            // a uvarint
-	tagNotice                    // see Conn.SendNotice
-	TagRequest                   // the mark of a followed request
-	TagResponse                  // the mark of its response
-	tagRepeat                    // the byte 1
-	tagAuthUsers                 // see authUsers
-	tagKept                      // see keptAdd
-	tagPullRest                  // the byte 1
-	tagSender                    // a disclosure.Sender; it is sent among the marks
-	tagScope                     // see access.Scope.Encode
-	tagOnlyForImport             // the byte 1
-	tagReaders                   // a disclosure.Readers
-	tagParentSpan                // see linkMetadata.parentSpan; it is sent among the marks
+	tagIntent            = 1 + iota // one byte
+	tagPosition                     // the role as one byte; stream, creation time and index as 8 bytes each, big endian
+	TagDomain                       // the mark of a tracing domain
+	TagWatch                        // the mark of a watch
+	TagRecord                       // the mark of the sandbox's record
+	tagHandover                     // the byte 1
+	tagRelayFence                   // a fenceID as a uvarint
+	tagPredatedFence                // a fenceID as a uvarint
+	tagPingGateways                 // a uvarint
+	tagPingedGateways               // a uvarint
+	tagNotice                       // see Conn.SendNotice
+	TagRequest                      // the mark of a followed request
+	TagResponse                     // the mark of its response
+	tagRepeat                       // the byte 1
+	tagAuthUsers                    // see authUsers
+	tagKept                         // see keptAdd
+	tagPullRest                     // the byte 1
+	tagSender                       // a disclosure.Sender; it is sent among the marks
+	tagScope                        // see access.Scope.Encode
+	tagOnlyForImport                // the byte 1
+	tagReaders                      // a disclosure.Readers
+	tagParentSpan                   // see linkMetadata.parentSpan; it is sent among the marks
+	tagKeptFromLeafnodes            // the byte 1
+	tagSerial                       // a uvarint
+	tagWantsSerials                 // the byte 1
+	tagNextSeq                      // StreamPosition.NextSeq as a uvarint; it follows tagPosition
 )
 
 // envelope is the decoded metadata of a message between servers.
@@ -61,6 +65,7 @@ type envelope struct {
 	pingGateways   uint64  // asks the receiver to ping its gateways, and to confirm that with this id
 	pingedGateways uint64  // the confirmation
 	notice         string  // see Conn.SendNotice
+	wantsSerials   bool    // see Account.RequestSerialsAndWait
 }
 
 // isEnvelope reports whether a queue group name would be decoded as an envelope. No subscription may have such a name,
@@ -70,7 +75,7 @@ func isEnvelope[S subject.Bytes](name S) bool {
 }
 
 // envelopeStackBytes is enough for the fields of an envelope without trace marks, which then needs no allocation.
-const envelopeStackBytes = 48
+const envelopeStackBytes = 64
 
 // appendName appends the queue group name that encodes e to dst.
 func (e *envelope) appendName(dst []byte) []byte {
@@ -80,6 +85,7 @@ func (e *envelope) appendName(dst []byte) []byte {
 	}
 	if e.role != noPosition {
 		b = e.position.appendBytes(append(b, tagPosition, 1+positionBytes, byte(e.role)))
+		b = field.AppendNumber(b, tagNextSeq, e.position.NextSeq)
 	}
 	b = append(b, e.marks...)
 	if e.isHandover {
@@ -94,6 +100,13 @@ func (e *envelope) appendName(dst []byte) []byte {
 	if e.isOnlyForImport {
 		b = append(b, tagOnlyForImport, 1, 1)
 	}
+	if e.isKeptFromLeafnodes {
+		b = append(b, tagKeptFromLeafnodes, 1, 1)
+	}
+	if e.wantsSerials {
+		b = append(b, tagWantsSerials, 1, 1)
+	}
+	b = field.AppendNumber(b, tagSerial, e.serial)
 	if e.readers != "" {
 		b = field.AppendText(append(b, tagReaders), e.readers)
 	}
@@ -132,6 +145,8 @@ func decodeEnvelope(name []byte) (e envelope) {
 			}
 		case tag == tagPosition && len(value) > positionBytes && positionRole(value[0]).isValid():
 			e.role, e.position = positionRole(value[0]), positionFromBytes(value[1:])
+		case tag == tagNextSeq:
+			e.position.NextSeq = field.DecodeNumber(value)
 		case tag == TagDomain, tag == TagWatch, tag == TagRecord, tag == TagRequest, tag == TagResponse:
 			marks = field.AppendText(append(marks, tag), value)
 		case tag == tagHandover:
@@ -142,6 +157,12 @@ func decodeEnvelope(name []byte) (e envelope) {
 			e.hasPullRest = value[0] == 1
 		case tag == tagOnlyForImport:
 			e.isOnlyForImport = value[0] == 1
+		case tag == tagKeptFromLeafnodes:
+			e.isKeptFromLeafnodes = value[0] == 1
+		case tag == tagWantsSerials:
+			e.wantsSerials = value[0] == 1
+		case tag == tagSerial:
+			e.serial = field.DecodeNumber(value)
 		case tag == tagReaders:
 			e.readers = disclosure.Readers(value)
 		case tag == tagParentSpan:

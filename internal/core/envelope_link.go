@@ -47,6 +47,8 @@ func (t *linkTarget) addEnvelope(m *Msg) {
 	}
 	e.hasPullRest = m.hasPullRest
 	e.isOnlyForImport = m.isOnlyForImport
+	e.isKeptFromLeafnodes = m.isKeptFromLeafnodes
+	e.serial = m.serial
 	e.readers = t.readersOf(m)
 	if m.role != noPosition && !t.conn.Kind().IsLeafnode() {
 		e.role, e.position = m.role, m.position
@@ -144,6 +146,10 @@ const (
 
 func (p *Publisher) applyEnvelope(m *Msg) Arrival {
 	e := p.conn.readEnvelope(m.Queues)
+	if e.wantsSerials && m.Account != nil {
+		m.Account.beginSerials(p.kind)
+		return ConsumedArrival
+	}
 	if e.notice != "" {
 		if w := p.ensureLinkWitness(); w != nil {
 			w.ReceiveNotice(m.Account, e.notice)
@@ -159,6 +165,8 @@ func (p *Publisher) applyEnvelope(m *Msg) Arrival {
 	p.predatedFence = e.predatedFence
 	m.hasPullRest = e.hasPullRest
 	m.isOnlyForImport = e.isOnlyForImport
+	m.isKeptFromLeafnodes = e.isKeptFromLeafnodes && !p.kind.IsLeafnode()
+	m.serial = e.serial
 	m.sender = e.sender
 	m.readers = e.readers
 	m.parentSpan = e.parentSpan

@@ -77,7 +77,7 @@ func TestSubscribersForgeNoEnvelope(t *testing.T) {
 // A stream position crosses a route or gateway unchanged and without an allocation. It is neither sent to nor accepted
 // from a leafnode. [JC-83]
 func TestPositionOnLinks(t *testing.T) {
-	sent := &Msg{linkMetadata: linkMetadata{role: positionNeeded}, position: StreamPosition{StreamKey("A", []byte("S")), -1, LatestPosition}}
+	sent := &Msg{linkMetadata: linkMetadata{role: positionNeeded}, position: StreamPosition{StreamKey("A", []byte("S")), -1, LatestPosition, 7}}
 	for _, kind := range []Kind{KindRoute, KindGateway, KindLeafHub, KindLeafSpoke} {
 		route := &linkTarget{conn: newLink(KindRoute, true)}
 		target := &linkTarget{conn: newLink(kind, true)}

@@ -89,6 +89,10 @@ type linkMetadata struct {
 	hasPullRest bool
 	// isOnlyForImport is set by RestrictToImport.
 	isOnlyForImport bool
+	// isKeptFromLeafnodes is set by keepFromNamesakes.
+	isKeptFromLeafnodes bool
+	// serial is set by addSerial.
+	serial uint64
 	// sender is what the sender may learn; see Msg.Sender.
 	sender disclosure.Sender
 	// readers, if not empty, says which clients and leafnodes may get the message.

@@ -18,6 +18,8 @@ func (p *Publisher) isSpecial(m *Msg) bool {
 		return true
 	case m.Account.awaited.Load() != nil: // m may be the response to a traced request
 		return true
+	case m.Account.isNumbering():
+		return true
 	}
 	return p.conn != nil && p.conn.gatewayReplies.MayHaveEntries() // m may be a response for another cluster
 }
@@ -48,6 +50,9 @@ func mayConcernStream(m *Msg, r *sublist.Result[*Subscription]) bool {
 // publishSpecial is the slow path of Publish, and handles any message. It runs the steps that may refuse or
 // redirect m before it reaches the subscribers of its subject.
 func (p *Publisher) publishSpecial(m *Msg) (delivered bool) {
+	if m.Account.isNumbering() {
+		p.addSerial(m)
+	}
 	if m.Account.mayAwaitResponse(m.Subject) {
 		if done, delivered := p.publishPossibleResponse(m); done {
 			return delivered

@@ -49,9 +49,12 @@ func (a *Atomic) Load() Time { return Time(a.v.Load()) }
 // Store stores t.
 func (a *Atomic) Store(t Time) { a.v.Store(int64(t)) }
 
+// CompareAndSwap stores t if the stored Time is old, and reports whether it did.
+func (a *Atomic) CompareAndSwap(old, t Time) bool { return a.v.CompareAndSwap(int64(old), int64(t)) }
+
 // RenewAfter stores the current reading if the stored one is at least d old, and reports whether it did. Of several
 // concurrent callers, only one succeeds.
 func (a *Atomic) RenewAfter(d time.Duration) bool {
 	now, last := Now(), a.Load()
-	return now.Sub(last) >= d && a.v.CompareAndSwap(int64(last), int64(now))
+	return now.Sub(last) >= d && a.CompareAndSwap(last, now)
 }

@@ -15,6 +15,8 @@ type HeldMessage struct {
 	Scope string `json:"w,omitempty"`
 	// ForConsumer is set for a pull request, an acknowledgement or a flow control response.
 	ForConsumer bool `json:"c,omitempty"`
+	// Serial is the result of core.Msg.Serial.
+	Serial uint64 `json:"n,omitempty"`
 }
 
 // Size returns the total size of the subject, reply subject, header, payload and scope, in bytes.

@@ -2,7 +2,6 @@ package replica
 
 import (
 	"bytes"
-	"hash/maphash"
 	"slices"
 	"sync"
 
@@ -136,67 +135,4 @@ func signal(c chan<- struct{}) {
 	case c <- struct{}{}:
 	default:
 	}
-}
-
-// duplicateFilter detects publishes that arrive directly although the former leader has already forwarded them. It
-// counts the forwarded publishes by fingerprint. A separate publish with identical content looks like a duplicate, so
-// it may be dropped without an acknowledgement, but no publish is ever stored twice.
-type duplicateFilter struct {
-	hash   maphash.Hash
-	counts map[uint64]int // the number of forwarded publishes, by fingerprint
-	fences []core.Fence   // all duplicates predate them, so they can take the filter's place
-}
-
-func newDuplicateFilter(forwarded []catchup.HeldMessage) *duplicateFilter {
-	t := &duplicateFilter{counts: make(map[uint64]int, len(forwarded))}
-	for i := range forwarded {
-		t.counts[t.fingerprint(&forwarded[i])]++
-	}
-	return t
-}
-
-// consumeDuplicate reports whether m duplicates a forwarded publish. If so it decrements the count, because each
-// forwarded publish has at most one duplicate.
-func (t *duplicateFilter) consumeDuplicate(m *catchup.HeldMessage) bool {
-	key := t.fingerprint(m)
-	if t.counts[key] == 0 {
-		return false
-	}
-	t.counts[key]--
-	return true
-}
-
-// fingerprint hashes the parts of a publish that are the same on every path through the cluster. Servers change
-// headers in transit, so headers are included only if there is no reply subject to distinguish publishes.
-func (t *duplicateFilter) fingerprint(m *catchup.HeldMessage) uint64 {
-	t.hash.Reset()
-	write := func(b []byte) {
-		_, _ = t.hash.Write(b) // it never fails
-		_ = t.hash.WriteByte('\n')
-	}
-	if m.ForConsumer { // a stream may also store the messages for its consumers
-		write(nil)
-	}
-	write(m.Subject)
-	write(core.TrimGatewayPrefix(m.Reply))
-	for header := m.Header; len(m.Reply) == 0 && len(header) > 0; {
-		var line []byte
-		line, header, _ = bytes.Cut(header, []byte("\r\n"))
-		if isHeaderSetByPublisher(line) {
-			write(line)
-		}
-	}
-	write(m.Payload)
-	return t.hash.Sum64()
-}
-
-// serverHeaderPrefixes are the prefixes of the header lines that servers may add or change.
-var serverHeaderPrefixes = [][]byte{[]byte("NATS/"), []byte("Nats-Trace-"), []byte("Midge-Trace-"), []byte("traceparent"), []byte("Nats-Request-Info")}
-
-// isHeaderSetByPublisher reports whether a header line comes from the publisher, as opposed to one that servers may add
-// or change.
-func isHeaderSetByPublisher(line []byte) bool {
-	return len(line) > 0 && !slices.ContainsFunc(serverHeaderPrefixes, func(start []byte) bool {
-		return len(line) >= len(start) && bytes.EqualFold(line[:len(start)], start)
-	})
 }

@@ -113,7 +113,17 @@ func (rep *Replica) takeOver(r *leaderTransferState, from *catchup.LeaderTransfe
 
 // retireFilter waits until the duplicates of forwarded publishes have arrived, and then removes their filter.
 func (rep *Replica) retireFilter(filter *duplicateFilter) {
-	rep.pingRoutes(duplicateTimeout)
+	arrived := rep.pacer().join(roundTrip{rep.Stream.Env.Account, duplicateTimeout})
+	for isWaiting := true; isWaiting; {
+		rep.pacer().joinSerials(rep.Stream.Env.Account) // without a number, a new publish could pass for a duplicate
+		select {
+		case <-arrived:
+			isWaiting = false
+		case <-rep.Stream.Stopping():
+			isWaiting = false
+		case <-time.After(serialsRenewal):
+		}
+	}
 	rep.awaitSignal(nil, time.After(duplicateMargin))
 	rep.raiseFences(filter.fences) // for a duplicate that comes even later
 	_ = rep.Stream.Inspect(func() {

@@ -25,6 +25,7 @@ type transferPacer struct {
 	// nextTrips has an entry while a round trip is under way. Its value is closed when the round trip after that one
 	// ends, and is nil while nobody waits for it.
 	nextTrips map[roundTrip]chan struct{}
+	serials   map[*core.Account]chan struct{} // the recent results of joinSerials
 }
 
 // roundTrip describes a PING on all links that carry an account's messages.
@@ -88,6 +89,35 @@ func (p *transferPacer) takeNext(trip roundTrip) chan struct{} {
 		p.nextTrips[trip] = nil
 	}
 	return next
+}
+
+// serialsRenewal is the age at which a request for serial numbers is repeated. The rest of its lifetime is for a
+// transfer.
+const serialsRenewal = time.Second
+
+// joinSerials asks the servers to number an account's messages, unless that has just been done for another stream. The
+// result is closed when the messages that were sent without a number have arrived.
+func (p *transferPacer) joinSerials(acc *core.Account) <-chan struct{} {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if done := p.serials[acc]; done != nil {
+		return done
+	}
+	if p.serials == nil {
+		p.serials = make(map[*core.Account]chan struct{})
+	}
+	done := make(chan struct{})
+	p.serials[acc] = done
+	time.AfterFunc(serialsRenewal, func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		delete(p.serials, acc)
+	})
+	acc.Broker().Go("streams request serials", func() {
+		defer close(done)
+		acc.RequestSerialsAndWait(serialsTimeout)
+	})
+	return done
 }
 
 // pacer returns the transferPacer of the replica's server.

@@ -15,14 +15,14 @@ import (
 // A leadership transfer loses no message, because the subjects of the stream and of its consumers always have a
 // subscriber, and what arrives during the transfer is forwarded: [JC-40] [JC-92] [JC-93] [JC-122]
 //
-//  1. The leader holds publishes, pulls and acknowledgements back, notifies its successor, and starts the Raft
-//     transfer.
+//  1. The leader has the servers number the messages of its account. It then holds publishes, pulls and
+//     acknowledgements back, notifies its successor, and starts the Raft transfer.
 //  2. The successor sets a fence (fence.go), subscribes and holds messages back too. It reports to the leader when all
 //     servers know of its subscriptions.
 //  3. The former leader waits for messages in flight, unsubscribes, and forwards its held messages and its waiting
 //     pulls.
 //  4. The successor takes over the pulls. It processes the forwarded messages, and then its own held messages, except
-//     for duplicates of the forwarded ones (gate.go). Only now do its consumers deliver.
+//     for duplicates of the forwarded ones (duplicates.go). Only now do its consumers deliver.
 //
 // So the publishes of one client keep their order. No step is retried, and a successor that misses a step drops all
 // its held publishes. A failure therefore leaves publishes unacknowledged, but never stores one twice. The replica that
@@ -33,6 +33,8 @@ const (
 	transferTimeout = 2 * time.Second
 	// routeTimeout is how long a step of the transfer waits for a round trip on the routes to other servers.
 	routeTimeout = 500 * time.Millisecond
+	// serialsTimeout is how long a leader waits for each round trip of a request for serial numbers.
+	serialsTimeout = routeTimeout / 2
 	// forwardTimeout is how long a leader and its successor wait for each other's next step.
 	forwardTimeout = 3 * time.Second
 	// consumersTimeout is how long a replica waits for another leader to open the consumers. A successor may be waiting
@@ -125,6 +127,7 @@ func (rep *Replica) runOutgoingTransfer(server string, result chan<- error) {
 	var term uint64
 	var reply catchup.Response
 	if successor != "" {
+		rep.awaitSerials()
 		rep.runBetweenTurnsAndWait(func() { term = rep.closeGate(r) })
 	}
 	if term != 0 {
@@ -152,6 +155,13 @@ func (rep *Replica) runOutgoingTransfer(server string, result chan<- error) {
 		return
 	}
 	rep.finishOutgoingTransfer(r, successor, &reply)
+}
+
+// awaitSerials returns when the messages that the stream has yet to process have serial numbers. It does not wait for a
+// link that is overdue.
+func (rep *Replica) awaitSerials() {
+	rep.awaitSignal(rep.pacer().joinSerials(rep.Stream.Env.Account), nil)
+	rep.drainInbox()
 }
 
 // cancelIfStillLeader ends a transfer that has not begun, or that has left this replica the leader in the given term.

@@ -311,6 +311,7 @@ func (s *Stream) EnqueueForConsumer(c *consumer.Consumer, kind consumer.MessageK
 	}
 	it := inboxItem{kind: itemConsumer, consumer: c, messageKind: kind, subject: m.Subject, reply: m.Reply, header: m.Header(), payload: m.Payload()}
 	it.arrived = mono.From(p.Now())
+	it.serial = m.Serial()
 	return s.inbox.enqueue(it, p.DeferWorkForClient(s))
 }
 

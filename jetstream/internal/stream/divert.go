@@ -29,6 +29,7 @@ func (s *Stream) intercept(it *inboxItem) bool {
 
 func (it *inboxItem) toHeldMessage() catchup.HeldMessage {
 	m := catchup.HeldMessage{Subject: it.subject, Reply: it.reply, Header: it.header, Payload: it.payload, ForConsumer: it.kind == itemConsumer}
+	m.Serial = it.serial
 	if it.scope != nil {
 		m.Scope = it.scope.Encode(string(it.subject), maxHeldScopeBytes)
 	}
@@ -40,6 +41,7 @@ func (sm *StateMachine) Requeue(list []catchup.HeldMessage) {
 	items := make([]inboxItem, len(list))
 	for i, m := range list {
 		items[i] = inboxItem{kind: itemPublish, subject: m.Subject, reply: m.Reply, header: m.Header, payload: m.Payload, scope: access.DecodeScope(m.Scope)}
+		items[i].serial = m.Serial
 		if m.ForConsumer {
 			items[i].kind = itemConsumer
 		}

@@ -29,6 +29,7 @@ type inboxItem struct {
 	consumer    *consumer.Consumer   // for an itemConsumer; nil if only the subject names it
 	messageKind consumer.MessageKind // the kind of message, for an itemConsumer
 	arrived     mono.Time            // when an itemConsumer reached this server, or a publish a Suspension; 0 if unknown
+	serial      uint64               // see core.Msg.Serial
 	call        func()
 
 	// These fields are set for a message from the origin of a mirror or source. A source may need several attempts to

@@ -23,6 +23,7 @@ func (s *Stream) receivePublish(p *core.Publisher, sub *core.Subscription, m *co
 	}
 	it := inboxItem{kind: itemPublish, subject: m.Subject, reply: m.Reply, header: m.Header(), payload: m.Payload(), sender: p.Conn()}
 	it.isUntracked = p.IsUntrackedEntry(m)
+	it.serial = m.Serial()
 	if m.HdrLen > 0 && protocol.IsMQTTHousekeeping(m.Subject) && !s.acceptsMQTTDomain(&it) {
 		return false
 	}
