@@ -105,6 +105,9 @@ func (p *Publisher) publishSpecial(m *Msg) (delivered bool) {
 	if m.readers != "" {
 		r = p.keepReaders(m, r)
 	}
+	if subject.HasPrefix(m.Subject, ackPrefix) {
+		p.keepFromNamesakes(m, r)
+	}
 	return p.publishPossiblyToStream(m, r)
 }
 

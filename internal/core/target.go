@@ -39,6 +39,9 @@ func (p *Publisher) mayForward(sub *Subscription, m *Msg) bool {
 	if leadsToOrigin || p.arrivedOver(c, m) || c.isIsolatedFrom(m) {
 		return false
 	}
+	if m.isKeptFromLeafnodes && c.Kind().IsLeafnode() {
+		return false
+	}
 	if sub.viaImport != nil && (sub.viaImport.refuses(m.Subject) || p.importsServerTraffic(sub, m)) {
 		return false
 	}

@@ -1,9 +1,12 @@
 package consumer
 
 // A consumer in another JetStream domain may have the same name and stream name. The plain ack subjects of the two are
-// then alike, and cross leafnode connections, so each gets the other's acknowledgements. [J-110]
+// then alike, and cross leafnode connections, so each may get the other's acknowledgements. [J-110]
 
-import "github.com/midge-nats/midge/internal/pubsub/acksubject"
+import (
+	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/pubsub/acksubject"
+)
 
 // namesakeCache is the result of hasNamesake.
 type namesakeCache struct {
@@ -11,10 +14,26 @@ type namesakeCache struct {
 	exists     bool
 }
 
-// isAckForNamesake reports whether an acknowledgement names a message of another stream. That takes
-// a read, which other consumers are spared.
+// handleKeptAck handles an acknowledgement for which core.Msg.IsKeptFromLeafnodes holds. One that this consumer does
+// not await is published again. It then reaches the namesakes, and this consumer too.
+func (c *Consumer) handleKeptAck(m *Message) {
+	t, _ := acksubject.Parse(m.Subject)
+	if _, isPending := c.state.State().GetPending(t.StreamSeq); isPending && !c.namesOtherMessage(t) {
+		c.handleAck(m)
+		return
+	}
+	c.stream.SendWithIntent(core.IntentState, m.Subject, m.Reply, m.Header, m.Payload)
+}
+
+// isAckForNamesake reports whether an acknowledgement names a message that this consumer has not delivered, although a
+// namesake may have. That takes a read, which other consumers are spared.
 func (c *Consumer) isAckForNamesake(t acksubject.Numbers) bool {
-	if t.Time == 0 || !c.hasNamesake() {
+	return c.hasNamesake() && (t.StreamSeq > c.state.State().Delivered.Stream || c.namesOtherMessage(t))
+}
+
+// namesOtherMessage reports whether the timestamp in an ack subject is not that of the stream's message.
+func (c *Consumer) namesOtherMessage(t acksubject.Numbers) bool {
+	if t.Time == 0 {
 		return false
 	}
 	defer c.record.Release()

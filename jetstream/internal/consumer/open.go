@@ -142,6 +142,7 @@ type MessageKind uint8
 // The kinds of messages.
 const (
 	ackMessage             MessageKind = iota // an acknowledgement, on the ack subject of a delivery
+	keptAckMessage                            // one that has been kept from the consumer's namesakes
 	pullMessage                               // a request for messages
 	unreachablePullMessage                    // one whose reply subject had no subscriber when it arrived
 	flowMessage                               // the response to a flow control request
@@ -166,6 +167,9 @@ func (c *Consumer) subscribe() error {
 			// Only here can a client without a subscription be told from one that unsubscribes right after its request.
 			if kind == pullMessage && len(m.Reply) > 0 && !c.env.Account.HasInterest(m.Reply) {
 				return c.stream.EnqueueForConsumer(c, unreachablePullMessage, p, m)
+			}
+			if m.IsKeptFromLeafnodes() {
+				return c.stream.EnqueueForConsumer(c, keptAckMessage, p, m)
 			}
 			return c.stream.EnqueueForConsumer(c, kind, p, m)
 		}, core.WithBatchedInterest)
@@ -196,6 +200,8 @@ func (c *Consumer) Handle(m Message) {
 	switch m.Kind {
 	case ackMessage:
 		c.handleAck(&m)
+	case keptAckMessage:
+		c.handleKeptAck(&m)
 	case pullMessage, unreachablePullMessage:
 		c.recordPullInbox(m.Reply, m.Kind == pullMessage)
 		c.handlePull(&m)

@@ -52,6 +52,8 @@ type Stream interface {
 	// Send publishes a message to the subject dest and reports whether it had a receiver. If shownSubject is not nil,
 	// the receiver sees shownSubject instead of dest as the message's subject.
 	Send(dest, reply, shownSubject, header, payload []byte) bool
+	// SendWithIntent publishes a message at once, and reports whether it had a receiver.
+	SendWithIntent(intent core.PublishIntent, dest, reply, header, payload []byte) bool
 	// Deliver sends a stored message to the subject dest, and reports whether it had a receiver. If shownSubject is not
 	// nil, the receiver sees it as the message's subject. If needsCommit is true, the message is held back until the
 	// stream's Raft group has committed the delivery.

@@ -5,6 +5,7 @@ import (
 	"cmp"
 
 	"github.com/midge-nats/midge/internal/base/token"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/acksubject"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/protocol"
@@ -12,7 +13,7 @@ import (
 
 // The tokens that follow a consumer's identifier in its subjects.
 const (
-	plainAckTokens = ".*.*.*.*.*"
+	plainAckTokens = core.PlainAckTokens
 	fullAckTokens  = ".*.*.*.*.>"
 	flowTokens     = ".*"
 )
@@ -71,11 +72,11 @@ func ParseSubject(subj []byte) (name string, kind MessageKind) {
 
 // IsPull reports whether m asks for messages, as a pull request or as the acknowledgement +NXT.
 func (m *Message) IsPull() bool {
-	if m.Kind == ackMessage {
+	if m.IsAck() {
 		return len(m.Reply) > 0 && bytes.HasPrefix(m.Payload, ackNext)
 	}
 	return len(m.Reply) > 0 && m.Kind != flowMessage
 }
 
 // IsAck reports whether m is an acknowledgement of any kind.
-func (m *Message) IsAck() bool { return m.Kind == ackMessage }
+func (m *Message) IsAck() bool { return m.Kind == ackMessage || m.Kind == keptAckMessage }
