@@ -66,13 +66,13 @@ func TestShortLivedConsumers(t *testing.T) {
 	}
 }
 
-// A memory consumer is lost with the server. An interest stream then removes the messages that it kept only
+// An ephemeral memory consumer is lost with the server. An interest stream then removes the messages that it kept only
 // for that consumer, as on a delete, and keeps those that others need. [J-27]
 func TestLostMemoryConsumerReleasesMessages(t *testing.T) {
 	disk := vfs.NewMem()
 	b := startBench(t, disk, nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a.*"}, "retention": "interest"}))
-	must(t, b.createConsumer("S", map[string]any{"durable_name": "M", "ack_policy": "explicit", "mem_storage": true}))
+	must(t, b.createConsumer("S", map[string]any{"name": "M", "ack_policy": "explicit", "mem_storage": true, "inactive_threshold": time.Hour}))
 	must(t, b.createConsumer("S", map[string]any{"durable_name": "C", "ack_policy": "explicit"}))
 	fill(t, b, "a.1", "a.1", "a.2")
 	got, err := b.fetch("S", "C", 2)

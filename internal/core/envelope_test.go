@@ -24,7 +24,7 @@ func namesFor(e envelope, hasEnvelopes bool) [][]byte {
 
 var fullEnvelope = envelope{
 	linkMetadata: linkMetadata{intent: IntentSourcing, role: positionWritten},
-	position:     StreamPosition{1, 2, 3},
+	position:     StreamPosition{1, 2, 3, 0},
 	marks:        "\x03\x10\x01\x01\x24\x03abc\x031.2\x04span" + "\x04\x0a\x00\x00\x01\x03def\x013\x00" + "\x05\x01\x23",
 }
 

@@ -8,10 +8,13 @@ func TestWrittenPositions(t *testing.T) {
 	t.Parallel()
 	w := &writtenPositions{byStream: make(map[uint64]StreamPosition)}
 	for _, c := range []struct{ noted, want StreamPosition }{
-		{StreamPosition{1, 10, 5}, StreamPosition{1, 10, 5}},
-		{StreamPosition{1, 10, 4}, StreamPosition{1, 10, 5}},
-		{StreamPosition{1, 11, 0}, StreamPosition{1, 11, 0}},
-		{StreamPosition{1, 10, 9}, StreamPosition{1, 11, 0}},
+		{StreamPosition{1, 10, 5, 0}, StreamPosition{1, 10, 5, 0}},
+		{StreamPosition{1, 10, 4, 0}, StreamPosition{1, 10, 5, 0}},
+		{StreamPosition{1, 11, 0, 0}, StreamPosition{1, 11, 0, 0}},
+		{StreamPosition{1, 10, 9, 0}, StreamPosition{1, 11, 0, 0}},
+		{StreamPosition{1, 11, 1, 5}, StreamPosition{1, 11, 1, 0}}, // no mirror has the earlier write
+		{StreamPosition{1, 12, 1, 5}, StreamPosition{1, 12, 1, 5}},
+		{StreamPosition{1, 12, 0, 4}, StreamPosition{1, 12, 1, 5}},
 	} {
 		w.record(c.noted)
 		if got, ok := w.find(1); !ok || got != c.want {
@@ -24,12 +27,12 @@ func TestWrittenPositions(t *testing.T) {
 	if got, ok := w.find(5000); ok {
 		t.Errorf("a stream without writes needs %v", got)
 	}
-	w.record(StreamPosition{5000, 12, 1})
-	w.record(StreamPosition{1, 12, 2})
-	if got, ok := w.find(5000); !ok || got != (StreamPosition{5000, LatestPosition, LatestPosition}) || len(w.byStream) != maxRememberedStreams {
+	w.record(StreamPosition{5000, 12, 1, 0})
+	w.record(StreamPosition{1, 12, 2, 0})
+	if got, ok := w.find(5000); !ok || got != (StreamPosition{5000, LatestPosition, LatestPosition, 0}) || len(w.byStream) != maxRememberedStreams {
 		t.Errorf("past the limit: %v, with %d streams", got, len(w.byStream))
 	}
-	if got, _ := w.find(1); got != (StreamPosition{1, 12, 2}) {
+	if got, _ := w.find(1); got != (StreamPosition{1, 12, 2, 0}) {
 		t.Errorf("a known stream past the limit: %v", got)
 	}
 }

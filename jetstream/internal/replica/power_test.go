@@ -40,10 +40,12 @@ func (x *trio) restart(i int) {
 // storedPayloads returns the payloads of the messages in the replica on server i.
 func (x *trio) storedPayloads(i int) (list []string) {
 	var r store.Record
-	for seq := uint64(1); x.brokers[i].stream.Messages.Load(seq, &r) == nil; seq++ {
+	for {
+		if _, err := x.brokers[i].stream.Messages.Next(nil, r.Seq+1, &r); err != nil {
+			return list
+		}
 		list = append(list, string(r.Payload))
 	}
-	return list
 }
 
 // With a sync_interval, a server that loses power also loses the messages that it has just acknowledged. It gets them

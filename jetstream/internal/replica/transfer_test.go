@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
 )
 
@@ -45,26 +46,55 @@ func (x *trio) expectStored(want ...string) {
 // reaches the successor late. Each is stored once, in order. [JC-40]
 func TestForwardingStoresEachPublishOnce(t *testing.T) {
 	withTrio(t, func(t *testing.T, x *trio) {
+		send := func(server int, text string) { // as from a nats-server, without a serial number
+			b := x.brokers[server]
+			route := b.account.Broker().NewPublisher(core.KindRoute)
+			route.PublishWithIntent(core.IntentServer, b.account, []byte("s.x"), nil, nil, []byte(text))
+			route.EndBatch()
+		}
 		x.transferWith(func(s catchup.LeaderTransferStep) bool {
 			switch s {
 			case catchup.StepAnnounceTransfer:
-				x.send(0, "s.x", "", "leader")
+				send(0, "leader")
 			case catchup.StepReady:
 				for _, server := range []int{0, 1} {
-					x.send(server, "s.x", "", "both")
-					x.send(server, "s.x", "", "both")
+					send(server, "both")
+					send(server, "both")
 				}
-				x.send(0, "s.x", "", "late")
+				send(0, "late")
 			default:
 			}
 			return true
 		})
 		<-time.After(duplicateMargin / 2)
-		x.send(1, "s.x", "", "late")
-		x.send(1, "s.x", "", "both")
-		x.send(1, "s.x", "", "successor")
+		send(1, "late")
+		send(1, "both")
+		send(1, "successor")
 		x.expectStored("leader", "both", "both", "late", "both", "successor")
 	})
+}
+
+// Serial numbers tell equal publishes apart. Where one copy has none, the content decides. [JC-40]
+func TestDuplicateFilter(t *testing.T) {
+	for _, tt := range []struct {
+		forwarded, direct []uint64
+		want              []bool
+	}{
+		{[]uint64{1, 2}, []uint64{2, 3, 2}, []bool{true, false, false}},
+		{[]uint64{0}, []uint64{1, 2}, []bool{true, false}},
+		{[]uint64{1}, []uint64{0, 0}, []bool{true, false}},
+	} {
+		var forwarded []catchup.HeldMessage
+		for _, serial := range tt.forwarded {
+			forwarded = append(forwarded, catchup.HeldMessage{Serial: serial})
+		}
+		filter := newDuplicateFilter(forwarded)
+		for i, serial := range tt.direct {
+			if got := filter.consumeDuplicate(&catchup.HeldMessage{Serial: serial}); got != tt.want[i] {
+				t.Errorf("%v: publish %d is a duplicate: %v", tt, i, got)
+			}
+		}
+	}
 }
 
 // The successor waits for as long as the leader keeps forwarding, however long all steps take together. [JC-40]
