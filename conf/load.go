@@ -46,7 +46,10 @@ func decodeIntoOptions(o *Options, t *tree, name string) (*Options, *Report, err
 		d.report.Notes = append(d.report.Notes, Problem{Pos: Pos(at), Text: "'}' closes nothing, and is ignored"})
 	}
 	d.refusePostQuantumKeys(&node{Value: t})
-	if len(d.problems) == 0 { // the options would only call such keys invalid
+	d.removeNulls(name, &node{Value: t}, false)
+	o.positions = optionPositions{}
+	o.positions.add("", t, maxOptionPathDepth)
+	if len(d.problems) == 0 { // the options would only call such values invalid
 		decodeBlock(d, topLevelFields, d.o, t, unknownField)
 		d.runFinalChecks()
 	}
@@ -54,8 +57,6 @@ func decodeIntoOptions(o *Options, t *tree, name string) (*Options, *Report, err
 	if len(d.problems) > 0 {
 		return nil, d.report, &Errors{d.problems}
 	}
-	o.positions = optionPositions{}
-	o.positions.add("", t, maxOptionPathDepth)
 	ineffective := o.findIneffectiveOptions()
 	o.Notes = slices.Clone(d.report.Notes)
 	d.report.Notes = slices.Concat(d.report.Notes, ineffective.notes, ineffective.warnings)

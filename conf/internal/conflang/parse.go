@@ -1,6 +1,7 @@
 package conflang
 
 import (
+	"encoding/json"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -38,6 +39,7 @@ type parser struct {
 	scopes           []*Tree          // the maps that enclose the current position, outermost first
 	expandingEnvVars map[string]bool  // environment variables whose values are being parsed, to detect cycles
 	usage            *expansionCounts // shared with the parsers of included files and environment variables
+	isJSON           bool             // the whole text is valid JSON
 	inSecret         bool             // the value being read may be a password
 	surplusBraces    []Pos            // positions of unmatched closing braces at the end of the file
 }
@@ -58,6 +60,7 @@ func ParseText(text, name string) (*Tree, error) {
 
 func (p *parser) parse() (t *Tree, err error) {
 	p.line = 1
+	p.isJSON = json.Valid([]byte(p.text))
 	if p.expandingEnvVars == nil {
 		p.expandingEnvVars = make(map[string]bool)
 	}
@@ -228,15 +231,19 @@ func (p *parser) parseEntry(t *Tree) {
 	p.inSecret = outer || redact.IsSecretName(key)
 	value := p.parseValue()
 	p.inSecret = outer
-	if value.EmptyVariable != "" && slices.Contains(protectingKeys, strings.ToLower(key)) {
+	switch {
+	case !slices.Contains(protectingKeys, strings.ToLower(key)):
+	case value.EmptyVariable != "":
 		failAtVariable(value.EmptyVariable, value.Pos.Line, "set the environment variable, or remove the option",
 			fmt.Errorf("is empty, and '%s' would protect nothing", key))
+	case p.isJSON && value.Value == "":
+		p.failWithRemedy("give it a value, or remove the option", fmt.Sprintf("%q is empty, and would protect nothing", key))
 	}
 	t.add(&Field{Key: key, Pos: pos, Node: value})
 }
 
 // protectingKeys are the options whose empty value turns a login or encryption off. A variable that somebody forgot to
-// set must not do that, although it does on nats-server.
+// set must not do that, although it does on nats-server. In JSON, the program that wrote the file has filled it in.
 var protectingKeys = []string{"password", "pass", "token", "key", "ek", "encryption_key"}
 
 // redactWord returns word with any secrets redacted, so that an error message can quote it. [C-23]
@@ -248,12 +255,16 @@ func (p *parser) redactWord(word string) string {
 }
 
 // skipSeparator skips the optional "=" or ":" and the white space between a key and its value. The value may be on a
-// later line, with one exception: at the top level of the file, a value after "=" or ":" must begin on the same line.
+// later line, with one exception: at the top level of the file, a value after "=" or ":" must begin on the same line,
+// unless the file is JSON.
 func (p *parser) skipSeparator() {
+	if p.isJSON {
+		p.skipSpaceAndComments()
+	}
 	if p.peek() == ':' || p.peek() == '=' {
 		p.offset++
 		p.skipBlanks()
-		if len(p.scopes) == 1 {
+		if len(p.scopes) == 1 && !p.isJSON {
 			return
 		}
 	}
@@ -262,8 +273,9 @@ func (p *parser) skipSeparator() {
 
 func (p *parser) parseKey() string {
 	switch p.peek() {
-	// Escape sequences are not interpreted in a quoted key.
-	case '"', '\'':
+	case '"':
+		return p.parseQuotedKey()
+	case '\'':
 		return p.parseRawString()
 	}
 	begin := p.offset

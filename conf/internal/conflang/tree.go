@@ -26,7 +26,7 @@ type Field struct {
 	UsedAsVariable bool // the field is referenced as a variable, so its key need not be a known option
 }
 
-// Node is one value: string, int64, float64, bool, time.Time, *Tree or []*Node.
+// Node is one value: string, int64, float64, bool, time.Time, Null, *Tree or []*Node.
 type Node struct {
 	Value  any
 	Quoted bool // the value was written in single or double quotes
@@ -49,6 +49,12 @@ func (t *Tree) add(fields ...*Field) {
 		t.Fields = append(t.Fields, f)
 		t.byName[f.Key] = f
 	}
+}
+
+// Delete removes all fields with the given key.
+func (t *Tree) Delete(key string) {
+	t.Fields = slices.DeleteFunc(t.Fields, func(f *Field) bool { return f.Key == key })
+	delete(t.byName, key)
 }
 
 // Get returns the last field with the given key, or nil if there is none. The key is case-sensitive.

@@ -103,7 +103,9 @@ func (p *parser) parseQuotedString() string {
 		case '"':
 			return b.String()
 		case '\\':
-			p.parseEscape(&b)
+			if !p.parseJSONEscape(&b) {
+				p.parseEscape(&b)
+			}
 		default:
 			b.WriteByte(c)
 		}
@@ -201,10 +203,13 @@ func mappingFunctionLength(s string) int {
 	return end + len("}}")
 }
 
-// parseUnquoted parses an unquoted value: a boolean, a number, a date or, if it is none of these, a string.
+// parseUnquoted parses an unquoted value: null, a boolean, a number, a date or, if it is none of these, a string.
 func (p *parser) parseUnquoted() any {
 	begin := p.offset
 	w := p.readWord()
+	if w == string(null) {
+		return null
+	}
 	switch strings.ToLower(w) {
 	case "true", "yes", "on":
 		return true
@@ -212,6 +217,9 @@ func (p *parser) parseUnquoted() any {
 		return false
 	case "":
 		p.fail("Expected value but found '%c'", p.peekRune())
+	}
+	if p.isJSON && strings.ContainsAny(w, ".eE") {
+		return p.parseJSONFloat(w)
 	}
 	if digits, unit, ok := SplitInteger(w); ok {
 		return p.applyUnit(digits, unit)
