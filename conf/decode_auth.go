@@ -202,7 +202,9 @@ func init() {
 // field of each leafnode user.
 func (d *decoder) runFinalChecks() {
 	o := d.o
-	if !d.accountsHaveErrors {
+	mistakes := o.expandAccountHashes()
+	d.problems = append(d.problems, mistakes...)
+	if !d.accountsHaveErrors && len(mistakes) == 0 {
 		for _, p := range CheckImports(o.Accounts) {
 			p.Pos = Pos(d.accountsPos)
 			d.problems = append(d.problems, p)

@@ -51,7 +51,7 @@ func init() {
 
 func (d *decoder) decodeExportSubject(f *field, to *string) {
 	v, ok := typedValue[string](d, f)
-	if ok && !subject.Valid(v) {
+	if ok && !isValidOnceExpanded(v) {
 		d.fail(f.Pos, "subject %q is not a valid subject", v)
 	}
 	*to = v

@@ -4,7 +4,6 @@ import (
 	"strings"
 
 	"github.com/midge-nats/midge/internal/base/wording"
-	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
 // importSource identifies what an import refers to: the exporting account and the subject in that account.
@@ -72,7 +71,7 @@ func (d *decoder) decodeImportSource(f *field) (s importSource) {
 	switch {
 	case s.account == "" || s.subject == "":
 		d.fail(f.Pos, "Expect an account name and a subject")
-	case !subject.Valid(s.subject):
+	case !isValidOnceExpanded(s.subject):
 		d.fail(f.Pos, "subject %q is not a valid subject", s.subject)
 	}
 	return s

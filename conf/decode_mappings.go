@@ -98,33 +98,21 @@ func parseWeight(v any) (uint8, error) {
 	return uint8(n), nil
 }
 
-// checkMapping reports the first invalid destination of m. It runs its checks in the same order as nats-server.
+// checkMapping reports the first invalid destination of m.
 func (d *decoder) checkMapping(m *Mapping, at position) {
-	fail := func(err string) {
+	rule := subject.Mapping{Source: m.Source}
+	for _, dest := range m.Destinations {
+		expanded, err := subject.ExpandAccountHashes(dest.Subject, "account", "")
+		if err != nil {
+			return // runFinalChecks reports it
+		}
+		rule.Dests = append(rule.Dests, subject.MappingDest{Subject: expanded, Percent: int(dest.Weight), Cluster: dest.Cluster})
+	}
+	if err := rule.Check(); err != nil {
 		to := ""
 		if len(m.Destinations) == 1 {
 			to = fmt.Sprintf(" to %q", m.Destinations[0].Subject)
 		}
-		d.fail(at, "Error adding mapping for %q%s : %s", m.Source, to, err)
-	}
-	type key struct{ subject, cluster string }
-	seen := make(map[key]bool)
-	total := make(map[string]int)
-	for _, dest := range m.Destinations {
-		k := key{dest.Subject, dest.Cluster}
-		if seen[k] {
-			fail(fmt.Sprintf("duplicate entry for %q", dest.Subject))
-			return
-		}
-		seen[k] = true
-		total[dest.Cluster] += int(dest.Weight)
-		if total[dest.Cluster] > 100 {
-			fail("total weight needs to be <= 100")
-			return
-		}
-		if _, err := subject.NewTransform(m.Source, dest.Subject); err != nil {
-			fail(err.Error())
-			return
-		}
+		d.fail(at, "Error adding mapping for %q%s : %v", m.Source, to, err)
 	}
 }

@@ -14,7 +14,7 @@ type optionPositions map[string]Pos
 
 // canonicalNames maps the aliases of options to the canonical names that option paths use.
 var canonicalNames = map[string]string{
-	"ws": "websocket", "leaf": "leafnodes", "pass": "password", "username": "user", "first": "handshake_first", "immediate": "handshake_first",
+	"authentication": "authorization", "ws": "websocket", "leaf": "leafnodes", "pass": "password", "username": "user", "first": "handshake_first", "immediate": "handshake_first",
 	"account_resolver": "resolver", "accounts_resolver": "resolver", "auth_hook": "auth_callout",
 	"permissions": "default_permissions", "default_permission": "default_permissions",
 	"max_conn":    "max_connections",
@@ -55,5 +55,9 @@ func (o *Options) RemotePos(r *RemoteLeafOpts, option string) Pos {
 	if r == nil {
 		return Pos{}
 	}
-	return o.positions[remotesPath+"."+strconv.Itoa(slices.IndexFunc(o.LeafNode.Remotes, r.Same))+"."+option]
+	return o.remotePos(slices.IndexFunc(o.LeafNode.Remotes, r.Same), option)
+}
+
+func (o *Options) remotePos(index int, option string) Pos {
+	return o.positions[remotesPath+"."+strconv.Itoa(index)+"."+option]
 }

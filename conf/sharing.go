@@ -55,6 +55,16 @@ func namesOfAccounts(accounts []*Account) []string {
 // addExportOrImport adds an export or an import to the account. If the account is bound to a running server, the change
 // is also applied to that server.
 func (a *Account) addExportOrImport(e *Export, im *Import) error {
+	x := &hashExpander{account: a.Name}
+	if e != nil {
+		x.expandExport(e)
+	}
+	if im != nil {
+		x.expandImport(im)
+	}
+	if len(x.problems) > 0 {
+		return &Errors{x.problems}
+	}
 	if a.running != nil {
 		if err := a.running.Share(e, im); err != nil {
 			return err

@@ -108,23 +108,35 @@ func (t *Transform) parseToken(token string, forImport bool) (transformStep, err
 		s.tokenIndex, err = t.wildcardPosition(index, token)
 		return s, err
 	}
-	call, opened := strings.CutPrefix(token, "{{")
-	call, closed := strings.CutSuffix(call, "}}")
-	if !opened || !closed || call == "" {
+	if !strings.HasPrefix(token, "{{") || !strings.HasSuffix(token, "}}") || token == "{{}}" {
 		return s, nil
 	}
-	name, list, ok := strings.Cut(strings.TrimSpace(call), "(")
-	list, closed = strings.CutSuffix(list, ")")
-	if !ok || !closed {
+	name, list, ok := cutCall(token)
+	if !ok {
 		return s, &DestinationError{Problem: ProblemFunction, Token: token}
 	}
-	return t.parseCall(token, strings.TrimSpace(name), list, forImport)
+	return t.parseCall(token, name, list, forImport)
+}
+
+// cutCall splits a token of the form {{name(args)}}. The name is "" if the token has another form.
+func cutCall(token string) (name, args string, ok bool) {
+	call, isOpened := strings.CutPrefix(token, "{{")
+	call, isClosed := strings.CutSuffix(call, "}}")
+	name, args, _ = strings.Cut(strings.TrimSpace(call), "(")
+	args, hasArgs := strings.CutSuffix(args, ")")
+	if !isOpened || !isClosed || !hasArgs {
+		return "", "", false
+	}
+	return strings.TrimSpace(name), args, true
 }
 
 // parseCall compiles a call of the named mapping function. argText is the text between the parentheses.
 func (t *Transform) parseCall(token, name, argText string, forImport bool) (transformStep, error) {
 	fail := func(problem string) (transformStep, error) {
 		return transformStep{}, &DestinationError{Problem: problem, Token: token}
+	}
+	if isHash, _ := classifyHashFunction(name); isHash { // an account's own mappings have been expanded
+		return fail(ProblemContext)
 	}
 	i := slices.IndexFunc(signatures, func(s functionSignature) bool { return matchesFunctionName(name, s.words) })
 	if i < 0 {

@@ -11,6 +11,8 @@ var (
 	ErrInvalidSubject = errors.New("invalid subject")
 	// ErrNotInvertible is the error for inverting a transform that loses or changes tokens.
 	ErrNotInvertible = errors.New("transform cannot be inverted")
+	// ErrUnknownFunction is the error for text in double braces that ExpandPattern cannot replace.
+	ErrUnknownFunction = errors.New("unknown function: the text in {{ }} has to be account-hash(), or account-hash-import() in an import, and a whole token")
 )
 
 // DestinationError is the error for an invalid mapping destination. Its text matches nats-server's, because users see
@@ -28,6 +30,7 @@ type DestinationError struct {
 const (
 	ProblemIndex          = "wildcard index out of range"
 	ProblemFunction       = "unknown function"
+	ProblemContext        = "function is not available in this context"
 	ProblemTooFewArgs     = "not enough arguments passed to the function"
 	ProblemTooManyArgs    = "too many arguments passed to the function"
 	ProblemArgument       = "function argument is invalid or in the wrong format"

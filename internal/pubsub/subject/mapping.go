@@ -1,6 +1,7 @@
 package subject
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 )
@@ -18,6 +19,27 @@ type MappingDest struct {
 	Subject string
 	Percent int
 	Cluster string
+}
+
+// Check returns the first mistake in the destinations, whatever their cluster, in the order of nats-server's checks.
+func (m Mapping) Check() error {
+	seen := make(map[MappingDest]bool)
+	total := make(map[string]int)
+	for _, d := range m.Dests {
+		key := MappingDest{Subject: d.Subject, Cluster: d.Cluster}
+		if seen[key] {
+			return fmt.Errorf("duplicate entry for %q", d.Subject)
+		}
+		seen[key] = true
+		total[d.Cluster] += d.Percent
+		if total[d.Cluster] > 100 {
+			return errors.New("total weight needs to be <= 100")
+		}
+		if _, err := NewTransform(m.Source, d.Subject); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Mappings are an account's compiled subject mappings. They are immutable.
