@@ -72,7 +72,7 @@ func TestPushRefused(t *testing.T) {
 		{"signed by itself", "$SYS.REQ.CLAIMS.UPDATE", self, "jwt update resulted in error - account not signed by a trusted operator"},
 		{
 			"invalid", "$SYS.ACCOUNT." + r.app.public + ".CLAIMS.UPDATE", invalid,
-			"jwt validation failed - validation errors: [subject \"a..b\" cannot contain consecutive `.`]",
+			"jwt validation failed - validation errors: [export of \"a..b\": subject \"a..b\" cannot contain consecutive `.`]",
 		},
 	} {
 		if a := request(t, sys, c.subject, c.payload); a.Error.Code != 500 || a.Error.Description != c.want {

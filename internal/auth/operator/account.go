@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/midge-nats/midge/internal/auth/resolver"
@@ -46,31 +47,49 @@ type export struct {
 	core  *core.Export
 }
 
+// parsedJWT is a validated account JWT together with its decoded claims.
+type parsedJWT struct {
+	token    string
+	claims   *jwt.AccountClaims
+	mistakes []error // see siftEntries
+	version  uint64  // the account's entry in Manager.versions before the JWT was read
+}
+
 // parseAccount decodes and validates an account JWT. The JWT's subject must equal id, and its issuer must be trusted.
 // An expired JWT is accepted; account.expired checks for that.
-func (t *Trust) parseAccount(id, token string) (*jwt.AccountClaims, error) {
+func (t *Trust) parseAccount(id, token string) (p parsedJWT, err error) {
 	c, err := resolver.Decode(token)
 	if err != nil {
-		return nil, err
+		return p, err
 	}
 	if err := t.Algorithms.Check(token); err != nil {
-		return nil, err
+		return p, err
 	}
 	if c.Subject != id {
-		return nil, errSubjectMismatch
+		return p, errSubjectMismatch
 	}
 	if err := t.checkIssuer(c.Issuer); err != nil {
-		return nil, err
+		return p, err
 	}
-	vr, err := validate(c)
+	rest := *c
+	rest.Imports, rest.Exports, rest.Mappings = nil, nil, nil
+	vr, err := validate(&rest)
 	if err != nil {
-		return nil, err
+		return p, err
 	}
 	resolver.Validate(token, c, vr)
 	if vr.IsBlocking(false) {
-		return nil, &validationError{joinIssues(vr)}
+		return p, &validationError{joinIssues(vr)}
 	}
-	return c, nil
+	return parsedJWT{token: token, claims: c, mistakes: siftEntries(c)}, nil
+}
+
+// checkPushable returns an error if the JWT has a mistake.
+func (p parsedJWT) checkPushable() error {
+	if len(p.mistakes) == 0 {
+		return nil
+	}
+	return &validationError{strings.ReplaceAll(errors.Join(p.mistakes...).Error(), "\n", ", ")}
 }
 
 // errDataLimit is logged as a warning for an account whose claims set the "data" limit. Neither midge nor nats-server
@@ -102,10 +121,6 @@ func (m *Manager) compileAccount(id, token string, c *jwt.AccountClaims) (a *acc
 	a.isStrict = m.Trust.isStrict(token, c)
 	a.traceView, problems = traceViewOf(c.Tags)
 	for _, e := range c.Exports {
-		if !subject.Valid(string(e.Subject)) {
-			problems = append(problems, fmt.Errorf("export of %q: invalid subject", e.Subject))
-			continue
-		}
 		err := m.checkSubjectLength(string(e.Subject))
 		if err == nil && e.Latency != nil {
 			err = m.checkSubjectLength(string(e.Latency.Results))
@@ -123,7 +138,9 @@ func (m *Manager) compileAccount(id, token string, c *jwt.AccountClaims) (a *acc
 		}
 		if err != nil {
 			problems = append(problems, fmt.Errorf("mapping of %.128q: %w", r.Source, err))
+			return true
 		}
+		_, err = subject.NewMappings([]subject.Mapping{r}, m.cluster()) // siftEntries has reported it
 		return err != nil
 	})
 	if m.Mappings != nil {

@@ -81,6 +81,9 @@ func (m *Manager) identifyUser(c *core.Conn, u *User) (*auth.Identity, error) {
 	if err != nil {
 		return nil, fmt.Errorf("account JWT lookup error: %w", err)
 	}
+	if err := m.Trust.checkIssuerExpiry(a.claims.Issuer, time.Now()); err != nil {
+		return nil, fmt.Errorf("%w: reload a renewed one", err)
+	}
 	id := &auth.Identity{Method: auth.ByJWT}
 	return id, a.fillIdentity(id, c, u, time.Now())
 }

@@ -82,7 +82,7 @@ func (s *Service) updateAccount(id, token string) (outcome string, err error) {
 	case s.dir.HasSpaceFor(id) || s.manager.isUsedOrImported(id):
 		return textCacheUpdated, s.manager.UpdateAccount(id, token)
 	}
-	return textCacheSkipped, s.manager.CheckToken(id, token)
+	return textCacheSkipped, s.manager.checkPush(id, token)
 }
 
 // handleList responds with the public keys of all accounts in the resolver's directory.

@@ -126,14 +126,14 @@ func FuzzAccountClaims(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c, err := trust.parseAccount(accKey, signRawToken(t, op, goodHeader, string(claims)))
+		p, err := trust.parseAccount(accKey, signRawToken(t, op, goodHeader, string(claims)))
 		if err != nil && text == seed {
 			t.Fatalf("no seed gets as far as compileAccount: %v", err)
 		}
 		if err != nil {
 			return
 		}
-		m := New(Config{Broker: broker, Trust: trust})
+		c, m := p.claims, New(Config{Broker: broker, Trust: trust})
 		a, _ := m.compileAccount(accKey, "", c)
 		for _, im := range c.Imports {
 			remote, _ := importSubjects(im)

@@ -80,9 +80,6 @@ func importSubjects(im *jwt.Import) (remote, local string) {
 // permission expires, or the zero time if it never does. If several exports cover the subject, only the narrowest one
 // is considered.
 func (a *account) authorizeImport(importer *account, im *jwt.Import, remote string, now time.Time) (*core.Export, time.Time, error) {
-	if !subject.Valid(remote) {
-		return nil, time.Time{}, errors.New("invalid subject")
-	}
 	var e *export
 	for i := range a.exports {
 		x := &a.exports[i]

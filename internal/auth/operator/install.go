@@ -49,7 +49,7 @@ func (m *Manager) install(u *accountUpdate, id string, p parsedJWT) {
 		return
 	}
 	a, problems := m.compileAccount(id, p.token, p.claims)
-	m.logProblems(a, problems)
+	m.logProblems(a, slices.Concat(p.mistakes, problems))
 	a.core = m.Broker.Account(id)
 	if old != nil {
 		m.unload(old)

@@ -184,10 +184,13 @@ func (m *Manager) LeftAccount(*core.Account) {}
 // Closed implements core.ConnObserver.
 func (m *Manager) Closed(*core.Conn, protocol.CloseReason) {}
 
-// CheckToken returns an error if token is not a valid JWT for the given account. An expired JWT is not an error.
-func (m *Manager) CheckToken(id, token string) error {
-	_, err := m.Trust.parseAccount(id, token)
-	return err
+// checkPush returns the error for a push of token that the server does not store. An expired JWT is not an error.
+func (m *Manager) checkPush(id, token string) error {
+	p, err := m.Trust.parseAccount(id, token)
+	if err != nil {
+		return err
+	}
+	return p.checkPushable()
 }
 
 // applyTokens applies stored JWTs to the accounts that are loaded, or that a loaded account imports from. In the same

@@ -165,13 +165,6 @@ func (m *Manager) loadedAccount(id string) *account {
 	return m.accounts[id]
 }
 
-// parsedJWT is a validated account JWT together with its decoded claims.
-type parsedJWT struct {
-	token   string
-	claims  *jwt.AccountClaims
-	version uint64 // the account's entry in Manager.versions before the JWT was read
-}
-
 func (m *Manager) accountVersion(id string) uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -230,12 +223,13 @@ func (m *Manager) fetchToken(ctx context.Context, id string, warnf func(format s
 			warnf("Account fetch failed: %v", err)
 			return nil, err
 		}
-		c, err := m.Trust.parseAccount(id, token)
+		p, err := m.Trust.parseAccount(id, token)
 		if err != nil {
 			warnf("Account [%s] refused: %v", id, err)
 			return nil, err
 		}
-		return parsedJWT{token, c, version}, nil
+		p.version = version
+		return p, nil
 	})
 	if err != nil {
 		return parsedJWT{}, err

@@ -21,7 +21,7 @@ func (m *Manager) Open(s *Source, preload map[string]string) error {
 	defer s.mu.Unlock()
 	saved := make(map[string]parsedJWT) // no account is loaded yet
 	for id, token := range preload {
-		if err := m.CheckToken(id, token); err != nil {
+		if _, err := m.Trust.parseAccount(id, token); err != nil {
 			m.Broker.Log().Errorf("Account [%s] in resolver_preload is refused, none of its users can connect: %v", id, err)
 			continue
 		}
@@ -64,7 +64,7 @@ func (m *Manager) Reload(next *Trust, preload map[string]string, memory *resolve
 	hasOtherKeys := m.Trust.adoptKeys(next)
 	saved := make(map[string]parsedJWT)
 	for id, token := range preload {
-		from := fromPush
+		from := fromReload
 		if token == s.preload[id] {
 			if !hasOtherKeys {
 				continue
@@ -107,7 +107,7 @@ func (m *Manager) recheckIssuers(saved map[string]parsedJWT, gone []string) []st
 			gone = append(gone, id)
 			continue
 		}
-		saved[id] = parsedJWT{a.token, a.claims, m.versions[id]}
+		saved[id] = parsedJWT{token: a.token, claims: a.claims, version: m.versions[id]}
 	}
 	return gone
 }

@@ -32,8 +32,9 @@ type Trust struct {
 
 	// mu guards the fields below, which a reload replaces.
 	mu         sync.RWMutex
-	keys       map[string]bool // public keys that may sign accounts
-	strictKeys map[string]bool // true for each key of an operator that sets strict_signing_key_usage
+	current    []*jwt.OperatorClaims // Operators, as of the latest reload
+	keys       map[string]bool       // public keys that may sign accounts
+	strictKeys map[string]bool       // true for each key of an operator that sets strict_signing_key_usage
 }
 
 // The errors for a JWT whose issuer is not accepted. [accounts.md 10]
@@ -112,6 +113,7 @@ func (t *Trust) addOperator(c *jwt.OperatorClaims, version string) error {
 		t.ServerURL = c.AccountServerURL
 	}
 	t.Operators = append(t.Operators, c)
+	t.current = t.Operators
 	if c.StrictSigningKeyUsage {
 		t.strictKeys[c.Subject] = true
 	} else {
@@ -178,6 +180,7 @@ func (t *Trust) adoptKeys(next *Trust) bool {
 	defer t.mu.Unlock()
 	isSame := maps.Equal(t.keys, next.keys) && maps.Equal(t.strictKeys, next.strictKeys)
 	t.keys, t.strictKeys = next.keys, next.strictKeys
+	t.current = next.current
 	return !isSame
 }
 

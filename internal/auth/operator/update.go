@@ -19,6 +19,8 @@ type origin int
 const (
 	// fromPush wins, because somebody has just chosen it.
 	fromPush origin = iota
+	// fromReload is a changed resolver_preload. It wins like a push, but may have mistakes, as it may at startup.
+	fromReload
 	// fromStart is resolver_preload at startup. It loses, because the other JWT was pushed while the server ran with
 	// it.
 	fromStart
@@ -57,23 +59,28 @@ func (m *Manager) storeToken(id, token string, from origin) error {
 // saveToken stores a JWT as storeToken does, and adds it to saved instead of applying it. The caller must hold s.mu.
 func (m *Manager) saveToken(s *Source, id, token string, from origin, saved map[string]parsedJWT) error {
 	current := m.currentToken(s, id)
+	isChosen := from == fromPush || from == fromReload
 	switch {
 	case from == fromSource && current == "":
 		return errNotHeld
-	case from != fromPush && token == current:
+	case !isChosen && token == current:
 		return nil
 	}
-	claims, err := m.Trust.parseAccount(id, token)
+	p, err := m.Trust.parseAccount(id, token)
+	if err == nil && from == fromPush {
+		err = p.checkPushable()
+	}
 	if err != nil {
 		return err
 	}
+	claims := p.claims
 	currentAt := issuedAt(current)
 	isTie := current != "" && token != current && claims.IssuedAt == currentAt
 	hash := sha256.Sum256([]byte(token))
 	switch {
 	case current != "" && claims.IssuedAt < currentAt:
 		return resolver.ErrOlder
-	case isTie && from != fromPush && slices.Contains(s.replaced[id], hash):
+	case isTie && !isChosen && slices.Contains(s.replaced[id], hash):
 		return errReplaced
 	case isTie && from == fromStart, isTie && from == fromPeer && token < current:
 		return resolver.ErrOlder
@@ -84,10 +91,11 @@ func (m *Manager) saveToken(s *Source, id, token string, from origin, saved map[
 	if claims.IssuedAt > currentAt {
 		delete(s.replaced, id)
 	}
-	if old := sha256.Sum256([]byte(current)); isTie && from == fromPush && !slices.Contains(s.replaced[id], old) {
+	if old := sha256.Sum256([]byte(current)); isTie && isChosen && !slices.Contains(s.replaced[id], old) {
 		s.replaced[id] = append(s.replaced[id], old)
 	}
-	saved[id] = parsedJWT{token, claims, m.advanceVersion(id)}
+	p.version = m.advanceVersion(id)
+	saved[id] = p
 	return nil
 }
 

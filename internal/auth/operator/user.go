@@ -11,6 +11,7 @@ import (
 	"github.com/midge-nats/midge/internal/auth/resolver"
 	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/access"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nkeys"
@@ -182,11 +183,24 @@ func (a *account) compilePermissions(l *jwt.UserPermissionLimits) (*access.Permi
 	if hasNoRules(r) {
 		return nil, nil
 	}
+	if err := checkDenied(r); err != nil {
+		return nil, fmt.Errorf("permissions: %w", err)
+	}
 	p, err := access.NewPermissions(r.WithoutInvalidEntries())
 	if err != nil {
 		return nil, fmt.Errorf("permissions: %w", err)
 	}
 	return p, nil
+}
+
+// checkDenied returns an error if a denied subject has a function. As literal text, it would deny nothing.
+func checkDenied(r access.Rules) error {
+	for _, s := range slices.Concat(r.PublishDeny, r.SubscribeDeny) {
+		if subject.HasFunction(s) {
+			return fmt.Errorf("the denied subject %q has a function, which works only in the template of a scoped signing key", s)
+		}
+	}
+	return nil
 }
 
 func hasNoRules(r access.Rules) bool {

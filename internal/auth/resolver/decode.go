@@ -62,19 +62,21 @@ func Validate(token string, c *jwt.AccountClaims, vr *jwt.ValidationResults) {
 	if len(c.SigningKeys) == 0 && RequiresSigningKeys(token) {
 		vr.AddError("strict signing key usage requires at least one signing key")
 	}
-	for _, im := range c.Imports {
-		if im.Token == "" {
-			continue
-		}
-		header, act := peek(im.Token)
-		switch exporter := act.NATS.IssuerAccount; {
-		case act.hasPostQuantumKey():
-			vr.AddError("import %q: %v", im.Subject, pqkey.ErrUnsupported)
-		case header != nil && checkHeader(header, act.isVersion1()) != nil:
-			vr.AddError("import %q contains an invalid activation token", im.Subject)
-		case exporter != "" && exporter != im.Account && act.Issuer == im.Account:
-			vr.AddError("activation token doesn't match account for import %q", im.Subject)
-		}
+}
+
+// ValidateImport is like Validate, for one import.
+func ValidateImport(im *jwt.Import, vr *jwt.ValidationResults) {
+	if im.Token == "" {
+		return
+	}
+	header, act := peek(im.Token)
+	switch exporter := act.NATS.IssuerAccount; {
+	case act.hasPostQuantumKey():
+		vr.AddError("import %q: %v", im.Subject, pqkey.ErrUnsupported)
+	case header != nil && checkHeader(header, act.isVersion1()) != nil:
+		vr.AddError("import %q contains an invalid activation token", im.Subject)
+	case exporter != "" && exporter != im.Account && act.Issuer == im.Account:
+		vr.AddError("activation token doesn't match account for import %q", im.Subject)
 	}
 }
 
