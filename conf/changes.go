@@ -2,6 +2,7 @@ package conf
 
 import (
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 )
@@ -78,6 +79,8 @@ func (c *Changes) compareLinkOptions(old, next *Options) {
 	c.addIf(old.JetStream != next.JetStream || (next.JetStream &&
 		(old.JetStreamMaxMemory != next.JetStreamMaxMemory || old.JetStreamMaxStore != next.JetStreamMaxStore ||
 			old.HasNoMemoryStore() != next.HasNoMemoryStore() || old.HasNoFileStore() != next.HasNoFileStore())), "JetStream")
+	c.addIf(old.JetStreamLimits != next.JetStreamLimits, "JetStream limits")
+	c.addIf(!maps.Equal(old.FeatureFlags, next.FeatureFlags), "feature_flags", next.FeatureFlags)
 	c.addIf(old.LogFile != next.LogFile, "log_file", next.LogFile)
 	c.addIf(old.Syslog != next.Syslog, "syslog", next.Syslog)
 	c.addIf(old.RemoteSyslog != next.RemoteSyslog, "remote_syslog", next.RemoteSyslog)

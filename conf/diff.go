@@ -20,13 +20,13 @@ type Changes struct{ Lines []string }
 var nonReloadableOptions = []string{
 	"Port", "Host", "ServerName", "HTTPHost", "HTTPPort", "HTTPSPort", "HTTPBasePath", "UI", "MaxSubs", "MaxSubTokens", "MaxPending",
 	"MaxClosedClients", "SystemAccount", "NoSystemAccount", "LameDuckDuration", "LameDuckGracePeriod", "AllowNonTLS",
-	"NoHeaderSupport", "WriteTimeout", "LogSizeLimit", "LogMaxFiles", "TrustedKeys", "FeatureFlags", "ProfPort",
+	"NoHeaderSupport", "WriteTimeout", "LogSizeLimit", "LogMaxFiles", "TrustedKeys", "ProfPort",
 	"NoSublistCache", "AlwaysEnableNonce", "DontListen", "JsAccDefaultDomain",
 }
 
 // nonReloadableJetStreamOptions lists the fields of Options that a reload cannot change while JetStream is enabled.
 var nonReloadableJetStreamOptions = []string{
-	"JetStreamDomain", "JetStreamStrict", "JetStreamLimits", "JetStreamClusterSize", "JetStreamUniqueTag",
+	"JetStreamDomain", "JetStreamStrict", "JetStreamClusterSize", "JetStreamUniqueTag",
 	"JetStreamKey", "JetStreamOldKey", "JetStreamCipher", "JetStreamLifecycle",
 	"SyncInterval", "SyncAlways", "JetStreamRequestQueueLimit", "JetStreamInfoQueueLimit", "StreamMaxBufferedMsgs", "StreamMaxBufferedSize",
 }
@@ -92,15 +92,10 @@ func checkUnchanged(before, after reflect.Value, names []string) error {
 		if sameValue(a, b) {
 			continue
 		}
-		switch {
-		case slices.Contains(secretFields, name):
+		if slices.Contains(secretFields, name) {
 			return notReloadableError(name, "[REDACTED]", "[REDACTED]")
-		case a.Kind() == reflect.Struct:
-			fields := changedFields(a, b)
-			return notReloadableError(name, describeFields(a, fields), describeFields(b, fields))
-		default:
-			return notReloadableError(name, a, b)
 		}
+		return notReloadableError(name, a, b)
 	}
 	return nil
 }

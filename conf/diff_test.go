@@ -113,7 +113,6 @@ func TestReloadRefusals(t *testing.T) {
 		{"jetstream {}", "jetstream {max_file: 10TB}", not + "jetstream dynamic max memory and store"},
 		{"jetstream {}", `jetstream {sync_interval: "2m"}`, not + "SyncInterval: old=0s, new=2m0s"},
 		{"jetstream {}", "jetstream {max_buffered_msgs: 5}", not + "StreamMaxBufferedMsgs: old=100000, new=5"},
-		{"jetstream {}", "jetstream {limits {max_ack_pending: 5}}", not + "JetStreamLimits: old={MaxAckPending:0}, new={MaxAckPending:5}"},
 		{"jetstream {domain: a}", "jetstream {domain: b}", not + "JetStreamDomain: old=a, new=b"},
 		{"jetstream {key: one}", "jetstream {key: two}", not + "JetStreamKey: old=[REDACTED], new=[REDACTED]"},
 		{

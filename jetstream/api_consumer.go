@@ -137,7 +137,7 @@ func (acc *account) createConsumer(s *stream.Stream, q *api.ConsumerCall, prepar
 // validated.
 func (acc *account) consumerValidationEnv(s *stream.Stream) api.ConsumerEnv {
 	return api.ConsumerEnv{
-		Stream: s.Config(), MaxAckPending: acc.MaxAckPending(s.Config()), MaxBatch: acc.engine.opts.Limits.MaxRequestBatch,
+		Stream: s.Config(), MaxAckPending: acc.MaxAckPending(s.Config()), MaxBatch: acc.engine.limits.Load().MaxRequestBatch,
 		MaxSubject: acc.engine.broker.MaxSubjectLen(),
 	}
 }
@@ -146,7 +146,7 @@ func (acc *account) consumerValidationEnv(s *stream.Stream) api.ConsumerEnv {
 // positive means no limit. It implements stream.Host.
 func (acc *account) MaxAckPending(c *api.StreamConfig) int {
 	l, _ := acc.limitsOf(c.Replicas)
-	server, account := acc.engine.opts.Limits.MaxAckPending, l.MaxAckPending
+	server, account := acc.engine.limits.Load().MaxAckPending, l.MaxAckPending
 	if server <= 0 || (account > 0 && account < server) {
 		return max(account, 0)
 	}
@@ -201,7 +201,7 @@ func (acc *account) canAddConsumer(s *stream.Stream, cfg *api.ConsumerConfig, nu
 	// The MQTT streams are exempt from the default limit. Each persistent MQTT subscription has a consumer, so the
 	// limit would cap the number of MQTT devices.
 	if limit <= 0 && s.Name != "$MQTT_msgs" && s.Name != "$MQTT_out" {
-		limit = acc.engine.opts.Limits.DefaultMaxConsumers
+		limit = acc.engine.limits.Load().DefaultMaxConsumers
 	}
 	return consumer.IsForMirrorOrSource(cfg) || limit <= 0 || numExisting < limit
 }

@@ -17,7 +17,7 @@ import (
 // streamValidationEnv returns the limits and other settings against which a stream configuration is validated.
 func (acc *account) streamValidationEnv(replicas int) *api.StreamEnv {
 	account, _ := acc.limitsOf(replicas)
-	limit := acc.engine.opts.Limits.Duplicates
+	limit := acc.engine.limits.Load().Duplicates
 	return &api.StreamEnv{
 		Account: account, MaxDuplicate: limit, MaxPayload: acc.engine.opts.MaxPayload, MaxSubject: acc.engine.broker.MaxSubjectLen(),
 		Origin: acc.findStreamConfig,

@@ -179,7 +179,7 @@ func (ce *clusterEngine) localPlacementInfo() cluster.PlacementInfo {
 	for _, acc := range e.accountsInUse() {
 		p.Streams += len(acc.catalog.Streams())
 	}
-	p.TooManyGroups = e.opts.Limits.MaxHAAssets > 0 && st.HAAssets > e.opts.Limits.MaxHAAssets
+	p.TooManyGroups = e.limits.Load().MaxHAAssets > 0 && st.HAAssets > e.limits.Load().MaxHAAssets
 	p.StreamsLed, p.PendingMigrations = ce.replicas.CountLedStreams(), ce.regrouper.CountUnassignedReplicas()
 	if list := ce.obstacles.Load(); list != nil {
 		p.Obstacles = *list

@@ -38,6 +38,9 @@ type Engine struct {
 
 	migration *migrate.StartupMigrator // migrates the streams that a nats-server has stored
 
+	limits             atomic.Pointer[api.AssetLimits] // replaces opts.Limits
+	hasFullAckSubjects atomic.Bool                     // replaces opts.FullAckSubjects
+
 	capacity atomic.Pointer[Capacity] // the storage limits and placement tags in force; a reload updates this field and leaves opts unchanged
 	// defaultMaxStore is the default of max_file_store in bytes, and peakDefaultMaxStore its highest value since the
 	// start.
@@ -116,6 +119,8 @@ func New(b *core.Broker, system *core.Account, opts Options) *Engine {
 	}
 	e.stateDir = e.findStateDir()
 	e.SetCapacity(opts.Capacity)
+	e.SetLimits(opts.Limits)
+	e.SetFullAckSubjects(opts.FullAckSubjects)
 	e.reserve = e.newDiskReserve()
 	e.files.FS = e.reserve.wrapFS()
 	e.opts.FS = layout.KeyedFS{FS: &e.files, Cipher: opts.Cipher, Key: opts.Key, PreviousKey: opts.PreviousKey}

@@ -107,10 +107,18 @@ func (o *Options) setDefaults() {
 	if o.Restart == nil {
 		o.Restart = func() {}
 	}
-	o.Limits.Complete()
 	o.MaxRequests = cmp.Or(max(o.MaxRequests, 0), defaultMaxRequests)
 	o.MaxInfoRequests = cmp.Or(max(o.MaxInfoRequests, 0), o.MaxRequests)
 	o.MaxBufferedMsgs = cmp.Or(max(o.MaxBufferedMsgs, 0), defaultMaxBufferedMsgs)
 	defaultBufferedBytes := max(memlimit.Cap(defaultMaxBufferedBytes, 8), min(2*int(o.MaxPayload), defaultMaxBufferedBytes))
 	o.MaxBufferedBytes = cmp.Or(max(o.MaxBufferedBytes, 0), defaultBufferedBytes)
 }
+
+// SetLimits replaces Options.Limits. Streams and consumers that exceed the new limits stay. [C-18]
+func (e *Engine) SetLimits(l api.AssetLimits) {
+	l.Complete()
+	e.limits.Store(&l)
+}
+
+// SetFullAckSubjects replaces Options.FullAckSubjects, also for the consumers that exist. [J-110]
+func (e *Engine) SetFullAckSubjects(isFull bool) { e.hasFullAckSubjects.Store(isFull) }

@@ -40,12 +40,12 @@ func (e *Engine) config() api.ServerConfig {
 // Varz returns the JetStream section of /varz.
 func (e *Engine) Varz() api.Varz {
 	c, st := e.config(), e.stats()
-	return api.Varz{Config: &c, Stats: &st, Limits: e.opts.Limits.Shown(), Meta: e.describeMetaGroup()}
+	return api.Varz{Config: &c, Stats: &st, Limits: e.limits.Load().Shown(), Meta: e.describeMetaGroup()}
 }
 
 // Jsz returns the /jsz page. [J-57]
 func (e *Engine) Jsz(o api.JszOptions) *api.Jsz {
-	p := &api.Jsz{ServerStats: e.stats(), Config: e.config(), Limits: e.opts.Limits.Shown(), Meta: e.describeMetaGroup()}
+	p := &api.Jsz{ServerStats: e.stats(), Config: e.config(), Limits: e.limits.Load().Shown(), Meta: e.describeMetaGroup()}
 	accounts := e.accountList()
 	slices.SortFunc(accounts, func(a, b *account) int { return cmp.Compare(a.name, b.name) })
 	led := 0

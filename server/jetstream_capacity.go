@@ -5,6 +5,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/base/memlimit"
 	"github.com/midge-nats/midge/jetstream"
+	"github.com/midge-nats/midge/jetstream/api"
 )
 
 // capacityOf returns the storage limits and the tags that the options give JetStream.
@@ -25,9 +26,11 @@ func defaultMemoryStore() int64 {
 	return min(min(totalMemoryBytes(), debug.SetMemoryLimit(-1))/4*3, memlimit.StorableBytes(memlimit.Container()))
 }
 
-// reloadJetStreamCapacity applies the reloaded storage limits and server tags to JetStream. [C-18]
+// reloadJetStreamCapacity applies the reloaded limits, server tags and feature flags to JetStream. [C-18]
 func (s *Server) reloadJetStreamCapacity(next *Options) {
 	if e := s.jetstream.Load(); e != nil {
 		e.SetCapacity(capacityOf(next))
+		e.SetLimits(api.AssetLimits(next.JetStreamLimits))
+		e.SetFullAckSubjects(next.FeatureFlags[ackV2Flag])
 	}
 }

@@ -80,3 +80,31 @@ func TestReloadNeedsTheStore(t *testing.T) {
 		t.Errorf("streams %v, max payload %d after a reload that was refused", s.JetStreamEnabled(), nc.MaxPayload())
 	}
 }
+
+// A reload changes the limits, and the form of the ack subjects of a consumer that exists. [C-18] [J-110]
+func TestReloadOfLimitsAndFeatureFlags(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	config := func(limit int, isV2 bool) string {
+		return fmt.Sprintf("jetstream { store_dir: %q, limits { default_max_consumers: %d } }\nfeature_flags { js_ack_fc_v2: %v }", dir, limit, isV2)
+	}
+	srv := harness.StartEmbedded(t, config(1, false))
+	ctx, js := open(t, srv)
+	s := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S"}))
+	c := must[jetstream.Consumer](t)(s.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "C"}))
+	next := func() jetstream.Msg {
+		must[*jetstream.PubAck](t)(js.Publish(ctx, "S", nil))
+		return must[jetstream.Msg](t)(c.Next())
+	}
+	before := next()
+	if _, err := s.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "D"}); err == nil {
+		t.Error("the limit does not hold")
+	}
+	srv.Reload(t, config(2, true))
+	after := next()
+	if !strings.HasPrefix(before.Reply(), "$JS.ACK.S.C.") || !strings.HasPrefix(after.Reply(), "$JS.ACK._.") {
+		t.Errorf("the ack subjects are %s and %s", before.Reply(), after.Reply())
+	}
+	check(t, errors.Join(before.DoubleAck(ctx), after.DoubleAck(ctx)))
+	must[jetstream.Consumer](t)(s.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "D"}))
+}

@@ -26,7 +26,8 @@ type Consumer struct {
 	refilteredUpTo    uint64 // see layout.ConsumerMeta.Refiltered
 	exclusiveSeq      uint64 // see layout.ConsumerMeta.Exclusive
 	redirectedAt      int64  // see layout.ConsumerMeta.Redirected
-	ackAddress        string // the tokens that identify the consumer in ack and flow control subjects
+	plainAddress      string // see Env.identifiers
+	fullAddress       string
 
 	cfg            *api.ConsumerConfig
 	state          store.Consumer

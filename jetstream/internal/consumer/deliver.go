@@ -233,7 +233,7 @@ func (c *Consumer) advancePastDelivery(d delivery) {
 //
 //	$JS.ACK.<address>.<deliveries>.<stream seq>.<consumer seq>.<time>.<pending>
 func (c *Consumer) ackSubject(d delivery, consumerSeq, pending uint64) []byte {
-	b := append(append(c.subjectBuf[:0], protocol.AckPrefix...), c.ackAddress...)
+	b := append(append(c.subjectBuf[:0], protocol.AckPrefix...), c.ackAddress()...)
 	for _, n := range [...]uint64{d.count, d.seq, consumerSeq} {
 		b = strconv.AppendUint(append(b, '.'), n, 10)
 	}

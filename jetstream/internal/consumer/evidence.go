@@ -235,7 +235,8 @@ func (c *Consumer) isOutstanding(seq uint64) bool {
 // message knows its timestamp.
 func (c *Consumer) isOwnAckSubject(subj string, seq uint64) bool {
 	t, ok := acksubject.Parse([]byte(subj))
-	if !ok || !strings.HasPrefix(subj, protocol.AckPrefix+c.ackAddress+".") {
+	isOwn := strings.HasPrefix(subj, protocol.AckPrefix+c.plainAddress+".") || strings.HasPrefix(subj, protocol.AckPrefix+c.fullAddress+".")
+	if !ok || !isOwn {
 		return false
 	}
 	var m store.Record

@@ -281,7 +281,7 @@ func (c *Consumer) describeDrop(d *drop, asker disclosure.Asker) *diagnosis.Drop
 		out.Subject = d.Subject
 		return out
 	}
-	out.Subject = protocol.AckPrefix + c.ackAddress + ".>"
+	out.Subject = protocol.AckPrefix + c.ackAddress() + ".>"
 	st := c.state.State()
 	if _, isPending := st.GetPending(d.seq); isPending || d.seq >= c.nextSeq {
 		out.IsOutstanding = isPending || c.numPending() > 0

@@ -22,7 +22,7 @@ func FuzzAckSubject(f *testing.F) {
 		c := &Consumer{env: &Env{Stream: in, Account: account}, name: name}
 		c.record.Time = max(at, 0)
 		plain, full := c.env.identifiers(name)
-		for _, c.ackAddress = range []string{plain, full} {
+		for _, c.plainAddress = range []string{plain, full} {
 			got, ok := acksubject.Parse(c.ackSubject(delivery{seq: seq, count: count}, consumerSeq, pending))
 			if want := (acksubject.Numbers{Deliveries: count, StreamSeq: seq, ConsumerSeq: consumerSeq, Time: c.record.Time, Pending: pending}); !ok ||
 				got != want {

@@ -161,7 +161,7 @@ type Message struct {
 // subscribe subscribes to the consumer's subjects for acknowledgements, pull requests and flow control responses.
 func (c *Consumer) subscribe() error {
 	plain, full := c.env.identifiers(c.name)
-	c.ackAddress = c.env.ackAddress(c.name)
+	c.plainAddress, c.fullAddress = plain, full
 	listen := func(subj string, kind MessageKind) error {
 		sub, err := c.env.Account.AddHandler(subj, "", func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 			// Only here can a client without a subscription be told from one that unsubscribes right after its request.
@@ -185,7 +185,8 @@ func (c *Consumer) subscribe() error {
 		}
 	}
 	if c.cfg.FlowControl {
-		if err := listen(api.FlowPrefix+c.ackAddress+flowTokens, flowMessage); err != nil {
+		if err := errors.Join(listen(api.FlowPrefix+plain+flowTokens, flowMessage),
+			listen(api.FlowPrefix+full+flowTokens, flowMessage)); err != nil {
 			return err
 		}
 	}

@@ -251,7 +251,7 @@ func (p *pushState) sendFlowRequest() {
 	for i := range id {
 		id[i] = letters[rand.IntN(len(letters))]
 	}
-	p.flowReplySubject = api.FlowPrefix + p.c.ackAddress + "." + string(id[:])
+	p.flowReplySubject = api.FlowPrefix + p.c.ackAddress() + "." + string(id[:])
 	p.flowRequestedAt, p.flowRequestStreamSeq = p.c.env.Clock.Real.Now(), p.c.state.State().Delivered.Stream
 	p.flowRequestBytes, p.flowRequestSeq = p.unconfirmedBytes, p.c.state.State().Delivered.Consumer
 	p.c.stream.Send(p.subject, []byte(p.flowReplySubject), nil, []byte(api.HeaderVersion+" 100 FlowControl Request\r\n\r\n"), nil)

@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"sync/atomic"
 	"time"
 
 	"github.com/midge-nats/midge/internal/core"
@@ -100,9 +101,9 @@ type Env struct {
 	Clustered  bool              // the server belongs to a JetStream cluster
 	Interest   *InterestNotifier // watches the deliver subjects of push consumers for subscribers
 
-	Domain          string // the JetStream domain, or ""
-	FullAckSubjects bool   // acknowledgement subjects include the domain and account
-	MaxPayload      int64  // the server's max_payload, in bytes
+	Domain          string       // the JetStream domain, or ""
+	FullAckSubjects *atomic.Bool // acknowledgement subjects include the domain and account; nil for never
+	MaxPayload      int64        // the server's max_payload, in bytes
 	// MaxAckPending returns the server's or account's limit on a consumer's max_ack_pending, or 0 if there is no
 	// limit.
 	MaxAckPending func() int

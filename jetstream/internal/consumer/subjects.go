@@ -28,12 +28,11 @@ func (env *Env) identifiers(name string) (plain, full string) {
 }
 
 // ackAddress returns the form of identifiers that deliveries and flow control requests use.
-func (env *Env) ackAddress(name string) string {
-	plain, full := env.identifiers(name)
-	if env.FullAckSubjects {
-		return full
+func (c *Consumer) ackAddress() string {
+	if isFull := c.env.FullAckSubjects; isFull != nil && isFull.Load() {
+		return c.fullAddress
 	}
-	return plain
+	return c.plainAddress
 }
 
 // PullSubject returns the subject of the named consumer's pull requests.
@@ -46,7 +45,7 @@ func (env *Env) WildcardSubjects() []string {
 	plain, full := env.identifiers("*")
 	return []string{
 		env.PullSubject("*"), protocol.AckPrefix + plain + plainAckTokens, protocol.AckPrefix + full + fullAckTokens,
-		api.FlowPrefix + env.ackAddress("*") + flowTokens,
+		api.FlowPrefix + plain + flowTokens, api.FlowPrefix + full + flowTokens,
 	}
 }
 

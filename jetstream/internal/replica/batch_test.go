@@ -17,9 +17,7 @@ func TestLargestBatchIsReplicated(t *testing.T) {
 		b, payload := x.brokers[0], make([]byte, 1<<20-200)
 		env := b.stream.Env
 		env.MaxBufferedBytes = 32 << 20
-		env.Limits.MaxBatchSize = messages
-		env.Limits.MaxBatchTimeout = time.Minute
-		env.Limits.MaxBatchInflightPerStream, env.Limits.MaxBatchInflightTotal = 1, 1
+		*env.Limits() = api.AssetLimits{MaxBatchSize: messages, MaxBatchTimeout: time.Minute, MaxBatchInflightPerStream: 1, MaxBatchInflightTotal: 1}
 		for i := 1; i <= messages; i++ {
 			header := fmt.Sprintf("%s\r\nNats-Batch-Id: b\r\nNats-Batch-Sequence: %d\r\n", api.HeaderVersion, i)
 			var reply []byte

@@ -60,8 +60,12 @@ func newBroker(t *testing.T, disk vfs.FS, cfg *api.StreamConfig, responses chan<
 	b, log := new(broker), new(testutil.Log)
 	b.core = core.New(&b.group, log)
 	b.account, b.client = b.core.Account("APP"), b.core.NewPublisher(core.KindJetStream)
+	limits := new(api.AssetLimits)
 	b.stream = stream.New(&stream.Env{
-		Options: stream.Options{FS: disk, Wall: time.Time.UnixNano, MaxPayload: 1 << 20, MaxBufferedMsgs: 1000, MaxBufferedBytes: 1 << 20},
+		Options: stream.Options{
+			FS: disk, Wall: time.Time.UnixNano, MaxPayload: 1 << 20, MaxBufferedMsgs: 1000, MaxBufferedBytes: 1 << 20,
+			Limits: func() *api.AssetLimits { return limits },
+		},
 		Account: b.account, Broker: b.core, Log: log, Interest: new(consumer.InterestNotifier), Batches: new(stream.OpenBatches), Host: host{},
 	}, cfg, time.Now(), "data")
 	b.stream.StoreIdentity, b.stream.Replicated = 7, true

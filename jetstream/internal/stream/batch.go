@@ -102,7 +102,7 @@ func (br *batcher) handleAtomicBatch(p *incomingMessage) {
 		return
 	}
 	br.stageMessage(b, p)
-	s.clock.Real.SetTimer(&b.idleTimer, s.clock.Real.Now()+int64(s.Env.Limits.MaxBatchTimeout))
+	s.clock.Real.SetTimer(&b.idleTimer, s.clock.Real.Now()+int64(s.Env.Limits().MaxBatchTimeout))
 	if h.BatchCommit == nil {
 		s.queueReply(p, &postCommitEffect{kind: effectEmpty}, trace.Outcome{Subject: string(p.subject), StreamDetail: trace.StreamDetail{Staged: true}})
 		return
@@ -129,7 +129,7 @@ func (br *batcher) checkBatchMessage(p *incomingMessage) *api.Error {
 // checkBatchStart returns an error if a message may not begin a new atomic batch.
 func (br *batcher) checkBatchStart(p *incomingMessage, seq uint64) *api.Error {
 	s := br.stream
-	l := &s.Env.Limits
+	l := s.Env.Limits()
 	switch {
 	case seq != 1 || bytes.Equal(p.headers.BatchCommit, batchEOB):
 		return api.ErrAtomicPublishIncompleteBatch
@@ -161,7 +161,7 @@ func (br *batcher) checkBatchAppend(b *atomicBatch, p *incomingMessage, seq uint
 	h := &p.headers
 	commit := h.BatchCommit
 	eob := bytes.Equal(commit, batchEOB)
-	limit := s.Env.Limits.MaxBatchSize
+	limit := s.Env.Limits().MaxBatchSize
 	switch {
 	case commit != nil && !eob && string(commit) != "1":
 		return api.ErrAtomicPublishInvalidBatchCommit, ""

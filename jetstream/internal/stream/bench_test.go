@@ -82,10 +82,11 @@ func newBenchOn(t *testing.T, disk vfs.FS, cfg *api.StreamConfig) *bench {
 	b.broker = core.New(&b.group, log)
 	b.account = b.broker.Account("APP")
 	b.client = b.broker.NewPublisher(core.KindJetStream)
+	limits := &api.AssetLimits{MaxBatchInflightPerStream: 1000, MaxBatchInflightTotal: 1000, MaxBatchSize: 100, MaxBatchTimeout: 10 * time.Second}
 	env := &Env{
 		Options: Options{
 			FS: b.disk, Wall: time.Time.UnixNano, MaxPayload: 1 << 20, MaxBufferedMsgs: 1000, MaxBufferedBytes: 1 << 20,
-			Limits: BatchLimits{MaxBatchInflightPerStream: 1000, MaxBatchInflightTotal: 1000, MaxBatchSize: 100, MaxBatchTimeout: 10 * time.Second},
+			Limits: func() *api.AssetLimits { return limits },
 		},
 		Account: b.account, Broker: b.broker, Log: log, Interest: new(consumer.InterestNotifier), Batches: new(OpenBatches), Host: host{},
 		ConsumerCleaner: source.NewConsumerCleaner(b.account, b.broker, noFile{}),

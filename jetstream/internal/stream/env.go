@@ -75,7 +75,7 @@ type Options struct {
 	// Started is when the server started.
 	Started time.Time
 	// FullAckSubjects puts the domain and account into acknowledgement subjects.
-	FullAckSubjects bool
+	FullAckSubjects *atomic.Bool
 	// TraceLifecycle enables lifecycle tracing, which reports what happens to a traced message after it is stored, such
 	// as its deliveries and acknowledgements.
 	TraceLifecycle bool
@@ -84,14 +84,7 @@ type Options struct {
 	// MaxBufferedMsgs and MaxBufferedBytes bound the inbox of each stream. [J-30]
 	MaxBufferedMsgs, MaxBufferedBytes int
 	// Limits are the limits on atomic batches.
-	Limits BatchLimits
-}
-
-// BatchLimits are the limits on atomic batches. [J-125]
-type BatchLimits struct {
-	MaxBatchInflightPerStream, MaxBatchInflightTotal int           // how many batches may be open at once
-	MaxBatchSize                                     int           // in messages
-	MaxBatchTimeout                                  time.Duration // how long a batch may wait for its next message
+	Limits func() *api.AssetLimits
 }
 
 // syncLevel returns the durability that a publish acknowledgement guarantees on a file stream with configuration c.

@@ -54,7 +54,7 @@ func (br *batcher) handleFastBatch(p *incomingMessage) {
 			br.ackFastBatch(p, b)
 		}
 	}
-	s.clock.Real.SetTimer(&b.idleTimer, s.clock.Real.Now()+int64(s.Env.Limits.MaxBatchTimeout))
+	s.clock.Real.SetTimer(&b.idleTimer, s.clock.Real.Now()+int64(s.Env.Limits().MaxBatchTimeout))
 	s.markFastBatchChanged(b)
 	if r.Op == headers.FastPing {
 		br.handleFastPing(p, b, &r)

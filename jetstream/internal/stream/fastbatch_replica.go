@@ -76,6 +76,6 @@ func (br *batcher) resumeFastBatches() {
 	s.changedFastBatches = nil // closed when this replica last stopped leading
 	for _, id := range slices.Sorted(maps.Keys(s.committedFastBatches)) {
 		b := br.openFastBatch(*s.committedFastBatches[id])
-		s.clock.Real.SetTimer(&b.idleTimer, s.clock.ReadRealTime()+int64(s.Env.Limits.MaxBatchTimeout))
+		s.clock.Real.SetTimer(&b.idleTimer, s.clock.ReadRealTime()+int64(s.Env.Limits().MaxBatchTimeout))
 	}
 }
