@@ -2,6 +2,7 @@ package leafnode
 
 import (
 	"crypto/rand"
+	"crypto/tls"
 	"fmt"
 	"maps"
 	"slices"
@@ -204,7 +205,7 @@ func (m *Manager) info() *protocol.Info {
 	i.AuthRequired = true
 	i.InfoOnConnect = true
 	i.TLSRequired = m.settings().TLS != nil
-	i.TLSVerify = i.TLSRequired && m.settings().TLS.ClientCAs != nil
+	i.TLSVerify = i.TLSRequired && m.settings().TLS.ClientCAs != nil && m.settings().TLS.ClientAuth != tls.VerifyClientCertIfGiven
 	i.IP = netx.JoinHostPort(i.Host, i.Port)
 	i.LeafURLs = []string{} // nats-server 2.9 accepts an empty list, but not a missing one
 	if !m.settings().NoAdvertise {
@@ -234,16 +235,31 @@ func (m *Manager) UnreachableHubs(account string) (list []link.Outage) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, d := range m.dialers {
-		r, c := d.nextRemote.Load(), d.conn.Load()
-		if r == nil || r.Account != account || len(r.URLs) == 0 {
-			continue
+		if r := d.nextRemote.Load(); r != nil && r.Account == account && len(r.URLs) > 0 && !d.isConnected() {
+			list = append(list, link.NewOutage(r.URLs[0].Host, d.failure.Load()))
 		}
-		if c != nil && c.conn.IsEstablished() {
-			if _, isClosed := c.conn.Closed(); !isClosed {
-				continue
-			}
-		}
-		list = append(list, link.NewOutage(r.URLs[0].Host, d.failure.Load()))
 	}
 	return list
+}
+
+// DisconnectedRemotes returns the remotes that have no connection.
+func (m *Manager) DisconnectedRemotes() (list []*Remote) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, r := range m.settings().Remotes {
+		serves := func(d *dialer) bool { return d.nextRemote.Load() == r && d.isConnected() }
+		if !slices.ContainsFunc(m.dialers, serves) {
+			list = append(list, r)
+		}
+	}
+	return list
+}
+
+func (d *dialer) isConnected() bool {
+	c := d.conn.Load()
+	if c == nil || !c.conn.IsEstablished() {
+		return false
+	}
+	_, isClosed := c.conn.Closed()
+	return !isClosed
 }

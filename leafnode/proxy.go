@@ -3,8 +3,8 @@ package leafnode
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
 	"encoding/base64"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -21,6 +21,9 @@ type Proxy struct {
 	Username string // empty for a proxy without authentication
 	Password string
 	Timeout  time.Duration // time limit for the proxy's response
+
+	TLS        *tls.Config // for the connection to the proxy itself; nil for none
+	TLSTimeout time.Duration
 }
 
 // maxProxyResponse is the maximum size, in bytes, of the status line and headers of a proxy's response.
@@ -47,11 +50,36 @@ func (d *dialer) dial(ctx context.Context, u *url.URL) (net.Conn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("proxy: %w", err)
 	}
-	if err := p.connect(nc, hostPort(u)); err != nil {
-		return nil, errors.Join(fmt.Errorf("proxy %s: %w", p.Address, err), nc.Close())
+	tunnel, err := p.secure(ctx, nc)
+	if err == nil {
+		err = p.connect(tunnel, hostPort(u))
 	}
-	return nc, nil
+	if err != nil {
+		_ = nc.Close() // a handshake that has timed out has closed it
+		return nil, fmt.Errorf("proxy %s: %w", p.Address, err)
+	}
+	return tunnel, nil
 }
+
+// secure does the TLS handshake with the proxy, if it needs one.
+func (p *Proxy) secure(ctx context.Context, nc net.Conn) (net.Conn, error) {
+	if p.TLS == nil {
+		return nc, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, orDefault(p.TLSTimeout, defaultTLSTimeout))
+	defer cancel()
+	tc := tls.Client(nc, p.TLS)
+	return secureTunnel{tc, nc}, tc.HandshakeContext(ctx)
+}
+
+// secureTunnel hides the type of a TLS connection to a proxy, which says nothing about the hub's certificate.
+type secureTunnel struct {
+	net.Conn
+	socket net.Conn
+}
+
+// Close does not send the alert of TLS, which could block for seconds.
+func (t secureTunnel) Close() error { return t.socket.Close() }
 
 // connect asks the proxy for a tunnel to a hub. [RFC 9110 9.3.6]
 func (p *Proxy) connect(nc net.Conn, hub string) error {
