@@ -9,6 +9,8 @@ COPY midge /midge
 #   tar --owner=0 --group=0 -b1 -rf root.tar nats-server.conf etc
 ADD deploy/image/root.tar /
 ENV PATH=/
+# No home, whichever user runs it: without a store_dir, streams go to /tmp/nats, where volumes for nats-server are mounted.
+ENV HOME=/
 # The server reads the one of these that is mounted. Without one, and without
 # arguments, it runs as with -m 8222.
 ENV MIDGE_IMAGE_CONFIGS=/nats-server.conf:/etc/nats/nats-server.conf

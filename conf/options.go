@@ -191,7 +191,7 @@ type Options struct {
 
 	StoreDir string
 	// StoreDirIsDefault is set by the midge command when it fills in StoreDir with DefaultStoreDir. The server may then
-	// choose another directory if that one is in use.
+	// choose another directory: one that has its streams, or a free one.
 	StoreDirIsDefault bool
 
 	SyncInterval time.Duration

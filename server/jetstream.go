@@ -346,9 +346,7 @@ func (s *Server) restartJetStream() {
 // startJetStream starts the engine, which recovers the streams on disk before it serves any requests.
 func (s *Server) startJetStream(opts *Options) error {
 	s.log.Noticef("Starting JetStream")
-	if dir := s.effectiveStoreDir(opts); (!hasStoreDir(opts) || dir == conf.DefaultStoreDir()) && !s.isMemoryOnly(opts) {
-		s.log.Warnf("Temporary storage directory used, data could be lost on system reboot: replace %s by setting store_dir or -sd", dir)
-	}
+	s.logDefaultStoreDir(opts)
 	e := s.jetstream.Load()
 	if e == nil {
 		return nil // a reload has disabled JetStream while the server was starting

@@ -28,6 +28,50 @@ const (
 	maxNumberedStoreDirs = 1000
 )
 
+// findDefaultStoreDir returns the default directory: the one in the user's state directory, unless there is one in the
+// temporary directory, or the user may not create the other. If both exist, the server stays with its streams, because
+// nats-server or a test may make the temporary one at any time.
+func findDefaultStoreDir(opts *Options) string {
+	state, temporary := conf.DefaultStoreDir(), conf.TemporaryStoreDir()
+	if mayHaveUsed(temporary, opts) || (exists(temporary) && !mayHaveUsed(state, opts)) {
+		return temporary
+	}
+	if !exists(state) && (checkStoreDirIsNoFile(state) != nil || checkDirAccess(nearestExistingDir(state)) != nil) {
+		return temporary
+	}
+	return state
+}
+
+// mayHaveUsed reports whether a default directory, or one beside it, may have the server's streams.
+func mayHaveUsed(shared string, opts *Options) bool {
+	isRecorded := opts.StoreDirIsDefault && fixedAddress(opts) != ""
+	return hasOwnStoreDir(shared, opts) || hasStoredIn(shared, opts) || (!isRecorded && hasStreams(shared))
+}
+
+// hasStoredIn reports whether the default directory has streams, and a server with the same address has used it.
+func hasStoredIn(shared string, opts *Options) bool {
+	return slices.Contains(readUsers(shared), fixedAddress(opts)) && hasStreams(shared)
+}
+
+// resolveDefaultStoreDir replaces the StoreDir that the command has filled in with the server's choice.
+func (s *Server) resolveDefaultStoreDir(opts *Options) {
+	if opts.StoreDirIsDefault {
+		opts.StoreDir = s.defaultStoreDir()
+	}
+}
+
+// logDefaultStoreDir names the directory if the server has chosen it, and warns if it is the temporary one.
+func (s *Server) logDefaultStoreDir(opts *Options) {
+	dir, temporary := s.effectiveStoreDir(opts), conf.TemporaryStoreDir()
+	switch state := conf.DefaultStoreDir(); {
+	case s.isMemoryOnly(opts), hasStoreDir(opts) && dir != temporary:
+	case state != temporary && strings.HasPrefix(dir, state):
+		s.log.Noticef("No store_dir is set, so streams are stored in %s", dir)
+	default:
+		s.log.Warnf("Temporary storage directory used, data could be lost on system reboot: replace %s by setting store_dir or -sd", dir)
+	}
+}
+
 // fixedAddress returns the client address, which tells a server from the others on its machine, in a form that suits a
 // file name. It returns "" if the server has none that outlasts a restart.
 func fixedAddress(opts *Options) string {
@@ -42,16 +86,15 @@ func fixedAddress(opts *Options) string {
 }
 
 // hasOwnStoreDir reports whether an earlier server with the same address has left a directory of its own.
-func hasOwnStoreDir(opts *Options) bool {
+func hasOwnStoreDir(shared string, opts *Options) bool {
 	address := fixedAddress(opts)
-	return address != "" && exists(conf.DefaultStoreDir()+"-"+address)
+	return address != "" && exists(shared+"-"+address)
 }
 
 // findOwnStoreDir returns a free directory for a server that does not use the default one.
-func findOwnStoreDir(opts *Options) (string, error) {
-	shared := conf.DefaultStoreDir()
+func findOwnStoreDir(shared string, opts *Options) (string, error) {
 	if address := fixedAddress(opts); address != "" {
-		if opts.StoreDirIsDefault && !hasOwnStoreDir(opts) && slices.Contains(readUsers(shared), address) && hasStreams(shared) {
+		if opts.StoreDirIsDefault && !hasOwnStoreDir(shared, opts) && hasStoredIn(shared, opts) {
 			return "", fmt.Errorf("another server uses %s, where this one has stored its streams", shared)
 		}
 		dir := shared + "-" + address
@@ -80,7 +123,7 @@ func findOwnStoreDir(opts *Options) (string, error) {
 // switchToOwnStoreDir replaces the JetStream engine, which must not be running, with one that uses findOwnStoreDir. The
 // directory is recorded in the caller's options, so that a server restarted with those options finds its streams.
 func (s *Server) switchToOwnStoreDir(opts *Options) error {
-	dir, err := findOwnStoreDir(opts)
+	dir, err := findOwnStoreDir(s.defaultStoreDir(), opts)
 	if err != nil {
 		return fmt.Errorf("jetstream store_dir: %w: stop the other server, or give each server its own store_dir or -sd", err)
 	}
@@ -103,7 +146,7 @@ func readUsers(dir string) []string {
 // recordDefaultStoreDirUser adds the server to usersFile, if it has started in the default directory.
 func (s *Server) recordDefaultStoreDirUser(opts *Options) {
 	dir, address := s.effectiveStoreDir(opts), fixedAddress(opts)
-	if !opts.StoreDirIsDefault || dir != conf.DefaultStoreDir() || address == "" {
+	if !opts.StoreDirIsDefault || dir != s.defaultStoreDir() || address == "" {
 		return
 	}
 	users := readUsers(dir)

@@ -12,7 +12,6 @@ import (
 
 	"github.com/nats-io/nkeys"
 
-	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/vfs"
@@ -58,7 +57,7 @@ func (s *Server) effectiveStoreDir(opts *Options) string {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return cmp.Or(s.tempStoreDir, conf.DefaultStoreDir())
+	return cmp.Or(s.tempStoreDir, s.defaultStoreDir())
 }
 
 // hasStoreDir reports whether the user has chosen a store directory.
@@ -104,7 +103,7 @@ func (s *Server) chooseStoreDir(opts *Options) error {
 	if hasStoreDir(opts) {
 		return checkStoreDirIsNoFile(opts.StoreDir)
 	}
-	if hasOwnStoreDir(opts) {
+	if hasOwnStoreDir(s.defaultStoreDir(), opts) {
 		return s.switchToOwnStoreDir(opts)
 	}
 	dir := s.effectiveStoreDir(opts)

@@ -71,6 +71,7 @@ func (s *Server) replaceOptions(old, next *Options) error {
 		return err
 	}
 	next.SetDefaults()
+	s.resolveDefaultStoreDir(next)
 	if err := next.Validate(); err != nil {
 		return err
 	}

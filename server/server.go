@@ -76,6 +76,7 @@ type Server struct {
 	exporter         SpanExporter          // nil unless ExportSpans was called
 	simulatedClock   func(time.Time) int64 // the streams' wall clock; nil outside a simulation
 	clockOffset      func() time.Duration  // how far the streams' time is ahead of real time; nil outside a sandbox
+	defaultStoreDir  func() string         // see findDefaultStoreDir; always returns the same
 	simulatedDisk    vfs.FS                // replaces the real disk; nil outside a simulation
 	clientNetwork    netx.Network          // for the listeners of NATS and MQTT clients; sockets outside a simulation
 
@@ -165,6 +166,8 @@ func newServer(opts *Options, clockOffset func() time.Duration, disk vfs.FS, wal
 		startTime: time.Now(), clockOffset: clockOffset, simulatedDisk: disk, simulatedClock: wallClock, clientNetwork: netx.Sockets{},
 	}
 	own := *opts
+	s.defaultStoreDir = sync.OnceValue(func() string { return findDefaultStoreDir(&own) })
+	s.resolveDefaultStoreDir(&own)
 	s.options.Store(&own)
 	s.optionsLoadedAt.Store(&s.startTime)
 	if err := s.buildComponents(&own, trust); err != nil {

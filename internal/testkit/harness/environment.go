@@ -26,3 +26,13 @@ func clearNATSCLIEnvironment() (err error) {
 	}
 	return errors.Join(err, os.Setenv("XDG_CONFIG_HOME", filepath.Join(os.TempDir(), "midge-test-config")))
 }
+
+// replaceStateDir keeps the binaries that tests start without a store_dir out of the developer's state directory. It
+// returns the temporary directory that takes its place.
+func replaceStateDir() (string, error) {
+	dir, err := os.MkdirTemp("", "midge-test-state-")
+	if err != nil {
+		return "", err
+	}
+	return dir, os.Setenv("XDG_STATE_HOME", dir)
+}
