@@ -58,7 +58,7 @@ func init() {
 	}
 	for name, others := range map[string][]string{
 		"store_dir": {"store", "storedir"}, "max_memory_store": {"max_mem_store", "max_mem"}, "max_file_store": {"max_file"},
-		"sync_interval": {"sync"}, "key": {"ek", "encryption_key"}, "prev_key": {"prev_ek", "prev_encryption_key"},
+		"enabled": {"enable"}, "sync_interval": {"sync"}, "key": {"ek", "encryption_key"}, "prev_key": {"prev_ek", "prev_encryption_key"},
 	} {
 		jetStreamFields.addAliases(name, others...)
 	}

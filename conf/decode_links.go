@@ -129,6 +129,8 @@ func initGatewayFields() {
 		"connect_retries": intOption(func(g *G) *int { return &g.ConnectRetries }),
 		"connect_backoff": boolOption(func(g *G) *bool { return &g.ConnectBackoff }),
 		"reject_unknown":  boolOption(func(g *G) *bool { return &g.RejectUnknown }),
+		"ping_interval":   durationOption(func(g *G) *time.Duration { return &g.PingInterval }),
+		"ping_max":        warnIfNegative(negativePingMax, intOption(func(g *G) *int { return &g.MaxPingsOut })),
 		"write_deadline":  durationOption(func(g *G) *time.Duration { return &g.WriteDeadline }),
 		"write_timeout":   linkWriteTimeoutOption(func(g *G) *string { return &g.WriteTimeout }),
 		"gateways": func(d *decoder, g *G, f *field) {
@@ -165,6 +167,8 @@ func initLeafFields() {
 		"min_version":    decodeLeafMinVersion,
 		"compression":    compressionOption(func(l *L) (*string, *[]time.Duration) { return &l.Compression, &l.CompressionRTT }, "s2_auto"),
 		"isolate":        boolOption(func(l *L) *bool { return &l.Isolate }),
+		"ping_interval":  warnIfNegative(negativePingInterval, durationOption(func(l *L) *time.Duration { return &l.PingInterval })),
+		"ping_max":       warnIfNegative(negativePingMax, intOption(func(l *L) *int { return &l.MaxPingsOut })),
 		"write_deadline": durationOption(func(l *L) *time.Duration { return &l.WriteDeadline }),
 		"write_timeout":  linkWriteTimeoutOption(func(l *L) *string { return &l.WriteTimeout }),
 		"remotes": func(d *decoder, l *L, f *field) {
@@ -207,7 +211,8 @@ func initLeafFields() {
 		}, unknownField),
 	}
 	for name, others := range map[string][]string{
-		"url": {"urls"}, "credentials": {"creds"}, "nkey": {"seed"}, "deny_imports": {"deny_import"}, "deny_exports": {"deny_export"},
+		"url": {"urls"}, "account": {"local"}, "credentials": {"creds"}, "nkey": {"seed"},
+		"deny_imports": {"deny_import"}, "deny_exports": {"deny_export"},
 		"no_randomize": {"dont_randomize"}, "isolate": {"isolate_leafnode_interest"}, "jetstream_cluster_migrate": {"js_cluster_migrate"},
 		"ws_compression": {"ws_compress", "websocket_compress", "websocket_compression"}, "ws_no_masking": {"websocket_no_masking"},
 	} {
@@ -219,6 +224,7 @@ func initLeafFields() {
 		"username": stringOption(func(p *P) *string { return &p.Username }),
 		"password": stringOption(func(p *P) *string { return &p.Password }),
 		"timeout":  warnIfNegative(negativeHubTimeout, durationOption(func(p *P) *time.Duration { return &p.Timeout })),
+		"tls":      decodeProxyTLS,
 	}
 }
 
@@ -229,9 +235,17 @@ func decodeProxyURL(d *decoder, p *ProxyOpts, f *field) {
 		return
 	}
 	u, err := url.Parse(v)
-	if err != nil || u.Scheme != "http" || u.Hostname() == "" {
-		d.fail(f.Pos, "proxy url %q is not http://host:port", redact.URL(v))
+	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Hostname() == "" {
+		d.fail(f.Pos, "proxy url %q is not http://host:port or https://host:port", redact.URL(v))
 		return
 	}
 	p.URL = u
+}
+
+// decodeProxyTLS decodes the tls block for the connection to an HTTPS proxy.
+func decodeProxyTLS(d *decoder, p *ProxyOpts, f *field) {
+	fields := tlsFields.withOnlyOptions("cert_file", "key_file", "ca_file", "insecure", "timeout", "min_version", "cipher_suites", "curve_preferences")
+	if t, cfg := d.decodeTLSBlock(f, fields); t != nil {
+		p.TLSConfig, p.TLSTimeout = cfg, t.Timeout
+	}
 }

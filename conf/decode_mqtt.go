@@ -43,6 +43,7 @@ func init() {
 		},
 	}
 	mqttFields.addAliases("host", "net")
+	mqttFields.addAliases("authorization", "authentication")
 	mqttFields.addAliases("js_api_timeout", "api_timeout")
 	mqttFields.addAliases("max_ack_pending", "max_pending", "max_inflight")
 	mqttFields.addAliases("consumer_inactive_threshold", "consumer_auto_cleanup")

@@ -38,7 +38,7 @@ func init() {
 		"key_file":  stringOption(func(t *T) *string { return &t.KeyFile }),
 		"ca_file":   stringOption(func(t *T) *string { return &t.CaFile }),
 		"certs":     func(d *decoder, t *T, f *field) { t.certs = d.decodeCertFiles(f) },
-		"verify":    boolOption(func(t *T) *bool { return &t.Verify }),
+		"verify":    decodeVerify,
 		"verify_and_map": func(d *decoder, t *T, f *field) {
 			boolOption(func(t *T) *bool { return &t.Map })(d, t, f)
 			t.Verify = t.Verify || t.Map
@@ -113,8 +113,13 @@ func (t *tlsEntry) config() (*tls.Config, error) {
 		}
 		cfg.Certificates = append(cfg.Certificates, cert)
 	}
-	if t.Verify {
+	switch {
+	case t.Verify && t.VerifyOptional:
+		return nil, errors.New("error parsing tls config, cannot combine 'verify: optional' with options requiring client certificates")
+	case t.Verify:
 		cfg.ClientAuth = tls.RequireAndVerifyClientCert
+	case t.VerifyOptional:
+		cfg.ClientAuth = tls.VerifyClientCertIfGiven
 	}
 	if t.CaFile != "" {
 		pem, err := textfile.ReadKeyMaterial(t.CaFile)
@@ -160,6 +165,17 @@ func (d *decoder) decodeCertFiles(f *field) []certFiles {
 		list = append(list, c)
 	}
 	return list
+}
+
+func decodeVerify(d *decoder, t *tlsEntry, f *field) {
+	switch text, isText := f.Node.Value.(string); {
+	case strings.EqualFold(text, "optional"):
+		t.VerifyOptional = true
+	case isText && text != "" && valueKindIfUnquoted(text) != kindBool:
+		d.fail(f.Pos, "%s has to be true, false or optional, not %q", f.Key, text)
+	default:
+		boolOption(func(t *tlsEntry) *bool { return &t.Verify })(d, t, f)
+	}
 }
 
 // autoHandshakeFallback is how long a server with handshake_first: "auto" waits for the client to begin the TLS

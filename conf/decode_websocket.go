@@ -36,7 +36,8 @@ func init() {
 		"ping_interval": warnIfNegative(negativePingInterval, durationOption(func(w *W) *time.Duration { return &w.PingInterval })),
 	}
 	for name, others := range map[string][]string{
-		"host": {"net"}, "compression": {"compress"}, "allowed_origins": {"allow_origin", "allow_origins", "allowed_origin", "origin", "origins"},
+		"host": {"net"}, "compression": {"compress"}, "authorization": {"authentication"},
+		"allowed_origins": {"allow_origin", "allow_origins", "allowed_origin", "origin", "origins"},
 	} {
 		websocketFields.addAliases(name, others...)
 	}

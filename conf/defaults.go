@@ -40,8 +40,9 @@ const (
 // other servers.
 const defaultResolverInterval = time.Minute
 
-// SetDefaults sets the options that are zero to their default values.
+// SetDefaults sets the options that are zero to their default values, and replaces the account-hash functions.
 func (o *Options) SetDefaults() {
+	o.expandAccountHashes() // Validate reports the mistakes
 	if o.JetStream && !o.hasOperators() {
 		// JetStream needs the system account, because it serves its API there.
 		o.NoSystemAccount = false
@@ -168,12 +169,6 @@ func (o *Options) withImplicitDefaults() *Options {
 	setDefault(&c.StreamMaxBufferedSize, 128<<20)
 	setDefault(&c.JetStreamRequestQueueLimit, 10_000)
 	setDefault(&c.JetStreamInfoQueueLimit, c.JetStreamRequestQueueLimit)
-	limits := &c.JetStreamLimits
-	setDefault(&limits.DefaultMaxConsumers, 1000)
-	setDefault(&limits.MaxBatchSize, 1000)
-	setDefault(&limits.MaxBatchInflightPerStream, 50)
-	setDefault(&limits.MaxBatchInflightTotal, 1000)
-	setDefault(&limits.MaxBatchTimeout, 10*time.Second)
 
 	if o.Resolver != nil {
 		r := *o.Resolver

@@ -10,6 +10,7 @@ import (
 type TLS struct {
 	CertFile, KeyFile, CaFile string
 	Verify, Map               bool          // Verify requires a client certificate; Map also takes the user name from it
+	VerifyOptional            bool          // ask for a client certificate, and verify it if there is one
 	Insecure                  bool          // do not verify the remote server's certificate
 	Timeout                   float64       // handshake timeout in seconds
 	KnownURLs                 bool          // the peer's certificate must name the host of a known route or gateway URL
@@ -67,6 +68,8 @@ type GatewayOpts struct {
 	Advertise      string  // address to announce instead of Host and Port
 	ConnectRetries int     // retries when dialing a discovered cluster; those in Gateways are retried forever
 	ConnectBackoff bool    // double the wait after each failed attempt to connect
+	PingInterval   time.Duration
+	MaxPingsOut    int
 	WriteDeadline  time.Duration
 	WriteTimeout   string // WriteDefault, WriteClose or WriteRetry
 	RejectUnknown  bool   // refuse clusters that are not listed in Gateways
@@ -100,6 +103,8 @@ type LeafNodeOpts struct {
 	ProxyRequired     bool   // a leafnode that logs in with Username or Nkey must use a trusted proxy
 	ReconnectInterval time.Duration
 	DialTimeout       time.Duration
+	PingInterval      time.Duration
+	MaxPingsOut       int
 	WriteDeadline     time.Duration
 	WriteTimeout      string          // WriteDefault, WriteClose or WriteRetry
 	Isolate           bool            // do not pass one leafnode's subscriptions on to the others
@@ -142,6 +147,9 @@ type ProxyOpts struct {
 	Username string
 	Password string
 	Timeout  time.Duration
+
+	TLSConfig  *tls.Config // for an https URL; nil trusts the system's roots
+	TLSTimeout float64     // seconds
 }
 
 // Same reports whether r and o configure the same leafnode connection. If both use TLS, differences in their TLS
@@ -159,6 +167,11 @@ func (r *RemoteLeafOpts) Same(o *RemoteLeafOpts) bool {
 	b.TLSTimeout = 0
 	b.TLSBlock = nil
 	a.DenyImports, a.DenyExports = b.DenyImports, b.DenyExports
+	if a.Proxy != nil && b.Proxy != nil {
+		proxy := *a.Proxy
+		proxy.TLSConfig, proxy.TLSTimeout = b.Proxy.TLSConfig, b.Proxy.TLSTimeout
+		a.Proxy = &proxy
+	}
 	return !optionsDiffer(a, b)
 }
 

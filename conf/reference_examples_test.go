@@ -289,6 +289,8 @@ var exampleValues = map[string]map[string]string{
 		"rtt_thresholds": `["5ms", "20ms", "80ms"]`,
 	},
 	"gateway": {
+		"ping_interval":   `"5s"`,
+		"ping_max":        `5`,
 		"name":            `EAST`,
 		"listen":          `"10.0.0.1:7222"`,
 		"host":            `"10.0.0.1"`,
@@ -309,6 +311,8 @@ var exampleValues = map[string]map[string]string{
 		"tls":  `{ ca_file: ca.pem }`,
 	},
 	"leafnodes": {
+		"ping_interval":  `"5s"`,
+		"ping_max":       `5`,
 		"listen":         `"10.0.0.1:7422"`,
 		"host":           `"10.0.0.1"`,
 		"port":           `7422`,
@@ -367,6 +371,17 @@ var exampleValues = map[string]map[string]string{
 		"username": `edge`,
 		"password": `$PASSWORD`,
 		"timeout":  `"10s"`,
+		"tls":      `{ ca_file: ca.pem }`,
+	},
+	"proxy-tls": {
+		"ca_file":           `ca.pem`,
+		"cert_file":         `server.pem`,
+		"key_file":          `server.key`,
+		"insecure":          `true`,
+		"timeout":           `5`,
+		"min_version":       `"1.3"`,
+		"cipher_suites":     `[TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256]`,
+		"curve_preferences": `[X25519]`,
 	},
 	"jetstream": {
 		"enabled":                 `false`,

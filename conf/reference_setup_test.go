@@ -68,6 +68,8 @@ var exampleTemplates = map[string]configTemplate{
 	"trace":                      "jetstream: true, trace { %s }",
 	"sample":                     "trace { sample: [{ account: OTHER, subject: other\n%s }] }",
 	"history":                    "store_dir: other, trace { history { %s } }",
+	"proxy-tls/cert_file":        "leafnodes { remotes: [{ proxy { tls { " + otherCert + "%s } } }] }",
+	"proxy-tls/key_file":         "leafnodes { remotes: [{ proxy { tls { cert_file: server.pem, key_file: server.key\n%s } } }] }",
 	"otlp-tls":                   "trace { otlp { tls { cert_file: other, key_file: other\n%s } } }",
 }
 

@@ -17,7 +17,7 @@ import (
 // them when it is created and on each reload. The error texts match nats-server's. [C-8] [C-22]
 func (o *Options) Validate() error {
 	for _, check := range []func() error{
-		o.checkLimits, o.checkMonitoring, o.checkAccounts, o.checkOperators, o.checkNoAuthUsers, o.checkAuthCallout,
+		o.checkLimits, o.checkFunctions, o.checkMonitoring, o.checkAccounts, o.checkOperators, o.checkNoAuthUsers, o.checkAuthCallout,
 		o.checkCluster, o.checkGateway, o.checkLeafnodes, o.checkMQTT, o.checkJetStream, o.checkWebsocket, o.checkOTLP, o.checkOCSP,
 		o.checkMsgTrace, o.checkAlgorithms, o.checkNoSecurityOptionIgnored,
 	} {
@@ -282,6 +282,8 @@ func (o *Options) checkLeafnodes() error {
 			return fmt.Errorf("cannot find local account %q specified in leafnode remote", r.LocalAccount)
 		case r.Proxy != nil && r.Proxy.URL == nil:
 			return fmt.Errorf("the proxy of leafnode remote %q has no url", urls)
+		case r.Proxy != nil && r.Proxy.TLSConfig != nil && r.Proxy.URL.Scheme != "https":
+			return fmt.Errorf("the proxy of leafnode remote %q has a tls block, which would be ignored: give it an https url", urls)
 		}
 		key := fmt.Sprintf("%q %q %q %q", urls, r.LocalAccount, r.Credentials, r.Nkey)
 		if seen[key] {
@@ -365,8 +367,8 @@ func (o *Options) checkWebsocket() error {
 		return fmt.Errorf("trusted operators or trusted keys configuration is required for JWT authentication via cookie %q", w.JWTCookie)
 	}
 	for _, origin := range w.AllowedOrigins {
-		if _, err := url.Parse(origin); err != nil {
-			return fmt.Errorf("unable to parse allowed origin: %w", err)
+		if _, err := url.ParseRequestURI(origin); err != nil {
+			return fmt.Errorf("unable to parse allowed origin: %w: write it with its scheme, as in \"https://example.com\"", err)
 		}
 	}
 	return nil

@@ -45,7 +45,7 @@ func gatewaySettings(opts *Options) *gateway.Settings {
 		TLS:         g.TLSConfig, TLSTimeout: revocation.DialHandshakeTimeout(g.TLSBlock, seconds(g.TLSTimeout)),
 		KnownHostsOnly: g.TLSBlock != nil && g.TLSBlock.KnownURLs,
 		ConnectRetries: g.ConnectRetries, ConnectBackoff: g.ConnectBackoff, FailureLog: failureLogPolicy(opts),
-		RejectUnknown: g.RejectUnknown, PingInterval: opts.PingInterval, MaxPingsOut: opts.MaxPingsOut,
+		RejectUnknown: g.RejectUnknown, PingInterval: cmp.Or(g.PingInterval, opts.PingInterval), MaxPingsOut: cmp.Or(g.MaxPingsOut, opts.MaxPingsOut),
 		MaxControlLine: int(opts.MaxControlLine), MaxPending: opts.MaxPending, WriteDeadline: opts.WriteDeadline,
 		MaxConnectLine: opts.ConnectLineLimit(),
 	}

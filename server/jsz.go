@@ -21,16 +21,17 @@ type (
 
 // JSzOptions are the options of Jsz.
 type JSzOptions struct {
-	Account        string `json:"account,omitempty"`         // report only this account
-	Accounts       bool   `json:"accounts,omitempty"`        // include details of each account
-	Streams        bool   `json:"streams,omitempty"`         // include details of each stream
-	Consumer       bool   `json:"consumer,omitempty"`        // include details of each consumer
-	DirectConsumer bool   `json:"direct_consumer,omitempty"` // include the internal consumers that feed mirrors and sources
-	Config         bool   `json:"config,omitempty"`          // include stream and consumer configurations
-	LeaderOnly     bool   `json:"leader_only,omitempty"`     // fail unless this server is the meta leader
-	Offset         int    `json:"offset,omitempty"`          // index of the first account to report
-	Limit          int    `json:"limit,omitempty"`           // maximum number of accounts to report
-	RaftGroups     bool   `json:"raft,omitempty"`            // include Raft group names
+	Account          string `json:"account,omitempty"`            // report only this account
+	Accounts         bool   `json:"accounts,omitempty"`           // include details of each account
+	Streams          bool   `json:"streams,omitempty"`            // include details of each stream
+	Consumer         bool   `json:"consumer,omitempty"`           // include details of each consumer
+	DirectConsumer   bool   `json:"direct_consumer,omitempty"`    // include the internal consumers that feed mirrors and sources
+	Config           bool   `json:"config,omitempty"`             // include stream and consumer configurations
+	LeaderOnly       bool   `json:"leader_only,omitempty"`        // fail unless this server is the meta leader
+	StreamLeaderOnly bool   `json:"stream_leader_only,omitempty"` // report only the streams that this server leads
+	Offset           int    `json:"offset,omitempty"`             // index of the first account to report
+	Limit            int    `json:"limit,omitempty"`              // maximum number of accounts to report
+	RaftGroups       bool   `json:"raft,omitempty"`               // include Raft group names
 }
 
 // JSInfo is the result of Jsz. It describes a server's JetStream usage and, if requested, its accounts and streams.

@@ -13,6 +13,7 @@ import (
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/auth/revocation"
 	"github.com/midge-nats/midge/internal/base/netx"
+	"github.com/midge-nats/midge/internal/base/redact"
 	"github.com/midge-nats/midge/internal/base/textfile"
 	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/monitor"
@@ -71,7 +72,8 @@ func leafSettings(opts *Options) (*leafnode.Settings, error) {
 		Listen:  l.Port != 0, Host: l.Host, Port: l.Port, Advertise: l.Advertise, NoAdvertise: l.NoAdvertise,
 		AuthTimeout: seconds(l.AuthTimeout), TLS: l.TLSConfig, TLSTimeout: seconds(l.TLSTimeout),
 		MinVersion: l.MinVersion, Isolate: l.Isolate,
-		ReconnectInterval: l.ReconnectInterval, FailureLog: failureLogPolicy(opts), PingInterval: opts.PingInterval, MaxPingsOut: opts.MaxPingsOut,
+		ReconnectInterval: l.ReconnectInterval, FailureLog: failureLogPolicy(opts),
+		PingInterval: cmp.Or(l.PingInterval, opts.PingInterval), MaxPingsOut: cmp.Or(l.MaxPingsOut, opts.MaxPingsOut),
 		MaxControlLine: int(opts.MaxControlLine), MaxPayload: int64(opts.MaxPayload), MaxPending: opts.MaxPending,
 		MaxConnectLine: opts.ConnectLineLimit(),
 		WriteDeadline:  opts.WriteDeadline, DefaultDomains: opts.JsAccDefaultDomain,
@@ -160,17 +162,22 @@ func newLeafRemote(r *conf.RemoteLeafOpts, l *conf.LeafNodeOpts) (*leafnode.Remo
 	return remote, nil
 }
 
-// defaultProxyPort is the default port for a proxy URL that does not specify one. [RFC 9110 4.2.1]
-const defaultProxyPort = 80
+// defaultProxyPorts has the port for a proxy URL that does not specify one, by scheme. [RFC 9110 4.2]
+var defaultProxyPorts = map[string]int{"http": 80, "https": 443}
 
 // newLeafProxy converts the HTTP proxy options of a leafnode remote. If the options have no user name, the credentials
 // are taken from the proxy's URL.
 func newLeafProxy(o *conf.ProxyOpts) (*leafnode.Proxy, error) {
-	host, port, err := netx.SplitHostPort(o.URL.Host, defaultProxyPort)
+	host, port, err := netx.SplitHostPort(o.URL.Host, defaultProxyPorts[o.URL.Scheme])
 	if err != nil {
 		return nil, fmt.Errorf("leafnode proxy: %w", err)
 	}
 	p := &leafnode.Proxy{Address: netx.JoinHostPort(host, port), Username: o.Username, Password: o.Password, Timeout: o.Timeout}
+	if o.URL.Scheme == "https" {
+		p.TLS = cmp.Or(o.TLSConfig.Clone(), &tls.Config{MinVersion: tls.VersionTLS12})
+		p.TLS.ServerName = cmp.Or(p.TLS.ServerName, host)
+		p.TLSTimeout = seconds(o.TLSTimeout)
+	}
 	if p.Username == "" && o.URL.User != nil {
 		p.Username = o.URL.User.Username()
 		p.Password, _ = o.URL.User.Password()
@@ -226,6 +233,18 @@ func (s *Server) leafnodeList() []*monitor.LeafInfo {
 		list = append(list, l)
 	}
 	return list
+}
+
+// checkLeafRemotes returns an error for each remote that has no connection. [M-5]
+func (s *Server) checkLeafRemotes() (errs []error) {
+	for _, r := range s.leafnodes.DisconnectedRemotes() {
+		urls := make([]string, len(r.URLs))
+		for i, u := range r.URLs {
+			urls[i] = redact.URL(u.String())
+		}
+		errs = append(errs, fmt.Errorf("leafnode remote for account %q (urls=%q) is not connected", r.Account, urls))
+	}
+	return errs
 }
 
 // leafnodeVarz describes the leafnode listener and the configured remotes for monitoring.

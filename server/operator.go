@@ -357,3 +357,11 @@ func (s *Server) accountJWT(id string) string {
 	}
 	return s.operators.manager.Token(id)
 }
+
+// checkOperators returns an error for each trusted operator that has expired. [M-5]
+func (s *Server) checkOperators() []error {
+	if s.operators == nil {
+		return nil
+	}
+	return s.operators.manager.Trust.CheckOperators(time.Now())
+}

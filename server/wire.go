@@ -67,7 +67,7 @@ func (s *Server) buildComponents(opts *Options, trust *operator.Trust) error {
 		Routes: s.routeList, Cluster: s.clusterState, Gateways: s.gatewayState, Leafnodes: s.leafnodeList,
 		LeafOptions: s.leafnodeVarz, Interest: s.linkInterest, Streams: s.jetStreamMonitorSource,
 		RaftGroups: s.raftGroups, WebSocket: s.webSocketVarz, MQTTPort: s.mqttPort, IsLameDuck: s.isDraining,
-		OCSPCache: s.ocspCacheInfo, TraceDomainNotices: s.traceDomainNotices,
+		OCSPCache: s.ocspCacheInfo, TraceDomainNotices: s.traceDomainNotices, CheckLeafRemotes: s.checkLeafRemotes, CheckOperators: s.checkOperators,
 	})
 	s.routes, err = s.newRoutes(opts)
 	if err != nil {

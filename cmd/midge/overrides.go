@@ -181,9 +181,11 @@ func buildTLSConfigFromFlags(o *conf.Options) (config *tls.Config, err error) {
 			return nil, err
 		}
 	}
-	config.ClientAuth = tls.NoClientCert
-	if o.TLSVerify {
+	switch {
+	case o.TLSVerify:
 		config.ClientAuth = tls.RequireAndVerifyClientCert
+	case b == nil || !b.VerifyOptional:
+		config.ClientAuth = tls.NoClientCert
 	}
 	if o.TLSCaCert != "" {
 		config.ClientCAs, err = readCAFile(o.TLSCaCert)

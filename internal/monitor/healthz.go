@@ -37,6 +37,9 @@ type HealthzOptions struct {
 	Stream        string `json:"stream,omitempty"`
 	Consumer      string `json:"consumer,omitempty"`
 	Details       bool   `json:"details,omitempty"` // list every problem and notice
+
+	LeafRemotesConnected bool `json:"leaf-remotes-connected,omitempty"` // fail while a leafnode remote has no connection
+	OperatorsValid       bool `json:"operators-valid,omitempty"`        // fail if a trusted operator's JWT has expired
 }
 
 // notAcceptingProblem is the problem reported while the server does not accept client connections. The text is the same
@@ -55,7 +58,12 @@ func (m *Monitor) Healthz(o HealthzOptions) (*HealthStatus, int) {
 	// Report lame duck mode as unhealthy, so that load balancers stop sending clients here. [C-16]
 	case m.IsLameDuck != nil && m.IsLameDuck():
 		return unhealthyResponse(o, http.StatusInternalServerError, "error", notAcceptingProblem)
-	case !m.IsReady():
+	}
+	problems := m.checkOnRequest(o)
+	if len(problems) > 0 && (!o.Details || !m.IsReady()) {
+		return unhealthyResponse(o, http.StatusServiceUnavailable, "unavailable", problems[0])
+	}
+	if !m.IsReady() {
 		// If a JetStream problem keeps the server from being ready, report that problem. A request with js-enabled-only
 		// succeeds anyway, because it serves as a liveness probe and the problem is no reason to restart the process.
 		if h, code := m.jetStreamHealth(HealthzOptions{Details: o.Details}); code != http.StatusOK {
@@ -67,12 +75,31 @@ func (m *Monitor) Healthz(o HealthzOptions) (*HealthStatus, int) {
 		return unhealthyResponse(o, http.StatusInternalServerError, "error", notAcceptingProblem)
 	}
 	h, code := m.jetStreamHealth(o)
+	if len(problems) > 0 {
+		h.Status, h.Errors = "error", append(problems, h.Errors...)
+		code = http.StatusServiceUnavailable
+	}
 	if o.Details && m.TraceDomainNotices != nil {
 		for _, text := range m.TraceDomainNotices() { // [D-13]
 			h.Notices = append(h.Notices, HealthzError{Type: "TRACE_DOMAIN", Error: text})
 		}
 	}
 	return h, code
+}
+
+// checkOnRequest returns the problems that count only if the request asks for their check.
+func (m *Monitor) checkOnRequest(o HealthzOptions) (problems []HealthzError) {
+	var errs []error
+	if o.OperatorsValid && m.CheckOperators != nil {
+		errs = m.CheckOperators()
+	}
+	if o.LeafRemotesConnected && m.CheckLeafRemotes != nil {
+		errs = append(errs, m.CheckLeafRemotes()...)
+	}
+	for _, err := range errs {
+		problems = append(problems, HealthzError{Type: "CONNECTION", Error: err.Error()})
+	}
+	return problems
 }
 
 // jetStreamHealth returns the health of JetStream and the corresponding HTTP status code. [J-57]

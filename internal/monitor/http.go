@@ -128,6 +128,7 @@ func (m *Monitor) healthzPage(q *queryParser) (any, int, error) {
 		JSEnabled: q.bool("js-enabled"), JSEnabledOnly: q.bool("js-enabled-only"), JSServerOnly: q.bool("js-server-only"),
 		JSMetaOnly: q.bool("js-meta-only"), Account: q.text("account"), Stream: q.text("stream"),
 		Consumer: q.text("consumer"), Details: q.bool("details"),
+		LeafRemotesConnected: q.bool("leaf-remotes-connected"), OperatorsValid: q.bool("operators-valid"),
 	}
 	if q.err != nil {
 		return nil, 0, q.err

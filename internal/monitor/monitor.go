@@ -58,6 +58,9 @@ type Source struct {
 	// IsLameDuck reports whether the server is in lame duck mode. The function may be nil if the server never enters
 	// that mode.
 	IsLameDuck func() bool
+	// CheckLeafRemotes returns an error for each leafnode remote without a connection, and CheckOperators for each
+	// trusted operator that has expired. Both may be nil.
+	CheckLeafRemotes, CheckOperators func() []error
 	// TraceDomainNotices describes the servers of the cluster that are outside this server's tracing domain. The
 	// function may be nil.
 	TraceDomainNotices func() []string

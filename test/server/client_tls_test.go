@@ -184,3 +184,21 @@ func TestTLSMonitoringReload(t *testing.T) {
 		t.Error("the port does not show the new certificate")
 	}
 }
+
+// With verify: optional, a client needs no certificate, but one that it presents has to be good. [C-24]
+func TestOptionalClientCertificate(t *testing.T) {
+	t.Parallel()
+	a := harness.NewAuthority(t)
+	foreign, err := tls.LoadX509KeyPair(harness.NewAuthority(t).Issue(t, "stranger", ""))
+	if err != nil {
+		t.Fatal(err)
+	}
+	insisting := a.ClientTLSConfig()
+	insisting.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &foreign, nil }
+	besideNATSServer(t, func(t *testing.T, start harness.Starter) {
+		srv := start(t, tlsBlock(t, a, "verify: optional"))
+		expectAuthSuccess(t, srv, nats.RootCAs(a.File))
+		expectAuthSuccess(t, srv, nats.RootCAs(a.File), clientCertOption(a, t, "client", ""))
+		expectConnectFailure(t, srv, "a foreign certificate", nats.Secure(insisting))
+	})
+}

@@ -1,6 +1,7 @@
 package server_test
 
 import (
+	"crypto/tls"
 	"fmt"
 	"io"
 	"net"
@@ -82,5 +83,38 @@ func TestProxyCredentialsInURL(t *testing.T) {
 		if p.passed.Load() == 0 {
 			t.Errorf("%s: the connection did not go through the proxy", inURL)
 		}
+	}
+}
+
+// An https proxy has to have a trusted certificate. The hub's own TLS runs inside the tunnel.
+func TestHTTPSProxy(t *testing.T) {
+	t.Parallel()
+	a := harness.NewAuthority(t)
+	cert, err := tls.LoadX509KeyPair(a.Issue(t, "proxy", ""))
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := &proxy{}
+	p.Server = httptest.NewUnstartedServer(p)
+	p.TLS = &tls.Config{Certificates: []tls.Certificate{cert}}
+	p.StartTLS()
+	t.Cleanup(p.Close)
+	hub := harness.Start(t, hubConfig("HUB", tlsBlock(t, a, ""), `websocket { listen: "127.0.0.1:-1", no_tls: true }`))
+	trust := fmt.Sprintf("tls { ca_file: %q }", a.File)
+	through := func(more string) string {
+		return fmt.Sprintf("proxy: {url: %q, username: u, password: pw, %s}", p.URL, more)
+	}
+
+	harness.AwaitLog(t, harness.Start(t, spokeConfig("WARY", hub.WebSocketURL(), through(""), "")), "certificate signed by unknown authority")
+	if n := p.passed.Load(); n != 0 {
+		t.Errorf("an untrusted proxy got the password %d times", n)
+	}
+	for url, more := range map[string]string{hub.WebSocketURL(): "", leafURL(hub, ""): trust} {
+		spoke := harness.Start(t, spokeConfig("SPOKE", url, through(trust)+", "+more, ""))
+		harness.AwaitDelivery(t, harness.Connect(t, spoke), harness.Connect(t, hub), "up")
+		spoke.Stop(t)
+	}
+	if n := p.passed.Load(); n != 2 {
+		t.Errorf("%d connections went by the proxy, want 2", n)
 	}
 }
