@@ -190,7 +190,7 @@ type Options struct {
 	StreamMaxBufferedSize                               int64
 
 	StoreDir string
-	// StoreDirIsDefault is set by the midge command when it fills in StoreDir with DefaultStoreDir. The server may then
+	// StoreDirIsDefault is set by the midge command when it fills in StoreDir with a default. The server may then
 	// choose another directory: one that has its streams, or a free one.
 	StoreDirIsDefault bool
 

@@ -33,6 +33,9 @@ const (
 // nats-server or a test may make the temporary one at any time.
 func findDefaultStoreDir(opts *Options) string {
 	state, temporary := conf.DefaultStoreDir(), conf.TemporaryStoreDir()
+	if opts.StoreDirIsDefault {
+		state = opts.StoreDir
+	}
 	if mayHaveUsed(temporary, opts) || (exists(temporary) && !mayHaveUsed(state, opts)) {
 		return temporary
 	}

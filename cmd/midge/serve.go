@@ -133,6 +133,9 @@ func (v flagValues) applyFlagsAndCommandSettings(o *conf.Options) error {
 		// Set the default explicitly, so that an unwritable directory is an error. If StoreDir were empty, the server
 		// would fall back to another directory.
 		o.StoreDir, o.StoreDirIsDefault = conf.DefaultStoreDir(), true
+		if isDev, _ := v.boolean("dev"); isDev {
+			o.StoreDir = conf.TemporaryStoreDir()
+		}
 	}
 	return err
 }

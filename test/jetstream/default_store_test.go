@@ -1,8 +1,10 @@
 package jetstream_test
 
 import (
+	"context"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"runtime"
 	"testing"
@@ -70,7 +72,8 @@ func TestDefaultStoreDir(t *testing.T) {
 func TestServerStaysWithItsDefaultStore(t *testing.T) {
 	root := useNewHome(t)
 	config := func() string { return fmt.Sprintf("listen: %q\njetstream: enabled", harness.FreeAddr(t)) }
-	first, second, third := config(), config(), config()
+	first, second := config(), config()
+	third := config()
 	run := func(want uint64, configs ...string) {
 		t.Helper()
 		for _, config := range configs {
@@ -88,4 +91,22 @@ func TestServerStaysWithItsDefaultStore(t *testing.T) {
 	run(2, third, second, first)
 	check(t, os.RemoveAll(old))
 	run(3, second, first)
+}
+
+// A server for development leaves nothing in the state directory. [E-3]
+func TestDevFlagKeepsStoreTemporary(t *testing.T) {
+	tmp := t.TempDir()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	cmd := exec.CommandContext(ctx, harness.Binary(t), "--dev", "-a", "127.0.0.1", "-p", "-1", "-m", "-1")
+	cmd.Env = append(os.Environ(), "TMPDIR="+tmp)
+	check(t, cmd.Start())
+	defer func() {
+		cancel()
+		_ = cmd.Wait() // it was killed
+	}()
+	harness.WaitUntil(t, "the store is in the temporary directory", func() bool {
+		_, err := os.Stat(filepath.Join(tmp, "nats", "jetstream"))
+		return err == nil
+	})
 }
