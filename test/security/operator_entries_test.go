@@ -167,6 +167,7 @@ func TestOperatorExpires(t *testing.T) {
 		expectHealth("", http.StatusOK)
 		expectHealth("?operators-valid=true", http.StatusServiceUnavailable)
 		expectRefused(t, srv, asApp)
+		harness.AwaitLog(t, srv, "JWT expired at")
 		harness.Flush(t, nc)
 
 		srv.Reload(t, configFor(time.Hour))

@@ -72,7 +72,8 @@ func (t *Trust) parseAccount(id, token string) (p parsedJWT, err error) {
 		return p, err
 	}
 	rest := *c
-	rest.Imports, rest.Exports, rest.Mappings = nil, nil, nil
+	rest.Imports, rest.Exports = nil, nil
+	rest.Mappings = nil
 	vr, err := validate(&rest)
 	if err != nil {
 		return p, err

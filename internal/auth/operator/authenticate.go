@@ -82,7 +82,10 @@ func (m *Manager) identifyUser(c *core.Conn, u *User) (*auth.Identity, error) {
 		return nil, fmt.Errorf("account JWT lookup error: %w", err)
 	}
 	if err := m.Trust.checkIssuerExpiry(a.claims.Issuer, time.Now()); err != nil {
-		return nil, fmt.Errorf("%w: reload a renewed one", err)
+		if m.loggedExpiry.Swap(err.Error()) != err.Error() {
+			m.Broker.Log().Errorf("Logins are refused: %v: reload a renewed one", err)
+		}
+		return nil, err
 	}
 	id := &auth.Identity{Method: auth.ByJWT}
 	return id, a.fillIdentity(id, c, u, time.Now())

@@ -55,6 +55,7 @@ type Manager struct {
 	callout        func(CalloutAccount) auth.Callout // nil unless Setfunc(CalloutAccount) auth.Callout was called
 	pinnedAccounts atomic.Pointer[[]string]          // the only accounts whose users may connect; empty allows all
 	sentinel       atomic.Pointer[string]            // the user JWT for clients that present no JWT
+	loggedExpiry   atomic.Value                      // the text of the latest error from checkIssuerExpiry
 
 	mu       sync.Mutex          // guards the fields below; also held while claims are applied to a core.Account
 	accounts map[string]*account // the loaded accounts, by public key
