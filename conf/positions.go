@@ -14,7 +14,8 @@ type optionPositions map[string]Pos
 
 // canonicalNames maps the aliases of options to the canonical names that option paths use.
 var canonicalNames = map[string]string{
-	"authentication": "authorization", "ws": "websocket", "leaf": "leafnodes", "pass": "password", "username": "user", "first": "handshake_first", "immediate": "handshake_first",
+	"authentication": "authorization",
+	"ws":             "websocket", "leaf": "leafnodes", "pass": "password", "username": "user", "first": "handshake_first", "immediate": "handshake_first",
 	"account_resolver": "resolver", "accounts_resolver": "resolver", "auth_hook": "auth_callout",
 	"permissions": "default_permissions", "default_permission": "default_permissions",
 	"max_conn":    "max_connections",

@@ -368,7 +368,7 @@ func (o *Options) checkWebsocket() error {
 	}
 	for _, origin := range w.AllowedOrigins {
 		if _, err := url.ParseRequestURI(origin); err != nil {
-			return fmt.Errorf("unable to parse allowed origin: %w: write it with its scheme, as in \"https://example.com\"", err)
+			return fmt.Errorf("unable to parse allowed origin: %w: write it as in \"https://example.com\"", err)
 		}
 	}
 	return nil

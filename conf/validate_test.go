@@ -62,7 +62,14 @@ func TestStartChecks(t *testing.T) {
 			"websocket {port: -1, no_tls: true, jwt_cookie: c}",
 			`trusted operators or trusted keys configuration is required for JWT authentication via cookie "c"`,
 		},
-		{`websocket {port: -1, no_tls: true, allowed_origins: ":::"}`, `unable to parse allowed origin: parse ":::": missing protocol scheme`},
+		{
+			`websocket {port: -1, no_tls: true, allowed_origins: ":::"}`,
+			`unable to parse allowed origin: parse ":::": missing protocol scheme: write it as in "https://example.com"`,
+		},
+		{
+			`websocket {port: -1, no_tls: true, allowed_origins: "example.com"}`,
+			`unable to parse allowed origin: parse "example.com": invalid URI for request: write it as in "https://example.com"`,
+		},
 		{"mqtt {port: -1}", ""}, {"mqtt {port: -1}\njetstream: true", ""}, {"mqtt {port: -1}\nleafnodes {remotes: [{url: \"nats://h:1\"}]}", ""},
 	} {
 		err := options(t, c[0]).Validate()

@@ -27,7 +27,8 @@ func TestLeafnodeDeniesAccountHash(t *testing.T) {
 		hub := harness.StartEmbedded(t, hubConfig("HUB", "", ""))
 		const remote = `account: SHOP, deny_exports: "up.{{account-hash()}}", deny_imports: "down.{{account-hash()}}"`
 		spoke := start(t, spokeConfig("SPOKE", leafURL(hub, ""), remote, "accounts { SHOP { users: [{user: u}] } }\nno_auth_user: u"))
-		ch, cs, hash := harness.Connect(t, hub), harness.Connect(t, spoke), token.HashName("SHOP", 8)
+		ch, cs := harness.Connect(t, hub), harness.Connect(t, spoke)
+		hash := token.HashName("SHOP", 8)
 		expectNotDelivered(t, cs, ch, "up."+hash, "up.other")
 		expectNotDelivered(t, ch, cs, "down."+hash, "down.other")
 	})
