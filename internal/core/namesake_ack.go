@@ -40,7 +40,9 @@ func (p *Publisher) keepFromNamesakes(m *Msg, r *sublist.Result[*Subscription]) 
 			own = sub
 		}
 	}
-	if own != nil {
-		m.isKeptFromLeafnodes = hasNamesake || (p.broker.gateways != nil && m.Account.HasGatewaySubscription([]byte(own.subject)))
+	if own != nil && !hasNamesake && p.broker.gateways != nil {
+		p.subjectScratch = append(p.subjectScratch[:0], own.subject...)
+		hasNamesake = m.Account.HasGatewaySubscription(p.subjectScratch)
 	}
+	m.isKeptFromLeafnodes = own != nil && hasNamesake
 }
