@@ -10,14 +10,10 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/midge-nats/midge/internal/store/subjects"
 	"github.com/midge-nats/midge/jetstream/store"
 )
-
-// messagesPerBlock is how many sequences a block holds.
-const messagesPerBlock = 1024
 
 // Store is the memory store of one stream. It implements store.Stream.
 type Store struct {
@@ -43,26 +39,19 @@ type Store struct {
 	views              []*view            // the open ones
 }
 
-// block holds the messages of messagesPerBlock consecutive sequences.
-type block struct {
-	numLive int
-	msgs    [messagesPerBlock]message
-}
-
-// message is one slot of a block. Its data is nil if no message is stored at that sequence.
-type message struct {
-	data       []byte // subject, header, payload
-	time       int64
-	ttl        time.Duration
-	subjectID  subjects.ID
-	subjectLen uint16
-	headerLen  uint32
-}
-
 // subjectSeqs is the sorted list of one subject's sequences. The entries in seqs[:head] belong to removed messages.
 type subjectSeqs struct {
 	seqs []uint64
 	head int
+}
+
+// dropRemoved drops seqs[:head], and frees the space that the subject no longer needs.
+func (p *subjectSeqs) dropRemoved() {
+	live := p.seqs[p.head:]
+	if cap(p.seqs) > 8*len(live) {
+		p.seqs = nil
+	}
+	p.seqs, p.head = append(p.seqs[:0], live...), 0
 }
 
 // Open returns an empty store whose first message will get sequence firstSeq. A firstSeq of 0 is treated as 1.
@@ -75,20 +64,9 @@ func Open(limits store.Limits, firstSeq uint64) *Store {
 }
 
 // messageAt returns the message at a sequence, or nil if there is none.
-func (s *Store) messageAt(seq uint64) *message {
-	b := s.blocks[seq/messagesPerBlock]
-	if b == nil {
-		return nil
-	}
-	if m := &b.msgs[seq%messagesPerBlock]; m.data != nil {
-		return m
-	}
-	return nil
-}
+func (s *Store) messageAt(seq uint64) *message { return s.blocks[seq/messagesPerBlock].find(seq) }
 
 func (s *Store) exists(seq uint64) bool { return s.messageAt(seq) != nil }
-
-func (m *message) size() uint64 { return 16 + uint64(len(m.data)) }
 
 // fillRecord copies a message into a record.
 func (s *Store) fillRecord(m *message, seq uint64, into *store.Record) {
@@ -184,17 +162,11 @@ func (s *Store) append(r *store.Record) error {
 		s.seqsBySubject = append(s.seqsBySubject, subjectSeqs{})
 	}
 	s.seqsBySubject[id].seqs = append(s.seqsBySubject[id].seqs, r.Seq)
-	b := s.blocks[r.Seq/messagesPerBlock]
-	if b == nil {
-		b = &block{}
-		s.blocks[r.Seq/messagesPerBlock] = b
-	}
-	b.numLive++
 	data := make([]byte, 0, len(r.Subject)+len(r.Header)+len(r.Payload))
 	data = append(append(append(data, r.Subject...), r.Header...), r.Payload...)
-	b.msgs[r.Seq%messagesPerBlock] = message{
+	s.addToBlock(r.Seq, message{
 		data: data, time: r.Time, ttl: r.TTL, subjectID: id, subjectLen: uint16(len(r.Subject)), headerLen: uint32(len(r.Header)),
-	}
+	})
 	if s.totals.Messages == 0 {
 		s.firstLiveSeq = r.Seq
 	}
@@ -237,9 +209,8 @@ func (s *Store) remove(seq uint64) bool {
 	p := &s.seqsBySubject[m.subjectID]
 	if i, ok := slices.BinarySearch(p.seqs[p.head:], seq); ok && i == 0 {
 		p.head++
-		if p.head > 64 && 2*p.head > len(p.seqs) {
-			p.seqs = append(p.seqs[:0], p.seqs[p.head:]...)
-			p.head = 0
+		if 2*p.head >= len(p.seqs) {
+			p.dropRemoved()
 		}
 	} else if ok {
 		p.seqs = slices.Delete(p.seqs, p.head+i, p.head+i+1)
@@ -250,13 +221,7 @@ func (s *Store) remove(seq uint64) bool {
 	} else {
 		*p = subjectSeqs{}
 	}
-	*m = message{}
-	if b := s.blocks[seq/messagesPerBlock]; b != nil {
-		b.numLive--
-		if b.numLive == 0 {
-			delete(s.blocks, seq/messagesPerBlock)
-		}
-	}
+	s.removeFromBlock(seq, m)
 	if seq == s.firstLiveSeq {
 		s.firstLiveSeq = s.firstLive(seq + 1)
 	}
@@ -268,16 +233,13 @@ func (s *Store) firstLive(seq uint64) uint64 {
 	if s.totals.Messages == 0 {
 		return s.next
 	}
-	for seq < s.next {
-		b := s.blocks[seq/messagesPerBlock]
-		if b == nil {
-			seq = s.nextBlockStart(seq)
-			continue
+	for ; seq < s.next; seq = s.nextBlockStart(seq) {
+		rest := s.blocks[seq/messagesPerBlock].from(seq)
+		for i := range rest {
+			if rest[i].data != nil {
+				return seq - seq%messagesPerBlock + uint64(rest[i].offset)
+			}
 		}
-		if b.msgs[seq%messagesPerBlock].data != nil {
-			return seq
-		}
-		seq++
 	}
 	return s.next
 }
@@ -287,8 +249,8 @@ func (s *Store) firstLive(seq uint64) uint64 {
 // number.
 func (s *Store) nextBlockStart(seq uint64) uint64 {
 	next := (seq/messagesPerBlock + 1) * messagesPerBlock
-	if s.blocks[next/messagesPerBlock] != nil {
-		return next
+	if next >= s.next || s.blocks[next/messagesPerBlock] != nil {
+		return min(next, s.next)
 	}
 	best := s.next
 	for n := range maps.Keys(s.blocks) {

@@ -169,17 +169,14 @@ func (s *Store) NumPending(f *store.Filter, from uint64) (n uint64) {
 	}
 	for from < s.next {
 		b, start := s.blocks[from/messagesPerBlock], from%messagesPerBlock
-		count := min(messagesPerBlock-start, s.next-from)
-		from += count
-		if b == nil {
-			continue
-		}
-		if matchesAll && start == 0 {
+		rest := b.from(from)
+		from += messagesPerBlock - start
+		if b != nil && matchesAll && start == 0 {
 			n += uint64(b.numLive)
 			continue
 		}
-		for i := range count {
-			if msg := &b.msgs[start+i]; msg.data != nil && m.HasID(msg.subjectID) {
+		for i := range rest {
+			if rest[i].data != nil && m.HasID(rest[i].subjectID) {
 				n++
 			}
 		}

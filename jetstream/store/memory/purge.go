@@ -55,21 +55,22 @@ func (s *Store) listAll() {
 	listsEach := s.removals.WantsEach(s.totals.Messages)
 	for _, number := range slices.Sorted(maps.Keys(s.blocks)) {
 		b, base := s.blocks[number], number*messagesPerBlock
-		for i := uint64(0); i < messagesPerBlock; i++ {
-			m, first := &b.msgs[i], i
+		for i := 0; i < len(b.msgs); i++ {
+			m := &b.msgs[i]
+			first := base + uint64(m.offset)
 			switch {
 			case m.data == nil:
 				continue
 			case listsEach:
-				s.removals.AddWithHeader(base+i, m.data[:m.subjectLen], m.data[m.subjectLen:][:m.headerLen])
+				s.removals.AddWithHeader(first, m.data[:m.subjectLen], m.data[m.subjectLen:][:m.headerLen])
 				continue
 			case b.numLive == messagesPerBlock:
 				i = messagesPerBlock - 1
 			}
-			for i+1 < messagesPerBlock && b.msgs[i+1].data != nil {
+			for i+1 < len(b.msgs) && b.msgs[i+1].data != nil && b.msgs[i+1].offset == b.msgs[i].offset+1 {
 				i++
 			}
-			if !s.removals.AddRange(base+first, base+i) {
+			if !s.removals.AddRange(first, base+uint64(b.msgs[i].offset)) {
 				return
 			}
 		}

@@ -108,7 +108,7 @@ func (s *Store) dropRemovedSeqs(seqs []uint64) []uint64 {
 	for len(seqs) > 0 {
 		number := seqs[0] / messagesPerBlock
 		for b := s.blocks[number]; len(seqs) > 0 && seqs[0]/messagesPerBlock == number; seqs = seqs[1:] {
-			if b != nil && (b.numLive == messagesPerBlock || b.msgs[seqs[0]%messagesPerBlock].data != nil) {
+			if b != nil && (b.numLive == messagesPerBlock || b.find(seqs[0]) != nil) {
 				kept = append(kept, seqs[0])
 			}
 		}

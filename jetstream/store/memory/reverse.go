@@ -48,9 +48,10 @@ func (r *reverseReader) Previous(upTo uint64, into *store.Record) (uint64, error
 	if b == nil {
 		return s.gapStart(n), store.ErrDeleted
 	}
-	for i := int(upTo - start); i >= 0; i-- {
-		if m := &b.msgs[i]; m.data != nil && (matchesAll || r.match.HasID(m.subjectID)) {
-			s.fillRecord(m, start+uint64(i), into)
+	for i := min(b.search(upTo), len(b.msgs)-1); i >= 0; i-- {
+		m := &b.msgs[i]
+		if seq := start + uint64(m.offset); seq <= upTo && m.data != nil && (matchesAll || r.match.HasID(m.subjectID)) {
+			s.fillRecord(m, seq, into)
 			return into.Seq, nil
 		}
 	}
