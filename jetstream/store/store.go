@@ -80,7 +80,7 @@ type Stream interface {
 	Sync() error
 	// Maintain does background work: it writes checkpoints, compacts files and releases caches. The budget argument is
 	// roughly the most bytes that it copies; 0 selects a default. Maintain reports whether more work is worth doing.
-	// Any goroutine may call it, but calls must not overlap. [J-74]
+	// Any goroutine may call it. [J-74]
 	Maintain(budget int64) (more bool, err error)
 	// Close commits, writes the checkpoint and releases everything.
 	Close() error

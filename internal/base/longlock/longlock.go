@@ -21,6 +21,17 @@ func (m *Mutex) Lock() {
 	m.held <- struct{}{}
 }
 
+// TryLock locks m if it is unlocked, and reports whether it has done so.
+func (m *Mutex) TryLock() bool {
+	m.once.Do(func() { m.held = make(chan struct{}, 1) })
+	select {
+	case m.held <- struct{}{}:
+		return true
+	default:
+		return false
+	}
+}
+
 // Unlock unlocks m. It panics if m is not locked.
 func (m *Mutex) Unlock() {
 	select {

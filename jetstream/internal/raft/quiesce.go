@@ -135,6 +135,7 @@ func (h *Host) diskIDOf(server string) (disk uint64, ok bool) {
 func (g *Group) quiesce() {
 	g.quiesced = true
 	g.host.awake = slices.DeleteFunc(g.host.awake, func(x *Group) bool { return x == g })
+	g.emptyIfVolatile()
 }
 
 // quiesceWithLeader handles the leader's partQuiesce: the group quiesces here too, provided that this replica has

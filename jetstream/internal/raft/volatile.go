@@ -24,8 +24,9 @@ type Volatile interface {
 }
 
 const (
-	// volatileCompactBytes is how many bytes of entries are applied between two compactions of a volatile log. As many
-	// stay in the log, so that a new leader need not send a snapshot to a follower that is a little behind.
+	// volatileCompactBytes is how many bytes of entries are applied between two compactions of a volatile log while
+	// memory is free. As many stay in the log, so that a new leader need not send a snapshot to a follower that is a
+	// little behind.
 	volatileCompactBytes = 256 << 10
 	// entryOverheadBytes is roughly the memory that an entry takes in a log, in addition to its data.
 	entryOverheadBytes = 128
@@ -113,11 +114,24 @@ func (g *Group) beginNewLogIfAllAreLost() {
 func (g *Group) compactIfVolatile(size int) error {
 	c := &g.compaction
 	c.appliedBytes += size + entryOverheadBytes
-	if !g.log.IsVolatile() || c.appliedBytes < volatileCompactBytes {
+	if !g.log.IsVolatile() || !memlimit.ExceedsSlack(int64(c.appliedBytes), volatileCompactBytes) {
 		return nil
 	}
-	index := c.index
-	*c = volatileCompaction{index: g.stateMachineIndex}
+	return g.compactVolatile(c.index)
+}
+
+// emptyIfVolatile is called when the group quiesces. All members that can be reached then have all entries.
+func (g *Group) emptyIfVolatile() {
+	if !g.log.IsVolatile() {
+		return
+	}
+	if err := g.compactVolatile(g.stateMachineIndex); err != nil {
+		g.stopLocally(fmt.Errorf("group %s: %w", g.name, err))
+	}
+}
+
+func (g *Group) compactVolatile(index uint64) error {
+	g.compaction = volatileCompaction{index: g.stateMachineIndex}
 	if err := g.CompactLog(index); err != nil {
 		return fmt.Errorf("compact: %w", err)
 	}

@@ -22,7 +22,9 @@ type maintenanceState struct {
 	requestedIDsSeq uint64 // the last sequence when a save of the message ids was last requested
 	scratchBytes    int64  // see ScratchBytes
 
-	areIDsDue atomic.Bool // the message ids are to be saved soon; any goroutine may use it
+	// Any goroutine may use these.
+	areIDsDue    atomic.Bool // the message ids are to be saved soon
+	isCompacting atomic.Bool // see compactInBackground
 }
 
 // RunMaintenance does the stream's background work for one maintenance tick, if any is due. It reads up to about
@@ -95,12 +97,42 @@ func (s *Stream) Sync() { s.handleMaintenanceError(s.Messages.Sync()) }
 func (s *Stream) MaintainStore() {
 	s.releaseIdleMemory()
 	s.requests.Expire()
-	more, err := s.Messages.Maintain(maxCompactBytesPerTick)
-	s.handleMaintenanceError(err)
-	if more {
+	if !s.maintenance.isCompacting.Load() && s.stepStoreMaintenance() {
 		s.maintenance.pace.markActive()
+		if s.Memory != nil {
+			s.compactInBackground()
+		}
 	}
 	s.maintainMsgIDs()
+}
+
+// stepStoreMaintenance does some of the store's background work, and reports whether more is due.
+func (s *Stream) stepStoreMaintenance() (more bool) {
+	more, err := s.Messages.Maintain(maxCompactBytesPerTick)
+	s.handleMaintenanceError(err)
+	return more
+}
+
+// compactIfOutgrown is called after each turn. A file store in memory cannot wait for the next tick, because a second's
+// removed messages may be more than the container holds.
+func (s *Stream) compactIfOutgrown() {
+	if f := s.FileStore(); s.Memory != nil && f != nil && f.HasOutgrownMaintenance() {
+		s.compactInBackground()
+	}
+}
+
+// compactInBackground starts to do all of the store's background work, unless that is under way.
+func (s *Stream) compactInBackground() {
+	isCompacting := &s.maintenance.isCompacting
+	if isCompacting.Swap(true) {
+		return
+	}
+	s.Env.Broker.Go("compact memory", func() {
+		defer isCompacting.Store(false)
+		for more := true; more && !s.stopping.Load(); {
+			more = s.stepStoreMaintenance()
+		}
+	})
 }
 
 // handleMaintenanceError makes the stream read only if background work has failed with err. It ignores a full disk and

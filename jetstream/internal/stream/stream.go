@@ -228,6 +228,7 @@ func (s *Stream) reusableTurnInput() turnInput {
 // s.busy.
 func (s *Stream) endTurn() {
 	s.maintenance.pace.markActive()
+	s.compactIfOutgrown()
 	s.followed.endFinished()
 	s.chargeRecords()
 	// Streams that have shared a sync respond at the same time, often to the same connections.

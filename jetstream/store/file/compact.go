@@ -41,17 +41,13 @@ const maxMergedSeqSpan = 1 << 30
 // on. Each of them is small, or at least one part in divisor is garbage. A segment from before the store had a key is
 // rewritten in any case, alone. [J-127] REQUIRES: mu, and wmu if the store is ShortLived.
 func (s *Store) chooseSegmentsToCompactLocked(from int, budget, divisor int64) []*segment {
-	worth := func(g *segment) (garbage, size int64) {
-		size = g.end - format.DataStart
-		return size - g.liveBytes - g.overheadBytes, size
-	}
 	for i := from; i < len(s.segs); i++ {
 		var live, size int64
 		j := i
 		best := 0
 		for ; j < len(s.segs); j++ {
 			g := s.segs[j]
-			garbage, n := worth(g)
+			garbage, n := s.garbageBytesLocked(g), g.end-format.DataStart
 			lacksIndex := g.idx == nil && len(g.positions) > 0 && s.findIndexJobLocked(g) == nil
 			isLargeAndMostlyLive := divisor*garbage < n && n > s.opt.SegmentBytes/4
 			isSettled := g != s.active && !g.damaged && !lacksIndex
@@ -64,7 +60,7 @@ func (s *Store) chooseSegmentsToCompactLocked(from int, budget, divisor int64) [
 			if j > i && g.base-s.segs[j-1].lastSeq > MaxGap {
 				break
 			}
-			live += g.liveBytes + g.overheadBytes
+			live += n - garbage
 			size += n
 			if live > budget || (j > i && (live > s.opt.SegmentBytes || g.lastSeq >= s.segs[i].base+maxMergedSeqSpan)) {
 				break
@@ -316,6 +312,7 @@ func (c *compaction) copyNonMessageFrame(e *compactionInput, frame format.Frame,
 	case format.KindConsumer, format.KindConsumers, format.KindSnapshot, format.KindRemoveConsumer:
 		if e.seg.header.Last >= snapshotAt {
 			c.appendFrame(k, 0, b)
+			c.newSeg.consumerBytes += int64(len(frame))
 		}
 	case format.KindLost:
 		c.appendFrame(k, 0, b)

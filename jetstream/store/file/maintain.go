@@ -25,7 +25,9 @@ const defaultMaintainBytes = 16 << 20
 func (s *Store) Maintain(budget int64) (bool, error) {
 	s.maintainMu.Lock()
 	defer s.maintainMu.Unlock()
-	if budget <= 0 {
+	if s.opt.MemorySizes {
+		budget = maxSegmentBytes // a copy in memory takes no time to speak of
+	} else if budget <= 0 {
 		budget = defaultMaintainBytes
 	}
 	s.releaseResourcesIfIdle()
@@ -67,7 +69,13 @@ func (s *Store) checkpointIfDue(budget int64) (isPostponed bool, err error) {
 			isDue, isPostponed = s.isCheckpointDue(budget)
 			return isDue, nil
 		},
-		func() { runs = s.planCompactionsLocked(budget, usualGarbageDivisor, s.countCallsPerCheckpointLocked()) },
+		func() {
+			if s.opt.MemorySizes {
+				runs = s.planCompactionsLocked(budget, s.memoryGarbageDivisorLocked(), len(s.segs))
+			} else {
+				runs = s.planCompactionsLocked(budget, usualGarbageDivisor, s.countCallsPerCheckpointLocked())
+			}
+		},
 	)
 	if isDue {
 		s.recordPlan(runs, err)
@@ -118,6 +126,9 @@ func (s *Store) isCheckpointDue(budget int64) (isDue, isPostponed bool) {
 	hasGrown := s.loggedSinceCheckpoint/int64(max(numCalls/2, 1)) >= s.opt.CheckpointBytes
 	if hasGrown || s.diskFull || s.chooseSegmentToRepairLocked() != nil {
 		return true, false
+	}
+	if s.opt.MemorySizes {
+		return len(s.plannedRuns) == 0 && (s.numSealedErasures > 0 || s.wastesMemoryLocked()), false
 	}
 	waste := int64(0)
 	for _, g := range s.obsoleteSegs {

@@ -72,7 +72,8 @@ type Options struct {
 	// its end; see end_mark.go. It has no effect on a mirror or a replica.
 	MarksEnd bool
 
-	// MemorySizes makes the store count message sizes as a memory stream does (store.MemoryMsgBytes).
+	// MemorySizes is for a store whose files are in memory. It counts message sizes as a memory stream does
+	// (store.MemoryMsgBytes), and Maintain frees the space of removed messages early.
 	MemorySizes bool
 
 	// EndAtGap makes recovery after a power loss drop all unsynced data that follows the first gap in the log.

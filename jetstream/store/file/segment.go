@@ -53,6 +53,8 @@ type segment struct {
 	// overheadBytes is the number of bytes that the last compaction had to keep in the segment in addition to the live
 	// messages. They do not count as space that another compaction could free.
 	overheadBytes int64
+	// consumerBytes is the part of overheadBytes that the next snapshot of the consumers makes obsolete.
+	consumerBytes int64
 	// numErased counts the messages that were overwritten in place. A compaction compares the count before and after
 	// copying the segment, to detect a concurrent erasure.
 	numErased int
@@ -99,6 +101,15 @@ func (g *segment) addTotals(o *segment) {
 	g.numWithHeaders += o.numWithHeaders
 	g.firstTime = cmp.Or(g.firstTime, o.firstTime)
 	g.lastTime = cmp.Or(o.lastTime, g.lastTime)
+}
+
+// garbageBytesLocked returns how many bytes a compaction of g would free.
+func (s *Store) garbageBytesLocked(g *segment) int64 {
+	garbage := g.end - format.DataStart - g.liveBytes - g.overheadBytes
+	if g.header.Last < s.consumerSnapshotSeg {
+		garbage += g.consumerBytes
+	}
+	return garbage
 }
 
 // isRemoved reports whether a sequence of this segment was removed.

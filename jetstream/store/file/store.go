@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/longlock"
 	"github.com/midge-nats/midge/internal/base/memlimit"
 	"github.com/midge-nats/midge/internal/store/format"
 	"github.com/midge-nats/midge/internal/store/subjects"
@@ -28,7 +29,7 @@ type Store struct {
 	// message was being removed. It is nil while the state is sound.
 	brokenErr  atomic.Pointer[error]
 	recovery   Recovery
-	maintainMu sync.Mutex // serializes Maintain, Sweep and Close
+	maintainMu longlock.Mutex // serializes Maintain, Sweep and Close
 	// firstTimeCache caches the timestamp of the stream's first message.
 	firstTimeCache struct {
 		mu   sync.Mutex

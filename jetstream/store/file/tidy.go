@@ -16,12 +16,9 @@ func (s *Store) releaseResourcesIfIdle() {
 	s.firstTimeCache.mu.Unlock()
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if s.closed || s.batch.dirty || s.writeErr != nil {
-		return
-	}
 	moved := s.loggedTotal - s.loggedAtIdleCheck
-	s.loggedAtIdleCheck = s.loggedTotal
-	if moved > idleBytes {
+	s.withLock(func() { s.loggedAtIdleCheck = s.loggedTotal })
+	if s.closed || s.batch.dirty || s.writeErr != nil || moved > idleBytes {
 		return
 	}
 	s.mu.Lock()
@@ -30,10 +27,13 @@ func (s *Store) releaseResourcesIfIdle() {
 	s.spareBuilder = nil
 	s.removalWindow = readAhead{}
 	s.removalIndex.release()
-	if cap(s.tail.buf) > idleBytes && (s.active == nil || s.writtenEnd == s.active.end) {
+	if (cap(s.tail.buf) > idleBytes || s.opt.MemorySizes) && (s.active == nil || s.writtenEnd == s.active.end) {
 		s.tail = tailBuffer{off: s.writtenEnd}
 	}
 	s.mu.Unlock()
+	if s.opt.MemorySizes && moved == 0 {
+		_ = s.sync() // frees the spare capacity of a file in memory; the next use of the store reports a failure
+	}
 	// Keep the files open while data is unsynced: the next sync needs the same open file to learn of write errors.
 	if s.syncedEnd == s.writtenEnd {
 		s.files.CloseIdle()

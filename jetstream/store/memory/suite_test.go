@@ -49,15 +49,3 @@ func TestLimitsFreeMemory(t *testing.T) {
 		t.Errorf("state %+v", st)
 	}
 }
-
-func BenchmarkAppend(b *testing.B) {
-	s := Open(store.Limits{MaxMsgs: 100000}, 1)
-	recs := []store.Record{{Subject: []byte("orders.new"), Payload: make([]byte, 128)}}
-	b.ReportAllocs()
-	for b.Loop() {
-		recs[0].Seq = 0
-		if _, err := s.Append(recs, false); err != nil {
-			b.Fatal(err)
-		}
-	}
-}
