@@ -50,7 +50,8 @@ func (u use) writer(tb testing.TB, s store.Stream) func() {
 	for i := range names {
 		names[i] = fmt.Appendf(nil, "key.%d", i)
 	}
-	rng, recs, payload, i := rand.New(rand.NewPCG(1, 1)), make([]store.Record, 1), make([]byte, 128), 0
+	rng, i := rand.New(rand.NewPCG(1, 1)), 0
+	recs, payload := make([]store.Record, 1), make([]byte, 128)
 	return func() {
 		i++
 		recs[0] = store.Record{Time: int64(i), Subject: names[u.key(rng, i)], Payload: payload}
