@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/base/memlimit"
 	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/store/layout"
@@ -262,7 +263,7 @@ func (e *Engine) startClusterGoroutines() {
 	e.broker.Go("jetstream offers", func() { group.Every(maintenanceInterval, ce.stop, e.catalogs.RequestMissingAssignments) })
 	ce.workers.Go("jetstream reassign", func() { group.Every(maintenanceInterval, ce.stop, ce.registrar.Maintain) })
 	e.broker.Go("jetstream orphans", func() { group.Every(maintenanceInterval, ce.stop, e.catalogs.RecoverOrphans) })
-	ce.replicas.MustCompactSoon = func() bool { return ce.node.State().HasFullDisk() }
+	ce.replicas.MustCompactSoon = func() bool { return ce.node.State().HasFullDisk() || memlimit.IsStoreCrowding() }
 	e.broker.Go("jetstream replicas", func() { ce.replicas.RunSaveLoop(ce.stop) })
 	e.broker.Go("jetstream regroup", func() { ce.regrouper.Run(ce.stop) })
 }

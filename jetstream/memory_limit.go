@@ -33,6 +33,7 @@ func (acc *account) LacksMemory(c *api.StreamConfig) bool {
 	if !isFull {
 		return false
 	}
+	acc.engine.broker.RelieveOutboundQueues()
 	if memoryWarnedAt.RenewAfter(memoryWarningInterval) {
 		acc.engine.log.Warnf("JetStream stream '%s > %s' refuses messages, since the container's memory is nearly full: raise the memory limit",
 			acc.name, c.Name)

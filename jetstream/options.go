@@ -5,7 +5,6 @@ import (
 	"io/fs"
 	"time"
 
-	"github.com/midge-nats/midge/internal/base/memlimit"
 	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store/file"
@@ -110,8 +109,7 @@ func (o *Options) setDefaults() {
 	o.MaxRequests = cmp.Or(max(o.MaxRequests, 0), defaultMaxRequests)
 	o.MaxInfoRequests = cmp.Or(max(o.MaxInfoRequests, 0), o.MaxRequests)
 	o.MaxBufferedMsgs = cmp.Or(max(o.MaxBufferedMsgs, 0), defaultMaxBufferedMsgs)
-	defaultBufferedBytes := max(memlimit.Cap(defaultMaxBufferedBytes, 8), min(2*int(o.MaxPayload), defaultMaxBufferedBytes))
-	o.MaxBufferedBytes = cmp.Or(max(o.MaxBufferedBytes, 0), defaultBufferedBytes)
+	o.MaxBufferedBytes = cmp.Or(max(o.MaxBufferedBytes, 0), defaultMaxBufferedBytes)
 }
 
 // SetLimits replaces Options.Limits. Streams and consumers that exceed the new limits stay. [C-18]

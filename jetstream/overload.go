@@ -28,6 +28,9 @@ func (e *Engine) enqueueRequest(p *core.Publisher, who rpc.Caller, r *request) b
 	for _, r := range dropped {
 		r.refuseForOverload(p)
 	}
+	if p != nil && p.MayWait() && e.requests.IsCrowded() {
+		p.Throttle(e.requests)
+	}
 	return started
 }
 

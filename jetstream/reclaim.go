@@ -2,7 +2,10 @@ package jetstream
 
 // This file frees the space of removed messages early, before the disk is full. [J-70]
 
-import "github.com/midge-nats/midge/jetstream/internal/stream"
+import (
+	"github.com/midge-nats/midge/internal/base/memlimit"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
+)
 
 const (
 	// The disk is low on space if less than 1/lowSpaceDivisor of the space available to streams is free, and less than
@@ -13,6 +16,8 @@ const (
 	maxReclaimSteps = 32
 	// maxReclaimBudget is enough for a whole segment.
 	maxReclaimBudget = 16 << 20
+	// memoryReclaimBudget is for a store in a tmpfs, where the copy takes memory three times over.
+	memoryReclaimBudget = 4 << 20
 )
 
 // reclaimBudget returns how many bytes a compaction may write, or 0 if the disk is not low on space. It may use the
@@ -28,6 +33,9 @@ func (e *Engine) reclaimBudget() int64 {
 	low := min((free+used)/lowSpaceDivisor, maxLowSpace)
 	if e.isClusterConfigured() {
 		low += headroom(free, used)
+	}
+	if free >= low && memlimit.IsStoreCrowding() {
+		return memoryReclaimBudget
 	}
 	if free >= low {
 		return 0

@@ -1,8 +1,6 @@
 package server
 
 import (
-	"runtime/debug"
-
 	"github.com/midge-nats/midge/internal/base/memlimit"
 	"github.com/midge-nats/midge/jetstream"
 	"github.com/midge-nats/midge/jetstream/api"
@@ -23,7 +21,7 @@ func capacityOf(opts *Options) jetstream.Capacity {
 // defaultMemoryStore returns the default of max_memory_store: 75 % of the machine's memory or of GOMEMLIMIT, or what
 // fits into the container, whichever is smallest.
 func defaultMemoryStore() int64 {
-	return min(min(totalMemoryBytes(), debug.SetMemoryLimit(-1))/4*3, memlimit.StorableBytes(memlimit.Container()))
+	return min(totalMemoryBytes()/4*3, memlimit.StorableBytes())
 }
 
 // reloadJetStreamCapacity applies the reloaded limits, server tags and feature flags to JetStream. [C-18]

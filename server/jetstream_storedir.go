@@ -83,6 +83,7 @@ func (s *Server) prepareStoreDir(opts *Options) error {
 	if e == nil || err != nil {
 		return err
 	}
+	s.countStoreAsMemory(opts)
 	isOutdated, err := e.MoveState()
 	if isOutdated {
 		next := s.newJetStream(opts)

@@ -242,6 +242,7 @@ func (s *Server) start() error {
 	s.startSignalHandling(opts)
 	s.logStart(opts)
 	wall.Watch(s.goroutines, s.stopping, s.handleClockJump)
+	s.followMemoryLimit()
 	if err := writePidFile(opts.PidFile); err != nil {
 		return err
 	}

@@ -47,7 +47,7 @@ func (p *Publisher) stallForSlowConsumerLocked(c *Conn, m *Msg) string {
 		return trace.NotDeliveredFastProducer
 	}
 	budget, wait := stallBudget, stallShort
-	switch full := o.pendingBytes >= o.maxPending; {
+	switch full := o.pendingBytes >= o.fullBytes; {
 	case full && c.Kind().IsLink():
 		budget, wait = maxLinkStall, maxLinkStall
 	case full:
@@ -77,7 +77,7 @@ func (p *Publisher) stallForFullLinkLocked(c *Conn, m *Msg) string {
 	}
 	o := &c.outbound
 	for range maxLinkStall / linkProgressTimeout {
-		if !o.holdsMoreLocked(o.maxPending * linkPendingFactor / 2) {
+		if !o.holdsMoreLocked(o.fullBytes * linkPendingFactor / 2) {
 			break
 		}
 		written := o.writtenBytes
@@ -145,9 +145,7 @@ func (a *Account) IsSoleSubscriberBacklogged(subject []byte) bool {
 	if c == nil {
 		return false
 	}
-	if outboundBudget.Free() <= 0 {
-		a.broker.watchStalledReaders()
-	}
+	a.broker.RelieveOutboundQueues()
 	o := &c.outbound
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -198,18 +196,13 @@ func (p *Publisher) checkBacklog(c *Conn) {
 func (c *Conn) checkSlowConsumer() {
 	o := &c.outbound
 	o.mu.Lock()
-	over := o.pendingBytes > o.maxPending
-	if c.Kind().IsLink() {
-		over = o.holdsMoreLocked(o.maxPending * linkPendingFactor)
-	}
+	over := o.isOverLimitLocked(c.Kind().IsLink())
 	o.flags &^= outOverBudget
 	if o.pendingBytes > o.stallThreshold {
 		o.flags |= outSlow
 	}
 	o.mu.Unlock()
-	if outboundBudget.Free() <= 0 {
-		c.broker.watchStalledReaders()
-	}
+	c.broker.RelieveOutboundQueues()
 	if over {
 		c.closeSlowConsumer(protocol.SlowConsumerPendingBytes)
 	}

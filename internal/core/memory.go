@@ -21,6 +21,7 @@ func (b *Broker) LacksMemoryFor(what string, isOneOfMany bool) bool {
 	if !memlimit.IsFull(isOneOfMany) {
 		return false
 	}
+	b.RelieveOutboundQueues()
 	if b.memoryWarnedAt.RenewAfter(memoryWarningInterval) {
 		b.log.Warnf("New %s are refused, since the container's memory is nearly full: raise the memory limit", what)
 	}

@@ -43,6 +43,7 @@ type Outbound struct {
 
 	pendingBytes   int64 // bytes queued but not yet written to the socket
 	maxPending     int64 // if the backlog exceeds this, the connection is a slow consumer
+	fullBytes      int64 // maxPending, or less; see setPaceLocked
 	stallThreshold int64 // if the backlog exceeds this, publishers are stalled
 
 	writtenBytes int64 // bytes written so far
@@ -60,8 +61,8 @@ type Outbound struct {
 // backlog exceeds 75 % of that limit. [P-24]
 func (o *Outbound) setLimit(maxPending int64, isLink bool) {
 	o.mu.Lock()
-	o.maxPending = limitPending(maxPending, isLink)
-	o.stallThreshold = o.maxPending / 4 * 3
+	o.maxPending = maxPending
+	o.setPaceLocked(isLink)
 	o.mu.Unlock()
 }
 

@@ -17,19 +17,21 @@ var outboundBudget memlimit.Share
 
 // These divide the memory limit.
 const (
-	// pendingDivisor gives the largest backlog of one connection, which is half of the budget.
-	pendingDivisor = 8
 	// overdraftDivisor gives the overdraft at which all senders wait that can. A link waits no earlier, because it
 	// serves many clients.
-	overdraftDivisor = 16
+	overdraftDivisor = 32
 	// criticalDivisor gives the overdraft at which there is no time to wait for stalledAfter. Only senders that cannot
 	// wait get this far.
-	criticalDivisor = 4
+	criticalDivisor = 12
+	// largeBacklogDivisor gives the backlog for which even a connection that reads is closed at that overdraft.
+	largeBacklogDivisor = 16
+	// linkPaceDivisor gives the backlog of a link at which its senders wait.
+	linkPaceDivisor = 64
 )
 
 const (
-	// minLinkPending is the lowest max_pending that a memory limit gives a link.
-	minLinkPending = 4 << 20
+	// minLinkPace is the lowest such backlog.
+	minLinkPace = 4 << 20
 	// budgetBacklogDivisor limits a sender that can wait: it queues at most the free budget divided by this for one
 	// client.
 	budgetBacklogDivisor = 32
@@ -46,16 +48,37 @@ const (
 // partOfLimit returns the memory limit divided by divisor, or a huge number if there is no limit.
 func partOfLimit(divisor int) int64 { return int64(memlimit.Cap(math.MaxInt, divisor)) }
 
-// limitPending returns what the memory limit leaves of max_pending.
-func limitPending(maxPending int64, isLink bool) int64 {
-	if !memlimit.IsLimited() {
-		return maxPending
-	}
-	most := partOfLimit(pendingDivisor)
+func isBudgetCritical() bool { return outboundBudget.Free() < -partOfLimit(criticalDivisor) }
+
+// ResizeLinkQueues adjusts the open links to a new memory limit.
+func (b *Broker) ResizeLinkQueues() {
+	b.EachConn(func(c *Conn) bool {
+		c.outbound.mu.Lock()
+		defer c.outbound.mu.Unlock()
+		c.outbound.setPaceLocked(c.Kind().IsLink())
+		return true
+	})
+}
+
+// setPaceLocked sets the backlog at which senders wait. A link's senders fill its queue up to that at any time, so a
+// memory limit lowers it.
+func (o *Outbound) setPaceLocked(isLink bool) {
+	o.fullBytes = o.maxPending
 	if isLink {
-		most = max(most/linkPendingFactor, minLinkPending)
+		o.fullBytes = min(o.maxPending, max(partOfLimit(linkPaceDivisor), minLinkPace))
 	}
-	return min(maxPending, most)
+	o.stallThreshold = o.fullBytes / 4 * 3
+}
+
+// isOverLimitLocked reports whether the connection must be closed as a slow consumer.
+func (o *Outbound) isOverLimitLocked(isLink bool) bool {
+	if isBudgetCritical() && o.holdsMoreLocked(partOfLimit(largeBacklogDivisor)) {
+		return true
+	}
+	if isLink {
+		return o.holdsMoreLocked(o.maxPending * linkPendingFactor)
+	}
+	return o.pendingBytes > o.maxPending
 }
 
 // chargeTailLocked brings the charge for the tail up to date. A small tail is part of what any connection takes.
@@ -116,6 +139,13 @@ func (c *Conn) hasBacklog() bool {
 	return c.outbound.pendingBytes > 0
 }
 
+// RelieveOutboundQueues starts to close the connections that do not read, if the budget is used up.
+func (b *Broker) RelieveOutboundQueues() {
+	if outboundBudget.Free() <= 0 {
+		b.watchStalledReaders()
+	}
+}
+
 // watchStalledReaders closes the connections that do not read, in the background, until a quarter of the budget is
 // free.
 func (b *Broker) watchStalledReaders() {
@@ -145,7 +175,7 @@ type writeProgress struct {
 // that hold the most memory, unless there is no time.
 func (b *Broker) closeStalledReaders(before map[*Conn]writeProgress) map[*Conn]writeProgress {
 	seen := make(map[*Conn]writeProgress, len(before))
-	isCritical := outboundBudget.Free() < -partOfLimit(criticalDivisor)
+	isCritical := isBudgetCritical()
 	candidates := make(map[*Conn]int64)
 	var largest int64
 	b.EachConn(func(c *Conn) bool {

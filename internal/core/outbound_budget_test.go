@@ -12,7 +12,7 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-const testLimit, testBudget = 64 << 20, 16 << 20
+const testLimit, testBudget = 64 << 20, 21 << 20
 
 // limitMemory gives the process a memory limit for one test, at whose end all queues must have given everything back.
 func limitMemory(t *testing.T) {
@@ -125,6 +125,39 @@ func TestReaderIsNotClosedForOthers(t *testing.T) {
 		if got := reader.takeReceived(); len(got) != 2 || got[0] != "1 a "+payload || got[1] != got[0] {
 			t.Errorf("the reader has got %d messages, or other bytes", len(got))
 		}
+	})
+}
+
+// One client may take the whole budget, and is not closed for a pause while memory is free.
+func TestPausedClientGetsWhatIsFree(t *testing.T) {
+	limitMemory(t)
+	synctest.Test(t, func(t *testing.T) {
+		b := newBench(t)
+		paused, publisher := b.joinStalled("a"), b.join(KindClient, "")
+		for range testBudget / 10 * 9 / 10_000 {
+			publisher.pub("a", string(randomData[:10_000]))
+		}
+		if got := paused.closeReasonTextAfter(2 * stalledAfter); got != "open" {
+			t.Errorf("the client is %s", got)
+		}
+		b.closeAll()
+	})
+}
+
+// A sender that cannot wait does not overdraw the budget without bounds, even if the receiver counts as reading.
+func TestLargeBacklogIsClosedAtCriticalOverdraft(t *testing.T) {
+	limitMemory(t)
+	synctest.Test(t, func(t *testing.T) {
+		b := newBench(t)
+		slow, internal := b.joinStalled("a"), b.broker.NewPublisher(KindJetStream)
+		for range (testBudget + testLimit/criticalDivisor + 1<<20) / 3000 {
+			internal.PublishInternal(slow.Account(), []byte("a"), nil, nil, randomData[:3000])
+			internal.EndBatch()
+		}
+		if _, isClosed := slow.Closed(); !isClosed {
+			t.Errorf("the client is open with %d bytes", outboundBudget.Used())
+		}
+		b.closeAll()
 	})
 }
 

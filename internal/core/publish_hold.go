@@ -24,7 +24,7 @@ const (
 	maxHolds = 256
 )
 
-// HoldPublishes makes the connection's later messages wait for h. Routes and gateways never wait; see MayThrottle.
+// HoldPublishes makes the connection's later messages wait for h. Routes and gateways never wait; see MayWait.
 func (p *Publisher) HoldPublishes(h PublishHold) {
 	if p.conn == nil || !isClientOrLeafnode(p.kind) {
 		return

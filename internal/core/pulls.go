@@ -93,7 +93,7 @@ func (c *Conn) recordPull(r *connPulls, subj, reply, body []byte) (pull *Pull, i
 	}
 	inbox := c.FindInbox(reply)
 	summary := pullmsg.Summarize(body)
-	now, lacksMemory := c.lastRead.Load(), memlimit.IsFull(true)
+	now, lacksMemory := c.lastRead.Load(), memlimit.ExceedsSlack(int64(len(reply))*maxPullsPerInbox, memlimit.None)
 	c.outbound.mu.Lock()
 	r.lacksMemory = lacksMemory
 	r.lastSubject = append(r.lastSubject[:0], subj...)

@@ -12,7 +12,7 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-const readTestLimit, readTestBudget = 32 << 20, 8 << 20
+const readTestLimit, readTestBudget = 32 << 20, 21 << 19
 
 // readBench has clients whose writes return when the server has read them.
 type readBench struct {

@@ -53,10 +53,12 @@ const responseEntryBytes = 128
 // responseBudget has the slots of all tables.
 var responseBudget memlimit.Share
 
-// weightLimit returns maxWeight, or less if one importer would otherwise take more than an eighth of the memory limit.
+// weightLimit returns maxWeight, or less if one importer would otherwise take more than half of what the budget
+// has for all tables.
 func (t *responseTable) weightLimit() int {
 	const slotsPerEntry = 4 // after the table has doubled
-	return memlimit.Cap(t.maxWeight, 8*slotsPerEntry*responseEntryBytes)
+	const divisor = 2 * slotsPerEntry * responseEntryBytes
+	return int(min(int64(t.maxWeight), responseBudget.Free()/divisor+responseBudget.Used()/divisor))
 }
 
 // responseEntry is an entry of a responseTable. It routes back either the responses to a request, or the trace messages

@@ -25,13 +25,19 @@ const (
 )
 
 // MayThrottle reports whether the publisher may be throttled for m, which is the case for a large request from a
-// client or a leafnode. Routes and gateways are never throttled, because they also carry other accounts' messages and
-// the replication traffic that a stream needs in order to catch up.
+// connection that MayWait.
 func (p *Publisher) MayThrottle(m *Msg) bool {
-	return len(m.Wire) >= minThrottledBytes && len(m.Reply) > 0 && p.conn != nil && isClientOrLeafnode(p.kind) && !p.broker.noStall.Load()
+	return len(m.Wire) >= minThrottledBytes && len(m.Reply) > 0 && p.MayWait()
 }
 
-// Throttle makes the connection wait for t before its next read. Call it only if MayThrottle returns true.
+// MayWait reports whether the publisher is a client or a leafnode that may be slowed down. Routes and gateways never
+// are, because they also carry other accounts' messages and the replication traffic that a stream needs in order to
+// catch up.
+func (p *Publisher) MayWait() bool {
+	return p.conn != nil && isClientOrLeafnode(p.kind) && !p.broker.noStall.Load()
+}
+
+// Throttle makes the connection wait for t before its next read. Call it only if MayWait returns true.
 func (p *Publisher) Throttle(t Throttle) {
 	if !slices.Contains(p.throttles, t) {
 		p.throttles = append(p.throttles, t)

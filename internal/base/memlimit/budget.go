@@ -2,10 +2,11 @@ package memlimit
 
 import "sync/atomic"
 
-// The queues of all kinds may together take between these eighths of the limit, depending on what is kept.
-const minQueueEighths, maxQueueEighths = 1, 3
-
 const (
+	// minQueueDivisor sets the part of the limit that the queues of all kinds may take, whatever is kept.
+	minQueueDivisor = 16
+	// unguardedQueueEighths is what they get of a GOMEMLIMIT, for which the heap is not measured.
+	unguardedQueueEighths = 3
 	// minShareDivisor sets the part of the limit that a share may always take, whatever the others hold.
 	minShareDivisor = 128
 	// closedShare is the size from which a closed share counts.
@@ -63,13 +64,13 @@ func (s *Share) Close() { queuedBytes.Add(-max(s.used.Swap(closedShare), 0)) }
 func (s *Share) Used() int64 { return max(s.used.Load(), 0) }
 
 // Free returns by how many bytes the queues of this kind may grow. That is negative if they are overdrawn, and None if
-// there is no limit. One kind gets at most two thirds of what the others leave, so that it cannot starve them.
+// there is no limit. One kind gets at most seven eighths of what the others leave, so that it cannot starve them.
 func (s *Share) Free() int64 {
 	if !IsLimited() {
 		return None
 	}
 	used := s.Used()
-	free := max((freeQueueBytes()+used)/3*2, limitBytes.Load()/minShareDivisor) - used
+	free := max((freeQueueBytes()+used)/8*7, limitBytes.Load()/minShareDivisor) - used
 	if g := guard.Load(); g != nil && free <= 0 {
 		g.recheck()
 	}
@@ -78,10 +79,13 @@ func (s *Share) Free() int64 {
 
 // freeQueueBytes returns what is left for the queues of all kinds.
 func freeQueueBytes() int64 {
-	eighth := limitBytes.Load() / 8
-	size := maxQueueEighths * eighth
+	limit := limitBytes.Load()
+	size := limit / 8 * unguardedQueueEighths
 	if g := guard.Load(); g != nil {
-		size = min(size, max(g.exhaustedBytes-g.stepBytes-g.keptBytes.Load(), minQueueEighths*eighth))
+		left := max(g.exhaustedBytes-g.stepBytes-g.keptBytes.Load()-socketBufferBytes.Load(), limit/minQueueDivisor)
+		if left < size || limit >= g.exhaustedBytes { // no lower GOMEMLIMIT applies
+			size = left
+		}
 	}
 	return size - queuedBytes.Load()
 }

@@ -37,7 +37,7 @@ func TestSharesDivideWhatIsLeft(t *testing.T) {
 		for _, c := range []struct {
 			keptMiB int64
 			want    [4]int64
-		}{{20, [...]int64{57, 19, 6, 2}}, {100, [...]int64{38, 12, 4, 2}}, {170, [...]int64{19, 6, 2, 1}}, {20, [...]int64{57, 19, 6, 2}}} {
+		}{{20, [...]int64{152, 19, 2, 1}}, {100, [...]int64{82, 10, 1, 1}}, {200, [...]int64{12, 2, 1, 1}}, {20, [...]int64{152, 19, 2, 1}}} {
 			h.keep(c.keptMiB * mib)
 			var shares [4]Share
 			var got [4]int64
@@ -102,7 +102,7 @@ func TestRecordsGoFirst(t *testing.T) {
 			t.Fatalf("%d bytes are left although memory is free", n)
 		}
 		var first, second Share
-		if got := fillShare(&first) + fillShare(&second); got != 57+19 {
+		if got := fillShare(&first) + fillShare(&second); got != 175 {
 			t.Errorf("beside records, queues get %d MiB", got)
 		}
 		pass(2 * shedInterval)
@@ -113,7 +113,7 @@ func TestRecordsGoFirst(t *testing.T) {
 		second.Close()
 
 		table.resize(14 * mib)
-		h.keep((137 + 14) * mib)
+		h.keep((183 + 14) * mib)
 		if IsShort() || IsFull(true) {
 			t.Error("data is refused for the sake of records")
 		}
@@ -132,16 +132,34 @@ func TestOrderOfRefusals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := limitTo256MiB(t)
 		for keptMiB, want := range map[int64][4]bool{
-			135: {},
-			145: {true},
-			160: {true, true},
-			185: {true, true, true},
-			195: {true, true, true, true},
+			180: {},
+			187: {true},
+			195: {true, true},
+			205: {true, true, true},
+			215: {true, true, true, true},
 		} {
 			h.keep(keptMiB * mib)
 			if got := [...]bool{IsShort(), IsFull(true), IsExhausted(0), IsFull(false)}; got != want {
 				t.Errorf("with %d MiB, memory streams, one of many, file streams and one of few are refused: %v", keptMiB, got)
 			}
+		}
+	})
+}
+
+// Buffers that a queue has given back are no reason to refuse, although the last collection has found them alive.
+func TestDrainedQueuesAreNotKeptData(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := limitTo256MiB(t)
+		var queue Share
+		queue.Add(150 * mib)
+		h.keep(190 * mib)
+		guard.Load().recheck()
+		pass(2 * sampleInterval)
+		queue.Close()
+		h.measured, h.used = 191*mib, 40*mib
+		pass(sampleInterval)
+		if IsShort() {
+			t.Error("memory is still short")
 		}
 	})
 }
@@ -152,12 +170,12 @@ func TestSocketsCountAsKeptData(t *testing.T) {
 		var leftToKernel int64
 		guard.Load().leaveToKernel = func(n int64) { leftToKernel = n }
 		AddSockets(12_000)
-		h.keep(100 * mib)
+		h.keep(140 * mib)
 		if !IsFull(true) || leftToKernel != 12_000*socketBytes {
 			t.Errorf("more connections are accepted, or the collector leaves %d bytes", leftToKernel)
 		}
 		AddSockets(-12_000)
-		h.keep(100 * mib)
+		h.keep(140 * mib)
 		if IsFull(true) || leftToKernel != 0 {
 			t.Errorf("connections are still refused, or the collector leaves %d bytes", leftToKernel)
 		}

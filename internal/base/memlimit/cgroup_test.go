@@ -39,7 +39,7 @@ func TestContainerMemory(t *testing.T) {
 		for file, text := range c.files {
 			root[file] = &fstest.MapFile{Data: []byte(text)}
 		}
-		if got := cgroupMemoryLimit(root); got != c.want {
+		if got := findCgroup(root).limitBytes; got != c.want {
 			t.Errorf("%s: %d bytes, want %d", name, got, c.want)
 		}
 	}

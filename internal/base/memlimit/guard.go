@@ -49,14 +49,6 @@ func IsFull(isOneOfMany bool) bool {
 	return g.exceeds(&g.keptBytes, g.exhaustedBytes+g.stepBytes*2)
 }
 
-// socketBytes is what the kernel charges the container for a socket with empty buffers.
-const socketBytes = 5 << 10
-
-var numSockets atomic.Int64
-
-// AddSockets records that n sockets were opened, or closed if n is negative. They count as kept data.
-func AddSockets(n int64) { numSockets.Add(n) }
-
 // reservedBytes is the sum of all reservations.
 var reservedBytes atomic.Int64
 
@@ -73,7 +65,9 @@ func (r *Reservation) Set(n int64) {
 }
 
 // reserveBytes returns the part of the usable memory that is kept for queues, garbage and the copy of a growing index.
-func reserveBytes(usable int64) int64 { return max(usable/8, min(usable/5*2, 256<<20)) }
+func reserveBytes(usable int64) int64 {
+	return max(usable/8, min(usable/5, 256<<20), min(usable/3, 40<<20))
+}
 
 // heapGuard tracks the size of the live heap. That size is known only after a collection, and the runtime lets the heap
 // double between two. So near the limit the guard starts one whenever the heap has grown by stepBytes. It works only
@@ -85,20 +79,22 @@ type heapGuard struct {
 	readHeap                              func() heapSize // called with mu held
 	collect                               func()
 	collections                           group.Group
-	// leaveToKernel lowers the collector's limit by the given bytes. It is nil if the user has set that limit.
-	leaveToKernel func(int64)
 
 	nextSample atomic.Int64 // time since start
 	recheckAt  atomic.Int64 // time since start
 	dataBytes  atomic.Int64 // the live heap and what is in use besides, without diagnostic records
 	keptBytes  atomic.Int64 // dataBytes without the queues
-	isOutrun   atomic.Bool  // the heap has grown by another step during the collection
+	// peakQueuedBytes is the most that the queues have held since the guard's last collection; see hasDrained.
+	peakQueuedBytes atomic.Int64
+	isOutrun        atomic.Bool // the heap has grown by another step during the collection
 
 	mu        sync.Mutex    // guards the fields below
 	collected chan struct{} // closed when the guard's collection ends; nil if none is running
 	// What the last collection found alive, and what was charged at that time.
 	liveBytes, recordBytes, queuedBytes int64
-	kernelBytes                         int64 // the last argument of leaveToKernel
+	// leaveToKernel lowers the collector's limit by the given bytes. It is nil once the guard has been replaced.
+	leaveToKernel func(int64)
+	kernelBytes   int64 // its last argument
 }
 
 // heapSize is a reading of the runtime's memory, in bytes. Only a collection changes live. besides is what
@@ -139,11 +135,17 @@ func (g *heapGuard) exceeds(size *atomic.Int64, level int64) bool {
 
 // recheck starts a collection, unless the last one is recent. Its caller is about to refuse something.
 func (g *heapGuard) recheck() {
-	if due := g.recheckAt.Load(); int64(time.Since(g.start)) >= due && g.recheckAt.CompareAndSwap(due, None) {
+	due := g.recheckAt.Load()
+	if (int64(time.Since(g.start)) >= due || g.hasDrained()) && due != None && g.recheckAt.CompareAndSwap(due, None) {
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		g.startCollectionLocked()
 	}
+}
+
+// hasDrained reports whether the queues have shrunk much. Their buffers may then have been measured as kept data.
+func (g *heapGuard) hasDrained() bool {
+	return g.peakQueuedBytes.Load()-queuedBytes.Load() > g.stepBytes
 }
 
 // sampleIfDue reads the size of the heap, and starts a collection if it may have grown too much.
@@ -168,15 +170,17 @@ func (g *heapGuard) measureLocked() heapSize {
 		g.liveBytes = h.live
 		g.recordBytes, g.queuedBytes = tables.bytes.Load(), queuedBytes.Load()
 	}
-	sockets := numSockets.Load() * socketBytes
-	if change := sockets - g.kernelBytes; g.leaveToKernel != nil && max(change, -change) > g.stepBytes/4 {
-		g.kernelBytes = sockets
-		g.leaveToKernel(sockets)
+	g.peakQueuedBytes.Store(max(g.peakQueuedBytes.Load(), queuedBytes.Load()))
+	socketBuffers := socketBufferBytes.Load()
+	kernel := countKernelBytes() + socketBuffers
+	if change := kernel - g.kernelBytes; g.leaveToKernel != nil && max(change, -change) > g.stepBytes/4 {
+		g.kernelBytes = kernel
+		g.leaveToKernel(kernel)
 	}
-	h.besides += sockets + reservedBytes.Load()
+	h.besides += kernel + reservedBytes.Load()
 	data := h.live + h.besides - g.recordBytes
 	g.dataBytes.Store(data)
-	g.keptBytes.Store(data - g.queuedBytes)
+	g.keptBytes.Store(data - g.queuedBytes - socketBuffers)
 	shedIfDue()
 	return h
 }
@@ -189,6 +193,10 @@ func (g *heapGuard) startCollectionLocked() {
 	g.collected = make(chan struct{})
 	g.collections.Go("measure the heap", func() {
 		began := time.Now()
+		if g.hasDrained() {
+			g.peakQueuedBytes.Store(0)
+			g.collect() // the buffers are in a pool, which outlasts one collection
+		}
 		g.collect()
 		g.mu.Lock()
 		defer g.mu.Unlock()

@@ -43,7 +43,7 @@ func TestGuardNoticesGrowthAndPurge(t *testing.T) {
 		for _, level := range []struct {
 			isReached func() bool
 			from, to  int64
-		}{{IsShort, 138 * mib, 152 * mib}, {func() bool { return IsExhausted(0) }, 168 * mib, 184 * mib}} {
+		}{{IsShort, 184 * mib, 192 * mib}, {func() bool { return IsExhausted(0) }, 199 * mib, 208 * mib}} {
 			for !level.isReached() && h.used <= level.to {
 				pass(sampleInterval)
 				h.used += mib
@@ -83,16 +83,16 @@ func TestSizes(t *testing.T) {
 	var b Share
 	b.Add(10 * mib)
 	defer b.Add(-10 * mib)
-	if Cap(32*mib, 128) != 32*mib || b.Free() != None || StorableBytes(None) != None {
+	if Cap(32*mib, 128) != 32*mib || b.Free() != None || storableBytes(None, None) < 1<<60 {
 		t.Error("a process without a limit is limited")
 	}
 	SizeBuffers(256 * mib)
 	defer SizeBuffers(None)
-	if got := [...]int64{int64(Cap(32*mib, 128)), int64(Cap(mib, 128)), b.Free()}; got != [...]int64{2 * mib, mib, 54 * mib} {
+	if got := [...]int64{int64(Cap(32*mib, 128)), int64(Cap(mib, 128)), b.Free()}; got != [...]int64{2 * mib, mib, 74 * mib} {
 		t.Errorf("a large buffer, a small buffer and the free budget: %v", got)
 	}
-	for container, want := range map[int64]int64{64: 19, 256: 76, 1024: 401, 8192: 4258} {
-		if got := StorableBytes(container*mib) / mib; got != want {
+	for container, want := range map[int64]int64{64: 33, 256: 161, 1024: 673, 8192: 6387} {
+		if got := storableBytes(container*mib, None) / mib; got != want {
 			t.Errorf("a container of %d MiB offers %d MiB, want %d", container, got, want)
 		}
 	}

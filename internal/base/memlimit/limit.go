@@ -2,7 +2,6 @@ package memlimit
 
 import (
 	"math"
-	"os"
 	"runtime/debug"
 	"sync/atomic"
 )
@@ -10,43 +9,31 @@ import (
 // None is the limit of a process that has none.
 const None = math.MaxInt64
 
-// minSoftBytes is the lowest GOMEMLIMIT by which buffers are sized. A lower one asks for an eager collector; nothing
-// kills the process for exceeding it.
-const minSoftBytes = 128 << 20
-
 var (
 	limitBytes atomic.Int64              // what buffers are sized by; 0 if there is no limit
 	guard      atomic.Pointer[heapGuard] // nil outside a container with a limit
 )
 
-// Apply gives the usable part of the container's limit to Go's collector, unless GOMEMLIMIT is set, and sizes buffers
-// by the lower of the two. Call it before a server starts.
-func Apply() {
-	usable := usableBytes(Container())
-	GuardHeap(usable)
-	if usable != None && os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(usable)
-		guard.Load().leaveToKernel = func(n int64) { debug.SetMemoryLimit(usable - min(n, usable/2)) }
-	}
-	SizeBuffers(min(usable, max(debug.SetMemoryLimit(-1), minSoftBytes)))
-}
-
 // GuardHeap sets the limit that IsShort, IsFull and IsExhausted go by.
 func GuardHeap(usable int64) {
+	setSoftLimit := func(n int64) {
+		if container.setsSoft {
+			debug.SetMemoryLimit(n)
+		}
+	}
+	if old := guard.Load(); old != nil {
+		old.mu.Lock()
+		old.leaveToKernel = nil
+		old.mu.Unlock()
+	}
+	setSoftLimit(usable)
 	if usable == None {
 		guard.Store(nil)
 		return
 	}
-	guard.Store(newHeapGuard(usable))
-}
-
-// usableBytes returns the part of a container's limit that the Go runtime may use. The rest is for the executable's
-// pages, socket buffers and the page cache.
-func usableBytes(container int64) int64 {
-	if container == None {
-		return None
-	}
-	return container / 10 * 9
+	g := newHeapGuard(usable)
+	g.leaveToKernel = func(n int64) { setSoftLimit(max(usable-n, usable/4)) }
+	guard.Store(g)
 }
 
 // SizeBuffers sets the limit that Cap and the budget divide.
@@ -57,7 +44,8 @@ func SizeBuffers(limit int64) {
 	limitBytes.Store(limit)
 }
 
-// Cap returns the size of a buffer: its usual size, or one part in divisor of the limit if that is less.
+// Cap returns the size of a buffer: its usual size, or one part in divisor of the limit if that is less. It is for what
+// only sets a pace. What refuses or closes goes by a Share, or by Fit.
 func Cap(usual, divisor int) int {
 	if limit := limitBytes.Load(); limit > 0 {
 		return int(min(int64(usual), limit/int64(divisor)))
@@ -65,15 +53,12 @@ func Cap(usual, divisor int) int {
 	return usual
 }
 
-// StorableBytes returns how many bytes of messages the memory streams can hold in a container with the given limit.
-func StorableBytes(container int64) int64 {
-	if container == None {
-		return None
+// Fit returns the limit of a buffer that charges no Share: its usual limit, or the Headroom if that is less. The buffer
+// takes from the headroom as it grows, so one alone gets half.
+func Fit(usual int) int {
+	const leastDivisor, unguardedDivisor = 16, 4
+	if guard.Load() == nil {
+		return Cap(usual, unguardedDivisor)
 	}
-	// A message of 100 bytes takes half as much again as it counts for. Smaller ones can be refused earlier; see
-	// IsShort.
-	const serverBytes = 64 << 20 // the server itself, with its caches
-	usable := usableBytes(container)
-	heap := usable - reserveBytes(usable)
-	return (heap - min(heap/6, serverBytes)) / 3 * 2
+	return max(int(min(int64(usual), max(Headroom(), 0))), Cap(usual, leastDivisor))
 }

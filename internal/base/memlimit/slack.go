@@ -17,8 +17,10 @@ func Headroom() int64 {
 	return g.shortBytes - g.dataBytes.Load()
 }
 
-// ExceedsSlack reports whether an owner should free size bytes that it keeps only to save work. While memory is free,
-// it may keep the usual size.
+// Slack returns how many bytes an owner may keep only to save work: the usual size while memory is free.
+func Slack(usual int64) int64 { return min(usual, max(Headroom()/slackDivisor, minSlackBytes)) }
+
+// ExceedsSlack reports whether size has reached Slack(usual). For a small size that costs nothing.
 func ExceedsSlack(size, usual int64) bool {
-	return size >= usual || (size > minSlackBytes && size > Headroom()/slackDivisor)
+	return size >= min(usual, minSlackBytes) && size >= Slack(usual)
 }

@@ -33,7 +33,7 @@ const maxRetainedBytes = 256 << 20
 
 // OpenView returns the view for Contents.View, which the caller must close. Call it on the stream's goroutine.
 func OpenView(messages store.Viewer) store.View {
-	return messages.OpenView(memlimit.Cap(maxRetainedBytes, 16))
+	return messages.OpenView(memlimit.Fit(2*maxRetainedBytes) / 2)
 }
 
 // These errors refuse a backup that could not be restored.

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/midge-nats/midge/internal/base/memlimit"
+	"github.com/midge-nats/midge/internal/base/wake"
 	"github.com/midge-nats/midge/internal/core"
 )
 
@@ -50,6 +51,8 @@ type Queue[T any] struct {
 	backlog map[Caller][]T // requests that wait for an earlier request from the same caller
 	count   int            // number of requests that are waiting or being handled
 	bytes   memlimit.Share // of the requests that are waiting
+
+	progress wake.Signal // notified when a request leaves the queue
 }
 
 // requestOverheadBytes is the memory of a request, without what it brings with it.
@@ -87,10 +90,23 @@ func (q *Queue[T]) Push(who Caller, request T) bool {
 	return true
 }
 
+// IsCrowded reports whether the requests take so much of the free memory that their senders should wait.
+func (q *Queue[T]) IsCrowded() bool { return q.bytes.Used() > q.bytes.Free()/4 }
+
+// RetrySignal implements core.Throttle.
+func (q *Queue[T]) RetrySignal() <-chan struct{} {
+	next := q.progress.Next()
+	if q.IsCrowded() {
+		return next
+	}
+	return nil
+}
+
 // Drop removes the waiting requests for which the function unwanted returns true, and returns how many it removed.
 func (q *Queue[T]) Drop(unwanted func(T) bool) (n int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	defer q.progress.Notify()
 	defer func() { q.count -= n }()
 	drops := func(request T) bool {
 		isDropped := unwanted(request)
@@ -150,6 +166,7 @@ func (q *Queue[T]) RunWorker(handle func(T), finish func()) {
 	for e := range q.ready {
 		for more := true; more; {
 			q.bytes.Add(-q.cost(e.request))
+			q.progress.Notify()
 			handle(e.request)
 			e.request, more = q.next(e.caller, false)
 			if !more {

@@ -106,13 +106,16 @@ func TestLargeRequestsAreLimitedByMemory(t *testing.T) {
 	q := NewQueue(1000, func(size int) int { return size })
 	for q.Push(CallerNamed("a caller"), 1_000_000) {
 	}
-	if q.Len() != 10 || !q.Push(CallerNamed("another caller"), 100) {
+	if q.RetrySignal() == nil {
+		t.Error("the senders are not asked to wait")
+	}
+	if q.Len() != 13 || !q.Push(CallerNamed("another caller"), 100) {
 		t.Errorf("%d large requests are queued, or a small one is refused", q.Len())
 	}
 	q.Drop(func(size int) bool { return size == 100 })
 	q.Close()
 	q.RunWorker(func(int) {}, func() {})
-	if n := q.bytes.Used(); n != 0 {
-		t.Errorf("%d bytes are not given back", n)
+	if n := q.bytes.Used(); n != 0 || q.RetrySignal() != nil {
+		t.Errorf("%d bytes are not given back, or the senders still wait", n)
 	}
 }

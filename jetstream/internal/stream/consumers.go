@@ -312,6 +312,9 @@ func (s *Stream) EnqueueForConsumer(c *consumer.Consumer, kind consumer.MessageK
 	it := inboxItem{kind: itemConsumer, consumer: c, messageKind: kind, subject: m.Subject, reply: m.Reply, header: m.Header(), payload: m.Payload()}
 	it.arrived = mono.From(p.Now())
 	it.serial = m.Serial()
+	if areInboxesCrowded() && p.MayWait() {
+		s.throttle(p, m.Size())
+	}
 	return s.inbox.enqueue(it, p.DeferWorkForClient(s))
 }
 

@@ -84,6 +84,17 @@ const (
 // publishes as are still free.
 var inboxBudget memlimit.Share
 
+// areInboxesCrowded reports whether the inboxes have taken so much of the budget that all publishers should be paced.
+func areInboxesCrowded() bool {
+	return memlimit.IsLimited() && inboxBudget.Used() > inboxBudget.Free()/32
+}
+
+// paceLimit returns the size by which the publishers of an inbox of maxBytes are paced, so that they wait before they
+// would be refused. It leaves most of the budget free, because a turn takes a multiple of its input.
+func paceLimit(maxBytes int) int64 {
+	return min(int64(maxBytes), max(inboxBudget.Free()/8-inboxBudget.Used(), inboxChargeBytes))
+}
+
 // freeChunkBudget has the chunks that all inboxes keep for reuse. They only save work, so they take little of what is
 // free.
 var freeChunkBudget memlimit.Share
@@ -198,7 +209,7 @@ func (b *inbox) chargeBudgetLocked() {
 func (b *inbox) backlog() (InboxBacklog, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return InboxBacklog{Received: b.receivedBytes, Queued: int64(b.queuedBytes), Limit: int64(b.maxBytes)}, !b.closed
+	return InboxBacklog{Received: b.receivedBytes, Queued: int64(b.queuedBytes), Limit: paceLimit(b.maxBytes)}, !b.closed
 }
 
 func (b *inbox) isOpenAndEmpty() bool {

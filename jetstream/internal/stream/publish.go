@@ -40,7 +40,7 @@ func (s *Stream) receivePublish(p *core.Publisher, sub *core.Subscription, m *co
 		r.Hold()
 	}
 	if s.inbox.enqueue(it, p.DeferWorkForClient(s)) {
-		if p.MayThrottle(m) {
+		if p.MayThrottle(m) || (areInboxesCrowded() && p.MayWait()) {
 			s.throttle(p, m.Size())
 		}
 		return true

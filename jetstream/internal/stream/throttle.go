@@ -14,7 +14,7 @@ type InboxBacklog struct {
 	Server   string `json:"server,omitempty"` // name of the leader's server
 	Received int64  `json:"received"`         // all bytes received since the stream was opened on Server
 	Queued   int64  `json:"queued"`           // bytes that are in the inbox now
-	Limit    int64  `json:"limit"`            // publishes are refused when Queued would exceed this
+	Limit    int64  `json:"limit"`            // publishes may be refused when Queued would exceed this
 }
 
 const (
@@ -54,13 +54,14 @@ var ErrNoBacklog = errors.New("the stream reports no backlog")
 type PublishThrottle struct {
 	// Immutable after construction.
 	broker       *core.Broker
-	window       int64 // the limit for unconfirmedBytes; publishers wait when it is reached
+	maxBytes     int
 	fetchBacklog func() (InboxBacklog, error)
 	progress     *wake.Signal // notified when the backlog shrinks or the stream stops; nil if the stream may be on another server
 
 	lastBacklog InboxBacklog // the latest backlog fetched; owned by the polling goroutine
 
 	mu               sync.Mutex    // guards the fields below
+	window           int64         // the limit for unconfirmedBytes; publishers wait when it is reached
 	unconfirmedBytes int64         // bytes sent that the stream is not yet known to have processed
 	polling          bool          // pollBacklog is running
 	stalled          bool          // the stream makes no progress, so publishers do not wait and may be refused
@@ -70,8 +71,10 @@ type PublishThrottle struct {
 // NewPublishThrottle returns a throttle for a stream whose inbox holds up to maxBytes bytes. The fetch function gets
 // the backlog of the stream's leader, and may block for a few seconds.
 func NewPublishThrottle(b *core.Broker, maxBytes int, fetch func() (InboxBacklog, error)) *PublishThrottle {
-	return &PublishThrottle{broker: b, window: max(int64(maxBytes)/windowDivisor, 1), fetchBacklog: fetch}
+	return &PublishThrottle{broker: b, maxBytes: maxBytes, window: windowFor(maxBytes), fetchBacklog: fetch}
 }
+
+func windowFor(maxBytes int) int64 { return max(paceLimit(maxBytes)/windowDivisor, 1) }
 
 // Add records that a message of the given size was sent to the stream, and reports whether its publisher has to wait.
 func (t *PublishThrottle) Add(size int) (wait bool) {
@@ -114,6 +117,7 @@ func (t *PublishThrottle) pollBacklog() {
 		caughtUp := t.awaitCatchUp()
 		t.mu.Lock()
 		t.unconfirmedBytes, t.stalled = t.unconfirmedBytes-sent, !caughtUp
+		t.window = windowFor(t.maxBytes)
 		if t.retrySignal != nil {
 			close(t.retrySignal)
 			t.retrySignal = nil

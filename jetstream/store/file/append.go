@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/midge-nats/midge/internal/base/memlimit"
 	"github.com/midge-nats/midge/internal/store/format"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/vfs"
@@ -28,7 +29,7 @@ const (
 	// grows only as needed, except for a large batch.
 	smallTailBytes = 16 << 10
 	// keptTailBytes limits the memory that the in-memory tail of the log keeps after a large batch. A buffer with a
-	// larger capacity is not reused.
+	// larger capacity is not reused. Little free memory lowers it.
 	keptTailBytes = 8 << 20
 	// unreadTailBytes replaces Options.TailBytes until the active segment has been read readsBeforeFullTail times. A
 	// few reads do not count, because State reads the first message.
@@ -356,7 +357,7 @@ func (s *Store) tailLimit() int {
 	if s.activeSegmentReads.Load() < readsBeforeFullTail {
 		return min(s.opt.TailBytes, unreadTailBytes)
 	}
-	return s.opt.TailBytes
+	return int(memlimit.Slack(int64(s.opt.TailBytes)))
 }
 
 // countActiveSegmentRead counts a read of segment g for tailLimit. REQUIRES: mu, at least for reading.
@@ -381,7 +382,7 @@ func (s *Store) trimTailBuffer() {
 	n := copy(s.tail.buf, s.tail.buf[cut:])
 	s.tail.buf = s.tail.buf[:n]
 	s.tail.off += int64(cut)
-	if cap(s.tail.buf) > max(8*limit, keptTailBytes) {
+	if cap(s.tail.buf) > 8*limit && memlimit.ExceedsSlack(int64(cap(s.tail.buf)/8), keptTailBytes/8) {
 		s.tail.buf = append(make([]byte, 0, 3*limit), s.tail.buf...)
 	}
 }

@@ -3,6 +3,7 @@ package file
 import (
 	"sync"
 
+	"github.com/midge-nats/midge/internal/base/memlimit"
 	"github.com/midge-nats/midge/internal/store/format"
 )
 
@@ -11,7 +12,7 @@ import (
 type pageCache struct {
 	mu sync.Mutex
 	// maxSlots is the maximum number of slots. Slots are allocated on demand, because most of a server's stores are
-	// idle.
+	// idle, and only as far as memory is free.
 	maxSlots  int
 	slots     []pageSlot
 	slotByKey map[pageKey]int
@@ -57,7 +58,7 @@ func (c *pageCache) Put(k pageKey, data []byte) {
 	if _, ok := c.slotByKey[k]; ok {
 		return
 	}
-	if len(c.slots) < c.maxSlots {
+	if len(c.slots) < c.maxSlots && !memlimit.ExceedsSlack(int64(len(c.slots))*format.PageBytes/8, memlimit.None) {
 		c.slotByKey[k] = len(c.slots)
 		c.slots = append(c.slots, pageSlot{key: k, data: data})
 		return
