@@ -3,13 +3,11 @@ package server
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"net"
 	"slices"
 	"sync/atomic"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/internal/base/memlimit"
 	"github.com/midge-nats/midge/internal/base/netx"
 	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/monitor"
@@ -51,7 +49,7 @@ func (s *Server) newMQTTServer(opts *Options) *mqttServer {
 func (s *Server) mqttSettings(opts *Options) *mqtt.Settings {
 	o := &opts.MQTT
 	return &mqtt.Settings{
-		MaxPayload: int64(opts.MaxPayload), MaxControlLine: int(opts.MaxControlLine), MaxPending: mqttMaxPending(opts),
+		MaxPayload: int64(opts.MaxPayload), MaxControlLine: int(opts.MaxControlLine), MaxPending: opts.MaxPending,
 		MaxSubs: opts.MaxSubs, MaxSubTokens: int(opts.MaxSubTokens), WriteDeadline: opts.WriteDeadline, RetryWrites: opts.WriteTimeout == conf.WriteRetry,
 		AuthTimeout: seconds(opts.MQTTConnectTimeout()), TLS: o.TLSConfig, TLSTimeout: seconds(o.TLSTimeout),
 		AckWait: cmp.Or(o.AckWait, conf.DefaultMQTTAckWait), MaxAckPending: int(cmp.Or(o.MaxAckPending, conf.DefaultMQTTMaxAckPending)),
@@ -146,11 +144,4 @@ func (s *Server) MQTTURL() string {
 	}
 	opts := s.getOpts()
 	return mqttScheme(opts) + "://" + netx.JoinHostPort(localDialHost(opts.MQTT.Host), s.mqttPort())
-}
-
-// mqttMaxPending returns max_pending for MQTT clients. A memory limit lowers it, because it also bounds what a session
-// holds outside its outbound queue.
-func mqttMaxPending(opts *Options) int64 {
-	share := int64(memlimit.Cap(int(min(opts.MaxPending, math.MaxInt)), 16))
-	return min(opts.MaxPending, max(share, 4*int64(opts.MaxPayload)))
 }

@@ -76,7 +76,7 @@ func (b *busyFilters) match(subj []byte, token string) <-chan struct{} {
 // isBehindLocked reports whether so many messages wait that their publishers must be held back. The rest of
 // max_pending is for the messages that are on their way.
 func (c *Conn) isBehindLocked() bool {
-	return !c.closed && c.window.waitingBytes-c.window.retainedBytes > c.server.settings.Load().MaxPending/4
+	return !c.closed && c.window.waitingBytes-c.window.retainedBytes > c.server.settings.Load().pacedPending()/4
 }
 
 // markIfBusyLocked starts to hold back the publishers of s if the client is behind. Hot path.

@@ -231,7 +231,7 @@ func (c *Conn) enqueueStoredLocked(p *core.Publisher, d *delivery, src deliveryS
 	d.source = src
 	d.storedAt = n.time
 	d.consumerSeq = n.consumerSeq
-	d.unloaded = c.window.prefetchedBytes > c.server.settings.Load().MaxPending
+	d.unloaded = c.window.prefetchedBytes > c.server.settings.Load().pacedPending()
 	if !d.unloaded {
 		c.fillFromStoredMsgLocked(d, m.DeliverSubject, m.Header(), m.Payload())
 	}

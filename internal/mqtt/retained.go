@@ -113,7 +113,7 @@ func (c *Conn) continueReplays(r *retainedReplay) {
 // sendRetainedBatch sends the messages of r.page for which the client has space. It reports whether the replay has
 // ended.
 func (c *Conn) sendRetainedBatch(r *retainedReplay) (ended bool) {
-	a, most := c.account, min(c.server.settings.Load().MaxPending/4, pageBytes)
+	a, most := c.account, min(c.server.settings.Load().pacedPending()/4, pageBytes)
 	var obsolete []uint64
 	ended = true
 	c.withLockIfOpen(func(p *core.Publisher) {

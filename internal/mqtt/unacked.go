@@ -39,7 +39,7 @@ func (c *Conn) closeWindow(why drops.Reason) (open []unackedDelivery) {
 		w.resendTimer.Stop()
 	}
 	isResumable := c.sessionLifetime() > 0
-	space := c.server.settings.Load().MaxPending / 2 // for unsent messages, so that the next connection does not begin as a slow consumer
+	space := c.server.settings.Load().pacedPending() / 2 // for unsent messages, so that the next connection does not begin as a slow consumer
 	all := append(w.listUnacked(), slices.DeleteFunc(w.waiting, func(d *delivery) bool { return d.id != 0 })...)
 	if isResumable && slices.ContainsFunc(all, func(d *delivery) bool { return d.sub != nil && d.sub.group != "" }) {
 		// Workers often stop together, and a message is lost if it goes to a server whose member has just left.

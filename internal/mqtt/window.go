@@ -183,7 +183,7 @@ func (c *Conn) enqueueLocked(p *core.Publisher, d *delivery) {
 // limitWaitingLocked closes a client for which too many messages wait. Before that can happen, it stops holding live
 // messages back for retained ones.
 func (c *Conn) limitWaitingLocked(p *core.Publisher) {
-	w, most := &c.window, c.server.settings.Load().MaxPending
+	w, most := &c.window, c.server.settings.Load().affordablePending()
 	if w.hold != nil && w.waitingBytes-w.retainedBytes > most/2 {
 		c.releaseLiveLocked(p)
 	}
@@ -195,7 +195,7 @@ func (c *Conn) limitWaitingLocked(p *core.Publisher) {
 // sendWaitingLocked sends waiting messages while the window has space. The messages in flight may take up half of
 // max_pending, so that a session's large backlog does not make its client a slow consumer.
 func (c *Conn) sendWaitingLocked(p *core.Publisher) {
-	w, maxBytes := &c.window, c.server.settings.Load().MaxPending/2
+	w, maxBytes := &c.window, c.server.settings.Load().pacedPending()/2
 	for len(w.waiting) > 0 && !w.loading {
 		d := w.waiting[0]
 		if d.id == 0 && len(w.byID) >= maxWindow { // completed deliveries hold identifiers, but no space in the window
