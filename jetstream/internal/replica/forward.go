@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/base/memlimit"
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
@@ -15,7 +16,7 @@ import (
 // newLeaderTransferState returns the state for a new leadership transfer. Each buffer is limited to half the size of
 // the stream's inbox, so that the publishes held back by both replicas fit into the successor's inbox.
 func (rep *Replica) newLeaderTransferState(id uint64, isLeader bool) *leaderTransferState {
-	half := messageBuffer{maxMsgs: rep.Stream.Env.MaxBufferedMsgs/2 + 1, maxBytes: rep.Stream.Env.MaxBufferedBytes/2 + 1}
+	half := messageBuffer{maxMsgs: rep.Stream.Env.MaxBufferedMsgs/2 + 1, maxBytes: memlimit.Fit(rep.Stream.Env.MaxBufferedBytes)/2 + 1}
 	return &leaderTransferState{
 		id: id, isOutgoingLeader: isLeader, leaderDecided: make(chan struct{}, 1), stepReceived: make(chan struct{}, 1), held: half, forwarded: half,
 	}
