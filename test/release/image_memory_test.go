@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -32,19 +33,24 @@ func startSmall(t *testing.T, config string, options ...string) *container {
 // startLimited is like startSmall, with a limit of the given number of MiB.
 func startLimited(t *testing.T, mib int, config string, options ...string) *container {
 	t.Helper()
-	limit := fmt.Sprint(mib, "m")
-	args := append(options, "--memory", limit, "--memory-swap", limit, "--health-interval", "1h", "--", "-c", "/nats.conf", "-js", "-sd", "/data")
+	args := slices.Concat(options, limitOptions(mib), []string{"--health-interval", "1h", "--", "-c", "/nats.conf", "-js", "-sd", "/data"})
 	return start(t, map[string]string{"/nats.conf": config}, args...)
 }
 
+func limitOptions(mib int) []string {
+	limit := fmt.Sprint(mib, "m")
+	return []string{"--memory", limit, "--memory-swap", limit}
+}
+
 // startSmallCluster starts a cluster of three such containers.
-func startSmallCluster(t *testing.T, config string) (servers []*container) {
+func startSmallCluster(t *testing.T, config string, options ...string) (servers []*container) {
 	t.Helper()
 	network := "midge-test-" + rand.Text()
 	docker(t, "network", "create", network)
 	t.Cleanup(func() { docker(t, "network", "rm", network) })
 	for i := range 3 {
-		servers = append(servers, startSmall(t, clusterConfig(i)+config, "--network", network, "--network-alias", fmt.Sprint("n", i)))
+		own := append([]string{"--network", network, "--network-alias", fmt.Sprint("n", i)}, options...)
+		servers = append(servers, startSmall(t, clusterConfig(i)+config, own...))
 	}
 	return servers
 }
@@ -121,7 +127,8 @@ func TestMemoryStreamInSmallContainer(t *testing.T) {
 		subject     func(int) string
 		storesOffer bool
 	}{
-		"what is offered fits":      {size: 200, subject: always("m.a"), storesOffer: true},
+		"what is offered fits":      {size: 4000, subject: always("m.a"), storesOffer: true},
+		"small messages":            {size: 200, subject: always("m.a")},
 		"a subject for each":        {size: 1, subject: func(i int) string { return fmt.Sprint("m.", i) }},
 		"limits that are too large": {config: "jetstream { max_memory_store: 1GB }", env: "1GiB", size: 4000, subject: always("m.a")},
 	} {
@@ -185,9 +192,9 @@ func TestManySubjectsInSmallContainer(t *testing.T) {
 
 // A memory stream that has reserved more than the servers offer opens after a restart.
 func TestOversizedReservationOpens(t *testing.T) {
-	servers := startSmallCluster(t, "jetstream { max_memory_store: 192MB }")
+	servers := startSmallCluster(t, "jetstream { max_memory_store: 256MB }")
 	js := servers[0].patientStreams(t)
-	oversized := jetstream.StreamConfig{Name: "M", Storage: jetstream.MemoryStorage, MaxBytes: 128 << 20, Replicas: 3}
+	oversized := jetstream.StreamConfig{Name: "M", Storage: jetstream.MemoryStorage, MaxBytes: 200 << 20, Replicas: 3}
 	createStream(t, js, oversized)
 	harness.WaitUpTo(t, waitTimeout, "the stream accepts messages", func() bool { return fill(js, 1, 1, always("M")) == nil })
 	for i, server := range servers {
@@ -201,7 +208,7 @@ func TestOversizedReservationOpens(t *testing.T) {
 	harness.WaitUpTo(t, waitTimeout, "the stream accepts messages again", func() bool { return fill(js, 1, 1, always("M")) == nil })
 	oversized.Name = "NEW"
 	if _, err := js.CreateStream(t.Context(), oversized); err == nil {
-		t.Error("128 MB are offered")
+		t.Error("200 MB are offered")
 	}
 }
 

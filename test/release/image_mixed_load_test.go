@@ -8,9 +8,11 @@ import (
 	"maps"
 	"math/rand/v2"
 	"net"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -21,7 +23,7 @@ import (
 	"github.com/midge-nats/midge/internal/testkit/testutil"
 )
 
-// loads each ask for about as much memory as the container has, or leave records behind. They ignore refusals.
+// loads each ask for about as much memory as the container has, or leave records behind. They go on after refusals.
 var loads = map[string]func(*scene){
 	"stalled readers":    stallReaders,
 	"stalled publishers": stallPublishers,
@@ -40,17 +42,26 @@ var loads = map[string]func(*scene){
 
 // The server survives any mix of loads, and serves as before once they have ended.
 func TestMixedLoadsInSmallContainers(t *testing.T) {
+	eachSeed(t, func(t *testing.T, mib int, mixes [][]string) {
+		server := startLimited(t, mib, mixConfig)
+		for _, mix := range mixes {
+			runMix(t, server, mib, mix)
+		}
+	})
+}
+
+const mixConfig = `jetstream { sync_interval: "2m" }, write_deadline: "10m", http: 8222`
+
+// eachSeed runs a subtest for each seed and size of a container. The mixes have each load once.
+func eachSeed(t *testing.T, test func(t *testing.T, mib int, mixes [][]string)) {
 	const loadsAtOnce = 3
 	from, to := testutil.SeedRange(1)
 	for seed := from; seed < to; seed++ {
 		for _, mib := range []int{256, 512} {
 			t.Run(fmt.Sprintf("seed %d, %d MiB", seed, mib), func(t *testing.T) {
-				server := startLimited(t, mib, `jetstream { sync_interval: "2m" }, write_deadline: "10m"`)
 				names := slices.Sorted(maps.Keys(loads))
 				rand.New(rand.NewPCG(seed, uint64(mib))).Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
-				for mix := range slices.Chunk(names, loadsAtOnce) {
-					runMix(t, server, mib, mix)
-				}
+				test(t, mib, slices.Collect(slices.Chunk(names, loadsAtOnce)))
 			})
 		}
 	}
@@ -89,17 +100,20 @@ func newScene(t *testing.T, server *container, mib int) *scene {
 func runMix(t *testing.T, server *container, mib int, mix []string) {
 	t.Logf("loads: %s", strings.Join(mix, ", "))
 	s := newScene(t, server, mib)
-	var running sync.WaitGroup
-	for _, name := range mix {
-		running.Go(func() { loads[name](s) })
-	}
-	running.Wait()
+	s.run(mix)
 	server.assertRuns(t)
+	if s.isUnreachable.Load() {
+		t.Error("the server has not accepted a connection")
+	}
 	s.end()
 	for name := range s.js.StreamNames(t.Context()).Name() {
 		testutil.Check(t, s.js.DeleteStream(t.Context(), name))
 	}
 	s.awaitRecovery(server)
+}
+
+func (s *scene) run(mix []string) {
+	inParallel(len(mix), func(i int) { loads[mix[i]](s) })
 }
 
 func (s *scene) awaitRecovery(server *container) {
@@ -138,7 +152,10 @@ type scene struct {
 	t     *testing.T
 	js    jetstream.JetStream
 	addr  string
-	bytes int // the container's limit
+	bytes int // what each load asks for; by default the container's limit
+
+	numRefusals   atomic.Int64 // the errors that the clients have got
+	isUnreachable atomic.Bool
 
 	writers sync.WaitGroup
 	mu      sync.Mutex
@@ -161,9 +178,12 @@ type peer struct {
 
 // dial returns a peer that does not read.
 func (s *scene) dial() *peer {
-	c, err := net.Dial("tcp", s.addr)
+	c, err := net.Conn(nil), net.ErrClosed
+	if !s.isUnreachable.Load() { // each attempt to reach a container that has ended takes seconds
+		c, err = net.Dial("tcp", s.addr)
+	}
 	if err != nil {
-		s.t.Errorf("dial: %v", err)
+		s.isUnreachable.Store(true)
 		c, _ = net.Pipe()
 		_ = c.Close()
 		return &peer{Conn: c}
@@ -177,6 +197,17 @@ func (s *scene) dial() *peer {
 	return p
 }
 
+// refusal matches the first line of an error of the protocol, of a status or of a JetStream response.
+var refusal = regexp.MustCompile(`^(-ERR|NATS/1.0 [45]|\{.*"error")`)
+
+// isRefused counts err, and reports whether it is not nil.
+func (s *scene) isRefused(err error) bool {
+	if err != nil {
+		s.numRefusals.Add(1)
+	}
+	return err != nil
+}
+
 // dialReader returns a peer that reads all that it gets.
 func (s *scene) dialReader() *peer {
 	p := s.dial()
@@ -187,6 +218,8 @@ func (s *scene) dialReader() *peer {
 			line, err := r.ReadSlice('\n')
 			if string(line) == "PONG\r\n" {
 				p.pongs <- struct{}{}
+			} else if refusal.Match(line[:min(len(line), 200)]) {
+				s.numRefusals.Add(1)
 			} else if err != nil && err != bufio.ErrBufferFull {
 				return
 			}
@@ -229,7 +262,8 @@ func hpub(subject, headers, payload string) string {
 
 // addStream returns nil if the server refuses the stream.
 func (s *scene) addStream(c jetstream.StreamConfig) jetstream.Stream {
-	stream, _ := s.js.CreateStream(s.t.Context(), c)
+	stream, err := s.js.CreateStream(s.t.Context(), c)
+	s.isRefused(err)
 	return stream
 }
 
@@ -282,8 +316,10 @@ func openBatches(s *scene) {
 	inParallel(streams, func(i int) {
 		name := fmt.Sprint("BATCHES", i)
 		s.addStream(jetstream.StreamConfig{Name: name, AllowAtomicPublish: true})
-		s.dialReader().sendEach(s.bytes/streams/size, func(n int) string {
-			return hpub(name, fmt.Sprintf("Nats-Batch-Id: b%d\r\nNats-Batch-Sequence: %d", n/100, n%100+1), megabyte[:size])
+		p := s.dialReader()
+		p.send("SUB staged.", name, " 1\r\n")
+		p.sendEach(s.bytes/streams/size, func(n int) string {
+			return hpub(name+" staged."+name, fmt.Sprintf("Nats-Batch-Id: b%d\r\nNats-Batch-Sequence: %d", n/100, n%100+1), megabyte[:size])
 		})
 	})
 }
@@ -301,7 +337,7 @@ func publishWithIDs(s *scene) {
 func publishOnLongSubjects(s *scene) {
 	const subjectBytes = 1000
 	s.addStream(jetstream.StreamConfig{Name: "SUBJECTS", Subjects: []string{"long.*"}})
-	_ = fill(s.js, s.bytes/subjectBytes, 1, func(i int) string { return fmt.Sprint("long.", i, megabyte[:subjectBytes]) })
+	s.isRefused(fill(s.js, s.bytes/subjectBytes, 1, func(i int) string { return fmt.Sprint("long.", i, megabyte[:subjectBytes]) }))
 }
 
 func leavePulls(s *scene) {
@@ -310,7 +346,8 @@ func leavePulls(s *scene) {
 	if stream == nil {
 		return
 	}
-	_, _ = stream.CreateConsumer(s.t.Context(), jetstream.ConsumerConfig{Durable: "C", MaxWaiting: 1_000_000})
+	_, err := stream.CreateConsumer(s.t.Context(), jetstream.ConsumerConfig{Durable: "C", MaxWaiting: 1_000_000})
+	s.isRefused(err)
 	s.dialReader().sendEach(s.bytes/inboxBytes/2, func(i int) string {
 		request := pub(fmt.Sprintf("$JS.API.CONSUMER.MSG.NEXT.PULLS.C pull.%d.%d%s", i/250, i, megabyte[:inboxBytes]), "1")
 		if i%250 == 0 {
@@ -328,7 +365,7 @@ func subscribeMany(s *scene) {
 func refuseJobs(s *scene) {
 	const consumers, jobs, attempts = 16, 500, 5
 	stream := s.addStream(jetstream.StreamConfig{Name: "JOBS"})
-	if stream == nil || fill(s.js, jobs, 10, always("JOBS")) != nil {
+	if stream == nil || s.isRefused(fill(s.js, jobs, 10, always("JOBS"))) {
 		return
 	}
 	inParallel(consumers, func(int) {
@@ -342,18 +379,21 @@ func refuseJobs(s *scene) {
 				}
 			}
 		}
+		s.isRefused(err)
 	})
 }
 
 func sendLargeRequests(s *scene) {
 	const size = 100_000
 	request := pub("$JS.API.STREAM.NAMES answers", `{"offset":0`+strings.Repeat(" ", size)+`}`)
-	s.dialReader().sendEach(s.bytes/size, func(int) string { return request })
+	p := s.dialReader()
+	p.send("SUB answers 1\r\n")
+	p.sendEach(s.bytes/size, func(int) string { return request })
 }
 
 func fillMemoryStream(s *scene) {
 	s.addStream(jetstream.StreamConfig{Name: "MEMORY", Storage: jetstream.MemoryStorage})
-	_ = fill(s.js, s.bytes/4000, 4000, always("MEMORY"))
+	s.isRefused(fill(s.js, s.bytes/4000, 4000, always("MEMORY")))
 }
 
 func loadManyStreams(s *scene) {
