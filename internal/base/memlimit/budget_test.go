@@ -146,6 +146,25 @@ func TestOrderOfRefusals(t *testing.T) {
 	})
 }
 
+// Newcomers cannot take the memory that queues hold.
+func TestQueuesCountAgainstNewcomers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := limitTo256MiB(t)
+		var queue Share
+		queue.Add(150 * mib)
+		defer queue.Close()
+		for _, c := range []struct {
+			usedMiB int64
+			want    [2]bool
+		}{{195, [2]bool{}}, {205, [2]bool{true}}, {220, [2]bool{true, true}}} {
+			h.keep(c.usedMiB * mib)
+			if got := [...]bool{IsFull(true), IsFull(false)}; got != c.want {
+				t.Errorf("with %d MiB, one of many and one of few are refused: %v", c.usedMiB, got)
+			}
+		}
+	})
+}
+
 // Buffers that a queue has given back are no reason to refuse, although the last collection has found them alive.
 func TestDrainedQueuesAreNotKeptData(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -37,16 +37,16 @@ func IsExhausted(spikeBytes int64) bool {
 
 // IsFull is like IsShort, but tells whether to refuse a new connection, subscription, consumer or the like. One of many
 // of its kind is refused before file streams have to refuse messages. One of few is refused only after that, so that
-// users can still come to read and purge the streams.
+// users can still come to read and purge the streams. Queues count too, because they may have taken all that was free.
 func IsFull(isOneOfMany bool) bool {
 	g := guard.Load()
 	switch {
 	case g == nil:
 		return false
 	case isOneOfMany:
-		return g.exceeds(&g.keptBytes, g.exhaustedBytes-g.stepBytes*3/2)
+		return g.exceeds(&g.keptBytes, g.exhaustedBytes-g.stepBytes*3/2) || g.exceeds(&g.dataBytes, g.exhaustedBytes)
 	}
-	return g.exceeds(&g.keptBytes, g.exhaustedBytes+g.stepBytes*2)
+	return g.exceeds(&g.keptBytes, g.exhaustedBytes+g.stepBytes*2) || g.exceeds(&g.dataBytes, g.exhaustedBytes+g.stepBytes*3)
 }
 
 // reservedBytes is the sum of all reservations.
