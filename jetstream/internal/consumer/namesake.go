@@ -4,6 +4,9 @@ package consumer
 // then alike, and cross leafnode connections, so each may get the other's acknowledgements. [J-110]
 
 import (
+	"slices"
+	"strings"
+
 	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/acksubject"
 )
@@ -40,11 +43,20 @@ func (c *Consumer) namesOtherMessage(t acksubject.Numbers) bool {
 	return c.env.Messages.Load(t.StreamSeq, &c.record) == nil && c.record.Time != t.Time
 }
 
-// hasNamesake reports whether somebody else has the consumer's subscription to plain ack subjects.
+// hasNamesake reports whether somebody behind a leafnode connection has the consumer's subscription to plain ack
+// subjects. Another server of this cluster has it only as a former leader.
 func (c *Consumer) hasNamesake() bool {
 	subs := c.env.Account.Sublist()
-	if generation := subs.Generation(); generation != c.namesake.generation && len(c.subs) > 0 {
-		c.namesake = namesakeCache{generation, subs.CountPlain(c.subs[0].Subject()) > 1}
+	generation := subs.Generation()
+	if generation == c.namesake.generation || len(c.subs) == 0 {
+		return c.namesake.exists
+	}
+	c.namesake = namesakeCache{generation: generation}
+	if pattern := c.subs[0].Subject(); subs.CountPlain(pattern) > 1 {
+		anyAck := strings.TrimSuffix(pattern, plainAckTokens) + ".1.1.1.1.1"
+		c.namesake.exists = slices.ContainsFunc(subs.MatchUncounted([]byte(anyAck)).Plain, func(sub *core.Subscription) bool {
+			return sub.Subject() == pattern && sub.IsBehindLeafnode()
+		})
 	}
 	return c.namesake.exists
 }
