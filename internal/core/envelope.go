@@ -145,7 +145,7 @@ func decodeEnvelope(name []byte) (e envelope) {
 			}
 		case tag == tagPosition && len(value) > positionBytes && positionRole(value[0]).isValid():
 			e.role, e.position = positionRole(value[0]), positionFromBytes(value[1:])
-		case tag == tagNextSeq:
+		case tag == tagNextSeq && e.role != noPosition:
 			e.position.NextSeq = field.DecodeNumber(value)
 		case tag == TagDomain, tag == TagWatch, tag == TagRecord, tag == TagRequest, tag == TagResponse:
 			marks = field.AppendText(append(marks, tag), value)
