@@ -48,7 +48,7 @@ func TestOpenBatchesAreBounded(t *testing.T) {
 // The open batches of all streams share the memory budget, and give it back when they end.
 func TestOpenBatchesShareBudget(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
-	memlimit.SizeBuffers(4 << 20)
+	memlimit.SizeBuffers(3 << 20)
 	defer memlimit.SizeBuffers(memlimit.None)
 	stage := func(stream string) error {
 		_, err := b.put(stream, string(make([]byte, 400_000)), "Nats-Batch-Id", "id", "Nats-Batch-Sequence", "1")

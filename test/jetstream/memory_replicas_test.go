@@ -47,7 +47,7 @@ func TestIdleMemoryReplicasCostWhatTheyHold(t *testing.T) {
 func TestBusyMemoryReplicasFitIntoLittleMemory(t *testing.T) {
 	harness.Simulate(t, func(t *testing.T) {
 		putAll := startSmallBuckets(t)
-		memlimit.GuardHeap(int64(testutil.LiveHeapBytes()+16<<20) * 5 / 3) // two fifths are kept free
+		memlimit.GuardHeap(int64(testutil.LiveHeapBytes()+16<<20) * 3 / 2) // a third is kept free
 		defer memlimit.GuardHeap(memlimit.None)
 		for range 45 {
 			putAll()

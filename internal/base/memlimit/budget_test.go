@@ -133,7 +133,7 @@ func TestOrderOfRefusals(t *testing.T) {
 		h := limitTo256MiB(t)
 		for keptMiB, want := range map[int64][4]bool{
 			180: {},
-			187: {true},
+			185: {true},
 			195: {true, true},
 			205: {true, true, true},
 			215: {true, true, true, true},

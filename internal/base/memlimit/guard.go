@@ -44,7 +44,7 @@ func IsFull(isOneOfMany bool) bool {
 	case g == nil:
 		return false
 	case isOneOfMany:
-		return g.exceeds(&g.keptBytes, g.exhaustedBytes-g.stepBytes*3/2) || g.exceeds(&g.dataBytes, g.exhaustedBytes)
+		return g.exceeds(&g.keptBytes, g.exhaustedBytes-g.stepBytes*5/2) || g.exceeds(&g.dataBytes, g.exhaustedBytes)
 	}
 	return g.exceeds(&g.keptBytes, g.exhaustedBytes+g.stepBytes*2) || g.exceeds(&g.dataBytes, g.exhaustedBytes+g.stepBytes*3)
 }

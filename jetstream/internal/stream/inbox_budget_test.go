@@ -8,7 +8,7 @@ import (
 
 // Streams that fall behind share one budget. They leave space for a stream that keeps up, and for acknowledgements.
 func TestInboxesShareBudget(t *testing.T) {
-	const limit, budget = 40 << 20, 10 << 20
+	const limit, budget = 32 << 20, 21 << 19
 	memlimit.SizeBuffers(limit)
 	defer memlimit.SizeBuffers(memlimit.None)
 	publish := inboxItem{payload: make([]byte, 1000)}

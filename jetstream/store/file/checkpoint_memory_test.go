@@ -87,7 +87,7 @@ func TestStoreReservesMemoryForWholeCheckpoint(t *testing.T) {
 		runtime.GC()
 		var m runtime.MemStats
 		runtime.ReadMemStats(&m)
-		memlimit.GuardHeap(int64(m.HeapAlloc+m.StackInuse+n*longSubjectBytes/2) * 5 / 3) // two fifths are kept free
+		memlimit.GuardHeap(int64(m.HeapAlloc+m.StackInuse+n*longSubjectBytes/2) * 3 / 2) // a third is kept free
 		return memlimit.IsShort()
 	}
 	for name, o := range map[string]Options{"encrypted": {Cipher: AESGCM, Key: []byte("key")}, "memory stream": {MemorySizes: true}} {
