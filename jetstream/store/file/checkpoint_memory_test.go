@@ -82,27 +82,26 @@ func TestDamageAnywhereInLargeCheckpointIsFound(t *testing.T) {
 func TestStoreReservesMemoryForWholeCheckpoint(t *testing.T) {
 	const n = 32_000
 	defer memlimit.GuardHeap(memlimit.None)
-	// isShort sets a limit that leaves room for half of a copy of the subjects.
-	isShort := func() bool {
-		runtime.GC()
-		var m runtime.MemStats
-		runtime.ReadMemStats(&m)
-		memlimit.GuardHeap(int64(m.HeapAlloc+m.StackInuse+n*longSubjectBytes/2) * 3 / 2) // a third is kept free
-		return memlimit.IsShort()
+	// isReserved reports whether more than half of a copy of the subjects counts besides the heap.
+	isReserved := func() bool {
+		const limit, forData = 8 << 30, 7 << 30
+		heap := testutil.LiveHeapBytes()
+		memlimit.GuardHeap(limit)
+		return forData-memlimit.Headroom()-int64(heap) > n*longSubjectBytes/2
 	}
 	for name, o := range map[string]Options{"encrypted": {Cipher: AESGCM, Key: []byte("key")}, "memory stream": {MemorySizes: true}} {
 		o.FS, o.Dir = vfs.OS{}, t.TempDir()
 		o.Sync = SyncInterval
 		s := openWithLongSubjects(t, o, n)
-		if !isShort() {
+		if !isReserved() {
 			t.Errorf("%s: no memory is reserved", name)
 		}
 		testutil.Check(t, s.Close())
-		if isShort() {
+		if isReserved() {
 			t.Errorf("%s: a closed store still reserves memory", name)
 		}
 		s = openWithLongSubjects(t, o, 0)
-		if !s.Recovery().Clean || !isShort() {
+		if !s.Recovery().Clean || !isReserved() {
 			t.Errorf("%s: no memory is reserved after %+v", name, s.Recovery())
 		}
 		testutil.Check(t, s.Close())
