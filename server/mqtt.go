@@ -55,7 +55,7 @@ func (s *Server) mqttSettings(opts *Options) *mqtt.Settings {
 		AckWait: cmp.Or(o.AckWait, conf.DefaultMQTTAckWait), MaxAckPending: int(cmp.Or(o.MaxAckPending, conf.DefaultMQTTMaxAckPending)),
 		RejectQoS2: o.RejectQoS2Publish, DowngradeQoS2: o.DowngradeQoS2Subs,
 		Persistence: !o.NoPersistence && (opts.JetStream || hasLinks(opts)), APIDomain: o.JSDomain,
-		APITimeout: cmp.Or(o.APITimeout, conf.DefaultMQTTAPITimeout),
+		IgnoresRetain: o.NoPersistence, APITimeout: cmp.Or(o.APITimeout, conf.DefaultMQTTAPITimeout),
 		Domain: func(account string) string {
 			if opts.JetStream && (hasOperators(opts) || s.jetStreamLimits(opts, account) != nil) {
 				return cmp.Or(o.JSDomain, opts.JetStreamDomain)

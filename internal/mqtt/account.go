@@ -130,6 +130,12 @@ func (a *account) hasPersistence() bool {
 	return a.server.settings.Load().Persistence && a.noJetStreamAt.Load() == 0
 }
 
+// refusesRetain reports whether a message with RETAIN must not be acknowledged, because the account lacks the JetStream
+// that the operator may expect it to have.
+func (a *account) refusesRetain() bool {
+	return !a.hasPersistence() && !a.server.settings.Load().IgnoresRetain
+}
+
 // mayHavePersistence is like hasPersistence, but trusts a negative response of the API for only a second, because
 // JetStream may have been enabled on another server since.
 func (a *account) mayHavePersistence() bool {

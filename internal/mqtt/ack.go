@@ -105,14 +105,17 @@ func (k *pendingAck) handleStoreResult(p *core.Publisher, err error) {
 	k.complete(p, toPacketError(err))
 }
 
-// refuseRetain fails a publish with RETAIN in an account without persistence. If the publisher expects no
-// acknowledgement, only the log can tell.
+// refuseRetain fails a publish with RETAIN in an account without persistence, unless the operator has chosen that. If
+// the publisher expects no acknowledgement, only the log can tell.
 func (k *pendingAck) refuseRetain() {
+	a := k.account
+	if a.server.settings.Load().IgnoresRetain {
+		return
+	}
 	if k.kind != 0 || len(k.reply) > 0 {
 		k.err.CompareAndSwap(nil, errRetainUnavailable)
 		return
 	}
-	a := k.account
 	a.warnRetainOnce.Do(func() {
 		a.server.log.Warnf("MQTT in account %q: retained messages are delivered but not kept: that needs JetStream for the account", a.core.Name())
 	})

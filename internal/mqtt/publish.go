@@ -33,7 +33,7 @@ func (c *Conn) handlePublish(f *packet.Frame) *packet.Error {
 	case c.exceedsMaxPayload(len(m.header) + len(m.payload)):
 		c.dropTooLarge(&pub)
 		return errTooLarge
-	case m.retain && !c.canRetain && c.version == packet.V5, m.retain && m.qos > 0 && !c.account.hasPersistence():
+	case m.retain && !c.canRetain && c.version == packet.V5, m.retain && m.qos > 0 && c.account.refusesRetain():
 		return errRetainUnavailable
 	case m.qos > 0 && c.version == packet.V5 && c.exceedsReceiveMaximum(pub.ID):
 		return packet.NewError(packet.ReceiveMaximumExceeded, "too many messages await their PUBREL")

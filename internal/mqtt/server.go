@@ -34,6 +34,7 @@ type Settings struct {
 	DowngradeQoS2 bool          // grant QoS 1 to subscriptions that ask for QoS 2
 
 	Persistence       bool                        // JetStream may be used
+	IgnoresRetain     bool                        // the operator has turned persistence off, so RETAIN is no reason to refuse a message
 	APIDomain         string                      // the js_domain option; empty selects $JS.API
 	Domain            func(account string) string // returns the JetStream domain that has an account's streams
 	APITimeout        time.Duration

@@ -117,12 +117,21 @@ func TestWithoutPersistence(t *testing.T) {
 			}
 			pub.PublishRetained("a", "x", 0)
 			sub.ExpectMessages("a x q0")
-			expectRetainRefused(t, connect(t, srv, clean3("r")), 1)
-			expectRetainRefused(t, connect(t, srv, clean3("r")), 2)
 			response := must(harness.Connect(t, srv).RequestMsg(natsMsg("$MQTT.pub.b", "x", "Nmqtt-Retain", "1"), timeout))
-			check(t, "response", member(response.Data, "error.description"), "retained messages need JetStream")
+			if name == "switched off" {
+				for qos := byte(1); qos <= 2; qos++ {
+					pub.PublishRetained("a", "x", qos)
+					sub.ExpectMessages(fmt.Sprint("a x q", qos))
+				}
+				check(t, "response", string(response.Data), "{}")
+				check(t, "warnings about RETAIN", strings.Count(srv.Log(), "not kept"), 0)
+			} else {
+				expectRetainRefused(t, connect(t, srv, clean3("r")), 1)
+				expectRetainRefused(t, connect(t, srv, clean3("r")), 2)
+				check(t, "response", member(response.Data, "error.description"), "retained messages need JetStream")
+				check(t, "warnings about RETAIN", strings.Count(srv.Log(), "not kept"), 1)
+			}
 			sub.Subscribe("a", 2).ExpectNothing()
-			check(t, "warnings about RETAIN", strings.Count(srv.Log(), "not kept"), 1)
 			check(t, "warning at the start", strings.Contains(srv.Log(), "mqtt requires JetStream"), name == "no JetStream")
 			sub.MustSend(packet{Type: harness.MQTTPublish, Topic: "a", Retain: true})
 			check(t, "DISCONNECT", sub.AwaitClose(), 0x9A)
