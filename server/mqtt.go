@@ -62,6 +62,11 @@ func (s *Server) mqttSettings(opts *Options) *mqtt.Settings {
 			}
 			return cmp.Or(o.JSDomain, opts.JsAccDefaultDomain[account], opts.JetStreamDomain)
 		},
+		HasOwnStreams: func(account string) bool {
+			e := s.jetstream.Load()
+			isStandalone := opts.Cluster.Port == 0 && opts.Gateway.Name == "" && !dialsOtherServers(opts)
+			return isStandalone && e != nil && e.HasAccount(account) && (o.JSDomain == "" || o.JSDomain == opts.JetStreamDomain)
+		},
 		StreamReplicas:  s.mqttStreamReplicas,
 		MemoryConsumers: o.MemoryStorage, InactiveThreshold: o.InactiveThreshold, MaxSessionExpiry: o.MaxSessionExpiry,
 		Cluster: cmp.Or(opts.Cluster.Name, s.Name()), HasLinks: hasLinks(opts), IsSpoke: len(opts.LeafNode.Remotes) > 0,

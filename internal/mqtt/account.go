@@ -35,7 +35,11 @@ type account struct {
 	warnRetainOnce  sync.Once
 	createsStreams  atomic.Bool // createMessageStreams is running or has run to its end
 	noJetStreamAt   mono.Atomic // when the API last said that JetStream is not enabled; 0 if it is enabled
+	respondedAt     mono.Atomic // when a stream last responded to a blocking request
 	warnedAt        mono.Atomic // time of the last warning by warnf
+	// hasOwnStreams is the result of Settings.HasOwnStreams at the latest CONNECT. No request or delivery is lost on the
+	// way to or from such streams, and they do not outlast this server's connections.
+	hasOwnStreams atomic.Bool
 	// hasMetNoResponders is set once a clean session's subscription has found no server with the JetStream API.
 	hasMetNoResponders atomic.Bool
 	// streamDomain is the JetStream domain that the streams name in their acknowledgements, or nil while it is unknown.

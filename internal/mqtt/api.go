@@ -200,7 +200,7 @@ func (a *account) roundTripWithRetry(template request) (resp response, err error
 		case err == nil, hasCode(err, codeNoMessage, codeStreamNotFound):
 			a.noJetStreamAt.Store(0)
 			if template.stream != nil {
-				template.stream.respondedAt.Store(mono.Now())
+				a.respondedAt.Store(mono.Now())
 			}
 			return resp, err
 		case !isTemporary(err):
@@ -213,30 +213,32 @@ func (a *account) roundTripWithRetry(template request) (resp response, err error
 }
 
 // acquireRequestSlot acquires the semaphore slots, which the caller must release, and returns the request's new
-// deadline. The deadline is extended by the time spent waiting while the stream was responding to other requests, so
-// that a spike of clients is slowed down instead of refused. During an outage the wait still ends, because the requests
-// ahead time out.
-func (s *stream) acquireRequestSlot(slots chan<- struct{}, deadline time.Time) time.Time {
+// deadline. The deadline is extended by the time spent waiting while the streams were responding to other requests,
+// so that a spike of clients is slowed down instead of refused. During an outage the wait still ends, because the
+// requests ahead time out.
+func (a *account) acquireRequestSlot(slots chan<- struct{}, deadline time.Time) time.Time {
 	start := mono.Now()
 	slots <- struct{}{}
-	return deadline.Add(max(s.respondedAt.Load().Sub(start), 0))
+	return deadline.Add(max(a.respondedAt.Load().Sub(start), 0))
 }
 
-// roundTrip sends a request once and returns the payload of the final response. It waits for at most timeout after
-// sending. It may extend the template's deadline; see acquireRequestSlot.
+// roundTrip sends a request once and returns the payload of the final response. It gives up after timeout, unless
+// the request cannot have been lost. The time spent behind other requests extends the template's deadline.
 func (a *account) roundTrip(template *request, timeout time.Duration) (payload []byte, err error) {
 	// The requests that create a stream take no slot, because the holders of all slots may be waiting for them.
-	if s := template.stream; s != nil {
-		template.deadline = s.acquireRequestSlot(a.requestSlots, template.deadline)
+	if template.stream != nil {
+		template.deadline = a.acquireRequestSlot(a.requestSlots, template.deadline)
 		defer func() { <-a.requestSlots }()
 		if time.Now().After(template.deadline) {
 			return nil, errTimeout
 		}
 	}
 	r := *template
-	if end := time.Now().Add(timeout); end.Before(r.deadline) {
+	r.patience = min(timeout, time.Until(r.deadline))
+	if end := time.Now().Add(timeout); end.Before(r.deadline) && !a.hasOwnStreams.Load() {
 		r.deadline = end
 	}
+	firstDeadline := r.deadline
 	result := make(chan error, 1)
 	r.done = func(_ *core.Publisher, m *core.Msg, err error) {
 		if err == nil {
@@ -253,6 +255,7 @@ func (a *account) roundTrip(template *request, timeout time.Duration) (payload [
 		})
 	}
 	err = <-result
+	template.deadline = template.deadline.Add(r.deadline.Sub(firstDeadline))
 	return payload, err
 }
 

@@ -126,6 +126,7 @@ func (c *Conn) authenticate(req *packet.Connect) *packet.Error {
 // startSession takes over the client ID, and creates or resumes its session. It reports whether a session was resumed.
 func (c *Conn) startSession(will *packet.Publish) (present bool, e *packet.Error) {
 	a := c.account
+	a.hasOwnStreams.Store(c.server.settings.Load().HasOwnStreams(a.core.Name()))
 	// Check this before the takeover, so that a refused CONNECT does not close an existing connection with the same
 	// client ID.
 	if e := c.refuseIfNeedsPersistence(will); e != nil && !a.hasPersistence() {

@@ -64,7 +64,7 @@ func (s *stream) putConsumer(slots chan struct{}, name string, config any) error
 // the slots.
 func (s *stream) callConsumerAPI(slots chan struct{}, prefix, name string, body object) error {
 	a := s.account
-	deadline := s.acquireRequestSlot(slots, a.requestDeadline())
+	deadline := a.acquireRequestSlot(slots, a.requestDeadline())
 	defer func() { <-slots }()
 	_, err := a.requestJetStreamAPI(s, deadline, prefix+"."+s.name+"."+name, body)
 	return err

@@ -4,6 +4,7 @@ package mqtt
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"slices"
 	"strconv"
@@ -32,13 +33,14 @@ var (
 
 // request is a message to a stream or to the JetStream API.
 type request struct {
-	stream                   *stream // the stream that must exist first; may be nil
-	subject, header, payload []byte  // must stay valid until sendRequest returns
-	deadline                 time.Time
-	leaderOf                 string // for a direct get: the stream whose leader has to serve it
-	isWrite                  bool   // the message is to be stored, so the streams of other domains may respond too
-	write                    *write // set if the request is repeated until the stream responds
-	inboxShard               byte   // see chooseLane
+	stream                   *stream       // the stream that must exist first; may be nil
+	subject, header, payload []byte        // must stay valid until sendRequest returns
+	deadline                 time.Time     // once the request is registered, guarded by requestTable.mu
+	patience                 time.Duration // see extendIfQueuedLocked; 0 stands for APITimeout
+	leaderOf                 string        // for a direct get: the stream whose leader has to serve it
+	isWrite                  bool          // the message is to be stored, so the streams of other domains may respond too
+	write                    *write        // set if the request is repeated until the stream responds
+	inboxShard               byte          // see chooseLane
 	// isFinal is called for each response, and reports whether the response ends the request. If it is nil, the first
 	// response does.
 	isFinal func(m *core.Msg) bool
@@ -59,12 +61,43 @@ func (r *request) finish(p *core.Publisher, m *core.Msg, err error) {
 	}
 }
 
+// requestQueue is what is known of requests that JetStream serves in order. It is guarded by requestTable.mu.
+type requestQueue struct {
+	answeredID uint64    // the latest request that has got its response
+	checkedID  uint64    // answeredID at the last check of the deadlines
+	movedAt    time.Time // when a check last found a new response
+}
+
+// queueOf returns the queue in which r waits. Writes go straight to their stream, and overtake requests to the API.
+func (t *requestTable) queueOf(r *request) *requestQueue {
+	switch {
+	case r.stream == nil:
+		return &t.apiQueue
+	case r.isWrite:
+		return &r.stream.writeQueue
+	}
+	return &r.stream.apiQueue
+}
+
+// extendIfQueuedLocked postpones the deadline of r while the requests ahead of it are being answered. JetStream is then
+// busy, not down: giving up would refuse a client, and repeating r would add to the load.
+func (a *account) extendIfQueuedLocked(r *request, now time.Time) {
+	q := a.requests.queueOf(r)
+	if q.checkedID != q.answeredID {
+		q.checkedID, q.movedAt = q.answeredID, now
+	}
+	if end := q.movedAt.Add(cmp.Or(r.patience, a.server.settings.Load().APITimeout)); q.answeredID < r.id && end.After(r.deadline) {
+		r.deadline = end
+	}
+}
+
 // requestTable holds the requests that await a response.
 type requestTable struct {
 	mu       sync.Mutex
 	byID     map[uint64]*request
 	lastID   uint64
-	checking bool // a goroutine checks the deadlines
+	checking bool         // a goroutine checks the deadlines
+	apiQueue requestQueue // of the requests that need no stream
 
 	lastWrites map[writeChain]*request // the end of each chain that has unanswered writes
 	keptBytes  int                     // the size of the payloads of the writes that can be repeated
@@ -202,6 +235,10 @@ func (a *account) finishRequest(p *core.Publisher, r *request, m *core.Msg, err 
 	t.mu.Lock()
 	open := t.byID[r.id] != nil
 	delete(t.byID, r.id)
+	if open && m != nil {
+		q := t.queueOf(r)
+		q.answeredID = max(q.answeredID, r.id)
+	}
 	if open && r.write != nil {
 		t.removeWriteLocked(r, m)
 	}
@@ -221,6 +258,7 @@ func (a *account) expireRequests() {
 		now := time.Now()
 		t.mu.Lock()
 		for _, r := range t.byID {
+			a.extendIfQueuedLocked(r, now)
 			if !running || now.After(r.deadline) {
 				expired = append(expired, r)
 			} else if r.mayRepeatLocked(now) && now.After(r.write.repeatAt) && !slices.Contains(overdue, r.stream) {
@@ -246,7 +284,12 @@ func (a *account) expireRequests() {
 	}
 }
 
-// requestDeadline returns the deadline of a request that is sent now.
+// requestDeadline returns the deadline of a request that is sent now. The server's own streams can only be slow, for
+// lack of CPU time or because of the disk, so a client waits for them as long as for an outage.
 func (a *account) requestDeadline() time.Time {
-	return time.Now().Add(a.server.settings.Load().APITimeout)
+	timeout := a.server.settings.Load().APITimeout
+	if a.hasOwnStreams.Load() {
+		timeout = max(timeout, maxOutage)
+	}
+	return time.Now().Add(timeout)
 }

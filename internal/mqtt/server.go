@@ -37,6 +37,7 @@ type Settings struct {
 	IgnoresRetain     bool                        // the operator has turned persistence off, so RETAIN is no reason to refuse a message
 	APIDomain         string                      // the js_domain option; empty selects $JS.API
 	Domain            func(account string) string // returns the JetStream domain that has an account's streams
+	HasOwnStreams     func(account string) bool   // reports whether an account's streams run in this process and in no other
 	APITimeout        time.Duration
 	StreamReplicas    func() int // returns the number of replicas for a new stream
 	MemoryConsumers   bool

@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/internal/core"
 )
 
@@ -56,12 +55,12 @@ type stream struct {
 	prefix  string // common prefix of the stream's subjects
 	config  object // the settings that differ between the streams
 
-	ready       atomic.Bool           // the stream is known to exist, and the backlog is empty
-	isRefused   atomic.Bool           // the latest definite result of ensureExists was errStreamNotCreated
-	respondedAt mono.Atomic           // time of the last successful blocking request
-	createErr   atomic.Pointer[error] // the latest errStreamNotCreated
+	ready     atomic.Bool           // the stream is known to exist, and the backlog is empty
+	isRefused atomic.Bool           // the latest definite result of ensureExists was errStreamNotCreated
+	createErr atomic.Pointer[error] // the latest errStreamNotCreated
 
-	lane requestLane
+	lane                 requestLane
+	apiQueue, writeQueue requestQueue
 
 	mu           sync.Mutex // guards the fields below
 	isSending    bool       // a goroutine runs sendBacklog
