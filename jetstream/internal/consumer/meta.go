@@ -44,6 +44,11 @@ func (c *Consumer) MoveStateToStore() error {
 // left its state on disk. That state is replaced first, and the metadata is written second. In the opposite order, a
 // crash between the writes would make the new consumer resume from the old position and skip messages. [J-73]
 func (c *Consumer) saveInitialState(st *store.ConsumerState) error {
+	if c.IsVolatile() { // a proposal would cost the stream a commit, although nothing in its store changes
+		reset := StateChange{Kind: Reset, State: st}
+		reset.Apply(c.state)
+		return c.saveMeta()
+	}
 	found := c.state.State().Delivered != store.SeqPair{}
 	c.propose(StateChange{Kind: Reset, State: st})
 	if c.survivesRestart() {
@@ -90,6 +95,9 @@ func (c *Consumer) survivesRestart() bool {
 // on an interest stream. After a restart, the stream learns from the file that the consumer is gone, and removes the
 // messages that only this consumer needed.
 func (c *Consumer) savesMetaButNotState() bool {
+	if c.cfg.Durable == "" && c.stream.Config().Name == "$MQTT_msgs" { // that stream looks for such messages anyway
+		return false
+	}
 	return c.IsVolatile() && !c.cfg.Direct && c.stream.Config().Retention == api.InterestRetention
 }
 

@@ -5,6 +5,7 @@ package stream
 import (
 	"cmp"
 
+	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -43,6 +44,14 @@ func (in *ingester) isNeededToFreeMQTTStorage(p *incomingMessage) bool {
 // resumed MQTT session must get its messages in order. Losing a count is harmless, because MQTT clients never see it.
 //
 func (s *Stream) redeliversInOrder() bool { return s.Name == "$MQTT_msgs" }
+
+// removeMessagesOfCleanSessions removes the messages that were waiting for clean sessions when the server crashed. On a
+// standalone server, their consumers leave no file from which recovery could learn of them.
+func (s *Stream) removeMessagesOfCleanSessions() {
+	if s.Name == "$MQTT_msgs" && !s.Env.Clustered && s.Config().Retention == api.InterestRetention {
+		s.remover.startUnneededRemoval(removeUnneeded, []string{">"})
+	}
+}
 
 // ignoresUnwanted reports whether p is an MQTT message that no session wants, so that its size does not matter.
 func (in *ingester) ignoresUnwanted(p *incomingMessage) bool {

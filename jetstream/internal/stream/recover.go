@@ -26,6 +26,7 @@ func (s *Stream) ResumeAfterRecovery() {
 	if s.lostMemoryConsumers && s.Config().Retention == api.InterestRetention {
 		s.remover.removeConsumedMessages()
 	}
+	s.removeMessagesOfCleanSessions()
 	s.correctFutureTimes()
 	s.expirer.catchUp()
 	s.scheduler.load()
