@@ -20,7 +20,7 @@ import (
 // consumerConfig is the configuration of a JetStream consumer. It is sent to the API and stored in the session's
 // record.
 type consumerConfig struct {
-	Durable           string        `json:"durable_name"`
+	Durable           string        `json:"durable_name,omitempty"`
 	DeliverPolicy     string        `json:"deliver_policy"`
 	AckPolicy         string        `json:"ack_policy"`
 	AckWait           time.Duration `json:"ack_wait,omitempty"`
@@ -33,7 +33,8 @@ type consumerConfig struct {
 	Replicas          int           `json:"num_replicas"`
 	MemoryStorage     bool          `json:"mem_storage,omitempty"`
 
-	nextSeq uint64 // consumer sequence of the first delivery to the next subscriber; 0 if it is unknown
+	nextSeq     uint64 // consumer sequence of the first delivery to the next subscriber; 0 if it is unknown
+	isEphemeral bool   // see makeEphemeral
 }
 
 func (s *Server) newConsumerConfig(name, filter, deliverSubject string) *consumerConfig {
@@ -43,6 +44,13 @@ func (s *Server) newConsumerConfig(name, filter, deliverSubject string) *consume
 		MaxAckPending: set.MaxAckPending, DeliverSubject: deliverSubject, InactiveThreshold: set.InactiveThreshold, MemoryStorage: set.MemoryConsumers,
 		nextSeq: 1,
 	}
+}
+
+// makeEphemeral changes c so that the consumer exists only in memory, and ends with the stream's server. [Q-35]
+func (c *consumerConfig) makeEphemeral() {
+	c.isEphemeral = true
+	c.MemoryStorage = true
+	c.InactiveThreshold = outageGrace // the default could pass before a busy server has subscribed
 }
 
 // isValid reports whether a configuration from a record is safe to use in subjects.
@@ -55,9 +63,14 @@ func isToken(s string) bool { return subject.ValidLiteral(s) && !strings.Contain
 
 func newDeliverSubject() string { return protocol.MQTTDeliverPrefix + rand.Text()[:22] }
 
-// putConsumer creates or updates a consumer, while it holds one of the slots.
-func (s *stream) putConsumer(slots chan struct{}, name string, config any) error {
-	return s.callConsumerAPI(slots, "CONSUMER.DURABLE.CREATE", name, object{"stream_name": s.name, "config": config})
+// putConsumer creates or updates the consumer of config, while it holds one of the slots. The API gets the given form
+// of the configuration.
+func (s *stream) putConsumer(slots chan struct{}, config *consumerConfig, form any) error {
+	prefix := "CONSUMER.DURABLE.CREATE"
+	if config.isEphemeral {
+		prefix = "CONSUMER.CREATE"
+	}
+	return s.callConsumerAPI(slots, prefix, config.Durable, object{"stream_name": s.name, "config": form})
 }
 
 // callConsumerAPI sends a request about the named consumer to the endpoint with the given prefix, while it holds one of
@@ -73,12 +86,20 @@ func (s *stream) callConsumerAPI(slots chan struct{}, prefix, name string, body 
 // createConsumer creates a consumer. If the account's limit on unacknowledged messages is lower than the one in config,
 // the account's limit is used.
 func (s *stream) createConsumer(config *consumerConfig) error {
-	err := s.putConsumer(s.account.creationSlots, config.Durable, config)
+	err := s.putConsumer(s.account.creationSlots, config, config.forAPI())
 	if hasCode(err, codeMaxAckPending) {
 		config.MaxAckPending = 0
-		return s.putConsumer(s.account.creationSlots, config.Durable, config)
+		return s.putConsumer(s.account.creationSlots, config, config.forAPI())
 	}
 	return err
+}
+
+// forAPI returns the form in which the API takes c. An ephemeral consumer has its name only in the request's subject.
+func (c consumerConfig) forAPI() consumerConfig {
+	if c.isEphemeral {
+		c.Durable = ""
+	}
+	return c
 }
 
 func (s *stream) deleteConsumer(name string) error {

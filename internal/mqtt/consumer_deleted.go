@@ -26,6 +26,22 @@ func (a *account) handleConsumerDeleted(_ *core.Publisher, _ *core.Subscription,
 	return true
 }
 
+// checkConsumersAfterReopening closes the connections whose ephemeral consumers have ended without an advisory, because
+// the server's own stream was closed, for example while JetStream was disabled for the account.
+func (a *account) checkConsumersAfterReopening() {
+	if !a.hasOwnStreams.Load() {
+		return
+	}
+	var names []string
+	for name := range a.connsByConsumer.Range {
+		names = append(names, name.(string))
+	}
+	_ = a.server.runInParallel(len(names), func(i int) error { // no call fails
+		a.closeIfConsumerMissing(names[i])
+		return nil
+	})
+}
+
 // closeIfConsumerMissing closes the connection that is bound to the named consumer, if the API confirms the deletion.
 // An advisory alone does not prove it, because clients can publish on its subject.
 func (a *account) closeIfConsumerMissing(name string) {

@@ -93,7 +93,7 @@ func (a *account) moveConsumer(config *consumerConfig, info response) error {
 		return err
 	}
 	update["deliver_subject"] = strconv.AppendQuote(nil, config.DeliverSubject)
-	return a.messages.putConsumer(a.updateSlots, config.Durable, update)
+	return a.messages.putConsumer(a.updateSlots, config, update)
 }
 
 // deliverSubject returns the deliver subject in the state of a consumer, or "" if a session cannot use it.

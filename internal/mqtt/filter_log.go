@@ -46,6 +46,9 @@ type filterChange struct {
 // saveFilters is like save, for a connected session in which only the entries with the given keys, and Pubrel, have
 // changed.
 func (s *session) saveFilters(keys []string) error {
+	if s.isUnstored {
+		return nil
+	}
 	if s.numFilters < minLoggedFilters || !s.account.server.deps.PeersReadFilterLogs() {
 		return s.saveWhole()
 	}

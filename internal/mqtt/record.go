@@ -85,6 +85,7 @@ type session struct {
 	groupConsumers map[string]string  // the consumers of the groups that the connection has joined, by filter key
 	wasClosed      bool               // the previous connection saved its unacknowledged deliveries
 	maxPartBytes   int                // see Conn.updatePartSize
+	isUnstored     bool               // the session is clean and has no record, because its consumers end with this server
 	hasLeftovers   bool               // the record may have consumers that no filter needs
 }
 

@@ -282,9 +282,12 @@ func (c *Conn) restoreUnackedLocked(p *core.Publisher, o unackedDelivery) {
 func (c *Conn) closeSession(open []unackedDelivery) {
 	s := c.session
 	var err error
-	if s.Midge.Expiry == 0 {
+	switch {
+	case s.Midge.Expiry == 0 && !c.isPersistent && c.accepted.Load():
+		err = s.removeClean()
+	case s.Midge.Expiry == 0:
 		err = s.remove(c.token)
-	} else {
+	default:
 		// Append to Open, because it still holds the previous connection's deliveries if this connection's CONNECT has
 		// failed.
 		s.Midge.Server = ""

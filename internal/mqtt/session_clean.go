@@ -1,8 +1,11 @@
 package mqtt
 
 // This file gives consumers to the subscriptions of a clean session, so that its messages of QoS 1 and 2 outlast a
-// broken link or a busy client. From its first such subscription on, the session has a record with an expiry of 0, by
-// which any server can remove the consumers.
+// broken link or a busy client.
+//
+// If the streams run in this process, a crash ends the consumers along with the connection. So they are kept in memory,
+// and nothing about the session is written. Otherwise, and if it joins a group, the session has a record with an expiry
+// of 0, by which any server can remove what it has left.
 
 import (
 	"errors"
@@ -25,7 +28,8 @@ func (c *Conn) storeCleanFilters(requests []*filterRequest) {
 		return
 	}
 	a := c.account
-	err := c.createCleanSession()
+	joinsGroup := slices.ContainsFunc(requests, func(r *filterRequest) bool { return r.group != "" })
+	err := c.createCleanSession(joinsGroup || !a.hasOwnStreams.Load())
 	if errors.Is(err, errNoResponders) {
 		a.hasMetNoResponders.Store(true)
 	}
@@ -57,11 +61,11 @@ func (a *account) isAPIAbsent() bool {
 	return a.hasMetNoResponders.Load() && a.streamDomain.Load() == nil
 }
 
-// createCleanSession stores the record of a clean session, unless it has one.
-func (c *Conn) createCleanSession() error {
-	a := c.account
+// createCleanSession sets c.session, unless that has been done. If needsRecord is set, it also stores the session.
+func (c *Conn) createCleanSession(needsRecord bool) error {
+	a, old := c.account, c.session
 	switch {
-	case c.session != nil:
+	case old != nil && !(old.isUnstored && needsRecord):
 		return nil
 	case !a.mayHavePersistence(), a.isAPIAbsent():
 		return &apiError{Code: codeNotEnabled}
@@ -72,8 +76,28 @@ func (c *Conn) createCleanSession() error {
 			return err
 		}
 	}
+	if !needsRecord {
+		c.session = &session{account: a, conn: c.conn, sessionRecord: sessionRecord{ID: c.clientID}, isUnstored: true}
+		return nil
+	}
 	_, err := c.openSession(true)
+	if s := c.session; old != nil && s != old {
+		s.Subs, s.Consumers, s.Midge.Options = old.Subs, old.Consumers, old.Midge.Options
+		s.numFilters, s.hasLeftovers = old.numFilters, old.hasLeftovers
+	}
 	return err
+}
+
+// removeClean is like remove for the clean session of a connection that has ended. Such a session cannot be resumed,
+// and has no exchanges of QoS 2 in the streams, which spares two requests.
+func (s *session) removeClean() error {
+	if s.log != nil {
+		return s.remove(s.Midge.Owner)
+	}
+	if err := s.deleteConsumers(s.listConsumerKeys()); err != nil || s.isUnstored {
+		return err
+	}
+	return s.account.sessions.deleteMsg(s.account.requestDeadline(), s.seq)
 }
 
 // closeConnsThatLackStreams closes the connections that subscribed before the streams existed, once they do. A broken

@@ -124,7 +124,7 @@ func (c *Conn) addFiltersToRecord(requests []*filterRequest, before map[string]s
 					added, isChange = append(added, pendingConsumer{filter: f}), true
 				}
 			case config == nil, old.QoS == 0:
-				config = cmp.Or(config, c.server.newConsumerConfig(c.hash+"_"+rand.Text()[:22], c.account.messages.prefix+f.subject, newDeliverSubject()))
+				config = cmp.Or(config, c.newFilterConsumer(f))
 				setEntry(&s.Consumers, f.key(), config)
 				added, isChange = append(added, pendingConsumer{f, new(*config)}), true
 			}
@@ -137,6 +137,15 @@ func (c *Conn) addFiltersToRecord(requests []*filterRequest, before map[string]s
 		}
 	}
 	return added, changed
+}
+
+// newFilterConsumer returns the configuration of a new consumer for the filter f, which is not shared.
+func (c *Conn) newFilterConsumer(f filter) *consumerConfig {
+	config := c.server.newConsumerConfig(c.hash+"_"+rand.Text()[:22], c.account.messages.prefix+f.subject, newDeliverSubject())
+	if c.session.isUnstored || (!c.isPersistent && c.account.hasOwnStreams.Load()) {
+		config.makeEphemeral()
+	}
+	return config
 }
 
 // createConsumers creates consumers in order, and returns the errors by filter key. After a temporary error, or if err

@@ -29,6 +29,9 @@ type streams struct {
 // sessionsPrefix begins the subjects of the stream of sessions, in every JetStream domain.
 const sessionsPrefix = "$MQTT.sess."
 
+// messagesPrefix begins the subjects of the stream of messages.
+const messagesPrefix = "$MQTT.msgs."
+
 func newStreams(a *account) streams {
 	const perSubject = "max_msgs_per_subject"
 	sessionPrefix := sessionsPrefix
@@ -40,7 +43,7 @@ func newStreams(a *account) streams {
 	}
 	return streams{
 		sessions: define("$MQTT_sess", sessionPrefix, object{perSubject: 1}),
-		messages: define("$MQTT_msgs", "$MQTT.msgs.", object{"retention": "interest"}),
+		messages: define("$MQTT_msgs", messagesPrefix, object{"retention": "interest"}),
 		retained: define("$MQTT_rmsgs", "$MQTT.rmsgs.", object{perSubject: 1, "allow_direct": true}),
 		qos2in:   define("$MQTT_qos2in", "$MQTT.qos2.in.", object{perSubject: 1, "discard": "new", "discard_new_per_subject": true}),
 		pubrels:  define("$MQTT_out", "$MQTT.out.", object{"retention": "interest"}),

@@ -45,6 +45,9 @@ func (s *Server) SubscriptionChanged(sub *core.Subscription, delta int32) {
 	if delta > 0 {
 		s.InterestAdded(sub.Account().Name(), sub.Subject())
 	}
+	if delta > 0 && sub.Conn() == nil && sub.Subject() == messagesPrefix+">" {
+		s.deps.Broker.Go("mqtt consumer check", func() { s.account(sub.Account()).checkConsumersAfterReopening() })
+	}
 }
 
 // InterestAdded tells the server of a new subscription in this cluster or another one. The sweeps of an account begin

@@ -23,7 +23,8 @@ func newSkewedServer(t *testing.T, skew time.Duration) *skewedServer {
 	goroutines, s := new(group.Group), &skewedServer{sent: make(chan string, 16)}
 	broker := core.New(goroutines, new(testutil.Log))
 	server := NewServer(Deps{Broker: broker, Auth: s}, &Settings{
-		MaxPending: 1 << 20, WriteDeadline: time.Minute, Domain: func(string) string { return "" },
+		HasOwnStreams: func(string) bool { return false },
+		MaxPending:    1 << 20, WriteDeadline: time.Minute, Domain: func(string) string { return "" },
 	})
 	server.tokenClock = func() time.Time { return time.Now().Add(skew) }
 	s.account = server.account(broker.Account("A"))
