@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/pubsub/acksubject"
 	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/internal/trace/record/event"
 	"github.com/midge-nats/midge/jetstream/api"
@@ -111,6 +112,20 @@ func (c *Consumer) restartEvidence() {
 
 // RedeliverPending makes the consumer deliver its unacknowledged messages again, in order and before any new one.
 func (c *Consumer) RedeliverPending() { c.redelivery.queueAllPending(c) }
+
+// RestartAckWaits gives the unacknowledged messages a whole ack wait from now, except those that have had a NAK.
+func (c *Consumer) RestartAckWaits() {
+	var seqs []uint64
+	for p := range c.state.State().EachPending {
+		if !c.isPutOff(p) {
+			seqs = append(seqs, p.StreamSeq)
+		}
+	}
+	for _, seq := range seqs {
+		c.redelivery.removeFromQueue(seq)
+		c.extendAckWait(acksubject.Numbers{StreamSeq: seq})
+	}
+}
 
 // startTimersAndSubscribe sets up the consumer's timers and subscriptions, and wakes it.
 func (c *Consumer) startTimersAndSubscribe() error {

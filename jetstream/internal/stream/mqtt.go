@@ -6,6 +6,7 @@ import (
 	"cmp"
 
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -44,6 +45,21 @@ func (in *ingester) isNeededToFreeMQTTStorage(p *incomingMessage) bool {
 // resumed MQTT session must get its messages in order. Losing a count is harmless, because MQTT clients never see it.
 //
 func (s *Stream) redeliversInOrder() bool { return s.Name == "$MQTT_msgs" }
+
+// resumeMQTTDeliveries prepares a consumer that a new leader has opened. Deliveries and acknowledgements may have been
+// lost with the previous one. A session would get those messages only after the ack wait, behind newer ones.
+//
+// The members of a shared subscription keep their messages instead, although they could not renew the ack waits while
+// there was no leader.
+func (s *Stream) resumeMQTTDeliveries(c *consumer.Consumer) {
+	switch {
+	case !s.isReplicated() || !s.redeliversInOrder():
+	case c.Config().Push():
+		c.RedeliverPending()
+	default:
+		c.RestartAckWaits()
+	}
+}
 
 // removeMessagesOfCleanSessions removes the messages that were waiting for clean sessions when the server crashed. On a
 // standalone server, their consumers leave no file from which recovery could learn of them.

@@ -195,10 +195,6 @@ func (s *Stream) recoverConsumer(meta *layout.ConsumerMeta) error {
 		return err
 	}
 	s.remover.forgetRemovedDeliveries(c)
-	// Deliveries and acknowledgements may have been lost with the previous leader. A device would get those messages
-	// only after the ack wait, behind newer ones.
-	if s.isReplicated() && s.redeliversInOrder() {
-		c.RedeliverPending()
-	}
+	s.resumeMQTTDeliveries(c)
 	return s.registerConsumer(c)
 }
