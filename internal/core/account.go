@@ -62,6 +62,7 @@ type Account struct {
 	importingHandlers map[*Subscription]string // internal subscriptions that also receive from stream imports, each with its JetStream stream's name or ""
 
 	remoteQueueMembers atomic.Int64 // number of queue group members on other servers
+	mqttShareMembers   atomic.Int64 // see Subscription.indicatesMQTTShare
 	singleResponseSubs atomic.Int64 // number of subscriptions to the reply subject of one particular service request
 
 	// Every publisher writes these after each batch, and reads the fields above for each message.

@@ -115,6 +115,9 @@ func (a *Account) notifyObserversLocked(s *Subscription, delta int32) {
 	if s.queue != "" && s.conn != nil && s.conn.Kind().IsLink() {
 		a.remoteQueueMembers.Add(int64(delta))
 	}
+	if s.indicatesMQTTShare() {
+		a.mqttShareMembers.Add(int64(delta))
+	}
 	a.announceLocked(s, delta)
 }
 

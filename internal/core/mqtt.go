@@ -3,12 +3,9 @@ package core
 // This file connects MQTT clients to message delivery. It is on the hot path of message handling.
 
 import (
-	"slices"
-
 	"github.com/midge-nats/midge/internal/base/memlimit"
 	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
-	"github.com/midge-nats/midge/internal/pubsub/sublist"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )
@@ -23,6 +20,8 @@ type MQTTPeer interface {
 	Deliver(p *Publisher, sub *Subscription, subject, reply []byte, m *Msg) (refusal string)
 	// ReceivesViaConsumer reports whether sub belongs to a session whose consumer delivers a copy of m.
 	ReceivesViaConsumer(p *Publisher, sub *Subscription, m *Msg) bool
+	// TakesLiveMessage reports whether Deliver would queue m for sub.
+	TakesLiveMessage(p *Publisher, sub *Subscription, m *Msg) bool
 	// DescribeDelivery returns the MQTT details for the egress event of m.
 	DescribeDelivery(sub *Subscription, subject []byte, m *Msg) *trace.MQTT
 	// DescribeSubscription returns the topic filter and the QoS of one of the client's subscriptions.
@@ -79,35 +78,6 @@ func (p *Publisher) deliverToMQTT(sub *Subscription, subject, reply []byte, m *M
 func (p *Publisher) isDeferredToMQTTSession(sub *Subscription, m *Msg, refusal string) bool {
 	peer := sub.conn.mqtt
 	return peer != nil && refusal != NoMatch && refusal != trace.NotDeliveredNoEcho && peer.ReceivesViaConsumer(p, sub, m)
-}
-
-// tryMembersWithConsumer is like tryWeightedMembers for the members of g that share a consumer of MQTT's stored
-// messages. One of them gets the copy of m, so the group would get m twice if another member were chosen.
-func (p *Publisher) tryMembersWithConsumer(g *sublist.Group[*Subscription], m *Msg, first int) (served, here bool) {
-	start := p.randomBelow(len(g.Members))
-	for i := range g.Members {
-		sub := g.Members[(start+i)%len(g.Members)]
-		switch c := sub.conn; {
-		case c == nil:
-		case c.mqtt != nil:
-			if p.isEligibleMember(sub, m) && c.mqtt.ReceivesViaConsumer(p, sub, m) && p.tryQueueMember(sub, m) {
-				return true, true
-			}
-		case c.Kind().IsLink() && leadsToMemberWithConsumer(m.Account, sub) && p.isEligibleMember(sub, m):
-			p.addLinkTarget(first, m, sub, g.Name)
-			return true, false
-		}
-	}
-	return false, false
-}
-
-// leadsToMemberWithConsumer reports whether a member behind the link's queue subscription sub has a consumer.
-func leadsToMemberWithConsumer(a *Account, sub *Subscription) bool {
-	var buf [64]byte
-	subj := protocol.AppendMQTTGroupSubject(buf[:0], sub.queue, sub.subject)
-	return slices.ContainsFunc(a.subs.MatchUncounted(subj).Plain, func(s *Subscription) bool {
-		return s.conn == sub.conn && s.subject == string(subj)
-	})
 }
 
 func (p *Publisher) isFromNATSClient(m *Msg) bool {
@@ -261,40 +231,4 @@ func (p *Publisher) PublishToConn(c *Conn, m *Msg) (delivered bool) {
 		deliver(g.Members)
 	}
 	return delivered
-}
-
-// PublishToOneQueueMember delivers m to one member of a queue group alone, and reports whether there was one. Members
-// in other clusters come last. A server without envelopes would also deliver m to its plain subscriptions, so it is
-// considered only if it has none.
-func (p *Publisher) PublishToOneQueueMember(queue string, m *Msg) bool {
-	r, first := m.Account.subs.Match(m.Subject), len(p.links)
-	m.Queues = [][]byte{[]byte(queue)}
-	m.QueuesOnly = true
-	m.isHandover = true
-	hasPlain := make(map[*Conn]bool)
-	for _, sub := range r.Plain {
-		hasPlain[sub.conn] = true
-	}
-	for _, g := range r.Queues {
-		if g.Name != queue {
-			continue
-		}
-		members := g.Members
-		g.Members = nil
-		for _, sub := range members {
-			if sub.viaImport != nil || sub.conn == nil {
-				continue
-			}
-			if sub.conn.Kind().IsClient() || sub.conn.PeerIsMidge() || !hasPlain[sub.conn] {
-				g.Members = append(g.Members, sub)
-			}
-		}
-		_, here := p.tryWeightedMembers(&g, m, first)
-		p.refusal = queueMemberRefusal{}
-		if p.sendToLinks(first, m) || here {
-			return true
-		}
-	}
-	p.addGatewayTargets(m, nil)
-	return p.sendToLinks(first, m)
 }

@@ -47,6 +47,7 @@ type publishState struct {
 	links           []linkTarget       // links over which the messages now being published will be sent
 	line            protocol.LinkMsg   // the control line of the message that is being sent over a link
 	servedQueues    []string           // queue groups that already have the messages now being published
+	shareMembers    []shareMember      // the members of the queue groups that are being divided; see mqtt_share.go
 	refusal         queueMemberRefusal // why a member of the current queue group last refused the message
 	exhaustedSubs   []*Subscription    // subscriptions that reached their auto-unsubscribe maximum
 	burst           publishBurst       // consecutive messages to one subject, to be delivered together

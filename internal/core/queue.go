@@ -11,21 +11,23 @@ import (
 
 // publishToQueueGroups offers m to one member of each queue group, and reports whether any member on this server
 // accepted it. If the chosen member is on another server, its link is added to p.links[first:], and sendToLinks sends
-// the message later. Subscriptions with the same queue name form one group, even if their subjects differ. [P-17]
+// the message later. Subscriptions with the same queue name form one group, even if their subjects differ,
+// unless they are of MQTT clients. [P-17]
 func (p *Publisher) publishToQueueGroups(groups []sublist.Group[*Subscription], m *Msg, first int) (delivered bool) {
 	remote := m.Account.remoteQueueMembers.Load() > 0
 	mayBeStored := m.HdrLen > 0 && !m.isHandover && !p.isFromNATSClient(m) && m.hasMQTTQoS()
+	mayHaveShares := mayBeStored || m.Account.mqttShareMembers.Load() > 0
 	for i := range groups {
 		g := &groups[i]
 		if m.QueuesOnly && !ContainsQueue(m.Queues, g.Name) {
 			continue
 		}
-		var served, here bool
-		if mayBeStored {
-			served, here = p.tryMembersWithConsumer(g, m, first)
+		var served, here, isDivided bool
+		if mayHaveShares {
+			served, here, isDivided = p.tryMQTTShares(g, m, first, mayBeStored)
 		}
 		switch {
-		case served:
+		case isDivided:
 		case remote:
 			served, here = p.tryWeightedMembers(g, m, first)
 		default:
@@ -41,6 +43,9 @@ func (p *Publisher) publishToQueueGroups(groups []sublist.Group[*Subscription], 
 		if served && p.broker.gateways != nil {
 			p.servedQueues = append(p.servedQueues, g.Name)
 		}
+	}
+	if mayBeStored {
+		p.passOnQueueName(m, first, takenSharesPrefix)
 	}
 	return delivered
 }

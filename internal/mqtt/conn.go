@@ -54,15 +54,19 @@ type Conn struct {
 	// bindings. It is held during requests to JetStream.
 	sessionMu sync.Mutex
 
+	// renewalMu keeps renewAckWaits from postponing a message that closeWindow has returned to its group.
+	renewalMu sync.Mutex
+
 	// Owned by the read loop and, once it has ended, by the goroutine that runs cleanUpAfterClose.
 	session               *session        // nil for a clean session until it needs a consumer
 	previousEnd           <-chan struct{} // sessionEnd of the connection that this one took over; may be nil
 	requestedExpiry       uint32          // the Session Expiry Interval in CONNECT
 	will                  *packet.Publish // nil if there is none
 	aliases               map[uint32][]byte
-	noLocalKeys           map[string]struct{}      // the keys of the subscriptions with No Local
-	released              []uint16                 // identifiers in the PUBRELs of a persistent session that have yet to be processed
-	heldFaults            map[uint16]*fault.Effect // injected faults that take effect at PUBREL, by packet identifier
+	noLocalKeys           map[string]struct{}           // the keys of the subscriptions with No Local
+	memberKinds           map[string]*core.Subscription // see announceMember; by filter key
+	released              []uint16                      // identifiers in the PUBRELs of a persistent session that have yet to be processed
+	heldFaults            map[uint16]*fault.Effect      // injected faults that take effect at PUBREL, by packet identifier
 	subjectBuf, headerBuf []byte
 
 	// Safe to read from any goroutine.

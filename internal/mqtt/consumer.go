@@ -203,6 +203,9 @@ func (c *Conn) unbindConsumers() {
 	for _, s := range c.subs {
 		c.unbindConsumer(s)
 	}
+	for key := range c.memberKinds {
+		c.withdrawMember(key)
+	}
 	if c.session != nil {
 		c.removeInternalSub(&c.session.pubrelBinding)
 	}

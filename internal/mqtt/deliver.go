@@ -88,6 +88,22 @@ func (c *Conn) ReceivesViaConsumer(p *core.Publisher, to *core.Subscription, m *
 		c.getsStoredCopy(p, to, m)
 }
 
+// TakesLiveMessage implements core.MQTTPeer.
+func (c *Conn) TakesLiveMessage(p *core.Publisher, to *core.Subscription, m *core.Msg) bool {
+	d := delivery{message: message{subject: m.Subject, reply: m.Reply, header: m.Header(), payload: m.Payload(), qos: 1}}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	d.sub = c.subs[to.SID()]
+	if c.closed || d.sub == nil || (d.sub.consumer != "" && c.getsStoredCopy(p, to, m)) {
+		return false
+	}
+	if c.maxPacketSize == packet.MaxSize {
+		return true
+	}
+	_, refusal := c.encodePublishLocked(&d)
+	return refusal == ""
+}
+
 // isImported reports whether m was published in another account than the subscriber's.
 func isImported(to *core.Subscription, m *core.Msg) bool {
 	return to.IsImported() || m.IsImported() || (m.From.IsLink() && protocol.HeaderValue(m.Header(), protocol.MQTTImportedHeader) != nil)

@@ -19,5 +19,6 @@
 //
 // A connection's read loop processes its packets, and may block on the JetStream API. Deliveries and the responses of
 // streams arrive on other goroutines, which take Conn.mu and never block. Nothing is published while a mutex of this
-// package other than Conn.sessionMu is held, because the message could be delivered to the same connection.
+// package other than Conn.sessionMu or Conn.renewalMu is held, because the message could be delivered to the same
+// connection.
 package mqtt

@@ -4,10 +4,14 @@ package mqtt
 // session has the subscription with QoS 1.
 
 import (
+	"encoding/json"
 	"errors"
 	"slices"
+	"time"
 
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/trace/record/drops"
+	"github.com/midge-nats/midge/protocol"
 )
 
 // The limits of a group's consumer. They are high, because each member has limits of its own, and must not use up those
@@ -16,6 +20,38 @@ const (
 	maxGroupAckPending = 1 << 20
 	maxGroupPulls      = 1 << 16
 )
+
+// groupConsumer describes the consumer of a group that a connection has joined.
+type groupConsumer struct {
+	name    string
+	ackWait time.Duration // may differ from this server's setting
+}
+
+// announceMember tells the other servers what kind of member the shared filter f is; see protocol.MQTTMember.
+func (c *Conn) announceMember(f filter, hasConsumer bool) {
+	kind := protocol.MQTTMember
+	if f.isParent {
+		kind = protocol.MQTTParentMember
+	}
+	if hasConsumer {
+		kind += protocol.MQTTConsumerSuffix
+	}
+	if old := c.memberKinds[f.key()]; old == nil || old.Queue() != kind {
+		sub := c.account.subscribeHandler(string(f.groupSubject()), kind, refuseMsg)
+		c.withdrawMember(f.key())
+		setEntry(&c.memberKinds, f.key(), sub)
+	}
+}
+
+// withdrawMember undoes announceMember for the filter with the given key, if it has been announced.
+func (c *Conn) withdrawMember(key string) {
+	sub := c.memberKinds[key]
+	delete(c.memberKinds, key)
+	c.removeInternalSub(&sub)
+}
+
+// refuseMsg is the handler of a subscription that exists only for other servers to see.
+func refuseMsg(*core.Publisher, *core.Subscription, *core.Msg) bool { return false }
 
 func (r *sessionRecord) isInGroup(key string) bool { return slices.Contains(r.Midge.Groups, key) }
 
@@ -40,15 +76,17 @@ func (s *session) joinGroup(f filter) error {
 	if err != nil {
 		return err
 	}
-	_, err = a.messages.loadConsumer(name)
-	if hasCode(err, codeConsumerNotFound) {
-		config := a.server.newConsumerConfig(name, a.messages.prefix+f.subject, "")
+	config := a.server.newConsumerConfig(name, a.messages.prefix+f.subject, "")
+	info, err := a.messages.loadConsumer(name)
+	if err == nil {
+		err = json.Unmarshal(info.Config, config)
+	} else if hasCode(err, codeConsumerNotFound) {
 		config.MaxAckPending = maxGroupAckPending
 		config.MaxWaiting = maxGroupPulls
 		err = a.messages.createConsumer(config)
 	}
 	if err == nil {
-		setEntry(&s.groupConsumers, f.key(), name)
+		setEntry(&s.groupConsumers, f.key(), groupConsumer{name, config.AckWait})
 	}
 	return err
 }

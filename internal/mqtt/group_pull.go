@@ -1,7 +1,8 @@
 package mqtt
 
 // This file receives the messages of a shared subscription from its group's consumer. A member pulls only as many as
-// its window holds, so that none waits for a slow member while another is idle. [Q-53]
+// its window holds, so that none waits for a slow member while another is idle. A message stays with its member
+// for as long as that is connected, so the member's server keeps renewing its ack wait. [Q-53]
 
 import (
 	"bytes"
@@ -26,6 +27,8 @@ const (
 	pullExpiry = 2 * time.Second
 	// pullRetryPause is the pause after a pull request has failed.
 	pullRetryPause = 100 * time.Millisecond
+	// renewalsPerAckWait is how often a member renews the ack wait of its messages within that time.
+	renewalsPerAckWait = 4
 	// maxRefusedDeliveries is how often a message is returned to the consumer by members that cannot receive it.
 	maxRefusedDeliveries = 8
 )
@@ -33,18 +36,22 @@ const (
 // nakPayload makes a consumer deliver a message again at once. Only a NAK with a delay outlasts a restart.
 var nakPayload = []byte(`-NAK {"delay":1}`)
 
+// inProgressPayload restarts the ack wait of a message.
+var inProgressPayload = []byte("+WPI")
+
 // groupMember is the state of a subscription that pulls from its group's consumer.
 type groupMember struct {
 	// Immutable after construction.
-	consumer string
-	inbox    string
-	changed  chan struct{} // wakes pullForMember; has a capacity of 1
+	groupConsumer
+	inbox   string
+	changed chan struct{} // wakes pullForMember; has a capacity of 1
 
 	// Guarded by Conn.mu.
-	numAsked   int       // messages that the open pull request has yet to bring; 0 if there is none
-	hasFailed  bool      // the latest pull request has been refused
-	numHeld    int       // the consumer's messages in the window
-	progressAt mono.Time // when the client last acknowledged one of them, or had none
+	numAsked   int         // messages that the open pull request has yet to bring; 0 if there is none
+	hasFailed  bool        // the latest pull request has been refused
+	numHeld    int         // the consumer's messages in the window
+	progressAt mono.Time   // when the client last acknowledged one of them, or had none
+	renewal    *time.Timer // runs renewAckWaits; nil unless it is pending
 }
 
 func (g *groupMember) wake() {
@@ -65,10 +72,10 @@ func (g *groupMember) addHeld(n int) {
 	}
 }
 
-// isStalled reports whether the client acknowledges nothing. It must then have no pull request open by the time at
-// which its messages are delivered again.
-func (g *groupMember) isStalled(set *Settings) bool {
-	return g.numHeld > 0 && mono.Since(g.progressAt) > set.AckWait/2
+// isStalled reports whether the client acknowledges nothing. It then gets only the messages that no other member asks
+// for.
+func (g *groupMember) isStalled() bool {
+	return g.numHeld > 0 && mono.Since(g.progressAt) > g.ackWait/2
 }
 
 // bindGroup starts to pull the messages of the shared subscription s, unless that has been done.
@@ -77,9 +84,9 @@ func (c *Conn) bindGroup(s *subscription) {
 		return
 	}
 	a := c.account
-	g := &groupMember{consumer: s.consumer, inbox: newDeliverSubject(), changed: make(chan struct{}, 1)}
+	g := &groupMember{groupConsumer: c.session.groupConsumers[s.key()], inbox: newDeliverSubject(), changed: make(chan struct{}, 1)}
 	// See protocol.AppendMQTTGroupSubject.
-	s.binding = a.subscribeHandler(string(s.groupSubject()), "", func(*core.Publisher, *core.Subscription, *core.Msg) bool { return false })
+	s.binding = a.subscribeHandler(string(s.groupSubject()), "", refuseMsg)
 	inbox := a.subscribeHandler(g.inbox, "", func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		c.handlePulledMsg(p, s, g, m)
 		return true
@@ -126,8 +133,9 @@ func (c *Conn) pullForMember(s *subscription, g *groupMember) {
 		isBound := s.member == g && !c.closed
 		isOpen := g.numAsked > 0
 		hasFailed := g.hasFailed || (isOpen && !time.Now().Before(lostAt))
+		isStalled := g.isStalled()
 		batch := 0
-		if isBound && !isOpen && !hasFailed && !g.isStalled(c.server.settings.Load()) {
+		if isBound && !isOpen && !hasFailed && (!isStalled || time.Now().After(lostAt)) {
 			batch = max(min(c.window.limit-g.numHeld, maxBatch), 0)
 		}
 		if hasFailed || !isOpen {
@@ -141,7 +149,7 @@ func (c *Conn) pullForMember(s *subscription, g *groupMember) {
 			maxBatch = c.awaitGroupConsumer(s, g)
 		case batch > 0:
 			lostAt = time.Now().Add(pullExpiry + time.Second)
-			c.sendPull(g, batch)
+			c.sendPull(g, batch, isStalled)
 			if !c.isPulling(s, g) { // unbindGroup may have overtaken the request
 				c.cancelPull(g)
 			}
@@ -153,10 +161,48 @@ func (c *Conn) pullForMember(s *subscription, g *groupMember) {
 	}
 }
 
-func (c *Conn) sendPull(g *groupMember, batch int) {
-	if !c.sendToPullSubject(g, g.inbox, fmt.Appendf(nil, `{"batch":%d,"expires":%d}`, batch, pullExpiry)) {
+// sendPull asks for batch messages. If the client is stalled, the request takes only those that are waiting.
+func (c *Conn) sendPull(g *groupMember, batch int, isStalled bool) {
+	request := fmt.Appendf(nil, `{"batch":%d,"expires":%d}`, batch, pullExpiry)
+	if isStalled {
+		request = fmt.Appendf(nil, `{"batch":%d,"no_wait":true}`, batch)
+	}
+	if !c.sendToPullSubject(g, g.inbox, request) {
 		c.endPull(g, true)
 	}
+}
+
+// scheduleRenewalLocked makes sure that renewAckWaits runs in time for the messages of g. Hot path.
+func (c *Conn) scheduleRenewalLocked(g *groupMember) {
+	if g.renewal == nil {
+		g.renewal = time.AfterFunc(g.ackWait/renewalsPerAckWait, func() { c.renewAckWaits(g) })
+	}
+}
+
+// renewAckWaits tells the consumer that the client still has the messages of g, even if it has unsubscribed.
+func (c *Conn) renewAckWaits(g *groupMember) {
+	a := c.account
+	var subjects [][]byte
+	c.renewalMu.Lock()
+	defer c.renewalMu.Unlock()
+	c.mu.Lock()
+	g.renewal = nil
+	for _, d := range c.window.bySource {
+		if d.member == g {
+			subjects = append(subjects, a.messages.appendAckSubject(nil, d.source, d.consumerSeq))
+		}
+	}
+	if c.closed || len(subjects) == 0 {
+		c.mu.Unlock()
+		return
+	}
+	c.scheduleRenewalLocked(g)
+	c.mu.Unlock()
+	c.server.withPublisher(func(p *core.Publisher) {
+		for _, subj := range subjects {
+			a.publish(p, subj, inProgressPayload)
+		}
+	})
 }
 
 // cancelPull asks the consumer to end the open pull request, whose status then follows its last message. The response
@@ -168,7 +214,7 @@ func (c *Conn) cancelPull(g *groupMember) {
 func (c *Conn) sendToPullSubject(g *groupMember, reply string, payload []byte) (isSent bool) {
 	a := c.account
 	c.server.withPublisher(func(p *core.Publisher) {
-		m := a.pushMsg(p, a.apiSubject("CONSUMER.MSG.NEXT."+a.messages.name+"."+g.consumer), nil, payload)
+		m := a.pushMsg(p, a.apiSubject("CONSUMER.MSG.NEXT."+a.messages.name+"."+g.name), nil, payload)
 		defer p.PopFrame()
 		m.SetIntent(core.IntentState)
 		m.Reply = []byte(reply)
@@ -188,7 +234,7 @@ func (c *Conn) endPull(g *groupMember, hasFailed bool) {
 // the largest batch to ask for. If the consumer is gone, it closes the connection. [Q-43]
 func (c *Conn) awaitGroupConsumer(s *subscription, g *groupMember) (maxBatch int) {
 	for c.server.sleepUnlessStopped(pullRetryPause) && c.isPulling(s, g) {
-		info, err := c.account.messages.loadConsumer(g.consumer)
+		info, err := c.account.messages.loadConsumer(g.name)
 		if isTemporary(err) {
 			continue
 		}
@@ -210,28 +256,32 @@ func (c *Conn) awaitGroupConsumer(s *subscription, g *groupMember) (maxBatch int
 func (c *Conn) handlePulledMsg(p *core.Publisher, s *subscription, g *groupMember, m *core.Msg) {
 	a, n := c.account, parseAckSubject(m.Reply)
 	if n.seq == 0 {
-		c.endPull(g, !bytes.HasPrefix(m.Header(), []byte("NATS/1.0 408")))
+		hasNoMore := bytes.HasPrefix(m.Header(), []byte("NATS/1.0 408")) || bytes.HasPrefix(m.Header(), []byte("NATS/1.0 404"))
+		c.endPull(g, !hasNoMore)
 		return
 	}
-	src := deliverySource{g.consumer, n.seq}
+	src := deliverySource{g.name, n.seq}
 	subj := bytes.TrimPrefix(m.DeliverSubject, []byte(a.messages.prefix))
 	c.mu.Lock()
 	why, isRefused := c.findRefusalLocked(s, subj, m)
+	isTaken := s.isTaken(m.Header())
+	isRefused = isRefused && !isTaken
 	g.numAsked = max(g.numAsked-1, 0)
 	if g.numAsked == 0 {
 		g.wake()
 	}
 	mustReturn := c.closed || s.member != g
 	switch {
-	case mustReturn:
 	case c.window.bySource[src] != nil:
-		mustReturn = g.isStalled(c.server.settings.Load())
-	case s.progress.isFinished(n.storedID):
+		mustReturn = false // the renewals have not reached the consumer
+	case mustReturn:
+	case isTaken, s.progress.isFinished(n.storedID):
 		c.window.queueAck(a.messages, src, n.consumerSeq)
 	case !isRefused:
 		d := newDelivery(s)
 		d.member = g
 		d.dup = n.deliveries > 1
+		c.scheduleRenewalLocked(g)
 		c.enqueueStoredLocked(p, d, src, n, m)
 	}
 	c.unlockAndSendAcks(p)
@@ -240,11 +290,19 @@ func (c *Conn) handlePulledMsg(p *core.Publisher, s *subscription, g *groupMembe
 		a.publish(p, a.messages.appendAckSubject(nil, src, n.consumerSeq), nakPayload)
 	case isRefused: // the few members that can receive it, if there are any, are found by their subscriptions
 		in := decodeStoredMessage(nil, subj, m.Header(), m.Payload(), 1)
-		if !c.offerToSharedGroup(s.group, &in) {
+		if !c.offerToSharedGroup(s.filter, &in) {
 			c.dropDelivery(&delivery{message: in}, why)
 		}
 		a.publish(p, a.messages.appendAckSubject(nil, src, n.consumerSeq), nil)
 	}
+}
+
+// isTaken reports whether a member without the consumer has got the stored message with the given header block. Hot
+// path.
+func (f filter) isTaken(header []byte) bool {
+	var buf [16]byte
+	taken := protocol.HeaderValue(header, protocol.MQTTTakenHeader)
+	return taken != nil && bytes.Contains(taken, protocol.AppendMQTTShareID(buf[:0], f.group, f.subject, f.isParent))
 }
 
 // findRefusalLocked reports whether this member cannot receive the stored message m although another one might, and
@@ -273,7 +331,7 @@ func (c *Conn) returnToGroup(d *delivery, isResumable bool) (isReturned bool) {
 	var payload []byte
 	isReturned = true
 	switch isAlone := d.subject != nil && !a.core.HasSubscription(d.sub.groupSubject(), ""); {
-	case isAlone && c.offerToSharedGroup(d.sub.group, &d.message):
+	case isAlone && c.offerToSharedGroup(d.sub.filter, &d.message):
 	case isAlone && isResumable && d.sub.consumer == "":
 		d.source, isReturned = deliverySource{}, false
 	default:

@@ -184,6 +184,7 @@ type releasedQoS2Message struct {
 	stored *storedMsg    // nil if the stream has no message with the identifier
 	ack    *pendingAck   // the outcome of storing its copies; nil if the message is not published
 	fault  *fault.Effect // the fault that was injected into the message, or nil
+	taken  []byte        // see takeShares
 }
 
 // processPubrels processes the PUBRELs in c.released. After a failure the client resends them, so the order of the
@@ -259,7 +260,9 @@ func (c *Conn) storeReleasedQoS2(h *releasedQoS2Message) {
 		if a.core.HasTraceViewHeader(stored.header) { // startTrace removes it only from the live message [D-2]
 			stored.header = protocol.AppendWithoutHeader(nil, protocol.AppendWithIdentity(nil, stored.header, trace.ViewHeader, ""), trace.ViewHeader)
 		}
-		a.storeForSessionsAndRetain(p, &stored, h.ack, fmt.Sprintf("%s-%d-%x", c.hash, h.stored.Seq, h.stored.Time.UnixNano()))
+		h.taken = a.takeShares(p, c.pushMsg(&stored), stored.qos)
+		p.PopFrame()
+		a.storeForSessionsAndRetain(p, &stored, h.ack, fmt.Sprintf("%s-%d-%x", c.hash, h.stored.Seq, h.stored.Time.UnixNano()), h.taken)
 		a.publishBirthCertificate(p, &stored, h.ack)
 	}
 	h.ack.complete(p, nil)
@@ -295,6 +298,7 @@ func (c *Conn) deliverReleasedQoS2(h *releasedQoS2Message) {
 	ack := c.newAck(0, 0)
 	ack.stored, ack.retained = h.ack.stored, h.ack.retained
 	m := c.pushMsg(&h.message)
+	m.SetTakenMQTTShares(h.taken)
 	unmapped := protocol.HeaderValue(h.stored.Header, unmappedHeader)
 	if unmapped != nil {
 		m.Subject = unmapped

@@ -80,13 +80,13 @@ type session struct {
 
 	// The fields below are set only while the session belongs to a connection.
 	conn           *core.Conn
-	pubrelBinding  *core.Subscription // receives the stored PUBRELs
-	storedPubrels  []*delivery        // PUBRELs loaded during CONNECT, kept until resumeDeliveries
-	groupConsumers map[string]string  // the consumers of the groups that the connection has joined, by filter key
-	wasClosed      bool               // the previous connection saved its unacknowledged deliveries
-	maxPartBytes   int                // see Conn.updatePartSize
-	isUnstored     bool               // the session is clean and has no record, because its consumers end with this server
-	hasLeftovers   bool               // the record may have consumers that no filter needs
+	pubrelBinding  *core.Subscription       // receives the stored PUBRELs
+	storedPubrels  []*delivery              // PUBRELs loaded during CONNECT, kept until resumeDeliveries
+	groupConsumers map[string]groupConsumer // the consumers of the groups that the connection has joined, by filter key
+	wasClosed      bool                     // the previous connection saved its unacknowledged deliveries
+	maxPartBytes   int                      // see Conn.updatePartSize
+	isUnstored     bool                     // the session is clean and has no record, because its consumers end with this server
+	hasLeftovers   bool                     // the record may have consumers that no filter needs
 }
 
 var (

@@ -120,7 +120,7 @@ func (c *Conn) addFiltersToRecord(requests []*filterRequest, before map[string]s
 			switch config := s.Consumers[f.key()]; {
 			case !r.needsConsumer():
 			case f.group != "":
-				if s.addGroup(f.key()) || old.QoS == 0 || s.groupConsumers[f.key()] == "" {
+				if s.addGroup(f.key()) || old.QoS == 0 || s.groupConsumers[f.key()].name == "" {
 					added, isChange = append(added, pendingConsumer{filter: f}), true
 				}
 			case config == nil, old.QoS == 0:

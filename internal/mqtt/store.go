@@ -32,7 +32,9 @@ func (a *account) storeAndDeliver(p *core.Publisher, m *core.Msg, in *message, a
 	}
 	// Store before delivering, so that a concurrent SUBSCRIBE either reads a retained message from the stream or
 	// receives it live.
-	a.storeForSessionsAndRetain(p, in, ack, "")
+	taken := a.takeShares(p, m, in.qos)
+	a.storeForSessionsAndRetain(p, in, ack, "", taken)
+	m.SetTakenMQTTShares(taken)
 	if a.storesNoCopies() && a.server.settings.Load().HasLinks {
 		m.AddMQTTImportedHeader() // another server may have streams, and would wait for the copy
 	}
@@ -42,12 +44,21 @@ func (a *account) storeAndDeliver(p *core.Publisher, m *core.Msg, in *message, a
 	return false // ack decides that, when the streams have responded
 }
 
+// takeShares returns the shared subscriptions that get m live instead of its copy; see core.Publisher.TakeMQTTShares.
+func (a *account) takeShares(p *core.Publisher, m *core.Msg, qos byte) []byte {
+	if qos == 0 || a.storesNoCopies() || isInternalSubject(m.Subject) {
+		return nil
+	}
+	return p.TakeMQTTShares(m)
+}
+
 // storesNoCopies reports whether the account is known to have no stream for the messages of sessions.
 func (a *account) storesNoCopies() bool { return !a.hasPersistence() || a.messages.isRefused.Load() }
 
 // storeForSessionsAndRetain writes m to the streams that need it: the stream of retained messages, the stream for
-// sessions, or both. If msgID is not empty, the stream for sessions uses it to discard duplicates.
-func (a *account) storeForSessionsAndRetain(p *core.Publisher, m *message, ack *pendingAck, msgID string) {
+// sessions, or both. If msgID is not empty, the stream for sessions uses it to discard duplicates. taken is from
+// takeShares.
+func (a *account) storeForSessionsAndRetain(p *core.Publisher, m *message, ack *pendingAck, msgID string, taken []byte) {
 	if isInternalSubject(m.subject) { // a mapping has changed the subject to one under $MQTT
 		return
 	}
@@ -64,16 +75,16 @@ func (a *account) storeForSessionsAndRetain(p *core.Publisher, m *message, ack *
 		return
 	}
 	if ack.will != nil {
-		ack.will.copy = new(m.clone())
+		ack.will.copy, ack.will.taken = new(m.clone()), taken
 		msgID = ack.will.msgID()
 	}
-	a.storeCopy(p, m, ack, msgID)
+	a.storeCopy(p, m, ack, msgID, taken)
 }
 
 // storeCopy writes m to the stream for sessions. Hot path.
-func (a *account) storeCopy(p *core.Publisher, m *message, ack *pendingAck, msgID string) {
+func (a *account) storeCopy(p *core.Publisher, m *message, ack *pendingAck, msgID string, taken []byte) {
 	ack.remaining.Add(1)
-	r := a.newCopyRequest(m, msgID)
+	r := a.newCopyRequest(m, msgID, taken)
 	r.isWrite, r.copyOf = true, ack
 	if a.server.settings.Load().HasLinks { // nothing is lost within a server
 		r.write = ack.newWrite(p)
@@ -83,11 +94,14 @@ func (a *account) storeCopy(p *core.Publisher, m *message, ack *pendingAck, msgI
 }
 
 // newCopyRequest returns the request that stores m if a session wants it. Hot path.
-func (a *account) newCopyRequest(m *message, msgID string) *request {
+func (a *account) newCopyRequest(m *message, msgID string, taken []byte) *request {
 	b := append(append(make([]byte, 0, 48+len(m.subject)+len(m.header)), a.messages.prefix...), m.subject...)
 	h := appendHeader(startHeaderBlock(b[len(b):], m.qos, false), protocol.IfWantedHeader, "true")
 	if msgID != "" {
 		h = appendHeader(h, msgIDHeader, msgID)
+	}
+	if taken != nil {
+		h = appendHeader(h, protocol.MQTTTakenHeader, taken)
 	}
 	return &request{stream: a.messages, subject: b, header: finishHeaderForStorage(h, m.header), payload: m.payload, deadline: a.messageDeadline()}
 }

@@ -37,9 +37,6 @@ func parseFilter(text []byte) (f filter, ok bool) {
 	return f, ok
 }
 
-// parentSuffix ends the key of a parent filter.
-const parentSuffix = " fwc"
-
 // key returns the filter's key in a session's record, which is also its subscription ID in core.
 func (f filter) key() string {
 	key := f.subject
@@ -47,7 +44,7 @@ func (f filter) key() string {
 		key = "$share " + f.group + " " + key
 	}
 	if f.isParent {
-		key += parentSuffix
+		key += protocol.MQTTParentSuffix
 	}
 	return key
 }
@@ -196,7 +193,7 @@ func (c *Conn) subscribeInCore(f filter) (allowed []filter, e *packet.Error) {
 		if part.isParent && !c.maySubscribe(&subscription{filter: part}) {
 			break
 		}
-		switch err := c.conn.Subscribe([]byte(part.subject), []byte(part.group), []byte(part.key())); {
+		switch err := c.addCoreSubscription(part); {
 		case err == nil:
 		case errors.Is(err, protocol.ErrMaxSubscriptions):
 			if !c.conn.HasSID(part.key()) {
@@ -214,11 +211,29 @@ func (c *Conn) subscribeInCore(f filter) (allowed []filter, e *packet.Error) {
 	return allowed, nil
 }
 
+// addCoreSubscription subscribes to f in core. A shared filter is announced before that, and until after
+// removeCoreSubscription. Other servers would otherwise take it for a NATS member, and keep messages from its consumer.
+func (c *Conn) addCoreSubscription(f filter) error {
+	if f.group != "" && c.memberKinds[f.key()] == nil {
+		c.announceMember(f, true)
+	}
+	err := c.conn.Subscribe([]byte(f.subject), []byte(f.group), []byte(f.key()))
+	if err != nil && !c.conn.HasSID(f.key()) {
+		c.withdrawMember(f.key())
+	}
+	return err
+}
+
+func (c *Conn) removeCoreSubscription(key string) {
+	c.conn.UnsubscribeSID([]byte(key), 0)
+	c.withdrawMember(key)
+}
+
 // removeInactiveSubscriptions removes from core the filters that have not been activated.
 func (c *Conn) removeInactiveSubscriptions(filters []filter) {
 	for _, f := range filters {
 		if c.subs[f.key()] == nil {
-			c.conn.UnsubscribeSID([]byte(f.key()), 0)
+			c.removeCoreSubscription(f.key())
 		}
 	}
 }
@@ -232,11 +247,14 @@ func (c *Conn) activateSubscription(f filter, o subscriptionOptions, wantsRetain
 	case c.session.Consumers[key] != nil:
 		consumer = c.session.Consumers[key].Durable
 	default:
-		consumer = c.session.groupConsumers[key]
+		consumer = c.session.groupConsumers[key].name
 	}
 	s, isNew := cmp.Or(c.subs[key], &subscription{filter: f}), c.subs[key] == nil
 	if s.consumer != consumer {
 		c.unbindConsumer(s)
+	}
+	if f.group != "" {
+		defer c.announceMember(f, consumer != "")
 	}
 	delete(c.noLocalKeys, key)
 	if o.NoLocal {
@@ -307,7 +325,7 @@ func (c *Conn) handleUnsubscribe(u *packet.Subscribe) *packet.Error {
 // deactivateSubscription removes a subscription. The messages that are in the window already are still delivered.
 func (c *Conn) deactivateSubscription(key string) {
 	if s := c.subs[key]; s != nil {
-		c.conn.UnsubscribeSID([]byte(key), 0)
+		c.removeCoreSubscription(key)
 		c.unbindConsumer(s)
 		c.mu.Lock()
 		defer c.mu.Unlock()

@@ -30,10 +30,12 @@ type overflow struct {
 // has to complete. The messages of shared subscriptions go to another member if there is one. Messages that exist only
 // in memory and are not kept are counted as dropped.
 func (c *Conn) closeWindow(why drops.Reason) (open []unackedDelivery) {
+	c.renewalMu.Lock()
 	c.mu.Lock()
 	w := c.window
 	c.window = deliveryWindow{}
 	c.mu.Unlock()
+	c.renewalMu.Unlock()
 	w.endHold()
 	if w.resendTimer != nil {
 		w.resendTimer.Stop()
@@ -53,7 +55,7 @@ func (c *Conn) closeWindow(why drops.Reason) (open []unackedDelivery) {
 		case d.pubrelSeq != 0, d.source.Seq != 0 && d.id == 0: // can be restored from the streams alone
 		case d.source.Seq != 0:
 			open = append(open, d.toUnacked())
-		case d.sub.group != "" && c.offerToSharedGroup(d.sub.group, &d.message):
+		case d.sub.group != "" && c.offerToSharedGroup(d.sub.filter, &d.message):
 		case isResumable && d.id != 0:
 			open = append(open, d.toUnacked())
 		case d.isRetained:
@@ -85,11 +87,11 @@ func (c *Conn) countPendingAsDropped(why drops.Reason) {
 }
 
 // offerToSharedGroup delivers in to a member of a shared subscription, and reports whether there was one.
-func (c *Conn) offerToSharedGroup(group string, in *message) (taken bool) {
+func (c *Conn) offerToSharedGroup(f filter, in *message) (taken bool) {
 	c.server.withPublisher(func(p *core.Publisher) {
 		m := c.account.pushMsg(p, in.subject, in.header, in.payload)
 		m.Reply = in.reply
-		taken = p.PublishToOneQueueMember(group, m)
+		taken = p.PublishToMQTTShare(f.group, f.subject, f.isParent, m)
 		p.PopFrame()
 	})
 	return taken
@@ -148,16 +150,16 @@ func (c *Conn) abandonUnacked(list []unackedDelivery, awaitsMember bool) {
 		pauses = int(takeoverWait / retryPause)
 	}
 	for _, o := range list {
-		m, group := o.message(), parseFilterKey(o.Filter).group
+		m, f := o.message(), parseFilterKey(o.Filter)
 		if m.subject == nil {
 			continue
 		}
-		taken := group != "" && c.offerToSharedGroup(group, &m)
-		for ; group != "" && !taken && pauses > 0; pauses-- {
+		taken := f.group != "" && c.offerToSharedGroup(f, &m)
+		for ; f.group != "" && !taken && pauses > 0; pauses-- {
 			if !c.server.sleepUnlessStopped(retryPause) {
 				break
 			}
-			taken = c.offerToSharedGroup(group, &m)
+			taken = c.offerToSharedGroup(f, &m)
 		}
 		if !taken {
 			c.dropDelivery(&delivery{message: m}, drops.ClientClosed)

@@ -40,6 +40,7 @@ type willPublication struct {
 	err           error    // why the latest read or conditional write has failed
 
 	copy    *message // the message for sessions; nil if it has QoS 0
+	taken   []byte   // for copy; see takeShares
 	copyErr error    // why its latest write has failed
 
 	clearedAt       time.Time // when the will was allowed to be published
@@ -223,7 +224,7 @@ func (w *willPublication) retryCopy() {
 		return
 	}
 	w.markCleared()
-	r := a.newCopyRequest(w.copy, w.msgID())
+	r := a.newCopyRequest(w.copy, w.msgID(), w.taken)
 	r.write = &write{chain: writeChain{clientID: w.clientID}, hasID: true, isObsolete: w.isObsolete}
 	result := make(chan error, 1)
 	a.server.withPublisher(func(p *core.Publisher) {
