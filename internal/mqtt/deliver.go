@@ -65,7 +65,8 @@ func (c *Conn) Deliver(p *core.Publisher, to *core.Subscription, subj, reply []b
 
 // isSentByConsumerLocked reports whether the consumer of d.sub has a copy of the live message m.
 func (c *Conn) isSentByConsumerLocked(p *core.Publisher, to *core.Subscription, m *core.Msg, d *delivery) bool {
-	return d.qos > 0 && d.sub.consumer != "" && c.getsStoredCopy(p, to, m)
+	hasQoS := d.qos > 0 || (d.sub.KeepsConsumer && parseQoS(protocol.HeaderValue(m.Header(), qosHeader)) > 0)
+	return hasQoS && d.sub.consumer != "" && c.getsStoredCopy(p, to, m)
 }
 
 // DescribeDelivery implements core.MQTTPeer.
@@ -151,7 +152,7 @@ func isHiddenFromFilter(subj []byte, filter string) bool {
 // encodePublishLocked encodes the PUBLISH for d, up to its payload, into c.packetBuf. It returns the payload, or why
 // the client cannot be sent the message.
 func (c *Conn) encodePublishLocked(d *delivery) (payload []byte, refusal string) {
-	pub := packet.Publish{Payload: d.payload, ID: d.id, QoS: d.qos, Retain: d.retain, Dup: d.dup}
+	pub := packet.Publish{Payload: d.payload, ID: d.id, QoS: d.qos, Retain: d.retain, Dup: d.dup && d.qos > 0}
 	if c.version == packet.V5 {
 		c.propertyBuf = appendHeaderProperties(c.propertyBuf[:0], &d.message)
 		if response := c.responseTopicLocked(&d.message); response != nil {

@@ -147,7 +147,7 @@ func (c *Conn) rejoinGroups() error {
 	mustSave := false
 	for key, o := range s.Midge.Options {
 		for _, f := range parseFilterKey(key).withParentFilter() {
-			if f.group != "" && o.QoS > 0 && c.maySubscribe(&subscription{filter: f}) {
+			if f.group != "" && o.needsConsumer() && c.maySubscribe(&subscription{filter: f}) {
 				filters = append(filters, f)
 				mustSave = s.addGroup(f.key()) || mustSave
 			}

@@ -295,7 +295,11 @@ func (c *Conn) closeSession(open []unackedDelivery) {
 		s.Midge.Ended = time.Now().UTC()
 		c.account.sessionEnds.note(s)
 		s.Midge.Closed = s.wasClosed || c.accepted.Load()
+		drained := c.releaseDrainedConsumers()
 		err = c.saveWithUnacked(append(s.Midge.Open, open...))
+		if err == nil { // the record shows that no later connection uses them
+			err = s.deleteUnusedConsumers(drained)
+		}
 	}
 	if err != nil && !errors.Is(err, errRecordChanged) {
 		c.account.warnf("the end of the connection of %.128q cannot be stored: %v", c.conn.Name(), err)

@@ -115,15 +115,15 @@ func (c *Conn) addFiltersToRecord(requests []*filterRequest, before map[string]s
 		isChange := !existed || old != r.subscriptionOptions
 		s.setFilter(r.filter, r.subscriptionOptions)
 		for _, f := range r.allowed {
-			// If the filter had QoS 0, a consumer in the record is left over from a failed SUBSCRIBE. It may not exist,
-			// so create it again.
+			// If the filter needed none, a consumer in the record is left over from a failed SUBSCRIBE. It may not
+			// exist, so create it again.
 			switch config := s.Consumers[f.key()]; {
 			case !r.needsConsumer():
 			case f.group != "":
-				if s.addGroup(f.key()) || old.QoS == 0 || s.groupConsumers[f.key()].name == "" {
+				if s.addGroup(f.key()) || !old.needsConsumer() || s.groupConsumers[f.key()].name == "" {
 					added, isChange = append(added, pendingConsumer{filter: f}), true
 				}
-			case config == nil, old.QoS == 0:
+			case config == nil, !old.needsConsumer():
 				config = cmp.Or(config, c.newFilterConsumer(f))
 				setEntry(&s.Consumers, f.key(), config)
 				added, isChange = append(added, pendingConsumer{f, new(*config)}), true
@@ -208,6 +208,6 @@ func (s *session) deleteUnusedConsumers(keys []string) error {
 			key = filter{subject: f.subject + ".>", group: f.group}.key()
 		}
 		o, _ := s.findFilter(key)
-		return o.QoS > 0
+		return o.needsConsumer()
 	}))
 }

@@ -73,7 +73,8 @@ type subscriptionOptions struct {
 	QoS               byte   `json:"qos,omitempty"`
 	NoLocal           bool   `json:"no_local,omitempty"`
 	RetainAsPublished bool   `json:"retain_as_published,omitempty"`
-	ID                uint32 `json:"id,omitempty"` // the Subscription Identifier
+	ID                uint32 `json:"id,omitempty"`             // the Subscription Identifier
+	KeepsConsumer     bool   `json:"keeps_consumer,omitempty"` // the QoS has been lowered to 0; see session_downgrade.go
 }
 
 // subscription is one subscription of a client in core.
@@ -105,8 +106,6 @@ type filterRequest struct {
 	err           *packet.Error
 	storeErr      error // why the streams have not taken the filter
 }
-
-func (r *filterRequest) needsConsumer() bool { return r.QoS > 0 }
 
 func (c *Conn) handleSubscribe(s *packet.Subscribe) *packet.Error {
 	if e := c.checkSubackSize(s); e != nil {
@@ -170,6 +169,7 @@ func (c *Conn) newFilterRequest(x packet.Filter, id uint32) *filterRequest {
 	if set.DowngradeQoS2 || f.group != "" {
 		r.QoS = min(r.QoS, 1)
 	}
+	r.KeepsConsumer = r.QoS == 0 && c.hasConsumer(f)
 	asksForRetained := x.RetainHandling == 0 || (x.RetainHandling == 1 && c.subs[f.key()] == nil)
 	r.wantsRetained = f.group == "" && c.account.hasPersistence() && asksForRetained
 	switch {
@@ -243,7 +243,7 @@ func (c *Conn) removeInactiveSubscriptions(filters []filter) {
 func (c *Conn) activateSubscription(f filter, o subscriptionOptions, wantsRetained bool) *retainedReplay {
 	key, consumer := f.key(), ""
 	switch {
-	case c.session == nil, o.QoS == 0:
+	case c.session == nil, !o.needsConsumer():
 	case c.session.Consumers[key] != nil:
 		consumer = c.session.Consumers[key].Durable
 	default:

@@ -40,7 +40,7 @@ type deliveryWindow struct {
 	lastID          uint16
 	lastOrder       uint64
 	numFinished     uint64      // deliveries that have ended
-	loading         bool        // a goroutine reads the first waiting message from the stream
+	loading         bool        // the first waiting message is being read from the stream, or waits for the socket
 	knowsOpen       bool        // the session's record listed all messages that earlier connections had sent
 	resendTimer     *time.Timer // nil unless the timer is running
 	acks            *scratch    // ack subjects to publish to when Conn.mu is released, each followed by a space; may be nil
@@ -212,6 +212,10 @@ func (c *Conn) sendWaitingLocked(p *core.Publisher) {
 			c.server.deps.Broker.Go("mqtt load", func() { c.loadFirstWaitingMsg(d) })
 			return
 		}
+		if d.qos == 0 && d.source.Seq != 0 && c.conn.Stats().Pending > maxBytes/2 {
+			c.pauseSendingLocked()
+			return
+		}
 		w.waiting[0] = nil
 		if len(w.waiting) == 1 && cap(w.waiting) == 1 {
 			w.waiting = w.waiting[:0] // keep the slice's memory for reuse
@@ -223,6 +227,17 @@ func (c *Conn) sendWaitingLocked(p *core.Publisher) {
 		w.adjustCounts(d, 1)
 		c.sendLocked(p, d)
 	}
+}
+
+// pauseSendingLocked lets the socket catch up. No acknowledgements pace the stored messages that go out with QoS 0.
+func (c *Conn) pauseSendingLocked() {
+	c.window.loading = true
+	time.AfterFunc(retryPause, func() {
+		c.withLockIfOpen(func(p *core.Publisher) {
+			c.window.loading = false
+			c.sendWaitingLocked(p)
+		})
+	})
 }
 
 // sendLocked sends the PUBLISH for d, or finishes d if the client must not get it.
