@@ -22,8 +22,8 @@ import (
 
 // The beginnings of those queue names.
 const (
-	chosenSharePrefix = "$MQTT.share." // followed by the ID of a share for which the receiver has been chosen
-	takenSharesPrefix = "$MQTT.taken." // followed by the value of protocol.MQTTTakenHeader
+	chosenSharePrefix = "$share:" // followed by the ID of a share for which the receiver has been chosen
+	takenSharesPrefix = "$taken:" // followed by the value of protocol.MQTTTakenHeader
 )
 
 // mqttShare identifies a share among those of one queue name. The zero value stands for the remaining NATS members.

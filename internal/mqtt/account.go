@@ -35,10 +35,11 @@ type account struct {
 	warnRetainOnce  sync.Once
 	createsStreams  atomic.Bool // createMessageStreams is running or has run to its end
 	noJetStreamAt   mono.Atomic // when the API last said that JetStream is not enabled; 0 if it is enabled
-	respondedAt     mono.Atomic // when a stream last responded to a blocking request
+	respondedAt     mono.Atomic // when JetStream last served a blocking request
+	wasSlowAt       mono.Atomic // when it last responded to one after firstAttemptTimeout or later
 	warnedAt        mono.Atomic // time of the last warning by warnf
-	// hasOwnStreams is the result of Settings.HasOwnStreams at the latest CONNECT. No request or delivery is lost on the
-	// way to or from such streams, and they do not outlast this server's connections.
+	// hasOwnStreams is the result of Settings.HasOwnStreams at the latest CONNECT. No request or delivery is lost on
+	// the way to or from such streams, and they do not outlast this server's connections.
 	hasOwnStreams atomic.Bool
 	// hasMetNoResponders is set once a clean session's subscription has found no server with the JetStream API.
 	hasMetNoResponders atomic.Bool

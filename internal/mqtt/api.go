@@ -32,7 +32,7 @@ const maxConcurrentConsumerUpdates = 8
 const retryPause = 25 * time.Millisecond
 
 // firstAttemptTimeout is how long a blocking request waits before it is repeated, since a request to a leader that has
-// just failed gets no response. The timeout doubles with each such attempt, up to the API timeout.
+// just failed gets no response. The timeout doubles with each such attempt, up to requestTimeout.
 const firstAttemptTimeout = time.Second
 
 // apiError is the error in a response of JetStream.
@@ -183,15 +183,22 @@ func (a *account) requestJetStreamAPI(s *stream, deadline time.Time, endpoint st
 
 // roundTripWithRetry sends an idempotent request, and repeats it after temporary failures until its deadline.
 func (a *account) roundTripWithRetry(template request) (resp response, err error) {
+	start := time.Now()
+	isUrgent := template.deadline.Sub(start) < a.server.settings.Load().APITimeout/2 // the caller has chosen to give up early
 	for timeout := firstAttemptTimeout; ; {
 		var payload []byte
+		attemptedAt := time.Now()
 		payload, err = a.roundTrip(&template, timeout)
 		if err == nil {
 			resp, err = parseResponse(payload)
 		}
 		switch {
 		case errors.Is(err, errTimeout):
-			timeout = min(2*timeout, max(a.server.settings.Load().APITimeout, firstAttemptTimeout))
+			total := a.requestTimeout(a.isSlow())
+			timeout = min(2*timeout, max(total, firstAttemptTimeout))
+			if end := start.Add(total); !isUrgent && end.After(template.deadline) {
+				template.deadline = end
+			}
 		case template.stream != nil && hasCode(err, codeStreamNotFound):
 			template.stream.ready.Store(false)
 		case isNoJetStream(err):
@@ -199,8 +206,9 @@ func (a *account) roundTripWithRetry(template request) (resp response, err error
 			return resp, err
 		case err == nil, hasCode(err, codeNoMessage, codeStreamNotFound):
 			a.noJetStreamAt.Store(0)
-			if template.stream != nil {
-				a.respondedAt.Store(mono.Now())
+			a.respondedAt.Store(mono.Now())
+			if time.Since(attemptedAt) >= firstAttemptTimeout {
+				a.wasSlowAt.Store(mono.Now())
 			}
 			return resp, err
 		case !isTemporary(err):

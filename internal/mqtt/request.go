@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/internal/core"
 )
 
@@ -36,7 +37,7 @@ type request struct {
 	stream                   *stream       // the stream that must exist first; may be nil
 	subject, header, payload []byte        // must stay valid until sendRequest returns
 	deadline                 time.Time     // once the request is registered, guarded by requestTable.mu
-	patience                 time.Duration // see extendIfQueuedLocked; 0 stands for APITimeout
+	patience                 time.Duration // how long to wait after a response to an earlier request; 0 stands for APITimeout
 	leaderOf                 string        // for a direct get: the stream whose leader has to serve it
 	isWrite                  bool          // the message is to be stored, so the streams of other domains may respond too
 	write                    *write        // set if the request is repeated until the stream responds
@@ -61,43 +62,14 @@ func (r *request) finish(p *core.Publisher, m *core.Msg, err error) {
 	}
 }
 
-// requestQueue is what is known of requests that JetStream serves in order. It is guarded by requestTable.mu.
-type requestQueue struct {
-	answeredID uint64    // the latest request that has got its response
-	checkedID  uint64    // answeredID at the last check of the deadlines
-	movedAt    time.Time // when a check last found a new response
-}
-
-// queueOf returns the queue in which r waits. Writes go straight to their stream, and overtake requests to the API.
-func (t *requestTable) queueOf(r *request) *requestQueue {
-	switch {
-	case r.stream == nil:
-		return &t.apiQueue
-	case r.isWrite:
-		return &r.stream.writeQueue
-	}
-	return &r.stream.apiQueue
-}
-
-// extendIfQueuedLocked postpones the deadline of r while the requests ahead of it are being answered. JetStream is then
-// busy, not down: giving up would refuse a client, and repeating r would add to the load. [Q-40]
-func (a *account) extendIfQueuedLocked(r *request, now time.Time) {
-	q := a.requests.queueOf(r)
-	if q.checkedID != q.answeredID {
-		q.checkedID, q.movedAt = q.answeredID, now
-	}
-	if end := q.movedAt.Add(cmp.Or(r.patience, a.server.settings.Load().APITimeout)); q.answeredID < r.id && end.After(r.deadline) {
-		r.deadline = end
-	}
-}
-
 // requestTable holds the requests that await a response.
 type requestTable struct {
 	mu       sync.Mutex
 	byID     map[uint64]*request
 	lastID   uint64
-	checking bool         // a goroutine checks the deadlines
-	apiQueue requestQueue // of the requests that need no stream
+	checking bool // a goroutine checks the deadlines
+	// oldestAnsweredID is the earliest request that has got its response since the last check, or 0.
+	oldestAnsweredID uint64
 
 	lastWrites map[writeChain]*request // the end of each chain that has unanswered writes
 	keptBytes  int                     // the size of the payloads of the writes that can be repeated
@@ -207,6 +179,9 @@ func (a *account) handleResponse(p *core.Publisher, _ *core.Subscription, m *cor
 	}
 	id, err := strconv.ParseUint(string(m.Subject[lastToken:]), 36, 64)
 	r := a.requests.find(id)
+	if err == nil && r == nil && bytes.HasPrefix(m.Payload(), []byte(`{"type"`)) {
+		a.noteLateResponse(id)
+	}
 	if err != nil || r == nil {
 		return true
 	}
@@ -218,6 +193,18 @@ func (a *account) handleResponse(p *core.Publisher, _ *core.Subscription, m *cor
 		a.finishRequest(p, r, m, nil)
 	}
 	return true
+}
+
+// noteLateResponse records that the API has responded to a request that had timed out, and so is slow but working.
+func (a *account) noteLateResponse(id uint64) {
+	a.wasSlowAt.Store(mono.Now())
+	a.requests.mu.Lock()
+	defer a.requests.mu.Unlock()
+	a.requests.noteAnsweredLocked(id)
+}
+
+func (t *requestTable) noteAnsweredLocked(id uint64) {
+	t.oldestAnsweredID = min(cmp.Or(t.oldestAnsweredID, id), id)
 }
 
 // isPubAck reports whether m has the form of a stream's response to a write, or is a status without a body.
@@ -236,8 +223,7 @@ func (a *account) finishRequest(p *core.Publisher, r *request, m *core.Msg, err 
 	open := t.byID[r.id] != nil
 	delete(t.byID, r.id)
 	if open && m != nil {
-		q := t.queueOf(r)
-		q.answeredID = max(q.answeredID, r.id)
+		t.noteAnsweredLocked(r.id)
 	}
 	if open && r.write != nil {
 		t.removeWriteLocked(r, m)
@@ -265,6 +251,7 @@ func (a *account) expireRequests() {
 				overdue = append(overdue, r.stream)
 			}
 		}
+		t.oldestAnsweredID = 0
 		more = len(t.byID) > 0
 		if !more {
 			t.checking = false
@@ -284,12 +271,34 @@ func (a *account) expireRequests() {
 	}
 }
 
-// requestDeadline returns the deadline of a request that is sent now. The server's own streams can only be slow, for
-// lack of CPU time or because of the disk, so a client waits for them as long as for an outage. [Q-40]
-func (a *account) requestDeadline() time.Time {
-	timeout := a.server.settings.Load().APITimeout
-	if a.hasOwnStreams.Load() {
-		timeout = max(timeout, maxOutage)
+// extendIfQueuedLocked postpones the deadline of r while earlier requests are being answered. JetStream is then busy,
+// not down: giving up would refuse a client, and repeating r would add to the load. [Q-40]
+func (a *account) extendIfQueuedLocked(r *request, now time.Time) {
+	if id := a.requests.oldestAnsweredID; id == 0 || id > r.id {
+		return
 	}
-	return time.Now().Add(timeout)
+	if end := now.Add(cmp.Or(r.patience, a.server.settings.Load().APITimeout)); end.After(r.deadline) {
+		r.deadline = end
+	}
+}
+
+// requestDeadline returns the deadline of a request that is sent now. Streams in this process can only be slow, not
+// unreachable, so a client waits longer for them. [Q-40]
+func (a *account) requestDeadline() time.Time {
+	return time.Now().Add(a.requestTimeout(a.hasOwnStreams.Load()))
+}
+
+// requestTimeout returns how long a client waits for JetStream, which may be known to be working.
+func (a *account) requestTimeout(isWorking bool) time.Duration {
+	timeout := a.server.settings.Load().APITimeout
+	if isWorking {
+		return max(timeout, maxOutage)
+	}
+	return timeout
+}
+
+// isSlow reports whether JetStream has lately responded, but late.
+func (a *account) isSlow() bool {
+	at := a.wasSlowAt.Load()
+	return at != 0 && mono.Since(at) < maxOutage
 }

@@ -27,27 +27,38 @@ const (
 type cleanConnect struct {
 	token string
 	at    mono.Time
+	tried chan struct{} // closed when the CONNECT's own attempt has ended
+}
+
+// isLeftToSweeper reports whether the CONNECT's own attempt has ended. Another one would only add to the queue in which
+// that waits.
+func (c cleanConnect) isLeftToSweeper() bool {
+	select {
+	case <-c.tried:
+		return true
+	default:
+		return false
+	}
 }
 
 // discardStoredSession removes the stored session for a clean CONNECT. If the streams do not respond in time, the
 // removal is left to the sweeper.
 func (c *Conn) discardStoredSession() {
 	a := c.account
-	done := make(chan struct{})
-	by := cleanConnect{c.token, mono.Now()}
+	by := cleanConnect{c.token, mono.Now(), make(chan struct{})}
 	a.mu.Lock()
 	if len(a.discarded) < maxDiscarded {
 		a.discarded[c.clientID] = by
 	}
 	a.mu.Unlock()
 	c.server.deps.Broker.Go("mqtt discard", func() {
-		defer close(done)
+		defer close(by.tried)
 		c.awaitPreviousConn(c.server.settings.Load().APITimeout)
 		if err := a.removeDiscardedSession(c.clientID, by); err != nil {
 			c.server.log.Debugf("%s - MQTT: a stored session will be removed later: %v", c.conn, err)
 		}
 	})
-	c.server.await(done, cleanSessionWait)
+	c.server.await(by.tried, cleanSessionWait)
 }
 
 // removeDiscardedSession removes the stored session of a client ID on behalf of a clean CONNECT.

@@ -82,7 +82,8 @@ func (c *Conn) createCleanSession(needsRecord bool) error {
 	}
 	_, err := c.openSession(true)
 	if s := c.session; old != nil && s != old {
-		s.Subs, s.Consumers, s.Midge.Options = old.Subs, old.Consumers, old.Midge.Options
+		s.Subs, s.Midge.Options = old.Subs, old.Midge.Options
+		s.Consumers = old.Consumers
 		s.numFilters, s.hasLeftovers = old.numFilters, old.hasLeftovers
 	}
 	return err
@@ -94,6 +95,7 @@ func (s *session) removeClean() error {
 	if s.log != nil {
 		return s.remove(s.Midge.Owner)
 	}
+	s.Clean = true
 	if err := s.deleteConsumers(s.listConsumerKeys()); err != nil || s.isUnstored {
 		return err
 	}

@@ -62,8 +62,7 @@ type stream struct {
 	isRefused atomic.Bool           // the latest definite result of ensureExists was errStreamNotCreated
 	createErr atomic.Pointer[error] // the latest errStreamNotCreated
 
-	lane                 requestLane
-	apiQueue, writeQueue requestQueue
+	lane requestLane
 
 	mu           sync.Mutex // guards the fields below
 	isSending    bool       // a goroutine runs sendBacklog

@@ -99,6 +99,7 @@ func (a *account) sweepSessions() error {
 	a.mu.Lock()
 	discarded := maps.Clone(a.discarded)
 	a.mu.Unlock()
+	maps.DeleteFunc(discarded, func(_ string, by cleanConnect) bool { return !by.isLeftToSweeper() })
 	ids := slices.Collect(maps.Keys(discarded))
 	if err := a.server.runInParallel(len(ids), func(i int) error { return a.removeDiscardedSession(ids[i], discarded[ids[i]]) }); err != nil {
 		return err
