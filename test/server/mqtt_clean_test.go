@@ -4,6 +4,9 @@ package server_test
 
 import (
 	"fmt"
+	"io/fs"
+	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -70,6 +73,86 @@ func TestCleanSessionLeavesNothing(t *testing.T) {
 		awaitStreamState(t, nc, "$MQTT_sess", "messages", 0)
 		awaitStreamState(t, nc, "$MQTT_msgs", "messages", 0)
 		awaitStreamState(t, nc, "$MQTT_msgs", "consumer_count", 0)
+	}
+}
+
+// listFiles returns the name, size and time of each file of the streams below a store directory.
+func listFiles(dir string) (files []string) {
+	must(0, filepath.Walk(dir, func(path string, info fs.FileInfo, err error) error {
+		if err == nil && strings.Contains(path, "MQTT_") {
+			files = append(files, fmt.Sprint(path, " ", info.Size(), " ", info.ModTime()))
+		}
+		return err
+	}))
+	return files
+}
+
+// [Q-35]
+func TestCleanSessionWritesNothing(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	srv := harness.StartEmbedded(t, fmt.Sprintf("jetstream { store_dir: %q }", dir)+hubListener+listener(""))
+	nc, first := harness.Connect(t, srv), connect(t, srv, clean3("first")).Subscribe("a", 1)
+	first.PublishRetained("b", "all streams exist", 1)
+	before := listFiles(dir)
+	check(t, "the streams have files", len(before) > 0, true)
+	for i := range 20 {
+		d := connect(t, srv, clean5(fmt.Sprint("d", i))).Subscribe("c/#", 2).Subscribe("d", 1)
+		d.Unsubscribe("d")
+		awaitStreamState(t, nc, "$MQTT_msgs", "consumer_count", 3)
+		d.CloseAbruptly()
+		awaitStreamState(t, nc, "$MQTT_msgs", "consumer_count", 1)
+	}
+	check(t, "files", listFiles(dir), before)
+}
+
+// The session needs a record only once it joins a group. [Q-35]
+func TestCleanSessionJoinsAGroupLater(t *testing.T) {
+	srv := startMQTT(t, "", "")
+	nc, d := harness.Connect(t, srv), connect(t, srv, clean3("d")).Subscribe("a", 1)
+	awaitStreamState(t, nc, "$MQTT_sess", "messages", 0)
+	d.Subscribe("$share/g/b", 1).Subscribe("c", 1)
+	for _, topic := range []string{"a", "b", "c"} {
+		d.Publish(topic, "x", 1)
+		d.ExpectMessages(topic + " x q1")
+	}
+	d.Disconnect()
+	awaitStreamState(t, nc, "$MQTT_msgs", "consumer_count", 0)
+	awaitStreamState(t, nc, "$MQTT_sess", "messages", 0)
+}
+
+// The consumer ends with its stream, so the device would miss all further messages. [Q-35]
+func TestCleanSessionIsClosedIfItsStreamIsReopened(t *testing.T) {
+	t.Parallel()
+	rest := jetStreamBlock(t) + listener("no_auth_user: a")
+	config := func(enabled bool) string {
+		return fmt.Sprintf("accounts { A { jetstream: %v, users: [{user: a}] }, B { jetstream: true } }", enabled) + rest
+	}
+	srv := harness.StartEmbedded(t, config(true))
+	d := connect(t, srv, clean5("d")).Subscribe("a", 1)
+	srv.Reload(t, config(false))
+	srv.Reload(t, config(true))
+	check(t, "DISCONNECT", d.AwaitClose(), 0x80)
+}
+
+// The timeout is so short that the streams always seem to be late. [Q-40]
+func TestBusyStreamsRefuseNoDevice(t *testing.T) {
+	srv := startMQTT(t, "", `js_api_timeout: "1ns"`)
+	addr := harness.MQTTAddr(t, srv)
+	var fleet sync.WaitGroup
+	defer fleet.Wait()
+	for i := range 300 {
+		fleet.Go(func() {
+			d, err := harness.DialMQTT(addr, options{ID: fmt.Sprint("d", i), Version: 4, Resume: i%2 == 0})
+			if err != nil {
+				t.Error(err)
+				return
+			}
+			defer d.Close()
+			check(t, "CONNACK", d.Connack.Code, 0)
+			check(t, "SUBSCRIBE", d.Exchange(packet{Type: harness.MQTTSubscribe, ID: 1, Topic: fmt.Sprint("to/", i), QoS: 1}, harness.MQTTSuback), nil)
+			check(t, "PUBLISH", d.Exchange(packet{Type: harness.MQTTPublish, ID: 2, Topic: "from", QoS: 1}, harness.MQTTPuback), nil)
+		})
 	}
 }
 

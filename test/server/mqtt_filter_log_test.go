@@ -22,6 +22,7 @@ func changeFilters(d *harness.Device, count int) {
 		}
 		d.Subscribe(fmt.Sprintf("f/%d/#", i), qos)
 	}
+	d.Unsubscribe("f/20/#")
 	d.Subscribe("f/1/#", 1).Subscribe("f/20/#", 0).Subscribe("$share/g/s", 0)
 	d.Unsubscribe("f/2/#")
 	d.Unsubscribe("f/30/#")

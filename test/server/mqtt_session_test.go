@@ -2,6 +2,8 @@ package server_test
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/midge-nats/midge/internal/testkit/harness"
@@ -194,5 +196,54 @@ func TestConsumerDeletedUnderClient(t *testing.T) {
 		d.Publish("a", endpoint, 1)
 		d.ExpectMessages("a " + endpoint + " q1")
 		d.Ping()
+	}
+}
+
+// The backlog is many times max_pending, and messages are published before and after the change.
+func TestLoweringTheQoSLosesNothing(t *testing.T) {
+	const count = 200
+	for _, filter := range []string{"jobs/#", sharedJobs} {
+		for name, o := range map[string]options{"clean": clean5("d"), "persistent": persistent5("d")} {
+			t.Run(filter+" "+name, func(t *testing.T) {
+				srv, padding := startMQTT(t, "max_payload: 64KB, max_pending: 256KB", ""), strings.Repeat("x", 50_000)
+				pub, d := connect(t, srv, clean3("pub")), connect(t, srv, with(o, harness.ReceiveMaximum.EncodeInt(1))).Subscribe(filter, 1)
+				first := receiveJobs(pub, d, count, 1, padding)[0]
+				d.Subscribe(filter, 0)
+				pub.Publish("jobs", "later", 1)
+				d.Acknowledge(first)
+				for i := 1; i < count; i++ {
+					check(t, "job", strings.TrimSuffix(d.Next().Payload, padding), i)
+				}
+				d.ExpectMessages("jobs later q0")
+				d.ExpectNothing()
+				nc := harness.Connect(t, srv)
+				awaitStreamState(t, nc, "$MQTT_msgs", "messages", 0)
+				d.Disconnect()
+				awaitStreamState(t, nc, "$MQTT_msgs", "consumer_count", 0)
+				d = connect(t, srv, o).Subscribe(filter, 1)
+				pub.Publish("jobs", "raised", 1)
+				d.ExpectMessages("jobs raised q1")
+			})
+		}
+	}
+}
+
+//
+func TestBacklogOfALoweredSubscriptionOutlastsTheConnection(t *testing.T) {
+	for _, filter := range []string{"jobs", sharedJobs} {
+		t.Run(filter, func(t *testing.T) {
+			srv := startMQTT(t, "", "")
+			d := connect(t, srv, with(persistent5("d"), harness.ReceiveMaximum.EncodeInt(1))).Subscribe(filter, 1)
+			receiveJobs(connect(t, srv, clean3("pub")), d, 3, 1, "")
+			d.Subscribe(filter, 0).Disconnect()
+			d = connect(t, srv, persistent5("d"))
+			var got []string
+			for range 3 {
+				p := d.Next()
+				check(t, "DUP with QoS 0", p.Dup && p.QoS == 0, false)
+				got = append(got, p.Payload)
+			}
+			check(t, "jobs", slices.Sorted(slices.Values(got)), []int{0, 1, 2})
+		})
 	}
 }

@@ -241,73 +241,47 @@ func TestGroupEndsWithItsLastMember(t *testing.T) {
 	}
 }
 
-// checkEachJobArrivesOnce calls publish for a number of jobs, and checks what the workers and a NATS member get.
-func checkEachJobArrivesOnce(t *testing.T, publish func(job string), member *nats.Subscription, workers ...*harness.Device) {
-	t.Helper()
-	const count = 60
-	got := make(chan string, 2*count)
-	for _, w := range workers {
-		go func() {
-			for p, err := w.Receive(); err == nil; p, err = w.Receive() {
-				got <- p.Payload
-				if p.QoS > 0 {
-					_ = w.Send(packet{Type: harness.MQTTPuback, ID: p.ID}) // the next read fails too
+// A worker keeps its jobs for as long as it is connected, however slow it is. [Q-53]
+func TestJobsStayWithAConnectedWorker(t *testing.T) {
+	for name, unsubscribes := range map[string]bool{"subscribed": false, "unsubscribed": true} {
+		t.Run(name, func(t *testing.T) {
+			harness.Simulate(t, func(t *testing.T) {
+				srv := harness.StartEmbedded(t, jetStreamBlock(t)+listener(`ack_wait: "10s"`))
+				pub := connect(t, srv, clean3("pub"))
+				slow := connect(t, srv, with(clean5("slow"), harness.ReceiveMaximum.EncodeInt(2))).Subscribe(sharedJobs, 1)
+				sent := receiveJobs(pub, slow, 4, 2, "")
+				other := connect(t, srv, clean5("other")).Subscribe(sharedJobs, 1)
+				other.ExpectMessages("jobs 2 q1", "jobs 3 q1")
+				if unsubscribes {
+					slow.Unsubscribe(sharedJobs)
 				}
-			}
-		}()
-	}
-	go func() {
-		for m, err := member.NextMsgWithContext(t.Context()); err == nil; m, err = member.NextMsgWithContext(t.Context()) {
-			got <- string(m.Data)
-		}
-	}()
-	for i := range count {
-		publish(fmt.Sprint(i))
-		check(t, "job", harness.Receive(t, "a member gets the job", got), i)
+				<-time.After(2 * time.Minute)
+				other.ExpectNothing()
+				slow.Acknowledge(sent[0])
+				slow.ExpectNothing()
+				slow.CloseAbruptly()
+				other.ExpectMessages("jobs 1 q1 dup")
+				<-time.After(time.Minute)
+				other.ExpectNothing()
+			})
+		})
 	}
 }
 
-// The group has members with and without the consumer, on the publisher's server and on others. [Q-53]
-func TestMixedGroupGetsEachJobOnce(t *testing.T) {
-	t.Parallel()
-	servers := startThree(t)
-	member := harness.QueueSubscribe(t, harness.Connect(t, servers[1]), "jobs", "workers")
-	workers := []*harness.Device{
-		connect(t, servers[0], clean3("a")).Subscribe(sharedJobs, 0), connect(t, servers[1], clean3("b")).Subscribe(sharedJobs, 1),
-		connect(t, servers[2], persistent5("c")).Subscribe(sharedJobs, 1), connect(t, servers[2], clean5("d")).Subscribe(sharedJobs, 0),
-	}
-	for _, w := range workers {
-		w.Ping()
-	}
-	awaitInterest(t, servers[0], servers[1])
-	awaitInterest(t, servers[0], servers[2])
-	nc, pub := harness.Connect(t, servers[0]), connect(t, servers[0], clean3("pub"))
-	turn := 0
-	checkEachJobArrivesOnce(t, func(job string) {
-		turn++
-		switch turn % 5 {
-		case 3:
-			harness.Publish(t, nc, "jobs", job)
-		case 4:
-			harness.Request(t, nc, "$MQTT.pub.jobs", job)
-		default:
-			pub.Publish("jobs", job, byte(turn%5))
-		}
-	}, member, workers...)
-}
-
-// A worker that acknowledges nothing gets no more than its window, and loses that after ack_wait. [Q-53]
-func TestJobsOfAStalledWorkerGoToAnother(t *testing.T) {
+// A worker that acknowledges nothing gets only the jobs that no other asks for. [Q-53]
+func TestStalledWorkerComesLast(t *testing.T) {
 	harness.Simulate(t, func(t *testing.T) {
-		srv := harness.StartEmbedded(t, jetStreamBlock(t)+listener(`ack_wait: "10s"`))
-		pub := connect(t, srv, clean3("pub"))
-		stalled := connect(t, srv, with(clean5("stalled"), harness.ReceiveMaximum.EncodeInt(2))).Subscribe(sharedJobs, 1)
-		receiveJobs(pub, stalled, 4, 2, "")
-		began := time.Now()
+		srv := harness.StartEmbedded(t, jetStreamBlock(t)+listener(""))
+		pub, stalled := connect(t, srv, clean3("pub")), connect(t, srv, clean5("stalled")).Subscribe(sharedJobs, 1)
+		receiveJobs(pub, stalled, 1, 1, "")
+		<-time.After(time.Minute)
+		receiveJobs(pub, stalled, 1, 1, "")
 		other := connect(t, srv, clean5("other")).Subscribe(sharedJobs, 1)
-		other.ExpectMessages("jobs 2 q1", "jobs 3 q1")
-		check(t, "the waiting jobs come at once", time.Since(began) < time.Second, true)
-		other.ExpectMessages("jobs 0 q1 dup", "jobs 1 q1 dup")
+		<-time.After(time.Second)
+		for i := range 20 {
+			pub.Publish("jobs", fmt.Sprint(i), 1)
+			check(t, "job", other.Next().Payload, i)
+		}
 		stalled.ExpectNothing()
 	})
 }

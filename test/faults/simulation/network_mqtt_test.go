@@ -219,6 +219,61 @@ func TestJobsOfAKilledServerGoToAnotherWorker(t *testing.T) {
 	})
 }
 
+// [Q-53]
+func TestJobsStayWithTheirWorkerWhenTheLeaderChanges(t *testing.T) {
+	for name, change := range map[string]func(c *cluster){
+		"step-down": func(c *cluster) { c.nodes[2].takeLead("$MQTT_msgs") },
+		"crash":     func(c *cluster) { c.nodes[0].kill() },
+		"no majority": func(c *cluster) {
+			c.nodes[0].kill()
+			cutBetween(c.nodes[1], c.nodes[2], 40*time.Second)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				c := newMQTTCluster(t)
+				slow := c.nodes[1].connectDevice(harness.MQTTOptions{ID: "slow", Version: 5}).Subscribe("$share/g/jobs", 1)
+				time.Sleep(time.Second)
+				sent := testutil.Must(publishSteadily(c.nodes[2].connectDevice(harness.MQTTOptions{ID: "publisher"}), "", 1, 10))
+				other := c.nodes[2].connectDevice(harness.MQTTOptions{ID: "other", Version: 5}).Subscribe("$share/g/jobs", 1)
+				time.Sleep(time.Second)
+				change(c)
+				if got := collect(other); len(got) > 0 {
+					t.Errorf("the other worker has got %v", got)
+				}
+				if got := collect(slow); !slices.Equal(got, sent) {
+					t.Errorf("got %v, want %v", got, sent)
+				}
+			})
+		})
+	}
+}
+
+// The link to the streams is so slow that each request waits there for longer than js_api_timeout. [Q-40]
+func TestFleetWaitsForBusyStreams(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		hub := "jetstream {domain: hub}\n" + withAccounts("enabled") + `leafnodes {listen: "@IP:7422"}`
+		leaf := withAccounts("disabled") + `mqtt {listen: "@IP:1883", js_domain: hub}
+			leafnodes {remotes: [{account: APP, url: "nats://app:x@10.0.0.1:7422", compression: off}]}`
+		far := newSystem(t, hub, leaf).nodes[1]
+		far.connectDevice(harness.MQTTOptions{ID: "first", Resume: true})
+		devices := make([]*harness.Device, 200)
+		for i := range devices {
+			devices[i] = far.connectDevice(harness.MQTTOptions{ID: fmt.Sprint("d", i)})
+		}
+		far.limitLinks(10_000, time.Millisecond)
+		for i, d := range devices {
+			d.MustSend(harness.MQTTPacket{Type: harness.MQTTSubscribe, ID: 1, Topic: fmt.Sprint("to/", i), QoS: 1})
+		}
+		for i, d := range devices {
+			d.Timeout = 10 * time.Minute
+			if code := d.Await(harness.MQTTSuback).Code; code != 1 {
+				t.Fatalf("device %d has got the code %#x", i, code)
+			}
+		}
+	})
+}
+
 // The last member's server stalls or dies after each step of leaving, and a member joins elsewhere meanwhile. [Q-53]
 func TestWorkerJoinsWhileTheLastOneLeaves(t *testing.T) {
 	const shared, roundTrip, numSteps = "$share/g/jobs", 20 * time.Millisecond, 10
