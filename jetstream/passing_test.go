@@ -72,7 +72,8 @@ func TestLostMemoryConsumerReleasesMessages(t *testing.T) {
 	disk := vfs.NewMem()
 	b := startBench(t, disk, nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a.*"}, "retention": "interest"}))
-	must(t, b.createConsumer("S", map[string]any{"name": "M", "ack_policy": "explicit", "mem_storage": true, "inactive_threshold": time.Hour}))
+	config := map[string]any{"name": "M", "ack_policy": "explicit", "mem_storage": true, "inactive_threshold": time.Hour}
+	must(t, b.requestAPI("CONSUMER.CREATE.S.M", map[string]any{"stream_name": "S", "config": config}, nil))
 	must(t, b.createConsumer("S", map[string]any{"durable_name": "C", "ack_policy": "explicit"}))
 	fill(t, b, "a.1", "a.1", "a.2")
 	got, err := b.fetch("S", "C", 2)

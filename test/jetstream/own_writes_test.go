@@ -250,8 +250,8 @@ func TestOwnWritesToAStreamCreatedAgain(t *testing.T) {
 		_, follower, _ := c.roles("KV_B")
 		c.stallReplication(follower)
 		check(t, deleter.DeleteKeyValue(ctx, "B"))
-		sendGets(t, deleter.Conn(), directGetSubject("B", "k"), "").expect("503")
 		awaitStaleGet(t, c.connect(outsider).Conn(), directGetSubject("B", "k"), "old") // until it counts as cut off
+		sendGets(t, deleter.Conn(), directGetSubject("B", "k"), "").expect("503")
 		check(t, deleter.DeleteKeyValue(ctx, "R"))
 		restore(t, restorer, "KV_R", about, chunks)
 		retry(t, "the bucket is created again", func(ctx context.Context) error {

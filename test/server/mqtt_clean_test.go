@@ -87,23 +87,24 @@ func listFiles(dir string) (files []string) {
 	return files
 }
 
-//
+// Fake time keeps the periodic maintenance of the streams out of it.
 func TestCleanSessionWritesNothing(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	srv := harness.StartEmbedded(t, fmt.Sprintf("jetstream { store_dir: %q }", dir)+hubListener+listener(""))
-	nc, first := harness.Connect(t, srv), connect(t, srv, clean3("first")).Subscribe("a", 1)
-	first.PublishRetained("b", "all streams exist", 1)
-	before := listFiles(dir)
-	check(t, "the streams have files", len(before) > 0, true)
-	for i := range 20 {
-		d := connect(t, srv, clean5(fmt.Sprint("d", i))).Subscribe("c/#", 2).Subscribe("d", 1)
-		d.Unsubscribe("d")
-		awaitStreamState(t, nc, "$MQTT_msgs", "consumer_count", 3)
-		d.CloseAbruptly()
-		awaitStreamState(t, nc, "$MQTT_msgs", "consumer_count", 1)
-	}
-	check(t, "files", listFiles(dir), before)
+	harness.Simulate(t, func(t *testing.T) {
+		dir := t.TempDir()
+		srv := harness.StartEmbedded(t, fmt.Sprintf("jetstream { store_dir: %q }", dir)+hubListener+listener(""))
+		nc, first := harness.Connect(t, srv), connect(t, srv, clean3("first")).Subscribe("a", 1)
+		first.PublishRetained("b", "all streams exist", 1)
+		before := listFiles(dir)
+		check(t, "the streams have files", len(before) > 0, true)
+		for i := range 20 {
+			d := connect(t, srv, clean5(fmt.Sprint("d", i))).Subscribe("c/#", 2).Subscribe("d", 1)
+			d.Unsubscribe("d")
+			awaitStreamState(t, nc, "$MQTT_msgs", "consumer_count", 3)
+			d.CloseAbruptly()
+			awaitStreamState(t, nc, "$MQTT_msgs", "consumer_count", 1)
+		}
+		check(t, "files", listFiles(dir), before)
+	})
 }
 
 // The session needs a record only once it joins a group.

@@ -129,28 +129,36 @@ func TestCluster(t *testing.T) {
 
 // Streams that were created with two replicas would be unavailable whenever one of those two servers is down. [Q-44]
 func TestStreamsWaitForTheThirdServer(t *testing.T) {
-	t.Parallel()
-	routes := []string{harness.FreeAddr(t), harness.FreeAddr(t), harness.FreeAddr(t)}
-	startServer := func(i int) harness.Server {
-		return harness.StartEmbedded(t,
-			fmt.Sprint("server_name: s", i, jetStreamBlock(t), listener(`js_api_timeout: "1s"`), harness.Cluster{Listen: routes[i], Routes: routes}))
-	}
-	srv := startServer(0)
-	awaitHealthy(t, srv, startServer(1))
-	isAccepted := func() bool { return harness.NewDevice(t, dial(t, srv), persistent3("d")).Connack.Code == 0 }
-	harness.WaitUntil(t, "the log names the remedy", func() bool {
-		if isAccepted() {
-			t.Fatal("two of three servers have created the streams")
+	harness.Simulate(t, func(t *testing.T) {
+		routes := []string{harness.FreeAddr(t), harness.FreeAddr(t), harness.FreeAddr(t)}
+		startServer := func(i int) harness.Server {
+			return harness.StartEmbedded(t,
+				fmt.Sprint("server_name: s", i, jetStreamBlock(t), listener(`js_api_timeout: "1s"`), harness.Cluster{Listen: routes[i], Routes: routes}))
 		}
-		return strings.Contains(srv.Log(), "set stream_replicas")
+		srv := startServer(0)
+		awaitHealthy(t, srv, startServer(1))
+		isAccepted := func() bool {
+			c, err := harness.DialMQTT(harness.MQTTAddr(t, srv), persistent3("d"))
+			if err != nil {
+				return false
+			}
+			defer c.Close()
+			return c.Connack.Code == 0
+		}
+		harness.WaitUntil(t, "the log names the remedy", func() bool {
+			if isAccepted() {
+				t.Fatal("two of three servers have created the streams")
+			}
+			return strings.Contains(srv.Log(), "set stream_replicas")
+		})
+		clean := connect(t, srv, clean5("clean"))
+		harness.WaitUntil(t, "a clean session subscribes", func() bool { return clean.TrySubscribe("a", 1) == 1 })
+		harness.WaitUntil(t, "a clean session publishes", func() bool { return clean.TryPublish(packet{Topic: "a", QoS: 1}).Code == 0 })
+		startServer(2)
+		harness.WaitUntil(t, "the device is accepted", isAccepted)
+		check(t, "DISCONNECT of the session that has no consumer", clean.AwaitClose(), 0x80)
+		checkJSON(t, callAPI(t, harness.Connect(t, srv), "STREAM.INFO.$MQTT_sess", ""), "config.num_replicas=3")
 	})
-	clean := connect(t, srv, clean5("clean"))
-	harness.WaitUntil(t, "a clean session subscribes", func() bool { return clean.TrySubscribe("a", 1) == 1 })
-	harness.WaitUntil(t, "a clean session publishes", func() bool { return clean.TryPublish(packet{Topic: "a", QoS: 1}).Code == 0 })
-	startServer(2)
-	harness.WaitUntil(t, "the device is accepted", isAccepted)
-	check(t, "DISCONNECT of the session that has no consumer", clean.AwaitClose(), 0x80)
-	checkJSON(t, callAPI(t, harness.Connect(t, srv), "STREAM.INFO.$MQTT_sess", ""), "config.num_replicas=3")
 }
 
 // [Q-14]
