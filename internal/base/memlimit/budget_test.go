@@ -146,6 +146,20 @@ func TestOrderOfRefusals(t *testing.T) {
 	})
 }
 
+// After the limit has been lowered below what is kept, an operator can still connect, to purge.
+func TestLoweredLimitLeavesRoomForFew(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := limitTo256MiB(t)
+		guard.Load().leaveRoomForFew(215*mib, usableBytes(256*mib))
+		for keptMiB, want := range map[int64][2]bool{215: {true}, 230: {true, true}} {
+			h.keep(keptMiB * mib)
+			if got := [...]bool{IsFull(true), IsFull(false)}; got != want {
+				t.Errorf("with %d MiB, one of many and one of few are refused: %v", keptMiB, got)
+			}
+		}
+	})
+}
+
 // Newcomers cannot take the memory that queues hold.
 func TestQueuesCountAgainstNewcomers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

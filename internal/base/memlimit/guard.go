@@ -46,7 +46,7 @@ func IsFull(isOneOfMany bool) bool {
 	case isOneOfMany:
 		return g.exceeds(&g.keptBytes, g.exhaustedBytes-g.stepBytes*5/2) || g.exceeds(&g.dataBytes, g.exhaustedBytes)
 	}
-	return g.exceeds(&g.keptBytes, g.exhaustedBytes+g.stepBytes*2) || g.exceeds(&g.dataBytes, g.exhaustedBytes+g.stepBytes*3)
+	return g.exceeds(&g.keptBytes, g.fewBytes) || g.exceeds(&g.dataBytes, g.fewBytes+g.stepBytes)
 }
 
 // reservedBytes is the sum of all reservations.
@@ -77,6 +77,7 @@ type heapGuard struct {
 	shortBytes, exhaustedBytes, stepBytes int64
 	start                                 time.Time
 	readHeap                              func() heapSize // called with mu held
+	fewBytes                              int64           // the level for IsFull(false)
 	collect                               func()
 	collections                           group.Group
 
@@ -104,13 +105,21 @@ type heapSize struct{ live, withGarbage, besides int64 }
 func newHeapGuard(usable int64) *heapGuard {
 	reserve := reserveBytes(usable)
 	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/heap/stacks:bytes"}}
-	return &heapGuard{
+	g := &heapGuard{
 		shortBytes: usable - reserve, exhaustedBytes: usable - reserve/3*2, stepBytes: reserve / 8, start: time.Now(), collect: runtime.GC,
 		readHeap: func() heapSize {
 			metrics.Read(samples)
 			return heapSize{live: int64(samples[0].Value.Uint64()), withGarbage: int64(samples[1].Value.Uint64()), besides: int64(samples[2].Value.Uint64())}
 		},
 	}
+	g.leaveRoomForFew(0, usable)
+	return g
+}
+
+// leaveRoomForFew sets fewBytes. keptBytes may be beyond the other levels already, if the limit has been lowered. Users
+// must then still be able to come and purge.
+func (g *heapGuard) leaveRoomForFew(keptBytes, usable int64) {
+	g.fewBytes = min(max(g.exhaustedBytes, keptBytes)+g.stepBytes*2, usable+g.stepBytes*2)
 }
 
 // exceeds reports whether size, which is one of the guard's measurements, is larger than level bytes.

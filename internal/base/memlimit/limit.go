@@ -21,7 +21,9 @@ func GuardHeap(usable int64) {
 			debug.SetMemoryLimit(n)
 		}
 	}
+	var keptBytes int64
 	if old := guard.Load(); old != nil {
+		keptBytes = old.keptBytes.Load()
 		old.mu.Lock()
 		old.leaveToKernel = nil
 		old.mu.Unlock()
@@ -32,6 +34,7 @@ func GuardHeap(usable int64) {
 		return
 	}
 	g := newHeapGuard(usable)
+	g.leaveRoomForFew(keptBytes, usable)
 	g.leaveToKernel = func(n int64) { setSoftLimit(max(usable-n, usable/4)) }
 	guard.Store(g)
 }
