@@ -139,6 +139,7 @@ func TestAccountHashInJWT(t *testing.T) {
 
 	withLiteralDenial, _ := user(t, r.app, func(c *jwt.UserClaims) { c.Pub.Deny.Add("a.{{account-hash()}}") })
 	expectRefused(t, srv, withLiteralDenial)
+	harness.AwaitLog(t, srv, "works only in the template of a scoped signing key")
 }
 
 // An operator whose JWT has expired admits nobody, and fails the health check that asks, until a reload renews it.

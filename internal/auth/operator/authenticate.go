@@ -88,7 +88,11 @@ func (m *Manager) identifyUser(c *core.Conn, u *User) (*auth.Identity, error) {
 		return nil, err
 	}
 	id := &auth.Identity{Method: auth.ByJWT}
-	return id, a.fillIdentity(id, c, u, time.Now())
+	err = a.fillIdentity(id, c, u, time.Now())
+	if errors.Is(err, errHasFunction) && !m.hasLoggedFunction.Swap(true) {
+		m.Broker.Log().Errorf("A user of account %s is refused, because a subject that its JWT denies %v", account, errHasFunction)
+	}
+	return id, err
 }
 
 // fillIdentity checks u against the account's claims, and sets the fields of id that follow from these.

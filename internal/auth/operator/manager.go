@@ -48,14 +48,15 @@ type Config struct {
 type Manager struct {
 	Config
 
-	source         atomic.Pointer[Source] // nil until Open
-	fetches        singleflight.Group     // merges concurrent fetches of the same account's JWT
-	context        context.Context        // canceled by Stop
-	cancel         context.CancelFunc
-	callout        func(CalloutAccount) auth.Callout // nil unless Setfunc(CalloutAccount) auth.Callout was called
-	pinnedAccounts atomic.Pointer[[]string]          // the only accounts whose users may connect; empty allows all
-	sentinel       atomic.Pointer[string]            // the user JWT for clients that present no JWT
-	loggedExpiry   atomic.Value                      // the text of the latest error from checkIssuerExpiry
+	source            atomic.Pointer[Source] // nil until Open
+	fetches           singleflight.Group     // merges concurrent fetches of the same account's JWT
+	context           context.Context        // canceled by Stop
+	cancel            context.CancelFunc
+	callout           func(CalloutAccount) auth.Callout // nil unless Setfunc(CalloutAccount) auth.Callout was called
+	pinnedAccounts    atomic.Pointer[[]string]          // the only accounts whose users may connect; empty allows all
+	sentinel          atomic.Pointer[string]            // the user JWT for clients that present no JWT
+	loggedExpiry      atomic.Value                      // the text of the latest error from checkIssuerExpiry
+	hasLoggedFunction atomic.Bool                       // a login has failed with errHasFunction
 
 	mu       sync.Mutex          // guards the fields below; also held while claims are applied to a core.Account
 	accounts map[string]*account // the loaded accounts, by public key

@@ -193,11 +193,13 @@ func (a *account) compilePermissions(l *jwt.UserPermissionLimits) (*access.Permi
 	return p, nil
 }
 
+var errHasFunction = errors.New("has a function, which works only in the template of a scoped signing key")
+
 // checkDenied returns an error if a denied subject has a function. As literal text, it would deny nothing.
 func checkDenied(r access.Rules) error {
 	for _, s := range slices.Concat(r.PublishDeny, r.SubscribeDeny) {
 		if subject.HasFunction(s) {
-			return fmt.Errorf("the denied subject %q has a function, which works only in the template of a scoped signing key", s)
+			return fmt.Errorf("the denied subject %q %w", s, errHasFunction)
 		}
 	}
 	return nil
