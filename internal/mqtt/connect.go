@@ -165,7 +165,8 @@ func (c *Conn) startSession(will *packet.Publish) (present bool, e *packet.Error
 func (c *Conn) refuseIfNeedsPersistence(will *packet.Publish) *packet.Error {
 	switch {
 	case c.requestedExpiry != 0 && c.version != packet.V5:
-		return packet.NewError(packet.ServerUnavailable, "a persistent session needs JetStream: enable it for the account, or connect with Clean Session")
+		return packet.NewError(packet.ServerUnavailable,
+			"a persistent session needs JetStream: enable it for the account and remove \"persistence: false\", or connect with Clean Session")
 	case will != nil && will.Retain && c.version == packet.V5:
 		return errRetainUnavailable
 	}
