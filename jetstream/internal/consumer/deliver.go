@@ -232,8 +232,8 @@ func (c *Consumer) advancePastDelivery(d delivery) {
 // ackSubject returns the reply subject of a delivery. [J-36]
 //
 //	$JS.ACK.<address>.<deliveries>.<stream seq>.<consumer seq>.<time>.<pending>
-func (c *Consumer) ackSubject(d delivery, consumerSeq, pending uint64) []byte {
-	b := append(append(c.subjectBuf[:0], protocol.AckPrefix...), c.ackAddress()...)
+func (c *Consumer) ackSubject(address string, d delivery, consumerSeq, pending uint64) []byte {
+	b := append(append(c.subjectBuf[:0], protocol.AckPrefix...), address...)
 	for _, n := range [...]uint64{d.count, d.seq, consumerSeq} {
 		b = strconv.AppendUint(append(b, '.'), n, 10)
 	}

@@ -22,8 +22,8 @@ func FuzzAckSubject(f *testing.F) {
 		c := &Consumer{env: &Env{Stream: in, Account: account}, name: name}
 		c.record.Time = max(at, 0)
 		plain, full := c.env.identifiers(name)
-		for _, c.plainAddress = range []string{plain, full} {
-			got, ok := acksubject.Parse(c.ackSubject(delivery{seq: seq, count: count}, consumerSeq, pending))
+		for _, address := range []string{plain, full} {
+			got, ok := acksubject.Parse(c.ackSubject(address, delivery{seq: seq, count: count}, consumerSeq, pending))
 			if want := (acksubject.Numbers{Deliveries: count, StreamSeq: seq, ConsumerSeq: consumerSeq, Time: c.record.Time, Pending: pending}); !ok ||
 				got != want {
 				t.Errorf("%+v came back as %+v, %v", want, got, ok)

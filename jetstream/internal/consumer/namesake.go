@@ -9,12 +9,13 @@ import (
 
 	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/pubsub/acksubject"
+	"github.com/midge-nats/midge/internal/pubsub/sublist"
 )
 
-// namesakeCache is the result of hasNamesake.
+// namesakeCache is the result of listNamesakes.
 type namesakeCache struct {
-	generation uint64 // of the account's subscriptions
-	exists     bool
+	generation uint64               // of the account's subscriptions
+	subs       []*core.Subscription // the namesakes' subscriptions to plain ack subjects
 }
 
 // handleKeptAck handles an acknowledgement for which core.Msg.IsKeptFromLeafnodes holds. One that this consumer does
@@ -31,7 +32,7 @@ func (c *Consumer) handleKeptAck(m *Message) {
 // isAckForNamesake reports whether an acknowledgement names a message that this consumer has not delivered, although a
 // namesake may have. That takes a read, which other consumers are spared.
 func (c *Consumer) isAckForNamesake(t acksubject.Numbers) bool {
-	return c.hasNamesake() && (t.StreamSeq > c.state.State().Delivered.Stream || c.namesOtherMessage(t))
+	return len(c.listNamesakes()) > 0 && (t.StreamSeq > c.state.State().Delivered.Stream || c.namesOtherMessage(t))
 }
 
 // namesOtherMessage reports whether the timestamp in an ack subject is not that of the stream's message.
@@ -43,20 +44,45 @@ func (c *Consumer) namesOtherMessage(t acksubject.Numbers) bool {
 	return c.env.Messages.Load(t.StreamSeq, &c.record) == nil && c.record.Time != t.Time
 }
 
-// hasNamesake reports whether somebody behind a leafnode connection has the consumer's subscription to plain ack
-// subjects. Another server of this cluster has it only as a former leader.
-func (c *Consumer) hasNamesake() bool {
-	subs := c.env.Account.Sublist()
-	generation := subs.Generation()
-	if generation == c.namesake.generation || len(c.subs) == 0 {
-		return c.namesake.exists
+// ackAddressFor returns the address for a delivery to the subject dest. If that leads into the domain of a namesake, it
+// is the full one. The namesake gets the acknowledgement first, and may be waiting for an equal one.
+func (c *Consumer) ackAddressFor(dest []byte) string {
+	namesakes := c.listNamesakes()
+	if len(namesakes) == 0 {
+		return c.ackAddress()
 	}
-	c.namesake = namesakeCache{generation: generation}
-	if pattern := c.subs[0].Subject(); subs.CountPlain(pattern) > 1 {
-		anyAck := strings.TrimSuffix(pattern, plainAckTokens) + ".1.1.1.1.1"
-		c.namesake.exists = slices.ContainsFunc(subs.MatchUncounted([]byte(anyAck)).Plain, func(sub *core.Subscription) bool {
-			return sub.Subject() == pattern && sub.IsBehindLeafnode()
+	isWithNamesake := func(sub *core.Subscription) bool {
+		return sub.IsBehindLeafnode() && slices.ContainsFunc(namesakes, func(namesake *core.Subscription) bool {
+			return namesake.Conn() == sub.Conn() && namesake.OriginCluster() == sub.OriginCluster()
 		})
 	}
-	return c.namesake.exists
+	r := c.env.Account.Sublist().MatchUncounted(core.TrimGatewayPrefix(dest))
+	hasMember := func(g sublist.Group[*core.Subscription]) bool { return slices.ContainsFunc(g.Members, isWithNamesake) }
+	isReceiver := func(sub *core.Subscription) bool { return !sub.IsEavesdropper() && isWithNamesake(sub) }
+	if slices.ContainsFunc(r.Plain, isReceiver) || slices.ContainsFunc(r.Queues, hasMember) {
+		return c.fullAddress
+	}
+	return c.ackAddress()
+}
+
+// listNamesakes returns the subscriptions behind leafnode connections that equal the consumer's to plain ack subjects.
+// Another server of this cluster has one only as a former leader.
+func (c *Consumer) listNamesakes() []*core.Subscription {
+	subs := c.env.Account.Sublist()
+	generation := subs.Generation()
+	if generation == c.namesake.generation || len(c.subs) == 0 || !c.ExpectsAcks() {
+		return c.namesake.subs
+	}
+	c.namesake = namesakeCache{generation: generation}
+	pattern := c.subs[0].Subject()
+	if subs.CountPlain(pattern) < 2 {
+		return nil
+	}
+	anyAck := strings.TrimSuffix(pattern, plainAckTokens) + ".1.1.1.1.1"
+	for _, sub := range subs.MatchUncounted([]byte(anyAck)).Plain {
+		if sub.Subject() == pattern && sub.IsBehindLeafnode() {
+			c.namesake.subs = append(c.namesake.subs, sub)
+		}
+	}
+	return c.namesake.subs
 }

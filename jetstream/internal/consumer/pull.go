@@ -245,7 +245,7 @@ func (q *pullQueue) send(c *Consumer, d delivery) {
 	}
 	header, payload := c.deliveryHeaderAndPayload()
 	id, header := q.pin.addPinHeader(c, p, header)
-	reply := c.ackSubject(d, seq, pending)
+	reply := c.ackSubject(c.ackAddressFor(p.reply), d, seq, pending)
 	size := len(c.record.Subject) + len(reply) + len(header) + len(payload)
 	if p.MaxBytes > 0 && size > p.bytesLeft {
 		if p.delivered == 0 {

@@ -204,7 +204,7 @@ func (p *pushState) send(d delivery) bool {
 		pending--
 	}
 	header, payload := c.deliveryHeaderAndPayload()
-	reply := c.ackSubject(d, seq, pending)
+	reply := c.ackSubject(c.ackAddressFor(p.subject), d, seq, pending)
 	size := len(c.record.Subject) + len(reply) + len(header) + len(payload)
 	if p.deferForRateLimit(size) {
 		return false

@@ -4,8 +4,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/base/memlimit"
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )

@@ -99,6 +99,9 @@ func TestAckCountsForItsOwnConsumer(t *testing.T) {
 		{"from the edge to the hub", atEdge, "hub", "edge", false},
 		{"from the hub to the edge", atHub, "edge", "hub", false},
 		{"through the hub to the edge", atPlainLeaf, "edge", "hub", false},
+		{"from the edge to the hub, both pending", atEdge, "hub", "edge", true},
+		{"from the hub to the edge, both pending", atHub, "edge", "hub", true},
+		{"through the hub to the edge, both pending", atPlainLeaf, "edge", "hub", true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
