@@ -35,6 +35,10 @@ const retryPause = 25 * time.Millisecond
 // just failed gets no response. The timeout doubles with each such attempt, up to requestTimeout.
 const firstAttemptTimeout = time.Second
 
+// slowAttemptTimeout takes the place of firstAttemptTimeout while responses are late. A repeat would then only double
+// the work.
+const slowAttemptTimeout = maxOutage / 4
+
 // apiError is the error in a response of JetStream.
 type apiError struct {
 	Status      int    `json:"code"`
@@ -183,8 +187,21 @@ func (a *account) requestJetStreamAPI(s *stream, deadline time.Time, endpoint st
 
 // roundTripWithRetry sends an idempotent request, and repeats it after temporary failures until its deadline. [Q-40]
 func (a *account) roundTripWithRetry(template request) (resp response, err error) {
-	start := time.Now()
-	isUrgent := template.deadline.Sub(start) < a.server.settings.Load().APITimeout/2 // the caller has chosen to give up early
+	// granted leaves out the time in queues, which roundTrip adds to the deadline.
+	granted := time.Until(template.deadline)
+	isUrgent := granted < a.server.settings.Load().APITimeout/2 // the caller has chosen to give up early
+	extendIfSlow := func() {
+		if isUrgent || !a.isSlow() {
+			return
+		}
+		template.deadline = template.deadline.Add(max(maxOutage-granted, 0))
+		granted = maxOutage
+		if isWithin(&a.wasLateAt, maxOutage) { // JetStream works, however long its queue is
+			end := time.Now().Add(maxOutage - mono.Since(a.wasLateAt.Load()))
+			template.deadline = template.deadline.Add(max(end.Sub(template.deadline), 0))
+		}
+	}
+	extendIfSlow()
 	for timeout := firstAttemptTimeout; ; {
 		var payload []byte
 		attemptedAt := time.Now()
@@ -194,11 +211,9 @@ func (a *account) roundTripWithRetry(template request) (resp response, err error
 		}
 		switch {
 		case errors.Is(err, errTimeout):
-			total := a.requestTimeout(a.isSlow())
-			timeout = min(2*timeout, max(total, firstAttemptTimeout))
-			if end := start.Add(total); !isUrgent && end.After(template.deadline) {
-				template.deadline = end
-			}
+			timeout = min(2*timeout, max(a.requestTimeout(a.isSlow()), firstAttemptTimeout))
+		case hasCode(err, codeTooManyRequests):
+			a.wasFullAt.Store(mono.Now())
 		case template.stream != nil && hasCode(err, codeStreamNotFound):
 			template.stream.ready.Store(false)
 		case isNoJetStream(err):
@@ -208,12 +223,13 @@ func (a *account) roundTripWithRetry(template request) (resp response, err error
 			a.noJetStreamAt.Store(0)
 			a.respondedAt.Store(mono.Now())
 			if time.Since(attemptedAt) >= firstAttemptTimeout {
-				a.wasSlowAt.Store(mono.Now())
+				a.wasLateAt.Store(mono.Now())
 			}
 			return resp, err
 		case !isTemporary(err):
 			return resp, err
 		}
+		extendIfSlow()
 		if time.Until(template.deadline) < retryPause || !a.server.sleepUnlessStopped(retryPause) {
 			return resp, err
 		}
@@ -226,6 +242,9 @@ func (a *account) roundTripWithRetry(template request) (resp response, err error
 // requests ahead time out.
 func (a *account) acquireRequestSlot(slots chan<- struct{}, deadline time.Time) time.Time {
 	start := mono.Now()
+	if len(slots) == cap(slots) {
+		a.wasFullAt.Store(start) // the spike may fill a route, so that even the first response is late
+	}
 	slots <- struct{}{}
 	return deadline.Add(max(a.respondedAt.Load().Sub(start), 0))
 }
@@ -235,11 +254,17 @@ func (a *account) acquireRequestSlot(slots chan<- struct{}, deadline time.Time) 
 func (a *account) roundTrip(template *request, timeout time.Duration) (payload []byte, err error) {
 	// The requests that create a stream take no slot, because the holders of all slots may be waiting for them.
 	if template.stream != nil {
+		queuedAt := time.Now()
 		template.deadline = a.acquireRequestSlot(a.requestSlots, template.deadline)
 		defer func() { <-a.requestSlots }()
 		if time.Now().After(template.deadline) {
 			return nil, errTimeout
 		}
+		// Behind a long queue, a response is more likely late than lost, and a repeat would have to queue again.
+		timeout = max(timeout, min(time.Since(queuedAt), slowAttemptTimeout))
+	}
+	if isWithin(&a.wasLateAt, slowAttemptTimeout) {
+		timeout = max(timeout, slowAttemptTimeout)
 	}
 	r := *template
 	r.patience = min(timeout, time.Until(r.deadline))

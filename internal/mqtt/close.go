@@ -138,7 +138,7 @@ func (c *Conn) cleanUpAfterClose(reason protocol.CloseReason) {
 		c.scheduleWill()
 	}
 	c.awaitAckQueueAtMost(0) // the client's next connection must not publish before these messages are stored
-	c.awaitPreviousConn(c.server.settings.Load().APITimeout)
+	c.awaitPreviousSession()
 	if c.session != nil {
 		if len(open) > 0 && c.sessionLifetime() == 0 { // a client that has acknowledged everything is not behind
 			c.countPendingAsDropped(why)

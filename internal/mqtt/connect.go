@@ -180,6 +180,13 @@ func (c *Conn) awaitPreviousConn(timeout time.Duration) {
 	}
 }
 
+// awaitPreviousSession is like awaitPreviousConn, but also waits out busy streams. Going on would repeat the work that
+// the previous connection has queued, and each would make the other's writes fail.
+func (c *Conn) awaitPreviousSession() {
+	c.awaitPreviousConn(c.server.settings.Load().APITimeout)
+	c.account.awaitWhileSlow(c.previousEnd)
+}
+
 // connackProperties returns the properties of a successful CONNACK.
 func (c *Conn) connackProperties(assignedID bool) (props packet.Properties) {
 	if assignedID {

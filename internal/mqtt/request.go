@@ -197,7 +197,7 @@ func (a *account) handleResponse(p *core.Publisher, _ *core.Subscription, m *cor
 
 // noteLateResponse records that the API has responded to a request that had timed out, and so is slow but working.
 func (a *account) noteLateResponse(id uint64) {
-	a.wasSlowAt.Store(mono.Now())
+	a.wasLateAt.Store(mono.Now())
 	a.requests.mu.Lock()
 	defer a.requests.mu.Unlock()
 	a.requests.noteAnsweredLocked(id)
@@ -297,8 +297,22 @@ func (a *account) requestTimeout(isWorking bool) time.Duration {
 	return timeout
 }
 
-// isSlow reports whether JetStream has lately responded, but late.
+// isSlow reports whether JetStream has lately responded late, or has had more requests than it could take.
 func (a *account) isSlow() bool {
-	at := a.wasSlowAt.Load()
-	return at != 0 && mono.Since(at) < maxOutage
+	return isWithin(&a.wasLateAt, maxOutage) || isWithin(&a.wasFullAt, maxOutage)
+}
+
+// isWithin reports whether event has been set, and to a time less than d ago.
+func isWithin(event *mono.Atomic, d time.Duration) bool {
+	at := event.Load()
+	return at != 0 && mono.Since(at) < d
+}
+
+// awaitWhileSlow waits until done is closed, for as long as JetStream is slow. done may be nil.
+func (a *account) awaitWhileSlow(done <-chan struct{}) {
+	for done != nil && a.isSlow() && !a.server.isAborted() {
+		if a.server.await(done, slowAttemptTimeout) {
+			return
+		}
+	}
 }

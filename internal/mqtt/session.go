@@ -53,7 +53,7 @@ func (c *Conn) discardStoredSession() {
 	a.mu.Unlock()
 	c.server.deps.Broker.Go("mqtt discard", func() {
 		defer close(by.tried)
-		c.awaitPreviousConn(c.server.settings.Load().APITimeout)
+		c.awaitPreviousSession()
 		if err := a.removeDiscardedSession(c.clientID, by); err != nil {
 			c.server.log.Debugf("%s - MQTT: a stored session will be removed later: %v", c.conn, err)
 		}
@@ -63,7 +63,7 @@ func (c *Conn) discardStoredSession() {
 
 // removeDiscardedSession removes the stored session of a client ID on behalf of a clean CONNECT.
 func (a *account) removeDiscardedSession(clientID string, by cleanConnect) error {
-	for {
+	for a.isDiscardedBy(clientID, by) {
 		s, err := a.loadSession(clientID)
 		a.mu.Lock()
 		isDue := a.discarded[clientID] == by
@@ -90,17 +90,28 @@ func (a *account) removeDiscardedSession(clientID string, by cleanConnect) error
 		a.mu.Unlock()
 		return nil
 	}
+	return nil
+}
+
+// isDiscardedBy reports whether the removal of a client ID's stored session is still up to the given CONNECT.
+func (a *account) isDiscardedBy(clientID string, by cleanConnect) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.discarded[clientID] == by
 }
 
 // openSession creates or resumes the stored session, and reports whether it resumed one. If there is nothing to
 // resume and creates is false, it leaves c.session nil.
 func (c *Conn) openSession(creates bool) (present bool, err error) {
 	a := c.account
-	c.awaitPreviousConn(c.server.settings.Load().APITimeout)
+	c.awaitPreviousSession()
 	a.mu.Lock()
 	discardedBy, discarded := a.discarded[c.clientID]
 	delete(a.discarded, c.clientID)
 	a.mu.Unlock()
+	if discardedBy.token == c.token {
+		a.awaitWhileSlow(discardedBy.tried) // the CONNECT may have begun to remove the session
+	}
 	err = errRecordChanged
 	for start := time.Now(); errors.Is(err, errRecordChanged) && !c.isClosing(); {
 		present, err = c.claimSession(c.cleanStart || discarded || c.accepted.Load(), creates, time.Since(start) < takeoverWait)

@@ -72,7 +72,7 @@ func (c *Conn) createCleanSession(needsRecord bool) error {
 	case a.messages.isRefused.Load() && !a.messages.isReachable():
 		return errStreamNotCreated
 	case !a.messages.ready.Load():
-		if err := a.messages.ensureExists(); err != nil {
+		if err := a.messages.ensureExistsJointly(); err != nil {
 			return err
 		}
 	}

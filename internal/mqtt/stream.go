@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/singleflight"
+
 	"github.com/midge-nats/midge/internal/core"
 )
 
@@ -62,7 +64,8 @@ type stream struct {
 	isRefused atomic.Bool           // the latest definite result of ensureExists was errStreamNotCreated
 	createErr atomic.Pointer[error] // the latest errStreamNotCreated
 
-	lane requestLane
+	lane   requestLane
+	checks singleflight.Group // see ensureExistsJointly
 
 	mu           sync.Mutex // guards the fields below
 	isSending    bool       // a goroutine runs sendBacklog
@@ -218,6 +221,18 @@ func (s *stream) ensureExists() (err error) {
 		return a.upgradeRetainedStream(info.Config)
 	}
 	return err
+}
+
+// ensureExistsJointly is like ensureExists, but concurrent callers share a call. A busy stream is often not ready, and
+// a request for each client would make it busier.
+func (s *stream) ensureExistsJointly() error {
+	for end := s.account.requestDeadline(); ; {
+		_, err, isShared := s.checks.Do("", func() (any, error) { return nil, s.ensureExists() })
+		hasJoinedLate := isShared && time.Until(end) > firstAttemptTimeout
+		if !isTemporary(err) || !hasJoinedLate || !s.account.server.sleepUnlessStopped(retryPause) {
+			return err
+		}
+	}
 }
 
 // createMessageStreams creates the streams that hold the messages of the account's devices, unless that has been done,

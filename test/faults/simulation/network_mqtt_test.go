@@ -274,6 +274,40 @@ func TestFleetWaitsForBusyStreams(t *testing.T) {
 	})
 }
 
+// A fleet with clean sessions loses its connections, and returns to a server whose routes are slow.
+func TestFleetWaitsForABusyCluster(t *testing.T) {
+	for name, returnsTo := range map[string]int{"same server": 1, "other server": 2} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				c := newMQTTCluster(t)
+				devices := make([]*harness.Device, 300)
+				for i := range devices {
+					devices[i] = c.nodes[1].connectDevice(harness.MQTTOptions{ID: fmt.Sprint("d", i)}).Subscribe(fmt.Sprint("to/", i), 1)
+				}
+				c.nodes[returnsTo].limitLinks(30_000, time.Millisecond)
+				began := time.Now()
+				var fleet sync.WaitGroup
+				for i, d := range devices {
+					d.CloseAbruptly()
+					time.Sleep(time.Millisecond) // the listener's backlog is short
+					fleet.Go(func() {
+						d := c.nodes[returnsTo].connectDevice(harness.MQTTOptions{ID: fmt.Sprint("d", i)})
+						d.Timeout = time.Hour
+						d.MustSend(harness.MQTTPacket{Type: harness.MQTTSubscribe, ID: 1, Topic: fmt.Sprint("to/", i), QoS: 1})
+						if p, err := d.Receive(); err != nil || p.Code != 1 {
+							t.Errorf("device %d has got %+v, %v after %v", i, p, err, time.Since(began))
+						}
+					})
+				}
+				fleet.Wait()
+				c.await("the end of the old consumers", 10*time.Minute, func() bool {
+					return c.nodes[0].countMQTTConsumers() == len(devices)
+				})
+			})
+		})
+	}
+}
+
 // The last member's server stalls or dies after each step of leaving, and a member joins elsewhere meanwhile.
 func TestWorkerJoinsWhileTheLastOneLeaves(t *testing.T) {
 	const shared, roundTrip, numSteps = "$share/g/jobs", 20 * time.Millisecond, 10
