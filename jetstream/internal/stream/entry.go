@@ -34,6 +34,7 @@ import (
 //	flagFastBatch: the progress of a fast batch
 //	flagAttempt:   a proxy.Record
 //	flagOutcomes:  the stream's outcomes (see outcomes.go)
+//	flagLostSeq:   the sequence that the leader has yet to skip to; only in snapshots
 //	flagRequest:   the ID of an API request; no longer written
 //
 // The form lets a server skip a kind that it does not know: it takes the change for the removal of a consumer that does
@@ -47,6 +48,7 @@ type metadataChange struct {
 	Attempt   *proxy.Record         // for metadataAttempt
 	FastBatch *fastBatchProgress    // for metadataFastBatch
 	Outcomes  []byte                // for metadataOutcomes
+	LostSeq   uint64                // for metadataLostSeq
 }
 
 // metadataKind identifies the kind of state that a metadataChange carries.
@@ -62,6 +64,7 @@ const (
 	metadataFastBatch                         // the progress of a fast batch; encoded as metadataConsumer
 	metadataAttempt                           // an API request from a proxy; encoded as metadataConsumer
 	metadataOutcomes                          // what has become of messages; encoded as metadataConsumer
+	metadataLostSeq                           // see Stream.findLostSeq; encoded as metadataConsumer
 )
 
 const (
@@ -74,11 +77,13 @@ const (
 	flagFastBatch  = 8  // the record is about a fast batch instead of a consumer
 	flagAttempt    = 16 // the record is about a proxy's attempt instead of a consumer
 	flagOutcomes   = 32 // the record has the stream's outcomes instead of a consumer
+	flagLostSeq    = 64 // the record has a sequence to skip instead of a consumer
 
 	// These are not valid consumer names, because they contain a dot.
 	fastBatchRecordName = "fast.batch"
 	attemptRecordName   = "api.attempt"
 	outcomesRecordName  = "stream.outcomes"
+	lostSeqRecordName   = "stream.lost"
 
 	requestIDBytes = 8
 )
@@ -110,6 +115,11 @@ func encodeEntry(metadata []metadataChange, changes []byte) ([]byte, error) {
 		if n.Kind == metadataOutcomes {
 			b = text(append(b, byte(metadataConsumer), flagShortLived|flagRemoved|flagOutcomes), outcomesRecordName)
 			b = store.AppendText(b, n.Outcomes)
+			continue
+		}
+		if n.Kind == metadataLostSeq {
+			b = text(append(b, byte(metadataConsumer), flagShortLived|flagRemoved|flagLostSeq), lostSeqRecordName)
+			b = store.AppendText(b, u(nil, n.LostSeq))
 			continue
 		}
 		b = append(b, byte(n.Kind))
@@ -169,6 +179,11 @@ func ParseEntry(b []byte) (metadata []metadataChange, changes []byte, err error)
 			}
 			if flags&flagOutcomes != 0 {
 				n = metadataChange{Kind: metadataOutcomes, Outcomes: bytes.Clone(text)}
+				break
+			}
+			if flags&flagLostSeq != 0 {
+				seq, size := binary.Uvarint(text)
+				n, v.Bad = metadataChange{Kind: metadataLostSeq, LostSeq: seq}, v.Bad || size <= 0
 				break
 			}
 			n.Consumer = layout.ConsumerRecord{Name: string(name), Passing: flags&flagShortLived != 0}

@@ -22,13 +22,32 @@ func (sm *StateMachine) NoteMessagesMayBeLost() {
 	}
 }
 
+// findLostSeq returns the highest sequence that a lost message can have had, as far as this replica knows.
+func (s *Stream) findLostSeq() uint64 {
+	if s.Memory == nil {
+		return s.lostSeq
+	}
+	return max(s.lostSeq, s.Memory.lostSeq.Load())
+}
+
+// inheritLostSeq takes over the skip that the sender of a memory stream's snapshot has yet to make. The snapshot lets
+// this replica win the next election, and the sender may fail before it has skipped.
+func (s *Stream) inheritLostSeq(seq uint64) {
+	m := s.Memory
+	if m == nil {
+		return
+	}
+	s.lostSeq = max(s.lostSeq, seq)
+	meta := m.load()
+	meta.ReservedSeq = max(meta.ReservedSeq, seq)
+	m.store(meta)
+	m.lostSeq.Store(meta.ReservedSeq)
+}
+
 // SkipLostSeqs makes a stream continue after the sequences of the messages that were lost. Call it before the consumers
 // are opened.
 func (s *Stream) SkipLostSeqs() {
-	last := s.lostSeq
-	if m := s.Memory; m != nil {
-		last = max(last, m.lostSeq.Load())
-	}
+	last := s.findLostSeq()
 	if last <= s.lastSeq {
 		return
 	}

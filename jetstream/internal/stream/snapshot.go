@@ -128,6 +128,9 @@ func (s *Stream) snapshotMetadata() ([]metadataChange, error) {
 	if o := s.outcomes.latest.Load(); o != nil {
 		metadata = append(metadata, metadataChange{Kind: metadataOutcomes, Outcomes: o.text})
 	}
+	if seq := s.findLostSeq(); s.Memory != nil && seq > s.Messages.State().LastSeq {
+		metadata = append(metadata, metadataChange{Kind: metadataLostSeq, LostSeq: seq})
+	}
 	metadata = s.appendRequestRecords(metadata)
 	return append(metadata, metadataChange{Kind: metadataMsgID, ID: msgid.Record{ID: string(s.dedupe.Last())}}), nil
 }
@@ -201,6 +204,8 @@ func (sm *StateMachine) installMetadataPart(part []byte) (request []byte, err er
 			if err := s.configure(n.Config); err != nil {
 				return nil, err
 			}
+		case n.Kind == metadataLostSeq:
+			s.inheritLostSeq(n.LostSeq)
 		case n.Kind == metadataMsgID && n.ID.Seq == 0:
 			s.dedupe.SetLast([]byte(n.ID.ID))
 		case n.Kind == metadataMsgID:
