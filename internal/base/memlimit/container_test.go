@@ -102,7 +102,7 @@ func measureHeadroom() int64 {
 
 // The files of a store in a tmpfs count as they are written, also where the kernel has no statistics.
 func TestStoreInMemoryCounts(t *testing.T) {
-	dir, err := os.MkdirTemp("/dev/shm", "midge")
+	dir, err := os.MkdirTemp("/dev/shm", "midge") //nolint:usetesting // it has to be in a tmpfs
 	if err != nil {
 		t.Skip("no tmpfs:", err)
 	}

@@ -9,5 +9,5 @@ func readMemoryFileSystem(dir string) (usedBytes int64, isInMemory bool) {
 	if unix.Statfs(dir, &st) != nil || (uint32(st.Type) != unix.TMPFS_MAGIC && uint32(st.Type) != unix.RAMFS_MAGIC) {
 		return 0, false
 	}
-	return int64(st.Blocks-st.Bfree) * int64(st.Bsize), true
+	return int64((st.Blocks - st.Bfree) * uint64(st.Bsize)), true
 }

@@ -89,7 +89,7 @@ func TestStoresCostWhatTheyHold(t *testing.T) {
 			maintain(s)
 			maintain(s)
 			state := s.State()
-			most := int(state.Bytes)*3/2 + int(state.Subjects)*250 + 64<<10
+			most := int(state.Bytes)*3/2 + state.Subjects*250 + 64<<10
 			if got := testutil.LiveHeapBytes() - before; got > most {
 				t.Errorf("%s store, %s: %d bytes of messages take %d, want at most %d", kind, name, state.Bytes, got, most)
 			}
