@@ -210,7 +210,7 @@ func TestMQTTMessageExpiry(t *testing.T) {
 				f.t.Errorf("got %+v, want the topic long with 40 seconds left", p)
 			}
 		}
-		f.expectStored(3, 2) // two sessions and one retained message
+		f.expectStored(2, 2) // the persistent session and one retained message
 	})
 }
 
