@@ -114,11 +114,26 @@ func TestStoreInMemoryCounts(t *testing.T) {
 	}
 	enterContainer(t).write(limitFile, 512*mib)
 	write("old")
-	if !CountStore(dir) {
-		t.Skip("/dev/shm is no tmpfs")
+	// Other programs use the file system too, so each step is repeated until its use has stood still meanwhile.
+	measureUse := func(step func()) int64 {
+		for {
+			before, _ := readMemoryFileSystem(dir)
+			step()
+			if after, _ := readMemoryFileSystem(dir); after == before {
+				return before
+			}
+		}
 	}
+	before := measureUse(func() {
+		storeDir.Store(nil)
+		if !CountStore(dir) {
+			t.Skip("/dev/shm is no tmpfs")
+		}
+	})
 	write("new")
-	if got := countKernelBytes() / mib; got < 30 || got > 34 {
-		t.Errorf("32 MiB of files count as %d", got)
+	var got int64
+	growth := measureUse(func() { got = countKernelBytes() }) - before
+	if want := max(16*mib+growth, 0); got < want-2*mib || got > want+2*mib {
+		t.Errorf("16 MiB of files, and %d MiB of growth, count as %d MiB", growth/mib, got/mib)
 	}
 }
