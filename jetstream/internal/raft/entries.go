@@ -246,7 +246,7 @@ func (g *Group) writeLog(m *pb.Message) {
 
 // deliverDeferredReply delivers a response that was waiting for a write: to another member, or to the local Raft node.
 func (g *Group) deliverDeferredReply(m *pb.Message) {
-	if g.err != nil {
+	if g.err != nil || g.awaitsReopening() {
 		return
 	}
 	if m.GetTo() == g.id {
@@ -362,7 +362,7 @@ func (g *Group) send(m *pb.Message) {
 		m.Index = new(g.applied)
 	}
 	if m.GetType() == pb.MsgVoteResp && g.suspectsLoss {
-		m.Index = new(uint64(1)) // unused by etcd/raft; see loss.go
+		m.Index = new(g.termAtFailure()) // unused by etcd/raft; see loss.go
 	}
 	if m.GetType() == pb.MsgHeartbeatResp && g.catchUp.needed {
 		m.Reject = new(true) // unused by etcd/raft; see recordSnapshotNeed
@@ -426,8 +426,7 @@ func (g *Group) mustSendCommitIndexNow(m *pb.Message) bool {
 // instead.
 func (g *Group) CompactLog(index uint64) error {
 	index = min(index, g.applied, g.compactableIndex())
-	awaitsReset := g.recovery != nil && g.recovery.resetPending
-	if g.err != nil || index <= g.log.LastCompacted().Index || awaitsReset {
+	if g.err != nil || index <= g.log.LastCompacted().Index || g.awaitsReopening() {
 		return g.err
 	}
 	g.saved.members = g.membersAt(index)

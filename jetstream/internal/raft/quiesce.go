@@ -284,6 +284,9 @@ func (g *Group) receiveMessage(p *peer, m *pb.Message) {
 	case pb.MsgVoteResp:
 		if m.GetIndex() != 0 && !m.GetReject() && !g.leads {
 			g.noteLoss()
+			if g.dropIfReplaced(m.GetIndex()) {
+				return
+			}
 		}
 	case pb.MsgTimeoutNow:
 		if g.catchUp.needed {

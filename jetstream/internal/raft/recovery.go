@@ -435,14 +435,23 @@ func (g *Group) resetLogAndReopen(at journal.LogPosition, stateMachineIndex uint
 	g.saved.members = g.members
 	g.saved.commit = at.Index
 	g.stateMachineIndex = stateMachineIndex
+	g.reopenAfter(g.log.Reset(at, appendPersistentState(nil, &g.saved)))
+}
+
+// reopenAfter suspends a recovering member until a change of its log is written, and then reopens the group. The err
+// argument is the result of that change.
+func (g *Group) reopenAfter(err error) {
 	g.recovery.resetPending = true
-	if err := g.log.Reset(at, appendPersistentState(nil, &g.saved)); err != nil {
+	if err != nil {
 		g.stopLocally(fmt.Errorf("group %s: %w", g.name, err))
 		return
 	}
 	g.host.nextBatch.groupsToReopen = append(g.host.nextBatch.groupsToReopen, g)
 	g.pendingBatch = g.host.nextBatch
 }
+
+// awaitsReopening reports whether the group is suspended by reopenAfter.
+func (g *Group) awaitsReopening() bool { return g.recovery != nil && g.recovery.resetPending }
 
 // endRecovery records that this member has recovered everything it may have lost.
 func (g *Group) endRecovery() {

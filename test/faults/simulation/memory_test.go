@@ -331,6 +331,35 @@ func TestStaleMemoryReplicaSkipsLostSequences(t *testing.T) {
 	}
 }
 
+// A leader that is cut off keeps messages that it cannot commit, while the others give their sequences to other
+// messages, and then lose those. The retry of such a message must not be acknowledged with its old sequence. [JC-59]
+func TestReplacedMemoryEntriesStayUncommitted(t *testing.T) {
+	for _, servers := range []int{3, 5} {
+		runMemoryScene(t, servers, object{"num_replicas": servers}, func(c *memoryScene) {
+			minority, majority := c.machines[:servers/2], c.machines[servers/2:]
+			c.leadFrom(minority[0])
+			c.sleep(time.Second)
+			end := c.isolate(minority...)
+			pending := nats.NewMsg("m.pending")
+			pending.Header.Set(nats.MsgIdHdr, "pending")
+			if seq := c.send(minority[0].process.Load().app.Load(), pending).Seq; seq != 0 {
+				c.fail("a minority acknowledges the sequence %d", seq)
+			}
+			c.leadFrom(majority[0])
+			c.lastSeq = c.send(majority[0].process.Load().app.Load(), nats.NewMsg("m.other")).Seq
+			if c.lastSeq != 4 {
+				c.fail("the majority acknowledges the sequence %d, want 4", c.lastSeq)
+			}
+			c.restart(majority...)
+			end()
+			c.expectMessages(3)
+			if ack := c.mustSend(pending, 0); ack.Seq <= c.lastSeq {
+				c.fail("the retry gets the sequence %d, after %d", ack.Seq, c.lastSeq)
+			}
+		})
+	}
+}
+
 // Nothing is lost in a rolling restart, so the sequences have no gap. [JC-59]
 func TestRollingRestartSkipsNoSequences(t *testing.T) {
 	runMemoryScene(t, 3, object{"num_replicas": 3}, func(c *memoryScene) {

@@ -35,11 +35,15 @@ func runScenarioOn(t *testing.T, servers int, f func(r *round)) {
 	}
 }
 
-// isolate stalls the routes of a machine until end is called.
-func (w *world) isolate(m *machine) (end func()) {
+// isolate stalls the routes between some machines and the others until end is called.
+func (w *world) isolate(machines ...*machine) (end func()) {
 	var ends []func()
-	for _, other := range w.machines {
-		ends = append(ends, w.net.Stall(m.ip, other.ip), w.net.Stall(other.ip, m.ip))
+	for _, m := range machines {
+		for _, other := range w.machines {
+			if !slices.Contains(machines, other) {
+				ends = append(ends, w.net.Stall(m.ip, other.ip), w.net.Stall(other.ip, m.ip))
+			}
+		}
 	}
 	return func() {
 		for _, end := range ends {

@@ -359,6 +359,10 @@ func (m model) step(rng *rand.Rand, j *Journal) error {
 		j.Remove(name)
 		delete(m, name)
 		return nil
+	case rng.IntN(2) == 0:
+		n := rng.IntN(len(x.entries) + 1)
+		x.entries = x.entries[:n:n]
+		err = l.TruncateAfter(x.last().Index, []byte(state))
 	default:
 		l.SetState([]byte(state))
 		err = l.Append(nil)

@@ -251,6 +251,19 @@ func (l *Log) dropThrough(base LogPosition) {
 	}
 }
 
+// TruncateAfter drops the entries after index, and sets the state.
+func (l *Log) TruncateAfter(index uint64, state []byte) error {
+	if index == l.base.Index {
+		return l.Reset(l.base, state)
+	}
+	last, err := l.Entries(index, index, MaxEntryBytes)
+	if err != nil {
+		return err
+	}
+	l.state = state
+	return l.Append(last)
+}
+
 // Reset drops all entries, makes the log continue after base, and sets the state.
 func (l *Log) Reset(base LogPosition, state []byte) error {
 	if l.LastPosition().Index > 0 && !l.IsVolatile() {
