@@ -36,8 +36,7 @@ type account struct {
 	createsStreams  atomic.Bool // createMessageStreams is running or has run to its end
 	noJetStreamAt   mono.Atomic // when the API last said that JetStream is not enabled; 0 if it is enabled
 	respondedAt     mono.Atomic // when JetStream last served a blocking request
-	wasLateAt       mono.Atomic // when it last responded to one after firstAttemptTimeout or later
-	wasFullAt       mono.Atomic // when one last found no free slot, or was refused as one too many
+	wasLateAt       mono.Atomic // when it last took firstAttemptTimeout or more for one, or refused one as too many
 	warnedAt        mono.Atomic // time of the last warning by warnf
 	// hasOwnStreams is the result of Settings.HasOwnStreams at the latest CONNECT. No request or delivery is lost on
 	// the way to or from such streams, and they do not outlast this server's connections.

@@ -187,21 +187,11 @@ func (a *account) requestJetStreamAPI(s *stream, deadline time.Time, endpoint st
 
 // roundTripWithRetry sends an idempotent request, and repeats it after temporary failures until its deadline.
 func (a *account) roundTripWithRetry(template request) (resp response, err error) {
-	// granted leaves out the time in queues, which roundTrip adds to the deadline.
-	granted := time.Until(template.deadline)
-	isUrgent := granted < a.server.settings.Load().APITimeout/2 // the caller has chosen to give up early
-	extendIfSlow := func() {
-		if isUrgent || !a.isSlow() {
-			return
-		}
-		template.deadline = template.deadline.Add(max(maxOutage-granted, 0))
-		granted = maxOutage
-		if isWithin(&a.wasLateAt, maxOutage) { // JetStream works, however long its queue is
-			end := time.Now().Add(maxOutage - mono.Since(a.wasLateAt.Load()))
-			template.deadline = template.deadline.Add(max(end.Sub(template.deadline), 0))
-		}
+	began := mono.Now()
+	isUrgent := time.Until(template.deadline) < a.server.settings.Load().APITimeout/2 // the caller has chosen to give up early
+	if !isUrgent {
+		template.deadline = a.extendIfBusy(template.deadline, began)
 	}
-	extendIfSlow()
 	for timeout := firstAttemptTimeout; ; {
 		var payload []byte
 		attemptedAt := time.Now()
@@ -211,9 +201,9 @@ func (a *account) roundTripWithRetry(template request) (resp response, err error
 		}
 		switch {
 		case errors.Is(err, errTimeout):
-			timeout = min(2*timeout, max(a.requestTimeout(a.isSlow()), firstAttemptTimeout))
+			timeout = min(2*timeout, max(a.requestTimeout(a.isBusy()), firstAttemptTimeout))
 		case hasCode(err, codeTooManyRequests):
-			a.wasFullAt.Store(mono.Now())
+			a.wasLateAt.Store(mono.Now())
 		case template.stream != nil && hasCode(err, codeStreamNotFound):
 			template.stream.ready.Store(false)
 		case isNoJetStream(err):
@@ -229,7 +219,9 @@ func (a *account) roundTripWithRetry(template request) (resp response, err error
 		case !isTemporary(err):
 			return resp, err
 		}
-		extendIfSlow()
+		if !isUrgent && !hasCode(err, codeNoPeers) { // servers are not missing because of load
+			template.deadline = a.extendIfBusy(template.deadline, began)
+		}
 		if time.Until(template.deadline) < retryPause || !a.server.sleepUnlessStopped(retryPause) {
 			return resp, err
 		}
@@ -242,9 +234,6 @@ func (a *account) roundTripWithRetry(template request) (resp response, err error
 // requests ahead time out.
 func (a *account) acquireRequestSlot(slots chan<- struct{}, deadline time.Time) time.Time {
 	start := mono.Now()
-	if len(slots) == cap(slots) {
-		a.wasFullAt.Store(start) // the spike may fill a route, so that even the first response is late
-	}
 	slots <- struct{}{}
 	return deadline.Add(max(a.respondedAt.Load().Sub(start), 0))
 }
@@ -267,7 +256,7 @@ func (a *account) roundTrip(template *request, timeout time.Duration) (payload [
 		timeout = max(timeout, slowAttemptTimeout)
 	}
 	r := *template
-	r.patience = min(timeout, time.Until(r.deadline))
+	r.timeout = min(timeout, time.Until(r.deadline))
 	if end := time.Now().Add(timeout); end.Before(r.deadline) && !a.hasOwnStreams.Load() {
 		r.deadline = end
 	}

@@ -184,7 +184,7 @@ func (c *Conn) awaitPreviousConn(timeout time.Duration) {
 // the previous connection has queued, and each would make the other's writes fail.
 func (c *Conn) awaitPreviousSession() {
 	c.awaitPreviousConn(c.server.settings.Load().APITimeout)
-	c.account.awaitWhileSlow(c.previousEnd)
+	c.account.awaitWhileBusy(c.previousEnd)
 }
 
 // connackProperties returns the properties of a successful CONNACK.

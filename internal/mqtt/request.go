@@ -37,7 +37,7 @@ type request struct {
 	stream                   *stream       // the stream that must exist first; may be nil
 	subject, header, payload []byte        // must stay valid until sendRequest returns
 	deadline                 time.Time     // once the request is registered, guarded by requestTable.mu
-	patience                 time.Duration // how long to wait after a response to an earlier request; 0 stands for APITimeout
+	timeout                  time.Duration // starts again with each response to an earlier request; 0 stands for APITimeout
 	leaderOf                 string        // for a direct get: the stream whose leader has to serve it
 	isWrite                  bool          // the message is to be stored, so the streams of other domains may respond too
 	write                    *write        // set if the request is repeated until the stream responds
@@ -277,7 +277,7 @@ func (a *account) extendIfQueuedLocked(r *request, now time.Time) {
 	if id := a.requests.oldestAnsweredID; id == 0 || id > r.id {
 		return
 	}
-	if end := now.Add(cmp.Or(r.patience, a.server.settings.Load().APITimeout)); end.After(r.deadline) {
+	if end := now.Add(cmp.Or(r.timeout, a.server.settings.Load().APITimeout)); end.After(r.deadline) {
 		r.deadline = end
 	}
 }
@@ -297,9 +297,20 @@ func (a *account) requestTimeout(isWorking bool) time.Duration {
 	return timeout
 }
 
-// isSlow reports whether JetStream has lately responded late, or has had more requests than it could take.
-func (a *account) isSlow() bool {
-	return isWithin(&a.wasLateAt, maxOutage) || isWithin(&a.wasFullAt, maxOutage)
+// isBusy reports whether JetStream has lately responded late, or requests are waiting for a slot. A spike may fill a
+// route, so that even the first response is still to come.
+func (a *account) isBusy() bool {
+	return isWithin(&a.wasLateAt, maxOutage) || len(a.requestSlots) == cap(a.requestSlots)
+}
+
+// extendIfBusy returns the deadline of a request, given its current one. While JetStream is busy, that is at least
+// maxOutage after the request began, and after the last late response.
+func (a *account) extendIfBusy(deadline time.Time, began mono.Time) time.Time {
+	end := time.Now().Add(maxOutage - mono.Since(max(began, a.wasLateAt.Load())))
+	if a.isBusy() && end.After(deadline) {
+		return end
+	}
+	return deadline
 }
 
 // isWithin reports whether event has been set, and to a time less than d ago.
@@ -308,9 +319,9 @@ func isWithin(event *mono.Atomic, d time.Duration) bool {
 	return at != 0 && mono.Since(at) < d
 }
 
-// awaitWhileSlow waits until done is closed, for as long as JetStream is slow. done may be nil.
-func (a *account) awaitWhileSlow(done <-chan struct{}) {
-	for done != nil && a.isSlow() && !a.server.isAborted() {
+// awaitWhileBusy waits until done is closed, for as long as JetStream is busy. done may be nil.
+func (a *account) awaitWhileBusy(done <-chan struct{}) {
+	for done != nil && a.isBusy() && !a.server.isAborted() {
 		if a.server.await(done, slowAttemptTimeout) {
 			return
 		}

@@ -110,7 +110,7 @@ func (c *Conn) openSession(creates bool) (present bool, err error) {
 	delete(a.discarded, c.clientID)
 	a.mu.Unlock()
 	if discardedBy.token == c.token {
-		a.awaitWhileSlow(discardedBy.tried) // the CONNECT may have begun to remove the session
+		a.awaitWhileBusy(discardedBy.tried) // the CONNECT may have begun to remove the session
 	}
 	err = errRecordChanged
 	for start := time.Now(); errors.Is(err, errRecordChanged) && !c.isClosing(); {

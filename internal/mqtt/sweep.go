@@ -192,7 +192,7 @@ func (a *account) needsSweep(s *session, hasNATSServer bool) bool {
 		return s.Origin == a.server.origin
 	case x.Owner == "":
 		return s.Origin == a.server.origin || (!hasNATSServer && !set.IsSpoke)
-	case s.Clean && a.isSlow(): // the removal is probably queued, and taking it over would make it start again
+	case s.Clean && a.isBusy(): // the removal is probably queued, and taking it over would make it start again
 		return x.Ended.IsZero() || s.sinceEnd() > outageGrace
 	case s.Clean:
 		return x.Ended.IsZero() || s.sinceEnd() > removalGrace
