@@ -34,7 +34,16 @@ func (s *system) pullAs(t *testing.T, name string, i int) jetstream.Msg {
 
 func (s *system) findSeq(t *testing.T, seq int) api.FoundMessage {
 	t.Helper()
-	return askWithPermit(t, s.js.Conn(), "S", fmt.Sprintf(`{"seq":%d}`, seq)).Messages[0]
+	ask := func(after string) api.FoundMessage {
+		return askWithPermit(t, s.js.Conn(), "S", fmt.Sprintf(`{"seq":%d,"consumers_after":%q}`, seq, after)).Messages[0]
+	}
+	m := ask("")
+	for m.MoreConsumers { // a response has as many as the stream had time for
+		rest := ask(m.Consumers[len(m.Consumers)-1].Name)
+		m.Consumers = append(m.Consumers, rest.Consumers...)
+		m.MoreConsumers = rest.MoreConsumers
+	}
+	return m
 }
 
 // expectAttempts waits until the first consumer of a message has attempts such as "anna refused, ? open".
