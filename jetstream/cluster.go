@@ -180,7 +180,8 @@ func (ce *clusterEngine) localPlacementInfo() cluster.PlacementInfo {
 	for _, acc := range e.accountsInUse() {
 		p.Streams += len(acc.catalog.Streams())
 	}
-	p.TooManyGroups = e.limits.Load().MaxHAAssets > 0 && st.HAAssets > e.limits.Load().MaxHAAssets
+	maxGroups := e.limits.Load().MaxHAAssets
+	p.TooManyGroups = maxGroups > 0 && st.HAAssets > maxGroups
 	p.StreamsLed, p.PendingMigrations = ce.replicas.CountLedStreams(), ce.regrouper.CountUnassignedReplicas()
 	if list := ce.obstacles.Load(); list != nil {
 		p.Obstacles = *list

@@ -61,6 +61,9 @@ func (g *Group) termAtFailure() uint64 {
 // voters have lost those entries. So the candidate drops its own, and recovers as if it had lost them too.
 // dropIfReplaced reports whether it does.
 func (g *Group) dropIfReplaced(voterTerm uint64) bool {
+	if !g.mayAckBeforeSync(nil) { // the voters have lost nothing of this group
+		return false
+	}
 	g.processReady()
 	last := g.log.LastPosition()
 	mayBeReplaced := last.Index > g.applied && last.Term < max(voterTerm, g.termAtFailure())
