@@ -160,6 +160,6 @@ var defects = []defect{
 	{
 		invariant: 16, what: "a voter does not tell the candidate that entries may be lost",
 		file: "jetstream/internal/raft/entries.go", old: "m.GetType() == pb.MsgVoteResp && g.suspectsLoss", new: "false",
-		pkg: "test/faults/simulation", test: "TestSequences", failurePattern: `is acknowledged for|gets the sequence`,
+		pkg: "test/faults/simulation", test: "TestStaleMemoryReplicaSkipsLostSequences", failurePattern: `gets the sequence`,
 	},
 }
