@@ -145,8 +145,8 @@ func compareInventories(t *testing.T, want, got map[string]streamInventory, kill
 	}
 }
 
-// A queue that nats-server has mirrored and sourced has consumers for that, and midge creates its own. The log names
-// the old ones, and once they are deleted the queue empties. [J-27] [J-93]
+// A queue that nats-server has mirrored and sourced has consumers for that, and midge replaces them with its own, so
+// that the queue empties. [J-27] [J-93]
 func TestMigratedQueueWithSources(t *testing.T) {
 	config := withStreams(t)
 	old := harness.StartNATSServer(t, harness.CurrentNATS, config)
@@ -172,16 +172,9 @@ func TestMigratedQueueWithSources(t *testing.T) {
 	arrived()
 	empty := func() bool { return countMessages(ctx, t, js, "JOBS") == 0 }
 	harness.WaitUntil(t, "the queue is empty", empty)
-	var a struct{ Consumers []string }
-	harness.RequestJSON(t, js.Conn(), "$JS.API.CONSUMER.NAMES.JOBS", "", &a)
 	old.Stop(t)
-	srv := harness.StartBinary(t, config)
-	ctx, js = open(t, srv)
+	ctx, js = open(t, harness.StartBinary(t, config))
 	send()
 	arrived()
-	for _, name := range a.Consumers {
-		harness.AwaitLog(t, srv, "nats consumer rm JOBS "+name)
-		check(t, js.DeleteConsumer(ctx, "JOBS", name))
-	}
 	harness.WaitUntil(t, "the queue is empty again", empty)
 }
